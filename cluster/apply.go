@@ -18,6 +18,7 @@ import (
 type applier struct {
 	*State
 	config    fsm.Config
+	logs      *overlappedLog
 	snapshots *snapshotStore
 	metrics   *metrics
 	// pace slows down the writing of a snapshot; nil writes at full speed.
@@ -37,11 +38,11 @@ type applier struct {
 
 var errHalted = errors.New("this node has stopped applying")
 
-func newApplier(r *roster, clock *clusterClock, snapshots *snapshotStore, m *metrics, config fsm.Config) *applier {
+func newApplier(r *roster, clock *clusterClock, logs *overlappedLog, snapshots *snapshotStore, m *metrics, config fsm.Config) *applier {
 	state := &State{roster: r, clock: clock, machine: fsm.New(config), eventsChanged: make(chan struct{}, 1)}
 	state.applied.init()
 	r.latest.Store(state.machine.Directory())
-	a := &applier{State: state, config: config, snapshots: snapshots, metrics: m}
+	a := &applier{State: state, config: config, logs: logs, snapshots: snapshots, metrics: m}
 	a.resetListing()
 	return a
 }
@@ -63,7 +64,8 @@ func (a *applier) Apply(log *raft.Log) any {
 	if log.Type != raft.LogCommand {
 		return nil
 	}
-	if a.halted {
+	if a.halted || a.logs.await(log.Index) != nil { // the store's guard reports the error
+		a.halted = true
 		return errHalted
 	}
 	a.mu.Lock()

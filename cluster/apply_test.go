@@ -27,7 +27,7 @@ func newerEntry(t *testing.T) []byte {
 
 // newTestApplier is an applier that nobody listens to.
 func newTestApplier() (*applier, *fatals) {
-	a, f := newApplier(&roster{}, &clusterClock{}, &snapshotStore{}, newMetrics(prometheus.NewRegistry()), fsmConfig()), &fatals{}
+	a, f := newApplier(&roster{}, &clusterClock{}, &overlappedLog{}, &snapshotStore{}, newMetrics(prometheus.NewRegistry()), fsmConfig()), &fatals{}
 	a.onApply = func(uint64, uint64, fsm.Entry, []fsm.Result) {}
 	a.onRestore = func(uint64) {}
 	a.fatal = f.report

@@ -79,6 +79,9 @@ type Config struct {
 	BackupKeep  int
 
 	LogStore string // one of logstore.Kinds; it must match an existing DataDir
+	// FlushFirst makes a leader flush each entry before it replicates it. By default it does both at once, which is as
+	// durable and faster.
+	FlushFirst bool
 
 	RaftMultiplier    int           // 1…MaxRaftMultiplier, scales all of raft's timeouts
 	SnapshotThreshold uint64        // log entries after which a snapshot is due

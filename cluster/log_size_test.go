@@ -46,7 +46,7 @@ func TestLogSize(t *testing.T) {
 			}
 			var size int64
 			waitFor(t, "the log to be compacted", func() bool { size = bytesIn(t, filepath.Join(cfg.DataDir, logstore.WALDir)); return size <= most })
-			cache := n.restored.logs.(*logCache)
+			cache := n.logs.LogStore.(*logCache)
 			cache.mu.RLock()
 			defer cache.mu.RUnlock()
 			if cache.bytes > logCacheBytes {

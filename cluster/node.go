@@ -45,8 +45,9 @@ type Node struct {
 	strain    *strain
 	handshake *handshake
 	gossip    *gossip
-	transport *watchedTransport
 	snapshots *snapshotStore
+	logs      *overlappedLog
+	transport *watchedTransport
 	restored  *restoredWatch
 	*State
 	applier  *applier // writes State
@@ -97,7 +98,6 @@ func assemble(cfg Config, p deps) (*Node, error) {
 		roster:    p.handshake.roster,
 		clock:     &clusterClock{},
 		handshake: p.handshake,
-		transport: watchTransport(p.transport),
 		snapshots: p.snapshots,
 		hangUp:    p.hangUp,
 		closed:    make(chan struct{}),
@@ -106,12 +106,10 @@ func assemble(cfg Config, p deps) (*Node, error) {
 	n.failure = newFailure(n.log)
 	n.disk = newDiskState(cfg, n.log, n.metrics, p.ballast)
 	n.strain = &strain{cfg: cfg, log: n.log, metrics: n.metrics}
-	n.transport.patience = n.strain.patience
 	var err error
 	if n.gossip, err = newGossip(cfg, n.log, n.roster, n.failure); err != nil {
 		return nil, err
 	}
-	n.makeState()
 	logs, stable := logstore.Guard{
 		Deadline:      cfg.StoreDeadline,
 		Fatal:         n.failure.report,
@@ -120,9 +118,14 @@ func assemble(cfg Config, p deps) (*Node, error) {
 		VerifyCommand: verifyCommand,
 	}.Watch(p.logs, p.stable)
 	n.noteRest = func() { _ = logs.NoteRest() } // the guard reports an error as fatal
-	n.restored = &restoredWatch{
-		logs: &logCache{LogStore: &keptLogs{logs, p.snapshots}}, snapshots: p.snapshots, failure: n.failure,
+	n.logs = &overlappedLog{
+		LogStore:   &logCache{LogStore: &keptLogs{logs, p.snapshots}},
+		mayOverlap: func() bool { return !cfg.FlushFirst && n.roster.IsLeader() },
 	}
+	n.transport = watchTransport(p.transport, n.logs)
+	n.transport.patience = n.strain.patience
+	n.restored = &restoredWatch{logs: n.logs, snapshots: p.snapshots, failure: n.failure}
+	n.makeState()
 	if err := n.restored.watchGap(); err != nil {
 		return nil, fmt.Errorf("log: %w", err)
 	}
@@ -142,7 +145,7 @@ func assemble(cfg Config, p deps) (*Node, error) {
 func (n *Node) makeState() {
 	machine := fsmConfig()
 	machine.FeatureLevel = n.cfg.featureLevel
-	a := newApplier(n.roster, n.clock, n.snapshots, n.metrics, machine)
+	a := newApplier(n.roster, n.clock, n.logs, n.snapshots, n.metrics, machine)
 	n.applier, n.State = a, a.State
 	n.proposer = newProposer(n.clock, a.machineWhileApplying, n.roster.directory, n.metrics)
 	a.compaction.enough = n.cfg.logBytes
@@ -199,7 +202,7 @@ func (n *Node) startRaft(stable raft.StableStore, notify chan bool) (r *raft.Raf
 	sink := &slogSink{logger: n.log, lastContact: n.roster.lastContact}
 	c := raftConfig(n.cfg, n.roster.self, sink.hclog())
 	c.NotifyCh = notify
-	return raft.NewRaft(c, n.applier, n.restored.logs, stable, n.snapshots, n.transport)
+	return raft.NewRaft(c, n.applier, n.logs, stable, n.snapshots, n.transport)
 }
 
 // raftConfig sets everything that matters instead of relying on the library's defaults.
@@ -402,6 +405,7 @@ func (n *Node) close() error {
 		n.hangUp() // otherwise raft waits for the end of a snapshot that it receives
 	}
 	err := n.raft.Shutdown().Error()
+	_ = n.logs.awaitAll() // the guard reports an error as fatal
 	n.proposer.close()
 	n.transport.contacts.asking.close()
 	n.peers.ask.close()

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"log/slog"
@@ -42,6 +43,10 @@ type simCluster struct {
 	trailing uint64
 	// logBytes is how many bytes of log make a snapshot due; 0 leaves that to the node.
 	logBytes int64
+	// flushFirst turns the overlap of flush and replication off.
+	flushFirst bool
+	// fixedVoters says that all nodes vote from start to end. Then each applied entry is looked for on their disks.
+	fixedVoters bool
 }
 
 // simNode is one member over all its restarts: its disk, its machine's clock, and the process while there is one.
@@ -155,7 +160,7 @@ const simTenant fsm.TenantID = 1
 
 func (c *simCluster) config(s *simNode) Config {
 	cfg := Config{NodeID: string(s.id), DataDir: c.dir, RaftAdvertise: string(s.addr), HTTPURL: "http://" + string(s.addr), DiskFreeFloor: 1, logBytes: c.logBytes,
-		featureLevel: s.level}
+		featureLevel: s.level, FlushFirst: c.flushFirst}
 	cfg.Logger = slog.New(slog.DiscardHandler)
 	if *simLog {
 		cfg.Logger = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug}))
@@ -197,6 +202,9 @@ func (c *simCluster) tap(s *simNode, n *Node) {
 		if err := e.Decode(); err != nil {
 			c.t.Errorf("decode an entry that was applied: %v", err)
 		}
+		if c.fixedVoters && s.journal == c.journal {
+			c.checkFlushed(s, simPosition{index, term})
+		}
 		s.journal.record(s.id, index, term, e, results)
 		onApply(index, term, e, results)
 	}
@@ -226,7 +234,9 @@ func (c *simCluster) shutdown(s *simNode) {
 	}
 	select {
 	case err := <-n.Fatal():
-		c.t.Errorf("%s met a fatal error: %v", s.id, err)
+		if !errors.Is(err, errSimPowerCut) {
+			c.t.Errorf("%s met a fatal error: %v", s.id, err)
+		}
 	default:
 	}
 }

@@ -2,44 +2,9 @@ package cluster
 
 import (
 	"fmt"
-	"sync/atomic"
 	"testing"
 	"time"
-
-	"github.com/hashicorp/raft"
 )
-
-// simDisk is a node's log and stable store, whose every write takes as long as flushing it does.
-type simDisk struct {
-	*raft.InmemStore
-	flush atomic.Int64 // nanoseconds
-	rests atomic.Int64 // how often it was to note where it ends
-}
-
-func newSimDisk() *simDisk { return &simDisk{InmemStore: raft.NewInmemStore()} }
-
-// NoteRest implements logstore.RestNoter.
-func (d *simDisk) NoteRest() error { d.rests.Add(1); return nil }
-
-func (d *simDisk) write() { time.Sleep(time.Duration(d.flush.Load())) }
-
-// StoreLogs implements raft.LogStore.
-func (d *simDisk) StoreLogs(logs []*raft.Log) error {
-	d.write()
-	return d.InmemStore.StoreLogs(logs)
-}
-
-// Set implements raft.StableStore.
-func (d *simDisk) Set(key, value []byte) error {
-	d.write()
-	return d.InmemStore.Set(key, value)
-}
-
-// SetUint64 implements raft.StableStore.
-func (d *simDisk) SetUint64(key []byte, value uint64) error {
-	d.write()
-	return d.InmemStore.SetUint64(key, value)
-}
 
 // TestSimSlowDisks writes while the followers flush for longer than a leader's lease: they must answer its heartbeats
 // meanwhile, or it steps down after every entry.

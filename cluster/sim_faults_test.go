@@ -29,6 +29,7 @@ const (
 	simFaultDuration = 4 * time.Second
 	simLongestDelay  = 200 * time.Millisecond // there and back, raft gives up after simRaftTimeout
 	simLateElections = 8                      // one after the other, simLatePause apart at most
+	simSlowFlush     = 150 * time.Millisecond // longer than raft needs to tell followers of a commit
 	simLatePause     = 50 * time.Millisecond
 )
 
@@ -50,7 +51,7 @@ func TestSimRandomFaults(t *testing.T) {
 // runRandomFaults is one random history.
 func runRandomFaults(t *testing.T, seed uint64, history *simHistory) *simJournal {
 	c := newSimCluster(t, 3+2*int(seed%2), seed)
-	c.trailing = simTrailing
+	c.trailing, c.fixedVoters = simTrailing, true
 	c.form()
 	start := time.Now()
 	ctx, stop := context.WithCancel(context.Background())
@@ -150,7 +151,7 @@ func (f *simFaults) run(d time.Duration) {
 		{"isolate", f.isolateLeader}, {"split", f.splitAtRandom}, {"split", f.splitAtRandom}, {"one-way", f.oneWay},
 		{"transfer", f.transfer}, {"slow", f.slowDown}, {"late", f.lateVotes}, {"crash", f.crashOne}, {"crash", f.crashOne}, {"cold", f.coldStart},
 		{"clock", f.stepClock}, {"clock", f.stepClock}, {"snapshot", f.takeSnapshot}, {"snapshot", f.takeSnapshot},
-		{"recover", f.recoverByMistake}, {"recover", f.recoverByMistake},
+		{"recover", f.recoverByMistake}, {"recover", f.recoverByMistake}, {"power", f.powerFailure}, {"power", f.powerFailure},
 	}
 	for end := time.Now().Add(d); time.Now().Before(end); {
 		f.sleep(simFaultPause)
@@ -243,6 +244,25 @@ func (f *simFaults) crashOne() {
 	}
 	f.sleep(simFaultDuration)
 	f.restart(s)
+}
+
+// powerFailure makes the disk of a node slow, so that it is likely to be flushing, and cuts its power. A snapshot or
+// a transfer of leadership may come in between.
+func (f *simFaults) powerFailure() {
+	s := f.someone()
+	away := f.others(s)[:len(f.nodes)/2] // so that a majority needs the slow disk
+	f.split(away)
+	s.log.flush.Store(int64(simSlowFlush))
+	f.sleep(time.Second)
+	[]func(){func() {}, f.takeSnapshot, f.transfer}[f.random.IntN(3)]()
+	f.sleep(simSlowFlush)
+	f.cutPower(s, f.random.IntN(3) == 0)
+	s.log.flush.Store(0)
+	f.net.heal()
+	f.split(append(away, s)) // a majority that may lack the last entry
+	f.restart(s)
+	f.sleep(simFaultDuration)
+	f.net.heal()
 }
 
 // coldStart ends all nodes and starts them again.

@@ -10,11 +10,6 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// simStore is a node's disk as a recovery takes it.
-type simStore struct{ *simDisk }
-
-func (simStore) Close() error { return nil }
-
 // copyOf is a copy of a node's disk, which is down.
 func copyOf(from *simDisk) (*simDisk, error) {
 	to := newSimDisk()
@@ -50,7 +45,7 @@ func (c *simCluster) recovered(s *simNode) *simNode {
 		id: s.id, addr: s.addr, log: log, snapshots: snapshots, wall: s.wall, journal: newSimJournal(),
 		binding: &clusterBinding{kept: s.binding.kept},
 	}
-	r := newRecovery(c.config(s), newHandshake(c.config(s), s.id, "", astray.binding), simStore{log},
+	r := newRecovery(c.config(s), newHandshake(c.config(s), s.id, "", astray.binding), log,
 		&snapshotStore{SnapshotStore: snapshots})
 	r.plan = recoveryPlan{
 		NodeID: string(s.id), ClusterID: simClusterID, NewClusterID: recoveredID(simClusterID, voters), Voters: voters,

@@ -28,6 +28,7 @@ type closableTransport interface {
 // passes it to raft later.
 type watchedTransport struct {
 	closableTransport
+	logs   *overlappedLog
 	passed chan raft.RPC
 	// heartbeats holds the newest heartbeat that was answered but not yet passed to raft. One is enough.
 	heartbeats chan raft.RPC
@@ -44,9 +45,10 @@ type watchedTransport struct {
 	contacts contacts
 }
 
-func watchTransport(t raft.Transport) *watchedTransport {
+func watchTransport(t raft.Transport, logs *overlappedLog) *watchedTransport {
 	return &watchedTransport{
 		closableTransport: t.(closableTransport),
+		logs:              logs,
 		passed:            make(chan raft.RPC),
 		heartbeats:        make(chan raft.RPC, 1),
 		waiting:           make(chan raft.RPC),
@@ -60,6 +62,9 @@ func watchTransport(t raft.Transport) *watchedTransport {
 // AppendEntries implements raft.Transport. The heartbeats of a patient leader do not wait for replies, see contacts.
 func (t *watchedTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress,
 	request *raft.AppendEntriesRequest, reply *raft.AppendEntriesResponse) error {
+	if commit := t.logs.flushed(request.LeaderCommitIndex); commit < request.LeaderCommitIndex {
+		request.LeaderCommitIndex = commit // raft sets it anew for each request
+	}
 	patience := t.patience()
 	if patience == 0 || !isHeartbeat(request) {
 		return t.closableTransport.AppendEntries(id, to, request, reply)

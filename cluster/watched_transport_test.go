@@ -50,7 +50,7 @@ func TestLateVoteAfterHeartbeat(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				end := newSimEnd(newSimNet(1), "n0", nil)
 				voters := &votersByHand{end, make(chan uint64, 2), make(chan struct{})}
-				watched := watchTransport(voters)
+				watched := watchTransport(voters, &overlappedLog{})
 				node := startCandidate(t, c.transport(watched), watched)
 				term := <-voters.asked
 				synctest.Wait()

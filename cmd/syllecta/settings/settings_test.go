@@ -186,6 +186,7 @@ var badValues = []struct{ name, value string }{
 	{"gossip-advertise", "h"},
 	{"allow-public-plaintext", "yes"},
 	{"hold-deliveries", "yes"},
+	{"flush-first", "yes"},
 	{"node-ca-file", strings.Repeat("x", maxTextBytes+1)},
 	{"node-cert-file", strings.Repeat("x", maxTextBytes+1)},
 	{"node-key-file", strings.Repeat("x", maxTextBytes+1)},

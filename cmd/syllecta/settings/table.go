@@ -186,6 +186,8 @@ func (n *Node) table() []setting {
 		choice("log-store", logstore.Auto, logstore.Kinds,
 			"store for this node's log; auto keeps that of the data directory, and takes "+logstore.Default+" in a new one",
 			&n.Cluster.LogStore),
+		toggle("flush-first",
+			"as leader, flush each log entry before replicating it instead of meanwhile; slower, and equally durable", &n.Cluster.FlushFirst),
 		duration("store-deadline", cluster.DefaultStoreDeadline, 100*time.Millisecond, 5*time.Minute,
 			"longest time of a disk operation; after that the process exits, so that another node can lead", &n.Cluster.StoreDeadline),
 		integer("disk-free-floor-bytes", "bytes", cluster.DefaultDiskFreeFloor, minDiskFloor, maxDiskFloor,

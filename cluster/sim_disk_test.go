@@ -1,0 +1,97 @@
+package cluster
+
+import (
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/syllecta/syllecta/cluster/logstore"
+)
+
+var errSimPowerCut = errors.New("the power has failed")
+
+// simDisk is a node's log and stable store. A write reaches the store when its flush ends, so a power failure can lose it.
+type simDisk struct {
+	logstore.Store
+	flush atomic.Int64 // nanoseconds
+	rests atomic.Int64 // how often it was to note where it ends
+
+	held    atomic.Bool // flushes of entries do not end
+	off     atomic.Bool // the power has failed
+	spared  atomic.Bool // the flush under way ended just before the power failed
+	flushed sync.Map    // the simPosition of each entry that has ever been on this disk
+}
+
+type memoryStore struct{ *raft.InmemStore }
+
+func (memoryStore) Close() error { return nil }
+
+func newSimDisk() *simDisk { return &simDisk{Store: memoryStore{raft.NewInmemStore()}} }
+
+// NoteRest implements logstore.RestNoter.
+func (d *simDisk) NoteRest() error { d.rests.Add(1); return nil }
+
+func (d *simDisk) write() { time.Sleep(time.Duration(d.flush.Load())) }
+
+// StoreLogs implements raft.LogStore.
+func (d *simDisk) StoreLogs(logs []*raft.Log) error {
+	d.write()
+	for d.held.Load() {
+		time.Sleep(simPoll)
+	}
+	if !d.off.Load() || d.spared.Swap(false) {
+		if err := d.Store.StoreLogs(logs); err != nil {
+			return err
+		}
+		for _, l := range logs {
+			d.flushed.Store(simPosition{l.Index, l.Term}, true)
+		}
+	}
+	if d.off.Load() {
+		return errSimPowerCut
+	}
+	return nil
+}
+
+// Set implements raft.StableStore.
+func (d *simDisk) Set(key, value []byte) error {
+	d.write()
+	return d.Store.Set(key, value)
+}
+
+// SetUint64 implements raft.StableStore.
+func (d *simDisk) SetUint64(key []byte, value uint64) error {
+	d.write()
+	return d.Store.SetUint64(key, value)
+}
+
+func (d *simDisk) hasFlushed(at simPosition) bool {
+	_, ok := d.flushed.Load(at)
+	return ok
+}
+
+// cutPower ends a node in the middle of a flush. With afterFlush the entries reach the disk, but the node never learns so.
+func (c *simCluster) cutPower(s *simNode, afterFlush bool) {
+	c.net.setDown(s.addr, true)
+	s.log.spared.Store(afterFlush)
+	s.log.off.Store(true)
+	s.log.held.Store(false)
+	c.shutdown(s)
+	s.log.off.Store(false)
+}
+
+// checkFlushed fails the test unless a majority has flushed an entry that a node applies.
+func (c *simCluster) checkFlushed(by *simNode, at simPosition) {
+	disks := 0
+	for _, s := range c.nodes {
+		if s.log.hasFlushed(at) {
+			disks++
+		}
+	}
+	if disks <= len(c.nodes)/2 {
+		c.t.Errorf("%s applies entry %d, which is on %d of %d disks", by.id, at.index, disks, len(c.nodes))
+	}
+}
