@@ -44,3 +44,26 @@ func TestSimOverruledBehindSnapshot(t *testing.T) {
 		})
 	})
 }
+
+// TestSimOverruledEntryIsNeverApplied: a new leader pauses between its requests to a node that is down. It chooses the entries
+// of a request before the pause and the commit index after it. That index must not cover the overruled entry of the node.
+func TestSimOverruledEntryIsNeverApplied(t *testing.T) {
+	t.Parallel()
+	inSimulation(t, 3, 20, func(t *testing.T, c *simCluster) {
+		old := c.waitLeader()
+		time.Sleep(5 * time.Second) // until nothing is written by itself
+		c.isolate(old)
+		for _, s := range c.others(old) {
+			s.log.held.Store(true) // delays the first entry of the next term, so the pauses grow
+		}
+		c.propose(old, simPoll, simClaim("overruled", "owner", time.Hour), 0)
+		c.shutdown(old)
+		c.net.heal()
+		time.Sleep(3 * time.Second)
+		for _, s := range c.others(old) {
+			s.log.held.Store(false)
+		}
+		c.restart(old)
+		time.Sleep(5 * time.Second)
+	})
+}

@@ -62,9 +62,7 @@ func watchTransport(t raft.Transport, logs *overlappedLog) *watchedTransport {
 // AppendEntries implements raft.Transport. The heartbeats of a patient leader do not wait for replies, see contacts.
 func (t *watchedTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress,
 	request *raft.AppendEntriesRequest, reply *raft.AppendEntriesResponse) error {
-	if commit := t.logs.flushed(request.LeaderCommitIndex); commit < request.LeaderCommitIndex {
-		request.LeaderCommitIndex = commit // raft sets it anew for each request
-	}
+	t.limitCommit(request)
 	patience := t.patience()
 	if patience == 0 || !isHeartbeat(request) {
 		return t.closableTransport.AppendEntries(id, to, request, reply)
@@ -76,6 +74,16 @@ func (t *watchedTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress
 	})
 	reply.Term, reply.Success = request.Term, ok
 	return err
+}
+
+// limitCommit lowers the commit index of a request to what the follower may apply:
+//   - Only entries that this node has flushed, see overlappedLog.
+//   - Only entries up to the last one of the request. Behind it the follower may have entries of a failed leader, and raft
+//     (1.8.0) would apply those: it limits the index by the end of the follower's log, not by the end of the request.
+func (t *watchedTransport) limitCommit(request *raft.AppendEntriesRequest) {
+	if limit := t.logs.flushed(request.PrevLogEntry + uint64(len(request.Entries))); request.LeaderCommitIndex > limit {
+		request.LeaderCommitIndex = limit // raft sets it anew for each request
+	}
 }
 
 // SetHeartbeatHandler implements raft.Transport. Instead of raft's handler it installs one that does not change raft's
