@@ -3,11 +3,16 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
 )
+
+// confirmPatience is how long a leader waits for the majority that confirmed its term last, before it asks all voters. So
+// it bounds what a silent or distant voter adds to a read.
+const confirmPatience = 2 * time.Millisecond
 
 // CatchUp waits until this node has applied everything that the leader had applied when it was asked. Then this node
 // shows everything that was acknowledged before the call. It returns ErrUnavailable if there is no leader or ctx ends.
@@ -44,18 +49,15 @@ func (l *leadership) confirmTerm(ctx context.Context) error {
 	if term == 0 || l.raft.CurrentTerm() != term {
 		return ErrNotLeader
 	}
-	voters := l.roster.voters()
-	answers := make(chan uint64, len(voters))
-	for _, s := range voters {
+	var err error
+	l.lastMajority, err = askMajority(ctx, term, l.roster.voters(), l.lastMajority, func(s raft.Server, answers chan<- voterTerm) {
 		if s.ID == l.roster.self {
-			answers <- term
-			continue
+			answers <- voterTerm{s, term}
+		} else if !l.tasks.start(func() { answers <- voterTerm{s, l.askTerm(ctx, s)} }) {
+			answers <- voterTerm{s, 0}
 		}
-		if !l.tasks.start(func() { answers <- l.askTerm(ctx, s) }) {
-			return ErrClosed
-		}
-	}
-	if err := countTerms(ctx, answers, term, len(voters)); err != nil {
+	})
+	if err != nil {
 		return err
 	}
 	if l.raft.CurrentTerm() != term || l.roster.readyTerm.Load() != term {
@@ -73,26 +75,53 @@ func (l *leadership) askTerm(ctx context.Context, s raft.Server) uint64 {
 	return reply.Term
 }
 
-// countTerms waits until a majority of the voters has confirmed the term.
-func countTerms(ctx context.Context, answers <-chan uint64, term uint64, voters int) error {
-	agreed := 0
-	for range voters {
-		select {
-		case t := <-answers:
-			if t > term {
-				return ErrNotLeader
-			}
-			if t == term {
-				agreed++
-			}
-			if agreed > voters/2 {
-				return nil
-			}
-		case <-ctx.Done():
-			return ErrUnavailable
+// voterTerm is a voter's current term; 0 if it cannot be reached.
+type voterTerm struct {
+	voter raft.Server
+	term  uint64
+}
+
+// askMajority returns a majority of the voters that confirms the term. It begins with the voters that are in first. It asks
+// the others, too, when one of these does not confirm within confirmPatience. ask must send one answer, without blocking.
+func askMajority(ctx context.Context, term uint64, voters, first []raft.Server,
+	ask func(raft.Server, chan<- voterTerm)) (agreed []raft.Server, err error) {
+	answers := make(chan voterTerm, len(voters))
+	var others []raft.Server
+	for _, s := range voters {
+		if slices.Contains(first, s) {
+			ask(s, answers)
+		} else {
+			others = append(others, s)
 		}
 	}
-	return ErrUnavailable
+	patience := time.NewTimer(confirmPatience)
+	defer patience.Stop()
+	for open, late := len(voters), false; open > 0; {
+		if late || len(agreed)+open-len(others) <= len(voters)/2 { // too few were asked to make a majority
+			for _, s := range others {
+				ask(s, answers)
+			}
+			others = nil
+		}
+		select {
+		case a := <-answers:
+			open--
+			if a.term > term {
+				return nil, ErrNotLeader
+			}
+			if a.term == term {
+				agreed = append(agreed, a.voter)
+			}
+			if len(agreed) > len(voters)/2 {
+				return agreed, nil
+			}
+		case <-patience.C:
+			late = true
+		case <-ctx.Done():
+			return nil, ErrUnavailable
+		}
+	}
+	return nil, ErrUnavailable
 }
 
 // servedBy reports whether this node has led since that term began. If so, what it read meanwhile was committed, not a

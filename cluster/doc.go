@@ -25,7 +25,8 @@
 // raft.VerifyLeader also counts responses to heartbeats that were sent before it was called. So it does not prove that the
 // node led at the time of the read. Here the leader asks the voters for their current term after the read has arrived. While
 // a majority is still in the leader's term, no other leader can have been elected, and the leader has applied everything
-// that was ever acknowledged. One round serves all reads that arrived before it began.
+// that was ever acknowledged. One round serves all reads that arrived before it began. It asks no more voters than a
+// majority needs, unless one is silent. There is no leader lease: a paused machine would outlast it without noticing.
 //
 // A claim that would change nothing is served as such a read: a claim of a completed record, or of a lock that another
 // caller holds (claim.go). So replays and polls write nothing to the log. The same holds for a result that is already saved or

@@ -50,6 +50,8 @@ type leadership struct {
 
 	confirmer coalescer // quorum confirms on the leader
 	catchUp   coalescer // questions to the leader on a follower
+	// lastMajority confirmed the term in the last round of confirmer. Only these rounds use it.
+	lastMajority []raft.Server
 	// transferredTerm is the latest term that this node ended on purpose.
 	transferredTerm atomic.Uint64
 	// lastQuorum is what quorumTime returned last on the leader. Only the leader loop uses it.

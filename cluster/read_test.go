@@ -3,43 +3,61 @@ package cluster
 import (
 	"context"
 	"errors"
+	"math"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/syllecta/syllecta/fsm"
 )
 
-func TestCountTerms(t *testing.T) {
+func TestAskMajority(t *testing.T) {
 	t.Parallel()
+	const silent = math.MaxUint64
 	for name, tc := range map[string]struct {
-		answers []uint64 // terms; 0: no answer; fewer than voters: the rest is silent
-		voters  int
-		want    error
+		terms         []uint64 // of the voters a, b, c …; 0 is unreachable
+		first         string
+		asked, agreed string
+		took          time.Duration
+		want          error
 	}{
-		"alone":                        {[]uint64{5}, 1, nil},
-		"a majority":                   {[]uint64{5, 5}, 3, nil},
-		"a majority, one unreachable":  {[]uint64{5, 0, 5}, 3, nil},
-		"half of four":                 {[]uint64{5, 5}, 4, ErrUnavailable},
-		"three of four":                {[]uint64{5, 5, 5}, 4, nil},
-		"all unreachable but itself":   {[]uint64{5, 0, 0}, 3, ErrUnavailable},
-		"silence":                      {[]uint64{5}, 3, ErrUnavailable},
-		"a later term":                 {[]uint64{5, 6}, 3, ErrNotLeader},
-		"an earlier term counts not":   {[]uint64{5, 4, 4}, 3, ErrUnavailable},
-		"a majority, then a later one": {[]uint64{5, 5, 6}, 3, nil},
+		"alone":                          {[]uint64{5}, "", "a", "a", 0, nil},
+		"the first round":                {[]uint64{5, silent, 5}, "", "abc", "ac", 0, nil},
+		"the last majority":              {[]uint64{5, 5, 5}, "ac", "ac", "ac", 0, nil},
+		"one of it is silent":            {[]uint64{5, 5, silent}, "ac", "acb", "ab", confirmPatience, nil},
+		"one of it is unreachable":       {[]uint64{5, 5, 0}, "ac", "acb", "ab", 0, nil},
+		"one of it was removed":          {[]uint64{5, 5, 5}, "az", "abc", "ab", 0, nil},
+		"it has become half of four":     {[]uint64{5, 5, silent, silent}, "ab", "abcd", "", time.Second, ErrUnavailable},
+		"three of four":                  {[]uint64{5, 5, silent, 5}, "ab", "abcd", "abd", 0, nil},
+		"all others are unreachable":     {[]uint64{5, 0, 0}, "ab", "abc", "", 0, ErrUnavailable},
+		"silence":                        {[]uint64{5, silent, silent}, "ab", "abc", "", time.Second, ErrUnavailable},
+		"a later term":                   {[]uint64{5, 6, 5}, "ab", "ab", "", 0, ErrNotLeader},
+		"earlier terms do not count":     {[]uint64{5, 4, 4}, "ab", "abc", "", 0, ErrUnavailable},
+		"a majority before a later term": {[]uint64{5, 5, 6}, "", "abc", "ab", 0, nil},
 	} {
+		servers := func(ids string) (all []raft.Server) {
+			for _, id := range ids {
+				all = append(all, raft.Server{ID: raft.ServerID(id)})
+			}
+			return all
+		}
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 				defer cancel()
-				answers := make(chan uint64, tc.voters)
-				for _, a := range tc.answers {
-					answers <- a
-				}
-				if err := countTerms(ctx, answers, 5, tc.voters); !errors.Is(err, tc.want) {
-					t.Errorf("got %v, want %v", err, tc.want)
+				asked, start := "", time.Now()
+				agreed, err := askMajority(ctx, 5, servers("abcd"[:len(tc.terms)]), servers(tc.first), func(s raft.Server, answers chan<- voterTerm) {
+					asked += string(s.ID)
+					if term := tc.terms[s.ID[0]-'a']; term != silent {
+						answers <- voterTerm{s, term}
+					}
+				})
+				if !errors.Is(err, tc.want) || asked != tc.asked || !slices.Equal(agreed, servers(tc.agreed)) || time.Since(start) != tc.took {
+					t.Errorf("asked %s, and got %v, %v after %v", asked, agreed, err, time.Since(start))
 				}
 			})
 		})
