@@ -5,10 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"os/signal"
 	"strconv"
+	"sync"
 	"syscall"
 	"time"
 
@@ -159,7 +161,7 @@ func (f *onceFlags) hold(ctx context.Context, lock *client.Lock, command []strin
 	cmd.Env = append(os.Environ(), "SYLLECTA_FENCE="+strconv.FormatUint(lock.Fence(), 10))
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = f.t.in, &outputStream{&output, f.t.out, false}, &outputStream{&output, f.t.err, true}
 	ctx = context.WithoutCancel(ctx)
-	if err := runStoppable(cmd); cmd.ProcessState == nil {
+	if err := runStoppable(cmd, commandPatience); cmd.ProcessState == nil {
 		return 0, errors.Join(fmt.Errorf("the command was not run: %w", err), lock.Release(ctx))
 	}
 	code := cmd.ProcessState.ExitCode()
@@ -186,14 +188,30 @@ func (f *onceFlags) hold(ctx context.Context, lock *client.Lock, command []strin
 
 // runStoppable runs a command, which gets SIGTERM when its context ends. Without a terminal it has its own process group, so that the
 // children of a script get the signal, too. With one it stays in ours, or it could not ask for a password.
-func runStoppable(cmd *exec.Cmd) error {
-	cmd.WaitDelay = commandPatience
+func runStoppable(cmd *exec.Cmd, patience time.Duration) error {
+	// The pipes are ours, because exec closes its own after WaitDelay with all that a slow reader has left in them.
+	var copying sync.WaitGroup
+	defer copying.Wait()
+	for _, stream := range []*io.Writer{&cmd.Stdout, &cmd.Stderr} {
+		r, w, err := os.Pipe()
+		if err != nil {
+			return err
+		}
+		to := *stream
+		*stream = w
+		copying.Go(func() { copyOutput(to, r) })
+		defer func() {
+			w.Close()
+			_ = r.SetReadDeadline(time.Now().Add(patience)) // fails if all is copied
+		}()
+	}
+	cmd.WaitDelay = patience
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
 	var killGroup *time.Timer
 	cmd.Cancel = func() error {
 		group := -cmd.Process.Pid
 		_ = unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) // orphans become our children, for which we can wait
-		killGroup = time.AfterFunc(commandPatience, func() { _ = syscall.Kill(group, syscall.SIGKILL) })
+		killGroup = time.AfterFunc(patience, func() { _ = syscall.Kill(group, syscall.SIGKILL) })
 		return syscall.Kill(group, syscall.SIGTERM)
 	}
 	if tty, err := os.Open("/dev/tty"); err == nil {
@@ -209,4 +227,14 @@ func runStoppable(cmd *exec.Cmd) error {
 		}
 	}
 	return err
+}
+
+// copyOutput copies a pipe to its end. After the pipe's deadline it copies only what is in it by then.
+func copyOutput(to io.Writer, pipe *os.File) {
+	defer pipe.Close()
+	if _, err := io.Copy(to, pipe); errors.Is(err, os.ErrDeadlineExceeded) {
+		_ = pipe.SetReadDeadline(time.Time{})
+		left, _ := unix.IoctlGetUint32(int(pipe.Fd()), unix.TIOCINQ)
+		_, _ = io.CopyN(to, pipe, int64(left))
+	}
 }
