@@ -17,6 +17,8 @@ const (
 	// maxBatchedTextBytes bounds the scope, key and fingerprint of a claim in a batch, so that the batch stays below the server's
 	// 1 MiB. Every valid claim fits.
 	maxBatchedTextBytes = 1 << 10
+	// abandonedClaimTimeout is how long a claim that travels alone goes on after its caller has left.
+	abandonedClaimTimeout = 5 * time.Second
 )
 
 // batcher collects the claims that arrive while a request is under way. It has one request under way, because two make smaller
@@ -52,7 +54,42 @@ func (c *Client) sendClaim(ctx context.Context, claim *types.Claim) (result *typ
 			return result, err
 		}
 	}
-	return c.ClaimRecord(ctx, *claim)
+	return c.sendAlone(ctx, claim)
+}
+
+// sendAlone returns when the context ends. The request goes on for a while, because only its response can release its lock.
+func (c *Client) sendAlone(ctx context.Context, claim *types.Claim) (*types.ClaimResult, error) {
+	if ctx.Done() == nil || ctx.Err() != nil {
+		return c.ClaimRecord(ctx, *claim)
+	}
+	q := &queuedClaim{claim: claim, done: make(chan struct{})}
+	sending, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	go func() {
+		defer cancel()
+		q.result, q.err = c.ClaimRecord(sending, *claim)
+		close(q.done)
+	}()
+	select {
+	case <-q.done:
+		return q.result, q.err
+	case <-ctx.Done():
+		time.AfterFunc(abandonedClaimTimeout, cancel)
+		go c.releaseAbandoned(ctx, q)
+		return nil, callerLeft(ctx)
+	}
+}
+
+// releaseAbandoned gives back the lock that a claim gets after its caller has left. If that fails, the lease ends the lock.
+func (c *Client) releaseAbandoned(ctx context.Context, q *queuedClaim) {
+	if <-q.done; q.err == nil && q.result.Locked {
+		ctx, cancel := reportContext(ctx)
+		defer cancel()
+		_, _ = c.ReleaseLock(ctx, types.HeldLock{Scope: q.claim.Scope, Key: q.claim.Key, Token: q.result.Token})
+	}
+}
+
+func callerLeft(ctx context.Context) error {
+	return &Error{Problem: types.Problem{Title: "the claim has no response"}, Err: context.Cause(ctx)}
 }
 
 func (c *Client) joinBatch(ctx context.Context, claim *types.Claim) (*types.ClaimResult, error) {
@@ -75,11 +112,12 @@ func (c *Client) joinBatch(ctx context.Context, claim *types.Claim) (*types.Clai
 				b.queue = slices.Delete(b.queue, i, i+1)
 			} else {
 				b.asleep.Done()
+				go c.releaseAbandoned(ctx, q)
 			}
 			b.mu.Unlock()
 		}
 	}
-	return nil, &Error{Problem: types.Problem{Title: "the claim has no response"}, Err: context.Cause(ctx)}
+	return nil, callerLeft(ctx)
 }
 
 // sendQueued sends batches until the queue is empty.

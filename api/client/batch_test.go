@@ -136,6 +136,44 @@ func TestBatchOutlivesServerAndCallers(t *testing.T) {
 	})
 }
 
+// TestCancelledClaimLeavesNoLock has a caller that leaves after 3 seconds. Each request takes 2 or more.
+func TestCancelledClaimLeavesNoLock(t *testing.T) {
+	t.Parallel()
+	const busy = `{"retryAfterMs":1500}`
+	for name, c := range map[string]struct {
+		takes     time.Duration
+		responses []string
+		releases  int32
+	}{
+		"in a batch":       {4 * time.Second, []string{granted}, 1},
+		"while it waits":   {2 * time.Second, []string{busy, granted}, 1},
+		"while it renews":  {2 * time.Second, []string{strings.Replace(granted, "60000", "5000", 1), granted}, 1},
+		"without the lock": {2 * time.Second, []string{busy, busy}, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var requests, releases atomic.Int32
+			shared := script(func(r *http.Request, body []byte) (int, string) {
+				if r.URL.Path == recordPath+"/release" && bytes.Contains(body, []byte("0123456789abcdef")) && r.Context().Err() == nil {
+					releases.Add(1)
+					return 200, `{}`
+				}
+				sleep(r.Context(), c.takes)
+				return 200, c.responses[requests.Add(1)-1]
+			}).client(t)
+			ctx, cancel := context.WithCancel(t.Context())
+			time.AfterFunc(3*time.Second, cancel)
+			began := time.Now()
+			if _, err := shared.Lock(ctx, "s", "k"); !errors.Is(err, context.Canceled) || time.Since(began) != 3*time.Second {
+				t.Errorf("%s: got %v after %s", name, err, time.Since(began))
+			}
+			time.Sleep(time.Minute)
+			if got := releases.Load(); got != c.releases {
+				t.Errorf("%s: got %d releases, want %d", name, got, c.releases)
+			}
+		})
+	}
+}
+
 // BenchmarkClaim measures the client's own time for a claim, and how well 64 callers stay together.
 func BenchmarkClaim(b *testing.B) {
 	var requests, claims atomic.Int64

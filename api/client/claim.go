@@ -133,6 +133,7 @@ func (c *Client) ask(ctx context.Context, r *claimRequest, sent time.Time) (Clai
 		if err := l.Renew(ctx); errors.Is(err, ErrLockLost) {
 			return Claim{RetryAfter: minPoll}, nil
 		} else if err != nil {
+			go l.Release(ctx) // nobody gets this lock, and the caller may have no time left
 			return Claim{}, err
 		}
 	}
