@@ -6,6 +6,9 @@ import (
 	"fmt"
 	"io"
 	"net/http/httptest"
+	"os"
+	"regexp"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -41,6 +44,21 @@ func deliverMany(t *testing.T, deliver func(id int, effect func()) error) {
 	for id := range effects {
 		if n := effects[id].Load(); n != 1 {
 			t.Errorf("id %d had %d effects", id, n)
+		}
+	}
+}
+
+func TestRecipesAreShort(t *testing.T) {
+	t.Parallel()
+	const maxLines = 10 // without imports, comments and empty lines
+	files, err := os.ReadDir("recipes")
+	must(t, err)
+	for _, file := range files {
+		text, err := os.ReadFile("recipes/" + file.Name())
+		must(t, err)
+		_, code, _ := strings.Cut(string(text), "\n)\n")
+		if n := len(regexp.MustCompile(`(?m)^\t*[^\s/]`).FindAllString(code, -1)); n == 0 || n > maxLines {
+			t.Errorf("%s has %d lines of code, want 1 to %d", file.Name(), n, maxLines)
 		}
 	}
 }

@@ -12,9 +12,7 @@ import (
 )
 
 // HandleStripe verifies a webhook and fulfils its event once. After an error, respond with 4xx or 5xx: Stripe then sends it again.
-func HandleStripe(ctx context.Context, c *syllecta.Client, body []byte, signature, secret string,
-	fulfil func(context.Context, stripe.Event) error,
-) error {
+func HandleStripe(ctx context.Context, c *syllecta.Client, body []byte, signature, secret string, fulfil func(context.Context, stripe.Event) error) error {
 	event, err := webhook.ConstructEvent(body, signature, secret)
 	if err != nil {
 		return err
