@@ -3,7 +3,7 @@
 //
 //	go test .                                  # all
 //	go test . -run /python                     # of the common proofs, those of one language
-//	go test . -run LeaderKills -kills 20 -keys 5000
+//	go test . -run 'LeaderKills|TypeScript/failover' -kills 20 -keys 5000
 //
 // Each language has a row in languages, and two programs. Both read SYLLECTA_SERVER and SYLLECTA_API_KEY, and exit at once when
 // their standard input ends.

@@ -20,6 +20,7 @@ var runtimes = flag.Bool("runtimes", false, "also run the TypeScript client on B
 
 var typeScript = language{
 	name:    "typescript",
+	runtime: "node",
 	needs:   "js/node_modules/.bin/tsc",
 	install: "npm ci --prefix js",
 	worker:  []string{"node", "js/dist/worker.js"},
@@ -43,7 +44,8 @@ func buildTypeScript() error {
 
 func TestTypeScript(t *testing.T) {
 	typeScript.require(t)
-	t.Parallel()
+	t.Run("failover", testTypeScriptAdaptersUnderLeaderKills)
+	t.Parallel() // only now, when no more leaders are killed
 	suites := []string{"client", "timing", "middleware", "adapters"}
 	if *runtimes {
 		suites = append(suites, "runtimes")
@@ -85,9 +87,8 @@ func startTLSProxy(t *testing.T) []string {
 	return []string{"TLS_SERVER=" + proxy.URL, "TLS_CA_FILE=" + file}
 }
 
-// TestTypeScriptAdaptersUnderLeaderKills kills the leader while functions of Powertools and a tool of an MCP server run.
-func TestTypeScriptAdaptersUnderLeaderKills(t *testing.T) {
-	typeScript.require(t)
+// testTypeScriptAdaptersUnderLeaderKills kills the leader while functions of Powertools and a tool of an MCP server run.
+func testTypeScriptAdaptersUnderLeaderKills(t *testing.T) {
 	p := newTenant(t).start(t, "node", "js/dist/failover.js", fmt.Sprint(*kills))
 	for p.line(t) != "passed" {
 		killLeader(t)

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -26,6 +27,7 @@ type language struct {
 	name string
 	// needs is a file that the command install creates.
 	needs, install string
+	runtime        string // the program that runs the language
 	worker         []string
 	servers        map[string][]string // by framework
 }
@@ -38,23 +40,23 @@ var languages = []language{
 
 func (l language) installed() bool {
 	_, err := os.Stat(l.needs)
-	return l.needs == "" || err == nil
+	_, missing := exec.LookPath(l.runtime)
+	return l.needs == "" || err == nil && missing == nil
 }
 
-// require skips the test if the language's packages are not installed.
+// require skips the test if the language is not installed. One test of each language calls it, so that one line says so.
 func (l language) require(t *testing.T) {
 	t.Helper()
 	if !l.installed() {
-		t.Skipf("the packages for %s are not installed: %s", l.name, l.install)
+		t.Skipf("%s or its packages are not installed: %s", l.name, l.install)
 	}
 }
 
 func eachLanguage(t *testing.T, test func(*testing.T, language)) {
 	for _, l := range languages {
-		t.Run(l.name, func(t *testing.T) {
-			l.require(t)
-			test(t, l)
-		})
+		if l.installed() {
+			t.Run(l.name, func(t *testing.T) { test(t, l) })
+		}
 	}
 }
 
@@ -92,6 +94,17 @@ func runTests(m *testing.M) error {
 	}
 	m.Run()
 	return nil
+}
+
+func TestOneSkipForEachMissingLanguage(t *testing.T) {
+	t.Parallel()
+	self, err := os.Executable()
+	must(t, err)
+	cmd := exec.Command(self, "-binary", *binary, "-test.v", "-test.run=Python|TypeScript|OnceUnderLeaderKills/(python|typescript)")
+	cmd.Dir = t.TempDir() // where nothing is installed
+	if out, err := cmd.CombinedOutput(); err != nil || strings.Count(string(out), "--- SKIP") != 2 {
+		t.Errorf("got %v, want two skips:\n%s", err, out)
+	}
 }
 
 // poll calls check until it returns nil, and returns its last error if patience runs out.

@@ -16,6 +16,7 @@ const pythonClient = "../../api/client/python"
 
 var python = language{
 	name:    "python",
+	runtime: "python/.venv/bin/python",
 	needs:   "python/.venv/bin/celery",
 	install: "python3 -m venv python/.venv && python/.venv/bin/pip install -r python/requirements.txt",
 	worker:  inPython("-S", "python/worker.py"), // -S hides all packages but the standard library
@@ -31,8 +32,11 @@ func inPython(args ...string) []string {
 }
 
 func TestPython(t *testing.T) {
-	t.Parallel()
 	python.require(t)
+	t.Run("celery", testPythonCelery)
+	t.Run("powertools", testPythonPowertools)
+	t.Parallel() // only now, when no more leaders are killed
+	t.Run("tls", testPythonTLS)
 	installed := t.TempDir()
 	for name, lines := range map[string][][]string{
 		"suite": {inPython("-m", "unittest", "discover", "python")},
@@ -55,10 +59,9 @@ func TestPython(t *testing.T) {
 	}
 }
 
-// TestPythonTLS is here because Python's standard library cannot make a certificate.
-func TestPythonTLS(t *testing.T) {
+// testPythonTLS is here because Python's standard library cannot make a certificate.
+func testPythonTLS(t *testing.T) {
 	t.Parallel()
-	python.require(t)
 	server := httptest.NewTLSServer(http.RedirectHandler("http://127.0.0.1:1/?ticket=secret", http.StatusTemporaryRedirect))
 	defer server.Close()
 	ca := filepath.Join(t.TempDir(), "ca.pem")
@@ -72,9 +75,8 @@ func TestPythonTLS(t *testing.T) {
 	}
 }
 
-// TestPythonCelery kills the process that runs a task, and the leader, while a second delivery of that task waits.
-func TestPythonCelery(t *testing.T) {
-	python.require(t)
+// testPythonCelery kills the process that runs a task, and the leader, while a second delivery of that task waits.
+func testPythonCelery(t *testing.T) {
 	p := newTenant(t).start(t, inPython("python/celery_worker.py", t.TempDir())...)
 	seen := map[string][]onceEvent{"delivered": {}, "ran": {}, "SUCCESS": {}}
 	await := func(event string, count int) []onceEvent {
@@ -98,8 +100,7 @@ func TestPythonCelery(t *testing.T) {
 	}
 }
 
-// TestPythonPowertools has two processes make pairs of equal calls, at least 60 before the leader is killed and 60 after it.
-func TestPythonPowertools(t *testing.T) {
-	python.require(t)
+// testPythonPowertools has two processes make pairs of equal calls, at least 60 before the leader is killed and 60 after it.
+func testPythonPowertools(t *testing.T) {
 	runRace(t, inPython("python/lambda_worker.py"), 2, 120, 1)
 }
