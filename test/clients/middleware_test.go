@@ -81,7 +81,7 @@ func (c httpCase) run(t *testing.T, tn tenant, server string, readers map[string
 			held = send(server).hold(t)
 		case "finish":
 			held.finish(t).wantRun(t)
-		case "throw": // a framework that makes a 500 of it releases the key; in the others, the lease expires
+		case "throw": // a framework that makes a 500 of it releases the key, except with AtMostOnce; else the lease expires
 			x := send(server).hold(t)
 			close(x.proceed)
 			if err := receive(t, "the response", x.done); err == nil && x.StatusCode != 500 {
@@ -160,6 +160,17 @@ func TestMiddleware(t *testing.T) {
 		})
 		t.Run("an empty principal", func(t *testing.T) {
 			begin(t, urls[name]+"/open", httpRequest{Anonymous: true}, created).finish(t).wantServerError(t)
+		})
+		t.Run("at most once, the handler responds 503", func(t *testing.T) {
+			busy := created
+			busy.Status = 503
+			begin(t, urls[name]+"/most", httpRequest{}, busy).finish(t).wantRun(t)
+			retry := begin(t, urls[name]+"/most", httpRequest{}, created).finish(t)
+			if name == "express" { // where it may have been an exception
+				retry.wantProblem(t, 409)
+			} else {
+				retry.wantRun(t)
+			}
 		})
 		second := tn.start(t, line...)
 		pair := []string{urls[name], second.line(t)}

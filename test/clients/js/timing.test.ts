@@ -2,6 +2,7 @@
 import assert from "node:assert/strict"
 import { test, type TestContext } from "node:test"
 import { Syllecta } from "syllecta"
+import { idempotency } from "syllecta/fetch"
 
 const granted = () => Response.json({ cached: false, locked: true, token: "t", fence: 1, leaseMs: 3000 })
 const problem = (status: number, code: string, retryAfterMs?: number) => Response.json({ code, detail: code, retryAfterMs }, { status })
@@ -62,6 +63,32 @@ test("work that a lost lease cuts off stays listed as lapsed", async (t) => {
   const { client, sent, turn } = scripted(t, ({ route }) => (route.endsWith("renew") ? silence : granted()))
   await assert.rejects(turn(client.once("s", "k", ({ signal }) => new Promise((_, reject) => (signal.onabort = reject)))), { code: "lock_lost" })
   assert.ok(!sent.some(({ route }) => route.endsWith("release")))
+})
+
+for (const [name, takesMs, releases] of [["is released", 500, [500]], ["is not awaited for long", 20_000, []]] as const) {
+  test(`the lock of an aborted claim ${name}`, async (t) => {
+    const abort = new AbortController()
+    const { client, sent, turn } = scripted(t, ({ at }) => (at === 0 ? (abort.abort(), late(takesMs)) : granted()))
+    await assert.rejects(turn(client.lock("s", "k", { signal: abort.signal })), { name: "AbortError" })
+    assert.equal(Date.now(), 0)
+    await turn(late(21_000))
+    assert.deepEqual(sent.filter(({ route }) => route.endsWith("release")).map(({ at }) => at), releases)
+  })
+}
+
+test("atMostOnce keeps the lock after a timeout inside another error", async (t) => {
+  const { client, sent, turn } = scripted(t, granted)
+  const error = new TypeError("fetch failed", { cause: Object.assign(new Error(), { name: "HeadersTimeoutError" }) })
+  await assert.rejects(turn(client.once("s", "k", () => Promise.reject(error), { atMostOnce: true })), error)
+  assert.equal(sent.length, 1)
+})
+
+test("atMostOnce lets the lock lapse after a route has thrown", async (t) => {
+  const { client, sent, turn } = scripted(t, granted)
+  const route = idempotency(client, { scope: "s", principal: () => "p", atMostOnce: true }, () => Promise.reject(new Error("broken")))
+  await assert.rejects(route(new Request("https://shop", { method: "POST", headers: { "idempotency-key": "k" } })), /broken/)
+  await turn(late(3000))
+  assert.equal(sent.length, 1)
 })
 
 test("a lease that a wait has used up is renewed before the work begins", async (t) => {

@@ -3,9 +3,13 @@
 import asyncio
 import os
 import pickle
+import socket
 import threading
+import urllib.request
 from unittest import mock
 
+import httpx
+import requests
 from cluster import PATIENCE, ClusterTest, eventually
 from syllecta import AlreadyCompleted, Final, InProgress, LockLost, OutcomeUnknown, Syllecta, SyllectaError, current_lock
 from syllecta._threads import MAX_THREADS
@@ -40,6 +44,20 @@ class Once(ClusterTest):
                     with self.assertRaisesRegex(error, "declined"):
                         await self.once(at_most_once=at_most_once)(function)()
                     self.assertState(state)
+
+    def test_a_timeout_of_a_library_keeps_the_lock(self):
+        def wrapped(url, timeout):
+            try:
+                urllib.request.urlopen(url, timeout=timeout)
+            except OSError:
+                raise RuntimeError("the bank timed out")
+
+        with socket.create_server(("127.0.0.1", 0)) as silent:
+            url = f"http://127.0.0.1:{silent.getsockname()[1]}"
+            for key, get in enumerate([requests.get, httpx.get, wrapped]):
+                with self.subTest(get.__module__):
+                    self.assertRaisesRegex(Exception, "timed out", self.once(key, at_most_once=True)(lambda: get(url, timeout=0.01)))
+                    self.assertState("locked", key)
 
     def test_a_result_that_cannot_be_saved_keeps_the_lock(self):
         for key, value in enumerate([{1}, float("inf"), "\ud800", "x" * 300_000]):

@@ -2,7 +2,7 @@ import { randomHex, utf8 } from "./bytes.js"
 import { Final, hasCode, messageOf, SyllectaError } from "./errors.js"
 import { Lock } from "./lock.js"
 import { decodeResult, encodeResult, resultOf, valueOf, type Result, type SavedResult } from "./result.js"
-import { backoffMs, now, onAbort, sleep } from "./time.js"
+import { after, backoffMs, now, onAbort, sleep } from "./time.js"
 import { Transport, type ClientOptions } from "./transport.js"
 
 /** The longest wait of one request that the API allows, and the default wait of `once`. */
@@ -11,6 +11,10 @@ const maxLeaseMs = 86_400_000
 const maxFingerprintBytes = 256
 /** What the server suggests to a caller that finds a lock. */
 const defaultRetryAfterMs = 1500
+/** How long a claim goes on after its caller has left. */
+const abandonedClaimMs = 5000
+/** How deep the causes of an error are searched. They can form a circle. */
+const maxCauses = 16
 
 export interface ClaimOptions {
   /** How long the lock outlives a holder that has died: 1 s to 24 h. The default is 60 s. With 0, nobody ever takes over. */
@@ -93,7 +97,8 @@ export class Syllecta {
     const fields = { scope, key, owner: randomHex(32), lockMs, ttlSeconds, fingerprint: fingerprint || undefined }
     const deadline = now() + (options.waitMs ?? 0)
     for (let round = 0; ; round++) {
-      const claim = await this.#ask(fields, Math.max(0, Math.min(deadline - now(), maxWaitMs)), signal).catch((error) => {
+      const waitMs = Math.max(0, Math.min(deadline - now(), maxWaitMs))
+      const claim = await abandonable((signal) => this.#ask(fields, waitMs, signal), signal).catch((error) => {
         if (atMostOnce && hasCode(error, "fingerprint_mismatch")) return this.#inspect(scope, key, options, error)
         throw error
       })
@@ -162,6 +167,24 @@ export class Syllecta {
   }
 }
 
+/** abandonable rejects as soon as signal is aborted. The claim goes on for a while, because only its response can release its lock. */
+function abandonable(ask: (signal?: AbortSignal) => Promise<Claim>, signal?: AbortSignal): Promise<Claim> {
+  if (!signal || signal.aborted) return ask(signal)
+  return new Promise((resolve, reject) => {
+    const request = new AbortController()
+    const stopListening = onAbort(signal, (reason) => {
+      after(abandonedClaimMs, () => request.abort(reason), { background: true })
+      reject(reason)
+    })
+    ask(request.signal).then((claim) => (signal.aborted ? claim.lock?.release() : resolve(claim))).catch(reject).finally(stopListening)
+  })
+}
+
+/** interrupts reports whether an error, or one of its causes, has ended a wait. */
+function interrupts(error: unknown, depth = 0): boolean {
+  return error instanceof Error && depth < maxCauses && (/^AbortError$|Timeout/.test(error.name) || interrupts(error.cause, depth + 1))
+}
+
 /** run calls work, and ends the lock if work throws. */
 async function run<T>(lock: Lock, work: Work<T>, options: ClaimOptions): Promise<T> {
   const abort = new AbortController()
@@ -180,7 +203,7 @@ async function run<T>(lock: Lock, work: Work<T>, options: ClaimOptions): Promise
     }
     const lost = lock.signal.aborted
     // Interrupted work may have had its effect.
-    const interrupted = abort.signal.aborted || (error instanceof Error && ["AbortError", "TimeoutError"].includes(error.name))
+    const interrupted = abort.signal.aborted || interrupts(error)
     if (lost || (options.atMostOnce && interrupted)) lock.stopRenewing()
     else await lock.release().catch(() => {}) // the lease ends the lock then, and the caller needs its own error
     throw lost ? new SyllectaError("lock_lost", "the lock was lost before the work was done", { cause: error }) : error

@@ -18,6 +18,7 @@ export function idempotency(syllecta: Syllecta, options: IdempotencyOptions<Requ
       await recorder.release() // the client has left, and its retry will do the work
       return false
     }
+    recorder.threw = true // Express shows no exception to earlier middleware, so each 5xx may be one
     record(res, recorder, fieldsOf(res.getHeaders()))
     return true
   }

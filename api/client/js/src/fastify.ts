@@ -2,7 +2,7 @@ import { Readable } from "node:stream"
 import type { FastifyPluginAsync, FastifyRequest, RequestPayload } from "fastify"
 import { readAtLeast } from "./bytes.js"
 import type { Syllecta } from "./client.js"
-import { fieldsOf, fingerprintBytes, Gate, isProtected, type IdempotencyOptions } from "./middleware.js"
+import { fieldsOf, fingerprintBytes, Gate, isProtected, type IdempotencyOptions, type Recorder } from "./middleware.js"
 import { incomingOf, record, send, setHeaders } from "./node.js"
 
 export type { IdempotencyOptions }
@@ -14,6 +14,7 @@ export type { IdempotencyOptions }
 export function idempotency(syllecta: Syllecta, options: IdempotencyOptions<FastifyRequest>): FastifyPluginAsync {
   const gate = new Gate(syllecta, options)
   const bodies = new WeakMap<FastifyRequest, Uint8Array>()
+  const recorders = new WeakMap<FastifyRequest, Recorder>()
 
   const plugin: FastifyPluginAsync = async (app) => {
     app.addHook("preParsing", async (request, reply, payload) => {
@@ -35,7 +36,15 @@ export function idempotency(syllecta: Syllecta, options: IdempotencyOptions<Fast
       } else if (recorder && reply.raw.destroyed) {
         reply.hijack()
         await recorder.release() // the client has left, and its retry will do the work
-      } else if (recorder) record(reply.raw, recorder, fieldsOf(reply.getHeaders()))
+      } else if (recorder) {
+        recorders.set(request, recorder)
+        record(reply.raw, recorder, fieldsOf(reply.getHeaders()))
+      }
+    })
+
+    app.addHook("onError", async (request) => {
+      const recorder = recorders.get(request)
+      if (recorder) recorder.threw = true
     })
   }
   // Without this mark, Fastify would keep the hooks in a context of their own, which has no routes.

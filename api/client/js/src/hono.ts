@@ -21,6 +21,7 @@ export function idempotency<E extends Env = any>(syllecta: Syllecta, options: Id
     const earlier = Object.fromEntries(c.newResponse(null).headers)
     c.res = await record(async () => {
       await next()
+      recorder.threw = c.error !== undefined
       if (!c.finalized) throw new TypeError("the handler has returned no response") // c.res would make up an empty 200
       return c.res
     }, recorder, earlier)

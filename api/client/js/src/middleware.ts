@@ -75,7 +75,7 @@ export class Gate<Req> {
 
   /** enter returns a response to send, or a recorder for the handler's. With neither, the handler runs unprotected. */
   async enter(request: Req, incoming: Incoming): Promise<{ response?: Outgoing; recorder?: Recorder }> {
-    const { scope, required, leaseMs, waitMs, ttlSeconds, atMostOnce, keepServerErrors = false } = this.#options
+    const { scope, required, leaseMs, waitMs, ttlSeconds, atMostOnce } = this.#options
     const header = incoming.header("idempotency-key")
     if (!isProtected(incoming.method) || (header === undefined && !required)) return {}
     if (header === undefined) return this.#problem(400, "Idempotency-Key is missing", "Send the header Idempotency-Key, with a UUID for example.")
@@ -91,7 +91,7 @@ export class Gate<Req> {
     const fingerprint = await (custom ? sha256(utf8(await custom(request))) : fingerprintOf(incoming))
     try {
       const claim = await this.#syllecta.claim(scope, recordKey, { leaseMs, waitMs, ttlSeconds, atMostOnce, fingerprint })
-      if (claim.lock) return { recorder: new Recorder(claim.lock.keepRenewing(), keepServerErrors, this.#report) }
+      if (claim.lock) return { recorder: new Recorder(claim.lock.keepRenewing(), this.#options, this.#report) }
       if (claim.record) return { response: replay(claim.record) }
       return this.#problem(409, "A request is outstanding for this Idempotency-Key", "The first request is still running.", claim.retryAfterMs)
     } catch (error) {
@@ -129,10 +129,14 @@ export class Gate<Req> {
   }
 }
 
+type FailureOptions = Pick<IdempotencyOptions<unknown>, "keepServerErrors" | "atMostOnce">
+
 /** Recorder collects the response of a handler that holds the lock. Its promises never reject: the response is sent in any case. */
 export class Recorder {
+  /** Says that the response may be what the framework has made of an exception. */
+  threw = false
   readonly #lock: Lock
-  readonly #keepServerErrors: boolean
+  readonly #options: FailureOptions
   readonly #report: (error: unknown) => void
   #status = 500
   #headers: Fields = {}
@@ -141,9 +145,9 @@ export class Recorder {
   #finished?: Promise<void>
   #cancelLapse?: () => void
 
-  constructor(lock: Lock, keepServerErrors: boolean, report: (error: unknown) => void) {
+  constructor(lock: Lock, options: FailureOptions, report: (error: unknown) => void) {
     this.#lock = lock
-    this.#keepServerErrors = keepServerErrors
+    this.#options = options
     this.#report = report
   }
 
@@ -172,7 +176,10 @@ export class Recorder {
   /** finish saves the response, or releases the key if a retry could succeed. Without a head, the handler has failed. */
   finish(): Promise<void> {
     this.#cancelLapse?.()
-    if ([408, 425, 429].includes(this.#status) || (this.#status >= 500 && !this.#keepServerErrors)) return this.release()
+    const failed = this.#status >= 500 && !this.#options.keepServerErrors
+    // The handler may have had its effect, so the lock lapses as if the process had died.
+    if (failed && this.threw && this.#options.atMostOnce) return (this.#finished ??= Promise.resolve(this.#lock.stopRenewing()))
+    if (failed || [408, 425, 429].includes(this.#status)) return this.release()
     return (this.#finished ??= this.#save().catch(this.#report))
   }
 

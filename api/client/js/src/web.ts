@@ -30,6 +30,7 @@ export async function record(handler: () => Promise<Response>, recorder: Recorde
     init = { status: response.status, statusText: response.statusText, headers: new Headers(response.headers) }
     reader = response.body?.getReader()
   } catch (error) {
+    recorder.threw = true
     await recorder.finish() // as the 500 that the framework will make of it
     throw error
   }

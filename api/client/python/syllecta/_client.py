@@ -20,6 +20,8 @@ from ._transport import Transport
 
 F = TypeVar("F", bound=Callable[..., Any])
 
+MAX_CAUSES = 16  # of an exception: they can form a circle
+
 
 class Syllecta:
     """A client of one cluster. Threads, event loops and forked processes can share it.
@@ -195,8 +197,15 @@ def _fail(lock: Lock, error: Exception, at_most_once: bool) -> None:
             raise
         except (SyllectaError, ValueError) as cause:
             raise OutcomeUnknown(f"the function failed, but its failure cannot be saved: {cause}") from error
-    elif not (lock.lost.is_set() or at_most_once and isinstance(error, TimeoutError)):  # interrupted work stays listed as lapsed
+    elif not (lock.lost.is_set() or at_most_once and _timed_out(error)):  # interrupted work stays listed as lapsed
         lock._release_or_warn()
+
+
+def _timed_out(error: BaseException | None, depth: int = 0) -> bool:
+    """Goes by the names of classes, because the timeouts of requests, httpx and others are no TimeoutError. SDKs wrap them, too."""
+    if error is None or depth == MAX_CAUSES:
+        return False
+    return any("Timeout" in kind.__name__ for kind in type(error).__mro__) or _timed_out(error.__cause__ or error.__context__, depth + 1)
 
 
 def _save(lock: Lock, value: object) -> Any:

@@ -5,7 +5,9 @@ import hashlib
 import inspect
 import math
 import re
+import sys
 from collections.abc import Awaitable, Callable, MutableMapping
+from contextvars import ContextVar
 from http import HTTPStatus
 from typing import Any, Unpack
 from urllib.parse import quote
@@ -30,6 +32,7 @@ FINGERPRINT_BYTES = 1 << 20
 DJANGO_PART_BYTES = 64 << 10  # Django sends a finished body in parts of this size, and need not name its length
 
 _QUOTED_KEY = re.compile(rb'"((?:[^"\\]|\\["\\])*)"')
+_at_most_once: ContextVar["_Recorder | None"] = ContextVar("syllecta.at_most_once", default=None)  # of the running request
 
 
 class IdempotencyMiddleware:
@@ -66,6 +69,8 @@ class IdempotencyMiddleware:
         self._client, self._scope, self._principal, self._options = client, scope, principal, options
         self._required, self._wait, self._keep_server_errors, self._fail_open = required, wait, keep_server_errors, fail_open
         self._fingerprint, self._docs_url = fingerprint or _describe, docs_url
+        if django := sys.modules.get("django.core.signals"):  # Django makes a 500 of an exception before it gets here
+            django.got_request_exception.connect(_note_exception)
 
     async def __call__(self, request: Request, receive: Receive, send: Send) -> None:
         if request["type"] != "http" or request["method"] not in ("POST", "PATCH"):
@@ -116,13 +121,15 @@ class IdempotencyMiddleware:
     async def _run(self, lock: Lock, request: Request, receive: Receive, send: Send) -> None:
         recorder = _Recorder(lock, receive, send, self._keep_server_errors)
         with lock._renewing(), lock._as_current():
+            previous = _at_most_once.set(recorder if self._options.get("at_most_once") else None)
             try:
                 await self.app(request, recorder.receive, recorder.send)
             except Exception:
-                # Under at_most_once, an exception without a response is like the death of the process: the lease expires.
-                if recorder.sending.is_set() or self._keep_server_errors or not self._options.get("at_most_once"):
-                    await recorder.break_off()
+                _note_exception()
+                await recorder.break_off()
                 raise
+            finally:
+                _at_most_once.reset(previous)
             await recorder.break_off()
 
     async def _problem(self, send: Send, status: int, detail: str, retry: SyllectaError | None = None) -> None:
@@ -166,6 +173,7 @@ class _Recorder:
         self._headers: dict[str, bytes] = {}
         self._body = bytearray()
         self._has_request = self._cut_off = self._ended = False
+        self.interrupted = False
         self.sending = asyncio.Event()
 
     async def receive(self) -> Message:
@@ -217,8 +225,14 @@ class _Recorder:
         invites_retry = status in (408, 425, 429) or self._cut_off and 400 <= status < 500
         if not invites_retry and (status < 500 or self._keep_server_errors):
             await in_thread(lambda: _response.save(self._lock, status, headers, body))
-        elif not self._lock.lost.is_set():  # interrupted work stays listed as lapsed
+        elif not (self.interrupted or self._lock.lost.is_set()):  # interrupted work stays listed as lapsed
             await in_thread(self._lock._release_or_warn)
+
+
+def _note_exception(**_: object) -> None:
+    """Under at_most_once, an exception is like the death of the process: the lease expires."""
+    if recorder := _at_most_once.get():
+        recorder.interrupted = True
 
 
 def _unquote(line: bytes) -> str:
