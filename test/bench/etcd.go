@@ -29,7 +29,7 @@ func (e *etcd) settings() string {
 		"to the leader, a connection for 16 workers"
 }
 
-func (e *etcd) work(o options) []task { return tasks(o, claimWork) }
+func (e *etcd) work() []string { return []string{claimWork} }
 
 func (e *etcd) prepare(ctx context.Context, dir string) (string, error) {
 	e.binary = filepath.Join(dir, "etcd")
@@ -39,7 +39,7 @@ func (e *etcd) prepare(ctx context.Context, dir string) (string, error) {
 	return versionOf(ctx, e.binary, "--version")
 }
 
-func (e *etcd) start(ctx context.Context, dir string) (system, error) {
+func (e *etcd) start(ctx context.Context, dir string) (*system, error) {
 	const nodes = 3
 	addresses, err := freeAddresses(2 * nodes)
 	if err != nil {
@@ -71,7 +71,7 @@ func (e *etcd) start(ctx context.Context, dir string) (system, error) {
 		stopAll(servers)
 		return nil, err
 	}
-	return &claimed{servers: servers, dial: running.dial}, nil
+	return &system{servers: servers, connect: claiming(running.dial)}, nil
 }
 
 type etcdCluster struct{ endpoints []string }

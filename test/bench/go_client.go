@@ -2,41 +2,55 @@ package main
 
 import (
 	"context"
+	"errors"
+	"strings"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/api/types"
 )
 
 // goClient is our cluster as a Go program uses it: all workers share one client, which batches their claims.
 type goClient struct{ *syllecta }
 
-func (goClient) name() string { return goClientName }
+func (g goClient) name() string { return goClientName + g.suffix }
 
 func (goClient) settings() string {
 	return "three nodes of Syllecta, defaults; Claim of api/client, one client for all workers, which batches by itself"
 }
 
-func (goClient) work(o options) []task { return tasks(o, claimWork) }
+func (goClient) work() []string { return []string{claimWork, replayWork} }
 
-func (g goClient) start(ctx context.Context, dir string) (system, error) {
-	running, err := g.syllecta.start(ctx, dir)
+// start starts nodes of its own: on shared ones, plain HTTP would pay for the snapshots of this client's many records.
+func (g goClient) start(ctx context.Context, dir string) (*system, error) {
+	c, err := g.startCluster(ctx, dir)
 	if err != nil {
 		return nil, err
 	}
-	ours := running.(*ourCluster)
-	return &claimed{servers: ours.servers, dial: ours.dial}, nil
+	return &system{servers: c.servers, connect: func(ctx context.Context, t task) (turn, func(), error) {
+		if t.Scenario == replayWork {
+			return claiming(c.dialReplays)(ctx, t)
+		}
+		return claiming(c.dial)(ctx, t)
+	}}, nil
 }
 
-// dial turns retries off, so that a request that fails makes the run invalid.
+// client turns retries off, so that a request that fails makes the turn invalid.
+func (c *ourCluster) client() (*client.Client, error) {
+	return client.New(client.WithServers(c.urls...), client.WithAPIKey(c.apiKey), client.WithoutRetries())
+}
+
 func (c *ourCluster) dial(_ context.Context, workers int) ([]claim, func(), error) {
-	shared, err := client.New(client.WithServers(c.urls...), client.WithAPIKey(c.apiKey), client.WithoutRetries())
+	shared, err := c.client()
 	if err != nil {
 		return nil, nil, err
 	}
 	claims := make([]claim, workers)
 	for i := range claims {
 		claims[i] = func(ctx context.Context, key string) error {
-			got, err := shared.Claim(ctx, "bench", key, client.TTL(claimTTLSeconds*time.Second))
+			got, err := shared.Claim(ctx, ourScope, key, client.TTL(claimTTLSeconds*time.Second))
 			if err == nil && got.Lock == nil {
 				return errNotGranted
 			}
@@ -44,4 +58,47 @@ func (c *ourCluster) dial(_ context.Context, workers int) ([]claim, func(), erro
 		}
 	}
 	return claims, func() {}, nil
+}
+
+// dialReplays gives each worker saved results, which it claims in place of new keys.
+func (c *ourCluster) dialReplays(ctx context.Context, workers int) ([]claim, func(), error) {
+	shared, err := c.client()
+	if err != nil {
+		return nil, nil, err
+	}
+	claims := make([]claim, workers)
+	run := newRunName()
+	group, ctx := errgroup.WithContext(ctx)
+	for i := range claims {
+		group.Go(func() (err error) {
+			claims[i], err = replaying(ctx, shared, newKeys(run, i, workers))
+			return err
+		})
+	}
+	return claims, func() {}, group.Wait()
+}
+
+// replaying saves the results of one worker.
+func replaying(ctx context.Context, shared *client.Client, keys *keys) (claim, error) {
+	result := types.Result{Body: []byte(`"` + strings.Repeat("x", bodyBytes-2) + `"`)}
+	var saved [savedKeys]string
+	for i := range saved {
+		saved[i] = keys.take()
+		lock, err := shared.Lock(ctx, ourScope, saved[i])
+		if err != nil {
+			return nil, err
+		}
+		if err := lock.Complete(ctx, result); err != nil {
+			return nil, err
+		}
+	}
+	next := 0
+	return func(ctx context.Context, _ string) error {
+		next++
+		got, err := shared.Claim(ctx, ourScope, saved[next%savedKeys])
+		if err == nil && got.Record == nil {
+			return errors.New("a saved result was not replayed")
+		}
+		return err
+	}, nil
 }

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -26,27 +25,14 @@ const (
 	requestPatience = 15 * time.Second
 )
 
-// claimed is a running peer whose load is made by this process.
-type claimed struct {
-	servers []*server
-	dial    dial
-}
-
-func (c *claimed) stop() { stopAll(c.servers) }
-
-// run measures claims of new keys.
-func (c *claimed) run(ctx context.Context, t task) (measurement, error) {
-	if t.Scenario != claimWork {
-		return measurement{}, fmt.Errorf("there is no %s here", t.Scenario)
+// claiming connects workers once, for all turns of a task.
+func claiming(d dial) connect {
+	return func(ctx context.Context, t task) (turn, func(), error) {
+		ctx, cancel := context.WithTimeout(ctx, dialPatience)
+		defer cancel()
+		claims, hangUp, err := d(ctx, t.Connections)
+		return func(ctx context.Context, m *meter) (measurement, error) { return closedLoop(ctx, claims, t, m) }, hangUp, err
 	}
-	dialling, cancel := context.WithTimeout(ctx, dialPatience)
-	defer cancel()
-	claims, hangUp, err := c.dial(dialling, t.Connections)
-	if err != nil {
-		return measurement{}, fmt.Errorf("connecting: %w", err)
-	}
-	defer hangUp()
-	return closedLoop(ctx, claims, t, newMeter(pids(c.servers)))
 }
 
 // closedLoop lets every worker claim one key after the other, without pause. Counted are the claims that are granted

@@ -30,7 +30,7 @@ func TestClosedLoopCountsTheMeasuredTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		peer := &steady{takes: 30 * time.Millisecond, keys: make(map[string]int)}
 		job := task{Connections: 3, warmUp: time.Second, duration: 3 * time.Second}
-		m, err := closedLoop(t.Context(), []claim{peer.claim, peer.claim, peer.claim}, job, newMeter(nil))
+		m, err := closedLoop(t.Context(), []claim{peer.claim, peer.claim, peer.claim}, job, &meter{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -68,7 +68,7 @@ func TestClosedLoopEndsWithTheFirstFailure(t *testing.T) {
 			<-ctx.Done()
 			return ctx.Err()
 		}
-		m, err := closedLoop(t.Context(), []claim{peer.claim, refuse, patient}, job, newMeter(nil))
+		m, err := closedLoop(t.Context(), []claim{peer.claim, refuse, patient}, job, &meter{})
 		if !errors.Is(err, errNotGranted) {
 			t.Errorf("%+v, %v; want the refusal", m, err)
 		}
@@ -89,7 +89,7 @@ func TestClosedLoopIsCutShort(t *testing.T) {
 			<-ctx.Done()
 			return context.Cause(ctx)
 		}
-		_, err := closedLoop(ctx, []claim{patient}, task{duration: time.Minute}, newMeter(nil))
+		_, err := closedLoop(ctx, []claim{patient}, task{duration: time.Minute}, &meter{})
 		if !errors.Is(err, stopped) {
 			t.Errorf("%v; want %v", err, stopped)
 		}
@@ -104,24 +104,13 @@ func TestClosedLoopDoesNotWaitForEver(t *testing.T) {
 			<-ctx.Done()
 			return ctx.Err()
 		}
-		if _, err := closedLoop(t.Context(), []claim{lost}, task{duration: time.Second}, newMeter(nil)); err == nil {
+		if _, err := closedLoop(t.Context(), []claim{lost}, task{duration: time.Second}, &meter{}); err == nil {
 			t.Error("a lost answer counted for something")
 		}
 		if took, want := time.Since(began), time.Second+requestPatience; took != want {
 			t.Errorf("it took %s, want %s", took, want)
 		}
 	})
-}
-
-func TestClaimedKnowsOnlyClaims(t *testing.T) {
-	t.Parallel()
-	c := &claimed{dial: func(context.Context, int) ([]claim, func(), error) { return nil, nil, errors.New("down") }}
-	if _, err := c.run(t.Context(), task{Scenario: replayWork}); err == nil {
-		t.Error("it ran what it does not know")
-	}
-	if _, err := c.run(t.Context(), task{Scenario: claimWork}); err == nil || !strings.Contains(err.Error(), "down") {
-		t.Errorf("%v; want why it could not connect", err)
-	}
 }
 
 func TestKeysOfWorkersDiffer(t *testing.T) {

@@ -5,19 +5,21 @@ import (
 	"os"
 	"runtime"
 	"strings"
+	"time"
 )
 
 // machine is what everything ran on.
 type machine struct {
 	CPUs     int     `json:"cpus"`
-	CPU      string  `json:"cpu"`    // the processor's name
-	Kernel   string  `json:"kernel"` // its release
-	SyncMs   float64 `json:"syncMs"` // median time to append 4 KiB and make it durable
+	CPU      string  `json:"cpu"`               // the processor's name
+	Kernel   string  `json:"kernel"`            // its release
+	SyncMs   float64 `json:"syncMs"`            // median time to append 4 KiB and make it durable
+	FlushMs  float64 `json:"flushMs,omitempty"` // what -flush asked for
 	DataDirs string  `json:"dataDirectory"`
 }
 
 // newMachine looks at this one. Data lie in dir.
-func newMachine(dir string) (machine, error) {
+func newMachine(dir string, flush time.Duration) (machine, error) {
 	sync, err := syncTime(dir)
 	if err != nil {
 		return machine{}, fmt.Errorf("probing the disk: %w", err)
@@ -32,7 +34,7 @@ func newMachine(dir string) (machine, error) {
 	}
 	return machine{
 		CPUs: runtime.NumCPU(), CPU: cpuName(string(cpus)), Kernel: strings.TrimSpace(string(kernel)),
-		SyncMs: milliseconds(sync), DataDirs: dir,
+		SyncMs: milliseconds(sync), FlushMs: milliseconds(flush), DataDirs: dir,
 	}, nil
 }
 
@@ -48,6 +50,10 @@ func cpuName(cpuinfo string) string {
 }
 
 func (m machine) String() string {
-	return fmt.Sprintf("%s of %s, Linux %s, %s ms for a 4 KiB append with fdatasync", plural(m.CPUs, "core"), m.CPU,
+	text := fmt.Sprintf("%s of %s, Linux %s, %s ms for a 4 KiB append with fdatasync", plural(m.CPUs, "core"), m.CPU,
 		m.Kernel, number(m.SyncMs))
+	if m.FlushMs > 0 {
+		text += fmt.Sprintf(" (measured under -flush %gms)", m.FlushMs)
+	}
+	return text
 }

@@ -16,6 +16,7 @@ import (
 const gcPercent = 400
 
 func main() {
+	playDiskIfAsked()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	err := run(ctx, os.Args[1:])
@@ -43,8 +44,15 @@ func run(ctx context.Context, args []string) (err error) {
 		return fmt.Errorf("-dir: %w", err)
 	}
 	defer os.RemoveAll(base)
+	if o.flush > 0 {
+		stop, err := slowDisk(o.flush)
+		if err != nil {
+			return fmt.Errorf("-flush: %w", err)
+		}
+		defer stop()
+	}
 	t := &tour{options: o, base: base, progress: os.Stderr}
-	if t.results.Machine, err = newMachine(base); err != nil {
+	if t.results.Machine, err = newMachine(base, o.flush); err != nil {
 		return err
 	}
 	if err := t.prepare(ctx, newPeers(o)); err != nil {
@@ -56,7 +64,7 @@ func run(ctx context.Context, args []string) (err error) {
 		err = errors.Join(err, t.results.save(o.json))
 	}
 	if n := t.results.failures(); n > 0 {
-		err = errors.Join(err, fmt.Errorf("%d runs failed", n))
+		err = errors.Join(err, fmt.Errorf("%d turns failed", n))
 	}
 	return err
 }

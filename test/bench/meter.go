@@ -8,24 +8,19 @@ import (
 
 // meter reads how much CPU time has been used so far, and by whom.
 type meter struct {
-	servers   []int // processes whose whole trees serve
-	generator []int // processes that make the load, without their children
-}
-
-// newMeter watches servers. The load is made by this process and those named.
-func newMeter(servers []int, generator ...int) *meter {
-	return &meter{servers: servers, generator: append(generator, os.Getpid())}
+	servers []int // processes whose whole trees serve
+	idle    []int // those of the systems that wait for their turn
 }
 
 // reading is CPU time used until a moment.
 type reading struct {
-	at                                  time.Time
-	servers, generator, kernel, machine time.Duration
+	at                                        time.Time
+	servers, idle, generator, kernel, machine time.Duration
 }
 
 // usage is CPU used over a span of time, in cores: seconds per second. The kernel's is that of its threads, most of
 // which write what the servers want written; others are all other processes.
-type usage struct{ servers, generator, kernel, others float64 }
+type usage struct{ servers, idle, generator, kernel, others float64 }
 
 func (m *meter) read() (reading, error) {
 	r := reading{at: time.Now()}
@@ -33,18 +28,9 @@ func (m *meter) read() (reading, error) {
 	if err != nil {
 		return reading{}, err
 	}
-	for _, pid := range all.trees(m.servers) {
-		r.servers += all[pid].own + all[pid].reaped
-	}
+	r.servers, r.idle, r.generator = all.used(m.servers), all.used(m.idle), all[os.Getpid()].own
 	for _, pid := range all.trees([]int{kernelThreads}) {
 		r.kernel += all[pid].own
-	}
-	for _, pid := range m.generator {
-		p, found := all[pid]
-		if !found {
-			return reading{}, errGone
-		}
-		r.generator += p.own
 	}
 	r.machine, err = readMachine()
 	return r, err
@@ -66,10 +52,10 @@ func (m *meter) readAt(ctx context.Context, then time.Time) (reading, error) {
 func (r reading) since(before reading) usage {
 	seconds := r.at.Sub(before.at).Seconds()
 	cores := func(d time.Duration) float64 { return d.Seconds() / seconds }
-	servers, generator := r.servers-before.servers, r.generator-before.generator
+	servers, idle, generator := r.servers-before.servers, r.idle-before.idle, r.generator-before.generator
 	// Threads of the kernel come and go.
 	kernel := max(0, r.kernel-before.kernel)
 	// The kernel counts processes exactly and the machine by ticks: the rest may come out a little below nothing.
-	others := max(0, r.machine-before.machine-servers-generator-kernel)
-	return usage{cores(servers), cores(generator), cores(kernel), cores(others)}
+	others := max(0, r.machine-before.machine-servers-idle-generator-kernel)
+	return usage{cores(servers), cores(idle), cores(generator), cores(kernel), cores(others)}
 }

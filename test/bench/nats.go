@@ -22,7 +22,7 @@ func (n *nats) settings() string {
 		"bucket's leader, a connection for 16 workers"
 }
 
-func (n *nats) work(o options) []task { return tasks(o, claimWork) }
+func (n *nats) work() []string { return []string{claimWork} }
 
 func (n *nats) prepare(ctx context.Context, dir string) (string, error) {
 	n.binary = filepath.Join(dir, "nats-server")
@@ -44,7 +44,7 @@ jetstream { store_dir: %q, sync_interval: always }
 cluster { name: bench, listen: %q, routes: [%s] }
 `
 
-func (n *nats) start(ctx context.Context, dir string) (system, error) {
+func (n *nats) start(ctx context.Context, dir string) (*system, error) {
 	const nodes = 3
 	addresses, err := freeAddresses(2 * nodes)
 	if err != nil {
@@ -74,7 +74,7 @@ func (n *nats) start(ctx context.Context, dir string) (system, error) {
 		stopAll(servers)
 		return nil, err
 	}
-	return &claimed{servers: servers, dial: cluster.dial}, nil
+	return &system{servers: servers, connect: claiming(cluster.dial)}, nil
 }
 
 // natsCluster is where the nodes are, by name.

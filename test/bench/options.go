@@ -12,22 +12,22 @@ import (
 	"time"
 )
 
-// Bounds of the flags. All latencies of a run are kept, so its length times the rate of the fastest peer is memory.
+// Bounds of the flags. All latencies of a turn are kept, so its length times the rate of the fastest peer is memory.
 const (
 	maxRounds      = 100
-	maxSeconds     = 120
-	maxWarmUp      = 60
+	minTurn        = 100 * time.Millisecond
+	maxTurn        = time.Minute
+	maxFlush       = 100 * time.Millisecond
 	maxConnections = 1024
-	maxQuiet       = 10_000
 )
 
 // options are what the flags say.
 type options struct {
 	rounds      int
-	duration    time.Duration // measured time of each run
+	duration    time.Duration // measured time of each turn
 	warmUp      time.Duration // the same load before it, which does not count
-	connections []int         // of each run, in the order in which they are measured
-	quiet       int           // percent of a core that others may use during a run; more repeats it; 0 for any
+	connections []int         // in the order in which they are measured
+	flush       time.Duration // of the simulated disk; 0 for the real one
 	work        []string      // scenarios; peers know claim only
 	only        []string      // names of the peers to measure; empty for all
 	dir         string        // where the temporary directory is made
@@ -39,48 +39,42 @@ type options struct {
 // parseOptions reads the command line. Its errors name the flag.
 func parseOptions(args []string, output io.Writer) (options, error) {
 	var o options
-	var seconds, warmUp int
 	var connections, work, only string
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
 	flags.SetOutput(output)
-	flags.IntVar(&o.rounds, "rounds", 3, "`number` of times everything is measured")
-	flags.IntVar(&seconds, "seconds", 8, "measured `seconds` of each run")
-	flags.IntVar(&warmUp, "warm-up", 2, "`seconds` of load before each run")
+	flags.IntVar(&o.rounds, "rounds", 10, "`number` of times everything is measured")
+	flags.DurationVar(&o.duration, "turn", time.Second, "measured `time` of each turn")
+	flags.DurationVar(&o.warmUp, "warm-up", 250*time.Millisecond, "`time` of load before that, in each turn")
 	flags.StringVar(&connections, "connections", "64,256,1", "`numbers` of concurrent claims")
-	flags.IntVar(&o.quiet, "quiet", 0,
-		"repeat a run during which others used more than this `percent` of a core; 0 takes it as it is")
+	flags.DurationVar(&o.flush, "flush", 0, "`time` that each fsync and fdatasync takes (default: the disk as it is)")
 	flags.StringVar(&work, "work", strings.Join(scenarios, ","), "`scenarios` to run; all but claim are ours alone")
 	flags.StringVar(&only, "only", "", "`names` of the peers to measure, of "+strings.Join(peerNames, ",")+" (default all)")
 	flags.StringVar(&o.dir, "dir", os.TempDir(), "`directory`, on a real disk, for everybody's data")
 	flags.StringVar(&o.syllecta, "syllecta", "", "`path` of our binary (default: build it)")
 	flags.StringVar(&o.baseline, "baseline", "", "`path` of another binary of ours to measure beside it")
-	flags.StringVar(&o.json, "json", "", "`file` for the results of every run")
+	flags.StringVar(&o.json, "json", "", "`file` for the results of every turn")
 	if err := flags.Parse(args); err != nil {
 		return options{}, err
 	}
 	if flags.NArg() > 0 {
 		return options{}, fmt.Errorf("unknown argument %q", flags.Arg(0))
 	}
-	o.duration, o.warmUp = time.Duration(seconds)*time.Second, time.Duration(warmUp)*time.Second
 	var err error
 	o.connections, err = parseNumbers(connections)
-	if o.baseline == "" && slices.Contains(strings.Split(only, ","), baselineName) {
-		err = errors.Join(err, errors.New("-only: there is no "+baselineName+" without -baseline"))
-	}
 	return o, errors.Join(
 		inRange("-rounds", o.rounds, 1, maxRounds),
-		inRange("-seconds", seconds, 1, maxSeconds),
-		inRange("-warm-up", warmUp, 0, maxWarmUp),
-		inRange("-quiet", o.quiet, 0, maxQuiet),
+		inRange("-turn", o.duration, minTurn, maxTurn),
+		inRange("-warm-up", o.warmUp, 0, maxTurn),
+		inRange("-flush", o.flush, 0, maxFlush),
 		err,
 		chosen("-work", work, scenarios, &o.work),
 		chosen("-only", only, peerNames, &o.only),
 	)
 }
 
-func inRange(name string, n, low, high int) error {
+func inRange[T int | time.Duration](name string, n, low, high T) error {
 	if n < low || n > high {
-		return fmt.Errorf("%s: %d is not between %d and %d", name, n, low, high)
+		return fmt.Errorf("%s: %v is not between %v and %v", name, n, low, high)
 	}
 	return nil
 }
@@ -123,7 +117,13 @@ func chosen(name, list string, known []string, into *[]string) error {
 }
 
 // wants reports whether a peer is to be measured.
-func (o options) wants(name string) bool { return len(o.only) == 0 || slices.Contains(o.only, name) }
+func (o options) wants(name string) bool {
+	name, isBaseline := strings.CutSuffix(name, baselineSuffix)
+	if isBaseline && o.baseline == "" {
+		return false
+	}
+	return len(o.only) == 0 || slices.Contains(o.only, name)
+}
 
 // mostConnections is the largest of the numbers.
 func (o options) mostConnections() int { return slices.Max(o.connections) }

@@ -14,17 +14,17 @@ func TestOptions(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if o.rounds != 3 || o.duration != 8*time.Second || o.warmUp != 2*time.Second ||
+	if o.rounds != 10 || o.duration != time.Second || o.warmUp != 250*time.Millisecond || o.flush != 0 ||
 		!reflect.DeepEqual(o.connections, []int{64, 256, 1}) || !reflect.DeepEqual(o.work, scenarios) || !o.wants("etcd") {
 		t.Errorf("defaults: %+v", o)
 	}
 	o, err = parseOptions(strings.Fields(
-		"-rounds 1 -seconds 4 -warm-up 0 -quiet 25 -connections 1,32 -work claim,batch -only syllecta,nats -dir /d -json f"), io.Discard)
+		"-rounds 1 -turn 4s -warm-up 0 -flush 1ms -connections 1,32 -work claim,batch -only syllecta,nats -dir /d -json f"), io.Discard)
 	if err != nil {
 		t.Fatal(err)
 	}
 	want := options{
-		rounds: 1, duration: 4 * time.Second, quiet: 25, connections: []int{1, 32}, work: []string{claimWork, batchWork},
+		rounds: 1, duration: 4 * time.Second, flush: time.Millisecond, connections: []int{1, 32}, work: []string{claimWork, batchWork},
 		only: []string{ourName, "nats"}, dir: "/d", json: "f",
 	}
 	if !reflect.DeepEqual(o, want) {
@@ -40,10 +40,10 @@ func TestOptionsRefused(t *testing.T) {
 	for args, word := range map[string]string{
 		"-rounds 0":            "-rounds",
 		"-rounds 101":          "-rounds",
-		"-seconds 0":           "-seconds",
-		"-seconds 121":         "-seconds",
-		"-warm-up -1":          "-warm-up",
-		"-quiet -1":            "-quiet",
+		"-turn 0":              "-turn",
+		"-turn 61s":            "-turn",
+		"-warm-up -1s":         "-warm-up",
+		"-flush 1s":            "-flush",
 		"-connections 0":       "-connections",
 		"-connections 64,":     "-connections",
 		"-connections 64,1025": "-connections",
@@ -51,7 +51,6 @@ func TestOptionsRefused(t *testing.T) {
 		"-work steal":          "-work",
 		"-work claim,claim":    "-work",
 		"-only mysql":          "-only",
-		"-only baseline":       "-baseline",
 		"more":                 "more",
 		"-unheard-of":          "unheard-of",
 	} {
@@ -65,10 +64,10 @@ func TestPeersAreThoseThatAreWanted(t *testing.T) {
 	t.Parallel()
 	for args, want := range map[string]string{
 		"":                                    "syllecta go-client etcd nats postgres redis redis-wait",
-		"-baseline b":                         "syllecta go-client baseline etcd nats postgres redis redis-wait",
+		"-baseline b":                         "syllecta syllecta-baseline go-client go-client-baseline etcd nats postgres redis redis-wait",
 		"-only redis-wait,etcd":               "etcd redis-wait",
-		"-baseline b -only baseline":          "baseline",
-		"-baseline b -only syllecta,etcd":     "syllecta etcd",
+		"-work replay":                        "syllecta go-client",
+		"-baseline b -only syllecta,etcd":     "syllecta syllecta-baseline etcd",
 		"-syllecta s -only syllecta,postgres": "syllecta postgres",
 	} {
 		o, err := parseOptions(strings.Fields(args), io.Discard)
@@ -78,8 +77,8 @@ func TestPeersAreThoseThatAreWanted(t *testing.T) {
 		var names []string
 		for _, p := range newPeers(o) {
 			names = append(names, p.name())
-			if p.settings() == "" || len(p.work(o)) == 0 {
-				t.Errorf("%s has settings %q and work %v", p.name(), p.settings(), p.work(o))
+			if p.settings() == "" || len(p.work()) == 0 {
+				t.Errorf("%s has settings %q and work %v", p.name(), p.settings(), p.work())
 			}
 		}
 		if got := strings.Join(names, " "); got != want {
@@ -90,15 +89,12 @@ func TestPeersAreThoseThatAreWanted(t *testing.T) {
 
 func TestBatchesFitTheQueue(t *testing.T) {
 	t.Parallel()
-	o := options{connections: []int{64, 256, 1}, duration: time.Second}
+	o := options{connections: []int{64, 256, 1}, work: []string{batchWork, claimWork}}
 	var numbers []int
-	for _, task := range tasks(o, batchWork) {
+	for _, task := range tasks(o) {
 		numbers = append(numbers, task.Connections)
 	}
-	if !reflect.DeepEqual(numbers, []int{64, 1}) {
-		t.Errorf("batches on %v connections", numbers)
-	}
-	if len(tasks(o, claimWork)) != 3 {
-		t.Errorf("claims: %v", tasks(o, claimWork))
+	if !reflect.DeepEqual(numbers, []int{64, 1, 64, 256, 1}) {
+		t.Errorf("batches, then claims on %v connections", numbers)
 	}
 }

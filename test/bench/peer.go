@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"slices"
 	"time"
 )
 
@@ -15,20 +16,24 @@ type peer interface {
 	// lacks them.
 	prepare(ctx context.Context, dir string) (version string, err error)
 	// start brings the peer up, with its data in dir, which exists and is empty, and returns once it can serve.
-	start(ctx context.Context, dir string) (system, error)
-	// work lists what can be measured of the peer, in order.
-	work(o options) []task
+	start(ctx context.Context, dir string) (*system, error)
+	// work lists the scenarios that the peer knows.
+	work() []string
 }
 
 // system is a peer that runs.
-type system interface {
-	// run puts a task's load on the system and returns what was measured. Any request that fails fails the run.
-	run(ctx context.Context, t task) (measurement, error)
-	// stop ends all processes of the system, and returns when they are gone.
-	stop()
+type system struct {
+	servers []*server
+	connect connect
 }
 
-// task is one run to measure.
+// connect prepares the workers of a task. hangUp closes their connections.
+type connect func(ctx context.Context, t task) (run turn, hangUp func(), err error)
+
+// turn warms a system up and measures it once. Any request that fails fails the turn.
+type turn func(ctx context.Context, m *meter) (measurement, error)
+
+// task is a load under which the systems are compared.
 type task struct {
 	Scenario    string
 	Connections int
@@ -50,40 +55,44 @@ var scenarios = []string{claimWork, replayWork, completeWork, batchWork}
 // would measure refusals.
 const maxBatchConnections = 64
 
-// tasks combines a scenario with the numbers of connections.
-func tasks(o options, scenario string) []task {
+// Each worker of replay adds savedKeys results of bodyBytes. They are few, because over HTTP each turn saves its own.
+const (
+	savedKeys = 16
+	bodyBytes = 200
+)
+
+// tasks combines the scenarios with the numbers of connections.
+func tasks(o options) []task {
 	var all []task
-	for _, n := range o.connections {
-		if scenario == batchWork && n > maxBatchConnections {
-			continue
+	for _, scenario := range o.work {
+		for _, n := range o.connections {
+			if scenario != batchWork || n <= maxBatchConnections {
+				all = append(all, task{Scenario: scenario, Connections: n, warmUp: o.warmUp, duration: o.duration})
+			}
 		}
-		all = append(all, task{Scenario: scenario, Connections: n, warmUp: o.warmUp, duration: o.duration})
 	}
 	return all
 }
 
-// peerNames are the names of all peers, in the order of the table. The baseline is there only if its binary is named.
-var peerNames = []string{ourName, goClientName, baselineName, "etcd", "nats", "postgres", "redis", "redis-wait"}
+// peerNames are the words of -only.
+var peerNames = []string{ourName, goClientName, "etcd", "nats", "postgres", "redis", "redis-wait"}
 
 const (
-	ourName      = "syllecta"  // what the others are compared with
-	goClientName = "go-client" // the same nodes, called through api/client
-	baselineName = "baseline"  // another binary of ours
+	ourName      = "syllecta"  // our nodes, called over plain HTTP
+	goClientName = "go-client" // our nodes, called through api/client
+	// baselineSuffix follows these names for the binary of -baseline.
+	baselineSuffix = "-baseline"
 )
 
-// newPeers returns the peers to measure.
+// newPeers returns the peers to measure. A baseline stands next to its new build, so that their turns are close in time.
 func newPeers(o options) []peer {
-	ours := &syllecta{label: ourName, given: o.syllecta != "", binary: o.syllecta}
-	all := []peer{ours, goClient{ours}}
-	if o.baseline != "" {
-		all = append(all, &syllecta{label: baselineName, given: true, binary: o.baseline, generator: ours})
-	}
-	all = append(all, &etcd{}, &nats{}, &postgres{maxConnections: o.mostConnections()}, &redis{}, &redis{replicas: 2})
-	var wanted []peer
-	for _, p := range all {
-		if o.wants(p.name()) {
-			wanted = append(wanted, p)
-		}
-	}
-	return wanted
+	ours := &syllecta{given: o.syllecta != "", binary: o.syllecta}
+	before := &syllecta{suffix: baselineSuffix, given: true, binary: o.baseline}
+	return slices.DeleteFunc([]peer{
+		ours, before, goClient{ours}, goClient{before},
+		&etcd{}, &nats{}, &postgres{maxConnections: o.mostConnections()}, &redis{}, &redis{replicas: 2},
+	}, func(p peer) bool {
+		hasWork := slices.ContainsFunc(tasks(o), func(t task) bool { return slices.Contains(p.work(), t.Scenario) })
+		return !hasWork || !o.wants(p.name())
+	})
 }

@@ -31,7 +31,7 @@ func (p *postgres) settings() string {
 		"NOTHING by pgx, a connection for each worker"
 }
 
-func (p *postgres) work(o options) []task { return tasks(o, claimWork) }
+func (p *postgres) work() []string { return []string{claimWork} }
 
 // debianPostgres is where Debian installs each version's programs.
 const debianPostgres = "/usr/lib/postgresql/*/bin"
@@ -89,7 +89,7 @@ const (
 // spareConnections are those that the server keeps for its superuser, and ours for looking.
 const spareConnections = 8
 
-func (p *postgres) start(ctx context.Context, dir string) (system, error) {
+func (p *postgres) start(ctx context.Context, dir string) (*system, error) {
 	addresses, err := freeAddresses(1)
 	if err != nil {
 		return nil, err
@@ -116,7 +116,7 @@ func (p *postgres) start(ctx context.Context, dir string) (system, error) {
 		stopAll(servers)
 		return nil, err
 	}
-	return &claimed{servers: servers, dial: target.dial}, nil
+	return &system{servers: servers, connect: claiming(target.dial)}, nil
 }
 
 // initialise makes an empty database.

@@ -18,9 +18,6 @@ const clockTick = 10 * time.Millisecond
 // kernelThreads is the process whose children are the kernel's threads.
 const kernelThreads = 2
 
-// errGone says that a process is not there any more.
-var errGone = errors.New("a process is gone")
-
 // processStat is what /proc/PID/stat says of a process.
 type processStat struct {
 	pid, parent int
@@ -103,6 +100,14 @@ func (all processes) trees(roots []int) []int {
 		}
 	}
 	return found
+}
+
+// used returns the CPU time of the roots and all their descendants.
+func (all processes) used(roots []int) (sum time.Duration) {
+	for _, pid := range all.trees(roots) {
+		sum += all[pid].own + all[pid].reaped
+	}
+	return sum
 }
 
 // readMachine returns the CPU time used by everything on the machine since it was started.

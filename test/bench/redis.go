@@ -33,7 +33,7 @@ func (r *redis) settings() string {
 	return "one node, no replica, `appendfsync always`; SET NX EX by go-redis, a connection for each worker"
 }
 
-func (r *redis) work(o options) []task { return tasks(o, claimWork) }
+func (r *redis) work() []string { return []string{claimWork} }
 
 func (r *redis) prepare(ctx context.Context, _ string) (version string, err error) {
 	if r.binary, err = findProgram("redis-server"); err != nil {
@@ -42,7 +42,7 @@ func (r *redis) prepare(ctx context.Context, _ string) (version string, err erro
 	return versionOf(ctx, r.binary, "--version")
 }
 
-func (r *redis) start(ctx context.Context, dir string) (system, error) {
+func (r *redis) start(ctx context.Context, dir string) (*system, error) {
 	addresses, err := freeAddresses(1 + r.replicas)
 	if err != nil {
 		return nil, err
@@ -70,7 +70,7 @@ func (r *redis) start(ctx context.Context, dir string) (system, error) {
 		stopAll(servers)
 		return nil, err
 	}
-	return &claimed{servers: servers, dial: target.dial}, nil
+	return &system{servers: servers, connect: claiming(target.dial)}, nil
 }
 
 // redisTarget is a running primary.

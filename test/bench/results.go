@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"slices"
 	"time"
 )
 
@@ -22,7 +23,7 @@ type peerResult struct {
 	Skipped  string `json:"skipped,omitempty"` // what the machine lacks
 }
 
-// runResult is one run. Its measurement is empty if there is an error.
+// runResult is one turn. Its measurement is empty if there is an error.
 type runResult struct {
 	Round       int       `json:"round"`
 	Peer        string    `json:"peer"`
@@ -46,7 +47,7 @@ func (r *results) save(path string) error {
 	return nil
 }
 
-// failures counts the runs with an error.
+// failures counts the turns with an error.
 func (r *results) failures() (count int) {
 	for _, run := range r.Runs {
 		if run.Error != "" {
@@ -56,35 +57,34 @@ func (r *results) failures() (count int) {
 	return count
 }
 
-// cell is the runs of one task of one peer, over all rounds.
-type cell struct {
-	peer        string
-	scenario    string
-	connections int
-	good        []measurement
-	errors      []string
+func (r runResult) task() task { return task{Scenario: r.Scenario, Connections: r.Connections} }
+
+// tasks returns the tasks that were measured, in that order.
+func (r *results) tasks() []task {
+	var all []task
+	for _, run := range r.Runs {
+		if !slices.Contains(all, run.task()) {
+			all = append(all, run.task())
+		}
+	}
+	return all
 }
 
-// cells gathers the runs, in the order in which each cell came up first.
-func (r *results) cells() []*cell {
-	type key struct {
-		peer, scenario string
-		connections    int
-	}
-	known := make(map[key]*cell)
-	var all []*cell
+// series is the good turns of one peer under one task, by round.
+type series map[int]measurement
+
+// series returns an entry for each peer that took part in a task. It is empty if all turns failed.
+func (r *results) series(t task) map[string]series {
+	all := make(map[string]series)
 	for _, run := range r.Runs {
-		k := key{run.Peer, run.Scenario, run.Connections}
-		c := known[k]
-		if c == nil {
-			c = &cell{peer: k.peer, scenario: k.scenario, connections: k.connections}
-			known[k] = c
-			all = append(all, c)
+		if run.task() != t {
+			continue
 		}
-		if run.Error != "" {
-			c.errors = append(c.errors, run.Error)
-		} else {
-			c.good = append(c.good, run.measurement)
+		if all[run.Peer] == nil {
+			all[run.Peer] = series{}
+		}
+		if run.Error == "" {
+			all[run.Peer][run.Round] = run.measurement
 		}
 	}
 	return all
@@ -99,15 +99,31 @@ func p99(m measurement) float64          { return m.P99Ms }
 func serverCPU(m measurement) float64    { return m.ServerCPUMicros }
 func generatorCPU(m measurement) float64 { return m.GeneratorCPUMicros }
 func others(m measurement) float64       { return m.OthersPercent }
+func idle(m measurement) float64         { return m.IdlePercent }
+func between(m measurement) float64      { return m.BetweenMs }
 
-// over returns a figure over the rounds; false if no round was good.
-func (c *cell) over(f figure) (spread, bool) {
-	if c == nil || len(c.good) == 0 {
-		return spread{}, false
+func (s series) values(f figure) (all []float64) {
+	for _, m := range s {
+		all = append(all, f(m))
 	}
-	values := make([]float64, len(c.good))
-	for i, m := range c.good {
-		values[i] = f(m)
+	return all
+}
+
+// mean counts the rare slow turns, such as those with a snapshot, which a median hides.
+func (s series) mean(f figure) float64 {
+	sum := 0.0
+	for _, m := range s {
+		sum += f(m)
 	}
-	return newSpread(values), true
+	return sum / float64(len(s))
+}
+
+// ratios divides turns of the same round, because they met the machine at about the same speed.
+func (s series) ratios(under series, f figure) (all []float64) {
+	for round, m := range s {
+		if divisor := f(under[round]); divisor > 0 {
+			all = append(all, f(m)/divisor)
+		}
+	}
+	return all
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// measurement is what one run came to. CPU counts per operation, in microseconds.
+// measurement is what one turn came to. CPU counts per operation, in microseconds.
 type measurement struct {
 	Operations          int64   `json:"operations"` // all of them granted or answered as they must be
 	OperationsPerSecond float64 `json:"operationsPerSecond"`
@@ -17,6 +17,8 @@ type measurement struct {
 	GeneratorCPUMicros  float64 `json:"generatorCpuMicrosPerOperation"`
 	KernelPercent       float64 `json:"kernelPercentOfCore"` // what the kernel's own threads used meanwhile
 	OthersPercent       float64 `json:"othersPercentOfCore"` // what all other processes used meanwhile
+	IdlePercent         float64 `json:"idlePercentOfCore"`   // what the idle systems used meanwhile
+	BetweenMs           float64 `json:"betweenTurnsCpuMs"`   // CPU time that this system used since its previous turn
 }
 
 // newMeasurement sums up the latencies of all workers.
@@ -40,6 +42,7 @@ func newMeasurement(latencies [][]time.Duration, elapsed time.Duration, used usa
 func (m *measurement) charge(used usage) {
 	m.ServerCPUMicros = used.servers * 1e6 / m.OperationsPerSecond
 	m.GeneratorCPUMicros = used.generator * 1e6 / m.OperationsPerSecond
+	m.IdlePercent = used.idle * 100
 	m.KernelPercent = used.kernel * 100
 	m.OthersPercent = used.others * 100
 }

@@ -18,33 +18,21 @@ const repository = "../.."
 
 // syllecta is three nodes of our own binary with their default settings.
 type syllecta struct {
-	label     string
-	given     bool      // there is a binary already
-	binary    string    // empty until built
-	generator *syllecta // whose `bench` makes the load; nil is its own
+	suffix string // of its name
+	given  bool   // there is a binary already
+	binary string // empty until built
 }
 
-func (s *syllecta) name() string { return s.label }
+func (s *syllecta) name() string { return ourName + s.suffix }
 
 func (s *syllecta) settings() string {
-	return "three nodes, defaults: authentication, limits and metrics on; by `syllecta bench` over HTTP, a connection " +
-		"for each worker"
+	return "three nodes, defaults: authentication, limits and metrics on; by the code of `syllecta bench` over HTTP, " +
+		"a connection for each worker"
 }
 
-func (s *syllecta) work(o options) []task {
-	var all []task
-	for _, scenario := range o.work {
-		all = append(all, tasks(o, scenario)...)
-	}
-	return all
-}
+func (s *syllecta) work() []string { return scenarios }
 
 func (s *syllecta) prepare(ctx context.Context, dir string) (string, error) {
-	if s.generator != nil {
-		if err := s.generator.build(ctx, dir); err != nil {
-			return "", err
-		}
-	}
 	if err := s.build(ctx, dir); err != nil {
 		return "", err
 	}
@@ -72,18 +60,18 @@ func (s *syllecta) build(ctx context.Context, dir string) (err error) {
 	return nil
 }
 
-// generatorBinary is the one whose `bench` makes the load.
-func (s *syllecta) generatorBinary() string {
-	if s.generator != nil {
-		return s.generator.binary
-	}
-	return s.binary
-}
-
 // ourAdminToken opens the admin API of the nodes for as long as they run.
 const ourAdminToken = "bench-admin-token-0123456789"
 
-func (s *syllecta) start(ctx context.Context, dir string) (system, error) {
+func (s *syllecta) start(ctx context.Context, dir string) (*system, error) {
+	c, err := s.startCluster(ctx, dir)
+	if err != nil {
+		return nil, err
+	}
+	return &system{servers: c.servers, connect: c.overHTTP}, nil
+}
+
+func (s *syllecta) startCluster(ctx context.Context, dir string) (*ourCluster, error) {
 	const nodes = 3
 	addresses, err := freeAddresses(3 * nodes)
 	if err != nil {
@@ -113,7 +101,7 @@ func (s *syllecta) start(ctx context.Context, dir string) (system, error) {
 	if err != nil {
 		return nil, err
 	}
-	running := &ourCluster{servers: servers, binary: s.generatorBinary(), urls: urls}
+	running := &ourCluster{servers: servers, urls: urls}
 	err = awaitServing(ctx, servers, func(ctx context.Context) error { return allReady(ctx, urls) })
 	if err == nil {
 		running.apiKey, err = s.createKey(ctx, urls[0], token)

@@ -12,7 +12,7 @@ import (
 // sample is what three rounds of three peers may have come to.
 func sample() *results {
 	r := &results{
-		Machine: machine{CPUs: 2, CPU: "Some CPU", Kernel: "6.1", SyncMs: 0.25},
+		Machine: machine{CPUs: 2, CPU: "Some CPU", Kernel: "6.1", SyncMs: 0.25, FlushMs: 0.2},
 		Peers: []peerResult{
 			{Name: ourName, Version: "1", Settings: "defaults"},
 			{Name: "etcd", Version: "3.7", Settings: "three nodes"},
@@ -20,7 +20,7 @@ func sample() *results {
 		},
 	}
 	add := func(peer, scenario string, rate, p99, cpu float64, err string) {
-		run := runResult{Peer: peer, Scenario: scenario, Connections: 64, Error: err}
+		run := runResult{Round: len(r.Runs)/3 + 1, Peer: peer, Scenario: scenario, Connections: 64, Error: err}
 		if err == "" {
 			run.measurement = measurement{OperationsPerSecond: rate, P50Ms: 1, P99Ms: p99, ServerCPUMicros: cpu}
 		}
@@ -52,19 +52,35 @@ func rows(text, word string) [][]string {
 	return found
 }
 
-func TestTableComparesTheGoClient(t *testing.T) {
+func TestRatiosPairTheTurnsOfARound(t *testing.T) {
 	t.Parallel()
-	r := sample()
-	r.Peers = append(r.Peers, peerResult{Name: goClientName})
-	r.Runs = append(r.Runs, runResult{
-		Peer: goClientName, Scenario: claimWork, Connections: 64, measurement: measurement{OperationsPerSecond: 60_000},
-	})
+	var r results
+	for name, rates := range map[string][]float64{ // 0 is a turn that failed
+		"syllecta": {10, 20, 90, 70}, "syllecta-baseline": {5, 40, 30, 0},
+		"go-client": {0, 80, 80, 80}, "go-client-baseline": {1, 80, 40, 20}, "etcd": {10, 10, 10, 10},
+	} {
+		r.Peers = append(r.Peers, peerResult{Name: name})
+		for round, rate := range rates {
+			run := runResult{Round: round, Peer: name, measurement: measurement{OperationsPerSecond: rate}}
+			if rate == 0 {
+				run.Error = "busy"
+			}
+			r.Runs = append(r.Runs, run)
+		}
+	}
 	var b bytes.Buffer
 	r.print(&b)
-	for word, want := range map[string]string{"": "go-client ÷ theirs", ourName: "3.00", "etcd": "12.00", "postgres": ""} {
-		if got := rows(b.String(), word)[0][2]; got != want {
-			t.Errorf("row %q: got %q, want %q", word, got, want)
+	wanted := map[string]string{
+		"syllecta ÷ syllecta-baseline": "3 2.00 (0.50–3.00)", "syllecta ÷ etcd": "4 4.50 (1.00–9.00)",
+		"go-client ÷ go-client-baseline": "3 2.00 (1.00–4.00)", "go-client ÷ etcd": "3 8.00 (8.00–8.00)",
+	}
+	for word, want := range wanted {
+		if found := rows(b.String(), word); len(found) != 1 || strings.Join(found[0][1:3], " ") != want {
+			t.Errorf("%s: %q, want %s", word, found, want)
 		}
+	}
+	if strings.Count(b.String(), "÷") != len(wanted) {
+		t.Errorf("want %d ratios in\n%s", len(wanted), &b)
 	}
 }
 
@@ -74,21 +90,17 @@ func TestTable(t *testing.T) {
 	sample().print(&b)
 	text := b.String()
 	for word, want := range map[string][]string{
-		ourName: {"20001 (20000–20002)", "1.00 (1.00–1.00)", "5.00 (5.00–5.00)", "50.0 (50.0–50.0)",
-			"0.00 (0.00–0.00)", "0.00 (0.00–0.00)", "1.00", "1.00", "1.00", "1.00"},
-		"etcd": {"5000 (4000–6000)", "1.00 (1.00–1.00)", "20.0 (20.0–20.0)", "200 (200–200)",
-			"0.00 (0.00–0.00)", "0.00 (0.00–0.00)", "4.00", "1.00", "0.25", "0.25"},
-		"postgres":             {"skipped: postgres is not installed", "", "", "", "", "", "", "", "", ""},
-		"syllecta, replay, 64": {"40002 (40002–40002)", "2.00", "1.00 (1.00–1.00)"},
-		"syllecta, batch, 64":  {"failed, see below", "", ""},
+		ourName:           {"20001 (20000–20002)", "20001", "50.0 (50.0–50.0)"},
+		"etcd":            {"5000 (4000–6000)", "5000", "200 (200–200)", "0.00 (0.00–0.00)", "1.00 (1.00–1.00)", "20.0 (20.0–20.0)"},
+		"syllecta ÷ etcd": {"3", "4.00 (3.33–5.00)", "0.25 (0.25–0.25)", "1.00 (1.00–1.00)", "0.25 (0.25–0.25)"},
 	} {
 		found := rows(text, word)
-		if len(found) != 1 || strings.Join(found[0][1:1+len(want)], ";") != strings.Join(want, ";") {
+		if len(found) == 0 || strings.Join(found[0][1:1+len(want)], ";") != strings.Join(want, ";") {
 			t.Errorf("rows of %s: %q, want %q", word, found, want)
 		}
 	}
 	for _, words := range []string{
-		"2 cores of Some CPU, Linux 6.1, 0.25 ms", "### claim, 64 connections", "### other work",
+		"2 cores of Some CPU, Linux 6.1, 0.25 ms", "-flush 0.2ms", "### claim, 64 connections", "### replay, 64 connections", "failed, see below",
 		"- etcd, claim, 64 connections: the disk | is full", "- syllecta, batch, 64 connections: busy",
 		"- etcd (3.7): three nodes", "- postgres: skipped: postgres is not installed",
 	} {
@@ -106,31 +118,13 @@ func TestTableWithoutUs(t *testing.T) {
 	var b bytes.Buffer
 	r.print(&b)
 	found := rows(b.String(), "etcd")
-	if len(found) != 1 || found[0][1] != "4000" || found[0][7] != "" {
+	if len(found) != 1 || found[0][1] != "4000" {
 		t.Errorf("%q", found)
 	}
-	for _, words := range []string{"other work", "failed", ourName} {
+	for _, words := range []string{"ratios", "failed", ourName} {
 		if strings.Contains(b.String(), words) {
 			t.Errorf("%q is in\n%s", words, b.String())
 		}
-	}
-}
-
-func TestOtherWorkStandsTogether(t *testing.T) {
-	t.Parallel()
-	var all []*cell
-	for _, peer := range []string{ourName, baselineName} {
-		for _, scenario := range []string{claimWork, replayWork, batchWork} {
-			all = append(all, &cell{peer: peer, scenario: scenario, connections: 1})
-		}
-	}
-	var order []string
-	for _, c := range otherWork(all) {
-		order = append(order, c.peer+" "+c.scenario)
-	}
-	const want = "syllecta replay, baseline replay, syllecta batch, baseline batch"
-	if got := strings.Join(order, ", "); got != want {
-		t.Errorf("%s, want %s", got, want)
 	}
 }
 

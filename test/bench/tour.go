@@ -7,12 +7,13 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
 )
 
-// tour measures every peer in every round.
+// tour compares the peers under every task.
 type tour struct {
 	options
 	base     string // temporary directory for everything
@@ -50,82 +51,109 @@ func (t *tour) prepare(ctx context.Context, all []peer) error {
 	return nil
 }
 
-// run goes through all rounds. It returns early, with an error, only when ctx ends.
+// run goes through all tasks. A peer that fails does not end it.
 func (t *tour) run(ctx context.Context) error {
-	for round := range t.rounds {
-		for _, p := range rotated(t.peers, round) {
-			if err := t.visit(ctx, round+1, p); err != nil {
-				return err
-			}
+	for _, job := range tasks(t.options) {
+		if err := t.compare(ctx, job); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-// rotated begins a list elsewhere: nobody is always the first, or always behind the same other.
-func rotated[T any](all []T, by int) []T {
-	at := by % len(all)
-	return append(append([]T(nil), all[at:]...), all[:at]...)
-}
-
-// visit starts a peer, measures it, and removes every trace of it.
-func (t *tour) visit(ctx context.Context, round int, p peer) error {
-	dir := filepath.Join(t.base, fmt.Sprintf("round%d-%s", round, p.name()))
-	// A server that must not run as root has to get through to its own directory.
-	if err := os.Mkdir(dir, 0o711); err != nil {
-		return err
-	}
-	// What one peer leaves to be written must not slow the next.
-	defer syscall.Sync()
+// compare starts all systems that know a task, moves the load among them, and removes them. Each task begins with empty
+// systems, so that its figures do not depend on the tasks before it.
+func (t *tour) compare(ctx context.Context, job task) error {
+	dir := filepath.Join(t.base, "data")
 	defer os.RemoveAll(dir)
-	running, err := p.start(ctx, dir)
-	if ctx.Err() != nil {
-		if err == nil {
-			running.stop()
+	var all []*contender
+	for _, p := range t.peers {
+		if ctx.Err() != nil || !slices.Contains(p.work(), job.Scenario) {
+			continue
 		}
-		return context.Cause(ctx)
+		c, err := startContender(ctx, p, filepath.Join(dir, p.name()), job)
+		if err != nil {
+			if ctx.Err() == nil {
+				t.note(1, p, job, time.Now(), measurement{}, err)
+			}
+			continue
+		}
+		defer c.stop()
+		for _, other := range all {
+			c.meter.idle = append(c.meter.idle, other.meter.servers...)
+			other.meter.idle = append(other.meter.idle, c.meter.servers...)
+		}
+		all = append(all, c)
 	}
+	syscall.Sync() // what the builds and starts left to be written must not slow the first turn
+	for round := range t.rounds {
+		for _, c := range order(all, round) {
+			began := time.Now()
+			m, err := c.measure(ctx)
+			if ctx.Err() != nil {
+				return context.Cause(ctx)
+			}
+			t.note(round+1, c.peer, job, began, m, err)
+		}
+	}
+	return context.Cause(ctx)
+}
+
+// order returns the order of a round. Every second round goes backwards, which cancels a steady drift of the machine and
+// gives each system another predecessor. Then the list rotates.
+func order[T any](all []T, round int) []T {
+	at := round / 2 % max(1, len(all))
+	turns := slices.Concat(all[at:], all[:at])
+	if round%2 == 1 {
+		slices.Reverse(turns)
+	}
+	return turns
+}
+
+// contender is a running system with its workers.
+type contender struct {
+	peer  peer
+	run   turn
+	stop  func()
+	meter meter
+	last  reading // at the end of its previous turn
+}
+
+func startContender(ctx context.Context, p peer, dir string, job task) (*contender, error) {
+	// A server that must not run as root has to get through to its own directory.
+	if err := os.MkdirAll(dir, 0o711); err != nil {
+		return nil, err
+	}
+	s, err := p.start(ctx, dir)
 	if err != nil {
-		for _, task := range p.work(t.options) {
-			t.note(round, p, task, time.Now(), measurement{}, fmt.Errorf("starting: %w", err))
-		}
-		return nil
+		return nil, fmt.Errorf("starting: %w", err)
 	}
-	defer running.stop()
-	for _, task := range p.work(t.options) {
-		began := time.Now()
-		m, err := t.measure(ctx, running, task)
-		if ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
-		t.note(round, p, task, began, m, err)
+	run, hangUp, err := s.connect(ctx, job)
+	if err != nil {
+		stopAll(s.servers)
+		return nil, fmt.Errorf("connecting: %w", err)
 	}
-	return nil
+	return &contender{peer: p, run: run, meter: meter{servers: pids(s.servers)}, stop: func() {
+		hangUp()
+		stopAll(s.servers)
+	}}, nil
 }
 
-// maxAttempts bounds how often a run is made that others disturb.
-const maxAttempts = 4
-
-// measure makes a run, again if others disturbed it. It returns the least disturbed: never the best.
-func (t *tour) measure(ctx context.Context, s system, job task) (measurement, error) {
-	last, err := s.run(ctx, job)
-	quietest := last
-	for attempt := 1; err == nil && t.disturbed(last) && attempt < maxAttempts; attempt++ {
-		fmt.Fprintf(t.progress, "others used %s %% of a core: once more\n", number(last.OthersPercent))
-		last, err = s.run(ctx, job)
-		if last.OthersPercent < quietest.OthersPercent {
-			quietest = last
-		}
+// measure takes a turn, and adds the work that the system has put off until after its previous one.
+func (c *contender) measure(ctx context.Context) (measurement, error) {
+	before, err := c.meter.read()
+	if err != nil {
+		return measurement{}, err
 	}
-	return quietest, err
+	m, runErr := c.run(ctx, &c.meter)
+	if !c.last.at.IsZero() {
+		m.BetweenMs = milliseconds(before.servers - c.last.servers)
+	}
+	c.last, err = c.meter.read()
+	return m, errors.Join(runErr, err)
 }
 
-// disturbed tells whether others used more than they may.
-func (t *tour) disturbed(m measurement) bool {
-	return t.quiet > 0 && m.OthersPercent > float64(t.quiet)
-}
-
-// note records a run and shows it.
+// note records a turn and shows it.
 func (t *tour) note(round int, p peer, task task, began time.Time, m measurement, err error) {
 	run := runResult{
 		Round: round, Peer: p.name(), Scenario: task.Scenario, Connections: task.Connections,
@@ -137,8 +165,9 @@ func (t *tour) note(round int, p peer, task task, began time.Time, m measurement
 		said = "failed: " + run.Error
 	} else {
 		run.measurement = m
-		said = fmt.Sprintf("%s/s, p50 %s ms, p99 %s ms, CPU %s µs, others %s %%", number(m.OperationsPerSecond),
-			number(m.P50Ms), number(m.P99Ms), number(m.ServerCPUMicros), number(m.OthersPercent))
+		said = fmt.Sprintf("%s/s, p50 %s ms, p99 %s ms, CPU %s µs, idle systems %s %%, others %s %%",
+			number(m.OperationsPerSecond), number(m.P50Ms), number(m.P99Ms), number(m.ServerCPUMicros),
+			number(m.IdlePercent), number(m.OthersPercent))
 	}
 	t.results.Runs = append(t.results.Runs, run)
 	fmt.Fprintf(t.progress, "round %d of %d, %s, %s, %s: %s\n", round, t.rounds, p.name(), task.Scenario,

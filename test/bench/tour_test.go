@@ -21,37 +21,33 @@ type fake struct {
 	diary   *[]string
 	onRun   func()
 	dataDir string
-	results []measurement // of the next runs
 }
 
 func (f *fake) name() string { return f.label }
 
 func (f *fake) settings() string { return "none" }
 
-func (f *fake) work(o options) []task { return tasks(o, claimWork) }
+func (f *fake) work() []string { return []string{claimWork} }
 
 func (f *fake) prepare(context.Context, string) (string, error) { return "1.0", f.lacks }
 
-func (f *fake) start(_ context.Context, dir string) (system, error) {
+func (f *fake) start(_ context.Context, dir string) (*system, error) {
 	f.note("start")
 	f.dataDir = dir
 	if f.broken != nil {
 		return nil, f.broken
 	}
-	return f, os.WriteFile(filepath.Join(dir, "data"), nil, 0o600)
+	return &system{connect: f.connect}, os.WriteFile(filepath.Join(dir, "data"), nil, 0o600)
 }
 
-func (f *fake) run(_ context.Context, t task) (measurement, error) {
-	f.note(fmt.Sprintf("run %d", t.Connections))
-	if f.onRun != nil {
-		f.onRun()
-	}
-	if len(f.results) > 0 {
-		m := f.results[0]
-		f.results = f.results[1:]
-		return m, f.fails
-	}
-	return measurement{OperationsPerSecond: 1}, f.fails
+func (f *fake) connect(_ context.Context, t task) (turn, func(), error) {
+	return func(context.Context, *meter) (measurement, error) {
+		f.note(fmt.Sprintf("run %d", t.Connections))
+		if f.onRun != nil {
+			f.onRun()
+		}
+		return measurement{OperationsPerSecond: 1}, f.fails
+	}, f.stop, nil
 }
 
 func (f *fake) stop() {
@@ -64,7 +60,8 @@ func (f *fake) stop() {
 func (f *fake) note(what string) { *f.diary = append(*f.diary, f.label+" "+what) }
 
 func newTour(t *testing.T, rounds int, connections ...int) *tour {
-	return &tour{options: options{rounds: rounds, connections: connections}, base: t.TempDir(), progress: &bytes.Buffer{}}
+	o := options{rounds: rounds, connections: connections, work: []string{claimWork, replayWork}}
+	return &tour{options: o, base: t.TempDir(), progress: &bytes.Buffer{}}
 }
 
 func TestTourGoesInTurn(t *testing.T) {
@@ -81,8 +78,8 @@ func TestTourGoesInTurn(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := []string{
-		"a start", "a run 64", "a run 1", "a stop", "b start", "c start", "c run 64", "c run 1", "c stop",
-		"b start", "c start", "c run 64", "c run 1", "c stop", "a start", "a run 64", "a run 1", "a stop",
+		"a start", "b start", "c start", "a run 64", "c run 64", "c run 64", "a run 64", "c stop", "a stop",
+		"a start", "b start", "c start", "a run 1", "c run 1", "c run 1", "a run 1", "c stop", "a stop",
 	}
 	if !slices.Equal(diary, want) {
 		t.Errorf("%q, want %q", diary, want)
@@ -91,7 +88,7 @@ func TestTourGoesInTurn(t *testing.T) {
 	if len(r.Peers) != len(peers) || r.Peers[1].Skipped != "not installed" || r.Peers[0].Version != "1.0" {
 		t.Errorf("peers: %+v", r.Peers)
 	}
-	if len(r.Runs) != 12 || r.failures() != 8 {
+	if len(r.Runs) != 10 || r.failures() != 6 {
 		t.Errorf("%d runs, %d of them failed: %+v", len(r.Runs), r.failures(), r.Runs)
 	}
 	for _, run := range r.Runs {
@@ -117,50 +114,11 @@ func TestTourIsInterrupted(t *testing.T) {
 	if err := tour.run(ctx); !errors.Is(err, context.Canceled) {
 		t.Errorf("%v", err)
 	}
-	if want := []string{"a start", "a run 64", "a stop"}; !slices.Equal(diary, want) {
+	if want := []string{"a start", "b start", "a run 64", "b stop", "a stop"}; !slices.Equal(diary, want) {
 		t.Errorf("%q, want %q", diary, want)
 	}
 	if len(tour.results.Runs) != 0 {
 		t.Errorf("a run that was cut short counts: %+v", tour.results.Runs)
-	}
-}
-
-func TestDisturbedRunsAreRepeated(t *testing.T) {
-	t.Parallel()
-	for name, c := range map[string]struct {
-		quiet  int
-		others []float64 // that each attempt meets
-		rate   float64   // of the attempt that counts: they are numbered from 1
-		left   int       // attempts that are not made
-	}{
-		"as it is":           {0, []float64{90, 10}, 1, 1},
-		"quiet at once":      {25, []float64{25, 10}, 1, 1},
-		"quiet later":        {25, []float64{90, 80, 5, 4}, 3, 1},
-		"never quiet":        {25, []float64{90, 70, 80, 85, 1}, 2, 1},
-		"the first was best": {25, []float64{60, 70, 80, 85}, 1, 0},
-	} {
-		var diary []string
-		f := &fake{label: "a", diary: &diary}
-		for i, others := range c.others {
-			f.results = append(f.results, measurement{OperationsPerSecond: float64(i + 1), OthersPercent: others})
-		}
-		tour := newTour(t, 1, 64)
-		tour.quiet = c.quiet
-		m, err := tour.measure(t.Context(), f, task{})
-		if err != nil || m.OperationsPerSecond != c.rate || len(f.results) != c.left {
-			t.Errorf("%s: %+v, %v, %d attempts left", name, m, err, len(f.results))
-		}
-	}
-}
-
-func TestFailedRunsAreNotRepeated(t *testing.T) {
-	t.Parallel()
-	var diary []string
-	f := &fake{label: "a", diary: &diary, fails: errNotGranted, results: []measurement{{OthersPercent: 90}}}
-	tour := newTour(t, 1, 64)
-	tour.quiet = 25
-	if _, err := tour.measure(t.Context(), f, task{}); !errors.Is(err, errNotGranted) || len(diary) != 1 {
-		t.Errorf("%v after %q", err, diary)
 	}
 }
 
@@ -172,12 +130,12 @@ func TestTourNeedsSomebody(t *testing.T) {
 	}
 }
 
-func TestRotated(t *testing.T) {
+func TestOrder(t *testing.T) {
 	t.Parallel()
 	all := []string{"a", "b", "c"}
-	for by, want := range []string{"abc", "bca", "cab", "abc"} {
-		if got := strings.Join(rotated(all, by), ""); got != want {
-			t.Errorf("by %d: %s, want %s", by, got, want)
+	for round, want := range []string{"abc", "cba", "bca", "acb", "cab", "bac", "abc"} {
+		if got := strings.Join(order(all, round), ""); got != want {
+			t.Errorf("round %d: %s, want %s", round, got, want)
 		}
 	}
 }
