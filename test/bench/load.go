@@ -35,45 +35,41 @@ func claiming(d dial) connect {
 	}
 }
 
-// closedLoop lets every worker claim one key after the other, without pause. Counted are the claims that are granted
-// within the measured time.
+// closedLoop warms up and measures. As in `syllecta bench`, the measured time lasts until the last response.
 func closedLoop(ctx context.Context, claims []claim, t task, m *meter) (measurement, error) {
-	opens := time.Now().Add(t.warmUp)
-	closes := opens.Add(t.duration)
-	deadline, cancel := context.WithDeadline(ctx, closes.Add(requestPatience))
+	if _, err := work(ctx, claims, t.warmUp); err != nil {
+		return measurement{}, err
+	}
+	stop := m.start()
+	latencies, workErr := work(ctx, claims, t.duration)
+	elapsed, used, err := stop()
+	if err := errors.Join(workErr, err); err != nil {
+		return measurement{}, err
+	}
+	return newMeasurement(latencies, elapsed, used)
+}
+
+// work lets every worker claim one key after the other, without pause. It returns the latencies of each.
+func work(ctx context.Context, claims []claim, length time.Duration) ([][]time.Duration, error) {
+	closes := time.Now().Add(length)
+	ctx, cancel := context.WithDeadline(ctx, closes.Add(requestPatience))
 	defer cancel()
-	group, running := errgroup.WithContext(deadline)
+	group, ctx := errgroup.WithContext(ctx)
 	latencies := make([][]time.Duration, len(claims))
 	run := newRunName()
 	for i, claim := range claims {
-		group.Go(func() (err error) {
-			latencies[i], err = work(running, claim, newKeys(run, i, len(claims)), opens, closes)
-			return err
+		group.Go(func() error {
+			keys := newKeys(run, i, len(claims))
+			for began := time.Now(); began.Before(closes); {
+				if err := claim(ctx, keys.take()); err != nil {
+					return err
+				}
+				ended := time.Now()
+				latencies[i] = append(latencies[i], ended.Sub(began))
+				began = ended
+			}
+			return nil
 		})
 	}
-	from, fromErr := m.readAt(running, opens)
-	to, toErr := m.readAt(running, closes)
-	if err := group.Wait(); err != nil {
-		return measurement{}, err // the readings have failed of it
-	}
-	if err := errors.Join(fromErr, toErr); err != nil {
-		return measurement{}, err
-	}
-	return newMeasurement(latencies, t.duration, to.since(from))
-}
-
-// work is one worker. It returns the latencies of the claims that ended within the measured time.
-func work(ctx context.Context, claim claim, keys *keys, opens, closes time.Time) ([]time.Duration, error) {
-	var latencies []time.Duration
-	for began := time.Now(); began.Before(closes); {
-		if err := claim(ctx, keys.take()); err != nil {
-			return nil, err
-		}
-		ended := time.Now()
-		if !ended.Before(opens) && ended.Before(closes) {
-			latencies = append(latencies, ended.Sub(began))
-		}
-		began = ended
-	}
-	return latencies, nil
+	return latencies, group.Wait()
 }

@@ -34,7 +34,7 @@ func TestClosedLoopCountsTheMeasuredTime(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// Those that ended from 1020 to 3990 ms.
+		// Those that began from 1020 to 3990 ms.
 		if m.Operations != 3*100 || m.OperationsPerSecond != 100 || m.P50Ms != 30 || m.P99Ms != 30 {
 			t.Errorf("%+v", m)
 		}

@@ -1,7 +1,7 @@
 package main
 
 import (
-	"context"
+	"errors"
 	"os"
 	"time"
 )
@@ -36,15 +36,13 @@ func (m *meter) read() (reading, error) {
 	return r, err
 }
 
-// readAt waits until then and reads.
-func (m *meter) readAt(ctx context.Context, then time.Time) (reading, error) {
-	wait := time.NewTimer(time.Until(then))
-	defer wait.Stop()
-	select {
-	case <-wait.C:
-		return m.read()
-	case <-ctx.Done():
-		return reading{}, context.Cause(ctx)
+// start begins a measured time, and stop ends it. No load may run during either: the reading would queue behind the workers.
+func (m *meter) start() (stop func() (time.Duration, usage, error)) {
+	from, fromErr := m.read()
+	from.at = time.Now()
+	return func() (time.Duration, usage, error) {
+		to, err := m.read()
+		return to.at.Sub(from.at), to.since(from), errors.Join(fromErr, err)
 	}
 }
 

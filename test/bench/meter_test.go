@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"os"
 	"testing"
 	"time"
@@ -36,11 +37,27 @@ func TestMeterKnowsWhoIsWho(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r.servers < r.generator || r.idle < r.generator || r.machine < r.generator {
+	if r.servers < r.generator || r.idle < r.generator || r.machine == 0 {
 		t.Errorf("%+v", r)
 	}
 	const noProcess = 1 << 30
 	if r, err := (&meter{servers: []int{noProcess}}).read(); err != nil || r.servers != 0 {
 		t.Errorf("a server that is not there: %+v, %v", r, err)
+	}
+}
+
+func TestMeterIsFinerThanTicks(t *testing.T) {
+	t.Parallel()
+	s := startShell(t, "exec sleep 600") // it uses a fraction of a tick
+	m := &meter{servers: pids([]*server{s})}
+	err := awaitServing(t.Context(), []*server{s}, func(context.Context) error {
+		r, err := m.read()
+		if err == nil && r.servers%clockTick == 0 {
+			return errNotYet
+		}
+		return err
+	})
+	if err != nil {
+		t.Error(err)
 	}
 }

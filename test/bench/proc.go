@@ -10,6 +10,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // clockTick is the unit of CPU times in /proc on Linux, whatever the kernel's own.
@@ -47,10 +49,18 @@ func readProcesses() (processes, error) {
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", file, err)
 		}
+		// Ticks are too coarse for a short turn: each of PostgreSQL's many processes may use less than one.
+		var exact unix.Timespec
+		if unix.ClockGettime(cpuClock(p.pid), &exact) == nil {
+			p.own = time.Duration(exact.Nano())
+		}
 		all[p.pid] = p
 	}
 	return all, nil
 }
+
+// cpuClock is clock_getcpuclockid(3).
+func cpuClock(pid int) int32 { return int32(^pid<<3 | 2) }
 
 // parseProcessStat reads the line of /proc/PID/stat. The name, in parentheses, may hold anything, parentheses and
 // spaces included.

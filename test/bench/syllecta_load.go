@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
-	"sync"
 	"time"
 
 	"github.com/syllecta/syllecta/cmd/syllecta/bench"
@@ -39,21 +38,18 @@ func (c *ourCluster) overHTTP(_ context.Context, t task) (turn, func(), error) {
 		TTLSeconds: claimTTLSeconds, Scope: ourScope,
 	}
 	return func(ctx context.Context, m *meter) (measurement, error) {
-		var from, to reading // of the last phase, which is the measured one
-		var fromErr, toErr error
+		var elapsed time.Duration // of the last phase, which is the measured one
+		var used usage
+		var meterErr error
 		result, err := bench.Run(ctx, cluster, o, func(string, time.Duration, func() (int64, int64)) func() {
-			// The phase's clock runs already, so the load must not wait for the reading.
-			var first sync.WaitGroup
-			first.Go(func() { from, fromErr = m.read() })
-			return func() {
-				first.Wait()
-				to, toErr = m.read()
-			}
+			stop := m.start()
+			return func() { elapsed, used, meterErr = stop() }
 		})
-		if err := errors.Join(err, fromErr, toErr); err != nil {
+		if err := errors.Join(err, meterErr); err != nil {
 			return measurement{}, err
 		}
-		return checked(result, t.Scenario, to.since(from))
+		result.OperationsPerSecond = float64(result.Operations) / elapsed.Seconds() // bench's own time includes m.start
+		return checked(result, t.Scenario, used)
 	}, func() {}, o.Check()
 }
 
