@@ -223,7 +223,10 @@ func (f *tenantFlags) apiKey() (string, error) {
 }
 
 // keyOrAdmin returns a client with the API key or the admin token, which needs no tenant here.
-func (f *tenantFlags) keyOrAdmin() (*client.Client, error) {
+func (f *tenantFlags) keyOrAdmin() (*client.Client, error) { return f.keyOr(f.admin) }
+
+// keyOr returns a client with the API key, or that of asAdmin if the admin token is to be used.
+func (f *tenantFlags) keyOr(asAdmin func() (*client.Client, error)) (*client.Client, error) {
 	key, err := f.apiKey()
 	switch {
 	case err != nil:
@@ -231,7 +234,7 @@ func (f *tenantFlags) keyOrAdmin() (*client.Client, error) {
 	case key != "":
 		return f.connect(client.WithAPIKey(key))
 	default:
-		return f.admin()
+		return asAdmin()
 	}
 }
 
@@ -239,14 +242,10 @@ func (f *tenantFlags) keyOrAdmin() (*client.Client, error) {
 func (f *tenantFlags) forTenant(do request) runE { return withClient(f.client, do) }
 
 // client returns a client for the tenant of the API key, or for the one that --tenant names.
-func (f *tenantFlags) client() (*client.Client, error) {
-	key, err := f.apiKey()
-	switch {
-	case err != nil:
-		return nil, err
-	case key != "":
-		return f.connect(client.WithAPIKey(key))
-	case f.tenant == "":
+func (f *tenantFlags) client() (*client.Client, error) { return f.keyOr(f.adminForTenant) }
+
+func (f *tenantFlags) adminForTenant() (*client.Client, error) {
+	if f.tenant == "" {
 		return nil, usageErrorf("--tenant is required with the admin token: the slug of the tenant")
 	}
 	c, err := f.admin()
