@@ -73,6 +73,9 @@ func checkModules(t *testing.T, archive, sbomFile string) {
 			t.Errorf("the SBOM lacks %s %s", m.Path, m.Version)
 		}
 	}
+	if !slices.Contains(sbom.Components, component{"htmx.org", "4.0.1"}) || !strings.Contains(string(licences), "==== htmx: ") {
+		t.Error("the SBOM or the licences lack htmx, which the binary embeds")
+	}
 	if !strings.Contains(info.String(), "x509roots/fallback") {
 		t.Error("the binary has no CA certificates, so the image cannot deliver to https")
 	}

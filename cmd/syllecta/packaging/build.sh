@@ -7,7 +7,7 @@
 #   ONLY  some of these words; all by default
 #           archive  syllecta_VERSION_linux_ARCH.tar.gz
 #           deb      syllecta_VERSION_linux_ARCH.deb
-#           sbom     syllecta_VERSION_linux_ARCH.cdx.json, the linked modules in CycloneDX
+#           sbom     syllecta_VERSION_linux_ARCH.cdx.json, the linked modules and htmx in CycloneDX
 #           image    image/, for `docker build`; with buildah also syllecta_VERSION_linux_ARCH.image.tar, for `docker load`
 #
 # It needs Go 1.26. The archive and the package also need Linux, because the binary writes their manual pages.
@@ -102,7 +102,25 @@ END
 )
 
 build_sbom() {
-  go run "$cyclonedx" bin -json -std -noserial -notimestamp -version "v$version" -output "$out/$name.cdx.json" "$work/$arch/syllecta"
+  go run "$cyclonedx" bin -json -std -noserial -notimestamp -version "v$version" -output "$work/modules.json" "$work/$arch/syllecta"
+
+  # The tool sees only Go modules. Add htmx, which the binary embeds, to the components and to what the binary depends on.
+  local file=$project/api/backoffice/static/vendor/htmx.min.js htmx purl
+  htmx=$(grep -o 'this.version="[0-9.]*"' "$file" | cut -d'"' -f2) || { echo "build.sh: $file names no version" >&2; exit 1; }
+  purl=pkg:npm/htmx.org@$htmx
+  cat >"$work/htmx.json" <<END
+    {
+      "bom-ref": "$purl",
+      "type": "library",
+      "name": "htmx.org",
+      "version": "$htmx",
+      "scope": "required",
+      "licenses": [{"license": {"id": "0BSD"}}],
+      "purl": "$purl"
+    },
+END
+  sed -e "/^  \"components\": \[\$/r $work/htmx.json" -e "1,/\"dependsOn\": \[/s|\"dependsOn\": \[|&\"$purl\",|" \
+    "$work/modules.json" >"$out/$name.cdx.json"
 }
 
 build_image() {
