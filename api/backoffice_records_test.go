@@ -74,6 +74,27 @@ func TestDeleteIfState(t *testing.T) {
 	}
 }
 
+// TestCompleteIfState: it also keeps the lock while somebody saves a result for the lapsed one.
+func TestCompleteIfState(t *testing.T) {
+	t.Parallel()
+	n, key := newFakeNode(t, "n1")
+	s := newTestServer(t, n, nil)
+	call(t, s, "POST", "/v1/record", `{"scope":"orders","key":"a"}`, asTenant(key))
+	for _, step := range []struct {
+		key, state string
+		status     int
+	}{
+		{"a", "lapsed", 409}, {"a", "absent", 409}, {"a", "completed", 400}, {"a", "", 400},
+		{"a", "locked", 200}, {"a", "locked", 200}, // a retry
+		{"b", "locked", 409}, {"b", "absent", 200},
+	} {
+		body := `{"scope":"orders","key":"` + step.key + `","body":1,"ifState":"` + step.state + `"}`
+		if w := call(t, s, "PUT", "/v1/record", body, asTenant(key)); w.Code != step.status {
+			t.Errorf("%s: got %d, want %d", body, w.Code, step.status)
+		}
+	}
+}
+
 // TestRecordsPageWithoutScopes: who may not change records sees no buttons, and which scope they need.
 func TestRecordsPageWithoutScopes(t *testing.T) {
 	t.Parallel()

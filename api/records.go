@@ -123,7 +123,12 @@ func completeRecord(ctx context.Context, req *request, in types.Completion) (*ty
 	if err := req.takeResult(ctx, cmd.ID, cmd.Token); err != nil {
 		return nil, err
 	}
-	r, err := req.commit(ctx, cmd, req.refusalUnless(fsm.Stored))
+	r, err := req.commit(ctx, cmd, func(r *fsm.Result) *problem {
+		if r.Outcome == fsm.Conflict {
+			return conflict.problem("the record is not %s; nothing was saved", cmd.IfState)
+		}
+		return req.refusalUnless(fsm.Stored)(r)
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -147,6 +152,9 @@ func (req *request) completion(in *types.Completion) (c fsm.Complete, err error)
 	}
 	if in.TTLSeconds != 0 {
 		c.TTLMs = min(in.TTLSeconds, l.maxTTLSeconds) * 1_000
+	}
+	if state, ok := fsm.ParseState(in.IfState); ok {
+		c.IfState = new(state)
 	}
 	if in.Headers == nil {
 		c.Headers = []byte("{}")
@@ -212,11 +220,7 @@ func deleteRecord(ctx context.Context, req *request, in types.RecordName) (*type
 		return nil, err
 	}
 	cmd := fsm.Delete{ID: id}
-	for state := fsm.StateLocked; state <= fsm.StateCompleted; state++ {
-		if state.String() == in.IfState {
-			cmd.IfState = state
-		}
-	}
+	cmd.IfState, _ = fsm.ParseState(in.IfState) // none means any state
 	r, err := req.commit(ctx, cmd, func(r *fsm.Result) *problem {
 		if r.Outcome == fsm.Conflict {
 			return conflict.problem("the record is not %s; nothing was deleted", in.IfState)

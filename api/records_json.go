@@ -312,10 +312,25 @@ func decodeCompletion(req *request, c *types.Completion) *problem {
 			return d.storedBody(&c.Body, l.maxBodyBytes)
 		case "ttlSeconds":
 			return d.integerInto(&c.TTLSeconds, "ttlSeconds", 1, req.s.limits.maxTTLSeconds)
+		case "ifState":
+			return d.ifState(&c.IfState)
 		default:
-			return d.unknown(name, "scope", "key", "token", "status", "headers", "body", "ttlSeconds")
+			return d.unknown(name, "scope", "key", "token", "status", "headers", "body", "ttlSeconds", "ifState")
 		}
 	})
+}
+
+// ifState reads a state in which a record can be completed.
+func (d *decoder) ifState(dst *string) *problem {
+	raw, p := d.value("ifState", jsontext.KindString, "a string")
+	if raw == nil || p != nil {
+		return p
+	}
+	*dst = string(unquote(raw))
+	if state, ok := fsm.ParseState(*dst); !ok || state == fsm.StateCompleted {
+		return d.invalid("ifState", "is none of absent, locked, lapsed")
+	}
+	return nil
 }
 
 // token reads the token of a lock.

@@ -158,7 +158,7 @@ func (s *Server) recordRoutes(under string, as role, read, write fsm.Scopes) []r
 	return []route{
 		{method: "PUT", path: record, role: as, scope: write, limit: put, repeats: as == roleTenant,
 			endpoint: coded(decodeCompletion, appendCompleted, completeRecord, ok("stored")).
-				or(lockLost, alreadyCompleted, usageLimitExceeded, tenantSuspended)},
+				or(lockLost, alreadyCompleted, conflict, usageLimitExceeded, tenantSuspended)},
 		{method: "GET", path: record, role: as, scope: read,
 			endpoint: handleAs(appendRecordState, readRecord, ok("absent"), ok("locked"), ok("lapsed"), ok("completed"))},
 		{method: "DELETE", path: record, role: as, scope: write, limit: smallBodyBytes, query: []string{"scope", "key", "ifState"},

@@ -48,6 +48,7 @@ func drawCommand(t *rapid.T, types int64) Command {
 		return Complete{
 			id, tk, uint16(number(MinStatus, MaxStatus, "status")), []byte(text(2, MaxHeadersBytes, "headers")),
 			[]byte(text(1, 3_000, "body")), number(1, MaxTTLMs, "ttl"), flag,
+			[]*State{nil, new(StateAbsent), new(StateLocked), new(StateLapsed)}[number(0, 3, "state")],
 		}
 	case 3:
 		return Renew{id, tk, lease, flag}

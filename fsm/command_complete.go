@@ -19,6 +19,8 @@ type Complete struct {
 	// TTLMs is how long the record is kept from now on. With InheritTTL the lock's TTL is used instead, if there is a lock.
 	TTLMs      int64
 	InheritTTL bool
+	// IfState, unless it is nil, is the state that the record must have: absent, locked or lapsed. Another of these gives Conflict.
+	IfState *State
 }
 
 func (Complete) commandType() CommandType { return TypeComplete }
@@ -30,7 +32,11 @@ func (c Complete) appendPayload(b []byte) []byte {
 	b = appendString(b, c.Headers)
 	b = appendString(b, c.Body)
 	b = binary.AppendVarint(b, c.TTLMs)
-	return appendBool(b, c.InheritTTL)
+	b = appendBool(b, c.InheritTTL)
+	if c.IfState != nil { // it is rare, so it shares the byte of InheritTTL
+		b[len(b)-1] |= byte(*c.IfState+1) << 1
+	}
+	return b
 }
 
 func (c Complete) record() RecordID { return c.ID }
@@ -43,14 +49,19 @@ func (c Complete) audit(_, after *Directory, _ *Result) subject {
 
 // complete reads the record's id, which aliases the log entry, and the other fields.
 func (d *decoder) complete() (idView, Complete) {
-	return d.recordID(), Complete{
-		Token:      d.token(),
-		Status:     d.status(),
-		Headers:    d.bytes(2, MaxHeadersBytes, "headers"),
-		Body:       d.bytes(1, MaxBodyBytes, "body"),
-		TTLMs:      d.integer(1, MaxTTLMs, "ttl"),
-		InheritTTL: d.bool("inherit ttl"),
+	id, c := d.recordID(), Complete{
+		Token:   d.token(),
+		Status:  d.status(),
+		Headers: d.bytes(2, MaxHeadersBytes, "headers"),
+		Body:    d.bytes(1, MaxBodyBytes, "body"),
+		TTLMs:   d.integer(1, MaxTTLMs, "ttl"),
 	}
+	flags := d.small(0, byte(StateCompleted+1)<<1, "flags")
+	c.InheritTTL = flags&1 != 0
+	if flags > 1 {
+		c.IfState = new(State(flags>>1 - 1))
+	}
+	return id, c
 }
 
 func (d *decoder) status() uint16 {
@@ -81,6 +92,10 @@ func (m *Machine) complete(payload []byte, r *Result) {
 	key := m.storeKey(id)
 	held, locked, changes := m.lockFor(key, &c, r)
 	if !changes {
+		return
+	}
+	if c.IfState != nil && m.View(id.id()).State != *c.IfState {
+		r.Outcome = Conflict
 		return
 	}
 	if !locked {

@@ -129,6 +129,9 @@ var goldenCommands = []goldenCommand{
 	{"delete_source", DeleteSource{Tenant: 1, PublicID: "src_2"}},
 	{"use_link", UseLink{ID: "lnk_1", Tenant: 1, Name: "anna", EndsAtMs: 1_800_000_000_000}},
 	{"use_link_admin", UseLink{ID: "lnk_2", EndsAtMs: 1_800_000_000_000}},
+	{"complete_if_lapsed", Complete{
+		ID: newID(1, "s", "k"), Status: 200, Headers: []byte(`{}`), Body: []byte(`null`), TTLMs: 1_000, IfState: new(StateLapsed),
+	}},
 }
 
 // goldenHistory is the part of goldenCommands in the files entry_v1 and digest_v1. It never grows: those files prove that a

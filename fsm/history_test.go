@@ -185,6 +185,7 @@ func (tr *trial) nextCommand(pick func(n int) int, id RecordID) Command {
 		return Complete{
 			ID: id, Token: tr.nextToken(pick, id), Status: 200, Headers: []byte(`{}`),
 			Body: []byte{"12"[pick(2)]}, TTLMs: ttl, InheritTTL: pick(2) == 0,
+			IfState: []*State{9: new(StateAbsent), new(StateLocked), new(StateLapsed)}[pick(12)],
 		}
 	case kind < 17:
 		return Renew{ID: id, Token: tr.nextToken(pick, id), LeaseMs: lease, KeepLease: pick(2) == 0}

@@ -273,6 +273,9 @@ func (o *model) complete(c Complete) Result {
 	if !c.Token.IsZero() && (r == nil || r.token != c.Token) {
 		return Result{Outcome: LockLost}
 	}
+	if c.IfState != nil && o.view(c.ID).State != *c.IfState {
+		return Result{Outcome: Conflict}
+	}
 	if r == nil {
 		if refused := o.newRecord(c.ID.Tenant); refused.Outcome != 0 {
 			return refused

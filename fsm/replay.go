@@ -33,7 +33,7 @@ func (m *Machine) ReplayResult(c Complete, nowMs int64) (r Result, ok bool) {
 	key := m.hasher.Key(appendStoreKey(make([]byte, 0, 128), c.ID))
 	if _, locked, changes := m.lockFor(key, &c, &r); !changes {
 		return r, m.records.Has(key, nowMs) == m.records.Has(key, m.clockMs)
-	} else if locked {
+	} else if locked || c.IfState != nil {
 		return Result{}, false
 	}
 	later := *m

@@ -117,6 +117,16 @@ func (s State) String() string {
 	}
 }
 
+// ParseState is the reverse of State.String. It returns StateAbsent and false for an unknown name.
+func ParseState(name string) (State, bool) {
+	for s := range StateCompleted + 1 {
+		if s.String() == name {
+			return s, true
+		}
+	}
+	return StateAbsent, false
+}
+
 // View is what a read returns about a record.
 type View struct {
 	State            State

@@ -197,7 +197,7 @@ func (v *visit) answer(ctx context.Context, ask *recordQuestion) error {
 		_, err = v.api.DeleteRecord(ctx, types.RecordName{Scope: ask.Scope, Key: ask.Key, IfState: ask.State})
 		return err
 	}
-	result := types.Completion{Scope: ask.Scope, Key: ask.Key, Body: json.RawMessage("null")}
+	result := types.Completion{Scope: ask.Scope, Key: ask.Key, Body: json.RawMessage("null"), IfState: ask.State}
 	if result.Status, err = strconv.ParseInt(ask.Status, 10, 64); err != nil {
 		return fault("The status is a number from 100 to 599. Nothing was saved.")
 	}

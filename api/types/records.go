@@ -77,6 +77,9 @@ type Completion struct {
 	Body json.RawMessage `json:"body,omitzero"`
 	// TTLSeconds is how long the result is kept. The default is that of the claim.
 	TTLSeconds int64 `json:"ttlSeconds,omitzero" minimum:"1" maximum:"316224000"`
+	// IfState saves the result only if the record has this state; otherwise the response is 409. With lapsed, a client that has just
+	// taken over keeps its lock. Saving the same result again still succeeds.
+	IfState string `json:"ifState,omitzero" enum:"absent,locked,lapsed"`
 }
 
 // Result is the part of a Completion that the holder of a lock chooses.

@@ -155,8 +155,8 @@ func newRecordComplete(f *tenantFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "complete SCOPE KEY",
 		Short: "Save the result of work that was done",
-		Long: "Save the result of work that was done. Every later claim gets it. The state is checked first; a caller that takes\n" +
-			"over in the moment between loses its lock. A saved result is never replaced.",
+		Long: "Save the result of work that was done. Every later claim gets it. Without --if-state only a lapsed lock is\n" +
+			"completed: a caller that has just taken over keeps its lock. A saved result is never replaced.",
 		Example: `  syllecta record complete orders order-2998 --tenant shop --body-file result.json
   syllecta record complete deploy v42 --api-key-file key --status 500`,
 		Args: cobra.ExactArgs(2),
@@ -176,7 +176,7 @@ func newRecordComplete(f *tenantFlags) *cobra.Command {
 		if err := f.checkState(ctx, c, args, state); err != nil {
 			return err
 		}
-		result.Scope, result.Key = args[0], args[1]
+		result.Scope, result.Key, result.IfState = args[0], args[1], state
 		done, err := c.CompleteRecord(ctx, result)
 		return f.print(done, err, func() error {
 			return f.t.say("%s is completed: callers get this result until %s", args[1], done.ExpiresAt)

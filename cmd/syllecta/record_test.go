@@ -35,7 +35,7 @@ func TestRecordVerbs(t *testing.T) {
 		{"show s done", get("done"), "FIELD    VALUE\nstate    completed\nstatus   201\nheaders  {}\nsaved    " + at + "\n\n12.50\n", "", exitOK},
 		{"show s none", get("none"), "", none, exitNotFound},
 		{"complete s cut --body-file " + writeToken(t, `{"a": 1.0}`, 0o644),
-			get("cut", "PUT"+record+` {"scope":"s","key":"cut","status":200,"body":{"a": 1.0}}`),
+			get("cut", "PUT"+record+` {"scope":"s","key":"cut","status":200,"ifState":"lapsed","body":{"a": 1.0}}`),
 			"cut is completed: callers get this result until " + at + "\n", "", exitOK},
 		{"complete s cut --body-file -", nil, "", "--body-file: - is not JSON, in which a text needs quotes; nothing was saved", exitUsage},
 		{"complete s held", get("held"), "", held, exitConflict},

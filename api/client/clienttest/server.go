@@ -42,6 +42,7 @@ type fields struct {
 	Token         string
 	Status        int64
 	Headers, Body json.RawMessage
+	IfState       string
 }
 
 func (s *server) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -93,9 +94,13 @@ func (s *server) serve(r *http.Request) (any, error) {
 		claim := fsm.Claim{ID: id, Owner: in.Owner, Token: token, LeaseMs: leaseMs, TTLMs: ttlMs, Fingerprint: in.Fingerprint}
 		return s.claim(r.Context(), claim, time.Duration(in.WaitMs)*time.Millisecond)
 	case http.MethodPut:
-		result, err := s.apply(fsm.Complete{
+		complete := fsm.Complete{
 			ID: id, Token: token, Status: uint16(in.Status), Headers: in.Headers, Body: in.Body, TTLMs: ttlMs, InheritTTL: in.TTLSeconds == 0,
-		})
+		}
+		if state, ok := fsm.ParseState(in.IfState); ok {
+			complete.IfState = &state
+		}
+		result, err := s.apply(complete)
 		return types.Completed{OK: true, ExpiresAt: timeOf(result.ExpiresAtMs)}, err
 	case http.MethodPost + "/renew":
 		result, err := s.apply(fsm.Renew{ID: id, Token: token, LeaseMs: leaseMs, KeepLease: in.LockMs == nil})
@@ -104,8 +109,8 @@ func (s *server) serve(r *http.Request) (any, error) {
 		_, err := s.apply(fsm.Release{ID: id, Token: token})
 		return types.Done{OK: true}, err
 	case http.MethodDelete:
-		states := map[string]fsm.State{"locked": fsm.StateLocked, "lapsed": fsm.StateLapsed, "completed": fsm.StateCompleted}
-		result, err := s.apply(fsm.Delete{ID: id, IfState: states[r.URL.Query().Get("ifState")]})
+		state, _ := fsm.ParseState(r.URL.Query().Get("ifState"))
+		result, err := s.apply(fsm.Delete{ID: id, IfState: state})
 		return types.Deleted{OK: true, Existed: result.Existed}, err
 	default:
 		return s.read(id)
