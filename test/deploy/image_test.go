@@ -14,6 +14,7 @@ import (
 
 	"github.com/moby/buildkit/frontend/dockerfile/instructions"
 	"github.com/moby/buildkit/frontend/dockerfile/parser"
+	"github.com/moby/buildkit/frontend/dockerfile/shell"
 )
 
 func TestDockerfile(t *testing.T) {
@@ -22,7 +23,16 @@ func TestDockerfile(t *testing.T) {
 	stages, _, err := instructions.Parse(parsed.AST, nil)
 	check(t, err)
 	if len(parsed.Warnings) > 0 || len(stages) != 1 || stages[0].BaseName != "scratch" {
-		t.Errorf("got %+v, %v", stages, parsed.Warnings)
+		t.Fatalf("got %+v, %v", stages, parsed.Warnings)
+	}
+	// Without BuildKit, Docker sets no arguments.
+	for _, command := range stages[0].Commands {
+		if c, ok := command.(*instructions.CopyCommand); ok {
+			source, _, err := shell.NewLex(parsed.EscapeToken).ProcessWord(c.SourcePaths[0], shell.EnvsFromSlice(nil))
+			if check(t, err); source == "/" {
+				t.Errorf("without BuildKit, %s copies the whole context", c)
+			}
+		}
 	}
 }
 

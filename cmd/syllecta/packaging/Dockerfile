@@ -6,7 +6,8 @@ LABEL org.opencontainers.image.title="Syllecta" \
       org.opencontainers.image.licenses="Apache-2.0"
 
 # The binary brings its own CA certificates and time zones.
-COPY $TARGETARCH/ /
+# Without BuildKit, Docker does not set TARGETARCH. On arm64 it then needs --build-arg TARGETARCH=arm64.
+COPY ${TARGETARCH:-amd64}/ /
 # `dev` writes to /tmp. A named volume inherits the owner of the directory on which it is mounted.
 COPY --chown=65532:65532 empty/ /tmp/
 COPY --chown=65532:65532 empty/ /etc/syllecta/

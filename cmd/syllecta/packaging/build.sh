@@ -132,7 +132,7 @@ build_image() {
   install -m 644 "$project/LICENSE" "$work/$arch/THIRD-PARTY-LICENSES" "$root/usr/share/doc/syllecta"
   rm -f "$out/$name.image.tar"
   if ! command -v buildah >/dev/null; then
-    echo "buildah is not installed; finish the image with: docker build --platform linux/$arch -t $tag $out/image" >&2
+    echo "buildah is not installed; finish the image with: docker build --platform linux/$arch --build-arg TARGETARCH=$arch -t $tag $out/image" >&2
     return
   fi
   # A store of its own leaves the user's images alone. The OCI format has no HEALTHCHECK.
