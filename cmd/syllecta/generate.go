@@ -92,6 +92,9 @@ func sourceDate(seconds string) (time.Time, error) {
 
 // writeManual writes a page for each command. Everybody may read the pages, unlike all other files of this process.
 func writeManual(t *terminal, dir string, date time.Time) error {
+	if _, err := os.Stat(dir); errors.Is(err, os.ErrNotExist) {
+		return fmt.Errorf("the directory %q does not exist; create it first", dir)
+	}
 	root := newRoot(t)
 	root.InitDefaultCompletionCmd()
 	root.DisableAutoGenTag = true

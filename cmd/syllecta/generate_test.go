@@ -147,7 +147,9 @@ func TestManualRefusals(t *testing.T) {
 			t.Errorf("%q: exit code %d, %q", date, code, errText)
 		}
 	}
-	if _, errText, code := runVerb(t, nil, "generate", "man", t.TempDir()+"/none"); code != exitFailure || errText == "" {
-		t.Errorf("a directory that does not exist: exit code %d, %q", code, errText)
+	for _, dir := range []string{t.TempDir() + "/none", ""} {
+		if _, errText, code := runVerb(t, nil, "generate", "man", dir); code != exitFailure || !strings.Contains(errText, "create it first") {
+			t.Errorf("the directory %q does not exist: exit code %d, %q", dir, code, errText)
+		}
 	}
 }
