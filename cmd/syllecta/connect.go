@@ -61,7 +61,11 @@ func (f *adminFlags) admin() (*client.Client, error) {
 
 // connect returns a client for the cluster that the flags and the environment name.
 func (f *adminFlags) connect(options ...client.Option) (*client.Client, error) {
-	options = append(options, client.WithServers(f.addresses()...), client.WithFailFast())
+	return f.connectTo(f.addresses(), options...)
+}
+
+func (f *adminFlags) connectTo(urls []string, options ...client.Option) (*client.Client, error) {
+	options = append(options, client.WithServers(urls...), client.WithFailFast())
 	if file := cmp.Or(f.caFile, f.t.env("SYLLECTA_CA_FILE")); file != "" {
 		options = append(options, client.WithCAFile(file))
 	}

@@ -82,9 +82,7 @@ func (f *adminFlags) probeAll(ctx context.Context, urls []string, token string) 
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for i, url := range urls {
-		one := *f
-		one.servers = []string{url}
-		c, err := one.connect(client.WithAdminToken(cmp.Or(token, "none")), client.WithoutRetries())
+		c, err := f.connectTo([]string{url}, client.WithAdminToken(cmp.Or(token, "none")), client.WithoutRetries())
 		if err != nil {
 			return nil, err
 		}
@@ -151,6 +149,13 @@ func (d *diagnosis) has(code string) bool {
 	return slices.ContainsFunc(d.Warnings, func(w types.Warning) bool { return w.Code == code })
 }
 
+// isDown also looks at the warnings, because they are newer than n by the time that the probes took.
+func (d *diagnosis) isDown(n *types.Node) bool {
+	return !n.Reachable || slices.ContainsFunc(d.Warnings, func(w types.Warning) bool {
+		return w.Code == "node_down" && w.Severity == "error" && w.Target == n.ID
+	})
+}
+
 // readWarnings makes do with the warnings about nodes if this machine cannot ask the leader.
 func (d *diagnosis) readWarnings(ctx context.Context, c *client.Client) error {
 	list, why := c.AllWarnings(ctx, types.WarningQuery{})
@@ -173,7 +178,7 @@ func (d *diagnosis) addProbes(probes []probe, v *types.Cluster) {
 	for _, p := range probes {
 		w, silent := types.Warning{Severity: "error", Target: p.url}, " does not respond: "
 		if i := slices.IndexFunc(v.Nodes, func(n types.Node) bool { return n.NodeReport != nil && n.HTTPURL == p.url }); i >= 0 {
-			if !v.Nodes[i].Reachable && !p.responds() {
+			if d.isDown(&v.Nodes[i]) && !p.responds() {
 				continue
 			}
 			w.Target, silent = v.Nodes[i].ID, " responds to the other nodes, but not to this machine: "

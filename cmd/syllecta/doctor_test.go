@@ -47,6 +47,8 @@ func TestDoctor(t *testing.T) {
 		{node(ready, `{"warnings":[{"severity":"error","tenant":"shop","sourceId":"src_1","count":31,"text":"adyen/eu fails","action":"a\nb"}]}`),
 			exitFailure, "✕ shop: adyen/eu fails. 31 events wait.\n    a\n    b\n3 other checks are fine.\n"},
 		{node(closed, fine), exitFailure, "✕ n2 responds to the other nodes, but not to this machine"},
+		{node(closed, `{"warnings":[{"code":"node_down","severity":"error","target":"n2","text":"n2 is down","action":"a"}]}`),
+			exitFailure, "✕ n2 is down.\n    a\n3 other checks are fine.\n"},
 		{node(closed, ""), exitFailure, "! The tenants were not checked"},
 		{node(behind, fine), exitFailure, "✕ n2 is not ready: it lacks entries."},
 		{closed + "," + node(ready, fine), exitFailure, "prod works. 3 of 3 voters healthy"},

@@ -37,6 +37,7 @@ func TestReady(t *testing.T) {
 		{never + " --wait 50ms", exitFailure, "gave up after 50ms"},
 		{hung + " --wait 50ms", exitFailure, "gave up after 50ms"},
 		{"http://127.0.0.1:1", exitFailure, "cannot reach 127.0.0.1:1"},
+		{ready + ",", exitUsage, `"" is not allowed`},
 		{ready + " --wait -1s", exitUsage, "--wait: -1s is not allowed"},
 	} {
 		out, errText, exit := runVerb(t, nil, strings.Fields("ready --server "+c.args)...)
