@@ -19,7 +19,8 @@ const (
 	maxRaftConns  = 3
 	raftIOTimeout = 10 * time.Second
 	// maxRaftInFlight makes a leader wait for a follower's reply before it sends more. With raft's default of 2, the
-	// leader may stop sending for good after a follower has rejected entries (hashicorp/raft #612).
+	// leader may stop sending for good after a follower has rejected entries (hashicorp/raft #612). And raft's pipeline
+	// would bypass watchedTransport.AppendEntries, which keeps followers from applying uncommitted entries.
 	maxRaftInFlight = 1
 )
 

@@ -20,7 +20,7 @@ import (
 //  2. The commit index that followers and operators see ends before the unflushed entries (flushed).
 //  3. Only a leader's commands overlap. A follower's reply promises that it has flushed. Raft itself acts on the other
 //     types of entries: a change of members, a barrier, and the first entry of a term, which commits those of earlier terms.
-//  4. Every other change of the log waits for the flush. So the disk sees raft's writes in raft's order.
+//  4. Every other change of the log waits for the flush. So the disk sees raft's changes of the log in raft's order.
 //
 // If the flush succeeds, raft's count has become true, and this node has voted all along as one that has the entries. If the
 // power fails first, the count is lost with the memory, and nobody has acted on it. The followers' copies are then

@@ -62,6 +62,11 @@ func watchTransport(t raft.Transport, logs *overlappedLog) *watchedTransport {
 // AppendEntries implements raft.Transport. The heartbeats of a patient leader do not wait for replies, see contacts.
 func (t *watchedTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress,
 	request *raft.AppendEntriesRequest, reply *raft.AppendEntriesResponse) error {
+	// Raft's (1.8.0) replication outlives its term, and reads the log while the next leader overrules it. Such a request may
+	// join entries of both leaders. The term changes before the log does, so a request that passes here is of one piece.
+	if r := t.raft.Load(); r != nil && r.CurrentTerm() != request.Term {
+		return raft.ErrLeadershipLost
+	}
 	t.limitCommit(request)
 	patience := t.patience()
 	if patience == 0 || !isHeartbeat(request) {

@@ -121,3 +121,30 @@ type ignoringFSM struct{}
 func (ignoringFSM) Apply(*raft.Log) any                 { return nil }
 func (ignoringFSM) Snapshot() (raft.FSMSnapshot, error) { return nil, raft.ErrNothingNewToSnapshot }
 func (ignoringFSM) Restore(r io.ReadCloser) error       { return r.Close() }
+
+// acceptingPeers is a transport whose peers accept all entries.
+type acceptingPeers struct{ *simEnd }
+
+// AppendEntries implements raft.Transport.
+func (acceptingPeers) AppendEntries(_ raft.ServerID, _ raft.ServerAddress, _ *raft.AppendEntriesRequest,
+	reply *raft.AppendEntriesResponse) error {
+	reply.Success = true
+	return nil
+}
+
+func TestNoEntriesAreSentForAnEndedTerm(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		watched := watchTransport(acceptingPeers{newSimEnd(newSimNet(1), "n0", nil)}, &overlappedLog{})
+		node := startPlainRaft(t, watched, raft.Server{ID: "n0", Address: "n0"})
+		watched.raft.Store(node)
+		<-node.LeaderCh()
+		for term, want := range map[uint64]bool{node.CurrentTerm(): true, node.CurrentTerm() - 1: false} {
+			var reply raft.AppendEntriesResponse
+			err := watched.AppendEntries("n1", "n1", &raft.AppendEntriesRequest{Term: term, Entries: []*raft.Log{{Index: 1}}}, &reply)
+			if reply.Success != want || (err == nil) != want {
+				t.Errorf("a request of term %d in term %d: sent %t, %v", term, node.CurrentTerm(), reply.Success, err)
+			}
+		}
+	})
+}
