@@ -107,6 +107,13 @@ func (s *sentSnapshots) age() {
 	}
 }
 
+// forget ends the life of all sent snapshots.
+func (s *sentSnapshots) forget() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	clear(s.left)
+}
+
 // spare returns the last index that a compaction up to hi may remove. The last entry of a sent snapshot stays, too,
 // because raft compares it with the follower's.
 func (s *sentSnapshots) spare(hi uint64) uint64 {

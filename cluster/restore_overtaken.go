@@ -33,7 +33,7 @@ import (
 type restoredState struct {
 	newest atomic.Pointer[raftMeta]
 	last   atomic.Pointer[raftMeta] // the last snapshot, restored or not
-	// installed receives each new restored snapshot; nil until the log is open.
+	// installed receives each new snapshot; nil until the log is open.
 	installed func(raftMeta)
 }
 
@@ -43,11 +43,11 @@ func (s *restoredState) note(meta raftMeta) {
 	switch newest := s.newest.Load(); {
 	case meta.Restored:
 		s.newest.Store(&meta)
-		if s.installed != nil {
-			s.installed(meta)
-		}
 	case newest != nil && meta.Index > newest.Index:
 		s.newest.Store(nil) // this snapshot continues the restored one, so that was committed
+	}
+	if s.installed != nil {
+		s.installed(meta)
 	}
 }
 
@@ -163,7 +163,7 @@ type keptLogs struct {
 // they were sent.
 func (l *keptLogs) DeleteRange(lo, hi uint64) error {
 	last, err := l.LastIndex()
-	if err != nil {
+	if err != nil || last == 0 { // raft also compacts a log that dropDetached has emptied
 		return err
 	}
 	restored, compacts := l.snapshots.restored.newest.Load(), hi < last
@@ -190,16 +190,48 @@ func (w *restoredWatch) openGap(restored raftMeta) error {
 	return w.logs.DeleteRange(restored.Index, restored.Index)
 }
 
-// watchGap calls openGap for the newest snapshot and for each later one.
+// dropDetached removes the log up to a snapshot, unless it leads to that snapshot (Raft paper, figure 13). Such a log may end
+// with overruled entries. Raft (1.8.0) keeps it when it receives a snapshot, and as leader it would send them as committed.
+func (w *restoredWatch) dropDetached(snapshot raftMeta) error {
+	var entry raft.Log
+	err := w.logs.GetLog(snapshot.Index, &entry)
+	if err != nil && !errors.Is(err, raft.ErrLogNotFound) || err == nil && entry.Term == snapshot.Term {
+		return err
+	}
+	first, err := w.logs.FirstIndex()
+	if err != nil || first == 0 || first > snapshot.Index {
+		return err
+	}
+	last, err := w.logs.LastIndex()
+	if err != nil {
+		return err
+	}
+	w.snapshots.sent.forget() // no follower can continue with this log
+	return w.logs.DeleteRange(first, min(last, snapshot.Index))
+}
+
+// fitLog removes the entries that a snapshot makes invalid.
+func (w *restoredWatch) fitLog(snapshot raftMeta) error {
+	switch {
+	case snapshot.Restored:
+		return w.openGap(snapshot)
+	case w.snapshots.restored.newest.Load() != nil: // the restore may still fail, see keptLogs
+		return nil
+	default:
+		return w.dropDetached(snapshot)
+	}
+}
+
+// watchGap calls fitLog for the newest snapshot and for each later one.
 func (w *restoredWatch) watchGap() error {
 	r := &w.snapshots.restored
 	r.installed = func(meta raftMeta) {
-		if err := w.openGap(meta); err != nil {
-			w.failure.report(fmt.Errorf("remove log entry %d, which a restored backup replaces: %w", meta.Index, err))
+		if err := w.fitLog(meta); err != nil {
+			w.failure.report(fmt.Errorf("remove the log entries that the snapshot at index %d replaces: %w", meta.Index, err))
 		}
 	}
-	if newest := r.newest.Load(); newest != nil {
-		return w.openGap(*newest)
+	if last := r.last.Load(); last != nil {
+		return w.fitLog(*last)
 	}
 	return nil
 }

@@ -179,6 +179,38 @@ func testGap(t *testing.T, newStore func() raft.LogStore) {
 	}
 }
 
+// TestDetachedLog: the entries 1 to 5 of term 4 stay only if they lead to the snapshot, or follow it.
+func TestDetachedLog(t *testing.T) {
+	t.Parallel()
+	for _, kind := range storeKinds {
+		for name, c := range map[string]struct{ index, term, wantFirst uint64 }{
+			"leads to it":     {4, 4, 1},
+			"ends before it":  {9, 5, 10},
+			"ends at it":      {5, 5, 6},
+			"goes on past it": {4, 5, 5},
+		} {
+			t.Run(kind+"/"+name, func(t *testing.T) {
+				store, snapshots := openLog(t, t.TempDir(), kind), &snapshotStore{}
+				defer store.Close()
+				var entries []*raft.Log
+				for i := range uint64(5) {
+					entries = append(entries, &raft.Log{Index: i + 1, Term: 4})
+				}
+				snapshots.sent.note(2)
+				snapshots.restored.note(raftMeta{Index: c.index, Term: c.term})
+				w := &restoredWatch{logs: &keptLogs{store, snapshots}, snapshots: snapshots}
+				next := &raft.Log{Index: max(5, c.index) + 1, Term: 5}
+				if err := errors.Join(store.StoreLogs(entries), w.watchGap(), w.watchGap(), store.StoreLog(next)); err != nil {
+					t.Fatal(err)
+				}
+				if first, err := store.FirstIndex(); err != nil || first != c.wantFirst {
+					t.Errorf("the log begins at %d, want %d: %v", first, c.wantFirst, err)
+				}
+			})
+		}
+	}
+}
+
 // halfRestored is a cluster whose leader had replaced its own state when both followers were gone: nobody else has
 // peerStatus of the restore. All nodes are shut down. The backup has one record less than the cluster had.
 func halfRestored(t *testing.T) (leader *host, followers []*host, late fsm.RecordID) {

@@ -67,3 +67,33 @@ func TestSimOverruledEntryIsNeverApplied(t *testing.T) {
 		time.Sleep(5 * time.Second)
 	})
 }
+
+// TestSimOverruledBeforeSnapshot: a node with an overruled entry catches up by a snapshot, and leads again. It must not send
+// that entry to a follower whose next request would end with it.
+func TestSimOverruledBeforeSnapshot(t *testing.T) {
+	t.Parallel()
+	inSimulation(t, 5, 21, func(t *testing.T, c *simCluster) {
+		old := c.waitLeader()
+		n, late := old.process.Load(), c.others(old)[0]
+		time.Sleep(5 * time.Second) // until nothing is written by itself
+		c.crash(late)
+		for end := n.raft.LastIndex() + maxAppendEntries; n.raft.LastIndex() < end-1; {
+			if _, _, err := n.Propose(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c.isolate(old)
+		c.propose(old, time.Second, simClaim("overruled", "owner", time.Hour), 0)
+		next := c.waitLeader(c.others(old)...)
+		c.fill("without them", 3)
+		config := next.process.Load().raft.ReloadableConfig()
+		config.TrailingLogs = 1
+		if err := next.process.Load().raft.ReloadConfig(config); err != nil {
+			t.Fatal(err)
+		}
+		c.snapshot(next)
+		time.Sleep(simQuiet)
+		c.net.heal()
+		c.transferTo(old)
+	})
+}
