@@ -40,7 +40,7 @@ type diskFaults struct {
 }
 
 // newClusterOnDisks is newCluster with a file system of its own for every node's data.
-func newClusterOnDisks(t *testing.T, count int, mount func(t *testing.T, dir string), args ...string) *cluster {
+func newClusterOnDisks(t *testing.T, count int, mount func(*testing.T, *node), args ...string) *cluster {
 	t.Helper()
 	for range maxStarts {
 		c := planCluster(t, count, args...)
@@ -48,7 +48,7 @@ func newClusterOnDisks(t *testing.T, count int, mount func(t *testing.T, dir str
 			if err := os.Mkdir(n.dir, 0o700); err != nil {
 				t.Fatal(err)
 			}
-			mount(t, n.dir)
+			mount(t, n)
 		}
 		t.Cleanup(c.killAll) // before the file systems go
 		if c.startAll() {
@@ -63,19 +63,19 @@ func newClusterOnDisks(t *testing.T, count int, mount func(t *testing.T, dir str
 }
 
 // mountSmall mounts a disk that is soon full.
-func mountSmall(t *testing.T, dir string) {
+func mountSmall(t *testing.T, n *node) {
 	t.Helper()
 	options := fmt.Sprintf("size=%d,mode=0700", smallDiskBytes)
-	if err := unix.Mount("tmpfs", dir, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, options); err != nil {
+	if err := unix.Mount("tmpfs", n.dir, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, options); err != nil {
 		t.Skipf("small disks cannot be mounted here: %v", err)
 	}
-	t.Cleanup(func() { unmount(t, dir) })
+	t.Cleanup(func() { unmount(t, n.dir) })
 }
 
 // mountExt4 mounts a small disk with the file system that most machines have. It can be frozen.
-func mountExt4(t *testing.T, dir string) {
+func mountExt4(t *testing.T, n *node) {
 	t.Helper()
-	image := dir + ".ext4"
+	image := n.dir + ".ext4"
 	if err := os.WriteFile(image, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -83,13 +83,13 @@ func mountExt4(t *testing.T, dir string) {
 		t.Fatal(err)
 	}
 	for _, command := range [][]string{
-		{"mkfs.ext4", "-q", "-F", "-m", "0", image}, {"mount", "-o", "loop,nosuid,nodev", image, dir}, {"chmod", "0700", dir},
+		{"mkfs.ext4", "-q", "-F", "-m", "0", image}, {"mount", "-o", "loop,nosuid,nodev", image, n.dir}, {"chmod", "0700", n.dir},
 	} {
 		if out, err := exec.Command(command[0], command[1:]...).CombinedOutput(); err != nil {
 			t.Skipf("ext4 cannot be mounted here: %v: %v: %s", command, err, out)
 		}
 	}
-	t.Cleanup(func() { unmount(t, dir) }) // the loop device goes with it
+	t.Cleanup(func() { unmount(t, n.dir) }) // the loop device goes with it
 }
 
 func unmount(t *testing.T, dir string) {
@@ -134,7 +134,7 @@ func TestFullDisk(t *testing.T) {
 	follower := func(c *cluster) []*node { return c.followers()[:1] }
 	all := func(c *cluster) []*node { return c.nodes }
 	for name, test := range map[string]struct {
-		mount func(*testing.T, string)
+		mount func(*testing.T, *node)
 		full  func(*cluster) []*node
 	}{
 		"of the leader":            {mountSmall, leader},

@@ -10,7 +10,7 @@
 //	TestElection    what clients of other nodes see when the leader is killed: a response that takes longer
 //	TestForward     TestRedirect without redirects: --followers=forward
 //	TestContention  many clients on one key: one lock, everybody else the same result
-//	TestKill        kill -9, SIGSTOP and power loss under load; the history is checked for linearizability
+//	TestKill        kill -9 of one node or all, and SIGSTOP under load; the history is checked for linearizability
 //	TestRestart     snapshots, logs, a follower that was away for long, a damaged file
 //	TestMalformed   a table of what must be refused, how, and that nothing changes by it
 //	TestSmuggling   requests whose end two parsers may see in different places
@@ -26,6 +26,10 @@
 //	TestMembership  joining, promoting, removing, leaving, under load; what a removed node says
 //	TestFullDisk    disks filled to the last byte: claims refused, results stored, recovery by itself
 //	TestHungDisk    the leader's disk stands still: another leads
+//	TestPowerCutBeforeFlush  a follower has flushed an entry, and the leader loses it: nobody has learned of it
+//	TestPowerCutBeforeApply  the leader has flushed a claim and loses power: the owner gets the lock, and nobody else
+//	TestPowerCuts   power cuts under load, with slow flushes and snapshots; the history is checked as in TestKill
+//	TestVolatileDisk  that the disk behind these three loses unflushed writes and keeps flushed ones
 //	TestRecover     two of three destroyed for good, and back from the third; a node recovered although the others live
 //	TestRunbook     every command of OPERATIONS.md, pasted in order
 //	TestMachines    vagrant up of three machines, as containers; only with -machines
@@ -39,9 +43,10 @@
 //	-binary=PATH   test this binary instead of building one
 //	-kills=N       how many nodes TestKill kills one by one (50 take two minutes: raise -timeout for many), how often
 //	               TestBackup kills the leader
+//	-power-cuts=N  how often TestPowerCuts cuts the power, on each log store; five kinds of cuts take turns
 //	-keys=N        how many keys 64 clients claim in TestContention
 //	-events=N      how many events TestWebhooks sends
-//	-seed=N        repeats the choices of TestKill
+//	-seed=N        repeats the choices of TestKill and TestPowerCuts
 //	-pause=D       how long clients pause at most between two calls while there are faults: the load beside them
 //	-cut=D         how long TestPartition keeps a node cut off: 75s is longer than gossip remembers the dead (six
 //	               minutes in all)
@@ -53,6 +58,7 @@
 // What takes longer than one wants to wait for each time, with figures to look at:
 //
 //	go test ./test -v -timeout 20m -run 'TestKill$' -kills=100
+//	go test ./test -v -timeout 20m -run TestPowerCuts -power-cuts=100
 //	go test ./test -v -run TestContention -keys=1000
 //	go test ./test -v -timeout 20m -run TestPartition -cut=75s
 //	go test ./test -v -run TestRollingRestart -rounds=20
@@ -66,6 +72,10 @@
 // TestPartition, TestSecure and parts of others give every node a machine of its own: a network namespace, with an
 // address, around a bridge with rules for what is lost. That needs root, ip and nft; elsewhere they are skipped, and
 // say why. The namespaces have no names and end with the test binary, so nothing is ever left over.
+//
+// The tests of power cuts run on both log stores. They give every node a disk that loses unflushed writes and whose
+// flushes can be held (volatileDisk). That needs root, loop devices, mkfs.ext4 and Linux 5.19; elsewhere they are
+// skipped. The disks have no names either.
 //
 // Tests wait for conditions, never for fixed times, and assert no wall-clock figures: they report them.
 package test

@@ -15,17 +15,18 @@ import (
 )
 
 var (
-	binaryFlag  = flag.String("binary", "", "`path` of the binary to test; none builds it")
-	killsFlag   = flag.Int("kills", 4, "`number` of kills in TestKill and TestBackup, and of clusters in TestBootstrapRaces")
-	seedFlag    = flag.Uint64("seed", 0, "`seed` of TestKill's choices; 0 takes a new one")
-	pauseFlag   = flag.Duration("pause", 20*time.Millisecond, "how long clients pause at most between two calls beside faults")
-	cutFlag     = flag.Duration("cut", 2*time.Second, "how long TestPartition keeps a node cut off")
-	roundsFlag  = flag.Int("rounds", 1, "how often TestRollingRestart restarts all nodes, and TestHungDisk hangs the leader's disk")
-	loadFlag    = flag.Duration("load", 0, "how long TestLoad runs; 0 skips it")
-	recordsFlag = flag.Int("records", 0, "how many records TestLarge and TestExpiry restore; 0 skips them")
-	keysFlag    = flag.Int("keys", 60, "how many keys TestContention has many clients claim, twice")
-	eventsFlag  = flag.Int("events", 800, "how many events TestWebhooks sends")
-	storeFlag   = flag.String("log-store", "auto", "log `store` of all nodes that are started: auto, boltdb or wal")
+	binaryFlag    = flag.String("binary", "", "`path` of the binary to test; none builds it")
+	killsFlag     = flag.Int("kills", 4, "`number` of kills in TestKill and TestBackup, and of clusters in TestBootstrapRaces")
+	seedFlag      = flag.Uint64("seed", 0, "`seed` of TestKill's choices; 0 takes a new one")
+	pauseFlag     = flag.Duration("pause", 20*time.Millisecond, "how long clients pause at most between two calls beside faults")
+	cutFlag       = flag.Duration("cut", 2*time.Second, "how long TestPartition keeps a node cut off")
+	roundsFlag    = flag.Int("rounds", 1, "how often TestRollingRestart restarts all nodes, and TestHungDisk hangs the leader's disk")
+	loadFlag      = flag.Duration("load", 0, "how long TestLoad runs; 0 skips it")
+	recordsFlag   = flag.Int("records", 0, "how many records TestLarge and TestExpiry restore; 0 skips them")
+	keysFlag      = flag.Int("keys", 60, "how many keys TestContention has many clients claim, twice")
+	eventsFlag    = flag.Int("events", 800, "how many events TestWebhooks sends")
+	powerCutsFlag = flag.Int("power-cuts", 3, "`number` of power cuts in TestPowerCuts, for each log store")
+	storeFlag     = flag.String("log-store", "auto", "log `store` of all nodes that are started: auto, boltdb or wal")
 )
 
 // patience bounds every wait for a condition. It is far beyond what a healthy cluster needs, because the machine may be
@@ -51,7 +52,7 @@ func run(m *testing.M) int {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
-	go launcher()
+	go launcher(launches)
 	runMoreAtATime()
 	code := m.Run()
 	if reportUndescribed() {

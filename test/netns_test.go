@@ -46,7 +46,7 @@ func newNamespace() (ns *namespace, err error) {
 }
 
 // path names the namespace to other programs.
-func (ns *namespace) path() string { return fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), ns.file.Fd()) }
+func (ns *namespace) path() string { return pathOf(ns.file) }
 
 func (ns *namespace) close() { ns.file.Close() }
 

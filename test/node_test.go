@@ -22,9 +22,10 @@ type node struct {
 	dir   string // data directory
 	log   string // file with everything its processes printed
 	ports ports
-	host  *host    // nil for a node on this machine's own loopback
-	seeds []string // addresses of the nodes to join, its own included or not
-	args  []string // other settings
+	host  *host         // nil for a node on this machine's own loopback
+	disk  *volatileDisk // nil for a node whose power cannot be cut
+	seeds []string      // addresses of the nodes to join, its own included or not
+	args  []string      // other settings
 
 	secure bool // its API speaks TLS
 
@@ -68,7 +69,11 @@ func (n *node) start() {
 	if n.host != nil {
 		in = n.host.ns
 	}
-	p, err := startProcess(in, n.log, n.command()...)
+	through := launches
+	if n.disk != nil {
+		through = n.disk.launches
+	}
+	p, err := startProcess(through, in, n.log, n.command()...)
 	if err != nil {
 		n.t.Fatal(err)
 	}

@@ -19,7 +19,7 @@ type process struct {
 	exited chan struct{} // closed once the process is gone
 }
 
-// launches are the commands that launcher starts.
+// launches are the commands for the test binary's own launcher. A volatileDisk has another.
 var launches = make(chan launch)
 
 type launch struct {
@@ -35,19 +35,26 @@ func (l launch) start() error {
 	return l.in.do(l.cmd.Start)
 }
 
-// launcher starts processes from one thread that lives as long as the test binary: Linux kills a child whose parent
+// launcher starts processes from one thread that lives as long as the channel: Linux kills a child whose parent
 // death signal is set when the thread that made it ends. A node that is stopped (SIGSTOP) would not see its standard
 // input end, so this is what ends that one.
-func launcher() {
+func launcher(launches <-chan launch) {
 	runtime.LockOSThread()
 	for l := range launches {
 		l.err <- l.start()
 	}
 }
 
+// startThrough has a launcher start the command.
+func startThrough(launches chan<- launch, in *namespace, cmd *exec.Cmd) error {
+	l := launch{cmd, in, make(chan error)}
+	launches <- l
+	return <-l.err
+}
+
 // startProcess runs the binary in a network namespace, nil for this process's own. Everything it prints is appended to
 // logFile.
-func startProcess(in *namespace, logFile string, args ...string) (*process, error) {
+func startProcess(launches chan<- launch, in *namespace, logFile string, args ...string) (*process, error) {
 	log, err := os.OpenFile(logFile, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return nil, err
@@ -61,9 +68,7 @@ func startProcess(in *namespace, logFile string, args ...string) (*process, erro
 	if err != nil {
 		return nil, err
 	}
-	l := launch{cmd, in, make(chan error)}
-	launches <- l
-	if err := <-l.err; err != nil {
+	if err := startThrough(launches, in, cmd); err != nil {
 		return nil, fmt.Errorf("starting %s: %w", binary, err)
 	}
 	p := &process{cmd: cmd, stdin: stdin, exited: make(chan struct{})}

@@ -1,0 +1,370 @@
+package test
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	volatileDiskBytes = 1 << 30 // only the written part takes memory
+	// searchedBytes is how much of a file a trap searches. The log of a new cluster is far shorter.
+	searchedBytes = 1 << 20
+	// maxLoopTries is how often another program may take the free loop device first.
+	maxLoopTries = 100
+)
+
+// volatileDisk is a disk that loses unflushed writes when its power is cut, and whose flushes the test can hold.
+//
+// It is ext4 on a loop device over an image in memory. Unflushed writes are in the kernel's cache above that image. A power
+// cut seals the image and mounts a copy of it. The kernel passes each fsync and fdatasync of the disk's processes to this
+// process (seccomp), which flushes in their place or lets them wait. They can be killed while they wait.
+//
+// Image, device and mount have no names. They end with their descriptors, however this process ends.
+type volatileDisk struct {
+	t        testing.TB
+	dir      string       // a link to the mount
+	launches chan launch  // starts the disk's processes
+	slowest  atomic.Int64 // each flush takes up to so many nanoseconds longer
+
+	mu           sync.Mutex // held during a flush
+	image, mount *os.File
+	stalled      bool
+	trap         *trap
+}
+
+// trap waits for the flush that makes a text durable.
+type trap struct {
+	text    string
+	flushes int // of a file with the text, up to and including that one
+	stall   stallPoint
+	sprung  atomic.Bool
+}
+
+// stallPoint says whether a trap stalls the disk, and when.
+type stallPoint int
+
+const (
+	noStall     stallPoint = iota
+	beforeFlush            // the text is written and will be lost
+	afterFlush             // the text is durable, and the process does not learn that
+)
+
+// mountVolatile gives the node a volatileDisk.
+func mountVolatile(t *testing.T, n *node) {
+	t.Helper()
+	n.disk = newVolatileDisk(t, n.dir)
+}
+
+// newVolatileDisk puts a disk in the place of an empty directory. The disk ends with the test.
+func newVolatileDisk(t *testing.T, dir string) *volatileDisk {
+	t.Helper()
+	d := &volatileDisk{t: t, dir: dir, launches: make(chan launch)}
+	t.Cleanup(d.unmount)
+	err := d.mountImage("mkfs.ext4", "-q", "-F", "-b", "4096", "-N", "1024", "-J", "size=4")
+	if err == nil {
+		err = d.interceptFlushes()
+	}
+	if err != nil {
+		t.Skipf("needs root, loop devices, ext4 and seccomp of Linux 5.19: %v", err)
+	}
+	return d
+}
+
+// pathOf names an open file to other programs.
+func pathOf(f *os.File) string { return fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), f.Fd()) }
+
+// mountImage replaces the image. The command fills the new one, and gets its path as the last argument.
+func (d *volatileDisk) mountImage(command string, args ...string) error {
+	fd, err := unix.MemfdCreate("disk", unix.MFD_CLOEXEC|unix.MFD_ALLOW_SEALING)
+	if err != nil {
+		return fmt.Errorf("create an image: %w", err)
+	}
+	image := os.NewFile(uintptr(fd), "image")
+	if err := image.Truncate(volatileDiskBytes); err != nil {
+		return errors.Join(err, image.Close())
+	}
+	out, err := exec.Command(command, append(args, pathOf(image))...).CombinedOutput()
+	d.unmount()
+	d.image = image
+	if err != nil {
+		return fmt.Errorf("%s: %w: %q", command, err, out)
+	}
+	device, err := attachLoop(image)
+	if err != nil {
+		return fmt.Errorf("attach a loop device: %w", err)
+	}
+	defer device.Close()
+	if d.mount, err = mountUnnamed(device.Name()); err != nil {
+		return fmt.Errorf("mount %s: %w", device.Name(), err)
+	}
+	return errors.Join(os.Remove(d.dir), os.Symlink(pathOf(d.mount), d.dir), os.Chmod(d.dir, 0o700))
+}
+
+func (d *volatileDisk) unmount() {
+	d.mount.Close() // either may be nil
+	d.image.Close()
+}
+
+// attachLoop returns a loop device for the image. The kernel frees it when it is neither open nor mounted.
+func attachLoop(image *os.File) (*os.File, error) {
+	control, err := os.Open("/dev/loop-control")
+	if err != nil {
+		return nil, err
+	}
+	defer control.Close()
+	config := unix.LoopConfig{Fd: uint32(image.Fd()), Info: unix.LoopInfo64{Flags: unix.LO_FLAGS_AUTOCLEAR}}
+	for try := 1; ; try++ {
+		number, err := unix.IoctlRetInt(int(control.Fd()), unix.LOOP_CTL_GET_FREE)
+		if err != nil {
+			return nil, err
+		}
+		device, err := os.OpenFile(fmt.Sprint("/dev/loop", number), os.O_RDWR, 0)
+		if err == nil {
+			if err = unix.IoctlLoopConfigure(int(device.Fd()), &config); err == nil {
+				return device, nil
+			}
+			device.Close()
+		}
+		if try == maxLoopTries {
+			return nil, err
+		}
+	}
+}
+
+// mountUnnamed mounts ext4 outside of every directory tree. Its journal commits when a flush asks for it, not by the clock.
+func mountUnnamed(device string) (*os.File, error) {
+	fs, err := unix.Fsopen("ext4", unix.FSOPEN_CLOEXEC)
+	if err != nil {
+		return nil, err
+	}
+	defer unix.Close(fs)
+	if err := errors.Join(
+		unix.FsconfigSetString(fs, "source", device),
+		unix.FsconfigSetString(fs, "commit", "3600"),
+		unix.FsconfigSetFlag(fs, "noauto_da_alloc"), // or ext4 makes up for a missing flush before a rename
+		unix.FsconfigCreate(fs),
+	); err != nil {
+		return nil, err
+	}
+	fd, err := unix.Fsmount(fs, unix.FSMOUNT_CLOEXEC, unix.MOUNT_ATTR_NOSUID|unix.MOUNT_ATTR_NODEV)
+	if err != nil {
+		return nil, err
+	}
+	return os.NewFile(uintptr(fd), "mount"), nil
+}
+
+// setTrap replaces the disk's trap.
+func (d *volatileDisk) setTrap(text string, flushes int, stall stallPoint) *trap {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.trap = &trap{text: text, flushes: flushes, stall: stall}
+	return d.trap
+}
+
+// stall holds all flushes until the power is cut. Writes still succeed, and none of them reaches the image.
+func (d *volatileDisk) stall() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.stallLocked()
+}
+
+func (d *volatileDisk) stallLocked() {
+	d.stalled = true
+	// The seal also stops what the kernel writes back on its own.
+	if _, err := unix.FcntlInt(d.image.Fd(), unix.F_ADD_SEALS, unix.F_SEAL_FUTURE_WRITE); err != nil {
+		d.t.Errorf("seal the image of %s: %v", d.dir, err)
+	}
+}
+
+// cutPower loses all unflushed writes. Then the disk works again. Its processes must be gone.
+func (d *volatileDisk) cutPower() {
+	d.t.Helper()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.stallLocked()
+	if err := d.mountImage("cp", "--sparse=always", pathOf(d.image)); err != nil {
+		d.t.Fatal(err)
+	}
+	d.stalled, d.trap = false, nil
+}
+
+// flushRequest and flushResponse are the kernel's seccomp_notif and seccomp_notif_resp.
+type (
+	flushRequest struct {
+		id                 uint64
+		thread, _, call, _ uint32
+		_, fd              uint64
+		_                  [5]uint64
+	}
+	flushResponse struct {
+		id, _         uint64
+		minusErrno, _ int32
+	}
+)
+
+// interceptFlushes starts the disk's launcher, and serves the flushes of its processes until the test ends.
+func (d *volatileDisk) interceptFlushes() error {
+	var listener uintptr
+	filtered := make(chan error)
+	var tasks sync.WaitGroup
+	d.t.Cleanup(func() {
+		close(d.launches)
+		tasks.Wait()
+	})
+	tasks.Go(func() {
+		runtime.LockOSThread() // for ever: a thread cannot drop its filter
+		var err error
+		listener, err = filterFlushes()
+		filtered <- err
+		launcher(d.launches)
+	})
+	if err := <-filtered; err != nil {
+		return fmt.Errorf("intercept flushes: %w", err)
+	}
+	tasks.Go(func() { d.serveFlushes(listener) })
+	return nil
+}
+
+// filterFlushes makes each flush of this thread, and of the processes that it starts, wait for the listener's response.
+func filterFlushes() (listener uintptr, err error) {
+	filter := []unix.SockFilter{
+		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS}, // the number of the system call
+		{Code: unix.BPF_JMP | unix.BPF_JEQ, K: unix.SYS_FSYNC, Jt: 2},
+		{Code: unix.BPF_JMP | unix.BPF_JEQ, K: unix.SYS_FDATASYNC, Jt: 1},
+		{Code: unix.BPF_RET, K: unix.SECCOMP_RET_ALLOW},
+		{Code: unix.BPF_RET, K: unix.SECCOMP_RET_USER_NOTIF},
+	}
+	listener, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER,
+		unix.SECCOMP_FILTER_FLAG_NEW_LISTENER|unix.SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV,
+		uintptr(unsafe.Pointer(&unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]})))
+	if errno != 0 {
+		return 0, errno
+	}
+	return listener, nil
+}
+
+// serveFlushes serves one flush at a time. The listener's calls fail when a signal interrupts them or the waiting process
+// was killed, and neither matters.
+func (d *volatileDisk) serveFlushes(listener uintptr) {
+	defer unix.Close(int(listener))
+	for d.t.Context().Err() == nil {
+		waiting := []unix.PollFd{{Fd: int32(listener), Events: unix.POLLIN}}
+		if _, err := unix.Poll(waiting, int(pollInterval.Milliseconds())); err != nil || waiting[0].Revents&unix.POLLIN == 0 {
+			continue
+		}
+		var request flushRequest
+		if ioctl(listener, unix.SECCOMP_IOCTL_NOTIF_RECV, &request) != 0 {
+			continue
+		}
+		time.Sleep(time.Duration(rand.Int64N(d.slowest.Load() + 1)))
+		if errno, held := d.flush(request); !held {
+			response := flushResponse{id: request.id, minusErrno: -int32(errno)}
+			for ioctl(listener, unix.SECCOMP_IOCTL_NOTIF_SEND, &response) == unix.EINTR {
+			}
+		}
+	}
+}
+
+func ioctl[T any](fd, request uintptr, argument *T) unix.Errno {
+	_, _, errno := unix.Syscall(unix.SYS_IOCTL, fd, request, uintptr(unsafe.Pointer(argument)))
+	return errno
+}
+
+// flush makes the system call that a process waits in. A flush that is held gets no response.
+func (d *volatileDisk) flush(r flushRequest) (errno unix.Errno, held bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.stalled {
+		return 0, true
+	}
+	f, err := os.Open(fmt.Sprintf("/proc/%d/fd/%d", r.thread, r.fd))
+	if err != nil {
+		return unix.EBADF, false
+	}
+	defer f.Close()
+	stall := noStall
+	if d.trap != nil && d.trap.countFlush(f) {
+		defer d.trap.sprung.Store(true)
+		stall, d.trap = d.trap.stall, nil
+	}
+	if stall != beforeFlush {
+		_, _, errno = unix.Syscall(uintptr(r.call), f.Fd(), 0, 0)
+	}
+	if stall != noStall {
+		d.stallLocked()
+	}
+	return errno, d.stalled
+}
+
+// countFlush reports whether this flush is the one that the trap waits for.
+func (p *trap) countFlush(f *os.File) bool {
+	content, _ := io.ReadAll(io.LimitReader(f, searchedBytes)) // a directory has none
+	if bytes.Contains(content, []byte(p.text)) {
+		p.flushes--
+	}
+	return p.flushes == 0
+}
+
+// TestVolatileDisk shows that a power cut keeps what a process has flushed, and loses the rest.
+func TestVolatileDisk(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		conv  string // of dd
+		stall stallPoint
+		want  string
+	}{
+		"no flush":              {"notrunc", noStall, "old"},
+		"fsync":                 {"notrunc,fsync", noStall, "new"},
+		"fdatasync":             {"notrunc,fdatasync", noStall, "new"},
+		"held before the flush": {"notrunc,fdatasync", beforeFlush, "old"},
+		"held after the flush":  {"notrunc,fsync", afterFlush, "new"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			d := newVolatileDisk(t, t.TempDir())
+			file := filepath.Join(d.dir, "file")
+			write := func(text, conv string) *exec.Cmd {
+				cmd := exec.CommandContext(t.Context(), "dd", "of="+file, "conv="+conv)
+				cmd.Stdin = bytes.NewBufferString(text)
+				if err := startThrough(d.launches, nil, cmd); err != nil {
+					t.Fatal(err)
+				}
+				return cmd
+			}
+			wantText := func(when, want string) {
+				if text, err := os.ReadFile(file); string(text) != want {
+					t.Errorf("%s the power cut the file has %q (%v), want %q", when, text, err, want)
+				}
+			}
+			if err := write("old", "fsync").Wait(); err != nil {
+				t.Fatal(err)
+			}
+			trap := d.setTrap("new", 1, test.stall)
+			writer := write("new", test.conv)
+			if test.stall != noStall {
+				eventually(t, "the flush is held", trap.sprung.Load)
+				_ = writer.Process.Kill() // Wait tells
+			}
+			if err := writer.Wait(); (err == nil) != (test.stall == noStall) {
+				t.Errorf("dd ended with %v", err)
+			}
+			wantText("before", "new")
+			d.cutPower()
+			wantText("after", test.want)
+		})
+	}
+}
