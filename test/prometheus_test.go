@@ -178,9 +178,7 @@ func startPrometheus(t *testing.T, c *cluster, caFile string) *client {
 	if err := os.WriteFile(filepath.Join(cmd.Dir, "config.yml"), config, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	l := launch{cmd: cmd, err: make(chan error)}
-	launches <- l
-	if err := <-l.err; err != nil {
+	if err := startThrough(launches, nil, cmd); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = cmd.Wait() }) // the end of the test's context kills it
