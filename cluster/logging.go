@@ -25,6 +25,7 @@ var harmless = regexp.MustCompile(`^(` + strings.Join([]string{
 	`failed to (decode incoming command|heartbeat to|appendEntries to|make requestVote RPC|flush response|receive whole snapshot)`,
 	`failed to (send|install|copy) snapshot` + goneCause,
 	`failed to take snapshot.*(raft is already shutdown|context canceled|nothing new to snapshot|wait until the configuration entry)`,
+	`failed to take snapshot: leadership transfer in progress`,
 	`failed to get log: log not found`, // the follower gets a snapshot instead
 	`peer has newer term`,
 	`memberlist: ((?i)failed to (send|receive|read|push|forward)|failed fallback TCP ping|push/pull with)` + goneCause,

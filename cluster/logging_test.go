@@ -79,6 +79,8 @@ func TestRaftLogger(t *testing.T) {
 		{hclog.Error, "failed to heartbeat to", nil, "DEBUG failed to heartbeat to"},
 		{hclog.Error, "failed to copy snapshot", []any{"error", errors.New("EOF")}, "DEBUG failed to copy snapshot error=EOF"},
 		{hclog.Error, "failed to copy snapshot", []any{"error", errors.New("no space")}, "ERROR failed to copy snapshot error=no space"},
+		{hclog.Error, "failed to take snapshot", []any{"error", errors.New("leadership transfer in progress")},
+			"DEBUG failed to take snapshot error=leadership transfer in progress"},
 		{hclog.Error, "failed to get log", []any{"error", errors.New("EOF")}, "ERROR failed to get log error=EOF"},
 		{hclog.Error, "unheard of", []any{"servers", hclog.Fmt("%d of %s", 2, "three")}, "ERROR unheard of raft=[servers=2 of three]"},
 	} {
