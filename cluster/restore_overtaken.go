@@ -30,7 +30,7 @@ import (
 //   - A node may have an old entry in the gap. As leader it would send that entry instead of the snapshot (restoredWatch.openGap).
 //
 // One case stays open. The log before the gap stays, and may end with overruled entries (see dropDetached). A follower that
-// lags may receive and apply them, until the restored snapshot replaces its state. Only its stale reads can show them.
+// lags may receive and apply them, until the restored snapshot replaces its state. Its stale reads may show them.
 
 // restoredState is the newest snapshot if that is a restored one.
 type restoredState struct {
