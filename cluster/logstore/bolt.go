@@ -91,6 +91,9 @@ func openBolt(path string, readOnly bool) (s *boltStore, err error) {
 	if err := check.complete(); err != nil {
 		return nil, err
 	}
+	if readOnly && len(check.buckets) == 0 {
+		return nil, errors.New("it has no log yet")
+	}
 	if err := flushBolt(path, readOnly); err != nil {
 		return nil, err
 	}

@@ -360,3 +360,18 @@ func rewrite(t *testing.T, path string, edit func([]byte) []byte) {
 		t.Fatal(err)
 	}
 }
+
+// TestReadUnfinishedBolt: a crash can come between the creation of the file and that of its buckets.
+func TestReadUnfinishedBolt(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	db, err := bbolt.Open(filepath.Join(dir, BoltFile), 0o600, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	db.Close()
+	if s, err := Open(dir, Options{Kind: Auto, ReadOnly: true}); err == nil {
+		s.Close()
+		t.Error("opened a file in which each read would panic")
+	}
+}
