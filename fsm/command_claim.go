@@ -18,7 +18,7 @@ type Claim struct {
 	// LeaseMs is how long the lock protects its holder: MinLeaseMs…MaxLeaseMs, or 0 for a lock that never
 	// lapses.
 	LeaseMs int64
-	// TTLMs is how long the lock is kept, and the record if Complete sets no TTL: 1000…MaxTTLMs.
+	// TTLMs is how long the lock is kept, and the record if Complete sets no TTL: 1000…MaxTTLMs, or LeaseOnlyTTLMs.
 	TTLMs int64
 	// Fingerprint identifies the client's request. A claim that reuses the key for another request is refused; "" checks nothing.
 	Fingerprint string

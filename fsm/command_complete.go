@@ -113,7 +113,7 @@ func (m *Machine) complete(payload []byte, r *Result) {
 	}
 	if locked {
 		rec.Fingerprint = string(held.Fingerprint)
-		if c.InheritTTL {
+		if c.InheritTTL && held.TTLMs != LeaseOnlyTTLMs {
 			rec.ExpiresAtMs = m.clockMs + held.TTLMs
 		}
 		m.locks.Remove(&held)

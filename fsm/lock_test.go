@@ -218,3 +218,18 @@ func TestShortTTLKeepsTheToken(t *testing.T) {
 	}
 	wantResult(t, "the first holder", j.apply(noon2026+leaseMs, completeWith(tok(1), `1`)), Result{Outcome: LockLost})
 }
+
+// TestLeaseOnlyLock: such a lock never lapses. When its lease ends, its holder and its fingerprint are gone.
+func TestLeaseOnlyLock(t *testing.T) {
+	t.Parallel()
+	j := newJournal(t)
+	first, second := claimBy("a", tok(1)), claimBy("b", tok(2))
+	first.TTLMs, first.Fingerprint, second.Fingerprint = LeaseOnlyTTLMs, "a", "b"
+	j.apply(noon2026, first)
+	end := noon2026 + leaseMs
+	wantResult(t, "last instant", j.apply(end-1, second), Result{Outcome: FingerprintMismatch, Fingerprint: "a"})
+	wantResult(t, "late renewal", j.apply(end, Renew{ID: first.ID, Token: tok(1), KeepLease: true}), Result{Outcome: LockLost})
+	if r := j.apply(end, second); r.Outcome != Granted {
+		t.Errorf("the next claim got %+v", r)
+	}
+}

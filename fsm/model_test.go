@@ -53,7 +53,7 @@ func (r *modelRecord) expires() int64 {
 	if r.completed != nil {
 		return r.completed.ExpiresAtMs
 	}
-	if r.leaseEnd == math.MaxInt64 {
+	if r.leaseEnd == math.MaxInt64 || r.life == 1 {
 		return r.leaseEnd
 	}
 	return max(r.leaseEnd+600_000, r.created+r.life) // a holder that is ten minutes late still has its lock
@@ -286,7 +286,7 @@ func (o *model) complete(c Complete) Result {
 	}}
 	if r != nil {
 		done.fingerprint, done.completed.Fingerprint = r.fingerprint, r.fingerprint
-		if c.InheritTTL {
+		if c.InheritTTL && r.life != 1 {
 			done.completed.ExpiresAtMs = o.now + r.life
 		}
 	}

@@ -15,6 +15,9 @@ const (
 	MaxTTLMs   = 10 * 366 * 86_400_000 // hard cap of the configurable TTL maximum
 )
 
+// LeaseOnlyTTLMs is the TTL of a lock that is absent as soon as its lease ends. A result does not inherit it.
+const LeaseOnlyTTLMs = store.LeaseOnlyTTLMs
+
 // held returns the lock of a key, live or lapsed, unless it has expired.
 func (m *Machine) held(key store.Key) (store.Lock, bool) {
 	l, ok := m.locks.Get(key)

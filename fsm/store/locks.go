@@ -31,13 +31,16 @@ func (l *Lock) Live(nowMs int64) bool { return l.LeaseEndMs == NeverMs || nowMs 
 // unless another claim takes the lock over.
 const minLapsedMs = 600_000
 
+// LeaseOnlyTTLMs is the TTL of a lock that ends with its lease, as a key of Redis does. Its holder has no result to save late.
+const LeaseOnlyTTLMs = 1
+
 // ExpiresAtMs is when the lock becomes absent: after its TTL, and at least ten minutes after its lease. It is NeverMs for
-// a lock that never lapses.
+// a lock that never lapses. See also LeaseOnlyTTLMs.
 func (l *Lock) ExpiresAtMs() int64 { return lockExpiry(l.LeaseEndMs, l.CreatedAtMs, l.TTLMs) }
 
 func lockExpiry(leaseEndMs, createdAtMs, ttlMs int64) int64 {
-	if leaseEndMs == NeverMs {
-		return NeverMs
+	if leaseEndMs == NeverMs || ttlMs == LeaseOnlyTTLMs {
+		return leaseEndMs
 	}
 	return max(leaseEndMs+minLapsedMs, createdAtMs+ttlMs)
 }
