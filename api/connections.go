@@ -164,9 +164,14 @@ func (s *Server) serve(hs *http.Server, l net.Listener) error {
 	if s.cfg.TLS == nil {
 		return hs.Serve(l)
 	}
-	hs.TLSConfig = s.cfg.TLS.Clone()
-	hs.TLSConfig.MinVersion = max(hs.TLSConfig.MinVersion, tls.VersionTLS12)
+	hs.TLSConfig = s.tlsConfig()
 	return hs.ServeTLS(l, "", "")
+}
+
+func (s *Server) tlsConfig() *tls.Config {
+	config := s.cfg.TLS.Clone()
+	config.MinVersion = max(config.MinVersion, tls.VersionTLS12)
+	return config
 }
 
 // dialTLS returns a function that connects to a leader by TLS, and verifies the leader's name.

@@ -60,6 +60,11 @@
 //
 // A simulated dispute goes the same way from openSource on.
 //
+// # The lock listener
+//
+// Package redis reads the commands of Redis clients, and gives their operations to a LockSession (lock_session.go). The leader turns
+// them into commands of the log (locks.go). A follower forwards them to an internal route, which takes only a node's ticket.
+//
 // # Errors
 //
 // Each error response is a problem (RFC 9457). errors.go lists their codes.

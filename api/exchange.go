@@ -34,6 +34,8 @@ type exchange struct {
 	signedIn *backoffice.Caller
 	// webhook is a provider's request to a source. It is nil if this is none, or if the source is not known yet.
 	webhook *ingress
+	// lockOps are those of a client of the lock listener. They become the body if the request is forwarded.
+	lockOps []LockOp
 	// doubtful says that an attempt whose response was lost may have changed something.
 	doubtful bool
 	// ticket authenticated the client. It is zero if there was none.

@@ -97,6 +97,10 @@ func (x *exchange) sendToLeader(ctx context.Context) (attemptResult, error) {
 	if !ok || leader.ID == x.node.ID() { // this node has just become leader, or not noticed yet that it has stepped down
 		return notApplied, nil
 	}
+	if x.lockOps != nil { // Redis clients follow no redirect
+		x.body = appendJSON(nil, &x.lockOps)
+		return x.forward(ctx, leader)
+	}
 	if x.route.ingress || (x.s.cfg.Followers == FollowersForward || x.signedIn != nil) && !x.route.stream || x.doubtful {
 		return x.forward(ctx, leader)
 	}

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -158,11 +159,15 @@ const maxRefusalDetail = 1_024
 
 // problemOfRefusal is the problem for an operator's request that the cluster refused.
 func problemOfRefusal(r *cluster.Refusal) *problem {
-	kind := conflict
-	if i := slices.IndexFunc(errorKinds, func(k *errorKind) bool { return k.code == string(r.Reason) }); i >= 0 {
-		kind = errorKinds[i]
+	return &problem{kind: cmp.Or(kindOf(string(r.Reason)), conflict), detail: clip(r.Detail, maxRefusalDetail)}
+}
+
+// kindOf returns the kind of problem with that code, or nil.
+func kindOf(code string) *errorKind {
+	if i := slices.IndexFunc(errorKinds, func(k *errorKind) bool { return k.code == code }); i >= 0 {
+		return errorKinds[i]
 	}
-	return &problem{kind: kind, detail: clip(r.Detail, maxRefusalDetail)}
+	return nil
 }
 
 func unknownOutcome() *problem {

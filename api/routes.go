@@ -244,7 +244,7 @@ func (s *Server) newRouter() *httprouter.Router {
 	r.NotFound = http.HandlerFunc(respondNotFound)
 	r.MethodNotAllowed = http.HandlerFunc(respondMethodNotAllowed)
 	r.PanicHandler = respondPanic
-	for _, rt := range slices.Concat(s.routes(), pageRoutes()) {
+	for _, rt := range slices.Concat(s.routes(), pageRoutes(), []route{locksRoute()}) {
 		s.register(r, rt)
 	}
 	return r

@@ -57,6 +57,10 @@ type Server struct {
 	attachOne  sync.Once
 	keyHasher  atomic.Pointer[keyHasher]
 
+	// The metrics of the lock listener: by action, and of AUTH.
+	lockMetrics     [len(lockActions)]*routeMetrics
+	lockAuthMetrics *routeMetrics
+
 	// requestRate is how many claims per second each API key of a tenant may send. 0 means no limit.
 	requestRate    func(*fsm.Tenant) int
 	perKey         *buckets[[32]byte] // by the key's hash
@@ -121,6 +125,10 @@ func New(cfg Config) (*Server, error) {
 		return nil, fmt.Errorf("configuring the Backoffice: %w", err)
 	}
 	s.unmatched = &route{label: "unmatched", metrics: m.route("other", "unmatched")}
+	for i, action := range lockActions {
+		s.lockMetrics[i] = m.route(action.name, lockListenerLabel)
+	}
+	s.lockAuthMetrics = m.route("auth", lockListenerLabel)
 	s.router = s.newRouter()
 	if err := cfg.Metrics.Register(s.newLockedTenants()); err != nil {
 		return nil, fmt.Errorf("registering the API's metrics: %w", err)

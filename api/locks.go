@@ -1,0 +1,273 @@
+package api
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"slices"
+	"strconv"
+
+	"github.com/go-json-experiment/json"
+
+	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/fsm"
+)
+
+// LockAction is what a client of the lock listener does to a lock. Nodes send these numbers to each other.
+type LockAction uint8
+
+const (
+	// LockAcquire claims a lock that is free.
+	LockAcquire LockAction = iota
+	// LockRelease releases the lock if it has the value.
+	LockRelease
+	// LockExtend begins a new lease if the lock has the value.
+	LockExtend
+	// LockExtendBy adds to the rest of the lease if the lock has the value, and the lease has an end.
+	LockExtendBy
+	// LockDelete deletes the lock of any holder.
+	LockDelete
+	// LockRead reads the lock.
+	LockRead
+)
+
+// lockActions has a row for each LockAction.
+var lockActions = [...]struct {
+	name string // in the metrics
+	// reads marks actions that begin with a read, so they share no log entry with others.
+	reads bool
+	// resendable marks actions that can be sent again if their outcome is unknown. A second release or delete could remove
+	// the lock of the next holder, who may have the same value, or report that there was no lock.
+	resendable bool
+}{
+	LockAcquire:  {name: "acquire", resendable: true},
+	LockRelease:  {name: "release"},
+	LockExtend:   {name: "extend", resendable: true},
+	LockExtendBy: {name: "extend_by", reads: true},
+	LockDelete:   {name: "delete"},
+	LockRead:     {name: "read", reads: true, resendable: true},
+}
+
+// LockOp is one operation on a lock that its value identifies, as in Redis.
+type LockOp struct {
+	Action   LockAction `json:"action"`
+	Database uint8      `json:"database,omitzero"` // 3 means the scope redis-3
+	Key      string     `json:"key"`
+	Value    string     `json:"value,omitzero"`
+	// LeaseMs is raised to fsm.MinLeaseMs. LockAcquire also takes fsm.NeverMs.
+	LeaseMs int64 `json:"leaseMs,omitzero"`
+}
+
+// LockResult is the result of a LockOp.
+type LockResult struct {
+	// Done says that the operation has changed the lock.
+	Done bool `json:"done,omitzero"`
+	// Held says that LockAcquire, LockRelease or LockRead has found a lock, and left it.
+	Held bool `json:"held,omitzero"`
+	// Value is that of the lock which LockAcquire or LockRead has found.
+	Value string `json:"value,omitzero"`
+	// RemainingMs is the rest of the lease that LockRead has found, or fsm.NeverMs.
+	RemainingMs int64        `json:"remainingMs,omitzero"`
+	Problem     *LockProblem `json:"problem,omitzero"`
+}
+
+// LockProblem has the code and the sentence of a problem of the HTTP API.
+type LockProblem struct {
+	Code   string `json:"code"`
+	Detail string `json:"detail"`
+}
+
+// NoLeader reports whether no leader could be reached. Nothing was changed then.
+func (p *LockProblem) NoLeader() bool { return p != nil && p.Code == noLeader.code }
+
+// InvalidKey reports whether the API key is unknown, revoked or expired.
+func (p *LockProblem) InvalidKey() bool { return p != nil && p.Code == invalidAPIKey.code }
+
+func lockProblemOf(err error) *LockProblem {
+	var p *problem
+	if !errors.As(err, &p) {
+		p = problemOfError(err)
+	}
+	return &LockProblem{p.kind.code, p.detail}
+}
+
+const longLease = "a lease lasts 24 hours at most"
+
+// Fault says what is wrong with the operation; "" if nothing. As in the HTTP API, a plan's limit of the TTL does not limit a lease.
+func (op *LockOp) Fault() string {
+	if fault := textFault(op.Key, fsm.MaxKeyBytes); fault != "" {
+		return "the key " + fault
+	}
+	if fault := textFault(op.Value, fsm.MaxFingerprintBytes); fault != "" && op.Value != "" {
+		return "the value " + fault
+	}
+	switch {
+	case int(op.Action) >= len(lockActions):
+		return "the action is unknown"
+	case op.LeaseMs > fsm.MaxLeaseMs:
+		return longLease
+	default:
+		return ""
+	}
+}
+
+// LockBatch returns how many of the first operations can share a log entry. A claim does not follow another operation on its key:
+// the rate limit judges it by the state before the entry.
+func LockBatch(ops []LockOp) int {
+	for i, op := range ops {
+		sameKey := func(earlier LockOp) bool { return earlier.Key == op.Key }
+		if i == cluster.MaxCallsPerProposal || lockActions[op.Action].reads || op.Action == LockAcquire && slices.ContainsFunc(ops[:i], sameKey) {
+			return max(i, 1)
+		}
+	}
+	return len(ops)
+}
+
+// lockScopes are the scopes by database.
+var lockScopes = func() (scopes [256]string) {
+	for i := range scopes {
+		scopes[i] = "redis-" + strconv.Itoa(i)
+	}
+	return scopes
+}()
+
+func (req *request) lockID(op *LockOp) fsm.RecordID {
+	return fsm.RecordID{Tenant: req.principal.tenant.ID, Scope: lockScopes[op.Database], Key: op.Key}
+}
+
+// lockCommand is the command for the operation at a place in its batch. The token comes from the value, so that any connection can
+// release the lock. The owner does not, because two clients may send the same value.
+func (req *request) lockCommand(op *LockOp, place int) fsm.Command {
+	hash := sha256.Sum256(append(make([]byte, 0, fsm.MaxFingerprintBytes), op.Value...))
+	id, token, leaseMs := req.lockID(op), fsm.Token(hash[:]), max(op.LeaseMs, fsm.MinLeaseMs)
+	switch op.Action {
+	case LockAcquire:
+		if op.LeaseMs == fsm.NeverMs {
+			leaseMs = fsm.NeverMs
+		}
+		owner := requestOwner + req.id + ":" + strconv.Itoa(place)
+		return fsm.Claim{ID: id, Owner: owner, Token: token, Fingerprint: op.Value, LeaseMs: leaseMs, TTLMs: fsm.LeaseOnlyTTLMs}
+	case LockRelease:
+		return fsm.Release{ID: id, Token: token}
+	case LockDelete:
+		return fsm.Delete{ID: id}
+	default:
+		return fsm.Renew{ID: id, Token: token, LeaseMs: leaseMs}
+	}
+}
+
+// applyLocks makes one attempt to apply a batch at this node, which leads. It commits at most one log entry with commands, so an
+// error holds for the whole batch.
+func (req *request) applyLocks(ctx context.Context, ops []LockOp, results []LockResult) error {
+	clear(results)
+	op := ops[0]
+	if !lockActions[op.Action].reads {
+		return req.changeLocks(ctx, ops, results)
+	}
+	found, err := req.readLock(ctx, &op)
+	switch {
+	case err != nil:
+		return err
+	case op.Action == LockRead:
+		results[0] = found
+	case found.Held && found.Value == op.Value && found.RemainingMs != fsm.NeverMs:
+		if op.LeaseMs += found.RemainingMs; op.LeaseMs > fsm.MaxLeaseMs {
+			return invalidField.problem(longLease)
+		}
+		return req.changeLocks(ctx, []LockOp{op}, results)
+	}
+	return nil
+}
+
+// readLock is a linearizable read. A record that an HTTP client has completed counts as a lock until it expires.
+func (req *request) readLock(ctx context.Context, op *LockOp) (LockResult, error) {
+	v, _, err := req.node.Read(ctx, req.lockID(op))
+	switch v.State {
+	case fsm.StateLocked:
+		return LockResult{Held: true, Value: v.Fingerprint, RemainingMs: v.LeaseRemainingMs}, err
+	case fsm.StateCompleted:
+		return LockResult{Held: true, Value: v.Fingerprint, RemainingMs: max(1, v.ExpiresAtMs-(*exchange)(req).clusterMs())}, err
+	default:
+		return LockResult{}, err
+	}
+}
+
+// changeLocks commits the operations. The rate limit and a full disk refuse only the claims among them: a holder can always
+// extend and release its lock.
+func (req *request) changeLocks(ctx context.Context, ops []LockOp, results []LockResult) error {
+	calls := make([]cluster.Call, len(ops))
+	for i := range ops {
+		calls[i].Command = req.lockCommand(&ops[i], i)
+	}
+	var applied []fsm.Result
+	err := req.takeClaims(calls...)
+	if err == nil {
+		applied, _, err = req.node.Claim(ctx, calls...)
+	}
+	var refused *LockProblem
+	if err != nil && (isProblem(err) || errors.Is(err, cluster.ErrStorageFull)) {
+		refused = lockProblemOf(err)
+		if calls = slices.DeleteFunc(calls, isClaim); len(calls) > 0 {
+			applied, _, err = req.node.Claim(ctx, calls...)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	for i, op := range ops {
+		if refused != nil && op.Action == LockAcquire {
+			results[i].Problem = refused
+			continue
+		}
+		results[i], applied = req.lockResultOf(op.Action, &applied[0]), applied[1:]
+	}
+	return nil
+}
+
+func isClaim(c cluster.Call) bool {
+	_, ok := c.Command.(fsm.Claim)
+	return ok
+}
+
+func (req *request) lockResultOf(action LockAction, r *fsm.Result) LockResult {
+	switch r.Outcome {
+	case fsm.Granted, fsm.Renewed:
+		return LockResult{Done: true}
+	case fsm.OK, fsm.Deleted:
+		return LockResult{Done: r.Existed}
+	case fsm.InProgress, fsm.FingerprintMismatch:
+		return LockResult{Held: true, Value: r.Fingerprint}
+	case fsm.Cached:
+		return LockResult{Held: true, Value: r.Record.Fingerprint}
+	case fsm.LockLost:
+		return LockResult{Held: action == LockRelease}
+	default:
+		return LockResult{Problem: lockProblemOf(problemOfResult(r, req.s.now()))}
+	}
+}
+
+// locksRoute takes the batches that followers forward for their lock listeners. It is no part of the public API. The follower
+// decides whether it sends a batch again.
+func locksRoute() route {
+	return route{
+		method: "POST", path: "/v1/internal/locks", role: roleTenant, scope: fsm.ScopeRecordsWrite, limit: batchBodyBytes,
+		endpoint: coded(decodeLockOps, appendJSON, applyForwardedLocks, ok("batch")),
+	}
+}
+
+func decodeLockOps(req *request, ops *[]LockOp) *problem {
+	if !req.forwarded {
+		return notFound.problem("there is no such path")
+	}
+	err := json.Unmarshal(req.body, ops, json.RejectUnknownMembers(true))
+	faulty := func(op LockOp) bool { return op.Fault() != "" }
+	if err != nil || len(*ops) == 0 || slices.ContainsFunc(*ops, faulty) || LockBatch(*ops) != len(*ops) {
+		return invalidJSON.problem("the leader cannot read the commands that this node has forwarded; nothing was changed")
+	}
+	return nil
+}
+
+func applyForwardedLocks(ctx context.Context, req *request, ops []LockOp) (*[]LockResult, error) {
+	results := make([]LockResult, len(ops))
+	return &results, req.onLeader(ctx, func() error { return req.applyLocks(ctx, ops, results) })
+}
