@@ -31,9 +31,9 @@ func newDev(t *terminal) *cobra.Command {
 		"`directory` for the data, kept between runs (default a temporary one, removed on exit)")
 	flags.IntVar(&o.Nodes, "nodes", 3, "`number` of nodes: 1, 3 or 5")
 	flags.StringVar(&o.Bind, "bind", "",
-		"IP `address` on which the nodes serve plain HTTP, such as 0.0.0.0 in a container; followers then forward (default loopback)")
+		"IP `address` on which the nodes serve HTTP and locks in plain text, such as 0.0.0.0 in a container; followers then forward (default loopback)")
 	flags.IntVar(&o.Port, "port", 4000,
-		"first HTTP `port`, 1024 to 65000; the nodes use this one and the following, raft those 100 above, gossip 200 above")
+		"first HTTP `port`, 1024 to 65000; the nodes use this one and the following, raft those 100 above, gossip 200, lock listeners 300")
 	flags.IntVar(&o.RaftMultiplier, "raft-multiplier", 3,
 		"`factor` from 1 to 10 that scales all raft timeouts; a server has 1, but here builds and tests starve the nodes")
 	flags.BoolVar(&t.json, "json", false, "print one JSON object when ready, then one for each event")
@@ -112,6 +112,7 @@ func (r *devReport) readyText(v dev.Ready) string {
 
 Open     ` + v.Backoffice + `
 Metrics  ` + v.URLs.Metrics + `
+Locks    ` + v.URLs.Redis + ` for the lock libraries of Redis
 Webhooks ` + v.URLs.API + `/v1/t/` + v.Tenant + `/webhooks/PROVIDER, once there is a source: ` + ownCommand() + ` source create --help
 
 export SYLLECTA_SERVER=` + strings.Join(servers, ",") + `

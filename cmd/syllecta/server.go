@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -21,6 +22,7 @@ import (
 
 	"github.com/syllecta/syllecta/api"
 	"github.com/syllecta/syllecta/api/envelope"
+	"github.com/syllecta/syllecta/api/redis"
 	"github.com/syllecta/syllecta/api/webhook/delivery"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
@@ -92,6 +94,13 @@ func serve(ctx context.Context, t *terminal, s settings.Node) error {
 		return err
 	}
 	defer listener.Close()
+	locks, err := s.ListenForLocks()
+	if err != nil {
+		return err
+	}
+	if locks != nil {
+		defer locks.Close()
+	}
 	logStart(log, s)
 	defer startGCPacer(s.MemoryLimit, log)()
 
@@ -113,15 +122,27 @@ func serve(ctx context.Context, t *terminal, s settings.Node) error {
 	if err != nil {
 		return fmt.Errorf("preparing the HTTP API: %w", err)
 	}
-	return runNode(ctx, server, listener, s.Cluster)
+	return runNode(ctx, server, listener, locks, s.Cluster)
+}
+
+// serveClients serves HTTP, and the lock listener unless locks is nil, until ctx ends or HTTP fails.
+func serveClients(ctx context.Context, server *api.Server, listener, locks net.Listener, log *slog.Logger) error {
+	var others sync.WaitGroup
+	defer others.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if locks != nil {
+		others.Go(func() { redis.Serve(ctx, locks, server, log) })
+	}
+	return server.Serve(ctx, listener)
 }
 
 // runNode serves HTTP from the start, so that /readyz responds while the node still replays its log.
-func runNode(ctx context.Context, server *api.Server, listener net.Listener, config cluster.Config) error {
+func runNode(ctx context.Context, server *api.Server, listener, locks net.Listener, config cluster.Config) error {
 	serving, stopServing := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopServing()
 	served := make(chan error, 1)
-	go func() { served <- server.Serve(serving, listener) }()
+	go func() { served <- serveClients(serving, server, listener, locks, config.Logger) }()
 	manager := startNotifier(config.Logger)
 	defer manager.close()
 

@@ -47,17 +47,21 @@ type node struct {
 	name               string
 	http, raft, gossip int    // ports
 	bind               string // IP address of HTTP; raft and gossip stay on loopback
+	redis              int    // port of the lock listener, at the same IP address
 	process            atomic.Pointer[child]
 	ready              atomic.Bool // since its process was started
 }
 
-func (n *node) httpAddress() string { return net.JoinHostPort(n.bind, strconv.Itoa(n.http)) }
+func (n *node) address(port int) string { return net.JoinHostPort(n.bind, strconv.Itoa(port)) }
 
-func (n *node) url() string {
+func (n *node) url() string { return "http://" + n.reachedAt(n.http) }
+
+// reachedAt is the address at which clients on this machine reach a port.
+func (n *node) reachedAt(port int) string {
 	if net.ParseIP(n.bind).IsUnspecified() {
-		return "http://" + loopbackAddress(n.http)
+		return loopbackAddress(port)
 	}
-	return "http://" + n.httpAddress()
+	return n.address(port)
 }
 
 func (d *cluster) logFile(n *node) string { return filepath.Join(d.dir, n.name+".log") }
@@ -100,7 +104,8 @@ func (d *cluster) serverArgs(n *node) []string {
 		"--node-id=" + n.name,
 		"--cluster-name=" + clusterName,
 		"--data-dir=" + filepath.Join(d.dir, n.name),
-		"--http-addr=" + n.httpAddress(), "--http-advertise=" + n.url(),
+		"--http-addr=" + n.address(n.http), "--http-advertise=" + n.url(),
+		"--redis-addr=" + n.address(n.redis),
 		"--raft-addr=" + loopbackAddress(n.raft), "--raft-advertise=" + loopbackAddress(n.raft),
 		"--gossip-addr=" + gossip, "--gossip-advertise=" + gossip,
 		"--bootstrap-expect=" + strconv.Itoa(len(d.nodes)),
@@ -382,9 +387,12 @@ func (d *cluster) followLeader(ctx context.Context) {
 }
 
 const (
-	// The ports of raft and gossip lie this far above those of HTTP.
+	// The ports of raft, gossip and the lock listener lie this far above those of HTTP.
 	raftPortOffset   = 100
 	gossipPortOffset = 200
+	redisPortOffset  = 300
+	// redisPorts is how many ports the lock listeners choose from.
+	redisPorts = 100
 
 	loopback = "127.0.0.1"
 )
@@ -405,6 +413,21 @@ func planNodes(count, port int, bind string) []*node {
 }
 
 func loopbackAddress(port int) string { return net.JoinHostPort(loopback, strconv.Itoa(port)) }
+
+// chooseRedisPorts gives the lock listeners the first free ports. Most users do not need them, so one that is in use stops nothing.
+func chooseRedisPorts(nodes []*node) error {
+	first := nodes[0].http + redisPortOffset
+	for port := first; port < first+redisPorts; port++ {
+		if settings.TryPort("tcp", nodes[0].address(port)) != nil {
+			continue
+		}
+		nodes[0].redis = port
+		if nodes = nodes[1:]; len(nodes) == 0 {
+			return nil
+		}
+	}
+	return fmt.Errorf("the ports %d to %d are in use (lock listeners); choose another base with --port", first, first+redisPorts-1)
+}
 
 // checkPorts returns an error if a port that the nodes need is in use.
 func checkPorts(nodes []*node) error {

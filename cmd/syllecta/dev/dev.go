@@ -125,6 +125,7 @@ type Ready struct {
 type urls struct {
 	API     string `json:"api"` // of the first node, which leads when dev is ready
 	Metrics string `json:"metrics"`
+	Redis   string `json:"redis"` // of the first node's lock listener, with the API key
 }
 
 // NodeInfo describes a node of a cluster that is ready.
@@ -132,6 +133,7 @@ type NodeInfo struct {
 	Name   string `json:"name"`
 	Role   string `json:"role"`
 	URL    string `json:"url"`
+	Redis  string `json:"redis"` // address of the lock listener
 	Raft   string `json:"raft"`
 	Gossip string `json:"gossip"`
 	PID    int    `json:"pid"`
@@ -143,6 +145,9 @@ func Run(ctx context.Context, o Options, report Report) (err error) {
 	started := time.Now()
 	c := &cluster{options: o, nodes: planNodes(o.Nodes, o.Port, cmp.Or(o.Bind, loopback)), report: report}
 	if err := checkPorts(c.nodes); err != nil {
+		return err
+	}
+	if err := chooseRedisPorts(c.nodes); err != nil {
 		return err
 	}
 	if c.binary, err = os.Executable(); err != nil {
@@ -339,10 +344,11 @@ func (d *cluster) describe(ctx context.Context, apiKey string, check selfCheck) 
 			role = s.Role
 		}
 		ready.Nodes = append(ready.Nodes, NodeInfo{
-			Name: n.name, Role: role, URL: n.url(), Raft: loopbackAddress(n.raft),
+			Name: n.name, Role: role, URL: n.url(), Redis: n.reachedAt(n.redis), Raft: loopbackAddress(n.raft),
 			Gossip: loopbackAddress(n.gossip), PID: n.process.Load().pid(), Log: d.logFile(n),
 		})
 	}
+	ready.URLs.Redis = "redis://default:" + apiKey + "@" + ready.Nodes[0].Redis
 	return ready
 }
 

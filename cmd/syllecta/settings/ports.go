@@ -29,6 +29,18 @@ func (n *Node) Listen() (net.Listener, error) {
 	return listener, nil
 }
 
+// ListenForLocks opens the port of the lock listener. It returns nil if that is off.
+func (n *Node) ListenForLocks() (net.Listener, error) {
+	if n.RedisAddr == "" {
+		return nil, nil
+	}
+	listener, err := net.Listen("tcp", n.RedisAddr)
+	if err != nil {
+		return nil, portError(err, n.RedisAddr, "redis-addr")
+	}
+	return listener, nil
+}
+
 func portError(err error, address, setting string) error {
 	if errors.Is(err, syscall.EADDRINUSE) {
 		_, port, _ := net.SplitHostPort(address)

@@ -34,6 +34,7 @@ type Node struct {
 	API     api.Config
 
 	HTTPAddr                  string
+	RedisAddr                 string // of the lock listener; "" if it is off
 	HTTPCertFile, HTTPKeyFile string // both or none
 	AdminTokenFile            string
 	KEKFile                   string
@@ -361,6 +362,7 @@ func (n *Node) refusePublicPlaintext(named func(string) string) error {
 	}
 	for _, wire := range []struct{ name, listen, protection, danger, missing string }{
 		{"http", n.HTTPAddr, n.HTTPCertFile, "others on the network could read keys and records", "http-cert-file"},
+		{"redis", n.RedisAddr, n.HTTPCertFile, "others on the network could read API keys and locks", "http-cert-file"},
 		{"raft", n.Cluster.RaftAddr, n.Cluster.NodeCertFile, "anybody who reaches the port could change the data", "node-cert-file"},
 		{"gossip", n.Cluster.GossipAddr, n.Cluster.GossipKeyFile, "anybody who reaches the port could mislead nodes", "gossip-key-file"},
 	} {

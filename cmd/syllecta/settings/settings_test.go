@@ -185,6 +185,7 @@ var badValues = []struct{ name, value string }{
 	{"gossip-addr", "::1:4200"},
 	{"gossip-advertise", "h"},
 	{"allow-public-plaintext", "yes"},
+	{"redis-addr", "6380"},
 	{"hold-deliveries", "yes"},
 	{"flush-first", "yes"},
 	{"node-ca-file", strings.Repeat("x", maxTextBytes+1)},

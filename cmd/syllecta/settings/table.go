@@ -87,6 +87,7 @@ func (n *Node) table() []setting {
 			usage: "where clients and other nodes reach this node's API; none takes http-addr",
 			set:   n.setHTTPAdvertise,
 		},
+		address("redis-addr", "", true, "address of the lock listener, which serves the lock libraries of Redis; none turns it off", &n.RedisAddr),
 		address("raft-addr", "127.0.0.1:4100", false, "address on which raft listens", &n.Cluster.RaftAddr),
 		address("raft-advertise", "", true, "where other nodes reach this node's raft; none takes raft-addr", &n.Cluster.RaftAdvertise),
 		address("gossip-addr", "127.0.0.1:4200", true,
@@ -107,7 +108,7 @@ func (n *Node) table() []setting {
 		freeText("gossip-key-file", "file", "", "one key a line, 32 bytes in base64, and only its owner may read it",
 			"keys of gossip: the first encrypts, all of them decrypt", &n.Cluster.GossipKeyFile),
 		toggle("allow-public-plaintext",
-			"let HTTP without certificate, raft without certificate and gossip without key listen outside loopback", &n.AllowPublicPlaintext),
+			"let HTTP, the lock listener and raft without certificate, and gossip without key, listen outside loopback", &n.AllowPublicPlaintext),
 
 		toggle("bootstrap", "create a new cluster with this node alone, unless the data directory has one; others may join it", &n.Bootstrap),
 		integer("bootstrap-expect", "nodes", 0, 0, cluster.MaxBootstrapExpect,
