@@ -193,8 +193,8 @@ func problemOfResult(r *fsm.Result, now time.Time) *problem {
 		p.retryAfter = max(time.UnixMilli(r.ResetAtMs).Sub(now).Truncate(time.Millisecond), time.Second)
 		return p
 	case fsm.StoredBytesExceeded:
-		p := usageLimitExceeded.problem("the tenant has reached its plan's limit of %d stored bytes; delete results, or wait until "+
-			"they expire", r.Limit)
+		p := usageLimitExceeded.problem("the tenant has reached its plan's limit of %d stored bytes; release locks, delete "+
+			"records, or wait until they expire", r.Limit)
 		p.limit, p.retryAfter = r.Limit, time.Minute
 		return p
 	case fsm.TenantSuspended:

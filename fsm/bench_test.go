@@ -58,9 +58,20 @@ func perCommand(b *testing.B) {
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/benchBatch, "ns/command")
 }
 
-func BenchmarkApplyClaims(b *testing.B) {
-	b.ReportAllocs()
+func BenchmarkApplyClaims(b *testing.B) { benchClaims(b, newJournal(b)) }
+
+// BenchmarkApplyClaimsWithLimit is BenchmarkApplyClaims with a limit of stored bytes, and records that expire in each hour of 30 days.
+func BenchmarkApplyClaimsWithLimit(b *testing.B) {
 	j := newJournal(b)
+	j.entry(noon2026, PutPlan{Plan{Name: "p", MaxStoredBytes: 1 << 40}}, UpdateTenant{Tenant: 1, SetPlan: true, Plan: "p"})
+	for hour := range int64(30 * 24) {
+		j.m.stored.add(1, noon2026+hour*hourMs, 1, noon2026)
+	}
+	benchClaims(b, j)
+}
+
+func benchClaims(b *testing.B, j *journal) {
+	b.ReportAllocs()
 	for i := 0; b.Loop(); i++ {
 		b.StopTimer()
 		data := benchEntry(noon2026+int64(i), i*benchBatch, benchClaim)
@@ -72,20 +83,13 @@ func BenchmarkApplyClaims(b *testing.B) {
 
 // BenchmarkApplyClaimsAmongMany is BenchmarkApplyClaims with two million records there.
 func BenchmarkApplyClaimsAmongMany(b *testing.B) {
-	b.ReportAllocs()
 	j := newJournal(b)
 	rec := benchRecord()
 	for i := range 8 * benchRecords {
 		id := benchID(-1 - i)
 		j.m.records.Put(keyOf(j.m, id), &rec, noon2026)
 	}
-	for i := 0; b.Loop(); i++ {
-		b.StopTimer()
-		data := benchEntry(noon2026+int64(i), i*benchBatch, benchClaim)
-		b.StartTimer()
-		mustApply(b, j.m, data, Granted)
-	}
-	perCommand(b)
+	benchClaims(b, j)
 }
 
 func BenchmarkApplyReplays(b *testing.B) {

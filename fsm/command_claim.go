@@ -126,8 +126,8 @@ func (m *Machine) grant(c *claimView, key store.Key, old *store.Lock, r *Result)
 		TTLMs:       c.ttlMs,
 		DateMs:      m.wallMs(),
 	}
-	m.locks.Remove(old)
-	m.locks.Put(key, &l, m.clockMs)
+	m.removeLock(old)
+	m.putLock(key, &l)
 	r.Fingerprint = string(l.Fingerprint)
 	m.granted(&l, r)
 }

@@ -116,7 +116,7 @@ func (m *Machine) complete(payload []byte, r *Result) {
 		if c.InheritTTL && held.TTLMs != LeaseOnlyTTLMs {
 			rec.ExpiresAtMs = m.clockMs + held.TTLMs
 		}
-		m.locks.Remove(&held)
+		m.removeLock(&held)
 	}
 	m.records.Put(key, &rec, m.clockMs)
 	m.countStored(id.tenant, &rec, len(id.scope)+len(id.key), 1)

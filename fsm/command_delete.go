@@ -50,7 +50,7 @@ func (m *Machine) delete(payload []byte, r *Result) {
 		m.records.Remove(key)
 		r.Existed = true
 	} else if held, ok := m.held(key); ok {
-		m.locks.Remove(&held)
+		m.removeLock(&held)
 		r.Existed = true
 	}
 }

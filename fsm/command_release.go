@@ -40,7 +40,7 @@ func (m *Machine) release(payload []byte, r *Result) {
 	case held.Token != token:
 		r.Outcome = LockLost
 	default:
-		m.locks.Remove(&held)
+		m.removeLock(&held)
 		r.Outcome, r.Existed = OK, true
 	}
 }

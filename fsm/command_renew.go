@@ -50,5 +50,5 @@ func (m *Machine) renew(payload []byte, r *Result) {
 		lease = c.LeaseMs
 	}
 	r.Outcome, r.LeaseMs, r.LeaseEndMs = Renewed, lease, leaseEnd(m.clockMs, lease)
-	m.locks.SetLease(&held, lease, r.LeaseEndMs, m.clockMs)
+	m.recountLock(m.locks.SetLease(&held, lease, r.LeaseEndMs, m.clockMs))
 }

@@ -19,6 +19,6 @@ func decodeStartTerm(d *decoder) Command {
 // apply extends every live lease, so that holders have time to reach the new leader. It visits every lock, which is
 // affordable because leaders seldom change.
 func (c StartTerm) apply(m *Machine) Result {
-	m.locks.Extend(c.GraceMs, m.clockMs)
+	m.locks.Extend(c.GraceMs, m.clockMs, m.recountLock)
 	return Result{Outcome: OK}
 }

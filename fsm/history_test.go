@@ -42,7 +42,7 @@ type trial struct {
 	audits   int
 	lastHash [32]byte
 	// outcomes counts the answers, to show what the histories have reached.
-	outcomes [TenantSuspended + 1]int
+	outcomes [StoredBytesExceeded + 1]int
 }
 
 func newTrial(hashMask uint64) *trial {
@@ -55,6 +55,7 @@ func newTrial(hashMask uint64) *trial {
 			used:    make(map[TenantID]modelMonth),
 			fence:   1 << 40,
 			records: make(map[RecordID]*modelRecord),
+			expired: make(map[*modelRecord]RecordID),
 			now:     historyStartMs,
 			level:   1,
 			control: newModelControl(),
@@ -90,6 +91,7 @@ func (tr *trial) apply(s step) (Result, error) {
 func (tr *trial) do(s step) error {
 	entryMs := max(tr.m.clockMs, s.timestampMs)
 	before := tr.viewsAt(entryMs)
+	tr.copyEventBytes()
 	got, err := tr.apply(s)
 	if err != nil {
 		return err
@@ -98,6 +100,7 @@ func (tr *trial) do(s step) error {
 	if want := tr.model.apply(s.timestampMs, s.cmd); !sameResult(&got, &want) {
 		return fmt.Errorf("result is\n%+v, want\n%+v", got, want)
 	}
+	tr.copyEventBytes()
 	if err := errors.Join(tr.compareDirectory(s.cmd), tr.compareUsage(), tr.compareAudit(s.cmd)); err != nil {
 		return err
 	}
@@ -111,6 +114,12 @@ func (tr *trial) do(s step) error {
 		tr.tokens[c.ID] = append(tr.tokens[c.ID], got.Token)
 	}
 	return tr.watch.check(entryMs, tr.m.clockMs, s.cmd, got, before, after)
+}
+
+func (tr *trial) copyEventBytes() {
+	for tenant := range tr.model.eventBytes {
+		tr.model.eventBytes[tenant] = tr.m.events.tenants[TenantID(tenant)].bytes
+	}
 }
 
 // compareDirectory compares feature level, members, tenants, plans and keys after a command that may have changed them.
@@ -173,7 +182,7 @@ func (tr *trial) nextTimestamp(pick func(n int) int) int64 {
 }
 
 func (tr *trial) nextCommand(pick func(n int) int, id RecordID) Command {
-	lease := []int64{1_000, 1_000, 5_000, 20_000, NeverMs}[pick(5)]
+	lease := []int64{1_000, 1_000, 5_000, 20_000, hourMs, NeverMs}[pick(6)]
 	ttl := []int64{1, 900, 4_000, 30_000}[pick(4)]
 	switch kind := pick(32); {
 	case kind < 10:
@@ -197,7 +206,7 @@ func (tr *trial) nextCommand(pick func(n int) int, id RecordID) Command {
 		if pick(3) == 0 {
 			return SetWallOffset{[]int64{0, 1_000, -1_000, hourMs, -dayMs, 40 * dayMs, -40 * dayMs}[pick(7)]}
 		}
-		return StartTerm{GraceMs: int64(pick(4)) * 500}
+		return StartTerm{GraceMs: []int64{0, 500, 1_000, 1_500, hourMs}[pick(5)]}
 	case kind < 23:
 		return UpdateTenant{Tenant: id.Tenant, SetMonthlyClaims: true, MonthlyClaims: int64(pick(6))}
 	case kind < 26:
@@ -248,7 +257,7 @@ func TestRandomHistories(t *testing.T) {
 	for shard := range shards {
 		t.Run(fmt.Sprint("shard ", shard), func(t *testing.T) {
 			t.Parallel()
-			var reached [TenantSuspended + 1]int
+			var reached [StoredBytesExceeded + 1]int
 			for n := range *historiesFlag / shards {
 				seed := uint64(n*shards + shard)
 				rng := rand.New(rand.NewPCG(seed, 42))

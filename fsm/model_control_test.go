@@ -267,7 +267,7 @@ func dumpControl(tenants []*Tenant, plans []*Plan, keys func(TenantID) []*APIKey
 	return b.String()
 }
 
-// compareUsage compares month, days and keys' last use of the tenants that the histories are about.
+// compareUsage compares month, days, stored bytes and keys' last use of the tenants that the histories are about.
 func (tr *trial) compareUsage() error {
 	for tenant := TenantID(1); tenant <= 2; tenant++ {
 		var b strings.Builder
@@ -279,6 +279,9 @@ func (tr *trial) compareUsage() error {
 		}
 		if got, want := b.String(), tr.model.usage(tenant); got != want {
 			return fmt.Errorf("usage of tenant %d is\n%s, want\n%s", tenant, got, want)
+		}
+		if got, want := tr.m.StoredBytes(tenant), tr.model.storedBytes(tenant); got != want {
+			return fmt.Errorf("tenant %d stores %d bytes, want %d", tenant, got, want)
 		}
 		for i, k := range tr.m.Directory().Keys(tenant) {
 			if want := tr.model.control.keys[tenant][i]; *k != want {
@@ -327,7 +330,7 @@ func (tr *trial) nextControlCommand(pick func(n int) int, tenant TenantID) Comma
 	named := cmp.Or(plan, "p")
 	switch pick(13) {
 	case 0, 1:
-		return PutPlan{Plan{Name: named, MonthlyClaims: int64(pick(5)), MaxBodyBytes: int64(pick(2))}}
+		return PutPlan{Plan{Name: named, MonthlyClaims: int64(pick(5)), MaxBodyBytes: int64(pick(2)), MaxStoredBytes: int64(pick(3)) * 131}}
 	case 2:
 		return DeletePlan{named}
 	case 3, 4:

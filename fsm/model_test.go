@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"math"
 	"time"
 )
@@ -16,6 +17,10 @@ type model struct {
 	tenants map[TenantID]*Tenant
 	used    map[TenantID]modelMonth
 	records map[RecordID]*modelRecord
+	// expired are the records whose keys were used again after they expired.
+	expired map[*modelRecord]RecordID
+	// eventBytes are copied from the machine: a claim can create a usage warning, and the model has no events.
+	eventBytes [3]int64
 	// members in the order in which they joined, removed in the order of removal
 	members, removed []Member
 	level            uint32
@@ -57,6 +62,34 @@ func (r *modelRecord) expires() int64 {
 		return r.leaseEnd
 	}
 	return max(r.leaseEnd+600_000, r.created+r.life) // a holder that is ten minutes late still has its lock
+}
+
+// set replaces the record of a key; nil removes it.
+func (o *model) set(id RecordID, r *modelRecord) {
+	if old := o.records[id]; old != nil && o.find(id) == nil {
+		o.expired[old] = id
+	}
+	if o.records[id] = r; r == nil {
+		delete(o.records, id)
+	}
+}
+
+// storedBytes adds up a tenant's records that expire in this hour or later, and its events.
+func (o *model) storedBytes(tenant TenantID) (sum int64) {
+	all := maps.Clone(o.expired)
+	for id, r := range o.records {
+		all[r] = id
+	}
+	for r, id := range all {
+		size := 128 + len(r.owner)
+		if r.completed != nil {
+			size = len(r.completed.Headers) + len(r.completed.Body)
+		}
+		if id.Tenant == tenant && r.expires() >= o.now-o.now%3_600_000 {
+			sum += int64(size + len(id.Scope) + len(id.Key) + len(r.fingerprint))
+		}
+	}
+	return sum + o.eventBytes[tenant]
 }
 
 // never translates an endless instant into how the machine answers it.
@@ -106,11 +139,11 @@ func (o *model) apply(timestamp int64, cmd Command) Result {
 		if r.token != c.Token {
 			return Result{Outcome: LockLost}
 		}
-		delete(o.records, c.ID)
+		o.set(c.ID, nil)
 		return Result{Outcome: OK, Existed: true}
 	case Delete:
 		existed := o.find(c.ID) != nil
-		delete(o.records, c.ID)
+		o.set(c.ID, nil)
 		return Result{Outcome: Deleted, Existed: existed}
 	case StartTerm:
 		for _, r := range o.records {
@@ -230,7 +263,7 @@ func (o *model) grant(c Claim) Result {
 		owner: c.Owner, fingerprint: c.Fingerprint, token: c.Token, fence: o.fence,
 		leaseMs: c.LeaseMs, leaseEnd: o.endOf(c.LeaseMs), created: o.now, life: c.TTLMs,
 	}
-	o.records[c.ID] = r
+	o.set(c.ID, r)
 	return Result{Outcome: Granted, Token: r.token, Fence: r.fence, LeaseMs: r.leaseMs, LeaseEndMs: never(r.leaseEnd),
 		Fingerprint: r.fingerprint}
 }
@@ -255,6 +288,10 @@ func (o *model) newRecord(id TenantID) Result {
 		o.count(id, "rejected", 1)
 		reset := time.Date(today.Year(), today.Month()+1, 1, 0, 0, 0, 0, time.UTC).UnixMilli()
 		return Result{Outcome: UsageLimitExceeded, Limit: limit, ResetAtMs: reset}
+	}
+	if limit := o.control.plans[tenant.Plan].MaxStoredBytes; limit != 0 && o.storedBytes(id) >= limit {
+		o.count(id, "rejected", 1)
+		return Result{Outcome: StoredBytesExceeded, Limit: limit}
 	}
 	o.used[id] = modelMonth{today.Format("2006-01"), claims + 1}
 	o.count(id, "claims", 1)
@@ -290,7 +327,7 @@ func (o *model) complete(c Complete) Result {
 			done.completed.ExpiresAtMs = o.now + r.life
 		}
 	}
-	o.records[c.ID] = done
+	o.set(c.ID, done)
 	return Result{Outcome: Stored, ExpiresAtMs: o.shown(done).ExpiresAtMs, Fingerprint: done.fingerprint}
 }
 

@@ -49,7 +49,7 @@ type Plan struct {
 	EventRetentionMs   int64
 	PayloadRetentionMs int64
 
-	// MaxStoredBytes limits the size of a tenant's records and events, 0…MaxMonthlyClaims. Above it the tenant gets no
+	// MaxStoredBytes limits the size of a tenant's locks, results and events, 0…MaxMonthlyClaims. Above it the tenant gets no
 	// new locks, records or events. See [Machine.StoredBytes].
 	MaxStoredBytes int64
 }

@@ -6,10 +6,11 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/syllecta/syllecta/fsm/store"
 	"github.com/syllecta/syllecta/snapshot"
 )
 
-// storedBytes counts the size of completed records, by tenant and by the hour in which they expire. A record counts
+// storedBytes counts the size of locks and completed records, by tenant and by the hour in which they expire. Each counts
 // until the end of that hour, even if it was removed from memory before. So the count depends on the commands alone,
 // and takes one number for each hour in which records of a tenant expire.
 type storedBytes struct {
@@ -20,6 +21,7 @@ type storedBytes struct {
 // tenantBytes counts one tenant's bytes. Until the hours are copied, they are shared with the newest snapshot.
 type tenantBytes struct {
 	hours  []hourBytes // ascending
+	total  int64       // of hours, so that a claim need not add them up
 	copied uint64      // the number of snapshots when the hours were copied
 }
 
@@ -31,7 +33,26 @@ type hourBytes struct {
 // hourOf returns the hour of a time in milliseconds.
 func hourOf(ms int64) int64 { return ms / hourMs }
 
-// add adds bytes, which may be negative, for a record that expires at ExpiresAtMs. Removing bytes that were never
+// neverHour counts the locks that never expire. The cluster clock cannot reach it.
+const neverHour = maxInstantMs/hourMs + 1
+
+// lastHour returns the last hour in which a record counts.
+func lastHour(expiresAtMs int64) int64 {
+	if expiresAtMs == NeverMs {
+		return neverHour
+	}
+	return hourOf(expiresAtMs)
+}
+
+// dropPast drops the hours before that of nowMs. It writes nothing that a copy of t shares.
+func (t *tenantBytes) dropPast(nowMs int64) {
+	for len(t.hours) > 0 && t.hours[0].hour < hourOf(nowMs) {
+		t.total -= t.hours[0].bytes
+		t.hours = t.hours[1:]
+	}
+}
+
+// add adds bytes, which may be negative, for a record that expires at expiresAtMs. Removing bytes that were never
 // counted has no effect.
 func (s *storedBytes) add(tenant TenantID, expiresAtMs, bytes, nowMs int64) {
 	for len(s.byTenant) < int(tenant) {
@@ -41,34 +62,27 @@ func (s *storedBytes) add(tenant TenantID, expiresAtMs, bytes, nowMs int64) {
 	if t.copied != s.captures {
 		t.hours, t.copied = slices.Clone(t.hours), s.captures
 	}
-	for len(t.hours) > 0 && t.hours[0].hour < hourOf(nowMs) {
-		t.hours = t.hours[1:]
-	}
-	at, found := slices.BinarySearchFunc(t.hours, hourOf(expiresAtMs), func(h hourBytes, hour int64) int {
-		return cmp.Compare(h.hour, hour)
-	})
+	t.dropPast(nowMs)
+	hour := lastHour(expiresAtMs)
+	at, found := slices.BinarySearchFunc(t.hours, hour, func(h hourBytes, hour int64) int { return cmp.Compare(h.hour, hour) })
 	if !found {
-		if bytes > 0 {
-			t.hours = slices.Insert(t.hours, at, hourBytes{hourOf(expiresAtMs), bytes})
-		}
-		return
+		t.hours = slices.Insert(t.hours, at, hourBytes{hour: hour})
 	}
-	if t.hours[at].bytes += bytes; t.hours[at].bytes <= 0 {
+	bytes = max(bytes, -t.hours[at].bytes)
+	t.total += bytes
+	if t.hours[at].bytes += bytes; t.hours[at].bytes == 0 {
 		t.hours = slices.Delete(t.hours, at, at+1)
 	}
 }
 
-// of returns the size of a tenant's records.
-func (s *storedBytes) of(tenant TenantID, nowMs int64) (bytes int64) {
+// of returns the size of a tenant's locks and completed records.
+func (s *storedBytes) of(tenant TenantID, nowMs int64) int64 {
 	if tenant == 0 || int(tenant) > len(s.byTenant) {
 		return 0
 	}
-	for _, h := range s.byTenant[tenant-1].hours {
-		if h.hour >= hourOf(nowMs) {
-			bytes += h.bytes
-		}
-	}
-	return bytes
+	t := s.byTenant[tenant-1] // a copy, because several calls may run at once
+	t.dropPast(nowMs)
+	return t.total
 }
 
 // capture returns the counts for a snapshot. A later change copies the tenant's hours first.
@@ -83,8 +97,31 @@ func (m *Machine) countStored(tenant TenantID, rec *Record, nameBytes int, sign 
 	m.stored.add(tenant, rec.ExpiresAtMs, sign*int64(bytes), m.clockMs)
 }
 
-// StoredBytes returns the size of a tenant's events and records. A record counts until the end of the hour in which it
-// expires. Several calls may run at once.
+// putLock saves and counts the lock of a key that has none.
+func (m *Machine) putLock(key store.Key, l *store.Lock) {
+	m.locks.Put(key, l, m.clockMs)
+	m.stored.add(l.Tenant(), l.ExpiresAtMs(), l.Size(), m.clockMs)
+}
+
+// removeLock removes a lock, unless l is zero. An expired lock counts on: another node may have reaped it already, and
+// could not subtract it.
+func (m *Machine) removeLock(l *store.Lock) {
+	if l.Key != nil && !l.Expired(m.clockMs) {
+		m.stored.add(l.Tenant(), l.ExpiresAtMs(), -l.Size(), m.clockMs)
+	}
+	m.locks.Remove(l)
+}
+
+// recountLock moves a lock to the hour in which it expires with its new lease.
+func (m *Machine) recountLock(c store.ExpiryChange) {
+	if lastHour(c.FromMs) != lastHour(c.ToMs) {
+		m.stored.add(c.Tenant, c.FromMs, -c.Size, m.clockMs)
+		m.stored.add(c.Tenant, c.ToMs, c.Size, m.clockMs)
+	}
+}
+
+// StoredBytes returns the size of a tenant's locks, completed records and events. A lock or record counts until a command
+// removes it, or else until the end of the hour in which it expires. Several calls may run at once.
 func (m *Machine) StoredBytes(tenant TenantID) int64 {
 	return m.stored.of(tenant, m.clockMs) + m.events.tenants[tenant].bytes
 }
@@ -97,16 +134,14 @@ func (m *Machine) full(t *Tenant) (limit int64, full bool) {
 
 // encodeStored encodes a tenant's hours, without past ones.
 func encodeStored(tenant TenantID, t tenantBytes, nowMs int64) []byte {
-	b := binary.AppendUvarint(nil, uint64(tenant))
-	size := len(b)
-	for _, h := range t.hours {
-		if h.hour >= hourOf(nowMs) {
-			b = binary.AppendVarint(b, h.hour)
-			b = binary.AppendVarint(b, h.bytes)
-		}
-	}
-	if len(b) == size {
+	if t.dropPast(nowMs); len(t.hours) == 0 {
 		return nil
+	}
+	b := binary.AppendUvarint(nil, uint64(tenant))
+	b = binary.AppendVarint(b, int64(len(t.hours)))
+	for _, h := range t.hours {
+		b = binary.AppendVarint(b, h.hour)
+		b = binary.AppendVarint(b, h.bytes)
 	}
 	return b
 }
@@ -127,16 +162,17 @@ func (s *sectionReader) readStored(d *decoder) error {
 	tenant := d.tenant()
 	var t tenantBytes
 	last := hourOf(s.m.clockMs) - 1
-	for d.err == nil && len(d.b) > 0 {
-		h := hourBytes{d.integer(last+1, hourOf(maxInstantMs), "hour"), d.integer(1, maxCount, "bytes")}
+	for n := d.integer(1, neverHour, "hours"); n > 0 && d.err == nil; n-- {
+		h := hourBytes{d.integer(last+1, neverHour, "hour"), d.integer(1, maxCount, "bytes")}
 		t.hours, last = append(t.hours, h), h.hour
+		t.total += h.bytes
 	}
 	if err := d.finish(); err != nil {
 		return err
 	}
 	stored := &s.m.stored
-	if len(t.hours) == 0 || int(tenant) <= len(stored.byTenant) || s.m.directory.Tenant(tenant) == nil {
-		return fmt.Errorf("%w: stored bytes without a tenant, twice or empty", ErrMalformed)
+	if int(tenant) <= len(stored.byTenant) || s.m.directory.Tenant(tenant) == nil {
+		return fmt.Errorf("%w: stored bytes without a tenant, or twice", ErrMalformed)
 	}
 	for len(stored.byTenant) < int(tenant)-1 {
 		stored.byTenant = append(stored.byTenant, tenantBytes{})

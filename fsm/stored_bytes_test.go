@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -71,6 +72,43 @@ func TestStoredBytesLimit(t *testing.T) {
 	}
 }
 
+// TestLocksFillThePlan: one lock reaches the limit, and its holder can still do everything.
+func TestLocksFillThePlan(t *testing.T) {
+	t.Parallel()
+	const size = int64(128 + len("orders"+"k"+"a"+"value"))
+	id := recordID("k")
+	claim := Claim{ID: id, Owner: "a", Token: tok(1), TTLMs: 1, Fingerprint: "value"}
+	more := claim
+	more.ID.Key = "other"
+	j := connectedJournal(t, Plan{MaxStoredBytes: size})
+	for _, s := range []struct {
+		what    string
+		hour    int64
+		cmd     Command
+		outcome Outcome
+		bytes   int64
+	}{
+		{"a lock without an end", 0, claim, Granted, size},
+		{"another, years later", 50_000, more, StoredBytesExceeded, size},
+		{"the holder's claim again", 50_000, claim, Granted, size},
+		{"a lease", 50_000, Renew{ID: id, Token: tok(1), LeaseMs: leaseMs}, Renewed, size},
+		{"grace into the next hour", 50_000, StartTerm{GraceMs: hourMs}, OK, size},
+		{"in that hour", 50_001, more, StoredBytesExceeded, size},
+		{"after that hour", 50_002, claim, Granted, size},
+		{"released", 50_002, Release{id, tok(1)}, OK, 0},
+		{"after the release", 50_002, claim, Granted, size},
+		{"deleted", 50_002, Delete{ID: id}, Deleted, 0},
+		{"after the deletion", 50_002, claim, Granted, size},
+		{"completed", 50_002, Complete{ID: id, Token: tok(1), Status: 200, Headers: emptyHeaders, Body: []byte("1"), TTLMs: 1}, Stored,
+			int64(len("orders" + "k" + "value" + "{}" + "1"))},
+	} {
+		if r := j.apply(noon2026+s.hour*hourMs, s.cmd); r.Outcome != s.outcome {
+			t.Errorf("%s: %+v", s.what, r)
+		}
+		j.wantStored(s.what, s.bytes)
+	}
+}
+
 // Stored bytes are the sum of what was stored and is not over, whatever snapshots are taken and restored meanwhile.
 func TestStoredBytesProperty(t *testing.T) {
 	t.Parallel()
@@ -109,4 +147,53 @@ func TestStoredBytesProperty(t *testing.T) {
 			}
 		}
 	})
+}
+
+// TestStoredBytesDependOnCommands gives the commands of a random history to a second machine, which reaps at other times
+// and is restored, rebased and recovered in between. Both must count what the model counts.
+func TestStoredBytesDependOnCommands(t *testing.T) {
+	t.Parallel()
+	rng := rand.New(rand.NewPCG(19, 1))
+	tr, twin := newTrial(0), newTrial(0).m
+	twin.control(Init{ClusterID: "clu_twin", KeyHashSecret: [32]byte{1}})
+	do := func(s step) {
+		if err := tr.do(s); err != nil {
+			t.Fatal(err)
+		}
+		twin.clockMs = tr.m.clockMs
+		twin.apply(Encode(s.cmd), new(Result)) // unlike Apply, it reaps nothing
+		twin.sweepEvents(maxSweptPerEntry)
+	}
+	do(step{cmd: PutPlan{Plan{Name: "small", MaxStoredBytes: 400}}})
+	do(step{cmd: UpdateTenant{Tenant: 1, SetPlan: true, Plan: "small"}})
+	for i := range 4_000 {
+		switch s := tr.next(rng.IntN); s.cmd.(type) {
+		case Claim, Renew, Release, Complete, Delete, StartTerm:
+			do(s)
+		}
+		switch rng.IntN(200) {
+		case 0:
+			twin = mustRestore(t, written(t, twin.Snapshot()))
+		case 1:
+			file, _, err := rebased(written(t, twin.Snapshot()), testIdentity(), 1, 1)
+			if err != nil {
+				t.Fatal(err)
+			}
+			twin = mustRestore(t, file)
+		case 2:
+			if !twin.Recover(Recovery{ClusterID: fmt.Sprint("clu_", i), Epoch: twin.epoch + 1}) {
+				t.Fatal("not recovered")
+			}
+		case 3:
+			twin.reap(1)
+		}
+		for tenant := range TenantID(3) {
+			if got, want := twin.StoredBytes(tenant), tr.model.storedBytes(tenant); got != want {
+				t.Fatalf("step %d: tenant %d stores %d bytes, want %d", i, tenant, got, want)
+			}
+		}
+	}
+	if tr.outcomes[StoredBytesExceeded] == 0 {
+		t.Error("the history never reached the limit")
+	}
 }

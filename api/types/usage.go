@@ -75,7 +75,8 @@ type MonthUsage struct {
 	Events int64 `json:"events"`
 	// EventLimit is the largest number of Events.
 	EventLimit int64 `json:"eventLimit"`
-	// StoredBytes is how much is stored now.
+	// StoredBytes is the size of all locks, results and events. A lock counts 128 bytes plus its scope, key, owner and
+	// fingerprint. An expired record counts for up to one more hour.
 	StoredBytes int64 `json:"storedBytes"`
 	// StoredBytesLimit is the largest number of StoredBytes.
 	StoredBytesLimit int64 `json:"storedBytesLimit"`

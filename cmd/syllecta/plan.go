@@ -113,7 +113,7 @@ var planLimits = []planLimit{
 		"`days` for which the payloads of events are kept, as the tenant's payload policy has them; 0 is 30",
 		func(p *types.Plan) *int64 { return &p.PayloadRetentionDays }},
 	{"max-stored-bytes", "STORED BYTES", "no limit", fsm.MaxMonthlyClaims,
-		"`bytes` that may be kept of results and events before no lock is granted and no event accepted; 0 is no limit",
+		"`bytes` that may be kept of locks, results and events before no lock is granted and no event accepted; 0 is no limit",
 		func(p *types.Plan) *int64 { return &p.MaxStoredBytes }},
 }
 

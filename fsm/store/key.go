@@ -29,6 +29,8 @@ func AppendKey[T string | []byte](b []byte, tenant TenantID, scope, key T) []byt
 	return append(b, key...)
 }
 
+func tenantOf(key []byte) TenantID { return TenantID(binary.LittleEndian.Uint32(key)) }
+
 // splitKey is the inverse of AppendKey. ok is false if key is none, or a part of the id exceeds its limits.
 func splitKey(key string) (id RecordID, ok bool) {
 	if len(key) < storeKeyHeaderBytes || len(key) < storeKeyHeaderBytes+int(key[4]) {
@@ -36,7 +38,7 @@ func splitKey(key string) (id RecordID, ok bool) {
 	}
 	scope := storeKeyHeaderBytes + int(key[4])
 	id = RecordID{
-		Tenant: TenantID(binary.LittleEndian.Uint32([]byte(key[:4]))),
+		Tenant: tenantOf([]byte(key[:4])),
 		Scope:  key[storeKeyHeaderBytes:scope],
 		Key:    key[scope:],
 	}

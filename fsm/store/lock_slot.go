@@ -55,8 +55,10 @@ func (s lockSlot) key() []byte {
 }
 
 // tenant returns the lock's tenant.
-func (s lockSlot) tenant() TenantID {
-	return TenantID(binary.LittleEndian.Uint32(s[lockHeaderBytes:]))
+func (s lockSlot) tenant() TenantID { return tenantOf(s[lockHeaderBytes:]) }
+
+func (s lockSlot) size() int64 {
+	return lockSize(len(s.key()), int(binary.LittleEndian.Uint16(s[82:])), int(s[84]))
 }
 
 // lock decodes s. Byte slices of the lock alias s.

@@ -24,6 +24,20 @@ type Lock struct {
 // ID returns the id that Key encodes; ok is false if Key is malformed or exceeds a limit.
 func (l *Lock) ID() (id RecordID, ok bool) { return splitKey(string(l.Key)) }
 
+// Tenant returns the tenant that Key names.
+func (l *Lock) Tenant() TenantID { return tenantOf(l.Key) }
+
+// lockOverheadBytes is about what a lock needs in its page and in the index, beyond the bytes that the client chose. Sizes
+// decide results, so it must stay the same when the layout changes.
+const lockOverheadBytes = 128
+
+// Size is how many bytes the lock counts for: scope, key, owner, fingerprint and a fixed overhead.
+func (l *Lock) Size() int64 { return lockSize(len(l.Key), len(l.Fingerprint), len(l.Owner)) }
+
+func lockSize(key, fingerprint, owner int) int64 {
+	return int64(lockOverheadBytes + key - storeKeyHeaderBytes + fingerprint + owner)
+}
+
 // Live reports whether the lease protects the holder at nowMs.
 func (l *Lock) Live(nowMs int64) bool { return l.LeaseEndMs == NeverMs || nowMs < l.LeaseEndMs }
 
@@ -108,23 +122,32 @@ func (t *Locks) Put(key Key, l *Lock, nowMs int64) {
 	t.link(ref, l.ExpiresAtMs(), nowMs)
 }
 
-// SetLease changes the lease of a lock that Get returned. The table must not have changed since.
-func (t *Locks) SetLease(l *Lock, leaseMs, leaseEndMs, nowMs int64) {
-	t.setLease(l.ref, leaseMs, leaseEndMs, nowMs)
+// ExpiryChange says when a lock expired with its old lease, and when it does with the new one. Both may be the same.
+type ExpiryChange struct {
+	Tenant       TenantID
+	Size         int64 // see [Lock.Size]
+	FromMs, ToMs int64
 }
 
-func (t *Locks) setLease(ref lockRef, leaseMs, leaseEndMs, nowMs int64) {
+// SetLease changes the lease of a lock that Get returned. The table must not have changed since.
+func (t *Locks) SetLease(l *Lock, leaseMs, leaseEndMs, nowMs int64) ExpiryChange {
+	return t.setLease(l.ref, leaseMs, leaseEndMs, nowMs)
+}
+
+func (t *Locks) setLease(ref lockRef, leaseMs, leaseEndMs, nowMs int64) ExpiryChange {
 	s := t.pages.write(ref)
 	before := s.expiresAtMs()
 	s.setLease(leaseMs, leaseEndMs)
-	if after := s.expiresAtMs(); after != before {
+	after := s.expiresAtMs()
+	if after != before {
 		t.unlink(ref)
 		t.link(ref, after, nowMs)
 	}
+	return ExpiryChange{s.tenant(), s.size(), before, after}
 }
 
-// Extend adds byMs to every lease that is live at nowMs, except those that never end.
-func (t *Locks) Extend(byMs, nowMs int64) {
+// Extend adds byMs to every lease that is live at nowMs, except those that never end. It calls changed for each.
+func (t *Locks) Extend(byMs, nowMs int64, changed func(ExpiryChange)) {
 	var live []lockRef
 	for ref, s := range t.slots {
 		if _, end := s.lease(); end > nowMs {
@@ -133,7 +156,7 @@ func (t *Locks) Extend(byMs, nowMs int64) {
 	}
 	for _, ref := range live {
 		lease, end := t.pages.read(ref).lease()
-		t.setLease(ref, lease, end+byMs, nowMs)
+		changed(t.setLease(ref, lease, end+byMs, nowMs))
 	}
 }
 

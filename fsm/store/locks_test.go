@@ -228,7 +228,7 @@ func TestExtendAndReap(t *testing.T) {
 	}
 	endless := table.hasher.of(recordID("endless"))
 	table.Put(endless, &Lock{}, noon2026)
-	table.Extend(leaseMs, noon2026)
+	table.Extend(leaseMs, noon2026, func(ExpiryChange) {})
 	for i := range int64(locks) {
 		want := noon2026 + i - locks/2
 		if want > noon2026 {
