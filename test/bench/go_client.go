@@ -25,7 +25,7 @@ func (goClient) work() []string { return []string{claimWork, replayWork} }
 
 // start starts nodes of its own: on shared ones, plain HTTP would pay for the snapshots of this client's many records.
 func (g goClient) start(ctx context.Context, dir string) (*system, error) {
-	c, err := g.startCluster(ctx, dir)
+	c, err := g.startCluster(ctx, dir, false)
 	if err != nil {
 		return nil, err
 	}

@@ -63,8 +63,9 @@ func TestOptionsRefused(t *testing.T) {
 func TestPeersAreThoseThatAreWanted(t *testing.T) {
 	t.Parallel()
 	for args, want := range map[string]string{
-		"":                                    "syllecta go-client etcd nats postgres redis redis-wait",
-		"-baseline b":                         "syllecta syllecta-baseline go-client go-client-baseline etcd nats postgres redis redis-wait",
+		"": "syllecta go-client lock-listener etcd nats postgres redis redis-wait",
+		"-baseline b": "syllecta syllecta-baseline go-client go-client-baseline lock-listener lock-listener-baseline " +
+			"etcd nats postgres redis redis-wait",
 		"-only redis-wait,etcd":               "etcd redis-wait",
 		"-work replay":                        "syllecta go-client",
 		"-baseline b -only syllecta,etcd":     "syllecta syllecta-baseline etcd",

@@ -75,11 +75,15 @@ func tasks(o options) []task {
 }
 
 // peerNames are the words of -only.
-var peerNames = []string{ourName, goClientName, "etcd", "nats", "postgres", "redis", "redis-wait"}
+var peerNames = slices.Concat(ourNames, []string{"etcd", "nats", "postgres", "redis", "redis-wait"})
+
+// ourNames are the ways to call our nodes.
+var ourNames = []string{ourName, goClientName, listenerName}
 
 const (
-	ourName      = "syllecta"  // our nodes, called over plain HTTP
-	goClientName = "go-client" // our nodes, called through api/client
+	ourName      = "syllecta"      // our nodes, called over plain HTTP
+	goClientName = "go-client"     // our nodes, called through api/client
+	listenerName = "lock-listener" // our nodes, called by a Redis client
 	// baselineSuffix follows these names for the binary of -baseline.
 	baselineSuffix = "-baseline"
 )
@@ -89,7 +93,7 @@ func newPeers(o options) []peer {
 	ours := &syllecta{given: o.syllecta != "", binary: o.syllecta}
 	before := &syllecta{suffix: baselineSuffix, given: true, binary: o.baseline}
 	return slices.DeleteFunc([]peer{
-		ours, before, goClient{ours}, goClient{before},
+		ours, before, goClient{ours}, goClient{before}, lockListener{ours}, lockListener{before},
 		&etcd{}, &nats{}, &postgres{maxConnections: o.mostConnections()}, &redis{}, &redis{replicas: 2},
 	}, func(p peer) bool {
 		hasWork := slices.ContainsFunc(tasks(o), func(t task) bool { return slices.Contains(p.work(), t.Scenario) })

@@ -73,16 +73,17 @@ func (r *redis) start(ctx context.Context, dir string) (*system, error) {
 	return &system{servers: servers, connect: claiming(target.dial)}, nil
 }
 
-// redisTarget is a running primary.
+// redisTarget is a running primary, or the lock listener of our leader.
 type redisTarget struct {
 	primary  string
+	password string
 	replicas int
 }
 
 // client connects to the primary without retries: a claim that fails must be seen.
 func (t redisTarget) client(connections int) *goredis.Client {
 	return goredis.NewClient(&goredis.Options{
-		Addr: t.primary, PoolSize: connections, MaxRetries: -1,
+		Addr: t.primary, Password: t.password, PoolSize: connections, MaxRetries: -1,
 		// They concern the vendor's own service.
 		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
 	})

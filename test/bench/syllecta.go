@@ -64,25 +64,27 @@ func (s *syllecta) build(ctx context.Context, dir string) (err error) {
 const ourAdminToken = "bench-admin-token-0123456789"
 
 func (s *syllecta) start(ctx context.Context, dir string) (*system, error) {
-	c, err := s.startCluster(ctx, dir)
+	c, err := s.startCluster(ctx, dir, false)
 	if err != nil {
 		return nil, err
 	}
 	return &system{servers: c.servers, connect: c.overHTTP}, nil
 }
 
-func (s *syllecta) startCluster(ctx context.Context, dir string) (*ourCluster, error) {
+// startCluster starts the nodes, with their lock listeners if listen is set.
+func (s *syllecta) startCluster(ctx context.Context, dir string, listen bool) (*ourCluster, error) {
 	const nodes = 3
-	addresses, err := freeAddresses(3 * nodes)
+	addresses, err := freeAddresses(4 * nodes)
 	if err != nil {
 		return nil, err
 	}
-	api, raft, gossip := addresses[:nodes], addresses[nodes:2*nodes], addresses[2*nodes:]
+	api, raft, gossip, locks := addresses[:nodes], addresses[nodes:2*nodes], addresses[2*nodes:3*nodes], addresses[3*nodes:]
 	token := filepath.Join(dir, "admin-token")
 	if err := os.WriteFile(token, []byte(ourAdminToken+"\n"), 0o600); err != nil {
 		return nil, err
 	}
 	var plans []plan
+	listeners := make(map[string]string)
 	for i := range nodes {
 		name := fmt.Sprintf("node%d", i+1)
 		data := filepath.Join(dir, name)
@@ -92,6 +94,10 @@ func (s *syllecta) startCluster(ctx context.Context, dir string) (*ourCluster, e
 			fmt.Sprintf("--bootstrap-expect=%d", nodes), "--join=" + strings.Join(raft, ","),
 			"--admin-token-file=" + token,
 		}})
+		if listen {
+			listeners[name] = locks[i]
+			plans[i].args = append(plans[i].args, "--redis-addr="+locks[i])
+		}
 	}
 	var urls []string
 	for _, address := range api {
@@ -101,7 +107,7 @@ func (s *syllecta) startCluster(ctx context.Context, dir string) (*ourCluster, e
 	if err != nil {
 		return nil, err
 	}
-	running := &ourCluster{servers: servers, urls: urls}
+	running := &ourCluster{servers: servers, urls: urls, listeners: listeners}
 	err = awaitServing(ctx, servers, func(ctx context.Context) error { return allReady(ctx, urls) })
 	if err == nil {
 		running.apiKey, err = s.createKey(ctx, urls[0], token)

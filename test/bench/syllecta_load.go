@@ -17,9 +17,10 @@ const (
 
 // ourCluster is a running cluster of ours.
 type ourCluster struct {
-	servers []*server
-	urls    []string
-	apiKey  string
+	servers   []*server
+	urls      []string
+	apiKey    string
+	listeners map[string]string // the addresses of the lock listeners, by node id
 }
 
 // overHTTP makes the load of `syllecta bench`. That connects anew in each turn, before the warm-up.

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -49,14 +50,14 @@ func (r *results) printFigures(w io.Writer, all map[string]series) {
 	t.RenderMarkdown()
 }
 
-// printRatios compares each of our two clients with its own baseline and with the other systems.
+// printRatios compares each of our rows with its own baseline and with the other systems.
 func (r *results) printRatios(w io.Writer, all map[string]series) {
 	t := newTable(w)
 	t.AppendHeader(table.Row{"ratios within a round", "rounds", "operations/s", "server CPU", "p50", "p99"})
-	for _, ours := range []string{ourName, goClientName} {
+	for _, ours := range ourNames {
 		for _, p := range r.Peers {
 			name := strings.TrimSuffix(p.Name, baselineSuffix)
-			compared := p.Name == ours+baselineSuffix || name != ourName && name != goClientName
+			compared := p.Name == ours+baselineSuffix || !slices.Contains(ourNames, name)
 			rounds := len(all[ours].ratios(all[p.Name], rate))
 			if !compared || rounds == 0 {
 				continue

@@ -58,6 +58,7 @@ func TestRatiosPairTheTurnsOfARound(t *testing.T) {
 	for name, rates := range map[string][]float64{ // 0 is a turn that failed
 		"syllecta": {10, 20, 90, 70}, "syllecta-baseline": {5, 40, 30, 0},
 		"go-client": {0, 80, 80, 80}, "go-client-baseline": {1, 80, 40, 20}, "etcd": {10, 10, 10, 10},
+		"lock-listener": {30, 30, 30, 30},
 	} {
 		r.Peers = append(r.Peers, peerResult{Name: name})
 		for round, rate := range rates {
@@ -73,6 +74,7 @@ func TestRatiosPairTheTurnsOfARound(t *testing.T) {
 	wanted := map[string]string{
 		"syllecta ÷ syllecta-baseline": "3 2.00 (0.50–3.00)", "syllecta ÷ etcd": "4 4.50 (1.00–9.00)",
 		"go-client ÷ go-client-baseline": "3 2.00 (1.00–4.00)", "go-client ÷ etcd": "3 8.00 (8.00–8.00)",
+		"lock-listener ÷ etcd": "4 3.00 (3.00–3.00)",
 	}
 	for word, want := range wanted {
 		if found := rows(b.String(), word); len(found) != 1 || strings.Join(found[0][1:3], " ") != want {
