@@ -8,8 +8,8 @@ import (
 )
 
 // Claim is like Propose, but saves the log write if no call can change anything. Such calls are claims of a completed
-// record, claims of a live lock that do not wait for it, and results that cannot be saved: the record is completed, the
-// token holds no lock, or the tenant may not create a record.
+// record, claims of a live lock that do not wait for it, releases of another holder's lock, and results that cannot be saved: the
+// record is completed, the token holds no lock, or the tenant may not create a record.
 //
 // The leader answers them from its state, after a majority has confirmed that it still leads. If one call may change
 // something, all of them go to the log in one entry. So large results that are rejected do not fill the log.
@@ -64,6 +64,8 @@ func (s *State) replay(calls []Call) (results []fsm.Result, at Receipt, ok bool)
 			switch cmd := c.Command.(type) {
 			case fsm.Claim:
 				r, settled = m.Replay(cmd, nowMs)
+			case fsm.Release:
+				r, settled = m.ReplayRelease(cmd, nowMs)
 			case fsm.Complete:
 				r, settled = m.ReplayResult(cmd, nowMs)
 			}

@@ -37,6 +37,7 @@ func TestClaimWritesNoMoreThanItMust(t *testing.T) {
 		{"held", []Call{{Command: claim(held, "b")}}, 0, []fsm.Outcome{fsm.InProgress}},
 		{"held, by its owner", []Call{{Command: claim(held, "a")}}, 1, []fsm.Outcome{fsm.Granted}},
 		{"held, and waits", []Call{{Command: claim(held, "b"), Wait: time.Millisecond}}, 1, []fsm.Outcome{fsm.InProgress}},
+		{"held, and released by another", []Call{{Command: fsm.Release{ID: held, Token: late.Token}}}, 0, []fsm.Outcome{fsm.LockLost}},
 		{"new", []Call{fresh("1")}, 1, []fsm.Outcome{fsm.Granted}},
 		{"completed, and saved again", []Call{{Command: complete(done, `"paid"`)}}, 0, []fsm.Outcome{fsm.Stored}},
 		{"completed, and another result", []Call{{Command: complete(done, `"other"`)}}, 0, []fsm.Outcome{fsm.AlreadyCompleted}},

@@ -42,6 +42,12 @@ func (m *Machine) ReplayResult(c Complete, nowMs int64) (r Result, ok bool) {
 	return r, r.Outcome != 0
 }
 
+// ReplayRelease is Replay for a release of a live lock that another token holds. Some libraries send one after each refused claim.
+func (m *Machine) ReplayRelease(c Release, nowMs int64) (r Result, ok bool) {
+	held, found := m.held(m.hasher.Key(appendStoreKey(make([]byte, 0, 128), c.ID)))
+	return Result{Outcome: LockLost}, found && held.Token != c.Token && held.Live(max(nowMs, m.clockMs))
+}
+
 // MayGrant reports whether a claim would get a new lock in an entry with the timestamp nowMs. waits says that the
 // caller waits for the lock; it may then get one that another owner holds now. Several calls may run at once.
 func (m *Machine) MayGrant(c Claim, waits bool, nowMs int64) bool {

@@ -5,13 +5,22 @@ import (
 	"testing"
 )
 
-// expectReplay calls Replay for a claim or a result that is about to be applied alone. The returned check compares the
+// expectReplay calls Replay for a claim, a release or a result that is about to be applied alone. The returned check compares the
 // result with the applied one. All tests and histories of this package use it.
 func expectReplay(m *Machine, timestampMs int64, cmds ...Command) (check func(applied []Result) error) {
 	var c Claim
 	if len(cmds) == 1 {
 		if result, ok := cmds[0].(Complete); ok {
 			return expectReplayResult(m, timestampMs, result)
+		}
+		if release, ok := cmds[0].(Release); ok {
+			replay, ok := m.ReplayRelease(release, timestampMs)
+			return func(applied []Result) error {
+				if ok && !sameResult(&replay, &applied[0]) {
+					return fmt.Errorf("ReplayRelease answers %+v, Apply %+v", replay, applied[0])
+				}
+				return nil
+			}
 		}
 		c, _ = cmds[0].(Claim)
 	}
