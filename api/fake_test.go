@@ -216,7 +216,7 @@ func (n *fakeNode) MayGrant(calls ...cluster.Call) (count int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, c := range calls {
-		if n.machine.MayGrant(c.Command.(fsm.Claim), c.Wait > 0, n.nowMs) {
+		if claim, ok := c.Command.(fsm.Claim); ok && n.machine.MayGrant(claim, c.Wait > 0, n.nowMs) {
 			count++
 		}
 	}

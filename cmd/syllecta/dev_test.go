@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -150,9 +151,34 @@ func isRunning(pid int) bool {
 	return err != nil || !bytes.Contains(stat, []byte(") Z "))
 }
 
+// lockEverywhere claims one lock at each lock listener. The connections stay open, and must not hold up the end of dev.
+func lockEverywhere(t *testing.T, r dev.Ready) {
+	t.Helper()
+	if r.URLs.Redis != "redis://default:"+r.APIKey+"@"+r.Nodes[0].Redis {
+		t.Errorf("the URL for locks is %s", r.URLs.Redis)
+	}
+	want := "+OK\r\n:1\r\n"
+	for _, n := range slices.Backward(r.Nodes) {
+		c, err := net.Dial("tcp", n.Redis)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { c.Close() })
+		_ = c.SetDeadline(time.Now().Add(devTimeout))
+		fmt.Fprintf(c, "*2\r\n$4\r\nAUTH\r\n$%d\r\n%s\r\n*3\r\n$5\r\nSETNX\r\n$1\r\nk\r\n$1\r\nv\r\n", len(r.APIKey), r.APIKey)
+		if got, err := io.ReadAll(io.LimitReader(c, int64(len(want)))); string(got) != want {
+			t.Errorf("%s replies %q, %v; want %q", n.Name, got, err, want)
+		}
+		want = "+OK\r\n:0\r\n"
+	}
+}
+
 func TestDevReady(t *testing.T) {
 	t.Parallel()
 	base := freePort(t, 3)
+	if taken, err := net.Listen("tcp", loopback(base+300)); err == nil { // the first lock listener has to choose another port
+		defer taken.Close()
+	}
 	p := startDev(t, fmt.Sprintf("--port=%d", base))
 	r := p.ready
 	if len(r.Nodes) != 3 || r.Tenant != "demo" || !strings.HasPrefix(r.APIKey, "ck_") || !strings.Contains(r.Backoffice, "/backoffice/in/") || !r.Temporary {
@@ -181,6 +207,7 @@ func TestDevReady(t *testing.T) {
 	}
 	claimEverywhere(t, r)
 	verbsAgainst(t, r)
+	lockEverywhere(t, r)
 
 	if err := p.cmd.Process.Signal(syscall.SIGINT); err != nil {
 		t.Fatal(err)

@@ -61,8 +61,8 @@ func addressesAt(base, nodes int) []nodeAddresses {
 
 func loopback(port int) string { return fmt.Sprintf("127.0.0.1:%d", port) }
 
-// portBases is how many bases there are: ten share 300 ports, because dev adds 100 for raft and 200 for gossip.
-const portBases = 110
+// portBases is how many bases there are: twenty share 400 ports, because dev adds 100 for raft, 200 for gossip and 300 for locks.
+const portBases = 160
 
 // No two tests of a run get the same base. The first is random, because other runs may use this machine.
 var (
@@ -80,7 +80,7 @@ func freePort(t *testing.T, nodes int) int {
 	for range portBases {
 		n := (firstBase + int(basesGiven.Add(1))) % portBases
 		// Below the range from which the system picks ports for connections, and apart from those of other packages' tests.
-		base := 17_000 + n/10*300 + n%10*10
+		base := 17_000 + n/20*400 + n%20*5
 		if !slices.ContainsFunc(addressesAt(base, nodes), taken) {
 			return base
 		}

@@ -402,6 +402,7 @@ func TestProtectedWiresMayBePublic(t *testing.T) {
 	keyFile := []string{"--gossip-key-file=k"}
 	for bind, protection := range map[string][]string{
 		"--http-addr=10.0.0.1:4000":   httpFiles,
+		"--redis-addr=0.0.0.0:6380":   httpFiles,
 		"--raft-addr=10.0.0.1:4100":   nodeFiles,
 		"--gossip-addr=10.0.0.1:4200": keyFile,
 	} {
