@@ -115,3 +115,21 @@ func TestRecordsPageWithoutScopes(t *testing.T) {
 	other := signedIn(t, s, n.addKey("key_u", fsm.ScopeUsageRead, 0))
 	other.want(other.send("GET", page, nil), 403, "records:read")
 }
+
+// TestDeleteAStuckLock: a lock without an end never lapses, so somebody has to delete it while it is held.
+func TestDeleteAStuckLock(t *testing.T) {
+	t.Parallel()
+	n, key := newFakeNode(t, "n1")
+	s := newTestServer(t, n, nil)
+	l, b := lockSession(t, s, key), signedIn(t, s, testAdminToken)
+	wantLocks(t, l, "done", LockOp{Action: LockAcquire, Key: "k", Value: "worker-7"})
+	const page = "/backoffice/t/demo/records"
+	b.want(b.send("GET", page+"?scope=redis-0&key=k&ask=unlock", nil), 200,
+		"A client holds the lock", "<dd>never</dd>", "Delete the lock of k?", `name="fingerprint" value="worker-7"`)
+	form := url.Values{"do": {"unlock"}, "scope": {"redis-0"}, "key": {"k"}, "state": {"locked"}, "fingerprint": {"worker-6"}}
+	b.want(b.send("POST", page, form), 200, "that holder has lost the lock")
+	wantLocks(t, l, "held", lockOp(LockRead, "k"))
+	form.Set("fingerprint", "worker-7")
+	b.send("POST", page, form)
+	wantLocks(t, l, "free", lockOp(LockRead, "k"))
+}

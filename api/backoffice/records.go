@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/api/types"
@@ -40,20 +41,22 @@ type lockRow struct {
 // openRecord is the record that the visitor has looked up.
 type openRecord struct {
 	*types.RecordState
-	State               state
-	Saved, Until        string
-	Lines               []jsonLine // of the body
-	Cut                 bool
-	Curl                string
-	Done, Retry, Forget string // lead to the questions. "" if there is nothing to ask
+	State                       state
+	Saved, Until                string
+	Lines                       []jsonLine // of the body
+	Cut                         bool
+	Curl                        string
+	LeaseEnd                    string // of a lock that is held; "" if it has none
+	Done, Retry, Forget, Unlock string // lead to the questions. "" if there is nothing to ask
 }
 
 // recordQuestion is asked before a record changes. Its form has what was typed if the API refused it.
 type recordQuestion struct {
-	// Do is done, retry or forget.
+	// Do is done, retry, forget or unlock.
 	Do                       string
 	Scope, Key, State, Close string
 	Status, Body, Fault      string
+	Fingerprint              string // tells the holders of a lock of the lock listener apart
 }
 
 var recordStates = map[string]state{
@@ -70,8 +73,9 @@ func records(ctx context.Context, v *visit) (page, error) {
 	if err != nil {
 		return nil, err
 	}
-	if do := q.Get("ask"); p.Record != nil && p.MayChange && slices.Contains([]string{"done", "retry", "forget"}, do) {
+	if do := q.Get("ask"); p.Record != nil && p.MayChange && slices.Contains([]string{"done", "retry", "forget", "unlock"}, do) {
 		p.Ask = &recordQuestion{Do: do, Scope: p.Scope, Key: p.Key, State: p.Record.RecordState.State, Close: recordPath(p.Scope, p.Key, ""), Status: "200"}
+		p.Ask.Fingerprint = p.Record.Fingerprint
 	}
 	q.Del("ask") // the answer to a poll has no question
 	v.LiveURL = (&url.URL{Path: v.r.URL.Path, RawQuery: q.Encode()}).String()
@@ -134,6 +138,11 @@ func (v *visit) openRecord(ctx context.Context, scope, key string) (*openRecord,
 	case "completed":
 		o.Saved, o.Forget = v.clock(found.Record.CreatedAt), recordPath(scope, key, "forget")
 		o.Lines, o.Cut = linesOf(found.Record.Body)
+	case "locked":
+		o.Unlock = recordPath(scope, key, "unlock")
+		if found.LeaseRemainingMs > 0 {
+			o.LeaseEnd = v.clock(types.Time{Time: v.b.cfg.Now().Add(time.Duration(found.LeaseRemainingMs) * time.Millisecond)})
+		}
 	case "lapsed":
 		o.Done, o.Retry = recordPath(scope, key, "done"), recordPath(scope, key, "retry")
 	}
@@ -154,6 +163,7 @@ func changeRecord(ctx context.Context, v *visit) (page, error) {
 	form := v.r.PostFormValue
 	ask := &recordQuestion{
 		Do: form("do"), Scope: form("scope"), Key: form("key"), State: form("state"), Status: form("status"), Body: form("body"),
+		Fingerprint: form("fingerprint"),
 	}
 	ask.Close = recordPath(ask.Scope, ask.Key, "")
 	err := v.answer(ctx, ask)
@@ -192,6 +202,9 @@ func (v *visit) answer(ctx context.Context, ask *recordQuestion) error {
 	}
 	if found.State != ask.State {
 		return fault("Meanwhile the record has another state: " + recordStates[found.State].Word + ". Nothing was changed.")
+	}
+	if ask.Do == "unlock" && (found.State != "locked" || found.Fingerprint != ask.Fingerprint) {
+		return fault("Meanwhile that holder has lost the lock. Nothing was changed.")
 	}
 	if ask.Do != "done" {
 		_, err = v.api.DeleteRecord(ctx, types.RecordName{Scope: ask.Scope, Key: ask.Key, IfState: ask.State})
