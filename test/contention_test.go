@@ -73,13 +73,14 @@ func contend(t *testing.T, c *cluster, apiKey, scope string, waitMs int) {
 	}
 }
 
-func (c *cluster) term() uint64 {
+func (c *cluster) term() (term uint64) {
 	c.t.Helper()
-	s, err := c.leader().status()
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	return s.Term
+	eventually(c.t, "the leader tells its term", func() bool {
+		s, err := c.leader().status()
+		term = s.Term
+		return err == nil
+	}, c.logTails)
+	return term
 }
 
 func keyName(k int) string { return fmt.Sprintf("key-%d", k) }

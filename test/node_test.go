@@ -199,10 +199,12 @@ func (n *node) status() (s status, err error) {
 // metric returns a metric without labels.
 func (n *node) metric(name string) float64 {
 	n.t.Helper()
-	_, text, err := n.page("/metrics")
-	if err != nil {
-		n.t.Fatalf("metrics of %s: %v", n.name, err)
-	}
+	var text string
+	var err error
+	eventually(n.t, n.name+" shows its metrics", func() bool {
+		_, text, err = n.page("/metrics")
+		return err == nil
+	}, func() string { return err.Error() })
 	for line := range strings.Lines(text) {
 		var value float64
 		if rest, found := strings.CutPrefix(line, name+" "); found {
