@@ -105,11 +105,21 @@ func (h *history) check() error {
 	return errors.Join(faults...)
 }
 
+// repeatedAfter is how long a deposed leader waits for the outcome of its entry. Then it repeats the request at the next
+// leader, as a client would, and responds with the result of that second attempt.
+const repeatedAfter = int64(3 * time.Second)
+
 func porcupineOperations(ops []*operation) []porcupine.Operation {
 	var all []porcupine.Operation
 	for _, o := range ops {
 		if o.result != resultRefused {
 			all = append(all, porcupine.Operation{ClientId: o.client, Input: o, Call: o.call, Return: o.end})
+		}
+		answered := o.result != resultRefused && o.result != resultUnknown
+		if answered && o.end-o.call >= repeatedAfter && (o.verb == verbClaim || o.verb == verbPut) {
+			first := *o
+			first.result, first.gotToken, first.fence = resultUnknown, "", 0
+			all = append(all, porcupine.Operation{ClientId: o.client, Input: &first, Call: o.call, Return: o.end})
 		}
 	}
 	return all
