@@ -39,7 +39,7 @@ func TestGoREADMEShowsTestedCode(t *testing.T) {
 }
 
 func TestGoREADME(t *testing.T) {
-	t.Setenv("SYLLECTA_SERVER", servers)
+	t.Setenv("SYLLECTA_SERVER", cluster.Servers)
 	t.Setenv("SYLLECTA_API_KEY", newTenant(t).apiKey)
 	ctx := t.Context()
 	c, err := syllecta.New()

@@ -65,7 +65,7 @@ func TestTypeScript(t *testing.T) {
 
 // startTLSProxy puts HTTPS in front of the cluster, and returns the variables TLS_SERVER and TLS_CA_FILE.
 func startTLSProxy(t *testing.T) []string {
-	node, _, _ := strings.Cut(servers, ",")
+	node, _, _ := strings.Cut(cluster.Servers, ",")
 	proxy := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body) // in memory, so that the request can follow a redirect
 		req, _ := http.NewRequestWithContext(r.Context(), r.Method, node+r.RequestURI, bytes.NewReader(body))

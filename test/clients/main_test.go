@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	syllecta "github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 var (
@@ -19,8 +19,7 @@ var (
 	keys   = flag.Int("keys", 1000, "how many keys the callers of TestOnceUnderLeaderKills claim")
 )
 
-// patience limits every wait for a condition. It is far beyond what an idle machine needs.
-const patience = 90 * time.Second
+const patience = testcluster.Patience
 
 // language is a client with its programs, as doc.go describes them. They run in this directory.
 type language struct {
@@ -80,16 +79,15 @@ func runTests(m *testing.M) error {
 	}
 	defer os.RemoveAll(dir)
 	if *binary == "" {
-		*binary = filepath.Join(dir, "syllecta")
-		if out, err := exec.Command("go", "build", "-C", "../..", "-o", *binary, "./cmd/syllecta").CombinedOutput(); err != nil {
-			return fmt.Errorf("building the binary: %w\n%s", err, out)
+		if *binary, err = testcluster.Build(dir); err != nil {
+			return err
 		}
 	}
 	if err := buildTypeScript(); err != nil {
 		return err
 	}
-	defer stopCluster()
-	if err := startCluster(dir); err != nil {
+	defer cluster.Stop()
+	if err := cluster.Start(*binary, dir, nil); err != nil {
 		return err
 	}
 	m.Run()
@@ -107,18 +105,9 @@ func TestOneSkipForEachMissingLanguage(t *testing.T) {
 	}
 }
 
-// poll calls check until it returns nil, and returns its last error if patience runs out.
-func poll(check func() error) error {
-	for deadline := time.Now().Add(patience); ; time.Sleep(25 * time.Millisecond) {
-		if err := check(); err == nil || time.Now().After(deadline) {
-			return err
-		}
-	}
-}
-
 func eventually(t *testing.T, what string, condition func() bool) {
 	t.Helper()
-	must(t, poll(func() error {
+	must(t, testcluster.Poll(func() error {
 		if condition() {
 			return nil
 		}

@@ -206,7 +206,7 @@ func TestMiddleware(t *testing.T) {
 			begin(t, url+"/plain", httpRequest{}, created).finish(t).wantReplay(t, created.Body)
 
 			// A wrong API key is no outage: it would turn the protection off for good.
-			_, err := admin.ForTenant(limited.slug).RevokeKey(t.Context(), limited.keyID)
+			_, err := cluster.Admin.ForTenant(limited.slug).RevokeKey(t.Context(), limited.keyID)
 			must(t, err)
 			begin(t, url+"/open", httpRequest{}, created).finish(t).wantServerError(t)
 		})
