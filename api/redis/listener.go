@@ -186,11 +186,14 @@ func (c *conn) send(r reply) {
 	}
 }
 
-func (c *conn) add(r reply) {
+func (c *conn) add(r reply) { c.out = append(c.out, c.inProtocol(r)...) }
+
+// inProtocol returns a reply in the protocol that the client has chosen.
+func (c *conn) inProtocol(r reply) reply {
 	if c.resp3 && r == null {
-		r = nullInRESP3
+		return nullInRESP3
 	}
-	c.out = append(c.out, r...)
+	return r
 }
 
 // flush writes the replies to all commands so far.

@@ -147,6 +147,7 @@ func testTable() (table []script) {
 	for name, run := range map[string]operation{
 		"acquire": acquire(oneOrZero), "release": release(replies(one, zero, minusOne)), "extend": extend(oneOrZero),
 		"add": extendBy(oneOrZero), "obtain": extendOrAcquire(2, okayOrNull), "rest": remaining(integer(-3)),
+		"ask": extendOrAcquireIfAsked(okayOrNull), "holder": holder,
 	} {
 		table = append(table, script{plain: plainHash([]byte(name)), exact: []string{exactHash([]byte(name))}, run: run})
 	}
@@ -207,6 +208,22 @@ func TestLocksOnARealNode(t *testing.T) {
 	propose(t, n, fsm.RevokeKey{Tenant: 1, PublicID: "key_1"})
 	c.want("GET k", "-WRONGPASS invalid API key")
 	c.wantClosed()
+}
+
+func TestConditionalExtensions(t *testing.T) {
+	t.Parallel()
+	n, apiKey := openNode(t)
+	server, _, _ := listen(t, n, api.Config{})
+	c := servePipe(t, t.Context(), func(wire net.Conn) session { return server.NewLockSession(t.Context(), wire) })
+	c.want("AUTH "+apiKey, "OK")
+	c.want("SET k a XX EX 9; SET k a IFEQ a EX 9; EVAL ask 1 k a 9000 no; GET k", "null; null; null; null")
+	c.want("EVAL ask 1 k a 999000 yes; EVAL ask 1 k b 9000 yes; EVAL ask 1 k a 2999000 no; TTL k", "OK; null; OK; :2…")
+	c.want("SET k a XX EX 3999; TTL k; SET k a IFEQ a EX 4999; SET k b IFEQ b EX 9; SET k b XX EX 9", "OK; :3…; OK; null; null")
+	for _, set := range []string{"b IFEQ a EX 9", "a XX", "a NX XX EX 9", "a EX 9 IFEQ"} {
+		c.want("SET k "+set, "-ERR this server serves locks…")
+	}
+	io.WriteString(c, encode("EVAL holder 1 k; HELLO 3; EVAL holder 1 free; QUIT"))
+	wantMatch(t, "holder", string(must(io.ReadAll(c.in))), "*2\r\n$1\r\na\r\n:4…*2\r\n_\r\n:-2\r\n+OK\r\n")
 }
 
 func TestServe(t *testing.T) {

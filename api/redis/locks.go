@@ -28,6 +28,7 @@ func replies(done, held, otherwise reply) form {
 var (
 	okayOrNull = replies(okay, null, null)
 	oneOrZero  = replies(one, zero, zero)
+	oneOrNull  = replies(one, null, null)
 )
 
 func valueOrNull(r api.LockResult) reply {
@@ -57,15 +58,27 @@ var (
 	invalidLease = refusal("invalid expire time: a lease is a whole number above 0")
 )
 
-// set serves SET key value NX [PX ms | EX seconds].
+// set serves SET key value NX [PX ms | EX seconds]. In place of NX, ShedLock sends XX and Spring sends IFEQ value, to extend a
+// lease. Neither can change the value: unlike in Redis, XX leaves the lock of another holder alone.
 func (c *conn) set(args [][]byte) reply {
 	op := api.LockOp{Action: api.LockAcquire, Key: string(args[0]), Value: string(args[1]), LeaseMs: fsm.NeverMs}
-	ifFree := false
+	conditions := 0
 	for i := 2; i < len(args); i++ {
 		var unitMs int64
 		switch string(upper(args[i])) {
 		case "NX":
-			ifFree = true
+			conditions++
+			continue
+		case "XX":
+			conditions++
+			op.Action = api.LockExtend
+			continue
+		case "IFEQ":
+			if i++; i == len(args) || string(args[i]) != op.Value {
+				return onlyLocks
+			}
+			conditions++
+			op.Action = api.LockExtend
 			continue
 		case "PX":
 			unitMs = 1
@@ -80,7 +93,7 @@ func (c *conn) set(args [][]byte) reply {
 			return invalidLease
 		}
 	}
-	if !ifFree {
+	if conditions != 1 || op.Action == api.LockExtend && op.LeaseMs == fsm.NeverMs {
 		return onlyLocks
 	}
 	return c.queue(op, okayOrNull)

@@ -5,6 +5,7 @@ import (
 	"crypto/sha1"
 	"encoding/hex"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 
@@ -82,6 +83,24 @@ func extendOrAcquire(leaseAt int, f form) operation {
 	return withLease(api.LockAcquire, leaseAt, (*conn).claimOrExtend, f)
 }
 
+// extendOrAcquireIfAsked takes the value, milliseconds, and "yes" if it may acquire.
+func extendOrAcquireIfAsked(f form) operation {
+	either, only := extendOrAcquire(1, f), extend(f)
+	return func(c *conn, key string, argv [][]byte) reply {
+		if len(argv) > 2 && string(argv[2]) == "yes" {
+			return either(c, key, argv)
+		}
+		return only(c, key, argv)
+	}
+}
+
+// holder replies as GET and PTTL do, in one array.
+func holder(c *conn, key string, _ [][]byte) reply {
+	return c.queue(api.LockOp{Action: api.LockRead, Key: key}, func(r api.LockResult) reply {
+		return array(c.inProtocol(valueOrNull(r)), restOfLease(1)(r))
+	})
+}
+
 // claimOrExtend claims first, because a refused claim costs no log entry. Only the last step changes anything.
 func (c *conn) claimOrExtend(claim api.LockOp, f form) reply {
 	if fault := claim.Fault(); fault != "" {
@@ -126,6 +145,12 @@ func plainHash(text []byte) string {
 		text = text[1:]
 	}
 	return exactHash(bytes.ToLower(plain))
+}
+
+// ScriptHashes returns the hashes for a script's row in the table, and whether the table has both.
+func ScriptHashes(text string) (exact, plain string, listed bool) {
+	exact, plain = exactHash([]byte(text)), plainHash([]byte(text))
+	return exact, plain, slices.ContainsFunc(scriptTable, func(row script) bool { return row.plain == plain && slices.Contains(row.exact, exact) })
 }
 
 const (
