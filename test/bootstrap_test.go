@@ -26,7 +26,7 @@ func onAddresses(t *testing.T, args ...[]string) *cluster {
 	http, raft, gossip := freePort(t, hosts...), freePort(t, hosts...), freePort(t, hosts...)
 	c := &cluster{t: t}
 	for i, host := range hosts {
-		at := ports{net.JoinHostPort(host, http), net.JoinHostPort(host, raft), net.JoinHostPort(host, gossip)}
+		at := ports{http: net.JoinHostPort(host, http), raft: net.JoinHostPort(host, raft), gossip: net.JoinHostPort(host, gossip)}
 		n := newNode(t, "at-"+host, dir, at, append([]string{"--admin-token-file=" + token}, args[i]...)...)
 		c.nodes = append(c.nodes, n)
 		n.seeds = []string{c.nodes[0].ports.seed()}

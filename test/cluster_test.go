@@ -27,8 +27,14 @@ type cluster struct {
 // with the test, and shows the ends of the logs if the test has failed.
 func newCluster(t testing.TB, count int, args ...string) *cluster {
 	t.Helper()
+	return startCluster(t, func() *cluster { return planCluster(t, count, args...) })
+}
+
+// startCluster is newCluster for any plan. It plans again if a port was taken.
+func startCluster(t testing.TB, plan func() *cluster) *cluster {
+	t.Helper()
 	for range maxStarts {
-		c := planCluster(t, count, args...)
+		c := plan()
 		if c.startAll() {
 			for _, n := range c.nodes {
 				n.waitReady()

@@ -11,6 +11,7 @@
 //	TestForward     TestRedirect without redirects: --followers=forward
 //	TestContention  many clients on one key: one lock, everybody else the same result
 //	TestKill        kill -9 of one node or all, and SIGSTOP under load; the history is checked for linearizability
+//	TestKillLockListener  the same check for Redis clients at all nodes, while half as many leaders are killed
 //	TestRestart     snapshots, logs, a follower that was away for long, a damaged file
 //	TestMalformed   a table of what must be refused, how, and that nothing changes by it
 //	TestSmuggling   requests whose end two parsers may see in different places

@@ -78,6 +78,13 @@ func (h *history) summary() string {
 	return strings.Join(parts, ", ")
 }
 
+// has reports whether the summary counts each of these.
+func (h *history) has(all ...string) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return !slices.ContainsFunc(all, func(what string) bool { return h.counts[what] == 0 })
+}
+
 // checkTimeout bounds the search for an order of one key's operations.
 const checkTimeout = 2 * time.Minute
 
@@ -112,17 +119,25 @@ const repeatedAfter = int64(3 * time.Second)
 func porcupineOperations(ops []*operation) []porcupine.Operation {
 	var all []porcupine.Operation
 	for _, o := range ops {
-		if o.result != resultRefused {
-			all = append(all, porcupine.Operation{ClientId: o.client, Input: o, Call: o.call, Return: o.end})
+		if o.result == resultRefused {
+			continue
 		}
-		answered := o.result != resultRefused && o.result != resultUnknown
-		if answered && o.end-o.call >= repeatedAfter && (o.verb == verbClaim || o.verb == verbPut) {
-			first := *o
-			first.result, first.gotToken, first.fence = resultUnknown, "", 0
-			all = append(all, porcupine.Operation{ClientId: o.client, Input: &first, Call: o.call, Return: o.end})
+		op := porcupine.Operation{ClientId: o.client, Input: o, Call: o.call, Return: o.end}
+		all = append(all, op)
+		slow := o.result != resultUnknown && o.end-o.call >= repeatedAfter
+		if o.verb == verbClaim && (slow || o.viaListener) || o.verb == verbPut && slow {
+			op.Input = lostAttempt(*o)
+			all = append(all, op)
 		}
 	}
 	return all
+}
+
+// lostAttempt returns the first attempt of a request that a node has repeated. The lock listener also repeats a quick claim,
+// if the leader to which it forwarded the claim has died.
+func lostAttempt(o operation) *operation {
+	o.result, o.gotToken, o.fence = resultUnknown, "", 0
+	return &o
 }
 
 func listing(ops []*operation) string {

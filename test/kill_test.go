@@ -83,13 +83,20 @@ func newFaults(t *testing.T, c *cluster) *faults {
 
 // work has that many clients use the cluster until the returned function is called, which waits for them.
 func (f *faults) work(workers int) (stop func()) {
+	return f.run(workers, (*worker).run, f.pulse.run)
+}
+
+// run is work for any kind of client, and for what runs beside the clients.
+func (f *faults) run(workers int, client func(*worker, context.Context), beside ...func(done <-chan struct{})) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var load sync.WaitGroup
-	load.Go(func() { f.pulse.run(ctx.Done()) })
+	for _, run := range beside {
+		load.Go(func() { run(ctx.Done()) })
+	}
 	pool := newKeyPool()
 	for i := range workers {
 		w := newWorker(i, f, pool)
-		load.Go(func() { w.run(ctx) })
+		load.Go(func() { client(w, ctx) })
 	}
 	return func() {
 		cancel()
@@ -101,18 +108,24 @@ func (f *faults) work(workers int) (stop func()) {
 func (f *faults) verify() {
 	f.t.Helper()
 	f.readEverything()
-	f.t.Logf("%d kills; %s", f.kills, f.history.summary())
+	f.checkHistory()
 	f.t.Log(f.pulse)
 	if err := f.pulse.verify(); err != nil {
 		f.t.Error(err)
 	}
+	if err := f.history.checkFences(); err != nil {
+		f.t.Error(err)
+	}
+}
+
+// checkHistory wants a linearizable history without oddities.
+func (f *faults) checkHistory() {
+	f.t.Helper()
+	f.t.Logf("%d kills; %s", f.kills, f.history.summary())
 	if odd := f.oddities.list(); odd != "" {
 		f.t.Errorf("answers that a correct request must not get: %s", odd)
 	}
 	if err := f.history.check(); err != nil {
-		f.t.Error(err)
-	}
-	if err := f.history.checkFences(); err != nil {
 		f.t.Error(err)
 	}
 }

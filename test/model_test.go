@@ -52,6 +52,8 @@ type operation struct {
 	lease int64  // claim, renew: nanoseconds
 	waits bool   // claim
 
+	viaListener bool // see listenerSteps
+
 	call, end int64 // end is endOfTime for what is not known to have ended
 
 	result   result
@@ -107,6 +109,8 @@ type keyState struct {
 	body      string // completed
 	// since is the earliest instant at which this state can be: that of the last lease that ran out.
 	since int64
+	// goneBy is the end of the claim whose lostAttempt got this lock; endOfTime for the other locks of the listener.
+	goneBy int64
 }
 
 // clockAllowance is what a cluster's clock may be ahead of a lease by: it is slewed by at most a thousandth, and when
@@ -135,6 +139,9 @@ func steps(s keyState, o *operation) []keyState {
 }
 
 func stepsFrom(s keyState, o *operation) []keyState {
+	if o.viaListener {
+		return listenerSteps(s, o)
+	}
 	switch o.verb {
 	case verbClaim:
 		return claimSteps(s, o)
@@ -295,7 +302,7 @@ type modelCase struct {
 // TestModel checks the checker.
 func TestModel(t *testing.T) {
 	t.Parallel()
-	for _, tc := range modelCases() {
+	for _, tc := range append(modelCases(), listenerCases()...) {
 		h := &history{}
 		for i := range tc.history {
 			h.add(&tc.history[i])

@@ -49,6 +49,9 @@ func (n *node) command() []string {
 		"--http-addr=" + n.ports.http, "--raft-addr=" + n.ports.raft, "--gossip-addr=" + n.ports.gossip,
 		"--log-store=" + *storeFlag,
 	}
+	if n.ports.redis != "" {
+		line = append(line, "--redis-addr="+n.ports.redis)
+	}
 	if len(n.seeds) > 0 {
 		line = append(line, "--join="+strings.Join(n.seeds, ","))
 	}

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// ports are a node's addresses, host:port.
-type ports struct{ http, raft, gossip string }
+// ports are a node's addresses, host:port. Without redis it has no lock listener.
+type ports struct{ http, raft, gossip, redis string }
 
 // seed is the address by which other nodes find this one.
 func (p ports) seed() string { return p.raft }

@@ -1,0 +1,219 @@
+package test
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"net"
+	"strings"
+	"testing"
+	"time"
+)
+
+// TestKillLockListener is TestKill for Redis clients. They use the lock listeners of all nodes while leaders are killed.
+func TestKillLockListener(t *testing.T) {
+	t.Parallel()
+	f := newFaults(t, startCluster(t, func() *cluster {
+		c := planCluster(t, 3)
+		for _, n := range c.nodes {
+			n.ports.redis = net.JoinHostPort(loopback, freePort(t, loopback))
+		}
+		return c
+	}))
+	f.c.waitStaleReads(f.apiKey)
+	stop := f.run(killWorkers, func(w *worker, ctx context.Context) { newLockWorker(w, f).run(ctx) })
+	defer stop()
+	for range max(1, *killsFlag/2) {
+		f.kill(true)
+	}
+	f.awaitAcks(acksBetween)
+	eventually(t, "each command has succeeded and has been denied", func() bool {
+		return f.history.has("claim granted", "claim in progress", "release done", "release lock lost", "renew done",
+			"renew lock lost", "get locked", "get absent", "delete done")
+	}, f.history.summary, f.oddities.list)
+	stop()
+
+	reader := newLockWorker(newWorker(killWorkers, f, nil), f)
+	defer reader.close()
+	for _, key := range f.history.keys() {
+		for i, n := range f.c.nodes {
+			eventually(t, n.name+" reads "+key, func() bool {
+				r := reader.sendTo(i, reader.begin(verbGet, key), "GET", key)
+				return r == resultLocked || r == resultAbsent
+			})
+		}
+	}
+	f.checkHistory()
+}
+
+// The hashes of two scripts of redsync. Both reply 1 if they have changed the lock.
+const (
+	releaseScript = "e950836ed1e694540c503ef9972b8de518044d3b"
+	extendScript  = "d75bb8b5bd13532ddedd17762e772346e39b321e"
+)
+
+// lockWorker is a worker that sends each command to the lock listener of a random node.
+type lockWorker struct {
+	*worker
+	conns []respClient
+}
+
+func newLockWorker(w *worker, f *faults) lockWorker {
+	l := lockWorker{worker: w}
+	for _, n := range f.c.nodes {
+		l.conns = append(l.conns, respClient{address: n.ports.redis, password: f.apiKey})
+	}
+	return l
+}
+
+func (w lockWorker) close() {
+	for i := range w.conns {
+		w.conns[i].close()
+	}
+}
+
+func (w lockWorker) run(ctx context.Context) {
+	defer w.close()
+	for ctx.Err() == nil {
+		key := w.pool.take(w.rng.IntN(activeKeys))
+		switch n := w.rng.IntN(20); {
+		case n < 11 || w.old.key == "":
+			w.acquire(key)
+		case n < 16:
+			w.send(w.begin(verbGet, key), "GET", key)
+		case n < 18:
+			w.send(w.begin(verbDelete, key), "DEL", key)
+		default:
+			w.extendOrRelease() // another worker may hold that key by now
+		}
+		w.pause(*pauseFlag)
+	}
+}
+
+// acquire claims a key with a new value. Some holders keep their lock until it expires or is deleted.
+func (w lockWorker) acquire(key string) {
+	w.owners++
+	lease := []time.Duration{time.Second, time.Minute}[w.rng.IntN(2)]
+	o := w.begin(verbClaim, key)
+	o.token, o.lease = fmt.Sprintf("%d-%d", w.id, w.owners), int64(lease)
+	w.old.key, w.old.token = key, o.token
+	if w.send(o, "SET", key, o.token, "NX", "PX", fmt.Sprint(lease.Milliseconds())) == resultGranted {
+		for range w.rng.IntN(3) {
+			w.extendOrRelease()
+		}
+	}
+}
+
+// extendOrRelease uses the key and the value of the last claim.
+func (w lockWorker) extendOrRelease() {
+	o := w.begin(verbRelease, w.old.key)
+	o.token = w.old.token
+	if w.rng.IntN(3) > 0 {
+		w.send(o, "EVALSHA", releaseScript, "1", o.key, o.token)
+		return
+	}
+	o.verb, o.lease = verbRenew, int64(time.Minute)
+	w.send(o, "EVALSHA", extendScript, "1", o.key, o.token, fmt.Sprint(time.Minute.Milliseconds()))
+}
+
+func (w lockWorker) send(o *operation, command ...string) result {
+	return w.sendTo(w.rng.IntN(len(w.conns)), o, command...)
+}
+
+// sendTo sends the command of an operation to a node, and adds the operation to the history.
+func (w lockWorker) sendTo(node int, o *operation, command ...string) result {
+	o.viaListener = true
+	conn := &w.conns[node]
+	if err := conn.connect(); err != nil {
+		o.result, o.note = resultRefused, err.Error()
+	} else if reply, err := conn.do(command...); err != nil {
+		o.note = err.Error()
+	} else if !o.seeReply(reply) {
+		w.oddities.add(verbNames[o.verb], answer{code: reply})
+	}
+	if o.result != resultUnknown {
+		o.end = w.history.now()
+	}
+	w.history.add(o)
+	return o.result
+}
+
+// seeReply notes a reply of the lock listener. It reports whether a correct command can get that reply.
+func (o *operation) seeReply(reply string) bool {
+	script := o.verb == verbRenew || o.verb == verbRelease
+	switch {
+	case strings.HasPrefix(reply, "-ERR outcome_unknown"):
+		o.note = reply
+	case strings.HasPrefix(reply, "-TRYAGAIN"), strings.HasPrefix(reply, "-ERR busy"):
+		o.result, o.note = resultRefused, reply
+	case o.verb == verbClaim && reply == "+OK":
+		o.result = resultGranted
+	case o.verb == verbClaim && reply == respNull:
+		o.result = resultInProgress
+	case o.verb == verbGet && reply == respNull:
+		o.result = resultAbsent
+	case o.verb == verbGet && strings.HasPrefix(reply, "$"):
+		o.result, o.gotBody = resultLocked, reply[1:]
+	case o.verb == verbDelete && (reply == ":0" || reply == ":1"):
+		o.result, o.existed = resultDone, reply == ":1"
+	case script && reply == ":1":
+		o.result = resultDone
+	case script && (reply == ":0" || reply == ":-1"):
+		o.result = resultLockLost
+	default:
+		return false
+	}
+	return true
+}
+
+// respClient speaks enough RESP2 for replies of one value without line breaks. It never repeats a command.
+type respClient struct {
+	address, password string
+	conn              net.Conn // nil before connect and after an error
+	replies           *bufio.Reader
+}
+
+const respNull = "$-1"
+
+func (c *respClient) connect() (err error) {
+	if c.conn != nil {
+		return nil
+	}
+	if c.conn, err = net.DialTimeout("tcp", c.address, probeTimeout); err != nil {
+		return err
+	}
+	c.replies = bufio.NewReader(c.conn)
+	if reply, err := c.do("AUTH", c.password); reply != "+OK" {
+		c.close()
+		return fmt.Errorf("AUTH: %q, %v", reply, err)
+	}
+	return nil
+}
+
+// do returns the line of the reply, or "$" and the value of a bulk string.
+func (c *respClient) do(command ...string) (reply string, err error) {
+	request := fmt.Appendf(nil, "*%d\r\n", len(command))
+	for _, arg := range command {
+		request = fmt.Appendf(request, "$%d\r\n%s\r\n", len(arg), arg)
+	}
+	_ = c.conn.SetDeadline(time.Now().Add(patience)) // if it fails, so does Write
+	if _, err = c.conn.Write(request); err == nil {
+		reply, err = c.replies.ReadString('\n')
+	}
+	if err == nil && reply[0] == '$' && reply != respNull+"\r\n" {
+		reply, err = c.replies.ReadString('\n')
+		reply = "$" + reply
+	}
+	if err != nil {
+		c.close()
+		return "", err
+	}
+	return strings.TrimSuffix(reply, "\r\n"), nil
+}
+
+func (c *respClient) close() {
+	if c.conn != nil {
+		c.conn.Close()
+		c.conn = nil
+	}
+}
