@@ -116,9 +116,10 @@ func (x *exchange) forward(ctx context.Context, leader cluster.Peer) (result att
 var errDeposed = errors.New("another node leads now")
 
 // roundTrip sends a request to the leader and returns its response, with the body still to be read. A leader that hangs may
-// never respond, so a resendable request waits only until another node leads.
+// never respond, so a resendable request waits only until another node leads. So does each batch of the lock listener: the
+// later commands of its connection wait behind it, while their leases run.
 func (x *exchange) roundTrip(req *http.Request, leader cluster.Peer) (*http.Response, error) {
-	if !x.route.resendable() {
+	if !x.route.resendable() && x.lockOps == nil {
 		return x.s.forwarder.RoundTrip(req)
 	}
 	ctx, cancel := context.WithCancelCause(req.Context())

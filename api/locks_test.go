@@ -1,6 +1,8 @@
 package api
 
 import (
+	"errors"
+	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -201,5 +203,21 @@ func TestLocksRouteIsForNodes(t *testing.T) {
 		if decodeLockOps(&request{forwarded: true, body: []byte(body)}, new([]LockOp)) == nil {
 			t.Errorf("%s is accepted", body)
 		}
+	}
+}
+
+// TestReleaseLeavesALeaderThatHangs: the commands of all other locks on the connection wait behind the release, while their leases run.
+func TestReleaseLeavesALeaderThatHangs(t *testing.T) {
+	t.Parallel()
+	p, l := lockPair(t)
+	p.beforeAnswer = func(_ http.ResponseWriter, r *http.Request) bool {
+		io.Copy(io.Discard, r.Body) // or the server would not notice that the follower has left
+		p.follower.follow(&cluster.Peer{ID: "next"})
+		<-r.Context().Done()
+		return false
+	}
+	wantLocks(t, l, "outcome_unknown", lockOp(LockRelease, "k"))
+	if !errors.Is(l.x.err, errDeposed) {
+		t.Errorf("the wait ended with %v", l.x.err)
 	}
 }
