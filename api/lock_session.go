@@ -79,6 +79,7 @@ func (l *LockSession) Authenticate(apiKey string) *LockProblem {
 	for _, check := range checks {
 		if p := check(x); p != nil {
 			x.s.lockAuthMetrics.counter(p.kind.code).Inc()
+			l.countFailure(p.kind)
 			l.logFailure(p.kind)
 			return lockProblemOf(p)
 		}
@@ -119,6 +120,7 @@ func (l *LockSession) Apply(ops []LockOp, results []LockResult) {
 		if r.Problem != nil {
 			r.Problem = x.withDoubt(op.Action, r.Problem)
 			outcome = r.Problem.Code
+			l.countFailure(kindOf(outcome))
 		} else if r.Done {
 			outcome = "done"
 		}
@@ -182,6 +184,19 @@ func (x *exchange) withDoubt(action LockAction, p *LockProblem) *LockProblem {
 	default:
 		return lockProblemOf(outcomeUnknown.problem("the response was lost, and the command may have been applied; GET shows the lock"))
 	}
+}
+
+// countFailure counts a problem if it is the cluster's fault. kind is nil for a code that only a newer leader knows.
+func (l *LockSession) countFailure(kind *errorKind) {
+	if kind != nil && kind.status >= http.StatusInternalServerError {
+		l.x.s.lockFailures.Add(1)
+	}
+}
+
+// CountUnknownScript counts a refused script as a failure: its library may still get locks, but cannot release them.
+func (l *LockSession) CountUnknownScript() {
+	l.x.s.metrics.requests.WithLabelValues(lockListenerLabel, "script", "unknown_script").Inc()
+	l.x.s.lockFailures.Add(1)
 }
 
 func (l *LockSession) logFailure(kind *errorKind) {

@@ -149,6 +149,10 @@ func TestLocksWithoutALeader(t *testing.T) {
 	}
 	n.follow(nil)
 	wantLocks(t, l, "no_leader", lockOp(LockAcquire, "k"))
+	l.Authenticate("wrong") // the client's fault
+	if got := counted(t, l.x.s, "syllecta_lock_listener_failures_total"); got != 3 {
+		t.Errorf("%v failures were counted, want 3", got)
+	}
 }
 
 func TestLocksUnderAPlan(t *testing.T) {

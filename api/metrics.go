@@ -85,6 +85,13 @@ func (s *Server) lockedTenants() (locked int64) {
 	return locked
 }
 
+func (s *Server) newLockFailures() prometheus.Collector {
+	return prometheus.NewCounterFunc(prometheus.CounterOpts{
+		Name: "syllecta_lock_listener_failures_total",
+		Help: "Commands that the lock listener could not serve: those that would get a 5xx status over HTTP, and unknown scripts.",
+	}, func() float64 { return float64(s.lockFailures.Load()) })
+}
+
 // routeMetrics are the metrics of a route. They keep its counters, because a look-up by labels for each request would be slow.
 type routeMetrics struct {
 	seconds  prometheus.Observer

@@ -34,6 +34,7 @@ func TestMetrics(t *testing.T) {
 	want := `
 # HELP syllecta_http_requests_total Requests answered, by route and by what the protocol answered or the problem's code.
 # TYPE syllecta_http_requests_total counter
+syllecta_http_requests_total{code="done",method="acquire",route="lock-listener"} 0
 syllecta_http_requests_total{code="granted",method="POST",route="/v1/record"} 1
 syllecta_http_requests_total{code="in_progress",method="POST",route="/v1/record"} 1
 syllecta_http_requests_total{code="locked",method="GET",route="/v1/record"} 1

@@ -60,6 +60,7 @@ type Server struct {
 	// The metrics of the lock listener: by action, and of AUTH.
 	lockMetrics     [len(lockActions)]*routeMetrics
 	lockAuthMetrics *routeMetrics
+	lockFailures    atomic.Int64
 
 	// requestRate is how many claims per second each API key of a tenant may send. 0 means no limit.
 	requestRate    func(*fsm.Tenant) int
@@ -128,9 +129,10 @@ func New(cfg Config) (*Server, error) {
 	for i, action := range lockActions {
 		s.lockMetrics[i] = m.route(action.name, lockListenerLabel)
 	}
+	s.lockMetrics[LockAcquire].counter("done") // shown from the start, as 0
 	s.lockAuthMetrics = m.route("auth", lockListenerLabel)
 	s.router = s.newRouter()
-	if err := cfg.Metrics.Register(s.newLockedTenants()); err != nil {
+	if err := errors.Join(cfg.Metrics.Register(s.newLockedTenants()), cfg.Metrics.Register(s.newLockFailures())); err != nil {
 		return nil, fmt.Errorf("registering the API's metrics: %w", err)
 	}
 	return s, nil

@@ -18,7 +18,7 @@ const (
 	certificateNotice = 14 * 24 * time.Hour
 	diskLowFloors     = 4 // times the free space below which claims are refused
 	// These count within cluster.FactsWindow.
-	maxElections, maxInvalidSignatures = 3, 60
+	maxElections, maxInvalidSignatures, maxLockFailures = 3, 60, 60
 )
 
 // nodeChecks are in the order of their weight.
@@ -34,6 +34,7 @@ var nodeChecks = []struct {
 	{"disk_low", eachNode("Disk full or hung", (*clusterView).diskLow)},
 	{"kek_missing", eachNode("Keys and certificates", (*clusterView).kekMissing)},
 	{"certificate_ends", eachNode("Keys and certificates", (*clusterView).certificateEnds)},
+	{"locks_failing", eachNode("The lock listener", (*clusterView).locksFailing)},
 	{"elections", (*clusterView).elections},
 	{"slow_disk", eachNode("Sizing", (*clusterView).slowDisk)},
 	{"slow_commits", eachNode("Sizing", (*clusterView).slowCommits)},
@@ -212,6 +213,13 @@ func firstCertificate(n *cluster.NodeStatus) (which string, end types.Time) {
 func (v *clusterView) backupOld(n *cluster.NodeStatus) (text string, fails bool) {
 	if age := v.now.Sub(time.UnixMilli(cmp.Or(n.BackupAtMs, n.StartedAtMs))); n.BackupEvery > 0 && age > 2*n.BackupEvery {
 		text = "has made no backup for " + types.Roughly(age) + "; its log says why"
+	}
+	return text, false
+}
+
+func (*clusterView) locksFailing(n *cluster.NodeStatus) (text string, fails bool) {
+	if n.LockFailures > maxLockFailures {
+		text = fmt.Sprintf("could not serve %d commands of its lock listener in %s", n.LockFailures, types.Roughly(cluster.FactsWindow))
 	}
 	return text, false
 }

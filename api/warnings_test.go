@@ -123,6 +123,9 @@ func TestWarningsOfNodes(t *testing.T) {
 			CertificateEndMs: n.nowMs + 99*day, APIFacts: cluster.APIFacts{APICertificateEndMs: n.nowMs + 9*day},
 		},
 		"error kek_missing: n2 lacks the key-encryption key for the webhooks of 1 tenant": {APIFacts: cluster.APIFacts{LockedTenants: 1}},
+		"warning locks_failing: n2 could not serve 61 commands of its lock listener in 10 min": {
+			APIFacts: cluster.APIFacts{LockFailures: 61},
+		},
 		"warning invalid_signatures: n2 refused 61 webhooks in 10 min for their signatures: has a provider's secret changed?": {
 			APIFacts: cluster.APIFacts{InvalidSignatures: 61},
 		},

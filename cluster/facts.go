@@ -44,6 +44,8 @@ type APIFacts struct {
 	LockedTenants int64
 	// InvalidSignatures counts refused webhooks: since the start in what the API reports, within FactsWindow in Facts.
 	InvalidSignatures int64
+	// LockFailures counts, in the same way, the commands that the lock listener could not serve.
+	LockFailures int64
 }
 
 // ownFacts holds this node's facts.
@@ -104,17 +106,18 @@ func (l *leadership) noteTerm() {
 // sample keeps the facts, and on the leader the rates, up to date until ctx ends.
 func (n *Node) sample(ctx context.Context) {
 	type reading struct {
-		store, commit     latencies
-		invalidSignatures int64
+		store, commit latencies
+		api           APIFacts
 	}
 	window := make([]reading, FactsWindow/sampleEvery) // a ring
 	ticker := time.NewTicker(sampleEvery)
 	defer ticker.Stop()
 	for i := 0; ; i = (i + 1) % len(window) {
 		api := n.askAPI()
-		old, now := window[i], reading{latenciesOf(n.metrics.storeSeconds), latenciesOf(n.metrics.commitSeconds), api.InvalidSignatures}
+		old, now := window[i], reading{latenciesOf(n.metrics.storeSeconds), latenciesOf(n.metrics.commitSeconds), api}
 		window[i] = now
-		api.InvalidSignatures -= old.invalidSignatures
+		api.InvalidSignatures -= old.api.InvalidSignatures
+		api.LockFailures -= old.api.LockFailures
 		n.ownFacts.update(func(f *Facts) {
 			f.APIFacts, f.DiskFloor = api, floorOf(n.disk.total.Load(), n.cfg.DiskFreeFloor)
 			f.StoreP99, f.CommitP99 = now.store.since(old.store).steadyP99(), now.commit.since(old.commit).steadyP99()

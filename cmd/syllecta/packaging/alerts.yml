@@ -2,7 +2,7 @@
 #
 # The alert SyllectaDiskLow is the warning disk_low, about which `syllecta doctor` says more.
 # The severity says when a person must look: page is now, ticket is tomorrow.
-# Fit the thresholds of SlowDisk, SlowCommits and InvalidSignatures to your machines and traffic.
+# Fit the thresholds of SlowDisk, SlowCommits, LocksFailing and InvalidSignatures to your machines and traffic.
 groups:
   - name: syllecta
     rules:
@@ -40,6 +40,15 @@ groups:
         annotations:
           summary: "A voter of {{ $labels.job }} is down or does not keep up."
           runbook_url: https://github.com/syllecta/syllecta/blob/main/cmd/syllecta/OPERATIONS.md#replace-a-machine
+
+      # The failures of one election leave the window before the alert fires.
+      - alert: SyllectaLocksFailing
+        expr: rate(syllecta_lock_listener_failures_total[5m]) > 0.1
+        for: 6m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The lock listener of {{ $labels.instance }} cannot serve some commands."
+          runbook_url: https://github.com/syllecta/syllecta/blob/main/cmd/syllecta/OPERATIONS.md#the-lock-listener
 
       - alert: SyllectaElections
         expr: max by (job) (changes(syllecta_raft_term[10m])) > 3

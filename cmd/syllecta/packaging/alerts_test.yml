@@ -85,6 +85,21 @@ tests:
               summary: A voter of bad is down or does not keep up.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/cmd/syllecta/OPERATIONS.md#replace-a-machine
 
+  - name: LocksFailing
+    interval: 1m
+    input_series:
+      - {series: 'syllecta_lock_listener_failures_total{job="bad", instance="node1"}', values: 0+7x40}
+      - {series: 'syllecta_lock_listener_failures_total{job="good", instance="node1"}', values: 0+5x40}
+      - {series: 'syllecta_lock_listener_failures_total{job="election", instance="node1"}', values: 0+0x16 900+0x20}
+    alert_rule_test:
+      - alertname: SyllectaLocksFailing
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: ticket, job: bad, instance: node1}
+            exp_annotations:
+              summary: The lock listener of node1 cannot serve some commands.
+              runbook_url: https://github.com/syllecta/syllecta/blob/main/cmd/syllecta/OPERATIONS.md#the-lock-listener
+
   - name: Elections
     interval: 1m
     input_series:
