@@ -25,6 +25,8 @@ type fakeSession struct {
 
 func (*fakeSession) KeyIsGood() bool { return true }
 
+func (*fakeSession) CountUnknownScript() {}
+
 func (*fakeSession) Authenticate(apiKey string) *api.LockProblem {
 	if apiKey != "key" {
 		return &api.LockProblem{Code: "invalid_api_key"}
@@ -111,7 +113,7 @@ func TestRefusalsNameThePage(t *testing.T) {
 		"unknown command":             {"MULTI", "CLIENT MAINT_NOTIFICATIONS on", "SCRIPT FLUSH"},
 		"0 to 255":                    {"SELECT 256", "SELECT -1"},
 		"key is not 1 to 512 bytes":   {"GET ", "GET " + strings.Repeat("k", 513)},
-		"value is not 1 to 256 bytes": {"SETNX k " + strings.Repeat("v", 257)},
+		"value is not 1 to 256 bytes": {"SETNX k " + strings.Repeat("v", 257), "EVAL rest 1 k " + strings.Repeat("v", 257)},
 		"value is not valid UTF-8":    {"SETNX k \xff"},
 	} {
 		for _, command := range commands {

@@ -91,6 +91,7 @@ type session interface {
 	Authenticate(apiKey string) *api.LockProblem
 	KeyIsGood() bool
 	Apply([]api.LockOp, []api.LockResult)
+	CountUnknownScript()
 }
 
 // conn is the connection of one client.

@@ -199,6 +199,8 @@ func TestLocksOnARealNode(t *testing.T) {
 	overHTTP("GET", "/v1/record?scope=redis-3&key=k", "", `…"state":"locked"…"three"…`)
 	overHTTP("GET", "/v1/usage", "", `…"claims":6,…`)
 	overHTTP("GET", "/metrics", "", `…{code="done",method="acquire",route="lock-listener"} 6…`)
+	c.want("EVALSHA 0 1 k; EVAL other 1 k; SCRIPT LOAD other", "-NOSCRIPT …; -ERR …; -ERR …")
+	overHTTP("GET", "/metrics", "", `…{code="unknown_script",method="script",route="lock-listener"} 2…listener_failures_total 2…`)
 	overHTTP("PUT", "/v1/record", `{"scope":"redis-0","key":"k","body":1}`, `…"ok":true…`)
 
 	waitFor(t, "the lease to end", func() bool { return c.do("GET short") == "null" })

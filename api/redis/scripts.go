@@ -41,8 +41,8 @@ func remaining(notMine reply) operation {
 		if len(argv) == 0 {
 			return wrongARGV
 		}
-		value := string(argv[0])
-		return c.queue(api.LockOp{Action: api.LockRead, Key: key}, func(r api.LockResult) reply {
+		value := string(argv[0]) // the form keeps it, so queue must check its size
+		return c.queue(api.LockOp{Action: api.LockRead, Key: key, Value: value}, func(r api.LockResult) reply {
 			if !r.Held || r.Value != value {
 				return notMine
 			}
@@ -223,8 +223,17 @@ var (
 	noScript = failure("NOSCRIPT No matching script. Please use EVAL.")
 )
 
+// recognise returns nil for an unknown script, and counts it.
+func (c *conn) recognise(text []byte) operation {
+	run := c.scripts.byText(text, c.library)
+	if run == nil {
+		c.session.CountUnknownScript()
+	}
+	return run
+}
+
 func (c *conn) eval(args [][]byte) reply {
-	return c.runScript(c.scripts.byText(args[0], c.library), args[1:], unknownScript)
+	return c.runScript(c.recognise(args[0]), args[1:], unknownScript)
 }
 
 func (c *conn) evalSHA(args [][]byte) reply {
@@ -247,7 +256,7 @@ func (c *conn) runScript(run operation, args [][]byte, unknown reply) reply {
 func (c *conn) script(args [][]byte) reply {
 	switch sub := string(upper(args[0])); {
 	case sub == "LOAD" && len(args) == 2:
-		if c.scripts.byText(args[1], c.library) == nil {
+		if c.recognise(args[1]) == nil {
 			return unknownScript
 		}
 		return bulk(exactHash(args[1]))
