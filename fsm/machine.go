@@ -81,6 +81,9 @@ func (m *Machine) Apply(index, term uint64, data []byte) (Entry, []Result, error
 	results := make([]Result, e.count)
 	rest := e.frames
 	for i := range results {
+		if i%prefetchedCommands == 0 && len(results)-i > 1 {
+			m.prefetch(rest, min(prefetchedCommands, len(results)-i))
+		}
 		var frame []byte
 		frame, rest = splitFrame(rest)
 		m.apply(frame, &results[i])
@@ -88,6 +91,22 @@ func (m *Machine) Apply(index, term uint64, data []byte) (Entry, []Result, error
 	}
 	m.reap(MaxReapPerEntry + 2*len(results))
 	return e, results, nil
+}
+
+// prefetchedCommands is how many commands one prefetch covers.
+const prefetchedCommands = 32
+
+// prefetch prepares the lookups of the claims among the next count commands. It changes no result.
+func (m *Machine) prefetch(frames []byte, count int) {
+	hashes := make([]uint64, 0, prefetchedCommands)
+	for range count {
+		var frame []byte
+		if frame, frames = splitFrame(frames); CommandType(frame[0]) == TypeClaim {
+			d := decoder{b: frame[commandHeaderBytes:]}
+			hashes = append(hashes, m.storeKey(d.recordID()).Hash())
+		}
+	}
+	store.Prefetch(m.locks, m.records, hashes)
 }
 
 // apply applies a command that checkApplicable accepted, and fills in r, which must be zero.

@@ -84,6 +84,17 @@ func (x *index) touch(hash uint64) uint32 {
 	return s.slots[s.home(uint32(hash))].hash
 }
 
+// Prefetch makes the processor load the places where the lookups of some keys will start. In a large index each lookup waits
+// for the main memory; here these waits overlap. The result means nothing.
+//
+//go:noinline
+func Prefetch(locks *Locks, records *Records, hashes []uint64) (sum uint32) {
+	for _, hash := range hashes {
+		sum += locks.index.touch(hash) + records.index.touch(hash)
+	}
+	return sum
+}
+
 // add adds a position. There may be others with the same hash.
 func (x *index) add(hash uint64, p position) {
 	s := x.segment(hash)

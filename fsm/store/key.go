@@ -29,6 +29,9 @@ func AppendKey[T string | []byte](b []byte, tenant TenantID, scope, key T) []byt
 	return append(b, key...)
 }
 
+// Hash returns the hash of the key, for [Prefetch]. It differs between nodes.
+func (k Key) Hash() uint64 { return k.hash }
+
 func tenantOf(key []byte) TenantID { return TenantID(binary.LittleEndian.Uint32(key)) }
 
 // splitKey is the inverse of AppendKey. ok is false if key is none, or a part of the id exceeds its limits.
