@@ -28,7 +28,9 @@ func claimRecord(ctx context.Context, req *request, in types.Claim) (*types.Clai
 	if err != nil {
 		return nil, err
 	}
-	calls := []cluster.Call{req.claimCall(id, &in, req.limits(), "")}
+	var token fsm.Token
+	rand.Read(token[:]) // never fails
+	calls := []cluster.Call{req.claimCall(id, &in, req.limits(), "", token)}
 	if err := req.takeClaims(calls...); err != nil {
 		return nil, err
 	}
@@ -64,10 +66,13 @@ const maxBatchBodyBytes = 8 << 20
 // claimRecords makes many claims at once. Each gets the response that it would get by itself, up to 8 MiB of saved bodies in all.
 func claimRecords(ctx context.Context, req *request, in types.ClaimBatch) (*types.ClaimBatchResult, error) {
 	l, calls := req.limits(), make([]cluster.Call, len(in.Records))
+	const tokenBytes = len(fsm.Token{})
+	tokens := make([]byte, len(calls)*tokenBytes)
+	rand.Read(tokens) // never fails
 	for i := range in.Records {
 		c := &in.Records[i]
 		id := fsm.RecordID{Tenant: req.principal.tenant.ID, Scope: c.Scope, Key: c.Key}
-		calls[i] = req.claimCall(id, c, l, ":"+strconv.Itoa(i))
+		calls[i] = req.claimCall(id, c, l, ":"+strconv.Itoa(i), fsm.Token(tokens[i*tokenBytes:]))
 	}
 	if err := req.takeClaims(calls...); err != nil {
 		return nil, err
@@ -94,8 +99,8 @@ func claimRecords(ctx context.Context, req *request, in types.ClaimBatch) (*type
 
 // claimCall is the command for a claim. The suffix tells apart the claims of one request, which would otherwise own each
 // other's locks.
-func (req *request) claimCall(id fsm.RecordID, in *types.Claim, l limits, suffix string) cluster.Call {
-	c := fsm.Claim{ID: id, LeaseMs: l.defaultLeaseMs, TTLMs: l.defaultTTLMs, Fingerprint: in.Fingerprint}
+func (req *request) claimCall(id fsm.RecordID, in *types.Claim, l limits, suffix string, token fsm.Token) cluster.Call {
+	c := fsm.Claim{ID: id, Token: token, LeaseMs: l.defaultLeaseMs, TTLMs: l.defaultTTLMs, Fingerprint: in.Fingerprint}
 	if in.Owner != "" {
 		c.Owner = namedOwner + in.Owner
 	} else {
@@ -107,7 +112,6 @@ func (req *request) claimCall(id fsm.RecordID, in *types.Claim, l limits, suffix
 	if in.TTLSeconds != 0 {
 		c.TTLMs = in.TTLSeconds * 1_000
 	}
-	rand.Read(c.Token[:]) // never fails
 	return cluster.Call{Command: c, Wait: waitOf(in)}
 }
 

@@ -49,9 +49,8 @@ func claimIn(body, idempotencyKey string) (claim, error) {
 	if err != nil {
 		return claim{}, err
 	}
-	call := req.claimCall(id, &in, req.limits(), "")
+	call := req.claimCall(id, &in, req.limits(), "", fsm.Token{})
 	c := call.Command.(fsm.Claim)
-	c.Token = fsm.Token{}
 	if call.Wait != req.wait {
 		return claim{}, fmt.Errorf("the request may take %s, and waits for the lock for %s", req.wait, call.Wait)
 	}

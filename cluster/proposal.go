@@ -48,11 +48,11 @@ type pendingCall struct {
 	id       fsm.RecordID
 	frame    []byte
 
-	waitUntil time.Time  // of a claim that may wait; zero otherwise
-	last      fsm.Result // the last result, if that was InProgress
-	claims    int        // number of times the call is in batches without an outcome
-	waiting   bool       // the last result was InProgress, and the call waits for the lock
-	queued    bool       // the call is in its key's queue
+	waitUntil time.Time   // of a claim that may wait; zero otherwise
+	last      *fsm.Result // the last result, if that was InProgress
+	claims    int         // number of times the call is in batches without an outcome
+	waiting   bool        // the last result was InProgress, and the call waits for the lock
+	queued    bool        // the call is in its key's queue
 	settled   bool
 }
 
@@ -67,17 +67,19 @@ func newProposal(calls []Call, now time.Time) (*proposal, error) {
 		p.calls, p.results = make([]*pendingCall, len(calls)), make([]fsm.Result, len(calls))
 		pending = make([]pendingCall, len(calls))
 	}
+	frames := make([]byte, 0, len(calls)*fsm.UsualCommandBytes)
 	for i, c := range calls {
 		call := &p.oneCall
 		if pending != nil {
 			call = &pending[i]
 		}
-		frame := fsm.Encode(c.Command)
+		frame := fsm.AppendEncoded(frames, c.Command)
+		frames = frame[len(frame):]
 		if err := fsm.Validate(frame); err != nil {
 			return nil, fmt.Errorf("propose command %d of %d: %w", i+1, len(calls), err)
 		}
 		command := fsm.Bare(c.Command)
-		*call = pendingCall{proposal: p, at: i, command: command, id: recordOf(command), frame: frame}
+		*call = pendingCall{proposal: p, at: i, command: command, id: recordOf(command), frame: slices.Clip(frame)}
 		if _, ok := c.Command.(fsm.Claim); ok && c.Wait > 0 {
 			call.waitUntil = now.Add(min(c.Wait, MaxWait))
 			p.waits = true

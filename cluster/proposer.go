@@ -206,7 +206,7 @@ func (p *proposer) abandon(pr *proposal) error {
 // settleInProgress answers a waiting call with its last result from the log, with the remaining times updated.
 func (p *proposer) settleInProgress(c *pendingCall) {
 	c.waiting = false
-	c.settle(progressAt(c.last, p.clock.nowMs()), Receipt{})
+	c.settle(progressAt(*c.last, p.clock.nowMs()), Receipt{})
 }
 
 func progressAt(r fsm.Result, nowMs int64) fsm.Result {
@@ -481,7 +481,7 @@ func (p *proposer) deliverCall(c *pendingCall, r fsm.Result, at Receipt, now tim
 	mayWait := p.leading && !p.paused && now.Before(c.waitUntil) && !c.proposal.gone && !c.settled && (c.waiting || p.waits.room(c.id.Tenant))
 	switch {
 	case r.Outcome == fsm.InProgress && mayWait:
-		c.last = r
+		c.last = new(r)
 		p.waits.add(c)
 	case r.Outcome == fsm.InProgress && c.claims > 0 && !c.settled:
 		// The call claims again further down the log; that answer is the later one.

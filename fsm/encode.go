@@ -22,11 +22,18 @@ const (
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // Encode frames a command for the log.
-func Encode(cmd Command) []byte {
-	b := append(make([]byte, 0, 256), byte(cmd.commandType()), commandVersion, 0, 0, 0, 0)
+func Encode(cmd Command) []byte { return AppendEncoded(make([]byte, 0, UsualCommandBytes), cmd) }
+
+// UsualCommandBytes is enough for most encoded claims.
+const UsualCommandBytes = 192
+
+// AppendEncoded appends what Encode returns.
+func AppendEncoded(b []byte, cmd Command) []byte {
+	start := len(b)
+	b = append(b, byte(cmd.commandType()), commandVersion, 0, 0, 0, 0)
 	b = cmd.appendPayload(b)
-	binary.LittleEndian.PutUint32(b[2:], uint32(len(b)-commandHeaderBytes))
-	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
+	binary.LittleEndian.PutUint32(b[start+2:], uint32(len(b)-start-commandHeaderBytes))
+	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b[start:], castagnoli))
 }
 
 // Decode decodes what Encode returned. Byte slices of the command alias b.
