@@ -89,6 +89,10 @@ func run(
 		for _, s := range steps[start:end] {
 			cmds = append(cmds, s.cmd)
 		}
+		// An event counts as stored until the end of the entry in which its retention ends. All nodes have the same
+		// entries, but these runs do not.
+		m.clockMs = max(m.clockMs, steps[start].timestampMs)
+		m.sweepEvents(maxSweptPerEntry)
 		_, results, err := m.Apply(1, 1, encodeEntry(steps[start].timestampMs, cmds...))
 		if err != nil {
 			tb.Fatal(err)
