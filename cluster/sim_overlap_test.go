@@ -116,7 +116,7 @@ func TestSimPowerFailsAmidSnapshots(t *testing.T) {
 	onBothStores(t, func(t *testing.T, c simTrio) {
 		c.claimUnflushed()
 		c.snapshot(c.follower)
-		c.first.process.Load().raft.Snapshot() // waits for the flush
+		go c.first.process.Load().raft.Snapshot() // waits for the flush
 		time.Sleep(baseElectionTimeout)
 		c.cutPower(c.first, false)
 		c.restart(c.first)
