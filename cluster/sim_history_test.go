@@ -78,7 +78,9 @@ func (h *simHistory) checkAcknowledged(t *testing.T, places map[simIdentity][]si
 		found := places[identify(o.command)]
 		_, claim := o.command.(fsm.Claim)
 		_, complete := o.command.(fsm.Complete)
-		if len(found) == 0 && (claim && o.result.Outcome != fsm.Granted || complete && o.result.Outcome != fsm.Stored) {
+		_, release := o.command.(fsm.Release)
+		if len(found) == 0 && (claim && o.result.Outcome != fsm.Granted || complete && o.result.Outcome != fsm.Stored ||
+			release && o.result.Outcome == fsm.LockLost) {
 			continue // answered without the log, as a read is: checkLinearizable looks at it
 		}
 		if len(found) == 0 && identify(o.command).kind != "" {
