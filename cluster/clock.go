@@ -25,6 +25,8 @@ const slewHorizon = time.Second
 //     is late by the network delay, never ahead. To keep it so, a follower's clock runs slow by maxSlew.
 //   - After a cold start of the whole cluster, no node carries the clock. The leader then continues from the last applied
 //     timestamp. The time during which the cluster was down does not count.
+//   - A new leader continues only the clock of the last term in its log. A node that was cut off during a cold start of the
+//     others still carries an earlier clock, which is ahead by the outage.
 //
 // So no lease and no TTL ends because of a wall clock, and an operator need not check the clocks before a restart. The
 // price is that a record may outlive its TTL by each outage, and by up to stampEvery for each cold start. Jumping to
@@ -41,10 +43,10 @@ const slewHorizon = time.Second
 type clusterClock struct {
 	mu sync.Mutex
 	// The clock showed base at the monotonic instant at, and has run at 1+slew times real time since.
-	base    time.Time
-	at      time.Time
-	slew    float64
-	carried bool // base comes from a leader's clock
+	base time.Time
+	at   time.Time
+	slew float64
+	term uint64 // of the leader whose clock this one carries on; 0 if there is none
 }
 
 // now returns the cluster's time.
@@ -61,29 +63,29 @@ func (c *clusterClock) nowLocked(mono time.Time) time.Time {
 
 func (c *clusterClock) nowMs() int64 { return c.now().UnixMilli() }
 
-// reading returns the clock, and whether it was carried on from a leader.
-func (c *clusterClock) reading() (now time.Time, carried bool) {
+// reading returns the clock, and the term of the leader that it comes from, or 0.
+func (c *clusterClock) reading() (now time.Time, term uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.nowLocked(time.Now()), c.carried
+	return c.nowLocked(time.Now()), c.term
 }
 
-// set makes the clock show t, at real-time speed.
-func (c *clusterClock) set(t time.Time) {
+// set makes the clock show t, at real-time speed. This node leads the term.
+func (c *clusterClock) set(t time.Time, term uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.base, c.at, c.slew, c.carried = t, time.Now(), 0, true
+	c.base, c.at, c.slew, c.term = t, time.Now(), 0, term
 }
 
 // carry continues from the leader's clock, as its reply showed it. asked and arrived are when the request was sent and
 // the reply arrived.
-func (c *clusterClock) carry(leader, asked, arrived time.Time) {
+func (c *clusterClock) carry(leader time.Time, term uint64, asked, arrived time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.carried && arrived.Sub(asked) > maxCarryDelay && !leader.After(c.nowLocked(arrived)) {
+	if term < c.term || term == c.term && arrived.Sub(asked) > maxCarryDelay && !leader.After(c.nowLocked(arrived)) {
 		return
 	}
-	c.base, c.at, c.slew, c.carried = leader, arrived, -maxSlew, true
+	c.base, c.at, c.slew, c.term = leader, arrived, -maxSlew, term
 }
 
 // runSlow makes the clock run as slowly as a leader's may. A node that stops leading uses it: a clock ahead of the new
@@ -100,7 +102,7 @@ func (c *clusterClock) runSlow() {
 func (c *clusterClock) restart(stampMs int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.base, c.at, c.slew, c.carried = time.UnixMilli(stampMs), time.Now(), 0, false
+	c.base, c.at, c.slew, c.term = time.UnixMilli(stampMs), time.Now(), 0, 0
 }
 
 // raise makes the clock show at least the timestamp of an applied entry. The entry may be old, so the clock does not

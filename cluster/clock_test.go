@@ -25,14 +25,14 @@ func TestClockSetRunsAtRealTime(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var c clusterClock
-		if _, carried := c.reading(); carried {
+		if _, term := c.reading(); term != 0 {
 			t.Fatal("a clock that was never set is sure of itself")
 		}
-		c.set(epoch)
+		c.set(epoch, 2)
 		time.Sleep(time.Hour)
-		now, carried := c.reading()
-		if !carried || !now.Equal(epoch.Add(time.Hour)) || c.nowMs() != epoch.Add(time.Hour).UnixMilli() {
-			t.Fatalf("after an hour: %v, sure %v", now, carried)
+		now, term := c.reading()
+		if term != 2 || !now.Equal(epoch.Add(time.Hour)) || c.nowMs() != epoch.Add(time.Hour).UnixMilli() {
+			t.Fatalf("after an hour: %v, term %d", now, term)
 		}
 	})
 }
@@ -45,7 +45,7 @@ func TestClockSteps(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				var c clusterClock
-				c.set(epoch)
+				c.set(epoch, 2)
 				start, before := time.Now(), c.now()
 				for range 5 * 60 * 5 { // five minutes
 					wall := epoch.Add(time.Since(start) + step)
@@ -75,7 +75,7 @@ func TestClockConverges(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var c clusterClock
-		c.set(epoch)
+		c.set(epoch, 2)
 		start := time.Now()
 		wall := func() time.Time { return epoch.Add(50*time.Millisecond + time.Since(start)) }
 		for range 10 * 60 * 5 {
@@ -100,31 +100,33 @@ func TestClockCarry(t *testing.T) {
 		asked, travel time.Duration
 	}
 	for name, tc := range map[string]struct {
-		unset   bool
+		term    uint64 // of the clock before the answer, which is of term 2
 		answer  answer
 		want    time.Duration // at the moment of the answer's arrival
 		ignored bool
 	}{
-		"fast, ahead":           {false, answer{time.Hour, 0, time.Millisecond}, time.Hour, false},
-		"fast, behind":          {false, answer{-time.Hour, 0, time.Millisecond}, -time.Hour, false},
-		"at the limit, behind":  {false, answer{-time.Hour, 0, maxCarryDelay}, -time.Hour, false},
-		"slow, behind":          {false, answer{-time.Hour, 0, maxCarryDelay + 1}, maxCarryDelay + 1, true},
-		"slow, ahead":           {false, answer{time.Hour, 0, 10 * time.Second}, time.Hour, false},
-		"slow, but the first":   {true, answer{-time.Hour, 0, 10 * time.Second}, -time.Hour, false},
-		"slow, as long as away": {false, answer{10 * time.Second, 0, 10 * time.Second}, 10 * time.Second, true},
+		"fast, ahead":           {2, answer{time.Hour, 0, time.Millisecond}, time.Hour, false},
+		"fast, behind":          {2, answer{-time.Hour, 0, time.Millisecond}, -time.Hour, false},
+		"at the limit, behind":  {2, answer{-time.Hour, 0, maxCarryDelay}, -time.Hour, false},
+		"slow, behind":          {2, answer{-time.Hour, 0, maxCarryDelay + 1}, maxCarryDelay + 1, true},
+		"slow, ahead":           {2, answer{time.Hour, 0, 10 * time.Second}, time.Hour, false},
+		"slow, but the first":   {0, answer{-time.Hour, 0, 10 * time.Second}, -time.Hour, false},
+		"slow, a later term":    {1, answer{-time.Hour, 0, 10 * time.Second}, -time.Hour, false},
+		"an earlier term":       {3, answer{time.Hour, 0, time.Millisecond}, time.Millisecond, true},
+		"slow, as long as away": {2, answer{10 * time.Second, 0, 10 * time.Second}, 10 * time.Second, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				var c clusterClock
-				if !tc.unset {
-					c.set(epoch)
+				if tc.term != 0 {
+					c.set(epoch, tc.term)
 				}
 				asked := time.Now()
 				time.Sleep(tc.answer.travel)
-				c.carry(epoch.Add(tc.answer.leader), asked, time.Now())
+				c.carry(epoch.Add(tc.answer.leader), 2, asked, time.Now())
 				checkClock(t, &c, epoch.Add(tc.want), 0)
-				if _, carried := c.reading(); !carried {
+				if _, term := c.reading(); term == 0 {
 					t.Fatal("a carried clock is not sure of itself")
 				}
 				// From then on it coasts, unless the answer was of no use.
@@ -144,7 +146,7 @@ func TestClockCoasts(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var c clusterClock
-		c.set(epoch)
+		c.set(epoch, 2)
 		time.Sleep(time.Hour)
 		c.runSlow()
 		checkClock(t, &c, epoch.Add(time.Hour), 0)
@@ -158,10 +160,10 @@ func TestClockRaise(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var c clusterClock
 		c.raise(epoch.UnixMilli())
-		if now, carried := c.reading(); carried || !now.Equal(epoch) {
-			t.Fatalf("a stamp says nothing of its age, yet: %v, sure %v", now, carried)
+		if now, term := c.reading(); term != 0 || !now.Equal(epoch) {
+			t.Fatalf("a stamp says nothing of its age, yet: %v, term %d", now, term)
 		}
-		c.set(epoch)
+		c.set(epoch, 2)
 		time.Sleep(time.Second)
 		c.raise(epoch.UnixMilli()) // the past
 		checkClock(t, &c, epoch.Add(time.Second), 0)
@@ -176,7 +178,7 @@ func TestClockStampsNeverGoBack(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var c clusterClock
-		c.set(epoch)
+		c.set(epoch, 2)
 		m := fsm.New(fsmConfig())
 		random := rand.New(rand.NewPCG(1, 2))
 		highest := epoch
@@ -185,7 +187,7 @@ func TestClockStampsNeverGoBack(t *testing.T) {
 			case 0:
 				c.steer([]time.Time{at})
 			case 1:
-				c.carry(at, time.Now(), time.Now())
+				c.carry(at, 2, time.Now(), time.Now())
 			case 2:
 				c.raise(at.UnixMilli())
 			case 3:
@@ -237,7 +239,7 @@ func TestCarriedClock(t *testing.T) {
 	t.Parallel()
 	made := PingReply{ID: "a", Clock: epoch.Add(99 * time.Hour), Epoch: 2} // up, by a node that knows nothing
 	carried := func(id raft.ServerID, epochOfState uint64, clock time.Duration) PingReply {
-		return PingReply{ID: id, Clock: epoch.Add(clock), ClockCarried: true, Epoch: epochOfState}
+		return PingReply{ID: id, Clock: epoch.Add(clock), ClockTerm: 5, Epoch: epochOfState}
 	}
 	for name, tc := range map[string]struct {
 		replies []PingReply
@@ -248,9 +250,10 @@ func TestCarriedClock(t *testing.T) {
 		"one":                 {[]PingReply{made, carried("b", 2, -time.Minute)}, -time.Minute},
 		"the latest":          {[]PingReply{carried("b", 2, -time.Hour), carried("c", 2, -time.Minute)}, -time.Minute},
 		"of the state before": {[]PingReply{carried("b", 1, time.Hour), carried("c", 2, -time.Minute)}, -time.Minute},
+		"of the term before":  {[]PingReply{{Clock: epoch.Add(time.Hour), ClockTerm: 4, Epoch: 2}}, 0},
 		"of no such state":    {[]PingReply{carried("b", 1, time.Hour), carried("c", 3, time.Hour)}, 0},
 	} {
-		got, ok := carriedClock(tc.replies, 2)
+		got, ok := carriedClock(tc.replies, 2, 5)
 		if ok != (tc.want != 0) || ok && !got.Equal(epoch.Add(tc.want)) {
 			t.Errorf("%s: %v, %v, want %v", name, got, ok, epoch.Add(tc.want))
 		}

@@ -24,7 +24,7 @@ var messages = map[string]any{
 	"ping_request": PingRequest{From: "node1", Confirm: true, WantRates: true, KnownRates: RatesRevision{7, 1}},
 	"ping_reply": PingReply{
 		ID: "node1", HTTPURL: "https://node1:4000", Version: "0.1.0", TicketKey: []byte("key"), Term: 7, Leading: true,
-		Quorum: true, QuorumAge: time.Second, Applied: 9, Clock: time.UnixMilli(1).UTC(), ClockCarried: true, Epoch: 2,
+		Quorum: true, QuorumAge: time.Second, Applied: 9, Clock: time.UnixMilli(1).UTC(), ClockTerm: 7, Epoch: 2,
 		Wall: time.UnixMilli(2).UTC(), Digests: []digestCheckpoint{{Index: 256, Digest: 1 << 63}}, Role: "leader",
 		RaftApplied: 10, Last: 11, Received: 12, Behind: 13, Strained: true, Draining: true, Contact: -1, DiskID: "0123456789abcdef", DiskFree: 1, DiskTotal: 2, Feature: 1,
 		GossipKey: "01234567", Removed: true,

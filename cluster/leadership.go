@@ -141,7 +141,7 @@ func (l *leadership) startTerm(ctx context.Context, term uint64) error {
 	if err := l.proposeFirstEntry(start); err != nil {
 		return err
 	}
-	l.state.clock.set(start.now.Add(time.Since(start.at)))
+	l.state.clock.set(start.now.Add(time.Since(start.at)), term)
 	if l.raft.CurrentTerm() != term {
 		return errors.New("another term has begun")
 	}
@@ -189,17 +189,19 @@ type clockStart struct {
 
 // startClock determines the cluster's time. Nothing depends on the time until it is committed.
 func (l *leadership) startClock(ctx context.Context) (start clockStart, err error) {
-	var epoch uint64
+	var epoch, lastTerm uint64
 	var applied time.Time
-	l.state.read(func(m *fsm.Machine) { epoch, applied = m.Epoch(), time.UnixMilli(m.ClockMs()) })
+	l.state.read(func(m *fsm.Machine) {
+		epoch, lastTerm, applied = m.Epoch(), max(m.Term(), 1), time.UnixMilli(m.ClockMs())
+	})
 	start.wallOffset = l.state.wallOffset()
-	now, carried := l.state.clock.reading()
-	if !carried {
+	now, clockTerm := l.state.clock.reading()
+	if carried := clockTerm >= lastTerm; !carried {
 		replies, err := l.askMajority(ctx)
 		if err != nil {
 			return clockStart{}, err
 		}
-		if now, carried = carriedClock(replies, epoch); !carried {
+		if now, carried = carriedClock(replies, epoch, lastTerm); !carried {
 			now = applied
 			wall := medianWall(l.wall(), replies)
 			if applied.UnixMilli() == 0 { // a new cluster
@@ -234,11 +236,11 @@ func (l *leadership) askMajority(ctx context.Context) ([]PingReply, error) {
 	}
 }
 
-// carriedClock returns the latest clock that other nodes carry for this epoch. A restored state has another epoch, and
-// a clock of its own. A carried clock can only be late, so the latest one is the most accurate.
-func carriedClock(replies []PingReply, epoch uint64) (latest time.Time, ok bool) {
+// carriedClock returns the latest clock that other nodes carry for this epoch and its last term. A restored state has
+// another epoch, and a clock of its own. A carried clock can only be late, so the latest one is the most accurate.
+func carriedClock(replies []PingReply, epoch, lastTerm uint64) (latest time.Time, ok bool) {
 	for _, r := range replies {
-		if r.ClockCarried && r.Epoch == epoch && (!ok || r.Clock.After(latest)) {
+		if r.ClockTerm >= lastTerm && r.Epoch == epoch && (!ok || r.Clock.After(latest)) {
 			latest, ok = r.Clock, true
 		}
 	}

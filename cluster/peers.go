@@ -243,33 +243,33 @@ func (p *peers) fresh() []peerStatus {
 
 // introduce returns this node's status for its peers.
 func (p *peers) introduce() PingReply {
-	clock, carried := p.state.clock.reading()
+	clock, clockTerm := p.state.clock.reading()
 	asOf, quorum := p.quorumTime() // before reading Applied, which then includes everything acknowledged until asOf
 	reply := PingReply{
-		Digests:      p.state.checkpoints(),
-		ID:           p.roster.self,
-		HTTPURL:      p.cfg.HTTPURL,
-		Version:      p.cfg.Version,
-		TicketKey:    p.self.TicketKey,
-		Term:         p.raft.CurrentTerm(),
-		Leading:      p.roster.IsLeader(),
-		Applied:      p.state.applied.get(),
-		Clock:        clock,
-		ClockCarried: carried,
-		Epoch:        p.state.epoch(),
-		Wall:         p.wall(),
-		Role:         roleName(p.raft.State()),
-		RaftApplied:  p.raft.AppliedIndex(),
-		Last:         p.raft.LastIndex(),
-		Received:     p.snapshots.received.Load(),
-		Behind:       p.state.behind(),
-		Strained:     p.strain.lately(),
-		Draining:     p.roster.draining.Load(),
-		Contact:      -1,
-		DiskID:       p.handshake.diskID,
-		Feature:      p.cfg.featureLevel,
-		GossipKey:    p.gossip.key(),
-		Facts:        p.facts.get(),
+		Digests:     p.state.checkpoints(),
+		ID:          p.roster.self,
+		HTTPURL:     p.cfg.HTTPURL,
+		Version:     p.cfg.Version,
+		TicketKey:   p.self.TicketKey,
+		Term:        p.raft.CurrentTerm(),
+		Leading:     p.roster.IsLeader(),
+		Applied:     p.state.applied.get(),
+		Clock:       clock,
+		ClockTerm:   clockTerm,
+		Epoch:       p.state.epoch(),
+		Wall:        p.wall(),
+		Role:        roleName(p.raft.State()),
+		RaftApplied: p.raft.AppliedIndex(),
+		Last:        p.raft.LastIndex(),
+		Received:    p.snapshots.received.Load(),
+		Behind:      p.state.behind(),
+		Strained:    p.strain.lately(),
+		Draining:    p.roster.draining.Load(),
+		Contact:     -1,
+		DiskID:      p.handshake.diskID,
+		Feature:     p.cfg.featureLevel,
+		GossipKey:   p.gossip.key(),
+		Facts:       p.facts.get(),
 	}
 	reply.DiskFree, reply.DiskTotal = p.disk.now()
 	if ago, ok := p.roster.lastContact(); ok {
@@ -307,7 +307,7 @@ func (p *peers) quorumTime() (at time.Time, ok bool) {
 // carryClock notes the leader's clock if both nodes have a state of the same epoch.
 func (p *peers) carryClock(h peerStatus) {
 	if h.reply.Leading && h.reply.Term == p.raft.CurrentTerm() && !p.roster.IsLeader() && h.reply.Epoch == p.state.epoch() {
-		p.state.clock.carry(h.reply.Clock, h.asked, h.at)
+		p.state.clock.carry(h.reply.Clock, h.reply.ClockTerm, h.asked, h.at)
 	}
 }
 

@@ -27,7 +27,7 @@ type bench struct {
 
 func newBench(t testing.TB) *bench {
 	clock := &clusterClock{}
-	clock.set(time.Now())
+	clock.set(time.Now(), 1)
 	b := &bench{t: t, m: fsm.New(fsmConfig())}
 	b.p = newProposer(clock, func() *fsm.Machine { return b.m }, func() *fsm.Directory { return b.m.Directory() }, newMetrics(prometheus.NewRegistry()))
 	b.p.open()

@@ -161,7 +161,7 @@ func restoreError(err error, installed bool) error {
 // moment, the next leader treats it as a cold start.
 func (b *backups) adopt(date time.Time) (done Restored) {
 	b.state.read(func(m *fsm.Machine) {
-		b.state.clock.set(date.Add(-b.state.wallOffset()))
+		b.state.clock.set(date.Add(-b.state.wallOffset()), m.Term())
 		b.state.clock.raise(m.ClockMs())
 		done = Restored{
 			Index: m.Index(), Epoch: m.Epoch(), Records: m.Records(),

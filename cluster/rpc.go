@@ -49,18 +49,17 @@ type PingReply struct {
 
 	Term    uint64
 	Leading bool // leads and is ready to serve
-	// QuorumAge is, of a leader with Quorum, how long ago it is known to have been the only one: see peers.quorumTime.
-	Quorum bool
+	Quorum  bool
 	// QuorumAge is set with Quorum, by a leader only: how long ago it was certainly the only leader. See
 	// peers.quorumTime.
 	QuorumAge time.Duration
 	// Applied is the last log index the state machine applied.
 	Applied uint64
 
-	Clock        time.Time // the cluster clock
-	ClockCarried bool
-	Epoch        uint64 // of the state that the clock is for
-	Wall         time.Time
+	Clock     time.Time // the cluster clock
+	ClockTerm uint64    // of the leader that the clock comes from; 0 if there is none
+	Epoch     uint64    // of the state that the clock is for
+	Wall      time.Time
 
 	Digests []digestCheckpoint
 

@@ -333,6 +333,18 @@ func (c *simCluster) transferTo(to *simNode) {
 	})
 }
 
+// electDeaf moves the leadership to a deafened node. It hears the others again when it has won, too late for the old leader's clock.
+func (c *simCluster) electDeaf(to *simNode) {
+	c.t.Helper()
+	c.eventually(simElectionPatience, "election of "+string(to.id), func() bool {
+		if leader := c.leader(c.nodes...); leader != nil && leader != to {
+			_ = leader.process.Load().raft.LeadershipTransferToServer(to.id, to.addr).Error()
+		}
+		return to.process.Load().raft.State() == raft.Leader
+	})
+	c.net.heal()
+}
+
 // checkAgreement heals the cluster and waits until all its nodes are in the same state, which replaying the journal
 // on a new state machine yields, too.
 func (c *simCluster) checkAgreement() {

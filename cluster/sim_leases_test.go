@@ -268,9 +268,45 @@ func TestSimDeposedLeaderOfSlewedClock(t *testing.T) {
 		}
 		c.net.heal()
 		c.net.deafen(deposed.addr)
-		c.transferTo(deposed)
+		c.electDeaf(deposed)
 		checkTakeover(t, held, c.rival("lock", 2*simLongLease), simLongLease, simTakeover)
 	})
+}
+
+// TestSimClockFromBeforeAColdStart restarts a majority while one node runs on. The cluster clock then lacks the outage, and
+// that node's clock is ahead by it. It must not count, whether that node leads next or is asked by the next leader.
+func TestSimClockFromBeforeAColdStart(t *testing.T) {
+	t.Parallel()
+	for _, role := range []string{"leads", "is asked"} {
+		t.Run(role, func(t *testing.T) {
+			t.Parallel()
+			inSimulation(t, 3, 1, func(t *testing.T, c *simCluster) {
+				survivor := c.others(c.waitLeader())[0]
+				time.Sleep(time.Second) // all know the clock
+				c.isolate(survivor)
+				majority := c.others(survivor)
+				for _, s := range majority {
+					c.crash(s)
+				}
+				time.Sleep(time.Minute)
+				for _, s := range majority {
+					c.restart(s)
+				}
+				leader, next := c.waitLeader(majority...), survivor
+				held := c.grant("lock", "holder", simLongLease)
+				c.net.heal()
+				c.net.deafen(survivor.addr)
+				if role == "is asked" {
+					next = c.others(survivor, leader)[0]
+					c.net.deafen(next.addr)
+					c.crash(next)
+					c.restart(next)
+				}
+				c.electDeaf(next)
+				checkTakeover(t, held, c.rival("lock", 2*simLongLease), simLongLease, simTakeover)
+			})
+		})
+	}
 }
 
 // TestSimRenewedLease keeps a lock for much longer than its first lease, across leader changes.

@@ -60,7 +60,10 @@ func (s *State) checkpoints() []digestCheckpoint {
 }
 
 // Clock returns the cluster's time. known is false until this node leads or has heard from a leader.
-func (s *State) Clock() (now time.Time, known bool) { return s.clock.reading() }
+func (s *State) Clock() (now time.Time, known bool) {
+	now, term := s.clock.reading()
+	return now, term != 0
+}
 
 // ClusterNowMs returns this node's cluster clock in Unix milliseconds.
 func (s *State) ClusterNowMs() int64 { return s.clock.nowMs() }

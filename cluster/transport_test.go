@@ -238,7 +238,7 @@ func TestPeerService(t *testing.T) {
 				t.Error(err)
 			}
 			if ping.ID != "n0" || !ping.Leading || ping.HTTPURL != "http://n0.example" || ping.Version != "v9" ||
-				!ping.ClockCarried || ping.Applied == 0 || string(ping.TicketKey) != string(n.TicketKey()) {
+				ping.ClockTerm == 0 || ping.Applied == 0 || string(ping.TicketKey) != string(n.TicketKey()) {
 				t.Errorf("%+v", ping)
 			}
 		})
