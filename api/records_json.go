@@ -251,12 +251,12 @@ func (r *fastReader) text() string {
 	if !r.next('"') {
 		return ""
 	}
-	start := r.at
-	for ; r.at < len(r.data); r.at++ {
-		switch c := r.data[r.at]; {
+	rest := r.data[r.at:]
+	for i := range len(rest) {
+		switch c := rest[i]; {
 		case c == '"':
-			r.at++
-			return r.data[start : r.at-1]
+			r.at += i + 1
+			return rest[:i]
 		case c < 0x20 || c >= 0x7f || c == '\\':
 			return ""
 		}
@@ -443,7 +443,7 @@ func appendClaimResult(b []byte, r *types.ClaimResult) []byte {
 	}
 	b = appendBoolField(b, "locked", r.Locked)
 	if r.Locked {
-		b = appendStringField(b, "token", r.Token)
+		b = append(append(append(b, `,"token":"`...), r.Token...), '"') // hexadecimal digits need no escapes
 		b = appendIntField(b, "fence", int64(r.Fence))
 		b = appendIntField(b, "leaseMs", r.LeaseMs)
 	} else {

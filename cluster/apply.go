@@ -24,10 +24,11 @@ type applier struct {
 	// pace slows down the writing of a snapshot; nil writes at full speed.
 	pace         func(raft.SnapshotSink) *pacedWriter
 	compaction   compaction
-	eventVersion uint64 // the machine's event version when eventsChanged was checked last
+	eventVersion uint64       // the machine's event version when eventsChanged was checked last
+	results      []fsm.Result // of the last entry
 
-	// onApply receives each entry in log order, on raft's goroutine. onRestore receives the index of each installed
-	// snapshot.
+	// onApply receives each entry in log order, on raft's goroutine. The next entry overwrites the results. onRestore
+	// receives the index of each installed snapshot.
 	onApply   func(index, term uint64, e fsm.Entry, results []fsm.Result)
 	onRestore func(index uint64)
 	fatal     func(error)
@@ -71,7 +72,8 @@ func (a *applier) Apply(log *raft.Log) any {
 	a.mu.Lock()
 	start := time.Now()
 	a.digests.before(log.Index, a.machine.Digest())
-	e, results, err := a.machine.Apply(log.Index, log.Term, log.Data)
+	e, results, err := a.machine.ApplyInto(a.results, log.Index, log.Term, log.Data)
+	a.results = results
 	took := time.Since(start)
 	a.mu.Unlock()
 	a.metrics.applySeconds.Observe(took.Seconds())

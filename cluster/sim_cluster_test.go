@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -205,7 +206,7 @@ func (c *simCluster) tap(s *simNode, n *Node) {
 		if c.fixedVoters && s.journal == c.journal {
 			c.checkFlushed(s, simPosition{index, term})
 		}
-		s.journal.record(s.id, index, term, e, results)
+		s.journal.record(s.id, index, term, e, slices.Clone(results))
 		onApply(index, term, e, results)
 	}
 }

@@ -72,13 +72,19 @@ func New(cfg Config) *Machine {
 // The returned Entry has no Commands; Entry.Decode reads them. They alias data, but nothing else that is returned or
 // kept does.
 func (m *Machine) Apply(index, term uint64, data []byte) (Entry, []Result, error) {
+	return m.ApplyInto(nil, index, term, data)
+}
+
+// ApplyInto is like Apply, but puts the results into the memory of earlier ones if they fit.
+func (m *Machine) ApplyInto(results []Result, index, term uint64, data []byte) (Entry, []Result, error) {
 	e, err := readEntry(data, m.checkApplicable)
 	if err != nil {
 		return Entry{}, nil, fmt.Errorf("log entry %d of term %d: %w", index, term, err)
 	}
 	m.index, m.term = index, term
 	m.clockMs = max(m.clockMs, e.TimestampMs)
-	results := make([]Result, e.count)
+	clear(results) // they may refer to large records
+	results = append(results[:0], make([]Result, e.count)...)
 	rest := e.frames
 	for i := range results {
 		if i%prefetchedCommands == 0 && len(results)-i > 1 {
