@@ -43,6 +43,8 @@ type watchedTransport struct {
 
 	patience func() time.Duration // how long silent followers count as alive; 0 leaves it to raft
 	contacts contacts
+
+	laggingCandidates atomic.Uint64 // see RequestPreVote
 }
 
 func watchTransport(t raft.Transport, logs *overlappedLog) *watchedTransport {
@@ -64,13 +66,18 @@ func (t *watchedTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress
 	request *raft.AppendEntriesRequest, reply *raft.AppendEntriesResponse) error {
 	// Raft's (1.8.0) replication outlives its term, and reads the log while the next leader overrules it. Such a request may
 	// join entries of both leaders. The term changes before the log does, so a request that passes here is of one piece.
-	if r := t.raft.Load(); r != nil && r.CurrentTerm() != request.Term {
+	r := t.raft.Load()
+	if r != nil && r.CurrentTerm() != request.Term {
 		return raft.ErrLeadershipLost
 	}
 	t.limitCommit(request)
 	patience := t.patience()
 	if patience == 0 || !isHeartbeat(request) {
-		return t.closableTransport.AppendEntries(id, to, request, reply)
+		err := t.closableTransport.AppendEntries(id, to, request, reply)
+		if err == nil && reply.Success && r != nil {
+			pauseIfNotNeeded(r, request.Entries)
+		}
+		return err
 	}
 	ok, err := t.contacts.heartbeat(id, patience, func() (bool, error) {
 		var r raft.AppendEntriesResponse
@@ -144,6 +151,7 @@ func (t *watchedTransport) run(ctx context.Context, see func(*raft.RPC) error) {
 			rpc.Respond(nil, err)
 			return
 		}
+		t.noteCandidate(rpc)
 		if rpc.Reader != nil {
 			rpc.Reader = awaitedReader{rpc.Reader, t}
 		}
