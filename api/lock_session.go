@@ -108,9 +108,21 @@ func (l *LockSession) admit(x *exchange) *problem {
 // Apply applies a batch at the leader, and writes a result for each operation. LockBatch says what a batch is. No operation may have
 // a Fault.
 func (l *LockSession) Apply(ops []LockOp, results []LockResult) {
+	s, start, action := l.x.s, time.Now(), ops[0].Action
+	s.metrics.inFlight.Inc()
+	defer s.metrics.inFlight.Dec()
+	// A group is one request, which would count against one address only.
+	if len(ops) == 1 && !lockActions[action].reads && l.key != nil && s.cfg.RequestsPerAddress == 0 {
+		results[0] = s.lockGroups.join(l.key.Hash, ops[0], l.serve)
+	} else {
+		l.serve(ops, results)
+	}
+	s.lockMetrics[action].seconds.Observe(time.Since(start).Seconds())
+}
+
+// serve applies operations as one request, and counts their outcomes.
+func (l *LockSession) serve(ops []LockOp, results []LockResult) {
 	x := l.begin()
-	x.s.metrics.inFlight.Inc()
-	defer x.s.metrics.inFlight.Dec()
 	failed := l.apply(x, ops, results)
 	for i, op := range ops {
 		r, outcome := &results[i], "unchanged"
@@ -126,7 +138,6 @@ func (l *LockSession) Apply(ops []LockOp, results []LockResult) {
 		}
 		x.s.lockMetrics[op.Action].counter(outcome).Inc()
 	}
-	x.s.lockMetrics[ops[0].Action].seconds.Observe(time.Since(x.start).Seconds())
 	if failed != nil {
 		l.logFailure(kindOf(results[0].Problem.Code))
 	}

@@ -192,21 +192,23 @@ func (req *request) readLock(ctx context.Context, op *LockOp) (LockResult, error
 	}
 }
 
-// changeLocks commits the operations. The rate limit and a full disk refuse only the claims among them: a holder can always
-// extend and release its lock.
+// changeLocks commits the operations. The rate limit and a full disk refuse only claims: a holder can always extend and release
+// its lock. The rate limit judges each claim by itself, since they may come from several clients.
 func (req *request) changeLocks(ctx context.Context, ops []LockOp, results []LockResult) error {
-	calls := make([]cluster.Call, len(ops))
+	calls := make([]cluster.Call, 0, len(ops))
 	for i := range ops {
-		calls[i].Command = req.lockCommand(&ops[i], i)
+		calls = append(calls, cluster.Call{Command: req.lockCommand(&ops[i], i)})
+		if err := req.takeClaims(calls[len(calls)-1:]...); err != nil {
+			calls, results[i].Problem = calls[:len(calls)-1], lockProblemOf(err)
+		}
 	}
-	var applied []fsm.Result
-	err := req.takeClaims(calls...)
-	if err == nil {
-		applied, _, err = req.node.Claim(ctx, calls...)
+	if len(calls) == 0 {
+		return nil
 	}
-	var refused *LockProblem
-	if err != nil && (isProblem(err) || errors.Is(err, cluster.ErrStorageFull)) {
-		refused = lockProblemOf(err)
+	applied, _, err := req.node.Claim(ctx, calls...)
+	var full *LockProblem
+	if errors.Is(err, cluster.ErrStorageFull) {
+		full = lockProblemOf(err)
 		if calls = slices.DeleteFunc(calls, isClaim); len(calls) > 0 {
 			applied, _, err = req.node.Claim(ctx, calls...)
 		}
@@ -215,11 +217,13 @@ func (req *request) changeLocks(ctx context.Context, ops []LockOp, results []Loc
 		return err
 	}
 	for i, op := range ops {
-		if refused != nil && op.Action == LockAcquire {
-			results[i].Problem = refused
-			continue
+		switch {
+		case results[i].Problem != nil:
+		case full != nil && op.Action == LockAcquire:
+			results[i].Problem = full
+		default:
+			results[i], applied = req.lockResultOf(op.Action, &applied[0]), applied[1:]
 		}
-		results[i], applied = req.lockResultOf(op.Action, &applied[0]), applied[1:]
 	}
 	return nil
 }
@@ -260,8 +264,8 @@ func decodeLockOps(req *request, ops *[]LockOp) *problem {
 		return notFound.problem("there is no such path")
 	}
 	err := json.Unmarshal(req.body, ops, json.RejectUnknownMembers(true))
-	faulty := func(op LockOp) bool { return op.Fault() != "" }
-	if err != nil || len(*ops) == 0 || slices.ContainsFunc(*ops, faulty) || LockBatch(*ops) != len(*ops) {
+	faulty := func(op LockOp) bool { return op.Fault() != "" || lockActions[op.Action].reads && len(*ops) > 1 }
+	if err != nil || len(*ops) == 0 || len(*ops) > cluster.MaxCallsPerProposal || slices.ContainsFunc(*ops, faulty) {
 		return invalidJSON.problem("the leader cannot read the commands that this node has forwarded; nothing was changed")
 	}
 	return nil

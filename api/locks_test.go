@@ -41,7 +41,13 @@ func wantLocks(t *testing.T, l *LockSession, want string, ops ...LockOp) {
 	t.Helper()
 	results := make([]LockResult, len(ops))
 	l.Apply(ops, results)
-	got := slices.Repeat([]string{"free"}, len(ops))
+	if got := lockWords(results); got != want {
+		t.Errorf("%+v: got %s, want %s", ops, got, want)
+	}
+}
+
+func lockWords(results []LockResult) string {
+	got := slices.Repeat([]string{"free"}, len(results))
 	for i, r := range results {
 		switch {
 		case r.Problem != nil:
@@ -52,9 +58,7 @@ func wantLocks(t *testing.T, l *LockSession, want string, ops ...LockOp) {
 			got[i] = "held"
 		}
 	}
-	if strings.Join(got, " ") != want {
-		t.Errorf("%+v: got %v, want %s", ops, got, want)
-	}
+	return strings.Join(got, " ")
 }
 
 // lockPair returns a pair whose nodes wait long for a leader, and a session at its follower.
@@ -160,7 +164,7 @@ func TestLocksUnderAPlan(t *testing.T) {
 	n, key := newFakeNode(t, "n1")
 	l := lockSession(t, newTestServer(t, n, nil), key)
 	n.setPlan(fsm.Plan{Name: "small", RequestsPerSecond: 1, MonthlyClaims: 3, MaxTTLMs: 1_000})
-	wantLocks(t, l, "done done", lockOp(LockAcquire, "a"), lockOp(LockAcquire, "b"))
+	wantLocks(t, l, "done done rate_limited", lockOp(LockAcquire, "a"), lockOp(LockAcquire, "b"), lockOp(LockAcquire, "c"))
 	wantLocks(t, l, "rate_limited done", lockOp(LockAcquire, "c"), lockOp(LockRelease, "a"))
 	n.advance(59 * time.Second)
 	wantLocks(t, l, "held done usage_limit_exceeded", lockOp(LockAcquire, "b"), lockOp(LockAcquire, "c"), lockOp(LockAcquire, "d"))
@@ -203,7 +207,7 @@ func TestLocksRouteIsForNodes(t *testing.T) {
 		s.ServeHTTP(w, r)
 		wantProblem(t, w, notFound)
 	}
-	for _, body := range []string{`[]`, `{`, `[{"action":99,"key":"k"}]`, `[{"key":""}]`, `[{"key":"k"},{"key":"k"}]`, `[{"key":"k","scope":"s"}]`} {
+	for _, body := range []string{`[]`, `{`, `[{"action":99,"key":"k"}]`, `[{"key":""}]`, `[{"key":"k"},{"action":5,"key":"k"}]`, `[{"key":"k","scope":"s"}]`} {
 		if decodeLockOps(&request{forwarded: true, body: []byte(body)}, new([]LockOp)) == nil {
 			t.Errorf("%s is accepted", body)
 		}

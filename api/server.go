@@ -61,6 +61,7 @@ type Server struct {
 	lockMetrics     [len(lockActions)]*routeMetrics
 	lockAuthMetrics *routeMetrics
 	lockFailures    atomic.Int64
+	lockGroups      lockGroups
 
 	// requestRate is how many claims per second each API key of a tenant may send. 0 means no limit.
 	requestRate    func(*fsm.Tenant) int
