@@ -52,7 +52,7 @@ func TestLockGroups(t *testing.T) {
 	}
 }
 
-// TestLockGroupHasOneWinner: clients of a follower claim one key with one value. A revoked API key does not ride along.
+// TestLockGroupHasOneWinner: clients of a follower claim one key with one value. An unknown API key is still refused.
 func TestLockGroupHasOneWinner(t *testing.T) {
 	t.Parallel()
 	p, _ := lockPair(t)
@@ -60,8 +60,8 @@ func TestLockGroupHasOneWinner(t *testing.T) {
 	for i := range sessions {
 		sessions[i] = lockSession(t, p.followerAPI, p.key)
 	}
-	revoked := anonymousSession(t, p.followerAPI)
-	revoked.key = &fsm.APIKey{Tenant: 1, Hash: [32]byte{1}}
+	stranger := anonymousSession(t, p.followerAPI)
+	stranger.key = &fsm.APIKey{Tenant: 1, Hash: [32]byte{1}}
 	for round := range 10 {
 		op := lockOp(LockAcquire, strconv.Itoa(round))
 		results := make([]LockResult, len(sessions))
@@ -69,10 +69,21 @@ func TestLockGroupHasOneWinner(t *testing.T) {
 		for i, l := range sessions {
 			callers.Go(func() { l.Apply([]LockOp{op}, results[i:i+1]) })
 		}
-		wantLocks(t, revoked, "invalid_api_key", op)
+		wantLocks(t, stranger, "invalid_api_key", op)
 		callers.Wait()
 		if got := lockWords(results); strings.Count(got, "done") != 1 || strings.Count(got, "held") != len(sessions)-1 {
 			t.Errorf("got %s", got)
 		}
 	}
+}
+
+// TestLockGroupPaysOncePerLock: of the clients that race for a key, only one gets a lock, and only that counts for the rate limit.
+func TestLockGroupPaysOncePerLock(t *testing.T) {
+	t.Parallel()
+	p, l := lockPair(t)
+	p.leader.setPlan(fsm.Plan{Name: "small", RequestsPerSecond: 1})
+	a, b, c := lockOp(LockAcquire, "a"), lockOp(LockAcquire, "b"), lockOp(LockAcquire, "c")
+	elsewhere := a
+	elsewhere.Database = 1
+	wantLocks(t, l, "done held held done rate_limited rate_limited rate_limited", a, a, a, b, c, c, elsewhere)
 }

@@ -52,6 +52,7 @@ type unsentHeader struct {
 func (h unsentHeader) Header() http.Header { return h.fields }
 
 // NewLockSession returns the session of a connection from GuardListener. Its work is cancelled when ctx ends. The caller closes it.
+// Sessions serve operations for each other (see lockGroups), so ctx must be that of the listener, not of the connection.
 func (s *Server) NewLockSession(ctx context.Context, c net.Conn) *LockSession {
 	l := &LockSession{route: locksRoute(), cancel: func() {}}
 	l.route.label = lockListenerLabel

@@ -196,10 +196,18 @@ func (req *request) readLock(ctx context.Context, op *LockOp) (LockResult, error
 // its lock. The rate limit judges each claim by itself, since they may come from several clients.
 func (req *request) changeLocks(ctx context.Context, ops []LockOp, results []LockResult) error {
 	calls := make([]cluster.Call, 0, len(ops))
-	for i := range ops {
-		calls = append(calls, cluster.Call{Command: req.lockCommand(&ops[i], i)})
-		if err := req.takeClaims(calls[len(calls)-1:]...); err != nil {
-			calls, results[i].Problem = calls[:len(calls)-1], lockProblemOf(err)
+	limited := req.s.requestRate(req.principal.tenant) > 0
+	for i, op := range ops {
+		call := cluster.Call{Command: req.lockCommand(&op, i)}
+		if limited && op.Action == LockAcquire {
+			if rival := slices.IndexFunc(ops[:i], op.races); rival >= 0 { // only one of them can get the lock
+				results[i].Problem = results[rival].Problem
+			} else if err := req.takeClaims(call); err != nil {
+				results[i].Problem = lockProblemOf(err)
+			}
+		}
+		if results[i].Problem == nil {
+			calls = append(calls, call)
 		}
 	}
 	if len(calls) == 0 {
@@ -226,6 +234,11 @@ func (req *request) changeLocks(ctx context.Context, ops []LockOp, results []Loc
 		}
 	}
 	return nil
+}
+
+// races reports whether another operation claims the same lock.
+func (op *LockOp) races(other LockOp) bool {
+	return other.Action == LockAcquire && other.Key == op.Key && other.Database == op.Database
 }
 
 func isClaim(c cluster.Call) bool {
