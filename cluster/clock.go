@@ -26,7 +26,8 @@ const slewHorizon = time.Second
 //   - After a cold start of the whole cluster, no node carries the clock. The leader then continues from the last applied
 //     timestamp. The time during which the cluster was down does not count.
 //   - A new leader continues only the clock of the last term in its log. A node that was cut off during a cold start of the
-//     others still carries an earlier clock, which is ahead by the outage.
+//     others still carries an earlier clock, which is ahead by the outage. If a leader fails before any node has noted
+//     its clock, the next term begins like a cold start.
 //
 // So no lease and no TTL ends because of a wall clock, and an operator need not check the clocks before a restart. The
 // price is that a record may outlive its TTL by each outage, and by up to stampEvery for each cold start. Jumping to
