@@ -241,7 +241,7 @@ func TestAnswerBootstrap(t *testing.T) {
 	n := hosts[0].start(t)
 	waitFor(t, "the seeds to be tried", n.bootstrap.hasSurveyed)
 	see := func(ids ...raft.ServerID) []raft.ServerID {
-		g := n.gossip
+		g := n.gossip.view.Load()
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		clear(g.alive)
@@ -272,7 +272,7 @@ func TestAnswerBootstrap(t *testing.T) {
 	if got := n.answerBootstrap(BootstrapRequest{"c2", abc, true}); got.Agreed {
 		t.Error("agreed to another cluster of the same nodes")
 	}
-	g := n.gossip
+	g := n.gossip.view.Load()
 	g.mu.Lock()
 	g.alive["d"] = gossipMeta{HasState: true}
 	g.mu.Unlock()

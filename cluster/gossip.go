@@ -9,6 +9,7 @@ import (
 	"net"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -47,15 +48,21 @@ type gossip struct {
 	list    *memberlist.Memberlist // nil before start, and if it could not be replaced
 	label   string
 
-	mu sync.Mutex
-	// alive holds the nodes that gossip shows. memberlist's own list cannot be read without a race: it changes the
-	// metadata of the nodes it has handed out.
+	view atomic.Pointer[gossipView] // of the latest list
+}
+
+// gossipView holds the nodes that one memberlist shows. memberlist's own list cannot be read without a race: it changes the
+// metadata of the nodes it has handed out. Each memberlist gets a new view, because the timers of a stopped one still
+// declare nodes dead.
+type gossipView struct {
+	mu    sync.Mutex
 	alive map[raft.ServerID]gossipMeta
 }
 
 // newGossip loads the keys. Gossip begins with start.
 func newGossip(cfg Config, log *slog.Logger, r *roster, f *failure) (*gossip, error) {
-	g := &gossip{cfg: cfg, log: log, roster: r, failure: f, alive: make(map[raft.ServerID]gossipMeta)}
+	g := &gossip{cfg: cfg, log: log, roster: r, failure: f}
+	g.view.Store(&gossipView{})
 	if cfg.GossipAddr == "" || cfg.GossipKeyFile == "" {
 		return g, nil
 	}
@@ -93,7 +100,9 @@ func (g *gossip) config(label string) (*memberlist.Config, error) {
 	c.Logger = gossipLogger(g.log)
 	c.Delegate = g
 	c.Alive = g
-	c.Events = g
+	view := &gossipView{alive: make(map[raft.ServerID]gossipMeta)}
+	g.view.Store(view)
+	c.Events = view
 	c.DeadNodeReclaimTime = reclaimAfter
 	c.TCPTimeout = gossipTimeout
 	if g.keys != nil {
@@ -121,9 +130,6 @@ func (g *gossip) relabel(label string) bool {
 		_ = g.list.Shutdown() // fails only if it was shut down before
 	}
 	g.list = nil
-	g.mu.Lock()
-	clear(g.alive)
-	g.mu.Unlock()
 	if err := g.start(label); err != nil {
 		g.failure.report(fmt.Errorf("cannot restart gossip with its new label: %w", err))
 	}
@@ -179,30 +185,31 @@ func (g *gossip) close() {
 
 // members returns what the live nodes, including this one, publish.
 func (g *gossip) members() map[raft.ServerID]gossipMeta {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return maps.Clone(g.alive)
+	v := g.view.Load()
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return maps.Clone(v.alive)
 }
 
 // NotifyJoin implements memberlist.EventDelegate. NotifyAlive has approved the node.
-func (g *gossip) NotifyJoin(peer *memberlist.Node) {
+func (v *gossipView) NotifyJoin(peer *memberlist.Node) {
 	var meta gossipMeta
 	if json.Unmarshal(peer.Meta, &meta) != nil {
 		return
 	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.alive[raft.ServerID(peer.Name)] = meta
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.alive[raft.ServerID(peer.Name)] = meta
 }
 
 // NotifyUpdate implements memberlist.EventDelegate.
-func (g *gossip) NotifyUpdate(peer *memberlist.Node) { g.NotifyJoin(peer) }
+func (v *gossipView) NotifyUpdate(peer *memberlist.Node) { v.NotifyJoin(peer) }
 
 // NotifyLeave implements memberlist.EventDelegate. It is told of nodes that died, too.
-func (g *gossip) NotifyLeave(peer *memberlist.Node) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	delete(g.alive, raft.ServerID(peer.Name))
+func (v *gossipView) NotifyLeave(peer *memberlist.Node) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	delete(v.alive, raft.ServerID(peer.Name))
 }
 
 // NotifyAlive implements memberlist.AliveDelegate.

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/memberlist"
 	"github.com/hashicorp/raft"
 
 	"github.com/syllecta/syllecta/fsm"
@@ -53,6 +54,28 @@ func TestJoinLimits(t *testing.T) {
 type zeros struct{}
 
 func (zeros) Read(b []byte) (int, error) { clear(b); return len(b), nil }
+
+// TestGossipIgnoresItsOldLabel: memberlist's timers outlive its shutdown, and may declare a node dead that lives under the new label.
+func TestGossipIgnoresItsOldLabel(t *testing.T) {
+	t.Parallel()
+	n := openNode(t, Config{NodeID: "n0", BootstrapExpect: 1})
+	waitForLeader(t, n)
+	g := n.gossip
+	g.cfg.GossipAddr = freeAddr(t)
+	g.cfg.GossipAdvertise = g.cfg.GossipAddr
+	old, err := g.config("old")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if g.list, err = memberlist.Create(old); err != nil {
+		t.Fatal(err)
+	}
+	g.relabel("new")
+	old.Events.NotifyLeave(&memberlist.Node{Name: "n0"})
+	if alive := g.members(); len(alive) != 1 {
+		t.Errorf("gossip shows %v", alive)
+	}
+}
 
 // TestGossipCannotRestart: a node whose gossip cannot go on under its new label says so, and can be shut down.
 func TestGossipCannotRestart(t *testing.T) {
