@@ -26,6 +26,8 @@ type request struct {
 	ignored codec.IgnoredNames
 	// wait is how long the request may wait for a lock. The time for the work comes on top.
 	wait time.Duration
+	// parts are the operations of a batch.
+	parts []batchPart
 	// webhook is a provider's request to a source. It is nil if this is none, or if the source is not known yet.
 	webhook *ingress
 	// othersRefusals is what the other nodes have refused, by source. It is nil until refusalRows needs it.

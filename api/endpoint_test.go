@@ -46,6 +46,7 @@ func TestOutcomes(t *testing.T) {
 		{"POST", record, lost + `,"lockMs":1000}`, "granted"},
 		{}, // the lease expires
 		{"POST", "/v1/records", `{"records":[` + named + `]}`, "batch"},
+		{"POST", "/v1/batch", `{"operations":[{"claim":` + named + `}]}`, "batch"},
 		{"GET", record + "?scope=s&key=lost", "", "lapsed"},
 		{"GET", "/v1/usage", "", "usage"},
 

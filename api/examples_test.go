@@ -106,6 +106,7 @@ func makeOtherExamples(t *testing.T) (made []apidoc.Example) {
 
 	batch := send("POST", "/v1/records", `{"records":[{"scope":"orders","key":"order-3001"},{"scope":"orders","key":"order-3002"}]}`)
 	held := `{"scope":"orders","key":"order-3001","token":"` + field(batch, "token") + `"}`
+	send("POST", "/v1/batch", `{"operations":[{"renew":`+held+`},{"claim":{"scope":"orders","key":"order-3002"}}]}`)
 	send("POST", "/v1/record/renew", held)
 	send("GET", "/v1/records?state=locked&limit=1", "")
 	send("POST", "/v1/record/release", held)

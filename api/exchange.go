@@ -185,6 +185,9 @@ const (
 	indexHeader     = "Syllecta-Index"
 	termHeader      = "Syllecta-Term"
 	staleHeader     = "Syllecta-Stale-Ms"
+	// doubtHeader says that a node forwards a request again after a lost response. Only the leader sees the operations of a batch
+	// fail, and must not call that certain.
+	doubtHeader = "Syllecta-Doubt"
 	// calledURLHeader has the URL that a provider has called, when a node forwards the request.
 	calledURLHeader = "Syllecta-Called-Url"
 )

@@ -163,6 +163,9 @@ func (c *caller) forwardedRequest(ctx context.Context, leader cluster.Peer, f *f
 	hideIdempotencyKeys(req.Header)
 	req.Header[hopsHeader] = []string{"1"}
 	req.Header[requestIDHeader] = []string{c.id}
+	if c.doubtful && c.repeats {
+		req.Header[doubtHeader] = []string{"1"}
+	}
 	if address := c.clientAddress(); address != "" {
 		req.Header[clientAddressHeader] = []string{address}
 	}

@@ -23,7 +23,9 @@ func (x *exchange) finish() {
 	if x.outcome == "" {
 		x.outcome = problem.Internal.Code // the handler was aborted
 	}
-	x.route.metrics.seconds.Observe(time.Since(x.start).Seconds())
+	seconds := time.Since(x.start).Seconds()
+	x.countParts(seconds)
+	x.route.metrics.seconds.Observe(seconds)
 	x.route.metrics.counter(x.outcome).Inc()
 	if x.status >= http.StatusBadRequest {
 		x.logFailure(x.r.Method, x.route.label, x.status, x.outcome, x.webhook)

@@ -150,12 +150,22 @@ func (x *exchange) limitUnproven() *problem.Problem {
 }
 
 // overAddress takes a token from the bucket of the client's address, or returns a problem if there is none.
-func (c *caller) overAddress() *problem.Problem {
+func (c *caller) overAddress() *problem.Problem { return c.takeOfAddress(1) }
+
+// limitParts counts the further operations of a batch as requests of its address, at the node that has counted the first.
+func (req *request) limitParts() *problem.Problem {
+	if req.forwarded || len(req.parts) == 1 {
+		return nil
+	}
+	return req.takeOfAddress(len(req.parts) - 1)
+}
+
+func (c *caller) takeOfAddress(tokens int) *problem.Problem {
 	perSecond := c.s.cfg.RequestsPerAddress
 	if perSecond <= 0 {
 		return nil
 	}
-	if q, ok := c.s.perAddress.take(c.clientAddr(), perSecond, 1, c.s.now()); !ok {
+	if q, ok := c.s.perAddress.take(c.clientAddr(), perSecond, tokens, c.s.now()); !ok {
 		return c.limited(limitedAddress, q, "the limit of one address is %d requests per second; nothing was changed",
 			perSecond)
 	}

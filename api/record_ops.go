@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"strconv"
 	"time"
 
 	"github.com/syllecta/syllecta/api/internal/codec"
@@ -137,52 +136,6 @@ func (c *caller) claim(ctx context.Context, in *types.Claim) (*fsm.Result, error
 		return nil, p
 	}
 	return &results[0], nil
-}
-
-// maxBatchBodyBytes bounds the saved bodies in the response to a batch. A saved result that does not fit is refused in its
-// place, so that a few kilobytes of keys cannot make the node build a response of hundreds of megabytes.
-const maxBatchBodyBytes = 8 << 20
-
-// claimAll makes claims in one log entry. Each has its own result or problem.
-func (c *caller) claimAll(ctx context.Context, claims []types.Claim) (*types.ClaimBatchResult, error) {
-	l, calls := c.limits(), make([]cluster.Call, len(claims))
-	const tokenBytes = len(fsm.Token{})
-	tokens := make([]byte, len(calls)*tokenBytes)
-	rand.Read(tokens) // never fails
-	for i := range claims {
-		calls[i] = c.claimCall(&claims[i], l, ":"+strconv.Itoa(i), fsm.Token(tokens[i*tokenBytes:]))
-	}
-	if err := c.takeClaims(calls...); err != nil {
-		return nil, err
-	}
-	batch, err := fromLeader(ctx, c, func() (batchOutcome, error) { return c.claimWhatFits(ctx, calls) })
-	if err != nil {
-		return nil, err
-	}
-	if batch.full != nil && c.doubtful { // an earlier attempt may yet get the locks
-		batch.full = cluster.ErrOutcomeUnknown
-	}
-	c.receipt = batch.receipt
-	out, size := make([]types.BatchResult, len(calls)), 0
-	for i := range batch.results {
-		var p *problem.Problem
-		r := &batch.results[i]
-		switch {
-		case batch.full != nil && r.Outcome == 0:
-			p = problem.OfError(batch.full)
-		case r.Outcome == fsm.Cached && size+len(r.Record.Body) > maxBatchBodyBytes:
-			p = problem.BodyTooLarge.New("the saved results together exceed %d bytes: ask for this record by itself", maxBatchBodyBytes)
-		default:
-			p = c.refusalOf(calls[i].Command, r)
-		}
-		if p != nil {
-			out[i].Problem = p.Document(c.id)
-			continue
-		}
-		size += len(r.Record.Body)
-		out[i].ClaimResult = claimResultOf(r)
-	}
-	return &types.ClaimBatchResult{Results: out}, nil
 }
 
 // save saves a result, and ends the lock.

@@ -120,10 +120,17 @@ func releaseLock(ctx context.Context, req *request, in types.HeldLock) (*types.D
 
 // heldLock checks what the tags of a held lock cannot say, and names its record.
 func (req *request) heldLock(in *types.HeldLock) error {
+	if p := badLease(in); p != nil {
+		return p
+	}
+	return req.nameRecord(in.Scope, &in.Key)
+}
+
+func badLease(in *types.HeldLock) *problem.Problem {
 	if in.LockMs != nil && !codec.ValidLease(*in.LockMs) {
 		return problem.InvalidField.New("lockMs %s", codec.LeaseFault)
 	}
-	return req.nameRecord(in.Scope, &in.Key)
+	return nil
 }
 
 // defaultListed is how many locks a page has if the request does not say it.
@@ -170,17 +177,22 @@ func (req *request) enterTenant(ctx context.Context) (err error) {
 // nameRecord checks that the request names a record. The key may also come in a header, but not two different ones.
 func (req *request) nameRecord(scope string, key *string) error {
 	headerKey, p := idempotencyKey(req.r.Header)
-	switch {
+	*key = cmp.Or(*key, headerKey)
+	switch p = cmp.Or(p, unnamed(scope, *key)); {
 	case p != nil:
 		return p
-	case scope == "":
-		return problem.MissingField.New("scope is missing")
-	case *key == "" && headerKey == "":
-		return problem.MissingField.New("key is missing")
-	case *key == "":
-		*key = headerKey
 	case headerKey != "" && headerKey != *key:
 		return problem.InvalidField.New("key differs from the Idempotency-Key header")
+	}
+	return nil
+}
+
+func unnamed(scope, key string) *problem.Problem {
+	switch {
+	case scope == "":
+		return problem.MissingField.New("scope is missing")
+	case key == "":
+		return problem.MissingField.New("key is missing")
 	}
 	return nil
 }

@@ -10,11 +10,13 @@ import (
 // resendable reports whether this request can be sent again if it is unknown whether it was applied.
 func (c *caller) resendable() bool { return c.resends && !c.unrepeatable }
 
+const repeatClaim = "repeat the request, a claim with the same owner"
+
 // adviceInDoubt says what the client should do if the outcome of its request is unknown.
 func (x *exchange) adviceInDoubt() string {
 	switch {
 	case x.route.claims && !x.route.ingress:
-		return "repeat the request, a claim with the same owner"
+		return repeatClaim
 	case x.resendable():
 		return "the request is safe to repeat"
 	case x.route.stream:

@@ -151,6 +151,8 @@ func claimRoutes() []route {
 				or(problem.FingerprintMismatch, problem.InProgress, problem.UsageLimitExceeded, problem.TenantSuspended)},
 		{method: "POST", path: "/v1/records", role: roleTenant, scope: fsm.ScopeRecordsWrite, limit: batchBodyBytes, claims: true,
 			endpoint: coded(decodeClaims, codec.AppendClaimResults, claimRecords, ok("batch"))},
+		{method: "POST", path: "/v1/batch", role: roleTenant, scope: fsm.ScopeRecordsWrite, limit: batchBodyBytes, claims: true, repeats: true,
+			endpoint: coded(decodeBatch, codec.AppendBatchResults, runBatch, ok("batch"))},
 	}
 }
 
@@ -247,6 +249,9 @@ func (s *Server) newRouter() *httprouter.Router {
 	r.NotFound = http.HandlerFunc(respondNotFound)
 	r.MethodNotAllowed = http.HandlerFunc(respondMethodNotAllowed)
 	r.PanicHandler = respondPanic
+	for kind, own := range partRoutes {
+		s.partMetrics[kind] = s.metrics.route(own.method, own.path)
+	}
 	for _, rt := range slices.Concat(s.routes(), pageRoutes(), []route{locksRoute()}) {
 		s.register(r, rt)
 	}

@@ -24,6 +24,7 @@ var tenantCalls = []struct {
 	{"GET", "/v1/record?scope=s&key=k&consistency=stale", "", fsm.ScopeRecordsRead},
 	{"POST", "/v1/record", `{"scope":"s","key":"k"}`, fsm.ScopeRecordsWrite},
 	{"POST", "/v1/records", `{"records":[{"scope":"s","key":"k"}]}`, fsm.ScopeRecordsWrite},
+	{"POST", "/v1/batch", `{"operations":[{"claim":{"scope":"s","key":"k"}}]}`, fsm.ScopeRecordsWrite},
 	{"GET", "/v1/records", "", fsm.ScopeRecordsRead},
 	{"PUT", "/v1/record", `{"scope":"s","key":"k","body":1}`, fsm.ScopeRecordsWrite},
 	{"DELETE", "/v1/record?scope=s&key=k", "", fsm.ScopeRecordsWrite},

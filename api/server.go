@@ -44,21 +44,22 @@ const (
 
 // Server serves the API of one node.
 type Server struct {
-	cfg        Config
-	limits     limits
-	log        *slog.Logger
-	admin      adminToken
-	metrics    *metrics
-	unmatched  *route
-	router     *httprouter.Router
-	forwarder  *http.Transport
-	backoffice *backoffice.Backoffice
-	now        func() time.Time
-	node       atomic.Pointer[node]
-	began      time.Time
-	opened     chan struct{} // closed once a node is attached
-	attachOne  sync.Once
-	keyHasher  atomic.Pointer[keyHasher]
+	cfg         Config
+	limits      limits
+	log         *slog.Logger
+	admin       adminToken
+	metrics     *metrics
+	partMetrics [len(partRoutes)]*routeMetrics
+	unmatched   *route
+	router      *httprouter.Router
+	forwarder   *http.Transport
+	backoffice  *backoffice.Backoffice
+	now         func() time.Time
+	node        atomic.Pointer[node]
+	began       time.Time
+	opened      chan struct{} // closed once a node is attached
+	attachOne   sync.Once
+	keyHasher   atomic.Pointer[keyHasher]
 
 	// The metrics of the lock listener: by action, and of AUTH.
 	lockMetrics     [len(lockActions)]*routeMetrics

@@ -36,29 +36,46 @@ type batchOutcome struct {
 	full error
 }
 
-// claimWhatFits is node.Claim, except that a claim which finds no room does not fail the replays and releases beside it.
+// claimWhatFits is node.Claim, except that a call which finds no room does not fail the replays, renewals and releases beside it.
+// A node that is short of room refuses new locks first, and saves only when it would die of them.
 func (c *caller) claimWhatFits(ctx context.Context, calls []cluster.Call) (batchOutcome, error) {
 	results, receipt, full := c.node.Claim(ctx, calls...)
 	if !errors.Is(full, cluster.ErrStorageFull) {
 		return batchOutcome{results: results, receipt: receipt}, full
 	}
-	var rest []cluster.Call
-	var places []int
-	for i, call := range calls {
-		if c.node.MayGrant(cluster.Call{Command: call.Command}) == 0 {
-			rest, places = append(rest, call), append(places, i)
+	out := batchOutcome{results: make([]fsm.Result, len(calls)), full: full}
+	for _, withSaves := range [...]bool{true, false} {
+		var rest []cluster.Call
+		var places []int
+		for i, call := range calls {
+			if !c.creates(call.Command, !withSaves) {
+				rest, places = append(rest, call), append(places, i)
+			}
 		}
+		if len(rest) == 0 {
+			break
+		}
+		results, receipt, err := c.node.Claim(ctx, rest...)
+		if errors.Is(err, cluster.ErrStorageFull) {
+			continue
+		}
+		if err != nil {
+			return batchOutcome{}, err
+		}
+		for i, place := range places {
+			out.results[place] = results[i]
+		}
+		out.receipt = receipt
+		return out, nil
 	}
-	if len(rest) == 0 {
-		return batchOutcome{}, full
+	return batchOutcome{}, full
+}
+
+// creates reports whether a command would get a new lock in this node's state or, with saves, store a new result.
+func (c *caller) creates(cmd fsm.Command, saves bool) bool {
+	if save, ok := cmd.(fsm.Complete); ok && saves {
+		v, _, _ := c.node.ReadStale(save.ID)
+		return v.State != fsm.StateCompleted
 	}
-	results, receipt, err := c.node.Claim(ctx, rest...)
-	if err != nil {
-		return batchOutcome{}, err
-	}
-	all := make([]fsm.Result, len(calls))
-	for i, place := range places {
-		all[place] = results[i]
-	}
-	return batchOutcome{all, receipt, full}, nil
+	return c.node.MayGrant(cluster.Call{Command: cmd}) > 0
 }

@@ -132,7 +132,7 @@ func headersOut(op *operation) []string {
 	switch op.handler {
 	case "claimRecord":
 		names = append(names, "Idempotent-Replayed", "Retry-After", problem.RateLimitHeader, problem.RateLimitPolicyHeader)
-	case "claimRecords", "completeRecord":
+	case "claimRecords", "runBatch", "completeRecord":
 		names = append(names, problem.RateLimitHeader, problem.RateLimitPolicyHeader)
 	case "readRecord":
 		names = append(names, "Syllecta-Stale-Ms")

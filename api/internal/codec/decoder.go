@@ -45,11 +45,17 @@ func decodeFields(data []byte, known []string, ignored *IgnoredNames, member fun
 	if tooDeep(data) {
 		return problem.InvalidJSON.New("the body is nested deeper than %d levels", maxDepth)
 	}
+	return decodeAnyDepth(data, known, ignored, member)
+}
+
+func decodeAnyDepth(data []byte, known []string, ignored *IgnoredNames, member func(d *decoder, name []byte) *problem.Problem,
+	options ...jsontext.Options,
+) *problem.Problem {
 	d := decoders.Get().(*decoder)
 	defer d.free()
 	d.data, d.ignored = data, ignored
 	d.buf = *bytes.NewBuffer(data) // jsontext reads a bytes.Buffer in place
-	d.json.Reset(&d.buf)
+	d.json.Reset(&d.buf, options...)
 	if k := d.json.PeekKind(); k != jsontext.KindBeginObject && k != jsontext.KindInvalid {
 		return problem.InvalidJSON.New("the body is not an object")
 	}

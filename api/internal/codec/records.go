@@ -22,7 +22,7 @@ import (
 const (
 	// MaxWaitMs bounds waitMs.
 	MaxWaitMs = 30_000
-	// MaxBatch bounds the claims of a batch.
+	// MaxBatch bounds the claims or operations of a batch.
 	MaxBatch = 256
 	// maxStoredHeaders bounds the fields of a record's headers.
 	maxStoredHeaders = 64

@@ -1,0 +1,64 @@
+package types
+
+import "encoding/json"
+
+// Batch has operations that are committed together.
+type Batch struct {
+	// Operations are 1 to 256, in at most 1 MiB.
+	Operations []Operation `json:"operations" required:"true" maxItems:"256"`
+}
+
+// Operation has exactly one of its fields. It must name its key.
+type Operation struct {
+	// Claim asks for a lock. If it waits, the whole response does.
+	Claim *Claim `json:"claim,omitzero"`
+	// Save saves a result, and needs the token.
+	Save *Completion `json:"save,omitzero"`
+	// Renew begins a new lease.
+	Renew *HeldLock `json:"renew,omitzero"`
+	// Release gives a lock back.
+	Release *HeldLock `json:"release,omitzero"`
+}
+
+// BatchResults is the response to a batch.
+type BatchResults struct {
+	// Results are in the order of the operations.
+	Results []OperationResult `json:"results"`
+}
+
+// OperationResult is the response that an operation would get by itself. Exactly one of its fields is set.
+type OperationResult struct {
+	_ struct{} `oneOf:"fields"`
+
+	// Claim is the response to a claim.
+	Claim *ClaimResult
+	// Saved is the response to a save.
+	Saved *Completed
+	// Renewed is the response to a renewal.
+	Renewed *RenewedLock
+	// Released is the response to a release.
+	Released *Done
+	// Problem says why the operation failed.
+	Problem *Problem
+}
+
+// UnmarshalJSON tells the responses apart by the fields that they always have.
+func (r *OperationResult) UnmarshalJSON(b []byte) error {
+	var has struct{ Code, Cached, ExpiresAt, LeaseMs json.RawMessage }
+	if err := json.Unmarshal(b, &has); err != nil {
+		return err
+	}
+	*r = OperationResult{}
+	switch {
+	case has.Code != nil:
+		return json.Unmarshal(b, &r.Problem)
+	case has.Cached != nil:
+		return json.Unmarshal(b, &r.Claim)
+	case has.ExpiresAt != nil:
+		return json.Unmarshal(b, &r.Saved)
+	case has.LeaseMs != nil:
+		return json.Unmarshal(b, &r.Renewed)
+	default:
+		return json.Unmarshal(b, &r.Released)
+	}
+}
