@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,28 +15,30 @@ import (
 )
 
 const (
-	maxBatchClaims = 256
-	// maxBatchedTextBytes bounds the scope, key and fingerprint of a claim in a batch, so that the batch stays below the server's
-	// 1 MiB. Every valid claim fits.
-	maxBatchedTextBytes = 1 << 10
-	// abandonedClaimTimeout is how long a claim that travels alone goes on after its caller has left.
-	abandonedClaimTimeout = 5 * time.Second
+	batchPath          = "/v1/batch"
+	maxBatchOperations = 256
+	maxBatchBytes      = 256 << 10
+	// maxBatchedBytes is the size of the largest operation in a batch. A larger one would hold back the others.
+	maxBatchedBytes = 16 << 10
+	// askForBatchesAgain is how long the client believes a server that does not know batchPath.
+	askForBatchesAgain = time.Minute
 )
 
-// batcher collects the claims that arrive while a request is under way. It has one request under way, because two make smaller
-// batches and are slower.
+// batcher collects the operations that arrive while a request is under way. It has one request under way, because two make smaller
+// batches and are slower. Only a renewal begins a second one, so that a slow request costs no lock.
 //
-// It sends each batch once. After a failure each caller repeats its own claim, which joins another batch, so each keeps its deadline.
-// A batch whose callers have all left goes on beside the next one, because only its response can give its locks back.
+// It sends each batch once. After a failure each caller repeats its own operation, which joins another batch, so each keeps its
+// deadline. A batch whose callers have all left goes on beside the next one, because only its response can give its locks back.
 type batcher struct {
-	mu      sync.Mutex
-	queue   []*queuedClaim // one for each caller that waits
-	sending bool           // a goroutine runs sendQueued
-	asleep  sync.WaitGroup // the callers of the batch under way that have neither woken up nor left
+	mu       sync.Mutex
+	queue    []*queued // one for each caller that waits, the renewals first
+	senders  int       // the requests under way for which a caller waits
+	oldUntil atomic.Pointer[time.Time]
 }
 
-type queuedClaim struct {
-	claim  *claimRequest
+// queued is one attempt of an operation.
+type queued struct {
+	*operation
 	flight *flight       // nil while it is in the queue
 	done   chan struct{} // closed when result or err is set
 	result *types.ClaimResult
@@ -47,91 +50,87 @@ type flight struct {
 	server int // where it began
 	// callers counts those that have not left. Its sender sets it to 0 with the response. The one that makes it 0 sends the next batch.
 	callers atomic.Int32
+	asleep  sync.WaitGroup // the callers that have neither woken up nor left
 }
 
-// errSendAlone says that a batch was refused for a reason that need not hold for this claim.
-var errSendAlone = errors.New("the claim needs a request of its own")
+// errSendAlone says that a batch was refused for a reason that need not hold for this operation.
+var errSendAlone = errors.New("the operation needs a request of its own")
 
-// sendClaim is ClaimRecord with batching. A claim that waits travels alone, because it would hold back the response to all.
-func (c *Client) sendClaim(ctx context.Context, claim *claimRequest) (result *types.ClaimResult, err error) {
-	if c.batcher != nil && claim.WaitMs == 0 && len(claim.Scope)+len(claim.Key)+len(claim.Fingerprint) <= maxBatchedTextBytes {
-		err = c.retry(ctx, &request{method: http.MethodPost, repeatable: true}, func() (err error) {
-			result, err = c.joinBatch(ctx, claim)
-			return err
-		})
-		if err != errSendAlone {
-			return result, err
-		}
-	}
-	return c.sendAlone(ctx, claim)
+// serverIsOld reports whether only claims can travel together, in POST /v1/records.
+func (b *batcher) serverIsOld() bool {
+	until := b.oldUntil.Load()
+	return until != nil && time.Now().Before(*until)
 }
 
-// sendAlone returns when the context ends. The request goes on for a while, because only its response can release its lock.
-func (c *Client) sendAlone(ctx context.Context, claim *claimRequest) (*types.ClaimResult, error) {
-	if ctx.Done() == nil || ctx.Err() != nil {
-		return c.ClaimRecord(ctx, claim.Claim)
+// joinBatch makes one attempt.
+func (c *Client) joinBatch(ctx context.Context, op *operation) (*types.ClaimResult, error) {
+	if ctx.Err() != nil {
+		return nil, op.callerLeft(ctx)
 	}
-	q := &queuedClaim{claim: claim, done: make(chan struct{})}
-	sending, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	go func() {
-		defer cancel()
-		q.result, q.err = c.ClaimRecord(sending, claim.Claim)
-		close(q.done)
-	}()
+	b := c.batcher
+	b.mu.Lock()
+	if b.senders == 0 && op.canEndWith(ctx) { // another goroutine would only delay it
+		b.senders++
+		b.mu.Unlock()
+		defer func() {
+			b.mu.Lock()
+			defer b.mu.Unlock()
+			b.senders--
+			c.startSender()
+		}()
+		return op.sendTo(ctx, c.withoutRetries())
+	}
+	q, at := &queued{operation: op, done: make(chan struct{})}, len(b.queue)
+	for op.kind == renewKind && at > 0 && b.queue[at-1].kind != renewKind {
+		at--
+	}
+	b.queue = slices.Insert(b.queue, at, q)
+	c.startSender()
+	b.mu.Unlock()
+
 	select {
 	case <-q.done:
+		q.flight.asleep.Done()
 		return q.result, q.err
 	case <-ctx.Done():
-		time.AfterFunc(abandonedClaimTimeout, cancel)
+		c.leave(ctx, q)
+		return nil, op.callerLeft(ctx)
+	}
+}
+
+func (c *Client) leave(ctx context.Context, q *queued) {
+	b := c.batcher
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if q.flight == nil {
+		b.queue = slices.DeleteFunc(b.queue, func(other *queued) bool { return other == q })
+		return
+	}
+	q.flight.asleep.Done()
+	if q.kind == claimKind {
 		go c.releaseAbandoned(ctx, q)
-		return nil, callerLeft(ctx)
+	}
+	if q.flight.callers.Add(-1) == 0 {
+		c.passOver(q.flight.server)
+		b.senders--
+		c.startSender()
 	}
 }
 
-// releaseAbandoned gives back the lock that a claim gets after its caller has left.
-func (c *Client) releaseAbandoned(ctx context.Context, q *queuedClaim) {
-	if <-q.done; q.err == nil && q.result.Locked {
-		c.newLock(q.claim, q.result, time.Now()).giveBack(ctx, q.claim)
+// needsSender needs b.mu.
+func (b *batcher) needsSender() bool {
+	return len(b.queue) > 0 && (b.senders == 0 || b.senders == 1 && b.queue[0].kind == renewKind)
+}
+
+// startSender needs the batcher's mu.
+func (c *Client) startSender() {
+	if c.batcher.needsSender() {
+		c.batcher.senders++
+		go c.sendQueued()
 	}
 }
 
-func callerLeft(ctx context.Context) error {
-	return &Error{Problem: types.Problem{Title: "the claim has no response"}, Err: context.Cause(ctx)}
-}
-
-func (c *Client) joinBatch(ctx context.Context, claim *claimRequest) (*types.ClaimResult, error) {
-	if ctx.Err() == nil {
-		b, q := c.batcher, &queuedClaim{claim: claim, done: make(chan struct{})}
-		b.mu.Lock()
-		b.queue = append(b.queue, q)
-		if !b.sending {
-			b.sending = true
-			go c.sendQueued()
-		}
-		b.mu.Unlock()
-		select {
-		case <-q.done:
-			b.asleep.Done()
-			return q.result, q.err
-		case <-ctx.Done():
-			b.mu.Lock()
-			if i := slices.Index(b.queue, q); i >= 0 {
-				b.queue = slices.Delete(b.queue, i, i+1)
-			} else {
-				b.asleep.Done()
-				go c.releaseAbandoned(ctx, q)
-				if q.flight.callers.Add(-1) == 0 {
-					c.passOver(q.flight.server)
-					go c.sendQueued()
-				}
-			}
-			b.mu.Unlock()
-		}
-	}
-	return nil, callerLeft(ctx)
-}
-
-// sendQueued sends batches until the queue is empty, or until the callers of one have all left.
+// sendQueued sends batches until it is not needed, or until the callers of one have all left.
 func (c *Client) sendQueued() {
 	for {
 		f := &flight{server: int(c.preferred.Load())}
@@ -139,7 +138,7 @@ func (c *Client) sendQueued() {
 		if len(batch) == 0 {
 			return
 		}
-		results, err := c.sendBatch(batch)
+		results, err := c.withoutRetries().sendBatch(batch)
 		abandoned := f.callers.Swap(0) == 0
 		for i, q := range batch {
 			switch {
@@ -147,7 +146,7 @@ func (c *Client) sendQueued() {
 				q.err = err
 			case results[i].Problem == nil:
 				q.result = &results[i].ClaimResult
-			case results[i].Problem.Status == http.StatusRequestEntityTooLarge: // the saved results together
+			case results[i].Problem.Status == http.StatusRequestEntityTooLarge && q.kind == claimKind: // the saved results together
 				q.err = errSendAlone
 			default:
 				p := results[i].Problem
@@ -158,47 +157,68 @@ func (c *Client) sendQueued() {
 		if abandoned {
 			return
 		}
-		// These callers run first, so that their next claims join the next batch. runtime.Gosched lets only some of them run.
-		c.batcher.asleep.Wait()
+		// These callers run first, so that their next operations join the next batch. runtime.Gosched lets only some of them run.
+		f.asleep.Wait()
 	}
 }
 
-func (b *batcher) next(f *flight) []*queuedClaim {
+// next takes a batch from the queue. If it returns none, the sender has to end.
+func (b *batcher) next(f *flight) []*queued {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	n := min(len(b.queue), maxBatchClaims)
-	b.asleep.Add(n)
-	batch := slices.Clone(b.queue[:n])
-	f.callers.Store(int32(n))
-	for _, q := range batch {
-		q.flight = f
+	if b.senders--; !b.needsSender() {
+		return nil
 	}
-	b.queue, b.sending = slices.Delete(b.queue, 0, n), n > 0
+	b.senders++
+	n := 0
+	for room := maxBatchBytes; n < min(len(b.queue), maxBatchOperations); n++ {
+		if room -= len(b.queue[n].body) + framingBytes; room < 0 {
+			break
+		}
+		b.queue[n].flight = f
+	}
+	f.asleep.Add(n)
+	f.callers.Store(int32(n))
+	batch := slices.Clone(b.queue[:n])
+	b.queue = slices.Delete(b.queue, 0, n)
 	return batch
 }
 
-// sendBatch makes one attempt. If the server is unavailable, the next batch goes to the next one.
-func (c *Client) sendBatch(batch []*queuedClaim) ([]types.BatchResult, error) {
+func (c *Client) withoutRetries() *Client {
 	once := *c
 	once.once = true
+	return &once
+}
+
+// sendBatch makes one attempt. If the server is unavailable, the next batch goes to the next one.
+func (c *Client) sendBatch(batch []*queued) ([]types.BatchResult, error) {
 	if len(batch) == 1 {
-		result, err := once.ClaimRecord(context.Background(), batch[0].claim.Claim)
+		result, err := batch[0].sendTo(context.Background(), c)
 		if err != nil {
 			return nil, err
 		}
 		return []types.BatchResult{{ClaimResult: *result}}, nil
 	}
-	claims := make([]types.Claim, len(batch))
-	for i, q := range batch {
-		claims[i] = q.claim.Claim
+	old := c.batcher.serverIsOld()
+	if old && slices.ContainsFunc(batch, func(q *queued) bool { return q.kind != claimKind }) {
+		return nil, errSendAlone
 	}
-	switch out, err := once.ClaimRecords(context.Background(), claims); {
+	r := request{method: http.MethodPost, path: batchPath, body: joinOperations(batch, old), repeatable: true}
+	if old {
+		r.path = claimsPath
+	}
+	r.largestPart = len(slices.MaxFunc(batch, func(a, b *queued) int { return cmp.Compare(len(a.body), len(b.body)) }).body)
+	out, err := call[types.ClaimBatchResult](context.Background(), c, r)
+	if e, ok := errors.AsType[*Error](err); ok && (e.Status == http.StatusNotFound || e.Status == http.StatusMethodNotAllowed) {
+		c.batcher.oldUntil.Store(new(time.Now().Add(askForBatchesAgain)))
+	}
+	switch {
 	case errors.Is(err, ErrUnavailable):
 		return nil, err
-	case err != nil: // one claim is invalid, or all together exceed a limit
+	case err != nil: // one operation is invalid, or all together exceed a limit
 		return nil, errSendAlone
 	case len(out.Results) != len(batch):
-		return nil, fmt.Errorf("the response has %d results for %d claims", len(out.Results), len(batch))
+		return nil, fmt.Errorf("the response has %d results for %d operations", len(out.Results), len(batch))
 	default:
 		return out.Results, nil
 	}

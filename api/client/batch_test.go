@@ -43,7 +43,7 @@ const granted = `{"cached":false,"locked":true,"token":"0123456789abcdef01234567
 
 // forEach gives all claims of a request the same result.
 func forEach(body []byte, result string) (claims int, response string) {
-	if !bytes.HasPrefix(body, []byte(`{"records"`)) {
+	if !bytes.HasPrefix(body, []byte(`{"records"`)) && !bytes.HasPrefix(body, []byte(`{"operations"`)) {
 		return 1, result
 	}
 	claims = bytes.Count(body, []byte(`"scope"`))
@@ -102,10 +102,11 @@ func TestBatchOutlivesServerAndCallers(t *testing.T) {
 		shared := script(func(r *http.Request, body []byte) (int, string) {
 			var in struct {
 				types.Claim
-				types.ClaimBatch
+				types.Batch
 			}
 			json.Unmarshal(body, &in)
-			for _, c := range append(in.Records, in.Claim) {
+			for _, op := range append(in.Operations, types.Operation{Claim: &in.Claim}) {
+				c := op.Claim
 				if before, again := owners[c.Key]; again && before != c.Owner || c.Key == "leaves" {
 					t.Errorf("got %+v after the owner %q", c, before)
 				}

@@ -5,7 +5,7 @@
 //		func(ctx context.Context, l *client.Lock) (Receipt, error) { return charge(ctx, order, l.Fence()) })
 //
 // Most programs need only [Once]. [Client.Lock] is a lock without a result, and [Client.Claim] leaves each step to the caller.
-// Share one Client: its concurrent claims travel together. Package clienttest has a client for tests.
+// Share one Client: its concurrent claims, saves, renewals and releases travel together. Package clienttest has a client for tests.
 //
 // A Client also has a method for each request. It finds the leader, asks the next server when one fails or is silent for a second,
 // and repeats a request if that cannot do anything twice. All errors of the API are of type *Error.
@@ -48,7 +48,7 @@ type Client struct {
 	once     bool
 	// preferred is the server that served the last request: the leader, if the servers redirect to it.
 	preferred *atomic.Int32
-	batcher   *batcher  // nil if each claim travels alone
+	batcher   *batcher  // nil if each operation travels alone
 	silence   *silence  // nil if each request is sent once
 	losses    *sync.Map // the warnings of warnOfLoss that were given
 }
@@ -126,8 +126,8 @@ func WithoutRetries() Option {
 	}
 }
 
-// WithoutBatching gives each claim a request of its own, which carries the values of the caller's context, such as a trace. By
-// default, claims that arrive while a request is under way leave together when it returns.
+// WithoutBatching gives each claim, save, renewal and release a request of its own, which carries the values of the caller's
+// context, such as a trace. By default, those that arrive while a request is under way leave together when it returns.
 func WithoutBatching() Option {
 	return func(c *Client) error {
 		c.batcher = nil

@@ -28,6 +28,7 @@ type Lock struct {
 	ended  bool
 	lost   chan struct{} // nil until Lost is called
 	expiry *time.Timer   // closes lost
+	atEnd  []func()      // run with mu
 }
 
 func (c *Client) newLock(r *claimRequest, grant *types.ClaimResult, sent time.Time) *Lock {
@@ -68,9 +69,10 @@ func (l *Lock) Lost() <-chan struct{} {
 	if l.lost == nil {
 		l.lost = make(chan struct{})
 		switch left := l.left(); {
-		case l.ended, l.lease > 0 && left <= 0:
-			l.ended = true
+		case l.ended:
 			close(l.lost)
+		case l.lease > 0 && left <= 0:
+			l.endLocked()
 		case l.lease > 0:
 			l.expiry = time.AfterFunc(left, l.end)
 		}
@@ -98,25 +100,46 @@ func (l *Lock) leaseUpTo(limit time.Duration) time.Duration {
 func (l *Lock) end() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.endLocked()
+}
+
+func (l *Lock) endLocked() {
 	if l.lost != nil && !l.ended {
 		close(l.lost)
 	}
 	if l.expiry != nil {
 		l.expiry.Stop()
 	}
-	l.ended = true
+	for _, f := range l.atEnd {
+		f()
+	}
+	l.ended, l.atEnd = true, nil
+}
+
+// whenEnded calls f when the lock ends, or at once. f must not use the lock.
+func (l *Lock) whenEnded(f func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.atEnd = append(l.atEnd, f); l.ended {
+		l.endLocked()
+	}
 }
 
 // Complete saves the result and ends the lock. It succeeds after the lease has expired, too, unless another caller has taken over:
 // then it returns [ErrLockLost]. After any other error it may be called again, but the lease is no longer renewed.
 func (l *Lock) Complete(ctx context.Context, r types.Result) error {
 	defer l.end()
+	l.kept.Store(true)
+	if err := checkJSON(r.Headers, r.Body); err != nil {
+		return err
+	}
 	return l.put(ctx, r)
 }
 
+// put needs a result that passes checkJSON.
 func (l *Lock) put(ctx context.Context, r types.Result) error {
 	l.kept.Store(true)
-	_, err := l.client.CompleteRecord(ctx, types.Completion{
+	err := l.client.sendSave(ctx, &types.Completion{
 		Scope: l.held.Scope, Key: l.held.Key, Token: l.held.Token,
 		Status: cmp.Or(r.Status, http.StatusOK), Headers: r.Headers, Body: r.Body, TTLSeconds: r.TTLSeconds,
 	})
@@ -141,7 +164,7 @@ func (l *Lock) Release(ctx context.Context) error {
 		ctx, cancel = reportContext(ctx)
 		defer cancel()
 	}
-	_, err := l.client.ReleaseLock(ctx, l.held)
+	_, err := l.client.sendHeld(ctx, releaseKind, l.held)
 	return err
 }
 
@@ -159,7 +182,7 @@ func (l *Lock) lapseIn(ctx context.Context, lease time.Duration) error {
 	defer cancel()
 	held := l.held
 	held.LockMs = new(lease.Milliseconds())
-	_, err := l.client.RenewLock(ctx, held)
+	_, err := l.client.sendHeld(ctx, renewKind, held)
 	return err
 }
 
@@ -181,7 +204,7 @@ func reportContext(ctx context.Context) (context.Context, context.CancelFunc) {
 // Renew begins the lease anew. It returns [ErrLockLost] if another caller has taken over.
 func (l *Lock) Renew(ctx context.Context) error {
 	sent := time.Now()
-	renewed, err := l.client.RenewLock(ctx, l.held)
+	renewed, err := l.client.sendHeld(ctx, renewKind, l.held)
 	if err != nil {
 		if errors.Is(err, ErrLockLost) {
 			l.end()
@@ -213,21 +236,30 @@ func (l *Lock) renewalDue() (due time.Duration, expires bool) {
 // Defer stop, which closes Lost and tells the cluster nothing: after a panic, the lease expires.
 func (l *Lock) KeepAlive(ctx context.Context) (work context.Context, stop func()) {
 	work, cancelWork := context.WithCancelCause(l.heldBy(ctx))
-	renewals, cancelRenewals := context.WithCancel(context.WithoutCancel(ctx))
-	lost := l.Lost()
-	go func() {
-		<-lost
+	// Most work ends before its first renewal, and so costs one timer and no goroutine.
+	var first *time.Timer
+	if due, expires := l.renewalDue(); expires {
+		first = time.AfterFunc(due, func() { l.renewUntilLost(ctx, due) })
+	}
+	l.whenEnded(func() {
 		cancelWork(ErrLockLost)
-		cancelRenewals()
-	}()
-	go func() {
-		for due, expires := l.renewalDue(); expires && sleep(renewals, due); {
-			if l.Renew(renewals) == nil {
-				due, expires = l.renewalDue()
-			} else {
-				due = min(max(due/2, minBackoff), maxBackoff) // more often as the end of the lease comes nearer
-			}
+		if first != nil {
+			first.Stop()
 		}
-	}()
+	})
 	return work, l.end
+}
+
+// renewUntilLost begins with a renewal, for which the holder has waited for due.
+func (l *Lock) renewUntilLost(ctx context.Context, due time.Duration) {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	l.whenEnded(cancel)
+	l.Lost() // starts the timer that ends the lock
+	for expires, lasts := true, ctx.Err() == nil; lasts; lasts = expires && sleep(ctx, due) {
+		if l.Renew(ctx) == nil {
+			due, expires = l.renewalDue()
+		} else {
+			due = min(max(due/2, minBackoff), maxBackoff) // more often as the end of the lease comes nearer
+		}
+	}
 }

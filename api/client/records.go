@@ -1,9 +1,9 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"slices"
@@ -14,7 +14,10 @@ import (
 
 // Claims, renewals and releases need an API key. All other calls about records also work with the admin token, see [Client.ForTenant].
 
-const recordPath = "/v1/record"
+const (
+	recordPath = "/v1/record"
+	claimsPath = "/v1/records"
+)
 
 // ClaimRecord asks for the lock of a record. A claim without an owner gets a random one: if the response is lost, the client
 // repeats the claim and gets the same lock.
@@ -46,7 +49,7 @@ func (c *Client) ClaimRecords(ctx context.Context, claims []types.Claim) (*types
 		return nil, fmt.Errorf("the request was not sent: %w", err)
 	}
 	return call[types.ClaimBatchResult](ctx, c, request{
-		method: http.MethodPost, path: "/v1/records", body: body, repeatable: true,
+		method: http.MethodPost, path: claimsPath, body: body, repeatable: true,
 		wait: time.Duration(wait) * time.Millisecond,
 		withWait: func(leftMs int64) any {
 			claims := slices.Clone(claims)
@@ -58,39 +61,47 @@ func (c *Client) ClaimRecords(ctx context.Context, claims []types.Claim) (*types
 	})
 }
 
+// Batch sends 1 to 256 claims, saves, renewals and releases as one request. Each gets the result, or the problem, that it would get by
+// itself. A claim without an owner gets a random one. [Once] and the methods of [Lock] form batches by themselves.
+func (c *Client) Batch(ctx context.Context, operations []types.Operation) (*types.BatchResults, error) {
+	operations = slices.Clone(operations)
+	var wait int64
+	for i, op := range operations {
+		if op.Claim != nil {
+			claim := *op.Claim
+			claim.Owner = cmp.Or(claim.Owner, rand.Text())
+			operations[i].Claim, wait = &claim, max(wait, claim.WaitMs)
+		}
+	}
+	withWait := func(leftMs int64) any {
+		left := slices.Clone(operations)
+		for i, op := range left {
+			if op.Claim != nil && op.Claim.WaitMs > leftMs {
+				left[i].Claim = new(*op.Claim)
+				left[i].Claim.WaitMs = leftMs
+			}
+		}
+		return types.Batch{Operations: left}
+	}
+	return call[types.BatchResults](ctx, c, request{
+		method: http.MethodPost, path: batchPath, in: withWait(wait), repeatable: true,
+		wait: time.Duration(wait) * time.Millisecond, withWait: withWait,
+	})
+}
+
 // CompleteRecord saves the result of the work and ends the lock. Without a token, the client does not repeat a request whose
 // response is lost, because that could complete the lock of the next client.
 func (c *Client) CompleteRecord(ctx context.Context, result types.Completion) (*types.Completed, error) {
-	body, err := encodeCompletion(result)
-	if err != nil {
+	if err := checkJSON(result.Headers, result.Body); err != nil {
 		return nil, err
+	}
+	body, err := encodeCompletion(&result)
+	if err != nil {
+		return nil, fmt.Errorf("the request was not sent: %w", err)
 	}
 	return call[types.Completed](ctx, c, request{
 		method: http.MethodPut, path: c.tenantPath("/record"), body: body, repeatable: result.Token != "",
 	})
-}
-
-// encodeCompletion keeps every byte of the headers and the body, which json.Marshal would reformat.
-func encodeCompletion(result types.Completion) ([]byte, error) {
-	parts := []struct {
-		name  string
-		value json.RawMessage
-	}{{"headers", result.Headers}, {"body", result.Body}}
-	result.Headers, result.Body = nil, nil
-	encoded, err := marshal(result)
-	if err != nil {
-		return nil, fmt.Errorf("the request was not sent: %w", err)
-	}
-	for _, part := range parts {
-		if part.value == nil {
-			continue
-		}
-		if !json.Valid(part.value) {
-			return nil, fmt.Errorf("%s is not valid JSON; nothing was saved", part.name)
-		}
-		encoded = fmt.Appendf(encoded[:len(encoded)-1], `,%q:%s}`, part.name, part.value)
-	}
-	return encoded, nil
 }
 
 // Record reads a record and changes nothing.

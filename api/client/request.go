@@ -2,6 +2,7 @@ package client
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -48,6 +49,9 @@ type request struct {
 	wait time.Duration
 	// withWait returns the fields for a retry, which waits only for what is left. A request with a wait needs it.
 	withWait func(leftMs int64) any
+
+	// largestPart is the size of the largest operation, if the body is a batch.
+	largestPart int
 
 	// avoid is the silent node beside which this request is sent. It follows no redirect there.
 	avoid *url.URL
@@ -141,9 +145,20 @@ func (r *request) uploadTime() time.Duration {
 	return time.Duration(len(r.body)) * time.Second / minUploadRate
 }
 
+// quietTime is how long an upload excuses a node's silence. A batch gets no more than its operations would get side by side, or a
+// frozen leader would cost their locks.
+func (r *request) quietTime() time.Duration {
+	return time.Duration(cmp.Or(r.largestPart, len(r.body))) * time.Second / minUploadRate
+}
+
 // marshal fails if a string is not UTF-8. The standard library would replace the wrong bytes, so that two keys could become the
 // same one.
-func marshal(in any) ([]byte, error) { return strictjson.Marshal(in) }
+func marshal(in any) ([]byte, error) {
+	if batch, ok := in.(types.Batch); ok {
+		return encodeBatch(batch.Operations)
+	}
+	return strictjson.Marshal(in)
+}
 
 // unmarshal reads the usual response to a batch, which has no problem, in one pass. types.BatchResult needs several, and they would be
 // more than half of what a claim costs the client.
@@ -153,12 +168,16 @@ func unmarshal(body []byte, out any) error {
 			return nil
 		}
 		var usual struct {
-			Results []types.ClaimResult `json:"results"`
+			Results []struct {
+				types.ClaimResult
+				OK        bool   `json:"ok"`
+				ExpiresAt string `json:"expiresAt"`
+			} `json:"results"`
 		}
 		if strictjson.Unmarshal(body, &usual, strictjson.RejectUnknownMembers(true)) == nil {
 			batch.Results = make([]types.BatchResult, len(usual.Results))
 			for i, result := range usual.Results {
-				batch.Results[i].ClaimResult = result
+				batch.Results[i].ClaimResult = result.ClaimResult
 			}
 			return nil
 		}

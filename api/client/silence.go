@@ -55,7 +55,7 @@ func (c *Client) sendOrAskOthers(ctx context.Context, r *request, to target, at 
 	}
 	var served atomic.Pointer[outcome]
 	beside, asked := *r, *at
-	timer := time.AfterFunc(after+r.uploadTime(), func() {
+	timer := time.AfterFunc(after+r.quietTime(), func() {
 		for silent := wasSilent || beside.wait == 0; ctx.Err() == nil; silent = beside.wait == 0 {
 			if !silent && !c.awaitSilence(ctx, to.url) {
 				return
@@ -140,7 +140,7 @@ func (c *Client) askOthers(ctx context.Context, r request, silent *url.URL, serv
 			server = (server + 1) % len(c.servers)
 		}
 		o := &outcome{server: server}
-		asking, cancel := context.WithTimeout(ctx, limit+r.uploadTime())
+		asking, cancel := context.WithTimeout(ctx, limit+r.quietTime())
 		o.resp, o.err = c.attempt(asking, &r, &o.server)
 		if asking.Err() != nil {
 			limit *= 2
