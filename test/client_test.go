@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"time"
 
 	"github.com/syllecta/syllecta/api/openapicheck"
@@ -211,7 +212,11 @@ type claimed struct {
 }
 
 func (c *client) claim(r claimRequest) claimed {
-	out := claimed{answer: c.call(http.MethodPost, "/v1/record", encode(r))}
+	return claimedOf(c.call(http.MethodPost, "/v1/record", encode(r)))
+}
+
+func claimedOf(a answer) claimed {
+	out := claimed{answer: a}
 	out.answer = decode(out.answer, &out)
 	return out
 }
@@ -278,6 +283,41 @@ func (c *client) renew(r lockRequest) answer {
 
 func (c *client) release(r lockRequest) answer {
 	return c.call(http.MethodPost, "/v1/record/release", encode(r))
+}
+
+// batchOperation is an element of POST /v1/batch.
+type batchOperation struct {
+	Claim   *claimRequest `json:"claim,omitempty"`
+	Save    *putRequest   `json:"save,omitempty"`
+	Renew   *lockRequest  `json:"renew,omitempty"`
+	Release *lockRequest  `json:"release,omitempty"`
+}
+
+// batch returns an answer for each operation. If the whole request fails, each has that answer.
+func (c *client) batch(operations []batchOperation) []answer {
+	var out struct {
+		Results []json.RawMessage `json:"results"`
+	}
+	whole := decode(c.call(http.MethodPost, "/v1/batch", encode(map[string]any{"operations": operations})), &out)
+	if whole.outcome == ok && len(out.Results) != len(operations) {
+		whole.outcome = unknown
+	}
+	answers := slices.Repeat([]answer{whole}, len(operations))
+	if whole.outcome != ok {
+		return answers
+	}
+	for i, body := range out.Results {
+		problem := struct {
+			Status int    `json:"status"`
+			Code   string `json:"code"`
+		}{Status: http.StatusOK}
+		a := decode(answer{status: whole.status, body: body}, &problem)
+		if a.outcome == ok {
+			a.outcome, a.status, a.code = classify(problem.Status, problem.Code), problem.Status, problem.Code
+		}
+		answers[i] = a
+	}
+	return answers
 }
 
 func encode(v any) []byte {

@@ -44,6 +44,7 @@ func TestKill(t *testing.T) {
 		}
 	}
 	f.awaitAcks(acksBetween)
+	f.awaitBatches()
 	stop()
 	f.verify()
 	f.reportOutages("a leader was killed")

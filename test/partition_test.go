@@ -34,6 +34,7 @@ func TestPartition(t *testing.T) {
 	p.bridge("no link between the leader and a follower", func(leader, follower *faults.Host) { w.Cut(t, leader, follower) })
 	p.bridge("a leader that a follower cannot hear", func(leader, follower *faults.Host) { w.CutOneWay(t, leader, follower) })
 	p.bridge("a bad network", func(leader, _ *faults.Host) { w.Lose(t, leader, lossPercent) })
+	p.awaitBatches()
 	stop()
 	p.verify()
 }

@@ -80,6 +80,10 @@ func newWorker(id int, f *trial, pool *keyPool) *worker {
 
 // run works until ctx ends.
 func (w *worker) run(ctx context.Context) {
+	if w.id%batchingEvery == 1 {
+		w.runBatches(ctx)
+		return
+	}
 	for ctx.Err() == nil {
 		key := w.pool.take(w.rng.IntN(activeKeys))
 		switch n := w.rng.IntN(20); {
@@ -142,26 +146,13 @@ func (w *worker) work(key string) {
 
 // claim returns the token if it got the lock. Most of the time it insists when an answer was lost.
 func (w *worker) claim(key string) (token string) {
-	w.owners++
-	lockMs := []int64{1_000, 1_500, 60_000}[w.rng.IntN(3)]
-	waitMs := []int{0, 0, 300, 2_000}[w.rng.IntN(4)]
-	request := claimRequest{
-		Scope: killScope, Key: key, Owner: fmt.Sprintf("%d-%d", w.id, w.owners), LockMs: &lockMs, WaitMs: waitMs,
-	}
+	request := w.newClaim(key)
+	request.WaitMs = []int{0, 0, 300, 2_000}[w.rng.IntN(4)]
 	for range maxReclaims {
 		o := w.begin(history.Claim, key)
-		o.Owner, o.Lease, o.Waits = request.Owner, lockMs*int64(time.Millisecond), waitMs > 0
+		o.Owner, o.Lease, o.Waits = request.Owner, *request.LockMs*int64(time.Millisecond), request.WaitMs > 0
 		a := w.any().claim(request)
-		w.finish(o, a.answer, func() {
-			switch {
-			case a.Locked:
-				o.Result, o.GotToken, o.Fence = history.Granted, a.Token, a.Fence
-			case a.Cached:
-				o.Result, o.GotBody = history.Completed, string(a.Record.Body)
-			default:
-				o.Result = history.InProgress
-			}
-		})
+		w.finish(o, a.answer, func() { seeClaimed(o, a) })
 		if o.Result != history.Unknown || w.rng.IntN(4) == 0 {
 			return o.GotToken
 		}
@@ -169,12 +160,35 @@ func (w *worker) claim(key string) (token string) {
 	return ""
 }
 
+// newClaim returns a claim with a new owner.
+func (w *worker) newClaim(key string) claimRequest {
+	w.owners++
+	lockMs := []int64{1_000, 1_500, 60_000}[w.rng.IntN(3)]
+	return claimRequest{Scope: killScope, Key: key, Owner: fmt.Sprintf("%d-%d", w.id, w.owners), LockMs: &lockMs}
+}
+
+// seeClaimed notes what a claim was told.
+func seeClaimed(o *history.Operation, c claimed) {
+	switch {
+	case c.Locked:
+		o.Result, o.GotToken, o.Fence = history.Granted, c.Token, c.Fence
+	case c.Cached:
+		o.Result, o.GotBody = history.Completed, string(c.Record.Body)
+	default:
+		o.Result = history.InProgress
+	}
+}
+
+func (w *worker) newBody() string {
+	if w.rng.IntN(8) == 0 {
+		return "0" // a value that others store as well
+	}
+	return fmt.Sprint(w.rng.IntN(1_000_000))
+}
+
 func (w *worker) put(key, token string) {
 	o := w.begin(history.Put, key)
-	o.Token, o.Body = token, fmt.Sprint(w.rng.IntN(1_000_000))
-	if w.rng.IntN(8) == 0 {
-		o.Body = "0" // a value that others store as well
-	}
+	o.Token, o.Body = token, w.newBody()
 	a := w.any().put(putRequest{Scope: killScope, Key: key, Token: token, Body: []byte(o.Body)})
 	w.finish(o, a, func() { o.Result = history.Done })
 }
@@ -229,6 +243,13 @@ func (w *worker) begin(v history.Verb, key string) *history.Operation {
 
 // finish notes an operation with what it was told; done fills in a good answer.
 func (w *worker) finish(o *history.Operation, a answer, done func()) {
+	if !w.note(o, a, done) {
+		time.Sleep(pollInterval) // there is no leader, or nobody at that address
+	}
+}
+
+// note is finish without the pause. It reports whether the cluster has served the operation.
+func (w *worker) note(o *history.Operation, a answer, done func()) (served bool) {
 	if a.err != nil || a.code == "no_leader" {
 		w.silent, w.silentCalls = w.asked, spareCalls
 	}
@@ -249,10 +270,10 @@ func (w *worker) finish(o *history.Operation, a answer, done func()) {
 	}
 	w.history.Add(o)
 	if o.Result != history.Refused && o.Result != history.Unknown {
-		return
+		return true
 	}
 	if a.status != 0 && a.status != http.StatusServiceUnavailable {
 		w.oddities.add(o.Verb.String(), a)
 	}
-	time.Sleep(pollInterval) // there is no leader, or nobody at that address
+	return false
 }

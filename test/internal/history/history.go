@@ -32,6 +32,9 @@ func (h *History) Now() int64 { return int64(time.Since(h.began)) }
 // At is an instant of the history by the wall clock.
 func (h *History) At(instant int64) time.Time { return h.began.Add(time.Duration(instant)) }
 
+// RepeatedInBatch is the summary's name for the operations of repeated batches that got a result.
+const RepeatedInBatch = "repeated in a batch"
+
 // Add appends an operation. Reads that were not answered tell nothing and are left out.
 func (h *History) Add(o *Operation) {
 	h.mu.Lock()
@@ -39,7 +42,10 @@ func (h *History) Add(o *Operation) {
 	if h.byKey == nil {
 		h.byKey, h.counts = make(map[string][]*Operation), make(map[string]int)
 	}
-	h.counts[o.Verb.String()+" "+resultNames[o.Result]]++
+	h.counts[o.kind()+" "+resultNames[o.Result]]++
+	if o.Repeated && o.Result != Unknown && o.Result != Refused {
+		h.counts[RepeatedInBatch]++
+	}
 	if o.Verb == Get && o.Result == Unknown {
 		return
 	}
@@ -82,10 +88,13 @@ func (h *History) Summary() string {
 }
 
 // Has reports whether the summary counts each of these.
-func (h *History) Has(all ...string) bool {
+func (h *History) Has(all ...string) bool { return h.HasAtLeast(1, all...) }
+
+// HasAtLeast reports whether the summary counts each of these so many times.
+func (h *History) HasAtLeast(times int, all ...string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return !slices.ContainsFunc(all, func(what string) bool { return h.counts[what] == 0 })
+	return !slices.ContainsFunc(all, func(what string) bool { return h.counts[what] < times })
 }
 
 // checkTimeout bounds the search for an order of one key's operations.

@@ -54,6 +54,8 @@ type Operation struct {
 	Waits bool   // claim
 
 	ViaListener bool // see listenerSteps
+	Batched     bool // it was one operation of a batch
+	Repeated    bool // the client had sent that batch before
 
 	Call, End int64
 
@@ -70,8 +72,15 @@ type Operation struct {
 // EndOfTime is the End of an operation that is not known to have ended.
 const EndOfTime = math.MaxInt64
 
+func (o *Operation) kind() string {
+	if o.Batched {
+		return "batched " + o.Verb.String()
+	}
+	return o.Verb.String()
+}
+
 func (o *Operation) String() string {
-	s := fmt.Sprintf("%s %s", o.Verb, o.Key)
+	s := fmt.Sprintf("%s %s", o.kind(), o.Key)
 	for _, part := range []struct{ name, value string }{
 		{"owner", o.Owner}, {"token", o.Token}, {"body", o.Body},
 	} {
