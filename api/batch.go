@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 	"strconv"
 
 	"github.com/syllecta/syllecta/api/internal/codec"
@@ -38,7 +39,7 @@ func decodeBatch(req *request, batch *types.Batch) *problem.Problem {
 	for i, part := range parts {
 		req.parts[i] = batchPart{kind: part.Kind, problem: req.decodePart(part, l, &batch.Operations[i])}
 	}
-	return req.limitParts()
+	return nil
 }
 
 func (req *request) decodePart(part codec.Part, l limits, op *types.Operation) (p *problem.Problem) {
@@ -71,8 +72,9 @@ func (req *request) decodePart(part codec.Part, l limits, op *types.Operation) (
 // saved bodies in all. The request is safe to repeat.
 func runBatch(ctx context.Context, req *request, in types.Batch) (*types.BatchResults, error) {
 	req.doubtful = req.forwarded && req.r.Header[doubtHeader] != nil
+	req.limitParts()
 	calls, places := make([]cluster.Call, 0, len(in.Operations)), make([]int, 0, len(in.Operations))
-	l, tokens := req.limits(), randomTokens(len(in.Operations))
+	l, tokens, takeClaim := req.limits(), randomTokens(len(in.Operations)), req.claimLimiter()
 	for i := range in.Operations {
 		part := &req.parts[i]
 		if part.problem != nil {
@@ -82,16 +84,16 @@ func runBatch(ctx context.Context, req *request, in types.Batch) (*types.BatchRe
 		switch op := &in.Operations[i]; part.kind {
 		case codec.KindClaim:
 			call = req.claimCall(op.Claim, l, ":"+strconv.Itoa(i), tokens(i))
-			if err := req.takeClaims(call); err != nil {
-				part.problem = req.inDoubt(err.(*problem.Problem))
-				continue
-			}
 		case codec.KindSave:
 			call.Command = req.completion(op.Save)
 		case codec.KindRenew:
 			call.Command = req.renewal(op.Renew)
 		case codec.KindRelease:
 			call.Command = req.release(op.Release)
+		}
+		if p := takeClaim(call); p != nil {
+			part.problem = req.inDoubt(p)
+			continue
 		}
 		calls, places = append(calls, call), append(places, i)
 	}
@@ -102,7 +104,11 @@ func runBatch(ctx context.Context, req *request, in types.Batch) (*types.BatchRe
 			out[places[i]], part.outcome = operationResultOf(r)
 		}
 	})
-	if err != nil {
+	if errors.Is(err, cluster.ErrStorageFull) { // no call has found room
+		for _, place := range places {
+			req.parts[place].problem = req.inDoubt(problem.OfError(err))
+		}
+	} else if err != nil {
 		return nil, err
 	}
 	for i := range req.parts {

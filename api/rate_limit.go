@@ -88,6 +88,38 @@ func (c *caller) takeClaims(calls ...cluster.Call) error {
 	if grants == 0 {
 		return nil
 	}
+	if p := c.takeGrants(perSecond, grants); p != nil {
+		return p
+	}
+	return nil
+}
+
+// claimLimiter returns takeClaims for the calls of a batch, one after the other. The node's state does not show the earlier calls
+// yet: a claim after a release may be granted, and one after another claim is told to wait.
+func (c *caller) claimLimiter() func(cluster.Call) *problem.Problem {
+	perSecond := c.s.requestRate(c.principal.tenant)
+	if perSecond <= 0 || !c.node.IsLeader() {
+		return func(cluster.Call) *problem.Problem { return nil }
+	}
+	released := make(map[fsm.RecordID]bool) // false once it is claimed
+	return func(call cluster.Call) *problem.Problem {
+		switch cmd := call.Command.(type) {
+		case fsm.Release:
+			released[cmd.ID] = true
+		case fsm.Claim:
+			free, touched := released[cmd.ID]
+			if free || (!touched || call.Wait > 0) && c.node.MayGrant(call) > 0 {
+				if p := c.takeGrants(perSecond, 1); p != nil {
+					return p
+				}
+			}
+			released[cmd.ID] = false
+		}
+		return nil
+	}
+}
+
+func (c *caller) takeGrants(perSecond, grants int) *problem.Problem {
 	q, ok := c.s.perKey.take(c.principal.key.Hash, perSecond, grants, c.s.now())
 	if !ok {
 		return c.claimsLimited(q)
@@ -150,26 +182,29 @@ func (x *exchange) limitUnproven() *problem.Problem {
 }
 
 // overAddress takes a token from the bucket of the client's address, or returns a problem if there is none.
-func (c *caller) overAddress() *problem.Problem { return c.takeOfAddress(1) }
-
-// limitParts counts the further operations of a batch as requests of its address, at the node that has counted the first.
-func (req *request) limitParts() *problem.Problem {
-	if req.forwarded || len(req.parts) == 1 {
-		return nil
-	}
-	return req.takeOfAddress(len(req.parts) - 1)
-}
-
-func (c *caller) takeOfAddress(tokens int) *problem.Problem {
+func (c *caller) overAddress() *problem.Problem {
 	perSecond := c.s.cfg.RequestsPerAddress
 	if perSecond <= 0 {
 		return nil
 	}
-	if q, ok := c.s.perAddress.take(c.clientAddr(), perSecond, tokens, c.s.now()); !ok {
+	if q, ok := c.s.perAddress.take(c.originalClientAddr(), perSecond, 1, c.s.now()); !ok {
 		return c.limited(limitedAddress, q, "the limit of one address is %d requests per second; nothing was changed",
 			perSecond)
 	}
 	return nil
+}
+
+// limitParts counts the further operations of a batch as requests of the client's address. The leader counts them, because a
+// follower passes the batch on whole.
+func (req *request) limitParts() {
+	if req.s.cfg.RequestsPerAddress <= 0 || !req.node.IsLeader() {
+		return
+	}
+	for i := 1; i < len(req.parts); i++ {
+		if p := req.overAddress(); p != nil {
+			req.parts[i].problem = req.inDoubt(p)
+		}
+	}
 }
 
 // failedAuth limits how often one address can send credentials that are refused: API keys and admin tokens. Good credentials
