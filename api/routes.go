@@ -89,6 +89,8 @@ func (s *Server) routes() []route {
 	return slices.Concat(claimRoutes(), s.recordRoutes("/v1", roleTenant, fsm.ScopeRecordsRead, write), []route{
 		{method: "POST", path: record + "/renew", role: roleTenant, scope: write, limit: small, repeats: true, endpoint: handle(renewLock, ok("renewed")).or(problem.LockLost)},
 		{method: "POST", path: record + "/release", role: roleTenant, scope: write, limit: small, repeats: true, endpoint: handle(releaseLock, ok("released")).or(problem.LockLost)},
+		{method: "POST", path: "/v1/batch", role: roleTenant, scope: write, limit: batchBodyBytes, claims: true, repeats: true,
+			endpoint: coded(decodeBatch, codec.AppendBatchResults, runBatch, ok("batch"))},
 		{method: "GET", path: "/v1/usage", role: roleTenant, scope: usage, endpoint: handle(showUsage, ok("usage"))},
 
 		{method: "POST", path: tenants, role: roleAdmin, limit: small, endpoint: handle(createTenant, created("tenant_created")).or(problem.Conflict, problem.LimitReached)},
@@ -143,7 +145,7 @@ func (s *Server) routes() []route {
 	)
 }
 
-// claimRoutes are those that grant locks.
+// claimRoutes are those that only claim.
 func claimRoutes() []route {
 	return []route{
 		{method: "POST", path: "/v1/record", role: roleTenant, scope: fsm.ScopeRecordsWrite, limit: smallBodyBytes, claims: true,
@@ -151,8 +153,6 @@ func claimRoutes() []route {
 				or(problem.FingerprintMismatch, problem.InProgress, problem.UsageLimitExceeded, problem.TenantSuspended)},
 		{method: "POST", path: "/v1/records", role: roleTenant, scope: fsm.ScopeRecordsWrite, limit: batchBodyBytes, claims: true,
 			endpoint: coded(decodeClaims, codec.AppendClaimResults, claimRecords, ok("batch"))},
-		{method: "POST", path: "/v1/batch", role: roleTenant, scope: fsm.ScopeRecordsWrite, limit: batchBodyBytes, claims: true, repeats: true,
-			endpoint: coded(decodeBatch, codec.AppendBatchResults, runBatch, ok("batch"))},
 	}
 }
 

@@ -218,9 +218,9 @@ func readDescription(text []byte) (*description, error) {
 	return d, nil
 }
 
-// linkLongResponses keeps the page small: an object of many fields is described once, in the first response that has it.
+// linkLongResponses keeps the page small: an object of many fields is described once, in the first request or response that has it.
 func (d *description) linkLongResponses() {
-	const manyFields = 10
+	const manyFields = 4
 	described := make(map[string]*apiRequest)
 	once := func(fields []apiField, r *apiRequest) ([]apiField, *apiRequest) {
 		key := fmt.Sprint(fields)
@@ -232,13 +232,20 @@ func (d *description) linkLongResponses() {
 		}
 		return fields, nil
 	}
+	var link func(fields []apiField, r *apiRequest)
+	link = func(fields []apiField, r *apiRequest) {
+		for i := range fields {
+			f := &fields[i]
+			f.Fields, f.FieldsAs = once(f.Fields, r)
+			link(f.Fields, r)
+		}
+	}
 	for _, a := range d.Areas {
 		for _, r := range a.Requests {
+			once(r.In, r)
 			r.Out, r.OutAs = once(r.Out, r)
-			for i := range r.Out {
-				f := &r.Out[i]
-				f.Fields, f.FieldsAs = once(f.Fields, r)
-			}
+			link(r.In, r)
+			link(r.Out, r)
 		}
 	}
 }

@@ -96,7 +96,7 @@ type Result struct {
 	TTLSeconds int64 `json:"ttlSeconds,omitzero"`
 }
 
-// Completed says that a result is saved.
+// Completed is the response to a result that is saved.
 type Completed struct {
 	// OK is always true.
 	OK bool `json:"ok"`

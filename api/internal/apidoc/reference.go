@@ -252,7 +252,7 @@ func (w *referenceWriter) inner(b *strings.Builder, t reflect.Type, request bool
 		f := t.Field(i)
 		inner := objectIn(f.Type)
 		switch {
-		case inner == nil || w.written[inner]:
+		case inner == nil || w.written[inner] || inner == reflect.TypeFor[types.Done]():
 		case isUnion(inner):
 			w.inner(b, inner, request)
 		case f.Anonymous && w.uses[inner] == 1:
@@ -279,7 +279,11 @@ func inWords(s object) string {
 		return "`" + strings.Join(enum, "`, `") + "`"
 	}
 	if all, ok := s.get("anyOf").([]object); ok {
-		return inWords(all[0]) + " or " + inWords(all[1])
+		words := make([]string, len(all))
+		for i, one := range all {
+			words[i] = inWords(one)
+		}
+		return strings.Join(words, " or ")
 	}
 	for format, words := range formatWords {
 		if reflect.DeepEqual(s, formatSchemas[format]) {

@@ -141,6 +141,7 @@ func pythonSample(op *operation, e *Example) string {
 // clientMethods are the methods of the Go client whose names do not follow from the handlers'.
 var clientMethods = map[string]string{
 	"listUsage": "AllUsage", "listWarnings": "AllWarnings", "showAudit": "AuditLog", "showTenantAudit": "TenantAuditLog", "updateOwnTenant": "UpdateTenant",
+	"runBatch": "Batch",
 }
 
 var quietVerb = regexp.MustCompile(`^(show|list|read)`)
