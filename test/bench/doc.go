@@ -1,7 +1,7 @@
 // Command bench compares Syllecta with the systems that people take for the same work: acquiring a lock by creating a
-// key that must not exist yet.
+// key that must not exist yet, and saving a result under it.
 //
-//	cd test/bench && go run . -work claim
+//	cd test/bench && go run . -work job
 //
 // Every peer runs on loopback with settings that survive a power loss, in temporary directories on a real disk. All are
 // up at once, and the load moves from one to the next. A round gives each of them one turn. Ratios compare turns of the

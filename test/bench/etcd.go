@@ -27,11 +27,11 @@ type etcd struct{ binary string }
 func (e *etcd) name() string { return "etcd" }
 
 func (e *etcd) settings() string {
-	return "three nodes, defaults; Txn If(CreateRevision = 0) Then(Put) with one lease for all, by clientv3 over gRPC " +
-		"to the leader, a connection for 16 workers"
+	return "three nodes, defaults; Txn If(CreateRevision = 0) Then(Put) with one lease for all, and for a result Txn " +
+		"If(Value = token) Then(Put), by clientv3 over gRPC to the leader, a connection for 16 workers"
 }
 
-func (e *etcd) work() []string { return []string{claimWork} }
+func (e *etcd) work() []string { return []string{jobWork, claimWork} }
 
 func (e *etcd) prepare(ctx context.Context, dir string) (string, error) {
 	e.binary = filepath.Join(dir, "etcd")
@@ -123,7 +123,7 @@ func leadsEtcd(ctx context.Context, endpoint string) (bool, error) {
 	return status.Leader == status.Header.MemberId, nil
 }
 
-func (c etcdCluster) dial(ctx context.Context, workers int) ([]claim, func(), error) {
+func (c etcdCluster) dial(ctx context.Context, t task) ([]claim, func(), error) {
 	leader, err := c.leader(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -134,7 +134,7 @@ func (c etcdCluster) dial(ctx context.Context, workers int) ([]claim, func(), er
 			_ = client.Close() // nothing is in flight any more
 		}
 	}
-	for range clients(workers) {
+	for range clients(t.Connections) {
 		client, err := clientv3.New(clientv3.Config{
 			Endpoints: []string{leader}, DialTimeout: dialPatience, Logger: zap.NewNop(), // errors are ours to tell
 		})
@@ -150,8 +150,12 @@ func (c etcdCluster) dial(ctx context.Context, workers int) ([]claim, func(), er
 		return nil, nil, fmt.Errorf("granting the lease: %w", err)
 	}
 	var claims []claim
-	for i := range workers {
-		claims = append(claims, claimEtcd(open[i%len(open)], lease.ID))
+	for i := range t.Connections {
+		if client := open[i%len(open)]; t.Scenario == jobWork {
+			claims = append(claims, jobEtcd(client, lease.ID, t.orders))
+		} else {
+			claims = append(claims, claimEtcd(client, lease.ID))
+		}
 	}
 	return claims, hangUp, nil
 }
@@ -169,5 +173,23 @@ func claimEtcd(client *clientv3.Client, lease clientv3.LeaseID) claim {
 			return errNotGranted
 		}
 		return nil
+	}
+}
+
+// jobEtcd saves the result only while the key has the holder's token.
+func jobEtcd(client *clientv3.Client, lease clientv3.LeaseID, o orders) claim {
+	lock := claimEtcd(client, lease)
+	return func(ctx context.Context, key string) error {
+		if err := lock(ctx, key); err != nil {
+			return err
+		}
+		answer, err := client.Txn(ctx).
+			If(clientv3.Compare(clientv3.Value(key), "=", claimValue)).
+			Then(clientv3.OpPut(key, string(o.encoded(key)), clientv3.WithLease(lease))).
+			Commit()
+		if err == nil && !answer.Succeeded {
+			return errNotSaved
+		}
+		return err
 	}
 }

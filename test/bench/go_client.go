@@ -2,7 +2,7 @@ package main
 
 import (
 	"context"
-	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -12,16 +12,16 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 )
 
-// goClient is our cluster as a Go program uses it: all workers share one client, which batches their claims.
+// goClient is our cluster as a Go program uses it: all workers share one client, which batches their requests.
 type goClient struct{ *syllecta }
 
 func (g goClient) name() string { return goClientName + g.suffix }
 
 func (goClient) settings() string {
-	return "three nodes of Syllecta, defaults; Claim of api/client, one client for all workers, which batches by itself"
+	return "three nodes of Syllecta, defaults; Once or Claim of api/client, one client for all workers, which batches by itself"
 }
 
-func (goClient) work() []string { return []string{claimWork, replayWork} }
+func (goClient) work() []string { return []string{jobWork, claimWork, replayWork} }
 
 // start starts nodes of its own: on shared ones, plain HTTP would pay for the snapshots of this client's many records.
 func (g goClient) start(ctx context.Context, dir string) (*system, error) {
@@ -30,7 +30,7 @@ func (g goClient) start(ctx context.Context, dir string) (*system, error) {
 		return nil, err
 	}
 	return &system{servers: c.servers, connect: func(ctx context.Context, t task) (turn, func(), error) {
-		if t.Scenario == replayWork {
+		if t.Scenario == replayWork && t.preload == 0 {
 			return claiming(c.dialReplays)(ctx, t)
 		}
 		return claiming(c.dial)(ctx, t)
@@ -42,36 +42,67 @@ func (c *ourCluster) client() (*client.Client, error) {
 	return client.New(client.WithServers(c.urls...), client.WithAPIKey(c.apiKey), client.WithoutRetries())
 }
 
-func (c *ourCluster) dial(_ context.Context, workers int) ([]claim, func(), error) {
+func (c *ourCluster) dial(_ context.Context, t task) ([]claim, func(), error) {
 	shared, err := c.client()
 	if err != nil {
 		return nil, nil, err
 	}
-	claims := make([]claim, workers)
-	for i := range claims {
-		claims[i] = func(ctx context.Context, key string) error {
-			got, err := shared.Claim(ctx, ourScope, key, client.TTL(claimTTLSeconds*time.Second))
-			if err == nil && got.Lock == nil {
-				return errNotGranted
-			}
-			return err
-		}
+	do := claimNew(shared)
+	switch t.Scenario {
+	case jobWork:
+		do = jobOnce(shared, t.orders)
+	case replayWork:
+		do = cold(t.preload, claimSaved(shared))
 	}
-	return claims, func() {}, nil
+	return slices.Repeat([]claim{do}, t.Connections), func() {}, nil
+}
+
+func claimNew(shared *client.Client) claim {
+	return func(ctx context.Context, key string) error {
+		got, err := shared.Claim(ctx, ourScope, key, client.TTL(claimTTLSeconds*time.Second))
+		if err == nil && got.Lock == nil {
+			return errNotGranted
+		}
+		return err
+	}
+}
+
+func claimSaved(shared *client.Client) claim {
+	return func(ctx context.Context, key string) error {
+		got, err := shared.Claim(ctx, ourScope, key)
+		if err == nil && got.Record == nil {
+			return errNotReplayed
+		}
+		return err
+	}
+}
+
+func jobOnce(shared *client.Client, o orders) claim {
+	return func(ctx context.Context, key string) error {
+		granted := false
+		_, err := client.Once(ctx, shared, ourScope, key, func(context.Context, *client.Lock) (orderResult, error) {
+			granted = true
+			return o.of(key), nil
+		})
+		if err == nil && !granted {
+			return errNotGranted
+		}
+		return err
+	}
 }
 
 // dialReplays gives each worker saved results, which it claims in place of new keys.
-func (c *ourCluster) dialReplays(ctx context.Context, workers int) ([]claim, func(), error) {
+func (c *ourCluster) dialReplays(ctx context.Context, t task) ([]claim, func(), error) {
 	shared, err := c.client()
 	if err != nil {
 		return nil, nil, err
 	}
-	claims := make([]claim, workers)
+	claims := make([]claim, t.Connections)
 	run := newRunName()
 	group, ctx := errgroup.WithContext(ctx)
 	for i := range claims {
 		group.Go(func() (err error) {
-			claims[i], err = replaying(ctx, shared, newKeys(run, i, workers))
+			claims[i], err = replaying(ctx, shared, newKeys(run, i, t.Connections))
 			return err
 		})
 	}
@@ -92,13 +123,9 @@ func replaying(ctx context.Context, shared *client.Client, keys *keys) (claim, e
 			return nil, err
 		}
 	}
-	next := 0
+	next, replay := 0, claimSaved(shared)
 	return func(ctx context.Context, _ string) error {
 		next++
-		got, err := shared.Claim(ctx, ourScope, saved[next%savedKeys])
-		if err == nil && got.Record == nil {
-			return errors.New("a saved result was not replayed")
-		}
-		return err
+		return replay(ctx, saved[next%savedKeys])
 	}, nil
 }

@@ -18,6 +18,9 @@ const claimValue = "0123456789abcdef0123456789abcdef"
 // claimTTLSeconds is when a lock goes away by itself, with peers that can do that. It is our default.
 const claimTTLSeconds = 24 * 60 * 60
 
+// jobLeaseMs is how long the lock of a job lasts until its result is saved. It is our default.
+const jobLeaseMs = 60_000
+
 // keys are the new keys of one worker: the run's name and a number, as those of `syllecta bench` are. Workers take turns
 // with the numbers.
 type keys struct {

@@ -9,14 +9,18 @@ import (
 )
 
 // claim creates one key and fails unless the key was granted, durably by the peer's settings. A worker calls it for one
-// key after the other.
+// key after the other. For a job it also saves the key's result, as durably.
 type claim func(ctx context.Context, key string) error
 
-// errNotGranted says that a key, new as it was, was taken for an existing one.
-var errNotGranted = errors.New("the claim of a new key was not granted")
+var (
+	// errNotGranted says that a key, new as it was, was taken for an existing one.
+	errNotGranted  = errors.New("the claim of a new key was not granted")
+	errNotSaved    = errors.New("the result of a lock's holder was not saved")
+	errNotReplayed = errors.New("a saved result was not replayed")
+)
 
-// dial connects as many workers. hangUp ends what it opened; no worker is called then.
-type dial func(ctx context.Context, workers int) (claims []claim, hangUp func(), err error)
+// dial connects the workers of a task. hangUp ends what it opened; no worker is called then.
+type dial func(ctx context.Context, t task) (claims []claim, hangUp func(), err error)
 
 const (
 	// dialPatience bounds how long connecting all workers may take.
@@ -30,7 +34,7 @@ func claiming(d dial) connect {
 	return func(ctx context.Context, t task) (turn, func(), error) {
 		ctx, cancel := context.WithTimeout(ctx, dialPatience)
 		defer cancel()
-		claims, hangUp, err := d(ctx, t.Connections)
+		claims, hangUp, err := d(ctx, t)
 		return func(ctx context.Context, m *meter) (measurement, error) { return closedLoop(ctx, claims, t, m) }, hangUp, err
 	}
 }

@@ -1,11 +1,6 @@
 package main
 
-import (
-	"context"
-	"errors"
-
-	"github.com/syllecta/syllecta/api/client"
-)
+import "context"
 
 // lockListener is our cluster as a Redis client uses it. The load is that of the peer redis.
 type lockListener struct{ *syllecta }
@@ -27,17 +22,10 @@ func (l lockListener) start(ctx context.Context, dir string) (*system, error) {
 }
 
 // dialListener connects to the leader's lock listener.
-func (c *ourCluster) dialListener(ctx context.Context, workers int) ([]claim, func(), error) {
-	admin, err := client.New(client.WithServers(c.urls...), client.WithAdminToken(ourAdminToken))
+func (c *ourCluster) dialListener(ctx context.Context, t task) ([]claim, func(), error) {
+	leader, err := c.leader(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
-	status, err := admin.Status(ctx)
-	if err != nil {
-		return nil, nil, err
-	}
-	if status.LeaderID == "" {
-		return nil, nil, errors.New("the cluster has no leader")
-	}
-	return redisTarget{primary: c.listeners[status.LeaderID], password: c.apiKey}.dial(ctx, workers)
+	return redisTarget{primary: c.listeners[leader], password: c.apiKey}.dial(ctx, t)
 }

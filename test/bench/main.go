@@ -52,6 +52,7 @@ func run(ctx context.Context, args []string) (err error) {
 		defer stop()
 	}
 	t := &tour{options: o, base: base, progress: os.Stderr}
+	t.results.ResultBytes, t.results.Preload = int(newOrders(o.resultBytes).meanBytes()), o.preload
 	if t.results.Machine, err = newMachine(base, o.flush); err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 type meter struct {
 	servers []int // processes whose whole trees serve
 	idle    []int // those of the systems that wait for their turn
+	workers []int // processes that run clients, beside this one
 }
 
 // reading is CPU time used until a moment.
@@ -28,7 +29,7 @@ func (m *meter) read() (reading, error) {
 	if err != nil {
 		return reading{}, err
 	}
-	r.servers, r.idle, r.generator = all.used(m.servers), all.used(m.idle), all[os.Getpid()].own
+	r.servers, r.idle, r.generator = all.used(m.servers), all.used(m.idle), all[os.Getpid()].own+all.used(m.workers)
 	for _, pid := range all.trees([]int{kernelThreads}) {
 		r.kernel += all[pid].own
 	}

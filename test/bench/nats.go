@@ -20,11 +20,11 @@ type nats struct{ binary string }
 func (n *nats) name() string { return "nats" }
 
 func (n *nats) settings() string {
-	return "three nodes, JetStream with `sync_interval: always`, KV bucket of 3 replicas; kv.Create by nats.go to the " +
-		"bucket's leader, a connection for 16 workers"
+	return "three nodes, JetStream with `sync_interval: always`, KV bucket of 3 replicas; kv.Create, and for a result " +
+		"kv.Update, by nats.go to the bucket's leader, a connection for 16 workers"
 }
 
-func (n *nats) work() []string { return []string{claimWork} }
+func (n *nats) work() []string { return []string{jobWork, claimWork} }
 
 func (n *nats) prepare(ctx context.Context, dir string) (string, error) {
 	n.binary = filepath.Join(dir, "nats-server")
@@ -146,7 +146,7 @@ func (c natsCluster) leader(ctx context.Context) (string, error) {
 	return url, nil
 }
 
-func (c natsCluster) dial(ctx context.Context, workers int) ([]claim, func(), error) {
+func (c natsCluster) dial(ctx context.Context, t task) ([]claim, func(), error) {
 	leader, err := c.leader(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -158,7 +158,7 @@ func (c natsCluster) dial(ctx context.Context, workers int) ([]claim, func(), er
 		}
 	}
 	var buckets []jetstream.KeyValue
-	for range clients(workers) {
+	for range clients(t.Connections) {
 		conn, err := natsgo.Connect(leader, natsgo.DontRandomize(), natsgo.IgnoreDiscoveredServers())
 		if err != nil {
 			hangUp()
@@ -173,8 +173,12 @@ func (c natsCluster) dial(ctx context.Context, workers int) ([]claim, func(), er
 		buckets = append(buckets, bucket)
 	}
 	var claims []claim
-	for i := range workers {
-		claims = append(claims, claimNATS(buckets[i%len(buckets)]))
+	for i := range t.Connections {
+		if bucket := buckets[i%len(buckets)]; t.Scenario == jobWork {
+			claims = append(claims, jobNATS(bucket, t.orders))
+		} else {
+			claims = append(claims, claimNATS(bucket))
+		}
 	}
 	return claims, hangUp, nil
 }
@@ -191,6 +195,17 @@ func natsBucketOf(ctx context.Context, conn *natsgo.Conn) (jetstream.KeyValue, e
 func claimNATS(bucket jetstream.KeyValue) claim {
 	return func(ctx context.Context, key string) error {
 		_, err := bucket.Create(ctx, key, []byte(claimValue))
+		return err
+	}
+}
+
+// jobNATS saves the result only while the key has the revision of the claim.
+func jobNATS(bucket jetstream.KeyValue, o orders) claim {
+	return func(ctx context.Context, key string) error {
+		revision, err := bucket.Create(ctx, key, []byte(claimValue))
+		if err == nil {
+			_, err = bucket.Update(ctx, key, o.encoded(key), revision)
+		}
 		return err
 	}
 }

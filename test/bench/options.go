@@ -19,6 +19,9 @@ const (
 	maxTurn        = time.Minute
 	maxFlush       = 100 * time.Millisecond
 	maxConnections = 1024
+	minResultBytes = 150 // an order without parts
+	maxResultBytes = 64 << 10
+	maxPreload     = 100_000_000
 )
 
 // options are what the flags say.
@@ -28,7 +31,9 @@ type options struct {
 	warmUp      time.Duration // the same load before it, which does not count
 	connections []int         // in the order in which they are measured
 	flush       time.Duration // of the simulated disk; 0 for the real one
-	work        []string      // scenarios; peers know claim only
+	work        []string      // scenarios; peers know job and claim only
+	resultBytes int           // about as large is the result of a job, and a preloaded one
+	preload     int           // results in each of our clusters before the rounds
 	only        []string      // names of the peers to measure; empty for all
 	dir         string        // where the temporary directory is made
 	syllecta    string        // our binary; empty builds it
@@ -45,9 +50,11 @@ func parseOptions(args []string, output io.Writer) (options, error) {
 	flags.IntVar(&o.rounds, "rounds", 10, "`number` of times everything is measured")
 	flags.DurationVar(&o.duration, "turn", time.Second, "measured `time` of each turn")
 	flags.DurationVar(&o.warmUp, "warm-up", 250*time.Millisecond, "`time` of load before that, in each turn")
-	flags.StringVar(&connections, "connections", "64,256,1", "`numbers` of concurrent claims")
+	flags.StringVar(&connections, "connections", "64,256,1", "`numbers` of concurrent callers")
 	flags.DurationVar(&o.flush, "flush", 0, "`time` that each fsync and fdatasync takes (default: the disk as it is)")
-	flags.StringVar(&work, "work", strings.Join(scenarios, ","), "`scenarios` to run; all but claim are ours alone")
+	flags.StringVar(&work, "work", strings.Join(scenarios, ","), "`scenarios` to run; all but job and claim are ours alone")
+	flags.IntVar(&o.resultBytes, "result-bytes", 1024, "approximate `size` of the result of a job, and of a preloaded one")
+	flags.IntVar(&o.preload, "preload", 0, "`number` of results in each of our clusters before the rounds; replay picks among them")
 	flags.StringVar(&only, "only", "", "`names` of the peers to measure, of "+strings.Join(peerNames, ",")+" (default all)")
 	flags.StringVar(&o.dir, "dir", os.TempDir(), "`directory`, on a real disk, for everybody's data")
 	flags.StringVar(&o.syllecta, "syllecta", "", "`path` of our binary (default: build it)")
@@ -66,6 +73,8 @@ func parseOptions(args []string, output io.Writer) (options, error) {
 		inRange("-turn", o.duration, minTurn, maxTurn),
 		inRange("-warm-up", o.warmUp, 0, maxTurn),
 		inRange("-flush", o.flush, 0, maxFlush),
+		inRange("-result-bytes", o.resultBytes, minResultBytes, maxResultBytes),
+		inRange("-preload", o.preload, 0, maxPreload),
 		err,
 		chosen("-work", work, scenarios, &o.work),
 		chosen("-only", only, peerNames, &o.only),

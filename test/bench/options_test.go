@@ -19,13 +19,14 @@ func TestOptions(t *testing.T) {
 		t.Errorf("defaults: %+v", o)
 	}
 	o, err = parseOptions(strings.Fields(
-		"-rounds 1 -turn 4s -warm-up 0 -flush 1ms -connections 1,32 -work claim,batch -only syllecta,nats -dir /d -json f"), io.Discard)
+		"-rounds 1 -turn 4s -warm-up 0 -flush 1ms -connections 1,32 -work claim,batch -only syllecta,nats -dir /d -json f "+
+			"-result-bytes 200 -preload 5"), io.Discard)
 	if err != nil {
 		t.Fatal(err)
 	}
 	want := options{
 		rounds: 1, duration: 4 * time.Second, flush: time.Millisecond, connections: []int{1, 32}, work: []string{claimWork, batchWork},
-		only: []string{ourName, "nats"}, dir: "/d", json: "f",
+		only: []string{ourName, "nats"}, dir: "/d", json: "f", resultBytes: 200, preload: 5,
 	}
 	if !reflect.DeepEqual(o, want) {
 		t.Errorf("%+v, want %+v", o, want)
@@ -48,6 +49,8 @@ func TestOptionsRefused(t *testing.T) {
 		"-connections 64,":     "-connections",
 		"-connections 64,1025": "-connections",
 		"-connections 64,64":   "-connections",
+		"-result-bytes 1":      "-result-bytes",
+		"-preload -1":          "-preload",
 		"-work steal":          "-work",
 		"-work claim,claim":    "-work",
 		"-only mysql":          "-only",
@@ -63,8 +66,10 @@ func TestOptionsRefused(t *testing.T) {
 func TestPeersAreThoseThatAreWanted(t *testing.T) {
 	t.Parallel()
 	for args, want := range map[string]string{
-		"": "syllecta go-client lock-listener etcd nats postgres redis redis-wait",
-		"-baseline b": "syllecta syllecta-baseline go-client go-client-baseline lock-listener lock-listener-baseline " +
+		"-work job":                            "syllecta go-client etcd nats postgres redis redis-wait ts-client ts-redis python-client python-redis",
+		"-baseline b -only ts-client,ts-redis": "ts-client ts-client-baseline ts-redis",
+		"-work claim":                          "syllecta go-client lock-listener etcd nats postgres redis redis-wait",
+		"-baseline b -work claim": "syllecta syllecta-baseline go-client go-client-baseline lock-listener lock-listener-baseline " +
 			"etcd nats postgres redis redis-wait",
 		"-only redis-wait,etcd":               "etcd redis-wait",
 		"-work replay":                        "syllecta go-client",

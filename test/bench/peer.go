@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -39,17 +40,20 @@ type task struct {
 	Connections int
 	warmUp      time.Duration
 	duration    time.Duration
+	orders      orders // the results of jobs
+	preload     int    // how many preloaded keys each of our clusters has
 }
 
-// Scenarios. An operation is a claim and, in complete, also the call that stores its result.
+// Scenarios. An operation is a claim and, in job and complete, also the call that stores its result.
 const (
+	jobWork      = "job"      // a claim of a new key, and saving its order
 	claimWork    = "claim"    // a new key each time
 	replayWork   = "replay"   // keys whose result is stored
 	completeWork = "complete" // a claim, and storing its result
 	batchWork    = "batch"    // claims by the hundred
 )
 
-var scenarios = []string{claimWork, replayWork, completeWork, batchWork}
+var scenarios = []string{jobWork, claimWork, replayWork, completeWork, batchWork}
 
 // maxBatchConnections is how many batches may be in flight. A node queues 8192 claims and refuses more as busy, which
 // would measure refusals.
@@ -64,10 +68,13 @@ const (
 // tasks combines the scenarios with the numbers of connections.
 func tasks(o options) []task {
 	var all []task
+	results := newOrders(o.resultBytes)
 	for _, scenario := range o.work {
 		for _, n := range o.connections {
 			if scenario != batchWork || n <= maxBatchConnections {
-				all = append(all, task{Scenario: scenario, Connections: n, warmUp: o.warmUp, duration: o.duration})
+				all = append(all, task{
+					Scenario: scenario, Connections: n, warmUp: o.warmUp, duration: o.duration, orders: results, preload: o.preload,
+				})
 			}
 		}
 	}
@@ -75,10 +82,10 @@ func tasks(o options) []task {
 }
 
 // peerNames are the words of -only.
-var peerNames = slices.Concat(ourNames, []string{"etcd", "nats", "postgres", "redis", "redis-wait"})
+var peerNames = slices.Concat(ourNames, []string{"etcd", "nats", "postgres", "redis", "redis-wait", tsPrefix + redisRow, pythonPrefix + redisRow})
 
 // ourNames are the ways to call our nodes.
-var ourNames = []string{ourName, goClientName, listenerName}
+var ourNames = []string{ourName, goClientName, listenerName, tsPrefix + clientRow, pythonPrefix + clientRow}
 
 const (
 	ourName      = "syllecta"      // our nodes, called over plain HTTP
@@ -88,15 +95,36 @@ const (
 	baselineSuffix = "-baseline"
 )
 
+// A row whose client is not in Go is named by its language and its system, such as ts-client and ts-redis.
+const (
+	tsPrefix, pythonPrefix = "ts-", "python-"
+	clientRow, redisRow    = "client", "redis"
+)
+
+// languageOf returns the prefix of a row's name, which is empty for Go.
+func languageOf(name string) string {
+	for _, prefix := range []string{tsPrefix, pythonPrefix} {
+		if strings.HasPrefix(name, prefix) {
+			return prefix
+		}
+	}
+	return ""
+}
+
 // newPeers returns the peers to measure. A baseline stands next to its new build, so that their turns are close in time.
 func newPeers(o options) []peer {
-	ours := &syllecta{given: o.syllecta != "", binary: o.syllecta}
-	before := &syllecta{suffix: baselineSuffix, given: true, binary: o.baseline}
+	results, all := newOrders(o.resultBytes), tasks(o)
+	ours := &syllecta{given: o.syllecta != "", binary: o.syllecta, preload: o.preload, orders: results}
+	before := &syllecta{suffix: baselineSuffix, given: true, binary: o.baseline, preload: o.preload, orders: results}
+	ts := &language{prefix: tsPrefix, install: installTypeScript, redisLibrary: "ioredis, one connection for all workers"}
+	python := &language{prefix: pythonPrefix, install: installPython, redisLibrary: "redis-py with asyncio, a connection for each worker"}
 	return slices.DeleteFunc([]peer{
 		ours, before, goClient{ours}, goClient{before}, lockListener{ours}, lockListener{before},
 		&etcd{}, &nats{}, &postgres{maxConnections: o.mostConnections()}, &redis{}, &redis{replicas: 2},
+		languageClient{ours, ts}, languageClient{before, ts}, languageRedis{&redis{}, ts},
+		languageClient{ours, python}, languageClient{before, python}, languageRedis{&redis{}, python},
 	}, func(p peer) bool {
-		hasWork := slices.ContainsFunc(tasks(o), func(t task) bool { return slices.Contains(p.work(), t.Scenario) })
+		hasWork := slices.ContainsFunc(all, func(t task) bool { return slices.Contains(p.work(), t.Scenario) })
 		return !hasWork || !o.wants(p.name())
 	})
 }

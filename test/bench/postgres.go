@@ -30,10 +30,10 @@ func (p *postgres) name() string { return "postgres" }
 
 func (p *postgres) settings() string {
 	return "one node, no replica, `fsync=on`, `synchronous_commit=on`, C locale; prepared INSERT … ON CONFLICT DO " +
-		"NOTHING by pgx, a connection for each worker"
+		"NOTHING, and for a result UPDATE, by pgx, a connection for each worker"
 }
 
-func (p *postgres) work() []string { return []string{claimWork} }
+func (p *postgres) work() []string { return []string{jobWork, claimWork} }
 
 // debianPostgres is where Debian installs each version's programs.
 const debianPostgres = "/usr/lib/postgresql/*/bin"
@@ -157,8 +157,9 @@ func postgresURL(address string) string {
 type postgresTarget string
 
 const (
-	postgresTable = `CREATE TABLE IF NOT EXISTS locks (key text PRIMARY KEY, token text NOT NULL, expires_at timestamptz NOT NULL)`
+	postgresTable = `CREATE TABLE IF NOT EXISTS locks (key text PRIMARY KEY, token text NOT NULL, expires_at timestamptz NOT NULL, result bytea)`
 	postgresClaim = `INSERT INTO locks VALUES ($1, $2, now() + make_interval(secs => $3)) ON CONFLICT DO NOTHING`
+	postgresSave  = `UPDATE locks SET result = $4, expires_at = now() + make_interval(secs => $3) WHERE key = $1 AND token = $2`
 )
 
 func (t postgresTarget) createTable(ctx context.Context) error {
@@ -173,7 +174,7 @@ func (t postgresTarget) createTable(ctx context.Context) error {
 	return err
 }
 
-func (t postgresTarget) dial(ctx context.Context, workers int) ([]claim, func(), error) {
+func (t postgresTarget) dial(ctx context.Context, load task) ([]claim, func(), error) {
 	var open []*pgx.Conn
 	hangUp := func() {
 		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), dialPatience)
@@ -183,25 +184,31 @@ func (t postgresTarget) dial(ctx context.Context, workers int) ([]claim, func(),
 		}
 	}
 	var claims []claim
-	for range workers {
+	for range load.Connections {
 		conn, err := pgx.Connect(ctx, string(t))
 		if err != nil {
 			hangUp()
 			return nil, nil, err
 		}
 		open = append(open, conn)
-		if _, err := conn.Prepare(ctx, "claim", postgresClaim); err != nil {
-			hangUp()
-			return nil, nil, err
+		for name, statement := range map[string]string{"claim": postgresClaim, "save": postgresSave} {
+			if _, err := conn.Prepare(ctx, name, statement); err != nil {
+				hangUp()
+				return nil, nil, err
+			}
 		}
-		claims = append(claims, claimPostgres(conn))
+		if load.Scenario == jobWork {
+			claims = append(claims, jobPostgres(conn, load.orders))
+		} else {
+			claims = append(claims, claimPostgres(conn, claimTTLSeconds))
+		}
 	}
 	return claims, hangUp, nil
 }
 
-func claimPostgres(conn *pgx.Conn) claim {
+func claimPostgres(conn *pgx.Conn, seconds int) claim {
 	return func(ctx context.Context, key string) error {
-		done, err := conn.Exec(ctx, "claim", key, claimValue, claimTTLSeconds)
+		done, err := conn.Exec(ctx, "claim", key, claimValue, seconds)
 		if err != nil {
 			return err
 		}
@@ -209,5 +216,20 @@ func claimPostgres(conn *pgx.Conn) claim {
 			return errNotGranted
 		}
 		return nil
+	}
+}
+
+// jobPostgres commits twice: other callers must see the lock while the work runs.
+func jobPostgres(conn *pgx.Conn, o orders) claim {
+	lock := claimPostgres(conn, jobLeaseMs/1000)
+	return func(ctx context.Context, key string) error {
+		if err := lock(ctx, key); err != nil {
+			return err
+		}
+		done, err := conn.Exec(ctx, "save", key, claimValue, claimTTLSeconds, o.encoded(key))
+		if err == nil && done.RowsAffected() != 1 {
+			return errNotSaved
+		}
+		return err
 	}
 }

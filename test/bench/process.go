@@ -152,8 +152,10 @@ func pids(servers []*server) []int {
 }
 
 // logTail is the end of what the server printed.
-func (s *server) logTail() string {
-	text, err := os.ReadFile(s.log)
+func (s *server) logTail() string { return logTail(s.log) }
+
+func logTail(path string) string {
+	text, err := os.ReadFile(path)
 	if err != nil {
 		return err.Error()
 	}

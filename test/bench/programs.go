@@ -18,6 +18,17 @@ func goBuild(ctx context.Context, command, output string) error {
 	return complaint("building "+command, err, said)
 }
 
+// runIn runs a program in dir. Its error begins with what.
+func runIn(ctx context.Context, dir, what, program string, args ...string) error {
+	command := exec.CommandContext(ctx, program, args...)
+	command.Dir = dir
+	said, err := command.CombinedOutput()
+	if err != nil { // npm and tsc do not print the cause last
+		return fmt.Errorf("%s: %w: %s", what, err, said[max(0, len(said)-logTailBytes):])
+	}
+	return nil
+}
+
 // complaint is the error of a program that was run, with the last line that it printed, if any.
 func complaint(what string, err error, said []byte) error {
 	if last := lastLine(said); err != nil && last != "" {

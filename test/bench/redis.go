@@ -29,13 +29,13 @@ func (r *redis) name() string {
 
 func (r *redis) settings() string {
 	if r.replicas > 0 {
-		return fmt.Sprintf("a primary and %d replicas, all with `appendfsync always`; SET NX EX and WAIT 1 in one "+
-			"pipeline by go-redis, a connection for each worker", r.replicas)
+		return fmt.Sprintf("a primary and %d replicas, all with `appendfsync always`; the commands of redis, each with WAIT 1 "+
+			"in one pipeline, by go-redis, a connection for each worker", r.replicas)
 	}
-	return "one node, no replica, `appendfsync always`; SET NX EX by go-redis, a connection for each worker"
+	return "one node, no replica, `appendfsync always`; SET NX EX, or for a job SET NX PX and SET EX, by go-redis, a connection for each worker"
 }
 
-func (r *redis) work() []string { return []string{claimWork} }
+func (r *redis) work() []string { return []string{jobWork, claimWork} }
 
 func (r *redis) prepare(ctx context.Context, _ string) (version string, err error) {
 	if r.binary, err = findProgram("redis-server"); err != nil {
@@ -45,9 +45,17 @@ func (r *redis) prepare(ctx context.Context, _ string) (version string, err erro
 }
 
 func (r *redis) start(ctx context.Context, dir string) (*system, error) {
-	addresses, err := testcluster.FreeAddresses(1 + r.replicas)
+	servers, target, err := r.startServers(ctx, dir)
 	if err != nil {
 		return nil, err
+	}
+	return &system{servers: servers, connect: claiming(target.dial)}, nil
+}
+
+func (r *redis) startServers(ctx context.Context, dir string) ([]*server, redisTarget, error) {
+	addresses, err := testcluster.FreeAddresses(1 + r.replicas)
+	if err != nil {
+		return nil, redisTarget{}, err
 	}
 	var plans []plan
 	for i, address := range addresses {
@@ -65,14 +73,14 @@ func (r *redis) start(ctx context.Context, dir string) (*system, error) {
 	}
 	servers, err := startServers(plans)
 	if err != nil {
-		return nil, err
+		return nil, redisTarget{}, err
 	}
 	target := redisTarget{primary: addresses[0], replicas: r.replicas}
 	if err := awaitServing(ctx, servers, target.ready); err != nil {
 		stopAll(servers)
-		return nil, err
+		return nil, redisTarget{}, err
 	}
-	return &system{servers: servers, connect: claiming(target.dial)}, nil
+	return servers, target, nil
 }
 
 // redisTarget is a running primary, or the lock listener of our leader.
@@ -107,8 +115,8 @@ func (t redisTarget) ready(ctx context.Context) error {
 	return nil
 }
 
-func (t redisTarget) dial(ctx context.Context, workers int) ([]claim, func(), error) {
-	client := t.client(workers)
+func (t redisTarget) dial(ctx context.Context, load task) ([]claim, func(), error) {
+	client := t.client(load.Connections)
 	var open []*goredis.Conn
 	hangUp := func() {
 		for _, conn := range open {
@@ -117,48 +125,64 @@ func (t redisTarget) dial(ctx context.Context, workers int) ([]claim, func(), er
 		_ = client.Close()
 	}
 	var claims []claim
-	for range workers {
+	for range load.Connections {
 		conn := client.Conn()
 		open = append(open, conn)
 		if err := conn.Ping(ctx).Err(); err != nil {
 			hangUp()
 			return nil, nil, err
 		}
+		set := setRedis(conn)
 		if t.replicas > 0 {
-			claims = append(claims, claimRedisReplicated(conn))
+			set = setRedisReplicated(conn)
+		}
+		if load.Scenario == jobWork {
+			claims = append(claims, jobRedis(set, load.orders))
 		} else {
-			claims = append(claims, claimRedis(conn))
+			claims = append(claims, claimRedis(set))
 		}
 	}
 	return claims, hangUp, nil
 }
 
-const redisTTL = claimTTLSeconds * time.Second
+// redisSet sends a SET command, and fails unless it has set the key.
+type redisSet func(ctx context.Context, command ...any) error
 
-// createOnly is SET's way to say that the key must not exist.
-var createOnly = goredis.SetArgs{Mode: "NX", TTL: redisTTL}
+func claimRedis(set redisSet) claim {
+	return func(ctx context.Context, key string) error {
+		return set(ctx, "set", key, claimValue, "ex", claimTTLSeconds, "nx")
+	}
+}
+
+// jobRedis saves without a look at the token, which would take a script.
+func jobRedis(set redisSet, o orders) claim {
+	return func(ctx context.Context, key string) error {
+		if err := set(ctx, "set", key, claimValue, "px", jobLeaseMs, "nx"); err != nil {
+			return err
+		}
+		return set(ctx, "set", key, o.encoded(key), "ex", claimTTLSeconds)
+	}
+}
 
 // created tells the answer of SET NX: nothing if the key existed.
-func created(answer *goredis.StatusCmd) error {
+func created(answer *goredis.Cmd) error {
 	if errors.Is(answer.Err(), goredis.Nil) {
 		return errNotGranted
 	}
 	return answer.Err()
 }
 
-func claimRedis(conn *goredis.Conn) claim {
-	return func(ctx context.Context, key string) error {
-		return created(conn.SetArgs(ctx, key, claimValue, createOnly))
-	}
+func setRedis(conn *goredis.Conn) redisSet {
+	return func(ctx context.Context, command ...any) error { return created(conn.Do(ctx, command...)) }
 }
 
-// replicaPatience bounds how long the primary waits for a replica to have a claim.
+// replicaPatience bounds how long the primary waits for a replica to have a write.
 const replicaPatience = time.Second
 
-func claimRedisReplicated(conn *goredis.Conn) claim {
-	return func(ctx context.Context, key string) error {
+func setRedisReplicated(conn *goredis.Conn) redisSet {
+	return func(ctx context.Context, command ...any) error {
 		pipe := conn.Pipeline()
-		set := pipe.SetArgs(ctx, key, claimValue, createOnly)
+		set := pipe.Do(ctx, command...)
 		wait := pipe.Do(ctx, "WAIT", 1, replicaPatience.Milliseconds())
 		if _, err := pipe.Exec(ctx); err != nil && !errors.Is(err, goredis.Nil) {
 			return err
@@ -171,7 +195,7 @@ func claimRedisReplicated(conn *goredis.Conn) claim {
 			return fmt.Errorf("WAIT: %w", err)
 		}
 		if confirmed < 1 {
-			return errors.New("no replica has confirmed the claim")
+			return errors.New("no replica has confirmed the write")
 		}
 		return nil
 	}

@@ -10,9 +10,11 @@ import (
 
 // results are everything that was found out.
 type results struct {
-	Machine machine      `json:"machine"`
-	Peers   []peerResult `json:"peers"`
-	Runs    []runResult  `json:"runs"`
+	Machine     machine      `json:"machine"`
+	ResultBytes int          `json:"resultBytes"` // the mean of an order
+	Preload     int          `json:"preload"`
+	Peers       []peerResult `json:"peers"`
+	Runs        []runResult  `json:"runs"`
 }
 
 // peerResult says what was measured, or why it was not.

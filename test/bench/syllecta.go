@@ -17,16 +17,17 @@ import (
 
 // syllecta is three nodes of our own binary with their default settings.
 type syllecta struct {
-	suffix string // of its name
-	given  bool   // there is a binary already
-	binary string // empty until built
+	suffix  string // of its name
+	given   bool   // there is a binary already
+	binary  string // empty until built
+	preload int    // how many orders a cluster gets at its start
+	orders  orders
 }
 
 func (s *syllecta) name() string { return ourName + s.suffix }
 
 func (s *syllecta) settings() string {
-	return "three nodes, defaults: authentication, limits and metrics on; by the code of `syllecta bench` over HTTP, " +
-		"a connection for each worker"
+	return "three nodes, defaults: authentication, limits and metrics on; plain HTTP, a connection for each worker"
 }
 
 func (s *syllecta) work() []string { return scenarios }
@@ -62,10 +63,15 @@ func (s *syllecta) start(ctx context.Context, dir string) (*system, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &system{servers: c.servers, connect: c.overHTTP}, nil
+	return &system{servers: c.servers, connect: func(ctx context.Context, t task) (turn, func(), error) {
+		if t.Scenario == jobWork || t.Scenario == replayWork && t.preload > 0 {
+			return reconnecting(c.dialHTTP)(ctx, t)
+		}
+		return c.overHTTP(ctx, t)
+	}}, nil
 }
 
-// startCluster starts the nodes, with their lock listeners if listen is set.
+// startCluster starts the nodes, with their lock listeners if listen is set, and preloads them.
 func (s *syllecta) startCluster(ctx context.Context, dir string, listen bool) (*ourCluster, error) {
 	const nodes = 3
 	addresses, err := testcluster.FreeAddresses(4 * nodes)
@@ -78,9 +84,8 @@ func (s *syllecta) startCluster(ctx context.Context, dir string, listen bool) (*
 		return nil, err
 	}
 	var plans []plan
-	listeners := make(map[string]string)
 	for i := range nodes {
-		name := fmt.Sprintf("node%d", i+1)
+		name := nodeName(i)
 		data := filepath.Join(dir, name)
 		plans = append(plans, plan{name: name, dir: data, path: s.binary, args: []string{
 			"server", "--node-id=" + name, "--data-dir=" + filepath.Join(data, "data"),
@@ -89,7 +94,6 @@ func (s *syllecta) startCluster(ctx context.Context, dir string, listen bool) (*
 			"--admin-token-file=" + token,
 		}})
 		if listen {
-			listeners[name] = locks[i]
 			plans[i].args = append(plans[i].args, "--redis-addr="+locks[i])
 		}
 	}
@@ -101,10 +105,13 @@ func (s *syllecta) startCluster(ctx context.Context, dir string, listen bool) (*
 	if err != nil {
 		return nil, err
 	}
-	running := &ourCluster{servers: servers, urls: urls, listeners: listeners}
+	running := &ourCluster{servers: servers, urls: urls, listeners: locks}
 	err = awaitServing(ctx, servers, func(ctx context.Context) error { return allReady(ctx, urls) })
 	if err == nil {
 		running.apiKey, err = s.createKey(ctx, urls[0], token)
+	}
+	if err == nil {
+		err = running.preload(ctx, s.preload, s.orders)
 	}
 	if err != nil {
 		stopAll(servers)
@@ -112,6 +119,8 @@ func (s *syllecta) startCluster(ctx context.Context, dir string, listen bool) (*
 	}
 	return running, nil
 }
+
+func nodeName(i int) string { return fmt.Sprintf("node%d", i+1) }
 
 // allReady is nil when every node says that it is ready to serve.
 func allReady(ctx context.Context, urls []string) error {

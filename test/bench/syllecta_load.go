@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/cmd/syllecta/bench"
 )
 
@@ -20,7 +21,25 @@ type ourCluster struct {
 	servers   []*server
 	urls      []string
 	apiKey    string
-	listeners map[string]string // the addresses of the lock listeners, by node id
+	listeners []string // the addresses of the lock listeners, in the order of urls
+}
+
+// leader returns the leader's place in urls.
+func (c *ourCluster) leader(ctx context.Context) (int, error) {
+	admin, err := client.New(client.WithServers(c.urls...), client.WithAdminToken(ourAdminToken))
+	if err != nil {
+		return 0, err
+	}
+	status, err := admin.Status(ctx)
+	if err != nil {
+		return 0, err
+	}
+	for i := range c.urls {
+		if nodeName(i) == status.LeaderID {
+			return i, nil
+		}
+	}
+	return 0, errors.New("the cluster has no leader")
 }
 
 // overHTTP makes the load of `syllecta bench`. That connects anew in each turn, before the warm-up.

@@ -13,6 +13,9 @@ import (
 // print writes the results as markdown: the figures and ratios of each task, and what was run where.
 func (r *results) print(w io.Writer) {
 	fmt.Fprintf(w, "Medians over the rounds (lowest–highest). %s.\n", r.Machine)
+	if r.Preload > 0 || slices.ContainsFunc(r.Runs, func(run runResult) bool { return run.Scenario == jobWork }) {
+		fmt.Fprintf(w, "Orders have %d bytes on average. Each cluster of Syllecta starts with %d of them.\n", r.ResultBytes, r.Preload)
+	}
 	for _, t := range r.tasks() {
 		fmt.Fprintf(w, "\n### %s, %s\n\n", t.Scenario, plural(t.Connections, "connection"))
 		all := r.series(t)
@@ -50,14 +53,14 @@ func (r *results) printFigures(w io.Writer, all map[string]series) {
 	t.RenderMarkdown()
 }
 
-// printRatios compares each of our rows with its own baseline and with the other systems.
+// printRatios compares each of our rows with its own baseline and with the other systems, called from the same language.
 func (r *results) printRatios(w io.Writer, all map[string]series) {
 	t := newTable(w)
 	t.AppendHeader(table.Row{"ratios within a round", "rounds", "operations/s", "server CPU", "p50", "p99"})
 	for _, ours := range ourNames {
 		for _, p := range r.Peers {
 			name := strings.TrimSuffix(p.Name, baselineSuffix)
-			compared := p.Name == ours+baselineSuffix || !slices.Contains(ourNames, name)
+			compared := p.Name == ours+baselineSuffix || !slices.Contains(ourNames, name) && languageOf(name) == languageOf(ours)
 			rounds := len(all[ours].ratios(all[p.Name], rate))
 			if !compared || rounds == 0 {
 				continue

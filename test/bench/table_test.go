@@ -59,6 +59,7 @@ func TestRatiosPairTheTurnsOfARound(t *testing.T) {
 		"syllecta": {10, 20, 90, 70}, "syllecta-baseline": {5, 40, 30, 0},
 		"go-client": {0, 80, 80, 80}, "go-client-baseline": {1, 80, 40, 20}, "etcd": {10, 10, 10, 10},
 		"lock-listener": {30, 30, 30, 30},
+		"ts-client":     {2, 2, 2, 2}, "ts-redis": {4, 4, 4, 4}, "python-client": {3, 3, 3, 3}, "python-redis": {1, 1, 1, 1},
 	} {
 		r.Peers = append(r.Peers, peerResult{Name: name})
 		for round, rate := range rates {
@@ -75,6 +76,7 @@ func TestRatiosPairTheTurnsOfARound(t *testing.T) {
 		"syllecta ÷ syllecta-baseline": "3 2.00 (0.50–3.00)", "syllecta ÷ etcd": "4 4.50 (1.00–9.00)",
 		"go-client ÷ go-client-baseline": "3 2.00 (1.00–4.00)", "go-client ÷ etcd": "3 8.00 (8.00–8.00)",
 		"lock-listener ÷ etcd": "4 3.00 (3.00–3.00)",
+		"ts-client ÷ ts-redis": "4 0.50 (0.50–0.50)", "python-client ÷ python-redis": "4 3.00 (3.00–3.00)",
 	}
 	for word, want := range wanted {
 		if found := rows(b.String(), word); len(found) != 1 || strings.Join(found[0][1:3], " ") != want {

@@ -1,0 +1,51 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/syllecta/syllecta/api/client"
+)
+
+const (
+	// preloadRun begins the keys of -preload. Each cluster gets the same keys, and so the same results.
+	preloadRun     = "preloaded-"
+	preloadWorkers = 256
+)
+
+// preload saves the orders of n keys. Its client retries, because nothing is measured yet.
+func (c *ourCluster) preload(ctx context.Context, n int, o orders) error {
+	shared, err := client.New(client.WithServers(c.urls...), client.WithAPIKey(c.apiKey))
+	if err != nil {
+		return err
+	}
+	if err := forPreloadedKeys(ctx, n, jobOnce(shared, o)); err != nil {
+		return fmt.Errorf("-preload: %w", err)
+	}
+	return nil
+}
+
+func forPreloadedKeys(ctx context.Context, n int, do claim) error {
+	group, ctx := errgroup.WithContext(ctx)
+	for worker := range preloadWorkers {
+		group.Go(func() error {
+			for i := worker; i < n; i += preloadWorkers {
+				if err := do(ctx, preloadedKey(i)); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	}
+	return group.Wait()
+}
+
+func preloadedKey(i int) string { return newKeys(preloadRun, i, 1).take() }
+
+// cold gives replay one of n preloaded keys, at random, in place of each new key.
+func cold(n int, replay claim) claim {
+	return func(ctx context.Context, _ string) error { return replay(ctx, preloadedKey(rand.IntN(n))) }
+}

@@ -1,0 +1,125 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"time"
+)
+
+// ordersForWorkers is how many orders a worker process gets. It takes them in turn, each with the job's key as its id:
+// making a whole order in Python would cost a good part of a job.
+const ordersForWorkers = 1024
+
+// workerProcess runs the jobs of all callers of a row in another language. It stays for all turns, so that its compiler
+// stays warm. It reads one request in each line, and responds with a line of JSON:
+//
+//   - {"run": "abc", "callers": 64, "ms": 1000} runs jobs whose keys begin with abc. The response is their number.
+//   - {} asks for the latencies of these jobs in nanoseconds. It is a request of its own, to stay out of the measured time.
+//
+// It ends with the first job that fails, and prints the cause.
+type workerProcess struct {
+	cmd       *exec.Cmd
+	requests  io.Writer
+	responses *json.Decoder
+	log       string
+}
+
+type workerRequest struct {
+	Run     string `json:"run,omitzero"`
+	Callers int    `json:"callers,omitzero"`
+	Ms      int64  `json:"ms,omitzero"`
+}
+
+// connect starts the program in dir. The environment names its server.
+func (p workerProgram) connect(dir string, environment ...string) connect {
+	return func(_ context.Context, t task) (turn, func(), error) {
+		w, err := p.start(dir, t.orders, environment)
+		if err != nil {
+			return nil, nil, err
+		}
+		return func(ctx context.Context, m *meter) (measurement, error) { return w.turn(ctx, t, m) }, w.stop, nil
+	}
+}
+
+func (p workerProgram) start(dir string, o orders, environment []string) (*workerProcess, error) {
+	samples, keys := make([]json.RawMessage, ordersForWorkers), newKeys("sample", 0, 1)
+	for i := range samples {
+		samples[i] = o.encoded(keys.take())
+	}
+	text, err := json.Marshal(samples)
+	if err != nil {
+		return nil, err
+	}
+	file := filepath.Join(dir, "orders.json")
+	if err := os.WriteFile(file, text, 0o600); err != nil {
+		return nil, err
+	}
+	w := &workerProcess{cmd: plan{dir: dir, path: p.path, args: []string{p.script, file}}.command(), log: filepath.Join(dir, "worker.log")}
+	w.cmd.Env = append(append(w.cmd.Env, p.environment...), environment...)
+	log, err := os.Create(w.log)
+	if err != nil {
+		return nil, err
+	}
+	defer log.Close() // the process has its own descriptor
+	w.cmd.Stderr = log
+	if w.requests, err = w.cmd.StdinPipe(); err != nil {
+		return nil, err
+	}
+	responses, err := w.cmd.StdoutPipe()
+	if err != nil {
+		return nil, err
+	}
+	w.responses = json.NewDecoder(responses)
+	return w, w.cmd.Start()
+}
+
+// kill is no error if the process is gone already.
+func (w *workerProcess) kill() { _ = w.cmd.Process.Kill() }
+
+func (w *workerProcess) stop() {
+	w.kill()
+	_ = w.cmd.Wait() // it was killed
+}
+
+// turn is closedLoop for a worker process.
+func (w *workerProcess) turn(ctx context.Context, t task, m *meter) (measurement, error) {
+	ctx, cancel := context.WithTimeout(ctx, dialPatience+t.warmUp+t.duration+requestPatience)
+	defer cancel()
+	defer context.AfterFunc(ctx, w.kill)()
+	m.workers = []int{w.cmd.Process.Pid}
+	var jobs int
+	if err := w.ask(ctx, workerRequest{newRunName(), t.Connections, t.warmUp.Milliseconds()}, &jobs); err != nil {
+		return measurement{}, err
+	}
+	stop := m.start()
+	workErr := w.ask(ctx, workerRequest{newRunName(), t.Connections, t.duration.Milliseconds()}, &jobs)
+	elapsed, used, err := stop()
+	if err := errors.Join(workErr, err); err != nil {
+		return measurement{}, err
+	}
+	latencies := make([]time.Duration, 0, jobs)
+	if err := w.ask(ctx, workerRequest{}, &latencies); err != nil {
+		return measurement{}, err
+	}
+	return newMeasurement([][]time.Duration{latencies}, elapsed, used)
+}
+
+func (w *workerProcess) ask(ctx context.Context, request workerRequest, response any) error {
+	err := json.NewEncoder(w.requests).Encode(request)
+	if err == nil {
+		err = w.responses.Decode(response)
+	}
+	if err == nil {
+		return nil
+	}
+	if ctx.Err() != nil {
+		err = context.Cause(ctx)
+	}
+	return fmt.Errorf("the worker did not respond: %w: %s", err, logTail(w.log))
+}
