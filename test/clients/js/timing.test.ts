@@ -6,11 +6,14 @@ import { idempotency } from "syllecta/fetch"
 
 const grant = (fields: object) => Response.json({ cached: false, locked: true, token: "t", fence: 1, leaseMs: 3000, ...fields })
 const granted = () => grant({})
+const inProgress = { cached: false, locked: false, retryAfterMs: 1500 }
 const problem = (status: number, code: string, retryAfterMs?: number) => Response.json({ code, detail: code, retryAfterMs }, { status })
 const late = (ms: number) => new Promise<Response>((resolve) => setTimeout(() => resolve(granted()), ms))
 const silence = new Promise<Response>(() => {})
 
-type Sent = { at: number; host: string; route: string; withKey: boolean; lockMs?: number; signal: AbortSignal }
+const batch = "POST /v1/batch"
+
+type Sent = { at: number; host: string; route: string; withKey: boolean; lockMs?: number; waitMs?: number; signal: AbortSignal }
 
 function scripted(t: TestContext, respond: (request: Sent) => Response | Promise<Response>) {
   t.mock.timers.enable({ apis: ["setTimeout", "Date"] })
@@ -21,8 +24,8 @@ function scripted(t: TestContext, respond: (request: Sent) => Response | Promise
     fetch: (url, { method, headers, body, signal }) =>
       new Promise((resolve, reject) => {
         const { host, pathname } = new URL(url)
-        const { lockMs } = JSON.parse(body ?? "{}")
-        sent.push({ at: Date.now(), host, route: `${method} ${pathname}`, withKey: new Headers(headers).has("authorization"), lockMs, signal })
+        const { lockMs, waitMs } = JSON.parse(body ?? "{}")
+        sent.push({ at: Date.now(), host, route: `${method} ${pathname}`, withKey: new Headers(headers).has("authorization"), lockMs, waitMs, signal })
         signal!.onabort = () => reject(signal!.reason)
         Promise.resolve(respond(sent.at(-1)!)).then(resolve, reject)
       }),
@@ -70,7 +73,7 @@ test("work that a lost lease cuts off stays listed as lapsed", async (t) => {
 for (const [name, takesMs, releases] of [["is released", 500, [500]], ["is not awaited for long", 20_000, []]] as const) {
   test(`the lock of an aborted claim ${name}`, async (t) => {
     const abort = new AbortController()
-    const { client, sent, turn } = scripted(t, ({ at }) => (at === 0 ? (abort.abort(), late(takesMs)) : granted()))
+    const { client, sent, turn } = scripted(t, ({ route }) => (route === "POST /v1/record" ? (abort.abort(), late(takesMs)) : granted()))
     await assert.rejects(turn(client.lock("s", "k", { signal: abort.signal })), { name: "AbortError" })
     assert.equal(Date.now(), 0)
     await turn(late(21_000))
@@ -94,7 +97,7 @@ test("atMostOnce lets the lock lapse after a route has thrown", async (t) => {
 })
 
 test("a lease that a wait has used up is renewed before the work begins", async (t) => {
-  const { client, turn } = scripted(t, ({ at }) => (at === 0 ? late(20_000) : granted()))
+  const { client, turn } = scripted(t, ({ at, waitMs }) => (at > 0 ? granted() : waitMs ? late(20_000) : Response.json(inProgress)))
   assert.equal(await turn(client.once("s", "k", ({ signal }) => signal.aborted)), false)
 })
 
@@ -105,7 +108,7 @@ test("a long wait does not delay the news that the cluster is down", async (t) =
 })
 
 test("a leader that dies late in a wait leaves time to find the next", async (t) => {
-  const { client, turn } = scripted(t, ({ at }) => (at === 0 ? late(20_000).then(() => problem(503, "no_leader")) : granted()))
+  const { client, turn } = scripted(t, ({ at, waitMs }) => (at > 0 ? granted() : waitMs ? late(20_000).then(() => problem(503, "no_leader")) : Response.json(inProgress)))
   assert.equal(await turn(client.once("s", "k", () => 7)), 7)
 })
 
@@ -162,12 +165,51 @@ test("a lease of 5 s outlasts a leader that freezes just before its renewal", as
 })
 
 test("waiters share a probe, keep their place, and leave a frozen leader within 3 s", async (t) => {
-  const { client, sent, turn } = scripted(t, frozen(20_000, ({ route }) => (route === "GET /livez" ? new Response("ok") : silence)))
+  const held = () => Response.json({ results: [inProgress, inProgress, inProgress] })
+  const { client, sent, turn } = scripted(t, frozen(20_000, ({ route }) => (route === "GET /livez" ? new Response("ok") : route === batch ? held() : silence)))
   await turn(Promise.all(["1", "2", "3"].map((key) => client.claim("s", key, { waitMs: 30_000 }))))
   assert.ok(Date.now() < 23_000)
-  const early = sent.filter(({ at }) => at < 20_000)
+  const early = sent.filter(({ at, route }) => at < 20_000 && route !== batch)
   assert.deepEqual([early.filter(({ withKey }) => withKey).length, early.filter(({ withKey }) => !withKey).length], [3, 20])
   assert.ok(sent.every(({ at, host, signal }) => at < 20_000 || host !== "a" || signal.aborted), "an open request keeps the process from exiting")
+})
+
+test("a batch at a frozen leader is given up, and its operations find the next", async (t) => {
+  const { client, sent, turn } = scripted(t, frozen(0, granted))
+  await turn(Promise.all(["1", "2"].map((key) => client.claim("s", key))))
+  assert.ok(Date.now() < 3000)
+  assert.deepEqual(sent.filter(({ host }) => host === "a").map(({ route, signal }) => [route, signal.aborted]), [[batch, true]])
+})
+
+test("each operation of a batch keeps its own deadline", async (t) => {
+  let respond = granted
+  const { client, sent, turn } = scripted(t, () => respond())
+  const { lock } = await turn(client.claim("s", "k"))
+  respond = () => silence
+  const ends = [lock.complete(), client.claim("s", "other")].map((call) => call.catch(({ code }) => [code, Date.now()]))
+  assert.deepEqual(await turn(Promise.all(ends)), [["unavailable", 10_000], ["unavailable", 15_000]])
+  assert.equal(sent[1].route, batch)
+})
+
+test("operations gather behind two requests, but not for long", async (t) => {
+  const { client, sent, turn } = scripted(t, ({ route }) => (route === batch ? Response.json({ results: [inProgress, inProgress] }) : late(900)))
+  const claims = []
+  for (const key of ["1", "2", "3", "4"]) {
+    claims.push(client.claim("s", key))
+    await new Promise(setImmediate)
+  }
+  await turn(Promise.all(claims))
+  assert.deepEqual(sent.map(({ route, at }) => [route, at < 200]), [["POST /v1/record", true], ["POST /v1/record", true], [batch, true]])
+})
+
+test("the route for batches is tried again after a minute", async (t) => {
+  const { client, sent } = scripted(t, ({ route }) => (route === batch ? problem(404, "not_found") : granted()))
+  for (const ms of [0, 59_000, 1000]) {
+    t.mock.timers.tick(ms)
+    await Promise.all(["1", "2"].map((key) => client.claim("s", key)))
+    await new Promise(setImmediate)
+  }
+  assert.deepEqual(sent.filter(({ route }) => route === batch).map(({ at }) => at), [0, 60_000])
 })
 
 test("a silent node costs only the first call a second", async (t) => {

@@ -1,12 +1,23 @@
 export type Bytes = Uint8Array<ArrayBuffer>
 
-export const utf8 = (text: string): Bytes => new TextEncoder().encode(text)
+const maxShortBytes = 64 << 10
+const encoder = new TextEncoder()
 
-const hex = (bytes: Uint8Array) => Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("")
+export const utf8 = (text: string): Bytes => encoder.encode(text)
+
+export const byteLength = (text: string): number => globalThis.Buffer?.byteLength(text) ?? utf8(text).length
+
+const hexOfByte = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, "0"))
+
+const hex = (bytes: Uint8Array) => bytes.reduce((text, byte) => text + hexOfByte[byte], "")
 
 export const randomHex = (digits: number): string => hex(crypto.getRandomValues(new Uint8Array(digits / 2)))
 
 export async function sha256(...parts: Uint8Array[]): Promise<string> {
+  // Web Crypto goes through another thread, which costs more than a short hash. An import would break bundles.
+  const short = parts.every(({ length }) => length <= maxShortBytes)
+  const hash = short && globalThis.process?.getBuiltinModule?.("node:crypto")?.createHash("sha256")
+  if (hash) return parts.reduce((hash, part) => hash.update(part), hash).digest("hex")
   return hex(new Uint8Array(await crypto.subtle.digest("SHA-256", concat(parts))))
 }
 

@@ -1,5 +1,6 @@
-import { randomHex, utf8 } from "./bytes.js"
+import { byteLength, randomHex } from "./bytes.js"
 import { hasCode, SyllectaError } from "./errors.js"
+import { Halt, type Signal } from "./halt.js"
 import { holding, isHeld } from "./held.js"
 import { Lock, minLeaseMs } from "./lock.js"
 import { decodeResult, encodeResult, valueOf, type Result, type SavedResult } from "./result.js"
@@ -87,7 +88,7 @@ export class Syllecta {
     const { lock, record, retryAfterMs } = await this.#claim(scope, key, { ...options, waitMs: options.waitMs ?? maxWaitMs }, Boolean(reconcile))
     if (record) return decoded(record)
     if (!lock) throw inProgress(retryAfterMs)
-    const value = await holding(id, lock.keepRenewing().signal, () => run(lock, work, options))
+    const value = await holding(id, lock.keepRenewing().lost, () => run(lock, work, options))
     const saved = await saveValue(scope, () => (encode ? encode(value) : value), (result) => lock.complete(result)).catch((error) => {
       throw unsaved(error, { value, cause: error })
     })
@@ -141,7 +142,7 @@ export class Syllecta {
 
   /** #notHeld refuses a call that would wait for its own caller. */
   #notHeld(scope: string, key: Key, { waitMs }: ClaimOptions) {
-    const id = { ...this.#transport.account, ...nameOf(scope, key) }
+    const id = { ...this.#transport.account(), ...nameOf(scope, key) }
     if (waitMs === 0 || !isHeld(id)) return id
     throw new SyllectaError("reentrant", `the calling function holds this key of the scope ${JSON.stringify(scope)}; use another scope or key`)
   }
@@ -153,30 +154,33 @@ export class Syllecta {
     // The server refuses a fingerprint that nobody else has, unless the record is absent. So it never takes over.
     const suffix = atMostOnce ? `#${randomHex(16)}` : ""
     const fingerprint = (options.fingerprint ?? "") + suffix
-    if (utf8(fingerprint).length > maxFingerprintBytes) {
+    if (byteLength(fingerprint) > maxFingerprintBytes) {
       throw new RangeError(`fingerprint must have at most ${maxFingerprintBytes - suffix.length} bytes`)
     }
     const fields = { ...id, owner: options.owner ?? randomHex(32), lockMs, ttlSeconds, fingerprint: fingerprint || undefined }
     const ask = (fields: RecordName & { fingerprint?: string }, waitMs: number) =>
-      abandonable((signal) => this.#ask(fields, waitMs, signal), reconciles, signal)
+      abandonable((request) => this.#ask(fields, waitMs, request, signal), reconciles, signal)
     const takeOver = reconciles ? (fingerprint?: string) => ask({ ...fields, fingerprint }, 0) : undefined
     const deadline = now() + (options.waitMs ?? 0)
     for (let round = 0; ; round++) {
-      const waitMs = Math.max(0, Math.min(deadline - now(), maxWaitMs))
+      // A claim that may wait cannot travel in a batch, and most find their key free.
+      const hurried = round === 0 && this.#transport.batches
+      const waitMs = hurried ? 0 : Math.max(0, Math.min(deadline - now(), maxWaitMs))
       const claim = await ask(fields, waitMs).catch((error) => {
         if (atMostOnce && hasCode(error, "fingerprint_mismatch")) return this.#inspect(id, options, error, takeOver)
         throw error
       })
       if (claim.retryAfterMs === undefined || now() >= deadline) return claim
+      if (hurried && !atMostOnce) continue
       // The server has waited already, except with atMostOnce.
       await sleep(Math.min(backoffMs(atMostOnce ? round : 0), claim.retryAfterMs, deadline - now()), signal)
     }
   }
 
-  async #ask(fields: RecordName, waitMs: number, signal?: AbortSignal): Promise<Claim> {
+  async #ask(fields: RecordName, waitMs: number, signal?: Signal, unsentSignal?: Signal): Promise<Claim> {
     type Response = { cached: boolean; token?: string; fence: number; leaseMs: number; takeover?: boolean; retryAfterMs: number }
     const body = (waitMs: number) => JSON.stringify({ ...fields, waitMs })
-    const { value, text, sentAt } = await this.#transport.call<Response>({ method: "POST", path: "/v1/record", body, waitMs, signal })
+    const { value, text, sentAt } = await this.#transport.call<Response>({ kind: "claim", method: "POST", path: "/v1/record", body, waitMs, signal, unsentSignal })
     if (value.cached) return { record: decodeResult(text) }
     if (!value.token) return { retryAfterMs: value.retryAfterMs }
     const lock = new Lock(this.#transport, { scope: fields.scope, key: fields.key, token: value.token }, value, sentAt)
@@ -209,17 +213,17 @@ export class Syllecta {
 }
 
 /** abandonable rejects as soon as signal is aborted. The claim goes on for a while, because only its response can release its lock. */
-function abandonable(ask: (signal?: AbortSignal) => Promise<Claim>, reconciles: boolean, signal?: AbortSignal): Promise<Claim> {
+function abandonable(ask: (signal?: Signal) => Promise<Claim>, reconciles: boolean, signal?: AbortSignal): Promise<Claim> {
   if (!signal || signal.aborted) return ask(signal)
   // A release would hide from the next caller that an earlier one may have begun the work.
   const giveUp = (lock: Lock) => ((lock.takeover ?? reconciles) ? lock.lapse() : lock.release())
   return new Promise((resolve, reject) => {
-    const request = new AbortController()
+    const request = new Halt()
     const stopListening = onAbort(signal, (reason) => {
       after(abandonedClaimMs, () => request.abort(reason), { background: true })
       reject(reason)
     })
-    ask(request.signal).then((claim) => (signal.aborted ? claim.lock && giveUp(claim.lock) : resolve(claim))).catch(reject).finally(stopListening)
+    ask(request).then((claim) => (signal.aborted ? claim.lock && giveUp(claim.lock) : resolve(claim))).catch(reject).finally(stopListening)
   })
 }
 

@@ -1,5 +1,6 @@
 // Which keys the calling code holds. A runtime without AsyncLocalStorage cannot tell, so there a call waits for itself.
 import type { AsyncLocalStorage } from "node:async_hooks"
+import type { Signal } from "./halt.js"
 
 export interface RecordID {
   apiKey: string
@@ -27,7 +28,7 @@ const current = (): Hold[] => storage()?.getStore()?.filter(({ ended }) => !ende
 export const isHeld = (id: RecordID): boolean => current().some(({ covers }) => covers(id))
 
 /** holding calls work, which holds the key until it ends or lost is aborted. */
-export async function holding<T>(id: RecordID, lost: AbortSignal, work: () => Promise<T>): Promise<T> {
+export async function holding<T>(id: RecordID, lost: Signal, work: () => Promise<T>): Promise<T> {
   const covers = ({ apiKey, origins, scope, key }: RecordID) =>
     !lost.aborted && key === id.key && scope === id.scope && apiKey === id.apiKey && origins.some((origin) => id.origins.includes(origin))
   const hold = { ended: false, covers }

@@ -1,5 +1,6 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 import { hasCode, SyllectaError } from "./errors.js"
+import { Halt, type Signal } from "./halt.js"
 import { encodeResult, type Result } from "./result.js"
 import { after, backoffMs, now } from "./time.js"
 import type { Transport } from "./transport.js"
@@ -21,12 +22,12 @@ export class Lock {
   readonly takeover?: boolean
   readonly #transport: Transport
   readonly #id: LockID
-  readonly #lost = new AbortController()
+  readonly #lost = new Halt()
   #leaseMs = Infinity
   #renewAt = Infinity
   #expiresAt = Infinity
   #state: "held" | "ending" | "ended" = "held"
-  #renewing?: AbortController
+  #renewing?: Halt
   #cancelRenewal?: () => void
   #cancelExpiry?: () => void
 
@@ -45,11 +46,21 @@ export class Lock {
     return this.#lost.signal
   }
 
+  /** @internal lost is a cheap form of signal. */
+  get lost(): Signal {
+    if (now() >= this.#expiresAt) this.#watch()
+    return this.#lost
+  }
+
   /** renew begins a new lease. Only a lock from `claim` needs that: the others renew themselves. */
   async renew({ signal }: { signal?: AbortSignal } = {}): Promise<void> {
+    await this.#renew(signal)
+  }
+
+  async #renew(signal?: Signal) {
     try {
       const body = () => JSON.stringify(this.#id)
-      const { sentAt, value } = await this.#transport.call<{ leaseMs: number }>({ method: "POST", path: "/v1/record/renew", body, signal })
+      const { sentAt, value } = await this.#transport.call<{ leaseMs: number }>({ kind: "renew", method: "POST", path: "/v1/record/renew", body, signal })
       this.#startLease(sentAt, value.leaseMs)
     } catch (error) {
       // A renewal that arrives just after our own result finds no lock, either.
@@ -60,7 +71,7 @@ export class Lock {
 
   /** complete saves the result and ends the lock. It works after the lease has expired, until another caller takes over. */
   async complete(result: Result = {}): Promise<void> {
-    await this.#end({ method: "PUT", path: "/v1/record", body: () => encodeResult(this.#id, result) })
+    await this.#end({ kind: "save", method: "PUT", path: "/v1/record", body: () => encodeResult(this.#id, result) })
   }
 
   /** release gives the lock back without a result. It does nothing after `complete`, even a failed one: the work was done. */
@@ -68,7 +79,7 @@ export class Lock {
     if (this.#state !== "held") return
     let maybeReleased = false
     try {
-      await this.#end({ method: "POST", path: "/v1/record/release", body: () => JSON.stringify(this.#id), onDoubt: () => (maybeReleased = true) })
+      await this.#end({ kind: "release", method: "POST", path: "/v1/record/release", body: () => JSON.stringify(this.#id), onDoubt: () => (maybeReleased = true) })
     } catch (error) {
       if (!(maybeReleased && hasCode(error, "lock_lost"))) throw error
     }
@@ -85,10 +96,10 @@ export class Lock {
 
   /** @internal keepRenewing renews the lease until the lock ends or is lost. */
   keepRenewing(): this {
-    const { signal } = (this.#renewing = new AbortController())
+    const signal = (this.#renewing = new Halt())
     const schedule = (failures: number) => {
       if (signal.aborted || this.#renewAt === Infinity) return
-      const renew = () => this.renew({ signal }).then(() => schedule(0), () => schedule(failures + 1))
+      const renew = () => this.#renew(signal).then(() => schedule(0), () => schedule(failures + 1))
       this.#cancelRenewal = after(failures ? backoffMs(failures) : this.#renewAt - now(), renew, { background: true })
     }
     schedule(0)
@@ -105,7 +116,7 @@ export class Lock {
   /** @internal lapse shortens the lease to at most ms. Unlike a release, it shows the next holder that the work may have been begun. */
   async lapse(ms = minLeaseMs): Promise<void> {
     this.stopRenewing()
-    await this.#end({ method: "POST", path: "/v1/record/renew", body: () => JSON.stringify({ ...this.#id, lockMs: Math.min(ms, this.#leaseMs) }) })
+    await this.#end({ kind: "renew", method: "POST", path: "/v1/record/renew", body: () => JSON.stringify({ ...this.#id, lockMs: Math.min(ms, this.#leaseMs) }) })
   }
 
   #startLease(sentAt: number, leaseMs: number) {
@@ -118,7 +129,7 @@ export class Lock {
   /** #watch aborts the signal when the lease expires. It has a timer of its own, because a renewal can hang. */
   #watch() {
     this.#cancelExpiry?.()
-    if (this.#state === "ended" || this.#lost.signal.aborted || this.#expiresAt === Infinity) return
+    if (this.#state === "ended" || this.#lost.aborted || this.#expiresAt === Infinity) return
     if (now() < this.#expiresAt) this.#cancelExpiry = after(this.#expiresAt - now(), () => this.#watch(), { background: true })
     else this.#lose(new SyllectaError("lock_lost", "the lease has expired; another caller may take over"))
   }

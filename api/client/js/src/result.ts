@@ -49,19 +49,31 @@ export function decodeResult(response: string): SavedResult {
   return { ...JSON.parse(record), json: rawField(record, "body") }
 }
 
+/** rawResults returns the text of each result in the response to a batch. */
+export function rawResults(response: string): string[] {
+  return rawItems(rawField(response, "results"))
+}
+
 /** rawField returns the text of a field of a valid JSON object. JSON.parse would round its numbers. */
 function rawField(object: string, name: string): string {
-  let depth = 0
-  let lastString = 0
-  let start = 0
-  for (let i = 0; i < object.length; i++) {
-    const char = object[i]
+  const items = rawItems(object)
+  const at = items.findIndex((item, i) => i % 2 === 0 && item === `"${name}"`)
+  return at < 0 ? "null" : items[at + 1]!
+}
+
+/** rawItems splits a valid JSON array into its values, or an object into names and values in turn. */
+function rawItems(json: string): string[] {
+  const items: string[] = []
+  for (let i = 0, depth = 0, start = 0; i < json.length; i++) {
+    const char = json[i]
     if (char === '"') {
-      for (lastString = i++; i < object.length && object[i] !== '"'; i++) if (object[i] === "\\") i++
-    } else if (depth === 1 && char === ":" && object.startsWith(`"${name}"`, lastString)) start = i + 1
-    else if (depth === 1 && start > 0 && (char === "," || char === "}")) return object.slice(start, i).trim()
-    else if (char === "{" || char === "[") depth++
-    else if (char === "}" || char === "]") depth--
+      for (i++; i < json.length && json[i] !== '"'; i++) if (json[i] === "\\") i++
+    } else if (char === "{" || char === "[") {
+      if (++depth === 1) start = i + 1
+    } else if (char === "}" || char === "]" ? --depth === 0 : depth === 1 && (char === "," || char === ":")) {
+      items.push(json.slice(start, i).trim())
+      start = i + 1
+    }
   }
-  return "null"
+  return items
 }

@@ -1,3 +1,5 @@
+import type { Signal } from "./halt.js"
+
 /** setTimeout fires at once for a longer delay. */
 const maxDelayMs = 2 ** 31 - 1
 
@@ -12,7 +14,7 @@ export function after(ms: number, action: () => void, { background = false } = {
 }
 
 /** onAbort calls action when signal is aborted, and returns the function that stops listening. */
-export function onAbort(signal: AbortSignal | undefined, action: (reason: unknown) => void): () => void {
+export function onAbort(signal: Signal | undefined, action: (reason: unknown) => void): () => void {
   const listener = () => action(signal?.reason)
   if (signal?.aborted) listener()
   signal?.addEventListener("abort", listener)

@@ -1,5 +1,10 @@
-import { readAtLeast, utf8 } from "./bytes.js"
+import { canBatch, encodeBatch, maxOperationBytes, Queue, type Operation } from "./batch.js"
+import { byteLength } from "./bytes.js"
 import { messageOf, SyllectaError } from "./errors.js"
+import { Halt, type Signal } from "./halt.js"
+import { sender, type HTTPRequest, type Send } from "./http.js"
+import { isTemporary, maybeApplied, problemOf, type Problem } from "./problem.js"
+import { rawResults } from "./result.js"
 import { memoryMs, patienceMs, Silence } from "./silence.js"
 import { after, backoffMs, now, onAbort } from "./time.js"
 
@@ -13,7 +18,8 @@ const uploadBytesPerMs = 250
 /** How long a claim waits before its node is probed. Most have their response by then. */
 const firstProbeMs = 500
 const maxRedirects = 3
-const maxResponseBytes = 16 << 20
+/** How long operations travel alone after a server has not known the route for batches. */
+const unbatchedMs = 60_000
 
 export interface ClientOptions {
   /** The URLs of the nodes, as a list or separated by commas. The default is SYLLECTA_SERVER, or else http://localhost:4000. */
@@ -24,7 +30,7 @@ export interface ClientOptions {
   caFile?: string
   /** How long a request is repeated. The default is 15 s. */
   timeoutMs?: number
-  /** Sends the requests in place of the global fetch. It then decides which certificates to trust. */
+  /** Sends the requests. It then decides which certificates to trust. */
   fetch?: (url: string, init: RequestInit) => Promise<Response>
 }
 
@@ -33,11 +39,15 @@ interface Call {
   path: string
   /** Makes the body of each attempt. waitMs is what is left of the wait. */
   body?: (waitMs: number) => string
+  /** Lets the first attempt travel in a batch, unless it is large or may wait. */
+  kind?: Operation["kind"]
   /** How long the server may hold the response back. */
   waitMs?: number
   /** Lowers the client's timeout. */
   timeoutMs?: number
-  signal?: AbortSignal
+  signal?: Signal
+  /** Ends the call only if nothing was sent yet. */
+  unsentSignal?: Signal
   /** Is called when an attempt without a response may have been applied. */
   onDoubt?: () => void
   /** Forbids to repeat a request that may have been applied. The call then fails with outcome_unknown and this message. */
@@ -50,7 +60,7 @@ interface Attempt {
   readonly at: number
   readonly waitMs: number
   readonly deadline: number
-  readonly signal: AbortSignal
+  readonly signal: Signal
   /** Decides about a redirect. */
   readonly follows: (origin: string) => boolean
   /** The node that owes the response, since when, and until when. */
@@ -59,21 +69,39 @@ interface Attempt {
   dueAt: number
 }
 
-interface Reply<T> {
+interface Success<T = unknown> {
   value: T
+  /** The JSON of value. In a batch, only a value with a record has it. */
   text: string
+}
+
+/** Passenger is an attempt that waits for a batch, or travels in one. */
+interface Passenger extends Operation {
+  readonly call: Call
+  readonly attempt: Attempt
+  /** Is set while the passenger is in a batch that was sent. */
+  onLeave?: () => void
+  resolve(success: Success | Promise<Success>): void
+  reject(error: unknown): void
+}
+
+interface Reply<T> extends Success<T> {
   /** When the successful attempt began. A lease counts from then. */
   sentAt: number
 }
 
-/** Transport finds the leader and repeats requests. Calls share no promise, since Workers forbid that between requests. */
+/** Transport finds the leader and repeats requests. Calls share only batches, which Workers do without. */
 export class Transport {
+  /** Tells whose records these are. */
+  readonly account: () => { apiKey: string; origins: string[] }
   readonly #servers: URL[]
   readonly #apiKey: string
   readonly #timeoutMs: number
-  readonly #fetch: NonNullable<ClientOptions["fetch"]>
+  readonly #http: Send
+  readonly #queues: Queue<Passenger>[]
   readonly #silence = new Silence()
   #preferred = 0
+  #unbatchedUntil = -Infinity
 
   constructor(options: ClientOptions) {
     const servers = options.servers ?? env("SYLLECTA_SERVER") ?? defaultServer
@@ -83,13 +111,15 @@ export class Transport {
     if (!/^[!-~]+$/.test(this.#apiKey)) throw new TypeError("the API key is missing or malformed: set SYLLECTA_API_KEY, or pass apiKey")
     this.#timeoutMs = options.timeoutMs ?? defaultTimeoutMs
     if (!(this.#timeoutMs > 0)) throw new RangeError("timeoutMs must be more than 0")
-    const caFile = options.caFile ?? env("SYLLECTA_CA_FILE")
-    this.#fetch = options.fetch ?? (caFile ? fetchTrusting(caFile) : (url, init) => fetch(url, init))
+    this.#http = sender(options.fetch, options.caFile ?? env("SYLLECTA_CA_FILE"))
+    this.#queues = this.#servers.map(() => new Queue((passengers) => this.#carry(passengers)))
+    const account = { apiKey: this.#apiKey, origins: this.#servers.map(({ origin }) => origin) }
+    this.account = () => account
   }
 
-  /** account tells whose records these are. */
-  get account(): { apiKey: string; origins: string[] } {
-    return { apiKey: this.#apiKey, origins: this.#servers.map(({ origin }) => origin) }
+  /** batches reports whether operations can travel together at present. */
+  get batches(): boolean {
+    return canBatch && now() >= this.#unbatchedUntil
   }
 
   /** call sends a request until it has a response, or until another attempt is no use. */
@@ -99,7 +129,7 @@ export class Transport {
     let deadline = began + Math.min(call.timeoutMs ?? Infinity, this.#timeoutMs)
     const count = this.#servers.length
     const open = new Set<Attempt>()
-    const abort = new AbortController()
+    const abort = new Halt()
     const failed: [Attempt, unknown][] = []
     let reply: Reply<T> | undefined
     let failure: SyllectaError | undefined
@@ -117,13 +147,16 @@ export class Transport {
         if (call.doubt) return !this.#silence.has(origin) || now() >= began + memoryMs
         return ![...open].some((other) => other !== attempt && other.origin === origin)
       }
-      const attempt: Attempt = { at, waitMs, deadline: deadline + waitMs, signal: abort.signal, follows, origin: "", sentAt, dueAt: Infinity }
+      const attempt: Attempt = { at, waitMs, deadline: deadline + waitMs, signal: abort, follows, origin: "", sentAt, dueAt: Infinity }
+      const first = !open.size && !failures
       if (open.size) call.onDoubt?.()
       open.add(attempt)
       next = at + 1
-      void this.#attempt<T>(call, attempt)
-        .then((response) => (reply ??= { sentAt, ...response }), (error) => failed.push([attempt, error]))
-        .then(() => (open.delete(attempt), wake()))
+      const ended = () => (open.delete(attempt), wake())
+      this.#attempt(call, attempt, first).then(
+        ({ value, text }) => ((reply ??= { value: value as T, text, sentAt }), ended()),
+        (error) => (failed.push([attempt, error]), ended()),
+      )
     }
 
     const stopListening = onAbort(call.signal, () => wake())
@@ -192,72 +225,145 @@ export class Transport {
     return this.#servers[at]!.href.replace(/\/$/, "") + path
   }
 
-  /** #attempt asks one server. It follows redirects itself, because fetch drops the API key when the port changes. */
-  async #attempt<T>(call: Call, attempt: Attempt) {
-    const { at, waitMs, deadline, signal } = attempt
-    const body = call.body?.(waitMs)
-    let url = new URL(this.#urlOf(at, call.path))
+  /** #attempt asks one server. Only a first attempt joins a batch, so that a fault of batches cannot fail a call. */
+  #attempt(call: Call, attempt: Attempt, first: boolean): Promise<Success> {
+    return new Promise((resolve, reject) => {
+      const body = call.body?.(attempt.waitMs)
+      const kind = first && !attempt.waitMs && this.batches ? call.kind : undefined
+      const bytes = kind && body ? byteLength(body) : Infinity
+      if (!kind || !body || bytes > maxOperationBytes) return resolve(this.#alone(call, attempt, body))
+
+      let waits = true
+      const settling = <T>(settle: (outcome: T) => void) => (outcome: T) => {
+        if (!waits) return
+        waits = false
+        cancel()
+        passenger.onLeave?.()
+        settle(outcome)
+      }
+      const wanted = () => {
+        if (call.unsentSignal?.aborted) passenger.reject(call.unsentSignal.reason)
+        return waits
+      }
+      const passenger: Passenger = { kind, body, bytes, call, attempt, wanted, onLeave: undefined, resolve: settling(resolve), reject: settling(reject) }
+      const cancel = after(Math.min(attemptTimeoutMs, attempt.deadline - now()), () => {
+        passenger.reject(new SyllectaError(passenger.onLeave ? "no_response" : "no_connection", `no response from ${new URL(attempt.origin).host}: timed out`))
+      })
+      attempt.signal.addEventListener("abort", () => passenger.reject(attempt.signal.reason))
+      attempt.origin = this.#servers[attempt.at]!.origin
+      attempt.dueAt = attempt.sentAt + patienceMs
+      this.#queues[attempt.at]!.add(passenger)
+    })
+  }
+
+  #alone({ method, path }: Call, attempt: Attempt, body?: string): Promise<Success> {
+    return this.#request(method, path, body, attempt, [attempt], isSuccess)
+  }
+
+  /** #carry sends what a queue has collected, and gives each passenger the outcome that it would have alone. */
+  async #carry(passengers: Passenger[]): Promise<void> {
+    const sendAlone = async ({ call, attempt, body, wanted, resolve }: Passenger) => {
+      if (!wanted()) return
+      const response = this.#alone(call, attempt, body)
+      resolve(response)
+      await response.catch(() => {})
+    }
+    if (passengers.length === 1) return sendAlone(passengers[0]!)
+
+    const deserted = new Halt()
+    let aboard = passengers.length
+    const onLeave = () => --aboard || deserted.abort()
+    for (const passenger of passengers) passenger.onLeave = onLeave
+    const attempts = passengers.map(({ attempt }) => attempt)
+    const { at } = attempts[0]!
+    const hasAll = ({ results }: { results?: unknown }) =>
+      Array.isArray(results) && results.length === passengers.length && results.every((result) => result?.code || isSuccess(Object(result)))
+    try {
+      const shared = { at, waitMs: 0, deadline: Infinity, signal: deserted }
+      const { value, text, url } = await this.#request("POST", "/v1/batch", encodeBatch(passengers), shared, attempts, hasAll)
+      const { results } = value as { results: Problem[] }
+      const texts = results.some((result) => "record" in result) ? rawResults(text) : []
+      passengers.forEach((passenger, i) => {
+        const result = results[i]!
+        if (!result.code) passenger.resolve({ value: result, text: texts[i] ?? "" })
+        else if (result.status === 413 && passenger.kind === "claim") void sendAlone(passenger) // the response had no room for its record
+        else passenger.reject(problemOf(url, { status: result.status ?? 500 }, result))
+      })
+    } catch (error) {
+      if (!(error instanceof SyllectaError) || isTemporary(error)) return passengers.forEach(({ reject }) => reject(error))
+      // A proxy or a mock that knows only the single routes can respond with anything.
+      if (error.status === 404 || error.status === 405 || error.code === "bad_response") this.#unbatchedUntil = now() + unbatchedMs
+      const refused = (error.status ?? 0) >= 400
+      for (const passenger of passengers) {
+        if (!refused) passenger.call.onDoubt?.()
+        void sendAlone(passenger)
+      }
+    }
+  }
+
+  /** #request sends one request for its attempts. It follows redirects itself, because fetch drops the API key when the port changes. */
+  async #request(
+    method: Call["method"],
+    path: string,
+    body: string | undefined,
+    { at, waitMs, deadline, signal }: Pick<Attempt, "at" | "waitMs" | "deadline" | "signal">,
+    attempts: Attempt[],
+    succeeded: (value: object) => boolean,
+  ) {
+    let url = new URL(this.#urlOf(at, path))
     for (let redirects = 0; ; redirects++) {
-      Object.assign(attempt, { origin: url.origin, sentAt: now(), dueAt: now() + waitMs + patienceMs + Math.floor((body?.length ?? 0) / uploadBytesPerMs) })
-      const configured = this.#servers.findIndex((server) => server.origin === url.origin)
+      const { origin } = url
+      const sentAt = now()
+      const dueAt = sentAt + waitMs + patienceMs + Math.floor((body?.length ?? 0) / uploadBytesPerMs)
+      for (const attempt of attempts) Object.assign(attempt, { origin, sentAt, dueAt })
+      const configured = this.#servers.findIndex((server) => server.origin === origin)
       const headers: Record<string, string> = body ? { "content-type": "application/json" } : {}
       if (configured >= 0) headers.authorization = `Bearer ${this.#apiKey}` // any other address has a ticket in its URL
-      const timeoutMs = Math.min(waitMs + attemptTimeoutMs, deadline - now())
-      const { response, text } = await this.#send(url, { method: call.method, headers, body }, timeoutMs, signal)
+      const response = await this.#send(url, { method, headers, body }, Math.min(waitMs + attemptTimeoutMs, deadline - sentAt), signal)
+      const { status, location, text } = response
       const value = parseJSON(text)
-      if (response.ok && ("cached" in value || "ok" in value)) {
+      if (status >= 200 && status < 300 && succeeded(value)) {
         this.#preferred = configured >= 0 ? configured : at
-        return { value: value as T, text }
+        return { value, text, url }
       }
-      const location = response.headers.get("location")
-      if (response.status !== 307 || !location || redirects === maxRedirects) throw problemOf(url, response, value)
+      if (status !== 307 || !location || redirects === maxRedirects) throw problemOf(url, response, value)
       const next = new URL(location, url)
       if (next.protocol !== "https:" && next.protocol !== url.protocol) {
         throw new SyllectaError("bad_response", `${url.host} redirects to ${next.protocol}//${next.host}, which is not allowed`)
       }
-      if (!attempt.follows(next.origin)) throw new SyllectaError("leader_silent", `no response from the leader ${next.host}`, { status: 307 })
+      if (!attempts.filter(({ follows }) => follows(next.origin)).length) {
+        throw new SyllectaError("leader_silent", `no response from the leader ${next.host}`, { status: 307 })
+      }
       url = next
     }
   }
 
-  async #send(url: URL, init: RequestInit, timeoutMs: number, signal?: AbortSignal) {
-    const abort = new AbortController()
+  async #send(url: URL, request: HTTPRequest, timeoutMs: number, signal: Signal) {
+    const abort = new Halt()
     const cancel = after(timeoutMs, () => abort.abort(new Error("timed out")))
     const stopListening = onAbort(signal, (reason) => abort.abort(reason))
     try {
-      const response = await this.#fetch.call(undefined, url.href, { ...init, redirect: "manual", signal: abort.signal })
-      this.#silence.heard(url.origin)
-      const reader = response.body?.getReader()
-      const bytes = await readAtLeast(maxResponseBytes + 1, async () => reader?.read() ?? {})
-      if (bytes.length > maxResponseBytes) abort.abort(new Error(`more than ${maxResponseBytes} bytes`))
-      abort.signal.throwIfAborted()
-      return { response, text: new TextDecoder().decode(bytes) }
+      return await this.#http(url, request, abort)
     } catch (error) {
-      if (!abort.signal.aborted) this.#silence.heard(url.origin) // a failure at once costs no wait
       // Some runtimes put the URL into the error, and that of a redirect has a ticket. So only the reason is kept.
       const cause = ((error as Error | undefined)?.cause ?? error) as { code?: string } | undefined
       const reason = (messageOf(cause) || String(cause?.code)).replaceAll(url.href, url.host)
       const unsent = /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|connection ?refused/i.test(`${cause?.code} ${reason}`)
       throw new SyllectaError(unsent ? "no_connection" : "no_response", `no response from ${url.host}: ${reason}`)
     } finally {
+      if (!abort.aborted) this.#silence.heard(url.origin) // also after a failure at once, which costs no wait
       cancel()
       stopListening()
     }
   }
 }
 
+const isSuccess = (value: object) => "cached" in value || "ok" in value
+
 /** pauseAfter pauses once all servers were asked. The end of an election must not go unnoticed for long. */
 function pauseAfter({ code, retryAfterMs }: SyllectaError, failures: number, servers: number): number {
   if (code === "leader_silent") return backoffMs(Math.min(failures, 2))
   return retryAfterMs || (failures + 1) % servers === 0 ? (retryAfterMs ?? 0) + backoffMs(Math.floor(failures / servers)) : 0
-}
-
-function isTemporary({ code, status = 0 }: SyllectaError): boolean {
-  return ["no_connection", "no_response", "rate_limited"].includes(code) || [307, 500, 502, 503, 504].includes(status)
-}
-
-function maybeApplied({ code }: SyllectaError): boolean {
-  return ["no_response", "bad_response", "outcome_unknown", "internal"].includes(code)
 }
 
 function parseJSON(text: string): object {
@@ -266,18 +372,6 @@ function parseJSON(text: string): object {
   } catch {
     return {} // a page of a proxy, for example
   }
-}
-
-function problemOf(url: URL, response: Response, problem: { code?: string; detail?: string; requestId?: string; retryAfterMs?: number }) {
-  const unexpected =
-    response.type === "opaqueredirect"
-      ? "browsers hide redirects: run the cluster with --followers=forward"
-      : `the response of ${url.host} (status ${response.status}) is not one of Syllecta's API`
-  return new SyllectaError(problem.code ?? "bad_response", problem.detail ?? unexpected, {
-    status: response.status,
-    requestId: problem.requestId,
-    retryAfterMs: problem.retryAfterMs ?? (Number(response.headers.get("retry-after")) * 1000 || undefined),
-  })
 }
 
 function parseServer(text: string): URL {
@@ -290,25 +384,5 @@ function env(name: string): string | undefined {
     return globalThis.process?.env[name] || undefined
   } catch {
     return undefined // Deno without --allow-env
-  }
-}
-
-/** fetchTrusting returns a fetch that trusts the authority in a file. The global one has no such option. */
-function fetchTrusting(caFile: string): NonNullable<ClientOptions["fetch"]> {
-  // An import of these modules would break bundles for Workers and browsers.
-  if (!globalThis.process?.getBuiltinModule) throw new TypeError("SYLLECTA_CA_FILE needs Node 20.16 or newer, Bun or Deno")
-  const https = process.getBuiltinModule("node:https")
-  const { Readable } = process.getBuiltinModule("node:stream")
-  const ca = process.getBuiltinModule("node:fs").readFileSync(caFile, "utf8")
-  if (!ca.includes("BEGIN CERTIFICATE")) throw new TypeError(`${caFile} has no certificate in PEM format`)
-  return async (url, init) => {
-    if (!url.startsWith("https:")) return fetch(url, init)
-    const options = { ca, method: init.method, headers: init.headers as Record<string, string>, signal: init.signal! }
-    const response = await new Promise<import("node:http").IncomingMessage>((resolve, reject) => {
-      const request = https.request(url, options, resolve).on("error", reject)
-      if (typeof init.body === "string") request.setHeader("content-length", utf8(init.body).length) // a DELETE gets none by itself
-      request.end(init.body)
-    })
-    return new Response(Readable.toWeb(response) as ReadableStream, { status: response.statusCode, headers: response.headers as HeadersInit })
   }
 }

@@ -1,5 +1,6 @@
 // What `once` does while it holds the lock.
 import { Final, hasCode, messageOf, SyllectaError } from "./errors.js"
+import { Halt } from "./halt.js"
 import { interrupted } from "./interrupted.js"
 import type { Lock } from "./lock.js"
 import { onAbort } from "./time.js"
@@ -18,16 +19,22 @@ type Options<T> = { signal?: AbortSignal; atMostOnce?: boolean; reconcile?: Work
 
 /** run returns the value that reconcile finds, or else that of work. It ends the lock if either throws. */
 export async function run<T>(lock: Lock, work: Work<T>, { signal, atMostOnce, reconcile }: Options<T>): Promise<T> {
-  const abort = new AbortController()
-  const listeners = [lock.signal, signal].map((signal) => onAbort(signal, (reason) => abort.abort(reason)))
-  const view = { signal: abort.signal, fence: lock.fence, takeover: lock.takeover }
+  const abort = new Halt()
+  const listeners = [lock.lost, signal].map((signal) => onAbort(signal, (reason) => abort.abort(reason)))
+  const view = {
+    get signal() {
+      return abort.signal
+    },
+    fence: lock.fence,
+    takeover: lock.takeover,
+  }
   try {
     if (reconcile && lock.takeover !== false) {
       const finding = await reconcile(view)
       if (finding?.happened === true) return finding.value
       if (finding?.happened !== false) throw new TypeError("reconcile must return { happened: true, value } or { happened: false }")
-      lock.signal.throwIfAborted() // reads the clock, while the timer may be late
-      abort.signal.throwIfAborted()
+      lock.lost.throwIfAborted() // reads the clock, while the timer may be late
+      abort.throwIfAborted()
     }
     const value = await work(view)
     // A generator has not begun its work, and JSON would save it as a success: {}.
@@ -40,9 +47,9 @@ export async function run<T>(lock: Lock, work: Work<T>, { signal, atMostOnce, re
       })
       throw error
     }
-    if (lock.signal.aborted) throw new SyllectaError("lock_lost", "the lock was lost before the work was done", { cause: error })
+    if (lock.lost.aborted) throw new SyllectaError("lock_lost", "the lock was lost before the work was done", { cause: error })
     // Interrupted work may have had its effect.
-    const inDoubt = abort.signal.aborted || interrupted(error)
+    const inDoubt = abort.aborted || interrupted(error)
     // If these requests fail, the lease ends the lock, and the caller needs its own error.
     if (reconcile) await lock.lapse(inDoubt ? lateRequestMs : undefined).catch(() => {})
     else if (atMostOnce && inDoubt) lock.stopRenewing()

@@ -1,0 +1,123 @@
+// Operations that travel together, against the real cluster.
+import assert from "node:assert/strict"
+import { describe, test } from "node:test"
+import { Syllecta } from "syllecta"
+import { idempotency } from "syllecta/fetch"
+import { latch, mustNotRun, newKey, until } from "./fixtures.js"
+import { syllecta } from "./shop.js"
+
+type Sent = { route: string; kinds: string[]; body: string }
+
+/** watched is a client that lists its requests. intercept can respond in place of the cluster. */
+function watched(intercept?: (request: Sent, pass: () => Promise<Response>) => Response | Promise<Response> | undefined) {
+  const sent: Sent[] = []
+  const client = new Syllecta({
+    async fetch(url, init) {
+      const body = String(init.body ?? "{}")
+      const request = { route: `${init.method} ${new URL(url).pathname}`, kinds: JSON.parse(body).operations?.flatMap(Object.keys) ?? [], body }
+      sent.push(request)
+      const pass = () => fetch(url, init)
+      return intercept?.(request, pass) ?? pass()
+    },
+  })
+  return { client, sent, batches: () => sent.filter(({ kinds }) => kinds.length) }
+}
+
+const newKeys = (count: number) => Array.from({ length: count }, newKey)
+const locksOf = (client: Syllecta, keys: string[]) => Promise.all(keys.map(async (key) => (await client.claim("s", key)).lock))
+const outcomes = async (calls: Promise<unknown>[]) => (await Promise.allSettled(calls)).map(({ reason }) => reason?.status ?? reason?.name ?? "ok")
+
+describe("batches", { concurrency: true }, () => {
+  test("carry the claims and results of once, and leave a lone caller alone", async () => {
+    const [{ client, batches }, keys] = [watched(), newKeys(20)]
+    await client.once("s", newKey(), () => 1)
+    assert.deepEqual(batches(), [])
+    assert.deepEqual(await Promise.all(keys.map((key) => client.once("s", key, () => key))), keys)
+    for (const kind of ["claim", "save"]) assert.ok(batches().some(({ kinds }) => kinds.join() === keys.map(() => kind).join()), kind)
+    assert.deepEqual(await Promise.all(keys.map((key) => client.once("s", key, mustNotRun))), keys)
+  })
+
+  test("carry those of middleware", async () => {
+    const { client, batches } = watched()
+    const route = idempotency(client, { scope: "s", principal: () => "p", waitMs: 1000, fingerprint: () => "f" }, () => new Response("paid"))
+    await Promise.all(newKeys(8).map(async (key) => (await route(new Request("http://shop", { method: "POST", headers: { "idempotency-key": key } }))).text()))
+    assert.deepEqual(new Set(batches().flatMap(({ kinds }) => kinds)), new Set(["claim", "save"]))
+  })
+
+  test("keep the text of saved bodies", async () => {
+    const texts = ['{ "n": 12345678901234567890, "record": {"body": "],\\"\\\\"} }', "[1.0,\n[]]", '"ü🙂<"', "null"]
+    const keys = newKeys(texts.length)
+    await Promise.all((await locksOf(syllecta, keys)).map((lock, i) => lock.complete({ json: texts[i] })))
+    const [free, ...done] = await Promise.all([newKey(), ...keys].map((key) => syllecta.claim("s", key)))
+    assert.ok(free.lock)
+    assert.deepEqual(done.map(({ record }) => record.json), texts)
+  })
+
+  test("are bounded, with renewals first", async () => {
+    const { client, batches } = watched()
+    const [held, ...locks] = await locksOf(client, newKeys(300))
+    await Promise.all([...locks.map((lock, i) => (i < 30 ? lock.complete({ body: "ü".repeat(7000) }) : lock.release())), held.renew()])
+    assert.equal(Math.max(...batches().map(({ kinds }) => kinds.length)), 256)
+    assert.ok(batches().every(({ body }) => Buffer.byteLength(body) <= 256 << 10))
+    assert.equal(batches().find(({ kinds }) => kinds.includes("save")).kinds[0], "renew")
+  })
+
+  test("let a bad operation fail alone", async () => {
+    const claims = [newKey(), "k".repeat(513), newKey()].map((key) => syllecta.claim("s", key))
+    assert.deepEqual(await outcomes(claims), ["ok", 400, "ok"])
+    const results = [{ body: 1 }, { body: 1n }, { json: "{" }, { json: "[".repeat(2000) + "]".repeat(2000) }, { json: '"\\ud83d"' }, { body: 2 }]
+    const locks = await locksOf(syllecta, newKeys(results.length))
+    assert.deepEqual(await outcomes(locks.map((lock, i) => lock.complete(results[i]))), ["ok", "TypeError", "SyntaxError", 400, 400, "ok"])
+  })
+
+  test("leave out a caller that has left", async () => {
+    const [{ client, sent }, abort, key] = [watched(), new AbortController(), newKey()]
+    const claims = [client.claim("s", key, { signal: abort.signal }), locksOf(client, newKeys(2))]
+    abort.abort()
+    assert.deepEqual(await outcomes(claims), ["AbortError", "ok"])
+    assert.ok(sent.every(({ body }) => !body.includes(key)))
+  })
+
+  test("go on without a caller that leaves, and give its lock back", async () => {
+    const [abort, proceed, key] = [new AbortController(), latch(), newKey()]
+    const { client, sent } = watched((_, pass) => (abort.abort(), proceed.then(pass)))
+    const [leaving, staying] = [client.claim("s", key, { signal: abort.signal }), client.claim("s", newKey())]
+    await assert.rejects(leaving, { name: "AbortError" })
+    proceed.open()
+    assert.ok((await staying).lock)
+    await until(async () => sent.some(({ route }) => route.endsWith("release")) && (await syllecta.get("s", key)).state === "absent")
+  })
+
+  test("take no large save and no waiting claim, which so hold back no renewal", async () => {
+    const [proceed, keys] = [latch(), newKeys(3)]
+    const { client, sent, batches } = watched(({ body }, pass) => (body.length > 16 << 10 ? proceed.then(pass) : undefined))
+    const [large, ...others] = await locksOf(client, keys)
+    const slow = Promise.all([large.complete({ body: "ü".repeat(20_000) }), client.once("s", keys[0], mustNotRun, { waitMs: Infinity })])
+    await until(() => sent.some(({ body }) => /"waitMs":[1-9]/.test(body)))
+    await Promise.all(others.map((lock) => lock.renew()))
+    proceed.open()
+    assert.equal((await slow)[1].length, 20_000)
+    assert.ok(batches().every(({ body }) => !/"waitMs":[1-9]|ü/.test(body)))
+  })
+
+  for (const [status, code, tries] of [[404, "not_found", 1], [405, "method_not_allowed", 1], [403, undefined, 1], [400, "invalid_json", 2], [413, "body_too_large", 2]]) {
+    test(`give way to single requests after status ${status}`, async () => {
+      const { client, batches } = watched(({ kinds }) => (kinds.length ? Response.json({ code }, { status }) : undefined))
+      for (const keys of [newKeys(3), newKeys(3)]) assert.ok((await locksOf(client, keys)).every(Boolean))
+      assert.equal(batches().length, tries)
+    })
+  }
+
+  test("repeat an operation whose problem passes, or whose record had no room", async () => {
+    const results = [{ code: "rate_limited", status: 429, retryAfterMs: 1 }, { code: "outcome_unknown", status: 503 }, { code: "body_too_large", status: 413 }]
+    const { client } = watched(({ kinds }) => (kinds.length ? Response.json({ results }) : undefined))
+    assert.ok((await locksOf(client, newKeys(3))).every(Boolean))
+  })
+
+  test("survive lost responses", async () => {
+    const { client } = watched(({ kinds }, pass) => (kinds.length ? pass().then((response) => (response.ok ? Promise.reject(new Error("reset")) : response)) : undefined))
+    const keys = newKeys(8)
+    assert.deepEqual(await Promise.all(keys.map((key) => client.once("s", key, () => key, { waitMs: 0 }))), keys)
+    await Promise.all((await locksOf(client, newKeys(3))).map((lock) => lock.release()))
+  })
+})

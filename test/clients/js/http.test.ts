@@ -1,0 +1,59 @@
+// What users of fetch rely on, although Node's requests go through node:http. The tests change globals, so they run in turn.
+import assert from "node:assert/strict"
+import { execFile } from "node:child_process"
+import type { Socket } from "node:net"
+import { test } from "node:test"
+import { promisify } from "node:util"
+import { Syllecta } from "syllecta"
+import { listen } from "./fixtures.js"
+
+const sockets: Socket[] = []
+let viaFetch = false
+const servers = await listen((req, res) => {
+  sockets.push(req.socket)
+  viaFetch = "sec-fetch-mode" in req.headers
+  if (req.url.endsWith("cut")) res.writeHead(200, { "content-length": 100 }).write("{", () => req.socket.destroy())
+  else res.end('{"cached":false,"state":"absent"}' + " ".repeat(req.url.endsWith("huge") ? 16 << 20 : 0))
+})
+const client = new Syllecta({ servers })
+const usesFetch = () => client.get("s", "k").then(() => viaFetch)
+
+test("a connection is kept, and replaced when the server has closed it", async () => {
+  assert.deepEqual([await usesFetch(), await usesFetch()], [false, false])
+  assert.equal(sockets[0], sockets[1])
+  sockets[0].destroy()
+  assert.equal((await client.get("s", "k")).state, "absent")
+})
+
+test("a response that is cut off or too large is none", async () => {
+  for (const key of ["cut", "huge"]) await assert.rejects(new Syllecta({ servers, timeoutMs: 300 }).get("s", key), { code: "unavailable" })
+})
+
+test("a replaced fetch is used", async (t) => {
+  const original = fetch
+  t.mock.method(globalThis, "fetch", (url, init) => original(url, init))
+  assert.equal(await usesFetch(), true)
+})
+
+test("a global dispatcher is used, unless it is the default", async () => {
+  await (await fetch(servers)).text()
+  assert.equal(await usesFetch(), false)
+  const slot = Symbol.for("undici.globalDispatcher.1")
+  const plain = globalThis[slot]
+  const Agent = plain.constructor
+  for (const dispatcher of [new Agent({ connect: { timeout: 60_000 } }), new (class Proxying extends Agent {})(), plain.compose((next) => (options, handler) => next(options, handler))]) {
+    globalThis[slot] = dispatcher
+    assert.equal(await usesFetch(), true)
+  }
+  globalThis[slot] = plain
+})
+
+test("NODE_EXTRA_CA_CERTS is trusted, and an idle client leaves nothing that keeps the process", async () => {
+  const program = `import { Syllecta } from "syllecta"
+    const client = new Syllecta({ servers: process.env.TLS_SERVER })
+    const values = await Promise.all([1, 2].map((n) => client.once("exit", n, () => n)))
+    setImmediate(() => setImmediate(() => console.log(JSON.stringify([values, process.getActiveResourcesInfo().filter((name) => /TCP|Timeout/.test(name))]))))`
+  const env = { ...process.env, NODE_EXTRA_CA_CERTS: process.env.TLS_CA_FILE }
+  const { stdout } = await promisify(execFile)(process.execPath, ["--input-type=module", "-e", program], { env })
+  assert.equal(stdout, "[[1,2],[]]\n")
+})
