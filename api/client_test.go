@@ -91,8 +91,23 @@ func useRecords(t *testing.T, c *goclient.Client) {
 		t.Errorf("got %+v", batch)
 	}
 	must[types.Done](t)(c.ReleaseLock(ctx, types.HeldLock{Scope: "s", Key: "l", Token: batch.Results[1].Token}))
+	useBatch(t, c)
 	if deleted := must[types.Deleted](t)(c.DeleteRecord(ctx, types.RecordName{Scope: "s", Key: "k"})); !deleted.Existed {
 		t.Error("there was no record")
+	}
+}
+
+func useBatch(t *testing.T, c *goclient.Client) {
+	t.Helper()
+	const body = `{"a": "<",  "b": 1.50}`
+	claim := types.Operation{Claim: &types.Claim{Scope: "s", Key: "batched"}}
+	token := must[types.BatchResults](t)(c.Batch(t.Context(), []types.Operation{claim})).Results[0].Claim.Token
+	held := &types.HeldLock{Scope: "s", Key: "batched", Token: token}
+	got := must[types.BatchResults](t)(c.Batch(t.Context(), []types.Operation{
+		{Renew: held}, {Save: &types.Completion{Scope: "s", Key: "batched", Token: token, Body: []byte(body)}}, claim, {},
+	})).Results
+	if got[0].Renewed == nil || got[1].Saved == nil || string(got[2].Claim.Record.Body) != body || got[3].Problem == nil {
+		t.Errorf("got %+v", got)
 	}
 }
 

@@ -183,7 +183,7 @@ func decodeGranted(body []byte) []types.BatchResult {
 		ok = ok && err == nil
 		return n
 	}
-	const granted, saved = `{"cached":false,"locked":true,"token":"`, `{"ok":true,"expiresAt":"`
+	const granted, fingerprint, saved = `{"cached":false,"locked":true,"token":"`, `,"fingerprint":"`, `{"ok":true,"expiresAt":"`
 	results := make([]types.BatchResult, 0, min(strings.Count(rest, "{"), maxBatchOperations))
 	for rest, ok = strings.CutPrefix(rest, `{"results":[`); ok; rest, ok = strings.CutPrefix(rest, "},") {
 		var result types.ClaimResult
@@ -196,6 +196,10 @@ func decodeGranted(body []byte) []types.BatchResult {
 			result.Fence, result.LeaseMs = uint64(numberAfter(`","fence":`)), numberAfter(`,"leaseMs":`)
 			if after, first := strings.CutPrefix(rest, `,"takeover":false`); first {
 				rest, result.Takeover = after, new(false)
+			}
+			if ok && strings.HasPrefix(rest, fingerprint) { // the middleware's is a hash
+				result.Fingerprint = strings.Clone(hexAfter(fingerprint))
+				rest, ok = strings.CutPrefix(rest, `"`)
 			}
 		}
 		if !ok {

@@ -25,13 +25,31 @@ func TestEncodeClaims(t *testing.T) {
 	}
 }
 
+// TestEncodeCompletion draws every field, too.
+func TestEncodeCompletion(t *testing.T) {
+	t.Parallel()
+	rapid.Check(t, func(t *rapid.T) {
+		want := rapid.Make[types.Completion]().Draw(t, "save")
+		want.Headers, want.Body = []byte(`{ "a": "<" }`), []byte(`[1.50,  "\u0041"]`)
+		var got types.Completion
+		if body, err := encodeCompletion(&want); err != nil || json.Unmarshal(body, &got) != nil || !reflect.DeepEqual(got, want) {
+			t.Fatalf("got %s, %v; want %+v", body, err, want)
+		}
+	})
+}
+
 func FuzzDecodeGranted(f *testing.F) {
 	const granted = `{"cached":false,"locked":true,"token":"0af9","fence":1099511627779,"leaseMs":60000`
 	const two = `{"results":[` + granted + `,"takeover":false},` + granted + `}]}`
 	if len(decodeGranted([]byte(two))) != 2 {
 		f.Error("the usual response is not read")
 	}
+	const mixed = `{"results":[{"ok":true,"expiresAt":"2026-11-20T12:00:00.000Z"},` + granted + `,"takeover":false,"fingerprint":"0f"}]}`
+	if len(decodeGranted([]byte(mixed))) != 2 {
+		f.Error("the usual response with a save is not read")
+	}
 	f.Add([]byte(two))
+	f.Add([]byte(mixed))
 	f.Add([]byte(`{"results":[` + granted + `,"fingerprint":"a"}]}`))
 	f.Add([]byte(`{"results":[` + granted + `},{"cached":false,"locked":false,"retryAfterMs":5}]}`))
 	f.Add([]byte(`{"results":[` + granted + `e3}]}`))

@@ -57,11 +57,11 @@ func TestBatches(t *testing.T) {
 		others, status int    // of the response to a batch
 		result, want   string // for each claim of a batch; the sizes of the requests
 	}{
-		"together":          {5, 200, granted, "[1 5]"},
-		"more than a batch": {300, 200, granted, "[1 256 44]"},
-		"one is invalid":    {3, 400, granted, "[1 3 1 1 1]"},
-		"rate limit":        {2, 429, granted, "[1 2 1 1]"},
-		"large results":     {2, 200, `{"status":413,"code":"body_too_large"}`, "[1 2 1 1]"},
+		"together":           {5, 200, granted, "[1 5]"},
+		"more than a batch":  {300, 200, granted, "[1 256 44]"},
+		"refused as a whole": {3, 400, granted, "[1 3 1 1 1]"},
+		"rate limit":         {2, 429, granted, "[1 2 1 1]"},
+		"large results":      {2, 200, `{"status":413,"code":"body_too_large"}`, "[1 2 1 1]"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var mu sync.Mutex

@@ -2,13 +2,14 @@ package client
 
 import (
 	"bytes"
-	"encoding"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
 	"strconv"
 	"strings"
+
+	strictjson "github.com/go-json-experiment/json"
 )
 
 // Encoder makes [Once] save a value as the JSON that encode returns, in place of that of json.Marshal.
@@ -31,7 +32,7 @@ func encodeValue[T any](value T, encode func(T) ([]byte, error)) (body []byte, e
 	if encode == nil {
 		return json.Marshal(value)
 	}
-	if body, err = encode(value); err == nil && !json.Valid(body) {
+	if body, err = encode(value); err == nil && !isJSON(body) {
 		err = errors.New("the encoder did not return JSON")
 	}
 	return body, err
@@ -41,10 +42,7 @@ func decodeValue[T any](body []byte, decode func([]byte) (T, error)) (value T, e
 	if decode != nil {
 		value, err = decode(body)
 	} else {
-		d := json.NewDecoder(bytes.NewReader(body))
-		d.UseNumber()
-		err = d.Decode(&value)
-		useFloats(reflect.ValueOf(&value).Elem())
+		value, err = unmarshalValue[T](body)
 	}
 	if err != nil {
 		return value, fmt.Errorf("the work is done, but its saved result is no %T: %w", value, err)
@@ -52,10 +50,55 @@ func decodeValue[T any](body []byte, decode func([]byte) (T, error)) (value T, e
 	return value, nil
 }
 
+// unmarshalValue gives what package json gives, but keeps the numbers that a float64 would change.
+func unmarshalValue[T any](body []byte) (value T, err error) {
+	needs := decodingOf(reflect.TypeFor[T]())
+	keepsNumbers := needs.hasAny && hasLongNumber(body)
+	if !needs.unusual && !keepsNumbers {
+		// This takes half the time. It refuses what the two would read differently, such as a name in another case.
+		if fast := new(T); strictjson.Unmarshal(body, fast, strictjson.RejectUnknownMembers(true)) == nil {
+			return *fast, nil
+		}
+	}
+	d := json.NewDecoder(bytes.NewReader(body))
+	if keepsNumbers {
+		d.UseNumber()
+	}
+	if err = d.Decode(&value); keepsNumbers {
+		useFloats(reflect.ValueOf(&value).Elem())
+	}
+	return value, err
+}
+
+// exactDigits is how many decimal digits a float64 always keeps.
+const exactDigits = 15
+
+// hasLongNumber reports whether JSON has a number with an exponent, or with more than exactDigits digits.
+func hasLongNumber(body []byte) bool {
+	for i, digits := 0, 0; i < len(body); i++ {
+		switch c := body[i]; {
+		case c == '"':
+			for i++; i < len(body) && body[i] != '"'; i++ {
+				if body[i] == '\\' {
+					i++
+				}
+			}
+		case '0' <= c && c <= '9':
+			if digits++; digits > exactDigits {
+				return true
+			}
+		case digits > 0 && (c == 'e' || c == 'E'):
+			return true
+		case c != '.':
+			digits = 0
+		}
+	}
+	return false
+}
+
 // useFloats replaces each json.Number inside an any by the float64 that json.Unmarshal would give, unless that is another number.
 func useFloats(v reflect.Value) {
-	if reflect.PointerTo(v.Type()).Implements(reflect.TypeFor[json.Unmarshaler]()) ||
-		reflect.PointerTo(v.Type()).Implements(reflect.TypeFor[encoding.TextUnmarshaler]()) {
+	if decodesItself(v.Type()) {
 		return // it has chosen its numbers itself
 	}
 	switch v.Kind() {

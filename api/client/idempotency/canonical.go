@@ -3,8 +3,8 @@ package idempotency
 import (
 	"bytes"
 	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
-	"fmt"
 	gohash "hash"
 	"io"
 	"net/http"
@@ -59,7 +59,7 @@ func newCanonical(r *http.Request, head []byte) *canonical {
 	io.WriteString(c.whole, lines)
 	if len(body) >= openingBytes {
 		c.whole.Write(body[:openingBytes])
-		c.opening, body = fmt.Sprintf("%x", c.whole.Sum(nil)), body[openingBytes:]
+		c.opening, body = hex.EncodeToString(c.whole.Sum(nil)), body[openingBytes:]
 	} else {
 		c.opening = hash(lines + string(slices.Concat(body, c.pending)[:min(len(body)+len(c.pending), openingBytes)]))
 	}
@@ -74,7 +74,7 @@ func (c *canonical) write(b []byte) { c.whole.Write(c.mask(b)) }
 func (c *canonical) sum() string {
 	c.whole.Write(c.pending)
 	c.pending = nil
-	return fmt.Sprintf("%x", c.whole.Sum(nil))
+	return hex.EncodeToString(c.whole.Sum(nil))
 }
 
 // mask replaces the delimiters in the next part of the body, and holds back what may be the beginning of one.

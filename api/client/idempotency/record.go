@@ -12,6 +12,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/go-json-experiment/json/jsontext"
+
 	"github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/api/types"
 )
@@ -90,7 +92,7 @@ func (r *recorder) formats() []string {
 		return []string{omitted}
 	case !utf8.Valid(r.body):
 		return []string{asBase64, omitted}
-	case !json.Valid(value) || len(bytes.TrimSpace(value)) != len(value): // the cluster keeps only inner whitespace
+	case !jsontext.Value(value).IsValid(jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true)) || len(bytes.TrimSpace(value)) != len(value): // the cluster keeps only inner whitespace
 		return []string{asText, omitted}
 	case newline:
 		return []string{asJSONNewline, asText, omitted}

@@ -2,6 +2,7 @@ package idempotency
 
 import (
 	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"net/http"
@@ -12,9 +13,8 @@ import (
 const maxKeyBytes = 255
 
 var (
-	printable = regexp.MustCompile(`^[ -~]+$`)
-	quoted    = regexp.MustCompile(`^"([^"\\]|\\["\\])*"$`)
-	unescape  = strings.NewReplacer(`\"`, `"`, `\\`, `\`)
+	quoted   = regexp.MustCompile(`^"([^"\\]|\\["\\])*"$`)
+	unescape = strings.NewReplacer(`\"`, `"`, `\\`, `\`)
 )
 
 // parseKey reads the header Idempotency-Key: a string of RFC 9651, or the bare key.
@@ -29,7 +29,7 @@ func parseKey(lines []string) (string, error) {
 		}
 		key = unescape.Replace(key[1 : len(key)-1])
 	}
-	if len(key) > maxKeyBytes || !printable.MatchString(key) {
+	if key == "" || len(key) > maxKeyBytes || strings.ContainsFunc(key, func(c rune) bool { return c < ' ' || c > '~' }) {
 		return "", fmt.Errorf("the Idempotency-Key must have 1 to %d printable ASCII characters", maxKeyBytes)
 	}
 	return key, nil
@@ -38,7 +38,10 @@ func parseKey(lines []string) (string, error) {
 // recordKey hashes the principal: it may be a secret, and with a fixed length no key can imitate another principal.
 func recordKey(principal, key string) string { return hash(principal)[:32] + ":" + key }
 
-func hash(text string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(text))) }
+func hash(text string) string {
+	sum := sha256.Sum256([]byte(text))
+	return hex.EncodeToString(sum[:])
+}
 
 // describeRequest is the default fingerprint.
 func describeRequest(r *http.Request, body []byte) string {
