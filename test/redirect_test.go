@@ -40,6 +40,7 @@ func TestRedirect(t *testing.T) {
 		testPlainClient(t, c, owner.key, fetchClient)
 	})
 	t.Run("ticket", func(t *testing.T) { testTicket(t, c, owner, other) })
+	t.Run("batch", func(t *testing.T) { testBatchIsLikeSingles(t, c) })
 	t.Run("admin", func(t *testing.T) { testAdminVerbs(t, c) })
 }
 
@@ -213,6 +214,7 @@ func TestForward(t *testing.T) {
 	for _, n := range c.nodes {
 		testForwarding(t, newClient(n.url(), key), n.name)
 	}
+	testBatchIsLikeSingles(t, c)
 	testAdminVerbs(t, c)
 	follower := c.followers()[0]
 	// That a node forwards is proved by its ticket: a client that says so gains nothing, not even a refusal.
