@@ -12,15 +12,11 @@ import (
 	"github.com/syllecta/syllecta/cluster"
 )
 
-func operationsOf(operations ...string) string {
-	return `{"operations":[` + strings.Join(operations, ",") + `]}`
-}
-
-func claimOperations(keys ...int) (operations []string) {
+func claimOperations(keys ...int) (ops []string) {
 	for _, key := range keys {
-		operations = append(operations, `{"claim":`+claimOf(key)+`}`)
+		ops = append(ops, newClaim(key))
 	}
-	return operations
+	return ops
 }
 
 // wantOperations compares the outcomes of a batch, which are separated by spaces.
@@ -54,7 +50,7 @@ func TestAddressLimitFailsOperationsAlone(t *testing.T) {
 	p := newPair(t, FollowersForward)
 	p.leaderAPI.cfg.RequestsPerAddress, p.followerAPI.cfg.RequestsPerAddress = 1, 1
 	send := func(s *Server, remote string, keys ...int) *httptest.ResponseRecorder {
-		return from(t, s, remote, "POST", "/v1/batch", operationsOf(claimOperations(keys...)...), asTenant(p.key))
+		return from(t, s, remote, "POST", "/v1/batch", operations(claimOperations(keys...)...), asTenant(p.key))
 	}
 	// A batch with more operations than a full bucket has tokens.
 	results := wantOperations(t, send(p.leaderAPI, "192.0.2.1:1", 1, 2, 3, 4), "granted granted rate_limited rate_limited")
@@ -73,16 +69,15 @@ func TestBatchedClaimsCostWhatTheyCostInTurn(t *testing.T) {
 	n, key := newFakeNode(t, "n1")
 	s := newTestServer(t, n, nil)
 	limitTo(s, 1)
-	send := func(operations ...string) *httptest.ResponseRecorder {
-		return call(t, s, "POST", "/v1/batch", operationsOf(operations...), asTenant(key))
+	send := func(ops ...string) *httptest.ResponseRecorder {
+		return call(t, s, "POST", "/v1/batch", operations(ops...), asTenant(key))
 	}
 	results := wantOperations(t, send(claimOperations(1, 1, 1, 2, 3, 3)...), "granted in_progress in_progress granted rate_limited rate_limited")
 	release := func(key int, lock types.OperationResult) string {
 		return fmt.Sprintf(`{"release":{"scope":"s","key":"%d","token":%q}}`, key, lock.Claim.Token)
 	}
 	n.advance(time.Second)
-	again := claimOperations(1, 2)
-	wantOperations(t, send(release(1, results[0]), again[0], release(2, results[3]), again[1]), "ok granted ok rate_limited")
+	wantOperations(t, send(release(1, results[0]), newClaim(1), release(2, results[3]), newClaim(2)), "ok granted ok rate_limited")
 }
 
 func TestFullStoreFailsOperationsAlone(t *testing.T) {
@@ -90,6 +85,6 @@ func TestFullStoreFailsOperationsAlone(t *testing.T) {
 	n, key := newFakeNode(t, "n1")
 	s := newTestServer(t, n, nil)
 	n.failure = []error{cluster.ErrMemoryFull}
-	body := operationsOf(append(claimOperations(1), `{"claim":{"scope":"s"}}`)...)
+	body := operations(newClaim(1), `{"claim":{"scope":"s"}}`)
 	wantOperations(t, call(t, s, "POST", "/v1/batch", body, asTenant(key)), "storage_full missing_field")
 }

@@ -126,6 +126,9 @@ func TestLimitsOfABatch(t *testing.T) {
 	if _, codes := sendBatch(t, s, key, ops...); codes != "ok ok rate_limited ok" {
 		t.Error(codes)
 	}
+	if _, codes := sendBatch(t, s, key, ops...); codes != "ok ok rate_limited rate_limited" { // the address has two tokens left
+		t.Error(codes)
+	}
 	wantProblem(t, call(t, s, "POST", "/v1/batch", operations(ops...), asTenant(key)), problem.RateLimited)
 }
 
