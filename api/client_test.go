@@ -101,11 +101,11 @@ func useBatch(t *testing.T, c *goclient.Client) {
 	t.Helper()
 	const body = `{"a": "<",  "b": 1.50}`
 	claim := types.Operation{Claim: &types.Claim{Scope: "s", Key: "batched"}}
-	token := must[types.BatchResults](t)(c.Batch(t.Context(), []types.Operation{claim})).Results[0].Claim.Token
+	token := must[types.BatchResults](t)(c.Batch(t.Context(), types.Batch{Operations: []types.Operation{claim}})).Results[0].Claim.Token
 	held := &types.HeldLock{Scope: "s", Key: "batched", Token: token}
-	got := must[types.BatchResults](t)(c.Batch(t.Context(), []types.Operation{
+	got := must[types.BatchResults](t)(c.Batch(t.Context(), types.Batch{Operations: []types.Operation{
 		{Renew: held}, {Save: &types.Completion{Scope: "s", Key: "batched", Token: token, Body: []byte(body)}}, claim, {},
-	})).Results
+	}})).Results
 	if got[0].Renewed == nil || got[1].Saved == nil || string(got[2].Claim.Record.Body) != body || got[3].Problem == nil {
 		t.Errorf("got %+v", got)
 	}

@@ -63,8 +63,8 @@ func (c *Client) ClaimRecords(ctx context.Context, claims []types.Claim) (*types
 
 // Batch sends 1 to 256 claims, saves, renewals and releases as one request. Each gets the result, or the problem, that it would get by
 // itself. A claim without an owner gets a random one. [Once] and the methods of [Lock] form batches by themselves.
-func (c *Client) Batch(ctx context.Context, operations []types.Operation) (*types.BatchResults, error) {
-	operations = slices.Clone(operations)
+func (c *Client) Batch(ctx context.Context, batch types.Batch) (*types.BatchResults, error) {
+	operations := slices.Clone(batch.Operations)
 	var wait int64
 	for i, op := range operations {
 		if op.Claim != nil {

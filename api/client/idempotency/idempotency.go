@@ -239,6 +239,7 @@ func (m *middleware) run(ctx context.Context, out http.ResponseWriter, r *http.R
 			m.Logger.WarnContext(ctx, "cannot release the key", "key", key, "error", err)
 		}
 	}
+	w.onSend = func() {} // nothing is left to interrupt, and watching the customer costs a goroutine
 	w.send()
 }
 
