@@ -12,10 +12,10 @@ import (
 // record is completed, the token holds no lock, or the tenant may not create a record.
 //
 // The leader answers them from its state, after a majority has confirmed that it still leads. If one call may change
-// something, all of them go to the log in one entry. So large results that are rejected do not fill the log.
+// something, they go to the log in one entry. Large results that are rejected stay out of it, so that they do not fill the log.
 func (q *requests) Claim(ctx context.Context, calls ...Call) ([]fsm.Result, Receipt, error) {
 	// Most claims are of new keys, and are not to wait for a confirmation that they have no use for.
-	if _, _, ok := q.state.replay(calls); !ok {
+	if _, _, ok := q.state.replay(calls); !ok && (len(calls) == 1 || q.state.idleBytes(calls) <= maxIdleBytes) {
 		return q.Propose(ctx, calls...)
 	}
 	if !q.roster.IsLeader() || q.roster.draining.Load() {
@@ -33,9 +33,56 @@ func (q *requests) Claim(ctx context.Context, calls ...Call) ([]fsm.Result, Rece
 		return nil, Receipt{}, ErrUnavailable
 	}
 	if !ok {
-		return q.Propose(ctx, calls...)
+		return q.proposeWithoutIdle(ctx, term, calls)
 	}
 	q.countReplays(calls, results)
+	return results, at, nil
+}
+
+// maxIdleBytes bounds the results in one Claim that go to the log although they change nothing. To leave them out takes a
+// confirmation, which is not worth it for fewer.
+const maxIdleBytes = 16 << 10
+
+// idleBytes is the size of the results among the calls that change nothing in this node's current state.
+func (s *State) idleBytes(calls []Call) (bytes int) {
+	nowMs := s.clock.nowMs()
+	s.read(func(m *fsm.Machine) {
+		for _, c := range calls {
+			if save, ok := c.Command.(fsm.Complete); ok {
+				if _, idle := m.ReplayResult(save, nowMs); idle {
+					bytes += len(save.Headers) + len(save.Body)
+				}
+			}
+		}
+	})
+	return bytes
+}
+
+// proposeWithoutIdle answers the results that change nothing from the state, and proposes the other calls. A majority has just
+// confirmed that this node leads in term.
+func (q *requests) proposeWithoutIdle(ctx context.Context, term uint64, calls []Call) ([]fsm.Result, Receipt, error) {
+	results := make([]fsm.Result, len(calls))
+	var rest []Call
+	var places []int
+	for i, c := range calls {
+		if save, ok := c.Command.(fsm.Complete); ok && !save.Token.IsZero() { // the log counts the usage of one without a token
+			if replayed, _, idle := q.state.replay(calls[i : i+1]); idle {
+				results[i] = replayed[0]
+				continue
+			}
+		}
+		rest, places = append(rest, c), append(places, i)
+	}
+	if !q.leadership.servedBy(term) {
+		return nil, Receipt{}, ErrUnavailable
+	}
+	proposed, at, err := q.Propose(ctx, rest...)
+	if err != nil {
+		return nil, Receipt{}, err
+	}
+	for i, place := range places {
+		results[place] = proposed[i]
+	}
 	return results, at, nil
 }
 

@@ -1,8 +1,11 @@
 package cluster
 
 import (
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/hashicorp/raft"
 
 	"github.com/syllecta/syllecta/fsm"
 )
@@ -65,6 +68,29 @@ func TestClaimWritesNoMoreThanItMust(t *testing.T) {
 				t.Errorf("%s: result %d is %+v, want outcome %d", tc.name, i, results[i], want)
 			}
 		}
+	}
+}
+
+func TestRejectedResultsBesideAChangeStayOutOfTheLog(t *testing.T) {
+	t.Parallel()
+	n := openNode(t, Config{BootstrapExpect: 1})
+	waitForLeader(t, n)
+	held := fsm.RecordID{Tenant: newTenant(t, n), Scope: "orders", Key: "held"}
+	large := `"` + strings.Repeat("x", 100<<10) + `"`
+	own, late := complete(held, large), complete(held, large)
+	own.Token, late.Token = mustPropose(t, n, claim(held, "a")).Token, fsm.Token{9}
+	results, at, err := n.Claim(t.Context(), Call{Command: late}, Call{Command: own}, Call{Command: claim(held, "b")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, want := range []fsm.Outcome{fsm.LockLost, fsm.Stored, fsm.Cached} {
+		if results[i].Outcome != want {
+			t.Errorf("result %d has the outcome %d, want %d", i, results[i].Outcome, want)
+		}
+	}
+	var entry raft.Log
+	if err := n.logs.GetLog(at.Index, &entry); err != nil || len(entry.Data)/len(large) != 1 {
+		t.Errorf("the entry has %d bytes (%v), want one result of %d", len(entry.Data), err, len(large))
 	}
 }
 
