@@ -1,10 +1,15 @@
 package clients
 
 import (
+	"bytes"
+	"cmp"
 	"encoding/json"
 	"encoding/pem"
+	"io"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -37,6 +42,7 @@ func TestPython(t *testing.T) {
 	t.Run("powertools", testPythonPowertools)
 	t.Parallel() // only now, when no more leaders are killed
 	t.Run("tls", testPythonTLS)
+	t.Run("proxy", testPythonProxy)
 	installed := t.TempDir()
 	for name, lines := range map[string][][]string{
 		"suite": {inPython("-m", "unittest", "discover", "python")},
@@ -76,6 +82,43 @@ func testPythonTLS(t *testing.T) {
 			t.Errorf("with the CA %q, got %s\nwant %q", file, out, want)
 		}
 	}
+}
+
+// testPythonProxy runs small and large jobs through a proxy that ends TLS and sends its responses in chunks.
+func testPythonProxy(t *testing.T) {
+	t.Parallel()
+	node, err := url.Parse(strings.Split(cluster.Servers, ",")[0])
+	must(t, err)
+	proxy := httputil.NewSingleHostReverseProxy(node)
+	proxy.Transport = following{}
+	proxy.ModifyResponse = func(r *http.Response) error { r.Header.Del("Content-Length"); return nil }
+	server := httptest.NewTLSServer(proxy)
+	defer server.Close()
+	ca := filepath.Join(t.TempDir(), "ca.pem")
+	must(t, os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600))
+	for _, runner := range []string{"threads", "gevent"} {
+		cmd := newTenant(t).command(t, inPython("python/runtime.py", runner, runner)...)
+		cmd.Env = append(cmd.Env, "SYLLECTA_SERVER="+server.URL, "SYLLECTA_CA_FILE="+ca)
+		if out, err := cmd.CombinedOutput(); err != nil || len(out) > 0 {
+			t.Errorf("%s: %v\n%s", runner, err, out)
+		}
+	}
+}
+
+// following follows a node's redirect, which the client would refuse because it leads away from TLS.
+type following struct{}
+
+func (following) RoundTrip(r *http.Request) (*http.Response, error) {
+	body, err := io.ReadAll(cmp.Or[io.Reader](r.Body, http.NoBody))
+	if err != nil {
+		return nil, err
+	}
+	again, err := http.NewRequestWithContext(r.Context(), r.Method, r.URL.String(), bytes.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	again.Header = r.Header
+	return http.DefaultClient.Do(again)
 }
 
 // testPythonCelery kills the process that runs a task, and the leader, while a second delivery of that task waits.

@@ -26,7 +26,7 @@ from syllecta import (
     Unavailable,
     current_lock,
 )
-from syllecta._threads import MAX_THREADS
+from syllecta._claim import MAX_ASYNC_WAITERS, _waiters
 
 
 class Once(ClusterTest):
@@ -80,7 +80,7 @@ class Once(ClusterTest):
         self.assertState("locked")
 
     def test_a_result_that_reaches_no_server_keeps_the_lock(self):
-        with mock.patch("syllecta.Lock.complete", side_effect=Unavailable("down")), self.assertRaises(OutcomeUnknown) as caught:
+        with mock.patch("syllecta.Lock._complete", side_effect=Unavailable("down")), self.assertRaises(OutcomeUnknown) as caught:
             self.once()(lambda: {1})()
         self.assertEqual(pickle.loads(pickle.dumps(caught.exception)).value, {1})
         self.assertState("locked")
@@ -135,16 +135,15 @@ class Once(ClusterTest):
             self.client.claim(self.scope, key, lease=0, at_most_once=at_most_once)
             self.assertRaises(InProgress, self.once(key, wait=0.1, at_most_once=at_most_once)(self.fail))
 
-    async def test_waiting_tasks_leave_threads_for_the_holder(self):
+    async def test_waiting_tasks_leave_connections_for_the_holder(self):
         lock = self.client.claim(self.scope, "k", lease=0).lock
 
         @self.once(wait=PATIENCE)
         async def work():
             self.fail("it ran")
 
-        with mock.patch.object(self.client._transport, "call", wraps=self.client._transport.call) as call:
-            waiters = asyncio.gather(*(work() for _ in range(2 * MAX_THREADS)))
-            await asyncio.to_thread(eventually, lambda: any(each.kwargs["hold"] == 0 for each in call.call_args_list))
+        waiters = asyncio.gather(*(work() for _ in range(4 * MAX_ASYNC_WAITERS)))
+        await asyncio.to_thread(eventually, lambda: len(_waiters.get(os.getpid(), ())) == MAX_ASYNC_WAITERS)
         await lock.acomplete(7)
         self.assertEqual(set(await waiters), {7})
 
@@ -196,7 +195,7 @@ class Locks(ClusterTest):
         async with self.client.lock(self.scope, "k", wait=0, lease=0) as second:
             self.assertGreater(second.fence, first.fence)
         self.assertState("absent")
-        eventually(lambda: all(thread.name != "syllecta-renew" for thread in threading.enumerate()))
+        eventually(lambda: all(thread.name != "syllecta" for thread in threading.enumerate()))
 
     async def test_a_block_refuses_itself_but_lets_a_task_wait(self):
         async def take():

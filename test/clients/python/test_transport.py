@@ -20,6 +20,14 @@ def granted(lease_ms=0, **fields):
     return 200, {"locked": True, "token": "t", "fence": 1, "leaseMs": lease_ms, **fields}, {}
 
 
+IN_PROGRESS = 200, {"locked": False, "retryAfterMs": 1000}, {}
+
+
+def after_a_wait(script, wait=True):
+    """Makes a caller that may wait do so: its first claim does not."""
+    return lambda request: IN_PROGRESS if wait and hasattr(request, "owner") and not hasattr(request, "waitMs") else script(request)
+
+
 class Scripted(unittest.TestCase):
     silence = PATIENCE  # so that a busy machine adds no request
 
@@ -35,8 +43,9 @@ class Scripted(unittest.TestCase):
 
             def do_POST(self):
                 body = json.loads(self.rfile.read(int(self.headers["Content-Length"] or 0)) or "{}")
-                requests.append(SimpleNamespace(path=self.path, api_key=self.headers["Authorization"], peer=self.client_address, **body))
-                response = script(requests[-1])
+                request = SimpleNamespace(path=self.path, api_key=self.headers["Authorization"], peer=self.client_address, **body)
+                requests.append(request)
+                response = script(request)
                 self.close_connection = not response
                 if response:
                     content = json.dumps(response[1]).encode()
@@ -49,13 +58,14 @@ class Scripted(unittest.TestCase):
             do_GET = do_PUT = do_DELETE = do_POST
 
         server = self.enterContext(ThreadingHTTPServer(("127.0.0.1", 0), Handler))
+        server.socket.listen(256)
         server.handle_error = lambda *_: None  # the client hangs up on requests that it has given up
         threading.Thread(target=server.serve_forever, args=[0.01]).start()
         self.addCleanup(server.shutdown)
         return f"http://127.0.0.1:{server.server_port}", requests
 
-    def client(self, *servers):
-        return self.enterContext(Syllecta(servers, api_key="secret", timeout=PATIENCE))
+    def client(self, *servers, timeout=PATIENCE):
+        return self.enterContext(Syllecta(servers, api_key="secret", timeout=timeout))
 
 
 class Transport(Scripted):
@@ -119,11 +129,14 @@ class Transport(Scripted):
             return granted(3_000_000)
 
         server, requests = self.serve(slow)
+        for limit in "_node.SILENCE_SECONDS", "_call.MAX_ATTEMPT_SECONDS":  # the skipped time must not end a request
+            self.enterContext(mock.patch("syllecta." + limit, 5000))
+        client = self.client(server, timeout=5000)
         with mock.patch("time.monotonic", lambda: monotonic() + sum(skipped)):
-            self.client(server).claim("s", "k")
+            client.claim("s", "k")
             self.assertEqual(requests[-1].path, "/v1/record/renew")
             requests.clear()
-            with self.client(server).lock("s", "k"):
+            with client.lock("s", "k"):
                 eventually(lambda: len(requests) == 4)
         self.assertEqual([request.path.split("/")[-1] for request in requests], ["record", "renew", "renew", "renew", "release"])
 
@@ -185,36 +198,36 @@ class Transport(Scripted):
 class Silence(Scripted):
     silence = 0.05
 
-    def serve_frozen(self):
+    def serve_frozen(self, wait):
         thawed = threading.Event()
-        served = self.serve(lambda _: thawed.wait(PATIENCE) and None)
+        served = self.serve(after_a_wait(lambda _: thawed.wait(PATIENCE) and None, wait))
         self.addCleanup(thawed.set)
         return served
 
     def test_a_frozen_leader_is_left_and_remembered(self):
         self.enterContext(mock.patch("syllecta._node.REMEMBER_SILENCE_SECONDS", PATIENCE))
         for wait in 0, PATIENCE:
-            frozen, unanswered = self.serve_frozen()
+            frozen, unanswered = self.serve_frozen(wait)
             redirect = 307, {}, {"Location": frozen + "/v1/record"}
-            follower, asked = self.serve(lambda _: redirect if len(asked) < 4 else granted())
+            follower, asked = self.serve(after_a_wait(lambda _: redirect if len(asked) < 4 else granted(), wait))
             client = self.client(frozen, follower)
-            with mock.patch("syllecta._transport.MAX_ATTEMPT_SECONDS", 10 * PATIENCE), client.lock("s", "k", wait=wait):
+            with mock.patch("syllecta._call.MAX_ATTEMPT_SECONDS", 10 * PATIENCE), client.lock("s", "k", wait=wait):
                 eventually(lambda: unanswered)
             self.assertIn("/v1/record/release", [request.path for request in asked])
             self.assertTrue(client._transport._node(client._transport._origins[0]).silent)
 
     def test_a_load_balancer_is_asked_again(self):
         def script(request):
-            if request.path == "/livez" or request is next(each for each in requests if each.path != "/livez"):
+            if request.path == "/livez" or request is next(each for each in requests if hasattr(each, "waitMs" if wait else "key")):
                 return served.wait(10 * PATIENCE) and None
             return granted()
 
         served = threading.Event()
         for wait in 0, PATIENCE:
-            server, requests = self.serve(script)
+            server, requests = self.serve(after_a_wait(script, wait))
             self.addCleanup(served.set)
-            with mock.patch("syllecta._transport.MAX_ATTEMPT_SECONDS", 10 * PATIENCE), self.client(server).lock("s", "k", wait=wait):
-                self.assertGreater([request.path for request in requests].count("/v1/record"), 1)
+            with mock.patch("syllecta._call.MAX_ATTEMPT_SECONDS", 10 * PATIENCE), self.client(server).lock("s", "k", wait=wait):
+                self.assertGreater([request.path for request in requests].count("/v1/record"), 1 + bool(wait))
 
     def test_the_first_attempt_goes_on_in_a_slow_cluster(self):
         for wait in 0, PATIENCE:
@@ -224,11 +237,13 @@ class Silence(Scripted):
                 eventually(lambda: asked)
                 return granted()
 
-            with self.client(self.serve(slow)[0], follower).lock("s", "k", wait=wait) as lock:
+            with self.client(self.serve(after_a_wait(slow, wait))[0], follower).lock("s", "k", wait=wait) as lock:
                 self.assertEqual(lock.fence, 1)
 
     def test_waiters_stay_at_a_live_node_and_share_a_probe(self):
         def script(request):
+            if request.path == "/v1/batch":
+                return 404, {}, {}
             if hasattr(request, "waitMs"):
                 eventually(lambda: len(probes()) >= 2)
             return granted()
@@ -236,7 +251,7 @@ class Silence(Scripted):
         def probes():
             return [request for request in requests if request.path == "/livez"]
 
-        server, requests = self.serve(script)
+        server, requests = self.serve(after_a_wait(script))
         client, began = self.client(server), time.monotonic()
         with mock.patch("syllecta._node.SILENCE_SECONDS", 1), ThreadPoolExecutor(8) as pool:
             self.assertEqual(list(pool.map(client.once("s", key=str)(abs), range(8))), list(range(8)))

@@ -3,28 +3,32 @@
 import asyncio
 import json
 import math
+import os
 import random
 import secrets
 import time
-from concurrent.futures import Future
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, TypedDict
 from uuid import UUID
 
 from . import _json
+from ._call import MIN_BACKOFF_SECONDS
 from ._errors import FingerprintMismatch, InProgress, LockLost, OutcomeUnknown
 from ._lock import Lock, refuse_own_key
-from ._threads import threads
-from ._transport import MIN_BACKOFF_SECONDS, Transport
+from ._steps import Steps, run, run_async
+from ._transport import Operation, Transport
 
 MAX_LEASE_SECONDS = 86400
 MAX_TTL_SECONDS = 316224000
 MAX_HOLD_SECONDS = 30.0  # the API's limit for waitMs
 MAX_ASYNC_HOLD_SECONDS = 5.0  # a cancelled task leaves its request behind, and the interpreter waits for it before it exits
+MAX_ASYNC_WAITERS = 32  # each has a connection; further tasks poll
 MAX_POLL_SECONDS = 1.0
 
 Key = str | int | UUID
+
+_waiters: dict[int, set["Owner"]] = {}  # by process id
 
 
 class Options(TypedDict, total=False):
@@ -91,7 +95,7 @@ class Owner:
         """owner replaces the random name. Other callers can read it, and none of them may use the same."""
         check(scope, options)
         # str(None) would give all orders without an id the same result.
-        if isinstance(key, bool) or not isinstance(key, str | int | UUID):
+        if isinstance(key, bool) or not isinstance(key, Key):
             raise TypeError(f"key must be a str, an int or a UUID, not {type(key).__name__}")
         self._transport, self._scope, self._key, self._fingerprint = transport, scope, str(key), fingerprint
         self._at_most_once, self._reconciles = options.get("at_most_once", False), reconciles
@@ -108,12 +112,18 @@ class Owner:
         }
 
     def claim(self, max_hold: float = 0) -> Claim:
+        return run(self._claim_or_read(max_hold), self._give_back)
+
+    async def aclaim(self, max_hold: float = 0) -> Claim:
+        return await run_async(self._claim_as_waiter(max_hold) if max_hold else self._claim_or_read(0), self._give_back)
+
+    def _claim_or_read(self, max_hold: float) -> Steps[Claim]:
         try:
-            return self._claim(max_hold)
+            return (yield from self._claim(max_hold))
         except FingerprintMismatch as mismatch:
             if not self._at_most_once:
                 raise
-            found = self._read_first(mismatch)
+            found = yield from self._read_first(mismatch)
         if found["state"] != "lapsed":
             return _without_lock(found)
         if not self._reconciles:
@@ -122,75 +132,71 @@ class Owner:
             )
         self._fields["fingerprint"] = found.get("fingerprint", self._fields["fingerprint"])
         try:
-            return self._claim(max_hold)
+            return (yield from self._claim(max_hold))
         except FingerprintMismatch:  # the record was replaced since the read
             return Claim(retry_after=MIN_BACKOFF_SECONDS)
 
-    def _claim(self, max_hold: float) -> Claim:
+    def _claim(self, max_hold: float) -> Steps[Claim]:
         hold = max(min(self._deadline - time.monotonic(), max_hold), 0)
-        response, sent = self._transport.call("POST", "/v1/record", self._fields, hold=hold)
+        response, sent = yield from Operation(self._transport, "POST", "/v1/record", self._fields, hold=hold).reply()
         if not response.get("locked"):
             return _without_lock(response)
         lock = Lock(self._transport, self._scope, self._key, response, sent)
         try:
             if lock._renew_at <= time.monotonic():  # the wait counts against the lease, and may have used it up
-                lock.renew()
+                yield from lock._renew()
         except LockLost:
             return Claim(retry_after=MIN_BACKOFF_SECONDS)
         return Claim(lock=lock)
 
-    async def aclaim(self) -> Claim:
-        future = threads().submit(self._claim_in_thread)
-        try:
-            return await asyncio.wrap_future(future)
-        except asyncio.CancelledError:
-            if future.done():  # a callback would block the loop
-                threads().submit(self._give_back, future)
-            else:
-                future.add_done_callback(self._give_back)
-            raise
-
     def wait(self) -> Lock | Record:
         """Claims until the work is this caller's, or done. Raises InProgress at the deadline."""
         refuse_own_key(self._transport, self._scope, self._key)
+        hold = 0.0  # a claim that waits cannot travel in a batch, and most need not wait
         while True:
-            claim = self.claim(MAX_HOLD_SECONDS)
+            claim = self.claim(hold)
             if found := claim.lock or claim.record:
                 return found
-            time.sleep(self._pause(claim))
+            if hold or self._deadline <= time.monotonic():
+                time.sleep(self._pause(claim))
+            hold = MAX_HOLD_SECONDS
 
     async def wait_async(self) -> Lock | Record:
         refuse_own_key(self._transport, self._scope, self._key)
+        hold = 0.0
         while True:
-            claim = await self.aclaim()
+            claim = await self.aclaim(hold)
             if found := claim.lock or claim.record:
                 return found
-            await asyncio.sleep(self._pause(claim))
+            if hold or self._deadline <= time.monotonic():
+                await asyncio.sleep(self._pause(claim))
+            hold = MAX_ASYNC_HOLD_SECONDS
 
-    def read(self) -> dict[str, Any]:
+    def read(self) -> Steps[dict[str, Any]]:
         """Returns the record's state, and its fingerprint and owner if it has them. record_of finds the result in it."""
-        return self._transport.call("GET", "/v1/record", {"scope": self._scope, "key": self._key})[0]
+        return (yield from Operation(self._transport, "GET", "/v1/record", {"scope": self._scope, "key": self._key}).reply())[0]
 
-    def _claim_in_thread(self) -> Claim:
-        waiters = threads().waiters
-        if not waiters.acquire(blocking=False):
-            return self.claim()
+    def _claim_as_waiter(self, max_hold: float) -> Steps[Claim]:
+        waiters = _waiters.setdefault(os.getpid(), set())
+        if len(waiters) >= MAX_ASYNC_WAITERS:
+            return (yield from self._claim_or_read(0))
+        waiters.add(self)
         try:
-            return self.claim(MAX_ASYNC_HOLD_SECONDS)
+            return (yield from self._claim_or_read(max_hold))
         finally:
-            waiters.release()
+            waiters.discard(self)
 
-    def _give_back(self, future: Future[Claim]) -> None:
-        """Ends a lock that arrived after its task was cancelled."""
-        if not future.cancelled() and not future.exception() and (lock := future.result().lock):
+    def _give_back(self, claim: Claim) -> Steps[None]:
+        """Ends a lock that arrived after its caller had left."""
+        if lock := claim.lock:
             if lock.takeover or lock.takeover is None and self._reconciles:
-                lock._lapse_or_warn()
+                yield from lock._lapse_or_warn()
             else:
-                lock._release_or_warn()
+                yield from lock._release_or_warn()
 
-    def _read_first(self, mismatch: FingerprintMismatch) -> dict[str, Any]:
+    def _read_first(self, mismatch: FingerprintMismatch) -> Steps[dict[str, Any]]:
         """Finds out what became of the first caller under at_most_once."""
-        response = self.read()
+        response = yield from self.read()
         theirs = response.get("fingerprint", "").rsplit("#", 1)[0]
         if theirs and self._fingerprint and self._fingerprint not in (theirs, response["fingerprint"]):
             raise mismatch

@@ -13,7 +13,7 @@ from ._claim import Claim, Key, Options, Owner, Record, check
 from ._errors import AlreadyCompleted
 from ._lock import Lock
 from ._once import Once, name_of, warn
-from ._threads import in_thread
+from ._steps import run, run_async
 from ._transport import Transport
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -37,7 +37,7 @@ class Syllecta:
         api_key = (os.environ.get("SYLLECTA_API_KEY", "") if api_key is None else api_key).strip()
         if not servers:
             raise ValueError("set SYLLECTA_SERVER or pass servers; `syllecta dev` prints the value")
-        if not re.fullmatch("[!-~]+", api_key):  # http.client would put a malformed key into its exception
+        if not re.fullmatch("[!-~]+", api_key):  # it becomes a line of each request
             raise ValueError("set SYLLECTA_API_KEY or pass api_key, one word of ASCII; `syllecta dev` prints the value")
         if not timeout > 0:
             raise ValueError("timeout must be more than 0 seconds")
@@ -159,7 +159,7 @@ def _holding(lock: Lock) -> Iterator[Lock]:
             yield lock
             lock._check()
     finally:
-        lock._release_or_warn()
+        run(lock._release_or_warn())
 
 
 @contextlib.asynccontextmanager
@@ -170,7 +170,7 @@ async def _holding_async(lock: Lock) -> AsyncIterator[Lock]:
             yield lock
             lock._check()
     finally:
-        await in_thread(lock._release_or_warn)
+        await run_async(lock._release_or_warn())
 
 
 def _warn_of_shared_scope(tenant: bytes, scope: str, function: Callable[..., Any]) -> None:

@@ -2,7 +2,6 @@
 
 import asyncio
 import contextlib
-import logging
 import math
 import threading
 import time
@@ -12,16 +11,18 @@ from typing import Any
 
 from . import _json
 from ._errors import AlreadyCompleted, LockLost, Reentrant, SyllectaError
-from ._threads import in_thread
-from ._transport import Transport
+from ._reactor import Timer, log, reactor
+from ._steps import Pause, Steps, run, run_async, run_in_reactor
+from ._transport import Operation, Transport
 
 SAVE_SECONDS = 10.0
 RENEW_PAUSE_SECONDS = 0.25
+ENDING_POLL_SECONDS = 0.01
 LEASE_MARGIN = 0.05  # clocks differ, and the work needs time to stop
 MIN_LEASE_SECONDS = 1.0
 IN_FLIGHT_SECONDS = 10.0  # how long a request that the work gave up on may still arrive
 
-log = logging.getLogger("syllecta")
+_NO_HEADERS = _json.Raw("{}")
 _current: ContextVar["Lock"] = ContextVar("syllecta.lock")
 # The locks of the calling work. Each has the one task or thread to which it belongs, or None for all that the work starts.
 _own: ContextVar[tuple[tuple["Lock", object], ...]] = ContextVar("syllecta.own", default=())
@@ -38,7 +39,7 @@ def current_lock() -> "Lock":
 def refuse_own_key(transport: Transport, scope: str, key: str) -> None:
     for lock, runner in _own.get():
         same = (lock._transport.tenant, lock.scope, lock.key) == (transport.tenant, scope, key)
-        if same and runner in (None, _runner()) and not (lock._stop.is_set() or lock.lost.is_set()):
+        if same and runner in (None, _runner()) and not (lock._stopped or lock.lost.is_set()):
             raise Reentrant(f"the calling work itself holds the lock of {scope}/{key}; give each action its own scope")
 
 
@@ -67,70 +68,85 @@ class Lock:
         self._token: str = granted["token"]
         self._held = True
         self._work_done = False  # complete was called, even in vain
-        self._stop = threading.Event()
-        # A renewal that races with the lock's end is refused. It waits here, and then knows that nothing was lost.
-        self._ending = threading.Lock()
+        self._stopped = False
+        self._renewal = Timer()
+        self._ending: Operation | None = None  # the latest save or release
         self._start_lease(granted, sent)
 
     def complete(self, body: object = None, *, status: int = 200, headers: Mapping[str, str] | None = None) -> None:
         """Saves body as JSON and ends the lock. Raises LockLost if another caller has taken over."""
-        self._work_done = True
-        self._end("PUT", "/v1/record", status=status, headers=dict(headers or {}), body=_json.encode(body))
+        run(self._complete(body, status=status, headers=headers))
 
     def release(self) -> None:
         """Gives the lock back without a result, so that the next caller can do the work."""
-        self._end("POST", "/v1/record/release")
+        run(self._release())
 
     def renew(self, *, timeout: float | None = None) -> None:
         """Begins a new lease. Only the lock of a plain claim needs this call."""
-        try:
-            self._start_lease(*self._call("POST", "/v1/record/renew", timeout))
-        except LockLost:
-            self._lose()
-            raise
+        run(self._renew(math.inf if timeout is None else timeout))
 
     async def acomplete(self, body: object = None, *, status: int = 200, headers: Mapping[str, str] | None = None) -> None:
         """complete, for coroutines."""
-        await in_thread(lambda: self.complete(body, status=status, headers=headers))
+        await run_async(self._complete(body, status=status, headers=headers))
 
     async def arelease(self) -> None:
         """release, for coroutines."""
-        await in_thread(self.release)
+        await run_async(self._release())
 
     async def arenew(self) -> None:
         """renew, for coroutines."""
-        await in_thread(self.renew)
+        await run_async(self._renew())
 
-    def _call(self, method: str, path: str, timeout: float | None, **fields: object) -> tuple[dict[str, Any], float]:
-        return self._transport.call(method, path, {"scope": self.scope, "key": self.key, "token": self._token, **fields}, timeout=timeout)
+    def _complete(self, body: object, *, status: int = 200, headers: Mapping[str, str] | None = None) -> Steps[None]:
+        self._work_done = True
+        return self._end("PUT", "/v1/record", status=status, headers=dict(headers) if headers else _NO_HEADERS, body=_json.encode(body))
 
-    def _end(self, method: str, path: str, **fields: object) -> None:
-        with self._ending:
-            try:
-                self._call(method, path, SAVE_SECONDS, **fields)
-            except (LockLost, AlreadyCompleted) as error:
-                self.lost.set()
-                raise self._lost_error() from error
-            self._held = False
-            self._stop.set()
+    def _release(self) -> Steps[None]:
+        return self._end("POST", "/v1/record/release")
 
-    def _release_or_warn(self) -> None:
+    def _renew(self, timeout: float = math.inf) -> Steps[None]:
+        try:
+            self._start_lease(*(yield from self._operation("POST", "/v1/record/renew", timeout).reply()))
+        except LockLost:
+            yield from self._lose()
+            raise
+
+    def _operation(self, method: str, path: str, timeout: float, **fields: object) -> Operation:
+        fields = {"scope": self.scope, "key": self.key, "token": self._token, **fields}
+        return Operation(self._transport, method, path, fields, timeout=timeout)
+
+    def _end(self, method: str, path: str, **fields: object) -> Steps[None]:
+        yield from self._await_ending()
+        self._ending = self._operation(method, path, SAVE_SECONDS, **fields)
+        try:
+            yield from self._ending.reply()
+        except (LockLost, AlreadyCompleted) as error:
+            self.lost.set()
+            raise self._lost_error() from error
+        self._held, self._ending = False, None
+        self._stop_renewing()
+
+    def _await_ending(self) -> Steps[None]:
+        while (ending := self._ending) and not ending.done and ending.deadline > time.monotonic():
+            yield Pause(ENDING_POLL_SECONDS)
+
+    def _release_or_warn(self) -> Steps[None]:
         """Releases on the way out, where an exception would hide the caller's own. The lease ends the lock in any case."""
         try:
             if self._held and not self._work_done:
-                self.release()
+                yield from self._release()
         except LockLost:
             pass  # also the response to a repeated release, if the next caller was quick
         except SyllectaError as error:
             log.warning("cannot release a lock in scope %s; it stays until its lease expires: %s", self.scope, error)
 
-    def _lapse_or_warn(self, *, in_flight: bool = False) -> None:
+    def _lapse_or_warn(self, *, in_flight: bool = False) -> Steps[None]:
         """Shortens the lease. Unlike a release, that tells the next caller of this attempt."""
         self._stop_renewing()
         lease = max(min(self._lease, IN_FLIGHT_SECONDS if in_flight else 0), MIN_LEASE_SECONDS)
         try:
             if self._held and not self.lost.is_set():
-                self._call("POST", "/v1/record/renew", SAVE_SECONDS, lockMs=round(lease * 1000))
+                yield from self._operation("POST", "/v1/record/renew", SAVE_SECONDS, lockMs=round(lease * 1000)).reply()
         except LockLost:
             pass
         except SyllectaError as error:
@@ -138,7 +154,8 @@ class Lock:
 
     def _stop_renewing(self) -> None:
         """Lets the lease expire. Until another caller takes over, a result can still be saved."""
-        self._stop.set()
+        self._stopped = True
+        self._renewal.cancel()
 
     def _check(self) -> None:
         # After the process was stopped, the caller may wake before the thread that renews.
@@ -153,30 +170,36 @@ class Lock:
         self._lease: float = response.get("leaseMs", 0) / 1000 or math.inf
         self._renew_at, self._expires_at = sent + self._lease / 3, sent + self._lease * (1 - LEASE_MARGIN)
 
-    def _lose(self) -> None:
-        with self._ending:
-            if not self._stop.is_set():
-                self.lost.set()
+    def _lose(self) -> Steps[None]:
+        # A renewal that races with the lock's end is refused. It waits here, and then knows that nothing was lost.
+        yield from self._await_ending()
+        ending = self._ending
+        if not (self._stopped or ending and ending.done and not ending.error or not self._held):
+            self.lost.set()
 
-    def _keep_renewing(self, on_lost: Callable[[], None]) -> None:
-        while not self._stop.wait(self._renew_at - time.monotonic()):
-            left = self._expires_at - time.monotonic()
-            if left <= 0:
-                self._lose()
-            else:
-                try:
-                    self.renew(timeout=left)
-                except SyllectaError as error:
-                    self._renew_at = min(time.monotonic() + max(error.retry_after, RENEW_PAUSE_SECONDS), self._expires_at)
-            if self.lost.is_set():
-                on_lost()
-                return
+    def _renew_later(self, on_lost: Callable[[], None]) -> None:
+        if self._expires_at != math.inf:
+            self._renewal = reactor().call_at(self._renew_at, lambda: run_in_reactor(self._renew_now(on_lost)))
+
+    def _renew_now(self, on_lost: Callable[[], None]) -> Steps[None]:
+        if self._stopped:
+            return
+        if (left := self._expires_at - time.monotonic()) <= 0:
+            yield from self._lose()
+        else:
+            try:
+                yield from self._renew(left)
+            except SyllectaError as error:
+                self._renew_at = min(time.monotonic() + max(error.retry_after, RENEW_PAUSE_SECONDS), self._expires_at)
+        if self.lost.is_set():
+            on_lost()
+        elif left > 0 and not self._stopped:
+            self._renew_later(on_lost)
 
     @contextlib.contextmanager
     def _renewing(self, on_lost: Callable[[], None] = lambda: None) -> Iterator[None]:
-        """Renews the lease during the block. A thread does it, so that a blocked event loop loses no lock."""
-        if self._expires_at != math.inf:
-            threading.Thread(target=self._keep_renewing, args=(on_lost,), name="syllecta-renew", daemon=True).start()
+        """Renews the lease during the block. The reactor does it, so that a blocked event loop loses no lock."""
+        self._renew_later(on_lost)
         try:
             yield
         finally:
@@ -189,7 +212,7 @@ class Lock:
         loop, timeout = asyncio.get_running_loop(), asyncio.timeout(None)
 
         def cancel() -> None:
-            if not self._stop.is_set():
+            if not self._stopped:
                 timeout.reschedule(0)
 
         def on_lost() -> None:
@@ -207,7 +230,7 @@ class Lock:
 
     def _mark_own(self, *, inherited: bool) -> None:
         # Nothing resets the variable, because a with statement may end in another context than it began in.
-        _own.set((*(own for own in _own.get() if not own[0]._stop.is_set()), (self, None if inherited else _runner())))
+        _own.set((*(own for own in _own.get() if not own[0]._stopped), (self, None if inherited else _runner())))
 
     @contextlib.contextmanager
     def _as_current(self) -> Iterator[None]:

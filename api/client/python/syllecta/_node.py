@@ -1,31 +1,45 @@
 """One address of the cluster: its kept connections, the requests that are on their way, and whether it responds."""
 
 import contextlib
-import contextvars
-import http.client
+import functools
+import re
 import socket
 import ssl
+import sys
 import threading
 import time
 from collections import deque
 from collections.abc import Callable
+from typing import Any
+
+from ._http import Connection, Response, Waits
+from ._reactor import Reactor, Timer
 
 SILENCE_SECONDS = 1.0  # a frozen node accepts connections, so only its silence gives it away
 REMEMBER_SILENCE_SECONDS = 10.0
 PROBE_SECONDS = 5.0
 MAX_IDLE_CONNECTIONS = 64
-MAX_RESPONSE_BYTES = 16 << 20
 
 Origin = tuple[str, str, int]
 
 
 class Node:
-    def __init__(self, origin: Origin, tls: Callable[[], ssl.SSLContext]) -> None:
-        self._origin, self._tls = origin, tls
-        self._idle: deque[http.client.HTTPConnection] = deque()
+    """Only close_idle may be called outside the reactor's thread."""
+
+    def __init__(self, reactor: Reactor, origin: Origin, tls: Callable[[], ssl.SSLContext]) -> None:
+        self.reactor, self._origin, self._tls = reactor, origin, tls
+        self._idle: deque[Connection] = deque()
         self._silent_until = 0.0
         self._probe: Exchange | None = None
-        self._probing = threading.Lock()
+        self._addresses: list[Any] | Exception = []
+        self._looking_up: list[Exchange] = []
+
+    @functools.cached_property
+    def host(self) -> str:
+        """The value of the header Host."""
+        scheme, host, port = self._origin
+        name = f"[{host.partition('%')[0]}]" if ":" in host else host if host.isascii() else host.encode("idna").decode()
+        return name if port == (443 if scheme == "https" else 80) else f"{name}:{port}"
 
     @property
     def silent(self) -> bool:
@@ -37,96 +51,133 @@ class Node:
 
     def alive_until(self, now: float) -> float:
         """Returns the time until which a waiting claim can trust this node. All claims share one probe a second."""
-        with self._probing:
-            if not self._probe or self._probe.ended and self._probe.sent + SILENCE_SECONDS <= now:
-                self._probe = Exchange(self, "GET", "/livez", None, {}, PROBE_SECONDS)
-                self._probe.start(lambda: None)
-            return self._probe.sent + (0 if self._probe.error else SILENCE_SECONDS)
+        if not self._probe or self._probe.ended and self._probe.sent + SILENCE_SECONDS <= now:
+            self._probe = Exchange(self, "GET", "/livez", b"", "")
+            self._probe.start(PROBE_SECONDS, lambda: None)
+        return self._probe.sent + (0 if self._probe.error else SILENCE_SECONDS)
 
-    def connection(self, fresh: bool) -> http.client.HTTPConnection:
+    def connect(self, exchange: "Exchange", fresh: bool) -> Waits[Connection]:
         if not fresh:
             with contextlib.suppress(IndexError):
-                return self._idle.pop()
-        scheme, host, port = self._origin
-        if scheme == "https":
-            return http.client.HTTPSConnection(host, port, context=self._tls())
-        return http.client.HTTPConnection(host, port)
+                exchange.connection = self._idle.pop()
+                return exchange.connection
+        self._looking_up.append(exchange)
+        if len(self._looking_up) == 1:
+            self._start_look_up()
+        yield 0  # until _look_up advances the exchange
+        if isinstance(addresses := self._addresses, Exception):
+            raise OSError(f"cannot look up {self._origin[1]}: {addresses}")
+        for left, (family, *_, address) in enumerate(addresses, 1 - len(addresses)):
+            try:
+                exchange.connection = connection = Connection(family)
+                yield from connection.connect(address)
+                break
+            except OSError:
+                exchange.hang_up()
+                if not left:
+                    raise
+        if self._origin[0] == "https":
+            yield from connection.secure(self._tls(), self._origin[1])
+        return connection
 
-    def responded(self, connection: http.client.HTTPConnection) -> None:
+    def _start_look_up(self) -> None:
+        """getaddrinfo blocks, so a name gets a thread. All who need a connection meanwhile share it."""
+        if not (re.fullmatch(r"[\d.]+|.*:.*", self._origin[1]) or sys.is_finalizing()):
+            with contextlib.suppress(RuntimeError):  # the interpreter is exiting, or has too many threads
+                return threading.Thread(target=self._look_up, name="syllecta-dns", daemon=True).start()
+        self._look_up()
+
+    def _look_up(self) -> None:
+        found: list[Any] | Exception
+        try:
+            found = socket.getaddrinfo(*self._origin[1:], type=socket.SOCK_STREAM)
+        except Exception as error:
+            found = error
+
+        def go_on() -> None:
+            waiting, self._looking_up, self._addresses = self._looking_up, [], found
+            for exchange in waiting:
+                exchange.advance()
+
+        self.reactor.soon(go_on)
+
+    def responded(self, connection: Connection) -> None:
         self._silent_until = 0
-        if connection.sock and len(self._idle) < MAX_IDLE_CONNECTIONS:
+        if connection.reusable and len(self._idle) < MAX_IDLE_CONNECTIONS:
             self._idle.append(connection)
         else:
-            connection.close()
+            connection.sock.close()
 
     def close_idle(self) -> None:
         with contextlib.suppress(IndexError):
             while True:
-                self._idle.pop().close()
+                self._idle.pop().sock.close()
 
 
 class Exchange:
-    """One request and its response. It has a thread, so that it can go on while its caller asks another node."""
+    """One request and its response, in the reactor's thread."""
 
-    response: http.client.HTTPResponse
-    content: bytes
+    response: Response
 
-    def __init__(self, node: Node, method: str, target: str, body: bytes | None, headers: dict[str, str], timeout: float) -> None:
+    def __init__(self, node: Node, method: str, target: str, body: bytes, headers: str) -> None:
         self.node, self.sent = node, time.monotonic()
         self.connected = self.ended = False
+        self.connection: Connection | None = None
         self.error: Exception | None = None
-        self._request, self._timeout = (method, target, body, headers), timeout
-        self._aborted = False
-        self._socket: socket.socket | None = None
-        self._aborting = threading.Lock()  # abort must not hit a connection that another request has taken
+        self._request = f"{method} {target} HTTP/1.1\r\nHost: {node.host}\r\nAccept-Encoding: identity\r\n{headers}\r\n".encode() + body
+        self._watched: socket.socket | None = None
+        self._timer = Timer()
 
-    def start(self, on_end: Callable[[], None], *, fresh: bool = False) -> None:
-        def run() -> None:
-            try:
-                self._send(self.node.connection(fresh))
-            except Exception as error:
-                self.error = error
-            self.ended = True
-            on_end()
+    def start(self, timeout: float, on_end: Callable[[], None], *, fresh: bool = False) -> None:
+        """on_end is never called before this returns."""
+        self._on_end: Callable[[], None] | None = on_end
+        self._timer = self.node.reactor.call_at(self.sent + timeout, lambda: self._end(TimeoutError("timed out")))
+        self._waits = self._send(fresh)
+        self.advance()
 
+    def advance(self) -> None:
+        if self.ended:
+            return
+        self._unwatch()
         try:
-            threading.Thread(target=contextvars.copy_context().run, args=(run,), name="syllecta-request", daemon=True).start()
-        except RuntimeError:  # the interpreter is exiting, or has too many threads
-            run()
+            if (event := next(self._waits)) and self.connection:
+                self.node.reactor.watch(self.connection.sock, event, self.advance)
+                self._watched = self.connection.sock
+        except StopIteration:
+            self._end(None)
+        except Exception as error:
+            self._end(error)
 
     def abort(self) -> None:
-        with self._aborting, contextlib.suppress(OSError):
-            self._aborted = True
-            if self._socket:
-                socket.socket.shutdown(self._socket, socket.SHUT_RDWR)  # that of SSLSocket is not safe beside a read
+        self.ended, self._on_end = True, None
+        self._timer.cancel()
+        self._waits.close()
+        self.hang_up()
 
-    def _send(self, connection: http.client.HTTPConnection) -> None:
-        try:
-            if connection.sock is None:
-                connection.timeout = self._timeout
-                connection.connect()
-            self._use(connection.sock)
-            connection.sock.settimeout(self._timeout)
-            self.connected = True
-            # A server that refuses a large body may hang up before it has all of it. Its response says why.
-            with contextlib.suppress(BrokenPipeError, ConnectionResetError):
-                connection.request(*self._request)
-            with connection.getresponse() as self.response:
-                self.content = self.response.read(MAX_RESPONSE_BYTES)
-                if self.response.length or self.response.read(1):
-                    raise ValueError(f"the response is cut off, or larger than {MAX_RESPONSE_BYTES} bytes")
-            self._use(None)
-        except BaseException:
-            with self._aborting:
-                self._socket = None
-            connection.close()
-            if not self._aborted:
-                self.node.close_idle()  # after a server's restart, each of them would cost an attempt
-            raise
+    def hang_up(self) -> None:
+        self._unwatch()
+        if self.connection:
+            with contextlib.suppress(OSError):
+                self.connection.sock.shutdown(socket.SHUT_RDWR)  # a forked process may have a copy, which close leaves open
+            self.connection.sock.close()
+            self.connection = None
+
+    def _send(self, fresh: bool) -> Waits[None]:
+        connection = yield from self.node.connect(self, fresh)
+        self.connected = True
+        self.response = yield from connection.exchange(self._request)
+        self.connection = None
         self.node.responded(connection)
 
-    def _use(self, sock: socket.socket | None) -> None:
-        with self._aborting:
-            if self._aborted:
-                raise ConnectionAbortedError("the caller has left")
-            self._socket = sock
+    def _end(self, error: Exception | None) -> None:
+        if self._on_end:
+            self.node.reactor.soon(self._on_end)
+        self.abort()
+        if error:
+            self.error = error
+            self.node.close_idle()  # after a server's restart, each of them would cost an attempt
+
+    def _unwatch(self) -> None:
+        if self._watched:
+            self.node.reactor.unwatch(self._watched)
+            self._watched = None

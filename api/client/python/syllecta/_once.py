@@ -15,8 +15,9 @@ from . import _outcome, _value
 from ._claim import Record
 from ._errors import Final, LockLost, OutcomeUnknown, SyllectaError
 from ._failure import leaves_doubt
-from ._lock import Lock, log
-from ._threads import in_thread
+from ._lock import Lock
+from ._reactor import log
+from ._steps import Steps, run, run_async
 
 
 class Finding(enum.Enum):
@@ -52,9 +53,9 @@ class Once:
                     value = self.function(*args, **kwargs)
                 save = self._saver(found, value)
         except Exception as error:
-            self._fail(found, error, outer)
+            run(self._fail(found, error, outer))
             raise
-        return save()
+        return run(save())
 
     async def run_async(self, found: Lock | Record, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         if isinstance(found, Record):
@@ -71,25 +72,25 @@ class Once:
                         value = await self.function(*args, **kwargs)
                     save = self._saver(found, value)
         except (Exception, asyncio.CancelledError) as error:
-            await in_thread(functools.partial(self._fail, found, error, outer))
+            await run_async(self._fail(found, error, outer))
             raise
-        return await in_thread(save)
+        return await run_async(save())
 
-    def _fail(self, lock: Lock, error: BaseException, outer: BaseException | None) -> None:
+    def _fail(self, lock: Lock, error: BaseException, outer: BaseException | None) -> Steps[None]:
         if isinstance(error, Final):
             try:
-                _outcome.save_final(lock.complete, error)
+                yield from _outcome.save_final(lock._complete, error)
             except LockLost:
                 raise
             except SyllectaError as cause:
                 raise OutcomeUnknown(f"the function failed, but its failure cannot be saved: {cause}") from error
         elif self.reconcile:
-            lock._lapse_or_warn(in_flight=leaves_doubt(error, outer))
+            yield from lock._lapse_or_warn(in_flight=leaves_doubt(error, outer))
         elif not (lock.lost.is_set() or self.at_most_once and leaves_doubt(error, outer)):  # interrupted work stays listed as lapsed
-            lock._release_or_warn()
+            yield from lock._release_or_warn()
 
-    def _saver(self, lock: Lock, value: object) -> Callable[[], Any]:
-        """Encodes while the lease is renewed, and in the caller's thread. The returned function saves, and returns the result."""
+    def _saver(self, lock: Lock, value: object) -> Callable[[], Steps[Any]]:
+        """Encodes while the lease is renewed. The returned function makes the steps that save, and return the result."""
         if inspect.iscoroutine(value):  # its work has not begun, so the record must not say that it is done
             return functools.partial(_raise_unknown, TypeError("it is a coroutine; use an async def that awaits it"), value)
         try:
@@ -105,11 +106,11 @@ class Once:
                 saved.losses.add(f"its decoder raises {type(error).__name__}, which later callers get")
         return functools.partial(self._save, lock, value, saved, result)
 
-    def _save(self, lock: Lock, value: object, saved: _value.Saved | Exception, result: object) -> Any:
+    def _save(self, lock: Lock, value: object, saved: _value.Saved | Exception, result: object) -> Steps[Any]:
         try:
             if isinstance(saved, _value.Saved):
                 try:
-                    lock.complete(saved.body, headers=saved.headers)
+                    yield from lock._complete(saved.body, headers=saved.headers)
                 except SyllectaError as error:
                     if not _outcome.is_refusal(error):
                         raise
@@ -117,7 +118,7 @@ class Once:
                 else:
                     self._warn_of(saved.losses)
                     return result
-            _outcome.save_not_kept(lock.complete, lock.scope, saved)
+            yield from _outcome.save_not_kept(lock._complete, lock.scope, saved)
         except LockLost:
             raise
         except SyllectaError as cause:

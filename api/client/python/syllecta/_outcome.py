@@ -5,7 +5,8 @@ from typing import Protocol
 
 from ._claim import Record
 from ._errors import Final, SyllectaError, ValueNotKept
-from ._lock import log
+from ._reactor import log
+from ._steps import Steps
 
 NOT_KEPT_STATUS = 410
 NOT_KEPT = "the work is done, but its value was not kept"
@@ -13,7 +14,7 @@ MAX_REASON_BYTES = 200
 
 
 class Complete(Protocol):
-    def __call__(self, body: object, *, status: int) -> None: ...
+    def __call__(self, body: object, *, status: int) -> Steps[None]: ...
 
 
 def is_refusal(error: SyllectaError) -> bool:
@@ -21,16 +22,16 @@ def is_refusal(error: SyllectaError) -> bool:
     return error.status in (400, 413)
 
 
-def save_not_kept(complete: Complete, scope: str, cause: Exception) -> None:
+def save_not_kept(complete: Complete, scope: str, cause: Exception) -> Steps[None]:
     reason = _cut(f"{type(cause).__name__}: {cause}")
-    _save_first(complete, NOT_KEPT_STATUS, {"error": f"{NOT_KEPT}: {reason}", "code": ValueNotKept.code}, None)
+    yield from _save_first(complete, NOT_KEPT_STATUS, {"error": f"{NOT_KEPT}: {reason}", "code": ValueNotKept.code}, None)
     with contextlib.suppress(Exception):  # of a handler or a filter
         log.warning("%s, so later callers in scope %s get ValueNotKept: %s", NOT_KEPT, scope, reason)
 
 
-def save_final(complete: Complete, error: Final) -> None:
+def save_final(complete: Complete, error: Final) -> Steps[None]:
     message = str(error).encode(errors="replace").decode()
-    _save_first(complete, 500, {"error": message}, {"error": _cut(message)}, None)
+    yield from _save_first(complete, 500, {"error": message}, {"error": _cut(message)}, None)
 
 
 def raise_if_not_kept(record: Record) -> None:
@@ -47,14 +48,14 @@ def raise_if_failed(record: Record) -> None:
         raise Final(body["error"] if isinstance(body, dict) and "error" in body else f"status {record.status}: {record.json}")
 
 
-def _save_first(complete: Complete, status: int, *bodies: object) -> None:
+def _save_first(complete: Complete, status: int, *bodies: object) -> Steps[None]:
     for body in bodies[:-1]:
         try:
-            return complete(body, status=status)
+            return (yield from complete(body, status=status))
         except SyllectaError as error:
             if not is_refusal(error):
                 raise
-    complete(bodies[-1], status=status)
+    yield from complete(bodies[-1], status=status)
 
 
 def _cut(text: str) -> str:

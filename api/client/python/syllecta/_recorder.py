@@ -10,7 +10,7 @@ from ._failure import GATEWAY_STATUSES, leaves_doubt
 from ._handler import Handler, is_timeout, note_exception
 from ._lock import Lock
 from ._request import Message, Receive, Request, RequestBody, Send
-from ._threads import in_thread
+from ._steps import run_async
 
 DJANGO_PART_BYTES = 64 << 10  # Django sends a finished body in parts of this size, and need not name its length
 ORPHAN_STREAM_SECONDS = 2.0  # how long a stream may go on for the record alone
@@ -140,7 +140,7 @@ class Recorder:
             if self._saves(status, headers):
                 await self._save(status, headers, body)
             elif not (self._timed_out or self._at_most_once and self._handler.raised or self._lock.lost.is_set()):
-                await in_thread(self._lock._release_or_warn)  # interrupted work, in contrast, stays listed as lapsed
+                await run_async(self._lock._release_or_warn())  # interrupted work, in contrast, stays listed as lapsed
         finally:
             self._ended.set()
 
@@ -150,7 +150,7 @@ class Recorder:
                 await self._request_body.read_unread()
         finally:  # also if a timeout cancels the reading
             whole = self._request_body.whole
-            await in_thread(lambda: _response.save(self._lock, status, headers, body, whole))
+            await run_async(_response.save(self._lock, status, headers, body, whole))
 
 
 def _stands_for_a_crash(status: int, error: BaseException | None) -> bool:

@@ -9,8 +9,8 @@ from typing import Any
 from urllib.parse import quote
 
 from ._canonical import HEAD_BYTES, Canonical, is_sorted
+from ._reactor import reactor
 from ._response import join_headers
-from ._threads import in_thread
 
 Request = MutableMapping[str, Any]  # ASGI calls it scope, which is a record's word here
 Message = MutableMapping[str, Any]
@@ -47,7 +47,7 @@ class RequestBody:
         self._peeked = {"type": "http.request", "body": body, "more_body": not self._ended}
         if canonical:
             begin = functools.partial(Canonical, *self._line, self._content_type, body)
-            self._canonical = begin() if len(body) <= MAX_INLINE_BYTES else await in_thread(begin)
+            self._canonical = begin() if len(body) <= MAX_INLINE_BYTES else await asyncio.wrap_future(reactor().computing.submit(begin))
         return body[:HEAD_BYTES]
 
     def describe(self, head: bytes) -> bytes:

@@ -9,7 +9,9 @@ from collections.abc import Iterable, Iterator
 from . import _json
 from ._claim import Record
 from ._errors import SyllectaError
-from ._lock import Lock, log
+from ._lock import Lock
+from ._reactor import log
+from ._steps import Steps
 
 MAX_BODY_BYTES = 256 << 10
 MAX_HEADERS, MAX_HEADERS_BYTES = 62, 8000  # the API's limits, less the room for _FORM and _REQUEST
@@ -31,7 +33,7 @@ def join_headers(lines: Iterable[tuple[bytes, bytes]]) -> dict[str, bytes]:
     return headers
 
 
-def save(lock: Lock, status: int, headers: dict[str, bytes], body: bytes | None, request_hash: str) -> None:
+def save(lock: Lock, status: int, headers: dict[str, bytes], body: bytes | None, request_hash: str) -> Steps[None]:
     """Saves as much as the cluster accepts. It only logs a failure: the handler has run, so its response must be sent."""
     unsaved = _NEVER_SAVED | {name.strip() for name in headers.get("connection", b"").decode("latin-1").lower().split(",")}
     saved = {name: value.decode(errors="replace") for name, value in headers.items() if name not in unsaved}
@@ -41,7 +43,7 @@ def save(lock: Lock, status: int, headers: dict[str, bytes], body: bytes | None,
         saved[_REQUEST] = request_hash
     for form, value in _forms(body):
         try:
-            return lock.complete(value, status=status, headers={**saved, _FORM: form})
+            return (yield from lock._complete(value, status=status, headers={**saved, _FORM: form}))
         except SyllectaError as error:
             # The cluster judges what is JSON, and a plan can lower the limit of a body.
             if form == "omitted" or error.status not in (400, 413):

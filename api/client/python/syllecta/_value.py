@@ -26,6 +26,7 @@ _PLAIN = "json"
 _AS_TEXT = "text"  # comes before the tag of a key that JSON had to turn into text
 _UNSET = "unset"  # comes before the tag of a model's field that has its default
 _SCALARS = (type(None), bool, int, float, str)
+_EXACT_SCALARS = frozenset(_SCALARS)
 _COLLECTIONS: dict[str, type] = {"tuple": tuple, "set": set, "frozenset": frozenset}
 
 
@@ -82,15 +83,18 @@ def load(body: object, headers: Mapping[str, Any]) -> tuple[object, set[str]]:
 
 def _losses_of_json(value: object) -> Iterator[str]:
     left = [value]
-    while left:
-        each = left.pop()
-        if type(each) not in (*_SCALARS, dict, list, tuple, OrderedDict, defaultdict):
+    for each in left:
+        if type(each) in _EXACT_SCALARS:
+            continue
+        if type(each) not in (dict, list, tuple, OrderedDict, defaultdict):
             plain = next(base for base in (dict, list, tuple, *_SCALARS) if isinstance(each, base))
             yield f"{type(each).__name__} becomes a plain {'list' if plain is tuple else plain.__name__}"
         if isinstance(each, dict):
-            yield from {f"dict keys of type {type(key).__name__} become text" for key in each if type(key) is not str}
+            for key in each:
+                if type(key) is not str:
+                    yield f"dict keys of type {type(key).__name__} become text"
             left += each.values()
-        elif isinstance(each, list | tuple):
+        elif isinstance(each, (list, tuple)):
             left += each
 
 

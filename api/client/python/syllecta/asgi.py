@@ -16,10 +16,11 @@ from ._claim import Options, Owner, Record, check, record_of
 from ._client import Syllecta
 from ._errors import FingerprintMismatch, InProgress, OutcomeUnknown, SyllectaError, Unavailable, UsageLimit
 from ._handler import note_exception
-from ._lock import Lock, log
+from ._lock import Lock
+from ._reactor import log
 from ._recorder import Recorder
 from ._request import Receive, Request, RequestBody, Send
-from ._threads import in_thread
+from ._steps import run_async
 
 __all__ = ["IdempotencyMiddleware"]
 
@@ -132,7 +133,7 @@ class IdempotencyMiddleware:
             except FingerprintMismatch:
                 if not opening:
                     raise
-                found = await in_thread(owner.read)
+                found = await run_async(owner.read())
                 if (record := record_of(found)) and _response.request_of(record):
                     return record
                 if found["state"] == "absent":

@@ -20,6 +20,8 @@ from ._client import Syllecta
 from ._errors import FingerprintMismatch, SyllectaError
 from ._lock import Lock
 from ._outcome import Complete, is_refusal, raise_if_not_kept, save_not_kept
+from ._steps import Steps, run
+from ._transport import Operation
 
 __all__ = ["SyllectaPersistenceLayer"]
 
@@ -62,15 +64,15 @@ class SyllectaPersistenceLayer(BasePersistenceLayer):
 
     def _not_kept(self, data: dict[str, Any], cause: Exception) -> None:
         if (key := self._get_hashed_idempotency_key(data)) is not None:
-            save_not_kept(self._completer(key), self._scope, cause)
+            run(save_not_kept(self._completer(key), self._scope, cause))
 
     def _completer(self, key: str) -> Complete:
         if lock := self._held.locks.pop(key, None):
-            return lock.complete
+            return lock._complete
 
-        def put(body: object, *, status: int) -> None:  # a durable function resumes under the lock of an earlier invocation
+        def put(body: object, *, status: int) -> Steps[None]:  # a durable function resumes under the lock of an earlier invocation
             fields: dict[str, object] = {"scope": self._scope, "key": key, "status": status, "body": _json.encode(body)}
-            self._client._transport.call("PUT", "/v1/record", fields)
+            yield from Operation(self._client._transport, "PUT", "/v1/record", fields).reply()
 
         return put
 
@@ -97,15 +99,15 @@ class SyllectaPersistenceLayer(BasePersistenceLayer):
     def _update_record(self, data_record: DataRecord) -> None:
         complete = self._completer(data_record.idempotency_key)
         try:
-            complete(_json.Raw(data_record.response_data), status=200)
+            run(complete(_json.Raw(data_record.response_data), status=200))
         except SyllectaError as error:
             if not is_refusal(error):
                 raise
-            save_not_kept(complete, self._scope, error)
+            run(save_not_kept(complete, self._scope, error))
 
     def _delete_record(self, data_record: DataRecord) -> None:
         if lock := self._held.locks.pop(data_record.idempotency_key, None):
-            lock._release_or_warn()
+            run(lock._release_or_warn())
 
 
 def _data_record(key: str, record: Record | None, payload_hash: str) -> DataRecord:

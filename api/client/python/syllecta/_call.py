@@ -1,0 +1,247 @@
+"""One request to the cluster: redirects, retries, and asking another node when one is silent."""
+
+import copy
+import json
+import math
+import random
+import ssl
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+from urllib.parse import SplitResult, urljoin, urlsplit
+
+from . import _json, _node
+from ._errors import AlreadyCompleted, FingerprintMismatch, LockLost, SyllectaError, Unavailable, UsageLimit
+from ._http import Response
+from ._node import Exchange, Node, Origin
+from ._reactor import Timer
+
+if TYPE_CHECKING:
+    from ._transport import Operation
+
+MIN_BACKOFF_SECONDS, MAX_BACKOFF_SECONDS = 0.05, 2.0
+MAX_ATTEMPT_SECONDS = 30.0
+UPLOAD_BYTES_PER_SECOND = 256 << 10
+MAX_REDIRECTS = 3
+
+_BY_CODE = {kind.code: kind for kind in (AlreadyCompleted, FingerprintMismatch, LockLost, UsageLimit)}
+_NOT_APPLIED = {"no_leader", "busy", "redirect_expired", "rate_limited"}
+
+Results = list[dict[str, Any]]
+
+
+@dataclass(eq=False)
+class _Attempt:
+    server: int
+    url: SplitResult
+    operations: list["Operation"]
+    body: bytes
+    hold: float
+    redirects: int
+    exchange: Exchange
+
+
+class Call:
+    """The attempts of one request, in the reactor's thread. A silent attempt goes on beside the next, so a slow cluster still serves it.
+
+    on_stall is called when an attempt has failed or is overdue. on_end gets the operations of the last attempt, and its results or error.
+    """
+
+    def __init__(
+        self,
+        operations: list["Operation"],
+        on_stall: Callable[["Call"], None],
+        on_end: Callable[["Call", list["Operation"], Results | Exception], None],
+    ) -> None:
+        first = operations[0]
+        self.is_batch = len(operations) > 1
+        self.sent = 0.0  # the time before the successful attempt was sent
+        self._operations, self._on_stall, self._on_end = operations, on_stall, on_end
+        self._transport, self._reactor, self._hold_until = first.transport, first.reactor, first.hold_until
+        self._method, self._path = ("POST", "/v1/batch") if self.is_batch else (first.method, first.path)
+        self._repeatable = first.repeatable
+        self._pending: list[_Attempt] = []
+        self._asked: dict[Node, int] = {}
+        self._error: Unavailable | None = None
+        self._failures, self._failing_since, self._pause_until = 0, math.inf, 0.0
+        self._timer = Timer()
+        preferred, origins = self._transport._preferred, self._transport._origins
+        servers = range(preferred, preferred + len(origins))
+        self._server = next((at for at in servers if not self._transport._node(origins[at % len(origins)]).silent), preferred)
+        for operation in operations:
+            operation.timer.cancel()  # the call watches the deadlines
+
+    def advance(self) -> None:
+        """Sends what is due, and sets a timer for the next step."""
+        try:
+            self._advance()
+        except Exception as error:  # without a timer, the callers would wait for ever
+            self._end(self._operations, error)
+
+    def _advance(self) -> None:
+        self._timer.cancel()
+        now, servers = time.monotonic(), self._transport._servers
+        for operation in self._operations:
+            if not operation.done and operation.deadline <= (now if self._pending else max(now, self._pause_until)):
+                operation.fail(self._last_error(operation))
+        self._operations = operations = [operation for operation in self._operations if not operation.done]
+        if not operations:
+            return self._end([], [])
+        while (next_at := max([self._pause_until, *(self._overdue_at(attempt, now) for attempt in self._pending)])) <= now:
+            hold = max(self._hold_until - now, 0)
+            if self.is_batch:
+                body = b'{"operations":[%b]}' % b",".join([b'{"%b":%b}' % (each.kind, each.body) for each in operations])
+            else:
+                body = operations[0].body[:-1] + b',"waitMs":%d}' % (hold * 1000) if hold >= 0.001 else operations[0].body
+            server = self._server % len(servers)
+            self._server += 1
+            self._ask(server, urlsplit(servers[server] + self._path), operations, body, hold, 0)
+        self._timer = self._reactor.call_at(min(next_at, min(operation.deadline for operation in operations)), self.advance)
+        if self._failures or len(self._pending) > 1:
+            self._on_stall(self)
+
+    def _last_error(self, operation: "Operation") -> Exception:
+        hosts = ", ".join(sorted({attempt.url.netloc for attempt in self._pending})) or "the cluster"
+        return own_copy(self._error) if self._error else operation.error or Unavailable(f"cannot get a response from {hosts}: timed out")
+
+    def _end(self, operations: list["Operation"], outcome: Results | Exception) -> None:
+        self._timer.cancel()
+        while self._pending:
+            self._pending.pop().exchange.abort()
+        self._on_end(self, operations, outcome)
+
+    def _overdue_at(self, attempt: _Attempt, now: float) -> float:
+        """Returns the time at which the attempt stops being a reason to wait."""
+        exchange, node = attempt.exchange, attempt.exchange.node
+        if not self._repeatable or exchange.ended:
+            return math.inf
+        silent = node.silent
+        at = exchange.sent + _node.SILENCE_SECONDS / (10 if silent else 1) + len(attempt.body) / UPLOAD_BYTES_PER_SECOND
+        if attempt.hold and at <= now:
+            at = min(node.alive_until(now), exchange.sent + attempt.hold + _node.SILENCE_SECONDS)
+        if at <= now and not silent:
+            node.note_silence()
+        return at
+
+    def _ask(self, server: int, url: SplitResult, operations: list["Operation"], body: bytes, hold: float, redirects: int) -> None:
+        transport, origin, now = self._transport, origin_of(url), time.monotonic()
+        node = transport._node(origin)
+        if earlier := [attempt for attempt in self._pending if attempt.exchange.node is node]:
+            # Until the election ends, followers redirect to a frozen leader. But a load balancer deserves another attempt.
+            last = earlier[-1]
+            if now < last.exchange.sent + _node.SILENCE_SECONDS * 2 ** min(self._asked.get(node, 0), 5) * (4 if last.hold else 1):
+                return self._pause(0)
+            self._asked[node] = self._asked.get(node, 0) + 1
+            if last.hold:  # the leader releases a lock that it grants to a waiting claim whose caller has left, so that goes first
+                self._pending.remove(last)
+                last.exchange.abort()
+        headers = f"Content-Type: application/json\r\nContent-Length: {len(body)}\r\n" if body else ""
+        if origin in transport._origins:  # any other address gets only the redirect's ticket
+            headers += f"Authorization: Bearer {transport._api_key}\r\n"
+            server = transport._origins.index(origin)
+        target = (url.path or "/") + ("?" + url.query if url.query else "")
+        attempt = _Attempt(server, url, operations, body, hold, redirects, Exchange(node, self._method, target, body, headers))
+        self._pending.append(attempt)
+        # The failure of a kept connection does not tell whether the request arrived.
+        attempt.exchange.start(hold + MAX_ATTEMPT_SECONDS, lambda: self._take(attempt), fresh=not self._repeatable)
+
+    def _take(self, attempt: _Attempt) -> None:
+        if attempt not in self._pending:
+            return None
+        self._pending.remove(attempt)
+        try:
+            results = self._results(attempt)
+        except Unavailable as error:
+            if not self._repeatable and attempt.exchange.connected and error.code not in _NOT_APPLIED:
+                error.add_note("the request may have been applied, so it was not repeated")
+                return self._end(attempt.operations, error)
+            results, self._error = None, error
+            self._pause(wait_of(error))
+        except Exception as error:
+            return self._end(attempt.operations, error)
+        return self.advance() if results is None else self._end(attempt.operations, results)
+
+    def _results(self, attempt: _Attempt) -> Results | None:
+        """Returns the results of an attempt that has ended, or None after a redirect."""
+        exchange, url = attempt.exchange, attempt.url
+        try:
+            if exchange.error:
+                raise exchange.error
+            response = exchange.response
+            if response.status == 200:
+                results = _results_in(response) if self.is_batch else [_json.fields(response.content.decode())]
+                self._transport._preferred, self.sent = attempt.server, exchange.sent
+                return results
+            if response.status != 307:
+                raise _problem_in(response)
+            target = urlsplit(urljoin(url.geturl(), response.headers.get("location")))
+            if target.scheme not in ("https", url.scheme):
+                raise SyllectaError(f"{url.netloc} redirects to {target.scheme}://{target.netloc}, which is not allowed")
+            if attempt.redirects == MAX_REDIRECTS:
+                raise Unavailable(f"{url.netloc}: more than {MAX_REDIRECTS} redirects")
+            self._ask(attempt.server, target, attempt.operations, attempt.body, attempt.hold, attempt.redirects + 1)
+            return None
+        # The messages name only the host, because the URL of a redirect contains a ticket.
+        except ssl.SSLCertVerificationError as error:
+            # Another server may have a good certificate, but waiting does not help.
+            kind = Unavailable if len(self._transport._servers) > 1 else SyllectaError
+            raise kind(f"cannot verify the certificate of {url.netloc}: {error.verify_message}; check SYLLECTA_CA_FILE") from error
+        except (OSError, ValueError) as error:
+            raise Unavailable(f"cannot get a response from {url.netloc}: {error}") from error
+
+    def _pause(self, seconds: float) -> None:
+        now = time.monotonic()
+        self._failures += 1
+        self._failing_since = min(self._failing_since, now)
+        if self._failures % len(self._transport._servers) == 0 or seconds:  # else the next server may serve it at once
+            self._pause_until = max(self._pause_until, now + seconds + backoff(now - self._failing_since))
+
+
+def backoff(outage: float) -> float:
+    """A share of the outage so far: the end of an election is noticed soon, and a long outage costs few requests."""
+    return random.uniform(0.5, 1) * min(max(outage / 5, MIN_BACKOFF_SECONDS), MAX_BACKOFF_SECONDS)
+
+
+def wait_of(error: Unavailable) -> float:
+    return 0 if error.code == "no_leader" else error.retry_after  # leases run during an election
+
+
+def own_copy(error: Exception) -> Exception:
+    """Each caller of a batch adds its own traceback."""
+    own = copy.copy(error)
+    own.__cause__ = error.__cause__
+    return own
+
+
+def origin_of(url: SplitResult) -> Origin:
+    if url.scheme not in ("http", "https") or not url.hostname or "@" in url.netloc:
+        raise ValueError("a server must be a URL like https://host:4000, without a user; check servers or SYLLECTA_SERVER")
+    return url.scheme, url.hostname, url.port or (443 if url.scheme == "https" else 80)
+
+
+def problem_of(status: int, problem: dict[str, Any]) -> SyllectaError:
+    code = str(problem.get("code", ""))
+    temporary = status in (500, 502, 503, 504) or code == "rate_limited"
+    kind = Unavailable if temporary else _BY_CODE.get(code, SyllectaError)
+    error = kind(problem.get("detail") or problem.get("title") or f"the server responds with status {status}")
+    error.code, error.status, error.request_id = code, status, problem.get("requestId", "")
+    error.retry_after = wait_ms / 1000 if isinstance(wait_ms := problem.get("retryAfterMs"), int | float) else 0
+    return error
+
+
+def _results_in(response: Response) -> Results:
+    try:
+        return _json.results(response.content.decode())
+    except (ValueError, RecursionError):  # one record may be to blame, so the operations go alone
+        return []
+
+
+def _problem_in(response: Response) -> SyllectaError:
+    try:
+        problem = dict(json.loads(response.content))
+    except (TypeError, ValueError):  # a proxy's page
+        problem = {}
+    error, seconds = problem_of(response.status, problem), response.headers.get("retry-after", "")
+    error.retry_after = error.retry_after or (float(seconds) if seconds.isdecimal() else 0)
+    return error
