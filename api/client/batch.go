@@ -30,10 +30,11 @@ const (
 // It sends each batch once. After a failure each caller repeats its own operation, which joins another batch, so each keeps its
 // deadline. A batch whose callers have all left goes on beside the next one, because only its response can give its locks back.
 type batcher struct {
-	mu       sync.Mutex
-	queue    []*queued // one for each caller that waits, the renewals first
-	senders  int       // the requests under way for which a caller waits
-	oldUntil atomic.Pointer[time.Time]
+	mu      sync.Mutex
+	queue   []*queued // one for each caller that waits, the renewals first
+	senders int       // the requests under way for which a caller waits
+
+	oldUntil atomic.Pointer[time.Time] // see serverIsOld
 }
 
 // queued is one attempt of an operation.

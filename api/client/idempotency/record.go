@@ -92,7 +92,8 @@ func (r *recorder) formats() []string {
 		return []string{omitted}
 	case !utf8.Valid(r.body):
 		return []string{asBase64, omitted}
-	case !jsontext.Value(value).IsValid(jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true)) || len(bytes.TrimSpace(value)) != len(value): // the cluster keeps only inner whitespace
+	case !jsontext.Value(value).IsValid(jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true)),
+		len(bytes.TrimSpace(value)) != len(value): // the cluster keeps only inner whitespace
 		return []string{asText, omitted}
 	case newline:
 		return []string{asJSONNewline, asText, omitted}
