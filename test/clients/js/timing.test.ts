@@ -7,13 +7,14 @@ import { idempotency } from "syllecta/fetch"
 const grant = (fields: object) => Response.json({ cached: false, locked: true, token: "t", fence: 1, leaseMs: 3000, ...fields })
 const granted = () => grant({})
 const inProgress = { cached: false, locked: false, retryAfterMs: 1500 }
+const both = () => Response.json({ results: [inProgress, inProgress] })
 const problem = (status: number, code: string, retryAfterMs?: number) => Response.json({ code, detail: code, retryAfterMs }, { status })
 const late = (ms: number) => new Promise<Response>((resolve) => setTimeout(() => resolve(granted()), ms))
 const silence = new Promise<Response>(() => {})
 
 const batch = "POST /v1/batch"
 
-type Sent = { at: number; host: string; route: string; withKey: boolean; lockMs?: number; waitMs?: number; signal: AbortSignal }
+type Sent = { at: number; host: string; route: string; withKey: boolean; lockMs?: number; waitMs?: number; body?: string; signal: AbortSignal }
 
 function scripted(t: TestContext, respond: (request: Sent) => Response | Promise<Response>) {
   t.mock.timers.enable({ apis: ["setTimeout", "Date"] })
@@ -25,7 +26,7 @@ function scripted(t: TestContext, respond: (request: Sent) => Response | Promise
       new Promise((resolve, reject) => {
         const { host, pathname } = new URL(url)
         const { lockMs, waitMs } = JSON.parse(body ?? "{}")
-        sent.push({ at: Date.now(), host, route: `${method} ${pathname}`, withKey: new Headers(headers).has("authorization"), lockMs, waitMs, signal })
+        sent.push({ at: Date.now(), host, route: `${method} ${pathname}`, withKey: new Headers(headers).has("authorization"), lockMs, waitMs, body, signal })
         signal!.onabort = () => reject(signal!.reason)
         Promise.resolve(respond(sent.at(-1)!)).then(resolve, reject)
       }),
@@ -175,10 +176,32 @@ test("waiters share a probe, keep their place, and leave a frozen leader within 
 })
 
 test("a batch at a frozen leader is given up, and its operations find the next", async (t) => {
-  const { client, sent, turn } = scripted(t, frozen(0, granted))
+  const { client, sent, turn } = scripted(t, (request) => (request.route === batch && request.at >= 2000 ? both() : frozen(0, granted)(request)))
   await turn(Promise.all(["1", "2"].map((key) => client.claim("s", key))))
   assert.ok(Date.now() < 3000)
+  assert.deepEqual([sent[1].host, sent[1].route], ["b", batch])
   assert.deepEqual(sent.filter(({ host }) => host === "a").map(({ route, signal }) => [route, signal.aborted]), [[batch, true]])
+})
+
+const kindsOf = ({ body }: Sent) => JSON.parse(body).operations?.flatMap(Object.keys)
+const grantAll = async (request: Sent) => (request.route === batch ? Response.json({ results: Array(kindsOf(request).length).fill(await granted().json()) }) : granted())
+
+test("a batch is bounded, and renewals go first", async (t) => {
+  const { client, sent } = scripted(t, grantAll)
+  const [held, ...others] = await Promise.all(Array.from({ length: 300 }, (_, key) => client.claim("s", key)))
+  assert.deepEqual(sent.splice(0).map((request) => kindsOf(request).length), [256, 44])
+  await Promise.all([...others.slice(0, 30).map(({ lock }) => lock.complete({ body: "ü".repeat(7000) })), held.lock.renew()])
+  assert.deepEqual(sent.map((request) => [kindsOf(request)[0], Buffer.byteLength(request.body) <= 256 << 10]), [["renew", true], ["save", true]])
+})
+
+test("a batch goes on without a caller that leaves, whose lock is released", async (t) => {
+  const abort = new AbortController()
+  const { client, sent, turn } = scripted(t, (request) => (abort.abort(), late(500).then(() => grantAll(request))))
+  const [leaving, staying] = [client.claim("s", "1", { signal: abort.signal }), client.claim("s", "2")]
+  await assert.rejects(leaving, { name: "AbortError" })
+  assert.ok((await turn(staying)).lock)
+  await turn(late(600))
+  assert.deepEqual(sent.map(({ route, body }) => [route, JSON.parse(body).key]), [[batch, undefined], ["POST /v1/record/release", "1"]])
 })
 
 test("each operation of a batch keeps its own deadline", async (t) => {
@@ -192,7 +215,7 @@ test("each operation of a batch keeps its own deadline", async (t) => {
 })
 
 test("operations gather behind two requests, but not for long", async (t) => {
-  const { client, sent, turn } = scripted(t, ({ route }) => (route === batch ? Response.json({ results: [inProgress, inProgress] }) : late(900)))
+  const { client, sent, turn } = scripted(t, ({ route }) => (route === batch ? both() : late(900)))
   const claims = []
   for (const key of ["1", "2", "3", "4"]) {
     claims.push(client.claim("s", key))

@@ -1,89 +1,137 @@
-// Which operations travel together, and when.
-import { after } from "./time.js"
+// Attempts that share a request. Each still belongs to its own call, which keeps its deadline and decides about retries.
+import { byteLength } from "./bytes.js"
+import { hasCode, SyllectaError } from "./errors.js"
+import { Halt } from "./halt.js"
+import { isSuccess, isTemporary, leaderSilent, problemOf, type Problem } from "./problem.js"
+import { Queue, type Operation } from "./queue.js"
+import { rawResults } from "./result.js"
+import { after, now } from "./time.js"
+import type { Attempt, Call, Exchange, Success } from "./transport.js"
 
 /** A larger operation travels alone, so that it holds back no renewal. */
-export const maxOperationBytes = 16 << 10
-const maxOperations = 256
-const maxBytes = 256 << 10
-/** What a batch adds to each operation, at most. */
-const wrapperBytes = 32
-/** With a second request, the client and the network work while the cluster writes. */
-const maxUnderWay = 2
-/** How long a request holds back the next. One that hangs must not use up the leases of others. */
-const maxHoldMs = 100
-
+const maxOperationBytes = 16 << 10
+/** How long operations travel alone after a server has not known the route. */
+const pauseMs = 60_000
 /** Workers forbid a request to wait for the I/O of another, so there each operation travels alone. */
-export const canBatch = !("WebSocketPair" in globalThis || "EdgeRuntime" in globalThis)
+const inWorker = "WebSocketPair" in globalThis || "EdgeRuntime" in globalThis
 
-const soon = (action: () => void): unknown => Promise.resolve().then(action)
-/** The global setImmediate may be a test's fake, which never fires. */
-const afterTurn: typeof soon = globalThis.process?.getBuiltinModule?.("node:timers")?.setImmediate ?? soon
-
-export interface Operation {
-  readonly kind: "claim" | "save" | "renew" | "release"
-  readonly body: string
-  readonly bytes: number
-  /** Reports whether the caller still waits. */
-  wanted(): boolean
+/** Passenger is an attempt that waits for a batch, or travels in one. */
+interface Passenger extends Operation {
+  readonly call: Call
+  readonly attempt: Attempt
+  /** Is set when its batch is sent. */
+  onLeave: (() => void) | undefined
+  resolve(success: Success | Promise<Success>): void
+  reject(error: unknown): void
 }
 
-export function encodeBatch(operations: Operation[]): string {
-  return `{"operations":[${operations.map(({ kind, body }) => `{"${kind}":${body}}`).join(",")}]}`
-}
+/** Batcher gives each attempt the outcome that it would have alone. */
+export class Batcher {
+  readonly #request: (exchange: Exchange) => Promise<Success & { url: URL }>
+  /** By the index of the server. */
+  readonly #queues: Queue<Passenger>[] = []
+  #pausedUntil = -Infinity
 
-/** Queue collects the operations for one server while requests are under way. A full batch does not wait, which bounds the queue. */
-export class Queue<T extends Operation> {
-  readonly #send: (operations: T[]) => Promise<void>
-  #waiting: T[] = []
-  #underWay = 0
-  #scheduled = false
-
-  /** send gets one operation or more, and never rejects. */
-  constructor(send: (operations: T[]) => Promise<void>) {
-    this.#send = send
+  constructor(request: (exchange: Exchange) => Promise<Success & { url: URL }>) {
+    this.#request = request
   }
 
-  add(operation: T): void {
-    this.#waiting.push(operation)
-    if (this.#underWay < maxUnderWay || this.#waiting.length >= maxOperations) this.#schedule(soon)
+  get active(): boolean {
+    return !inWorker && now() >= this.#pausedUntil
   }
 
-  #schedule(when: typeof soon): void {
-    if (this.#scheduled) return
-    this.#scheduled = true
-    when(() => this.#flush())
-  }
+  /** send makes an attempt. Later ones join batches too, or a slow cluster would get a request for each operation on top. */
+  send(call: Call, attempt: Attempt, timeoutMs: number): Promise<Success> {
+    return new Promise((resolve, reject) => {
+      const body = call.body?.(attempt.waitMs)
+      const kind = !attempt.waitMs && this.active ? call.kind : undefined
+      const bytes = kind && body ? byteLength(body) : Infinity
+      if (!kind || !body || bytes > maxOperationBytes) return resolve(this.#alone(call, attempt, body))
 
-  #flush(): void {
-    const all = this.#waiting.filter((operation) => operation.wanted())
-    this.#waiting = []
-    this.#scheduled = false
-    let batch: T[] = []
-    let bytes = 0
-    for (const operation of [...all.filter(({ kind }) => kind === "renew"), ...all.filter(({ kind }) => kind !== "renew")]) {
-      if (batch.length === maxOperations || bytes + operation.bytes + wrapperBytes > maxBytes) {
-        this.#begin(batch)
-        batch = []
-        bytes = 0
+      let waits = true
+      const leaving = <T>(settle: (outcome: T) => void) => (outcome: T): void => {
+        if (!waits) return
+        waits = false
+        cancel()
+        passenger.onLeave?.()
+        settle(outcome)
       }
-      batch.push(operation)
-      bytes += operation.bytes + wrapperBytes
-    }
-    if (batch.length) this.#begin(batch)
+      const wanted = (): boolean => {
+        if (attempt.first && !passenger.onLeave && call.unsentSignal?.aborted) passenger.reject(call.unsentSignal.reason)
+        return waits
+      }
+      const passenger: Passenger = { kind, body, bytes, call, attempt, wanted, onLeave: undefined, resolve: leaving(resolve), reject: leaving(reject) }
+      const cancel = after(timeoutMs, () => {
+        const code = passenger.onLeave ? "no_response" : "no_connection"
+        passenger.reject(new SyllectaError(code, `no response from ${new URL(attempt.origin).host}: timed out`))
+      })
+      attempt.signal.addEventListener("abort", () => passenger.reject(attempt.signal.reason))
+      const queue = (this.#queues[attempt.at] ??= new Queue((passengers) => this.#carry(passengers)))
+      queue.add(passenger)
+    })
   }
 
-  #begin(batch: T[]): void {
-    let holds = true
-    const end = (): void => {
-      if (!holds) return
-      holds = false
-      cancel()
-      this.#underWay--
-      // The callers that have just got their responses send their next operations within this turn.
-      if (batch.length > 1 || this.#waiting.length) this.#schedule(afterTurn)
+  #alone({ method, path }: Call, attempt: Attempt, body?: string): Promise<Success> {
+    return this.#request({ method, path, body, course: attempt, attempts: [attempt], succeeded: isSuccess })
+  }
+
+  async #carryAlone({ call, attempt, body, wanted, resolve }: Passenger): Promise<void> {
+    if (!wanted()) return
+    const response = this.#alone(call, attempt, body)
+    resolve(response)
+    await response.catch(() => {}) // the call gets the error
+  }
+
+  async #carry(passengers: Passenger[]): Promise<void> {
+    if (passengers.length === 1) return this.#carryAlone(passengers[0]!)
+    try {
+      const { value, text, url } = await this.#request(exchangeOf(passengers))
+      const { results } = value as { results: Problem[] }
+      const texts = results.some((result) => "record" in result) ? rawResults(text) : []
+      passengers.forEach((passenger, i) => {
+        const result = results[i]!
+        if (!result.code) passenger.resolve({ value: result, text: texts[i] ?? "" })
+        else if (result.status === 413 && passenger.kind === "claim") void this.#carryAlone(passenger) // the response had no room for its record
+        else passenger.reject(problemOf(url, { status: result.status ?? 500 }, result))
+      })
+    } catch (error) {
+      if (error instanceof SyllectaError && !isTemporary(error)) return this.#refused(passengers, error)
+      for (const { call, wanted, reject } of passengers) {
+        if (wanted() && hasCode(error, "no_response", "bad_response", "internal")) call.kind = undefined
+        reject(error)
+      }
     }
-    const cancel = after(maxHoldMs, end)
-    this.#underWay++
-    void this.#send(batch).then(end)
+  }
+
+  #refused(passengers: Passenger[], { code, status = 0 }: SyllectaError): void {
+    // A proxy or a mock that knows only the single routes can respond with anything.
+    if (status === 404 || status === 405 || code === "bad_response") this.#pausedUntil = now() + pauseMs
+    for (const passenger of passengers) {
+      if (status < 400) passenger.call.onDoubt?.()
+      void this.#carryAlone(passenger)
+    }
+  }
+}
+
+/** exchangeOf makes the request for a batch. It is aborted when the last passenger has left. */
+function exchangeOf(passengers: Passenger[]): Exchange {
+  const signal = new Halt()
+  let aboard = passengers.length
+  const onLeave = (): void => {
+    if (--aboard === 0) signal.abort()
+  }
+  for (const passenger of passengers) passenger.onLeave = onLeave
+  const follows = (origin: string): boolean => {
+    for (const { attempt, reject } of passengers) if (!attempt.follows(origin)) reject(leaderSilent(origin))
+    return aboard > 0
+  }
+  return {
+    method: "POST",
+    path: "/v1/batch",
+    body: `{"operations":[${passengers.map(({ kind, body }) => `{"${kind}":${body}}`).join(",")}]}`,
+    course: { at: passengers[0]!.attempt.at, waitMs: 0, deadline: Infinity, signal, follows },
+    attempts: passengers.map(({ attempt }) => attempt),
+    succeeded: ({ results }: { results?: unknown }) =>
+      Array.isArray(results) && results.length === passengers.length && results.every((result) => result?.code || isSuccess(Object(result))),
   }
 }

@@ -80,16 +80,16 @@ export class Syllecta {
   async once<T, Encoded = unknown>(scope: string, key: Key, work: Work<T>, options: OnceOptions<T, Encoded> = {}): Promise<T> {
     if (typeof work !== "function") throw new TypeError("the third argument of once must be a function, such as () => charge(order)")
     const { reconcile, encode, decode } = options
-    for (const [name, option] of Object.entries({ reconcile, encode, decode })) {
-      if (option !== undefined && typeof option !== "function") throw new TypeError(`${name} must be a function`)
+    for (const name of ["reconcile", "encode", "decode"] as const) {
+      if (options[name] !== undefined && typeof options[name] !== "function") throw new TypeError(`${name} must be a function`)
     }
     const decoded = (result: Result) => (decode ? decode(valueOf(result) as Encoded) : (valueOf(result) as T))
     const id = this.#notHeld(scope, key, options)
-    const { lock, record, retryAfterMs } = await this.#claim(scope, key, { ...options, waitMs: options.waitMs ?? maxWaitMs }, Boolean(reconcile))
+    const { lock, record, retryAfterMs } = await this.#claim(scope, key, options, Boolean(reconcile), options.waitMs ?? maxWaitMs)
     if (record) return decoded(record)
     if (!lock) throw inProgress(retryAfterMs)
     const value = await holding(id, lock.keepRenewing().lost, () => run(lock, work, options))
-    const saved = await saveValue(scope, () => (encode ? encode(value) : value), (result) => lock.complete(result)).catch((error) => {
+    const saved = await saveValue(scope, () => (encode ? encode(value) : value), (result) => lock.save(result, true)).catch((error) => {
       throw unsaved(error, { value, cause: error })
     })
     return saved ? decoded(saved) : value
@@ -106,7 +106,7 @@ export class Syllecta {
 
   /** claim asks for the lock, and starts nothing in the background: renew the lease yourself. */
   claim(scope: string, key: Key, options: ClaimOptions = {}): Promise<Claim> {
-    return this.#claim(scope, key, options, false)
+    return this.#claim(scope, key, options, false, options.waitMs)
   }
 
   /** get reads a record, and changes nothing. */
@@ -142,26 +142,27 @@ export class Syllecta {
 
   /** #notHeld refuses a call that would wait for its own caller. */
   #notHeld(scope: string, key: Key, { waitMs }: ClaimOptions) {
-    const id = { ...this.#transport.account(), ...nameOf(scope, key) }
+    const { apiKey, origins } = this.#transport.account
+    const id = { apiKey, origins, scope, key: nameOf(scope, key).key }
     if (waitMs === 0 || !isHeld(id)) return id
     throw new SyllectaError("reentrant", `the calling function holds this key of the scope ${JSON.stringify(scope)}; use another scope or key`)
   }
 
-  async #claim(scope: string, key: Key, options: ClaimOptions, reconciles: boolean): Promise<Claim> {
+  async #claim(scope: string, key: Key, options: ClaimOptions, reconciles: boolean, totalWaitMs = 0): Promise<Claim> {
     const id = nameOf(scope, key)
-    checkOptions(options)
     const { leaseMs: lockMs, ttlSeconds, atMostOnce, signal } = options
+    checkOptions({ leaseMs: lockMs, ttlSeconds, waitMs: totalWaitMs })
     // The server refuses a fingerprint that nobody else has, unless the record is absent. So it never takes over.
     const suffix = atMostOnce ? `#${randomHex(16)}` : ""
     const fingerprint = (options.fingerprint ?? "") + suffix
     if (byteLength(fingerprint) > maxFingerprintBytes) {
       throw new RangeError(`fingerprint must have at most ${maxFingerprintBytes - suffix.length} bytes`)
     }
-    const fields = { ...id, owner: options.owner ?? randomHex(32), lockMs, ttlSeconds, fingerprint: fingerprint || undefined }
+    const fields = { scope, key: id.key, owner: options.owner ?? randomHex(32), lockMs, ttlSeconds, fingerprint: fingerprint || undefined }
     const ask = (fields: RecordName & { fingerprint?: string }, waitMs: number) =>
       abandonable((request) => this.#ask(fields, waitMs, request, signal), reconciles, signal)
     const takeOver = reconciles ? (fingerprint?: string) => ask({ ...fields, fingerprint }, 0) : undefined
-    const deadline = now() + (options.waitMs ?? 0)
+    const deadline = now() + totalWaitMs
     for (let round = 0; ; round++) {
       // A claim that may wait cannot travel in a batch, and most find their key free.
       const hurried = round === 0 && this.#transport.batches
@@ -179,7 +180,7 @@ export class Syllecta {
 
   async #ask(fields: RecordName, waitMs: number, signal?: Signal, unsentSignal?: Signal): Promise<Claim> {
     type Response = { cached: boolean; token?: string; fence: number; leaseMs: number; takeover?: boolean; retryAfterMs: number }
-    const body = (waitMs: number) => JSON.stringify({ ...fields, waitMs })
+    const body = (waitMs: number) => `${JSON.stringify(fields).slice(0, -1)},"waitMs":${waitMs}}`
     const { value, text, sentAt } = await this.#transport.call<Response>({ kind: "claim", method: "POST", path: "/v1/record", body, waitMs, signal, unsentSignal })
     if (value.cached) return { record: decodeResult(text) }
     if (!value.token) return { retryAfterMs: value.retryAfterMs }

@@ -70,8 +70,13 @@ export class Lock {
   }
 
   /** complete saves the result and ends the lock. It works after the lease has expired, until another caller takes over. */
-  async complete(result: Result = {}): Promise<void> {
-    await this.#end({ kind: "save", method: "PUT", path: "/v1/record", body: () => encodeResult(this.#id, result) })
+  complete(result: Result = {}): Promise<void> {
+    return this.save(result, false)
+  }
+
+  /** @internal save is complete, for a caller that knows whether its JSON is valid. */
+  save(result: Result, valid: boolean): Promise<void> {
+    return this.#end({ kind: "save", method: "PUT", path: "/v1/record", body: () => encodeResult(this.#id, result, valid) })
   }
 
   /** release gives the lock back without a result. It does nothing after `complete`, even a failed one: the work was done. */
@@ -141,10 +146,10 @@ export class Lock {
   }
 
   /** #end sends the last request. Renewals go on meanwhile, because it can take longer than the lease. */
-  async #end(call: Parameters<Transport["call"]>[0]) {
+  async #end({ kind, method, path, body, onDoubt }: Parameters<Transport["call"]>[0]) {
     this.#state = "ending"
     try {
-      await this.#transport.call({ ...call, timeoutMs: endTimeoutMs })
+      await this.#transport.call({ kind, method, path, body, onDoubt, timeoutMs: endTimeoutMs })
     } catch (error) {
       if (hasCode(error, "already_completed")) throw new SyllectaError("lock_lost", "another caller has saved its result", { cause: error })
       throw error

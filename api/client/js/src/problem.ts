@@ -1,4 +1,4 @@
-// What a failed request means for the next attempt.
+// What a response, or the lack of one, means for the next attempt.
 import { SyllectaError } from "./errors.js"
 import type { HTTPResponse } from "./http.js"
 
@@ -8,6 +8,12 @@ export interface Problem {
   detail?: string
   requestId?: string
   retryAfterMs?: number
+}
+
+export const isSuccess = (value: object): boolean => "cached" in value || "ok" in value
+
+export function leaderSilent(origin: string): SyllectaError {
+  return new SyllectaError("leader_silent", `no response from the leader ${new URL(origin).host}`, { status: 307 })
 }
 
 export function isTemporary({ code, status = 0 }: SyllectaError): boolean {

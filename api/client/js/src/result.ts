@@ -25,7 +25,9 @@ export const notKept = { status: 410, code: "value_not_kept", error: "the work i
 
 /** toJSON replaces half a character, as slice leaves of an emoji. The cluster would refuse it, and the work would run again. */
 export function toJSON(value: unknown, replacer?: (field: string, value: unknown) => unknown): string | undefined {
-  return JSON.stringify(value, replacer)?.replace(/\\\\|\\ud[89a-f]../g, (escape) => (escape === "\\\\" ? escape : "\ufffd"))
+  const json: string | undefined = JSON.stringify(value, replacer)
+  if (!json?.includes("\\ud")) return json
+  return json.replace(/\\\\|\\ud[89a-f]../g, (escape) => (escape === "\\\\" ? escape : "\ufffd"))
 }
 
 /** valueOf returns the function's value that a result stands for, in the clients of all languages. It throws a saved failure. */
@@ -36,10 +38,11 @@ export function valueOf({ status = 200, json = "null" }: Result): unknown {
   return status === 204 ? undefined : body
 }
 
-/** encodeResult makes the body of PUT /v1/record. */
-export function encodeResult(id: { scope: string; key: string; token?: string }, { status, headers, body, json, ttlSeconds }: Result): string {
-  if (json !== undefined) JSON.parse(json) // other text could add fields to the request
-  const fields = JSON.stringify({ ...id, status, headers, ttlSeconds })
+/** encodeResult makes the body of PUT /v1/record. valid says that json comes from toJSON. */
+export function encodeResult({ scope, key, token }: { scope: string; key: string; token?: string }, result: Result, valid = false): string {
+  const { status, headers, body, json, ttlSeconds } = result
+  if (json !== undefined && !valid) JSON.parse(json) // other text could add fields to the request
+  const fields = JSON.stringify({ scope, key, token, status, headers, ttlSeconds })
   return `${fields.slice(0, -1)},"body":${json ?? toJSON(body) ?? "null"}}`
 }
 

@@ -1,10 +1,9 @@
-import { canBatch, encodeBatch, maxOperationBytes, Queue, type Operation } from "./batch.js"
-import { byteLength } from "./bytes.js"
+import { Batcher } from "./batch.js"
 import { messageOf, SyllectaError } from "./errors.js"
 import { Halt, type Signal } from "./halt.js"
 import { sender, type HTTPRequest, type Send } from "./http.js"
-import { isTemporary, maybeApplied, problemOf, type Problem } from "./problem.js"
-import { rawResults } from "./result.js"
+import { isTemporary, leaderSilent, maybeApplied, problemOf } from "./problem.js"
+import type { Operation } from "./queue.js"
 import { memoryMs, patienceMs, Silence } from "./silence.js"
 import { after, backoffMs, now, onAbort } from "./time.js"
 
@@ -18,8 +17,6 @@ const uploadBytesPerMs = 250
 /** How long a claim waits before its node is probed. Most have their response by then. */
 const firstProbeMs = 500
 const maxRedirects = 3
-/** How long operations travel alone after a server has not known the route for batches. */
-const unbatchedMs = 60_000
 
 export interface ClientOptions {
   /** The URLs of the nodes, as a list or separated by commas. The default is SYLLECTA_SERVER, or else http://localhost:4000. */
@@ -34,12 +31,12 @@ export interface ClientOptions {
   fetch?: (url: string, init: RequestInit) => Promise<Response>
 }
 
-interface Call {
+export interface Call {
   method: "GET" | "POST" | "PUT" | "DELETE"
   path: string
   /** Makes the body of each attempt. waitMs is what is left of the wait. */
   body?: (waitMs: number) => string
-  /** Lets the first attempt travel in a batch, unless it is large or may wait. */
+  /** Lets an attempt travel in a batch, unless it is large or may wait. It is removed if a batch may be the cause of a failure. */
   kind?: Operation["kind"]
   /** How long the server may hold the response back. */
   waitMs?: number
@@ -55,7 +52,9 @@ interface Call {
 }
 
 /** Attempt is a request to one server, and to those that it redirects to. */
-interface Attempt {
+export interface Attempt {
+  /** Whether its call has sent nothing before. */
+  readonly first: boolean
   /** The index of the first server. */
   readonly at: number
   readonly waitMs: number
@@ -69,20 +68,19 @@ interface Attempt {
   dueAt: number
 }
 
-interface Success<T = unknown> {
+export interface Success<T = unknown> {
   value: T
   /** The JSON of value. In a batch, only a value with a record has it. */
   text: string
 }
 
-/** Passenger is an attempt that waits for a batch, or travels in one. */
-interface Passenger extends Operation {
-  readonly call: Call
-  readonly attempt: Attempt
-  /** Is set while the passenger is in a batch that was sent. */
-  onLeave?: () => void
-  resolve(success: Success | Promise<Success>): void
-  reject(error: unknown): void
+/** Exchange is a request for one attempt, or for the attempts of a batch. */
+export interface Exchange extends HTTPRequest {
+  path: string
+  course: Pick<Attempt, "at" | "waitMs" | "deadline" | "signal" | "follows">
+  /** They are told which node owes the response. */
+  attempts: Attempt[]
+  succeeded(value: object): boolean
 }
 
 interface Reply<T> extends Success<T> {
@@ -92,16 +90,14 @@ interface Reply<T> extends Success<T> {
 
 /** Transport finds the leader and repeats requests. Calls share only batches, which Workers do without. */
 export class Transport {
-  /** Tells whose records these are. */
-  readonly account: () => { apiKey: string; origins: string[] }
+  readonly #origins: string[]
   readonly #servers: URL[]
   readonly #apiKey: string
   readonly #timeoutMs: number
   readonly #http: Send
-  readonly #queues: Queue<Passenger>[]
+  readonly #batcher = new Batcher((exchange) => this.#request(exchange))
   readonly #silence = new Silence()
   #preferred = 0
-  #unbatchedUntil = -Infinity
 
   constructor(options: ClientOptions) {
     const servers = options.servers ?? env("SYLLECTA_SERVER") ?? defaultServer
@@ -112,14 +108,17 @@ export class Transport {
     this.#timeoutMs = options.timeoutMs ?? defaultTimeoutMs
     if (!(this.#timeoutMs > 0)) throw new RangeError("timeoutMs must be more than 0")
     this.#http = sender(options.fetch, options.caFile ?? env("SYLLECTA_CA_FILE"))
-    this.#queues = this.#servers.map(() => new Queue((passengers) => this.#carry(passengers)))
-    const account = { apiKey: this.#apiKey, origins: this.#servers.map(({ origin }) => origin) }
-    this.account = () => account
+    this.#origins = this.#servers.map(({ origin }) => origin)
+  }
+
+  /** account tells whose records these are. */
+  get account(): { apiKey: string; origins: string[] } {
+    return { apiKey: this.#apiKey, origins: this.#origins }
   }
 
   /** batches reports whether operations can travel together at present. */
   get batches(): boolean {
-    return canBatch && now() >= this.#unbatchedUntil
+    return this.#batcher.active
   }
 
   /** call sends a request until it has a response, or until another attempt is no use. */
@@ -147,13 +146,14 @@ export class Transport {
         if (call.doubt) return !this.#silence.has(origin) || now() >= began + memoryMs
         return ![...open].some((other) => other !== attempt && other.origin === origin)
       }
-      const attempt: Attempt = { at, waitMs, deadline: deadline + waitMs, signal: abort, follows, origin: "", sentAt, dueAt: Infinity }
       const first = !open.size && !failures
+      const origin = this.#origins[at]!
+      const attempt: Attempt = { first, at, waitMs, deadline: deadline + waitMs, signal: abort, follows, origin, sentAt, dueAt: sentAt + patienceMs }
       if (open.size) call.onDoubt?.()
       open.add(attempt)
       next = at + 1
       const ended = () => (open.delete(attempt), wake())
-      this.#attempt(call, attempt, first).then(
+      this.#batcher.send(call, attempt, Math.min(attemptTimeoutMs, deadline - sentAt)).then(
         ({ value, text }) => ((reply ??= { value: value as T, text, sentAt }), ended()),
         (error) => (failed.push([attempt, error]), ended()),
       )
@@ -225,98 +225,16 @@ export class Transport {
     return this.#servers[at]!.href.replace(/\/$/, "") + path
   }
 
-  /** #attempt asks one server. Only a first attempt joins a batch, so that a fault of batches cannot fail a call. */
-  #attempt(call: Call, attempt: Attempt, first: boolean): Promise<Success> {
-    return new Promise((resolve, reject) => {
-      const body = call.body?.(attempt.waitMs)
-      const kind = first && !attempt.waitMs && this.batches ? call.kind : undefined
-      const bytes = kind && body ? byteLength(body) : Infinity
-      if (!kind || !body || bytes > maxOperationBytes) return resolve(this.#alone(call, attempt, body))
-
-      let waits = true
-      const settling = <T>(settle: (outcome: T) => void) => (outcome: T) => {
-        if (!waits) return
-        waits = false
-        cancel()
-        passenger.onLeave?.()
-        settle(outcome)
-      }
-      const wanted = () => {
-        if (call.unsentSignal?.aborted) passenger.reject(call.unsentSignal.reason)
-        return waits
-      }
-      const passenger: Passenger = { kind, body, bytes, call, attempt, wanted, onLeave: undefined, resolve: settling(resolve), reject: settling(reject) }
-      const cancel = after(Math.min(attemptTimeoutMs, attempt.deadline - now()), () => {
-        passenger.reject(new SyllectaError(passenger.onLeave ? "no_response" : "no_connection", `no response from ${new URL(attempt.origin).host}: timed out`))
-      })
-      attempt.signal.addEventListener("abort", () => passenger.reject(attempt.signal.reason))
-      attempt.origin = this.#servers[attempt.at]!.origin
-      attempt.dueAt = attempt.sentAt + patienceMs
-      this.#queues[attempt.at]!.add(passenger)
-    })
-  }
-
-  #alone({ method, path }: Call, attempt: Attempt, body?: string): Promise<Success> {
-    return this.#request(method, path, body, attempt, [attempt], isSuccess)
-  }
-
-  /** #carry sends what a queue has collected, and gives each passenger the outcome that it would have alone. */
-  async #carry(passengers: Passenger[]): Promise<void> {
-    const sendAlone = async ({ call, attempt, body, wanted, resolve }: Passenger) => {
-      if (!wanted()) return
-      const response = this.#alone(call, attempt, body)
-      resolve(response)
-      await response.catch(() => {})
-    }
-    if (passengers.length === 1) return sendAlone(passengers[0]!)
-
-    const deserted = new Halt()
-    let aboard = passengers.length
-    const onLeave = () => --aboard || deserted.abort()
-    for (const passenger of passengers) passenger.onLeave = onLeave
-    const attempts = passengers.map(({ attempt }) => attempt)
-    const { at } = attempts[0]!
-    const hasAll = ({ results }: { results?: unknown }) =>
-      Array.isArray(results) && results.length === passengers.length && results.every((result) => result?.code || isSuccess(Object(result)))
-    try {
-      const shared = { at, waitMs: 0, deadline: Infinity, signal: deserted }
-      const { value, text, url } = await this.#request("POST", "/v1/batch", encodeBatch(passengers), shared, attempts, hasAll)
-      const { results } = value as { results: Problem[] }
-      const texts = results.some((result) => "record" in result) ? rawResults(text) : []
-      passengers.forEach((passenger, i) => {
-        const result = results[i]!
-        if (!result.code) passenger.resolve({ value: result, text: texts[i] ?? "" })
-        else if (result.status === 413 && passenger.kind === "claim") void sendAlone(passenger) // the response had no room for its record
-        else passenger.reject(problemOf(url, { status: result.status ?? 500 }, result))
-      })
-    } catch (error) {
-      if (!(error instanceof SyllectaError) || isTemporary(error)) return passengers.forEach(({ reject }) => reject(error))
-      // A proxy or a mock that knows only the single routes can respond with anything.
-      if (error.status === 404 || error.status === 405 || error.code === "bad_response") this.#unbatchedUntil = now() + unbatchedMs
-      const refused = (error.status ?? 0) >= 400
-      for (const passenger of passengers) {
-        if (!refused) passenger.call.onDoubt?.()
-        void sendAlone(passenger)
-      }
-    }
-  }
-
-  /** #request sends one request for its attempts. It follows redirects itself, because fetch drops the API key when the port changes. */
-  async #request(
-    method: Call["method"],
-    path: string,
-    body: string | undefined,
-    { at, waitMs, deadline, signal }: Pick<Attempt, "at" | "waitMs" | "deadline" | "signal">,
-    attempts: Attempt[],
-    succeeded: (value: object) => boolean,
-  ) {
+  /** #request asks one server. It follows redirects itself, because fetch drops the API key when the port changes. */
+  async #request({ method, path, body, course, attempts, succeeded }: Exchange) {
+    const { at, waitMs, deadline, signal, follows } = course
     let url = new URL(this.#urlOf(at, path))
     for (let redirects = 0; ; redirects++) {
       const { origin } = url
       const sentAt = now()
       const dueAt = sentAt + waitMs + patienceMs + Math.floor((body?.length ?? 0) / uploadBytesPerMs)
       for (const attempt of attempts) Object.assign(attempt, { origin, sentAt, dueAt })
-      const configured = this.#servers.findIndex((server) => server.origin === origin)
+      const configured = this.#origins.indexOf(origin)
       const headers: Record<string, string> = body ? { "content-type": "application/json" } : {}
       if (configured >= 0) headers.authorization = `Bearer ${this.#apiKey}` // any other address has a ticket in its URL
       const response = await this.#send(url, { method, headers, body }, Math.min(waitMs + attemptTimeoutMs, deadline - sentAt), signal)
@@ -331,9 +249,7 @@ export class Transport {
       if (next.protocol !== "https:" && next.protocol !== url.protocol) {
         throw new SyllectaError("bad_response", `${url.host} redirects to ${next.protocol}//${next.host}, which is not allowed`)
       }
-      if (!attempts.filter(({ follows }) => follows(next.origin)).length) {
-        throw new SyllectaError("leader_silent", `no response from the leader ${next.host}`, { status: 307 })
-      }
+      if (!follows(next.origin)) throw leaderSilent(next.origin)
       url = next
     }
   }
@@ -357,8 +273,6 @@ export class Transport {
     }
   }
 }
-
-const isSuccess = (value: object) => "cached" in value || "ok" in value
 
 /** pauseAfter pauses once all servers were asked. The end of an election must not go unnoticed for long. */
 function pauseAfter({ code, retryAfterMs }: SyllectaError, failures: number, servers: number): number {

@@ -58,6 +58,7 @@ async function refusalOf(complete: Complete, result: Result): Promise<Error | un
 function noting(losses: string[]) {
   const paths = new Map<unknown, string>()
   return function (this: unknown, field: string, value: unknown): unknown {
+    if (typeof value === "string" || typeof value === "boolean" || Number.isFinite(value)) return value
     const path = paths.has(this) ? `${paths.get(this)}.${field}` : "value"
     if (typeof value === "object") paths.set(value, path)
     const loss = losses.length < maxLosses && lossOf(value)
@@ -70,8 +71,9 @@ function lossOf(value: unknown): string | undefined {
   if (typeof value === "number") return Number.isFinite(value) ? undefined : String(value)
   if (typeof value === "function" || typeof value === "symbol") return typeof value
   if (typeof value !== "object" || value === null) return undefined
+  if (Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype) return undefined
   const tag = Object.prototype.toString.call(value).slice("[object ".length, -1)
-  if (["Array", "Number", "String", "Boolean"].includes(tag)) return undefined
+  if (["Number", "String", "Boolean"].includes(tag)) return undefined
   const prototype = Object.getPrototypeOf(value)
   if (!prototype || !Object.getPrototypeOf(prototype)) return undefined // a plain object, of any realm
   const hidesContent = ["Map", "Set", "Error", "Response", "Promise"].includes(tag) || Object.keys(value).length === 0
