@@ -45,7 +45,7 @@ func (w *worker) runBatches(ctx context.Context) {
 		for _, lock := range granted {
 			w.old.key, w.old.token = lock.Key, lock.GotToken
 		}
-		w.pause(2 * time.Duration(len(steps)) * *pauseFlag) // so that most operations of the history are single ones
+		w.pause(2 * time.Duration(len(steps)) * *pauseFlag) // a pause for each operation leaves about half of the history to single requests
 	}
 }
 
