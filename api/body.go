@@ -12,7 +12,8 @@ import (
 )
 
 // eagerBodyBytes is how much memory a declared length gets before any byte has arrived, if the client is authenticated.
-const eagerBodyBytes = 16 << 10
+// When that is full, it gets up to bodyGrowth times as much.
+const eagerBodyBytes, bodyGrowth = 16 << 10, 4
 
 // checkContent refuses a body by its headers: if it is too large, encoded, or of another media type.
 func checkContent(x *exchange) *problem.Problem {
@@ -90,19 +91,22 @@ func (x *exchange) readBody() *problem.Problem {
 
 // readSized reads a body of the declared length, or up to the limit if none was declared. checkContent has refused larger ones.
 func (x *exchange) readSized(limit int64) error {
-	if n := x.r.ContentLength; n > 0 && n <= eagerBodyBytes && x.known() {
-		x.body = make([]byte, n)
-		_, err := io.ReadFull(x.r.Body, x.body)
+	n := int(x.r.ContentLength)
+	if n < 0 || !x.known() {
+		b := bytes.NewBuffer(make([]byte, 0, bytes.MinRead))
+		_, err := b.ReadFrom(http.MaxBytesReader(x.ResponseWriter, x.r.Body, limit))
+		x.body = b.Bytes()
 		return err
 	}
-	room := bytes.MinRead
-	if x.r.ContentLength > 0 && x.known() {
-		room += eagerBodyBytes
+	for len(x.body) < n {
+		have := len(x.body)
+		x.body = append(make([]byte, 0, min(n, max(eagerBodyBytes, bodyGrowth*have))), x.body...)
+		read, err := io.ReadFull(x.r.Body, x.body[have:cap(x.body)])
+		if x.body = x.body[:have+read]; err != nil {
+			return err
+		}
 	}
-	b := bytes.NewBuffer(make([]byte, 0, room))
-	_, err := b.ReadFrom(http.MaxBytesReader(x.ResponseWriter, x.r.Body, limit))
-	x.body = b.Bytes()
-	return err
+	return nil
 }
 
 // maxAnonymousBytes bounds the bodies of clients that are not authenticated yet, until the response is sent: webhooks, and

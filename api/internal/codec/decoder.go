@@ -78,6 +78,9 @@ func (d *decoder) free() {
 
 // tooDeep checks the nesting before the text is parsed. It may be wrong about invalid JSON, which the parser refuses.
 func tooDeep(data []byte) bool {
+	if bytes.Count(data, []byte("{"))+bytes.Count(data, []byte("[")) <= maxDepth { // many times faster than the loop
+		return false
+	}
 	depth, inString := 0, false
 	for i := 0; i < len(data); i++ {
 		switch c := data[i]; {

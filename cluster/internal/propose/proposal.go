@@ -67,7 +67,13 @@ func newProposal(calls []Call, now time.Time) (*proposal, error) {
 		p.calls, p.results = make([]*pendingCall, len(calls)), make([]fsm.Result, len(calls))
 		pending = make([]pendingCall, len(calls))
 	}
-	frames := make([]byte, 0, len(calls)*fsm.UsualCommandBytes)
+	room := len(calls) * fsm.UsualCommandBytes
+	for _, c := range calls {
+		if save, ok := c.Command.(fsm.Complete); ok {
+			room += len(save.Headers) + len(save.Body)
+		}
+	}
+	frames := make([]byte, 0, room)
 	for i, c := range calls {
 		call := &p.oneCall
 		if pending != nil {
