@@ -2,6 +2,11 @@ package clients
 
 import (
 	"fmt"
+	"io"
+	"net/http"
+	"regexp"
+	"strconv"
+	"strings"
 	"testing"
 
 	syllecta "github.com/syllecta/syllecta/api/client"
@@ -29,6 +34,31 @@ func freezeLeader(t *testing.T, during func()) {
 	must(t, err)
 	must(t, cluster.Freeze(leader, during))
 	must(t, cluster.WaitReady())
+}
+
+// The labels of syllecta_http_requests_total that tell of batches.
+const (
+	servedBatches = `code="batch",method="POST",route="/v1/batch"`
+	unknownRoutes = `code="not_found",method="other",route="unmatched"`
+)
+
+// requests adds up the requests with these labels that the nodes have counted since each one started.
+func requests(t *testing.T, labels string) (sum float64) {
+	t.Helper()
+	series := regexp.MustCompile(`(?m)^syllecta_http_requests_total\{` + labels + `\} (.*)`)
+	for url := range strings.SplitSeq(cluster.Servers, ",") {
+		resp, err := (&http.Client{Timeout: patience}).Get(url + "/metrics")
+		must(t, err)
+		page, err := io.ReadAll(resp.Body)
+		resp.Body.Close()
+		must(t, err)
+		if found := series.FindSubmatch(page); found != nil {
+			count, err := strconv.ParseFloat(string(found[1]), 64)
+			must(t, err)
+			sum += count
+		}
+	}
+	return sum
 }
 
 // tenant keeps the records of one test apart from all others.

@@ -1,32 +1,40 @@
 package clients
 
 import (
+	"fmt"
 	"sync"
 	"testing"
 	"time"
 )
 
 // TestFrozenLeader freezes the leader for longer than a lease. In each language one caller holds a lock meanwhile, one waits for a
-// result that is saved during the freeze, and one comes late.
+// result that is saved during the freeze, and one comes late. So does a crowd, whose operations travel in batches.
 func TestFrozenLeader(t *testing.T) {
 	type workers struct {
 		language
 		tenant
-		holder, waiter, late *program
+		holder, waiter, late, crowd *program
 	}
 	var all []workers
 	for _, l := range languages {
 		if l.installed() {
 			tn := newTenant(t)
-			w := workers{l, tn, tn.start(t, l.worker...), tn.start(t, l.worker...), tn.start(t, l.worker...)}
+			w := workers{l, tn, tn.start(t, l.worker...), tn.start(t, l.worker...), tn.start(t, l.worker...), tn.start(t, l.worker...)}
 			for _, p := range []*program{w.holder, w.waiter, w.late} { // so that each has found the leader
 				p.call(onceCall{Key: "warm"})
 				for p.event(t).Event != "returned" {
 				}
 			}
+			before, round := requests(t, servedBatches), 0
+			eventually(t, l.name+" sends a batch", func() bool {
+				round++
+				w.crowd.callAtOnce(t, fmt.Sprint("warm ", round))
+				return requests(t, servedBatches) > before
+			})
 			all = append(all, w)
 		}
 	}
+	batches := requests(t, servedBatches)
 	const workTime = 2 * time.Second
 	lease := frozenLease.Milliseconds()
 	for _, w := range all {
@@ -60,6 +68,7 @@ func TestFrozenLeader(t *testing.T) {
 				w.late.expect(t, "ran")
 				w.late.expectValue(t, "late")
 			})
+			check("crowd", frozen, func(t *testing.T) { w.crowd.callAtOnce(t, "crowd") })
 			check("waiter", began.Add(workTime), func(t *testing.T) { w.waiter.expectValue(t, "holder") })
 			check("holder", began.Add(*frozenLease*5/4), func(t *testing.T) {
 				w.holder.expectValue(t, "holder")
@@ -68,4 +77,24 @@ func TestFrozenLeader(t *testing.T) {
 		}
 		checking.Wait()
 	})
+	if requests(t, servedBatches) == batches {
+		t.Error("no batch was served while the leader was frozen")
+	}
+}
+
+// callAtOnce starts many calls with new keys, and wants each to run once and to return its own value.
+func (p *program) callAtOnce(t *testing.T, prefix string) {
+	t.Helper()
+	ran := map[string]bool{}
+	for i := range callers {
+		key := fmt.Sprint(prefix, " ", i)
+		p.call(onceCall{Key: key, Value: key})
+	}
+	for range 2 * callers {
+		if e := p.event(t); e.Event == "ran" && !ran[e.Key] {
+			ran[e.Key] = true
+		} else if e.Event != "returned" || e.Value != e.Key {
+			t.Fatalf("the worker printed %+v", e)
+		}
+	}
 }

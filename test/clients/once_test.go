@@ -122,11 +122,24 @@ func (r *race) drive(t *testing.T, p *program, number float64) {
 }
 
 func TestOnceUnderLeaderKills(t *testing.T) {
-	eachLanguage(t, func(t *testing.T, l language) { runRace(t, l.worker, 3, *keys, *kills) })
+	eachLanguage(t, func(t *testing.T, l language) {
+		series := servedBatches
+		if *fallback {
+			series = unknownRoutes
+		}
+		before, first := requests(t, series), true
+		runRace(t, l.worker, 3, *keys, *kills, func() {
+			if first || !*fallback { // after a 404, a client sends no batch for a minute
+				eventually(t, "the clients send a batch", func() bool { return requests(t, series) > before || t.Failed() })
+			}
+			killLeader(t)
+			before, first = requests(t, series), false
+		})
+	})
 }
 
-// runRace checks that each function runs once, and that all processes get its result, while the leader is killed.
-func runRace(t *testing.T, worker []string, processes, keys, kills int) {
+// runRace checks that each function runs once, and that all processes get its result, while kill kills the leader.
+func runRace(t *testing.T, worker []string, processes, keys, kills int, kill func()) {
 	tn := newTenant(t)
 	r := race{ran: map[string][]any{}, got: map[string][]any{}}
 	r.keys.Store(1 << 62) // the callers go on until the last kill, however fast they are
@@ -139,7 +152,7 @@ func runRace(t *testing.T, worker []string, processes, keys, kills int) {
 	for range kills {
 		goal := r.returned.Load() + int64(processes*keys/(kills+1))
 		eventually(t, "the callers make progress", func() bool { return r.returned.Load() >= goal || t.Failed() })
-		killLeader(t)
+		kill()
 	}
 	r.mu.Lock()
 	total := max(keys, len(r.got)+callers) // no process has begun a later key

@@ -148,5 +148,5 @@ func testPythonCelery(t *testing.T) {
 
 // testPythonPowertools has two processes make pairs of equal calls, at least 60 before the leader is killed and 60 after it.
 func testPythonPowertools(t *testing.T) {
-	runRace(t, inPython("python/lambda_worker.py"), 2, 120, 1)
+	runRace(t, inPython("python/lambda_worker.py"), 2, 120, 1, func() { killLeader(t) })
 }
