@@ -194,6 +194,13 @@ test("a batch is bounded, and renewals go first", async (t) => {
   assert.deepEqual(sent.map((request) => [kindsOf(request)[0], Buffer.byteLength(request.body) <= 256 << 10]), [["renew", true], ["save", true]])
 })
 
+test("a large batch leaves a frozen server as soon as its operations would", async (t) => {
+  const { client, turn } = scripted(t, (request) => (request.host === "a" && kindsOf(request)?.[0] === "save" ? silence : grantAll(request)))
+  const claims = await Promise.all(Array.from({ length: 200 }, (_, key) => client.claim("s", key)))
+  await turn(Promise.all(claims.map(({ lock }) => lock.complete({ body: "x".repeat(1000) }))))
+  assert.ok(Date.now() < 1200, `it took ${Date.now()} ms`)
+})
+
 test("a batch goes on without a caller that leaves, whose lock is released", async (t) => {
   const abort = new AbortController()
   const { client, sent, turn } = scripted(t, (request) => (abort.abort(), late(500).then(() => grantAll(request))))

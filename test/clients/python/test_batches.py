@@ -10,6 +10,8 @@ from unittest import mock
 from cluster import PATIENCE, ClusterTest, eventually
 from syllecta import FingerprintMismatch, SyllectaError, Unavailable, _json
 from syllecta._batcher import MAX_BATCHES, MAX_BYTES, MAX_OPERATIONS, Batcher
+from syllecta._call import Call
+from syllecta._reactor import reactor
 from test_transport import Scripted, after_a_wait, granted
 
 
@@ -140,7 +142,7 @@ class Batches(Scripted):
             self.thawed.set()
 
     def test_without_the_route_operations_go_alone_for_a_while(self):
-        for status, asked in (404, 1), (405, 1), (400, 2), (413, 2):
+        for status, asked in (404, 1), (405, 1), (403, 1), (501, 1), (400, 2), (413, 2):
             server, requests = self.serve(lambda request, status=status: (status, {}, {}) if request.path == "/v1/batch" else granted())
             client = self.client(server)
             self.assertTrue(all(claim.lock for claim in claims(client, "ab") + claims(client, "cd")))
@@ -170,6 +172,51 @@ class Batches(Scripted):
         self.assertTrue(all(claim.lock for claim in served))
         self.assertEqual((type(limited), limited.retry_after), (Unavailable, 900))
         self.assertCountEqual(map(keys_of, requests[1:]), "bc")
+
+    def test_a_large_batch_gets_no_more_patience_than_its_operations(self):
+        server, _ = self.serve(grant_all)
+        locks = [claim.lock for claim in claims(self.client(server), range(200))]
+        overdue_at, extra = Call._overdue_at, []
+
+        def note(call, attempt, now):
+            at = overdue_at(call, attempt, now)
+            extra.append(at - attempt.exchange.sent - self.silence)
+            return at
+
+        with mock.patch.object(Call, "_overdue_at", note):
+            together(*(lock.acomplete("x" * 1000) for lock in locks))
+        self.assertLess(max(extra), 0.01)
+
+    def test_the_exception_of_a_caller_that_left_stops_no_other(self):
+        results = [{"locked": True}, granted()[1]]
+        server, requests = self.serve(lambda _: self.thawed.wait(PATIENCE) and (200, {"results": results}, {}))
+        client = self.client(server)
+
+        async def main():
+            left, stays = (asyncio.create_task(client.aclaim("s", key)) for key in "ab")
+            await asyncio.to_thread(eventually, lambda: requests)
+            left.cancel()
+            await asyncio.wait([left])
+            reactor().soon(self.thawed.set)  # after it has taken over
+            return await asyncio.wait_for(stays, PATIENCE)
+
+        with self.assertLogs("syllecta", "ERROR"):
+            self.assertTrue(asyncio.run(main()).lock)
+
+    def test_a_finalizer_in_the_thread_of_the_client_releases_its_lock(self):
+        server, requests = self.serve(grant_all)
+        client, closed = self.client(server), threading.Event()
+
+        def rows():
+            with client.lock("s", "k"):
+                yield
+
+        abandoned = rows()
+        next(abandoned)
+        reactor().soon(lambda: (abandoned.close(), closed.set()))  # as the garbage collector does, in any thread
+        self.assertTrue(closed.wait(PATIENCE))
+        self.assertEqual(requests[-1].path, "/v1/record/release")
+        self.assertTrue(client.claim("s", "next").lock)
 
     def test_the_responses_of_proxies(self):
         body = b'{"locked":true,"token":"t","fence":7}'

@@ -14,6 +14,7 @@ from unittest import mock
 
 from cluster import PATIENCE, eventually
 from syllecta import NOTHING_HAPPENED, LockLost, Syllecta, Unavailable, UsageLimit, current_lock
+from syllecta._reactor import reactor
 
 
 def granted(lease_ms=0, **fields):
@@ -214,7 +215,7 @@ class Silence(Scripted):
             with mock.patch("syllecta._call.MAX_ATTEMPT_SECONDS", 10 * PATIENCE), client.lock("s", "k", wait=wait):
                 eventually(lambda: unanswered)
             self.assertIn("/v1/record/release", [request.path for request in asked])
-            self.assertTrue(client._transport._node(client._transport._origins[0]).silent)
+            self.assertTrue(client._transport._node(reactor(), client._transport._origins[0]).silent)
 
     def test_a_load_balancer_is_asked_again(self):
         def script(request):

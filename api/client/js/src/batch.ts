@@ -129,6 +129,7 @@ function exchangeOf(passengers: Passenger[]): Exchange {
     method: "POST",
     path: "/v1/batch",
     body: `{"operations":[${passengers.map(({ kind, body }) => `{"${kind}":${body}}`).join(",")}]}`,
+    largestPart: Math.max(...passengers.map(({ body }) => body.length)),
     course: { at: passengers[0]!.attempt.at, waitMs: 0, deadline: Infinity, signal, follows },
     attempts: passengers.map(({ attempt }) => attempt),
     succeeded: ({ results }: { results?: unknown }) =>

@@ -77,6 +77,8 @@ export interface Success<T = unknown> {
 /** Exchange is a request for one attempt, or for the attempts of a batch. */
 export interface Exchange extends HTTPRequest {
   path: string
+  /** The length of the largest operation. A batch gets no more time than that one, or a frozen leader would cost its locks. */
+  largestPart?: number
   course: Pick<Attempt, "at" | "waitMs" | "deadline" | "signal" | "follows">
   /** They are told which node owes the response. */
   attempts: Attempt[]
@@ -226,13 +228,13 @@ export class Transport {
   }
 
   /** #request asks one server. It follows redirects itself, because fetch drops the API key when the port changes. */
-  async #request({ method, path, body, course, attempts, succeeded }: Exchange) {
+  async #request({ method, path, body, largestPart = body?.length ?? 0, course, attempts, succeeded }: Exchange) {
     const { at, waitMs, deadline, signal, follows } = course
     let url = new URL(this.#urlOf(at, path))
     for (let redirects = 0; ; redirects++) {
       const { origin } = url
       const sentAt = now()
-      const dueAt = sentAt + waitMs + patienceMs + Math.floor((body?.length ?? 0) / uploadBytesPerMs)
+      const dueAt = sentAt + waitMs + patienceMs + Math.floor(largestPart / uploadBytesPerMs)
       for (const attempt of attempts) Object.assign(attempt, { origin, sentAt, dueAt })
       const configured = this.#origins.indexOf(origin)
       const headers: Record<string, string> = body ? { "content-type": "application/json" } : {}

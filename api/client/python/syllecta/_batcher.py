@@ -131,13 +131,14 @@ class Batcher:
                 else:
                     operation.succeed(result, call.sent)
             return
-        status = outcome.status if call.is_batch and isinstance(outcome, SyllectaError) else 0
-        if status in (404, 405):
+        refusal = outcome if call.is_batch and isinstance(outcome, SyllectaError) and not isinstance(outcome, Unavailable) else None
+        # A proxy that knows only the single routes can respond with any status, but has no code.
+        if refusal and (refusal.status in (404, 405) or not refusal.code and refusal.status not in (0, 400, 413)):
             self._no_route_until = time.monotonic() + RETRY_ROUTE_SECONDS
         for operation in operations:
             if operation.done:
                 continue
-            if isinstance(outcome, list) or status in (400, 404, 405, 413):
+            if isinstance(outcome, list) or refusal:
                 operation.alone, operation.under_way = True, False
                 self.add(operation)
             else:

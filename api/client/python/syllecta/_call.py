@@ -68,7 +68,10 @@ class Call:
         self._timer = Timer()
         preferred, origins = self._transport._preferred, self._transport._origins
         servers = range(preferred, preferred + len(origins))
-        self._server = next((at for at in servers if not self._transport._node(origins[at % len(origins)]).silent), preferred)
+        sound = (at for at in servers if not self._transport._node(self._reactor, origins[at % len(origins)]).silent)
+        self._server = next(sound, preferred)
+        # A batch gets no more time than its operations would get side by side, or a frozen leader would cost their locks.
+        self._upload_seconds = max([len(operation.body) for operation in operations]) / UPLOAD_BYTES_PER_SECOND
         for operation in operations:
             operation.timer.cancel()  # the call watches the deadlines
 
@@ -117,7 +120,7 @@ class Call:
         if not self._repeatable or exchange.ended:
             return math.inf
         silent = node.silent
-        at = exchange.sent + _node.SILENCE_SECONDS / (10 if silent else 1) + len(attempt.body) / UPLOAD_BYTES_PER_SECOND
+        at = exchange.sent + _node.SILENCE_SECONDS / (10 if silent else 1) + self._upload_seconds
         if attempt.hold and at <= now:
             at = min(node.alive_until(now), exchange.sent + attempt.hold + _node.SILENCE_SECONDS)
         if at <= now and not silent:
@@ -126,7 +129,7 @@ class Call:
 
     def _ask(self, server: int, url: SplitResult, operations: list["Operation"], body: bytes, hold: float, redirects: int) -> None:
         transport, origin, now = self._transport, origin_of(url), time.monotonic()
-        node = transport._node(origin)
+        node = transport._node(self._reactor, origin)
         if earlier := [attempt for attempt in self._pending if attempt.exchange.node is node]:
             # Until the election ends, followers redirect to a frozen leader. But a load balancer deserves another attempt.
             last = earlier[-1]

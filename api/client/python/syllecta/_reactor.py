@@ -5,6 +5,7 @@ It runs no asyncio loop: under gevent a thread is a greenlet, and all other gree
 
 import asyncio
 import contextlib
+import functools
 import heapq
 import itertools
 import logging
@@ -57,6 +58,7 @@ class Reactor:
         self._running = threading.Lock()
         self._asleep_until = -math.inf
         self._has_no_thread = False
+        self._ident: int | None = None  # of its thread
         self.computing = ThreadPoolExecutor(4, "syllecta-compute")  # for tasks; their loop's own executor may be full of handlers
         self.before_exit = ThreadPoolExecutor(1, "syllecta-exit")  # the interpreter waits for what it is given
 
@@ -77,6 +79,14 @@ class Reactor:
 
     def soon(self, call: Callable[[], object]) -> None:
         self.call_at(0, call)
+
+    def for_waiting(self) -> "Reactor":
+        """Returns a reactor for which the calling thread can wait. The garbage collector runs users' finalizers in this one's, too."""
+        return self._spare if self._ident == threading.get_ident() else self
+
+    @functools.cached_property
+    def _spare(self) -> "Reactor":
+        return Reactor()
 
     def lend(self, step: "Step") -> None:
         """Works in the calling thread until the step is done, if no other thread can be had."""
@@ -101,7 +111,9 @@ class Reactor:
 
     def _run(self) -> None:
         while os.getpid() == self._pid:
+            self._ident = threading.get_ident()
             if not self._turn():
+                self._ident = None
                 self._running.release()
                 if not (self._new and self._running.acquire(blocking=False)):
                     return
@@ -119,12 +131,12 @@ class Reactor:
             return True
         for key, _ in ready:
             if self._selector.get_map().get(key.fd) is key:  # an earlier call may have closed it
-                _guarded(key.data)
+                guarded(key.data)
         now = time.monotonic()
         self._take_new()
         while self._timers and self._timers[0][0] <= now:
             if call := heapq.heappop(self._timers)[2].call:
-                _guarded(call)
+                guarded(call)
         while self._resolved:
             loop, futures = self._resolved.popitem()
             with contextlib.suppress(RuntimeError):  # the loop is closed
@@ -142,7 +154,7 @@ class Reactor:
             heapq.heappop(self._timers)
 
 
-def _guarded(call: Callable[[], object]) -> None:
+def guarded(call: Callable[[], object]) -> None:
     try:
         call()
     except Exception:  # all other callers depend on this thread

@@ -9,7 +9,7 @@ from collections.abc import Callable, Generator
 from typing import Any, TypeVar
 
 from ._errors import SyllectaError
-from ._reactor import Reactor, reactor
+from ._reactor import Reactor, guarded, reactor
 
 T = TypeVar("T")
 
@@ -29,7 +29,7 @@ class Step:
         self.done = True
         on_end, self.on_end = self.on_end, None
         if on_end:
-            on_end()
+            guarded(on_end)  # the rest of its batch must end, too
 
 
 class Pause(Step):
@@ -53,7 +53,7 @@ def run(steps: Steps[T], undo: Callable[[T], Steps[None]] | None = None) -> T:
             return result
         ended = threading.Lock()
         ended.acquire()
-        step.on_end = ended.release
+        step.reactor, step.on_end = step.reactor.for_waiting(), ended.release
         try:
             step.begin(None)
             while not step.done:

@@ -56,8 +56,8 @@ class Transport:
     def call(self, method: str, path: str, fields: dict[str, object]) -> Reply:
         return run(Operation(self, method, path, fields).reply())
 
-    def _node(self, origin: Origin) -> Node:
-        key = reactor(), origin
+    def _node(self, owner: Reactor, origin: Origin) -> Node:
+        key = owner, origin
         return self._nodes.get(key) or self._nodes.setdefault(key, Node(*key, self._tls))
 
 
