@@ -101,8 +101,8 @@ var stateHelp = map[string]string{
 	"syllecta_fsm_applied_index":                    "Last log index the state machine applied.",
 	"syllecta_fsm_clock_seconds":                    "Committed cluster clock, in seconds. It stops while the cluster is down.",
 	"syllecta_fsm_records":                          "Completed records.",
-	"syllecta_fsm_record_bytes":                     "Memory reserved for completed records, without their index.",
-	"syllecta_fsm_record_dead_bytes":                "Memory that deleted records still take; most of a chunk must be dead before it is freed.",
+	"syllecta_fsm_record_bytes":                     "Size of the completed records before compression.",
+	"syllecta_fsm_record_dead_bytes":                "Memory that deleted records still take: none, because records are on disk.",
 	"syllecta_fsm_locks":                            "Locks, including lapsed ones.",
 	"syllecta_fsm_events_queued":                    "Events that wait for their next delivery attempt.",
 	"syllecta_fsm_events_failed":                    "Dead letters: events whose attempts have all failed. They wait to be replayed or ignored.",
@@ -153,9 +153,8 @@ func (c *stateCollector) Collect(out chan<- prometheus.Metric) {
 		gauge("syllecta_fsm_applied_index", float64(m.Index()))
 		gauge("syllecta_fsm_clock_seconds", float64(m.ClockMs())/1000)
 		gauge("syllecta_fsm_records", float64(m.Records()))
-		reserved, deleted := m.RecordBytes()
-		gauge("syllecta_fsm_record_bytes", float64(reserved))
-		gauge("syllecta_fsm_record_dead_bytes", float64(deleted))
+		gauge("syllecta_fsm_record_bytes", float64(m.RecordBytes()))
+		gauge("syllecta_fsm_record_dead_bytes", 0)
 		gauge("syllecta_fsm_locks", float64(m.Locks()))
 		gauge("syllecta_fsm_events_queued", float64(m.Events(fsm.EventQueued)))
 		gauge("syllecta_fsm_events_failed", float64(m.Events(fsm.EventFailed)))

@@ -111,6 +111,9 @@ func (m *Machine) complete(d decoder, r *Result) {
 	}
 	if locked {
 		rec.Fingerprint = string(held.Fingerprint)
+		if m.directory.HasLevel(Level5) {
+			rec.Fence, rec.Attempt, rec.Owner = held.Fence, held.Attempt, bytes.Clone(held.Owner)
+		}
 		if c.InheritTTL && held.TTLMs != LeaseOnlyTTLMs {
 			rec.ExpiresAtMs = m.clockMs + held.TTLMs
 		}

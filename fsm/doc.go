@@ -19,15 +19,16 @@
 // result, until another claim takes the lock over or somebody releases or deletes it. A lapsed lock is kept for at least
 // ten minutes, however short its TTL.
 //
-// Apply checks for expiry whenever it looks something up. Each entry also removes a bounded number of expired records and
-// locks, which only frees memory: it never changes a result.
+// Apply checks for expiry whenever it looks something up. Each entry also removes expired records and a bounded number of
+// locks, which only frees space: it never changes a result.
 //
-// # Memory
+// # Memory and disk
 //
-// Locks and completed records are in package [store], which keeps millions of them cheaply.
+// Locks are in memory. Completed records and events are in the rows of package [store], on the disk that the owner
+// supplies. A read that the disk fails panics with a [store.Failure]. Functions that return an error return that instead.
 //
-// Apply never waits for work that grows with the state: an entry removes a bounded number of expired records, and a
-// snapshot captures lists of chunks and pages. The one exception is [StartTerm], which visits every lock.
+// Apply never waits for work that grows with the state, and a snapshot captures a list of pages and a view of the rows. The
+// one exception is [StartTerm], which visits every lock.
 //
 // # Concurrency
 //

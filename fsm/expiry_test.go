@@ -40,7 +40,7 @@ func TestReapIsBoundedAndInvisible(t *testing.T) {
 			wantView(t, key, j.m.View(recordID(key)), View{})
 		}
 		now := j.m.Locks() + j.m.Records()
-		if want := max(0, left-MaxReapPerEntry); now != want {
+		if want := max(0, min(left, locks)-MaxReapPerEntry); now != want {
 			t.Fatalf("entry %d left %d of %d, want %d", entries, now, left, want)
 		}
 		left = now
@@ -51,7 +51,7 @@ func TestReapIsBoundedAndInvisible(t *testing.T) {
 	}
 	j.advance(due)
 	_, ok = j.m.ReapDueMs()
-	if reserved, _ := j.m.RecordBytes(); ok || reserved != 0 {
+	if reserved := j.m.RecordBytes(); ok || reserved != 0 {
 		t.Errorf("all removed, yet reaping is due (%v), or %d bytes are kept", ok, reserved)
 	}
 }

@@ -146,7 +146,8 @@ func sameView(a, b *View) bool {
 
 func sameRecord(a, b *Record) bool {
 	return a.Status == b.Status && bytes.Equal(a.Headers, b.Headers) && bytes.Equal(a.Body, b.Body) &&
-		a.Fingerprint == b.Fingerprint && a.CreatedAtMs == b.CreatedAtMs && a.ExpiresAtMs == b.ExpiresAtMs
+		a.Fingerprint == b.Fingerprint && a.CreatedAtMs == b.CreatedAtMs && a.ExpiresAtMs == b.ExpiresAtMs &&
+		a.Fence == b.Fence && a.Attempt == b.Attempt && bytes.Equal(a.Owner, b.Owner)
 }
 
 func sameValueAt[T comparable](a, b *T) bool { return a == b || a != nil && b != nil && *a == *b }
@@ -250,7 +251,7 @@ func dumpRecords(m *Machine) string {
 			lines = append(lines, fmt.Sprintf("lock %+v view %+v", *l, m.View(id)))
 		}
 	}
-	for b := range m.records.Snapshot(m.clockMs) {
+	for b := range store.EncodedRecords(m.rows, m.clockMs) {
 		var rec Record
 		id := recordIDOf(b)
 		m.records.Get(keyOf(m, id), m.clockMs, &rec)

@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"testing"
 
+	"github.com/syllecta/syllecta/fsm/store"
 	"github.com/syllecta/syllecta/snapshot"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
@@ -34,7 +35,7 @@ func summaryOf(m *Machine) Summary {
 			s.Members++
 		}
 	}
-	for r := range m.records.Snapshot(0) {
+	for r := range store.EncodedRecords(m.rows, 0) {
 		s.Records++
 		s.RecordBytes += int64(len(r))
 	}

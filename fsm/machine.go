@@ -8,7 +8,7 @@ import (
 	"github.com/syllecta/syllecta/fsm/store"
 )
 
-// MaxReapPerEntry is how many expired locks and records one entry removes at most, plus two for each of its commands. So
+// MaxReapPerEntry is how many expired locks one entry removes at most, plus two for each of its commands. So
 // commands never add them faster than entries remove them.
 const MaxReapPerEntry = 64
 
@@ -20,6 +20,8 @@ type Config struct {
 	// FeatureLevel is the highest level that the machine supports; 0 means the constant [FeatureLevel]. Tests of upgrades
 	// set it to stand in for a later release.
 	FeatureLevel uint32
+	// Disk keeps the completed records and the events. It must be empty, except for Open. If it is nil, they stay in memory.
+	Disk store.Disk
 }
 
 // Machine is the replicated state. The package comment says what may be used concurrently.
@@ -31,6 +33,7 @@ type Machine struct {
 	audit     auditLog
 	hasher    *store.Hasher
 	locks     *store.Locks
+	rows      *store.Rows
 	records   *store.Records
 	events    *eventStore
 	overlaps  *signingOverlaps
@@ -52,14 +55,15 @@ type progress struct {
 
 // New returns the empty state of a new cluster.
 func New(cfg Config) *Machine {
-	h := store.NewHasher(cfg.HashSeed)
+	h, rows := store.NewHasher(cfg.HashSeed), store.NewRows(cfg.Disk)
 	return &Machine{
 		progress:  progress{epoch: 1},
 		supports:  cmp.Or(cfg.FeatureLevel, FeatureLevel),
 		directory: newDirectory(),
 		hasher:    h,
 		locks:     store.NewLocks(h),
-		records:   store.NewRecords(h),
+		rows:      rows,
+		records:   store.NewRecords(h, rows),
 		events:    newEventStore(),
 		overlaps:  newSigningOverlaps(),
 	}
@@ -67,7 +71,8 @@ func New(cfg Config) *Machine {
 
 // Apply applies one log entry and returns a result for each of its commands. An error means that nothing was applied,
 // and that the caller must not apply later entries. It wraps ErrMalformed if the entry is damaged, and ErrUnsupported
-// if the entry, or the feature level that it raises, is too new for this build.
+// if the entry, or the feature level that it raises, is too new for this build. After a [store.Failure], a part of the entry may be
+// applied, and the machine must not be read either.
 //
 // The returned Entry has no Commands; Entry.Decode reads them. They alias data, but nothing else that is returned or
 // kept does.
@@ -76,7 +81,8 @@ func (m *Machine) Apply(index, term uint64, data []byte) (Entry, []Result, error
 }
 
 // ApplyInto is like Apply, but puts the results into the memory of earlier ones if they fit.
-func (m *Machine) ApplyInto(results []Result, index, term uint64, data []byte) (Entry, []Result, error) {
+func (m *Machine) ApplyInto(results []Result, index, term uint64, data []byte) (_ Entry, _ []Result, err error) {
+	defer store.Catch(&err)
 	e, err := readEntry(data, m.checkApplicable)
 	if err != nil {
 		return Entry{}, nil, fmt.Errorf("log entry %d of term %d: %w", index, term, err)
@@ -96,6 +102,7 @@ func (m *Machine) ApplyInto(results []Result, index, term uint64, data []byte) (
 		m.digest = chainDigest(m.digest, m.clockMs, frame, &results[i])
 	}
 	m.reap(MaxReapPerEntry + 2*len(results))
+	m.rows.Commit()
 	return e, results, nil
 }
 
@@ -159,8 +166,8 @@ func (m *Machine) changeRecord(by Actor, c recordCommand) (r Result) {
 // checks for expiry itself. Events and previous signing secrets are visible until they are removed, so their number
 // must depend on nothing else that is removed here.
 func (m *Machine) reap(limit int) {
-	limit -= m.locks.Reap(m.clockMs, limit)
-	m.records.Reap(m.clockMs, limit)
+	m.locks.Reap(m.clockMs, limit)
+	m.records.Reap(m.clockMs)
 	m.sweepEvents(maxSweptPerEntry)
 	m.sweepPreviousSecrets(maxSweptPerEntry)
 }
@@ -204,8 +211,8 @@ func (m *Machine) Directory() *Directory { return m.directory }
 // Locks is the number of locks in memory, including lapsed ones.
 func (m *Machine) Locks() int { return m.locks.Len() }
 
-// Records is the number of completed records in memory, including expired ones that are not removed yet.
+// Records is the number of completed records, including expired ones that are not removed yet.
 func (m *Machine) Records() int { return m.records.Len() }
 
-// RecordBytes returns the memory reserved for completed records, and how much of it deleted records still use.
-func (m *Machine) RecordBytes() (reserved, deleted int) { return m.records.Bytes() }
+// RecordBytes is their size before compression.
+func (m *Machine) RecordBytes() int { return m.records.Bytes() }

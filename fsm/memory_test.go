@@ -1,20 +1,14 @@
 package fsm
 
 import (
-	"bufio"
 	"bytes"
 	"flag"
 	"fmt"
 	"io"
-	"os"
-	"path/filepath"
 	"runtime"
 	"runtime/debug"
-	"strings"
 	"testing"
 	"time"
-
-	"github.com/syllecta/syllecta/snapshot"
 )
 
 var memoryRecords = flag.Int("records", 200_000, "how many records TestMemory stores")
@@ -23,97 +17,31 @@ var memoryRecords = flag.Int("records", 200_000, "how many records TestMemory st
 const (
 	memoryScope         = "orders"
 	memoryKeyBytes      = 40
-	memoryPayloadBytes  = int64(len(memoryScope) + memoryKeyBytes + 200)
-	maxOverheadBytes    = 64 // of a record, beyond scope, key and body
+	maxRecordBytes      = 8  // in memory: its part of two filters
 	memoryRecordsAtOnce = 64 // in an entry
 )
 
-// TestMemory wants a completed record to cost little beyond its scope, key and body. With -v it also prints what else
-// a state of -records records costs: the slowest entry, a capture, a snapshot, a restore, a collection.
+// TestMemory wants a completed record on a disk to take next to no memory.
 //
 // It does not run beside other tests: it looks at the memory of the whole process.
 func TestMemory(t *testing.T) {
 	n := *memoryRecords / memoryRecordsAtOnce * memoryRecordsAtOnce
-	before, rssBefore := heapBytes(), rssBytes(t)
-	j := newJournal(t)
-	var encoding, slowest time.Duration
-	start := time.Now()
+	d := newTestDisk()
+	j := journalOnDisk(t, d)
+	before := heapBytes()
 	for i := 0; i < n; i += memoryRecordsAtOnce {
-		at := time.Now()
-		data := memoryEntry(i)
-		encoding += time.Since(at)
-		at = time.Now()
 		j.index++
-		if _, _, err := j.m.Apply(j.index, 1, data); err != nil {
+		if _, _, err := j.m.Apply(j.index, 1, memoryEntry(i)); err != nil {
 			t.Fatal(err)
 		}
-		slowest = max(slowest, time.Since(at))
 	}
-	applying := time.Since(start) - encoding
-	if j.m.Records() != n {
-		t.Fatalf("%d records, want %d", j.m.Records(), n)
+	d.Rows = nil
+	if each := perRecord(heapBytes()-before, n); j.m.Records() != n+1 || each > maxRecordBytes {
+		t.Errorf("%d records of %d take %d bytes each, want at most %d", j.m.Records(), n+1, each, maxRecordBytes)
 	}
-	overhead := perRecord(heapBytes()-before, n) - memoryPayloadBytes
-	if overhead > maxOverheadBytes {
-		t.Errorf("a record takes %d bytes beyond its scope, key and body, want at most %d", overhead, maxOverheadBytes)
-	}
-	t.Logf("%d records: %d bytes each beyond scope, key and body; resident %d MB, %d beyond those",
-		n, overhead, rssBytes(t)>>20, perRecord(rssBytes(t)-rssBefore, n)-memoryPayloadBytes)
-	t.Logf("applied at %d ns a record, slowest entry of %d: %v", perRecord(int64(applying), n), memoryRecordsAtOnce, slowest)
-	at := time.Now()
-	runtime.GC()
-	t.Logf("a collection takes %v", time.Since(at))
-	wantRestored(t, j.m, n)
 }
 
-// wantRestored takes the machine through a file and back.
-func wantRestored(t *testing.T, m *Machine, n int) {
-	t.Helper()
-	at := time.Now()
-	s := m.Snapshot()
-	t.Logf("captured in %v", time.Since(at))
-	path := filepath.Join(t.TempDir(), "state")
-	at = time.Now()
-	writeFile(t, path, s)
-	t.Logf("written at %d ns a record", perRecord(int64(time.Since(at)), n))
-	*m = Machine{}
-	s = nil
-	debug.FreeOSMemory()
-	f, err := os.Open(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	at = time.Now()
-	r, err := snapshot.NewReader(f)
-	if err != nil {
-		t.Fatal(err)
-	}
-	restored, err := Restore(testConfig(), r)
-	if err != nil || restored.Records() != n {
-		t.Fatalf("restored: %v", err)
-	}
-	t.Logf("restored at %d ns a record", perRecord(int64(time.Since(at)), n))
-	wantExpired(t, restored, n)
-}
-
-// wantExpired lets all records fall due at once, and applies entries until they are gone.
-func wantExpired(t *testing.T, m *Machine, n int) {
-	t.Helper()
-	data := encodeEntry(m.ClockMs() + 3*ttlMs)
-	var slowest time.Duration
-	start := time.Now()
-	for entries := 0; m.Records() > 0; entries++ {
-		at := time.Now()
-		if _, _, err := m.Apply(m.Index()+1, 1, data); err != nil || entries > n {
-			t.Fatalf("%d records are left after %d entries: %v", m.Records(), entries, err)
-		}
-		slowest = max(slowest, time.Since(at))
-	}
-	t.Logf("expired at %d ns a record, slowest entry of %d: %v", perRecord(int64(time.Since(start)), n), MaxReapPerEntry, slowest)
-}
-
-// TestLockMemory wants the same of a lock. It is smaller by a half of -records.
+// TestLockMemory wants a lock to cost little beyond its scope, key and owner. It is smaller by a half of -records.
 func TestLockMemory(t *testing.T) {
 	const owner, maxOverhead = "r:0123456789abcdef0123456789abcdef", 160
 	n := *memoryRecords / 2 / memoryRecordsAtOnce * memoryRecordsAtOnce
@@ -135,25 +63,6 @@ func TestLockMemory(t *testing.T) {
 	s := j.m.Snapshot()
 	t.Logf("%d locks: %d bytes each beyond scope, key and owner; captured in %v", n, overhead, time.Since(at))
 	runtime.KeepAlive(s)
-}
-
-func writeFile(t *testing.T, path string, s *Snapshot) {
-	t.Helper()
-	f, err := os.Create(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	buffered := bufio.NewWriter(f)
-	w, err := snapshot.NewWriter(buffered)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, step := range []func() error{func() error { return s.Write(w) }, w.Close, buffered.Flush} {
-		if err := step(); err != nil {
-			t.Fatal(err)
-		}
-	}
 }
 
 var memoryBody = bytes.Repeat([]byte("x"), 200)
@@ -180,24 +89,4 @@ func heapBytes() int64 {
 	var stats runtime.MemStats
 	runtime.ReadMemStats(&stats)
 	return int64(stats.HeapAlloc)
-}
-
-// rssBytes is what the process holds in memory; 0 where the system does not tell.
-func rssBytes(t *testing.T) (n int64) {
-	t.Helper()
-	f, err := os.Open("/proc/self/status")
-	if err != nil {
-		return 0
-	}
-	defer f.Close()
-	status, err := io.ReadAll(f)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for line := range strings.Lines(string(status)) {
-		if _, err := fmt.Sscanf(line, "VmRSS: %d kB", &n); err == nil {
-			return n << 10
-		}
-	}
-	return 0
 }

@@ -180,7 +180,10 @@ func (m *Machine) takeLock(l *store.Lock) error {
 }
 
 func (s *Snapshot) writeRecords(w *snapshot.Writer) error {
-	for r := range s.records {
+	if s.rows == nil {
+		return nil
+	}
+	for r := range store.EncodedRecords(s.rows, s.clockMs) {
 		if err := w.Append(r); err != nil {
 			return err
 		}
@@ -189,7 +192,7 @@ func (s *Snapshot) writeRecords(w *snapshot.Writer) error {
 }
 
 func (s *sectionReader) readRecord(d *decoder) error {
-	if !store.ValidRecord(d.b) {
+	if !store.ValidRecord(d.b, d.version >= Level5) {
 		return fmt.Errorf("%w: record", ErrMalformed)
 	}
 	return s.takeRecord(d.b)

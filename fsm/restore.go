@@ -10,27 +10,27 @@ import (
 	"github.com/syllecta/syllecta/snapshot"
 )
 
-// Restore reads a machine from a snapshot. It returns the machine only after the whole snapshot is verified, so a bad
+// Restore reads a machine from a portable snapshot. It returns the machine only after the whole snapshot is verified, so a bad
 // snapshot never replaces anything. Errors wrap ErrMalformed, ErrUnsupported (for a feature level above this build's,
 // too) or those of package snapshot.
-func Restore(cfg Config, r *snapshot.Reader) (*Machine, error) {
+func Restore(cfg Config, r *snapshot.Reader) (_ *Machine, err error) {
+	defer store.Catch(&err)
 	m := New(cfg)
-	loader := store.NewLoader(m.records)
 	s := sectionReader{m: m, takeLock: m.takeLock, takeRecord: func(b []byte) error {
-		if !loader.Add(b, m.clockMs) {
+		if !m.records.Import(b, m.clockMs) {
 			return errRecordTwice
 		}
 		return nil
 	}}
-	err := s.readAll(r)
-	if err == nil && !loader.Flush() {
-		err = errRecordTwice
-	}
-	if err != nil {
+	if err := s.readAll(r); err != nil {
 		return nil, fmt.Errorf("restore: %w", err)
 	}
+	m.rows.Commit()
 	return m, nil
 }
+
+// importedBytes is how many bytes of rows Restore commits at a time.
+const importedBytes = 256 << 10
 
 var errRecordTwice = fmt.Errorf("%w: record twice", ErrMalformed)
 
@@ -41,6 +41,8 @@ type sectionReader struct {
 	takeLock   func(*store.Lock) error
 	takeRecord func(b []byte) error
 	verifyOnly bool // keep no past days, audit log or events
+	// checkpoint accepts a snapshot without rows, and rowsApart says that it was one.
+	checkpoint, rowsApart bool
 
 	lastEvent *Event
 
@@ -125,6 +127,9 @@ func (s *sectionReader) complete() error {
 
 // read decodes one record of a section.
 func (s *sectionReader) read(section snapshot.Section, b []byte) error {
+	if s.m.rows.PendingBytes() >= importedBytes {
+		s.m.rows.Commit()
+	}
 	s.record = decoder{b: b, version: section.Version}
 	return sections[section.ID].read(s, &s.record)
 }

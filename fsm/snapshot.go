@@ -10,8 +10,8 @@ import (
 	"github.com/syllecta/syllecta/snapshot"
 )
 
-// Snapshot is the state at one log index. It shares the machine's memory, so capturing it only copies lists of chunks
-// and pages. Write may run while Apply does.
+// Snapshot is the state at one log index. It shares the machine's memory, so capturing it only copies a list of
+// pages. Write may run while Apply does.
 type Snapshot struct {
 	progress
 	directory *Directory
@@ -20,13 +20,23 @@ type Snapshot struct {
 	audit     [][]byte
 	locks     iter.Seq[*store.Lock]
 	lockCount int
-	records   iter.Seq[[]byte] // without those that have expired
+	rows      *store.View // nil in a checkpoint
 	events    *eventTree
 	stored    []tenantBytes
 }
 
-// Snapshot captures the state. It must not run beside any other call.
+// Snapshot captures the whole state. It must not run beside any other call. The caller must close it.
 func (m *Machine) Snapshot() *Snapshot {
+	s := m.capture()
+	s.rows = m.rows.Freeze()
+	return s
+}
+
+// Close lets the disk forget what only the snapshot needs.
+func (s *Snapshot) Close() { s.rows.Close() }
+
+// capture captures all but the rows.
+func (m *Machine) capture() *Snapshot {
 	return &Snapshot{
 		progress:  m.progress,
 		directory: m.directory,
@@ -35,7 +45,6 @@ func (m *Machine) Snapshot() *Snapshot {
 		audit:     m.audit.entries,
 		locks:     m.locks.Snapshot(),
 		lockCount: m.locks.Len(),
-		records:   m.records.Snapshot(m.clockMs),
 		events:    m.events.all.Clone(),
 		stored:    m.stored.capture(),
 	}
@@ -53,7 +62,8 @@ func (s *Snapshot) Summary() Summary {
 
 // Write writes the snapshot's sections to w, in the forms of the cluster's feature level: every release that supports
 // the level reads them. It does not close w.
-func (s *Snapshot) Write(w *snapshot.Writer) error {
+func (s *Snapshot) Write(w *snapshot.Writer) (err error) {
+	defer store.Catch(&err)
 	for i, section := range sections[sectionState:] {
 		id := sectionState + snapshot.SectionID(i)
 		version := section.versions.at(s.directory.FeatureLevel)
@@ -88,6 +98,7 @@ const (
 	sectionStored
 	sectionLinks
 	sectionPastOffsets
+	sectionRowsApart
 
 	// SectionForeign is the first section number that Restore skips.
 	SectionForeign snapshot.SectionID = 64
@@ -106,7 +117,7 @@ var sections = [...]struct {
 	sectionKeys:      {(*Snapshot).writeKeys, (*sectionReader).readKey, versions{1}},
 	sectionUsage:     {(*Snapshot).writeUsage, (*sectionReader).readUsage, versions{1}},
 	sectionLocks:     {(*Snapshot).writeLocks, (*sectionReader).readLock, versions{1, Level5}},
-	sectionRecords:   {(*Snapshot).writeRecords, (*sectionReader).readRecord, versions{1}},
+	sectionRecords:   {(*Snapshot).writeRecords, (*sectionReader).readRecord, versions{1, Level5}},
 	sectionMembers:   {(*Snapshot).writeMembers, (*sectionReader).readMember, versions{1}},
 	sectionPlans:     {(*Snapshot).writePlans, (*sectionReader).readPlan, versions{1}},
 	sectionUsageDays: {(*Snapshot).writeUsageDays, (*sectionReader).readDay, versions{1}},
@@ -117,6 +128,7 @@ var sections = [...]struct {
 	sectionLinks:     {(*Snapshot).writeLinks, (*sectionReader).readLink, versions{1}},
 
 	sectionPastOffsets: {(*Snapshot).writePastOffsets, (*sectionReader).readPastOffset, versions{Level5}},
+	sectionRowsApart:   {(*Snapshot).writeRowsApart, (*sectionReader).readRowsApart, versions{Level5}},
 }
 
 const lastSection = snapshot.SectionID(len(sections) - 1)

@@ -1,24 +1,12 @@
 package store
 
 import (
-	"bytes"
 	"hash/maphash"
 	"testing"
 )
 
-const (
-	benchLocks   = 1 << 20
-	benchRecords = 1 << 18
-)
+const benchLocks = 1 << 20
 
-func benchRecord() Record {
-	return Record{
-		Status: 200, Headers: []byte(`{"content-type":"application/json"}`), Body: bytes.Repeat([]byte("x"), 200),
-		CreatedAtMs: noon2026, ExpiresAtMs: noon2026 + ttlMs,
-	}
-}
-
-// benchLockTable returns a table of n locks that expire at once, and their keys.
 func benchLockTable(n int) (*Locks, []Key) {
 	t := NewLocks(NewHasher(maphash.MakeSeed()))
 	keys := make([]Key, n)
@@ -102,55 +90,4 @@ func BenchmarkLockCapture(b *testing.B) {
 			t.SetLease(&l, leaseMs, noon2026+2*leaseMs, noon2026)
 		}
 	})
-}
-
-// benchStore returns a store of benchRecords records that expire at once, and their keys.
-func benchStore(b *testing.B) (*Records, []Key) {
-	rec, s := benchRecord(), NewRecords(NewHasher(maphash.MakeSeed()))
-	keys := make([]Key, benchRecords)
-	for i := range keys {
-		keys[i] = s.hasher.of(benchID(i))
-		s.Put(keys[i], &rec, noon2026)
-	}
-	return s, keys
-}
-
-func BenchmarkStorePut(b *testing.B) {
-	b.ReportAllocs()
-	rec, s := benchRecord(), NewRecords(NewHasher(maphash.MakeSeed()))
-	keys := make([]Key, benchRecords)
-	for i := range keys {
-		keys[i] = s.hasher.of(benchID(i))
-	}
-	for i := 0; b.Loop(); i++ {
-		if i%benchRecords == 0 { // bounds the memory, growth included
-			s = NewRecords(s.hasher)
-		}
-		s.Put(keys[i%benchRecords], &rec, noon2026)
-	}
-}
-
-func BenchmarkStoreGet(b *testing.B) {
-	s, keys := benchStore(b)
-	b.ReportAllocs()
-	var rec Record
-	for i := 0; b.Loop(); i++ {
-		if !s.Get(keys[i*7919%benchRecords], noon2026, &rec) {
-			b.Fatal("not found")
-		}
-	}
-}
-
-// BenchmarkStoreReap reports the time of one record.
-func BenchmarkStoreReap(b *testing.B) {
-	b.ReportAllocs()
-	var s *Records
-	for b.Loop() {
-		if s == nil || s.Len() == 0 {
-			b.StopTimer()
-			s, _ = benchStore(b)
-			b.StartTimer()
-		}
-		s.Reap(noon2026+2*ttlMs, 1)
-	}
 }

@@ -1,21 +1,17 @@
-// Package store keeps locks and completed records in memory, by tenant, scope and key. It knows no command, plan or
-// client: the state machine decides who gets a lock, and passes the time with each call.
+// Package store keeps locks and completed records, by tenant, scope and key. It knows no command, plan or client: the state
+// machine decides who gets a lock, and passes the time with each call.
 //
-// There may be millions of locks and records, so none of them is a Go object: the garbage collector has almost nothing
-// to follow. [Records] are encoded in chunks, grouped by the time at which they expire. [Locks] are encoded in pages. An
-// index without pointers finds both by the hash of their key.
+// [Locks] are in memory. There may be millions, so none of them is a Go object: they are encoded in pages, and an index without
+// pointers finds them by the hash of their key. [Records] are in [Rows], an ordered map. Its [Disk] is an interface, so the
+// package does no I/O itself. Without one, the rows stay in memory.
 //
-// What has expired is absent for every lookup. Reap only frees its memory.
+// What has expired is absent for every lookup. Reap only frees its space, so rows and filters may differ between nodes.
 //
-// A chunk is compacted soon after most of its records were deleted. So whoever deletes records to make room for new ones
-// uses at most a constant factor more memory than the records need.
+// No call takes much longer because there are more locks or records, except [Locks.Extend]. Index segments grow one at a
+// time, and Reap does bounded work. A snapshot captures a list of pages; a page that it shares is copied when it next changes.
 //
-// No call takes longer because there are more locks or records, except [Locks.Extend]. Index segments grow one at a
-// time, Reap removes a bounded number, and the deletions of one log entry compact only a few chunks. A snapshot captures
-// lists of chunks and pages; a page that it shares is copied when it next changes.
-//
-// Any number of reads may run at once, but none beside a change. An iterator that Snapshot returned, and the bytes of a
-// [Record], may be used beside everything.
+// Any number of reads may run at once, but none beside a change. An iterator that Snapshot returned, a [View], and the bytes
+// of a [Record] may be used beside everything.
 package store
 
 // Limits of a lock's and a record's fields. The store relies on them: callers check every field first.

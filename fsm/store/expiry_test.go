@@ -25,12 +25,12 @@ func TestBucketEnd(t *testing.T) {
 func TestBucketsAreFew(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(3, 4))
-	var x expiryBuckets[*slab]
+	var x expiryBuckets[*recordTotals]
 	most, now := 0, noon2026
 	for range 300_000 {
 		now += rng.Int64N(2_000)
 		remaining := 1 + rng.Int64N(1<<(10+rng.IntN(28)))
-		x.at(bucketEnd(now, now+remaining), func() *slab { return &slab{} })
+		x.at(bucketEnd(now, now+remaining), func() *recordTotals { return &recordTotals{} })
 		for end, _, ok := x.first(); ok && end <= now; end, _, ok = x.first() {
 			x.removeFirst()
 		}
@@ -47,10 +47,10 @@ func TestBucketsAreFew(t *testing.T) {
 func TestBucketsComeInOrder(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(5, 6))
-	var x expiryBuckets[*slab]
+	var x expiryBuckets[*recordTotals]
 	made := 0
 	for range 1_000 {
-		x.at(rng.Int64N(500), func() *slab { made++; return &slab{} })
+		x.at(rng.Int64N(500), func() *recordTotals { made++; return &recordTotals{} })
 	}
 	if made != len(x.ends) {
 		t.Errorf("%d buckets made, %d kept", made, len(x.ends))

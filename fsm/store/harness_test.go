@@ -27,16 +27,14 @@ func benchID(i int) RecordID { return recordID(fmt.Sprintf("order-%012d", i)) }
 
 func sameRecord(a, b *Record) bool {
 	return a.Status == b.Status && bytes.Equal(a.Headers, b.Headers) && bytes.Equal(a.Body, b.Body) &&
-		a.Fingerprint == b.Fingerprint && a.CreatedAtMs == b.CreatedAtMs && a.ExpiresAtMs == b.ExpiresAtMs
+		a.Fingerprint == b.Fingerprint && a.CreatedAtMs == b.CreatedAtMs && a.ExpiresAtMs == b.ExpiresAtMs &&
+		a.Fence == b.Fence && a.Attempt == b.Attempt && bytes.Equal(a.Owner, b.Owner)
 }
 
 func (r encodedRecord) decoded() (rec Record) {
 	r.decode(&rec)
 	return rec
 }
-
-// chunkCount is how many chunks hold records.
-func (s *Records) chunkCount() int { return len(s.chunks) - 1 - len(s.free) }
 
 // pageCount is how many pages hold locks.
 func (t *Locks) pageCount() int { return max(0, len(t.pages.pages)-1) - len(t.pages.free) }

@@ -90,7 +90,11 @@ func (x *index) touch(hash uint64) uint32 {
 //go:noinline
 func Prefetch(locks *Locks, records *Records, hashes []uint64) (sum uint32) {
 	for _, hash := range hashes {
-		sum += locks.index.touch(hash) + records.index.touch(hash)
+		sum += locks.index.touch(hash)
+		if records.filter != nil {
+			block, _ := records.filter.place(hash)
+			sum += uint32(block[0])
+		}
 	}
 	return sum
 }
@@ -105,19 +109,6 @@ func (x *index) add(hash uint64, p position) {
 		s.resize(s.homes, 2*(len(s.slots)-s.homes))
 	}
 	x.count++
-}
-
-// holds reports whether the index has a position.
-func (x *index) holds(hash uint64, p position) bool {
-	return x.count > 0 && x.segment(hash).place(uint32(hash), p) >= 0
-}
-
-// replace changes a position. Both have the same hash.
-func (x *index) replace(hash uint64, old, p position) {
-	s := x.segment(hash)
-	if i := s.place(uint32(hash), old); i >= 0 {
-		s.slots[i].number, s.slots[i].offset = p.number(), uint32(p.offset())
-	}
 }
 
 // remove removes a position, and reports whether it was there.

@@ -38,16 +38,6 @@ func (tr *indexTrial) remove(i int) {
 	tr.all = tr.all[:len(tr.all)-1]
 }
 
-func (tr *indexTrial) replace(i int) {
-	old := tr.all[i]
-	hash := tr.want[old]
-	tr.next++
-	p := at(tr.next, 7)
-	tr.x.replace(hash, old, p)
-	delete(tr.want, old)
-	tr.want[p], tr.all[i] = hash, p
-}
-
 // check wants every position to be found under its hash and nothing else to be there.
 func (tr *indexTrial) check() {
 	tr.t.Helper()
@@ -114,9 +104,6 @@ func TestIndexAgainstMap(t *testing.T) {
 				}
 				for len(tr.all) > size {
 					tr.remove(rng.IntN(len(tr.all)))
-				}
-				for i := 0; len(tr.all) > 0 && i < 20; i++ {
-					tr.replace(rng.IntN(len(tr.all)))
 				}
 				tr.check()
 			}

@@ -10,19 +10,23 @@ type Record struct {
 	Fingerprint string // of the client's request; 0…MaxFingerprintBytes
 	CreatedAtMs int64  // when it was completed, as a date in Unix milliseconds
 	ExpiresAtMs int64  // on the cluster clock; results of commands have a date instead
+
+	// These are of the lock that the result ended. Fence is 0 if there was none, or if the cluster did not keep them yet.
+	Fence   uint64
+	Attempt uint16 // see Lock
+	Owner   []byte // with its prefix
 }
 
 // A completed record is encoded as
 //
-//	size u32 · created i64 · expires i64 · tenant u32 · status u16 · len(scope) u8 · reserved u8 ·
+//	size u32 · created i64 · expires i64 · tenant u32 · status u16 · len(scope) u8 · has lock u8 ·
 //	len(key) u16 · len(fingerprint) u16 · len(headers) u16 · len(body) u32 · scope · key · fingerprint · headers · body
 //
-// in slabs and in snapshots. Empty headers take no bytes.
+// in rows and in snapshots. Empty headers take no bytes. If it has a lock, fence u64 · attempt u16 · owner follow.
 const recordHeaderBytes = 4 + 8 + 8 + 4 + 2 + 1 + 1 + 2 + 2 + 2 + 4
 
-// maxRecordBytes bounds a record in a snapshot.
-const maxRecordBytes = recordHeaderBytes + MaxScopeBytes + MaxKeyBytes +
-	MaxFingerprintBytes + MaxHeadersBytes + MaxBodyBytes
+// recordLockBytes is the size of a record's lock without its owner.
+const recordLockBytes = 8 + 2
 
 // emptyHeaders are returned for a record without headers.
 var emptyHeaders = []byte("{}")
@@ -49,17 +53,9 @@ func (r encodedRecord) appendStoreKey(b []byte) []byte {
 	return AppendKey(b, TenantID(r.tenant()), at[:scope], at[scope:scope+key])
 }
 
-// hasStoreKey reports whether r is the record of that store key.
-func (r encodedRecord) hasStoreKey(key []byte) bool {
-	scope, keyLen, _, _, _ := r.lens()
-	return len(key) == 5+scope+keyLen && int(key[4]) == scope &&
-		string(key[:4]) == string(r[20:24]) &&
-		string(key[5:]) == string(r[recordHeaderBytes:recordHeaderBytes+scope+keyLen])
-}
-
 // decode fills in rec, whose byte slices alias r.
 func (r encodedRecord) decode(rec *Record) {
-	scope, key, fingerprint, headers, _ := r.lens()
+	scope, key, fingerprint, headers, body := r.lens()
 	at := r[recordHeaderBytes+scope+key:]
 	rec.Status = binary.LittleEndian.Uint16(r[24:])
 	rec.CreatedAtMs = r.createdAtMs()
@@ -69,39 +65,51 @@ func (r encodedRecord) decode(rec *Record) {
 	if headers == 0 {
 		rec.Headers = emptyHeaders
 	}
-	rec.Body = at[fingerprint+headers : len(at) : len(at)]
+	at = at[fingerprint+headers:]
+	rec.Body, at = at[:body:body], at[body:]
+	rec.Fence, rec.Attempt, rec.Owner = 0, 0, nil
+	if len(at) > 0 {
+		rec.Fence, rec.Attempt = binary.LittleEndian.Uint64(at), binary.LittleEndian.Uint16(at[8:])
+		rec.Owner = at[recordLockBytes:len(at):len(at)]
+	}
 }
 
-// ValidRecord reports whether b, from a snapshot, is one complete record within the limits.
-func ValidRecord(b []byte) bool {
+// ValidRecord reports whether b, from a snapshot, is one complete record within the limits. It may have a lock only withLock.
+func ValidRecord(b []byte, withLock bool) bool {
 	r := encodedRecord(b)
-	if len(r) < recordHeaderBytes || len(r) > maxRecordBytes || int(binary.LittleEndian.Uint32(r)) != len(r) {
+	if len(r) < recordHeaderBytes || int(binary.LittleEndian.Uint32(r)) != len(r) {
 		return false
 	}
 	scope, key, fingerprint, headers, body := r.lens()
 	status := binary.LittleEndian.Uint16(r[24:])
+	rest := len(r) - (recordHeaderBytes + scope + key + fingerprint + headers + body)
+	hasLock := withLock && r[27] == 1 && rest > recordLockBytes && rest <= recordLockBytes+OwnerPrefixBytes+MaxOwnerBytes
 	return scope >= 1 && scope <= MaxScopeBytes && key >= 1 && key <= MaxKeyBytes &&
 		fingerprint <= MaxFingerprintBytes && headers <= MaxHeadersBytes && body >= 1 && body <= MaxBodyBytes &&
-		status >= MinStatus && status <= MaxStatus && r.tenant() >= 1 && r.tenant() <= MaxTenants && r[27] == 0 &&
+		status >= MinStatus && status <= MaxStatus && r.tenant() >= 1 && r.tenant() <= MaxTenants &&
 		r.createdAtMs() >= 0 && r.createdAtMs() <= MaxInstantMs &&
 		r.expiresAtMs() >= 0 && r.expiresAtMs() <= MaxInstantMs &&
-		recordHeaderBytes+scope+key+fingerprint+headers+body == len(r)
+		(hasLock || r[27] == 0 && rest == 0)
 }
 
-// appendRecord encodes the record with that store key.
-func appendRecord(b, key []byte, rec *Record) []byte {
+// encodeRecord encodes the record with that store key.
+func encodeRecord(key []byte, rec *Record) encodedRecord {
 	le := binary.LittleEndian
 	headers := rec.Headers
 	if string(headers) == string(emptyHeaders) {
 		headers = nil
 	}
 	size := recordHeaderBytes + len(key) - storeKeyHeaderBytes + len(rec.Fingerprint) + len(headers) + len(rec.Body)
-	b = le.AppendUint32(b, uint32(size))
+	var hasLock byte
+	if rec.Fence != 0 {
+		size, hasLock = size+recordLockBytes+len(rec.Owner), 1
+	}
+	b := le.AppendUint32(make([]byte, 0, size), uint32(size))
 	b = le.AppendUint64(b, uint64(rec.CreatedAtMs))
 	b = le.AppendUint64(b, uint64(rec.ExpiresAtMs))
 	b = append(b, key[:4]...)
 	b = le.AppendUint16(b, rec.Status)
-	b = append(b, key[4], 0)
+	b = append(b, key[4], hasLock)
 	b = le.AppendUint16(b, uint16(len(key)-storeKeyHeaderBytes-int(key[4])))
 	b = le.AppendUint16(b, uint16(len(rec.Fingerprint)))
 	b = le.AppendUint16(b, uint16(len(headers)))
@@ -109,5 +117,9 @@ func appendRecord(b, key []byte, rec *Record) []byte {
 	b = append(b, key[storeKeyHeaderBytes:]...)
 	b = append(b, rec.Fingerprint...)
 	b = append(b, headers...)
-	return append(b, rec.Body...)
+	b = append(b, rec.Body...)
+	if rec.Fence != 0 {
+		b = append(le.AppendUint16(le.AppendUint64(b, rec.Fence), rec.Attempt), rec.Owner...)
+	}
+	return b
 }

@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"fmt"
 	"hash/maphash"
+	"maps"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"testing"
 )
 
@@ -18,7 +20,7 @@ type shelf struct {
 }
 
 func newShelf(t *testing.T, mask uint64) *shelf {
-	s := NewRecords(NewHasher(maphash.MakeSeed()))
+	s := NewRecords(NewHasher(maphash.MakeSeed()), NewRows(nil))
 	s.hasher.Mask = mask
 	return &shelf{t: t, s: s, want: make(map[string]Record), nowMs: noon2026}
 }
@@ -39,10 +41,10 @@ func (h *shelf) remove(key string) {
 	delete(h.want, key)
 }
 
-// advance moves the clock and reaps all that is due, a few records at a time.
+// advance moves the clock and reaps all that is due.
 func (h *shelf) advance(ms int64) {
 	h.nowMs += ms
-	for h.s.Reap(h.nowMs, 3) == 3 {
+	for h.s.Reap(h.nowMs); h.s.Sweep(h.nowMs); {
 	}
 	for key, rec := range h.want {
 		if rec.ExpiresAtMs <= h.nowMs {
@@ -64,6 +66,13 @@ func (h *shelf) check(keys ...string) {
 		if !sameRecord(&got, &want) {
 			h.t.Fatalf("record %q is %+v, want %+v", key, got, want)
 		}
+	}
+}
+
+func (h *shelf) wantEmpty() {
+	h.t.Helper()
+	if _, due := h.s.ReapDueMs(); due || h.s.total != (recordTotals{}) || h.s.rows.pending.Len() != 0 {
+		h.t.Errorf("%+v in %d rows are left, want none", h.s.total, h.s.rows.pending.Len())
 	}
 }
 
@@ -101,9 +110,7 @@ func TestStoreClashes(t *testing.T) {
 		h.check(keys...)
 		h.advance(100_000)
 		h.check(keys...)
-		if n := h.s.Len(); n != 0 || h.s.chunkCount() != 0 {
-			t.Errorf("%d records in %d chunks are left, want none", n, h.s.chunkCount())
-		}
+		h.wantEmpty()
 	})
 }
 
@@ -133,70 +140,105 @@ func TestStoreAgainstMap(t *testing.T) {
 			h.check(keys...)
 		}
 		h.advance(1 << 20)
-		if n := h.s.Len(); n != 0 || h.s.chunkCount() != 0 || len(h.s.slabs.ends) != 0 {
-			t.Errorf("%d records, %d chunks, %d slabs left, want none", n, h.s.chunkCount(), len(h.s.slabs.ends))
-		}
+		h.wantEmpty()
 	})
 }
 
-// TestSlabGrowth: a slab grows by chunks, and bytes that were handed out never move or change.
-func TestSlabGrowth(t *testing.T) {
+// TestFilterFollowsTheStore: it has every key while the store grows and after Load, and few others, also after old keys have expired.
+func TestFilterFollowsTheStore(t *testing.T) {
 	t.Parallel()
+	const n = 40_000
 	h := newShelf(t, math.MaxUint64)
-	rng := rand.New(rand.NewPCG(9, 9))
-	sizes := []int{
-		1, minChunkBytes - 200, minChunkBytes, maxSharedBytes - 200, maxSharedBytes, maxChunkBytes - 200, MaxBodyBytes, 1, 300,
-	}
-	var keys []string
-	handedOut := make(map[string][]byte)
-	for i := range 2_000 {
-		size := 1 + rng.IntN(3_000)
-		if i < len(sizes) {
-			size = sizes[i]
+	passing := func(prefix string) (count int) {
+		for i := range n {
+			if h.s.MayHave(h.key(fmt.Sprint(prefix, i))) {
+				count++
+			}
 		}
-		key := fmt.Sprint(i)
-		keys = append(keys, key)
-		h.put(key, string(bytes.Repeat([]byte{byte('a' + i%26)}, size)), ttlMs)
-		handedOut[key] = h.s.get(h.key(key)).decoded().Body
+		return count
 	}
-	h.check(keys...)
-	for key, body := range handedOut {
-		again := h.s.get(h.key(key)).decoded().Body
-		if &again[0] != &body[0] || !bytes.Equal(body, h.want[key].Body) {
-			t.Fatalf("the body of record %q moved or changed", key)
+	for _, prefix := range []string{"old", "new"} {
+		h.advance(2 * ttlMs)
+		for i := range n {
+			h.put(fmt.Sprint(prefix, i), "1", ttlMs)
+			h.s.Reap(h.nowMs)
 		}
-		if cap(body) != len(body) {
-			t.Fatalf("the body of record %q can be appended to within its slab", key)
+		if own, others := passing(prefix), passing("unknown"); own != n || others > n/50 {
+			t.Fatalf("%d of %d keys pass, and %d unknown ones", own, n, others)
 		}
 	}
-	var used, reserved int
-	for _, c := range h.s.chunks {
-		used, reserved = used+len(c.data), reserved+cap(c.data)
-		if cap(c.data) > maxChunkBytes+maxRecordBytes {
-			t.Errorf("a chunk of %d bytes", cap(c.data))
-		}
+	if old := passing("old"); old > n/50 {
+		t.Errorf("%d expired keys pass", old)
 	}
-	if reserved > 2*used+2*maxChunkBytes {
-		t.Errorf("%d bytes reserved for %d used", reserved, used)
+	h.s.Save()
+	before := h.s.total
+	h.s = NewRecords(NewHasher(maphash.MakeSeed()), h.s.rows)
+	h.s.Load()
+	for i, more := 0, true; more; i++ {
+		h.check("new0", "new39999", "old0")
+		h.put(fmt.Sprint("amid", i), "1", ttlMs) // before the place of the sweep
+		more = h.s.Sweep(h.nowMs)
+		h.remove(fmt.Sprint("amid", i-1))
+	}
+	h.check(slices.Collect(maps.Keys(h.want))...)
+	if others := passing("unknown"); others > n/50 || h.s.Len() != before.count+1 {
+		t.Errorf("after Load, %d unknown keys pass, and there are %d records", others, h.s.Len())
 	}
 }
 
-// A record's bytes may be kept after its slab is gone.
-func TestRecordOutlivesItsSlab(t *testing.T) {
+func TestMissingRecordRowIsAFailure(t *testing.T) {
 	t.Parallel()
 	h := newShelf(t, math.MaxUint64)
-	h.put("a", "first", 1_000)
-	body := h.s.get(h.key("a")).decoded().Body
-	h.advance(10_000)
-	for i := range 1_000 {
-		h.put(fmt.Sprint(i), "second", 1_000)
-	}
-	if string(body) != "first" {
-		t.Errorf("a body that was handed out became %q", body)
+	h.put("a", "1", ttlMs)
+	h.s.rows.Drop([]byte{KindRecord}, []byte{KindRecord + 1})
+	err := func() (err error) {
+		defer Catch(&err)
+		h.s.Get(h.key("a"), h.nowMs, new(Record))
+		return nil
+	}()
+	if err != errRow {
+		t.Errorf("got %v", err)
 	}
 }
 
-func TestSlabRecordRoundTrip(t *testing.T) {
+func TestBrowse(t *testing.T) {
+	t.Parallel()
+	h := newShelf(t, math.MaxUint64)
+	scopes, keys := []string{"a", "a\x00", "a\x00\x01", "a\x01", "ab", "\xff"}, []string{"\x00\x01", "k", "k\x00", "ka", "k\xff", "l"}
+	for tenant := range TenantID(3) {
+		for _, scope := range scopes {
+			for i, key := range keys {
+				rec := Record{Status: 200, Body: []byte(scope + key), ExpiresAtMs: noon2026 + int64(i)}
+				h.s.Put(h.s.hasher.of(RecordID{tenant + 1, scope, key}), &rec, noon2026-1)
+			}
+		}
+	}
+	for i, after := range append([]string{""}, scopes...) {
+		if got := slices.Collect(func(yield func(string) bool) { h.s.Scopes(2, after, yield) }); !slices.Equal(got, scopes[i:]) {
+			t.Errorf("scopes after %q: %q", after, got)
+		}
+	}
+	for _, c := range []struct {
+		prefix, after string
+		want          []string
+	}{{"", "", keys}, {"k", "", keys[1:5]}, {"k", "k", keys[2:5]}, {"k", "a", keys[1:5]}, {"k\xff", "", keys[4:5]}, {"k", "z", nil}, {"x", "", nil}} {
+		for _, scope := range scopes {
+			var got []string
+			h.s.Keys(2, scope, c.prefix, c.after, noon2026, func(key string, rec *Record) bool {
+				if (rec == nil) != (key == keys[0]) || rec != nil && string(rec.Body) != scope+key {
+					t.Errorf("%q of %q has %+v", key, scope, rec)
+				}
+				got = append(got, key)
+				return true
+			})
+			if !slices.Equal(got, c.want) {
+				t.Errorf("%q of %q: %q", c, scope, got)
+			}
+		}
+	}
+}
+
+func TestRecordRoundTrip(t *testing.T) {
 	t.Parallel()
 	full := func(n int, c string) string { return string(bytes.Repeat([]byte(c), n)) }
 	tests := []struct {
@@ -208,28 +250,29 @@ func TestSlabRecordRoundTrip(t *testing.T) {
 		{"most", RecordID{MaxTenants, full(MaxScopeBytes, "s"), full(MaxKeyBytes, "k")}, Record{
 			Status: MaxStatus, Headers: []byte(full(MaxHeadersBytes, "h")), Body: []byte(full(MaxBodyBytes, "b")),
 			Fingerprint: full(MaxFingerprintBytes, "f"), CreatedAtMs: noon2026, ExpiresAtMs: MaxInstantMs,
+			Fence: math.MaxUint64, Attempt: math.MaxUint16, Owner: []byte(full(OwnerPrefixBytes+MaxOwnerBytes, "o")),
 		}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			key := tt.id.appendKey(nil)
-			r := encodedRecord(appendRecord(nil, key, &tt.rec))
+			r := encodeRecord(key, &tt.rec)
 			if got := r.decoded(); !sameRecord(&got, &tt.rec) {
-				t.Errorf("record changed on its way through a slab")
+				t.Errorf("record changed by its encoding")
 			}
-			if !ValidRecord(r) || !r.hasStoreKey(key) || !bytes.Equal(r.appendStoreKey(nil), key) {
+			if !ValidRecord(r, true) || ValidRecord(r, false) != (tt.rec.Fence == 0) || !bytes.Equal(r.appendStoreKey(nil), key) {
 				t.Error("the encoded record is not valid or not the record of its key")
 			}
 			if id, ok := splitKey(string(key)); !ok || id != tt.id {
 				t.Errorf("store key splits into %+v, %v", id, ok)
 			}
 			for n := range min(len(r), 2_000) {
-				if ValidRecord(r[:n]) {
+				if ValidRecord(r[:n], true) {
 					t.Fatalf("valid when cut to %d bytes", n)
 				}
 			}
-			if ValidRecord(append(bytes.Clone(r), 0)) {
+			if ValidRecord(append(bytes.Clone(r), 0), true) {
 				t.Error("valid with a byte behind it")
 			}
 		})

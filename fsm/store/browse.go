@@ -1,0 +1,40 @@
+package store
+
+import "bytes"
+
+// Keys calls yield for the keys of a scope that begin with prefix and come after a key, in the order of their bytes, until yield
+// returns false. rec is nil for a record that has expired at nowMs, so that the caller can bound its work.
+func (s *Records) Keys(tenant TenantID, scope, prefix, after string, nowMs int64, yield func(key string, rec *Record) bool) {
+	from := append(appendScopeRow(nil, tenant, scope), prefix...)
+	to := PrefixEnd(from)
+	if next := append(append(appendScopeRow(nil, tenant, scope), after...), 0); after != "" && bytes.Compare(next, from) > 0 {
+		from = next
+	}
+	if bytes.Compare(from, to) >= 0 {
+		return
+	}
+	s.rows.Scan(from, to, false, func(row, value []byte) bool {
+		_, _, key := splitKeyRow(row)
+		p := decodePlace(value)
+		if p.expiresAtMs <= nowMs {
+			return yield(string(key), nil)
+		}
+		var rec Record
+		p.read(s.rows).decode(&rec)
+		return yield(string(key), &rec)
+	})
+}
+
+// Scopes calls yield for a tenant's scopes that come after one, in the order of their bytes, until yield returns false. Each takes
+// one seek. The records of a scope may all have expired, and not be swept yet.
+func (s *Records) Scopes(tenant TenantID, after string, yield func(scope string) bool) {
+	for more := true; more; {
+		more = false
+		s.rows.Scan(PrefixEnd(appendScopeRow(nil, tenant, after)), PrefixEnd(appendTenantRow(nil, tenant)), false, func(row, _ []byte) bool {
+			_, scope, _ := splitKeyRow(row)
+			after, more = string(scope), true
+			return false
+		})
+		more = more && yield(after)
+	}
+}
