@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-const benchLocks = 1 << 20
+const benchLocks, benchKeys = 1 << 20, 1 << 18
 
 func benchLockTable(n int) (*Locks, []Key) {
 	t := NewLocks(NewHasher(maphash.MakeSeed()))
@@ -26,13 +26,13 @@ func benchLock() *Lock {
 
 func BenchmarkLockPut(b *testing.B) {
 	b.ReportAllocs()
-	_, keys := benchLockTable(benchRecords)
+	_, keys := benchLockTable(benchKeys)
 	l, t := *benchLock(), NewLocks(NewHasher(maphash.MakeSeed()))
 	for i := 0; b.Loop(); i++ {
-		if i%benchRecords == 0 { // bounds the memory, growth included
+		if i%benchKeys == 0 { // bounds the memory, growth included
 			t = NewLocks(t.hasher)
 		}
-		t.Put(keys[i%benchRecords], &l, noon2026)
+		t.Put(keys[i%benchKeys], &l, noon2026)
 	}
 }
 
@@ -64,7 +64,7 @@ func BenchmarkLockReap(b *testing.B) {
 	for b.Loop() {
 		if t == nil || t.Len() == 0 {
 			b.StopTimer()
-			t, _ = benchLockTable(benchRecords)
+			t, _ = benchLockTable(benchKeys)
 			b.StartTimer()
 		}
 		t.Reap(noon2026+2*ttlMs, 1)
