@@ -24,6 +24,7 @@ var allowedImports = map[string][]string{
 	"cluster":                      {"cluster/internal/raftwrap", "cluster/logstore", "fsm", "cluster/internal/legacy", "cluster/internal/propose", "snapshot"},
 	"cluster/internal/propose":     {"fsm"},
 	"cluster/internal/raftwrap":    {},
+	"cluster/internal/rowstore":    {"fsm/store"},
 	"cluster/logstore":             {},
 	"api":                          {"api/backoffice", "api/envelope", "api/internal/codec", "api/internal/problem", "api/internal/warnings", "api/spelling", "api/types", "api/webhook", "api/webhook/delivery", "api/webhook/redact", "cluster", "fsm"},
 	"api/backoffice":               {"api/client", "api/types"},
@@ -110,6 +111,7 @@ func TestWallsBetweenLibraries(t *testing.T) {
 		"github.com/knadh/":        {"cmd/syllecta/settings"},
 		"github.com/jedib0t/":      {"cmd/syllecta"},
 		"github.com/julienschmidt": {"api"},
+		"github.com/cockroachdb/":  {"cluster/internal/rowstore"},
 		"go.etcd.io/":              {"cluster/logstore"},
 		"golang.org/x/time/":       {"api", "api/webhook/delivery"},
 		"github.com/sony/":         {"api/webhook/delivery"},
@@ -123,6 +125,17 @@ func TestWallsBetweenLibraries(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+func TestClientsLinkNoPebble(t *testing.T) {
+	t.Parallel()
+	out, err := exec.Command("go", "list", "-deps", module+"api/client/...").Output()
+	if err != nil || !strings.Contains(string(out), module+"fsm/store") {
+		t.Fatalf("the dependencies of the clients lack the state machine of clienttest (%v):\n%s", err, out)
+	}
+	if linked := regexp.MustCompile(`.*cockroachdb.*`).Find(out); linked != nil {
+		t.Errorf("the clients link %s", linked)
 	}
 }
 

@@ -1,0 +1,5 @@
+//go:build !cgo
+
+package rowstore
+
+const allocatesOutsideHeap = false

@@ -1,0 +1,96 @@
+package rowstore
+
+import (
+	"hash/maphash"
+	"sync"
+	"sync/atomic"
+)
+
+const (
+	recentShards = 16
+	// recentRowBytes is about what a row takes in a map, without its key and value.
+	recentRowBytes = 96
+)
+
+// recentRows remembers what Get has found lately, and what it has not. A row that is cached in Pebble still costs microseconds.
+type recentRows struct {
+	seed       maphash.Seed
+	generation int                // the bytes of one map
+	drops      [256]atomic.Uint32 // by kind; a drop outdates the rows of its kinds
+	shards     [recentShards]recentShard
+}
+
+// recentShard has two generations. When the young one is full, the old one is forgotten.
+type recentShard struct {
+	mu         sync.Mutex
+	young, old map[string]recentRow
+	bytes      int // added to young
+}
+
+type recentRow struct {
+	value []byte
+	drops uint32
+	ok    bool
+}
+
+func newRecentRows(bytes int) *recentRows {
+	return &recentRows{seed: maphash.MakeSeed(), generation: bytes / recentShards / 2}
+}
+
+// lock returns the locked shard of a key.
+func (c *recentRows) lock(key []byte) *recentShard {
+	s := &c.shards[maphash.Bytes(c.seed, key)%recentShards]
+	s.mu.Lock()
+	return s
+}
+
+func (c *recentRows) get(key []byte) (value []byte, ok, known bool) {
+	s := c.lock(key)
+	defer s.mu.Unlock()
+	row, known := s.young[string(key)]
+	if !known {
+		if row, known = s.old[string(key)]; known {
+			c.put(s, key, row)
+		}
+	}
+	return row.value, row.ok, known && row.drops == c.drops[kindOf(key)].Load()
+}
+
+func (c *recentRows) add(key, value []byte, ok bool) {
+	if len(key)+cap(value) > c.generation/4 {
+		return
+	}
+	s := c.lock(key)
+	defer s.mu.Unlock()
+	c.put(s, key, recentRow{value, c.drops[kindOf(key)].Load(), ok})
+}
+
+func (c *recentRows) put(s *recentShard, key []byte, row recentRow) {
+	size := recentRowBytes + len(key) + cap(row.value)
+	if s.bytes += size; s.young == nil || s.bytes > c.generation {
+		s.old, s.young, s.bytes = s.young, map[string]recentRow{}, size
+	}
+	s.young[string(key)] = row
+}
+
+func (c *recentRows) forget(key []byte) {
+	s := c.lock(key)
+	defer s.mu.Unlock()
+	delete(s.young, string(key))
+	delete(s.old, string(key))
+}
+
+func (c *recentRows) forgetKinds(first, last byte) {
+	for kind := int(first); kind <= int(last); kind++ {
+		c.drops[kind].Add(1)
+	}
+}
+
+func (c *recentRows) clear() {
+	for i := range c.shards {
+		s := &c.shards[i]
+		s.mu.Lock()
+		s.young, s.old = nil, nil
+		s.mu.Unlock()
+	}
+}

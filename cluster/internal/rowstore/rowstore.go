@@ -1,0 +1,224 @@
+// Package rowstore keeps the rows of the state machine in Pebble.
+//
+// The store has no log of its own. After a crash its directory is worthless: the owner starts from a checkpoint, and replays
+// raft's log. A store that has failed once refuses all further calls.
+package rowstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/syllecta/syllecta/fsm/store"
+)
+
+// ErrClosed is the cause of the failure of a call after [DB.Close]. It is not fatal.
+var ErrClosed = errors.New("the store is closed")
+
+// Options configure a store. Each may be left out.
+type Options struct {
+	Logger *slog.Logger
+	// Deadline is how long the disk may take for one step; 0 is for ever.
+	Deadline time.Duration
+	// Fatal receives the first failure of an open store, on any goroutine. It must not wait for a call of the store.
+	Fatal func(error)
+	// FreeSpace is called when a write finds no space, which is then repeated once.
+	FreeSpace func()
+	// MemoryBudget is the memory of the whole process in bytes; 0 is plenty.
+	MemoryBudget int64
+	// FS replaces the file system in tests.
+	FS vfs.FS
+}
+
+// DB is a [store.Disk].
+type DB struct {
+	options Options
+	sizes   sizes
+	pebble  *pebble.DB
+	recent  *recentRows
+	watch   watch
+
+	// life ends with the first failure, or with Close. Its cause says which.
+	life context.Context
+	end  context.CancelCauseFunc
+	// health ends with the first failure, or when the files begin to close. Views and checkpoints go on until then.
+	health  context.Context
+	stop    context.CancelCauseFunc
+	opened  chan struct{} // closed when Pebble is open
+	shut    chan struct{} // closed when the files begin to close
+	closed  chan struct{} // closed when the files are
+	worked  chan struct{} // signals the end of a flush or compaction
+	unpaced int           // bytes committed since the last look at Pebble's backlog
+
+	mu       sync.Mutex
+	users    int // running calls and open views
+	closing  bool
+	holds    int
+	released chan struct{} // closed when the last hold ends
+	dropped  []store.Range // whose disk has not been reclaimed
+	reclaim  *time.Timer   // set while there are such ranges
+}
+
+var _ store.Disk = (*DB)(nil)
+
+// Open makes an empty store in dir, or opens the files of a checkpoint that the caller has put there.
+func Open(dir string, o Options) (*DB, error) {
+	if o.Logger == nil {
+		o.Logger = slog.New(slog.DiscardHandler)
+	}
+	if o.FS == nil {
+		o.FS = vfs.Default
+	}
+	d := &DB{
+		options: o, sizes: sizesFor(o.MemoryBudget),
+		opened: make(chan struct{}), shut: make(chan struct{}), closed: make(chan struct{}), worked: make(chan struct{}, 1),
+	}
+	d.health, d.stop = context.WithCancelCause(context.Background())
+	d.life, d.end = context.WithCancelCause(d.health)
+	d.watch.deadline, d.watch.hung = o.Deadline, func(err error) { _ = d.fail(err) }
+	d.recent = newRecentRows(d.sizes.recent)
+	var err error
+	if d.pebble, err = pebble.Open(dir, d.pebbleOptions()); err == nil {
+		close(d.opened)
+		if err = context.Cause(d.health); err != nil {
+			_ = d.Close()
+		}
+	}
+	if err != nil {
+		d.stop(err)
+		return nil, fmt.Errorf("open the store of results and events in %s: %w", dir, err)
+	}
+	return d, nil
+}
+
+// fail ends the store, and returns its first failure.
+func (d *DB) fail(err error) error {
+	d.mu.Lock()
+	// A closed store has been replaced, and its files may be gone. That concerns only those who still read it.
+	report := d.life.Err() == nil
+	d.stop(err)
+	d.mu.Unlock()
+	select {
+	case <-d.opened:
+		if report && d.options.Fatal != nil {
+			d.options.Fatal(store.Failure{Err: err})
+		}
+	default: // Open returns it
+	}
+	return context.Cause(d.health)
+}
+
+// must panics if a call has failed, or the store has meanwhile.
+func (d *DB) must(what string, err error) {
+	if err != nil {
+		_ = d.fail(fmt.Errorf("%s: %w", what, err))
+	}
+	mustLive(d.health)
+}
+
+func mustLive(ctx context.Context) {
+	if ctx.Err() != nil {
+		panic(store.Failure{Err: context.Cause(ctx)})
+	}
+}
+
+// enter keeps the files open until leave. It panics once ctx has ended.
+func (d *DB) enter(ctx context.Context) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	mustLive(ctx)
+	d.users++
+}
+
+func (d *DB) leave() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.users--
+	d.closeIfUnused()
+}
+
+// closeIfUnused needs d.mu.
+func (d *DB) closeIfUnused() (begun bool) {
+	if !d.closing || d.users > 0 {
+		return false
+	}
+	d.stop(ErrClosed)
+	close(d.shut)
+	go func() {
+		defer close(d.closed)
+		if err := d.pebble.Close(); err != nil {
+			d.options.Logger.Debug("the store of results and events did not close cleanly", "error", err)
+		}
+	}()
+	return true
+}
+
+// closeWait is how long Close waits for a disk that may hang.
+const closeWait = time.Second
+
+// Close makes later calls fail, and forgets what no checkpoint has. Open views and running checkpoints go on, and the files close
+// after the last of them. Close does not wait for those. It may be called again.
+func (d *DB) Close() error {
+	d.mu.Lock()
+	if d.closing {
+		d.mu.Unlock()
+		return nil
+	}
+	d.closing = true
+	d.end(ErrClosed)
+	if d.reclaim != nil {
+		d.reclaim.Stop()
+	}
+	begun := d.closeIfUnused()
+	d.mu.Unlock()
+	d.recent.clear()
+	if begun {
+		select {
+		case <-d.closed:
+		case <-time.After(closeWait):
+		}
+	}
+	return nil
+}
+
+// Closed is closed when the files are. A view fails if the directory is removed before that.
+func (d *DB) Closed() <-chan struct{} { return d.closed }
+
+// Stats describe a store.
+type Stats struct {
+	// DiskBytes is the size of the files. Checkpoints share most of them.
+	DiskBytes int64
+	// MemoryBytes is the memory outside Go's heap.
+	MemoryBytes int64
+	// WrittenBytes counts what was written to tables since Open.
+	WrittenBytes int64
+	Tables       int64
+}
+
+// Stats returns zeros once the store has failed or is closed.
+func (d *DB) Stats() (s Stats) {
+	defer store.Catch(new(error))
+	d.enter(d.life)
+	defer d.leave()
+	m := d.pebble.Metrics()
+	s.DiskBytes = int64(m.DiskSpaceUsage())
+	for _, level := range m.Levels {
+		s.Tables += level.TablesCount
+		s.WrittenBytes += int64(level.TableBytesFlushed + level.TableBytesCompacted)
+	}
+	if allocatesOutsideHeap {
+		s.MemoryBytes = m.BlockCache.Size + int64(m.MemTable.Size+m.MemTable.ZombieSize)
+	}
+	return s
+}
+
+// Immutable reports whether a file of a checkpoint may be hard-linked. Such a file has the same content in all later checkpoints
+// of the same open store.
+func Immutable(name string) bool { return strings.HasSuffix(name, ".sst") }
