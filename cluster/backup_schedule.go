@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,9 +22,10 @@ import (
 
 const (
 	// backupPatience is how long a backup that is due waits for a leader. backupRetry is the pause after a failed
-	// backup.
-	backupPatience = 30 * time.Second
-	backupRetry    = time.Minute
+	// backup, and backupFullRetry that after one without space: each attempt fills the disk to its floor.
+	backupPatience  = 30 * time.Second
+	backupRetry     = time.Minute
+	backupFullRetry = time.Hour
 
 	backupSuffix     = ".snapshot"
 	backupTimeFormat = "20060102T150405Z"
@@ -39,6 +41,7 @@ type backupSchedule struct {
 	lastSuccess prometheus.Gauge
 	failures    prometheus.Counter
 	failing     bool // the last backup failed, and the failure was logged
+	oversized   bool // the newest backup alone exceeds the limit in bytes, and that was logged
 }
 
 func newBackupSchedule(cfg Config) *backupSchedule {
@@ -102,7 +105,10 @@ func (b *backups) runBackups(ctx context.Context) {
 			return
 		}
 		b.schedule.report(b.log, err)
-		if pause = b.untilBackup(); err != nil {
+		switch pause = b.untilBackup(); {
+		case errors.Is(err, ErrStorageFull):
+			pause = min(backupFullRetry, b.cfg.BackupEvery)
+		case err != nil:
 			pause = min(backupRetry, b.cfg.BackupEvery)
 		}
 	}
@@ -131,25 +137,25 @@ func (b *backups) untilBackup() time.Duration {
 	if err != nil || len(own) == 0 {
 		return 0
 	}
-	newest := own[len(own)-1].takenAt
-	b.schedule.lastSuccess.Set(float64(newest.Unix()))
-	if file, err := os.Stat(own[len(own)-1].path); err == nil {
-		b.peers.facts.update(func(f *Facts) { f.BackupAtMs, f.BackupBytes = newest.UnixMilli(), file.Size() })
-	}
-	age := b.wall().Sub(newest)
+	newest := own[len(own)-1]
+	b.schedule.lastSuccess.Set(float64(newest.takenAt.Unix()))
+	b.peers.facts.update(func(f *Facts) { f.BackupAtMs, f.BackupBytes = newest.takenAt.UnixMilli(), newest.bytes })
+	age := b.wall().Sub(newest.takenAt)
 	if age < 0 {
 		return 0
 	}
 	return max(0, b.cfg.BackupEvery-age)
 }
 
-// makeBackup writes a backup, verifies the file, and removes the oldest backups above BackupKeep.
+// makeBackup writes a backup, verifies the file, and removes the oldest backups above the limits.
 func (b *backups) makeBackup(ctx context.Context) error {
 	waiting, cancel := context.WithTimeout(ctx, backupPatience)
 	defer cancel()
 	if _, ok := b.peers.WaitLeader(waiting); !ok {
 		return fmt.Errorf("%w: there is no leader", ErrUnavailable)
 	}
+	// The disk may have filled since the last backup. A failure must not prevent the new one, and is reported after it.
+	_ = b.expireBackups()
 	f, err := os.CreateTemp(b.cfg.BackupDir, unfinishedBackup(b.cfg.ClusterName, string(b.roster.self))) // mode 0600
 	if err != nil {
 		return err
@@ -173,6 +179,10 @@ func (b *backups) writeBackupFile(ctx context.Context, f *os.File) (BackupInfo, 
 	info, err := b.Backup(ctx, &spaceCheckedWriter{w: f, room: func(bytes int64) error {
 		return roomIn(b.cfg.BackupDir, bytes, b.cfg.DiskFreeFloor)
 	}})
+	if errors.Is(err, ErrStorageFull) {
+		return info, fmt.Errorf("the backup does not fit into %s beside those that are kept; free space there, lower "+
+			"--backup-keep-bytes, or move --backup-dir to a larger disk: %w", b.cfg.BackupDir, err)
+	}
 	if err != nil {
 		return info, err
 	}
@@ -209,6 +219,7 @@ func (f *spaceCheckedWriter) Write(p []byte) (int, error) {
 type ownBackup struct {
 	path    string
 	takenAt time.Time
+	bytes   int64
 }
 
 func (b *backups) backupPrefix() string { return b.cfg.ClusterName + "-" + string(b.roster.self) + "-" }
@@ -228,26 +239,55 @@ func (b *backups) ownBackups() (own []ownBackup, err error) {
 		}
 		path := filepath.Join(b.cfg.BackupDir, e.Name())
 		at, err := time.Parse(backupTimeFormat, parts[1])
-		if err == nil && b.made(path) {
-			own = append(own, ownBackup{path, at})
+		if err != nil || !b.made(path) {
+			continue
+		}
+		if file, err := e.Info(); err == nil {
+			own = append(own, ownBackup{path, at, file.Size()})
 		}
 	}
 	slices.SortStableFunc(own, func(x, y ownBackup) int { return x.takenAt.Compare(y.takenAt) })
 	return own, nil
 }
 
-// expireBackups removes this node's oldest backups.
+// expireBackups removes this node's oldest backups, and warns once if the newest alone exceeds the limit in bytes.
 func (b *backups) expireBackups() error {
 	own, err := b.ownBackups()
+	if err != nil || len(own) == 0 {
+		return err
+	}
+	free, _, err := diskSpace(b.cfg.BackupDir)
 	if err != nil {
 		return err
 	}
-	for _, old := range own[:max(0, len(own)-b.cfg.BackupKeep)] {
+	expired, limit := b.cfg.expiredBackups(own, free)
+	for _, old := range expired {
 		if err := os.Remove(old.path); err != nil {
 			return fmt.Errorf("remove an old backup: %w", err)
 		}
 	}
+	newest := own[len(own)-1]
+	if newest.bytes > limit && !b.schedule.oversized {
+		b.log.Warn("the newest backup alone exceeds the limit, so no older one is kept; raise --backup-keep-bytes, or move "+
+			"--backup-dir to a larger disk", "file", newest.path, "backupBytes", newest.bytes, "limitBytes", limit, "freeBytes", free)
+	}
+	b.schedule.oversized = newest.bytes > limit
 	return nil
+}
+
+// expiredBackups returns the oldest of own that exceed BackupKeep or the limit in bytes, but never the newest. The default limit
+// is half of the space that is free or theirs, so it falls as the data on the same disk grows.
+func (cfg Config) expiredBackups(own []ownBackup, freeBytes int64) (expired []ownBackup, limitBytes int64) {
+	var kept int64
+	for _, b := range own {
+		kept += b.bytes
+	}
+	limitBytes = cmp.Or(cfg.BackupKeepBytes, (freeBytes+kept)/2)
+	n := 0
+	for ; n < len(own)-1 && (len(own)-n > cfg.BackupKeep || kept > limitBytes); n++ {
+		kept -= own[n].bytes
+	}
+	return own[:n], limitBytes
 }
 
 // made reports whether a backup's content names this node.

@@ -83,6 +83,9 @@ type Config struct {
 	BackupDir   string
 	BackupEvery time.Duration
 	BackupKeep  int
+	// BackupKeepBytes limits the kept backups together; the newest stays even if it is larger. 0 lets them take as much as
+	// they leave free.
+	BackupKeepBytes int64
 
 	LogStore string // one of logstore.Kinds; it must match an existing DataDir
 	// FlushFirst makes a leader flush each entry before it replicates it. By default it does both at once, which is as

@@ -210,6 +210,7 @@ var badValues = []struct{ name, value string }{
 	{"backup-every", "721h"},
 	{"backup-keep", "0"},
 	{"backup-keep", "10001"},
+	{"backup-keep-bytes", "-1"},
 	{"admin-token-file", strings.Repeat("x", maxTextBytes+1)},
 	{"kek-file", strings.Repeat("x", maxTextBytes+1)},
 	{"callback-allow-cidr", "127.0.0.1"},

@@ -129,6 +129,9 @@ func (n *Node) table() []setting {
 		duration("backup-every", cluster.DefaultBackupEvery, time.Second, 720*time.Hour, "time between two backups", &n.Cluster.BackupEvery),
 		integer("backup-keep", "backups", cluster.DefaultBackupKeep, 1, 10_000, "number of backups to keep; the oldest are deleted",
 			&n.Cluster.BackupKeep),
+		integer("backup-keep-bytes", "bytes", 0, 0, 1<<50,
+			"limit of all kept backups together, of which the newest always stays; 0 lets them take as much as they leave free",
+			&n.Cluster.BackupKeepBytes),
 
 		freeText("admin-token-file", "file", "", "only its owner may read it, at least 16 bytes inside",
 			"file with the token of the admin API; without one that API is off", &n.AdminTokenFile),
