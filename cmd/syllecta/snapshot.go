@@ -251,7 +251,10 @@ func saveToFile(ctx context.Context, t *terminal, c *client.Client, path string)
 	}
 	held, size, err := saveTo(ctx, t, c, f)
 	if err == nil {
+		m := t.startTransfer("saved", size, "writing it to the disk")
+		m.moved.Store(size)
 		err = f.Sync()
+		m.finish()
 	}
 	if err = errors.Join(err, f.Close()); err == nil {
 		err = os.Rename(temporary, path)

@@ -295,7 +295,7 @@ func TestTransferLine(t *testing.T) {
 		t.Error(got)
 	}
 	m.total, m.then = 40_000, "waiting"
-	if got := m.line(time.Second); got != "saved 40 kB; waiting" {
+	if got := m.line(90 * time.Second); got != "saved 40 kB; waiting, 1m30s so far" {
 		t.Error(got)
 	}
 }

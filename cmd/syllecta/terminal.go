@@ -201,6 +201,7 @@ type transfer struct {
 	total  int64  // bytes; 0 if unknown
 	then   string // what the program waits for after the transfer; "" for nothing
 	moved  atomic.Int64
+	took   time.Duration // until the last line before the transfer's end
 	finish func()
 }
 
@@ -221,8 +222,9 @@ func (x *transfer) line(elapsed time.Duration) string {
 	moved := x.moved.Load()
 	of := ""
 	if x.total > 0 && moved >= x.total && x.then != "" {
-		return x.what + " " + byteText(moved) + "; " + x.then
+		return fmt.Sprintf("%s %s; %s, %s so far", x.what, byteText(moved), x.then, (elapsed - x.took).Round(time.Second))
 	}
+	x.took = elapsed
 	if x.total > 0 {
 		of = " of " + byteText(x.total)
 	}
