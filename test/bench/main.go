@@ -51,6 +51,9 @@ func run(ctx context.Context, args []string) (err error) {
 		}
 		defer stop()
 	}
+	if o.sizing != nil || o.backlog > 0 {
+		return measureLoneNode(ctx, o, base)
+	}
 	t := &tour{options: o, base: base, progress: os.Stderr}
 	t.results.ResultBytes, t.results.Preload = int(newOrders(o.resultBytes).meanBytes()), o.preload
 	if t.results.Machine, err = newMachine(base, o.flush); err != nil {
@@ -68,6 +71,20 @@ func run(ctx context.Context, args []string) (err error) {
 		err = errors.Join(err, fmt.Errorf("%d turns failed", n))
 	}
 	return err
+}
+
+func measureLoneNode(ctx context.Context, o options, base string) error {
+	if o.sizing != nil && o.backlog > 0 {
+		return errors.New("-sizing and -backlog are two runs")
+	}
+	s := &syllecta{given: o.syllecta != "", binary: o.syllecta, orders: newOrders(o.resultBytes)}
+	if err := s.build(base); err != nil {
+		return err
+	}
+	if o.backlog > 0 {
+		return measureBacklog(ctx, s, o, base, os.Stdout, os.Stderr)
+	}
+	return measureSizing(ctx, s, o, base, os.Stdout, os.Stderr)
 }
 
 // temporaryDir makes a directory for everything, and returns its absolute path: servers have their own working

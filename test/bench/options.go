@@ -34,6 +34,8 @@ type options struct {
 	work        []string      // scenarios; peers know job and claim only
 	resultBytes int           // about as large is the result of a job, and a preloaded one
 	preload     int           // results in each of our clusters before the rounds
+	sizing      []int         // numbers of results at which one node is measured, instead of the rounds
+	backlog     int           // undelivered events with which one node is measured, instead of the rounds
 	only        []string      // names of the peers to measure; empty for all
 	dir         string        // where the temporary directory is made
 	syllecta    string        // our binary; empty builds it
@@ -44,7 +46,7 @@ type options struct {
 // parseOptions reads the command line. Its errors name the flag.
 func parseOptions(args []string, output io.Writer) (options, error) {
 	var o options
-	var connections, work, only string
+	var connections, work, only, sizing string
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
 	flags.SetOutput(output)
 	flags.IntVar(&o.rounds, "rounds", 10, "`number` of times everything is measured")
@@ -55,6 +57,8 @@ func parseOptions(args []string, output io.Writer) (options, error) {
 	flags.StringVar(&work, "work", strings.Join(scenarios, ","), "`scenarios` to run; all but job and claim are ours alone")
 	flags.IntVar(&o.resultBytes, "result-bytes", 1024, "approximate `size` of the result of a job, and of a preloaded one")
 	flags.IntVar(&o.preload, "preload", 0, "`number` of results in each of our clusters before the rounds; replay picks among them")
+	flags.StringVar(&sizing, "sizing", "", "instead: fill one node, and measure it at these `numbers` of results")
+	flags.IntVar(&o.backlog, "backlog", 0, "instead: measure one node with this `number` of undelivered events")
 	flags.StringVar(&only, "only", "", "`names` of the peers to measure, of "+strings.Join(peerNames, ",")+" (default all)")
 	flags.StringVar(&o.dir, "dir", os.TempDir(), "`directory`, on a real disk, for everybody's data")
 	flags.StringVar(&o.syllecta, "syllecta", "", "`path` of our binary (default: build it)")
@@ -66,8 +70,12 @@ func parseOptions(args []string, output io.Writer) (options, error) {
 	if flags.NArg() > 0 {
 		return options{}, fmt.Errorf("unknown argument %q", flags.Arg(0))
 	}
-	var err error
-	o.connections, err = parseNumbers(connections)
+	var err, errSizing error
+	o.connections, err = parseNumbers("-connections", connections, maxConnections)
+	if sizing != "" {
+		o.sizing, errSizing = parseNumbers("-sizing", sizing, maxPreload)
+		slices.Sort(o.sizing)
+	}
 	return o, errors.Join(
 		inRange("-rounds", o.rounds, 1, maxRounds),
 		inRange("-turn", o.duration, minTurn, maxTurn),
@@ -75,7 +83,8 @@ func parseOptions(args []string, output io.Writer) (options, error) {
 		inRange("-flush", o.flush, 0, maxFlush),
 		inRange("-result-bytes", o.resultBytes, minResultBytes, maxResultBytes),
 		inRange("-preload", o.preload, 0, maxPreload),
-		err,
+		inRange("-backlog", o.backlog, 0, maxPreload),
+		err, errSizing,
 		chosen("-work", work, scenarios, &o.work),
 		chosen("-only", only, peerNames, &o.only),
 	)
@@ -88,19 +97,19 @@ func inRange[T int | time.Duration](name string, n, low, high T) error {
 	return nil
 }
 
-// parseNumbers reads the value of -connections.
-func parseNumbers(list string) ([]int, error) {
+// parseNumbers reads a list of numbers from 1 to most.
+func parseNumbers(name, list string, most int) ([]int, error) {
 	var numbers []int
 	for word := range strings.SplitSeq(list, ",") {
 		n, err := strconv.Atoi(strings.TrimSpace(word))
 		if err != nil {
-			return nil, fmt.Errorf("-connections: %q is no number", word)
+			return nil, fmt.Errorf("%s: %q is no number", name, word)
 		}
-		if err := inRange("-connections", n, 1, maxConnections); err != nil {
+		if err := inRange(name, n, 1, most); err != nil {
 			return nil, err
 		}
 		if slices.Contains(numbers, n) {
-			return nil, fmt.Errorf("-connections: %d is there twice", n)
+			return nil, fmt.Errorf("%s: %d is there twice", name, n)
 		}
 		numbers = append(numbers, n)
 	}

@@ -43,7 +43,11 @@ func forPreloadedKeys(ctx context.Context, n int, do claim) error {
 	return group.Wait()
 }
 
-func preloadedKey(i int) string { return newKeys(preloadRun, i, 1).take() }
+// preloadedKey scatters the keys as random ones are. A store that sorts its keys would find ascending ones easier.
+func preloadedKey(i int) string {
+	const odd = 0x9e3779b97f4a7c15 // so no two numbers have the same product
+	return fmt.Sprintf("%s%016x%014x", preloadRun, uint64(i)*odd, uint64(i)*odd*odd>>8)
+}
 
 // cold gives replay one of n preloaded keys, at random, in place of each new key.
 func cold(n int, replay claim) claim {

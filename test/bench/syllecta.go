@@ -73,7 +73,10 @@ func (s *syllecta) start(ctx context.Context, dir string) (*system, error) {
 
 // startCluster starts the nodes, with their lock listeners if listen is set, and preloads them.
 func (s *syllecta) startCluster(ctx context.Context, dir string, listen bool) (*ourCluster, error) {
-	const nodes = 3
+	return s.startNodes(ctx, dir, 3, listen)
+}
+
+func (s *syllecta) startNodes(ctx context.Context, dir string, nodes int, listen bool, args ...string) (*ourCluster, error) {
 	addresses, err := testcluster.FreeAddresses(4 * nodes)
 	if err != nil {
 		return nil, err
@@ -90,9 +93,13 @@ func (s *syllecta) startCluster(ctx context.Context, dir string, listen bool) (*
 		plans = append(plans, plan{name: name, dir: data, path: s.binary, args: []string{
 			"server", "--node-id=" + name, "--data-dir=" + filepath.Join(data, "data"),
 			"--http-addr=" + api[i], "--raft-addr=" + raft[i], "--gossip-addr=" + gossip[i],
-			fmt.Sprintf("--bootstrap-expect=%d", nodes), "--join=" + strings.Join(raft, ","),
+			fmt.Sprintf("--bootstrap-expect=%d", nodes),
 			"--admin-token-file=" + token,
 		}})
+		plans[i].args = append(plans[i].args, args...)
+		if nodes > 1 {
+			plans[i].args = append(plans[i].args, "--join="+strings.Join(raft, ","))
+		}
 		if listen {
 			plans[i].args = append(plans[i].args, "--redis-addr="+locks[i])
 		}

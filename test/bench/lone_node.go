@@ -1,0 +1,144 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
+
+	"github.com/syllecta/syllecta/api/client"
+)
+
+// loneNode is a cluster of one node, whose size is measured. Each node of a larger cluster stores the same.
+type loneNode struct {
+	*ourCluster
+	client   *client.Client
+	progress io.Writer
+}
+
+func startLoneNode(ctx context.Context, s *syllecta, dir string, progress io.Writer, args ...string) (*loneNode, error) {
+	c, err := s.startNodes(ctx, dir, 1, false, args...)
+	if err != nil {
+		return nil, err
+	}
+	n := &loneNode{ourCluster: c, progress: progress}
+	if n.client, err = client.New(client.WithServers(c.urls...), client.WithAPIKey(c.apiKey)); err != nil {
+		n.stop()
+		return nil, err
+	}
+	return n, nil
+}
+
+func (n *loneNode) stop() { stopAll(n.servers) }
+
+// footprint is what a process has taken since its start.
+type footprint struct {
+	cpu                    time.Duration
+	resident, peak, output int64 // bytes; output went to files and sockets
+}
+
+func (n *loneNode) footprint() (f footprint, err error) {
+	pid := n.servers[0].cmd.Process.Pid
+	status, errStatus := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	counters, errCounters := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid))
+	var cpu unix.Timespec
+	if err := errors.Join(errStatus, errCounters, unix.ClockGettime(cpuClock(pid), &cpu)); err != nil {
+		return f, fmt.Errorf("%w: %s", err, n.servers[0].logTail())
+	}
+	return footprint{
+		time.Duration(cpu.Nano()), procField(status, "VmRSS") << 10, procField(status, "VmHWM") << 10, procField(counters, "wchar"),
+	}, nil
+}
+
+// procField returns the number in a line such as "VmRSS: 12 kB", or 0.
+func procField(text []byte, name string) int64 {
+	for line := range strings.Lines(string(text)) {
+		if words := strings.Fields(line); len(words) > 1 && words[0] == name+":" {
+			number, _ := strconv.ParseInt(words[1], 10, 64) // 0 if it is none
+			return number
+		}
+	}
+	return 0
+}
+
+// eachFile visits the files below dir, one with several names once. The node may remove files meanwhile.
+func eachFile(dir string, visit func(path string, bytes int64)) {
+	seen := make(map[uint64]bool)
+	filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
+		var s unix.Stat_t
+		if err == nil && e.Type().IsRegular() && unix.Stat(path, &s) == nil && !seen[s.Ino] {
+			seen[s.Ino] = true
+			visit(path, s.Blocks*512)
+		}
+		return nil
+	})
+}
+
+func (n *loneNode) diskBytes() (sum int64) {
+	eachFile(n.servers[0].dir, func(_ string, bytes int64) { sum += bytes })
+	return sum
+}
+
+// evict takes the node's files out of the page cache.
+func (n *loneNode) evict() {
+	eachFile(n.servers[0].dir, func(path string, _ int64) {
+		if f, err := os.Open(path); err == nil {
+			unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED)
+			f.Close()
+		}
+	})
+}
+
+// restart kills the node. It returns the CPU time that the new process takes until it is ready, and until it rests.
+func (n *loneNode) restart(ctx context.Context) (untilReady, untilRest time.Duration, err error) {
+	old := n.servers[0]
+	old.cmd.Process.Signal(syscall.SIGKILL)
+	old.awaitExit(stopPatience)
+	s, err := startServer(old.plan)
+	if err != nil {
+		return 0, 0, err
+	}
+	n.servers[0] = s
+	if err := awaitServing(ctx, n.servers, func(ctx context.Context) error { return allReady(ctx, n.urls) }); err != nil {
+		return 0, 0, err
+	}
+	f, err := n.footprint()
+	const window, restShare = 2 * time.Second, 50
+	for untilReady = f.cpu; err == nil && ctx.Err() == nil && f.cpu-untilRest > window/restShare; f, err = n.footprint() {
+		untilRest = f.cpu
+		time.Sleep(window)
+	}
+	return untilReady, untilRest, err
+}
+
+// fill calls do for the numbers from…to-1, from many workers.
+func (n *loneNode) fill(ctx context.Context, from, to, workers int, do func(context.Context, int) error) error {
+	const reportEvery = 500_000
+	group, ctx := errgroup.WithContext(ctx)
+	for worker := range workers {
+		group.Go(func() error {
+			for i := from + worker; i < to; i += workers {
+				if i%reportEvery == 0 {
+					fmt.Fprintf(n.progress, "%s: %d of %d\n", time.Now().Format(time.TimeOnly), i, to)
+				}
+				if err := do(ctx, i); err != nil {
+					return fmt.Errorf("%w: %s", err, n.servers[0].logTail())
+				}
+			}
+			return nil
+		})
+	}
+	return group.Wait()
+}
+
+func megabytes(bytes int64) string { return number(float64(bytes) / 1e6) }
