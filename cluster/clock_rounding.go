@@ -11,8 +11,10 @@ import (
 func (s *State) stamp(records propose.Records) int64 {
 	return s.waitOut(func(m *fsm.Machine, nowMs int64) bool {
 		// What expires at a full second may be removed at once, and then no later entry could see when it ended.
-		if due, ok := m.ReapDueMs(); ok && due <= nowMs && nowMs%1000 == 0 {
-			return true
+		if nowMs%1000 == 0 {
+			if due, ok := m.ReapDueMs(); ok && due <= nowMs {
+				return true
+			}
 		}
 		return records.EndAt(m, nowMs)
 	})

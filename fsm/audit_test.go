@@ -373,7 +373,7 @@ func TestLargestAuditEntries(t *testing.T) {
 	j := &journal{tb: t, m: New(testConfig())}
 	j.entry(MaxTimestampMs, Init{ClusterID: s}, RaiseFeatureLevel{laterLevel, s})
 	for _, cmd := range []Command{
-		PutPlan{Plan{slug, MaxMonthlyClaims, MaxRequestsPerSecond, MaxTTLMs, MaxBodyBytes, MaxMonthlyClaims, true, MaxRetentionMs, MaxRetentionMs, MaxMonthlyClaims}},
+		PutPlan{Plan{slug, MaxMonthlyClaims, MaxRequestsPerSecond, MaxTTLMs, MaxBodyBytes, MaxMonthlyClaims, true, MaxRetentionMs, MaxRetentionMs, MaxMonthlyClaims, 0, 0}},
 		CreateTenant{s, slug, s, 1<<63 - 1, slug},
 		CreateKey{1, s, s, [32]byte{1}, s, AllScopes, MaxTimestampMs},
 		RevokeKey{1, s},

@@ -7,9 +7,29 @@ type PutPlan struct {
 
 func (PutPlan) commandType() CommandType { return TypePutPlan }
 
-func (c PutPlan) appendPayload(b []byte) []byte { return appendPlan(b, &c.Plan) }
+// RequiredLevel is the feature level that the command needs.
+func (c PutPlan) RequiredLevel() uint32 {
+	if c.Plan.limitsEvents() {
+		return Level5
+	}
+	return 1
+}
 
-func decodePutPlan(d *decoder) Command { return PutPlan{d.plan()} }
+func (c PutPlan) appendPayload(b []byte) []byte {
+	b = appendPlan(b, &c.Plan)
+	if c.RequiredLevel() >= Level5 {
+		b = appendEventLimits(b, &c.Plan)
+	}
+	return b
+}
+
+func decodePutPlan(d *decoder) Command {
+	c := PutPlan{d.plan()}
+	if d.version >= Level5 && c.RequiredLevel() < Level5 {
+		d.fail("limits of events for this version")
+	}
+	return c
+}
 
 func (c PutPlan) apply(m *Machine) Result {
 	d := m.directory
@@ -20,6 +40,9 @@ func (c PutPlan) apply(m *Machine) Result {
 		return Result{Outcome: LimitReached, Limit: MaxPlans}
 	default:
 		p := c.Plan
+		if !d.HasLevel(Level5) { // no leader proposes them, and a snapshot would lose them
+			p.MaxEvents, p.MaxEventBytes = 0, 0
+		}
 		d = d.clone()
 		d.setPlan(&p)
 		m.directory = d

@@ -114,14 +114,19 @@ func (c ReportAttempt) apply(m *Machine) Result {
 	return Result{Outcome: AttemptNoted, Event: &e}
 }
 
-// maxAnswerExcessBytes is by how much answers may exceed MaxEventBytesPerTenant. A busy tenant is always at that bound, and
+// maxAnswerExcessBytes is by how much answers may exceed a tenant's EventLimits. A busy tenant is always at that bound, and
 // its next event makes room again.
 const maxAnswerExcessBytes = MaxEventPayloadBytes / 2
 
 // hasRoomForAnswers bounds what answers add to accepted events: twenty of them are many times as large as a small event.
-func (m *Machine) hasRoomForAnswers(t TenantID) bool {
-	_, full := m.full(m.directory.Tenant(t))
-	return !full && m.events.tenants[t].bytes < MaxEventBytesPerTenant+maxAnswerExcessBytes
+func (m *Machine) hasRoomForAnswers(id TenantID) bool {
+	t, kept := m.directory.Tenant(id), m.events.tenants[id]
+	limits, bytes := m.directory.EventLimits(t), kept.bytes
+	if limits.settledApart {
+		bytes -= kept.settledBytes
+	}
+	_, full := m.full(t)
+	return !full && bytes < limits.Bytes+maxAnswerExcessBytes
 }
 
 // disableSource disables a source. The audit log names the cluster as the actor.

@@ -114,7 +114,7 @@ func init() {
 		TypeUpdateTenant: {decode: decodeUpdateTenant, byActor: true},
 		TypeCreateKey:    {decode: decodeCreateKey, byActor: true},
 		TypeRevokeKey:    {decode: decodeRevokeKey, byActor: true},
-		TypePutPlan:      {decode: decodePutPlan, byActor: true},
+		TypePutPlan:      {decode: decodePutPlan, byActor: true, later: versions{Level5}},
 		TypeDeletePlan:   {decode: decodeDeletePlan, byActor: true},
 
 		TypePutDataKey:   {decode: decodePutDataKey, byActor: true},

@@ -37,6 +37,7 @@ func TestEventsThatAreSentAgain(t *testing.T) {
 	expire := sweepUntil(func(e *Event) bool { return e.Form == PayloadNone })
 	vanish := sweepUntil(func(e *Event) bool { return e == nil })
 	evict := func(j *journal) {
+		j.apply(0, PutPlan{Plan{Name: "p", MaxEvents: MaxEventsPerTenant, EventRetentionMs: 2 * hourMs, PayloadRetentionMs: hourMs}})
 		totals := j.m.events.tenants[1]
 		totals.count = MaxEventsPerTenant // as if others were queued
 		j.m.events.tenants[1] = totals

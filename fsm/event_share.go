@@ -11,11 +11,12 @@ func shareOf(room int64) int64 { return room / 3 * 2 }
 // sourceRoom is the room that the other sources of a tenant leave to one.
 type sourceRoom struct {
 	own    sourceTotals
-	count  int64    // of MaxEventsPerTenant
-	bytes  int64    // of MaxEventBytesPerTenant
-	stored int64    // of the plan's MaxStoredBytes, less locks and records
-	whole  int64    // the bytes that it would have if the other sources had no events
-	rival  SourceID // the other source with the most bytes
+	limits EventLimits // of the tenant
+	count  int64       // of limits.Events
+	bytes  int64       // of limits.Bytes
+	stored int64       // of the plan's MaxStoredBytes, less locks and records
+	whole  int64       // the bytes that it would have if the other sources had no events
+	rival  SourceID    // the other source with the most bytes
 }
 
 // roomOf returns the room of a source. shared is false if the tenant has at most one source besides that of its warnings.
@@ -40,9 +41,10 @@ func (m *Machine) roomOf(t *Tenant, id SourceID) (r sourceRoom, shared bool) {
 	}
 	left := func(room, used, most int64) int64 { return room - used + max(0, most-shareOf(room)) }
 	r.own = m.events.sources[id]
-	r.count = left(MaxEventsPerTenant, count, mostCount)
-	r.bytes = left(MaxEventBytesPerTenant, bytes, mostBytes)
-	r.stored, r.whole = math.MaxInt64, MaxEventBytesPerTenant
+	r.limits = m.directory.EventLimits(t)
+	r.count = left(r.limits.Events, count, mostCount)
+	r.bytes = left(r.limits.Bytes, bytes, mostBytes)
+	r.stored, r.whole = math.MaxInt64, r.limits.Bytes
 	if limit := m.directory.PlanOf(t).MaxStoredBytes; limit > 0 {
 		room := max(0, limit-m.stored.of(t.ID, m.clockMs))
 		r.stored, r.whole = left(room, bytes, mostBytes), min(r.whole, room)
@@ -67,7 +69,7 @@ func (m *Machine) beyondShare(e *Event, more int64) bool {
 func (m *Machine) admitEvent(t *Tenant, e *Event) Result {
 	limit, full := m.full(t)
 	r, shared := m.roomOf(t, e.Source)
-	refusal := Result{Outcome: StorageFull, Limit: MaxEventsPerTenant}
+	refusal := Result{Outcome: StorageFull, Limit: r.limits.Events}
 	if shared {
 		full = r.own.bytes >= r.stored
 		if r.own.count() > 0 {
@@ -102,11 +104,11 @@ func (m *Machine) passesThrough(e *Event, r *sourceRoom) bool {
 		return false
 	}
 	count, bytes := r.own.count()+1, r.own.bytes+e.size()
-	return count <= shareOf(MaxEventsPerTenant) && bytes <= shareOf(r.whole) &&
+	return count <= shareOf(r.limits.Events) && bytes <= shareOf(r.whole) &&
 		4*r.own.queued <= r.count-count && 4*r.own.queuedBytes <= min(r.bytes, r.stored)-bytes
 }
 
-// makeSharedRoom is makeRoom for a tenant with several sources. Beyond its share, a source can only replace its own dead
+// makeSharedRoom is makeUnsharedRoom for a tenant with several sources. Beyond its share, a source can only replace its own dead
 // letters and held events. Those of the largest source are replaced only if several full sources have left no room at all.
 func (m *Machine) makeSharedRoom(e *Event, r *sourceRoom) bool {
 	count, bytes := r.own.count()+1, r.own.bytes+e.size()
@@ -116,14 +118,8 @@ func (m *Machine) makeSharedRoom(e *Event, r *sourceRoom) bool {
 		if !fits && m.events.sources[r.rival].bytes > r.own.bytes {
 			payer = r.rival
 		}
-		if !m.replaceParked(payer, e.size()) {
-			return false
-		}
+		return m.replaceParked(payer, e.size())
 	}
-	m.removeSettled(e.Tenant, func() bool {
-		t := m.events.tenants[e.Tenant]
-		return t.count < MaxEventsPerTenant && t.bytes+e.size() <= MaxEventBytesPerTenant
-	})
 	return true
 }
 

@@ -10,6 +10,8 @@ import (
 func sharedJournal(tb testing.TB, plan Plan, sources int) *journal {
 	j := connectedJournal(tb, plan)
 	j.apply(0, toLevel5)
+	plan.Name = "p"
+	j.apply(0, PutPlan{plan}) // again, for the limits that need the level
 	for range sources - 1 {
 		j.addSource()
 	}
@@ -41,7 +43,9 @@ func (j *journal) fill(source SourceID, bytes int) (accepted []*Event, refusal R
 		if r.Outcome != EventAccepted {
 			return accepted, r
 		}
-		accepted = append(accepted, r.Event)
+		if accepted = append(accepted, r.Event); int64(len(accepted))*r.Event.size() > 2*MaxEventBytesPerTenant {
+			j.tb.Fatal("the room is too large to fill")
+		}
 	}
 }
 
@@ -99,7 +103,7 @@ func TestASourceUsesOnlyItsShare(t *testing.T) {
 		room, limit int64
 		want        Outcome
 	}{
-		"the tenant's bytes": {Plan{}, 1 << 20, MaxEventBytesPerTenant, MaxEventsPerTenant, StorageFull},
+		"the tenant's bytes": {smallRoom, 1 << 20, MaxEventBytesPerTenant, MaxEventsPerTenant, StorageFull},
 		"the plan's bytes":   {Plan{MaxStoredBytes: 200_000}, 100, 200_000, 200_000, StoredBytesExceeded},
 	} {
 		j := sharedJournal(t, c.plan, 50)
@@ -143,7 +147,7 @@ func TestASourceUsesOnlyItsShare(t *testing.T) {
 func TestASourceUsesOnlyItsShareOfTheCount(t *testing.T) {
 	t.Parallel()
 	j := sharedJournal(t, Plan{}, 2)
-	j.m.events.sources[1] = sourceTotals{queued: MaxEventsPerTenant*2/3 - 10} // as if they were there
+	j.m.events.sources[1] = sourceTotals{queued: DefaultMaxEvents/3*2 - 9} // as if they were there
 	if queued, r := j.fill(1, 1); len(queued) != 9 || r.Outcome != StorageFull {
 		t.Errorf("after %d events: %+v", len(queued), r)
 	}
@@ -170,7 +174,7 @@ func TestASourceBesideOneThatHasAllTheRoom(t *testing.T) {
 
 func TestTheLargestSourcePaysWhenNoRoomIsLeft(t *testing.T) {
 	t.Parallel()
-	j := sharedJournal(t, Plan{}, 10)
+	j := sharedJournal(t, smallRoom, 10)
 	queued, _ := j.fill(1, 1<<20)
 	j.attempt(queued[0], DeliveryFailed)
 	j.attempt(queued[1], DeliveryFailed)
@@ -186,7 +190,7 @@ func TestTheLargestSourcePaysWhenNoRoomIsLeft(t *testing.T) {
 
 func TestAWarningReplacesNoEventOfADisabledSource(t *testing.T) {
 	t.Parallel()
-	j := sharedJournal(t, Plan{MonthlyClaims: 1}, 1)
+	j := sharedJournal(t, Plan{MonthlyClaims: 1, MaxEvents: MaxEventsPerTenant}, 1)
 	own := aSource()
 	own.PublicID, own.Provider = "src_own", OwnProvider
 	j.apply(0, PutSource{Source: own})
@@ -206,7 +210,7 @@ func TestAnOutageCostsASourceWithOldDeadLettersNothing(t *testing.T) {
 		bytes int
 		room  int64
 	}{
-		"the tenant's bytes": {Plan{}, 1 << 20, MaxEventBytesPerTenant},
+		"the tenant's bytes": {smallRoom, 1 << 20, MaxEventBytesPerTenant},
 		"the plan's bytes":   {Plan{MaxStoredBytes: 400_000}, 1_000, 400_000},
 	} {
 		j := sharedJournal(t, c.plan, 3)

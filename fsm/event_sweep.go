@@ -77,11 +77,8 @@ func (m *Machine) sweepEvents(limit int) {
 	}
 }
 
-// makeRoom removes events of a tenant until a new one fits. If that is impossible, it removes none and returns false.
-func (m *Machine) makeRoom(e *Event) bool {
-	if r, shared := m.roomOf(m.directory.Tenant(e.Tenant), e.Source); shared {
-		return m.makeSharedRoom(e, &r)
-	}
+// makeRoomAtLevel1 is makeRoom below Level5.
+func (m *Machine) makeRoomAtLevel1(e *Event) bool {
 	t := m.events.tenants[e.Tenant]
 	count, bytes := t.count+1-MaxEventsPerTenant, t.bytes+e.size()-MaxEventBytesPerTenant
 	var dropped []*Event
@@ -106,18 +103,22 @@ func (m *Machine) makeRoom(e *Event) bool {
 // removeSettled removes a tenant's oldest settled events until enough returns true, but at most maxEvictedPerEvent.
 func (m *Machine) removeSettled(tenant TenantID, enough func() bool) {
 	for n := 0; n < maxEvictedPerEvent && m.events.tenants[tenant].settledCount > 0 && !enough(); n++ {
-		var oldest *Event
-		m.events.ended.AscendGreaterOrEqual(&Event{Tenant: tenant, Status: EventProcessed}, func(e *Event) bool {
-			oldest = e
-			return false
-		})
-		m.removeEvent(oldest)
+		m.removeEvent(m.oldestSettled(tenant))
 	}
+}
+
+// oldestSettled returns the oldest settled event of a tenant that has one.
+func (m *Machine) oldestSettled(tenant TenantID) (oldest *Event) {
+	m.events.ended.AscendGreaterOrEqual(&Event{Tenant: tenant, Status: EventProcessed}, func(e *Event) bool {
+		oldest = e
+		return false
+	})
+	return oldest
 }
 
 // expendable yields the events that a new one may replace, in that order: first ended events, then queued events of
 // disabled sources. A new event of a disabled source replaces only ended ones; if it is refused, its provider sends it
-// again. From Level5 on, queued events are never replaced.
+// again.
 func (m *Machine) expendable(e *Event) func(yield func(*Event) bool) {
 	return func(yield func(*Event) bool) {
 		more := true
@@ -128,7 +129,7 @@ func (m *Machine) expendable(e *Event) func(yield func(*Event) bool) {
 			more = yield(old)
 			return more
 		})
-		if own := m.directory.SourceByID(e.Source); own == nil || own.Disabled || m.directory.HasLevel(Level5) {
+		if own := m.directory.SourceByID(e.Source); own == nil || own.Disabled {
 			return
 		}
 		for _, s := range m.directory.Sources(e.Tenant) {

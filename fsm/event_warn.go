@@ -43,14 +43,14 @@ const rewarnMs = 7 * dayMs
 // warnOfStorage warns a tenant whose unsettled events have almost used up their room. After that, old events are
 // removed or new ones are refused.
 func (m *Machine) warnOfStorage(t *Tenant) {
-	kept := m.events.tenants[t.ID]
-	count, bytes := kept.count-kept.settledCount, kept.bytes-kept.settledBytes
-	if count < MaxEventsPerTenant*WarnPercent/100 && bytes < MaxEventBytesPerTenant*WarnPercent/100 {
+	limits := m.directory.EventLimits(t)
+	count, bytes := m.events.tenants[t.ID].unsettled()
+	if count < max(1, limits.Events*WarnPercent/100) && bytes < limits.Bytes*WarnPercent/100 {
 		return
 	}
 	m.notifyOnce(t, fmt.Sprintf("events.waiting.%d_percent", WarnPercent),
 		fmt.Sprintf(`{"count":%d,"limit":%d,"bytes":%d,"byteLimit":%d,"percent":%d}`,
-			count, MaxEventsPerTenant, bytes, MaxEventBytesPerTenant, WarnPercent))
+			count, limits.Events, bytes, limits.Bytes, WarnPercent))
 }
 
 // warnOfShare is warnOfStorage for a source that shares the room with others.

@@ -133,6 +133,7 @@ var goldenCommands = []goldenCommand{
 		ID: newID(1, "s", "k"), Status: 200, Headers: []byte(`{}`), Body: []byte(`null`), TTLMs: 1_000, IfState: new(StateLapsed),
 	}},
 	{"accept_event_distinct", AcceptEvent{Tenant: 1, Source: 1, Nonce: 10, ProviderID: "evt_1", Distinction: "0f1e"}},
+	{"put_plan_event_limits", PutPlan{Plan{Name: "team", MaxEvents: 1_000, MaxEventBytes: 1 << 40}}},
 }
 
 // goldenHistory is the part of goldenCommands in the files entry_v1 and digest_v1. It never grows: those files prove that a

@@ -22,6 +22,7 @@ func atLevel5(tb testing.TB) *journal {
 		tb.Fatalf("the takeover gave %+v", r)
 	}
 	j.apply(0, IgnoreEvents{Tenant: 1, Events: []EventID{eventBySeq(j.m, 4).ID}})
+	j.apply(0, Audited{goldenBy, PutPlan{Plan{Name: "roomy", MaxEvents: 9_000_000, MaxEventBytes: 1 << 40}}})
 	return j
 }
 

@@ -88,6 +88,7 @@ func (m *Machine) ApplyInto(results []Result, index, term uint64, data []byte) (
 		return Entry{}, nil, fmt.Errorf("log entry %d of term %d: %w", index, term, err)
 	}
 	m.index, m.term = index, term
+	beforeMs := m.clockMs
 	m.clockMs = max(m.clockMs, e.TimestampMs)
 	clear(results) // they may refer to large records
 	results = append(results[:0], make([]Result, e.count)...)
@@ -102,6 +103,7 @@ func (m *Machine) ApplyInto(results []Result, index, term uint64, data []byte) (
 		m.digest = chainDigest(m.digest, m.clockMs, frame, &results[i])
 	}
 	m.reap(MaxReapPerEntry + 2*len(results))
+	m.trimSettled(beforeMs)
 	m.rows.Commit()
 	return e, results, nil
 }
@@ -182,6 +184,7 @@ func (m *Machine) ReapDueMs() (dueMs int64, ok bool) {
 	}
 	note(m.locks.ReapDueMs())
 	note(m.records.ReapDueMs())
+	note(m.trimDueMs())
 	if e, any := m.events.sweeps.Min(); any {
 		note(e.SweepAtMs, true)
 	}

@@ -52,7 +52,14 @@ type Plan struct {
 	// MaxStoredBytes limits the size of a tenant's locks, results and events, 0…MaxMonthlyClaims. Above it the tenant gets no
 	// new locks, records or events. From Level5 on, settled events make room first. See [Machine.StoredBytes].
 	MaxStoredBytes int64
+
+	// MaxEvents and MaxEventBytes limit a tenant's stored events, 0…MaxMonthlyClaims; 0 is the default. They need Level5. See
+	// [Directory.EventLimits].
+	MaxEvents     int64
+	MaxEventBytes int64
 }
+
+func (p *Plan) limitsEvents() bool { return p.MaxEvents != 0 || p.MaxEventBytes != 0 }
 
 // appendPlan encodes a plan for the log and for snapshots.
 func appendPlan(b []byte, p *Plan) []byte {
@@ -64,9 +71,14 @@ func appendPlan(b []byte, p *Plan) []byte {
 	return appendBool(b, p.HoldEvents)
 }
 
-// plan decodes what appendPlan returned, and checks the limits.
+// appendEventLimits encodes what follows a plan in the versions of Level5.
+func appendEventLimits(b []byte, p *Plan) []byte {
+	return binary.AppendVarint(binary.AppendVarint(b, p.MaxEvents), p.MaxEventBytes)
+}
+
+// plan decodes what appendPlan and appendEventLimits returned, and checks the limits.
 func (d *decoder) plan() Plan {
-	return Plan{
+	p := Plan{
 		Name:               d.string(1, MaxSlugBytes, "plan"),
 		MonthlyClaims:      d.integer(0, MaxMonthlyClaims, "monthly claims"),
 		RequestsPerSecond:  d.integer(0, MaxRequestsPerSecond, "requests per second"),
@@ -78,6 +90,10 @@ func (d *decoder) plan() Plan {
 		MaxStoredBytes:     d.integer(0, MaxMonthlyClaims, "stored bytes"),
 		HoldEvents:         d.bool("hold events"),
 	}
+	if d.version >= Level5 {
+		p.MaxEvents, p.MaxEventBytes = d.integer(0, MaxMonthlyClaims, "events"), d.integer(0, MaxMonthlyClaims, "bytes of events")
+	}
+	return p
 }
 
 // planFields returns a plan as the audit log has it.
@@ -91,7 +107,16 @@ func planFields(p *Plan) []field {
 		{"monthlyEvents", strconv.FormatInt(p.MonthlyEvents, 10)}, {"holdEvents", strconv.FormatBool(p.HoldEvents)},
 		{"eventRetentionMs", strconv.FormatInt(p.EventRetentionMs, 10)},
 		{"payloadRetentionMs", strconv.FormatInt(p.PayloadRetentionMs, 10)},
-		{"maxStoredBytes", strconv.FormatInt(p.MaxStoredBytes, 10)}}
+		{"maxStoredBytes", strconv.FormatInt(p.MaxStoredBytes, 10)},
+		{"maxEvents", textIfSet(p.MaxEvents)}, {"maxEventBytes", textIfSet(p.MaxEventBytes)}}
+}
+
+// textIfSet keeps a limit of Level5 out of the audit entries of lower levels.
+func textIfSet(limit int64) string {
+	if limit == 0 {
+		return ""
+	}
+	return strconv.FormatInt(limit, 10)
 }
 
 func starterPlan() *Plan {
@@ -169,7 +194,11 @@ func (d *Directory) hasPlan(name string) bool {
 
 func (s *Snapshot) writePlans(w *snapshot.Writer) error {
 	for _, p := range s.directory.plans {
-		if err := w.Append(appendPlan(nil, p)); err != nil {
+		b := appendPlan(nil, p)
+		if s.directory.HasLevel(Level5) {
+			b = appendEventLimits(b, p)
+		}
+		if err := w.Append(b); err != nil {
 			return err
 		}
 	}

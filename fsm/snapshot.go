@@ -119,7 +119,7 @@ var sections = [...]struct {
 	sectionLocks:     {(*Snapshot).writeLocks, (*sectionReader).readLock, versions{1, Level5}},
 	sectionRecords:   {(*Snapshot).writeRecords, (*sectionReader).readRecord, versions{1, Level5}},
 	sectionMembers:   {(*Snapshot).writeMembers, (*sectionReader).readMember, versions{1}},
-	sectionPlans:     {(*Snapshot).writePlans, (*sectionReader).readPlan, versions{1}},
+	sectionPlans:     {(*Snapshot).writePlans, (*sectionReader).readPlan, versions{1, Level5}},
 	sectionUsageDays: {(*Snapshot).writeUsageDays, (*sectionReader).readDay, versions{1}},
 	sectionAudit:     {(*Snapshot).writeAudit, (*sectionReader).readAuditEntry, versions{1}},
 	sectionSources:   {(*Snapshot).writeSources, (*sectionReader).readSource, versions{1}},
