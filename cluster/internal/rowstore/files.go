@@ -33,6 +33,15 @@ func (f files) Create(name string, category vfs.DiskWriteCategory) (vfs.File, er
 	return &file{created, d, table}, nil
 }
 
+// OpenDir implements vfs.FS.
+func (f files) OpenDir(name string) (vfs.File, error) {
+	dir, err := f.FS.OpenDir(name)
+	if err != nil {
+		return nil, err
+	}
+	return &file{File: dir, db: f.db}, nil
+}
+
 // Unwrap implements vfs.FS.
 func (f files) Unwrap() vfs.FS { return f.FS }
 

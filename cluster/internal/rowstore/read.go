@@ -32,13 +32,22 @@ func (d *DB) Freeze() (rows store.Reader, release func()) {
 	rows, release = reader{d, nil, d.life}, func() {}
 	defer store.Catch(new(error))
 	d.enter(d.life)
+	defer d.leave()
 	snapshot := d.pebble.NewSnapshot()
+	d.addViews(1)
 	life, end := context.WithCancelCause(d.health)
 	return reader{d, snapshot, life}, sync.OnceFunc(func() {
 		end(ErrClosed)
 		_ = snapshot.Close() // it has no error to return
-		d.leave()
+		d.addViews(-1)
 	})
+}
+
+func (d *DB) addViews(n int) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.views += n
+	d.closeIfUnused()
 }
 
 // reader reads the store or a view of it, until life ends.

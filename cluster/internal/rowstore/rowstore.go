@@ -44,26 +44,26 @@ type DB struct {
 	pebble  *pebble.DB
 	recent  *recentRows
 	watch   watch
+	backlog backlog
 
 	// life ends with the first failure, or with Close. Its cause says which.
 	life context.Context
 	end  context.CancelCauseFunc
 	// health ends with the first failure, or when the files begin to close. Views and checkpoints go on until then.
-	health  context.Context
-	stop    context.CancelCauseFunc
-	opened  chan struct{} // closed when Pebble is open
-	shut    chan struct{} // closed when the files begin to close
-	closed  chan struct{} // closed when the files are
-	worked  chan struct{} // signals the end of a flush or compaction
-	unpaced int           // bytes committed since the last look at Pebble's backlog
+	health context.Context
+	stop   context.CancelCauseFunc
+	shut   chan struct{} // closed when the files begin to close
+	closed chan struct{} // closed when the files are
 
-	mu       sync.Mutex
-	users    int // running calls and open views
-	closing  bool
-	holds    int
-	released chan struct{} // closed when the last hold ends
-	dropped  []store.Range // whose disk has not been reclaimed
-	reclaim  *time.Timer   // set while there are such ranges
+	mu        sync.Mutex
+	calls     int  // that are running
+	views     int  // that are open
+	opened    bool // whether Pebble is open, and has not begun to close
+	closing   bool
+	holds     int
+	released  chan struct{} // closed when the last hold ends
+	dropped   []store.Range // the latest, see reclaim
+	reclaimer *time.Timer   // set between a drop and its reclaim
 }
 
 var _ store.Disk = (*DB)(nil)
@@ -78,47 +78,43 @@ func Open(dir string, o Options) (*DB, error) {
 	}
 	d := &DB{
 		options: o, sizes: sizesFor(o.MemoryBudget),
-		opened: make(chan struct{}), shut: make(chan struct{}), closed: make(chan struct{}), worked: make(chan struct{}, 1),
+		shut: make(chan struct{}), closed: make(chan struct{}), backlog: backlog{worked: make(chan struct{}, 1)},
 	}
 	d.health, d.stop = context.WithCancelCause(context.Background())
 	d.life, d.end = context.WithCancelCause(d.health)
-	d.watch.deadline, d.watch.hung = o.Deadline, func(err error) { _ = d.fail(err) }
+	d.watch.deadline, d.watch.hung = o.Deadline, d.fail
 	d.recent = newRecentRows(d.sizes.recent)
-	var err error
-	if d.pebble, err = pebble.Open(dir, d.pebbleOptions()); err == nil {
-		close(d.opened)
-		if err = context.Cause(d.health); err != nil {
-			_ = d.Close()
-		}
-	}
+	db, err := pebble.Open(dir, d.pebbleOptions())
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	if err != nil {
 		d.stop(err)
-		return nil, fmt.Errorf("open the store of results and events in %s: %w", dir, err)
+	}
+	d.pebble, d.opened = db, err == nil
+	if d.health.Err() != nil {
+		d.closeIfUnused()
+		return nil, fmt.Errorf("open the store of results and events in %s: %w", dir, context.Cause(d.health))
 	}
 	return d, nil
 }
 
-// fail ends the store, and returns its first failure.
-func (d *DB) fail(err error) error {
+// fail ends the store. It closes Pebble, which would repeat the failed work at once and for ever.
+func (d *DB) fail(err error) {
 	d.mu.Lock()
 	// A closed store has been replaced, and its files may be gone. That concerns only those who still read it.
-	report := d.life.Err() == nil
+	report := d.opened && d.life.Err() == nil && d.options.Fatal != nil
 	d.stop(err)
+	d.closeIfUnused()
 	d.mu.Unlock()
-	select {
-	case <-d.opened:
-		if report && d.options.Fatal != nil {
-			d.options.Fatal(store.Failure{Err: err})
-		}
-	default: // Open returns it
+	if report {
+		d.options.Fatal(store.Failure{Err: err})
 	}
-	return context.Cause(d.health)
 }
 
 // must panics if a call has failed, or the store has meanwhile.
 func (d *DB) must(what string, err error) {
 	if err != nil {
-		_ = d.fail(fmt.Errorf("%s: %w", what, err))
+		d.fail(fmt.Errorf("%s: %w", what, err))
 	}
 	mustLive(d.health)
 }
@@ -134,21 +130,23 @@ func (d *DB) enter(ctx context.Context) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	mustLive(ctx)
-	d.users++
+	d.calls++
 }
 
 func (d *DB) leave() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.users--
+	d.calls--
 	d.closeIfUnused()
 }
 
 // closeIfUnused needs d.mu.
 func (d *DB) closeIfUnused() (begun bool) {
-	if !d.closing || d.users > 0 {
+	wanted := d.health.Err() == nil && (!d.closing || d.views > 0)
+	if !d.opened || wanted || d.calls > 0 {
 		return false
 	}
+	d.opened = false
 	d.stop(ErrClosed)
 	close(d.shut)
 	go func() {
@@ -173,8 +171,8 @@ func (d *DB) Close() error {
 	}
 	d.closing = true
 	d.end(ErrClosed)
-	if d.reclaim != nil {
-		d.reclaim.Stop()
+	if d.reclaimer != nil {
+		d.reclaimer.Stop()
 	}
 	begun := d.closeIfUnused()
 	d.mu.Unlock()

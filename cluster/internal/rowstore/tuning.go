@@ -3,7 +3,6 @@ package rowstore
 import (
 	"fmt"
 	"math"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/bloom"
@@ -20,7 +19,6 @@ type sizes struct {
 	memtable uint64 // of one; two are usual
 	blocks   int64  // Pebble's cache
 	recent   int
-	pending  int // writes that wait while the store is held
 }
 
 // fullBudget is the memory budget from which on the store takes all that it can use.
@@ -30,8 +28,8 @@ func sizesFor(budget int64) sizes {
 	if budget <= 0 {
 		budget = fullBudget
 	}
-	unit := min(max(budget, fullBudget/32), fullBudget) / 32
-	return sizes{memtable: uint64(unit), blocks: unit, recent: int(unit / 2), pending: 64 << 20}
+	unit := min(max(budget, fullBudget/64), fullBudget) / 32
+	return sizes{memtable: uint64(unit), blocks: unit, recent: int(unit / 2)}
 }
 
 func kindOf(key []byte) byte {
@@ -66,20 +64,21 @@ func (d *DB) pebbleOptions() *pebble.Options {
 		CacheSize:                   d.sizes.blocks + 2*int64(d.sizes.memtable),
 		MemTableStopWritesThreshold: 1 << 16, // see pace
 		L0StopWritesThreshold:       1 << 16,
-		FlushDelayDeleteRange:       time.Minute,
 		MaxManifestFileSize:         1 << 20, // each checkpoint copies it
 		EventListener: &pebble.EventListener{
-			BackgroundError: func(err error) { _ = d.fail(err) },
+			BackgroundError: d.fail,
 			DataCorruption: func(info pebble.DataCorruptionInfo) {
-				_ = d.fail(fmt.Errorf("%s is damaged: %w", info.Path, info.Details))
+				d.fail(fmt.Errorf("%s is damaged: %w", info.Path, info.Details))
 			},
-			FlushEnd:      func(pebble.FlushInfo) { d.signalWork() },
-			CompactionEnd: func(pebble.CompactionInfo) { d.signalWork() },
+			FlushBegin:    d.backlog.flushBegun,
+			FlushEnd:      d.backlog.flushEnded,
+			CompactionEnd: func(pebble.CompactionInfo) { d.backlog.signal() },
 		},
 	}
 	o.Experimental.SpanPolicyFunc = span
 	o.Experimental.FileCacheShards = 2
-	o.TargetFileSizes[0] = 32 << 20
+	o.TargetFileSizes[0] = int64(d.sizes.memtable)
+	o.LBaseMaxBytes = 2 * int64(d.sizes.memtable)
 	o.Levels[0] = pebble.LevelOptions{
 		BlockSize:    16 << 10,
 		FilterPolicy: bloom.FilterPolicy(10),
@@ -104,4 +103,4 @@ func (l logger) Errorf(format string, args ...any) {
 }
 
 // Fatalf implements pebble.Logger. It returns, because nothing that Pebble does afterwards reaches a caller.
-func (l logger) Fatalf(format string, args ...any) { _ = l.db.fail(fmt.Errorf(format, args...)) }
+func (l logger) Fatalf(format string, args ...any) { l.db.fail(fmt.Errorf(format, args...)) }

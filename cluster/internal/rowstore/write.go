@@ -4,12 +4,14 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/syllecta/syllecta/fsm/store"
 )
+
+// maxPendingBytes limits the writes that wait in memory while the store is held.
+const maxPendingBytes = 64 << 20
 
 // Ready implements [store.Disk].
 func (d *DB) Ready(pendingBytes int) bool {
@@ -18,7 +20,7 @@ func (d *DB) Ready(pendingBytes int) bool {
 		d.mu.Lock()
 		held, released := d.holds > 0, d.released
 		d.mu.Unlock()
-		if !held || pendingBytes < d.sizes.pending {
+		if !held || pendingBytes < maxPendingBytes {
 			return !held
 		}
 		select {
@@ -59,9 +61,8 @@ func (d *DB) Checkpoint(dir string) (err error) {
 	return nil
 }
 
-// flush writes the memtables to tables.
+// flush writes the memtables to tables. The deadline is for each operation on a file.
 func (d *DB) flush() {
-	defer d.watch.begin("flush").end()
 	flushed, err := d.pebble.AsyncFlush()
 	d.must("flush", err)
 	select {
@@ -102,52 +103,7 @@ func (d *DB) Commit(writes []store.Write, dropped []store.Range) {
 }
 
 func (d *DB) apply(batch *pebble.Batch) {
-	if d.unpaced += batch.Len() + rowOverhead*int(batch.Count()); d.unpaced >= paceBytes {
-		d.unpaced = 0
-		d.pace()
-	}
+	d.pace(batch)
 	defer d.watch.begin("commit").end()
 	d.must("commit", errors.Join(batch.Commit(pebble.NoSync), batch.Close()))
-}
-
-const (
-	// paceBytes is how much is committed between two looks at the backlog. rowOverhead is what a memtable adds to a row.
-	paceBytes, rowOverhead = 1 << 20, 32
-	// From calmSublevels on, each further sublevel of level 0 adds a paceStep to the pause, up to longestPause.
-	calmSublevels          = 12
-	paceStep, longestPause = 5 * time.Millisecond, 500 * time.Millisecond
-)
-
-// pace slows commits down to the speed of the disk. Pebble's own stalls are turned off: they last as long as a compaction, and
-// for ever after a failure.
-func (d *DB) pace() {
-	defer d.watch.begin("flush").end()
-	m := d.pebble.Metrics()
-	for ; m.MemTable.Count > 2 && m.MemTable.Size > 2*d.sizes.memtable; m = d.pebble.Metrics() {
-		d.awaitWork(longestPause)
-	}
-	if excess := m.Levels[0].Sublevels - calmSublevels; excess > 0 {
-		pause := min(time.Duration(excess)*paceStep, longestPause)
-		if d.options.Deadline > 0 {
-			pause = min(pause, d.options.Deadline/4)
-		}
-		d.awaitWork(pause)
-	}
-}
-
-// awaitWork waits for the end of a flush or compaction.
-func (d *DB) awaitWork(atMost time.Duration) {
-	select {
-	case <-d.worked:
-	case <-time.After(atMost):
-	case <-d.life.Done():
-	}
-	mustLive(d.life)
-}
-
-func (d *DB) signalWork() {
-	select {
-	case d.worked <- struct{}{}:
-	default:
-	}
 }
