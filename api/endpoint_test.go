@@ -34,6 +34,7 @@ func TestOutcomes(t *testing.T) {
 		{"POST", record, named, "in_progress"},
 		{"GET", record + "?scope=s&key=k", "", "locked"},
 		{"GET", "/v1/records", "", "records"},
+		{"GET", "/v1/scopes", "", "scopes"},
 		{"POST", record + "/renew", held, "renewed"},
 		{"POST", record + "/release", held, "released"},
 		{"POST", record + "/renew", held, "lock_lost"},

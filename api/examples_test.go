@@ -112,6 +112,8 @@ func makeOtherExamples(t *testing.T) (made []apidoc.Example) {
 	send("POST", "/v1/record/release", held)
 	send("GET", "/v1/record?scope=orders&key=order-3002", "")
 	send("DELETE", "/v1/record?scope=orders&key=order-3002", "")
+	call(t, s, "PUT", "/v1/record", `{"scope":"orders","key":"order-3002"}`, asTenant(key))
+	send("GET", "/v1/scopes", "")
 
 	source := "/v1/sources/" + field(send("POST", "/v1/sources",
 		`{"provider":"stripe","secrets":["whsec_aSampleOfASecret"],"callbackUrl":"https://shop.example/hooks"}`), "id")

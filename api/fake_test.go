@@ -246,6 +246,31 @@ func (n *fakeNode) ListLocks(_ context.Context, q fsm.LockQuery, cursor string) 
 	return found, fmt.Sprint(next), nil
 }
 
+// ListRecords gives scope/key as the cursor.
+func (n *fakeNode) ListRecords(_ context.Context, q fsm.RecordQuery, cursor string) ([]fsm.ListedRecord, string, error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.asked++
+	if err := n.nextFailure(); err != nil {
+		return nil, "", err
+	}
+	q.After.Scope, q.After.Key, _ = strings.Cut(cursor, "/")
+	found, next, more := n.machine.ListRecords(q, n.nowMs)
+	if !more {
+		return found, "", nil
+	}
+	return found, next.Scope + "/" + next.Key, nil
+}
+
+// ListScopes knows only the scopes of completed records.
+func (n *fakeNode) ListScopes(ctx context.Context, tenant fsm.TenantID, limit int, cursor string) (scopes []string, next string, err error) {
+	found, next, err := n.ListRecords(ctx, fsm.RecordQuery{Tenant: tenant, OnePerScope: true, Limit: limit}, cursor)
+	for _, r := range found {
+		scopes = append(scopes, r.Scope)
+	}
+	return scopes, next, err
+}
+
 func (n *fakeNode) ListEvents(_ context.Context, q fsm.EventQuery) (fsm.EventPage, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

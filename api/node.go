@@ -26,6 +26,8 @@ type node interface {
 	Read(ctx context.Context, id fsm.RecordID) (fsm.View, cluster.Receipt, error)
 	ReadStale(id fsm.RecordID) (fsm.View, cluster.Receipt, cluster.Staleness)
 	ListLocks(ctx context.Context, query fsm.LockQuery, cursor string) (found []fsm.HeldLock, next string, err error)
+	ListRecords(ctx context.Context, query fsm.RecordQuery, cursor string) (found []fsm.ListedRecord, next string, err error)
+	ListScopes(ctx context.Context, tenant fsm.TenantID, limit int, cursor string) (scopes []string, next string, err error)
 	CatchUp(ctx context.Context) error
 
 	ListEvents(ctx context.Context, q fsm.EventQuery) (fsm.EventPage, error)

@@ -133,34 +133,6 @@ func badLease(in *types.HeldLock) *problem.Problem {
 	return nil
 }
 
-// defaultListed is how many locks a page has if the request does not say it.
-const defaultListed = 100
-
-// listLocks lists lapsed locks, which are work that was begun and has no result, or those that protect their holders.
-func listLocks(ctx context.Context, req *request, in types.LockQuery) (*types.LockList, error) {
-	if err := req.enterTenant(ctx); err != nil {
-		return nil, err
-	}
-	q := fsm.LockQuery{Tenant: req.principal.tenant.ID, Scope: in.Scope, State: fsm.StateLapsed}
-	q.Limit = cmp.Or(int(in.Limit), defaultListed)
-	if in.State == fsm.StateLocked.String() {
-		q.State = fsm.StateLocked
-	}
-	var found []fsm.HeldLock
-	var list types.LockList
-	err := req.onLeader(ctx, func() (err error) {
-		found, list.Cursor, err = req.node.ListLocks(ctx, q, in.Cursor)
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-	for i := range found {
-		list.Records = append(list.Records, lockOf(&found[i]))
-	}
-	return &list, nil
-}
-
 // enterTenant makes the tenant in the path of an admin's request the one whose records it is about. An API key has its own.
 func (req *request) enterTenant(ctx context.Context) (err error) {
 	if req.principal.tenant != nil {
@@ -290,6 +262,7 @@ func recordStateOf(v *fsm.View) *types.RecordState {
 	}
 	if v.State == fsm.StateCompleted {
 		out.Cached, out.Record = true, recordOf(&v.Record)
+		out.Owner, out.Fence, out.Takeovers = ownerOf(string(v.Record.Owner)), v.Record.Fence, takeoversOf(&v.Record)
 	}
 	return out
 }
@@ -302,14 +275,10 @@ func ownerOf(stored string) string {
 	return ""
 }
 
-// lockOf converts a listed lock.
-func lockOf(h *fsm.HeldLock) types.Lock {
-	l := types.Lock{
-		Scope: h.Scope, Key: h.Key, State: h.State.String(), Fence: h.Fence, Fingerprint: h.Fingerprint, LockedAt: timeOf(h.CreatedAtMs),
-		Owner: ownerOf(h.Owner),
+// takeoversOf returns how often the lock of a completed record was taken over, or nil if that is unknown.
+func takeoversOf(r *fsm.Record) *int64 {
+	if r.Attempt == 0 {
+		return nil
 	}
-	if h.LeaseEndMs != fsm.NeverMs {
-		l.LeaseEndsAt, l.ExpiresAt = timeOf(h.LeaseEndMs), timeOf(h.ExpiresAtMs)
-	}
-	return l
+	return new(int64(r.Attempt) - 1)
 }

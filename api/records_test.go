@@ -387,6 +387,7 @@ func TestListRecords(t *testing.T) {
 		{"?state=lapsed&scope=orders", []string{first, `"key":"2"`}},
 		{"?scope=mails", []string{`"key":"3"`}},
 		{"?scope=none", nil},
+		{"?state=locked&prefix=he", []string{`"key":"held"`}},
 		{"?state=locked", []string{`"key":"held"`, `"key":"endless","state":"locked"`}},
 	} {
 		w := call(t, s, "GET", "/v1/records"+tt.query, "", auth)
@@ -434,7 +435,7 @@ func TestListRecordsRefuses(t *testing.T) {
 	n, key := newFakeNode(t, "n1")
 	s := newTestServer(t, n, nil)
 	for _, tt := range []struct{ query, words string }{
-		{"state=completed", "state is neither"},
+		{"state=absent", "state is"},
 		{"state=", "state"},
 		{"limit=0", "limit is not an integer between 1 and 1000"},
 		{"limit=1001", "limit is not"},
@@ -443,6 +444,9 @@ func TestListRecordsRefuses(t *testing.T) {
 		{"limit=99999", "limit"},
 		{"scope=" + strings.Repeat("x", fsm.MaxScopeBytes+1), "scope"},
 		{"cursor=" + strings.Repeat("x", 65), "cursor"},
+		{"state=completed&cursor=" + strings.Repeat("x", 1025), "cursor"},
+		{"state=completed&prefix=" + strings.Repeat("x", fsm.MaxKeyBytes+1), "prefix"},
+		{"state=completed&scope=%01webhook/1", "scope contains a control character"},
 		{"cursor=old", "cursor is not valid, or not valid any more"},
 		{"scope=a&scope=b", "scope is given twice"},
 	} {

@@ -168,6 +168,7 @@ func (s *Server) recordRoutes(under string, as role, read, write fsm.Scopes) []r
 		{method: "DELETE", path: record, role: as, scope: write, limit: smallBodyBytes, query: []string{"scope", "key", "ifState"},
 			endpoint: coded(decodeRecordName, codec.AppendJSON, deleteRecord, ok("deleted")).or(problem.MissingField, problem.Conflict)},
 		{method: "GET", path: under + "/records", role: as, scope: read, endpoint: handle(listLocks, ok("records"))},
+		{method: "GET", path: under + "/scopes", role: as, scope: read, endpoint: handle(listScopes, ok("scopes"))},
 	}
 }
 

@@ -26,6 +26,7 @@ var tenantCalls = []struct {
 	{"POST", "/v1/records", `{"records":[{"scope":"s","key":"k"}]}`, fsm.ScopeRecordsWrite},
 	{"POST", "/v1/batch", `{"operations":[{"claim":{"scope":"s","key":"k"}}]}`, fsm.ScopeRecordsWrite},
 	{"GET", "/v1/records", "", fsm.ScopeRecordsRead},
+	{"GET", "/v1/scopes", "", fsm.ScopeRecordsRead},
 	{"PUT", "/v1/record", `{"scope":"s","key":"k","body":1}`, fsm.ScopeRecordsWrite},
 	{"DELETE", "/v1/record?scope=s&key=k", "", fsm.ScopeRecordsWrite},
 	{"POST", "/v1/record/renew", `{"scope":"s","key":"k","token":"` + testTokenText + `"}`, fsm.ScopeRecordsWrite},

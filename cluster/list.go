@@ -6,13 +6,18 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"errors"
+	"fmt"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/fsm/store"
 )
 
-// maxListedParts is how many parts of the lock table one ListLocks searches: about 200,000 locks.
+// maxListedParts is how many parts of the lock table one ListLocks searches: about 200,000 locks. It also bounds the parts
+// of a listing of completed records.
 const maxListedParts = 64
 
 // ErrCursor means that a cursor is invalid, or out of date because another node leads or the state was replaced. The
@@ -76,6 +81,113 @@ func (q *requests) ListLocks(ctx context.Context, query fsm.LockQuery, cursor st
 		return nil, "", ErrUnavailable
 	}
 	return found, next, nil
+}
+
+// recordCursorMark begins the cursors of completed records and of scopes. They name a scope and a key, so every leader accepts them.
+const recordCursorMark = "r."
+
+// recordCursor encodes a position; "" is the end.
+func recordCursor(at fsm.RecordPosition, more bool) string {
+	if !more {
+		return ""
+	}
+	return recordCursorMark + base64.RawURLEncoding.EncodeToString(append([]byte{byte(len(at.Scope))}, at.Scope+at.Key...))
+}
+
+// recordPosition decodes a cursor; "" is the beginning.
+func recordPosition(cursor string) (fsm.RecordPosition, error) {
+	if cursor == "" {
+		return fsm.RecordPosition{}, nil
+	}
+	text, marked := strings.CutPrefix(cursor, recordCursorMark)
+	b, err := base64.RawURLEncoding.DecodeString(text)
+	if !marked || err != nil || len(b) == 0 || b[0] == 0 || b[0] > fsm.MaxScopeBytes || len(b) <= int(b[0]) {
+		return fsm.RecordPosition{}, ErrCursor
+	}
+	return fsm.RecordPosition{Scope: string(b[1 : 1+b[0]]), Key: string(b[1+b[0]:])}, nil
+}
+
+// ListRecords lists at most query.Limit completed records of a tenant by scope and key, from the cursor that an earlier call
+// returned on any node. It ignores query.After. next is "" at the end. Before that, a call may return no records. Its errors are
+// those of ListLocks.
+func (q *requests) ListRecords(ctx context.Context, query fsm.RecordQuery, cursor string) (found []fsm.ListedRecord, next string, err error) {
+	query.After, err = recordPosition(cursor)
+	if err != nil || cursor != "" && query.Scope != "" && query.After.Scope != query.Scope {
+		return nil, "", ErrCursor
+	}
+	var more bool
+	if err := q.browse(ctx, func() { found, query.After, more = q.recordPage(ctx, query) }); err != nil {
+		return nil, "", err
+	}
+	return found, recordCursor(query.After, more), nil
+}
+
+// ListScopes lists the scopes in which a tenant has completed records or locks, as ListRecords lists records. Locks have no order,
+// so each call searches all of them in memory.
+func (q *requests) ListScopes(ctx context.Context, tenant fsm.TenantID, limit int, cursor string) (scopes []string, next string, err error) {
+	query := fsm.RecordQuery{Tenant: tenant, OnePerScope: true, Limit: limit + 1}
+	if query.After, err = recordPosition(cursor); err != nil {
+		return nil, "", err
+	}
+	var records []fsm.ListedRecord
+	var more bool
+	err = q.browse(ctx, func() {
+		scopes = q.lockScopes(ctx, query) // first, so that a lock that is completed meanwhile is found as a record
+		records, query.After, more = q.recordPage(ctx, query)
+	})
+	if err != nil {
+		return nil, "", err
+	}
+	if more { // the next page has those from there on
+		end, _ := slices.BinarySearch(scopes, query.After.Scope)
+		scopes = scopes[:end]
+	}
+	for i := range records {
+		scopes = append(scopes, records[i].Scope)
+	}
+	slices.Sort(scopes)
+	if scopes = slices.Compact(scopes); len(scopes) > limit {
+		return scopes[:limit], recordCursor(fsm.RecordPosition{Scope: scopes[limit]}, true), nil
+	}
+	return scopes, recordCursor(query.After, more), nil
+}
+
+// browse calls read on the leader. After an error, what it has read is incomplete or out of date.
+func (q *requests) browse(ctx context.Context, read func()) error {
+	list := q.state.listing.Load()
+	var failure error
+	err := q.leadership.readLeading(ctx, func() {
+		defer store.Catch(&failure)
+		read()
+	})
+	switch {
+	case failure != nil:
+		return fmt.Errorf("%w: %w", ErrUnavailable, failure)
+	case err == nil && (q.state.listing.Load() != list || ctx.Err() != nil):
+		return ErrUnavailable
+	}
+	return err
+}
+
+// recordPage reads a page in parts, between which entries are applied.
+func (q *requests) recordPage(ctx context.Context, query fsm.RecordQuery) (found []fsm.ListedRecord, next fsm.RecordPosition, more bool) {
+	limit, nowMs := query.Limit, q.state.clock.nowMs()
+	more = true
+	for parts := 0; more && len(found) < limit && parts < maxListedParts && ctx.Err() == nil; parts++ {
+		query.Limit = limit - len(found)
+		var part []fsm.ListedRecord
+		q.state.read(func(m *fsm.Machine) { part, query.After, more = m.ListRecords(query, nowMs) })
+		found = append(found, part...)
+	}
+	return found, query.After, more
+}
+
+func (q *requests) lockScopes(ctx context.Context, query fsm.RecordQuery) (scopes []string) {
+	at, nowMs := fsm.LockCursor(0), q.state.clock.nowMs()
+	for more := true; more && ctx.Err() == nil; {
+		q.state.read(func(m *fsm.Machine) { scopes, at, more = m.LockScopes(scopes, query, at, nowMs) })
+	}
+	return scopes
 }
 
 // lapsedFresh is how long the count of a large lock table is used again.

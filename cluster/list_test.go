@@ -3,9 +3,12 @@ package cluster
 import (
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/fsm/store"
 )
 
 // TestListLocks lists all that is held in parts, and refuses cursors that are not of the node that leads.
@@ -50,5 +53,58 @@ func TestListLocks(t *testing.T) {
 	next := waitForLeader(t, followers...)
 	if _, _, err := next.ListLocks(t.Context(), query, cursor); !errors.Is(err, ErrCursor) {
 		t.Errorf("a cursor of another leader: %v, want ErrCursor", err)
+	}
+}
+
+// TestBrowse lists scopes and completed records in pages, and goes on under the next leader.
+func TestBrowse(t *testing.T) {
+	t.Parallel()
+	leader, followers := newCluster(t)
+	tenant := newTenant(t, leader)
+	longScope, longKey := strings.Repeat("x", fsm.MaxScopeBytes), strings.Repeat("k", fsm.MaxKeyBytes)
+	for _, scope := range []string{"z", "e", "c", "b", "a"} {
+		mustPropose(t, leader, claim(fsm.RecordID{Tenant: tenant, Scope: scope, Key: "held"}, "a"))
+	}
+	for _, scope := range []string{"y", longScope, "f", "d", "b", "\x01webhook/1"} {
+		mustPropose(t, leader, complete(fsm.RecordID{Tenant: tenant, Scope: scope, Key: longKey}, "1"))
+	}
+	want := []string{"a", "b", "c", "d", "e", "f", longScope, "y", "z"}
+	for limit := 1; limit <= len(want)+1; limit++ {
+		var all []string
+		for cursor, more := "", true; more; more = cursor != "" {
+			scopes, next, err := leader.ListScopes(t.Context(), tenant, limit, cursor)
+			if err != nil || len(scopes) > limit || len(scopes) == 0 {
+				t.Fatalf("%d at a time: %q, %v", limit, scopes, err)
+			}
+			all, cursor = append(all, scopes...), next
+		}
+		if !slices.Equal(all, want) {
+			t.Errorf("%d at a time: %q", limit, all)
+		}
+	}
+	query := fsm.RecordQuery{Tenant: tenant, Limit: 3}
+	found, cursor, err := leader.ListRecords(t.Context(), query, "")
+	if err != nil || len(found) != 3 || found[0].Scope != "b" {
+		t.Fatalf("%+v, %v", found, err)
+	}
+	for _, bad := range []string{"x", "r.", "r.!", "r.AA", "r.BWE", "r._w" + strings.Repeat("A", 400), cursor[2:]} {
+		if _, _, err := leader.ListRecords(t.Context(), query, bad); !errors.Is(err, ErrCursor) {
+			t.Errorf("cursor %q: %v, want ErrCursor", bad, err)
+		}
+	}
+	if _, _, err := leader.ListRecords(t.Context(), fsm.RecordQuery{Tenant: tenant, Scope: "b", Limit: 1}, cursor); !errors.Is(err, ErrCursor) {
+		t.Errorf("a cursor of another scope: %v, want ErrCursor", err)
+	}
+	if _, _, err := followers[0].ListRecords(t.Context(), query, ""); !errors.Is(err, ErrNotLeader) {
+		t.Errorf("a follower: %v, want ErrNotLeader", err)
+	}
+	failure := store.Failure{Err: errors.New("unreadable")}
+	if err := leader.browse(t.Context(), func() { panic(failure) }); !errors.Is(err, ErrUnavailable) {
+		t.Errorf("a failed read: %v, want ErrUnavailable", err)
+	}
+	leader.Drain()
+	found, cursor, err = waitForLeader(t, followers...).ListRecords(t.Context(), query, cursor)
+	if err != nil || len(found) != 2 || found[0].Scope != longScope || found[1].Scope != "y" || cursor != "" {
+		t.Errorf("under the next leader: %+v, cursor %q, %v", found, cursor, err)
 	}
 }

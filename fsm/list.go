@@ -1,11 +1,17 @@
 package fsm
 
-import "github.com/syllecta/syllecta/fsm/store"
+import (
+	"slices"
+	"strings"
+
+	"github.com/syllecta/syllecta/fsm/store"
+)
 
 // LockQuery selects locks.
 type LockQuery struct {
 	Tenant TenantID
 	Scope  string // "" is all scopes
+	Prefix string // of the keys
 	// State is StateLocked or StateLapsed.
 	State State
 	// After continues a listing; 0 starts one. It is valid for this machine only, not after a restart or restore.
@@ -53,7 +59,7 @@ func (m *Machine) listed(l *store.Lock, q LockQuery, nowMs int64) (h HeldLock, o
 		return h, false
 	}
 	id, ok := l.ID()
-	if !ok || q.Scope != "" && id.Scope != q.Scope {
+	if !ok || q.Scope != "" && id.Scope != q.Scope || !strings.HasPrefix(id.Key, q.Prefix) {
 		return h, false
 	}
 	d := m.directory
@@ -83,4 +89,99 @@ func (m *Machine) CountLapsed(counts map[TenantID]LapsedLocks, after LockCursor,
 		}
 		return true
 	})
+}
+
+// afterInternalScopes sorts behind the scopes in which the machine keeps its own records, such as dedupeScope, and before those
+// of clients, which have no control characters.
+const afterInternalScopes = "\x02"
+
+// LockScopes adds the scopes of a tenant's locks to a sorted list. It leaves out those before q.After.Scope, and keeps the first
+// q.Limit. It reads as much, and continues in the same way, as ListLocks.
+func (m *Machine) LockScopes(scopes []string, q RecordQuery, after LockCursor, nowMs int64) (_ []string, next LockCursor, more bool) {
+	nowMs = max(nowMs, m.clockMs)
+	from := max(q.After.Scope, afterInternalScopes)
+	next, more = m.locks.Scan(q.Tenant, after, func(l *store.Lock) bool {
+		id, ok := l.ID()
+		if !ok || l.Expired(nowMs) || id.Scope < from {
+			return true
+		}
+		if i, known := slices.BinarySearch(scopes, id.Scope); !known && i < q.Limit {
+			scopes = slices.Insert(scopes[:min(len(scopes), q.Limit-1)], i, id.Scope)
+		}
+		return true
+	})
+	return scopes, next, more
+}
+
+// RecordPosition is where a listing goes on: in Scope, behind Key. The zero value is the beginning. It is valid for every machine.
+type RecordPosition struct{ Scope, Key string }
+
+// RecordQuery selects completed records.
+type RecordQuery struct {
+	Tenant TenantID
+	Scope  string // "" is all scopes
+	Prefix string // of the keys
+	// OnePerScope selects only the first record of each scope.
+	OnePerScope bool
+	After       RecordPosition
+	Limit       int
+}
+
+// ListedRecord is a completed record without its headers and body. Its times are dates.
+type ListedRecord struct {
+	Scope, Key string
+	Record
+}
+
+// One ListRecords holds up Apply for at most maxListWork. The key of an expired record counts 1, and what may need the disk counts seekWork.
+const maxListWork, seekWork = 512, 16
+
+// ListRecords lists the records that are completed at nowMs, or at the cluster clock if that is ahead, in the order of the bytes of
+// scope and key. Each call reads a bounded number of rows, so it may find none although more is true; next continues the listing.
+// Several calls may run at once. A disk that fails panics with a store.Failure.
+func (m *Machine) ListRecords(q RecordQuery, nowMs int64) (found []ListedRecord, next RecordPosition, more bool) {
+	nowMs = max(nowMs, m.clockMs)
+	if next = q.After; q.Scope != "" {
+		next.Scope = q.Scope
+	}
+	work := 0
+	visit := func(key string, rec *Record) bool {
+		if more = work >= maxListWork || rec != nil && len(found) == q.Limit; more {
+			return false
+		}
+		if next.Key = key; rec == nil {
+			work++
+			return true
+		}
+		work += seekWork
+		listed := ListedRecord{next.Scope, key, *rec}
+		listed.Headers, listed.Body, listed.Owner = nil, nil, slices.Clone(rec.Owner) // which would keep the whole row in memory
+		listed.ExpiresAtMs = m.directory.WallMs(rec.ExpiresAtMs)
+		found = append(found, listed)
+		return !q.OnePerScope
+	}
+	for ; work < maxListWork; work += seekWork {
+		if next.Scope > afterInternalScopes {
+			m.records.Keys(q.Tenant, next.Scope, q.Prefix, next.Key, nowMs, visit)
+		}
+		if more {
+			break
+		}
+		if q.Scope != "" {
+			return found, RecordPosition{}, false
+		}
+		if next = (RecordPosition{Scope: m.scopeAfter(q.Tenant, next.Scope)}); next.Scope == "" {
+			return found, next, false
+		}
+	}
+	return found, next, true
+}
+
+// scopeAfter returns a client's next scope with records, which may have expired. It is "" at the end.
+func (m *Machine) scopeAfter(tenant TenantID, scope string) (next string) {
+	m.records.Scopes(tenant, max(scope, afterInternalScopes), func(s string) bool {
+		next = s
+		return false
+	})
+	return next
 }

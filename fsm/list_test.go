@@ -132,3 +132,59 @@ func TestListLocksWhileTheyChange(t *testing.T) {
 		t.Errorf("all locks were looked through in one call")
 	}
 }
+
+// TestListRecords pages through records among expired ones, internal ones and those of another tenant.
+func TestListRecords(t *testing.T) {
+	t.Parallel()
+	j := newJournal(t)
+	j.apply(noon2026, CreateTenant{PublicID: "ten_2", Slug: "umbrella"})
+	save := func(tenant TenantID, scope, key string, ttl int64) {
+		c := Complete{ID: newID(tenant, scope, key), Status: 200, Headers: []byte("{}"), Body: []byte("1"), TTLMs: ttl}
+		if r := j.apply(noon2026, c); r.Outcome != Stored {
+			t.Fatalf("%+v", r)
+		}
+	}
+	for _, name := range []string{"b/2", "b/10", "b/1", "ab/1", "a/z", "é/1"} {
+		scope, key, _ := strings.Cut(name, "/")
+		save(1, scope, key, ttlMs)
+	}
+	save(1, dedupeScope+"1", "1", ttlMs)
+	save(2, "a", "foreign", ttlMs)
+	for i := range 2 * maxListWork {
+		save(1, "a", fmt.Sprint(i), 1000)
+	}
+	for i := range 2 * maxListWork / seekWork {
+		save(1, fmt.Sprint("c", i), "1", 1000)
+	}
+	for _, tt := range []struct {
+		query    RecordQuery
+		want     string
+		minParts int
+	}{
+		{RecordQuery{}, "a/z ab/1 b/1 b/10 b/2 é/1", 4},
+		{RecordQuery{Scope: "a"}, "a/z", 2},
+		{RecordQuery{Scope: "b", Prefix: "1"}, "b/1 b/10", 1},
+		{RecordQuery{Prefix: "2"}, "b/2", 2},
+		{RecordQuery{OnePerScope: true}, "a/z ab/1 b/1 é/1", 4},
+		{RecordQuery{Scope: dedupeScope + "1"}, "", 1},
+		{RecordQuery{After: RecordPosition{Scope: dedupeScope + "1"}, Prefix: "1"}, "ab/1 b/1 b/10 é/1", 1},
+	} {
+		for _, limit := range []int{1, 2, 100} {
+			q, parts := tt.query, 0
+			q.Tenant, q.Limit = 1, limit
+			var names []string
+			for more := true; more; parts++ {
+				var part []ListedRecord
+				if part, q.After, more = j.m.ListRecords(q, noon2026+1000); len(part) > limit {
+					t.Fatalf("%+v: %d records", q, len(part))
+				}
+				for _, r := range part {
+					names = append(names, r.Scope+"/"+r.Key)
+				}
+			}
+			if got := strings.Join(names, " "); got != tt.want || parts < tt.minParts {
+				t.Errorf("%+v, %d at a time: %q in %d parts, want %q in %d or more", tt.query, limit, got, parts, tt.want, tt.minParts)
+			}
+		}
+	}
+}

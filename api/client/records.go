@@ -129,3 +129,15 @@ func (c *Client) ReleaseLock(ctx context.Context, lock types.HeldLock) (*types.D
 func (c *Client) Locks(ctx context.Context, query types.LockQuery) (*types.LockList, error) {
 	return get[types.LockList](ctx, c, c.tenantPath("/records"), query)
 }
+
+// CompletedRecords returns a page of the tenant's completed records by scope and key, without their headers and bodies. It ignores
+// query.State. The cursor stays valid when another node leads.
+func (c *Client) CompletedRecords(ctx context.Context, query types.LockQuery) (*types.LockList, error) {
+	query.State = "completed"
+	return c.Locks(ctx, query)
+}
+
+// Scopes returns a page of the scopes in which the tenant has completed records or locks.
+func (c *Client) Scopes(ctx context.Context, query types.ScopeQuery) (*types.ScopeList, error) {
+	return get[types.ScopeList](ctx, c, c.tenantPath("/scopes"), query)
+}

@@ -124,8 +124,12 @@ type RecordState struct {
 	State string `json:"state" enum:"absent,locked,lapsed,completed"`
 	// Fingerprint is that of the claim that got the lock.
 	Fingerprint string `json:"fingerprint,omitzero"`
-	// Owner is that of the claim, while the record is locked or lapsed.
+	// Owner is that of the claim, if it had one.
 	Owner string `json:"owner,omitzero"`
+	// Fence is that of the lock that a completed record had, if known.
+	Fence uint64 `json:"fence,omitzero"`
+	// Takeovers is how often the lock of a completed record was taken over, if known.
+	Takeovers *int64 `json:"takeovers,omitzero"`
 	// LeaseRemainingMs is how long the lock still protects its holder, unless that is for ever.
 	LeaseRemainingMs int64 `json:"leaseRemainingMs,omitzero"`
 	// ExpiresAt is when the record is deleted.
@@ -173,46 +177,76 @@ type RenewedLock struct {
 	LeaseMs int64 `json:"leaseMs"`
 }
 
-// LockQuery selects locks.
+// LockQuery selects locks or completed records.
 type LockQuery struct {
-	// Scope selects the locks of one scope.
+	// Scope selects the records of one scope.
 	Scope string `json:"scope,omitzero" minBytes:"1" maxBytes:"128"`
-	// State selects lapsed locks, the default, or those that protect their holders.
-	State string `json:"state,omitzero" enum:"lapsed,locked"`
-	// Limit is the largest number of locks. The default is 100.
+	// State selects lapsed locks, the default, those that protect their holders, or completed records.
+	State string `json:"state,omitzero" enum:"lapsed,locked,completed"`
+	// Limit is the largest number of records. The default is 100.
 	Limit int64 `json:"limit,omitzero" minimum:"1" maximum:"1000"`
 	// Cursor is that of the page before. The default is the first page.
-	Cursor string `json:"cursor,omitzero" minBytes:"1" maxBytes:"64"`
+	Cursor string `json:"cursor,omitzero" minBytes:"1" maxBytes:"1024"`
+	// Prefix selects the keys that begin with it.
+	Prefix string `json:"prefix,omitzero" minBytes:"1" maxBytes:"512"`
 }
 
-// LockList is a page of locks.
+// LockList is a page of locks or completed records.
 type LockList struct {
-	// Records are the selected locks.
+	// Records are the selected records.
 	Records []Lock `json:"records"`
 	// Cursor selects the next page, which may be empty. The last page has none.
 	Cursor string `json:"cursor,omitzero"`
 }
 
-// Lock is a record without a result.
+// Lock is a listed lock, or a completed record without its headers and body.
 type Lock struct {
 	// Scope is that of the record.
 	Scope string `json:"scope"`
 	// Key is that of the record.
 	Key string `json:"key"`
-	// State says whether the lock protects its holder.
-	State string `json:"state" enum:"lapsed,locked"`
-	// Fence is the number that the holder got with the lock.
-	Fence uint64 `json:"fence"`
+	// State says whether the record is completed, or has a lock that protects its holder.
+	State string `json:"state" enum:"lapsed,locked,completed"`
+	// Fence is the number that the holder got with the lock. A completed record may have none.
+	Fence uint64 `json:"fence,omitzero"`
 	// Owner is that of the claim, if it had one.
 	Owner string `json:"owner,omitzero"`
 	// Fingerprint is that of the claim, if it had one.
 	Fingerprint string `json:"fingerprint,omitzero"`
-	// LockedAt is when the lock was granted.
-	LockedAt Time `json:"lockedAt"`
+	// LockedAt is when the lock was granted. A completed record has none.
+	LockedAt Time `json:"lockedAt,omitzero"`
 	// LeaseEndsAt is when the lease expires.
 	LeaseEndsAt Time `json:"leaseEndsAt,omitzero"`
-	// ExpiresAt is when the lock is deleted.
+	// ExpiresAt is when the record is deleted.
 	ExpiresAt Time `json:"expiresAt,omitzero"`
+	// Status is the HTTP status that was saved.
+	Status int64 `json:"status,omitzero"`
+	// CreatedAt is when the result was saved.
+	CreatedAt Time `json:"createdAt,omitzero"`
+	// Takeovers is how often the lock of a completed record was taken over, if known.
+	Takeovers *int64 `json:"takeovers,omitzero"`
+}
+
+// ScopeQuery selects a page of scopes.
+type ScopeQuery struct {
+	// Limit is the largest number of scopes. The default is 100.
+	Limit int64 `json:"limit,omitzero" minimum:"1" maximum:"1000"`
+	// Cursor is that of the page before. The default is the first page.
+	Cursor string `json:"cursor,omitzero" minBytes:"1" maxBytes:"1024"`
+}
+
+// ScopeList is a page of scopes.
+type ScopeList struct {
+	// Scopes are in the order of their names.
+	Scopes []Scope `json:"scopes"`
+	// Cursor selects the next page, which may be empty. The last page has none.
+	Cursor string `json:"cursor,omitzero"`
+}
+
+// Scope groups the keys of records.
+type Scope struct {
+	// Name is the scope of the records.
+	Name string `json:"name"`
 }
 
 // ClaimBatch has claims that are committed together.

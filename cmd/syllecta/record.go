@@ -18,8 +18,6 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-const defaultLocksLimit, maxLocksLimit = 100, 1_000
-
 func newRecord(t *terminal) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "record",
@@ -35,7 +33,7 @@ stands for its own tenant.`,
 	}
 	f := &tenantFlags{adminFlags: adminFlags{t: t, things: "lapsed locks", list: "record list"}}
 	f.addTo(cmd, oneTenantUsage)
-	cmd.AddCommand(newRecordList(f), newRecordShow(f), newRecordComplete(f), newRecordDelete(f))
+	cmd.AddCommand(newRecordList(f), newRecordScopes(f), newRecordShow(f), newRecordComplete(f), newRecordDelete(f))
 	return cmd
 }
 
@@ -50,42 +48,6 @@ func addState(cmd *cobra.Command, state *string, flag, usage string, others ...s
 		}
 		return nil
 	}
-}
-
-func newRecordList(f *tenantFlags) *cobra.Command {
-	var query types.LockQuery
-	cmd := &cobra.Command{
-		Use:   "list",
-		Short: "List lapsed locks, or those that are held",
-		Example: `  syllecta record list --tenant shop
-  syllecta record list --tenant shop --scope orders --state locked --json`,
-	}
-	addState(cmd, &query.State, "state", "`state` of the locks", "locked")
-	cmd.Flags().StringVar(&query.Scope, "scope", "", "`name` of a scope; none lists all of them")
-	cmd.Flags().Int64Var(&query.Limit, "limit", defaultLocksLimit, "largest `number` of locks")
-	cmd.Flags().StringVar(&query.Cursor, "cursor", "", "`cursor` that the list before ended with")
-	cmd.RunE = f.forTenant(func(ctx context.Context, c *client.Client, _ []string) error {
-		if err := inRange("limit", query.Limit, 1, maxLocksLimit); err != nil {
-			return err
-		}
-		page, err := c.Locks(ctx, query)
-		for err == nil && len(page.Records) == 0 && page.Cursor != "" { // an empty table would say that there are none
-			query.Cursor = page.Cursor
-			page, err = c.Locks(ctx, query)
-		}
-		return f.print(page, err, func() error {
-			w := f.t.newTable("SCOPE", "KEY", "STATE", "FENCE", "LOCKED", "END OF LEASE", "OWNER")
-			for _, l := range page.Records {
-				w.AppendRow(row(l.Scope, l.Key, l.State, strconv.FormatUint(l.Fence, 10), l.LockedAt.String(), l.LeaseEndsAt.String(), l.Owner))
-			}
-			if err := f.t.printTable(w); err != nil || page.Cursor == "" {
-				return err
-			}
-			_, err := fmt.Fprintf(f.t.err, "note: there may be more; go on with --cursor %s\n", printable(page.Cursor))
-			return err
-		})
-	})
-	return cmd
 }
 
 func newRecordShow(f *tenantFlags) *cobra.Command {
@@ -123,6 +85,7 @@ func (t *terminal) printRecord(found *types.RecordState) error {
 	case found.State == "locked":
 		lines = append(lines, [2]string{"lease", "never expires"})
 	}
+	lines = append(lines, [][2]string{{"owner", found.Owner}, {"fence", fenceText(found.Fence)}, {"takeovers", takeoversText(found.Takeovers)}}...)
 	w := t.newTable("FIELD", "VALUE")
 	for _, line := range append(lines, [2]string{"fingerprint", fingerprint}, [2]string{"expires", expires.String()}) {
 		if line[1] != "" {

@@ -11,6 +11,9 @@ func TestRecordVerbs(t *testing.T) {
 		next    = "GET" + record + "s?cursor=a&limit=100&state=lapsed"
 		deleted = "DELETE" + record + "?ifState=lapsed&key=cut&scope=s"
 		raced   = "DELETE" + record + "?ifState=locked&key=held&scope=s"
+		done    = "GET" + record + "s?limit=100&prefix=a&scope=s&state=completed"
+		scopes  = "GET /v1/admin/tenants/shop/scopes?limit=100"
+		later   = "GET /v1/admin/tenants/shop/scopes?cursor=a&limit=100"
 		held    = "the record is locked, but --if-state is lapsed; nothing was changed"
 		none    = `the scope "s" has no record with the key "none"`
 	)
@@ -25,12 +28,20 @@ func TestRecordVerbs(t *testing.T) {
 		get("none")[0]: `{"state":"absent"}`,
 		get("done")[0]: `{"state":"completed","record":{"status":201,"headers":{},"body":12.50,"createdAt":"` + at + `"}}`,
 		"PUT" + record: `{"ok":true,"expiresAt":"` + at + `"}`,
+		done:           `{"records":[{"scope":"s","key":"a\u001b[2J","status":201,"fence":7,"takeovers":0,"owner":"me"},{"scope":"s","key":"ab","status":200}]}`,
+		scopes:         `{"scopes":[],"cursor":"a"}`,
+		later:          `{"scopes":[{"name":"s\n"}],"cursor":"b"}`,
+		get("won")[0]:  `{"state":"completed","record":{"status":200,"headers":{},"body":1},"owner":"me\r","fence":7,"takeovers":2}`,
 		deleted:        `{"ok":true,"existed":true}`,
 		raced:          refusal(409, "conflict"),
 	}
 	for _, c := range []verbCase{
 		{"list", []string{list, next}, "SCOPE  KEY  STATE   FENCE  LOCKED  END OF LEASE  OWNER\ns      cut  lapsed  7\n",
 			"note: there may be more; go on with --cursor b", exitOK},
+		{"list --state completed --scope s --prefix a", []string{done}, "SCOPE  KEY    STATUS  SAVED  EXPIRES  FENCE  TAKEOVERS  OWNER\n" +
+			"s      a\ufffd[2J  201                     7      0          me\ns      ab     200\n", "", exitOK},
+		{"scopes", []string{scopes, later}, "SCOPE\ns\ufffd\n", "note: there may be more; go on with --cursor b", exitOK},
+		{"show s won", get("won"), "FIELD      VALUE\nstate      completed\nstatus     200\nheaders    {}\nowner      me\ufffd\nfence      7\ntakeovers  2\n\n1\n", "", exitOK},
 		{"show s held", get("held"), "FIELD  VALUE\nstate  locked\nlease  expires in 5s\n", "", exitOK},
 		{"show s done", get("done"), "FIELD    VALUE\nstate    completed\nstatus   201\nheaders  {}\nsaved    " + at + "\n\n12.50\n", "", exitOK},
 		{"show s none", get("none"), "", none, exitNotFound},

@@ -500,6 +500,12 @@ func AppendRecordState(b []byte, s *types.RecordState) []byte {
 	if s.Owner != "" {
 		b = appendStringField(b, "owner", s.Owner)
 	}
+	if s.Fence != 0 {
+		b = strconv.AppendUint(append(b, `,"fence":`...), s.Fence, 10)
+	}
+	if s.Takeovers != nil {
+		b = strconv.AppendInt(append(b, `,"takeovers":`...), *s.Takeovers, 10)
+	}
 	b = appendLeaseRemaining(b, s.LeaseRemainingMs)
 	if !s.ExpiresAt.IsZero() {
 		b = appendTimeField(b, "expiresAt", s.ExpiresAt.UnixMilli())

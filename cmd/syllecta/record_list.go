@@ -1,0 +1,122 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+
+	"github.com/jedib0t/go-pretty/v6/table"
+	"github.com/spf13/cobra"
+
+	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/api/types"
+)
+
+const defaultRecordsLimit, maxRecordsLimit = 100, 1_000
+
+func addPaging(cmd *cobra.Command, things string, limit *int64, cursor *string) {
+	cmd.Flags().Int64Var(limit, "limit", defaultRecordsLimit, "largest `number` of "+things)
+	cmd.Flags().StringVar(cursor, "cursor", "", "`cursor` that the list before ended with")
+}
+
+// printPage prints a table, and how to get the next page if there is a cursor.
+func (t *terminal) printPage(w table.Writer, cursor string) error {
+	if err := t.printTable(w); err != nil || cursor == "" {
+		return err
+	}
+	_, err := fmt.Fprintf(t.err, "note: there may be more; go on with --cursor %s\n", printable(cursor))
+	return err
+}
+
+func newRecordList(f *tenantFlags) *cobra.Command {
+	var query types.LockQuery
+	cmd := &cobra.Command{
+		Use:   "list",
+		Short: "List lapsed locks, those that are held, or completed records",
+		Example: `  syllecta record list --tenant shop
+  syllecta record list --tenant shop --scope orders --state locked --json
+  syllecta record list --tenant shop --state completed --scope orders --prefix order-29`,
+	}
+	addState(cmd, &query.State, "state", "`state` of the records", "locked", "completed")
+	cmd.Flags().StringVar(&query.Scope, "scope", "", "`name` of a scope; none lists all of them")
+	cmd.Flags().StringVar(&query.Prefix, "prefix", "", "`text` with which the keys begin")
+	addPaging(cmd, "records", &query.Limit, &query.Cursor)
+	cmd.RunE = f.forTenant(func(ctx context.Context, c *client.Client, _ []string) error {
+		if err := inRange("limit", query.Limit, 1, maxRecordsLimit); err != nil {
+			return err
+		}
+		page, err := c.Locks(ctx, query)
+		for err == nil && len(page.Records) == 0 && page.Cursor != "" { // an empty table would say that there are none
+			query.Cursor = page.Cursor
+			page, err = c.Locks(ctx, query)
+		}
+		tableOf := f.t.lockTable
+		if query.State == "completed" {
+			tableOf = f.t.completedTable
+		}
+		return f.print(page, err, func() error { return f.t.printPage(tableOf(page.Records), page.Cursor) })
+	})
+	return cmd
+}
+
+func (t *terminal) lockTable(locks []types.Lock) table.Writer {
+	w := t.newTable("SCOPE", "KEY", "STATE", "FENCE", "LOCKED", "END OF LEASE", "OWNER")
+	for _, l := range locks {
+		w.AppendRow(row(l.Scope, l.Key, l.State, fenceText(l.Fence), l.LockedAt.String(), l.LeaseEndsAt.String(), l.Owner))
+	}
+	return w
+}
+
+func (t *terminal) completedTable(records []types.Lock) table.Writer {
+	w := t.newTable("SCOPE", "KEY", "STATUS", "SAVED", "EXPIRES", "FENCE", "TAKEOVERS", "OWNER")
+	for _, r := range records {
+		w.AppendRow(row(r.Scope, r.Key, strconv.FormatInt(r.Status, 10), r.CreatedAt.String(), r.ExpiresAt.String(),
+			fenceText(r.Fence), takeoversText(r.Takeovers), r.Owner))
+	}
+	return w
+}
+
+// fenceText is "" if the fence is unknown.
+func fenceText(fence uint64) string {
+	if fence == 0 {
+		return ""
+	}
+	return strconv.FormatUint(fence, 10)
+}
+
+// takeoversText is "" if their number is unknown.
+func takeoversText(n *int64) string {
+	if n == nil {
+		return ""
+	}
+	return strconv.FormatInt(*n, 10)
+}
+
+func newRecordScopes(f *tenantFlags) *cobra.Command {
+	var query types.ScopeQuery
+	cmd := &cobra.Command{
+		Use:   "scopes",
+		Short: "List the scopes that have completed records or locks",
+		Example: `  syllecta record scopes --tenant shop
+  syllecta record scopes --api-key-file key --json`,
+	}
+	addPaging(cmd, "scopes", &query.Limit, &query.Cursor)
+	cmd.RunE = f.forTenant(func(ctx context.Context, c *client.Client, _ []string) error {
+		if err := inRange("limit", query.Limit, 1, maxRecordsLimit); err != nil {
+			return err
+		}
+		page, err := c.Scopes(ctx, query)
+		for err == nil && len(page.Scopes) == 0 && page.Cursor != "" { // an empty table would say that there are none
+			query.Cursor = page.Cursor
+			page, err = c.Scopes(ctx, query)
+		}
+		return f.print(page, err, func() error {
+			w := f.t.newTable("SCOPE")
+			for _, s := range page.Scopes {
+				w.AppendRow(row(s.Name))
+			}
+			return f.t.printPage(w, page.Cursor)
+		})
+	})
+	return cmd
+}
