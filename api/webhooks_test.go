@@ -129,7 +129,7 @@ func eventsOf(n *fakeNode) (events []*fsm.Event) {
 	defer n.mu.Unlock()
 	for _, e := range n.machine.EventLog().List(fsm.EventQuery{Tenant: 1, Limit: 10_000}).Events {
 		if e.Provider != fsm.OwnProvider {
-			events = append([]*fsm.Event{e}, events...)
+			events = append([]*fsm.Event{n.machine.Event(1, e.ID)}, events...)
 		}
 	}
 	return events

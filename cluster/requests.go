@@ -8,6 +8,7 @@ import (
 
 	"github.com/syllecta/syllecta/cluster/internal/propose"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/fsm/store"
 )
 
 // Call is one Command to propose. Its Wait lets a Claim wait for a live lock, for at most MaxWait.
@@ -133,23 +134,30 @@ func (q *requests) ListEvents(ctx context.Context, query fsm.EventQuery) (page f
 	if err != nil {
 		return fsm.EventPage{}, err
 	}
+	defer events.Close()
+	defer store.Catch(&err)
 	return events.List(query), nil
 }
 
 // CountEvents counts the events of a query by provider and status. It ignores the query's status and position. Its
 // errors are those of ListEvents.
-func (q *requests) CountEvents(ctx context.Context, query fsm.EventQuery) ([]fsm.EventCount, error) {
+func (q *requests) CountEvents(ctx context.Context, query fsm.EventQuery) (_ []fsm.EventCount, err error) {
 	events, err := q.eventLog(ctx)
 	if err != nil {
 		return nil, err
 	}
+	defer events.Close()
+	defer store.Catch(&err)
 	return events.Count(query), nil
 }
 
 // eventLog captures the events after a majority has confirmed that this node leads. Searching them may take long, and
-// blocks nothing.
+// blocks nothing. The caller must close them.
 func (q *requests) eventLog(ctx context.Context) (events fsm.EventLog, err error) {
 	err = q.leadership.readLeading(ctx, func() { q.state.capture(func(m *fsm.Machine) { events = m.EventLog() }) })
+	if err != nil {
+		events.Close()
+	}
 	return events, err
 }
 

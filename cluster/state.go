@@ -163,6 +163,12 @@ func (s *State) DueEvents(nowMs int64, most func(fsm.SourceID) int) (due []*fsm.
 	return due
 }
 
+// EventPayload returns the complete payload of an event, or nil if there is none.
+func (s *State) EventPayload(tenant fsm.TenantID, id fsm.EventID) (payload []byte, err error) {
+	s.read(func(m *fsm.Machine) { payload, err = m.EventPayload(tenant, id) })
+	return payload, err
+}
+
 // NextEventDueMs returns when the next queued event is due. ok is false if none is queued.
 func (s *State) NextEventDueMs() (dueMs int64, ok bool) {
 	s.read(func(m *fsm.Machine) { dueMs, ok = m.NextEventDueMs() })

@@ -30,6 +30,7 @@ func (m *Machine) Checkpoint() (s *Snapshot, err error) {
 		return nil, fmt.Errorf("a checkpoint needs feature level %d", Level5)
 	}
 	m.records.Save()
+	m.events.save(m.directory)
 	m.rows.Set(appliedRow, m.applied())
 	if !m.rows.Commit() {
 		return nil, errors.New("the disk is still busy with the last checkpoint")
@@ -51,6 +52,7 @@ func Open(cfg Config, r *snapshot.Reader) (_ *Machine, err error) {
 		return nil, fmt.Errorf("open a checkpoint: %w: the rows are not those of index %d", ErrMalformed, m.index)
 	}
 	m.records.Load()
+	m.events.load(m.directory)
 	return m, nil
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/syllecta/syllecta/fsm/store"
 	"github.com/syllecta/syllecta/snapshot"
 )
 
@@ -155,7 +156,8 @@ type Event struct {
 	Detail string
 
 	Status EventStatus
-	// Payload is encrypted under the tenant's data key. Form says how much of it is stored.
+	// Payload is encrypted under the tenant's data key. Form says how much of it is stored. Listings and DueEvents
+	// leave it out.
 	Payload []byte
 	Form    PayloadForm
 	// BodyHash is the beginning of the SHA-256 of the provider's request body. Mismatch is true if a duplicate had
@@ -184,7 +186,13 @@ type Event struct {
 	SweepAtMs int64
 	Expiring  bool
 	past      eventPast
+
+	unreadBytes int    // the size of the payload, if that was left out
+	block       uint64 // the first Seq of its eventBlock
 }
+
+// PayloadBytes is the size of the stored payload, even if that was left out.
+func (e *Event) PayloadBytes() int { return max(len(e.Payload), e.unreadBytes) }
 
 // Attempt is one attempt to deliver an event.
 type Attempt struct {
@@ -199,7 +207,7 @@ type Attempt struct {
 
 // dropPayload removes the payload, and the answers, which may quote it.
 func (e *Event) dropPayload() {
-	e.Payload, e.Form = nil, PayloadNone
+	e.Payload, e.unreadBytes, e.Form = nil, 0, PayloadNone
 	e.Kept = slices.Clone(e.Kept) // snapshots and readers share the old ones
 	for i := range e.Kept {
 		e.Kept[i].Answer = ""
@@ -336,9 +344,22 @@ func (d *decoder) event() *Event {
 	return e
 }
 
+// eachEvent calls visit for all events with their payloads, by tenant and seq, until it returns false.
+func eachEvent(rows store.Reader, visit func(*Event) bool) {
+	rows.Scan([]byte{kindEvent}, []byte{kindEvent + 1}, false, func(_, row []byte) bool {
+		_, _, stored := splitEventRow(row)
+		e := storedEvent(stored)
+		readPayload(rows, e)
+		return visit(e)
+	})
+}
+
 func (s *Snapshot) writeEvents(w *snapshot.Writer) (err error) {
+	if s.rows == nil {
+		return nil
+	}
 	var b []byte
-	s.events.Ascend(func(e *Event) bool {
+	eachEvent(s.rows, func(e *Event) bool {
 		b = appendEvent(b[:0], e)
 		if s.directory.HasLevel(Level5) {
 			b = append(b, byte(e.past))
@@ -359,11 +380,13 @@ func (s *sectionReader) readEvent(d *decoder) error {
 		return err
 	}
 	switch last := s.lastEvent; {
+	case s.checkpoint:
+		return fmt.Errorf("%w: an event in a checkpoint", ErrMalformed)
 	case s.m.directory.Tenant(e.Tenant) == nil:
 		return fmt.Errorf("%w: event without a tenant", ErrMalformed)
 	case e.ID.Seq == 0 || e.ID.Seq > s.m.acceptedEvents:
 		return fmt.Errorf("%w: event number above the last one", ErrMalformed)
-	case last != nil && !earlierEvent(last, e):
+	case last != nil && (last.Tenant > e.Tenant || last.Tenant == e.Tenant && last.ID.Seq >= e.ID.Seq):
 		return fmt.Errorf("%w: event out of order", ErrMalformed)
 	case e.Status == EventQueued && e.Source == 0:
 		return fmt.Errorf("%w: queued event without a source", ErrMalformed)

@@ -1,14 +1,18 @@
 package fsm
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/syllecta/syllecta/fsm/store"
+)
 
 func TestArrivalsOutlastTheirEvents(t *testing.T) {
 	t.Parallel()
-	s := newEventStore()
+	s := newEventStore(store.NewRows(nil))
 	first := &Event{Tenant: 1, Source: 1, ID: EventID{Seq: 1}, Status: EventQueued, ReceivedAtMs: 10}
 	s.put(first, nil)
 	again := *first
-	again.Mismatch, again.KeptDuplicates = true, []int64{20}
+	again.Mismatch, again.KeptDuplicates, again.duplicateNonces = true, []int64{20}, []uint64{1}
 	s.put(&again, first)
 	s.put(&Event{Tenant: 1, Source: 1, ID: EventID{Seq: 2}, Status: EventQueued, ReceivedAtMs: 30, Synthetic: true}, nil)
 	if got := s.arrivals[1]; got != (Arrivals{LastAtMs: 20, Mismatched: 1, events: 1}) {

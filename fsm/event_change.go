@@ -33,7 +33,7 @@ func (m *Machine) ignore(e *Event) {
 func (m *Machine) changeEvents(tenant TenantID, ids []EventID, change func(*Event) bool) Result {
 	r := Result{Outcome: EventsChanged}
 	for _, id := range ids {
-		old := m.events.get(tenant, id)
+		old := m.events.find(tenant, id)
 		if old == nil {
 			continue
 		}

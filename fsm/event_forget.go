@@ -44,7 +44,7 @@ func (e *Event) owed() bool {
 // and if only the proposer retried its command, it returns nil.
 func (m *Machine) supersededBy(c *AcceptEvent, remembered *Record) *Event {
 	id, _ := ParseEventID(string(bytes.Trim(remembered.Body, `"`))) // as written by remember
-	old := m.events.get(c.Tenant, id)
+	old := m.events.find(c.Tenant, id)
 	if !m.directory.HasLevel(Level5) || old == nil || id.Nonce == c.Nonce || old.Status == EventQueued || !old.owed() {
 		return nil
 	}
@@ -58,7 +58,7 @@ func (m *Machine) supersededBy(c *AcceptEvent, remembered *Record) *Event {
 // supersede forgets an event that a new one stands for, and removes its payload: a replay would deliver it twice.
 func (m *Machine) supersede(old *Event) {
 	m.forget(old)
-	if old.Form == PayloadNone || m.events.get(old.Tenant, old.ID) == nil { // it may have made room
+	if old.Form == PayloadNone || m.events.find(old.Tenant, old.ID) == nil { // it may have made room
 		return
 	}
 	e := *old

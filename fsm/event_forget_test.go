@@ -108,7 +108,7 @@ func TestRetriedProposalSupersedesNothing(t *testing.T) {
 	j.setDestination("")
 	first := j.apply(0, anEvent("e"))
 	stored := j.m.StoredBytes(1)
-	if r := j.apply(0, anEvent("e")); r.Event != first.Event {
+	if r := j.apply(0, anEvent("e")); !sameEvent(r.Event, first.Event) {
 		t.Errorf("the retry gives %+v", r.Event)
 	}
 	j.wantStored("after the retry", stored)

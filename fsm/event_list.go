@@ -1,10 +1,9 @@
 package fsm
 
 import (
-	"cmp"
-	"math"
-	"slices"
 	"strings"
+
+	"github.com/syllecta/syllecta/fsm/store"
 )
 
 // EventQuery selects events.
@@ -32,7 +31,7 @@ type EventQuery struct {
 	Limit  int
 }
 
-// EventPage is a page of events, newest first.
+// EventPage is a page of events without their payloads, newest first.
 type EventPage struct {
 	Events []*Event
 	// Next is the Before of the next page; 0 if there is none.
@@ -50,15 +49,6 @@ type EventCount struct {
 	Duplicates int64
 }
 
-// EventLog holds the events as of one log index. It may be read while Apply runs.
-type EventLog struct {
-	events    *eventTree
-	directory *Directory
-}
-
-// EventLog captures the events. Like Snapshot, it must not run beside anything else.
-func (m *Machine) EventLog() EventLog { return EventLog{m.events.all.Clone(), m.directory} }
-
 // EventVersion changes whenever events or sources do. Values of different machines cannot be compared.
 func (m *Machine) EventVersion() uint64 { return m.events.changes }
 
@@ -68,8 +58,18 @@ func (m *Machine) Events(status EventStatus) int { return m.events.byStatus[stat
 // Event returns a tenant's event, or nil. Several calls may run at once.
 func (m *Machine) Event(tenant TenantID, id EventID) *Event { return m.events.get(tenant, id) }
 
+// EventPayload returns the complete payload of an event, or nil if there is none. Several calls may run at once.
+func (m *Machine) EventPayload(tenant TenantID, id EventID) (payload []byte, err error) {
+	defer store.Catch(&err)
+	if e := m.events.get(tenant, id); e != nil && e.Form == PayloadWhole {
+		return e.Payload, nil
+	}
+	return nil, nil
+}
+
 // DueEvents returns queued events that are due at nowMs, each source's in order of their time. For each source that
-// delivers it returns at most as many as most returns. Several calls may run at once.
+// delivers it returns at most as many as most returns. They lack their payloads, and of their attempts they have only the
+// last, without its answer. Several calls may run at once.
 func (m *Machine) DueEvents(nowMs int64, most func(SourceID) int) []*Event {
 	return m.events.due(m.directory, nowMs, most)
 }
@@ -81,17 +81,16 @@ func (m *Machine) NextEventDueMs() (dueMs int64, ok bool) { return m.events.next
 // SourceQueue returns how many events of a source are queued, and when the first of them is due on the cluster clock.
 // dueMs is 0 if there is none, or if the source does not deliver now. Several calls may run at once.
 func (m *Machine) SourceQueue(id SourceID) (queued, dueMs int64) {
-	first := m.events.firstQueued(id)
-	if first == nil || !m.directory.delivers(id) {
-		return m.events.sources[id].queued, 0
+	if m.directory.delivers(id) {
+		dueMs, _ = m.events.firstAtMs(queueOf(kindDue, id))
 	}
-	return m.events.sources[id].queued, first.NextAtMs
+	return m.events.sources[id].queued, dueMs
 }
 
 // Undelivered counts a tenant's events that wait for a person, by the status that StatusIn returns.
 type Undelivered struct {
 	Failed, Held int64
-	// FirstFailed is the oldest dead letter. It is nil if there is none, or if maxSkippedEvents held events are older.
+	// FirstFailed is the oldest dead letter, without its payload. It is nil if there is none, or if maxSkippedEvents held events are older.
 	FirstFailed *Event
 }
 
@@ -111,76 +110,14 @@ func (m *Machine) Undelivered(tenant TenantID) (u Undelivered) {
 		return u
 	}
 	skipped := 0
-	m.events.ended.AscendGreaterOrEqual(&Event{Tenant: tenant, Status: EventFailed}, func(e *Event) bool {
-		if e.Tenant == tenant && e.Status == EventFailed {
-			u.FirstFailed = e
+	m.events.queues.each(queueOf(kindUnsettled, tenant), func(key, status []byte) bool {
+		if EventStatus(status[0]) == EventFailed {
+			u.FirstFailed = m.events.referred(key)
 		}
 		skipped++
 		return u.FirstFailed == nil && skipped < maxSkippedEvents
 	})
 	return u
-}
-
-// List returns a page of the selected events, newest first.
-func (l EventLog) List(q EventQuery) (page EventPage) {
-	l.each(q, func(e *Event) bool {
-		if q.Status != 0 && e.StatusIn(l.directory) != q.Status || q.HasDuplicates && e.Duplicates == 0 || q.Mismatch && !e.Mismatch {
-			return true
-		}
-		if len(page.Events) == q.Limit {
-			page.Next = page.Events[len(page.Events)-1].ID.Seq
-			return false
-		}
-		page.Events = append(page.Events, e)
-		return true
-	})
-	return page
-}
-
-// Count counts events by provider, source, status and bucket, in that order. It ignores the query's Status, Before and Limit.
-func (l EventLog) Count(q EventQuery) (counts []EventCount) {
-	q.Before = 0
-	places := make(map[EventCount]int)
-	l.each(q, func(e *Event) bool {
-		c := EventCount{Provider: e.Provider, Status: e.StatusIn(l.directory)}
-		if q.Buckets > 0 {
-			c.Bucket = int(min((e.ReceivedAtMs-q.FromMs)/q.BucketMs, int64(q.Buckets-1)))
-		}
-		if q.BySource {
-			c.Source = e.Source
-		}
-		at, found := places[c]
-		if !found {
-			at = len(counts)
-			places[c], counts = at, append(counts, c)
-		}
-		counts[at].Events++
-		counts[at].Duplicates += int64(e.Duplicates)
-		return true
-	})
-	slices.SortFunc(counts, compareCounts)
-	return counts
-}
-
-func compareCounts(a, b EventCount) int {
-	return cmp.Or(strings.Compare(a.Provider, b.Provider), cmp.Compare(a.Source, b.Source), cmp.Compare(a.Status, b.Status), cmp.Compare(a.Bucket, b.Bucket))
-}
-
-// each calls visit, newest first, for the events that match the provider, source, type and time, until visit returns
-// false. It looks at all events of the tenant, because their dates are out of order if a wall clock was wrong.
-func (l EventLog) each(q EventQuery, visit func(*Event) bool) {
-	newest := uint64(math.MaxUint64)
-	if q.Before > 0 {
-		newest = q.Before - 1
-	}
-	l.events.DescendLessOrEqual(&Event{Tenant: q.Tenant, ID: EventID{Seq: newest}}, func(e *Event) bool {
-		return e.Tenant == q.Tenant && (!q.matches(e) || visit(e))
-	})
-}
-
-func (q *EventQuery) matches(e *Event) bool {
-	return (q.Provider == "" || q.Provider == e.Provider) && (q.Source == "" || q.Source == e.SourceName) &&
-		e.ReceivedAtMs >= q.FromMs && (q.ToMs == 0 || e.ReceivedAtMs < q.ToMs) && q.matchesType(e.Type) && q.matchesName(e)
 }
 
 func (q *EventQuery) matchesName(e *Event) bool {

@@ -99,7 +99,7 @@ const recoveredAfterMs = hourMs
 // passesThrough reports whether a new event is of a working source that only the growth of others can have put beyond its
 // share. Such a source keeps its old dead letters, and its queue may be a quarter as large as the free room.
 func (m *Machine) passesThrough(e *Event, r *sourceRoom) bool {
-	last := m.events.lastParked(e.Source)
+	last := m.events.first(queueOf(kindLastParked, e.Source))
 	if last == nil || m.clockMs-last.EndedAtMs < recoveredAfterMs {
 		return false
 	}
@@ -127,10 +127,7 @@ func (m *Machine) makeSharedRoom(e *Event, r *sourceRoom) bool {
 // and returns false. An event has at least eventFixedBytes, so fewer than maxEvictedPerEvent are removed.
 func (m *Machine) replaceParked(id SourceID, bytes int64) bool {
 	var dropped []*Event
-	m.events.parked.AscendGreaterOrEqual(&Event{Source: id}, func(old *Event) bool {
-		if old.Source != id {
-			return false
-		}
+	m.events.each(queueOf(kindParked, id), func(old *Event) bool {
 		dropped = append(dropped, old)
 		bytes -= old.size()
 		return bytes > 0

@@ -1,24 +1,19 @@
 package fsm
 
 import (
-	"cmp"
+	"bytes"
+	"encoding/binary"
+	"slices"
 
-	"github.com/google/btree"
+	"github.com/syllecta/syllecta/fsm/store"
 )
 
-// eventTreeDegree is the degree that google/btree's own benchmarks recommend.
-const eventTreeDegree = 32
-
-type eventTree = btree.BTreeG[*Event]
-
-// eventStore holds the events. They are immutable: a changed event replaces the old one. So listings and snapshots use
-// a copy of the first tree, which is free until either tree changes. The other trees are indexes.
+// eventStore holds the events in rows, which event_rows.go describes. Its memory grows only with tenants and sources. Its methods
+// return events without their payloads, except for get.
 type eventStore struct {
-	all    *eventTree // by tenant and seq
-	queued *eventTree // queued events, by source and due time
-	ended  *eventTree // all others, by tenant and in the order in which they are removed to make room
-	sweeps *eventTree // all others, by SweepAtMs
-	parked *eventTree // dead letters and held events, by source and seq
+	rows       *store.Rows
+	queues     rowQueues
+	openBlocks map[TenantID]openBlock
 	// sources counts the events that are not settled.
 	sources map[SourceID]sourceTotals
 	tenants map[TenantID]eventTotals
@@ -47,42 +42,16 @@ type sourceTotals struct {
 
 func (t sourceTotals) count() int64 { return t.queued + t.failed + t.held }
 
-func newEventStore() *eventStore {
+func newEventStore(rows *store.Rows) *eventStore {
 	return &eventStore{
-		all:     btree.NewG(eventTreeDegree, earlierEvent),
-		queued:  btree.NewG(eventTreeDegree, dueEarlier),
-		ended:   btree.NewG(eventTreeDegree, droppedEarlier),
-		sweeps:  btree.NewG(eventTreeDegree, sweptEarlier),
-		parked:  btree.NewG(eventTreeDegree, parkedEarlier),
-		sources: make(map[SourceID]sourceTotals),
-		tenants: make(map[TenantID]eventTotals),
+		rows:       rows,
+		queues:     newRowQueues(rows),
+		openBlocks: make(map[TenantID]openBlock),
+		sources:    make(map[SourceID]sourceTotals),
+		tenants:    make(map[TenantID]eventTotals),
 
 		arrivals: make(map[SourceID]Arrivals),
 	}
-}
-
-func earlierEvent(a, b *Event) bool {
-	return cmp.Or(cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(a.ID.Seq, b.ID.Seq)) < 0
-}
-
-func dueEarlier(a, b *Event) bool {
-	return cmp.Or(cmp.Compare(a.Source, b.Source), cmp.Compare(a.NextAtMs, b.NextAtMs), cmp.Compare(a.ID.Seq, b.ID.Seq)) < 0
-}
-
-// droppedEarlier orders settled events before all others, and the oldest first.
-func droppedEarlier(a, b *Event) bool {
-	if a.Tenant == b.Tenant && a.Status.Settled() != b.Status.Settled() {
-		return a.Status.Settled()
-	}
-	return earlierEvent(a, b)
-}
-
-func parkedEarlier(a, b *Event) bool {
-	return cmp.Or(cmp.Compare(a.Source, b.Source), cmp.Compare(a.ID.Seq, b.ID.Seq)) < 0
-}
-
-func sweptEarlier(a, b *Event) bool {
-	return cmp.Or(cmp.Compare(a.SweepAtMs, b.SweepAtMs), cmp.Compare(a.ID.Seq, b.ID.Seq)) < 0
 }
 
 // eventFixedBytes is about what an event takes without its texts and payload.
@@ -90,7 +59,7 @@ const eventFixedBytes = 512
 
 // size is how many bytes an event counts for.
 func (e *Event) size() int64 {
-	n := int64(eventFixedBytes + len(e.ProviderID) + len(e.RawType) + len(e.Type) + len(e.Detail) + len(e.Payload) + 16*len(e.KeptDuplicates))
+	n := int64(eventFixedBytes + len(e.ProviderID) + len(e.RawType) + len(e.Type) + len(e.Detail) + e.PayloadBytes() + 16*len(e.KeptDuplicates))
 	for i := range e.Kept {
 		n += e.Kept[i].size()
 	}
@@ -100,56 +69,92 @@ func (e *Event) size() int64 {
 // size is how many bytes an attempt adds to its event.
 func (a *Attempt) size() int64 { return int64(64 + len(a.Error) + len(a.Answer)) }
 
-// get returns a tenant's event, or nil.
-func (s *eventStore) get(tenant TenantID, id EventID) *Event {
-	e, ok := s.all.Get(&Event{Tenant: tenant, ID: id})
-	if !ok || e.ID != id {
+// eventAt returns the event of a tenant with that Seq, or nil.
+func eventAt(rows store.Reader, tenant TenantID, seq uint64) *Event {
+	row, ok := rows.Get(eventKey(tenant, seq))
+	if !ok {
 		return nil
+	}
+	_, _, stored := splitEventRow(row)
+	return storedEvent(stored)
+}
+
+// find returns a tenant's event, or nil.
+func (s *eventStore) find(tenant TenantID, id EventID) *Event {
+	if e := eventAt(s.rows, tenant, id.Seq); e != nil && e.ID == id {
+		return e
+	}
+	return nil
+}
+
+// get is find with the payload. The digest needs that of an event in a result.
+func (s *eventStore) get(tenant TenantID, id EventID) *Event {
+	e := s.find(tenant, id)
+	if e != nil {
+		readPayload(s.rows, e)
 	}
 	return e
 }
 
-// put stores an event in place of old, which may be nil.
-func (s *eventStore) put(e, old *Event) {
-	if old != nil {
-		s.unindex(old)
+// referred returns the event that a key of a queue refers to, or nil for nil.
+func (s *eventStore) referred(key []byte) *Event {
+	if key == nil {
+		return nil
 	}
+	ref := key[len(key)-refBytes:]
+	e := eventAt(s.rows, TenantID(binary.BigEndian.Uint32(ref[8:])), binary.BigEndian.Uint64(ref))
+	if e == nil {
+		failOn(errRowMissing)
+	}
+	return e
+}
+
+// put stores an event in place of old. If that is nil, the event must be its tenant's newest.
+func (s *eventStore) put(e, old *Event) {
 	s.changes++
-	s.all.ReplaceOrInsert(e)
-	s.index(e)
+	if old == nil {
+		e.block = s.blockFor(e)
+		s.rows.Set(providerIDKey(e), nil)
+	} else {
+		s.total(old, -1)
+	}
+	switch {
+	case len(e.Payload) > 0 && (old == nil || !bytes.Equal(e.Payload, old.Payload)):
+		s.rows.Set(payloadKey(e), e.Payload)
+	case e.PayloadBytes() == 0 && old != nil && old.PayloadBytes() > 0:
+		s.rows.Delete(payloadKey(e))
+	}
+	tally := tallyOf(e)
+	s.rows.Set(eventKey(e.Tenant, e.ID.Seq), eventRow(e, tally.group))
+	s.retally(e, tally, tallyOf(old))
+	s.requeue(e, old)
+	s.total(e, 1)
 }
 
 // remove deletes an event.
 func (s *eventStore) remove(e *Event) {
-	s.all.Delete(e)
-	s.unindex(e)
+	s.rows.Delete(eventKey(e.Tenant, e.ID.Seq))
+	s.rows.Delete(providerIDKey(e))
+	if e.PayloadBytes() > 0 {
+		s.rows.Delete(payloadKey(e))
+	}
+	s.retally(e, groupTally{}, tallyOf(e))
+	s.requeue(nil, e)
+	s.total(e, -1)
 	s.pruneArrivals(e.Source, false)
 }
 
-func (s *eventStore) index(e *Event) {
-	if e.Status == EventQueued {
-		s.queued.ReplaceOrInsert(e)
-	} else {
-		s.ended.ReplaceOrInsert(e)
-		s.sweeps.ReplaceOrInsert(e)
+// requeue replaces the rows that old has in queues by those of e. Either may be nil.
+func (s *eventStore) requeue(e, old *Event) {
+	keys := queueKeys(e)
+	for _, key := range queueKeys(old) {
+		if !slices.ContainsFunc(keys, func(k []byte) bool { return bytes.Equal(k, key) }) {
+			s.queues.delete(key)
+		}
 	}
-	if e.Status == EventFailed || e.Status == EventHeld {
-		s.parked.ReplaceOrInsert(e)
+	for _, key := range keys {
+		s.queues.set(store.Write{Key: key, Value: queueValue(key[0], e)})
 	}
-	s.total(e, 1)
-}
-
-func (s *eventStore) unindex(e *Event) {
-	if e.Status == EventQueued {
-		s.queued.Delete(e)
-	} else {
-		s.ended.Delete(e)
-		s.sweeps.Delete(e)
-	}
-	if e.Status == EventFailed || e.Status == EventHeld {
-		s.parked.Delete(e)
-	}
-	s.total(e, -1)
 }
 
 func (s *eventStore) total(e *Event, sign int) {
@@ -195,83 +200,45 @@ func (s *eventStore) ofSource(id SourceID, more sourceTotals) {
 // waiting returns how many events of a source are not settled.
 func (s *eventStore) waiting(id SourceID) int64 { return s.sources[id].count() }
 
-// lastParked returns the newest dead letter or held event of a source, or nil.
-func (s *eventStore) lastParked(id SourceID) (last *Event) {
-	s.parked.DescendLessOrEqual(&Event{Source: id + 1}, func(e *Event) bool {
-		if e.Source == id {
-			last = e
-		}
-		return false
-	})
-	return last
+// first returns the first event of a queue, or nil.
+func (s *eventStore) first(id queueID) *Event { return s.referred(s.queues.first(id)) }
+
+// each calls visit for the events of a queue. It stops when visit returns false, and then returns false, too.
+func (s *eventStore) each(id queueID, visit func(*Event) bool) (more bool) {
+	return s.queues.each(id, func(key, _ []byte) bool { return visit(s.referred(key)) })
 }
 
-// firstQueued returns the queued event of a source that is due first, or nil.
-func (s *eventStore) firstQueued(id SourceID) (first *Event) {
-	s.eachQueued(id, func(e *Event) bool {
-		first = e
-		return false
-	})
-	return first
-}
-
-// eachQueued calls visit for the queued events of a source, in the order of their due times. It stops when visit
-// returns false, and then returns false, too.
-func (s *eventStore) eachQueued(id SourceID, visit func(*Event) bool) (more bool) {
-	more = true
-	s.queued.AscendGreaterOrEqual(&Event{Source: id}, func(e *Event) bool {
-		if e.Source != id {
-			return false
-		}
-		more = visit(e)
-		return more
-	})
-	return more
+// firstAtMs returns the time of the first event in a queue that is ordered by time. It reads no row.
+func (s *eventStore) firstAtMs(id queueID) (atMs int64, ok bool) {
+	key := s.queues.first(id)
+	if key == nil {
+		return 0, false
+	}
+	return int64(numberIn(key)), true
 }
 
 // due returns the events that are due, at most most(id) for each source that delivers.
 func (s *eventStore) due(d *Directory, nowMs int64, most func(SourceID) int) (found []*Event) {
-	s.eachQueuedSource(func(id SourceID) {
-		if !d.delivers(id) {
+	s.queues.eachOfKind(kindDue, func(q *rowQueue) {
+		if !d.delivers(SourceID(q.id)) {
 			return
 		}
-		left := most(id)
-		s.eachQueued(id, func(e *Event) bool {
-			if e.NextAtMs > nowMs || left <= 0 {
-				return false
-			}
-			left--
-			found = append(found, e)
-			return true
-		})
+		if left := most(SourceID(q.id)); left > 0 && nowMs >= 0 {
+			s.queues.eachBefore(q, q.id.key(uint64(nowMs)+1), func(_, value []byte) bool {
+				found = append(found, storedEvent(value))
+				left--
+				return left > 0
+			})
+		}
 	})
 	return found
 }
 
-// eachQueuedSource calls visit for each source that has queued events.
-func (s *eventStore) eachQueuedSource(visit func(SourceID)) {
-	for from := (&Event{}); ; {
-		id := SourceID(0)
-		s.queued.AscendGreaterOrEqual(from, func(e *Event) bool {
-			id = e.Source
-			return false
-		})
-		if id == 0 {
-			return
-		}
-		visit(id)
-		from = &Event{Source: id + 1}
-	}
-}
-
 // nextDueMs returns when the first queued event of a source that delivers is due.
 func (s *eventStore) nextDueMs(d *Directory) (dueMs int64, ok bool) {
-	s.eachQueuedSource(func(id SourceID) {
-		if !d.delivers(id) {
-			return
-		}
-		if e := s.firstQueued(id); !ok || e.NextAtMs < dueMs {
-			dueMs, ok = e.NextAtMs, true
+	s.queues.eachOfKind(kindDue, func(q *rowQueue) {
+		if atMs := int64(numberIn(q.first())); d.delivers(SourceID(q.id)) && (!ok || atMs < dueMs) {
+			dueMs, ok = atMs, true
 		}
 	})
 	return dueMs, ok

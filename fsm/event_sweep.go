@@ -57,10 +57,10 @@ func (m *Machine) scheduleSweep(e *Event) {
 // first warns the tenant, who then has the last fifth of the retention to replay it.
 func (m *Machine) sweepEvents(limit int) {
 	for ; limit > 0; limit-- {
-		e, ok := m.events.sweeps.Min()
-		if !ok || e.SweepAtMs > m.clockMs {
+		if atMs, ok := m.events.firstAtMs(sweepQueue); !ok || atMs > m.clockMs {
 			return
 		}
+		e := m.events.first(sweepQueue)
 		next := *e
 		switch {
 		case e.undelivered() && !e.Expiring:
@@ -108,12 +108,8 @@ func (m *Machine) removeSettled(tenant TenantID, enough func() bool) {
 }
 
 // oldestSettled returns the oldest settled event of a tenant that has one.
-func (m *Machine) oldestSettled(tenant TenantID) (oldest *Event) {
-	m.events.ended.AscendGreaterOrEqual(&Event{Tenant: tenant, Status: EventProcessed}, func(e *Event) bool {
-		oldest = e
-		return false
-	})
-	return oldest
+func (m *Machine) oldestSettled(tenant TenantID) *Event {
+	return m.events.first(queueOf(kindSettled, tenant))
 }
 
 // expendable yields the events that a new one may replace, in that order: first ended events, then queued events of
@@ -121,20 +117,13 @@ func (m *Machine) oldestSettled(tenant TenantID) (oldest *Event) {
 // again.
 func (m *Machine) expendable(e *Event) func(yield func(*Event) bool) {
 	return func(yield func(*Event) bool) {
-		more := true
-		m.events.ended.AscendGreaterOrEqual(&Event{Tenant: e.Tenant, Status: EventProcessed}, func(old *Event) bool {
-			if old.Tenant != e.Tenant {
-				return false
-			}
-			more = yield(old)
-			return more
-		})
+		more := m.events.each(queueOf(kindSettled, e.Tenant), yield) && m.events.each(queueOf(kindUnsettled, e.Tenant), yield)
 		if own := m.directory.SourceByID(e.Source); own == nil || own.Disabled {
 			return
 		}
 		for _, s := range m.directory.Sources(e.Tenant) {
 			if more && s.Disabled {
-				more = m.events.eachQueued(s.ID, yield)
+				more = m.events.each(queueOf(kindDue, s.ID), yield)
 			}
 		}
 	}

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/syllecta/syllecta/fsm/store"
 )
 
 func aSource() Source {
@@ -78,14 +80,13 @@ func roll(j *journal, id, secret string, overlapMs int64) PutSource {
 	return PutSource{Source: s, IfRevision: s.Revision, OverlapMs: overlapMs}
 }
 
-func eventBySeq(m *Machine, seq uint64) (found *Event) {
-	m.events.all.Ascend(func(e *Event) bool {
-		if e.ID.Seq == seq {
-			found = e
+func eventBySeq(m *Machine, seq uint64) *Event {
+	for _, t := range m.Directory().Tenants() {
+		if e := eventAt(m.rows, t.ID, seq); e != nil {
+			return m.Event(t.ID, e.ID)
 		}
-		return found == nil
-	})
-	return found
+	}
+	return nil
 }
 
 // upTo has that many events of each source returned.
@@ -383,7 +384,7 @@ func TestWarnings(t *testing.T) {
 		j.apply(noon2026, Claim{ID: recordID(fmt.Sprint(i)), Owner: "o", Token: tok(1), LeaseMs: 1_000, TTLMs: ttlMs})
 	}
 	var got []string
-	j.m.events.all.Ascend(func(e *Event) bool {
+	eachEvent(j.m.rows, func(e *Event) bool {
 		if e.Provider == OwnProvider {
 			got = append(got, fmt.Sprintf("%s %s %s", e.Type, e.Status, e.Detail))
 		}
@@ -495,12 +496,12 @@ func TestEventsProperty(t *testing.T) {
 		for range rapid.IntRange(1, 60).Draw(rt, "commands") {
 			j.apply(j.m.ClockMs()+rapid.SampledFrom([]int64{0, 1, 5_000, dayMs}).Draw(rt, "later"), drawEventCommand(rt, j))
 		}
-		checkEventTrees(rt, j.m)
+		checkEventIndexes(rt, j.m)
 		m := mustRestore(t, written(t, j.m.Snapshot()))
 		if dump(m) != dump(j.m) {
 			rt.Fatalf("restored\n%s", diff(dump(m), dump(j.m)))
 		}
-		checkEventTrees(rt, m)
+		checkEventIndexes(rt, m)
 		for i := range 10 {
 			entry := encodeEntry(j.m.ClockMs()+int64(i)*dayMs/2, drawEventCommand(rt, j))
 			index := j.m.Index() + 1
@@ -551,28 +552,15 @@ func drawEventCommand(rt *rapid.T, j *journal) Command {
 	}
 }
 
-// checkEventTrees compares what is kept beside the first tree with what follows from it.
-func checkEventTrees(rt *rapid.T, m *Machine) {
-	want := newEventStore()
-	m.events.all.Ascend(func(e *Event) bool {
+// checkEventIndexes compares what is kept beside the events with what follows from them.
+func checkEventIndexes(rt *rapid.T, m *Machine) {
+	got, want := m.events, newEventStore(store.NewRows(nil))
+	eachEvent(m.rows, func(e *Event) bool {
 		want.put(e, nil)
 		return true
 	})
-	got := m.events
-	for name, pair := range map[string][2]*eventTree{
-		"queued": {got.queued, want.queued}, "ended": {got.ended, want.ended}, "sweeps": {got.sweeps, want.sweeps},
-		"parked": {got.parked, want.parked},
-	} {
-		var a, b bytes.Buffer
-		for i, tree := range pair {
-			tree.Ascend(func(e *Event) bool {
-				fmt.Fprintf([]*bytes.Buffer{&a, &b}[i], "%p ", e)
-				return true
-			})
-		}
-		if a.String() != b.String() {
-			rt.Fatalf("%s: %s, want %s", name, a.String(), b.String())
-		}
+	if a, b := indexKeys(got), indexKeys(want); a != b {
+		rt.Fatalf("indexes:\n%s\nwant\n%s", a, b)
 	}
 	checkOverlaps(rt, m)
 	if got.byStatus != want.byStatus {
@@ -581,6 +569,19 @@ func checkEventTrees(rt *rapid.T, m *Machine) {
 	if fmt.Sprint(got.sources) != fmt.Sprint(want.sources) || fmt.Sprint(got.tenants) != fmt.Sprint(want.tenants) {
 		rt.Fatalf("counts %v %v, want %v %v", got.sources, got.tenants, want.sources, want.tenants)
 	}
+}
+
+// indexKeys writes out the keys of payloads and indexes, and those of the queues as their readers see them.
+func indexKeys(s *eventStore) string {
+	var b bytes.Buffer
+	write := func(key, _ []byte) bool {
+		fmt.Fprintf(&b, "%x\n", key)
+		return true
+	}
+	s.rows.Scan([]byte{store.KindPayload}, []byte{store.KindPayload + 1}, false, write)
+	s.rows.Scan([]byte{kindProviderID}, []byte{store.KindEventsEnd}, false, write)
+	s.queues.Ascend(func(q *rowQueue) bool { return write(q.first(), nil) && s.queues.each(q.id, write) })
+	return b.String()
 }
 
 func TestSourceQueue(t *testing.T) {
@@ -654,7 +655,7 @@ func TestRetriedProposalIsNoDuplicate(t *testing.T) {
 	accept := AcceptEvent{Tenant: 1, Source: put.Source.ID, Nonce: 7, ProviderID: "evt_1", Payload: []byte("sealed")}
 	first := j.apply(noon2026, accept)
 	again := j.apply(noon2026+1, accept)
-	if first.Outcome != EventAccepted || again.Outcome != EventAccepted || again.Event != first.Event {
+	if first.Outcome != EventAccepted || again.Outcome != EventAccepted || !sameEvent(again.Event, first.Event) {
 		t.Errorf("first %+v, again %+v", first, again)
 	}
 	accept.Nonce = 8
@@ -670,7 +671,7 @@ func TestRetriedProposalIsNoDuplicate(t *testing.T) {
 // warningsOf are the types of the events that the cluster itself has made.
 func warningsOf(m *Machine) string {
 	var types []string
-	m.events.all.Ascend(func(e *Event) bool {
+	eachEvent(m.rows, func(e *Event) bool {
 		if e.Provider == OwnProvider {
 			types = append(types, e.Type)
 		}

@@ -220,7 +220,7 @@ func dumpEvents(m *Machine) (lines []string) {
 			lines = append(lines, fmt.Sprintf("source %x", appendSource(nil, s)))
 		}
 	}
-	m.events.all.Ascend(func(e *Event) bool {
+	eachEvent(m.rows, func(e *Event) bool {
 		lines = append(lines, fmt.Sprintf("event %s %s %x", e.ID, e.Status, appendEvent(nil, e)))
 		if e.past != pastUnknown {
 			lines = append(lines, fmt.Sprintf("event %s has the past %d", e.ID, e.past))

@@ -64,7 +64,7 @@ func New(cfg Config) *Machine {
 		locks:     store.NewLocks(h),
 		rows:      rows,
 		records:   store.NewRecords(h, rows),
-		events:    newEventStore(),
+		events:    newEventStore(rows),
 		overlaps:  newSigningOverlaps(),
 	}
 }
@@ -185,9 +185,7 @@ func (m *Machine) ReapDueMs() (dueMs int64, ok bool) {
 	note(m.locks.ReapDueMs())
 	note(m.records.ReapDueMs())
 	note(m.trimDueMs())
-	if e, any := m.events.sweeps.Min(); any {
-		note(e.SweepAtMs, true)
-	}
+	note(m.events.firstAtMs(sweepQueue))
 	if s, any := m.overlaps.Min(); any {
 		note(s.Previous.EndsAtMs, true)
 	}

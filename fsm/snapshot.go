@@ -21,7 +21,6 @@ type Snapshot struct {
 	locks     iter.Seq[*store.Lock]
 	lockCount int
 	rows      *store.View // nil in a checkpoint
-	events    *eventTree
 	stored    []tenantBytes
 }
 
@@ -45,7 +44,6 @@ func (m *Machine) capture() *Snapshot {
 		audit:     m.audit.entries,
 		locks:     m.locks.Snapshot(),
 		lockCount: m.locks.Len(),
-		events:    m.events.all.Clone(),
 		stored:    m.stored.capture(),
 	}
 }

@@ -142,7 +142,7 @@ func (p PreviousSecret) Good(nowMs int64) bool { return len(p.Sealed) > 0 && now
 // signingOverlaps holds the sources with a previous signing secret, by the time at which it ends.
 type signingOverlaps = btree.BTreeG[*Source]
 
-func newSigningOverlaps() *signingOverlaps { return btree.NewG(eventTreeDegree, endsEarlier) }
+func newSigningOverlaps() *signingOverlaps { return btree.NewG(treeDegree, endsEarlier) }
 
 func endsEarlier(a, b *Source) bool {
 	return cmp.Or(cmp.Compare(a.Previous.EndsAtMs, b.Previous.EndsAtMs), cmp.Compare(a.ID, b.ID)) < 0

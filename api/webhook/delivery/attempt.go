@@ -22,7 +22,7 @@ type outcome struct {
 	took     time.Duration // until the end of the response
 	report   fsm.ReportAttempt
 	pause    time.Duration // for the destination
-	// err is why there is nothing to report: the node lacks the key, or it stepped down.
+	// err is why there is nothing to report: the node lacks the key, cannot read the payload, or stepped down.
 	err error
 }
 
@@ -39,7 +39,13 @@ func (d *dispatcher) attempt(ctx context.Context, del delivery) outcome {
 	if del.source.CallbackURL == "" {
 		return out.failed(failedNoURL)
 	}
-	opened, err := d.worker.open(del, nowMs)
+	// The payload is read only here, because a scan chooses among many events.
+	sealed, err := d.outbox.EventPayload(del.event.Tenant, del.event.ID)
+	if err != nil {
+		out.err = err
+		return out
+	}
+	opened, err := d.worker.open(del, sealed, nowMs)
 	switch {
 	case errors.Is(err, errDropped):
 		return out.failed(failedDropped)

@@ -199,7 +199,7 @@ func (d *dispatcher) noteOutcome(e *openEvent, out outcome) {
 	}
 }
 
-// logLocked warns the operator that events wait for a missing key.
+// logLocked warns the operator that events wait for a missing key, or for a failed disk.
 func (d *dispatcher) logLocked(out outcome) {
 	if now := time.Now(); d.lockedLogged.IsZero() || now.Sub(d.lockedLogged) >= lockedLogEvery {
 		d.lockedLogged = now

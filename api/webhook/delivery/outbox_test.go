@@ -191,6 +191,12 @@ func (o *outbox) DueEvents(nowMs int64, most func(fsm.SourceID) int) []*fsm.Even
 	return due
 }
 
+func (o *outbox) EventPayload(tenant fsm.TenantID, id fsm.EventID) ([]byte, error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.m.EventPayload(tenant, id)
+}
+
 func (o *outbox) NextEventDueMs() (int64, bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

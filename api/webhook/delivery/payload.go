@@ -32,8 +32,8 @@ type decryptedEvent struct {
 }
 
 // open decrypts an event's payload, and the keys that sign its delivery at nowMs.
-func (w *Worker) open(d delivery, nowMs int64) (opened decryptedEvent, err error) {
-	if !d.own() && (d.event.Form != fsm.PayloadWhole || len(d.event.Payload) == 0) {
+func (w *Worker) open(d delivery, payload []byte, nowMs int64) (opened decryptedEvent, err error) {
+	if !d.own() && len(payload) == 0 {
 		return decryptedEvent{}, errDropped
 	}
 	secrets := signingSecrets(d.source, nowMs)
@@ -51,7 +51,7 @@ func (w *Worker) open(d delivery, nowMs int64) (opened decryptedEvent, err error
 		opened.signing = append(opened.signing, key)
 	}
 	if !d.own() {
-		if opened.stored, err = openPayload(opened.data, d); err != nil {
+		if opened.stored, err = openPayload(opened.data, d.source, payload); err != nil {
 			return decryptedEvent{}, fmt.Errorf("%w: %w", errUnreadable, err)
 		}
 	}
@@ -77,8 +77,8 @@ func openSigningKey(k *envelope.DataKey, s *fsm.Source, sealed []byte) ([]byte, 
 	return signingKey(secret)
 }
 
-func openPayload(k *envelope.DataKey, d delivery) (webhook.Stored, error) {
-	plain, err := k.Open(payloadPurpose(d.source), d.event.Payload)
+func openPayload(k *envelope.DataKey, s *fsm.Source, sealed []byte) (webhook.Stored, error) {
+	plain, err := k.Open(payloadPurpose(s), sealed)
 	if err != nil {
 		return webhook.Stored{}, err
 	}

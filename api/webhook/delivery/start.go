@@ -171,7 +171,7 @@ func (d *dispatcher) startOne(ctx context.Context, q *sourceQueue, nowMs int64) 
 // startHead starts an attempt for the event at the head of a queue, like startOne.
 func (d *dispatcher) startHead(ctx context.Context, dest *destination, e *fsm.Event, nowMs int64, now time.Time) (bool, time.Duration) {
 	suspectInFlight := slices.ContainsFunc(dest.inFlight, func(e *openEvent) bool { return e.suspect })
-	if dest.failing && dest.headInFlight() || dest.stuck && suspectInFlight || !d.hasRoom(e.Tenant, len(e.Payload), dest.slow) {
+	if dest.failing && dest.headInFlight() || dest.stuck && suspectInFlight || !d.hasRoom(e.Tenant, e.PayloadBytes(), dest.slow) {
 		return false, 0
 	}
 	done, until := dest.admit(nowMs, now)
@@ -192,7 +192,7 @@ func (d *dispatcher) startPast(ctx context.Context, dest *destination, q *source
 	if e == nil {
 		return false
 	}
-	if !d.hasRoom(e.Tenant, len(e.Payload), dest.slow) {
+	if !d.hasRoom(e.Tenant, e.PayloadBytes(), dest.slow) {
 		dest.bypass.postpone(now)
 		return false
 	}
@@ -204,7 +204,7 @@ func (d *dispatcher) startPast(ctx context.Context, dest *destination, q *source
 
 // launch completes open, and starts the attempt.
 func (d *dispatcher) launch(ctx context.Context, dest *destination, e *fsm.Event, open *openEvent) {
-	open.source, open.tenant, open.bytes, open.slow = e.Source, e.Tenant, len(e.Payload), dest.slow
+	open.source, open.tenant, open.bytes, open.slow = e.Source, e.Tenant, e.PayloadBytes(), dest.slow
 	open.rawType, open.receivedAtMs = e.RawType, e.ReceivedAtMs
 	dest.inFlight = append(dest.inFlight, open)
 	dest.open++

@@ -18,6 +18,7 @@ import (
 // Outbox is the part of a leading *cluster.Node that a Worker uses.
 type Outbox interface {
 	DueEvents(nowMs int64, most func(fsm.SourceID) int) []*fsm.Event
+	EventPayload(tenant fsm.TenantID, id fsm.EventID) ([]byte, error)
 	NextEventDueMs() (dueMs int64, ok bool)
 	ClusterNowMs() int64
 	EventsChanged() <-chan struct{}

@@ -492,6 +492,30 @@ func TestRateDelaysAttempts(t *testing.T) {
 	}
 }
 
+// otherPayload is an outbox that has the same answer for every payload.
+type otherPayload struct {
+	*outbox
+	payload []byte
+	err     error
+}
+
+func (o otherPayload) EventPayload(fsm.TenantID, fsm.EventID) ([]byte, error) {
+	return o.payload, o.err
+}
+
+func TestFailedReadMakesNoDeadLetter(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t)
+	_, url := newReceiver(t)
+	s := o.source("default", url, nil)
+	out := newDispatcher(workerOf(t, o, nil), otherPayload{outbox: o, err: io.ErrUnexpectedEOF}).attempt(t.Context(), delivery{
+		event: o.event(o.accept(s, "evt_1")), source: s, tenant: o.Directory().Tenant(tenantID),
+	})
+	if out.sent || out.err == nil {
+		t.Errorf("%+v", out)
+	}
+}
+
 func TestUndeliverableEvents(t *testing.T) {
 	t.Parallel()
 	o := newOutbox(t)
@@ -506,14 +530,8 @@ func TestUndeliverableEvents(t *testing.T) {
 	changed.CallbackURL = ""
 	o.apply(fsm.PutSource{Source: changed, IfRevision: changed.Revision})
 	for id, payload := range map[fsm.EventID][]byte{dropped: nil, damaged: []byte("damaged")} {
-		form := fsm.PayloadWhole
-		if payload == nil {
-			form = fsm.PayloadNone
-		}
-		e := *o.event(id)
-		e.Payload, e.Form = payload, form
-		out := newDispatcher(workerOf(t, o, nil), o).attempt(t.Context(), delivery{
-			event: &e, source: s, tenant: o.Directory().Tenant(tenantID),
+		out := newDispatcher(workerOf(t, o, nil), otherPayload{outbox: o, payload: payload}).attempt(t.Context(), delivery{
+			event: o.event(id), source: s, tenant: o.Directory().Tenant(tenantID),
 		})
 		want := map[fsm.EventID]string{dropped: failedDropped, damaged: failedUnreadable}[id]
 		if out.sent || out.report.Result != fsm.DeliveryFailed || out.report.Attempt.Error != want {
@@ -580,7 +598,7 @@ func TestPayloadPolicies(t *testing.T) {
 			if want == fsm.PayloadNone {
 				return
 			}
-			stored, err := openPayload(o.key(), delivery{event: e, source: s})
+			stored, err := openPayload(o.key(), s, e.Payload)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -1,0 +1,181 @@
+package fsm
+
+import (
+	"cmp"
+	"encoding/binary"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/syllecta/syllecta/fsm/store"
+)
+
+// EventLog holds the events as of one log index. It may be read while Apply runs.
+type EventLog struct {
+	rows      *store.View
+	directory *Directory
+}
+
+// EventLog captures the events. Like Snapshot, it must not run beside anything else, and the caller must close it.
+func (m *Machine) EventLog() EventLog { return EventLog{m.rows.Freeze(), m.directory} }
+
+// Close lets the disk forget what only the log needs. The zero EventLog may be closed, too.
+func (l EventLog) Close() { l.rows.Close() }
+
+// List returns a page of the selected events, newest first.
+func (l EventLog) List(q EventQuery) (page EventPage) {
+	s := eventSearch{EventLog: l, EventQuery: q}
+	s.run(func(_ groupTally, _ int64, stored []byte) bool {
+		if len(page.Events) == q.Limit {
+			page.Next = page.Events[len(page.Events)-1].ID.Seq
+			return false
+		}
+		page.Events = append(page.Events, storedEvent(stored))
+		return true
+	})
+	return page
+}
+
+// Count counts events by provider, source, status and bucket, in that order. It ignores the query's Status, HasDuplicates, Mismatch,
+// Before and Limit.
+func (l EventLog) Count(q EventQuery) (counts []EventCount) {
+	q.Status, q.HasDuplicates, q.Mismatch, q.Before = 0, false, false, 0
+	s := eventSearch{EventLog: l, EventQuery: q, counting: true}
+	places := make(map[EventCount]int)
+	s.run(func(t groupTally, atMs int64, _ []byte) bool {
+		g := s.group(t.group)
+		if bucket := q.bucket(atMs); !g.placed || g.count.Bucket != bucket {
+			g.count.Bucket = bucket
+			if g.place, g.placed = places[g.count]; !g.placed {
+				g.place, g.placed = len(counts), true
+				places[g.count], counts = g.place, append(counts, g.count)
+			}
+		}
+		counts[g.place].Events += int64(t.events)
+		counts[g.place].Duplicates += int64(t.duplicates)
+		return true
+	})
+	slices.SortFunc(counts, compareCounts)
+	return counts
+}
+
+func compareCounts(a, b EventCount) int {
+	return cmp.Or(strings.Compare(a.Provider, b.Provider), cmp.Compare(a.Source, b.Source), cmp.Compare(a.Status, b.Status), cmp.Compare(a.Bucket, b.Bucket))
+}
+
+func (q *EventQuery) bucket(atMs int64) int {
+	if q.Buckets <= 0 {
+		return 0
+	}
+	return int(min((atMs-q.FromMs)/q.BucketMs, int64(q.Buckets-1)))
+}
+
+func (q *EventQuery) matchesTime(atMs int64) bool {
+	return atMs >= q.FromMs && (q.ToMs == 0 || atMs < q.ToMs)
+}
+
+// eventSearch is one run of a query.
+type eventSearch struct {
+	EventLog
+	EventQuery
+	counting bool // the tally of a block may stand for its events
+	groups   map[string]*searchedGroup
+}
+
+// searchedGroup is what a search knows of a group.
+type searchedGroup struct {
+	matches bool
+	count   EventCount // without numbers
+	place   int        // of count in the result, if placed
+	placed  bool
+}
+
+// maxSearchedGroups bounds what a search remembers: each event may have a type of its own.
+const maxSearchedGroups = 4_096
+
+func (s *eventSearch) group(group []byte) *searchedGroup {
+	if g := s.groups[string(group)]; g != nil {
+		return g
+	}
+	if s.groups == nil || len(s.groups) == maxSearchedGroups {
+		s.groups = make(map[string]*searchedGroup)
+	}
+	e := sampleOf(group)
+	g := &searchedGroup{count: EventCount{Provider: e.Provider, Status: e.StatusIn(s.directory)}}
+	if s.BySource {
+		g.count.Source = e.Source
+	}
+	g.matches = (s.Provider == "" || s.Provider == e.Provider) && (s.Source == "" || s.Source == e.SourceName) && s.matchesType(e.Type) &&
+		(s.Status == 0 || s.Status == g.count.Status) && (!s.HasDuplicates || e.Duplicates > 0) && (!s.Mismatch || e.Mismatch)
+	s.groups[string(group)] = g
+	return g
+}
+
+// run calls visit for the selected events, newest first, until it returns false. stored is for storedEvent, and nil for the tally
+// of a block.
+func (s *eventSearch) run(visit func(t groupTally, atMs int64, stored []byte) bool) {
+	before, more := cmp.Or(s.Before, math.MaxUint64), true
+	visitRow := func(_, row []byte) bool {
+		t, atMs, stored := splitEventRow(row)
+		if s.matchesTime(atMs) && s.group(t.group).matches && (s.Name == "" || s.matchesName(storedEvent(stored))) {
+			more = visit(t, atMs, stored)
+		}
+		return more
+	}
+	if seqs, ok := s.named(); ok {
+		for _, seq := range slices.Backward(seqs) {
+			if row, ok := s.rows.Get(eventKey(s.Tenant, seq)); ok && seq < before && !visitRow(nil, row) {
+				return
+			}
+		}
+		return
+	}
+	s.rows.Scan(rowKey(kindBlock, uint32(s.Tenant)), rowKey(kindBlock, uint32(s.Tenant), before), true, func(key, row []byte) bool {
+		b := decodeBlock(row)
+		if b.latestMs < s.FromMs || s.ToMs != 0 && b.earliestMs >= s.ToMs {
+			return true
+		}
+		whole := s.counting && s.Name == "" && s.matchesTime(b.earliestMs) && s.matchesTime(b.latestMs) &&
+			s.bucket(b.earliestMs) == s.bucket(b.latestMs)
+		for t := range b.eachTally {
+			switch {
+			case !s.group(t.group).matches:
+			case whole:
+				visit(t, b.earliestMs, nil)
+			default:
+				s.rows.Scan(eventKey(s.Tenant, numberIn(key)), eventKey(s.Tenant, min(b.lastSeq, before-1)+1), !s.counting, visitRow)
+				return more
+			}
+		}
+		return true
+	})
+}
+
+// maxNamedEvents is how many events of one name are looked up. For more, the search reads the blocks.
+const maxNamedEvents = 20_000
+
+// named returns, in order, the Seq of every event that may have the query's Name. ok is false without a name, or if there are too many.
+func (s *eventSearch) named() (seqs []uint64, ok bool) {
+	if s.Name == "" {
+		return nil, false
+	}
+	if id, ok := ParseEventID(s.Name); ok {
+		seqs = append(seqs, id.Seq)
+	}
+	followers := []byte{0, '/'}
+	if strings.Contains(s.Name, "/") {
+		followers = followers[:1]
+	}
+	for _, next := range followers {
+		from, to := append(providerIDsFrom(s.Tenant, s.Name), next), append(providerIDsFrom(s.Tenant, s.Name), next+1)
+		s.rows.Scan(from, to, false, func(key, _ []byte) bool {
+			seqs = append(seqs, binary.BigEndian.Uint64(key[len(key)-8:]))
+			return len(seqs) <= maxNamedEvents
+		})
+	}
+	if len(seqs) > maxNamedEvents {
+		return nil, false
+	}
+	slices.Sort(seqs)
+	return slices.Compact(seqs), true
+}

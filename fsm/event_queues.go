@@ -1,0 +1,149 @@
+package fsm
+
+import (
+	"bytes"
+	"encoding/binary"
+	"slices"
+
+	"github.com/google/btree"
+
+	"github.com/syllecta/syllecta/fsm/store"
+)
+
+// queueID is the kind of an index and its owner, a source or tenant. The keys of its rows begin with it.
+type queueID uint64
+
+func queueOf[T SourceID | TenantID](kind byte, owner T) queueID {
+	return queueID(kind)<<32 | queueID(owner)
+}
+
+func queueOfKey(key []byte) queueID {
+	return queueOf(key[0], SourceID(binary.BigEndian.Uint32(key[1:])))
+}
+
+// key returns the prefix of the queue's rows, followed by numbers.
+func (id queueID) key(numbers ...uint64) []byte { return rowKey(byte(id>>32), uint32(id), numbers...) }
+
+// A queue keeps at most maxHeadRows in memory. When fewer than minHeadRows are left, it reads up to filledHeadRows.
+const minHeadRows, filledHeadRows, maxHeadRows = 8, 24, 32
+
+// rowQueue is an index whose rows mostly leave at its front. A disk is slow to pass the rows that were deleted there. So the first
+// rows are in memory too, and the disk is read only behind them.
+type rowQueue struct {
+	id   queueID
+	head []store.Write // the rows before rest
+	rest []byte        // nil if head has all rows
+}
+
+// rowQueues has the queues that are not empty. Only set, delete and fill change anything.
+type rowQueues struct {
+	rows *store.Rows
+	*btree.BTreeG[*rowQueue]
+}
+
+// treeDegree is the degree that google/btree's own benchmarks recommend.
+const treeDegree = 32
+
+func newRowQueues(rows *store.Rows) rowQueues {
+	return rowQueues{rows, btree.NewG(treeDegree, func(a, b *rowQueue) bool { return a.id < b.id })}
+}
+
+func (q *rowQueue) find(key []byte) (at int, found bool) {
+	return slices.BinarySearchFunc(q.head, key, func(w store.Write, key []byte) int { return bytes.Compare(w.Key, key) })
+}
+
+func (s rowQueues) set(w store.Write) {
+	s.rows.Set(w.Key, w.Value)
+	pivot := &rowQueue{id: queueOfKey(w.Key)}
+	q, ok := s.Get(pivot)
+	if !ok {
+		q = pivot
+		s.ReplaceOrInsert(q)
+	}
+	switch at, found := q.find(w.Key); {
+	case found:
+		q.head[at] = w
+	case q.rest == nil || bytes.Compare(w.Key, q.rest) < 0:
+		if q.head = slices.Insert(q.head, at, w); len(q.head) > maxHeadRows {
+			q.rest, q.head = q.head[maxHeadRows].Key, q.head[:maxHeadRows]
+		}
+	}
+}
+
+// delete removes a row that exists.
+func (s rowQueues) delete(key []byte) {
+	s.rows.Delete(key)
+	q, _ := s.Get(&rowQueue{id: queueOfKey(key)})
+	if at, found := q.find(key); found {
+		q.head = slices.Delete(q.head, at, at+1)
+	}
+	s.fill(q)
+}
+
+// fill reads more rows into a short head, and forgets an empty queue.
+func (s rowQueues) fill(q *rowQueue) {
+	if from := q.rest; from != nil && len(q.head) < minHeadRows {
+		q.rest = nil
+		s.rows.Scan(from, (q.id + 1).key(), false, func(key, value []byte) bool {
+			if len(q.head) == filledHeadRows {
+				q.rest = bytes.Clone(key)
+				return false
+			}
+			q.head = append(q.head, store.Write{Key: bytes.Clone(key), Value: bytes.Clone(value)})
+			return true
+		})
+	}
+	if len(q.head) == 0 {
+		s.Delete(q)
+	}
+}
+
+// each calls visit for the rows of a queue, until it returns false. It reports whether it never did.
+func (s rowQueues) each(id queueID, visit func(key, value []byte) bool) (more bool) {
+	q, ok := s.Get(&rowQueue{id: id})
+	return !ok || s.eachBefore(q, (id+1).key(), visit)
+}
+
+// eachBefore is each for the keys before to.
+func (s rowQueues) eachBefore(q *rowQueue, to []byte, visit func(key, value []byte) bool) (more bool) {
+	for _, w := range q.head {
+		if bytes.Compare(w.Key, to) >= 0 {
+			return true
+		}
+		if !visit(w.Key, w.Value) {
+			return false
+		}
+	}
+	more = true
+	if q.rest != nil && bytes.Compare(q.rest, to) < 0 {
+		s.rows.Scan(q.rest, to, false, func(key, value []byte) bool {
+			more = visit(key, value)
+			return more
+		})
+	}
+	return more
+}
+
+// first returns the key of a queue's first row, or nil. It reads no row.
+func (s rowQueues) first(id queueID) []byte {
+	if q, ok := s.Get(&rowQueue{id: id}); ok {
+		return q.first()
+	}
+	return nil
+}
+
+// first relies on fill: a head is empty only after a start, and rest is then the first key.
+func (q *rowQueue) first() []byte {
+	if len(q.head) == 0 {
+		return q.rest
+	}
+	return q.head[0].Key
+}
+
+// eachOfKind calls visit for the queues of a kind, by owner.
+func (s rowQueues) eachOfKind(kind byte, visit func(*rowQueue)) {
+	s.AscendRange(&rowQueue{id: queueOf(kind, SourceID(0))}, &rowQueue{id: queueOf(kind+1, SourceID(0))}, func(q *rowQueue) bool {
+		visit(q)
+		return true
+	})
+}
