@@ -6,24 +6,32 @@ import (
 	"hash/maphash"
 	"io"
 	"runtime/debug"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/syllecta/syllecta/cluster/internal/raftwrap"
+	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/fsm/store"
 )
 
 // applier is raft's view of the state machine (raft.FSM). Raft calls it from one goroutine; reads come from any.
 type applier struct {
 	*State
-	config    fsm.Config
+	loader    loader
 	logs      *raftwrap.Log
 	snapshots *snapshotStore
 	metrics   *metrics
 	memory    func() Memory // Config.Memory
 	// pace slows down the writing of a snapshot; nil writes at full speed.
-	pace         func(raft.SnapshotSink) *pacedWriter
+	pace *snapstore.Pace
+	// interrupted returns an error if the loading of a snapshot should end.
+	interrupted func() error
+	// changing is held to change the machine, and while onApply reads it. Those who wait for it take turns.
+	changing     diskMutex
 	compaction   compaction
 	eventVersion uint64       // the machine's event version when eventsChanged was checked last
 	results      []fsm.Result // of the last entry
@@ -44,7 +52,7 @@ func newApplier(r *roster, clock *clusterClock, logs *raftwrap.Log, snapshots *s
 	state := &State{roster: r, clock: clock, machine: fsm.New(config), eventsChanged: make(chan struct{}, 1)}
 	state.applied.init()
 	r.latest.Store(state.machine.Directory())
-	a := &applier{State: state, config: config, logs: logs, snapshots: snapshots, metrics: m}
+	a := &applier{State: state, loader: loader{config: config}, interrupted: func() error { return nil }, logs: logs, snapshots: snapshots, metrics: m}
 	a.resetListing()
 	return a
 }
@@ -70,11 +78,36 @@ func (a *applier) Apply(log *raft.Log) any {
 		a.halted = true
 		return errHalted
 	}
+	if err := a.apply(log); err != nil {
+		if errors.Is(err, fsm.ErrUnsupported) {
+			err = fmt.Errorf("%w; run a release of syllecta that supports it", err)
+		}
+		a.halt(fmt.Errorf("stopped at an entry that cannot be applied: %w", err))
+		return errHalted
+	}
+	return nil
+}
+
+// halt ends the applying.
+func (a *applier) halt(err error) {
+	a.halted = true
+	a.fatal(err)
+}
+
+func (a *applier) apply(log *raft.Log) (err error) {
+	defer a.catch(&err)
+	defer a.changing.take()()
+	if err := a.read(func(m *fsm.Machine) { warm(m, log.Data) }); err != nil {
+		return err
+	}
 	a.mu.Lock()
 	start := time.Now()
 	a.digests.before(log.Index, a.machine.Digest())
 	e, results, err := a.machine.ApplyInto(a.results, log.Index, log.Term, log.Data)
 	a.results = results
+	if errors.As(err, new(store.Failure)) { // the entry is half applied
+		a.fail(err)
+	}
 	if a.uncommitted != nil { // a committed entry follows it
 		a.snapshots.restored.committed.Store(a.uncommitted)
 		a.uncommitted = nil
@@ -83,12 +116,7 @@ func (a *applier) Apply(log *raft.Log) any {
 	a.mu.Unlock()
 	a.metrics.applySeconds.Observe(took.Seconds())
 	if err != nil {
-		a.halted = true
-		if errors.Is(err, fsm.ErrUnsupported) {
-			err = fmt.Errorf("%w; run a release of syllecta that supports it", err)
-		}
-		a.fatal(fmt.Errorf("stopped at an entry that cannot be applied: %w", err))
-		return errHalted
+		return err
 	}
 	a.roster.latest.Store(a.machine.Directory())
 	a.noteEvents()
@@ -99,6 +127,28 @@ func (a *applier) Apply(log *raft.Log) any {
 	return nil
 }
 
+// An entry with at least minWarmed lookups reads them beforehand, in up to maxWarmers goroutines. A disk answers that many reads
+// in about the time of one.
+const minWarmed, maxWarmers = 4, 16
+
+// warm reads the rows that an entry needs, so that it holds the write lock without waiting for the disk.
+func warm(m *fsm.Machine, entry []byte) {
+	ids := m.Lookups(entry)
+	if len(ids) < minWarmed {
+		return
+	}
+	var next atomic.Int64
+	var warmers sync.WaitGroup
+	for range min(maxWarmers, len(ids)/2) {
+		warmers.Go(func() {
+			// A store that has failed fails again when the entry is applied.
+			for i := next.Add(1); i <= int64(len(ids)) && m.Warm(ids[i-1]) == nil; i = next.Add(1) {
+			}
+		})
+	}
+	warmers.Wait()
+}
+
 // Snapshot implements raft.FSM.
 func (a *applier) Snapshot() (raft.FSMSnapshot, error) {
 	if a.halted {
@@ -107,16 +157,21 @@ func (a *applier) Snapshot() (raft.FSMSnapshot, error) {
 	if a.uncommitted != nil { // raft (1.8.0) asks whatever its threshold, if the log ends just before the snapshot
 		return nil, raft.ErrNothingNewToSnapshot
 	}
-	a.mu.Lock() // a backup may be captured at the same time
-	start := time.Now()
-	captured := a.machine.Snapshot()
-	took := time.Since(start)
-	a.mu.Unlock()
-	a.metrics.captureSeconds.Observe(took.Seconds())
-	return &persister{
-		captured: captured, pace: a.pace, seconds: a.metrics.persistSeconds, persisted: a.compaction.mark(),
-		ending: &a.snapshots.restored.ending,
-	}, nil
+	var p *persister
+	var err error
+	failure := a.capture(func(m *fsm.Machine) { // a backup may be captured at the same time
+		start := time.Now()
+		p, err = a.snapshots.capture(m, a.rows.Load())
+		a.metrics.captureSeconds.Observe(time.Since(start).Seconds())
+	})
+	if err = errors.Join(failure, err); err != nil {
+		if p != nil {
+			p.Release()
+		}
+		return nil, err
+	}
+	p.pace, p.seconds, p.persisted, p.ending = a.pace, a.metrics.persistSeconds, a.compaction.mark(), &a.snapshots.restored.ending
+	return p, nil
 }
 
 // resetListing invalidates the cursors that ListLocks has returned.
@@ -134,18 +189,17 @@ func (a *applier) Restore(rc io.ReadCloser) error {
 // installSnapshot replaces the state by the one that rc contains.
 func (a *applier) installSnapshot(rc io.ReadCloser) error {
 	defer rc.Close()
-	counted := &countedReader{r: rc}
-	m, err := a.load(counted)
+	m, size, err := a.load(rc)
 	if err != nil {
 		return err
 	}
-	a.compaction.restored(counted.n)
+	a.compaction.restored(size)
 	a.roster.latest.Store(m.Directory())
 	a.noteEvents()
 	a.resetListing()
 	a.onRestore(m.Index())
 	a.applied.advance(m.Index())
-	if counted.n > cheapSnapshot {
+	if size > cheapSnapshot {
 		debug.FreeOSMemory() // of the old state and of reading the new one
 	}
 	return nil
@@ -166,18 +220,6 @@ func (a *applier) replace(m *fsm.Machine, epoch uint64) {
 	a.snapshots.restored.loading.Store(false)
 	a.machine = m
 	a.digests = digestLog{from: m.Index()}
-}
-
-// countedReader counts the bytes that are read.
-type countedReader struct {
-	r io.Reader
-	n int64
-}
-
-func (c *countedReader) Read(p []byte) (int, error) {
-	n, err := c.r.Read(p)
-	c.n += int64(n)
-	return n, err
 }
 
 // noteEvents tells the delivery of events that events or sources have changed.

@@ -13,7 +13,9 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/syllecta/syllecta/cluster/internal/legacy"
 	"github.com/syllecta/syllecta/cluster/internal/propose"
+	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/fsm/store"
 	"github.com/syllecta/syllecta/snapshot"
 )
 
@@ -50,6 +52,7 @@ type backups struct {
 	proposer   *propose.Proposer
 	peers      *peers
 	leadership *leadership
+	scratch    loader
 
 	schedule  *backupSchedule
 	restoring atomic.Bool // a restore is in progress, and may not have changed anything yet
@@ -66,6 +69,7 @@ func (b *backups) Backup(ctx context.Context, w io.Writer) (BackupInfo, error) {
 	if err != nil {
 		return BackupInfo{}, err
 	}
+	defer captured.Close()
 	if err := writeBackup(&boundWriter{ctx, w}, info, captured); err != nil {
 		return BackupInfo{}, fmt.Errorf("write a backup: %w", err)
 	}
@@ -73,9 +77,13 @@ func (b *backups) Backup(ctx context.Context, w io.Writer) (BackupInfo, error) {
 }
 
 // capture captures the current state, if that is committed.
-func (b *backups) capture() (*fsm.Snapshot, BackupInfo, error) {
+func (b *backups) capture() (_ *fsm.Snapshot, _ BackupInfo, err error) {
+	defer store.Catch(&err)
 	b.state.mu.Lock()
 	defer b.state.mu.Unlock()
+	if b.state.failed.Load() {
+		return nil, BackupInfo{}, errStoreFailed
+	}
 	if b.state.uncommitted != nil {
 		return nil, BackupInfo{}, fmt.Errorf("%w: a restore is in progress", ErrUnavailable)
 	}
@@ -164,9 +172,9 @@ func readBackupInfo(r *snapshot.Reader) (*BackupInfo, error) {
 	switch {
 	case err != nil && !errors.Is(err, io.EOF):
 		return nil, err
-	case err != nil || section.ID != sectionBackup && section.ID != sectionRaft:
+	case err != nil || section.ID != sectionBackup && section.ID != snapstore.SectionRaft:
 		return nil, fmt.Errorf("%w: its origin is missing", fsm.ErrMalformed)
-	case section.ID == sectionRaft:
+	case section.ID == snapstore.SectionRaft:
 		return nil, nil
 	case section.Version != sectionBackupVersion:
 		return nil, fmt.Errorf("%w: version %d of section %d", fsm.ErrUnsupported, section.Version, section.ID)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 	"github.com/syllecta/syllecta/cluster/logstore"
 	"github.com/syllecta/syllecta/snapshot"
 )
@@ -73,7 +74,7 @@ func prepareBackups(cfg Config, nodeID string) error {
 		return fmt.Errorf("backup directory: %w", err)
 	}
 	pattern := unfinishedBackup(cfg.ClusterName, nodeID)
-	if err := removeUnfinished(filepath.Join(cfg.BackupDir, pattern)); err != nil {
+	if err := snapstore.RemoveUnfinished(filepath.Join(cfg.BackupDir, pattern)); err != nil {
 		return fmt.Errorf("backup directory: %w", err)
 	}
 	f, err := os.CreateTemp(cfg.BackupDir, pattern)

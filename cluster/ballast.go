@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/hashicorp/raft"
 	"golang.org/x/sys/unix"
 
 	"github.com/syllecta/syllecta/cluster/logstore"
@@ -156,69 +155,3 @@ func (b *ballast) freeSpace() {
 // spent reports whether the ballast was released for a write and is not reserved again yet. All free space then belongs
 // to the log.
 func (b *ballast) spent() bool { return b.short.Load() }
-
-var errNoRoom = errors.New("the remaining disk space is reserved for the log")
-
-// spaceCheckedSnapshots is a raft.SnapshotStore that leaves the last free space to the log. A snapshot that does not
-// fit must neither use up the released ballast nor leave parts behind.
-type spaceCheckedSnapshots struct {
-	raft.SnapshotStore
-	dir     string // of the snapshots
-	ballast *ballast
-}
-
-// leaveRoom stops the writing of snapshots while the ballast is spent.
-func (s *snapshotStore) leaveRoom(b *ballast) {
-	s.SnapshotStore = &spaceCheckedSnapshots{s.SnapshotStore, s.dir, b}
-}
-
-// Create implements raft.SnapshotStore.
-func (s *spaceCheckedSnapshots) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration,
-	configurationIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
-	if s.ballast.spent() {
-		return nil, errNoRoom
-	}
-	sink, err := s.SnapshotStore.Create(version, index, term, configuration, configurationIndex, trans)
-	if err != nil {
-		return nil, errors.Join(err, s.remove(fmt.Sprintf("%d-%d-*", term, index)))
-	}
-	return &spaceCheckedSink{sink, s}, nil
-}
-
-// remove deletes the unfinished snapshots that match pattern. It truncates their files first, because raft may keep
-// them open.
-func (s *spaceCheckedSnapshots) remove(pattern string) error {
-	unfinished, err := filepath.Glob(filepath.Join(s.dir, pattern+".tmp"))
-	for _, path := range unfinished {
-		_ = os.Truncate(filepath.Join(path, "state.bin"), 0) // may not exist, and is removed anyway
-		err = errors.Join(err, os.RemoveAll(path))
-	}
-	return err
-}
-
-type spaceCheckedSink struct {
-	raft.SnapshotSink
-	store *spaceCheckedSnapshots
-}
-
-// Write implements raft.SnapshotSink.
-func (s *spaceCheckedSink) Write(p []byte) (int, error) {
-	if s.store.ballast.spent() {
-		return 0, errNoRoom
-	}
-	return s.SnapshotSink.Write(p)
-}
-
-// Close implements raft.SnapshotSink.
-func (s *spaceCheckedSink) Close() error { return s.orRemove(s.SnapshotSink.Close()) }
-
-// Cancel implements raft.SnapshotSink.
-func (s *spaceCheckedSink) Cancel() error { return s.orRemove(s.SnapshotSink.Cancel()) }
-
-// orRemove removes the unfinished snapshot that raft's sink leaves behind when its last bytes cannot be written.
-func (s *spaceCheckedSink) orRemove(err error) error {
-	if err == nil {
-		return nil
-	}
-	return errors.Join(err, s.store.remove(s.ID()))
-}

@@ -19,6 +19,7 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/sys/unix"
 
+	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 	"github.com/syllecta/syllecta/cluster/logstore"
 	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/test/testcluster"
@@ -285,19 +286,19 @@ func testStoreOnAFullDisk(t *testing.T, kind, dir string) {
 func TestSnapshotWithoutSpace(t *testing.T) {
 	t.Parallel()
 	dir := smallDisk(t, 100*mib)
-	snapshots, err := openSnapshots(dir, raftLogger(slog.New(slog.DiscardHandler)))
+	snapshots, err := openSnapshots(dir, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
 	b := newBallast(t, dir)
-	snapshots.leaveRoom(b)
+	snapshots.files.Full = b.spent
 	tendNow(t, b, 5*mib)
 	create := func() (raft.SnapshotSink, error) {
 		_, trans := raft.NewInmemTransport("")
 		return snapshots.Create(1, 7, 3, raft.Configuration{}, 1, trans)
 	}
 	leftovers := func() int {
-		all, _ := filepath.Glob(filepath.Join(dir, snapshotsDir, "*"))
+		all, _ := filepath.Glob(filepath.Join(dir, snapstore.Dir, "*"))
 		return len(all)
 	}
 	sink, err := create()
@@ -320,11 +321,11 @@ func TestSnapshotWithoutSpace(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.freeSpace()
-	if _, err := sink.Write([]byte("more")); !errors.Is(err, errNoRoom) {
+	if _, err := sink.Write([]byte("more")); !errors.Is(err, snapstore.ErrNoRoom) {
 		t.Errorf("it goes on: %v", err)
 	}
 	_ = sink.Cancel()
-	if _, err := create(); !errors.Is(err, errNoRoom) || leftovers() != 0 {
+	if _, err := create(); !errors.Is(err, snapstore.ErrNoRoom) || leftovers() != 0 {
 		t.Errorf("one is begun: %v, %d leftovers", err, leftovers())
 	}
 	remove(t, filler)

@@ -103,7 +103,7 @@ func (s *State) MayGrant(calls ...Call) (count int) {
 // replay answers the calls from this node's current state. ok is false if one of them must go to the log.
 func (s *State) replay(calls []Call) (results []fsm.Result, at Receipt, ok bool) {
 	nowMs := s.clock.nowMs()
-	s.read(func(m *fsm.Machine) {
+	err := s.read(func(m *fsm.Machine) {
 		at = Receipt{Index: m.Index(), Term: m.Term()}
 		for _, c := range calls {
 			var r fsm.Result
@@ -123,5 +123,5 @@ func (s *State) replay(calls []Call) (results []fsm.Result, at Receipt, ok bool)
 		}
 		ok = len(calls) > 0
 	})
-	return results, at, ok
+	return results, at, ok && err == nil
 }

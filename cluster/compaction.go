@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -20,8 +21,8 @@ const (
 	// defaultLogBytes is the size of the log at which a snapshot is due, however few entries it has, unless
 	// snapshotShare of the last snapshot is more.
 	defaultLogBytes = 64 << 20
-	// sentSnapshotLife is how many new snapshots may follow before the log behind a sent one is compacted. A follower
-	// has that long to receive and load it, and the log is larger meanwhile.
+	// sentSnapshotLife is how many new snapshots may follow before the log behind a sent one is compacted. It begins again
+	// whenever the follower makes progress, see Node.keepLog.
 	sentSnapshotLife = 4
 )
 
@@ -30,8 +31,17 @@ type compaction struct {
 	enough        int64        // defaultLogBytes; tests use less
 	logBytes      atomic.Int64 // of the entries applied since the last snapshot
 	entries       atomic.Int64 // their number
-	snapshotBytes atomic.Int64 // of the last snapshot
+	snapshotBytes atomic.Int64 // of the last snapshot's state.bin
+
+	mu    sync.Mutex
+	spans []logSpan // the log before the last snapshot, the newest last
 }
+
+// logSpan is the part of the log between two snapshots.
+type logSpan struct{ entries, bytes int64 }
+
+// maxLogSpans bounds what is remembered of the log: 256 GiB at defaultLogBytes each.
+const maxLogSpans = 4096
 
 // applied counts an entry.
 func (c *compaction) applied(log *raft.Log) {
@@ -46,6 +56,9 @@ func (c *compaction) mark() (covered func(snapshotBytes int64)) {
 		c.logBytes.Add(-logBytes)
 		c.entries.Add(-entries)
 		c.snapshotBytes.Store(snapshotBytes)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.spans = append(c.spans[max(0, len(c.spans)+1-maxLogSpans):], logSpan{entries, logBytes})
 	}
 }
 
@@ -77,8 +90,29 @@ func (c *compaction) late() bool { return c.logBytes.Load() >= 2*c.most() }
 // to the configured number, and up to most bytes at their mean size.
 func (c *compaction) trailing(configured uint64) uint64 {
 	entries, logBytes := float64(c.entries.Load()), float64(c.logBytes.Load())
+	if entries == 0 {
+		return 1
+	}
 	fit := entries * min(1, float64(c.most())/logBytes)
 	return max(1, min(uint64(fit), configured))
+}
+
+// within returns how many of the newest entries fit into that many bytes. Entries from before the start count as being as large as
+// the oldest that are known.
+func (c *compaction) within(bytes int64) uint64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var entries, perByte float64
+	for _, s := range slices.Backward(append(slices.Clip(c.spans), logSpan{c.entries.Load(), c.logBytes.Load()})) {
+		if s.bytes <= 0 {
+			continue
+		}
+		if perByte = float64(s.entries) / float64(s.bytes); s.bytes >= bytes {
+			break
+		}
+		entries, bytes = entries+float64(s.entries), bytes-s.bytes
+	}
+	return uint64(entries + perByte*float64(bytes))
 }
 
 // sentSnapshots keep the log behind snapshots that were sent to followers. A follower continues from there. If that
@@ -88,7 +122,7 @@ type sentSnapshots struct {
 	left map[uint64]int // by a snapshot's index, how many new snapshots may follow
 }
 
-// note adds a snapshot that was opened, to be sent or to be installed here.
+// note adds a snapshot that was opened, to be sent or to be installed here, or the end of the log of a follower that catches up.
 func (s *sentSnapshots) note(index uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

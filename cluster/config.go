@@ -96,6 +96,7 @@ type Config struct {
 	SnapshotThreshold uint64        // log entries after which a snapshot is due
 	segmentBytes      int           // logstore.DefaultSegmentBytes; tests use less
 	logBytes          int64         // defaultLogBytes; tests use less
+	rowsInMemory      bool          // for simulations, which Pebble would slow down
 	featureLevel      uint32        // fsm.FeatureLevel; tests of upgrades raise it to stand in for a later release
 	StoreDeadline     time.Duration // a store call that takes longer ends the process
 	DiskFreeFloor     int64         // free bytes below which claims and events are rejected; a twentieth of a small disk

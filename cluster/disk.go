@@ -8,6 +8,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sys/unix"
+
+	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 )
 
 // diskSpace returns the free and the total bytes of the file system that holds dir.
@@ -22,6 +24,10 @@ func diskSpace(dir string) (free, total int64, err error) {
 // smallDiskShare limits the floor to a twentieth of a small disk.
 const smallDiskShare = 20
 
+// storeShare is the part of the store of results and events that must stay free for its compactions. As much again may go to the
+// log of followers that are away, and to outdated tables in the newest checkpoint.
+const storeShare = 10
+
 // belowFloor reports whether so little space is free that claims and events are rejected. On a small disk the floor is
 // lower.
 func belowFloor(free, total, floor int64) bool { return free < floorOf(total, floor) }
@@ -30,12 +36,13 @@ func floorOf(total, configured int64) int64 { return min(configured, total/small
 
 // diskState is the last measured free space of the data directory, and the ballast.
 type diskState struct {
-	cfg         Config
-	log         *slog.Logger
-	metrics     *metrics
-	free, total atomic.Int64
-	full        atomic.Bool // claims and events are rejected
-	ballast     *ballast    // nil for a node whose log is in memory
+	cfg                Config
+	log                *slog.Logger
+	metrics            *metrics
+	free, total        atomic.Int64
+	store, storeMemory atomic.Int64 // bytes of the store of results and events, on disk and outside Go's heap
+	full               atomic.Bool  // claims and events are rejected
+	ballast            *ballast     // nil for a node whose log is in memory
 }
 
 func newDiskState(cfg Config, log *slog.Logger, m *metrics, b *ballast) *diskState {
@@ -54,6 +61,25 @@ func newDiskState(cfg Config, log *slog.Logger, m *metrics, b *ballast) *diskSta
 // now returns the free and the total bytes of the file system that holds the data directory, as last measured.
 func (d *diskState) now() (free, total int64) { return d.free.Load(), d.total.Load() }
 
+// measureStore notes the size of the store, which is nil if the rows are in memory.
+func (d *diskState) measureStore(rows *snapstore.Rows) {
+	if rows != nil {
+		stats := rows.Stats()
+		d.store.Store(stats.DiskBytes)
+		d.storeMemory.Store(stats.MemoryBytes)
+	}
+}
+
+// floor returns the free space below which claims and events are rejected.
+func (d *diskState) floor() int64 {
+	return max(floorOf(d.total.Load(), d.cfg.DiskFreeFloor), d.store.Load()/storeShare)
+}
+
+// logRoom returns how many bytes of the log may stay for followers that are away. Without them they would need the whole store.
+func (d *diskState) logRoom() int64 {
+	return max(0, min(d.store.Load()/storeShare, (d.free.Load()-d.floor())/2))
+}
+
 // check measures the disk, adjusts the ballast, and notes whether claims must be rejected.
 func (d *diskState) check() {
 	free, total, err := diskSpace(d.cfg.DataDir)
@@ -64,15 +90,15 @@ func (d *diskState) check() {
 	d.free.Store(free)
 	d.total.Store(total)
 	d.metrics.diskFree.Set(float64(free))
-	d.metrics.diskFloor.Set(float64(floorOf(total, d.cfg.DiskFreeFloor)))
-	full := belowFloor(free, total, d.cfg.DiskFreeFloor)
+	d.metrics.diskFloor.Set(float64(d.floor()))
+	full := free < d.floor()
 	if b := d.ballast; b != nil {
 		b.adjust(time.Now(), free, total, d.cfg.DiskFreeFloor)
 		full = full || b.spent()
 	}
 	if was := d.full.Swap(full); was != full {
 		d.log.Warn("free disk space crossed the floor",
-			"freeBytes", free, "floorBytes", d.cfg.DiskFreeFloor, "claimsRejected", full)
+			"freeBytes", free, "floorBytes", d.floor(), "claimsRejected", full)
 	}
 }
 
@@ -85,7 +111,9 @@ func (d *diskState) freeSpace() {
 }
 
 // room returns an error if this many more bytes in the data directory would leave less free space than the floor.
-func (d *diskState) room(bytes int64) error { return roomIn(d.cfg.DataDir, bytes, d.cfg.DiskFreeFloor) }
+func (d *diskState) room(bytes int64) error {
+	return roomIn(d.cfg.DataDir, bytes+d.floor()-floorOf(d.total.Load(), d.cfg.DiskFreeFloor), d.cfg.DiskFreeFloor)
+}
 
 func roomIn(dir string, bytes, floor int64) error {
 	free, total, err := diskSpace(dir)

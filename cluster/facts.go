@@ -130,7 +130,7 @@ func (n *Node) sample(ctx context.Context) {
 		api.InvalidSignatures -= old.api.InvalidSignatures
 		api.LockFailures -= old.api.LockFailures
 		n.ownFacts.update(func(f *Facts) {
-			f.APIFacts, f.DiskFloor = api, floorOf(n.disk.total.Load(), n.cfg.DiskFreeFloor)
+			f.APIFacts, f.DiskFloor = api, n.disk.floor()
 			f.StoreP99, f.CommitP99 = now.store.since(old.store).steadyP99(), now.commit.since(old.commit).steadyP99()
 			if c := n.handshake.certificates; c != nil {
 				f.CertificateEndMs = c.expires().UnixMilli()

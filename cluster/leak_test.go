@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 	"github.com/syllecta/syllecta/fsm"
 )
 
@@ -127,7 +128,7 @@ func TestFailedOpenLeavesNothing(t *testing.T) {
 			return nil
 		},
 		"snapshots": func(t *testing.T, cfg *Config) context.Context {
-			rewriteNew(t, filepath.Join(cfg.DataDir, snapshotsDir))
+			rewriteNew(t, filepath.Join(cfg.DataDir, snapstore.Dir))
 			return nil
 		},
 		"raft address": func(_ *testing.T, cfg *Config) context.Context { cfg.RaftAddr = "192.0.2.1:1"; return nil },

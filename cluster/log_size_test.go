@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 	"github.com/syllecta/syllecta/cluster/logstore"
 	"github.com/syllecta/syllecta/fsm"
 )
@@ -101,14 +102,14 @@ func TestLogServesFollowers(t *testing.T) {
 // snapshotIndex returns the last index that a node's newest snapshot covers; 0 without one.
 func snapshotIndex(t *testing.T, n *Node) uint64 {
 	t.Helper()
-	path, err := newestSnapshot(filepath.Join(n.cfg.DataDir, snapshotsDir))
+	path, err := snapstore.Newest(filepath.Join(n.cfg.DataDir, snapstore.Dir))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if path == "" {
 		return 0
 	}
-	order, _ := snapshotOrder(filepath.Base(path))
+	order, _ := snapstore.Order(filepath.Base(path))
 	return order[1]
 }
 

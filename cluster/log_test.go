@@ -5,6 +5,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -193,7 +194,7 @@ func reopen(t *testing.T, dir string) error {
 		return err
 	}
 	defer store.Close()
-	snapshots, err := openSnapshots(dir, hclog.NewNullLogger())
+	snapshots, err := openSnapshots(dir, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return err
 	}
@@ -207,6 +208,7 @@ func reopen(t *testing.T, dir string) error {
 	if err != nil {
 		return err
 	}
+	defer n.closeRows()
 	return n.raft.Shutdown().Error()
 }
 

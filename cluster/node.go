@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
+	"os"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -16,6 +17,8 @@ import (
 
 	"github.com/syllecta/syllecta/cluster/internal/propose"
 	"github.com/syllecta/syllecta/cluster/internal/raftwrap"
+	"github.com/syllecta/syllecta/cluster/internal/rowstore"
+	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 	"github.com/syllecta/syllecta/cluster/logstore"
 )
 
@@ -62,9 +65,10 @@ type Node struct {
 	*requests
 	*backups
 
-	noteRest func() // see logstore.RestNoter
-	hangUp   func() // closes inbound raft connections; nil if none can block raft
-	removed  atomic.Bool
+	noteRest  func() // see logstore.RestNoter
+	hangUp    func() // closes inbound raft connections; nil if none can block raft
+	removed   atomic.Bool
+	followers map[raft.ServerID]progress // as keepLog saw them last
 
 	ctx      context.Context // of the loops
 	stop     context.CancelFunc
@@ -122,15 +126,20 @@ func assemble(cfg Config, p deps) (*Node, error) {
 	n.logs = raftwrap.NewLog(&keptLogs{logs, p.snapshots}, func() bool { return !cfg.FlushFirst && n.roster.IsLeader() })
 	n.transport = raftwrap.NewTransport(p.transport, n.logs, n.strain.patience)
 	n.restored = &restoredWatch{logs: n.logs, snapshots: p.snapshots, failure: n.failure, roster: n.roster}
-	n.makeState()
+	if err := n.makeState(); err != nil {
+		return nil, err
+	}
 	if err := n.restored.watchGap(); err != nil {
+		n.closeRows()
 		return nil, fmt.Errorf("log: %w", err)
 	}
 	notify := make(chan bool, 16)
 	if n.raft, err = n.startRaft(stable, notify); err != nil {
+		n.closeRows()
 		return nil, fmt.Errorf("start raft: %w", errors.Join(err, n.applier.restoreErr))
 	}
 	n.roster.raft.Store(n.raft)
+	n.snapshots.serving.Store(true)
 	n.transport.Attach(n.raft)
 	n.strain.raft = n.raft
 	n.makeParts(p, notify)
@@ -139,7 +148,7 @@ func assemble(cfg Config, p deps) (*Node, error) {
 }
 
 // makeState makes the state machine, and the proposer that learns from it what became of its entries.
-func (n *Node) makeState() {
+func (n *Node) makeState() error {
 	machine := fsmConfig()
 	machine.FeatureLevel = n.cfg.featureLevel
 	a := newApplier(n.roster, n.clock, n.logs, n.snapshots, n.metrics, machine)
@@ -155,10 +164,37 @@ func (n *Node) makeState() {
 		n.proposer.Revoke()
 		n.failure.report(err)
 	}
-	a.pace = func(sink raft.SnapshotSink) *pacedWriter {
-		hurry := func() bool { return n.roster.suspended.Load() || a.compaction.late() }
-		return n.snapshots.paceSnapshot(n.ctx, hurry, sink)
+	a.onFailure, n.snapshots.files.Damage = n.failure.report, a.fatal
+	a.pace = &snapstore.Pace{Ctx: n.ctx, Hurry: func() bool { return n.roster.suspended.Load() || a.compaction.late() }}
+	a.interrupted = func() error {
+		if n.roster.suspended.Load() { // raft (1.8.0) panics if it cannot load a backup
+			return nil
+		}
+		return n.ctx.Err()
 	}
+	return n.openRows()
+}
+
+// openRows gives the state machine an empty store.
+func (n *Node) openRows() error {
+	if n.cfg.rowsInMemory {
+		return nil
+	}
+	a, dir := n.applier, filepath.Join(filepath.Dir(n.snapshots.files.Dir()), liveRowsDir)
+	if err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o700)); err != nil {
+		return fmt.Errorf("make a store of results and events: %w", err)
+	}
+	a.loader.mkdir = func() (string, error) { return os.MkdirTemp(dir, "") }
+	a.loader.options = rowstore.Options{
+		Logger: n.log, Deadline: n.cfg.StoreDeadline, Fatal: a.fail, FreeSpace: n.disk.freeSpace, MemoryBudget: n.cfg.memory().Budget,
+	}
+	m, rows, err := a.loader.empty()
+	if err != nil {
+		return err
+	}
+	a.machine = m
+	a.rows.Store(rows)
+	return nil
 }
 
 // makeParts makes the parts that use raft.
@@ -199,6 +235,7 @@ func (n *Node) makeParts(p deps, notify <-chan bool) {
 	n.backups = &backups{
 		cfg: n.cfg, log: n.log, wall: p.wall, ctx: n.ctx, raft: n.raft, roster: n.roster, state: n.State,
 		disk: n.disk, proposer: n.proposer, peers: n.peers, leadership: n.leadership, schedule: newBackupSchedule(n.cfg),
+		scratch: scratchLoader(n.snapshots.files.Dir(), n.cfg.memory()),
 	}
 }
 
@@ -246,6 +283,10 @@ func (n *Node) run() {
 	n.loops.start(func() { n.transport.Run(ctx, n.restored.watch, n.restored.skipCovered) })
 	n.loops.start(func() { n.backups.runBackups(ctx) })
 	n.loops.start(func() { n.warnOfNoCluster(ctx) })
+	n.loops.start(func() { n.verifyTables(ctx) })
+	// These may wait for raft, which may be receiving a snapshot until it is shut down.
+	n.tasks.start(func() { n.applier.tidy(ctx) })
+	n.tasks.start(func() { n.renewSnapshots(ctx) })
 }
 
 // warnOfNoCluster logs once what /readyz says of a node that finds no cluster. Bootstrapping and joining log their own reasons.
@@ -282,8 +323,10 @@ func (n *Node) housekeep(ctx context.Context) {
 	ticker := time.NewTicker(housekeepEvery)
 	defer ticker.Stop()
 	for {
+		n.disk.measureStore(n.State.rows.Load())
 		n.disk.check()
 		n.checkRemoved()
+		n.keepLog()
 		n.planSnapshot()
 		n.noteRest()
 		n.endSilence()
@@ -297,22 +340,55 @@ func (n *Node) housekeep(ctx context.Context) {
 	}
 }
 
-// planSnapshot tells raft whether a snapshot is due, and how much of the log to keep for followers that are a little
-// behind.
+// planSnapshot tells raft when a snapshot becomes due, and when that ends.
 func (n *Node) planSnapshot() {
-	c := &n.applier.compaction
-	config := n.raft.ReloadableConfig()
-	due := c.due(n.cfg.SnapshotThreshold)
-	if due == (config.SnapshotThreshold == 1) {
-		return
+	if due := n.applier.compaction.due(n.cfg.SnapshotThreshold); due != (n.raft.ReloadableConfig().SnapshotThreshold == 1) {
+		n.tellRaft(due, due)
 	}
+}
+
+// tellRaft tells raft whether a snapshot is due, and if one is coming, how much of the log to keep for followers that are behind.
+func (n *Node) tellRaft(due, coming bool) {
+	config := n.raft.ReloadableConfig()
 	config.SnapshotThreshold = math.MaxUint64
 	if due {
-		config.SnapshotThreshold, config.TrailingLogs = 1, c.trailing(n.cfg.SnapshotThreshold)
+		config.SnapshotThreshold = 1
+	}
+	if c := &n.applier.compaction; coming {
+		config.TrailingLogs = max(c.trailing(n.cfg.SnapshotThreshold), c.within(n.disk.logRoom()))
 	}
 	if err := n.raft.ReloadConfig(config); err != nil {
 		n.log.Error("cannot tell raft whether a snapshot is due", "due", due, "error", err)
 	}
+}
+
+// keepLog keeps the log for followers that are behind the newest snapshot and make progress, while the disk has room for that.
+func (n *Node) keepLog() {
+	newest, sent := n.snapshots.restored.last.Load(), &n.snapshots.sent
+	if n.disk.full.Load() {
+		sent.forget()
+		return
+	}
+	seen := make(map[raft.ServerID]progress)
+	for _, s := range n.roster.servers() {
+		h, ok := n.peers.get(s.ID)
+		if !ok {
+			continue
+		}
+		at := progress{last: h.reply.Last, received: h.reply.Received}
+		before, known := n.followers[s.ID]
+		seen[s.ID] = at
+		switch {
+		case !known || newest == nil || at.last >= newest.Index || n.raft.State() != raft.Leader:
+		case at.received != before.received:
+			for _, index := range n.snapshots.files.OpenIndexes() {
+				sent.note(index)
+			}
+		case at.last > before.last:
+			sent.note(at.last)
+		}
+	}
+	n.followers = seen
 }
 
 // checkRemoved shuts this node down when its own state, or other members that it believes, say that it was removed.
@@ -420,6 +496,7 @@ func (n *Node) close() error {
 	n.peers.ask.close()
 	n.tasks.close()
 	n.gossip.close()
+	n.closeRows()
 	for _, c := range n.closers {
 		c()
 	}

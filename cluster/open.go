@@ -58,7 +58,7 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	snapshots, err := openSnapshots(cfg.DataDir, storeLogger(log))
+	snapshots, err := openSnapshots(cfg.DataDir, log)
 	if err != nil {
 		return nil, err
 	}
@@ -69,7 +69,7 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	snapshots.leaveRoom(reserve)
+	snapshots.files.Full = reserve.spent
 	w, err := listenWire(hs, log)
 	if err != nil {
 		return nil, err
@@ -88,6 +88,7 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 		return nil, err
 	}
 	if err := w.serve(&peerService{n.leadership}, &joinService{n.membership}); err != nil {
+		defer n.closeRows()
 		return nil, errors.Join(err, n.raft.Shutdown().Error())
 	}
 	n.run()

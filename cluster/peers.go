@@ -261,7 +261,7 @@ func (p *peers) introduce() PingReply {
 		Role:        roleName(p.raft.State()),
 		RaftApplied: p.raft.AppliedIndex(),
 		Last:        p.raft.LastIndex(),
-		Received:    p.snapshots.received.Load(),
+		Received:    p.snapshots.files.Moved(),
 		Behind:      p.state.behind(),
 		Strained:    p.strain.lately(),
 		Draining:    p.roster.draining.Load(),

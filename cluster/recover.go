@@ -18,9 +18,10 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 	"github.com/syllecta/syllecta/cluster/logstore"
 	"github.com/syllecta/syllecta/fsm"
-	"github.com/syllecta/syllecta/snapshot"
+	"github.com/syllecta/syllecta/fsm/store"
 )
 
 // The files by which a cluster without a majority is recovered: what is to be done at the next start, and what was.
@@ -224,22 +225,31 @@ func (r *recovery) leave() error {
 
 // rewrite replaces the log and the snapshots by one snapshot of the recovered cluster.
 func (r *recovery) rewrite() error {
-	state := newReplay()
+	state, err := newReplay(r.snapshots.files.Dir())
+	if err != nil {
+		return err
+	}
+	defer state.close()
+	state.snapshots = r.snapshots
 	state.recovery = &fsm.Recovery{ClusterID: r.plan.NewClusterID, Epoch: r.plan.Epoch}
 	for _, m := range r.plan.LeftOut {
 		state.recovery.LeftOut = append(state.recovery.LeftOut, m.ID)
 	}
-	err := raft.RecoverCluster(r.raftConfig(), state, r.logs, r.stable, r.snapshots, r.transport(), r.plan.configuration())
+	err = raft.RecoverCluster(r.raftConfig(), state, r.logs, r.stable, r.snapshots, r.transport(), r.plan.configuration())
 	return errors.Join(err, state.err)
 }
 
 // verify reads what raft will start with.
 func (r *recovery) verify() error {
-	files, err := openSnapshots(r.dir, storeLogger(r.log))
+	files, err := openSnapshots(r.dir, r.log)
 	if err != nil {
 		return err
 	}
-	state := newReplay()
+	state, err := newReplay(files.files.Dir())
+	if err != nil {
+		return err
+	}
+	defer state.close()
 	got, err := raft.GetConfiguration(r.raftConfig(), state, r.logs, r.stable, files, r.transport())
 	if err != nil {
 		return errors.Join(fmt.Errorf("read back: %w", err), state.err)
@@ -282,12 +292,28 @@ func (r *recovery) transport() raft.Transport {
 
 // replay is a state machine for reading a log and its snapshot. It implements raft.FSM.
 type replay struct {
-	machine  *fsm.Machine
-	recovery *fsm.Recovery // that the snapshot is of
-	err      error         // the first error of Apply or Restore, which raft does not return
+	loader    loader
+	machine   *fsm.Machine
+	rows      *snapstore.Rows
+	snapshots *snapshotStore // that the snapshot goes to
+	captured  *persister
+	recovery  *fsm.Recovery // that the snapshot is of
+	err       error         // the first error of Apply or Restore, which raft does not return
 }
 
-func newReplay() *replay { return &replay{machine: fsm.New(fsmConfig())} }
+// newReplay returns an empty state, with a temporary store among the snapshots in dir. The caller must close it.
+func newReplay(dir string) (s *replay, err error) {
+	s = &replay{loader: scratchLoader(dir, Memory{})}
+	s.machine, s.rows, err = s.loader.empty()
+	return s, err
+}
+
+func (s *replay) close() {
+	if s.captured != nil { // raft.RecoverCluster does not release it
+		s.captured.Release()
+	}
+	s.rows.Close()
+}
 
 // Apply implements raft.FSM.
 func (s *replay) Apply(log *raft.Log) any {
@@ -300,23 +326,28 @@ func (s *replay) Apply(log *raft.Log) any {
 // Restore implements raft.FSM.
 func (s *replay) Restore(rc io.ReadCloser) error {
 	defer rc.Close()
-	r, err := snapshot.NewReader(rc)
+	m, rows, err := s.loader.load(rc, nil)
 	if err == nil {
-		s.machine, err = fsm.Restore(fsmConfig(), r)
+		s.close()
+		s.machine, s.rows = m, rows
 	}
 	s.err = err
 	return err
 }
 
 // Snapshot implements raft.FSM.
-func (s *replay) Snapshot() (raft.FSMSnapshot, error) {
+func (s *replay) Snapshot() (_ raft.FSMSnapshot, err error) {
+	defer store.Catch(&err)
 	if s.err != nil {
 		return nil, s.err
 	}
 	if !s.machine.Recover(*s.recovery) {
 		return nil, fmt.Errorf("the fences are in epoch %d and cannot continue from %d", s.machine.Epoch(), s.recovery.Epoch)
 	}
-	return &persister{captured: s.machine.Snapshot()}, nil
+	if s.captured, err = s.snapshots.capture(s.machine, s.rows); err != nil {
+		return nil, err
+	}
+	return s.captured, nil
 }
 
 // endOfLog returns the last entry, which may be in a snapshot only.

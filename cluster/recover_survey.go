@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -16,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 	"github.com/syllecta/syllecta/cluster/logstore"
 )
 
@@ -179,8 +179,13 @@ func survey(dir string, then func(*Survey) error) (s Survey, err error) {
 }
 
 func (s *Survey) read(dir string, store logstore.Store) error {
-	state := newReplay()
-	if err := s.readSnapshot(filepath.Join(dir, snapshotsDir), state); err != nil {
+	snapshots := filepath.Join(dir, snapstore.Dir)
+	state, err := newReplay(snapshots)
+	if err != nil {
+		return err
+	}
+	defer state.close()
+	if err := s.readSnapshot(snapshots, state); err != nil {
 		return err
 	}
 	logs, _ := logstore.Guard{Deadline: surveyDeadline, Fatal: func(error) {}, VerifyCommand: verifyCommand}.Watch(store, store)
@@ -217,22 +222,22 @@ const surveyDeadline = time.Minute
 
 // readSnapshot reads the newest snapshot, if there is one.
 func (s *Survey) readSnapshot(dir string, state *replay) error {
-	newest, err := newestSnapshot(dir)
+	newest, err := snapstore.Newest(dir)
 	if err != nil || newest == "" {
 		return err
 	}
-	meta, err := checkSnapshot(newest)
+	stored, err := snapstore.OpenPath(newest)
 	if err != nil {
-		return damagedSnapshot(newest, err)
+		return snapstore.Damaged(newest, err)
 	}
-	f, err := os.Open(filepath.Join(newest, "state.bin"))
-	if err != nil {
-		return err
+	defer stored.Close()
+	if err := stored.Verify(); err != nil {
+		return snapstore.Damaged(newest, err)
 	}
-	defer f.Close()
-	if err := state.Restore(f); err != nil {
-		return damagedSnapshot(newest, err)
+	if err := state.Restore(stored); err != nil {
+		return snapstore.Damaged(newest, err)
 	}
+	meta := stored.Meta
 	s.SnapshotIndex, s.SnapshotTerm = meta.Index, meta.Term
 	s.LastIndex, s.LastTerm = meta.Index, meta.Term
 	s.learn(meta.Configuration, meta.ConfigurationIndex)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 	"github.com/syllecta/syllecta/cluster/logstore"
 	"github.com/syllecta/syllecta/fsm"
 )
@@ -69,7 +70,7 @@ func prepareWith(t *testing.T, dir string, peers ...RecoveryPeer) (Survey, error
 func stores(t *testing.T, dir string) (store logstore.Store, snapshots *snapshotStore, done func()) {
 	t.Helper()
 	store = openLog(t, dir, *logStoreFlag)
-	snapshots, err := openSnapshots(dir, raftLogger(slog.New(slog.DiscardHandler)))
+	snapshots, err := openSnapshots(dir, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -191,16 +192,16 @@ func TestRecoverWithAClockBehind(t *testing.T) {
 	if err := carryOut(t, dir); err != nil { // now everything is in a snapshot
 		t.Fatal(err)
 	}
-	newest, err := newestSnapshot(filepath.Join(dir, snapshotsDir))
+	newest, err := snapstore.Newest(filepath.Join(dir, snapstore.Dir))
 	if err != nil {
 		t.Fatal(err)
 	}
-	order, _ := snapshotOrder(filepath.Base(newest))
+	order, _ := snapstore.Order(filepath.Base(newest))
 	future := fmt.Sprintf("%d-%d-%d", order[0], order[1], order[2]+uint64(time.Hour.Milliseconds()))
 	rewrite(t, filepath.Join(newest, "meta.json"), func(b []byte) []byte {
 		return bytes.ReplaceAll(b, []byte(filepath.Base(newest)), []byte(future))
 	})
-	if err := os.Rename(newest, filepath.Join(dir, snapshotsDir, future)); err != nil {
+	if err := os.Rename(newest, filepath.Join(dir, snapstore.Dir, future)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := prepareWith(t, dir, RecoveryPeer{"n0", "10.0.0.1:4100"}); err != nil {
@@ -434,7 +435,7 @@ func TestSurveyRefused(t *testing.T) {
 	neverFormed := t.TempDir()
 	closeNode(t, openNode(t, Config{DataDir: neverFormed}))
 	damagedSnapshot, damagedLog := copyDir(t, intact), copyDir(t, intact)
-	newest, err := newestSnapshot(filepath.Join(damagedSnapshot, snapshotsDir))
+	newest, err := snapstore.Newest(filepath.Join(damagedSnapshot, snapstore.Dir))
 	if err != nil {
 		t.Fatal(err)
 	}

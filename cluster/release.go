@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/syllecta/syllecta/cluster/internal/legacy"
+	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 	"github.com/syllecta/syllecta/cluster/logstore"
 )
 
@@ -27,7 +28,7 @@ func CheckRelease(dir string) error {
 }
 
 func isLegacy(dir string) bool {
-	newest, err := newestSnapshot(filepath.Join(dir, snapshotsDir))
+	newest, err := snapstore.Newest(filepath.Join(dir, snapstore.Dir))
 	if err != nil || newest == "" {
 		return hasLegacyLog(dir)
 	}

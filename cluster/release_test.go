@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/syllecta/syllecta/cluster/internal/legacy"
+	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 	"github.com/syllecta/syllecta/cluster/logstore"
 	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/test/stored"
@@ -89,7 +90,7 @@ func TestReleasedBackupsRestore(t *testing.T) {
 		t.Run(commit, func(t *testing.T) {
 			t.Parallel()
 			dir := filepath.Join(stored.Unpack(t, commit), "wal-snapshot")
-			file, state := storedFile(t, dir+".backup"), newReplay()
+			file, state := storedFile(t, dir+".backup"), newTestReplay(t)
 			if err := state.Restore(io.NopCloser(legacy.NewReader(bytes.NewReader(file)))); err != nil {
 				t.Fatal(err)
 			}
@@ -129,6 +130,16 @@ func TestReleasedDirectoriesOpen(t *testing.T) {
 	}
 }
 
+func newTestReplay(t *testing.T) *replay {
+	t.Helper()
+	state, err := newReplay(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(state.close)
+	return state
+}
+
 func replayStored(t *testing.T, dir string, o logstore.Options) *fsm.Machine {
 	t.Helper()
 	store, err := logstore.Open(dir, o)
@@ -136,8 +147,8 @@ func replayStored(t *testing.T, dir string, o logstore.Options) *fsm.Machine {
 		t.Fatal(err)
 	}
 	defer store.Close()
-	s, state := new(Survey), newReplay()
-	if err := s.readSnapshot(filepath.Join(dir, snapshotsDir), state); err != nil {
+	s, state := new(Survey), newTestReplay(t)
+	if err := s.readSnapshot(filepath.Join(dir, snapstore.Dir), state); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.readLog(store, state); err != nil {

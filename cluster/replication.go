@@ -3,8 +3,6 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"io"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -100,17 +98,4 @@ func (l *leadership) watchStart(ctx context.Context) {
 			}
 		}
 	}
-}
-
-// progressReader adds the bytes that are read to a total.
-type progressReader struct {
-	io.Reader
-	total *atomic.Uint64
-}
-
-// Read implements io.Reader.
-func (r progressReader) Read(p []byte) (int, error) {
-	n, err := r.Reader.Read(p)
-	r.total.Add(uint64(n))
-	return n, err
 }

@@ -93,14 +93,19 @@ func (q *requests) Read(ctx context.Context, id fsm.RecordID) (fsm.View, Receipt
 	if err := q.leadership.confirmer.confirm(ctx); err != nil {
 		return fsm.View{}, Receipt{}, err
 	}
-	v, at := q.state.view(id)
+	v, at, err := q.state.view(id)
+	if err != nil {
+		return fsm.View{}, Receipt{}, err
+	}
 	if due := v.ChangesAtMs; due != fsm.NeverMs && due <= q.state.clock.nowMs() {
 		// The record changes at a time that no entry has reached yet. Commit the time first, or a later leader could
 		// disagree.
 		if _, _, err := q.proposer.Propose(ctx, nil); err != nil {
 			return fsm.View{}, Receipt{}, err
 		}
-		v, at = q.state.view(id)
+		if v, at, err = q.state.view(id); err != nil {
+			return fsm.View{}, Receipt{}, err
+		}
 	}
 	if v.State == fsm.StateLapsed || v.State == fsm.StateAbsent {
 		q.state.waitOut(func(m *fsm.Machine, nowMs int64) bool { return m.EndsAt(id, nowMs) })
@@ -115,15 +120,19 @@ func (q *requests) Read(ctx context.Context, id fsm.RecordID) (fsm.View, Receipt
 }
 
 // ReadStale reads this node's current state. It treats leases and TTLs as ended when this node's own clock says so,
-// which is never ahead of the leader's, even if no log entry has ended them yet.
+// which is never ahead of the leader's, even if no log entry has ended them yet. The view is no answer unless
+// its age is known.
 func (q *requests) ReadStale(id fsm.RecordID) (v fsm.View, at Receipt, age Staleness) {
-	q.state.read(func(m *fsm.Machine) { // the age is that of the state that is read, which cannot be replaced meanwhile
+	err := q.state.read(func(m *fsm.Machine) { // the age is that of the state that is read, which cannot be replaced meanwhile
 		v, at = m.ViewAt(id, q.state.clock.nowMs()), Receipt{Index: m.Index(), Term: m.Term()}
 		age = q.state.staleness.bound(q.state.applied.get())
 		if asOf, ok := q.peers.quorumTime(); ok {
 			age = Staleness{Known: true, Max: time.Since(asOf)}
 		}
 	})
+	if err != nil {
+		return fsm.View{}, Receipt{}, Staleness{}
+	}
 	return v, at, age
 }
 

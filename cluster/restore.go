@@ -218,18 +218,16 @@ func (b *backups) checkBackup(ctx context.Context, s *spool, options RestoreOpti
 	if r, err = s.rewound(); err != nil {
 		return Inspection{}, err
 	}
-	if err := rehearse(&boundReader{ctx, r}); err != nil {
+	if err := b.rehearse(&boundReader{ctx, r}); err != nil {
 		return Inspection{}, b.refuseBackup(ctx, err)
 	}
 	return held, nil
 }
 
-// rehearse restores a backup into a temporary state machine and releases its memory.
-func rehearse(r io.Reader) error {
-	sr, err := snapshot.NewReader(r)
-	if err == nil {
-		_, err = fsm.Restore(fsmConfig(), sr)
-	}
+// rehearse restores a backup into a temporary state machine, and releases its disk and memory.
+func (b *backups) rehearse(r io.Reader) error {
+	_, rows, err := b.scratch.load(r, nil)
+	rows.Close()
 	debug.FreeOSMemory()
 	return err
 }

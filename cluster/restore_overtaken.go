@@ -4,15 +4,11 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
-
-	"github.com/syllecta/syllecta/cluster/logstore"
 )
 
 // What raft (1.8.0) leaves open about restored states, and what is done about it here.
@@ -226,26 +222,7 @@ func (w *restoredWatch) giveUp() error {
 			return err
 		}
 	}
-	return w.snapshots.giveUp(newest)
-}
-
-// giveUp removes a restored snapshot.
-func (s *snapshotStore) giveUp(restored *raftMeta) error {
-	entries, err := os.ReadDir(s.dir)
-	if err != nil {
-		return err
-	}
-	for _, e := range entries {
-		order, ok := snapshotOrder(e.Name())
-		if !ok || order[0] != restored.Term || order[1] != restored.Index {
-			continue
-		}
-		path := filepath.Join(s.dir, e.Name())
-		if err := os.Rename(path, path+".tmp"); err != nil { // the next start removes it
-			return err
-		}
-	}
-	return logstore.SyncDir(s.dir)
+	return w.snapshots.files.GiveUp(newest.Term, newest.Index)
 }
 
 // sealedLog is raft's view of the log. Raft can neither read nor change the part up to a restored snapshot. The node

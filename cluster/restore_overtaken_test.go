@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 	"github.com/syllecta/syllecta/fsm"
 )
 
@@ -295,7 +296,7 @@ func TestRestoreOvertaken(t *testing.T) {
 			t.Errorf("%v: %+v", id, v)
 		}
 	}
-	if left, _ := filepath.Glob(filepath.Join(n.cfg.DataDir, snapshotsDir, "*.tmp")); len(left) > 0 {
+	if left, _ := filepath.Glob(filepath.Join(n.cfg.DataDir, snapstore.Dir, "*.tmp")); len(left) > 0 {
 		t.Errorf("left behind: %v", left)
 	}
 	waitConverged(t, n, others[0].node, others[1].node)
@@ -325,7 +326,7 @@ func TestRestoreSurvivesItsLeader(t *testing.T) {
 	if leader.snapshots.restored.newest.Load() != nil {
 		t.Error("the restored snapshot is still thought to be the newest")
 	}
-	if _, err := os.Stat(filepath.Join(leader.cfg.DataDir, snapshotsDir)); err != nil {
+	if _, err := os.Stat(filepath.Join(leader.cfg.DataDir, snapstore.Dir)); err != nil {
 		t.Error(err)
 	}
 }

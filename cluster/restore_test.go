@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/snapshot"
 	"github.com/syllecta/syllecta/test/testcluster"
@@ -271,13 +272,13 @@ func TestRestoreOfAnotherClock(t *testing.T) {
 // wantWayBack checks that the state before a restore is at hand: raft took a snapshot of it, and none meanwhile.
 func wantWayBack(t *testing.T, n *Node, r Restored) {
 	t.Helper()
-	entries, err := os.ReadDir(filepath.Join(n.cfg.DataDir, snapshotsDir))
+	entries, err := os.ReadDir(filepath.Join(n.cfg.DataDir, snapstore.Dir))
 	if err != nil {
 		t.Fatal(err)
 	}
 	var indexes []uint64
 	for _, e := range entries {
-		if order, ok := snapshotOrder(e.Name()); ok {
+		if order, ok := snapstore.Order(e.Name()); ok {
 			indexes = append(indexes, order[1])
 		}
 	}

@@ -15,7 +15,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
 	"github.com/syllecta/syllecta/fsm"
@@ -236,7 +235,7 @@ func (c *simCluster) start(s *simNode) {
 
 func (c *simCluster) openSnapshots(s *simNode) *snapshotStore {
 	c.t.Helper()
-	snapshots, err := openSnapshots(s.dir, hclog.NewNullLogger())
+	snapshots, err := openSnapshots(s.dir, slog.New(slog.DiscardHandler))
 	if err != nil {
 		c.t.Fatalf("start %s: %v", s.id, err)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/syllecta/syllecta/cluster/internal/raftwrap"
+	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/snapshot"
 	"github.com/syllecta/syllecta/test/testcluster"
@@ -207,7 +208,7 @@ func TestSimRestoreIsNotCopied(t *testing.T) {
 				}
 				old := c.waitLeader()
 				c.restoreCutOff(b, old)
-				for range snapshotsRetain {
+				for range snapstore.Retain {
 					time.Sleep(time.Second)
 					_ = old.process.Load().raft.Snapshot().Error() // there is nothing new
 				}
@@ -326,7 +327,7 @@ func TestSimRestoredWinsAfterAll(t *testing.T) {
 // TestSimNoEntriesFromBeforeRestore: the log before a restored snapshot may end with overruled entries, so nobody gets it.
 func TestSimNoEntriesFromBeforeRestore(t *testing.T) {
 	t.Parallel()
-	for _, snapshots := range []int{0, snapshotsRetain} {
+	for _, snapshots := range []int{0, snapstore.Retain} {
 		t.Run(fmt.Sprint(snapshots, " snapshots later"), func(t *testing.T) {
 			withBackup(t, 3, func(t *testing.T, c *simCluster, b simBackup, _ []*simOp) {
 				leader := c.waitLeader()

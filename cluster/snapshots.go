@@ -1,270 +1,50 @@
 package cluster
 
 import (
-	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"hash/crc64"
 	"io"
-	"io/fs"
-	"math"
-	"os"
+	"log/slog"
 	"path/filepath"
-	"reflect"
-	"slices"
-	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/snapshot"
 )
 
-const (
-	snapshotsDir    = "snapshots" // as raft.FileSnapshotStore names it
-	snapshotsRetain = 2
+// raftMeta is the place of a snapshot in raft's log. For Restored, see restoredState.
+type raftMeta snapstore.Meta
 
-	// sectionRaft repeats raft's metadata inside the snapshot. Raft stores it beside the snapshot without a checksum,
-	// where a damaged index or configuration would go unnoticed.
-	sectionRaft        = fsm.SectionForeign
-	sectionRaftVersion = 1
-)
-
-// raftMeta is the content of sectionRaft.
-type raftMeta struct {
-	Index, Term        uint64
-	Configuration      raft.Configuration
-	ConfigurationIndex uint64
-	// Restored says that the state comes from an operator's backup and not from the log: see restoredState.
-	Restored bool `json:",omitempty"`
-}
-
-// snapshotStore is a raft.SnapshotStore that keeps raft's metadata inside each snapshot. It offers only the newest
-// snapshot: after damage, an older one might need log entries that were removed.
+// snapshotStore is raft's view of the snapshots. It adds to their files what the log must know of them.
 type snapshotStore struct {
-	raft.SnapshotStore
-	dir      string // of the snapshots
-	log      hclog.Logger
-	restored restoredState
-	sent     sentSnapshots
-	received atomic.Uint64 // bytes that the leader has sent, and that were read of snapshots
-	// verified is the snapshot that was verified when the store was opened, until raft opens it.
-	verified atomic.Pointer[string]
+	raft.SnapshotStore // files; tests put faults in between
+	files              *snapstore.Store
+	log                *slog.Logger
+	restored           restoredState
+	sent               sentSnapshots
+	serving            atomic.Bool // raft has started: a snapshot that it opens travels
 }
 
-// openSnapshots opens the snapshots in dir and removes unfinished ones. It returns an error if the newest one is
-// damaged; raft would only report that there is none.
-func openSnapshots(dir string, log hclog.Logger) (*snapshotStore, error) {
-	files, err := raft.NewFileSnapshotStoreWithLogger(dir, math.MaxInt, log) // see reap
-	if err != nil {
-		return nil, fmt.Errorf("open snapshots: %w", err)
-	}
-	s := &snapshotStore{SnapshotStore: files, log: log, dir: filepath.Join(dir, snapshotsDir)}
-	for _, leftovers := range []string{filepath.Join(s.dir, "*.tmp"), filepath.Join(dir, spoolPattern)} {
-		if err := removeUnfinished(leftovers); err != nil {
-			return nil, err
-		}
-	}
-	newest, err := newestSnapshot(s.dir)
-	if err != nil || newest == "" {
-		return s, err
-	}
-	meta, err := checkSnapshot(newest)
-	if err != nil {
-		return nil, damagedSnapshot(newest, err)
-	}
-	if err := s.recall(meta); err != nil {
+// openSnapshots opens the snapshots of a data directory, and removes what a crash has left unfinished. It returns an error if the
+// newest one is damaged.
+func openSnapshots(dir string, log *slog.Logger) (*snapshotStore, error) {
+	if err := snapstore.RemoveUnfinished(filepath.Join(dir, spoolPattern)); err != nil {
 		return nil, err
 	}
-	id := filepath.Base(newest)
-	s.verified.Store(&id)
+	files, found, err := snapstore.Open(dir, log, storeLogger(log))
+	if err != nil {
+		return nil, err
+	}
+	s := &snapshotStore{SnapshotStore: files, files: files, log: log}
+	for _, meta := range found {
+		s.restored.note(raftMeta(meta))
+	}
 	return s, nil
-}
-
-// recall notes the snapshots that a node finds at its start.
-func (s *snapshotStore) recall(newest raftMeta) error {
-	names, err := snapshotNames(s.dir)
-	if err != nil {
-		return err
-	}
-	for _, name := range slices.Backward(names) {
-		// Damage to an older one matters only if the node has to return to it, and is reported then.
-		if meta, err := peekSnapshot(filepath.Join(s.dir, name)); err == nil && meta.Index < newest.Index {
-			s.restored.note(meta)
-		}
-	}
-	s.restored.note(newest)
-	return nil
-}
-
-// peekSnapshot reads only the metadata of a snapshot.
-func peekSnapshot(path string) (raftMeta, error) {
-	f, err := os.Open(filepath.Join(path, "state.bin"))
-	if err != nil {
-		return raftMeta{}, err
-	}
-	defer f.Close()
-	r, err := snapshot.NewReader(f)
-	if err != nil {
-		return raftMeta{}, err
-	}
-	return readRaftSection(r)
-}
-
-// reap removes all but the newest snapshots. Unlike raft's store, it keeps one of each state back to the last committed one.
-func (s *snapshotStore) reap() error {
-	names, err := snapshotNames(s.dir)
-	if err != nil {
-		return err
-	}
-	committed := s.restored.committed.Load()
-	for i := snapshotsRetain; i < len(names); i++ {
-		order, _ := snapshotOrder(names[i])
-		newer, _ := snapshotOrder(names[i-1])
-		needed := committed == nil || order[0] >= committed.Term && order[1] >= committed.Index
-		if needed && !slices.Equal(order[:2], newer[:2]) {
-			continue
-		}
-		if err := os.RemoveAll(filepath.Join(s.dir, names[i])); err != nil {
-			return fmt.Errorf("remove an old snapshot: %w", err)
-		}
-	}
-	return nil
-}
-
-func damagedSnapshot(path string, err error) error {
-	return fmt.Errorf("snapshot %s is damaged and was not applied: %w; restore the directory from a copy, or empty this "+
-		"node's data directory and let it join again under a new node id", path, err)
-}
-
-// removeUnfinished removes unfinished files that a crash left behind.
-func removeUnfinished(pattern string) error {
-	unfinished, err := filepath.Glob(pattern)
-	if err != nil {
-		return fmt.Errorf("list unfinished snapshots: %w", err)
-	}
-	for _, path := range unfinished {
-		if err := os.RemoveAll(path); err != nil {
-			return fmt.Errorf("remove an unfinished snapshot: %w", err)
-		}
-	}
-	return nil
-}
-
-// newestSnapshot returns the path of the snapshot with the highest term and index, or "". Its name is term-index-time.
-func newestSnapshot(dir string) (string, error) {
-	names, err := snapshotNames(dir)
-	if len(names) == 0 {
-		return "", err
-	}
-	return filepath.Join(dir, names[0]), nil
-}
-
-// snapshotNames lists the complete snapshots, the newest first.
-func snapshotNames(dir string) (names []string, err error) {
-	entries, err := os.ReadDir(dir)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("list snapshots: %w", err)
-	}
-	orders := make(map[string][]uint64)
-	for _, e := range entries {
-		if order, ok := snapshotOrder(e.Name()); ok {
-			names, orders[e.Name()] = append(names, e.Name()), order
-		}
-	}
-	slices.SortFunc(names, func(a, b string) int { return slices.Compare(orders[b], orders[a]) })
-	return names, nil
-}
-
-func snapshotOrder(name string) (order []uint64, ok bool) {
-	for part := range strings.SplitSeq(name, "-") {
-		n, err := strconv.ParseUint(part, 10, 64)
-		if err != nil {
-			return nil, false
-		}
-		order = append(order, n)
-	}
-	return order, len(order) == 3
-}
-
-// checkSnapshot verifies a snapshot completely, and compares its metadata with raft's metadata file.
-func checkSnapshot(path string) (inside raftMeta, err error) {
-	raw, err := os.ReadFile(filepath.Join(path, "meta.json"))
-	if err != nil {
-		return inside, err
-	}
-	var outside struct {
-		raft.SnapshotMeta
-		CRC []byte
-	}
-	if err := json.Unmarshal(raw, &outside); err != nil {
-		return inside, fmt.Errorf("meta.json: %w", err)
-	}
-	f, err := os.Open(filepath.Join(path, "state.bin"))
-	if err != nil {
-		return inside, err
-	}
-	defer f.Close()
-	crc := crc64.New(crc64.MakeTable(crc64.ECMA)) // as raft.FileSnapshotStore has it
-	ahead := readAhead(io.TeeReader(f, crc))
-	inside, err = readRaftMeta(ahead)
-	if err := errors.Join(err, ahead.Close()); err != nil {
-		return inside, err
-	}
-	info, err := f.Stat()
-	if err != nil {
-		return inside, err
-	}
-	want := raftMeta{outside.Index, outside.Term, outside.Configuration, outside.ConfigurationIndex, inside.Restored}
-	if !reflect.DeepEqual(inside, want) || outside.ID != filepath.Base(path) || outside.Version != 1 ||
-		outside.Size != info.Size() || !bytes.Equal(outside.CRC, crc.Sum(nil)) {
-		return inside, errors.New("meta.json does not describe state.bin")
-	}
-	return inside, nil
-}
-
-// readRaftMeta reads the first section of a snapshot and verifies the rest.
-func readRaftMeta(r io.Reader) (meta raftMeta, err error) {
-	sr, err := snapshot.NewReader(r)
-	if err != nil {
-		return meta, err
-	}
-	if meta, err = readRaftSection(sr); err != nil {
-		return meta, err
-	}
-	for err == nil {
-		_, err = sr.Next()
-	}
-	if !errors.Is(err, io.EOF) {
-		return meta, err
-	}
-	return meta, nil
-}
-
-// readRaftSection reads the first section.
-func readRaftSection(sr *snapshot.Reader) (meta raftMeta, err error) {
-	section, err := sr.Next()
-	if err != nil {
-		return meta, err
-	}
-	if section.ID != sectionRaft || section.Version != sectionRaftVersion {
-		return meta, fmt.Errorf("%w: section %d version %d where raft's own should be",
-			snapshot.ErrCorrupt, section.ID, section.Version)
-	}
-	b, err := sr.Record()
-	if err != nil {
-		return meta, err
-	}
-	if err := json.Unmarshal(b, &meta); err != nil {
-		return meta, fmt.Errorf("raft section: %w", err)
-	}
-	return meta, nil
 }
 
 // Create implements raft.SnapshotStore.
@@ -279,35 +59,132 @@ func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 	return &snapshotSink{SnapshotSink: sink, meta: meta, store: s}, nil
 }
 
-// List implements raft.SnapshotStore: the newest snapshot alone.
-func (s *snapshotStore) List() ([]*raft.SnapshotMeta, error) {
-	all, err := s.SnapshotStore.List()
-	return all[:min(1, len(all))], err
+// Open implements raft.SnapshotStore.
+func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+	meta, content, err := s.SnapshotStore.Open(id)
+	if err == nil && s.serving.Load() {
+		s.sent.note(meta.Index)
+	}
+	return meta, content, err
+}
+
+// reap removes the snapshots that are not needed. Raft must go on whether that works or not.
+func (s *snapshotStore) reap() {
+	if err := s.files.Reap((*snapstore.Meta)(s.restored.committed.Load())); err != nil {
+		s.log.Error("cannot remove old snapshots", "error", err)
+	}
+}
+
+// snapshotSink writes a snapshot. The content comes from this node's state machine (persister), from the leader, or from an
+// operator's backup (backupReader).
+type snapshotSink struct {
+	raft.SnapshotSink
+	meta   raftMeta
+	store  *snapshotStore
+	ended  bool
+	backup *backupReader // where the content comes from; nil if from elsewhere
+}
+
+// ReadFrom implements io.ReaderFrom. Raft uses it for all content that does not come from the state machine. It returns
+// the number of bytes read.
+func (s *snapshotSink) ReadFrom(r io.Reader) (int64, error) {
+	if b, ok := r.(*backupReader); ok {
+		err := s.rebase(b)
+		return b.read, err
+	}
+	meta, read, err := s.store.files.Receive(s.SnapshotSink, r)
+	s.meta.Restored = meta.Restored
+	return read, err
+}
+
+// rebase converts a backup into a snapshot of this cluster.
+func (s *snapshotSink) rebase(b *backupReader) error {
+	if s.meta.Term != b.term { // another leader may have raised the epoch or revoked keys
+		return raft.ErrLeadershipLost
+	}
+	s.backup, s.meta.Restored = b, true
+	r, err := snapshot.NewReader(b)
+	if err != nil {
+		return err
+	}
+	return snapstore.WritePortable(s.SnapshotSink, snapstore.Meta(s.meta), func(w *snapshot.Writer) error {
+		if _, err := fsm.Rebase(w, r, b.to, s.meta.Index, s.meta.Term); err != nil {
+			return fmt.Errorf("rewrite a backup: %w", err)
+		}
+		return nil
+	})
+}
+
+// Close makes the snapshot the newest, or cancels it if there is a newer one.
+func (s *snapshotSink) Close() error {
+	if s.ended { // raft closes what the persister has closed
+		return nil
+	}
+	defer s.store.restored.ending.take()()
+	return s.end()
+}
+
+// end is Close for a caller that holds restoredState.ending.
+func (s *snapshotSink) end() error {
+	restored := &s.store.restored
+	if err := restored.admit(s.meta); err != nil {
+		return errors.Join(err, s.Cancel())
+	}
+	if err := s.SnapshotSink.Close(); err != nil {
+		return err
+	}
+	s.ended = true
+	if s.backup != nil {
+		restored.loading.Store(true)
+		s.backup.installed.Store(true)
+	}
+	restored.note(s.meta)
+	s.store.reap()
+	return nil
 }
 
 // persister writes a captured state into a sink; it implements raft.FSMSnapshot.
 type persister struct {
 	captured *fsm.Snapshot
+	rows     *snapstore.Checkpoint // nil if captured has the rows
 	// The rest is nil where nobody else needs the processor or the disk, and nobody asks.
-	pace      func(raft.SnapshotSink) *pacedWriter
+	pace      *snapstore.Pace
 	seconds   prometheus.Observer // of the writing
-	persisted func(bytes int64)   // told when the snapshot is safe
+	persisted func(bytes int64)   // told the size of state.bin when the snapshot is safe
 	// ending is held from the end of the writing until Release, when raft has noted the snapshot and compacted the log.
 	// So no snapshot is installed in between.
 	ending  *diskMutex
 	release func()
 }
 
+// capture captures a machine that nothing else uses: as a checkpoint, or as a portable snapshot while older releases may need
+// to read it.
+func (s *snapshotStore) capture(m *fsm.Machine, rows *snapstore.Rows) (*persister, error) {
+	if rows == nil || !m.Directory().HasLevel(fsm.Level5) {
+		return &persister{captured: m.Snapshot()}, nil
+	}
+	if s.files.Full() {
+		return nil, snapstore.ErrNoRoom
+	}
+	captured, err := m.Checkpoint()
+	if err != nil {
+		return nil, err
+	}
+	return &persister{captured: captured, rows: s.files.Checkpoint(rows)}, nil
+}
+
 // Persist runs beside Apply.
-func (p *persister) Persist(sink raft.SnapshotSink) error {
-	start := time.Now()
-	bytes, err := p.writePaced(sink.(*snapshotSink))
+func (p *persister) Persist(into raft.SnapshotSink) error {
+	start, sink := time.Now(), into.(*snapshotSink)
+	content := snapstore.Content{Meta: snapstore.Meta(sink.meta), State: p.captured.Write, Rows: p.rows}
+	bytes, err := sink.store.files.Write(sink.SnapshotSink, content, p.pace)
+	p.discard()
 	if err != nil {
 		return errors.Join(fmt.Errorf("write a snapshot: %w", err), sink.Cancel())
 	}
 	end := sink.Close
 	if p.ending != nil {
-		p.release, end = p.ending.take(), sink.(*snapshotSink).end
+		p.release, end = p.ending.take(), sink.end
 	}
 	if err := end(); err != nil {
 		return err
@@ -321,28 +198,14 @@ func (p *persister) Persist(sink raft.SnapshotSink) error {
 	return nil
 }
 
-func (p *persister) writePaced(sink *snapshotSink) (bytes int64, err error) {
-	if p.pace == nil {
-		return 0, p.write(sink, sink.SnapshotSink)
-	}
-	paced := p.pace(sink.SnapshotSink)
-	err = p.write(sink, paced)
-	return paced.close(), err
-}
-
-func (p *persister) write(sink *snapshotSink, dst io.Writer) error {
-	w, err := sink.begin(dst)
-	if err != nil {
-		return err
-	}
-	if err := p.captured.Write(w); err != nil {
-		return err
-	}
-	return w.Close()
+func (p *persister) discard() {
+	p.captured.Close()
+	p.rows.Discard()
 }
 
 // Release implements raft.FSMSnapshot.
 func (p *persister) Release() {
+	p.discard()
 	if p.release != nil {
 		p.release()
 	}

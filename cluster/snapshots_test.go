@@ -6,15 +6,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"reflect"
 	"strings"
 	"testing"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/snapshot"
 	"github.com/syllecta/syllecta/test/testcluster"
@@ -56,7 +57,7 @@ func snapshottedDirOf(t *testing.T, kind string) (dir string, status Status, ids
 // newestIn returns the path of the newest snapshot of a data directory.
 func newestIn(t *testing.T, dir string) string {
 	t.Helper()
-	path, err := newestSnapshot(filepath.Join(dir, snapshotsDir))
+	path, err := snapstore.Newest(filepath.Join(dir, snapstore.Dir))
 	if err != nil || path == "" {
 		t.Fatalf("no snapshot: %v", err)
 	}
@@ -118,7 +119,7 @@ func TestReplayGivesTheSameDigest(t *testing.T) {
 	t.Parallel()
 	dir, before, _ := snapshottedDir(t)
 	a, f := newTestApplier()
-	snapshots, err := openSnapshots(dir, hclog.NewNullLogger())
+	snapshots, err := openSnapshots(dir, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -217,7 +218,7 @@ func TestDamagedSnapshotIsRefused(t *testing.T) {
 			t.Parallel()
 			dir := copyDir(t, intact)
 			damage(t, newestIn(t, dir))
-			refuseToOpen(t, dir, filepath.Join(dir, snapshotsDir, name), "damaged", "was not applied")
+			refuseToOpen(t, dir, filepath.Join(dir, snapstore.Dir, name), "damaged", "was not applied")
 		})
 	}
 }
@@ -241,7 +242,7 @@ func TestEveryByteOfTheMetadata(t *testing.T) {
 			if err := os.WriteFile(path, damaged, 0o600); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := openSnapshots(dir, hclog.NewNullLogger()); err != nil {
+			if _, err := openSnapshots(dir, slog.New(slog.DiscardHandler)); err != nil {
 				if !strings.Contains(err.Error(), newest) {
 					t.Fatalf("byte %d: %q does not name the snapshot", at, err)
 				}
@@ -271,7 +272,7 @@ func readSnapshotMeta(t *testing.T, b []byte) any {
 func TestUnfinishedSnapshotsAreRemoved(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	unfinished := filepath.Join(dir, snapshotsDir, "9-9-9.tmp")
+	unfinished := filepath.Join(dir, snapstore.Dir, "9-9-9.tmp")
 	if err := os.MkdirAll(unfinished, 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -288,11 +289,11 @@ func TestUnfinishedSnapshotsAreRemoved(t *testing.T) {
 func TestOlderSnapshotIsNeverOffered(t *testing.T) {
 	t.Parallel()
 	dir, _, _ := snapshottedDir(t)
-	all, err := os.ReadDir(filepath.Join(dir, snapshotsDir))
-	if err != nil || len(all) != snapshotsRetain {
+	all, err := os.ReadDir(filepath.Join(dir, snapstore.Dir))
+	if err != nil || len(all) != snapstore.Retain {
 		t.Fatalf("%d snapshots are kept, %v", len(all), err)
 	}
-	store, err := openSnapshots(dir, hclog.NewNullLogger())
+	store, err := openSnapshots(dir, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -305,7 +306,7 @@ func TestOlderSnapshotIsNeverOffered(t *testing.T) {
 func TestSnapshotOrder(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	if got, err := newestSnapshot(filepath.Join(dir, "missing")); got != "" || err != nil {
+	if got, err := snapstore.Newest(filepath.Join(dir, "missing")); got != "" || err != nil {
 		t.Errorf("of no directory: %q, %v", got, err)
 	}
 	for _, name := range []string{
@@ -315,7 +316,7 @@ func TestSnapshotOrder(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	got, err := newestSnapshot(dir)
+	got, err := snapstore.Newest(dir)
 	if err != nil || filepath.Base(got) != "2-10-1600000000000" {
 		t.Errorf("newest: %q, %v", got, err)
 	}
@@ -328,6 +329,7 @@ type failingSink struct {
 }
 
 func (s *failingSink) Write([]byte) (int, error) { return 0, errors.New("no space left") }
+func (s *failingSink) ID() string                { return "1-1-1" }
 func (s *failingSink) Cancel() error             { s.cancelled = true; return nil }
 func (s *failingSink) Close() error              { s.closed = true; return nil }
 
@@ -340,7 +342,11 @@ func TestUnwritableSnapshotIsCancelled(t *testing.T) {
 		t.Fatal(err)
 	}
 	sink := &failingSink{}
-	err = captured.Persist(&snapshotSink{SnapshotSink: sink})
+	store, err := openSnapshots(t.TempDir(), slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = captured.Persist(&snapshotSink{SnapshotSink: sink, store: store})
 	if err == nil || !strings.Contains(err.Error(), "no space left") || !sink.cancelled || sink.closed {
 		t.Errorf("%v, cancelled %v, closed %v", err, sink.cancelled, sink.closed)
 	}
@@ -370,7 +376,7 @@ func TestSnapshotIsReadable(t *testing.T) {
 	}
 	defer f.Close()
 	info, err := snapshot.Verify(f)
-	if err != nil || info.Sections[0].ID != sectionRaft {
+	if err != nil || info.Sections[0].ID != snapstore.SectionRaft {
 		t.Fatalf("%+v, %v", info, err)
 	}
 }

@@ -2,13 +2,17 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/syllecta/syllecta/cluster/internal/rowstore"
+	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/fsm/store"
 )
 
 // State is this node's copy of the cluster's state. Its methods read what this node has applied; they do not ask the
@@ -19,7 +23,11 @@ type State struct {
 
 	mu      sync.RWMutex
 	machine *fsm.Machine
-	digests digestLog
+	rows    atomic.Pointer[snapstore.Rows] // of the machine; nil if it keeps them in memory
+	// failed says that the rows cannot be read, or are closed. Nothing that is read from the machine is an answer then.
+	failed    atomic.Bool
+	onFailure func(error) // must not wait; nil if nobody asks
+	digests   digestLog
 	// uncommitted is the restored snapshot that the machine was loaded from, until an entry follows it.
 	uncommitted *raftMeta
 
@@ -35,23 +43,66 @@ type State struct {
 // Directory returns the tenants and API keys that this node has applied.
 func (s *State) Directory() *fsm.Directory { return s.roster.directory() }
 
-// read calls f with the machine while no entry is applied.
-func (s *State) read(f func(*fsm.Machine)) {
+// errStoreFailed is returned by a node that is about to exit. Another one can answer.
+var errStoreFailed = fmt.Errorf("%w: this node cannot read its results and events", ErrUnavailable)
+
+// read calls f with the machine while no entry is applied. If the store fails, f ends in the middle, and the node halts. A caller
+// that reads no rows, or asks afterwards whether this node still leads, may ignore the error.
+func (s *State) read(f func(*fsm.Machine)) (err error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
+	defer s.catch(&err)
 	f(s.machine)
+	return nil
 }
 
-// capture calls f with the machine while nothing else uses it.
-func (s *State) capture(f func(*fsm.Machine)) {
+// capture is like read, while nothing else uses the machine.
+func (s *State) capture(f func(*fsm.Machine)) (err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	defer s.catch(&err)
 	f(s.machine)
+	return nil
 }
 
-func (s *State) view(id fsm.RecordID) (v fsm.View, at Receipt) {
-	s.read(func(m *fsm.Machine) { v, at = m.View(id), Receipt{Index: m.Index(), Term: m.Term()} })
-	return v, at
+// catch ends the panic of a store, and sets err if the store has failed at any time. Defer it.
+func (s *State) catch(err *error) {
+	switch p := recover().(type) {
+	case nil:
+	case store.Failure:
+		*err = fmt.Errorf("%w: %w", ErrUnavailable, p)
+		if !errors.Is(p, rowstore.ErrClosed) { // a view may outlast its store
+			s.fail(p)
+		}
+	default:
+		panic(p)
+	}
+	if *err == nil && s.failed.Load() {
+		*err = errStoreFailed
+	}
+}
+
+// fail halts the node because its store has failed.
+func (s *State) fail(err error) {
+	s.roster.halted.Store(true)
+	if !s.failed.Swap(true) && s.onFailure != nil {
+		s.onFailure(fmt.Errorf("%w; if this node stops again after a restart, check its disk, empty its data directory and let it join "+
+			"under a new node id. A cluster of one node needs its latest backup", err))
+	}
+}
+
+// closeRows ends all reads of rows.
+func (s *State) closeRows() {
+	s.failed.Store(true)
+	s.rows.Load().Close()
+}
+
+// StoreMemory returns the memory that the store of results and events has outside Go's heap, as last measured.
+func (n *Node) StoreMemory() int64 { return n.disk.storeMemory.Load() }
+
+func (s *State) view(id fsm.RecordID) (v fsm.View, at Receipt, err error) {
+	err = s.read(func(m *fsm.Machine) { v, at = m.View(id), Receipt{Index: m.Index(), Term: m.Term()} })
+	return v, at, err
 }
 
 // checkpoints returns the digests to compare with other nodes.
@@ -159,7 +210,9 @@ func (s *State) AuditLog(after uint64, limit int) (entries []fsm.AuditEntry, tot
 // DueEvents returns queued events that are due by the leader's clock. most returns how many events of a source to return
 // at most. No entry is applied while DueEvents calls it.
 func (s *State) DueEvents(nowMs int64, most func(fsm.SourceID) int) (due []*fsm.Event) {
-	s.read(func(m *fsm.Machine) { due = m.DueEvents(nowMs, most) })
+	if s.read(func(m *fsm.Machine) { due = m.DueEvents(nowMs, most) }) != nil {
+		return nil
+	}
 	return due
 }
 

@@ -14,6 +14,3 @@ func allocateFile(f *os.File, size int64) error {
 	}
 	return nil
 }
-
-// writeOut leaves it to the kernel when to write.
-func writeOut(*os.File, int64, int64) {}

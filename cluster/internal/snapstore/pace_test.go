@@ -1,4 +1,4 @@
-package cluster
+package snapstore
 
 import (
 	"bytes"
@@ -8,13 +8,10 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/hashicorp/raft"
 )
 
 // slowSink takes its time for each write.
 type slowSink struct {
-	raft.SnapshotSink
 	bytes.Buffer
 	takes time.Duration
 }
@@ -30,7 +27,7 @@ func TestPacedWriter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		sink, hurry := &slowSink{takes: 5 * time.Millisecond}, false
-		w := (&snapshotStore{}).paceSnapshot(ctx, func() bool { return hurry }, sink)
+		w := (&Pace{ctx, func() bool { return hurry }}).writer(sink, "")
 		half := make([]byte, pacedBytes/2)
 		write := func(want time.Duration) {
 			t.Helper()

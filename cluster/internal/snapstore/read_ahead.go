@@ -1,13 +1,8 @@
-package cluster
+package snapstore
 
 import (
-	"fmt"
 	"io"
-	"os"
-	"path/filepath"
 	"sync"
-
-	"github.com/hashicorp/raft"
 )
 
 // readAheadBytes is the size of a block, and readAheadBlocks how many blocks are read ahead. So one processor reads the
@@ -93,46 +88,4 @@ func (a *aheadReader) Close() error {
 	for range a.filled { // until the goroutine has ended
 	}
 	return nil
-}
-
-// snapshotFile is the content of a snapshot, read ahead.
-type snapshotFile struct {
-	*aheadReader
-	file *os.File
-}
-
-func (f *snapshotFile) Close() error {
-	_ = f.aheadReader.Close() // it has no error
-	return f.file.Close()
-}
-
-// Open implements raft.SnapshotStore. Raft's own store verifies a checksum over the whole file first. That of the
-// snapshot which a node starts from has just been verified, and its content verifies itself again while it is restored.
-func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
-	if verified := s.verified.Swap(nil); verified == nil || *verified != id {
-		meta, content, err := s.SnapshotStore.Open(id)
-		if err != nil {
-			return nil, nil, err
-		}
-		s.sent.note(meta.Index)
-		return meta, struct {
-			progressReader
-			io.Closer
-		}{progressReader{content, &s.received}, content}, nil
-	}
-	all, err := s.SnapshotStore.List()
-	if err != nil {
-		return nil, nil, fmt.Errorf("open a snapshot: %w", err)
-	}
-	for _, meta := range all {
-		if meta.ID != id {
-			continue
-		}
-		file, err := os.Open(filepath.Join(s.dir, id, "state.bin"))
-		if err != nil {
-			return nil, nil, fmt.Errorf("open a snapshot: %w", err)
-		}
-		return meta, &snapshotFile{readAhead(file), file}, nil
-	}
-	return nil, nil, fmt.Errorf("open a snapshot: %s is not there", id)
 }

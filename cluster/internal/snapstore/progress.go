@@ -1,0 +1,66 @@
+package snapstore
+
+import (
+	"fmt"
+	"io"
+	"sync/atomic"
+	"time"
+)
+
+// reportEvery is how often a long task logs its progress.
+const reportEvery = 5 * time.Second
+
+// meter counts what a task reads, and logs it.
+type meter struct {
+	store    *Store
+	what     string
+	src      io.Reader
+	done     atomic.Int64
+	total    atomic.Int64 // 0 while it is unknown
+	reported time.Time
+	incoming bool // the node has no current state until the task is done
+}
+
+func (s *Store) meter(what string, src io.Reader, total int64) *meter {
+	m := &meter{store: s, what: what, src: src, reported: time.Now(), incoming: what != sending}
+	m.total.Store(total)
+	if m.incoming {
+		s.task.Store(m)
+	}
+	return m
+}
+
+const sending = "sending a snapshot"
+
+func (m *meter) Read(p []byte) (int, error) {
+	n, err := m.src.Read(p)
+	done := m.done.Add(int64(n))
+	if m.incoming {
+		m.store.moved.Add(uint64(n))
+	}
+	if n > 0 && time.Since(m.reported) >= reportEvery {
+		m.reported = time.Now()
+		m.store.log.Info(m.what, "bytes", done, "totalBytes", m.total.Load())
+	}
+	return n, err
+}
+
+func (m *meter) end() { m.store.task.CompareAndSwap(m, nil) }
+
+func (m *meter) String() string {
+	if total := m.total.Load(); total > 0 {
+		return fmt.Sprintf("%s: %d of %d MiB", m.what, m.done.Load()>>20, total>>20)
+	}
+	return fmt.Sprintf("%s: %d MiB", m.what, m.done.Load()>>20)
+}
+
+// Moved returns how many bytes of snapshots this node has received and loaded.
+func (s *Store) Moved() uint64 { return s.moved.Load() }
+
+// Task describes the snapshot that is being received or loaded; "" if there is none.
+func (s *Store) Task() string {
+	if m := s.task.Load(); m != nil {
+		return m.String()
+	}
+	return ""
+}

@@ -1,0 +1,91 @@
+package snapstore
+
+import (
+	"bufio"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/syllecta/syllecta/cluster/logstore"
+	"github.com/syllecta/syllecta/snapshot"
+)
+
+// transferMagic begins the transfer of a checkpoint. It differs from the magic of package snapshot in more than one bit.
+const (
+	transferMagic      = "\x89SYLROW1"
+	transferHeaderSize = len(transferMagic) + 8
+)
+
+func transferHeader(stateSize int64) []byte {
+	return binary.LittleEndian.AppendUint64([]byte(transferMagic), uint64(stateSize))
+}
+
+func (h head) transferSize(stateSize int64) int64 {
+	if h.files == nil {
+		return stateSize
+	}
+	return int64(transferHeaderSize) + stateSize + h.files.bytes()
+}
+
+// Receive verifies a transfer while it writes it into a sink of this store. It returns how many bytes it has read.
+func (s *Store) Receive(into raft.SnapshotSink, src io.Reader) (Meta, int64, error) {
+	metered := s.meter("receiving a snapshot", src, 0)
+	defer metered.end()
+	h, err := s.receive(into, metered)
+	if err != nil {
+		err = fmt.Errorf("receive a snapshot: %w", err)
+	}
+	return h.Meta, metered.done.Load(), err
+}
+
+func (s *Store) receive(into raft.SnapshotSink, metered *meter) (head, error) {
+	src := bufio.NewReader(metered)
+	header, err := src.Peek(transferHeaderSize)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return head{}, err
+	}
+	var state io.Reader = src
+	var stateSize int64
+	checkpoint := err == nil && string(header[:len(transferMagic)]) == transferMagic
+	if checkpoint {
+		stateSize = int64(binary.LittleEndian.Uint64(header[len(transferMagic):]))
+		state = io.LimitReader(src, stateSize)
+		_, _ = src.Discard(transferHeaderSize) // they are in the buffer
+	}
+	h, err := verifyState(io.TeeReader(state, into))
+	if err == nil && checkpoint != (h.files != nil) {
+		err = fmt.Errorf("%w: its header does not fit its content", snapshot.ErrCorrupt)
+	}
+	if err != nil || !checkpoint {
+		return h, err
+	}
+	metered.total.Store(h.transferSize(stateSize))
+	dir := filepath.Join(s.pathOf(into), rowsDir)
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		return h, err
+	}
+	for _, f := range h.files {
+		if err := f.create(dir, func(dst *os.File) error { return s.receiveFile(dst, f.verified(src)) }); err != nil {
+			return h, err
+		}
+	}
+	if _, err := src.Peek(1); err == nil {
+		return h, fmt.Errorf("%w: bytes behind its last file", snapshot.ErrCorrupt)
+	}
+	return h, errors.Join(logstore.SyncDir(dir), logstore.SyncDir(s.pathOf(into)))
+}
+
+// receiveFile sends each piece to the disk at once, for the reason that pacedWriter has, but does not rest.
+func (s *Store) receiveFile(dst *os.File, src io.Reader) error {
+	w := &pacedWriter{dst: roomWriter{dst, s}, file: dst, ctx: context.Background(), hurry: func() bool { return true }}
+	if err := copyBlocks(w, src); err != nil {
+		return err
+	}
+	return dst.Sync()
+}
