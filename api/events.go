@@ -25,7 +25,7 @@ const (
 	maxListedEvents     = 500
 )
 
-// listingsPerSecond limits the lists of a tenant's events and audit entries: one that finds few reads all of them.
+// listingsPerSecond limits the lists of a tenant's events and audit entries: each may read thousands of them.
 const listingsPerSecond = 20
 
 // statusCached is the status of events in a list of those that a provider sent again.

@@ -59,7 +59,7 @@ func showSource(ctx context.Context, req *request, in types.SourceQuery) (*types
 	return &list[0], nil
 }
 
-// sourcesOf returns sources of a tenant, with histograms if buckets is not 0. It reads the tenant's events once for all of them.
+// sourcesOf returns sources of a tenant, with histograms if buckets is not 0. It counts the tenant's events once for all of them.
 func (req *request) sourcesOf(ctx context.Context, t *fsm.Tenant, buckets int64, sources ...*fsm.Source) (list []types.Source, err error) {
 	for _, s := range sources {
 		list = append(list, *req.sourceOf(s))

@@ -138,7 +138,7 @@ func event(ctx context.Context, v *visit) (page, error) {
 // eventList returns the list that a query selects.
 func (v *visit) eventList(ctx context.Context, query url.Values) (*eventList, error) {
 	filter, within := v.eventFilter(query)
-	counted := v.part() != "rows" // counting reads all events of the time range
+	counted := v.part() != "rows" // counting reads more than a page does
 	q := types.EventQuery{
 		EventFilter: filter, Status: query.Get("status"), ID: strings.TrimSpace(query.Get("id")), Cursor: query.Get("cursor"), Counts: &counted,
 	}
