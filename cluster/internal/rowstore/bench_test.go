@@ -85,3 +85,15 @@ func BenchmarkSave(b *testing.B) {
 		}
 	}
 }
+
+func BenchmarkHotGet(b *testing.B) {
+	d, err := Open(b.TempDir(), Options{})
+	if err != nil {
+		b.Fatal(err)
+	}
+	defer d.Close()
+	fill(d, store.KindRecord, 0, 1)
+	for key := row(store.KindRecord, 0); b.Loop(); {
+		d.Get(key)
+	}
+}

@@ -20,9 +20,10 @@ const (
 // backlog follows the work that Pebble has left to do.
 type backlog struct {
 	flushing  atomic.Bool
-	unflushed atomic.Int64  // bytes committed since the last flush began
-	flushed   atomic.Bool   // whether a flush has ended since sublevels was read
-	worked    chan struct{} // signals the end of a flush or compaction
+	unflushed atomic.Int64     // bytes committed since the last flush began
+	flushed   atomic.Bool      // whether a flush has ended since sublevels was read
+	worked    chan struct{}    // signals the end of a flush or compaction
+	flushAsks [256]atomic.Bool // by kind: whether the running flush has yet to call span
 
 	// Only Commit uses these.
 	sublevels int32
@@ -31,13 +32,20 @@ type backlog struct {
 
 func (b *backlog) flushBegun(pebble.FlushInfo) {
 	b.unflushed.Store(0)
-	b.flushing.Store(true)
+	b.setFlushing(true)
 }
 
 func (b *backlog) flushEnded(pebble.FlushInfo) {
-	b.flushing.Store(false)
+	b.setFlushing(false)
 	b.flushed.Store(true)
 	b.signal()
+}
+
+func (b *backlog) setFlushing(on bool) {
+	b.flushing.Store(on)
+	for kind := range cellBits {
+		b.flushAsks[kind].Store(on)
+	}
 }
 
 func (b *backlog) signal() {

@@ -63,7 +63,7 @@ func (r reader) Get(key []byte) (value []byte, ok bool) {
 	defer r.leave()
 	defer r.watch.begin("read a row").end()
 	// Pebble's own Get ignores the Bloom filters of the last level.
-	it, err := r.rows.NewIter(&pebble.IterOptions{UseL6Filters: !inOrder(kindOf(key))})
+	it, err := r.rows.NewIter(&pebble.IterOptions{UseL6Filters: true})
 	if err == nil {
 		if ok = it.SeekPrefixGE(key); ok {
 			value, err = it.ValueAndErr()

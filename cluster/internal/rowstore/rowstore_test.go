@@ -1,6 +1,7 @@
 package rowstore
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -179,6 +180,35 @@ func TestIdleStoreGivesDroppedDiskBack(t *testing.T) {
 		if _, ok := d.Get(row(store.KindRecord, n-kept)); !ok || size > 2*kept*1000 {
 			t.Errorf("%d rows take %d bytes; the first is there: %t", kept, size, ok)
 		}
+	})
+}
+
+func TestOnlyCompactionsCutCellsAndFew(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		d := open(t, vfs.NewMem(), "live")
+		at := func(cell uint64) []byte {
+			return append(binary.BigEndian.AppendUint64([]byte{store.KindRecord}, cell<<cellBits[store.KindRecord]), 1)
+		}
+		wantTables := func(least, most int64) {
+			t.Helper()
+			if synctest.Wait(); d.Stats().Tables < least || d.Stats().Tables > most {
+				t.Fatalf("%d tables, want %d to %d", d.Stats().Tables, least, most)
+			}
+		}
+		compact := func() { d.must("compact", d.pebble.Compact(t.Context(), at(0), at(9000), false)) }
+		for flushes := range int64(2) {
+			d.Commit([]store.Write{{Key: at(2000)}, {Key: at(2040)}, {Key: at(2300)}}, nil)
+			d.flush()
+			wantTables(flushes+1, flushes+1)
+		}
+		compact()
+		wantTables(3, 3)
+		_, release := d.Freeze() // keeps the dropped range in the tables
+		defer release()
+		d.Commit(nil, []store.Range{{From: at(0), To: at(2001)}})
+		compact()
+		wantTables(3, 20)
 	})
 }
 

@@ -5,10 +5,7 @@ import (
 	"math"
 
 	"github.com/cockroachdb/pebble/v2"
-	"github.com/cockroachdb/pebble/v2/bloom"
 	"github.com/cockroachdb/pebble/v2/sstable"
-
-	"github.com/syllecta/syllecta/fsm/store"
 )
 
 // format is the format of checkpoints, which nodes send to each other. Raise it only with a feature level.
@@ -32,27 +29,6 @@ func sizesFor(budget int64) sizes {
 	return sizes{memtable: uint64(unit), blocks: unit, recent: int(unit / 2)}
 }
 
-func kindOf(key []byte) byte {
-	if len(key) == 0 {
-		return 0
-	}
-	return key[0]
-}
-
-// inOrder reports whether the rows of a kind are large, written in the order of their keys, and read only if they exist.
-func inOrder(kind byte) bool { return kind == store.KindRecord || kind == store.KindPayload }
-
-// span ends tables between kinds, so that a compaction of small rows does not rewrite large ones.
-func span(start []byte) (policy pebble.SpanPolicy, end []byte, err error) {
-	switch kind := kindOf(start); {
-	case kind < store.KindEventsEnd:
-		end = []byte{store.KindEventsEnd}
-	case kind < math.MaxUint8:
-		end = []byte{kind + 1}
-	}
-	return policy, end, nil
-}
-
 func (d *DB) pebbleOptions() *pebble.Options {
 	o := &pebble.Options{
 		FS:                 files{d.options.FS, d},
@@ -64,6 +40,7 @@ func (d *DB) pebbleOptions() *pebble.Options {
 		CacheSize:                   d.sizes.blocks + 2*int64(d.sizes.memtable),
 		MemTableStopWritesThreshold: 1 << 16, // see pace
 		L0StopWritesThreshold:       1 << 16,
+		L0CompactionThreshold:       12,      // six flushes
 		MaxManifestFileSize:         1 << 20, // each checkpoint copies it
 		EventListener: &pebble.EventListener{
 			BackgroundError: d.fail,
@@ -75,14 +52,19 @@ func (d *DB) pebbleOptions() *pebble.Options {
 			CompactionEnd: func(pebble.CompactionInfo) { d.backlog.signal() },
 		},
 	}
-	o.Experimental.SpanPolicyFunc = span
+	o.Experimental.SpanPolicyFunc = d.span
+	o.Experimental.MultiLevelCompactionHeuristic = pebble.NoMultiLevel{} // it rewrites tables that could be moved
 	o.Experimental.FileCacheShards = 2
+	// Scans of the queues of events must not wade through deletions, so Pebble compacts blocks that are full of them. Only keys as
+	// short as theirs fit that often into a block. For key rows, such compactions would more than double the bytes written.
+	o.Experimental.NumDeletionsThreshold, o.Experimental.DeletionSizeRatioThreshold = 600, math.MaxInt16
 	o.TargetFileSizes[0] = int64(d.sizes.memtable)
 	o.LBaseMaxBytes = 2 * int64(d.sizes.memtable)
+	// Blocks that do not compress, such as those of encrypted payloads, are stored as they are.
 	o.Levels[0] = pebble.LevelOptions{
 		BlockSize:    16 << 10,
-		FilterPolicy: bloom.FilterPolicy(10),
-		Compression:  func() *sstable.CompressionProfile { return sstable.SnappyCompression },
+		FilterPolicy: smallFilters{},
+		Compression:  func() *sstable.CompressionProfile { return sstable.FastestCompression },
 	}
 	return o
 }
