@@ -95,9 +95,11 @@ func TestPlanPages(t *testing.T) {
 	b := signedIn(t, s, testAdminToken)
 	const create, gold = "/backoffice/plans/new", "/backoffice/plan/gold"
 	form, _ := url.ParseQuery("name=gold&monthlyClaims=1,000&requestsPerSecond=2&monthlyEvents=3&onExceed=hold&maxTtlSeconds=4&maxTtlSecondsUnit=hours&" +
-		"maxBodyBytes=5&maxBodyBytesUnit=KiB&maxStoredBytes=6001&maxStoredBytesUnit=bytes&eventRetentionDays=8&payloadRetentionDays=7")
+		"maxBodyBytes=5&maxBodyBytesUnit=KiB&maxStoredBytes=6001&maxStoredBytesUnit=bytes&maxEvents=9&maxEventBytes=2&maxEventBytesUnit=GiB&eventRetentionDays=8&payloadRetentionDays=7")
 	want := fsm.Plan{Name: "gold", MonthlyClaims: 1000, RequestsPerSecond: 2, MonthlyEvents: 3, HoldEvents: true, MaxTTLMs: 4 * 3_600_000,
-		MaxBodyBytes: 5 << 10, MaxStoredBytes: 6001, EventRetentionMs: 8 * dayMs, PayloadRetentionMs: 7 * dayMs}
+		MaxBodyBytes: 5 << 10, MaxStoredBytes: 6001, MaxEvents: 9, MaxEventBytes: 2 << 30, EventRetentionMs: 8 * dayMs, PayloadRetentionMs: 7 * dayMs}
+	b.want(b.send("POST", create, form), 409, "upgrade all nodes first")
+	n.apply(fsm.RaiseFeatureLevel{Level: fsm.Level5, Version: "0.5.0"})
 	b.want(b.send("POST", create, form), 303)
 	b.want(b.send("POST", create, url.Values{"name": {"gold"}}), 400, "There is a plan gold already.")
 	for typed, says := range map[string]string{"1,5": "whole number", "-1": "whole number", "9223372036854775807": "too large", "2000": "1048576"} {

@@ -32,6 +32,8 @@ type request struct {
 	webhook *ingress
 	// othersRefusals is what the other nodes have refused, by source. It is nil until refusalRows needs it.
 	othersRefusals map[string][]cluster.WebhookRefusals
+	// diskRoom is nil until freeDisk needs it.
+	diskRoom *int64
 
 	conn    http.ResponseController // for its deadlines
 	header  http.Header             // of the response

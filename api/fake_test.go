@@ -304,6 +304,12 @@ func (n *fakeNode) SourceQueue(id fsm.SourceID) (queued, dueMs int64) {
 	return n.machine.SourceQueue(id)
 }
 
+func (n *fakeNode) SourceRoom(id fsm.SourceID, nowMs int64) (fsm.SourceRoom, bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.machine.SourceRoom(id, nowMs)
+}
+
 func (n *fakeNode) Arrivals(id fsm.SourceID) fsm.Arrivals {
 	n.mu.Lock()
 	defer n.mu.Unlock()

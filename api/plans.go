@@ -47,8 +47,16 @@ func putPlan(ctx context.Context, req *request, in types.Plan) (*types.Plan, err
 	if in.Name != "" && in.Name != name {
 		return nil, problem.InvalidField.New("name in the body differs from the path")
 	}
-	plan := planFrom(name, &in)
-	r, err := req.commit(ctx, fsm.PutPlan{Plan: plan}, planRefusal)
+	put := fsm.PutPlan{Plan: planFrom(name, &in)}
+	if level := put.RequiredLevel(); !req.node.Directory().HasLevel(level) {
+		if err := req.catchUp(ctx); err != nil {
+			return nil, err
+		}
+		if !req.node.Directory().HasLevel(level) {
+			return nil, problem.UpgradePending.New("maxEvents and maxEventBytes need feature level %d: upgrade all nodes first; nothing was changed", level)
+		}
+	}
+	r, err := req.commit(ctx, put, planRefusal)
 	if err != nil {
 		return nil, err
 	}
@@ -116,6 +124,8 @@ func planFrom(name string, in *types.Plan) fsm.Plan {
 		EventRetentionMs:   in.EventRetentionDays * dayMs,
 		PayloadRetentionMs: in.PayloadRetentionDays * dayMs,
 		MaxStoredBytes:     in.MaxStoredBytes,
+		MaxEvents:          in.MaxEvents,
+		MaxEventBytes:      in.MaxEventBytes,
 	}
 }
 
@@ -135,5 +145,7 @@ func planOf(p *fsm.Plan) *types.Plan {
 		EventRetentionDays:   p.EventRetentionMs / dayMs,
 		PayloadRetentionDays: p.PayloadRetentionMs / dayMs,
 		MaxStoredBytes:       p.MaxStoredBytes,
+		MaxEvents:            p.MaxEvents,
+		MaxEventBytes:        p.MaxEventBytes,
 	}
 }

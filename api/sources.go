@@ -490,6 +490,7 @@ func (req *request) sourceOf(s *fsm.Source) *types.Source {
 		UpdatedAt:           timeOf(s.UpdatedAtMs),
 		Delivery:            req.deliveryOf(s),
 		Intake:              req.intakeOf(s),
+		Room:                req.roomOf(s),
 
 		DisabledAt:             timeOf(s.DisabledAtMs),
 		SigningSecretCreatedAt: timeOf(s.SigningSecretCreatedAtMs),

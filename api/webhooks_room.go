@@ -9,7 +9,12 @@ import (
 
 // problemOfRoom says why a source has no room for an event.
 func (req *request) problemOfRoom(s *fsm.Source, r *fsm.Result) *problem.Problem {
-	room := fmt.Sprintf("the tenant's %d events or %d MiB", r.Limit, fsm.MaxEventBytesPerTenant>>20)
+	dir := req.node.Directory()
+	bytes, unit := dir.EventLimits(dir.Tenant(s.Tenant)).Bytes, "bytes"
+	if bytes%(1<<20) == 0 {
+		bytes, unit = bytes>>20, "MiB"
+	}
+	room := fmt.Sprintf("the tenant's %d events or %d %s", r.Limit, bytes, unit)
 	if r.Outcome == fsm.StoredBytesExceeded {
 		if r.Source == nil {
 			return problem.OfResult(r, req.s.now())

@@ -241,6 +241,12 @@ func (s *State) Arrivals(id fsm.SourceID) (a fsm.Arrivals) {
 	return a
 }
 
+// SourceRoom returns how much more a source can keep of undelivered events. See [fsm.Machine.SourceRoom].
+func (s *State) SourceRoom(id fsm.SourceID, nowMs int64) (room fsm.SourceRoom, ok bool) {
+	s.read(func(m *fsm.Machine) { room, ok = m.SourceRoom(id, nowMs) })
+	return room, ok
+}
+
 // Undelivered counts a tenant's events that wait for a person.
 func (s *State) Undelivered(t fsm.TenantID) (u fsm.Undelivered) {
 	s.read(func(m *fsm.Machine) { u = m.Undelivered(t) })

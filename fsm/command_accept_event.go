@@ -93,6 +93,7 @@ func (c AcceptEvent) apply(m *Machine) Result {
 		m.supersede(superseded)
 	}
 	m.keepEvent(e)
+	m.inflows.note(e, m.clockMs)
 	m.remember(id, key, e, c.Distinction, source.DedupeWindowMs)
 	m.count(c.Tenant, MeterEvents, 1)
 	m.warnOfEvents(t)

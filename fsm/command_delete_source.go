@@ -37,6 +37,7 @@ func (c DeleteSource) apply(m *Machine) Result {
 		func(other *Source) bool { return other.ID == s.ID })
 	m.noteOverlap(nil, s)
 	m.events.pruneArrivals(s.ID, true)
+	delete(m.inflows.bySource, s.ID)
 	m.directory = d
 	return Result{Outcome: OK, Existed: true, Source: s}
 }

@@ -38,6 +38,7 @@ type Machine struct {
 	events    *eventStore
 	overlaps  *signingOverlaps
 	stored    storedBytes
+	inflows   inflows
 	keyBuf    []byte
 }
 

@@ -132,6 +132,8 @@ func formOfPlan(plan types.Plan, tenants []types.Tenant) *planForm {
 		{Name: "maxBodyBytes", Label: "Size", limit: &f.MaxBodyBytes, Units: sizeUnits[3:], Unit: "KB", Hint: "at most"},
 		{Name: "maxStoredBytes", Label: "In all", limit: &f.MaxStoredBytes, Units: sizeUnits, Unit: "MB",
 			Hint: mostUsed(tenants, size, func(t types.Tenant) int64 { return t.Usage.StoredBytes })},
+		{Name: "maxEvents", Label: "Events", limit: &f.MaxEvents, Hint: "5,000,000 if empty"},
+		{Name: "maxEventBytes", Label: "Their size", limit: &f.MaxEventBytes, Units: sizeUnits, Unit: "GiB", Hint: "32 GiB if empty"},
 		{Name: "eventRetentionDays", Label: "Events kept", limit: &f.EventRetentionDays, Hint: "days; 180 if empty"},
 		{Name: "payloadRetentionDays", Label: "Payloads kept", limit: &f.PayloadRetentionDays, Hint: "days after the last attempt; 30 if empty"},
 	}
@@ -231,7 +233,7 @@ func savePlan(ctx context.Context, v *visit) (page, error) {
 		return redirect(plansPath), nil
 	}
 	for _, field := range f.Fields {
-		if strings.Contains(err.Error(), field.Name) {
+		if strings.Contains(err.Error(), field.Name) && client.CodeOf(err) != "upgrade_pending" {
 			field.Error = "This is too large."
 		}
 	}

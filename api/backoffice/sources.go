@@ -53,6 +53,8 @@ type openSource struct {
 	// Accepted is when the provider's latest webhook was accepted, or "".
 	Accepted string
 	Refusals []refusalRow
+	// RoomBytes is what is left for undelivered events. RoomLasts is for how long, or "".
+	RoomBytes, RoomLasts string
 	// Added is set on the page that has created the source.
 	Added bool
 	// Rolled is set if a form asked for a new signing secret, and there was a newer one already.
@@ -205,6 +207,12 @@ func (v *visit) openSource(s *types.Source, providers *types.ProviderList) *open
 	}
 	if next := s.Delivery.NextAttemptAt; next.After(v.b.cfg.Now()) {
 		o.NextAttempt = v.clock(next)
+	}
+	if r := s.Room; r != nil {
+		o.RoomBytes = size(r.Bytes)
+		if r.LastsSeconds != nil {
+			o.RoomLasts = types.Roughly(time.Duration(*r.LastsSeconds) * time.Second)
+		}
 	}
 	delays := s.RetryDelaysSeconds
 	if len(delays) == 0 {

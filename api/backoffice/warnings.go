@@ -82,6 +82,9 @@ func (v *visit) warningRow(w types.Warning) warningRow {
 		r.State, r.Path, r.menu, r.things = state{"warn", "hold", "Lapsed"}, v.Path("records"), "Records", w.Count
 	case "plan_nearly_used":
 		r.State.Word, r.Path, r.menu = "Plan", v.Path()+"#plan", "Overview"
+		if w.Target == "backlog" {
+			r.Path, r.menu = v.Path("sources"), "Sources"
+		}
 		overview, _ := v.Page.(overviewPage)
 		for _, l := range overview.Limits {
 			if strings.EqualFold(l.Name, w.Target) {

@@ -46,6 +46,8 @@ type Source struct {
 	Intake SourceIntake `json:"intake,omitzero"`
 	// Delivery is what the leader has seen of the deliveries since it leads.
 	Delivery SourceDelivery `json:"delivery"`
+	// Room is what is left for undelivered events.
+	Room *SourceRoom `json:"room,omitzero"`
 	// Histogram has the events of the last 24 hours, if the request asks for buckets.
 	Histogram *EventHistogram `json:"histogram,omitzero"`
 	// SigningSecret signs the deliveries. Only the response to the request that made it has it.
@@ -82,6 +84,18 @@ type SourceDelivery struct {
 	FailingSince Time `json:"failingSince,omitzero"`
 	// LastFailure is the latest failed attempt since then.
 	LastFailure *Attempt `json:"lastFailure,omitzero"`
+}
+
+// SourceRoom ends with the first of its limits.
+type SourceRoom struct {
+	// Events is how many more fit.
+	Events int64 `json:"events"`
+	// Bytes is how many more fit.
+	Bytes int64 `json:"bytes"`
+	// LastsSeconds is how long it lasts at the last hour's rate, if that is known and nothing is delivered.
+	LastsSeconds *int64 `json:"lastsSeconds,omitzero"`
+	// Disk says that free disk space limits LastsSeconds or, without that, Bytes.
+	Disk bool `json:"disk,omitzero"`
 }
 
 // SourceIntake is how a source's webhooks come in. Test events and simulations are no part of it.

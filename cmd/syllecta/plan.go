@@ -115,6 +115,13 @@ var planLimits = []planLimit{
 	{"max-stored-bytes", "STORED BYTES", "no limit", fsm.MaxMonthlyClaims,
 		"`bytes` that may be kept of locks, results and events before no lock is granted and no event accepted; 0 is no limit",
 		func(p *types.Plan) *int64 { return &p.MaxStoredBytes }},
+	{"max-events", "STORED EVENTS", "default", fsm.MaxMonthlyClaims,
+		"`number` of events that may be kept; 0 is 5000000",
+		func(p *types.Plan) *int64 { return &p.MaxEvents }},
+	{"max-event-bytes", "EVENT BYTES", "default", fsm.MaxMonthlyClaims,
+		"`bytes` of events that may be kept; 0 is 32 GiB. If this and --max-events are 0, delivered and ignored events are kept " +
+			"within 200000 and 256 MiB",
+		func(p *types.Plan) *int64 { return &p.MaxEventBytes }},
 }
 
 const monthlyEvents = "monthly-events"

@@ -24,13 +24,13 @@ func putPlan(name, fields string) string {
 }
 
 const (
-	eventColumns = "  EVENTS PER MONTH  EVENT DAYS  PAYLOAD DAYS  STORED BYTES\n"
-	noEvents     = "         no limit          180         30            no limit\n"
+	eventColumns = "  EVENTS PER MONTH  EVENT DAYS  PAYLOAD DAYS  STORED BYTES  STORED EVENTS  EVENT BYTES\n"
+	noEvents     = "         no limit          180         30            no limit      default        default\n"
 
 	planHeader = "NAME       CLAIMS PER MONTH  REQUESTS PER SECOND  MAX TTL SECONDS  MAX BODY BYTES" + eventColumns
 	goldHeader = "NAME  CLAIMS PER MONTH  REQUESTS PER SECOND  MAX TTL SECONDS  MAX BODY BYTES" + eventColumns
 	goldRow    = "gold  1000              20                   604800           by node" + noEvents
-	heldRow    = "held  no limit          no limit             by node          by node         500, then hold    90          7             no limit\n"
+	heldRow    = "held  no limit          no limit             by node          by node         500, then hold    90          7             no limit      default        default\n"
 
 	planInUse = "tenants have the plan gold; give them another one first"
 )

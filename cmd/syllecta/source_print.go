@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/jedib0t/go-pretty/v6/text"
@@ -81,7 +83,7 @@ func (t *terminal) printSource(x *types.Source) error {
 		{"retries after", retryText(x)}, {"deliveries at a time", orNone(x.MaxConcurrency, fmt.Sprint(delivery.DefaultConcurrency, " (default)"))},
 		{"deliveries per second", orNone(x.MaxPerSecond, "no limit (default)")},
 		{"created", x.CreatedAt.String()}, {"changed", x.UpdatedAt.String()},
-	}, append(intakeLines(x), deliveryLines(&x.Delivery)...)...) {
+	}, slices.Concat(intakeLines(x), deliveryLines(&x.Delivery), roomLines(x.Room))...) {
 		w.AppendRow(row(line[0], line[1]))
 	}
 	for i := range x.Secrets {
@@ -150,6 +152,26 @@ func intakeLines(x *types.Source) (lines [][2]string) {
 		lines = append(lines,
 			[2]string{"duplicates that differ", "of " + countOf(n, "event") + "; some providers change a field in each retry"},
 			[2]string{"", "events list --status payload_mismatch --provider " + x.Provider + " --source " + x.Name})
+	}
+	return lines
+}
+
+// roomLines returns what is left for undelivered events.
+func roomLines(r *types.SourceRoom) [][2]string {
+	if r == nil {
+		return nil
+	}
+	bytes := fmt.Sprintf("%d MiB", r.Bytes>>20)
+	if r.Bytes < 10<<20 {
+		bytes = countOf(r.Bytes, "byte")
+	}
+	lines := [][2]string{{"room for undelivered", countOf(r.Events, "more event") + " or " + bytes}}
+	if r.LastsSeconds != nil {
+		lasts := types.Roughly(time.Duration(*r.LastsSeconds) * time.Second)
+		lines = append(lines, [2]string{"room lasts", "about " + lasts + " at the recent rate, if nothing is delivered"})
+	}
+	if r.Disk {
+		lines[len(lines)-1][1] += " (limited by free disk space)"
 	}
 	return lines
 }

@@ -158,6 +158,11 @@ func (v *tenantView) locksLapsed() []types.Warning {
 
 func (v *tenantView) planNearlyUsed() (found []types.Warning) {
 	m := v.Month(v.tenant.ID)
+	var backlogPercent int64 // of the fullest source
+	for _, s := range v.dir.Sources(v.tenant.ID) {
+		room, _ := v.Node.SourceRoom(s.ID, 0) // only its rates depend on the time
+		backlogPercent = max(backlogPercent, room.UsedPercent)
+	}
 	for _, l := range []struct {
 		target, of  string
 		used, limit int64
@@ -165,12 +170,16 @@ func (v *tenantView) planNearlyUsed() (found []types.Warning) {
 		{"claims", "this month’s claims are", m.Claims, m.Limit},
 		{"events", "this month’s events are", m.Events, m.EventLimit},
 		{"storage", "the plan’s storage is", m.StoredBytes - m.ReclaimableBytes, m.StoredBytesLimit},
+		{"backlog", "the room for undelivered events is", backlogPercent, 100},
 	} {
 		if l.limit == 0 || 100*l.used/l.limit < fsm.WarnPercent {
 			continue
 		}
 		w := types.Warning{Target: l.target, Count: min(100*l.used/l.limit, 100), Action: v.command("usage")}
 		w.Text = fmt.Sprintf("%d %% of %s used", w.Count, l.of)
+		if l.target == "backlog" {
+			w.Action = v.command("source list")
+		}
 		if l.used >= l.limit {
 			w.Severity = failsNow
 		}

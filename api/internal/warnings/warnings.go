@@ -27,6 +27,7 @@ type Node interface {
 	Rates() []cluster.Minute
 	Clock() (now time.Time, known bool)
 	Directory() *fsm.Directory
+	SourceRoom(id fsm.SourceID, nowMs int64) (fsm.SourceRoom, bool)
 	Undelivered(t fsm.TenantID) fsm.Undelivered
 	LapsedLocks() map[fsm.TenantID]fsm.LapsedLocks
 }

@@ -1,0 +1,43 @@
+package api
+
+import (
+	"math"
+
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/fsm"
+)
+
+// roomOf says how much more a source can keep of undelivered events, or returns nil during an upgrade.
+func (req *request) roomOf(s *fsm.Source) *types.SourceRoom {
+	now, clockKnown := req.node.Clock()
+	r, ok := req.node.SourceRoom(s.ID, now.UnixMilli())
+	if !ok {
+		return nil
+	}
+	disk := req.freeDisk()
+	out := &types.SourceRoom{Events: r.Events, Bytes: min(r.Bytes, disk), Disk: disk < r.Bytes}
+	if clockKnown && r.EventRate > 0 {
+		plan, onDisk := min(secondsToUse(r.Events, r.EventRate), secondsToUse(r.Bytes, r.ByteRate)), secondsToUse(disk, r.ClusterByteRate)
+		out.LastsSeconds, out.Disk = new(min(plan, onDisk)), onDisk < plan
+	}
+	return out
+}
+
+// secondsToUse returns how long a room lasts, but at most ten years: much more would overflow a time.Duration.
+func secondsToUse(room, perDay int64) int64 {
+	return int64(min(float64(room)*(dayMs/1_000)/float64(perDay), fsm.MaxRetentionMs/1_000))
+}
+
+// freeDisk returns how many bytes the fullest of the voters that respond can store before it rejects events.
+func (req *request) freeDisk() int64 {
+	if req.diskRoom == nil {
+		least := int64(math.MaxInt64)
+		for _, n := range req.node.Status().Nodes {
+			if n.Voter && n.Reachable && n.DiskTotal > 0 {
+				least = min(least, max(0, n.DiskFree-n.DiskFloor))
+			}
+		}
+		req.diskRoom = &least
+	}
+	return *req.diskRoom
+}
