@@ -16,7 +16,7 @@ type files struct {
 
 // Create implements vfs.FS.
 func (f files) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
-	d, table := f.db, Immutable(name)
+	d, table := f.db, Immutable(name) && category != vfs.WriteCategoryUnspecified // not the copy in a checkpoint
 	if table && d.health.Err() != nil {
 		// Pebble repeats a failed flush at once, and for ever.
 		<-d.shut
