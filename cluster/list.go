@@ -1,19 +1,18 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/base64"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/syllecta/syllecta/fsm"
-	"github.com/syllecta/syllecta/fsm/store"
 )
 
 // maxListedParts is how many parts of the lock table one ListLocks searches: about 200,000 locks. It also bounds the parts
@@ -116,7 +115,11 @@ func (q *requests) ListRecords(ctx context.Context, query fsm.RecordQuery, curso
 		return nil, "", ErrCursor
 	}
 	var more bool
-	if err := q.browse(ctx, func() { found, query.After, more = q.recordPage(ctx, query) }); err != nil {
+	err = q.browse(ctx, func() (err error) {
+		found, query.After, more, err = q.recordPage(ctx, query)
+		return err
+	})
+	if err != nil {
 		return nil, "", err
 	}
 	return found, recordCursor(query.After, more), nil
@@ -131,9 +134,10 @@ func (q *requests) ListScopes(ctx context.Context, tenant fsm.TenantID, limit in
 	}
 	var records []fsm.ListedRecord
 	var more bool
-	err = q.browse(ctx, func() {
+	err = q.browse(ctx, func() (err error) {
 		scopes = q.lockScopes(ctx, query) // first, so that a lock that is completed meanwhile is found as a record
-		records, query.After, more = q.recordPage(ctx, query)
+		records, query.After, more, err = q.recordPage(ctx, query)
+		return err
 	})
 	if err != nil {
 		return nil, "", err
@@ -153,33 +157,29 @@ func (q *requests) ListScopes(ctx context.Context, tenant fsm.TenantID, limit in
 }
 
 // browse calls read on the leader. After an error, what it has read is incomplete or out of date.
-func (q *requests) browse(ctx context.Context, read func()) error {
+func (q *requests) browse(ctx context.Context, read func() error) error {
 	list := q.state.listing.Load()
 	var failure error
-	err := q.leadership.readLeading(ctx, func() {
-		defer store.Catch(&failure)
-		read()
-	})
-	switch {
-	case failure != nil:
-		return fmt.Errorf("%w: %w", ErrUnavailable, failure)
-	case err == nil && (q.state.listing.Load() != list || ctx.Err() != nil):
+	err := q.leadership.readLeading(ctx, func() { failure = read() })
+	if err == nil && (q.state.listing.Load() != list || ctx.Err() != nil) {
 		return ErrUnavailable
 	}
-	return err
+	return cmp.Or(failure, err)
 }
 
 // recordPage reads a page in parts, between which entries are applied.
-func (q *requests) recordPage(ctx context.Context, query fsm.RecordQuery) (found []fsm.ListedRecord, next fsm.RecordPosition, more bool) {
+func (q *requests) recordPage(ctx context.Context, query fsm.RecordQuery) (found []fsm.ListedRecord, next fsm.RecordPosition, more bool, err error) {
 	limit, nowMs := query.Limit, q.state.clock.nowMs()
 	more = true
 	for parts := 0; more && len(found) < limit && parts < maxListedParts && ctx.Err() == nil; parts++ {
 		query.Limit = limit - len(found)
 		var part []fsm.ListedRecord
-		q.state.read(func(m *fsm.Machine) { part, query.After, more = m.ListRecords(query, nowMs) })
+		if err := q.state.read(func(m *fsm.Machine) { part, query.After, more = m.ListRecords(query, nowMs) }); err != nil {
+			return nil, next, false, err
+		}
 		found = append(found, part...)
 	}
-	return found, query.After, more
+	return found, query.After, more, nil
 }
 
 func (q *requests) lockScopes(ctx context.Context, query fsm.RecordQuery) (scopes []string) {

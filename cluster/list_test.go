@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/fsm"
-	"github.com/syllecta/syllecta/fsm/store"
 )
 
 // TestListLocks lists all that is held in parts, and refuses cursors that are not of the node that leads.
@@ -98,8 +97,7 @@ func TestBrowse(t *testing.T) {
 	if _, _, err := followers[0].ListRecords(t.Context(), query, ""); !errors.Is(err, ErrNotLeader) {
 		t.Errorf("a follower: %v, want ErrNotLeader", err)
 	}
-	failure := store.Failure{Err: errors.New("unreadable")}
-	if err := leader.browse(t.Context(), func() { panic(failure) }); !errors.Is(err, ErrUnavailable) {
+	if err := leader.browse(t.Context(), func() error { return errStoreFailed }); !errors.Is(err, ErrUnavailable) {
 		t.Errorf("a failed read: %v, want ErrUnavailable", err)
 	}
 	leader.Drain()
