@@ -52,6 +52,7 @@ type backups struct {
 	proposer   *propose.Proposer
 	peers      *peers
 	leadership *leadership
+	files      *snapstore.Store
 	scratch    loader
 
 	schedule  *backupSchedule

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/syllecta/syllecta/cluster/internal/snapstore"
+	"github.com/syllecta/syllecta/fsm"
 )
 
 // diskSpace returns the free and the total bytes of the file system that holds dir.
@@ -113,6 +114,27 @@ func (d *diskState) freeSpace() {
 // room returns an error if this many more bytes in the data directory would leave less free space than the floor.
 func (d *diskState) room(bytes int64) error {
 	return roomIn(d.cfg.DataDir, bytes+d.floor()-floorOf(d.total.Load(), d.cfg.DiskFreeFloor), d.cfg.DiskFreeFloor)
+}
+
+// keyRowBytes is about how much more a record takes in the store than in a backup, if it does not compress.
+const keyRowBytes = 64
+
+// roomForBackup returns ErrStorageFull unless each member has room for a backup of that size twice beside its state: as a snapshot,
+// and in its store.
+func (d *diskState) roomForBackup(size int64, held fsm.Summary, members []NodeStatus) error {
+	need := 2*size + keyRowBytes*int64(held.Records)
+	refusal := func(who string, err error) error {
+		return fmt.Errorf("the backup needs %d MiB of disk on %s, beside the present state; nothing was changed: %w", need>>20, who, err)
+	}
+	if err := d.room(need); err != nil {
+		return refusal("the leader", err)
+	}
+	for _, s := range members {
+		if !s.Self && s.DiskTotal > 0 && s.DiskFree-need < s.DiskFloor {
+			return refusal(s.ID, fmt.Errorf("%w: %d bytes are free", ErrStorageFull, s.DiskFree))
+		}
+	}
+	return nil
 }
 
 func roomIn(dir string, bytes, floor int64) error {

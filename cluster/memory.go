@@ -36,13 +36,20 @@ func (cfg Config) memory() Memory {
 	return cfg.Memory()
 }
 
-// About how many bytes more a record and a lock take in memory than in a snapshot.
-const recordIndexBytes, lockIndexBytes = 24, 100
+const (
+	// recordFilterBytes is about what the filters of keys take for a record; lockIndexBytes is how much more a lock takes in memory
+	// than in a snapshot.
+	recordFilterBytes, lockIndexBytes = 8, 100
+	// A backup does not tell how much of it is events, which go to the disk. These estimate the rest from above: a lock, and the
+	// control plane with the events that are due next.
+	largeLockBytes, controlPlaneBytes = 1 << 10, 64 << 20
+)
 
 // memoryForBackup returns ErrMemoryFull unless the state in a backup of that size fits beside the leader's state, and
 // into each member. A follower can drop its old state first.
 func (cfg Config) memoryForBackup(size int64, held fsm.Summary, members []NodeStatus) error {
-	need := size + recordIndexBytes*int64(held.Records) + lockIndexBytes*int64(held.Locks)
+	need := min(size-held.RecordBytes, controlPlaneBytes+largeLockBytes*int64(held.Locks)) +
+		recordFilterBytes*int64(held.Records) + lockIndexBytes*int64(held.Locks)
 	if cfg.memory().plus(need).Reaches(memorySpentPercent) {
 		runtime.GC() // the measurement may be minutes old
 	}

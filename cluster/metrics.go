@@ -108,6 +108,8 @@ var stateHelp = map[string]string{
 	"syllecta_fsm_events_failed":                    "Dead letters: events whose attempts have all failed. They wait to be replayed or ignored.",
 	"syllecta_fsm_events_held":                      "Events above a plan's limit. They wait to be replayed or ignored.",
 	"syllecta_fsm_events_settled":                   "Stored events that were delivered or ignored.",
+	"syllecta_store_bytes":                          "Disk space of the store of results and events. The newest snapshot shares most of it.",
+	"syllecta_store_memory_bytes":                   "Memory of that store outside Go's heap. It counts in syllecta_memory_used_bytes.",
 	"syllecta_deliveries_held":                      "1 while deliveries are held, after a backup was restored or with --hold-deliveries.",
 	"syllecta_raft_leader":                          "1 if this node leads and is ready to serve.",
 	"syllecta_raft_has_leader":                      "1 if this node knows a leader that is ready to serve.",
@@ -161,6 +163,8 @@ func (c *stateCollector) Collect(out chan<- prometheus.Metric) {
 		gauge("syllecta_fsm_events_held", float64(m.Events(fsm.EventHeld)))
 		gauge("syllecta_fsm_events_settled", float64(m.Events(fsm.EventProcessed)+m.Events(fsm.EventIgnored)))
 	})
+	gauge("syllecta_store_bytes", float64(n.disk.store.Load()))
+	gauge("syllecta_store_memory_bytes", float64(n.StoreMemory()))
 	calls, bytes := n.proposer.Queued()
 	gauge("syllecta_proposer_queue_calls", float64(calls))
 	gauge("syllecta_proposer_queue_bytes", float64(bytes))

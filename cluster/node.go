@@ -92,6 +92,7 @@ type deps struct {
 	hangUp     func() // closes inbound raft connections; nil if none can block raft
 	wall       func() time.Time
 	ticketKey  []byte
+	givenUp    func() error // returns an error if the start should end; nil if it never does
 }
 
 // assemble makes a node from its dependencies. Only raft runs yet.
@@ -126,7 +127,7 @@ func assemble(cfg Config, p deps) (*Node, error) {
 	n.logs = raftwrap.NewLog(&keptLogs{logs, p.snapshots}, func() bool { return !cfg.FlushFirst && n.roster.IsLeader() })
 	n.transport = raftwrap.NewTransport(p.transport, n.logs, n.strain.patience)
 	n.restored = &restoredWatch{logs: n.logs, snapshots: p.snapshots, failure: n.failure, roster: n.roster}
-	if err := n.makeState(); err != nil {
+	if err := n.makeState(p.givenUp); err != nil {
 		return nil, err
 	}
 	if err := n.restored.watchGap(); err != nil {
@@ -148,7 +149,7 @@ func assemble(cfg Config, p deps) (*Node, error) {
 }
 
 // makeState makes the state machine, and the proposer that learns from it what became of its entries.
-func (n *Node) makeState() error {
+func (n *Node) makeState(givenUp func() error) error {
 	machine := fsmConfig()
 	machine.FeatureLevel = n.cfg.featureLevel
 	a := newApplier(n.roster, n.clock, n.logs, n.snapshots, n.metrics, machine)
@@ -169,6 +170,9 @@ func (n *Node) makeState() error {
 	a.interrupted = func() error {
 		if n.roster.suspended.Load() { // raft (1.8.0) panics if it cannot load a backup
 			return nil
+		}
+		if givenUp != nil && !n.snapshots.serving.Load() {
+			return givenUp()
 		}
 		return n.ctx.Err()
 	}
@@ -235,7 +239,7 @@ func (n *Node) makeParts(p deps, notify <-chan bool) {
 	n.backups = &backups{
 		cfg: n.cfg, log: n.log, wall: p.wall, ctx: n.ctx, raft: n.raft, roster: n.roster, state: n.State,
 		disk: n.disk, proposer: n.proposer, peers: n.peers, leadership: n.leadership, schedule: newBackupSchedule(n.cfg),
-		scratch: scratchLoader(n.snapshots.files.Dir(), n.cfg.memory()),
+		files: n.snapshots.files, scratch: scratchLoader(n.snapshots.files.Dir(), n.cfg.memory()),
 	}
 }
 
@@ -452,6 +456,9 @@ func (n *Node) Fatal() <-chan error { return n.failure.errors }
 
 // ID returns the node's identity.
 func (n *Node) ID() string { return string(n.roster.self) }
+
+// StoreMemory returns the memory that the store of results and events has outside Go's heap, as last measured.
+func (n *Node) StoreMemory() int64 { return n.disk.storeMemory.Load() }
 
 // TicketKey returns the key that peers use to sign requests that they redirect to this node.
 func (n *Node) TicketKey() []byte { return n.peers.self.TicketKey }

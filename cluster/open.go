@@ -70,6 +70,7 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 		return nil, err
 	}
 	snapshots.files.Full = reserve.spent
+	snapshots.files.Room = func(bytes int64) error { return roomIn(cfg.DataDir, bytes, 0) }
 	w, err := listenWire(hs, log)
 	if err != nil {
 		return nil, err
@@ -82,7 +83,7 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	})
 	n, err := assemble(cfg, deps{
 		handshake: hs, logs: store, stable: store, snapshots: snapshots, ballast: reserve,
-		transport: transport, peerClient: newRPCClient(hs), hangUp: w.hangUp, wall: time.Now, ticketKey: ticketKey,
+		transport: transport, peerClient: newRPCClient(hs), hangUp: w.hangUp, wall: time.Now, ticketKey: ticketKey, givenUp: ctx.Err,
 	})
 	if err != nil {
 		return nil, err

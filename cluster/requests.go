@@ -8,7 +8,6 @@ import (
 
 	"github.com/syllecta/syllecta/cluster/internal/propose"
 	"github.com/syllecta/syllecta/fsm"
-	"github.com/syllecta/syllecta/fsm/store"
 )
 
 // Call is one Command to propose. Its Wait lets a Claim wait for a live lock, for at most MaxWait.
@@ -144,7 +143,7 @@ func (q *requests) ListEvents(ctx context.Context, query fsm.EventQuery) (page f
 		return fsm.EventPage{}, err
 	}
 	defer events.Close()
-	defer store.Catch(&err)
+	defer q.state.catch(&err)
 	return events.List(query), nil
 }
 
@@ -156,7 +155,7 @@ func (q *requests) CountEvents(ctx context.Context, query fsm.EventQuery) (_ []f
 		return nil, err
 	}
 	defer events.Close()
-	defer store.Catch(&err)
+	defer q.state.catch(&err)
 	return events.Count(query), nil
 }
 

@@ -130,6 +130,7 @@ func (b *backups) replaceState(ctx context.Context, spooled *spool, held *fsm.Di
 	if err != nil {
 		return Restored{}, err
 	}
+	backup.r = b.files.Logged("making a snapshot of a backup", backup.r, spooled.size)
 	date, offset, began := b.state.date(), b.state.wallOffset(), time.Now()
 	// From here on it runs to its end: what raft has begun, it does not break off.
 	meta := &raft.SnapshotMeta{Version: snapshotVersion, Size: spooled.size}
@@ -205,7 +206,7 @@ func (b *backups) checkBackup(ctx context.Context, s *spool, options RestoreOpti
 	if err != nil {
 		return Inspection{}, err
 	}
-	held, err := Inspect(&boundReader{ctx, r})
+	held, err := Inspect(b.files.Logged("verifying a backup", &boundReader{ctx, r}, s.size))
 	if err != nil {
 		return Inspection{}, b.refuseBackup(ctx, err)
 	}
@@ -215,10 +216,13 @@ func (b *backups) checkBackup(ctx context.Context, s *spool, options RestoreOpti
 	if err := b.cfg.memoryForBackup(s.size, held.State, b.peers.members()); err != nil {
 		return Inspection{}, err
 	}
+	if err := b.disk.roomForBackup(s.size, held.State, b.peers.members()); err != nil {
+		return Inspection{}, err
+	}
 	if r, err = s.rewound(); err != nil {
 		return Inspection{}, err
 	}
-	if err := b.rehearse(&boundReader{ctx, r}); err != nil {
+	if err := b.rehearse(b.files.Logged("loading a backup on trial", &boundReader{ctx, r}, s.size)); err != nil {
 		return Inspection{}, b.refuseBackup(ctx, err)
 	}
 	return held, nil

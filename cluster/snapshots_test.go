@@ -21,8 +21,8 @@ import (
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-// snapshottedDir is the data directory of a single node that holds a few records, locks and a key, two snapshots, and
-// a few entries behind them.
+// snapshottedDir is the data directory of a single node that holds a few records, locks and a key, a checkpoint, and
+// a few entries behind it.
 func snapshottedDir(t *testing.T) (dir string, status Status, ids []fsm.RecordID) {
 	t.Helper()
 	return snapshottedDirOf(t, *logStoreFlag)
@@ -31,8 +31,21 @@ func snapshottedDir(t *testing.T) (dir string, status Status, ids []fsm.RecordID
 // snapshottedDirOf is snapshottedDir with a log of a kind.
 func snapshottedDirOf(t *testing.T, kind string) (dir string, status Status, ids []fsm.RecordID) {
 	t.Helper()
+	return snapshottedDirWith(t, Config{LogStore: kind})
+}
+
+// portableDir is snapshottedDir at a feature level without checkpoints.
+func portableDir(t *testing.T) string {
+	t.Helper()
+	dir, _, _ := snapshottedDirWith(t, Config{LogStore: *logStoreFlag, MaxFeatureLevel: 1})
+	return dir
+}
+
+func snapshottedDirWith(t *testing.T, cfg Config) (dir string, status Status, ids []fsm.RecordID) {
+	t.Helper()
 	dir = filepath.Join(t.TempDir(), "data")
-	n := openNode(t, Config{DataDir: dir, NodeID: "n0", BootstrapExpect: 1, LogStore: kind})
+	cfg.DataDir, cfg.NodeID, cfg.BootstrapExpect = dir, "n0", 1
+	n := openNode(t, cfg)
 	waitForLeader(t, n)
 	tenant := newTenant(t, n)
 	mustPropose(t, n, fsm.CreateKey{Tenant: tenant, PublicID: "key_1", Name: "ci", Hash: [32]byte{7}, Hint: "abcd"})
@@ -119,6 +132,8 @@ func TestReplayGivesTheSameDigest(t *testing.T) {
 	t.Parallel()
 	dir, before, _ := snapshottedDir(t)
 	a, f := newTestApplier()
+	a.loader = scratchLoader(t.TempDir(), Memory{})
+	defer a.closeRows()
 	snapshots, err := openSnapshots(dir, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
@@ -158,7 +173,7 @@ func TestReplayGivesTheSameDigest(t *testing.T) {
 // TestEveryByteOfASnapshot damages each byte of a snapshot's contents. None may be taken for good, nor replace a state.
 func TestEveryByteOfASnapshot(t *testing.T) {
 	t.Parallel()
-	dir, _, _ := snapshottedDir(t)
+	dir := portableDir(t)
 	intact, err := os.ReadFile(filepath.Join(newestIn(t, dir), "state.bin"))
 	if err != nil {
 		t.Fatal(err)
@@ -288,7 +303,7 @@ func TestUnfinishedSnapshotsAreRemoved(t *testing.T) {
 // TestOlderSnapshotIsNeverOffered: raft would fall back to it and miss the entries in between.
 func TestOlderSnapshotIsNeverOffered(t *testing.T) {
 	t.Parallel()
-	dir, _, _ := snapshottedDir(t)
+	dir := portableDir(t)
 	all, err := os.ReadDir(filepath.Join(dir, snapstore.Dir))
 	if err != nil || len(all) != snapstore.Retain {
 		t.Fatalf("%d snapshots are kept, %v", len(all), err)

@@ -97,9 +97,6 @@ func (s *State) closeRows() {
 	s.rows.Load().Close()
 }
 
-// StoreMemory returns the memory that the store of results and events has outside Go's heap, as last measured.
-func (n *Node) StoreMemory() int64 { return n.disk.storeMemory.Load() }
-
 func (s *State) view(id fsm.RecordID) (v fsm.View, at Receipt, err error) {
 	err = s.read(func(m *fsm.Machine) { v, at = m.View(id), Receipt{Index: m.Index(), Term: m.Term()} })
 	return v, at, err

@@ -25,11 +25,15 @@ type Check struct {
 
 // Readiness returns the readiness report; the node is ready if every check is OK.
 func (n *Node) Readiness() []Check {
+	applied := n.checkApplied()
+	if task := n.snapshots.files.Task(); task != "" && !applied.OK {
+		applied.Detail = task
+	}
 	return []Check{
 		{Name: "running", OK: !n.roster.draining.Load(), Detail: choose(n.roster.draining.Load(), "shutting down", "node "+n.ID())},
 		n.checkMembership(),
 		n.checkLeader(),
-		n.checkApplied(),
+		applied,
 		{Name: "processor", OK: true, Detail: choose(n.strain.lately(), "this process gets too little time", "")},
 		{Name: "disk", OK: !n.disk.full.Load(), Detail: choose(n.disk.full.Load(), "free space is below the floor", "")},
 	}
@@ -53,7 +57,7 @@ func (n *Node) checkMembership() Check {
 			return Check{Name: "member", OK: true, Detail: s.Suffrage.String()}
 		}
 	}
-	c.Detail = n.membership.bootstrap.reason()
+	c.Detail = cmp.Or(n.snapshots.files.Task(), n.membership.bootstrap.reason()) // the snapshot has the configuration
 	if rejected := n.membership.bootstrap.describeRejected(); c.Detail == "" && !n.membership.belongs() && rejected != "" {
 		c.Detail = "this node is in no cluster yet; rejected peers: " + rejected
 	}

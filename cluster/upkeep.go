@@ -68,14 +68,18 @@ func (n *Node) renewSnapshots(ctx context.Context) {
 		case <-ticker.C:
 		}
 		n.reapUnused()
-		if !n.snapshotIsBurden() {
-			continue
-		}
-		n.tellRaft(false, true)
-		if err := n.raft.Snapshot().Error(); err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {
+		if err := n.renewSnapshot(); err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {
 			n.log.Debug("cannot renew the snapshot", "error", err) // raft has logged it
 		}
 	}
+}
+
+func (n *Node) renewSnapshot() error {
+	if !n.snapshotIsBurden() {
+		return nil
+	}
+	n.tellRaft(false, true)
+	return n.raft.Snapshot().Error()
 }
 
 // reapUnused removes the snapshots that were still open when a newer one came.

@@ -45,17 +45,29 @@ func (t *terminal) inspectFile(ctx context.Context, path string) (inspectedFile,
 		return inspectedFile{}, err
 	}
 	defer f.Close()
+	return t.inspect(ctx, path, f, size)
+}
+
+// inspect is inspectFile for a file that is open. size is 0 if it is unknown.
+func (t *terminal) inspect(ctx context.Context, path string, f io.Reader, size int64) (inspectedFile, error) {
 	m := t.startTransfer("verified", size, "")
 	defer m.finish()
 	held, err := cluster.Inspect(&interruptible{ctx, io.TeeReader(f, m)})
 	if err != nil {
 		return inspectedFile{}, fmt.Errorf("%s: %w", path, err)
 	}
-	return inspectedFile{path, size, held}, nil
+	return inspectedFile{path, m.moved.Load(), held}, nil
 }
 
-// openSnapshotFile opens a backup, or the snapshot in one of the directories where a node keeps them.
-func openSnapshotFile(path string) (f *os.File, size int64, err error) {
+// openSnapshotFile opens a backup, or the snapshot in one of the directories where a node keeps them. The size of a
+// checkpoint is 0, because it is not known before it is read.
+func openSnapshotFile(path string) (f io.ReadSeekCloser, size int64, err error) {
+	switch checkpoint, err := cluster.ExportCheckpoint(path); {
+	case err != nil:
+		return nil, 0, fmt.Errorf("%s: %w", path, err)
+	case checkpoint != nil:
+		return checkpoint, 0, nil
+	}
 	info, err := os.Stat(path)
 	if err == nil && info.IsDir() {
 		path = filepath.Join(path, "state.bin")
@@ -157,7 +169,7 @@ func newSnapshotInspect(t *terminal) *cobra.Command {
 		Use:   "inspect FILE",
 		Short: "Verify a snapshot file and show its contents",
 		Long: "Verify a snapshot file to its last byte and show its contents, without a node. FILE is a backup, or a snapshot\n" +
-			"from a data directory (snapshots/*/state.bin).",
+			"from a data directory (snapshots/*, or the state.bin in it).",
 		Example: `  syllecta snapshot inspect backup.snapshot
   syllecta snapshot inspect backup.snapshot --json`,
 		Args: cobra.ExactArgs(1),

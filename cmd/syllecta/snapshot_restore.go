@@ -4,8 +4,8 @@ import (
 	"bufio"
 	"context"
 	"fmt"
+	"io"
 	"math"
-	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -60,7 +60,12 @@ func (f *restoreFlags) restore(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
-	file, err := f.t.inspectFile(ctx, path)
+	content, size, err := openSnapshotFile(path)
+	if err != nil {
+		return err
+	}
+	defer content.Close()
+	file, err := f.t.inspect(ctx, path, content, size)
 	if err != nil {
 		return err
 	}
@@ -69,7 +74,7 @@ func (f *restoreFlags) restore(ctx context.Context, path string) error {
 			return err
 		}
 	}
-	done, err := f.upload(ctx, c, path)
+	done, err := f.upload(ctx, c, content, file.bytes)
 	if err != nil {
 		return err
 	}
@@ -143,12 +148,7 @@ func (f *restoreFlags) confirm(ctx context.Context, c *client.Client, file *insp
 	return nil
 }
 
-func (f *restoreFlags) upload(ctx context.Context, c *client.Client, path string) (*types.RestoredSnapshot, error) {
-	file, size, err := openSnapshotFile(path)
-	if err != nil {
-		return nil, err
-	}
-	defer file.Close()
+func (f *restoreFlags) upload(ctx context.Context, c *client.Client, file io.ReadSeeker, size int64) (*types.RestoredSnapshot, error) {
 	m := f.t.startTransfer("sent", size, "the cluster verifies and applies it")
 	defer m.finish()
 	return c.RestoreSnapshot(ctx, &countedFile{file, m}, types.SnapshotRestore{
@@ -158,7 +158,7 @@ func (f *restoreFlags) upload(ctx context.Context, c *client.Client, path string
 
 // countedFile shows how much of a file was read since the last Seek.
 type countedFile struct {
-	file  *os.File
+	file  io.ReadSeeker
 	count *transfer
 }
 

@@ -18,19 +18,27 @@ type meter struct {
 	done     atomic.Int64
 	total    atomic.Int64 // 0 while it is unknown
 	reported time.Time
-	incoming bool // the node has no current state until the task is done
+	incoming bool // it counts for Moved and Task
 }
 
-func (s *Store) meter(what string, src io.Reader, total int64) *meter {
-	m := &meter{store: s, what: what, src: src, reported: time.Now(), incoming: what != sending}
+// Logged returns a reader that logs the progress of a long task.
+func (s *Store) Logged(what string, src io.Reader, total int64) io.Reader {
+	return s.newMeter(what, src, total)
+}
+
+func (s *Store) newMeter(what string, src io.Reader, total int64) *meter {
+	m := &meter{store: s, what: what, src: src, reported: time.Now()}
 	m.total.Store(total)
-	if m.incoming {
-		s.task.Store(m)
-	}
 	return m
 }
 
-const sending = "sending a snapshot"
+// meter is like Logged, for a task that brings this node's state up to date. The caller must end it.
+func (s *Store) meter(what string, src io.Reader, total int64) *meter {
+	m := s.newMeter(what, src, total)
+	m.incoming = true
+	s.task.Store(m)
+	return m
+}
 
 func (m *meter) Read(p []byte) (int, error) {
 	n, err := m.src.Read(p)

@@ -2,9 +2,13 @@ package snapstore
 
 import (
 	"context"
+	"errors"
 	"io"
+	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/syllecta/syllecta/cluster/internal/rowstore"
 )
 
 // Scan verifies the files of the newest snapshot slowly, and tells Damage of a bad one. When another snapshot replaces that one,
@@ -21,6 +25,23 @@ func (s *Store) Scan(ctx context.Context) error {
 		opened.noteDamage(err)
 		_ = opened.Close() // it has no error
 		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// VerifyTables verifies the tables of a checkpoint at full speed. If a node has removed the checkpoint, rows still has them.
+func (s *Snapshot) VerifyTables(rows *Rows) error {
+	for _, f := range s.files {
+		if !rowstore.Immutable(f.Name) {
+			continue
+		}
+		err := f.copyFrom(filepath.Join(s.path, rowsDir), io.Discard)
+		if errors.Is(err, os.ErrNotExist) {
+			err = f.copyFrom(rows.dir, io.Discard)
+		}
+		if err != nil && !errors.Is(err, os.ErrNotExist) { // OpenRows has seen it; a compaction has read it since
 			return err
 		}
 	}

@@ -173,7 +173,7 @@ func (s *Snapshot) Read(p []byte) (int, error) {
 			r.Close()
 			<-sent
 		})
-		s.transfer = s.store.meter(sending, r, s.transferSize(s.stateSize))
+		s.transfer = s.store.Logged("sending a snapshot", r, s.transferSize(s.stateSize))
 	}
 	return s.transfer.Read(p)
 }

@@ -33,6 +33,8 @@ type Store struct {
 	// Full reports whether the last free space belongs to the log. A snapshot that does not fit must neither use that up nor
 	// leave parts behind. Set it before the store is used.
 	Full func() bool
+	// Room returns an error if a transfer of that size does not fit on the disk. Set it before the store is used.
+	Room func(bytes int64) error
 	// Damage is told of a file that does not have its checksum. Set it before the store is used.
 	Damage func(error)
 
@@ -54,7 +56,7 @@ func Open(dataDir string, log *slog.Logger, raftLog hclog.Logger) (*Store, []Met
 		return nil, nil, fmt.Errorf("open snapshots: %w", err)
 	}
 	s := &Store{
-		Full: func() bool { return false }, Damage: func(error) {},
+		Full: func() bool { return false }, Room: func(int64) error { return nil }, Damage: func(error) {},
 		files: files, dir: filepath.Join(dataDir, Dir), log: log, open: make(map[string]int),
 	}
 	if err := RemoveUnfinished(filepath.Join(s.dir, "*"+unfinished)); err != nil {

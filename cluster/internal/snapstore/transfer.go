@@ -66,6 +66,9 @@ func (s *Store) receive(into raft.SnapshotSink, metered *meter) (head, error) {
 		return h, err
 	}
 	metered.total.Store(h.transferSize(stateSize))
+	if err := s.Room(h.files.bytes()); err != nil {
+		return h, fmt.Errorf("it needs %d bytes beside the present state: %w", h.files.bytes(), err)
+	}
 	dir := filepath.Join(s.pathOf(into), rowsDir)
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return h, err

@@ -13,6 +13,9 @@ import (
 // gcLimitPercent is the share of the system's limit that garbage may fill. Go's limit is soft, and the system's is not.
 const gcLimitPercent = 90
 
+// storeStep keeps the collector's limit from following each small change of the store's memory. Setting it stops the process.
+const storeStep = 8 << 20
+
 // memoryBudget follows the limits of this process, and makes the garbage collector respect them.
 type memoryBudget struct {
 	log     *slog.Logger
@@ -22,6 +25,8 @@ type memoryBudget struct {
 	logged  int // the budget that the log names, in MiB
 	bytes   atomic.Int64
 	used    atomic.Int64
+	node    atomic.Pointer[cluster.Node] // nil until it is open
+	store   atomic.Int64                 // the memory outside Go's heap that the budget has to cover
 }
 
 func newMemoryBudget(setting int64, system func() memory.Budget, log *slog.Logger) *memoryBudget {
@@ -33,13 +38,19 @@ func newMemoryBudget(setting int64, system func() memory.Budget, log *slog.Logge
 // refresh reads the limits again: a container can be resized while it runs.
 func (b *memoryBudget) refresh() {
 	system, limit := b.system(), b.wanted
+	budget := system.AtMost(b.setting, "setting")
+	if n := b.node.Load(); n != nil && budget.Source != "rlimit" { // that budget leaves it out already
+		b.store.Store(n.StoreMemory())
+	}
 	if system.Bytes > 0 {
 		limit = min(limit, system.Bytes/100*gcLimitPercent)
+	}
+	if budget.Bytes > 0 {
+		limit -= min(b.store.Load()/storeStep*storeStep, limit/2)
 	}
 	if limit != debug.SetMemoryLimit(-1) { // -1 changes nothing
 		debug.SetMemoryLimit(limit)
 	}
-	budget := system.AtMost(b.setting, "setting")
 	b.bytes.Store(budget.Bytes)
 	if mib := int(budget.Bytes >> 20); changed(b.logged, mib) {
 		b.logged = mib
@@ -48,7 +59,7 @@ func (b *memoryBudget) refresh() {
 }
 
 func (b *memoryBudget) measure() cluster.Memory {
-	b.used.Store(memory.Used())
+	b.used.Store(memory.Used() + b.store.Load())
 	return b.latest()
 }
 

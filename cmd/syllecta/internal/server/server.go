@@ -79,7 +79,7 @@ func Run(ctx context.Context, s settings.Node, log *slog.Logger, build Build) er
 	if err != nil {
 		return fmt.Errorf("preparing the HTTP API: %w", err)
 	}
-	return runNode(ctx, server, listener, locks, s.Cluster)
+	return runNode(ctx, server, listener, locks, s.Cluster, budget)
 }
 
 // serveClients serves HTTP, and the lock listener unless locks is nil, until ctx ends or HTTP fails.
@@ -95,7 +95,7 @@ func serveClients(ctx context.Context, server *api.Server, listener, locks net.L
 }
 
 // runNode serves HTTP from the start, so that /readyz responds while the node still replays its log.
-func runNode(ctx context.Context, server *api.Server, listener, locks net.Listener, config cluster.Config) error {
+func runNode(ctx context.Context, server *api.Server, listener, locks net.Listener, config cluster.Config, budget *memoryBudget) error {
 	serving, stopServing := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopServing()
 	served := make(chan error, 1)
@@ -115,6 +115,7 @@ func runNode(ctx context.Context, server *api.Server, listener, locks net.Listen
 		}
 		return fmt.Errorf("opening the node: %w", err)
 	}
+	budget.node.Store(node)
 	server.Attach(node)
 	manager.attach(node)
 	config.Logger.Info("node is open", "node", node.ID())
