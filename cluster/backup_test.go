@@ -77,7 +77,7 @@ func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 // TestInspectDataDirectory: a snapshot that a node keeps for itself can be looked into as well, and restored.
 func TestInspectDataDirectory(t *testing.T) {
 	t.Parallel()
-	dir, _, _ := snapshottedDir(t)
+	dir := portableDir(t)
 	b, err := os.ReadFile(filepath.Join(newestIn(t, dir), "state.bin"))
 	if err != nil {
 		t.Fatal(err)

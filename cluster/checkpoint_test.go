@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"bytes"
+	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -123,7 +124,7 @@ func TestDamagedTable(t *testing.T) {
 		"read":       func(t *testing.T, n *Node) bool { _, _, err := n.Read(t.Context(), bad); return err == nil },
 		"stale read": func(_ *testing.T, n *Node) bool { _, _, age := n.ReadStale(bad); return age.Known },
 		"replay": func(t *testing.T, n *Node) bool {
-			_, _, err := n.Claim(t.Context(), Call{Command: claim(bad, "owner")})
+			_, _, err := n.Claim(untilHalted(t, n), Call{Command: claim(bad, "owner")})
 			return err == nil
 		},
 		"entry": func(t *testing.T, n *Node) bool {
@@ -131,7 +132,7 @@ func TestDamagedTable(t *testing.T) {
 			for _, id := range ids {
 				calls = append(calls, Call{Command: claim(id, "owner")})
 			}
-			_, _, err := n.Propose(t.Context(), calls...)
+			_, _, err := n.Propose(untilHalted(t, n), calls...)
 			return err == nil
 		},
 		"backup": func(t *testing.T, n *Node) bool { _, err := n.Backup(t.Context(), io.Discard); return err == nil },
@@ -163,6 +164,16 @@ func TestDamagedTable(t *testing.T) {
 			t.Error("it was exported")
 		}
 	})
+}
+
+// untilHalted is the context of a call that a halted node leaves open, because its process ends.
+func untilHalted(t *testing.T, n *Node) context.Context {
+	ctx, cancel := context.WithCancel(t.Context())
+	go func() {
+		defer cancel()
+		pollUntil(ctx, n.roster.halted.Load)
+	}()
+	return ctx
 }
 
 func openNewest(t *testing.T, s *snapshotStore) (*raft.SnapshotMeta, io.ReadCloser) {

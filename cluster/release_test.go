@@ -39,7 +39,9 @@ func wantStoredState(t *testing.T, m *fsm.Machine) {
 		t.Errorf("%d claims", claims)
 	}
 	want := map[string]fsm.EventStatus{"dead": fsm.EventFailed, "off": fsm.EventQueued, "nowhere": fsm.EventIgnored, "over": fsm.EventHeld}
-	for _, e := range m.EventLog().List(fsm.EventQuery{Tenant: 1, Provider: "generic", Limit: 10}).Events {
+	events := m.EventLog()
+	defer events.Close()
+	for _, e := range events.List(fsm.EventQuery{Tenant: 1, Provider: "generic", Limit: 10}).Events {
 		if e.Status != want[e.ProviderID] || e.Duplicates != 1 {
 			t.Errorf("event %+v", e)
 		}

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"os"
+	"regexp"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -19,6 +20,10 @@ import (
 
 	"github.com/syllecta/syllecta/fsm"
 )
+
+// Pebble's timers and files make a simulation several times slower.
+var simPebble = flag.String("sim.pebble", "Restor|Recover|CatchUp|Snapshot|Upgrade|RandomFaults/[0-9]*1$",
+	"simulations that match this `regexp` keep their rows in Pebble, and the others in memory")
 
 var simLog = flag.Bool("sim.log", false, "print what simulated nodes log")
 
@@ -50,6 +55,7 @@ type simCluster struct {
 	voters int
 	// restores says that a restore may fail. A node then ends itself, and supervise starts it again.
 	restores bool
+	onPebble bool // see simPebble
 
 	mu    sync.Mutex // for other goroutines than the test's, guards nodes and disks
 	disks []*simDisk // also of nodes that were removed
@@ -152,11 +158,12 @@ func inSimulation(t *testing.T, size int, seed uint64, f func(*testing.T, *simCl
 
 func newSimCluster(t *testing.T, size int, seed uint64) *simCluster {
 	c := &simCluster{
-		t:       t,
-		net:     newSimNet(seed),
-		journal: newSimJournal(),
-		random:  rand.New(rand.NewPCG(seed, 2)),
-		dir:     t.TempDir(),
+		t:        t,
+		net:      newSimNet(seed),
+		journal:  newSimJournal(),
+		random:   rand.New(rand.NewPCG(seed, 2)),
+		dir:      t.TempDir(),
+		onPebble: regexp.MustCompile(*simPebble).MatchString(t.Name()),
 	}
 	c.net.sent = c.journal.sent
 	for i := range size {
@@ -195,7 +202,7 @@ const simTenant fsm.TenantID = 1
 
 func (c *simCluster) config(s *simNode) Config {
 	cfg := Config{NodeID: string(s.id), DataDir: c.dir, RaftAdvertise: string(s.addr), HTTPURL: "http://" + string(s.addr), DiskFreeFloor: 1, logBytes: c.logBytes,
-		featureLevel: s.level, MaxFeatureLevel: s.limit, FlushFirst: c.flushFirst}
+		featureLevel: s.level, MaxFeatureLevel: s.limit, FlushFirst: c.flushFirst, rowsInMemory: !c.onPebble}
 	if s.memory.Load() != nil {
 		cfg.Memory = func() Memory { return *s.memory.Load() }
 	}

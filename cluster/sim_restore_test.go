@@ -53,7 +53,9 @@ func (j *simJournal) installed(t *testing.T, m *fsm.Machine) simPosition {
 	for _, e := range audit {
 		if backup, ok := j.backups[e.By.Name]; ok && e.Index == at.index {
 			var content bytes.Buffer
-			if err := writeBackup(&content, BackupInfo{}, m.Snapshot()); err != nil {
+			captured := m.Snapshot()
+			defer captured.Close()
+			if err := writeBackup(&content, BackupInfo{}, captured); err != nil {
 				t.Error(err)
 			}
 			j.states[at] = simLoaded{content.Bytes(), backup, time.Now()}
