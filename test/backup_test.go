@@ -310,7 +310,7 @@ func testBackupMemory(t *testing.T) {
 	c := newCluster(t, 1)
 	n := c.nodes[0]
 	key := c.newTenant("shop", 0).key
-	fillBulk(t, n, key, 2*bulkBytes)
+	fillBulk(t, n, key, 3*bulkBytes)
 	mustResetPeak(t, n)
 	before := memory(t, n, "VmRSS")
 	file := filepath.Join(t.TempDir(), "b.snapshot")
@@ -322,7 +322,7 @@ func testBackupMemory(t *testing.T) {
 	}
 	t.Logf("a backup of %d MB: the server's memory grew by %d MB, the command took %d MB",
 		info.Size()>>20, grown>>20, own>>20)
-	if info.Size() < 2*bulkBytes*9/10 {
+	if info.Size() < 3*bulkBytes*9/10 {
 		t.Errorf("the backup has %d bytes", info.Size())
 	}
 	if own == 0 || grown > info.Size()/3 || own > info.Size()/3 {
