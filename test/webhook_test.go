@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/sstable"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/syllecta/syllecta/api/webhook"
@@ -37,7 +38,7 @@ const (
 func TestWebhooks(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, "--kek-file="+writeKEK(t), "--callback-allow-cidr=127.0.0.1/32", "--snapshot-threshold=300")
-	c.newTenant("acme", 0)
+	apiKey := c.newTenant("acme", 0).key
 	callback := newReceiver(t)
 	c.admin(http.MethodPost, "/v1/admin/tenants/acme/sources", map[string]any{
 		"provider": "generic", "callbackUrl": callback.URL, "secrets": []string{webhookSecret},
@@ -78,7 +79,7 @@ func TestWebhooks(t *testing.T) {
 	if events, requests := callback.delivered(); requests > events+webhookKills*webhookInFlight {
 		t.Errorf("%d requests for %d events", requests, events)
 	}
-	c.checkNoCanary(t)
+	c.checkNoCanary(t, apiKey)
 }
 
 // webhookInFlight is more than how many attempts one leader makes at a time to one destination.
@@ -181,8 +182,15 @@ func (c *cluster) checkDeliveries(r *receiver) {
 }
 
 // checkNoCanary looks for what came in, and for the secret, in everything that the nodes have written, and in a backup.
-func (c *cluster) checkNoCanary(t *testing.T) {
+// A result is stored as it is, so the search must find one, also where it is compressed.
+func (c *cluster) checkNoCanary(t *testing.T, apiKey string) {
 	t.Helper()
+	plain := strings.Repeat("plain-", 40)
+	put := putRequest{Scope: "plain", Key: "plain", Body: encode(plain)}
+	if a := untilTold(func() answer { return newClient(c.leader().url(), apiKey).following().put(put) }); a.outcome != ok {
+		t.Fatalf("save: %v", a)
+	}
+	c.awaitCheckpoints(t, apiKey)
 	backup := filepath.Join(t.TempDir(), "backup")
 	mustCommand(t, c.leader(), "snapshot", "save", backup)
 	c.killAll() // a running node deletes old snapshots during the search
@@ -196,6 +204,9 @@ func (c *cluster) checkNoCanary(t *testing.T) {
 		})
 		if err != nil {
 			t.Fatal(err)
+		}
+		if !slices.ContainsFunc(checkpointFiles(t, n), func(path string) bool { return len(found(t, path, plain)) > 0 }) {
+			t.Errorf("the search misses a result in the checkpoint of %s", n.name)
 		}
 		for _, canary := range []string{webhookSecret, webhookCard} {
 			if strings.Contains(n.logText(), canary) {
@@ -218,13 +229,14 @@ func found(t *testing.T, path string, texts ...string) (in []string) {
 		t.Fatal(err)
 	}
 	defer f.Close()
+	content := io.MultiReader(f, bytes.NewReader(rowsOf(t, path)))
 	longest := 0
 	for _, text := range texts {
 		longest = max(longest, len(text))
 	}
 	b := make([]byte, 1<<20)
 	for kept := 0; ; {
-		n, err := f.Read(b[kept:])
+		n, err := content.Read(b[kept:])
 		for _, text := range texts {
 			if bytes.Contains(b[:kept+n], []byte(text)) && !slices.Contains(in, text) {
 				in = append(in, text)
@@ -239,6 +251,39 @@ func found(t *testing.T, path string, texts ...string) (in []string) {
 		tail := min(longest, kept+n) // a text may go on in the next piece
 		kept = copy(b, b[kept+n-tail:kept+n])
 	}
+}
+
+// rowsOf returns the keys and values of a table without their compression, also those that newer ones hide; nil for other files.
+func rowsOf(t *testing.T, path string) (rows []byte) {
+	t.Helper()
+	if filepath.Ext(path) != ".sst" {
+		return nil
+	}
+	content, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	table, err := sstable.NewMemReader(content, sstable.ReaderOptions{})
+	if err != nil {
+		t.Logf("only the bytes of %s are searched: %v", path, err) // its node was killed while it wrote it
+		return nil
+	}
+	defer table.Close()
+	it, err := table.NewIter(sstable.NoTransforms, nil, nil, sstable.AssertNoBlobHandles)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for row := it.First(); row != nil; row = it.Next() {
+		value, _, err := row.Value(nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		rows = append(append(rows, row.K.UserKey...), value...)
+	}
+	if err := it.Close(); err != nil {
+		t.Fatal(err)
+	}
+	return rows
 }
 
 // The search finds what it is for, also across pieces.
