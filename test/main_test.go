@@ -23,7 +23,7 @@ var (
 	cutFlag       = flag.Duration("cut", 2*time.Second, "how long TestPartition keeps a node cut off")
 	roundsFlag    = flag.Int("rounds", 1, "how often TestRollingRestart restarts all nodes, and TestHungDisk hangs the leader's disk")
 	loadFlag      = flag.Duration("load", 0, "how long TestLoad runs; 0 skips it")
-	recordsFlag   = flag.Int("records", 0, "how many records TestLarge and TestExpiry restore; 0 skips them")
+	recordsFlag   = flag.Int("records", 0, "how many records TestExpiry restores; 0 skips it")
 	keysFlag      = flag.Int("keys", 60, "how many keys TestContention has many clients claim, twice")
 	eventsFlag    = flag.Int("events", 800, "how many events TestWebhooks sends")
 	powerCutsFlag = flag.Int("power-cuts", 3, "`number` of power cuts in TestPowerCuts, for each log store")

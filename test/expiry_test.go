@@ -23,34 +23,11 @@ const (
 	largeKeyBytes  = 40
 	largeBodyBytes = 200
 	largeEntry     = 500 // records that are applied at a time
-	largeLife      = 24 * time.Hour
-	// largeRate is the load, in claims per second, beside which snapshots, expiry and garbage collection are looked at.
+	// largeRate is the load, in claims per second, beside which the expiry is looked at.
 	largeRate = 10_000
 	// largePatience bounds what takes the longer the more records there are.
 	largePatience = 30 * time.Minute
 )
-
-// TestLarge measures a cluster that holds many completed records against the same cluster when it held none: memory,
-// garbage collection, throughput and latency, a snapshot under load, and a restart. It runs with -records=N only.
-func TestLarge(t *testing.T) {
-	if *recordsFlag <= 0 {
-		t.Skip("a measurement, not a test: run it with -records=10000000 -timeout 60m")
-	}
-	c := newCluster(t, 3)
-	bare := c.leader().rss(t)
-	empty := c.measureClaims(t, "no records")
-	c.restoreRecords(t, *recordsFlag, largeLife)
-	for _, n := range c.nodes {
-		n.reportMemory(t, *recordsFlag, bare)
-	}
-	c.measureRestart(t, *recordsFlag)
-	full := c.measureClaims(t, fmt.Sprintf("%d records", *recordsFlag))
-	t.Logf("growth: %.2f times the claims per second, %.2f times the p99 in a closed loop, %.2f times at %d/s",
-		full.closed.RequestsPerSecond/empty.closed.RequestsPerSecond, full.closed.LatencyMs.P99/empty.closed.LatencyMs.P99,
-		full.open.LatencyMs.P99/empty.open.LatencyMs.P99, largeRate)
-	c.measureSnapshot(t, full.open)
-	c.waitConverged()
-}
 
 // TestExpiry measures the moment at which all records of a cluster fall due, under half of the load that the machine can
 // bear: on one that is near its limits the queue that any extra work leaves says nothing of that work. It runs with
@@ -81,11 +58,10 @@ func TestExpiry(t *testing.T) {
 
 // benchReport is what bench says of a run.
 type benchReport struct {
-	RequestsPerSecond         float64 `json:"requestsPerSecond"`
-	LatencyMs                 struct{ P50, P99, Max float64 }
-	ServerCPUMicrosPerRequest float64          `json:"serverCpuMicrosPerRequest"`
-	Errors                    map[string]int64 `json:"errors"`
-	Unsent                    int64            `json:"unsent"`
+	RequestsPerSecond float64 `json:"requestsPerSecond"`
+	LatencyMs         struct{ P50, P99, Max float64 }
+	Errors            map[string]int64 `json:"errors"`
+	Unsent            int64            `json:"unsent"`
 }
 
 func mustBench(t *testing.T, n *node, args ...string) (r benchReport) {
@@ -101,39 +77,6 @@ func mustBench(t *testing.T, n *node, args ...string) (r benchReport) {
 		t.Logf("bench %v: %d requests that were due were never sent: the machine is too slow, or too busy", args, r.Unsent)
 	}
 	return r
-}
-
-// claimFigures are claims as fast as 64 connections get answers, and at largeRate.
-type claimFigures struct{ closed, open benchReport }
-
-func (c *cluster) measureClaims(t *testing.T, what string) (f claimFigures) {
-	t.Helper()
-	f.closed = mustBench(t, c.leader(), "claim", "--duration=15s")
-	collected := c.collectorSeconds()
-	cpu := c.cpu()
-	f.open = mustBench(t, c.leader(), "claim", "--rate", fmt.Sprint(largeRate), "--duration=15s")
-	t.Logf("%s: %.0f claims/s, p99 %.2f ms, %.1f µs CPU each; at %d/s p99 %.2f ms, garbage collection %.1f %% of the CPU", what,
-		f.closed.RequestsPerSecond, f.closed.LatencyMs.P99, f.closed.ServerCPUMicrosPerRequest, largeRate, f.open.LatencyMs.P99,
-		100*(c.collectorSeconds()-collected)/(c.cpu()-cpu).Seconds())
-	return f
-}
-
-// collectorSeconds is the processor time that all nodes have spent on garbage collection, as the runtime estimates it.
-func (c *cluster) collectorSeconds() (total float64) {
-	for _, n := range c.nodes {
-		total += n.metric("go_cpu_classes_gc_total_cpu_seconds_total")
-	}
-	return total
-}
-
-func (n *node) rss(t *testing.T) int64 { return memory(t, n, "VmRSS") }
-
-func (n *node) reportMemory(t *testing.T, records int, bare int64) {
-	t.Helper()
-	own := largeKeyBytes + len(largeScope) + largeBodyBytes
-	rss := n.rss(t)
-	t.Logf("%s: %.2f GB RSS with %d records, %.0f bytes a record beyond the %d of its name and body", n.name,
-		float64(rss)/1e9, records, float64(rss-bare)/float64(records)-float64(own), own)
 }
 
 // restoreRecords has the cluster restore a backup of that many records, which expire all at once.
@@ -199,6 +142,7 @@ func writeRecords(t *testing.T, path string, records int, life time.Duration) {
 const backupSection = fsm.SectionForeign + 1
 
 func writeBackup(path string, info state.BackupInfo, s *fsm.Snapshot) error {
+	defer s.Close()
 	f, err := os.Create(path)
 	if err != nil {
 		return err
