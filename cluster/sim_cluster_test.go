@@ -21,7 +21,7 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// Pebble's timers and files make a simulation several times slower.
+// Pebble's timers tick all through virtual time, so only the simulations that are about snapshots use it.
 var simPebble = flag.String("sim.pebble", "Restor|Recover|CatchUp|Snapshot|Upgrade|RandomFaults/[0-9]*1$",
 	"simulations that match this `regexp` keep their rows in Pebble, and the others in memory")
 
