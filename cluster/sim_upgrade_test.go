@@ -23,7 +23,7 @@ func TestSimUpgrade(t *testing.T) {
 	const later = fsm.FeatureLevel + 1
 	inSimulation(t, 3, 1, func(t *testing.T, c *simCluster) {
 		propose := func() error {
-			_, _, err := c.waitLeader().process.Load().Propose(t.Context(), Call{Command: laterPlan{fsm.PutPlan{Plan: fsm.Plan{Name: "gold"}}}})
+			_, _, err := c.waitLeader().process.Load().Propose(t.Context(), Call{Command: laterPlan{fsm.PutPlan{Plan: fsm.Plan{Name: "gold", MaxEvents: 1}}}})
 			return err
 		}
 		for i, s := range c.nodes {
