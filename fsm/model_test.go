@@ -331,6 +331,9 @@ func (o *model) complete(c Complete) Result {
 	}}
 	if r != nil {
 		done.fingerprint, done.completed.Fingerprint = r.fingerprint, r.fingerprint
+		if o.level >= 5 {
+			done.completed.Fence, done.completed.Attempt, done.completed.Owner = r.fence, r.attempt, []byte(r.owner)
+		}
 		if c.InheritTTL && r.life != 1 {
 			done.completed.ExpiresAtMs = o.now + r.life
 		}

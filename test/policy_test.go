@@ -169,7 +169,7 @@ func TestDocumentsCanBePasted(t *testing.T) {
 		file, pattern string
 		want          bool
 	}{
-		{"README.md", `first\sbuild\stakes\sa\sminute\sor\stwo`, true},
+		{"README.md", `first\sbuild\stakes\sa\sfew\sminutes`, true},
 		{"README.md", block + "export PATH=.*\nsyllecta ready", true},
 		{runbook, block + "export PATH=.*\nsyllecta tls init", true},
 		{runbook, block + `(localhost|127.0.0.1):4[012]0`, false}, // the ports of dev

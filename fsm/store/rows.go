@@ -11,7 +11,7 @@ const (
 	// KindEvents…KindEventsEnd-1 are the kinds of events and their indexes, which package fsm defines.
 	KindEvents, KindEventsEnd byte = 'A', 'Z' + 1
 	// KindPayload rows have the payloads of events, and KindRecord rows the completed records. Both are large, and written in
-	// the order of their keys.
+	// the order of their keys. A disk may cut its files by the numbers with which these begin: an event's Seq, and milliseconds.
 	KindPayload byte = 'p'
 	KindRecord  byte = 'v'
 	// KindKey rows lead from the id of a record to its KindRecord row.

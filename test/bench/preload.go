@@ -8,12 +8,13 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/api/types"
 )
 
 const (
 	// preloadRun begins the keys of -preload. Each cluster gets the same keys, and so the same results.
 	preloadRun     = "preloaded-"
-	preloadWorkers = 256
+	preloadWorkers = 512
 )
 
 // preload saves the orders of n keys. Its client retries, because nothing is measured yet.
@@ -22,10 +23,21 @@ func (c *ourCluster) preload(ctx context.Context, n int, o orders) error {
 	if err != nil {
 		return err
 	}
-	if err := forPreloadedKeys(ctx, n, jobOnce(shared, o)); err != nil {
+	if err := forPreloadedKeys(ctx, n, saveOrder(shared, o)); err != nil {
 		return fmt.Errorf("-preload: %w", err)
 	}
 	return nil
+}
+
+// saveOrder does a job with less CPU time than Once, which also decodes the result.
+func saveOrder(c *client.Client, o orders) claim {
+	return func(ctx context.Context, key string) error {
+		lock, err := c.Lock(ctx, ourScope, key)
+		if err != nil {
+			return err
+		}
+		return lock.Complete(ctx, types.Result{Body: o.encoded(key)})
+	}
 }
 
 func forPreloadedKeys(ctx context.Context, n int, do claim) error {

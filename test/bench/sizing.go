@@ -12,12 +12,9 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
-
-	"github.com/syllecta/syllecta/api/types"
 )
 
 const (
-	sizingWorkers = 512
 	// The cold replays come at a steady rate, as retries do: about a thousand a second.
 	coldWorkers, coldPause = 10, 10 * time.Millisecond
 	coldClaimers           = 8
@@ -38,15 +35,11 @@ func measureSizing(ctx context.Context, s *syllecta, o options, dir string, out,
 	fmt.Fprintf(out, "One node, results of %.0f bytes.\n\n", s.orders.meanBytes())
 	printRow(out, sizingColumns...)
 	printRow(out, slices.Repeat([]string{"--:"}, len(sizingColumns))...)
-	stored := 0
+	stored, save := 0, saveOrder(n.client, s.orders)
 	for _, size := range o.sizing {
 		before, errBefore := n.footprint()
-		err := n.fill(ctx, stored, size, sizingWorkers, func(ctx context.Context, i int) error {
-			lock, err := n.client.Lock(ctx, ourScope, preloadedKey(i))
-			if err != nil {
-				return err
-			}
-			return lock.Complete(ctx, types.Result{Body: s.orders.encoded(preloadedKey(i))})
+		err := n.fill(ctx, stored, size, preloadWorkers, func(ctx context.Context, i int) error {
+			return save(ctx, preloadedKey(i))
 		})
 		after, errAfter := n.footprint()
 		if err := errors.Join(errBefore, err, errAfter); err != nil {

@@ -20,6 +20,8 @@ type tour struct {
 	progress io.Writer
 	peers    []peer // those that the machine has
 	results  results
+	// running has the systems by their peers' names. Preloaded ones stay for all tasks, because filling them takes long.
+	running map[string]*system
 }
 
 // prepare finds out which peers can be measured.
@@ -53,6 +55,7 @@ func (t *tour) prepare(ctx context.Context, all []peer) error {
 
 // run goes through all tasks. A peer that fails does not end it.
 func (t *tour) run(ctx context.Context) error {
+	defer t.removeSystems()
 	for _, job := range tasks(t.options) {
 		if err := t.compare(ctx, job); err != nil {
 			return err
@@ -62,16 +65,17 @@ func (t *tour) run(ctx context.Context) error {
 }
 
 // compare starts all systems that know a task, moves the load among them, and removes them. Each task begins with empty
-// systems, so that its figures do not depend on the tasks before it.
+// systems, so that its figures do not depend on the tasks before it, unless they are preloaded.
 func (t *tour) compare(ctx context.Context, job task) error {
-	dir := filepath.Join(t.base, "data")
-	defer os.RemoveAll(dir)
+	if t.preload == 0 {
+		defer t.removeSystems()
+	}
 	var all []*contender
 	for _, p := range t.peers {
 		if ctx.Err() != nil || !slices.Contains(p.work(), job.Scenario) {
 			continue
 		}
-		c, err := startContender(ctx, p, filepath.Join(dir, p.name()), job)
+		c, err := t.startContender(ctx, p, job)
 		if err != nil {
 			if ctx.Err() == nil {
 				t.note(1, p, job, time.Now(), measurement{}, err)
@@ -119,24 +123,37 @@ type contender struct {
 	last  reading // at the end of its previous turn
 }
 
-func startContender(ctx context.Context, p peer, dir string, job task) (*contender, error) {
-	// A server that must not run as root has to get through to its own directory.
-	if err := os.MkdirAll(dir, 0o711); err != nil {
-		return nil, err
-	}
-	s, err := p.start(ctx, dir)
-	if err != nil {
-		return nil, fmt.Errorf("starting: %w", err)
+func (t *tour) startContender(ctx context.Context, p peer, job task) (*contender, error) {
+	s := t.running[p.name()]
+	if s == nil {
+		dir := filepath.Join(t.base, "data", p.name())
+		// A server that must not run as root has to get through to its own directory.
+		err := os.MkdirAll(dir, 0o711)
+		if err != nil {
+			return nil, err
+		}
+		if s, err = p.start(ctx, dir); err != nil {
+			return nil, fmt.Errorf("starting: %w", err)
+		}
+		if t.running == nil {
+			t.running = make(map[string]*system)
+		}
+		t.running[p.name()] = s
 	}
 	run, hangUp, err := s.connect(ctx, job)
 	if err != nil {
 		stopAll(s.servers)
 		return nil, fmt.Errorf("connecting: %w", err)
 	}
-	return &contender{peer: p, run: run, meter: meter{servers: pids(s.servers)}, stop: func() {
-		hangUp()
+	return &contender{peer: p, run: run, meter: meter{servers: pids(s.servers)}, stop: hangUp}, nil
+}
+
+func (t *tour) removeSystems() {
+	for _, s := range t.running {
 		stopAll(s.servers)
-	}}, nil
+	}
+	t.running = nil
+	os.RemoveAll(filepath.Join(t.base, "data"))
 }
 
 // measure takes a turn, and adds the work that the system has put off until after its previous one.
