@@ -10,7 +10,7 @@ import (
 
 // A busy store gets the disk of dropped ranges back from its usual compactions. An idle one has none, so it is given some.
 const (
-	reclaimDelay = time.Minute
+	reclaimDelay = 5 * time.Second
 	// A range is compacted if it still takes more than one part in reclaimShare of the store.
 	reclaimShare = 16
 	// maxDropped is how many ranges are remembered. Those that touch count as one.
