@@ -277,6 +277,11 @@ func (l *keptLogs) DeleteRange(lo, hi uint64) error {
 	}
 	if hi < last && l.snapshots.restored.newest.Load() == nil {
 		hi = l.snapshots.sent.spare(hi)
+		var entry raft.Log
+		newest := l.snapshots.restored.last.Load() // it may yet be sent, so its own last entry stays
+		if newest != nil && hi >= newest.Index && l.GetLog(newest.Index, &entry) == nil && entry.Term == newest.Term {
+			hi = newest.Index - 1
+		}
 	}
 	if hi < lo {
 		return nil
