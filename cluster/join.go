@@ -349,9 +349,12 @@ func (m *membership) acceptCluster(clusterID string) error {
 	if bound, voters := binding.initialVoters(); voters != nil && bound != clusterID && !m.roster.hasState() {
 		return fmt.Errorf("it has agreed to bootstrap a cluster with %v; empty its data directory to have it join another", voters)
 	}
+	known := binding.joined() && binding.clusterID() == clusterID
 	if err := binding.join(m.cfg.ClusterName, clusterID); err != nil {
 		return err
 	}
-	m.wakeDiscovery()
+	if !known { // discovery asks again until the first snapshot has arrived, and must not wake itself
+		m.wakeDiscovery()
+	}
 	return nil
 }

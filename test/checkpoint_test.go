@@ -134,6 +134,7 @@ func TestJoinUnderLoad(t *testing.T) {
 	link := newSlowLink(t, joiner.ports.raft)
 	joiner.seeds, joiner.args = []string{leader.ports.seed()}, append(joiner.args, "--raft-advertise="+link.Addr().String())
 	c.nodes = append(c.nodes, joiner)
+	began := time.Now()
 	joiner.start()
 	eventually(t, "a transfer begins", func() bool { return link.transfers.Load() > 0 }, c.logTails)
 	for range passing {
@@ -151,6 +152,9 @@ func TestJoinUnderLoad(t *testing.T) {
 		if v := newClient(joiner.url(), f.apiKey).getStale(shelfScope, key); !slices.Equal(v.Record.Body, body) {
 			t.Fatalf("%s on the new node: %.300s", key, v.answer)
 		}
+	}
+	if asked, most := strings.Count(joiner.logText(), "joined the cluster"), 10+5*int(time.Since(began).Seconds()); asked > most {
+		t.Errorf("the new node asked %d times to join", asked)
 	}
 	installed := strings.Count(joiner.logText(), "installed a snapshot from the leader")
 	if begun := link.transfers.Load(); begun != 1 || installed != 1 {
