@@ -42,6 +42,7 @@ type diskState struct {
 	metrics            *metrics
 	free, total        atomic.Int64
 	store, storeMemory atomic.Int64 // bytes of the store of results and events, on disk and outside Go's heap
+	storeGrowth        atomic.Int64 // what its cache may add to storeMemory
 	full               atomic.Bool  // claims and events are rejected
 	ballast            *ballast     // nil for a node whose log is in memory
 }
@@ -68,6 +69,7 @@ func (d *diskState) measureStore(rows *snapstore.Rows) {
 		stats := rows.Stats()
 		d.store.Store(stats.DiskBytes)
 		d.storeMemory.Store(stats.MemoryBytes)
+		d.storeGrowth.Store(stats.GrowthBytes)
 	}
 }
 

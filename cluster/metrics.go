@@ -164,7 +164,7 @@ func (c *stateCollector) Collect(out chan<- prometheus.Metric) {
 		gauge("syllecta_fsm_events_settled", float64(m.Events(fsm.EventProcessed)+m.Events(fsm.EventIgnored)))
 	})
 	gauge("syllecta_store_bytes", float64(n.disk.store.Load()))
-	gauge("syllecta_store_memory_bytes", float64(n.StoreMemory()))
+	gauge("syllecta_store_memory_bytes", float64(n.disk.storeMemory.Load()))
 	calls, bytes := n.proposer.Queued()
 	gauge("syllecta_proposer_queue_calls", float64(calls))
 	gauge("syllecta_proposer_queue_bytes", float64(bytes))

@@ -457,8 +457,11 @@ func (n *Node) Fatal() <-chan error { return n.failure.errors }
 // ID returns the node's identity.
 func (n *Node) ID() string { return string(n.roster.self) }
 
-// StoreMemory returns the memory that the store of results and events has outside Go's heap, as last measured.
-func (n *Node) StoreMemory() int64 { return n.disk.storeMemory.Load() }
+// StoreMemory returns the memory that the store of results and events has outside Go's heap, as last measured, and how much more
+// its cache may take.
+func (n *Node) StoreMemory() (used, growth int64) {
+	return n.disk.storeMemory.Load(), n.disk.storeGrowth.Load()
+}
 
 // TicketKey returns the key that peers use to sign requests that they redirect to this node.
 func (n *Node) TicketKey() []byte { return n.peers.self.TicketKey }

@@ -86,6 +86,7 @@ const maxRedirects = 4
 // client calls the API of one node as a plain HTTP client does: a redirect, if it follows any, gets no credentials but the
 // admin's, which the leader asks for.
 type client struct {
+	bulk    bool // nothing is compared with the description, which costs more than the request
 	base    string
 	key     string // bearer token; "" sends none
 	follow  bool
@@ -161,9 +162,11 @@ func (c *client) send(ctx context.Context, method, target string, header http.He
 	if err != nil {
 		return answer{outcome: unknown, err: err}
 	}
-	compareWithDescription(&openapicheck.Exchange{
-		Method: method, Target: target, Request: body, Status: resp.StatusCode, Header: resp.Header, Response: text,
-	})
+	if !c.bulk {
+		compareWithDescription(&openapicheck.Exchange{
+			Method: method, Target: target, Request: body, Status: resp.StatusCode, Header: resp.Header, Response: text,
+		})
+	}
 	code := codeOf(text)
 	return answer{outcome: classify(resp.StatusCode, code), status: resp.StatusCode, code: code,
 		header: resp.Header, body: text}

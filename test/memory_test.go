@@ -3,31 +3,35 @@
 package test
 
 import (
+	"bytes"
 	"cmp"
+	"crypto/rand"
 	"debug/buildinfo"
 	"encoding/json"
 	"flag"
 	"fmt"
 	"net/http"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 
+	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
+	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 var (
 	memoryCap     = flag.Uint64("memory-mib", 0, "TestFullMemory: the node's limit of data; 0 leaves it little room")
 	memoryResult  = flag.Int("memory-result", 200_000, "TestFullMemory: the bytes of a result")
-	memoryWriters = flag.Int("memory-writers", 8, "TestFullMemory: how many clients save at once")
+	memoryWriters = flag.Int("memory-writers", 8, "TestFullMemory: how many clients write at once")
 )
 
-// TestFullMemory saves results until a node under a hard limit refuses them. It must live, serve what it has, start again
-// under the same limit, and have room after deletions.
+// TestFullMemory saves twice as much as a node's hard limit in results, and then takes locks until the node refuses them. It must
+// live, serve what it has, start again under the same limit, and have room after releases.
 func TestFullMemory(t *testing.T) {
 	testcluster.Long(t)
 	t.Parallel()
@@ -49,31 +53,25 @@ func TestFullMemory(t *testing.T) {
 	}
 	limit()
 	k := newClient(n.url(), c.newTenant("shop", 0).key)
+	bulk := newClient(k.base, k.key)
+	bulk.bulk = true
 	own := claimRequest{Scope: "s", Key: "held", Owner: "me", LockMs: new(int64(0))}
 	held := k.claim(own)
 	body := encode(strings.Repeat("x", *memoryResult))
-	var keys, saved atomic.Int64
-	save := func() answer {
-		r := putRequest{Scope: "s", Key: fmt.Sprint(keys.Add(1)), Status: 200, Body: body}
-		return untilTold(func() answer { return k.put(r) })
-	}
+	results := 2 * int(most) / len(body)
+	inParallel(t, results, func(i int) error {
+		r := putRequest{Scope: "s", Key: fmt.Sprint(i), Status: 200, Body: body}
+		if a := untilTold(func() answer { return bulk.put(r) }); a.outcome != ok {
+			return fmt.Errorf("result %d of %d: %v", i, results, a)
+		}
+		return nil
+	})
+	t.Logf("%d results: uses %.0f MiB", results, n.metric("syllecta_memory_used_bytes")/(1<<20))
+
+	locks := &lockPile{client: bulk}
 	fill := func() {
-		var writers sync.WaitGroup
-		for range *memoryWriters {
-			writers.Go(func() {
-				a := save()
-				for ; a.outcome == ok; a = save() {
-					saved.Add(1)
-				}
-				if a.status != http.StatusInsufficientStorage || a.code != "storage_full" || !strings.Contains(string(a.body), `"detail":"memory`) {
-					t.Errorf("after %d results: %v", saved.Load(), a)
-				}
-			})
-		}
-		if writers.Wait(); t.Failed() {
-			t.FailNow()
-		}
-		t.Logf("full after %d results: uses %.0f of %.0f MiB", saved.Load(),
+		inParallel(t, *memoryWriters, func(int) error { return locks.fill() })
+		t.Logf("full after %d locks: uses %.0f of %.0f MiB", len(locks.held),
 			n.metric("syllecta_memory_used_bytes")/(1<<20), n.metric("syllecta_memory_budget_bytes")/(1<<20))
 	}
 	serves := func() {
@@ -87,7 +85,7 @@ func TestFullMemory(t *testing.T) {
 		eventually(t, "a batch meets full memory", func() bool { // room comes back when the requests of fill are collected
 			fill()
 			a := k.call(http.MethodPost, "/v1/records", encode(map[string]any{
-				"records": []claimRequest{{Scope: "new", Key: fmt.Sprint(keys.Load())}, {Scope: "s", Key: "1"}, own},
+				"records": []claimRequest{{Scope: "new", Key: rand.Text()}, {Scope: "s", Key: "1"}, own},
 			}))
 			if err := json.Unmarshal(a.body, &batch); err != nil || len(batch.Results) != 3 {
 				t.Fatalf("a batch: %v", a)
@@ -109,25 +107,83 @@ func TestFullMemory(t *testing.T) {
 	n.kill9()
 	n.start()
 	limit()
-	if got := int64(n.metric("syllecta_fsm_records")); got != saved.Load() {
-		t.Errorf("%d of %d results after a restart", got, saved.Load())
+	if got := int(n.metric("syllecta_fsm_records")); got != results {
+		t.Errorf("%d of %d results after a restart", got, results)
 	}
 	serves()
+	inParallel(t, results/10, func(i int) error {
+		if v := bulk.get("s", fmt.Sprint(10*i)); !bytes.Equal(v.Record.Body, body) {
+			return fmt.Errorf("result %d: %.300s", 10*i, v.answer)
+		}
+		return nil
+	})
 	eventually(t, "the result for a held lock is saved", func() bool {
 		return k.put(putRequest{Scope: own.Scope, Key: own.Key, Token: held.Token, Status: 200, Body: body}).outcome == ok
 	})
 
-	var deleted atomic.Int64
-	var deleters sync.WaitGroup
-	for range *memoryWriters {
-		deleters.Go(func() {
-			for i := deleted.Add(1); i < saved.Load()/3 && !t.Failed(); i = deleted.Add(1) {
-				if d := k.delete("s", fmt.Sprint(i)); d.outcome != ok {
-					t.Errorf("DELETE: %v", d.answer)
-				}
+	for releases := range slices.Chunk(locks.held[:len(locks.held)/3], pileBatch) {
+		for _, a := range bulk.batch(releases) {
+			if a.outcome != ok {
+				t.Fatalf("release: %v", a)
 			}
-		})
+		}
 	}
-	deleters.Wait()
-	eventually(t, "there is room again", func() bool { return save().outcome == ok }, n.logTail)
+	eventually(t, "there is room again", func() bool { return k.claim(claimRequest{Scope: "new", Key: rand.Text()}).Locked }, n.logTail)
+}
+
+// inParallel calls do for 0 to count-1, by as many writers as the flag says.
+func inParallel(t *testing.T, count int, do func(i int) error) {
+	t.Helper()
+	writers, failed := errgroup.WithContext(t.Context())
+	writers.SetLimit(*memoryWriters)
+	for i := 0; i < count && failed.Err() == nil; i++ {
+		writers.Go(func() error { return do(i) })
+	}
+	if err := writers.Wait(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+const pileBatch = 100
+
+// lockPile is locks that are as large as locks can be, and never lapse.
+type lockPile struct {
+	client *client
+	mu     sync.Mutex
+	held   []batchOperation // that release them
+}
+
+// fill takes locks until one is refused, which must be for want of memory.
+func (p *lockPile) fill() error {
+	for {
+		claims := make([]batchOperation, pileBatch)
+		for i := range claims {
+			claims[i].Claim = &claimRequest{
+				Scope: strings.Repeat("s", fsm.MaxScopeBytes), Key: (rand.Text() + strings.Repeat("k", fsm.MaxKeyBytes))[:fsm.MaxKeyBytes],
+				Owner: strings.Repeat("o", fsm.MaxOwnerBytes), Fingerprint: strings.Repeat("f", fsm.MaxFingerprintBytes), LockMs: new(int64(0)),
+			}
+		}
+		var answers []answer
+		untilTold(func() answer {
+			answers = p.client.batch(claims)
+			return answers[max(0, slices.IndexFunc(answers, func(a answer) bool { return !a.told() }))]
+		})
+		full := false
+		for i, a := range answers {
+			if a.status == http.StatusInsufficientStorage && a.code == "storage_full" && strings.Contains(string(a.body), `"detail":"memory`) {
+				full = true
+				continue
+			}
+			granted, asked := claimedOf(a), claims[i].Claim
+			if !granted.Locked {
+				return fmt.Errorf("a claim: %v", a)
+			}
+			p.mu.Lock()
+			p.held = append(p.held, batchOperation{Release: &lockRequest{Scope: asked.Scope, Key: asked.Key, Token: granted.Token}})
+			p.mu.Unlock()
+		}
+		if full {
+			return nil
+		}
+	}
 }

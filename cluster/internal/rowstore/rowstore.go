@@ -193,8 +193,8 @@ func (d *DB) Closed() <-chan struct{} { return d.closed }
 type Stats struct {
 	// DiskBytes is the size of the files. Checkpoints share most of them.
 	DiskBytes int64
-	// MemoryBytes is the memory outside Go's heap.
-	MemoryBytes int64
+	// MemoryBytes is the memory outside Go's heap, and GrowthBytes how much more the cache will take there when it is full.
+	MemoryBytes, GrowthBytes int64
 	// WrittenBytes counts what was written to tables since Open.
 	WrittenBytes int64
 	Tables       int64
@@ -213,6 +213,7 @@ func (d *DB) Stats() (s Stats) {
 	}
 	if allocatesOutsideHeap {
 		s.MemoryBytes = m.BlockCache.Size + int64(m.MemTable.Size+m.MemTable.ZombieSize)
+		s.GrowthBytes = max(0, d.sizes.total()-s.MemoryBytes)
 	}
 	return s
 }

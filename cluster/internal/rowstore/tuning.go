@@ -18,6 +18,9 @@ type sizes struct {
 	recent   int
 }
 
+// total is what Pebble may take.
+func (s sizes) total() int64 { return s.blocks + 2*int64(s.memtable) }
+
 // fullBudget is the memory budget from which on the store takes all that it can use.
 const fullBudget = 1 << 30
 
@@ -37,7 +40,7 @@ func (d *DB) pebbleOptions() *pebble.Options {
 		DisableWAL:         true,
 		MemTableSize:       d.sizes.memtable,
 		// Pebble takes the memtables out of the cache's size.
-		CacheSize:                   d.sizes.blocks + 2*int64(d.sizes.memtable),
+		CacheSize:                   d.sizes.total(),
 		MemTableStopWritesThreshold: 1 << 16, // see pace
 		L0StopWritesThreshold:       1 << 16,
 		L0CompactionThreshold:       12,      // six flushes

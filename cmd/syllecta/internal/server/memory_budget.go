@@ -39,8 +39,13 @@ func newMemoryBudget(setting int64, system func() memory.Budget, log *slog.Logge
 func (b *memoryBudget) refresh() {
 	system, limit := b.system(), b.wanted
 	budget := system.AtMost(b.setting, "setting")
-	if n := b.node.Load(); n != nil && budget.Source != "rlimit" { // that budget leaves it out already
-		b.store.Store(n.StoreMemory())
+	if n := b.node.Load(); n != nil {
+		// Reads fill the store's cache whether memory is full or not, so new work must leave room for it.
+		used, growth := n.StoreMemory()
+		if budget.Source == "rlimit" {
+			used = 0 // that budget leaves it out already
+		}
+		b.store.Store(used + growth)
 	}
 	if system.Bytes > 0 {
 		limit = min(limit, system.Bytes/100*gcLimitPercent)
