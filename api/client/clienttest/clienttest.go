@@ -24,6 +24,9 @@ import (
 func New(t testing.TB) (*client.Client, *Clock) {
 	t.Helper()
 	s := &server{machine: fsm.New(fsm.Config{HashSeed: maphash.MakeSeed()}), now: time.Now(), changed: make(chan struct{})}
+	if _, err := s.apply(fsm.RaiseFeatureLevel{Level: fsm.FeatureLevel, Version: "clienttest"}); err != nil {
+		t.Fatal(err)
+	}
 	if _, err := s.apply(fsm.CreateTenant{PublicID: "ten_test", Slug: "test"}); err != nil {
 		t.Fatal(err)
 	}

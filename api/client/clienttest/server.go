@@ -172,6 +172,9 @@ func (s *server) read(id fsm.RecordID) (any, error) {
 		Fingerprint: v.Fingerprint, Owner: v.Owner, LeaseRemainingMs: v.LeaseRemainingMs,
 	}
 	if out.Cached {
+		if r := &v.Record; r.Attempt > 0 {
+			out.Owner, out.Fence, out.Takeovers = string(r.Owner), r.Fence, new(int64(r.Attempt)-1)
+		}
 		return withRecord(out, &v.Record)
 	}
 	return out, nil

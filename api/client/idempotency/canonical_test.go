@@ -139,5 +139,6 @@ func TestAStalledUploadDoesNotHoldTheResponse(t *testing.T) {
 		r.Body = io.NopCloser(io.MultiReader(r.Body, stalled))
 		expect(t, h, r, "201 paid")
 		expect(t, h, post("/", long+"rest"), "201 replayed paid")
+		expect(t, h, post("/", long[:openingBytes]+"another"), "422") // the record has no hash of the whole request
 	})
 }

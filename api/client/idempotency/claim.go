@@ -37,6 +37,8 @@ func (m *middleware) claim(ctx context.Context, r *http.Request, body *upload, k
 		switch {
 		case found.Record != nil && savedRequest(found.Record) != "":
 			return client.Claim{Record: found.Record}, nil
+		case found.Record != nil: // its owner names only the opening, which another request may share
+			return client.Claim{}, mismatch
 		case found.State == "absent":
 			fingerprint = ours
 		case strings.HasPrefix(found.Owner, opening) && theirs != fingerprint:

@@ -290,6 +290,13 @@ describe("the same request", { concurrency: true }, () => {
     })
   }
 
+  test("fetch: the first MiB decides if the record has no hash of the whole request", async () => {
+    const [app, key] = [forFetch(syllecta, defaults, () => new Response(newKey(), { status: 402 })), newKey()]
+    const send = (body: string) => app(new Request("http://shop/", { method: "POST", headers: { "idempotency-key": key }, body }))
+    assert.equal(await (await send(long("a"))).text(), await (await send(long("a"))).text())
+    assert.equal((await send("a".repeat(600_000))).status, 422)
+  })
+
   test("fastify: the end of a compressed body counts", async () => {
     const app = fastify({ bodyLimit: 4 << 20 })
     await app.register(fastifyCompress)

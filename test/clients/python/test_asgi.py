@@ -98,6 +98,8 @@ class Requests(MiddlewareTest):
 
         app = self.shop(self.pay, self.protect)
         self.assertEqual([summary(await send(app, content=endless())) for _ in range(2)], [(201, False), (201, True)])
+        another = await send(app, content=parts(bytes(MIB - 1) + b"b"))  # the record has no hash of the whole request
+        self.assertEqual(summary(another), (422, False))
 
     async def test_json_that_fills_the_first_mib(self):
         app, text = self.shop(self.pay, self.protect), b"x" * (MIB - len(b'{"a":1,"b":""}'))

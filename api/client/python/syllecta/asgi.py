@@ -138,7 +138,7 @@ class IdempotencyMiddleware:
                     return record
                 if found["state"] == "absent":
                     claimed = fingerprint
-                elif found.get("owner", "").startswith(opening + ":"):
+                elif found["state"] != "completed" and found.get("owner", "").startswith(opening + ":"):
                     claimed = found.get("fingerprint", "").partition("#")[0]
                 else:
                     raise
