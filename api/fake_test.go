@@ -255,7 +255,9 @@ func (n *fakeNode) ListRecords(_ context.Context, q fsm.RecordQuery, cursor stri
 		return nil, "", err
 	}
 	q.After.Scope, q.After.Key, _ = strings.Cut(cursor, "/")
-	found, next, more := n.machine.ListRecords(q, n.nowMs)
+	records := n.machine.RecordLog()
+	defer records.Close()
+	found, next, more := records.List(q, n.nowMs)
 	if !more {
 		return found, "", nil
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"sync/atomic"
 	"testing"
 
@@ -75,6 +76,46 @@ func TestEvents(t *testing.T) {
 	}
 	if _, err := followers[0].Event(t.Context(), tenant, first); !errors.Is(err, ErrNotLeader) {
 		t.Errorf("a follower shows an event: %v", err)
+	}
+}
+
+// TestManyDueEvents: a search among many due events finds those that a short read begins with. A store that has failed finds none,
+// and does not say that a payload is gone.
+func TestManyDueEvents(t *testing.T) {
+	t.Parallel()
+	n := newHosts(t, 1, 1)[0].start(t)
+	waitFor(t, "the node to lead", n.IsLeader)
+	tenant := newTenant(t, n)
+	source := newSource(t, n, tenant)
+	const events = maxDueUnderLock + 76
+	for from := 0; from < events; from += 100 {
+		calls := make([]Call, 100)
+		for i := range calls {
+			calls[i].Command = fsm.AcceptEvent{Tenant: tenant, Source: source, Nonce: 1, ProviderID: fmt.Sprint(from + i), Payload: []byte("p")}
+		}
+		if _, _, err := n.Propose(t.Context(), calls...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	due := func(nowMs int64, most int) []*fsm.Event {
+		return n.DueEvents(nowMs, func(fsm.SourceID) int { return most })
+	}
+	laterMs := n.ClusterNowMs() + 60_000
+	few := due(laterMs, maxDueUnderLock)
+	for _, most := range []int{maxDueUnderLock + 1, 2 * events} {
+		if many := due(laterMs, most); len(many) != min(most, events) || !reflect.DeepEqual(many[:maxDueUnderLock], few) {
+			t.Errorf("%d of at most %d events, or others than a short read finds", len(many), most)
+		}
+	}
+	for _, atMs := range []int64{few[0].NextAtMs - 1, few[0].NextAtMs} {
+		if got, want := len(due(atMs, events)), len(due(atMs, maxDueUnderLock)); min(got, maxDueUnderLock) != want {
+			t.Errorf("%d events are due at %d, want %d", got, atMs, want)
+		}
+	}
+	n.State.failed.Store(true)
+	defer n.State.failed.Store(false)
+	if _, err := n.EventPayload(tenant, fsm.EventID{Seq: 2 * events}); !errors.Is(err, ErrUnavailable) || due(laterMs, events) != nil {
+		t.Errorf("after a failure: %v, want ErrUnavailable and no due events", err)
 	}
 }
 

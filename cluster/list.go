@@ -167,16 +167,21 @@ func (q *requests) browse(ctx context.Context, read func() error) error {
 	return cmp.Or(failure, err)
 }
 
-// recordPage reads a page in parts, between which entries are applied.
+// recordPage reads a page while entries are applied.
 func (q *requests) recordPage(ctx context.Context, query fsm.RecordQuery) (found []fsm.ListedRecord, next fsm.RecordPosition, more bool, err error) {
+	var records fsm.RecordLog
+	err = q.state.capture(func(m *fsm.Machine) { records = m.RecordLog() })
+	defer records.Close()
+	if err != nil {
+		return nil, next, false, err
+	}
+	defer q.state.catch(&err)
 	limit, nowMs := query.Limit, q.state.clock.nowMs()
 	more = true
 	for parts := 0; more && len(found) < limit && parts < maxListedParts && ctx.Err() == nil; parts++ {
 		query.Limit = limit - len(found)
 		var part []fsm.ListedRecord
-		if err := q.state.read(func(m *fsm.Machine) { part, query.After, more = m.ListRecords(query, nowMs) }); err != nil {
-			return nil, next, false, err
-		}
+		part, query.After, more = records.List(query, nowMs)
 		found = append(found, part...)
 	}
 	return found, query.After, more, nil

@@ -204,18 +204,51 @@ func (s *State) AuditLog(after uint64, limit int) (entries []fsm.AuditEntry, tot
 	return entries, total
 }
 
+// maxDueUnderLock is how many due events of a source are read while no entry is applied. A search for one that its destination
+// may take reads many more, and would hold up all writes.
+const maxDueUnderLock = 1_024
+
 // DueEvents returns queued events that are due by the leader's clock. most returns how many events of a source to return
 // at most. No entry is applied while DueEvents calls it.
 func (s *State) DueEvents(nowMs int64, most func(fsm.SourceID) int) (due []*fsm.Event) {
-	if s.read(func(m *fsm.Machine) { due = m.DueEvents(nowMs, most) }) != nil {
+	var searched []fsm.SourceID
+	var windows []int
+	err := s.read(func(m *fsm.Machine) {
+		due = m.DueEvents(nowMs, func(id fsm.SourceID) int {
+			n := most(id)
+			if queued, _ := m.SourceQueue(id); n > maxDueUnderLock && queued > maxDueUnderLock {
+				searched, windows = append(searched, id), append(windows, n)
+				return 0
+			}
+			return n
+		})
+	})
+	for i := 0; err == nil && i < len(searched); i++ {
+		var found []*fsm.Event
+		found, err = s.searchDue(searched[i], nowMs, windows[i])
+		due = append(due, found...)
+	}
+	if err != nil {
 		return nil
 	}
 	return due
 }
 
+// searchDue reads the first n due events of a source while entries are applied.
+func (s *State) searchDue(id fsm.SourceID, nowMs int64, n int) (_ []*fsm.Event, err error) {
+	var log fsm.DueLog
+	err = s.capture(func(m *fsm.Machine) { log = m.DueLog(id, nowMs) })
+	defer log.Close()
+	if err != nil {
+		return nil, err
+	}
+	defer s.catch(&err)
+	return log.First(n), nil
+}
+
 // EventPayload returns the complete payload of an event, or nil if there is none.
 func (s *State) EventPayload(tenant fsm.TenantID, id fsm.EventID) (payload []byte, err error) {
-	s.read(func(m *fsm.Machine) { payload, err = m.EventPayload(tenant, id) })
+	err = s.read(func(m *fsm.Machine) { payload = m.EventPayload(tenant, id) })
 	return payload, err
 }
 

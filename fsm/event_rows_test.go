@@ -155,8 +155,8 @@ func TestEventsAreReadSparingly(t *testing.T) {
 		t.Errorf("%d payloads are read for %d due events and a sweep", d.gets[store.KindPayload], len(due))
 	}
 	j.apply(0, ReportAttempt{Tenant: 1, Event: due[0].ID, Number: 1, Result: DeliveryRetry})
-	if payload, err := j.m.EventPayload(1, due[0].ID); string(payload) != "sealed" || err != nil || d.payloads > 0 {
-		t.Errorf("payload %q, %v; written again %d times", payload, err, d.payloads)
+	if payload := j.m.EventPayload(1, due[0].ID); string(payload) != "sealed" || d.payloads > 0 {
+		t.Errorf("payload %q; written again %d times", payload, d.payloads)
 	}
 }
 
@@ -179,7 +179,12 @@ func TestLostPayloadIsNoAnswer(t *testing.T) {
 	j, d := backlog(t, 2)
 	e, cmd := eventBySeq(j.m, 2), report(j, 2, DeliverySucceeded)
 	d.Delete(payloadKey(e))
-	if _, err := j.m.EventPayload(1, e.ID); !errors.As(err, new(store.Failure)) {
+	read := func() (err error) {
+		defer store.Catch(&err)
+		j.m.EventPayload(1, e.ID)
+		return nil
+	}
+	if err := read(); !errors.As(err, new(store.Failure)) {
 		t.Errorf("read: %v", err)
 	}
 	if _, _, err := j.m.Apply(j.index+1, 1, encodeEntry(0, cmd)); !errors.As(err, new(store.Failure)) {

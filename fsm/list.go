@@ -133,14 +133,28 @@ type ListedRecord struct {
 	Record
 }
 
-// One ListRecords holds up Apply for at most maxListWork. The key of an expired record counts 1, and what may need the disk counts seekWork.
+// RecordLog holds the completed records as of one log index. It may be read while Apply runs, which a listing must not hold up:
+// a disk may have to pass millions of deleted rows to find the next key.
+type RecordLog struct {
+	rows      *store.View
+	directory *Directory
+	clockMs   int64
+}
+
+// RecordLog captures the completed records. Like Snapshot, it must not run beside anything else, and the caller must close it.
+func (m *Machine) RecordLog() RecordLog { return RecordLog{m.rows.Freeze(), m.directory, m.clockMs} }
+
+// Close lets the disk forget what only the log needs. The zero RecordLog may be closed, too.
+func (l RecordLog) Close() { l.rows.Close() }
+
+// One List does at most maxListWork. The key of an expired record counts 1, and what may need the disk counts seekWork.
 const maxListWork, seekWork = 512, 16
 
-// ListRecords lists the records that are completed at nowMs, or at the cluster clock if that is ahead, in the order of the bytes of
+// List lists the records that are completed at nowMs, or at the cluster clock if that is ahead, in the order of the bytes of
 // scope and key. Each call reads a bounded number of rows, so it may find none although more is true; next continues the listing.
-// Several calls may run at once. A disk that fails panics with a store.Failure.
-func (m *Machine) ListRecords(q RecordQuery, nowMs int64) (found []ListedRecord, next RecordPosition, more bool) {
-	nowMs = max(nowMs, m.clockMs)
+// A disk that fails panics with a store.Failure.
+func (l RecordLog) List(q RecordQuery, nowMs int64) (found []ListedRecord, next RecordPosition, more bool) {
+	nowMs = max(nowMs, l.clockMs)
 	if next = q.After; q.Scope != "" {
 		next.Scope = q.Scope
 	}
@@ -156,13 +170,13 @@ func (m *Machine) ListRecords(q RecordQuery, nowMs int64) (found []ListedRecord,
 		work += seekWork
 		listed := ListedRecord{next.Scope, key, *rec}
 		listed.Headers, listed.Body, listed.Owner = nil, nil, slices.Clone(rec.Owner) // which would keep the whole row in memory
-		listed.ExpiresAtMs = m.directory.WallMs(rec.ExpiresAtMs)
+		listed.ExpiresAtMs = l.directory.WallMs(rec.ExpiresAtMs)
 		found = append(found, listed)
 		return !q.OnePerScope
 	}
 	for ; work < maxListWork; work += seekWork {
 		if next.Scope > afterInternalScopes {
-			m.records.Keys(q.Tenant, next.Scope, q.Prefix, next.Key, nowMs, visit)
+			store.Keys(l.rows, q.Tenant, next.Scope, q.Prefix, next.Key, nowMs, visit)
 		}
 		if more {
 			break
@@ -170,7 +184,7 @@ func (m *Machine) ListRecords(q RecordQuery, nowMs int64) (found []ListedRecord,
 		if q.Scope != "" {
 			return found, RecordPosition{}, false
 		}
-		if next = (RecordPosition{Scope: m.scopeAfter(q.Tenant, next.Scope)}); next.Scope == "" {
+		if next = (RecordPosition{Scope: l.scopeAfter(q.Tenant, next.Scope)}); next.Scope == "" {
 			return found, next, false
 		}
 	}
@@ -178,8 +192,8 @@ func (m *Machine) ListRecords(q RecordQuery, nowMs int64) (found []ListedRecord,
 }
 
 // scopeAfter returns a client's next scope with records, which may have expired. It is "" at the end.
-func (m *Machine) scopeAfter(tenant TenantID, scope string) (next string) {
-	m.records.Scopes(tenant, max(scope, afterInternalScopes), func(s string) bool {
+func (l RecordLog) scopeAfter(tenant TenantID, scope string) (next string) {
+	store.Scopes(l.rows, tenant, max(scope, afterInternalScopes), func(s string) bool {
 		next = s
 		return false
 	})

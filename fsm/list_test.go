@@ -156,6 +156,10 @@ func TestListRecords(t *testing.T) {
 	for i := range 2 * maxListWork / seekWork {
 		save(1, fmt.Sprint("c", i), "1", 1000)
 	}
+	records := j.m.RecordLog()
+	defer records.Close()
+	save(1, "b", "11", ttlMs)
+	j.apply(noon2026+2*ttlMs, CreateTenant{PublicID: "ten_3", Slug: "later"}) // all expire, but not for the log
 	for _, tt := range []struct {
 		query    RecordQuery
 		want     string
@@ -175,7 +179,7 @@ func TestListRecords(t *testing.T) {
 			var names []string
 			for more := true; more; parts++ {
 				var part []ListedRecord
-				if part, q.After, more = j.m.ListRecords(q, noon2026+1000); len(part) > limit {
+				if part, q.After, more = records.List(q, noon2026+1000); len(part) > limit {
 					t.Fatalf("%+v: %d records", q, len(part))
 				}
 				for _, r := range part {

@@ -4,7 +4,7 @@ import "bytes"
 
 // Keys calls yield for the keys of a scope that begin with prefix and come after a key, in the order of their bytes, until yield
 // returns false. rec is nil for a record that has expired at nowMs, so that the caller can bound its work.
-func (s *Records) Keys(tenant TenantID, scope, prefix, after string, nowMs int64, yield func(key string, rec *Record) bool) {
+func Keys(rows Reader, tenant TenantID, scope, prefix, after string, nowMs int64, yield func(key string, rec *Record) bool) {
 	from := append(appendScopeRow(nil, tenant, scope), prefix...)
 	to := PrefixEnd(from)
 	if next := append(append(appendScopeRow(nil, tenant, scope), after...), 0); after != "" && bytes.Compare(next, from) > 0 {
@@ -13,24 +13,24 @@ func (s *Records) Keys(tenant TenantID, scope, prefix, after string, nowMs int64
 	if bytes.Compare(from, to) >= 0 {
 		return
 	}
-	s.rows.Scan(from, to, false, func(row, value []byte) bool {
+	rows.Scan(from, to, false, func(row, value []byte) bool {
 		_, _, key := splitKeyRow(row)
 		p := decodePlace(value)
 		if p.expiresAtMs <= nowMs {
 			return yield(string(key), nil)
 		}
 		var rec Record
-		p.read(s.rows).decode(&rec)
+		p.read(rows).decode(&rec)
 		return yield(string(key), &rec)
 	})
 }
 
 // Scopes calls yield for a tenant's scopes that come after one, in the order of their bytes, until yield returns false. Each takes
 // one seek. The records of a scope may all have expired, and not be swept yet.
-func (s *Records) Scopes(tenant TenantID, after string, yield func(scope string) bool) {
+func Scopes(rows Reader, tenant TenantID, after string, yield func(scope string) bool) {
 	for more := true; more; {
 		more = false
-		s.rows.Scan(PrefixEnd(appendScopeRow(nil, tenant, after)), PrefixEnd(appendTenantRow(nil, tenant)), false, func(row, _ []byte) bool {
+		rows.Scan(PrefixEnd(appendScopeRow(nil, tenant, after)), PrefixEnd(appendTenantRow(nil, tenant)), false, func(row, _ []byte) bool {
 			_, scope, _ := splitKeyRow(row)
 			after, more = string(scope), true
 			return false

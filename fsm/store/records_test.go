@@ -214,7 +214,7 @@ func TestBrowse(t *testing.T) {
 		}
 	}
 	for i, after := range append([]string{""}, scopes...) {
-		if got := slices.Collect(func(yield func(string) bool) { h.s.Scopes(2, after, yield) }); !slices.Equal(got, scopes[i:]) {
+		if got := slices.Collect(func(yield func(string) bool) { Scopes(h.s.rows, 2, after, yield) }); !slices.Equal(got, scopes[i:]) {
 			t.Errorf("scopes after %q: %q", after, got)
 		}
 	}
@@ -224,7 +224,7 @@ func TestBrowse(t *testing.T) {
 	}{{"", "", keys}, {"k", "", keys[1:5]}, {"k", "k", keys[2:5]}, {"k", "a", keys[1:5]}, {"k\xff", "", keys[4:5]}, {"k", "z", nil}, {"x", "", nil}} {
 		for _, scope := range scopes {
 			var got []string
-			h.s.Keys(2, scope, c.prefix, c.after, noon2026, func(key string, rec *Record) bool {
+			Keys(h.s.rows, 2, scope, c.prefix, c.after, noon2026, func(key string, rec *Record) bool {
 				if (rec == nil) != (key == keys[0]) || rec != nil && string(rec.Body) != scope+key {
 					t.Errorf("%q of %q has %+v", key, scope, rec)
 				}

@@ -223,7 +223,7 @@ func (o *outbox) DueEvents(nowMs int64, most func(fsm.SourceID) int) []*fsm.Even
 func (o *outbox) EventPayload(tenant fsm.TenantID, id fsm.EventID) ([]byte, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.m.EventPayload(tenant, id)
+	return o.m.EventPayload(tenant, id), nil
 }
 
 func (o *outbox) NextEventDueMs() (int64, bool) {

@@ -96,8 +96,8 @@ func (m backlogMachine) drain() {
 	for m.Events(fsm.EventQueued) > 0 {
 		var cmds []fsm.Command
 		for _, e := range m.DueEvents(m.ClockMs(), func(fsm.SourceID) int { return eventsPerEntry }) {
-			if payload, err := m.EventPayload(e.Tenant, e.ID); payload == nil {
-				m.b.Fatalf("no payload: %v", err)
+			if m.EventPayload(e.Tenant, e.ID) == nil {
+				m.b.Fatal("no payload")
 			}
 			cmds = append(cmds, fsm.ReportAttempt{Tenant: 1, Event: e.ID, Number: 1, Result: fsm.DeliverySucceeded, SetPayload: true})
 		}
