@@ -34,5 +34,5 @@
 //
 // A Machine is not safe for concurrent use. Its owner never runs [Machine.Apply] beside a read, nor [Machine.Snapshot]
 // beside anything. Three things may be used while Apply runs: the [Directory], which is immutable and replaced as a whole;
-// the bytes of a [Record], which are never overwritten; and a captured [Snapshot].
+// the bytes of a [Record], which are never overwritten; and a captured [Snapshot], [EventLog], [DueLog] or [RecordLog].
 package fsm
