@@ -167,6 +167,9 @@ func (c *caller) read(ctx context.Context, in *types.RecordQuery) (view fsm.View
 		return view, 0, err
 	}
 	view, receipt, stale := c.node.ReadStale(id)
+	if stale.Failed {
+		return view, 0, problem.NoLeader.New("this node cannot read its results, and is stopping: ask another node")
+	}
 	if !stale.Known || stale.Max > maxStaleness {
 		return view, 0, problem.NoLeader.New("this node has not caught up with a leader for more than an hour, or not since it started, and " +
 			"cannot tell whether the API key is still good: ask another node")

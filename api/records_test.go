@@ -256,9 +256,12 @@ func TestStaleReadsEnd(t *testing.T) {
 	n, key := newFakeNode(t, "n1")
 	n.follow(nil)
 	s := newTestServer(t, n, nil)
-	for _, age := range []cluster.Staleness{{}, {Known: true, Max: time.Hour + time.Millisecond}} {
+	for _, age := range []cluster.Staleness{{}, {Known: true, Max: time.Hour + time.Millisecond}, {Failed: true}} {
 		n.stale = age
 		w := call(t, s, "GET", "/v1/record?scope=s&key=k&consistency=stale", "", asTenant(key))
+		if strings.Contains(w.Body.String(), "cannot read its results") != age.Failed {
+			t.Errorf("%+v: %s", age, w.Body)
+		}
 		wantProblem(t, w, problem.NoLeader)
 		if got, sent := w.Header()[staleHeader]; sent {
 			t.Errorf("%+v: a refusal says that it is %q ms old", age, got)

@@ -130,7 +130,7 @@ func (q *requests) ReadStale(id fsm.RecordID) (v fsm.View, at Receipt, age Stale
 		}
 	})
 	if err != nil {
-		return fsm.View{}, Receipt{}, Staleness{}
+		return fsm.View{}, Receipt{}, Staleness{Failed: true}
 	}
 	return v, at, age
 }

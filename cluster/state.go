@@ -331,6 +331,8 @@ func (b *broadcastIndex) wait(target uint64) <-chan struct{} {
 type Staleness struct {
 	Known bool          // false before contact with a leader, and while the state may never be committed
 	Max   time.Duration // the state includes everything that was acknowledged longer ago
+	// Failed says that Known is false because the node cannot read its store, and is about to exit.
+	Failed bool
 }
 
 // staleness remembers what the leader had applied, and when, to tell how old this node's state may be.
