@@ -282,6 +282,22 @@ func testStoreOnAFullDisk(t *testing.T, kind, dir string) {
 	t.Logf("%d entries, %d writes found no space at first", last, rooms)
 }
 
+// A start needs some space for its store of results and events.
+func TestStartOnAFullDisk(t *testing.T) {
+	t.Parallel()
+	dir := smallExt4(t, 200*mib)
+	n := waitForLeader(t, openNode(t, Config{DataDir: dir, BootstrapExpect: 1}))
+	id := saveRandom(t, n, newTenant(t, n), "", 1)[0]
+	mustSnapshot(t, n)
+	waitFor(t, "the ballast", func() bool { return n.disk.ballast.held.Load() > 0 })
+	closeNode(t, n)
+	fillUp(t, dir)
+	n = waitForLeader(t, openNode(t, Config{DataDir: dir}))
+	if v, _, err := n.Read(t.Context(), id); err != nil || v.State != fsm.StateCompleted {
+		t.Errorf("%v, %v", v.State, err)
+	}
+}
+
 // TestSnapshotWithoutSpace: a snapshot that does not fit leaves nothing behind, and none is begun on the last space.
 func TestSnapshotWithoutSpace(t *testing.T) {
 	t.Parallel()

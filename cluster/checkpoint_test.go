@@ -12,11 +12,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/fsm/store"
 )
 
 // rowsFile returns the largest file of a checkpoint that matches a pattern.
@@ -144,8 +146,11 @@ func TestDamagedTable(t *testing.T) {
 				t.Error("it answered")
 			}
 			wantStop(t, n)
-			if _, _, age := n.ReadStale(fsm.RecordID{Tenant: bad.Tenant, Scope: "other", Key: "new"}); age.Known {
+			if _, _, age := n.ReadStale(fsm.RecordID{Tenant: bad.Tenant, Scope: "other", Key: "new"}); age.Known || !age.Failed {
 				t.Error("it answers that a record is absent")
+			}
+			if _, err := n.EventPayload(bad.Tenant, fsm.EventID{Seq: 1}); !errors.Is(err, ErrUnavailable) {
+				t.Errorf("it answers that a payload is gone: %v", err)
 			}
 		})
 	}
@@ -160,7 +165,7 @@ func TestDamagedTable(t *testing.T) {
 		if read, err := io.Copy(io.Discard, content); err == nil || read >= meta.Size {
 			t.Errorf("%d of %d bytes were sent: %v", read, meta.Size, err)
 		}
-		if _, err := ExportCheckpoint(newestIn(t, n.cfg.DataDir)); err == nil {
+		if _, err := ExportCheckpoint(t.Context(), newestIn(t, n.cfg.DataDir)); err == nil {
 			t.Error("it was exported")
 		}
 	})
@@ -264,7 +269,7 @@ func TestCheckpointIsExportedAndRestored(t *testing.T) {
 	n := waitForLeader(t, openNode(t, Config{BootstrapExpect: 1}))
 	ids := saveRandom(t, n, newTenant(t, n), "", worthRenewing>>16+1)
 	mustSnapshot(t, n)
-	export, err := ExportCheckpoint(filepath.Join(newestIn(t, n.cfg.DataDir), snapstore.StateFile))
+	export, err := ExportCheckpoint(t.Context(), filepath.Join(newestIn(t, n.cfg.DataDir), snapstore.StateFile))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -295,6 +300,37 @@ func TestCheckpointIsExportedAndRestored(t *testing.T) {
 		all, _ := os.ReadDir(filepath.Join(n.cfg.DataDir, liveRowsDir))
 		return len(all) == 1
 	})
+}
+
+// The tables that only the newest checkpoint has may be what fills the disk. So it is replaced on the last space, too.
+func TestOutdatedCheckpointIsReplacedOnAFullDisk(t *testing.T) {
+	t.Parallel()
+	n := waitForLeader(t, openNode(t, Config{BootstrapExpect: 1}))
+	ids := saveRandom(t, n, newTenant(t, n), "", worthRenewing>>16+1)
+	mustSnapshot(t, n)
+	old := newestIn(t, n.cfg.DataDir)
+	b := n.disk.ballast
+	waitFor(t, "the ballast", func() bool { return b.held.Load() > 0 })
+	b.freeSpace()
+	b.mu.Lock()
+	b.notYet = time.Now().Add(time.Hour)
+	b.mu.Unlock()
+	if err := n.raft.Snapshot().Error(); err == nil {
+		t.Fatal("a snapshot that frees nothing takes the last space")
+	}
+	mustPropose(t, n, fsm.Delete{ID: ids[0]})
+	// The store drops all results, as it does when they have expired, and compacts them away after some flushes.
+	rows := n.State.rows.Load()
+	waitFor(t, "outdated tables", func() bool {
+		n.State.capture(func(*fsm.Machine) {
+			if rows.Ready(0) {
+				rows.Commit(nil, []store.Range{{From: []byte{store.KindRecord}, To: []byte{store.KindRecord + 1}}})
+				n.snapshots.files.Checkpoint(rows).Discard()
+			}
+		})
+		return rows.Outdated() >= worthRenewing || newestIn(t, n.cfg.DataDir) != old
+	})
+	waitFor(t, "the outdated checkpoint to go", func() bool { return n.renewSnapshot() == nil && !snapstore.IsCheckpoint(old) })
 }
 
 func TestLogWithinBytes(t *testing.T) {

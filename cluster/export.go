@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -26,7 +27,7 @@ type Export struct {
 
 // ExportCheckpoint verifies and opens the checkpoint that path names, by its directory or its state.bin. It returns nil and no error
 // if path is something else. The caller must close it.
-func ExportCheckpoint(path string) (_ *Export, err error) {
+func ExportCheckpoint(ctx context.Context, path string) (_ *Export, err error) {
 	if path, err = filepath.Abs(path); err != nil {
 		return nil, err
 	}
@@ -46,7 +47,7 @@ func ExportCheckpoint(path string) (_ *Export, err error) {
 		return nil, err
 	}
 	e := &Export{meta: stored.Meta, rows: rows}
-	if err := errors.Join(stored.VerifyTables(rows), e.capture(m)); err != nil {
+	if err := errors.Join(stored.VerifyTables(ctx, rows), e.capture(m)); err != nil {
 		return nil, errors.Join(err, e.Close())
 	}
 	return e, nil

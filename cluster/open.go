@@ -69,7 +69,10 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	snapshots.files.Full = reserve.spent
+	if free, total, err := diskSpace(cfg.DataDir); err == nil { // opening the store of results and events takes some space
+		reserve.adjust(time.Now(), free, total, cfg.DiskFreeFloor)
+	}
+	snapshots.files.Full = func() bool { return reserve.spent() && !snapshots.freeing.Load() }
 	snapshots.files.Room = func(bytes int64) error { return roomIn(cfg.DataDir, bytes, 0) }
 	w, err := listenWire(hs, log)
 	if err != nil {

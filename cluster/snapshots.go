@@ -28,6 +28,7 @@ type snapshotStore struct {
 	restored           restoredState
 	sent               sentSnapshots
 	serving            atomic.Bool // raft has started: a snapshot that it opens travels
+	freeing            atomic.Bool // the coming checkpoint gives disk back, so it may take the last free space
 }
 
 // openSnapshots opens the snapshots of a data directory, and removes what a crash has left unfinished. It returns an error if the
@@ -189,6 +190,7 @@ func (p *persister) Persist(into raft.SnapshotSink) error {
 	if err := end(); err != nil {
 		return err
 	}
+	p.rows.Saved()
 	if p.seconds != nil {
 		p.seconds.Observe(time.Since(start).Seconds())
 	}

@@ -75,9 +75,20 @@ func (n *Node) renewSnapshots(ctx context.Context) {
 }
 
 func (n *Node) renewSnapshot() error {
-	if !n.snapshotIsBurden() {
+	rows := n.State.rows.Load()
+	if rows == nil || !n.Directory().HasLevel(fsm.Level5) || n.roster.suspended.Load() || n.roster.halted.Load() {
 		return nil
 	}
+	burden, portable := n.snapshots.files.PortableSize()
+	least := int64(worthRenewing)
+	if !portable {
+		burden, least = rows.Outdated(), max(least, n.disk.store.Load()/storeShare)
+	}
+	if burden < least {
+		return nil
+	}
+	n.snapshots.freeing.Store(true)
+	defer n.snapshots.freeing.Store(false)
 	n.tellRaft(false, true)
 	return n.raft.Snapshot().Error()
 }
@@ -86,17 +97,6 @@ func (n *Node) renewSnapshot() error {
 func (n *Node) reapUnused() {
 	defer n.snapshots.restored.ending.take()()
 	n.snapshots.reap()
-}
-
-func (n *Node) snapshotIsBurden() bool {
-	rows := n.State.rows.Load()
-	if rows == nil || !n.Directory().HasLevel(fsm.Level5) || n.roster.suspended.Load() || n.roster.halted.Load() {
-		return false
-	}
-	if size, portable := n.snapshots.files.PortableSize(); portable {
-		return size >= worthRenewing
-	}
-	return rows.Outdated() >= max(worthRenewing, n.disk.store.Load()/storeShare)
 }
 
 // verifyTables reads the tables of the newest checkpoint once a day, until ctx ends. Damage that nobody reads would otherwise

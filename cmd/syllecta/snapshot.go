@@ -40,7 +40,7 @@ type inspectedFile struct {
 
 // inspectFile verifies a file and returns a description of its contents.
 func (t *terminal) inspectFile(ctx context.Context, path string) (inspectedFile, error) {
-	f, size, err := openSnapshotFile(path)
+	f, size, err := openSnapshotFile(ctx, path)
 	if err != nil {
 		return inspectedFile{}, err
 	}
@@ -61,8 +61,8 @@ func (t *terminal) inspect(ctx context.Context, path string, f io.Reader, size i
 
 // openSnapshotFile opens a backup, or the snapshot in one of the directories where a node keeps them. The size of a
 // checkpoint is 0, because it is not known before it is read.
-func openSnapshotFile(path string) (f io.ReadSeekCloser, size int64, err error) {
-	switch checkpoint, err := cluster.ExportCheckpoint(path); {
+func openSnapshotFile(ctx context.Context, path string) (f io.ReadSeekCloser, size int64, err error) {
+	switch checkpoint, err := cluster.ExportCheckpoint(ctx, path); {
 	case err != nil:
 		return nil, 0, fmt.Errorf("%s: %w", path, err)
 	case checkpoint != nil:

@@ -60,7 +60,7 @@ func (f *restoreFlags) restore(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
-	content, size, err := openSnapshotFile(path)
+	content, size, err := openSnapshotFile(ctx, path)
 	if err != nil {
 		return err
 	}
@@ -149,7 +149,7 @@ func (f *restoreFlags) confirm(ctx context.Context, c *client.Client, file *insp
 }
 
 func (f *restoreFlags) upload(ctx context.Context, c *client.Client, file io.ReadSeeker, size int64) (*types.RestoredSnapshot, error) {
-	m := f.t.startTransfer("sent", size, "the cluster verifies and applies it")
+	m := f.t.startTransfer("sent", size, "the cluster applies it; the leader logs how far")
 	defer m.finish()
 	return c.RestoreSnapshot(ctx, &countedFile{file, m}, types.SnapshotRestore{
 		OtherCluster: f.otherCluster, ReviveKeys: f.reviveKeys, MinEpoch: int64(f.minEpoch),

@@ -18,7 +18,7 @@ import (
 type Rows struct {
 	*rowstore.DB
 	dir     string
-	listed  atomic.Pointer[listing] // of the last checkpoint
+	listed  atomic.Pointer[listing] // of the last checkpoint that became a snapshot
 	written atomic.Bool
 }
 
@@ -75,6 +75,7 @@ func (r *Rows) Outdated() (bytes int64) {
 type Checkpoint struct {
 	rows    *Rows
 	scratch string
+	files   listing // once they are in a snapshot
 	done    chan struct{}
 	err     error // to be read after done
 }
@@ -93,6 +94,14 @@ func (s *Store) Checkpoint(rows *Rows) *Checkpoint {
 		}
 	}()
 	return c
+}
+
+// Saved notes that the snapshot with the checkpoint is complete. It may be called on nil.
+func (c *Checkpoint) Saved() {
+	if c != nil {
+		files := c.files
+		c.rows.listed.Store(&files)
+	}
 }
 
 // Discard removes what has not become part of a snapshot. It may be called on nil.
@@ -131,7 +140,7 @@ func (c *Checkpoint) moveTo(ctx context.Context, dir string) (l listing, err err
 		}
 		l = append(l, f)
 	}
-	c.rows.listed.Store(&l)
+	c.files = l
 	return l, nil
 }
 

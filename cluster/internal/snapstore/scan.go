@@ -32,8 +32,11 @@ func (s *Store) Scan(ctx context.Context) error {
 }
 
 // VerifyTables verifies the tables of a checkpoint at full speed. If a node has removed the checkpoint, rows still has them.
-func (s *Snapshot) VerifyTables(rows *Rows) error {
+func (s *Snapshot) VerifyTables(ctx context.Context, rows *Rows) error {
 	for _, f := range s.files {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
 		if !rowstore.Immutable(f.Name) {
 			continue
 		}

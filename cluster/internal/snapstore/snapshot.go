@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"sync"
 	"syscall"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -23,7 +24,8 @@ type Snapshot struct {
 	path      string
 	stateSize int64
 	transfer  io.Reader
-	closers   []func() // run in reverse order
+	stalled   *time.Timer // of the transfer
+	closers   []func()    // run in reverse order
 	close     sync.Once
 }
 
@@ -147,7 +149,12 @@ func (s *Snapshot) OpenRows(dir string, o rowstore.Options) (*Rows, error) {
 	err := s.files.check(from)
 	for _, f := range s.files {
 		if err == nil && (!rowstore.Immutable(f.Name) || os.Link(filepath.Join(from, f.Name), filepath.Join(dir, f.Name)) != nil) {
-			err = f.create(dir, func(dst *os.File) error { return f.copyFrom(from, dst) })
+			err = f.create(dir, func(dst *os.File) error {
+				if err := f.copyFrom(from, dst); err != nil || !rowstore.Immutable(f.Name) {
+					return err
+				}
+				return dst.Sync() // the next checkpoint may link it
+			})
 		}
 	}
 	if err != nil {
@@ -160,7 +167,11 @@ func (s *Snapshot) OpenRows(dir string, o rowstore.Options) (*Rows, error) {
 	return rows, err
 }
 
-// Read reads the snapshot in the form in which it travels.
+// longestStall is how long a transfer may stand still. Raft's own limit grows with the size, to weeks. All that time a frozen
+// follower would keep the tables of expired records on the sender's disk.
+const longestStall = 5 * time.Minute
+
+// Read reads the snapshot in the form in which it travels. If the next call does not come within longestStall, the snapshot closes.
 func (s *Snapshot) Read(p []byte) (int, error) {
 	if s.transfer == nil {
 		r, w := io.Pipe()
@@ -174,8 +185,14 @@ func (s *Snapshot) Read(p []byte) (int, error) {
 			<-sent
 		})
 		s.transfer = s.store.Logged("sending a snapshot", r, s.transferSize(s.stateSize))
+		s.stalled = time.AfterFunc(longestStall, func() { _ = s.Close() }) // it has no error
 	}
-	return s.transfer.Read(p)
+	s.stalled.Stop()
+	n, err := s.transfer.Read(p)
+	if err == nil { // after the end, the follower loads it for as long as that takes
+		s.stalled.Reset(longestStall)
+	}
+	return n, err
 }
 
 // send writes the transfer. It reports damage, because a leader would send the same snapshot again and again.
