@@ -82,6 +82,8 @@ func (c *simCluster) everyDisk() []*simDisk {
 
 // simNode is one member over all its restarts: its disk, its machine's clock, and the process while there is one.
 type simNode struct {
+	recovered bool // a recovery leaves a checkpoint, which needs Pebble
+
 	id      raft.ServerID
 	addr    raft.ServerAddress
 	log     *simDisk
@@ -202,7 +204,7 @@ const simTenant fsm.TenantID = 1
 
 func (c *simCluster) config(s *simNode) Config {
 	cfg := Config{NodeID: string(s.id), DataDir: c.dir, RaftAdvertise: string(s.addr), HTTPURL: "http://" + string(s.addr), DiskFreeFloor: 1, logBytes: c.logBytes,
-		featureLevel: s.level, MaxFeatureLevel: s.limit, FlushFirst: c.flushFirst, rowsInMemory: !c.onPebble}
+		featureLevel: s.level, MaxFeatureLevel: s.limit, FlushFirst: c.flushFirst, rowsInMemory: !c.onPebble && !s.recovered}
 	if s.memory.Load() != nil {
 		cfg.Memory = func() Memory { return *s.memory.Load() }
 	}

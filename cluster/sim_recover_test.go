@@ -50,7 +50,7 @@ func (c *simCluster) recovered(s *simNode) *simNode {
 	voters := []RecoveryPeer{{string(s.id), string(s.addr)}}
 	astray := &simNode{
 		id: s.id, addr: s.addr, log: log, dir: dir, wall: s.wall, journal: newSimJournal(),
-		binding: &clusterBinding{kept: s.binding.kept},
+		binding: &clusterBinding{kept: s.binding.kept}, recovered: true,
 	}
 	r := newRecovery(c.config(s), newHandshake(c.config(s), s.id, "", astray.binding), log, c.openSnapshots(astray))
 	r.plan = recoveryPlan{

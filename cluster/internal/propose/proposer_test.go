@@ -266,7 +266,7 @@ func TestRequiredLevel(t *testing.T) {
 		}
 		return nil
 	}
-	later := laterPlan{fsm.PutPlan{Plan: fsm.Plan{Name: "gold"}}}
+	later := laterPlan{fsm.PutPlan{Plan: fsm.Plan{Name: "gold", MaxEvents: 1}}}
 	for name, calls := range map[string][]Call{
 		"alone":           {{Command: later}},
 		"with a claim":    {{Command: later}, {Command: claim(record("1"), "owner")}},
