@@ -463,6 +463,9 @@ func (n *Node) StoreMemory() (used, growth int64) {
 	return n.disk.storeMemory.Load(), n.disk.storeGrowth.Load()
 }
 
+// StoreMemoryFor returns what StoreMemory will add up to on a node with that budget.
+func StoreMemoryFor(budget int64) int64 { return rowstore.MemoryFor(budget) }
+
 // TicketKey returns the key that peers use to sign requests that they redirect to this node.
 func (n *Node) TicketKey() []byte { return n.peers.self.TicketKey }
 

@@ -51,6 +51,11 @@ func TestFullMemory(t *testing.T) {
 			return budget > 0 && budget <= float64(most)
 		})
 	}
+	defer func() {
+		if _, crash, crashed := strings.Cut(n.logText(), "fatal error"); crashed {
+			t.Errorf("fatal error%.1500s", crash)
+		}
+	}()
 	limit()
 	k := newClient(n.url(), c.newTenant("shop", 0).key)
 	bulk := newClient(k.base, k.key)
@@ -105,6 +110,7 @@ func TestFullMemory(t *testing.T) {
 	}
 
 	n.kill9()
+	n.dataLimit = most
 	n.start()
 	limit()
 	if got := int(n.metric("syllecta_fsm_records")); got != results {

@@ -46,6 +46,8 @@ func plainEnvironment() []string {
 
 // node is one member of a cluster: a plan, and the process that carries it out at the moment.
 type node struct {
+	dataLimit uint64 // the rlimit of data with which it starts, in bytes; 0 for none
+
 	t     testing.TB
 	name  string
 	dir   string // data directory
@@ -98,6 +100,9 @@ func (n *node) url() string {
 func (n *node) start() {
 	n.t.Helper()
 	cmd := exec.Command(binary, n.command()...)
+	if n.dataLimit > 0 {
+		cmd = exec.Command("sh", append([]string{"-c", fmt.Sprintf(`ulimit -d %d && exec "$@"`, n.dataLimit>>10), "sh"}, cmd.Args...)...)
+	}
 	cmd.Env = plainEnvironment()
 	p, err := testcluster.StartProcess(cmd, n.log, n.within)
 	if err != nil {

@@ -21,10 +21,11 @@ var allowedImports = map[string][]string{
 	"cluster/internal/legacy":      {"fsm", "snapshot"},
 	"cmd/syllecta/internal/memory": {},
 	"fsm/store":                    {},
-	"cluster":                      {"cluster/internal/raftwrap", "cluster/logstore", "fsm", "cluster/internal/legacy", "cluster/internal/propose", "snapshot"},
+	"cluster":                      {"cluster/internal/raftwrap", "cluster/internal/rowstore", "cluster/internal/snapstore", "fsm/store", "cluster/logstore", "fsm", "cluster/internal/legacy", "cluster/internal/propose", "snapshot"},
 	"cluster/internal/propose":     {"fsm"},
 	"cluster/internal/raftwrap":    {},
 	"cluster/internal/rowstore":    {"fsm/store"},
+	"cluster/internal/snapstore":   {"cluster/internal/rowstore", "cluster/logstore", "fsm", "fsm/store", "snapshot"},
 	"cluster/logstore":             {},
 	"api":                          {"api/backoffice", "api/envelope", "api/internal/codec", "api/internal/problem", "api/internal/warnings", "api/spelling", "api/types", "api/webhook", "api/webhook/delivery", "api/webhook/redact", "cluster", "fsm"},
 	"api/backoffice":               {"api/client", "api/types"},
@@ -106,7 +107,7 @@ func TestWallsBetweenLibraries(t *testing.T) {
 	t.Parallel()
 	homes := map[string][]string{
 		"net/http":                 {"api", "api/backoffice", "api/client", "api/client/clienttest", "api/client/idempotency", "api/internal/apidoc", "api/internal/problem", "api/openapicheck", "api/webhook", "api/webhook/delivery", "api/webhook/redact", "cmd/syllecta", "cmd/syllecta/bench", "cmd/syllecta/dev"},
-		"github.com/hashicorp/":    {"cluster", "cluster/internal/raftwrap", "cluster/internal/propose", "cluster/logstore"},
+		"github.com/hashicorp/":    {"cluster", "cluster/internal/raftwrap", "cluster/internal/propose", "cluster/internal/snapstore", "cluster/logstore"},
 		"github.com/spf13/":        {"cmd/syllecta", "cmd/syllecta/settings"},
 		"github.com/knadh/":        {"cmd/syllecta/settings"},
 		"github.com/jedib0t/":      {"cmd/syllecta"},

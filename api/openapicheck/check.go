@@ -112,11 +112,28 @@ func (d *Description) Check(x *Exchange) error {
 		return fmt.Errorf("%s %s: the response %d %.300s: %w", x.Method, path, x.Status, x.Response, err)
 	}
 	if x.Status < 300 {
-		if err := d.checkRequest(at, op, x.Request, target.Query()); err != nil {
+		if err := d.checkRequest(at, op, accepted(path, x), target.Query()); err != nil {
 			return fmt.Errorf("%s %s: the accepted request %s %.300s: %w", x.Method, path, target.RawQuery, x.Request, err)
 		}
 	}
 	return nil
+}
+
+// accepted returns the request of a successful exchange. Of a batch it leaves out the operations that were refused as invalid.
+func accepted(path string, x *Exchange) []byte {
+	var request struct{ Operations []json.RawMessage }
+	var response struct{ Results []struct{ Status int } }
+	if path != "/v1/batch" || json.Unmarshal(x.Request, &request) != nil || json.Unmarshal(x.Response, &response) != nil ||
+		len(request.Operations) != len(response.Results) {
+		return x.Request
+	}
+	body := bytes.Clone(x.Request)
+	for i, r := range response.Results {
+		if r.Status == http.StatusBadRequest {
+			body = bytes.Replace(body, request.Operations[i], []byte("{}"), 1)
+		}
+	}
+	return body
 }
 
 // operation finds the operation of a path. One with fewer variables comes first.

@@ -43,7 +43,7 @@ func BenchmarkSave(b *testing.B) {
 		for name, ttlHours := range map[string][]int64{"day": {24}, "mixed": {0: 1, 1, 168, 19: 0}} {
 			b.Run(fmt.Sprintf("scale=%d/ttl=%s", scale, name), func(b *testing.B) {
 				dir := b.TempDir()
-				d, err := Open(filepath.Join(dir, "live"), Options{MemoryBudget: fullBudget / scale, Deadline: time.Minute})
+				d, err := Open(filepath.Join(dir, "live"), Options{MemoryBudget: bareBudget + (fullBudget-bareBudget)/scale, Deadline: time.Minute})
 				if err != nil {
 					b.Fatal(err)
 				}

@@ -22,13 +22,22 @@ type sizes struct {
 func (s sizes) total() int64 { return s.blocks + 2*int64(s.memtable) }
 
 // fullBudget is the memory budget from which on the store takes all that it can use.
-const fullBudget = 1 << 30
+// Up to bareBudget it takes the least: such a node needs its margin for Go's heap, whose peaks an rlimit counts for ever.
+const fullBudget, bareBudget = 1 << 30, 256 << 20
+
+// MemoryFor returns the most that a store with that MemoryBudget takes outside Go's heap.
+func MemoryFor(budget int64) int64 {
+	if !allocatesOutsideHeap {
+		return 0
+	}
+	return sizesFor(budget).total()
+}
 
 func sizesFor(budget int64) sizes {
 	if budget <= 0 {
 		budget = fullBudget
 	}
-	unit := min(max(budget, fullBudget/64), fullBudget) / 32
+	unit := min(max((budget-bareBudget)/24, fullBudget/2048), fullBudget/32)
 	return sizes{memtable: uint64(unit), blocks: unit, recent: int(unit / 2)}
 }
 

@@ -16,13 +16,18 @@ const gcLimitPercent = 90
 // storeStep keeps the collector's limit from following each small change of the store's memory. Setting it stops the process.
 const storeStep = 8 << 20
 
+// cMargin is what an rlimit must leave for a store that uses C's allocator. That keeps freed blocks for each thread, and its
+// calls start threads, whose stacks count in full.
+const cMargin = 40 << 20
+
 // memoryBudget follows the limits of this process, and makes the garbage collector respect them.
 type memoryBudget struct {
 	log     *slog.Logger
 	setting int64 // 0 for none
 	wanted  int64 // the operator's limit for the collector: the setting, or else GOMEMLIMIT
 	system  func() memory.Budget
-	logged  int // the budget that the log names, in MiB
+	planned func(budget int64) int64 // the store's memory until the node is open; nil for none
+	logged  int                      // the budget that the log names, in MiB
 	bytes   atomic.Int64
 	used    atomic.Int64
 	node    atomic.Pointer[cluster.Node] // nil until it is open
@@ -39,14 +44,18 @@ func newMemoryBudget(setting int64, system func() memory.Budget, log *slog.Logge
 func (b *memoryBudget) refresh() {
 	system, limit := b.system(), b.wanted
 	budget := system.AtMost(b.setting, "setting")
+	// Reads fill the store's cache whether memory is full or not, so new work must leave room for it. So must a start, because
+	// an rlimit counts the largest heap that Go ever had.
+	var used, growth int64
 	if n := b.node.Load(); n != nil {
-		// Reads fill the store's cache whether memory is full or not, so new work must leave room for it.
-		used, growth := n.StoreMemory()
-		if budget.Source == "rlimit" {
-			used = 0 // that budget leaves it out already
-		}
-		b.store.Store(used + growth)
+		used, growth = n.StoreMemory()
+	} else if b.planned != nil {
+		growth = b.planned(budget.Bytes)
 	}
+	if budget.Source == "rlimit" && used+growth > 0 {
+		used = cMargin // that budget leaves out what is used already
+	}
+	b.store.Store(used + growth)
 	if system.Bytes > 0 {
 		limit = min(limit, system.Bytes/100*gcLimitPercent)
 	}

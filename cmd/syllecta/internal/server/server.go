@@ -58,6 +58,8 @@ func Run(ctx context.Context, s settings.Node, log *slog.Logger, build Build) er
 	}
 	logStart(log, s, build.Version)
 	budget := newMemoryBudget(s.MemoryLimit, memory.OfSystem, log)
+	budget.planned = cluster.StoreMemoryFor
+	budget.refresh()
 	defer startGCPacer(budget, log)()
 	s.Cluster.Memory, s.API.Memory = budget.measure, budget.latest
 
