@@ -119,7 +119,7 @@ func useRecordsOfOthers(t *testing.T, c *goclient.Client) {
 	if found := must[types.RecordState](t)(c.Record(ctx, types.RecordQuery{Scope: "s", Key: "other"})); !found.Cached {
 		t.Errorf("got %+v", found)
 	}
-	if page := must[types.LockList](t)(c.CompletedRecords(ctx, types.LockQuery{Prefix: "oth"})); len(page.Records) != 1 {
+	if page := must[types.LockList](t)(c.CompletedRecords(ctx, types.LockQuery{Prefix: "oth"})); len(page.Completed) != 1 {
 		t.Errorf("got %+v", page)
 	}
 	if page := must[types.ScopeList](t)(c.Scopes(ctx, types.ScopeQuery{})); len(page.Scopes) != 1 || page.Scopes[0].Name != "s" {

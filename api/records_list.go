@@ -41,11 +41,11 @@ func (req *request) lockPage(ctx context.Context, in *types.LockQuery) (*types.L
 func (req *request) completedPage(ctx context.Context, in *types.LockQuery) (*types.LockList, error) {
 	q := fsm.RecordQuery{Tenant: req.principal.tenant.ID, Scope: in.Scope, Prefix: in.Prefix, Limit: int(in.Limit)}
 	found, next, err := req.node.ListRecords(ctx, q, in.Cursor)
-	list := &types.LockList{Cursor: next}
+	list := &types.LockList{Completed: []types.CompletedRecord{}, Cursor: next}
 	for i := range found {
 		r := &found[i]
-		list.Records = append(list.Records, types.Lock{
-			Scope: r.Scope, Key: r.Key, State: fsm.StateCompleted.String(), Fingerprint: r.Fingerprint,
+		list.Completed = append(list.Completed, types.CompletedRecord{
+			Scope: r.Scope, Key: r.Key, Fingerprint: r.Fingerprint,
 			Owner: ownerOf(string(r.Owner)), Fence: r.Fence, Takeovers: takeoversOf(&r.Record),
 			Status: int64(r.Status), CreatedAt: timeOf(r.CreatedAtMs), ExpiresAt: timeOf(r.ExpiresAtMs),
 		})

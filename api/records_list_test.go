@@ -24,16 +24,16 @@ func TestCompletedRecordKeepsItsLock(t *testing.T) {
 	}
 	const (
 		saved = `"expiresAt":"2026-11-21T12:00:02.000Z","status":201,"createdAt":"2026-11-20T12:00:02.000Z"`
-		a     = `{"scope":"s","key":"a","state":"completed","fence":1099511627778,"owner":"second",` + saved + `,"takeovers":1}`
-		b     = `{"scope":"s","key":"b","state":"completed","fence":1099511627779,` + saved + `,"takeovers":0}`
-		c     = `{"scope":"s","key":"c","state":"completed",` + saved + `}`
+		a     = `{"scope":"s","key":"a","fence":1099511627778,"owner":"second",` + saved + `,"takeovers":1}`
+		b     = `{"scope":"s","key":"b","fence":1099511627779,` + saved + `,"takeovers":0}`
+		c     = `{"scope":"s","key":"c",` + saved + `}`
 	)
 	for under, as := range map[string]string{"/v1": auth, "/v1/admin/tenants/demo": asAdmin} {
 		for target, want := range map[string]string{
-			"/records?state=completed&limit=2":          `{"records":[` + a + `,` + b + `],"cursor":"s/b"}`,
-			"/records?state=completed&cursor=s/b":       `{"records":[` + c + `]}`,
-			"/records?state=completed&scope=s&prefix=b": `{"records":[` + b + `]}`,
-			"/records?state=completed&scope=t":          `{"records":[]}`,
+			"/records?state=completed&limit=2":          `{"records":[],"completed":[` + a + `,` + b + `],"cursor":"s/b"}`,
+			"/records?state=completed&cursor=s/b":       `{"records":[],"completed":[` + c + `]}`,
+			"/records?state=completed&scope=s&prefix=b": `{"records":[],"completed":[` + b + `]}`,
+			"/records?state=completed&scope=t":          `{"records":[],"completed":[]}`,
 			"/scopes":                                   `{"scopes":[{"name":"s"}]}`,
 		} {
 			wantBody(t, call(t, s, "GET", under+target, "", as), 200, want)

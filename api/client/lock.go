@@ -28,13 +28,13 @@ type Lock struct {
 	ended  bool
 	lost   chan struct{} // nil until Lost is called
 	expiry *time.Timer   // closes lost
-	atEnd  []func()      // run with mu
+	atEnd  *[]func()     // run with mu; a pointer keeps Lock comparable, as it was released
 }
 
 func (c *Client) newLock(r *claimRequest, grant *types.ClaimResult, sent time.Time) *Lock {
 	return &Lock{
 		client: c, held: types.HeldLock{Scope: r.Scope, Key: r.Key, Token: grant.Token}, fence: grant.Fence, takeover: grant.Takeover,
-		since: sent, lease: time.Duration(grant.LeaseMs) * time.Millisecond,
+		since: sent, lease: time.Duration(grant.LeaseMs) * time.Millisecond, atEnd: new([]func()),
 	}
 }
 
@@ -110,17 +110,17 @@ func (l *Lock) endLocked() {
 	if l.expiry != nil {
 		l.expiry.Stop()
 	}
-	for _, f := range l.atEnd {
+	for _, f := range *l.atEnd {
 		f()
 	}
-	l.ended, l.atEnd = true, nil
+	l.ended, *l.atEnd = true, nil
 }
 
 // whenEnded calls f when the lock ends, or at once. f must not use the lock.
 func (l *Lock) whenEnded(f func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.atEnd = append(l.atEnd, f); l.ended {
+	if *l.atEnd = append(*l.atEnd, f); l.ended {
 		l.endLocked()
 	}
 }

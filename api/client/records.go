@@ -130,7 +130,7 @@ func (c *Client) Locks(ctx context.Context, query types.LockQuery) (*types.LockL
 	return get[types.LockList](ctx, c, c.tenantPath("/records"), query)
 }
 
-// CompletedRecords returns a page of the tenant's completed records by scope and key, without their headers and bodies. It ignores
+// CompletedRecords returns a page whose Completed has the tenant's completed records by scope and key. It ignores
 // query.State. The cursor stays valid when another node leads.
 func (c *Client) CompletedRecords(ctx context.Context, query types.LockQuery) (*types.LockList, error) {
 	query.State = "completed"

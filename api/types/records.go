@@ -193,36 +193,54 @@ type LockQuery struct {
 
 // LockList is a page of locks or completed records.
 type LockList struct {
-	// Records are the selected records.
+	// Records are the selected locks.
 	Records []Lock `json:"records"`
+	// Completed are the selected completed records.
+	Completed []CompletedRecord `json:"completed,omitzero"`
 	// Cursor selects the next page, which may be empty. The last page has none.
 	Cursor string `json:"cursor,omitzero"`
 }
 
-// Lock is a listed lock, or a completed record without its headers and body.
+// Lock is a record without a result.
 type Lock struct {
 	// Scope is that of the record.
 	Scope string `json:"scope"`
 	// Key is that of the record.
 	Key string `json:"key"`
-	// State says whether the record is completed, or has a lock that protects its holder.
-	State string `json:"state" enum:"lapsed,locked,completed"`
-	// Fence is the number that the holder got with the lock. A completed record may have none.
+	// State says whether the lock protects its holder.
+	State string `json:"state" enum:"lapsed,locked"`
+	// Fence is the number that the holder got with the lock.
+	Fence uint64 `json:"fence"`
+	// Owner is that of the claim, if it had one.
+	Owner string `json:"owner,omitzero"`
+	// Fingerprint is that of the claim, if it had one.
+	Fingerprint string `json:"fingerprint,omitzero"`
+	// LockedAt is when the lock was granted.
+	LockedAt Time `json:"lockedAt"`
+	// LeaseEndsAt is when the lease expires.
+	LeaseEndsAt Time `json:"leaseEndsAt,omitzero"`
+	// ExpiresAt is when the lock is deleted.
+	ExpiresAt Time `json:"expiresAt,omitzero"`
+}
+
+// CompletedRecord is a saved result without its headers and body.
+type CompletedRecord struct {
+	// Scope is that of the record.
+	Scope string `json:"scope"`
+	// Key is that of the record.
+	Key string `json:"key"`
+	// Fence is that of the lock that a completed record had, if known.
 	Fence uint64 `json:"fence,omitzero"`
 	// Owner is that of the claim, if it had one.
 	Owner string `json:"owner,omitzero"`
 	// Fingerprint is that of the claim, if it had one.
 	Fingerprint string `json:"fingerprint,omitzero"`
-	// LockedAt is when the lock was granted. A completed record has none.
-	LockedAt Time `json:"lockedAt,omitzero"`
-	// LeaseEndsAt is when the lease expires.
-	LeaseEndsAt Time `json:"leaseEndsAt,omitzero"`
 	// ExpiresAt is when the record is deleted.
-	ExpiresAt Time `json:"expiresAt,omitzero"`
+	ExpiresAt Time `json:"expiresAt"`
 	// Status is the HTTP status that was saved.
-	Status int64 `json:"status,omitzero"`
+	Status int64 `json:"status"`
 	// CreatedAt is when the result was saved.
-	CreatedAt Time `json:"createdAt,omitzero"`
+	CreatedAt Time `json:"createdAt"`
 	// Takeovers is how often the lock of a completed record was taken over, if known.
 	Takeovers *int64 `json:"takeovers,omitzero"`
 }

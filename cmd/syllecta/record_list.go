@@ -46,15 +46,16 @@ func newRecordList(f *tenantFlags) *cobra.Command {
 			return err
 		}
 		page, err := c.Locks(ctx, query)
-		for err == nil && len(page.Records) == 0 && page.Cursor != "" { // an empty table would say that there are none
+		for err == nil && len(page.Records)+len(page.Completed) == 0 && page.Cursor != "" { // an empty table would say that there are none
 			query.Cursor = page.Cursor
 			page, err = c.Locks(ctx, query)
 		}
-		tableOf := f.t.lockTable
-		if query.State == "completed" {
-			tableOf = f.t.completedTable
-		}
-		return f.print(page, err, func() error { return f.t.printPage(tableOf(page.Records), page.Cursor) })
+		return f.print(page, err, func() error {
+			if query.State == "completed" {
+				return f.t.printPage(f.t.completedTable(page.Completed), page.Cursor)
+			}
+			return f.t.printPage(f.t.lockTable(page.Records), page.Cursor)
+		})
 	})
 	return cmd
 }
@@ -67,7 +68,7 @@ func (t *terminal) lockTable(locks []types.Lock) table.Writer {
 	return w
 }
 
-func (t *terminal) completedTable(records []types.Lock) table.Writer {
+func (t *terminal) completedTable(records []types.CompletedRecord) table.Writer {
 	w := t.newTable("SCOPE", "KEY", "STATUS", "SAVED", "EXPIRES", "FENCE", "TAKEOVERS", "OWNER")
 	for _, r := range records {
 		w.AppendRow(row(r.Scope, r.Key, strconv.FormatInt(r.Status, 10), r.CreatedAt.String(), r.ExpiresAt.String(),

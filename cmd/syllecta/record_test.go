@@ -28,7 +28,7 @@ func TestRecordVerbs(t *testing.T) {
 		get("none")[0]: `{"state":"absent"}`,
 		get("done")[0]: `{"state":"completed","record":{"status":201,"headers":{},"body":12.50,"createdAt":"` + at + `"}}`,
 		"PUT" + record: `{"ok":true,"expiresAt":"` + at + `"}`,
-		done:           `{"records":[{"scope":"s","key":"a\u001b[2J","status":201,"fence":7,"takeovers":0,"owner":"me"},{"scope":"s","key":"ab","status":200}]}`,
+		done:           `{"records":[],"completed":[{"scope":"s","key":"a\u001b[2J","status":201,"fence":7,"takeovers":0,"owner":"me"},{"scope":"s","key":"ab","status":200}]}`,
 		scopes:         `{"scopes":[],"cursor":"a"}`,
 		later:          `{"scopes":[{"name":"s\n"}],"cursor":"b"}`,
 		get("won")[0]:  `{"state":"completed","record":{"status":200,"headers":{},"body":1},"owner":"me\r","fence":7,"takeovers":2}`,
