@@ -281,7 +281,8 @@ func inWords(s object) string {
 	if all, ok := s.get("anyOf").([]object); ok {
 		words := make([]string, len(all))
 		for i, one := range all {
-			words[i] = inWords(one)
+			// Done has no table to link to.
+			words[i] = strings.Replace(inWords(one), "[Done](#done)", "`{\"ok\":true}`", 1)
 		}
 		return strings.Join(words, " or ")
 	}
