@@ -7,9 +7,12 @@ import (
 	"testing"
 )
 
-var toLevel5 = RaiseFeatureLevel{Level: Level5, Version: "0.5.0"}
+var (
+	toLevel5 = RaiseFeatureLevel{Level: Level5, Version: "0.5.0"}
+	toLevel6 = RaiseFeatureLevel{Level: Level6, Version: "0.6.0"}
+)
 
-// atLevel5 is connected with all that level 5 stores. A golden file holds it.
+// atLevel5 is connected with all that level 5 stores. Its golden file is released, so it must never change.
 func atLevel5(tb testing.TB) *journal {
 	j := connected(tb)
 	j.apply(0, toLevel5)
@@ -27,6 +30,13 @@ func atLevel5(tb testing.TB) *journal {
 	j.apply(0, Audited{goldenBy, PutSession{Session{ID: "ses_5", State: SignedOut, MadeAtMs: noon2026}}})
 	j.apply(0, Audited{goldenBy, goldenDestination})
 	j.apply(0, typed("fanned", "invoice.paid", 5))
+	return j
+}
+
+// atLevel6 is atLevel5 with all that level 6 stores. A golden file holds it.
+func atLevel6(tb testing.TB) *journal {
+	j := atLevel5(tb)
+	j.apply(0, toLevel6)
 	return j
 }
 
@@ -52,11 +62,14 @@ func TestGrantsCountTakeovers(t *testing.T) {
 	expect("after the TTL", 3*dayMs, "f", 8, 1)
 }
 
-func TestGoldenSnapshotOfLevel5(t *testing.T) {
+func TestGoldenSnapshotOfLevel5(t *testing.T) { wantGoldenSnapshot(t, "snapshot_v5", atLevel5) }
+func TestGoldenSnapshotOfLevel6(t *testing.T) { wantGoldenSnapshot(t, "snapshot_v6", atLevel6) }
+
+func wantGoldenSnapshot(t *testing.T, name string, state func(testing.TB) *journal) {
 	t.Parallel()
-	m := atLevel5(t).m
+	m := state(t).m
 	file := written(t, m.Snapshot())
-	want := golden(t, "snapshot_v5", file)
+	want := golden(t, name, file)
 	if !bytes.Equal(file, want) {
 		t.Error("the state is written as other bytes")
 	}

@@ -41,7 +41,7 @@ func TestRollingUpgrade(t *testing.T) {
 	s.replace(t, 1, current)
 	s.wantLevel(t, 1)
 	s.replace(t, 2, current)
-	s.wantLevel(t, 5)
+	s.wantLevel(t, 6)
 	s.awaitSnapshots(t, s.applied(t, 0), 0)
 	s.replace(t, 0, current)
 	s.lead(t, 0)
