@@ -32,7 +32,7 @@ func (s script) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func (s script) client(t testing.TB) *Client {
-	c, err := New(WithServers("http://a,http://b"), WithAPIKey("k"), WithHTTPClient(&http.Client{Transport: s}))
+	c, err := New(WithServers("http://a,http://b"), WithAPIKey("k"), WithHTTPClient(&http.Client{Transport: s}), WithBatching())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -51,6 +51,7 @@ type Client struct {
 	// preferred is the server that served the last request: the leader, if the servers redirect to it.
 	preferred *atomic.Int32
 	batcher   *batcher  // nil if each operation travels alone
+	batchAll  bool      // the program has asked for batches, whatever hooks it has
 	silence   *silence  // nil if each request is sent once
 	losses    *sync.Map // the warnings of warnOfLoss that were given
 }
@@ -102,7 +103,8 @@ func WithCAFile(path string) Option {
 	}
 }
 
-// WithHTTPClient makes the client send its requests through h, which then decides which certificates it trusts.
+// WithHTTPClient makes the client send its requests through h, which then decides which certificates it trusts. Each request then
+// has the values of its caller's context, so nothing is batched without [WithBatching].
 func WithHTTPClient(h *http.Client) Option {
 	return func(c *Client) error {
 		c.http = h
@@ -132,7 +134,16 @@ func WithoutRetries() Option {
 // context, such as a trace. By default, those that arrive while a request is under way leave together when it returns.
 func WithoutBatching() Option {
 	return func(c *Client) error {
-		c.batcher = nil
+		c.batcher, c.batchAll = nil, false
+		return nil
+	}
+}
+
+// WithBatching batches also with [WithHTTPClient], and for a context that has an httptrace.ClientTrace. A batch has the values of
+// no caller's context, so the transport must not take a tenant or a credential from there.
+func WithBatching() Option {
+	return func(c *Client) error {
+		c.batcher, c.batchAll = new(batcher), true
 		return nil
 	}
 }
@@ -158,6 +169,9 @@ func New(options ...Option) (*Client, error) {
 	}
 	if c.token == "" {
 		return nil, errors.New("no API key: set SYLLECTA_API_KEY")
+	}
+	if c.http != nil && !c.batchAll {
+		c.batcher = nil
 	}
 	if c.http == nil {
 		transport, err := transportFor(cmp.Or(c.caFile, os.Getenv("SYLLECTA_CA_FILE")))

@@ -22,7 +22,8 @@ var (
 	ErrOutcomeUnknown = errors.New("the outcome is unknown")
 	// ErrValueNotKept says that the work is done, and that its value could not be encoded or was too large.
 	ErrValueNotKept = errors.New("the work is done, but its value was not kept")
-	// ErrReentrant says that the work asks for the lock that it holds. Such an error is an [ErrInProgress], too.
+	// ErrReentrant says that the work asks for the lock that it holds: at once in the goroutine of the work of [Once], and
+	// otherwise when the wait ends. Such an error is an [ErrInProgress], too.
 	ErrReentrant = errors.New("the work would wait for itself")
 	// ErrFingerprintMismatch says that the key belongs to a request with another [Fingerprint].
 	ErrFingerprintMismatch = errors.New("the key belongs to another request")
@@ -79,6 +80,9 @@ func (e *Error) Unwrap() error { return e.Err }
 func (e *Error) Is(target error) bool {
 	return target == errorOfCode[e.Code] || target == ErrUnavailable && e.unavailable()
 }
+
+// codeForbidden says that the API key lacks a scope.
+const codeForbidden = "forbidden"
 
 // The codes of responses that decide whether a request is repeated.
 const (

@@ -21,6 +21,7 @@ type Lock struct {
 	fence    uint64
 	takeover *bool       // nil if the cluster cannot tell
 	kept     atomic.Bool // Complete or Abandon was called, even in vain
+	ofOnce   bool        // Once holds it for its work
 
 	mu     sync.Mutex
 	since  time.Time     // just before the request that began the lease
@@ -38,10 +39,13 @@ func (c *Client) newLock(r *claimRequest, grant *types.ClaimResult, sent time.Ti
 	}
 }
 
+// noLimit is the default wait of Client.Lock.
+const noLimit time.Duration = math.MaxInt64
+
 // Lock waits until it holds the lock of a record, and renews the lease until [Lock.Release] or [Lock.Complete]. The context bounds
 // only the waiting. Lock returns [ErrInProgress] after [Wait], and [ErrCompleted] if the record has a result.
 func (c *Client) Lock(ctx context.Context, scope, key string, options ...ClaimOption) (*Lock, error) {
-	claim, err := c.claimUnlessHeld(ctx, newClaim(scope, key, math.MaxInt64, options))
+	claim, err := c.claimUnlessHeld(ctx, newClaim(scope, key, noLimit, options))
 	switch {
 	case err != nil:
 		return nil, err
@@ -231,7 +235,7 @@ func (l *Lock) renewalDue() (due time.Duration, expires bool) {
 
 // KeepAlive renews the lease of a lock from [Client.Claim] until [Lock.Lost] is closed. It goes on after ctx has ended, because the
 // work may go on, too. The returned context ends with ctx, or with the lock: then its cause is [ErrLockLost]. With it, a call
-// that would wait for this lock gets [ErrReentrant].
+// that waits for this lock in vain gets [ErrReentrant].
 //
 // Defer stop, which closes Lost and tells the cluster nothing: after a panic, the lease expires.
 func (l *Lock) KeepAlive(ctx context.Context) (work context.Context, stop func()) {

@@ -51,9 +51,11 @@ func Once[T any](ctx context.Context, c *Client, scope, key string, work func(co
 		return none, ErrInProgress
 	}
 	l := claim.Lock
+	l.ofOnce = true
 	working, stop := l.KeepAlive(ctx)
 	defer stop()
-	value, err := reconcileOrWork(working, l, reconcile, work)
+	var value T
+	l.callWork(func() { value, err = reconcileOrWork(working, l, reconcile, work) })
 	if err != nil {
 		return none, l.fail(ctx, r, err, working.Err() != nil || interrupts(err))
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"net/http/httptrace"
 	"time"
 
 	"github.com/syllecta/syllecta/api/types"
@@ -61,9 +62,14 @@ func (c *Client) sendHeld(ctx context.Context, k *kind, held types.HeldLock) (*t
 	return c.operate(ctx, &operation{kind: k, body: body})
 }
 
+// batches reports whether the operations of this caller may travel in a batch, which would not call the hooks in its context.
+func (c *Client) batches(ctx context.Context) bool {
+	return c.batcher != nil && (c.batchAll || httptrace.ContextClientTrace(ctx) == nil)
+}
+
 // operate sends an operation, in a batch if it can. A claim that waits would hold back the response to all.
 func (c *Client) operate(ctx context.Context, op *operation) (result *types.ClaimResult, err error) {
-	if c.batcher == nil || len(op.body) > maxBatchedBytes || op.kind == claimKind && op.claim.WaitMs != 0 ||
+	if !c.batches(ctx) || len(op.body) > maxBatchedBytes || op.kind == claimKind && op.claim.WaitMs != 0 ||
 		op.kind != claimKind && c.batcher.serverIsOld() {
 		return c.sendAlone(ctx, c, op)
 	}

@@ -33,7 +33,7 @@ func freezing(after, lasts time.Duration) *election {
 func (e *election) client(t *testing.T) *Client { return threeNodes(t, e) }
 
 func threeNodes(t *testing.T, nodes http.RoundTripper) *Client {
-	c, err := New(WithServers("http://a,http://b,http://c"), WithAPIKey("k"), WithHTTPClient(&http.Client{Transport: nodes}))
+	c, err := New(WithServers("http://a,http://b,http://c"), WithAPIKey("k"), WithHTTPClient(&http.Client{Transport: nodes}), WithBatching())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -30,7 +30,7 @@ func New(t testing.TB) (*client.Client, *Clock) {
 	if _, err := s.apply(fsm.CreateTenant{PublicID: "ten_test", Slug: "test"}); err != nil {
 		t.Fatal(err)
 	}
-	c, err := client.New(client.WithServers("http://clienttest.invalid/"), client.WithAPIKey(rand.Text()), client.WithoutBatching(),
+	c, err := client.New(client.WithServers("http://clienttest.invalid/"), client.WithAPIKey(rand.Text()),
 		client.WithHTTPClient(&http.Client{Transport: s}))
 	if err != nil {
 		t.Fatal(err)

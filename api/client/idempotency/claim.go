@@ -30,6 +30,9 @@ func (m *middleware) claim(ctx context.Context, r *http.Request, body *upload, k
 			return claim, mismatch
 		}
 		found, err := m.client.Record(ctx, types.RecordQuery{Scope: m.Scope, Key: key})
+		if client.CodeOf(err) == "forbidden" { // without records:read, the fingerprint alone decides
+			return client.Claim{}, mismatch
+		}
 		if err != nil { // not wrapped: the key is in use, so FailOpen must not run the handler
 			return client.Claim{}, fmt.Errorf("reading the record of a key that is in use: %v", err)
 		}

@@ -13,6 +13,7 @@ function watched(intercept?: (request: Sent, pass: () => Promise<Response>) => R
   const sent: Sent[] = []
   const client = new Syllecta({
     timeoutMs: 60_000,
+    batching: true,
     async fetch(url, init) {
       const body = String(init.body ?? "{}")
       const request = { route: `${init.method} ${new URL(url).pathname}`, kinds: JSON.parse(body).operations?.flatMap(Object.keys) ?? [], body }

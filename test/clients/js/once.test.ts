@@ -202,18 +202,37 @@ describe("reconcile", { concurrency: true }, () => {
 })
 
 describe("a key", { concurrency: true }, () => {
-  test("that the calling function holds is refused at once", async () => {
+  test("that the calling function holds is refused when the wait ends", async () => {
     const key = newKey()
     const other = new Syllecta({ servers: process.env.SYLLECTA_SERVER.split(",").reverse() })
     const inner = async () => {
       await setTimeout(1)
-      for (const call of [() => other.once("s", key, mustNotRun), () => syllecta.lock("s", key)]) await assert.rejects(call, { code: "reentrant" })
+      for (const call of [() => other.once("s", key, mustNotRun, { waitMs: 50 }), () => syllecta.lock("s", key, { waitMs: 50 })]) await assert.rejects(call, { code: "reentrant" })
       await assert.rejects(syllecta.lock("s", key, { waitMs: 0 }), { code: "in_progress" })
       const stranger = new Syllecta({ apiKey: "ck_other" })
       await assert.rejects(stranger.once("s", key, mustNotRun), { code: "invalid_api_key" })
       return "done"
     }
     assert.equal(await syllecta.once("s", key, () => syllecta.once("inner", key, inner)), "done")
+  })
+
+  test("is refused at once if the function returns that very call", async () => {
+    const forEver = { waitMs: Infinity }
+    for (const call of [(key: string) => syllecta.once("s", key, mustNotRun, forEver), (key: string) => syllecta.lock("s", key, forEver)]) {
+      const key = newKey()
+      await assert.rejects(syllecta.once("s", key, () => call(key)), { code: "reentrant" })
+    }
+  })
+
+  test("gives its result to a task that the function starts and does not await", async () => {
+    const key = newKey()
+    let tasks: Promise<unknown[]>
+    const first = await syllecta.once("s", key, async () => {
+      tasks = Promise.all([syllecta.once("s", key, mustNotRun), setTimeout(1).then(() => syllecta.once("s", key, mustNotRun))])
+      await Promise.race([tasks, setTimeout(200)])
+      return "paid"
+    })
+    assert.deepEqual([first, ...(await tasks)], ["paid", "paid", "paid"])
   })
 
   test("is open to concurrent callers, and to what the function has left behind", async () => {

@@ -22,6 +22,7 @@ function scripted(t: TestContext, respond: (request: Sent) => Response | Promise
   const sent: Sent[] = []
   const client = new Syllecta({
     servers: "https://a, https://b/",
+    batching: true,
     fetch: (url, { method, headers, body, signal }) =>
       new Promise((resolve, reject) => {
         const { host, pathname } = new URL(url)

@@ -27,6 +27,7 @@ from syllecta import (
     current_lock,
 )
 from syllecta._claim import MAX_ASYNC_WAITERS, _waiters
+from syllecta.celery import once_task
 
 
 class Once(ClusterTest):
@@ -93,12 +94,51 @@ class Once(ClusterTest):
                     work()
                 self.assertEqual(str(caught.exception), want)
 
-    async def test_its_own_key_is_refused_at_once(self):
+    async def test_a_task_or_thread_that_the_work_leaves_behind_gets_the_result(self):
+        plain = self.once(wait=PATIENCE)(lambda: "ran again")
+
         @self.once(wait=PATIENCE)
         async def work():
-            for again in work(), asyncio.wait_for(work(), PATIENCE), asyncio.to_thread(in_another_client):
-                with self.assertRaises(Reentrant):
-                    await again
+            self.runs.append(asyncio.gather(work(), asyncio.to_thread(plain)))
+            await asyncio.wait(self.runs, timeout=0.2)
+            return "paid"
+
+        self.assertEqual([await work(), *await self.runs[0]], ["paid"] * 3)
+
+    async def test_a_task_or_thread_of_the_work_is_refused_when_its_wait_ends(self):
+        inner = self.once(wait=0.05)
+
+        def lock():
+            with self.client.lock(self.scope, "k"):
+                self.fail("two holders")
+
+        @self.once()
+        async def work():
+            calls = inner(mock.AsyncMock())(), asyncio.to_thread(inner(lambda: None)), asyncio.to_thread(lock)
+            return [type(error).__name__ for error in await asyncio.gather(*calls, return_exceptions=True)]
+
+        with mock.patch("syllecta._claim.MAX_OWN_LOCK_WAIT_SECONDS", 0.05):
+            self.assertEqual(await work(), ["Reentrant"] * 3)
+
+    def test_an_override_of_once_takes_effect_in_a_celery_task(self):
+        class Prefixed(Syllecta):
+            def once(self, scope, **options):
+                return super().once("eu-" + scope, **options)
+
+        with Prefixed(timeout=PATIENCE) as client:
+            once_task(client, self.scope, key=lambda: "k")(lambda: "paid")()
+        self.assertEqual(self.client.claim("eu-" + self.scope, "k").record.body, "paid")
+
+    def test_an_event_loop_inside_the_work_is_refused_at_once(self):
+        inner = self.once(wait=10 * PATIENCE)(mock.AsyncMock())
+        self.assertRaises(Reentrant, self.once()(lambda: asyncio.run(inner())))
+
+    async def test_its_own_key_is_refused_at_once(self):
+        @self.once(wait=10 * PATIENCE)
+        async def work():
+            with self.assertRaises(Reentrant):
+                await work()
+            await asyncio.create_task(blocks_the_loop())
             self.assertEqual(self.once("other")(lambda: 2)(), 2)
             with Syllecta(api_key="of-another-tenant") as stranger, self.assertRaises(SyllectaError) as caught:
                 stranger.lock(self.scope, "k").__enter__()
@@ -106,8 +146,8 @@ class Once(ClusterTest):
             self.after = contextvars.copy_context()
             return 1
 
-        def in_another_client():
-            with Syllecta() as client, client.lock(self.scope, "k"):
+        async def blocks_the_loop():
+            with Syllecta() as client, self.assertRaises(Reentrant), client.lock(self.scope, "k", wait=10 * PATIENCE):
                 self.fail("two holders")
 
         self.assertEqual(await asyncio.gather(work(), work()), [1, 1])

@@ -28,23 +28,25 @@ interface Passenger extends Operation {
 /** Batcher gives each attempt the outcome that it would have alone. */
 export class Batcher {
   readonly #request: (exchange: Exchange) => Promise<Success & { url: URL }>
+  readonly #allowed: () => boolean
   /** By the index of the server. */
   readonly #queues: Queue<Passenger>[] = []
   #pausedUntil = -Infinity
 
-  constructor(request: (exchange: Exchange) => Promise<Success & { url: URL }>) {
+  constructor(request: (exchange: Exchange) => Promise<Success & { url: URL }>, allowed: () => boolean) {
     this.#request = request
+    this.#allowed = allowed
   }
 
   get active(): boolean {
-    return !inWorker && now() >= this.#pausedUntil
+    return !inWorker && now() >= this.#pausedUntil && this.#allowed()
   }
 
   /** send makes an attempt. Later ones join batches too, or a slow cluster would get a request for each operation on top. */
   send(call: Call, attempt: Attempt, timeoutMs: number): Promise<Success> {
     return new Promise((resolve, reject) => {
       const body = call.body?.(attempt.waitMs)
-      const kind = !attempt.waitMs && this.active ? call.kind : undefined
+      const kind = call.kind && !attempt.waitMs && this.active ? call.kind : undefined
       const bytes = kind && body ? byteLength(body) : Infinity
       if (!kind || !body || bytes > maxOperationBytes) return resolve(this.#alone(call, attempt, body))
 

@@ -1,7 +1,7 @@
 import { byteLength, randomHex } from "./bytes.js"
 import { hasCode, SyllectaError } from "./errors.js"
 import { Halt, type Signal } from "./halt.js"
-import { holding, isHeld } from "./held.js"
+import { holding, holdOf, type RecordID } from "./held.js"
 import { Lock, minLeaseMs } from "./lock.js"
 import { decodeResult, encodeResult, valueOf, type Result, type SavedResult } from "./result.js"
 import { after, backoffMs, now, onAbort, sleep } from "./time.js"
@@ -17,6 +17,14 @@ const maxFingerprintBytes = 256
 const defaultRetryAfterMs = 1500
 /** How long a claim goes on after its caller has left. */
 const abandonedClaimMs = 5000
+
+/** These symbols are global, because a program can load both builds of this package. They survive an override that spreads options. */
+const reconciling = Symbol.for("syllecta.reconciling")
+const refused = Symbol.for("syllecta.refused")
+/** Hidden has the options by which the client's methods talk to each other through the overrides of a subclass. */
+type Hidden = { [reconciling]?: boolean; [refused]?: RecordName }
+
+const { complete: plainComplete } = Lock.prototype
 
 /** Key names the work within its scope. A number must be a safe integer. 42 and "42" are the same key. */
 export type Key = string | number | bigint
@@ -77,42 +85,57 @@ export class Syllecta {
    * once calls work unless the key has a result, and saves its value. Every caller gets that value decoded from JSON, the first
    * one too. If work throws, the next caller tries again, unless the error is a {@link Final}.
    */
-  async once<T, Encoded = unknown>(scope: string, key: Key, work: Work<T>, options: OnceOptions<T, Encoded> = {}): Promise<T> {
+  once<T, Encoded = unknown>(scope: string, key: Key, work: Work<T>, options: OnceOptions<T, Encoded> = {}): Promise<T> {
+    const call: Promise<T> = this.#once(scope, key, work, options, () => call)
+    return call
+  }
+
+  async #once<T, Encoded>(scope: string, key: Key, work: Work<T>, options: OnceOptions<T, Encoded>, call: () => unknown): Promise<T> {
     if (typeof work !== "function") throw new TypeError("the third argument of once must be a function, such as () => charge(order)")
     const { reconcile, encode, decode } = options
     for (const name of ["reconcile", "encode", "decode"] as const) {
       if (options[name] !== undefined && typeof options[name] !== "function") throw new TypeError(`${name} must be a function`)
     }
     const decoded = (result: Result) => (decode ? decode(valueOf(result) as Encoded) : (valueOf(result) as T))
-    const id = this.#notHeld(scope, key, options)
-    const { lock, record, retryAfterMs } = await this.#claim(scope, key, options, Boolean(reconcile), options.waitMs ?? maxWaitMs)
+    const id = this.#idOf(scope, key)
+    const claiming: ClaimOptions & Hidden = { ...options, waitMs: options.waitMs ?? maxWaitMs, [reconciling]: Boolean(reconcile) }
+    const { lock, record, retryAfterMs } = await this.#claimUnlessHeld(id, id.key, claiming, call)
     if (record) return decoded(record)
     if (!lock) throw inProgress(retryAfterMs)
-    const value = await holding(id, lock.keepRenewing().lost, () => run(lock, work, options))
-    const saved = await saveValue(scope, () => (encode ? encode(value) : value), (result) => lock.save(result, true)).catch((error) => {
+    const value = await holding(id, lock.keepRenewing().lost, (hold) => run(lock, (view) => (hold.returned = work(view)), options))
+    // save spares a second parse of the JSON, but would pass by a complete that the program has replaced.
+    const complete = (result: Result) => (lock.complete === plainComplete ? lock.save(result, true) : lock.complete(result))
+    const saved = await saveValue(scope, () => (encode ? encode(value) : value), complete).catch((error) => {
       throw unsaved(error, { value, cause: error })
     })
     return saved ? decoded(saved) : value
   }
 
   /** lock waits until it holds the lock, and renews the lease until `release` or `complete`. */
-  async lock(scope: string, key: Key, options: ClaimOptions = {}): Promise<Lock> {
-    this.#notHeld(scope, key, options)
-    const { lock, record, retryAfterMs } = await this.claim(scope, key, { ...options, waitMs: options.waitMs ?? Infinity })
+  lock(scope: string, key: Key, options: ClaimOptions = {}): Promise<Lock> {
+    const call: Promise<Lock> = this.#lock(scope, key, options, () => call)
+    return call
+  }
+
+  async #lock(scope: string, key: Key, options: ClaimOptions, call: () => unknown): Promise<Lock> {
+    const id = this.#idOf(scope, key)
+    // If the function that holds this key awaits the call, a wait without a limit would hold the key for ever.
+    const waitMs = options.waitMs ?? (holdOf(id) ? maxWaitMs : Infinity)
+    const { lock, record, retryAfterMs } = await this.#claimUnlessHeld(id, key, { ...options, waitMs }, call)
     if (record) throw new SyllectaError("already_completed", "the record is completed, so it has no lock; claim returns its result")
     if (!lock) throw inProgress(retryAfterMs)
     return lock.keepRenewing()
   }
 
-  /** claim asks for the lock, and starts nothing in the background: renew the lease yourself. */
+  /** claim asks for the lock, and starts nothing in the background: renew the lease yourself. `once` and `lock` call it. */
   claim(scope: string, key: Key, options: ClaimOptions = {}): Promise<Claim> {
-    return this.#claim(scope, key, options, false, options.waitMs)
+    return this.#claim(scope, key, options, (options as Hidden)[reconciling] ?? false, options.waitMs)
   }
 
   /** get reads a record, and changes nothing. */
-  async get(scope: string, key: Key, { signal }: { signal?: AbortSignal } = {}): Promise<RecordState> {
-    const id = nameOf(scope, key)
-    const path = `/v1/record?scope=${encodeURIComponent(scope)}&key=${encodeURIComponent(id.key)}`
+  async get(scope: string, key: Key, options: { signal?: AbortSignal } = {}): Promise<RecordState> {
+    const { signal, [refused]: id = nameOf(scope, key) } = options as typeof options & Hidden
+    const path = `/v1/record?scope=${encodeURIComponent(id.scope)}&key=${encodeURIComponent(id.key)}`
     const { value, text } = await this.#transport.call<RecordState>({ method: "GET", path, signal })
     const record = value.record && decodeResult(text)
     const { state, fingerprint = record?.fingerprint, leaseRemainingMs, owner } = value
@@ -140,12 +163,25 @@ export class Syllecta {
     return value.existed
   }
 
-  /** #notHeld refuses a call that would wait for its own caller. */
-  #notHeld(scope: string, key: Key, { waitMs }: ClaimOptions) {
+  #idOf(scope: string, key: Key): RecordID {
     const { apiKey, origins } = this.#transport.account
-    const id = { apiKey, origins, scope, key: nameOf(scope, key).key }
-    if (waitMs === 0 || !isHeld(id)) return id
-    throw new SyllectaError("reentrant", `the calling function holds this key of the scope ${JSON.stringify(scope)}; use another scope or key`)
+    return { apiKey, origins, scope, key: nameOf(scope, key).key }
+  }
+
+  /**
+   * #claimUnlessHeld claims for a caller that may be the function of this very record. A task that the function leaves behind has
+   * the same context, so the caller waits, unless the function has returned the promise of this call.
+   */
+  #claimUnlessHeld(id: RecordID, key: Key, options: ClaimOptions, call: () => unknown): Promise<Claim> {
+    const hold = options.waitMs === 0 ? undefined : holdOf(id)
+    if (!hold) return this.claim(id.scope, key, options)
+    return Promise.resolve().then(async () => {
+      const claim = await this.claim(id.scope, key, hold.returned === call() ? { ...options, waitMs: 0 } : options)
+      const { retryAfterMs } = claim
+      if (retryAfterMs === undefined || hold.ended || !hold.covers(id)) return claim
+      const message = `the calling function holds this key of the scope ${JSON.stringify(id.scope)}; use another scope or key`
+      throw new SyllectaError("reentrant", message, { retryAfterMs })
+    })
   }
 
   async #claim(scope: string, key: Key, options: ClaimOptions, reconciles: boolean, totalWaitMs = 0): Promise<Claim> {
@@ -168,7 +204,9 @@ export class Syllecta {
       const hurried = round === 0 && this.#transport.batches
       const waitMs = hurried ? 0 : Math.max(0, Math.min(deadline - now(), maxWaitMs))
       const claim = await ask(fields, waitMs).catch((error) => {
-        if (atMostOnce && hasCode(error, "fingerprint_mismatch")) return this.#inspect(id, options, error, takeOver)
+        if (!hasCode(error, "fingerprint_mismatch")) throw error
+        Object.defineProperty(error, refused, { value: id, configurable: true })
+        if (atMostOnce) return this.#inspect(id, options, error, takeOver)
         throw error
       })
       if (claim.retryAfterMs === undefined || now() >= deadline) return claim
@@ -197,7 +235,10 @@ export class Syllecta {
 
   /** #inspect finds out why the server has refused a claim with atMostOnce. takeOver claims a lapsed lock by its fingerprint. */
   async #inspect({ scope, key }: RecordName, options: ClaimOptions, mismatch: SyllectaError, takeOver?: (fingerprint?: string) => Promise<Claim>): Promise<Claim> {
-    const { state, record, fingerprint } = await this.get(scope, key, options)
+    const { state, record, fingerprint } = await readRefused(this, scope, key, mismatch, options).catch((error) => {
+      if (hasCode(error, "forbidden") && !takeOver) return this.#readByClaim({ scope, key }, options, error)
+      throw error
+    })
     const theirs = fingerprint?.replace(/#[^#]*$/, "")
     if (theirs && options.fingerprint && theirs !== options.fingerprint) throw mismatch
     if (state === "lapsed" && takeOver) {
@@ -211,6 +252,32 @@ export class Syllecta {
     }
     return record ? { record } : { retryAfterMs: state === "absent" ? 1 : defaultRetryAfterMs }
   }
+
+  /**
+   * #readByClaim learns the state of a record with an API key that lacks records:read. It claims without a fingerprint, which
+   * matches every record. That takes a lapsed lock over for a second, and the lock keeps its fingerprint, so the doubt stays.
+   */
+  async #readByClaim(id: RecordName, { ttlSeconds, signal }: ClaimOptions, forbidden: SyllectaError): Promise<RecordState> {
+    type Response = { cached: boolean; token?: string; fingerprint?: string; fence: number; leaseMs: number }
+    const body = JSON.stringify({ ...id, owner: randomHex(32), lockMs: minLeaseMs, ttlSeconds })
+    const { value, text, sentAt } = await this.#transport.call<Response>({ method: "POST", path: "/v1/record", body: () => body, signal }).catch((error) => {
+      // The key is in use, so the caller must not take a usage limit for an outage and run the work.
+      throw error instanceof SyllectaError ? Object.assign(forbidden, { cause: error }) : error
+    })
+    const { cached, token, fingerprint } = value
+    const record = cached ? decodeResult(text) : undefined
+    if (record) return { state: "completed", record, fingerprint: record.fingerprint }
+    if (!token || fingerprint) return { state: token ? "lapsed" : "locked", fingerprint }
+    // The record was released a moment ago. If this release fails, the next claim takes over, because the lock has no fingerprint.
+    await new Lock(this.#transport, { ...id, token }, value, sentAt).release().catch(() => {})
+    return { state: "absent" }
+  }
+}
+
+/** @internal readRefused reads the record whose claim failed with mismatch. An override of claim may have given it another name. */
+export function readRefused(client: Syllecta, scope: string, key: string, mismatch: unknown, options?: ClaimOptions): Promise<RecordState> {
+  const reading: ClaimOptions & Hidden = { ...options, [refused]: (mismatch as Hidden)[refused] }
+  return client.get(scope, key, reading)
 }
 
 /** abandonable rejects as soon as signal is aborted. The claim goes on for a while, because only its response can release its lock. */

@@ -1,4 +1,5 @@
-// Which keys the calling code holds. A runtime without AsyncLocalStorage cannot tell, so there a call waits for itself.
+// Which keys the calling code holds. A runtime without AsyncLocalStorage cannot tell, so there a call that
+// waits for itself ends with in_progress.
 import type { AsyncLocalStorage } from "node:async_hooks"
 import type { Signal } from "./halt.js"
 
@@ -10,7 +11,12 @@ export interface RecordID {
 }
 
 /** Hold hides its id in a function, because Node prints the context of a promise along with it. */
-type Hold = { ended: boolean; covers: (id: RecordID) => boolean }
+export interface Hold {
+  ended: boolean
+  covers: (id: RecordID) => boolean
+  /** What the function has returned. Only for that promise is it certain that the function waits for it. */
+  returned?: unknown
+}
 
 /** The storage is global, because a program can load both builds of this package. */
 const slot = Symbol.for("syllecta.held")
@@ -25,16 +31,18 @@ function storage(): AsyncLocalStorage<Hold[]> | undefined {
 
 const current = (): Hold[] => storage()?.getStore()?.filter(({ ended }) => !ended) ?? []
 
-export const isHeld = (id: RecordID): boolean => current().some(({ covers }) => covers(id))
+/** holdOf finds the function that holds a key, if the calling code is that function or a task that it has started. */
+export const holdOf = (id: RecordID): Hold | undefined => current().find(({ covers }) => covers(id))
 
 /** holding calls work, which holds the key until it ends or lost is aborted. */
-export async function holding<T>(id: RecordID, lost: Signal, work: () => Promise<T>): Promise<T> {
+export async function holding<T>(id: RecordID, lost: Signal, work: (hold: Hold) => Promise<T>): Promise<T> {
   const covers = ({ apiKey, origins, scope, key }: RecordID) =>
     !lost.aborted && key === id.key && scope === id.scope && apiKey === id.apiKey && origins.some((origin) => id.origins.includes(origin))
-  const hold = { ended: false, covers }
+  const hold: Hold = { ended: false, covers }
   try {
-    return await (storage()?.run([...current(), hold], work) ?? work())
+    return await (storage()?.run([...current(), hold], work, hold) ?? work(hold))
   } finally {
     hold.ended = true
+    hold.returned = undefined
   }
 }

@@ -2,6 +2,7 @@
 import type { Agent } from "node:http"
 import { byteLength, readAtLeast } from "./bytes.js"
 import type { Halt } from "./halt.js"
+import { fetchIsNative, fetchIsPlain, hasNodeModules, requestIsPlain } from "./plain.js"
 
 const maxResponseBytes = 16 << 20
 /** How long an unused connection is kept, as by fetch. Servers and proxies keep theirs for longer. */
@@ -26,14 +27,23 @@ export interface HTTPResponse {
 /** Send follows no redirect. It aborts halt if the response is too large. */
 export type Send = (url: URL, request: HTTPRequest, halt: Halt) => Promise<HTTPResponse>
 
+export interface Sender {
+  send: Send
+  /** Reports whether code of the program may see the requests, and may read its caller's asynchronous context meanwhile. */
+  hooked(): boolean
+}
+
 /** sender chooses for each request, because a program can replace fetch or its dispatcher at any time. */
-export function sender(own: Fetch | undefined, caFile: string | undefined): Send {
-  if (own) return (url, request, halt) => throughFetch(own, url, request, halt)
+export function sender(own: Fetch | undefined, caFile: string | undefined): Sender {
+  if (own) return { send: (url, request, halt) => throughFetch(own, url, request, halt), hooked: () => true }
   const ca = caFile ? readAuthority(caFile) : undefined
-  return (url, request, halt) => {
-    // fetch has no option for an authority.
-    const direct = (ca && url.protocol === "https:") || fetchIsPlain()
-    return direct ? throughNode(ca, url, request, halt) : throughFetch(fetch, url, request, halt)
+  return {
+    send(url, request, halt) {
+      // fetch has no option for an authority.
+      const direct = (ca && url.protocol === "https:") || (hasNodeModules() && fetchIsPlain())
+      return direct ? throughNode(ca, url, request, halt) : throughFetch(fetch, url, request, halt)
+    },
+    hooked: () => !(fetchIsPlain() ? !hasNodeModules() || requestIsPlain() : fetchIsNative()),
   }
 }
 
@@ -83,23 +93,4 @@ function throughNode(ca: string | undefined, url: URL, { method, headers, body }
     if (body !== undefined) request.setHeader("content-length", byteLength(body)) // a DELETE gets none by itself
     request.end(body)
   })
-}
-
-/** Where the versions of undici keep what setGlobalDispatcher was given. */
-const dispatcherSlots = [Symbol.for("undici.globalDispatcher.1"), Symbol.for("undici.globalDispatcher.2")]
-
-/** fetchIsPlain reports whether fetch is Node's own, with no proxy, mock or setting. What it does not recognise stays with fetch. */
-function fetchIsPlain(): boolean {
-  if (!globalThis.process?.getBuiltinModule || !String(globalThis.fetch).includes("internal/deps/undici")) return false
-  return dispatcherSlots.every((slot) => isDefault(Reflect.get(globalThis, slot)))
-}
-
-/** isDefault recognises the dispatcher that the first use of fetch leaves behind: an Agent without options or interceptors. */
-function isDefault(dispatcher: Record<string | symbol, unknown> | undefined): boolean {
-  if (!dispatcher) return true
-  if (dispatcher.constructor?.name !== "Agent" || dispatcher.dispatch !== Object.getPrototypeOf(dispatcher).dispatch) return false
-  const symbols = Object.getOwnPropertySymbols(dispatcher)
-  const [options, factory] = ["options", "factory"].map((name) => dispatcher[symbols.find(({ description }) => description === name) ?? name])
-  if (!options || typeof factory !== "function" || factory.name !== "defaultFactory") return false
-  return Object.values(options).every((value) => value === undefined || value === Infinity)
 }

@@ -1,7 +1,7 @@
 // What the middleware of all frameworks has in common: draft-ietf-httpapi-idempotency-key-header-09, and the records that the
 // clients of all languages share. node.ts and web.ts bind it to the two kinds of requests and responses.
 import { randomHex, sha256, utf8 } from "./bytes.js"
-import { checkOptions, type Claim, type ClaimOptions, type Syllecta } from "./client.js"
+import { checkOptions, readRefused, type Claim, type ClaimOptions, type Syllecta } from "./client.js"
 import { hasCode, SyllectaError } from "./errors.js"
 import { identify, type Identity, type Incoming } from "./identity.js"
 import { Recorder } from "./recorder.js"
@@ -121,13 +121,18 @@ export class Gate<Req extends object> {
     const { scope, leaseMs, waitMs, ttlSeconds, atMostOnce } = this.#options
     for (let claims = 0, fingerprint = own; claims < maxClaims; claims++) {
       const owner = opening && `${opening}:${randomHex(32)}`
+      let mismatch: unknown
       const claim = await this.#syllecta.claim(scope, key, { leaseMs, waitMs, ttlSeconds, atMostOnce, fingerprint, owner }).catch((error) => {
         if (!hasCode(error, "fingerprint_mismatch")) throw error
+        mismatch = error
       })
       if (claim && !claim.record) return claim
       if (!opening) return claim ?? undefined
 
-      const found = claim ? undefined : await this.#syllecta.get(scope, key)
+      const found = claim ? undefined : await readRefused(this.#syllecta, scope, key, mismatch).catch((error) => {
+        if (!hasCode(error, "forbidden")) throw error // without records:read, the fingerprint alone decides
+        return undefined
+      })
       const record = claim?.record ?? found?.record
       if (record) {
         const saved = fieldsOf(record.headers)["syllecta-request"]

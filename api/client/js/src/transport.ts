@@ -1,7 +1,7 @@
 import { Batcher } from "./batch.js"
 import { messageOf, SyllectaError } from "./errors.js"
 import { Halt, type Signal } from "./halt.js"
-import { sender, type HTTPRequest, type Send } from "./http.js"
+import { sender, type HTTPRequest, type Sender } from "./http.js"
 import { isTemporary, leaderSilent, maybeApplied, problemOf } from "./problem.js"
 import type { Operation } from "./queue.js"
 import { memoryMs, patienceMs, Silence } from "./silence.js"
@@ -29,6 +29,11 @@ export interface ClientOptions {
   timeoutMs?: number
   /** Sends the requests. It then decides which certificates to trust. */
   fetch?: (url: string, init: RequestInit) => Promise<Response>
+  /**
+   * Whether concurrent operations travel together. By default they do, unless the program passes `fetch` or has changed the runtime's.
+   * A batch leaves in the asynchronous context of any one caller, so with true no hook may take a tenant or a credential from there.
+   */
+  batching?: boolean
 }
 
 export interface Call {
@@ -96,8 +101,9 @@ export class Transport {
   readonly #servers: URL[]
   readonly #apiKey: string
   readonly #timeoutMs: number
-  readonly #http: Send
-  readonly #batcher = new Batcher((exchange) => this.#request(exchange))
+  readonly #http: Sender
+  readonly #batching: boolean | undefined
+  readonly #batcher = new Batcher((exchange) => this.#request(exchange), () => this.#batching ?? !this.#http.hooked())
   readonly #silence = new Silence()
   #preferred = 0
 
@@ -109,6 +115,8 @@ export class Transport {
     if (!/^[!-~]+$/.test(this.#apiKey)) throw new TypeError("the API key is missing or malformed: set SYLLECTA_API_KEY, or pass apiKey")
     this.#timeoutMs = options.timeoutMs ?? defaultTimeoutMs
     if (!(this.#timeoutMs > 0)) throw new RangeError("timeoutMs must be more than 0")
+    this.#batching = options.batching ?? undefined
+    if (typeof (this.#batching ?? true) !== "boolean") throw new TypeError("batching must be true or false")
     this.#http = sender(options.fetch, options.caFile ?? env("SYLLECTA_CA_FILE"))
     this.#origins = this.#servers.map(({ origin }) => origin)
   }
@@ -261,7 +269,7 @@ export class Transport {
     const cancel = after(timeoutMs, () => abort.abort(new Error("timed out")))
     const stopListening = onAbort(signal, (reason) => abort.abort(reason))
     try {
-      return await this.#http(url, request, abort)
+      return await this.#http.send(url, request, abort)
     } catch (error) {
       // Some runtimes put the URL into the error, and that of a redirect has a ticket. So only the reason is kept.
       const cause = ((error as Error | undefined)?.cause ?? error) as { code?: string } | undefined

@@ -1,6 +1,7 @@
 """Claims, and waiting for the holder."""
 
 import asyncio
+import contextlib
 import json
 import math
 import os
@@ -14,8 +15,8 @@ from uuid import UUID
 
 from . import _json
 from ._call import MIN_BACKOFF_SECONDS
-from ._errors import FingerprintMismatch, InProgress, LockLost, OutcomeUnknown
-from ._lock import Lock, refuse_own_key
+from ._errors import FingerprintMismatch, InProgress, LockLost, OutcomeUnknown, Reentrant, SyllectaError
+from ._lock import MIN_LEASE_SECONDS, Lock, find_own
 from ._steps import Steps, run, run_async
 from ._transport import Operation, Transport
 
@@ -25,6 +26,7 @@ MAX_HOLD_SECONDS = 30.0  # the API's limit for waitMs
 MAX_ASYNC_HOLD_SECONDS = 5.0  # a cancelled task leaves its request behind, and the interpreter waits for it before it exits
 MAX_ASYNC_WAITERS = 32  # each has a connection; further tasks poll
 MAX_POLL_SECONDS = 1.0
+MAX_OWN_LOCK_WAIT_SECONDS = 30.0  # for lock() in a task or thread of the work that holds the key
 
 Key = str | int | UUID
 
@@ -151,7 +153,7 @@ class Owner:
 
     def wait(self) -> Lock | Record:
         """Claims until the work is this caller's, or done. Raises InProgress at the deadline."""
-        refuse_own_key(self._transport, self._scope, self._key)
+        self._refuse_if_awaited(blocking=True)
         hold = 0.0  # a claim that waits cannot travel in a batch, and most need not wait
         while True:
             claim = self.claim(hold)
@@ -162,7 +164,7 @@ class Owner:
             hold = MAX_HOLD_SECONDS
 
     async def wait_async(self) -> Lock | Record:
-        refuse_own_key(self._transport, self._scope, self._key)
+        self._refuse_if_awaited(blocking=False)
         hold = 0.0
         while True:
             claim = await self.aclaim(hold)
@@ -171,6 +173,19 @@ class Owner:
             if hold or self._deadline <= time.monotonic():
                 await asyncio.sleep(self._pause(claim))
             hold = MAX_ASYNC_HOLD_SECONDS
+
+    def limit_wait_for_own_key(self) -> "Owner":
+        """If the work that holds this key waits for the caller, a wait without a limit would hold the key for ever."""
+        if self._deadline == math.inf and find_own(self._transport, self._scope, self._key):
+            self._deadline = time.monotonic() + MAX_OWN_LOCK_WAIT_SECONDS
+        return self
+
+    def _refuse_if_awaited(self, *, blocking: bool) -> None:
+        if (own := find_own(self._transport, self._scope, self._key)) and own.waits_for_caller(blocking=blocking):
+            raise self._reentrant()
+
+    def _reentrant(self) -> Reentrant:
+        return Reentrant(f"the calling work itself holds the lock of {self._scope}/{self._key}; give each action its own scope")
 
     def read(self) -> Steps[dict[str, Any]]:
         """Returns the record's state, and its fingerprint and owner if it has them. record_of finds the result in it."""
@@ -196,16 +211,42 @@ class Owner:
 
     def _read_first(self, mismatch: FingerprintMismatch) -> Steps[dict[str, Any]]:
         """Finds out what became of the first caller under at_most_once."""
-        response = yield from self.read()
+        try:
+            response = yield from self.read()
+        except SyllectaError as error:
+            if error.code != "forbidden" or self._reconciles:
+                raise
+            response = yield from self._read_by_claim(error)
         theirs = response.get("fingerprint", "").rsplit("#", 1)[0]
         if theirs and self._fingerprint and self._fingerprint not in (theirs, response["fingerprint"]):
             raise mismatch
         return response
 
+    def _read_by_claim(self, forbidden: SyllectaError) -> Steps[dict[str, Any]]:
+        """Is read for an API key that lacks records:read. It claims without a fingerprint, which matches every record.
+
+        That takes a lapsed lock over for a second, and the lock keeps its fingerprint, so the doubt stays.
+        """
+        fields = {**self._fields, "owner": secrets.token_hex(16), "fingerprint": None, "lockMs": round(MIN_LEASE_SECONDS * 1000)}
+        try:
+            response, sent = yield from Operation(self._transport, "POST", "/v1/record", fields).reply()
+        except SyllectaError as error:  # the key is in use, so the caller must not take a usage limit for an outage and run the work
+            raise forbidden from error
+        if response.get("cached"):
+            return {**response, "state": "completed", "fingerprint": json.loads(_json.split(response["record"]).get("fingerprint", '""'))}
+        if not response.get("locked") or response.get("fingerprint"):
+            return {**response, "state": "lapsed" if response.get("locked") else "locked"}
+        # The record was released a moment ago. If this release fails, the next claim takes over, because the lock has no fingerprint.
+        with contextlib.suppress(SyllectaError):
+            yield from Lock(self._transport, self._scope, self._key, response, sent)._release()
+        return {"state": "absent"}
+
     def _pause(self, claim: Claim) -> float:
         left = self._deadline - time.monotonic()
         if left <= 0:
             error = InProgress(f"another caller holds the lock of {self._scope}/{self._key}; try again later")
+            if find_own(self._transport, self._scope, self._key):
+                error = self._reentrant()
             error.retry_after = claim.retry_after
             raise error
         self._backoff = min(2 * self._backoff, MAX_POLL_SECONDS)

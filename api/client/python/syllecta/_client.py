@@ -98,7 +98,7 @@ class Syllecta:
 
         A lost lease sets lock.lost and cancels an async block. The with statement then raises LockLost.
         """
-        return LockContext(lambda: Owner(self._transport, scope, key, "", options, wait))
+        return LockContext(lambda: Owner(self._transport, scope, key, "", options, wait).limit_wait_for_own_key())
 
     def claim(self, scope: str, key: Key, *, fingerprint: str = "", **options: Unpack[Options]) -> Claim:
         """Asks once, and starts nothing in the background."""

@@ -27,7 +27,7 @@ class InProgress(SyllectaError):
 
 
 class Reentrant(InProgress):
-    """The calling work itself holds the lock, so waiting for it cannot end."""
+    """The calling work itself holds the lock. A task or thread that the work has started gets this only when its wait ends."""
 
     code = "reentrant"
 

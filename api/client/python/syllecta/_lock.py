@@ -7,10 +7,10 @@ import threading
 import time
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping
 from contextvars import ContextVar
-from typing import Any
+from typing import Any, NamedTuple
 
 from . import _json
-from ._errors import AlreadyCompleted, LockLost, Reentrant, SyllectaError
+from ._errors import AlreadyCompleted, LockLost, SyllectaError
 from ._reactor import Timer, log, reactor
 from ._steps import Pause, Steps, run, run_async, run_in_reactor
 from ._transport import Operation, Transport
@@ -24,8 +24,21 @@ IN_FLIGHT_SECONDS = 10.0  # how long a request that the work gave up on may stil
 
 _NO_HEADERS = _json.Raw("{}")
 _current: ContextVar["Lock"] = ContextVar("syllecta.lock")
-# The locks of the calling work. Each has the one task or thread to which it belongs, or None for all that the work starts.
-_own: ContextVar[tuple[tuple["Lock", object], ...]] = ContextVar("syllecta.own", default=())
+_own: ContextVar[tuple["Own", ...]] = ContextVar("syllecta.own", default=())
+
+
+class Own(NamedTuple):
+    """A lock of the calling work."""
+
+    lock: "Lock"
+    runner: object  # the task that runs the work, or else its thread
+    thread: threading.Thread
+    inherited: bool  # the tasks and threads that the work starts belong to it, too
+
+    def waits_for_caller(self, *, blocking: bool) -> bool:
+        """Reports whether it is certain that the work cannot end before the caller's wait does."""
+        in_its_thread = self.thread is threading.current_thread()
+        return self.runner is _runner() or in_its_thread and (blocking or self.runner is self.thread)
 
 
 def current_lock() -> "Lock":
@@ -36,11 +49,14 @@ def current_lock() -> "Lock":
         raise LookupError("current_lock works only under once, once_task, or in a request that the middleware protects") from None
 
 
-def refuse_own_key(transport: Transport, scope: str, key: str) -> None:
-    for lock, runner in _own.get():
+def find_own(transport: Transport, scope: str, key: str) -> Own | None:
+    """Returns the lock of this record if the calling code belongs to the work that holds it."""
+    for own in _own.get():
+        lock = own.lock
         same = (lock._transport.tenant, lock.scope, lock.key) == (transport.tenant, scope, key)
-        if same and runner in (None, _runner()) and not (lock._stopped or lock.lost.is_set()):
-            raise Reentrant(f"the calling work itself holds the lock of {scope}/{key}; give each action its own scope")
+        if same and (own.inherited or own.runner is _runner()) and not (lock._stopped or lock.lost.is_set()):
+            return own
+    return None
 
 
 def _runner() -> object:
@@ -230,7 +246,7 @@ class Lock:
 
     def _mark_own(self, *, inherited: bool) -> None:
         # Nothing resets the variable, because a with statement may end in another context than it began in.
-        _own.set((*(own for own in _own.get() if not own[0]._stopped), (self, None if inherited else _runner())))
+        _own.set((*(own for own in _own.get() if not own.lock._stopped), Own(self, _runner(), threading.current_thread(), inherited)))
 
     @contextlib.contextmanager
     def _as_current(self) -> Iterator[None]:

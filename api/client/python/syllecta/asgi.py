@@ -130,10 +130,15 @@ class IdempotencyMiddleware:
             owner = Owner(self._client._transport, self._scope, key, claimed, self._options, deadline - time.monotonic(), owner=name)
             try:
                 return await owner.wait_async()
-            except FingerprintMismatch:
+            except FingerprintMismatch as mismatch:
                 if not opening:
                     raise
-                found = await run_async(owner.read())
+                try:
+                    found = await run_async(owner.read())
+                except SyllectaError as error:
+                    if error.code == "forbidden":  # without records:read, the fingerprint alone decides
+                        raise mismatch from None
+                    raise
                 if (record := record_of(found)) and _response.request_of(record):
                     return record
                 if found["state"] == "absent":
