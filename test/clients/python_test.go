@@ -36,6 +36,14 @@ func inPython(args ...string) []string {
 	return append([]string{"env", "PYTHONPATH=" + pythonClient, "python/.venv/bin/python"}, args...)
 }
 
+// pythonSuites returns the modules with tests, for this directory or a copy of it.
+func pythonSuites(dir string) (names []string) {
+	for _, file := range orExit(filepath.Glob(filepath.Join(dir, "python/test_*.py"))) {
+		names = append(names, strings.TrimSuffix(filepath.Base(file), ".py"))
+	}
+	return names
+}
+
 func TestPython(t *testing.T) {
 	python.require(t)
 	t.Run("celery", testPythonCelery)
@@ -44,8 +52,7 @@ func TestPython(t *testing.T) {
 	t.Run("tls", testPythonTLS)
 	t.Run("proxy", testPythonProxy)
 	installed := t.TempDir()
-	for name, lines := range map[string][][]string{
-		"suite": {inPython("-m", "unittest", "discover", "python")},
+	checks := map[string][][]string{
 		"types": {inPython("-m", "mypy", "--strict", "--cache-dir=python/.mypy_cache", pythonClient+"/syllecta", "python/typed.py")},
 		"install": {
 			inPython("-m", "pip", "install", "--no-index", "--no-build-isolation", "--target", installed, pythonClient),
@@ -55,7 +62,11 @@ func TestPython(t *testing.T) {
 			inPython("-c", "import os, sys, flit_core.buildapi as b; os.chdir(sys.argv[1]); b.build_sdist(sys.argv[2])", pythonClient, installed),
 			{"sh", "-c", `tar -tzf "$0"/syllecta-*.tar.gz | grep /LICENSE`, installed},
 		},
-	} {
+	}
+	for _, suite := range pythonSuites(".") { // a process for each, because they mostly wait
+		checks["suite/"+suite] = [][]string{inPython("-m", "unittest", "discover", "python", suite+".py")}
+	}
+	for name, lines := range checks {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			tn := newTenant(t)
