@@ -1,0 +1,262 @@
+package clients
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/syllecta/syllecta/test/testcluster"
+)
+
+// lastRelease is the release whose client tests run against today's clients. A new one empties released_tests.json.
+const lastRelease = testcluster.Release50d1910
+
+// waitingSeconds is how long a test with Waits may take.
+const waitingSeconds = 3
+
+// wrongExpectation is an entry of released_tests.json: tests of lastRelease that must fail today.
+type wrongExpectation struct {
+	Expected string              // the wrong result
+	Tests    map[string][]string // by language
+	// Waits says that the tests expect an error at once, and would pass or fail only after a long wait. They get waitingSeconds.
+	Waits bool
+}
+
+// verdict is what came of one test. It has the fields of go test -json.
+type verdict struct{ Action, Package, Test, Output string }
+
+// TestTheLastReleasesTests puts the client tests of lastRelease over today's clients. Each language compiles before its test
+// becomes parallel, because a compiler would let the short leases of other tests lapse.
+func TestTheLastReleasesTests(t *testing.T) {
+	release, err := lastRelease.Source()
+	if errors.Is(err, testcluster.ErrNoHistory) {
+		testcluster.Missing(t, "%v", err)
+	}
+	must(t, err)
+	var wrong []wrongExpectation
+	d := json.NewDecoder(bytes.NewReader(orExit(os.ReadFile("released_tests.json"))))
+	d.DisallowUnknownFields()
+	must(t, d.Decode(&wrong))
+	listed, waiting := map[string][]string{}, map[string][]string{}
+	for _, w := range wrong {
+		for name, tests := range w.Tests {
+			if w.Expected == "" || !slices.ContainsFunc(languages, func(l language) bool { return l.name == name }) {
+				t.Fatalf("released_tests.json: %q needs the wrong result that was expected, and a known language in place of %q", tests, name)
+			}
+			if listed[name] = append(listed[name], tests...); w.Waits {
+				waiting[name] = append(waiting[name], tests...)
+			}
+		}
+	}
+	prepare := map[string]func(t *testing.T, release string, waiting []string) (run func() []verdict){
+		"go": releasedGoTests, "typescript": releasedTypeScriptTests, "python": releasedPythonTests,
+	}
+	eachLanguage(t, func(t *testing.T, l language) {
+		run := prepare[l.name](t, release, waiting[l.name])
+		t.Parallel()
+		verdicts := run()
+		t.Logf("%d tests, of which %d are listed", len(verdicts), len(listed[l.name]))
+		for _, complaint := range judge(verdicts, listed[l.name]) {
+			t.Error(complaint)
+		}
+	})
+}
+
+// judge compares the verdicts with the list of the tests that must fail.
+func judge(verdicts []verdict, listed []string) (complaints []string) {
+	if !slices.ContainsFunc(verdicts, func(v verdict) bool { return v.Action == "pass" }) {
+		complaints = append(complaints, "no test has passed")
+	}
+	for _, v := range verdicts {
+		if fails := v.Action == "fail"; fails && !slices.Contains(listed, v.Test) {
+			complaints = append(complaints, fmt.Sprintf("%q fails, so a program of the release may be broken:\n%s", v.Test, v.Output))
+		} else if !fails && slices.Contains(listed, v.Test) {
+			complaints = append(complaints, fmt.Sprintf("%q does not fail: remove it from released_tests.json", v.Test))
+		}
+	}
+	for _, name := range listed {
+		if !slices.ContainsFunc(verdicts, func(v verdict) bool { return v.Test == name }) {
+			complaints = append(complaints, fmt.Sprintf("%q is in released_tests.json, but no such test has run", name))
+		}
+	}
+	return complaints
+}
+
+func TestJudge(t *testing.T) {
+	t.Parallel()
+	passes, fails := verdict{Action: "pass", Test: "a"}, verdict{Action: "fail", Test: "b"}
+	for want, c := range map[string]struct {
+		verdicts []verdict
+		listed   []string
+	}{
+		"":                   {[]verdict{passes, fails}, []string{"b"}},
+		"no test has passed": {nil, nil},
+		`"b" fails`:          {[]verdict{passes, fails}, nil},
+		`"a" does not fail`:  {[]verdict{passes}, []string{"a"}},
+		`"c" is in released`: {[]verdict{passes}, []string{"c"}},
+	} {
+		if got := judge(c.verdicts, c.listed); len(got) != min(len(want), 1) || !strings.HasPrefix(strings.Join(got, ""), want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+// releasedGoTests replaces today's test files by an overlay, so that the build cache serves all other packages.
+func releasedGoTests(t *testing.T, release string, _ []string) func() []verdict {
+	root := orExit(filepath.Abs("../.."))
+	replace, unseen := map[string]string{}, map[string]bool{}
+	for _, file := range goTestFiles(t, root) {
+		replace[filepath.Join(root, file)] = ""
+	}
+	for _, file := range goTestFiles(t, release) {
+		replace[filepath.Join(root, file)] = filepath.Join(release, file)
+		for _, found := range regexp.MustCompile(`(?m)^func (Test\w+)\(\w+ \*testing\.T\)`).FindAllSubmatch(orExit(os.ReadFile(filepath.Join(release, file))), -1) {
+			unseen[filepath.Base(filepath.Dir(file))+"."+string(found[1])] = true
+		}
+	}
+	overlay := filepath.Join(t.TempDir(), "overlay.json")
+	must(t, os.WriteFile(overlay, orExit(json.Marshal(map[string]any{"Replace": replace})), 0o600))
+	// These tests need no cluster, and nearly all of their time is the compiler's. The verdicts replace the exit status.
+	out, _ := exec.CommandContext(t.Context(), "go", "test", "-C", root, "-overlay", overlay, "-vet=off", "-count=1", "-timeout=5m", "-json",
+		"./api/client/...").CombinedOutput()
+	var verdicts []verdict
+	output := map[string]string{}
+	for _, v := range verdictsIn(out) {
+		v.Test = filepath.Base(v.Package) + "." + v.Test
+		output[v.Test] += v.Output
+		failedBelow := slices.ContainsFunc(verdicts, func(sub verdict) bool { return sub.Action == "fail" && strings.HasPrefix(sub.Test, v.Test+"/") })
+		if v.Action == "pass" || v.Action == "fail" || v.Action == "skip" {
+			if delete(unseen, v.Test); !failedBelow {
+				verdicts = append(verdicts, verdict{Action: v.Action, Test: v.Test, Output: output[v.Test]})
+			}
+		}
+	}
+	if len(unseen) > 0 {
+		t.Errorf("%q have not run, because their package does not compile or has crashed:\n%s", slices.Sorted(maps.Keys(unseen)), out)
+	}
+	return func() []verdict { return verdicts }
+}
+
+// goTestFiles returns the paths of the Go client's tests, relative to the root of a checkout.
+func goTestFiles(t *testing.T, root string) (files []string) {
+	must(t, fs.WalkDir(os.DirFS(root), "api/client", func(path string, d fs.DirEntry, err error) error {
+		if err == nil && d.Name() == "node_modules" {
+			return fs.SkipDir
+		}
+		if strings.HasSuffix(path, "_test.go") {
+			files = append(files, path)
+		}
+		return err
+	}))
+	return files
+}
+
+// releasedTypeScriptTests also checks the release's recipes and the examples of its README against today's types.
+func releasedTypeScriptTests(t *testing.T, release string, waiting []string) func() []verdict {
+	root := t.TempDir()
+	tests, client := filepath.Join(root, "test/clients"), filepath.Join(root, "api/client/js")
+	must(t, os.CopyFS(tests, os.DirFS(filepath.Join(release, "test/clients"))))
+	must(t, os.CopyFS(filepath.Join(client, "src"), os.DirFS("../../api/client/js/src")))
+	must(t, os.CopyFS(filepath.Join(client, "recipes"), os.DirFS(filepath.Join(release, "api/client/js/recipes"))))
+	must(t, os.Symlink(filepath.Join(release, "api/client/js/README.md"), filepath.Join(client, "README.md")))
+	must(t, os.Symlink(filepath.Join(release, "LICENSE"), filepath.Join(root, "LICENSE")))
+	for _, name := range []string{"LICENSE", "build.js", "package.json", "tsconfig.json", "tsconfig.cjs.json"} {
+		must(t, os.WriteFile(filepath.Join(client, name), orExit(os.ReadFile("../../api/client/js/"+name)), 0o600))
+	}
+	must(t, os.Mkdir(filepath.Join(tests, "js/node_modules"), 0o700))
+	for _, e := range orExit(os.ReadDir("js/node_modules")) {
+		if path := "js/node_modules/" + e.Name(); e.Name() != "syllecta" { // build.js puts the client there
+			must(t, os.Symlink(orExit(filepath.Abs(path)), filepath.Join(tests, path)))
+		}
+	}
+	var suites []string
+	for _, file := range orExit(filepath.Glob(filepath.Join(tests, "js/*.test.ts"))) {
+		source := string(orExit(os.ReadFile(file)))
+		for _, name := range waiting {
+			call := fmt.Sprintf("test(%q,", name[strings.LastIndex(name, "/")+1:])
+			source = strings.ReplaceAll(source, call, fmt.Sprintf("%s { timeout: %d },", call, waitingSeconds*1000))
+		}
+		must(t, os.WriteFile(file, []byte(source), 0o600))
+		if suite := strings.TrimSuffix(filepath.Base(file), ".test.ts"); suite != "package" && suite != "runtimes" { // they install packages
+			suites = append(suites, suite)
+		}
+	}
+	if out, err := exec.Command("node", filepath.Join(tests, "js/build.js")).CombinedOutput(); err != nil {
+		t.Fatalf("building the release's tests: %v\n%s", err, out)
+	}
+	tls, reporter := startTLSProxy(t), orExit(filepath.Abs("testdata/verdicts.mjs"))
+	return func() []verdict {
+		return runSuites(t, suites, func(suite string) *exec.Cmd {
+			cmd := newTenant(t).command(t, "node", "--test", "--test-force-exit", "--test-reporter="+reporter, "--test-timeout=300000", "dist/"+suite+".test.js")
+			cmd.Dir, cmd.Env = filepath.Join(tests, "js"), append(cmd.Env, tls...)
+			return cmd
+		})
+	}
+}
+
+func releasedPythonTests(t *testing.T, release string, waiting []string) func() []verdict {
+	root := t.TempDir()
+	tests := filepath.Join(root, "test/clients")
+	must(t, os.CopyFS(tests, os.DirFS(filepath.Join(release, "test/clients"))))
+	must(t, os.Symlink(orExit(filepath.Abs("../../api")), filepath.Join(root, "api")))
+	must(t, os.Symlink(orExit(filepath.Abs("python/.venv")), filepath.Join(tests, "python/.venv")))
+	runner := orExit(filepath.Abs("testdata/verdicts.py"))
+	return func() []verdict {
+		return runSuites(t, pythonSuites(tests), func(suite string) *exec.Cmd {
+			cmd := newTenant(t).command(t, inPython(append([]string{runner, suite, fmt.Sprint(waitingSeconds)}, waiting...)...)...)
+			cmd.Dir = tests
+			return cmd
+		})
+	}
+}
+
+// suitesAtOnce is how many suites of one language run together. They mostly wait, but more would starve the cluster on two cores.
+const suitesAtOnce = 3
+
+// runSuites runs a process for each suite. A process may fail only if one of its tests has.
+func runSuites(t *testing.T, suites []string, command func(suite string) *exec.Cmd) []verdict {
+	verdicts := make([][]verdict, len(suites))
+	var running sync.WaitGroup
+	slots := make(chan struct{}, suitesAtOnce)
+	for i, suite := range suites {
+		cmd := command(suite)
+		slots <- struct{}{}
+		running.Go(func() {
+			defer func() { <-slots }()
+			began := time.Now()
+			out, err := cmd.CombinedOutput()
+			verdicts[i] = verdictsIn(out)
+			t.Logf("%s: %d tests in %s", suite, len(verdicts[i]), time.Since(began).Round(time.Second))
+			// Only Node reports failed tests by its exit status. For Python, any status but 0 is a crash.
+			explained := cmd.Args[0] == "node" && slices.ContainsFunc(verdicts[i], func(v verdict) bool { return v.Action == "fail" })
+			if len(verdicts[i]) == 0 || err != nil && !explained {
+				t.Errorf("the suite %s has crashed, or has no tests: %v\n%s", suite, err, out)
+			}
+		})
+	}
+	running.Wait()
+	return slices.Concat(verdicts...)
+}
+
+// verdictsIn skips the lines that the tests have printed.
+func verdictsIn(out []byte) (verdicts []verdict) {
+	for line := range bytes.Lines(out) {
+		var v verdict
+		if json.Unmarshal(line, &v) == nil && v.Action != "" && v.Test != "" {
+			verdicts = append(verdicts, v)
+		}
+	}
+	return verdicts
+}
