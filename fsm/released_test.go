@@ -26,7 +26,12 @@ func TestOutcomeNumbers(t *testing.T) {
 
 // TestRulesOfLevel1 applies a long history at level 1. Release 55f02ef ran this file and wrote the golden digests and
 // snapshot hashes. A failure means that a rule or a stored form changed without asking the level.
-func TestRulesOfLevel1(t *testing.T) {
+func TestRulesOfLevel1(t *testing.T) { wantReleasedHistory(t, "history_v1", 19, level1Command) }
+
+// TestRulesOfLevel5 is the same for level 5 and release 50d1910. Some rounds begin with what level 1 has left.
+func TestRulesOfLevel5(t *testing.T) { wantReleasedHistory(t, "history_v5", 20, level5Command) }
+
+func wantReleasedHistory(t *testing.T, name string, minOutcomes int, next func(*journal, func(int) int) Command) {
 	t.Parallel()
 	const rounds, steps, bytesPerRound = 40, 500, 16
 	var got []byte
@@ -40,18 +45,18 @@ func TestRulesOfLevel1(t *testing.T) {
 			if pick(100) == 0 {
 				pauseMs = 9 * dayMs
 			}
-			outcomes[j.apply(j.m.ClockMs()+pauseMs, level1Command(j, pick)).Outcome] = true
+			outcomes[j.apply(j.m.ClockMs()+pauseMs, next(j, pick)).Outcome] = true
 		}
 		got = binary.LittleEndian.AppendUint64(got, j.m.Digest())
 		got = binary.LittleEndian.AppendUint64(got, hashOfSections(sectionsOf(t, j.m)))
 	}
-	want := golden(t, "history_v1", got)
+	want := golden(t, name, got)
 	for at := 0; at < len(got); at += bytesPerRound {
 		if g, w := got[at:at+bytesPerRound], want[at:at+bytesPerRound]; !bytes.Equal(g, w) {
 			t.Fatalf("round %d: digest %x and snapshot %x, want %x and %x", at/bytesPerRound, g[:8], g[8:], w[:8], w[8:])
 		}
 	}
-	if len(outcomes) < 19 {
+	if len(outcomes) < minOutcomes {
 		t.Errorf("the history reaches only the outcomes %v", outcomes)
 	}
 }
@@ -106,5 +111,62 @@ func level1Command(j *journal, pick func(int) int) Command {
 		c := report(j, e.ID.Seq, DeliveryResult(1+pick(4)))
 		c.Attempt.Error, c.SetPayload = []string{"", "refused"}[pick(2)], pick(2) == 0
 		return c
+	}
+}
+
+// level5Command draws the next command. It must never change.
+func level5Command(j *journal, pick func(int) int) Command {
+	d := j.m.Directory()
+	if !d.HasLevel(Level5) {
+		if pick(20) == 0 {
+			return toLevel5
+		}
+		return level1Command(j, pick)
+	}
+	source := aSource()
+	if pick(3) == 0 {
+		source.PublicID, source.Name = "src_2", "second"
+	}
+	switch kind := pick(32); {
+	case kind == 0:
+		return Audited{goldenBy, PutPlan{Plan{Name: "p", MaxEvents: int64(pick(3)) * 9, MaxEventBytes: int64(pick(3)) * 8_000,
+			MaxStoredBytes: int64(pick(3)) * 15_000, MonthlyEvents: int64(pick(2)) * 60, HoldEvents: pick(2) == 0}}}
+	case kind < 4:
+		further := pick(3) > 0
+		if further {
+			source.Parent, source.Destination = source.PublicID, fmt.Sprint("d", pick(2))
+			source.PublicID = "dst_" + source.Name + source.Destination
+		}
+		source.EventTypes = [][]string{nil, {"invoice.*"}, {"*.paid", "order.sent"}}[pick(3)]
+		source.Disabled, source.TimeoutMs = pick(6) == 0, int64(pick(2))*5_000
+		if pick(2) == 0 {
+			source.Headers, source.HeaderNames = []byte("sealed"), []string{"X-Api-Key"}
+		}
+		c := PutSource{Source: source, AllDestinations: !further && pick(2) == 0}
+		if old := d.Source(1, source.PublicID); old != nil {
+			c.IfRevision = old.Revision
+		}
+		return Audited{goldenBy, c}
+	case kind == 4:
+		return Audited{goldenBy, DeleteSource{Tenant: 1, PublicID: []string{"src_2", "dst_secondd0", "dst_defaultd1"}[pick(3)]}}
+	case kind == 5:
+		now := d.WallMs(j.m.ClockMs())
+		return Audited{goldenBy, PutSession{Session{Tenant: 1, ID: fmt.Sprint("lnk_", pick(4)), Name: "anna", Scopes: ScopeEventsRead,
+			State: []SessionState{LinkMade, LinkUsed, LinkRevoked, SignedOut}[pick(4)], MadeAtMs: now, EndsAtMs: now + 300_000}}}
+	case kind == 6:
+		return RecordUsage{Counts: []TenantCount{{Tenant: 1, Meter: []Meter{MeterReplays, MeterConflicts}[pick(2)], Count: 3}}}
+	case kind == 7:
+		return Complete{ID: recordID(fmt.Sprint(pick(6))), Status: 200, Headers: emptyHeaders, Body: []byte("1"), TTLMs: 100_000,
+			IfState: new(StateLapsed)}
+	case kind < 14:
+		c := typed(fmt.Sprint(pick(60)), []string{"invoice.paid", "order.sent", "unwanted"}[pick(3)], uint64(1+pick(4)))
+		c.Distinction, c.BodyHash[0] = []string{"", "", "0f", "1e"}[pick(4)], byte(pick(2))
+		c.Payload = bytes.Repeat([]byte("sealed"), 1+pick(3)*100)
+		if s := d.Source(1, source.PublicID); s != nil {
+			c.Source = s.ID
+		}
+		return c
+	default:
+		return level1Command(j, pick)
 	}
 }
