@@ -35,6 +35,8 @@ type caller struct {
 	doubtful bool
 	// current says that the leader's state is current for this request.
 	current bool
+	// lastResort ends the request if the latest attempt was its last. It may be nil.
+	lastResort func() error
 
 	// receipt is the entry of the Raft log that has the change, or the last that a read includes. It is zero if there is none.
 	receipt cluster.Receipt

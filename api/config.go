@@ -94,6 +94,9 @@ type Config struct {
 
 	// PublicURL is the address that people and providers use: a scheme and a host. nil means that of each request.
 	PublicURL *url.URL
+	// RedirectIfUnreachable makes a follower that forwards redirect while it cannot connect to the leader. It is set if
+	// forwarding is only the default of a PublicURL.
+	RedirectIfUnreachable bool
 	// TrustedProxies are the addresses whose X-Forwarded-For names the client, for the audit log and the limits per address.
 	TrustedProxies []netip.Prefix
 	// SessionIdle is how long a session of the Backoffice lasts after the last click.
@@ -111,7 +114,7 @@ func (c Config) withDefaults() Config {
 	c.DefaultTTL = cmp.Or(c.DefaultTTL, min(DefaultTTL, c.MaxRecordTTL))
 	c.DefaultLease = cmp.Or(c.DefaultLease, DefaultLease)
 	if c.Followers == "" && c.PublicURL != nil {
-		c.Followers = FollowersForward
+		c.Followers, c.RedirectIfUnreachable = FollowersForward, true
 	}
 	c.Followers = cmp.Or(c.Followers, FollowersRedirect)
 	c.RequestTimeout = cmp.Or(c.RequestTimeout, DefaultRequestTimeout)

@@ -29,6 +29,7 @@ const (
 func (c *caller) onLeader(ctx context.Context, op func() error) error {
 	wait := leaderWait{c: c}
 	for {
+		c.lastResort = nil
 		err := error(cluster.ErrNotLeader)
 		if c.node.IsLeader() {
 			err = op()
@@ -44,6 +45,9 @@ func (c *caller) onLeader(ctx context.Context, op func() error) error {
 			c.doubtful = !c.reads
 		}
 		if !wait.next(ctx) {
+			if c.lastResort != nil {
+				return c.lastResort()
+			}
 			return c.withoutResult()
 		}
 	}

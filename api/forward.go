@@ -67,6 +67,8 @@ type forwarding struct {
 	fields   func(to http.Header)
 	stream   func(*http.Request) (done func())
 	redirect func(cluster.Peer) error
+	// unconnected decides about a request for which there was no connection. It may be nil.
+	unconnected func(cause error) (attemptResult, error)
 }
 
 // forward sends the request to the leader, with a ticket as in a redirect. The leader never forwards it again.
@@ -99,6 +101,8 @@ func (c *caller) forward(ctx context.Context, leader cluster.Peer, f forwarding)
 	switch {
 	case !connected.Load() && f.redirect != nil: // the leader may advertise an address that only clients reach
 		return responded, f.redirect(leader)
+	case !connected.Load() && f.unconnected != nil:
+		return f.unconnected(err)
 	case !connected.Load():
 		return notApplied, nil
 	case c.resendable() && ctx.Err() == nil:

@@ -50,6 +50,8 @@ func (x *exchange) toLeader(ctx context.Context, leader cluster.Peer) (attemptRe
 		f.redirect = x.redirect
 	} else if spent {
 		return responded, x.withoutResult()
+	} else if x.s.cfg.RedirectIfUnreachable && x.signedIn == nil && !x.route.ingress && !x.doubtful {
+		return x.forwardOrRedirect(ctx, leader, f)
 	}
 	return x.forward(ctx, leader, f)
 }

@@ -53,6 +53,7 @@ type Server struct {
 	unmatched   *route
 	router      *httprouter.Router
 	forwarder   *http.Transport
+	fallback    fallback
 	backoffice  *backoffice.Backoffice
 	now         func() time.Time
 	node        atomic.Pointer[node]

@@ -254,6 +254,7 @@ func checked(values *koanf.Koanf, origin map[string]func(setting) string) (Node,
 	}
 	if !values.Exists("followers") && n.API.PublicURL != nil {
 		n.API.Followers = api.FollowersForward // behind a proxy, a redirect leads to an address that clients cannot reach
+		n.API.RedirectIfUnreachable = true
 	}
 	return n, n.reconcile(spell)
 }

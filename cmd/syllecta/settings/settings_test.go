@@ -78,9 +78,10 @@ func TestDefaults(t *testing.T) {
 func TestBehindAProxy(t *testing.T) {
 	t.Parallel()
 	flags := []string{"--public-url=https://shop.example", "--trusted-proxies=10.0.0.5, fd00::/8"}
-	for file, want := range map[string]api.FollowerMode{"": "forward", `followers = "redirect"`: "redirect"} {
+	for file, want := range map[string]api.FollowerMode{"": "forward", `followers = "forward"`: "forward", `followers = "redirect"`: "redirect"} {
 		got, err := load(t, flags, nil, file)
-		if err != nil || got.API.Followers != want || fmt.Sprint(got.API.TrustedProxies) != "[10.0.0.5/32 fd00::/8]" {
+		if err != nil || got.API.Followers != want || got.API.RedirectIfUnreachable != (file == "") ||
+			fmt.Sprint(got.API.TrustedProxies) != "[10.0.0.5/32 fd00::/8]" {
 			t.Errorf("%q: followers %s, proxies %v, %v", file, got.API.Followers, got.API.TrustedProxies, err)
 		}
 	}
