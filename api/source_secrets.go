@@ -29,8 +29,10 @@ func newSigningSecret() string {
 // stored as it came, because they may be part of it: webhook.Accept tries it both ways.
 func takeSecret(s *fsm.Source, secret *string, name string) *problem.Problem {
 	p := checkSecret(s, *secret, name)
-	if bare := input.Value(*secret); p != nil && checkSecret(s, bare, name) == nil {
-		*secret, p = bare, nil
+	for _, bare := range [...]string{input.Trim(*secret), input.Value(*secret)} {
+		if p != nil && checkSecret(s, bare, name) == nil {
+			*secret, p = bare, nil
+		}
 	}
 	return p
 }

@@ -92,7 +92,10 @@ func stampsOf(paths []string) []fileStamp {
 
 // ReadSecretFile reads a file of at most 256 KiB that nobody but its owner may read or write; others are refused. If the
 // owner is root, the group may read it too: Kubernetes mounts secrets that way. PostgreSQL has the same rule.
-func ReadSecretFile(path string) ([]byte, error) {
+func ReadSecretFile(path string) ([]byte, error) { return trimmed(ReadSecretText(path)) }
+
+// ReadSecretText is ReadSecretFile for a secret of which outer spaces may be a part: it does not trim the lines.
+func ReadSecretText(path string) ([]byte, error) {
 	return readLimited(path, func(info os.FileInfo) error {
 		return checkSecretMode(path, info.Mode().Perm(), int(info.Sys().(*syscall.Stat_t).Uid), os.Geteuid())
 	})
@@ -112,10 +115,17 @@ func checkSecretMode(path string, mode os.FileMode, owner, user int) error {
 
 // ReadPublicFile reads a file of at most 256 KiB. Its permissions do not matter.
 func ReadPublicFile(path string) ([]byte, error) {
-	return readLimited(path, func(os.FileInfo) error { return nil })
+	return trimmed(readLimited(path, func(os.FileInfo) error { return nil }))
 }
 
-// readLimited returns the text of a file in UTF-8, with trimmed lines.
+func trimmed(text []byte, err error) ([]byte, error) {
+	if err != nil {
+		return nil, err
+	}
+	return input.Lines(text), nil
+}
+
+// readLimited returns the text of a file in UTF-8.
 func readLimited(path string, allowed func(os.FileInfo) error) (content []byte, err error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -138,5 +148,5 @@ func readLimited(path string, allowed func(os.FileInfo) error) (content []byte, 
 	case err != nil:
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	return input.Lines(content), nil
+	return content, nil
 }

@@ -4,6 +4,8 @@ import (
 	"crypto/sha256"
 	"net/http"
 	"slices"
+
+	"github.com/syllecta/syllecta/internal/input"
 )
 
 // checked is the receipt of a request that only checks the URL.
@@ -38,7 +40,7 @@ const zendeskTestSecret = "dGhpc19zZWNyZXRfaXNfZm9yX3Rlc3Rpbmdfb25seQ=="
 
 // isZendeskCheck recognises such a test. A source that has the test secret among its own gets it as an event.
 func isZendeskCheck(s Source, r Request) bool {
-	if slices.Contains(s.Secrets, zendeskTestSecret) {
+	if slices.ContainsFunc(s.Secrets, func(secret string) bool { return input.Value(secret) == zendeskTestSecret }) {
 		return false
 	}
 	s.Secrets = []string{zendeskTestSecret}

@@ -58,6 +58,7 @@ func TestTestEventsAreAccepted(t *testing.T) {
 				t.Fatalf("%+v: %+v, %v", s, got, err)
 			}
 			seen = got.Events[0].ID
+			wantSpacesOptional(t, s, url, r)
 			if _, err := Accept(other, r); !errors.Is(err, ErrInvalidSignature) {
 				t.Errorf("%s with another secret: %v", s.Provider, err)
 			}
@@ -70,6 +71,26 @@ func TestTestEventsAreAccepted(t *testing.T) {
 	for _, s := range []Source{{Provider: "paypal"}, {Provider: "svix", Secrets: []string{public}}} {
 		if _, err := TestRequest(s, "test_1", url, at); !errors.Is(err, ErrCannotSign) {
 			t.Errorf("%s: %v", s.Provider, err)
+		}
+	}
+}
+
+// wantSpacesOptional stores the secret of a webhook with a space around it. The webhook must still verify, and so must one that is
+// signed with the space. A provider whose secrets cannot have the space never gets it: the API drops it.
+func wantSpacesOptional(t *testing.T, s Source, url string, bare Request) {
+	t.Helper()
+	for _, secret := range []string{s.Secrets[0] + " ", " " + s.Secrets[0]} {
+		if s.Secrets = []string{secret}; s.Validate() != nil {
+			continue
+		}
+		spaced, err := TestRequest(s, "test_3", url, bare.ReceivedAt)
+		if err != nil {
+			t.Fatalf("%s with %q: %v", s.Provider, secret, err)
+		}
+		for _, r := range []Request{bare, spaced} {
+			if _, err := Accept(s, r); err != nil {
+				t.Errorf("%s with %q: %v", s.Provider, secret, err)
+			}
 		}
 	}
 }

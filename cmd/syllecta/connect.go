@@ -309,7 +309,16 @@ func readSecret(what, path string) (string, error) {
 
 // readPrivate reads a file that only its owner can read. Errors call the content what.
 func readPrivate(what, path string) ([]byte, error) {
-	content, err := cluster.ReadSecretFile(path)
+	content, err := readPrivateText(what, path)
+	if err != nil {
+		return nil, err
+	}
+	return input.Lines(content), nil
+}
+
+// readPrivateText is readPrivate without the trimming of lines.
+func readPrivateText(what, path string) ([]byte, error) {
+	content, err := cluster.ReadSecretText(path)
 	system := new(fs.PathError)
 	switch {
 	case err == nil:

@@ -148,7 +148,7 @@ func (t *terminal) readSourceSecrets(files []string) ([]string, error) {
 			}
 		} else {
 			what = "secret file " + file
-			text, err = readPrivate("secret", file)
+			text, err = readPrivateText("secret", file)
 		}
 		if err != nil {
 			return nil, err
@@ -163,6 +163,9 @@ func (t *terminal) readSourceSecrets(files []string) ([]string, error) {
 		if quoted != nil { // some providers let people choose any secret
 			fmt.Fprintf(t.err, "syllecta: warning: %s: the secret has quotes around it; a webhook may be signed with them or without\n",
 				printable(what))
+		}
+		if line := input.LineOf(string(text), secret); len(line) <= maxSourceSecretBytes {
+			secret = line // its spaces may be part of it: a node tries it both ways
 		}
 		secrets = append(secrets, secret)
 	}

@@ -124,7 +124,11 @@ func TestSecretsAndBodiesAsPeopleSaveThem(t *testing.T) {
 	t.Parallel()
 	for _, saved := range savedAs("whsec_abc\n") {
 		term := &terminal{in: strings.NewReader(saved), err: io.Discard}
-		if got, err := term.readSourceSecrets([]string{"-", writeToken(t, saved, 0o600)}); !slices.Equal(got, []string{"whsec_abc", "whsec_abc"}) {
+		want := "whsec_abc " // a node tries it with the spaces and without
+		if saved[0] == ' ' {
+			want = " " + want
+		}
+		if got, err := term.readSourceSecrets([]string{"-", writeToken(t, saved, 0o600)}); !slices.Equal(got, []string{want, want}) {
 			t.Errorf("%q: got %q, %v", saved, got, err)
 		}
 	}

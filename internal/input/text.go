@@ -129,6 +129,15 @@ func Trim(text string) string {
 	return strings.TrimFunc(text, func(r rune) bool { return unicode.IsSpace(r) || r == '\ufeff' || r == '\u200b' })
 }
 
+// LineOf returns the line of a text that has a value, with the spaces around the value. The value is Trim(text).
+func LineOf(text, value string) string {
+	before, after, _ := strings.Cut(text, value)
+	if end := strings.IndexAny(after, "\r\n"); end >= 0 {
+		after = after[:end]
+	}
+	return before[strings.LastIndexAny(before, "\r\n")+1:] + value + after
+}
+
 // Value trims a value, and removes a pair of quotes around it, which `docker --env-file` and cmd.exe leave in place.
 func Value(text string) string {
 	text = Trim(text)
