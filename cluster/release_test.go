@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"encoding/hex"
 	"encoding/json"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
@@ -38,11 +40,22 @@ func wantStoredState(t *testing.T, m *fsm.Machine) {
 	if _, claims := m.Usage(1); claims < 2 {
 		t.Errorf("%d claims", claims)
 	}
-	want := map[string]fsm.EventStatus{"dead": fsm.EventFailed, "off": fsm.EventQueued, "nowhere": fsm.EventIgnored, "over": fsm.EventHeld}
+	type event struct {
+		id         string
+		status     fsm.EventStatus
+		duplicates int
+	}
+	want := map[event]bool{{"dead", fsm.EventFailed, 1}: true, {"off", fsm.EventQueued, 1}: true, {"over", fsm.EventHeld, 1}: true}
+	if m.Directory().HasLevel(fsm.Level5) { // an event that no destination got is no duplicate when it is sent again
+		want[event{"nowhere", fsm.EventIgnored, 0}], want[event{"nowhere", fsm.EventHeld, 0}] = true, true
+	} else {
+		want[event{"nowhere", fsm.EventIgnored, 1}] = true
+	}
 	events := m.EventLog()
 	defer events.Close()
 	for _, e := range events.List(fsm.EventQuery{Tenant: 1, Provider: "generic", Limit: 10}).Events {
-		if e.Status != want[e.ProviderID] || e.Duplicates != 1 {
+		got := event{e.ProviderID, e.Status, int(e.Duplicates)}
+		if !want[got] {
 			t.Errorf("event %+v", e)
 		}
 		const retentionMs = 20 * 86_400_000 // of the plan
@@ -50,10 +63,37 @@ func wantStoredState(t *testing.T, m *fsm.Machine) {
 		if (e.Status == fsm.EventFailed || e.Status == fsm.EventHeld) && (left > retentionMs || left < retentionMs-60_000) {
 			t.Errorf("the payload of %s is kept for %d ms", e.ProviderID, left)
 		}
-		delete(want, e.ProviderID)
+		delete(want, got)
 	}
 	if len(want) > 0 {
 		t.Errorf("missing events: %v", want)
+	}
+	if m.Directory().HasLevel(fsm.Level5) {
+		wantStoredDestinations(t, m)
+	}
+}
+
+// wantStoredDestinations checks the second tenant, which the files have from feature level 5 on.
+func wantStoredDestinations(t *testing.T, m *fsm.Machine) {
+	t.Helper()
+	var got []string
+	for _, s := range m.Directory().Sources(2) {
+		got = append(got, fmt.Sprintf("%s %v %v %d", s.Destination, s.EventTypes, s.HeaderNames, s.TimeoutMs))
+	}
+	events := m.EventLog()
+	defer events.Close()
+	for _, e := range events.List(fsm.EventQuery{Tenant: 2, Provider: "generic", Limit: 10}).Events {
+		got = append(got, fmt.Sprintf("%s for %s: %v", e.ProviderID, e.Destination, e.Status == fsm.EventQueued))
+	}
+	for _, key := range []string{"early", "deleted"} {
+		got = append(got, fmt.Sprintf("result %s: %s", key, m.View(fsm.RecordID{Tenant: 2, Scope: "s", Key: key}).Record.Body))
+	}
+	slices.Sort(got)
+	want := []string{" [] [] 0", "billing [invoice.*] [X-Team] 7000", "early for billing: true", "early for default: true",
+		"early for paid: true", "late for default: true", "late for paid: true", "paid [*.paid] [X-Team] 7000", "result deleted: ",
+		`result early: "kept"`}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
@@ -88,7 +128,7 @@ func wantStoredService(t *testing.T, n *Node, dir string) {
 
 func TestReleasedBackupsRestore(t *testing.T) {
 	t.Parallel()
-	for _, commit := range []string{"581cd29", "55f02ef"} {
+	for _, commit := range []string{"581cd29", "55f02ef", "50d1910"} {
 		t.Run(commit, func(t *testing.T) {
 			t.Parallel()
 			dir := filepath.Join(stored.Unpack(t, commit), "wal-snapshot")
@@ -110,8 +150,15 @@ func TestReleasedBackupsRestore(t *testing.T) {
 
 func TestReleasedDirectoriesOpen(t *testing.T) {
 	t.Parallel()
-	root := stored.Unpack(t, "55f02ef")
-	recovering := filepath.Join(stored.Unpack(t, "55f02ef"), "boltdb-log")
+	for _, commit := range []string{"55f02ef", "50d1910"} {
+		t.Run(commit, func(t *testing.T) { wantDirectoriesOpen(t, commit) })
+	}
+}
+
+func wantDirectoriesOpen(t *testing.T, commit string) {
+	t.Parallel()
+	root := stored.Unpack(t, commit)
+	recovering := filepath.Join(stored.Unpack(t, commit), "boltdb-log")
 	if err := os.Rename(filepath.Join(root, recoveryFile), filepath.Join(recovering, recoveryFile)); err != nil {
 		t.Fatal(err)
 	}
