@@ -472,6 +472,10 @@ func (n *fakeNode) Backup(_ context.Context, w io.Writer) (cluster.BackupInfo, e
 	return cluster.BackupInfo{Index: n.index}, n.nextFailure()
 }
 
+func (n *fakeNode) WrappedBackup(ctx context.Context, w io.Writer) (cluster.BackupInfo, error) {
+	return n.Backup(ctx, w)
+}
+
 func (n *fakeNode) Restore(_ context.Context, r io.Reader, o cluster.RestoreOptions) (cluster.Restored, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

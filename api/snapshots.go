@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/syllecta/syllecta/api/types"
@@ -26,8 +27,18 @@ func saveSnapshot(x *exchange) (success, error) {
 	if !x.awaitLeader(ctx) {
 		return success{}, cluster.ErrNotLeader
 	}
-	_, err := x.node.Backup(ctx, &snapshotWriter{x: x})
+	backup := x.node.Backup
+	if mayBeOldCommandLine(x.r) {
+		backup = x.node.WrappedBackup
+	}
+	_, err := backup(ctx, &snapshotWriter{x: x})
 	return success{http.StatusOK, "snapshot_saved", snapshotType}, err
+}
+
+// mayBeOldCommandLine reports whether a request looks like those of 55f02ef and 0.5.0, which do not name their release. Later
+// releases send Accept. A mistake does no harm, because a wrapped backup restores like any other.
+func mayBeOldCommandLine(r *http.Request) bool {
+	return r.Header.Get("Accept") == "" && strings.HasPrefix(r.UserAgent(), "Go-http-client/")
 }
 
 // snapshotWriter sends a backup, whose length is unknown. Each part has its own deadline.

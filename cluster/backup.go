@@ -14,6 +14,7 @@ import (
 	"github.com/syllecta/syllecta/cluster/internal/legacy"
 	"github.com/syllecta/syllecta/cluster/internal/propose"
 	"github.com/syllecta/syllecta/cluster/internal/snapstore"
+	"github.com/syllecta/syllecta/cluster/internal/wrapper"
 	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/fsm/store"
 	"github.com/syllecta/syllecta/snapshot"
@@ -63,6 +64,16 @@ type backups struct {
 // make one while it serves; only changes made meanwhile take memory. Backup returns ErrUnavailable if no majority
 // responds. After an error, the written part is incomplete, and Restore rejects it.
 func (b *backups) Backup(ctx context.Context, w io.Writer) (BackupInfo, error) {
+	return b.backup(ctx, w, writeBackup)
+}
+
+// WrappedBackup is Backup for the command lines of 55f02ef and 0.5.0, which discard a backup above their feature level. Inspect and
+// Restore read both forms.
+func (b *backups) WrappedBackup(ctx context.Context, w io.Writer) (BackupInfo, error) {
+	return b.backup(ctx, w, writeWrappedBackup)
+}
+
+func (b *backups) backup(ctx context.Context, w io.Writer, write func(io.Writer, BackupInfo, *fsm.Snapshot) error) (BackupInfo, error) {
 	if err := b.leadership.CatchUp(ctx); err != nil {
 		return BackupInfo{}, err
 	}
@@ -71,7 +82,7 @@ func (b *backups) Backup(ctx context.Context, w io.Writer) (BackupInfo, error) {
 		return BackupInfo{}, err
 	}
 	defer captured.Close()
-	if err := writeBackup(&boundWriter{ctx, w}, info, captured); err != nil {
+	if err := write(&boundWriter{ctx, w}, info, captured); err != nil {
 		return BackupInfo{}, fmt.Errorf("write a backup: %w", err)
 	}
 	return info, nil
@@ -104,6 +115,25 @@ func (b *backups) capture() (_ *fsm.Snapshot, _ BackupInfo, err error) {
 }
 
 func writeBackup(dst io.Writer, info BackupInfo, captured *fsm.Snapshot) error {
+	return writeDescribed(dst, info, captured.Write)
+}
+
+func writeWrappedBackup(dst io.Writer, info BackupInfo, captured *fsm.Snapshot) error {
+	if info.FeatureLevel < fsm.Level6 { // the cluster can still go back, so the earlier release must be able to restore it
+		return writeBackup(dst, info, captured)
+	}
+	return writeDescribed(dst, info, func(w *snapshot.Writer) error {
+		return wrapper.Write(w, func(inner io.Writer) (fsm.Summary, error) {
+			err := writeBackup(inner, info, captured)
+			summary := captured.Summary()
+			summary.Records = captured.RecordsWritten()
+			return summary, err
+		})
+	})
+}
+
+// writeDescribed writes a file with the description of a backup, and then the sections of rest.
+func writeDescribed(dst io.Writer, info BackupInfo, rest func(*snapshot.Writer) error) error {
 	w, err := snapshot.NewWriter(dst)
 	if err != nil {
 		return err
@@ -118,7 +148,7 @@ func writeBackup(dst io.Writer, info BackupInfo, captured *fsm.Snapshot) error {
 	if err := w.Append(b); err != nil {
 		return err
 	}
-	if err := captured.Write(w); err != nil {
+	if err := rest(w); err != nil {
 		return err
 	}
 	return w.Close()
@@ -149,8 +179,13 @@ type Inspection struct {
 }
 
 // Inspect reads and verifies a backup, or a snapshot from a data directory, and describes its content. It needs little
-// memory, whatever the size. Its errors are those of the packages snapshot and fsm.
+// memory, whatever the size. Its errors are those of the packages snapshot and fsm. With fsm.ErrUnsupported, all checksums of
+// the file are right, and Backup is set if this release can read the description.
 func Inspect(r io.Reader) (Inspection, error) {
+	r, err := wrapper.Open(r)
+	if err != nil {
+		return Inspection{}, err
+	}
 	current := legacy.NewReader(r)
 	sr, err := snapshot.NewReader(current)
 	if err != nil {
@@ -160,11 +195,26 @@ func Inspect(r io.Reader) (Inspection, error) {
 	if current.Converted() {
 		i.ConvertedFrom = legacy.Release
 	}
-	if i.Backup, err = readBackupInfo(sr); err != nil {
-		return Inspection{}, err
+	if i.Backup, err = readBackupInfo(sr); err == nil {
+		i.State, i.Directory, err = fsm.Inspect(sr)
 	}
-	i.State, i.Directory, err = fsm.Inspect(sr)
+	if errors.Is(err, fsm.ErrUnsupported) {
+		if damage := verifyRest(sr); damage != nil {
+			return Inspection{}, damage
+		}
+	}
 	return i, err
+}
+
+// verifyRest verifies the checksums of what r has not read yet.
+func verifyRest(r *snapshot.Reader) error {
+	for {
+		if _, err := r.Next(); errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+	}
 }
 
 // readBackupInfo reads the first section. It returns nil for a snapshot from a data directory.

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/syllecta/syllecta/cluster/internal/legacy"
+	"github.com/syllecta/syllecta/cluster/internal/wrapper"
 	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/snapshot"
 )
@@ -79,8 +80,12 @@ func (b *backups) Restore(ctx context.Context, r io.Reader, options RestoreOptio
 	defer cancel()
 	defer context.AfterFunc(b.ctx, cancel)()
 
+	r, err := wrapper.Open(r)
+	if err != nil {
+		return Restored{}, err
+	}
 	spooled, err := b.spoolBackup(ctx, legacy.NewReader(r))
-	if isDamage(err) { // found by the conversion
+	if isDamage(err) { // found in a wrapper, or by the conversion
 		err = b.refuseBackup(ctx, err)
 	}
 	if err != nil {

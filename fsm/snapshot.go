@@ -23,6 +23,8 @@ type Snapshot struct {
 	lockCount int
 	rows      *store.View // nil in a checkpoint
 	stored    []tenantBytes
+
+	recordsWritten int
 }
 
 // Snapshot captures the whole state. It must not run beside any other call. The caller must close it.
@@ -59,6 +61,9 @@ func (s *Snapshot) Summary() Summary {
 	sum.Locks = s.lockCount
 	return sum
 }
+
+// RecordsWritten is the number of completed records that the latest Write wrote.
+func (s *Snapshot) RecordsWritten() int { return s.recordsWritten }
 
 // Write writes the snapshot's sections to w, in the forms of the cluster's feature level: every release that supports
 // the level reads them. It does not close w.

@@ -378,6 +378,9 @@ func (c *Client) newRequest(ctx context.Context, r *request, to target) (*http.R
 	if to.trusted {
 		req.Header.Set("Authorization", "Bearer "+c.token)
 	}
+	if r.stream { // a node wraps the backup for a Go client without this header, which is of an earlier release
+		req.Header.Set("Accept", "application/octet-stream, application/problem+json")
+	}
 	if r.file == nil {
 		return req, nil
 	}

@@ -14,6 +14,8 @@ import (
 
 	"github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/snapshot"
 )
 
 func newSnapshot(t *terminal) *cobra.Command {
@@ -37,6 +39,9 @@ type inspectedFile struct {
 	bytes int64
 	cluster.Inspection
 }
+
+// checksumsOnly reports whether the file is of a newer release, whose records this one cannot read.
+func (i *inspectedFile) checksumsOnly() bool { return i.Directory == nil }
 
 // inspectFile verifies a file and returns a description of its contents.
 func (t *terminal) inspectFile(ctx context.Context, path string) (inspectedFile, error) {
@@ -161,6 +166,8 @@ type fileJSON struct {
 	RecordBytes  int64               `json:"recordBytes"`
 	Locks        int                 `json:"locks"`
 	Members      int                 `json:"members"`
+	// ChecksumsOnly says that the backup is of a newer release, so its contents were not counted.
+	ChecksumsOnly bool `json:"checksumsOnly,omitempty"`
 }
 
 func (i *inspectedFile) json() fileJSON {
@@ -169,7 +176,7 @@ func (i *inspectedFile) json() fileJSON {
 		File: i.path, Bytes: i.bytes, Backup: i.Backup, ClusterID: s.ClusterID, Index: s.Index, Term: s.Term,
 		Clock: time.UnixMilli(s.ClockMs).UTC(), Epoch: s.Epoch, Grants: s.Grants, FeatureLevel: s.FeatureLevel,
 		Tenants: s.Tenants, Keys: s.Keys, Records: s.Records, RecordBytes: s.RecordBytes, Locks: s.Locks,
-		Members: s.Members,
+		Members: s.Members, ChecksumsOnly: i.checksumsOnly(),
 	}
 }
 
@@ -225,7 +232,8 @@ func newSnapshotSave(t *terminal) *cobra.Command {
 		Short: "Save a backup of a running cluster",
 		Long: "Save a backup of a running cluster: everything that was acknowledged before the command began. The node that\n" +
 			"--server names sends it, and all nodes keep serving. The command verifies the backup, and writes FILE only if it is\n" +
-			"complete. With - the backup goes to standard output, and the exit code tells whether it is complete.",
+			"complete. With - the backup goes to standard output, and the exit code tells whether it is complete.\n" +
+			"Of a newer release's backup, the command verifies only the checksums.",
 		Example: `  syllecta snapshot save backup.snapshot --admin-token-file token
   syllecta snapshot save - --server http://10.0.0.2:4000 | zstd > backup.snapshot.zst`,
 		Args: cobra.ExactArgs(1),
@@ -248,6 +256,9 @@ func newSnapshotSave(t *terminal) *cobra.Command {
 			return err
 		}
 		return t.print(file.json(), func() error {
+			if file.checksumsOnly() {
+				return t.say("saved %s: %s, of cluster %s at index %d", file.path, byteText(file.bytes), file.Backup.ClusterName, file.State.Index)
+			}
 			return t.say("saved %s: %s, %d records, %d locks, of cluster %s at index %d", file.path, byteText(file.bytes),
 				file.State.Records, file.State.Locks, file.Backup.ClusterName, file.State.Index)
 		})
@@ -304,7 +315,14 @@ func saveTo(ctx context.Context, t *terminal, c *client.Client, w io.Writer) (cl
 	}
 	defer backup.Close()
 	held, err := copyVerified(io.MultiWriter(w, m), backup)
-	if err == nil && held.Backup == nil {
+	switch newer, b := errors.Is(err, fsm.ErrUnsupported), held.Backup; {
+	case newer && b != nil:
+		fmt.Fprintf(t.err, "syllecta: warning: the backup is of the newer version %s, so only its checksums were verified\n", printable(b.Version))
+		held.State, err = fsm.Summary{ClusterID: b.ClusterID, Index: b.Index, Term: b.Term, Epoch: b.Epoch, ClockMs: b.ClockMs,
+			FeatureLevel: b.FeatureLevel}, nil
+	case newer || errors.Is(err, snapshot.ErrNewerFormat):
+		return held, 0, fmt.Errorf("the backup has a newer format, and was not saved: use the cluster's version of syllecta: %w", err)
+	case err == nil && b == nil:
 		err = errors.New("it does not name its cluster")
 	}
 	if err != nil {

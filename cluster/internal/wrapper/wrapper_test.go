@@ -1,0 +1,103 @@
+package wrapper
+
+import (
+	"bytes"
+	"encoding/hex"
+	"errors"
+	"io"
+	"os"
+	"testing"
+	"testing/iotest"
+
+	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/snapshot"
+)
+
+func wrap(t *testing.T, backup []byte, s fsm.Summary) []byte {
+	t.Helper()
+	var file bytes.Buffer
+	w, err := snapshot.NewWriter(&file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = errors.Join(w.Begin(fsm.SectionForeign+1, 1), w.Append([]byte("{}")), Write(w, func(w io.Writer) (fsm.Summary, error) {
+		_, err := w.Write(backup)
+		return s, err
+	}), w.Close())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return file.Bytes()
+}
+
+func unwrap(r io.Reader) ([]byte, error) {
+	backup, err := Open(r)
+	if err != nil {
+		return nil, err
+	}
+	return io.ReadAll(backup)
+}
+
+func TestOpen(t *testing.T) {
+	t.Parallel()
+	for _, size := range []int{0, 1, chunkBytes, snapshot.MaxRecordBytes + 1} {
+		backup := bytes.Repeat([]byte("backup."), size/7+1)[:size]
+		for name, file := range map[string][]byte{"wrapped": wrap(t, backup, fsm.Summary{}), "plain": backup} {
+			if got, err := unwrap(bytes.NewReader(file)); err != nil || !bytes.Equal(got, backup) {
+				t.Errorf("%d bytes, %s: got %d, %v", size, name, len(got), err)
+			}
+		}
+	}
+}
+
+// TestGoldenWrapper holds the format, because operators keep such files.
+func TestGoldenWrapper(t *testing.T) {
+	t.Parallel()
+	text, err := os.ReadFile("testdata/wrapper_v1.hex")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := unwrap(hex.NewDecoder(bytes.NewReader(bytes.ReplaceAll(text, []byte("\n"), nil)))); err != nil || string(got) != "backup" {
+		t.Errorf("got %q, %v", got, err)
+	}
+}
+
+func TestDamageIsNoticed(t *testing.T) {
+	t.Parallel()
+	file := wrap(t, []byte("backup"), fsm.Summary{Records: 1})
+	for at := range file {
+		changed := bytes.Clone(file)
+		changed[at] ^= 1
+		for _, damaged := range [][]byte{changed, file[:at]} {
+			got, err := unwrap(bytes.NewReader(damaged))
+			if err == nil { // it is not recognised, so the next reader must refuse it
+				_, err = snapshot.Verify(bytes.NewReader(got))
+			}
+			if err == nil || string(got) == "backup" && !errors.Is(err, snapshot.ErrCorrupt) && !errors.Is(err, snapshot.ErrTruncated) {
+				t.Fatalf("damage at byte %d: %q, %v", at, got, err)
+			}
+		}
+		failure := errors.New("the connection broke")
+		if _, err := unwrap(io.MultiReader(bytes.NewReader(file[:at]), iotest.ErrReader(failure))); !errors.Is(err, failure) {
+			t.Fatalf("a failure at byte %d: %v", at, err)
+		}
+	}
+}
+
+// TestPlaceholder reads a wrapper as the released commands do. test/releases runs those commands.
+func TestPlaceholder(t *testing.T) {
+	t.Parallel()
+	for _, want := range []fsm.Summary{
+		{Epoch: 1},
+		{Index: 90, Term: 3, Epoch: 2, Grants: 7, ClockMs: 1_800_000_000_000, Tenants: 3, Keys: 300, Members: 5, Locks: 4, Records: 9},
+	} {
+		r, err := snapshot.NewReader(bytes.NewReader(wrap(t, []byte("backup"), want)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		want.FeatureLevel, want.RecordBytes = 1, int64(want.Records*len(result))
+		if got, _, err := fsm.Inspect(r); err != nil || got != want {
+			t.Errorf("got %+v, %v, want %+v", got, err, want)
+		}
+	}
+}
