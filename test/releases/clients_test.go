@@ -7,13 +7,23 @@ import (
 	"testing"
 )
 
-// TestReleasedClients runs the release's own tests of its three clients against today's server. It is not parallel, because
+// TestReleasedClients runs each release's own tests of its three clients against today's server. It is not parallel, because
 // they wait for short leases, which a compiler beside them would let lapse.
 func TestReleasedClients(t *testing.T) {
-	old := filepath.Join(v55f02ef.source(t), "test/clients")
+	t.Run(v55f02ef.name, func(t *testing.T) {
+		runReleasedClients(t, v55f02ef, "OnceUnderLeaderKills|StoppedClientCannotOverwrite|LanguagesShareResults|Middleware|GoREADME|TypeScript|Python")
+	})
+	// Only the tests that put the most on the wire: batches, failovers, and results that cross languages.
+	t.Run(v50d1910.name, func(t *testing.T) {
+		runReleasedClients(t, v50d1910, "OnceUnderLeaderKills|StoppedClientCannotOverwrite|LanguagesShareResults|GoREADME")
+	})
+}
+
+func runReleasedClients(t *testing.T, release version, tests string) {
+	old := filepath.Join(release.source(t), "test/clients")
 	installed := map[string]bool{"go": true, "typescript": lend(t, old, "js/node_modules"), "python": lend(t, old, "python/.venv")}
 	out := run(t, old, "go", "test", "-vet=off", "-count=1", "-v", ".", "-binary", today.binary(t), "-kills=1", "-keys=200",
-		"-run=^Test(OnceUnderLeaderKills|StoppedClientCannotOverwrite|LanguagesShareResults|Middleware|GoREADME|TypeScript|Python)$",
+		"-run=^Test("+tests+")$",
 		"-skip=^Test(TypeScript|Python)$/^(failover|timing|celery|powertools|tls|types|install)$")
 	for language, there := range installed {
 		t.Run(language, func(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -57,12 +58,17 @@ func (c *cluster) log(t *testing.T, place int) string {
 	return read(t, filepath.Join(c.dir, nodeID(place)+".log"))
 }
 
-// cli runs a command as the admin.
-func (c *cluster) cli(t *testing.T, v version, args ...string) {
+// cli runs a command as the admin, and returns its output.
+func (c *cluster) cli(t *testing.T, v version, args ...string) string {
+	t.Helper()
+	return run(t, c.dir, slices.Concat([]string{v.binary(t)}, args, c.adminFlags(t))...)
+}
+
+func (c *cluster) adminFlags(t *testing.T) []string {
 	t.Helper()
 	leader, _, err := c.Leader()
 	must(t, err)
-	run(t, c.dir, append(append([]string{v.binary(t)}, args...), "--server", c.urls[leader], "--admin-token-file=admin-token")...)
+	return []string{"--server", c.urls[leader], "--admin-token-file", filepath.Join(c.dir, "admin-token")}
 }
 
 // lead makes a node the leader.

@@ -3,7 +3,7 @@
 // or fail if the variable REQUIRE_TOOLS is set.
 //
 //	go test -v .
-//	go test . -run Rolling -binary /path/to/new -binary-55f02ef /path/to/old
+//	go test . -run Rolling -binary /path/to/new -binary-50d1910 /path/to/old
 //
 // The tests of the clients use the packages that .ci/lint installs for ../clients.
 package releases

@@ -17,25 +17,29 @@ import (
 // version is a release, or this source. It is built when a test first needs it.
 type version struct {
 	name          string
+	level         uint32 // its highest feature level; 0 if it cannot run beside today
 	unpack, build func() (string, error)
 }
 
 var (
-	today    = newVersion("today", "binary", func() (string, error) { return "../..", nil }, testcluster.Build)
-	v581cd29 = released(testcluster.Release581cd29)
-	v55f02ef = released(testcluster.Release55f02ef)
-	releases = []version{v581cd29, v55f02ef}
+	today    = newVersion("today", 6, "binary", func() (string, error) { return "../..", nil }, testcluster.Build)
+	v581cd29 = released(testcluster.Release581cd29, 0)
+	v55f02ef = released(testcluster.Release55f02ef, 1)
+	v50d1910 = released(testcluster.Release50d1910, 5)
+	releases = []version{v581cd29, v55f02ef, v50d1910}
+	// upgradable are the releases that upgrade node by node. They also have clients and a description of the API.
+	upgradable = releases[1:]
 
 	binaries string // the directory
 )
 
-func released(r testcluster.Release) version {
-	return newVersion(r.String(), "binary-"+r.String(), r.Source, r.Build)
+func released(r testcluster.Release, level uint32) version {
+	return newVersion(r.String(), level, "binary-"+r.String(), r.Source, r.Build)
 }
 
-func newVersion(name, flagName string, source func() (string, error), build func(dir string) (string, error)) version {
+func newVersion(name string, level uint32, flagName string, source func() (string, error), build func(dir string) (string, error)) version {
 	prebuilt := flag.String(flagName, "", "absolute `path` of the binary of "+name+"; none builds it")
-	return version{name, source, sync.OnceValues(func() (string, error) {
+	return version{name, level, source, sync.OnceValues(func() (string, error) {
 		if *prebuilt != "" {
 			return *prebuilt, nil
 		}
@@ -62,6 +66,7 @@ func skip(t *testing.T, reason string) {
 }
 
 func TestMain(m *testing.M) {
+	flag.Set("test.parallel", "4") // unless the command line says otherwise: the clusters mostly wait for leases and elections
 	var err error
 	if binaries, err = os.MkdirTemp("", "syllecta-releases-"); err != nil {
 		log.Fatal(err)

@@ -56,9 +56,10 @@ func commandLine(t *testing.T, binary string, command ...string) names {
 
 func TestCommandsFlagsAndSettingsStay(t *testing.T) {
 	t.Parallel()
+	now := commandLine(t, today.binary(t))
 	for _, release := range releases {
 		t.Run(release.name, func(t *testing.T) {
-			wantKept(t, commandLine(t, release.binary(t)), commandLine(t, today.binary(t)),
+			wantKept(t, commandLine(t, release.binary(t)), now,
 				"snapshot restore --yes", "audit verify --json", "server -h", "server --snapshot-threshold", "server $SYLLECTA_DATA_DIR")
 		})
 	}
@@ -81,9 +82,10 @@ func metricsInSource(t *testing.T, root string) names {
 
 func TestMetricsStay(t *testing.T) {
 	t.Parallel()
+	now := metricsInSource(t, today.source(t))
 	for _, release := range releases {
 		t.Run(release.name, func(t *testing.T) {
-			wantKept(t, metricsInSource(t, release.source(t)), metricsInSource(t, today.source(t)),
+			wantKept(t, metricsInSource(t, release.source(t)), now,
 				"syllecta_raft_leader", "syllecta_http_requests_total")
 		})
 	}

@@ -7,41 +7,54 @@ import (
 	"testing"
 )
 
-// TestRollingUpgrade goes from 55f02ef to today, back, and up for good, while the load never pauses.
+// TestRollingUpgrade goes from each release to today, back, and up for good, while the load never pauses.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
-	old, current := v55f02ef.binary(t), today.binary(t)
-	s := openShop(t, startCluster(t, v55f02ef, newKEK(t, v55f02ef)))
+	for _, release := range upgradable {
+		t.Run(release.name, func(t *testing.T) { upgradeAndGoBack(t, release) })
+	}
+}
+
+func upgradeAndGoBack(t *testing.T, release version) {
+	t.Parallel()
+	old, current := release.binary(t), today.binary(t)
+	s := openShop(t, startCluster(t, release, newKEK(t, release)))
+	s.wantLevel(t, release.level)
 	stop := s.load(t)
 	s.lead(t, 2)
 	s.progress(t)
 	metrics := s.metrics(t)
 
 	t.Log("up: an old leader sends its snapshot to a new node, and a new leader to an old one")
-	const capped = "--max-feature-level=1"
+	capped := fmt.Sprint("--max-feature-level=", release.level)
 	s.replaceLate(t, 0, current, capped)
 	s.lead(t, 0)
 	s.replaceLate(t, 2, old)
 	s.replace(t, 1, current, capped)
 	s.replace(t, 2, current, capped)
-	s.wantLevel(t, 1)
+	s.wantLevel(t, release.level)
 	backup := filepath.Join(t.TempDir(), "backup")
-	s.cli(t, v55f02ef, "snapshot", "save", backup)
-	run(t, "", old, "snapshot", "inspect", backup)
+	s.cli(t, release, "snapshot", "save", backup)
+	if text := run(t, "", old, "snapshot", "inspect", backup); !strings.Contains(text, fmt.Sprintln("Feature level ", release.level)) {
+		t.Errorf("the release could not restore this backup:\n%s", text)
+	}
+	if release.level > v55f02ef.level {
+		s.wantCLIRefused(t, v55f02ef, "needs version 0.5.0 or later", "snapshot", "save", backup+".older")
+	}
 
 	t.Log("back: the old binary opens the log and the snapshots that the new one wrote")
 	s.awaitSnapshots(t, s.applied(t, 0), 0, 1, 2)
 	for place := range 3 {
 		s.replace(t, place, old)
 	}
-	s.wantLevel(t, 1)
+	s.wantLevel(t, release.level)
 
 	t.Log("up for good: the level rises with the last node")
 	s.replace(t, 0, current)
 	s.replace(t, 1, current)
-	s.wantLevel(t, 1)
+	s.wantLevel(t, release.level)
 	s.replace(t, 2, current)
-	s.wantLevel(t, 6)
+	s.wantLevel(t, today.level)
 	s.awaitSnapshots(t, s.applied(t, 0), 0)
 	s.replace(t, 0, current)
 	s.lead(t, 0)
@@ -51,7 +64,7 @@ func TestRollingUpgrade(t *testing.T) {
 	s.wantAllKept(t)
 	s.wantLockHeld(t)
 	s.wantSameState(t)
-	s.cli(t, v55f02ef, "audit", "verify")
+	s.cli(t, release, "audit", "verify")
 	wantKept(t, metrics, s.metrics(t), "syllecta_raft_leader gauge")
 }
 

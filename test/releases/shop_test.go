@@ -128,12 +128,14 @@ func (s *shop) resultKept(key string) error {
 	return err
 }
 
-func (s *shop) webhook(id string) (object, error) {
+func (s *shop) webhook(id string) (object, error) { return s.signedWebhook("", providerSecret, id) }
+
+func (s *shop) signedWebhook(query, secret, id string) (object, error) {
 	event, now := object{"id": id, "type": "order.paid"}, time.Now().Unix()
 	body, _ := json.Marshal(event)
-	mac := hmac.New(sha256.New, []byte(providerSecret))
+	mac := hmac.New(sha256.New, []byte(secret))
 	fmt.Fprintf(mac, "%d.%s", now, body)
-	return s.call("POST /v1/t/shop/webhooks/generic", http.Header{"X-Syllecta-Signature": {fmt.Sprintf("t=%d,v1=%x", now, mac.Sum(nil))}}, event)
+	return s.call("POST /v1/t/shop/webhooks/generic"+query, http.Header{"X-Syllecta-Signature": {fmt.Sprintf("t=%d,v1=%x", now, mac.Sum(nil))}}, event)
 }
 
 // meeting is an event whose id is composed, so that its command has a distinction from feature level 5 on.
