@@ -58,6 +58,8 @@ var allowedImports = map[string][]string{
 	"test/internal/history":        {},
 	"test/stored":                  {},
 	"test/testcluster":             {"api/client", "api/types"},
+
+	"cmd/syllecta/packaging/manual": {},
 }
 
 type goPackage struct {

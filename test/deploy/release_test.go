@@ -17,8 +17,8 @@ const version = "0.6.0-rc.1"
 func TestRelease(t *testing.T) {
 	dist := t.TempDir()
 	sums := run(t, "env", "OUT="+dist, "../../"+buildScript, version)
-	if strings.Count(sums, "\n") != 8 {
-		t.Fatalf("want four files for each architecture, got\n%s", sums)
+	if strings.Count(sums, "\n") != 10 {
+		t.Fatalf("want four files for each architecture and two clients, got\n%s", sums)
 	}
 	t.Run("same bytes", func(t *testing.T) {
 		// Another path, time, time zone and umask.

@@ -9,26 +9,31 @@
 #           deb      syllecta_VERSION_linux_ARCH.deb
 #           sbom     syllecta_VERSION_linux_ARCH.cdx.json, the linked modules and htmx in CycloneDX
 #           image    image/, for `docker build`; with buildah also syllecta_VERSION_linux_ARCH.image.tar, for `docker load`
+#           wheel    syllecta-VERSION-py3-none-any.whl, the Python client; Python spells 1.2.3-rc.1 as 1.2.3rc1
+#           npm      syllecta-VERSION.tgz, the TypeScript client
 #
 # It needs Go 1.26. The archive and the package also need Linux, because the binary writes their manual pages.
+# The wheel needs python3 with pip, and the npm tarball needs Node 20 with npm. A client that cannot be built is left out with
+# a message, unless ONLY names it: then the build fails.
 set -euo pipefail
 umask 022
 
 nfpm=github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.43.4
 cyclonedx=github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.10.0
+flit=flit_core==3.12.0 # pinned, because the wheel names the version that built it
 
 packaging=$(cd "$(dirname "$0")" && pwd)
 command=$(dirname "$packaging")
 project=$(cd "$command/../.." && pwd)
 version=${1:-$(sed -n 's/^var version = "\(.*\)"$/\1/p' "$command/version.go")}
 architectures=${ARCH:-amd64 arm64}
-artefacts=${ONLY:-archive deb sbom image}
+artefacts=${ONLY:-archive deb sbom image wheel npm}
 
 # check NAME VALUE PATTERN ALLOWED
 check() { [[ $2 =~ ^($3)$ ]] || { echo "build.sh: $1: \"$2\" is not allowed; it must be $4" >&2; exit 2; }; }
 check VERSION "${*:-$version}" '[0-9]+\.[0-9]+\.[0-9]+(-[0-9A-Za-z.]+)?' 'like 0.6.0 or 0.6.0-rc.1'
 for arch in $architectures; do check ARCH "$arch" 'amd64|arm64' 'amd64 or arm64'; done
-for artefact in $artefacts; do check ONLY "$artefact" 'archive|deb|sbom|image' 'archive, deb, sbom or image'; done
+for artefact in $artefacts; do check ONLY "$artefact" 'archive|deb|sbom|image|wheel|npm' 'archive, deb, sbom, image, wheel or npm'; done
 
 out=$(mkdir -p "${OUT:-dist}" && cd "${OUT:-dist}" && pwd)
 work=$(mktemp -d)
@@ -39,6 +44,7 @@ cd "$command"
 export LC_ALL=C TZ=UTC0 CGO_ENABLED=0 GOFLAGS=-trimpath GOWORK=off GOAMD64=v1 GOARM64=v8.0
 SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || echo 1767225600)}
 export SOURCE_DATE_EPOCH
+revision=$(git --git-dir "$project/.git" rev-parse --verify --quiet HEAD 2>/dev/null || echo "v$version")
 
 # compile ARCH
 compile() {
@@ -54,12 +60,26 @@ licences() {
     echo "$(go env GOVERSION | cut -d' ' -f1) $(go list -m -f '{{.Dir}}' golang.org/x/sys)"
     GOOS=linux GOARCH=$arch go list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}}@{{.Version}} {{.Dir}}{{end}}{{end}}' . | sort -u
   } | while read -r module dir; do
-    files=$(ls "$dir" | grep -iE 'licen[cs]e|^(copying|notice|patents)') || { echo "build.sh: $module has no licence file" >&2; exit 1; }
-    for file in $files; do
+    # At any depth: a module may have a directory of licences, or a licence beside the code that it took from another project.
+    files=$(cd "$dir" && find . -name testdata -prune -o -type f ! -name '*.go' ! -name '*.sh' -print | cut -c3- | sort |
+      grep -iE 'licen[cs]e|(^|/)(copying|notice|patents)') || { echo "build.sh: $module has no licence file" >&2; exit 1; }
+    while IFS= read -r file; do
       printf '\n==== %s: %s\n\n' "$module" "$file"
       cat "$dir/$file"
-    done
+    done <<<"$files"
   done
+}
+
+# copy_pages DIRECTORY SOURCE=COPY… copies files of the checkout, with links that work in their new place.
+copy_pages() { go run "$packaging/manual" -from "$project" -to "$1" -revision "$revision" "${@:2}"; }
+
+# manual DIRECTORY fills it with all pages, so that they can be read without a network.
+manual() {
+  local file pages=(README.md=README.md LICENSE=LICENSE api/backoffice/screenshot.png=screenshot.png
+    .github/CONTRIBUTING.md=CONTRIBUTING.md .github/SECURITY.md=SECURITY.md
+    api/client/README.md=CLIENT-GO.md api/client/js/README.md=CLIENT-TYPESCRIPT.md api/client/python/README.md=CLIENT-PYTHON.md)
+  while IFS= read -r file; do pages+=("$file=${file#docs/}"); done < <(cd "$project" && find docs -type f ! -name '.*')
+  copy_pages "$1" "${pages[@]}"
 }
 
 # stage DIRECTORY fills it with what the archive and the package have in common.
@@ -69,8 +89,7 @@ stage() {
   compile "$host"
   mkdir -p "$1"/{man,completion}
   install -m 755 "$work/$arch/syllecta" "$1"
-  install -m 644 "$work/$arch/THIRD-PARTY-LICENSES" "$project"/{LICENSE,README.md,docs/OPERATIONS.md} \
-    "$packaging"/{syllecta.{service,sysusers,toml},alerts.yml,dashboard.json} "$1"
+  install -m 644 "$work/$arch/THIRD-PARTY-LICENSES" "$packaging"/{syllecta.{service,sysusers,toml},alerts.yml,dashboard.json} "$1"
   "$work/$host/syllecta" generate man "$1/man"
   gzip -9n "$1"/man/*
   for shell in bash zsh fish; do
@@ -83,12 +102,15 @@ pack() { tar -C "$1" --format=ustar --sort=name --mtime="@$SOURCE_DATE_EPOCH" --
 
 build_archive() {
   stage "$work/$name"
+  manual "$work/$name"
   pack "$work" "$name" | gzip -9n >"$out/$name.tar.gz"
 }
 
 build_deb() (
   export ARCH=$arch VERSION=${version//-/\~} # 0.1.0~dev is older than 0.1.0
   stage "$work/$arch/deb"
+  manual "$work/$arch/deb/manual"
+  find "$work/$arch/deb/manual" -exec touch -d "@$SOURCE_DATE_EPOCH" {} + # nfpm keeps the dates of a tree
   cd "$work/$arch/deb"
   cp "$packaging"/{nfpm.yaml,copyright,lintian-overrides,*install.sh,*remove.sh} .
   gzip -9n >changelog.Debian.gz <<END
@@ -152,13 +174,75 @@ build_image() {
   pack "$dir" config layer.tar manifest.json >"$out/$name.image.tar"
 }
 
-for arch in $architectures; do
-  name=syllecta_${version}_linux_$arch
-  compile "$arch"
-  licences >"$work/$arch/THIRD-PARTY-LICENSES"
-  for artefact in $artefacts; do "build_$artefact"; done
+# stage_client DIRECTORY FILE… copies a client's source out of the checkout, which the build must leave unchanged.
+stage_client() {
+  mkdir "$work/$1"
+  (cd "$project/api/client/$1" && cp -R "${@:2}" "$work/$1")
+  chmod -R u=rwX,go=rX "$work/$1"
+  copy_pages "$work/$1" "api/client/$1/README.md=README.md" "api/client/$1/LICENSE=LICENSE"
+}
+
+# python_version prints the version as PEP 440 spells it. A suffix that Python does not know becomes the label of a pre-release.
+python_version() {
+  local release=${version%%-*} label
+  if [[ $version =~ -(alpha|beta|rc|dev)\.?([0-9]*)$ ]]; then
+    label=${BASH_REMATCH[1]/alpha/a}
+    label=${label/beta/b}
+    echo "$release${label/dev/.dev}$((10#0${BASH_REMATCH[2]}))"
+  elif [[ $version = *-* ]]; then
+    echo "$release.dev0+$(tr '[:upper:]' '[:lower:]' <<<"${version#*-}")"
+  else
+    echo "$version"
+  fi
+}
+
+build_wheel() {
+  python3 -m pip --version >/dev/null 2>&1 || { echo 'build.sh: the wheel needs python3 with pip' >&2; exit 1; }
+  stage_client python syllecta
+  sed -e "s/^version = .*/version = \"$(python_version)\"/" -e "s/^requires = .*/requires = [\"$flit\"]/" \
+    "$project/api/client/python/pyproject.toml" >"$work/python/pyproject.toml"
+  python3 -m pip wheel --quiet --disable-pip-version-check --no-deps --ignore-requires-python --wheel-dir "$work/wheel" "$work/python" >&2
+  cp "$work"/wheel/*.whl "$out/$wheel"
+}
+
+build_npm() {
+  command -v npm >/dev/null || { echo 'build.sh: the npm tarball needs Node with npm' >&2; exit 1; }
+  stage_client js src build.js package.json tsconfig.json tsconfig.cjs.json
+  cd "$work/js"
+  npm pkg set "version=$version" >&2
+  node build.js >&2 # not left to npm pack, which would pack no code for a user who has set ignore-scripts
+  npm pack --ignore-scripts --loglevel=error >/dev/null
+  cp ./*.tgz "$out/$tarball"
+}
+
+# build_client ARTEFACT FILE keeps the build going on a machine that has only Go, or that reaches no registry of the client.
+build_client() {
+  rm -f "$out/$2"
+  "build_$1" & # in the background, because a function that is the left side of || ignores set -e
+  wait $! || {
+    [ -z "${ONLY:-}" ] || exit 1
+    echo "build.sh: left out $2, for the reason above; ONLY=$1 builds it later" >&2
+  }
+}
+
+wheel=syllecta-$(python_version)-py3-none-any.whl
+tarball=syllecta-$version.tgz
+for artefact in $artefacts; do
+  case $artefact in
+    wheel) build_client wheel "$wheel" ;;
+    npm) build_client npm "$tarball" ;;
+    *)
+      for arch in $architectures; do
+        name=syllecta_${version}_linux_$arch
+        compile "$arch"
+        [ -e "$work/$arch/THIRD-PARTY-LICENSES" ] || licences >"$work/$arch/THIRD-PARTY-LICENSES"
+        "build_$artefact"
+      done
+      ;;
+  esac
 done
 
 cd "$out"
-set -- "syllecta_${version}_"*
-[ ! -e "$1" ] || sha256sum "$@" | tee SHA256SUMS
+set --
+for file in "syllecta_${version}_"* "$wheel" "$tarball"; do [ ! -e "$file" ] || set -- "$@" "$file"; done
+[ $# = 0 ] || sha256sum "$@" | tee SHA256SUMS

@@ -55,12 +55,9 @@ contents:
   - src: THIRD-PARTY-LICENSES
     dst: /usr/share/doc/syllecta/THIRD-PARTY-LICENSES
     file_info: {mode: 0644}
-  - src: README.md
-    dst: /usr/share/doc/syllecta/README.md
-    file_info: {mode: 0644}
-  - src: OPERATIONS.md
-    dst: /usr/share/doc/syllecta/OPERATIONS.md
-    file_info: {mode: 0644}
+  - src: manual
+    dst: /usr/share/doc/syllecta
+    type: tree
   - src: alerts.yml
     dst: /usr/share/syllecta/alerts.yml
     file_info: {mode: 0644}
