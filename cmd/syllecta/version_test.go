@@ -12,6 +12,7 @@ func TestEverythingHasOneVersion(t *testing.T) {
 		"api/client/js/package.json":       `"version": "(.*)"`,
 		"api/client/python/pyproject.toml": `(?m)^version = "(.*)"`,
 		"api/client/js/README.md":          `syllecta-(.*)\.tgz`,
+		"api/client/python/README.md":      `syllecta-(.*)-py3`,
 		"docs/CHANGELOG.md":                `(?m)^## (\S+)`,
 		"docs/UPGRADING.md":                `(?m)^\| (\d+\.\d+\.\S+)`,
 		"README.md":                        `dist/syllecta_([^_]+)_`,

@@ -4,6 +4,8 @@
 //	go -C test/deploy test                                    # the compose file as processes, and the runbook's nginx
 //	sudo go -C test/deploy test -tags release -timeout 30m    # before a release; the first run takes some minutes
 //
+// The directory packages has the tests of every way to install.
+//
 // With the tag, it builds a release twice and compares the two, checks each file, and runs the image and the pods of the manifests
-// in containers. That needs, of Debian on amd64: buildah iproute2 lintian qemu-user-static.
+// in containers. That needs, of Debian on amd64: buildah iproute2 lintian npm python3-pip qemu-user-static.
 package deploy

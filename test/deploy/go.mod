@@ -6,6 +6,7 @@ require (
 	github.com/compose-spec/compose-go/v2 v2.16.2
 	github.com/moby/buildkit v0.35.1
 	github.com/syllecta/syllecta v0.0.0
+	github.com/yuin/goldmark v1.8.8
 	k8s.io/api v0.37.2
 	sigs.k8s.io/yaml v1.6.0
 )

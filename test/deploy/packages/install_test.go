@@ -1,0 +1,196 @@
+package packages
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+
+	"github.com/syllecta/syllecta/test/testcluster"
+)
+
+const (
+	// version is none that the source has, so it shows that build.sh passes its argument on to every package.
+	version       = "9.8.7-rc.1"
+	pythonVersion = "9.8.7rc1"
+
+	stem    = "syllecta_" + version + "_linux_" + runtime.GOARCH
+	wheel   = "syllecta-" + pythonVersion + "-py3-none-any.whl"
+	tarball = "syllecta-" + version + ".tgz"
+
+	goReadme     = "api/client/README.md"
+	jsReadme     = "api/client/js/README.md"
+	pythonReadme = "api/client/python/README.md"
+
+	pnpm = "pnpm@12.30.1"
+)
+
+func TestInstall(t *testing.T) {
+	dist := t.TempDir()
+	build := newShell(t, "OUT="+dist, "ARCH="+runtime.GOARCH, "ONLY=archive deb sbom image wheel npm")
+	build.run(buildScript + " " + version)
+	build.run(`cd "$OUT" && sha256sum --check SHA256SUMS`)
+	clone := commitWorkingTree(t)
+
+	// The clients talk to a cluster of the archive's binary.
+	archive := newShell(t)
+	archive.run("tar --strip-components=1 -xf " + filepath.Join(dist, stem+".tar.gz"))
+	cluster := startCluster(t, archive.dir+"/syllecta")
+
+	way := func(name string, tools []string, install func(*testing.T, shell)) {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			testcluster.Need(t, tools...)
+			install(t, newShell(t, append(newTenant(t, cluster), "DIST="+dist, "CHECKOUT="+clone)...))
+		})
+	}
+	python, node := []string{"python3"}, []string{"npm"}
+
+	// The slowest way comes first, so that the others run beside it.
+	way("go install", nil, func(t *testing.T, sh shell) {
+		sh = withGoModulesFrom(sh, clone)
+		sh.run(`export GOBIN=$PWD; ` + documented(t, "README.md", "go install "))
+		checkBinary(t, sh.dir+"/syllecta")
+	})
+	way("go get", nil, func(t *testing.T, sh shell) {
+		sh = withGoModulesFrom(sh, clone)
+		sh.run("go mod init example.com/shop; " + documented(t, goReadme, "go get "))
+		checkClient(sh, "main.go", "go run .")
+	})
+	way("go mod edit", nil, func(t *testing.T, sh shell) {
+		sh.run(`ln -s "$CHECKOUT" ../syllecta; go mod init example.com/shop; cp ` + programs + "/main.go .")
+		sh.run(documented(t, goReadme, "go mod edit ") + "; " + documented(t, goReadme, "go mod tidy"))
+		checkClient(sh, "main.go", "go run .")
+	})
+
+	way("a machine with only Go", nil, checkBuildWithOnlyGo)
+	way("archive", nil, func(t *testing.T, sh shell) {
+		sh.expect("syllecta "+version+" ", archive.dir+"/syllecta version")
+		checkJob(sh, archive.dir+"/syllecta")
+		checkManual(t, archive.dir, "README.md", "OPERATIONS.md", "API.md", "CLIENT-GO.md")
+		checkLicences(t, archive.dir)
+		checkSum(t, dist, stem+".tar.gz")
+		checkSum(t, dist, stem+".cdx.json")
+	})
+	way("deb", []string{"dpkg"}, func(t *testing.T, sh shell) {
+		// --unpack runs no script of this package, and --root gives dpkg a database of its own.
+		sh.run(`mkdir -p var/lib/dpkg; PATH=$PATH:/usr/sbin:/sbin dpkg --root="$PWD" --log=log --force-not-root --path-include='*' ` +
+			`--unpack "$DIST"/` + stem + ".deb")
+		sh.expect("syllecta "+version+" ", "usr/bin/syllecta version")
+		checkBinary(t, sh.dir+"/usr/bin/syllecta")
+		checkManual(t, sh.dir+"/usr/share/doc/syllecta", "README.md", "OPERATIONS.md", "API.md", "CLIENT-GO.md")
+		checkSum(t, dist, stem+".deb")
+	})
+	way("deb with its scripts", []string{"dpkg", "unshare", "systemd-sysusers"}, func(t *testing.T, sh shell) {
+		const private = "unshare --mount --propagation private "
+		if out, err := sh.command(private + programs + "/overlay.sh true").CombinedOutput(); err != nil {
+			testcluster.Missing(t, "this test needs root and overlayfs: %v: %s", err, out)
+		}
+		sh.expect("root:syllecta 750", private+programs+`/overlay.sh sh -ec '
+			dpkg --no-triggers --install "$DIST"/`+stem+`.deb
+			stat -c "%U:%G %a" /etc/syllecta
+			runuser -u syllecta -- /usr/bin/syllecta version
+			dpkg --no-triggers --purge syllecta
+			test ! -e /usr/share/doc/syllecta'`)
+	})
+
+	// The environments borrow the machine's pip, because a copy takes seconds.
+	const venv, activate = "python3 -m venv --without-pip --system-site-packages venv; ", ". venv/bin/activate; "
+	checkPython := func(sh shell) {
+		sh.expect("/venv/lib/", activate+"python3 -c 'import syllecta; print(syllecta.__file__)'")
+		checkClient(sh, "main.py", activate+"python3 main.py")
+	}
+	way("wheel", python, func(t *testing.T, sh shell) {
+		sh.run(venv + activate + `ln -s "$DIST" dist; ` + withVersion(documented(t, pythonReadme, "python3 -m pip install dist/"), pythonVersion))
+		checkPython(sh)
+		site := strings.TrimSpace(sh.run("echo $PWD/venv/lib/python*/site-packages"))
+		checkManual(t, site+"/syllecta-"+pythonVersion+".dist-info", "METADATA")
+		checkSum(t, dist, wheel)
+	})
+	way("pip from git", python, func(t *testing.T, sh shell) {
+		sh.run(venv + activate + withRepository(documented(t, pythonReadme, `python3 -m pip install "git+`), clone))
+		checkPython(sh)
+	})
+	way("pip from a checkout", python, func(t *testing.T, sh shell) {
+		sh.run(venv + activate + `cd "$CHECKOUT"; ` + documented(t, pythonReadme, "python3 -m pip install ./"))
+		checkPython(sh)
+	})
+
+	const project = "echo {} >package.json; "
+	way("npm tarball", node, func(t *testing.T, sh shell) {
+		sh.run(project + `mkdir checkout; ln -s "$DIST" checkout/dist; CHECKOUT=$PWD/checkout; ` +
+			withVersion(documented(t, jsReadme, `npm install "$CHECKOUT/dist/`), version))
+		sh.expect(version, `node -p 'require("syllecta/package.json").version'`)
+		checkTypeScript(sh)
+		checkManual(t, sh.dir+"/node_modules/syllecta", "README.md")
+		checkSum(t, dist, tarball)
+	})
+	way("pnpm from git", node, func(t *testing.T, sh shell) {
+		sh.run(project + `pnpm() { npx --yes ` + pnpm + ` "$@" --store-dir "$PWD/store" --config.cache-dir="$PWD/cache"; }; ` +
+			withRepository(documented(t, jsReadme, "pnpm add "), clone))
+		checkTypeScript(sh)
+	})
+}
+
+// checkBuildWithOnlyGo hides Python and Node behind programs that fail. The other packages must have the bytes of those in $DIST.
+func checkBuildWithOnlyGo(t *testing.T, sh shell) {
+	sh = sh.with("OUT=dist", "ARCH="+runtime.GOARCH, "ONLY=")
+	sh.run("mkdir bin; for tool in python3 node npm; do ln -s /bin/false bin/$tool; done")
+	build := "PATH=$PWD/bin:$PATH " + buildScript + " " + version
+	out := sh.run(build)
+	for _, want := range []string{"left out " + wheel, "left out " + tarball, "the wheel needs python3"} {
+		if !strings.Contains(out, want) {
+			t.Errorf("the output lacks %q:\n%s", want, out)
+		}
+	}
+	for _, name := range []string{stem + ".tar.gz", stem + ".deb", stem + ".cdx.json"} {
+		checkSum(t, sh.dir+"/dist", name)
+		sh.run(`cmp {"$DIST",dist}/` + name)
+	}
+	for _, client := range []string{"wheel", "npm"} {
+		if out, err := sh.command("ONLY=" + client + " " + build).CombinedOutput(); err == nil {
+			t.Errorf("ONLY=%s succeeded without its tools:\n%s", client, out)
+		}
+	}
+}
+
+// withGoModulesFrom makes the go command fetch this module from a local repository. It gets a module cache of its own, which is
+// filled from the user's, so that the user's never holds an invented version.
+func withGoModulesFrom(sh shell, clone string) shell {
+	sh.t.Helper()
+	settings, err := exec.Command("go", "env", "GOMODCACHE", "GOPROXY").Output()
+	check(sh.t, err)
+	cache, proxy, _ := strings.Cut(strings.TrimSpace(string(settings)), "\n")
+	return sh.with(
+		"GOMODCACHE="+sh.t.TempDir(), "GOFLAGS=-trimpath -modcacherw", "GOPRIVATE=github.com/syllecta",
+		"GOPROXY=file://"+cache+"/cache/download,"+strings.TrimSuffix(proxy, ",direct"),
+		"GOSUMDB=off", // the user's cache was checked when it was filled
+		"GIT_CONFIG_COUNT=3",
+		"GIT_CONFIG_KEY_0=url.file://"+clone+".insteadOf", "GIT_CONFIG_VALUE_0="+repository,
+		"GIT_CONFIG_KEY_1=protocol.allow", "GIT_CONFIG_VALUE_1=never",
+		"GIT_CONFIG_KEY_2=protocol.file.allow", "GIT_CONFIG_VALUE_2=always",
+	)
+}
+
+// commitWorkingTree returns a new repository with the files of the checkout, whether they are committed there or not.
+func commitWorkingTree(t *testing.T) string {
+	t.Helper()
+	sh := newShell(t, "GIT_CONFIG_GLOBAL="+os.DevNull)
+	sh.run(`git init --quiet --initial-branch=main
+		git --work-tree="$SOURCE" add --all
+		git -c user.name=test -c user.email=test@syllecta.invalid commit --quiet --message=test
+		git checkout --quiet .`)
+	return sh.dir
+}
+
+func checkSum(t *testing.T, dist, name string) {
+	t.Helper()
+	line := fmt.Sprintf("%x  %s\n", sha256.Sum256([]byte(read(t, dist+"/"+name))), name)
+	if sums := read(t, dist+"/SHA256SUMS"); !strings.Contains(sums, line) {
+		t.Errorf("SHA256SUMS lacks %sIt has:\n%s", line, sums)
+	}
+}
