@@ -3,22 +3,53 @@ on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: "17 2 * * *"
 permissions:
   contents: read
 jobs:
-  run:
+  stage:
+    name: ${{ matrix.stage }}
+    strategy:
+      fail-fast: false
+      matrix:
+        stage: >-
+          ${{ fromJSON(github.event_name == 'schedule' && '["long"]' ||
+          '["lint","tests","checkers","faults","clients","releases","integrations","packages","portable","race","fuzz"]') }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: ${{ matrix.stage == 'long' && 300 || 30 }}
+    env:
+      STAGE: ${{ matrix.stage }}
+      CACHE: /tmp/cache
     steps:
       - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
         with:
           fetch-depth: 0 # the tests build earlier releases
           persist-credentials: false
-      - uses: actions/setup-go@44694675825211faa026b3c33043df3e48a5fa00 # v6.0.0
+      - id: go
+        uses: actions/setup-go@44694675825211faa026b3c33043df3e48a5fa00 # v6.0.0
         with:
           go-version: "1.26" # the latest patch, or govulncheck finds faults of Go itself
           check-latest: true
-          cache: false
-      # As root, because tests mount disks and make network namespaces. Git must then trust the runner's checkout.
+          cache: false # each stage compiles with other flags, so each has a cache of its own
+      - uses: actions/cache@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0
+        with:
+          path: ${{ env.CACHE }}
+          key: ${{ matrix.stage }}-${{ steps.go.outputs.go-version }}-${{ hashFiles('**/go.sum', '**/package-lock.json', '**/requirements.txt', '.ci/**') }}
+          restore-keys: ${{ matrix.stage }}-${{ steps.go.outputs.go-version }}-
+      # The stages run as root, because tests mount disks and make network namespaces. Git must then trust the runner's checkout.
       - run: sudo git config --system --add safe.directory "$PWD"
-      - run: sudo env CI=true "PATH=$PATH" .ci/run
+      - run: sudo mkdir -p "$CACHE" && sudo chown -R root "$CACHE"
+      - run: >-
+          sudo env CI=true "PATH=$PATH" "XDG_CACHE_HOME=$CACHE" "GOMODCACHE=$CACHE/go-mod" "npm_config_cache=$CACHE/npm" .ci/run "$STAGE"
+      - run: sudo chown -R "$USER" "$CACHE" # the runner's user saves the cache
+
+  # A branch's protection can require this one job, whatever the stages are called.
+  run:
+    needs: stage
+    if: always()
+    runs-on: ubuntu-24.04
+    steps:
+      - run: test "$RESULT" = success
+        env:
+          RESULT: ${{ needs.stage.result }}

@@ -1,0 +1,120 @@
+# shellcheck shell=bash
+# The functions that stages are made of. A stage goes on after a step that failed, and fails at its end.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+
+gotestsum=gotest.tools/gotestsum@v1.13.0
+
+scratch=$(mktemp -d)
+report=${CI_REPORT:-$scratch}
+stage_failed=
+trap 'status=$?; rm -rf "$scratch"; [ -z "$stage_failed" ] || status=1; exit "$status"' EXIT
+
+PATH=$PATH:/usr/sbin # where Debian has nginx and nft
+# No test is left out for its length, and in CI none for want of a tool.
+export LONG_TESTS=1 REQUIRE_TOOLS=${REQUIRE_TOOLS-${CI:-}}
+
+title() { printf '\n== %s (%d s)\n' "$1" "$SECONDS"; }
+
+# shown COMMAND… prints a command so that a shell can run it again.
+shown() {
+  local word words=()
+  for word; do
+    [[ $word =~ ^[A-Za-z0-9_./=:@,+-]+$ ]] || word=${word@Q}
+    words+=("$word")
+  done
+  echo "${words[*]}"
+}
+
+# failed COMMAND… notes that a step failed, and the command that repeats it.
+failed() {
+  stage_failed=1
+  shown "$@" >>"$report/failed"
+  echo "FAILED: $(shown "$@")"
+}
+
+# unchecked TEXT says, here and in the summary, what this machine cannot check.
+unchecked() { echo "NOT CHECKED: $1" | tee -a "$report/unchecked"; }
+
+# step TITLE COMMAND…
+step() {
+  title "$1"
+  "${@:2}" || failed "${@:2}"
+}
+
+# tool PACKAGE@VERSION builds a Go program unless the user's cache has it, and prints its path.
+tool() {
+  local name=${1%@*} dir
+  dir=${XDG_CACHE_HOME:-$HOME/.cache}/syllecta-tools/$(go env GOVERSION | cut -d' ' -f1)/$1
+  [ -x "$dir/${name##*/}" ] || GOBIN=$dir GOGC=400 go install "$1" >&2 || return
+  echo "$dir/${name##*/}"
+}
+
+# need PROGRAM[:PACKAGE]… installs the Debian packages of the programs that are missing.
+need() {
+  local wanted missing=()
+  for wanted; do command -v "${wanted%:*}" >/dev/null || missing+=("${wanted#*:}"); done
+  [ ${#missing[@]} = 0 ] || .ci/install "${missing[@]}"
+}
+
+# named NAME… prints the -run pattern for exactly these tests.
+named() { printf '^%s$\n' "$@" | paste -sd'|'; }
+
+# unmatched PATTERN EVENTS prints each alternative of a -run pattern that selected no test. EVENTS is the output of go test -json.
+# Go ignores such an alternative, so a renamed test would leave CI unnoticed. Alternatives must not stand in parentheses.
+unmatched() {
+  local alternative ran
+  ran=$(sed -nE 's/.*"Action":"run",.*"Test":"([^"]*)".*/\1/p' "$2")
+  while IFS= read -r alternative; do
+    [ -n "$ran" ] && grep -qE -- "${alternative//'$/^'//}" <<<"$ran" 2>/dev/null || echo "$alternative"
+  done <<<"${1//|/$'\n'}"
+}
+
+# tests TITLE [-C MODULE] ARGUMENT… runs go test with the arguments, and counts the tests. Running no test is a failure.
+tests() {
+  title "$1"
+  shift
+  local module=. command=(go test) pattern=. previous='' argument runner status=0 events=$scratch/events.json outcome
+  if [ "$1" = -C ]; then
+    module=$2 command=(go -C "$2" test)
+    shift 2
+  fi
+  set -- -vet=off -count=1 -timeout=20m "$@"
+  for argument; do
+    [ "$previous" != -run ] || pattern=$argument
+    [[ $argument != -run=* ]] || pattern=${argument#-run=}
+    previous=$argument
+  done
+  command=(LONG_TESTS=1 ${TAGS:+"GOFLAGS=-tags=$TAGS"} ${GORACE:+"GORACE=$GORACE"} "${command[@]}" "$@")
+  echo "\$ $(shown "${command[@]}")"
+
+  runner=$(tool "$gotestsum")
+  : >"$events"
+  # Tags go into GOFLAGS, which also reaches the builds that tests start.
+  (cd "$module" && GOFLAGS="$(go env GOFLAGS) ${TAGS:+-tags=$TAGS}" "$runner" --format pkgname --format-icons text \
+    --format-hide-empty-pkg --jsonfile "$events" --raw-command -- go test -json "$@") 2>&1 | cut -c1-600 || status=1
+  for outcome in pass fail skip; do grep -c "\"Action\":\"$outcome\",.*\"Test\":" "$events" || true; done | paste -s >>"$report/counts"
+  grep -oE 'NOT CHECKED[^"\\]*' "$events" >>"$report/unchecked" || true
+  [ -z "${CI_EVENTS:-}" ] || cat "$events" >>"$CI_EVENTS"
+
+  unmatched "$pattern" "$events" | sed 's/^/no test matches the pattern /' | grep . && status=1
+  [ "$status" = 0 ] || failed "${command[@]}"
+}
+
+# fuzz DURATION runs each fuzz target for that long.
+fuzz() {
+  local package target binary=$scratch/fuzz.test log=$scratch/fuzz.log
+  title "each fuzz target for $1"
+  for package in $(grep -rlE '^func Fuzz' --include='*_test.go' --exclude-dir=node_modules . | xargs dirname | sort -u); do
+    # As -fuzz does, but only our own code guides the fuzzer, so the dependencies need not be compiled again.
+    go test -vet=off -c -gcflags="$(go list -m)/...=-d=libfuzzer" -o "$binary" "$package"
+    for target in $("$binary" -test.list '^Fuzz'); do
+      (cd "$package" && "$binary" -test.run '^$' -test.fuzz "^$target\$" -test.fuzztime "$1" -test.fuzzminimizetime 20x \
+        -test.fuzzcachedir "$(go env GOCACHE)/fuzz/${package#./}") >"$log" 2>&1 ||
+        # The fuzzer may report its own deadline as a failure. A real failure has written down its input.
+        { grep -q 'context deadline exceeded' "$log" && ! grep -q 'Failing input' "$log"; } ||
+        { cat "$log" && failed go test "$package" -run "^$target\$" -fuzz "^$target\$" -fuzztime "$1"; }
+      echo "$package $target: $(grep -oE 'execs: [0-9]+' "$log" | tail -1)"
+    done
+  done
+}
