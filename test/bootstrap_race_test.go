@@ -17,6 +17,7 @@ import (
 // TestBootstrapRaces bootstraps clusters in the ways that go wrong elsewhere. There is never more than one cluster, and a node
 // outside of it says why.
 func TestBootstrapRaces(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	t.Run("more nodes than expected", testMoreThanExpected)
 	t.Run("overlapping views", testOverlappingViews)

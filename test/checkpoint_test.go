@@ -120,6 +120,7 @@ func (n *node) tables() map[string]int64 {
 
 // TestJoinUnderLoad lets a node join over a slow link. The leader replaces the checkpoint that is on its way, again and again.
 func TestJoinUnderLoad(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	const passing = 3
 	c := newCluster(t, 1, frequentSnapshots)

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 const (
@@ -25,6 +27,7 @@ const (
 // TestContention has many clients, spread over all nodes, claim the same keys. Exactly one of them gets each lock, and
 // all the others its result.
 func TestContention(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	c := newCluster(t, 3)
 	key := c.newTenant("contention", 0).key

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // flip changes a bit of a file in place, so that its other links and its open descriptors see that. A second call repairs it.
@@ -37,6 +39,7 @@ func (n *node) wantExitOver(t *testing.T, logged int, paths ...string) {
 
 // TestDamagedCheckpoint flips a bit in each file of a stopped node's checkpoint. The node has no other copy to turn to.
 func TestDamagedCheckpoint(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	c := newCluster(t, 1, frequentSnapshots)
 	n := c.leader()
@@ -92,6 +95,7 @@ func TestDamagedCheckpoint(t *testing.T) {
 
 // TestDamagedTable flips a bit among the results in the tables of a running leader. It must end, and the others go on.
 func TestDamagedTable(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	const resultBytes = 20_000
 	c := newCluster(t, 3, frequentSnapshots)

@@ -15,6 +15,7 @@ import (
 
 // TestKillLockListener is TestKill for Redis clients. They use the lock listeners of all nodes while leaders are killed.
 func TestKillLockListener(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	f := newTrial(t, startCluster(t, func() *cluster {
 		c := planCluster(t, 3)

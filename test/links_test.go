@@ -80,14 +80,21 @@ func brokenLinks(t *testing.T, root fs.FS, file string) []string {
 	for _, m := range pathFromRoot.FindAllStringSubmatch(string(text), -1) {
 		links = append(links, path.Clean(m[1]+m[2]))
 	}
+	anchors := map[string][]string{} // by page, because one page is the target of hundreds of links
 	return slices.DeleteFunc(links, func(link string) bool {
 		name, anchor, hasAnchor := strings.Cut(link, "#")
 		if !hasAnchor {
 			_, err := fs.Stat(root, name)
 			return err == nil
 		}
-		page, err := fs.ReadFile(root, name)
-		return err == nil && slices.Contains(anchorsOf(string(page)), anchor)
+		if anchors[name] == nil {
+			page, err := fs.ReadFile(root, name)
+			if err != nil {
+				return false
+			}
+			anchors[name] = anchorsOf(string(page))
+		}
+		return slices.Contains(anchors[name], anchor)
 	})
 }
 

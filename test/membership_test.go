@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 const (
@@ -174,6 +176,7 @@ func (f removalWatch) check() {
 
 // TestMembership grows a cluster from three nodes to six, by every way there is, and shrinks it again, under load.
 func TestMembership(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	c := newCluster(t, 3, "--promote-after=1s")
 	f := newTrial(t, &cluster{t: t, nodes: slices.Clone(c.nodes)}) // which knows no others while there is load

@@ -74,6 +74,7 @@ func TestAlertsAreWarnings(t *testing.T) {
 }
 
 func TestPrometheusRules(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	testcluster.Need(t, "promtool")
 	for verb, file := range map[string]string{"check": alertsFile, "test": alertTestsFile} {
@@ -87,6 +88,7 @@ func TestPrometheusRules(t *testing.T) {
 // TestPrometheusQueries has Prometheus scrape a working cluster. Each query of the dashboard returns numbers, and so does each
 // series that an alert reads.
 func TestPrometheusQueries(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	testcluster.Need(t, "prometheus")
 	c := planCluster(t, 3, "--kek-file="+writeKEK(t), "--callback-allow-cidr=127.0.0.1/32", "--backup-dir="+t.TempDir(), "--backup-every=2s")

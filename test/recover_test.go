@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // survey is what `syllecta recover --json` says.
@@ -84,6 +86,7 @@ func (f *trial) verifyRecovered(through *node, highest uint64) {
 // TestRecover is the drill for the worst day: of three nodes, two are destroyed for good under load. What the third one
 // has goes on as a cluster of one, which new nodes join.
 func TestRecover(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	c := newCluster(t, 3, "--snapshot-threshold=100", "--promote-after=500ms")
 	f := newTrial(t, c)
@@ -205,6 +208,7 @@ func (f *trial) checkNoLeader(n *node) {
 // TestRecoverTwo recovers two of five nodes with the same list of peers, so that they go on as a cluster of two. The
 // one that had more leads.
 func TestRecoverTwo(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	c := newCluster(t, 5, "--snapshot-threshold=150")
 	f := newTrial(t, c)

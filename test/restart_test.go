@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 const (
@@ -21,6 +23,7 @@ const (
 // TestRestart restarts nodes in every combination that keeps the data: from the log, from snapshots and the log, and
 // one that was away for so long that the others have dropped the log it would need.
 func TestRestart(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	c := newCluster(t, 3, fmt.Sprintf("--snapshot-threshold=%d", snapshotEvery))
 	b := &book{c: c, key: c.newTenant("restart", 0).key}

@@ -15,11 +15,13 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/test/internal/faults"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // TestSecure runs a cluster as it should be run: certificates between the nodes, a key for gossip and HTTPS for the
 // clients, on addresses that others can reach, and without a word that this is dangerous.
 func TestSecure(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	s := newSecureCluster(t)
 	b := &book{c: s.cluster, key: s.newTenant("secure", 0).key}

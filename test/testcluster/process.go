@@ -22,7 +22,8 @@ func Build(dir string) (string, error) {
 }
 
 func build(source, binary string, flags ...string) (string, error) {
-	cmd := exec.Command("go", append(append([]string{"build", "-C", source, "-o", binary}, flags...), "./cmd/syllecta")...)
+	// Without the tables for a debugger, linking takes half the time. Stack traces and profiles do not need them.
+	cmd := exec.Command("go", append(append([]string{"build", "-C", source, "-ldflags=-w", "-o", binary}, flags...), "./cmd/syllecta")...)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("building %s: %w\n%s", filepath.Base(binary), err, out)
 	}

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 func TestHTTPS(t *testing.T) {
@@ -107,6 +109,7 @@ func TestCallerBreaksItsUpload(t *testing.T) {
 
 // Each of two waits is shorter than the timeout, and their sum is longer.
 func TestTimeoutIsForEachSilence(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	const timeout, wait = 12 * time.Second, 6200 * time.Millisecond
 	g := newRig(t, func(w http.ResponseWriter, r *http.Request) {
