@@ -6,11 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -34,8 +32,8 @@ type wrongExpectation struct {
 	Waits bool
 }
 
-// verdict is what came of one test. It has the fields of go test -json.
-type verdict struct{ Action, Package, Test, Output string }
+// verdict is what came of one test. Action is pass, fail or skip.
+type verdict struct{ Action, Test, Output string }
 
 // TestTheLastReleasesTests puts the client tests of lastRelease over today's clients. Each language compiles before its test
 // becomes parallel, because a compiler would let the short leases of other tests lapse.
@@ -113,40 +111,49 @@ func TestJudge(t *testing.T) {
 	}
 }
 
-// releasedGoTests replaces today's test files by an overlay, so that the build cache serves all other packages.
+// releasedGoTests replaces today's test files by an overlay, so that the build cache serves all other packages. Each test gets a
+// process of its own, because one that fails may panic.
 func releasedGoTests(t *testing.T, release string, _ []string) func() []verdict {
-	root := orExit(filepath.Abs("../.."))
-	replace, unseen := map[string]string{}, map[string]bool{}
+	root, binaries := orExit(filepath.Abs("../..")), t.TempDir()
+	replace, packages := map[string]string{}, map[string]string{}
 	for _, file := range goTestFiles(t, root) {
 		replace[filepath.Join(root, file)] = ""
 	}
 	for _, file := range goTestFiles(t, release) {
 		replace[filepath.Join(root, file)] = filepath.Join(release, file)
-		for _, found := range regexp.MustCompile(`(?m)^func (Test\w+)\(\w+ \*testing\.T\)`).FindAllSubmatch(orExit(os.ReadFile(filepath.Join(release, file))), -1) {
-			unseen[filepath.Base(filepath.Dir(file))+"."+string(found[1])] = true
-		}
+		packages[filepath.Base(filepath.Dir(file))] = filepath.Join(root, filepath.Dir(file))
 	}
-	overlay := filepath.Join(t.TempDir(), "overlay.json")
+	overlay := filepath.Join(binaries, "overlay.json")
 	must(t, os.WriteFile(overlay, orExit(json.Marshal(map[string]any{"Replace": replace})), 0o600))
-	// These tests need no cluster, and nearly all of their time is the compiler's. The verdicts replace the exit status.
-	out, _ := exec.CommandContext(t.Context(), "go", "test", "-C", root, "-overlay", overlay, "-vet=off", "-count=1", "-timeout=5m", "-json",
-		"./api/client/...").CombinedOutput()
-	var verdicts []verdict
-	output := map[string]string{}
-	for _, v := range verdictsIn(out) {
-		v.Test = filepath.Base(v.Package) + "." + v.Test
-		output[v.Test] += v.Output
-		failedBelow := slices.ContainsFunc(verdicts, func(sub verdict) bool { return sub.Action == "fail" && strings.HasPrefix(sub.Test, v.Test+"/") })
-		if v.Action == "pass" || v.Action == "fail" || v.Action == "skip" {
-			if delete(unseen, v.Test); !failedBelow {
-				verdicts = append(verdicts, verdict{Action: v.Action, Test: v.Test, Output: output[v.Test]})
-			}
+	build := exec.Command("go", "test", "-C", root, "-overlay", overlay, "-vet=off", "-ldflags=-s -w", "-c", "-o", binaries+"/", "./api/client/...")
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("building the release's tests: %v\n%s", err, out)
+	}
+	run := func(pkg string, flags ...string) (string, error) {
+		cmd := exec.CommandContext(t.Context(), filepath.Join(binaries, pkg+".test"), flags...)
+		cmd.Dir = packages[pkg]
+		out, err := cmd.CombinedOutput()
+		return string(out), err
+	}
+	var tests []string
+	for pkg := range packages {
+		list, err := run(pkg, "-test.list=^(Test|Example|Fuzz)")
+		if err != nil || list == "" {
+			t.Fatalf("the package %s lists no tests: %v\n%s", pkg, err, list)
+		}
+		for name := range strings.FieldsSeq(list) {
+			tests = append(tests, pkg+"."+name)
 		}
 	}
-	if len(unseen) > 0 {
-		t.Errorf("%q have not run, because their package does not compile or has crashed:\n%s", slices.Sorted(maps.Keys(unseen)), out)
+	return func() []verdict {
+		return collect(tests, func(test string) []verdict {
+			pkg, name, _ := strings.Cut(test, ".")
+			if out, err := run(pkg, "-test.timeout=5m", "-test.run=^"+name+"$"); err != nil {
+				return []verdict{{"fail", test, out}}
+			}
+			return []verdict{{Action: "pass", Test: test}}
+		})
 	}
-	return func() []verdict { return verdicts }
 }
 
 // goTestFiles returns the paths of the Go client's tests, relative to the root of a checkout.
@@ -222,32 +229,43 @@ func releasedPythonTests(t *testing.T, release string, waiting []string) func() 
 	}
 }
 
-// suitesAtOnce is how many suites of one language run together. They mostly wait, but more would starve the cluster on two cores.
-const suitesAtOnce = 3
+// processesAtOnce is how many processes of one language run together. They mostly wait, but more would starve the cluster on two cores.
+const processesAtOnce = 3
 
-// runSuites runs a process for each suite. A process may fail only if one of its tests has.
-func runSuites(t *testing.T, suites []string, command func(suite string) *exec.Cmd) []verdict {
-	verdicts := make([][]verdict, len(suites))
+// collect calls run for all names, and joins the verdicts.
+func collect(names []string, run func(name string) []verdict) []verdict {
+	verdicts := make([][]verdict, len(names))
 	var running sync.WaitGroup
-	slots := make(chan struct{}, suitesAtOnce)
-	for i, suite := range suites {
-		cmd := command(suite)
+	slots := make(chan struct{}, processesAtOnce)
+	for i, name := range names {
 		slots <- struct{}{}
 		running.Go(func() {
 			defer func() { <-slots }()
-			began := time.Now()
-			out, err := cmd.CombinedOutput()
-			verdicts[i] = verdictsIn(out)
-			t.Logf("%s: %d tests in %s", suite, len(verdicts[i]), time.Since(began).Round(time.Second))
-			// Only Node reports failed tests by its exit status. For Python, any status but 0 is a crash.
-			explained := cmd.Args[0] == "node" && slices.ContainsFunc(verdicts[i], func(v verdict) bool { return v.Action == "fail" })
-			if len(verdicts[i]) == 0 || err != nil && !explained {
-				t.Errorf("the suite %s has crashed, or has no tests: %v\n%s", suite, err, out)
-			}
+			verdicts[i] = run(name)
 		})
 	}
 	running.Wait()
 	return slices.Concat(verdicts...)
+}
+
+// runSuites runs a process for each suite. A process may fail only if one of its tests has.
+func runSuites(t *testing.T, suites []string, command func(suite string) *exec.Cmd) []verdict {
+	commands := map[string]*exec.Cmd{}
+	for _, suite := range suites {
+		commands[suite] = command(suite)
+	}
+	return collect(suites, func(suite string) []verdict {
+		cmd, began := commands[suite], time.Now()
+		out, err := cmd.CombinedOutput()
+		verdicts := verdictsIn(out)
+		t.Logf("%s: %d tests in %s", suite, len(verdicts), time.Since(began).Round(time.Second))
+		// Only Node reports failed tests by its exit status. For Python, any status but 0 is a crash.
+		explained := cmd.Args[0] == "node" && slices.ContainsFunc(verdicts, func(v verdict) bool { return v.Action == "fail" })
+		if len(verdicts) == 0 || err != nil && !explained {
+			t.Errorf("the suite %s has crashed, or has no tests: %v\n%s", suite, err, out)
+		}
+		return verdicts
+	})
 }
 
 // verdictsIn skips the lines that the tests have printed.
