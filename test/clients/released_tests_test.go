@@ -170,11 +170,33 @@ func goTestFiles(t *testing.T, root string) (files []string) {
 	return files
 }
 
+// copyTests copies test/clients of the release. Other tests install and build in that directory, and their files are left out.
+func copyTests(t *testing.T, release, to string) {
+	from := os.DirFS(filepath.Join(release, "test/clients"))
+	must(t, fs.WalkDir(from, ".", func(path string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case d.IsDir() && slices.Contains([]string{"node_modules", "dist", "copied", ".venv", ".mypy_cache", "__pycache__"}, d.Name()):
+			return fs.SkipDir
+		case d.IsDir():
+			return os.MkdirAll(filepath.Join(to, path), 0o700)
+		case !d.Type().IsRegular():
+			return nil
+		}
+		text, err := fs.ReadFile(from, path)
+		if err != nil {
+			return err
+		}
+		return os.WriteFile(filepath.Join(to, path), text, 0o600)
+	}))
+}
+
 // releasedTypeScriptTests also checks the release's recipes and the examples of its README against today's types.
 func releasedTypeScriptTests(t *testing.T, release string, waiting []string) func() []verdict {
 	root := t.TempDir()
 	tests, client := filepath.Join(root, "test/clients"), filepath.Join(root, "api/client/js")
-	must(t, os.CopyFS(tests, os.DirFS(filepath.Join(release, "test/clients"))))
+	copyTests(t, release, tests)
 	must(t, os.CopyFS(filepath.Join(client, "src"), os.DirFS("../../api/client/js/src")))
 	must(t, os.CopyFS(filepath.Join(client, "recipes"), os.DirFS(filepath.Join(release, "api/client/js/recipes"))))
 	must(t, os.Symlink(filepath.Join(release, "api/client/js/README.md"), filepath.Join(client, "README.md")))
@@ -216,7 +238,7 @@ func releasedTypeScriptTests(t *testing.T, release string, waiting []string) fun
 func releasedPythonTests(t *testing.T, release string, waiting []string) func() []verdict {
 	root := t.TempDir()
 	tests := filepath.Join(root, "test/clients")
-	must(t, os.CopyFS(tests, os.DirFS(filepath.Join(release, "test/clients"))))
+	copyTests(t, release, tests)
 	must(t, os.Symlink(orExit(filepath.Abs("../../api")), filepath.Join(root, "api")))
 	must(t, os.Symlink(orExit(filepath.Abs("python/.venv")), filepath.Join(tests, "python/.venv")))
 	runner := orExit(filepath.Abs("testdata/verdicts.py"))
