@@ -63,10 +63,12 @@ named() { printf '^%s$\n' "$@" | paste -sd'|'; }
 # unmatched PATTERN EVENTS prints each alternative of a -run pattern that selected no test. EVENTS is the output of go test -json.
 # Go ignores such an alternative, so a renamed test would leave CI unnoticed. Alternatives must not stand in parentheses.
 unmatched() {
-  local alternative ran
+  local alternative levels ran
   ran=$(sed -nE 's/.*"Action":"run",.*"Test":"([^"]*)".*/\1/p' "$2")
   while IFS= read -r alternative; do
-    [ -n "$ran" ] && grep -qE -- "${alternative//'$/^'//}" <<<"$ran" 2>/dev/null || echo "$alternative"
+    # Go matches each level of a name by itself, so an anchor also matches at a slash.
+    levels=${alternative//'$/^'//}
+    [ -n "$ran" ] && grep -qE -- "${levels/%\$/(\$|/)}" <<<"$ran" 2>/dev/null || echo "$alternative"
   done <<<"${1//|/$'\n'}"
 }
 

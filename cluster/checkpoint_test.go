@@ -19,6 +19,7 @@ import (
 	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/fsm/store"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // rowsFile returns the largest file of a checkpoint that matches a pattern.
@@ -103,6 +104,7 @@ func TestDamagedCheckpointIsRefused(t *testing.T) {
 
 // A flipped bit in a table shows only when the table is read. Whoever finds it, the node stops.
 func TestDamagedTable(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	intact := t.TempDir()
 	n := waitForLeader(t, openNode(t, Config{DataDir: intact, BootstrapExpect: 1}))

@@ -12,6 +12,7 @@ import (
 	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 	"github.com/syllecta/syllecta/cluster/logstore"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // TestLogSize: whatever the sizes of results, the log stays within its bounds, here for a state
@@ -54,6 +55,7 @@ func TestLogSize(t *testing.T) {
 // TestLogServesFollowers: a follower that has missed less than what makes a snapshot due gets it from the log, though the
 // leader has taken a snapshot meanwhile.
 func TestLogServesFollowers(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	hosts := newHosts(t, 3, 3)
 	for _, h := range hosts {

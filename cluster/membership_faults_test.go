@@ -13,6 +13,7 @@ import (
 
 	"github.com/syllecta/syllecta/cluster/logstore"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // homeOf returns where a node runs.
@@ -32,6 +33,7 @@ func crash(t *testing.T, n *Node) {
 // TestRemovalInterrupted: the leader dies after it was decided that a voter is removed, and before raft's configuration
 // says so. The votes that are needed to go on are still to be had.
 func TestRemovalInterrupted(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	hosts := newHosts(t, 2, 2)
 	leader, followers := formed(t, startAll(t, hosts))
@@ -149,6 +151,7 @@ func TestLogLost(t *testing.T) {
 // TestChainOfMoves: one node comes back at the address another had, and that one at a new one. The configuration
 // follows both.
 func TestChainOfMoves(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	hosts := newHosts(t, 3, 3)
 	formed(t, startAll(t, hosts))
@@ -204,6 +207,7 @@ func TestInitialVoterRemoved(t *testing.T) {
 // TestMovedWhileRemoved: a member that has moved and is removed before the configuration follows it is not put back
 // into the configuration.
 func TestMovedWhileRemoved(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	leader, followers := newCluster(t)
 	waitFor(t, "the members to be known", func() bool { return len(leader.Directory().Members()) == 3 })

@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // wantRefused fails unless err is a Refusal for that reason with those words.
@@ -185,6 +186,7 @@ func TestRemoveAbsent(t *testing.T) {
 // TestRemoveReplaced: a node that was away when another one took its place learns it, though the leader is one that it has
 // never heard of.
 func TestRemoveReplaced(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	hosts := newHosts(t, 4, 3)
 	leader, followers := formed(t, startAll(t, hosts[:3]))
@@ -214,6 +216,7 @@ func TestRemoveReplaced(t *testing.T) {
 // TestWhoIsBelievedARemoval: a node ends only if the leader of its own configuration says that it was removed, and not while
 // a majority there takes it for a member.
 func TestWhoIsBelievedARemoval(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	leader, followers := newCluster(t)
 	told, other := followers[0], followers[1]
@@ -314,6 +317,7 @@ func TestEmptiedDisk(t *testing.T) {
 
 // TestAddressesChange restarts all nodes at other addresses: they find each other, and raft's configuration follows.
 func TestAddressesChange(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	hosts := newHosts(t, 3, 3)
 	leader, _ := formed(t, startAll(t, hosts))

@@ -18,6 +18,7 @@ import (
 	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 	"github.com/syllecta/syllecta/cluster/logstore"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // orphan is the data directory of a node whose cluster has lost its majority: a snapshot, entries behind it, and a
@@ -320,6 +321,7 @@ func (s *cutLogs) DeleteRange(lo, hi uint64) error {
 
 // TestRecoverCutShort cuts a recovery short at every step, once or three times, and lets the next start do it.
 func TestRecoverCutShort(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	dir, before, ids := orphan(t)
 	prepare(t, dir)
@@ -426,6 +428,7 @@ func TestRecoveryRefused(t *testing.T) {
 
 // TestSurveyRefused: what is no stopped node's intact directory.
 func TestSurveyRefused(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	intact, before, _ := orphan(t)
 	running := copyDir(t, intact)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 func TestOvertaken(t *testing.T) {
@@ -264,6 +265,7 @@ func halfRestored(t *testing.T) (leader *host, followers []*host, late fsm.Recor
 // TestRestoreOvertaken: the others go on without the restored state. The node that has it gives it up, stops, and has
 // the others' state when it is started again.
 func TestRestoreOvertaken(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	former, others, late := halfRestored(t)
 	for _, h := range others {
@@ -304,6 +306,7 @@ func TestRestoreOvertaken(t *testing.T) {
 
 // TestRestoreSurvivesItsLeader: the node that has the restored state leads again, and all nodes get it.
 func TestRestoreSurvivesItsLeader(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	former, others, late := halfRestored(t)
 	former.start(t)

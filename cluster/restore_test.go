@@ -303,6 +303,7 @@ func wantReason(t *testing.T, err error, reason Reason, words ...string) {
 
 // TestRestoreRefusesDamage damages a backup at every place in turn. The state stays as it is, and serving goes on.
 func TestRestoreRefusesDamage(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	n := openNode(t, Config{BootstrapExpect: 1})
 	_, done, _ := furnish(t, waitForLeader(t, n))

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // fallSilent has a leader send the beginning of a snapshot, and nothing more while the test runs.
@@ -27,6 +29,7 @@ func fallSilent(t *testing.T, leader, to *Node) {
 // TestSilentSnapshot: a leader falls silent in the middle of a snapshot, with its connections open. The follower takes part
 // again soon, and a leader can be elected that needs its vote.
 func TestSilentSnapshot(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	leader, followers := newCluster(t)
 	late, other := followers[0], followers[1]

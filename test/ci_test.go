@@ -65,7 +65,7 @@ func TestCIReportsEveryFailedStage(t *testing.T) {
 func TestCIFindsPatternsWithoutTests(t *testing.T) {
 	t.Parallel()
 	const ran = `{"Time":"","Action":"run","Package":"p","Test":"TestKill"}
-{"Time":"","Action":"run","Package":"p","Test":"TestGoClient/command"}
+{"Time":"","Action":"run","Package":"p","Test":"TestGoClient/command/SIGKILL"}
 {"Time":"","Action":"output","Package":"p","Output":"TestGone"}
 `
 	for _, c := range []struct{ pattern, events, want string }{

@@ -298,6 +298,7 @@ func testRemoveLeader(c *cluster) {
 
 // TestRemovalAtRisk removes a voter of which the quorum depends: refused, and then forced.
 func TestRemovalAtRisk(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	c := newCluster(t, 3)
 	c.awaitSettled()
@@ -340,6 +341,7 @@ func TestRemovalAtRisk(t *testing.T) {
 
 // TestRemoveWhileDown removes a node that is down, which learns it when it is started again.
 func TestRemoveWhileDown(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	c := newCluster(t, 3)
 	c.awaitSettled()

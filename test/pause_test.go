@@ -7,11 +7,14 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // TestPause freezes a node under load for longer than its store deadline. Time in which the process stood still says
 // nothing about its disk, so it goes on where it was.
 func TestPause(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	c := newCluster(t, 1, "--store-deadline=2s")
 	n, key := c.nodes[0], c.newTenant("pause", 0).key

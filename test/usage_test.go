@@ -21,6 +21,7 @@ const (
 // TestUsage: claims of many clients through all nodes are counted exactly, whoever is killed meanwhile: as often as a
 // lock was granted, whatever was asked again because an answer was lost. Every node knows the same, after a restart, too.
 func TestUsage(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	c := newCluster(t, 3, "--snapshot-threshold=300")
 	counted := c.newTenant("counted", 0)

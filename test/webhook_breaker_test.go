@@ -13,6 +13,7 @@ import (
 // TestDeadDestinationIsSeen: whichever node is asked about a source whose destination is down, by people or programs,
 // what the leader knows of it is told.
 func TestDeadDestinationIsSeen(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	c := newCluster(t, 3, "--kek-file="+writeKEK(t), "--callback-allow-cidr=127.0.0.1/32")
 	c.newTenant("acme", 0)

@@ -22,6 +22,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/syllecta/syllecta/api/webhook"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 const (
@@ -36,6 +37,7 @@ const (
 // delivered, whoever is killed meanwhile. What is delivered twice was being delivered when its leader went. Nothing of
 // what came in, nor the secret, is on any disk, in any log or backup.
 func TestWebhooks(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	c := newCluster(t, 3, "--kek-file="+writeKEK(t), "--callback-allow-cidr=127.0.0.1/32", "--snapshot-threshold=300")
 	apiKey := c.newTenant("acme", 0).key

@@ -333,6 +333,7 @@ func verbsAgainst(t *testing.T, r dev.Ready) {
 }
 
 func TestDevHealsAndKeepsData(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	base, dir := testcluster.FreeBlock(t), t.TempDir()
 	args := []string{fmt.Sprintf("--port=%d", base), "--data-dir=" + dir}
@@ -391,6 +392,7 @@ func TestDevKilledLeavesNothing(t *testing.T) {
 }
 
 func TestDevEndsWithGoRun(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	port := fmt.Sprintf("--port=%d", testcluster.FreeBlock(t))
 	p := startDevBy(t, exec.Command("go", "run", ".", "dev", "--json", "--nodes=1", port))

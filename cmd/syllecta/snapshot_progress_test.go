@@ -9,6 +9,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // awaitedText is an output that closes seen when a text is written to it.
@@ -27,6 +29,7 @@ func (w *awaitedText) Write(p []byte) (int, error) {
 }
 
 func TestRestoreShowsWhatTheNodesDo(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	stderr := &awaitedText{text: "n1 is loading a snapshot: 3 of 8 MiB", seen: make(chan struct{})}
 	node := testNode(t, func(w http.ResponseWriter, r *http.Request) {
