@@ -68,7 +68,6 @@ type reader struct {
 func (r reader) Get(key []byte) (value []byte, ok bool) {
 	r.enter(r.life)
 	defer r.leave()
-	defer r.watch.begin("read a row").end()
 	// Pebble's own Get ignores the Bloom filters of the last level.
 	it, err := r.rows.NewIter(&pebble.IterOptions{UseL6Filters: true})
 	if err == nil {
@@ -82,7 +81,7 @@ func (r reader) Get(key []byte) (value []byte, ok bool) {
 	return value, ok
 }
 
-// Scan implements [store.Reader]. Each step has the whole deadline, and the time in yield does not count.
+// Scan implements [store.Reader].
 func (r reader) Scan(from, to []byte, backwards bool, yield func(key, value []byte) bool) {
 	r.enter(r.life)
 	defer r.leave()
@@ -92,8 +91,6 @@ func (r reader) Scan(from, to []byte, backwards bool, yield func(key, value []by
 }
 
 func (r reader) scan(from, to []byte, backwards bool, yield func(key, value []byte) bool) (err error) {
-	call := r.watch.begin("scan rows")
-	defer call.end()
 	it, err := r.rows.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to})
 	if err != nil {
 		return err
@@ -109,11 +106,9 @@ func (r reader) scan(from, to []byte, backwards bool, yield func(key, value []by
 			return err
 		}
 		mustLive(r.health)
-		call.pause()
 		if !yield(it.Key(), value) {
 			break
 		}
-		call.resume()
 	}
 	return nil
 }

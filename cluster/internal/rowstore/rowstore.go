@@ -25,7 +25,7 @@ var ErrClosed = errors.New("the store is closed")
 // Options configure a store. Each may be left out.
 type Options struct {
 	Logger *slog.Logger
-	// Deadline is how long the disk may take for one step; 0 is for ever.
+	// Deadline is how long the disk may take for one operation on a file; 0 is for ever.
 	Deadline time.Duration
 	// Fatal receives the first failure of an open store, on any goroutine. It must not wait for a call of the store.
 	Fatal func(error)
@@ -45,6 +45,8 @@ type DB struct {
 	recent  *recentRows
 	watch   watch
 	backlog backlog
+
+	inventory *inventory // the file system below Pebble
 
 	// life ends with the first failure, or with Close. Its cause says which.
 	life context.Context
@@ -83,9 +85,15 @@ func Open(dir string, o Options) (*DB, error) {
 	d.health, d.stop = context.WithCancelCause(context.Background())
 	d.life, d.end = context.WithCancelCause(d.health)
 	d.watch.deadline, d.watch.hung = o.Deadline, d.fail
+	var err error
+	if d.inventory, err = newInventory(watchedFS{o.FS, &d.watch}, dir); err != nil {
+		return nil, fmt.Errorf("open the store of results and events in %s: %w", dir, err)
+	}
 	d.recent = newRecentRows(d.sizes.recent)
 	tuned, compactions := d.pebbleOptions(), newCompactions()
 	tuned.Experimental.CompactionScheduler = compactions
+	tuned.FileCache = pebble.NewFileCache(tuned.Experimental.FileCacheShards, openTables(OpenFileLimit()))
+	defer tuned.FileCache.Unref() // Pebble has a reference of its own
 	db, err := pebble.Open(dir, tuned)
 	if err == nil {
 		compactions.begin()

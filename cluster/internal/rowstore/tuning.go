@@ -43,7 +43,7 @@ func sizesFor(budget int64) sizes {
 
 func (d *DB) pebbleOptions() *pebble.Options {
 	o := &pebble.Options{
-		FS:                 files{d.options.FS, d},
+		FS:                 files{d.inventory, d},
 		Logger:             logger{d},
 		FormatMajorVersion: format,
 		DisableWAL:         true,

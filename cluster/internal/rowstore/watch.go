@@ -11,7 +11,7 @@ import (
 // long that takes. So only time in which the process ran counts against the disk.
 const deadlineSlices = 10
 
-// watch reports calls that hang, up to a tenth of the deadline late.
+// watch reports operations on files that hang, up to a tenth of the deadline late.
 type watch struct {
 	deadline time.Duration // 0 is none
 	hung     func(error)
@@ -28,9 +28,6 @@ type call struct {
 	what   string       // "" while it is free
 	slices atomic.Int64 // that have ended during this step
 }
-
-// paused is so far below zero that a call never counts up from it to the deadline.
-const paused = -1 << 62
 
 func (w *watch) begin(what string) *call {
 	w.mu.Lock()
@@ -54,8 +51,6 @@ func (w *watch) arm() {
 		time.AfterFunc(w.deadline/deadlineSlices, w.tick)
 	}
 }
-
-func (c *call) pause() { c.slices.Store(paused) }
 
 // resume gives the next step the whole deadline.
 func (c *call) resume() { c.slices.Store(0) }

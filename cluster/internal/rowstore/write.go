@@ -48,16 +48,19 @@ func (d *DB) Hold() (release func()) {
 }
 
 // Checkpoint saves the rows of a held store durably in dir, which must not exist. If only dir cannot be written, the store goes on.
+// If a file of the store itself is damaged or missing, the store fails.
 func (d *DB) Checkpoint(dir string) (err error) {
 	defer store.Catch(&err)
 	d.enter(d.life)
 	defer d.leave()
 	d.flush()
-	defer d.watch.begin("write a checkpoint").end()
-	if err := d.pebble.Checkpoint(dir); err != nil {
+	// The first check sees a manifest that Pebble replaces during the copy, and the second one damage that comes meanwhile.
+	d.must("write a checkpoint", d.inventory.check(d.inventory.verifyMetadata))
+	err = d.pebble.Checkpoint(dir)
+	d.must("write a checkpoint", d.inventory.check(d.inventory.verifyMetadata))
+	if err != nil {
 		return fmt.Errorf("write a checkpoint of results and events: %w", err)
 	}
-	mustLive(d.health)
 	return nil
 }
 
@@ -106,6 +109,5 @@ func (d *DB) Commit(writes []store.Write, dropped []store.Range) {
 
 func (d *DB) apply(batch *pebble.Batch) {
 	d.pace(batch)
-	defer d.watch.begin("commit").end()
 	d.must("commit", errors.Join(batch.Commit(pebble.NoSync), batch.Close()))
 }

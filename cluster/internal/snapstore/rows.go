@@ -9,9 +9,11 @@ import (
 	"os"
 	"path/filepath"
 	"sync/atomic"
+	"syscall"
 
 	"github.com/syllecta/syllecta/cluster/internal/rowstore"
 	"github.com/syllecta/syllecta/fsm/store"
+	"github.com/syllecta/syllecta/snapshot"
 )
 
 // Rows is a rowstore in a directory that lasts only as long as the store is open.
@@ -73,7 +75,9 @@ func (r *Rows) Outdated() (bytes int64) {
 
 // Checkpoint is a copy of a store that is on its way into a snapshot.
 type Checkpoint struct {
+	store   *Store
 	rows    *Rows
+	forget  func() // lets rows forget the checksums of the copy's tables
 	scratch string
 	files   listing // once they are in a snapshot
 	done    chan struct{}
@@ -83,7 +87,7 @@ type Checkpoint struct {
 // Checkpoint begins to copy the rows as they are now. Commits wait for the copy, so it must not wait for raft to provide a sink:
 // raft may itself be waiting for an entry to be applied. The caller must call Discard.
 func (s *Store) Checkpoint(rows *Rows) *Checkpoint {
-	c := &Checkpoint{rows: rows, done: make(chan struct{})}
+	c := &Checkpoint{store: s, rows: rows, forget: rows.KeepChecksums(), done: make(chan struct{})}
 	release := rows.Hold()
 	go func() {
 		defer close(c.done)
@@ -108,11 +112,13 @@ func (c *Checkpoint) Saved() {
 func (c *Checkpoint) Discard() {
 	if c != nil {
 		<-c.done
+		c.forget()
 		_ = os.RemoveAll(c.scratch) // or else the next start does
 	}
 }
 
-// moveTo moves the files to dir, and lists them. It reads only the tables that the last checkpoint did not have.
+// moveTo moves the files to dir, and lists them. It verifies the tables that it does not share with the newest snapshot.
+// After a mismatch the node starts again from that snapshot, and its log rebuilds the table.
 func (c *Checkpoint) moveTo(ctx context.Context, dir string) (l listing, err error) {
 	if <-c.done; c.err != nil {
 		return nil, fmt.Errorf("take a checkpoint: %w", c.err)
@@ -128,20 +134,52 @@ func (c *Checkpoint) moveTo(ctx context.Context, dir string) (l listing, err err
 	for _, f := range *c.rows.listed.Load() {
 		known[f.Name] = f
 	}
+	newest, err := Newest(c.store.dir)
+	if err != nil {
+		return nil, err
+	}
 	for _, e := range entries {
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
 		f, ok := known[e.Name()]
-		if !ok || !rowstore.Immutable(f.Name) {
-			if f, err = describe(dir, e.Name()); err != nil {
-				return nil, err
-			}
+		if sum, written := c.rows.Checksum(e.Name()); written {
+			f, ok = file{e.Name(), sum.Size, sum.CRC}, true
+		}
+		switch {
+		case !rowstore.Immutable(e.Name()): // rows has just copied it from a file that it has verified
+			f, err = describe(dir, e.Name())
+		case !ok:
+			err = fmt.Errorf("the checksum of table %s is unknown", e.Name())
+		case newest == "" || !sameFile(filepath.Join(dir, f.Name), filepath.Join(newest, rowsDir, f.Name)):
+			err = c.verify(dir, f)
+		}
+		if err != nil {
+			return nil, err
 		}
 		l = append(l, f)
 	}
 	c.files = l
 	return l, nil
+}
+
+// verify compares a table in dir with what was written, and reports damage to the store's owner.
+func (c *Checkpoint) verify(dir string, want file) error {
+	got, err := describe(dir, want.Name)
+	if err == nil && got != want {
+		err = fmt.Errorf("%w: its checksum is not that of the written bytes", snapshot.ErrCorrupt)
+	}
+	if errors.Is(err, snapshot.ErrCorrupt) || errors.Is(err, syscall.EIO) {
+		c.store.Damage(fmt.Errorf("table %s is damaged: %w; no snapshot has it, and a restart rebuilds it. If that happens again, "+
+			"replace this node's disk", filepath.Join(c.rows.dir, want.Name), err))
+	}
+	return err
+}
+
+func sameFile(a, b string) bool {
+	x, errA := os.Stat(a)
+	y, errB := os.Stat(b)
+	return errA == nil && errB == nil && os.SameFile(x, y)
 }
 
 func describe(dir, name string) (file, error) {

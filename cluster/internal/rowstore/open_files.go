@@ -1,0 +1,27 @@
+package rowstore
+
+import (
+	"math"
+	"syscall"
+)
+
+// A store keeps at most one part in openFilesShare of the process's descriptors open as tables. A node has a second store while it
+// installs a snapshot, and a third while it checks a backup.
+const (
+	openFilesShare                   = 16
+	fewestOpenTables, mostOpenTables = 4, 990
+)
+
+// OpenFileLimit returns how many files the process may have open. Go has raised that to the hard limit.
+func OpenFileLimit() int {
+	var limit syscall.Rlimit
+	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) != nil {
+		return math.MaxInt32
+	}
+	return int(min(limit.Cur, math.MaxInt32))
+}
+
+// openTables returns how many tables a store keeps open. It opens the others for each use.
+func openTables(limit int) int {
+	return min(max(limit/openFilesShare, fewestOpenTables), mostOpenTables)
+}
