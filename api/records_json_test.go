@@ -238,10 +238,10 @@ func TestAppendClaimResult(t *testing.T) {
 		{fsm.Result{Outcome: fsm.Cached, Record: testRecord("")}, `{"cached":true,"record":` + recordText + `}`},
 		{fsm.Result{Outcome: fsm.Cached, Record: testRecord(`f"é`)},
 			`{"cached":true,"record":` + recordTextFingerprint + `}`},
-		{fsm.Result{Outcome: fsm.FingerprintMismatch}, `{"type":"/docs/errors#fingerprint_mismatch",` +
+		{with(fsm.Result{Outcome: fsm.FingerprintMismatch, State: fsm.StateLapsed}), `{"type":"/docs/errors#fingerprint_mismatch",` +
 			`"title":"The key was used for another request","status":422,` +
 			`"detail":"the record belongs to a request with another fingerprint",` +
-			`"code":"fingerprint_mismatch","requestId":"id"}`},
+			`"code":"fingerprint_mismatch","requestId":"id","fingerprint":"f\"é","state":"lapsed"}`},
 	} {
 		var out types.BatchResult
 		if tt.result.Outcome == fsm.FingerprintMismatch {

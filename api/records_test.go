@@ -494,3 +494,26 @@ func TestRecordsOfATenant(t *testing.T) {
 	wantProblem(t, call(t, s, "DELETE", nobody+"/record?scope=s&key=k", "", asAdmin), problem.UnknownTenant)
 	wantProblem(t, call(t, s, "GET", nobody+"/records", "", asAdmin), problem.UnknownTenant)
 }
+
+// TestMismatchDescribesTheRecord: an API key without records:read has no other way to learn this and change nothing.
+func TestMismatchDescribesTheRecord(t *testing.T) {
+	t.Parallel()
+	n, key := newFakeNode(t, "n1")
+	s := newTestServer(t, n, nil)
+	const other = `{"scope":"s","key":"k","fingerprint":"g"}`
+	wantState := func(state string) {
+		t.Helper()
+		for path, body := range map[string]string{
+			"/v1/record": other, "/v1/records": `{"records":[` + other + `]}`, "/v1/batch": `{"operations":[{"claim":` + other + `}]}`,
+		} {
+			got := call(t, s, "POST", path, body, asTenant(key)).Body.String()
+			if !strings.Contains(got, `"fingerprint_mismatch"`) || !strings.Contains(got, `"fingerprint":"f","state":"`+state+`"`) {
+				t.Errorf("%s responds %s, want the state %s and the fingerprint", path, got, state)
+			}
+		}
+	}
+	call(t, s, "POST", "/v1/record", `{"scope":"s","key":"k","fingerprint":"f"}`, asTenant(key))
+	wantState("locked")
+	call(t, s, "PUT", "/v1/record", `{"scope":"s","key":"k","body":1}`, asTenant(key))
+	wantState("completed")
+}

@@ -207,7 +207,8 @@ func TestFingerprint(t *testing.T) {
 					}
 					return
 				}
-				wantResult(t, "claim", got, Result{Outcome: FingerprintMismatch, Fingerprint: tt.recorded})
+				want, _ := ParseState(state.name)
+				wantResult(t, "claim", got, Result{Outcome: FingerprintMismatch, State: want, Fingerprint: tt.recorded})
 				j.m.usage.days[0].today.counts[MeterConflicts-1]-- // all that it may change
 				if after := dumpRecords(j.m); after != before {
 					t.Errorf("a refused claim changed the state from\n%s\nto\n%s", before, after)

@@ -87,7 +87,10 @@ func (m *Machine) claim(d decoder, r *Result) {
 	r.Fingerprint = string(held.Fingerprint)
 	switch {
 	case mismatch(r.Fingerprint, c.fingerprint):
-		r.Outcome = FingerprintMismatch
+		r.Outcome, r.State = FingerprintMismatch, StateLapsed
+		if held.Live(m.clockMs) {
+			r.State = StateLocked
+		}
 		m.count(c.id.tenant, MeterConflicts, 1)
 	case !held.Live(m.clockMs): // take over the lapsed lock
 		if len(c.fingerprint) == 0 {

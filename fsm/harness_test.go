@@ -122,7 +122,7 @@ func wantView(tb testing.TB, what string, got, want View) {
 // TestSameResultSeesEveryMember keeps it complete.
 func sameResult(a, b *Result) bool {
 	return a.Outcome == b.Outcome && a.Reentered == b.Reentered && a.Existed == b.Existed && a.Token == b.Token &&
-		a.Fence == b.Fence && a.Attempt == b.Attempt && a.LeaseMs == b.LeaseMs && a.LeaseEndMs == b.LeaseEndMs &&
+		a.State == b.State && a.Fence == b.Fence && a.Attempt == b.Attempt && a.LeaseMs == b.LeaseMs && a.LeaseEndMs == b.LeaseEndMs &&
 		a.LeaseRemainingMs == b.LeaseRemainingMs && a.RetryAfterMs == b.RetryAfterMs &&
 		a.Fingerprint == b.Fingerprint && sameRecord(&a.Record, &b.Record) && a.ExpiresAtMs == b.ExpiresAtMs &&
 		a.Limit == b.Limit && a.ResetAtMs == b.ResetAtMs && sameValueAt(a.Tenant, b.Tenant) && sameValueAt(a.Key, b.Key) &&

@@ -227,7 +227,7 @@ func TestLeaseOnlyLock(t *testing.T) {
 	first.TTLMs, first.Fingerprint, second.Fingerprint = LeaseOnlyTTLMs, "a", "b"
 	j.apply(noon2026, first)
 	end := noon2026 + leaseMs
-	wantResult(t, "last instant", j.apply(end-1, second), Result{Outcome: FingerprintMismatch, Fingerprint: "a"})
+	wantResult(t, "last instant", j.apply(end-1, second), Result{Outcome: FingerprintMismatch, State: StateLocked, Fingerprint: "a"})
 	wantResult(t, "late renewal", j.apply(end, Renew{ID: first.ID, Token: tok(1), KeepLease: true}), Result{Outcome: LockLost})
 	if r := j.apply(end, second); r.Outcome != Granted {
 		t.Errorf("the next claim got %+v", r)

@@ -235,7 +235,13 @@ func (o *model) decide(c Claim) Result {
 	case r == nil:
 		return o.grant(c, 1)
 	case r.fingerprint != "" && c.Fingerprint != "" && r.fingerprint != c.Fingerprint:
-		return Result{Outcome: FingerprintMismatch, Fingerprint: r.fingerprint}
+		state := StateLocked
+		if r.completed != nil {
+			state = StateCompleted
+		} else if o.now >= r.leaseEnd {
+			state = StateLapsed
+		}
+		return Result{Outcome: FingerprintMismatch, State: state, Fingerprint: r.fingerprint}
 	case r.completed != nil:
 		return Result{Outcome: Cached, Record: o.shown(r)}
 	case o.now >= r.leaseEnd:

@@ -20,7 +20,7 @@ func (m *Machine) Replay(c Claim, nowMs int64) (r Result, ok bool) {
 	}
 	r.Fingerprint = string(held.Fingerprint)
 	if mismatch(r.Fingerprint, c.Fingerprint) {
-		r.Outcome = FingerprintMismatch
+		r.Outcome, r.State = FingerprintMismatch, StateLocked
 		return r, true
 	}
 	heldByAnother(&held, nowMs, &r)
@@ -82,6 +82,6 @@ func replayRecord[T string | []byte](m *Machine, fingerprint T, r *Result) {
 	r.Record.ExpiresAtMs = m.directory.WallMs(r.Record.ExpiresAtMs)
 	r.Outcome = Cached
 	if mismatch(r.Record.Fingerprint, fingerprint) {
-		*r = Result{Outcome: FingerprintMismatch, Fingerprint: r.Record.Fingerprint}
+		*r = Result{Outcome: FingerprintMismatch, State: StateCompleted, Fingerprint: r.Record.Fingerprint}
 	}
 }

@@ -24,7 +24,7 @@ const (
 	LockLost
 	// AlreadyCompleted: the record has a different result. Nothing was changed.
 	AlreadyCompleted
-	// FingerprintMismatch: the key was used for a different request. Nothing was changed.
+	// FingerprintMismatch: the key was used for a different request. Nothing was changed. State and Fingerprint are set.
 	FingerprintMismatch
 	// UsageLimitExceeded: the tenant has used up its month's claims or events. Limit and ResetAtMs are set.
 	UsageLimitExceeded
@@ -68,6 +68,8 @@ type Result struct {
 	Outcome   Outcome
 	Reentered bool
 	Existed   bool
+	// State is that of the record whose fingerprint is another. The digest does not hash it.
+	State State
 	// Attempt is 1 for the first lock of a record, and one more with each takeover. It is 0 for a re-entered lock that was
 	// granted below Level5, which does not store it.
 	Attempt uint16

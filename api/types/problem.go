@@ -29,6 +29,8 @@ type Problem struct {
 	Locked *bool `json:"locked,omitzero"`
 	// LeaseRemainingMs is how long the lock of the other client is still protected.
 	LeaseRemainingMs *int64 `json:"leaseRemainingMs,omitzero"`
-	// Fingerprint is that of the claim that got the lock.
+	// Fingerprint is that of the claim that got the lock. A problem with the code `fingerprint_mismatch` has it, too.
 	Fingerprint string `json:"fingerprint,omitzero"`
+	// State is the state of the record, if the code is `fingerprint_mismatch`. Servers before 0.6.0 leave it out.
+	State string `json:"state,omitzero" enum:"locked,lapsed,completed"`
 }

@@ -194,7 +194,10 @@ func (s *server) apply(cmd fsm.Command) (fsm.Result, error) {
 	case fsm.Conflict:
 		err = problem(http.StatusConflict, "conflict", "the record is in another state")
 	case fsm.FingerprintMismatch:
-		err = problem(http.StatusUnprocessableEntity, "fingerprint_mismatch", "the record belongs to a request with another fingerprint")
+		err = &client.Error{Problem: types.Problem{
+			Status: http.StatusUnprocessableEntity, Code: "fingerprint_mismatch", Detail: "the record belongs to a request with another fingerprint",
+			State: results[0].State.String(), Fingerprint: results[0].Fingerprint,
+		}}
 	case fsm.Stored, fsm.OK, fsm.Deleted:
 		s.wake()
 	}

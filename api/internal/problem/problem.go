@@ -31,6 +31,7 @@ type Problem struct {
 	Leader      string        // the URL that a redirect leads to
 	resetAtMs   int64         // when the usage of the next month begins
 	held        *fsm.Result   // the lock of another request
+	mismatch    *fsm.Result   // the record that has another fingerprint
 	Quota       *Quota        // of a bucket with too few tokens
 	Meter       string        // what a monthly limit counts; "" means claims
 	LegacyError string        // the documented field error of responses to webhooks
@@ -105,6 +106,9 @@ func (p *Problem) Document(requestID string) *types.Problem {
 	if p.held != nil { // a client that tests fields finds those of the response with status 200
 		doc.Cached, doc.Locked = new(bool), new(bool)
 		doc.LeaseRemainingMs, doc.Fingerprint = &p.held.LeaseRemainingMs, p.held.Fingerprint
+	}
+	if p.mismatch != nil {
+		doc.State, doc.Fingerprint = p.mismatch.State.String(), p.mismatch.Fingerprint
 	}
 	return doc
 }
@@ -197,7 +201,9 @@ func OfResult(r *fsm.Result, now time.Time) *Problem {
 	case fsm.AlreadyCompleted:
 		return AlreadyCompleted.New("the record is completed with another value; nothing was changed")
 	case fsm.FingerprintMismatch:
-		return FingerprintMismatch.New("the record belongs to a request with another fingerprint")
+		p := FingerprintMismatch.New("the record belongs to a request with another fingerprint")
+		p.mismatch = r
+		return p
 	case fsm.UsageLimitExceeded:
 		p := UsageLimitExceeded.New("the tenant's limit of %d claims per month is used up", r.Limit)
 		p.Limit, p.resetAtMs = r.Limit, r.ResetAtMs
