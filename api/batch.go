@@ -35,6 +35,7 @@ func decodeBatch(req *request, batch *types.Batch) *problem.Problem {
 		return p
 	}
 	batch.Operations, req.parts = make([]types.Operation, len(parts)), make([]batchPart, len(parts))
+	req.operations = len(parts)
 	l := req.limits()
 	for i, part := range parts {
 		req.parts[i] = batchPart{kind: part.Kind, problem: req.decodePart(part, l, &batch.Operations[i])}
@@ -179,17 +180,16 @@ func (c *caller) runAll(ctx context.Context, calls []cluster.Call, each func(i i
 		return err
 	}
 	c.receipt = batch.receipt
-	size := 0
+	refused := c.loadResults(ctx, calls, batch.results)
 	for i := range batch.results {
 		var p *problem.Problem
 		r := &batch.results[i]
 		switch {
 		case batch.full != nil && r.Outcome == 0:
 			p = c.inDoubt(problem.OfError(batch.full))
-		case r.Outcome == fsm.Cached && size+len(r.Record.Body) > maxBatchBodyBytes:
-			p = problem.BodyTooLarge.New("the saved results together exceed %d bytes: ask for this record by itself", maxBatchBodyBytes)
+		case refused[i] != nil:
+			p = refused[i]
 		default:
-			size += len(r.Record.Body)
 			p = c.refusalOf(calls[i].Command, r)
 			if _, claim := calls[i].Command.(fsm.Claim); p != nil && !claim { // a claim that was granted before is granted again
 				p = c.inDoubt(p)

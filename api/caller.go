@@ -24,6 +24,8 @@ type caller struct {
 	forwardedFor string
 	// bodyBytes is what the request holds while it waits for a leader.
 	bodyBytes int
+	// reserved is the memory for large results that the request holds until its response is sent.
+	reserved reservation
 
 	way
 	// forwarded says that another node has forwarded this request, and proved it.

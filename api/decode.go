@@ -23,6 +23,7 @@ func decodeClaim(req *request, c *types.Claim) *problem.Problem {
 
 func decodeClaims(req *request, batch *types.ClaimBatch) *problem.Problem {
 	p := codec.Claims(req.text, req.limits().maxTTLSeconds, batch, &req.ignored)
+	req.operations = len(batch.Records)
 	for i := range batch.Records {
 		req.wait = max(req.wait, waitOf(&batch.Records[i]))
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"reflect"
+	"slices"
 	"time"
 
 	"github.com/julienschmidt/httprouter"
@@ -29,6 +30,8 @@ type request struct {
 	wait time.Duration
 	// parts are the operations of a batch.
 	parts []batchPart
+	// operations is how many operations or claims a batch has.
+	operations int
 	// webhook is a provider's request to a source. It is nil if this is none, or if the source is not known yet.
 	webhook *ingress
 	// othersRefusals is what the other nodes have refused, by source. It is nil until refusalRows needs it.
@@ -109,6 +112,9 @@ func coded[In, Out any](decode func(*request, *In) *problem.Problem, encode func
 		if p == nil {
 			p = decode(req, &in)
 		}
+		if p == nil {
+			p = x.countOperations()
+		}
 		if p != nil {
 			return success{}, p
 		}
@@ -120,6 +126,12 @@ func coded[In, Out any](decode func(*request, *In) *problem.Problem, encode func
 		x.nameIgnored()
 		var ctx context.Context
 		ctx, x.cancel = x.deadline(x.wait)
+		// A follower passes the response on in pieces.
+		if req.route.reserves > 0 && req.node.IsLeader() {
+			if p := req.reserve(ctx, req.route.reserves); p != nil {
+				return success{}, p
+			}
+		}
 		out, err := do(ctx, req, in)
 		if err != nil {
 			return success{}, err
@@ -129,6 +141,10 @@ func coded[In, Out any](decode func(*request, *In) *problem.Problem, encode func
 			if other.outcome == req.outcome {
 				how = other
 			}
+		}
+		// A buffer that grew step by step would leave several times its size as garbage.
+		if n := int(x.reserved.bytes); n > 0 && req.route.reserves == 0 {
+			x.out.b = slices.Grow(x.out.b[:0], n+n/16)
 		}
 		x.out.b = encode(x.out.b[:0], out)
 		return how, nil

@@ -81,6 +81,13 @@ func (x *exchange) send(status int, outcome string, contentType []string) {
 	h["Content-Length"] = []string{strconv.Itoa(len(x.out.b))}
 	x.outcome = outcome
 	x.WriteHeader(status)
+	if x.known() {
+		x.hold(len(x.out.b))
+	}
+	if x.reserved.bytes > 0 {
+		x.writeReserved(x.out.b)
+		return
+	}
 	x.Write(x.out.b)
 }
 

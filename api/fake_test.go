@@ -204,13 +204,19 @@ func (n *fakeNode) Read(_ context.Context, id fsm.RecordID) (fsm.View, cluster.R
 	if err := n.nextFailure(); err != nil {
 		return fsm.View{}, cluster.Receipt{}, err
 	}
-	return n.machine.View(id), cluster.Receipt{Index: n.index, Term: 7}, nil
+	return n.machine.Peek(id, 0), cluster.Receipt{Index: n.index, Term: 7}, nil
 }
 
 func (n *fakeNode) ReadStale(id fsm.RecordID) (fsm.View, cluster.Receipt, cluster.Staleness) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.machine.View(id), cluster.Receipt{Index: n.index, Term: 7}, n.stale
+	return n.machine.Peek(id, 0), cluster.Receipt{Index: n.index, Term: 7}, n.stale
+}
+
+func (n *fakeNode) Load(rec *fsm.Record) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.machine.Load(rec)
 }
 
 func (n *fakeNode) MayGrant(calls ...cluster.Call) (count int) {

@@ -25,6 +25,7 @@ type node interface {
 	MayGrant(calls ...cluster.Call) int
 	Read(ctx context.Context, id fsm.RecordID) (fsm.View, cluster.Receipt, error)
 	ReadStale(id fsm.RecordID) (fsm.View, cluster.Receipt, cluster.Staleness)
+	Load(rec *fsm.Record) bool
 	ListLocks(ctx context.Context, query fsm.LockQuery, cursor string) (found []fsm.HeldLock, next string, err error)
 	ListRecords(ctx context.Context, query fsm.RecordQuery, cursor string) (found []fsm.ListedRecord, next string, err error)
 	ListScopes(ctx context.Context, tenant fsm.TenantID, limit int, cursor string) (scopes []string, next string, err error)

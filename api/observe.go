@@ -20,6 +20,7 @@ func (x *exchange) finish() {
 	x.s.metrics.inFlight.Dec()
 	x.uncountAnonymousBody()
 	x.uncountTenantBody()
+	x.hold(0)
 	if x.outcome == "" {
 		x.outcome = problem.Internal.Code // the handler was aborted
 	}

@@ -125,10 +125,16 @@ func (c *caller) claim(ctx context.Context, in *types.Claim) (*fsm.Result, error
 	var token fsm.Token
 	rand.Read(token[:]) // never fails
 	calls := []cluster.Call{c.claimCall(in, c.limits(), "", token)}
-	if err := c.takeClaims(calls...); err != nil {
-		return nil, err
-	}
-	results, err := c.propose(ctx, calls...)
+	var results []fsm.Result
+	err := c.loadRecord(ctx, func() (_ *fsm.Record, err error) {
+		if err := c.takeClaims(calls...); err != nil {
+			return nil, err
+		}
+		if results, err = c.propose(ctx, calls...); err != nil {
+			return nil, err
+		}
+		return &results[0].Record, nil
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -155,6 +161,15 @@ const maxStaleness = time.Hour
 
 // read reads a record at the leader, or at this node if the query allows it. age bounds how old the state is then.
 func (c *caller) read(ctx context.Context, in *types.RecordQuery) (view fsm.View, age time.Duration, err error) {
+	err = c.loadRecord(ctx, func() (_ *fsm.Record, err error) {
+		view, age, err = c.peek(ctx, in)
+		return &view.Record, err
+	})
+	return view, age, err
+}
+
+// peek is read without the content of a large result.
+func (c *caller) peek(ctx context.Context, in *types.RecordQuery) (view fsm.View, age time.Duration, err error) {
 	id := c.recordID(in.Scope, in.Key)
 	if in.Consistency == "" {
 		err = c.onLeader(ctx, func() (err error) {

@@ -53,6 +53,8 @@ type route struct {
 	query []string // the parameters beside a body. A route without a body has those of its request type
 	// timeout bounds the work on a request if it is longer than the configured time.
 	timeout time.Duration
+	// reserves is the memory that a request waits for before its handler runs.
+	reserves int
 	// claims marks routes whose requests can be sent again after a lost response: the owner, or the event's nonce, stays the
 	// same.
 	claims bool
@@ -101,9 +103,9 @@ func (s *Server) routes() []route {
 		{method: "GET", path: keys, role: roleAdmin, endpoint: handle(listKeys, ok("keys"))},
 		{method: "DELETE", path: oneKey, role: roleAdmin, endpoint: handle(revokeKey, ok("key_revoked")).or(problem.Conflict)},
 		{method: "GET", path: oneTenant + "/usage", role: roleAdmin, endpoint: handle(showUsage, ok("usage"))},
-		{method: "GET", path: oneTenant + "/audit", role: roleAdmin, endpoint: handle(showTenantAudit, ok("audit"))},
+		{method: "GET", path: oneTenant + "/audit", role: roleAdmin, reserves: listingBytes, endpoint: handle(showTenantAudit, ok("audit"))},
 		{method: "GET", path: "/v1/admin/usage", role: roleAdmin, endpoint: handle(listUsage, ok("usages"))},
-		{method: "GET", path: "/v1/admin/audit", role: roleAdmin, endpoint: handle(showAudit, ok("audit"))},
+		{method: "GET", path: "/v1/admin/audit", role: roleAdmin, reserves: listingBytes, endpoint: handle(showAudit, ok("audit"))},
 
 		{method: "GET", path: plans, role: roleAdmin, endpoint: handle(listPlans, ok("plans"))},
 		{method: "GET", path: onePlan, role: roleAdmin, endpoint: handle(showPlan, ok("plan"))},
@@ -168,8 +170,8 @@ func (s *Server) recordRoutes(under string, as role, read, write fsm.Scopes) []r
 			endpoint: handleAs(codec.AppendRecordState, readRecord, ok("absent"), ok("locked"), ok("lapsed"), ok("completed"))},
 		{method: "DELETE", path: record, role: as, scope: write, limit: smallBodyBytes, query: []string{"scope", "key", "ifState"},
 			endpoint: coded(decodeRecordName, codec.AppendJSON, deleteRecord, ok("deleted")).or(problem.MissingField, problem.Conflict)},
-		{method: "GET", path: under + "/records", role: as, scope: read, endpoint: handle(listLocks, ok("records"))},
-		{method: "GET", path: under + "/scopes", role: as, scope: read, endpoint: handle(listScopes, ok("scopes"))},
+		{method: "GET", path: under + "/records", role: as, scope: read, reserves: listingBytes, endpoint: handle(listLocks, ok("records"))},
+		{method: "GET", path: under + "/scopes", role: as, scope: read, reserves: listingBytes, endpoint: handle(listScopes, ok("scopes"))},
 	}
 }
 
@@ -198,7 +200,7 @@ func ownRoutes() []route {
 	return []route{
 		{method: "GET", path: "/v1/tenant", role: roleTenant, scope: fsm.ScopeAdminTenant, endpoint: handle(showTenant, ok("tenant"))},
 		{method: "PATCH", path: "/v1/tenant", role: roleTenant, scope: fsm.ScopeAdminTenant, limit: small, endpoint: handle(updateOwnTenant, ok("tenant_updated"))},
-		{method: "GET", path: "/v1/audit", role: roleTenant, scope: fsm.ScopeAdminTenant, endpoint: handle(showTenantAudit, ok("audit"))},
+		{method: "GET", path: "/v1/audit", role: roleTenant, scope: fsm.ScopeAdminTenant, reserves: listingBytes, endpoint: handle(showTenantAudit, ok("audit"))},
 		{method: "GET", path: "/v1/keys", role: roleTenant, scope: fsm.ScopeAdminTenant, endpoint: handle(listKeys, ok("keys"))},
 		{method: "POST", path: "/v1/keys", role: roleTenant, scope: fsm.ScopeAdminTenant, limit: small, endpoint: handle(createKey, created("key_created")).or(problem.LimitReached)},
 		{method: "DELETE", path: "/v1/keys/:key", role: roleTenant, scope: fsm.ScopeAdminTenant, endpoint: handle(revokeKey, ok("key_revoked")).or(problem.Conflict)},
@@ -210,10 +212,10 @@ func eventRoutes(under string, as role, read, write fsm.Scopes) []route {
 	const small = smallBodyBytes
 	events, oneEvent := under+"/events", under+"/events/:event"
 	return []route{
-		{method: "GET", path: events, role: as, scope: read, endpoint: handle(listEvents, ok("events"))},
-		{method: "GET", path: oneEvent, role: as, scope: read, endpoint: handleAs(appendEvent, showEvent, ok("event"))},
-		{method: "POST", path: oneEvent + "/replay", role: as, scope: write, limit: small, endpoint: handle(replayEvent, ok("event_replayed")).or(problem.Conflict)},
-		{method: "POST", path: oneEvent + "/ignore", role: as, scope: write, limit: small, endpoint: handle(ignoreEvent, ok("event_ignored")).or(problem.Conflict)},
+		{method: "GET", path: events, role: as, scope: read, reserves: listingBytes, endpoint: handle(listEvents, ok("events"))},
+		{method: "GET", path: oneEvent, role: as, scope: read, reserves: eventBytes, endpoint: handleAs(appendEvent, showEvent, ok("event"))},
+		{method: "POST", path: oneEvent + "/replay", role: as, scope: write, limit: small, reserves: listingBytes, endpoint: handle(replayEvent, ok("event_replayed")).or(problem.Conflict)},
+		{method: "POST", path: oneEvent + "/ignore", role: as, scope: write, limit: small, reserves: listingBytes, endpoint: handle(ignoreEvent, ok("event_ignored")).or(problem.Conflict)},
 		{method: "POST", path: under + "/replays", role: as, scope: write, limit: small, endpoint: handle(replayEvents, ok("events_replayed"))},
 	}
 }
@@ -230,7 +232,7 @@ func sourceRoutes(under string, as role, scope fsm.Scopes) []route {
 		oneDestination = destinations + "/:destination"
 	)
 	return []route{
-		{method: "GET", path: sources, role: as, scope: scope, endpoint: handle(listSources, ok("sources"))},
+		{method: "GET", path: sources, role: as, scope: scope, reserves: listingBytes, endpoint: handle(listSources, ok("sources"))},
 		{method: "POST", path: sources, role: as, scope: scope, limit: sourceBodyBytes, endpoint: handle(createSource, created("source_created")).or(problem.Conflict, problem.LimitReached, problem.NoKEK, problem.UpgradePending)},
 		{method: "GET", path: oneSource, role: as, scope: scope, endpoint: handle(showSource, ok("source"))},
 		{method: "PATCH", path: oneSource, role: as, scope: scope, limit: small, endpoint: handle(updateSource, ok("source_updated")).or(problem.Conflict, problem.NoKEK, problem.UpgradePending)},

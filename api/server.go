@@ -82,6 +82,8 @@ type Server struct {
 	certificates   *certificates
 	anonymousBytes atomic.Int64 // of the bodies of clients that are not authenticated yet
 	tenantBytes    *shares      // of the bodies of tenants' requests
+	resultMemory   *resultMemory
+	stalledAfter   time.Duration // tests shorten it
 	// webhookForwards counts the providers' requests that are being forwarded.
 	webhookForwards   atomic.Int64
 	invalidSignatures atomic.Int64 // of all providers
@@ -127,6 +129,7 @@ func New(cfg Config) (*Server, error) {
 		tenantBytes:  newShares(maxTenantBytes),
 	}
 	s.requestRate = s.planRate
+	s.resultMemory, s.stalledAfter = newResultMemory(s.resultLimit), stalledAfter
 	cfg.AdminToken = ""
 	s.cfg = cfg
 	s.draining, s.startDraining = context.WithCancel(context.Background())

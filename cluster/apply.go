@@ -47,7 +47,7 @@ type applier struct {
 var errHalted = errors.New("this node has stopped applying")
 
 func newApplier(r *roster, clock *clusterClock, logs *raftwrap.Log, snapshots *snapshotStore, m *metrics, config fsm.Config) *applier {
-	state := &State{roster: r, clock: clock, machine: fsm.New(config), eventsChanged: make(chan struct{}, 1)}
+	state := &State{roster: r, clock: clock, machine: fsm.New(config), eventsChanged: make(chan struct{}, 1), slots: newReadSlots(0)}
 	state.applied.init()
 	r.latest.Store(state.machine.Directory())
 	a := &applier{State: state, loader: loader{config: config}, interrupted: func() error { return nil }, logs: logs, snapshots: snapshots, metrics: m}
@@ -95,7 +95,7 @@ func (a *applier) halt(err error) {
 func (a *applier) apply(log *raft.Log) (err error) {
 	defer a.catch(&err)
 	defer a.changing.take()()
-	if err := a.read(func(m *fsm.Machine) { warm(m, log.Data) }); err != nil {
+	if err := a.read(func(m *fsm.Machine) { a.warm(m, log.Data) }); err != nil {
 		return err
 	}
 	a.mu.Lock()

@@ -13,10 +13,13 @@ import (
 //
 // The leader answers them from its state, after a majority has confirmed that it still leads. If one call may change
 // something, they go to the log in one entry. Large results that are rejected stay out of it, so that they do not fill the log.
+// So do replays of large results, which each node would have to read for its digest.
+//
+// The contents of large records are omitted: see [State.Load].
 func (q *requests) Claim(ctx context.Context, calls ...Call) ([]fsm.Result, Receipt, error) {
-	q.state.preread(calls)
+	largeBytes := q.state.preread(calls)
 	// Most claims are of new keys, and are not to wait for a confirmation that they have no use for.
-	if _, _, ok := q.state.replay(calls); !ok && (len(calls) == 1 || q.state.idleBytes(calls) <= maxIdleBytes) {
+	if _, _, ok := q.state.replay(calls); !ok && (len(calls) == 1 || largeBytes+q.state.idleBytes(calls) <= maxIdleBytes) {
 		return q.Propose(ctx, calls...)
 	}
 	if !q.roster.IsLeader() || q.roster.draining.Load() {
@@ -40,7 +43,7 @@ func (q *requests) Claim(ctx context.Context, calls ...Call) ([]fsm.Result, Rece
 	return results, at, nil
 }
 
-// maxIdleBytes bounds the results in one Claim that go to the log although they change nothing. To leave them out takes a
+// maxIdleBytes bounds the results, sent or replayed, in one Claim that go to the log although they change nothing. To leave them out takes a
 // confirmation, which is not worth it for fewer.
 const maxIdleBytes = 16 << 10
 
@@ -59,15 +62,24 @@ func (s *State) idleBytes(calls []Call) (bytes int) {
 	return bytes
 }
 
-// proposeWithoutIdle answers the results that change nothing from the state, and proposes the other calls. A majority has just
+// proposeWithoutIdle answers the replays, and the results that change nothing, from the state, and proposes the other calls. A majority has just
 // confirmed that this node leads in term.
 func (q *requests) proposeWithoutIdle(ctx context.Context, term uint64, calls []Call) ([]fsm.Result, Receipt, error) {
 	results := make([]fsm.Result, len(calls))
 	var rest []Call
 	var places []int
+	deletes := false // only a deletion changes what a later claim of a completed record gets
 	for i, c := range calls {
-		if save, ok := c.Command.(fsm.Complete); ok && !save.Token.IsZero() { // the log counts the usage of one without a token
-			if replayed, _, idle := q.state.replay(calls[i : i+1]); idle {
+		switch cmd := fsm.Bare(c.Command).(type) {
+		case fsm.Delete:
+			deletes = true
+		case fsm.Claim:
+			if replayed, _, idle := q.state.replay(calls[i : i+1]); idle && !deletes && replayed[0].Outcome == fsm.Cached {
+				results[i] = replayed[0]
+				continue
+			}
+		case fsm.Complete:
+			if replayed, _, idle := q.state.replay(calls[i : i+1]); idle && !cmd.Token.IsZero() { // the log counts the usage of one without a token
 				results[i] = replayed[0]
 				continue
 			}
@@ -81,6 +93,7 @@ func (q *requests) proposeWithoutIdle(ctx context.Context, term uint64, calls []
 	if err != nil {
 		return nil, Receipt{}, err
 	}
+	q.countReplays(calls, results)
 	for i, place := range places {
 		results[place] = proposed[i]
 	}

@@ -159,6 +159,7 @@ func (n *Node) makeState(givenUp func() error) error {
 		CommitSeconds: n.metrics.commitSeconds, Rejected: n.metrics.rejected, Unknown: n.metrics.unknown,
 	})
 	a.compaction.enough, a.memory = n.cfg.logBytes, n.cfg.Memory
+	a.slots = newReadSlots(n.cfg.memory().Budget)
 	a.onApply, a.onRestore = n.proposer.OnApply, n.proposer.OnRestore
 	a.fatal = func(err error) {
 		n.roster.halted.Store(true)

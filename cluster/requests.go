@@ -83,7 +83,7 @@ func (q *requests) refuseNew(ctx context.Context, calls []Call, short shortage) 
 }
 
 // Read is a linearizable read of one record. Only the leader serves it. It returns ErrUnavailable if no majority
-// responds before ctx ends, ErrNotLeader, or an error of Propose.
+// responds before ctx ends, ErrNotLeader, or an error of Propose. The content of a large record is omitted: see [State.Load].
 func (q *requests) Read(ctx context.Context, id fsm.RecordID) (fsm.View, Receipt, error) {
 	if !q.roster.IsLeader() {
 		return fsm.View{}, Receipt{}, ErrNotLeader
@@ -122,8 +122,9 @@ func (q *requests) Read(ctx context.Context, id fsm.RecordID) (fsm.View, Receipt
 // which is never ahead of the leader's, even if no log entry has ended them yet. The view is no answer unless
 // its age is known.
 func (q *requests) ReadStale(id fsm.RecordID) (v fsm.View, at Receipt, age Staleness) {
+	q.state.prereadRecord(id)
 	err := q.state.read(func(m *fsm.Machine) { // the age is that of the state that is read, which cannot be replaced meanwhile
-		v, at = m.ViewAt(id, q.state.clock.nowMs()), Receipt{Index: m.Index(), Term: m.Term()}
+		v, at = m.Peek(id, q.state.clock.nowMs()), Receipt{Index: m.Index(), Term: m.Term()}
 		age = q.state.staleness.bound(q.state.applied.get())
 		if asOf, ok := q.peers.quorumTime(); ok {
 			age = Staleness{Known: true, Max: time.Since(asOf)}

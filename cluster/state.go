@@ -24,6 +24,7 @@ type State struct {
 	mu      sync.RWMutex
 	machine *fsm.Machine
 	rows    atomic.Pointer[snapstore.Rows] // of the machine; nil if it keeps them in memory
+	slots   readSlots
 	// failed says that the rows cannot be read, or are closed. Nothing that is read from the machine is an answer then.
 	failed    atomic.Bool
 	onFailure func(error) // must not wait; nil if nobody asks
@@ -143,7 +144,8 @@ func (s *State) closeRows() {
 }
 
 func (s *State) view(id fsm.RecordID) (v fsm.View, at Receipt, err error) {
-	err = s.read(func(m *fsm.Machine) { v, at = m.View(id), Receipt{Index: m.Index(), Term: m.Term()} })
+	s.prereadRecord(id)
+	err = s.read(func(m *fsm.Machine) { v, at = m.Peek(id, 0), Receipt{Index: m.Index(), Term: m.Term()} })
 	return v, at, err
 }
 

@@ -8,6 +8,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"github.com/syllecta/syllecta/fsm"
 )
 
 func TestColdReplayHoldsUpNoEntry(t *testing.T) {
@@ -27,7 +29,7 @@ func TestColdReplayHoldsUpNoEntry(t *testing.T) {
 
 	// Only the reads of this test's goroutine count: Pebble reads in the background, too.
 	var free, locked atomic.Int64
-	cold, l := &State{clock: n.State.clock}, n.applier.loader
+	cold, l := &State{clock: n.State.clock, slots: newReadSlots(0)}, n.applier.loader
 	l.options.FS = errorfs.Wrap(vfs.Default, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		switch {
 		case op.Kind != errorfs.OpFileReadAt || !strings.Contains(string(debug.Stack()), "cluster.(*State)."):
@@ -49,11 +51,21 @@ func TestColdReplayHoldsUpNoEntry(t *testing.T) {
 	}()
 	cold.machine = m
 	cold.rows.Store(rows)
-	for _, id := range ids {
-		calls := []Call{{Command: claim(id, "retry")}}
-		grants := cold.MayGrant(calls...)
-		if results, _, ok := cold.replay(calls); grants != 0 || !ok || len(results[0].Record.Body) != 64<<10 {
-			t.Fatalf("%s is not replayed", id.Key)
+	for i, id := range ids {
+		var rec fsm.Record
+		if calls := []Call{{Command: claim(id, "retry")}}; i%2 == 0 {
+			grants := cold.MayGrant(calls...)
+			results, _, ok := cold.replay(calls)
+			if grants != 0 || !ok {
+				t.Fatalf("%s is not replayed", id.Key)
+			}
+			rec = results[0].Record
+		} else {
+			v, _, _ := cold.view(id)
+			rec = v.Record
+		}
+		if rec.Body != nil || !cold.Load(&rec) || len(rec.Body) != 64<<10 {
+			t.Fatalf("%s has a body of %d bytes, or had one before it was loaded", id.Key, len(rec.Body))
 		}
 	}
 	if free.Load() < int64(len(ids)) || locked.Load() > 0 {

@@ -108,7 +108,7 @@ func (m *Machine) Lookups(entry []byte) (ids []RecordID) {
 // Warm reads a record, so that the disk has it at hand. Several calls may run at once.
 func (m *Machine) Warm(id RecordID) (err error) {
 	defer store.Catch(&err)
-	m.records.Get(m.hasher.Key(appendStoreKey(make([]byte, 0, 128), id)), m.clockMs, new(Record))
+	m.records.Peek(m.hasher.Key(appendStoreKey(make([]byte, 0, 128), id)), m.clockMs, new(Record))
 	return nil
 }
 

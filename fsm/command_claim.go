@@ -74,7 +74,7 @@ func checkClaim(d decoder) error {
 func (m *Machine) claim(d decoder, r *Result) {
 	c := d.claim()
 	key := m.storeKey(c.id)
-	if m.records.Get(key, m.clockMs, &r.Record) {
+	if m.records.Peek(key, m.clockMs, &r.Record) {
 		replayRecord(m, c.fingerprint, r)
 		m.count(c.id.tenant, ReplayMeter(r.Outcome), 1)
 		return

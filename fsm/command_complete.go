@@ -92,7 +92,7 @@ func (m *Machine) complete(d decoder, r *Result) {
 	if !changes {
 		return
 	}
-	if c.IfState != nil && m.View(id.id()).State != *c.IfState {
+	if c.IfState != nil && m.Peek(id.id(), 0).State != *c.IfState {
 		r.Outcome = Conflict
 		return
 	}
@@ -129,9 +129,9 @@ func (m *Machine) complete(d decoder, r *Result) {
 // holds no lock, then nothing changes and r is the response.
 func (m *Machine) lockFor(key store.Key, c *Complete, r *Result) (held store.Lock, locked, changes bool) {
 	var rec Record
-	if m.records.Get(key, m.clockMs, &rec) {
+	if m.records.Peek(key, m.clockMs, &rec) {
 		r.Outcome, r.Fingerprint = AlreadyCompleted, rec.Fingerprint
-		if sameValue(&rec, c) {
+		if m.sameValue(rec, c) {
 			r.Outcome, r.ExpiresAtMs = Stored, m.directory.WallMs(rec.ExpiresAtMs)
 		}
 		return store.Lock{}, false, false
@@ -145,7 +145,11 @@ func (m *Machine) lockFor(key store.Key, c *Complete, r *Result) (held store.Loc
 }
 
 // sameValue reports whether the record already has c's result, which means that c is a retry. Values are compared as
-// bytes.
-func sameValue(rec *Record, c *Complete) bool {
-	return rec.Status == c.Status && bytes.Equal(rec.Headers, c.Headers) && bytes.Equal(rec.Body, c.Body)
+// bytes. A large content is read only if c is as large, so a small command costs little.
+func (m *Machine) sameValue(rec Record, c *Complete) bool {
+	if headers, body := rec.Sizes(); rec.Status != c.Status || headers != len(c.Headers) || body != len(c.Body) {
+		return false
+	}
+	rec = m.records.Whole(rec)
+	return bytes.Equal(rec.Headers, c.Headers) && bytes.Equal(rec.Body, c.Body)
 }

@@ -36,7 +36,7 @@ func checkDelete(d decoder) error {
 
 func (m *Machine) delete(d decoder, r *Result) {
 	id, state := d.delete()
-	if state != StateAbsent && m.View(id.id()).State != state {
+	if state != StateAbsent && m.Peek(id.id(), 0).State != state {
 		r.Outcome = Conflict
 		return
 	}

@@ -147,7 +147,8 @@ func sameView(a, b *View) bool {
 func sameRecord(a, b *Record) bool {
 	return a.Status == b.Status && bytes.Equal(a.Headers, b.Headers) && bytes.Equal(a.Body, b.Body) &&
 		a.Fingerprint == b.Fingerprint && a.CreatedAtMs == b.CreatedAtMs && a.ExpiresAtMs == b.ExpiresAtMs &&
-		a.Fence == b.Fence && a.Attempt == b.Attempt && bytes.Equal(a.Owner, b.Owner)
+		a.Fence == b.Fence && a.Attempt == b.Attempt && bytes.Equal(a.Owner, b.Owner) &&
+		(a.Omitted == b.Omitted || reflect.DeepEqual(a.Omitted, b.Omitted))
 }
 
 func sameValueAt[T comparable](a, b *T) bool { return a == b || a != nil && b != nil && *a == *b }

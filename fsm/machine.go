@@ -76,7 +76,8 @@ func New(cfg Config) *Machine {
 // applied, and the machine must not be read either.
 //
 // The returned Entry has no Commands; Entry.Decode reads them. They alias data, but nothing else that is returned or
-// kept does.
+// kept does. The results omit the contents of large records (see [Machine.Load]), and large payloads that the entry does not
+// contain. So an entry needs little memory, whatever it replays.
 func (m *Machine) Apply(index, term uint64, data []byte) (Entry, []Result, error) {
 	return m.ApplyInto(nil, index, term, data)
 }
@@ -91,7 +92,7 @@ func (m *Machine) ApplyInto(results []Result, index, term uint64, data []byte) (
 	m.index, m.term = index, term
 	beforeMs := m.clockMs
 	m.clockMs = max(m.clockMs, e.TimestampMs)
-	clear(results) // they may refer to large records
+	clear(results) // they may refer to records and events
 	results = append(results[:0], make([]Result, e.count)...)
 	rest := e.frames
 	for i := range results {
@@ -101,12 +102,29 @@ func (m *Machine) ApplyInto(results []Result, index, term uint64, data []byte) (
 		var frame []byte
 		frame, rest = splitFrame(rest)
 		m.apply(frame, &results[i])
-		m.digest = chainDigest(m.digest, m.clockMs, frame, &results[i])
+		m.chain(frame, &results[i])
 	}
 	m.reap(MaxReapPerEntry + 2*len(results))
 	m.trimSettled(beforeMs)
 	m.rows.Commit()
 	return e, results, nil
+}
+
+// chain adds a command and its result to the digest. The digest covers a replayed content and an event's payload. Large ones are
+// held only for this moment, because a small command can name them.
+func (m *Machine) chain(frame []byte, r *Result) {
+	if r.Record.Omitted != nil {
+		whole := *r
+		whole.Record = m.records.Whole(r.Record)
+		m.digest = chainDigest(m.digest, m.clockMs, frame, &whole)
+		return
+	}
+	m.digest = chainDigest(m.digest, m.clockMs, frame, r)
+	if r.Event != nil && len(r.Event.Payload) > max(store.SmallContentBytes, len(frame)) {
+		bare := *r.Event
+		bare.Payload, bare.unreadBytes = nil, len(bare.Payload)
+		r.Event = &bare
+	}
 }
 
 // prefetchedCommands is how many commands one prefetch covers.
@@ -157,9 +175,9 @@ func (m *Machine) control(cmd Command) Result {
 
 // changeRecord applies a command about a record. It changes something only if the record's state is another one afterwards.
 func (m *Machine) changeRecord(by Actor, c recordCommand) (r Result) {
-	was := m.View(c.record()).State
+	was := m.Peek(c.record(), 0).State
 	commands[c.commandType()].apply(m, decoder{b: c.appendPayload(nil), version: versionOf(c)}, &r)
-	if m.View(c.record()).State != was {
+	if m.Peek(c.record(), 0).State != was {
 		m.enter(by, c, m.directory, &r)
 	}
 	return r

@@ -236,6 +236,9 @@ func TestRebasedMachineGoesOn(t *testing.T) {
 			cmd = Complete{ID: id, Token: token, Status: 200, Headers: []byte(`{}`), Body: []byte(`1`), TTLMs: 5_000}
 		}
 		want, got := original.apply(timestamp, cmd), goesOn.apply(timestamp, cmd)
+		if !original.m.Load(&want.Record) || !goesOn.m.Load(&got.Record) {
+			t.Fatalf("step %d: a replayed record is gone", i)
+		}
 		if want.Outcome == Granted && !want.Reentered {
 			if want.Fence >= got.Fence {
 				t.Fatalf("fence %d is not above %d", got.Fence, want.Fence)

@@ -44,9 +44,25 @@ func (m *Machine) ViewAt(id RecordID, nowMs int64) View {
 
 // View returns a record's state at the current time of the cluster clock. Several calls may run at once.
 func (m *Machine) View(id RecordID) View {
+	v := m.peek(id)
+	v.Record = m.records.Whole(v.Record)
+	return v
+}
+
+// Peek is like ViewAt, but omits the content of a large record.
+func (m *Machine) Peek(id RecordID, nowMs int64) View {
+	later := *m
+	later.clockMs = max(m.clockMs, nowMs)
+	return later.peek(id)
+}
+
+// Load fills in the content that a result or a view omits. It returns false if the record is gone. Several calls may run at once.
+func (m *Machine) Load(rec *Record) bool { return rec.Load(m.rows) }
+
+func (m *Machine) peek(id RecordID) View {
 	key := m.hasher.Key(appendStoreKey(make([]byte, 0, 128), id))
 	var rec Record
-	if m.records.Get(key, m.clockMs, &rec) {
+	if m.records.Peek(key, m.clockMs, &rec) {
 		changesAtMs := rec.ExpiresAtMs
 		rec.ExpiresAtMs = m.directory.WallMs(rec.ExpiresAtMs)
 		return View{

@@ -9,7 +9,7 @@ package fsm
 func (m *Machine) Replay(c Claim, nowMs int64) (r Result, ok bool) {
 	nowMs = max(nowMs, m.clockMs)
 	key := m.hasher.Key(appendStoreKey(make([]byte, 0, 128), c.ID))
-	if m.records.Get(key, m.clockMs, &r.Record) {
+	if m.records.Peek(key, m.clockMs, &r.Record) {
 		stays := r.Record.ExpiresAtMs > nowMs
 		replayRecord(m, c.Fingerprint, &r)
 		return r, stays

@@ -12,7 +12,7 @@ const (
 	Granted
 	// InProgress: another caller holds the lock. RetryAfterMs, LeaseRemainingMs and Fingerprint are set.
 	InProgress
-	// Cached: the record is completed. Record is set.
+	// Cached: the record is completed. Record is set, but a large content is omitted.
 	Cached
 	// Stored: the result is saved, or an equal one was saved before. ExpiresAtMs is set.
 	Stored

@@ -15,6 +15,9 @@ type Record struct {
 	Fence   uint64
 	Attempt uint16 // see Lock
 	Owner   []byte // with its prefix
+
+	// Omitted is not nil while Headers, Body and the fields of the lock are left out.
+	Omitted *Omitted
 }
 
 // A completed record is encoded as
@@ -53,14 +56,36 @@ func (r encodedRecord) appendStoreKey(b []byte) []byte {
 	return AppendKey(b, TenantID(r.tenant()), at[:scope], at[scope:scope+key])
 }
 
+// headBytes is the length of r up to the end of the fingerprint.
+func (r encodedRecord) headBytes() int {
+	scope, key, fingerprint, _, _ := r.lens()
+	return recordHeaderBytes + scope + key + fingerprint
+}
+
+// contentBytes is the length of headers and body.
+func (r encodedRecord) contentBytes() int {
+	_, _, _, headers, body := r.lens()
+	return headers + body
+}
+
 // decode fills in rec, whose byte slices alias r.
 func (r encodedRecord) decode(rec *Record) {
-	scope, key, fingerprint, headers, body := r.lens()
-	at := r[recordHeaderBytes+scope+key:]
+	rec.Omitted = nil
+	r.decodeHead(rec)
+	r.decodeContent(rec)
+}
+
+func (r encodedRecord) decodeHead(rec *Record) {
+	scope, key, fingerprint, _, _ := r.lens()
 	rec.Status = binary.LittleEndian.Uint16(r[24:])
 	rec.CreatedAtMs = r.createdAtMs()
 	rec.ExpiresAtMs = r.expiresAtMs()
-	rec.Fingerprint = string(at[:fingerprint])
+	rec.Fingerprint = string(r[recordHeaderBytes+scope+key:][:fingerprint])
+}
+
+func (r encodedRecord) decodeContent(rec *Record) {
+	scope, key, fingerprint, headers, body := r.lens()
+	at := r[recordHeaderBytes+scope+key:]
 	rec.Headers = at[fingerprint : fingerprint+headers : fingerprint+headers]
 	if headers == 0 {
 		rec.Headers = emptyHeaders

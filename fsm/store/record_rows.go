@@ -84,21 +84,14 @@ func (p place) recordRow() []byte {
 }
 
 // read returns the record at a place that has not expired.
-func (p place) read(rows Reader) encodedRecord {
-	b, ok := rows.Get(p.recordRow())
+func (p place) read(rows Reader) encodedRecord { return p.checked(rows.Get(p.recordRow())) }
+
+// checked returns the value of the place's large row, which must be there.
+func (p place) checked(b []byte, ok bool) encodedRecord {
 	if !ok || len(b) < recordHeaderBytes || encodedRecord(b).expiresAtMs() != p.expiresAtMs {
 		panic(errRow)
 	}
 	return b
-}
-
-// Preread reads the rows of a record, so that a disk has them at hand. Nobody gets them, so they may be outdated or missing.
-func Preread(rows Reader, keyRow []byte, nowMs int64) {
-	if b, ok := rows.Get(keyRow); ok {
-		if p := decodePlace(b); p.expiresAtMs > nowMs {
-			rows.Get(p.recordRow())
-		}
-	}
 }
 
 // PrefixEnd returns the first key behind all that begin with prefix, which must have a byte below FF.

@@ -596,7 +596,7 @@ func (p *Proposer) noteLock(c *pendingCall, r fsm.Result, at Receipt) {
 	case fsm.OK, fsm.Deleted:
 		p.waits.retryLater(c.id)
 	case fsm.Stored:
-		if p.cfg.Machine().View(c.id).State != fsm.StateCompleted { // deleted again by the same entry
+		if p.cfg.Machine().Peek(c.id, 0).State != fsm.StateCompleted { // deleted again by the same entry
 			p.waits.retryLater(c.id)
 			return
 		}

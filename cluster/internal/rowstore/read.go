@@ -14,19 +14,40 @@ import (
 // Get implements [store.Reader]. It may also run beside Commit, but then the row may be outdated.
 func (d *DB) Get(key []byte) (value []byte, ok bool) {
 	mustLive(d.life)
-	if value, ok, known := d.recent.get(key); known {
-		return value, ok
+	if row, known := d.recent.get(key); known && !row.partial {
+		return row.value, row.ok
 	}
 	version := d.recent.version.Load()
 	value, ok = reader{d, d.pebble, d.life}.Get(key)
-	d.recent.add(key, value, ok, version)
+	d.recent.add(key, recentRow{value: value, ok: ok}, version)
 	return value, ok
 }
 
-// IsRecent reports whether Get would answer without the disk.
-func (d *DB) IsRecent(key []byte) bool {
-	_, _, known := d.recent.get(key)
-	return known
+// WholeRowBytes is the size up to which Peek keeps a whole row, so that a Get after it needs no second read.
+const WholeRowBytes = 16 << 10
+
+// Peek implements [store.Peeker]. Like Get, it may run beside Commit.
+func (d *DB) Peek(key []byte, n int) (value []byte, ok bool) {
+	mustLive(d.life)
+	if value, ok, known := d.PeekRecent(key, n); known {
+		return value, ok
+	}
+	version := d.recent.version.Load()
+	var row recentRow
+	row.ok = reader{d, d.pebble, d.life}.visit(key, func(value []byte) {
+		if row.partial = len(value) > max(n, min(WholeRowBytes, d.recent.largest()/2)); row.partial {
+			value = value[:n]
+		}
+		row.value = bytes.Clone(value)
+	})
+	d.recent.add(key, row, version)
+	return row.value, row.ok
+}
+
+// PeekRecent is Peek without the disk. known is false if Peek would need it.
+func (d *DB) PeekRecent(key []byte, n int) (value []byte, ok, known bool) {
+	row, known := d.recent.get(key)
+	return row.value, row.ok, known && (!row.partial || len(row.value) >= n)
 }
 
 // Scan implements [store.Reader].
@@ -66,19 +87,26 @@ type reader struct {
 
 // Get implements [store.Reader].
 func (r reader) Get(key []byte) (value []byte, ok bool) {
+	ok = r.visit(key, func(b []byte) { value = bytes.Clone(b) })
+	return value, ok
+}
+
+// visit calls use with the value of a row, if there is one. The bytes are valid only during that call.
+func (r reader) visit(key []byte, use func(value []byte)) (ok bool) {
 	r.enter(r.life)
 	defer r.leave()
 	// Pebble's own Get ignores the Bloom filters of the last level.
 	it, err := r.rows.NewIter(&pebble.IterOptions{UseL6Filters: true})
 	if err == nil {
 		if ok = it.SeekPrefixGE(key); ok {
+			var value []byte
 			value, err = it.ValueAndErr()
-			value = bytes.Clone(value)
+			use(value)
 		}
 		err = errors.Join(err, it.Close())
 	}
 	r.must("read a row", err)
-	return value, ok
+	return ok
 }
 
 // Scan implements [store.Reader].

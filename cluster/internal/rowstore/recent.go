@@ -32,6 +32,8 @@ type recentRow struct {
 	value []byte
 	drops uint32
 	ok    bool
+	// partial says that value is only the beginning of the row.
+	partial bool
 }
 
 func newRecentRows(bytes int) *recentRows {
@@ -45,27 +47,30 @@ func (c *recentRows) lock(key []byte) *recentShard {
 	return s
 }
 
-func (c *recentRows) get(key []byte) (value []byte, ok, known bool) {
+func (c *recentRows) get(key []byte) (row recentRow, known bool) {
 	s := c.lock(key)
 	defer s.mu.Unlock()
-	row, known := s.young[string(key)]
+	row, known = s.young[string(key)]
 	if !known {
 		if row, known = s.old[string(key)]; known {
 			c.put(s, key, row)
 		}
 	}
-	return row.value, row.ok, known && row.drops == c.drops[kindOf(key)].Load()
+	return row, known && row.drops == c.drops[kindOf(key)].Load()
 }
 
+// largest is the size of the largest row that is remembered.
+func (c *recentRows) largest() int { return c.generation / 4 }
+
 // add remembers a row whose reading began at a version, unless a commit has run since.
-func (c *recentRows) add(key, value []byte, ok bool, version uint64) {
-	if version%2 == 1 || len(key)+cap(value) > c.generation/4 {
+func (c *recentRows) add(key []byte, row recentRow, version uint64) {
+	if version%2 == 1 || len(key)+cap(row.value) > c.largest() {
 		return
 	}
 	s := c.lock(key)
 	defer s.mu.Unlock()
 	// A commit that begins after this comparison forgets the row.
-	if row := (recentRow{value, c.drops[kindOf(key)].Load(), ok}); c.version.Load() == version {
+	if row.drops = c.drops[kindOf(key)].Load(); c.version.Load() == version {
 		c.put(s, key, row)
 	}
 }

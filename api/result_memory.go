@@ -1,0 +1,121 @@
+package api
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/syllecta/syllecta/fsm"
+)
+
+// resultMemory divides the memory for large responses among tenants. A request waits until its bytes fit. As with shares, a tenant
+// may hold at most as much as stays free, but its first request may take whatever is free.
+//
+// The requests of one tenant go in order of arrival, and the tenant that holds least goes first.
+type resultMemory struct {
+	limit func() int64
+
+	mu       sync.Mutex
+	total    int64
+	byTenant map[fsm.TenantID]int64         // without those that hold nothing
+	queues   map[fsm.TenantID][]*memoryWait // without empty ones; the number of connections bounds them
+	arrivals uint64
+}
+
+type memoryWait struct {
+	tenant  fsm.TenantID
+	bytes   int64
+	arrival uint64
+	granted chan struct{}
+}
+
+func newResultMemory(limit func() int64) *resultMemory {
+	return &resultMemory{limit: limit, byTenant: make(map[fsm.TenantID]int64), queues: make(map[fsm.TenantID][]*memoryWait)}
+}
+
+// take waits until a tenant may have that many more bytes. If ok is false, ctx has ended first, and nothing is counted.
+func (m *resultMemory) take(ctx context.Context, tenant fsm.TenantID, bytes int64) (ok bool) {
+	m.mu.Lock()
+	if len(m.queues) == 0 && m.fits(tenant, bytes, m.limit()) {
+		m.count(tenant, bytes)
+		m.mu.Unlock()
+		return true
+	}
+	m.arrivals++
+	w := &memoryWait{tenant, bytes, m.arrivals, make(chan struct{})}
+	m.queues[tenant] = append(m.queues[tenant], w)
+	m.grant()
+	m.mu.Unlock()
+	select {
+	case <-w.granted:
+		return true
+	case <-ctx.Done():
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	at := slices.Index(m.queues[tenant], w)
+	if at >= 0 {
+		m.dequeue(tenant, at)
+		m.grant()
+	}
+	return at < 0
+}
+
+// add counts bytes that are in use already, without waiting. A negative number frees them.
+func (m *resultMemory) add(tenant fsm.TenantID, bytes int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.count(tenant, bytes)
+	m.grant()
+}
+
+// wanted reports whether a request waits.
+func (m *resultMemory) wanted() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return len(m.queues) > 0
+}
+
+func (m *resultMemory) fits(tenant fsm.TenantID, bytes, limit int64) bool {
+	held, left := m.byTenant[tenant], limit-m.total-bytes
+	return held+bytes <= left || held == 0 && left >= 0 || m.total == 0
+}
+
+func (m *resultMemory) count(tenant fsm.TenantID, bytes int64) {
+	m.total += bytes
+	if m.byTenant[tenant] += bytes; m.byTenant[tenant] == 0 {
+		delete(m.byTenant, tenant)
+	}
+}
+
+func (m *resultMemory) dequeue(tenant fsm.TenantID, at int) {
+	if m.queues[tenant] = slices.Delete(m.queues[tenant], at, at+1); len(m.queues[tenant]) == 0 {
+		delete(m.queues, tenant)
+	}
+}
+
+// grant admits the waiting requests that fit. While a tenant that holds nothing waits, the tenants that hold something get no more.
+func (m *resultMemory) grant() {
+	for len(m.queues) > 0 {
+		var next *memoryWait
+		limit, starving := m.limit(), false
+		for tenant, queue := range m.queues {
+			if w := queue[0]; !m.fits(tenant, w.bytes, limit) {
+				starving = starving || m.byTenant[tenant] == 0
+			} else if next == nil || m.before(w, next) {
+				next = w
+			}
+		}
+		if next == nil || starving && m.byTenant[next.tenant] > 0 {
+			return
+		}
+		m.dequeue(next.tenant, 0)
+		m.count(next.tenant, next.bytes)
+		close(next.granted)
+	}
+}
+
+func (m *resultMemory) before(a, b *memoryWait) bool {
+	heldA, heldB := m.byTenant[a.tenant], m.byTenant[b.tenant]
+	return heldA < heldB || heldA == heldB && a.arrival < b.arrival
+}
