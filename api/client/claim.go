@@ -156,8 +156,8 @@ func (c *Client) ask(ctx context.Context, r *claimRequest, sent time.Time) (Clai
 // readRefused finds out why the server has refused a claim with AtMostOnce.
 func (c *Client) readRefused(ctx context.Context, r *claimRequest, mismatch error) (Claim, error) {
 	found, err := c.Record(ctx, types.RecordQuery{Scope: r.Scope, Key: r.Key})
-	if CodeOf(err) == codeForbidden && !r.reconciles {
-		found, err = c.readByClaim(ctx, r, err)
+	if CodeOf(err) == codeForbidden {
+		found, err = c.readFromProblem(ctx, r, mismatch, err)
 	}
 	if err != nil {
 		return Claim{}, err
@@ -165,8 +165,8 @@ func (c *Client) readRefused(ctx context.Context, r *claimRequest, mismatch erro
 	if found.Record != nil {
 		found.Fingerprint = found.Record.Fingerprint
 	}
-	switch ours, theirs := callersPart(r.Fingerprint), callersPart(found.Fingerprint); {
-	case ours != "" && theirs != "" && ours != theirs:
+	switch {
+	case r.differsFrom(found.Fingerprint):
 		return Claim{}, mismatch
 	case found.Record != nil:
 		return Claim{Record: found.Record}, nil
@@ -186,8 +186,20 @@ func (c *Client) readRefused(ctx context.Context, r *claimRequest, mismatch erro
 	}
 }
 
-// readByClaim learns the state of a record with an API key that lacks records:read. It claims without a fingerprint, which matches
-// every record. That takes a lapsed lock over for a second, and the lock keeps its fingerprint, so the doubt stays.
+// readFromProblem replaces the read for an API key that lacks records:read. An older server's problem has no state.
+func (c *Client) readFromProblem(ctx context.Context, r *claimRequest, mismatch, forbidden error) (*types.RecordState, error) {
+	switch problem, ok := errors.AsType[*Error](mismatch); {
+	case !ok || problem.State == "":
+		return nil, forbidden
+	case problem.State == "completed" && !r.differsFrom(problem.Fingerprint):
+		return c.readByClaim(ctx, r, forbidden)
+	default:
+		return &types.RecordState{State: problem.State, Fingerprint: problem.Fingerprint}, nil
+	}
+}
+
+// readByClaim fetches the result of a completed record by a claim without a fingerprint, which matches every record. If a lapsed lock
+// has replaced the record since, the claim takes it over for a second. The lock keeps its fingerprint, so the outcome stays unknown.
 // Any failure returns forbidden: the key is in use, so the caller must not take a usage limit for an outage and run the work.
 func (c *Client) readByClaim(ctx context.Context, r *claimRequest, forbidden error) (*types.RecordState, error) {
 	found, err := c.ClaimRecord(ctx, types.Claim{
@@ -201,9 +213,15 @@ func (c *Client) readByClaim(ctx context.Context, r *claimRequest, forbidden err
 	case found.Fingerprint != "":
 		return &types.RecordState{State: "lapsed", Fingerprint: found.Fingerprint}, nil
 	}
-	// The record was released a moment ago. If this release fails, the next claim takes over, because the lock has no fingerprint.
+	// The record expired or was deleted a moment ago. If this release fails, the next claim takes over, because the lock has no fingerprint.
 	_, _ = c.ReleaseLock(ctx, types.HeldLock{Scope: r.Scope, Key: r.Key, Token: found.Token})
 	return &types.RecordState{State: "absent"}, nil
+}
+
+// differsFrom reports whether a record with this fingerprint belongs to another request.
+func (r *claimRequest) differsFrom(fingerprint string) bool {
+	ours, theirs := callersPart(r.Fingerprint), callersPart(fingerprint)
+	return ours != "" && theirs != "" && ours != theirs
 }
 
 // callersPart returns a fingerprint without what AtMostOnce has added.

@@ -21,7 +21,6 @@ type Lock struct {
 	fence    uint64
 	takeover *bool       // nil if the cluster cannot tell
 	kept     atomic.Bool // Complete or Abandon was called, even in vain
-	ofOnce   bool        // Once holds it for its work
 
 	mu     sync.Mutex
 	since  time.Time     // just before the request that began the lease
@@ -44,6 +43,7 @@ const noLimit time.Duration = math.MaxInt64
 
 // Lock waits until it holds the lock of a record, and renews the lease until [Lock.Release] or [Lock.Complete]. The context bounds
 // only the waiting. Lock returns [ErrInProgress] after [Wait], and [ErrCompleted] if the record has a result.
+// With the context of the work that holds this very lock, the default wait is [DefaultWait], and ends with [ErrReentrant].
 func (c *Client) Lock(ctx context.Context, scope, key string, options ...ClaimOption) (*Lock, error) {
 	claim, err := c.claimUnlessHeld(ctx, newClaim(scope, key, noLimit, options))
 	switch {

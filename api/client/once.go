@@ -51,7 +51,6 @@ func Once[T any](ctx context.Context, c *Client, scope, key string, work func(co
 		return none, ErrInProgress
 	}
 	l := claim.Lock
-	l.ofOnce = true
 	working, stop := l.KeepAlive(ctx)
 	defer stop()
 	var value T

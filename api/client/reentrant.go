@@ -39,7 +39,7 @@ func (c *Client) claimUnlessHeld(ctx context.Context, r *claimRequest) (Claim, e
 		return c.claim(ctx, r)
 	case own.workIsOnTheStack():
 		return Claim{}, reentrantError{r.Scope}
-	case r.wait == noLimit && own.ofOnce: // if the work waits for this call, the two would hold the key for ever
+	case r.wait == noLimit: // if the work waits for this call, the two would hold the key for ever
 		r.wait = DefaultWait
 	}
 	switch claim, err := c.claim(ctx, r); {

@@ -79,21 +79,34 @@ func TestTheWorkItselfIsRefusedAtOnce(t *testing.T) {
 	})
 }
 
-func TestAGoroutineWaitsForItsTurnAfterKeepAlive(t *testing.T) {
+func TestLockInTheContextOfKeepAlive(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		c, _ := clienttest.New(t)
-		first, err := c.Claim(t.Context(), "s", "k")
-		if err != nil {
-			t.Fatal(err)
-		}
-		ctx, stop := first.Lock.KeepAlive(t.Context())
-		defer stop()
-		time.AfterFunc(time.Minute, func() { first.Lock.Release(t.Context()) })
-		second, err := c.Lock(context.WithoutCancel(ctx), "s", "k")
-		if err != nil {
-			t.Fatal(err)
-		}
-		second.Release(t.Context())
-	})
+	for name, test := range map[string]struct {
+		options     []client.ClaimOption
+		held, after time.Duration
+		want        error
+	}{
+		"it gets its turn":          {nil, 5 * time.Second, 5 * time.Second, nil},
+		"it does not wait for ever": {nil, time.Minute, client.DefaultWait, client.ErrReentrant},
+		"it may ask to wait longer": {[]client.ClaimOption{client.Wait(time.Hour)}, time.Minute, time.Minute, nil},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c, _ := clienttest.New(t)
+			first, err := c.Claim(t.Context(), "s", "k")
+			if err != nil {
+				t.Fatal(err)
+			}
+			ctx, stop := first.Lock.KeepAlive(t.Context())
+			defer stop()
+			defer time.AfterFunc(test.held, func() { first.Lock.Release(t.Context()) }).Stop()
+			began := time.Now()
+			second, err := c.Lock(context.WithoutCancel(ctx), "s", "k", test.options...)
+			if took := time.Since(began).Round(time.Second); !errors.Is(err, test.want) || took != test.after {
+				t.Errorf("%s: got %v after %s, want %v after %s", name, err, took, test.want, test.after)
+			}
+			if err == nil {
+				second.Release(t.Context())
+			}
+		})
+	}
 }

@@ -1,6 +1,8 @@
 package clients
 
 import (
+	"encoding/json"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"sync/atomic"
@@ -49,6 +51,91 @@ func TestMiddlewareWithAWriteOnlyKey(t *testing.T) {
 			}
 			begin(t, url+"/most", httpRequest{Body: new(`{"amount":2}`)}, created).finish(t).wantProblem(t, 422)
 		})
+	})
+}
+
+func TestAtMostOnceWithAWriteOnlyKey(t *testing.T) {
+	t.Parallel()
+	bank := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, `"found"`) }))
+	t.Cleanup(bank.Close)
+	eachLanguage(t, func(t *testing.T, l language) {
+		t.Parallel()
+		tn := newTenant(t).writeOnly(t)
+		worker := tn.start(t, l.worker...)
+		lock := func(key string) string {
+			grant, err := tn.ClaimRecord(t.Context(), types.Claim{Scope: onceScope, Key: key, Fingerprint: "f#0123456789abcdef", LockMs: new(int64(1000))})
+			must(t, err)
+			return grant.Token
+		}
+		token, _ := lock("slow"), lock("dead")
+
+		t.Run("a late save succeeds after a refused retry", func(t *testing.T) {
+			retry, other := onceCall{Key: "slow", AtMostOnce: true, Fingerprint: "f"}, onceCall{Key: "slow", AtMostOnce: true, Fingerprint: "g"}
+			before := tn.waitForState(t, onceScope, "slow", "lapsed")
+			worker.call(retry)
+			worker.expectError(t, "outcome_unknown")
+			worker.call(other)
+			worker.expectError(t, "fingerprint_mismatch")
+			if after := tn.waitForState(t, onceScope, "slow", "lapsed"); after.Fence != before.Fence {
+				t.Errorf("the retries changed the fence from %d to %d", before.Fence, after.Fence)
+			}
+			_, err := tn.CompleteRecord(t.Context(), types.Completion{Scope: onceScope, Key: "slow", Token: token, Body: []byte(`"late"`)})
+			must(t, err)
+			worker.call(retry)
+			worker.expectValue(t, "late")
+			worker.call(other)
+			worker.expectError(t, "fingerprint_mismatch")
+		})
+		t.Run("reconcile takes over", func(t *testing.T) {
+			tn.waitForState(t, onceScope, "dead", "lapsed")
+			worker.call(onceCall{Key: "dead", AtMostOnce: true, Fingerprint: "f", Reconcile: true, Bank: bank.URL})
+			worker.expect(t, "reconciled")
+			worker.expectValue(t, "found")
+		})
+	})
+}
+
+// TestWhenAtMostOnceClaimsWithoutAFingerprint has a server that forbids reads, and refuses each fingerprint. The key of a claim is the
+// JSON of the fields that describe the record in that problem.
+func TestWhenAtMostOnceClaimsWithoutAFingerprint(t *testing.T) {
+	t.Parallel()
+	eachLanguage(t, func(t *testing.T, l language) {
+		var probed atomic.Bool
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			var claim types.Claim
+			json.NewDecoder(r.Body).Decode(&claim)
+			problem := types.Problem{Status: http.StatusForbidden, Code: "forbidden", Detail: "forbidden"}
+			switch {
+			case r.URL.Path != "/v1/record":
+				problem.Status, problem.Code = http.StatusNotFound, "not_found"
+			case r.Method == http.MethodGet:
+			case claim.Fingerprint == "":
+				probed.Store(true)
+			default:
+				problem = types.Problem{Status: http.StatusUnprocessableEntity, Code: "fingerprint_mismatch", Detail: "another request"}
+				json.Unmarshal([]byte(claim.Key), &problem)
+			}
+			w.WriteHeader(problem.Status)
+			json.NewEncoder(w).Encode(problem)
+		}))
+		defer server.Close()
+		worker := tenant{apiKey: "key"}.start(t, append([]string{"env", "SYLLECTA_SERVER=" + server.URL}, l.worker...)...)
+		for _, test := range []struct {
+			fields, want string
+			probes       bool
+		}{
+			{`{}`, "forbidden", false}, // a server before 0.6.0
+			{`{"state":"lapsed","fingerprint":"f#1"}`, "outcome_unknown", false},
+			{`{"state":"locked","fingerprint":"g#1"}`, "fingerprint_mismatch", false},
+			{`{"state":"completed","fingerprint":"g#1"}`, "fingerprint_mismatch", false},
+			{`{"state":"completed","fingerprint":"f#1"}`, "forbidden", true},
+		} {
+			worker.call(onceCall{Key: test.fields, AtMostOnce: true, Fingerprint: "f"})
+			worker.expectError(t, test.want)
+			if got := probed.Swap(false); got != test.probes {
+				t.Errorf("after %s, a claim without a fingerprint: %v, want %v", test.fields, got, test.probes)
+			}
+		}
 	})
 }
 

@@ -5,7 +5,7 @@ import { subscribe, unsubscribe } from "node:diagnostics_channel"
 import http from "node:http"
 import { text } from "node:stream/consumers"
 import { test, type TestContext } from "node:test"
-import { Syllecta, type Claim, type ClaimOptions, type ClientOptions, type Key } from "syllecta"
+import { Syllecta, type Claim, type ClaimOptions, type ClientOptions, type Key, type OnceOptions, type Work } from "syllecta"
 import { idempotency } from "syllecta/fetch"
 import { listen, mustNotRun, newKey, untilState } from "./fixtures.js"
 import { syllecta } from "./shop.js"
@@ -86,6 +86,31 @@ test("an override of claim takes effect in once and lock", async () => {
   for (const atMostOnce of [false, true]) assert.equal(await client.once("s", key, () => "paid", { atMostOnce }), "paid")
   assert.equal((await syllecta.get("eu-s", key)).record?.body, "paid")
   await assert.rejects(client.lock("s", key), { code: "already_completed" })
+})
+
+/** In 0.5.0, once did not call claim, so a subclass had to override both. */
+class PrefixedInBoth extends Prefixed {
+  override once<T, Encoded>(scope: string, key: Key, work: Work<T>, options?: OnceOptions<T, Encoded>): Promise<T> {
+    return super.once(`eu-${scope}`, key, work, options)
+  }
+}
+
+test("an override of once does not go through an override of claim, and lock does", async () => {
+  const [client, key] = [new PrefixedInBoth(), newKey()]
+  await syllecta.once("eu-s", key, () => "paid")
+  for (const atMostOnce of [false, true]) assert.equal(await client.once("s", key, mustNotRun, { atMostOnce }), "paid")
+  await assert.rejects(client.lock("s", key), { code: "already_completed" })
+  const own = newKey()
+  await assert.rejects(client.once("s", own, () => client.once("s", own, mustNotRun, { waitMs: 1 })), { code: "reentrant" })
+})
+
+test("once saves through a replaced Lock.complete, unless once is overridden", async (t) => {
+  const { lock } = await syllecta.claim("s", newKey())
+  const complete = t.mock.method(Object.getPrototypeOf(lock), "complete")
+  await new PrefixedInBoth().once("s", newKey(), () => 1)
+  assert.equal(complete.mock.callCount(), 0)
+  await syllecta.once("s", newKey(), () => 1)
+  assert.equal(complete.mock.callCount(), 1)
 })
 
 test("reconcile takes over through an override of claim, and claim alone never does", async () => {

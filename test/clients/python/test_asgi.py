@@ -10,6 +10,7 @@ import unittest
 import zlib
 from pathlib import Path
 from types import ModuleType
+from unittest import mock
 
 import httpx
 from asgiref.sync import sync_to_async
@@ -22,7 +23,7 @@ from fastapi import BackgroundTasks, FastAPI, HTTPException, Request
 from starlette.middleware.base import BaseHTTPMiddleware
 from starlette.middleware.gzip import GZipMiddleware
 from starlette.responses import Response, StreamingResponse
-from syllecta import current_lock
+from syllecta import Reentrant, current_lock
 from syllecta._canonical import HEAD_BYTES, Canonical
 from syllecta.asgi import IdempotencyMiddleware
 from test_adapters import post, responding
@@ -72,6 +73,22 @@ class MiddlewareTest(ClusterTest):
 
 
 class Requests(MiddlewareTest):
+    async def test_a_handler_does_not_wait_for_its_own_key_for_ever(self):
+        def in_a_thread():
+            with self.assertRaises(Reentrant), self.client.lock(self.scope, current_lock().key):
+                self.fail("two holders")
+            return self.pay()
+
+        async def in_its_task():
+            with self.assertRaises(Reentrant):
+                async with self.client.lock(self.scope, current_lock().key):
+                    self.fail("two holders")
+            return self.pay()
+
+        with mock.patch("syllecta._claim.MAX_OWN_LOCK_WAIT_SECONDS", 0.05):
+            for handler in self.cases([in_a_thread, in_its_task]):
+                self.assertEqual(summary(await send(self.protect(self.shop(handler)))), (201, False))
+
     async def test_a_redirect_of_the_trailing_slash(self):
         app = self.shop(self.pay, self.protect, url="/pay/")
         self.assertEqual(summary(await send(app, follow_redirects=True)), (201, False))

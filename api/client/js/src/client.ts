@@ -3,6 +3,7 @@ import { hasCode, SyllectaError } from "./errors.js"
 import { Halt, type Signal } from "./halt.js"
 import { holding, holdOf, type RecordID } from "./held.js"
 import { Lock, minLeaseMs } from "./lock.js"
+import { recordOfProblem } from "./problem.js"
 import { decodeResult, encodeResult, valueOf, type Result, type SavedResult } from "./result.js"
 import { after, backoffMs, now, onAbort, sleep } from "./time.js"
 import { Transport, type ClientOptions } from "./transport.js"
@@ -99,12 +100,16 @@ export class Syllecta {
     const decoded = (result: Result) => (decode ? decode(valueOf(result) as Encoded) : (valueOf(result) as T))
     const id = this.#idOf(scope, key)
     const claiming: ClaimOptions & Hidden = { ...options, waitMs: options.waitMs ?? maxWaitMs, [reconciling]: Boolean(reconcile) }
-    const { lock, record, retryAfterMs } = await this.#claimUnlessHeld(id, id.key, claiming, call)
+    // An override of once may already do what those of claim and complete do, because once of 0.5.0 called neither.
+    const overridden = this.once !== plainOnce
+    const claim = (options: ClaimOptions) =>
+      overridden ? this.#claim(scope, id.key, options, Boolean(reconcile), options.waitMs) : this.claim(scope, id.key, options)
+    const { lock, record, retryAfterMs } = await claimUnlessHeld(id, claim, claiming, call)
     if (record) return decoded(record)
     if (!lock) throw inProgress(retryAfterMs)
     const value = await holding(id, lock.keepRenewing().lost, (hold) => run(lock, (view) => (hold.returned = work(view)), options))
     // save spares a second parse of the JSON, but would pass by a complete that the program has replaced.
-    const complete = (result: Result) => (lock.complete === plainComplete ? lock.save(result, true) : lock.complete(result))
+    const complete = (result: Result) => (overridden || lock.complete === plainComplete ? lock.save(result, true) : lock.complete(result))
     const saved = await saveValue(scope, () => (encode ? encode(value) : value), complete).catch((error) => {
       throw unsaved(error, { value, cause: error })
     })
@@ -121,13 +126,16 @@ export class Syllecta {
     const id = this.#idOf(scope, key)
     // If the function that holds this key awaits the call, a wait without a limit would hold the key for ever.
     const waitMs = options.waitMs ?? (holdOf(id) ? maxWaitMs : Infinity)
-    const { lock, record, retryAfterMs } = await this.#claimUnlessHeld(id, key, { ...options, waitMs }, call)
+    const { lock, record, retryAfterMs } = await claimUnlessHeld(id, (options) => this.claim(scope, key, options), { ...options, waitMs }, call)
     if (record) throw new SyllectaError("already_completed", "the record is completed, so it has no lock; claim returns its result")
     if (!lock) throw inProgress(retryAfterMs)
     return lock.keepRenewing()
   }
 
-  /** claim asks for the lock, and starts nothing in the background: renew the lease yourself. `once` and `lock` call it. */
+  /**
+   * claim asks for the lock, and starts nothing in the background: renew the lease yourself. `lock` calls it, and so does `once`,
+   * unless `once` itself is overridden.
+   */
   claim(scope: string, key: Key, options: ClaimOptions = {}): Promise<Claim> {
     return this.#claim(scope, key, options, (options as Hidden)[reconciling] ?? false, options.waitMs)
   }
@@ -166,22 +174,6 @@ export class Syllecta {
   #idOf(scope: string, key: Key): RecordID {
     const { apiKey, origins } = this.#transport.account
     return { apiKey, origins, scope, key: nameOf(scope, key).key }
-  }
-
-  /**
-   * #claimUnlessHeld claims for a caller that may be the function of this very record. A task that the function leaves behind has
-   * the same context, so the caller waits, unless the function has returned the promise of this call.
-   */
-  #claimUnlessHeld(id: RecordID, key: Key, options: ClaimOptions, call: () => unknown): Promise<Claim> {
-    const hold = options.waitMs === 0 ? undefined : holdOf(id)
-    if (!hold) return this.claim(id.scope, key, options)
-    return Promise.resolve().then(async () => {
-      const claim = await this.claim(id.scope, key, hold.returned === call() ? { ...options, waitMs: 0 } : options)
-      const { retryAfterMs } = claim
-      if (retryAfterMs === undefined || hold.ended || !hold.covers(id)) return claim
-      const message = `the calling function holds this key of the scope ${JSON.stringify(id.scope)}; use another scope or key`
-      throw new SyllectaError("reentrant", message, { retryAfterMs })
-    })
   }
 
   async #claim(scope: string, key: Key, options: ClaimOptions, reconciles: boolean, totalWaitMs = 0): Promise<Claim> {
@@ -235,12 +227,17 @@ export class Syllecta {
 
   /** #inspect finds out why the server has refused a claim with atMostOnce. takeOver claims a lapsed lock by its fingerprint. */
   async #inspect({ scope, key }: RecordName, options: ClaimOptions, mismatch: SyllectaError, takeOver?: (fingerprint?: string) => Promise<Claim>): Promise<Claim> {
-    const { state, record, fingerprint } = await readRefused(this, scope, key, mismatch, options).catch((error) => {
-      if (hasCode(error, "forbidden") && !takeOver) return this.#readByClaim({ scope, key }, options, error)
-      throw error
+    const differs = (fingerprint?: string) => {
+      const theirs = fingerprint?.replace(/#[^#]*$/, "")
+      return theirs && options.fingerprint && theirs !== options.fingerprint
+    }
+    const { state, record, fingerprint } = await readRefused(this, scope, key, mismatch, options).catch((error): RecordState | Promise<RecordState> => {
+      // Without records:read, the problem replaces the read. An older server's problem has no state.
+      const found = recordOfProblem.get(mismatch)
+      if (!hasCode(error, "forbidden") || !found) throw error
+      return found.state === "completed" && !differs(found.fingerprint) ? this.#readByClaim({ scope, key }, options, error) : found
     })
-    const theirs = fingerprint?.replace(/#[^#]*$/, "")
-    if (theirs && options.fingerprint && theirs !== options.fingerprint) throw mismatch
+    if (differs(fingerprint)) throw mismatch
     if (state === "lapsed" && takeOver) {
       return takeOver(fingerprint).catch((error) => {
         if (hasCode(error, "fingerprint_mismatch")) return { retryAfterMs: 1 } // the record has changed meanwhile
@@ -254,8 +251,8 @@ export class Syllecta {
   }
 
   /**
-   * #readByClaim learns the state of a record with an API key that lacks records:read. It claims without a fingerprint, which
-   * matches every record. That takes a lapsed lock over for a second, and the lock keeps its fingerprint, so the doubt stays.
+   * #readByClaim fetches the result of a completed record by a claim without a fingerprint, which matches every record. If a lapsed
+   * lock has replaced the record since, the claim takes it over for a second. The lock keeps its fingerprint, so the outcome stays unknown.
    */
   async #readByClaim(id: RecordName, { ttlSeconds, signal }: ClaimOptions, forbidden: SyllectaError): Promise<RecordState> {
     type Response = { cached: boolean; token?: string; fingerprint?: string; fence: number; leaseMs: number }
@@ -268,10 +265,28 @@ export class Syllecta {
     const record = cached ? decodeResult(text) : undefined
     if (record) return { state: "completed", record, fingerprint: record.fingerprint }
     if (!token || fingerprint) return { state: token ? "lapsed" : "locked", fingerprint }
-    // The record was released a moment ago. If this release fails, the next claim takes over, because the lock has no fingerprint.
+    // The record expired or was deleted a moment ago. If this release fails, the next claim takes over, because the lock has no fingerprint.
     await new Lock(this.#transport, { ...id, token }, value, sentAt).release().catch(() => {})
     return { state: "absent" }
   }
+}
+
+const { once: plainOnce } = Syllecta.prototype
+
+/**
+ * claimUnlessHeld claims for a caller that may be the function of this very record. A task that the function leaves behind has
+ * the same context, so the caller waits, unless the function has returned the promise of this call.
+ */
+function claimUnlessHeld(id: RecordID, ask: (options: ClaimOptions) => Promise<Claim>, options: ClaimOptions, call: () => unknown): Promise<Claim> {
+  const hold = options.waitMs === 0 ? undefined : holdOf(id)
+  if (!hold) return ask(options)
+  return Promise.resolve().then(async () => {
+    const claim = await ask(hold.returned === call() ? { ...options, waitMs: 0 } : options)
+    const { retryAfterMs } = claim
+    if (retryAfterMs === undefined || hold.ended || !hold.covers(id)) return claim
+    const message = `the calling function holds this key of the scope ${JSON.stringify(id.scope)}; use another scope or key`
+    throw new SyllectaError("reentrant", message, { retryAfterMs })
+  })
 }
 
 /** @internal readRefused reads the record whose claim failed with mismatch. An override of claim may have given it another name. */

@@ -8,7 +8,12 @@ export interface Problem {
   detail?: string
   requestId?: string
   retryAfterMs?: number
+  state?: "locked" | "lapsed" | "completed"
+  fingerprint?: string
 }
+
+/** What a `fingerprint_mismatch` says about the record. It is no field of the error, which a program may show to another caller. */
+export const recordOfProblem = new WeakMap<SyllectaError, Required<Pick<Problem, "state">> & Pick<Problem, "fingerprint">>()
 
 export const isSuccess = (value: object): boolean => "cached" in value || "ok" in value
 
@@ -29,9 +34,11 @@ export function problemOf(url: URL, { status, retryAfter }: Pick<HTTPResponse, "
     status === 0
       ? "browsers hide redirects: run the cluster with --followers=forward"
       : `the response of ${url.host} (status ${status}) is not one of Syllecta's API`
-  return new SyllectaError(problem.code ?? "bad_response", problem.detail ?? unexpected, {
+  const error = new SyllectaError(problem.code ?? "bad_response", problem.detail ?? unexpected, {
     status,
     requestId: problem.requestId,
     retryAfterMs: problem.retryAfterMs ?? (Number(retryAfter) * 1000 || undefined),
   })
+  if (problem.state) recordOfProblem.set(error, { state: problem.state, fingerprint: problem.fingerprint })
+  return error
 }

@@ -230,6 +230,8 @@ def problem_of(status: int, problem: dict[str, Any]) -> SyllectaError:
     error = kind(problem.get("detail") or problem.get("title") or f"the server responds with status {status}")
     error.code, error.status, error.request_id = code, status, problem.get("requestId", "")
     error.retry_after = wait_ms / 1000 if isinstance(wait_ms := problem.get("retryAfterMs"), int | float) else 0
+    if isinstance(error, FingerprintMismatch) and "state" in problem:
+        error._record = {"state": problem["state"], "fingerprint": problem.get("fingerprint", "")}
     return error
 
 

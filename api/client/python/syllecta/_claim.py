@@ -214,18 +214,25 @@ class Owner:
         try:
             response = yield from self.read()
         except SyllectaError as error:
-            if error.code != "forbidden" or self._reconciles:
+            if error.code != "forbidden" or not mismatch._record:
                 raise
-            response = yield from self._read_by_claim(error)
-        theirs = response.get("fingerprint", "").rsplit("#", 1)[0]
-        if theirs and self._fingerprint and self._fingerprint not in (theirs, response["fingerprint"]):
+            response = mismatch._record  # without records:read, the problem replaces the read
+            if response["state"] == "completed" and not self._differs_from(response["fingerprint"]):
+                response = yield from self._read_by_claim(error)
+        if self._differs_from(response.get("fingerprint", "")):
             raise mismatch
         return response
 
-    def _read_by_claim(self, forbidden: SyllectaError) -> Steps[dict[str, Any]]:
-        """Is read for an API key that lacks records:read. It claims without a fingerprint, which matches every record.
+    def _differs_from(self, fingerprint: str) -> bool:
+        """Reports whether a record with this fingerprint belongs to another request."""
+        theirs = fingerprint.rsplit("#", 1)[0]
+        return bool(theirs and self._fingerprint and self._fingerprint not in (theirs, fingerprint))
 
-        That takes a lapsed lock over for a second, and the lock keeps its fingerprint, so the doubt stays.
+    def _read_by_claim(self, forbidden: SyllectaError) -> Steps[dict[str, Any]]:
+        """Fetches the result of a completed record by a claim without a fingerprint, which matches every record.
+
+        If a lapsed lock has replaced the record since, the claim takes it over for a second. The lock keeps its fingerprint, so the
+        outcome stays unknown.
         """
         fields = {**self._fields, "owner": secrets.token_hex(16), "fingerprint": None, "lockMs": round(MIN_LEASE_SECONDS * 1000)}
         try:
@@ -236,7 +243,7 @@ class Owner:
             return {**response, "state": "completed", "fingerprint": json.loads(_json.split(response["record"]).get("fingerprint", '""'))}
         if not response.get("locked") or response.get("fingerprint"):
             return {**response, "state": "lapsed" if response.get("locked") else "locked"}
-        # The record was released a moment ago. If this release fails, the next claim takes over, because the lock has no fingerprint.
+        # The record expired or was deleted a moment ago. If this release fails, the next claim takes over, because the lock has no fingerprint.
         with contextlib.suppress(SyllectaError):
             yield from Lock(self._transport, self._scope, self._key, response, sent)._release()
         return {"state": "absent"}
