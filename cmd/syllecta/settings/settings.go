@@ -172,7 +172,7 @@ const keyDelimiter = "."
 func sources(flags *pflag.FlagSet, environ []string, configFile string) []source {
 	var all []source
 	if configFile != "" {
-		all = append(all, source{textFile(configFile), toml.Parser(),
+		all = append(all, source{textFile(configFile), flatParser{toml.Parser()},
 			func(s setting) string { return s.key() + " in " + configFile }})
 	}
 	return append(all,

@@ -1,0 +1,45 @@
+package settings
+
+import (
+	"fmt"
+	"runtime"
+	"strings"
+	"testing"
+)
+
+// The test is not parallel, because it counts what the process allocates.
+func TestOutsizedFileIsRefusedCheaply(t *testing.T) {
+	var fields strings.Builder
+	for i := range 1_000 {
+		fmt.Fprintf(&fields, "k%d = 1\n", i)
+	}
+	const complicated = "is more than settings need"
+	for name, c := range map[string]struct{ file, want string }{
+		"deep key":        {strings.Repeat("a.", 10_000) + "a = 1", complicated},
+		"shallower key":   {strings.Repeat("a.", 4_000) + "a = 1", `unknown setting "a.a.a.`},
+		"deep table":      {"[" + strings.Repeat("a.", 10_000) + "a]", complicated},
+		"nested arrays":   {"# x\njoin = " + strings.Repeat("[", 100_000), "line 2: "},
+		"nested tables":   {"join = " + strings.Repeat("{a=", 100_000), complicated},
+		"long array":      {"join = [" + strings.Repeat("1,", 100_000) + "]", complicated},
+		"behind a string": {`join = ["""a"""", '''#''', "\"#", ` + strings.Repeat("[", 100_000), complicated},
+		"long table name": {"[" + strings.Repeat("a", 100_000) + "]\n" + fields.String(), `unknown setting "aaa`},
+	} {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		_, err := load(t, nil, nil, c.file)
+		runtime.ReadMemStats(&after)
+		if took := (after.TotalAlloc - before.TotalAlloc) >> 20; took > 16 || err == nil || !strings.Contains(err.Error(), c.want) || len(err.Error()) > 1_000 {
+			t.Errorf("%s: %d MiB for %.200v", name, took, err)
+		}
+	}
+}
+
+func TestCommentsAndStringsMayHaveAnyPunctuation(t *testing.T) {
+	t.Parallel()
+	commas := strings.Repeat(",", 5_000)
+	file := strings.Repeat("# it's [a.b] = {\"c\n", 2_000) + `join = "` + commas + `"` + "\ncallback_ports = '443" + commas + "'\n" +
+		`trusted_proxies = """` + commas + `"""` + "\ncallback_allow_cidr = '''\n" + commas + "'''\n"
+	if _, err := load(t, nil, nil, file); err != nil {
+		t.Errorf("%.200v", err)
+	}
+}
