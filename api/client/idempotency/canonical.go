@@ -2,6 +2,7 @@ package idempotency
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -9,6 +10,7 @@ import (
 	"io"
 	"net/http"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -33,8 +35,18 @@ type canonical struct {
 	delimiter, pending []byte
 }
 
+// sorting has a slot for each large body that is being sorted, which takes several times its size. The work needs only a
+// processor, so more slots would make no request faster.
+var sorting = make(chan struct{}, runtime.GOMAXPROCS(0))
+
+const largeBodyBytes = 64 << 10
+
 // newCanonical takes what peekBody has read. The caller writes the rest of the body.
 func newCanonical(r *http.Request, head []byte) *canonical {
+	if len(head) > largeBodyBytes {
+		sorting <- struct{}{}
+		defer func() { <-sorting }()
+	}
 	c := &canonical{whole: sha256.New()}
 	contentType := r.Header.Get("Content-Type")
 	media, _, _ := strings.Cut(contentType, ";")
@@ -48,14 +60,14 @@ func newCanonical(r *http.Request, head []byte) *canonical {
 		}
 	case media == "application/x-www-form-urlencoded":
 		if contentType = media; short {
-			body = []byte(sortPairs(string(body)))
+			body = sortPairs(body)
 		}
 	case strings.HasPrefix(media, "multipart/") && boundary(contentType) != "":
 		c.delimiter, contentType = []byte("--"+boundary(contentType)), media
 		body = c.mask(body)
 	}
 	path, query := rawTarget(r)
-	lines := r.Method + "\n" + strings.TrimRight(path, "/") + "\n" + sortPairs(query) + "\n" + contentType + "\n"
+	lines := r.Method + "\n" + strings.TrimRight(path, "/") + "\n" + string(sortPairs([]byte(query))) + "\n" + contentType + "\n"
 	io.WriteString(c.whole, lines)
 	if len(body) >= openingBytes {
 		c.whole.Write(body[:openingBytes])
@@ -105,14 +117,32 @@ func boundary(contentType string) string {
 }
 
 // sortPairs sorts a query or a form by name. Values of one name keep their order, since they are a list.
-func sortPairs(text string) string {
-	pairs := strings.Split(text, "&")
-	slices.SortStableFunc(pairs, func(a, b string) int {
-		a, _, _ = strings.Cut(a, "=")
-		b, _, _ = strings.Cut(b, "=")
-		return strings.Compare(a, b)
+func sortPairs(text []byte) []byte {
+	// A form of 1 MiB can have a million pairs. Those without a name come first, and need no sorting.
+	type name struct{ start, end uint32 }
+	ampersand, count := []byte("&"), 0
+	for pair := range bytes.SplitSeq(text, ampersand) {
+		if len(pair) > 0 && pair[0] != '=' {
+			count++
+		}
+	}
+	names, sorted, start := make([]name, 0, count), make([]byte, 0, len(text)+1), 0
+	for pair := range bytes.SplitSeq(text, ampersand) {
+		if before, _, _ := bytes.Cut(pair, []byte("=")); len(before) > 0 {
+			names = append(names, name{uint32(start), uint32(start + len(before))})
+		} else {
+			sorted = append(append(sorted, pair...), '&')
+		}
+		start += len(pair) + 1
+	}
+	slices.SortFunc(names, func(a, b name) int {
+		return cmp.Or(bytes.Compare(text[a.start:a.end], text[b.start:b.end]), cmp.Compare(a.start, b.start))
 	})
-	return strings.Join(pairs, "&")
+	for _, n := range names {
+		pair, _, _ := bytes.Cut(text[n.start:], ampersand)
+		sorted = append(append(sorted, pair...), '&')
+	}
+	return sorted[:len(text)]
 }
 
 // sortJSON removes whitespace and sorts the fields of objects. It decodes nothing, because that would round numbers.
