@@ -146,6 +146,7 @@ func (s *server) claim(ctx context.Context, claim fsm.Claim, wait time.Duration)
 		out := types.ClaimResult{RetryAfterMs: r.RetryAfterMs, LeaseRemainingMs: r.LeaseRemainingMs, Fingerprint: r.Fingerprint}
 		switch {
 		case r.Outcome == fsm.Cached:
+			s.machine.Load(&r.Record) // a result omits a large content; the record stays while s.mu is held
 			return withRecord(types.ClaimResult{Cached: true}, &r.Record)
 		case r.Outcome == fsm.Granted:
 			out.Locked, out.Token, out.Fence, out.LeaseMs = true, hex.EncodeToString(r.Token[:]), r.Fence, r.LeaseMs
