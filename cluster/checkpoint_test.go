@@ -294,7 +294,7 @@ func TestCheckpointIsExportedAndRestored(t *testing.T) {
 		t.Errorf("%+v", done)
 	}
 	waitFor(t, "a checkpoint alone", func() bool {
-		err := n.renewSnapshot()
+		err := n.renewSnapshot(false)
 		all, _ := os.ReadDir(n.snapshots.files.Dir())
 		return err == nil && len(all) == 1 && snapstore.IsCheckpoint(newestIn(t, n.cfg.DataDir))
 	})
@@ -332,7 +332,7 @@ func TestOutdatedCheckpointIsReplacedOnAFullDisk(t *testing.T) {
 		})
 		return rows.Outdated() >= worthRenewing || newestIn(t, n.cfg.DataDir) != old
 	})
-	waitFor(t, "the outdated checkpoint to go", func() bool { return n.renewSnapshot() == nil && !snapstore.IsCheckpoint(old) })
+	waitFor(t, "the outdated checkpoint to go", func() bool { return n.renewSnapshot(false) == nil && !snapstore.IsCheckpoint(old) })
 }
 
 func TestLogWithinBytes(t *testing.T) {
@@ -357,9 +357,12 @@ func TestDiskFollowsTheStore(t *testing.T) {
 	const gib = 1 << 30
 	d := &diskState{cfg: Config{DataDir: t.TempDir(), DiskFreeFloor: DefaultDiskFreeFloor}}
 	d.total.Store(100 * gib)
-	for _, c := range []struct{ store, free, floor, log int64 }{
-		{0, 90 * gib, DefaultDiskFreeFloor, 0}, {40 * gib, 50 * gib, 4 * gib, 4 * gib}, {40 * gib, 6 * gib, 4 * gib, gib}, {40 * gib, gib, 4 * gib, 0},
+	const floor = 5*gib + maxInFlightBytes
+	for _, c := range []struct{ store, headroom, free, floor, log int64 }{
+		{0, 0, 90 * gib, DefaultDiskFreeFloor, 0}, {40 * gib, gib, 50 * gib, floor, 4 * gib},
+		{40 * gib, gib, floor + 2*gib, floor, gib}, {40 * gib, gib, gib, floor, 0},
 	} {
+		d.headroom.Store(c.headroom)
 		d.store.Store(c.store)
 		d.free.Store(c.free)
 		if d.floor() != c.floor || d.logRoom() != c.log {
@@ -367,6 +370,7 @@ func TestDiskFollowsTheStore(t *testing.T) {
 		}
 	}
 	d.store.Store(0)
+	d.headroom.Store(0)
 	d.cfg.DiskFreeFloor = 1
 	follower := []NodeStatus{{ID: "n1", DiskFree: 3 * mib, DiskTotal: gib}}
 	if err := d.roomForBackup(mib, fsm.Summary{}, follower); err != nil {

@@ -3,13 +3,16 @@ package cluster
 import (
 	"fmt"
 	"log/slog"
+	"math"
 	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sys/unix"
 
+	"github.com/syllecta/syllecta/cluster/internal/rowstore"
 	"github.com/syllecta/syllecta/cluster/internal/snapstore"
+	"github.com/syllecta/syllecta/cluster/logstore"
 	"github.com/syllecta/syllecta/fsm"
 )
 
@@ -31,9 +34,25 @@ func onOneDisk(a, b string) bool {
 // smallDiskShare limits the floor to a twentieth of a small disk.
 const smallDiskShare = 20
 
-// storeShare is the part of the store of results and events that must stay free for its compactions. As much again may go to the
-// log of followers that are away, and to outdated tables in the newest checkpoint.
+// storeShare is the part of the store of results and events that must stay free for the outdated tables in the newest checkpoint.
+// As much again may go to the log of followers that are away.
 const storeShare = 10
+
+// maxInFlightBytes, and inFlightShare of a small disk, stay free for what arrives after the floor is crossed: entries on their
+// way, results for held locks, and the rows of both.
+const maxInFlightBytes, inFlightShare = 64 << 20, 10
+
+// A file of the log has at most one part in segmentShare of a small disk, because only whole files give their space back.
+const segmentShare, leastSegmentBytes = 64, 1 << 20
+
+// segmentBytesIn returns the size of the log's files for a data directory; 0 is the default.
+func segmentBytesIn(dir string) int {
+	_, total, err := diskSpace(dir)
+	if err != nil || total == 0 {
+		return 0
+	}
+	return int(min(max(1, total/segmentShare/leastSegmentBytes)*leastSegmentBytes, logstore.DefaultSegmentBytes))
+}
 
 // belowFloor reports whether so little space is free that claims and events are rejected. On a small disk the floor is
 // lower.
@@ -49,8 +68,10 @@ type diskState struct {
 	free, total        atomic.Int64
 	store, storeMemory atomic.Int64 // bytes of the store of results and events, on disk and outside Go's heap
 	storeGrowth        atomic.Int64 // what its cache may add to storeMemory
+	headroom           atomic.Int64 // the free space that its compactions need
 	full               atomic.Bool  // claims and events are rejected
-	ballast            *ballast     // nil for a node whose log is in memory
+	checking           diskMutex
+	ballast            *ballast // nil for a node whose log is in memory
 }
 
 func newDiskState(cfg Config, log *slog.Logger, m *metrics, b *ballast) *diskState {
@@ -74,6 +95,7 @@ func (d *diskState) measureStore(rows *snapstore.Rows) {
 	if rows != nil {
 		stats := rows.Stats()
 		d.store.Store(stats.DiskBytes)
+		d.headroom.Store(stats.HeadroomBytes)
 		d.storeMemory.Store(stats.MemoryBytes)
 		d.storeGrowth.Store(stats.GrowthBytes)
 	}
@@ -81,16 +103,34 @@ func (d *diskState) measureStore(rows *snapstore.Rows) {
 
 // floor returns the free space below which claims and events are rejected.
 func (d *diskState) floor() int64 {
-	return max(floorOf(d.total.Load(), d.cfg.DiskFreeFloor), d.store.Load()/storeShare)
+	total := d.total.Load()
+	inFlight := min(maxInFlightBytes, total/inFlightShare, d.cfg.DiskFreeFloor)
+	return max(floorOf(total, d.cfg.DiskFreeFloor), d.store.Load()/storeShare+d.headroom.Load()+inFlight)
+}
+
+// spare returns the free space above the floor.
+func (d *diskState) spare() int64 { return d.free.Load() - d.floor() }
+
+// tight reports whether the disk is full, or nearly so.
+func (d *diskState) tight() bool { return d.full.Load() || d.total.Load() > 0 && d.spare() < d.floor() }
+
+// space measures the disk for the store. Its compactions must not cause the release of the ballast.
+func (d *diskState) space() rowstore.Space {
+	free, total, err := diskSpace(d.cfg.DataDir)
+	if err != nil { // check logs it
+		return rowstore.Space{Free: math.MaxInt64}
+	}
+	return rowstore.Space{Free: free, Total: total, Reserved: ballastSize(total) / 2, Full: d.full.Load()}
 }
 
 // logRoom returns how many bytes of the log may stay for followers that are away. Without them they would need the whole store.
 func (d *diskState) logRoom() int64 {
-	return max(0, min(d.store.Load()/storeShare, (d.free.Load()-d.floor())/2))
+	return max(0, min(d.store.Load()/storeShare, d.spare()/2))
 }
 
 // check measures the disk, adjusts the ballast, and notes whether claims must be rejected.
 func (d *diskState) check() {
+	defer d.checking.take()()
 	free, total, err := diskSpace(d.cfg.DataDir)
 	if err != nil {
 		d.log.Warn("cannot read the free space", "error", err)
@@ -108,6 +148,13 @@ func (d *diskState) check() {
 	if was := d.full.Swap(full); was != full {
 		d.log.Warn("free disk space crossed the floor",
 			"freeBytes", free, "floorBytes", d.floor(), "claimsRejected", full)
+	}
+}
+
+// checkIfCrossed is check, if the floor was crossed since the last one. It is cheap enough for the pace at which a disk can fill.
+func (d *diskState) checkIfCrossed() {
+	if !d.full.Load() && d.space().Free < d.floor() {
+		d.check()
 	}
 }
 

@@ -68,6 +68,7 @@ type Node struct {
 	noteRest  func() // see logstore.RestNoter
 	hangUp    func() // closes inbound raft connections; nil if none can block raft
 	removed   atomic.Bool
+	telling   sync.Mutex                 // see tellRaft
 	followers map[raft.ServerID]progress // as keepLog saw them last
 
 	ctx      context.Context // of the loops
@@ -191,7 +192,8 @@ func (n *Node) openRows() error {
 	}
 	a.loader.mkdir = func() (string, error) { return os.MkdirTemp(dir, "") }
 	a.loader.options = rowstore.Options{
-		Logger: n.log, Deadline: n.cfg.StoreDeadline, Fatal: a.fail, FreeSpace: n.disk.freeSpace, MemoryBudget: n.cfg.memory().Budget,
+		Logger: n.log, Deadline: n.cfg.StoreDeadline, Fatal: a.fail, FreeSpace: n.disk.freeSpace, Space: n.disk.space,
+		MemoryBudget: n.cfg.memory().Budget,
 	}
 	m, rows, err := a.loader.empty()
 	if err != nil {
@@ -354,6 +356,8 @@ func (n *Node) planSnapshot() {
 
 // tellRaft tells raft whether a snapshot is due, and if one is coming, how much of the log to keep for followers that are behind.
 func (n *Node) tellRaft(due, coming bool) {
+	n.telling.Lock()
+	defer n.telling.Unlock()
 	config := n.raft.ReloadableConfig()
 	config.SnapshotThreshold = math.MaxUint64
 	if due {
@@ -361,6 +365,13 @@ func (n *Node) tellRaft(due, coming bool) {
 	}
 	if c := &n.applier.compaction; coming {
 		config.TrailingLogs = max(c.trailing(n.cfg.SnapshotThreshold), c.within(n.disk.logRoom()))
+		var needed uint64
+		if n.disk.tight() || n.snapshots.freeing.Load() {
+			if needed = n.neededLog(); needed > 0 {
+				config.TrailingLogs = 1
+			}
+		}
+		n.snapshots.needed.Store(needed)
 	}
 	if err := n.raft.ReloadConfig(config); err != nil {
 		n.log.Error("cannot tell raft whether a snapshot is due", "due", due, "error", err)

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -48,7 +49,7 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	var cleanup closers
 	defer cleanup.unlessKept()
 	store, err := logstore.Open(cfg.DataDir, logstore.Options{
-		Kind: cfg.LogStore, Logger: storeLogger(log), SegmentBytes: cfg.segmentBytes,
+		Kind: cfg.LogStore, Logger: storeLogger(log), SegmentBytes: cmp.Or(cfg.segmentBytes, segmentBytesIn(cfg.DataDir)),
 	})
 	if err != nil {
 		return nil, err

@@ -277,6 +277,9 @@ func (l *keptLogs) DeleteRange(lo, hi uint64) error {
 	}
 	if hi < last && l.snapshots.restored.newest.Load() == nil {
 		hi = l.snapshots.sent.spare(hi)
+		if needed := l.snapshots.needed.Load(); needed > 0 {
+			hi = min(hi, needed-1)
+		}
 		var entry raft.Log
 		newest := l.snapshots.restored.last.Load() // it may yet be sent, so its own last entry stays
 		if newest != nil && hi >= newest.Index && l.GetLog(newest.Index, &entry) == nil && entry.Term == newest.Term {

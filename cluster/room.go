@@ -105,6 +105,7 @@ func (w *roomWatch) run(ctx context.Context) {
 		collecting.start(func() { w.collect(ctx) })
 	}
 	for {
+		w.disk.checkIfCrossed()
 		w.short.Store(int32(max(w.measure().shortage(), w.ofMajority())))
 		select {
 		case <-ctx.Done():

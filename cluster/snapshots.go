@@ -27,8 +27,9 @@ type snapshotStore struct {
 	log                *slog.Logger
 	restored           restoredState
 	sent               sentSnapshots
-	serving            atomic.Bool // raft has started: a snapshot that it opens travels
-	freeing            atomic.Bool // the coming checkpoint gives disk back, so it may take the last free space
+	needed             atomic.Uint64 // the index from which the log stays, see Node.neededLog; 0 leaves that to raft
+	serving            atomic.Bool   // raft has started: a snapshot that it opens travels
+	freeing            atomic.Bool   // the coming checkpoint gives disk back, so it may take the last free space
 }
 
 // openSnapshots opens the snapshots of a data directory, and removes what a crash has left unfinished. It returns an error if the

@@ -11,6 +11,7 @@ import (
 
 	"github.com/syllecta/syllecta/cluster/internal/rowstore"
 	"github.com/syllecta/syllecta/cluster/internal/snapstore"
+	"github.com/syllecta/syllecta/cluster/logstore"
 	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/fsm/store"
 )
@@ -132,9 +133,18 @@ func (s *State) catch(err *error) {
 func (s *State) fail(err error) {
 	s.roster.halted.Store(true)
 	if !s.failed.Swap(true) && s.onFailure != nil {
-		s.onFailure(fmt.Errorf("%w; if this node stops again after a restart, check its disk, empty its data directory and let it join "+
-			"under a new node id. A cluster of one node needs its latest backup", err))
+		s.onFailure(fmt.Errorf("%w; %s", err, adviceFor(err)))
 	}
+}
+
+// adviceFor says what to do about a failure of the store. All nodes may print it at once, so it must be safe if all follow it.
+func adviceFor(err error) string {
+	if logstore.OutOfSpace(err) {
+		return "nothing is lost: keep the data directory, free or add disk space, and start the node again"
+	}
+	return "if this node stops again after a restart, check its disk. Only while a majority of the other nodes is healthy, replace it " +
+		"by a node with a new id and a new data directory. Otherwise keep all data directories: they may hold the only copies. " +
+		"A cluster of one node with damaged files needs its latest backup"
 }
 
 // closeRows ends all reads of rows.

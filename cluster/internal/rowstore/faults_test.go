@@ -268,7 +268,7 @@ func TestOpenWaitsForNoCompaction(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		const tables = 20
+		const tables = maxSmallTables
 		for range tables {
 			err = errors.Join(err, overdue.Set(row(store.KindKey, 0), value(0), pebble.NoSync), overdue.Flush())
 		}

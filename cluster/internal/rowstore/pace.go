@@ -77,7 +77,8 @@ func (d *DB) pace(batch *pebble.Batch) {
 	if b.flushed.Swap(false) || b.sublevels > calmSublevels {
 		b.sublevels = d.pebble.Metrics().Levels[0].Sublevels
 	}
-	if b.sublevels > calmSublevels {
+	// Waiting does not help compactions that have no room, and the commits that still come may be those that make room.
+	if b.sublevels > calmSublevels && !d.compactions.paused() {
 		d.awaitWork(min(time.Duration(b.sublevels-calmSublevels)*paceStep, longestPause))
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"slices"
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -61,21 +62,35 @@ func (d *DB) Freeze() (rows store.Reader, release func()) {
 	defer store.Catch(new(error))
 	d.enter(d.life)
 	defer d.leave()
+	view := d.addView() // first, so that reclaim knows of each view that is older than what it has read
 	snapshot := d.pebble.NewSnapshot()
-	d.addViews(1)
 	life, end := context.WithCancelCause(d.health)
 	return reader{d, snapshot, life}, sync.OnceFunc(func() {
 		end(ErrClosed)
 		_ = snapshot.Close() // it has no error to return
-		d.addViews(-1)
+		d.removeView(view)
 	})
 }
 
-func (d *DB) addViews(n int) {
+func (d *DB) addView() (number uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.views += n
+	d.lastView++
+	d.views = append(d.views, d.lastView)
+	return d.lastView
+}
+
+func (d *DB) removeView(number uint64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.views = slices.DeleteFunc(d.views, func(n uint64) bool { return n == number })
 	d.closeIfUnused()
+}
+
+func (d *DB) hasViewUpTo(number uint64) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return len(d.views) > 0 && d.views[0] <= number
 }
 
 // reader reads the store or a view of it, until life ends.

@@ -31,15 +31,20 @@ type Options struct {
 	Fatal func(error)
 	// FreeSpace is called when a write finds no space, which is then repeated once.
 	FreeSpace func()
+	// Space measures the disk. It is called often, on any goroutine. Without it, compactions write until the disk is full.
+	Space func() Space
 	// MemoryBudget is the memory of the whole process in bytes; 0 is plenty.
 	MemoryBudget int64
 	// FS replaces the file system in tests.
 	FS vfs.FS
+
+	memtable uint64 // replaces the size of a memtable in tests
 }
 
 // DB is a [store.Disk].
 type DB struct {
 	options Options
+	dir     string
 	sizes   sizes
 	pebble  *pebble.DB
 	recent  *recentRows
@@ -47,6 +52,13 @@ type DB struct {
 	backlog backlog
 
 	inventory *inventory // the file system below Pebble
+
+	compactions compactions
+	shortage    shortage
+	garbage     garbage
+	writing     chan struct{} // see lockWrites, which guards the next two
+	watched     store.Range
+	written     bool // whether a row in watched was set
 
 	// life ends with the first failure, or with Close. Its cause says which.
 	life context.Context
@@ -57,15 +69,14 @@ type DB struct {
 	shut   chan struct{} // closed when the files begin to close
 	closed chan struct{} // closed when the files are
 
-	mu        sync.Mutex
-	calls     int  // that are running
-	views     int  // that are open
-	opened    bool // whether Pebble is open, and has not begun to close
-	closing   bool
-	holds     int
-	released  chan struct{} // closed when the last hold ends
-	dropped   []store.Range // the latest, see reclaim
-	reclaimer *time.Timer   // set between a drop and its reclaim
+	mu       sync.Mutex
+	calls    int      // that are running
+	views    []uint64 // the numbers of those that are open, ascending
+	lastView uint64
+	opened   bool // whether Pebble is open, and has not begun to close
+	closing  bool
+	holds    int
+	released chan struct{} // closed when the last hold ends
 }
 
 var _ store.Disk = (*DB)(nil)
@@ -79,7 +90,7 @@ func Open(dir string, o Options) (*DB, error) {
 		o.FS = vfs.Default
 	}
 	d := &DB{
-		options: o, sizes: sizesFor(o.MemoryBudget),
+		options: o, dir: dir, sizes: o.sizes(), writing: make(chan struct{}, 1),
 		shut: make(chan struct{}), closed: make(chan struct{}), backlog: backlog{worked: make(chan struct{}, 1)},
 	}
 	d.health, d.stop = context.WithCancelCause(context.Background())
@@ -90,13 +101,13 @@ func Open(dir string, o Options) (*DB, error) {
 		return nil, fmt.Errorf("open the store of results and events in %s: %w", dir, err)
 	}
 	d.recent = newRecentRows(d.sizes.recent)
-	tuned, compactions := d.pebbleOptions(), newCompactions()
-	tuned.Experimental.CompactionScheduler = compactions
+	tuned := d.pebbleOptions()
+	tuned.Experimental.CompactionScheduler = &d.compactions
 	tuned.FileCache = pebble.NewFileCache(tuned.Experimental.FileCacheShards, openTables(OpenFileLimit()))
 	defer tuned.FileCache.Unref() // Pebble has a reference of its own
 	db, err := pebble.Open(dir, tuned)
 	if err == nil {
-		compactions.begin()
+		d.compactions.resume()
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -108,6 +119,7 @@ func Open(dir string, o Options) (*DB, error) {
 		d.closeIfUnused()
 		return nil, fmt.Errorf("open the store of results and events in %s: %w", dir, context.Cause(d.health))
 	}
+	go d.reclaim()
 	return d, nil
 }
 
@@ -155,7 +167,7 @@ func (d *DB) leave() {
 
 // closeIfUnused needs d.mu.
 func (d *DB) closeIfUnused() (begun bool) {
-	wanted := d.health.Err() == nil && (!d.closing || d.views > 0)
+	wanted := d.health.Err() == nil && (!d.closing || len(d.views) > 0)
 	if !d.opened || wanted || d.calls > 0 {
 		return false
 	}
@@ -184,9 +196,6 @@ func (d *DB) Close() error {
 	}
 	d.closing = true
 	d.end(ErrClosed)
-	if d.reclaimer != nil {
-		d.reclaimer.Stop()
-	}
 	begun := d.closeIfUnused()
 	d.mu.Unlock()
 	d.recent.clear()
@@ -206,6 +215,8 @@ func (d *DB) Closed() <-chan struct{} { return d.closed }
 type Stats struct {
 	// DiskBytes is the size of the files. Checkpoints share most of them.
 	DiskBytes int64
+	// HeadroomBytes is the free space that compactions need. It rises while a large one waits for room.
+	HeadroomBytes int64
 	// MemoryBytes is the memory outside Go's heap, and GrowthBytes how much more the cache will take there when it is full.
 	MemoryBytes, GrowthBytes int64
 	// WrittenBytes counts what was written to tables since Open.
@@ -220,6 +231,7 @@ func (d *DB) Stats() (s Stats) {
 	defer d.leave()
 	m := d.pebble.Metrics()
 	s.DiskBytes = int64(m.DiskSpaceUsage())
+	s.HeadroomBytes = d.headroom(s.DiskBytes)
 	for _, level := range m.Levels {
 		s.Tables += level.TablesCount
 		s.WrittenBytes += int64(level.TableBytesFlushed + level.TableBytesCompacted)

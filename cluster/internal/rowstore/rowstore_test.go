@@ -20,7 +20,7 @@ import (
 	"github.com/syllecta/syllecta/fsm/store"
 )
 
-const deadline = 10 * time.Second
+const deadline, testMemtable = 10 * time.Second, 512 << 10
 
 // open returns a store with the smallest memtables, which must not fail.
 func open(t *testing.T, fs vfs.FS, dir string) *DB {
@@ -30,7 +30,7 @@ func open(t *testing.T, fs vfs.FS, dir string) *DB {
 
 func openWith(t *testing.T, dir string, o Options) *DB {
 	t.Helper()
-	o.MemoryBudget = 1
+	o.MemoryBudget, o.memtable = 1, testMemtable
 	d, err := Open(dir, o)
 	if err != nil {
 		t.Fatal(err)

@@ -44,11 +44,16 @@ func (d *DB) span(start []byte) (policy pebble.SpanPolicy, end []byte, err error
 			return policy, binary.BigEndian.AppendUint64([]byte{kind}, last+1), nil
 		}
 	}
-	switch {
-	case kind < store.KindEventsEnd:
-		end = []byte{store.KindEventsEnd}
-	case kind < math.MaxUint8:
-		end = []byte{kind + 1}
+	if kind < math.MaxUint8 {
+		end = spanOf(kind).To
 	}
 	return policy, end, nil
+}
+
+// spanOf returns the keys that may share a table with those of a kind. No row has the last kind.
+func spanOf(kind byte) store.Range {
+	if kind < store.KindEventsEnd {
+		return store.Range{From: []byte{0}, To: []byte{store.KindEventsEnd}}
+	}
+	return store.Range{From: []byte{kind}, To: []byte{kind + 1}}
 }

@@ -1,6 +1,7 @@
 package rowstore
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 
@@ -38,12 +39,27 @@ func sizesFor(budget int64) sizes {
 		budget = fullBudget
 	}
 	unit := min(max((budget-bareBudget)/24, fullBudget/2048), fullBudget/32)
-	return sizes{memtable: uint64(unit), blocks: unit, recent: int(unit / 2)}
+	return sizes{memtable: uint64(max(unit, leastMemtable)), blocks: unit, recent: int(unit / 2)}
+}
+
+// Tables are about as large as a memtable, and each checkpoint links them all, so a memtable has at least leastMemtable bytes.
+// Flushes and compactions need some memtables of free space, so it has at most one part in diskShare of the disk.
+const leastMemtable, diskShare = 2 << 20, 128
+
+func (o Options) sizes() sizes {
+	s := sizesFor(o.MemoryBudget)
+	if o.Space != nil {
+		if total := o.Space().Total; total > 0 {
+			s.memtable = min(s.memtable, uint64(max(total/diskShare, leastMemtable)))
+		}
+	}
+	s.memtable = cmp.Or(o.memtable, s.memtable)
+	return s
 }
 
 func (d *DB) pebbleOptions() *pebble.Options {
 	o := &pebble.Options{
-		FS:                 files{d.inventory, d},
+		FS:                 files{compactionFS{d.inventory, d}, d},
 		Logger:             logger{d},
 		FormatMajorVersion: format,
 		DisableWAL:         true,
@@ -55,13 +71,16 @@ func (d *DB) pebbleOptions() *pebble.Options {
 		L0CompactionThreshold:       12,      // six flushes
 		MaxManifestFileSize:         1 << 20, // each checkpoint copies it
 		EventListener: &pebble.EventListener{
-			BackgroundError: d.fail,
+			BackgroundError: d.backgroundFailed,
 			DataCorruption: func(info pebble.DataCorruptionInfo) {
 				d.fail(fmt.Errorf("%s is damaged: %w", info.Path, info.Details))
 			},
-			FlushBegin:    d.backlog.flushBegun,
-			FlushEnd:      d.backlog.flushEnded,
-			CompactionEnd: func(pebble.CompactionInfo) { d.backlog.signal() },
+			FlushBegin: d.backlog.flushBegun,
+			FlushEnd: func(info pebble.FlushInfo) {
+				d.garbage.changed.Store(true)
+				d.backlog.flushEnded(info)
+			},
+			CompactionEnd: d.compactionEnded,
 		},
 	}
 	o.Experimental.SpanPolicyFunc = d.span
@@ -70,7 +89,12 @@ func (d *DB) pebbleOptions() *pebble.Options {
 	// Scans of the queues of events must not wade through deletions, so Pebble compacts blocks that are full of them. Only keys as
 	// short as theirs fit that often into a block. For key rows, such compactions would more than double the bytes written.
 	o.Experimental.NumDeletionsThreshold, o.Experimental.DeletionSizeRatioThreshold = 600, math.MaxInt16
+	// A compaction rewrites a table and about ten below it. Pebble would double their size with each level.
 	o.TargetFileSizes[0] = int64(d.sizes.memtable)
+	for i := 1; i < len(o.TargetFileSizes); i++ {
+		o.TargetFileSizes[i] = int64(max(d.sizes.memtable/2, min(d.sizes.memtable, leastMemtable)))
+	}
+	o.Experimental.DisableIngestAsFlushable = func() bool { return true } // an excise must not wait in memory
 	o.LBaseMaxBytes = 2 * int64(d.sizes.memtable)
 	// Blocks that do not compress, such as those of encrypted payloads, are stored as they are.
 	o.Levels[0] = pebble.LevelOptions{

@@ -82,6 +82,8 @@ const pieceBytes = 256 << 10
 func (d *DB) Commit(writes []store.Write, dropped []store.Range) {
 	d.enter(d.life)
 	defer d.leave()
+	defer d.lockWrites()()
+	defer d.garbage.note(writes, dropped)
 	d.recent.version.Add(1)
 	defer d.recent.version.Add(1)
 	batch := d.pebble.NewBatch()
@@ -90,6 +92,7 @@ func (d *DB) Commit(writes []store.Write, dropped []store.Range) {
 		if w.Deleted {
 			d.must("delete a row", batch.Delete(w.Key, nil))
 		} else {
+			d.written = d.written || string(d.watched.From) <= string(w.Key) && string(w.Key) < string(d.watched.To)
 			d.must("write a row", batch.Set(w.Key, w.Value, nil))
 		}
 		if batch.Len() >= pieceBytes {
@@ -101,7 +104,6 @@ func (d *DB) Commit(writes []store.Write, dropped []store.Range) {
 		if string(r.From) < string(r.To) {
 			d.recent.forgetKinds(kindOf(r.From), kindOf(r.To))
 			d.must("drop rows", batch.DeleteRange(r.From, r.To, nil))
-			d.reclaimLater(r)
 		}
 	}
 	d.apply(batch)
