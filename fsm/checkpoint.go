@@ -73,7 +73,7 @@ func (s *sectionReader) readRowsApart(d *decoder) error {
 }
 
 // Tidy takes a bounded step of the work that entries leave over, and reports whether there is more. It removes the keys of
-// expired records. It changes no result, and must not run beside any other call.
+// expired records, and finds the gaps in the queues of events. It changes no result, and must not run beside any other call.
 func (m *Machine) Tidy() (more bool, err error) {
 	defer store.Catch(&err)
 	if !m.rows.Commit() {
@@ -81,7 +81,7 @@ func (m *Machine) Tidy() (more bool, err error) {
 	}
 	more = m.records.Sweep(m.clockMs)
 	m.rows.Commit()
-	return more, nil
+	return m.events.queues.rows.Survey() || more, nil
 }
 
 // Lookups returns the records that a log entry will probably read from the disk. The entry need not be valid. Several calls may

@@ -16,8 +16,8 @@ func decodeStartTerm(d *decoder) Command {
 	return StartTerm{GraceMs: d.integer(0, MaxLeaseMs, "grace")}
 }
 
-// apply extends every live lease, so that holders have time to reach the new leader. It visits every lock, which is
-// affordable because leaders seldom change.
+// apply extends every live lease, so that holders have time to reach the new leader. Its work grows with the live locks: each
+// may move to another hour of its tenant's stored bytes, and those decide results.
 func (c StartTerm) apply(m *Machine) Result {
 	m.locks.Extend(c.GraceMs, m.clockMs, m.recountLock)
 	return Result{Outcome: OK}

@@ -28,7 +28,7 @@ func (id queueID) key(numbers ...uint64) []byte { return rowKey(byte(id>>32), ui
 const minHeadRows, filledHeadRows, maxHeadRows = 8, 24, 32
 
 // rowQueue is an index whose rows mostly leave at its front. A disk is slow to pass the rows that were deleted there. So the first
-// rows are in memory too, and the disk is read only behind them.
+// rows are in memory too, and the disk is read only behind them. Rows that leave elsewhere become gaps of store.SparseRows.
 type rowQueue struct {
 	id   queueID
 	head []store.Write // the rows before rest
@@ -37,7 +37,7 @@ type rowQueue struct {
 
 // rowQueues has the queues that are not empty. Only set, delete and fill change anything.
 type rowQueues struct {
-	rows *store.Rows
+	rows *store.SparseRows
 	*btree.BTreeG[*rowQueue]
 }
 
@@ -45,7 +45,8 @@ type rowQueues struct {
 const treeDegree = 32
 
 func newRowQueues(rows *store.Rows) rowQueues {
-	return rowQueues{rows, btree.NewG(treeDegree, func(a, b *rowQueue) bool { return a.id < b.id })}
+	sparse := store.NewSparseRows(rows, store.Range{From: []byte{kindDue}, To: []byte{kindLastParked + 1}})
+	return rowQueues{sparse, btree.NewG(treeDegree, func(a, b *rowQueue) bool { return a.id < b.id })}
 }
 
 func (q *rowQueue) find(key []byte) (at int, found bool) {
@@ -84,7 +85,7 @@ func (s rowQueues) delete(key []byte) {
 func (s rowQueues) fill(q *rowQueue) {
 	if from := q.rest; from != nil && len(q.head) < minHeadRows {
 		q.rest = nil
-		s.rows.Scan(from, (q.id + 1).key(), false, func(key, value []byte) bool {
+		s.rows.Scan(from, (q.id + 1).key(), func(key, value []byte) bool {
 			if len(q.head) == filledHeadRows {
 				q.rest = bytes.Clone(key)
 				return false
@@ -116,7 +117,7 @@ func (s rowQueues) eachBefore(q *rowQueue, to []byte, visit func(key, value []by
 	}
 	more = true
 	if q.rest != nil && bytes.Compare(q.rest, to) < 0 {
-		s.rows.Scan(q.rest, to, false, func(key, value []byte) bool {
+		s.rows.Scan(q.rest, to, func(key, value []byte) bool {
 			more = visit(key, value)
 			return more
 		})

@@ -8,8 +8,9 @@
 //
 // What has expired is absent for every lookup. Reap only frees its space, so rows and filters may differ between nodes.
 //
-// No call takes much longer because there are more locks or records, except [Locks.Extend]. Index segments grow one at a
-// time, and Reap does bounded work. A snapshot captures a list of pages; a page that it shares is copied when it next changes.
+// No call takes much longer because there are more locks or records, except that [Locks.Extend] visits the live locks, and that
+// each pass of the sweep allocates a filter. Index segments grow one at a time, and Reap does bounded work, however many deleted rows
+// the disk still has. A snapshot captures a list of pages; a page that it shares is copied when it next changes.
 //
 // Any number of reads may run at once, but none beside a change. An iterator that Snapshot returned, a [View], and the bytes
 // of a [Record] may be used beside everything.

@@ -87,7 +87,10 @@ type Locks struct {
 }
 
 // lockBucket lists locks that expire at about the same time, in order of insertion.
-type lockBucket struct{ head, tail lockRef }
+type lockBucket struct {
+	head, tail     lockRef
+	lastLeaseEndMs int64 // no lease in the bucket ends later
+}
 
 // NewLocks returns an empty table.
 func NewLocks(h *Hasher) *Locks { return &Locks{hasher: h, scopes: newLockScopes()} }
@@ -143,15 +146,19 @@ func (t *Locks) setLease(ref lockRef, leaseMs, leaseEndMs, nowMs int64) ExpiryCh
 	if after != before {
 		t.unlink(ref)
 		t.link(ref, after, nowMs)
+	} else if _, _, end := s.links(); end != NeverMs {
+		b := t.buckets.byEnd[end]
+		b.lastLeaseEndMs = max(b.lastLeaseEndMs, leaseEndMs)
 	}
 	return ExpiryChange{s.tenant(), s.size(), before, after}
 }
 
 // Extend adds byMs to every lease that is live at nowMs, except those that never end. It calls changed for each.
+// It passes over the buckets in which all leases have ended: abandoned locks pile up for their whole TTL.
 func (t *Locks) Extend(byMs, nowMs int64, changed func(ExpiryChange)) {
 	var live []lockRef
-	for ref, s := range t.slots {
-		if _, end := s.lease(); end > nowMs {
+	for ref := range t.mayBeLive(nowMs) {
+		if _, end := t.pages.read(ref).lease(); end > nowMs {
 			live = append(live, ref)
 		}
 	}
@@ -244,7 +251,10 @@ func (t *Locks) link(ref lockRef, expiresAtMs, nowMs int64) {
 		end = bucketEnd(nowMs, expiresAtMs)
 		b = t.buckets.at(end, func() *lockBucket { return &lockBucket{} })
 	}
-	t.pages.write(ref).setLinks(b.tail, 0, end)
+	s := t.pages.write(ref)
+	s.setLinks(b.tail, 0, end)
+	_, leaseEndMs := s.lease()
+	b.lastLeaseEndMs = max(b.lastLeaseEndMs, leaseEndMs)
 	if b.tail == 0 {
 		b.head = ref
 	} else {
@@ -287,15 +297,16 @@ func (t *Locks) lists() []lockRef {
 	return heads
 }
 
-// slots calls yield for every lock, in the order of lists. The table must not change meanwhile.
-func (t *Locks) slots(yield func(lockRef, lockSlot) bool) {
-	for _, ref := range t.lists() {
-		for ref != 0 {
-			s := t.pages.read(ref)
-			if !yield(ref, s) {
-				return
+// mayBeLive yields the locks of the buckets with a lease that ends after nowMs, in the order of lists. The table must not change
+// meanwhile.
+func (t *Locks) mayBeLive(nowMs int64) iter.Seq[lockRef] {
+	return func(yield func(lockRef) bool) {
+		for _, b := range t.buckets.all {
+			for ref := b.head; ref != 0 && b.lastLeaseEndMs > nowMs; _, ref, _ = t.pages.read(ref).links() {
+				if !yield(ref) {
+					return
+				}
 			}
-			_, ref, _ = s.links()
 		}
 	}
 }

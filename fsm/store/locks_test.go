@@ -6,6 +6,7 @@ import (
 	"hash/maphash"
 	"iter"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -113,6 +114,40 @@ func sameLock(a, b *Lock) bool {
 }
 
 // check wants the table to hold what the map does, by key and by bucket.
+// slots calls yield for every lock, in the order of lists.
+func (t *Locks) slots(yield func(lockRef, lockSlot) bool) {
+	for _, ref := range t.lists() {
+		for ; ref != 0; _, ref, _ = t.pages.read(ref).links() {
+			if !yield(ref, t.pages.read(ref)) {
+				return
+			}
+		}
+	}
+}
+
+func TestExtendPassesOverAbandonedLocks(t *testing.T) {
+	t.Parallel()
+	const n, hourMs = 1_000, 3_600_000
+	table := NewLocks(NewHasher(maphash.MakeSeed()))
+	nowMs := noon2026
+	for i := range 10 * n {
+		nowMs = noon2026 + int64(i/n)*hourMs
+		table.Put(table.hasher.of(benchID(i)), &Lock{LeaseMs: leaseMs, LeaseEndMs: nowMs + leaseMs, CreatedAtMs: nowMs, TTLMs: ttlMs}, nowMs)
+	}
+	wantExtended := func(want, mostVisited int) {
+		t.Helper()
+		visited, extended := len(slices.Collect(table.mayBeLive(nowMs))), 0
+		if table.Extend(1, nowMs, func(ExpiryChange) { extended++ }); extended != want || visited > mostVisited {
+			t.Errorf("%d locks are visited to extend %d, want %d", visited, extended, want)
+		}
+	}
+	wantExtended(n, n)
+	// A late renewal leaves the lock in its bucket, because its TTL ends later than its lease.
+	l, _ := table.Get(table.hasher.of(benchID(0)))
+	table.SetLease(&l, leaseMs, nowMs+leaseMs, nowMs)
+	wantExtended(n+1, 2*n)
+}
+
 func (tr *lockTrial) check() {
 	tr.t.Helper()
 	if tr.table.Len() != len(tr.want) {

@@ -27,6 +27,10 @@ type Reader interface {
 	// Scan calls yield for the rows with from ≤ key < to, in order or backwards, until it returns false. The bytes are valid only
 	// during that call, which may read but must not write.
 	Scan(from, to []byte, backwards bool, yield func(key, value []byte) bool)
+	// Walk is a forward Scan with bounded work. A disk keeps a deleted row until a compaction, and a Scan may pass millions of them.
+	// Walk stops after most keys of rows and deleted rows together; most must be positive. rest is the key at which to go on: that
+	// of the row that yield refused, if any. It is nil if the walk has reached to.
+	Walk(from, to []byte, most int, yield func(key, value []byte) bool) (rest []byte)
 }
 
 // Disk keeps the committed rows. Any number of reads may run at once, but none beside Commit.
@@ -107,6 +111,35 @@ func (l *layers) Scan(from, to []byte, backwards bool, yield func(key, value []b
 		})
 	}
 	through(nil)
+}
+
+// Walk implements Reader. The writes and the committed rows may each have most keys.
+func (l *layers) Walk(from, to []byte, most int, yield func(key, value []byte) bool) (rest []byte) {
+	w, some := l.nextWrite(from, true, from, to, false)
+	left := most
+	// before yields the writes before a key, and reports whether the walk goes on.
+	before := func(key []byte) bool {
+		for ; some && bytes.Compare(w.Key, key) < 0; w, some = l.nextWrite(w.Key, false, from, to, false) {
+			if left--; left < 0 || !w.Deleted && !yield(w.Key, w.Value) {
+				rest = w.Key
+				return false
+			}
+		}
+		return true
+	}
+	var stop []byte
+	if l.committed != nil {
+		stop = l.committed.Walk(from, to, most, func(key, value []byte) bool {
+			return before(key) && (some && bytes.Equal(w.Key, key) || yield(key, value))
+		})
+	}
+	if stop != nil {
+		to = stop
+	}
+	if rest == nil && before(to) {
+		return stop
+	}
+	return rest
 }
 
 // nextWrite returns the write that follows a key, or is at it, within from and to.

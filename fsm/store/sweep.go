@@ -12,6 +12,8 @@ type sweep struct {
 	at      []byte // the key row at which the pass goes on
 	visited int    // rows of this pass
 	owed    int    // rows to visit
+	deleted int    // about how many deleted rows this pass, or else the last one, has passed on the disk
+	endedMs int64  // when the last pass ended
 }
 
 const (
@@ -24,6 +26,8 @@ const (
 	minSwept, maxSwept = 1024, 4096
 	// keyRowBytes is about the size of a key row. A larger row counts as several.
 	keyRowBytes = 64
+	// deletedPerRest is how many deleted rows of a pass delay the next pass by a millisecond, or by one owed row.
+	deletedPerRest = 16
 )
 
 func (w *sweep) encode() []byte {
@@ -45,31 +49,35 @@ func (s *Records) sweepIfDue(nowMs int64) {
 	}
 }
 
-// Sweep takes a bounded step, if one is of use, and reports whether another one is. It changes the result of no lookup at nowMs
-// or later.
+// due reports whether a step is of use. After a mass expiry, a disk may have millions of deleted rows and few others. Without a rest,
+// each new record would pay for a whole pass over them.
+func (w *sweep) due(nowMs int64) bool {
+	return w.owed > 0 && (w.next != nil || int64(w.owed)+max(0, nowMs-w.endedMs) >= int64(w.deleted/deletedPerRest))
+}
+
+// Sweep takes a step of at most maxSwept keys, if one is of use, and reports whether another one is. It changes the result of no
+// lookup at nowMs or later.
 func (s *Records) Sweep(nowMs int64) (more bool) {
 	w := &s.sweep
-	left := min(w.owed, maxSwept)
-	if left == 0 {
+	if !w.due(nowMs) {
 		return false
 	}
+	left := min(w.owed, maxSwept)
 	if w.next == nil {
-		w.next, w.at, w.visited = newFilter(filterGrowth*s.total.count), []byte{KindKey}, 0
+		w.next, w.at, w.visited, w.deleted = newFilter(filterGrowth*s.total.count), []byte{KindKey}, 0, 0
 	}
 	var expired [][]byte
-	var key, stop []byte
+	var key []byte
+	rows, refused, atLiveHashes := 0, false, false
 	live := make([]uint64, 0, left)
 	liveHashes := hashRow(s.droppedMs+1, 0)
-	s.rows.Scan(w.at, []byte{KindKey + 1}, false, func(row, value []byte) bool {
-		if left--; left < 0 {
-			stop = bytes.Clone(row)
+	stop := s.rows.Walk(w.at, []byte{KindKey + 1}, maxSwept, func(row, value []byte) bool {
+		atLiveHashes = isHashRow(row) && bytes.Compare(row, liveHashes) >= 0
+		if refused = left <= 0 || atLiveHashes; refused {
 			return false
 		}
+		rows, left = rows+1, left-1
 		if isHashRow(row) {
-			if bytes.Compare(row, liveHashes) >= 0 {
-				stop = hashRowsEnd
-				return false
-			}
 			expired, left = append(expired, bytes.Clone(row)), left-len(value)/keyRowBytes
 			return true
 		}
@@ -83,12 +91,18 @@ func (s *Records) Sweep(nowMs int64) (more bool) {
 		live = append(live, s.hasher.stored(key))
 		return true
 	})
+	switch {
+	case atLiveHashes:
+		stop = hashRowsEnd
+	case stop != nil && !refused:
+		w.deleted += maxSwept - rows
+	}
 	w.next.addAll(live)
 	for _, row := range expired {
 		s.rows.Delete(row)
 	}
 	if w.at = stop; stop == nil {
-		s.filter, w.next, w.owed = w.next, nil, min(w.owed, w.visited)
+		s.filter, w.next, w.owed, w.endedMs = w.next, nil, min(w.owed, w.visited), nowMs
 	}
-	return w.owed > 0
+	return w.due(nowMs)
 }

@@ -85,6 +85,7 @@ func (m *model) checkScan(r store.Reader, want map[string]string, from, to []byt
 		}
 	}
 	slices.Sort(keys)
+	m.checkWalk(r, want, from, to, keys)
 	backwards := m.rng.IntN(2) == 0
 	if backwards {
 		slices.Reverse(keys)
@@ -98,6 +99,27 @@ func (m *model) checkScan(r store.Reader, want map[string]string, from, to []byt
 	})
 	if keys = keys[:min(limit, len(keys))]; !slices.Equal(got, keys) {
 		m.t.Fatalf("from %q to %q (backwards: %t) there are %q, want %q", from, to, backwards, got, keys)
+	}
+}
+
+// checkWalk wants short walks, of which some end at a refused row, to add up to the keys.
+func (m *model) checkWalk(r store.Reader, want map[string]string, from, to []byte, keys []string) {
+	m.t.Helper()
+	var got []string
+	for at := append([]byte{}, from...); at != nil; {
+		at = r.Walk(at, to, 1+m.rng.IntN(12), func(key, value []byte) bool {
+			if string(value) != want[string(key)] {
+				m.t.Fatalf("%q has a wrong value in a walk", key)
+			}
+			taken := m.rng.IntN(8) > 0
+			if taken {
+				got = append(got, string(key))
+			}
+			return taken
+		})
+	}
+	if !slices.Equal(got, keys) {
+		m.t.Fatalf("walks from %q to %q find %q, want %q", from, to, got, keys)
 	}
 }
 

@@ -56,6 +56,11 @@ func (d *DB) Scan(from, to []byte, backwards bool, yield func(key, value []byte)
 	reader{d, d.pebble, d.life}.Scan(from, to, backwards, yield)
 }
 
+// Walk implements [store.Reader].
+func (d *DB) Walk(from, to []byte, most int, yield func(key, value []byte) bool) (rest []byte) {
+	return reader{d, d.pebble, d.life}.Walk(from, to, most, yield)
+}
+
 // Freeze implements [store.Disk]. The view of a store that has failed or is closed fails when it is read.
 func (d *DB) Freeze() (rows store.Reader, release func()) {
 	rows, release = reader{d, nil, d.life}, func() {}
@@ -154,4 +159,48 @@ func (r reader) scan(from, to []byte, backwards bool, yield func(key, value []by
 		}
 	}
 	return nil
+}
+
+// Walk implements [store.Reader].
+func (r reader) Walk(from, to []byte, most int, yield func(key, value []byte) bool) (rest []byte) {
+	r.enter(r.life)
+	defer r.leave()
+	if bytes.Compare(from, to) >= 0 {
+		return nil
+	}
+	rest, err := r.walk(from, to, most, yield)
+	r.must("scan rows", err)
+	return rest
+}
+
+// walk counts the keys in SkipPoint, because Pebble has no limit for their number. It does have a limit that is a key, and compares
+// each key with it before SkipPoint. So walk lowers that limit in place once the count is reached.
+func (r reader) walk(from, to []byte, most int, yield func(key, value []byte) bool) (rest []byte, err error) {
+	limit := bytes.Clone(to)
+	it, err := r.rows.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to, SkipPoint: func(key []byte) bool {
+		if most--; most <= 0 {
+			rest = append(append(rest[:0], key...), 0)
+			clear(limit)
+		}
+		return false
+	}})
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, it.Close()) }()
+	state := it.SeekGEWithLimit(from, limit)
+	for ; state == pebble.IterValid; state = it.NextWithLimit(limit) {
+		value, err := it.ValueAndErr()
+		if err != nil {
+			return nil, err
+		}
+		mustLive(r.health)
+		if !yield(it.Key(), value) {
+			return bytes.Clone(it.Key()), nil
+		}
+	}
+	if state == pebble.IterExhausted {
+		return nil, nil
+	}
+	return rest, nil
 }
