@@ -3,11 +3,13 @@ package api
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
 )
 
@@ -30,6 +32,22 @@ func ask[Out any](t *testing.T, g *gateway, method, target, body string) (out Ou
 		t.Fatalf("%s %s: %d %s", method, target, w.Code, w.Body)
 	}
 	return out
+}
+
+// Each event of a source with many destinations is stored many times, so its batches are spread over more entries.
+func TestEntriesOfABatchAreBoundedByTheirWork(t *testing.T) {
+	t.Parallel()
+	g := newFannedGateway(t)
+	calls := slices.Repeat([]cluster.Call{{Command: fsm.AcceptEvent{Source: 1}}}, 1_000)
+	if n := entryOf(g.n.Directory(), calls); n != cluster.MaxCallsPerProposal {
+		t.Errorf("%d events of two destinations share an entry", n)
+	}
+	for i := range fsm.MaxDestinations - 2 {
+		ask[types.Destination](t, g, "POST", fannedSource+"/destinations", fmt.Sprintf(`{"name":"d%d","callbackUrl":"https://b.example"}`, i))
+	}
+	if n := entryOf(g.n.Directory(), calls); n != fsm.MaxEntryWork/(fsm.MaxDestinations-1) {
+		t.Errorf("%d events of ten destinations share an entry", n)
+	}
 }
 
 func TestDestinationIsNoSource(t *testing.T) {

@@ -278,7 +278,7 @@ func (req *request) receiveEvents(ctx context.Context, in *ingress) (got receive
 	}
 	var full *problem.Problem // of one destination: the others still get the rest of a batch
 	for len(calls) > 0 {
-		n := entryOf(calls)
+		n := entryOf(req.node.Directory(), calls)
 		results, receipt, err := req.node.Propose(ctx, calls[:n]...)
 		if err != nil {
 			return got, req.afterPart(err, len(got.results) > 0)
@@ -412,11 +412,12 @@ func (in *ingress) nonce(event int) uint64 {
 }
 
 // entryOf returns how many of the calls go into the next entry.
-func entryOf(calls []cluster.Call) (n int) {
-	bytes := 0
+func entryOf(d *fsm.Directory, calls []cluster.Call) (n int) {
+	bytes, work := 0, 0
 	for n < len(calls) && n < cluster.MaxCallsPerProposal {
 		bytes += len(calls[n].Command.(fsm.AcceptEvent).Payload)
-		if n > 0 && bytes > maxIngressBytes {
+		work += d.ExtraWork(calls[n].Command)
+		if n > 0 && (bytes > maxIngressBytes || work > fsm.MaxEntryWork) {
 			break
 		}
 		n++

@@ -70,16 +70,16 @@ func (q *requests) ListLocks(ctx context.Context, query fsm.LockQuery, cursor st
 	if query.After, err = list.position(cursor); err != nil {
 		return nil, "", err
 	}
-	limit, nowMs := query.Limit, q.state.clock.nowMs()
-	more := true
-	for parts := 0; more && len(found) < limit && parts < maxListedParts && ctx.Err() == nil; parts++ {
+	limit, more := query.Limit, true
+	err = q.searches.run(ctx, query.Tenant, func() bool {
 		query.Limit = limit - len(found)
 		var part []fsm.HeldLock
-		q.state.read(func(m *fsm.Machine) { part, query.After, more = m.ListLocks(query, nowMs) })
+		q.state.read(func(m *fsm.Machine) { part, query.After, more = m.ListLocks(query, q.state.clock.nowMs()) })
 		found = append(found, part...)
-	}
+		return more && len(found) < limit
+	})
 	next = list.cursor(query.After, more)
-	if !q.leadership.servedBy(term) || q.state.listing.Load() != list || ctx.Err() != nil {
+	if err != nil || !q.leadership.servedBy(term) || q.state.listing.Load() != list || ctx.Err() != nil {
 		return nil, "", ErrUnavailable
 	}
 	return found, next, nil
@@ -93,14 +93,13 @@ func (q *requests) findLocks(ctx context.Context, query fsm.LockQuery, cursor st
 	}
 	limit, more := query.Limit, true
 	err = q.browse(ctx, func() error {
-		nowMs := q.state.clock.nowMs()
-		for parts := 0; more && len(found) < limit && parts < maxListedParts && ctx.Err() == nil; parts++ {
+		return q.searches.run(ctx, query.Tenant, func() bool {
 			query.Limit = limit - len(found)
 			var part []fsm.HeldLock
-			q.state.read(func(m *fsm.Machine) { part, at.Scope = m.FindLocks(query, at.Scope, nowMs) })
+			q.state.read(func(m *fsm.Machine) { part, at.Scope = m.FindLocks(query, at.Scope, q.state.clock.nowMs()) })
 			found, more = append(found, part...), at.Scope != ""
-		}
-		return nil
+			return more && len(found) < limit
+		})
 	})
 	if err != nil {
 		return nil, "", err
@@ -203,14 +202,14 @@ func (q *requests) recordPage(ctx context.Context, query fsm.RecordQuery) (found
 	}
 	defer q.state.catch(&err)
 	limit, nowMs := query.Limit, q.state.clock.nowMs()
-	more = true
-	for parts := 0; more && len(found) < limit && parts < maxListedParts && ctx.Err() == nil; parts++ {
+	err = q.searches.run(ctx, query.Tenant, func() bool {
 		query.Limit = limit - len(found)
 		var part []fsm.ListedRecord
 		part, query.After, more = records.List(query, nowMs)
 		found = append(found, part...)
-	}
-	return found, query.After, more, nil
+		return more && len(found) < limit
+	})
+	return found, query.After, more, err
 }
 
 // lapsedFresh is how long the count of a large lock table is used again.

@@ -158,6 +158,7 @@ func (n *Node) makeState(givenUp func() error) error {
 	n.proposer = propose.New(propose.Config{
 		NowMs: n.clock.nowMs, Machine: a.machineWhileApplying, CheckLevel: n.roster.checkLevel, BatchCalls: n.metrics.batchCalls,
 		CommitSeconds: n.metrics.commitSeconds, Rejected: n.metrics.rejected, Unknown: n.metrics.unknown,
+		ExtraWork: a.extraWork,
 	})
 	a.compaction.enough, a.memory = n.cfg.logBytes, n.cfg.Memory
 	a.slots = newReadSlots(n.cfg.memory().Budget)

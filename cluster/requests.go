@@ -24,6 +24,7 @@ type requests struct {
 	proposer   *propose.Proposer
 	peers      *peers
 	leadership *leadership
+	searches   searchTurns
 }
 
 // Propose commits at most MaxCallsPerProposal calls in one log entry. It returns their results in order when the entry
@@ -172,8 +173,13 @@ func (q *requests) eventLog(ctx context.Context) (events fsm.EventLog, err error
 
 // Event returns a tenant's event, or nil. Its errors are those of ListEvents.
 func (q *requests) Event(ctx context.Context, tenant fsm.TenantID, id fsm.EventID) (e *fsm.Event, err error) {
-	err = q.leadership.readLeading(ctx, func() { q.state.read(func(m *fsm.Machine) { e = m.Event(tenant, id) }) })
-	return e, err
+	events, err := q.eventLog(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer events.Close()
+	defer q.state.catch(&err)
+	return events.Event(tenant, id), nil
 }
 
 // usageHour is the precision of an API key's last use (fsm.APIKey).

@@ -49,6 +49,8 @@ type State struct {
 // Directory returns the tenants and API keys that this node has applied.
 func (s *State) Directory() *fsm.Directory { return s.roster.directory() }
 
+func (s *State) extraWork(cmd fsm.Command) int { return s.Directory().ExtraWork(cmd) }
+
 // errStoreFailed is returned by a node that is about to exit. Another one can answer.
 var errStoreFailed = fmt.Errorf("%w: this node cannot read its results and events", ErrUnavailable)
 
@@ -310,10 +312,19 @@ func (s *State) searchDue(id fsm.SourceID, nowMs int64, n int) (_ []*fsm.Event, 
 	return log.First(n), nil
 }
 
-// EventPayload returns the complete payload of an event, or nil if there is none.
+// EventPayload returns the complete payload of an event, or nil if there is none. It reads while entries are applied.
 func (s *State) EventPayload(tenant fsm.TenantID, id fsm.EventID) (payload []byte, err error) {
-	err = s.read(func(m *fsm.Machine) { payload = m.EventPayload(tenant, id) })
-	return payload, err
+	var events fsm.EventLog
+	err = s.capture(func(m *fsm.Machine) { events = m.EventLog() })
+	defer events.Close()
+	if err != nil {
+		return nil, err
+	}
+	defer s.catch(&err)
+	if e := events.Event(tenant, id); e != nil && e.Form == fsm.PayloadWhole {
+		return e.Payload, nil
+	}
+	return nil, nil
 }
 
 // NextEventDueMs returns when the next queued event is due. ok is false if none is queued.

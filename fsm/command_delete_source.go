@@ -39,6 +39,7 @@ func (c DeleteSource) apply(m *Machine) Result {
 	d = d.clone()
 	d.sourcesByTenant[c.Tenant] = slices.DeleteFunc(slices.Clone(d.sourcesByTenant[c.Tenant]),
 		func(other *Source) bool { return slices.Contains(gone, other) })
+	d.indexDestinations(s)
 	for _, one := range gone {
 		delete(d.sources, one.ID)
 		m.noteOverlap(nil, one)

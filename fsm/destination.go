@@ -32,13 +32,26 @@ func (s *Source) OriginID() string { return cmp.Or(s.Parent, s.PublicID) }
 
 // Destinations returns the destinations of a source in order of creation, so the source itself comes first.
 func (d *Directory) Destinations(source *Source) []*Source {
-	all := []*Source{source}
-	for _, s := range d.sourcesByTenant[source.Tenant] {
-		if s.Parent == source.PublicID {
-			all = append(all, s)
+	further := d.further[source.ID]
+	return append(append(make([]*Source, 0, 1+len(further)), source), further...)
+}
+
+// indexDestinations follows a change of s, which may have been removed. The directory must not be visible to readers yet.
+func (d *Directory) indexDestinations(s *Source) {
+	parent := d.Source(s.Tenant, s.OriginID())
+	if parent == nil {
+		delete(d.further, s.ID)
+		return
+	}
+	var further []*Source
+	for _, other := range d.sourcesByTenant[s.Tenant] {
+		if other.Parent == parent.PublicID {
+			further = append(further, other)
 		}
 	}
-	return all
+	if delete(d.further, parent.ID); len(further) > 0 {
+		d.further[parent.ID] = further
+	}
 }
 
 // Destination returns the destination of a source with that name, or nil.
@@ -96,7 +109,7 @@ func (s *Source) auditKind() string {
 // takes reports whether the destination's patterns match one of an event's two types.
 func (s *Source) takes(eventType, rawType string) bool {
 	return len(s.EventTypes) == 0 || slices.ContainsFunc(s.EventTypes, func(pattern string) bool {
-		return matchesPattern(pattern, eventType) || matchesPattern(pattern, rawType)
+		return matchesPattern(pattern, eventType) || rawType != eventType && matchesPattern(pattern, rawType)
 	})
 }
 

@@ -35,6 +35,7 @@ type Directory struct {
 	lastSource      SourceID // the newest id
 	sources         map[SourceID]*Source
 	sourcesByTenant map[TenantID][]*Source // in order of creation
+	further         map[SourceID][]*Source // the further destinations of the sources that have any, in that order
 }
 
 func newDirectory() *Directory {
@@ -47,6 +48,7 @@ func newDirectory() *Directory {
 
 		sources:         make(map[SourceID]*Source),
 		sourcesByTenant: make(map[TenantID][]*Source),
+		further:         make(map[SourceID][]*Source),
 	}
 }
 
@@ -74,5 +76,6 @@ func (d *Directory) clone() *Directory {
 		lastSource:      d.lastSource,
 		sources:         maps.Clone(d.sources),
 		sourcesByTenant: maps.Clone(d.sourcesByTenant),
+		further:         maps.Clone(d.further),
 	}
 }

@@ -24,9 +24,39 @@ func (d *Directory) Takers(source *Source, eventType, rawType string, synthetic 
 	})
 }
 
+// matchedTypes remembers what Takers has returned for one directory. A provider has few types of events.
+type matchedTypes struct {
+	directory *Directory
+	takers    map[matchedType][]*Source
+}
+
+type matchedType struct {
+	source             SourceID
+	eventType, rawType string
+	synthetic          bool
+}
+
+// maxMatchedTypes keeps matchedTypes below a megabyte.
+const maxMatchedTypes = 1_024
+
+// takers is Takers for commands. The caller must not change the slice.
+func (m *Machine) takers(source *Source, eventType, rawType string, synthetic bool) []*Source {
+	known, key := &m.matched, matchedType{source.ID, eventType, rawType, synthetic}
+	takers, ok := known.takers[key]
+	if ok && known.directory == m.directory {
+		return takers
+	}
+	if known.directory != m.directory || len(known.takers) == maxMatchedTypes {
+		*known = matchedTypes{m.directory, make(map[matchedType][]*Source)}
+	}
+	takers = m.directory.Takers(source, eventType, rawType, synthetic)
+	known.takers[key] = takers
+	return takers
+}
+
 // nameInEvents returns the Destination of the new events of s.
 func (d *Directory) nameInEvents(s *Source) string {
-	if s.Parent == "" && len(d.Destinations(s)) == 1 {
+	if s.Parent == "" && len(d.further[s.ID]) == 0 {
 		return ""
 	}
 	return s.DestinationName()
@@ -49,7 +79,7 @@ type missingEvent struct {
 // findMissing asks each destination whether it has a webhook, and counts the duplicate if any has. It asks also those that do not
 // take the webhook, because they may have had other patterns.
 func (m *Machine) findMissing(c *AcceptEvent, source *Source) (f fanOut) {
-	takers := m.directory.Takers(source, c.Type, c.RawType, c.Synthetic)
+	takers := m.takers(source, c.Type, c.RawType, c.Synthetic)
 	var unmatched *Event
 	var sentAgain, retried bool
 	for _, s := range m.directory.Destinations(source) {
@@ -116,7 +146,7 @@ func (m *Machine) reroute(e *Event) bool {
 	d, t := m.directory, m.directory.Tenant(e.Tenant)
 	c := AcceptEvent{Tenant: e.Tenant, ProviderID: e.ProviderID, Distinction: m.View(dedupeID(e.Tenant, e.Source, e.ProviderID)).Fingerprint}
 	var routed []Event
-	for _, s := range d.Takers(d.SourceByID(e.Source), e.Type, e.RawType, e.Synthetic) {
+	for _, s := range m.takers(d.SourceByID(e.Source), e.Type, e.RawType, e.Synthetic) {
 		c.Source = s.ID
 		next := *e
 		next.Source, next.Destination, next.ProviderID = s.ID, d.nameInEvents(s), m.distinctID(&c)

@@ -22,6 +22,16 @@ func (m *Machine) EventLog() EventLog { return EventLog{m.rows.Freeze(), m.direc
 // Close lets the disk forget what only the log needs. The zero EventLog may be closed, too.
 func (l EventLog) Close() { l.rows.Close() }
 
+// Event returns a tenant's event with its payload, or nil.
+func (l EventLog) Event(tenant TenantID, id EventID) *Event {
+	e := eventAt(l.rows, tenant, id.Seq)
+	if e == nil || e.ID != id {
+		return nil
+	}
+	readPayload(l.rows, e)
+	return e
+}
+
 // List returns a page of the selected events, newest first.
 func (l EventLog) List(q EventQuery) (page EventPage) {
 	s := eventSearch{EventLog: l, EventQuery: q}

@@ -17,7 +17,7 @@ func (m *Machine) SourceRoom(id SourceID, nowMs int64) (room SourceRoom, ok bool
 	if s == nil || !m.directory.HasLevel(Level5) {
 		return room, false
 	}
-	r, shared := m.roomOf(m.directory.Tenant(s.Tenant), id)
+	r, shared := m.roomBeside(m.directory.Tenant(s.Tenant), id, m.events.sumOthers(m.directory.Sources(s.Tenant), id))
 	count, bytes := m.events.tenants[s.Tenant].unsettled()
 	mostCount, mostBytes, stored := r.limits.Events, r.limits.Bytes, r.stored-r.own.bytes
 	if shared {

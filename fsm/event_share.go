@@ -24,32 +24,22 @@ type sourceRoom struct {
 // The largest other source counts with no more than its share. It can be larger if it filled the room while it was alone,
 // or below Level5. The tenant then exceeds its limits by at most a third, until that source has shrunk.
 func (m *Machine) roomOf(t *Tenant, id SourceID) (r sourceRoom, shared bool) {
-	var sources int
-	var count, bytes, mostCount, mostBytes int64
-	for _, s := range m.directory.Sources(t.ID) {
-		if s.Provider != OwnProvider {
-			sources++
-		}
-		if s.ID == id {
-			continue
-		}
-		other := m.events.sources[s.ID]
-		count, bytes, mostCount = count+other.count(), bytes+other.bytes, max(mostCount, other.count())
-		if other.bytes > mostBytes {
-			r.rival, mostBytes = s.ID, other.bytes
-		}
-	}
+	return m.roomBeside(t, id, m.events.ranks(m.directory, t.ID).others(id))
+}
+
+// roomBeside is roomOf for the given sum of the other sources. Unlike roomOf, it changes nothing, so several calls may run at once.
+func (m *Machine) roomBeside(t *Tenant, id SourceID, others sourceSum) (r sourceRoom, shared bool) {
 	left := func(room, used, most int64) int64 { return room - used + max(0, most-shareOf(room)) }
-	r.own = m.events.sources[id]
+	r.own, r.rival = m.events.sources[id], others.largest
 	r.limits = m.directory.EventLimits(t)
-	r.count = left(r.limits.Events, count, mostCount)
-	r.bytes = left(r.limits.Bytes, bytes, mostBytes)
+	r.count = left(r.limits.Events, others.count, others.mostCount)
+	r.bytes = left(r.limits.Bytes, others.bytes, others.mostBytes)
 	r.stored, r.whole = math.MaxInt64, r.limits.Bytes
 	if limit := m.directory.PlanOf(t).MaxStoredBytes; limit > 0 {
 		room := max(0, limit-m.stored.of(t.ID, m.clockMs))
-		r.stored, r.whole = left(room, bytes, mostBytes), min(r.whole, room)
+		r.stored, r.whole = left(room, others.bytes, others.mostBytes), min(r.whole, room)
 	}
-	return r, sources > 1 && m.directory.HasLevel(Level5)
+	return r, others.sharers > 1 && m.directory.HasLevel(Level5)
 }
 
 // share returns how many unsettled events the source may have, and how many bytes of them.

@@ -22,6 +22,7 @@ type eventStore struct {
 	// byStatus counts the events of all tenants.
 	byStatus [eventStatusEnd]int
 	changes  uint64 // rises with every change
+	ranked   rankedTenants
 }
 
 // eventTotals counts a tenant's events.
@@ -179,6 +180,7 @@ func (s *eventStore) total(e *Event, sign int) {
 	default:
 		s.ofSource(e.Source, sourceTotals{held: int64(sign), bytes: bytes})
 	}
+	s.rerank(e)
 	if t == (eventTotals{}) {
 		delete(s.tenants, e.Tenant)
 		return

@@ -39,6 +39,7 @@ type Machine struct {
 	overlaps  *signingOverlaps
 	stored    storedBytes
 	inflows   inflows
+	matched   matchedTypes
 	keyBuf    []byte
 }
 

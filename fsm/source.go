@@ -134,6 +134,9 @@ func (d *Directory) setSource(s *Source) {
 		list = append(list, s)
 	}
 	d.sourcesByTenant[s.Tenant] = list
+	if s.Parent != "" {
+		d.indexDestinations(s)
+	}
 }
 
 // How long a replaced signing secret still signs deliveries, beside the new one.

@@ -25,6 +25,7 @@ type Receipt struct{ Index, Term uint64 }
 type proposal struct {
 	calls   []*pendingCall
 	bytes   int
+	work    int   // see Config.ExtraWork
 	turn    int64 // see proposalQueue
 	open    int   // calls without a result
 	results []fsm.Result
@@ -275,7 +276,7 @@ func (q *proposalQueue) room(pr *proposal) bool { return q.shares.room(pr.tenant
 // add queues a proposal.
 func (q *proposalQueue) add(pr *proposal) {
 	tenant, l := pr.tenant(), pr.load()
-	pr.turn = max(q.turn, q.shares.byTenant[tenant].turn) + int64(l.bytes+l.calls*callCost)
+	pr.turn = max(q.turn, q.shares.byTenant[tenant].turn) + int64(l.bytes+(l.calls+pr.work)*callCost)
 	q.shares.add(tenant, l, pr.turn)
 	at := len(q.proposals)
 	if at > 0 && q.proposals[at-1].turn > pr.turn {

@@ -63,6 +63,7 @@ type Config struct {
 	NowMs      func() int64             // the cluster clock
 	Machine    func() *fsm.Machine      // only called by OnApply, on the goroutine that applies
 	CheckLevel func(level uint32) error // refuses a feature level that the cluster has not reached
+	ExtraWork  func(fsm.Command) int    // see fsm.Directory.ExtraWork; nil counts none
 
 	BatchCalls, CommitSeconds prometheus.Observer
 	Rejected, Unknown         prometheus.Counter
@@ -119,6 +120,11 @@ func (p *Proposer) Propose(ctx context.Context, calls []Call) ([]fsm.Result, Rec
 }
 
 func (p *Proposer) enqueue(pr *proposal) error {
+	if p.cfg.ExtraWork != nil {
+		for _, c := range pr.calls {
+			pr.work += p.cfg.ExtraWork(c.command)
+		}
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.leading {
@@ -330,9 +336,10 @@ func (p *Proposer) nextBatch() *batch {
 		return nil
 	}
 	b := &batch{id: p.nextBatchID()}
-	taken := 0
+	taken, work := 0, 0
 	for _, pr := range p.queue.proposals {
-		full := len(b.slots)+len(pr.calls) > maxBatchCalls || b.bytes+pr.bytes > maxBatchBytes
+		work += pr.work
+		full := len(b.slots)+len(pr.calls) > maxBatchCalls || b.bytes+pr.bytes > maxBatchBytes || work > fsm.MaxEntryWork
 		if full && len(b.slots) > 0 {
 			break
 		}

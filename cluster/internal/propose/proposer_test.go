@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/maphash"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -183,6 +184,30 @@ func TestBatchBytes(t *testing.T) {
 	}
 	if got := b.result(large); got.Outcome != fsm.Stored {
 		t.Errorf("%+v", got)
+	}
+}
+
+// TestBatchWork: small commands that take long to apply share an entry with few others, and wait behind those of other tenants.
+func TestBatchWork(t *testing.T) {
+	t.Parallel()
+	b := newBench(t)
+	b.sizes = nil
+	b.p.cfg.ExtraWork = func(cmd fsm.Command) int {
+		if RecordOf(cmd).Tenant == 1 {
+			return fsm.MaxEntryWork / 2
+		}
+		return 0
+	}
+	for i := range 5 {
+		b.enqueue(Call{Command: complete(record(fmt.Sprint(i)), "1")})
+	}
+	other := b.enqueue(Call{Command: complete(fsm.RecordID{Tenant: 2, Scope: "s", Key: strings.Repeat("k", 100)}, "1")})
+	if b.p.queue.proposals[0] != other {
+		t.Error("the other tenant is not the next")
+	}
+	b.commitAll()
+	if want := []int{3, 2, 1}; !slices.Equal(b.sizes, want) {
+		t.Errorf("entries of %v calls, want %v", b.sizes, want)
 	}
 }
 

@@ -1,0 +1,39 @@
+package fsm
+
+// MaxEntryWork is the most ExtraWork that a proposer puts into an entry, because all claims wait while an entry is applied. No single
+// command has more.
+const MaxEntryWork = 512
+
+// patternBytesPerWork is how many bytes of patterns take, at worst, about as long to match as an event takes to store.
+const patternBytesPerWork = 1_024
+
+// ExtraWork estimates how much longer a command takes to apply than a usual one. Its unit is the change of one event. The size of a
+// command does not show that work, so a proposer needs the estimate to keep its entries short. It decides no result.
+func (d *Directory) ExtraWork(cmd Command) int {
+	switch c := Bare(cmd).(type) {
+	case AcceptEvent:
+		source := d.SourceByID(c.Source)
+		if source == nil {
+			return 0
+		}
+		further := d.further[source.ID]
+		bytes := source.patternBytes()
+		for _, s := range further {
+			bytes += s.patternBytes()
+		}
+		return len(further) + bytes/patternBytesPerWork
+	case ReplayEvents:
+		return len(c.Events)
+	case IgnoreEvents:
+		return len(c.Events)
+	default:
+		return 0
+	}
+}
+
+func (s *Source) patternBytes() (n int) {
+	for _, pattern := range s.EventTypes {
+		n += len(pattern)
+	}
+	return n
+}
