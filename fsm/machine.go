@@ -40,6 +40,7 @@ type Machine struct {
 	stored    storedBytes
 	inflows   inflows
 	matched   matchedTypes
+	fitted    int // events that fitPlan has removed in this entry
 	keyBuf    []byte
 }
 
@@ -90,7 +91,7 @@ func (m *Machine) ApplyInto(results []Result, index, term uint64, data []byte) (
 	if err != nil {
 		return Entry{}, nil, fmt.Errorf("log entry %d of term %d: %w", index, term, err)
 	}
-	m.index, m.term = index, term
+	m.index, m.term, m.fitted = index, term, 0
 	beforeMs := m.clockMs
 	m.clockMs = max(m.clockMs, e.TimestampMs)
 	clear(results) // they may refer to records and events

@@ -136,13 +136,16 @@ func (m *Machine) ReclaimableBytes(tenant TenantID) int64 {
 }
 
 // fitPlan removes settled events until a tenant is within its plan's MaxStoredBytes. If there are too many for one
-// command, the next goes on.
+// command, the next goes on. From Level6 on, the rest of an entry removes none once it has removed maxEvictedPerEvent: after a plan
+// was lowered, each of its commands would remove that many.
 func (m *Machine) fitPlan(tenant TenantID) {
-	if m.ReclaimableBytes(tenant) == 0 {
+	if m.ReclaimableBytes(tenant) == 0 || m.fitted >= maxEvictedPerEvent && m.directory.HasLevel(Level6) {
 		return
 	}
 	if limit := m.directory.PlanOf(m.directory.Tenant(tenant)).MaxStoredBytes; limit > 0 {
+		before := m.events.tenants[tenant].settledCount
 		m.removeSettled(tenant, func() bool { return m.StoredBytes(tenant) <= limit })
+		m.fitted += before - m.events.tenants[tenant].settledCount
 	}
 }
 

@@ -110,6 +110,28 @@ func TestRanksAgainstAWalk(t *testing.T) {
 	}
 }
 
+func TestOneEntryEvictsBoundedlyForALoweredPlan(t *testing.T) {
+	t.Parallel()
+	for level, want := range map[RaiseFeatureLevel]int{toLevel5: 0, toLevel6: 10} {
+		j := sharedJournal(t, Plan{}, 1)
+		j.apply(0, level)
+		j.setDestination("")
+		for range maxEvictedPerEvent + 10 {
+			j.send(1, 1)
+		}
+		for _, key := range []string{"a", "b", "c"} { // the holder of a lock may save its result beyond the plan
+			j.apply(0, Claim{ID: recordID(key), Owner: "o:a", Token: tok(1), LeaseMs: leaseMs, TTLMs: ttlMs})
+		}
+		j.apply(0, PutPlan{Plan{Name: "p", MaxStoredBytes: 1}})
+		if j.entry(0, savedAs("a", tok(1)), savedAs("b", tok(1))); j.m.Events(EventIgnored) != want {
+			t.Errorf("at level %d, %d events are left, want %d", level.Level, j.m.Events(EventIgnored), want)
+		}
+		if j.entry(0, savedAs("c", tok(1))); j.m.Events(EventIgnored) != 0 {
+			t.Errorf("at level %d, the next entry leaves %d events", level.Level, j.m.Events(EventIgnored))
+		}
+	}
+}
+
 // hoardingDisk keeps its deleted rows, as Pebble does until a compaction.
 type hoardingDisk struct {
 	*testDisk
