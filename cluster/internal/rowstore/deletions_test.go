@@ -152,7 +152,7 @@ func BenchmarkSweepAfterExpiry(b *testing.B) {
 	db.flush()
 	var longest time.Duration
 	for b.Loop() {
-		nowMs += 1_000
+		nowMs += 100_000 // longer than the rest between two passes
 		began := time.Now()
 		entry(1)
 		records.Sweep(nowMs)
