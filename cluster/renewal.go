@@ -34,18 +34,20 @@ func (n *Node) renewSnapshots(ctx context.Context) {
 			return
 		case <-time.After(rest):
 		}
-		if rest = renewTightEvery; !n.disk.tight() && time.Since(last) < renewEvery {
+		start, quiet := time.Now(), false
+		if rest = renewTightEvery; start.Sub(last) >= renewEvery {
+			// The log of a busy node is soon replaced anyway.
+			now := n.applier.compaction.logBytes.Load()
+			last, logBytes, quiet = start, now, now >= logBytes && now-logBytes < worthRenewingWhenFull
+		} else if !n.disk.tight() {
 			continue
 		}
-		last = time.Now()
 		n.reapUnused()
-		// The log of a busy node is soon replaced anyway.
-		grown := n.applier.compaction.logBytes.Load() - logBytes
-		if err := n.renewSnapshot(grown >= 0 && grown < worthRenewingWhenFull); err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {
+		if err := n.renewSnapshot(quiet); err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {
 			n.log.Debug("cannot renew the snapshot", "error", err) // raft has logged it
 			rest = renewEvery
 		}
-		rest, logBytes = max(rest, renewRest*time.Since(last)), n.applier.compaction.logBytes.Load()
+		rest = max(rest, renewRest*time.Since(start))
 	}
 }
 
@@ -63,7 +65,9 @@ func (n *Node) renewSnapshot(quiet bool) error {
 	if tight {
 		least = min(least, max(worthRenewingWhenFull, n.disk.spare()/2))
 	}
-	if burden < least && !((tight || quiet) && n.hasNeedlessLog(least-burden)) {
+	// The log is weighed by reading it, so it counts only where a little of it decides.
+	if lacking := least - burden; lacking > 0 &&
+		!((quiet || tight && lacking <= 2*worthRenewing) && n.hasNeedlessLog(min(lacking, worthRenewing))) {
 		return nil
 	}
 	n.snapshots.freeing.Store(true)

@@ -24,6 +24,11 @@ func (a *applier) tidy(ctx context.Context) {
 			return
 		case <-timer.C:
 		}
+		// The deletions of a mass expiry could take the last space before the expired results have given theirs back.
+		if rows := a.rows.Load(); rows != nil && rows.Cramped() {
+			timer.Reset(tidyEvery)
+			continue
+		}
 		more, took, err := a.tidyStep()
 		switch now := a.applied.get(); {
 		case err != nil:

@@ -1,0 +1,52 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/test/testcluster"
+)
+
+// The log has a second copy of each result. A quiet node drops it, except for what a member that is away still needs.
+func TestRenewalKeepsOnlyTheLogThatAMemberNeeds(t *testing.T) {
+	testcluster.Long(t)
+	t.Parallel()
+	leader, followers := newCluster(t)
+	tenant := newTenant(t, leader)
+	waitFor(t, "checkpoints", func() bool { return leader.Directory().HasLevel(fsm.Level5) })
+	saveRandom(t, leader, tenant, "old", worthRenewing>>16+1)
+	saved := leader.applied.get()
+	waitFor(t, "all to have applied them", func() bool { return leader.neededLog() >= saved })
+	away := followers[0]
+	if err := away.Shutdown(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	saveRandom(t, leader, tenant, "new", 3)
+	var first uint64
+	waitFor(t, "the old log to go", func() bool {
+		err := leader.renewSnapshot(true)
+		first, _ = leader.logs.FirstIndex()
+		return err == nil && first >= saved
+	})
+	if last := away.applied.get(); first > last {
+		t.Errorf("the log begins at %d, and a member has applied only %d", first, last)
+	}
+}
+
+func TestAdviceIsSafeIfAllNodesFollowIt(t *testing.T) {
+	t.Parallel()
+	for cause, want := range map[error]string{
+		fmt.Errorf("flush: %w", syscall.ENOSPC): "keep the data directory, free or add disk space",
+		errors.New("a table is damaged"):        "Only while a majority of the other nodes is healthy",
+	} {
+		var got error
+		s := &State{roster: new(roster), onFailure: func(err error) { got = err }}
+		if s.fail(cause); !strings.Contains(got.Error(), want) || strings.Contains(got.Error(), "empty") {
+			t.Errorf("%v, want %q", got, want)
+		}
+	}
+}
