@@ -37,6 +37,19 @@ func TestRenewalKeepsOnlyTheLogThatAMemberNeeds(t *testing.T) {
 	}
 }
 
+func TestFullNodeIsReadyUnlessOthersHaveRoom(t *testing.T) {
+	testcluster.Long(t)
+	t.Parallel()
+	_, followers := newCluster(t)
+	for n, ready := range map[*Node]bool{waitForLeader(t, openNode(t, Config{BootstrapExpect: 1})): true, followers[0]: false} {
+		waitFor(t, fmt.Sprint("a full node whose readiness is ", ready), func() bool {
+			n.disk.full.Store(true) // until the node looks again
+			c := n.checkDisk()
+			return c.OK == ready && c.Detail != ""
+		})
+	}
+}
+
 func TestAdviceIsSafeIfAllNodesFollowIt(t *testing.T) {
 	t.Parallel()
 	for cause, want := range map[error]string{

@@ -33,8 +33,22 @@ func (n *Node) Readiness() []Check {
 		n.checkLeader(),
 		applied,
 		{Name: "processor", OK: true, Detail: choose(n.strain.lately(), "this process gets too little time", "")},
-		{Name: "disk", OK: !n.disk.full.Load(), Detail: choose(n.disk.full.Load(), "free space is below the floor", "")},
+		n.checkDisk(),
 	}
+}
+
+// checkDisk fails only while a majority has ample room. If all nodes are full, a load balancer must still send them replays.
+func (n *Node) checkDisk() Check {
+	if !n.disk.full.Load() {
+		return Check{Name: "disk", OK: true}
+	}
+	ample := 0
+	for _, h := range n.peers.fresh() {
+		if hasAmpleRoom(&h.reply) {
+			ample++
+		}
+	}
+	return Check{Name: "disk", OK: ample <= len(n.roster.voters())/2, Detail: "free space is below the floor"}
 }
 
 func choose(condition bool, yes, no string) string {
