@@ -65,12 +65,12 @@ const maxOtherKeys = 64
 
 // findKey visits the record with a key in the current scope, if the listing has not passed it.
 func (s *recordSearch) findKey(key string) {
-	store.Keys(s.rows, s.Tenant, s.next.Scope, key, s.next.Key, s.nowMs, func(first string, rec *Record) bool {
-		if first == key {
-			s.visit(key, rec)
-		}
-		return false
-	})
+	if key <= s.next.Key {
+		return
+	}
+	if rec, ok := store.Lookup(s.rows, s.Tenant, s.next.Scope, key, s.nowMs); ok {
+		s.visit(key, rec)
+	}
 }
 
 // findIdempotencyKey visits the records that the middleware has saved for an Idempotency-Key in the current scope. It reads the keys

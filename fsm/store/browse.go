@@ -25,6 +25,19 @@ func Keys(rows Reader, tenant TenantID, scope, prefix, after string, nowMs int64
 	})
 }
 
+// Lookup is Keys for one whole key. It is cheaper than a scan: a disk can ask its Bloom filters, and passes no deleted rows.
+func Lookup(rows Reader, tenant TenantID, scope, key string, nowMs int64) (rec *Record, ok bool) {
+	value, ok := rows.Get(append(appendScopeRow(nil, tenant, scope), key...))
+	if !ok {
+		return nil, false
+	}
+	if p := decodePlace(value); p.expiresAtMs > nowMs {
+		rec = new(Record)
+		p.read(rows).decode(rec)
+	}
+	return rec, true
+}
+
 // KeyNames calls yield for the keys of a scope with after < key < before, in the order of their bytes, until yield returns false.
 // It reads no record, so some of them may have expired.
 func KeyNames(rows Reader, tenant TenantID, scope, after, before string, yield func(key string) bool) {
