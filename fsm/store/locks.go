@@ -135,7 +135,12 @@ type ExpiryChange struct {
 
 // SetLease changes the lease of a lock that Get returned. The table must not have changed since.
 func (t *Locks) SetLease(l *Lock, leaseMs, leaseEndMs, nowMs int64) ExpiryChange {
-	return t.setLease(l.ref, leaseMs, leaseEndMs, nowMs)
+	change := t.setLease(l.ref, leaseMs, leaseEndMs, nowMs)
+	if _, _, end := t.pages.read(l.ref).links(); end != NeverMs {
+		b := t.buckets.byEnd[end]
+		b.lastLeaseEndMs = max(b.lastLeaseEndMs, leaseEndMs)
+	}
+	return change
 }
 
 func (t *Locks) setLease(ref lockRef, leaseMs, leaseEndMs, nowMs int64) ExpiryChange {
@@ -146,9 +151,6 @@ func (t *Locks) setLease(ref lockRef, leaseMs, leaseEndMs, nowMs int64) ExpiryCh
 	if after != before {
 		t.unlink(ref)
 		t.link(ref, after, nowMs)
-	} else if _, _, end := s.links(); end != NeverMs {
-		b := t.buckets.byEnd[end]
-		b.lastLeaseEndMs = max(b.lastLeaseEndMs, leaseEndMs)
 	}
 	return ExpiryChange{s.tenant(), s.size(), before, after}
 }
@@ -160,6 +162,11 @@ func (t *Locks) Extend(byMs, nowMs int64, changed func(ExpiryChange)) {
 	for ref := range t.mayBeLive(nowMs) {
 		if _, end := t.pages.read(ref).lease(); end > nowMs {
 			live = append(live, ref)
+		}
+	}
+	for _, b := range t.buckets.all {
+		if b.lastLeaseEndMs > nowMs {
+			b.lastLeaseEndMs += byMs
 		}
 	}
 	for _, ref := range live {

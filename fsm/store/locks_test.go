@@ -146,6 +146,8 @@ func TestExtendPassesOverAbandonedLocks(t *testing.T) {
 	l, _ := table.Get(table.hasher.of(benchID(0)))
 	table.SetLease(&l, leaseMs, nowMs+leaseMs, nowMs)
 	wantExtended(n+1, 2*n)
+	nowMs += leaseMs // the leases last only because they were extended
+	wantExtended(n+1, 2*n)
 }
 
 func (tr *lockTrial) check() {
