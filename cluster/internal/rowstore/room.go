@@ -104,9 +104,9 @@ func (d *DB) compactionEnded(info pebble.CompactionInfo) {
 	}
 }
 
-// backgroundFailed ends the store, unless a compaction has only lacked room.
+// backgroundFailed ends the store, unless a compaction has only lacked room, or an excise has cancelled a flush. Pebble repeats both.
 func (d *DB) backgroundFailed(err error) {
-	if !errors.Is(err, errNoRoom) {
+	if !errors.Is(err, errNoRoom) && !errors.Is(err, pebble.ErrCancelledCompaction) {
 		d.fail(err)
 	}
 }
