@@ -38,6 +38,9 @@ type Facts struct {
 	Room Room
 	// Task says how far the node is with a snapshot or a backup that it receives, verifies or loads; "" for none.
 	Task string
+	// SnapshotFailures counts the snapshots that have failed in a row, and SnapshotError says why the last one did.
+	SnapshotFailures int64
+	SnapshotError    string
 }
 
 // APIFacts are the facts that only the node's API knows.
@@ -134,6 +137,7 @@ func (n *Node) sample(ctx context.Context) {
 		n.ownFacts.update(func(f *Facts) {
 			f.APIFacts, f.DiskFloor = api, n.disk.floor()
 			f.StoreP99, f.CommitP99 = now.store.since(old.store).steadyP99(), now.commit.since(old.commit).steadyP99()
+			f.SnapshotFailures, f.SnapshotError = n.snapshots.failures.get()
 			if c := n.handshake.certificates; c != nil {
 				f.CertificateEndMs = c.expires().UnixMilli()
 			}

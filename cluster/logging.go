@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+
+	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 )
 
 // Raft and memberlist log much that needs nobody. This file says in our words what matters, and makes the rest DEBUG. An error
@@ -24,6 +26,7 @@ const goneCause = `.*(EOF|connection refused|connection reset|broken pipe|closed
 var harmless = regexp.MustCompile(`^(` + strings.Join([]string{
 	`failed to (decode incoming command|heartbeat to|appendEntries to|make requestVote RPC|flush response|receive whole snapshot)`,
 	`failed to (send|install|copy) snapshot` + goneCause,
+	`failed to (copy|install) snapshot.*` + snapstore.ErrCut.Error(), // snapstore has logged it
 	`failed to take snapshot.*(raft is already shutdown|context canceled|nothing new to snapshot|wait until the configuration entry)`,
 	`failed to take snapshot: leadership transfer in progress`,
 	`failed to get log: log not found`, // the follower gets a snapshot instead

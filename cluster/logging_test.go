@@ -13,6 +13,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus/testutil"
+
+	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 )
 
 // recorder is a slog.Handler that keeps what it is given, as "LEVEL message key=value …".
@@ -78,6 +80,7 @@ func TestRaftLogger(t *testing.T) {
 		{hclog.Warn, "failed to contact quorum of nodes, stepping down", nil, "WARN no majority responds; stepping down"},
 		{hclog.Error, "failed to heartbeat to", nil, "DEBUG failed to heartbeat to"},
 		{hclog.Error, "failed to copy snapshot", []any{"error", errors.New("EOF")}, "DEBUG failed to copy snapshot error=EOF"},
+		{hclog.Error, "failed to copy snapshot", []any{"error", snapstore.ErrCut}, "DEBUG failed to copy snapshot error=" + snapstore.ErrCut.Error()},
 		{hclog.Error, "failed to copy snapshot", []any{"error", errors.New("no space")}, "ERROR failed to copy snapshot error=no space"},
 		{hclog.Error, "failed to take snapshot", []any{"error", errors.New("leadership transfer in progress")},
 			"DEBUG failed to take snapshot error=leadership transfer in progress"},

@@ -49,6 +49,7 @@ type Node struct {
 	handshake *handshake
 	gossip    *gossip
 	snapshots *snapshotStore
+	files     *neededFiles // nil without a disk
 	logs      *raftwrap.Log
 	transport *raftwrap.Transport
 	restored  *restoredWatch
@@ -87,7 +88,8 @@ type deps struct {
 	logs       raft.LogStore
 	stable     raft.StableStore
 	snapshots  *snapshotStore
-	ballast    *ballast // nil without a disk
+	ballast    *ballast     // nil without a disk
+	files      *neededFiles // likewise
 	transport  raft.Transport
 	peerClient peerClient
 	hangUp     func() // closes inbound raft connections; nil if none can block raft
@@ -106,6 +108,7 @@ func assemble(cfg Config, p deps) (*Node, error) {
 		clock:     &clusterClock{},
 		handshake: p.handshake,
 		snapshots: p.snapshots,
+		files:     p.files,
 		hangUp:    p.hangUp,
 		closed:    make(chan struct{}),
 	}
@@ -123,6 +126,7 @@ func assemble(cfg Config, p deps) (*Node, error) {
 		Observe:       func(d time.Duration) { n.metrics.storeSeconds.Observe(d.Seconds()) },
 		FreeSpace:     n.disk.freeSpace,
 		VerifyCommand: verifyCommand,
+		CheckFiles:    func() error { return n.files.check(false) },
 	}.Watch(p.logs, p.stable)
 	n.noteRest = func() { _ = logs.NoteRest() } // the guard reports an error as fatal
 	n.logs = raftwrap.NewLog(&keptLogs{logs, p.snapshots}, func() bool { return !cfg.FlushFirst && n.roster.IsLeader() })
@@ -145,7 +149,7 @@ func assemble(cfg Config, p deps) (*Node, error) {
 	n.transport.Attach(n.raft)
 	n.strain.raft = n.raft
 	n.makeParts(p, notify)
-	cfg.Metrics.MustRegister(newStateCollector(n))
+	cfg.Metrics.MustRegister(newStateCollector(n), n.snapshots.failures.gauge())
 	return n, nil
 }
 
@@ -292,6 +296,7 @@ func (n *Node) run() {
 	n.loops.start(func() { n.backups.runBackups(ctx) })
 	n.loops.start(func() { n.warnOfNoCluster(ctx) })
 	n.loops.start(func() { n.verifyTables(ctx) })
+	n.loops.start(func() { n.watchFiles(ctx) })
 	// These may wait for raft, which may be receiving a snapshot until it is shut down.
 	n.tasks.start(func() { n.applier.tidy(ctx) })
 	n.tasks.start(func() { n.renewSnapshots(ctx) })

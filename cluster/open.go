@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/syllecta/syllecta/cluster/internal/rowstore"
 	"github.com/syllecta/syllecta/cluster/logstore"
 )
 
@@ -87,6 +88,7 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	})
 	n, err := assemble(cfg, deps{
 		handshake: hs, logs: store, stable: store, snapshots: snapshots, ballast: reserve,
+		files:     &neededFiles{dir: cfg.DataDir, handshake: hs, log: store, snapshots: snapshots.files},
 		transport: transport, peerClient: newRPCClient(hs), hangUp: w.hangUp, wall: time.Now, ticketKey: ticketKey, givenUp: ctx.Err,
 	})
 	if err != nil {
@@ -106,6 +108,9 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	n.closers = append(n.closers, cleanup.funcs()...)
 	return n, nil
 }
+
+// OpenFileLimit returns how many files the process may have open. The store of results and events adapts to it.
+func OpenFileLimit() int { return rowstore.OpenFileLimit() }
 
 // newRaftTransport returns raft's transport to other nodes.
 func newRaftTransport(stream raft.StreamLayer, addresses raft.ServerAddressProvider, log *slog.Logger) *raft.NetworkTransport {

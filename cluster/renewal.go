@@ -65,6 +65,13 @@ func (n *Node) renewSnapshot(quiet bool) error {
 	if tight {
 		least = min(least, max(worthRenewingWhenFull, n.disk.spare()/2))
 	}
+	if portable && !n.snapshots.files.CanLink() { // the next snapshot is a full copy, too, so it must gain in proportion
+		kept := n.snapshots.keptOf(burden, n.disk.store.Load())
+		burden -= kept
+		if burden+n.applier.compaction.logBytes.Load() < kept/snapshotShare || n.snapshots.files.Room(kept) != nil {
+			return nil
+		}
+	}
 	// The log is weighed by reading it, so it counts only where a little of it decides.
 	if lacking := least - burden; lacking > 0 &&
 		!((quiet || tight && lacking <= 2*worthRenewing) && n.hasNeedlessLog(min(lacking, worthRenewing))) {

@@ -114,3 +114,6 @@ func (c *simCluster) checkFlushed(by *simNode, at simPosition) {
 		c.t.Errorf("%s applies entry %d, which is on %d of %d disks", by.id, at.index, disks, c.voters)
 	}
 }
+
+// CheckFiles implements logstore.FileChecker for a store without files.
+func (memoryStore) CheckFiles(bool) error { return nil }

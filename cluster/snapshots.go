@@ -27,6 +27,8 @@ type snapshotStore struct {
 	log                *slog.Logger
 	restored           restoredState
 	sent               sentSnapshots
+	failures           snapshotFailures
+	largestStore       atomic.Int64  // bytes, since the newest snapshot; see keptOf
 	needed             atomic.Uint64 // the index from which the log stays, see Node.neededLog; 0 leaves that to raft
 	serving            atomic.Bool   // raft has started: a snapshot that it opens travels
 	freeing            atomic.Bool   // the coming checkpoint gives disk back, so it may take the last free space
@@ -54,7 +56,7 @@ func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 	configurationIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
 	sink, err := s.SnapshotStore.Create(version, index, term, configuration, configurationIndex, trans)
 	if err != nil {
-		return nil, err
+		return nil, s.failures.note(err)
 	}
 	s.sent.age()
 	meta := raftMeta{Index: index, Term: term, Configuration: configuration, ConfigurationIndex: configurationIndex}
@@ -68,6 +70,16 @@ func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 		s.sent.note(meta.Index)
 	}
 	return meta, content, err
+}
+
+// keptOf estimates how much of a portable snapshot of that size the next one would have. It shrinks with the store.
+func (s *snapshotStore) keptOf(size, storeBytes int64) int64 {
+	largest := max(s.largestStore.Load(), storeBytes, 1)
+	s.largestStore.Store(largest)
+	if storeBytes == 0 { // it is not measured yet
+		return size
+	}
+	return int64(float64(size) * float64(storeBytes) / float64(largest))
 }
 
 // reap removes the snapshots that are not needed. Raft must go on whether that works or not.
@@ -96,6 +108,9 @@ func (s *snapshotSink) ReadFrom(r io.Reader) (int64, error) {
 	}
 	meta, read, err := s.store.files.Receive(s.SnapshotSink, r)
 	s.meta.Restored = meta.Restored
+	if !errors.Is(err, snapstore.ErrCut) {
+		err = s.store.failures.note(err)
+	}
 	return read, err
 }
 
@@ -133,8 +148,10 @@ func (s *snapshotSink) end() error {
 		return errors.Join(err, s.Cancel())
 	}
 	if err := s.SnapshotSink.Close(); err != nil {
-		return err
+		return s.store.failures.note(err)
 	}
+	s.store.failures.reset()
+	s.store.largestStore.Store(0)
 	s.ended = true
 	if s.backup != nil {
 		restored.loading.Store(true)
@@ -160,17 +177,17 @@ type persister struct {
 }
 
 // capture captures a machine that nothing else uses: as a checkpoint, or as a portable snapshot while older releases may need
-// to read it.
+// to read it, and on a file system without hard links.
 func (s *snapshotStore) capture(m *fsm.Machine, rows *snapstore.Rows) (*persister, error) {
-	if rows == nil || !m.Directory().HasLevel(fsm.Level5) {
+	if rows == nil || !m.Directory().HasLevel(fsm.Level5) || !s.files.CanLink() {
 		return &persister{captured: m.Snapshot()}, nil
 	}
 	if s.files.Full() {
-		return nil, snapstore.ErrNoRoom
+		return nil, s.failures.note(snapstore.ErrNoRoom)
 	}
 	captured, err := m.Checkpoint()
 	if err != nil {
-		return nil, err
+		return nil, s.failures.note(err)
 	}
 	return &persister{captured: captured, rows: s.files.Checkpoint(rows)}, nil
 }
@@ -182,7 +199,7 @@ func (p *persister) Persist(into raft.SnapshotSink) error {
 	bytes, err := sink.store.files.Write(sink.SnapshotSink, content, p.pace)
 	p.discard()
 	if err != nil {
-		return errors.Join(fmt.Errorf("write a snapshot: %w", err), sink.Cancel())
+		return errors.Join(fmt.Errorf("write a snapshot: %w", sink.store.failures.note(err)), sink.Cancel())
 	}
 	end := sink.Close
 	if p.ending != nil {

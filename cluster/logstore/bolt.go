@@ -11,6 +11,7 @@ import (
 	"os"
 	"slices"
 
+	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
 	bbolterrors "go.etcd.io/bbolt/errors"
@@ -72,7 +73,45 @@ func boltOptions(readOnly bool) *bbolt.Options {
 const boltDeletedAtOnce = 1_024
 
 // boltStore is a log and stable store on raft-boltdb.
-type boltStore struct{ *raftboltdb.BoltStore }
+type boltStore struct {
+	*raftboltdb.BoltStore
+	operations
+	file *boltFile
+}
+
+// StoreLogs implements raft.LogStore.
+func (s *boltStore) StoreLogs(logs []*raft.Log) error {
+	return s.file.commit(&s.operations, func() error { return s.BoltStore.StoreLogs(logs) })
+}
+
+// DeleteRange implements raft.LogStore.
+func (s *boltStore) DeleteRange(lo, hi uint64) error {
+	return s.file.commit(&s.operations, func() error { return s.BoltStore.DeleteRange(lo, hi) })
+}
+
+// Set implements raft.StableStore.
+func (s *boltStore) Set(key, value []byte) error {
+	return s.file.commit(&s.operations, func() error { return s.BoltStore.Set(key, value) })
+}
+
+// SetUint64 implements raft.StableStore.
+func (s *boltStore) SetUint64(key []byte, value uint64) error {
+	return s.file.commit(&s.operations, func() error { return s.BoltStore.SetUint64(key, value) })
+}
+
+// CheckFiles implements FileChecker. Each commit has made the check already.
+func (s *boltStore) CheckFiles(thorough bool) error {
+	if !thorough {
+		return nil
+	}
+	return s.file.check()
+}
+
+// Close implements io.Closer. It may be called again.
+func (s *boltStore) Close() error {
+	_ = s.file.Close() // it was only read from
+	return s.BoltStore.Close()
+}
 
 func (*boltStore) deletedAtOnce() uint64 { return boltDeletedAtOnce }
 
@@ -103,7 +142,11 @@ func openBolt(path string, readOnly bool) (s *boltStore, err error) {
 	if err != nil {
 		return nil, err
 	}
-	return &boltStore{store}, nil
+	file, err := openBoltFile(path)
+	if err != nil {
+		return nil, errors.Join(err, store.Close())
+	}
+	return &boltStore{BoltStore: store, file: file}, nil
 }
 
 // checkBoltMetas rejects a file with a damaged meta page. Commits write the two meta pages in turn. If the newer one is

@@ -19,7 +19,7 @@ const deadlineSlices = 10
 // Guard watches the calls to a store. A write that fails may have happened all the same, and raft would keep a leader
 // whose disk hangs for ever. So after either of them the process must end.
 type Guard struct {
-	// Deadline is how long a call may take. A call that hangs is reported up to a tenth later.
+	// Deadline is how long one operation of the disk may take. One that hangs is reported up to a fifth later.
 	Deadline time.Duration
 	// Fatal receives the error of a call that failed or hangs. The caller gets the error, too.
 	Fatal func(error)
@@ -29,6 +29,9 @@ type Guard struct {
 	FreeSpace func()
 	// VerifyCommand checks the data of a command that was read; nil accepts all.
 	VerifyCommand func(data []byte) error
+	// CheckFiles is called after each write, which fails with its error; nil checks nothing. So a node neither acknowledges an entry
+	// nor grants a vote that its next start would not find.
+	CheckFiles func() error
 }
 
 // Watch returns the given stores with a guard around them.
@@ -37,6 +40,9 @@ func (g Guard) Watch(logs raft.LogStore, stable raft.StableStore) (*Logs, *Stabl
 	if store, ok := logs.(spaceFreer); ok {
 		store.whenFull(g.FreeSpace)
 		w.guard.FreeSpace = nil
+	}
+	if store, ok := logs.(stepwise); ok {
+		store.watchOperations(w.operation)
 	}
 	return &Logs{w, logs}, &Stable{w, stable}
 }
@@ -64,13 +70,16 @@ type watch struct {
 type watchedCall struct {
 	what   string // "" is a free place
 	slices int    // of the deadline that are left
+
+	operation bool        // it is one operation of a stepwise store, not a whole call
+	commit    *boltCommit // nil for other operations
 }
 
 // begin starts watching a call. The caller passes the returned slot to end.
 func (w *watch) begin(what string) (place int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	call := watchedCall{what, deadlineSlices}
+	call := watchedCall{what: what, slices: deadlineSlices}
 	if w.armed {
 		call.slices++ // the one that has begun already does not count
 	}
@@ -98,7 +107,10 @@ func (w *watch) end(place int, err error) error {
 	what := w.running[place].what
 	w.running[place] = watchedCall{}
 	w.mu.Unlock()
-	if err != nil {
+	switch {
+	case errors.Is(err, ErrLost):
+		w.guard.Fatal(err)
+	case err != nil:
 		w.guard.Fatal(fmt.Errorf("the log store failed to %s, and the outcome is unknown: %w", what, err))
 	}
 	return err
@@ -117,6 +129,10 @@ func (w *watch) tick() {
 		w.armed = true
 		if call.slices--; call.slices == 0 {
 			hung = call.what
+		}
+		if c := call.commit; c != nil && !c.looking {
+			c.looking = true
+			go w.follow(i, c)
 		}
 	}
 	if w.armed {
@@ -146,6 +162,9 @@ func (w *watch) write(what string, do func() error) error {
 	if isFull(err) && w.guard.FreeSpace != nil {
 		w.guard.FreeSpace()
 		err = do()
+	}
+	if err == nil && w.guard.CheckFiles != nil {
+		err = w.guard.CheckFiles()
 	}
 	return w.end(call, err)
 }

@@ -62,6 +62,7 @@ var errInUse = errors.New("another process uses this data directory")
 type Store interface {
 	raft.LogStore
 	raft.StableStore
+	FileChecker
 	io.Closer
 }
 

@@ -105,7 +105,9 @@ func testStoreModel(t *rapid.T, kind string) {
 		t.Fatal(err)
 	}
 	defer func() { _ = store.Close() }()
-	logs, stable := Guard{Deadline: time.Hour, Fatal: func(err error) { t.Error(err) }}.Watch(store, store)
+	logs, stable := Guard{
+		Deadline: time.Hour, Fatal: func(err error) { t.Error(err) }, CheckFiles: func() error { return store.CheckFiles(true) },
+	}.Watch(store, store)
 	m := &storeModel{make(map[uint64]*raft.Log), make(map[string]uint64)}
 	t.Repeat(map[string]func(*rapid.T){
 		"append": func(t *rapid.T) {

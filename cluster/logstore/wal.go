@@ -35,6 +35,7 @@ type walStore struct {
 	*wal.WAL
 	meta  *walMeta
 	files *walFiles
+	names DirCheck
 
 	shorten sync.Mutex // held while entries are deleted, or the end of the log is noted
 	end     uint64     // the last entry when NoteRest was called last
@@ -84,7 +85,9 @@ func buildWAL(path string, o Options) error {
 
 func openSegments(path string, meta *walMeta, room *roomForWrites, o Options) (s *walStore, err error) {
 	defer RefuseDamage(&err)()
-	files := &walFiles{room: room, readOnly: o.ReadOnly, ends: make(map[string]int64), remover: segmentRemover{log: o.Logger}}
+	files := &walFiles{
+		room: room, ops: &meta.ops, readOnly: o.ReadOnly, ends: make(map[string]int64), remover: segmentRemover{log: o.Logger},
+	}
 	if err := (&walCheck{path, meta, files, o.Logger}).run(); err != nil {
 		return nil, err
 	}
@@ -102,6 +105,18 @@ func (s *walStore) IsMonotonic() bool { return false }
 
 // whenFull implements spaceFreer.
 func (s *walStore) whenFull(freeSpace func()) { s.files.room.make = freeSpace }
+
+// watchOperations implements stepwise.
+func (s *walStore) watchOperations(w watcher) { s.meta.ops.watchOperations(w) }
+
+// CheckFiles implements FileChecker.
+func (s *walStore) CheckFiles(thorough bool) error {
+	segments := &s.files.segments
+	if err := segments.check(segments.last.Load()); err != nil {
+		return err
+	}
+	return s.names.Run(s.meta.dir, thorough, func() error { return cmp.Or(s.meta.file.check(), segments.checkAll()) })
+}
 
 // NoteRest implements RestNoter. A later write proves that the one before it is on disk. If the log does not grow, this
 // note proves it.

@@ -34,6 +34,8 @@ func (r *roomForWrites) write(again func(error) bool, do func() error) error {
 // segment when it makes it, in one step that cannot be repeated, and lets everybody read it.
 type walFiles struct {
 	room     *roomForWrites
+	ops      *operations
+	segments openSegmentFiles
 	readOnly bool
 	ends     map[string]int64 // of what is whole in files that are not to be mended, by path
 	remover  segmentRemover
@@ -59,6 +61,7 @@ func (w *walFiles) Create(dir, name string, _ uint64) (types.WritableFile, error
 // gone before anything is written. Later the ids have been used up.
 func (w *walFiles) Delete(dir, name string) error {
 	path := filepath.Join(dir, name)
+	w.segments.forget(func(f *segmentFile) bool { return f.Name() == path })
 	switch {
 	case w.readOnly:
 		return nil
@@ -70,8 +73,12 @@ func (w *walFiles) Delete(dir, name string) error {
 }
 
 // OpenReader implements types.VFS.
-func (*walFiles) OpenReader(dir, name string) (types.ReadableFile, error) {
-	return os.Open(filepath.Join(dir, name))
+func (w *walFiles) OpenReader(dir, name string) (types.ReadableFile, error) {
+	f, err := w.segments.open(filepath.Join(dir, name), os.O_RDONLY, w.ops)
+	if err != nil {
+		return nil, err
+	}
+	return f, nil
 }
 
 // OpenWriter implements types.VFS.
@@ -80,16 +87,12 @@ func (w *walFiles) OpenWriter(dir, name string) (types.WritableFile, error) {
 	if w.readOnly {
 		return openUnchanged(path, w.ends[path])
 	}
-	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	f, err := w.segments.open(path, os.O_RDWR, w.ops)
 	if err != nil {
 		return nil, err
 	}
-	stat, err := f.Stat()
-	if err != nil {
-		return nil, errors.Join(err, f.Close())
-	}
-	file := &walFile{File: f, room: w.room}
-	if err := file.zeros.open(path, stat.Size()); err != nil {
+	file := &walFile{segmentFile: f, room: w.room}
+	if err := file.zeros.open(path, f.opened.Size()); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
 	return file, nil
@@ -97,7 +100,7 @@ func (w *walFiles) OpenWriter(dir, name string) (types.WritableFile, error) {
 
 // walFile is a segment that is open for writing.
 type walFile struct {
-	*os.File
+	*segmentFile
 	room     *roomForWrites
 	zeros    zerosAhead
 	reserved int64 // up to where there is space for sure, if there are no zeros
@@ -107,23 +110,30 @@ type walFile struct {
 // write that found no space was never flushed, so nothing relies on it.
 func (f *walFile) WriteAt(p []byte, at int64) (n int, err error) {
 	to := at + int64(len(p))
-	err = f.room.write(OutOfSpace, func() error {
-		return f.zeros.write(to, func(allocated bool) error {
-			if !allocated {
-				if err := f.reserve(at, to); err != nil {
-					return err
-				}
+	write := func(allocated bool) error {
+		if !allocated {
+			if err := f.reserve(at, to); err != nil {
+				return err
 			}
-			n, err = f.File.WriteAt(p, at)
-			return err
-		})
+		}
+		n, err = f.File.WriteAt(p, at)
+		return err
+	}
+	if err := f.checkEnd(); err != nil { // afterwards the new end would hide an older copy
+		return 0, err
+	}
+	err = f.room.write(OutOfSpace, func() error {
+		return f.ops.do("write a segment", func() error { return f.zeros.write(to, write) })
 	})
+	if err == nil {
+		f.wrote(p, at)
+	}
 	return n, err
 }
 
 // Close implements io.Closer.
 func (f *walFile) Close() error {
-	return errors.Join(f.zeros.close(), f.File.Close())
+	return errors.Join(f.ops.do("flush a segment", f.zeros.close), f.segmentFile.Close())
 }
 
 // reserve allocates space for a write, and for later ones if the disk has enough.
@@ -148,7 +158,9 @@ func (f *walFile) allocate(from, to int64) error {
 }
 
 // Sync implements types.WritableFile. The file's name and size are on disk since it was made.
-func (f *walFile) Sync() error { return flushData(f.File) }
+func (f *walFile) Sync() error {
+	return f.ops.do("flush a segment", func() error { return flushData(f.File) })
+}
 
 // unchangedFile is a segment that may only be read, up to the end of its intact part.
 type unchangedFile struct {

@@ -55,6 +55,8 @@ type walMark struct{ SegmentID, Index uint64 }
 type walMeta struct {
 	dir      string // of the log
 	db       *bbolt.DB
+	file     *boltFile  // of db
+	ops      operations // of the whole log
 	readOnly bool
 	room     *roomForWrites
 	rotation rotation
@@ -73,11 +75,14 @@ func makeWALMeta(dir string) error {
 		return err
 	}
 	err = db.Update(func(tx *bbolt.Tx) error { _, err := tx.CreateBucket(walMetaBucket); return err })
+	m := &walMeta{db: db, room: &roomForWrites{}}
 	if err == nil {
-		m := &walMeta{db: db, room: &roomForWrites{}}
-		err = errors.Join(m.put(walSegmentsKey, walRecord{}), m.put(walStableKey, map[string][]byte{}))
+		m.file, err = openBoltFile(db.Path())
 	}
-	return errors.Join(err, db.Close())
+	if err != nil {
+		return errors.Join(err, db.Close())
+	}
+	return errors.Join(m.put(walSegmentsKey, walRecord{}), m.put(walStableKey, map[string][]byte{}), m.Close())
 }
 
 // openWALMeta opens the file, which must exist.
@@ -104,8 +109,11 @@ func openWALMeta(dir string, readOnly bool, room *roomForWrites) (m *walMeta, er
 		return nil, err
 	}
 	m = &walMeta{dir: dir, db: db, readOnly: readOnly, room: room}
-	if err := m.load(); err != nil {
+	if m.file, err = openBoltFile(path); err != nil {
 		return nil, errors.Join(err, db.Close())
+	}
+	if err := m.load(); err != nil {
+		return nil, errors.Join(err, m.Close())
 	}
 	return m, nil
 }
@@ -183,14 +191,22 @@ func (m *walMeta) makeSegment(info *types.SegmentInfo) error {
 	if m.readOnly {
 		return nil
 	}
-	f, err := os.OpenFile(filepath.Join(m.dir, segment.FileName(*info)), os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+	if err := m.file.check(); err != nil { // another log in this place may have a segment of that name
+		return err
+	}
+	var f *os.File
+	err := m.ops.do("create a segment", func() (err error) {
+		f, err = os.OpenFile(filepath.Join(m.dir, segment.FileName(*info)), os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+		return err
+	})
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(f.Truncate(int64(info.SizeLimit)), f.Sync(), f.Close()); err != nil {
+	sized := m.ops.do("size a segment", func() error { return f.Truncate(int64(info.SizeLimit)) })
+	if err := errors.Join(sized, m.ops.do("flush a segment", f.Sync), f.Close()); err != nil {
 		return err
 	}
-	return SyncDir(m.dir)
+	return m.ops.do("flush its directory", func() error { return SyncDir(m.dir) })
 }
 
 // tail returns the last segment, or nil if there is none.
@@ -235,7 +251,10 @@ func (m *walMeta) SetStable(key, value []byte) error {
 }
 
 // Close implements types.MetaStore.
-func (m *walMeta) Close() error { return m.db.Close() }
+func (m *walMeta) Close() error {
+	_ = m.file.Close() // it was only read from
+	return m.db.Close()
+}
 
 func (m *walMeta) get(key []byte, value any) error {
 	return m.db.View(func(tx *bbolt.Tx) error {
@@ -260,7 +279,9 @@ func (m *walMeta) put(key []byte, value any) error {
 	}
 	raw = binary.LittleEndian.AppendUint32(raw, valueChecksum(key, raw))
 	return m.room.write(isFull, func() error {
-		return m.db.Update(func(tx *bbolt.Tx) error { return tx.Bucket(walMetaBucket).Put(key, raw) })
+		return m.file.commit(&m.ops, func() error {
+			return m.db.Update(func(tx *bbolt.Tx) error { return tx.Bucket(walMetaBucket).Put(key, raw) })
+		})
 	})
 }
 

@@ -47,10 +47,13 @@ func (f files) Unwrap() vfs.FS { return f.FS }
 
 // write watches do. If that finds no space, write frees some and repeats it once.
 func (d *DB) write(what string, do func() error) error {
-	defer d.watch.begin(what).end()
+	call := d.watch.begin(what)
+	defer call.end()
 	err := do()
 	if outOfSpace(err) && d.options.FreeSpace != nil {
+		call.resume()
 		d.options.FreeSpace()
+		call.resume()
 		err = do()
 	}
 	return err

@@ -73,7 +73,7 @@ func Order(name string) (order []uint64, ok bool) {
 	return order, len(order) == 3
 }
 
-// Retain is how many snapshots stay while the newest is a portable one.
+// Retain is how many snapshots stay while the newest is a portable one, unless the file system has no hard links.
 const Retain = 2
 
 // Reap removes old snapshots. It keeps the newest two, or only the newest if that is a checkpoint: an older one would keep the
@@ -99,7 +99,7 @@ func (s *Store) doom(committed *Meta) (doomed []string, err error) {
 		return nil, err
 	}
 	retain := Retain
-	if IsCheckpoint(filepath.Join(s.dir, all[0])) {
+	if s.linkless || IsCheckpoint(filepath.Join(s.dir, all[0])) {
 		retain = 1
 	}
 	for i := retain; i < len(all); i++ {
@@ -110,6 +110,9 @@ func (s *Store) doom(committed *Meta) (doomed []string, err error) {
 			continue
 		}
 		path := filepath.Join(s.dir, all[i])
+		if watched := s.needed.Load(); watched != nil && watched.path == path { // the sink of the newer one is still closing
+			continue
+		}
 		if err := os.Rename(path, path+unfinished); err != nil {
 			return doomed, err
 		}
@@ -124,9 +127,16 @@ func (s *Store) GiveUp(term, index uint64) error {
 	if err != nil {
 		return err
 	}
+	doomed := func(name string) bool { order, _ := Order(name); return order[0] == term && order[1] == index }
+	var needed *neededSnapshot
+	if i := slices.IndexFunc(all, func(name string) bool { return !doomed(name) }); i >= 0 {
+		needed = newNeededSnapshot(filepath.Join(s.dir, all[i]))
+	}
+	s.mu.Lock()
+	s.needed.Store(needed)
+	s.mu.Unlock()
 	for _, name := range all {
-		if order, _ := Order(name); order[0] == term && order[1] == index {
-			path := filepath.Join(s.dir, name)
+		if path := filepath.Join(s.dir, name); doomed(name) {
 			if err := os.Rename(path, path+unfinished); err != nil {
 				return err
 			}

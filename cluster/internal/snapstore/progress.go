@@ -18,7 +18,8 @@ type meter struct {
 	done     atomic.Int64
 	total    atomic.Int64 // 0 while it is unknown
 	reported time.Time
-	incoming bool // it counts for Moved
+	incoming bool  // it counts for Moved
+	broken   error // the error of src, unless that is its end
 }
 
 // Logged returns a reader that logs the progress of a long task.
@@ -49,6 +50,9 @@ func (s *Store) meter(what string, src io.Reader, total int64) *meter {
 
 func (m *meter) Read(p []byte) (int, error) {
 	n, err := m.src.Read(p)
+	if err != nil && err != io.EOF {
+		m.broken = err
+	}
 	done := m.done.Add(int64(n))
 	if m.incoming {
 		m.store.moved.Add(uint64(n))

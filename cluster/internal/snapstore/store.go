@@ -44,6 +44,9 @@ type Store struct {
 	moved atomic.Uint64
 	task  atomic.Pointer[meter]
 
+	linkless bool
+	needed   atomic.Pointer[neededSnapshot] // nil without a snapshot; changes under mu
+
 	mu   sync.Mutex
 	open map[string]int // by name, how often a snapshot is open
 }
@@ -65,6 +68,11 @@ func Open(dataDir string, log *slog.Logger, raftLog hclog.Logger) (*Store, []Met
 			log.Warn("cannot remove a temporary directory; delete it to free its disk space", "path", path, "error", err)
 		}
 	}
+	if err := probeLinks(dataDir, s.dir); err != nil {
+		s.linkless = true
+		log.Warn("the data directory has no hard links, so each snapshot copies all results and events; move it to a file system "+
+			"that has them, such as ext4 or XFS", "error", err)
+	}
 	all, err := names(s.dir)
 	if len(all) == 0 {
 		return s, nil, err
@@ -75,6 +83,7 @@ func Open(dataDir string, log *slog.Logger, raftLog hclog.Logger) (*Store, []Met
 	if err != nil {
 		return nil, nil, Damaged(path, err)
 	}
+	s.need(all[0])
 	var found []Meta
 	for _, name := range slices.Backward(all) {
 		// Damage to an older one matters only if the node has to return to it, and is reported then.
@@ -104,7 +113,7 @@ func (s *Store) Create(version raft.SnapshotVersion, index, term uint64, configu
 	if err != nil {
 		return nil, errors.Join(err, s.discard(fmt.Sprintf("%d-%d-*", term, index)))
 	}
-	return &sink{files, s}, nil
+	return &sink{SnapshotSink: files, store: s}, nil
 }
 
 // discard deletes the unfinished snapshots that match pattern. It truncates their files first, because raft may keep
@@ -126,16 +135,27 @@ func (s *Store) pathOf(sink raft.SnapshotSink) string {
 type sink struct {
 	raft.SnapshotSink
 	store *Store
+	ended bool // raft's sink accepts a Close after the end, and does nothing
 }
 
 // Write implements raft.SnapshotSink.
 func (s *sink) Write(p []byte) (int, error) { return roomWriter{s.SnapshotSink, s.store}.Write(p) }
 
 // Close implements raft.SnapshotSink.
-func (s *sink) Close() error { return s.orDiscard(s.SnapshotSink.Close()) }
+func (s *sink) Close() error {
+	err := s.orDiscard(s.SnapshotSink.Close())
+	if err == nil && !s.ended {
+		s.store.need(s.ID())
+	}
+	s.ended = true
+	return err
+}
 
 // Cancel implements raft.SnapshotSink.
-func (s *sink) Cancel() error { return s.orDiscard(s.SnapshotSink.Cancel()) }
+func (s *sink) Cancel() error {
+	s.ended = true
+	return s.orDiscard(s.SnapshotSink.Cancel())
+}
 
 // orDiscard removes the unfinished snapshot that raft's sink leaves behind when its last bytes cannot be written.
 func (s *sink) orDiscard(err error) error {

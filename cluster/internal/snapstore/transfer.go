@@ -2,6 +2,7 @@ package snapstore
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -22,6 +23,9 @@ const (
 	transferHeaderSize = len(transferMagic) + 8
 )
 
+// ErrCut means that a transfer ended early, as it does when the leader stops. That is no sign of damage on this node.
+var ErrCut = errors.New("the transfer of the snapshot was cut")
+
 func transferHeader(stateSize int64) []byte {
 	return binary.LittleEndian.AppendUint64([]byte(transferMagic), uint64(stateSize))
 }
@@ -38,7 +42,12 @@ func (s *Store) Receive(into raft.SnapshotSink, src io.Reader) (Meta, int64, err
 	metered := s.meter("receiving a snapshot", src, 0)
 	defer metered.end()
 	h, err := s.receive(into, metered)
-	if err != nil {
+	switch {
+	case errors.Is(err, snapshot.ErrTruncated), metered.broken != nil && errors.Is(err, metered.broken):
+		cause := cmp.Or(metered.broken, io.ErrUnexpectedEOF)
+		s.log.Info("the transfer of a snapshot was cut; nothing was changed", "bytes", metered.done.Load(), "error", cause)
+		err = fmt.Errorf("%w: %w", ErrCut, cause)
+	case err != nil:
 		err = fmt.Errorf("receive a snapshot: %w", err)
 	}
 	return h.Meta, metered.done.Load(), err
@@ -47,12 +56,15 @@ func (s *Store) Receive(into raft.SnapshotSink, src io.Reader) (Meta, int64, err
 func (s *Store) receive(into raft.SnapshotSink, metered *meter) (head, error) {
 	src := bufio.NewReader(metered)
 	header, err := src.Peek(transferHeaderSize)
-	if err != nil && !errors.Is(err, io.EOF) {
+	if errors.Is(err, io.EOF) { // every snapshot is longer
+		err = snapshot.ErrTruncated
+	}
+	if err != nil {
 		return head{}, err
 	}
 	var state io.Reader = src
 	var stateSize int64
-	checkpoint := err == nil && string(header[:len(transferMagic)]) == transferMagic
+	checkpoint := string(header[:len(transferMagic)]) == transferMagic
 	if checkpoint {
 		stateSize = int64(binary.LittleEndian.Uint64(header[len(transferMagic):]))
 		state = io.LimitReader(src, stateSize)
