@@ -128,6 +128,9 @@ func TestWarningsOfNodes(t *testing.T) {
 		"error memory_low: n2 uses 800 of its 1024 MiB of memory, and has no room for new claims": {
 			Room: cluster.Room{Memory: cluster.Memory{Used: 800 << 20, Budget: 1 << 30}, MemoryFull: true},
 		},
+		"warning snapshots_failing: n2 could not save its last 3 snapshots: permission denied": {
+			SnapshotFailures: 3, SnapshotError: "permission denied",
+		},
 		"error kek_missing: n2 lacks the key-encryption key for the webhooks of 1 tenant": {APIFacts: cluster.APIFacts{LockedTenants: 1}},
 		"warning locks_failing: n2 could not serve 61 commands of its lock listener in 10 min": {
 			APIFacts: cluster.APIFacts{LockFailures: 61},

@@ -13,11 +13,12 @@ import (
 
 // The limits beyond which a node needs a look.
 const (
-	maxClockOffset    = 500 * time.Millisecond
-	maxStoreLatency   = 100 * time.Millisecond
-	maxCommitLatency  = 250 * time.Millisecond
-	certificateNotice = 14 * 24 * time.Hour
-	diskLowFloors     = 4 // times the free space below which claims are refused
+	maxClockOffset      = 500 * time.Millisecond
+	maxStoreLatency     = 100 * time.Millisecond
+	maxCommitLatency    = 250 * time.Millisecond
+	certificateNotice   = 14 * 24 * time.Hour
+	diskLowFloors       = 4 // times the free space below which claims are refused
+	maxSnapshotFailures = 2 // in a row
 	// These count within cluster.FactsWindow.
 	maxElections, maxInvalidSignatures, maxLockFailures = 3, 60, 60
 )
@@ -34,6 +35,7 @@ var nodeChecks = []struct {
 	{"no_failure_tolerance", (*clusterView).noFailureTolerance},
 	{"disk_low", eachNode("Disk full or hung", (*clusterView).diskLow)},
 	{"memory_low", eachNode("Memory full", (*clusterView).memoryLow)},
+	{"snapshots_failing", eachNode("Snapshots fail", (*clusterView).snapshotsFailing)},
 	{"kek_missing", eachNode("Keys and certificates", (*clusterView).kekMissing)},
 	{"certificate_ends", eachNode("Keys and certificates", (*clusterView).certificateEnds)},
 	{"locks_failing", eachNode("The lock listener", (*clusterView).locksFailing)},
@@ -183,6 +185,13 @@ func (*clusterView) diskLow(n *cluster.NodeStatus) (text string, fails bool) {
 		text = fmt.Sprintf("has %d MiB of free disk space, and refuses claims below %d MiB", n.DiskFree>>20, n.DiskFloor>>20)
 	}
 	return text, n.DiskFree < n.DiskFloor
+}
+
+func (*clusterView) snapshotsFailing(n *cluster.NodeStatus) (text string, fails bool) {
+	if n.SnapshotFailures > maxSnapshotFailures {
+		text = fmt.Sprintf("could not save its last %d snapshots: %s", n.SnapshotFailures, n.SnapshotError)
+	}
+	return text, false
 }
 
 func (*clusterView) kekMissing(n *cluster.NodeStatus) (text string, fails bool) {

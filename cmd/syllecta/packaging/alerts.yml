@@ -74,6 +74,14 @@ groups:
           summary: "{{ $labels.instance }} uses half of its memory or more, and refuses claims at 80 %."
           runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/OPERATIONS.md#memory-full
 
+      - alert: SyllectaSnapshotsFailing
+        expr: syllecta_snapshot_consecutive_failures > 2
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} cannot save snapshots, so its log fills the disk. syllecta doctor says why."
+          runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/OPERATIONS.md#snapshots-fail
+
       - alert: SyllectaSlowDisk
         expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(syllecta_raft_store_seconds_bucket[5m]))) > 0.1
         for: 10m

@@ -177,6 +177,21 @@ tests:
               summary: node1 uses half of its memory or more, and refuses claims at 80 %.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/OPERATIONS.md#memory-full
 
+  - name: SnapshotsFailing
+    interval: 1m
+    input_series:
+      - {series: 'syllecta_snapshot_consecutive_failures{job="bad", instance="node1"}', values: 3+20x40}
+      - {series: 'syllecta_snapshot_consecutive_failures{job="good", instance="node1"}', values: 2+0x40}
+    alert_rule_test:
+      - {alertname: SyllectaSnapshotsFailing, eval_time: 4m, exp_alerts: []}
+      - alertname: SyllectaSnapshotsFailing
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: page, job: bad, instance: node1}
+            exp_annotations:
+              summary: node1 cannot save snapshots, so its log fills the disk. syllecta doctor says why.
+              runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/OPERATIONS.md#snapshots-fail
+
   - name: SlowDisk
     interval: 1m
     input_series:
