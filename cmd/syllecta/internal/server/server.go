@@ -56,13 +56,19 @@ func Run(ctx context.Context, s settings.Node, log *slog.Logger, build Build) er
 	if err != nil {
 		return err
 	}
+	listeners := 1
 	if locks != nil {
 		defer locks.Close()
+		listeners++
 	}
 	logStart(log, s, build.Version)
+	if s.API.MaxConnections, err = fitConnections(s.API.MaxConnections, listeners, cluster.OpenFileLimit(), log); err != nil {
+		return err
+	}
 	budget := newMemoryBudget(s.MemoryLimit, memory.OfSystem, log)
 	budget.planned = cluster.StoreMemoryFor
 	budget.refresh()
+	checkMemory(budget.measure(), log)
 	defer startGCPacer(budget, log)()
 	s.Cluster.Memory, s.API.Memory = budget.measure, budget.latest
 
