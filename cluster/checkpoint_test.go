@@ -119,7 +119,7 @@ func TestDamagedTable(t *testing.T) {
 	wantStop := func(t *testing.T, n *Node) {
 		t.Helper()
 		waitFor(t, "the node to stop", func() bool { return len(n.Fatal()) > 0 })
-		if err := <-n.Fatal(); !strings.Contains(err.Error(), "empty") || !strings.Contains(err.Error(), "backup") || n.IsLeader() {
+		if err := <-n.Fatal(); !strings.Contains(err.Error(), "data directory") || !strings.Contains(err.Error(), "backup") || n.IsLeader() {
 			t.Errorf("leads %v, and stops with: %v", n.IsLeader(), err)
 		}
 	}

@@ -19,8 +19,8 @@ func Lost(path string, cause error) error {
 	if cause != nil && !errors.Is(cause, fs.ErrNotExist) {
 		detail = " (" + cause.Error() + ")"
 	}
-	return fmt.Errorf("%s %w%s; if the files were only moved, put them back and start the node. Otherwise empty its data directory "+
-		"and let it join under a new node id. A cluster of one node needs its latest backup", path, ErrLost, detail)
+	return fmt.Errorf("%s %w%s; if the files were only moved, put them back and start the node. Otherwise keep what is left, and "+
+		"replace the node while a majority of the others is healthy. A cluster of one node needs its latest backup", path, ErrLost, detail)
 }
 
 // FileChecker is a store that can tell whether the next start would find its files.
