@@ -219,8 +219,10 @@ func TestSmallTablesAreMerged(t *testing.T) {
 
 // scatter commits rows under keys in random order, so that each flush overlaps all others.
 func scatter(d *DB, n int) {
-	for _, i := range rand.New(rand.NewPCG(1, 1)).Perm(n) {
-		fill(d, store.KindKey, i, i+1)
+	for done, i := range rand.New(rand.NewPCG(1, 1)).Perm(n) {
+		if fill(d, store.KindKey, i, i+1); done%400 == 399 {
+			d.flush() // on a busy machine, Pebble would flush several memtables together
+		}
 	}
 }
 
@@ -337,4 +339,29 @@ func TestMemtableFollowsMemoryAndDisk(t *testing.T) {
 			t.Errorf("%+v: %d", c, got)
 		}
 	}
+}
+
+// An excise cancels a flush whose keys lie on both sides of it, and Pebble repeats that flush.
+func TestCutBesideAFlushIsNotFatal(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := openFaulty(t, errorfs.OpCreate, ".sst", false, func() error {
+			time.Sleep(time.Second)
+			return nil
+		})
+		fill(f.DB, store.KindKey, 0, 1) // a flush notices it between two tables
+		fill(f.DB, store.KindRecord, 0, 200)
+		_, err := f.pebble.AsyncFlush()
+		f.must("flush", err)
+		synctest.Wait()
+		at := append(row(store.KindRecord, 50), gap...)
+		(&round{DB: f.DB}).excise(at, append(slices.Clip(at), 0))
+		if time.Sleep(deadline); len(f.fatal) > 0 {
+			t.Fatal(<-f.fatal)
+		}
+		checkpoint(t, f.DB, "second")
+		if err := readAll(open(t, f.options.FS, "second"), store.KindRecord, 200); err != nil {
+			t.Error(err)
+		}
+	})
 }
