@@ -69,7 +69,12 @@ func newClusterOnDisks(t *testing.T, count int, mount func(*testing.T, *node), a
 // mountSmall mounts a disk that is soon full.
 func mountSmall(t *testing.T, n *node) {
 	t.Helper()
-	options := fmt.Sprintf("size=%d,mode=0700", smallDiskBytes)
+	mountInMemory(t, n, smallDiskBytes)
+}
+
+func mountInMemory(t *testing.T, n *node, size int64) {
+	t.Helper()
+	options := fmt.Sprintf("size=%d,mode=0700", size)
 	if err := unix.Mount("tmpfs", n.dir, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, options); err != nil {
 		testcluster.Missing(t, "small disks cannot be mounted here: %v", err)
 	}
@@ -79,11 +84,16 @@ func mountSmall(t *testing.T, n *node) {
 // mountExt4 mounts a small disk with the file system that most machines have. It can be frozen.
 func mountExt4(t *testing.T, n *node) {
 	t.Helper()
+	mountImage(t, n, smallDiskBytes)
+}
+
+func mountImage(t *testing.T, n *node, size int64) {
+	t.Helper()
 	image := n.dir + ".ext4"
 	if err := os.WriteFile(image, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Truncate(image, smallDiskBytes); err != nil {
+	if err := os.Truncate(image, size); err != nil {
 		t.Fatal(err)
 	}
 	for _, command := range [][]string{
