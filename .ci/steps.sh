@@ -4,11 +4,24 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 gotestsum=gotest.tools/gotestsum@v1.13.0
+# shellcheck disable=SC2034 # for the stage lint and for .ci/precompile
+staticcheck_package=honnef.co/go/tools/cmd/staticcheck@v0.8.2
 
 scratch=$(mktemp -d)
 report=${CI_REPORT:-$scratch}
-stage_failed=
-trap 'status=$?; rm -rf "$scratch"; [ -z "$stage_failed" ] || status=1; exit "$status"' EXIT
+stage_failed='' background=()
+
+finish() {
+  local status=$? i
+  for i in "${!background[@]}"; do
+    wait "${background[i]}" || status=1
+    cat "$scratch/background.$i"
+  done
+  rm -rf "$scratch"
+  [ -z "$stage_failed" ] || status=1
+  exit "$status"
+}
+trap finish EXIT
 
 PATH=$PATH:/usr/sbin # where Debian has nginx and nft
 # No test is left out for its length, and in CI none for want of a tool.
@@ -40,6 +53,16 @@ unchecked() { echo "NOT CHECKED: $1" | tee -a "$report/unchecked"; }
 step() {
   title "$1"
   "${@:2}" || failed "${@:2}"
+}
+
+# beside STEP… runs a step that mostly waits while the stage goes on. Its output comes at the end of the stage.
+beside() {
+  local output=$scratch/background.${#background[@]}
+  (
+    "$@"
+    [ -z "$stage_failed" ]
+  ) >"$output" 2>&1 &
+  background+=($!)
 }
 
 # tool PACKAGE@VERSION builds a Go program unless the user's cache has it, and prints its path.
@@ -76,7 +99,7 @@ unmatched() {
 tests() {
   title "$1"
   shift
-  local module=. command=(go test) pattern=. previous='' argument runner status=0 events=$scratch/events.json outcome
+  local module=. command=(go test) pattern=. previous='' argument runner status=0 events=$scratch/events.$BASHPID outcome
   if [ "$1" = -C ]; then
     module=$2 command=(go -C "$2" test)
     shift 2
@@ -103,13 +126,17 @@ tests() {
   [ "$status" = 0 ] || failed "${command[@]}"
 }
 
+fuzzed_packages() { grep -rlE '^func Fuzz' --include='*_test.go' --exclude-dir=node_modules . | xargs dirname | sort -u; }
+
+# As -fuzz does, but only our own code guides the fuzzer, so the dependencies need not be compiled again.
+fuzz_flags=github.com/syllecta/syllecta/...=-d=libfuzzer
+
 # fuzz DURATION runs each fuzz target for that long.
 fuzz() {
   local package target binary=$scratch/fuzz.test log=$scratch/fuzz.log
   title "each fuzz target for $1"
-  for package in $(grep -rlE '^func Fuzz' --include='*_test.go' --exclude-dir=node_modules . | xargs dirname | sort -u); do
-    # As -fuzz does, but only our own code guides the fuzzer, so the dependencies need not be compiled again.
-    go test -vet=off -c -gcflags="$(go list -m)/...=-d=libfuzzer" -o "$binary" "$package"
+  for package in $(fuzzed_packages); do
+    go test -vet=off -c -gcflags="$fuzz_flags" -o "$binary" "$package"
     for target in $("$binary" -test.list '^Fuzz'); do
       (cd "$package" && "$binary" -test.run '^$' -test.fuzz "^$target\$" -test.fuzztime "$1" -test.fuzzminimizetime 20x \
         -test.fuzzcachedir "$(go env GOCACHE)/fuzz/${package#./}") >"$log" 2>&1 ||

@@ -36,6 +36,7 @@ func TestCIReportsEveryFailedStage(t *testing.T) {
 		"stages/lint":  "step first false 'a b'\nstep second echo the second step ran",
 		"stages/tests": "step only echo the second stage ran",
 		"stages/fuzz":  "exit 3",
+		"stages/race":  "beside step waiting sh -c 'echo it ran beside; exit 1'\nstep other true",
 		"precompile":   "",
 	} {
 		script := "#!/usr/bin/env bash\n. .ci/steps.sh\n" + body + "\n"
@@ -52,6 +53,7 @@ func TestCIReportsEveryFailedStage(t *testing.T) {
 		{"lint tests fuzz", 1, []string{
 			"the second step ran", "the second stage ran", "Repeat it with: .ci/run lint", "this step: false 'a b'", "Repeat it with: .ci/run fuzz",
 		}, []string{".ci/run tests"}},
+		{"race", 1, []string{"\nit ran beside", "Repeat it with: .ci/run race", "this step: sh -c"}, nil},
 		{"tests lnit", 2, []string{`no stage "lnit"`, "\nlint "}, []string{"the second stage ran"}},
 	} {
 		out, code := runBash(t, append([]string{filepath.Join(ci, "run")}, strings.Fields(c.stages)...)...)
