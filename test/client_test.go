@@ -167,7 +167,10 @@ func (c *client) send(ctx context.Context, method, target string, header http.He
 			Method: method, Target: target, Request: body, Status: resp.StatusCode, Header: resp.Header, Response: text,
 		})
 	}
-	code := codeOf(text)
+	var code string
+	if resp.StatusCode != http.StatusOK {
+		code = codeOf(text)
+	}
 	return answer{outcome: classify(resp.StatusCode, code), status: resp.StatusCode, code: code,
 		header: resp.Header, body: text}
 }

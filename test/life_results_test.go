@@ -225,11 +225,15 @@ func (l *life) replay(saved lot) error {
 	for _, key := range saved.keys {
 		claims = append(claims, batchOperation{Claim: saved.claimOf(key)})
 	}
-	answers := l.batch(claims)
-	mayHaveExpired := time.Now().After(saved.until)
-	for i, a := range answers {
-		if got := claimedOf(a); (got.Cached || !mayHaveExpired) && !bytes.Equal(got.Record.Body, noise(saved.keys[i], saved.size)) {
-			return fmt.Errorf("the replay of a result of %d bytes in the scope %s gets %.300v", saved.size, saved.scope, a)
+	a := l.ask(func(c *client) answer {
+		return c.call(http.MethodPost, "/v1/batch", encode(map[string]any{"operations": claims}))
+	})
+	// Decoding gigabytes of JSON would take longer than all else, so the bodies are looked for in the response, in their order.
+	rest := a.body
+	for _, key := range saved.keys {
+		var found bool
+		if _, rest, found = bytes.Cut(rest, append([]byte(`"body":`), noise(key, saved.size)...)); !found && time.Now().Before(saved.until) {
+			return fmt.Errorf("the replay of %d results of %d bytes in the scope %s lacks %q: %.300v", len(claims), saved.size, saved.scope, key, a)
 		}
 	}
 	return nil
