@@ -149,7 +149,7 @@ func (c *caller) loadResults(ctx context.Context, calls []cluster.Call, results 
 		}
 		refuse(i, tooLarge)
 	}
-	full := c.reserve(ctx, bytes)
+	full := c.reserveForBatch(ctx, bytes, results)
 	for _, i := range omitted {
 		if full != nil {
 			refuse(i, c.inDoubt(full))
@@ -160,6 +160,24 @@ func (c *caller) loadResults(ctx context.Context, calls []cluster.Call, results 
 		}
 	}
 	return refused
+}
+
+// longestWithholding is how long a batch that has granted a lock waits for memory. The lease runs meanwhile.
+const longestWithholding = time.Second
+
+// reserveForBatch is reserve, but gives up in time for the batch's other results to reach the client, also through a follower.
+func (c *caller) reserveForBatch(ctx context.Context, bytes int, results []fsm.Result) *problem.Problem {
+	deadline, bounded := ctx.Deadline()
+	if !bounded || bytes <= freeResultBytes {
+		return c.reserve(ctx, bytes)
+	}
+	wait := time.Until(deadline) / 2
+	if slices.ContainsFunc(results, func(r fsm.Result) bool { return r.Outcome == fsm.Granted }) {
+		wait = min(wait, longestWithholding)
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	return c.reserve(ctx, bytes)
 }
 
 // claimAgain repeats a claim of a batch whose record is gone. It does not wait for a lock, because the batch holds memory.

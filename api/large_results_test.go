@@ -95,6 +95,23 @@ func TestLargeResponsesWaitForMemory(t *testing.T) {
 	})
 }
 
+func TestABatchDoesNotWithholdItsLocksForMemory(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s, _, key := withResults(t, nil, 64<<10)
+		s.resultMemory.add(2, maxResultBytes)
+		began := time.Now()
+		if _, codes := sendBatch(t, s, key, newClaim(0), newClaim(2)); codes != "busy ok" || time.Since(began) > time.Second {
+			t.Errorf("a batch with a new lock got %s after %v", codes, time.Since(began))
+		}
+		// A follower that forwards the batch has the same timeout, and began earlier.
+		began = time.Now()
+		if _, codes := sendBatch(t, s, key, newClaim(0)); codes != "busy" || time.Since(began) > s.cfg.RequestTimeout/2 {
+			t.Errorf("a batch of replays got %s after %v", codes, time.Since(began))
+		}
+	})
+}
+
 func TestRecordThatIsGoneBeforeItIsLoaded(t *testing.T) {
 	t.Parallel()
 	for _, r := range [][4]string{

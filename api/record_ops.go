@@ -133,6 +133,7 @@ func (c *caller) claim(ctx context.Context, in *types.Claim) (*fsm.Result, error
 		if results, err = c.propose(ctx, calls...); err != nil {
 			return nil, err
 		}
+		calls[0].Wait = 0 // a repetition would wait beyond the request's deadline
 		return &results[0].Record, nil
 	})
 	if err != nil {

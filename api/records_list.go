@@ -15,6 +15,7 @@ const defaultListed = 100
 
 // listLocks lists locks in any order, or completed records by scope and key. A lapsed lock is work that was begun and has no result.
 func listLocks(ctx context.Context, req *request, in types.LockQuery) (*types.LockList, error) {
+	req.hold(0) // a search must not keep memory from replays while it waits for its turns
 	if err := req.enterTenant(ctx); err != nil {
 		return nil, err
 	}
@@ -115,6 +116,7 @@ func lockOf(h *fsm.HeldLock) types.Lock {
 
 // listScopes lists the scopes that have completed records or locks, by name.
 func listScopes(ctx context.Context, req *request, in types.ScopeQuery) (*types.ScopeList, error) {
+	req.hold(0) // a search must not keep memory from replays while it waits for its turns
 	if err := req.enterTenant(ctx); err != nil {
 		return nil, err
 	}

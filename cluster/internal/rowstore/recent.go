@@ -8,6 +8,8 @@ import (
 
 const (
 	recentShards = 16
+	// recentStripes is into how many groups the keys are divided, to tell whether a commit may have written one.
+	recentStripes = 1 << 14
 	// recentRowBytes is about what a row takes in a map, without its key and value.
 	recentRowBytes = 96
 )
@@ -19,6 +21,10 @@ type recentRows struct {
 	drops      [256]atomic.Uint32 // by kind; a drop outdates the rows of its kinds
 	version    atomic.Uint64      // rises when a commit begins and when it ends, so it is odd during one
 	shards     [recentShards]recentShard
+
+	// These have the version during the last commit that wrote a key of the stripe, or dropped rows of the kind.
+	writtenAt [recentStripes]atomic.Uint64
+	droppedAt [256]atomic.Uint64
 }
 
 // recentShard has two generations. When the young one is full, the old one is forgotten.
@@ -47,6 +53,8 @@ func (c *recentRows) lock(key []byte) *recentShard {
 	return s
 }
 
+func (c *recentRows) stripeOf(key []byte) uint64 { return maphash.Bytes(c.seed, key) % recentStripes }
+
 func (c *recentRows) get(key []byte) (row recentRow, known bool) {
 	s := c.lock(key)
 	defer s.mu.Unlock()
@@ -62,15 +70,16 @@ func (c *recentRows) get(key []byte) (row recentRow, known bool) {
 // largest is the size of the largest row that is remembered.
 func (c *recentRows) largest() int { return c.generation / 4 }
 
-// add remembers a row whose reading began at a version, unless a commit has run since.
+// add remembers a row whose reading began at a version, unless a commit that had not ended by then may have changed it.
 func (c *recentRows) add(key []byte, row recentRow, version uint64) {
-	if version%2 == 1 || len(key)+cap(row.value) > c.largest() {
+	if len(key)+cap(row.value) > c.largest() {
 		return
 	}
 	s := c.lock(key)
 	defer s.mu.Unlock()
-	// A commit that begins after this comparison forgets the row.
-	if row.drops = c.drops[kindOf(key)].Load(); c.version.Load() == version {
+	// A commit that reaches the row after this comparison forgets it.
+	row.drops = c.drops[kindOf(key)].Load()
+	if changedAt := max(c.writtenAt[c.stripeOf(key)].Load(), c.droppedAt[kindOf(key)].Load()); changedAt == 0 || changedAt < version {
 		c.put(s, key, row)
 	}
 }
@@ -84,6 +93,7 @@ func (c *recentRows) put(s *recentShard, key []byte, row recentRow) {
 }
 
 func (c *recentRows) forget(key []byte) {
+	c.writtenAt[c.stripeOf(key)].Store(c.version.Load())
 	s := c.lock(key)
 	defer s.mu.Unlock()
 	delete(s.young, string(key))
@@ -92,6 +102,7 @@ func (c *recentRows) forget(key []byte) {
 
 func (c *recentRows) forgetKinds(first, last byte) {
 	for kind := int(first); kind <= int(last); kind++ {
+		c.droppedAt[kind].Store(c.version.Load())
 		c.drops[kind].Add(1)
 	}
 }
