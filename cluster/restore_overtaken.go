@@ -277,7 +277,7 @@ func (l *keptLogs) DeleteRange(lo, hi uint64) error {
 	}
 	if hi < last && l.snapshots.restored.newest.Load() == nil {
 		hi = l.snapshots.sent.spare(hi)
-		if needed := l.snapshots.needed.Load(); needed > 0 {
+		if needed := l.snapshots.needed.Load(); needed > 0 && !l.snapshots.detaching.Load() {
 			hi = min(hi, needed-1)
 		}
 		var entry raft.Log
@@ -328,6 +328,8 @@ func (w *restoredWatch) dropDetached(snapshot raftMeta) error {
 		return err
 	}
 	w.snapshots.sent.forget() // no follower can continue with this log
+	w.snapshots.detaching.Store(true)
+	defer w.snapshots.detaching.Store(false)
 	return w.logs.DeleteRange(first, min(last, end))
 }
 

@@ -200,6 +200,7 @@ func TestDetachedLog(t *testing.T) {
 					entries = append(entries, &raft.Log{Index: i + 1, Term: 4})
 				}
 				snapshots.sent.note(2)
+				snapshots.needed.Store(2)
 				snapshots.restored.note(raftMeta{Index: c.index, Term: c.term})
 				w := &restoredWatch{logs: &keptLogs{store, snapshots}, snapshots: snapshots}
 				next := &raft.Log{Index: max(5, c.index) + 1, Term: 5}

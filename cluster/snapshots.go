@@ -30,6 +30,7 @@ type snapshotStore struct {
 	failures           snapshotFailures
 	largestStore       atomic.Int64  // bytes, since the newest snapshot; see keptOf
 	needed             atomic.Uint64 // the index from which the log stays, see Node.neededLog; 0 leaves that to raft
+	detaching          atomic.Bool   // whether dropDetached is running, which needed must not limit
 	serving            atomic.Bool   // raft has started: a snapshot that it opens travels
 	freeing            atomic.Bool   // the coming checkpoint gives disk back, so it may take the last free space
 }
