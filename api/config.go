@@ -67,6 +67,8 @@ type Config struct {
 	RequestTimeout time.Duration // for the work on a request; a claim's waitMs comes on top
 	LeaderWait     time.Duration // how long a request waits for a leader
 	MaxConnections int           // at a time; one address can have three quarters of them
+	// MaxAllConnections limits HTTP and the lock listener together, as the open files do; 0 is no limit.
+	MaxAllConnections int
 
 	// FailedAuthPerSecond is how many requests with refused credentials an address may send, and five times as many at once.
 	// Then it gets 429 for all credentials that this node does not know. NoLimit turns the limit off.

@@ -9,6 +9,8 @@ import (
 	"net/netip"
 	"sync"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/syllecta/syllecta/api/internal/problem"
 )
 
@@ -21,6 +23,7 @@ type connections struct {
 	net.Listener
 	most, mostOfOne int
 	proxies         proxies
+	shared          *semaphore.Weighted // the connections of all listeners; nil is no limit
 
 	mu    sync.Mutex
 	count int
@@ -30,6 +33,13 @@ type connections struct {
 
 func limitConnections(l net.Listener, most int, trusted ...netip.Prefix) *connections {
 	return &connections{Listener: l, most: most, mostOfOne: max(1, most/4*3), proxies: trusted, of: make(map[netip.Addr]int)}
+}
+
+// limitConnections limits one of the server's listeners.
+func (s *Server) limitConnections(l net.Listener) *connections {
+	limited := limitConnections(l, s.cfg.MaxConnections, s.cfg.TrustedProxies...)
+	limited.shared = s.connections
+	return limited
 }
 
 // Accept accepts a connection. It may have to close a spare one for it.
@@ -91,6 +101,9 @@ func (c *connection) takePlace() bool {
 	if c.placed || c.closed || l.count >= l.most || l.of[c.address] >= l.mostOfOne && !c.ofProxy {
 		return c.placed
 	}
+	if l.shared != nil && !l.shared.TryAcquire(1) {
+		return false
+	}
 	l.forgetSpare(c)
 	l.count++
 	l.of[c.address]++
@@ -125,7 +138,9 @@ func (l *connections) release(c *connection) {
 		l.forgetSpare(c)
 		return
 	}
-	l.count--
+	if l.count--; l.shared != nil {
+		l.shared.Release(1)
+	}
 	if l.of[c.address]--; l.of[c.address] == 0 {
 		delete(l.of, c.address)
 	}

@@ -255,3 +255,19 @@ func TestForwardByTLS(t *testing.T) {
 		follower.forwarder.CloseIdleConnections()
 	}
 }
+
+func TestListenersShareTheirConnections(t *testing.T) {
+	t.Parallel()
+	n, _ := newFakeNode(t, "n1")
+	s := newTestServer(t, n, func(c *Config) { c.MaxAllConnections = 3 })
+	forHTTP, forLocks := s.limitConnections(nil), s.limitConnections(nil)
+	var all []*connection
+	for i, l := range []*connections{forHTTP, forHTTP, forHTTP, forLocks} {
+		if all = append(all, &connection{from: l}); all[i].takePlace() != (i < 3) {
+			t.Errorf("connection %d: within the limit: %t", i+1, all[i].placed)
+		}
+	}
+	if forHTTP.release(all[0]); !all[3].takePlace() {
+		t.Error("the end of a connection frees nothing for the other listener")
+	}
+}

@@ -25,7 +25,7 @@ const lockListenerLabel = "lock-listener"
 // GuardListener gives the lock listener the TLS and the connection limits of the HTTP API. Its connections are counted apart, so that
 // they cannot shut out HTTP clients.
 func (s *Server) GuardListener(l net.Listener) net.Listener {
-	l = limitConnections(l, s.cfg.MaxConnections, s.cfg.TrustedProxies...)
+	l = s.limitConnections(l)
 	if s.cfg.TLS == nil {
 		return l
 	}

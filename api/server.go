@@ -18,6 +18,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/julienschmidt/httprouter"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/syllecta/syllecta/api/backoffice"
 	"github.com/syllecta/syllecta/api/internal/codec"
@@ -83,7 +84,8 @@ type Server struct {
 	anonymousBytes atomic.Int64 // of the bodies of clients that are not authenticated yet
 	tenantBytes    *shares      // of the bodies of tenants' requests
 	resultMemory   *resultMemory
-	stalledAfter   time.Duration // tests shorten it
+	connections    *semaphore.Weighted // of all listeners; nil is no limit
+	stalledAfter   time.Duration       // tests shorten it
 	// webhookForwards counts the providers' requests that are being forwarded.
 	webhookForwards   atomic.Int64
 	invalidSignatures atomic.Int64 // of all providers
@@ -130,6 +132,9 @@ func New(cfg Config) (*Server, error) {
 	}
 	s.requestRate = s.planRate
 	s.resultMemory, s.stalledAfter = newResultMemory(s.resultLimit), stalledAfter
+	if cfg.MaxAllConnections > 0 {
+		s.connections = semaphore.NewWeighted(int64(cfg.MaxAllConnections))
+	}
 	cfg.AdminToken = ""
 	s.cfg = cfg
 	s.draining, s.startDraining = context.WithCancel(context.Background())
@@ -177,7 +182,7 @@ func (s *Server) Drain() { s.startDraining() }
 func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	hs := s.httpServer()
 	failed := make(chan error, 1)
-	go func() { failed <- s.serve(hs, limitConnections(l, s.cfg.MaxConnections, s.cfg.TrustedProxies...)) }()
+	go func() { failed <- s.serve(hs, s.limitConnections(l)) }()
 	select {
 	case err := <-failed:
 		s.cancelBase()

@@ -15,19 +15,20 @@ const (
 	fewestReservedFiles, mostReservedFiles = 128, 4_096
 )
 
-// fitConnections returns how many connections each of the listeners may have under a limit of open files.
-func fitConnections(wanted, listeners, limit int, log *slog.Logger) (int, error) {
+// fitConnections returns how many connections the listeners may have together under a limit of open files. It warns if
+// those are fewer than wanted.
+func fitConnections(wanted, limit int, log *slog.Logger) (int, error) {
 	if limit < fewestOpenFiles {
 		return 0, fmt.Errorf("the limit of open files is %d, and a node needs at least %d; raise it to 65536 with `ulimit -n` or "+
 			"LimitNOFILE. Nothing was changed", limit, fewestOpenFiles)
 	}
 	reserved := min(max(limit/4, fewestReservedFiles), mostReservedFiles)
-	fit := max(limit-reserved, limit/4) / listeners
+	fit := max(limit-reserved, limit/4)
 	if fit < wanted {
 		log.Warn("the limit of open files allows fewer connections than --max-connections; raise it with `ulimit -n` or LimitNOFILE",
 			"openFiles", limit, "connections", fit, "wantedConnections", wanted)
 	}
-	return min(wanted, fit), nil
+	return fit, nil
 }
 
 // checkMemory logs if a node is full before it has any locks. It starts all the same, so that its results stay reachable.

@@ -11,12 +11,11 @@ import (
 
 func TestConnectionsFitTheOpenFiles(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct{ wanted, listeners, limit, want int }{
-		{10_000, 2, 65_536, 10_000}, {10_000, 1, 1_024, 768}, {10_000, 2, 1_024, 384}, {100, 1, 1_024, 100},
-		{10_000, 1, 64, 16}, {10_000, 1, 31, 0},
+	for _, c := range []struct{ wanted, limit, want int }{
+		{10_000, 65_536, 61_440}, {10_000, 1_024, 768}, {100, 1_024, 768}, {10_000, 64, 16}, {10_000, 31, 0},
 	} {
 		var log bytes.Buffer
-		got, err := fitConnections(c.wanted, c.listeners, c.limit, slog.New(slog.NewTextHandler(&log, nil)))
+		got, err := fitConnections(c.wanted, c.limit, slog.New(slog.NewTextHandler(&log, nil)))
 		if got != c.want || (err != nil) != (c.want == 0) || strings.Contains(log.String(), "ulimit") != (0 < got && got < c.wanted) {
 			t.Errorf("%+v: %d, %v, %s", c, got, err, log.String())
 		}

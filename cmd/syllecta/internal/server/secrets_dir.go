@@ -72,7 +72,9 @@ func createSecret(path, content string, log *slog.Logger) error {
 	}
 	_, err = f.WriteString(content + "\n")
 	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
-		err = os.Link(f.Name(), path)
+		if err = os.Link(f.Name(), path); errors.Is(err, fs.ErrPermission) || errors.Is(err, errors.ErrUnsupported) {
+			err = fmt.Errorf("--secrets-dir needs a file system with hard links; choose a directory on another one: %w", err)
+		}
 	}
 	if err = errors.Join(err, os.Remove(f.Name()), dir.Sync()); err != nil {
 		return fmt.Errorf("creating %s: %w", path, err)

@@ -56,13 +56,11 @@ func Run(ctx context.Context, s settings.Node, log *slog.Logger, build Build) er
 	if err != nil {
 		return err
 	}
-	listeners := 1
 	if locks != nil {
 		defer locks.Close()
-		listeners++
 	}
 	logStart(log, s, build.Version)
-	if s.API.MaxConnections, err = fitConnections(s.API.MaxConnections, listeners, cluster.OpenFileLimit(), log); err != nil {
+	if s.API.MaxAllConnections, err = fitConnections(s.API.MaxConnections, cluster.OpenFileLimit(), log); err != nil {
 		return err
 	}
 	budget := newMemoryBudget(s.MemoryLimit, memory.OfSystem, log)
