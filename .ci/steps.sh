@@ -117,7 +117,7 @@ tests() {
   : >"$events"
   # Tags go into GOFLAGS, which also reaches the builds that tests start.
   (cd "$module" && GOFLAGS="$(go env GOFLAGS) ${TAGS:+-tags=$TAGS}" "$runner" --format pkgname --format-icons text \
-    --format-hide-empty-pkg --jsonfile "$events" --raw-command -- go test -json "$@") 2>&1 | cut -c1-600 || status=1
+    --format-hide-empty-pkg --jsonfile "$events" --raw-command -- go test -json "$@") || status=1
   for outcome in pass fail skip; do grep -c "\"Action\":\"$outcome\",.*\"Test\":" "$events" || true; done | paste -s >>"$report/counts"
   grep -oE 'NOT CHECKED[^"\\]*' "$events" >>"$report/unchecked" || true
   [ -z "${CI_EVENTS:-}" ] || cat "$events" >>"$CI_EVENTS"
