@@ -17,8 +17,10 @@ var (
 	// ErrBusy: the proposal queue is full, or the tenant has used its share of it.
 	ErrBusy = propose.ErrBusy
 	// ErrStorageFull: free disk space is below the floor. Claims, new events and results without a lock are rejected;
-	// other results are still saved.
+	// other results are still saved while they fit.
 	ErrStorageFull = errors.New("free disk space is below the floor")
+	// ErrDiskSpent is an ErrStorageFull for the result of a held lock.
+	ErrDiskSpent = fmt.Errorf("%w, and too little is left for this result; the lock stays, so save the result again later", ErrStorageFull)
 	// ErrMemoryFull: the leader, or every majority, lacks memory. It has the effects of ErrStorageFull, and errors.Is takes
 	// it for that, too.
 	ErrMemoryFull error = memoryFull("memory is nearly full: no locks are granted and no records created until there is room; " +

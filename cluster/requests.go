@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -60,6 +61,7 @@ func (q *requests) refuseNew(ctx context.Context, calls []Call, short shortage) 
 	if !q.roster.IsLeader() {
 		return ErrNotLeader // the leader may have room
 	}
+	var saved int64
 	for _, c := range calls {
 		switch cmd := fsm.Bare(c.Command).(type) {
 		case fsm.AcceptEvent:
@@ -69,7 +71,7 @@ func (q *requests) refuseNew(ctx context.Context, calls []Call, short shortage) 
 				return short.err()
 			}
 		case fsm.Complete:
-			if !cmd.Token.IsZero() && short != outOfMemory {
+			if saved += savedBytes(&cmd); !cmd.Token.IsZero() && short != outOfMemory {
 				continue
 			}
 			switch v, _, err := q.Read(ctx, cmd.ID); {
@@ -77,6 +79,22 @@ func (q *requests) refuseNew(ctx context.Context, calls []Call, short shortage) 
 				return err
 			case v.State == fsm.StateAbsent, short == outOfMemory && v.State != fsm.StateCompleted:
 				return short.err()
+			}
+		}
+	}
+	if saved == 0 || q.room.lastSpace.take(saved, q.room.freeOfMajority()) {
+		return nil
+	}
+	return q.refuseSaves(ctx, calls)
+}
+
+// refuseSaves returns ErrDiskSpent unless every result among the calls is for a completed record. The repetition of a save that has
+// succeeded must not be refused.
+func (q *requests) refuseSaves(ctx context.Context, calls []Call) error {
+	for _, c := range calls {
+		if save, ok := fsm.Bare(c.Command).(fsm.Complete); ok {
+			if v, _, err := q.Read(ctx, save.ID); err != nil || v.State != fsm.StateCompleted {
+				return cmp.Or(err, ErrDiskSpent)
 			}
 		}
 	}

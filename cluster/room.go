@@ -68,8 +68,9 @@ type roomWatch struct {
 	leadership *leadership
 
 	short      atomic.Int32 // a shortage: the worse of this node's and the majority's
-	warned     bool         // of low memory; only run uses it
-	handedOver time.Time    // only handOver uses it
+	lastSpace  lastSpace
+	warned     bool      // of low memory; only run uses it
+	handedOver time.Time // only handOver uses it
 }
 
 func newRoomWatch(l *leadership, disk *diskState) *roomWatch {
@@ -107,6 +108,9 @@ func (w *roomWatch) run(ctx context.Context) {
 	for {
 		w.disk.checkIfCrossed()
 		w.short.Store(int32(max(w.measure().shortage(), w.ofMajority())))
+		if w.shortage() == noShortage {
+			w.lastSpace.taken.Store(0)
+		}
 		select {
 		case <-ctx.Done():
 			return

@@ -268,13 +268,16 @@ func TestExhaustedDisk(t *testing.T) {
 // logFiller is a body so large that a log which has space in reserve is soon full.
 var logFiller = []byte(`"` + strings.Repeat("x", 200<<10) + `"`)
 
-// fillLog saves a large result for one of the locks. Whether that succeeds is of no matter.
+// fillLog saves a large result for one of the locks, and deletes records, which no full node refuses. Whether that succeeds is of no matter.
 func (f *diskFaults) fillLog() {
 	for _, n := range f.c.nodes {
 		c := newClient(n.url(), f.apiKey)
 		c.timeout = hungProbe
 		c.put(putRequest{Scope: fillerScope, Key: fmt.Sprint(f.fillers), Body: logFiller})
 		f.fillers++
+		c.bulk = true
+		for i := 0; i < 100 && c.delete(fillerScope, strings.Repeat("k", 512)).outcome == ok; i++ {
+		}
 	}
 }
 

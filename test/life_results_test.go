@@ -72,26 +72,42 @@ func (l *life) batch(operations []batchOperation) (answers []answer) {
 
 // save claims the keys and saves their results. It returns the bytes that were acknowledged. Only 507 may refuse the others.
 func (l *life) save(all lot) (accepted int, err error) {
+	saves, err := l.claim(all)
+	if err != nil {
+		return 0, err
+	}
+	return l.complete(all, saves)
+}
+
+// claim returns a save without a body for each lock that it gets.
+func (l *life) claim(all lot) (saves []batchOperation, err error) {
 	l.mu.Lock()
 	l.sent = append(l.sent, all)
 	l.mu.Unlock()
 	ttl := max(1, int(time.Until(all.until).Seconds())+1)
-	var claims, saves []batchOperation
+	var claims []batchOperation
 	for _, key := range all.keys {
 		claims = append(claims, batchOperation{Claim: &claimRequest{Scope: all.scope, Key: key, Owner: "life", TTLSeconds: ttl}})
 	}
 	for i, a := range l.batch(claims) {
 		if granted := claimedOf(a); granted.Locked {
-			key := all.keys[i]
-			saves = append(saves, batchOperation{Save: &putRequest{
-				Scope: all.scope, Key: key, Token: granted.Token, Body: noise(key, all.size), TTLSeconds: ttl,
-			}})
+			saves = append(saves, batchOperation{Save: &putRequest{Scope: all.scope, Key: all.keys[i], Token: granted.Token, TTLSeconds: ttl}})
 		} else if a.status != http.StatusInsufficientStorage {
-			return 0, fmt.Errorf("a claim gets %.300v", a)
+			return nil, fmt.Errorf("a claim gets %.300v", a)
 		}
 	}
-	if len(saves) == 0 {
+	return saves, nil
+}
+
+func (l *life) complete(all lot, granted []batchOperation) (accepted int, err error) {
+	if len(granted) == 0 {
 		return 0, nil
+	}
+	var saves []batchOperation
+	for _, op := range granted {
+		save := *op.Save
+		save.Body = noise(save.Key, all.size)
+		saves = append(saves, batchOperation{Save: &save})
 	}
 	saved := all
 	saved.keys = nil
@@ -159,9 +175,26 @@ func (l *life) fillAndExpire(sizes ...int) error {
 	})
 }
 
-// deletionRound has only large results, because each deletion is a request.
+// deletionRound has only large results, because each deletion is a request. Some locks are granted before the disks fill, and
+// their results, which need half a disk, come afterwards.
 func (l *life) deletionRound() error {
-	if err := l.fillWithResults(time.Time{}, time.Now().Add(20*time.Hour), 30_000, 200_000, largestResult); err != nil {
+	until := time.Now().Add(20 * time.Hour)
+	late, locks := make([]lot, min(*lifeDisk/2, 2000)), map[string][]batchOperation{}
+	for i := range late {
+		var err error
+		late[i] = newLot(l.random, l.round, largestResult, until)
+		if locks[late[i].keys[0]], err = l.claim(late[i]); err != nil {
+			return err
+		}
+	}
+	if err := l.fillWithResults(time.Time{}, until, 30_000, 200_000, largestResult); err != nil {
+		return err
+	}
+	err := l.eachLot(late, lifeWriters, func(held lot) error {
+		_, err := l.complete(held, locks[held.keys[0]])
+		return err
+	})
+	if l.report("after the results of held locks"); err != nil {
 		return err
 	}
 	if err := l.trouble(); err != nil {

@@ -155,7 +155,7 @@ func OfError(err error) *Problem {
 		return UnknownOutcome(CheckFirst)
 	case errors.Is(err, cluster.ErrBusy):
 		return Busy.New("too many requests are queued; nothing was changed")
-	case errors.Is(err, cluster.ErrMemoryFull):
+	case errors.Is(err, cluster.ErrMemoryFull), errors.Is(err, cluster.ErrDiskSpent):
 		return StorageFull.New("%v", err)
 	case errors.Is(err, cluster.ErrStorageFull):
 		return StorageFull.New("no locks are granted and no records created until there is space; results for locks are still saved")
