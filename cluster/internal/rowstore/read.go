@@ -176,6 +176,9 @@ func (r reader) Walk(from, to []byte, most int, yield func(key, value []byte) bo
 // walk counts the keys in SkipPoint, because Pebble has no limit for their number. It does have a limit that is a key, and compares
 // each key with it before SkipPoint. So walk lowers that limit in place once the count is reached.
 func (r reader) walk(from, to []byte, most int, yield func(key, value []byte) bool) (rest []byte, err error) {
+	if len(from) == 0 {
+		from = nil // under the race detector, Pebble's seek panics on an empty key that is not nil
+	}
 	limit := bytes.Clone(to)
 	it, err := r.rows.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to, SkipPoint: func(key []byte) bool {
 		if most--; most <= 0 {
