@@ -83,6 +83,10 @@ need() {
 # named NAME… prints the -run pattern for exactly these tests.
 named() { printf '^%s$\n' "$@" | paste -sd'|'; }
 
+# The stage faults runs these tests at greater length, so the stage tests leaves them out.
+# shellcheck disable=SC2034
+fault_tests=(TestKill TestPartition TestBackup TestBootstrapRaces TestHungDisk TestPowerCuts TestContention TestWebhooks)
+
 # unmatched PATTERN EVENTS prints each alternative of a -run pattern that selected no test. EVENTS is the output of go test -json.
 # Go ignores such an alternative, so a renamed test would leave CI unnoticed. Alternatives must not stand in parentheses.
 unmatched() {
