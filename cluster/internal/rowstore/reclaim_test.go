@@ -207,6 +207,7 @@ func TestSmallTablesAreMerged(t *testing.T) {
 			s.Commit([]store.Write{{Key: row(store.KindPayload, i), Deleted: true}}, nil)
 			s.flush()
 			time.Sleep(reclaimDelay)
+			synctest.Wait() // a round begins at this very instant, and its compaction has inputs and outputs on the disk
 			if _, files := s.used(); files > 2*(maxSmallTables+3) {
 				t.Fatalf("%d files after %d flushes", files, i+1)
 			}
