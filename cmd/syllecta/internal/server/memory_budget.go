@@ -20,6 +20,10 @@ const storeStep = 8 << 20
 // calls start threads, whose stacks count in full.
 const cMargin = 40 << 20
 
+// rlimitGarbageShare is the part of an rlimit that garbage may take. An rlimit also counts the holes in Go's heap. Once small garbage
+// has spread over the whole budget, the buffer of a large response fits into none of them.
+const rlimitGarbageShare = 4
+
 // memoryBudget follows the limits of this process, and makes the garbage collector respect them.
 type memoryBudget struct {
 	log     *slog.Logger
@@ -61,6 +65,9 @@ func (b *memoryBudget) refresh() {
 	}
 	if budget.Bytes > 0 {
 		limit -= min(b.store.Load()/storeStep*storeStep, limit/2)
+	}
+	if budget.Source == "rlimit" && b.node.Load() != nil {
+		limit = min(limit, (memory.Used()+budget.Bytes/rlimitGarbageShare)/storeStep*storeStep)
 	}
 	if limit != debug.SetMemoryLimit(-1) { // -1 changes nothing
 		debug.SetMemoryLimit(limit)
