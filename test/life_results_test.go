@@ -249,6 +249,17 @@ func (saved lot) claimOf(key string) *claimRequest {
 	return &claimRequest{Scope: saved.scope, Key: key, TTLSeconds: 1, LockMs: new(int64(1000))}
 }
 
+// askReplays sends a batch of claims. It repeats the batch while one of them gets 503 busy, as ask does for a whole request.
+func (l *life) askReplays(path string, request any) answer {
+	return l.ask(func(c *client) answer {
+		a := c.call(http.MethodPost, path, encode(request))
+		if bytes.Contains(a.body, []byte(`"code":"busy"`)) {
+			a.status = http.StatusServiceUnavailable
+		}
+		return a
+	})
+}
+
 // replay wants each result of the lot, unless it may have expired.
 func (l *life) replay(saved lot) error {
 	if time.Now().After(saved.until) {
@@ -258,9 +269,7 @@ func (l *life) replay(saved lot) error {
 	for _, key := range saved.keys {
 		claims = append(claims, batchOperation{Claim: saved.claimOf(key)})
 	}
-	a := l.ask(func(c *client) answer {
-		return c.call(http.MethodPost, "/v1/batch", encode(map[string]any{"operations": claims}))
-	})
+	a := l.askReplays("/v1/batch", map[string]any{"operations": claims})
 	// Decoding gigabytes of JSON would take longer than all else, so the bodies are looked for in the response, in their order.
 	rest := a.body
 	for _, key := range saved.keys {
@@ -308,7 +317,7 @@ func (l *life) replayLargest() error {
 			}
 			path, request = "/v1/batch", map[string]any{"operations": operations}
 		}
-		a := l.ask(func(c *client) answer { return c.call(http.MethodPost, path, encode(request)) })
+		a := l.askReplays(path, request)
 		var response struct {
 			Results []struct {
 				Record record
