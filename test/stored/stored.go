@@ -1,5 +1,5 @@
 // Package stored gives tests the data directories and backups that the binaries of releases wrote.
-// testdata/record.py lists them, and records those of a new release.
+// testdata/record_level5.py lists them, and records those of a new release. testdata/record.py recorded the releases before 0.5.0.
 package stored
 
 import (

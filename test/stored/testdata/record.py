@@ -6,8 +6,6 @@ It writes COMMIT.tar.gz. Record a release once, and never replace its file. The 
     wal-snapshot, boltdb-snapshot  the same with a snapshot and later entries
     NAME.backup, NAME.json         for each of them, a backup and what the clients were told
     peers.json                     a pending recovery of boltdb-log
-
-From feature level 5 on, a snapshot is a checkpoint, and the tenant `fan` has a source with several destinations.
 """
 
 import hmac
@@ -56,28 +54,6 @@ def until(test: Callable[[], object]) -> None:
     sys.exit("waited in vain")
 
 
-def send(tenant: str, source: str, event: str, kind: str) -> None:
-    body, now = {"id": event, "type": kind}, int(time.time())
-    mac = hmac.new(SECRET.encode(), f"{now}.{json.dumps(body)}".encode(), "sha256").hexdigest()
-    call("POST", f"/v1/t/{tenant}/webhooks/generic?source={source}", body, signature=f"t={now},v1={mac}")
-
-
-def fill_destinations() -> str:
-    """All destinations are paused, so their events wait. Returns an API key of the tenant."""
-    fan = "/v1/admin/tenants/fan"
-    call("POST", "/v1/admin/tenants", {"slug": "fan"})
-    paused = {"callbackUrl": f"http://{HTTP}/nothing", "enabled": False}
-    source = call("POST", fan + "/sources", {"provider": "generic", "name": "fan", "secrets": [SECRET], **paused})["id"]
-    for name, types in {"billing": ["invoice.*"], "paid": ["*.paid"]}.items():
-        more = {"name": name, "eventTypes": types, "headers": {"X-Team": name}, "timeoutSeconds": 7}
-        call("POST", f"{fan}/sources/{source}/destinations", {**paused, **more})
-    send("fan", "fan", "early", "invoice.paid")
-    key: str = call("POST", fan + "/keys", {})["secret"]
-    call("PUT", "/v1/record", {"scope": "s", "key": "early", "body": "kept"}, key)
-    call("PUT", "/v1/record", {"scope": "s", "key": "deleted", "body": "gone"}, key)
-    return key
-
-
 def fill(snapshots: Path | None) -> dict[str, object]:
     until(lambda: call("PUT", "/v1/admin/plans/small", {"monthlyEvents": 3, "onExceed": "hold", "payloadRetentionDays": 20}))
     call("POST", "/v1/admin/tenants", {"slug": "shop", "plan": "small"})
@@ -91,18 +67,15 @@ def fill(snapshots: Path | None) -> dict[str, object]:
     }
     for name, more in sources.items():
         call("POST", TENANT + "/sources", {"provider": "generic", "name": name, "secrets": [SECRET], **more})
+        body, now = {"id": name, "type": "order.paid"}, int(time.time())
+        mac = hmac.new(SECRET.encode(), f"{now}.{json.dumps(body)}".encode(), "sha256").hexdigest()
         for _ in range(2):
-            send("shop", name, name, "order.paid")
+            call("POST", "/v1/t/shop/webhooks/generic?source=" + name, body, signature=f"t={now},v1={mac}")
     lock = call("POST", "/v1/record", {"scope": "s", "key": "held", "owner": "o", "lockMs": 0}, key)
     call("POST", "/v1/record", {"scope": "s", "key": "leased", "owner": "o", "lockMs": 3600000}, key)
     until(lambda: any(e["status"] == "delivery_failed" for e in call("GET", TENANT + "/events")["events"]))
-    fan_key = fill_destinations() if call("GET", "/v1/admin/cluster")["featureLevel"] >= 5 else ""
     if snapshots:
-        earlier = set(snapshots.glob("*[0-9]"))
-        until(lambda: call("PUT", "/v1/admin/plans/other", {}) and set(snapshots.glob("*[0-9]")) - earlier)
-    if fan_key:  # the log changes what the checkpoint has
-        send("fan", "fan", "late", "order.paid")
-        call("DELETE", "/v1/record?scope=s&key=deleted", key=fan_key)
+        until(lambda: call("PUT", "/v1/admin/plans/other", {}) and list(snapshots.glob("*[0-9]")))
     call("PUT", "/v1/record", {"scope": "s", "key": "done", "body": "paid"}, key)
     last = call("GET", "/v1/admin/audit?limit=1000")["entries"][-1]
     return {"token": lock["token"], "fence": lock["fence"], "auditSeq": last["seq"], "auditHash": last["hash"]}
