@@ -36,7 +36,7 @@ func newGenerateKubernetes(t *terminal) *cobra.Command {
 		Use:   "kubernetes",
 		Short: "Print Kubernetes manifests for three nodes",
 		Example: `  syllecta tls init --kubernetes | kubectl create --save-config -f -
-  syllecta generate kubernetes --image images.example.net/syllecta:0.6.0 | kubectl apply -f -`,
+  syllecta generate kubernetes --image images.example.net/syllecta:0.7.0 | kubectl apply -f -`,
 	}
 	replicas := cmd.Flags().Int("replicas", len(kubernetesPods), "`number` of pods; a new cluster must start with three")
 	survivor := cmd.Flags().String("recover", "", "print only a pod in which to run syllecta recover on the volume of this `pod`")
@@ -58,7 +58,7 @@ func printsWithImage(t *terminal, cmd *cobra.Command, text func() (string, error
 	image := cmd.Flags().String("image", localImage+":"+version, "`name` of the container image")
 	cmd.RunE = verb(func(*cobra.Command, []string) error {
 		if !imagePattern.MatchString(*image) {
-			return usageErrorf("--image: %q is not allowed; it must be a name such as images.example.net/syllecta:0.6.0", shorten(*image))
+			return usageErrorf("--image: %q is not allowed; it must be a name such as images.example.net/syllecta:0.7.0", shorten(*image))
 		}
 		file, err := text()
 		if err != nil {

@@ -31,7 +31,7 @@ artefacts=${ONLY:-archive deb sbom image wheel npm}
 
 # check NAME VALUE PATTERN ALLOWED
 check() { [[ $2 =~ ^($3)$ ]] || { echo "build.sh: $1: \"$2\" is not allowed; it must be $4" >&2; exit 2; }; }
-check VERSION "${*:-$version}" '[0-9]+\.[0-9]+\.[0-9]+(-[0-9A-Za-z.]+)?' 'like 0.6.0 or 0.6.0-rc.1'
+check VERSION "${*:-$version}" '[0-9]+\.[0-9]+\.[0-9]+(-[0-9A-Za-z.]+)?' 'like 0.7.0 or 0.7.0-rc.1'
 for arch in $architectures; do check ARCH "$arch" 'amd64|arm64' 'amd64 or arm64'; done
 for artefact in $artefacts; do check ONLY "$artefact" 'archive|deb|sbom|image|wheel|npm' 'archive, deb, sbom, image, wheel or npm'; done
 
