@@ -46,7 +46,8 @@ func wantStoredState(t *testing.T, m *fsm.Machine) {
 		duplicates int
 	}
 	want := map[event]bool{{"dead", fsm.EventFailed, 1}: true, {"off", fsm.EventQueued, 1}: true, {"over", fsm.EventHeld, 1}: true}
-	if m.Directory().HasLevel(fsm.Level5) { // an event that no destination got is no duplicate when it is sent again
+	// At level 5, an event that no destination got is no duplicate when it is sent again. From level 6 on, it keeps its payload instead.
+	if m.Directory().FeatureLevel == fsm.Level5 {
 		want[event{"nowhere", fsm.EventIgnored, 0}], want[event{"nowhere", fsm.EventHeld, 0}] = true, true
 	} else {
 		want[event{"nowhere", fsm.EventIgnored, 1}] = true
@@ -71,6 +72,76 @@ func wantStoredState(t *testing.T, m *fsm.Machine) {
 	if m.Directory().HasLevel(fsm.Level5) {
 		wantStoredDestinations(t, m)
 	}
+	if m.Directory().HasLevel(fsm.Level6) {
+		wantStoredFilter(t, m)
+		wantStoredDeletion(t, m)
+	}
+}
+
+// The files have these tenants from feature level 6 on.
+const (
+	keptTenant fsm.TenantID = 3
+	goneTenant fsm.TenantID = 4
+)
+
+var goneLock, goneResult = fsm.RecordID{Tenant: goneTenant, Scope: "s", Key: "held"}, fsm.RecordID{Tenant: goneTenant, Scope: "s", Key: "done"}
+
+// wantStoredFilter checks the filter, and that both the delivered and the unmatched event keep their payloads for the replay window.
+func wantStoredFilter(t *testing.T, m *fsm.Machine) {
+	t.Helper()
+	var got []string
+	for _, s := range m.Directory().Sources(keptTenant) {
+		got = append(got, fmt.Sprintf("%v, ordered by %s, dedupe %s", s.Filter.Fields, s.OrderBy, s.Dedupe))
+	}
+	events := m.EventLog()
+	defer events.Close()
+	for _, e := range events.List(fsm.EventQuery{Tenant: keptTenant, Provider: "generic", Limit: 10}).Events {
+		got = append(got, fmt.Sprintf("%s is %s, awaiting: %v", e.ProviderID, e.Status, e.Awaiting()))
+		left, payload := m.Directory().PayloadEndsAtMs(e)-m.ClockMs(), m.Event(keptTenant, e.ID).Payload
+		if e.Form != fsm.PayloadWhole || len(payload) == 0 || left > fsm.ReplayWindowMs || left < fsm.ReplayWindowMs-60_000 {
+			t.Errorf("%s keeps %d bytes in form %v for %d ms", e.ProviderID, len(payload), e.Form, left)
+		}
+	}
+	slices.Sort(got)
+	want := []string{"[{/currency [eur ch*]}], ordered by /currency, dedupe content", "eur is processed, awaiting: false",
+		"usd is ignored, awaiting: true"}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// goneItems counts which of its lock, result and event the deleted tenant still has.
+func goneItems(m *fsm.Machine) int {
+	events := m.EventLog()
+	defer events.Close()
+	count := len(events.List(fsm.EventQuery{Tenant: goneTenant, Limit: 10}).Events)
+	for _, id := range []fsm.RecordID{goneLock, goneResult} {
+		if m.View(id).State != fsm.StateAbsent {
+			count++
+		}
+	}
+	return count
+}
+
+func wantStoredDeletion(t *testing.T, m *fsm.Machine) {
+	t.Helper()
+	if all := m.Deletions(); len(all) != 1 || all[0].Tenant != goneTenant || !all[0].Whole || all[0].EndedAtMs != 0 || goneItems(m) != 3 {
+		t.Errorf("the deletions are %+v with %d items left, want a running one with 3", all, goneItems(m))
+	}
+}
+
+// wantDeletionFinished waits until the node has ended the deletion that the release began.
+func wantDeletionFinished(t *testing.T, n *Node) {
+	t.Helper()
+	waitFor(t, "the end of the stored deletion", func() bool {
+		all := n.Deletions()
+		return len(all) == 1 && all[0].EndedAtMs != 0
+	})
+	n.State.read(func(m *fsm.Machine) {
+		if slug := m.Directory().Tenant(goneTenant).Slug; goneItems(m) != 0 || slug == "gone" {
+			t.Errorf("the deleted tenant has %d items, and the slug %q", goneItems(m), slug)
+		}
+	})
 }
 
 // wantStoredDestinations checks the second tenant, which the files have from feature level 5 on.
@@ -97,8 +168,8 @@ func wantStoredDestinations(t *testing.T, m *fsm.Machine) {
 	}
 }
 
-// wantStoredService checks, on a running node, what never expires.
-func wantStoredService(t *testing.T, n *Node, dir string) {
+// wantStoredService checks, on a running node, what never expires. was is the directory as the release left it.
+func wantStoredService(t *testing.T, n *Node, dir string, was *fsm.Directory) {
 	t.Helper()
 	var told struct {
 		Token, AuditHash string
@@ -118,6 +189,9 @@ func wantStoredService(t *testing.T, n *Node, dir string) {
 	if r := mustPropose(t, n, claim(storedID("held"), "other")); r.Outcome != fsm.Granted || r.Fence <= told.Fence {
 		t.Errorf("after a release with the stored token: %+v", r)
 	}
+	if was.HasLevel(fsm.Level6) {
+		wantDeletionFinished(t, n)
+	}
 	if entries, _ := n.AuditLog(told.AuditSeq-1, 1); len(entries) != 1 || hex.EncodeToString(entries[0].Hash[:]) != told.AuditHash {
 		t.Errorf("audit entry %d: %+v", told.AuditSeq, entries)
 	}
@@ -128,10 +202,10 @@ func wantStoredService(t *testing.T, n *Node, dir string) {
 
 func TestReleasedBackupsRestore(t *testing.T) {
 	t.Parallel()
-	for _, commit := range []string{"581cd29", "55f02ef", "50d1910"} {
+	for _, commit := range stored.Releases {
 		t.Run(commit, func(t *testing.T) {
 			t.Parallel()
-			dir := filepath.Join(stored.Unpack(t, commit), "wal-snapshot")
+			dir := filepath.Join(stored.Unpack(t, commit, "wal-snapshot."), "wal-snapshot")
 			file, state := storedFile(t, dir+".backup"), newTestReplay(t)
 			if err := state.Restore(io.NopCloser(legacy.NewReader(bytes.NewReader(file)))); err != nil {
 				t.Fatal(err)
@@ -143,14 +217,14 @@ func TestReleasedBackupsRestore(t *testing.T) {
 			wantReason(t, err, ReasonBadSnapshot, "truncated")
 			wantNoSpool(t, n)
 			restoreInto(t, n, file)
-			wantStoredService(t, n, dir)
+			wantStoredService(t, n, dir, state.machine.Directory())
 		})
 	}
 }
 
 func TestReleasedDirectoriesOpen(t *testing.T) {
 	t.Parallel()
-	for _, commit := range []string{"55f02ef", "50d1910"} {
+	for _, commit := range stored.Releases[1:] {
 		t.Run(commit, func(t *testing.T) { wantDirectoriesOpen(t, commit) })
 	}
 }
@@ -158,7 +232,7 @@ func TestReleasedDirectoriesOpen(t *testing.T) {
 func wantDirectoriesOpen(t *testing.T, commit string) {
 	t.Parallel()
 	root := stored.Unpack(t, commit)
-	recovering := filepath.Join(stored.Unpack(t, commit), "boltdb-log")
+	recovering := filepath.Join(stored.Unpack(t, commit, "boltdb-log"), "boltdb-log")
 	if err := os.Rename(filepath.Join(root, recoveryFile), filepath.Join(recovering, recoveryFile)); err != nil {
 		t.Fatal(err)
 	}
@@ -173,8 +247,9 @@ func wantDirectoriesOpen(t *testing.T, commit string) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			wantStoredState(t, replayStored(t, dir, logstore.Options{Kind: kind, Logger: hclog.NewNullLogger(), ReadOnly: true}))
-			wantStoredService(t, waitForLeader(t, openNode(t, Config{BootstrapExpect: 1, DataDir: dir, LogStore: kind})), dir)
+			m := replayStored(t, dir, logstore.Options{Kind: kind, Logger: hclog.NewNullLogger(), ReadOnly: true})
+			wantStoredState(t, m)
+			wantStoredService(t, waitForLeader(t, openNode(t, Config{BootstrapExpect: 1, DataDir: dir, LogStore: kind})), dir, m.Directory())
 		})
 	}
 }

@@ -1,5 +1,5 @@
 // Package stored gives tests the data directories and backups that the binaries of releases wrote.
-// testdata/record_level5.py lists them, and records those of a new release. testdata/record.py recorded the releases before 0.5.0.
+// testdata/record_release.py lists them, and records those of a new release. testdata/record.py recorded the releases before 0.5.0.
 package stored
 
 import (
@@ -13,26 +13,32 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 )
 
 //go:embed testdata/*.tar.gz
 var archives embed.FS
 
+// Releases are the commits that have an archive, oldest first. The first one's data moves only by a backup.
+var Releases = []string{"581cd29", "55f02ef", "50d1910", "9b7e554"}
+
 // Directories are the names of the data directories of each release.
 var Directories = []string{"wal-log", "wal-snapshot", "boltdb-log", "boltdb-snapshot"}
 
-// Unpack returns a temporary directory with what a release stored.
-func Unpack(t testing.TB, commit string) string {
+// Unpack returns a temporary directory with what a release stored. With prefixes, it has only the paths that begin with one of them,
+// which saves writing the large segments of the logs.
+func Unpack(t testing.TB, commit string, prefixes ...string) string {
 	t.Helper()
 	dir := t.TempDir()
-	if err := unpack(commit, dir); err != nil {
+	if err := unpack(commit, dir, prefixes); err != nil {
 		t.Fatal(err)
 	}
 	return dir
 }
 
-func unpack(commit, dir string) error {
+func unpack(commit, dir string, prefixes []string) error {
 	f, err := archives.Open("testdata/" + commit + ".tar.gz")
 	if err != nil {
 		return err
@@ -50,9 +56,14 @@ func unpack(commit, dir string) error {
 		if err != nil {
 			return err
 		}
+		if len(prefixes) > 0 && !slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(h.Name, "./"+p) }) {
+			continue
+		}
 		path, b := filepath.Join(dir, h.Name), make([]byte, h.Size)
 		if h.Typeflag == tar.TypeDir {
 			err = os.MkdirAll(path, 0o700)
+		} else if h.Typeflag == tar.TypeLink { // the rows of a killed node share tables with its checkpoint
+			err = os.Link(filepath.Join(dir, h.Linkname), path)
 		} else if _, err = io.ReadFull(r, b); err == nil {
 			err = os.WriteFile(path, b, 0o600)
 		}

@@ -1,4 +1,4 @@
-"""Records what a release stores: python3 record_level5.py BINARY COMMIT
+"""Records what a release stores: python3 record_release.py BINARY COMMIT
 
 It writes COMMIT.tar.gz. Record a release once, and never replace its file. The archive has:
 
@@ -8,25 +8,35 @@ It writes COMMIT.tar.gz. Record a release once, and never replace its file. The 
     peers.json                     a pending recovery of boltdb-log
 
 From feature level 5 on, a snapshot is a checkpoint, and the tenant `fan` has a source with several destinations.
+
+From level 6 on, the tenant `kept` has a filter and the payload of a delivered event. The node is killed while it deletes the
+tenant `gone`, and the backups have that deletion, too. The recorder then needs age-keygen, and the archive also has:
+
+    wal-log.backup.age, identity   an encrypted backup, and its secret key
+    kek                            the key-encryption key of all directories and backups
 """
 
 import hmac
 import json
 import os
+import shutil
 import socket
 import subprocess
 import sys
 import tarfile
 import tempfile
+import threading
 import time
 import urllib.request
 from collections.abc import Callable
+from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 from typing import Any
 
 TOKEN = "admin-token-of-the-stored-releases"
 SECRET = "secret-of-the-provider-0123456789"
 TENANT = "/v1/admin/tenants/shop"
+GONE = "/v1/admin/tenants/gone"
 
 
 def free_address() -> str:
@@ -56,8 +66,8 @@ def until(test: Callable[[], object]) -> None:
     sys.exit("waited in vain")
 
 
-def send(tenant: str, source: str, event: str, kind: str) -> None:
-    body, now = {"id": event, "type": kind}, int(time.time())
+def send(tenant: str, source: str, event: str, kind: str, **fields: str) -> None:
+    body, now = {"id": event, "type": kind, **fields}, int(time.time())
     mac = hmac.new(SECRET.encode(), f"{now}.{json.dumps(body)}".encode(), "sha256").hexdigest()
     call("POST", f"/v1/t/{tenant}/webhooks/generic?source={source}", body, signature=f"t={now},v1={mac}")
 
@@ -78,6 +88,40 @@ def fill_destinations() -> str:
     return key
 
 
+class Destination(BaseHTTPRequestHandler):
+    def do_POST(self) -> None:
+        self.rfile.read(int(self.headers["Content-Length"]))
+        self.send_response_only(204)
+        self.end_headers()
+
+
+def fill_filtered() -> None:
+    """One event passes the filter and is delivered, and one is unmatched. Both are long enough to be compressed."""
+    kept = "/v1/admin/tenants/kept"
+    call("POST", "/v1/admin/tenants", {"slug": "kept"})
+    with HTTPServer(("127.0.0.1", 0), Destination) as destination:
+        threading.Thread(target=destination.handle_request, daemon=True).start()
+        source = {"provider": "generic", "name": "kept", "secrets": [SECRET], "callbackUrl": f"http://127.0.0.1:{destination.server_port}"}
+        call("POST", kept + "/sources", {**source, "filter": {"/currency": ["eur", "ch*"]}, "orderBy": "/currency", "dedupe": "content"})
+        for currency in "eur", "usd":
+            send("kept", "kept", currency, "order.paid", currency=currency, note="kept " * 2000)
+        until(lambda: any(e["status"] == "processed" for e in call("GET", kept + "/events")["events"]))
+
+
+def fill_gone() -> None:
+    call("POST", "/v1/admin/tenants", {"slug": "gone"})
+    call("POST", GONE + "/sources", {"provider": "generic", "name": "gone", "secrets": [SECRET]})
+    send("gone", "gone", "gone", "order.paid")
+    key = call("POST", GONE + "/keys", {})["secret"]
+    call("POST", "/v1/record", {"scope": "s", "key": "held", "owner": "o", "lockMs": 0}, key)
+    call("PUT", "/v1/record", {"scope": "s", "key": "done", "body": "gone"}, key)
+    call("PATCH", GONE, {"status": "suspended"})
+
+
+def has_level(level: int) -> bool:
+    return bool(call("GET", "/v1/admin/cluster")["featureLevel"] >= level)
+
+
 def fill(snapshots: Path | None) -> dict[str, object]:
     until(lambda: call("PUT", "/v1/admin/plans/small", {"monthlyEvents": 3, "onExceed": "hold", "payloadRetentionDays": 20}))
     call("POST", "/v1/admin/tenants", {"slug": "shop", "plan": "small"})
@@ -96,7 +140,12 @@ def fill(snapshots: Path | None) -> dict[str, object]:
     lock = call("POST", "/v1/record", {"scope": "s", "key": "held", "owner": "o", "lockMs": 0}, key)
     call("POST", "/v1/record", {"scope": "s", "key": "leased", "owner": "o", "lockMs": 3600000}, key)
     until(lambda: any(e["status"] == "delivery_failed" for e in call("GET", TENANT + "/events")["events"]))
-    fan_key = fill_destinations() if call("GET", "/v1/admin/cluster")["featureLevel"] >= 5 else ""
+    fan_key = fill_destinations() if has_level(5) else ""
+    if has_level(6):
+        fill_filtered()
+    last = call("GET", "/v1/admin/audit?limit=1000")["entries"][-1]  # the deletion changes the hashes of later entries
+    if has_level(6):
+        fill_gone()
     if snapshots:
         earlier = set(snapshots.glob("*[0-9]"))
         until(lambda: call("PUT", "/v1/admin/plans/other", {}) and set(snapshots.glob("*[0-9]")) - earlier)
@@ -104,12 +153,32 @@ def fill(snapshots: Path | None) -> dict[str, object]:
         send("fan", "fan", "late", "order.paid")
         call("DELETE", "/v1/record?scope=s&key=deleted", key=fan_key)
     call("PUT", "/v1/record", {"scope": "s", "key": "done", "body": "paid"}, key)
-    last = call("GET", "/v1/admin/audit?limit=1000")["entries"][-1]
     return {"token": lock["token"], "fence": lock["fence"], "auditSeq": last["seq"], "auditHash": last["hash"]}
 
 
-def record(binary: str, store: str, form: str) -> None:
+def save(binary: str, file: str, *flags: str) -> None:
+    line = f"snapshot save {file} --force --server http://{HTTP} --admin-token-file token"
+    subprocess.run([binary, *line.split(), *flags], check=True)
+
+
+def save_during_deletion(binary: str, name: str) -> bool:
+    """Reports whether the deletion still has all its work ahead. The leader looks for a new deletion only every 100 ms."""
+    if not Path("out/identity").exists():
+        subprocess.run(["age-keygen", "-o", "out/identity"], check=True)
+        shutil.copy("kek", "out")
+    recipient = subprocess.check_output(["age-keygen", "-y", "out/identity"], text=True).strip()
+    deletion = call("DELETE", GONE)["id"]
+    save(binary, name + ".backup")
+    if name == "out/wal-log":
+        save(binary, name + ".backup.age", "--encrypt-to", recipient)
+    progress = call("GET", "/v1/deletions/" + deletion)
+    return not (progress["records"] or progress["locks"] or progress["events"])
+
+
+def record(binary: str, store: str, form: str) -> bool:
+    """Reports whether the directory and its backups are as the archive needs them."""
     name = f"out/{store}-{form}"
+    shutil.rmtree(name, ignore_errors=True)
     flags = f"""server --node-id n1 --data-dir {name} --log-store {store} --admin-token-file token --kek-file kek
         --http-addr {HTTP} --raft-addr {free_address()} --gossip-addr {free_address()} --bootstrap-expect 1
         --callback-allow-cidr 127.0.0.1/32 --log-level error""".split()
@@ -118,8 +187,12 @@ def record(binary: str, store: str, form: str) -> None:
     with subprocess.Popen([binary, *flags]) as node:
         try:
             Path(name + ".json").write_text(json.dumps(fill(Path(name, "snapshots") if form == "snapshot" else None)))
-            save = f"snapshot save {name}.backup --server http://{HTTP} --admin-token-file token"
-            subprocess.run([binary, *save.split()], check=True)
+            if not has_level(6):
+                save(binary, name + ".backup")
+                return True
+            in_time = save_during_deletion(binary, name)
+            node.kill()  # an orderly stop would leave time to finish the deletion
+            return in_time
         finally:
             node.terminate()
 
@@ -135,7 +208,8 @@ def main(binary: str, archive: Path) -> None:
     subprocess.run([binary, "kek", "generate", "--out", "kek"], check=True)
     for store in "wal", "boltdb":
         for form in "log", "snapshot":
-            record(binary, store, form)
+            if not any(record(binary, store, form) for _ in range(30)):
+                sys.exit("the deletion was always faster than the backups; try again on an idle machine")
     subprocess.run([binary, "recover", "--data-dir", "out/boltdb-log", "--yes"], check=True, stdout=subprocess.DEVNULL)
     Path("out/boltdb-log/peers.json").rename("out/peers.json")
     with tarfile.open(archive, "x:gz") as tar:
