@@ -7,16 +7,17 @@ import (
 	"testing"
 )
 
-// TestReleasedClients runs each release's own tests of its three clients against today's server. It is not parallel, because
+// TestReleasedClients runs a release's own tests of its three clients against today's server. It is not parallel, because
 // they wait for short leases, which a compiler beside them would let lapse.
 func TestReleasedClients(t *testing.T) {
-	t.Run(v55f02ef.name, func(t *testing.T) {
-		runReleasedClients(t, v55f02ef, "OnceUnderLeaderKills|StoppedClientCannotOverwrite|LanguagesShareResults|Middleware|GoREADME|TypeScript|Python")
-	})
-	// Only the tests that put the most on the wire: batches, failovers, and results that cross languages.
-	t.Run(v50d1910.name, func(t *testing.T) {
-		runReleasedClients(t, v50d1910, "OnceUnderLeaderKills|StoppedClientCannotOverwrite|LanguagesShareResults|GoREADME")
-	})
+	for _, release := range chosen() {
+		// These tests put the most on the wire: batches, failovers, and results that cross languages.
+		tests := "OnceUnderLeaderKills|StoppedClientCannotOverwrite|LanguagesShareResults|GoREADME"
+		if release.name == v55f02ef.name { // TestTheLastReleasesTests in ../clients runs the suites of the later releases
+			tests += "|Middleware|TypeScript|Python"
+		}
+		t.Run(release.name, func(t *testing.T) { runReleasedClients(t, release, tests) })
+	}
 }
 
 // omittedBinaryBody is a released case that expects a wrong result: a replay without its 250,000 bytes, which are within the limit.

@@ -36,6 +36,10 @@ func TestReleasedSnapshotCommands(t *testing.T) {
 			if inspected["records"] != 3.0 || inspected["locks"] != 1.0 || inspected["featureLevel"] != float64(today.level) {
 				t.Errorf("the backup has %v", inspected)
 			}
+			if release.level > v50d1910.level {
+				s.wantPlainBackup(t, release, backup, saved, inspected)
+				return
+			}
 			for _, name := range []string{"clusterId", "featureLevel", "recordBytes"} { // docs/UPGRADING.md names these
 				delete(saved, name)
 			}
@@ -43,10 +47,7 @@ func TestReleasedSnapshotCommands(t *testing.T) {
 			run(t, "", release.binary(t), "snapshot", "verify", backup)
 
 			for _, restorer := range []version{release, today} {
-				s.ok(t, "DELETE /v1/record?scope=s&key=two", s.apiKey, nil)
-				s.cli(t, restorer, "snapshot", "restore", backup, "--yes")
-				must(t, s.WaitReady())
-				must(t, s.resultKept("two"))
+				s.wantRestored(t, restorer, backup)
 			}
 			s.wantLockHeld(t)
 
@@ -61,6 +62,29 @@ func TestReleasedSnapshotCommands(t *testing.T) {
 			old.wantCLIRefused(t, release, "belonged to no cluster", "snapshot", "restore", backup, "--yes", "--other-cluster")
 		})
 	}
+}
+
+func (s *shop) wantRestored(t *testing.T, restorer version, backup string) {
+	t.Helper()
+	s.ok(t, "DELETE /v1/record?scope=s&key=two", s.apiKey, nil)
+	s.cli(t, restorer, "snapshot", "restore", backup, "--yes")
+	must(t, s.WaitReady())
+	must(t, s.resultKept("two"))
+}
+
+// wantPlainBackup checks a backup that 0.6.0 or a later release has saved. Those get no wrapper, and verify only the checksums of a
+// backup above their feature level.
+func (s *shop) wantPlainBackup(t *testing.T, release version, backup string, saved, inspected object) {
+	t.Helper()
+	if release.level == today.level {
+		wantWithin(t, "the output of save", saved, inspected)
+		run(t, "", release.binary(t), "snapshot", "verify", backup)
+		s.wantRestored(t, release, backup)
+	} else if saved["checksumsOnly"] != true {
+		t.Errorf("save does not say that it has verified only the checksums: %v", saved)
+	}
+	s.wantRestored(t, today, backup)
+	s.wantLockHeld(t)
 }
 
 // TestSecretFileWithSpaces: 55f02ef kept the spaces around a secret, and 0.5.0 dropped them.

@@ -3,7 +3,8 @@
 // or fail if the variable REQUIRE_TOOLS is set.
 //
 //	go test -v .
-//	go test . -run Rolling -binary /path/to/new -binary-50d1910 /path/to/old
+//	go test -v . -earlier -run 'Rolling|ReleasedClients'
+//	go test . -run Rolling -binary /path/to/new -binary-9b7e554 /path/to/old
 //
 // The tests of the clients use the packages that .ci/lint installs for ../clients.
 package releases

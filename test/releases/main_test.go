@@ -26,12 +26,24 @@ var (
 	v581cd29 = released(testcluster.Release581cd29, 0)
 	v55f02ef = released(testcluster.Release55f02ef, 1)
 	v50d1910 = released(testcluster.Release50d1910, 5)
-	releases = []version{v581cd29, v55f02ef, v50d1910}
+	v9b7e554 = released(testcluster.Release9b7e554, 6)
+	releases = []version{v581cd29, v55f02ef, v50d1910, v9b7e554}
 	// upgradable are the releases that upgrade node by node. They also have clients and a description of the API.
 	upgradable = releases[1:]
 
 	binaries string // the directory
 )
+
+var earlier = flag.Bool("earlier", false, "run the rolling upgrades and the clients of the releases before the last one, instead of the last one's")
+
+// chosen returns the releases for the tests that take too long to cover all of them in each run.
+func chosen() []version {
+	last := len(upgradable) - 1
+	if *earlier {
+		return upgradable[:last]
+	}
+	return upgradable[last:]
+}
 
 func released(r testcluster.Release, level uint32) version {
 	return newVersion(r.String(), level, "binary-"+r.String(), r.Source, r.Build)

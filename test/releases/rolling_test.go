@@ -7,10 +7,10 @@ import (
 	"testing"
 )
 
-// TestRollingUpgrade goes from each release to today, back, and up for good, while the load never pauses.
+// TestRollingUpgrade goes from a release to today, back, and up for good, while the load never pauses.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
-	for _, release := range upgradable {
+	for _, release := range chosen() {
 		t.Run(release.name, func(t *testing.T) { upgradeAndGoBack(t, release) })
 	}
 }
@@ -20,6 +20,9 @@ func upgradeAndGoBack(t *testing.T, release version) {
 	old, current := release.binary(t), today.binary(t)
 	s := openShop(t, startCluster(t, release, newKEK(t, release)))
 	s.wantLevel(t, release.level)
+	if release.level >= 6 {
+		s.addJobsOfLevel6(t)
+	}
 	stop := s.load(t)
 	s.lead(t, 2)
 	s.progress(t)
@@ -38,7 +41,7 @@ func upgradeAndGoBack(t *testing.T, release version) {
 	if text := run(t, "", old, "snapshot", "inspect", backup); !strings.Contains(text, fmt.Sprintln("Feature level ", release.level)) {
 		t.Errorf("the release could not restore this backup:\n%s", text)
 	}
-	if release.level > v55f02ef.level {
+	if release.level == v50d1910.level { // a backup of a higher level is wrapped for it
 		s.wantCLIRefused(t, v55f02ef, "needs version 0.5.0 or later", "snapshot", "save", backup+".older")
 	}
 
@@ -49,7 +52,7 @@ func upgradeAndGoBack(t *testing.T, release version) {
 	}
 	s.wantLevel(t, release.level)
 
-	t.Log("up for good: the level rises with the last node")
+	t.Log("up for good: a new level begins with the last node")
 	s.replace(t, 0, current)
 	s.replace(t, 1, current)
 	s.wantLevel(t, release.level)

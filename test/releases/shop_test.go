@@ -21,10 +21,11 @@ const providerSecret = "secret-of-the-provider-0123456789"
 // shop is a tenant that puts load on a cluster, and remembers what was acknowledged.
 type shop struct {
 	*cluster
-	apiKey    string
-	held      object   // a lock that outlasts the test
-	delivered sync.Map // by the id of the event
-	jobs      []*job
+	apiKey      string
+	held        object   // a lock that outlasts the test
+	delivered   sync.Map // by the id of the event
+	jobs        []*job
+	callbackURL string
 }
 
 // job is one kind of work. Each round has a key of its own.
@@ -51,6 +52,7 @@ func openShop(t *testing.T, c *cluster) *shop {
 		}
 	}))
 	t.Cleanup(destination.Close)
+	s.callbackURL = destination.URL
 	c.ok(t, "PUT /v1/admin/plans/large", admin, object{"monthlyClaims": 1_000_000})
 	c.ok(t, "POST /v1/admin/tenants", admin, object{"slug": "shop", "plan": "large"})
 	c.ok(t, "POST /v1/admin/tenants/shop/sources", admin,
@@ -194,8 +196,11 @@ func (s *shop) load(t *testing.T) (stop func()) {
 // progress waits until each job has done a round that began after the call.
 func (s *shop) progress(t *testing.T) {
 	t.Helper()
+	goals := make(map[*job]int64)
 	for _, j := range s.jobs {
-		goal := j.rounds.Load() + 2
+		goals[j] = j.rounds.Load() + 2
+	}
+	for j, goal := range goals {
 		eventually(t, "progress of "+j.name, func() bool { return j.rounds.Load() >= goal })
 	}
 }
