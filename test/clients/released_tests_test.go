@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"io/fs"
 	"os"
@@ -18,13 +19,18 @@ import (
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-// lastRelease is the release whose client tests run against today's clients. A new one empties released_tests.json.
-const lastRelease = testcluster.Release50d1910
+// lastRelease is the release whose client tests run against today's clients. released_tests.json lists those that must fail.
+const lastRelease = testcluster.Release9b7e554
+
+// earlierReleases have their lists in testdata.
+var earlierReleases = []testcluster.Release{testcluster.Release50d1910}
+
+var earlier = flag.Bool("earlier", false, "run the client tests of the releases before the last one, instead of the last one's")
 
 // waitingSeconds is how long a test with Waits may take.
 const waitingSeconds = 3
 
-// wrongExpectation is an entry of released_tests.json: tests of lastRelease that must fail today.
+// wrongExpectation is an entry of released_tests.json: tests of a release that must fail today.
 type wrongExpectation struct {
 	Expected string              // the wrong result
 	Tests    map[string][]string // by language
@@ -38,20 +44,30 @@ type verdict struct{ Action, Test, Output string }
 // TestTheLastReleasesTests puts the client tests of lastRelease over today's clients. Each language compiles before its test
 // becomes parallel, because a compiler would let the short leases of other tests lapse.
 func TestTheLastReleasesTests(t *testing.T) {
-	release, err := lastRelease.Source()
+	if !*earlier {
+		runReleasedTests(t, lastRelease, "released_tests.json")
+		return
+	}
+	for _, r := range earlierReleases {
+		t.Run(r.String(), func(t *testing.T) { runReleasedTests(t, r, "testdata/released_tests_"+r.String()+".json") })
+	}
+}
+
+func runReleasedTests(t *testing.T, r testcluster.Release, list string) {
+	release, err := r.Source()
 	if errors.Is(err, testcluster.ErrNoHistory) {
 		testcluster.Missing(t, "%v", err)
 	}
 	must(t, err)
 	var wrong []wrongExpectation
-	d := json.NewDecoder(bytes.NewReader(orExit(os.ReadFile("released_tests.json"))))
+	d := json.NewDecoder(bytes.NewReader(orExit(os.ReadFile(list))))
 	d.DisallowUnknownFields()
 	must(t, d.Decode(&wrong))
 	listed, waiting := map[string][]string{}, map[string][]string{}
 	for _, w := range wrong {
 		for name, tests := range w.Tests {
 			if w.Expected == "" || !slices.ContainsFunc(languages, func(l language) bool { return l.name == name }) {
-				t.Fatalf("released_tests.json: %q needs the wrong result that was expected, and a known language in place of %q", tests, name)
+				t.Fatalf("%s: %q needs the wrong result that was expected, and a known language in place of %q", list, tests, name)
 			}
 			if listed[name] = append(listed[name], tests...); w.Waits {
 				waiting[name] = append(waiting[name], tests...)
@@ -67,7 +83,7 @@ func TestTheLastReleasesTests(t *testing.T) {
 		verdicts := run()
 		t.Logf("%d tests, of which %d are listed", len(verdicts), len(listed[l.name]))
 		for _, complaint := range judge(verdicts, listed[l.name]) {
-			t.Error(complaint)
+			t.Error(strings.Replace(complaint, "released_tests.json", list, 1))
 		}
 	})
 }
