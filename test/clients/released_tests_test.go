@@ -221,6 +221,7 @@ func releasedTypeScriptTests(t *testing.T, release string, waiting []string) fun
 	must(t, os.CopyFS(filepath.Join(client, "recipes"), os.DirFS(filepath.Join(release, "api/client/js/recipes"))))
 	must(t, os.Symlink(filepath.Join(release, "api/client/js/README.md"), filepath.Join(client, "README.md")))
 	must(t, os.Symlink(filepath.Join(release, "LICENSE"), filepath.Join(root, "LICENSE")))
+	must(t, os.Symlink(orExit(filepath.Abs("../../cmd")), filepath.Join(root, "cmd"))) // a test compares the versions of client and binary
 	for _, name := range []string{"LICENSE", "build.js", "package.json", "tsconfig.json", "tsconfig.cjs.json"} {
 		must(t, os.WriteFile(filepath.Join(client, name), orExit(os.ReadFile("../../api/client/js/"+name)), 0o600))
 	}
