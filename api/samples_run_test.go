@@ -83,8 +83,12 @@ func TestSamples(t *testing.T) {
 			t.Parallel()
 			program := samplePrograms[lang]
 			command := strings.Fields(program.run)
-			if _, err := exec.LookPath(command[0]); err != nil && lang != "Shell" && lang != "Go" {
-				testcluster.Missing(t, "the samples in %s need %s", lang, command[0])
+			switch lang {
+			case "Go":
+			case "Shell":
+				testcluster.Need(t, "bash", "curl")
+			default:
+				testcluster.Need(t, command[0])
 			}
 			s := &sampleServer{t: t, expected: expected}
 			v := httptest.NewServer(s)
@@ -104,7 +108,7 @@ func TestSamples(t *testing.T) {
 				}
 			}
 			if lang == "Go" { // built here, in the module
-				build := exec.CommandContext(t.Context(), "go", "build", "-o", filepath.Join(dir, "samples"), filepath.Join(dir, program.file))
+				build := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-w", "-o", filepath.Join(dir, "samples"), filepath.Join(dir, program.file))
 				if out, err := build.CombinedOutput(); err != nil {
 					t.Fatalf("%v: %s", err, problem.Clip(string(out), 2_000))
 				}

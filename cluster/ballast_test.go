@@ -36,6 +36,7 @@ func smallDisk(t *testing.T, bytes int64) string {
 // smallExt4 is smallDisk with the file system that most machines have.
 func smallExt4(t *testing.T, bytes int64) string {
 	t.Helper()
+	testcluster.NeedRoot(t)
 	image := filepath.Join(t.TempDir(), "image")
 	rewriteNew(t, image)
 	if err := os.Truncate(image, bytes); err != nil {
@@ -47,8 +48,12 @@ func smallExt4(t *testing.T, bytes int64) string {
 	return mount(t, "-o", "loop", image)
 }
 
+// mount must not run beside other tests. Until its exec, a new process holds copies of all sockets of this one, so a node of another
+// test could not listen again on a port that it has just closed.
 func mount(t *testing.T, args ...string) string {
 	t.Helper()
+	t.Setenv("LC_ALL", "C") // which also refuses a parallel test
+	testcluster.NeedRoot(t)
 	dir := t.TempDir()
 	if out, err := exec.Command("mount", append(args, dir)...).CombinedOutput(); err != nil {
 		testcluster.Missing(t, "cannot mount %v: %v: %s", args, err, out)
@@ -111,7 +116,6 @@ func TestBallastSize(t *testing.T) {
 
 // TestBallastOnDisk walks a ballast through its life on a real file system.
 func TestBallastOnDisk(t *testing.T) {
-	t.Parallel()
 	dir := smallDisk(t, 100*mib)
 	free := func() int64 { free, _, _ := diskSpace(dir); return free }
 	b := newBallast(t, dir)
@@ -209,11 +213,9 @@ var storeRoundsFlag = flag.Int("store.rounds", 3, "how often TestStoreOnAFullDis
 // TestStoreOnAFullDisk fills the disk under a store of production again and again. Every write that was said to be done
 // is there when the file is opened anew, and the file is whole.
 func TestStoreOnAFullDisk(t *testing.T) {
-	t.Parallel()
 	for _, kind := range storeKinds {
 		for name, mount := range map[string]func(*testing.T, int64) string{"tmpfs": smallDisk, "ext4": smallExt4} {
 			t.Run(kind+" on "+name, func(t *testing.T) {
-				t.Parallel()
 				testStoreOnAFullDisk(t, kind, mount(t, 100*mib))
 			})
 		}
@@ -284,7 +286,6 @@ func testStoreOnAFullDisk(t *testing.T, kind, dir string) {
 
 // A start needs some space for its store of results and events.
 func TestStartOnAFullDisk(t *testing.T) {
-	t.Parallel()
 	dir := smallExt4(t, 200*mib)
 	n := waitForLeader(t, openNode(t, Config{DataDir: dir, BootstrapExpect: 1}))
 	id := saveRandom(t, n, newTenant(t, n), "", 1)[0]
@@ -300,7 +301,6 @@ func TestStartOnAFullDisk(t *testing.T) {
 
 // TestSnapshotWithoutSpace: a snapshot that does not fit leaves nothing behind, and none is begun on the last space.
 func TestSnapshotWithoutSpace(t *testing.T) {
-	t.Parallel()
 	dir := smallDisk(t, 100*mib)
 	snapshots, err := openSnapshots(dir, slog.New(slog.DiscardHandler))
 	if err != nil {

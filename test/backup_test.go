@@ -38,7 +38,7 @@ func TestBackup(t *testing.T) {
 // adminVerb is a verb of the binary, to be run against a node, and where its output will be.
 func adminVerb(ctx context.Context, n *node, args ...string) (cmd *exec.Cmd, output *bytes.Buffer) {
 	cmd, output = exec.CommandContext(ctx, binary, args...), new(bytes.Buffer)
-	cmd.Env = append(plainEnvironment(), "SYLLECTA_SERVER="+n.url(), "SYLLECTA_ADMIN_TOKEN="+adminToken)
+	cmd.Env = append(os.Environ(), "SYLLECTA_SERVER="+n.url(), "SYLLECTA_ADMIN_TOKEN="+adminToken)
 	cmd.Stdout, cmd.Stderr = output, output
 	return cmd, output
 }

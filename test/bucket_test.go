@@ -106,15 +106,14 @@ func TestBucketDrill(t *testing.T) {
 
 	// One node makes the backups, which spares the processors. Each is larger than a part, so it takes a multipart upload.
 	start := func(count int) *cluster {
-		return startCluster(t, func() *cluster {
-			c := planCluster(t, count)
-			c.keys = append(c.keys, storeSecret)
-			c.nodes[0].env = keys
-			c.nodes[0].args = slices.Concat(c.nodes[0].args, store.flags, []string{
-				"--backup-url=" + drillURL, "--backup-every=1s", "--backup-keep=1", "--backup-encrypt-to=" + identity.Recipient().String(),
-			})
-			return c
+		c := planCluster(t, count)
+		c.keys = append(c.keys, storeSecret)
+		c.nodes[0].env = keys
+		c.nodes[0].args = slices.Concat(c.nodes[0].args, store.flags, []string{
+			"--backup-url=" + drillURL, "--backup-every=1s", "--backup-keep=1", "--backup-encrypt-to=" + identity.Recipient().String(),
 		})
+		c.restartAll()
+		return c
 	}
 	snapshot := func(n *node, args ...string) (stdout, stderr string, err error) {
 		cmd, _ := adminVerb(t.Context(), n, slices.Concat([]string{"snapshot"}, args, store.flags)...)

@@ -15,9 +15,6 @@ import (
 // adminToken opens the admin API of every node in these tests.
 const adminToken = "test-admin-token-0123456789"
 
-// maxStarts is how often a cluster is tried on other ports when another program takes one in between.
-const maxStarts = 5
-
 // cluster is some nodes that know of each other.
 type cluster struct {
 	t     testing.TB
@@ -29,23 +26,9 @@ type cluster struct {
 // with the test, and shows the ends of the logs if the test has failed.
 func newCluster(t testing.TB, count int, args ...string) *cluster {
 	t.Helper()
-	return startCluster(t, func() *cluster { return planCluster(t, count, args...) })
-}
-
-// startCluster is newCluster for any plan. It plans again if a port was taken.
-func startCluster(t testing.TB, plan func() *cluster) *cluster {
-	t.Helper()
-	for range maxStarts {
-		c := plan()
-		if c.startAll() {
-			for _, n := range c.nodes {
-				n.waitReady()
-			}
-			return c
-		}
-	}
-	t.Fatalf("a port was taken in between, %d times", maxStarts)
-	return nil
+	c := planCluster(t, count, args...)
+	c.restartAll()
+	return c
 }
 
 // planCluster decides names, ports and arguments, and starts nothing.
@@ -121,31 +104,6 @@ func writeAdminToken(t testing.TB, dir string) string {
 		t.Fatal(err)
 	}
 	return path
-}
-
-// startAll starts every node. It reports false, with all of them ended, if a port was not free any more.
-func (c *cluster) startAll() bool {
-	c.t.Helper()
-	for _, n := range c.nodes {
-		n.start()
-	}
-	clash := false
-	eventually(c.t, "every node answers", func() bool {
-		answering := 0
-		for _, n := range c.nodes {
-			if n.process.HasExited() && strings.Contains(n.logText(), "in use") {
-				clash = true
-			}
-			if _, _, err := n.page("/livez"); err == nil {
-				answering++
-			}
-		}
-		return clash || answering == len(c.nodes)
-	}, c.logTails)
-	if clash {
-		c.killAll()
-	}
-	return !clash
 }
 
 // killAll ends every process at once, as a power loss would.

@@ -46,24 +46,16 @@ type diskFaults struct {
 // newClusterOnDisks is newCluster with a file system of its own for every node's data.
 func newClusterOnDisks(t *testing.T, count int, mount func(*testing.T, *node), args ...string) *cluster {
 	t.Helper()
-	for range maxStarts {
-		c := planCluster(t, count, args...)
-		for _, n := range c.nodes {
-			if err := os.Mkdir(n.dir, 0o700); err != nil {
-				t.Fatal(err)
-			}
-			mount(t, n)
+	c := planCluster(t, count, args...)
+	for _, n := range c.nodes {
+		if err := os.Mkdir(n.dir, 0o700); err != nil {
+			t.Fatal(err)
 		}
-		t.Cleanup(c.killAll) // before the file systems go
-		if c.startAll() {
-			for _, n := range c.nodes {
-				n.waitReady()
-			}
-			return c
-		}
+		mount(t, n)
 	}
-	t.Fatalf("a port was taken in between, %d times", maxStarts)
-	return nil
+	t.Cleanup(c.killAll) // before the file systems go
+	c.restartAll()
+	return c
 }
 
 // mountSmall mounts a disk that is soon full.
@@ -74,6 +66,7 @@ func mountSmall(t *testing.T, n *node) {
 
 func mountInMemory(t *testing.T, n *node, size int64) {
 	t.Helper()
+	testcluster.NeedRoot(t)
 	options := fmt.Sprintf("size=%d,mode=0700", size)
 	if err := unix.Mount("tmpfs", n.dir, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, options); err != nil {
 		testcluster.Missing(t, "small disks cannot be mounted here: %v", err)
@@ -89,6 +82,7 @@ func mountExt4(t *testing.T, n *node) {
 
 func mountImage(t *testing.T, n *node, size int64) {
 	t.Helper()
+	testcluster.NeedRoot(t)
 	image := n.dir + ".ext4"
 	if err := os.WriteFile(image, nil, 0o600); err != nil {
 		t.Fatal(err)

@@ -149,6 +149,7 @@ func TestEmergencyStartedEmpty(t *testing.T) {
 
 // TestEmergencyFiles moves a file away, gives one to root, and takes the directory of snapshots from the node.
 func TestEmergencyFiles(t *testing.T) {
+	testcluster.NeedRoot(t)
 	s := newSiteWithCluster(t, 1, "snapshot_threshold = 16")
 	s.sh("node1", "systemctl stop syllecta")
 	s.separateUsers()

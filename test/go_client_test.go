@@ -3,6 +3,7 @@ package test
 import (
 	"context"
 	"errors"
+	"os"
 	"strconv"
 	"strings"
 	"sync"
@@ -13,6 +14,7 @@ import (
 	syllecta "github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/api/client/clienttest"
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // TestGoClient runs one suite against the fake, and against a cluster with and without batching. `syllecta once` shares the cluster.
@@ -42,7 +44,8 @@ func TestGoClient(t *testing.T) {
 	}
 	for name, run := range onceCases {
 		start("command/"+name, user{c: alone}, func(u user) {
-			run(scripter{u, u.TempDir(), append(plainEnvironment(), "SYLLECTA_SERVER="+servers, "SYLLECTA_API_KEY="+apiKey)})
+			testcluster.Need(u.T, "sh")
+			run(scripter{u, u.TempDir(), append(os.Environ(), "SYLLECTA_SERVER="+servers, "SYLLECTA_API_KEY="+apiKey)})
 		})
 	}
 }

@@ -17,13 +17,12 @@ import (
 func TestKillLockListener(t *testing.T) {
 	testcluster.Long(t)
 	t.Parallel()
-	f := newTrial(t, startCluster(t, func() *cluster {
-		c := planCluster(t, 3)
-		for _, n := range c.nodes {
-			n.ports.redis = testcluster.FreeAddress(t)
-		}
-		return c
-	}))
+	c := planCluster(t, 3)
+	for _, n := range c.nodes {
+		n.ports.redis = testcluster.FreeAddress(t)
+	}
+	c.restartAll()
+	f := newTrial(t, c)
 	f.c.waitStaleReads(f.apiKey)
 	stop := f.run(killWorkers, func(w *worker, ctx context.Context) { newLockWorker(w, f).run(ctx) })
 	defer stop()

@@ -7,8 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
-	"strconv"
 	"testing"
 	"time"
 
@@ -39,6 +37,8 @@ var binary string
 
 func TestMain(m *testing.M) {
 	flag.Parse()
+	testcluster.CleanEnvironment()
+	testcluster.RunMoreAtATime()
 	os.Exit(run(m))
 }
 
@@ -53,28 +53,11 @@ func run(m *testing.M) int {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
-	runMoreAtATime()
 	code := m.Run()
 	if reportUndescribed() {
 		return 1
 	}
 	return code
-}
-
-// testsPerProcessor is how many tests run at a time, for every processor: they mostly wait, for elections and disks.
-const testsPerProcessor = 3
-
-// runMoreAtATime has more tests run in parallel than there are processors, unless -parallel says how many.
-func runMoreAtATime() {
-	const name = "test.parallel"
-	given := false
-	flag.Visit(func(f *flag.Flag) { given = given || f.Name == name })
-	if given {
-		return
-	}
-	if err := flag.Set(name, strconv.Itoa(testsPerProcessor*runtime.GOMAXPROCS(0))); err != nil {
-		panic(err)
-	}
 }
 
 // findBinary returns the binary named by the flag, or builds one in dir.

@@ -95,7 +95,7 @@ func (c *cluster) awaitVote(id string) {
 func (n *node) verb(args ...string) (out string, code int) {
 	n.t.Helper()
 	cmd := exec.CommandContext(n.t.Context(), binary, append([]string{"cluster"}, args...)...)
-	cmd.Env = append(plainEnvironment(), "SYLLECTA_SERVER="+n.url(), "SYLLECTA_ADMIN_TOKEN="+adminToken)
+	cmd.Env = append(os.Environ(), "SYLLECTA_SERVER="+n.url(), "SYLLECTA_ADMIN_TOKEN="+adminToken)
 	text, err := cmd.CombinedOutput()
 	if cmd.ProcessState == nil {
 		n.t.Fatalf("running %v: %v", args, err)

@@ -39,13 +39,11 @@ func TestFullMemory(t *testing.T) {
 		t.Skip("the race detector needs many times the memory")
 	}
 	most := cmp.Or(*memoryCap<<20, uint64(400+24*runtime.NumCPU())<<20) // with cgo, each thread's stack counts 8 MiB
-	c := startCluster(t, func() *cluster {
-		c := planCluster(t, 1)
-		// A node sizes its store when it starts. Without a limit then, the store would later take a third of this one, and more
-		// on a slow disk. The node would rightly refuse results for a while.
-		c.nodes[0].dataLimit = most + most/8
-		return c
-	})
+	c := planCluster(t, 1)
+	// A node sizes its store when it starts. Without a limit then, the store would later take a third of this one, and more
+	// on a slow disk. The node would rightly refuse results for a while.
+	c.nodes[0].dataLimit = most + most/8
+	c.restartAll()
 	n := c.leader()
 	limit := func() {
 		if err := unix.Prlimit(n.process.PID(), unix.RLIMIT_DATA, &unix.Rlimit{Cur: most, Max: most}, nil); err != nil {

@@ -37,13 +37,6 @@ func portsOn(h *faults.Host) ports {
 	return ports{http: h.IP.String() + ":4000", raft: h.IP.String() + ":4100", gossip: h.IP.String() + ":4200"}
 }
 
-// plainEnvironment is this process's own without what would be settings of a node.
-func plainEnvironment() []string {
-	return slices.DeleteFunc(os.Environ(), func(v string) bool {
-		return strings.HasPrefix(v, "SYLLECTA_") || strings.HasPrefix(v, "IDEMPOTENCY_")
-	})
-}
-
 // node is one member of a cluster: a plan, and the process that carries it out at the moment.
 type node struct {
 	dataLimit uint64 // the rlimit of data with which it starts, in bytes; 0 for none
@@ -104,7 +97,7 @@ func (n *node) start() {
 	if n.dataLimit > 0 {
 		cmd = exec.Command("sh", append([]string{"-c", fmt.Sprintf(`ulimit -d %d && exec "$@"`, n.dataLimit>>10), "sh"}, cmd.Args...)...)
 	}
-	cmd.Env = append(plainEnvironment(), n.env...)
+	cmd.Env = append(os.Environ(), n.env...)
 	p, err := testcluster.StartProcess(cmd, n.log, n.within)
 	if err != nil {
 		n.t.Fatal(err)

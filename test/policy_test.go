@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -85,12 +86,16 @@ type goPackage struct {
 	GoFiles              []string
 }
 
-func listPackages(t *testing.T) (all []goPackage) {
-	t.Helper()
+var packagesAsJSON = sync.OnceValues(func() ([]byte, error) {
 	cmd := exec.Command("go", "list", "-json=ImportPath,Dir,Doc,Imports,GoFiles", "./...")
 	cmd.Dir = ".."
 	cmd.Stderr = os.Stderr
-	out, err := cmd.Output()
+	return cmd.Output()
+})
+
+func listPackages(t *testing.T) (all []goPackage) {
+	t.Helper()
+	out, err := packagesAsJSON()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -34,7 +34,6 @@ type survey struct {
 // recover runs the verb on the node's directory.
 func (n *node) recover(args ...string) (text string, err error) {
 	cmd := exec.Command(binary, append([]string{"recover", "--data-dir", n.dir}, args...)...)
-	cmd.Env = plainEnvironment()
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }

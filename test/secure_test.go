@@ -79,7 +79,6 @@ func makeTLS(t *testing.T, dir string, nodes []*node) {
 func runBinary(t *testing.T, args ...string) string {
 	t.Helper()
 	cmd := exec.Command(binary, args...)
-	cmd.Env = plainEnvironment()
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		t.Fatalf("syllecta %s: %v\n%s", strings.Join(args, " "), err, out)

@@ -119,9 +119,7 @@ func (s *site) startCluster(size int, settings ...string) {
 // separateUsers makes the nodes that start from now on run without the rights of root, as the packaged ones do.
 func (s *site) separateUsers() {
 	s.t.Helper()
-	if os.Getuid() != 0 {
-		testcluster.Missing(s.t, "only root can run a node as another user")
-	}
+	testcluster.NeedRoot(s.t)
 	s.user = 65534
 	// The other user may be unable to reach the binary under test.
 	s.sh("node1", fmt.Sprintf("cd %q; chmod 755 . ..; install -m 755 %q server; chown -R syllecta node?", s.dir, binary))
@@ -209,7 +207,7 @@ func (s *site) try(machine, commands string) (string, error) {
 	defer out.Close()
 	cmd := exec.CommandContext(s.t.Context(), "bash", "-c", standIns+s.localize(machine, commands))
 	cmd.Dir, cmd.Stdout, cmd.Stderr = s.home(), out, out
-	cmd.Env = append(plainEnvironment(), "PATH="+s.programs()+":"+os.Getenv("PATH"), "HOME="+s.home(), "SITE_SYSTEMD="+s.systemd, fmt.Sprint("SITE_USER=", s.user),
+	cmd.Env = append(os.Environ(), "PATH="+s.programs()+":"+os.Getenv("PATH"), "HOME="+s.home(), "SITE_SYSTEMD="+s.systemd, fmt.Sprint("SITE_USER=", s.user),
 		"SITE_MACHINE="+machine, "SITE_JOURNAL="+s.path(machine, "journal"), s.localize(machine, "SYLLECTA_SERVER=http://127.0.0.1:4000"))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	s.must(cmd.Start())
@@ -315,7 +313,7 @@ func (s *site) startNode(machine string) error {
 	}
 	defaults, _ := os.ReadFile(s.path(machine, siteDefaults)) // the unit allows the file to be absent
 	cmd := exec.Command(binary, "server", "--config", s.path(machine, siteSettings))
-	cmd.Env = slices.Concat(plainEnvironment(), siteEnvironment, strings.Fields(s.localize(machine, variables)), strings.Fields(string(defaults)))
+	cmd.Env = slices.Concat(os.Environ(), siteEnvironment, strings.Fields(s.localize(machine, variables)), strings.Fields(string(defaults)))
 	p, err := testcluster.StartProcess(cmd, s.path(machine, "journal"), func(start func() error) error {
 		if s.user != os.Getuid() {
 			cmd.Path = filepath.Join(s.dir, "server")
@@ -342,7 +340,6 @@ func (s *site) awaitReady(machine string) error {
 	p := s.process(machine)
 	err := repeat(func() error {
 		cmd := exec.Command(binary, args...)
-		cmd.Env = plainEnvironment()
 		if out, err := cmd.CombinedOutput(); err != nil && !p.HasExited() {
 			return fmt.Errorf("%w: %s", err, out)
 		}

@@ -21,6 +21,9 @@ import (
 
 const testToken = "ck_test"
 
+// downURL refuses connections, because nothing can listen on port 0. The port of a closed server could go to another test.
+const downURL = "http://127.0.0.1:0"
+
 // server is an HTTP server that records the requests as "METHOD path body token".
 type server struct {
 	*httptest.Server
@@ -136,10 +139,8 @@ func TestRequests(t *testing.T) {
 
 func TestFailover(t *testing.T) {
 	t.Parallel()
-	down := newServer(t, respond(`{}`))
-	down.Close()
 	up := newServer(t, respond(`{"plans":[{"name":"gold"}]}`))
-	c := newTestClient(t, WithServers(down.URL+","+up.URL), WithFailFast())
+	c := newTestClient(t, WithServers(downURL+","+up.URL), WithFailFast())
 	for range 2 {
 		if list, err := c.Plans(t.Context()); err != nil || list.Plans[0].Name != "gold" {
 			t.Fatalf("got %v, %v", list, err)
@@ -152,8 +153,13 @@ func TestFailover(t *testing.T) {
 
 func TestLeaderIsRemembered(t *testing.T) {
 	t.Parallel()
-	leader := newServer(t, respond(`{}`))
 	var elected atomic.Bool
+	leader := newServer(t, func(w http.ResponseWriter, r *http.Request) {
+		if elected.Load() {
+			panic(http.ErrAbortHandler)
+		}
+		respond(`{}`)(w, r)
+	})
 	follower := newServer(t, func(w http.ResponseWriter, r *http.Request) {
 		if elected.Load() {
 			respond(`{}`)(w, r)
@@ -174,7 +180,6 @@ func TestLeaderIsRemembered(t *testing.T) {
 		t.Errorf("got %d requests at the follower and %q at the leader", followed, direct)
 	}
 	elected.Store(true)
-	leader.Close()
 	call()
 	if len(follower.got()) != 2 {
 		t.Error("the client did not go back when the leader failed")
@@ -388,9 +393,7 @@ func TestCallEndsWithItsContext(t *testing.T) {
 
 func TestUnreachable(t *testing.T) {
 	t.Parallel()
-	s := newServer(t, respond(`{}`))
-	s.Close()
-	_, err := newTestClient(t, WithServers(s.URL), WithFailFast()).Keys(t.Context())
+	_, err := newTestClient(t, WithServers(downURL), WithFailFast()).Keys(t.Context())
 	if e := new(Error); !errors.As(err, &e) || e.Status != 0 || !strings.HasPrefix(err.Error(), "cannot reach 127.0.0.1:") {
 		t.Errorf("got %v", err)
 	}

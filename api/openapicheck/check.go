@@ -51,7 +51,8 @@ type Exchange struct {
 	Response       []byte
 }
 
-const documentURL = "openapi.json"
+// documentURL is absolute, because the compiler would resolve a relative one against the working directory. Nothing fetches it.
+const documentURL = "file:///openapi.json"
 
 // Parse reads an OpenAPI document.
 func Parse(document []byte) (*Description, error) {

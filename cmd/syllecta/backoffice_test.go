@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 func TestBackofficeLink(t *testing.T) {
@@ -30,6 +32,7 @@ func TestBackofficeLink(t *testing.T) {
 }
 
 func TestBackofficeOpens(t *testing.T) {
+	testcluster.Need(t, "cp")
 	dir := t.TempDir()
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
 	t.Setenv("XDG_CACHE_HOME", dir)

@@ -13,6 +13,7 @@ import (
 	"github.com/jedib0t/go-pretty/v6/text"
 
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 const (
@@ -144,7 +145,7 @@ func TestClusterUsage(t *testing.T) {
 func TestClusterWithoutAServer(t *testing.T) {
 	t.Parallel()
 	api := newAdminAPI(t, nil)
-	api.Close()
+	api.URL = "http://" + testcluster.FreeAddress(t)
 	for _, args := range []string{"status", "leave --yes", "remove node3 --yes", "transfer"} {
 		_, errText, code := runVerb(t, api.env(), append([]string{"cluster"}, strings.Fields(args)...)...)
 		if code != exitUnreachable || !strings.HasPrefix(errText, "syllecta: cannot reach 127.0.0.1:") {

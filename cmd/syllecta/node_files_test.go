@@ -16,10 +16,11 @@ import (
 func TestRootLeavesNoFilesInAnotherUsersDirectory(t *testing.T) {
 	testcluster.Long(t)
 	t.Parallel()
+	testcluster.NeedRoot(t)
 	const nodeUser = 4711
 	n := newOneNode(t)
-	if os.Geteuid() != 0 || os.Chown(n.dir, nodeUser, nodeUser) != nil {
-		t.Skip("only root can give files away")
+	if os.Chown(n.dir, nodeUser, nodeUser) != nil {
+		t.Skip("this system has no second user")
 	}
 	wantNoneOfRoot := func(after string) {
 		t.Helper()
@@ -68,6 +69,7 @@ func TestRootLeavesNoFilesInAnotherUsersDirectory(t *testing.T) {
 
 func TestNodeNamesAFileThatItCannotUse(t *testing.T) {
 	t.Parallel()
+	testcluster.NeedRoot(t)
 	const nodeUser = 4711
 	n := newOneNode(t)
 	path, err := binary()
@@ -77,7 +79,7 @@ func TestNodeNamesAFileThatItCannotUse(t *testing.T) {
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nodeUser, Gid: nodeUser}}
 		return cmd
 	}
-	if os.Geteuid() != 0 || errors.Join(os.Chown(n.dir, nodeUser, nodeUser), os.Chmod(filepath.Dir(n.dir), 0o755),
+	if errors.Join(os.Chown(n.dir, nodeUser, nodeUser), os.Chmod(filepath.Dir(n.dir), 0o755),
 		os.Link(path, filepath.Join(n.dir, "syllecta")), asUser("version").Run()) != nil {
 		t.Skip("cannot run the binary as another user")
 	}

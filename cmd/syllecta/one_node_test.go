@@ -27,6 +27,7 @@ type oneNode struct {
 }
 
 func newOneNode(t *testing.T) *oneNode {
+	testcluster.Need(t, "sh")
 	path, err := binary()
 	if err != nil {
 		t.Fatal(err)

@@ -25,6 +25,7 @@ var binary = sync.OnceValues(func() (string, error) { return testcluster.Build(b
 var binaryDir string
 
 func TestMain(m *testing.M) {
+	testcluster.CleanEnvironment()
 	dir, err := os.MkdirTemp("", "syllecta-test-")
 	if err != nil {
 		panic(err)
@@ -188,18 +189,11 @@ func TestServerPortInUse(t *testing.T) {
 	for _, c := range []struct{ setting, network string }{
 		{"http-addr", "tcp"}, {"raft-addr", "tcp"}, {"gossip-addr", "tcp"}, {"gossip-addr", "udp"},
 	} {
-		address := freeAddresses(t, 1)[0].http
+		address := testcluster.FreeAddress(t)
 		takePort(t, c.network, address)
 		_, port, _ := net.SplitHostPort(address)
 		want := "syllecta: port " + port + " is already in use (" + address + "); choose another with --" + c.setting + "\n"
-		var code int
-		var errText string
-		for range 5 { // one of the other ports may be taken by somebody else in between
-			_, errText, code = runVerb(t, nil, serverAt(t, c.setting, address)...)
-			if strings.Contains(errText, address) {
-				break
-			}
-		}
+		_, errText, code := runVerb(t, nil, serverAt(t, c.setting, address)...)
 		if code != exitFailure || errText != want {
 			t.Errorf("got exit code %d, %q; want %q", code, errText, want)
 		}

@@ -22,6 +22,7 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/test/stored"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // runPiped is runVerb with standard input. The user types at the device keyboard, if there is one.
@@ -59,6 +60,7 @@ func gzipped(t *testing.T, b []byte) *bytes.Buffer {
 
 // TestSnapshotExamples runs the examples of the help in a shell. The later ones read what those of save have written.
 func TestSnapshotExamples(t *testing.T) {
+	testcluster.Need(t, "sh", "gzip")
 	t.Parallel()
 	path, err := binary()
 	if err != nil {

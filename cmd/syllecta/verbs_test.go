@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 const testToken = "0123456789abcdef-token"
@@ -235,7 +236,7 @@ func TestVerbFailures(t *testing.T) {
 func TestUnreachableServer(t *testing.T) {
 	t.Parallel()
 	api := newAdminAPI(t, nil)
-	api.Close()
+	api.URL = "http://" + testcluster.FreeAddress(t)
 	_, errText, code := runVerb(t, api.env(), "tenant", "list")
 	if code != exitUnreachable || !strings.HasPrefix(errText, "syllecta: cannot reach 127.0.0.1:") {
 		t.Errorf("got exit code %d, %q", code, errText)

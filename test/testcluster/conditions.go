@@ -65,6 +65,14 @@ func Need(t testing.TB, programs ...string) {
 	}
 }
 
+// NeedRoot skips the test unless root runs it. .ci/user.sh finds such tests by this message, and runs them again as root.
+func NeedRoot(t testing.TB) {
+	t.Helper()
+	if os.Geteuid() != 0 {
+		t.Skip("only root can run this test")
+	}
+}
+
 // Long skips a test that takes long, unless -run names tests or LONG_TESTS is set. .ci/run sets it.
 func Long(t testing.TB) {
 	t.Helper()

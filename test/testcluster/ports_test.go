@@ -18,7 +18,7 @@ func TestPortsAreReserved(t *testing.T) {
 		return
 	}
 	second := exec.Command(os.Args[0], "-test.run=^TestPortsAreReserved$")
-	second.Env = append(os.Environ(), "SECOND=1")
+	second.Env = append(os.Environ(), "SECOND=1", "TMPDIR="+t.TempDir())
 	out, err := second.Output()
 	seen := map[string]bool{}
 	line, _, _ := strings.Cut(string(out), "\n")

@@ -23,7 +23,8 @@ func Build(dir string) (string, error) {
 
 func build(source, binary string, flags ...string) (string, error) {
 	// Without the tables for a debugger, linking takes half the time. Stack traces and profiles do not need them.
-	cmd := exec.Command("go", append(append([]string{"build", "-C", source, "-ldflags=-w", "-o", binary}, flags...), "./cmd/syllecta")...)
+	cmd := exec.Command("go", append(append([]string{"build", "-ldflags=-w", "-o", binary}, flags...), "./cmd/syllecta")...)
+	cmd.Dir = source // -C would resolve a symbolic link in the path, and Go would compile everything again
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("building %s: %w\n%s", filepath.Base(binary), err, out)
 	}

@@ -15,6 +15,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sys/unix"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 const nodeUser = 4321
@@ -47,6 +49,7 @@ func abandonedScratch(t *testing.T, change func(scratch string) error) (dataDir,
 }
 
 func TestStartRemovesTheScratchOfRoot(t *testing.T) {
+	testcluster.NeedRoot(t)
 	dataDir, scratch := abandonedScratch(t, func(string) error { return nil })
 	if _, _, err := Open(dataDir, slog.New(slog.DiscardHandler), hclog.NewNullLogger()); err != nil {
 		t.Fatal(err)

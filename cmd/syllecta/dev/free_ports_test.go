@@ -4,6 +4,8 @@ import (
 	"errors"
 	"net"
 	"testing"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 func TestBlocksShareNoPort(t *testing.T) {
@@ -39,4 +41,17 @@ func TestBlockInUseIsPassedOver(t *testing.T) {
 	if _, err := reserveBlock(base, 3, loopback); !errors.Is(err, errPortInUse) {
 		t.Errorf("a block with a port in use: %v", err)
 	}
+}
+
+func TestBlockOfATestIsPassedOver(t *testing.T) {
+	base := testcluster.FreeBlock(t)
+	if _, err := reserveBlock(base, 3, loopback); !errors.Is(err, errPortInUse) {
+		t.Errorf("a block that a test has reserved, and in which no node listens: %v", err)
+	}
+	for block := range blockRows * blocksInRow {
+		if blockBase(block) == base {
+			return
+		}
+	}
+	t.Errorf("the tests' block at %d is no block of dev, so the two may overlap", base)
 }

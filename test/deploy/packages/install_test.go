@@ -86,9 +86,10 @@ func TestInstall(t *testing.T) {
 		checkSum(t, dist, stem+".deb")
 	})
 	way("deb with its scripts", []string{"dpkg", "unshare", "systemd-sysusers"}, func(t *testing.T, sh shell) {
+		testcluster.NeedRoot(t)
 		const private = "unshare --mount --propagation private "
 		if out, err := sh.command(private + programs + "/overlay.sh true").CombinedOutput(); err != nil {
-			testcluster.Missing(t, "this test needs root and overlayfs: %v: %s", err, out)
+			testcluster.Missing(t, "this test needs overlayfs: %v: %s", err, out)
 		}
 		sh.expect("root:syllecta 750", private+programs+`/overlay.sh sh -ec '
 			dpkg --no-triggers --install "$DIST"/`+stem+`.deb

@@ -66,6 +66,7 @@ const (
 // NewDisk puts a disk in the place of an empty directory. The disk ends with the test.
 func NewDisk(t *testing.T, dir string) *Disk {
 	t.Helper()
+	testcluster.NeedRoot(t)
 	d := &Disk{t: t, dir: dir, thread: testcluster.NewThread()}
 	t.Cleanup(d.unmount)
 	t.Cleanup(func() { close(d.thread) })
@@ -74,7 +75,7 @@ func NewDisk(t *testing.T, dir string) *Disk {
 		err = d.interceptFlushes()
 	}
 	if err != nil {
-		testcluster.Missing(t, "needs root, loop devices, ext4 and seccomp of Linux 5.19: %v", err)
+		testcluster.Missing(t, "needs loop devices, ext4 and seccomp of Linux 5.19: %v", err)
 	}
 	return d
 }

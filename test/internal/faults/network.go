@@ -72,8 +72,9 @@ const switchRules = `table bridge faults {
 // NewNetwork makes a network that ends with the test.
 func NewNetwork(t *testing.T) *Network {
 	t.Helper()
+	testcluster.NeedRoot(t)
 	if err := namespacesWork(); err != nil {
-		testcluster.Missing(t, "needs root, network namespaces, bridges and nft: %v", err)
+		testcluster.Missing(t, "needs network namespaces, bridges and nft: %v", err)
 	}
 	w, err := buildNetwork()
 	if err != nil {

@@ -68,6 +68,7 @@ func shell(t *testing.T, server *httptest.Server, call Call, line string) *exec.
 
 // TestOnceSparesOtherProcesses has a script start a daemon and then become once, which thereby adopts the daemon.
 func TestOnceSparesOtherProcesses(t *testing.T) {
+	testcluster.Need(t, "sh")
 	t.Parallel()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprint(w, `{"locked":true,"token":"t","leaseMs":60000}`)
@@ -121,6 +122,7 @@ func (r *slowReader) Write(b []byte) (int, error) {
 func (r *slowReader) Close() error { return nil }
 
 func TestOnceKeepsOutputForASlowReader(t *testing.T) {
+	testcluster.Need(t, "sh")
 	t.Parallel()
 	const script = "head -c 60000 /dev/zero; printf end" // more than one read takes, and less than a pipe holds
 	for name, child := range map[string]string{
@@ -189,6 +191,7 @@ func TestOnceIsDoneIfItsOutputIsRefused(t *testing.T) {
 
 // TestOnceInTrouble has a server that gives each route its responses in turn, and then the usual one.
 func TestOnceInTrouble(t *testing.T) {
+	testcluster.Need(t, "sh")
 	t.Parallel()
 	const (
 		claim, renew, release, save = "POST /v1/record", "POST /v1/record/renew", "POST /v1/record/release", "PUT /v1/record"

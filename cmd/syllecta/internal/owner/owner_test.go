@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 const nodeUser = 4711
@@ -22,9 +24,10 @@ func check(t *testing.T, errs ...error) {
 
 // dirOf returns a new directory with these owners, and a function that gives the paths in it.
 func dirOf(t *testing.T, uid, gid int) func(string) string {
+	testcluster.NeedRoot(t)
 	dir := t.TempDir()
-	if os.Geteuid() != 0 || os.Chown(dir, uid, gid) != nil {
-		t.Skip("only root can give files away")
+	if os.Chown(dir, uid, gid) != nil {
+		t.Skip("this system has no second user")
 	}
 	return func(name string) string { return filepath.Join(dir, name) }
 }

@@ -21,7 +21,8 @@ type manager struct{ conn *net.UnixConn }
 // manage makes this process one that a service manager looks after, with that watchdog.
 func manage(t *testing.T, watchdog time.Duration) *manager {
 	t.Helper()
-	path := filepath.Join(t.TempDir(), "notify")
+	t.Chdir(t.TempDir()) // the whole path may exceed the hundred bytes that a socket's address can have
+	const path = "notify"
 	conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
 	if err != nil {
 		t.Fatal(err)
