@@ -7,9 +7,17 @@ gotestsum=gotest.tools/gotestsum@v1.13.0
 # shellcheck disable=SC2034 # for the stage lint and for .ci/precompile
 staticcheck_package=honnef.co/go/tools/cmd/staticcheck@v0.8.2
 
+# Root shares its caches with the user of .ci/user.sh, who cannot enter root's home.
+if [ "$EUID" = 0 ]; then
+  umask 022
+  export XDG_CACHE_HOME=${XDG_CACHE_HOME:-/var/cache/syllecta-ci}
+  export GOMODCACHE=${GOMODCACHE:-$XDG_CACHE_HOME/go-mod}
+fi
+
 scratch=$(mktemp -d)
 report=${CI_REPORT:-$scratch}
-stage_failed='' background=()
+stage_failed='' background=() as_user=()
+servers=() # processes that end with the stage
 
 finish() {
   local status=$? i
@@ -17,6 +25,7 @@ finish() {
     wait "${background[i]}" || status=1
     cat "$scratch/background.$i"
   done
+  [ ${#servers[@]} = 0 ] || kill "${servers[@]}" 2>/dev/null || true
   rm -rf "$scratch"
   [ -z "$stage_failed" ] || status=1
   exit "$status"
@@ -99,10 +108,14 @@ named() { printf '^%s$\n' "$@" | paste -sd'|'; }
 # shellcheck disable=SC2034
 {
   fault_tests=(TestKill TestPartition TestBackup TestBootstrapRaces TestHungDisk TestPowerCuts TestContention TestWebhooks)
+  store_faults=('TestEveryByteOf.*' TestStoreOnAFullDisk TestStoreIsWhatWasStored TestStoreKilled)
   fsm_checkers=(TestRandomHistories TestDeterminism 'TestInspectAndRebaseRefuseDamage.*' TestValidateAgreesWithDecode TestEntryDamage)
   simulations='TestSim[A-Z].*'
   # These work long in one goroutine, count allocations, or need a process of their own under the race detector.
   not_for_race=('TestEveryByteOf.*' TestStoreIsWhatWasStored TestStoreOnAFullDisk TestOutsizedFileIsRefusedCheaply "$simulations")
+  # These only drive programs that are built without the race detector.
+  not_for_race+=('TestDev(Ready|Bind|ChoosesFreePorts|KilledLeavesNothing|EndsWithGoRun|PortInUse)' TestApplyTheManual TestOneNodeIsOneCommand
+    TestTopHelpShowsANodeThatMakesKeys TestUnitRestartsACrashedNode TestTimerSlack TestRootLeavesNoFilesInAnotherUsersDirectory TestSamples)
 }
 
 # race_tests runs tests under the race detector, with the arguments of tests.
@@ -142,7 +155,7 @@ tests() {
   : >"$events"
   # Tags go into GOFLAGS, which also reaches the builds that tests start.
   (cd "$module" && GOFLAGS="$(go env GOFLAGS) ${TAGS:+-tags=$TAGS}" "$runner" --format pkgname --format-icons text \
-    --format-hide-empty-pkg --jsonfile "$events" --raw-command -- go test -json "$@") || status=1
+    --format-hide-empty-pkg --jsonfile "$events" --raw-command -- "${as_user[@]}" go test -json "$@") || status=1
   for outcome in pass fail skip; do grep -c "\"Action\":\"$outcome\",.*\"Test\":" "$events" || true; done | paste -s >>"$report/counts"
   grep -oE 'NOT CHECKED[^"\\]*' "$events" >>"$report/unchecked" || true
   [ "$status" = 0 ] || sed -nE 's/.*"Output":"(.*)\\n".*/\1/p' "$events" | grep -m1 -A60 'WARNING: DATA RACE' >>"$report/race" || true

@@ -90,6 +90,21 @@ func TestCIFindsPatternsWithoutTests(t *testing.T) {
 	}
 }
 
+func TestCIFindsTheTestsThatNeedRoot(t *testing.T) {
+	t.Parallel()
+	const ran = `{"Action":"output","Package":"p","Test":"TestLife","Output":"    a_test.go:1: only root can run this test\n"}
+{"Action":"output","Package":"q","Test":"TestDisk/full_(ext4)","Output":"    a_test.go:2: only root can run this test\n"}
+{"Action":"output","Package":"q","Test":"TestLoad","Output":"    a_test.go:3: a measurement\n"}
+`
+	const want = "p ^TestLife$\nq ^TestDisk$/^full_.ext4.$\n"
+	if got, code := runBash(t, "-c", `. ../.ci/user.sh && needing_root <(echo "$1")`, "bash", ran); got != want || code != 0 {
+		t.Errorf("got %q and exit code %d, want %q", got, code, want)
+	}
+	if !strings.Contains(string(readFile(t, "testcluster/conditions.go")), `t.Skip("only root can run this test")`) {
+		t.Error("testcluster.NeedRoot has another message, so CI would run no test as root")
+	}
+}
+
 func TestWorkflowHasAJobForEachStage(t *testing.T) {
 	t.Parallel()
 	scripts, err := os.ReadDir("../.ci/stages")

@@ -1,0 +1,75 @@
+# shellcheck shell=bash
+# The functions for stages that run tests where a new user runs them: without root, in a folder with a space, and without .git.
+# shellcheck source=.ci/steps.sh
+. "$(dirname "${BASH_SOURCE[0]}")/steps.sh"
+
+# The path is always the same, because Go's build cache goes by path.
+user_home=${XDG_CACHE_HOME:-$HOME/.cache}/syllecta-user
+user_name=syllecta-ci
+unprivileged=()
+
+# become_user goes on in a copy of the checkout. For root, it creates a user, and sets unprivileged to the words that run a command as
+# that user. Anybody else stays who they are.
+become_user() {
+  local copy="$user_home/my projects/syllecta"
+  mkdir -p "$user_home"
+  exec 9>"$user_home.lock"
+  ! command -v flock >/dev/null || flock 9 # another run may be using the copy
+  rm -rf "$copy"
+  mkdir -p "$copy"
+  git ls-files -z --cached --others --exclude-standard |
+    while IFS= read -rd '' file; do [ ! -e "$file" ] || printf '%s\0' "$file"; done | tar --null -cf - -T - | tar -xf - -C "$copy"
+  [ "$EUID" != 0 ] || create_user
+  cd "$copy" || exit
+}
+
+create_user() {
+  local cache
+  need setfacl:acl
+  id "$user_name" >/dev/null 2>&1 || useradd --system --user-group --home-dir "$user_home" --shell /usr/sbin/nologin "$user_name"
+  chown -R "$user_name:" "$user_home"
+  # Both users fill the same caches, so each dependency is compiled once. Files may vanish meanwhile, because .ci/precompile runs.
+  for cache in "$(go env GOCACHE)" "$GOMODCACHE"; do
+    mkdir -p "$cache"
+    setfacl -m "default:user:$user_name:rwX" "$cache"
+    setfacl -R -m "user:$user_name:rwX,default:user:$user_name:rwX" "$cache" || true
+  done
+  unprivileged=(setpriv --reuid "$user_name" --regid "$user_name" --clear-groups env -u XDG_CACHE_HOME -u npm_config_cache
+    "HOME=$user_home" "USER=$user_name" "GOCACHE=$(go env GOCACHE)" "GOPROXY=$(go env GOPROXY)")
+}
+
+# needing_root EVENTS prints the package and the -run pattern of each test that testcluster.NeedRoot has skipped.
+needing_root() {
+  local package name
+  sed -nE 's/.*"Package":"([^"]*)","Test":"([^"]*)",.*: only root can run this test\\n".*/\1 \2/p' "$1" | while read -r package name; do
+    # A dot stands for each character that means something in a pattern.
+    name=${name//[^A-Za-z0-9_\/]/.}
+    echo "$package ^${name//\//\$/^}\$"
+  done
+}
+
+# user_tests takes the arguments of tests, with packages that begin with ./ and stand together. Root then runs the tests that need root.
+user_tests() {
+  local events=$scratch/events.$BASHPID skipped packages arguments=() title=$1
+  as_user=("${unprivileged[@]}")
+  tests "$@" 9>&- # a process that outlives its test must not keep the lock
+  as_user=()
+  skipped=$(needing_root "$events")
+  [ -n "$skipped" ] || return 0
+  if [ "$EUID" != 0 ]; then
+    unchecked "$title: those tests that need root"
+    [ -z "$REQUIRE_TOOLS" ] || failed sudo .ci/run "${0##*/}"
+    return
+  fi
+
+  read -ra packages < <(cut -d' ' -f1 <<<"$skipped" | sort -u | xargs)
+  while shift && [ $# != 0 ]; do
+    case $1 in
+      ./*) arguments+=("${packages[@]}") packages=() ;;
+      -run) shift ;;
+      *) arguments+=("$1") ;;
+    esac
+  done
+  echo "0 0 -$(grep -c . <<<"$skipped")" >>"$report/counts" # they are no longer skipped
+  tests "$title: those that need root" "${arguments[@]}" -run "$(cut -d' ' -f2 <<<"$skipped" | paste -sd'|')" 9>&-
+}
