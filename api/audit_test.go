@@ -10,6 +10,7 @@ import (
 
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 const auditPath = "/v1/admin/audit"
@@ -51,6 +52,7 @@ func TestAudit(t *testing.T) {
 }
 
 func TestAuditPages(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	n, _ := newFakeNode(t, "n1")
 	s := newTestServer(t, n, nil)
@@ -210,6 +212,7 @@ func TestCallerAddress(t *testing.T) {
 // TestAuditThroughAFollower has every change be made once, and be noted under the request's id and its caller's address,
 // however it came to the leader.
 func TestAuditThroughAFollower(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	for _, c := range controlCalls {
 		p := newPair(t, FollowersForward)

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // TestIncompleteFormsChangeNothing: an absent field is not an empty one.
@@ -88,6 +89,7 @@ func TestBodyOfAGetIsNotRead(t *testing.T) {
 
 // TestLargestResultInAForm: each byte of it takes three in the form.
 func TestLargestResultInAForm(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	n, key := newFakeNode(t, "n1")
 	s := newTestServer(t, n, func(c *Config) { c.MaxRecordBodyBytes = fsm.MaxBodyBytes })

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // addressesOn finds what a page links to, loads, or sends forms to.
@@ -17,6 +18,7 @@ var addressesOn = regexp.MustCompile(`(href|src|action)="(/[^"#]*)`)
 
 // TestPagesLeadSomewhere follows every link and form of every page that can be reached, as the admin and with an API key.
 func TestPagesLeadSomewhere(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	n, key := newFakeNode(t, "n1")
 	s := newSourceServer(t, n)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/syllecta/syllecta/api/webhook/delivery"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 func TestAdminKeepsTheTenant(t *testing.T) {
@@ -34,6 +35,7 @@ func TestAdminKeepsTheTenant(t *testing.T) {
 }
 
 func TestPagesWithManyTenants(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	n, _ := newFakeNode(t, "n1")
 	for i := 2_000; i > 0; i-- {

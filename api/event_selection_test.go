@@ -8,6 +8,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // newLateGateway is newFannedGateway at level 6 with a third destination, late, which takes *.paid and was added after the webhooks.
@@ -173,6 +174,7 @@ func TestReplayOfUnmatchedEventsIsCutByItsCopies(t *testing.T) {
 }
 
 func TestReplayEndsItsPageAfterManyRefusedEvents(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	g := newUnmatchedGateway(t, maxDecrypted+1)
 	ask[types.Source](t, g, "PATCH", fannedSource, `{"eventTypes":["*"],"filter":{"/id":["evt_0"]}}`)

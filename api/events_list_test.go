@@ -12,6 +12,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 const eventsOfDemo = "/v1/admin/tenants/demo/events"
@@ -339,6 +340,7 @@ func TestListingsAreLimited(t *testing.T) {
 // TestEventsThroughAFollower: the leader responds to reads and changes, whether the client is redirected or the request is
 // forwarded.
 func TestEventsThroughAFollower(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	for _, mode := range []FollowerMode{FollowersRedirect, FollowersForward} {
 		for _, c := range []struct{ method, path, body string }{

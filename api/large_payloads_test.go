@@ -40,6 +40,7 @@ func wantNoLargeMemory(t *testing.T, s *Server) {
 }
 
 func TestLargeWebhooks(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	g := newGateway(t, nil)
 	g.n.apply(fsm.RaiseFeatureLevel{Level: fsm.Level5, Version: "0.5.0"})

@@ -54,6 +54,7 @@ func reservedBytes(s *Server) int64 {
 }
 
 func TestBatchLoadsOnlyWhatItSends(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	s, n, key := withResults(t, nil, fsm.MaxBodyBytes-100, 100)
 	_, codes := sendBatch(t, s, key, append(slices.Repeat([]string{newClaim(0)}, 255), newClaim(1))...)

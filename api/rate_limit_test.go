@@ -10,6 +10,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // from makes a request from that address.
@@ -168,6 +169,7 @@ func TestFailedAuthIsThrottled(t *testing.T) {
 // TestGoodCredentialsPassBesideBadOnes: callers are not shut out by others of the same address, whether or not this node has
 // met them before.
 func TestGoodCredentialsPassBesideBadOnes(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	n, key := newFakeNode(t, "n1")
 	s := newTestServer(t, n, nil)

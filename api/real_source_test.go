@@ -9,10 +9,12 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // TestSecretsOnARealNode has secrets kept through raft, and looks for them in the data directory and in a backup.
 func TestSecretsOnARealNode(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	dir := t.TempDir()
 	n := openNodeIn(t, dir)

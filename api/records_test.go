@@ -13,6 +13,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // mask replaces what is drawn at random in an answer.
@@ -178,6 +179,7 @@ func TestBatch(t *testing.T) {
 
 // TestBatchAnswerIsBounded: what does not fit any more is refused in its place, and grants are never left out.
 func TestBatchAnswerIsBounded(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	n, key := newFakeNode(t, "n1")
 	s := newTestServer(t, n, nil)

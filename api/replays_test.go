@@ -10,6 +10,7 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // fail has a source accept so many events whose delivery fails.
@@ -88,6 +89,7 @@ func TestReplayManyEvents(t *testing.T) {
 
 // TestReplayBreaksOff: once some events are replayed, an error never says that nothing was changed, and never redirects the client.
 func TestReplayBreaksOff(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	for _, err := range []error{cluster.ErrNotLeader, cluster.ErrOutcomeUnknown, cluster.ErrBusy, cluster.ErrUnavailable} {
 		n := newEventNode(t)

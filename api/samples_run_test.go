@@ -73,6 +73,7 @@ var typeScriptImport = regexp.MustCompile(`(?m)^import .*\n`)
 // TestSamples runs all samples of the description, as one program for each language. The server wants exactly the requests of the
 // examples, and has the responses to them.
 func TestSamples(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	d := describe(t)
 	if len(d.Samples) != len(samplePrograms) {

@@ -13,6 +13,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // tenantCalls has one request for each route of tenants, which a new fake node takes.
@@ -102,6 +103,7 @@ func TestTenantCallsAreAllRoutes(t *testing.T) {
 
 // TestScopes calls each route with each set of scopes.
 func TestScopes(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	n, _ := newFakeNode(t, "n1")
 	s := newTestServer(t, n, func(c *Config) { c.FailedAuthPerSecond = NoLimit })
@@ -130,6 +132,7 @@ func TestScopes(t *testing.T) {
 
 // TestScopesThroughAFollower: a follower refuses as the leader does, and the leader whoever sends the caller.
 func TestScopesThroughAFollower(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	for _, mode := range []FollowerMode{FollowersRedirect, FollowersForward} {
 		for _, c := range tenantCalls {

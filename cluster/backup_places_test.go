@@ -20,6 +20,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // memoryBucket is a BackupBucket whose calls a test can make fail or hang.
@@ -128,6 +129,7 @@ func awaitBackupsIn(t *testing.T, n *Node, log *recorder, place string, count in
 
 // TestNewNodeKeepsTheBackupsOfTheLostCluster starts a node twice with an empty data directory.
 func TestNewNodeKeepsTheBackupsOfTheLostCluster(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	for _, kind := range []string{"directory", "encrypted directory", "bucket", "encrypted bucket"} {
 		t.Run(kind, func(t *testing.T) {

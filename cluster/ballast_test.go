@@ -213,6 +213,7 @@ var storeRoundsFlag = flag.Int("store.rounds", 3, "how often TestStoreOnAFullDis
 // TestStoreOnAFullDisk fills the disk under a store of production again and again. Every write that was said to be done
 // is there when the file is opened anew, and the file is whole.
 func TestStoreOnAFullDisk(t *testing.T) {
+	testcluster.Long(t)
 	for _, kind := range storeKinds {
 		for name, mount := range map[string]func(*testing.T, int64) string{"tmpfs": smallDisk, "ext4": smallExt4} {
 			t.Run(kind+" on "+name, func(t *testing.T) {
@@ -286,6 +287,7 @@ func testStoreOnAFullDisk(t *testing.T, kind, dir string) {
 
 // A start needs some space for its store of results and events.
 func TestStartOnAFullDisk(t *testing.T) {
+	testcluster.Long(t)
 	dir := smallExt4(t, 200*mib)
 	n := waitForLeader(t, openNode(t, Config{DataDir: dir, BootstrapExpect: 1}))
 	id := saveRandom(t, n, newTenant(t, n), "", 1)[0]

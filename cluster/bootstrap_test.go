@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // host is a place where a node runs and runs again.
@@ -181,6 +183,7 @@ func TestMoreNodesThanExpected(t *testing.T) {
 // TestFourNodesExpectThree starts four nodes that expect three at once. Whatever happens first, there is never more
 // than one cluster: either the fourth joins the cluster of the other three, or all see four and say so.
 func TestFourNodesExpectThree(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	nodes := startAll(t, newHosts(t, 4, 3))
 	waitFor(t, "one cluster of all, or a reason on each node", func() bool {

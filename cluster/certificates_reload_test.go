@@ -11,6 +11,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // echo serves TLS connections until the test ends, and sends back what it is sent.
@@ -123,6 +125,7 @@ func TestRotateCA(t *testing.T) {
 // TestReloadUnderLoad replaces the certificate again and again while others connect; with -race it shows that nothing
 // is shared without care.
 func TestReloadUnderLoad(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	ca := newTestCA(t, "ca")
 	n1, cfg := newNodeCertificates(t, ca, "n1")

@@ -66,6 +66,7 @@ func mustSnapshot(t *testing.T, n *Node) {
 }
 
 func TestDamagedCheckpointIsRefused(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	intact, _, _ := snapshottedDir(t)
 	wantEntries(t, filepath.Join(intact, snapstore.Dir), 1)
@@ -267,6 +268,7 @@ func TestCheckpointTransfer(t *testing.T) {
 
 // A checkpoint is exported with its records. The large portable snapshot that its restore leaves gives way to a checkpoint.
 func TestCheckpointIsExportedAndRestored(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	n := waitForLeader(t, openNode(t, Config{BootstrapExpect: 1}))
 	ids := saveRandom(t, n, newTenant(t, n), "", worthRenewing>>16+1)
@@ -306,6 +308,7 @@ func TestCheckpointIsExportedAndRestored(t *testing.T) {
 
 // The tables that only the newest checkpoint has may be what fills the disk. So it is replaced on the last space, too.
 func TestOutdatedCheckpointIsReplacedOnAFullDisk(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	n := waitForLeader(t, openNode(t, Config{BootstrapExpect: 1}))
 	ids := saveRandom(t, n, newTenant(t, n), "", worthRenewing>>16+1)

@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 func mustPropose(t testing.TB, n *Node, cmd fsm.Command) fsm.Result {
@@ -121,6 +122,7 @@ func catchUpWithin(t *testing.T, n *Node, d time.Duration) error {
 // TestSuccession shuts down one leader after the other: each hands over, and its successor is ready in its own term
 // and knows everything.
 func TestSuccession(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	first, followers := newCluster(t)
 	id := fsm.RecordID{Tenant: newTenant(t, first), Scope: "orders", Key: "1"}
@@ -255,6 +257,7 @@ func TestOneLeader(t *testing.T) {
 
 // TestOutvotedNodeStops falsifies one node's state: it notices that the others differ, and ends.
 func TestOutvotedNodeStops(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	leader, followers := newCluster(t)
 	id := fsm.RecordID{Tenant: newTenant(t, leader), Scope: "orders", Key: "1"}

@@ -5,9 +5,11 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 func TestDeletionGoesOnUnderTheNextLeader(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	leader, followers := newCluster(t)
 	tenant := newTenant(t, leader)

@@ -6,10 +6,12 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // TestRestoreWithMinEpoch: a new cluster cannot know which epochs other clusters have made of the same backup.
 func TestRestoreWithMinEpoch(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	n := openNode(t, Config{DataDir: t.TempDir(), BootstrapExpect: 1})
 	waitForLeader(t, n)
@@ -31,6 +33,7 @@ func TestRestoreWithMinEpoch(t *testing.T) {
 }
 
 func TestRecoverWithMinEpoch(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	dir, _, ids := orphan(t)
 	cfg := Config{DataDir: dir, Version: "test"}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // goroutines returns the stacks of all goroutines that run code of this package, of raft, memberlist or net/rpc, other
@@ -108,6 +109,7 @@ func TestShutdownSettlesSuspects(t *testing.T) {
 // TestFailedOpenLeavesNothing has Open fail at each stage there is. Afterwards nothing runs, and the ports and the
 // directory are free.
 func TestFailedOpenLeavesNothing(t *testing.T) {
+	testcluster.Long(t)
 	noLeaks(t)
 	for name, spoil := range map[string]func(t *testing.T, cfg *Config) context.Context{
 		"configuration": func(_ *testing.T, cfg *Config) context.Context { cfg.RaftMultiplier = 99; return nil },

@@ -18,6 +18,7 @@ import (
 // TestLogSize: whatever the sizes of results, the log stays within its bounds, here for a state
 // that stays small because every result is deleted again.
 func TestLogSize(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	const (
 		enough  = 4 * mib

@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/syllecta/syllecta/cluster/logstore"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // logStoreFlag is how nodes keep their log in tests that do not say.
@@ -145,6 +146,7 @@ func TestDirectoryInUse(t *testing.T) {
 // TestDamagedStore cuts the store's file off and blanks it, page by page, as a file system does that lost writes. A
 // node on it must not panic: it starts, since the page was in no use, or refuses with words.
 func TestDamagedStore(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	intact, _, _ := snapshottedDirOf(t, logstore.Bolt)
 	const page = 4096

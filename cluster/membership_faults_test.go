@@ -55,6 +55,7 @@ func TestRemovalInterrupted(t *testing.T) {
 
 // TestConcurrentRemovals: two removals, each of them safe for itself, do not cost the quorum together.
 func TestConcurrentRemovals(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	leader, followers := formed(t, startAll(t, newHosts(t, 4, 4)))
 	waitFor(t, "the members to be known", func() bool { return len(leader.Directory().Members()) == 4 })
@@ -105,6 +106,7 @@ func TestRemoveHalfAdded(t *testing.T) {
 // TestNoBootstrapBesideACluster: nodes without a cluster that know of one of their name, which cannot take them in at
 // the moment, do not found another.
 func TestNoBootstrapBesideACluster(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	hosts := newHosts(t, 5, 2)
 	_, followers := formed(t, startAll(t, hosts[:2]))
@@ -176,6 +178,7 @@ func TestChainOfMoves(t *testing.T) {
 
 // TestInitialVoterRemoved: an initial voter that was down from the start, and was removed meanwhile, learns of it.
 func TestInitialVoterRemoved(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	hosts := newHosts(t, 3, 3)
 	leader, followers := formed(t, startAll(t, hosts))

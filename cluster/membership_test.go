@@ -51,6 +51,7 @@ func grown(t *testing.T) (leader *Node, followers []*Node, more []*host) {
 
 // TestGrowToFive: nodes join by themselves, get their votes, and the cluster can then lose two.
 func TestGrowToFive(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	leader, followers, more := grown(t)
 	newTenant(t, leader)
@@ -74,6 +75,7 @@ func TestGrowToFive(t *testing.T) {
 
 // TestNonVoter: a node that is never to vote joins, follows, and stays without a vote until it is promoted.
 func TestNonVoter(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	leader, _, more := grown(t)
 	more[0].cfg.NonVoter = true
@@ -164,6 +166,7 @@ func TestRemove(t *testing.T) {
 
 // TestRemoveAbsent: a node that was away when it was removed learns it when it comes back.
 func TestRemoveAbsent(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	hosts := newHosts(t, 3, 3)
 	leader, followers := formed(t, startAll(t, hosts))
@@ -280,6 +283,7 @@ func TestRemoveGuards(t *testing.T) {
 
 // TestRemoveLeader: the leader hands over first, and the next one removes it.
 func TestRemoveLeader(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	leader, followers := newCluster(t)
 	if _, err := leader.RemoveNode(t.Context(), leader.ID(), RemoveOptions{}); !errors.Is(err, ErrNotLeader) {
@@ -296,6 +300,7 @@ func TestRemoveLeader(t *testing.T) {
 
 // TestEmptiedDisk: a member that comes back under its id with an empty disk is kept out, and told what to do.
 func TestEmptiedDisk(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	hosts := newHosts(t, 3, 3)
 	leader, followers := formed(t, startAll(t, hosts))
@@ -351,6 +356,7 @@ func TestAddressesChange(t *testing.T) {
 
 // TestTwoClustersNeverMerge: two clusters of one name, pointed at each other, stay two, and say so.
 func TestTwoClustersNeverMerge(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	a := newHosts(t, 2, 2)
 	b := newHosts(t, 2, 2)

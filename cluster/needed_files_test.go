@@ -10,9 +10,11 @@ import (
 	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 	"github.com/syllecta/syllecta/cluster/logstore"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 func TestNodeWithLostFilesStops(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	intact, _, ids := snapshottedDir(t)
 	for _, pattern := range []string{".", nodeIDFile, clusterFile, "[wr]a[lf]*", snapstore.Dir, "snapshots/*/rows/*.sst", "rows/*/*.sst"} {

@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // securedHosts are hosts whose nodes have certificates.
@@ -28,6 +30,7 @@ func securedHosts(t *testing.T, n int) []*host {
 // TestRecoverBesideTheLiving: a node is not recovered while members that it would leave out answer; neither when that is
 // prepared, nor when they are back before it is carried out.
 func TestRecoverBesideTheLiving(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	hosts := securedHosts(t, 3)
 	_, followers := formed(t, startAll(t, hosts))
@@ -91,6 +94,7 @@ func TestRecoverBesideTheLiving(t *testing.T) {
 // TestLeftOutReturns: a member that a recovery has left out comes back as it was. It stays alone, says why, and disturbs
 // nobody; neither does it end, for the recovered cluster cannot remove it.
 func TestLeftOutReturns(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	hosts := newHosts(t, 2, 2)
 	nodes := startAll(t, hosts)

@@ -194,6 +194,7 @@ func TestRecoverEndsARestore(t *testing.T) {
 // TestRecoverWithAClockBehind: snapshots of the same entry are told apart by when they were written. If the clock says
 // that a new one is older, raft would go on with the old one, and that must not go unnoticed.
 func TestRecoverWithAClockBehind(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	dir, _, _ := orphan(t)
 	prepare(t, dir)
@@ -244,6 +245,7 @@ func checkRecoveredAgain(t *testing.T, dir string, before Status, ids []fsm.Reco
 
 // TestRecoverChangesNothing: looking does not.
 func TestRecoverChangesNothing(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	dir, _, _ := orphan(t)
 	content := func() map[string]string {
@@ -382,6 +384,7 @@ func cutShort(t *testing.T, dir string, cut func(*recovery) error) {
 
 // TestRecoveryRefused: a plan that cannot be trusted is not followed, and the node does not start without it either.
 func TestRecoveryRefused(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	intact, _, _ := orphan(t)
 	prepare(t, intact)

@@ -84,6 +84,7 @@ func wantNoSpool(t *testing.T, n *Node) {
 // TestRestore brings a cluster back to a backup that each node in turn has made: records, locks, keys and usage are
 // the backup's on every node, fences are above all there ever were, and nothing is taken for damage.
 func TestRestore(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	leader, followers := newCalmCluster(t)
 	lock, done, granted := furnish(t, leader)
@@ -230,6 +231,7 @@ func TestRestoreIntoFreshCluster(t *testing.T) {
 // TestRestoreOfAnotherClock restores a backup of a cluster whose clock had stood still for ten days in all. Its records live as
 // long as they had left there, and what is restored is dated now.
 func TestRestoreOfAnotherClock(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	const still = 10 * 24 * time.Hour
 	now := time.Now()

@@ -45,6 +45,7 @@ func TestSilentSnapshot(t *testing.T) {
 
 // TestShutdownAmidSnapshot: a node that is being sent a snapshot does not wait for its end before it ends itself.
 func TestShutdownAmidSnapshot(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	leader, followers := newCluster(t)
 	fallSilent(t, leader, followers[0])

@@ -20,6 +20,7 @@ import (
 
 	"github.com/syllecta/syllecta/cluster/internal/snaplog"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // Pebble's timers tick all through virtual time, so only the simulations that are about snapshots use it.
@@ -152,6 +153,7 @@ func (w *simWall) set(offset time.Duration, rate float64) {
 // inSimulation runs f with a cluster of size nodes that has a leader and a tenant, and checks what it left behind.
 func inSimulation(t *testing.T, size int, seed uint64, f func(*testing.T, *simCluster)) {
 	t.Helper()
+	testcluster.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := newSimCluster(t, size, seed)
 		c.form()

@@ -38,13 +38,11 @@ const (
 
 // TestSimRandomFaults puts clusters under load and random faults, and checks every invariant afterwards.
 func TestSimRandomFaults(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	for i := range *simSeedsFlag {
 		seed := *simFirstFlag + uint64(i)
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			if i > 0 {
-				testcluster.Long(t)
-			}
 			history := &simHistory{}
 			var journal *simJournal
 			synctest.Test(t, func(t *testing.T) { journal = runRandomFaults(t, seed, history) })

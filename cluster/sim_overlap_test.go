@@ -11,6 +11,7 @@ import (
 
 	"github.com/syllecta/syllecta/cluster/logstore"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // simTrio is a cluster in which a majority needs the leader's disk, because one follower is cut off.
@@ -22,6 +23,7 @@ type simTrio struct {
 
 // onBothStores runs f with a simTrio on each of the real log stores.
 func onBothStores(t *testing.T, f func(*testing.T, simTrio)) {
+	testcluster.Long(t)
 	t.Parallel()
 	for _, kind := range []string{logstore.WAL, logstore.Bolt} {
 		t.Run(kind, func(t *testing.T) {

@@ -172,6 +172,7 @@ func TestReplayGivesTheSameDigest(t *testing.T) {
 
 // TestEveryByteOfASnapshot damages each byte of a snapshot's contents. None may be taken for good, nor replace a state.
 func TestEveryByteOfASnapshot(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	dir := portableDir(t)
 	intact, err := os.ReadFile(filepath.Join(newestIn(t, dir), "state.bin"))
@@ -203,6 +204,7 @@ func TestEveryByteOfASnapshot(t *testing.T) {
 // TestDamagedSnapshotIsRefused starts nodes on directories whose newest snapshot is damaged here and there. They must
 // refuse and name it; the older one, which is intact, is no way out.
 func TestDamagedSnapshotIsRefused(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	intact, _, _ := snapshottedDir(t)
 	name := filepath.Base(newestIn(t, intact))

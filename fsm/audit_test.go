@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 var ada = Actor{Name: "ada", Role: "admin", RequestID: "req-1", Address: "192.0.2.1"}
@@ -247,6 +249,7 @@ const auditSection = int(sectionAudit) - 1
 // TestAuditChain: Restore, Inspect and Rebase notice every changed byte of the audit log, and every missing entry
 // except the last ones. The last hash shows those, if somebody keeps it elsewhere.
 func TestAuditChain(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	good := sectionsOf(t, governed(t).m)
 	entries := good[auditSection].records

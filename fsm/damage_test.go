@@ -6,10 +6,13 @@ import (
 	"math"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // TestEntryDamage: DecodeEntry and VerifyEntry notice every changed byte and every truncation.
 func TestEntryDamage(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	var cmds []Command
 	for _, g := range goldenCommands {
@@ -43,6 +46,7 @@ func TestEntryDamage(t *testing.T) {
 
 // VerifyEntry and DecodeEntry agree on any number of changes, cuts and moved pieces.
 func TestVerifyEntryAgreesWithDecodeEntry(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(11, 12))
 	var frames [][]byte

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 func aDestination(name string, patterns ...string) PutSource {
@@ -291,6 +293,7 @@ func TestDestinationsAreRefused(t *testing.T) {
 // TestRandomDestinations: whatever happens to the patterns, no destination gets a webhook twice, each webhook counts once, and a
 // machine that is restored after each command does the same.
 func TestRandomDestinations(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	rapid.Check(t, func(rt *rapid.T) {
 		j, restored := fannedJournal(t, Plan{}), fannedJournal(t, Plan{})

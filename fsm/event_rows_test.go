@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/fsm/store"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 var shortRetention = Plan{EventRetentionMs: 2 * dayMs, PayloadRetentionMs: dayMs}
@@ -91,6 +92,7 @@ func reopen(t *testing.T, j *journal) *watchedDisk {
 // TestEventsAcrossCheckpoints: a machine that starts from checkpoints again and again reads no event for that, goes on like one that
 // never stops, and answers queries as if it had looked at every event.
 func TestEventsAcrossCheckpoints(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	x, steady := newEventTraffic(t, 1, shortRetention), newEventTraffic(t, 1, shortRetention)
 	x.apply(0, toLevel5)
@@ -163,6 +165,7 @@ func TestEventsAreReadSparingly(t *testing.T) {
 
 // TestQueriesAcrossWideBlocks: blocks of both tiers end by their number of events and by their size, and lose events.
 func TestQueriesAcrossWideBlocks(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	// The blocks of level 5 lack the provider's own name of a type, so a filter on the type cannot skip them.
 	t.Run("level 5", func(t *testing.T) { queryWideBlocks(t, false, EventQuery{Tenant: 1, Limit: 9, Source: "none"}) })
@@ -206,6 +209,7 @@ func queryWideBlocks(t *testing.T, level6 bool, empty EventQuery) {
 }
 
 func TestNameOfVeryManyEvents(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	m := New(testConfig())
 	for seq := range uint64(maxNamedEvents + 2) {

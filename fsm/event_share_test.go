@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // sharedJournal is at level 5, and its tenant has that many sources.
@@ -96,6 +98,7 @@ func TestOneCommandMakesBoundedRoom(t *testing.T) {
 }
 
 func TestASourceUsesOnlyItsShare(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		plan        Plan
@@ -173,6 +176,7 @@ func TestASourceBesideOneThatHasAllTheRoom(t *testing.T) {
 }
 
 func TestTheLargestSourcePaysWhenNoRoomIsLeft(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	j := sharedJournal(t, smallRoom, 10)
 	queued, _ := j.fill(1, 1<<20)
@@ -204,6 +208,7 @@ func TestAWarningReplacesNoEventOfADisabledSource(t *testing.T) {
 }
 
 func TestAnOutageCostsASourceWithOldDeadLettersNothing(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		plan  Plan

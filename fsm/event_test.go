@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/syllecta/syllecta/fsm/store"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 func aSource() Source {
@@ -321,6 +322,7 @@ func TestSweepEvents(t *testing.T) {
 // TestRoomForEvents: the oldest settled events are removed first, then the oldest that failed or are held, after a
 // warning. Only queued events keep a new one out.
 func TestRoomForEvents(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	j := connectedJournal(t, Plan{})
 	j.apply(noon2026, UpdateTenant{Tenant: 1, SetPayloadPolicy: true, PayloadPolicy: PayloadRawDebugWindow})
@@ -484,6 +486,7 @@ func TestEventIDs(t *testing.T) {
 // TestEventsProperty: after any changes of events, the trees agree with each other, and a restored machine behaves like
 // the original.
 func TestEventsProperty(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	rapid.Check(t, func(rt *rapid.T) {
 		j := connectedJournal(t, Plan{MonthlyEvents: 12, HoldEvents: true, EventRetentionMs: 3 * dayMs, PayloadRetentionMs: dayMs})

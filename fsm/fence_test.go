@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 const maxExactInteger = 1 << 53 // JSON numbers are read as doubles
@@ -125,6 +127,7 @@ func TestRaiseEpoch(t *testing.T) {
 // TestFenceRisesAcrossRecoveryAndRebase: fences rise across restarts, epochs raised after lost locks, and restored
 // backups of this cluster and others.
 func TestFenceRisesAcrossRecoveryAndRebase(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(8, 8))
 	type cluster struct {

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 var historiesFlag = flag.Int("histories", 2_000,
@@ -267,6 +269,7 @@ func (tr *trial) nextToken(pick func(n int) int, id RecordID) Token {
 // TestRandomHistories compares the machine with the model over many short histories. A failure is reported with the
 // shortest history found that shows it.
 func TestRandomHistories(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	const shards, steps = 4, 24
 	for shard := range shards {

@@ -129,6 +129,7 @@ func wantUnreadable(t *testing.T, what string, file []byte) {
 
 // Inspect and Rebase need no more memory for more records. Not parallel: it measures what is allocated.
 func TestInspectAndRebaseMemoryIsBounded(t *testing.T) {
+	testcluster.Long(t)
 	const bodies, bound = 64, 12 << 20
 	j := furnished(t)
 	body := bytes.Repeat([]byte("b"), MaxBodyBytes)

@@ -8,6 +8,8 @@ import (
 	"runtime/debug"
 	"testing"
 	"time"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 var memoryRecords = flag.Int("records", 200_000, "how many records TestMemory stores")
@@ -24,6 +26,7 @@ const (
 //
 // It does not run beside other tests: it looks at the memory of the whole process.
 func TestMemory(t *testing.T) {
+	testcluster.Long(t)
 	n := *memoryRecords / memoryRecordsAtOnce * memoryRecordsAtOnce
 	d := newTestDisk()
 	j := journalOnDisk(t, d)
@@ -42,6 +45,7 @@ func TestMemory(t *testing.T) {
 
 // TestLockMemory wants a lock to cost little beyond its scope, key and owner. It is smaller by a half of -records.
 func TestLockMemory(t *testing.T) {
+	testcluster.Long(t)
 	const owner, maxOverhead = "r:0123456789abcdef0123456789abcdef", 160
 	n := *memoryRecords / 2 / memoryRecordsAtOnce * memoryRecordsAtOnce
 	before := heapBytes()

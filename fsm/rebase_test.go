@@ -11,6 +11,7 @@ import (
 
 	"github.com/syllecta/syllecta/fsm/store"
 	"github.com/syllecta/syllecta/snapshot"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 type discard struct{}
@@ -108,6 +109,9 @@ func TestRebaseRoundTrip(t *testing.T) {
 		"connected": connected(t).m,
 	} {
 		t.Run(name, func(t *testing.T) {
+			if name == "big" {
+				testcluster.Long(t)
+			}
 			t.Parallel()
 			to := testIdentity()
 			file, summary, err := rebased(written(t, m.Snapshot()), to, 77, 8)
@@ -220,6 +224,7 @@ func mustRead(t *testing.T, file []byte) *snapshot.Reader {
 
 // TestRebasedMachineGoesOn: after a rebase, commands have the same results as without it.
 func TestRebasedMachineGoesOn(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	original := bigState(t)
 	file, _, err := rebased(written(t, original.m.Snapshot()), testIdentity(), original.m.Index(), 1)

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // sessionJournal is at level 5, and applies sessions at noon2026 or later.
@@ -52,6 +54,7 @@ func TestSessionsOnlyMoveOn(t *testing.T) {
 }
 
 func TestFullSessionListLetsNobodyBackIn(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	j := newSessionJournal(t)
 	j.put(1, "used", LinkUsed, 1, OK)

@@ -11,10 +11,12 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/snapshot"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // TestRestoreRefusesControl: Restore and Inspect refuse contradictory plans, tenants, keys and days.
 func TestRestoreRefusesControl(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	m := governed(t).m
 	good := sectionsOf(t, m)
@@ -152,6 +154,7 @@ func TestRestoreAtTheLimitsOfControl(t *testing.T) {
 // TestCapturedUsageAndAuditLogDoNotChange: a captured snapshot stays the same while usage and the audit log grow. It
 // shares their memory.
 func TestCapturedUsageAndAuditLogDoNotChange(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	j := governed(t)
 	change := func(i int) {
@@ -199,6 +202,7 @@ func TestCapturedUsageAndAuditLogDoNotChange(t *testing.T) {
 // Inspect and Rebase need no more memory for a longer audit log or more days than for its entries one by one. Not
 // parallel: it measures what is live.
 func TestInspectKeepsNoAuditLog(t *testing.T) {
+	testcluster.Long(t)
 	const entries, bound = 20_000, 4 << 20
 	j := &journal{tb: t, m: New(testConfig())}
 	j.apply(noon2026, Init{ClusterID: "c"})

@@ -12,6 +12,7 @@ import (
 
 	"github.com/syllecta/syllecta/fsm/store"
 	"github.com/syllecta/syllecta/snapshot"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // furnished returns a machine with something of everything: tenants, keys, usage, live, lapsed, expired and endless
@@ -272,6 +273,7 @@ func twice(i int) func(s []rawSection) []rawSection {
 
 // A damaged file gives an error, never a machine.
 func TestRestoreRefusesDamage(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	file := written(t, governed(t).m.Snapshot())
 	for i := range file {
@@ -288,6 +290,7 @@ func TestRestoreRefusesDamage(t *testing.T) {
 
 // TestSnapshotBesideApply: a snapshot has the state at its capture, even if entries are applied while it is written.
 func TestSnapshotBesideApply(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	j := peopled(t)
 	for round := range 8 {

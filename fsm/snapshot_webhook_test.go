@@ -4,10 +4,13 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // TestRestoreRefusesWebhooks: Restore and Inspect refuse contradictory sources and events.
 func TestRestoreRefusesWebhooks(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	good := sectionsOf(t, connected(t).m)
 	const state, sources, events, stored = 0, 10, 11, 12

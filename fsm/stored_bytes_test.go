@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 func (j *journal) wantStored(what string, want int64) {
@@ -152,6 +154,7 @@ func TestStoredBytesProperty(t *testing.T) {
 // TestStoredBytesDependOnCommands gives the commands of a random history to a second machine, which reaps at other times
 // and is restored, rebased and recovered in between. Both must count what the model counts.
 func TestStoredBytesDependOnCommands(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(19, 1))
 	tr, twin := newTrial(0), newTrial(0).m

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/fsm/store"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // wideJournal has that many sources with ten destinations each. Those of the first have the patterns.
@@ -111,6 +112,7 @@ func TestRanksAgainstAWalk(t *testing.T) {
 }
 
 func TestOneEntryEvictsBoundedlyForALoweredPlan(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	for level, want := range map[RaiseFeatureLevel]int{toLevel5: 0, toLevel6: 10} {
 		j := sharedJournal(t, Plan{}, 1)
@@ -170,6 +172,7 @@ func (d *hoardingDisk) Walk(from, to []byte, most int, yield func(key, value []b
 
 // A person ignores a backlog, except for its first events. Neither the search for due events nor their delivery passes its rows.
 func TestQueuesPassFewDeletedRows(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	const entries, left = 12, 2 * maxHeadRows
 	j, d, cfg := sharedJournal(t, Plan{}, 1), &hoardingDisk{testDisk: newTestDisk(), keys: store.NewRows(nil)}, testConfig()

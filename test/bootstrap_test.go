@@ -13,6 +13,7 @@ import (
 
 // TestBootstrap starts nodes at addresses of their own, as machines have them, and lets them find each other.
 func TestBootstrap(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	t.Run("three addresses", testThreeAddresses)
 	t.Run("another cluster name", testAnotherName)

@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 const (
@@ -16,6 +18,7 @@ const (
 // error: a connection to the dead node that breaks is all that they may see. (A node does not repeat a DELETE or a PUT
 // without a token that was on its way: either could undo what another client has done since.)
 func TestElection(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	for _, mode := range []string{"redirect", "forward"} {
 		t.Run(mode, func(t *testing.T) {

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/go-json-experiment/json"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 type logLine struct {
@@ -36,6 +38,7 @@ func (n *node) logLines() (lines []logLine) {
 
 // TestLogs kills a follower, and reads all that the nodes log down to DEBUG.
 func TestLogs(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	c := newCluster(t, 3, "--log-format=json", "--log-level=debug")
 	followers := c.followers()

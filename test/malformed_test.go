@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/syllecta/syllecta/api/openapicheck"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // request is one that must be refused, and how.
@@ -63,6 +64,7 @@ const (
 // TestMalformed sends a table of requests that must be refused, to the leader and to a follower, and wants exactly the
 // answers of the contract, nothing that takes for ever, and no change of anything.
 func TestMalformed(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	f := newFixture(t)
 	table := malformedTable()

@@ -7,10 +7,13 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // TestNoLeader kills two of three nodes and looks at what the third one still says and does.
 func TestNoLeader(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	t.Run("a follower is left", func(t *testing.T) {
 		t.Parallel()

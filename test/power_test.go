@@ -88,6 +88,7 @@ func (f *powerFaults) roles() (leader, witness, third *node) {
 // TestPowerCutBeforeFlush cuts the leader's power when one follower has flushed an entry and the leader has not. Raft calls
 // that entry committed, but the next leader overrules it. So nobody may have learned of it.
 func TestPowerCutBeforeFlush(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	onEachStore(t, func(t *testing.T, f *powerFaults) {
 		save := func(c *client, key string) answer {

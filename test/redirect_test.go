@@ -22,6 +22,7 @@ func TestRedirect(t *testing.T) {
 	c := newCluster(t, 3, "--kek-file="+writeKEK(t))
 	owner, other := c.newTenant("owner", 0), c.newTenant("other", 0)
 	t.Run("curl", func(t *testing.T) {
+		testcluster.Long(t)
 		testcluster.Need(t, "curl")
 		testPlainClient(t, c, owner.key, curlClient)
 		out, err := curlClient(http.MethodPost, c.followers()[0].url()+"/v1/admin/tenants", adminToken, `{"slug":"curled"}`).Output()
@@ -36,6 +37,7 @@ func TestRedirect(t *testing.T) {
 		}
 	})
 	t.Run("fetch", func(t *testing.T) {
+		testcluster.Long(t)
 		testcluster.Need(t, "node")
 		testPlainClient(t, c, owner.key, fetchClient)
 	})
@@ -208,6 +210,7 @@ func testAdminVerbs(t *testing.T, c *cluster) {
 
 // TestForward has clients that follow no redirects use every node of a cluster that forwards.
 func TestForward(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	c := newCluster(t, 3, "--followers=forward", "--kek-file="+writeKEK(t))
 	key := c.newTenant("forward", 0).key

@@ -8,11 +8,14 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // TestGoodEventsPassBadOnes: the destination responds with 500 to twenty events, and the leader dies meanwhile. One
 // attempt every half minute, for the oldest event, would not reach the good ones before the test gives up.
 func TestGoodEventsPassBadOnes(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	var delivered sync.Map
 	destination := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -14,11 +14,13 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // TestDestinations: of three destinations one fails, and the leader is killed. Each gets its events, signed with its own secret, and
 // a replay reaches only the one that failed.
 func TestDestinations(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	const events, tenant = 12, "/v1/admin/tenants/acme"
 	c := newCluster(t, 3, "--raft-multiplier=3", "--kek-file="+writeKEK(t), "--callback-allow-cidr=127.0.0.1/32")

@@ -11,12 +11,14 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/api/webhook"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // TestWebhooksAfterRestore: a backup that is restored into another cluster, which has the same key-encryption keys, brings
 // sources that verify and deliver, and remembers what was accepted before; usage is what it was, and the audit log tells
 // who restored it. What was queued when the backup was taken is delivered when an operator says so, and not before.
 func TestWebhooksAfterRestore(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	kek, callback, later := writeKEK(t), newReceiver(t), newReceiver(t)
 	later.down.Store(true)

@@ -9,11 +9,13 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/api/webhook"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // TestWebhooksInASmallPlan: an event that came too early, a source whose destination is down, and more delivered events than
 // the plan holds. Nothing of that keeps an event from a destination that works.
 func TestWebhooksInASmallPlan(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	c := newCluster(t, 1, "--kek-file="+writeKEK(t), "--callback-allow-cidr=127.0.0.1/32")
 	acme, up, down := c.newTenant("acme", 0), newReceiver(t), newReceiver(t)

@@ -16,10 +16,12 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/api/webhook"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // TestLargestWebhooks go through a follower: SendGrid's fullest batch, and raw bodies of the stated size.
 func TestLargestWebhooks(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	c := newCluster(t, 3, "--kek-file="+writeKEK(t), "--callback-allow-cidr=127.0.0.1/32", "--request-timeout=1m")
 	c.newTenant("acme", 0)

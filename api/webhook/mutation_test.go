@@ -4,10 +4,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // TestEveryBitOfTheBodyCounts flips each bit of each body.
 func TestEveryBitOfTheBodyCounts(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	for _, s := range allSamples(t) {
 		t.Run(s.name, func(t *testing.T) {
@@ -41,6 +44,7 @@ func TestEveryBitOfTheBodyCounts(t *testing.T) {
 // TestEveryBitOfTheSignatureCounts flips each bit of the header of each signature. Only the case of hexadecimal digits,
 // which changes no byte of the signature, may be changed.
 func TestEveryBitOfTheSignatureCounts(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	for _, s := range allSamples(t) {
 		if s.header == "" {

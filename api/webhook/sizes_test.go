@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf8"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 const statedSize = 1 << 20
@@ -20,6 +22,7 @@ func filled(pattern, fill string) string {
 
 // TestLargestBodies are stored whole, with the largest headers, however much longer they are as JSON.
 func TestLargestBodies(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	const form = "application/x-www-form-urlencoded"
 	for _, tt := range []struct {

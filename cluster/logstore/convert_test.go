@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 func convertOptions(to string, dry bool) Options {
@@ -113,6 +115,7 @@ func TestConvert(t *testing.T) {
 // TestConvertCutShort stops a conversion after each of its steps, and opens what is there then: as a node would, and by
 // the same conversion again.
 func TestConvertCutShort(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	for from, to := range map[string]string{Bolt: WAL, WAL: Bolt} {
 		t.Run("to "+to, func(t *testing.T) {
@@ -152,6 +155,7 @@ func TestConvertCutShort(t *testing.T) {
 
 // TestConvertDamaged: a log that is damaged is not converted, and stays as it is.
 func TestConvertDamaged(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	for from, to := range map[string]string{Bolt: WAL, WAL: Bolt} {
 		dir, _ := unconverted(t, from)

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // killedStoreEnv has the test binary write to a store until it is killed: the kind of the store and its directory.
@@ -21,6 +23,7 @@ var killsFlag = flag.Int("store.kills", 15, "how often TestStoreKilled kills the
 // TestStoreKilled kills the process that writes to a store again and again, with segments so small that one is begun
 // every few writes. What it said to be written is there each time, and the store goes on.
 func TestStoreKilled(t *testing.T) {
+	testcluster.Long(t)
 	if job := os.Getenv(killedStoreEnv); job != "" {
 		kind, dir, _ := strings.Cut(job, " ")
 		writeUntilKilled(t, kind, dir)

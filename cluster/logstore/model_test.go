@@ -11,6 +11,8 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/sync/errgroup"
 	"pgregory.net/rapid"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // openTestKind opens a store of a kind, with segments so small that a test fills many.
@@ -85,6 +87,7 @@ func (m *storeModel) check(t rapid.TB, logs raft.LogStore, stable raft.StableSto
 
 // TestStoreIsWhatWasStored does at random with each of the stores what raft and a restore may do, closing it in between.
 func TestStoreIsWhatWasStored(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	for _, kind := range storeKinds {
 		t.Run(kind, func(t *testing.T) {
@@ -186,6 +189,7 @@ func testStoreModel(t *rapid.T, kind string) {
 // TestStoreConcurrently compacts and reads a log while it is written: what is read is what was written, or not there any
 // more.
 func TestStoreConcurrently(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	for _, kind := range storeKinds {
 		t.Run(kind, func(t *testing.T) {

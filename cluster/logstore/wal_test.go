@@ -7,11 +7,14 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // TestLeap: entries far behind the last one. Up to a limit what lies before is kept, as the way back; nothing of it is
 // beyond.
 func TestLeap(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		missing uint64

@@ -6,10 +6,13 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // TestApplyTheManual follows docs/SETUP.md. No webhook arrives, so nothing is delivered.
 func TestApplyTheManual(t *testing.T) {
+	testcluster.Long(t)
 	n := newOneNode(t)
 	page, err := os.ReadFile("../../docs/SETUP.md")
 	n.check(err)

@@ -469,6 +469,7 @@ func takePort(t *testing.T, network, address string) {
 }
 
 func TestDevBind(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	base := testcluster.FreeBlock(t)
 	r := startDev(t, "--bind=0.0.0.0", fmt.Sprintf("--port=%d", base)).ready

@@ -154,6 +154,7 @@ func TestOneNodeIsOneCommand(t *testing.T) {
 
 // TestNodeWithoutToken: such a node has no admin API, and the way that it names leads to one.
 func TestNodeWithoutToken(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	n := newOneNode(t)
 	stop := n.start("syllecta server --data-dir data --bootstrap", "became leader")

@@ -52,6 +52,7 @@ func stoppedCheckpoint(t *testing.T) string {
 }
 
 func TestSnapshotVerbsReadACheckpoint(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	dir := stoppedCheckpoint(t)
 	before, _ := os.ReadDir(filepath.Dir(dir))

@@ -17,6 +17,7 @@ import (
 )
 
 func TestLegacyDirectoriesAreRefusedUntouched(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	root, at, devPort := stored.Unpack(t, "581cd29"), freeAddresses(t, 1)[0], strconv.Itoa(testcluster.FreeBlock(t))
 	for _, name := range stored.Directories {

@@ -20,6 +20,7 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/internal/words"
 	"github.com/syllecta/syllecta/snapshot"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // testBackup is a small backup as a node writes one.
@@ -211,6 +212,7 @@ func TestRevokedSince(t *testing.T) {
 }
 
 func TestSnapshotInspect(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	dir := t.TempDir()
 	path := filepath.Join(dir, "b.snapshot")

@@ -9,6 +9,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // hoardingDisk never compacts, and counts the keys that its scans pass, including the deleted ones.
@@ -57,6 +59,7 @@ func (d *hoardingDisk) work(step func()) int {
 }
 
 func TestSweepIsBoundedAfterAMassExpiry(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	const expired = 10 * maxSwept
 	d, h := newHoardingDisk(), newShelf(t, math.MaxUint64)
@@ -114,6 +117,7 @@ func sparseKeys(s *SparseRows, from, to []byte) (found []int) {
 }
 
 func TestSparseRowsJumpOverDeletedRows(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	const n = 40_000
 	shuffled := rand.New(rand.NewPCG(1, 1)).Perm(n)

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // lockTrial drives a lock table beside a plain map, and keeps snapshots to look at later.
@@ -195,6 +197,7 @@ func (tr *lockTrial) checkSnapshots() {
 
 // Any mixture of changes finds what a plain map would, and changes nothing of the snapshots taken before.
 func TestLockTableAgainstMap(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	for _, mask := range hashMasks {
 		for seed := range uint64(4) {
@@ -233,6 +236,7 @@ func TestLockTableAgainstMap(t *testing.T) {
 
 // Pages go when they are empty, and slots are used again: the memory of locks is that of the locks there are.
 func TestLockPagesAreReused(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	tr := newLockTrial(t, 1, hashMasks[2])
 	most := 0

@@ -9,6 +9,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // shelf drives a Records beside a plain map that knows what must be found.
@@ -116,6 +118,7 @@ func TestStoreClashes(t *testing.T) {
 
 // TestStoreAgainstMap compares the store with a map through random puts, removals, expiries and hash collisions.
 func TestStoreAgainstMap(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	eachMask(t, func(t *testing.T, h *shelf) {
 		rng := rand.New(rand.NewPCG(7, h.s.hasher.Mask))
@@ -146,6 +149,7 @@ func TestStoreAgainstMap(t *testing.T) {
 
 // TestFilterFollowsTheStore: it has every key while the store grows and after Load, and few others, also after old keys have expired.
 func TestFilterFollowsTheStore(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	const n = 40_000
 	h := newShelf(t, math.MaxUint64)
@@ -189,6 +193,7 @@ func (h *shelf) restart() {
 
 // A restart after each step of the sweep loses no key, and leaves no row for ever.
 func TestSweepGoesOnAfterLoad(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	h := newShelf(t, math.MaxUint64)
 	for i := range 30_000 {

@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -18,17 +19,26 @@ func Build(dir string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("looking for the source: %w", err)
 	}
-	return build(strings.TrimSpace(string(root)), filepath.Join(dir, "syllecta"))
+	source, binary := strings.TrimSpace(string(root)), filepath.Join(dir, "syllecta")
+	if _, err := exec.LookPath("cp"); err != nil {
+		return build(source, binary)
+	}
+	// Unlike go build, go run keeps the linked program in its cache. So dev and the tests of all packages share one build.
+	return binary, runGo(source, "run", "-exec=cp", "./cmd/syllecta", binary)
 }
 
 func build(source, binary string, flags ...string) (string, error) {
 	// Without the tables for a debugger, linking takes half the time. Stack traces and profiles do not need them.
-	cmd := exec.Command("go", append(append([]string{"build", "-ldflags=-w", "-o", binary}, flags...), "./cmd/syllecta")...)
-	cmd.Dir = source // -C would resolve a symbolic link in the path, and Go would compile everything again
+	return binary, runGo(source, slices.Concat([]string{"build", "-ldflags=-w", "-o", binary}, flags, []string{"./cmd/syllecta"})...)
+}
+
+func runGo(dir string, args ...string) error {
+	cmd := exec.Command("go", args...)
+	cmd.Dir = dir // -C would resolve a symbolic link in the path, and Go would compile everything again
 	if out, err := cmd.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("building %s: %w\n%s", filepath.Base(binary), err, out)
+		return fmt.Errorf("go %s: %w\n%s", strings.Join(args, " "), err, out)
 	}
-	return binary, nil
+	return nil
 }
 
 // Thread runs functions on one thread of the operating system. That ends when the channel is closed.

@@ -6,10 +6,12 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // A search reads thousands of events, and a weekend of timeouts leaves thousands of events that have hung.
 func TestBacklogDrainsWithoutSearches(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	for _, status := range []int{503, hang} {
 		play(t, fmt.Sprint(status), status, nil, func(t *testing.T, s *scene) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/syllecta/syllecta/api/webhook"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 func TestPoolLeavesASlotToEachDestination(t *testing.T) {
@@ -69,6 +70,7 @@ func TestPoolBoundsPayloads(t *testing.T) {
 }
 
 func TestPayloadsCountWithTheirDecodedSize(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	play(t, "hanging", hang, nil, func(t *testing.T, s *scene) {
 		plain, err := webhook.EncodeCompressed(webhook.Stored{Payload: []byte(`"` + strings.Repeat("x", maxPayloadBytes/2) + `"`)}, nil)

@@ -200,6 +200,7 @@ func TestGoodEventsPassOneAtATime(t *testing.T) {
 }
 
 func TestDestinationThatIsDownIsSpared(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	for _, status := range []int{503, 429, hang} {
 		play(t, fmt.Sprint(status), status, nil, func(t *testing.T, s *scene) {

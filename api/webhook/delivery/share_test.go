@@ -10,6 +10,7 @@ import (
 
 	"github.com/syllecta/syllecta/api/webhook"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // neighbour adds a second tenant with a source for a URL, and returns what has it accept an event.
@@ -41,6 +42,7 @@ func (o *outbox) neighbour(url string, payload json.RawMessage) (accept func(pro
 // TestATenantLeavesRoomForOthers has a tenant whose destinations never respond, with enough events to use up all
 // attempts and memory.
 func TestATenantLeavesRoomForOthers(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	for name, c := range map[string]struct{ events, bytes int }{
 		"attempts": {2 * maxInFlight, 0},

@@ -17,6 +17,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/syllecta/syllecta/fsm/store"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // faulty is a store with 100 rows in a table, on a disk whose faults begin when armed is set.
@@ -112,6 +113,7 @@ func TestDiskErrorIsFatal(t *testing.T) {
 }
 
 func TestFreedSpaceLosesNothing(t *testing.T) {
+	testcluster.Long(t)
 	eachUse(t, func(t *testing.T, use diskUse) {
 		f := openFaulty(t, use.kind, use.name, true, func() error { return syscall.ENOSPC })
 		use.call(f.DB)
@@ -207,6 +209,7 @@ func readAll(d *DB, kind byte, n int) (err error) {
 }
 
 func TestFlippedBitGivesNoWrongAnswer(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	const n, flips = 3, 300
 	whole := vfs.NewCrashableMem()

@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/syllecta/syllecta/fsm/store"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // model drives a store.Rows beside a plain map. The second byte of a key is its age: those below oldest have been dropped.
@@ -160,6 +161,7 @@ func TestRowsWithoutDiskAgainstMap(t *testing.T) {
 
 // TestRowsOnPebbleAgainstMap goes on from a checkpoint after every few rounds, with only what a power cut has left of it.
 func TestRowsOnPebbleAgainstMap(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	for seed := range uint64(2) {
 		synctest.Test(t, func(t *testing.T) {

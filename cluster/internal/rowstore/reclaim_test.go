@@ -16,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/syllecta/syllecta/fsm/store"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // smallDisk is a store on a disk whose size can be changed.
@@ -105,6 +106,7 @@ func (s *smallDisk) want(kind byte, n int, dead func(int) bool, most int64) {
 }
 
 func TestDeletedRowsGiveTheirDiskBack(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	const n = 6000
 	all, half := func(int) bool { return true }, func(i int) bool { return i%2 == 0 }
@@ -228,6 +230,7 @@ func scatter(d *DB, n int) {
 }
 
 func TestCompactionWithoutRoomWaits(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const n = 10_000
@@ -269,6 +272,7 @@ func TestCompactionWithoutRoomWaits(t *testing.T) {
 
 // A disk may also be full without notice, as under a quota.
 func TestCompactionThatMeetsAFullDiskWaits(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	for _, kind := range []errorfs.OpKind{errorfs.OpCreate, errorfs.OpFileWrite, errorfs.OpFileSyncData} {
 		t.Run(fmt.Sprint(kind), func(t *testing.T) {
