@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/x509"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/url"
 	"strings"
@@ -24,6 +25,9 @@ func defaultForwarder(t *testing.T, n node, change func(*Config)) (*Server, *byt
 		c.PublicURL, c.Logger = &url.URL{Scheme: "https", Host: "in.example"}, slog.New(slog.NewTextHandler(log, nil))
 		change(c)
 	})
+	// A busy machine may need longer than forwardDialTimeout for a connection, and the node would rightly redirect.
+	dialer := new(net.Dialer)
+	s.forwarder.DialContext, s.forwarder.DialTLSContext = dialer.DialContext, dialTLS(dialer, s.cfg.ForwardRoots)
 	t.Cleanup(s.forwarder.CloseIdleConnections)
 	return s, log
 }

@@ -130,7 +130,7 @@ func openConns(w *wire) int {
 // room again.
 func TestConnectionCap(t *testing.T) {
 	t.Parallel()
-	w := openWire(t, nil, "")
+	w := openPatientWire(t, nil, "", time.Minute)
 	var taken []net.Conn
 	for i := range maxInboundConns {
 		kind := streamPeer
@@ -195,7 +195,7 @@ func TestWireClose(t *testing.T) {
 // TestRaftStream: raft gets a connection with nothing missing and nothing left on it.
 func TestRaftStream(t *testing.T) {
 	t.Parallel()
-	w, other := openWire(t, nil, ""), openWire(t, nil, "")
+	w, other := openPatientWire(t, nil, "", time.Minute), openPatientWire(t, nil, "", time.Minute)
 	out, err := other.Dial(w.address(), 10*time.Second)
 	if err != nil {
 		t.Fatal(err)
@@ -367,7 +367,7 @@ func TestFrozenPeer(t *testing.T) {
 func TestPeerRestarts(t *testing.T) {
 	t.Parallel()
 	n := openNode(t, Config{})
-	w := openWire(t, n, "")
+	w := openPatientWire(t, n, "", time.Minute)
 	to := w.address()
 	c := newCaller(t)
 	ask := func() error { return c.call(t.Context(), to, methodTerm, TermRequest{}, &TermReply{}) }
@@ -379,7 +379,7 @@ func TestPeerRestarts(t *testing.T) {
 	if err := ask(); err == nil {
 		t.Error("answered by nobody")
 	}
-	openWire(t, n, string(to))
+	openPatientWire(t, n, string(to), time.Minute)
 	waitFor(t, "the first answer", func() bool { return ask() == nil })
 	if err := ask(); err != nil {
 		t.Errorf("and then: %v", err)

@@ -16,7 +16,7 @@ import (
 // runBash returns the output and the exit code of a bash script.
 func runBash(t *testing.T, args ...string) (string, int) {
 	t.Helper()
-	testcluster.Need(t, "bash")
+	testcluster.Need(t, "bash", "awk", "renice")
 	cmd := exec.CommandContext(t.Context(), "bash", args...)
 	cmd.Env = append(os.Environ(), "CI=", "CI_REPORT=")
 	out, err := cmd.CombinedOutput()

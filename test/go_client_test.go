@@ -44,7 +44,7 @@ func TestGoClient(t *testing.T) {
 	}
 	for name, run := range onceCases {
 		start("command/"+name, user{c: alone}, func(u user) {
-			testcluster.Need(u.T, "sh")
+			testcluster.Need(u.T, "sh", "setsid")
 			run(scripter{u, u.TempDir(), append(os.Environ(), "SYLLECTA_SERVER="+servers, "SYLLECTA_API_KEY="+apiKey)})
 		})
 	}

@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -25,8 +26,11 @@ func runVerb(t *testing.T, environ map[string]string, args ...string) (out, errT
 		in: strings.NewReader(""), out: &stdout, err: &stderr,
 		env: func(name string) string { return environ[name] },
 	}, args)
-	return stdout.String(), stderr.String(), code
+	return stdout.String(), transferLine.ReplaceAllString(stderr.String(), ""), code
 }
+
+// transferLine matches the progress of a transfer. The machine's speed decides whether a command prints it.
+var transferLine = regexp.MustCompile(`(?m)^[a-z ]+ \d.*(B/s|s so far)\n`)
 
 // testNode starts an HTTP server for a test.
 func testNode(t *testing.T, handler http.HandlerFunc) *httptest.Server {

@@ -9,8 +9,10 @@ import (
 	"strings"
 )
 
-// CleanEnvironment removes the user's variables that would disturb tests of commands. TestMain calls it.
+// CleanEnvironment resets the user's variables that would disturb tests of commands. TestMain calls it.
 func CleanEnvironment() {
+	// Tests compare the messages of other programs, and bash warns about a locale that is not installed.
+	os.Setenv("LC_ALL", "C")
 	// Tests put temporary paths into the manual's commands, which have no quotes there.
 	for _, name := range []string{"TMPDIR", "GOTMPDIR"} {
 		if !regexp.MustCompile(`^[\w./-]*$`).MatchString(os.Getenv(name)) {

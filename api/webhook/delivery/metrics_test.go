@@ -3,6 +3,7 @@ package delivery
 import (
 	"net/http"
 	"testing"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -39,7 +40,7 @@ func gathered(t *testing.T, registry prometheus.Gatherer) map[string]float64 {
 func TestMetrics(t *testing.T) {
 	t.Parallel()
 	o := newOutbox(t)
-	w := workerOf(t, o, nil)
+	w := workerOf(t, o, func(w *Worker) { w.cooldown = 24 * time.Hour }) // or a probe would add an attempt after 250 ms
 	registry := w.cfg.Metrics.(*prometheus.Registry)
 	for _, name := range []string{"delivered", "retry", "failed", "disabled"} {
 		if n, shown := gathered(t, registry)["syllecta_delivery_attempts_total "+name]; !shown || n != 0 {

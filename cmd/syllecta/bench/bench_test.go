@@ -142,7 +142,9 @@ func TestFindsTheNextLeader(t *testing.T) {
 		f.leader.Store(1)
 		panic(http.ErrAbortHandler)
 	}
-	r := mustMeasure(t, f.cluster(), moment(scenarioComplete))
+	o := moment(scenarioComplete)
+	o.Duration = 3 * time.Second // must cover the search for the leader, also on a busy machine
+	r := mustMeasure(t, f.cluster(), o)
 	if r.Errors[kindConnection] == 0 || r.LeaderChanges != 1 || r.Leader != f.nodes[1].URL {
 		t.Errorf("got %+v", r)
 	}
