@@ -8,8 +8,8 @@ user_home=${XDG_CACHE_HOME:-$HOME/.cache}/syllecta-user
 user_name=syllecta-ci
 unprivileged=()
 
-# become_user goes on in a copy of the checkout. For root, it creates a user, and sets unprivileged to the words that run a command as
-# that user. Anybody else stays who they are.
+# become_user copies the checkout, and changes into the copy. If root runs the stage, the function also creates a user, and sets the
+# array "unprivileged" to the prefix that runs a command as that user. For any other caller, the array stays empty.
 become_user() {
   local copy="$user_home/my projects/syllecta"
   mkdir -p "$user_home"
