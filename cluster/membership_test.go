@@ -139,9 +139,11 @@ func TestRemove(t *testing.T) {
 	if _, err := leader.RemoveNode(t.Context(), gone.ID(), RemoveOptions{By: by}); err != nil {
 		t.Fatal(err)
 	}
+	// The leader enters the founders in the background, so their entries may follow the removal.
 	entries, _ := leader.AuditLog(0, 1000)
-	if last := entries[len(entries)-1]; last.Action != "member.remove" || last.Target != gone.ID() || last.By != by {
-		t.Errorf("audited as %+v", last)
+	removals := slices.DeleteFunc(slices.Clone(entries), func(e fsm.AuditEntry) bool { return e.Action != "member.remove" })
+	if len(removals) != 1 || removals[0].Target != gone.ID() || removals[0].By != by {
+		t.Errorf("audited as %+v", entries)
 	}
 	if got := leader.Status(); got.Voters != 2 {
 		t.Errorf("%+v", got)
