@@ -6,10 +6,11 @@ import (
 	"sync"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/fairshare"
 )
 
-// resultMemory divides the memory for large responses among tenants. A request waits until its bytes fit. As with shares, a tenant
-// may hold at most as much as stays free, but its first request may take whatever is free.
+// resultMemory divides the memory for large responses among tenants. A request waits until its bytes fit. The rule of fairshare
+// holds, but a tenant's first request may take whatever is free.
 //
 // The requests of one tenant go in order of arrival, and the tenant that holds least goes first.
 type resultMemory struct {
@@ -17,7 +18,7 @@ type resultMemory struct {
 
 	mu       sync.Mutex
 	total    int64
-	byTenant map[fsm.TenantID]int64         // without those that hold nothing
+	byTenant fairshare.Held[fsm.TenantID]
 	queues   map[fsm.TenantID][]*memoryWait // without empty ones; the number of connections bounds them
 	arrivals uint64
 }
@@ -30,7 +31,7 @@ type memoryWait struct {
 }
 
 func newResultMemory(limit func() int64) *resultMemory {
-	return &resultMemory{limit: limit, byTenant: make(map[fsm.TenantID]int64), queues: make(map[fsm.TenantID][]*memoryWait)}
+	return &resultMemory{limit: limit, queues: make(map[fsm.TenantID][]*memoryWait)}
 }
 
 // take waits until a tenant may have that many more bytes. If ok is false, ctx has ended first, and nothing is counted.
@@ -77,15 +78,13 @@ func (m *resultMemory) wanted() bool {
 }
 
 func (m *resultMemory) fits(tenant fsm.TenantID, bytes, limit int64) bool {
-	held, left := m.byTenant[tenant], limit-m.total-bytes
-	return held+bytes <= left || held == 0 && left >= 0 || m.total == 0
+	held, free := m.byTenant[tenant], limit-m.total
+	return fairshare.Allows(held, bytes, free) || held == 0 && bytes <= free || m.total == 0
 }
 
 func (m *resultMemory) count(tenant fsm.TenantID, bytes int64) {
 	m.total += bytes
-	if m.byTenant[tenant] += bytes; m.byTenant[tenant] == 0 {
-		delete(m.byTenant, tenant)
-	}
+	m.byTenant.Add(tenant, bytes)
 }
 
 func (m *resultMemory) dequeue(tenant fsm.TenantID, at int) {

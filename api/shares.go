@@ -4,21 +4,19 @@ import (
 	"sync"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/fairshare"
 )
 
-// shares divide something limited among tenants. A tenant may have at most as much as stays free, so at most half. So a tenant that takes
-// too much is refused before the others are.
+// shares divide something limited among tenants by the rule of fairshare. They are safe for concurrent use.
 type shares struct {
 	most int64
 
 	mu       sync.Mutex
 	total    int64
-	byTenant map[fsm.TenantID]int64 // without those that have none
+	byTenant fairshare.Held[fsm.TenantID]
 }
 
-func newShares(most int64) *shares {
-	return &shares{most: most, byTenant: make(map[fsm.TenantID]int64)}
-}
+func newShares(most int64) *shares { return &shares{most: most} }
 
 // add counts n for a tenant. If ok is false, that would be too much, and it counts nothing.
 func (s *shares) add(tenant fsm.TenantID, n int64) (ok bool) { return s.addWithin(s.most, tenant, n) }
@@ -27,11 +25,10 @@ func (s *shares) add(tenant fsm.TenantID, n int64) (ok bool) { return s.addWithi
 func (s *shares) addWithin(most int64, tenant fsm.TenantID, n int64) (ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.byTenant[tenant]+n > most-s.total-n {
+	if !s.byTenant.Take(tenant, n, most-s.total) {
 		return false
 	}
 	s.total += n
-	s.byTenant[tenant] += n
 	return true
 }
 
@@ -39,7 +36,5 @@ func (s *shares) remove(tenant fsm.TenantID, n int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.total -= n
-	if s.byTenant[tenant] -= n; s.byTenant[tenant] == 0 {
-		delete(s.byTenant, tenant)
-	}
+	s.byTenant.Add(tenant, -n)
 }

@@ -15,8 +15,12 @@ import (
 
 const module = "github.com/syllecta/syllecta/"
 
-// allowedImports lists the packages that each package may import, besides internal/input and internal/words. Requests walk straight down and back up once.
+// commonImports are the packages that every package may import.
+var commonImports = []string{"internal/fairshare", "internal/input", "internal/words"}
+
+// allowedImports lists the packages that each package may import, besides commonImports. Requests walk straight down and back up once.
 var allowedImports = map[string][]string{
+	"internal/fairshare":           {},
 	"internal/inprocess":           {},
 	"internal/input":               {},
 	"internal/words":               {},
@@ -123,7 +127,7 @@ func TestImportsPointOneWay(t *testing.T) {
 			t.Errorf("%s is not in the table of packages", name)
 		}
 		for _, imported := range p.Imports {
-			if other, ours := strings.CutPrefix(imported, module); ours && other != "internal/input" && other != "internal/words" && !slices.Contains(allowed, other) {
+			if other, ours := strings.CutPrefix(imported, module); ours && !slices.Contains(commonImports, other) && !slices.Contains(allowed, other) {
 				t.Errorf("%s must not import %s", name, other)
 			}
 		}

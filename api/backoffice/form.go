@@ -6,13 +6,13 @@ import (
 	"mime"
 	"net/http"
 	"net/url"
-	"slices"
 	"strings"
 	"sync"
 	"unicode/utf8"
 
 	"github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/fairshare"
 	"github.com/syllecta/syllecta/internal/words"
 )
 
@@ -27,34 +27,31 @@ const (
 	formType = "application/x-www-form-urlencoded"
 )
 
-// formPlaces are the places for large forms. A tenant may have at most as many as stay free, so it leaves half to the others, and
-// all tenants leave one to the admin.
+// formPlaces are the places for large forms. Tenants take them by the rule of fairshare, which always leaves one free. The admin may
+// take any free place.
 type formPlaces struct {
-	mu    sync.Mutex
-	taken []string // a Caller.Tenant for each form in memory
+	mu       sync.Mutex
+	taken    int64
+	byTenant fairshare.Held[string] // by Caller.Tenant, which is empty for the admin
 }
 
 func (p *formPlaces) take(tenant string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	taken, own := append(p.taken, tenant), 0
-	for _, t := range taken {
-		if t == tenant && tenant != "" {
-			own++
-		}
-	}
-	if own > largeForms-len(taken) {
+	if free := largeForms - p.taken; tenant == "" && free > 0 {
+		p.byTenant.Add(tenant, 1)
+	} else if !p.byTenant.Take(tenant, 1, free) {
 		return false
 	}
-	p.taken = taken
+	p.taken++
 	return true
 }
 
 func (p *formPlaces) free(tenant string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	i := slices.Index(p.taken, tenant)
-	p.taken = slices.Delete(p.taken, i, i+1)
+	p.taken--
+	p.byTenant.Add(tenant, -1)
 }
 
 // badForm refuses a form as a whole.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/syllecta/syllecta/api/webhook"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/fairshare"
 )
 
 // Limits of the pool.
@@ -23,31 +24,26 @@ const (
 // budget shares an amount by one rule. A destination gets more while it holds less than is free, and its tenant less than twice
 // that. A failing destination gets nothing of the second half. So those that hang always leave something to the others.
 type budget struct {
-	size, free   int
-	destinations map[fsm.SourceID]int
-	tenants      map[fsm.TenantID]int
+	size, free   int64
+	destinations fairshare.Held[fsm.SourceID]
+	tenants      fairshare.Held[fsm.TenantID]
 }
 
-func newBudget(size int) budget {
-	return budget{size, size, make(map[fsm.SourceID]int), make(map[fsm.TenantID]int)}
-}
+func newBudget(size int64) budget { return budget{size: size, free: size} }
 
 func (b *budget) allows(s *slot) bool {
-	share := 2
+	share := int64(2)
 	if s.from == &s.pool.own { // the tenant's other destinations must not use up what this one needs for a single attempt
 		share = 8
 	}
-	return b.destinations[s.source] < b.free && b.tenants[s.tenant] < share*b.free && (!s.failing || b.free > b.size/2)
+	return fairshare.AllowsAny(b.destinations[s.source], b.free) && fairshare.AllowsAny(b.tenants[s.tenant], share*b.free) &&
+		(!s.failing || b.free > b.size/2)
 }
 
 func (b *budget) add(s *slot, n int) {
-	b.free -= n
-	if b.destinations[s.source] += n; b.destinations[s.source] == 0 {
-		delete(b.destinations, s.source)
-	}
-	if b.tenants[s.tenant] += n; b.tenants[s.tenant] == 0 {
-		delete(b.tenants, s.tenant)
-	}
+	b.free -= int64(n)
+	b.destinations.Add(s.source, int64(n))
+	b.tenants.Add(s.tenant, int64(n))
 }
 
 // pool has the slots and the payload memory of all destinations.
@@ -148,5 +144,5 @@ func (s *slot) close() {
 func (p *pool) inFlight() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return ownSlots - p.own.free + maxInFlight - p.shared.free
+	return int(ownSlots - p.own.free + maxInFlight - p.shared.free)
 }

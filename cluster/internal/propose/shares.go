@@ -1,6 +1,9 @@
 package propose
 
-import "github.com/syllecta/syllecta/fsm"
+import (
+	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/fairshare"
+)
 
 // load is a number of calls and their bytes.
 type load struct{ calls, bytes int }
@@ -15,8 +18,8 @@ type share struct {
 	turn int64 // of its last proposal, see proposalQueue
 }
 
-// shares divide a queue among tenants. A tenant may fill at most as much of it as stays free, so half of it at most. So
-// a tenant that floods the queue is rejected before the others are.
+// shares divide a queue among tenants by the rule of fairshare, both in calls and in bytes. Every claim passes here, so one map has
+// both counts and the turn, where fairshare.Held would need three lookups.
 type shares struct {
 	most     load // what the queue holds
 	total    load
@@ -27,8 +30,8 @@ func newShares(most load) shares { return shares{most: most, byTenant: make(map[
 
 // room reports whether a tenant may add this load.
 func (s *shares) room(tenant fsm.TenantID, l load) bool {
-	share, free := s.byTenant[tenant].plus(l), s.most.minus(s.total).minus(l)
-	return share.calls <= free.calls && share.bytes <= free.bytes
+	held, free := s.byTenant[tenant], s.most.minus(s.total)
+	return fairshare.Allows(held.calls, l.calls, free.calls) && fairshare.Allows(held.bytes, l.bytes, free.bytes)
 }
 
 func (s *shares) add(tenant fsm.TenantID, l load, turn int64) {
