@@ -16,7 +16,7 @@ import (
 )
 
 // TestOnceInTrouble has the failures and the exact times that a real cluster does not give on demand. The lease is a minute, and the
-// work takes 70 seconds unless its context ends. test/go_client_test.go has the other cases.
+// work takes 70 seconds unless its context ends. test/requests/go_client_test.go has the other cases.
 func TestOnceInTrouble(t *testing.T) {
 	t.Parallel()
 	const renew, complete = "POST /v1/record/renew", "PUT /v1/record"

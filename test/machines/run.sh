@@ -10,7 +10,7 @@
 # mirror for the root file system, and Go with its module cache or proxy. CACHE is a directory that keeps the root file
 # system for the next run; without one it is made anew, which takes half a minute.
 #
-# As a test: go test ./test -run TestMachines -machines
+# As a test: go test ./test/manual -run TestMachines -machines
 set -euo pipefail
 umask 022
 

@@ -1,0 +1,55 @@
+package harness
+
+import (
+	"bytes"
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// AdminVerb is a verb of the binary, to be run against a node, and where its output will be.
+func AdminVerb(ctx context.Context, n *Node, args ...string) (cmd *exec.Cmd, output *bytes.Buffer) {
+	cmd, output = exec.CommandContext(ctx, Binary(), args...), new(bytes.Buffer)
+	cmd.Env = append(os.Environ(), "SYLLECTA_SERVER="+n.URL(), "SYLLECTA_ADMIN_TOKEN="+AdminToken)
+	cmd.Stdout, cmd.Stderr = output, output
+	return cmd, output
+}
+
+// Command runs a verb of the binary against a node and returns what it said.
+func Command(ctx context.Context, n *Node, args ...string) (output string, err error) {
+	cmd, both := AdminVerb(ctx, n, args...)
+	err = cmd.Run()
+	return both.String(), err
+}
+
+// MustCommand is Command for a verb that must succeed.
+func MustCommand(t testing.TB, n *Node, args ...string) {
+	t.Helper()
+	if output, err := Command(t.Context(), n, args...); err != nil {
+		t.Fatalf("syllecta %s: %v\n%s", strings.Join(args, " "), err, output)
+	}
+}
+
+// RunBinary runs a verb that must succeed.
+func RunBinary(t *testing.T, args ...string) string {
+	t.Helper()
+	cmd := exec.Command(Binary(), args...)
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("syllecta %s: %v\n%s", strings.Join(args, " "), err, out)
+	}
+	return string(out)
+}
+
+// WriteKEK makes a file with a key-encryption key.
+func WriteKEK(t testing.TB) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "kek")
+	if out, err := exec.Command(Binary(), "kek", "generate", "--out", path).CombinedOutput(); err != nil {
+		t.Fatalf("syllecta kek generate: %v\n%s", err, out)
+	}
+	return path
+}

@@ -1,0 +1,92 @@
+package harness
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"sync"
+	"testing"
+
+	"github.com/syllecta/syllecta/test/internal/faults"
+)
+
+// SecretPath is where a node keeps a file of its own.
+func (n *Node) SecretPath(name string) string { return filepath.Join(n.Dir+"-secrets", name) }
+
+// SecretFiles are the names that a node has for its files, and those that `tls init` gives them.
+func (n *Node) SecretFiles() map[string]string {
+	return map[string]string{
+		"ca.pem": "ca.pem", "gossip.key": "gossip.key", "node.pem": n.Name + ".pem", "node.key": n.Name + ".key",
+		"http.pem": n.Name + "-http.pem", "http.key": n.Name + "-http.key",
+	}
+}
+
+// SecureWith gives a node its files and the settings that name them, and has this process trust its CA.
+func (n *Node) SecureWith(t *testing.T, dir string) {
+	t.Helper()
+	if err := os.MkdirAll(n.SecretPath(""), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for own, made := range n.SecretFiles() {
+		n.ReplaceSecret(t, own, ReadFile(t, filepath.Join(dir, made)))
+	}
+	n.secure = true
+	n.Trust(t, ReadFile(t, filepath.Join(dir, "ca.pem")))
+	n.Args = append(n.Args,
+		"--node-ca-file="+n.SecretPath("ca.pem"),
+		"--node-cert-file="+n.SecretPath("node.pem"), "--node-key-file="+n.SecretPath("node.key"),
+		"--http-cert-file="+n.SecretPath("http.pem"), "--http-key-file="+n.SecretPath("http.key"),
+		"--gossip-key-file="+n.SecretPath("gossip.key"))
+}
+
+// ReplaceSecret replaces one of the node's files, as a whole.
+func (n *Node) ReplaceSecret(t *testing.T, name string, content []byte) {
+	t.Helper()
+	next := n.SecretPath(name) + ".next"
+	if err := os.WriteFile(next, content, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Rename(next, n.SecretPath(name)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// trusted holds, by HTTP address, the CAs by which this process knows nodes.
+var trusted sync.Map
+
+// Trust has this process believe these CAs, and no others, when it calls the node.
+func (n *Node) Trust(t *testing.T, cas []byte) {
+	t.Helper()
+	pool := x509.NewCertPool()
+	if !pool.AppendCertsFromPEM(cas) {
+		t.Fatal("there is no certificate of a CA")
+	}
+	trusted.Store(n.Ports.HTTP, pool)
+}
+
+// dialTLS connects to a node's HTTPS port.
+func dialTLS(ctx context.Context, kind, address string) (net.Conn, error) {
+	conn, err := faults.Dial(ctx, kind, address)
+	if err != nil {
+		return nil, err
+	}
+	host, _, err := net.SplitHostPort(address)
+	if err != nil {
+		return nil, err
+	}
+	pool, _ := trusted.Load(address)
+	roots, _ := pool.(*x509.CertPool)
+	if roots == nil {
+		return nil, fmt.Errorf("no CA is known for %s", address)
+	}
+	secured := tls.Client(conn, &tls.Config{ServerName: host, RootCAs: roots})
+	if err := secured.HandshakeContext(ctx); err != nil {
+		conn.Close()
+		return nil, err
+	}
+	return secured, nil
+}

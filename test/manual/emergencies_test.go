@@ -1,0 +1,226 @@
+//go:build linux
+
+package manual
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+
+	"github.com/syllecta/syllecta/test/internal/harness"
+	"github.com/syllecta/syllecta/test/testcluster"
+)
+
+// Each test here causes a fault, and then follows its page in docs/emergencies.
+
+// The patterns of output that depends on elections.
+const (
+	anyRole  = `\b(leader|follower|candidate) +yes`
+	anyIndex = `(term|index) +\d+`
+)
+
+func (s *site) emergency(name string, varying ...string) *manualPage {
+	s.t.Helper()
+	return s.open("emergencies/"+name+".md", append(varying, anyRole, anyIndex)...)
+}
+
+// saveResults completes the records order-1 and so on. Each is a log entry.
+func (s *site) saveResults(count int) {
+	s.t.Helper()
+	s.await("node1", fmt.Sprintf(`for n in $(seq %d); do
+		echo '"paid"' | syllecta record complete orders order-$n --tenant shop --body-file - --if-state absent ||
+			syllecta record show orders order-$n --tenant shop | grep paid
+		done`, count))
+}
+
+// wantResult waits until the tenant's API key reads the first result of saveResults.
+func (s *site) wantResult() {
+	s.t.Helper()
+	s.await("node1", `SYLLECTA_ADMIN_TOKEN_FILE= SYLLECTA_API_KEY=$(cat api-key) syllecta record show orders order-1 | grep paid`)
+}
+
+// awaitClaim waits until a claim of a new key gets a status.
+func (s *site) awaitClaim(status int) {
+	s.t.Helper()
+	s.await("node1", fmt.Sprintf(`curl -sL --cacert tls/ca.pem https://localhost:4000/v1/record -H "Authorization: Bearer $(cat api-key)" \
+		-H 'Content-Type: application/json' -d '{"scope": "new", "key": "'$RANDOM$RANDOM'"}' -w '\n%%{http_code}\n' | grep -x %d`, status))
+}
+
+func (s *site) awaitExit(machine string) {
+	s.t.Helper()
+	if !s.process(machine).AwaitExit() {
+		s.t.Fatalf("%s still runs", machine)
+	}
+}
+
+func (s *site) kill(machines ...string) {
+	for _, machine := range machines {
+		s.process(machine).Kill()
+	}
+}
+
+func TestEmergencyMajorityLost(t *testing.T) {
+	s := newSiteWithCluster(t, 3)
+	s.saveResults(1)
+	s.await("node1", `syllecta cluster status | awk -F '  +' 'NF > 9 && NR > 1 {print $6}' | uniq | wc -l | grep -x 1`) // all have applied it
+	s.kill("node2", "node3")
+	p := s.emergency("majority-lost")
+	p.runUntil("Recover a survivor")
+	s.kill("node2", "node3")
+	p.run()
+	s.wantResult()
+}
+
+func TestEmergencyAllNodesLost(t *testing.T) {
+	s := newSiteWithCluster(t, 3)
+	s.saveResults(2)
+	s.await("node1", "mkdir -p /var/backups/syllecta; syllecta snapshot save /var/backups/syllecta/syllecta-node1-20261227T042540Z-7.snapshot")
+	s.kill("node1", "node2", "node3")
+	s.sh("node1", "rm -r node1:/var/lib/syllecta node2:/var/lib/syllecta node3:/var/lib/syllecta")
+	s.emergency("all-nodes-lost").run()
+	s.wantResult()
+}
+
+// TestEmergencyOneNode kills a node, and then damages and replaces it. A test cannot give a node a wrong clock, so that page
+// meets a healthy cluster.
+func TestEmergencyOneNode(t *testing.T) {
+	s := newSiteWithCluster(t, 3, "snapshot_threshold = 16")
+	s.saveResults(16)
+	s.emergency("wrong-clocks", `[+-][\d.]+m?s`).run()
+	s.kill("node3")
+	s.emergency("node-down").run()
+
+	third := &harness.Node{Dir: s.path("node3", "/var/lib/syllecta")}
+	testcluster.Eventually(t, "node3 has a snapshot", func() bool { return harness.NewestSnapshot(t, third) != "" })
+	s.sh("node3", "systemctl stop syllecta")
+	snapshot := harness.NewestSnapshot(t, third)
+	s.must(harness.FlipBit(snapshot, int64(len(harness.ReadFile(t, snapshot))/2)))
+	s.sh("node3", "systemctl start --no-block syllecta")
+	s.awaitExit("node3")
+	damaged := s.emergency("damaged-data")
+	damaged.runUntil("Check that it worked")
+	s.sh("node3", "rm /etc/syllecta/*") // as on a new machine
+	s.emergency("replace-node").run()
+	damaged.run()
+	s.wantResult()
+}
+
+func TestEmergencyClonedMachine(t *testing.T) {
+	s := newSiteWithCluster(t, 3)
+	s.sh("node3", `systemctl stop syllecta
+		cp -a /etc/syllecta/. node4:/etc/syllecta
+		cp -a /var/lib/syllecta node4:/var/lib/syllecta
+		echo SYLLECTA_NODE_ID=node3 > node4:/etc/default/syllecta
+		systemctl start syllecta`)
+	s.sh("node4", "systemctl start --no-block syllecta")
+	s.emergency("cloned-machine").run()
+}
+
+// TestEmergencySlowCluster takes all processor time from one leader after the other.
+func TestEmergencySlowCluster(t *testing.T) {
+	s := newSiteWithCluster(t, 3)
+	const ledBy = `syllecta cluster status | grep -o 'led by node.' | cut -c 8-`
+	for range 5 {
+		leader := strings.TrimSpace(s.await("node1", ledBy))
+		s.process(leader).Signal(syscall.SIGSTOP)
+		s.await(map[string]string{"node1": "node2", "node2": "node3", "node3": "node1"}[leader], ledBy+" | grep -v "+leader)
+		s.process(leader).Signal(syscall.SIGCONT)
+		s.await("node1", ledBy+" | grep -v "+leader+" || syllecta cluster status | grep '3 of 3'")
+	}
+	s.emergency("slow-cluster", `\d+ elections`).run()
+}
+
+func TestEmergencyStartedEmpty(t *testing.T) {
+	s := newSiteWithCluster(t, 1, `backup_dir = "/var/lib/syllecta/backups"`, `backup_every = "1s"`, "backup_keep = 1000")
+	s.saveResults(2)
+	s.await("node1", `syllecta snapshot verify "$(ls /var/lib/syllecta/backups/*.snapshot | tail -n 1)" | grep '2 records'`)
+	old := regexp.MustCompile(`[0-9a-f]{32}`).FindString(s.sh("node1", "syllecta cluster status"))
+	s.sh("node1", `systemctl stop syllecta
+		find /var/lib/syllecta -mindepth 1 -maxdepth 1 ! -name backups -exec rm -r {} +
+		systemctl start syllecta`)
+	s.emergency("started-empty").putIn("d5166923e553e5c638faf99e9ab25248", old).run()
+	s.wantResult()
+}
+
+// TestEmergencyFiles moves a file away, gives one to root, and takes the directory of snapshots from the node.
+func TestEmergencyFiles(t *testing.T) {
+	testcluster.NeedRoot(t)
+	s := newSiteWithCluster(t, 1, "snapshot_threshold = 16")
+	s.sh("node1", "systemctl stop syllecta")
+	s.separateUsers()
+	s.sh("node1", "systemctl start syllecta; mv /var/lib/syllecta/cluster.json /var/backups/")
+	s.awaitExit("node1")
+	s.emergency("files-deleted").run()
+
+	s.sh("node1", "systemctl stop syllecta; chown 0 /var/lib/syllecta/cluster.json; systemctl start --no-block syllecta")
+	s.awaitExit("node1")
+	s.emergency("file-owners", `(runs as|-R) \w+`).run()
+
+	s.sh("node1", "chown 0 /var/lib/syllecta/snapshots; chmod 755 /var/lib/syllecta/snapshots")
+	s.saveResults(17)
+	s.emergency("snapshots-fail", `last \d+`).run()
+	s.wantResult()
+}
+
+func TestEmergencyDiskFull(t *testing.T) {
+	s := newSite(t)
+	data := &harness.Node{Dir: s.path("node1", "/var/lib/syllecta")}
+	s.must(os.Mkdir(data.Dir, 0o700))
+	harness.MountInMemory(t, data, 4*harness.SmallDiskBytes)
+	t.Cleanup(func() {
+		if p := s.process("node1"); p != nil {
+			p.Kill() // before its disk goes
+		}
+	})
+	s.startCluster(1)
+	s.sh("node1", `mkdir /var/lib/syllecta/backups
+		head -c $(( $(df -B1 --output=avail /var/lib/syllecta | tail -n 1) - (8 << 20) )) /dev/zero > /var/lib/syllecta/backups/old.snapshot`)
+	s.awaitClaim(http.StatusInsufficientStorage)
+	s.emergency("disk-full").run()
+	s.awaitClaim(http.StatusOK)
+}
+
+func TestEmergencyMemoryFull(t *testing.T) {
+	s := newSiteWithCluster(t, 1)
+	s.sh("node1", "echo SYLLECTA_MEMORY_LIMIT_BYTES=8MiB > /etc/default/syllecta; systemctl restart --no-block syllecta")
+	s.awaitClaim(http.StatusInsufficientStorage)
+	s.emergency("memory-full", `uses \d+`, `"budgetBytes":\d+`).run()
+	s.awaitClaim(http.StatusOK)
+}
+
+// TestEmergencyWebhooks sends an event to a wrong URL, and then takes the key that encrypts it.
+func TestEmergencyWebhooks(t *testing.T) {
+	s := newSiteWithCluster(t, 1, `callback_allow_cidr = ["127.0.0.1/32"]`)
+	testcluster.Need(t, "openssl")
+	var delivered atomic.Int32
+	shop := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/hooks" {
+			http.NotFound(w, r)
+			return
+		}
+		delivered.Add(1)
+	}))
+	defer shop.Close()
+	s.sh("node1", `umask 077; openssl rand -hex 16 > secret
+		syllecta source create generic --tenant shop --secret-file secret --retry-delays 1s --callback-url `+shop.URL+`/wrong`)
+	const send = `body='{"id":"evt-%d","type":"order.paid","data":{}}' now=$(date +%%s)
+		curl -sf --cacert tls/ca.pem https://localhost:4000/v1/t/shop/webhooks/generic -d "$body" \
+			-H "X-Syllecta-Signature: t=$now,v1=$(printf %%s "$now.$body" | openssl dgst -sha256 -hmac "$(cat secret)" -hex | sed 's/.* //')"`
+	s.await("node1", fmt.Sprintf(send, 1))
+	s.await("node1", "syllecta events list --tenant shop | grep delivery_failed")
+	s.emergency("failed-deliveries").putIn("https://shop.example", shop.URL).run()
+	if delivered.Load() == 0 {
+		t.Fatal("the dead letter was not delivered")
+	}
+
+	s.sh("node1", "systemctl stop syllecta; mv /etc/syllecta/kek /root/kek; syllecta kek generate --out /etc/syllecta/kek; systemctl start syllecta")
+	s.await("node1", "curl -s --cacert tls/ca.pem https://localhost:4000/metrics | grep '^syllecta_kek_missing_tenants 1'")
+	s.emergency("kek-missing").run()
+	s.await("node1", fmt.Sprintf(send, 2))
+}

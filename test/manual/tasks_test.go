@@ -1,0 +1,186 @@
+package manual
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/syllecta/syllecta/test/internal/harness"
+	"github.com/syllecta/syllecta/test/testcluster"
+)
+
+// These patterns match what differs between runs in the output of the pages: who leads, positions in the log, versions, and
+// random secrets with their last characters.
+var varyingInTasks = []string{
+	`leader|follower`, `node\d (leads now|has led for .*)`,
+	`\s\d+ +\d+ +\d+ .*%\) +\S+`, // the columns of cluster status from TERM to VERSION
+	`(index|entries:|version) \S+`, `^\d+  `, `-\d+\.snapshot`, `^\d{4}-\d\d:`,
+	`(whsec_|kek_|/backoffice/in/)\S+`, `key_\w+ +\w{4} `, `ends in \w{4}`,
+}
+
+func openTask(s *site, name string, varying ...string) *manualPage {
+	s.t.Helper()
+	return s.open("tasks/"+name, append(varying, varyingInTasks...)...)
+}
+
+// TestTasksOfACluster installs three nodes as the manual says, and then follows the pages that need several nodes.
+func TestTasksOfACluster(t *testing.T) {
+	s := newSite(t)
+	testcluster.Need(t, "openssl")
+	openTask(s, "install.md").run()
+
+	p := openTask(s, "monitor.md")
+	replaceIn(p, "All 34 checks are fine.", "…") // a busy machine can cause warnings about its disk
+	p.run()
+	s.sh("node1", `grep -q 'alert: SyllectaDiskLow' syllecta-alerts.yml; grep -q '"panels"' syllecta-dashboard.json`)
+
+	p = openTask(s, "upgrade.md")
+	repeatable(p, "cluster transfer")
+	p.run()
+	s.await("node1", "unset SYLLECTA_ADMIN_TOKEN_FILE; syllecta cluster status --operator-token-file operator-token")
+
+	rotateKeys(s)
+	changeNodes(s)
+}
+
+func rotateKeys(s *site) {
+	s.t.Helper()
+	s.await("node1", "syllecta tenant show shop || syllecta tenant create shop")
+	// A source gives the tenant a data key.
+	s.sh("node1", "echo a-secret-of-the-provider | syllecta source create generic --tenant shop --secret-file -")
+	old := firstOf(s, `key_\w+`, s.sh("node1", "syllecta key create --tenant shop"))
+
+	p := openTask(s, "keys.md")
+	replaceIn(p, "OLD_KEY_ID", old)
+	p.runUntil("Rotate the gossip key")
+	s.await("node2", `openssl s_client -connect 127.0.0.1:4000 < /dev/null 2> /dev/null | openssl x509 | cmp - tls/node2-http.pem`)
+	for range 3 {
+		awaitLogs(s, `"of":"the gossip keys"`, func() { p.runBlocks(1) })
+	}
+	awaitLogs(s, "reloaded the file of key-encryption keys", func() {
+		p.runBlocks(1)
+		// A node looks at this file only when it needs a key, so only a signal makes it log.
+		for _, machine := range threeMachines {
+			s.sh(machine, "systemctl reload syllecta")
+		}
+	})
+	p.run()
+}
+
+func changeNodes(s *site) {
+	s.t.Helper()
+	p := openTask(s, "nodes.md", `\d+ entries with .*`)
+	s.sh("node4", "cp operator-token /etc/syllecta/") // a further file that the settings name
+	replaceIn(p, ":4101", ":6380")
+	repeatable(p, "cluster remove")
+	p.runUntil("Use a machine again")
+	s.sh("node3", "sed -i 's/^bootstrap_expect.*/non_voter = true/' "+siteSettings)
+	p.runUntil("Add a non-voter")
+	s.await("node1", "syllecta cluster status | grep 'node5 .* never .* healthy'")
+	repeatable(p, "cluster promote")
+	p.run()
+	s.await("node1", `syllecta cluster status --json | grep '"healthyVoters":4' | grep 'node4:6380'`)
+}
+
+var threeMachines = []string{"node1", "node2", "node3"}
+
+// awaitLogs waits until the change has made each of three nodes log the text once more.
+func awaitLogs(s *site, text string, change func()) {
+	s.t.Helper()
+	before := map[string]int{}
+	for _, machine := range threeMachines {
+		before[machine] = strings.Count(s.log(machine), text)
+	}
+	change()
+	for _, machine := range threeMachines {
+		s.must(repeat(func() error {
+			if strings.Count(s.log(machine), text) == before[machine] {
+				return fmt.Errorf("%s has not logged %s", machine, text)
+			}
+			return nil
+		}))
+	}
+}
+
+// TestTasksOfOneNode follows the pages for which one node is enough.
+func TestTasksOfOneNode(t *testing.T) {
+	s := newSiteWithCluster(t, 1, `callback_allow_cidr = ["127.0.0.1/32"]`)
+	testcluster.Need(t, "openssl")
+
+	p := openTask(s, "tenants.md")
+	replaceIn(p, "shop", "mall") // the site has the tenant shop already
+	p.run()
+	s.sh("node1", "syllecta plan set gold --max-events 500000 --max-event-bytes 4GiB")
+	openTask(s, "once.md").run()
+	openTask(s, "backoffice.md").run()
+	settleRecords(s)
+	receiveWebhooks(s)
+
+	openTask(s, "backup.md").run()
+	s.sh("node1", "syllecta tenant create later; cp tls/{admin-token,kek} .")
+	p = openTask(s, "restore.md")
+	p.runUntil("Practise a restore")
+	s.sh("node1", "syllecta tenant list > tenants; grep -q shop tenants; ! grep later tenants")
+	p.variables += "export " + strings.Join(siteEnvironment, " ") + "\n"
+	p.run()
+}
+
+func settleRecords(s *site) {
+	s.t.Helper()
+	const record = `record() {
+		curl -fsS --cacert tls/ca.pem -H "Authorization: Bearer $(cat api-key)" -X "$1" https://localhost:4000/v1/record -d "{\"scope\":\"orders\",$2}"
+	}
+	`
+	s.sh("node1", record+`record PUT '"key":"order-2996","status":402,"body":{"status":"declined"}'
+		for n in 7 8 9; do record POST '"key":"order-299'$n'","owner":"web-1","lockMs":1000'; done`)
+	s.await("node1", "syllecta record list --tenant shop | grep -c order-299 | grep -x 3")
+	token := firstOf(s, `"token":"\w+"`, s.sh("node1", record+`record POST '"key":"order-2997","owner":"web-2"'`))
+	s.sh("node1", record+`record PUT '"key":"order-2997","status":201,"body":{"status":"paid"},`+token+`'`)
+
+	p := openTask(s, "records.md", `order-299[89] +lapsed`) // locks have no order
+	p.run()
+	s.sh("node1", record+`record POST '"key":"order-2998"' | grep '"body":{"status":"paid"}'
+		record POST '"key":"order-2999"' | grep '"takeover":false'
+		syllecta record complete orders order-3000 --tenant shop --if-state absent
+		syllecta record delete orders order-3000 --tenant shop --if-state completed`)
+}
+
+func receiveWebhooks(s *site) {
+	s.t.Helper()
+	p := openTask(s, "webhooks.md")
+	replaceIn(p, "http://10.1.0.7:8000", harness.NewReceiver(s.t).URL)
+	p.runUntil("Rotate the provider's secret")
+	replaceIn(p, "OLD_SECRET_ID", firstOf(s, `sec_\w+`, s.sh("node1", "syllecta source show generic --tenant shop --json")))
+	p.runUntil("Rotate the signing secret")
+	p.runBlocks(1)
+	s.sh("node1", "! syllecta source roll-signing-secret generic --tenant shop") // the overlap has not ended
+	p.run()
+}
+
+// replaceIn puts a real value in the place of a page's example, in the commands that have not run and in their output.
+func replaceIn(p *manualPage, example, value string) {
+	for i, b := range p.blocks {
+		p.blocks[i].commands = strings.ReplaceAll(b.commands, example, value)
+		p.blocks[i].output = strings.ReplaceAll(b.output, example, value)
+	}
+}
+
+// repeatable lets the blocks with a command be repeated. On a busy machine, the cluster may refuse a change of its members or its
+// leader for a moment.
+func repeatable(p *manualPage, command string) {
+	for i, b := range p.blocks {
+		if strings.Contains(b.commands, command) {
+			p.blocks[i].heading = "Check: " + b.heading
+		}
+	}
+}
+
+func firstOf(s *site, pattern, text string) string {
+	s.t.Helper()
+	found := regexp.MustCompile(pattern).FindString(text)
+	if found == "" {
+		s.t.Fatalf("%s is not in\n%s", pattern, text)
+	}
+	return found
+}

@@ -1,0 +1,130 @@
+package repository
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/syllecta/syllecta/test/testcluster"
+)
+
+// runBash returns the output and the exit code of a bash script.
+func runBash(t *testing.T, args ...string) (string, int) {
+	t.Helper()
+	testcluster.Need(t, "bash", "awk", "renice")
+	cmd := exec.CommandContext(t.Context(), "bash", args...)
+	cmd.Env = append(os.Environ(), "CI=", "CI_REPORT=")
+	out, err := cmd.CombinedOutput()
+	if exit := new(exec.ExitError); err != nil && !errors.As(err, &exit) {
+		t.Fatal(err)
+	}
+	return string(out), cmd.ProcessState.ExitCode()
+}
+
+func TestCIReportsEveryFailedStage(t *testing.T) {
+	t.Parallel()
+	ci := filepath.Join(t.TempDir(), ".ci")
+	if err := os.CopyFS(ci, os.DirFS("../../.ci")); err != nil {
+		t.Fatal(err)
+	}
+	for name, body := range map[string]string{
+		"stages/lint":     "step first false 'a b'\nstep second echo the second step ran",
+		"stages/tests":    "step only echo the second stage ran",
+		"stages/fuzz":     "exit 3",
+		"stages/race":     "beside step waiting sh -c 'echo it ran beside; exit 1'\nstep other true",
+		"stages/checkers": "step early sh -c 'echo it ran at priority $(nice); exit 1'",
+		"precompile":      "",
+	} {
+		script := "#!/usr/bin/env bash\n. .ci/steps.sh\n" + body + "\n"
+		if err := os.WriteFile(filepath.Join(ci, name), []byte(script), 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, c := range []struct {
+		stages       string
+		code         int
+		want, unwant []string
+	}{
+		{"tests", 0, []string{"the second stage ran"}, []string{"Repeat", "#### lint"}},
+		{"lint tests fuzz", 1, []string{
+			"the second step ran", "the second stage ran", "Repeat it with: .ci/run lint", "this step: false 'a b'", "Repeat it with: .ci/run fuzz",
+		}, []string{".ci/run tests"}},
+		{"race", 1, []string{"\nit ran beside", "Repeat it with: .ci/run race", "this step: sh -c"}, nil},
+		{"tests checkers", 1, []string{
+			"\nit ran at priority 19", "s, in the background", "Repeat it with: .ci/run checkers", "this step: sh -c",
+		}, []string{".ci/run tests"}},
+		{"tests lnit", 2, []string{`no stage "lnit"`, "\nlint "}, []string{"the second stage ran"}},
+	} {
+		out, code := runBash(t, append([]string{filepath.Join(ci, "run")}, strings.Fields(c.stages)...)...)
+		has := func(text string) bool { return strings.Contains(out, text) }
+		if code != c.code || slices.ContainsFunc(c.want, func(text string) bool { return !has(text) }) || slices.ContainsFunc(c.unwant, has) {
+			t.Errorf("%s: want exit code %d, %q and none of %q, but got %d after:\n%s", c.stages, c.code, c.want, c.unwant, code, out)
+		}
+	}
+}
+
+func TestCIFindsPatternsWithoutTests(t *testing.T) {
+	t.Parallel()
+	const ran = `{"Time":"","Action":"run","Package":"p","Test":"TestKill"}
+{"Time":"","Action":"run","Package":"p","Test":"TestGoClient/command/SIGKILL"}
+{"Time":"","Action":"output","Package":"p","Output":"TestGone"}
+`
+	for _, c := range []struct{ pattern, events, want string }{
+		{"^TestKill$|Client|^TestGoClient$/^command$", ran, ""},
+		{"^TestKill$|^TestGone$|^TestKil$", ran, "^TestGone$\n^TestKil$\n"},
+		{"^TestGoClient$/^gone$", ran, "^TestGoClient$/^gone$\n"},
+		{".", "", ".\n"},
+	} {
+		events := filepath.Join(t.TempDir(), "events.json")
+		if err := os.WriteFile(events, []byte(c.events), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if got, code := runBash(t, "-c", `. ../../.ci/steps.sh && unmatched "$@"`, "bash", c.pattern, events); got != c.want || code != 0 {
+			t.Errorf("%s: got %q and exit code %d, want %q", c.pattern, got, code, c.want)
+		}
+	}
+}
+
+func TestCIFindsTheTestsThatNeedRoot(t *testing.T) {
+	t.Parallel()
+	const ran = `{"Action":"output","Package":"p","Test":"TestLife","Output":"    a_test.go:1: only root can run this test\n"}
+{"Action":"output","Package":"q","Test":"TestDisk/full_(ext4)","Output":"    a_test.go:2: only root can run this test\n"}
+{"Action":"output","Package":"q","Test":"TestLoad","Output":"    a_test.go:3: a measurement\n"}
+`
+	const want = "p ^TestLife$\nq ^TestDisk$/^full_.ext4.$\n"
+	if got, code := runBash(t, "-c", `. ../../.ci/user.sh && needing_root <(echo "$1")`, "bash", ran); got != want || code != 0 {
+		t.Errorf("got %q and exit code %d, want %q", got, code, want)
+	}
+	if !strings.Contains(string(readFile(t, "../testcluster/conditions.go")), `t.Skip("only root can run this test")`) {
+		t.Error("testcluster.NeedRoot has another message, so CI would run no test as root")
+	}
+}
+
+func TestWorkflowHasAJobForEachStage(t *testing.T) {
+	t.Parallel()
+	scripts, err := os.ReadDir("../../.ci/stages")
+	if err != nil {
+		t.Fatal(err)
+	}
+	workflow, err := os.ReadFile("../../.github/workflows/ci.yml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	list, _ := runBash(t, "../../.ci/run", "--list")
+	if listed := strings.Count(list, "\n"); listed != len(scripts) {
+		t.Errorf("there are %d scripts, but .ci/run lists:\n%s", len(scripts), list)
+	}
+	for _, script := range scripts {
+		if !regexp.MustCompile(`(?m)^` + script.Name() + ` +\S`).MatchString(list) {
+			t.Errorf(".ci/run does not list or describe the stage %s", script.Name())
+		}
+		if !regexp.MustCompile(`[\[,]"` + script.Name() + `"[\],]`).Match(workflow) {
+			t.Errorf("the workflow has no job for the stage %s", script.Name())
+		}
+	}
+}

@@ -1,0 +1,49 @@
+package repository
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"testing"
+)
+
+// TestLinksOfReleases keeps the sections of OPERATIONS.md that the alerts and warnings of released binaries name.
+func TestLinksOfReleases(t *testing.T) {
+	t.Parallel()
+	anchors := anchorsOf(string(readFile(t, "../../docs/OPERATIONS.md")))
+	for _, anchor := range []string{
+		"back-up-and-restore", "disk-full-or-hung", "failed-deliveries", "health-and-alerts", "keys-and-certificates", "majority-lost",
+		"memory-full", "replace-a-machine", "sizing", "the-lock-listener", "webhooks", "wrong-clocks",
+	} {
+		if !slices.Contains(anchors, anchor) {
+			t.Errorf("OPERATIONS.md has lost #%s", anchor)
+		}
+	}
+}
+
+func TestPagesOfWarningsExist(t *testing.T) {
+	t.Parallel()
+	files, _ := filepath.Glob("../../api/internal/warnings/*.go") // the pattern is valid
+	found := 0
+	for _, file := range files {
+		for _, m := range regexp.MustCompile(`(?:runbook|eachNode)\("([^"]*)"`).FindAllSubmatch(readFile(t, file), -1) {
+			found++
+			if _, err := os.Stat("../../docs/" + string(m[1])); err != nil {
+				t.Errorf("a warning in %s: %v", file, err)
+			}
+		}
+	}
+	if found == 0 {
+		t.Error("no warning names a page")
+	}
+}
+
+func readFile(t *testing.T, path string) []byte {
+	t.Helper()
+	content, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return content
+}

@@ -1,0 +1,203 @@
+package repository
+
+import (
+	"encoding/json"
+	"errors"
+	"io"
+	"os"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+)
+
+const module = "github.com/syllecta/syllecta/"
+
+// commonImports are the packages that every package may import.
+var commonImports = []string{"internal/fairshare", "internal/input", "internal/words"}
+
+// allowedImports lists the packages that each package may import, besides commonImports. Requests walk straight down and back up once.
+var allowedImports = map[string][]string{
+	"internal/fairshare":           {},
+	"internal/inprocess":           {},
+	"internal/input":               {},
+	"internal/words":               {},
+	"internal/secretfile":          {},
+	"snapshot":                     {},
+	"fsm":                          {"fsm/store", "snapshot"},
+	"cluster/internal/legacy":      {"fsm", "snapshot"},
+	"cluster/internal/wrapper":     {"fsm", "snapshot"},
+	"cmd/syllecta/internal/memory": {},
+	"cmd/syllecta/internal/owner":  {},
+	"cmd/syllecta/internal/bucket": {},
+	"fsm/store":                    {},
+	"cluster":                      {"cluster/internal/diskmutex", "cluster/internal/raftwrap", "cluster/internal/rowstore", "cluster/internal/snaplog", "cluster/internal/snapstore", "fsm/store", "cluster/logstore", "fsm", "cluster/internal/legacy", "cluster/internal/wrapper", "cluster/internal/propose", "internal/secretfile", "snapshot"},
+	"cluster/internal/propose":     {"fsm"},
+	"cluster/internal/raftwrap":    {},
+	"cluster/internal/rowstore":    {"fsm/store"},
+	"cluster/internal/diskmutex":   {},
+	"cluster/internal/snaplog":     {"cluster/internal/diskmutex", "cluster/internal/raftwrap", "cluster/internal/snapstore", "fsm", "snapshot"},
+	"cluster/internal/snapstore":   {"cluster/internal/rowstore", "cluster/logstore", "fsm", "fsm/store", "snapshot"},
+	"cluster/logstore":             {},
+	"api":                          {"api/backoffice", "api/envelope", "api/internal/certificates", "api/internal/codec", "api/internal/problem", "api/internal/warnings", "api/spelling", "api/types", "api/webhook", "api/webhook/delivery", "api/webhook/redact", "cluster", "fsm"},
+	"api/backoffice":               {"api/client", "api/internal/docs", "api/types", "api/webhook/redact", "internal/inprocess"},
+	"api/client":                   {"api/types"},
+	"api/client/clienttest":        {"api/client", "api/types", "fsm"},
+	"api/client/idempotency":       {"api/client", "api/types"},
+	"api/envelope":                 {"internal/secretfile"},
+	"api/internal/codec":           {"api/internal/problem", "api/spelling", "api/types", "fsm"},
+	"api/internal/apidoc":          {"api/client", "api/internal/codec", "api/internal/docs", "api/internal/problem", "api/types", "fsm"},
+	"api/internal/certificates":    {},
+	"api/internal/docs":            {},
+	"api/internal/problem":         {"api/types", "cluster", "fsm"},
+	"api/internal/warnings":        {"api/envelope", "api/types", "cluster", "fsm"},
+	"api/redis":                    {"api", "fsm"},
+	"api/spelling":                 {},
+	"api/openapicheck":             {},
+	"api/types":                    {},
+	"api/webhook":                  {"api/envelope", "api/types", "api/webhook/redact", "cluster", "fsm"},
+	"api/webhook/redact":           {},
+	"api/webhook/delivery":         {"api/envelope", "api/webhook", "api/webhook/redact", "cluster", "fsm"},
+	"cmd/syllecta":                 {"api", "cmd/syllecta/internal/apply", "api/client", "api/envelope", "api/spelling", "api/types", "api/webhook", "api/webhook/delivery", "cluster", "cmd/syllecta/bench", "cmd/syllecta/dev", "cmd/syllecta/internal/backupfile", "cmd/syllecta/internal/bucket", "cmd/syllecta/settings", "fsm", "cmd/syllecta/internal/once", "cmd/syllecta/internal/owner", "cmd/syllecta/internal/proxy", "cmd/syllecta/internal/server", "snapshot"},
+	"cmd/syllecta/internal/server": {"api", "api/client", "api/envelope", "api/redis", "api/types", "api/webhook/delivery", "cluster", "cmd/syllecta/internal/backupfile", "cmd/syllecta/internal/bucket", "cmd/syllecta/internal/memory", "cmd/syllecta/settings", "internal/inprocess"},
+	"cmd/syllecta/internal/apply":  {"api/client", "api/spelling", "api/types"},
+	"cmd/syllecta/internal/proxy":  {"api/client", "api/client/idempotency"},
+	"cmd/syllecta/internal/once":   {"api/client", "api/types", "fsm"},
+	"cmd/syllecta/bench":           {"api/client", "api/types", "fsm"},
+	"cmd/syllecta/dev":             {"api/client", "api/envelope", "api/types", "cmd/syllecta/settings"},
+	"cmd/syllecta/settings":        {"api", "api/spelling", "api/webhook/delivery", "cluster", "cluster/logstore", "cmd/syllecta/internal/backupfile", "cmd/syllecta/internal/bucket", "fsm"},
+	"test/failures":                {},
+	"test/manual":                  {},
+	"test/repository":              {},
+	"test/requests":                {},
+	"test/webhooks":                {},
+	"test/internal/filesearch":     {},
+	"test/internal/harness":        {"api/openapicheck", "api/webhook", "test/internal/faults", "test/testcluster"},
+	"test/internal/faults":         {"test/testcluster"},
+	"test/internal/history":        {},
+	"test/stored":                  {},
+	"test/testcluster":             {"api/client", "api/types"},
+
+	"cmd/syllecta/packaging/manual": {},
+
+	"docs/examples/checkout-go":      {"api/client"},
+	"docs/examples/queue-consumer":   {"api/client"},
+	"docs/examples/tutorial":         {"api/client"},
+	"docs/examples/webhook-receiver": {"api/client"},
+
+	"cmd/syllecta/internal/backupfile": {"cluster", "cmd/syllecta/internal/bucket"},
+}
+
+type goPackage struct {
+	ImportPath, Dir, Doc string
+	Imports              []string
+	GoFiles              []string
+}
+
+var packagesAsJSON = sync.OnceValues(func() ([]byte, error) {
+	cmd := exec.Command("go", "list", "-json=ImportPath,Dir,Doc,Imports,GoFiles", "./...")
+	cmd.Dir = "../.."
+	cmd.Stderr = os.Stderr
+	return cmd.Output()
+})
+
+func listPackages(t *testing.T) (all []goPackage) {
+	t.Helper()
+	out, err := packagesAsJSON()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for d := json.NewDecoder(strings.NewReader(string(out))); ; {
+		var p goPackage
+		if err := d.Decode(&p); errors.Is(err, io.EOF) {
+			return all
+		} else if err != nil {
+			t.Fatal(err)
+		}
+		all = append(all, p)
+	}
+}
+
+func TestImportsPointOneWay(t *testing.T) {
+	t.Parallel()
+	packages := listPackages(t)
+	if len(packages) < len(allowedImports) {
+		t.Fatalf("found %d packages, want at least %d", len(packages), len(allowedImports))
+	}
+	for _, p := range packages {
+		name := strings.TrimPrefix(p.ImportPath, module)
+		allowed, known := allowedImports[name]
+		if !known {
+			t.Errorf("%s is not in the table of packages", name)
+		}
+		for _, imported := range p.Imports {
+			if other, ours := strings.CutPrefix(imported, module); ours && !slices.Contains(commonImports, other) && !slices.Contains(allowed, other) {
+				t.Errorf("%s must not import %s", name, other)
+			}
+		}
+	}
+}
+
+// TestWallsBetweenLibraries keeps each outside library in the packages that know what it is for.
+func TestWallsBetweenLibraries(t *testing.T) {
+	t.Parallel()
+	homes := map[string][]string{
+		"net/http":                 {"api", "api/backoffice", "api/client", "api/client/clienttest", "api/client/idempotency", "api/internal/apidoc", "api/internal/certificates", "api/internal/problem", "api/openapicheck", "api/webhook", "api/webhook/delivery", "api/webhook/redact", "cmd/syllecta", "cmd/syllecta/bench", "cmd/syllecta/dev", "cmd/syllecta/internal/apply", "cmd/syllecta/internal/bucket", "cmd/syllecta/internal/once", "cmd/syllecta/internal/proxy", "docs/examples/tutorial", "docs/examples/webhook-receiver", "internal/inprocess"},
+		"github.com/hashicorp/":    {"cluster", "cluster/internal/raftwrap", "cluster/internal/propose", "cluster/internal/snaplog", "cluster/internal/snapstore", "cluster/logstore"},
+		"github.com/spf13/":        {"cmd/syllecta", "cmd/syllecta/settings"},
+		"github.com/jedib0t/":      {"cmd/syllecta"},
+		"github.com/julienschmidt": {"api"},
+		"github.com/cockroachdb/":  {"cluster/internal/rowstore"},
+		"github.com/minio/":        {"cmd/syllecta/internal/bucket"},
+		"go.etcd.io/":              {"cluster/logstore"},
+		"golang.org/x/time/":       {"api", "api/webhook/delivery"},
+	}
+	for _, p := range listPackages(t) {
+		name := strings.TrimPrefix(p.ImportPath, module)
+		if name == "test/internal/harness" || name == "test/internal/filesearch" {
+			continue // Only tests import them, and tests may use any library.
+		}
+		for _, imported := range p.Imports {
+			for library, users := range homes {
+				if strings.HasPrefix(imported, library) && !slices.Contains(users, name) {
+					t.Errorf("%s imports %s, which belongs to %v", name, imported, users)
+				}
+			}
+		}
+	}
+}
+
+func TestClientsLinkNoPebble(t *testing.T) {
+	t.Parallel()
+	out, err := exec.Command("go", "list", "-deps", module+"api/client/...").Output()
+	if err != nil || !strings.Contains(string(out), module+"fsm/store") {
+		t.Fatalf("the dependencies of the clients lack the state machine of clienttest (%v):\n%s", err, out)
+	}
+	if linked := regexp.MustCompile(`.*cockroachdb.*`).Find(out); linked != nil {
+		t.Errorf("the clients link %s", linked)
+	}
+}
+
+func TestEveryPackageIsDocumented(t *testing.T) {
+	t.Parallel()
+	for _, p := range listPackages(t) {
+		if p.Doc == "" {
+			t.Errorf("%s has no package comment", p.ImportPath)
+		}
+	}
+}
+
+func TestModuleIsPlain(t *testing.T) {
+	t.Parallel()
+	raw, err := os.ReadFile("../../go.mod")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, directive := range []string{"replace", "exclude", "toolchain"} {
+		if regexp.MustCompile(`(?m)^` + directive + `\b`).Match(raw) {
+			t.Errorf("go.mod has a %s directive: a user's build would differ from ours", directive)
+		}
+	}
+}

@@ -1,0 +1,152 @@
+package requests
+
+import (
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+
+	syllecta "github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/test/internal/harness"
+	"github.com/syllecta/syllecta/test/testcluster"
+)
+
+// scripter is a user of `syllecta once`.
+type scripter struct {
+	user
+	dir string
+	env []string
+}
+
+// start runs a script without a terminal. wait checks the exit code and a part of stderr, and returns stdout.
+func (s scripter) start(script string, flags ...string) (p *os.Process, wait func(code int, message string) string) {
+	cmd := exec.CommandContext(s.Context(), harness.Binary(),
+		slices.Concat([]string{"once", "--scope", s.Name(), "--key", "k"}, flags, []string{"--", "sh", "-c", script})...)
+	var stdout, stderr strings.Builder
+	cmd.Dir, cmd.Env, cmd.SysProcAttr = s.dir, s.env, &syscall.SysProcAttr{Setsid: true}
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader("input\n"), &stdout, &stderr
+	s.is(cmd.Start(), nil)
+	return cmd.Process, func(code int, message string) string {
+		s.Helper()
+		if err := cmd.Wait(); cmd.ProcessState.ExitCode() != code || !strings.Contains(stderr.String(), message) {
+			s.Errorf("%s: got %v and %q, want %d and %q", script, err, &stderr, code, message)
+		}
+		return stdout.String()
+	}
+}
+
+func (s scripter) run(script string, code int, message string, flags ...string) string {
+	s.Helper()
+	_, wait := s.start(script, flags...)
+	return wait(code, message)
+}
+
+func (s scripter) awaitFile(name string) {
+	testcluster.Eventually(s, "the script writes "+name, func() bool {
+		_, err := os.Stat(filepath.Join(s.dir, name))
+		return err == nil
+	})
+}
+
+// longScript has a child that notes SIGTERM.
+const longScript = `(trap ': >stopped; exit' TERM; : >began; for i in $(seq 100); do sleep 1; done); :`
+
+var onceCases = map[string]func(scripter){
+	"three machines": func(s scripter) {
+		umask, err := exec.Command("sh", "-c", "umask").Output()
+		s.is(err, nil)
+		var waits [3]func(int, string) string
+		for i := range waits {
+			_, waits[i] = s.start(`set -eu; mkdir ran; : $SYLLECTA_FENCE; cat; umask; echo warning >&2; printf '\377'`)
+		}
+		for _, wait := range waits {
+			if got := wait(0, "warning"); got != "input\n"+string(umask)+"\xff" {
+				s.Errorf("got %q", got)
+			}
+		}
+	},
+	"failures": func(s scripter) {
+		s.run("", 125, "the command was not run", "--keep-failures", "./missing")
+		s.run("kill -9 $$", 137, "")
+		s.run("echo no >&2; exit 4", 4, "no", "--keep-failures")
+		s.run("true", 4, "no")
+	},
+	"wrong usage": func(s scripter) {
+		s.run("true", 125, "unknown flag", "--wiat=1s")
+		s.run("true", 125, "--key are required", "--key=")
+		s.run("true", 125, "1s to 24h", "--lease=5ms")
+	},
+	"long output": func(s scripter) {
+		for script, kept := range map[string]int{"seq 50000": 200_000, "head -c 99999 /dev/zero; echo end": 30_000} {
+			first, again := s.run(script, 0, ""), s.run("false", 0, "bytes of the output were not saved")
+			if !strings.HasSuffix(first, again) || len(again) < kept || len(again) > 200_000 {
+				s.Errorf("%s: got %d bytes, and then %d", script, len(first), len(again))
+			}
+			s.delete()
+		}
+	},
+	"held, and completed by hand": func(s scripter) {
+		lock := s.hold(syllecta.Lease(0))
+		s.run("true", 75, "still holds the lock", "--wait=10ms")
+		s.is(lock.Complete(s.Context(), types.Result{Body: []byte(`"it has worked"`)}), nil)
+		s.run("false", 0, "")
+	},
+	"machine died": func(s scripter) {
+		s.hold(shortLease, syllecta.AtMostOnce())
+		s.run("true", 125, "the outcome is unknown", "--at-most-once")
+		s.run("exit 3", 3, "")
+	},
+	"an operator says what happened": func(s scripter) {
+		for verb, code := range map[string]int{"complete": 0, "delete": 3} {
+			s.hold(shortLease, syllecta.AtMostOnce())
+			s.run("true", 125, "syllecta record "+verb+" "+s.Name()+" k", "--at-most-once")
+			cmd := exec.CommandContext(s.Context(), harness.Binary(), "record", verb, s.Name(), "k")
+			cmd.Env = s.env
+			if out, err := cmd.CombinedOutput(); err != nil {
+				s.Fatalf("%v: %s", err, out)
+			}
+			s.run("exit 3", code, "", "--at-most-once")
+			s.delete()
+		}
+	},
+	"lease lost": func(s scripter) {
+		_, wait := s.start(longScript, "--lease=9s", "--keep-failures")
+		s.awaitFile("began")
+		s.delete()
+		wait(125, "the command was stopped: the lock is lost")
+		s.awaitFile("stopped")
+	},
+	"command killed": func(s scripter) {
+		s.run("kill -9 $$", 137, "", "--at-most-once")
+		s.run("true", 75, "still holds the lock", "--at-most-once", "--wait=0s")
+	},
+	"hangup, and a child that ignores SIGTERM": func(s scripter) {
+		caught := make(chan os.Signal, 1) // or under nohup, syllecta would inherit that the signal is ignored
+		signal.Notify(caught, syscall.SIGHUP)
+		p, wait := s.start(`sh -c 'trap "" TERM; echo $$ >pid; : >began; exec sleep 300' >/dev/null 2>&1; :`)
+		signal.Stop(caught)
+		s.awaitFile("began")
+		s.is(p.Signal(syscall.SIGHUP), nil)
+		wait(143, "")
+		pid, err := os.ReadFile(filepath.Join(s.dir, "pid"))
+		s.is(err, nil)
+		testcluster.Eventually(s, "the child has ended", func() bool {
+			line, _ := os.ReadFile("/proc/" + strings.TrimSpace(string(pid)) + "/cmdline") // empty for a zombie, too
+			return !strings.Contains(string(line), "sleep")
+		})
+	},
+	"interrupted": func(s scripter) {
+		for _, c := range [][2]string{{"--keep-failures", "absent"}, {"--at-most-once", "locked"}} {
+			s.dir = s.TempDir()
+			p, wait := s.start(longScript, c[0])
+			s.awaitFile("began")
+			s.is(p.Signal(syscall.SIGTERM), nil)
+			wait(143, "")
+			s.await(c[1])
+		}
+	},
+}
