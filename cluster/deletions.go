@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/ctxtime"
 )
 
 // deletionPoll is how often an idle leader looks for a new deletion.
@@ -18,7 +19,7 @@ func (l *leadership) advanceDeletions(ctx context.Context) {
 		var running []int64
 		l.state.read(func(m *fsm.Machine) { running = m.RunningDeletions() })
 		if len(running) == 0 {
-			restFor(ctx, deletionPoll)
+			ctxtime.Sleep(ctx, deletionPoll)
 		}
 		next := make(map[int64]fsm.DeletionSearch, len(running))
 		for _, number := range running {
@@ -29,21 +30,11 @@ func (l *leadership) advanceDeletions(ctx context.Context) {
 				l.log.Debug("cannot commit a step of a deletion", "deletion", fsm.DeletionID(number), "error", err)
 				search, pause = searches[number], deletionPoll
 			}
-			if next[number] = search; !restFor(ctx, pause) {
+			if next[number] = search; !ctxtime.Sleep(ctx, pause) {
 				return
 			}
 		}
 		searches = next
-	}
-}
-
-// restFor waits, and reports whether ctx has outlasted the pause.
-func restFor(ctx context.Context, pause time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(pause):
-		return true
 	}
 }
 

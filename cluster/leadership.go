@@ -16,6 +16,7 @@ import (
 	"github.com/syllecta/syllecta/cluster/internal/propose"
 	"github.com/syllecta/syllecta/cluster/internal/raftwrap"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/ctxtime"
 )
 
 const (
@@ -130,10 +131,8 @@ func (l *leadership) establishLeadership(ctx context.Context) bool {
 			l.log.Warn("cannot start the term; transferring leadership", "error", err)
 			l.transferLeadership()
 		}
-		select {
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, startTermRetry) {
 			return false
-		case <-time.After(startTermRetry):
 		}
 	}
 }
@@ -250,10 +249,8 @@ func (l *leadership) askMajority(ctx context.Context) ([]PingReply, error) {
 		if len(replies)+1 > len(voters)/2 {
 			return replies, nil
 		}
-		select {
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, startTermRetry) {
 			return nil, fmt.Errorf("set the clock: %w", ctx.Err())
-		case <-time.After(startTermRetry):
 		}
 	}
 }

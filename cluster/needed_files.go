@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/cluster/logstore"
+	"github.com/syllecta/syllecta/internal/ctxtime"
 )
 
 const (
@@ -55,10 +56,8 @@ func (f *neededFiles) checkIdentity() error {
 // files that were cut short, and looks at the live rows, which a start discards.
 func (n *Node) watchFiles(ctx context.Context) {
 	for pause := checkFilesEvery; n.files != nil; {
-		select {
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, pause) {
 			return
-		case <-time.After(pause):
 		}
 		start := time.Now()
 		if err := n.files.check(true); err != nil {

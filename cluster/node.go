@@ -22,6 +22,7 @@ import (
 	"github.com/syllecta/syllecta/cluster/internal/snaplog"
 	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 	"github.com/syllecta/syllecta/cluster/logstore"
+	"github.com/syllecta/syllecta/internal/ctxtime"
 )
 
 const (
@@ -311,9 +312,7 @@ func (n *Node) run() {
 
 // warnOfNoCluster logs once what /readyz says of a node that finds no cluster. Bootstrapping and joining log their own reasons.
 func (n *Node) warnOfNoCluster(ctx context.Context) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(noClusterPatience):
+	if ctxtime.Sleep(ctx, noClusterPatience) {
 		if c := n.checkMembership(); !c.OK && !n.membership.belongs() && n.membership.bootstrap.reason() == "" {
 			n.log.Warn("waiting for a cluster", "reason", c.Detail)
 		}
@@ -439,9 +438,7 @@ func (n *Node) shutDownRemoved() {
 	}
 	n.log.Warn("this node was removed from the cluster and is shutting down", "afterMs", removedGrace.Milliseconds())
 	n.tasks.start(func() {
-		select {
-		case <-n.ctx.Done():
-		case <-time.After(removedGrace):
+		if ctxtime.Sleep(n.ctx, removedGrace) {
 			n.failure.report(fmt.Errorf("%w: its id is never used again; to use this machine, empty %s and give the node a new id",
 				ErrRemoved, n.cfg.DataDir))
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/ctxtime"
 )
 
 // Removal describes what removing a node would mean for the cluster.
@@ -211,10 +212,8 @@ func (m *membership) awaitHealthy(ctx context.Context, id string) (status NodeSt
 		if status, known = m.peers.statusOf(id); !known || status.Healthy || status.Voter {
 			return status, known
 		}
-		select {
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, pingEvery) {
 			return status, known
-		case <-time.After(pingEvery):
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/syllecta/syllecta/cluster/internal/raftwrap"
 	"github.com/syllecta/syllecta/cluster/internal/snaplog"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/ctxtime"
 )
 
 const (
@@ -30,10 +31,8 @@ const (
 func (n *Node) renewSnapshots(ctx context.Context) {
 	last, logBytes := time.Now(), int64(0)
 	for rest := renewTightEvery; ; {
-		select {
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, rest) {
 			return
-		case <-time.After(rest):
 		}
 		start, quiet := time.Now(), false
 		if rest = renewTightEvery; start.Sub(last) >= renewEvery {

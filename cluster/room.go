@@ -10,6 +10,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/syllecta/syllecta/internal/ctxtime"
 )
 
 const (
@@ -122,10 +124,8 @@ func (w *roomWatch) run(ctx context.Context) {
 // collect runs the garbage collector while memory is full. A node that refuses work makes too little garbage to start it.
 func (w *roomWatch) collect(ctx context.Context) {
 	for took := time.Duration(0); ; {
-		select {
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, collectEvery+collectPauses*took) {
 			return
-		case <-time.After(collectEvery + collectPauses*took):
 		}
 		start := time.Now()
 		if w.own().MemoryFull {

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/ctxtime"
 )
 
 // Deleted data stays in the log, in tables and in snapshots until later writes replace them, which on a quiet cluster is never.
@@ -109,10 +110,8 @@ func awaitScrub(ctx context.Context, check func() error) error {
 		if err := check(); err == nil || time.Since(start) > scrubPatience {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, scrubPoll) {
 			return ctx.Err()
-		case <-time.After(scrubPoll):
 		}
 	}
 }

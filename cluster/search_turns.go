@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/ctxtime"
 )
 
 const (
@@ -55,10 +56,7 @@ func (t *searchTurns) take(ctx context.Context, tenant fsm.TenantID, turn func()
 		}
 	}
 	if rest := time.Until(t.paidAt.Add(-searchBurst)); rest > 0 {
-		select {
-		case <-time.After(rest):
-		case <-ctx.Done():
-		}
+		ctxtime.Sleep(ctx, rest)
 	}
 	if ctx.Err() != nil {
 		return false

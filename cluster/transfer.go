@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/syllecta/syllecta/cluster/internal/raftwrap"
+	"github.com/syllecta/syllecta/internal/ctxtime"
 )
 
 // Raft's (1.8.0) own transfer is never used. It refuses writes while the successor catches up. And a second one can block
@@ -213,10 +214,7 @@ func pollUntil(ctx context.Context, holds func() bool) bool {
 		if ctx.Err() != nil {
 			return false
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(pollEvery):
-		}
+		ctxtime.Sleep(ctx, pollEvery)
 	}
 	return true
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/ctxtime"
 )
 
 const (
@@ -58,10 +59,8 @@ func (a *applier) tidyStep() (more bool, took time.Duration, err error) {
 // wait for the day on which this node is the only one left.
 func (n *Node) verifyTables(ctx context.Context) {
 	for pause := firstScanAfter; ; pause = scanEvery {
-		select {
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, pause) {
 			return
-		case <-time.After(pause):
 		}
 		if err := n.snapshots.files.Scan(ctx); err != nil && ctx.Err() == nil {
 			n.log.Warn("cannot verify the newest snapshot", "error", err)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/ctxtime"
 )
 
 const (
@@ -347,10 +348,7 @@ type waitSkipper interface {
 }
 
 // sleep reports whether the context has lasted for d.
+// The tests of released clients call it by this name, and they must compile with today's package.
 func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return ctx.Err() == nil
+	return ctxtime.Sleep(ctx, d)
 }

@@ -287,10 +287,8 @@ func (c *Client) retry(ctx context.Context, r *request, attempt func() error) er
 		if time.Now().Add(wait).After(until) {
 			return failure
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep(ctx, wait) {
 			return fmt.Errorf("%w: %w", context.Cause(ctx), failure)
-		case <-time.After(wait):
 		}
 	}
 }

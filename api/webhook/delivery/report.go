@@ -8,6 +8,7 @@ import (
 
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/ctxtime"
 )
 
 // Limits of reports.
@@ -83,9 +84,7 @@ func (t *term) propose(ctx context.Context, reports []pendingReport) (committed 
 			return false
 		}
 		t.logUnreported(ctx, len(reports), err)
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, pause) {
 			return false
 		}
 	}

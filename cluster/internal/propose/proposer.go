@@ -22,6 +22,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/ctxtime"
 )
 
 // Bounds of the proposer.
@@ -320,10 +321,7 @@ func (p *Proposer) Run(ctx context.Context, apply Apply, stamp func(Records) int
 			case <-ctx.Done():
 			}
 		case !p.commit(apply, b, stamp(b.slots)):
-			select {
-			case <-time.After(refusedPause):
-			case <-ctx.Done():
-			}
+			ctxtime.Sleep(ctx, refusedPause)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/syllecta/syllecta/fsm/store"
+	"github.com/syllecta/syllecta/internal/ctxtime"
 )
 
 // Pebble compacts when it is written to, so an idle or full store would keep the disk of deleted rows for ever. Reclaim gives it
@@ -60,10 +61,7 @@ func (d *DB) canFlush(space Space) bool {
 }
 
 func (d *DB) sleep(pause time.Duration) {
-	select {
-	case <-time.After(pause):
-	case <-d.life.Done():
-	}
+	ctxtime.Sleep(d.life, pause)
 	mustLive(d.life)
 }
 
