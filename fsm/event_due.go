@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 
+	"github.com/syllecta/syllecta/fsm/internal/tree"
 	"github.com/syllecta/syllecta/fsm/store"
 )
 
@@ -61,9 +62,9 @@ func (m *Machine) TakeGrownQueues(all bool) (ids []SourceID) {
 	if all {
 		m.events.queues.eachOfKind(kindDue, func(q *rowQueue) { ids = append(ids, SourceID(q.id)) })
 	} else {
-		m.events.grown.Ascend(func(id SourceID) bool { ids = append(ids, id); return true })
+		tree.Of(m.events.grown).Ascend(func(id SourceID) bool { ids = append(ids, id); return true })
 	}
-	m.events.grown.Clear(true)
+	tree.Of(m.events.grown).Clear(true)
 	return ids
 }
 

@@ -5,8 +5,7 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"github.com/google/btree"
-
+	"github.com/syllecta/syllecta/fsm/internal/tree"
 	"github.com/syllecta/syllecta/fsm/store"
 )
 
@@ -38,7 +37,7 @@ type rowQueue struct {
 // rowQueues has the queues that are not empty. Only set, delete and fill change anything.
 type rowQueues struct {
 	rows *store.SparseRows
-	*btree.BTreeG[*rowQueue]
+	byID tree.Handle[*rowQueue]
 }
 
 // treeDegree is the degree that google/btree's own benchmarks recommend.
@@ -46,7 +45,7 @@ const treeDegree = 32
 
 func newRowQueues(rows *store.Rows) rowQueues {
 	sparse := store.NewSparseRows(rows, store.Range{From: []byte{kindDue}, To: []byte{queueKindsEnd}})
-	return rowQueues{sparse, btree.NewG(treeDegree, func(a, b *rowQueue) bool { return a.id < b.id })}
+	return rowQueues{sparse, tree.New(treeDegree, func(a, b *rowQueue) bool { return a.id < b.id })}
 }
 
 func (q *rowQueue) find(key []byte) (at int, found bool) {
@@ -56,10 +55,10 @@ func (q *rowQueue) find(key []byte) (at int, found bool) {
 func (s rowQueues) set(w store.Write) {
 	s.rows.Set(w.Key, w.Value)
 	pivot := &rowQueue{id: queueOfKey(w.Key)}
-	q, ok := s.Get(pivot)
+	q, ok := tree.Of(s.byID).Get(pivot)
 	if !ok {
 		q = pivot
-		s.ReplaceOrInsert(q)
+		tree.Of(s.byID).ReplaceOrInsert(q)
 	}
 	switch at, found := q.find(w.Key); {
 	case found:
@@ -74,7 +73,7 @@ func (s rowQueues) set(w store.Write) {
 // delete removes a row that exists.
 func (s rowQueues) delete(key []byte) {
 	s.rows.Delete(key)
-	q, _ := s.Get(&rowQueue{id: queueOfKey(key)})
+	q, _ := tree.Of(s.byID).Get(&rowQueue{id: queueOfKey(key)})
 	if at, found := q.find(key); found {
 		q.head = slices.Delete(q.head, at, at+1)
 	}
@@ -95,13 +94,13 @@ func (s rowQueues) fill(q *rowQueue) {
 		})
 	}
 	if len(q.head) == 0 {
-		s.Delete(q)
+		tree.Of(s.byID).Delete(q)
 	}
 }
 
 // each calls visit for the rows of a queue, until it returns false. It reports whether it never did.
 func (s rowQueues) each(id queueID, visit func(key, value []byte) bool) (more bool) {
-	q, ok := s.Get(&rowQueue{id: id})
+	q, ok := tree.Of(s.byID).Get(&rowQueue{id: id})
 	return !ok || s.eachBefore(q, (id+1).key(), visit)
 }
 
@@ -127,7 +126,7 @@ func (s rowQueues) eachBefore(q *rowQueue, to []byte, visit func(key, value []by
 
 // first returns the key of a queue's first row, or nil. It reads no row.
 func (s rowQueues) first(id queueID) []byte {
-	if q, ok := s.Get(&rowQueue{id: id}); ok {
+	if q, ok := tree.Of(s.byID).Get(&rowQueue{id: id}); ok {
 		return q.first()
 	}
 	return nil
@@ -143,7 +142,7 @@ func (q *rowQueue) first() []byte {
 
 // eachOfKind calls visit for the queues of a kind, by owner.
 func (s rowQueues) eachOfKind(kind byte, visit func(*rowQueue)) {
-	s.AscendRange(&rowQueue{id: queueOf(kind, SourceID(0))}, &rowQueue{id: queueOf(kind+1, SourceID(0))}, func(q *rowQueue) bool {
+	tree.Of(s.byID).AscendRange(&rowQueue{id: queueOf(kind, SourceID(0))}, &rowQueue{id: queueOf(kind+1, SourceID(0))}, func(q *rowQueue) bool {
 		visit(q)
 		return true
 	})

@@ -2,11 +2,11 @@ package fsm
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"slices"
 
-	"github.com/google/btree"
-
+	"github.com/syllecta/syllecta/fsm/internal/tree"
 	"github.com/syllecta/syllecta/fsm/store"
 )
 
@@ -28,7 +28,7 @@ type eventStore struct {
 	changes  uint64 // rises with every change
 	ranked   rankedTenants
 	// grown has the sources whose due queues got a row since TakeGrownQueues, and are not empty.
-	grown *btree.BTreeG[SourceID]
+	grown tree.Handle[SourceID]
 }
 
 // eventTotals counts a tenant's events.
@@ -62,7 +62,7 @@ func newEventStore(rows *store.Rows) *eventStore {
 		arrivals:  make(map[SourceID]Arrivals),
 		awaiting:  make(map[SourceID]int64),
 		lastTaken: make(map[SourceID]int64),
-		grown:     btree.NewOrderedG[SourceID](treeDegree),
+		grown:     tree.New(treeDegree, cmp.Less[SourceID]),
 	}
 }
 
@@ -147,7 +147,7 @@ func (s *eventStore) put(e, old *Event) {
 	s.requeue(e, old)
 	s.total(e, 1)
 	if e.Status == EventQueued {
-		s.grown.ReplaceOrInsert(e.Source)
+		tree.Of(s.grown).ReplaceOrInsert(e.Source)
 	}
 }
 
@@ -213,7 +213,7 @@ func (s *eventStore) ofSource(id SourceID, more sourceTotals) {
 	t.bytes += more.bytes
 	t.queuedBytes += more.queuedBytes
 	if t.queued == 0 {
-		s.grown.Delete(id)
+		tree.Of(s.grown).Delete(id)
 	}
 	if t == (sourceTotals{}) {
 		delete(s.sources, id)

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"math"
 
+	"github.com/syllecta/syllecta/fsm/internal/tree"
 	"github.com/syllecta/syllecta/fsm/store"
 )
 
@@ -62,7 +63,7 @@ func (s *eventStore) save(d *Directory) {
 		b = binary.AppendVarint(b, n)
 		return n
 	})
-	s.queues.Ascend(func(q *rowQueue) bool {
+	tree.Of(s.queues.byID).Ascend(func(q *rowQueue) bool {
 		b = appendString(b, q.first())
 		return true
 	})
@@ -76,7 +77,7 @@ func (s *eventStore) load(dir *Directory) {
 	s.summarize(dir, func(int64) int64 { return d.integer(math.MinInt64, math.MaxInt64, "total") })
 	for len(d.b) > 0 {
 		if first := d.kept(ownerEnd+refBytes, len(row), "queue"); d.err == nil {
-			s.queues.ReplaceOrInsert(&rowQueue{id: queueOfKey(first), rest: first})
+			tree.Of(s.queues.byID).ReplaceOrInsert(&rowQueue{id: queueOfKey(first), rest: first})
 		}
 	}
 	failOn(d.err)

@@ -8,6 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/syllecta/syllecta/fsm/internal/tree"
 	"github.com/syllecta/syllecta/fsm/store"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
@@ -600,7 +601,7 @@ func indexKeys(s *eventStore) string {
 	}
 	s.rows.Scan([]byte{store.KindPayload}, []byte{store.KindPayload + 1}, false, write)
 	s.rows.Scan([]byte{kindProviderID}, []byte{store.KindEventsEnd}, false, write)
-	s.queues.Ascend(func(q *rowQueue) bool { return write(q.first(), nil) && s.queues.each(q.id, write) })
+	tree.Of(s.queues.byID).Ascend(func(q *rowQueue) bool { return write(q.first(), nil) && s.queues.each(q.id, write) })
 	return b.String()
 }
 

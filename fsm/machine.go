@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/maphash"
 
+	"github.com/syllecta/syllecta/fsm/internal/tree"
 	"github.com/syllecta/syllecta/fsm/store"
 )
 
@@ -36,7 +37,7 @@ type Machine struct {
 	rows      *store.Rows
 	records   *store.Records
 	events    *eventStore
-	overlaps  *signingOverlaps
+	overlaps  signingOverlaps
 	stored    storedBytes
 	inflows   inflows
 	matched   matchedTypes
@@ -216,7 +217,7 @@ func (m *Machine) ReapDueMs() (dueMs int64, ok bool) {
 	note(m.records.ReapDueMs())
 	note(m.trimDueMs())
 	note(m.events.firstAtMs(sweepQueue))
-	if s, any := m.overlaps.Min(); any {
+	if s, any := tree.Of(m.overlaps).Min(); any {
 		note(s.Previous.EndsAtMs, true)
 	}
 	return dueMs, ok

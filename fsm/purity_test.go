@@ -46,17 +46,18 @@ var pureImports = map[string][]string{
 	// Format writes in the zone of its time, which is UTC where Local may not be used.
 	"time": {"Date", "UTC", "UnixMilli", "Duration", "Time", "Month", "Year", "AddDate", "Format",
 		"Hour", "Minute", "Second", "Millisecond", "January"},
-	"github.com/cespare/xxhash/v2":           nil,
-	"github.com/google/btree":                nil, // Clone shares what does not change
-	"github.com/syllecta/syllecta/fsm/store": nil, // pure, too
-	"github.com/syllecta/syllecta/snapshot":  nil,
+	"github.com/cespare/xxhash/v2":                   nil,
+	"github.com/google/btree":                        nil, // Clone shares what does not change
+	"github.com/syllecta/syllecta/fsm/internal/tree": nil, // pure, too
+	"github.com/syllecta/syllecta/fsm/store":         nil, // pure, too
+	"github.com/syllecta/syllecta/snapshot":          nil,
 }
 
 // TestPurity checks this package and those in its folders.
 func TestPurity(t *testing.T) {
 	t.Parallel()
 	packages := make(map[string]map[string][]byte)
-	for _, pattern := range []string{"*.go", "*/*.go"} {
+	for _, pattern := range []string{"*.go", "*/*.go", "internal/*/*.go"} {
 		paths, err := filepath.Glob(pattern)
 		if err != nil {
 			t.Fatal(err)

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/google/btree"
+	"github.com/syllecta/syllecta/fsm/internal/tree"
 	"github.com/syllecta/syllecta/snapshot"
 )
 
@@ -171,9 +171,9 @@ type PreviousSecret struct {
 func (p PreviousSecret) Good(nowMs int64) bool { return len(p.Sealed) > 0 && nowMs < p.EndsAtMs }
 
 // signingOverlaps holds the sources with a previous signing secret, by the time at which it ends.
-type signingOverlaps = btree.BTreeG[*Source]
+type signingOverlaps = tree.Handle[*Source]
 
-func newSigningOverlaps() *signingOverlaps { return btree.NewG(treeDegree, endsEarlier) }
+func newSigningOverlaps() signingOverlaps { return tree.New(treeDegree, endsEarlier) }
 
 func endsEarlier(a, b *Source) bool {
 	return cmp.Or(cmp.Compare(a.Previous.EndsAtMs, b.Previous.EndsAtMs), cmp.Compare(a.ID, b.ID)) < 0
@@ -182,10 +182,10 @@ func endsEarlier(a, b *Source) bool {
 // noteOverlap replaces old by s in signingOverlaps. Either may be nil.
 func (m *Machine) noteOverlap(s, old *Source) {
 	if old != nil && old.Previous.EndsAtMs > 0 {
-		m.overlaps.Delete(old)
+		tree.Of(m.overlaps).Delete(old)
 	}
 	if s != nil && s.Previous.EndsAtMs > 0 {
-		m.overlaps.ReplaceOrInsert(s)
+		tree.Of(m.overlaps).ReplaceOrInsert(s)
 	}
 }
 
@@ -194,7 +194,7 @@ func (m *Machine) noteOverlap(s, old *Source) {
 func (m *Machine) sweepPreviousSecrets(limit int) {
 	var d *Directory
 	for ; limit > 0; limit-- {
-		old, ok := m.overlaps.Min()
+		old, ok := tree.Of(m.overlaps).Min()
 		if !ok || m.clockMs < old.Previous.EndsAtMs {
 			break
 		}

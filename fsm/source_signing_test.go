@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/syllecta/syllecta/fsm/internal/tree"
 )
 
 // rollingJournal has a source that signs with "k0", at noon2026.
@@ -295,7 +297,7 @@ func checkOverlaps(rt *rapid.T, m *Machine) {
 				rt.Fatalf("source %d is there in two ways", s.ID)
 			}
 			if s.Previous.EndsAtMs > 0 {
-				want.ReplaceOrInsert(s)
+				tree.Of(want).ReplaceOrInsert(s)
 			}
 			if s.Previous.EndsAtMs > 0 && !s.Previous.Good(m.ClockMs()) {
 				rt.Fatalf("source %d has a previous secret that ended %d ms ago", s.ID, m.ClockMs()-s.Previous.EndsAtMs)
@@ -303,8 +305,8 @@ func checkOverlaps(rt *rapid.T, m *Machine) {
 		}
 	}
 	var texts [2]strings.Builder
-	for i, tree := range []*signingOverlaps{m.overlaps, want} {
-		tree.Ascend(func(s *Source) bool {
+	for i, overlaps := range []signingOverlaps{m.overlaps, want} {
+		tree.Of(overlaps).Ascend(func(s *Source) bool {
 			fmt.Fprintf(&texts[i], "%p ", s)
 			return true
 		})

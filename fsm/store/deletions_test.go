@@ -10,6 +10,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/syllecta/syllecta/fsm/internal/tree"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -24,12 +25,12 @@ func newHoardingDisk() *hoardingDisk { return &hoardingDisk{layers: NewRows(nil)
 func (d *hoardingDisk) Ready(int) bool { return true }
 
 func (d *hoardingDisk) Freeze() (Reader, func()) {
-	return &layers{pending: d.pending.Clone()}, func() {}
+	return &layers{pending: tree.Clone(d.pending)}, func() {}
 }
 
 func (d *hoardingDisk) Commit(writes []Write, dropped []Range) {
 	for _, w := range writes {
-		d.pending.ReplaceOrInsert(w)
+		tree.Of(d.pending).ReplaceOrInsert(w)
 	}
 	for _, r := range dropped {
 		(&Rows{layers: d.layers}).Drop(r.From, r.To)
@@ -41,7 +42,7 @@ func (d *hoardingDisk) Scan(from, to []byte, _ bool, yield func(key, value []byt
 }
 
 func (d *hoardingDisk) Walk(from, to []byte, most int, yield func(key, value []byte) bool) (rest []byte) {
-	d.pending.AscendRange(Write{Key: from}, Write{Key: to}, func(w Write) bool {
+	tree.Of(d.pending).AscendRange(Write{Key: from}, Write{Key: to}, func(w Write) bool {
 		d.passed++
 		if most--; most < 0 || !w.Deleted && !yield(w.Key, w.Value) {
 			rest = w.Key
@@ -159,7 +160,7 @@ func TestSparseRowsJumpOverDeletedRows(t *testing.T) {
 			s.Set(sparseKey(n/3), nil)
 			var got []int
 			work := d.work(func() { got = sparseKeys(s, sparseRange.From, sparseRange.To) })
-			if t.Logf("%d keys, %d gaps", work, s.gaps.Len()); !slices.Equal(got, []int{0, n / 3, n + 1}) || work > maxSwept {
+			if t.Logf("%d keys, %d gaps", work, tree.Of(s.gaps).Len()); !slices.Equal(got, []int{0, n / 3, n + 1}) || work > maxSwept {
 				t.Errorf("a scan passes %d keys, and finds %v", work, got)
 			}
 		})
@@ -194,14 +195,14 @@ func TestSparseRowsAgainstMap(t *testing.T) {
 			t.Fatalf("from %d to %d there are %d rows, want %d", from, to, len(got), len(keys))
 		}
 		var end []byte
-		s.gaps.Ascend(func(gap Range) bool {
+		tree.Of(s.gaps).Ascend(func(gap Range) bool {
 			if bytes.Compare(gap.From, end) <= 0 {
 				t.Fatalf("the gap %x touches the one before", gap)
 			}
 			end = gap.To
 			return true
 		})
-		mostGaps = max(mostGaps, s.gaps.Len())
+		mostGaps = max(mostGaps, tree.Of(s.gaps).Len())
 	}
 	if mostGaps < 3 {
 		t.Errorf("there were only %d gaps at once", mostGaps)
@@ -220,10 +221,10 @@ func TestSurveyForgetsCompactedGaps(t *testing.T) {
 	for i := range n / 2 {
 		s.Delete(sparseKey(2 * i))
 	}
-	before := s.gaps.Len()
+	before := tree.Of(s.gaps).Len()
 	for s.Survey() {
 	}
-	if before < 2 || s.gaps.Len() > 1 {
-		t.Errorf("%d of %d gaps are left", s.gaps.Len(), before)
+	if before < 2 || tree.Of(s.gaps).Len() > 1 {
+		t.Errorf("%d of %d gaps are left", tree.Of(s.gaps).Len(), before)
 	}
 }

@@ -1,6 +1,10 @@
 package store
 
-import "bytes"
+import (
+	"bytes"
+
+	"github.com/syllecta/syllecta/fsm/internal/tree"
+)
 
 // SmallContentBytes is the size of headers and body up to which [Records.Peek] returns them.
 const SmallContentBytes = 1 << 10
@@ -72,7 +76,7 @@ func (s *Records) Whole(rec Record) Record {
 }
 
 func (r *Rows) peek(key []byte, n int) (value []byte, ok bool) {
-	if disk, can := r.disk.(Peeker); can && !r.pending.Has(Write{Key: key}) {
+	if disk, can := r.disk.(Peeker); can && !tree.Of(r.pending).Has(Write{Key: key}) {
 		return disk.Peek(key, n)
 	}
 	return r.Get(key)

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/syllecta/syllecta/fsm/internal/tree"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -73,8 +74,8 @@ func (h *shelf) check(keys ...string) {
 
 func (h *shelf) wantEmpty() {
 	h.t.Helper()
-	if _, due := h.s.ReapDueMs(); due || h.s.total != (recordTotals{}) || h.s.rows.pending.Len() != 0 {
-		h.t.Errorf("%+v in %d rows are left, want none", h.s.total, h.s.rows.pending.Len())
+	if _, due := h.s.ReapDueMs(); due || h.s.total != (recordTotals{}) || tree.Of(h.s.rows.pending).Len() != 0 {
+		h.t.Errorf("%+v in %d rows are left, want none", h.s.total, tree.Of(h.s.rows.pending).Len())
 	}
 }
 

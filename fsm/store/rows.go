@@ -3,7 +3,7 @@ package store
 import (
 	"bytes"
 
-	"github.com/google/btree"
+	"github.com/syllecta/syllecta/fsm/internal/tree"
 )
 
 // The first byte of a row's key is its kind. Kinds and the forms of their rows are part of the format of checkpoints.
@@ -74,13 +74,13 @@ func Catch(err *error) {
 
 // layers reads writes that are not committed, and below them the committed rows.
 type layers struct {
-	pending   *btree.BTreeG[Write]
+	pending   tree.Handle[Write]
 	committed Reader // nil if there are none
 }
 
 // Get implements Reader.
 func (l *layers) Get(key []byte) (value []byte, ok bool) {
-	if w, found := l.pending.Get(Write{Key: key}); found || l.committed == nil {
+	if w, found := tree.Of(l.pending).Get(Write{Key: key}); found || l.committed == nil {
 		return w.Value, found && !w.Deleted
 	}
 	return l.committed.Get(key)
@@ -152,9 +152,9 @@ func (l *layers) nextWrite(key []byte, orAt bool, from, to []byte, backwards boo
 		return false
 	}
 	if backwards {
-		l.pending.DescendLessOrEqual(Write{Key: key}, visit)
+		tree.Of(l.pending).DescendLessOrEqual(Write{Key: key}, visit)
 	} else {
-		l.pending.AscendGreaterOrEqual(Write{Key: key}, visit)
+		tree.Of(l.pending).AscendGreaterOrEqual(Write{Key: key}, visit)
 	}
 	return next, ok
 }
@@ -173,7 +173,7 @@ const rowTreeDegree = 8
 
 // NewRows returns the rows of a disk, which may be nil.
 func NewRows(disk Disk) *Rows {
-	pending := btree.NewG(rowTreeDegree, func(a, b Write) bool { return bytes.Compare(a.Key, b.Key) < 0 })
+	pending := tree.New(rowTreeDegree, func(a, b Write) bool { return bytes.Compare(a.Key, b.Key) < 0 })
 	return &Rows{layers: layers{pending, disk}, disk: disk}
 }
 
@@ -183,7 +183,7 @@ func (r *Rows) Set(key, value []byte) { r.write(Write{Key: key, Value: value}) }
 // Delete keeps key, too.
 func (r *Rows) Delete(key []byte) {
 	if r.disk == nil {
-		r.pending.Delete(Write{Key: key})
+		tree.Of(r.pending).Delete(Write{Key: key})
 		return
 	}
 	r.write(Write{Key: key, Deleted: true})
@@ -193,7 +193,7 @@ func (r *Rows) Delete(key []byte) {
 const writeBytes = 96
 
 func (r *Rows) write(w Write) {
-	r.pending.ReplaceOrInsert(w)
+	tree.Of(r.pending).ReplaceOrInsert(w)
 	r.bytes += writeBytes + len(w.Key) + len(w.Value)
 }
 
@@ -204,7 +204,7 @@ func (r *Rows) Drop(from, to []byte) {
 		return
 	}
 	for w, ok := r.nextWrite(from, true, from, to, false); ok; w, ok = r.nextWrite(from, true, from, to, false) {
-		r.pending.Delete(w)
+		tree.Of(r.pending).Delete(w)
 	}
 }
 
@@ -224,13 +224,13 @@ func (r *Rows) Commit() (done bool) {
 	if !r.disk.Ready(r.PendingBytes()) {
 		return false
 	}
-	r.pending.Ascend(func(w Write) bool {
+	tree.Of(r.pending).Ascend(func(w Write) bool {
 		r.batch = append(r.batch, w)
 		return true
 	})
 	r.disk.Commit(r.batch, r.dropped)
 	clear(r.batch)
-	r.pending.Clear(true)
+	tree.Of(r.pending).Clear(true)
 	r.batch, r.dropped, r.bytes = r.batch[:0], nil, 0
 	return true
 }
@@ -243,7 +243,7 @@ type View struct {
 
 // Freeze captures the rows. It must not run beside anything else.
 func (r *Rows) Freeze() *View {
-	v := &View{layers: layers{pending: r.pending.Clone()}}
+	v := &View{layers: layers{pending: tree.Clone(r.pending)}}
 	if r.disk != nil {
 		v.committed, v.release = r.disk.Freeze()
 	}

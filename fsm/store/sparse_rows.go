@@ -4,7 +4,8 @@ import (
 	"bytes"
 
 	"github.com/cespare/xxhash/v2"
-	"github.com/google/btree"
+
+	"github.com/syllecta/syllecta/fsm/internal/tree"
 )
 
 // SparseRows is a range of rows whose scans jump over long runs of deleted rows. A disk keeps those until a compaction, and a full disk
@@ -15,7 +16,7 @@ import (
 type SparseRows struct {
 	rows *Rows
 	all  Range
-	gaps *btree.BTreeG[Range] // no two of them touch
+	gaps tree.Handle[Range] // no two of them touch
 
 	surveyAt []byte // nil between two surveys
 	surveyed int    // rows that this survey, or else the last one, has seen
@@ -33,7 +34,7 @@ const (
 
 // NewSparseRows returns a range of rows. A survey is due at once.
 func NewSparseRows(rows *Rows, all Range) *SparseRows {
-	gaps := btree.NewG(rowTreeDegree, func(a, b Range) bool { return bytes.Compare(a.From, b.From) < 0 })
+	gaps := tree.New(rowTreeDegree, func(a, b Range) bool { return bytes.Compare(a.From, b.From) < 0 })
 	return &SparseRows{rows: rows, all: all, gaps: gaps, surveyAt: all.From}
 }
 
@@ -44,10 +45,10 @@ func (s *SparseRows) Set(key, value []byte) {
 	if !ok {
 		return
 	}
-	s.gaps.Delete(gap)
+	tree.Of(s.gaps).Delete(gap)
 	for _, part := range [...]Range{{gap.From, key}, {append(bytes.Clone(key), 0), gap.To}} {
 		if s.worthKeeping(part) {
-			s.gaps.ReplaceOrInsert(part)
+			tree.Of(s.gaps).ReplaceOrInsert(part)
 		}
 	}
 }
@@ -111,7 +112,7 @@ func (s *SparseRows) surveyDue() bool {
 func (s *SparseRows) surveyPart(from []byte) (end []byte) {
 	if gap, ok := s.gapAt(from); ok {
 		if !s.worthKeeping(gap) {
-			s.gaps.Delete(gap)
+			tree.Of(s.gaps).Delete(gap)
 		}
 		return gap.To
 	}
@@ -141,7 +142,7 @@ func (s *SparseRows) unknown(from, to []byte) Range {
 	if bytes.Compare(from, to) >= 0 {
 		return Range{to, to}
 	}
-	s.gaps.AscendRange(Range{From: from}, Range{From: to}, func(next Range) bool {
+	tree.Of(s.gaps).AscendRange(Range{From: from}, Range{From: to}, func(next Range) bool {
 		to = next.From
 		return false
 	})
@@ -153,13 +154,13 @@ func (s *SparseRows) addGap(gap Range) {
 	if bytes.Compare(gap.From, gap.To) >= 0 {
 		return
 	}
-	if next, ok := s.gaps.Delete(Range{From: gap.To}); ok {
+	if next, ok := tree.Of(s.gaps).Delete(Range{From: gap.To}); ok {
 		gap.To = next.To
 	}
 	if before, ok := s.gapFromOrBefore(gap.From); ok && bytes.Equal(before.To, gap.From) {
 		gap.From = before.From
 	}
-	s.gaps.ReplaceOrInsert(gap)
+	tree.Of(s.gaps).ReplaceOrInsert(gap)
 }
 
 // gapAt returns the gap that contains a key.
@@ -170,7 +171,7 @@ func (s *SparseRows) gapAt(key []byte) (gap Range, ok bool) {
 
 // gapFromOrBefore returns the last gap that begins at a key or before it.
 func (s *SparseRows) gapFromOrBefore(key []byte) (gap Range, ok bool) {
-	s.gaps.DescendLessOrEqual(Range{From: key}, func(found Range) bool {
+	tree.Of(s.gaps).DescendLessOrEqual(Range{From: key}, func(found Range) bool {
 		gap, ok = found, true
 		return false
 	})
