@@ -203,8 +203,17 @@ func frameAt(data []byte, at int64) (f frame, ok bool) {
 	return f, true
 }
 
+// trimZeros removes the zeros at the end. Most of a segment may be zeros, and bytes.TrimRight alone reads them one by one.
+func trimZeros(data []byte) []byte {
+	var block [4096]byte
+	for bytes.HasSuffix(data, block[:]) {
+		data = data[:len(data)-len(block)]
+	}
+	return bytes.TrimRight(data, "\x00")
+}
+
 func scanSegment(data []byte) (s segmentScan) {
-	written := int64(len(bytes.TrimRight(data, "\x00")))
+	written := int64(len(trimZeros(data)))
 	s.written = min((written+frameHeaderBytes-1)/frameHeaderBytes*frameHeaderBytes, int64(len(data)))
 	entries, index := uint64(0), int64(0)
 	for at := int64(segmentHeaderBytes); ; {
