@@ -6,6 +6,7 @@ import (
 
 	"github.com/syllecta/syllecta/cluster/internal/propose"
 	"github.com/syllecta/syllecta/cluster/internal/rowstore"
+	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/fsm/store"
 )
@@ -96,7 +97,7 @@ func (s *State) prereadRows(keyRows [][]byte) (largeBytes int) {
 
 // recentOnly reads the rows that a store has in memory, and notes if another one was wanted.
 type recentOnly struct {
-	db     *rowstore.DB
+	db     snapstore.DB
 	missed bool
 }
 

@@ -16,9 +16,30 @@ import (
 	"github.com/syllecta/syllecta/snapshot"
 )
 
+// DB is a [rowstore.DB]. The interface hides Pebble's types, whose generic code Go would otherwise compile again in every package
+// that reaches a node.
+type DB interface {
+	store.Disk
+	store.Peeker
+	PeekRecent(key []byte, n int) (value []byte, ok, known bool)
+
+	Hold() (release func())
+	Checkpoint(dir string) error
+	KeepChecksums() (release func())
+	Checksum(name string) (_ rowstore.Checksum, ok bool)
+
+	CheckFiles()
+	Cramped() bool
+	Scrub(ctx context.Context, spare func() int64) error
+	Stats() rowstore.Stats
+
+	Close() error
+	Closed() <-chan struct{}
+}
+
 // Rows is a rowstore in a directory that lasts only as long as the store is open.
 type Rows struct {
-	*rowstore.DB
+	DB
 	dir     string
 	listed  atomic.Pointer[listing] // of the last checkpoint that became a snapshot
 	written atomic.Bool
