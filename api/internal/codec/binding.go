@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/go-json-experiment/json/jsontext"
@@ -49,10 +50,19 @@ var formats = map[string]func(string) string{
 	"token": tokenFault, "url": urlFault, "text": func(string) string { return "" },
 }
 
-// NewBinding panics if it does not understand a field, so that a server with such a type does not start.
+// bindings has the *Binding of each reflect.Type. Reading the tags is slow, and tests make thousands of servers.
+var bindings sync.Map
+
+// NewBinding returns the binding of a type, which all callers share and none may change.
+// It panics if it does not understand a field, so that a server with such a type does not start.
 func NewBinding(t reflect.Type) *Binding {
+	if b, ok := bindings.Load(t); ok {
+		return b.(*Binding)
+	}
 	b := &Binding{strict: slices.Contains(strictTypes, t)}
 	b.add(t, nil)
+	b.Names = slices.Clip(b.Names) // so that a caller's append makes a copy
+	bindings.Store(t, b)
 	return b
 }
 
