@@ -159,7 +159,8 @@ func TestBucketDrill(t *testing.T) {
 	if len(good) > 2 || newest.Bytes <= 16<<20 {
 		t.Fatalf("the bucket has %+v", good)
 	}
-	if out, said, err := snapshot(lost.Nodes[0], "verify", drillURL); err != nil || !strings.Contains(said, newest.ClusterID) || !strings.Contains(out, "100 records") {
+	if out, said, err := snapshot(lost.Nodes[0], "verify", drillURL); err != nil || !strings.Contains(said, newest.ClusterID) ||
+		!strings.Contains(out, "100 records") {
 		t.Fatalf("verify the prefix: %v\n%s%s", err, out, said)
 	}
 	encrypted, plain := filepath.Join(dir, "backup.age"), filepath.Join(dir, "backup")

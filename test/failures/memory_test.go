@@ -105,7 +105,8 @@ func TestFullMemory(t *testing.T) {
 		if !batch.Results[1].Cached || batch.Results[2].Token != held.Token {
 			t.Errorf("a replay and a re-entry beside a new claim: %+v", batch)
 		}
-		if a := harness.NewClient(n.URL(), harness.AdminToken).Call(http.MethodGet, "/v1/admin/warnings", nil); !strings.Contains(string(a.Body), `"code":"memory_low"`) {
+		a := harness.NewClient(n.URL(), harness.AdminToken).Call(http.MethodGet, "/v1/admin/warnings", nil)
+		if !strings.Contains(string(a.Body), `"code":"memory_low"`) {
 			t.Errorf("warnings: %v", a)
 		}
 	}
