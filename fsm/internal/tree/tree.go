@@ -11,7 +11,9 @@ import "github.com/google/btree"
 type Handle[T any] struct{ tree any }
 
 // New returns an empty tree.
-func New[T any](degree int, less func(a, b T) bool) Handle[T] { return Handle[T]{btree.NewG(degree, less)} }
+func New[T any](degree int, less func(a, b T) bool) Handle[T] {
+	return Handle[T]{btree.NewG(degree, less)}
+}
 
 // Of returns the tree itself.
 func Of[T any](h Handle[T]) *btree.BTreeG[T] { return h.tree.(*btree.BTreeG[T]) }
