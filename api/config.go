@@ -14,7 +14,11 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/syllecta/syllecta/api/backoffice"
 	"github.com/syllecta/syllecta/api/envelope"
+	"github.com/syllecta/syllecta/api/internal/gatewayapi"
+	"github.com/syllecta/syllecta/api/internal/pipeline"
+	"github.com/syllecta/syllecta/api/internal/recordapi"
 	"github.com/syllecta/syllecta/api/webhook/delivery"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
@@ -184,41 +188,40 @@ func (c Config) validate() error {
 	return errors.Join(errs...)
 }
 
-// limits are those of records.
-type limits struct {
-	maxBodyBytes   int
-	maxTTLSeconds  int64
-	defaultTTLMs   int64
-	defaultLeaseMs int64
+// NoLimit is a rate without a limit where 0 means the default.
+const NoLimit = -1
+
+// maxRate bounds a rate that is configured, in requests per second.
+const maxRate = 1_000_000
+
+func (c Config) ofPipeline() pipeline.Config {
+	return pipeline.Config{
+		Logger:                c.Logger,
+		Metrics:               c.Metrics,
+		Memory:                c.Memory,
+		AdminToken:            c.AdminToken,
+		OperatorToken:         c.OperatorToken,
+		Redirects:             c.Followers == FollowersRedirect,
+		RedirectIfUnreachable: c.RedirectIfUnreachable,
+		RequestTimeout:        c.RequestTimeout,
+		LeaderWait:            c.LeaderWait,
+		MaxConnections:        c.MaxConnections,
+		MaxAllConnections:     c.MaxAllConnections,
+		FailedAuthPerSecond:   c.FailedAuthPerSecond,
+		RequestsPerAddress:    c.RequestsPerAddress,
+		TLS:                   c.TLS,
+		ForwardRoots:          c.ForwardRoots,
+		PublicURL:             c.PublicURL,
+		TrustedProxies:        c.TrustedProxies,
+		SignedIn:              backoffice.CallerOf,
+		Now:                   time.Now,
+	}
 }
 
-func (c Config) limits() limits {
-	return limits{
-		maxBodyBytes:   c.MaxRecordBodyBytes,
-		maxTTLSeconds:  int64(c.MaxRecordTTL / time.Second),
-		defaultTTLMs:   c.DefaultTTL.Milliseconds(),
-		defaultLeaseMs: c.DefaultLease.Milliseconds(),
-	}
+func (c Config) ofRecords() recordapi.Config {
+	return recordapi.Config{MaxBodyBytes: c.MaxRecordBodyBytes, MaxTTL: c.MaxRecordTTL, DefaultTTL: c.DefaultTTL, DefaultLease: c.DefaultLease}
 }
 
-// limits returns those of the node, and of the tenant's plan where they are smaller. While it reads the body of an admin's request,
-// there is no tenant yet.
-func (c *caller) limits() limits {
-	t := c.principal.tenant
-	if t == nil || t.Plan == "" {
-		return c.s.limits
-	}
-	return c.s.limits.under(c.node.Directory().PlanOf(t))
-}
-
-// under applies a plan's limits, also to the defaults.
-func (l limits) under(p *fsm.Plan) limits {
-	if p.MaxTTLMs > 0 {
-		l.maxTTLSeconds = min(l.maxTTLSeconds, max(p.MaxTTLMs/1_000, 1))
-		l.defaultTTLMs = min(l.defaultTTLMs, l.maxTTLSeconds*1_000)
-	}
-	if p.MaxBodyBytes > 0 {
-		l.maxBodyBytes = min(l.maxBodyBytes, int(p.MaxBodyBytes))
-	}
-	return l
+func (c Config) ofGateway() gatewayapi.Config {
+	return gatewayapi.Config{Vault: c.Vault, CheckCallback: c.CheckCallback, DialProvider: c.DialProvider, Destination: c.Destination}
 }

@@ -1,31 +1,38 @@
-package api
+package api_test
 
 import (
 	"crypto/tls"
+	"net/url"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/syllecta/syllecta/api"
+	"github.com/syllecta/syllecta/api/internal/apitest"
+	"github.com/syllecta/syllecta/api/internal/fakenode"
+	"github.com/syllecta/syllecta/fsm"
 )
 
 func TestConfig(t *testing.T) {
 	t.Parallel()
-	if _, err := New(Config{}); err != nil {
+	if _, err := api.New(api.Config{}); err != nil {
 		t.Errorf("the defaults: %v", err)
 	}
-	if s, err := New(Config{MaxRecordTTL: time.Hour, AdminToken: testAdminToken}); err != nil {
-		t.Error(err)
-	} else if s.limits.defaultTTLMs != time.Hour.Milliseconds() || s.cfg.AdminToken != "" {
-		t.Errorf("%+v", s.cfg)
+	n, key := fakenode.New(t, "n1")
+	s := apitest.NewServer(t, n, func(c *api.Config) {
+		c.MaxRecordTTL, c.PublicURL = time.Hour, &url.URL{Scheme: "https", Host: "in.example"}
+	})
+	apitest.Call(t, s, "POST", "/v1/record", apitest.ClaimOf(1), apitest.AsTenant(key))
+	if got := n.Proposed()[0].Command.(fsm.Claim).TTLMs; got != time.Hour.Milliseconds() {
+		t.Errorf("the default TTL is %d ms under a maximum of an hour", got)
 	}
-	for failures, want := range map[int]int{0: 10, 3: 3, NoLimit: 0} {
-		if s, err := New(Config{FailedAuthPerSecond: failures}); err != nil || s.failedAuth.rate != want {
-			t.Errorf("%d refused credentials per second: %v", failures, err)
-		}
+	if s.Config.AdminToken != "" || s.Config.Redirects {
+		t.Errorf("the admin token is kept, or followers redirect despite a public URL: %+v", s.Config)
 	}
 	reg := prometheus.NewRegistry()
-	for detail, cfg := range map[string]Config{
+	for detail, cfg := range map[string]api.Config{
 		"shorter than 16 bytes":  {AdminToken: "123456789012345"},
 		"cannot be sent":         {AdminToken: "1234567890123456 "},
 		"body limit":             {MaxRecordBodyBytes: 1<<20 + 1},
@@ -43,14 +50,14 @@ func TestConfig(t *testing.T) {
 		"needs a gatherer":       {Metrics: prometheus.WrapRegistererWith(nil, reg)},
 		"not between 1 and 1048": {MaxRecordBodyBytes: -1},
 	} {
-		if _, err := New(cfg); err == nil || !strings.Contains(err.Error(), detail) {
+		if _, err := api.New(cfg); err == nil || !strings.Contains(err.Error(), detail) {
 			t.Errorf("%s: %v", detail, err)
 		}
 	}
-	if _, err := New(Config{Metrics: reg}); err != nil {
+	if _, err := api.New(api.Config{Metrics: reg}); err != nil {
 		t.Error(err)
 	}
-	if _, err := New(Config{Metrics: reg}); err == nil {
+	if _, err := api.New(api.Config{Metrics: reg}); err == nil {
 		t.Error("the same metrics are registered twice")
 	}
 }

@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"bytes"
@@ -11,14 +11,17 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/syllecta/syllecta/api"
 	"github.com/syllecta/syllecta/api/internal/apidoc"
+	"github.com/syllecta/syllecta/api/internal/apitest"
+	"github.com/syllecta/syllecta/api/internal/fakenode"
 	"github.com/syllecta/syllecta/api/internal/problem"
 )
 
 // TestProblemTypes follows the type of each problem to its line, at a server that runs.
 func TestProblemTypes(t *testing.T) {
 	t.Parallel()
-	v := httptest.NewServer(newTestServer(t, nil, nil))
+	v := httptest.NewServer(apitest.NewServer(t, nil, nil))
 	defer v.Close()
 	for _, k := range problem.Kinds {
 		link := v.URL + k.New("a detail").Document("a request").Type
@@ -38,10 +41,10 @@ func TestProblemTypes(t *testing.T) {
 // TestDocs reads the documentation as a browser does that nobody has signed in to.
 func TestDocs(t *testing.T) {
 	t.Parallel()
-	n, _ := newFakeNode(t, "a-node")
-	s := newTestServer(t, n, func(c *Config) { c.Version = "a-version" })
+	n, _ := fakenode.New(t, "a-node")
+	s := apitest.NewServer(t, n, func(c *api.Config) { c.Version = "a-version" })
 	get := func(path string) *httptest.ResponseRecorder {
-		w := call(t, s, "GET", path, "")
+		w := apitest.Call(t, s, "GET", path, "")
 		if w.Code != 200 {
 			t.Errorf("%s: %d", path, w.Code)
 		}
@@ -51,17 +54,17 @@ func TestDocs(t *testing.T) {
 	for _, path := range []string{"/docs", "/docs/admin", "/docs/concepts", "/docs/errors"} {
 		w := get(path)
 		pages[path] = w.Body.String()
-		z, err := gzip.NewReader(call(t, s, "GET", path, "", "Accept-Encoding: gzip").Body)
+		z, err := gzip.NewReader(apitest.Call(t, s, "GET", path, "", "Accept-Encoding: gzip").Body)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if plain, err := io.ReadAll(z); err != nil || string(plain) != pages[path] {
 			t.Errorf("%s: the compressed page is another one: %v", path, err)
 		}
-		if slash := call(t, s, "GET", path+"/", ""); slash.Code != 301 || slash.Header().Get("Location") != path {
+		if slash := apitest.Call(t, s, "GET", path+"/", ""); slash.Code != 301 || slash.Header().Get("Location") != path {
 			t.Errorf("%s/: %d to %q", path, slash.Code, slash.Header().Get("Location"))
 		}
-		for _, secret := range []string{"a-node", "a-version", testTenant + "</"} {
+		for _, secret := range []string{"a-node", "a-version", fakenode.Tenant + "</"} {
 			if strings.Contains(pages[path], secret) {
 				t.Errorf("%s tells %q", path, secret)
 			}
@@ -86,9 +89,10 @@ func TestDocs(t *testing.T) {
 			}
 		}
 	}
-	for _, rt := range s.routes() {
-		if path := apidoc.URL(rt.path); rt.endpoint.do != nil && !strings.Contains(pages["/docs"]+pages["/docs/admin"], path+"<") {
-			t.Errorf("/docs lacks %s %s", rt.method, path)
+	for _, rt := range s.Routes() {
+		handler, _, _ := rt.Endpoint.Description()
+		if path := apidoc.URL(rt.Path); handler != nil && !strings.Contains(pages["/docs"]+pages["/docs/admin"], path+"<") {
+			t.Errorf("/docs lacks %s %s", rt.Method, path)
 		}
 	}
 }

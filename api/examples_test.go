@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"net/http"
@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/api/internal/apidoc"
+	"github.com/syllecta/syllecta/api/internal/apitest"
+	"github.com/syllecta/syllecta/api/internal/fakenode"
 	"github.com/syllecta/syllecta/api/webhook"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
@@ -19,16 +21,16 @@ func claimExample(name string, status int, summary, body string) apidoc.Example 
 
 // makeExamples sends claims that have all kinds of outcomes, and saves a result in between.
 func makeExamples(t *testing.T) (made []apidoc.Example) {
-	n, key := newFakeNode(t, "n1")
-	s := newTestServer(t, n, nil)
+	n, key := fakenode.New(t, "n1")
+	s := apitest.NewServer(t, n, nil)
 	send := func(e apidoc.Example) string {
 		t.Helper()
-		n.advance(time.Second)
-		headers := []string{asTenant(key)}
+		n.Advance(time.Second)
+		headers := []string{apitest.AsTenant(key)}
 		if e.Header != "" {
 			headers = append(headers, e.Header)
 		}
-		w := call(t, s, e.Method, e.Path, e.Body, headers...)
+		w := apitest.Call(t, s, e.Method, e.Path, e.Body, headers...)
 		e.Response = w.Body.String()
 		if w.Code != e.Status || w.Code != http.StatusOK && !strings.Contains(e.Response, `"code":"`+e.Name+`"`) {
 			t.Errorf("the example %s has the response %d %s", e.Name, w.Code, e.Response)
@@ -49,40 +51,40 @@ func makeExamples(t *testing.T) (made []apidoc.Example) {
 
 	other := fsm.Claim{ID: fsm.RecordID{Tenant: 1, Scope: "orders", Key: "order-3002"}, Owner: "r:1", Fingerprint: "77af",
 		LeaseMs: 60_000, TTLMs: 60_000}
-	n.apply(other)
+	n.Apply(other)
 	send(claimExample("fingerprint_mismatch", 422, "The key belongs to a request with other content",
 		`{"scope":"orders","key":"order-3002","fingerprint":"5e88"}`))
 	send(claimExample("missing_field", 400, "The request is not valid", `{"scope":"orders"}`))
 
-	n.failure = slices.Repeat([]error{cluster.ErrStorageFull}, 100)
+	n.Failure = slices.Repeat([]error{cluster.ErrStorageFull}, 100)
 	send(claimExample("storage_full", 507, "The disks are full", third))
-	n.failure = slices.Repeat([]error{cluster.ErrOutcomeUnknown}, 100)
+	n.Failure = slices.Repeat([]error{cluster.ErrOutcomeUnknown}, 100)
 	send(claimExample("outcome_unknown", 503, "The lock may have been granted", `{"scope":"orders","key":"order-3003","owner":"worker-7"}`))
-	n.failure = nil
+	n.Failure = nil
 
-	n.apply(fsm.UpdateTenant{Tenant: 1, SetMonthlyClaims: true, MonthlyClaims: 1})
+	n.Apply(fsm.UpdateTenant{Tenant: 1, SetMonthlyClaims: true, MonthlyClaims: 1})
 	send(claimExample("usage_limit_exceeded", 429, "The tenant has used up its claims of the month", third))
-	n.apply(fsm.UpdateTenant{Tenant: 1, SetSuspended: true, Suspended: true})
+	n.Apply(fsm.UpdateTenant{Tenant: 1, SetSuspended: true, Suspended: true})
 	send(claimExample("tenant_suspended", 403, "The tenant is suspended", third))
-	n.apply(fsm.PutPlan{Plan: fsm.Plan{Name: "slow", RequestsPerSecond: 1}}, fsm.UpdateTenant{Tenant: 1, SetPlan: true, Plan: "slow"})
+	n.Apply(fsm.PutPlan{Plan: fsm.Plan{Name: "slow", RequestsPerSecond: 1}}, fsm.UpdateTenant{Tenant: 1, SetPlan: true, Plan: "slow"})
 	batch := `{"records":[` + strings.Repeat(third+",", 5) + third + `]}`
-	call(t, s, "POST", "/v1/records", batch, asTenant(key)) // takes more than there is in a second
+	apitest.Call(t, s, "POST", "/v1/records", batch, apitest.AsTenant(key)) // takes more than there is in a second
 	send(claimExample("rate_limited", 429, "The API key sends too many claims", third))
 	return append(made, makeOtherExamples(t)...)
 }
 
 // makeOtherExamples sends a request to each of the other routes. Each must succeed.
 func makeOtherExamples(t *testing.T) (made []apidoc.Example) {
-	n, key := newFakeNode(t, "n1")
-	s := newSourceServer(t, n)
+	n, key := fakenode.New(t, "n1")
+	s := apitest.NewSourceServer(t, n)
 	send := func(method, path, body string, headers ...string) string {
 		t.Helper()
-		n.advance(time.Second)
-		credentials := asTenant(key)
+		n.Advance(time.Second)
+		credentials := apitest.AsTenant(key)
 		if strings.HasPrefix(path, "/v1/admin/") {
-			credentials = asAdmin
+			credentials = apitest.AsAdmin
 		}
-		w := call(t, s, method, path, body, append(headers, credentials)...)
+		w := apitest.Call(t, s, method, path, body, append(headers, credentials)...)
 		if w.Code >= 300 {
 			t.Errorf("the example %s %s has the response %d %s", method, path, w.Code, w.Body)
 		}
@@ -113,7 +115,7 @@ func makeOtherExamples(t *testing.T) (made []apidoc.Example) {
 	send("POST", "/v1/record/release", held)
 	send("GET", "/v1/record?scope=orders&key=order-3002", "")
 	send("DELETE", "/v1/record?scope=orders&key=order-3002", "")
-	call(t, s, "PUT", "/v1/record", `{"scope":"orders","key":"order-3002"}`, asTenant(key))
+	apitest.Call(t, s, "PUT", "/v1/record", `{"scope":"orders","key":"order-3002"}`, apitest.AsTenant(key))
 	send("GET", "/v1/scopes", "")
 
 	source := "/v1/sources/" + field(send("POST", "/v1/sources",
@@ -126,13 +128,13 @@ func makeOtherExamples(t *testing.T) (made []apidoc.Example) {
 	send("POST", source+"/signing-secret", `{"overlapSeconds":3600}`)
 
 	const webhookBody = `{"id":"evt_1","object":"event","type":"charge.succeeded","created":1795176000,"data":{"object":{"id":"ch_1"}}}`
-	send("POST", "/v1/webhooks/stripe", webhookBody, stripeHeader+webhook.SignStripe("whsec_aSampleOfASecret", []byte(webhookBody), s.now().Add(time.Second)))
+	send("POST", "/v1/webhooks/stripe", webhookBody, apitest.StripeHeader+webhook.SignStripe("whsec_aSampleOfASecret", []byte(webhookBody), s.Config.Now().Add(time.Second)))
 	send("POST", "/v1/simulate/chargeback", `{"provider":"stripe","amount":4200,"currency":"usd","simulateLifecycle":false}`)
 	send("GET", "/v1/event-search?payloadContains=evt_&limit=1", "")
 	event := "/v1/events/" + field(send("GET", "/v1/events?status=queued&limit=1", ""), "eventId")
 	send("GET", event, "")
 	send("POST", event+"/ignore", "")
-	n.apply(fsm.RaiseFeatureLevel{Level: fsm.Level6, Version: "0.6.0"})
+	n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level6, Version: "0.6.0"})
 	send("POST", event+"/forget", "")
 	send("POST", event+"/replay", "")
 	send("POST", "/v1/replays", `{"provider":"stripe","status":"queued","dryRun":true}`)
@@ -147,7 +149,7 @@ func makeOtherExamples(t *testing.T) (made []apidoc.Example) {
 	send("POST", billing+"/signing-secret", `{"overlapSeconds":3600}`)
 	send("DELETE", billing, "")
 	send("GET", "/v1/providers", "")
-	send("DELETE", "/v1/sources/"+makeSource(t, s, key, `{"provider":"github"}`).ID, "")
+	send("DELETE", "/v1/sources/"+apitest.MakeSource(t, s, key, `{"provider":"github"}`).ID, "")
 
 	send("GET", "/v1/tenant", "")
 	send("PATCH", "/v1/tenant", `{"payloadPolicy":"redacted_payload"}`)
@@ -167,7 +169,7 @@ func makeOtherExamples(t *testing.T) (made []apidoc.Example) {
 	send("GET", "/v1/admin/usage?from=2026-11-01", "")
 	send("GET", "/v1/admin/audit?limit=1", "")
 	send("GET", "/v1/deletions/"+field(send("POST", "/v1/deletions", `{"scope":"signups","prefix":"ann@example.com/"}`), "id"), "")
-	call(t, s, "PATCH", "/v1/admin/tenants/shop", `{"status":"suspended"}`, asAdmin)
+	apitest.Call(t, s, "PATCH", "/v1/admin/tenants/shop", `{"status":"suspended"}`, apitest.AsAdmin)
 	send("DELETE", "/v1/admin/tenants/shop", "")
 
 	send("GET", "/v1/admin/warnings", "")
@@ -180,7 +182,7 @@ func makeOtherExamples(t *testing.T) (made []apidoc.Example) {
 	send("POST", "/v1/admin/leader", `{"nodeId":"node2"}`)
 	send("POST", "/v1/admin/deliveries/release", "")
 	send("POST", "/v1/admin/kek/rewrap", "")
-	send("POST", kekCheckPath, kekCheckBody)
+	send("POST", apitest.KEKCheckPath, apitest.KEKCheckBody)
 	send("POST", "/v1/admin/snapshot", "a backup")
 	made[len(made)-1].File = true
 	return made

@@ -2,7 +2,10 @@ package api
 
 import (
 	_ "embed"
+	"net/http"
 	"strconv"
+
+	"github.com/syllecta/syllecta/api/internal/pipeline"
 )
 
 //go:generate go test -run OpenAPI -write-openapi
@@ -16,10 +19,10 @@ var openAPI []byte
 var openAPICaching = []string{"public, max-age=3600"}
 
 // showOpenAPI writes the description itself, so that no request needs a copy.
-func showOpenAPI(x *exchange) (success, error) {
-	h := x.Header()
-	h["Cache-Control"], h["Content-Type"] = openAPICaching, jsonType
+func showOpenAPI(w http.ResponseWriter, _ *pipeline.Request) error {
+	h := w.Header()
+	h["Cache-Control"], h["Content-Type"] = openAPICaching, []string{"application/json"}
 	h["Content-Length"] = []string{strconv.Itoa(len(openAPI))}
-	_, err := x.Write(openAPI)
-	return ok("description"), err
+	_, err := w.Write(openAPI)
+	return err
 }

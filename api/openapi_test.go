@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"bytes"
@@ -9,17 +9,21 @@ import (
 	"testing/cryptotest"
 
 	"github.com/syllecta/syllecta/api/internal/apidoc"
+	"github.com/syllecta/syllecta/api/internal/apitest"
+	"github.com/syllecta/syllecta/api/internal/pipeline"
 	"github.com/syllecta/syllecta/api/webhook"
 )
 
-var writeOpenAPI = flag.Bool("write-openapi", false, "write openapi.json and API.md instead of comparing them")
+func init() {
+	flag.BoolVar(&apitest.RewritesDescription, "write-openapi", false, "write openapi.json and API.md instead of comparing them")
+}
 
 // TestOpenAPI runs alone, so that the responses in the description always have the same random values.
 func TestOpenAPI(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 1)
 	d := describe(t)
 	for name, want := range map[string][]byte{"openapi.json": d.OpenAPI, "../docs/API.md": d.Reference} {
-		if *writeOpenAPI {
+		if apitest.RewritesDescription {
 			if err := os.WriteFile(name, want, 0o644); err != nil {
 				t.Fatal(err)
 			}
@@ -29,26 +33,46 @@ func TestOpenAPI(t *testing.T) {
 	}
 }
 
+// describedOrder has the paths at which the description turns to another place in the subjects' tables. Any other route follows the one
+// before it in its table.
+var describedOrder = []string{
+	"/v1/record", "/v1/deletions", "/v1/scopes", "/v1/usage", "/v1/admin/setup", "/v1/admin/plans", "/v1/warnings", "/v1/sign-in-links",
+	"/v1/admin/tenants/:tenant/record", "/v1/admin/tenants/:tenant/deletions", "/v1/admin/tenants/:tenant/scopes",
+	"/v1/webhooks/:provider", "/v1/tenant", "/v1/sources",
+}
+
+func inDescribedOrder(routes []pipeline.Route) []pipeline.Route {
+	parts, at := make([][]pipeline.Route, len(describedOrder)), 0
+	for _, rt := range routes {
+		if i := slices.Index(describedOrder, rt.Path); i >= 0 {
+			at = i
+		}
+		parts[at] = append(parts[at], rt)
+	}
+	return slices.Concat(parts...)
+}
+
 // describe generates the description from the table of routes, and from the responses to the examples.
 func describe(t *testing.T) apidoc.Generated {
 	examples := makeExamples(t)
 	var routes []apidoc.Route
-	for _, rt := range newTestServer(t, nil, nil).routes() {
-		if rt.endpoint.do == nil {
-			if rt.role != rolePublic && !rt.stream {
-				t.Errorf("%s %s has no handler that can be described", rt.method, rt.path)
+	for _, rt := range inDescribedOrder(apitest.NewServer(t, nil, nil).Routes()) {
+		handler, successes, problems := rt.Endpoint.Description()
+		if handler == nil {
+			if rt.Role != pipeline.RolePublic && !rt.Stream {
+				t.Errorf("%s %s has no handler that can be described", rt.Method, rt.Path)
 			}
 			continue
 		}
 		var statuses []int
-		for _, s := range rt.endpoint.successes {
-			if !slices.Contains(statuses, s.status) {
-				statuses = append(statuses, s.status)
+		for _, s := range successes {
+			if !slices.Contains(statuses, s.Status) {
+				statuses = append(statuses, s.Status)
 			}
 		}
 		routes = append(routes, apidoc.Route{
-			Method: rt.method, Path: rt.path, Role: rt.role.String(), Scope: rt.scope, Limit: describedLimit(&rt), Query: rt.query, Stream: rt.stream,
-			Ingress: rt.ingress, Handler: rt.endpoint.do, Statuses: statuses, Problems: rt.endpoint.problems,
+			Method: rt.Method, Path: rt.Path, Role: rt.Role.String(), Scope: rt.Scope, Limit: describedLimit(&rt), Query: rt.Query, Stream: rt.Stream,
+			Ingress: rt.Ingress, Handler: handler, Statuses: statuses, Problems: problems,
 		})
 	}
 	d, err := apidoc.Generate(routes, examples)
@@ -61,16 +85,16 @@ func describe(t *testing.T) apidoc.Generated {
 // TestOpenAPIIsServed to everybody, and may be kept.
 func TestOpenAPIIsServed(t *testing.T) {
 	t.Parallel()
-	w := call(t, newTestServer(t, nil, nil), "GET", "/openapi.json", "")
-	if w.Code != 200 || !bytes.Equal(w.Body.Bytes(), openAPI) || w.Header().Get("Cache-Control") != "public, max-age=3600" {
+	w := apitest.Call(t, apitest.NewServer(t, nil, nil), "GET", "/openapi.json", "")
+	if file, err := os.ReadFile("openapi.json"); err != nil || w.Code != 200 || !bytes.Equal(w.Body.Bytes(), file) || w.Header().Get("Cache-Control") != "public, max-age=3600" {
 		t.Errorf("%d %v, %d bytes", w.Code, w.Header(), w.Body.Len())
 	}
 }
 
 // describedLimit is the size of a route's largest body at the newest feature level.
-func describedLimit(rt *route) int64 {
-	if rt.ingress && rt.limit > 0 {
+func describedLimit(rt *pipeline.Route) int64 {
+	if rt.Ingress && rt.Limit > 0 {
 		return webhook.MaxBodyBytes
 	}
-	return rt.limit
+	return rt.Limit
 }

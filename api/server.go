@@ -2,107 +2,36 @@ package api
 
 import (
 	"context"
-	"errors"
+	"crypto/tls"
 	"fmt"
-	"log/slog"
 	"net"
 	"net/http"
-	"net/netip"
-	"net/url"
-	"path"
-	"strings"
-	"sync"
-	"sync/atomic"
-	"time"
-	"unicode"
-	"unicode/utf8"
 
-	"github.com/julienschmidt/httprouter"
-	"golang.org/x/sync/semaphore"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"github.com/syllecta/syllecta/api/backoffice"
-	"github.com/syllecta/syllecta/api/internal/certificates"
-	"github.com/syllecta/syllecta/api/internal/codec"
-	"github.com/syllecta/syllecta/api/internal/problem"
+	"github.com/syllecta/syllecta/api/internal/adminapi"
+	"github.com/syllecta/syllecta/api/internal/gatewayapi"
+	"github.com/syllecta/syllecta/api/internal/pipeline"
+	"github.com/syllecta/syllecta/api/internal/recordapi"
+	"github.com/syllecta/syllecta/api/internal/tenantapi"
+	"github.com/syllecta/syllecta/api/internal/testhook"
 	"github.com/syllecta/syllecta/cluster"
-	"github.com/syllecta/syllecta/fsm"
-)
-
-// Bounds of a connection.
-const (
-	readHeaderTimeout = 5 * time.Second
-	readTimeout       = 15 * time.Second
-	writeSlack        = 15 * time.Second
-	idleTimeout       = 60 * time.Second
-	maxHeaderBytes    = 16 << 10
-	// hardHeaderBytes is where net/http stops reading and responds with 431 itself, in plain text.
-	hardHeaderBytes = 4 * maxHeaderBytes
-
-	// drainGrace is how long requests in flight may take once the server stops. Then they are cancelled.
-	drainGrace = 5 * time.Second
-	// cancelGrace is how long cancelled requests may take to respond. Then their connections are closed.
-	cancelGrace = time.Second
 )
 
 // Server serves the API of one node.
 type Server struct {
-	cfg         Config
-	limits      limits
-	log         *slog.Logger
-	admin       adminToken
-	operator    adminToken
-	metrics     *metrics
-	partMetrics [len(partRoutes)]*routeMetrics
-	unmatched   *route
-	router      *httprouter.Router
-	forwarder   *http.Transport
-	fallback    fallback
-	backoffice  *backoffice.Backoffice
-	now         func() time.Time
-	node        atomic.Pointer[node]
-	began       time.Time
-	opened      chan struct{} // closed once a node is attached
-	attachOne   sync.Once
-	keyHasher   atomic.Pointer[keyHasher]
+	pipeline *pipeline.Server
+	records  *recordapi.API
+	gateway  *gatewayapi.API
+}
 
-	// The metrics of the lock listener: by action, and of AUTH.
-	lockMetrics     [len(lockActions)]*routeMetrics
-	lockAuthMetrics *routeMetrics
-	lockFailures    atomic.Int64
-	lockGroups      lockGroups
-
-	// requestRate is how many claims per second each API key of a tenant may send. 0 means no limit.
-	requestRate       func(*fsm.Tenant) int
-	perKey            *buckets[[32]byte] // by the key's hash
-	perAddress        *buckets[netip.Addr]
-	perReplayer       *buckets[fsm.TenantID]
-	perChanger        *buckets[fsm.TenantID]
-	perSignOut        *buckets[fsm.TenantID]
-	perSearcher       *buckets[fsm.TenantID]
-	perLister         *buckets[fsm.TenantID]
-	failedAuth        *failedAuth
-	tickets           *usedTickets
-	leaderWaits       *shares // of the requests that wait for a leader
-	certificates      *certificates.Store
-	certificateLimits *certificateLimits
-	anonymousBytes    atomic.Int64 // of the bodies of clients that are not authenticated yet
-	tenantBytes       *shares      // of the bodies of tenants' requests
-	resultMemory      *resultMemory
-	largeMemory       *resultMemory       // of large payloads
-	largeRequests     *shares             // of the requests that have some of largeMemory, or wait for it
-	largeSenders      addressPlaces       // of those whose body is not read yet
-	connections       *semaphore.Weighted // of all listeners; nil is no limit
-	stalledAfter      time.Duration       // tests shorten it
-	// webhookForwards counts the providers' requests that are being forwarded.
-	webhookForwards   atomic.Int64
-	invalidSignatures atomic.Int64 // of all providers
-	refusals          refusals
-
-	// draining ends when draining starts, base when requests in flight are cancelled.
-	draining      context.Context
-	startDraining context.CancelFunc
-	base          context.Context
-	cancelBase    context.CancelFunc
+func init() {
+	testhook.OpenAPI = openAPI
+	testhook.PartsOf = func(server any) (any, any, any) {
+		s := server.(*Server)
+		return s.pipeline, s.records, s.gateway
+	}
 }
 
 // New returns a Server that refuses requests until a node is attached.
@@ -111,203 +40,73 @@ func New(cfg Config) (*Server, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, fmt.Errorf("configuring the API: %w", err)
 	}
-	m, err := newMetrics(cfg.Metrics)
+	p, err := pipeline.New(cfg.ofPipeline())
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{
-		limits:    cfg.limits(),
-		log:       cfg.Logger,
-		admin:     newAdminToken(cfg.AdminToken),
-		operator:  newAdminToken(cfg.OperatorToken),
-		metrics:   m,
-		forwarder: newForwarder(cfg.ForwardRoots),
-		now:       time.Now,
-		began:     time.Now(),
-		opened:    make(chan struct{}),
-
-		perKey:       newBuckets[[32]byte]("requests", requestWindow),
-		perAddress:   newBuckets[netip.Addr]("address", addressWindow),
-		perReplayer:  newBuckets[fsm.TenantID]("replays", replayWindow),
-		perChanger:   newBuckets[fsm.TenantID]("changes", changeWindow),
-		perSignOut:   newBuckets[fsm.TenantID]("sign-outs", changeWindow),
-		perSearcher:  newBuckets[fsm.TenantID]("searches", listingWindow),
-		perLister:    newBuckets[fsm.TenantID]("listings", listingWindow),
-		failedAuth:   newFailedAuth(cfg.FailedAuthPerSecond),
-		tickets:      newUsedTickets(),
-		leaderWaits:  newShares(maxLeaderWaits),
-		certificates: certificates.New(cfg.DialProvider),
-		tenantBytes:  newShares(maxTenantBytes),
+	s := &Server{pipeline: p}
+	if s.records, err = recordapi.New(p, cfg.ofRecords()); err != nil {
+		return nil, err
 	}
-	s.requestRate = s.planRate
-	s.certificateLimits = newCertificateLimits()
-	s.resultMemory, s.stalledAfter = newResultMemory(s.resultLimit), stalledAfter
-	s.largeMemory, s.largeRequests = newResultMemory(s.largeLimit), newShares(maxLargeRequests)
-	if cfg.MaxAllConnections > 0 {
-		s.connections = semaphore.NewWeighted(int64(cfg.MaxAllConnections))
+	if s.gateway, err = gatewayapi.New(p, cfg.ofGateway()); err != nil {
+		return nil, err
 	}
-	cfg.AdminToken, cfg.OperatorToken = "", ""
-	s.cfg = cfg
-	s.draining, s.startDraining = context.WithCancel(context.Background())
-	s.base, s.cancelBase = context.WithCancel(context.Background())
-	if s.backoffice, err = s.newBackoffice(); err != nil {
+	pages, err := s.newBackoffice(&cfg)
+	if err != nil {
 		return nil, fmt.Errorf("configuring the Backoffice: %w", err)
 	}
-	s.unmatched = &route{label: "unmatched", metrics: m.route("other", "unmatched")}
-	for i, action := range lockActions {
-		s.lockMetrics[i] = m.route(action.name, lockListenerLabel)
-	}
-	s.lockMetrics[LockAcquire].counter("done") // shown from the start, as 0
-	s.lockAuthMetrics = m.route("auth", lockListenerLabel)
-	s.router = s.newRouter()
-	if err := errors.Join(cfg.Metrics.Register(s.newLockedTenants()), cfg.Metrics.Register(s.newLockFailures())); err != nil {
-		return nil, fmt.Errorf("registering the API's metrics: %w", err)
-	}
+	tenants := tenantapi.New(pages)
+	admin := &adminapi.API{Tenants: tenants, Gateway: s.gateway, Version: cfg.Version, Forwards: cfg.Followers == FollowersForward}
+
+	p.Register(s.records.Wrap, s.records.Routes()...)
+	p.Register(s.gateway.Wrap, s.gateway.Routes()...)
+	p.Register(tenants.Wrap, tenants.Routes()...)
+	p.Register(admin.Wrap, admin.Routes()...)
+	p.Register(nil, pageRoutes(pages)...)
+	p.Register(nil,
+		pipeline.Route{Method: "GET", Path: "/openapi.json", Role: pipeline.RolePublic, Endpoint: pipeline.Raw(showOpenAPI, "description")},
+		pipeline.Route{Method: "GET", Path: "/metrics", Role: pipeline.RolePublic, Endpoint: metricsPage(cfg.Gatherer)},
+	)
 	return s, nil
+}
+
+// metricsPage serves the metrics to Prometheus.
+func metricsPage(g prometheus.Gatherer) pipeline.Endpoint {
+	page := promhttp.HandlerFor(g, promhttp.HandlerOpts{})
+	return pipeline.Raw(func(w http.ResponseWriter, req *pipeline.Request) error {
+		page.ServeHTTP(w, req.HTTP())
+		return nil
+	}, "shown")
 }
 
 // Attach gives the server its node. Until then, requests to the API get 503.
 func (s *Server) Attach(n *cluster.Node) {
-	s.attach(n)
+	s.pipeline.Attach(n)
 	n.ReportFacts(s.facts)
 }
 
-func (s *Server) attach(n node) {
-	s.node.Store(&n)
-	s.attachOne.Do(func() { close(s.opened) })
-}
-
-func (s *Server) attached() node {
-	if n := s.node.Load(); n != nil {
-		return *n
+// facts returns what the other nodes learn about this node's API.
+func (s *Server) facts() (f cluster.APIFacts) {
+	s.records.AddFacts(&f)
+	s.gateway.AddFacts(&f)
+	if c := s.pipeline.Config().TLS; c != nil && c.GetCertificate != nil {
+		if own, err := c.GetCertificate(&tls.ClientHelloInfo{}); err == nil && own != nil && own.Leaf != nil {
+			f.APICertificateEndMs = own.Leaf.NotAfter.UnixMilli()
+		}
 	}
-	return nil
+	return f
 }
-
-// Drain makes the server report that it is not ready, and ends claims that wait, so that clients use another node. All other requests
-// are still served, each as the last of its connection. Drain may be called several times, and before Serve ends.
-func (s *Server) Drain() { s.startDraining() }
 
 // Serve serves l until ctx ends. Then it accepts no more connections, gives the requests in flight a few seconds to finish, and returns.
 // It closes l, and may be called once.
 func (s *Server) Serve(ctx context.Context, l net.Listener) error {
-	hs := s.httpServer()
-	failed := make(chan error, 1)
-	go func() { failed <- s.serve(hs, s.limitConnections(l)) }()
-	select {
-	case err := <-failed:
-		s.cancelBase()
-		return fmt.Errorf("serving HTTP on %s: %w", l.Addr(), err)
-	case <-ctx.Done():
-	}
-	s.Drain()
-	err := s.shutdown(hs)
-	<-failed // http.ErrServerClosed
-	s.forwarder.CloseIdleConnections()
-	s.certificates.Client.CloseIdleConnections()
-	return err
-}
-
-func (s *Server) httpServer() *http.Server {
-	var protocols http.Protocols
-	protocols.SetHTTP1(true)
-	return &http.Server{
-		Handler:                      s,
-		Protocols:                    &protocols,
-		ReadHeaderTimeout:            readHeaderTimeout,
-		ReadTimeout:                  readTimeout,
-		WriteTimeout:                 readTimeout + codec.MaxWaitMs*time.Millisecond + s.cfg.RequestTimeout + writeSlack,
-		IdleTimeout:                  idleTimeout,
-		MaxHeaderBytes:               hardHeaderBytes,
-		DisableGeneralOptionsHandler: true,
-		BaseContext:                  func(net.Listener) context.Context { return s.base },
-		ConnContext:                  withSpare,
-		ErrorLog:                     slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
-	}
-}
-
-// shutdown waits for the requests in flight, cancels the rest, waits for these, and closes the connections that are left.
-func (s *Server) shutdown(hs *http.Server) error {
-	for _, grace := range []time.Duration{drainGrace, cancelGrace} {
-		ctx, cancel := context.WithTimeout(context.Background(), grace)
-		err := hs.Shutdown(ctx)
-		cancel()
-		s.cancelBase()
-		if !errors.Is(err, context.DeadlineExceeded) {
-			return err
-		}
-	}
-	if err := hs.Close(); err != nil {
-		return fmt.Errorf("closing connections that outlived the drain: %w", err)
-	}
-	return nil
+	defer s.gateway.CloseIdleConnections()
+	return s.pipeline.Serve(ctx, l)
 }
 
 // ServeHTTP serves one request.
-func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	h := w.Header()
-	x := &exchange{ResponseWriter: w, redirects: s.cfg.Followers == FollowersRedirect, out: getBuffer()}
-	x.request = request{r: r, route: s.unmatched, conn: *http.NewResponseController(w), header: h}
-	x.caller = caller{s: s, node: s.attached(), start: time.Now(), remote: r.RemoteAddr, via: x}
-	x.proxiedFor = proxies(s.cfg.TrustedProxies).clientOf(r)
-	h["Cache-Control"] = noStore
-	h["X-Content-Type-Options"] = noSniff
-	x.setRequestID(newRequestID())
-	if x.spare = onSpare(r.Context()); x.spare || s.draining.Err() != nil {
-		h["Connection"] = []string{"close"}
-	}
-	if len(r.TransferEncoding) > 0 {
-		// net/http ignores a Content-Length beside it. What follows on the connection could be a smuggled request, and is not read.
-		h["Connection"] = []string{"close"}
-	}
-	if _, present := r.Header["Authorization"]; !present {
-		x.signedIn = backoffice.CallerOf(r.Context())
-		x.redirects = x.redirects && x.signedIn == nil // a page cannot follow a redirect
-	}
-	s.metrics.inFlight.Inc()
-	defer x.finish()
-	p := headerFault(r)
-	if p == nil {
-		p = pathFault(r.URL)
-	}
-	if p != nil {
-		x.refuse(p)
-		return
-	}
-	s.router.ServeHTTP(x, r)
-}
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.pipeline.ServeHTTP(w, r) }
 
-// headerFault refuses a request whose first line and headers are larger than maxHeaderBytes. A forwarded request may have twice as many,
-// because the other node adds the URL that was called.
-func headerFault(r *http.Request) *problem.Problem {
-	size := len(r.Method) + len(r.RequestURI)
-	for name, values := range r.Header {
-		for _, v := range values {
-			size += len(name) + len(v) + len(": \r\n")
-		}
-	}
-	limit := maxHeaderBytes
-	if r.Header.Get(hopsHeader) != "" {
-		limit = 2 * maxHeaderBytes
-	}
-	if size > limit {
-		return problem.HeadersTooLarge.New("the request line and headers have %d bytes; the limit is %d", size, limit)
-	}
-	return nil
-}
-
-// pathFault refuses paths with escaped slashes, empty or dotted segments, or control characters. A proxy that checks paths could read
-// them differently than the router does.
-func pathFault(u *url.URL) *problem.Problem {
-	p := u.Path
-	plain := u.RawPath == "" && strings.HasPrefix(p, "/") && utf8.ValidString(p) && !strings.ContainsFunc(p, unicode.IsControl)
-	if plain {
-		// A trailing slash, which Clean drops, is harmless: respondNotFound gets such a path.
-		clean := path.Clean(p)
-		plain = p == clean || p == clean+"/"
-	}
-	if !plain {
-		return problem.NotFound.New("the path is not in its plain form")
-	}
-	return nil
-}
+// Drain makes the server report that it is not ready, and ends claims that wait, so that clients use another node. All other requests
+// are still served, each as the last of its connection. Drain may be called several times, and before Serve ends.
+func (s *Server) Drain() { s.pipeline.Drain() }

@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"encoding/binary"
@@ -11,15 +11,17 @@ import (
 	"time"
 	"unicode/utf16"
 
+	"github.com/syllecta/syllecta/api/internal/apitest"
+	"github.com/syllecta/syllecta/api/internal/fakenode"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/api/webhook"
 	"github.com/syllecta/syllecta/fsm"
 )
 
 // wantTyped sends a request whose spelling the schemas do not describe. The response must have the status and the text.
-func wantTyped(t *testing.T, s *Server, key, method, target, body string, status int, text string) *httptest.ResponseRecorder {
+func wantTyped(t *testing.T, s *apitest.Server, key, method, target, body string, status int, text string) *httptest.ResponseRecorder {
 	t.Helper()
-	w := callWithUnknown(t, s, method, target, body, asTenant(key))
+	w := apitest.CallWithUnknown(t, s, method, target, body, apitest.AsTenant(key))
 	if w.Code != status || !strings.Contains(w.Body.String(), text) {
 		t.Errorf("%s %s %q: got %d %s, want %d %s", method, target, body, w.Code, w.Body, status, text)
 	}
@@ -33,8 +35,8 @@ func inUTF16(order binary.ByteOrder, text string) string {
 
 func TestBodiesInAnyEncoding(t *testing.T) {
 	t.Parallel()
-	n, key := newFakeNode(t, "n1")
-	s := newTestServer(t, n, nil)
+	n, key := fakenode.New(t, "n1")
+	s := apitest.NewServer(t, n, nil)
 	for name, encode := range map[string]func(string) string{
 		"mark":      func(s string) string { return "\ufeff" + s + "\r\n" },
 		"LE":        func(s string) string { return inUTF16(binary.LittleEndian, s) },
@@ -49,15 +51,15 @@ func TestBodiesInAnyEncoding(t *testing.T) {
 		wantTyped(t, s, key, "POST", "/v1/keys", encode(`{"name":"ß"}`), 201, `"name":"ß"`)
 	}
 	wantTyped(t, s, key, "POST", "/v1/record", "\xff\xfe\x00\x00{\x00\x00\x00", 400, "UTF-32")
-	if !acceptableType("application/json; charset=UTF-16") {
+	if w := apitest.Call(t, s, "POST", "/v1/record", apitest.ClaimOf(1), apitest.AsTenant(key), "Content-Type: application/json; charset=UTF-16"); w.Code != 200 {
 		t.Error("the charset UTF-16 is refused")
 	}
 }
 
 func TestValuesInAnySpelling(t *testing.T) {
 	t.Parallel()
-	n, key := newFakeNode(t, "n1")
-	s := newTestServer(t, n, nil)
+	n, key := fakenode.New(t, "n1")
+	s := apitest.NewServer(t, n, nil)
 	for _, c := range []struct {
 		method, target, body string
 		status               int
@@ -84,8 +86,8 @@ func TestValuesInAnySpelling(t *testing.T) {
 
 func TestFiltersInAnySpelling(t *testing.T) {
 	t.Parallel()
-	n := newEventNode(t)
-	last := time.UnixMilli(n.events["i1"].ReceivedAtMs).UTC()
+	n := apitest.NewEventNode(t)
+	last := time.UnixMilli(n.Events["i1"].ReceivedAtMs).UTC()
 	for query, want := range map[string]struct{ ids, note string }{
 		"provider=Stripe&counts=False":                                   {"s2 s1", ""},
 		"source=CI+&status=Failed":                                       {"g1", ""},
@@ -97,7 +99,7 @@ func TestFiltersInAnySpelling(t *testing.T) {
 		"provider=stripe&source=ci":                                      {"", `the tenant has no source "ci" of stripe`},
 	} {
 		var page types.EventPage
-		w := wantTyped(t, n.s, n.key, "GET", "/v1/events?"+query, "", 200, "")
+		w := wantTyped(t, n.Server, n.Key, "GET", "/v1/events?"+query, "", 200, "")
 		if err := json.Unmarshal(w.Body.Bytes(), &page); err != nil {
 			t.Fatal(err)
 		}
@@ -109,48 +111,48 @@ func TestFiltersInAnySpelling(t *testing.T) {
 			t.Errorf("%s: %q, %q", query, ids, page.Note)
 		}
 	}
-	wantTyped(t, n.s, n.key, "POST", "/v1/replays", `{"provider":"strpie","status":"failed"}`, 200, "there is no provider")
+	wantTyped(t, n.Server, n.Key, "POST", "/v1/replays", `{"provider":"strpie","status":"failed"}`, 200, "there is no provider")
 }
 
 func TestSecretsAsTheyArePasted(t *testing.T) {
 	t.Parallel()
-	g := newGateway(t, nil)
+	g := apitest.NewGateway(t, nil)
 	post := func(source, secret string) int {
-		body := stripeEvent("evt_1", "x")
-		signature := stripeHeader + webhook.SignStripe(secret, []byte(body), g.s.now())
-		return call(t, g.s, "POST", "/v1/t/demo/webhooks/stripe?source="+source, body, signature).Code
+		body := apitest.StripeEvent("evt_1", "x")
+		signature := apitest.StripeHeader + webhook.SignStripe(secret, []byte(body), g.Server.Config.Now())
+		return apitest.Call(t, g.Server, "POST", "/v1/t/demo/webhooks/stripe?source="+source, body, signature).Code
 	}
-	for i, pasted := range []string{"\ufeff" + testSecret, testSecret + " ", `"` + testSecret + `"`, "\ufeff '" + testSecret + "'\r\n"} {
+	for i, pasted := range []string{"\ufeff" + apitest.Secret, apitest.Secret + " ", `"` + apitest.Secret + `"`, "\ufeff '" + apitest.Secret + "'\r\n"} {
 		name := "new-" + strconv.Itoa(i)
 		body, _ := json.Marshal(types.NewSource{Provider: "Stripe", Name: name, Secrets: []string{pasted}})
-		wantTyped(t, g.s, g.key, "POST", "/v1/sources", string(body), 201, `"hint":"`+secretHint(testSecret)+`"`)
-		stored := g.addSource(t, fsm.Source{Provider: "stripe", Name: "old-" + strconv.Itoa(i)}, pasted)
-		if a, b, c := post(name, testSecret), post(stored.Name, testSecret), post(stored.Name, pasted); a != 200 || b != 200 || c != 200 {
+		wantTyped(t, g.Server, g.Key, "POST", "/v1/sources", string(body), 201, `"hint":"`+apitest.Secret[len(apitest.Secret)-4:]+`"`)
+		stored := g.AddSource(t, fsm.Source{Provider: "stripe", Name: "old-" + strconv.Itoa(i)}, pasted)
+		if a, b, c := post(name, apitest.Secret), post(stored.Name, apitest.Secret), post(stored.Name, pasted); a != 200 || b != 200 || c != 200 {
 			t.Errorf("%q: %d for a new source, %d for a stored one, %d if it is signed as pasted", pasted, a, b, c)
 		}
 	}
-	g.addSource(t, fsm.Source{Provider: "stripe", Name: "blank"}, `""`, " ")
+	g.AddSource(t, fsm.Source{Provider: "stripe", Name: "blank"}, `""`, " ")
 	if post("blank", "") == 200 {
 		t.Error("an empty secret verifies")
 	}
-	wantTyped(t, g.s, g.key, "POST", "/v1/sources", `{"provider":"adyen","secrets":["\"00112233445566778899aabbccddeeff\" "]}`, 201, `"hint":"eeff"`)
+	wantTyped(t, g.Server, g.Key, "POST", "/v1/sources", `{"provider":"adyen","secrets":["\"00112233445566778899aabbccddeeff\" "]}`, 201, `"hint":"eeff"`)
 }
 
 func TestWebhookURLWithASlash(t *testing.T) {
 	t.Parallel()
-	g := newGateway(t, nil)
-	body := stripeEvent("evt_1", "x")
-	wantBody(t, g.post(t, "/v1/t/demo/webhooks/stripe/", body), 200, acceptedReceipt)
-	wantBody(t, g.post(t, "/v1/t/demo/webhooks/Stripe/?source=default", body), 200, cachedReceipt)
-	wantBody(t, g.post(t, "/v1/t/demo/webhooks/stripe?source=default/", body), 200, cachedReceipt)
-	wantBody(t, g.post(t, "/v1/webhooks/stripe/", body, asTenant(g.key)), 200, cachedReceipt)
+	g := apitest.NewGateway(t, nil)
+	body := apitest.StripeEvent("evt_1", "x")
+	apitest.WantBody(t, g.Post(t, "/v1/t/demo/webhooks/stripe/", body), 200, apitest.AcceptedReceipt)
+	apitest.WantBody(t, g.Post(t, "/v1/t/demo/webhooks/Stripe/?source=default", body), 200, apitest.CachedReceipt)
+	apitest.WantBody(t, g.Post(t, "/v1/t/demo/webhooks/stripe?source=default/", body), 200, apitest.CachedReceipt)
+	apitest.WantBody(t, g.Post(t, "/v1/webhooks/stripe/", body, apitest.AsTenant(g.Key)), 200, apitest.CachedReceipt)
 }
 
 func TestPagesShowControls(t *testing.T) {
 	t.Parallel()
-	n, key := newFakeNode(t, "n1")
-	s := newTestServer(t, n, nil)
+	n, key := fakenode.New(t, "n1")
+	s := apitest.NewServer(t, n, nil)
 	wantTyped(t, s, key, "POST", "/v1/keys", `{"name":"shop\u202etxt"}`, 201, "")
-	b := signedIn(t, s, "\ufeff "+key+"\r\n")
-	b.want(b.send("GET", "/backoffice/t/demo/keys", nil), 200, `shop<span class="control" title="U+202E">`)
+	b := apitest.SignedIn(t, s, "\ufeff "+key+"\r\n")
+	b.Want(b.Send("GET", "/backoffice/t/demo/keys", nil), 200, `shop<span class="control" title="U+202E">`)
 }

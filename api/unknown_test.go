@@ -1,26 +1,17 @@
-package api
+package api_test
 
 import (
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 
+	"github.com/syllecta/syllecta/api"
+	"github.com/syllecta/syllecta/api/internal/apitest"
 	"github.com/syllecta/syllecta/api/internal/codec"
+	"github.com/syllecta/syllecta/api/internal/fakenode"
+	"github.com/syllecta/syllecta/api/internal/pipeline"
 	"github.com/syllecta/syllecta/api/internal/problem"
-	"github.com/syllecta/syllecta/api/openapicheck"
 )
-
-// callWithUnknown is call for a request that is meant to differ from the description. Its response must not.
-func callWithUnknown(t *testing.T, h http.Handler, method, target, body, auth string) *httptest.ResponseRecorder {
-	t.Helper()
-	r, w := httptest.NewRequest(method, target, strings.NewReader(body)), httptest.NewRecorder()
-	name, value, _ := strings.Cut(auth, ": ")
-	r.Header.Set(name, value)
-	h.ServeHTTP(w, r)
-	wantDescribed(t, &openapicheck.Exchange{Method: method, Target: r.URL.Path, Status: w.Code, Header: w.Header(), Response: w.Body.Bytes()})
-	return w
-}
 
 func TestUnknownNames(t *testing.T) {
 	t.Parallel()
@@ -58,11 +49,11 @@ func TestUnknownNames(t *testing.T) {
 		{"GET", record + "?scope=s&key=k&dryRun=true", "", `"?dryRun"`, ""},
 	} {
 		t.Run(c.method+c.target+c.body, func(t *testing.T) {
-			p := newPair(t, FollowersForward)
-			for _, s := range []*Server{p.leaderAPI, p.followerAPI} {
-				w := callWithUnknown(t, s, c.method, c.target, c.body, asTenant(p.key))
+			p := apitest.NewPair(t, api.FollowersForward)
+			for _, s := range []*apitest.Server{p.LeaderAPI, p.FollowerAPI} {
+				w := apitest.CallWithUnknown(t, s, c.method, c.target, c.body, apitest.AsTenant(p.Key))
 				if c.refusal != "" {
-					if doc := wantProblem(t, w, problem.UnknownField); !strings.Contains(doc, c.refusal) {
+					if doc := apitest.WantProblem(t, w, problem.UnknownField); !strings.Contains(doc, c.refusal) {
 						t.Errorf("%s lacks %q", doc, c.refusal)
 					}
 				} else if got := strings.Join(w.Header()[codec.IgnoredHeader], "; "); w.Code != http.StatusOK || got != c.ignored {
@@ -76,35 +67,35 @@ func TestUnknownNames(t *testing.T) {
 // TestEveryRouteIgnoresUnknownNames: in the body, and in the query.
 func TestEveryRouteIgnoresUnknownNames(t *testing.T) {
 	t.Parallel()
-	n, key := newFakeNode(t, "n1")
-	s := newTestServer(t, n, nil)
-	for _, rt := range s.routes() {
-		if rt.role == rolePublic || rt.ingress {
+	n, key := fakenode.New(t, "n1")
+	s := apitest.NewServer(t, n, nil)
+	for _, rt := range s.Routes() {
+		if rt.Role == pipeline.RolePublic || rt.Ingress {
 			continue
 		}
-		auth := asTenant(key)
-		if rt.role == roleAdmin {
-			auth = asAdmin
+		auth := apitest.AsTenant(key)
+		if rt.Role == pipeline.RoleAdmin {
+			auth = apitest.AsAdmin
 		}
-		path := strings.NewReplacer(":tenant", testTenant, ":plan", "gold").Replace(rt.path)
-		w := callWithUnknown(t, s, rt.method, path+"?later=1", "", auth)
+		path := strings.NewReplacer(":tenant", fakenode.Tenant, ":plan", "gold").Replace(rt.Path)
+		w := apitest.CallWithUnknown(t, s, rt.Method, path+"?later=1", "", auth)
 		if w.Code < 300 && w.Header().Get(codec.IgnoredHeader) != `"?later"` || strings.Contains(w.Body.String(), problem.UnknownField.Code) {
-			t.Errorf("%s %s: %v %s", rt.method, rt.path, w.Header(), w.Body)
+			t.Errorf("%s %s: %v %s", rt.Method, rt.Path, w.Header(), w.Body)
 		}
-		for _, name := range rt.query {
-			doc := wantProblem(t, call(t, s, rt.method, path+"?"+name+"=%00", "", auth), problem.InvalidField)
+		for _, name := range rt.Query {
+			doc := apitest.WantProblem(t, apitest.Call(t, s, rt.Method, path+"?"+name+"=%00", "", auth), problem.InvalidField)
 			if !strings.Contains(doc, `"detail":"`+name+" ") {
-				t.Errorf("%s %s does not read the parameter %s: %s", rt.method, rt.path, name, doc)
+				t.Errorf("%s %s does not read the parameter %s: %s", rt.Method, rt.Path, name, doc)
 			}
 		}
-		if rt.limit == 0 {
+		if rt.Limit == 0 {
 			continue
 		}
-		w = callWithUnknown(t, s, rt.method, path, `{"zzzzzz":1,"body":1}`, auth)
+		w = apitest.CallWithUnknown(t, s, rt.Method, path, `{"zzzzzz":1,"body":1}`, auth)
 		if refused := strings.Contains(w.Body.String(), problem.UnknownField.Code); refused != (strings.HasSuffix(path, "/replays") || strings.HasSuffix(path, "/ignores") || strings.HasSuffix(path, "/erasures") ||
 			strings.HasSuffix(path, "/deletions")) ||
 			w.Code < 300 && !strings.HasPrefix(w.Header().Get(codec.IgnoredHeader), `"zzzzzz"`) {
-			t.Errorf("%s %s: %v %s", rt.method, rt.path, w.Header(), w.Body)
+			t.Errorf("%s %s: %v %s", rt.Method, rt.Path, w.Header(), w.Body)
 		}
 	}
 }

@@ -15,8 +15,7 @@
 //     or says that there is no leader.
 //  3. Write the template. It defines "title" and "main". Parts that several pages share are in templates/parts.html, sentences and
 //     numbers in words.go, and v.Path("events") is the address of a page of the same tenant.
-//  4. Test it in api/backoffice_*_test.go: signedIn returns a browser. Those tests lie in package api, because a page needs a whole
-//     server, and only that package can give a server a fake node.
+//  4. Test it in a file *_pages_test.go: apitest.SignedIn returns a browser that visits a whole server.
 //
 // An action is a row whose pattern begins with POST. Its form works without a script. It returns a redirect to the page that shows
 // the result, or that page itself if it has a secret. No GET changes anything.

@@ -43,8 +43,21 @@ var allowedImports = map[string][]string{
 	"cluster/internal/snaplog":     {"cluster/internal/diskmutex", "cluster/internal/raftwrap", "cluster/internal/snapstore", "fsm", "snapshot"},
 	"cluster/internal/snapstore":   {"cluster/internal/rowstore", "cluster/logstore", "fsm", "fsm/store", "snapshot"},
 	"cluster/logstore":             {},
-	"api":                          {"api/backoffice", "api/envelope", "api/internal/certificates", "api/internal/codec", "api/internal/problem", "api/internal/warnings", "api/spelling", "api/types", "api/webhook", "api/webhook/delivery", "api/webhook/redact", "cluster", "fsm"},
-	"api/backoffice":               {"api/client", "api/internal/docs", "api/types", "api/webhook/redact", "internal/inprocess"},
+	"api":                          {"api/backoffice", "api/envelope", "api/internal/adminapi", "api/internal/apikey", "api/internal/gatewayapi", "api/internal/pipeline", "api/internal/recordapi", "api/internal/tenantapi", "api/internal/testhook", "api/webhook/delivery", "cluster", "fsm"},
+	"api/backoffice":               {"api/client", "api/internal/docs", "api/internal/signin", "api/types", "api/webhook/redact", "internal/inprocess"},
+	"api/internal/pipeline":        {"api/internal/apikey", "api/internal/codec", "api/internal/limiter", "api/internal/problem", "api/internal/signin", "api/internal/testhook", "api/types", "cluster", "fsm"},
+	"api/internal/recordapi":       {"api/internal/codec", "api/internal/limiter", "api/internal/pipeline", "api/internal/problem", "api/types", "cluster", "fsm"},
+	"api/internal/gatewayapi":      {"api/envelope", "api/internal/apikey", "api/internal/certificates", "api/internal/codec", "api/internal/limiter", "api/internal/pipeline", "api/internal/problem", "api/internal/setup", "api/spelling", "api/types", "api/webhook", "api/webhook/delivery", "api/webhook/redact", "cluster", "fsm"},
+	"api/internal/tenantapi":       {"api/backoffice", "api/internal/apikey", "api/internal/codec", "api/internal/pipeline", "api/internal/problem", "api/internal/setup", "api/types", "cluster", "fsm"},
+	"api/internal/adminapi":        {"api/internal/gatewayapi", "api/internal/pipeline", "api/internal/problem", "api/internal/tenantapi", "api/internal/warnings", "api/types", "cluster", "fsm"},
+	"api/internal/apikey":          {},
+	"api/internal/limiter":         {"api/internal/problem", "fsm"},
+	"api/internal/setup":           {"api/internal/problem", "api/types", "fsm"},
+	"api/internal/signin":          {},
+	"api/internal/testhook":        {},
+	"api/internal/apitest":         {"api", "api/envelope", "api/internal/adminapi", "api/internal/apikey", "api/internal/codec", "api/internal/fakenode", "api/internal/gatewayapi", "api/internal/pipeline", "api/internal/problem", "api/internal/recordapi", "api/internal/testhook", "api/openapicheck", "api/types", "api/webhook", "cluster", "fsm", "test/testcluster"},
+	"api/internal/fakenode":        {"api/internal/apikey", "cluster", "fsm"},
+	"api/internal/codec/codectest": {"api/internal/codec", "api/internal/problem", "fsm"},
 	"api/client":                   {"api/types"},
 	"api/client/clienttest":        {"api/client", "api/types", "fsm"},
 	"api/client/idempotency":       {"api/client", "api/types"},
@@ -146,15 +159,15 @@ func TestImportsPointOneWay(t *testing.T) {
 func TestWallsBetweenLibraries(t *testing.T) {
 	t.Parallel()
 	homes := map[string][]string{
-		"net/http":                 {"api", "api/backoffice", "api/client", "api/client/clienttest", "api/client/idempotency", "api/internal/apidoc", "api/internal/certificates", "api/internal/problem", "api/openapicheck", "api/webhook", "api/webhook/delivery", "api/webhook/redact", "cmd/syllecta", "cmd/syllecta/bench", "cmd/syllecta/dev", "cmd/syllecta/internal/apply", "cmd/syllecta/internal/bucket", "cmd/syllecta/internal/once", "cmd/syllecta/internal/proxy", "docs/examples/tutorial", "docs/examples/webhook-receiver", "internal/inprocess"},
+		"net/http":                 {"api", "api/backoffice", "api/client", "api/client/clienttest", "api/client/idempotency", "api/internal/apidoc", "api/internal/adminapi", "api/internal/apitest", "api/internal/certificates", "api/internal/gatewayapi", "api/internal/pipeline", "api/internal/problem", "api/internal/recordapi", "api/openapicheck", "api/webhook", "api/webhook/delivery", "api/webhook/redact", "cmd/syllecta", "cmd/syllecta/bench", "cmd/syllecta/dev", "cmd/syllecta/internal/apply", "cmd/syllecta/internal/bucket", "cmd/syllecta/internal/once", "cmd/syllecta/internal/proxy", "docs/examples/tutorial", "docs/examples/webhook-receiver", "internal/inprocess"},
 		"github.com/hashicorp/":    {"cluster", "cluster/internal/raftwrap", "cluster/internal/propose", "cluster/internal/snaplog", "cluster/internal/snapstore", "cluster/logstore"},
 		"github.com/spf13/":        {"cmd/syllecta", "cmd/syllecta/settings"},
 		"github.com/jedib0t/":      {"cmd/syllecta"},
-		"github.com/julienschmidt": {"api"},
+		"github.com/julienschmidt": {"api/internal/pipeline"},
 		"github.com/cockroachdb/":  {"cluster/internal/rowstore"},
 		"github.com/minio/":        {"cmd/syllecta/internal/bucket"},
 		"go.etcd.io/":              {"cluster/logstore"},
-		"golang.org/x/time/":       {"api", "api/webhook/delivery"},
+		"golang.org/x/time/":       {"api/internal/gatewayapi", "api/internal/limiter", "api/webhook/delivery"},
 	}
 	for _, p := range listPackages(t) {
 		name := strings.TrimPrefix(p.ImportPath, module)

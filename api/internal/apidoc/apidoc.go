@@ -18,7 +18,7 @@ import (
 // The roles that routes require, by their names in package api.
 const Tenant, Admin, Client, Provider = "tenant", "admin", "client", "provider"
 
-// Route is a row of the table of routes in package api, which explains the fields.
+// Route is a row of the table of routes. pipeline.Route explains the fields.
 type Route struct {
 	Method, Path, Role string
 	Scope              fsm.Scopes

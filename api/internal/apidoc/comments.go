@@ -23,7 +23,7 @@ type comments struct {
 
 func readComments() (*comments, error) {
 	c := &comments{make(map[string]string), make(map[string]string), make(map[string]string)}
-	for _, pattern := range []string{"*.go", "types/*.go", "internal/problem/errors.go"} {
+	for _, pattern := range []string{"internal/*api/*.go", "types/*.go", "internal/problem/errors.go"} {
 		names, _ := filepath.Glob(pattern) // only a malformed pattern fails
 		for _, name := range names {
 			if strings.HasSuffix(name, "_test.go") {

@@ -89,7 +89,7 @@ var (
 		"The request line and headers are too large", RetryNever, 0}
 
 	// 429 has two reasons: the state machine refuses what exceeds a limit of the tenant (OfResult), or too many requests come
-	// in a short time (api/rate_limit.go).
+	// in a short time (pipeline/rate_limit.go).
 
 	UsageLimitExceeded = &Kind{"usage_limit_exceeded", http.StatusTooManyRequests,
 		"The usage limit is exceeded", RetrySafe, time.Second}

@@ -1,0 +1,47 @@
+package backoffice_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/syllecta/syllecta/api/internal/apitest"
+	"github.com/syllecta/syllecta/api/internal/fakenode"
+	"github.com/syllecta/syllecta/fsm"
+)
+
+func TestOverviewPeriods(t *testing.T) {
+	t.Parallel()
+	n, key := fakenode.New(t, "n1")
+	s := apitest.NewServer(t, n, nil)
+	s.Config.Now = func() time.Time { return time.UnixMilli(n.NowMs) }
+	use := func(day, hour int, replays, duplicates int64) {
+		n.NowMs = time.Date(2026, 12, day, hour, 30, 0, 0, time.UTC).UnixMilli()
+		n.Apply(fsm.RecordUsage{Counts: []fsm.TenantCount{
+			{Tenant: 1, Meter: fsm.MeterReplays, Count: replays}, {Tenant: 1, Meter: fsm.MeterDuplicates, Count: duplicates},
+		}})
+	}
+	want := func(query string, bars int, texts ...string) {
+		t.Helper()
+		b := apitest.SignedIn(t, s, key)
+		w := b.Send("GET", "/backoffice/t/demo"+query, nil)
+		b.Want(w, 200, texts...)
+		if got := strings.Count(w.Body.String(), `<g class="day">`); got != bars {
+			t.Errorf("%s: %d bars, want %d", query, got, bars)
+		}
+	}
+	use(-1, 9, 1, 1)
+	want("?period=24h", 7, "2 duplicates stopped in the last 7 days.") // hours need level 5
+
+	n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level5, Version: "0.5.0"})
+	use(31, 9, 1, 2)
+	use(31, 11, 10, 20)
+	want("", 24, "33 duplicates stopped in the last 24 hours.", `<td>09:00</td><td class="num">0</td><td class="num">3</td>`, "?period=30d")
+	use(31+3, 11, 100, 200)
+	want("", 7, "333 duplicates stopped in the last 7 days.")
+	use(31+12, 11, 1000, 2000)
+	want("", 30, "3,300 duplicates stopped in January.", "since 1 January")
+	want("?period=30d", 30, "3,333 duplicates stopped in the last 30 days.")
+	want("?period=7d", 7, "3,000 duplicates stopped in the last 7 days.")
+	want("?period=unknown", 30, "in January.")
+}

@@ -1,0 +1,194 @@
+package adminapi
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/syllecta/syllecta/api/internal/pipeline"
+	"github.com/syllecta/syllecta/api/internal/warnings"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/cluster"
+)
+
+// memberTimeout bounds one change of the members or of the leadership: it may contact a node, wait for an earlier change, and
+// commit to the log and to Raft's configuration.
+const memberTimeout = 13 * time.Second
+
+// addNode adds a node to the cluster. It votes as soon as it has caught up.
+func addNode(ctx context.Context, req *request, in types.NewNode) (*types.Node, error) {
+	added, err := pipeline.FromLeader(ctx, &req.Caller, func() (cluster.NodeStatus, error) {
+		return req.Node().AddNode(ctx, in.RaftAddr, in.NonVoter)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return nodeOf(&added), nil
+}
+
+// removeNode removes a node, or plans to. A leader that removes itself transfers the leadership first, and sends the client to
+// the next leader.
+func removeNode(ctx context.Context, req *request, in types.NodeRemoval) (*types.RemovedNode, error) {
+	id := req.Param("node")
+	r, err := pipeline.FromLeader(ctx, &req.Caller, func() (cluster.Removal, error) {
+		if in.DryRun {
+			return req.Node().PlanRemoval(id)
+		}
+		return req.Node().RemoveNode(ctx, id, cluster.RemoveOptions{Force: in.Force, By: req.Actor()})
+	})
+	if err != nil {
+		return nil, err
+	}
+	if in.DryRun {
+		req.SetOutcome("removal_planned")
+	}
+	return &types.RemovedNode{
+		NodeID:        r.NodeID,
+		Removed:       !in.DryRun,
+		Voter:         r.Voter,
+		Voters:        r.Voters,
+		HealthyVoters: r.Healthy,
+		Quorum:        r.Quorum,
+		Safe:          r.Safe,
+		Consequence:   r.Consequence,
+	}, nil
+}
+
+// promoteNode makes a node a voter.
+func promoteNode(ctx context.Context, req *request, _ struct{}) (*types.Node, error) {
+	promoted, err := pipeline.FromLeader(ctx, &req.Caller, func() (cluster.NodeStatus, error) {
+		return req.Node().PromoteNode(ctx, req.Param("node"))
+	})
+	if err != nil {
+		return nil, err
+	}
+	return nodeOf(&promoted), nil
+}
+
+// transferLeadership makes another node the leader.
+func transferLeadership(ctx context.Context, req *request, in types.LeaderTransfer) (*types.Leader, error) {
+	leader, err := pipeline.FromLeader(ctx, &req.Caller, func() (string, error) { return req.Node().TransferLeadership(ctx, in.NodeID) })
+	return &types.Leader{LeaderID: leader}, err
+}
+
+// releaseDeliveries starts the deliveries that a restore has stopped.
+func releaseDeliveries(ctx context.Context, req *request, _ struct{}) (*types.ReleasedDeliveries, error) {
+	queued, err := pipeline.FromLeader(ctx, &req.Caller, func() (int64, error) {
+		return req.Node().ReleaseDeliveries(ctx, req.Actor())
+	})
+	return &types.ReleasedDeliveries{OK: true, QueuedEvents: queued}, err
+}
+
+// showCluster shows this node's view of the cluster, also while there is no leader.
+func showCluster(_ context.Context, req *request, _ struct{}) (*types.Cluster, error) {
+	status := req.Node().Status()
+	return req.clusterOf(&status), nil
+}
+
+// showStatus shows this node's view of the cluster, and the size of its state.
+func showStatus(_ context.Context, req *request, _ struct{}) (*types.Status, error) {
+	status := req.Node().Status()
+	return &types.Status{
+		Cluster: *req.clusterOf(&status),
+		Digest:  fmt.Sprintf("%016x", status.Digest), // JSON numbers do not carry 64 bits
+		Records: status.Records,
+		Locks:   status.Locks,
+	}, nil
+}
+
+// showRates shows what the cluster did in the last hour. Every node knows it, also while there is no leader. It is lost when all
+// nodes stop at once.
+func showRates(_ context.Context, req *request, _ struct{}) (*types.Rates, error) {
+	out := &types.Rates{BucketSeconds: int64(time.Minute.Seconds())}
+	ms := func(d time.Duration) float64 { return float64(d.Microseconds()) / 1_000 }
+	for _, m := range req.Node().Rates() {
+		if at := types.TimeOf(m.AtMs); req.Now().Sub(at.Time) < time.Hour {
+			out.Buckets = append(out.Buckets, types.RateBucket{
+				At: at, Leader: m.Leader, Nodes: m.Members, Away: m.Away,
+				Claims: m.Claims, Replays: m.Replays, Refused: m.Refused, P50Ms: ms(m.P50), P99Ms: ms(m.P99),
+			})
+		}
+	}
+	return out, nil
+}
+
+func (req *request) clusterOf(s *cluster.Status) *types.Cluster {
+	out := &types.Cluster{
+		ClusterID:        s.ClusterID,
+		ClusterName:      s.ClusterName,
+		NodeID:           s.NodeID,
+		Version:          req.api.Version,
+		FeatureLevel:     s.FeatureLevel,
+		Role:             s.Role,
+		Term:             s.Term,
+		LeaderID:         s.LeaderID,
+		LeaderURL:        s.LeaderURL,
+		Forwards:         req.api.Forwards,
+		AppliedIndex:     s.AppliedIndex,
+		CommitIndex:      s.CommitIndex,
+		Voters:           s.Voters,
+		HealthyVoters:    s.HealthyVoters,
+		FailureTolerance: s.FailureTolerance,
+		Clock:            types.Time{Time: time.UnixMilli(req.Node().Directory().WallMs(s.ClockMs))},
+		StateDiffersFrom: s.StateDiffersFrom,
+		StateBlind:       s.StateBlind,
+		DeliveriesHeld:   s.DeliveriesHeld,
+		QueuedEvents:     s.QueuedEvents,
+	}
+	for _, m := range req.Node().Directory().Members() {
+		if m.Removed() {
+			out.RemovedNodeIDs = append(out.RemovedNodeIDs, m.NodeID)
+		}
+	}
+	for i := range s.Nodes {
+		n := &s.Nodes[i]
+		out.Nodes = append(out.Nodes, *nodeOf(n))
+		if n.ID == s.LeaderID {
+			out.LeaderSince, out.LeaderGapMs = types.TimeOf(n.LeaderSinceMs), n.LeaderGap.Milliseconds()
+		}
+	}
+	return out
+}
+
+// nodeOf leaves out what only the node itself can say, as long as it was never reached.
+func nodeOf(n *cluster.NodeStatus) *types.Node {
+	out := &types.Node{
+		ID:        n.ID,
+		Self:      n.Self,
+		Voter:     n.Voter,
+		NonVoter:  n.NonVoter,
+		RaftAddr:  n.RaftAddr,
+		Reachable: n.Reachable,
+		Healthy:   n.Healthy,
+	}
+	if n.LastSeen < 0 {
+		return out
+	}
+	out.NodeReport = &types.NodeReport{
+		LastSeenMs:    n.LastSeen.Milliseconds(),
+		Role:          n.Role,
+		Term:          n.Term,
+		AppliedIndex:  n.AppliedIndex,
+		Lag:           n.Lag,
+		Strained:      n.Strained,
+		Task:          n.Task,
+		ClockOffsetMs: n.ClockOffset.Milliseconds(),
+		Version:       n.Version,
+		FeatureLevel:  n.FeatureLevel,
+		HTTPURL:       n.HTTPURL,
+		GossipKey:     n.GossipKey,
+		StartedAt:     types.TimeOf(n.StartedAtMs),
+		LastBackupAt:  types.TimeOf(n.BackupAtMs),
+		BackupBytes:   n.BackupBytes,
+		ScrubDueAt:    types.TimeOf(n.ScrubDueMs),
+		KEKMissing:    n.LockedTenants > 0,
+	}
+	_, out.CertificateExpiresAt = warnings.FirstCertificate(n)
+	if n.LastContact >= 0 {
+		out.LastContactMs = new(n.LastContact.Milliseconds())
+	}
+	if n.DiskTotal > 0 {
+		out.DiskFreeBytes, out.DiskTotalBytes = new(n.DiskFree), new(n.DiskTotal)
+	}
+	return out
+}

@@ -1,0 +1,227 @@
+package adminapi_test
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/syllecta/syllecta/api"
+	"github.com/syllecta/syllecta/api/internal/adminapi"
+	"github.com/syllecta/syllecta/api/internal/apitest"
+	"github.com/syllecta/syllecta/api/internal/codec"
+	"github.com/syllecta/syllecta/api/internal/fakenode"
+	"github.com/syllecta/syllecta/api/internal/problem"
+	"github.com/syllecta/syllecta/cluster"
+)
+
+func TestMembers(t *testing.T) {
+	t.Parallel()
+	removed := strings.Replace(apitest.Planned, `"removed":false`, `"removed":true`, 1)
+	const led = `{"leaderId":"n2"}`
+	for _, c := range []struct {
+		method, target, body string
+		asked                string // of the node
+		status               int
+		answer               string
+	}{
+		{"POST", "/v1/admin/nodes", `{"raftAddr":"10.0.0.4:4100"}`, "add 10.0.0.4:4100 false", 201, adminapi.FakeMemberJSON},
+		{"POST", "/v1/admin/nodes", `{"raftAddr":"[::1]:1","nonVoter":true}`, "add [::1]:1 true", 201, adminapi.FakeMemberJSON},
+		{"POST", "/v1/admin/nodes", `{"raftAddr":"n.example:9","nonVoter":false}`, "add n.example:9 false", 201, adminapi.FakeMemberJSON},
+		{"POST", "/v1/admin/nodes", `{"nonVoter":null,"raftAddr":"h:1"}`, "add h:1 false", 201, adminapi.FakeMemberJSON},
+		{"DELETE", "/v1/admin/nodes/n3", "", "remove n3 false", 200, removed},
+		{"DELETE", "/v1/admin/nodes/n3?force=true", "", "remove n3 true", 200, removed},
+		{"DELETE", "/v1/admin/nodes/n3?force=false&dryRun=false", "", "remove n3 false", 200, removed},
+		{"DELETE", "/v1/admin/nodes/n3?dryRun=true", "", "plan n3", 200, apitest.Planned},
+		{"DELETE", "/v1/admin/nodes/n3?force=true&dryRun=true", "", "plan n3", 200, apitest.Planned},
+		{"POST", "/v1/admin/nodes/n3/promote", "", "promote n3", 200, adminapi.FakeMemberJSON},
+		{"POST", apitest.LeaderPath, "", `transfer ""`, 200, led},
+		{"POST", apitest.LeaderPath, "{}", `transfer ""`, 200, led},
+		{"POST", apitest.LeaderPath, `{"nodeId":"n2"}`, `transfer "n2"`, 200, led},
+	} {
+		n, _ := fakenode.New(t, "n1")
+		s := apitest.NewServer(t, n, nil)
+		w := apitest.Call(t, s, c.method, c.target, c.body, apitest.AsAdmin)
+		if w.Code != c.status || w.Body.String() != c.answer || !slices.Equal(n.Changes, []string{c.asked}) {
+			t.Errorf("%s %s %s: asked for %q\ngot  %d %s\nwant %d %s", c.method, c.target, c.body, n.Changes,
+				w.Code, w.Body, c.status, c.answer)
+		}
+	}
+}
+
+func TestMembersMalformed(t *testing.T) {
+	t.Parallel()
+	n, _ := fakenode.New(t, "n1")
+	s := apitest.NewServer(t, n, nil)
+	address := func(a string) string { return fmt.Sprintf(`{"raftAddr":%q}`, a) }
+	type row struct {
+		method, target, body string
+		kind                 *problem.Kind
+	}
+	all := []row{
+		{"POST", "/v1/admin/nodes", "", problem.InvalidJSON}, {"POST", "/v1/admin/nodes", "[]", problem.InvalidJSON},
+		{"POST", "/v1/admin/nodes", "{", problem.InvalidJSON},
+		{"POST", "/v1/admin/nodes", `{"raftAddr":"h:1","raftAddr":"h:1"}`, problem.InvalidJSON}, {"POST", "/v1/admin/nodes", "{}", problem.MissingField},
+		{"POST", "/v1/admin/nodes", `{"raftAddr":null}`, problem.MissingField}, {"POST", "/v1/admin/nodes", `{"raftaddr":"h:1"}`, problem.UnknownField},
+		{"POST", "/v1/admin/nodes", `{"raftAddr":"h:1"} x`, problem.InvalidJSON},
+		{"POST", apitest.LeaderPath, "null", problem.InvalidJSON}, {"POST", apitest.LeaderPath, `{"nodeId":"n2"`, problem.InvalidJSON},
+	}
+	for _, a := range []string{"", "h", "h:", ":1", "h:0", "h:65536", "h:-1", "h:x", "http://h:1", "a:b:1", "h\n:1",
+		"h:1 2", strings.Repeat("h", codec.MaxAddressBytes-1) + ":1"} {
+		all = append(all, row{"POST", "/v1/admin/nodes", address(a), problem.InvalidField})
+	}
+	for _, v := range []string{`"true"`, "1", "[]", "{}"} {
+		all = append(all, row{"POST", "/v1/admin/nodes", `{"raftAddr":"h:1","nonVoter":` + v + `}`, problem.InvalidField})
+	}
+	for _, v := range []string{`""`, "1.5", "true", `["n2"]`, `"` + strings.Repeat("n", 64) + `"`, `"n\u0000"`} {
+		all = append(all, row{"POST", apitest.LeaderPath, `{"nodeId":` + v + `}`, problem.InvalidField})
+	}
+	for _, q := range []string{"force", "force=", "force=2", "force=maybe", "force=true&force=true",
+		"dryRun=never", "force=%zz", "force=trueish"} {
+		all = append(all, row{"DELETE", "/v1/admin/nodes/n3?" + q, "", problem.InvalidField})
+	}
+	for _, q := range []string{"dryrun=true", "Force=true", "dry-run=true"} {
+		all = append(all, row{"DELETE", "/v1/admin/nodes/n3?" + q, "", problem.UnknownField})
+	}
+	for _, c := range all {
+		w := apitest.Call(t, s, c.method, c.target, c.body, apitest.AsAdmin)
+		if w.Code != c.kind.Status || !strings.Contains(w.Body.String(), `"code":"`+c.kind.Code+`"`) {
+			t.Errorf("%s %s %s: %d %s, want %s", c.method, c.target, c.body, w.Code, w.Body, c.kind.Code)
+		}
+	}
+	if len(n.Changes) != 0 {
+		t.Errorf("what was refused reached the node: %q", n.Changes)
+	}
+}
+
+func TestMembersAreTheAdministrators(t *testing.T) {
+	t.Parallel()
+	n, key := fakenode.New(t, "n1")
+	s := apitest.NewServer(t, n, nil)
+	for _, c := range memberCalls {
+		apitest.WantProblem(t, apitest.Call(t, s, c.method, c.target, c.body, apitest.AsTenant(key)), problem.Forbidden)
+		apitest.WantProblem(t, apitest.Call(t, s, c.method, c.target, c.body), problem.InvalidAPIKey)
+	}
+	if len(n.Changes) != 0 {
+		t.Errorf("what was refused reached the node: %q", n.Changes)
+	}
+}
+
+var memberCalls = []struct{ method, target, body string }{
+	{"POST", "/v1/admin/nodes", `{"raftAddr":"h:1"}`},
+	{"DELETE", "/v1/admin/nodes/n3?force=true", ""},
+	{"DELETE", "/v1/admin/nodes/n3?dryRun=true", ""},
+	{"POST", "/v1/admin/nodes/n3/promote", ""},
+	{"POST", apitest.LeaderPath, `{"nodeId":"n2"}`},
+}
+
+func TestMembersThroughAFollower(t *testing.T) {
+	t.Parallel()
+	for _, c := range memberCalls {
+		p := apitest.NewPair(t, api.FollowersRedirect)
+		if w := apitest.Call(t, p.FollowerAPI, c.method, c.target, c.body, apitest.AsAdmin); w.Code/100 != 2 || len(p.Leader.Changes) != 1 {
+			t.Errorf("%s %s, where others are redirected: %d %s", c.method, c.target, w.Code, w.Body)
+		}
+		p = apitest.NewPair(t, api.FollowersForward)
+		w := apitest.Call(t, p.FollowerAPI, c.method, c.target, c.body, apitest.AsAdmin)
+		if w.Code/100 != 2 || len(p.Leader.Changes) != 1 || len(p.Follower.Changes) != 0 {
+			t.Errorf("%s %s, forwarded: %d %s", c.method, c.target, w.Code, w.Body)
+		}
+	}
+}
+
+// handingOver is a leader that is told to remove itself.
+type handingOver struct {
+	*fakenode.Node
+	next *fakenode.Node
+	to   cluster.Peer // how the next leader is reached
+}
+
+func (n handingOver) RemoveNode(context.Context, string, cluster.RemoveOptions) (cluster.Removal, error) {
+	n.Follow(&n.to)
+	n.next.Lead()
+	return cluster.Removal{}, cluster.ErrNotLeader
+}
+
+func TestLeaderThatRemovesItselfPassesTheRequestOn(t *testing.T) {
+	t.Parallel()
+	leader, _ := fakenode.New(t, "n1")
+	next, _ := fakenode.New(t, "n2")
+	at := httptest.NewServer(apitest.NewServer(t, next, nil))
+	defer at.Close()
+	s := apitest.NewServer(t, handingOver{leader, next, cluster.Peer{ID: "n2", HTTPURL: at.URL, TicketKey: next.Ticket}}, nil)
+	w := apitest.Call(t, s, "DELETE", "/v1/admin/nodes/n1?force=false", "", apitest.AsAdmin)
+	if w.Code != 200 || !slices.Equal(next.Changes, []string{"remove n1 false"}) {
+		t.Errorf("%d %s, asked for %q", w.Code, w.Body, next.Changes)
+	}
+}
+
+// TestLeaderThatRemovesItselfBehindAForwarder has the very node take over that passed the request on.
+func TestLeaderThatRemovesItselfBehindAForwarder(t *testing.T) {
+	t.Parallel()
+	p := apitest.NewPair(t, api.FollowersForward)
+	p.LeaderAPI.Attach(handingOver{p.Leader, p.Follower, cluster.Peer{ID: "n2", HTTPURL: "http://n2"}})
+	w := apitest.Call(t, p.FollowerAPI, "DELETE", "/v1/admin/nodes/n1", "", apitest.AsAdmin)
+	if w.Code != 200 || !slices.Equal(p.Follower.Changes, []string{"remove n1 false"}) {
+		t.Errorf("%d %s, asked for %q", w.Code, w.Body, p.Follower.Changes)
+	}
+}
+
+// TestRefusals wants each reason to be a code, with the cluster's own words.
+func TestRefusals(t *testing.T) {
+	t.Parallel()
+	for reason, status := range map[cluster.Reason]int{
+		cluster.ReasonUnknownNode: 404, cluster.ReasonRemovedNode: 409, cluster.ReasonDifferentDisk: 409,
+		cluster.ReasonOtherCluster: 409, cluster.ReasonUnreachable: 409, cluster.ReasonNotCaughtUp: 409,
+		cluster.ReasonNoVote: 409, cluster.ReasonQuorumAtRisk: 409, cluster.ReasonChangePending: 409,
+		cluster.ReasonTooManyMembers: 409, cluster.ReasonBadSnapshot: 422, cluster.ReasonNewerSnapshot: 422,
+		cluster.ReasonDeliveriesHeld: 409, cluster.ReasonUpgradePending: 409,
+	} {
+		kind := problem.OfRefusal(&cluster.Refusal{Reason: reason}).Kind
+		if kind.Code != string(reason) || kind.Status != status || !slices.Contains(problem.Kinds, kind) {
+			t.Errorf("%s: %+v", reason, kind)
+			continue
+		}
+		n, _ := fakenode.New(t, "n1")
+		n.Failure = []error{fmt.Errorf("wrapped: %w", &cluster.Refusal{Reason: reason, Detail: "n3 will not do"})}
+		doc := apitest.WantProblem(t, apitest.Call(t, apitest.NewServer(t, n, nil), "DELETE", "/v1/admin/nodes/n3", "", apitest.AsAdmin), kind)
+		if !strings.Contains(doc, `"detail":"n3 will not do"`) {
+			t.Error(doc)
+		}
+	}
+}
+
+func TestMembersFailures(t *testing.T) {
+	t.Parallel()
+	for err, kind := range map[error]*problem.Kind{
+		cluster.ErrOutcomeUnknown: problem.OutcomeUnknown, cluster.ErrBusy: problem.Busy, cluster.ErrUnavailable: problem.NoLeader,
+		context.DeadlineExceeded: problem.OutcomeUnknown,
+	} {
+		for _, c := range memberCalls {
+			n, _ := fakenode.New(t, "n1")
+			n.Failure = []error{err}
+			apitest.WantProblem(t, apitest.Call(t, apitest.NewServer(t, n, nil), c.method, c.target, c.body, apitest.AsAdmin), kind)
+			if len(n.Changes) != 1 {
+				t.Errorf("%s %s after %v was tried %d times", c.method, c.target, err, len(n.Changes))
+			}
+		}
+	}
+}
+
+// TestMembersHaveTheirOwnTime wants a change of members to get the time it needs, whatever others get.
+func TestMembersHaveTheirOwnTime(t *testing.T) {
+	t.Parallel()
+	for configured, least := range map[time.Duration]time.Duration{
+		time.Second: adminapi.MemberTimeout / 2, time.Minute: time.Minute / 2,
+	} {
+		n, _ := fakenode.New(t, "n1")
+		s := apitest.NewServer(t, n, func(c *api.Config) { c.RequestTimeout = configured })
+		if w := apitest.Call(t, s, http.MethodPost, "/v1/admin/nodes/n3/promote", "", apitest.AsAdmin); w.Code != 200 || n.Within < least {
+			t.Errorf("with %s for others: %d, and it had %s", configured, w.Code, n.Within)
+		}
+	}
+}

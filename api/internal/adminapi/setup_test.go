@@ -1,0 +1,173 @@
+package adminapi_test
+
+import (
+	"crypto/rand"
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/syllecta/syllecta/api/internal/apikey"
+	"github.com/syllecta/syllecta/api/internal/apitest"
+	"github.com/syllecta/syllecta/api/internal/fakenode"
+	"github.com/syllecta/syllecta/api/internal/gatewayapi"
+	"github.com/syllecta/syllecta/api/internal/problem"
+	"github.com/syllecta/syllecta/api/internal/setup"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/fsm"
+)
+
+func TestPlanSetupHasAllLimits(t *testing.T) {
+	t.Parallel()
+	for _, limit := range reflect.VisibleFields(reflect.TypeFor[types.Plan]()) {
+		f, ok := reflect.TypeFor[types.PlanSetup]().FieldByName(limit.Name)
+		if !ok || f.Tag.Get("maximum") != limit.Tag.Get("maximum") || f.Tag.Get("enum") != limit.Tag.Get("enum") {
+			t.Errorf("PlanSetup does not have %s as Plan has it", limit.Name)
+		}
+	}
+}
+
+// TestSetUp sends each request as a dry run, and then twice. Only the first real one may propose a command.
+func TestSetUp(t *testing.T) {
+	t.Parallel()
+	n, demoKey := fakenode.New(t, "n1")
+	n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level6, Version: "0.6.0"})
+	s := apitest.NewSourceServer(t, n)
+	key, _ := apikey.New(rand.Reader)
+	next, _ := apikey.New(rand.Reader)
+	secrets := []string{"KEY", key, "NEXT", next, "WEAK", demoKey, "SIGN1", gatewayapi.NewSigningSecret(), "SIGN2", gatewayapi.NewSigningSecret(), "HIDDEN", "hidden-value"}
+	const source = `"tenant":"shop","source":{"provider":"github",`
+	for _, c := range []struct{ body, want string }{
+		{`"plan":{"name":"gold","monthlyClaims":5,"onExceed":"hold"}`, "create monthlyClaims onExceed"},
+		{`"plan":{"name":"gold","maxBodyBytes":9}`, "update maxBodyBytes"},
+		{`"plan":{"name":"gold","monthlyClaims":5}`, "none"},
+		{`"plan":{"name":"unlimited","monthlyClaims":5}`, "is built in"},
+		{`"tenant":"shop","settings":{"plan":"gold","status":"suspended"}`, "create plan status"},
+		{`"tenant":"shop","settings":{"plan":"gold","status":"active"}`, "update status"},
+		{`"tenant":"shop","settings":{"auditKeys":"plain"}`, "update auditKeys"},
+		{`"tenant":"shop","key":{"name":"a","secret":"KEY","scopes":["usage:read"]}`, "create scopes secret"},
+		{`"tenant":"shop","key":{"name":"a","secret":"KEY","scopes":["events:read"]}`, "scopes cannot be changed"},
+		{`"tenant":"shop","key":{"name":"a","secret":"NEXT"}`, "create secret"},
+		{`"tenant":"demo","key":{"name":"a","secret":"KEY"}`, "of another tenant"},
+		{`"tenant":"shop","key":{"name":"b","secret":"WEAK"}`, "secret is not random"},
+		{`"tenant":"shop","key":{"name":"b","secret":"HIDDEN"}`, "secret is not an API key"},
+		{source + `"secrets":["HIDDEN"],"callbackUrl":"https://a.example","signingSecret":"SIGN1","headers":{"x-a":"HIDDEN"}}`,
+			"create callbackUrl secrets[0] headers signingSecret"},
+		{source + `"secrets":["HIDDEN","HIDDEN2"],"headers":{"X-A":"HIDDEN2"}}`, "update secrets[1] headers"},
+		{source + `"secrets":["HIDDEN2"]}`, "none"},
+		{source + `"callbackUrl":"https://b.example"}`, "would remove the headers X-A"},
+		{source + `"callbackUrl":"https://b.example","headers":{"X-A":"HIDDEN2"}}`, "update callbackUrl"},
+		{source + `"callbackUrl":"https://b.example?token=HIDDEN"}`, "update callbackUrl"},
+		{source + `"callbackUrl":"https://b.example?token=HIDDEN2"}`, "update callbackUrl"},
+		{source + `"callbackUrl":"https://user:HIDDEN@b.example"}`, "has a user name or password"},
+		{source + `"callbackUrl":"https://b.example"}`, "update callbackUrl"},
+		{source + `"signingSecret":"SIGN2"}`, "update signingSecret"},
+		{source + `"signingSecret":"SIGN1"}`, "signingSecret was replaced before"},
+		{source + `"signingSecret":"SIGN1","overlapSeconds":0}`, "update signingSecret"},
+		{source + `"signingSecret":"whsec_AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"}`, "signingSecret is not whsec_"},
+		{`"tenant":"shop","source":{"provider":"githob"}`, "did you mean github?"},
+		{`"tenant":"shop","destination":{"provider":"github","name":"crm"}`, "callbackUrl is missing"},
+		{`"tenant":"shop","destination":{"provider":"github","name":"crm","callbackUrl":"https://c.example?HIDDEN","signingSecret":"SIGN2"}`, "create callbackUrl signingSecret"},
+		{`"tenant":"shop","destination":{"provider":"github","name":"crm","eventTypes":[" a.* "]}`, "update eventTypes"},
+	} {
+		for round, start := range []string{`{"dryRun":true,`, "{", "{"} {
+			before := len(n.Proposed())
+			w := apitest.Call(t, s, "POST", "/v1/admin/setup", start+strings.NewReplacer(secrets...).Replace(c.body)+"}", apitest.AsAdmin)
+			var result types.SetupResult
+			if err := json.Unmarshal(w.Body.Bytes(), &result); err != nil {
+				t.Fatal(err)
+			}
+			got, want := result.Action, c.want
+			for _, change := range result.Changes {
+				got += " " + change.Field
+			}
+			changes := strings.HasPrefix(want, "create") || strings.HasPrefix(want, "update")
+			if changes && round == 2 {
+				want = "none"
+			}
+			if got != want && (w.Code == 200 || changes || !strings.Contains(w.Body.String(), want)) {
+				t.Errorf("%s, round %d: got %s, want %s", c.body, round, w.Body, want)
+			}
+			if proposed := len(n.Proposed()) > before; proposed != (changes && round == 1) {
+				t.Errorf("%s, round %d: proposed is %v", c.body, round, proposed)
+			}
+			for i := 1; i < len(secrets); i += 2 {
+				if strings.Contains(w.Body.String(), secrets[i]) {
+					t.Errorf("%s: the response has a secret: %s", c.body, w.Body)
+				}
+			}
+		}
+	}
+
+	var me types.Whoami
+	if err := json.Unmarshal(apitest.Call(t, s, "GET", "/v1/whoami", "", apitest.AsTenant(key)).Body.Bytes(), &me); err != nil || me.Key == nil {
+		t.Fatalf("the supplied key does not work: %v", err)
+	}
+	apitest.Call(t, s, "DELETE", "/v1/admin/tenants/shop/keys/"+me.Key.ID, "", apitest.AsAdmin)
+	if w := apitest.Call(t, s, "POST", "/v1/admin/setup", `{"tenant":"shop","key":{"name":"a","secret":"`+key+`"}}`, apitest.AsAdmin); !strings.Contains(w.Body.String(), "was revoked") {
+		t.Errorf("a revoked key: %s", w.Body)
+	}
+}
+
+func TestSetUpShowsThatAQueryChanges(t *testing.T) {
+	t.Parallel()
+	n, _ := fakenode.New(t, "n1")
+	n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level6, Version: "0.6.0"})
+	s := apitest.NewSourceServer(t, n)
+	var got types.SetupResult
+	for _, query := range []string{"t=1", "t=2"} {
+		w := apitest.Call(t, s, "POST", "/v1/admin/setup", `{"tenant":"demo","source":{"provider":"github","callbackUrl":"https://a.example/in?`+query+`"}}`, apitest.AsAdmin)
+		if err := json.Unmarshal(w.Body.Bytes(), &got); err != nil || w.Code != 200 {
+			t.Fatalf("%d %s", w.Code, w.Body)
+		}
+	}
+	const shown = `"https://a.example/in?[redacted]"`
+	if !reflect.DeepEqual(got.Changes, []types.SetupChange{{Field: "callbackUrl", Before: shown, After: shown}}) ||
+		!reflect.DeepEqual(got.Notes, []string{"callbackUrl differs only in a part that is not shown"}) {
+		t.Errorf("%+v", got)
+	}
+}
+
+func TestSetUpBringsNoForgottenKeyBack(t *testing.T) {
+	t.Parallel()
+	n, _ := fakenode.New(t, "n1")
+	n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level6, Version: "0.6.0"})
+	s := apitest.NewSourceServer(t, n)
+	revoked, _ := apikey.New(rand.Reader)
+	kept, _ := apikey.New(rand.Reader)
+	body := func(secret string, dryRun bool) string {
+		return fmt.Sprintf(`{"dryRun":%v,"tenant":"demo","key":{"name":"a","secret":%q}}`, dryRun, secret)
+	}
+	setUp := func(secret string) (result types.SetupResult) {
+		t.Helper()
+		w := apitest.Call(t, s, "POST", "/v1/admin/setup", body(secret, false), apitest.AsAdmin)
+		if err := json.Unmarshal(w.Body.Bytes(), &result); err != nil || w.Code != 200 {
+			t.Fatalf("%d %s", w.Code, w.Body)
+		}
+		return result
+	}
+	revokeNewest := func() {
+		keys := n.Directory().Keys(1)
+		apitest.Call(t, s, "DELETE", "/v1/admin/tenants/demo/keys/"+keys[len(keys)-1].PublicID, "", apitest.AsAdmin)
+	}
+	create := func(i int) {
+		n.Apply(fsm.CreateKey{Tenant: 1, PublicID: fmt.Sprint("key_n", i), Hash: [32]byte{1, byte(i)}})
+	}
+	setUp(revoked)
+	revokeNewest()
+	for i := len(n.Directory().Keys(1)); i < fsm.MaxKeysPerTenant-1; i++ {
+		create(i)
+	}
+	if got := setUp(kept); got.Action != setup.ActionCreate || got.Available != 1 {
+		t.Errorf("the last key that fits: %+v", got)
+	}
+	create(fsm.MaxKeysPerTenant) // takes the place of the revoked key
+	revokeNewest()               // makes room for that key to return
+	for _, dryRun := range []bool{true, false} {
+		apitest.WantProblem(t, apitest.Call(t, s, "POST", "/v1/admin/setup", body(revoked, dryRun), apitest.AsAdmin), problem.Conflict)
+	}
+	if got := setUp(kept); got.Action != setup.ActionNone {
+		t.Errorf("a known key: %+v", got)
+	}
+}

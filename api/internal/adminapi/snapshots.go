@@ -1,0 +1,100 @@
+package adminapi
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/cluster"
+)
+
+// snapshotType is the media type of a backup.
+var snapshotType = []string{"application/octet-stream"}
+
+// saveSnapshot streams a backup while it is made. Any node can do it.
+func saveSnapshot(w http.ResponseWriter, req *request) error {
+	stream, err := req.WriteStream(w)
+	if err != nil {
+		return err
+	}
+	backup := req.Node().Backup
+	if mayBeOldCommandLine(req.HTTP()) {
+		backup = req.Node().WrappedBackup
+	}
+	_, err = backup(req.HTTP().Context(), &snapshotWriter{req: req, to: stream})
+	return err
+}
+
+// mayBeOldCommandLine reports whether a request looks like those of 55f02ef and 0.5.0, which do not name their release. Later
+// releases send Accept. A mistake does no harm, because a wrapped backup restores like any other.
+func mayBeOldCommandLine(r *http.Request) bool {
+	return r.Header.Get("Accept") == "" && strings.HasPrefix(r.UserAgent(), "Go-http-client/")
+}
+
+// snapshotWriter sets the header with the first part of a backup, so that a problem before it is not offered as a file.
+type snapshotWriter struct {
+	req     *request
+	to      io.Writer
+	started bool
+}
+
+func (w *snapshotWriter) Write(b []byte) (int, error) {
+	if !w.started {
+		w.started = true
+		h := w.req.ResponseHeader()
+		h["Content-Type"] = snapshotType
+		h["Content-Disposition"] = []string{`attachment; filename="` + snapshotName(w.req) + `"`}
+	}
+	return w.to.Write(b)
+}
+
+// snapshotName is a file name that sorts by time. The cluster's name has no characters that need quoting.
+func snapshotName(req *request) string {
+	return fmt.Sprintf("syllecta-%s-%s.snapshot", req.Node().Status().ClusterName, req.Now().UTC().Format("20060102T150405Z"))
+}
+
+// restoreSnapshot restores a backup, which is the body of the request and has any length.
+//
+// A follower passes it on to the leader as it arrives.
+func restoreSnapshot(ctx context.Context, req *request, in types.SnapshotRestore) (*types.RestoredSnapshot, error) {
+	options := cluster.RestoreOptions{OtherCluster: in.OtherCluster, ReviveKeys: in.ReviveKeys, MinEpoch: uint64(in.MinEpoch), By: req.Actor()}
+	var done cluster.Restored
+	err := req.OnLeader(ctx, func() error {
+		return req.ReadStream(func(body io.Reader) (err error) {
+			done, err = req.Node().Restore(ctx, body, options)
+			return err
+		})
+	})
+	if err != nil {
+		return nil, err
+	}
+	out := restoredOf(&done)
+	out.KEKs = req.api.Gateway.KEKFit(req.Request)
+	return out, nil
+}
+
+// maxRevokedKeyIDs is how many keys the response to a restore names.
+const maxRevokedKeyIDs = 100
+
+func restoredOf(r *cluster.Restored) *types.RestoredSnapshot {
+	out := &types.RestoredSnapshot{
+		Index:          r.Index,
+		Epoch:          r.Epoch,
+		Records:        r.Records,
+		DeliveriesHeld: r.DeliveriesHeld,
+		QueuedEvents:   r.QueuedEvents,
+		RevokedKeys:    len(r.RevokedKeys),
+	}
+	for _, k := range r.RevokedKeys[:min(len(r.RevokedKeys), maxRevokedKeyIDs)] {
+		out.RevokedKeyIDs = append(out.RevokedKeyIDs, k.PublicID)
+	}
+	if b := r.Backup; b != nil {
+		out.Backup = &types.Backup{
+			ClusterID: b.ClusterID, ClusterName: b.ClusterName, NodeID: b.NodeID, Index: b.Index, TakenAt: types.Time{Time: b.TakenAt},
+		}
+	}
+	return out
+}

@@ -1,0 +1,51 @@
+package adminapi
+
+import (
+	"context"
+
+	"github.com/syllecta/syllecta/api/internal/pipeline"
+	"github.com/syllecta/syllecta/api/internal/tenantapi"
+	"github.com/syllecta/syllecta/api/internal/warnings"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/fsm"
+)
+
+// showWarnings shows what needs a look at one tenant. Every API key may ask, and gets the warnings about what its scopes let it
+// read.
+func showWarnings(ctx context.Context, req *request, _ struct{}) (*types.WarningList, error) {
+	t, err := req.Tenant(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var c warnings.Checkup
+	c.OfTenants(req.warningsView(), t)
+	return c.List(), nil
+}
+
+// listWarnings shows what needs a look at the nodes and at all tenants. The leader responds, because only it knows how deliveries
+// go. While there is no leader, each node responds with what it knows itself.
+func listWarnings(ctx context.Context, req *request, in types.WarningQuery) (*types.WarningList, error) {
+	if _, led := req.Node().Leader(); led && !in.NodesOnly {
+		if err := req.CatchUp(ctx); pipeline.IsResponse(err) {
+			return nil, err
+		}
+	}
+	var c warnings.Checkup
+	c.OfCluster(req.Node(), req.Now())
+	if !in.NodesOnly {
+		c.OfTenants(req.warningsView(), req.Node().Directory().Tenants()...)
+	}
+	return c.List(), nil
+}
+
+func (req *request) warningsView() warnings.View {
+	v := warnings.View{
+		Node: req.Node(), Admin: req.Role() != pipeline.RoleTenant, Leads: req.CaughtUp(),
+		Month: func(id fsm.TenantID) *types.MonthUsage { return tenantapi.MonthOf(req.Node(), id) },
+	}
+	v.Delivery, v.Intake = req.api.Gateway.SourceStates(req.Request)
+	if key := req.Key(); key != nil {
+		v.Scopes, v.KeyID = key.Scopes, key.PublicID
+	}
+	return v
+}

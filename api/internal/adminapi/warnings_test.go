@@ -1,0 +1,115 @@
+package adminapi_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/syllecta/syllecta/api"
+	"github.com/syllecta/syllecta/api/internal/apitest"
+	"github.com/syllecta/syllecta/api/internal/fakenode"
+	"github.com/syllecta/syllecta/api/webhook/delivery"
+	"github.com/syllecta/syllecta/fsm"
+)
+
+// newTroubledNode returns a node of three. Its first tenant has all warnings but deliveries_late, which the second has.
+func newTroubledNode(t *testing.T) *apitest.EventNode {
+	n := apitest.NewEventNode(t)
+	n.Server.Attach(apitest.ThreeNodes{Node: n.Node})
+	apitest.Call(t, n.Server, "PATCH", "/v1/admin/tenants/demo", `{"monthlyClaims":5}`, apitest.AsAdmin)
+	for i, lease := range []int{1000, 2000, 3000, 0} {
+		apitest.Call(t, n.Server, "POST", "/v1/record", fmt.Sprintf(`{"scope":"s","key":"%d","lockMs":%d}`, i, lease), apitest.AsTenant(n.Key))
+	}
+	since := n.NowMs
+	n.Server.Gateway.Destination = func(s *fsm.Source) delivery.DestinationState {
+		if s.PublicID != "src_s" {
+			return delivery.DestinationState{Breaker: "closed"}
+		}
+		return delivery.DestinationState{Breaker: "closed", FailingSinceMs: since, LastFailure: fsm.Attempt{StartedAtMs: since, StatusCode: 503}}
+	}
+	apitest.WantWarnings(t, n.Server, "/v1/admin/warnings", apitest.AsAdmin, warnedFailed, warnedHeld, warnedPlan) // the others take time
+	n.Advance(14 * time.Minute)
+	return n
+}
+
+const (
+	warnedSource = "error source_failing: stripe/default has delivered nothing for 14 min: the destination responded with status 503"
+	warnedFailed = "error events_failed: 1 event was given up at github/ci: the destination responded with status 500"
+	warnedLate   = "warning deliveries_late: stripe/default gets its events 14 min late"
+	warnedHeld   = "warning events_held: 1 event is held back"
+	warnedLapsed = "warning locks_lapsed: 3 locks ended without a result"
+	warnedPlan   = "warning plan_nearly_used: 80 % of this month’s claims are used"
+)
+
+func TestWarningsOfTenants(t *testing.T) {
+	t.Parallel()
+	n := newTroubledNode(t)
+	for scopes, want := range map[fsm.Scopes][]string{
+		0:                      {warnedSource, warnedFailed, warnedHeld, warnedLapsed, warnedPlan},
+		fsm.ScopeRecordsWrite:  nil,
+		fsm.ScopeRecordsRead:   {warnedLapsed},
+		fsm.ScopeEventsRead:    {warnedFailed, warnedHeld},
+		fsm.ScopeWebhooksWrite: {warnedSource},
+		fsm.ScopeUsageRead:     {warnedPlan},
+	} {
+		apitest.WantWarnings(t, n.Server, "/v1/warnings", apitest.AsTenant(n.AddKey(fmt.Sprintf("key_s%d", scopes), scopes, 0)), want...)
+	}
+	apitest.WantWarnings(t, n.Server, "/v1/admin/tenants/other/warnings", apitest.AsAdmin, warnedLate)
+	apitest.WantWarnings(t, n.Server, "/v1/admin/warnings?nodesOnly=true", apitest.AsAdmin)
+	all := apitest.WantWarnings(t, n.Server, "/v1/admin/warnings", apitest.AsAdmin, warnedSource, warnedFailed, warnedLate, warnedHeld, warnedLapsed, warnedPlan)
+	if w := all.Warnings[2]; w.Tenant != "other" || w.Count != 1 || w.Action != "syllecta source show stripe/default --tenant other" {
+		t.Errorf("got %+v", w)
+	}
+
+	apitest.Call(t, n.Server, "POST", "/v1/events/"+n.Events["g1"].ID.String()+"/ignore", "", apitest.AsTenant(n.Key))
+	apitest.Call(t, n.Server, "POST", "/v1/record", `{"scope":"s","key":"new"}`, apitest.AsTenant(n.Key))
+	apitest.WantWarnings(t, n.Server, "/v1/warnings", apitest.AsTenant(n.Key), warnedSource, "error plan_nearly_used: 100 % of this month’s claims are used",
+		warnedHeld, warnedLapsed)
+}
+
+func TestWarningsWithoutALeader(t *testing.T) {
+	t.Parallel()
+	n := newTroubledNode(t)
+	n.Server.Attach(apitest.ThreeNodes{Node: n.Node, Down: "n3"})
+	n.Follow(nil)
+	list := apitest.WantWarnings(t, n.Server, "/v1/admin/warnings", apitest.AsAdmin, "error no_leader: No node has led for 0 s: nothing can be written",
+		"error node_down: n3 has been down for 4 min", warnedFailed, warnedHeld, warnedLapsed, warnedPlan)
+	if slices.Contains(list.Passed, "source_failing") || !slices.Contains(list.Passed, "clock_off") {
+		t.Errorf("passed %q", list.Passed)
+	}
+}
+
+func TestWarningsComeFromTheLeader(t *testing.T) {
+	t.Parallel()
+	p := apitest.NewPair(t, api.FollowersForward)
+	p.LeaderAPI.Attach(apitest.ThreeNodes{Node: p.Leader, Down: "n3"})
+	apitest.WantWarnings(t, p.FollowerAPI, "/v1/admin/warnings", apitest.AsAdmin, "error node_down: n3 has been down for 4 min",
+		"warning no_failure_tolerance: No node may fail now: 2 of 3 voters are healthy")
+}
+
+func TestWarningsOnPages(t *testing.T) {
+	t.Parallel()
+	n := newTroubledNode(t)
+	n.Server.Attach(apitest.ThreeNodes{Node: n.Node, Down: "n3"})
+	const overview = "/backoffice/t/demo"
+	b := apitest.SignedIn(t, n.Server, n.Key)
+	w := b.Send("GET", overview, nil)
+	b.Want(w, 200, "Needs a look", "<b>stripe / default</b> has delivered nothing for 14 min: the destination responded with status 503", "1 event waits", overview+"/sources/src_s",
+		"<b>3 locks</b> ended", "oldest 13 min", "<b>80 %</b>", `Records <span class="count" title="3 need a look">3 lapsed<`)
+	if body := w.Body.String(); strings.Contains(body, "<b>n3") || strings.Contains(body, "nodes healthy") || strings.Contains(body, `class="strip"`) {
+		t.Errorf("a tenant sees nodes, or a warning twice: %s", body)
+	}
+	b.Want(b.Send("GET", overview+"/records", nil, "Syllecta-Poll: main"), 200, `class="strip"`, "has delivered nothing", "3 more need a look")
+	admin := apitest.SignedIn(t, n.Server, fakenode.AdminToken)
+	admin.Want(admin.Send("GET", overview+"/events", nil), 200, `class="strip" href="/backoffice/cluster"`, "<b>n3</b> has been down", "2 of 3 nodes healthy")
+}
+
+func TestLapsedLocksNameTheirCommand(t *testing.T) {
+	t.Parallel()
+	w := apitest.Call(t, newTroubledNode(t).Server, "GET", "/v1/admin/warnings", "", apitest.AsAdmin)
+	if !strings.Contains(w.Body.String(), `"action":"syllecta record list --tenant demo"`) {
+		t.Error(w.Body)
+	}
+}

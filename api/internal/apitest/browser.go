@@ -1,0 +1,125 @@
+package apitest
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"strings"
+	"testing"
+
+	"github.com/syllecta/syllecta/api"
+	"github.com/syllecta/syllecta/api/internal/fakenode"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/fsm"
+)
+
+// Browser visits the Backoffice of a server. It keeps the cookie.
+type Browser struct {
+	T      *testing.T
+	Server *Server
+	Cookie string
+}
+
+// Send sends a request as a browser does. Headers are "Name: value" lines.
+func (b *Browser) Send(method, path string, form url.Values, headers ...string) *httptest.ResponseRecorder {
+	b.T.Helper()
+	r := httptest.NewRequest(method, "http://node.example:4000"+path, strings.NewReader(form.Encode()))
+	if method == http.MethodPost {
+		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+		r.Header.Set("Sec-Fetch-Site", "same-origin")
+	}
+	for _, line := range headers {
+		name, value, _ := strings.Cut(line, ": ")
+		r.Header.Set(name, value)
+	}
+	if b.Cookie != "" {
+		r.Header.Set("Cookie", b.Cookie)
+	}
+	w := httptest.NewRecorder()
+	b.Server.ServeHTTP(w, r)
+	for _, c := range w.Result().Cookies() {
+		if b.Cookie = c.Name + "=" + c.Value; c.MaxAge < 0 {
+			b.Cookie = ""
+		}
+	}
+	return w
+}
+
+// SignedIn returns a browser after the sign-in with an API key or the admin token.
+func SignedIn(t *testing.T, s *Server, secret string) *Browser {
+	t.Helper()
+	b := &Browser{T: t, Server: s}
+	w := b.Send("POST", "/backoffice/sign-in", url.Values{"key": {secret}, "next": {"/backoffice"}})
+	if w.Code != http.StatusSeeOther || b.Cookie == "" {
+		t.Fatalf("signing in: %d %s", w.Code, w.Body)
+	}
+	return b
+}
+
+// Want checks the status of a page, and that the page has all texts.
+func (b *Browser) Want(w *httptest.ResponseRecorder, status int, texts ...string) {
+	b.T.Helper()
+	if w.Code != status {
+		b.T.Fatalf("got %d %s, want %d", w.Code, w.Body, status)
+	}
+	for _, text := range texts {
+		if !strings.Contains(w.Body.String(), text) {
+			b.T.Errorf("%q is not on the page: %s", text, w.Body)
+		}
+	}
+}
+
+const SourcePages = "/backoffice/t/demo/sources"
+
+// Submit posts a form, given as a query, and follows a redirect. It returns the page, which must have the status and the texts.
+func (b *Browser) Submit(path, form string, status int, texts ...string) string {
+	b.T.Helper()
+	values, err := url.ParseQuery(form)
+	if err != nil {
+		b.T.Fatal(err)
+	}
+	w := b.Send("POST", path, values)
+	if w.Code == http.StatusSeeOther {
+		next, _, _ := strings.Cut(w.Header().Get("Location"), "#")
+		w = b.Send("GET", next, nil)
+	}
+	if b.Want(w, status, texts...); strings.Contains(w.Body.String(), "canary") {
+		b.T.Errorf("%s shows the provider's secret", path)
+	}
+	return w.Body.String()
+}
+
+const (
+	AdminLinks = "/v1/admin/sign-in-links"
+	OwnLinks   = "/v1/sign-in-links"
+	DemoPage   = "/backoffice/t/demo"
+)
+
+// PairAtLevel5 returns a leader, and a follower that never learns what happens from now on.
+func PairAtLevel5(t *testing.T) *Pair {
+	p := NewPair(t, api.FollowersForward)
+	for _, n := range []*fakenode.Node{p.Leader, p.Follower} {
+		n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level5, Version: "0.5.0"})
+	}
+	return p
+}
+
+// NewLink returns the id and the path of a new link.
+func NewLink(t *testing.T, s *Server, path, credentials, body string) (id, link string) {
+	t.Helper()
+	var made types.SignInLink
+	w := Call(t, s, "POST", path, body, credentials)
+	if err := json.Unmarshal(w.Body.Bytes(), &made); err != nil || w.Code != 201 {
+		t.Fatalf("%d %s", w.Code, w.Body)
+	}
+	return made.ID, made.URL[strings.Index(made.URL, "/backoffice/"):]
+}
+
+// ByLink returns a browser after the sign-in by a link.
+func ByLink(t *testing.T, s *Server, link string) *Browser {
+	t.Helper()
+	b := &Browser{T: t, Server: s}
+	b.Want(b.Send("POST", link, nil), 303)
+	return b
+}

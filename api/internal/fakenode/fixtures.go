@@ -1,0 +1,38 @@
+package fakenode
+
+import (
+	"bytes"
+
+	"github.com/syllecta/syllecta/api/internal/apikey"
+	"github.com/syllecta/syllecta/fsm"
+)
+
+// Accept has a source accept an event, or a duplicate of one.
+func (n *Node) Accept(s *fsm.Source, providerID, kind string) *fsm.Event {
+	return n.Apply(fsm.AcceptEvent{
+		Tenant: s.Tenant, Source: s.ID, Nonce: n.Index + 1, ProviderID: providerID, RawType: "raw." + kind, Type: kind, Payload: []byte("sealed"),
+	})[0].Event
+}
+
+// Report tells how an attempt to deliver an event went.
+func (n *Node) Report(e *fsm.Event, a fsm.Attempt, v fsm.DeliveryResult) *fsm.Event {
+	a.StartedAtMs = n.NowMs
+	return n.Apply(fsm.ReportAttempt{
+		Tenant: e.Tenant, Event: e.ID, Number: e.Attempts + 1, Attempt: a, Result: v, NextAtMs: n.NowMs + 5_000,
+	})[0].Event
+}
+
+// SetPlan makes a plan that of a fake node's first tenant.
+func (n *Node) SetPlan(p fsm.Plan) {
+	by := fsm.Actor{Name: "a", Role: "a"}
+	n.Apply(fsm.PutPlan{Plan: p}, fsm.Audited{By: by, Command: fsm.UpdateTenant{Tenant: 1, SetPlan: true, Plan: p.Name}})
+}
+
+// AddKey gives a fake node's first tenant a key, without asking the API.
+func (n *Node) AddKey(id string, scopes fsm.Scopes, expiresAtMs int64) (secret string) {
+	secret, hint := apikey.New(bytes.NewReader(bytes.Repeat([]byte(id+"0123456789"), 100)))
+	n.Apply(fsm.Audited{By: fsm.Actor{Name: "a", Role: "a"}, Command: fsm.CreateKey{
+		Tenant: 1, PublicID: id, Hash: apikey.Hash(KeySecret, secret), Hint: hint, Scopes: scopes, ExpiresAtMs: expiresAtMs,
+	}})
+	return secret
+}

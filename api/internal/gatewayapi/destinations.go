@@ -1,0 +1,202 @@
+package gatewayapi
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/syllecta/syllecta/api/internal/apikey"
+	"github.com/syllecta/syllecta/api/internal/problem"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/input"
+)
+
+// listDestinations lists the destinations of a source.
+func listDestinations(ctx context.Context, req *request, _ struct{}) (*types.DestinationList, error) {
+	_, s, err := req.source(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return &types.DestinationList{Destinations: req.destinationsOf(req.Node().Directory().Destinations(s))}, nil
+}
+
+// showDestination shows a destination.
+func showDestination(ctx context.Context, req *request, _ struct{}) (*types.Destination, error) {
+	_, s, err := req.source(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return req.destinationOf(s, ""), nil
+}
+
+// createDestination adds a destination to a source. It gets the events that come from then on. The response is the only one with
+// the secret that signs its deliveries.
+func createDestination(ctx context.Context, req *request, in types.NewDestination) (*types.Destination, error) {
+	if in.CallbackURL == nil || *in.CallbackURL == "" {
+		return nil, problem.MissingField.New("callbackUrl is missing")
+	}
+	settings := sourceSettingsOf(&in.DestinationSettings)
+	if p := req.checkDestination(&settings); p != nil {
+		return nil, p
+	}
+	t, parent, err := req.source(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if parent.Provider == fsm.OwnProvider {
+		return nil, problem.Conflict.New("the source of %s has one destination, its callbackUrl; nothing was changed", fsm.OwnProvider)
+	}
+	s := newDestination(parent, req.Node().Directory().Destinations(parent), in.Name)
+	applySettings(s, &settings)
+	s, signingSecret, err := req.addSource(ctx, t, s, &types.NewSource{SourceSettings: settings}, newDestinationRefusal)
+	if err != nil {
+		return nil, err
+	}
+	return req.destinationOf(s, signingSecret), nil
+}
+
+// newDestination returns a further destination with the defaults. all are those that the source has.
+func newDestination(parent *fsm.Source, all []*fsm.Source, name string) *fsm.Source {
+	return &fsm.Source{
+		PublicID: apikey.NewPublicID("dst_"), Parent: parent.PublicID, Destination: name,
+		Provider: parent.Provider, Name: parent.Name, DedupeWindowMs: parent.DedupeWindowMs,
+		// A source that a person has disabled stays so.
+		Disabled: parent.DisabledReason == "" && !anyEnabled(all),
+	}
+}
+
+func newDestinationRefusal(r *fsm.Result) *problem.Problem {
+	switch r.Outcome {
+	case fsm.Conflict:
+		return problem.Conflict.New("name: the source has a destination of that name already")
+	case fsm.LimitReached:
+		return problem.AtLimit(r.Limit, "the source's destinations have reached their limit of %d", r.Limit)
+	default:
+		return sourceRefusal(r)
+	}
+}
+
+// updateDestination changes a destination. New eventTypes and a new filter hold for the events that come from then on.
+func updateDestination(ctx context.Context, req *request, in types.DestinationChange) (*types.Destination, error) {
+	if in.CallbackURL != nil && *in.CallbackURL == "" && req.Param("destination") != fsm.DefaultDestination {
+		return nil, problem.InvalidField.New("callbackUrl is empty: disable or delete the destination instead")
+	}
+	s, cleared, err := req.changeSettings(ctx, &types.SourceChange{SourceSettings: sourceSettingsOf(&in.DestinationSettings)}, false)
+	if err != nil {
+		return nil, err
+	}
+	out := req.destinationOf(s, "")
+	out.ClearedHeaders = cleared
+	return out, nil
+}
+
+// deleteDestination deletes a destination other than the first. Its events stay, so none of them may wait for a delivery.
+func deleteDestination(ctx context.Context, req *request, _ struct{}) (*types.Done, error) {
+	_, s, err := req.source(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if s.Parent == "" {
+		return nil, problem.Conflict.New("the destination %s is part of its source: set its callbackUrl to \"\" instead; nothing was changed",
+			fsm.DefaultDestination)
+	}
+	return req.removeSource(ctx, s, "destination")
+}
+
+// rollDestinationSecret replaces the secret that signs a destination's deliveries. The previous one signs them, too, for a while.
+func rollDestinationSecret(ctx context.Context, req *request, in types.SigningSecretRoll) (*types.Destination, error) {
+	s, signingSecret, err := req.rollSecret(ctx, in)
+	if err != nil {
+		return nil, err
+	}
+	return req.destinationOf(s, signingSecret), nil
+}
+
+// sourceSettingsOf lets a destination be checked and changed by the code that does so for a source.
+func sourceSettingsOf(in *types.DestinationSettings) types.SourceSettings {
+	return types.SourceSettings{
+		CallbackURL: in.CallbackURL, EventTypes: in.EventTypes, Headers: in.Headers, TimeoutSeconds: in.TimeoutSeconds, Enabled: in.Enabled,
+		RetryDelaysSeconds: in.RetryDelaysSeconds, MaxConcurrency: in.MaxConcurrency, MaxPerSecond: in.MaxPerSecond, Filter: in.Filter,
+	}
+}
+
+// patternsOf returns eventTypes without spaces and quotes around them.
+func patternsOf(eventTypes []string) (patterns []string) {
+	for _, typed := range eventTypes {
+		patterns = append(patterns, input.Value(typed))
+	}
+	return patterns
+}
+
+// checkDestination refuses a callbackUrl, eventTypes or a filter that cannot work.
+func (req *request) checkDestination(in *types.SourceSettings) *problem.Problem {
+	for i, pattern := range patternsOf(in.EventTypes) {
+		switch {
+		case pattern == "":
+			return problem.InvalidField.New("eventTypes[%d] is empty", i)
+		case strings.ContainsFunc(pattern, unicode.IsControl):
+			return problem.InvalidField.New("eventTypes[%d] has a control character", i)
+		case strings.ContainsAny(pattern, ",|?^$\\"):
+			return problem.InvalidField.New("eventTypes[%d] looks like a list or a regular expression: give one pattern in each element, "+
+				"with * for any characters", i)
+		}
+	}
+	if p := checkRouting(in); p != nil {
+		return p
+	}
+	if len(in.Filter) > 0 || in.OrderBy != nil && *in.OrderBy != "" || in.Dedupe != "" {
+		if p := req.CheckLevelOnFollower("filter, orderBy or dedupe"); p != nil {
+			return p
+		}
+	}
+	return req.checkCallback(in.CallbackURL)
+}
+
+// checkPut refuses a source with fields that its provider, or a node of the cluster, cannot have.
+func (req *request) checkPut(put *fsm.PutSource) *problem.Problem {
+	if put.Source.Provider == fsm.OwnProvider && len(put.Source.EventTypes) > 0 {
+		return problem.InvalidField.New("eventTypes are not taken: the source of %s gets all warnings", fsm.OwnProvider)
+	}
+	if p := req.checkRoutingOf(&put.Source); p != nil {
+		return p
+	}
+	if p := req.checkDedupe(&put.Source); p != nil {
+		return p
+	}
+	if level := put.RequiredLevel(); !req.Node().Directory().HasLevel(level) {
+		return problem.UpgradePending.New("destinations and eventTypes need feature level %d: upgrade all nodes first; nothing was changed", level)
+	}
+	return nil
+}
+
+func anyEnabled(destinations []*fsm.Source) bool {
+	return slices.ContainsFunc(destinations, func(s *fsm.Source) bool { return !s.Disabled })
+}
+
+func (req *request) destinationsOf(all []*fsm.Source) (list []types.Destination) {
+	for _, s := range all {
+		list = append(list, *req.destinationOf(s, ""))
+	}
+	return list
+}
+
+// destinationOf returns a destination as the leader shows it. signingSecret is "" unless the request has made it.
+func (req *request) destinationOf(s *fsm.Source, signingSecret string) *types.Destination {
+	out := &types.Destination{
+		Name: s.DestinationName(), CallbackURL: s.CallbackURL, EventTypes: s.EventTypes, Filter: filterOf(s),
+		HeaderNames: s.HeaderNames, TimeoutSeconds: s.TimeoutMs / 1_000,
+		Enabled: !s.Disabled, DisabledReason: s.DisabledReason, DisabledAt: types.TimeOf(s.DisabledAtMs),
+		MaxConcurrency: s.MaxConcurrency, MaxPerSecond: s.MaxPerSecond,
+		SigningSecret: signingSecret, SigningSecretCreatedAt: types.TimeOf(s.SigningSecretCreatedAtMs),
+		CreatedAt: types.TimeOf(s.CreatedAtMs), UpdatedAt: types.TimeOf(s.UpdatedAtMs), Delivery: req.deliveryOf(s), Room: req.roomOf(s),
+	}
+	for _, ms := range s.RetryDelaysMs {
+		out.RetryDelaysSeconds = append(out.RetryDelaysSeconds, ms/1_000)
+	}
+	if s.Previous.EndsAtMs != 0 {
+		out.PreviousSigningSecretEndsAt = types.TimeOf(req.Node().Directory().WallMs(s.Previous.EndsAtMs))
+	}
+	return out
+}

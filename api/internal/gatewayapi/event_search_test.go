@@ -1,0 +1,199 @@
+package gatewayapi_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"html"
+	"log/slog"
+	"net/url"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/syllecta/syllecta/api/envelope"
+	"github.com/syllecta/syllecta/api/internal/apitest"
+	"github.com/syllecta/syllecta/api/internal/problem"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/api/webhook"
+	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/fsm"
+)
+
+// newPayloadNode has, from old to new, five events whose payloads are gone or cannot be read, the event "sealed" with the payload
+// sensitive, and an event for each of payloads, whose id is its index.
+func newPayloadNode(t *testing.T, payloads ...string) *apitest.EventNode {
+	t.Helper()
+	n, _ := apitest.NewSealedNode(t, apitest.Sensitive)
+	n.Server.Config.Now = func() time.Time { return time.UnixMilli(n.NowMs) }
+	for i, payload := range payloads {
+		plain, err := webhook.EncodeStored(webhook.Stored{Payload: []byte(payload)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		acceptSealed(t, n, fmt.Sprint(i), plain)
+	}
+	return n
+}
+
+func acceptSealed(t *testing.T, n *apitest.EventNode, id string, plain []byte) {
+	t.Helper()
+	key := apitest.Must[envelope.DataKey](t)(n.Server.Gateway.Vault.DataKey("ten_1", []byte(n.Directory().Tenant(1).DataKey)))
+	r := n.Apply(fsm.AcceptEvent{Tenant: 1, Source: n.Directory().Source(1, "src_s").ID, Nonce: 9, ProviderID: id,
+		Payload: key.Seal("event/src_s", plain)})[0]
+	if r.Outcome != fsm.EventAccepted {
+		t.Fatalf("%s: %v", id, r.Outcome)
+	}
+}
+
+// search follows the cursors. It returns the provider's ids of the events, and the pages.
+func search(t *testing.T, n *apitest.EventNode, text, query string) (ids string, pages []types.FoundEvents) {
+	t.Helper()
+	for cursor, more := "", true; more; {
+		var page types.FoundEvents
+		w := apitest.Call(t, n.Server, "GET", "/v1/event-search?payloadContains="+url.QueryEscape(text)+query+cursor, "", apitest.AsTenant(n.Key))
+		if err := json.Unmarshal(w.Body.Bytes(), &page); err != nil || w.Code != 200 {
+			t.Fatalf("%s: %d %s", text, w.Code, w.Body)
+		}
+		for _, e := range page.Events {
+			ids += " " + e.ID
+		}
+		pages, cursor, more = append(pages, page), "&cursor="+page.NextCursor, page.NextCursor != ""
+	}
+	return strings.TrimSpace(ids), pages
+}
+
+func TestSearchPayloads(t *testing.T) {
+	t.Parallel()
+	n := newPayloadNode(t, `{"order":"order-48200"}`, `{"order":"order-7"}`, `{"url":"a\/order-48200","city":"M\u00fcnster"}`, "no JSON")
+	for _, c := range []struct{ text, query, want string }{
+		{"order-48200", "", "2 0"},
+		{"order-48200", "&limit=1", "2 0"},
+		{"ORDER-48200", "", ""},
+		{"a/order", "", "2"},
+		{"Münster", "", "2"},
+		{`"amount":12`, "", "sealed"},
+		{"order-48200", "&provider=github", ""},
+		{"order-48200", "&status=processed", ""},
+		{"order-48200", "&to=2026-11-19", ""},
+	} {
+		if got, _ := search(t, n, c.text, c.query); got != c.want {
+			t.Errorf("%s%s: found %q, want %q", c.text, c.query, got, c.want)
+		}
+	}
+	_, pages := search(t, n, "order-48200", "")
+	if p := pages[0]; len(pages) != 1 || p.Searched != 4 || p.WithoutPayload != 1 || p.Unreadable != 5 || p.Note == "" || !p.Masked ||
+		!p.SearchedBackTo.Equal(time.UnixMilli(n.Events["s1"].ReceivedAtMs)) {
+		t.Errorf("%+v", pages)
+	}
+	if _, pages := search(t, n, "a", "&provider=strip"); !strings.Contains(pages[0].Note, "there is no provider") {
+		t.Errorf("%+v", pages)
+	}
+	for _, query := range []string{"", "payloadContains=", "payloadContains=a&cursor=7", "payloadContains=a&cursor=s.0", "payloadContains=a&from=2026-11-21&to=2026-11-19"} {
+		if w := apitest.Call(t, n.Server, "GET", "/v1/event-search?"+query, "", apitest.AsTenant(n.Key)); w.Code != 400 {
+			t.Errorf("%s: %d %s", query, w.Code, w.Body)
+		}
+	}
+}
+
+// TestSearchFindsOnlyWhatIsShown, and logs no text, although damaged payloads are logged.
+func TestSearchFindsOnlyWhatIsShown(t *testing.T) {
+	t.Parallel()
+	n, sealed := apitest.NewSealedNode(t, apitest.Sensitive)
+	var log strings.Builder
+	n.Server.Config.Logger = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	for _, policy := range []fsm.PayloadPolicy{fsm.PayloadMetadataOnly, fsm.PayloadRedacted, fsm.PayloadRawDebugWindow} {
+		n.Apply(fsm.UpdateTenant{Tenant: 1, SetPayloadPolicy: true, PayloadPolicy: policy})
+		for _, query := range []string{"", "&raw=true"} {
+			for _, text := range []string{"canary-secret", "42424242"} {
+				shown := strings.Contains(string(askPayload(t, n, sealed, "?"+query).Payload), text)
+				if got, pages := search(t, n, text, query); (got == "sealed") != shown || pages[0].Masked == shown {
+					t.Errorf("%s%s: %s is found in %q, and shown: %v", policy, query, text, got, shown)
+				}
+			}
+		}
+	}
+	apitest.Call(t, n.Server, "GET", "/v1/event-search?payloadContains=canary&limit=0x", "", apitest.AsTenant(n.Key))
+	if !strings.Contains(log.String(), "event-search") || strings.Contains(log.String(), "canary") {
+		t.Error(log.String())
+	}
+}
+
+// TestSearchIsPaged: the rows and the bytes of a page are bounded, and the Backoffice offers to go on.
+func TestSearchIsPaged(t *testing.T) {
+	t.Parallel()
+	payloads := []string{`{"order":"<b>order-48200"}`}
+	for range 130 {
+		payloads = append(payloads, `{}`)
+	}
+	n := newPayloadNode(t, append(payloads, `[`+strings.Repeat(" ", 300<<10)+`]`)...)
+	got, pages := search(t, n, "order-48200", "")
+	if got != "0" || len(pages) != 3 || pages[0].Searched != 1 || pages[1].Searched != 128 || pages[2].Searched != 4 {
+		t.Errorf("found %q in %+v", got, pages)
+	}
+	b, on := apitest.SignedIn(t, n.Server, n.Key), regexp.MustCompile(`href="([^"]+)">Search on<`)
+	query := "?q=%3Cb%3Eorder-48200"
+	for _, want := range [][]string{
+		{"Nothing found so far.", "Searched 1 payload, back to 12:00:07."},
+		{"Searched 128 older payloads"},
+		{"1 event found.", "back to the oldest event", "1 event had no kept payload to search.", "4 payloads could not be searched", "&lt;b&gt;order"},
+	} {
+		w := b.Send("GET", apitest.DemoPage+"/search"+query, nil)
+		b.Want(w, 200, want...)
+		if m := on.FindStringSubmatch(w.Body.String()); m != nil {
+			query = html.UnescapeString(m[1])
+		}
+	}
+}
+
+func TestSearchALargePayload(t *testing.T) {
+	t.Parallel()
+	n := newPayloadNode(t, `{"order":"order-48200"}`)
+	n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level6, Version: "0.6.0"})
+	large := []byte(`[` + strings.Repeat(" ", webhook.MaxLargeBytes) + `"order-48200"]`)
+	plain, err := webhook.EncodeCompressed(webhook.Stored{Payload: large}, large)
+	if err != nil || !webhook.IsOversize(plain) {
+		t.Fatal("the payload is not large: ", err)
+	}
+	acceptSealed(t, n, "large", plain)
+	if got, pages := search(t, n, "order-48200", ""); got != "large 0" || len(pages) != 2 {
+		t.Errorf("found %q in %+v", got, pages)
+	}
+	n.NoTurn = cluster.ErrUnavailable
+	if w := apitest.Call(t, n.Server, "GET", "/v1/event-search?payloadContains=order-48200", "", apitest.AsTenant(n.Key)); w.Code != 503 {
+		t.Errorf("without a turn: %d %s", w.Code, w.Body)
+	}
+}
+
+// TestSearchesShareARateLimit, which leaves the lists of earlier releases and the rest of the Backoffice's search alone.
+func TestSearchesShareARateLimit(t *testing.T) {
+	t.Parallel()
+	n := apitest.NewSearchedNode(t)
+	for range apitest.SearchesPerSecond * apitest.ListingWindow {
+		if w := apitest.Call(t, n.Server, "GET", "/v1/records?status=402", "", apitest.AsTenant(n.Key)); w.Code != 200 {
+			t.Fatalf("%d %s", w.Code, w.Body)
+		}
+	}
+	for target, want := range map[string]int{
+		"/v1/records?takenOver=true": 429, "/v1/event-search?payloadContains=a": 429, "/v1/records?state=any&prefix=o": 200, "/v1/events": 200,
+	} {
+		if w := apitest.Call(t, n.Server, "GET", target, "", apitest.AsTenant(n.Key)); w.Code != want {
+			t.Errorf("%s: %d, want %d", target, w.Code, want)
+		}
+	}
+	if w := apitest.Call(t, n.Server, "GET", "/v1/admin/tenants/other/event-search?payloadContains=a", "", apitest.AsAdmin); w.Code != 200 {
+		t.Errorf("another tenant: %d %s", w.Code, w.Body)
+	}
+	b := apitest.SignedIn(t, n.Server, n.Key)
+	b.Want(b.Send("GET", apitest.DemoPage+"/search?q=order-2001", nil), 200, "5 records and 1 event found so far.", "Payloads were not searched", "Search on")
+}
+
+func TestOtherRoutesRefuseASearch(t *testing.T) {
+	t.Parallel()
+	n := apitest.NewEventNode(t)
+	apitest.WantProblem(t, apitest.Call(t, n.Server, "GET", "/v1/events?payloadContains=a", "", apitest.AsTenant(n.Key)), problem.UnknownField)
+	for _, path := range []string{"/v1/replays", "/v1/ignores"} {
+		apitest.WantProblem(t, apitest.Call(t, n.Server, "POST", path, `{"provider":"github","payloadContains":"a"}`, apitest.AsTenant(n.Key)), problem.UnknownField)
+		apitest.WantProblem(t, apitest.Call(t, n.Server, "POST", path+"?payloadContains=a", `{"provider":"github"}`, apitest.AsTenant(n.Key)), problem.UnknownField)
+	}
+}

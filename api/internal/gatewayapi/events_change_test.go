@@ -1,0 +1,177 @@
+package gatewayapi_test
+
+import (
+	"fmt"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/syllecta/syllecta/api/internal/apitest"
+	"github.com/syllecta/syllecta/api/internal/pipeline"
+	"github.com/syllecta/syllecta/api/internal/problem"
+	"github.com/syllecta/syllecta/fsm"
+)
+
+// asWhom returns the two ways to a tenant's events: with its API key, and with the admin token.
+func asWhom(n *apitest.EventNode) []struct{ name, path, credentials string } {
+	return []struct{ name, path, credentials string }{
+		{"key_1", "/v1", apitest.AsTenant(n.Key)},
+		{"admin", "/v1/admin/tenants/demo", apitest.AsAdmin},
+	}
+}
+
+func TestReplayEvent(t *testing.T) {
+	t.Parallel()
+	for i := range 2 {
+		n := apitest.NewEventNode(t)
+		who := asWhom(n)[i]
+		n.NowMs += 60_000
+		w := apitest.Call(t, n.Server, "POST", who.path+"/events/"+n.Events["g1"].ID.String()+"/replay", "", who.credentials)
+		apitest.WantBody(t, w, 200, `{"ok":true,"changed":1}`)
+		if e := n.Machine.Event(1, n.Events["g1"].ID); e.Status != fsm.EventQueued || e.NextAtMs != n.NowMs || e.ScheduleAttempts != 0 ||
+			!strings.HasPrefix(e.Replay, "rpl_") || len(e.Replay) < 20 {
+			t.Errorf("%+v", e)
+		}
+		wantAudited(t, n, w, who.name, "event.replay", "g1", 1)
+	}
+}
+
+// wantAudited checks the last entry of the audit log.
+func wantAudited(t *testing.T, n *apitest.EventNode, w *httptest.ResponseRecorder, by, action, first string, events int) {
+	t.Helper()
+	entries := apitest.ReadAudit(t, n.Server, "?limit=1000").Entries
+	role := "tenant"
+	if by == "admin" {
+		role = "admin"
+	}
+	e := entries[len(entries)-1]
+	if e.Actor != by || e.Role != role || e.RequestID != w.Header().Get(apitest.RequestIDHeader) || e.Address != "192.0.2.1" ||
+		e.Action != action || e.Target != n.Events[first].ID.String() ||
+		fmt.Sprint(e.Changes) != fmt.Sprintf("[{tenant  ten_1} {events  %d}]", events) {
+		t.Errorf("audited as %+v", e)
+	}
+}
+
+func TestIgnoreEvent(t *testing.T) {
+	t.Parallel()
+	for i := range 2 {
+		n := apitest.NewEventNode(t)
+		who := asWhom(n)[i]
+		for _, name := range []string{"g1", "s2", "d1"} { // failed, queued, held by its source
+			w := apitest.Call(t, n.Server, "POST", who.path+"/events/"+n.Events[name].ID.String()+"/ignore", "", who.credentials)
+			apitest.WantBody(t, w, 200, `{"ok":true,"changed":1}`)
+			wantAudited(t, n, w, who.name, "event.ignore", name, 1)
+		}
+		if l := n.List(t, "?status=ignored"); l.IDs() != "i1 d1 g1 s2" {
+			t.Error(l.IDs())
+		}
+	}
+}
+
+// TestEventsThatDoNotChange: the error says why, and the audit log has no entry.
+func TestEventsThatDoNotChange(t *testing.T) {
+	t.Parallel()
+	n := apitest.NewEventNode(t)
+	n.Apply(fsm.DeleteSource{Tenant: 1, PublicID: "src_g"}) // refused: an event of its waits
+	gone := apitest.PutSource(n.Node, 1, "src_x", "slack", "default", nil)
+	e := n.Report(n.Accept(gone, "x1", "t"), fsm.Attempt{StatusCode: 200}, fsm.DeliverySucceeded)
+	n.Events["x1"] = e
+	n.Apply(fsm.DeleteSource{Tenant: 1, PublicID: "src_x"})
+	before := apitest.ReadAudit(t, n.Server, "").Total
+	for _, who := range asWhom(n) {
+		for _, c := range []struct{ event, change, words string }{
+			{"s2", "replay", "the event is due already: the source's delivery tells what it waits for; nothing was changed"},
+			{"d1", "replay", "the event waits until its source is enabled; nothing was changed"},
+			{"i1", "replay", "the event's payload is not there any more"},
+			{"x1", "replay", "the event's source was deleted"},
+			{"i1", "ignore", "the event is ignored already; nothing was changed"},
+			{"s1", "ignore", "the event is processed already"},
+		} {
+			doc := apitest.WantProblem(t, apitest.Call(t, n.Server, "POST", who.path+"/events/"+n.Events[c.event].ID.String()+"/"+c.change, "", who.credentials), problem.Conflict)
+			if !strings.Contains(doc, c.words) {
+				t.Errorf("%s of %s: %s", c.change, c.event, doc)
+			}
+		}
+	}
+	if after := apitest.ReadAudit(t, n.Server, "").Total; after != before {
+		t.Errorf("%d entries more in the audit log", after-before)
+	}
+}
+
+// TestReplaysAreLimited: the limit is one for all keys of a tenant. A replay by a filter counts as ten.
+func TestReplaysAreLimited(t *testing.T) {
+	t.Parallel()
+	n := apitest.NewEventNode(t)
+	replay := "/v1/events/" + n.Events["s2"].ID.String() + "/replay"
+	for i := range 40 {
+		who := asWhom(n)[i%2]
+		target := who.path + "/events/" + n.Events["s2"].ID.String() + "/replay"
+		apitest.WantProblem(t, apitest.Call(t, n.Server, "POST", target, "", who.credentials), problem.Conflict)
+	}
+	if w := apitest.Call(t, n.Server, "POST", "/v1/replays", `{"dryRun":true}`, apitest.AsTenant(n.Key)); w.Code != 200 {
+		t.Fatalf("%d %s", w.Code, w.Body)
+	}
+	for _, target := range []string{replay, "/v1/replays", "/v1/admin/tenants/demo/replays"} {
+		credentials := apitest.AsTenant(n.Key)
+		if strings.Contains(target, "admin") {
+			credentials = apitest.AsAdmin
+		}
+		w := apitest.Call(t, n.Server, "POST", target, `{}`, credentials)
+		if w.Header().Get("Retry-After") != "1" {
+			t.Errorf("%v", w.Header())
+		}
+		if doc := apitest.WantProblem(t, w, problem.RateLimited); !strings.Contains(doc, "10 times per second one by one, and once per second by a filter;") {
+			t.Error(doc)
+		}
+	}
+	apitest.WantProblem(t, apitest.Call(t, n.Server, "POST", "/v1/admin/tenants/other/events/"+n.Foreign.ID.String()+"/replay", "", apitest.AsAdmin), problem.Conflict)
+	if w := apitest.Call(t, n.Server, "POST", "/v1/events/"+n.Events["g1"].ID.String()+"/ignore", "", apitest.AsTenant(n.Key)); w.Code != 200 {
+		t.Errorf("what is no replay: %d %s", w.Code, w.Body)
+	}
+	n.Advance(100 * time.Millisecond)
+	apitest.WantProblem(t, apitest.Call(t, n.Server, "POST", "/v1/replays", `{}`, apitest.AsTenant(n.Key)), problem.RateLimited)
+	apitest.WantProblem(t, apitest.Call(t, n.Server, "POST", replay, "", apitest.AsTenant(n.Key)), problem.Conflict)
+	apitest.WantProblem(t, apitest.Call(t, n.Server, "POST", replay, "", apitest.AsTenant(n.Key)), problem.RateLimited)
+	n.Advance(time.Second)
+	if w := apitest.Call(t, n.Server, "POST", "/v1/replays", `{}`, apitest.AsTenant(n.Key)); w.Code != 200 {
+		t.Errorf("%d %s", w.Code, w.Body)
+	}
+	if got := apitest.LimitedBy(t, n.Server, pipeline.LimitedReplays); got != 5 {
+		t.Errorf("%g refusals counted", got)
+	}
+}
+
+func TestActorsOfTenantsAreTheirKeys(t *testing.T) {
+	t.Parallel()
+	n := apitest.NewEventNode(t)
+	secret := n.AddKey("key_ops", fsm.ScopeWebhooksWrite, 0)
+	w := apitest.Call(t, n.Server, "POST", "/v1/replays", `{"status":"delivery_failed"}`, apitest.AsTenant(secret))
+	apitest.WantBody(t, w, 200, `{"ok":true,"matched":1,"replayed":1,"dryRun":false}`)
+	wantAudited(t, n, w, "key_ops", "event.replay", "g1", 1)
+}
+
+// TestTenantsChangeSoMuchADay: once a tenant's keys have filled the tenant's part of the audit log, they cannot ignore or replay
+// events. An admin still can.
+func TestTenantsChangeSoMuchADay(t *testing.T) {
+	t.Parallel()
+	n := apitest.NewEventNode(t)
+	by, ids := fsm.Actor{Name: "key_1", Role: fsm.TenantRole}, []fsm.EventID{n.Events["s2"].ID}
+	for range fsm.MaxOwnAuditBytesPerDay / 2 / 200 {
+		n.Apply(fsm.Audited{By: by, Command: fsm.IgnoreEvents{Tenant: 1, Events: ids}},
+			fsm.Audited{By: by, Command: fsm.ReplayEvents{Tenant: 1, Events: ids, Nonce: "n"}})
+	}
+	n.Apply(fsm.ReplayEvents{Tenant: 1, Events: ids, Nonce: "last"}) // the last change above may have ignored it
+	path := "/events/" + ids[0].String() + "/ignore"
+	w := apitest.Call(t, n.Server, "POST", "/v1"+path, "", apitest.AsTenant(n.Key))
+	apitest.WantProblem(t, w, problem.RateLimited)
+	if got := w.Header().Get("Retry-After"); !strings.HasPrefix(got, "431") { // it is noon, or a little later
+		t.Errorf("Retry-After is %q", got)
+	}
+	if got := apitest.LimitedBy(t, n.Server, "changes"); got != 1 {
+		t.Errorf("%g refusals counted", got)
+	}
+	if w := apitest.Call(t, n.Server, "POST", "/v1/admin/tenants/demo"+path, "", apitest.AsAdmin); w.Code != 200 {
+		t.Errorf("an admin is refused: %d %s", w.Code, w.Body)
+	}
+}

@@ -1,0 +1,51 @@
+package gatewayapi
+
+import (
+	"context"
+
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/fsm"
+)
+
+// forgetEvent lets the provider's next resend of an event through to the event's destination. That resend is a new event with a new
+// Idempotency-Key. The source's other destinations do not get it.
+func forgetEvent(ctx context.Context, req *request, _ struct{}) (*types.ChangedEvents, error) {
+	t, e, err := req.event(ctx)
+	if err != nil {
+		return nil, err
+	}
+	cmd := fsm.ForgetEvent{Tenant: t.ID, Event: e.ID}
+	if err := req.CheckLevelOf(cmd, "forgetting an event"); err != nil {
+		return nil, err
+	}
+	return req.changeEvent(ctx, cmd, func() string { return notForgotten(e, req.Node().Directory()) })
+}
+
+func notForgotten(e *fsm.Event, dir *fsm.Directory) string {
+	switch {
+	case e.Erased():
+		return "the event was erased, so its resends stay duplicates"
+	case e.Provider == fsm.OwnProvider:
+		return "the event is a warning of the cluster, which no provider sends again"
+	case dir.SourceByID(e.Source) == nil:
+		return "the event's destination was deleted"
+	case e.Status == fsm.EventQueued:
+		return "the event is still to be delivered: ignore it first"
+	case !e.Forgettable():
+		return "the event was not delivered, and has its payload: replay it, or ignore it first"
+	default:
+		return "the provider has sent the event again, and a later event has its id: forget that one"
+	}
+}
+
+// resendHint says how an event without its payload can still reach its destination.
+func resendHint(e *fsm.Event, dir *fsm.Directory) string {
+	switch {
+	case e.Unmatched():
+		return "; have the provider send it again"
+	case dir.HasLevel(fsm.Level6):
+		return "; forget the event (syllecta events forget " + e.ID.String() + "), and have the provider send it again"
+	default:
+		return ""
+	}
+}

@@ -1,0 +1,99 @@
+package gatewayapi_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/syllecta/syllecta/api/internal/apitest"
+	"github.com/syllecta/syllecta/api/internal/problem"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/fsm"
+)
+
+func newKeepingGateway(t *testing.T) *apitest.Gateway {
+	g := apitest.NewGateway(t, nil)
+	g.Node.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level6, Version: "0.6.0"})
+	return g
+}
+
+func TestSourceWarnsWhenNothingMatches(t *testing.T) {
+	t.Parallel()
+	g := newKeepingGateway(t)
+	const keeps = "warning source_unmatched: stripe/default keeps 1 event for a replay: "
+	change := func(body string) {
+		g.Node.Advance(time.Second)
+		apitest.Ask[types.Source](t, g, "PATCH", fannedSource, body)
+		g.Node.Advance(time.Second)
+	}
+	warned := func(want ...string) types.WarningList {
+		t.Helper()
+		return apitest.WantWarnings(t, g.Server, "/v1/warnings", apitest.AsTenant(g.Key), want...)
+	}
+	change(`{"callbackUrl":""}`)
+	g.Post(t, apitest.StripeRoute, apitest.StripeEvent("evt_1", "invoice.paid"))
+	warned("warning source_unmatched: stripe/default has no URL, and keeps 1 event for a replay")
+	change(`{"callbackUrl":"https://a.example","eventTypes":["invoices.*"]}`)
+	list := warned(keeps + `no destination takes any recent event, such as "invoice.paid"; correct the event types or filters`)
+	if !strings.HasSuffix(list.Warnings[0].Action, "syllecta events replay --status unmatched --provider stripe --source default") {
+		t.Errorf("the action is %q", list.Warnings[0].Action)
+	}
+	if n := apitest.Ask[types.Source](t, g, "GET", fannedSource, "").Intake.AwaitingReplay; n != 1 {
+		t.Errorf("the source counts %d events", n)
+	}
+	change(`{"eventTypes":["invoice.*"]}`)
+	warned(keeps + `a destination takes "invoice.paid" by now`)
+	if done := apitest.Ask[types.ReplayedEvents](t, g, "POST", "/v1/replays", `{"status":"unmatched"}`); done.Replayed != 1 {
+		t.Errorf("got %+v", done)
+	}
+	warned()
+	g.Post(t, apitest.StripeRoute, apitest.StripeEvent("evt_2", "invoice.paid"))
+	g.Post(t, apitest.StripeRoute, apitest.StripeEvent("evt_3", "plan.created"))
+	warned() // the source takes some types, and leaves others
+}
+
+func TestForgetEvent(t *testing.T) {
+	t.Parallel()
+	g := newKeepingGateway(t)
+	body := apitest.StripeEvent("evt_1", "invoice.paid")
+	g.Post(t, apitest.StripeRoute, body)
+	newest := func() types.Event { return apitest.Ask[types.EventPage](t, g, "GET", "/v1/events", "").Events[0] }
+	first := newest().EventID
+	refused := func(action, want string) {
+		t.Helper()
+		w := apitest.Call(t, g.Server, "POST", "/v1/events/"+first+action, "", apitest.AsTenant(g.Key))
+		if doc := apitest.WantProblem(t, w, problem.Conflict); !strings.Contains(doc, want) {
+			t.Errorf("%s: %s", action, doc)
+		}
+	}
+	refused("/forget", "still to be delivered")
+	id, _ := fsm.ParseEventID(first)
+	g.Node.Apply(fsm.ReportAttempt{Tenant: 1, Event: id, Number: 1, Result: fsm.DeliverySucceeded, SetPayload: true})
+	refused("/replay", "syllecta events forget "+first)
+	apitest.Ask[types.ChangedEvents](t, g, "POST", "/v1/events/"+first+"/forget", "")
+	if !newest().Forgotten {
+		t.Error("the event does not show that it was forgotten")
+	}
+	for _, want := range []string{`{"ok":true}`, `{"ok":true,"cached":true}`} {
+		if got := strings.TrimSpace(g.Post(t, apitest.StripeRoute, body).Body.String()); got != want || !newest().Resent {
+			t.Errorf("got %s, want %s; the newest event is %+v", got, want, newest())
+		}
+	}
+	refused("/forget", "a later event has its id")
+}
+
+func TestKeepingNeedsLevel6(t *testing.T) {
+	t.Parallel()
+	g := newFannedGateway(t)
+	g.Post(t, apitest.StripeRoute, apitest.StripeEvent("evt_1", "other"))
+	event := apitest.Ask[types.EventPage](t, g, "GET", "/v1/events", "").Events[0].EventID
+	for _, c := range [][3]string{
+		{"POST", "/demo/events/" + event + "/forget", ""},
+		{"PATCH", "/demo", `{"payloadPolicy":"replay_window"}`},
+		{"PATCH", "/demo", `{"auditKeys":"hashed"}`},
+		{"POST", "/demo/erasures", `{"type":"*"}`},
+		{"POST", "", `{"slug":"new","payloadPolicy":"redacted_payload"}`},
+	} {
+		apitest.WantProblem(t, apitest.Call(t, g.Server, c[0], "/v1/admin/tenants"+c[1], c[2], apitest.AsAdmin), problem.UpgradePending)
+	}
+}

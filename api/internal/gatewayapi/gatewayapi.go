@@ -1,0 +1,122 @@
+// Package gatewayapi serves the webhook gateway: incoming webhooks, sources and their destinations, events, and the keys that encrypt
+// them. routes.go lists all routes. Package webhook knows the providers, and package delivery sends the events on.
+//
+// Providers follow no redirects, so a follower always forwards their requests, with the called URL, all header fields and the
+// exact body. It verifies nothing, because its clock and its secrets may be old, and a provider may never repeat a refused
+// webhook. The leader does the rest:
+//
+//	receiveWebhook   finds the tenant and the source
+//	openSource       decrypts the source's secrets
+//	webhook.Accept   verifies the signature, and then reads the events
+//	Node.Propose     stores new events, encrypted, and counts duplicates
+//
+// A simulated dispute goes the same way from openSource on.
+package gatewayapi
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+
+	"github.com/syllecta/syllecta/api/envelope"
+	"github.com/syllecta/syllecta/api/internal/certificates"
+	"github.com/syllecta/syllecta/api/internal/limiter"
+	"github.com/syllecta/syllecta/api/internal/pipeline"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/api/webhook/delivery"
+	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/fsm"
+)
+
+// Node has the methods of cluster.Node that this package uses.
+type Node interface {
+	pipeline.Node
+
+	Propose(ctx context.Context, calls ...cluster.Call) ([]fsm.Result, cluster.Receipt, error)
+	ListEvents(ctx context.Context, q fsm.EventQuery) (fsm.EventPage, error)
+	ScanEvents(ctx context.Context, q fsm.EventQuery, visit fsm.EventVisitor) (next uint64, err error)
+	InSearchTurn(ctx context.Context, tenant fsm.TenantID, work func()) error
+	CountEvents(ctx context.Context, q fsm.EventQuery) ([]fsm.EventCount, error)
+	Event(ctx context.Context, tenant fsm.TenantID, id fsm.EventID) (*fsm.Event, error)
+	SourceQueue(id fsm.SourceID) (queued, dueMs int64)
+	Arrivals(id fsm.SourceID) fsm.Arrivals
+	AwaitingEvents(id fsm.SourceID) fsm.AwaitingEvents
+	SourceRoom(id fsm.SourceID, nowMs int64) (fsm.SourceRoom, bool)
+	Status() cluster.Status
+}
+
+var _ Node = (*cluster.Node)(nil)
+
+// Config is the gateway's part of api.Config, which explains the fields.
+type Config struct {
+	Vault         *envelope.Vault
+	CheckCallback func(url string) error
+	DialProvider  delivery.DialFunc
+	Destination   func(*fsm.Source) delivery.DestinationState
+}
+
+// API serves the gateway of one node.
+type API struct {
+	Config
+	pipeline *pipeline.Server
+	metrics  metrics
+
+	certificates      *certificates.Store
+	certificateLimits *certificateLimits
+	perReplayer       *limiter.Buckets[fsm.TenantID]
+	invalidSignatures atomic.Int64 // of all providers
+	refusals          refusals
+}
+
+// New returns the API, and registers its metrics.
+func New(p *pipeline.Server, cfg Config) (*API, error) {
+	a := &API{
+		Config:            cfg,
+		pipeline:          p,
+		certificates:      certificates.New(cfg.DialProvider),
+		certificateLimits: newCertificateLimits(),
+		perReplayer:       limiter.NewBuckets[fsm.TenantID]("replays", replayWindow),
+	}
+	if err := a.registerMetrics(p.Config().Metrics); err != nil {
+		return nil, fmt.Errorf("registering the API's metrics: %w", err)
+	}
+	return a, nil
+}
+
+// CloseIdleConnections closes the connections on which providers' certificates were fetched.
+func (a *API) CloseIdleConnections() { a.certificates.Client.CloseIdleConnections() }
+
+// AddFacts adds what the other nodes learn about this node's gateway.
+func (a *API) AddFacts(f *cluster.APIFacts) {
+	f.LockedTenants, f.InvalidSignatures = a.lockedTenants(), a.invalidSignatures.Load()
+	f.KEKs = cluster.KEKFacts{Reported: true, IDs: a.Vault.IDs()}
+	if n := a.pipeline.Node(); n != nil {
+		f.Refusals = a.refusals.share(a.pipeline.DateMs(n))
+	}
+}
+
+// SourceStates returns the functions that say, during one request, how a source's deliveries go and how its webhooks come in.
+func (a *API) SourceStates(of *pipeline.Request) (func(*fsm.Source) types.SourceDelivery, func(*fsm.Source) types.SourceIntake) {
+	req := a.request(of)
+	return req.deliveryOf, req.intakeOf
+}
+
+// request is a request to the gateway.
+type request struct {
+	*pipeline.Request
+	api *API
+	// webhook is a provider's request to a source. It is nil if this is none, or if the source is not known yet.
+	webhook *ingress
+	// reports is nil until memberReports needs it.
+	reports *memberReports
+}
+
+var _ pipeline.IngressRequest = (*request)(nil)
+
+// Wrap returns a request as the handlers of Routes take it.
+func (a *API) Wrap(req *pipeline.Request) any { return a.request(req) }
+
+func (a *API) request(req *pipeline.Request) *request { return &request{Request: req, api: a} }
+
+// Node returns the node with the methods of this package.
+func (req *request) Node() Node { return req.Request.Node().(Node) }

@@ -1,0 +1,72 @@
+package gatewayapi
+
+import (
+	"context"
+
+	"github.com/syllecta/syllecta/api/internal/problem"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/fsm"
+)
+
+const (
+	// maxRewraps limits the data keys that one request rewraps. They are committed as one log entry.
+	maxRewraps = 100
+	// maxUnreadable limits the data keys that a response names because they cannot be decrypted.
+	maxUnreadable = 100
+)
+
+// rewrapDataKeys encrypts the tenants' data keys with the current key-encryption key, if they are encrypted with another one. It
+// can be repeated at any time.
+func rewrapDataKeys(ctx context.Context, req *request, _ struct{}) (*types.RewrappedKeys, error) {
+	if err := req.CatchUp(ctx); err != nil {
+		return nil, err
+	}
+	current, ok := req.api.Vault.Current()
+	if !ok {
+		return nil, problem.NoKEK.New("this node has no key-encryption key: make one with syllecta kek generate, give it to every " +
+			"node and start them with --kek-file; nothing was changed")
+	}
+	out := &types.RewrappedKeys{KEK: current}
+	calls := req.planRewrap(out)
+	if len(calls) == 0 {
+		return out, nil
+	}
+	results, err := req.Propose(ctx, calls...)
+	if err != nil {
+		return nil, err
+	}
+	for i, r := range results {
+		put := calls[i].Command.(fsm.Audited).Command.(fsm.PutDataKey)
+		// The second attempt of an entry that was proposed twice finds its own key.
+		if r.Tenant != nil && r.Tenant.DataKey == string(put.Wrapped) {
+			out.Rewrapped++
+		} else {
+			out.Remaining++ // another request was quicker
+		}
+	}
+	return out, nil
+}
+
+// planRewrap returns the commands that rewrap data keys, and counts in out the data keys that they leave as they are.
+func (req *request) planRewrap(out *types.RewrappedKeys) (calls []cluster.Call) {
+	for _, t := range req.Node().Directory().Tenants() {
+		if t.DataKey == "" {
+			continue
+		}
+		wrapped, changed, err := req.api.Vault.Rewrap(t.PublicID, []byte(t.DataKey))
+		switch {
+		case err != nil && len(out.Unreadable) < maxUnreadable:
+			out.Unreadable = append(out.Unreadable, types.UnreadableKey{Tenant: t.Slug, Detail: err.Error()})
+		case err != nil:
+			out.MoreUnreadable++
+		case !changed:
+		case len(calls) == maxRewraps:
+			out.Remaining++
+		default:
+			cmd := fsm.PutDataKey{Tenant: t.ID, Wrapped: wrapped, Replace: true, Old: []byte(t.DataKey)}
+			calls = append(calls, cluster.Call{Command: fsm.Audited{By: req.Actor(), Command: cmd}})
+		}
+	}
+	return calls
+}

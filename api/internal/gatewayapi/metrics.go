@@ -1,0 +1,57 @@
+package gatewayapi
+
+import (
+	"errors"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/syllecta/syllecta/api/envelope"
+	"github.com/syllecta/syllecta/api/webhook"
+)
+
+type metrics struct {
+	unsigned, mismatched *prometheus.CounterVec
+}
+
+func (a *API) registerMetrics(r prometheus.Registerer) error {
+	m := metrics{
+		unsigned: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "syllecta_webhook_invalid_signatures_total",
+			Help: "Webhooks refused because no secret of their source has signed them, by provider.",
+		}, []string{"provider"}),
+		mismatched: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "syllecta_webhook_payload_mismatches_total",
+			Help: "Duplicates whose payload is not that of the stored event, by provider. Some providers change a field in each retry.",
+		}, []string{"provider"}),
+	}
+	for _, p := range webhook.Providers() {
+		m.unsigned.WithLabelValues(p.Name) // rate() would miss a counter that begins above 0
+		m.mismatched.WithLabelValues(p.Name)
+	}
+	a.metrics = m
+	return errors.Join(r.Register(m.unsigned), r.Register(m.mismatched), r.Register(a.newLockedTenants()))
+}
+
+// newLockedTenants counts the tenants whose data key this node cannot decrypt. Followers count them, too: they may lead soon.
+func (a *API) newLockedTenants() prometheus.Collector {
+	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "syllecta_kek_missing_tenants",
+		Help: "Tenants whose webhooks this node could not take, for want of the key-encryption key of their data key.",
+	}, func() float64 { return float64(a.lockedTenants()) })
+}
+
+func (a *API) lockedTenants() (locked int64) {
+	n := a.pipeline.Node()
+	if n == nil {
+		return 0
+	}
+	for _, t := range n.Directory().Tenants() {
+		if _, err := envelope.WrappedUnder([]byte(t.DataKey)); err != nil {
+			continue // the tenant has no data key, or one that no key can mend
+		}
+		if _, err := a.Vault.DataKey(t.PublicID, []byte(t.DataKey)); err != nil { // also for another key under the same id
+			locked++
+		}
+	}
+	return locked
+}

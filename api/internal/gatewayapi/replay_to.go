@@ -1,0 +1,149 @@
+package gatewayapi
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/syllecta/syllecta/api/internal/problem"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/fsm"
+)
+
+// maxExaminedWebhooks ends a page of a replay to one destination. It counts the skipped webhooks, too.
+const maxExaminedWebhooks = 5 * maxSelected
+
+// webhookKey is equal for the events that the destinations of a source have of one webhook. It only keeps the counts right and the
+// commands short: the state machine decides whether a destination has a webhook.
+type webhookKey struct {
+	destination fsm.SourceID
+	nonce       uint64
+	providerID  string
+}
+
+// replayToDestination replays the webhooks of the selected events to the destination that the request names, or counts them.
+func (req *request) replayToDestination(ctx context.Context, in *types.EventReplay) (*types.ReplayedEvents, error) {
+	if p := req.CheckLevelOnFollower("toDestination"); p != nil {
+		return nil, p
+	}
+	s, err := req.newSelection(ctx, &in.EventFilter, in.Status, in.Limit, in.Cursor)
+	if err != nil {
+		return nil, err
+	}
+	if p := refuseReplayTo(req.Node().Directory(), &s.query, in.ToDestination); p != nil {
+		return nil, p
+	}
+	out := &types.ReplayedEvents{OK: true, DryRun: in.DryRun}
+	if err := req.selectWebhooks(ctx, s, in.ToDestination, out); err != nil {
+		return nil, err
+	}
+	out.Matched = int64(len(s.events))
+	out.More, out.NextCursor = s.rest()
+	if out.Matched+out.PassedOver == 0 {
+		out.Note = whyNoEvents(req.Node().Directory(), &s.query)
+	}
+	if in.DryRun {
+		return out, nil
+	}
+	var full *fsm.Source
+	if out.Replayed, full, err = req.changeSelected(ctx, s, s.replaysTo(), "replayed"); err != nil {
+		return nil, err
+	}
+	out.Matched, out.PassedOver, out.WithoutPayload = out.Matched-s.gone, out.PassedOver+s.gone, out.WithoutPayload+s.gone
+	if full != nil { // the same page again: its nonce leaves out what is replayed already
+		out.QuotaFull, out.More, out.NextCursor = true, true, s.cursorAt(s.query.Before)
+		out.Note = fmt.Sprintf("the destination %q of %s/%s has used up its quota of undelivered events, or a new event would evict a kept payload; "+
+			"continue when it has delivered some, or when the tenant has more room for events",
+			full.DestinationName(), full.Provider, full.Name)
+	}
+	return out, nil
+}
+
+// refuseReplayTo says why no selected source can replay to a destination of that name. It returns nil if one can.
+func refuseReplayTo(dir *fsm.Directory, q *fsm.EventQuery, name string) *problem.Problem {
+	if !dir.HasLevel(fsm.Level6) {
+		return problem.UpgradePending.New("toDestination needs feature level %d: upgrade all nodes first; nothing was changed", fsm.Level6)
+	}
+	if why := cmp.Or(whyNoSource(dir, q), whyNoDestination(dir, q, name)); why != "" {
+		return problem.NotFound.New("%s; nothing was changed", why)
+	}
+	if !slices.ContainsFunc(selectedDestinations(dir, q), func(s *fsm.Source) bool { return s.DestinationName() == name && s.CallbackURL != "" }) {
+		return problem.Conflict.New("the destination %q has no callbackUrl; nothing was changed", name)
+	}
+	return nil
+}
+
+// webhookFate is what a replay to one destination does with a webhook.
+type webhookFate uint8
+
+const (
+	fateUnseen         webhookFate = iota
+	fateWithoutPayload             // an event of another destination may still have the payload
+	fateFiltered
+	fateSelected
+)
+
+// selectWebhooks selects one event with a payload of each webhook that the destination takes, and counts the other webhooks in out.
+func (req *request) selectWebhooks(ctx context.Context, s *selection, name string, out *types.ReplayedEvents) error {
+	fates := make(map[webhookKey]webhookFate)
+	err := req.eachSelected(ctx, s, func(e *fsm.Event, dir *fsm.Directory) (bool, error) {
+		var to *fsm.Source
+		if origin := dir.Origin(e); origin != nil {
+			to = dir.Destination(origin, name)
+		}
+		if to == nil || to.CallbackURL == "" {
+			return true, nil // the event is of another source
+		}
+		key := webhookKey{to.ID, e.ID.Nonce, e.ProviderID}
+		full := s.full() || len(fates) == maxExaminedWebhooks
+		switch {
+		case fates[key] >= fateFiltered:
+			return true, nil
+		case full && fates[key] == fateUnseen:
+			return false, nil
+		case !to.Takes(e.Kind(), nil):
+			fates[key] = fateFiltered
+			return true, nil
+		case !hasPayload(e):
+			fates[key] = fateWithoutPayload
+			return true, nil
+		}
+		if to.Filter.ID != 0 {
+			if refused, err := req.refusalsOf(ctx, e, s); err != nil || !to.Takes(e.Kind(), refused) {
+				fates[key] = fateFiltered
+				return true, err
+			}
+		}
+		fates[key] = fateSelected
+		s.bytes += e.PayloadBytes()
+		return s.add(e, to.ID), nil
+	})
+	for _, fate := range fates {
+		switch fate {
+		case fateWithoutPayload:
+			out.WithoutPayload++
+		case fateFiltered:
+			out.Filtered++
+		}
+	}
+	out.PassedOver = out.WithoutPayload + out.Filtered
+	return err
+}
+
+// replaysTo returns the commands for the selected webhooks, each destination's in the order of their arrival.
+func (s *selection) replaysTo() (cmds []fsm.Command) {
+	slices.SortFunc(s.events, func(a, b selectedEvent) int {
+		return cmp.Or(cmp.Compare(a.destination, b.destination), cmp.Compare(a.receivedAtMs, b.receivedAtMs), cmp.Compare(a.id.Seq, b.id.Seq))
+	})
+	for rest := s.events; len(rest) > 0; {
+		cmd := fsm.ReplayTo{Tenant: s.query.Tenant, Destination: rest[0].destination, Nonce: s.nonce}
+		for len(rest) > 0 && rest[0].destination == cmd.Destination && len(cmd.Events) < fsm.MaxEventsPerReplayTo &&
+			cmd.PayloadBytes+int64(rest[0].payloadBytes) <= fsm.MaxReplayToBytes {
+			cmd.Events, cmd.PayloadBytes = append(cmd.Events, rest[0].id), cmd.PayloadBytes+int64(rest[0].payloadBytes)
+			rest = rest[1:]
+		}
+		cmds = append(cmds, cmd)
+	}
+	return cmds
+}

@@ -1,0 +1,106 @@
+package gatewayapi
+
+import (
+	"slices"
+
+	"github.com/syllecta/syllecta/api/internal/pipeline"
+	"github.com/syllecta/syllecta/api/internal/problem"
+	"github.com/syllecta/syllecta/fsm"
+)
+
+// Providers send webhooks to providerPath. Clients with the tenant's API key can use tenantsProviderPath.
+const (
+	providerPath        = "/v1/t/:tenant/webhooks/:provider"
+	tenantsProviderPath = "/v1/webhooks/:provider"
+)
+
+const (
+	// webhookBodyBytes is the size of a webhook that always fits into an event. For larger ones, see request.MaxBodyBytes.
+	webhookBodyBytes = 1 << 20
+	// SourceBodyBytes has room for the most secrets and the longest options of a source.
+	SourceBodyBytes = 64 << 10
+	// eventBytes is the memory in which an event's payload is decrypted, decoded and masked.
+	eventBytes = 4 * fsm.MaxEventPayloadBytes
+)
+
+// Routes returns the routes of the gateway.
+func (*API) Routes() []pipeline.Route {
+	const oneTenant = "/v1/admin/tenants/:tenant"
+	return slices.Concat(
+		webhookRoutes(),
+		sourceRoutes("/v1", pipeline.RoleTenant, fsm.ScopeWebhooksWrite),
+		sourceRoutes(oneTenant, pipeline.RoleAdmin, 0),
+		eventRoutes("/v1", pipeline.RoleTenant, fsm.ScopeEventsRead, fsm.ScopeWebhooksWrite),
+		eventRoutes(oneTenant, pipeline.RoleAdmin, 0, 0),
+	)
+}
+
+// webhookProblems are those of a provider's request.
+var webhookProblems = []*problem.Kind{
+	problem.InvalidSignature, problem.UnreadableWebhook, problem.MissingEventID, problem.NotFound, problem.UsageLimitExceeded, problem.NoKEK, problem.SourceNotReady, problem.VerifierUnavailable, problem.EventsFull,
+}
+
+// webhookRoutes are those on which events come in, and that of the keys under which they are kept.
+func webhookRoutes() []pipeline.Route {
+	return []pipeline.Route{
+		{Method: "POST", Path: tenantsProviderPath, Role: pipeline.RoleTenant, Scope: fsm.ScopeWebhooksWrite,
+			Limit: webhookBodyBytes, Resend: pipeline.ResendSame, Ingress: true, Endpoint: webhookEndpoint().Or(webhookProblems...)},
+		{Method: "POST", Path: providerPath, Role: pipeline.RoleProvider,
+			Limit: webhookBodyBytes, Resend: pipeline.ResendSame, Ingress: true, Endpoint: webhookEndpoint().Or(webhookProblems...)},
+		{Method: "GET", Path: providerPath, Role: pipeline.RoleProvider, Resend: pipeline.ResendSame, Ingress: true, Endpoint: webhookEndpoint().Or(webhookProblems...)},
+		{Method: "HEAD", Path: providerPath, Role: pipeline.RoleProvider, Resend: pipeline.ResendSame, Ingress: true, Endpoint: webhookEndpoint().Or(webhookProblems...)},
+		{Method: "GET", Path: "/v1/providers", Role: pipeline.RoleClient, Endpoint: pipeline.Handle(listProviders, pipeline.OK("providers"))},
+		{Method: "POST", Path: "/v1/admin/kek/rewrap", Role: pipeline.RoleAdmin, Limit: pipeline.SmallBodyBytes, Endpoint: pipeline.Handle(rewrapDataKeys, pipeline.OK("data_keys_rewrapped")).Or(problem.NoKEK)},
+		{Method: "POST", Path: "/v1/admin/kek/check", Role: pipeline.RoleAdmin, Limit: pipeline.SmallBodyBytes, Endpoint: pipeline.Handle(checkKEKs, pipeline.OK("keks_checked"))},
+	}
+}
+
+// eventRoutes are the calls about the events of one tenant.
+func eventRoutes(under string, as pipeline.Role, read, write fsm.Scopes) []pipeline.Route {
+	const small = pipeline.SmallBodyBytes
+	events, oneEvent := under+"/events", under+"/events/:event"
+	return []pipeline.Route{
+		{Method: "GET", Path: events, Role: as, Scope: read, Reserves: pipeline.ListingBytes, Endpoint: pipeline.Handle(listEvents, pipeline.OK("events"))},
+		{Method: "GET", Path: under + "/event-search", Role: as, Scope: read, Reserves: pipeline.ListingBytes, Endpoint: pipeline.Handle(searchEvents, pipeline.OK("events_searched")).Or(problem.MissingField)},
+		{Method: "GET", Path: oneEvent, Role: as, Scope: read, Reserves: eventBytes, Endpoint: pipeline.HandleAs(appendEvent, showEvent, pipeline.OK("event"))},
+		{Method: "POST", Path: oneEvent + "/replay", Role: as, Scope: write, Limit: small, Reserves: pipeline.ListingBytes, Endpoint: pipeline.Handle(replayEvent, pipeline.OK("event_replayed")).Or(problem.Conflict)},
+		{Method: "POST", Path: oneEvent + "/ignore", Role: as, Scope: write, Limit: small, Reserves: pipeline.ListingBytes, Endpoint: pipeline.Handle(ignoreEvent, pipeline.OK("event_ignored")).Or(problem.Conflict)},
+		{Method: "POST", Path: oneEvent + "/forget", Role: as, Scope: write, Limit: small, Reserves: pipeline.ListingBytes, Endpoint: pipeline.Handle(forgetEvent, pipeline.OK("event_forgotten")).Or(problem.Conflict, problem.UpgradePending)},
+		{Method: "POST", Path: under + "/replays", Role: as, Scope: write, Limit: small, Endpoint: pipeline.Handle(replayEvents, pipeline.OK("events_replayed")).Or(problem.NotFound, problem.Conflict, problem.UpgradePending)},
+		{Method: "POST", Path: under + "/ignores", Role: as, Scope: write, Limit: small, Endpoint: pipeline.Handle(ignoreEvents, pipeline.OK("events_ignored")).Or(problem.MissingField)},
+		{Method: "POST", Path: under + "/erasures", Role: as, Scope: write, Limit: small, Endpoint: pipeline.Handle(eraseEvents, pipeline.OK("events_erased")).Or(problem.MissingField, problem.NotFound, problem.UpgradePending)},
+	}
+}
+
+// sourceRoutes are the calls about the sources of one tenant.
+func sourceRoutes(under string, as pipeline.Role, scope fsm.Scopes) []pipeline.Route {
+	const small = pipeline.SmallBodyBytes
+	var (
+		sources   = under + "/sources"
+		oneSource = sources + "/:source"
+		secrets   = oneSource + "/secrets"
+
+		destinations   = oneSource + "/destinations"
+		oneDestination = destinations + "/:destination"
+	)
+	return []pipeline.Route{
+		{Method: "GET", Path: sources, Role: as, Scope: scope, Reserves: pipeline.ListingBytes, Endpoint: pipeline.Handle(listSources, pipeline.OK("sources"))},
+		{Method: "POST", Path: sources, Role: as, Scope: scope, Limit: SourceBodyBytes, Endpoint: pipeline.Handle(createSource, pipeline.Created("source_created")).Or(problem.Conflict, problem.LimitReached, problem.NoKEK, problem.UpgradePending)},
+		{Method: "GET", Path: oneSource, Role: as, Scope: scope, Endpoint: pipeline.Handle(showSource, pipeline.OK("source"))},
+		{Method: "PATCH", Path: oneSource, Role: as, Scope: scope, Limit: small, Endpoint: pipeline.Handle(updateSource, pipeline.OK("source_updated")).Or(problem.Conflict, problem.NoKEK, problem.UpgradePending)},
+		{Method: "DELETE", Path: oneSource, Role: as, Scope: scope, Endpoint: pipeline.Handle(deleteSource, pipeline.OK("source_deleted")).Or(problem.Conflict)},
+		{Method: "POST", Path: secrets, Role: as, Scope: scope, Limit: small, Endpoint: pipeline.Handle(addSourceSecret, pipeline.Created("source_secret_added")).Or(problem.LimitReached, problem.NoKEK)},
+		{Method: "DELETE", Path: secrets + "/:secret", Role: as, Scope: scope, Endpoint: pipeline.Handle(removeSourceSecret, pipeline.OK("source_secret_removed"))},
+		{Method: "POST", Path: oneSource + "/signing-secret", Role: as, Scope: scope, Limit: small, Endpoint: pipeline.Handle(rollSigningSecret, pipeline.OK("signing_secret_rolled")).Or(problem.LimitReached, problem.NoKEK)},
+		{Method: "GET", Path: destinations, Role: as, Scope: scope, Endpoint: pipeline.Handle(listDestinations, pipeline.OK("destinations"))},
+		{Method: "POST", Path: destinations, Role: as, Scope: scope, Limit: SourceBodyBytes, Endpoint: pipeline.Handle(createDestination, pipeline.Created("destination_created")).Or(problem.Conflict, problem.LimitReached, problem.NoKEK)},
+		{Method: "GET", Path: oneDestination, Role: as, Scope: scope, Endpoint: pipeline.Handle(showDestination, pipeline.OK("destination"))},
+		{Method: "PATCH", Path: oneDestination, Role: as, Scope: scope, Limit: SourceBodyBytes, Endpoint: pipeline.Handle(updateDestination, pipeline.OK("destination_updated")).Or(problem.Conflict, problem.NoKEK)},
+		{Method: "DELETE", Path: oneDestination, Role: as, Scope: scope, Endpoint: pipeline.Handle(deleteDestination, pipeline.OK("destination_deleted")).Or(problem.Conflict)},
+		{Method: "POST", Path: oneDestination + "/signing-secret", Role: as, Scope: scope, Limit: small, Endpoint: pipeline.Handle(rollDestinationSecret, pipeline.OK("signing_secret_rolled")).Or(problem.LimitReached, problem.NoKEK)},
+		{Method: "POST", Path: oneSource + "/test", Role: as, Scope: scope, Limit: small,
+			Endpoint: pipeline.Handle(testSource, pipeline.OK("source_tested")).Or(problem.Conflict, problem.UsageLimitExceeded, problem.NoKEK, problem.SourceNotReady, problem.EventsFull)},
+		{Method: "POST", Path: under + "/simulate/chargeback", Role: as, Scope: scope, Limit: small,
+			Endpoint: pipeline.Handle(simulateChargeback, pipeline.OK("simulated")).Or(problem.NotFound, problem.UsageLimitExceeded, problem.NoKEK, problem.SourceNotReady, problem.EventsFull)},
+	}
+}

@@ -1,0 +1,104 @@
+package gatewayapi_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/syllecta/syllecta/api/internal/apitest"
+	"github.com/syllecta/syllecta/api/internal/problem"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/fsm"
+)
+
+// newRoomGateway returns a gateway at level 5 whose tenant has a plan with these limits.
+func newRoomGateway(t *testing.T, limits string) *apitest.Gateway {
+	g := newSmallGateway(t)
+	if w := apitest.Call(t, g.Server, "PUT", "/v1/admin/plans/small", "{"+limits+"}", apitest.AsAdmin); w.Code != 200 || !strings.Contains(w.Body.String(), limits) {
+		t.Fatalf("%d %s", w.Code, w.Body)
+	}
+	return g
+}
+
+// arrive lets events of 10,000 bytes arrive, one a second.
+func arrive(g *apitest.Gateway, source fsm.SourceID, n int) {
+	for range n {
+		id := fmt.Sprintf("%08d", g.Node.Index)
+		g.Node.Apply(fsm.AcceptEvent{Tenant: 1, Source: source, Nonce: 1, ProviderID: id, Payload: make([]byte, 10_000-512-len(id))})
+		g.Node.NowMs += 1_000
+	}
+}
+
+func room(t *testing.T, g *apitest.Gateway) string {
+	t.Helper()
+	var s types.Source
+	w := apitest.Call(t, g.Server, "GET", "/v1/sources/"+g.Node.Directory().SourceByID(1).PublicID, "", apitest.AsTenant(g.Key))
+	if err := json.Unmarshal(w.Body.Bytes(), &s); err != nil || w.Code != 200 {
+		t.Fatalf("%d %s", w.Code, w.Body)
+	}
+	text, _ := json.Marshal(s.Room)
+	return string(text)
+}
+
+func TestRoomOfASource(t *testing.T) {
+	t.Parallel()
+	for limits, want := range map[string]string{
+		``:                        `{"events":4999900,"bytes":1073741824,"lastsSeconds":107374,"disk":true}`,
+		`"maxEvents":1000`:        `{"events":900,"bytes":1073741824,"lastsSeconds":900}`,
+		`"maxEventBytes":3000000`: `{"events":4999900,"bytes":2000000,"lastsSeconds":200}`,
+	} {
+		g := newRoomGateway(t, limits)
+		if arrive(g, 1, 30); strings.Contains(room(t, g), "lasts") {
+			t.Errorf("%s: half a minute gives %s", limits, room(t, g))
+		}
+		if arrive(g, 1, 70); room(t, g) != want {
+			t.Errorf("%s: %s, want %s", limits, room(t, g), want)
+		}
+		if g.Node.NowMs += 3_600_000; strings.Contains(room(t, g), "lasts") {
+			t.Errorf("%s: an hour without events gives %s", limits, room(t, g))
+		}
+	}
+	if got := room(t, apitest.NewGateway(t, nil)); got != "null" {
+		t.Errorf("below level 5: %s", got)
+	}
+}
+
+func TestRoomShrinksWithOtherSources(t *testing.T) {
+	t.Parallel()
+	g := newRoomGateway(t, `"maxEvents":960`)
+	other := g.AddSource(t, fsm.Source{Provider: "stripe", Name: "eu"}, apitest.Secret)
+	for range 60 {
+		arrive(g, other.ID, 1)
+		g.Node.NowMs -= 1_000
+		arrive(g, 1, 1)
+	}
+	// After 324 more seconds each has 384 events, which is two thirds of what the other leaves.
+	if got := room(t, g); !strings.Contains(got, `"events":540,`) || !strings.Contains(got, `"lastsSeconds":324}`) {
+		t.Error(got)
+	}
+}
+
+func TestAFullRoomWarnsAndNamesThePlansLimits(t *testing.T) {
+	t.Parallel()
+	g := newRoomGateway(t, `"maxEvents":10,"maxEventBytes":500000`)
+	arrive(g, 1, 8)
+	if w := apitest.Call(t, g.Server, "GET", "/v1/warnings", "", apitest.AsTenant(g.Key)); !strings.Contains(w.Body.String(), "80 % of the room for undelivered events") {
+		t.Error(w.Body)
+	}
+	arrive(g, 1, 2)
+	if doc := apitest.WantProblem(t, g.Post(t, apitest.StripeRoute, apitest.StripeEvent("evt_1", "x")), problem.EventsFull); !strings.Contains(doc, "10 events or 500000 bytes") {
+		t.Error(doc)
+	}
+}
+
+func TestLimitsOfEventsWaitForTheUpgrade(t *testing.T) {
+	t.Parallel()
+	g := apitest.NewGateway(t, nil)
+	if doc := apitest.WantProblem(t, apitest.Call(t, g.Server, "PUT", "/v1/admin/plans/p", `{"maxEvents":1}`, apitest.AsAdmin), problem.UpgradePending); !strings.Contains(doc, "maxEvents") {
+		t.Error(doc)
+	}
+	if w := apitest.Call(t, g.Server, "PUT", "/v1/admin/plans/p", `{"maxEvents":0,"monthlyEvents":1}`, apitest.AsAdmin); w.Code != 201 {
+		t.Errorf("%d %s", w.Code, w.Body)
+	}
+}

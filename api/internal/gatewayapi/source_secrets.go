@@ -1,0 +1,125 @@
+package gatewayapi
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"time"
+	"unicode/utf8"
+
+	"github.com/syllecta/syllecta/api/envelope"
+	"github.com/syllecta/syllecta/api/internal/apikey"
+	"github.com/syllecta/syllecta/api/internal/problem"
+	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/input"
+)
+
+// secretPurpose and signingPurpose bind a ciphertext to its source and its use, so that it cannot be put in another's place.
+func secretPurpose(sourceID string) string { return "source/" + sourceID + "/secret" }
+
+func signingPurpose(sourceID string) string { return "source/" + sourceID + "/signing" }
+
+// NewSigningSecret returns a secret in the form of Standard Webhooks.
+func NewSigningSecret() string {
+	key := make([]byte, 32)
+	rand.Read(key) // never fails
+	return "whsec_" + base64.StdEncoding.EncodeToString(key)
+}
+
+// takeSecret checks a new secret. One that cannot be the provider's as it is loses the spaces and quotes around it. Any other is
+// stored as it came, because they may be part of it: webhook.Accept tries it both ways.
+func takeSecret(s *fsm.Source, secret *string, name string) *problem.Problem {
+	p := checkSecret(s, *secret, name)
+	for _, bare := range [...]string{input.Trim(*secret), input.Value(*secret)} {
+		if p != nil && checkSecret(s, bare, name) == nil {
+			*secret, p = bare, nil
+		}
+	}
+	return p
+}
+
+func sealSecret(key *envelope.DataKey, sourceID, secret string) fsm.SourceSecret {
+	return fsm.SourceSecret{
+		PublicID: apikey.NewPublicID("sec_"), Sealed: key.Seal(secretPurpose(sourceID), []byte(secret)), Hint: secretHint(input.Value(secret)),
+	}
+}
+
+const hintChars = 4
+
+// secretHint is the end of a secret, if that is a small part of it.
+func secretHint(secret string) string {
+	chars := []rune(secret)
+	if len(chars) < 4*hintChars || !utf8.ValidString(secret) {
+		return ""
+	}
+	return string(chars[len(chars)-hintChars:])
+}
+
+// dataKeyOrNew returns the tenant's data key, and makes one if there is none.
+func (req *request) dataKeyOrNew(ctx context.Context, t *fsm.Tenant) (*envelope.DataKey, error) {
+	if t.DataKey == "" {
+		wrapped, err := req.api.Vault.NewDataKey(t.PublicID)
+		if err != nil {
+			return nil, req.vaultProblem(err)
+		}
+		// If another request makes a key at the same time, the first one stays.
+		if _, err := req.Commit(ctx, fsm.PutDataKey{Tenant: t.ID, Wrapped: wrapped}, dataKeyRefusal); err != nil {
+			return nil, err
+		}
+	}
+	key, p := req.dataKey(t.ID)
+	if p != nil {
+		return nil, p
+	}
+	return key, nil
+}
+
+func dataKeyRefusal(r *fsm.Result) *problem.Problem {
+	if r.Outcome == fsm.OK {
+		return nil
+	}
+	return problem.OfResult(r, time.Time{})
+}
+
+// dataKey returns the data key of a tenant that has one.
+func (req *request) dataKey(id fsm.TenantID) (*envelope.DataKey, *problem.Problem) {
+	t := req.Node().Directory().Tenant(id)
+	key, err := req.api.Vault.DataKey(t.PublicID, []byte(t.DataKey))
+	if err != nil {
+		return nil, req.vaultProblem(err)
+	}
+	return key, nil
+}
+
+// openSecrets decrypts the provider's secrets of a source.
+func (req *request) openSecrets(s *fsm.Source) ([]string, *problem.Problem) {
+	key, p := req.dataKey(s.Tenant)
+	if p != nil {
+		return nil, p
+	}
+	secrets := make([]string, len(s.Secrets))
+	for i, kept := range s.Secrets {
+		plain, err := key.Open(secretPurpose(s.PublicID), kept.Sealed)
+		if err != nil {
+			return nil, req.vaultProblem(fmt.Errorf("the secret %s of the source %s: %w", kept.PublicID, s.PublicID, err))
+		}
+		secrets[i] = string(plain)
+	}
+	return secrets, nil
+}
+
+// vaultProblem says why a secret can be neither kept nor read.
+func (req *request) vaultProblem(err error) *problem.Problem {
+	req.NoteCause(err)
+	if missing := (*envelope.MissingKEKError)(nil); errors.As(err, &missing) {
+		return problem.NoKEK.New("the tenant's secrets and payloads are encrypted under %s, which this node lacks, and no new key "+
+			"replaces it: put it back into the --kek-file of every node; nothing was changed", missing.ID)
+	}
+	if errors.Is(err, envelope.ErrNoKEK) {
+		return problem.NoKEK.New("secrets are kept encrypted, and this node lacks the key for it: make one with syllecta kek " +
+			"generate, give it to every node and start them with --kek-file; nothing was changed")
+	}
+	return problem.Internal.New("a secret cannot be decrypted; the node's log tells more")
+}

@@ -1,0 +1,159 @@
+package gatewayapi_test
+
+import (
+	"bytes"
+	"encoding/base64"
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+
+	"github.com/syllecta/syllecta/api"
+	"github.com/syllecta/syllecta/api/envelope"
+	"github.com/syllecta/syllecta/api/internal/apitest"
+	"github.com/syllecta/syllecta/api/internal/fakenode"
+	"github.com/syllecta/syllecta/api/internal/problem"
+	"github.com/syllecta/syllecta/fsm"
+)
+
+// TestTokensAreKeptNowhere sends each kind of token to the leader and through a follower, for normalised and raw sources.
+func TestTokensAreKeptNowhere(t *testing.T) {
+	t.Parallel()
+	const token = "canary0123456789"
+	encoded := base64.StdEncoding.EncodeToString([]byte("user:" + token))
+	p := apitest.PairAtLevel5(t)
+	p.LeaderAPI.Gateway.Vault = envelope.NewVault(apitest.KEKs(t))
+	g := apitest.Gateway{Node: p.Leader, Server: p.LeaderAPI}
+	var leaderLog, followerLog bytes.Buffer
+	p.FollowerAPI.Config.Logger = slog.New(slog.NewTextHandler(&followerLog, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	direct := apitest.NewServer(t, p.Leader, func(c *api.Config) {
+		c.Vault, c.Logger = p.LeaderAPI.Gateway.Vault, slog.New(slog.NewTextHandler(&leaderLog, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	})
+	for i, c := range []struct{ provider, options, secret, query, header, body string }{
+		{"generic", `{"token":{"header":"Authorization","prefix":"Bearer"}}`, token, "", "Authorization: Bearer " + token, ""},
+		{"generic", `{"token":{"header":"X-Pin"}}`, token, "", "X-Pin: " + token, ""},
+		{"generic", `{"token":{"query":"pin"}}`, token, "&pin=" + token, "X-Original-Uri: /?pin=" + token, ""},
+		{"generic", `{"token":{"basic":true}}`, "user:" + token, "", "Authorization: Basic " + encoded, ""},
+		{"postmark", "", "user:" + token, "", "Authorization: Basic " + encoded, ""},
+		{"telegram", "", token, "", "X-Telegram-Bot-Api-Secret-Token: " + token, ""},
+		{"msgraph", "", token, "", "Accept: */*", `{"value":[{"id":"1","clientState":"` + token + `"}]}`},
+		{"msgraph", "", token, "", "Accept: */*", `{"value":[{"id":"1","clientState":"` + token + `"},{"id":"2","clientState":"` + token + `"}]}`},
+	} {
+		for j, s := range []*apitest.Server{direct, direct, p.FollowerAPI, p.FollowerAPI} {
+			source := fsm.Source{Provider: c.provider, Name: fmt.Sprint("s", i, "-", j), Raw: j%2 == 1}
+			if c.options != "" {
+				source.Options = []byte(c.options)
+			}
+			apitest.AddSource(t, []*fakenode.Node{p.Leader, p.Follower}, source, c.secret)
+			if c.body == "" {
+				c.body = `{"id":"1"}`
+			}
+			target := demoWebhooks + c.provider + "?source=" + source.Name + "&order=77" + c.query
+			apitest.WantBody(t, apitest.Call(t, s, "POST", target, c.body, c.header), 200, apitest.AcceptedReceipt)
+			wrong := strings.NewReplacer(token, token+"x", encoded, "eDp5").Replace
+			w := apitest.Call(t, s, "POST", wrong(target), wrong(c.body), wrong(c.header))
+			if doc := apitest.WantWebhookProblem(t, w, problem.InvalidSignature, "invalid signature"); strings.Contains(doc, token) {
+				t.Errorf("the refusal has the token: %s", doc)
+			}
+		}
+	}
+	all := leaderLog.String() + followerLog.String() + apitest.Call(t, direct, "GET", apitest.SourcesPath, "", apitest.AsTenant(p.Key)).Body.String()
+	for _, e := range g.Events() {
+		s := g.Stored(t, e)
+		if all += fmt.Sprintf("%v %s %s %v\n", s.Headers, s.Payload, s.Raw, e.ProviderID); s.Headers[":unsigned-query"][0] != "?order=77" {
+			t.Errorf("stored: %v", s.Headers)
+		}
+	}
+	if len(g.Events()) != 36 || !strings.Contains(all, "wrong_signature") || !strings.Contains(all, "code=invalid_signature") ||
+		!strings.Contains(all, `{"value":[{"id":"2"}]} {"value":[{"id":"2"}]}`) || strings.Contains(all, token) || strings.Contains(all, encoded) {
+		t.Errorf("%d events, and %s", len(g.Events()), all)
+	}
+}
+
+func TestAuthorizationIsForwardedOnlyWhereItIsSafe(t *testing.T) {
+	t.Parallel()
+	p := apitest.NewWebhookPair(t, api.FollowersForward)
+	apitest.WantBody(t, p.Post(t, apitest.StripeRoute, apitest.StripeEvent("evt_1", "x"), "Authorization: Basic dTpw"), 200, apitest.AcceptedReceipt) // below level 5
+	for _, n := range []*fakenode.Node{p.Leader, p.Follower} {
+		n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level5, Version: "0.5.0"})
+	}
+	apitest.WantBody(t, p.Post(t, "/v1/webhooks/stripe", apitest.StripeEvent("evt_2", "x"), apitest.AsTenant(p.Key)), 200, apitest.AcceptedReceipt)
+	apitest.AddSource(t, []*fakenode.Node{p.Leader, p.Follower}, fsm.Source{Provider: "postmark"}, "u:p")
+	for _, s := range []*apitest.Server{p.LeaderAPI, p.FollowerAPI} {
+		w := apitest.Call(t, s, "POST", demoWebhooks+"postmark", "{}", "Syllecta-Provider-Authorization: Basic dTpw")
+		if w.Code != 401 || !strings.HasPrefix(w.Header().Get("WWW-Authenticate"), "Basic realm=") {
+			t.Errorf("got %d %v", w.Code, w.Header())
+		}
+	}
+	reached := p.Reached()
+	if len(reached) == 0 {
+		t.Error("nothing was forwarded")
+	}
+	for _, r := range reached {
+		if r.Header["Syllecta-Provider-Authorization"] != nil {
+			t.Errorf("the leader was sent %v", r.Header)
+		}
+	}
+}
+
+func TestChallengesArePlainTextAndNoEvents(t *testing.T) {
+	t.Parallel()
+	p := pairOfProviders(t)
+	apitest.AddSource(t, []*fakenode.Node{p.Leader, p.Follower}, fsm.Source{Provider: "generic", Name: "c", Options: []byte(`{"challenge":{"query":"c"}}`)})
+	before := appliedIndex(p.Leader)
+	for _, s := range []*apitest.Server{p.LeaderAPI, p.FollowerAPI} {
+		for target, method := range map[string]string{
+			"generic?source=c&c=": "GET", "msgraph?validationToken=": "POST", "whatsapp?hub.mode=subscribe&hub.verify_token=verify&hub.challenge=": "GET",
+		} {
+			w := apitest.Call(t, s, method, demoWebhooks+target+"%3Cb%3Ea+b", "", "Accept: text/html")
+			apitest.WantBody(t, w, 200, "<b>a b")
+			if h := w.Header(); h.Get("Content-Type") != "text/plain; charset=utf-8" || h.Get("X-Content-Type-Options") != "nosniff" {
+				t.Errorf("%s: %v", target, h)
+			}
+		}
+	}
+	if appliedIndex(p.Leader) != before {
+		t.Error("a challenge is in the log")
+	}
+}
+
+func TestSendersWaitForTheUpgrade(t *testing.T) {
+	t.Parallel()
+	g := apitest.NewGateway(t, nil)
+	old := apitest.SourcesPath + "/" + apitest.MakeSource(t, g.Server, g.Key, `{"provider":"generic","name":"old"}`).ID
+	calls := [][3]string{
+		{"POST", apitest.SourcesPath, `{"provider":"whatsapp"}`},
+		{"POST", apitest.SourcesPath, `{"provider":"generic","options":{"token":{"basic":true}}}`},
+		{"PATCH", old, `{"options":{"challenge":{"query":"c"}}}`},
+	}
+	for _, c := range calls {
+		apitest.WantProblem(t, apitest.Call(t, g.Server, c[0], c[1], c[2], apitest.AsTenant(g.Key)), problem.UpgradePending)
+	}
+	g.Node.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level5, Version: "0.5.0"})
+	for _, c := range calls {
+		if w := apitest.Call(t, g.Server, c[0], c[1], c[2], apitest.AsTenant(g.Key)); w.Code/100 != 2 {
+			t.Errorf("%s: %d %s", c, w.Code, w.Body)
+		}
+	}
+}
+
+func TestFormOfASourceWithAToken(t *testing.T) {
+	t.Parallel()
+	g := apitest.NewGateway(t, nil)
+	g.Node.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level5, Version: "0.5.0"})
+	b := apitest.SignedIn(t, g.Server, g.Key)
+	const add, form = apitest.SourcePages + "/new?provider=generic", "secret=u:p&callbackUrl=https://shop.example/in&"
+	b.Submit(add, form+"proof=header", 400, "which header or parameter", `value="header" checked`)
+	b.Submit(add, form+"tokenName=X-Key", 400, "choose a token")
+	b.Submit(add, form+"proof=query&tokenName=source", 400, "token.query")
+	for name, c := range map[string][2]string{
+		"a": {"proof=header&tokenName=Authorization&tokenPrefix=Bearer", `{"token":{"header":"Authorization","prefix":"Bearer"}}`},
+		"b": {"proof=query&tokenName=k&challenge=c", `{"token":{"query":"k"},"challenge":{"query":"c"}}`},
+		"c": {`proof=basic&challenge=/c&options={"token":{"idOfBody":true}}`, `{"token":{"basic":true,"idOfBody":true},"challenge":{"pointer":"/c"}}`},
+	} {
+		b.Submit(add, form+"name="+name+"&"+c[0], 200, "Received from")
+		if got := g.Node.Directory().SourceNamed(1, "generic", name).Options; string(got) != c[1] {
+			t.Errorf("%s: %s", c[0], got)
+		}
+	}
+}

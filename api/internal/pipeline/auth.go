@@ -1,0 +1,302 @@
+package pipeline
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"crypto/subtle"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/syllecta/syllecta/api/internal/apikey"
+	"github.com/syllecta/syllecta/api/internal/problem"
+	"github.com/syllecta/syllecta/api/internal/signin"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/input"
+)
+
+// catchUpWait bounds how long a follower asks the leader about an API key, or a time, that it does not know.
+const catchUpWait = 2 * time.Second
+
+// Role is what a route requires of its clients.
+type Role uint8
+
+const (
+	// RolePublic routes require nothing.
+	RolePublic Role = iota + 1
+	// RoleTenant routes require a tenant's API key.
+	RoleTenant
+	// RoleAdmin routes require the admin token.
+	RoleAdmin
+	// RoleClient routes require an API key or the admin token.
+	RoleClient
+	// RoleProvider routes are for providers of webhooks. The handler verifies their signatures.
+	RoleProvider
+	// RoleOperator is that of a client with the operator token. No route requires it; see Route.Operator.
+	RoleOperator
+)
+
+func (r Role) String() string {
+	switch r {
+	case RolePublic:
+		return "public"
+	case RoleTenant:
+		return "tenant"
+	case RoleAdmin:
+		return "admin"
+	case RoleClient:
+		return "client"
+	case RoleProvider:
+		return "provider"
+	case RoleOperator:
+		return "operator"
+	default:
+		return "none"
+	}
+}
+
+// principal is the authenticated client.
+type principal struct {
+	role    Role
+	tenant  *fsm.Tenant // with RoleTenant; with RoleAdmin only if the request is about records
+	key     *fsm.APIKey // with RoleTenant; that of a link stands for one, see linkKey
+	link    string      // the id of the link by which a person signed in to the Backoffice, or ""
+	session session
+}
+
+// adminToken is the hash of the admin token, or of the operator token.
+type adminToken struct {
+	hash [sha256.Size]byte
+	set  bool
+}
+
+func newAdminToken(secret string) adminToken {
+	return adminToken{sha256.Sum256([]byte(secret)), secret != ""}
+}
+
+// matches compares in constant time.
+func (t adminToken) matches(presented string) bool {
+	hash := sha256.Sum256([]byte(presented))
+	return subtle.ConstantTimeCompare(hash[:], t.hash[:]) == 1 && t.set
+}
+
+// refusedKey is the same for an API key that is missing, malformed, unknown or revoked.
+func refusedKey() *problem.Problem {
+	return problem.InvalidAPIKey.New("send a valid key as Authorization: Bearer ck_…")
+}
+
+// authenticate refuses a request whose client does not have the route's role.
+func authenticate(x *exchange) *problem.Problem {
+	p := x.identify()
+	if p == nil && x.principal.role == RoleTenant {
+		x.uncountAnonymousBody()
+		if !x.countTenantBytes(int64(x.bodyBytes)) { // a request with a ticket has been read already
+			p = tenantFull()
+		}
+	}
+	if over := x.limitUnproven(); over != nil {
+		return over
+	}
+	return p
+}
+
+// identify sets the principal.
+func (x *exchange) identify() *problem.Problem {
+	if x.signedIn != nil {
+		if p := x.admitSignedIn(x.signedIn); p != nil {
+			return p
+		}
+		return x.admitSession(sessionOf(x.signedIn))
+	}
+	if x.route.Role == RoleAdmin && !x.s.admin.set {
+		return problem.Forbidden.New("the admin API is off: the node has no admin token configured; start it with --admin-token-file or --secrets-dir")
+	}
+	return x.checkCredentials(x.identifyByAny)
+}
+
+// checkCredentials runs identify. Credentials that it refuses count against the address of the client.
+func (c *Caller) checkCredentials(identify func(throttled bool) *problem.Problem) *problem.Problem {
+	q, throttled := c.s.failedAuth.throttles(c)
+	p := identify(throttled)
+	switch {
+	case p == nil || p.Kind.Status != http.StatusForbidden:
+		return p
+	case throttled:
+		return c.throttled(q)
+	default:
+		c.s.failedAuth.count(c)
+		return p
+	}
+}
+
+// identifyByAny checks the Authorization header, or the ticket if there is no such header.
+func (x *exchange) identifyByAny(throttled bool) *problem.Problem {
+	if x.route.Role == RoleProvider {
+		return x.identifyProvider()
+	}
+	if _, present := x.r.Header["Authorization"]; !present {
+		if ticketed, p := x.identifyByTicket(); ticketed || p != nil {
+			return p
+		}
+	}
+	secret, present := bearer(x.r.Header)
+	if x.s.operator.set && x.s.operator.matches(secret) {
+		x.principal = principal{role: RoleOperator}
+		return nil
+	}
+	if x.route.Role == RoleAdmin || x.route.Role == RoleClient && x.s.admin.matches(secret) {
+		return x.identifyAdmin(secret, present)
+	}
+	return x.identifyTenant(x.r.Context(), secret, throttled)
+}
+
+// identifyProvider accepts every client, but a node that forwards a request must prove that it is a node.
+func (x *exchange) identifyProvider() *problem.Problem {
+	if x.saysForwarded() {
+		if ticketed, p := x.identifyByTicket(); ticketed || p != nil {
+			return p
+		}
+	}
+	x.principal = principal{role: RoleProvider}
+	return nil
+}
+
+func (x *exchange) identifyAdmin(secret string, present bool) *problem.Problem {
+	if x.s.admin.matches(secret) {
+		x.principal = principal{role: RoleAdmin}
+		return nil
+	}
+	dir := x.node.Directory()
+	if key := dir.KeyByHash(x.s.hashKey(dir, secret)); key != nil && key.Good(x.ClusterMs()) {
+		return problem.Forbidden.New("a tenant's API key does not open the admin API")
+	}
+	if present {
+		return problem.InvalidAPIKey.New("the cluster does not know this admin token; check SYLLECTA_ADMIN_TOKEN_FILE")
+	}
+	return problem.InvalidAPIKey.New("send the admin token as Authorization: Bearer …, and to this address itself: many clients drop the " +
+		"header when they follow a redirect")
+}
+
+// identifyTenant looks the API key up. It computes one HMAC for any credentials, so that the time reveals nothing. For a
+// throttled address it does not ask the leader.
+func (c *Caller) identifyTenant(ctx context.Context, secret string, throttled bool) *problem.Problem {
+	wellFormed := apikey.WellFormed(secret)
+	if !wellFormed {
+		secret = ""
+	}
+	dir := c.node.Directory()
+	hash := c.s.hashKey(dir, secret)
+	key := dir.KeyByHash(hash)
+	if (key == nil || !key.Good(c.ClusterMs())) && wellFormed && !throttled && !c.node.IsLeader() {
+		// Another node may have created the key a moment ago. A revoked key takes as long, so that the time reveals nothing.
+		if p := c.AskLeader(ctx); p != nil {
+			return p
+		}
+		dir = c.node.Directory()
+		key = dir.KeyByHash(c.s.hashKey(dir, secret))
+	}
+	if key == nil || !wellFormed {
+		return refusedKey()
+	}
+	return c.admit(dir, key)
+}
+
+// admit makes the tenant of an API key the principal, unless the key is revoked or expired.
+func (c *Caller) admit(dir *fsm.Directory, key *fsm.APIKey) *problem.Problem {
+	t := dir.Tenant(key.Tenant)
+	if t == nil || key.RevokedAtMs != 0 || dir.IsDeleted(t.ID) {
+		return refusedKey()
+	}
+	if !key.Good(c.ClusterMs()) { // only its holder gets here
+		return problem.InvalidAPIKey.New("the API key expired on %s; create a new one", types.Date(time.UnixMilli(key.ExpiresAtMs)))
+	}
+	c.principal = principal{role: RoleTenant, tenant: t, key: key}
+	return nil
+}
+
+// AskLeader waits until this node has the leader's API keys and time.
+func (c *Caller) AskLeader(ctx context.Context) *problem.Problem {
+	ctx, cancel := context.WithTimeout(ctx, catchUpWait)
+	defer cancel()
+	wait := leaderWait{c: c}
+	for {
+		err := c.node.CatchUp(ctx)
+		if err == nil {
+			return nil
+		}
+		if !wait.next(ctx) {
+			c.err = err
+			return problem.WithoutLeader()
+		}
+	}
+}
+
+// KeyNamed returns the tenant's API key with that public id, or nil. It may be revoked.
+func KeyNamed(dir *fsm.Directory, id fsm.TenantID, publicID string) *fsm.APIKey {
+	for _, key := range dir.Keys(id) {
+		if key.PublicID == publicID {
+			return key
+		}
+	}
+	return nil
+}
+
+// bearer returns the credentials of the one Authorization header (RFC 6750): "Bearer", one space, and a token.
+func bearer(h http.Header) (string, bool) {
+	values := h["Authorization"]
+	if len(values) != 1 {
+		return "", false
+	}
+	scheme, token, ok := strings.Cut(values[0], " ")
+	token = input.Trim(token)
+	if !ok || !strings.EqualFold(scheme, "Bearer") || token == "" || strings.ContainsAny(token, " \t,") {
+		return "", false
+	}
+	return token, true
+}
+
+// authorize runs for every request, however its principal was found: by a token, a ticket or a session.
+func authorize(x *exchange) *problem.Problem {
+	if x.principal.role == RoleOperator && !x.route.Operator {
+		return refuseOperator(x.route)
+	}
+	return x.RequireScope(x.route.Scope)
+}
+
+// RequireScope refuses an API key without that scope, and notes that the key was used.
+func (c *Caller) RequireScope(wanted fsm.Scopes) *problem.Problem {
+	key := c.principal.key
+	if key == nil {
+		return nil
+	}
+	if c.principal.link == "" {
+		c.node.NoteKeyUse(key)
+	}
+	if !key.Scopes.Allows(wanted) {
+		return problem.Forbidden.New("this call needs an API key with the scope %s; nothing was changed", wanted)
+	}
+	return nil
+}
+
+// ScopesOf returns the scopes with those names. It returns 0, which is everything, for none.
+func ScopesOf(names []string) (scopes fsm.Scopes) {
+	for _, name := range names {
+		scope, _ := fsm.ScopeNamed(name)
+		scopes |= scope
+	}
+	return scopes
+}
+
+// linkKey stands for an API key while a person who signed in by a tenant's link calls the API. It expires with the key that made the
+// link, if one did.
+func linkKey(tenant fsm.TenantID, by *signin.Caller, maker *fsm.APIKey) *fsm.APIKey {
+	k := &fsm.APIKey{
+		Tenant: tenant, PublicID: by.Link, Name: by.Name, Hash: sha256.Sum256([]byte(by.Link)), Scopes: ScopesOf(by.Scopes), CreatedAtMs: by.MadeAt * 1_000,
+	}
+	if maker != nil {
+		k.Scopes, k.ExpiresAtMs = cmp.Or(k.Scopes, maker.Scopes), maker.ExpiresAtMs
+	}
+	return k
+}

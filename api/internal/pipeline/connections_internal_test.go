@@ -1,0 +1,58 @@
+package pipeline
+
+import (
+	"net"
+	"testing"
+)
+
+// TestConnectionGetsItsPlaceLater: a connection that came when all were taken is served once there is room.
+func TestConnectionGetsItsPlaceLater(t *testing.T) {
+	t.Parallel()
+	plain, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	l := limitConnections(plain, 1)
+	defer l.Close()
+	var all [3]*connection
+	for i := range all {
+		client, err := net.Dial("tcp", plain.Addr().String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer client.Close()
+		accepted, err := l.Accept()
+		if err != nil {
+			t.Fatal(err)
+		}
+		all[i] = accepted.(*connection)
+	}
+	if !all[0].takePlace() || all[1].takePlace() || all[2].takePlace() {
+		t.Error("more than one has a place, or none")
+	}
+	all[0].Close()
+	all[0].Close()
+	if !all[2].takePlace() || all[1].takePlace() {
+		t.Error("the place of the first was not given once")
+	}
+	all[1].Close()
+	all[2].Close()
+	if l.count != 0 || len(l.of) != 0 || len(l.spare) != 0 {
+		t.Errorf("closed, and counted: %d, %v, %d spare", l.count, l.of, len(l.spare))
+	}
+}
+
+func TestListenersShareTheirConnections(t *testing.T) {
+	t.Parallel()
+	s := bareServer(t, func(c *Config) { c.MaxAllConnections = 3 })
+	forHTTP, forLocks := s.limitConnections(nil), s.limitConnections(nil)
+	var all []*connection
+	for i, l := range []*connections{forHTTP, forHTTP, forHTTP, forLocks} {
+		if all = append(all, &connection{from: l}); all[i].takePlace() != (i < 3) {
+			t.Errorf("connection %d: within the limit: %t", i+1, all[i].placed)
+		}
+	}
+	if forHTTP.release(all[0]); !all[3].takePlace() {
+		t.Error("the end of a connection frees nothing for the other listener")
+	}
+}

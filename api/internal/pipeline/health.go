@@ -1,0 +1,54 @@
+package pipeline
+
+import (
+	"net/http"
+
+	"github.com/syllecta/syllecta/cluster"
+)
+
+const textType = "text/plain; charset=utf-8"
+
+func healthRoutes() []Route {
+	return []Route{
+		{Method: "GET", Path: "/livez", Role: RolePublic, Endpoint: Endpoint{serve: showLive}},
+		{Method: "GET", Path: "/healthz", Role: RolePublic, Endpoint: Endpoint{serve: showLive}},
+		{Method: "GET", Path: "/readyz", Role: RolePublic, Endpoint: Endpoint{serve: showReady}},
+	}
+}
+
+// showLive responds as long as the process does.
+func showLive(x *exchange) (Success, error) {
+	x.Respond(http.StatusOK, textType, []byte("ok\n"))
+	return OK("live"), nil
+}
+
+// outcomeNotReady is a response that probes expect while a node starts or stops: no failure of a request.
+const outcomeNotReady = "not_ready"
+
+// showReady says whether to send clients to this node, with one line per check.
+func showReady(x *exchange) (Success, error) {
+	how := OK("ready")
+	var b []byte
+	for _, c := range x.readiness() {
+		if c.OK {
+			b = append(append(append(b, "[+]"...), c.Name...), " ok\n"...)
+			continue
+		}
+		how.Status, how.Outcome = http.StatusServiceUnavailable, outcomeNotReady
+		b = append(append(append(b, "[-]"...), c.Name...), " failed: "...)
+		b = append(append(b, c.Detail...), '\n')
+	}
+	x.Respond(how.Status, textType, b)
+	return how, nil
+}
+
+func (x *exchange) readiness() []cluster.Check {
+	if x.node == nil {
+		return []cluster.Check{{Name: "node", Detail: "starting"}}
+	}
+	checks := x.node.Readiness()
+	if x.s.draining.Err() != nil {
+		checks = append(checks, cluster.Check{Name: "serving", Detail: "shutting down"})
+	}
+	return checks
+}

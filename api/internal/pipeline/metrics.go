@@ -1,0 +1,96 @@
+package pipeline
+
+import (
+	"fmt"
+	"maps"
+	"sync"
+	"sync/atomic"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// requestBuckets cover one commit on a fast disk as well as the longest wait for a lock.
+var requestBuckets = []float64{.0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30}
+
+// metrics are those of the API.
+type metrics struct {
+	requests *prometheus.CounterVec
+	seconds  *prometheus.HistogramVec
+	inFlight prometheus.Gauge
+	limited  *prometheus.CounterVec
+}
+
+func newMetrics(r prometheus.Registerer) (*metrics, error) {
+	m := &metrics{
+		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "syllecta_http_requests_total",
+			Help: "Requests answered, by route and by what the protocol answered or the problem's code.",
+		}, []string{"route", "method", "code"}),
+		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+			Name:    "syllecta_http_request_seconds",
+			Help:    "Time from a request's header to the end of its answer, waiting included.",
+			Buckets: requestBuckets,
+		}, []string{"route"}),
+		inFlight: prometheus.NewGauge(prometheus.GaugeOpts{
+			Name: "syllecta_http_in_flight",
+			Help: "Requests being answered.",
+		}),
+		limited: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "syllecta_http_rate_limited_total",
+			Help: "Requests refused because too many came: with one API key, from one address, with refused credentials, or by or about " +
+				"one tenant.",
+		}, []string{"reason"}),
+	}
+	for _, c := range []prometheus.Collector{m.requests, m.seconds, m.inFlight, m.limited} {
+		if err := r.Register(c); err != nil {
+			return nil, fmt.Errorf("registering the API's metrics: %w", err)
+		}
+	}
+	for _, reason := range limitReasons {
+		m.limited.WithLabelValues(string(reason)) // shown from the start, as 0
+	}
+	return m, nil
+}
+
+// Meter has the metrics of a route. It keeps the counters, because a look-up by labels for each request would be slow.
+type Meter struct {
+	seconds  prometheus.Observer
+	requests *prometheus.CounterVec // with all labels but the code
+
+	grow   sync.Mutex
+	byCode atomic.Pointer[map[string]prometheus.Counter]
+}
+
+// InFlight returns the gauge of the requests that are being served.
+func (s *Server) InFlight() prometheus.Gauge { return s.metrics.inFlight }
+
+// Meter returns the metrics of a route, for a subject that counts something other than an HTTP request as one.
+func (s *Server) Meter(method, label string) *Meter {
+	m := s.metrics
+	return &Meter{
+		seconds:  m.seconds.WithLabelValues(label),
+		requests: m.requests.MustCurryWith(prometheus.Labels{"route": label, "method": method}),
+	}
+}
+
+// Observe notes how long a request took.
+func (m *Meter) Observe(seconds float64) { m.seconds.Observe(seconds) }
+
+// Counter returns the counter of an outcome. The code has a fixed set of outcomes, so the map stops growing.
+func (m *Meter) Counter(code string) prometheus.Counter {
+	if known := m.byCode.Load(); known != nil {
+		if c, ok := (*known)[code]; ok {
+			return c
+		}
+	}
+	m.grow.Lock()
+	defer m.grow.Unlock()
+	grown := make(map[string]prometheus.Counter)
+	if known := m.byCode.Load(); known != nil {
+		maps.Copy(grown, *known)
+	}
+	c := m.requests.WithLabelValues(code)
+	grown[code] = c
+	m.byCode.Store(&grown)
+	return c
+}

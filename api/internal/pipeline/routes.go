@@ -1,0 +1,122 @@
+package pipeline
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/julienschmidt/httprouter"
+
+	"github.com/syllecta/syllecta/api/internal/problem"
+	"github.com/syllecta/syllecta/fsm"
+)
+
+// SmallBodyBytes is the Limit of most routes that take a body.
+const SmallBodyBytes = 16 << 10
+
+// Route is a row of the table of routes.
+type Route struct {
+	Method, Path string
+	Role         Role
+	// Operator marks the routes that the operator token opens, too. They change nothing, and show no result, payload, backup,
+	// profile, audit entry or secret.
+	Operator bool
+	// Scope is what a tenant's route requires of the API key.
+	Scope fsm.Scopes
+	Limit int64    // largest request body in bytes; 0 if none is read
+	Query []string // the parameters beside a body. A route without a body has those of its request type
+	// Timeout bounds the work on a request if it is longer than the configured time.
+	Timeout time.Duration
+	// Reserves is the memory that a request waits for before its handler runs.
+	Reserves int
+	// Resend says whether a request is sent again after a failed attempt. A GET without one gets resendRead.
+	Resend Resend
+	// Stream marks routes with a request or response of any length. Their Limit is 0, and no ticket covers their body.
+	Stream bool
+	// Ingress marks routes for providers, which follow no redirects. They are always forwarded, with all header fields. The
+	// subject's request must be an IngressRequest.
+	Ingress bool
+	// Internal marks routes that the description of the API leaves out.
+	Internal bool
+	Endpoint Endpoint
+
+	meter *Meter
+}
+
+// newRouter turns off the router's own redirects and responses to OPTIONS.
+func newRouter() *httprouter.Router {
+	r := httprouter.New()
+	r.RedirectTrailingSlash = false
+	r.RedirectFixedPath = false
+	r.HandleOPTIONS = false
+	r.NotFound = http.HandlerFunc(respondNotFound)
+	r.MethodNotAllowed = http.HandlerFunc(respondMethodNotAllowed)
+	r.PanicHandler = respondPanic
+	return r
+}
+
+// Register adds the routes of a subject, before the server gets its first request. For each request, wrap returns the subject's own type
+// of request, which the handlers take. With nil, they take the *Request itself.
+func (s *Server) Register(wrap func(*Request) any, routes ...Route) {
+	s.routes = append(s.routes, routes...)
+	for _, rt := range routes {
+		rt.meter = s.Meter(rt.Method, rt.Path)
+		if rt.Limit == 0 && rt.Endpoint.fields != nil {
+			rt.Query = rt.Endpoint.fields
+		}
+		if rt.Method == http.MethodGet && rt.Resend == ResendNever {
+			rt.Resend = resendRead
+		}
+		if before, _, _ := strings.Cut(rt.Path, ":"); rt.Ingress {
+			s.ingressPrefixes = append(s.ingressPrefixes, before)
+		}
+		s.router.Handle(rt.Method, rt.Path, func(w http.ResponseWriter, _ *http.Request, params httprouter.Params) {
+			x := w.(*exchange)
+			x.route, x.params, x.resend, x.subject = &rt, params, rt.Resend, &x.Request
+			if wrap != nil {
+				x.subject = wrap(&x.Request)
+			}
+			x.serve()
+		})
+	}
+}
+
+// Routes returns the routes in the order in which they were registered.
+func (s *Server) Routes() []Route { return slices.Clone(s.routes) }
+
+// underIngress reports whether a path begins like that of a route for providers. The rest may be wrong.
+func (s *Server) underIngress(path string) bool {
+	return slices.ContainsFunc(s.ingressPrefixes, func(prefix string) bool { return strings.HasPrefix(path, prefix) })
+}
+
+// maxSuggestedPathBytes bounds how much of a request its response repeats.
+const maxSuggestedPathBytes = 200
+
+func respondNotFound(w http.ResponseWriter, r *http.Request) {
+	x, hint := w.(*exchange), ""
+	if meant, ok := strings.CutSuffix(r.URL.Path, "/"); ok && len(meant) <= maxSuggestedPathBytes {
+		switch handle, params, _ := x.s.router.Lookup(r.Method, meant); {
+		case handle == nil:
+		case x.s.underIngress(meant): // providers follow no redirect, and some sign the URL as they call it
+			handle(w, r, params)
+			return
+		case strings.HasPrefix(meant, "/docs"):
+			x.outcome = "page"
+			http.Redirect(x, r, meant, http.StatusMovedPermanently)
+			return
+		default:
+			hint = "; did you mean " + meant + "?"
+		}
+	}
+	x.refuse(problem.NotFound.New("there is no such path%s", hint))
+}
+
+// respondMethodNotAllowed removes OPTIONS from the Allow header. The router lists it, although it does not handle it.
+func respondMethodNotAllowed(w http.ResponseWriter, _ *http.Request) {
+	methods := strings.Split(w.Header().Get("Allow"), ", ")
+	methods = slices.DeleteFunc(methods, func(m string) bool { return m == http.MethodOptions })
+	allow := strings.Join(methods, ", ")
+	w.Header()["Allow"] = []string{allow}
+	w.(*exchange).refuse(problem.MethodNotAllowed.New("this path allows %s", allow))
+}

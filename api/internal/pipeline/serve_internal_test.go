@@ -1,0 +1,68 @@
+package pipeline
+
+import (
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/syllecta/syllecta/api/internal/codec"
+)
+
+func TestServerTimes(t *testing.T) {
+	t.Parallel()
+	s := bareServer(t, nil)
+	hs := s.httpServer()
+	longest := hs.ReadTimeout + s.cfg.RequestTimeout + codec.MaxWaitMs*time.Millisecond
+	if hs.WriteTimeout <= longest || hs.ReadHeaderTimeout == 0 || hs.IdleTimeout == 0 || hs.MaxHeaderBytes != hardHeaderBytes {
+		t.Errorf("%+v", hs)
+	}
+}
+
+// deadlineWriter notes the read deadlines that are set.
+type deadlineWriter struct {
+	Discard
+	deadlines []time.Time
+}
+
+func (w *deadlineWriter) SetReadDeadline(d time.Time) error {
+	w.deadlines = append(w.deadlines, d)
+	return nil
+}
+
+// TestLongWaitsOutliveTheReadDeadline holds that net/http cannot end a request that waits by the deadline for reading
+// it, while short ones keep that deadline.
+func TestLongWaitsOutliveTheReadDeadline(t *testing.T) {
+	t.Parallel()
+	s := bareServer(t, nil)
+	for wait, want := range map[time.Duration]int{0: 0, time.Second: 0, 20 * time.Second: 1} {
+		w := &deadlineWriter{}
+		r := httptest.NewRequest("POST", "/v1/record", nil)
+		x := &exchange{Request: Request{Caller: Caller{s: s, start: time.Now()}, route: new(Route), conn: *http.NewResponseController(w), r: r}}
+		ctx, cancel := x.deadline(wait)
+		if len(w.deadlines) != want || want == 1 && !w.deadlines[0].IsZero() {
+			t.Errorf("wait %s: read deadlines %v", wait, w.deadlines)
+		}
+		cancel()
+		if ctx.Err() == nil {
+			t.Error("still working")
+		}
+	}
+}
+
+// bareServer returns a server without subjects and without a node.
+func bareServer(t *testing.T, change func(*Config)) *Server {
+	t.Helper()
+	cfg := Config{Logger: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry(), RequestTimeout: 10 * time.Second, MaxConnections: 10_000, Now: time.Now}
+	if change != nil {
+		change(&cfg)
+	}
+	s, err := New(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}

@@ -1,0 +1,257 @@
+package pipeline
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"path"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/julienschmidt/httprouter"
+	"golang.org/x/sync/semaphore"
+
+	"github.com/syllecta/syllecta/api/internal/codec"
+	"github.com/syllecta/syllecta/api/internal/limiter"
+	"github.com/syllecta/syllecta/api/internal/problem"
+	"github.com/syllecta/syllecta/fsm"
+)
+
+// Bounds of a connection.
+const (
+	readHeaderTimeout = 5 * time.Second
+	readTimeout       = 15 * time.Second
+	writeSlack        = 15 * time.Second
+	idleTimeout       = 60 * time.Second
+	maxHeaderBytes    = 16 << 10
+	// hardHeaderBytes is where net/http stops reading and responds with 431 itself, in plain text.
+	hardHeaderBytes = 4 * maxHeaderBytes
+
+	// drainGrace is how long requests in flight may take once the server stops. Then they are cancelled.
+	drainGrace = 5 * time.Second
+	// cancelGrace is how long cancelled requests may take to respond. Then their connections are closed.
+	cancelGrace = time.Second
+)
+
+// Server takes the requests of one node to the routes that are registered with it.
+type Server struct {
+	cfg             Config
+	admin           adminToken
+	operator        adminToken
+	metrics         *metrics
+	routes          []Route
+	ingressPrefixes []string // the paths of the routes for providers, up to the first parameter
+	unmatched       *Route
+	router          *httprouter.Router
+	forwarder       *http.Transport
+	fallback        fallback
+	node            atomic.Pointer[Node]
+	began           time.Time
+	opened          chan struct{} // closed once a node is attached
+	attachOne       sync.Once
+	keyHasher       atomic.Pointer[keyHasher]
+	tickets         *usedTickets
+
+	perAddress  *limiter.Buckets[netip.Addr]
+	perChanger  *limiter.Buckets[fsm.TenantID]
+	perSignOut  *limiter.Buckets[fsm.TenantID]
+	perSearcher *limiter.Buckets[fsm.TenantID]
+	perLister   *limiter.Buckets[fsm.TenantID]
+	failedAuth  *failedAuth
+
+	connections      *semaphore.Weighted // of all listeners; nil is no limit
+	leaderWaits      *limiter.Shares     // of the requests that wait for a leader
+	providerForwards atomic.Int64        // the providers' requests that are being forwarded
+
+	anonymousBytes atomic.Int64          // of the bodies of clients that are not authenticated yet
+	tenantBytes    *limiter.Shares       // of the bodies of tenants' requests
+	resultMemory   *limiter.Memory       // of large responses
+	largeMemory    *limiter.Memory       // of large payloads
+	largeRequests  *limiter.Shares       // of the requests that have some of largeMemory, or wait for it
+	largeSenders   limiter.AddressPlaces // of those whose body is not read yet
+	stalledAfter   time.Duration         // tests shorten it
+
+	// draining ends when draining starts, base when requests in flight are cancelled.
+	draining      context.Context
+	startDraining context.CancelFunc
+	base          context.Context
+	cancelBase    context.CancelFunc
+}
+
+// New returns a Server that refuses requests until a node is attached.
+func New(cfg Config) (*Server, error) {
+	m, err := newMetrics(cfg.Metrics)
+	if err != nil {
+		return nil, err
+	}
+	s := &Server{
+		admin:     newAdminToken(cfg.AdminToken),
+		operator:  newAdminToken(cfg.OperatorToken),
+		metrics:   m,
+		forwarder: newForwarder(cfg.ForwardRoots),
+		began:     time.Now(),
+		opened:    make(chan struct{}),
+
+		perAddress:  limiter.NewBuckets[netip.Addr]("address", addressWindow),
+		perChanger:  limiter.NewBuckets[fsm.TenantID]("changes", changeWindow),
+		perSignOut:  limiter.NewBuckets[fsm.TenantID]("sign-outs", changeWindow),
+		perSearcher: limiter.NewBuckets[fsm.TenantID]("searches", listingWindow),
+		perLister:   limiter.NewBuckets[fsm.TenantID]("listings", listingWindow),
+		failedAuth:  newFailedAuth(cfg.FailedAuthPerSecond),
+		tickets:     newUsedTickets(),
+		leaderWaits: limiter.NewShares(maxLeaderWaits),
+		tenantBytes: limiter.NewShares(maxTenantBytes),
+	}
+	s.resultMemory, s.stalledAfter = limiter.NewMemory(s.resultLimit), stalledAfter
+	s.largeMemory, s.largeRequests = limiter.NewMemory(s.largeLimit), limiter.NewShares(maxLargeRequests)
+	if cfg.MaxAllConnections > 0 {
+		s.connections = semaphore.NewWeighted(int64(cfg.MaxAllConnections))
+	}
+	cfg.AdminToken, cfg.OperatorToken = "", ""
+	s.cfg = cfg
+	s.draining, s.startDraining = context.WithCancel(context.Background())
+	s.base, s.cancelBase = context.WithCancel(context.Background())
+	s.unmatched = &Route{Path: "unmatched", meter: s.Meter("other", "unmatched")}
+	s.router = newRouter()
+	s.Register(nil, healthRoutes()...)
+	return s, nil
+}
+
+// Config returns the server's settings, without the tokens. They must not change while a request is served.
+func (s *Server) Config() *Config { return &s.cfg }
+
+// Drain makes the server report that it is not ready, and ends claims that wait, so that clients use another node. All other requests
+// are still served, each as the last of its connection. Drain may be called several times, and before Serve ends.
+func (s *Server) Drain() { s.startDraining() }
+
+// Serve serves l until ctx ends. Then it accepts no more connections, gives the requests in flight a few seconds to finish, and returns.
+// It closes l, and may be called once.
+func (s *Server) Serve(ctx context.Context, l net.Listener) error {
+	hs := s.httpServer()
+	failed := make(chan error, 1)
+	go func() { failed <- s.serve(hs, s.limitConnections(l)) }()
+	select {
+	case err := <-failed:
+		s.cancelBase()
+		return fmt.Errorf("serving HTTP on %s: %w", l.Addr(), err)
+	case <-ctx.Done():
+	}
+	s.Drain()
+	err := s.shutdown(hs)
+	<-failed // http.ErrServerClosed
+	s.forwarder.CloseIdleConnections()
+	return err
+}
+
+func (s *Server) httpServer() *http.Server {
+	var protocols http.Protocols
+	protocols.SetHTTP1(true)
+	return &http.Server{
+		Handler:                      s,
+		Protocols:                    &protocols,
+		ReadHeaderTimeout:            readHeaderTimeout,
+		ReadTimeout:                  readTimeout,
+		WriteTimeout:                 readTimeout + codec.MaxWaitMs*time.Millisecond + s.cfg.RequestTimeout + writeSlack,
+		IdleTimeout:                  idleTimeout,
+		MaxHeaderBytes:               hardHeaderBytes,
+		DisableGeneralOptionsHandler: true,
+		BaseContext:                  func(net.Listener) context.Context { return s.base },
+		ConnContext:                  withSpare,
+		ErrorLog:                     slog.NewLogLogger(s.cfg.Logger.Handler(), slog.LevelDebug),
+	}
+}
+
+// shutdown waits for the requests in flight, cancels the rest, waits for these, and closes the connections that are left.
+func (s *Server) shutdown(hs *http.Server) error {
+	for _, grace := range []time.Duration{drainGrace, cancelGrace} {
+		ctx, cancel := context.WithTimeout(context.Background(), grace)
+		err := hs.Shutdown(ctx)
+		cancel()
+		s.cancelBase()
+		if !errors.Is(err, context.DeadlineExceeded) {
+			return err
+		}
+	}
+	if err := hs.Close(); err != nil {
+		return fmt.Errorf("closing connections that outlived the drain: %w", err)
+	}
+	return nil
+}
+
+// ServeHTTP serves one request.
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	h := w.Header()
+	x := &exchange{ResponseWriter: w, redirects: s.cfg.Redirects}
+	x.Request = Request{r: r, route: s.unmatched, conn: *http.NewResponseController(w), header: h, out: getBuffer()}
+	x.Caller = Caller{s: s, node: s.Node(), start: time.Now(), remote: r.RemoteAddr, via: x}
+	x.proxiedFor = proxies(s.cfg.TrustedProxies).clientOf(r)
+	h["Cache-Control"] = noStore
+	h["X-Content-Type-Options"] = noSniff
+	x.setRequestID(newRequestID())
+	if x.spare = onSpare(r.Context()); x.spare || s.draining.Err() != nil {
+		h["Connection"] = []string{"close"}
+	}
+	if len(r.TransferEncoding) > 0 {
+		// net/http ignores a Content-Length beside it. What follows on the connection could be a smuggled request, and is not read.
+		h["Connection"] = []string{"close"}
+	}
+	if _, present := r.Header["Authorization"]; !present {
+		x.signedIn = s.cfg.SignedIn(r.Context())
+		x.redirects = x.redirects && x.signedIn == nil // a page cannot follow a redirect
+	}
+	s.metrics.inFlight.Inc()
+	defer x.finish()
+	p := headerFault(r)
+	if p == nil {
+		p = pathFault(r.URL)
+	}
+	if p != nil {
+		x.refuse(p)
+		return
+	}
+	s.router.ServeHTTP(x, r)
+}
+
+// headerFault refuses a request whose first line and headers are larger than maxHeaderBytes. A forwarded request may have twice as many,
+// because the other node adds the URL that was called.
+func headerFault(r *http.Request) *problem.Problem {
+	size := len(r.Method) + len(r.RequestURI)
+	for name, values := range r.Header {
+		for _, v := range values {
+			size += len(name) + len(v) + len(": \r\n")
+		}
+	}
+	limit := maxHeaderBytes
+	if r.Header.Get(hopsHeader) != "" {
+		limit = 2 * maxHeaderBytes
+	}
+	if size > limit {
+		return problem.HeadersTooLarge.New("the request line and headers have %d bytes; the limit is %d", size, limit)
+	}
+	return nil
+}
+
+// pathFault refuses paths with escaped slashes, empty or dotted segments, or control characters. A proxy that checks paths could read
+// them differently than the router does.
+func pathFault(u *url.URL) *problem.Problem {
+	p := u.Path
+	plain := u.RawPath == "" && strings.HasPrefix(p, "/") && utf8.ValidString(p) && !strings.ContainsFunc(p, unicode.IsControl)
+	if plain {
+		// A trailing slash, which Clean drops, is harmless: respondNotFound gets such a path.
+		clean := path.Clean(p)
+		plain = p == clean || p == clean+"/"
+	}
+	if !plain {
+		return problem.NotFound.New("the path is not in its plain form")
+	}
+	return nil
+}

@@ -1,0 +1,341 @@
+package pipeline
+
+import (
+	"crypto/hmac"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/binary"
+	"net/url"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/syllecta/syllecta/api/internal/problem"
+	"github.com/syllecta/syllecta/api/internal/signin"
+	"github.com/syllecta/syllecta/api/internal/testhook"
+	"github.com/syllecta/syllecta/fsm"
+)
+
+// A ticket authenticates one request, once, at one node. It stands in for the Authorization header, which clients drop when a
+// redirect leads to another host or port. It names the client, and its MAC under that node's ticket key covers the whole
+// request. A node that forwards a request proves by a ticket that it is a node.
+//
+//	version 1 | issued 8, Unix ms of the cluster clock | nonce 8 | role 1 | tenant 4 | link 1 | scopes 4 |
+//	length of key id 1 | key id | HMAC-SHA-256 32
+//
+// Version 2 is for a session of the Backoffice, from feature level 5 on. Before the MAC it has:
+//
+//	made 8 | ends 8 | length of session id 1 | session id | id of the link's maker
+const (
+	ticketVersion        = 1
+	sessionTicketVersion = 2
+	sessionHead          = 8 + 8 + 1
+	ticketLife           = 10 * time.Second
+	ticketHead           = 1 + 8 + 8 + 1 + 4 + 1 + 4 + 1
+	maxTicketBytes       = 512 // as text
+
+	// ticketLabel separates the MACs of tickets from all others under the same key.
+	ticketLabel = "syllecta ticket 1"
+)
+
+var ticketText = base64.RawURLEncoding.Strict()
+
+// ticket names the client of a request.
+type ticket struct {
+	issuedMs int64 // by the cluster clock
+	nonce    uint64
+	role     Role
+	tenant   fsm.TenantID
+	keyID    string // public id of the API key, or of the link; "" for the admin
+	// link says that the client is a person who signed in by a link, which allows scopes.
+	link    bool
+	scopes  fsm.Scopes
+	session session
+}
+
+// newTicket returns a ticket for that client.
+func newTicket(by *principal, now time.Time) ticket {
+	var nonce [8]byte
+	rand.Read(nonce[:]) // never fails
+	t := ticket{issuedMs: now.UnixMilli(), nonce: binary.BigEndian.Uint64(nonce[:]), role: by.role}
+	if by.role == RoleTenant {
+		t.tenant, t.keyID, t.scopes = by.tenant.ID, by.key.PublicID, by.key.Scopes
+	}
+	if by.link != "" {
+		t.link, t.keyID = true, by.link
+	}
+	return t
+}
+
+// ticketUse is the one request that a ticket is good for.
+type ticketUse struct {
+	node         string // id of the node that accepts it
+	method, path string
+	query        string // without the ticket, in the spelling of splitTicket
+	headerKey    string // the Idempotency-Key header as it was sent, because it may name the record
+	forwardID    string // the request id of the node that forwards the request; "" if the client sends it
+	bodyHash     [sha256.Size]byte
+}
+
+// seal returns the ticket as text, under the accepting node's key.
+func (t ticket) seal(key []byte, use ticketUse) string {
+	b := make([]byte, 0, ticketHead+len(t.keyID)+sha256.Size)
+	b = append(b, ticketVersion)
+	b = binary.BigEndian.AppendUint64(b, uint64(t.issuedMs))
+	b = binary.BigEndian.AppendUint64(b, t.nonce)
+	b = append(b, byte(t.role))
+	b = binary.BigEndian.AppendUint32(b, uint32(t.tenant))
+	link := byte(0)
+	if t.link {
+		link = 1
+	}
+	b = append(b, link)
+	b = binary.BigEndian.AppendUint32(b, uint32(t.scopes))
+	b = append(b, byte(len(t.keyID)))
+	b = append(b, t.keyID...)
+	if s := &t.session; s.id != "" {
+		b[0] = sessionTicketVersion
+		b = binary.BigEndian.AppendUint64(b, uint64(s.madeAtMs))
+		b = binary.BigEndian.AppendUint64(b, uint64(s.endsAtMs))
+		b = append(append(b, byte(len(s.id))), s.id+s.maker...)
+	}
+	return ticketText.EncodeToString(append(b, ticketMAC(key, b, use)...))
+}
+
+// openTicket returns the ticket in text if it was made for that use. usedTickets checks whether it is still valid.
+func openTicket(text string, key []byte, use ticketUse) (ticket, bool) {
+	if len(text) > maxTicketBytes || strings.ContainsAny(text, "\r\n") || len(key) == 0 { // base64 would skip line ends
+		return ticket{}, false
+	}
+	b, err := ticketText.DecodeString(text)
+	if err != nil || len(b) < ticketHead+sha256.Size {
+		return ticket{}, false
+	}
+	head, mac := b[:len(b)-sha256.Size], b[len(b)-sha256.Size:]
+	if !hmac.Equal(mac, ticketMAC(key, head, use)) {
+		return ticket{}, false
+	}
+	keyEnd := ticketHead + int(head[ticketHead-1])
+	var s session
+	switch rest := head[min(keyEnd, len(head)):]; {
+	case b[0] == ticketVersion && keyEnd == len(head):
+	case b[0] == sessionTicketVersion && len(rest) >= sessionHead && len(rest) >= sessionHead+int(rest[sessionHead-1]):
+		ids, idBytes := string(rest[sessionHead:]), rest[sessionHead-1]
+		s = session{ids[:idBytes], ids[idBytes:], int64(binary.BigEndian.Uint64(rest)), int64(binary.BigEndian.Uint64(rest[8:]))}
+	default:
+		return ticket{}, false
+	}
+	return ticket{
+		issuedMs: int64(binary.BigEndian.Uint64(head[1:])),
+		nonce:    binary.BigEndian.Uint64(head[9:]),
+		role:     Role(head[17]),
+		tenant:   fsm.TenantID(binary.BigEndian.Uint32(head[18:])),
+		link:     head[22] == 1,
+		scopes:   fsm.Scopes(binary.BigEndian.Uint32(head[23:])),
+		keyID:    string(head[ticketHead:keyEnd]),
+		session:  s,
+	}, true
+}
+
+// ticketMAC covers the ticket's own fields and the request. The length precedes every part, so that no two requests have the
+// same bytes.
+func ticketMAC(key, head []byte, use ticketUse) []byte {
+	mac := hmac.New(sha256.New, key)
+	var size [4]byte
+	for _, part := range [...][]byte{
+		[]byte(ticketLabel), head, []byte(use.node), []byte(use.method), []byte(use.path), []byte(use.query),
+		[]byte(use.headerKey), []byte(use.forwardID), use.bodyHash[:],
+	} {
+		binary.BigEndian.PutUint32(size[:], uint32(len(part)))
+		mac.Write(size[:])
+		mac.Write(part)
+	}
+	return mac.Sum(nil)
+}
+
+// identifyByTicket makes the client for which another node vouches the principal. The ticket covers the body, so the body is
+// read here.
+func (x *exchange) identifyByTicket() (ticketed bool, p *problem.Problem) {
+	query, text, p := splitTicket(x.r.URL.RawQuery)
+	if text == "" || p != nil {
+		return false, p
+	}
+	if p := x.readBody(); p != nil {
+		return true, p
+	}
+	return true, x.admitTicket(text, query)
+}
+
+// admitTicket makes the client that the ticket names the principal. A ticket that does not fit is not a bad credential: the
+// client has shown another node a good one.
+func (x *exchange) admitTicket(text, query string) *problem.Problem {
+	use := x.message().ticketUse(x.node.ID(), query)
+	use.forwardID = x.forwardID()
+	t, ok := openTicket(text, x.node.TicketKey(), use)
+	if !ok || !x.route.admits(t.role) {
+		return problem.RedirectExpired.New(redirectAdvice)
+	}
+	now, known := x.node.Clock()
+	if !known { // until it hears from a leader
+		if p := x.AskLeader(x.r.Context()); p != nil {
+			return p
+		}
+		if now, known = x.node.Clock(); !known {
+			return problem.WithoutLeader()
+		}
+	}
+	if p := x.s.tickets.use(t, now); p != nil {
+		return p
+	}
+	x.ticket = t
+	if use.forwardID != "" {
+		x.forwarded, x.forwardedFor = true, x.r.Header.Get(clientAddressHeader)
+		x.setRequestID(use.forwardID)
+	}
+	if p := x.admitHolder(&t); p != nil {
+		return p
+	}
+	return x.admitSession(t.session)
+}
+
+// admits reports whether the route is for a client with that role.
+func (rt *Route) admits(r Role) bool {
+	if r == RoleOperator {
+		return rt.Operator
+	}
+	return r == rt.Role || rt.Role == RoleClient && r != RoleProvider
+}
+
+// admitHolder makes the API key, the link or the role of a ticket the principal.
+func (x *exchange) admitHolder(t *ticket) *problem.Problem {
+	switch {
+	case t.role == RoleTenant && t.link:
+		if t.session.maker != "" {
+			if p := x.admitNamed(t.tenant, t.session.maker); p != nil {
+				return p
+			}
+		}
+		return x.admitLink(linkKey(t.tenant, &signin.Caller{Link: t.keyID, Scopes: t.scopes.Names()}, nil))
+	case t.role != RoleTenant:
+		x.principal = principal{role: t.role, link: t.keyID}
+		return nil
+	}
+	return x.admitNamed(t.tenant, t.keyID)
+}
+
+// admitNamed makes the tenant of the API key with that public id the principal. A node that has just started may not know the
+// key yet.
+func (x *exchange) admitNamed(tenant fsm.TenantID, keyID string) *problem.Problem {
+	key := KeyNamed(x.node.Directory(), tenant, keyID)
+	if key == nil && !x.node.IsLeader() {
+		if p := x.AskLeader(x.r.Context()); p != nil {
+			return p
+		}
+		key = KeyNamed(x.node.Directory(), tenant, keyID)
+	}
+	if key == nil {
+		return refusedKey()
+	}
+	return x.admit(x.node.Directory(), key)
+}
+
+// message is what a ticket covers of an HTTP request.
+type message struct {
+	method    string
+	url       *url.URL
+	headerKey string
+	body      []byte
+}
+
+func (req *Request) message() message {
+	return message{req.r.Method, req.r.URL, strings.Join(req.r.Header[idempotencyKeyHeader], "\n"), req.body}
+}
+
+// ticketUse is the use of a ticket for this message at the node with that id.
+func (m message) ticketUse(nodeID, query string) ticketUse {
+	return ticketUse{node: nodeID, method: m.method, path: m.url.Path, query: query, headerKey: m.headerKey, bodyHash: sha256.Sum256(m.body)}
+}
+
+// maxUsedTickets bounds how many used tickets a node remembers, in less than 64 MB. It remembers each for at most twice
+// ticketLife, so this is enough for 50,000 requests per second.
+const maxUsedTickets = 1 << 20
+
+// ticketTravel is how much older a ticket may be than the process that accepts it. It allows for the network and for the
+// difference of the clocks. A ticket that was used that shortly before a restart could be used again, so it is less than most
+// restarts take.
+const ticketTravel = 250 * time.Millisecond
+
+// usedTickets remembers the tickets that this node has accepted until they expire, so that it accepts none twice.
+type usedTickets struct {
+	began time.Time // tickets that were used before are unknown
+
+	mu sync.Mutex
+	// nonces are grouped by the period in which their tickets were issued.
+	nonces map[int64]map[uint64]struct{}
+	count  int
+}
+
+func newUsedTickets() *usedTickets {
+	return &usedTickets{began: time.Now(), nonces: make(map[int64]map[uint64]struct{})}
+}
+
+func init() {
+	testhook.AgeTickets = func(server any, d time.Duration) {
+		u := server.(*Server).tickets
+		u.began = u.began.Add(-d)
+	}
+}
+
+// use accepts a ticket that is not older than ticketLife nor than this process, and was not used. now is the time of the
+// cluster clock, which two nodes know with a difference of about one response.
+func (u *usedTickets) use(t ticket, now time.Time) *problem.Problem {
+	issued := time.UnixMilli(t.issuedMs)
+	if now.Sub(issued).Abs() > ticketLife || issued.Before(now.Add(-time.Since(u.began)-ticketTravel)) {
+		return problem.RedirectExpired.New(redirectAdvice)
+	}
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.forgetExpired(now)
+	at := period(t.issuedMs)
+	if _, used := u.nonces[at][t.nonce]; used {
+		return problem.RedirectExpired.New(redirectAdvice)
+	}
+	if u.count >= maxUsedTickets {
+		return problem.Busy.New("too many requests were redirected; nothing was changed")
+	}
+	if u.nonces[at] == nil {
+		u.nonces[at] = make(map[uint64]struct{})
+	}
+	u.nonces[at][t.nonce] = struct{}{}
+	u.count++
+	return nil
+}
+
+// giveBack allows a ticket to be used again.
+func (u *usedTickets) giveBack(t ticket) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	at := period(t.issuedMs)
+	if _, used := u.nonces[at][t.nonce]; used {
+		delete(u.nonces[at], t.nonce)
+		u.count--
+	}
+}
+
+func (u *usedTickets) forgetExpired(now time.Time) {
+	oldest := period(now.Add(-ticketLife).UnixMilli())
+	for at, nonces := range u.nonces {
+		if at < oldest {
+			u.count -= len(nonces)
+			delete(u.nonces, at)
+		}
+	}
+}
+
+// period numbers the spans of ticketLife since 1970.
+func period(issuedMs int64) int64 { return issuedMs / ticketLife.Milliseconds() }
+
+// redirectAdvice tells a client what to do if the address of a redirect is not valid any more.
+const redirectAdvice = "the address in a redirect takes one request, within 10 s; send the request to the first address " +
+	"again; nothing was changed"

@@ -1,0 +1,209 @@
+package recordapi
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"strconv"
+
+	"github.com/syllecta/syllecta/api/internal/codec"
+	"github.com/syllecta/syllecta/api/internal/pipeline"
+	"github.com/syllecta/syllecta/api/internal/problem"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/fsm"
+)
+
+// batchPart is what a request knows of one of its operations.
+type batchPart struct {
+	kind    codec.Kind
+	problem *problem.Problem
+	outcome string // for the metrics; "" until it has a result
+}
+
+// partRoutes are the methods and paths of the kinds of operations. The metrics count an operation under its own route, so that
+// dashboards and alerts do not depend on whether clients batch.
+var partRoutes = [...]struct{ method, path string }{
+	codec.KindClaim: {"POST", "/v1/record"}, codec.KindSave: {"PUT", "/v1/record"},
+	codec.KindRenew: {"POST", "/v1/record/renew"}, codec.KindRelease: {"POST", "/v1/record/release"},
+}
+
+// decodeBatch notes the problem of each bad operation in req.parts.
+func decodeBatch(req *request, batch *types.Batch) *problem.Problem {
+	parts, p := codec.Parts(req.http.Body(), req.http.Ignored())
+	if p != nil {
+		return p
+	}
+	batch.Operations, req.parts = make([]types.Operation, len(parts)), make([]batchPart, len(parts))
+	req.http.SetOperations(len(parts))
+	l := req.limits()
+	for i, part := range parts {
+		req.parts[i] = batchPart{kind: part.Kind, problem: req.decodePart(part, l, &batch.Operations[i])}
+	}
+	return nil
+}
+
+func (req *request) decodePart(part codec.Part, l limits, op *types.Operation) (p *problem.Problem) {
+	switch part.Kind {
+	case codec.KindClaim:
+		op.Claim = new(types.Claim)
+		if p = codec.Claim(part.Body, l.maxTTLSeconds, op.Claim, req.http.Ignored()); p == nil {
+			req.http.AllowWait(waitOf(op.Claim))
+		}
+		return cmp.Or(p, unnamed(op.Claim.Scope, op.Claim.Key))
+	case codec.KindSave:
+		op.Save = new(types.Completion)
+		p = codec.Completion(part.Body, req.api.limits.maxTTLSeconds, l.maxBodyBytes, op.Save, req.http.Ignored())
+		if p = cmp.Or(p, unnamed(op.Save.Scope, op.Save.Key)); p == nil && op.Save.Token == "" {
+			p = problem.MissingField.New("token is missing: without one, a save is not safe to repeat; use PUT /v1/record")
+		}
+		return p
+	case codec.KindRenew:
+		op.Renew, p = codec.HeldLock(part.Body, req.http.Ignored())
+		return cmp.Or(p, badLease(op.Renew), unnamed(op.Renew.Scope, op.Renew.Key))
+	case codec.KindRelease:
+		op.Release, p = codec.HeldLock(part.Body, req.http.Ignored())
+		return cmp.Or(p, badLease(op.Release), unnamed(op.Release.Scope, op.Release.Key))
+	default:
+		return problem.InvalidField.New("an operation is an object with exactly one of claim, save, renew and release")
+	}
+}
+
+// runBatch makes claims, saves, renewals and releases at once. Each gets the response that it would get by itself, up to 8 MiB of
+// saved bodies in all. The request is safe to repeat.
+func runBatch(ctx context.Context, req *request, in types.Batch) (*types.BatchResults, error) {
+	req.http.InheritDoubt()
+	req.limitParts()
+	calls, places := make([]cluster.Call, 0, len(in.Operations)), make([]int, 0, len(in.Operations))
+	l, tokens, takeClaim := req.limits(), randomTokens(len(in.Operations)), req.claimLimiter()
+	for i := range in.Operations {
+		part := &req.parts[i]
+		if part.problem != nil {
+			continue
+		}
+		var call cluster.Call
+		switch op := &in.Operations[i]; part.kind {
+		case codec.KindClaim:
+			call = req.claimCall(op.Claim, l, ":"+strconv.Itoa(i), tokens(i))
+		case codec.KindSave:
+			call.Command = req.completion(op.Save)
+		case codec.KindRenew:
+			call.Command = req.renewal(op.Renew)
+		case codec.KindRelease:
+			call.Command = req.release(op.Release)
+		}
+		if p := takeClaim(call); p != nil {
+			part.problem = req.InDoubt(p)
+			continue
+		}
+		calls, places = append(calls, call), append(places, i)
+	}
+	out := make([]types.OperationResult, len(in.Operations))
+	err := req.runAll(ctx, calls, func(i int, r *fsm.Result, p *problem.Problem) {
+		part := &req.parts[places[i]]
+		if part.problem = p; p == nil {
+			out[places[i]], part.outcome = req.operationResultOf(r)
+		}
+	})
+	if errors.Is(err, cluster.ErrStorageFull) { // no call has found room
+		for _, place := range places {
+			req.parts[place].problem = req.InDoubt(problem.OfError(err))
+		}
+	} else if err != nil {
+		return nil, err
+	}
+	for i := range req.parts {
+		if part := &req.parts[i]; part.problem != nil {
+			out[i].Problem, part.outcome = part.problem.Document(req.ID()), part.problem.Kind.Code
+		}
+	}
+	return &types.BatchResults{Results: out}, nil
+}
+
+// operationResultOf converts a result that is no refusal, and names its outcome as its own route does.
+func (c *caller) operationResultOf(r *fsm.Result) (out types.OperationResult, outcome string) {
+	switch r.Outcome {
+	case fsm.Stored:
+		return types.OperationResult{Saved: &types.Completed{OK: true, ExpiresAt: types.TimeOf(r.ExpiresAtMs)}}, "stored"
+	case fsm.Renewed:
+		return types.OperationResult{Renewed: &types.RenewedLock{OK: true, LeaseMs: r.LeaseMs}}, "renewed"
+	case fsm.OK:
+		return types.OperationResult{Released: &types.Done{OK: true}}, "released"
+	case fsm.Granted:
+		outcome = "granted"
+	case fsm.Cached:
+		outcome = "cached"
+	default:
+		outcome = "in_progress"
+	}
+	return types.OperationResult{Claim: new(c.claimResultOf(r))}, outcome
+}
+
+// claimAll makes claims in one log entry. Each has its own result or problem, but they take their tokens together.
+func (c *caller) claimAll(ctx context.Context, claims []types.Claim) (*types.ClaimBatchResult, error) {
+	l, calls, tokens := c.limits(), make([]cluster.Call, len(claims)), randomTokens(len(claims))
+	for i := range claims {
+		calls[i] = c.claimCall(&claims[i], l, ":"+strconv.Itoa(i), tokens(i))
+	}
+	if err := c.takeClaims(calls...); err != nil {
+		return nil, err
+	}
+	out := make([]types.BatchResult, len(calls))
+	return &types.ClaimBatchResult{Results: out}, c.runAll(ctx, calls, func(i int, r *fsm.Result, p *problem.Problem) {
+		if p != nil {
+			out[i].Problem = p.Document(c.ID())
+		} else {
+			out[i].ClaimResult = c.claimResultOf(r)
+		}
+	})
+}
+
+// randomTokens draws n tokens at once.
+func randomTokens(n int) func(i int) fsm.Token {
+	const size = len(fsm.Token{})
+	b := make([]byte, n*size)
+	rand.Read(b) // never fails
+	return func(i int) fsm.Token { return fsm.Token(b[i*size:]) }
+}
+
+// runAll commits calls in one log entry, and gives each its result, or its problem.
+func (c *caller) runAll(ctx context.Context, calls []cluster.Call, each func(i int, r *fsm.Result, p *problem.Problem)) error {
+	if len(calls) == 0 {
+		return nil
+	}
+	batch, err := pipeline.FromLeader(ctx, c.Caller, func() (batchOutcome, error) { return c.claimWhatFits(ctx, calls) })
+	if err != nil {
+		return err
+	}
+	c.NoteReceipt(batch.receipt)
+	refused := c.loadResults(ctx, calls, batch.results)
+	for i := range batch.results {
+		var p *problem.Problem
+		r := &batch.results[i]
+		switch {
+		case batch.full != nil && r.Outcome == 0:
+			p = c.InDoubt(problem.OfError(batch.full))
+		case refused[i] != nil:
+			p = refused[i]
+		default:
+			p = c.refusalOf(calls[i].Command, r)
+			if _, claim := calls[i].Command.(fsm.Claim); p != nil && !claim { // a claim that was granted before is granted again
+				p = c.InDoubt(p)
+			}
+		}
+		each(i, r, p)
+	}
+	return nil
+}
+
+// Finished counts the operations of a batch. Those without a result share the outcome of the request.
+func (req *request) Finished(outcome string, seconds float64) {
+	for _, part := range req.parts {
+		if part.kind != codec.NoKind {
+			m := req.api.partMetrics[part.kind]
+			m.Observe(seconds)
+			m.Counter(cmp.Or(part.outcome, outcome)).Inc()
+		}
+	}
+}

@@ -1,0 +1,164 @@
+package recordapi
+
+import (
+	"context"
+	"io"
+	"net"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/go-json-experiment/json"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/syllecta/syllecta/api/internal/codec"
+	"github.com/syllecta/syllecta/api/internal/pipeline"
+	"github.com/syllecta/syllecta/api/internal/problem"
+	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/fsm"
+)
+
+// lockListenerLabel is the route of the lock listener's commands in metrics and logs. Their method is the action.
+const lockListenerLabel = "lock-listener"
+
+// LockSession serves one connection of the lock listener, on one goroutine. Each batch is a request, with the limits, the wait for a
+// leader and the forwarding of the HTTP API.
+type LockSession struct {
+	conn *pipeline.Conn
+	c    caller      // of conn
+	ops  []LockOp    // of the latest request
+	key  *fsm.APIKey // nil until Authenticate succeeds
+}
+
+// NewLockSession returns the session of a connection. Sessions serve operations for each other (see lockGroups), so ctx must be that of
+// the listener, not of the connection.
+func (a *API) NewLockSession(ctx context.Context, c net.Conn) *LockSession {
+	l := new(LockSession)
+	l.conn = a.pipeline.NewConn(ctx, c, locksScope, locksPath, func() []byte { return codec.AppendJSON(nil, &l.ops) })
+	l.c = caller{&l.conn.Caller, a}
+	return l
+}
+
+// Close frees the session's timer.
+func (l *LockSession) Close() { l.conn.Close() }
+
+// Authenticate makes an API key that of the session. If it is refused, the session stays as it was.
+func (l *LockSession) Authenticate(apiKey string) *LockProblem {
+	if p := l.conn.Authenticate(apiKey); p != nil {
+		l.c.api.lockAuthMetrics.Counter(p.Kind.Code).Inc()
+		l.countFailure(p.Kind)
+		l.conn.LogFailure(lockListenerLabel, p.Kind)
+		return lockProblemOf(p)
+	}
+	l.c.api.lockAuthMetrics.Counter("done").Inc()
+	l.key = l.conn.Key()
+	return nil
+}
+
+// KeyIsGood reports whether the session has an API key that is neither revoked nor expired.
+func (l *LockSession) KeyIsGood() bool { return l.conn.KeyIsGood() }
+
+// Apply applies a batch at the leader, and writes a result for each operation. LockBatch says what a batch is. No operation may have
+// a Fault.
+func (l *LockSession) Apply(ops []LockOp, results []LockResult) {
+	a, start, action := l.c.api, time.Now(), ops[0].Action
+	a.pipeline.InFlight().Inc()
+	defer a.pipeline.InFlight().Dec()
+	// A group is one request, which would count against one address only.
+	if len(ops) == 1 && !lockActions[action].reads && l.key != nil && a.pipeline.Config().RequestsPerAddress == 0 {
+		results[0] = a.lockGroups.join(l.key.Hash, ops[0], l.serve)
+	} else {
+		l.serve(ops, results)
+	}
+	a.lockMetrics[action].Observe(time.Since(start).Seconds())
+}
+
+// serve applies operations as one request, and counts their outcomes.
+func (l *LockSession) serve(ops []LockOp, results []LockResult) {
+	c := &l.c
+	failed := l.apply(ops, results)
+	for i, op := range ops {
+		r, outcome := &results[i], "unchanged"
+		if failed != nil {
+			*r = LockResult{Problem: failed}
+		}
+		if r.Problem != nil {
+			r.Problem = c.withDoubt(op.Action, r.Problem)
+			outcome = r.Problem.Code
+			l.countFailure(problem.KindOf(outcome))
+		} else if r.Done {
+			outcome = "done"
+		}
+		c.api.lockMetrics[op.Action].Counter(outcome).Inc()
+	}
+	if failed != nil {
+		l.conn.LogFailure(lockListenerLabel, problem.KindOf(results[0].Problem.Code))
+	}
+}
+
+func (l *LockSession) apply(ops []LockOp, results []LockResult) (failed *LockProblem) {
+	l.ops = ops
+	err := l.conn.Do(resendOf(ops),
+		func(ctx context.Context) error { return l.c.applyLocks(ctx, ops, results) },
+		func(status int, body io.Reader) { failed = readLockResults(status, body, results) })
+	if err != nil {
+		return lockProblemOf(err)
+	}
+	return failed
+}
+
+// resendOf lets a batch be sent again only if each of its operations may be.
+func resendOf(ops []LockOp) pipeline.Resend {
+	if slices.ContainsFunc(ops, func(op LockOp) bool { return lockActions[op.Action].resend == pipeline.ResendNever }) {
+		return pipeline.ResendNever
+	}
+	return pipeline.ResendSame
+}
+
+// readLockResults reads the leader's response to a batch.
+func readLockResults(status int, body io.Reader, results []LockResult) *LockProblem {
+	body = io.LimitReader(body, batchBodyBytes)
+	if status == http.StatusOK {
+		var got []LockResult
+		if json.UnmarshalRead(body, &got) == nil && len(got) == len(results) {
+			copy(results, got)
+			return nil
+		}
+	} else if p := new(LockProblem); json.UnmarshalRead(body, p) == nil && problem.KindOf(p.Code) != nil {
+		return p
+	}
+	return lockProblemOf(cluster.ErrOutcomeUnknown)
+}
+
+// withDoubt corrects a problem. None may say that nothing was changed if an earlier attempt may have been applied, and a read
+// changes nothing in any case.
+func (c *caller) withDoubt(action LockAction, p *LockProblem) *LockProblem {
+	switch {
+	case !c.Doubtful() && p.Code != problem.OutcomeUnknown.Code:
+		return p
+	case action == LockRead:
+		return lockProblemOf(problem.WithoutLeader())
+	default:
+		return lockProblemOf(problem.OutcomeUnknown.New("the response was lost, and the command may have been applied; GET shows the lock"))
+	}
+}
+
+// countFailure counts a problem if it is the cluster's fault. kind is nil for a code that only a newer leader knows.
+func (l *LockSession) countFailure(kind *problem.Kind) {
+	if kind != nil && kind.Status >= http.StatusInternalServerError {
+		l.c.api.lockFailures.Add(1)
+	}
+}
+
+// CountUnknownScript counts a refused script as a failure: its library may still get locks, but cannot release them.
+func (l *LockSession) CountUnknownScript() {
+	l.c.api.pipeline.Meter("script", lockListenerLabel).Counter("unknown_script").Inc()
+	l.c.api.lockFailures.Add(1)
+}
+
+func (a *API) newLockFailures() prometheus.Collector {
+	return prometheus.NewCounterFunc(prometheus.CounterOpts{
+		Name: "syllecta_lock_listener_failures_total",
+		Help: "Commands that the lock listener could not serve: those that would get a 5xx status over HTTP, and unknown scripts.",
+	}, func() float64 { return float64(a.lockFailures.Load()) })
+}

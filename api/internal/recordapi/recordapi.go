@@ -1,0 +1,111 @@
+// Package recordapi serves records: claims, results, batches, listings, and the locks of the lock listener.
+//
+// To follow a claim, read decodeClaim (decode.go), claimRecord (records.go) and caller.claim (record_ops.go), which proposes an
+// fsm.Claim. routes.go lists all routes.
+//
+// Package redis reads the commands of Redis clients, and gives their operations to a LockSession (lock_session.go). The leader turns
+// them into commands of the log (locks.go). A follower forwards them to an internal route, which takes only a node's ticket.
+package recordapi
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/syllecta/syllecta/api/internal/limiter"
+	"github.com/syllecta/syllecta/api/internal/pipeline"
+	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/fsm"
+)
+
+// Node has the methods of cluster.Node that this package uses.
+type Node interface {
+	pipeline.Node
+
+	MayGrant(calls ...cluster.Call) int
+	Read(ctx context.Context, id fsm.RecordID) (fsm.View, cluster.Receipt, error)
+	ReadStale(id fsm.RecordID) (fsm.View, cluster.Receipt, cluster.Staleness)
+	Load(rec *fsm.Record) bool
+	ListLocks(ctx context.Context, query fsm.LockQuery, cursor string) (found []fsm.HeldLock, next string, err error)
+	ListRecords(ctx context.Context, query fsm.RecordQuery, cursor string) (found []fsm.ListedRecord, next string, err error)
+	ListScopes(ctx context.Context, tenant fsm.TenantID, limit int, cursor string) (scopes []string, next string, err error)
+}
+
+var _ Node = (*cluster.Node)(nil)
+
+// Config has the limits and defaults of records, which api.Config explains.
+type Config struct {
+	MaxBodyBytes                     int
+	MaxTTL, DefaultTTL, DefaultLease time.Duration
+}
+
+// API serves the records of one node.
+type API struct {
+	pipeline *pipeline.Server
+	limits   limits
+
+	// requestRate is how many claims per second each API key of a tenant may send. 0 means no limit.
+	requestRate func(*fsm.Tenant) int
+	perKey      *limiter.Buckets[[32]byte] // by the key's hash
+
+	partMetrics [len(partRoutes)]*pipeline.Meter
+	// The metrics of the lock listener: by action, and of AUTH.
+	lockMetrics     [len(lockActions)]*pipeline.Meter
+	lockAuthMetrics *pipeline.Meter
+	lockFailures    atomic.Int64
+	lockGroups      lockGroups
+}
+
+// New returns the API, and registers its metrics.
+func New(p *pipeline.Server, cfg Config) (*API, error) {
+	a := &API{
+		pipeline: p,
+		limits: limits{
+			maxBodyBytes:   cfg.MaxBodyBytes,
+			maxTTLSeconds:  int64(cfg.MaxTTL / time.Second),
+			defaultTTLMs:   cfg.DefaultTTL.Milliseconds(),
+			defaultLeaseMs: cfg.DefaultLease.Milliseconds(),
+		},
+		perKey:          limiter.NewBuckets[[32]byte]("requests", requestWindow),
+		lockAuthMetrics: p.Meter("auth", lockListenerLabel),
+	}
+	a.requestRate = a.planRate
+	for kind, own := range partRoutes {
+		a.partMetrics[kind] = p.Meter(own.method, own.path)
+	}
+	for i, action := range lockActions {
+		a.lockMetrics[i] = p.Meter(action.name, lockListenerLabel)
+	}
+	a.lockMetrics[LockAcquire].Counter("done") // shown from the start, as 0
+	if err := p.Config().Metrics.Register(a.newLockFailures()); err != nil {
+		return nil, fmt.Errorf("registering the API's metrics: %w", err)
+	}
+	return a, nil
+}
+
+// AddFacts adds what the other nodes learn about this node's lock listener.
+func (a *API) AddFacts(f *cluster.APIFacts) { f.LockFailures = a.lockFailures.Load() }
+
+// caller has the operations on records (record_ops.go, locks.go). It knows no protocol, so HTTP and the lock listener share it.
+type caller struct {
+	*pipeline.Caller
+	api *API
+}
+
+// Node returns the node with the methods of this package.
+func (c *caller) Node() Node { return c.Caller.Node().(Node) }
+
+// request is a caller that has come by HTTP.
+type request struct {
+	caller
+	http  *pipeline.Request
+	parts []batchPart // the operations of a batch
+}
+
+var _ pipeline.Finisher = (*request)(nil)
+
+// Wrap returns a request as the handlers of Routes take it.
+func (a *API) Wrap(req *pipeline.Request) any {
+	return &request{caller: caller{&req.Caller, a}, http: req}
+}

@@ -1,0 +1,149 @@
+package recordapi
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	"github.com/syllecta/syllecta/api/internal/pipeline"
+	"github.com/syllecta/syllecta/api/internal/problem"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/fsm"
+)
+
+// defaultListed is how many records or scopes a page has if the request does not say it.
+const defaultListed = 100
+
+// listLocks lists locks in any order, or completed records by scope and key. A lapsed lock is work that was begun and has no result.
+func listLocks(ctx context.Context, req *request, in types.LockQuery) (*types.LockList, error) {
+	req.Unreserve() // a search must not keep memory from replays while it waits for its turns
+	if err := req.http.EnterTenant(ctx); err != nil {
+		return nil, err
+	}
+	if in.Key != "" && in.Prefix != "" || in.IdempotencyKey != "" && in.Key+in.Prefix != "" {
+		return nil, problem.InvalidField.New("send only one of prefix, key and idempotencyKey")
+	}
+	in.Limit = cmp.Or(in.Limit, defaultListed)
+	if in.Filtered() {
+		in.State = cmp.Or(in.State, stateAny)
+	}
+	filter, err := recordFilterOf(&in)
+	if err == nil && in.Filtered() {
+		err = req.TakeSearch(req.OwnTenant())
+	}
+	if err != nil {
+		return nil, err
+	}
+	return pipeline.FromLeader(ctx, req.Caller, func() (list *types.LockList, err error) {
+		if in.Filtered() {
+			filter.Compared = new(int64)
+		}
+		switch in.State {
+		case stateAny:
+			list, err = req.anyPage(ctx, in, filter)
+		case fsm.StateCompleted.String():
+			list, err = req.completedPage(ctx, &in, filter)
+		default:
+			list, err = req.lockPage(ctx, &in, filter)
+		}
+		if err == nil {
+			list.Searched = filter.Compared
+		}
+		return list, err
+	})
+}
+
+func keyFilterOf(in *types.LockQuery) fsm.KeyFilter {
+	return fsm.KeyFilter{Prefix: in.Prefix, Key: in.Key, IdempotencyKey: in.IdempotencyKey}
+}
+
+const stateAny = "any"
+
+// cursorJoint stands between the cursor of the locks and that of the completed records. A listing that has ended has none.
+const cursorJoint = "~"
+
+// anyPage goes on with both listings, so that millions of locks do not stand before the first completed record. It reads the locks
+// first: one that is completed meanwhile is then found twice rather than never.
+func (req *request) anyPage(ctx context.Context, in types.LockQuery, filter fsm.RecordFilter) (list *types.LockList, err error) {
+	first := in.Cursor == ""
+	ofLocks, ofCompleted, joined := strings.Cut(in.Cursor, cursorJoint)
+	if !first && !joined {
+		return nil, problem.InvalidField.New("cursor is none that a list with state=any has returned")
+	}
+	list, completed := new(types.LockList), new(types.LockList)
+	if in.Cursor = ofLocks; (first || ofLocks != "") && in.Status == "" { // a lock has no status
+		if list, err = req.lockPage(ctx, &in, filter); err != nil {
+			return nil, err
+		}
+	}
+	if in.Cursor = ofCompleted; first || ofCompleted != "" {
+		if completed, err = req.completedPage(ctx, &in, filter); err != nil {
+			return nil, err
+		}
+	}
+	list.Completed = append([]types.CompletedRecord{}, completed.Completed...)
+	if list.Cursor != "" || completed.Cursor != "" {
+		list.Cursor += cursorJoint + completed.Cursor
+	}
+	return list, nil
+}
+
+func (req *request) lockPage(ctx context.Context, in *types.LockQuery, filter fsm.RecordFilter) (*types.LockList, error) {
+	q := fsm.LockQuery{Tenant: req.OwnTenant().ID, Scope: in.Scope, KeyFilter: keyFilterOf(in), RecordFilter: filter, Limit: int(in.Limit)}
+	switch in.State {
+	case stateAny:
+	case fsm.StateLocked.String():
+		q.State = fsm.StateLocked
+	default:
+		q.State = fsm.StateLapsed
+	}
+	found, next, err := req.Node().ListLocks(ctx, q, in.Cursor)
+	list := &types.LockList{Cursor: next}
+	for i := range found {
+		list.Records = append(list.Records, lockOf(&found[i]))
+	}
+	return list, err
+}
+
+func (req *request) completedPage(ctx context.Context, in *types.LockQuery, filter fsm.RecordFilter) (*types.LockList, error) {
+	q := fsm.RecordQuery{Tenant: req.OwnTenant().ID, Scope: in.Scope, KeyFilter: keyFilterOf(in), RecordFilter: filter, Limit: int(in.Limit)}
+	found, next, err := req.Node().ListRecords(ctx, q, in.Cursor)
+	list := &types.LockList{Completed: []types.CompletedRecord{}, Cursor: next}
+	for i := range found {
+		r := &found[i]
+		list.Completed = append(list.Completed, types.CompletedRecord{
+			Scope: r.Scope, Key: r.Key, Fingerprint: r.Fingerprint,
+			Owner: ownerOf(string(r.Owner)), Fence: r.Fence, Takeovers: takeoversOf(r.Attempt), EarlierHolder: holderOf(r.Earlier),
+			Status: int64(r.Status), CreatedAt: types.TimeOf(r.CreatedAtMs), ExpiresAt: types.TimeOf(r.ExpiresAtMs),
+		})
+	}
+	return list, err
+}
+
+// lockOf converts a listed lock.
+func lockOf(h *fsm.HeldLock) types.Lock {
+	l := types.Lock{
+		Scope: h.Scope, Key: h.Key, State: h.State.String(), Fence: h.Fence, Fingerprint: h.Fingerprint, LockedAt: types.TimeOf(h.CreatedAtMs),
+		Owner: ownerOf(h.Owner), Takeovers: takeoversOf(h.Attempt), EarlierHolder: holderOf(h.Earlier),
+	}
+	if h.LeaseEndMs != fsm.NeverMs {
+		l.LeaseEndsAt, l.ExpiresAt = types.TimeOf(h.LeaseEndMs), types.TimeOf(h.ExpiresAtMs)
+	}
+	return l
+}
+
+// listScopes lists the scopes that have completed records or locks, by name.
+func listScopes(ctx context.Context, req *request, in types.ScopeQuery) (*types.ScopeList, error) {
+	req.Unreserve() // a search must not keep memory from replays while it waits for its turns
+	if err := req.http.EnterTenant(ctx); err != nil {
+		return nil, err
+	}
+	return pipeline.FromLeader(ctx, req.Caller, func() (*types.ScopeList, error) {
+		names, next, err := req.Node().ListScopes(ctx, req.OwnTenant().ID, cmp.Or(int(in.Limit), defaultListed), in.Cursor)
+		list := &types.ScopeList{Cursor: next}
+		for _, name := range names {
+			list.Scopes = append(list.Scopes, types.Scope{Name: name})
+		}
+		return list, err
+	})
+}

@@ -1,0 +1,124 @@
+package tenantapi
+
+import (
+	"context"
+	"slices"
+
+	"github.com/syllecta/syllecta/api/internal/pipeline"
+	"github.com/syllecta/syllecta/api/internal/problem"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/fsm"
+)
+
+// deletionScopes let an API key list and delete records one by one, so a deletion by prefix allows it nothing new.
+const deletionScopes = fsm.ScopeRecordsRead | fsm.ScopeRecordsWrite
+
+// deleteTenant begins to delete a suspended tenant with all of its data. Nothing can stop or undo that. The same request shows the
+// progress, and so does GET /v1/deletions/{deletion}.
+func deleteTenant(ctx context.Context, req *request, _ struct{}) (*types.Deletion, error) {
+	t, err := req.Tenant(ctx)
+	if err != nil {
+		return req.earlierDeletion(err)
+	}
+	cmd := fsm.DeleteTenant{Tenant: t.ID}
+	if err := req.CheckLevelOf(cmd, "deleting a tenant"); err != nil {
+		return nil, err
+	}
+	r, err := req.Commit(ctx, cmd, func(r *fsm.Result) *problem.Problem {
+		if r.Outcome == fsm.Conflict {
+			return problem.Conflict.New("only a suspended tenant can be deleted: suspend it first (syllecta tenant suspend %s); nothing was changed", t.Slug)
+		}
+		return deletionRefusal(r)
+	})
+	if err != nil {
+		return req.earlierDeletion(err) // another request may have been faster
+	}
+	return req.deletionWhere(func(x fsm.Deletion) bool { return x.Number == r.Count })
+}
+
+// earlierDeletion returns the deletion of the tenant in the path, or err if none is known.
+func (req *request) earlierDeletion(err error) (*types.Deletion, error) {
+	if t := req.Node().Directory().DeletedTenant(req.Param("tenant")); t != nil && req.CaughtUp() {
+		if x, unknown := req.deletionWhere(func(x fsm.Deletion) bool { return x.Tenant == t.ID }); unknown == nil {
+			return x, nil
+		}
+	}
+	return nil, err
+}
+
+// deleteRecords begins to delete the records of a scope whose keys have a prefix. The next claim of such a key does the work again. GET
+// /v1/deletions/{deletion} shows the progress. While the deletion runs, the same request begins no second one. Afterwards it begins a new
+// one, which also removes the results saved since.
+func deleteRecords(ctx context.Context, req *request, in types.NewDeletion) (*types.Deletion, error) {
+	switch {
+	case in.Prefix == "" && !in.All:
+		return nil, problem.MissingField.New("prefix is missing; to delete the whole scope, set all")
+	case in.Prefix != "" && in.All:
+		return nil, problem.InvalidField.New("all selects the whole scope, so leave out either all or prefix")
+	}
+	t, err := req.Tenant(ctx)
+	if err != nil {
+		return nil, err
+	}
+	cmd := fsm.DeleteRecords{Tenant: t.ID, Scope: in.Scope, Prefix: in.Prefix}
+	if err := req.CheckLevelOf(cmd, "deleting records by prefix"); err != nil {
+		return nil, err
+	}
+	if in.DryRun {
+		return pipeline.FromLeader(ctx, &req.Caller, func() (*types.Deletion, error) {
+			p, more, err := req.Node().PreviewDeletion(ctx, cmd)
+			return &types.Deletion{Tenant: t.PublicID, Of: "records", Status: "planned", Records: p.Records, Locks: p.Locks,
+				KeptLocks: p.KeptLocks, Examples: p.Examples, More: more}, err
+		})
+	}
+	r, err := req.Commit(ctx, cmd, deletionRefusal)
+	if err != nil {
+		return nil, err
+	}
+	return req.deletionWhere(func(x fsm.Deletion) bool { return x.Number == r.Count })
+}
+
+func deletionRefusal(r *fsm.Result) *problem.Problem {
+	switch r.Outcome {
+	case fsm.Deleted, fsm.OK:
+		return nil
+	case fsm.LimitReached:
+		return problem.AtLimit(r.Limit, "%d deletions are running, which is the limit: repeat the request when one is done; nothing was changed", r.Limit)
+	default:
+		return problem.UnknownTenant.New("the tenant was deleted")
+	}
+}
+
+// showDeletion shows the progress of a deletion. The cluster remembers the latest 1,024 that are done. An API key sees those of its tenant.
+func showDeletion(ctx context.Context, req *request, _ struct{}) (*types.Deletion, error) {
+	if p := req.RequireScope(deletionScopes); p != nil {
+		return nil, p
+	}
+	if err := req.CatchUp(ctx); err != nil {
+		return nil, err
+	}
+	id, own := req.Param("deletion"), req.TenantID()
+	return req.deletionWhere(func(x fsm.Deletion) bool { return (own == 0 || x.Tenant == own) && fsm.DeletionID(x.Number) == id })
+}
+
+// deletionWhere returns the first deletion that matches.
+func (req *request) deletionWhere(matches func(fsm.Deletion) bool) (*types.Deletion, error) {
+	all := req.Node().Deletions()
+	at := slices.IndexFunc(all, matches)
+	if at < 0 {
+		return nil, problem.NotFound.New("no deletion has that id, or it ended long ago")
+	}
+	x := &all[at]
+	out := &types.Deletion{ID: fsm.DeletionID(x.Number), Of: "records", Status: "running", Records: x.Records, Locks: x.Locks, Events: x.Events,
+		KeptLocks: x.KeptLocks, StartedAt: types.TimeOf(x.StartedAtMs)}
+	if t := req.Node().Directory().Tenant(x.Tenant); t != nil { // a backup may have been restored meanwhile
+		out.Tenant = t.PublicID
+	}
+	if x.Whole {
+		out.Of = "tenant"
+	}
+	if x.EndedAtMs != 0 {
+		out.Status, out.EndedAt = "done", types.TimeOf(x.EndedAtMs)
+	}
+	return out, nil
+}

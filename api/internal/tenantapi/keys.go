@@ -1,0 +1,125 @@
+package tenantapi
+
+import (
+	"context"
+	"crypto/rand"
+
+	"github.com/syllecta/syllecta/api/internal/apikey"
+	"github.com/syllecta/syllecta/api/internal/pipeline"
+	"github.com/syllecta/syllecta/api/internal/problem"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/fsm"
+)
+
+// An admin manages the keys of every tenant. A key with the scope admin:tenant manages those of its own tenant, and gives no
+// more than it has.
+
+// allScopes stands in responses for a key that may do everything, also what later releases add.
+const allScopes = "*"
+
+// createKey creates an API key. The response is the only one with its secret. A tenant's key gives no scope that it lacks, and
+// makes no key that outlives it.
+func createKey(ctx context.Context, req *request, in types.NewKey) (*types.Key, error) {
+	cmd := keyFrom(&in)
+	if in.ExpiresAt != nil && (cmd.ExpiresAtMs <= req.ClusterMs() || cmd.ExpiresAtMs > fsm.MaxTimestampMs) {
+		return nil, problem.InvalidField.New("expiresAt is not in the future, or too far away")
+	}
+	if p := notMoreThan(req.Key(), &cmd); p != nil {
+		return nil, p
+	}
+	t, err := req.Tenant(ctx)
+	if err != nil {
+		return nil, err
+	}
+	secret, hint := apikey.New(rand.Reader)
+	cmd.Tenant, cmd.Hint, cmd.Hash = t.ID, hint, apikey.Hash(req.Node().Directory().KeyHashSecret, secret)
+	r, err := req.Commit(ctx, cmd, keyRefusal)
+	if err != nil {
+		return nil, err
+	}
+	key := keyOf(r.Key)
+	key.Secret = secret
+	return key, nil
+}
+
+// keyFrom returns the command without the tenant and the secret.
+func keyFrom(in *types.NewKey) fsm.CreateKey {
+	cmd := fsm.CreateKey{PublicID: apikey.NewPublicID("key_"), Name: in.Name, Scopes: pipeline.ScopesOf(in.Scopes)}
+	if in.ExpiresAt != nil {
+		cmd.ExpiresAtMs = in.ExpiresAt.UnixMilli()
+	}
+	return cmd
+}
+
+// notMoreThan refuses a new key that may do more, or lives longer, than the tenant's key that creates it. An admin has no key,
+// and may create any.
+func notMoreThan(by *fsm.APIKey, k *fsm.CreateKey) *problem.Problem {
+	switch {
+	case by == nil:
+		return nil
+	case by.Scopes != 0 && (k.Scopes == 0 || !by.Scopes.Allows(k.Scopes)):
+		return problem.Forbidden.New("a key gives no more than it has: scopes must name some of %s", by.Scopes)
+	case by.ExpiresAtMs != 0 && (k.ExpiresAtMs == 0 || k.ExpiresAtMs > by.ExpiresAtMs):
+		return problem.Forbidden.New("a key makes none that outlives it: expiresAt must not be later than its own")
+	default:
+		return nil
+	}
+}
+
+// listKeys lists the API keys of a tenant.
+func listKeys(ctx context.Context, req *request, _ struct{}) (*types.KeyList, error) {
+	t, err := req.Tenant(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var list types.KeyList
+	for _, k := range req.Node().Directory().Keys(t.ID) {
+		list.Keys = append(list.Keys, *keyOf(k))
+	}
+	return &list, nil
+}
+
+// revokeKey revokes a key. Doing so again changes nothing.
+func revokeKey(ctx context.Context, req *request, _ struct{}) (*types.Key, error) {
+	t, err := req.Tenant(ctx)
+	if err != nil {
+		return nil, err
+	}
+	id := req.Param("key")
+	if req.Key() != nil && req.Key().PublicID == id {
+		return nil, problem.Conflict.New("a key does not revoke itself, so that nobody is locked out by accident: use another one")
+	}
+	if pipeline.KeyNamed(req.Node().Directory(), t.ID, id) == nil { // only an id that exists reaches the log
+		return nil, problem.NotFound.New("the tenant has no key with that id")
+	}
+	r, err := req.Commit(ctx, fsm.RevokeKey{Tenant: t.ID, PublicID: id}, keyRefusal)
+	if err != nil {
+		return nil, err
+	}
+	return keyOf(r.Key), nil
+}
+
+// keyRefusal says why a key was not created or revoked.
+func keyRefusal(r *fsm.Result) *problem.Problem {
+	if r.Outcome == fsm.OK || r.Outcome == fsm.KeyCreated {
+		return nil
+	}
+	return problemOfTenant(r)
+}
+
+func keyOf(k *fsm.APIKey) *types.Key {
+	scopes := k.Scopes.Names()
+	if k.Scopes == 0 {
+		scopes = []string{allScopes}
+	}
+	return &types.Key{
+		ID:         k.PublicID,
+		Name:       k.Name,
+		Hint:       k.Hint,
+		Scopes:     scopes,
+		CreatedAt:  types.TimeOf(k.CreatedAtMs),
+		ExpiresAt:  types.TimeOf(k.ExpiresAtMs),
+		LastUsedAt: types.TimeOf(k.LastUsedMs),
+		RevokedAt:  types.TimeOf(k.RevokedAtMs),
+	}
+}

@@ -1,0 +1,151 @@
+package tenantapi
+
+import (
+	"context"
+
+	"github.com/syllecta/syllecta/api/internal/codec"
+	"github.com/syllecta/syllecta/api/internal/problem"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/fsm"
+)
+
+const dayMs = 86_400_000
+
+// What happens to an event beyond a plan's monthlyEvents.
+const (
+	exceedReject = "reject"
+	exceedHold   = "hold"
+)
+
+// listPlans lists the plans.
+func listPlans(ctx context.Context, req *request, _ struct{}) (*types.PlanList, error) {
+	if err := req.CatchUp(ctx); err != nil {
+		return nil, err
+	}
+	var list types.PlanList
+	for _, p := range req.Node().Directory().Plans() {
+		list.Plans = append(list.Plans, *planOf(p))
+	}
+	return &list, nil
+}
+
+// showPlan shows a plan.
+func showPlan(ctx context.Context, req *request, _ struct{}) (*types.Plan, error) {
+	p, err := req.plan(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return planOf(p), nil
+}
+
+// putPlan creates a plan, or replaces all its limits. They hold for its tenants at once.
+func putPlan(ctx context.Context, req *request, in types.Plan) (*types.Plan, error) {
+	name := req.Param("plan")
+	if fault := codec.SlugFault(name); fault != "" {
+		return nil, problem.InvalidField.New("the plan's name in the path %s", fault)
+	}
+	if in.Name != "" && in.Name != name {
+		return nil, problem.InvalidField.New("name in the body differs from the path")
+	}
+	put := fsm.PutPlan{Plan: planFrom(name, &in)}
+	if level := put.RequiredLevel(); !req.Node().Directory().HasLevel(level) {
+		if err := req.CatchUp(ctx); err != nil {
+			return nil, err
+		}
+		if !req.Node().Directory().HasLevel(level) {
+			return nil, problem.UpgradePending.New("maxEvents and maxEventBytes need feature level %d: upgrade all nodes first; nothing was changed", level)
+		}
+	}
+	r, err := req.Commit(ctx, put, planRefusal)
+	if err != nil {
+		return nil, err
+	}
+	if !r.Existed {
+		req.SetOutcome("plan_created")
+	}
+	return planOf(r.Plan), nil
+}
+
+// deletePlan deletes a plan that no tenant has.
+func deletePlan(ctx context.Context, req *request, _ struct{}) (*types.Done, error) {
+	p, err := req.plan(ctx) // only a name that exists reaches the log
+	if err != nil {
+		return nil, err
+	}
+	if _, err := req.Commit(ctx, fsm.DeletePlan{Name: p.Name}, planRefusal); err != nil {
+		return nil, err
+	}
+	return &types.Done{OK: true}, nil
+}
+
+// plan returns the plan in the path.
+func (req *request) plan(ctx context.Context) (*fsm.Plan, error) {
+	if err := req.CatchUp(ctx); err != nil {
+		return nil, err
+	}
+	p := req.Node().Directory().Plan(req.Param("plan"))
+	if p == nil {
+		return nil, noSuchPlan()
+	}
+	return p, nil
+}
+
+func noSuchPlan() *problem.Problem { return problem.NotFound.New("there is no plan of that name") }
+
+// planRefusal says why a plan was not changed or deleted.
+func planRefusal(r *fsm.Result) *problem.Problem {
+	switch {
+	case r.Outcome == fsm.OK:
+		return nil
+	case r.Outcome == fsm.NotFound:
+		return noSuchPlan()
+	case r.Outcome == fsm.Conflict && r.Plan.Name == fsm.UnlimitedPlan:
+		return problem.Conflict.New("the plan %s is built in and stays as it is", r.Plan.Name)
+	case r.Outcome == fsm.Conflict && r.Plan.Name == fsm.StarterPlan:
+		return problem.Conflict.New("the plan %s is built in and stays; its limits can be changed", r.Plan.Name)
+	case r.Outcome == fsm.Conflict:
+		return problem.Conflict.New("tenants have the plan %s; give them another one first", r.Plan.Name)
+	case r.Outcome == fsm.LimitReached:
+		return problem.AtLimit(r.Limit, "the plans have reached their limit of %d", r.Limit)
+	default:
+		return problem.Internal.New("the command had an outcome that does not belong to it")
+	}
+}
+
+func planFrom(name string, in *types.Plan) fsm.Plan {
+	return fsm.Plan{
+		Name:               name,
+		MonthlyClaims:      in.MonthlyClaims,
+		RequestsPerSecond:  in.RequestsPerSecond,
+		MaxTTLMs:           in.MaxTTLSeconds * 1_000,
+		MaxBodyBytes:       in.MaxBodyBytes,
+		MonthlyEvents:      in.MonthlyEvents,
+		HoldEvents:         in.OnExceed == exceedHold,
+		EventRetentionMs:   in.EventRetentionDays * dayMs,
+		PayloadRetentionMs: in.PayloadRetentionDays * dayMs,
+		MaxStoredBytes:     in.MaxStoredBytes,
+		MaxEvents:          in.MaxEvents,
+		MaxEventBytes:      in.MaxEventBytes,
+	}
+}
+
+func planOf(p *fsm.Plan) *types.Plan {
+	onExceed := exceedReject
+	if p.HoldEvents {
+		onExceed = exceedHold
+	}
+	return &types.Plan{
+		Name:                 p.Name,
+		MonthlyClaims:        p.MonthlyClaims,
+		RequestsPerSecond:    p.RequestsPerSecond,
+		MaxTTLSeconds:        p.MaxTTLMs / 1_000,
+		MaxBodyBytes:         p.MaxBodyBytes,
+		MonthlyEvents:        p.MonthlyEvents,
+		OnExceed:             onExceed,
+		EventRetentionDays:   p.EventRetentionMs / dayMs,
+		PayloadRetentionDays: p.PayloadRetentionMs / dayMs,
+		MaxStoredBytes:       p.MaxStoredBytes,
+		MaxEvents:            p.MaxEvents,
+		MaxEventBytes:        p.MaxEventBytes,
+	}
+}

@@ -1,0 +1,89 @@
+package tenantapi
+
+import (
+	"context"
+	"maps"
+
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/syllecta/syllecta/api/internal/pipeline"
+	"github.com/syllecta/syllecta/api/internal/setup"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/fsm"
+)
+
+// SetUp creates or changes the plan, the tenant or the API key of a setup. t is nil if the tenant does not exist.
+func (a *API) SetUp(ctx context.Context, of *pipeline.Request, t *fsm.Tenant, in *types.Setup) (*types.SetupResult, error) {
+	switch req := (&request{of, a}); {
+	case in.Plan != nil:
+		return req.setUpPlan(ctx, in.Plan, in.DryRun)
+	case in.Settings != nil:
+		return req.setUpTenant(ctx, t, in)
+	default:
+		return req.setUpKey(ctx, t, in.Key, in.DryRun)
+	}
+}
+
+func (req *request) setUpPlan(ctx context.Context, in *types.PlanSetup, dryRun bool) (*types.SetupResult, error) {
+	dir := req.Node().Directory()
+	old := dir.Plan(in.Name)
+	before := planOf(&fsm.Plan{Name: in.Name})
+	if old != nil {
+		before = planOf(old)
+	}
+	after := *before
+	setup.CopyFields(in, &after)
+	out := setup.Result(in.Name, old != nil, setup.Differences(before, &after), fsm.MaxPlans-(len(dir.Plans())-1))
+	if out.Action == setup.ActionNone {
+		return out, nil
+	}
+	if in.Name == fsm.UnlimitedPlan {
+		return nil, planRefusal(&fsm.Result{Outcome: fsm.Conflict, Plan: old})
+	}
+	put := fsm.PutPlan{Plan: planFrom(in.Name, &after)}
+	err := req.CheckLevelOf(put, "maxEvents or maxEventBytes")
+	if err == nil && !dryRun {
+		_, err = req.Commit(ctx, put, planRefusal)
+	}
+	return out, err
+}
+
+func (req *request) setUpTenant(ctx context.Context, t *fsm.Tenant, in *types.Setup) (*types.SetupResult, error) {
+	out := setup.Result(in.Tenant, t != nil, tenantDifferences(t, in.Settings), fsm.MaxTenants-len(req.Node().Directory().Tenants()))
+	if out.Action == setup.ActionNone {
+		return out, nil
+	}
+	if err := req.CheckLevelOf(tenantChangeFrom(0, in.Settings), "a setting of the tenant"); err != nil || in.DryRun {
+		return out, err
+	}
+	if t == nil {
+		fresh := types.NewTenant{Slug: in.Tenant}
+		setup.CopyFields(in.Settings, &fresh)
+		if !req.Node().Directory().HasLevel(fsm.Level6) {
+			fresh.PayloadPolicy = "" // the change below sets it
+		}
+		r, err := req.Commit(ctx, tenantFrom(&fresh), setup.UnlessRaced(tenantRefusal))
+		if err != nil {
+			return nil, err
+		}
+		if t = r.Tenant; len(tenantDifferences(t, in.Settings)) == 0 {
+			return out, nil
+		}
+	}
+	_, err := req.Commit(ctx, tenantChangeFrom(t.ID, in.Settings), tenantRefusal)
+	return out, err
+}
+
+// tenantDifferences returns the settings that a tenant lacks. t may be nil.
+func tenantDifferences(t *fsm.Tenant, wanted *types.TenantChange) []types.SetupChange {
+	var before, given map[string]jsontext.Value
+	if t != nil {
+		setup.CopyFields(tenantOf(t), &before)
+		if before["auditKeys"] == nil { // a response leaves this value out
+			before["auditKeys"] = jsontext.Value(`"plain"`)
+		}
+	}
+	setup.CopyFields(wanted, &given)
+	maps.DeleteFunc(before, func(field string, _ jsontext.Value) bool { return given[field] == nil })
+	return setup.Differences(before, given)
+}

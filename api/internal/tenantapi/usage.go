@@ -1,0 +1,118 @@
+package tenantapi
+
+import (
+	"context"
+	"time"
+
+	"github.com/syllecta/syllecta/api/internal/problem"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/fsm"
+)
+
+// showUsage shows what one tenant has used.
+func showUsage(ctx context.Context, req *request, in types.UsageQuery) (*types.Usage, error) {
+	days, p := daysOf(&in, req.Now())
+	if p != nil {
+		return nil, p
+	}
+	t, err := req.Tenant(ctx)
+	if err != nil {
+		return nil, err
+	}
+	used := req.Node().UsageDays(t.ID, days.from, days.to)
+	usage := &types.Usage{Month: *MonthOf(req.Node(), t.ID), Total: countsOf(used)}
+	for i := range used {
+		day := time.UnixMilli(used[i].Day.StartMs()).UTC().Format(time.DateOnly)
+		usage.Days = append(usage.Days, types.DayUsage{Day: day, UsageCounts: countsOf(used[i : i+1])})
+	}
+	if in.Hours {
+		for _, h := range req.Node().UsageHours(t.ID, req.Now().UnixMilli()) {
+			usage.Hours = append(usage.Hours, types.HourUsage{At: types.Time{Time: time.UnixMilli(h.StartMs).UTC()}, UsageCounts: countsBy(h.Count)})
+		}
+	}
+	return usage, nil
+}
+
+// listUsage shows what each tenant has used.
+func listUsage(ctx context.Context, req *request, in types.UsageQuery) (*types.UsageList, error) {
+	days, p := daysOf(&in, req.Now())
+	if p != nil {
+		return nil, p
+	}
+	if err := req.CatchUp(ctx); err != nil {
+		return nil, err
+	}
+	var list types.UsageList
+	for _, t := range req.Node().Directory().Tenants() {
+		total := countsOf(req.Node().UsageDays(t.ID, days.from, days.to))
+		list.Tenants = append(list.Tenants, types.TenantUsage{ID: t.PublicID, Slug: t.Slug, Total: total})
+	}
+	return &list, nil
+}
+
+// dayRange is a range of UTC days, both ends included.
+type dayRange struct{ from, to fsm.Day }
+
+func daysOf(in *types.UsageQuery, now time.Time) (dayRange, *problem.Problem) {
+	to := dayOr(in.To, now.UTC())
+	from := dayOr(in.From, to.AddDate(0, 0, 1-to.Day()))
+	r := dayRange{fsm.DayOf(from.UnixMilli()), fsm.DayOf(to.UnixMilli())}
+	switch {
+	case r.from > r.to:
+		return r, problem.InvalidField.New("from is after to")
+	case r.to-r.from >= fsm.MaxUsageDays:
+		return r, problem.InvalidField.New("from … to are more than %d days", fsm.MaxUsageDays)
+	}
+	return r, nil
+}
+
+// dayOr converts a day of a request, which the binding has checked.
+func dayOr(text string, absent time.Time) time.Time {
+	if t, err := time.Parse(time.DateOnly, text); err == nil {
+		return t
+	}
+	return absent
+}
+
+// countsOf adds the days up.
+func countsOf(days []fsm.DayUsage) types.UsageCounts {
+	return countsBy(func(m fsm.Meter) (n int64) {
+		for i := range days {
+			n += days[i].Count(m)
+		}
+		return n
+	})
+}
+
+func countsBy(sum func(fsm.Meter) int64) types.UsageCounts {
+	return types.UsageCounts{
+		Claims:           sum(fsm.MeterClaims),
+		Replays:          sum(fsm.MeterReplays),
+		Conflicts:        sum(fsm.MeterConflicts),
+		Rejected:         sum(fsm.MeterRejected),
+		Events:           sum(fsm.MeterEvents),
+		Duplicates:       sum(fsm.MeterDuplicates),
+		Deliveries:       sum(fsm.MeterDeliveries),
+		DeliveryFailures: sum(fsm.MeterDeliveryFailures),
+	}
+}
+
+// MonthOf returns what a tenant has used in the month that counts against its limits.
+func MonthOf(n Node, id fsm.TenantID) *types.MonthUsage {
+	dir, u := n.Directory(), n.Usage(id)
+	t := dir.Tenant(id)
+	month := &types.MonthUsage{
+		Month:            u.Month,
+		Claims:           u.Claims,
+		Limit:            dir.MonthlyClaims(t),
+		Events:           u.Events,
+		EventLimit:       dir.PlanOf(t).MonthlyEvents,
+		StoredBytes:      u.StoredBytes,
+		ReclaimableBytes: u.ReclaimableBytes,
+		StoredBytesLimit: dir.PlanOf(t).MaxStoredBytes,
+	}
+	if start, err := time.Parse("2006-01", u.Month); err == nil {
+		month.ResetsAt = types.Time{Time: start.AddDate(0, 1, 0)}
+	}
+	return month
+}

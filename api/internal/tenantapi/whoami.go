@@ -1,0 +1,23 @@
+package tenantapi
+
+import (
+	"context"
+
+	"github.com/syllecta/syllecta/api/internal/pipeline"
+	"github.com/syllecta/syllecta/api/types"
+)
+
+// whoami says as whom the request is authenticated. It works with every API key, the admin token and the operator token.
+func whoami(_ context.Context, req *request, _ struct{}) (*types.Whoami, error) {
+	me := &types.Whoami{Role: pipeline.RoleAdmin.String(), Cluster: req.Node().Status().ClusterName}
+	if req.Role() == pipeline.RoleOperator {
+		me.Role = pipeline.RoleOperator.String()
+	}
+	if req.Role() == pipeline.RoleTenant {
+		me.Role, me.Tenant, me.Key = "key", tenantOf(req.OwnTenant()), keyOf(req.Key())
+		if req.Link() != "" {
+			me.Role = "link"
+		}
+	}
+	return me, nil
+}

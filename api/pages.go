@@ -1,0 +1,41 @@
+package api
+
+import (
+	"time"
+
+	"github.com/syllecta/syllecta/api/backoffice"
+	"github.com/syllecta/syllecta/api/internal/pipeline"
+)
+
+// pageRoutes are where the Backoffice serves pages. Its own tables say which there are.
+func pageRoutes(b *backoffice.Backoffice) (all []pipeline.Route) {
+	for _, at := range [][2]string{
+		{"GET", "/"}, {"GET", "/docs"}, {"GET", "/docs/concepts"}, {"GET", "/docs/admin"}, {"GET", "/docs/errors"},
+		{"GET", "/backoffice"}, {"GET", "/backoffice/*page"}, {"POST", "/backoffice/*page"},
+	} {
+		all = append(all, pipeline.Route{Method: at[0], Path: at[1], Role: pipeline.RolePublic, Internal: true, Endpoint: pipeline.Page(b)})
+	}
+	return all
+}
+
+func (s *Server) newBackoffice(cfg *Config) (*backoffice.Backoffice, error) {
+	return backoffice.New(backoffice.Config{
+		API:         s,
+		OpenAPI:     openAPI,
+		ClusterID:   s.clusterID,
+		Key:         s.pipeline.BackofficeKey,
+		OperatorID:  s.pipeline.OperatorID,
+		NoToken:     cfg.AdminToken == "" && !cfg.NoBackoffice,
+		Closed:      cfg.AdminToken == "" || cfg.NoBackoffice,
+		PublicURL:   cfg.PublicURL,
+		SessionIdle: cfg.SessionIdle,
+		Now:         func() time.Time { return s.pipeline.Config().Now() },
+	})
+}
+
+func (s *Server) clusterID() string {
+	if n := s.pipeline.Node(); n != nil {
+		return n.Directory().ClusterID
+	}
+	return ""
+}
