@@ -12,7 +12,7 @@ import (
 	"path/filepath"
 
 	"github.com/syllecta/syllecta/cluster/internal/snapstore"
-	"github.com/syllecta/syllecta/cluster/logstore"
+	"github.com/syllecta/syllecta/internal/durable"
 	"github.com/syllecta/syllecta/snapshot"
 )
 
@@ -68,13 +68,7 @@ func (d *backupDirectory) save(ctx context.Context, info BackupInfo, write func(
 		return "", err
 	}
 	name := d.nameOf(info)
-	if err = errors.Join(d.writeFile(ctx, f, write), f.Close()); err == nil {
-		err = os.Rename(f.Name(), filepath.Join(d.cfg.BackupDir, name))
-	}
-	if err != nil {
-		return "", errors.Join(err, os.Remove(f.Name()))
-	}
-	return name, logstore.SyncDir(d.cfg.BackupDir)
+	return name, durable.ReplaceWith(f, filepath.Join(d.cfg.BackupDir, name), func(f *os.File) error { return d.writeFile(ctx, f, write) })
 }
 
 // nameOf returns the short name, unless the backup is encrypted, or would replace a file that may be of another cluster.

@@ -2,14 +2,12 @@ package cluster
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"hash/crc32"
 	"os"
-	"path/filepath"
 	"strings"
 
-	"github.com/syllecta/syllecta/cluster/logstore"
+	"github.com/syllecta/syllecta/internal/durable"
 )
 
 // A document is a small file of the data directory: a line of JSON, and a line with its checksum.
@@ -73,16 +71,8 @@ func readDocument(path string, v any) error {
 
 // writeDurably writes a file that is complete or does not exist, even after a power failure. The log may depend on it.
 func writeDurably(path, content string) error {
-	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*.tmp")
-	if err != nil {
+	return durable.Replace(path, func(f *os.File) error {
+		_, err := f.WriteString(content)
 		return err
-	}
-	_, err = f.WriteString(content)
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	if err := os.Rename(f.Name(), path); err != nil {
-		return err
-	}
-	return logstore.SyncDir(filepath.Dir(path))
+	})
 }

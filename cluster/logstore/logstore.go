@@ -31,6 +31,8 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"golang.org/x/sys/unix"
+
+	"github.com/syllecta/syllecta/internal/durable"
 )
 
 // The kinds of stores. Auto is the one that the data directory has, and Default in a new one.
@@ -197,10 +199,4 @@ func RefuseDamage(err *error) func() {
 }
 
 // SyncDir makes created, renamed and removed files of a directory durable.
-func SyncDir(path string) error {
-	dir, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
-}
+func SyncDir(path string) error { return durable.SyncDir(path) }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -17,6 +16,7 @@ import (
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/backupfile"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/durable"
 	"github.com/syllecta/syllecta/internal/words"
 	"github.com/syllecta/syllecta/snapshot"
 )
@@ -279,37 +279,25 @@ func saveToOutput(ctx context.Context, t *terminal, c *client.Client, recipients
 
 // saveToFile saves a backup to a file. The file gets its name when the backup is complete and on disk.
 func saveToFile(ctx context.Context, t *terminal, c *client.Client, path string, recipients ...backupfile.Recipient) (inspectedFile, error) {
-	temporary := path + ".tmp"
-	f, err := os.OpenFile(temporary, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+	// The name is fixed, so that the next run reuses the space of one that was killed.
+	temporary, err := os.OpenFile(path+".tmp", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	if err != nil {
 		return inspectedFile{}, err
 	}
-	held, size, err := saveTo(ctx, t, c, f, recipients)
-	if err == nil {
-		m := t.startTransfer("saved", size, "writing it to the disk")
-		m.moved.Store(size)
-		err = f.Sync()
-		m.finish()
-	}
-	if err = errors.Join(err, f.Close()); err == nil {
-		err = os.Rename(temporary, path)
-	}
-	if err != nil {
-		return inspectedFile{}, errors.Join(err, os.Remove(temporary))
-	}
-	file := inspectedFile{path: path, bytes: size, Inspection: held}
+	file := inspectedFile{path: path}
 	if len(recipients) > 0 {
 		file.layers = []string{backupfile.Age}
 	}
-	return file, syncDirectory(filepath.Dir(path))
-}
-
-func syncDirectory(path string) error {
-	dir, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	err = durable.ReplaceWith(temporary, path, func(f *os.File) (err error) {
+		if file.Inspection, file.bytes, err = saveTo(ctx, t, c, f, recipients); err != nil {
+			return err
+		}
+		m := t.startTransfer("saved", file.bytes, "writing it to the disk")
+		defer m.finish()
+		m.moved.Store(file.bytes)
+		return f.Sync() // this may take long, so it happens while the meter runs
+	})
+	return file, err
 }
 
 // saveTo copies a backup from a node to w, and verifies it while copying. It encrypts the backup if there are recipients.

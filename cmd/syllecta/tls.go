@@ -16,6 +16,7 @@ import (
 
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
+	"github.com/syllecta/syllecta/internal/durable"
 )
 
 func newTLS(t *terminal) *cobra.Command {
@@ -287,7 +288,7 @@ func (t *terminal) rotateGossip(path string, step gossipStep) error {
 	return err
 }
 
-// replaceSecretFile replaces a file atomically. The new file keeps owner and mode, because a node that runs as its own user
+// replaceSecretFile replaces a file durably. The new file keeps owner and mode, because a node that runs as its own user
 // must still be able to read it.
 func replaceSecretFile(path, content string) (err error) {
 	if path, err = filepath.EvalSymlinks(path); err != nil {
@@ -297,23 +298,13 @@ func replaceSecretFile(path, content string) (err error) {
 	if err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*.tmp") // mode 0600
-	if err != nil {
-		return err
-	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, os.Remove(f.Name()))
+	return durable.Replace(path, func(f *os.File) error {
+		_, err := f.WriteString(content)
+		if owner, ok := old.Sys().(*syscall.Stat_t); ok && err == nil {
+			err = errors.Join(f.Chown(int(owner.Uid), int(owner.Gid)), f.Chmod(old.Mode().Perm()))
 		}
-	}()
-	_, err = f.WriteString(content)
-	if owner, ok := old.Sys().(*syscall.Stat_t); ok && err == nil {
-		err = errors.Join(f.Chown(int(owner.Uid), int(owner.Gid)), f.Chmod(old.Mode().Perm()))
-	}
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return err
-	}
-	return os.Rename(f.Name(), path)
+	})
 }
 
 // addCertificates adds the CAs in a file to a pool.
