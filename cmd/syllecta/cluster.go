@@ -1,11 +1,8 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"fmt"
-	"io"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -220,37 +217,9 @@ func (r *removeFlags) confirm(ctx context.Context, plan *types.RemovedNode) erro
 	if r.yes {
 		return nil
 	}
-	if !isTerminal(r.t.in) {
-		return usageErrorf("removing %s is for good: without a terminal to confirm it, add --yes", plan.NodeID)
-	}
-	fmt.Fprintf(r.t.err, "%s\nIts id is never used again. Type %s to remove it: ",
-		printable(plan.Consequence), printable(plan.NodeID))
-	typed, err := readLine(ctx, r.t.in)
-	if err != nil {
-		return fmt.Errorf("%s is not removed: %w", plan.NodeID, err)
-	}
-	if typed != plan.NodeID {
-		return fmt.Errorf("%s is not removed: you typed %q", plan.NodeID, typed)
-	}
-	return nil
-}
-
-// readLine reads one line, or returns when ctx ends. Its goroutine then keeps reading until the process ends, because nothing
-// else can interrupt it.
-func readLine(ctx context.Context, in io.Reader) (string, error) {
-	type reading struct {
-		line string
-		err  error
-	}
-	done := make(chan reading, 1)
-	go func() {
-		line, err := bufio.NewReader(in).ReadString('\n')
-		done <- reading{strings.TrimSpace(line), err}
-	}()
-	select {
-	case r := <-done:
-		return r.line, r.err
-	case <-ctx.Done():
-		return "", ctx.Err()
-	}
+	return r.t.confirmByName(ctx, plan.NodeID, question{
+		Stakes:    "removing " + plan.NodeID + " is for good",
+		Prompt:    fmt.Sprintf("%s\nIts id is never used again. Type %s to remove it: ", printable(plan.Consequence), printable(plan.NodeID)),
+		Unchanged: plan.NodeID + " is not removed",
+	})
 }

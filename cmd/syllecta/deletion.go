@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -50,7 +49,7 @@ func newTenantDelete(f *adminFlags) *cobra.Command {
 		default:
 			name = found.ID // the slug may belong to another tenant once the question is answered
 			if !yes {
-				if err := f.t.confirmTenant(ctx, found); err != nil {
+				if err := f.t.confirmByName(ctx, found.Slug, deleteQuestion(found)); err != nil {
 					return err
 				}
 			}
@@ -64,20 +63,13 @@ func newTenantDelete(f *adminFlags) *cobra.Command {
 	return cmd
 }
 
-func (t *terminal) confirmTenant(ctx context.Context, tenant *types.Tenant) error {
-	if !isTerminal(t.in) {
-		return usageErrorf("deleting %s is for good: without a terminal to confirm it, add --yes", tenant.Slug)
+func deleteQuestion(tenant *types.Tenant) question {
+	return question{
+		Stakes: "deleting " + tenant.Slug + " is for good",
+		Prompt: fmt.Sprintf("This deletes all records, events, sources, keys, usage and audit entries of %s (%s), for good.\nType %[1]s to delete it: ",
+			printable(tenant.Slug), printable(tenant.ID)),
+		Unchanged: tenant.Slug + " is not deleted",
 	}
-	fmt.Fprintf(t.err, "This deletes all records, events, sources, keys, usage and audit entries of %s (%s), for good.\nType %[1]s to delete it: ",
-		printable(tenant.Slug), printable(tenant.ID))
-	typed, err := readLine(ctx, t.in)
-	if err != nil {
-		return fmt.Errorf("%s is not deleted: %w", tenant.Slug, err)
-	}
-	if typed != tenant.Slug {
-		return fmt.Errorf("%s is not deleted: you typed %q", tenant.Slug, typed)
-	}
-	return nil
 }
 
 func newRecordErase(f *tenantFlags) *cobra.Command {
@@ -115,7 +107,7 @@ func newRecordErase(f *tenantFlags) *cobra.Command {
 			if err != nil || which.DryRun {
 				return f.print(plan, err, func() error { return f.t.write(planText(plan)) })
 			}
-			if err := f.t.confirmRecords(ctx, plan); err != nil {
+			if err := f.t.confirm(ctx, eraseQuestion(plan)); err != nil {
 				return err
 			}
 		}
@@ -126,20 +118,13 @@ func newRecordErase(f *tenantFlags) *cobra.Command {
 	return cmd
 }
 
-// confirmRecords asks even if the dry run has found nothing: a record may be saved before the deletion begins.
-func (t *terminal) confirmRecords(ctx context.Context, plan *types.Deletion) error {
-	if !isTerminal(t.in) {
-		return usageErrorf("%s would be deleted, and nobody is here to confirm it; add --yes", deletedText(plan))
+// eraseQuestion is asked even if the dry run has found nothing: a record may be saved before the deletion begins.
+func eraseQuestion(plan *types.Deletion) question {
+	return question{
+		Stakes:    deletedText(plan) + " would be deleted",
+		Prompt:    planText(plan) + "The next caller of a deleted key does the work again.",
+		Unchanged: "nothing is deleted",
 	}
-	fmt.Fprintf(t.err, "%sThe next caller of a deleted key does the work again. Go on? [y/N] ", planText(plan))
-	typed, err := readLine(ctx, t.in)
-	if err != nil {
-		return fmt.Errorf("nothing is deleted: %w", err)
-	}
-	if answer := strings.ToLower(typed); answer != "y" && answer != "yes" {
-		return fmt.Errorf("nothing is deleted: %q was typed", typed)
-	}
-	return nil
 }
 
 func planText(plan *types.Deletion) string {

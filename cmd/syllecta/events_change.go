@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -12,13 +11,12 @@ import (
 
 	"github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/api/types"
-	"github.com/syllecta/syllecta/internal/words"
 )
 
 // changeFlags are the flags and steps that the verbs replay and ignore share. Both count the selected events, ask, and change the
 // events page by page. A replay's request and response have every field that ignoring needs, so they stand for both.
 type changeFlags struct {
-	*tenantFlags
+	bulkFlags
 	// done is what happens to the events, such as "replayed".
 	done     string
 	statuses []string
@@ -26,21 +24,14 @@ type changeFlags struct {
 	send   func(*client.Client, context.Context, types.EventReplay) (*types.ReplayedEvents, error)
 	report func(*types.ReplayedEvents) error
 
-	filter      eventFilter
-	limit       int
-	dryRun, yes bool
+	limit int
 	// all is set if no limit applies.
 	all bool
 }
 
-// filterFlags are the flags that select events.
-var filterFlags = []string{"provider", "source", "destination", "type", "status", "from", "to"}
-
 func (r *changeFlags) addTo(cmd *cobra.Command, limit int, limitUsage string) {
-	r.filter.addTo(cmd, r.statuses)
+	r.bulkFlags.addTo(cmd, r.statuses)
 	cmd.Flags().IntVar(&r.limit, "limit", limit, limitUsage)
-	cmd.Flags().BoolVar(&r.dryRun, "dry-run", false, "count the events, and change nothing")
-	cmd.Flags().BoolVar(&r.yes, "yes", false, "do not ask")
 }
 
 // check refuses a command line that names an event and describes several, or does neither. Each of the flags in enough describes
@@ -56,7 +47,7 @@ func (r *changeFlags) check(cmd *cobra.Command, args, enough []string) error {
 	case len(args) == 1 && given != "":
 		return usageErrorf("--%s cannot be used with the id of an event", given)
 	case len(args) == 0 && !slices.ContainsFunc(enough, cmd.Flags().Changed):
-		return usageErrorf("name an event, or describe several with --status, --provider, --source, --destination, --type, --from or --to")
+		return errNoSelection
 	case cmd.Flags().Changed("limit"):
 		if err := inRange("limit", r.limit, 1, maxEventsLimit); err != nil {
 			return err
@@ -68,28 +59,16 @@ func (r *changeFlags) check(cmd *cobra.Command, args, enough []string) error {
 // changeMany counts the events, asks for confirmation, and changes them. The flags complete the request.
 func (r *changeFlags) changeMany(ctx context.Context, c *client.Client, request types.EventReplay) error {
 	request.EventFilter, request.Status = r.filter.EventFilter, r.filter.status
-	if r.dryRun || !r.yes {
-		request.DryRun = true
-		plan, err := r.sendPages(ctx, c, request)
-		if err != nil {
-			return r.withHint(err)
-		}
-		if r.dryRun || plan.Matched == 0 {
-			return r.report(plan)
-		}
-		if err := r.confirm(ctx, plan.Matched); err != nil {
-			return err
-		}
-		request.DryRun = false
-	}
-	sum, err := r.sendPages(ctx, c, request)
-	if err != nil {
-		if sum.Replayed > 0 {
-			r.t.note(fmt.Sprintf("%s %s before the error", wereCounted(sum.Replayed), r.done))
-		}
-		return r.withHint(err)
-	}
-	return r.report(sum)
+	return bulkChange[*types.ReplayedEvents]{
+		send: func(dryRun bool) (*types.ReplayedEvents, error) {
+			request.DryRun = dryRun
+			return r.sendPages(ctx, c, request)
+		},
+		count:   func(sum *types.ReplayedEvents) (int64, int64) { return sum.Matched, sum.Replayed },
+		confirm: r.confirm,
+		report:  r.report,
+		partly:  r.done + " before the error",
+	}.run(ctx, &r.bulkFlags)
 }
 
 // sendPages returns the sum of the pages up to the limit. With an error, it returns the sum of the pages before.
@@ -151,25 +130,15 @@ func (r *changeFlags) noteWhy(sum *types.ReplayedEvents, defaultStatus string) {
 	}
 }
 
-// wereCounted returns a number with its verb: "1 was", "3 were".
-func wereCounted(n int64) string { return words.Count(n, "was", "were") }
-
 // confirm asks before more than one event is changed.
-func (r *changeFlags) confirm(ctx context.Context, matched int64) error {
-	if matched <= 1 {
+func (r *changeFlags) confirm(ctx context.Context, plan *types.ReplayedEvents) error {
+	if plan.Matched <= 1 {
 		return nil
 	}
-	words := countOf(matched, "event")
-	if !isTerminal(r.t.in) {
-		return usageErrorf("%s would be %s, and nobody is here to confirm it; add --yes", words, r.done)
-	}
-	fmt.Fprintf(r.t.err, "%s will be %s. Go on? [y/N] ", words, r.done)
-	typed, err := readLine(ctx, r.t.in)
-	if err != nil {
-		return fmt.Errorf("nothing is %s: %w", r.done, err)
-	}
-	if answer := strings.ToLower(typed); answer != "y" && answer != "yes" {
-		return fmt.Errorf("nothing is %s: %q was typed", r.done, typed)
-	}
-	return nil
+	events := countOf(plan.Matched, "event")
+	return r.t.confirm(ctx, question{
+		Stakes:    events + " would be " + r.done,
+		Prompt:    events + " will be " + r.done + ".",
+		Unchanged: "nothing is " + r.done,
+	})
 }

@@ -3,9 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -22,13 +20,11 @@ const erasedPerRequest = 2_000
 
 // erasure is one run of events erase.
 type erasure struct {
-	*tenantFlags
-	filter      eventFilter
-	dryRun, yes bool
+	bulkFlags
 }
 
 func newEventsErase(f *tenantFlags) *cobra.Command {
-	r := &erasure{tenantFlags: f}
+	r := &erasure{bulkFlags: bulkFlags{tenantFlags: f}}
 	cmd := &cobra.Command{
 		Use:   "erase [EVENT...]",
 		Short: "Delete the payloads of events for good, and keep their resends duplicates",
@@ -41,15 +37,13 @@ func newEventsErase(f *tenantFlags) *cobra.Command {
 		Args:              cobra.ArbitraryArgs,
 		ValidArgsFunction: completeEvents(f),
 	}
-	r.filter.addTo(cmd, erasableStatuses)
-	cmd.Flags().BoolVar(&r.dryRun, "dry-run", false, "count the events, and change nothing")
-	cmd.Flags().BoolVar(&r.yes, "yes", false, "do not ask")
+	r.addTo(cmd, erasableStatuses)
 	cmd.RunE = f.forTenant(func(ctx context.Context, c *client.Client, ids []string) error {
 		switch described := slices.ContainsFunc(filterFlags, cmd.Flags().Changed); {
 		case len(ids) > 0 && described:
 			return usageErrorf("name events by their ids, or describe them with flags, but not both")
 		case len(ids) == 0 && !described:
-			return usageErrorf("name an event, or describe several with --status, --provider, --source, --destination, --type, --from or --to")
+			return errNoSelection
 		}
 		if err := r.filter.check(cmd, erasableStatuses); err != nil {
 			return err
@@ -72,26 +66,13 @@ func erasuresOf(ids []string) (requests []types.EventErasure) {
 
 // run counts the events, asks for confirmation, and erases them.
 func (r *erasure) run(ctx context.Context, c *client.Client, requests []types.EventErasure) error {
-	if r.dryRun || !r.yes {
-		plan, err := r.sendAll(ctx, c, requests, true)
-		if err != nil {
-			return r.withHint(err)
-		}
-		if r.dryRun || plan.Matched == 0 {
-			return r.report(plan)
-		}
-		if err := r.confirm(ctx, plan); err != nil {
-			return err
-		}
-	}
-	sum, err := r.sendAll(ctx, c, requests, false)
-	if err != nil {
-		if sum.Erased > 0 {
-			r.t.note(wereCounted(sum.Erased) + " erased before the error; run the command again for the rest")
-		}
-		return r.withHint(err)
-	}
-	return r.report(sum)
+	return bulkChange[*types.ErasedEvents]{
+		send:    func(dryRun bool) (*types.ErasedEvents, error) { return r.sendAll(ctx, c, requests, dryRun) },
+		count:   func(sum *types.ErasedEvents) (int64, int64) { return sum.Matched, sum.Erased },
+		confirm: r.confirm,
+		report:  r.report,
+		partly:  "erased before the error; run the command again for the rest",
+	}.run(ctx, &r.bulkFlags)
 }
 
 // sendAll returns the sum of all pages of the requests. With an error, it returns the sum of the pages before.
@@ -124,18 +105,11 @@ func (r *erasure) sendAll(ctx context.Context, c *client.Client, requests []type
 
 // confirm asks even for one event, because nothing undoes an erasure.
 func (r *erasure) confirm(ctx context.Context, plan *types.ErasedEvents) error {
-	if !isTerminal(r.t.in) {
-		return usageErrorf("%s, and nobody is here to confirm it; add --yes", plannedErasure(plan, "would"))
-	}
-	fmt.Fprintf(r.t.err, "%s. This cannot be undone. Go on? [y/N] ", plannedErasure(plan, "will"))
-	typed, err := readLine(ctx, r.t.in)
-	if err != nil {
-		return fmt.Errorf("nothing is erased: %w", err)
-	}
-	if answer := strings.ToLower(typed); answer != "y" && answer != "yes" {
-		return fmt.Errorf("nothing is erased: %q was typed", typed)
-	}
-	return nil
+	return r.t.confirm(ctx, question{
+		Stakes:    plannedErasure(plan, "would"),
+		Prompt:    plannedErasure(plan, "will") + ". This cannot be undone.",
+		Unchanged: "nothing is erased",
+	})
 }
 
 func plannedErasure(plan *types.ErasedEvents, tense string) string {

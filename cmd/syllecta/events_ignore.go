@@ -14,7 +14,7 @@ import (
 var ignorableStatuses = []string{"delivery_failed", "queued", "held"}
 
 func newEventsIgnore(f *tenantFlags) *cobra.Command {
-	r := &changeFlags{tenantFlags: f, done: "ignored", statuses: ignorableStatuses, send: ignorePage}
+	r := &changeFlags{bulkFlags: bulkFlags{tenantFlags: f}, done: "ignored", statuses: ignorableStatuses, send: ignorePage}
 	r.report = r.printIgnored
 	cmd := &cobra.Command{
 		Use:   "ignore [EVENT]",

@@ -21,7 +21,9 @@ type replayFlags struct {
 }
 
 func newEventsReplay(f *tenantFlags) *cobra.Command {
-	r := &replayFlags{changeFlags: changeFlags{tenantFlags: f, done: "replayed", statuses: replayableStatuses, send: (*client.Client).ReplayEvents}}
+	r := &replayFlags{changeFlags: changeFlags{
+		bulkFlags: bulkFlags{tenantFlags: f}, done: "replayed", statuses: replayableStatuses, send: (*client.Client).ReplayEvents,
+	}}
 	r.report = r.printReplayed
 	cmd := &cobra.Command{
 		Use:   "replay [EVENT]",

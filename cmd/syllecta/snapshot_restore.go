@@ -146,8 +146,8 @@ func revokedSince(ctx context.Context, c *client.Client, file *inspectedFile) (i
 
 // confirm shows the present state and that of the backup, and asks the user to type the cluster's name.
 func (f *restoreFlags) confirm(ctx context.Context, c *client.Client, file *inspectedFile, keyboard io.Reader, warning string) error {
-	if !isTerminal(keyboard) {
-		return usageErrorf("a restore replaces everything in the cluster: without a terminal to confirm it, add --yes")
+	if err := needTerminal(keyboard, "a restore replaces everything in the cluster"); err != nil {
+		return err
 	}
 	now, err := c.Status(ctx)
 	if err != nil {
@@ -160,11 +160,10 @@ func (f *restoreFlags) confirm(ctx context.Context, c *client.Client, file *insp
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(f.t.err, "%-14s cluster %s (%s): %d records, %d locks\n\n%sThis replaces everything in it. "+
+	prompt := fmt.Sprintf("%-14s cluster %s (%s): %d records, %d locks\n\n%sThis replaces everything in it. "+
 		"Type the cluster's name to continue: ", "Replaces",
 		printable(now.ClusterName), printable(now.ClusterID), now.Records, now.Locks, warning+f.describeRevoked(len(revoked), revoked))
-	answer, err := readLine(ctx, keyboard)
-	if err != nil || strings.TrimSpace(answer) != now.ClusterName {
+	if typed, err := f.t.ask(ctx, keyboard, prompt); err != nil || typed != now.ClusterName {
 		return &failure{code: exitFailure, err: fmt.Errorf("that is not the name of the cluster: nothing was changed")}
 	}
 	return nil
