@@ -56,9 +56,9 @@ var allowedImports = map[string][]string{
 	"api/types":                    {},
 	"api/webhook":                  {"api/envelope", "api/types", "api/webhook/redact", "cluster", "fsm"},
 	"api/webhook/redact":           {},
-	"api/webhook/delivery":         {"api/envelope", "api/webhook", "api/webhook/redact", "cluster", "fsm"},
-	"cmd/syllecta":                 {"api", "cmd/syllecta/internal/apply", "api/client", "api/envelope", "api/spelling", "api/types", "api/webhook", "api/webhook/delivery", "cluster", "cmd/syllecta/bench", "cmd/syllecta/dev", "cmd/syllecta/internal/backupfile", "cmd/syllecta/internal/bucket", "cmd/syllecta/settings", "fsm", "cmd/syllecta/internal/once", "cmd/syllecta/internal/owner", "cmd/syllecta/internal/proxy", "cmd/syllecta/internal/server", "snapshot", "internal/durable"},
-	"cmd/syllecta/internal/server": {"api", "api/client", "api/envelope", "api/redis", "api/types", "api/webhook/delivery", "cluster", "cmd/syllecta/internal/backupfile", "cmd/syllecta/internal/bucket", "cmd/syllecta/internal/memory", "cmd/syllecta/settings", "internal/inprocess"},
+	"api/webhook/delivery":         {"api/envelope", "api/webhook", "api/webhook/redact", "cluster", "fsm", "internal/deliverydefaults"},
+	"cmd/syllecta":                 {"api", "cmd/syllecta/internal/cli", "cmd/syllecta/internal/cli/backupcmd", "cmd/syllecta/internal/cli/clustercmd", "cmd/syllecta/internal/cli/deploycmd", "cmd/syllecta/internal/cli/gatewaycmd", "cmd/syllecta/internal/cli/nodecmd", "cmd/syllecta/internal/cli/recordcmd", "cmd/syllecta/internal/cli/tenantcmd", "cmd/syllecta/internal/server"},
+	"cmd/syllecta/internal/server": {"api", "api/client", "api/envelope", "api/redis", "api/types", "api/webhook/delivery", "cluster", "cmd/syllecta/internal/backupfile", "cmd/syllecta/internal/bucket", "cmd/syllecta/internal/hangup", "cmd/syllecta/internal/memory", "cmd/syllecta/settings", "internal/inprocess"},
 	"cmd/syllecta/internal/apply":  {"api/client", "api/spelling", "api/types"},
 	"cmd/syllecta/internal/proxy":  {"api/client", "api/client/idempotency"},
 	"cmd/syllecta/internal/once":   {"api/client", "api/types", "fsm"},
@@ -79,6 +79,18 @@ var allowedImports = map[string][]string{
 	"docs/examples/webhook-receiver": {"api/client"},
 
 	"cmd/syllecta/internal/backupfile": {"cluster", "cmd/syllecta/internal/bucket"},
+
+	"cmd/syllecta/internal/cli":            {"api/client", "api/spelling", "api/types", "cmd/syllecta/internal/owner", "internal/secretfile"},
+	"cmd/syllecta/internal/cli/backupcmd":  {"api/client", "api/envelope", "api/types", "cluster", "cmd/syllecta/internal/backupfile", "cmd/syllecta/internal/bucket", "cmd/syllecta/internal/cli", "cmd/syllecta/internal/cli/clustercmd", "cmd/syllecta/internal/cli/tenantcmd", "fsm", "internal/durable", "snapshot"},
+	"cmd/syllecta/internal/cli/clitest":    {"api/client", "cmd/syllecta/internal/cli", "internal/secretfile", "test/testcluster"},
+	"cmd/syllecta/internal/cli/clustercmd": {"api/client", "api/types", "cmd/syllecta/internal/cli"},
+	"cmd/syllecta/internal/cli/deploycmd":  {"api/client", "api/envelope", "api/types", "cluster", "cmd/syllecta/internal/cli", "cmd/syllecta/settings", "internal/durable"},
+	"cmd/syllecta/internal/cli/gatewaycmd": {"api/client", "api/types", "api/webhook", "cmd/syllecta/internal/cli", "fsm", "internal/deliverydefaults"},
+	"cmd/syllecta/internal/cli/nodecmd":    {"cluster", "cmd/syllecta/dev", "cmd/syllecta/internal/cli", "cmd/syllecta/internal/owner", "cmd/syllecta/internal/server", "cmd/syllecta/settings"},
+	"cmd/syllecta/internal/cli/recordcmd":  {"api/client", "api/types", "cmd/syllecta/bench", "cmd/syllecta/internal/cli", "cmd/syllecta/internal/hangup", "cmd/syllecta/internal/once", "cmd/syllecta/internal/proxy", "fsm", "internal/secretfile"},
+	"cmd/syllecta/internal/cli/tenantcmd":  {"api/client", "api/types", "cmd/syllecta/internal/apply", "cmd/syllecta/internal/cli", "fsm"},
+	"cmd/syllecta/internal/hangup":         {},
+	"internal/deliverydefaults":            {},
 }
 
 type goPackage struct {
@@ -135,10 +147,10 @@ func TestImportsPointOneWay(t *testing.T) {
 func TestWallsBetweenLibraries(t *testing.T) {
 	t.Parallel()
 	homes := map[string][]string{
-		"net/http":                 {"api", "api/backoffice", "api/client", "api/client/clienttest", "api/client/idempotency", "api/internal/apidoc", "api/internal/certificates", "api/internal/problem", "api/openapicheck", "api/webhook", "api/webhook/delivery", "api/webhook/redact", "cmd/syllecta", "cmd/syllecta/bench", "cmd/syllecta/dev", "cmd/syllecta/internal/apply", "cmd/syllecta/internal/bucket", "cmd/syllecta/internal/once", "cmd/syllecta/internal/proxy", "docs/examples/tutorial", "docs/examples/webhook-receiver", "internal/inprocess"},
+		"net/http":                 {"api", "api/backoffice", "api/client", "api/client/clienttest", "api/client/idempotency", "api/internal/apidoc", "api/internal/certificates", "api/internal/problem", "api/openapicheck", "api/webhook", "api/webhook/delivery", "api/webhook/redact", "cmd/syllecta/internal/cli", "cmd/syllecta/internal/cli/backupcmd", "cmd/syllecta/internal/cli/clitest", "cmd/syllecta/internal/cli/clustercmd", "cmd/syllecta/internal/cli/recordcmd", "cmd/syllecta/bench", "cmd/syllecta/dev", "cmd/syllecta/internal/apply", "cmd/syllecta/internal/bucket", "cmd/syllecta/internal/once", "cmd/syllecta/internal/proxy", "docs/examples/tutorial", "docs/examples/webhook-receiver", "internal/inprocess"},
 		"github.com/hashicorp/":    {"cluster", "cluster/internal/raftwrap", "cluster/internal/propose", "cluster/internal/snaplog", "cluster/internal/snapstore", "cluster/logstore"},
-		"github.com/spf13/":        {"cmd/syllecta", "cmd/syllecta/settings"},
-		"github.com/jedib0t/":      {"cmd/syllecta"},
+		"github.com/spf13/":        {"cmd/syllecta", "cmd/syllecta/internal/cli", "cmd/syllecta/internal/cli/backupcmd", "cmd/syllecta/internal/cli/clitest", "cmd/syllecta/internal/cli/clustercmd", "cmd/syllecta/internal/cli/deploycmd", "cmd/syllecta/internal/cli/gatewaycmd", "cmd/syllecta/internal/cli/nodecmd", "cmd/syllecta/internal/cli/recordcmd", "cmd/syllecta/internal/cli/tenantcmd", "cmd/syllecta/settings"},
+		"github.com/jedib0t/":      {"cmd/syllecta/internal/cli", "cmd/syllecta/internal/cli/clustercmd", "cmd/syllecta/internal/cli/gatewaycmd", "cmd/syllecta/internal/cli/nodecmd", "cmd/syllecta/internal/cli/recordcmd", "cmd/syllecta/internal/cli/tenantcmd"},
 		"github.com/julienschmidt": {"api"},
 		"github.com/cockroachdb/":  {"cluster/internal/rowstore"},
 		"github.com/minio/":        {"cmd/syllecta/internal/bucket"},
@@ -173,6 +185,25 @@ func TestEveryPackageIsDocumented(t *testing.T) {
 	for _, p := range listPackages(t) {
 		if p.Doc == "" {
 			t.Errorf("%s has no package comment", p.ImportPath)
+		}
+	}
+}
+
+// TestWallsBetweenCommands follows indirect imports, too. Each test binary that links a node takes seconds longer to build.
+func TestWallsBetweenCommands(t *testing.T) {
+	t.Parallel()
+	const node, gateway = `api|cluster`, `api/webhook.*|internal/deliverydefaults|.*/gatewaycmd`
+	for name, forbidden := range map[string]string{
+		"cli":            node + "|" + gateway,
+		"cli/clitest":    node + "|" + gateway,
+		"cli/recordcmd":  node + "|" + gateway,
+		"cli/gatewaycmd": node,
+		"cli/tenantcmd":  node,
+		"cli/clustercmd": node,
+	} {
+		out, err := exec.Command("go", "list", "-deps", module+"cmd/syllecta/internal/"+name).Output()
+		if linked := regexp.MustCompile(`(?m)^` + module + `(` + forbidden + `)$`).Find(out); err != nil || linked != nil {
+			t.Errorf("%s links %s (%v)", name, linked, err)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -40,23 +41,23 @@ func TestApplyTheManual(t *testing.T) {
 	}
 
 	save(block("toml"))
-	run(block("sh"), exitOK, "5 to create", "5 created", "create destination shop stripe/default crm")
+	run(block("sh"), cli.ExitOK, "5 to create", "5 created", "create destination shop stripe/default crm")
 	audited := func() string { // the node adds an entry about itself at some time
-		all := run("syllecta audit list --json", exitOK, "destination.create")
+		all := run("syllecta audit list --json", cli.ExitOK, "destination.create")
 		return strings.Join(regexp.MustCompile(`"action":"(plan|tenant|key|source|destination)\.\w+"`).FindAllString(all, -1), " ")
 	}
 	before := audited()
 	save("\ufeff" + strings.ReplaceAll(block("toml"), "\n", "\r\n"))
-	run("syllecta apply setup.toml", exitOK, "The cluster matches the file")
+	run("syllecta apply setup.toml", cli.ExitOK, "The cluster matches the file")
 
 	save(strings.NewReplacer("Blue", "Red", `plan = "gold"`, `plan = "gould"`, `"records:read"`, `"read"`, "https://crm", "ftp://crm",
 		`["customer.*"]`, `["a,b"]`, "STRIPE_WEBHOOK_SECRET", "UNSET").Replace(block("toml")))
-	run("syllecta apply setup.toml", exitUsage, "setup.toml:9: plan \"gould\"", "did you mean gold?", "setup.toml:14: scopes[0]",
+	run("syllecta apply setup.toml", cli.ExitUsage, "setup.toml:9: plan \"gould\"", "did you mean gold?", "setup.toml:14: scopes[0]",
 		"setup.toml:18: an element of secrets needs the variable UNSET", "setup.toml:24: callbackUrl", "setup.toml:25: eventTypes[0]", "5 faults")
 	if after := audited(); after != before {
 		t.Errorf("the audit log was\n%s\nand is\n%s", before, after)
 	}
 
 	save(block("toml"))
-	run("syllecta key generate --signing-secret > crm.signing; syllecta apply - < setup.toml", exitOK, "signingSecret: new value", "1 updated")
+	run("syllecta key generate --signing-secret > crm.signing; syllecta apply - < setup.toml", cli.ExitOK, "signingSecret: new value", "1 updated")
 }

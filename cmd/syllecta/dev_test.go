@@ -24,6 +24,7 @@ import (
 	"github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/cmd/syllecta/dev"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
@@ -299,35 +300,35 @@ func verbsAgainst(t *testing.T, r dev.Ready) {
 	t.Helper()
 	for _, n := range r.Nodes {
 		environ := map[string]string{"SYLLECTA_SERVER": n.URL, "SYLLECTA_ADMIN_TOKEN_FILE": r.AdminTokenFile}
-		if out, errText, _ := runVerb(t, environ, "doctor"); !strings.Contains(out, "checks are fine") { // a busy machine has warnings
+		if out, errText, _ := program.Run(t, environ, "doctor"); !strings.Contains(out, "checks are fine") { // a busy machine has warnings
 			t.Errorf("doctor at %s: %s%s", n.Name, out, errText)
 		}
 		slug := "shop-" + n.Name
 		for _, args := range [][]string{
 			{"tenant", "create", slug}, {"tenant", "list"}, {"key", "list", "--tenant", slug},
 		} {
-			if _, errText, code := runVerb(t, environ, args...); code != exitOK {
+			if _, errText, code := program.Run(t, environ, args...); code != cli.ExitOK {
 				t.Errorf("%s %v: exit code %d: %s", n.Name, args, code, errText)
 			}
 		}
-		out, errText, code := runVerb(t, environ, "key", "create", "--tenant", slug, "--json")
+		out, errText, code := program.Run(t, environ, "key", "create", "--tenant", slug, "--json")
 		var made types.Key
-		if err := json.Unmarshal([]byte(out), &made); err != nil || code != exitOK {
+		if err := json.Unmarshal([]byte(out), &made); err != nil || code != cli.ExitOK {
 			t.Fatalf("%s: exit code %d, %q: %v (%s)", n.Name, code, out, err, errText)
 		}
-		out, _, code = runVerb(t, environ, "key", "revoke", "--tenant", slug, made.ID, "--json")
-		if code != exitOK || !strings.Contains(out, `"revokedAt":"`) {
+		out, _, code = program.Run(t, environ, "key", "revoke", "--tenant", slug, made.ID, "--json")
+		if code != cli.ExitOK || !strings.Contains(out, `"revokedAt":"`) {
 			t.Errorf("%s: exit code %d, %q", n.Name, code, out)
 		}
-		if _, _, code := runVerb(t, environ, "tenant", "create", slug); code != exitConflict {
-			t.Errorf("%s: the same slug again: exit code %d, want %d", n.Name, code, exitConflict)
+		if _, _, code := program.Run(t, environ, "tenant", "create", slug); code != cli.ExitConflict {
+			t.Errorf("%s: the same slug again: exit code %d, want %d", n.Name, code, cli.ExitConflict)
 		}
-		if _, _, code := runVerb(t, environ, "key", "list", "--tenant", "absent"); code != exitNotFound {
-			t.Errorf("%s: an unknown tenant: exit code %d, want %d", n.Name, code, exitNotFound)
+		if _, _, code := program.Run(t, environ, "key", "list", "--tenant", "absent"); code != cli.ExitNotFound {
+			t.Errorf("%s: an unknown tenant: exit code %d, want %d", n.Name, code, cli.ExitNotFound)
 		}
 		environ = map[string]string{"SYLLECTA_SERVER": n.URL, "SYLLECTA_ADMIN_TOKEN": "not-the-admin-token"}
-		if _, _, code := runVerb(t, environ, "tenant", "list"); code != exitNotAuthorised {
-			t.Errorf("%s: a wrong token: exit code %d, want %d", n.Name, code, exitNotAuthorised)
+		if _, _, code := program.Run(t, environ, "tenant", "list"); code != cli.ExitNotAuthorised {
+			t.Errorf("%s: a wrong token: exit code %d, want %d", n.Name, code, cli.ExitNotAuthorised)
 		}
 	}
 }
@@ -447,7 +448,7 @@ func TestDevPortInUse(t *testing.T) {
 		cancel()
 		want := fmt.Sprintf("syllecta: port %d is already in use (%s); choose another base with --port\n", taken, c.use)
 		var exit *exec.ExitError
-		if !errors.As(err, &exit) || exit.ExitCode() != exitFailure || string(out) != want {
+		if !errors.As(err, &exit) || exit.ExitCode() != cli.ExitFailure || string(out) != want {
 			t.Errorf("%s %s: got %v, %q, want %q", c.network, c.use, err, out, want)
 		}
 	}
@@ -478,12 +479,6 @@ func TestDevBind(t *testing.T) {
 		r.URLs.API = fmt.Sprintf("http://127.0.0.2:%d", base+1) // which only --bind opens
 	}
 	claimWithoutRedirect(t, r)
-
-	r.AdminToken = "secret"
-	text := (&devReport{t: &terminal{}, options: dev.Options{Bind: "0.0.0.0"}}).readyText(r)
-	if !strings.Contains(text, "SYLLECTA_SERVER="+r.Nodes[0].URL+"\n") || !strings.Contains(text, "SYLLECTA_ADMIN_TOKEN=secret\n") {
-		t.Errorf("the exports do not work outside a container:\n%s", text)
-	}
 }
 
 func TestDevRefusesDataOfAnotherSize(t *testing.T) {
@@ -495,52 +490,8 @@ func TestDevRefusesDataOfAnotherSize(t *testing.T) {
 		}
 	}
 	port := fmt.Sprintf("--port=%d", testcluster.FreeBlock(t))
-	_, errText, code := runVerb(t, nil, "dev", "--nodes=5", "--data-dir="+dir, port)
-	if code != exitUsage || !strings.Contains(errText, "holds a cluster of 3 nodes; use --nodes 3") {
+	_, errText, code := program.Run(t, nil, "dev", "--nodes=5", "--data-dir="+dir, port)
+	if code != cli.ExitUsage || !strings.Contains(errText, "holds a cluster of 3 nodes; use --nodes 3") {
 		t.Errorf("got exit code %d, %q", code, errText)
-	}
-}
-
-func TestReadyTextIsOneScreen(t *testing.T) {
-	t.Parallel()
-	v := dev.Ready{DataDir: "/data", Temporary: true, AdminTokenFile: "/my data/admin-token", Tenant: "demo", APIKey: "ck_x", Backoffice: "http://localhost:4000/backoffice/in/x"}
-	v.URLs.API, v.URLs.Metrics = "http://localhost:4000", "http://localhost:4000/metrics"
-	for i := range 3 {
-		v.Nodes = append(v.Nodes, dev.NodeInfo{
-			Name: fmt.Sprintf("node%d", i+1), Role: "follower", URL: fmt.Sprintf("http://127.0.0.1:%d", 4000+i), PID: 1,
-			Log: fmt.Sprintf("/data/node%d.log", i+1),
-		})
-	}
-	text := (&devReport{t: &terminal{}}).readyText(v)
-	if n := strings.Count(text, "\n"); n > 20 {
-		t.Errorf("%d lines", n)
-	}
-	for _, want := range []string{
-		"node2  follower  http://127.0.0.1:4001    1  /data/node2.log", "http://localhost:4000/backoffice/in/x", "http://localhost:4000/metrics",
-		"http://localhost:4000/v1/t/demo/webhooks/PROVIDER", "curl -L -X POST http://localhost:4000/v1/record", "curl -L -X PUT http://localhost:4000/v1/record",
-		`-d '{"scope":"orders","key":"order-2001"}'`, `"body":{"status":"paid"}}'`, "Ctrl-C", "is removed",
-		"\nexport SYLLECTA_SERVER=http://127.0.0.1:4000,http://127.0.0.1:4001,http://127.0.0.1:4002\n",
-		"\nexport SYLLECTA_API_KEY=ck_x\n", "\nexport SYLLECTA_ADMIN_TOKEN_FILE='/my data/admin-token'\n",
-		filepath.Base(os.Args[0]),
-	} {
-		if !strings.Contains(text, want) {
-			t.Errorf("%q is missing in\n%s", want, text)
-		}
-	}
-}
-
-// TestEventText has a node log what would clear the terminal, in two lines.
-func TestEventText(t *testing.T) {
-	t.Parallel()
-	e := dev.Event{Event: "warning", Node: "node1", Level: "WARN", Message: "\x1b[2Jgone\nfor good"}
-	if got, want := (&devReport{t: &terminal{}}).eventText(e), "node1 warn: \uFFFD[2Jgone; for good"; got != want {
-		t.Errorf("got %q, want %q", got, want)
-	}
-}
-
-func TestDevIsPatient(t *testing.T) {
-	t.Parallel()
-	if got := newDev(&terminal{}).Flag("raft-multiplier").DefValue; got != "3" {
-		t.Errorf("the raft multiplier is %s", got)
 	}
 }

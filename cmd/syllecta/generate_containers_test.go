@@ -5,22 +5,24 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
 )
 
 // TestManifestsAreInStep compares the manifests with the settings, and with the Secret of `tls init`. test/deploy runs them.
 func TestManifestsAreInStep(t *testing.T) {
 	t.Parallel()
-	manifests, _, _ := runVerb(t, nil, "generate", "kubernetes", "--image=shop/syllecta:1")
+	manifests, _, _ := program.Run(t, nil, "generate", "kubernetes", "--image=shop/syllecta:1")
 	if !strings.Contains(manifests, `image: "shop/syllecta:1"`) {
 		t.Fatalf("the image is missing in\n%s", manifests)
 	}
 	dir := t.TempDir()
-	secret, errText, code := runVerb(t, nil, "tls", "init", "--kubernetes", "--dir", dir)
-	if code != exitOK || strings.Contains(secret, caKeyFile) {
+	secret, errText, code := program.Run(t, nil, "tls", "init", "--kubernetes", "--dir", dir)
+	if code != cli.ExitOK || strings.Contains(secret, "ca.key") {
 		t.Fatalf("exit code %d, %q, or the Secret has the key of the CA", code, errText)
 	}
-	if again, _, _ := runVerb(t, nil, "tls", "init", "--kubernetes", "--dir", dir); again != secret {
+	if again, _, _ := program.Run(t, nil, "tls", "init", "--kubernetes", "--dir", dir); again != secret {
 		t.Error("a second run printed another Secret")
 	}
 	for pod, ip := range map[string]string{"syllecta-0": "10.0.0.1", "syllecta-1": "10.0.0.2", "syllecta-2": "fd00::3"} {
@@ -34,13 +36,13 @@ func TestManifestsAreInStep(t *testing.T) {
 				environ = append(environ, m[1]+"="+value)
 			}
 		}
-		node, err := settings.Load(newServer(&terminal{}).Flags(), environ, "")
+		node, err := settings.Load(serverCommand(t).Flags(), environ, "")
 		if err != nil || len(node.Changed) != len(environ) {
 			t.Fatalf("%q sets %v: %v", environ, node.Changed, err)
 		}
 		advertised := strings.TrimSuffix(strings.TrimPrefix(node.Cluster.HTTPURL, "https://"), ":4000")
 		for _, name := range []string{advertised, "syllecta-api", "localhost"} {
-			if err := readCert(t, dir, pod+"-http.pem").VerifyHostname(name); err != nil {
+			if err := clitest.ReadCert(t, dir, pod+"-http.pem").VerifyHostname(name); err != nil {
 				t.Error(err)
 			}
 		}

@@ -10,14 +10,15 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
 )
 
 func TestGenerateSystemd(t *testing.T) {
 	t.Parallel()
-	out, errText, code := runVerb(t, nil, "generate", "systemd")
+	out, errText, code := program.Run(t, nil, "generate", "systemd")
 	packaged, err := os.ReadFile("packaging/syllecta.service")
-	if err != nil || code != exitOK || errText != "" || out != string(packaged) {
+	if err != nil || code != cli.ExitOK || errText != "" || out != string(packaged) {
 		t.Errorf("exit code %d, %q, %v: the unit is not that of the package", code, errText, err)
 	}
 }
@@ -33,7 +34,7 @@ func TestUnitIsInStep(t *testing.T) {
 		}
 	}
 	for _, file := range []string{"packaging/syllecta.toml", examplesOf(t, "packaging/syllecta.toml")} {
-		l, err := settings.Load(newServer(&terminal{}).Flags(), environ, file)
+		l, err := settings.Load(serverCommand(t).Flags(), environ, file)
 		if err != nil {
 			t.Errorf("%s: %v", file, err)
 			continue
@@ -48,8 +49,8 @@ func TestUnitIsInStep(t *testing.T) {
 			t.Errorf("the unit lacks %q", line)
 		}
 	}
-	if exitUsage != 2 || exitRemoved != 8 {
-		t.Errorf("a wrong setting exits with %d and a removed node with %d: the unit restarts them", exitUsage, exitRemoved)
+	if cli.ExitUsage != 2 || cli.ExitRemoved != 8 {
+		t.Errorf("a wrong setting exits with %d and a removed node with %d: the unit restarts them", cli.ExitUsage, cli.ExitRemoved)
 	}
 }
 
@@ -84,7 +85,7 @@ func examplesOf(t *testing.T, path string) string {
 func manual(t *testing.T, environ map[string]string) map[string]string {
 	t.Helper()
 	dir := t.TempDir()
-	if _, errText, code := runVerb(t, environ, "generate", "man", dir); code != exitOK {
+	if _, errText, code := program.Run(t, environ, "generate", "man", dir); code != cli.ExitOK {
 		t.Fatalf("exit code %d: %s", code, errText)
 	}
 	files, err := filepath.Glob(dir + "/*")
@@ -97,7 +98,7 @@ func manual(t *testing.T, environ map[string]string) map[string]string {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if info, err := os.Stat(file); err != nil || info.Mode().Perm() != worldReadable {
+		if info, err := os.Stat(file); err != nil || info.Mode().Perm() != 0o644 {
 			t.Errorf("%s: %v, %v; everybody must be able to read it", file, info.Mode(), err)
 		}
 		pages[filepath.Base(file)] = string(raw)
@@ -119,7 +120,7 @@ func TestManual(t *testing.T) {
 			}
 		}
 	}
-	root := newRoot(&terminal{})
+	root := newRoot(&cli.Terminal{})
 	root.InitDefaultCompletionCmd()
 	walk(root)
 	slices.Sort(want)
@@ -142,13 +143,13 @@ func TestManual(t *testing.T) {
 func TestManualRefusals(t *testing.T) {
 	t.Parallel()
 	for _, date := range []string{"yesterday", "-1", "1.5"} {
-		_, errText, code := runVerb(t, map[string]string{"SOURCE_DATE_EPOCH": date}, "generate", "man", t.TempDir())
-		if code != exitUsage || !strings.Contains(errText, "SOURCE_DATE_EPOCH") {
+		_, errText, code := program.Run(t, map[string]string{"SOURCE_DATE_EPOCH": date}, "generate", "man", t.TempDir())
+		if code != cli.ExitUsage || !strings.Contains(errText, "SOURCE_DATE_EPOCH") {
 			t.Errorf("%q: exit code %d, %q", date, code, errText)
 		}
 	}
 	for _, dir := range []string{t.TempDir() + "/none", ""} {
-		if _, errText, code := runVerb(t, nil, "generate", "man", dir); code != exitFailure || !strings.Contains(errText, "create it first") {
+		if _, errText, code := program.Run(t, nil, "generate", "man", dir); code != cli.ExitFailure || !strings.Contains(errText, "create it first") {
 			t.Errorf("the directory %q does not exist: exit code %d, %q", dir, code, errText)
 		}
 	}

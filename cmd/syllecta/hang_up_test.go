@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -59,7 +60,7 @@ func TestSIGHUPReloadsCertificatesAndKeys(t *testing.T) {
 func TestProxyOutlivesSIGHUP(t *testing.T) {
 	t.Parallel()
 	n := newOneNode(t)
-	node := testNode(t, func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "{}") })
+	node := clitest.NewNode(t, func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "{}") })
 	n.env = append(n.env, "SYLLECTA_API_KEY=key", "SYLLECTA_SERVER="+node.URL)
 	send := n.hangUp("syllecta proxy --listen 127.0.0.1:0 --scope s --principal-header X-User --upstream "+node.URL, "proxy is listening")
 	send("got SIGHUP")

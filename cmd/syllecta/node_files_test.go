@@ -27,7 +27,7 @@ func TestRootLeavesNoFilesInAnotherUsersDirectory(t *testing.T) {
 		n.check(filepath.WalkDir(n.dir, func(path string, entry fs.DirEntry, err error) error {
 			n.check(err)
 			info, err := entry.Info()
-			if err == nil && info.Sys().(*syscall.Stat_t).Uid != nodeUser && entry.Name() != "log" && entry.Name() != caKeyFile {
+			if err == nil && info.Sys().(*syscall.Stat_t).Uid != nodeUser && entry.Name() != "log" && entry.Name() != "ca.key" {
 				t.Fatalf("%s leaves %s to root", after, path)
 			}
 			return err
@@ -63,8 +63,8 @@ func TestRootLeavesNoFilesInAnotherUsersDirectory(t *testing.T) {
 		run(line)
 		wantNoneOfRoot(line)
 	}
-	wantOnlyForRoot("tls/" + caKeyFile)
-	wantOnlyForRoot("pods/" + caKeyFile)
+	wantOnlyForRoot("tls/" + "ca.key")
+	wantOnlyForRoot("pods/" + "ca.key")
 }
 
 func TestNodeNamesAFileThatItCannotUse(t *testing.T) {

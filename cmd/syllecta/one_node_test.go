@@ -32,7 +32,7 @@ func newOneNode(t *testing.T) *oneNode {
 	if err != nil {
 		t.Fatal(err)
 	}
-	help, _, _ := runVerb(t, nil, "server", "--help")
+	help, _, _ := program.Run(t, nil, "server", "--help")
 	at := freeAddresses(t, 1)[0]
 	return &oneNode{
 		t: t, dir: t.TempDir(), url: "http://" + at.http, example: regexp.MustCompile(`Examples:\n +(.*)`).FindStringSubmatch(help)[1],
@@ -175,7 +175,7 @@ func TestNodeWithoutToken(t *testing.T) {
 func TestTopHelpShowsANodeThatMakesKeys(t *testing.T) {
 	t.Parallel()
 	n := newOneNode(t)
-	help, _, _ := runVerb(t, nil, "--help")
+	help, _, _ := program.Run(t, nil, "--help")
 	example := func(verb string) string { return regexp.MustCompile(`syllecta ` + verb + ` --.*`).FindString(help) }
 	n.start(example("server"), "ready to use")
 	n.env = append(n.env, "SYLLECTA_SERVER="+n.url)

@@ -7,34 +7,19 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"os"
 	"os/exec"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 
+	"github.com/spf13/cobra"
+
 	"github.com/syllecta/syllecta/api"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
-
-// binary builds the program once for all tests of this package.
-var binary = sync.OnceValues(func() (string, error) { return testcluster.Build(binaryDir) })
-
-var binaryDir string
-
-func TestMain(m *testing.M) {
-	testcluster.CleanEnvironment()
-	dir, err := os.MkdirTemp("", "syllecta-test-")
-	if err != nil {
-		panic(err)
-	}
-	binaryDir = dir
-	code := m.Run()
-	os.RemoveAll(dir)
-	os.Exit(code)
-}
 
 // nodeAddresses are the addresses of a node under test.
 type nodeAddresses struct{ http, raft, gossip string }
@@ -59,23 +44,34 @@ func freeAddresses(t *testing.T, nodes int) []nodeAddresses {
 // TestServerUsage: wrong settings are wrong usage, and the help shows no flag that is not for people.
 func TestServerUsage(t *testing.T) {
 	t.Parallel()
-	_, errText, code := runVerb(t, nil, "server", "--data-dir=d", "--raft-multiplier=11")
-	if want := `syllecta: --raft-multiplier: "11" is not allowed; it must be a whole number from 1 to 10` + "\n"; code != exitUsage || errText != want {
+	_, errText, code := program.Run(t, nil, "server", "--data-dir=d", "--raft-multiplier=11")
+	if want := `syllecta: --raft-multiplier: "11" is not allowed; it must be a whole number from 1 to 10` + "\n"; code != cli.ExitUsage || errText != want {
 		t.Errorf("exit code %d, %q, want %q", code, errText, want)
 	}
-	out, _, code := runVerb(t, nil, "server", "--help")
-	if code != exitOK || !strings.Contains(out, "--raft-multiplier factor") || strings.Contains(out, "exit-with-stdin") {
+	out, _, code := program.Run(t, nil, "server", "--help")
+	if code != cli.ExitOK || !strings.Contains(out, "--raft-multiplier factor") || strings.Contains(out, "exit-with-stdin") {
 		t.Errorf("exit code %d, got\n%s", code, out)
 	}
-	if minAdminTokenBytes != api.MinAdminTokenBytes {
-		t.Errorf("an admin token has at least %d bytes, want %d", minAdminTokenBytes, api.MinAdminTokenBytes)
+	for _, size := range []int{api.MinAdminTokenBytes - 1, api.MinAdminTokenBytes} {
+		if _, err := cli.ReadAdminToken(clitest.WriteFile(t, strings.Repeat("x", size), 0o600)); (err == nil) != (size == api.MinAdminTokenBytes) {
+			t.Errorf("an admin token of %d bytes: %v; the API wants at least %d", size, err, api.MinAdminTokenBytes)
+		}
 	}
+}
+
+func serverCommand(t *testing.T) *cobra.Command {
+	t.Helper()
+	cmd, _, err := newRoot(&cli.Terminal{}).Find([]string{"server"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return cmd
 }
 
 // settingsOf returns the settings that a node takes from its flags.
 func settingsOf(t *testing.T, args ...string) settings.Node {
 	t.Helper()
-	cmd := newServer(&terminal{})
+	cmd := serverCommand(t)
 	if err := cmd.ParseFlags(append(args, "--data-dir=d")); err != nil {
 		t.Fatal(err)
 	}
@@ -147,7 +143,7 @@ func startServer(t *testing.T, args ...string) *serverProcess {
 
 func TestServerStopsInOrder(t *testing.T) {
 	t.Parallel()
-	p := startServer(t, "--admin-token-file="+writeToken(t, testToken, 0o600), "--max-connections=77")
+	p := startServer(t, "--admin-token-file="+clitest.WriteFile(t, clitest.Token, 0o600), "--max-connections=77")
 	if err := p.cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
@@ -162,7 +158,7 @@ func TestServerStopsInOrder(t *testing.T) {
 			t.Errorf("the log lacks %s", want)
 		}
 	}
-	for _, unwanted := range []string{testToken, `"raft_multiplier"`, "syllecta: "} {
+	for _, unwanted := range []string{clitest.Token, `"raft_multiplier"`, "syllecta: "} {
 		if strings.Contains(log, unwanted) {
 			t.Errorf("the log has %s", unwanted)
 		}
@@ -179,8 +175,8 @@ func TestServerExitsWithStdin(t *testing.T) {
 		t.Fatal(err)
 	}
 	var exit *exec.ExitError
-	if err := p.cmd.Wait(); !errors.As(err, &exit) || exit.ExitCode() != exitFailure {
-		t.Errorf("got %v, want exit code %d", err, exitFailure)
+	if err := p.cmd.Wait(); !errors.As(err, &exit) || exit.ExitCode() != cli.ExitFailure {
+		t.Errorf("got %v, want exit code %d", err, cli.ExitFailure)
 	}
 }
 
@@ -193,8 +189,8 @@ func TestServerPortInUse(t *testing.T) {
 		takePort(t, c.network, address)
 		_, port, _ := net.SplitHostPort(address)
 		want := "syllecta: port " + port + " is already in use (" + address + "); choose another with --" + c.setting + "\n"
-		_, errText, code := runVerb(t, nil, serverAt(t, c.setting, address)...)
-		if code != exitFailure || errText != want {
+		_, errText, code := program.Run(t, nil, serverAt(t, c.setting, address)...)
+		if code != cli.ExitFailure || errText != want {
 			t.Errorf("got exit code %d, %q; want %q", code, errText, want)
 		}
 	}
@@ -218,22 +214,22 @@ func serverAt(t *testing.T, setting, address string) []string {
 
 func TestServerRefusesAnOpenTokenFile(t *testing.T) {
 	t.Parallel()
-	file := writeToken(t, testToken, 0o644)
-	_, errText, code := runVerb(t, nil, "server", "--data-dir="+t.TempDir(), "--admin-token-file="+file)
-	if code != exitUsage || !strings.Contains(errText, "run: chmod 600 "+file) {
+	file := clitest.WriteFile(t, clitest.Token, 0o644)
+	_, errText, code := program.Run(t, nil, "server", "--data-dir="+t.TempDir(), "--admin-token-file="+file)
+	if code != cli.ExitUsage || !strings.Contains(errText, "run: chmod 600 "+file) {
 		t.Errorf("got exit code %d, %q", code, errText)
 	}
 }
 
 func TestWrongAdminToken(t *testing.T) {
 	t.Parallel()
-	p := startServer(t, "--admin-token-file="+writeToken(t, testToken, 0o600))
-	file := writeToken(t, "another-admin-token", 0o600)
+	p := startServer(t, "--admin-token-file="+clitest.WriteFile(t, clitest.Token, 0o600))
+	file := clitest.WriteFile(t, "another-admin-token", 0o600)
 	for name, from := range map[string]string{
 		"SYLLECTA_ADMIN_TOKEN": "SYLLECTA_ADMIN_TOKEN", "SYLLECTA_ADMIN_TOKEN_FILE": file + " (SYLLECTA_ADMIN_TOKEN_FILE)",
 	} {
-		_, errText, code := runVerb(t, map[string]string{name: file}, "tenant", "list", "--server", p.url)
-		if want := "syllecta: the cluster does not know the admin token in " + from + "\n"; code != exitNotAuthorised || errText != want {
+		_, errText, code := program.Run(t, map[string]string{name: file}, "tenant", "list", "--server", p.url)
+		if want := "syllecta: the cluster does not know the admin token in " + from + "\n"; code != cli.ExitNotAuthorised || errText != want {
 			t.Errorf("got exit code %d and %q, want %q", code, errText, want)
 		}
 	}
@@ -249,7 +245,7 @@ func TestUnknownVariable(t *testing.T) {
 		"server": "SYLLECTA_HTTP_ADR is unknown, did you mean SYLLECTA_HTTP_ADDR?",
 		"server --data-dir d --admin-token-file /nonexistent": `"name":"SYLLECTA_HTTP_ADR","didYouMean":"SYLLECTA_HTTP_ADDR"`,
 	} {
-		if _, errText, _ := runVerb(t, nil, strings.Fields(args)...); !strings.Contains(errText, want) || strings.Count(errText, "unknown") != 1 {
+		if _, errText, _ := program.Run(t, nil, strings.Fields(args)...); !strings.Contains(errText, want) || strings.Count(errText, "unknown") != 1 {
 			t.Errorf("%s: got %s", args, errText)
 		}
 	}

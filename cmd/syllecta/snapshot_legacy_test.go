@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
 	"github.com/syllecta/syllecta/test/stored"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
@@ -34,7 +36,7 @@ func TestLegacyDirectoriesAreRefusedUntouched(t *testing.T) {
 				{"dev", "--data-dir", parent, "--nodes=1", "--port", devPort},
 			} {
 				text, code := runToItsEnd(t, args)
-				if code != exitFailure || !strings.Contains(text, "release 581cd29") || !strings.Contains(text, "snapshot save") {
+				if code != cli.ExitFailure || !strings.Contains(text, "release 581cd29") || !strings.Contains(text, "snapshot save") {
 					t.Errorf("%s on %s: exit code %d, %s", args[0], name, code, text)
 				}
 			}
@@ -78,11 +80,11 @@ func TestLegacyBackupMigrates(t *testing.T) {
 		t.Fatal(err)
 	}
 	backup, saved := read(name+".backup"), name+".saved"
-	old := testNode(t, func(w http.ResponseWriter, _ *http.Request) {
+	old := clitest.NewNode(t, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/octet-stream")
 		_, _ = w.Write(backup)
 	})
-	token := "--admin-token-file=" + writeToken(t, testToken, 0o600)
+	token := "--admin-token-file=" + clitest.WriteFile(t, clitest.Token, 0o600)
 	node := startServer(t, token)
 	for _, step := range []struct {
 		want string
@@ -94,7 +96,7 @@ func TestLegacyBackupMigrates(t *testing.T) {
 		{"restored", []string{"snapshot", "restore", saved, "--yes", token, "--server", node.url}},
 		{"up to entry 10", []string{"audit", "verify", "--expect", told.AuditHash, token, "--server", node.url}},
 	} {
-		if out, errText, code := runVerb(t, nil, step.args...); code != 0 || !strings.Contains(out+errText, step.want) {
+		if out, errText, code := program.Run(t, nil, step.args...); code != 0 || !strings.Contains(out+errText, step.want) {
 			t.Fatalf("%v: exit code %d, %s%s", step.args, code, out, errText)
 		}
 	}

@@ -12,6 +12,8 @@ import (
 	"github.com/syllecta/syllecta/api/envelope"
 	"github.com/syllecta/syllecta/api/webhook"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/backupfile"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
 	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/snapshot"
 	"github.com/syllecta/syllecta/test/stored"
@@ -25,18 +27,18 @@ func TestReleasedEncryptedBackupsRestore(t *testing.T) {
 			backup, identity, kek := filepath.Join(dir, "wal-log.backup.age"), filepath.Join(dir, "identity"), filepath.Join(dir, "kek")
 			wantKeptPayloads(t, decryptedState(t, backup, identity), kek)
 
-			token := "--admin-token-file=" + writeToken(t, testToken, 0o600)
+			token := "--admin-token-file=" + clitest.WriteFile(t, clitest.Token, 0o600)
 			server := "--server=" + startServer(t, token, "--kek-file="+kek).url
 			for _, step := range []struct {
 				code int
 				want string
 				args []string
 			}{
-				{exitUsage, "--identity", []string{"snapshot", "verify", backup}},
-				{exitOK, "restored", []string{"snapshot", "restore", backup, "--identity", identity, "--yes", token, server}},
-				{exitOK, `"ch*"`, []string{"source", "list", "--tenant=kept", "--json", token, server}},
+				{cli.ExitUsage, "--identity", []string{"snapshot", "verify", backup}},
+				{cli.ExitOK, "restored", []string{"snapshot", "restore", backup, "--identity", identity, "--yes", token, server}},
+				{cli.ExitOK, `"ch*"`, []string{"source", "list", "--tenant=kept", "--json", token, server}},
 			} {
-				if out, errText, code := runVerb(t, nil, step.args...); code != step.code || !strings.Contains(out+errText, step.want) {
+				if out, errText, code := program.Run(t, nil, step.args...); code != step.code || !strings.Contains(out+errText, step.want) {
 					t.Fatalf("%v: exit code %d, %s%s", step.args, code, out, errText)
 				}
 			}

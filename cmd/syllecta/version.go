@@ -6,6 +6,8 @@ import (
 	"runtime/debug"
 
 	"github.com/spf13/cobra"
+
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 )
 
 // version is that of the npm and Python packages, too. A build may set another: -ldflags "-X main.version=1.2.3".
@@ -49,16 +51,16 @@ func (b build) String() string {
 	return fmt.Sprintf("syllecta %s%s %s %s", b.Version, origin, b.Go, b.Platform)
 }
 
-func newVersion(t *terminal) *cobra.Command {
+func newVersion(t *cli.Terminal) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "version",
 		Short: "Print the version and build of this binary",
 		Example: `  syllecta version
   syllecta version --json`,
 	}
-	t.addJSON(cmd.Flags())
-	cmd.RunE = verb(func(*cobra.Command, []string) error {
-		return t.print(thisBuild(), func() error { return t.write(thisBuild().String() + "\n") })
+	t.AddJSON(cmd.Flags())
+	cmd.RunE = cli.Verb(func(*cobra.Command, []string) error {
+		return t.Print(thisBuild(), func() error { return t.PrintText(thisBuild().String() + "\n") })
 	})
 	return cmd
 }

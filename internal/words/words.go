@@ -4,6 +4,7 @@ package words
 import (
 	"fmt"
 	"strconv"
+	"strings"
 )
 
 // Form returns the form of a noun or a verb that fits a number.
@@ -46,4 +47,10 @@ func Size(bytes int64) string {
 		return fmt.Sprintf("%.1f %cB", v, units[unit])
 	}
 	return fmt.Sprintf("%.0f %cB", v, units[unit])
+}
+
+// OneOf lists words that are allowed: "a, b or c".
+func OneOf(words []string) string {
+	last := len(words) - 1
+	return strings.Join(words[:last], ", ") + " or " + words[last]
 }

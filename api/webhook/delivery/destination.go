@@ -11,11 +11,12 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/deliverydefaults"
 )
 
 const (
 	// DefaultConcurrency is how many attempts of a source run at once, unless the source says otherwise.
-	DefaultConcurrency = 4
+	DefaultConcurrency = deliverydefaults.Concurrency
 	// maxUnreported limits the attempts of a destination that are in flight or not reported yet. They are repeated if the node fails.
 	maxUnreported = 256
 	// askAgain is how long a destination waits after the pool had no slot for it, or its queue could not be read.

@@ -8,14 +8,8 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/deliverydefaults"
 )
-
-// defaultDelays are the delays before the second and later attempts: ten attempts within three and a half days
-// (Standard Webhooks, "Deliverability and reliability").
-var defaultDelays = []time.Duration{
-	5 * time.Second, 5 * time.Minute, 30 * time.Minute, 2 * time.Hour, 5 * time.Hour,
-	10 * time.Hour, 14 * time.Hour, 20 * time.Hour, 24 * time.Hour,
-}
 
 const (
 	// maxJitter is the largest part of a delay that is randomly added, so that events which failed together are not
@@ -26,12 +20,7 @@ const (
 )
 
 // DefaultSchedule returns the delays of a source that has none of its own, in seconds.
-func DefaultSchedule() (seconds []int64) {
-	for _, d := range defaultDelays {
-		seconds = append(seconds, int64(d/time.Second))
-	}
-	return seconds
-}
+func DefaultSchedule() (seconds []int64) { return deliverydefaults.DelaySeconds() }
 
 // delayBefore returns the delay before the next attempt, after that many attempts of the schedule. ok is false if there
 // is no next one. random is in [0, 1).
@@ -46,10 +35,10 @@ func delayBefore(s *fsm.Source, tries uint32, random float64) (wait time.Duratio
 		}
 		wait = time.Duration(own[last]) * time.Millisecond
 	} else {
-		if last >= len(defaultDelays) {
+		if last >= len(deliverydefaults.Delays) {
 			return 0, false
 		}
-		wait = defaultDelays[last]
+		wait = deliverydefaults.Delays[last]
 	}
 	return wait + time.Duration(float64(wait)*maxJitter*random), true
 }

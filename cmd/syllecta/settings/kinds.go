@@ -13,6 +13,7 @@ import (
 
 	"github.com/syllecta/syllecta/api/webhook/delivery"
 	"github.com/syllecta/syllecta/internal/input"
+	"github.com/syllecta/syllecta/internal/words"
 )
 
 // maxTextBytes bounds a setting that is free text, such as a path.
@@ -50,10 +51,7 @@ func choice(name, def string, choices []string, usage string, to *string) settin
 }
 
 // OneOf lists words that are allowed: "a, b or c".
-func OneOf(words []string) string {
-	last := len(words) - 1
-	return strings.Join(words[:last], ", ") + " or " + words[last]
-}
+func OneOf(allowed []string) string { return words.OneOf(allowed) }
 
 // whole are the types of whole numbers in settings.
 type whole interface{ ~int | ~int64 | ~uint64 }

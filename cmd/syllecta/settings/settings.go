@@ -70,6 +70,9 @@ func (f *flagValue) String() string   { return f.value }
 func (f *flagValue) Type() string     { return f.setting.unit }
 func (f *flagValue) IsBoolFlag() bool { return f.setting.boolean }
 
+// ReadsAllSpellings tells the command line to pass the value on as it was typed.
+func (*flagValue) ReadsAllSpellings() {}
+
 func (f *flagValue) Set(value string) error {
 	if f.setting.list && f.value != "" {
 		value = f.value + "," + value

@@ -1,35 +1,9 @@
 package server
 
 import (
-	"context"
 	"log/slog"
-	"os"
-	"os/signal"
 	"sync"
-	"syscall"
 )
-
-// OnHangUp calls do for each SIGHUP, until stop is called. The signal stays caught after that, so that it cannot end a shutdown.
-func OnHangUp(do func()) (stop func()) {
-	signals := make(chan os.Signal, 1)
-	signal.Notify(signals, syscall.SIGHUP)
-	ctx, cancel := context.WithCancel(context.Background())
-	var running sync.WaitGroup
-	running.Go(func() {
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-signals:
-				do()
-			}
-		}
-	})
-	return func() {
-		cancel()
-		running.Wait()
-	}
-}
 
 // reloads read a node's certificates and keys again, whether or not their files seem changed. Each logs its own result.
 type reloads struct {

@@ -24,6 +24,7 @@ import (
 	"github.com/syllecta/syllecta/api/redis"
 	"github.com/syllecta/syllecta/api/webhook/delivery"
 	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/hangup"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/memory"
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
 )
@@ -48,7 +49,7 @@ type FatalError struct{ error }
 // If the shutdown takes too long, Run ends the process.
 func Run(ctx context.Context, s settings.Node, log *slog.Logger, build Build) error {
 	files := new(reloads)
-	defer OnHangUp(func() { files.run(log) })()
+	defer hangup.Handle(func() { files.run(log) })()
 	listener, err := s.Listen()
 	if err != nil {
 		return err

@@ -1,0 +1,339 @@
+package backupcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/backupfile"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/durable"
+	"github.com/syllecta/syllecta/internal/words"
+	"github.com/syllecta/syllecta/snapshot"
+)
+
+func newSnapshot(t *cli.Terminal) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "snapshot",
+		Short: "Save, restore and inspect backups",
+		Long: "Save the state of a running cluster to a file, restore it, and inspect such files.\n\n" +
+			"A backup contains everything: tenants, API keys (as hashes), usage, locks and records with their results. Protect\n" +
+			"it like the data itself.",
+		Example: `  syllecta snapshot save backup.snapshot --admin-token-file token
+  syllecta snapshot verify backup.snapshot
+  syllecta snapshot restore backup.snapshot --admin-token-file token`,
+	}
+	cmd.AddCommand(newSnapshotSave(t), newSnapshotList(t), newSnapshotRestore(t), newSnapshotInspect(t), newSnapshotVerify(t))
+	return cmd
+}
+
+// inspectedFile is a snapshot file that was verified to its last byte.
+type inspectedFile struct {
+	path   string
+	bytes  int64    // of the plain content
+	layers []string // the compression and encryption around it, the outermost first
+	cluster.Inspection
+}
+
+// checksumsOnly reports whether the file is of a newer release, whose records this one cannot read.
+func (i *inspectedFile) checksumsOnly() bool { return i.Directory == nil }
+
+// inspectFile verifies a backup and returns a description of its contents.
+func (r *backupReader) inspectFile(ctx context.Context, name string) (inspectedFile, error) {
+	f, err := r.open(ctx, name)
+	if err != nil {
+		return inspectedFile{}, err
+	}
+	defer f.Close()
+	return inspect(r.t, f.Name, f)
+}
+
+// inspect is inspectFile for a backup that is open.
+func inspect(t *cli.Terminal, name string, f *backupfile.File) (inspectedFile, error) {
+	m := t.StartTransfer("verified", f.Size(), "")
+	defer m.Finish()
+	held, err := cluster.Inspect(io.TeeReader(f, m))
+	if err != nil {
+		return inspectedFile{}, fmt.Errorf("%s: %w", backupName(name), err)
+	}
+	return inspectedFile{path: name, bytes: m.Bytes(), layers: f.Layers, Inspection: held}, nil
+}
+
+// describe returns the contents of a file as text.
+func (i *inspectedFile) describe(w io.Writer) error {
+	s := i.State
+	of := "cluster " + s.ClusterID
+	made := "by a node for itself (it comes out of a data directory)"
+	if b := i.Backup; b != nil {
+		of = fmt.Sprintf("cluster %s (%s)", cli.Printable(b.ClusterName), s.ClusterID)
+		made = fmt.Sprintf("%s by node %s, version %s",
+			b.TakenAt.Format(time.RFC3339), cli.Printable(b.NodeID), cli.Printable(b.Version))
+	}
+	level := fmt.Sprint(s.FeatureLevel)
+	if i.ConvertedFrom != "" {
+		level += ", when converted from the format of release " + i.ConvertedFrom
+	}
+	size := words.Size(i.bytes)
+	if len(i.layers) > 0 {
+		size += ", when unpacked from " + strings.Join(i.layers, " and ")
+	}
+	for _, line := range [][2]string{
+		{"File", fmt.Sprintf("%s, %s", cli.Printable(backupName(i.path)), size)},
+		{"Of", of},
+		{"Made", made},
+		{"Log", fmt.Sprintf("index %d, term %d", s.Index, s.Term)},
+		{"Clock", time.UnixMilli(s.ClockMs).UTC().Format(time.RFC3339Nano)},
+		{"Fences", fmt.Sprintf("epoch %d, %d grants in it", s.Epoch, s.Grants)},
+		{"Feature level", level},
+		{"Tenants", fmt.Sprintf("%d, with %d API keys", s.Tenants, s.Keys)},
+		{"Needs kek", cmp.Or(strings.Join(i.kekIDs(), ", "), "none")},
+		{"Records", fmt.Sprintf("%d, %s", s.Records, words.Size(s.RecordBytes))},
+		{"Locks", fmt.Sprint(s.Locks)},
+	} {
+		if _, err := fmt.Fprintf(w, "%-14s %s\n", line[0], line[1]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// fileJSON is the description of a file that --json prints.
+type fileJSON struct {
+	File         string              `json:"file"`
+	Bytes        int64               `json:"bytes"`
+	Backup       *cluster.BackupInfo `json:"backup,omitempty"`
+	ClusterID    string              `json:"clusterId"`
+	Index        uint64              `json:"index"`
+	Term         uint64              `json:"term"`
+	Clock        time.Time           `json:"clock"`
+	Epoch        uint64              `json:"epoch"`
+	Grants       uint64              `json:"grants"`
+	FeatureLevel uint32              `json:"featureLevel"`
+	Tenants      int                 `json:"tenants"`
+	Keys         int                 `json:"keys"`
+	Records      int                 `json:"records"`
+	RecordBytes  int64               `json:"recordBytes"`
+	Locks        int                 `json:"locks"`
+	Members      int                 `json:"members"`
+	// KEKIDs are the ids of the key-encryption keys that the backup needs.
+	KEKIDs []string `json:"kekIds"`
+	// Layers are the compression and encryption of the file, the outermost first. Bytes is the size without them.
+	Layers []string `json:"layers,omitempty"`
+	// ChecksumsOnly says that the backup is of a newer release, so its contents were not counted.
+	ChecksumsOnly bool `json:"checksumsOnly,omitempty"`
+}
+
+func (i *inspectedFile) json() fileJSON {
+	s := i.State
+	return fileJSON{
+		File: i.path, Bytes: i.bytes, Backup: i.Backup, ClusterID: s.ClusterID, Index: s.Index, Term: s.Term,
+		Clock: time.UnixMilli(s.ClockMs).UTC(), Epoch: s.Epoch, Grants: s.Grants, FeatureLevel: s.FeatureLevel,
+		Tenants: s.Tenants, Keys: s.Keys, Records: s.Records, RecordBytes: s.RecordBytes, Locks: s.Locks,
+		Members: s.Members, KEKIDs: cli.OrEmpty(i.kekIDs()), Layers: i.layers, ChecksumsOnly: i.checksumsOnly(),
+	}
+}
+
+func newSnapshotInspect(t *cli.Terminal) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "inspect FILE",
+		Short: "Verify a snapshot file and show its contents",
+		Long: "Verify a snapshot file to its last byte and show its contents, without a node. FILE is a backup, or a snapshot\n" +
+			"from a data directory (snapshots/*, or the state.bin in it). The output names the key-encryption keys that a\n" +
+			"cluster needs for the webhooks in it.\n\n" + backupFormsHelp,
+		Example: `  syllecta snapshot inspect backup.snapshot
+  syllecta snapshot inspect backup.snapshot.age --identity identity.txt --json`,
+		Args: cobra.ExactArgs(1),
+	}
+	t.AddJSON(cmd.Flags())
+	reader := &backupReader{t: t}
+	reader.addTo(cmd)
+	cmd.RunE = cli.Verb(func(cmd *cobra.Command, args []string) error {
+		file, err := reader.inspectFile(cmd.Context(), args[0])
+		if err != nil {
+			return err
+		}
+		return t.Print(file.json(), func() error { return file.describe(t.Out) })
+	})
+	return cmd
+}
+
+func newSnapshotVerify(t *cli.Terminal) *cobra.Command {
+	reader := &backupReader{t: t}
+	cmd := &cobra.Command{
+		Use:   "verify FILE",
+		Short: "Verify a snapshot file",
+		Long: "Verify the checksums, the structure and every record of a snapshot file, without a node. The exit code is 0 if\n" +
+			"the file is complete and undamaged, and 1 if it is not.\n\n" + backupFormsHelp,
+		Example: `  syllecta snapshot verify backup.snapshot
+  syllecta snapshot verify backup.snapshot.zst
+  syllecta snapshot verify - --identity identity.txt < backup.snapshot.age`,
+		Args: cobra.ExactArgs(1),
+		RunE: cli.Verb(func(cmd *cobra.Command, args []string) error {
+			file, err := reader.inspectFile(cmd.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			_, err = fmt.Fprintf(t.Out, "%s is complete and undamaged: %d bytes, %d records, %d locks\n",
+				cli.Printable(backupName(file.path)), file.bytes, file.State.Records, file.State.Locks)
+			return err
+		}),
+	}
+	reader.addTo(cmd)
+	return cmd
+}
+
+// standardOutput is the file name that stands for standard output.
+const standardOutput = "-"
+
+func newSnapshotSave(t *cli.Terminal) *cobra.Command {
+	flags := cli.NewAdminFlags(t)
+	var force bool
+	var encryptTo, recipientsFiles []string
+	cmd := &cobra.Command{
+		Use:   "save FILE",
+		Short: "Save a backup of a running cluster",
+		Long: "Save a backup of a running cluster: everything that was acknowledged before the command began. The node that\n" +
+			"--server names sends it, and all nodes keep serving. The command verifies the backup, and writes FILE only if it is\n" +
+			"complete. With - the backup goes to standard output, and the exit code tells whether it is complete.\n" +
+			"Of a newer release's backup, the command verifies only the checksums.\n\n" +
+			"With --encrypt-to or --recipients-file, the command encrypts the backup with age before it writes anything. Only the\n" +
+			"identity of a recipient can read it then. age-keygen makes an identity and prints its recipient.",
+		Example: `  syllecta snapshot save backup.snapshot --admin-token-file token
+  syllecta snapshot save backup.snapshot.age --recipients-file recipients.txt
+  syllecta snapshot save - --server http://10.0.0.2:4000 | zstd > backup.snapshot.zst`,
+		Args: cobra.ExactArgs(1),
+	}
+	flags.AddTo(cmd)
+	cmd.Flags().BoolVar(&force, "force", false, "replace FILE if it exists")
+	cmd.Flags().StringArrayVar(&encryptTo, "encrypt-to", nil, "encrypt the backup to this age `recipient` (age1…); repeat it for several")
+	cmd.Flags().StringArrayVar(&recipientsFiles, "recipients-file", nil, "encrypt the backup to the age recipients in this `file`, one in each line")
+	cmd.RunE = cli.Verb(func(cmd *cobra.Command, args []string) error {
+		recipients, err := recipientsOf(encryptTo, recipientsFiles)
+		if err != nil {
+			return err
+		}
+		if len(recipients) == 0 && strings.HasSuffix(args[0], ".age") {
+			fmt.Fprintf(t.Err, "syllecta: warning: %s will not be encrypted, because --encrypt-to is missing\n", cli.Printable(args[0]))
+		}
+		c, err := flags.AdminClient()
+		if err != nil {
+			return err
+		}
+		if args[0] == standardOutput {
+			return saveToOutput(cmd.Context(), t, c, recipients...)
+		}
+		if _, err := os.Lstat(args[0]); err == nil && !force {
+			return cli.Fail(cli.ExitConflict, fmt.Errorf("%s exists; --force replaces it", args[0]))
+		}
+		file, err := saveToFile(cmd.Context(), t, c, args[0], recipients...)
+		if err != nil {
+			return err
+		}
+		return t.Print(file.json(), func() error {
+			size := words.Size(file.bytes)
+			if len(recipients) > 0 {
+				size += ", encrypted to " + cli.Count(len(recipients), "recipient")
+			}
+			if file.checksumsOnly() {
+				return t.Say("saved %s: %s, of cluster %s at index %d", file.path, size, file.Backup.ClusterName, file.State.Index)
+			}
+			return t.Say("saved %s: %s, %d records, %d locks, of cluster %s at index %d", file.path, size,
+				file.State.Records, file.State.Locks, file.Backup.ClusterName, file.State.Index)
+		})
+	})
+	return cmd
+}
+
+// recipientsOf returns the recipients of --encrypt-to and --recipients-file together.
+func recipientsOf(values, files []string) ([]backupfile.Recipient, error) {
+	all, err := backupfile.ParseRecipients(values)
+	if err != nil {
+		return nil, cli.UsageErrorf("--encrypt-to: %w", err)
+	}
+	for _, file := range files {
+		more, err := backupfile.ReadRecipients(file)
+		all = append(all, more...)
+		if err = cmp.Or(err, backupfile.CheckRecipients(all)); err != nil {
+			return nil, cli.UsageErrorf("--recipients-file: %w", err)
+		}
+	}
+	return all, nil
+}
+
+func saveToOutput(ctx context.Context, t *cli.Terminal, c *client.Client, recipients ...backupfile.Recipient) error {
+	if cli.IsTerminal(t.Out) {
+		return cli.UsageErrorf("a backup cannot be written to a terminal: redirect the output, or name a file")
+	}
+	_, _, err := saveTo(ctx, t, c, t.Out, recipients)
+	return err
+}
+
+// saveToFile saves a backup to a file. The file gets its name when the backup is complete and on disk.
+func saveToFile(ctx context.Context, t *cli.Terminal, c *client.Client, path string, recipients ...backupfile.Recipient) (inspectedFile, error) {
+	// The name is fixed, so that the next run reuses the space of one that was killed.
+	temporary, err := os.OpenFile(path+".tmp", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+	if err != nil {
+		return inspectedFile{}, err
+	}
+	file := inspectedFile{path: path}
+	if len(recipients) > 0 {
+		file.layers = []string{backupfile.Age}
+	}
+	err = durable.ReplaceWith(temporary, path, func(f *os.File) (err error) {
+		if file.Inspection, file.bytes, err = saveTo(ctx, t, c, f, recipients); err != nil {
+			return err
+		}
+		m := t.StartTransfer("saved", file.bytes, "writing it to the disk")
+		defer m.Finish()
+		m.Set(file.bytes)
+		return f.Sync() // this may take long, so it happens while the meter runs
+	})
+	return file, err
+}
+
+// saveTo copies a backup from a node to w, and verifies it while copying. It encrypts the backup if there are recipients.
+func saveTo(ctx context.Context, t *cli.Terminal, c *client.Client, w io.Writer, recipients []backupfile.Recipient) (cluster.Inspection, int64, error) {
+	m := t.StartTransfer("saved", 0, "")
+	defer m.Finish()
+	backup, err := c.SaveSnapshot(ctx)
+	if err != nil {
+		return cluster.Inspection{}, 0, err
+	}
+	defer backup.Close()
+	sealed, err := backupfile.Encrypt(w, recipients)
+	if err != nil {
+		return cluster.Inspection{}, 0, err
+	}
+	held, err := copyVerified(io.MultiWriter(sealed, m), backup)
+	switch newer, b := errors.Is(err, fsm.ErrUnsupported), held.Backup; {
+	case newer && b != nil:
+		fmt.Fprintf(t.Err, "syllecta: warning: the backup is of the newer version %s, so only its checksums were verified\n", cli.Printable(b.Version))
+		held.State, err = fsm.Summary{ClusterID: b.ClusterID, Index: b.Index, Term: b.Term, Epoch: b.Epoch, ClockMs: b.ClockMs,
+			FeatureLevel: b.FeatureLevel}, nil
+	case newer || errors.Is(err, snapshot.ErrNewerFormat):
+		return held, 0, fmt.Errorf("the backup has a newer format, and was not saved: use the cluster's version of syllecta: %w", err)
+	case err == nil && b == nil:
+		err = errors.New("it does not name its cluster")
+	}
+	if err != nil {
+		return held, 0, cli.Fail(cli.ExitUnreachable, fmt.Errorf(
+			"the backup arrived incomplete or damaged, and was not saved: %w", err))
+	}
+	return held, m.Bytes(), sealed.Close() // only a complete backup gets the end that age accepts
+}
+
+// copyVerified copies a snapshot and returns a description of its contents. The reader verifies the snapshot, and fails at the
+// first damage.
+func copyVerified(w io.Writer, r io.Reader) (cluster.Inspection, error) {
+	return cluster.Inspect(io.TeeReader(r, w))
+}

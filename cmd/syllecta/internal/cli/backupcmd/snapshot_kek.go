@@ -1,0 +1,70 @@
+package backupcmd
+
+import (
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/api/envelope"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/fsm"
+)
+
+// maxCheckedKeys is the limit of types.KEKCheck.
+const maxCheckedKeys = 64
+
+// tenantsByKEK returns one tenant of the backup for each key-encryption key that it needs, by the id of that key.
+func (i *inspectedFile) tenantsByKEK() map[string]*fsm.Tenant {
+	tenants := map[string]*fsm.Tenant{}
+	if i.checksumsOnly() {
+		return tenants
+	}
+	for _, t := range i.Directory.Tenants() {
+		if id, err := envelope.WrappedUnder([]byte(t.DataKey)); err == nil {
+			tenants[id] = t
+		}
+	}
+	return tenants
+}
+
+// kekIDs returns the ids of the key-encryption keys that the backup needs.
+func (i *inspectedFile) kekIDs() []string { return slices.Sorted(maps.Keys(i.tenantsByKEK())) }
+
+// checkKEKs asks the cluster whether it can decrypt the webhooks of a backup. It returns nil if the backup needs no key. It never
+// fails: a restore under another key brings back everything but webhooks, and the key can follow later.
+func checkKEKs(ctx context.Context, c *client.Client, file *inspectedFile) *types.KEKFit {
+	tenants, ids := file.tenantsByKEK(), file.kekIDs()
+	if len(ids) == 0 {
+		return nil
+	}
+	check := types.KEKCheck{DataKeys: map[string]string{}}
+	for _, id := range ids[:min(len(ids), maxCheckedKeys)] {
+		check.DataKeys[tenants[id].PublicID] = base64.StdEncoding.EncodeToString([]byte(tenants[id].DataKey))
+	}
+	fit, err := c.CheckKEKs(ctx, check)
+	if err == nil {
+		return fit
+	}
+	why := "the cluster did not say which keys it has (" + cli.Shorten(err.Error()) + ")"
+	if refused, ok := errors.AsType[*client.Error](err); ok && refused.Status == http.StatusNotFound {
+		why = "nodes of an older release do not say which keys they have"
+	}
+	return &types.KEKFit{Needed: ids, Nodes: []types.NodeKEKs{}, Warning: fmt.Sprintf(
+		"the backup needs the key-encryption key %s, and %s; check that it is in the --kek-file of every node, or webhooks fail",
+		strings.Join(ids, " and "), why)}
+}
+
+// kekWarning returns the line that warns of missing keys, or "".
+func kekWarning(fit *types.KEKFit) string {
+	if fit == nil || fit.Warning == "" {
+		return ""
+	}
+	return "warning: " + cli.Printable(fit.Warning) + "\n"
+}

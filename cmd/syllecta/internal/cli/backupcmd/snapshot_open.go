@@ -1,0 +1,112 @@
+package backupcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
+
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/backupfile"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/bucket"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/internal/input"
+)
+
+const identityVariable = "SYLLECTA_IDENTITY_FILE"
+
+const backupFormsHelp = "With - the backup comes from standard input. It may be compressed with zstd or gzip, and encrypted with age.\n" +
+	"FILE may be s3://bucket/key, or a prefix with the backups of one cluster, which stands for the newest of them."
+
+// backupReader has the flags of a command that reads a backup.
+type backupReader struct {
+	t             *cli.Terminal
+	identityFiles []string
+	store         storeFlags
+	again         bool // the command reads the backup more than once
+}
+
+func (r *backupReader) addTo(cmd *cobra.Command) {
+	cmd.Flags().StringArrayVar(&r.identityFiles, "identity", nil,
+		"`file` with the age identity that decrypts the backup; repeat it for several ["+identityVariable+"]")
+	r.store.addTo(cmd)
+}
+
+// open opens a backup with a sign of life, because all tables of a checkpoint are read first.
+func (r *backupReader) open(ctx context.Context, name string) (*backupfile.File, error) {
+	if name == backupfile.StandardInput && cli.IsTerminal(r.t.In) {
+		return nil, cli.UsageErrorf("a backup cannot be read from a terminal: redirect the input, or name a file")
+	}
+	if err := r.store.check(name); err != nil {
+		return nil, err
+	}
+	// An identity may come from a pipe, which can be read only once.
+	o := backupfile.Options{Stdin: r.t.In, Identities: sync.OnceValues(r.identities), Store: r.store.Options}
+	if r.again {
+		o.SpoolDir = r.spoolDir()
+	}
+	if start := time.Now(); name != backupfile.StandardInput && !bucket.IsURL(name) { // the command before the pipe may be asking for a passphrase
+		defer r.t.StartMeter(func(time.Duration) string {
+			return fmt.Sprintf("verifying the files of the snapshot, %s so far", time.Since(start).Round(time.Second))
+		})()
+	}
+	f, err := backupfile.Open(ctx, name, o)
+	if err == nil && f.Name != name {
+		fmt.Fprintf(r.t.Err, "syllecta: the newest backup there is %s\n", cli.Printable(f.Name))
+	}
+	if err == nil || cli.HasExitCode(err) {
+		return f, err
+	}
+	switch missing, _ := errors.AsType[*fs.PathError](err); {
+	case errors.Is(err, backupfile.ErrNoIdentity):
+		return nil, cli.UsageErrorf("%s: %w: name the file of its secret key with --identity or %s", backupName(name), err, identityVariable)
+	case errors.Is(err, backupfile.ErrWrongIdentity), errors.Is(err, backupfile.ErrNotAFile), errors.Is(err, backupfile.ErrSeveralClusters):
+		return nil, cli.UsageErrorf("%s: %w", backupName(name), err)
+	case errors.Is(err, backupfile.ErrNotFound) && missing != nil:
+		return nil, cli.Fail(cli.ExitNotFound, missing)
+	case errors.Is(err, backupfile.ErrNotFound):
+		return nil, cli.Fail(cli.ExitNotFound, fmt.Errorf("%s: %w", backupName(name), err))
+	}
+	return nil, fmt.Errorf("%s: %w", backupName(name), err)
+}
+
+// backupName is what messages call a backup.
+func backupName(name string) string {
+	if name == backupfile.StandardInput {
+		return "standard input"
+	}
+	return name
+}
+
+func (r *backupReader) identities() (all []backupfile.Identity, err error) {
+	from, files := "--identity", r.identityFiles
+	if len(files) == 0 && r.t.Variable(identityVariable) != "" {
+		file, err := input.Path(r.t.Env(identityVariable))
+		if from, files = identityVariable, []string{file}; err != nil {
+			return nil, cli.UsageErrorf("%s: %w", from, err)
+		}
+	}
+	for _, file := range files {
+		identities, err := backupfile.ReadIdentities(file)
+		if err != nil {
+			return nil, cli.UsageErrorf("%s: %w", from, err)
+		}
+		all = append(all, identities...)
+	}
+	return all, nil
+}
+
+// spoolDir prefers /var/tmp, because /tmp is memory on many systems.
+func (r *backupReader) spoolDir() string {
+	dir := "/var/tmp"
+	if unix.Access(dir, unix.W_OK) != nil {
+		dir = os.TempDir()
+	}
+	return cmp.Or(r.t.Env("TMPDIR"), dir)
+}

@@ -1,0 +1,225 @@
+package backupcmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"math"
+	"os"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/backupfile"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clustercmd"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/tenantcmd"
+	"github.com/syllecta/syllecta/fsm"
+)
+
+// restoreFlags are the flags of snapshot restore.
+type restoreFlags struct {
+	*cli.AdminFlags
+	reader                        backupReader
+	otherCluster, reviveKeys, yes bool
+	minEpoch                      uint64
+}
+
+func newSnapshotRestore(t *cli.Terminal) *cobra.Command {
+	f := &restoreFlags{AdminFlags: cli.NewAdminFlags(t), reader: backupReader{t: t, again: true}}
+	cmd := &cobra.Command{
+		Use:   "restore FILE",
+		Short: "Restore a backup into a running cluster",
+		Long: "Replace the state of a running cluster with a backup: tenants, API keys, usage, locks, records and events. The\n" +
+			"cluster keeps its identity and its members. Everything that was acknowledged after the backup is lost.\n\n" +
+			"New fences are greater than all of this cluster and of the backup's epoch. If another cluster was restored or\n" +
+			"recovered since the backup, name an epoch above its own with --min-epoch, or both grant the same fences.\n\n" +
+			"API keys that were revoked since the backup stay revoked. Events wait until you run:\n" +
+			"syllecta cluster release-deliveries\n\n" +
+			"This command verifies the file, and the leader verifies it again before it changes anything. The cluster responds\n" +
+			"with 503 until every node has written the new state to its disk. If a node lacks the key-encryption key for the\n" +
+			"backup's webhooks, the command warns before the restore and in its result.\n\n" + backupFormsHelp + "\n" +
+			"A stream is kept until it is verified, in an encrypted file without a name in TMPDIR or /var/tmp.",
+		Example: `  syllecta snapshot restore backup.snapshot --admin-token-file token
+  syllecta snapshot restore backup.snapshot --yes --json
+  syllecta snapshot restore - --identity identity.txt --yes < backup.snapshot.age`,
+		Args: cobra.ExactArgs(1),
+	}
+	f.AddTo(cmd)
+	f.reader.addTo(cmd)
+	cmd.Flags().BoolVar(&f.otherCluster, "other-cluster", false,
+		"restore a backup of another cluster, although this one has tenants")
+	cmd.Flags().BoolVar(&f.reviveKeys, "revive-keys", false,
+		"make API keys valid again that were revoked since the backup")
+	cmd.Flags().Uint64Var(&f.minEpoch, "min-epoch", 0, cli.MinEpochUsage)
+	cmd.Flags().BoolVar(&f.yes, "yes", false, "do not ask")
+	cmd.RunE = cli.Verb(func(cmd *cobra.Command, args []string) error {
+		return f.restore(cmd.Context(), args[0])
+	})
+	return cmd
+}
+
+func (f *restoreFlags) restore(ctx context.Context, path string) error {
+	if err := cli.CheckMinEpoch(f.minEpoch, cluster.MaxMinEpoch); err != nil {
+		return err
+	}
+	c, err := f.AdminClient()
+	if err != nil {
+		return err
+	}
+	keyboard := f.Term.In
+	if path == backupfile.StandardInput && !f.yes && !cli.IsTerminal(f.Term.In) {
+		tty, err := os.OpenFile(f.Term.Keyboard, os.O_RDONLY|syscall.O_NOCTTY, 0)
+		if err != nil {
+			return cli.UsageErrorf("a restore replaces everything in the cluster: standard input has the backup, and there is no terminal to confirm it; add --yes")
+		}
+		defer tty.Close()
+		keyboard = tty
+	}
+	content, err := f.reader.open(ctx, path)
+	if err != nil {
+		return err
+	}
+	defer content.Close()
+	file, err := inspect(f.Term, content.Name, content)
+	if err != nil {
+		return err
+	}
+	keks := checkKEKs(ctx, c, &file)
+	if !f.yes {
+		if err := f.confirm(ctx, c, &file, keyboard, kekWarning(keks)); err != nil {
+			return err
+		}
+	} else if warning := kekWarning(keks); warning != "" {
+		fmt.Fprint(f.Term.Err, "syllecta: "+warning)
+	}
+	done, err := f.upload(ctx, c, content, file.bytes)
+	if err != nil {
+		return err
+	}
+	words := fmt.Sprintf("restored %d records at index %d; fences go on in epoch %d\n", done.Records, done.Index, done.Epoch)
+	done.KEKs = cmp.Or(done.KEKs, keks) // a leader of an older release says nothing about keys
+	words += kekWarning(done.KEKs) + f.describeRevoked(done.RevokedKeys, done.RevokedKeyIDs)
+	if done.DeliveriesHeld {
+		words += clustercmd.DescribeHold(done.QueuedEvents) + "\n"
+	}
+	return f.Term.Print(done, func() error { return f.Term.PrintText(words) })
+}
+
+// maxShownKeys bounds the revoked keys that are listed.
+const maxShownKeys = 10
+
+// describeRevoked says what happens to keys that were revoked since the backup. It returns "" if there are none.
+func (f *restoreFlags) describeRevoked(total int, ids []string) string {
+	if total == 0 {
+		return ""
+	}
+	become := "stay revoked"
+	if f.reviveKeys {
+		become = "are good again"
+	}
+	shown := ids[:min(len(ids), maxShownKeys)]
+	more := ""
+	if total > len(shown) {
+		more = fmt.Sprintf(" and %d more", total-len(shown))
+	}
+	return cli.Printable(fmt.Sprintf("API keys that were revoked since the backup was taken, and %s: %s%s",
+		become, strings.Join(shown, ", "), more)) + "\n"
+}
+
+// revokedSince returns the keys that are valid in the file and were revoked since.
+func revokedSince(ctx context.Context, c *client.Client, file *inspectedFile) (ids []string, err error) {
+	revoked := make(map[string]int64)
+	_, err = tenantcmd.WalkAudit(ctx, c, 0, math.MaxInt, func(e *types.AuditEntry) error {
+		if e.Action == fsm.ActionRevokeKey {
+			revoked[e.Target] = e.At.UnixMilli()
+		}
+		return nil
+	})
+	for _, k := range file.Directory.GoodKeys(revoked) {
+		ids = append(ids, k.PublicID)
+	}
+	return ids, err
+}
+
+// confirm shows the present state and that of the backup, and asks the user to type the cluster's name.
+func (f *restoreFlags) confirm(ctx context.Context, c *client.Client, file *inspectedFile, keyboard io.Reader, warning string) error {
+	if err := cli.NeedTerminal(keyboard, "a restore replaces everything in the cluster"); err != nil {
+		return err
+	}
+	now, err := c.Status(ctx)
+	if err != nil {
+		return err
+	}
+	if err := file.describe(f.Term.Err); err != nil {
+		return err
+	}
+	revoked, err := revokedSince(ctx, c, file)
+	if err != nil {
+		return err
+	}
+	prompt := fmt.Sprintf("%-14s cluster %s (%s): %d records, %d locks\n\n%sThis replaces everything in it. "+
+		"Type the cluster's name to continue: ", "Replaces",
+		cli.Printable(now.ClusterName), cli.Printable(now.ClusterID), now.Records, now.Locks, warning+f.describeRevoked(len(revoked), revoked))
+	if typed, err := f.Term.Ask(ctx, keyboard, prompt); err != nil || typed != now.ClusterName {
+		return cli.Fail(cli.ExitFailure, fmt.Errorf("that is not the name of the cluster: nothing was changed"))
+	}
+	return nil
+}
+
+func (f *restoreFlags) upload(ctx context.Context, c *client.Client, file io.ReadSeeker, size int64) (*types.RestoredSnapshot, error) {
+	watcher, err := f.AdminClient() // its failures must not change which node c prefers
+	if err != nil {
+		return nil, err
+	}
+	watching, stop := context.WithCancel(ctx)
+	m, start := cli.NewTransfer("sent", size, "the cluster applies it"), time.Now()
+	finish := f.Term.StartMeter(func(time.Duration) string {
+		if m.Bytes() >= size {
+			if task := firstTask(watching, watcher); task != "" {
+				return fmt.Sprintf("%s, %s", task, time.Since(start).Round(time.Second))
+			}
+		}
+		return m.Line(time.Since(start))
+	})
+	defer finish()
+	defer stop()
+	return c.RestoreSnapshot(ctx, &countedFile{file, m}, types.SnapshotRestore{
+		OtherCluster: f.otherCluster, ReviveKeys: f.reviveKeys, MinEpoch: int64(f.minEpoch),
+	})
+}
+
+// firstTask says how far one busy node is, because a meter has one line. It returns "" if it learns of none in time.
+func firstTask(ctx context.Context, c *client.Client) string {
+	ctx, cancel := context.WithTimeout(ctx, cli.MeterEvery)
+	defer cancel()
+	if view, err := c.Cluster(ctx); err == nil {
+		if tasks := clustercmd.NodeTasks(view); len(tasks) > 0 {
+			return cli.Shorten(tasks[0])
+		}
+	}
+	return ""
+}
+
+// countedFile shows how much of a file was read since the last Seek.
+type countedFile struct {
+	file  io.ReadSeeker
+	count *cli.Transfer
+}
+
+func (m *countedFile) Read(p []byte) (int, error) {
+	n, err := m.file.Read(p)
+	m.count.Add(int64(n))
+	return n, err
+}
+
+func (m *countedFile) Seek(offset int64, whence int) (int64, error) {
+	m.count.Set(0)
+	return m.file.Seek(offset, whence)
+}

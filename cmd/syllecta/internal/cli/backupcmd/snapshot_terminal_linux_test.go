@@ -1,0 +1,38 @@
+package backupcmd
+
+import (
+	"bytes"
+	"io"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
+)
+
+// TestRestoreFromAPipeIsConfirmed types at the terminal while standard input has the backup.
+func TestRestoreFromAPipeIsConfirmed(t *testing.T) {
+	t.Parallel()
+	for typed, want := range map[string]int{"green\n": cli.ExitOK, "no\n": cli.ExitFailure} {
+		var restored atomic.Bool
+		node := clitest.NewNode(t, func(w http.ResponseWriter, r *http.Request) {
+			clitest.BodyOf(t, r)
+			restored.CompareAndSwap(false, r.URL.Path == "/v1/admin/snapshot")
+			io.WriteString(w, `{"clusterName":"green","warning":"another key"}`)
+		})
+		keyboard, tty := clitest.OpenTerminal(t)
+		if _, err := keyboard.WriteString(typed); err != nil {
+			t.Fatal(err)
+		}
+		env := map[string]string{"SYLLECTA_SERVER": node.URL, "SYLLECTA_ADMIN_TOKEN": clitest.Token, "TMPDIR": t.TempDir()}
+		_, errText, code := program.RunPiped(t, env, bytes.NewReader(backupUnderKEK(t)), tty.Name(), "snapshot", "restore", "-")
+		if code != want || restored.Load() != (want == cli.ExitOK) || !strings.Contains(errText, "warning: another key\nThis replaces everything") {
+			t.Errorf("%q: exit code %d, %s", typed, code, errText)
+		}
+		if _, errText, code = program.RunPiped(t, env, tty, "", "snapshot", "verify", "-"); code != cli.ExitUsage || !strings.Contains(errText, "from a terminal") {
+			t.Errorf("a terminal as the input: exit code %d, %s", code, errText)
+		}
+	}
+}

@@ -1,0 +1,231 @@
+package clustercmd
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+)
+
+func newCluster(t *cli.Terminal) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "cluster",
+		Short: "Show the cluster, and change its members",
+		Long: "Show the cluster, and change its members and its leader.\n\n" +
+			"status and leave are about the node that --server names. All other commands go to the leader.",
+		Example: `  syllecta cluster status --watch
+  syllecta cluster remove node3 --dry-run
+  syllecta cluster transfer node2`,
+	}
+	f := cli.NewAdminFlags(t)
+	f.HintAtList("members", "cluster status")
+	f.AddTo(cmd)
+	cmd.AddCommand(newClusterStatus(f), newClusterJoin(f), newClusterRemove(f), newClusterPromote(f),
+		newClusterTransfer(f), newClusterLeave(f), newClusterRelease(f))
+	return cmd
+}
+
+func newClusterJoin(f *cli.AdminFlags) *cobra.Command {
+	var nonVoter bool
+	cmd := &cobra.Command{
+		Use:   "join HOST:PORT",
+		Short: "Add a node to the cluster",
+		Long: "Add a running node that belongs to no cluster yet. HOST:PORT is its raft address.\n\n" +
+			"The node joins as a non-voter. It becomes a voter when it has caught up and stayed healthy for a while.\n" +
+			"A node that was started with --join joins by itself.",
+		Example: `  syllecta cluster join 10.0.0.4:4100
+  syllecta cluster join 10.0.0.9:4100 --non-voter --json`,
+		Args: cobra.ExactArgs(1),
+	}
+	cmd.Flags().BoolVar(&nonVoter, "non-voter", false, "keep it a non-voter: it has all data and serves stale reads")
+	cmd.RunE = f.AsAdmin(func(ctx context.Context, c *client.Client, args []string) error {
+		added, err := c.AddNode(ctx, types.NewNode{RaftAddr: args[0], NonVoter: nonVoter})
+		return f.Print(added, err, func() error { return f.Term.Say("%s", describeNode(added)) })
+	})
+	return cmd
+}
+
+// describeNode says that a node is a member, and whether it votes.
+func describeNode(m *types.Node) string {
+	switch {
+	case m.Voter:
+		return m.ID + " is a member and votes"
+	case m.NonVoter:
+		return m.ID + " is a member and stays a non-voter"
+	default:
+		return m.ID + " is a member; it votes once it has caught up and been healthy for a while"
+	}
+}
+
+func newClusterPromote(f *cli.AdminFlags) *cobra.Command {
+	return &cobra.Command{
+		Use:   "promote NODE",
+		Short: "Make a member a voter now",
+		Long:  "Make a member a voter now, if it has caught up. This also works for one that joined with --non-voter.",
+		Example: `  syllecta cluster promote node4
+  syllecta cluster promote node4 --json`,
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: completeNode(f),
+		RunE: f.AsAdmin(func(ctx context.Context, c *client.Client, args []string) error {
+			promoted, err := c.PromoteNode(ctx, args[0])
+			return f.Print(promoted, err, func() error { return f.Term.Say("%s votes now", promoted.ID) })
+		}),
+	}
+}
+
+func newClusterTransfer(f *cli.AdminFlags) *cobra.Command {
+	return &cobra.Command{
+		Use:   "transfer [NODE]",
+		Short: "Transfer the leadership to another node",
+		Long:  "Transfer the leadership to NODE. Without a name, the leader picks the voter that has caught up best.",
+		Example: `  syllecta cluster transfer
+  syllecta cluster transfer node2 --json`,
+		Args:              cobra.MaximumNArgs(1),
+		ValidArgsFunction: completeNode(f),
+		RunE: f.AsAdmin(func(ctx context.Context, c *client.Client, args []string) error {
+			now, err := c.TransferLeadership(ctx, types.LeaderTransfer{NodeID: append(args, "")[0]})
+			return f.Print(now, err, func() error { return f.Term.Say("%s leads now", now.LeaderID) })
+		}),
+	}
+}
+
+func newClusterRelease(f *cli.AdminFlags) *cobra.Command {
+	return &cobra.Command{
+		Use:   "release-deliveries",
+		Short: "Deliver the events that a restored backup holds",
+		Long: "Deliver the events that a restored backup holds. An event that was queued in the backup may have been delivered\n" +
+			"since. Its destination then gets it again, with the same webhook-id. In a drill, do not release them: the\n" +
+			"destinations are the tenants' real ones.",
+		Example: `  syllecta cluster release-deliveries
+  syllecta cluster release-deliveries --json`,
+		RunE: f.AsAdmin(func(ctx context.Context, c *client.Client, _ []string) error {
+			done, err := c.ReleaseDeliveries(ctx)
+			return f.Print(done, err, func() error {
+				return f.Term.Say("released the deliveries: %s queued", cli.Count(done.QueuedEvents, "event"))
+			})
+		}),
+	}
+}
+
+// removeFlags are the flags of the verbs that remove a node.
+type removeFlags struct {
+	*cli.AdminFlags
+	force, dryRun, yes bool
+}
+
+func newClusterRemove(f *cli.AdminFlags) *cobra.Command {
+	r := &removeFlags{AdminFlags: f}
+	cmd := &cobra.Command{
+		Use:   "remove NODE",
+		Short: "Remove a node from the cluster for good",
+		Long: "Remove a node from the cluster for good, whether it runs or not. Its id is not used again: to bring the\n" +
+			"machine back, empty its data directory and give the node a new id. A leader transfers its leadership first.\n\n" +
+			"The cluster refuses a removal that leaves too few healthy voters. --force removes the node all the same. The\n" +
+			"cluster then acknowledges no write until enough voters are back.",
+		Example: `  syllecta cluster remove node3 --dry-run
+  syllecta cluster remove node3
+  syllecta cluster remove node3 --yes --json`,
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: completeNode(f),
+	}
+	cmd.Flags().BoolVar(&r.force, "force", false, "remove it even if too few healthy voters are left")
+	cmd.Flags().BoolVar(&r.dryRun, "dry-run", false, "show the consequences, and change nothing")
+	cmd.Flags().BoolVar(&r.yes, "yes", false, "do not ask")
+	cmd.RunE = f.AsAdmin(func(ctx context.Context, c *client.Client, args []string) error {
+		return r.remove(ctx, c, args[0])
+	})
+	return cmd
+}
+
+func newClusterLeave(f *cli.AdminFlags) *cobra.Command {
+	r := &removeFlags{AdminFlags: f}
+	cmd := &cobra.Command{
+		Use:   "leave",
+		Short: "Remove the node that --server names from the cluster for good",
+		Long: "Remove the node that --server names from the cluster for good, as remove does with its name. Do this before\n" +
+			"you take a machine away, and not for a restart: a stopped node stays a member.",
+		Example: `  syllecta cluster leave --server http://10.0.0.3:4000
+  syllecta cluster leave --server http://10.0.0.3:4000 --yes`,
+	}
+	cmd.Flags().BoolVar(&r.yes, "yes", false, "do not ask")
+	cmd.RunE = f.AsAdmin(func(ctx context.Context, c *client.Client, _ []string) error {
+		if len(f.Addresses()) > 1 {
+			return cli.UsageErrorf("--server must name one server: the node that leaves")
+		}
+		view, err := c.Cluster(ctx)
+		if err != nil {
+			return err
+		}
+		return r.remove(ctx, c, view.NodeID)
+	})
+	return cmd
+}
+
+// remove shows the consequences, asks for confirmation, and removes the node.
+func (r *removeFlags) remove(ctx context.Context, c *client.Client, id string) error {
+	plan, err := c.RemoveNode(ctx, id, types.NodeRemoval{Force: r.force, DryRun: true})
+	if err != nil {
+		return r.WithHint(err)
+	}
+	if r.dryRun {
+		return r.showPlan(plan)
+	}
+	if err := r.allowed(plan); err != nil {
+		return err
+	}
+	if err := r.confirm(ctx, plan); err != nil {
+		return err
+	}
+	removed, err := c.RemoveNode(ctx, id, types.NodeRemoval{Force: r.force})
+	return r.Print(removed, err, func() error { return r.Term.Say("%s was removed", removed.NodeID) })
+}
+
+func (r *removeFlags) showPlan(plan *types.RemovedNode) error {
+	words := plan.Consequence
+	if !plan.Safe {
+		words += " (this is refused" + map[bool]string{true: " without --force"}[plan.Voters > 0] + ")"
+	}
+	return r.Term.Print(plan, func() error { return r.Term.Say("%s", words) })
+}
+
+// allowed returns an error if the leader would refuse the removal, so that the user need not confirm it first.
+func (r *removeFlags) allowed(plan *types.RemovedNode) error {
+	next := ""
+	switch {
+	case plan.Safe:
+		return nil
+	case plan.Voters == 0:
+		next = "let another node join first"
+	case !r.force:
+		next = "start the others first, or use: syllecta cluster remove " + plan.NodeID + " --force"
+	default:
+		return nil
+	}
+	return cli.Fail(cli.ExitConflict, fmt.Errorf("%s is not removed: %s; %s", plan.NodeID, plan.Consequence, next))
+}
+
+// confirm shows the consequences, and asks the user to type the node's name.
+func (r *removeFlags) confirm(ctx context.Context, plan *types.RemovedNode) error {
+	if r.yes {
+		return nil
+	}
+	return r.Term.ConfirmByName(ctx, plan.NodeID, cli.Question{
+		Stakes:    "removing " + plan.NodeID + " is for good",
+		Prompt:    fmt.Sprintf("%s\nIts id is never used again. Type %s to remove it: ", cli.Printable(plan.Consequence), cli.Printable(plan.NodeID)),
+		Unchanged: plan.NodeID + " is not removed",
+	})
+}
+
+// completeNode completes the one member that a verb takes.
+func completeNode(f *cli.AdminFlags) cobra.CompletionFunc {
+	return cli.CompleteFirst(cli.CompleteWith(f.AdminClient, (*client.Client).Cluster, func(view *types.Cluster) (offers []cobra.Completion) {
+		for _, n := range view.Nodes {
+			offers = append(offers, cli.Offer(n.ID, n.RaftAddr))
+		}
+		return offers
+	}))
+}

@@ -1,0 +1,338 @@
+package clustercmd
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/jedib0t/go-pretty/v6/table"
+	"github.com/jedib0t/go-pretty/v6/text"
+	"github.com/spf13/cobra"
+
+	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/internal/words"
+)
+
+func newClusterStatus(f *cli.AdminFlags) *cobra.Command {
+	var watch bool
+	cmd := &cobra.Command{
+		Use:   "status",
+		Short: "Show the nodes and their health",
+		Long: `Show the nodes and their health, as the node that --server names sees them. This works without a leader.
+
+  ROLE     leader, follower or candidate; non-voters are followers
+  VOTE     yes; not yet, until a new member has caught up; or never, for a non-voter
+  HEALTH   a healthy node responds, hears from the leader and is not far behind
+  LAG      log entries that the node has not applied yet
+  CONTACT  time since the node last heard from the leader
+  CLOCK    offset of its wall clock from that of the node that responds`,
+		Example: `  syllecta cluster status
+  syllecta cluster status --watch
+  syllecta cluster status --server https://10.0.0.2:4000 --json`,
+	}
+	cmd.Flags().BoolVar(&watch, "watch", false, "refresh every "+watchEvery.String())
+	f.AddOperator(cmd)
+	cmd.RunE = f.AsAdmin(func(ctx context.Context, c *client.Client, _ []string) error {
+		if watch {
+			return watchCluster(f, ctx, c)
+		}
+		view, notes, err := readCluster(f, ctx, c)
+		return printCluster(f, view, err, notes...)
+	})
+	return cmd
+}
+
+// readCluster returns the status and, for people, the warning that it cannot show: each leader looks fine while leaders change too often.
+func readCluster(f *cli.AdminFlags, ctx context.Context, c *client.Client) (view *types.Cluster, notes []string, err error) {
+	if view, err = c.Cluster(ctx); err != nil || f.Term.JSON {
+		return view, nil, err
+	}
+	if list, err := c.AllWarnings(ctx, types.WarningQuery{NodesOnly: true}); err == nil { // the status helps without them, too
+		for _, w := range list.Warnings {
+			if w.Code == "elections" {
+				notes = append(notes, w.Text)
+			}
+		}
+	}
+	return view, notes, nil
+}
+
+func printCluster(f *cli.AdminFlags, view *types.Cluster, err error, notes ...string) error {
+	return f.Print(view, err, func() error { return f.Term.PrintText(clusterText(f.Term, view, notes...)) })
+}
+
+// clusterText returns the table of the members and a summary.
+func clusterText(t *cli.Terminal, v *types.Cluster, notes ...string) string {
+	out := ""
+	if len(v.Nodes) > 0 {
+		w := t.NewTable("NODE", "ROLE", "VOTE", "HEALTH", "TERM", "APPLIED", "LAG", "CONTACT", "CLOCK", "DISK FREE",
+			"VERSION", "ADDRESS")
+		for i := range v.Nodes {
+			w.AppendRow(memberRow(t, &v.Nodes[i]))
+		}
+		out = w.Render() + "\n\n"
+	}
+	words, colour := describeCluster(v)
+	out += t.Paint(colour, cli.Printable(words)) + "\n" + cli.Printable(whoseView(v)) + "\n"
+	for _, note := range append(clusterNotes(v), notes...) {
+		out += t.Paint(text.FgYellow, "note: ") + cli.Printable(note) + "\n"
+	}
+	return out
+}
+
+// unknown stands in a table for a value that the node does not know.
+const unknown = "-"
+
+func memberRow(t *cli.Terminal, m *types.Node) table.Row {
+	health, colour := nodeHealth(m)
+	cells := []string{
+		m.ID, unknown, nodeVote(m), health, unknown, unknown, unknown, unknown, unknown, unknown, unknown, m.RaftAddr,
+	}
+	if m.NodeReport != nil {
+		copy(cells[4:], []string{
+			strconv.FormatUint(m.Term, 10), strconv.FormatUint(m.AppliedIndex, 10), strconv.FormatUint(m.Lag, 10),
+			unknown, offset(m.ClockOffsetMs), diskFree(m.NodeReport), m.Version,
+		})
+	}
+	if m.Reachable {
+		// The last known role is out of date: another node may lead by now.
+		cells[1], cells[7] = m.Role, age(m.LastContactMs)
+	}
+	r := cli.Row(cells...)
+	r[3] = t.Paint(colour, health)
+	return r
+}
+
+func nodeVote(m *types.Node) string {
+	switch {
+	case m.Voter:
+		return "yes"
+	case m.NonVoter:
+		return "never"
+	default:
+		return "not yet"
+	}
+}
+
+// contactFresh is the age of the last contact from which on an unhealthy node counts as without a leader, not as behind.
+const contactFresh = 2 * time.Second
+
+func nodeHealth(m *types.Node) (word string, colour text.Color) {
+	switch {
+	case m.Healthy:
+		return "healthy", text.FgGreen
+	case m.NodeReport == nil:
+		return "never seen", text.FgRed
+	case !m.Reachable, millis(m.LastSeenMs) >= time.Second:
+		return "silent " + age(&m.LastSeenMs), text.FgRed
+	case m.LastContactMs != nil && millis(*m.LastContactMs) < contactFresh:
+		return "behind", text.FgYellow
+	default:
+		return "no leader", text.FgYellow
+	}
+}
+
+func millis(ms int64) time.Duration { return time.Duration(ms) * time.Millisecond }
+
+// age returns a duration as text, or unknown for nil.
+func age(ms *int64) string {
+	if ms == nil {
+		return unknown
+	}
+	return cli.ShortDuration(*ms)
+}
+
+func offset(ms int64) string {
+	if ms > -1_000 && ms < 1_000 {
+		return fmt.Sprintf("%+dms", ms)
+	}
+	return fmt.Sprintf("%+.1fs", millis(ms).Seconds())
+}
+
+func diskFree(m *types.NodeReport) string {
+	if m.DiskFreeBytes == nil || m.DiskTotalBytes == nil {
+		return unknown
+	}
+	free, total := *m.DiskFreeBytes, *m.DiskTotalBytes
+	return fmt.Sprintf("%s (%.0f%%)", words.Size(free), 100*float64(free)/float64(total))
+}
+
+// watchEvery is the time between two updates of a watched status.
+const watchEvery = 2 * time.Second
+
+// clearScreen puts the cursor into the upper left corner of an empty terminal.
+const clearScreen = "\x1b[H\x1b[2J"
+
+// watchCluster shows the status until ctx ends. It goes on when the node does not respond.
+func watchCluster(f *cli.AdminFlags, ctx context.Context, c *client.Client) error {
+	for {
+		view, notes, err := readCluster(f, ctx, c)
+		if ctx.Err() != nil {
+			return nil
+		}
+		if err := showOnce(f, view, err, notes...); err != nil {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(watchEvery):
+		}
+	}
+}
+
+// showOnce prints the status. On a terminal it replaces the last one.
+func showOnce(f *cli.AdminFlags, view *types.Cluster, err error, notes ...string) error {
+	now := time.Now().UTC().Format(time.RFC3339)
+	if f.Term.JSON {
+		if err != nil {
+			fmt.Fprintf(f.Term.Err, "%s %s", now, cli.ErrorLine(err))
+			return nil
+		}
+		return printCluster(f, view, nil)
+	}
+	shown := now + "\n\n"
+	if cli.IsTerminal(f.Term.Out) {
+		shown = clearScreen + shown
+	}
+	if err != nil {
+		shown += cli.ErrorLine(err)
+	} else {
+		shown += clusterText(f.Term, view, notes...)
+	}
+	_, failed := fmt.Fprint(f.Term.Out, shown+"\n")
+	return failed
+}
+
+// maxClockOffset is the largest offset of a clock without a note about it.
+const maxClockOffset = 500 * time.Millisecond
+
+// describeCluster says whether the cluster works, and how many more nodes may fail.
+func describeCluster(v *types.Cluster) (words string, colour text.Color) {
+	needed := v.Voters/2 + 1
+	healthy := fmt.Sprintf("%d of %s healthy", v.HealthyVoters, cli.Count(v.Voters, "voter"))
+	switch tolerance := v.FailureTolerance; {
+	case v.Voters == 0:
+		return v.NodeID + " is in no cluster; its /readyz says why", text.FgRed
+	case v.LeaderID == "":
+		return leaderless(v, needed), text.FgRed
+	case tolerance < 0:
+		return fmt.Sprintf("%s, %d are needed: nothing is acknowledged", healthy, needed), text.FgRed
+	case tolerance == 0 && v.Voters == 1:
+		return healthy + ": it must not fail", text.FgYellow
+	case tolerance == 0:
+		return healthy + ": no other may fail", text.FgYellow
+	case tolerance == 1:
+		return healthy + ": 1 more node may fail", text.FgGreen
+	default:
+		return fmt.Sprintf("%s: %d more nodes may fail", healthy, tolerance), text.FgGreen
+	}
+}
+
+func leaderless(v *types.Cluster, needed int) string {
+	answering := 0
+	for _, m := range v.Nodes {
+		if m.Voter && m.Reachable {
+			answering++
+		}
+	}
+	verdict := fmt.Sprintf("no leader: %d of %s %s, %d %s needed", answering, cli.Count(v.Voters, "voter"),
+		words.Form(answering, "responds", "respond"), needed, words.Form(needed, "is", "are"))
+	if answering >= needed {
+		verdict += "; one should be elected in a moment"
+	}
+	return verdict
+}
+
+// whoseView names the cluster, the node that responds, and the leader.
+func whoseView(v *types.Cluster) string {
+	led := "no leader"
+	if v.LeaderID != "" {
+		led = "led by " + v.LeaderID
+	}
+	name := v.ClusterName
+	if v.ClusterID != "" {
+		name += " (" + v.ClusterID + ")"
+	}
+	return fmt.Sprintf("cluster %s as %s sees it: %s in term %d, feature level %d", name, v.NodeID, led, v.Term,
+		v.FeatureLevel)
+}
+
+// clusterNotes returns what an operator should look into.
+func clusterNotes(v *types.Cluster) (all []string) {
+	if list := differing(v, func(m *types.NodeReport) string { return m.Version }); list != "" {
+		all = append(all, "the nodes run different versions: "+list)
+	}
+	if list := differing(v, func(m *types.NodeReport) string { return m.GossipKey }); list != "" {
+		all = append(all, "the nodes encrypt gossip with different keys: "+list)
+	}
+	if v.StateDiffersFrom != "" {
+		all = append(all, fmt.Sprintf("the states of %s and %s differ, one is damaged: start the other voters, whose majority "+
+			"tells which", v.NodeID, v.StateDiffersFrom))
+	}
+	if v.StateBlind {
+		all = append(all, "too few voters respond to compare their states: a damaged one would not be stopped")
+	}
+	if v.DeliveriesHeld {
+		all = append(all, DescribeHold(v.QueuedEvents))
+	}
+	all = append(all, NodeTasks(v)...)
+	for _, m := range v.Nodes {
+		if m.NodeReport == nil {
+			continue
+		}
+		if m.Strained && m.Reachable {
+			all = append(all, m.ID+" gets too little processor time: its elections are slower until it gets enough")
+		}
+		if off := millis(m.ClockOffsetMs).Abs(); off > maxClockOffset {
+			all = append(all, fmt.Sprintf("the clock of %s is off by %s: check how it is synchronised",
+				m.ID, offset(m.ClockOffsetMs)))
+		}
+	}
+	return all
+}
+
+// NodeTasks says how far the nodes are with snapshots and backups.
+func NodeTasks(v *types.Cluster) (all []string) {
+	for _, m := range v.Nodes {
+		if m.NodeReport != nil && m.Reachable && m.Task != "" {
+			all = append(all, m.ID+" is "+m.Task)
+		}
+	}
+	return all
+}
+
+// DescribeHold says that deliveries are held, and how to release them.
+func DescribeHold(queued int) string {
+	return fmt.Sprintf("webhook deliveries are held, %s queued: release them with: syllecta cluster release-deliveries",
+		cli.Count(queued, "event"))
+}
+
+// differing lists the values and their nodes. It returns "" if all nodes that were seen have the same value.
+func differing(v *types.Cluster, of func(*types.NodeReport) string) string {
+	holders := make(map[string][]string)
+	for _, m := range v.Nodes {
+		if m.NodeReport != nil {
+			value := of(m.NodeReport)
+			holders[value] = append(holders[value], m.ID)
+		}
+	}
+	if len(holders) < 2 {
+		return ""
+	}
+	var list []string
+	for _, value := range slices.Sorted(maps.Keys(holders)) {
+		shown := value
+		if shown == "" {
+			shown = "none"
+		}
+		list = append(list, shown+" on "+strings.Join(holders[value], ", "))
+	}
+	return strings.Join(list, "; ")
+}

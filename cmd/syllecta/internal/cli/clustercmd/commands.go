@@ -1,0 +1,13 @@
+// Package clustercmd has the commands that watch a running cluster and change its members: cluster, doctor and ready.
+package clustercmd
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+)
+
+// Commands returns the commands of this group.
+func Commands(t *cli.Terminal) []*cobra.Command {
+	return []*cobra.Command{newCluster(t), newDoctor(t), newReady(t)}
+}

@@ -1,0 +1,81 @@
+package clustercmd
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
+)
+
+func TestDoctor(t *testing.T) {
+	t.Parallel()
+	const closed, fine = "http://127.0.0.1:1", `{"passed":["disk_low"]}`
+	ready := clitest.NewNode(t, func(_ http.ResponseWriter, r *http.Request) {
+		if strings.Contains(r.Header.Get("Authorization"), clitest.Token) {
+			t.Error("a server that the user did not name got the token")
+		}
+	}).URL
+	behind := clitest.NewNode(t, func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, "[+]running ok\n[-]applied failed: it lacks entries", http.StatusServiceUnavailable)
+	}).URL
+	// node starts n1, which knows n2 at a URL. Without warnings it redirects to n2.
+	node := func(n2, warnings string) string {
+		return clitest.NewNode(t, func(w http.ResponseWriter, r *http.Request) {
+			switch {
+			case r.URL.Path == "/readyz":
+			case r.URL.Path == "/v1/admin/cluster":
+				fmt.Fprintf(w, `{"clusterName":"prod","leaderId":"n2","voters":3,"healthyVoters":3,"failureTolerance":1,`+
+					`"nodes":[{"id":"n2","reachable":true,"httpUrl":%q},{"id":"n3"}]}`, n2)
+			case r.URL.RawQuery == "nodesOnly=true":
+				io.WriteString(w, fine)
+			case warnings == "":
+				http.Redirect(w, r, n2+r.URL.Path, http.StatusTemporaryRedirect)
+			default:
+				io.WriteString(w, warnings)
+			}
+		}).URL
+	}
+	refusing := clitest.NewAdminAPI(t, map[string]string{"GET /readyz": "{}", "GET /v1/admin/cluster": clitest.Problem(403, "invalid_api_key")}).URL
+	for _, c := range []struct {
+		server string
+		exit   int
+		want   string
+	}{
+		{node(ready, fine), cli.ExitOK, "\n\nAll 4 checks are fine.\n"},
+		{node(ready, `{"warnings":[{"severity":"error","tenant":"shop","sourceId":"src_1","count":31,"text":"adyen/eu fails","action":"a\nb"}]}`),
+			cli.ExitFailure, "✕ shop: adyen/eu fails. 31 events wait.\n    a\n    b\n3 other checks are fine.\n"},
+		{node(closed, fine), cli.ExitFailure, "✕ n2 responds to the other nodes, but not to this machine"},
+		{node(closed, `{"warnings":[{"code":"node_down","severity":"error","target":"n2","text":"n2 is down","action":"a"}]}`),
+			cli.ExitFailure, "✕ n2 is down.\n    a\n3 other checks are fine.\n"},
+		{node(closed, fine), cli.ExitFailure, "is a load balancer, followers must forward: set --public-url"},
+		{node(closed, ""), cli.ExitFailure, "! The tenants were not checked"},
+		{node(behind, fine), cli.ExitFailure, "✕ n2 is not ready: it lacks entries."},
+		{closed + "," + node(ready, fine), cli.ExitFailure, "prod works. 3 of 3 voters healthy"},
+		{closed, cli.ExitUnreachable, "check that the node runs"},
+		{strings.Replace(behind, "http", "https", 1), cli.ExitUnreachable, "name it with http://"},
+		{refusing, cli.ExitNotAuthorised, "does not know this admin token"},
+	} {
+		env := map[string]string{"SYLLECTA_SERVER": c.server, "SYLLECTA_ADMIN_TOKEN": clitest.Token}
+		if out, errText, exit := program.Run(t, env, "doctor"); exit != c.exit || errText != "" || !strings.Contains(out, c.want) {
+			t.Errorf("exit %d\n%s%s\nwant %d and %s", exit, out, errText, c.exit, c.want)
+		}
+		if out, _, exit := program.Run(t, env, "doctor", "--json"); exit != c.exit || !json.Valid([]byte(out)) {
+			t.Errorf("with --json: exit %d\n%s", exit, out)
+		}
+	}
+}
+
+func TestRefusedWebhooksDoNotWait(t *testing.T) {
+	t.Parallel()
+	term := &cli.Terminal{}
+	warning := types.Warning{Code: "source_refusing", SourceID: "src_1", Count: 31, Text: "stripe/eu has refused 31 webhooks"}
+	if text := diagnosisText(term, &diagnosis{WarningList: types.WarningList{Warnings: []types.Warning{warning}}}); !strings.Contains(text, "31 webhooks.\n") {
+		t.Errorf("refused webhooks do not wait:\n%s", text)
+	}
+}

@@ -1,0 +1,77 @@
+package clustercmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+)
+
+// readyEvery is the time between two requests to a node that is not ready.
+const readyEvery = 200 * time.Millisecond
+
+func newReady(t *cli.Terminal) *cobra.Command {
+	f := cli.NewAdminFlags(t)
+	var wait time.Duration
+	cmd := &cobra.Command{
+		Use:   "ready",
+		Short: "Say whether a node is ready, or wait until it is",
+		Long: `Say whether a node is ready, and if not, why. This needs no token. If --server names several nodes, all
+of them must be ready. It exits with 0 or 1, as the health check of a container must.`,
+		Example: `  syllecta ready
+  syllecta ready --wait 30s --server https://10.0.0.11:4000 --ca-file tls/ca.pem`,
+	}
+	f.AddServers(cmd.Flags())
+	cmd.Flags().DurationVar(&wait, "wait", 0, "longest `time` to wait, such as 30s; none asks once")
+	cmd.RunE = cli.Verb(func(cmd *cobra.Command, _ []string) error {
+		if wait < 0 {
+			return cli.UsageErrorf("--wait: %s is not allowed; it must be a time such as 30s", wait)
+		}
+		return awaitReady(f, cmd.Context(), wait)
+	})
+	return cmd
+}
+
+// awaitReady asks until all servers are ready. It says what it waits for whenever that changes.
+func awaitReady(f *cli.AdminFlags, ctx context.Context, wait time.Duration) error {
+	if wait > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, wait, fmt.Errorf("gave up after %s", wait))
+		defer cancel()
+	}
+	var last error
+	for {
+		probes, err := probeAll(f, ctx, f.Addresses(), "")
+		if err != nil {
+			return err
+		}
+		switch why := whyNotReady(probes); {
+		case why == nil:
+			return f.Term.PrintText("ready\n")
+		case wait == 0, ctx.Err() != nil && last == nil:
+			return cli.Fail(cli.ExitFailure, why)
+		case ctx.Err() != nil: // this request was cut off, so the one before says more
+			return cli.Fail(cli.ExitFailure, fmt.Errorf("%w: %w", context.Cause(ctx), last))
+		case last == nil || why.Error() != last.Error():
+			last = why
+			fmt.Fprint(f.Term.Err, cli.ErrorLine(fmt.Errorf("waiting: %w", why)))
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(readyEvery):
+		}
+	}
+}
+
+func whyNotReady(probes []probe) (why error) {
+	for _, p := range probes {
+		if p.ready != nil {
+			why = errors.Join(why, fmt.Errorf("%s is not ready: %w", p.url, p.ready))
+		}
+	}
+	return why
+}

@@ -1,0 +1,107 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/syllecta/syllecta/api/client"
+)
+
+// TenantFlags are the flags of verbs that accept the admin token or a tenant's API key.
+type TenantFlags struct {
+	AdminFlags
+	apiKeyFile string
+	flags      *pflag.FlagSet
+}
+
+var errNoCredentials = errors.New("no admin token and no API key: name a file with --admin-token-file, " +
+	"SYLLECTA_ADMIN_TOKEN_FILE or --api-key-file, or give a key in SYLLECTA_API_KEY")
+
+// OneTenantUsage describes --tenant for verbs that are about one tenant.
+const OneTenantUsage = "`slug` of the tenant; required with the admin token"
+
+// NewTenantFlags returns flags that are not yet part of a command. AddTo adds them to one.
+func NewTenantFlags(t *Terminal) *TenantFlags { return &TenantFlags{AdminFlags: AdminFlags{Term: t}} }
+
+// Tenant returns the slug that --tenant names, or "".
+func (f *TenantFlags) Tenant() string { return f.tenant }
+
+// AddTo adds the flags to a verb, or to a group of verbs.
+func (f *TenantFlags) AddTo(cmd *cobra.Command, tenantUsage string) {
+	f.AdminFlags.AddTo(cmd)
+	flags := cmd.PersistentFlags()
+	f.flags = flags
+	flags.StringVar(&f.apiKeyFile, "api-key-file", "",
+		"`file` with an API key, which is used instead of the admin token [SYLLECTA_API_KEY with the key itself, if no admin token is set]")
+	flags.StringVar(&f.tenant, "tenant", "", tenantUsage)
+	CompleteFlag(cmd, "tenant", CompleteTenants(&f.AdminFlags))
+}
+
+// checkCredentials refuses flags that contradict each other, and an empty --tenant, which would otherwise count as not given.
+func (f *TenantFlags) checkCredentials() error {
+	switch {
+	case f.tenant == "" && f.flags.Changed("tenant"):
+		return UsageErrorf("--tenant: it must not be empty")
+	case f.apiKeyFile != "" && f.tokenFile != "":
+		return UsageErrorf("--api-key-file and --admin-token-file cannot be used together")
+	case f.apiKeyFile != "" && f.tenant != "":
+		return UsageErrorf("--tenant needs the admin token; with --api-key-file it is the tenant of the key")
+	}
+	return nil
+}
+
+// APIKey returns the API key to use, or "" to use the admin token. Flags come first, then an admin token in the environment,
+// then an API key there.
+func (f *TenantFlags) APIKey() (string, error) {
+	if err := f.checkCredentials(); err != nil {
+		return "", err
+	}
+	key := f.Term.Variable("SYLLECTA_API_KEY")
+	isAdmin := cmp.Or(f.tokenFile, f.Term.Variable("SYLLECTA_ADMIN_TOKEN"), f.Term.Variable("SYLLECTA_ADMIN_TOKEN_FILE")) != ""
+	switch {
+	case f.apiKeyFile != "":
+		return ReadAPIKey(f.apiKeyFile)
+	case isAdmin || f.tenant != "":
+		return "", nil
+	case key != "":
+		return key, nil
+	default:
+		return "", Fail(ExitNotAuthorised, errNoCredentials)
+	}
+}
+
+// KeyOrAdmin returns a client with the API key or the admin token, which needs no tenant here.
+func (f *TenantFlags) KeyOrAdmin() (*client.Client, error) { return f.keyOr(f.AdminClient) }
+
+// keyOr returns a client with the API key, or that of AsAdmin if the admin token is to be used.
+func (f *TenantFlags) keyOr(asAdmin func() (*client.Client, error)) (*client.Client, error) {
+	key, err := f.APIKey()
+	switch {
+	case err != nil:
+		return nil, err
+	case key != "":
+		return f.connect(client.WithAPIKey(key))
+	default:
+		return asAdmin()
+	}
+}
+
+// ForTenant returns the work of a verb that is about one tenant.
+func (f *TenantFlags) ForTenant(do Request) RunE { return WithClient(f.Client, do) }
+
+// Client returns a client for the tenant of the API key, or for the one that --tenant names.
+func (f *TenantFlags) Client() (*client.Client, error) { return f.keyOr(f.adminForTenant) }
+
+func (f *TenantFlags) adminForTenant() (*client.Client, error) {
+	if f.tenant == "" {
+		return nil, UsageErrorf("--tenant is required with the admin token: the slug of the tenant")
+	}
+	c, err := f.AdminClient()
+	if err != nil {
+		return nil, err
+	}
+	return c.ForTenant(f.tenant), nil
+}

@@ -1,0 +1,26 @@
+// Package deploycmd has the commands that make the files of a deployment: tls for certificates, kek for the keys that encrypt webhooks,
+// and generate for units, manifests and manual pages. The tests of generate are in cmd/syllecta, which embeds those files.
+package deploycmd
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+)
+
+// Commands returns the commands of this group.
+func Commands(t *cli.Terminal, r Release) []*cobra.Command {
+	return []*cobra.Command{newTLS(t), newKEK(t), newGenerate(t, r)}
+}
+
+// Release is what `generate` needs to know about the program.
+type Release struct {
+	Version string
+	// NewRoot returns a new tree of all commands, which the manual may change.
+	NewRoot func(*cli.Terminal) *cobra.Command
+
+	// The other fields have the content of files in cmd/syllecta/packaging.
+	Unit                            string
+	Compose, Kubernetes, RecoverPod string
+	Alerts, Dashboard               string
+}

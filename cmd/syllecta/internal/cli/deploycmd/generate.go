@@ -1,0 +1,127 @@
+package deploycmd
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime/debug"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/cobra/doc"
+
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+)
+
+func newGenerate(t *cli.Terminal, r Release) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "generate",
+		Short: "Create files to deploy and watch a cluster, and manual pages",
+		Example: `  syllecta generate systemd > /etc/systemd/system/syllecta.service
+  syllecta generate man /usr/local/share/man/man1`,
+	}
+	cmd.AddCommand(newGenerateMan(t, r), newGenerateSystemd(t, r), newGenerateCompose(t, r), newGenerateKubernetes(t, r),
+		newGeneratePrometheusRules(t, r), newGenerateGrafana(t, r))
+	return cmd
+}
+
+func newGenerateSystemd(t *cli.Terminal, r Release) *cobra.Command {
+	return &cobra.Command{
+		Use:   "systemd",
+		Short: "Print the systemd unit",
+		Long: "Print the systemd unit of the Debian package. It runs /usr/bin/syllecta as the user syllecta, with the\n" +
+			"configuration in /etc/syllecta and the state in /var/lib/syllecta.",
+		Example: `  syllecta generate systemd > /etc/systemd/system/syllecta.service`,
+		RunE: cli.Verb(func(*cobra.Command, []string) error {
+			_, err := fmt.Fprint(t.Out, r.Unit)
+			return err
+		}),
+	}
+}
+
+const (
+	manSection    = "1" // commands of users
+	worldReadable = 0o644
+)
+
+func newGenerateMan(t *cli.Terminal, r Release) *cobra.Command {
+	return &cobra.Command{
+		Use:   "man DIR",
+		Short: "Write the manual pages, one for each command, into a directory",
+		Long: "Write the manual pages, one for each command, into a directory.\n\n" +
+			"They bear the date of SOURCE_DATE_EPOCH if that is set, else that of the commit the binary was built from:\n" +
+			"the same sources make the same pages.",
+		Example: `  syllecta generate man /usr/local/share/man/man1`,
+		Args:    cobra.ExactArgs(1),
+		RunE: cli.Verb(func(_ *cobra.Command, args []string) error {
+			date, err := sourceDate(t.Env("SOURCE_DATE_EPOCH"))
+			if err != nil {
+				return err
+			}
+			return writeManual(t, r, args[0], date)
+		}),
+	}
+}
+
+// sourceDate returns the date of the sources, in UTC. It takes seconds since 1970 or, if that is empty, the date of the commit.
+func sourceDate(seconds string) (time.Time, error) {
+	if seconds != "" {
+		s, err := strconv.ParseInt(seconds, 10, 64)
+		if err != nil || s < 0 {
+			return time.Time{}, cli.UsageErrorf("SOURCE_DATE_EPOCH: %q is not allowed; it must be a number of seconds since 1970",
+				cli.Shorten(seconds))
+		}
+		return time.Unix(s, 0).UTC(), nil
+	}
+	if info, ok := debug.ReadBuildInfo(); ok {
+		for _, s := range info.Settings {
+			if at, err := time.Parse(time.RFC3339, s.Value); s.Key == "vcs.time" && err == nil {
+				return at.UTC(), nil
+			}
+		}
+	}
+	return time.Unix(0, 0).UTC(), nil
+}
+
+// writeManual writes a page for each command. Everybody may read the pages, unlike all other files of this process.
+func writeManual(t *cli.Terminal, r Release, dir string, date time.Time) error {
+	if _, err := os.Stat(dir); errors.Is(err, os.ErrNotExist) {
+		return fmt.Errorf("the directory %q does not exist; create it first", dir)
+	}
+	root := r.NewRoot(t)
+	root.InitDefaultCompletionCmd()
+	root.DisableAutoGenTag = true
+	forManual(root)
+	header := doc.GenManHeader{Section: manSection, Date: &date, Source: "syllecta " + r.Version, Manual: "Syllecta"}
+	if err := doc.GenManTree(root, &header, dir); err != nil {
+		return fmt.Errorf("writing the manual pages: %w", err)
+	}
+	pages, err := filepath.Glob(filepath.Join(dir, root.Name()+"*."+manSection))
+	for _, page := range pages {
+		err = errors.Join(err, os.Chmod(page, worldReadable))
+	}
+	return err
+}
+
+// forManual marks what is a table or an example in the descriptions of a command and those below it, so that the
+// manual keeps its lines.
+func forManual(cmd *cobra.Command) {
+	lines := strings.Split(cmd.Long, "\n")
+	literal := true // the first line needs no empty one before it
+	for i, line := range lines {
+		wasLiteral := literal
+		if literal = strings.HasPrefix(line, " "); literal {
+			lines[i] = "    " + line
+			if !wasLiteral {
+				lines[i] = "\n" + lines[i]
+			}
+		}
+	}
+	cmd.Long = strings.Join(lines, "\n")
+	for _, sub := range cmd.Commands() {
+		forManual(sub)
+	}
+}

@@ -1,0 +1,219 @@
+package deploycmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/api/envelope"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+)
+
+func newKEK(t *cli.Terminal) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "kek",
+		Short: "Create the key that encrypts webhook secrets and payloads",
+		Example: `  syllecta kek generate --out kek
+  syllecta kek generate --out kek --add
+  syllecta kek rewrap`,
+	}
+	cmd.AddCommand(newKEKGenerate(t), newKEKRewrap(t))
+	return cmd
+}
+
+func newKEKGenerate(t *cli.Terminal) *cobra.Command {
+	var out string
+	var add bool
+	cmd := &cobra.Command{
+		Use:   "generate",
+		Short: "Create a key-encryption key",
+		Long: "Create a key-encryption key, in a file with mode 0600. If root creates the file in a directory of root:syllecta,\n" +
+			"the mode is 0640, so that the group syllecta can read it. Give every node of a cluster the same file as --kek-file.\n" +
+			"The log, snapshots and backups never contain the key. Without the file, the encrypted data is lost: keep a copy\n" +
+			"of it, apart from the backups.\n\n" +
+			"A file that exists is not overwritten. With --add a new key is put in front of those that are there: it encrypts\n" +
+			"from now on, and the others go on decrypting. Copy the file to every node; they need no restart.\n\n" +
+			"If the file has just the key that tls init made, the command keeps that key and succeeds.",
+		Example: `  syllecta kek generate --out kek
+  syllecta kek generate --out kek --add             # a new key, the old ones stay`,
+	}
+	flags := cmd.Flags()
+	flags.StringVar(&out, "out", "kek", "`file` for the key")
+	flags.BoolVar(&add, "add", false, "put a new key in front of those of the file")
+	t.AddJSON(flags)
+	cmd.RunE = cli.Verb(func(*cobra.Command, []string) error {
+		write := writeKEK
+		if add {
+			write = addKEK // keeps the file's owner
+		} else {
+			defer t.WatchOwners(out)()
+		}
+		kept := !add && isInitialKEK(out)
+		if kept {
+			write = envelope.LoadKEKs
+		}
+		keks, err := write(out)
+		if err != nil {
+			return err
+		}
+		if kept {
+			fmt.Fprintf(t.Err, "%s has the key that tls init made, and keeps it\n", cli.Printable(out))
+		}
+		ids := keks.IDs()
+		return t.Print(madeKEK{File: out, Current: ids[0], Keys: ids, Kept: kept}, func() error { return printKEKs(t, out, ids) })
+	})
+	return cmd
+}
+
+// madeKEK lists the key-encryption keys in a file, by id.
+type madeKEK struct {
+	File    string   `json:"file"`
+	Current string   `json:"current"`
+	Keys    []string `json:"keys"`           // the current one first
+	Kept    bool     `json:"kept,omitempty"` // tls init had made the key
+}
+
+// initialKEKNote is the line after the key that tls init makes.
+const initialKEKNote = "# made by syllecta tls init"
+
+// isInitialKEK reports whether a file is as tls init wrote it. Scripts run kek generate after tls init, and only want a key there.
+func isInitialKEK(path string) bool {
+	content, err := cluster.ReadSecretFile(path)
+	_, rest, _ := strings.Cut(string(content), "\n")
+	return err == nil && strings.TrimSpace(rest) == initialKEKNote
+}
+
+// writeKEK creates a file with one new key.
+func writeKEK(path string) (*envelope.KEKs, error) {
+	_, line := envelope.NewKEK()
+	out := &newFiles{dir: filepath.Dir(path)}
+	err := out.write(filepath.Base(path), []byte(line+"\n"))
+	if errors.Is(err, fs.ErrExist) {
+		return nil, cli.Fail(cli.ExitConflict, fmt.Errorf("%s exists and was not changed, because the data that its "+
+			"keys encrypt would be lost; add a new key with --add", path))
+	}
+	if err != nil {
+		return nil, errors.Join(err, out.remove())
+	}
+	return envelope.LoadKEKs(path)
+}
+
+// addKEK adds a new key as the first one of a file. It replaces the file atomically.
+func addKEK(path string) (*envelope.KEKs, error) {
+	old, err := cluster.ReadSecretFile(path)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil, cli.UsageErrorf("--add: %s does not exist; leave out --add to create it", path)
+	}
+	if err != nil {
+		return nil, err
+	}
+	keks, err := envelope.ParseKEKs(old)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	if len(keks.IDs()) == envelope.MaxKEKs {
+		return nil, cli.UsageErrorf("%s: it has %d keys, the most that are allowed; remove those that "+
+			"encrypt nothing any more", path, envelope.MaxKEKs)
+	}
+	_, line := envelope.NewKEK()
+	if err := replaceSecretFile(path, line+"\n"+string(old)); err != nil {
+		return nil, err
+	}
+	return envelope.LoadKEKs(path)
+}
+
+// printKeyUses prints the keys of a file. The first one encrypts, and all of them decrypt.
+func printKeyUses(t *cli.Terminal, ids []string) error {
+	w := t.NewTable("KEY", "USE")
+	use := "encrypts and decrypts"
+	for _, id := range ids {
+		w.AppendRow(cli.Row(id, use))
+		use = "decrypts"
+	}
+	return t.PrintTable(w)
+}
+
+// printKEKs prints the ids of the keys in a file, and what to do with it.
+func printKEKs(t *cli.Terminal, path string, ids []string) error {
+	if err := printKeyUses(t, ids); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintf(t.Out, "\nCopy %s to every node as its --kek-file. Only the user of the node may read it (mode 0600).\n"+
+		"Keep another copy, apart from the backups: without it, the encrypted data is lost.\n", cli.Printable(path))
+	return err
+}
+
+func newKEKRewrap(t *cli.Terminal) *cobra.Command {
+	f := cli.NewAdminFlags(t)
+	cmd := &cobra.Command{
+		Use:   "rewrap",
+		Short: "Encrypt all data keys under the current key-encryption key",
+		Long: "Encrypt the data keys of all tenants under the current key-encryption key: the first one of the leader's file.\n\n" +
+			"When it is done, nothing in the cluster needs the others. Backups made before do: keep the old keys for as long as\n" +
+			"one of those may be restored.",
+		Example: `  syllecta kek rewrap
+  syllecta kek rewrap --json`,
+	}
+	f.AddTo(cmd)
+	cmd.RunE = f.AsAdmin(func(ctx context.Context, c *client.Client, _ []string) error {
+		all, err := rewrapDataKeys(ctx, c)
+		if err != nil {
+			return err
+		}
+		return reportRewrapped(f, all)
+	})
+	return cmd
+}
+
+// rewrapDataKeys sends requests until all data keys are rewrapped. Each request does a part.
+func rewrapDataKeys(ctx context.Context, c *client.Client) (*types.RewrappedKeys, error) {
+	for done := int64(0); ; {
+		part, err := c.RewrapDataKeys(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if part.Remaining > 0 && part.Rewrapped == 0 {
+			return nil, cli.Fail(cli.ExitUnreachable, fmt.Errorf("%d data keys remain, because others are "+
+				"changing them; try again", part.Remaining))
+		}
+		done += part.Rewrapped
+		if part.Remaining == 0 {
+			part.Rewrapped = done
+			return part, nil
+		}
+	}
+}
+
+// reportRewrapped prints the result. It returns an error if a data key cannot be read.
+func reportRewrapped(f *cli.AdminFlags, all *types.RewrappedKeys) error {
+	if err := f.Print(all, nil, func() error { return printRewrapped(f.Term, all) }); err != nil {
+		return err
+	}
+	if n := int64(len(all.Unreadable)) + all.MoreUnreadable; n > 0 {
+		return fmt.Errorf("%d data keys cannot be decrypted: add the missing key-encryption keys to the leader's file", n)
+	}
+	return nil
+}
+
+func printRewrapped(t *cli.Terminal, all *types.RewrappedKeys) error {
+	if err := t.Say("%s re-encrypted with %s", cli.Count(all.Rewrapped, "data key"), all.KEK); err != nil {
+		return err
+	}
+	if len(all.Unreadable) == 0 {
+		return nil
+	}
+	w := t.NewTable("TENANT", "CANNOT BE DECRYPTED")
+	for _, u := range all.Unreadable {
+		w.AppendRow(cli.Row(u.Tenant, u.Detail))
+	}
+	return t.PrintTable(w)
+}

@@ -1,0 +1,227 @@
+package deploycmd
+
+import (
+	"cmp"
+	"crypto/rand"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/cmd/syllecta/settings"
+)
+
+const (
+	// kubernetesName names the Secret, the StatefulSet and the headless Service in packaging/kubernetes.yaml.
+	kubernetesName = "syllecta"
+	// kubernetesAPI is the name of the Service for clients.
+	kubernetesAPI   = "syllecta-api"
+	secretStateFile = "kubernetes.json"
+)
+
+// kubernetesPods are the pods of the manifests.
+var kubernetesPods = []string{"syllecta-0", "syllecta-1", "syllecta-2"}
+
+var podPattern = regexp.MustCompile(`^` + kubernetesName + `-\d+$`)
+
+// secretState is what a directory remembers of its Secret, also while certificates are moved away to be renewed.
+type secretState struct {
+	// Type is the Secret's type, which is random for each new CA. Kubernetes refuses to change a type, so the Secret of another
+	// directory cannot replace this one. A directory without a type has an Opaque Secret.
+	Type string              `json:"type,omitempty"`
+	Pods map[string]podState `json:"pods"`
+}
+
+type podState struct {
+	ID        string   `json:"id"`
+	Addresses []string `json:"addresses"`
+}
+
+// readSecretState reads the state of a directory. Certificates count more than the file, because people may rename them.
+func readSecretState(dir string) (secretState, error) {
+	var state secretState
+	path := filepath.Join(dir, secretStateFile)
+	content, err := cluster.ReadPublicFile(path)
+	if err == nil {
+		err = json.Unmarshal(content, &state)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return state, fmt.Errorf("reading %s: %w", path, err)
+	}
+	if state.Pods == nil {
+		state.Pods = map[string]podState{}
+	}
+	files, err := os.ReadDir(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return state, err
+	}
+	for _, file := range files {
+		name, isHTTP := strings.CutSuffix(file.Name(), "-http.pem")
+		if _, known := state.Pods[name]; isHTTP && (known || podPattern.MatchString(name)) {
+			if state.Pods[name], err = readPod(dir, name); err != nil {
+				return state, fmt.Errorf("%w; to get new certificates for %s, move its four files away", err, name)
+			}
+		}
+	}
+	return state, nil
+}
+
+// readPod returns what the certificates of a pod say.
+func readPod(dir, name string) (pod podState, err error) {
+	raft, err := cluster.ReadCertificates(filepath.Join(dir, name+".pem"))
+	if err != nil {
+		return pod, err
+	}
+	http, err := cluster.ReadCertificates(filepath.Join(dir, name+"-http.pem"))
+	if err != nil {
+		return pod, err
+	}
+	pod.Addresses = http[0].DNSNames
+	for _, ip := range http[0].IPAddresses {
+		pod.Addresses = append(pod.Addresses, ip.String())
+	}
+	pod.Addresses = slices.DeleteFunc(pod.Addresses, func(a string) bool { return slices.Contains(localNames, a) })
+	_, pod.ID, err = cluster.ParseNodeURI(raft[0])
+	return pod, err
+}
+
+// choosePods makes nodes of all pods of the directory and of the arguments: a Secret that left one out would take its keys away.
+func (o *tlsOptions) choosePods(known map[string]podState) error {
+	pods := maps.Clone(known)
+	for _, name := range kubernetesPods {
+		if _, ok := pods[name]; !ok && len(o.nodes) == 0 {
+			pods[name] = podState{Addresses: []string{kubernetesAPI, name + "." + kubernetesName}}
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(pods)) {
+		if !slices.ContainsFunc(o.nodes, func(n tlsNode) bool { return n.id == name }) {
+			o.nodes = append(o.nodes, tlsNode{id: name, addresses: pods[name].Addresses})
+		}
+	}
+	podOf := map[string]string{}
+	for i := range o.nodes {
+		n := &o.nodes[i]
+		n.memberID = cmp.Or(o.newIDs[n.id], pods[n.id].ID, n.id)
+		if other, taken := podOf[n.memberID]; taken {
+			return cli.UsageErrorf("%s and %s would both have the id %s; nothing was changed", other, n.id, n.memberID)
+		}
+		podOf[n.memberID] = n.id
+	}
+	for name, id := range o.newIDs {
+		if podOf[id] != name || !settings.IsName(id) {
+			return cli.UsageErrorf("--id: %q is not allowed; it must be a pod of %s, = and a node's id, such as syllecta-2=syllecta-2b",
+				cli.Shorten(name+"="+id), o.dir)
+		}
+	}
+	return nil
+}
+
+// makeForKubernetes creates the missing files and gives pods their new ids. The caller saves the state.
+func (o *tlsOptions) makeForKubernetes() (made madeTLS, state secretState, err error) {
+	if state, err = readSecretState(o.dir); err != nil {
+		return made, state, err
+	}
+	// A checkout may have the state without the secrets. With its type, Kubernetes would accept a new CA and kek.
+	if _, err := os.Stat(filepath.Join(o.dir, caCertFile)); err != nil && state.Type != "" {
+		return made, state, cli.Fail(cli.ExitConflict, fmt.Errorf("%w; nothing was changed, because %s is that of a cluster "+
+			"with a CA: restore its files, or use another directory for a new cluster", err, secretStateFile))
+	}
+	if err := o.choosePods(state.Pods); err != nil {
+		return made, state, err
+	}
+	if made, err = o.makeAll(); err != nil {
+		return made, state, err
+	}
+	if made.NewCA {
+		state.Type = kubernetesName + "/" + strings.ToLower(rand.Text())
+	}
+	for _, n := range o.nodes {
+		pod, err := readPod(o.dir, n.id)
+		if err == nil && pod.ID != n.memberID {
+			pod.ID, err = n.memberID, o.replaceID(n)
+		}
+		if err != nil {
+			return made, state, err
+		}
+		state.Pods[n.id] = pod
+	}
+	return made, state, nil
+}
+
+// save writes only what has changed, so that a directory may be read-only while the Secret stays the same.
+func (s secretState) save(dir string) error {
+	content, err := json.MarshalIndent(s, "", "  ")
+	if err != nil {
+		return err
+	}
+	content = append(content, '\n')
+	path := filepath.Join(dir, secretStateFile)
+	switch old, err := os.ReadFile(path); {
+	case err != nil:
+		return (&newFiles{dir: dir}).write(secretStateFile, content)
+	case slices.Equal(old, content):
+		return nil
+	}
+	return replaceSecretFile(path, string(content))
+}
+
+// printKubernetesSecret prints a Secret with the files that the nodes need. The key of the CA is not among them.
+func printKubernetesSecret(t *cli.Terminal, o *tlsOptions) error {
+	made, state, err := o.makeForKubernetes()
+	if err != nil {
+		return err
+	}
+	names := []string{adminTokenFile, kekFile}
+	for _, n := range made.Nodes {
+		names = append(names, n.Files...)
+	}
+	slices.Sort(names)
+	var secret strings.Builder
+	fmt.Fprintf(&secret, "apiVersion: v1\nkind: Secret\nmetadata:\n  name: %s\ntype: %q\ndata:\n", kubernetesName, cmp.Or(state.Type, "Opaque"))
+	for _, name := range slices.Compact(names) {
+		content, err := cluster.ReadPublicFile(filepath.Join(made.Dir, name))
+		if err != nil {
+			return fmt.Errorf("the Secret needs the cluster's %s: %w", name, err)
+		}
+		fmt.Fprintf(&secret, "  %s: %s\n", name, base64.StdEncoding.EncodeToString(content))
+	}
+	if err := state.save(o.dir); err != nil {
+		if made.NewCA {
+			return err // without its type, the directory could not update the Secret
+		}
+		fmt.Fprintf(t.Err, "The ids and names of the pods are not saved for a renewal: %s\n", cli.Printable(err.Error()))
+	}
+	if made.NewCA {
+		fmt.Fprintf(t.Err, "Made the secrets of a new cluster in %s. Keep that directory: the Secret does not have %s.\n"+
+			"If kubectl refuses the Secret, a cluster exists already: leave its Secret there, and use its directory.\n",
+			cli.Printable(made.Dir), caKeyFile)
+	}
+	return t.PrintText(secret.String())
+}
+
+// replaceID replaces the certificate and the key that a pod uses with other nodes.
+func (o *tlsOptions) replaceID(n tlsNode) error {
+	ca, err := readIssuer(filepath.Join(o.dir, caCertFile), filepath.Join(o.dir, caKeyFile), o.clusterName)
+	if err != nil {
+		return err
+	}
+	raft, err := ca.node(o.clusterName, n.memberID, validity{time.Now(), o.days})
+	if err != nil {
+		return err
+	}
+	own := n.ownFiles()
+	if err := replaceSecretFile(filepath.Join(o.dir, own[0]), string(raft.cert)); err != nil {
+		return err
+	}
+	return replaceSecretFile(filepath.Join(o.dir, own[1]), string(raft.key))
+}

@@ -1,0 +1,45 @@
+// Package cli has what the commands of syllecta share. Each package below it is a group of commands, and offers them as Commands.
+// A verb is a command that does work, unlike one that only groups others.
+//
+//   - [Terminal] is where a verb reads, prints, asks for confirmation and shows progress. Data goes to Out, and messages and logs go
+//     to Err. With --json, Out carries only JSON.
+//   - [AdminFlags] and [TenantFlags] find the cluster and the credentials, and give a verb its client.
+//   - [Verb], [Fail] and [UsageErrorf] choose the exit code. An error of the API gets the code that fits its status.
+//   - [CompleteWith] and [OfferChoices] serve the Tab key.
+//   - [NewRoot] and [Execute] put the groups together, and run a command line.
+//
+// # Writing a command
+//
+// The parent adds the flags that its verbs share:
+//
+//	f := cli.NewAdminFlags(t)
+//	f.HintAtList("plans", "plan list")
+//	f.AddTo(parent)
+//	parent.AddCommand(newPlanList(f))
+//
+// A verb sends its request, and passes the response and the error to Print:
+//
+//	func newPlanList(f *cli.AdminFlags) *cobra.Command {
+//		return &cobra.Command{
+//			Use:     "list",
+//			Short:   "List the plans",
+//			Example: "  syllecta plan list --json",
+//			RunE: f.AsAdmin(func(ctx context.Context, c *client.Client, _ []string) error {
+//				all, err := c.Plans(ctx)
+//				return f.Print(all, err, func() error {
+//					w := f.Term.NewTable("NAME")
+//					for _, p := range all.Plans {
+//						w.AppendRow(cli.Row(p.Name))
+//					}
+//					return f.Term.PrintTable(w)
+//				})
+//			}),
+//		}
+//	}
+//
+// A verb without a client wraps its work in [Verb]. Text that others chose must pass through [Printable]; [Row], [Shorten] and
+// [Terminal.Say] do that themselves. Larger work belongs in a package that returns errors and knows no flags, such as internal/once.
+// The package clitest runs a verb against canned responses.
+//
+// This package imports neither the server nor the gateway, because every group and its tests would have to link them.
+package cli

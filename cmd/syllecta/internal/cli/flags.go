@@ -1,0 +1,57 @@
+package cli
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/syllecta/syllecta/internal/input"
+)
+
+// InRange returns a usage error if the value of a flag is outside its bounds.
+func InRange[T int | int64](flag string, value, low, high T) error {
+	if low <= value && value <= high {
+		return nil
+	}
+	return UsageErrorf("--%s: %d is not allowed; it must be a whole number from %d to %d", flag, value, low, high)
+}
+
+// IfGiven returns the value of a flag, or nil if the flag is not on the command line.
+func IfGiven[T any](cmd *cobra.Command, flag string, value *T) *T {
+	if !cmd.Flags().Changed(flag) {
+		return nil
+	}
+	return value
+}
+
+// ReadPeriodEnd rewrites an end of a period as every node takes it. A day stays a day, because --to includes all of it.
+func ReadPeriodEnd(cmd *cobra.Command, flag string, text *string, now time.Time) error {
+	if !cmd.Flags().Changed(flag) {
+		return nil
+	}
+	at, err := input.Time(*text, time.UTC, now)
+	if err != nil {
+		if flag == "to" && cmd.Flags().Lookup("to-destination") != nil {
+			err = fmt.Errorf("%w; a destination is named by --to-destination", err)
+		}
+		return UsageErrorf("--%s: %q is not allowed: %w", flag, Shorten(*text), err)
+	}
+	layout := time.RFC3339Nano
+	if _, err := input.Day(*text, time.UTC, now); err == nil {
+		layout = time.DateOnly
+	}
+	*text = at.Format(layout)
+	return nil
+}
+
+// MinEpochUsage describes --min-epoch, which a restore and a recovery have.
+const MinEpochUsage = "lowest `epoch` of new fences: name one above that of every other cluster that had this data"
+
+// CheckMinEpoch refuses a --min-epoch above highest.
+func CheckMinEpoch(epoch, highest uint64) error {
+	if epoch > highest {
+		return UsageErrorf("--min-epoch %d: want at most %d; the epoch of a fence is the fence divided by 2^40", epoch, highest)
+	}
+	return nil
+}

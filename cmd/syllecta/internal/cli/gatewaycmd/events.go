@@ -1,0 +1,347 @@
+package gatewaycmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/jedib0t/go-pretty/v6/table"
+	"github.com/jedib0t/go-pretty/v6/text"
+	"github.com/spf13/cobra"
+
+	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/internal/words"
+)
+
+const (
+	defaultEventsLimit = 50
+	maxEventsLimit     = 10_000
+)
+
+// eventStatuses are the values of --status for a list.
+var eventStatuses = []string{"queued", "processed", "delivery_failed", "held", "ignored", "cached", "payload_mismatch", "unmatched"}
+
+func newEvents(t *cli.Terminal) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "events",
+		Short: "Show webhook events, and replay them",
+		Long: `Show webhook events and their deliveries, and replay events.
+
+  queued           waits for its next attempt
+  processed        was delivered
+  delivery_failed  no attempt of its schedule succeeded
+  held             is over the plan's limit, or its source or destination is disabled
+  ignored          is not delivered: there is no destination, the tenant is suspended, or an operator ignored it
+  cached           is a duplicate, and was not delivered again
+
+--status payload_mismatch lists the events of which a duplicate had another payload. --status unmatched lists the
+ignored events that no destination took. They keep their payloads for at least three days.
+
+With the admin token, name the tenant with --tenant. An API key stands for its own tenant: it needs the scope events:read
+to show events, and webhooks:write to change them.`,
+		Example: `  syllecta events list --tenant shop --status delivery_failed
+  syllecta events replay --tenant shop --status delivery_failed --from 2026-11-01 --dry-run
+  syllecta events tail --api-key-file key`,
+	}
+	f := cli.NewTenantFlags(t)
+	f.HintAtList("events", "events list")
+	f.AddTo(cmd, cli.OneTenantUsage)
+	cmd.AddCommand(newEventsList(f), newEventsSearch(f), newEventsShow(f), newEventsReplay(f), newEventsIgnore(f), newEventsForget(f),
+		newEventsErase(f), newEventsTail(f))
+	return cmd
+}
+
+// eventFilter are the flags that select events.
+type eventFilter struct {
+	types.EventFilter
+	status string
+}
+
+// addTo adds the flags of the filter to a verb. If no status is allowed, it leaves out the status and the times.
+func (f *eventFilter) addTo(cmd *cobra.Command, allowed []string) {
+	flags := cmd.Flags()
+	flags.StringVar(&f.Provider, "provider", "", "`name` of the provider, such as stripe")
+	flags.StringVar(&f.Source, "source", "", "`name` of the source")
+	flags.StringVar(&f.Destination, "destination", "", "`name` of the destination; the first of a source is default")
+	flags.StringVar(&f.Type, "type", "", "`type` of the events by any of its names, such as payment.refunded or charge.refunded; * stands for any characters")
+	for _, name := range []string{"provider", "source", "destination", "type"} {
+		cli.CompleteFlag(cmd, name, cobra.NoFileCompletions)
+	}
+	if allowed == nil {
+		return
+	}
+	flags.StringVar(&f.status, "status", "", "`status` of the events: "+words.OneOf(allowed))
+	flags.StringVar(&f.From, "from", "", "`instant` from which on they arrived, such as \"2026-11-30 12:00\" (UTC) or 1h for an hour ago, or first day")
+	flags.StringVar(&f.To, "to", "", "`instant` before which they arrived, or last day (UTC)")
+	cli.OfferChoices(cmd, "status", allowed)
+	cli.CompleteFlag(cmd, "from", cobra.NoFileCompletions)
+	cli.CompleteFlag(cmd, "to", cobra.NoFileCompletions)
+}
+
+// check brings the values into the form of the API, and refuses those that no node accepts.
+func (f *eventFilter) check(cmd *cobra.Command, allowed []string) error {
+	f.status = types.EventStatus(f.status)
+	if cmd.Flags().Changed("status") && !slices.Contains(allowed, f.status) {
+		return cli.UsageErrorf("--status: %q is not allowed; it must be %s", cli.Shorten(f.status), words.OneOf(allowed))
+	}
+	now := time.Now().UTC().Truncate(time.Millisecond)
+	if err := cmp.Or(cli.ReadPeriodEnd(cmd, "from", &f.From, now), cli.ReadPeriodEnd(cmd, "to", &f.To, now)); err != nil {
+		return err
+	}
+	f.Provider = providerName(f.Provider)
+	for _, name := range []string{"provider", "source", "destination", "type"} {
+		if cmd.Flags().Changed(name) && cmd.Flags().Lookup(name).Value.String() == "" {
+			return cli.UsageErrorf("--%s: it must not be empty", name)
+		}
+	}
+	return nil
+}
+
+// completeEvents completes one argument with the newest events.
+func completeEvents(f *cli.TenantFlags) cobra.CompletionFunc {
+	newest := func(c *client.Client, ctx context.Context) (*types.EventPage, error) {
+		return c.Events(ctx, types.EventQuery{Counts: new(bool)})
+	}
+	return cli.CompleteFirst(cli.CompleteWith(f.Client, newest, func(page *types.EventPage) (offers []cobra.Completion) {
+		for _, e := range page.Events {
+			offers = append(offers, cli.Offer(e.EventID, e.Provider+"/"+e.Source+" "+e.Type+" "+e.Status))
+		}
+		return offers
+	}))
+}
+
+func newEventsList(f *cli.TenantFlags) *cobra.Command {
+	var filter eventFilter
+	var cursor string
+	var limit int
+	cmd := &cobra.Command{
+		Use:   "list",
+		Short: "List events, the newest first, and count them by provider and status",
+		Long: "List events, the newest first, and count them by provider and status. The counts cover all events that match\n" +
+			"--provider, --source, --destination, --type, --from and --to. The column CACHED counts duplicates.",
+		Example: `  syllecta events list --tenant shop
+  syllecta events list --tenant shop --status cached --provider stripe
+  syllecta events list --api-key-file key --type 'payment.*' --from 2026-11-01 --limit 1000 --json`,
+	}
+	filter.addTo(cmd, eventStatuses)
+	cmd.Flags().IntVar(&limit, "limit", defaultEventsLimit, "largest `number` of events")
+	idPrefix := cmd.Flags().String("id-prefix", "", "`text` with which the event's id, or the provider's, begins")
+	cmd.Flags().StringVar(&cursor, "cursor", "", "`cursor` that the list before ended with")
+	cli.CompleteFlag(cmd, "cursor", cobra.NoFileCompletions)
+	cmd.RunE = f.ForTenant(func(ctx context.Context, c *client.Client, _ []string) error {
+		if err := filter.check(cmd, eventStatuses); err != nil {
+			return err
+		}
+		if err := cli.InRange("limit", limit, 1, maxEventsLimit); err != nil {
+			return err
+		}
+		query := types.EventQuery{EventFilter: filter.EventFilter, Status: filter.status, IDPrefix: *idPrefix, Cursor: cursor}
+		found, err := listEvents(ctx, c, query, limit)
+		return f.Print(found, err, func() error { return printEvents(f.Term, found) })
+	})
+	return cmd
+}
+
+// eventPageEvents is the largest number of events in one response.
+const eventPageEvents = 500
+
+// listEvents returns at most limit events, as one page.
+func listEvents(ctx context.Context, c *client.Client, query types.EventQuery, limit int) (*types.EventPage, error) {
+	all := &types.EventPage{Events: []types.Event{}}
+	for {
+		query.Limit = int64(min(limit-len(all.Events), eventPageEvents))
+		page, err := c.Events(ctx, query)
+		if err != nil {
+			return nil, err
+		}
+		if page.Counts != nil {
+			all.Counts = page.Counts
+		}
+		all.Events, all.Note = append(all.Events, page.Events...), page.Note
+		all.NextCursor, query.Cursor = page.NextCursor, page.NextCursor
+		if page.NextCursor == "" || len(all.Events) >= limit {
+			return all, nil
+		}
+	}
+}
+
+func newEventsShow(f *cli.TenantFlags) *cobra.Command {
+	var raw, large bool
+	cmd := &cobra.Command{
+		Use:   "show EVENT",
+		Short: "Show an event with its attempts, duplicates and payload",
+		Long: "Show an event with its delivery attempts, its duplicates, and its payload as far as it is still stored. Sensitive\n" +
+			"values are masked. --raw shows them if the tenant's payload policy is raw_debug_window.",
+		Example: `  syllecta events show evt_0000000000001c9n6bq1v3k2fg --tenant shop
+  syllecta events show evt_0000000000001c9n6bq1v3k2fg --api-key-file key --raw --json`,
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: cli.CompleteFirst(completeEvents(f)),
+	}
+	cmd.Flags().BoolVar(&raw, "raw", false, "show sensitive values, if the tenant's payload policy allows it")
+	cmd.Flags().BoolVar(&large, "large", false, "show the payload even if the provider sent more than about 1 MiB")
+	cmd.RunE = f.ForTenant(func(ctx context.Context, c *client.Client, args []string) error {
+		found, err := c.Event(ctx, args[0], types.PayloadQuery{Raw: raw, Large: large})
+		return f.Print(found, err, func() error { return printEvent(f.Term, found) })
+	})
+	return cmd
+}
+
+// printEvents prints the events, the counts, and the cursor that lists more.
+func printEvents(t *cli.Terminal, found *types.EventPage) error {
+	if err := printEventTable(t, found.Events...); err != nil {
+		return err
+	}
+	t.Note(found.Note)
+	if err := printCounts(t, found.Counts); err != nil || found.NextCursor == "" {
+		return err
+	}
+	_, err := fmt.Fprintf(t.Err, "note: there are more; go on with --cursor %s\n", cli.Printable(found.NextCursor))
+	return err
+}
+
+// maxTypeWidth keeps one long type from widening all rows.
+const maxTypeWidth = 64
+
+func printEventTable(t *cli.Terminal, events ...types.Event) error {
+	w := t.NewTable("EVENT", "RECEIVED", "PROVIDER", "SOURCE", "DESTINATION", "TYPE", "STATUS", "ATTEMPTS", "DUPLICATES", "NEXT ATTEMPT")
+	named := slices.ContainsFunc(events, func(e types.Event) bool { return destinationOf(&e) != "" })
+	w.SetColumnConfigs([]table.ColumnConfig{
+		{Name: "DESTINATION", Hidden: !named},
+		{Name: "TYPE", WidthMax: maxTypeWidth, WidthMaxEnforcer: func(s string, n int) string { return text.Snip(s, n, "…") }},
+	})
+	for _, e := range events {
+		w.AppendRow(cli.Row(e.EventID, e.ReceivedAt.String(), e.Provider, e.Source, destinationOf(&e), typeText(&e), e.Status,
+			strconv.FormatInt(e.Attempts, 10), strconv.FormatInt(e.ReplayCount, 10), e.NextAttemptAt.String()))
+	}
+	return t.PrintTable(w)
+}
+
+// destinationOf returns "" for the only destination of a source.
+func destinationOf(e *types.Event) string {
+	if e.Unmatched {
+		return "(none matched)"
+	}
+	return e.Destination
+}
+
+// printCounts shows how many events each provider has of each status.
+func printCounts(t *cli.Terminal, byProvider map[string]types.EventCounts) error {
+	if len(byProvider) == 0 {
+		return nil
+	}
+	w := t.NewTable("PROVIDER", "QUEUED", "PROCESSED", "DELIVERY FAILED", "HELD", "IGNORED", "CACHED")
+	for _, provider := range slices.Sorted(maps.Keys(byProvider)) {
+		n := byProvider[provider]
+		counts := cli.Numbers([]int64{n.Queued, n.Processed, n.DeliveryFailed, n.Held, n.Ignored, n.Cached})
+		w.AppendRow(cli.Row(append([]string{provider}, counts...)...))
+	}
+	return printPart(t, w)
+}
+
+// printEvent prints the parts of an event that are there.
+func printEvent(t *cli.Terminal, e *types.Event) error {
+	if err := printEventTable(t, *e); err != nil {
+		return err
+	}
+	if err := printAttempts(t, e.AttemptLog); err != nil {
+		return err
+	}
+	if err := printDuplicates(t, e.Duplicates); err != nil {
+		return err
+	}
+	_, err := fmt.Fprint(t.Out, payloadText(e))
+	return err
+}
+
+func printAttempts(t *cli.Terminal, attempts []types.EventAttempt) error {
+	if len(attempts) == 0 {
+		return nil
+	}
+	w := t.NewTable("ATTEMPT", "AT", "MS", "STATUS", "ERROR", "REPLAY")
+	var answers strings.Builder
+	for _, a := range attempts {
+		status := ""
+		if a.StatusCode != 0 {
+			status = strconv.Itoa(a.StatusCode)
+		}
+		w.AppendRow(cli.Row(strconv.FormatInt(a.Number, 10), a.At.String(), strconv.FormatInt(a.LatencyMs, 10), status, a.Error, a.Replay))
+		if a.Answer != "" {
+			fmt.Fprintf(&answers, "\nThe destination's answer to attempt %d:\n", a.Number)
+			for line := range strings.Lines(a.Answer) {
+				answers.WriteString("  " + cli.Printable(strings.TrimRight(strings.ReplaceAll(line, "\t", "  "), "\r\n")) + "\n")
+			}
+		}
+	}
+	if err := printPart(t, w); err != nil {
+		return err
+	}
+	return t.PrintText(answers.String())
+}
+
+func printDuplicates(t *cli.Terminal, duplicates []types.Duplicate) error {
+	if len(duplicates) == 0 {
+		return nil
+	}
+	w := t.NewTable("DUPLICATE AT", "SOURCE")
+	for _, d := range duplicates {
+		w.AppendRow(cli.Row(d.At.String(), d.Source))
+	}
+	return printPart(t, w)
+}
+
+// printPart writes a table below what is there already.
+func printPart(t *cli.Terminal, w table.Writer) error {
+	if _, err := fmt.Fprintln(t.Out); err != nil {
+		return err
+	}
+	return t.PrintTable(w)
+}
+
+// payloadText returns the headers and the payload, or why they are not stored.
+func payloadText(e *types.Event) string {
+	if e.Erased {
+		return "\nThe event was erased. It cannot be delivered again, and the provider's resend is a duplicate.\n"
+	}
+	var parts []string
+	if e.Unmatched {
+		next := "have the provider send the event again."
+		if e.PayloadForm == "raw" {
+			next = "replay the event."
+		}
+		parts = append(parts, "No destination takes this event. Change the --event-types, --filter or --callback-url of one, then "+next)
+	}
+	if e.Forgotten {
+		parts = append(parts, "The event was forgotten, which lets one resend through.")
+	}
+	if e.Resent {
+		parts = append(parts, "This is the resend of a forgotten event, with an Idempotency-Key of its own.")
+	}
+	if e.PayloadMismatch {
+		parts = append(parts, "A duplicate had another payload; this is the first one.")
+	}
+	var headers []string
+	for _, name := range slices.Sorted(maps.Keys(e.Headers)) {
+		for _, value := range e.Headers[name] {
+			headers = append(headers, cli.Printable(name+": "+value))
+		}
+	}
+	if len(headers) > 0 {
+		parts = append(parts, strings.Join(headers, "\n"))
+	}
+	switch {
+	case e.PayloadError != "":
+		parts = append(parts, "The payload is not shown: "+cli.Printable(e.PayloadError))
+	case len(e.Payload) == 0:
+		parts = append(parts, "The payload is not kept any more: see the tenant's payload policy.")
+	default:
+		parts = append(parts, cli.IndentedJSON(e.Payload))
+	}
+	return "\n" + strings.Join(parts, "\n\n") + "\n"
+}

@@ -1,0 +1,66 @@
+package gatewaycmd
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/internal/words"
+)
+
+// bulkFlags are the flags of the verbs that change many events: replay, ignore and erase.
+type bulkFlags struct {
+	*cli.TenantFlags
+	filter      eventFilter
+	dryRun, yes bool
+}
+
+// filterFlags are the flags that select events.
+var filterFlags = []string{"provider", "source", "destination", "type", "status", "from", "to"}
+
+var errNoSelection = cli.UsageErrorf("name an event, or describe several with --status, --provider, --source, --destination, --type, --from or --to")
+
+func (f *bulkFlags) addTo(cmd *cobra.Command, statuses []string) {
+	f.filter.addTo(cmd, statuses)
+	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "count the events, and change nothing")
+	cmd.Flags().BoolVar(&f.yes, "yes", false, "do not ask")
+}
+
+// bulkChange has the steps in which those verbs differ. Sum is a response, added up over all pages.
+type bulkChange[Sum any] struct {
+	// send changes the events page by page, or only counts them. With an error, it returns the sum of the pages before.
+	send    func(dryRun bool) (Sum, error)
+	count   func(Sum) (matched, changed int64)
+	confirm func(context.Context, Sum) error
+	report  func(Sum) error
+	// partly follows "3 were" in the note about a change that an error has stopped.
+	partly string
+}
+
+// run counts the events, asks for confirmation, and changes them.
+func (b bulkChange[Sum]) run(ctx context.Context, f *bulkFlags) error {
+	if f.dryRun || !f.yes {
+		plan, err := b.send(true)
+		if err != nil {
+			return f.WithHint(err)
+		}
+		if matched, _ := b.count(plan); f.dryRun || matched == 0 {
+			return b.report(plan)
+		}
+		if err := b.confirm(ctx, plan); err != nil {
+			return err
+		}
+	}
+	sum, err := b.send(false)
+	if err != nil {
+		if _, changed := b.count(sum); changed > 0 {
+			f.Term.Note(wereCounted(changed) + " " + b.partly)
+		}
+		return f.WithHint(err)
+	}
+	return b.report(sum)
+}
+
+// wereCounted returns a number with its verb: "1 was", "3 were".
+func wereCounted(n int64) string { return words.Count(n, "was", "were") }

@@ -1,0 +1,66 @@
+package gatewaycmd
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/internal/words"
+)
+
+// ignorableStatuses are the statuses of events that can be ignored.
+var ignorableStatuses = []string{"delivery_failed", "queued", "held"}
+
+func newEventsIgnore(f *cli.TenantFlags) *cobra.Command {
+	r := &changeFlags{bulkFlags: bulkFlags{TenantFlags: f}, done: "ignored", statuses: ignorableStatuses, send: ignorePage}
+	r.report = r.printIgnored
+	cmd := &cobra.Command{
+		Use:   "ignore [EVENT]",
+		Short: "Stop the delivery of events: one, or those that a filter finds",
+		Long: "Stop the delivery of events that are queued, held or failed. Name one event, or describe several with flags;\n" +
+			"--type '*' selects all. The command asks before it ignores several events, unless --yes is given.\n\n" +
+			"A payload is kept as long as that of a dead letter: 30 days, unless the plan says otherwise. Until then you can\n" +
+			"replay the event.",
+		Example: `  syllecta events ignore evt_0000000000001c9n6bq1v3k2fg --tenant shop
+  syllecta events ignore --tenant shop --provider stripe --destination retired --dry-run
+  syllecta events ignore --api-key-file key --status delivery_failed --to 2026-11-01 --yes --json`,
+		Args:              cobra.MaximumNArgs(1),
+		ValidArgsFunction: cli.CompleteFirst(completeEvents(f)),
+	}
+	r.addTo(cmd, 0, "largest `number` of events; the default is all")
+	cmd.RunE = f.ForTenant(func(ctx context.Context, c *client.Client, args []string) error {
+		if err := r.check(cmd, args, filterFlags); err != nil {
+			return err
+		}
+		if r.all = !cmd.Flags().Changed("limit"); len(args) == 0 {
+			return r.changeMany(ctx, c, types.EventReplay{})
+		}
+		done, err := c.IgnoreEvent(ctx, args[0])
+		return f.Print(done, err, func() error {
+			return f.Term.Say("the payload of %s will be deleted in 30 days, unless the plan says otherwise; "+
+				"the event is delivered only if you replay it before", args[0])
+		})
+	})
+	return cmd
+}
+
+func ignorePage(c *client.Client, ctx context.Context, r types.EventReplay) (*types.ReplayedEvents, error) {
+	page, err := c.IgnoreEvents(ctx, types.EventIgnore{EventFilter: r.EventFilter, Status: r.Status, Limit: r.Limit, DryRun: r.DryRun, Cursor: r.Cursor})
+	if err != nil {
+		return nil, err
+	}
+	return &types.ReplayedEvents{OK: page.OK, Matched: page.Matched, Replayed: page.Ignored, DryRun: page.DryRun, More: page.More,
+		NextCursor: page.NextCursor, Note: page.Note}, nil
+}
+
+func (r *changeFlags) printIgnored(sum *types.ReplayedEvents) error {
+	ignored := types.IgnoredEvents{OK: sum.OK, Matched: sum.Matched, Ignored: sum.Replayed, DryRun: sum.DryRun, More: sum.More,
+		NextCursor: sum.NextCursor, Note: sum.Note}
+	return r.Print(ignored, nil, func() error {
+		r.noteWhy(sum, "undelivered")
+		return r.Term.Say("%s", r.summary(sum, words.Form(sum.Replayed, "was", "were")))
+	})
+}

@@ -1,0 +1,105 @@
+package gatewaycmd
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+)
+
+// replayableStatuses are the statuses of events that can be replayed.
+var replayableStatuses = []string{"delivery_failed", "queued", "held", "processed", "ignored", "unmatched"}
+
+// replayFlags are the flags of the replay verb.
+type replayFlags struct {
+	changeFlags
+	toDestination, cursor string
+}
+
+func newEventsReplay(f *cli.TenantFlags) *cobra.Command {
+	r := &replayFlags{changeFlags: changeFlags{
+		bulkFlags: bulkFlags{TenantFlags: f}, done: "replayed", statuses: replayableStatuses, send: (*client.Client).ReplayEvents,
+	}}
+	r.report = r.printReplayed
+	cmd := &cobra.Command{
+		Use:   "replay [EVENT]",
+		Short: "Replay events: one, or those that a filter finds",
+		Long: "Replay events: deliver them again, with a new schedule of attempts. Name one event, or describe several with flags;\n" +
+			"then the newest are replayed, and of these the failed ones unless --status says otherwise.\n\n" +
+			"The next attempt for a queued event starts at once. Events that their source holds, or whose payload was deleted, are\n" +
+			"skipped. The command asks before it replays several events, unless --yes is given.\n\n" +
+			"--destination selects the events that a destination has. --to-destination sends the selected webhooks to one\n" +
+			"destination, each once, if its filters take them. It selects every status, and has no limit unless you give one.",
+		Example: `  syllecta events replay evt_0000000000001c9n6bq1v3k2fg --tenant shop
+  syllecta events replay --tenant shop --status delivery_failed --from 2026-11-01 --dry-run
+  syllecta events replay --api-key-file key --provider stripe --from 7d --to-destination billing --yes --json`,
+		Args:              cobra.MaximumNArgs(1),
+		ValidArgsFunction: cli.CompleteFirst(completeEvents(f)),
+	}
+	r.addTo(cmd, maxEventsLimit, "largest `number` of events")
+	cmd.Flags().BoolVar(&r.all, "all", false, "replay all selected events, without a limit")
+	cmd.Flags().StringVar(&r.toDestination, "to-destination", "", "`name` of the destination that gets the events; by default each goes to its own")
+	cmd.Flags().StringVar(&r.cursor, "cursor", "", "`cursor` at which a replay with the same filters has stopped")
+	cli.CompleteFlag(cmd, "to-destination", cobra.NoFileCompletions)
+	cli.CompleteFlag(cmd, "cursor", cobra.NoFileCompletions)
+	cmd.RunE = f.ForTenant(func(ctx context.Context, c *client.Client, args []string) error {
+		if err := r.check(cmd, args); err != nil {
+			return err
+		}
+		if len(args) == 1 {
+			done, err := c.ReplayEvent(ctx, args[0])
+			return r.Print(done, err, func() error { return r.Term.Say("%s is being replayed", args[0]) })
+		}
+		r.all = r.all || r.toDestination != "" && !cmd.Flags().Changed("limit")
+		return r.changeMany(ctx, c, types.EventReplay{ToDestination: r.toDestination, Cursor: r.cursor})
+	})
+	return cmd
+}
+
+func (r *replayFlags) check(cmd *cobra.Command, args []string) error {
+	switch flags := cmd.Flags(); {
+	case flags.Changed("to-destination") && r.toDestination == "":
+		return cli.UsageErrorf("--to-destination: it must not be empty")
+	case r.all && flags.Changed("limit"):
+		return cli.UsageErrorf("--all cannot be used with --limit")
+	}
+	return r.changeFlags.check(cmd, args, slices.Concat(filterFlags, []string{"to-destination", "limit", "dry-run", "all"}))
+}
+
+func (r *replayFlags) printReplayed(sum *types.ReplayedEvents) error {
+	err := r.Print(sum, nil, func() error {
+		text, status := r.summary(sum, "will be"), "delivery_failed"
+		if r.toDestination != "" {
+			status = ""
+		}
+		r.noteWhy(sum, status)
+		if name := r.filter.Destination; name != "" && r.toDestination == "" && sum.Matched+sum.PassedOver == 0 {
+			r.Term.Note("--destination selects the events that a destination has; to send it those of others, use --to-destination " + name)
+		}
+		for _, skipped := range []struct {
+			events int64
+			why    string
+		}{
+			{sum.WithoutPayload, "the payload is not kept any more"},
+			{sum.Filtered, "not taken by the destination's filters"},
+			{sum.PassedOver - sum.WithoutPayload - sum.Filtered, "held by their source, or without a payload or a source any more"},
+		} {
+			if skipped.events > 0 {
+				text += fmt.Sprintf("; %s skipped: %s", wereCounted(skipped.events), skipped.why)
+			}
+		}
+		if had := sum.Matched - sum.Replayed; r.toDestination != "" && !sum.DryRun && !sum.QuotaFull && had > 0 {
+			text += fmt.Sprintf("; %s with the destination already", wereCounted(had))
+		}
+		return r.Term.Say("%s", text)
+	})
+	if err == nil && sum.QuotaFull {
+		return cli.Fail(cli.ExitQuota, fmt.Errorf("the replay has stopped; to go on, repeat the command with --cursor %s", cli.Printable(sum.NextCursor)))
+	}
+	return err
+}

@@ -1,0 +1,97 @@
+package gatewaycmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+)
+
+func newEventsSearch(f *cli.TenantFlags) *cobra.Command {
+	var filter eventFilter
+	var search types.EventSearch
+	var limit int
+	cmd := &cobra.Command{
+		Use:   "search TEXT",
+		Short: "Find the events whose kept payload contains a text",
+		Long: "Find the events whose kept payload contains a text, the newest first. Upper and lower case differ, and masked values are\n" +
+			"not searched. The search reads each payload, so --from and the other filters make it shorter. It says how many events\n" +
+			"had no kept payload.",
+		Example: `  syllecta events search order-48200 --tenant shop
+  syllecta events search order-48200 --api-key-file key --provider stripe --from 2026-11-01 --json`,
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: cobra.NoFileCompletions,
+	}
+	filter.addTo(cmd, eventStatuses)
+	cmd.Flags().IntVar(&limit, "limit", defaultEventsLimit, "largest `number` of events")
+	cmd.Flags().StringVar(&search.Cursor, "cursor", "", "`cursor` that the search before ended with")
+	cmd.Flags().BoolVar(&search.Raw, "raw", false, "search sensitive values, too, if the tenant's payload policy allows it")
+	cli.CompleteFlag(cmd, "cursor", cobra.NoFileCompletions)
+	cmd.RunE = f.ForTenant(func(ctx context.Context, c *client.Client, args []string) error {
+		if err := cmp.Or(filter.check(cmd, eventStatuses), cli.InRange("limit", limit, 1, maxEventsLimit)); err != nil {
+			return err
+		}
+		if args[0] == "" {
+			return cli.UsageErrorf("the text is empty")
+		}
+		search.PayloadContains, search.EventFilter, search.Status = args[0], filter.EventFilter, filter.status
+		found, err := searchEvents(ctx, c, search, limit)
+		if client.CodeOf(err) == cli.CodeNotFound {
+			return fmt.Errorf("%w; a search in payloads needs a server of version 0.6.0 or later", err)
+		}
+		return f.Print(found, err, func() error { return printFoundEvents(f.Term, found) })
+	})
+	return cmd
+}
+
+// searchEvents goes on until it has limit events or has searched all, and returns that as one page.
+func searchEvents(ctx context.Context, c *client.Client, search types.EventSearch, limit int) (*types.FoundEvents, error) {
+	all := &types.FoundEvents{Events: []types.Event{}}
+	for {
+		search.Limit = int64(min(limit-len(all.Events), eventPageEvents))
+		page, err := cli.AwaitPage(ctx, c.SearchEvents, search, cli.ShortPageWait)
+		if err != nil {
+			return nil, err
+		}
+		all.Events, all.Note, all.Masked = append(all.Events, page.Events...), cmp.Or(all.Note, page.Note), all.Masked || page.Masked
+		all.Searched += page.Searched
+		all.WithoutPayload += page.WithoutPayload
+		all.Unreadable += page.Unreadable
+		if !page.SearchedBackTo.IsZero() {
+			all.SearchedBackTo = page.SearchedBackTo
+		}
+		all.NextCursor, search.Cursor = page.NextCursor, page.NextCursor
+		if page.NextCursor == "" || len(all.Events) >= limit {
+			return all, nil
+		}
+	}
+}
+
+// printFoundEvents prints the events, and what the search has left out.
+func printFoundEvents(t *cli.Terminal, found *types.FoundEvents) error {
+	if err := printEventTable(t, found.Events...); err != nil {
+		return err
+	}
+	searched := "searched " + cli.Count(found.Searched, "payload")
+	if found.Masked && found.Searched > 0 {
+		searched += " without masked values"
+	}
+	t.Note(searched)
+	if found.WithoutPayload > 0 {
+		t.Note(cli.Count(found.WithoutPayload, "event") + " had no kept payload to search; see the tenant's payload policy")
+	}
+	if found.Unreadable > 0 {
+		t.Note(cli.Count(found.Unreadable, "payload") + " could not be searched: " + found.Note)
+	} else {
+		t.Note(found.Note)
+	}
+	if found.NextCursor != "" {
+		t.Note("there may be more before " + found.SearchedBackTo.String() + "; go on with --cursor " + found.NextCursor)
+	}
+	return nil
+}

@@ -1,0 +1,176 @@
+package gatewaycmd
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+)
+
+const (
+	// tailEvery is the time between two requests for new events.
+	tailEvery = time.Second
+	// tailedEvents is the number of newest events that each request checks for changes, and whose last status is remembered.
+	tailedEvents = 100
+	// maxTailPages bounds the search for the event that was shown last.
+	maxTailPages = 50
+
+	defaultTailLines = 10
+)
+
+func newEventsTail(f *cli.TenantFlags) *cobra.Command {
+	var filter eventFilter
+	var lines int
+	cmd := &cobra.Command{
+		Use:   "tail",
+		Short: "Show events and their deliveries as they happen, until interrupted",
+		Long: fmt.Sprintf("Show events as they arrive, and each change of the newest %d, until interrupted. With --json, each line is one\n"+
+			"event in its present state.", tailedEvents),
+		Example: `  syllecta events tail --tenant shop
+  syllecta events tail --api-key-file key --provider stripe --lines 0 --json`,
+	}
+	filter.addTo(cmd, nil)
+	cmd.Flags().IntVar(&lines, "lines", defaultTailLines, "`number` of earlier events to show first")
+	cmd.RunE = f.ForTenant(func(ctx context.Context, c *client.Client, _ []string) error {
+		if err := filter.check(cmd, nil); err != nil {
+			return err
+		}
+		if err := cli.InRange("lines", lines, 0, tailedEvents); err != nil {
+			return err
+		}
+		follow := &tail{TenantFlags: f, api: c, query: types.EventQuery{EventFilter: filter.EventFilter, Counts: new(bool)},
+			shown: make(map[string]string)}
+		return follow.run(ctx, lines, tailEvery)
+	})
+	return cmd
+}
+
+// tail follows the events of a tenant.
+type tail struct {
+	*cli.TenantFlags
+	api   *client.Client
+	query types.EventQuery
+
+	newest string            // id of the newest event that was seen; ids sort as events were accepted
+	shown  map[string]string // statuses by id
+	order  []string          // the ids in shown, in the order in which they were shown first
+}
+
+// run shows the last events, then all that are new or have changed, until ctx ends. After the first response it goes on when
+// the node cannot be reached.
+func (x *tail) run(ctx context.Context, lines int, every time.Duration) error {
+	if err := x.begin(ctx, lines); err != nil {
+		return x.WithHint(err)
+	}
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(every):
+		}
+		err := x.poll(ctx)
+		switch code := cli.ExitCode(err); {
+		case ctx.Err() != nil:
+			return nil
+		case code == cli.ExitUnreachable || code == cli.ExitQuota:
+			fmt.Fprint(x.Term.Err, cli.ErrorLine(err))
+		case err != nil:
+			return x.WithHint(err)
+		}
+	}
+}
+
+// begin shows the last events.
+func (x *tail) begin(ctx context.Context, lines int) error {
+	query := x.query
+	query.Limit = int64(max(lines, 1))
+	page, err := x.api.Events(ctx, query)
+	if err != nil {
+		return err
+	}
+	if len(page.Events) == 0 {
+		x.Term.Note(page.Note)
+		return nil
+	}
+	x.newest = page.Events[0].EventID
+	for _, e := range slices.Backward(page.Events[:min(lines, len(page.Events))]) {
+		if err := x.show(&e); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// poll shows the events that are new or have changed, the oldest first.
+func (x *tail) poll(ctx context.Context) error {
+	found, err := x.find(ctx)
+	if err != nil || len(found) == 0 {
+		return err
+	}
+	for _, e := range slices.Backward(found) {
+		before, known := x.shown[e.EventID]
+		if known && before != e.Status || !known && e.EventID > x.newest {
+			if err := x.show(&e); err != nil {
+				return err
+			}
+		}
+	}
+	x.newest = max(x.newest, found[0].EventID)
+	return nil
+}
+
+// find returns the newest events back to the last one that was seen, the newest first.
+func (x *tail) find(ctx context.Context) (found []types.Event, err error) {
+	query := x.query
+	query.Limit = tailedEvents
+	for range maxTailPages {
+		page, err := x.api.Events(ctx, query)
+		if err != nil {
+			return nil, err
+		}
+		found = append(found, page.Events...)
+		query.Cursor = page.NextCursor
+		if page.NextCursor == "" || len(page.Events) == 0 || found[len(found)-1].EventID <= x.newest {
+			return found, nil
+		}
+	}
+	_, err = fmt.Fprintf(x.Term.Err, "note: not all new events are shown; list them with: syllecta %s\n", x.ListCommand())
+	return found, err
+}
+
+// show prints an event, with its earlier status if it was shown before.
+func (x *tail) show(e *types.Event) error {
+	before := x.remember(e.EventID, e.Status)
+	if x.Term.JSON {
+		return x.Term.PrintJSON(e)
+	}
+	status := e.Status
+	if before != "" {
+		status = before + " → " + status
+	}
+	way := e.Provider + "/" + e.Source
+	if to := destinationOf(e); to != "" {
+		way += " to " + to
+	}
+	return x.Term.Say("%s  %s  %s  %s  %s", e.ReceivedAt, e.EventID, way, typeText(e), status)
+}
+
+// remember stores the status of an event and returns the earlier one. It forgets the oldest beyond tailedEvents.
+func (x *tail) remember(id, status string) (before string) {
+	before, known := x.shown[id]
+	x.shown[id] = status
+	if !known {
+		x.order = append(x.order, id)
+	}
+	if len(x.order) > tailedEvents {
+		delete(x.shown, x.order[0])
+		x.order = x.order[1:]
+	}
+	return before
+}

@@ -1,0 +1,471 @@
+package gatewaycmd
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/api/webhook"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/input"
+)
+
+func newSource(t *cli.Terminal) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "source",
+		Short: "Receive the webhooks of a provider, drop duplicates, and deliver the events",
+		Long: "Create, show, change and delete sources. A source is one account of a provider: it has the provider's secrets, and\n" +
+			"the destinations of the events.\n\n" +
+			"Name a source by its id, by its provider, such as stripe, or by stripe/NAME if it is not the default one. With the\n" +
+			"admin token, name the tenant with --tenant. An API key stands for its own tenant, and needs the scope webhooks:write.",
+		Example: `  syllecta source create stripe --tenant shop --callback-url https://shop.example/hooks --secret-file whsec
+  syllecta source secret add stripe --tenant shop --secret-file new-whsec
+  syllecta source list --api-key-file key --json`,
+	}
+	f := cli.NewTenantFlags(t)
+	f.HintAtList("sources", "source list")
+	f.AddTo(cmd, cli.OneTenantUsage)
+	cmd.AddCommand(newSourceList(f), newSourceShow(f), newSourceCreate(f), newSourceUpdate(f), newSourceEnable(f),
+		newSourceDisable(f), newSourceDelete(f), newSourceDestination(f), newSourceSecret(f), newSourceRoll(f), newSourceTest(f))
+	return cmd
+}
+
+// asSource returns the work of a verb whose first argument names a source.
+func asSource(f *cli.TenantFlags, do func(ctx context.Context, c *client.Client, id string, args []string) error) cli.RunE {
+	return f.ForTenant(func(ctx context.Context, c *client.Client, args []string) error {
+		id, err := sourceID(ctx, c, args[0])
+		if err != nil {
+			return f.WithHint(err)
+		}
+		return do(ctx, c, id, args)
+	})
+}
+
+// sourceIDPrefix begins the id of each source. The name of a source cannot contain an underscore.
+const sourceIDPrefix = "src_"
+
+// sourceID returns the id of a source, which is named by that id, by PROVIDER if it is the default one, or by PROVIDER/NAME.
+func sourceID(ctx context.Context, c *client.Client, named string) (string, error) {
+	if strings.HasPrefix(named, sourceIDPrefix) {
+		return named, nil
+	}
+	found, err := findSource(ctx, c, named)
+	if err != nil {
+		return "", err
+	}
+	return found.ID, nil
+}
+
+func findSource(ctx context.Context, c *client.Client, named string) (*types.Source, error) {
+	all, err := c.Sources(ctx, types.SourceQuery{})
+	if err != nil {
+		return nil, err
+	}
+	provider, _, _ := strings.Cut(named, "/")
+	title := providerName(provider) + named[len(provider):]
+	for i := range all.Sources {
+		if x := &all.Sources[i]; x.ID == named || sourceTitle(x) == title || x.Provider+"/"+x.Name == title {
+			return x, nil
+		}
+	}
+	return nil, cli.Fail(cli.ExitNotFound, fmt.Errorf(
+		"the tenant has no source %q; list its sources with: syllecta source list", cli.Shorten(named)))
+}
+
+// providerName returns the name of a provider as the API has it, for a name or alias in any case.
+func providerName(typed string) string {
+	name := strings.ToLower(input.Value(typed))
+	if p, known := webhook.ProviderNamed(name); known {
+		return p.Name
+	}
+	return name
+}
+
+// sourceTitle is the name of a source for people.
+func sourceTitle(x *types.Source) string {
+	if x.Name == "default" {
+		return x.Provider
+	}
+	return x.Provider + "/" + x.Name
+}
+
+func newSourceList(f *cli.TenantFlags) *cobra.Command {
+	return &cobra.Command{
+		Use:   "list",
+		Short: "List the sources of a tenant, or of all tenants",
+		Example: `  syllecta source list
+  syllecta source list --tenant shop --json`,
+		RunE: cli.Verb(func(cmd *cobra.Command, _ []string) error {
+			key, err := f.APIKey()
+			if err != nil {
+				return err
+			}
+			allTenants := key == "" && f.Tenant() == ""
+			list, err := listSources(f, cmd.Context(), allTenants)
+			return f.Print(map[string]any{"sources": cli.OrEmpty(list)}, err, func() error { return printSources(f.Term, list, allTenants) })
+		}),
+	}
+}
+
+func listSources(f *cli.TenantFlags, ctx context.Context, allTenants bool) (list []listedSource, err error) {
+	c, err := f.KeyOrAdmin()
+	if err != nil {
+		return nil, err
+	}
+	if !allTenants {
+		return appendSources(ctx, nil, c.ForTenant(f.Tenant()), "")
+	}
+	all, err := c.Tenants(ctx, types.TenantQuery{})
+	if err != nil {
+		return nil, err
+	}
+	for _, tenant := range all.Tenants {
+		if list, err = appendSources(ctx, list, c.ForTenant(tenant.Slug), tenant.Slug); err != nil {
+			return nil, err
+		}
+	}
+	return list, nil
+}
+
+func appendSources(ctx context.Context, list []listedSource, c *client.Client, slug string) ([]listedSource, error) {
+	found, err := c.Sources(ctx, types.SourceQuery{})
+	if err != nil {
+		return nil, err
+	}
+	for _, x := range found.Sources {
+		list = append(list, listedSource{slug, x})
+	}
+	return list, nil
+}
+
+func newSourceShow(f *cli.TenantFlags) *cobra.Command {
+	return &cobra.Command{
+		Use:   "show SOURCE",
+		Short: "Show a source",
+		Long:  "Show a source. Of long secrets, only the last characters are shown.",
+		Example: `  syllecta source show stripe --tenant shop
+  syllecta source show stripe/eu --tenant shop --json`,
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: cli.CompleteFirst(completeSources(f)),
+		RunE: asSource(f, func(ctx context.Context, c *client.Client, id string, _ []string) error {
+			found, err := c.Source(ctx, id, types.SourceQuery{})
+			return reportSource(f, found, err)
+		}),
+	}
+}
+
+func newSourceCreate(f *cli.TenantFlags) *cobra.Command {
+	var spec types.NewSource
+	var settings sourceFlags
+	var files []string
+	cmd := &cobra.Command{
+		Use:   "create PROVIDER",
+		Short: "Create a source, and print its signing secret once",
+		Long: "Create a source, and print the secret that signs its deliveries. The secret cannot be shown again, only replaced\n" +
+			"with roll-signing-secret. Let the provider send its webhooks to the path that is shown, on any node.\n\n" +
+			"The provider's own secret is read from a file, or from standard input (-). Some providers show it only when they\n" +
+			"know the address, so you can add it later. Until then the source rejects all webhooks.\n\n" +
+			"For a sender that signs nothing, or wants a challenge back, give the provider generic --options like these:\n\n" +
+			`  {"token":{"header":"Authorization","prefix":"Bearer"}}
+  {"token":{"query":"key"},"challenge":{"query":"challenge"}}
+  {"token":{"basic":true}}, with a secret that is user:password`,
+		Example: `  syllecta source create stripe --tenant shop --callback-url https://shop.example/hooks --secret-file whsec
+  syllecta source create square --tenant shop --options '{"notificationUrl":"https://in.example/v1/t/shop/webhooks/square"}'
+  syllecta source create github --tenant shop --name ci --secret-file - --json < secret`,
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: cli.CompleteFirst(cobra.FixedCompletions(providerCompletions(), cobra.ShellCompDirectiveNoFileComp)),
+	}
+	cmd.Flags().StringVar(&spec.Name, "name", "", "name of the source, if a provider has several (default \"default\")")
+	cmd.Flags().StringArrayVar(&files, "secret-file", nil,
+		"`file` with a secret of the provider, - for standard input; repeat it for several")
+	settings.addTo(cmd)
+	cli.CompleteFlag(cmd, "name", cobra.NoFileCompletions)
+	cmd.RunE = f.ForTenant(func(ctx context.Context, c *client.Client, args []string) error {
+		if err := settings.read(cmd, &spec.SourceSettings); err != nil {
+			return err
+		}
+		var err error
+		if spec.Secrets, err = readSourceSecrets(f.Term, files); err != nil {
+			return err
+		}
+		spec.Provider = providerName(args[0])
+		made, err := c.CreateSource(ctx, spec)
+		return reportSource(f, made, err)
+	})
+	return cmd
+}
+
+func newSourceUpdate(f *cli.TenantFlags) *cobra.Command {
+	var settings sourceFlags
+	cmd := &cobra.Command{
+		Use:   "update SOURCE",
+		Short: "Change the destination of a source, and how it delivers",
+		Long: "Change a source. Only the values that are given change, and they take effect at once, on every node. If it has\n" +
+			"several destinations, the flags for a destination change the first one, default.",
+		Example: `  syllecta source update stripe --tenant shop --callback-url https://shop.example/v2/hooks
+  syllecta source update stripe --tenant shop --retry-delays 10s,1m,10m,1h --max-concurrency 4
+  syllecta source update stripe --tenant shop --raw=false --json`,
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: cli.CompleteFirst(completeSources(f)),
+	}
+	settings.addTo(cmd)
+	cmd.RunE = cli.Verb(func(cmd *cobra.Command, args []string) error {
+		var change types.SourceChange
+		if err := settings.read(cmd, &change.SourceSettings); err != nil {
+			return err
+		}
+		if err := needChange(cmd); err != nil {
+			return err
+		}
+		return changeSource(f, change)(cmd, args)
+	})
+	return cmd
+}
+
+func newSourceEnable(f *cli.TenantFlags) *cobra.Command {
+	enabled := true
+	return &cobra.Command{
+		Use:   "enable SOURCE",
+		Short: "Resume the deliveries of a source, beginning with the events that it held",
+		Example: `  syllecta source enable stripe --tenant shop
+  syllecta source enable stripe --tenant shop --json`,
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: cli.CompleteFirst(completeSources(f)),
+		RunE:              changeSource(f, types.SourceChange{SourceSettings: types.SourceSettings{Enabled: &enabled}}),
+	}
+}
+
+func newSourceDisable(f *cli.TenantFlags) *cobra.Command {
+	enabled := false
+	return &cobra.Command{
+		Use:   "disable SOURCE",
+		Short: "Pause the deliveries of a source",
+		Long: "Pause the deliveries of a source. The cluster still accepts its events, and holds them until the source is enabled\n" +
+			"again. Both verbs act on all its destinations.",
+		Example: `  syllecta source disable stripe --tenant shop
+  syllecta source disable stripe --tenant shop --json`,
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: cli.CompleteFirst(completeSources(f)),
+		RunE:              changeSource(f, types.SourceChange{SourceSettings: types.SourceSettings{Enabled: &enabled}}),
+	}
+}
+
+// changeSource returns the work of a verb that changes a source and prints it.
+func changeSource(f *cli.TenantFlags, change types.SourceChange) cli.RunE {
+	return asSource(f, func(ctx context.Context, c *client.Client, id string, _ []string) error {
+		changed, err := c.UpdateSource(ctx, id, change)
+		return reportSource(f, changed, err)
+	})
+}
+
+func newSourceDelete(f *cli.TenantFlags) *cobra.Command {
+	return &cobra.Command{
+		Use:   "delete SOURCE",
+		Short: "Delete a source that has no queued events",
+		Long: "Delete a source that has no queued events. You can still show its earlier events. The cluster then rejects the\n" +
+			"provider's webhooks, so switch them off at the provider first. To pause deliveries, disable the source instead.",
+		Example: `  syllecta source delete stripe --tenant shop
+  syllecta source delete src_2Qx… --tenant shop --json`,
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: cli.CompleteFirst(completeSources(f)),
+		RunE: asSource(f, func(ctx context.Context, c *client.Client, id string, args []string) error {
+			done, err := c.DeleteSource(ctx, id)
+			return f.Print(done, err, func() error { return f.Term.Say("source %s was deleted", args[0]) })
+		}),
+	}
+}
+
+func newSourceTest(f *cli.TenantFlags) *cobra.Command {
+	return &cobra.Command{
+		Use:   "test SOURCE",
+		Short: "Send a test event through a source to its destination",
+		Long: "Send an event of the type " + webhook.TestType + ", signed with the source's secret as the provider would sign it. It is\n" +
+			"verified, stored and delivered like any other. Providers that sign with a private key cannot be tested.\n\n" +
+			"The test cannot check the secret: it signs and verifies with the same copy. Only a webhook of the provider shows that\n" +
+			"the secret is right; `source show` tells whether one was accepted or refused.",
+		Example: `  syllecta source test stripe --tenant shop
+  syllecta source test adyen/eu --tenant shop --json`,
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: cli.CompleteFirst(completeSources(f)),
+		RunE: asSource(f, func(ctx context.Context, c *client.Client, id string, _ []string) error {
+			sent, err := c.TestSource(ctx, id)
+			return f.Print(sent, err, func() error {
+				show := sent.EventID
+				if f.Tenant() != "" {
+					show += " --tenant " + f.Tenant()
+				}
+				if err := f.Term.Say("the test event was accepted; see its attempts with: syllecta events show %s", show); err != nil {
+					return err
+				}
+				return f.Term.Say("it cannot check the secret: only a webhook of the provider shows that both have the same")
+			})
+		}),
+	}
+}
+
+// sourceFlags are the flags that set the fields of a source.
+type sourceFlags struct {
+	callbackURL    string
+	eventTypes     []string
+	options        string
+	raw            bool
+	dedupe         string
+	dedupeWindow   time.Duration
+	retryDelays    []string
+	maxConcurrency int64
+	maxPerSecond   int64
+	headers        headerFlags
+	routing        routingFlags
+}
+
+func (m *sourceFlags) addTo(cmd *cobra.Command) {
+	flags := cmd.Flags()
+	flags.StringVar(&m.options, "options", "",
+		"JSON `object` with options of the provider, such as {\"toleranceSeconds\":60}; {} removes them")
+	flags.BoolVar(&m.raw, "raw", false, "deliver the provider's own bytes and headers instead of normalised JSON")
+	flags.StringVar(&m.dedupe, "dedupe", "",
+		"`rule` for duplicates: id, content (id, content and query), off, or auto (id if it is promised to be unique)")
+	cli.CompleteFlag(cmd, "dedupe", cobra.FixedCompletions(dedupeRules, cobra.ShellCompDirectiveNoFileComp))
+	flags.DurationVar(&m.dedupeWindow, "dedupe-window", 0, "`time` for which duplicates of an event are recognised, such as 7d")
+	m.routing.addOrderTo(cmd)
+	m.addDestinationTo(cmd)
+}
+
+// addDestinationTo adds the flags for the fields that each destination has.
+func (m *sourceFlags) addDestinationTo(cmd *cobra.Command) {
+	flags := cmd.Flags()
+	flags.StringVar(&m.callbackURL, "callback-url", "", "`url` of the destination; without one, events are not delivered")
+	flags.StringSliceVar(&m.eventTypes, "event-types", nil,
+		"`patterns` of the types that the destination gets, such as 'invoice.*,refund.created'; \"\" is all")
+	flags.StringSliceVar(&m.retryDelays, "retry-delays", nil,
+		"`times` between the attempts to deliver, such as 5s,5m,1h; \"\" is the default schedule")
+	flags.Int64Var(&m.maxConcurrency, "max-concurrency", 0, "`number` of deliveries at a time; 0 is the default")
+	flags.Int64Var(&m.maxPerSecond, "max-per-second", 0, "`number` of deliveries per second; 0 is the default")
+	m.headers.addTo(cmd)
+	m.routing.addFilterTo(cmd)
+	for _, name := range sourceFlagNames {
+		if name != "raw" && name != "dedupe" && name != "no-headers" && name != "header-file" && flags.Lookup(name) != nil {
+			cli.CompleteFlag(cmd, name, cobra.NoFileCompletions)
+		}
+	}
+}
+
+var dedupeRules = []string{"auto", "id", "content", "off"}
+
+var sourceFlagNames = []string{
+	"callback-url", "event-types", "options", "raw", "dedupe", "dedupe-window", "retry-delays", "max-concurrency", "max-per-second",
+	"header-file", "header", "no-headers", "filter", "order-by", "timeout",
+}
+
+// read checks the flags that were given, and copies their values.
+func (m *sourceFlags) read(cmd *cobra.Command, to *types.SourceSettings) (err error) {
+	if err := m.check(cmd); err != nil {
+		return err
+	}
+	if to.Headers, to.TimeoutSeconds, err = m.headers.read(cmd); err != nil {
+		return err
+	}
+	if err := m.routing.read(cmd, to); err != nil {
+		return err
+	}
+	to.CallbackURL, to.Raw = cli.IfGiven(cmd, "callback-url", &m.callbackURL), cli.IfGiven(cmd, "raw", &m.raw)
+	to.MaxConcurrency = cli.IfGiven(cmd, "max-concurrency", &m.maxConcurrency)
+	to.MaxPerSecond = cli.IfGiven(cmd, "max-per-second", &m.maxPerSecond)
+	if cmd.Flags().Changed("options") {
+		to.Options = new(types.SourceOptions)
+		options := json.NewDecoder(strings.NewReader(m.options))
+		options.DisallowUnknownFields()
+		if err := options.Decode(to.Options); err != nil {
+			return cli.UsageErrorf("--options: %s", strings.TrimPrefix(err.Error(), "json: "))
+		}
+	}
+	if cmd.Flags().Changed("event-types") {
+		to.EventTypes = []string{} // which takes all
+		for _, pattern := range m.eventTypes {
+			if pattern = input.Value(pattern); pattern != "" {
+				to.EventTypes = append(to.EventTypes, pattern)
+			}
+		}
+	}
+	to.Dedupe, to.DedupeWindowSeconds = m.dedupe, int64(m.dedupeWindow/time.Second)
+	if cmd.Flags().Changed("retry-delays") {
+		to.RetryDelaysSeconds = make([]int64, len(m.retryDelays))
+		for i, text := range m.retryDelays {
+			var err error
+			if to.RetryDelaysSeconds[i], err = delaySeconds(text); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// delaySeconds parses the delay before an attempt.
+func delaySeconds(text string) (int64, error) {
+	const longest = fsm.MaxRetryDelayMs * time.Millisecond
+	d, err := input.Duration(text)
+	if err != nil {
+		return 0, cli.UsageErrorf("--retry-delays: %q is not allowed: %w", cli.Shorten(text), err)
+	}
+	if d < 0 || d > longest || d%time.Second != 0 {
+		return 0, cli.UsageErrorf("--retry-delays: %q is not allowed; it must be a time of whole seconds up to %v such as 5m",
+			cli.Shorten(text), longest)
+	}
+	return int64(d / time.Second), nil
+}
+
+// check refuses invalid values.
+func (m *sourceFlags) check(cmd *cobra.Command) error {
+	var object map[string]json.RawMessage
+	if cmd.Flags().Changed("options") && (json.Unmarshal([]byte(m.options), &object) != nil || object == nil) {
+		return cli.UsageErrorf("--options: it must be a JSON object such as {\"toleranceSeconds\":60}")
+	}
+	if cmd.Flags().Changed("dedupe") && fsm.DedupeNamed(m.dedupe) == fsm.DedupeUnset {
+		return cli.UsageErrorf("--dedupe: %q is not allowed; it must be one of %s", cli.Shorten(m.dedupe), strings.Join(dedupeRules, ", "))
+	}
+	const low, high = fsm.MinDedupeWindowMs * time.Millisecond, fsm.MaxDedupeWindowMs * time.Millisecond
+	if w := m.dedupeWindow; cmd.Flags().Changed("dedupe-window") && (w < low || w > high || w%time.Second != 0) {
+		return cli.UsageErrorf("--dedupe-window: %v is not allowed; it must be a time of whole seconds from %v to %v", w, low, high)
+	}
+	if len(m.retryDelays) > fsm.MaxRetryDelays {
+		return cli.UsageErrorf("--retry-delays: at most %d are allowed", fsm.MaxRetryDelays)
+	}
+	if err := cli.InRange("max-concurrency", m.maxConcurrency, 0, fsm.MaxSourceConcurrency); err != nil {
+		return err
+	}
+	return cli.InRange("max-per-second", m.maxPerSecond, 0, fsm.MaxSourceRate)
+}
+
+const (
+	defaultOverlap = fsm.DefaultSigningOverlapMs * time.Millisecond
+	maxOverlap     = fsm.MaxSigningOverlapMs * time.Millisecond
+)
+
+// providerCompletions returns the known providers.
+func providerCompletions() []cobra.Completion {
+	var offers []cobra.Completion
+	for _, p := range webhook.Providers() {
+		offers = append(offers, cli.Offer(p.Name, p.Title))
+	}
+	return offers
+}
+
+// completeSources completes one argument with the sources of the tenant.
+func completeSources(f *cli.TenantFlags) cobra.CompletionFunc {
+	list := func(c *client.Client, ctx context.Context) (*types.SourceList, error) {
+		return c.Sources(ctx, types.SourceQuery{})
+	}
+	return cli.CompleteWith(f.Client, list, func(all *types.SourceList) (offers []cobra.Completion) {
+		for i := range all.Sources {
+			offers = append(offers, cli.Offer(sourceTitle(&all.Sources[i]), all.Sources[i].CallbackURL))
+		}
+		return offers
+	})
+}

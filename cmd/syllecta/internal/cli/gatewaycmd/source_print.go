@@ -1,0 +1,257 @@
+package gatewaycmd
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/jedib0t/go-pretty/v6/table"
+	"github.com/jedib0t/go-pretty/v6/text"
+
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/internal/deliverydefaults"
+)
+
+// listedSource is a source in a list. Only the list of all tenants has the tenant's slug.
+type listedSource struct {
+	Tenant string `json:"tenant,omitzero"`
+	types.Source
+}
+
+// printSources prints one line for each source.
+func printSources(t *cli.Terminal, list []listedSource, allTenants bool) error {
+	w := t.NewTable("TENANT", "ID", "SOURCE", "STATE", "DELIVERIES", "QUEUED", "SECRETS", "DESTINATION", "WEBHOOKS COME IN AT")
+	w.SetColumnConfigs([]table.ColumnConfig{{Name: "TENANT", Hidden: !allTenants}})
+	for i := range list {
+		x := &list[i].Source
+		to := x.CallbackURL
+		if n := len(x.Destinations); n > 0 {
+			to = cli.Count(n, "destination")
+		}
+		r := cli.Row(list[i].Tenant, x.ID, sourceTitle(x), "", "", strconv.FormatInt(x.Queued(), 10), strconv.Itoa(len(x.Secrets)), to, x.IngressPath)
+		r[3], r[4] = stateCells(t, x)
+		w.AppendRow(r)
+	}
+	return t.PrintTable(w)
+}
+
+// stateCells returns the state of a source and that of its deliveries, in colour if they need a look.
+func stateCells(t *cli.Terminal, x *types.Source) (state, deliveries string) {
+	if state = cli.Printable(sourceState(x)); state != "enabled" {
+		state = t.Paint(text.FgRed, state)
+	}
+	words, colour := describeDeliveries(x)
+	if deliveries = cli.Printable(words); colour != text.Reset {
+		deliveries = t.Paint(colour, deliveries)
+	}
+	return state, deliveries
+}
+
+func sourceState(x *types.Source) string {
+	state := "disabled"
+	if x.Enabled {
+		state = "enabled"
+	}
+	if off := x.DisabledDestinations(); len(off) > 0 && len(off) < len(x.Destinations) {
+		state = "disabled for " + strings.Join(off, ", ")
+	}
+	if x.Intake.Refusing != nil {
+		state += ", refusing"
+	}
+	return state
+}
+
+func stateWithReason(x *types.Source) string {
+	if x.DisabledReason == "" {
+		return sourceState(x)
+	}
+	return sourceState(x) + ": " + x.DisabledReason
+}
+
+func urlText(x *types.Source) string {
+	return cmp.Or(x.CallbackURL, "none: events are kept, and not delivered")
+}
+
+// reportSource prints a source, and its signing secret if the response contains it.
+func reportSource(f *cli.TenantFlags, x *types.Source, err error) error {
+	if err == nil {
+		warnOfClearedHeaders(f.Term, x.ClearedHeaders)
+	}
+	return f.Print(x, err, func() error {
+		if x.IngressURL == "" && x.IngressPath != "" {
+			x.IngressURL = strings.TrimSuffix(f.Addresses()[0], "/") + x.IngressPath
+		}
+		return printSource(f.Term, x)
+	})
+}
+
+func printSource(t *cli.Terminal, x *types.Source) error {
+	options, err := json.Marshal(x.Options)
+	if err != nil {
+		return err
+	}
+	w := t.NewTable("FIELD", "VALUE")
+	lines := [][2]string{{"id", x.ID}, {"source", sourceTitle(x)}, {"state", stateWithReason(x)}, {"webhooks come in at", x.IngressURL}}
+	shared := [][2]string{{"delivers", deliveredForm(x)}, {"options", string(options)}, {"dedupe window", types.Exactly(x.DedupeWindowSeconds)}}
+	if x.Dedupe != "" {
+		shared = append(shared, [2]string{"dedupe", x.Dedupe})
+	}
+	if x.OrderBy != "" {
+		shared = append(shared, [2]string{"order by", x.OrderBy})
+	}
+	if len(x.Destinations) > 0 { // the source's own settings and deliveries are only those of the first
+		lines = slices.Concat(lines, shared, timeLines(x), intakeLines(x))
+	} else {
+		lines = append(lines, [2]string{"destination", urlText(x)})
+		if len(x.EventTypes) > 0 {
+			lines = append(lines, [2]string{"event types", patternsText(x)})
+		}
+		lines = append(lines, filterLines(x)...)
+		lines = slices.Concat(lines, shared, attemptLines(x), timeLines(x), intakeLines(x), deliveryLines(&x.Delivery), roomLines(x.Room))
+	}
+	for _, line := range lines {
+		w.AppendRow(cli.Row(line[0], line[1]))
+	}
+	for i := range x.Secrets {
+		s := &x.Secrets[i]
+		w.AppendRow(cli.Row("secret "+s.ID, endingOf(s)+", since "+s.CreatedAt.String()))
+	}
+	if len(x.Secrets) == 0 {
+		w.AppendRow(cli.Row("secrets", "none"))
+	}
+	return printWithSigning(t, w, x)
+}
+
+// attemptLines returns the settings of a destination's attempts.
+func attemptLines(x *types.Source) [][2]string {
+	return append([][2]string{
+		{"retries after", retryText(x)}, {"deliveries at a time", cli.LimitOr(x.MaxConcurrency, fmt.Sprint(deliverydefaults.Concurrency, " (default)"))},
+		{"deliveries per second", cli.LimitOr(x.MaxPerSecond, "no limit (default)")},
+	}, headerLines(x.HeaderNames, x.TimeoutSeconds)...)
+}
+
+func timeLines(x *types.Source) [][2]string {
+	return [][2]string{{"created", x.CreatedAt.String()}, {"changed", x.UpdatedAt.String()}}
+}
+
+// printWithSigning prints a table of fields, then the destinations if there are several, and a new signing secret.
+func printWithSigning(t *cli.Terminal, w table.Writer, x *types.Source) error {
+	if !x.PreviousSigningSecretEndsAt.IsZero() {
+		w.AppendRow(cli.Row("old signing secret", "signs beside the new one until "+x.PreviousSigningSecretEndsAt.String()))
+	}
+	err := t.PrintTable(w)
+	if err == nil && len(x.Destinations) > 0 {
+		err = printPart(t, destinationTable(t, x.Destinations))
+	}
+	if err != nil || x.SigningSecret == "" {
+		return err
+	}
+	_, err = fmt.Fprintf(t.Out, "\nSigning secret of deliveries, shown only once: %s\n", cli.Printable(x.SigningSecret))
+	return err
+}
+
+// endingOf returns the last characters of a secret, by which people recognise it.
+func endingOf(s *types.SourceSecret) string {
+	if s.Hint == "" {
+		return "short"
+	}
+	return "ends in " + s.Hint
+}
+
+func deliveredForm(x *types.Source) string {
+	if x.Raw {
+		return "the provider's own bytes"
+	}
+	return "normalised JSON"
+}
+
+func retryText(x *types.Source) string {
+	if len(x.RetryDelaysSeconds) == 0 {
+		return types.Exactly(deliverydefaults.DelaySeconds()...) + " (default)"
+	}
+	return types.Exactly(x.RetryDelaysSeconds...)
+}
+
+// describeDelivery returns the state of the deliveries in a few words for a table, with its colour.
+func describeDelivery(d *types.SourceDelivery) (words string, colour text.Color) {
+	switch {
+	case d.Breaker != "closed":
+		return "breaker " + d.Breaker, text.FgRed
+	case !d.FailingSince.IsZero():
+		return "failing", text.FgYellow
+	}
+	return "ok", text.Reset
+}
+
+// intakeLines returns what was accepted and refused.
+func intakeLines(x *types.Source) (lines [][2]string) {
+	in := &x.Intake
+	if !in.LastAcceptedAt.IsZero() {
+		lines = append(lines, [2]string{"last webhook accepted", in.LastAcceptedAt.String()})
+	}
+	if r := in.Refusing; r != nil {
+		lines = append(lines, [2]string{"refusing since", r.FirstAt.String() + ", " + cli.Count(r.Count, "webhook")})
+	}
+	for _, r := range in.Refusals {
+		lines = append(lines, [2]string{"refused", fmt.Sprintf("%d, last at %s: %s", r.Count, r.LastAt, r.Text)})
+	}
+	if n := in.AwaitingReplay; n > 0 {
+		lines = append(lines,
+			[2]string{"kept for a replay", cli.Count(n, "event") + " that reached no destination"},
+			[2]string{"", "events list --status ignored --provider " + x.Provider + " --source " + x.Name})
+	}
+	if in.DedupeWarning != "" {
+		lines = append(lines, [2]string{"warning", in.DedupeWarning}, [2]string{"", "source update " + sourceTitle(x) + " --dedupe auto"})
+	}
+	if n := in.PayloadMismatches; n > 0 {
+		lines = append(lines,
+			[2]string{"duplicates that differ", "of " + cli.Count(n, "event") + "; some providers change a field in each retry"},
+			[2]string{"", "events list --status payload_mismatch --provider " + x.Provider + " --source " + x.Name})
+	}
+	return lines
+}
+
+// roomLines returns what is left for undelivered events.
+func roomLines(r *types.SourceRoom) [][2]string {
+	if r == nil {
+		return nil
+	}
+	bytes := fmt.Sprintf("%d MiB", r.Bytes>>20)
+	if r.Bytes < 10<<20 {
+		bytes = cli.Count(r.Bytes, "byte")
+	}
+	lines := [][2]string{{"room for undelivered", cli.Count(r.Events, "more event") + " or " + bytes}}
+	if r.LastsSeconds != nil {
+		lasts := types.Roughly(time.Duration(*r.LastsSeconds) * time.Second)
+		lines = append(lines, [2]string{"room lasts", "about " + lasts + " at the recent rate, if nothing is delivered"})
+	}
+	if r.Disk {
+		lines[len(lines)-1][1] += " (limited by free disk space)"
+	}
+	return lines
+}
+
+// deliveryLines returns the state in detail.
+func deliveryLines(d *types.SourceDelivery) [][2]string {
+	lines := [][2]string{{"breaker", d.Breaker}}
+	if !d.FailingSince.IsZero() {
+		lines = append(lines, [2]string{"nothing delivered since", d.FailingSince.String()})
+	}
+	if f := d.LastFailure; f != nil {
+		why := f.Error
+		if f.StatusCode != 0 {
+			why = fmt.Sprintf("status %d", f.StatusCode)
+		}
+		lines = append(lines, [2]string{"last attempt", why + " at " + f.At.String()})
+	}
+	queued := strconv.FormatInt(d.Queued, 10)
+	if !d.NextAttemptAt.IsZero() {
+		queued += ", the next attempt at " + d.NextAttemptAt.String()
+	}
+	return append(lines, [2]string{"attempts under way", strconv.Itoa(d.InFlight)}, [2]string{"events queued", queued})
+}

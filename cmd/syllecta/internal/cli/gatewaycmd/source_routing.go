@@ -1,0 +1,78 @@
+package gatewaycmd
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+)
+
+// routingFlags are the flags that name fields of the payload.
+type routingFlags struct {
+	filter  []string
+	orderBy string
+}
+
+func (r *routingFlags) addFilterTo(cmd *cobra.Command) {
+	cmd.Flags().StringArrayVar(&r.filter, "filter", nil,
+		"`POINTER=VALUE` that a payload must have, such as '/data/currency=eur'; repeat it for other values or fields; \"\" is all")
+}
+
+func (r *routingFlags) addOrderTo(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&r.orderBy, "order-by", "",
+		"JSON `pointer` to a field, such as /customer/id; events with one value there keep their order; \"\" is the default")
+}
+
+// read copies the flags that were given.
+func (r *routingFlags) read(cmd *cobra.Command, to *types.SourceSettings) error {
+	to.OrderBy = cli.IfGiven(cmd, "order-by", &r.orderBy)
+	if !cmd.Flags().Changed("filter") {
+		return nil
+	}
+	to.Filter = map[string][]string{}
+	for _, text := range r.filter {
+		pointer, value, found := strings.Cut(text, "=")
+		switch {
+		case text == "":
+		case !found || !strings.HasPrefix(pointer, "/"):
+			return cli.UsageErrorf("--filter: %q is not a JSON pointer, = and a value, such as /data/currency=eur", cli.Shorten(text))
+		default:
+			to.Filter[pointer] = append(to.Filter[pointer], value)
+		}
+	}
+	return nil
+}
+
+// filterLines returns a line for each field of a destination's filter. The quotes show that a value with a comma is one value.
+func filterLines(x *types.Source) (lines [][2]string) {
+	for _, pointer := range slices.Sorted(maps.Keys(x.Filter)) {
+		var values []string
+		for _, value := range x.Filter[pointer] {
+			values = append(values, strconv.Quote(value))
+		}
+		lines = append(lines, [2]string{"filter", pointer + " is " + strings.Join(values, " or ")})
+	}
+	return lines
+}
+
+// takenText sums up which events a destination takes.
+func takenText(x *types.Source) string {
+	if len(x.Filter) > 0 {
+		return patternsText(x) + " (filtered)"
+	}
+	return patternsText(x)
+}
+
+// typeText returns an event's type, and its fine type if it has one.
+func typeText(e *types.Event) string {
+	if e.FineType == "" || e.Type == "" || strings.HasPrefix(e.FineType, e.Type+":") {
+		return cmp.Or(e.FineType, e.Type)
+	}
+	return e.Type + " (" + e.FineType + ")"
+}

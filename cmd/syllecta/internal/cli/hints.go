@@ -1,0 +1,84 @@
+package cli
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+
+	"github.com/syllecta/syllecta/api/client"
+)
+
+// These codes of the API get a hint that depends on the command.
+const (
+	CodeNotFound       = "not_found"
+	CodeOutcomeUnknown = "outcome_unknown"
+)
+
+// nextSteps tell what to do about an error of the API, by its code. The other errors say it themselves.
+var nextSteps = map[string]string{
+	"unknown_tenant":   "list the tenants with: syllecta tenant list",
+	"unknown_node":     "list the members with: syllecta cluster status",
+	"unreachable":      "check that it runs and that the address is right, then try again",
+	"other_cluster":    "to let it join this one, stop it and empty its data directory",
+	"different_disk":   "restore its old data directory, or remove the member and join with a new id",
+	"no_vote":          "make it a voter first: syllecta cluster promote NODE",
+	"not_caught_up":    "follow it with: syllecta cluster status --watch",
+	"change_pending":   "look at it with: syllecta cluster status, and try again in a moment",
+	"too_many_members": "remove one first: syllecta cluster remove NODE",
+	"quorum_at_risk":   "start the others first; to see what --force would mean: syllecta cluster remove NODE --dry-run",
+	"no_leader":        "see why with: syllecta cluster status",
+	"upgrade_pending":  "see the nodes' versions with: syllecta cluster status",
+}
+
+// HintAtList names what the verbs are about, such as "API keys", and the command that lists those, such as "key list".
+// WithHint points to that command.
+func (f *AdminFlags) HintAtList(things, list string) { f.things, f.list = things, list }
+
+// WithHint adds the next step to an error of the API that has one. The list of the group's things shows whether one exists, and
+// whether it was changed.
+func (f *AdminFlags) WithHint(err error) error {
+	code := client.CodeOf(err)
+	step := nextSteps[code]
+	switch {
+	case f.list == "":
+	case code == CodeNotFound:
+		step = "list the " + f.things + " with: syllecta " + f.ListCommand()
+	case code == CodeOutcomeUnknown:
+		step = "check whether it was done with: syllecta " + f.ListCommand()
+	}
+	if step == "" {
+		return err
+	}
+	return fmt.Errorf("%w; %s", err, step)
+}
+
+// ListCommand returns the command that lists the group's things, those of the same tenant if there is one.
+func (f *AdminFlags) ListCommand() string {
+	if f.tenant == "" {
+		return f.list
+	}
+	return f.list + " --tenant " + f.tenant
+}
+
+// ConnectionStep says what to check, by the step of the connection that has failed.
+func ConnectionStep(err error) string {
+	var (
+		name        *net.DNSError
+		certificate *tls.CertificateVerificationError
+		network     *net.OpError
+	)
+	switch {
+	case errors.As(err, &name):
+		return "check the name: getent hosts " + name.Name
+	case errors.As(err, &certificate):
+		return "name the CA with --ca-file, and check the names and the end of the node's certificate"
+	case errors.Is(err, http.ErrSchemeMismatch):
+		return "the port speaks no TLS: name it with http://"
+	case errors.As(err, &network):
+		return "check that the node runs and listens there, and that no firewall is in the way"
+	default:
+		return "check the address (--server, SYLLECTA_SERVER), the firewall, and the node's log"
+	}
+}

@@ -1,0 +1,197 @@
+package nodecmd
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/jedib0t/go-pretty/v6/text"
+	"github.com/spf13/cobra"
+
+	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/cmd/syllecta/dev"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+)
+
+func newDev(t *cli.Terminal, version string) *cobra.Command {
+	var o dev.Options
+	cmd := &cobra.Command{
+		Use:   "dev",
+		Short: "Run a throw-away cluster on this machine",
+		Long: "Run a throw-away cluster on this machine: real processes of this binary on loopback, a tenant, an API key,\n" +
+			"and a self-check that kills the leader. Kill any of the processes to watch the others go on.",
+		Example: `  syllecta dev
+  syllecta dev --data-dir ./data --port 5000
+  syllecta dev --nodes 1 --port 0 --json`,
+	}
+	flags := cmd.Flags()
+	flags.SortFlags = false
+	flags.StringVar(&o.DataDir, "data-dir", "",
+		"`directory` for the data, kept between runs (default a temporary one, removed on exit)")
+	flags.IntVar(&o.Nodes, "nodes", 3, "`number` of nodes: 1, 3 or 5")
+	flags.StringVar(&o.Bind, "bind", "",
+		"IP `address` on which the nodes serve HTTP and locks in plain text, such as 0.0.0.0 in a container; followers then forward (default loopback)")
+	flags.IntVar(&o.Port, "port", 4000,
+		"first HTTP `port`, 1024 to 65000, or 0 for free ports; the nodes use this one and the following, raft those 100 above, gossip 200, lock listeners 300")
+	flags.IntVar(&o.RaftMultiplier, "raft-multiplier", 3,
+		"`factor` from 1 to 10 that scales all raft timeouts; a server has 1, but here builds and tests starve the nodes")
+	flags.BoolVar(&t.JSON, "json", false, "print one JSON object when ready, then one for each event")
+	cmd.RunE = cli.Verb(func(cmd *cobra.Command, _ []string) error {
+		if err := o.Check(); err != nil {
+			return cli.UsageErrorf("%w", err)
+		}
+		if err := checkDevRelease(o); err != nil {
+			return err
+		}
+		defer t.WatchOwners(o.DataDir)()
+		ctx := cmd.Context()
+		if !signal.Ignored(syscall.SIGHUP) { // a throw-away cluster ends with its terminal, unless nohup runs it
+			var stop context.CancelFunc
+			ctx, stop = signal.NotifyContext(ctx, syscall.SIGHUP)
+			defer stop()
+		}
+		r := &devReport{t: t, version: version, options: o}
+		return dev.Run(ctx, o, dev.Report{Starting: r.starting, Checked: r.checked, Ready: r.ready, Event: r.event})
+	})
+	return cmd
+}
+
+// checkDevRelease checks the nodes' directories before dev.Run replaces the admin token and the logs beside them.
+func checkDevRelease(o dev.Options) error {
+	if o.DataDir == "" {
+		return nil
+	}
+	entries, _ := os.ReadDir(o.DataDir) // dev.Run creates it, or says why it cannot
+	for _, e := range entries {
+		if isNode, _ := filepath.Match("node[0-9]", e.Name()); !isNode {
+			continue
+		}
+		if err := cluster.CheckRelease(filepath.Join(o.DataDir, e.Name())); err != nil {
+			return fmt.Errorf("%w. For dev, that key is the file kek in %s: copy it into the new --data-dir", err, o.DataDir)
+		}
+	}
+	return nil
+}
+
+// devReport prints what happens, as text or as one JSON object per line.
+type devReport struct {
+	t       *cli.Terminal
+	version string
+	options dev.Options
+	mu      sync.Mutex // one message at a time
+}
+
+func (r *devReport) print(format string, args ...any) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	fmt.Fprintf(r.t.Out, format, args...) // the cluster goes on if nobody reads the output
+}
+
+// starting prints the headline.
+func (r *devReport) starting(dir string) {
+	if r.t.JSON {
+		return
+	}
+	fate := "kept"
+	if r.options.DataDir == "" {
+		fate = "removed on exit"
+	}
+	r.print("syllecta dev %s · %s on this machine · data in %s (%s)\n\n",
+		r.version, cli.Count(r.options.Nodes, "node"), dir, fate)
+}
+
+// checked prints a line of the self-check.
+func (r *devReport) checked(step string) {
+	if !r.t.JSON {
+		r.print("  %s %s\n", r.t.Paint(text.FgGreen, "✓"), step)
+	}
+}
+
+func (r *devReport) ready(v dev.Ready) {
+	v.Version = r.version
+	if r.t.JSON {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		_ = r.t.PrintJSON(v) // the cluster goes on if nobody reads the output
+		return
+	}
+	r.print("%s", r.readyText(v))
+}
+
+// readyText returns everything that a user needs, on one screen.
+func (r *devReport) readyText(v dev.Ready) string {
+	w := r.t.NewTable("NODE", "ROLE", "URL", "PID", "LOG")
+	var servers []string // all of them, so that clients go on when a node is killed
+	for _, n := range v.Nodes {
+		servers = append(servers, n.URL)
+		w.AppendRow([]any{n.Name, n.Role, n.URL, n.PID, n.Log})
+	}
+	admin := "SYLLECTA_ADMIN_TOKEN_FILE=" + cli.ShellWord(v.AdminTokenFile)
+	if r.options.Bind != "" { // a user outside the container reaches one port and no file
+		servers, admin = servers[:1], "SYLLECTA_ADMIN_TOKEN="+v.AdminToken
+	}
+	header := ` -H "Authorization: Bearer ` + v.APIKey + `" -H "Content-Type: application/json"`
+	farewell := "its data stays in " + v.DataDir
+	if v.Temporary {
+		farewell = "its data is removed"
+	}
+	return "\n" + w.Render() + `
+
+Open     ` + v.Backoffice + `
+Metrics  ` + v.URLs.Metrics + `
+Locks    ` + v.URLs.Redis + ` for the lock libraries of Redis
+Webhooks ` + v.URLs.API + `/v1/t/` + v.Tenant + `/webhooks/PROVIDER, once there is a source: ` + ownCommand() + ` source create --help
+
+export SYLLECTA_SERVER=` + strings.Join(servers, ",") + `
+export SYLLECTA_API_KEY=` + r.t.Paint(text.FgYellow, v.APIKey) + `
+export ` + admin + `
+
+Try it as the tenant "` + v.Tenant + `": take the lock, save the result, then take it again to see it replayed
+  curl -L -X POST ` + v.URLs.API + `/v1/record` + header + ` -d '{"scope":"orders","key":"order-2001"}'
+  curl -L -X PUT ` + v.URLs.API + `/v1/record` + header +
+		` -d '{"scope":"orders","key":"order-2001","body":{"status":"paid"}}'
+
+Ready in ` + fmt.Sprintf("%.1f", v.Seconds) + ` s. Kill any PID with kill -9 to watch the others go on. ` +
+		`Ctrl-C stops the cluster; ` + farewell + ".\n"
+}
+
+// ownCommand returns what to type to run this binary. After `go run` it is not on the PATH.
+func ownCommand() string {
+	self, err := os.Executable()
+	if onPath, _ := exec.LookPath("syllecta"); err != nil || onPath == self {
+		return "syllecta"
+	}
+	return cli.ShellWord(self)
+}
+
+// event prints what happened.
+func (r *devReport) event(e dev.Event) {
+	now := time.Now()
+	if !r.t.JSON {
+		r.print("%s  %s\n", now.Format(time.TimeOnly), r.eventText(e))
+		return
+	}
+	e.Time = now.UTC().Format("2006-01-02T15:04:05.000Z07:00")
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	_ = r.t.PrintJSON(e) // as in ready
+}
+
+func (r *devReport) eventText(e dev.Event) string {
+	message := cli.Printable(cli.OneLine(e.Message))
+	switch e.Event {
+	case "warning":
+		return e.Node + " " + r.t.Paint(text.FgYellow, strings.ToLower(e.Level)) + ": " + message
+	case "exited", "failed":
+		return r.t.Paint(text.FgRed, message)
+	default:
+		return message
+	}
+}

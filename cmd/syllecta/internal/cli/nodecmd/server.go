@@ -1,0 +1,102 @@
+package nodecmd
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/owner"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/server"
+	"github.com/syllecta/syllecta/cmd/syllecta/settings"
+	"github.com/syllecta/syllecta/internal/input"
+)
+
+func newServer(t *cli.Terminal, build server.Build) *cobra.Command {
+	var configFile string
+	var exitWithStdin bool
+	cmd := &cobra.Command{
+		Use:   "server",
+		Short: "Run a node",
+		Long: "Run a node: one of a cluster, or a cluster of one.\n\n" +
+			"The first example is all that one node needs. Its first start creates three files in secrets/: admin-token, kek, which\n" +
+			"encrypts webhooks, and api-key, a key of the tenant default. Later starts use them. Keep a copy of kek. The log then\n" +
+			"says how to open the Backoffice.\n\n" +
+			"Every setting has three spellings: a flag, an environment name and, with _ for -, a key of the TOML file\n" +
+			"that --config names. A flag wins over the environment, the environment over the file. The nodes of a cluster\n" +
+			"get the same --bootstrap-expect and --join, each its own addresses.",
+		Example: `  syllecta server --data-dir data --secrets-dir secrets --bootstrap
+  syllecta server --config /etc/syllecta/syllecta.toml --log-level debug
+  syllecta server --data-dir d --raft-addr 10.0.0.1:4100 --gossip-addr 10.0.0.1:4200 --allow-public-plaintext \
+    --http-addr 0.0.0.0:4000 --http-advertise 10.0.0.1:4000 --bootstrap-expect 3 --join 10.0.0.2:4100,10.0.0.3:4100`,
+	}
+	flags := cmd.Flags()
+	flags.SortFlags = false
+	flags.StringVar(&configFile, "config", "", "TOML `file` with settings")
+	settings.AddFlags(cmd)
+	flags.BoolVar(&exitWithStdin, "exit-with-stdin", false, "exit at once when standard input ends")
+	_ = flags.MarkHidden("exit-with-stdin") // fails only for a flag that does not exist
+	cmd.RunE = cli.Verb(func(cmd *cobra.Command, _ []string) error {
+		if exitWithStdin {
+			go exitAtEOF(t.In) // ends with the process
+		}
+		s, err := settings.Load(cmd.Flags(), os.Environ(), configFile)
+		if err != nil {
+			return cli.UsageErrorf("%w", err)
+		}
+		defer t.WatchOwners(s.Cluster.DataDir, s.Cluster.BackupDir, s.SecretsDir)()
+		return namingUnusable(serve(cmd.Context(), t, s, build), s.Cluster.DataDir, s.Cluster.BackupDir)
+	})
+	return cmd
+}
+
+// exitAtEOF ends the process when r ends. The parent holds the other end of this pipe, so the parent has ended, too.
+func exitAtEOF(r io.Reader) {
+	_, _ = io.Copy(io.Discard, r) // an error, too, means that the parent has ended
+	os.Exit(cli.ExitFailure)
+}
+
+// serve runs a node until ctx ends or the node fails.
+func serve(ctx context.Context, t *cli.Terminal, s settings.Node, build server.Build) error {
+	log, err := t.NewLogger(s.LogLevel, s.LogFormat)
+	if err != nil {
+		return err
+	}
+	for name, nearest := range s.Unknown {
+		log.Warn("ignoring an unknown environment variable", "name", name, "didYouMean", nearest)
+	}
+	if err := unusableFile(s.Cluster.DataDir, s.Cluster.BackupDir); err != nil { // the node may not need that file
+		log.Warn("cannot use a file", "error", err)
+	}
+	if os.Geteuid() == 0 && owner.Foreign(s.Cluster.DataDir) {
+		log.Warn("running as root in another user's data directory; new files become that user's when the node stops, unless it is killed")
+	}
+	if err := server.UseSecretsDir(&s, log); err != nil {
+		return err
+	}
+	if s.AdminTokenFile != "" {
+		if s.API.AdminToken, err = cli.ReadAdminToken(s.AdminTokenFile); err != nil {
+			return err
+		}
+		if _, err := input.Secret(s.API.AdminToken); err != nil {
+			log.Warn("the quotes around the admin token count as part of it", "file", s.AdminTokenFile)
+		}
+	}
+	if s.OperatorTokenFile != "" {
+		if s.API.OperatorToken, err = cli.ReadSecret("operator token", s.OperatorTokenFile); err != nil {
+			return err
+		}
+	}
+	err = server.Run(ctx, s, log, build)
+	switch {
+	case errors.Is(err, cluster.ErrRemoved):
+		return cli.Fail(cli.ExitRemoved, err)
+	case errors.As(err, new(server.FatalError)):
+		return cli.FailSilently(cli.ExitFailure, err)
+	}
+	return err
+}

@@ -1,0 +1,46 @@
+package cli_test
+
+import (
+	"io"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
+)
+
+func TestSearchesWaitForTheRateLimit(t *testing.T) {
+	t.Parallel()
+	const limited = `{"title":"Too many","status":429,"code":"rate_limited","requestId":"r","retryAfterMs":1}`
+	for args, pages := range map[string]map[string]string{ // by cursor
+		"events search a": {"": `{"events":[{"eventId":"first"}],"nextCursor":"c"}`, "c": `{"events":[{"eventId":"second"}]}`},
+		"record list --status 402": {
+			"":  `{"records":[],"completed":[{"key":"first"}],"searched":1,"cursor":"c"}`,
+			"c": `{"records":[],"completed":[{"key":"second"}],"searched":1}`,
+		},
+	} {
+		for _, c := range []struct {
+			refusals, requests int32 // each page is refused that often
+			code               int
+		}{{1, 4, cli.ExitOK}, {cli.MaxPageWaits + 1, cli.MaxPageWaits + 1, cli.ExitQuota}} {
+			var requests atomic.Int32
+			node := clitest.NewNode(t, func(w http.ResponseWriter, r *http.Request) {
+				response := pages[r.URL.Query().Get("cursor")]
+				if requests.Add(1)%(c.refusals+1) != 0 {
+					w.Header().Set("Content-Type", "application/problem+json")
+					w.WriteHeader(http.StatusTooManyRequests)
+					response = limited
+				}
+				io.WriteString(w, response)
+			})
+			environ := map[string]string{"SYLLECTA_SERVER": node.URL, "SYLLECTA_ADMIN_TOKEN": clitest.Token}
+			out, errText, code := program.Run(t, environ, strings.Fields(args+" --tenant shop --json")...)
+			if complete := strings.Contains(out, "first") && strings.Contains(out, "second"); code != c.code || complete != (code == cli.ExitOK) ||
+				requests.Load() != c.requests {
+				t.Errorf("%s with %d refusals: exit code %d after %d requests\n%s%s", args, c.refusals, code, requests.Load(), out, errText)
+			}
+		}
+	}
+}

@@ -1,0 +1,266 @@
+package recordcmd
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/syllecta/syllecta/cmd/syllecta/bench"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/internal/input"
+	"github.com/syllecta/syllecta/internal/secretfile"
+	"github.com/syllecta/syllecta/internal/words"
+)
+
+const benchHelp = `Put load on a cluster and measure its responses.
+
+  claim     claims of new keys
+  complete  a claim of a new key, then a PUT of its result
+  replay    claims of completed keys, which bench saves before it measures
+  contend   claims of a few hot keys; a connection that gets the lock releases it, the others go on to another key
+  mixed     claims: 70 % of new keys, 25 % of completed ones, 5 % of locked ones
+  batch     POST /v1/records with many claims of new keys
+
+Without --rate each connection sends a request as soon as it has the response to the one before. With --rate, requests
+are due at equal intervals, and the next free connection sends the one that is due. Its latency counts from the moment
+it was due. The result shows how many requests were due and not sent.
+
+The load goes to the leader, and follows it when the leader changes. bench sends the API key only to members: those that
+--server names, and with an admin token those that the cluster lists. It counts errors by kind and goes on. An operation
+is a claim with a response. Latencies are those of requests without error. CPU time per request adds up all nodes whose
+/metrics can be read; that of this program is shown beside it.
+
+With an admin token and no API key, bench creates a key for the tenant "bench" and revokes it at the end. Its records
+expire, see --ttl-seconds.`
+
+// benchFlags are the flags of bench.
+type benchFlags struct {
+	*cli.AdminFlags
+	apiKeyFile string
+	options    bench.Options
+}
+
+func newBench(t *cli.Terminal) *cobra.Command {
+	f := &benchFlags{AdminFlags: cli.NewAdminFlags(t)}
+	cmd := &cobra.Command{
+		Use:   "bench SCENARIO",
+		Short: "Put load on a cluster and measure it",
+		Long:  benchHelp,
+		Example: `  syllecta bench claim --admin-token-file token
+  syllecta bench complete --connections 256 --duration 30s --json
+  syllecta bench replay --keys 100000 --rate 5000
+  SYLLECTA_API_KEY=ck_… syllecta bench mixed --server http://10.0.0.1:4000,http://10.0.0.2:4000,http://10.0.0.3:4000`,
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: completeScenario,
+	}
+	f.addTo(cmd)
+	cmd.RunE = cli.Verb(func(cmd *cobra.Command, args []string) error {
+		f.options.Scenario, _ = input.Choice(args[0], bench.Scenarios...)
+		return f.run(cmd.Context())
+	})
+	return cmd
+}
+
+func (f *benchFlags) addTo(cmd *cobra.Command) {
+	flags, o := cmd.Flags(), &f.options
+	flags.SortFlags = false
+	flags.IntVar(&o.Connections, "connections", 64, "`number` of connections, each with one request at a time")
+	flags.Float64Var(&o.Rate, "rate", 0,
+		"`requests` per second on all connections together (default as many as the cluster can take)")
+	flags.DurationVar(&o.Duration, "duration", 10*time.Second, "how long to measure")
+	flags.DurationVar(&o.WarmUp, "warm-up", 2*time.Second, "how long to put load on the cluster before measuring")
+	flags.DurationVar(&o.Timeout, "timeout", 5*time.Second,
+		"a request without a response after this time, and at most a second more, has failed")
+	flags.IntVar(&o.KeyBytes, "key-bytes", 40, "length of a key, in `bytes`")
+	flags.IntVar(&o.BodyBytes, "body-bytes", 200, "size of a result as JSON, in `bytes`")
+	flags.IntVar(&o.Keys, "keys", 0,
+		"`number` of completed keys in replay and mixed (default 10000), of hot keys in contend (default 16)")
+	flags.IntVar(&o.BatchSize, "batch-size", 100, "`number` of claims in a request of batch")
+	flags.Int64Var(&o.TTLSeconds, "ttl-seconds", 0,
+		"TTL of the records, in `seconds` (default the time of the run and five minutes)")
+	flags.StringVar(&o.Scope, "scope", "bench", "scope of the keys")
+	flags.StringVar(&f.apiKeyFile, "api-key-file", "",
+		"`file` with an API key [SYLLECTA_API_KEY with the key itself]; none makes one with the admin token")
+	f.AdminFlags.AddTo(cmd)
+}
+
+func completeScenario(_ *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
+	if len(args) > 0 {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+	return bench.Scenarios, cobra.ShellCompDirectiveNoFileComp
+}
+
+var errNoBenchKey = errors.New("no API key: give one in SYLLECTA_API_KEY or --api-key-file; or give an admin token, " +
+	"to create one, with --admin-token-file or SYLLECTA_ADMIN_TOKEN_FILE")
+
+func (f *benchFlags) run(ctx context.Context) error {
+	if err := f.options.Check(); err != nil {
+		return cli.UsageErrorf("%w", err)
+	}
+	c, err := f.cluster()
+	if err != nil {
+		return err
+	}
+	result, err := bench.Run(ctx, c, f.options, func(phase string, total time.Duration, counts func() (int64, int64)) func() {
+		return showLoad(f.Term, phase, total, counts)
+	})
+	if errors.Is(err, bench.ErrUnknownLeader) {
+		err = cli.UsageErrorf("%w", err)
+	}
+	if result == nil {
+		return err
+	}
+	return errors.Join(f.report(result), err)
+}
+
+// cluster returns where the load goes, as the flags and the environment say.
+func (f *benchFlags) cluster() (c bench.Cluster, err error) {
+	for _, address := range f.Addresses() {
+		u, err := url.Parse(address)
+		if err != nil || u.Host == "" {
+			return c, cli.UsageErrorf("server: %q is not allowed; it must be a URL such as %s", address, cli.DefaultServer)
+		}
+		c.Servers = append(c.Servers, u)
+	}
+	if c.Admin, err = f.AdminClient(); err != nil && !errors.Is(err, cli.ErrNoAdminToken) {
+		return c, err
+	}
+	c.APIKey = f.Term.Variable("SYLLECTA_API_KEY")
+	if f.apiKeyFile != "" {
+		if c.APIKey, err = cli.ReadAPIKey(f.apiKeyFile); err != nil {
+			return c, err
+		}
+	}
+	if c.APIKey == "" && c.Admin == nil {
+		return c, cli.Fail(cli.ExitNotAuthorised, errNoBenchKey)
+	}
+	c.TLS = &tls.Config{MinVersion: tls.VersionTLS12}
+	file, err := input.Path(f.CAFile())
+	if err != nil {
+		return c, cli.UsageErrorf("CA file: %w", err)
+	}
+	if file != "" {
+		c.TLS.RootCAs = x509.NewCertPool()
+		if err := secretfile.AddCertificates(c.TLS.RootCAs, file); err != nil {
+			return c, cli.UsageErrorf("CA file: %w", err)
+		}
+	}
+	return c, nil
+}
+
+// report prints the result. A load without any successful request is a failure.
+func (f *benchFlags) report(r *bench.Result) error {
+	err := f.Term.Print(r, func() error { return f.Term.PrintText(benchText(f.Term, r)) })
+	if err == nil && r.Requests == 0 {
+		err = errors.New("no request succeeded")
+	}
+	return err
+}
+
+// benchText is the result for people.
+func benchText(t *cli.Terminal, r *bench.Result) string {
+	load := t.NewTable("SCENARIO", "CONNECTIONS", "RATE", "SECONDS", "REQUESTS", "REQUESTS/S", "OPERATIONS/S")
+	rate := "closed loop"
+	if r.Rate > 0 {
+		rate = fmt.Sprintf("%.0f/s", r.Rate)
+	}
+	load.AppendRow([]any{
+		r.Scenario, r.Connections, rate, fmt.Sprintf("%.1f", r.DurationSeconds), r.Requests,
+		fmt.Sprintf("%.0f", r.RequestsPerSecond), fmt.Sprintf("%.0f", r.OperationsPerSecond),
+	})
+	return load.Render() + "\n\n" + latencyTable(t, r) + "\n\n" + benchNotes(r)
+}
+
+func latencyTable(t *cli.Terminal, r *bench.Result) string {
+	w := t.NewTable("LATENCY IN MS", "MEAN", "P50", "P90", "P99", "P99.9", "MAX")
+	add := func(name string, l bench.Latency) {
+		cells := []any{name}
+		for _, v := range []float64{l.Mean, l.P50, l.P90, l.P99, l.P999, l.Max} {
+			cells = append(cells, fmt.Sprintf("%.2f", v))
+		}
+		w.AppendRow(cells)
+	}
+	for _, call := range slices.Sorted(maps.Keys(r.LatencyMsByCall)) {
+		add(call, r.LatencyMsByCall[call])
+	}
+	if len(r.LatencyMsByCall) != 1 {
+		add("all", r.LatencyMs)
+	}
+	return w.Render()
+}
+
+// benchNotes are remarks on the result, one for each line.
+func benchNotes(r *bench.Result) string {
+	o := r.Outcomes
+	var b strings.Builder
+	fmt.Fprintf(&b, "outcomes  %s\n", countsText([]string{"locked", "cached", "in progress", "stored", "released"},
+		[]int64{o.Locked, o.Cached, o.InProgress, o.Stored, o.Released}))
+	kinds := slices.Sorted(maps.Keys(r.Errors))
+	sums := make([]int64, len(kinds))
+	for i, kind := range kinds {
+		sums[i] = r.Errors[kind]
+	}
+	fmt.Fprintf(&b, "errors    %s\n", countsText(kinds, sums))
+	if r.Unsent > 0 {
+		fmt.Fprintf(&b, "unsent    %d requests were due and no connection was free: the rate is too high\n", r.Unsent)
+	}
+	if r.ServerNodes > 0 {
+		fmt.Fprintf(&b, "CPU       %.1f µs per request on %d of %d nodes, %.1f µs in this program\n",
+			r.ServerCPUMicrosPerRequest, r.ServerNodes, r.NodesAsked, r.GeneratorCPUMicrosPerRequest)
+		fmt.Fprintf(&b, "memory    %s in the largest node\n", words.Size(r.ServerMaxRSSBytes))
+	} else {
+		fmt.Fprintf(&b, "CPU       %.1f µs per request in this program; no node reports its own\n",
+			r.GeneratorCPUMicrosPerRequest)
+	}
+	changes := "all the time"
+	if r.LeaderChanges > 0 {
+		changes = "at the end, after " + cli.Count(int(r.LeaderChanges), "change")
+	}
+	fmt.Fprintf(&b, "leader    %s, %s\n", cli.Printable(r.Leader), changes)
+	return b.String()
+}
+
+// countsText is, for instance, "busy 12, timeout 1"; what there is none of is left out.
+func countsText(names []string, counts []int64) string {
+	var parts []string
+	for i, n := range counts {
+		if n > 0 {
+			parts = append(parts, fmt.Sprintf("%s %d", cli.Printable(names[i]), n))
+		}
+	}
+	if len(parts) == 0 {
+		return "none"
+	}
+	return strings.Join(parts, ", ")
+}
+
+// showLoad shows the progress of a load until finish is called.
+func showLoad(t *cli.Terminal, phase string, total time.Duration, counts func() (answered, failed int64)) (finish func()) {
+	start, last := time.Now(), int64(0)
+	return t.StartMeter(func(since time.Duration) string {
+		answered, failed := counts()
+		perSecond := float64(answered-last) / since.Seconds()
+		last = answered
+		return loadText(phase, time.Since(start), total, answered, failed, perSecond)
+	})
+}
+
+// loadText is, for instance, "measuring, 5s of 10s: 122400 requests, 24480/s now, 3 errors". A total of 0 is unknown.
+func loadText(phase string, elapsed, total time.Duration, answered, failed int64, perSecond float64) string {
+	of := ""
+	if total > 0 {
+		of = " of " + total.String()
+	}
+	return fmt.Sprintf("%s, %s%s: %s, %.0f/s now, %s", phase, elapsed.Round(time.Second), of,
+		cli.Count(answered, "request"), perSecond, cli.Count(failed, "error"))
+}

@@ -1,0 +1,202 @@
+package recordcmd
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"slices"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/input"
+	"github.com/syllecta/syllecta/internal/words"
+)
+
+func newRecord(t *cli.Terminal) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "record",
+		Short: "Show records, and say what came of work that was cut off",
+		Long: `Show records, and say what came of work that was cut off. A lapsed lock is work that began and saved no
+result. Find out what happened. If the work was done, complete the record. If not, delete it.
+
+With the admin token, name the tenant with --tenant; the changes are then in the audit log. An API key
+stands for its own tenant.`,
+		Example: `  syllecta record list --tenant shop
+  syllecta record complete orders order-2998 --tenant shop --body-file result.json
+  syllecta record delete orders order-2998 --tenant shop`,
+	}
+	f := cli.NewTenantFlags(t)
+	f.HintAtList("lapsed locks", "record list")
+	f.AddTo(cmd, cli.OneTenantUsage)
+	cmd.AddCommand(newRecordFind(f), newRecordList(f), newRecordScopes(f), newRecordShow(f), newRecordComplete(f), newRecordDelete(f),
+		newRecordErase(f))
+	return cmd
+}
+
+// addState adds a flag that names a state: lapsed, the default, or one of the others.
+func addState(cmd *cobra.Command, state *string, flag, usage string, others ...string) {
+	allowed := append([]string{"lapsed"}, others...)
+	cmd.Flags().StringVar(state, flag, allowed[0], usage+": "+words.OneOf(allowed))
+	cli.OfferChoices(cmd, flag, allowed)
+	cmd.PreRunE = func(*cobra.Command, []string) error {
+		if !slices.Contains(allowed, *state) {
+			return cli.UsageErrorf("--%s: %q is not allowed; it must be %s", flag, cli.Shorten(*state), words.OneOf(allowed))
+		}
+		return nil
+	}
+}
+
+func newRecordShow(f *cli.TenantFlags) *cobra.Command {
+	return &cobra.Command{
+		Use:   "show SCOPE KEY",
+		Short: "Show the state of a record, and its result",
+		Example: `  syllecta record show orders order-2998 --tenant shop
+  syllecta record show orders order-2998 --api-key-file key --json`,
+		Args: cobra.ExactArgs(2),
+		RunE: f.ForTenant(func(ctx context.Context, c *client.Client, args []string) error {
+			found, err := c.Record(ctx, types.RecordQuery{Scope: args[0], Key: args[1]})
+			if err == nil && found.State == "absent" {
+				return noRecord(args)
+			}
+			return f.Print(found, err, func() error { return printRecord(f.Term, found) })
+		}),
+	}
+}
+
+func noRecord(args []string) error {
+	return cli.Fail(cli.ExitNotFound, fmt.Errorf("the scope %q has no record with the key %q%s", args[0], args[1], spaceHint(args[1])))
+}
+
+func printRecord(t *cli.Terminal, found *types.RecordState) error {
+	lines := [][2]string{{"state", found.State}}
+	fingerprint, expires, body := found.Fingerprint, found.ExpiresAt, ""
+	switch r := found.Record; {
+	case r != nil:
+		lines = append(lines, [][2]string{
+			{"status", strconv.FormatInt(r.Status, 10)}, {"headers", string(r.Headers)}, {"saved", r.CreatedAt.String()},
+		}...)
+		fingerprint, expires, body = r.Fingerprint, r.ExpiresAt, "\n"+cli.IndentedJSON(r.Body)+"\n"
+	case found.LeaseRemainingMs > 0:
+		lines = append(lines, [2]string{"lease", "expires in " + cli.ShortDuration(found.LeaseRemainingMs)})
+	case found.State == "locked":
+		lines = append(lines, [2]string{"lease", "never expires"})
+	}
+	lines = append(lines, [][2]string{{"owner", found.Owner}, {"fence", fenceText(found.Fence)}, {"takeovers", takeoversText(found.Takeovers)}}...)
+	lines = append(lines, [2]string{"note", twiceText(found.Takeovers, found.EarlierHolder)})
+	w := t.NewTable("FIELD", "VALUE")
+	for _, line := range append(lines, [2]string{"fingerprint", fingerprint}, [2]string{"expires", expires.String()}) {
+		if line[1] != "" {
+			w.AppendRow(cli.Row(line[:]...))
+		}
+	}
+	return t.PrintText(w.Render() + "\n" + body)
+}
+
+// checkState refuses to change a record in another state than the operator expects: the key may be misspelt, or a caller may have
+// taken over.
+func checkState(f *cli.TenantFlags, ctx context.Context, c *client.Client, args []string, state string) error {
+	switch found, err := c.Record(ctx, types.RecordQuery{Scope: args[0], Key: args[1]}); {
+	case err != nil:
+		return f.WithHint(err)
+	case found.State == state:
+		return nil
+	case found.State == "absent":
+		return noRecord(args)
+	default:
+		return cli.Fail(cli.ExitConflict, fmt.Errorf("the record is %s, but --if-state is %s; nothing was changed", found.State, state))
+	}
+}
+
+const ifStateUsage = "`state` that the record must have"
+
+func newRecordComplete(f *cli.TenantFlags) *cobra.Command {
+	var state, file string
+	var result types.Completion
+	cmd := &cobra.Command{
+		Use:   "complete SCOPE KEY",
+		Short: "Save the result of work that was done",
+		Long: "Save the result of work that was done. Every later claim gets it. Without --if-state only a lapsed lock is\n" +
+			"completed: a caller that has just taken over keeps its lock. A saved result is never replaced.",
+		Example: `  syllecta record complete orders order-2998 --tenant shop --body-file result.json
+  syllecta record complete deploy v42 --api-key-file key --status 500`,
+		Args: cobra.ExactArgs(2),
+	}
+	addState(cmd, &state, "if-state", ifStateUsage, "locked", "absent")
+	cmd.Flags().StringVar(&file, "body-file", "", "`file` with the result as JSON, - for standard input; none saves null")
+	cmd.Flags().Int64Var(&result.Status, "status", http.StatusOK, "HTTP `status` of the result")
+	cmd.RunE = f.ForTenant(func(ctx context.Context, c *client.Client, args []string) (err error) {
+		if err := cli.InRange("status", result.Status, 100, 599); err != nil {
+			return err
+		}
+		if cmd.Flags().Changed("body-file") {
+			if result.Body, err = readBody(f.Term.In, file); err != nil {
+				return cli.UsageErrorf("--body-file: %w; nothing was saved", err)
+			}
+		}
+		if err := checkState(f, ctx, c, args, state); err != nil {
+			return err
+		}
+		result.Scope, result.Key, result.IfState = args[0], args[1], state
+		done, err := c.CompleteRecord(ctx, result)
+		return f.Print(done, err, func() error {
+			return f.Term.Say("%s is completed: callers get this result until %s", args[1], done.ExpiresAt)
+		})
+	})
+	return cmd
+}
+
+// readBody reads JSON from a file, or from in if the name is "-".
+func readBody(in io.Reader, name string) ([]byte, error) {
+	if name != "-" {
+		file, err := os.Open(name)
+		if err != nil {
+			return nil, err
+		}
+		defer file.Close()
+		in = file
+	}
+	body, err := input.Read(in, fsm.MaxBodyBytes)
+	switch {
+	case errors.Is(err, input.ErrTooLong):
+		return nil, fmt.Errorf("%s has more than %d bytes", name, fsm.MaxBodyBytes)
+	case err != nil:
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	if syntax, is := errors.AsType[*json.SyntaxError](json.Unmarshal(body, new(json.RawMessage))); is {
+		line := 1 + bytes.Count(body[:max(syntax.Offset-1, 0)], []byte("\n"))
+		return nil, fmt.Errorf("%s is not JSON, in which a text needs quotes: line %d: %w", name, line, syntax)
+	}
+	return body, nil
+}
+
+func newRecordDelete(f *cli.TenantFlags) *cobra.Command {
+	var state string
+	cmd := &cobra.Command{
+		Use:   "delete SCOPE KEY",
+		Short: "Delete a record, so that the next caller does the work again",
+		Long: "Delete a record, so that the next caller does the work again. Without --if-state only a lapsed lock is deleted: a\n" +
+			"caller that has just taken over keeps its lock.",
+		Example: `  syllecta record delete orders order-2998 --tenant shop
+  syllecta record delete deploy v42 --api-key-file key --if-state completed`,
+		Args: cobra.ExactArgs(2),
+	}
+	addState(cmd, &state, "if-state", ifStateUsage, "locked", "completed")
+	cmd.RunE = f.ForTenant(func(ctx context.Context, c *client.Client, args []string) error {
+		if err := checkState(f, ctx, c, args, state); err != nil {
+			return err
+		}
+		done, err := c.DeleteRecord(ctx, types.RecordName{Scope: args[0], Key: args[1], IfState: state})
+		return f.Print(done, err, func() error { return f.Term.Say("%s is deleted: the next caller does the work again", args[1]) })
+	})
+	return cmd
+}

@@ -1,0 +1,89 @@
+package recordcmd
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/fsm"
+)
+
+// eraseAgain warns of running `record erase` again in order to see the progress.
+const eraseAgain = "once a deletion has ended, the same command begins a new one, which also removes the results saved since"
+
+func newRecordErase(f *cli.TenantFlags) *cobra.Command {
+	var which types.NewDeletion
+	var yes bool
+	cmd := &cobra.Command{
+		Use:   "erase SCOPE",
+		Short: "Delete the records of a scope whose keys have a prefix",
+		Long: "Delete the saved results and lapsed locks that a scope has now, if their keys have a prefix. Live locks stay, and\n" +
+			"so does all that is saved later. The next caller of a deleted key does the work again. The audit log has the\n" +
+			"scope, and not the prefix.\n\n" +
+			"The cluster goes on if the command is interrupted, and GET /v1/deletions/{id} shows the progress. Once a deletion\n" +
+			"has ended, the same command begins a new one, which also removes the results saved since.",
+		Example: `  syllecta record erase signups --prefix ann@example.com/ --tenant shop --dry-run
+  syllecta record erase signups --prefix ann@example.com/ --tenant shop
+  syllecta record erase trials --all --api-key-file key --yes --json`,
+		Args: cobra.ExactArgs(1),
+	}
+	cmd.Flags().StringVar(&which.Prefix, "prefix", "", "`text` with which the keys begin")
+	cmd.Flags().BoolVar(&which.All, "all", false, "delete the whole scope")
+	cmd.Flags().BoolVar(&which.DryRun, "dry-run", false, "count the records and show examples, and delete nothing")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
+	cmd.RunE = f.ForTenant(func(ctx context.Context, c *client.Client, args []string) error {
+		which.Scope = args[0]
+		switch {
+		case which.All == (which.Prefix != ""), which.All && cmd.Flags().Changed("prefix"):
+			return cli.UsageErrorf("give either --prefix with some text, or --all for the whole scope")
+		case len(which.Prefix) > fsm.MaxKeyBytes:
+			return cli.UsageErrorf("--prefix: it has %d bytes, and a key has at most %d", len(which.Prefix), fsm.MaxKeyBytes)
+		}
+		if which.DryRun || !yes {
+			trial := which
+			trial.DryRun = true
+			plan, err := c.DeleteRecords(ctx, trial)
+			if err != nil || which.DryRun {
+				return f.Print(plan, err, func() error { return f.Term.PrintText(planText(plan)) })
+			}
+			if err := f.Term.Confirm(ctx, eraseQuestion(plan)); err != nil {
+				return err
+			}
+		}
+		x, err := c.DeleteRecords(ctx, which)
+		x, err = f.Term.AwaitDeletion(ctx, c, x, err, "; "+eraseAgain)
+		return f.Print(x, err, func() error { return f.Term.PrintText("deleted " + cli.DeletedText(x) + "\n" + keptLocksText(x)) })
+	})
+	return cmd
+}
+
+// eraseQuestion is asked even if the dry run has found nothing: a record may be saved before the deletion begins.
+func eraseQuestion(plan *types.Deletion) cli.Question {
+	return cli.Question{
+		Stakes:    cli.DeletedText(plan) + " would be deleted",
+		Prompt:    planText(plan) + "The next caller of a deleted key does the work again.",
+		Unchanged: "nothing is deleted",
+	}
+}
+
+func planText(plan *types.Deletion) string {
+	text := "would delete " + cli.DeletedText(plan)
+	if len(plan.Examples) > 0 {
+		text += ", such as:"
+	}
+	for _, key := range plan.Examples {
+		text += "\n  " + cli.Printable(key)
+	}
+	return text + "\n" + keptLocksText(plan)
+}
+
+func keptLocksText(x *types.Deletion) string {
+	if x.KeptLocks == 0 {
+		return ""
+	}
+	return "not deleted: " + cli.Count(x.KeptLocks, "live lock") + "; run the command again when that work has ended,\n" +
+		"which also removes the results saved since\n"
+}

@@ -1,0 +1,137 @@
+package recordcmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/jedib0t/go-pretty/v6/table"
+	"github.com/spf13/cobra"
+
+	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+)
+
+func newRecordFind(f *cli.TenantFlags) *cobra.Command {
+	var scope string
+	cmd := &cobra.Command{
+		Use:   "find KEY",
+		Short: "Find a key in any scope and state",
+		Long: "Find a key in any scope and state. The records with this key come first. Then come keys that begin with it, and\n" +
+			"what the middleware has stored for it as an Idempotency-Key. If that scope also has other keys, name it with --scope.",
+		Example: `  syllecta record find order-2001 --tenant shop
+  syllecta record find order-2001 --api-key-file key --scope orders --json`,
+		Args: cobra.ExactArgs(1),
+	}
+	cmd.Flags().StringVar(&scope, "scope", "", "`name` of a scope; none searches all of them")
+	cmd.RunE = f.ForTenant(func(ctx context.Context, c *client.Client, args []string) error {
+		key := args[0]
+		if key == "" {
+			return cli.UsageErrorf("the key is empty")
+		}
+		all := &types.LockList{Records: []types.Lock{}, Completed: []types.CompletedRecord{}}
+		var notes strings.Builder
+		for _, search := range []struct {
+			flag  string
+			query types.LockQuery
+		}{
+			{"key", types.LockQuery{Key: key}}, {"idempotency-key", types.LockQuery{IdempotencyKey: key}}, {"prefix", types.LockQuery{Prefix: key}},
+		} {
+			search.query.Scope, search.query.State = scope, "any"
+			more, err := addFound(ctx, c, search.query, all)
+			if err != nil {
+				return f.WithHint(err)
+			}
+			if more {
+				fmt.Fprintf(&notes, "note: there may be more; record list --state any --%s %q has all\n", search.flag, key)
+			}
+		}
+		if len(all.Records)+len(all.Completed) == 0 {
+			return keyNotFound(key)
+		}
+		if err := f.Print(all, nil, func() error { return f.Term.PrintTable(foundTable(f.Term, all, key)) }); err != nil {
+			return err
+		}
+		_, err := fmt.Fprint(f.Term.Err, notes.String())
+		return err
+	})
+	return cmd
+}
+
+// addFound adds the records of a query that all lacks, until it has read them all or a page's worth.
+func addFound(ctx context.Context, c *client.Client, query types.LockQuery, all *types.LockList) (more bool, err error) {
+	for read := 0; read < defaultRecordsLimit; {
+		page, err := c.Locks(ctx, query)
+		if err != nil {
+			return false, err
+		}
+		for _, l := range page.Records {
+			if !slices.ContainsFunc(all.Records, func(had types.Lock) bool { return had.Scope == l.Scope && had.Key == l.Key }) {
+				all.Records = append(all.Records, l)
+			}
+		}
+		for _, r := range page.Completed {
+			if !slices.ContainsFunc(all.Completed, func(had types.CompletedRecord) bool { return had.Scope == r.Scope && had.Key == r.Key }) {
+				all.Completed = append(all.Completed, r)
+			}
+		}
+		if page.Cursor == "" {
+			return false, nil
+		}
+		read, query.Cursor = read+len(page.Records)+len(page.Completed), page.Cursor
+	}
+	return true, nil
+}
+
+func keyNotFound(key string) error {
+	return cli.Fail(cli.ExitNotFound, fmt.Errorf("no key is %q or begins with it%s", key, spaceHint(key)))
+}
+
+// spaceHint offers a key without the spaces that were pasted with it. It is "" for any other key.
+func spaceHint(key string) string {
+	if trimmed := strings.TrimSpace(key); trimmed != key && trimmed != "" {
+		return fmt.Sprintf("; spaces are part of a key, so try %q", trimmed)
+	}
+	return ""
+}
+
+// foundTable has locks and completed records. Those whose key is first come before the others.
+func foundTable(t *cli.Terminal, found *types.LockList, first string) table.Writer {
+	var exact, others []table.Row
+	add := func(scope, key, state string, since types.Time, owner string, fence uint64, note string) {
+		r := cli.Row(scope, key, state, since.String(), owner, fenceText(fence), note)
+		if key == first {
+			exact = append(exact, r)
+		} else {
+			others = append(others, r)
+		}
+	}
+	for _, l := range found.Records {
+		add(l.Scope, l.Key, l.State, l.LockedAt, l.Owner, l.Fence, twiceText(l.Takeovers, l.EarlierHolder))
+	}
+	for _, r := range found.Completed {
+		add(r.Scope, r.Key, "completed", r.CreatedAt, r.Owner, r.Fence, twiceText(r.Takeovers, r.EarlierHolder))
+	}
+	w := t.NewTable("SCOPE", "KEY", "STATE", "LOCKED OR SAVED", "OWNER", "FENCE", "NOTE")
+	w.AppendRows(append(exact, others...))
+	return w
+}
+
+// twiceText is "" unless the lock was taken over.
+func twiceText(takeovers *int64, earlier *types.Holder) string {
+	var from string
+	if earlier != nil {
+		from = fmt.Sprintf("; taken over from %s (fence %d, locked %s)", cmp.Or(earlier.Owner, "a client without an owner"), earlier.Fence, earlier.LockedAt)
+	}
+	switch {
+	case takeovers == nil || *takeovers == 0:
+		return ""
+	case *takeovers == 1:
+		return "may have run twice" + from
+	default:
+		return fmt.Sprintf("may have run %d times%s", *takeovers+1, from)
+	}
+}

@@ -1,0 +1,131 @@
+package recordcmd
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+
+	"github.com/jedib0t/go-pretty/v6/table"
+	"github.com/spf13/cobra"
+
+	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+)
+
+const defaultRecordsLimit, maxRecordsLimit = 100, 1_000
+
+func addPaging(cmd *cobra.Command, things string, limit *int64, cursor *string) {
+	cmd.Flags().Int64Var(limit, "limit", defaultRecordsLimit, "largest `number` of "+things)
+	cmd.Flags().StringVar(cursor, "cursor", "", "`cursor` that the list before ended with")
+}
+
+// printPage prints a table, and how to get the next page if there is a cursor.
+func printPage(t *cli.Terminal, w table.Writer, cursor string) error {
+	if err := t.PrintTable(w); err != nil || cursor == "" {
+		return err
+	}
+	_, err := fmt.Fprintf(t.Err, "note: there may be more; go on with --cursor %s\n", cli.Printable(cursor))
+	return err
+}
+
+func newRecordList(f *cli.TenantFlags) *cobra.Command {
+	var query types.LockQuery
+	cmd := &cobra.Command{
+		Use:   "list",
+		Short: "List lapsed locks, those that are held, or completed records",
+		Long: "List lapsed locks, those that are held, or completed records. With --since, --until, --status or --taken-over, the\n" +
+			"command searches records in any state, and goes on until it has --limit of them.",
+		Example: `  syllecta record list --tenant shop
+  syllecta record list --tenant shop --state completed --scope orders --prefix order-29
+  syllecta record list --tenant shop --scope charges --since 24h --status 400+ --json`,
+	}
+	addState(cmd, &query.State, "state", "`state` of the records", "locked", "completed", "any")
+	cmd.Flags().StringVar(&query.Scope, "scope", "", "`name` of a scope; none lists all of them")
+	cmd.Flags().StringVar(&query.Prefix, "prefix", "", "`text` with which the keys begin")
+	cmd.Flags().StringVar(&query.Key, "key", "", "one `key`, in any scope")
+	cmd.Flags().StringVar(&query.IdempotencyKey, "idempotency-key", "", "`header` for which the middleware has stored the records")
+	addRecordFilter(cmd, &query)
+	addPaging(cmd, "records", &query.Limit, &query.Cursor)
+	cmd.RunE = f.ForTenant(func(ctx context.Context, c *client.Client, _ []string) error {
+		if err := cli.InRange("limit", query.Limit, 1, maxRecordsLimit); err != nil {
+			return err
+		}
+		if err := checkRecordFilter(cmd, &query); err != nil {
+			return err
+		}
+		page, err := listRecords(ctx, c, query)
+		return f.Print(page, err, func() error {
+			if query.State == "completed" {
+				return printPage(f.Term, completedTable(f.Term, page.Completed), page.Cursor)
+			}
+			if query.State == "any" {
+				return printPage(f.Term, foundTable(f.Term, page, ""), page.Cursor)
+			}
+			return printPage(f.Term, lockTable(f.Term, page.Records), page.Cursor)
+		})
+	})
+	return cmd
+}
+
+func lockTable(t *cli.Terminal, locks []types.Lock) table.Writer {
+	w := t.NewTable("SCOPE", "KEY", "STATE", "FENCE", "LOCKED", "END OF LEASE", "OWNER")
+	for _, l := range locks {
+		w.AppendRow(cli.Row(l.Scope, l.Key, l.State, fenceText(l.Fence), l.LockedAt.String(), l.LeaseEndsAt.String(), l.Owner))
+	}
+	return w
+}
+
+func completedTable(t *cli.Terminal, records []types.CompletedRecord) table.Writer {
+	w := t.NewTable("SCOPE", "KEY", "STATUS", "SAVED", "EXPIRES", "FENCE", "TAKEOVERS", "OWNER")
+	for _, r := range records {
+		w.AppendRow(cli.Row(r.Scope, r.Key, strconv.FormatInt(r.Status, 10), r.CreatedAt.String(), r.ExpiresAt.String(),
+			fenceText(r.Fence), takeoversText(r.Takeovers), r.Owner))
+	}
+	return w
+}
+
+// fenceText is "" if the fence is unknown.
+func fenceText(fence uint64) string {
+	if fence == 0 {
+		return ""
+	}
+	return strconv.FormatUint(fence, 10)
+}
+
+// takeoversText is "" if their number is unknown.
+func takeoversText(n *int64) string {
+	if n == nil {
+		return ""
+	}
+	return strconv.FormatInt(*n, 10)
+}
+
+func newRecordScopes(f *cli.TenantFlags) *cobra.Command {
+	var query types.ScopeQuery
+	cmd := &cobra.Command{
+		Use:   "scopes",
+		Short: "List the scopes that have completed records or locks",
+		Example: `  syllecta record scopes --tenant shop
+  syllecta record scopes --api-key-file key --json`,
+	}
+	addPaging(cmd, "scopes", &query.Limit, &query.Cursor)
+	cmd.RunE = f.ForTenant(func(ctx context.Context, c *client.Client, _ []string) error {
+		if err := cli.InRange("limit", query.Limit, 1, maxRecordsLimit); err != nil {
+			return err
+		}
+		page, err := c.Scopes(ctx, query)
+		for err == nil && len(page.Scopes) == 0 && page.Cursor != "" { // an empty table would say that there are none
+			query.Cursor = page.Cursor
+			page, err = c.Scopes(ctx, query)
+		}
+		return f.Print(page, err, func() error {
+			w := f.Term.NewTable("SCOPE")
+			for _, s := range page.Scopes {
+				w.AppendRow(cli.Row(s.Name))
+			}
+			return printPage(f.Term, w, page.Cursor)
+		})
+	})
+	return cmd
+}

@@ -1,0 +1,150 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/syllecta/syllecta/api/spelling"
+)
+
+// Execute runs one command line on a tree from [NewRoot], and returns the exit code.
+func Execute(t *Terminal, root *cobra.Command, args []string) int {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	// The first signal shuts the process down. It also removes the handler, so that a second signal ends the process at once.
+	context.AfterFunc(ctx, stop)
+
+	root.SetArgs(args)
+	err := root.ExecuteContext(ctx)
+	fmt.Fprint(t.Err, ErrorLine(t.namingToken(err)))
+	return ExitCode(err)
+}
+
+// usageTemplate is cobra's, with the descriptions of flags wrapped at 100 columns.
+const usageTemplate = `Usage:{{if and .Runnable (not .HasAvailableSubCommands)}}
+  {{.UseLine}}{{end}}{{if .HasAvailableSubCommands}}
+  {{.CommandPath}} [command]{{end}}{{if .HasExample}}
+
+Examples:
+{{.Example}}{{end}}{{if .HasAvailableSubCommands}}
+
+Commands:{{range .Commands}}{{if (or .IsAvailableCommand (eq .Name "help"))}}
+  {{rpad .Name .NamePadding}} {{.Short}}{{end}}{{end}}{{end}}{{if .HasAvailableLocalFlags}}
+
+Flags:
+{{.LocalFlags.FlagUsagesWrapped 100 | trimTrailingWhitespaces}}{{end}}{{if .HasAvailableInheritedFlags}}
+
+Flags of all these commands:
+{{.InheritedFlags.FlagUsagesWrapped 100 | trimTrailingWhitespaces}}{{end}}{{if .HasAvailableSubCommands}}
+
+Use "{{.CommandPath}} [command] --help" for more about a command.{{end}}
+`
+
+// NewRoot returns the command syllecta with these commands below it. version is what --version prints.
+func NewRoot(t *Terminal, version string, commands ...*cobra.Command) *cobra.Command {
+	root := &cobra.Command{
+		Use:   "syllecta",
+		Short: "Makes retried writes happen once",
+		Long: "Syllecta is a self-hosted, clustered store that makes retried writes happen once.\n\n" +
+			exitCodesHelp,
+		Example: `  syllecta dev                                     # three nodes on this machine, ready to try
+  syllecta server --data-dir data --secrets-dir secrets --bootstrap            # one node
+  syllecta key create --tenant default --admin-token-file secrets/admin-token  # another API key
+  source <(syllecta completion bash)               # commands, flags and names complete from now on`,
+		Version:       version,
+		SilenceUsage:  true,
+		SilenceErrors: true,
+	}
+	root.SetVersionTemplate("{{.Version}}\n")
+	root.SetFlagErrorFunc(SuggestFlag)
+	root.SetIn(t.In)
+	root.SetOut(t.Out)
+	root.SetErr(t.Err)
+	root.SetUsageTemplate(usageTemplate)
+	root.AddCommand(commands...)
+	setDefaults(root)
+	return root
+}
+
+// setDefaults makes a command that only groups others show its help. All others take no arguments unless they say so.
+func setDefaults(cmd *cobra.Command) {
+	switch {
+	case cmd.HasSubCommands():
+		cmd.Args, cmd.SuggestionsMinimumDistance = knownCommand, maxTypos
+		cmd.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
+	case cmd.Args == nil:
+		cmd.Args = cobra.NoArgs
+	default:
+		cmd.Args = namingMissing(cmd.Args)
+	}
+	takeAsTyped(cmd)
+	for _, sub := range cmd.Commands() {
+		setDefaults(sub)
+	}
+}
+
+// knownCommand refuses an unknown subcommand, and suggests a similar one.
+func knownCommand(cmd *cobra.Command, args []string) error {
+	if len(args) == 0 {
+		return nil
+	}
+	hint := ""
+	if near := cmd.SuggestionsFor(args[0]); len(near) > 0 {
+		hint = "; did you mean " + strings.Join(near, " or ") + "?"
+	}
+	return UsageErrorf("unknown command %q for %q%s", args[0], cmd.CommandPath(), hint)
+}
+
+// maxTypos is the largest edit distance at which a command or flag is suggested.
+const maxTypos = 2
+
+// SuggestFlag adds a similar flag to the error about an unknown one.
+func SuggestFlag(cmd *cobra.Command, err error) error {
+	unknown, ok := errors.AsType[*pflag.NotExistError](err)
+	if !ok {
+		return err
+	}
+	if before := cmd.Flags().Args(); cmd.HasSubCommands() && len(before) > 0 { // the flag belongs to a command that is misspelt
+		return knownCommand(cmd, before)
+	}
+	var names []string
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if !f.Hidden {
+			names = append(names, f.Name)
+		}
+	})
+	typed := cmp.Or(unknown.GetSpecifiedShortnames(), unknown.GetSpecifiedName())
+	if near, distance := spelling.Nearest(typed, names); distance <= maxTypos && distance < len(typed) {
+		return fmt.Errorf("%w; did you mean --%s?", err, near)
+	}
+	return err
+}
+
+// argumentNames are those for which "a" and the word of the usage line would be wrong.
+var argumentNames = map[string]string{
+	"EVENT": "the id of an event", "KEYID": "the id of an API key", "SECRETID": "the id of a secret", "DIR": "a directory",
+}
+
+// namingMissing makes a check of the number of arguments name the first one that is missing.
+func namingMissing(check cobra.PositionalArgs) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		if check(cmd, args) == nil {
+			return nil
+		}
+		name, wanted := strings.TrimPrefix(cmd.CommandPath(), "syllecta "), strings.Fields(cmd.Use)[1:]
+		if len(args) >= len(wanted) {
+			return UsageErrorf("%s has too many arguments: %s", name, cmd.UseLine())
+		}
+		word, _, _ := strings.Cut(wanted[len(args)], "=")
+		return UsageErrorf("%s needs %s: %s", name, cmp.Or(argumentNames[word], "a "+strings.ToLower(word)), cmd.UseLine())
+	}
+}

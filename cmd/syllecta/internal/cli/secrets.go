@@ -1,0 +1,68 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"strings"
+
+	"github.com/syllecta/syllecta/internal/input"
+	"github.com/syllecta/syllecta/internal/secretfile"
+)
+
+const (
+	minAdminTokenBytes = 16
+	maxAdminTokenBytes = 4096
+)
+
+// ReadAdminToken reads the admin token from a file, which must be readable by its owner alone.
+func ReadAdminToken(path string) (string, error) { return ReadSecret("admin token", path) }
+
+// ReadAPIKey reads an API key from a file that only its owner can read. No key has quotes of its own.
+func ReadAPIKey(path string) (string, error) {
+	key, err := ReadSecret("API key", path)
+	return input.Value(key), err
+}
+
+// ReadSecret reads a secret from a file that only its owner can read. Errors call the secret what.
+func ReadSecret(what, path string) (string, error) {
+	content, err := ReadPrivate(what, path)
+	if err != nil {
+		return "", err
+	}
+	secret := input.Trim(string(content))
+	if len(secret) < minAdminTokenBytes || len(secret) > maxAdminTokenBytes {
+		return "", UsageErrorf("%s file %s: it has %d bytes; it must have %d to %d",
+			what, path, len(secret), minAdminTokenBytes, maxAdminTokenBytes)
+	}
+	if lines := 1 + strings.Count(secret, "\n"); lines > 1 {
+		return "", UsageErrorf("%s file %s: it has %d lines; it must have only the %s", what, path, lines, what)
+	}
+	if strings.ContainsFunc(secret, func(r rune) bool { return r <= ' ' || r == ',' || r > '~' }) {
+		return "", UsageErrorf("%s file %s: only visible ASCII characters without commas are allowed", what, path)
+	}
+	return secret, nil
+}
+
+// ReadPrivate reads a file that only its owner can read. Errors call the content what.
+func ReadPrivate(what, path string) ([]byte, error) {
+	content, err := ReadPrivateText(what, path)
+	if err != nil {
+		return nil, err
+	}
+	return input.Lines(content), nil
+}
+
+// ReadPrivateText is ReadPrivate without the trimming of lines.
+func ReadPrivateText(what, path string) ([]byte, error) {
+	content, err := secretfile.ReadText(path)
+	system := new(fs.PathError)
+	switch {
+	case err == nil:
+		return content, nil
+	case errors.As(err, &system):
+		return nil, fmt.Errorf("%s file: %w", what, err)
+	default:
+		return nil, UsageErrorf("%s file: %w", what, err)
+	}
+}

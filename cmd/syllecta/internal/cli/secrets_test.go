@@ -1,0 +1,45 @@
+package cli_test
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
+)
+
+func TestReadAdminToken(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		content string
+		mode    os.FileMode
+		want    string // in the error; "" for none
+	}{
+		"good":            {"  0123456789abcdef\n", 0o600, ""},
+		"read only":       {"0123456789abcdef", 0o400, ""},
+		"group can write": {"0123456789abcdef", 0o660, "can be read by others (mode 0660); run: chmod 600 "},
+		"others can read": {"0123456789abcdef", 0o604, "run: chmod 600 "},
+		"short":           {"0123456789abcde\n", 0o600, "has 15 bytes; it must have 16 to 4096"},
+		"empty":           {"", 0o600, "has 0 bytes"},
+		"long":            {strings.Repeat("x", cli.MaxAdminTokenBytes+1), 0o600, "it must have 16 to 4096"},
+		"two lines":       {"0123456789abcdef\n0123456789abcdef", 0o600, "it has 2 lines"},
+	} {
+		token, err := cli.ReadAdminToken(clitest.WriteFile(t, c.content, c.mode))
+		switch {
+		case c.want == "" && (err != nil || token != "0123456789abcdef"):
+			t.Errorf("%s: got %q, %v", name, token, err)
+		case c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want) || token != ""):
+			t.Errorf("%s: got %q, %v; want an error with %q", name, token, err, c.want)
+		case err != nil && strings.Contains(err.Error(), "abcde"):
+			t.Errorf("%s: the error shows the token: %v", name, err)
+		}
+	}
+	if _, err := cli.ReadAdminToken(t.TempDir()); err == nil {
+		t.Error("a directory was taken for a token file")
+	}
+	if _, err := cli.ReadAdminToken(filepath.Join(t.TempDir(), "none")); err == nil {
+		t.Error("a missing file was taken for a token file")
+	}
+}

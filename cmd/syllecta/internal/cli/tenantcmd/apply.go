@@ -1,0 +1,142 @@
+package tenantcmd
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/apply"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/internal/input"
+)
+
+func newApply(t *cli.Terminal) *cobra.Command {
+	f := cli.NewAdminFlags(t)
+	o := apply.Options{Waiting: func(why error) { fmt.Fprint(t.Err, cli.ErrorLine(fmt.Errorf("waiting: %w", why))) }}
+	cmd := &cobra.Command{
+		Use:   "apply FILE",
+		Short: "Make the cluster match a file of plans, tenants, API keys and sources",
+		Long: `Make the cluster match a TOML file of plans, tenants, API keys, sources and destinations. - is standard input.
+
+  [[tenants]]
+  slug = "shop"
+
+  [[tenants.keys]]
+  name = "checkout"
+  secret = { env = "SHOP_API_KEY" }   # or { file = "shop.key" }; from syllecta key generate
+
+The fields are those of the API, and docs/SETUP.md lists them. A second run changes nothing. Nothing is
+deleted or revoked, and what the file does not mention stays as it is. If the file has faults, the command
+names their lines, changes nothing, and exits with 2.`,
+		Example: `  syllecta apply setup.toml --dry-run
+  syllecta apply setup.toml`,
+		Args: cobra.ExactArgs(1),
+	}
+	f.AddTo(cmd)
+	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "show the differences, and change nothing")
+	cmd.Flags().DurationVar(&o.Wait, "wait", time.Minute, "longest `time` to wait for a cluster that is starting or has no leader")
+	cmd.RunE = cli.Verb(func(cmd *cobra.Command, args []string) error {
+		if o.Wait < 0 {
+			return cli.UsageErrorf("--wait: %s is not allowed; it must be a time such as 30s", o.Wait)
+		}
+		file, err := readSetup(t, args[0])
+		if err != nil {
+			return err
+		}
+		c, err := f.AdminClient()
+		if faults := file.Faults(); err != nil && faults != nil {
+			return printFaults(t, args[0], faults)
+		} else if err != nil {
+			return err
+		}
+		results, err := file.Apply(cmd.Context(), c, o)
+		if faults, ok := errors.AsType[apply.Faults](err); ok {
+			return printFaults(t, args[0], faults)
+		} else if err != nil && len(results) == 0 {
+			return f.WithHint(err)
+		}
+		done := applied{DryRun: o.DryRun, Results: results}
+		return errors.Join(err, t.Print(done, func() error { return t.PrintText(done.text(err == nil)) }))
+	})
+	return cmd
+}
+
+func readSetup(t *cli.Terminal, name string) (*apply.File, error) {
+	from, secrets := t.In, apply.Secrets{Env: t.Env}
+	if name != "-" {
+		path, err := input.Path(name)
+		if err != nil {
+			return nil, cli.UsageErrorf("%w", err)
+		}
+		file, err := os.Open(path)
+		if err != nil {
+			return nil, cli.UsageErrorf("%w", err)
+		}
+		defer file.Close()
+		from, secrets.Dir = file, filepath.Dir(path)
+	}
+	text, err := input.Read(from, apply.MaxFileBytes)
+	if err != nil {
+		return nil, cli.UsageErrorf("%s: %w", name, err)
+	}
+	return apply.Parse(input.Lines(text), secrets), nil
+}
+
+// printFaults writes each fault as compilers do, so that editors find its line.
+func printFaults(t *cli.Terminal, name string, faults apply.Faults) error {
+	if name == "-" {
+		name = "stdin"
+	}
+	for _, f := range faults {
+		fmt.Fprintln(t.Err, cli.Printable(fmt.Sprintf("%s:%d: %s", name, f.Line, f.Text)))
+	}
+	return cli.UsageErrorf("the file has %s; nothing was changed", cli.Count(len(faults), "fault"))
+}
+
+// applied is what apply prints.
+type applied struct {
+	DryRun  bool           `json:"dryRun"`
+	Results []apply.Result `json:"results"`
+}
+
+// text has the things that differ or have a note, and a summary if the run is complete.
+func (a *applied) text(complete bool) string {
+	var b strings.Builder
+	line := func(format string, args ...any) { b.WriteString(cli.Printable(fmt.Sprintf(format, args...)) + "\n") }
+	counts := make(map[string]int)
+	for _, r := range a.Results {
+		if counts[r.Action]++; r.Action == "none" && len(r.Notes) == 0 {
+			continue
+		}
+		line("%s %s %s", strings.Replace(r.Action, "none", "keep", 1), r.Kind, r.Name)
+		for _, c := range r.Changes {
+			switch {
+			case c.Before == "" && c.After == "":
+				line("  %s: new value, not shown", c.Field)
+			case r.Action == "create":
+				line("  %s: %s", c.Field, c.After)
+			default:
+				line("  %s: %s -> %s", c.Field, cmp.Or(c.Before, "none"), cmp.Or(c.After, "none"))
+			}
+		}
+		for _, note := range r.Notes {
+			line("  note: %s", note)
+		}
+	}
+	switch {
+	case !complete:
+	case counts["none"] == len(a.Results):
+		line("The cluster matches the file; nothing was changed.")
+	case a.DryRun:
+		line("%d to create, %d to update, %d unchanged. This was a dry run; nothing was changed.", counts["create"], counts["update"], counts["none"])
+	default:
+		line("%d created, %d updated, %d unchanged.", counts["create"], counts["update"], counts["none"])
+	}
+	return b.String()
+}

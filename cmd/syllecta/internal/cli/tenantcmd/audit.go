@@ -1,0 +1,297 @@
+package tenantcmd
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/fsm"
+)
+
+const (
+	defaultAuditLimit = 100
+	maxAuditLimit     = 100_000
+	maxAuditSeq       = 1<<53 - 1 // the largest number that every JSON reader takes exactly
+)
+
+func newAudit(t *cli.Terminal) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "audit",
+		Short: "Show and verify the log of changes to tenants, keys, plans, sources, events and members",
+		Long: "Show and verify the audit log: who changed tenants, keys, plans and members, when, and what. Each entry has\n" +
+			"a hash over itself and the one before. Only deleting a tenant changes entries: it blanks those of the tenant.",
+		Example: `  syllecta audit list
+  syllecta audit verify --json`,
+	}
+	f := cli.NewAdminFlags(t)
+	f.AddTo(cmd)
+	cmd.AddCommand(newAuditList(f), newAuditVerify(f))
+	return cmd
+}
+
+func newAuditList(f *cli.AdminFlags) *cobra.Command {
+	var after int64
+	var limit int
+	var key string
+	cmd := &cobra.Command{
+		Use:   "list",
+		Short: "List entries of the audit log, oldest first",
+		Example: `  syllecta audit list
+  syllecta audit list --after 100 --limit 1000
+  syllecta audit list --key ada@example.com --json`,
+	}
+	cmd.Flags().Int64Var(&after, "after", 0, "`number` of the entry after which to begin; 0 begins with the first")
+	cmd.Flags().IntVar(&limit, "limit", defaultAuditLimit, "largest `number` of entries")
+	cmd.Flags().StringVar(&key, "key", "", "list only the changes of records with this `key`, whether the entries hold it plain or hashed")
+	cli.CompleteFlag(cmd, "key", cobra.NoFileCompletions)
+	cmd.RunE = f.AsAdmin(func(ctx context.Context, c *client.Client, _ []string) error {
+		if cmd.Flags().Changed("key") && key == "" {
+			return cli.UsageErrorf("--key: it must not be empty")
+		}
+		if err := cmp.Or(cli.InRange("after", after, 0, maxAuditSeq), cli.InRange("limit", limit, 1, maxAuditLimit)); err != nil {
+			return err
+		}
+		var entries []types.AuditEntry
+		last, err := walkAuditOfKey(ctx, c, key, after, limit, func(e *types.AuditEntry) error {
+			entries = append(entries, *e)
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+		last.Entries = cli.OrEmpty(entries)
+		return f.Print(last, nil, func() error { return printAudit(f.Term, last, key != "") })
+	})
+	return cmd
+}
+
+// auditPageEntries is the largest number of entries in one response.
+const auditPageEntries = 1_000
+
+// WalkAudit calls see for at most limit entries after the one with that number, in their order. It returns the last page.
+func WalkAudit(ctx context.Context, c *client.Client, after int64, limit int, see func(*types.AuditEntry) error) (
+	*types.AuditPage, error) {
+	return walkAuditOfKey(ctx, c, "", after, limit, see)
+}
+
+// walkAuditOfKey is WalkAudit for the entries about a record's key, or for all entries if key is "".
+func walkAuditOfKey(ctx context.Context, c *client.Client, key string, after int64, limit int, see func(*types.AuditEntry) error) (
+	*types.AuditPage, error) {
+	for {
+		page, err := c.AuditLog(ctx, types.AuditQuery{Key: key, After: after, Limit: int64(min(limit, auditPageEntries))})
+		if err != nil {
+			return nil, err
+		}
+		for i := range page.Entries {
+			e := &page.Entries[i]
+			if int64(e.Seq) <= after {
+				return nil, fmt.Errorf("the audit log has entry %d after entry %d", e.Seq, after)
+			}
+			after = int64(e.Seq)
+			if err := see(e); err != nil {
+				return nil, err
+			}
+		}
+		limit -= len(page.Entries)
+		if page.Next == 0 || limit <= 0 || len(page.Entries) == 0 {
+			return page, nil
+		}
+	}
+}
+
+// printAudit prints the entries, and the command that lists the next ones.
+func printAudit(t *cli.Terminal, page *types.AuditPage, byKey bool) error {
+	w := t.NewTable("SEQ", "AT", "ACTOR", "ROLE", "FROM", "ACTION", "TARGET", "CHANGES")
+	for _, e := range page.Entries {
+		changes := make([]string, len(e.Changes))
+		for i, c := range e.Changes {
+			changes[i] = changeText(c)
+		}
+		actor := e.Actor
+		if e.ActorName != "" {
+			actor = e.ActorName + " (" + e.Actor + ")"
+		}
+		w.AppendRow(cli.Row(strconv.FormatUint(e.Seq, 10), e.At.String(), actor, e.Role, e.Address, e.Action, e.Target,
+			strings.Join(changes, ", ")))
+	}
+	if err := t.PrintTable(w); err != nil || page.Next == 0 {
+		return err
+	}
+	if byKey {
+		t.Note(fmt.Sprintf("there are more; go on with the same --key and --after %d", page.Next))
+		return nil
+	}
+	_, err := fmt.Fprintf(t.Err, "note: there are %d entries in all; go on with: syllecta audit list --after %d\n",
+		page.Total, page.Next)
+	return err
+}
+
+func changeText(c types.AuditChange) string {
+	switch {
+	case c.Before == "":
+		return fmt.Sprintf("%s: %s", c.Member, auditValue(c.After))
+	case c.After == "":
+		return fmt.Sprintf("%s: %s → none", c.Member, auditValue(c.Before))
+	default:
+		return fmt.Sprintf("%s: %s → %s", c.Member, auditValue(c.Before), auditValue(c.After))
+	}
+}
+
+// auditValue returns a value for display, in quotes if it could be misread.
+func auditValue(value string) string {
+	value = cli.Shorten(value)
+	if value == "" || value == "none" || strings.ContainsAny(value, " ,\"→") {
+		return strconv.Quote(value)
+	}
+	return value
+}
+
+// auditVerdict is the result of verifying the audit log.
+type auditVerdict struct {
+	Entries  uint64    `json:"entries"`
+	LastHash auditHash `json:"lastHash"` // zeros if there are no entries
+	// ExpectedAt is the sequence number of the entry with the expected hash.
+	ExpectedAt *uint64 `json:"expectedAt,omitempty"`
+}
+
+func newAuditVerify(f *cli.AdminFlags) *cobra.Command {
+	var expect string
+	cmd := &cobra.Command{
+		Use:   "verify",
+		Short: "Recompute the hashes of the whole audit log",
+		Long: "Read the whole audit log and recompute its hashes. A changed, inserted or missing entry breaks the chain.\n\n" +
+			"An attacker could recompute all later hashes or cut off the end. To notice that as well, keep the last hash in\n" +
+			"another place and pass it with --expect next time. If an entry has this hash, the log up to it is unchanged.\n" +
+			"Deleting a tenant changes the hashes from that tenant's first entry on, so keep the new last hash afterwards.",
+		Example: `  syllecta audit verify
+  syllecta audit verify --expect 7d865e959b2466918c9863afca942d0fb89d7c9ac0c99bafc3749504ded97730
+  syllecta audit verify --json`,
+	}
+	cmd.Flags().StringVar(&expect, "expect", "", "`hash` that an entry must have: the last one of an earlier run")
+	cmd.RunE = f.AsAdmin(func(ctx context.Context, c *client.Client, _ []string) error {
+		expected, ok := parseAuditHash(expect)
+		isExpected := cmd.Flags().Changed("expect")
+		if isExpected && !ok {
+			return cli.UsageErrorf("--expect: %q is not allowed; it must be a hash of 64 hexadecimal digits", cli.Shorten(expect))
+		}
+		v, err := verifyAudit(ctx, c, expected)
+		if err != nil {
+			return err
+		}
+		if !isExpected {
+			v.ExpectedAt = nil
+		} else if v.ExpectedAt == nil {
+			return fmt.Errorf("none of the %d entries of the audit log has the hash %s: the log was rewritten or cut off",
+				v.Entries, expected)
+		}
+		return f.Print(v, nil, func() error { return printVerdict(f.Term, v) })
+	})
+	return cmd
+}
+
+// auditPasses bounds how often a verification begins.
+const auditPasses = 3
+
+// errBrokenChain is the result for an entry with a wrong hash.
+var errBrokenChain = errors.New("does not follow from the ones before")
+
+// verifyAudit verifies the log. The deletion of a tenant may give the log new hashes between two pages, so verifyAudit begins again if
+// the last good entry has changed.
+func verifyAudit(ctx context.Context, c *client.Client, expected auditHash) (auditVerdict, error) {
+	for range auditPasses {
+		v, err := followAuditChain(ctx, c, expected)
+		if !errors.Is(err, errBrokenChain) || v.Entries == 0 {
+			return v, err
+		}
+		again, readErr := c.AuditLog(ctx, types.AuditQuery{After: int64(v.Entries) - 1, Limit: 1})
+		if readErr != nil {
+			return v, fmt.Errorf("%w; a tenant's deletion may be the cause, but entry %d cannot be read again: %v", err, v.Entries, readErr)
+		}
+		if len(again.Entries) == 0 || again.Entries[0].Hash == v.LastHash.String() {
+			return v, err
+		}
+	}
+	return auditVerdict{}, fmt.Errorf("the audit log is not verified: it got new hashes during each of %d readings, as it does when a tenant "+
+		"is deleted; run the command again", auditPasses)
+}
+
+// followAuditChain reads the log and recomputes its chain. After an error, v ends with the last good entry.
+func followAuditChain(ctx context.Context, c *client.Client, expected auditHash) (v auditVerdict, err error) {
+	notice := func() {
+		if v.LastHash == expected {
+			at := v.Entries
+			v.ExpectedAt = &at
+		}
+	}
+	notice() // the zeros of an empty log
+	last, err := WalkAudit(ctx, c, 0, math.MaxInt, func(e *types.AuditEntry) error {
+		if e.Seq != v.Entries+1 {
+			return fmt.Errorf("the audit log was changed: entry %d is missing", v.Entries+1)
+		}
+		hash, err := chainedHash(e, v.LastHash)
+		if err != nil {
+			return fmt.Errorf("the audit log was changed: entry %d %w: %w", e.Seq, errBrokenChain, err)
+		}
+		v.Entries, v.LastHash = e.Seq, hash
+		notice()
+		return nil
+	})
+	if err == nil && v.Entries != last.Total {
+		err = fmt.Errorf("the audit log was changed: it has %d entries, and the node reports %d", v.Entries,
+			last.Total)
+	}
+	return v, err
+}
+
+func printVerdict(t *cli.Terminal, v auditVerdict) error {
+	words := fmt.Sprintf("entries: %d, and every hash follows from the ones before\nlast hash: %s", v.Entries, v.LastHash)
+	if v.ExpectedAt != nil {
+		words += fmt.Sprintf("\nup to entry %d the log is what it was when that hash was the last", *v.ExpectedAt)
+	}
+	_, err := fmt.Fprintln(t.Out, words)
+	return err
+}
+
+// auditHash is the hash of an entry.
+type auditHash [32]byte
+
+func (h auditHash) String() string { return hex.EncodeToString(h[:]) }
+
+// MarshalJSON returns the hash as hexadecimal text.
+func (h auditHash) MarshalJSON() ([]byte, error) { return json.Marshal(h.String()) }
+
+func parseAuditHash(text string) (h auditHash, ok bool) {
+	b, err := hex.DecodeString(text)
+	return auditHash(append(b, h[:]...)[:len(h)]), err == nil && len(b) == len(h)
+}
+
+// chainedHash returns the hash of an entry, if it follows from the content and the hash before.
+func chainedHash(e *types.AuditEntry, previous auditHash) (auditHash, error) {
+	claimed, ok := parseAuditHash(e.Hash)
+	if !ok {
+		return claimed, fmt.Errorf("%q is not a hash", cli.Shorten(e.Hash))
+	}
+	entry := fsm.AuditEntry{
+		Seq: e.Seq, Index: e.Index, AtMs: e.At.UnixMilli(), Tenant: e.Tenant, Action: e.Action, Target: e.Target, Hash: claimed,
+		By: fsm.Actor{Name: e.Actor, Role: e.Role, RequestID: e.RequestID, Address: e.Address},
+	}
+	for _, c := range e.Changes {
+		entry.Changes = append(entry.Changes, fsm.AuditChange(c))
+	}
+	hash, err := entry.ChainHash(previous)
+	if err == nil && auditHash(hash) != claimed {
+		err = fmt.Errorf("its hash is %s and should be %s", claimed, auditHash(hash))
+	}
+	return hash, err
+}

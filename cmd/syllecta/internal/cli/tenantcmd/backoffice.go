@@ -1,0 +1,95 @@
+package tenantcmd
+
+import (
+	"context"
+	"fmt"
+	"html"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/internal/words"
+)
+
+func newBackoffice(t *cli.Terminal) *cobra.Command {
+	f := cli.NewTenantFlags(t)
+	var link types.NewSignInLink
+	var open bool
+	cmd := &cobra.Command{
+		Use:   "backoffice",
+		Short: "Make a link that opens the Backoffice in a browser",
+		Long: "Make a link that signs you in to the Backoffice, the web pages that every node serves. The link works once, within\n" +
+			"five minutes. With --tenant it opens that tenant's pages only, so you can give it to a customer.\n" +
+			"syllecta link revoke ends a link and its session.",
+		Example: `  syllecta backoffice --open
+  syllecta backoffice --tenant shop --scope events:read --name anna`,
+	}
+	f.AddTo(cmd, "`slug` of the tenant whose pages the link opens; none opens all pages")
+	flags := cmd.Flags()
+	flags.BoolVar(&open, "open", false, "open the link in this machine's browser")
+	flags.StringVar(&link.Name, "name", "", "who the link is for, as the audit log shows it")
+	flags.StringSliceVar(&link.Scopes, "scope", nil,
+		"what the link allows: "+strings.Join(keyScopes, ", ")+"; repeat it for several (default all but admin:tenant)")
+	cli.OfferChoices(cmd, "scope", keyScopes)
+	cmd.RunE = cli.Verb(func(cmd *cobra.Command, _ []string) error {
+		for _, scope := range link.Scopes {
+			if !slices.Contains(keyScopes, scope) {
+				return cli.UsageErrorf("--scope: %q is not allowed; it must be %s", cli.Shorten(scope), words.OneOf(keyScopes))
+			}
+		}
+		if cmd.Flags().Changed("scope") && len(link.Scopes) == 0 {
+			return cli.UsageErrorf("--scope: it must be %s", words.OneOf(keyScopes))
+		}
+		c, err := f.KeyOrAdmin()
+		if err != nil {
+			return err
+		}
+		link.Tenant = f.Tenant()
+		return showLink(f, cmd.Context(), c, link, open)
+	})
+	return cmd
+}
+
+func showLink(f *cli.TenantFlags, ctx context.Context, c *client.Client, link types.NewSignInLink, open bool) error {
+	made, err := c.CreateSignInLink(ctx, link)
+	if err == nil && open {
+		if err := openInBrowser(made.URL); err != nil {
+			fmt.Fprintf(f.Term.Err, "cannot open a browser, so open the link yourself: %v\n", err)
+		}
+	}
+	return f.Print(made, err, func() error { return f.Term.PrintText(made.URL + "\n") })
+}
+
+// openInBrowser opens a page that leads to a URL. The URL is a secret, and other users can see command lines, so the browser gets the
+// name of a file that only this user can read.
+func openInBrowser(url string) error {
+	dir, err := os.UserCacheDir()
+	if err != nil {
+		return err
+	}
+	dir = filepath.Join(dir, "syllecta")
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	file := filepath.Join(dir, "backoffice.html")
+	if err := os.Remove(file); err != nil && !os.IsNotExist(err) { // others may have been allowed to read it
+		return err
+	}
+	page := `<!doctype html><meta http-equiv="refresh" content="0;url=` + html.EscapeString(url) + `"><title>Syllecta</title>`
+	if err := os.WriteFile(file, []byte(page), 0o600); err != nil {
+		return err
+	}
+	program := map[string]string{"darwin": "open", "windows": "explorer"}[runtime.GOOS]
+	if program == "" {
+		program = "xdg-open"
+	}
+	return exec.Command(program, file).Run()
+}

@@ -1,0 +1,165 @@
+package tenantcmd
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/input"
+	"github.com/syllecta/syllecta/internal/words"
+)
+
+// Limits of --expires-in.
+const (
+	minKeyLife = time.Minute
+	maxKeyLife = 87_600 * time.Hour // ten years
+)
+
+// keyScopes are the scopes that an API key can have. A key without scopes allows everything.
+var keyScopes = fsm.AllScopes.Names()
+
+func newKey(t *cli.Terminal, generate Generators) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "key",
+		Short: "Create, list and revoke API keys",
+		Long: "Create, list and revoke API keys. With the admin token, name the tenant with --tenant. An API key with the scope\n" +
+			"admin:tenant manages those of its own tenant.",
+		Example: `  syllecta key create --tenant shop --name checkout
+  syllecta key revoke --tenant shop key_2Qx…`,
+	}
+	f := cli.NewTenantFlags(t)
+	f.HintAtList("API keys", "key list")
+	f.AddTo(cmd, cli.OneTenantUsage)
+	cmd.AddCommand(newKeyCreate(f), newKeyGenerate(t, generate), newKeyList(f), newKeyRevoke(f))
+	return cmd
+}
+
+func newKeyList(f *cli.TenantFlags) *cobra.Command {
+	return &cobra.Command{
+		Use:   "list",
+		Short: "List a tenant's API keys, the revoked ones included",
+		Example: `  syllecta key list --tenant shop
+  syllecta key list --tenant shop --json`,
+		RunE: f.ForTenant(func(ctx context.Context, c *client.Client, _ []string) error {
+			all, err := c.Keys(ctx)
+			return f.Print(all, err, func() error { return printKeys(f.Term, all.Keys...) })
+		}),
+	}
+}
+
+func newKeyRevoke(f *cli.TenantFlags) *cobra.Command {
+	return &cobra.Command{
+		Use:   "revoke KEYID",
+		Short: "Revoke an API key",
+		Long:  "Revoke an API key at once, on every node. The tenant's records stay, and its other keys stay valid.",
+		Example: `  syllecta key revoke --tenant shop key_2Qx…
+  syllecta key revoke --tenant shop key_2Qx… --json`,
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: completeKeys(f),
+		RunE: f.ForTenant(func(ctx context.Context, c *client.Client, args []string) error {
+			revoked, err := c.RevokeKey(ctx, args[0])
+			return f.Print(revoked, err, func() error { return printKeys(f.Term, *revoked) })
+		}),
+	}
+}
+
+func printKeys(t *cli.Terminal, keys ...types.Key) error {
+	w := t.NewTable("ID", "NAME", "ENDS IN", "SCOPES", "CREATED", "EXPIRES", "LAST USED", "REVOKED")
+	for _, k := range keys {
+		scopes := strings.Join(k.Scopes, " ")
+		if scopes == "*" {
+			scopes = "all"
+		}
+		w.AppendRow(cli.Row(k.ID, k.Name, k.Hint, scopes, k.CreatedAt.String(), k.ExpiresAt.String(), k.LastUsedAt.String(),
+			k.RevokedAt.String()))
+	}
+	return t.PrintTable(w)
+}
+
+// keyCreateFlags are the flags of key create.
+type keyCreateFlags struct {
+	name      string
+	scopes    []string
+	expiresIn time.Duration
+	expiresAt string
+}
+
+func newKeyCreate(f *cli.TenantFlags) *cobra.Command {
+	var given keyCreateFlags
+	cmd := &cobra.Command{
+		Use:   "create",
+		Short: "Create an API key and print its secret, once",
+		Long: "Create an API key and print its secret. The cluster keeps only a hash: the secret cannot be shown again.\n\n" +
+			"Without --scope the key allows everything that its tenant may do. Without an expiry it is valid until it is revoked.",
+		Example: `  syllecta key create --tenant shop
+  syllecta key create --tenant shop --name checkout --scope records:read --scope records:write
+  syllecta key create --tenant shop --expires-in 30d --json`,
+	}
+	flags := cmd.Flags()
+	flags.StringVar(&given.name, "name", "", "what the key is for")
+	flags.StringSliceVar(&given.scopes, "scope", nil,
+		"what the key allows: "+strings.Join(keyScopes, ", ")+"; repeat it for several (default everything)")
+	flags.DurationVar(&given.expiresIn, "expires-in", 0, "`time` after which the key expires, such as 30d")
+	flags.StringVar(&given.expiresAt, "expires-at", "", "`instant` at which the key expires, such as \"2027-01-31 10:00\"; in UTC unless it has an offset")
+	cli.OfferChoices(cmd, "scope", keyScopes)
+	cli.CompleteFlag(cmd, "expires-in", cobra.NoFileCompletions)
+	cli.CompleteFlag(cmd, "expires-at", cobra.NoFileCompletions)
+	cmd.RunE = f.ForTenant(func(ctx context.Context, c *client.Client, _ []string) error {
+		spec, err := given.spec(cmd, time.Now())
+		if err != nil {
+			return err
+		}
+		made, err := c.CreateKey(ctx, spec)
+		return f.Print(made, err, func() error {
+			if err := printKeys(f.Term, *made); err != nil {
+				return err
+			}
+			_, err := fmt.Fprintf(f.Term.Out, "\nAPI key, shown only once: %s\n", made.Secret)
+			return err
+		})
+	})
+	return cmd
+}
+
+// spec checks the flags. It refuses a flag with an empty value, because the key would allow more than was meant.
+func (c *keyCreateFlags) spec(cmd *cobra.Command, now time.Time) (types.NewKey, error) {
+	spec := types.NewKey{Name: c.name, Scopes: c.scopes}
+	given := cmd.Flags().Changed
+	for _, scope := range c.scopes {
+		if !slices.Contains(keyScopes, scope) {
+			return spec, cli.UsageErrorf("--scope: %q is not allowed; it must be %s", cli.Shorten(scope), words.OneOf(keyScopes))
+		}
+	}
+	if given("scope") && len(c.scopes) == 0 {
+		return spec, cli.UsageErrorf("--scope: it must be %s", words.OneOf(keyScopes))
+	}
+	if given("expires-in") && given("expires-at") {
+		return spec, cli.UsageErrorf("--expires-in and --expires-at cannot be used together")
+	}
+	if given("expires-in") {
+		if c.expiresIn < minKeyLife || c.expiresIn > maxKeyLife {
+			return spec, cli.UsageErrorf("--expires-in: %v is not allowed; it must be a time from 1m to 87600h such as 720h",
+				c.expiresIn)
+		}
+		spec.ExpiresAt = &types.Time{Time: now.Add(c.expiresIn)}
+	}
+	if given("expires-at") {
+		at, err := input.Time(c.expiresAt, time.UTC, now)
+		if life, noLength := input.Duration(c.expiresAt); noLength == nil {
+			at = now.Add(life) // a key expires ahead
+		}
+		if err != nil {
+			return spec, cli.UsageErrorf("--expires-at: %q is not allowed: %w", cli.Shorten(c.expiresAt), err)
+		}
+		spec.ExpiresAt = &types.Time{Time: at}
+	}
+	return spec, nil
+}

@@ -1,0 +1,94 @@
+package tenantcmd
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
+	"github.com/syllecta/syllecta/fsm"
+)
+
+func TestKeyCreate(t *testing.T) {
+	t.Parallel()
+	const post = "POST /v1/admin/tenants/shop/keys "
+	for _, c := range []clitest.Case{
+		{"key create --tenant shop --scope records:read --scope records:write --json",
+			[]string{post + `{"scopes":["records:read","records:write"]}`}, clitest.KeyOneMade + "\n", "", cli.ExitOK},
+		{"key create --tenant shop --scope records:read,usage:read --name x --json",
+			[]string{post + `{"name":"x","scopes":["records:read","usage:read"]}`}, clitest.KeyOneMade + "\n", "", cli.ExitOK},
+		{"key create --tenant shop --expires-at 2027-01-31T01:00:00+01:00 --json",
+			[]string{post + `{"expiresAt":"2027-01-31T00:00:00.000Z"}`}, clitest.KeyOneMade + "\n", "", cli.ExitOK},
+
+		{"key create --tenant shop --scope records", nil, "",
+			`--scope: "records" is not allowed; it must be records:read, records:write, usage:read, events:read, webhooks:write or admin:tenant`, cli.ExitUsage},
+		{"key create --tenant shop --scope=", nil, "",
+			`--scope: it must be records:read, records:write, usage:read, events:read, webhooks:write or admin:tenant`, cli.ExitUsage},
+		{"key create --tenant shop --scope=records:read,", nil, "",
+			`--scope: "" is not allowed; it must be records:read, records:write, usage:read, events:read, webhooks:write or admin:tenant`, cli.ExitUsage},
+		{"key create --tenant shop --expires-in 59s", nil, "",
+			"--expires-in: 59s is not allowed; it must be a time from 1m to 87600h such as 720h", cli.ExitUsage},
+		{"key create --tenant shop --expires-in 87601h", nil, "",
+			"--expires-in: 87601h0m0s is not allowed; it must be a time from 1m to 87600h such as 720h", cli.ExitUsage},
+		{"key create --tenant shop --expires-in -1h", nil, "",
+			"--expires-in: -1h0m0s is not allowed; it must be a time from 1m to 87600h such as 720h", cli.ExitUsage},
+		{"key create --tenant shop --expires-at 01.02.2027", nil, "",
+			`--expires-at: "01.02.2027" is not allowed: day and month come in either order in such a date; write the year first, as in 2026-12-25`, cli.ExitUsage},
+		{"key create --tenant shop --expires-at=", nil, "",
+			`--expires-at: "" is not allowed: ` + clitest.NoTime, cli.ExitUsage},
+		{"key create --tenant shop --expires-in 1h --expires-at 2027-01-31T00:00:00Z", nil, "",
+			"--expires-in and --expires-at cannot be used together", cli.ExitUsage},
+	} {
+		t.Run(c.Args, func(t *testing.T) {
+			t.Parallel()
+			program.Check(t, c, clitest.CannedAnswers)
+		})
+	}
+}
+
+func TestKeyExpiresIn(t *testing.T) {
+	t.Parallel()
+	api := clitest.NewAdminAPI(t, clitest.CannedAnswers)
+	before := time.Now().Truncate(time.Second)
+	if _, errText, code := program.Run(t, api.Env(), "key", "create", "--tenant", "shop", "--expires-in", "720h"); code != cli.ExitOK {
+		t.Fatalf("exit code %d, %q", code, errText)
+	}
+	var sent struct{ ExpiresAt time.Time }
+	body, _ := strings.CutPrefix(api.Requests[0], "POST /v1/admin/tenants/shop/keys ")
+	if err := json.Unmarshal([]byte(body), &sent); err != nil {
+		t.Fatal(err)
+	}
+	life := 720 * time.Hour
+	if sent.ExpiresAt.Before(before.Add(life)) || sent.ExpiresAt.After(time.Now().Add(life)) {
+		t.Errorf("got %s", body)
+	}
+}
+
+// TestKeyScopes keeps the words in step with what the cluster knows.
+func TestKeyScopes(t *testing.T) {
+	t.Parallel()
+	var all fsm.Scopes
+	for _, name := range keyScopes {
+		scope, ok := fsm.ScopeNamed(name)
+		if !ok {
+			t.Errorf("%s is none", name)
+		}
+		all |= scope
+	}
+	if known := (all<<1 | all).Names(); len(known) != len(keyScopes) {
+		t.Errorf("the cluster knows %q", known)
+	}
+}
+
+func TestExpiryLiesAhead(t *testing.T) {
+	t.Parallel()
+	cmd, now := newKeyCreate(new(cli.TenantFlags)), time.Now()
+	if err := cmd.ParseFlags([]string{"--expires-at=30d"}); err != nil {
+		t.Fatal(err)
+	}
+	if spec, err := (&keyCreateFlags{expiresAt: "30d"}).spec(cmd, now); err != nil || spec.ExpiresAt.Sub(now) != 720*time.Hour {
+		t.Errorf("got %v, %v", spec.ExpiresAt, err)
+	}
+}

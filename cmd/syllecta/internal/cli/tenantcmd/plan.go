@@ -1,0 +1,233 @@
+package tenantcmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/words"
+)
+
+const (
+	// unlimitedPlan is the built-in plan without limits. It never changes, and tenants without another plan have it.
+	unlimitedPlan = "unlimited"
+	// starterPlan is the built-in plan that can be changed, but not deleted.
+	starterPlan = "starter"
+)
+
+// onExceedWords are the values of a plan's onExceed. The first is the default.
+var onExceedWords = []string{"reject", "hold"}
+
+func newPlan(t *cli.Terminal) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "plan",
+		Short: "Create, change and delete plans",
+		Long: "Create, change and delete plans. A plan sets the limits of its tenants. A change takes effect at once, on every\n" +
+			"node.\n\n" +
+			"Two are built in: unlimited, which every tenant without another one has and which never changes, and starter,\n" +
+			"an example to change or to copy.",
+		Example: `  syllecta plan set gold --monthly-claims 1000000 --requests-per-second 200
+  syllecta tenant update shop --plan gold
+  syllecta plan list --json`,
+	}
+	f := cli.NewAdminFlags(t)
+	f.HintAtList("plans", "plan list")
+	f.AddTo(cmd)
+	cmd.AddCommand(newPlanList(f), newPlanShow(f), newPlanSet(f), newPlanDelete(f))
+	return cmd
+}
+
+func newPlanList(f *cli.AdminFlags) *cobra.Command {
+	return &cobra.Command{
+		Use:   "list",
+		Short: "List all plans",
+		Example: `  syllecta plan list
+  syllecta plan list --server http://10.0.0.1:4000 --json`,
+		RunE: f.AsAdmin(func(ctx context.Context, c *client.Client, _ []string) error {
+			all, err := c.Plans(ctx)
+			return f.Print(all, err, func() error { return printPlans(f.Term, all.Plans...) })
+		}),
+	}
+}
+
+func newPlanShow(f *cli.AdminFlags) *cobra.Command {
+	return &cobra.Command{
+		Use:   "show NAME",
+		Short: "Show a plan",
+		Example: `  syllecta plan show starter
+  syllecta plan show gold --json`,
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: cli.CompleteFirst(completePlans(f)),
+		RunE: f.AsAdmin(func(ctx context.Context, c *client.Client, args []string) error {
+			found, err := c.Plan(ctx, args[0])
+			return f.Print(found, err, func() error { return printPlans(f.Term, *found) })
+		}),
+	}
+}
+
+func newPlanDelete(f *cli.AdminFlags) *cobra.Command {
+	return &cobra.Command{
+		Use:   "delete NAME",
+		Short: "Delete a plan that no tenant has",
+		Long:  "Delete a plan that no tenant has. The built-in ones stay.",
+		Example: `  syllecta plan delete gold
+  syllecta plan delete gold --json`,
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: cli.CompleteFirst(completePlans(f, unlimitedPlan, starterPlan)),
+		RunE: f.AsAdmin(func(ctx context.Context, c *client.Client, args []string) error {
+			done, err := c.DeletePlan(ctx, args[0])
+			return f.Print(done, err, func() error { return f.Term.Say("plan %s was deleted", args[0]) })
+		}),
+	}
+}
+
+const maxRetentionDays = fsm.MaxRetentionMs / 86_400_000
+
+// planLimits are the limits of a plan: the flags of plan set, and the columns of plan list and plan show.
+var planLimits = []planLimit{
+	{"monthly-claims", "CLAIMS PER MONTH", "no limit", fsm.MaxMonthlyClaims,
+		"`number` of locks granted per calendar month (UTC); 0 is no limit",
+		func(p *types.Plan) *int64 { return &p.MonthlyClaims }},
+	{"requests-per-second", "REQUESTS PER SECOND", "no limit", fsm.MaxRequestsPerSecond,
+		"`number` of claims per second of one API key; 0 is no limit",
+		func(p *types.Plan) *int64 { return &p.RequestsPerSecond }},
+	{"max-ttl-seconds", "MAX TTL SECONDS", "by node", fsm.MaxTTLMs / 1000,
+		"longest TTL, in `seconds`, that a request may set; 0 leaves it to the nodes' settings",
+		func(p *types.Plan) *int64 { return &p.MaxTTLSeconds }},
+	{"max-body-bytes", "MAX BODY BYTES", "by node", fsm.MaxBodyBytes,
+		"largest body, in `bytes`, that a record may store; 0 leaves it to the nodes' settings",
+		func(p *types.Plan) *int64 { return &p.MaxBodyBytes }},
+	{monthlyEvents, "EVENTS PER MONTH", "no limit", fsm.MaxMonthlyClaims,
+		"`number` of webhook events accepted per calendar month (UTC); 0 is no limit",
+		func(p *types.Plan) *int64 { return &p.MonthlyEvents }},
+	{"event-retention", "EVENT DAYS", "180", maxRetentionDays, "`days` for which events are kept; 0 is 180",
+		func(p *types.Plan) *int64 { return &p.EventRetentionDays }},
+	{"payload-retention", "PAYLOAD DAYS", "30", maxRetentionDays,
+		"`days` for which the payloads of events are kept, as the tenant's payload policy has them; 0 is 30",
+		func(p *types.Plan) *int64 { return &p.PayloadRetentionDays }},
+	{"max-stored-bytes", "STORED BYTES", "no limit", fsm.MaxMonthlyClaims,
+		"`bytes` that may be kept of locks, results and events before no lock is granted and no event accepted; 0 is no limit",
+		func(p *types.Plan) *int64 { return &p.MaxStoredBytes }},
+	{"max-events", "STORED EVENTS", "default", fsm.MaxMonthlyClaims,
+		"`number` of events that may be kept; 0 is 5000000",
+		func(p *types.Plan) *int64 { return &p.MaxEvents }},
+	{"max-event-bytes", "EVENT BYTES", "default", fsm.MaxMonthlyClaims,
+		"`bytes` of events that may be kept; 0 is 32 GiB. If this and --max-events are 0, delivered and ignored events are kept " +
+			"within 200000 and 256 MiB",
+		func(p *types.Plan) *int64 { return &p.MaxEventBytes }},
+}
+
+const monthlyEvents = "monthly-events"
+
+type planLimit struct {
+	flag   string
+	column string
+	zero   string // what the column shows for 0
+	high   int64  // the largest value
+	usage  string
+	of     func(*types.Plan) *int64
+}
+
+func newPlanSet(f *cli.AdminFlags) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "set NAME",
+		Short: "Create a plan, or change its limits",
+		Long: "Create a plan, or change the limits that are given. A new plan has no other limits.\n\n" +
+			"The command reads the plan, then writes all of it. Two people who change one plan at the same time may undo\n" +
+			"each other's change.",
+		Example: `  syllecta plan set gold --monthly-claims 1000000 --max-ttl-seconds 604800
+  syllecta plan set gold --monthly-events 50000 --on-exceed hold --payload-retention 7
+  syllecta plan set gold --requests-per-second 0 --json`,
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: cli.CompleteFirst(completePlans(f, unlimitedPlan)),
+	}
+	given := make([]int64, len(planLimits))
+	for i, l := range planLimits {
+		cmd.Flags().Int64Var(&given[i], l.flag, 0, l.usage)
+	}
+	var onExceed string
+	cmd.Flags().StringVar(&onExceed, "on-exceed", "",
+		"what to do with events beyond --monthly-events: "+words.OneOf(onExceedWords)+" them until they are replayed")
+	cli.OfferChoices(cmd, "on-exceed", onExceedWords)
+	cmd.RunE = f.AsAdmin(func(ctx context.Context, c *client.Client, args []string) error {
+		for i, l := range planLimits {
+			if err := cli.InRange(l.flag, given[i], 0, l.high); err != nil {
+				return err
+			}
+		}
+		if cmd.Flags().Changed("on-exceed") && !slices.Contains(onExceedWords, onExceed) {
+			return cli.UsageErrorf("--on-exceed: %q is not allowed; it must be %s", cli.Shorten(onExceed), words.OneOf(onExceedWords))
+		}
+		before, err := c.Plan(ctx, args[0])
+		isNew := client.CodeOf(err) == cli.CodeNotFound
+		if isNew {
+			before = &types.Plan{Name: args[0]}
+		} else if err != nil {
+			return err
+		}
+		after := *before
+		for i, l := range planLimits {
+			if cmd.Flags().Changed(l.flag) {
+				*l.of(&after) = given[i]
+			}
+		}
+		after.OnExceed = cmp.Or(onExceed, before.OnExceed)
+		kept, err := c.PutPlan(ctx, after)
+		return f.Print(kept, err, func() error {
+			if err := printPlans(f.Term, *kept); err != nil {
+				return err
+			}
+			return f.Term.Say("%s", describeChange(before, &after, isNew))
+		})
+	})
+	return cmd
+}
+
+// describeChange says whether the plan is new, and which limits have changed.
+func describeChange(before, after *types.Plan, isNew bool) string {
+	if isNew {
+		return fmt.Sprintf("plan %s is new", after.Name)
+	}
+	var changes []string
+	for _, l := range planLimits {
+		if was, is := *l.of(before), *l.of(after); was != is {
+			changes = append(changes, fmt.Sprintf("%s from %d to %d", l.flag, was, is))
+		}
+	}
+	if before.OnExceed != after.OnExceed {
+		changes = append(changes, fmt.Sprintf("on-exceed from %s to %s", cmp.Or(before.OnExceed, onExceedWords[0]),
+			after.OnExceed))
+	}
+	if len(changes) == 0 {
+		return fmt.Sprintf("plan %s had these limits before", after.Name)
+	}
+	return fmt.Sprintf("plan %s was changed: %s", after.Name, strings.Join(changes, ", "))
+}
+
+func printPlans(t *cli.Terminal, plans ...types.Plan) error {
+	columns := []any{"NAME"}
+	for _, l := range planLimits {
+		columns = append(columns, l.column)
+	}
+	w := t.NewTable(columns...)
+	for _, p := range plans {
+		cells := []string{p.Name}
+		for _, l := range planLimits {
+			cell := cli.LimitOr(*l.of(&p), l.zero)
+			if l.flag == monthlyEvents && p.MonthlyEvents > 0 && p.OnExceed == onExceedWords[1] {
+				cell += ", then " + p.OnExceed
+			}
+			cells = append(cells, cell)
+		}
+		w.AppendRow(cli.Row(cells...))
+	}
+	return t.PrintTable(w)
+}

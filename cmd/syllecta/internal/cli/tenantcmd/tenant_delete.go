@@ -1,0 +1,61 @@
+package tenantcmd
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+)
+
+func newTenantDelete(f *cli.AdminFlags) *cobra.Command {
+	var yes bool
+	cmd := &cobra.Command{
+		Use:   "delete SLUG",
+		Short: "Delete a suspended tenant with all of its data",
+		Long: "Delete a suspended tenant with its records, events, sources, keys, usage and audit entries. Nothing stops or\n" +
+			"undoes this. The cluster goes on if the command is interrupted; run it again to see the progress. Backups keep\n" +
+			"the data. The tenant's id is never used again, and its slug is free afterwards.",
+		Example: `  syllecta tenant delete shop
+  syllecta tenant delete shop --yes --json`,
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: cli.CompleteFirst(cli.CompleteTenants(f)),
+	}
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
+	cmd.RunE = f.AsAdmin(func(ctx context.Context, c *client.Client, args []string) error {
+		name := args[0]
+		found, err := c.ForTenant(name).Tenant(ctx)
+		switch {
+		case client.CodeOf(err) == "unknown_tenant": // its deletion may have begun
+		case err != nil:
+			return f.WithHint(err)
+		case found.Status != tenantSuspended:
+			return cli.Fail(cli.ExitConflict, fmt.Errorf("%s is not suspended, and nothing was changed; first run: syllecta tenant suspend %[1]s", found.Slug))
+		default:
+			name = found.ID // the slug may belong to another tenant once the question is answered
+			if !yes {
+				if err := f.Term.ConfirmByName(ctx, found.Slug, deleteQuestion(found)); err != nil {
+					return err
+				}
+			}
+		}
+		x, err := c.ForTenant(name).DeleteTenant(ctx)
+		x, err = f.Term.AwaitDeletion(ctx, c, x, err, "")
+		return f.Print(x, err, func() error {
+			return f.Term.Say("%s is deleted, with %s; backups keep the data", args[0], cli.DeletedText(x))
+		})
+	})
+	return cmd
+}
+
+func deleteQuestion(tenant *types.Tenant) cli.Question {
+	return cli.Question{
+		Stakes: "deleting " + tenant.Slug + " is for good",
+		Prompt: fmt.Sprintf("This deletes all records, events, sources, keys, usage and audit entries of %s (%s), for good.\nType %[1]s to delete it: ",
+			cli.Printable(tenant.Slug), cli.Printable(tenant.ID)),
+		Unchanged: tenant.Slug + " is not deleted",
+	}
+}

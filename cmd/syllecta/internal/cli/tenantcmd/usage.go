@@ -1,0 +1,159 @@
+package tenantcmd
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/jedib0t/go-pretty/v6/text"
+	"github.com/spf13/cobra"
+
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/internal/input"
+)
+
+// usageFlags are the flags of the usage verb.
+type usageFlags struct {
+	*cli.TenantFlags
+	days types.UsageQuery
+}
+
+func newUsage(t *cli.Terminal) *cobra.Command {
+	f := &usageFlags{TenantFlags: cli.NewTenantFlags(t)}
+	cmd := &cobra.Command{
+		Use:   "usage",
+		Short: "Show the usage of tenants, by day and against their limits",
+		Long: `Show the usage of all tenants. With --tenant, show one tenant by day, and its month against its limit. An API key
+without an admin token shows the usage of its own tenant.
+
+  CLAIMS      locks granted; these count against the limit
+  REPLAYS     claims that got a saved result
+  CONFLICTS   claims while another client held the lock, or with another fingerprint
+  REJECTED    claims and events rejected because a monthly limit was reached or the tenant was suspended
+  EVENTS      events accepted from providers; these count against the limit of events
+  DUPLICATES  events that a provider sent again
+  DELIVERED   events delivered
+  FAILED      failed attempts to deliver an event
+
+Days and months are those of UTC.`,
+		Example: `  syllecta usage --tenant shop
+  syllecta usage --from 2026-11-01 --to 2026-11-30 --json
+  syllecta usage --api-key-file key`,
+	}
+	f.AddTo(cmd, "`slug` of a tenant; none shows all of them")
+	flags := cmd.Flags()
+	flags.StringVar(&f.days.From, "from", "", "first `day`, such as 2026-11-01, or 7d for a week ago")
+	flags.StringVar(&f.days.To, "to", "", "last `day`, such as 2026-11-30 or yesterday")
+	cli.CompleteFlag(cmd, "from", cobra.NoFileCompletions)
+	cli.CompleteFlag(cmd, "to", cobra.NoFileCompletions)
+	cmd.RunE = cli.Verb(func(cmd *cobra.Command, _ []string) error {
+		if err := f.check(cmd); err != nil {
+			return err
+		}
+		return f.show(cmd.Context())
+	})
+	return cmd
+}
+
+// check takes the day of each time that is given, and refuses invalid flags.
+func (f *usageFlags) check(cmd *cobra.Command) error {
+	for i, day := range []*string{&f.days.From, &f.days.To} {
+		if flag := []string{"from", "to"}[i]; cmd.Flags().Changed(flag) {
+			at, err := input.Time(*day, time.UTC, time.Now())
+			if err != nil {
+				return cli.UsageErrorf("--%s: %q is not allowed: %w", flag, cli.Shorten(*day), err)
+			}
+			*day = at.UTC().Format(time.DateOnly)
+		}
+	}
+	if f.days.From != "" && f.days.To != "" && f.days.From > f.days.To {
+		return cli.UsageErrorf("--from: %s is not allowed; it must not be after --to, %s", f.days.From, f.days.To)
+	}
+	return nil
+}
+
+func (f *usageFlags) show(ctx context.Context) error {
+	key, err := f.APIKey()
+	if err != nil {
+		return err
+	}
+	if key == "" && f.Tenant() == "" {
+		return f.showAll(ctx)
+	}
+	c, err := f.Client()
+	if err != nil {
+		return err
+	}
+	used, err := c.Usage(ctx, f.days)
+	return f.Print(used, err, func() error {
+		w := f.Term.NewTable(append([]any{"DAY"}, usageColumns...)...)
+		for _, d := range used.Days {
+			w.AppendRow(cli.Row(append([]string{d.Day}, usageCells(&d.UsageCounts)...)...))
+		}
+		w.AppendRow(cli.Row(append([]string{"total"}, usageCells(&used.Total)...)...))
+		if err := f.Term.PrintTable(w); err != nil {
+			return err
+		}
+		return printMonth(f.Term, &used.Month)
+	})
+}
+
+func (f *usageFlags) showAll(ctx context.Context) error {
+	c, err := f.AdminClient()
+	if err != nil {
+		return err
+	}
+	all, err := c.AllUsage(ctx, f.days)
+	return f.Print(all, err, func() error {
+		w := f.Term.NewTable(append([]any{"ID", "SLUG"}, usageColumns...)...)
+		total := make([]int64, len(usageColumns))
+		for _, n := range all.Tenants {
+			w.AppendRow(cli.Row(append([]string{n.ID, n.Slug}, usageCells(&n.Total)...)...))
+			for i, count := range usageCounts(&n.Total) {
+				total[i] += count
+			}
+		}
+		w.AppendRow(cli.Row(append([]string{"total", ""}, cli.Numbers(total)...)...))
+		return f.Term.PrintTable(w)
+	})
+}
+
+// usageColumns are the titles of the counts, in the order of usageCounts.
+var usageColumns = []any{"CLAIMS", "REPLAYS", "CONFLICTS", "REJECTED", "EVENTS", "DUPLICATES", "DELIVERED", "FAILED"}
+
+func usageCounts(u *types.UsageCounts) []int64 {
+	return []int64{u.Claims, u.Replays, u.Conflicts, u.Rejected, u.Events, u.Duplicates, u.Deliveries, u.DeliveryFailures}
+}
+
+func usageCells(u *types.UsageCounts) []string { return cli.Numbers(usageCounts(u)) }
+
+// usageWarnPercent is the share of a month's limit from which on the command warns.
+const usageWarnPercent = 80
+
+// printMonth prints the usage of a month, with its limits and warnings.
+func printMonth(t *cli.Terminal, m *types.MonthUsage) error {
+	out := "\n" + limitText(t, m, "claims", m.Claims, m.Limit, "no more locks are granted")
+	if m.Events > 0 || m.EventLimit > 0 {
+		out += limitText(t, m, "events", m.Events, m.EventLimit, "more are refused, or held if the plan says so,")
+	}
+	_, err := fmt.Fprint(t.Out, out)
+	return err
+}
+
+// limitText says how much of a month's limit is used, and warns if that is much. then is what happens at the limit.
+func limitText(t *cli.Terminal, m *types.MonthUsage, counted string, used, limit int64, then string) string {
+	if limit <= 0 {
+		return fmt.Sprintf("%s: %d %s, no limit\n", cli.Printable(m.Month), used, counted)
+	}
+	percent := int64(100 * (float64(used) / float64(limit)))
+	out := fmt.Sprintf("%s: %d of %d %s (%d%%), counted anew from %s\n", cli.Printable(m.Month), used, limit, counted, percent, m.ResetsAt)
+	switch {
+	case used >= limit:
+		out += t.Paint(text.FgRed, "warning: ") +
+			fmt.Sprintf("the month's limit of %s is reached: %s until %s\n", counted, then, m.ResetsAt)
+	case percent >= usageWarnPercent:
+		out += t.Paint(text.FgYellow, "warning: ") + fmt.Sprintf("%d%% of the month's limit of %s is used\n", percent, counted)
+	}
+	return out
+}

@@ -1,0 +1,102 @@
+package cli
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"log/slog"
+	"time"
+
+	"github.com/jedib0t/go-pretty/v6/text"
+	"github.com/lmittmann/tint"
+	"github.com/spf13/pflag"
+	"golang.org/x/term"
+
+	"github.com/syllecta/syllecta/internal/input"
+)
+
+// Terminal is where a verb reads and writes.
+type Terminal struct {
+	In       io.Reader
+	Out, Err io.Writer
+	Env      func(string) string
+	Color    bool // whether to colour Out
+	ErrColor bool // whether to colour Err
+	JSON     bool // whether to write JSON to Out
+
+	Keyboard  string // the device at which the user types although In is redirected; "" for none
+	tokenFrom string // where the admin token was read, if one was
+}
+
+// PrintJSON writes v as one line.
+func (t *Terminal) PrintJSON(v any) error {
+	enc := json.NewEncoder(t.Out)
+	enc.SetEscapeHTML(false)
+	if err := enc.Encode(v); err != nil {
+		return fmt.Errorf("writing the output: %w", err)
+	}
+	return nil
+}
+
+// AddJSON adds the flag --json to a verb that uses Print.
+func (t *Terminal) AddJSON(flags *pflag.FlagSet) {
+	flags.BoolVar(&t.JSON, "json", false, "print a JSON object")
+}
+
+// Print prints v as JSON with --json, and otherwise by text.
+func (t *Terminal) Print(v any, text func() error) error {
+	if t.JSON {
+		return t.PrintJSON(v)
+	}
+	return text()
+}
+
+// PrintText prints a text as it is.
+func (t *Terminal) PrintText(text string) error {
+	_, err := fmt.Fprint(t.Out, text)
+	return err
+}
+
+// Paint colours s, if Out has colour.
+func (t *Terminal) Paint(c text.Color, s string) string {
+	if !t.Color {
+		return s
+	}
+	return c.Sprint(s)
+}
+
+// Say prints one line about what the command has done.
+func (t *Terminal) Say(format string, args ...any) error {
+	_, err := fmt.Fprintln(t.Out, Printable(fmt.Sprintf(format, args...)))
+	return err
+}
+
+// Note shows a remark on standard error, unless the text is empty.
+func (t *Terminal) Note(text string) {
+	if text != "" {
+		fmt.Fprintln(t.Err, "note:", Printable(text))
+	}
+}
+
+// NewLogger returns the process's logger; level and format are those of the settings of these names.
+func (t *Terminal) NewLogger(level, format string) (*slog.Logger, error) {
+	var least slog.Level
+	if err := least.UnmarshalText([]byte(level)); err != nil {
+		return nil, fmt.Errorf("log level: %w", err)
+	}
+	if format == "text" || format == "auto" && IsTerminal(t.Err) {
+		return slog.New(tint.NewTextHandler(t.Err, &tint.Options{
+			Level: least, TimeFormat: time.TimeOnly + ".000", NoColor: !t.ErrColor,
+		})), nil
+	}
+	return slog.New(slog.NewJSONHandler(t.Err, &slog.HandlerOptions{Level: least})), nil
+}
+
+// IsTerminal reports whether w is a file that is a terminal.
+func IsTerminal(w any) bool {
+	f, ok := w.(interface{ Fd() uintptr })
+	return ok && term.IsTerminal(int(f.Fd()))
+}
+
+// Variable returns a variable of the environment without the spaces, line end or quotes that a file of variables leaves around it.
+func (t *Terminal) Variable(name string) string { return input.Value(t.Env(name)) }

@@ -1,0 +1,48 @@
+package input
+
+import (
+	"fmt"
+	"regexp"
+	"time"
+)
+
+// Plain returns a value of a unit in its one plain spelling: 1000 for 1 kB, true for Yes. A value of a unit that it does not know
+// only loses the spaces and quotes around it.
+func Plain(unit, text string) (string, error) {
+	switch unit {
+	case "file", "directory":
+		return Path(text)
+	case "bool":
+		return printed(Bool(text))
+	case "duration":
+		return printed(Duration(text))
+	case "number":
+		return printed(Whole(text))
+	case "bytes":
+		return printed(Size(text))
+	case "milliseconds":
+		return countOf(time.Millisecond, unit, text)
+	case "seconds":
+		return countOf(time.Second, unit, text)
+	case "days":
+		return countOf(24*time.Hour, unit, text)
+	}
+	return Value(text), nil
+}
+
+func printed[T any](value T, err error) (string, error) { return fmt.Sprint(value), err }
+
+// countOf takes a number of units, or a length of time that has a whole number of them.
+func countOf(unit time.Duration, units, text string) (string, error) {
+	n, err := Whole(text)
+	if err == nil || !hasUnit.MatchString(text) {
+		return printed(n, err)
+	}
+	d, err := Duration(text)
+	if err == nil && d%unit != 0 {
+		err = fmt.Errorf("it is not a whole number of %s", units)
+	}
+	return printed(int64(d/unit), err)
+}
+
+var hasUnit = regexp.MustCompile(`\pL`)
