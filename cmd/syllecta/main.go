@@ -2,7 +2,7 @@
 // machine (dev), a load generator (bench), and the verbs that administer a cluster over HTTP.
 //
 // This package only puts the commands together. Each group of commands has a package below internal/cli, whose own comment shows
-// how to write one. The tests here run the whole program.
+// how to write one. The tests here run the whole program, or commands of several groups.
 package main
 
 import (

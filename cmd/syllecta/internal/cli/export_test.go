@@ -1,9 +1,6 @@
 package cli
 
-const (
-	MaxAdminTokenBytes = maxAdminTokenBytes
-	MaxPageWaits       = maxPageWaits
-)
+const MaxAdminTokenBytes = maxAdminTokenBytes
 
 var ReadLine = readLine
 

@@ -43,3 +43,11 @@ func TestReadAdminToken(t *testing.T) {
 		t.Error("a missing file was taken for a token file")
 	}
 }
+
+func TestQuotesOfATokenAreNamed(t *testing.T) {
+	t.Parallel()
+	quoted := `"` + clitest.Token + `"`
+	if origin, err := cli.TokenOrigin(clitest.WriteFile(t, quoted, 0o600)); err != nil || !strings.Contains(origin, "quotes") {
+		t.Errorf("a refusal would name %q, %v", origin, err)
+	}
+}

@@ -1,4 +1,4 @@
-package cli_test
+package main
 
 import (
 	"slices"
@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/api/client"
-	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
 )
 
@@ -70,10 +69,6 @@ func TestCredentialsAsPeopleSaveThem(t *testing.T) {
 	check("SYLLECTA_API_KEY", quoted+"\r\n", clitest.Token)
 	check("SYLLECTA_ADMIN_TOKEN", " "+clitest.Token+"\r", clitest.Token)
 	check("SYLLECTA_ADMIN_TOKEN_FILE", clitest.WriteFile(t, quoted, 0o600), quoted) // the nodes read the same file
-
-	if origin, err := cli.TokenOrigin(clitest.WriteFile(t, quoted, 0o600)); err != nil || !strings.Contains(origin, "quotes") {
-		t.Errorf("a refusal would name %q, %v", origin, err)
-	}
 }
 
 func TestGoClientTrimsItsEnvironment(t *testing.T) {

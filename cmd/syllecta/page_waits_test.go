@@ -1,4 +1,4 @@
-package cli_test
+package main
 
 import (
 	"io"
@@ -13,6 +13,7 @@ import (
 
 func TestSearchesWaitForTheRateLimit(t *testing.T) {
 	t.Parallel()
+	const maxPageWaits = 30
 	const limited = `{"title":"Too many","status":429,"code":"rate_limited","requestId":"r","retryAfterMs":1}`
 	for args, pages := range map[string]map[string]string{ // by cursor
 		"events search a": {"": `{"events":[{"eventId":"first"}],"nextCursor":"c"}`, "c": `{"events":[{"eventId":"second"}]}`},
@@ -24,7 +25,7 @@ func TestSearchesWaitForTheRateLimit(t *testing.T) {
 		for _, c := range []struct {
 			refusals, requests int32 // each page is refused that often
 			code               int
-		}{{1, 4, cli.ExitOK}, {cli.MaxPageWaits + 1, cli.MaxPageWaits + 1, cli.ExitQuota}} {
+		}{{1, 4, cli.ExitOK}, {maxPageWaits + 1, maxPageWaits + 1, cli.ExitQuota}} {
 			var requests atomic.Int32
 			node := clitest.NewNode(t, func(w http.ResponseWriter, r *http.Request) {
 				response := pages[r.URL.Query().Get("cursor")]
