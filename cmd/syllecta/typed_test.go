@@ -1,29 +1,13 @@
 package main
 
 import (
-	"bytes"
-	"io"
-	"os"
-	"path/filepath"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/syllecta/syllecta/api/client"
-	"github.com/syllecta/syllecta/api/envelope"
-	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
 )
-
-const noTime = "it is not a time such as 2026-12-25, 2026-12-25 10:00, 2026-12-25T10:00:00+01:00 or 1h ago"
-
-// savedAs returns a text of ASCII as editors and shells save it.
-func savedAs(text string) []string {
-	text = strings.ReplaceAll(text, "\n", " \r\n")
-	wide := strings.Join(strings.Split(text, ""), "\x00")
-	return []string{" " + text, "\ufeff" + text, "\xff\xfe" + wide + "\x00", wide + "\x00", "\xfe\xff\x00" + wide}
-}
 
 func TestFlagsTakeWhatPeopleType(t *testing.T) {
 	t.Parallel()
@@ -54,9 +38,9 @@ func TestFlagsTakeWhatPeopleType(t *testing.T) {
 		"key|create|--tenant|t|--expires-in|1M":    "minutes or months",
 		"events|list|--tenant|t|--from|25/12/2026": "write the year first",
 	} {
-		api := newAdminAPI(t, nil)
-		_, errText, _ := runVerb(t, api.env(), strings.Split(line, "|")...)
-		got := strings.Join(api.requests, "\n")
+		api := clitest.NewAdminAPI(t, nil)
+		_, errText, _ := program.Run(t, api.Env(), strings.Split(line, "|")...)
+		got := strings.Join(api.Requests, "\n")
 		if got == "" {
 			got = errText
 		}
@@ -66,45 +50,29 @@ func TestFlagsTakeWhatPeopleType(t *testing.T) {
 	}
 }
 
-func TestExpiryLiesAhead(t *testing.T) {
-	t.Parallel()
-	cmd, now := newKeyCreate(new(tenantFlags)), time.Now()
-	if err := cmd.ParseFlags([]string{"--expires-at=30d"}); err != nil {
-		t.Fatal(err)
-	}
-	if spec, err := (&keyCreateFlags{expiresAt: "30d"}).spec(cmd, now); err != nil || spec.ExpiresAt.Sub(now) != 720*time.Hour {
-		t.Errorf("got %v, %v", spec.ExpiresAt, err)
-	}
-}
-
 func TestCredentialsAsPeopleSaveThem(t *testing.T) {
 	t.Parallel()
 	check := func(name, value, want string, flags ...string) {
 		t.Helper()
-		api := newAdminAPI(t, nil)
-		_, errText, _ := runVerb(t, map[string]string{"SYLLECTA_SERVER": `"` + api.URL + "\"\r", name: value}, append([]string{"usage"}, flags...)...)
-		if !slices.Equal(api.tokens, []string{"Bearer " + want}) {
-			t.Errorf("%s=%q %v: got %q; %s", name, value, flags, api.tokens, errText)
+		api := clitest.NewAdminAPI(t, nil)
+		_, errText, _ := program.Run(t, map[string]string{"SYLLECTA_SERVER": `"` + api.URL + "\"\r", name: value}, append([]string{"usage"}, flags...)...)
+		if !slices.Equal(api.Tokens, []string{"Bearer " + want}) {
+			t.Errorf("%s=%q %v: got %q; %s", name, value, flags, api.Tokens, errText)
 		}
 	}
-	for _, saved := range savedAs(testToken + "\n") {
-		file := writeToken(t, saved, 0o600)
-		check("SYLLECTA_ADMIN_TOKEN_FILE", file+"\r", testToken)
-		check("", "", testToken, "--api-key-file", file)
+	for _, saved := range clitest.SavedAs(clitest.Token + "\n") {
+		file := clitest.WriteFile(t, saved, 0o600)
+		check("SYLLECTA_ADMIN_TOKEN_FILE", file+"\r", clitest.Token)
+		check("", "", clitest.Token, "--api-key-file", file)
 	}
-	quoted := `"` + testToken + `"`
-	check("SYLLECTA_API_KEY", quoted+"\r\n", testToken)
-	check("SYLLECTA_ADMIN_TOKEN", " "+testToken+"\r", testToken)
-	check("SYLLECTA_ADMIN_TOKEN_FILE", writeToken(t, quoted, 0o600), quoted) // the nodes read the same file
-
-	f := adminFlags{t: &terminal{env: func(string) string { return "" }}, tokenFile: writeToken(t, quoted, 0o600)}
-	if _, err := f.token(); err != nil || !strings.Contains(f.t.tokenFrom, "quotes") {
-		t.Errorf("a refusal would name %q, %v", f.t.tokenFrom, err)
-	}
+	quoted := `"` + clitest.Token + `"`
+	check("SYLLECTA_API_KEY", quoted+"\r\n", clitest.Token)
+	check("SYLLECTA_ADMIN_TOKEN", " "+clitest.Token+"\r", clitest.Token)
+	check("SYLLECTA_ADMIN_TOKEN_FILE", clitest.WriteFile(t, quoted, 0o600), quoted) // the nodes read the same file
 }
 
 func TestGoClientTrimsItsEnvironment(t *testing.T) {
-	api := newAdminAPI(t, nil)
+	api := clitest.NewAdminAPI(t, nil)
 	t.Setenv("SYLLECTA_SERVER", `"`+api.URL+"\"\r")
 	t.Setenv("SYLLECTA_API_KEY", " ck_key\r\n")
 	t.Setenv("SYLLECTA_CA_FILE", "\r")
@@ -112,70 +80,10 @@ func TestGoClientTrimsItsEnvironment(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.Plans(t.Context()); !slices.Equal(api.tokens, []string{"Bearer ck_key"}) {
-		t.Errorf("got %q, %v", api.tokens, err)
+	if _, err := c.Plans(t.Context()); !slices.Equal(api.Tokens, []string{"Bearer ck_key"}) {
+		t.Errorf("got %q, %v", api.Tokens, err)
 	}
 	if _, err := client.New(client.WithAPIKey(" ")); err == nil {
 		t.Error("a blank key took the one of the environment")
-	}
-}
-
-func TestSecretsAndBodiesAsPeopleSaveThem(t *testing.T) {
-	t.Parallel()
-	for _, saved := range savedAs("whsec_abc\n") {
-		term := &terminal{in: strings.NewReader(saved), err: io.Discard}
-		want := "whsec_abc " // a node tries it with the spaces and without
-		if saved[0] == ' ' {
-			want = " " + want
-		}
-		if got, err := term.readSourceSecrets([]string{"-", writeToken(t, saved, 0o600)}); !slices.Equal(got, []string{want, want}) {
-			t.Errorf("%q: got %q, %v", saved, got, err)
-		}
-	}
-	var warning bytes.Buffer
-	got, err := (&terminal{in: strings.NewReader("'abc'\n"), err: &warning}).readSourceSecrets([]string{"-"})
-	if !slices.Equal(got, []string{"'abc'"}) || !strings.Contains(warning.String(), "quotes") || strings.Contains(warning.String(), "abc") {
-		t.Errorf("got %q, %v and the warning %q", got, err, &warning)
-	}
-	for _, saved := range savedAs("[1,\n2]") {
-		if got, err := readBody(strings.NewReader(saved), "-"); string(bytes.TrimSpace(got)) != "[1, \r\n2]" {
-			t.Errorf("%q: got %q, %v", saved, got, err)
-		}
-	}
-	if _, err := readBody(strings.NewReader("[1,\nx]"), "-"); err == nil || !strings.Contains(err.Error(), "line 2") {
-		t.Errorf("got %v", err)
-	}
-}
-
-func TestKeyFilesAsPeopleSaveThem(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	if _, errText, code := runVerb(t, nil, "tls", "init", "--dir", dir+"\r", "n=127.0.0.1"); code != exitOK {
-		t.Fatal(errText)
-	}
-	in := func(name string) string { return filepath.Join(dir, name) }
-	for _, c := range []struct {
-		name string
-		read func(path string) (any, error)
-	}{
-		{"kek", func(path string) (any, error) { return envelope.LoadKEKs(path) }},
-		{"gossip.key", func(path string) (any, error) { return cluster.ReadGossipKeys(path) }},
-		{"ca.pem", func(path string) (any, error) { return cluster.ReadCertificates(path) }},
-		{"ca.pem", func(path string) (any, error) {
-			_, err := client.New(client.WithCAFile(path), client.WithAPIKey("k"))
-			return nil, err
-		}},
-		{"ca.key", func(path string) (any, error) { return cluster.ReadKeyPair(in("ca.pem"), path) }},
-	} {
-		text, err := os.ReadFile(in(c.name))
-		if err != nil {
-			t.Fatal(err)
-		}
-		want, _ := c.read(in(c.name))
-		for _, saved := range savedAs(string(text)) {
-			if got, err := c.read(writeToken(t, saved, 0o600)); err != nil || !reflect.DeepEqual(got, want) {
-				t.Errorf("%s, beginning with %q: read differently (%v)", c.name, saved[:4], err)
-			}
-		}
 	}
 }

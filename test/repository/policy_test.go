@@ -26,6 +26,7 @@ var allowedImports = map[string][]string{
 	"internal/input":               {},
 	"internal/words":               {},
 	"internal/secretfile":          {},
+	"internal/durable":             {},
 	"snapshot":                     {},
 	"fsm":                          {"fsm/internal/tree", "fsm/store", "snapshot"},
 	"fsm/internal/tree":            {},
@@ -35,14 +36,14 @@ var allowedImports = map[string][]string{
 	"cmd/syllecta/internal/owner":  {},
 	"cmd/syllecta/internal/bucket": {},
 	"fsm/store":                    {"fsm/internal/tree"},
-	"cluster":                      {"cluster/internal/diskmutex", "cluster/internal/raftwrap", "cluster/internal/rowstore", "cluster/internal/snaplog", "cluster/internal/snapstore", "fsm/store", "cluster/logstore", "fsm", "cluster/internal/legacy", "cluster/internal/wrapper", "cluster/internal/propose", "internal/secretfile", "snapshot"},
+	"cluster":                      {"cluster/internal/diskmutex", "cluster/internal/raftwrap", "cluster/internal/rowstore", "cluster/internal/snaplog", "cluster/internal/snapstore", "fsm/store", "cluster/logstore", "fsm", "cluster/internal/legacy", "cluster/internal/wrapper", "cluster/internal/propose", "internal/secretfile", "snapshot", "internal/durable"},
 	"cluster/internal/propose":     {"fsm"},
 	"cluster/internal/raftwrap":    {},
 	"cluster/internal/rowstore":    {"fsm/store"},
 	"cluster/internal/diskmutex":   {},
 	"cluster/internal/snaplog":     {"cluster/internal/diskmutex", "cluster/internal/raftwrap", "cluster/internal/snapstore", "fsm", "snapshot"},
 	"cluster/internal/snapstore":   {"cluster/internal/rowstore", "cluster/logstore", "fsm", "fsm/store", "snapshot"},
-	"cluster/logstore":             {},
+	"cluster/logstore":             {"internal/durable"},
 	"api":                          {"api/backoffice", "api/envelope", "api/internal/adminapi", "api/internal/apikey", "api/internal/gatewayapi", "api/internal/pipeline", "api/internal/recordapi", "api/internal/tenantapi", "api/internal/testhook", "api/webhook/delivery", "cluster", "fsm"},
 	"api/backoffice":               {"api/client", "api/internal/docs", "api/internal/signin", "api/types", "api/webhook/redact", "internal/inprocess"},
 	"api/internal/pipeline":        {"api/internal/apikey", "api/internal/codec", "api/internal/limiter", "api/internal/problem", "api/internal/signin", "api/internal/testhook", "api/types", "cluster", "fsm"},
@@ -74,9 +75,9 @@ var allowedImports = map[string][]string{
 	"api/types":                    {},
 	"api/webhook":                  {"api/envelope", "api/types", "api/webhook/redact", "cluster", "fsm"},
 	"api/webhook/redact":           {},
-	"api/webhook/delivery":         {"api/envelope", "api/webhook", "api/webhook/redact", "cluster", "fsm"},
-	"cmd/syllecta":                 {"api", "cmd/syllecta/internal/apply", "api/client", "api/envelope", "api/spelling", "api/types", "api/webhook", "api/webhook/delivery", "cluster", "cmd/syllecta/bench", "cmd/syllecta/dev", "cmd/syllecta/internal/backupfile", "cmd/syllecta/internal/bucket", "cmd/syllecta/settings", "fsm", "cmd/syllecta/internal/once", "cmd/syllecta/internal/owner", "cmd/syllecta/internal/proxy", "cmd/syllecta/internal/server", "snapshot"},
-	"cmd/syllecta/internal/server": {"api", "api/client", "api/envelope", "api/redis", "api/types", "api/webhook/delivery", "cluster", "cmd/syllecta/internal/backupfile", "cmd/syllecta/internal/bucket", "cmd/syllecta/internal/memory", "cmd/syllecta/settings", "internal/inprocess"},
+	"api/webhook/delivery":         {"api/envelope", "api/webhook", "api/webhook/redact", "cluster", "fsm", "internal/deliverydefaults"},
+	"cmd/syllecta":                 {"api", "cmd/syllecta/internal/cli", "cmd/syllecta/internal/cli/backupcmd", "cmd/syllecta/internal/cli/clustercmd", "cmd/syllecta/internal/cli/deploycmd", "cmd/syllecta/internal/cli/gatewaycmd", "cmd/syllecta/internal/cli/nodecmd", "cmd/syllecta/internal/cli/recordcmd", "cmd/syllecta/internal/cli/tenantcmd", "cmd/syllecta/internal/server"},
+	"cmd/syllecta/internal/server": {"api", "api/client", "api/envelope", "api/redis", "api/types", "api/webhook/delivery", "cluster", "cmd/syllecta/internal/backupfile", "cmd/syllecta/internal/bucket", "cmd/syllecta/internal/hangup", "cmd/syllecta/internal/memory", "cmd/syllecta/settings", "internal/inprocess"},
 	"cmd/syllecta/internal/apply":  {"api/client", "api/spelling", "api/types"},
 	"cmd/syllecta/internal/proxy":  {"api/client", "api/client/idempotency"},
 	"cmd/syllecta/internal/once":   {"api/client", "api/types", "fsm"},
@@ -103,6 +104,18 @@ var allowedImports = map[string][]string{
 	"docs/examples/webhook-receiver": {"api/client"},
 
 	"cmd/syllecta/internal/backupfile": {"cluster", "cmd/syllecta/internal/bucket"},
+
+	"cmd/syllecta/internal/cli":            {"api/client", "api/spelling", "api/types", "cmd/syllecta/internal/owner", "internal/secretfile"},
+	"cmd/syllecta/internal/cli/backupcmd":  {"api/client", "api/envelope", "api/types", "cluster", "cmd/syllecta/internal/backupfile", "cmd/syllecta/internal/bucket", "cmd/syllecta/internal/cli", "cmd/syllecta/internal/cli/clustercmd", "cmd/syllecta/internal/cli/tenantcmd", "fsm", "internal/durable", "snapshot"},
+	"cmd/syllecta/internal/cli/clitest":    {"api/client", "cmd/syllecta/internal/cli", "internal/secretfile", "test/testcluster"},
+	"cmd/syllecta/internal/cli/clustercmd": {"api/client", "api/types", "cmd/syllecta/internal/cli"},
+	"cmd/syllecta/internal/cli/deploycmd":  {"api/client", "api/envelope", "api/types", "cluster", "cmd/syllecta/internal/cli", "cmd/syllecta/settings", "internal/durable"},
+	"cmd/syllecta/internal/cli/gatewaycmd": {"api/client", "api/types", "api/webhook", "cmd/syllecta/internal/cli", "fsm", "internal/deliverydefaults"},
+	"cmd/syllecta/internal/cli/nodecmd":    {"cluster", "cmd/syllecta/dev", "cmd/syllecta/internal/cli", "cmd/syllecta/internal/owner", "cmd/syllecta/internal/server", "cmd/syllecta/settings"},
+	"cmd/syllecta/internal/cli/recordcmd":  {"api/client", "api/types", "cmd/syllecta/bench", "cmd/syllecta/internal/cli", "cmd/syllecta/internal/hangup", "cmd/syllecta/internal/once", "cmd/syllecta/internal/proxy", "fsm", "internal/secretfile"},
+	"cmd/syllecta/internal/cli/tenantcmd":  {"api/client", "api/types", "cmd/syllecta/internal/apply", "cmd/syllecta/internal/cli", "fsm"},
+	"cmd/syllecta/internal/hangup":         {},
+	"internal/deliverydefaults":            {},
 }
 
 type goPackage struct {
@@ -159,10 +172,10 @@ func TestImportsPointOneWay(t *testing.T) {
 func TestWallsBetweenLibraries(t *testing.T) {
 	t.Parallel()
 	homes := map[string][]string{
-		"net/http":                 {"api", "api/backoffice", "api/client", "api/client/clienttest", "api/client/idempotency", "api/internal/apidoc", "api/internal/adminapi", "api/internal/apitest", "api/internal/certificates", "api/internal/gatewayapi", "api/internal/pipeline", "api/internal/problem", "api/internal/recordapi", "api/openapicheck", "api/webhook", "api/webhook/delivery", "api/webhook/redact", "cmd/syllecta", "cmd/syllecta/bench", "cmd/syllecta/dev", "cmd/syllecta/internal/apply", "cmd/syllecta/internal/bucket", "cmd/syllecta/internal/once", "cmd/syllecta/internal/proxy", "docs/examples/tutorial", "docs/examples/webhook-receiver", "internal/inprocess"},
+		"net/http":                 {"api", "api/backoffice", "api/client", "api/client/clienttest", "api/client/idempotency", "api/internal/apidoc", "api/internal/adminapi", "api/internal/apitest", "api/internal/certificates", "api/internal/gatewayapi", "api/internal/pipeline", "api/internal/problem", "api/internal/recordapi", "api/openapicheck", "api/webhook", "api/webhook/delivery", "api/webhook/redact", "cmd/syllecta/internal/cli", "cmd/syllecta/internal/cli/backupcmd", "cmd/syllecta/internal/cli/clitest", "cmd/syllecta/internal/cli/clustercmd", "cmd/syllecta/internal/cli/recordcmd", "cmd/syllecta/bench", "cmd/syllecta/dev", "cmd/syllecta/internal/apply", "cmd/syllecta/internal/bucket", "cmd/syllecta/internal/once", "cmd/syllecta/internal/proxy", "docs/examples/tutorial", "docs/examples/webhook-receiver", "internal/inprocess"},
 		"github.com/hashicorp/":    {"cluster", "cluster/internal/raftwrap", "cluster/internal/propose", "cluster/internal/snaplog", "cluster/internal/snapstore", "cluster/logstore"},
-		"github.com/spf13/":        {"cmd/syllecta", "cmd/syllecta/settings"},
-		"github.com/jedib0t/":      {"cmd/syllecta"},
+		"github.com/spf13/":        {"cmd/syllecta", "cmd/syllecta/internal/cli", "cmd/syllecta/internal/cli/backupcmd", "cmd/syllecta/internal/cli/clitest", "cmd/syllecta/internal/cli/clustercmd", "cmd/syllecta/internal/cli/deploycmd", "cmd/syllecta/internal/cli/gatewaycmd", "cmd/syllecta/internal/cli/nodecmd", "cmd/syllecta/internal/cli/recordcmd", "cmd/syllecta/internal/cli/tenantcmd", "cmd/syllecta/settings"},
+		"github.com/jedib0t/":      {"cmd/syllecta/internal/cli", "cmd/syllecta/internal/cli/clustercmd", "cmd/syllecta/internal/cli/gatewaycmd", "cmd/syllecta/internal/cli/nodecmd", "cmd/syllecta/internal/cli/recordcmd", "cmd/syllecta/internal/cli/tenantcmd"},
 		"github.com/julienschmidt": {"api/internal/pipeline"},
 		"github.com/cockroachdb/":  {"cluster/internal/rowstore"},
 		"github.com/minio/":        {"cmd/syllecta/internal/bucket"},
@@ -200,6 +213,25 @@ func TestEveryPackageIsDocumented(t *testing.T) {
 	for _, p := range listPackages(t) {
 		if p.Doc == "" {
 			t.Errorf("%s has no package comment", p.ImportPath)
+		}
+	}
+}
+
+// TestWallsBetweenCommands follows indirect imports, too. Each test binary that links a node takes seconds longer to build.
+func TestWallsBetweenCommands(t *testing.T) {
+	t.Parallel()
+	const node, gateway = `api|cluster`, `api/webhook.*|internal/deliverydefaults|.*/gatewaycmd`
+	for name, forbidden := range map[string]string{
+		"cli":            node + "|" + gateway,
+		"cli/clitest":    node + "|" + gateway,
+		"cli/recordcmd":  node + "|" + gateway,
+		"cli/gatewaycmd": node,
+		"cli/tenantcmd":  node,
+		"cli/clustercmd": node,
+	} {
+		out, err := exec.Command("go", "list", "-deps", module+"cmd/syllecta/internal/"+name).Output()
+		if linked := regexp.MustCompile(`(?m)^` + module + `(` + forbidden + `)$`).Find(out); err != nil || linked != nil {
+			t.Errorf("%s links %s (%v)", name, linked, err)
 		}
 	}
 }
