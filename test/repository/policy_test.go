@@ -217,6 +217,18 @@ func TestEveryPackageIsDocumented(t *testing.T) {
 	}
 }
 
+// TestRecordsNeedNoGateway follows indirect imports, too.
+func TestRecordsNeedNoGateway(t *testing.T) {
+	t.Parallel()
+	gateway := regexp.MustCompile(`(?m)^` + module + `(api/(webhook.*|envelope|internal/(gatewayapi|certificates))|internal/deliverydefaults)$`)
+	for name, needs := range map[string]bool{"pipeline": false, "recordapi": false, "gatewayapi": true} {
+		out, err := exec.Command("go", "list", "-deps", module+"api/internal/"+name).Output()
+		if linked := gateway.FindAll(out, -1); err != nil || needs != (linked != nil) {
+			t.Errorf("of the gateway, %s links %s (%v)", name, linked, err)
+		}
+	}
+}
+
 // TestWallsBetweenCommands follows indirect imports, too. Each test binary that links a node takes seconds longer to build.
 func TestWallsBetweenCommands(t *testing.T) {
 	t.Parallel()

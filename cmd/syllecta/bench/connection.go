@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/internal/ctxtime"
 )
 
 // errorRest is how long a connection waits after an error. It protects a cluster without a leader from a flood of requests.
@@ -145,7 +146,7 @@ func (c *connection) insist(ctx context.Context, call callKind, body []byte) err
 
 // rest waits a little after an error. If the leader has probably changed, it looks for the new one.
 func (c *connection) rest(ctx context.Context, kind string) {
-	pause(ctx, errorRest)
+	ctxtime.Sleep(ctx, errorRest)
 	switch kind {
 	case kindConnection, kindTimeout, codeNoLeader:
 		c.leadership.lost(ctx, c.at)

@@ -20,6 +20,7 @@ import (
 
 	"github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/ctxtime"
 )
 
 const (
@@ -212,7 +213,7 @@ func (l *leadership) start(ctx context.Context) error {
 			l.leader.Store(found)
 			return nil
 		}
-		if isLasting(err) || time.Now().After(deadline) || !pause(ctx, leaderRest) {
+		if isLasting(err) || time.Now().After(deadline) || !ctxtime.Sleep(ctx, leaderRest) {
 			return fmt.Errorf("looking for the leader: %w", err)
 		}
 	}
@@ -227,18 +228,6 @@ func isLasting(err error) bool {
 	}
 	var untrusted *tls.CertificateVerificationError
 	return errors.Is(err, ErrUnknownLeader) || errors.As(err, &untrusted)
-}
-
-// pause waits for d. It returns false if ctx ended first.
-func pause(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-timer.C:
-		return true
-	}
 }
 
 // probe asks a node who leads. It reads a record, which only a leader does.

@@ -5,6 +5,8 @@ package bench
 import (
 	"context"
 	"time"
+
+	"github.com/syllecta/syllecta/internal/ctxtime"
 )
 
 // exactTimer is only as exact as the Go runtime. What it is late counts as latency.
@@ -15,9 +17,6 @@ func newExactTimer(ctx context.Context) (*exactTimer, error) { return &exactTime
 func (*exactTimer) close() {}
 
 func (t *exactTimer) wait(d time.Duration) error {
-	select {
-	case <-time.After(d):
-	case <-t.ctx.Done():
-	}
+	ctxtime.Sleep(t.ctx, d)
 	return t.ctx.Err()
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
+	"github.com/syllecta/syllecta/internal/ctxtime"
 )
 
 const (
@@ -319,10 +320,8 @@ func (d *cluster) supervise(ctx context.Context, n *node) {
 		case <-c.exited:
 		}
 		d.reportExit(n, c)
-		select {
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, delay) {
 			return
-		case <-time.After(delay):
 		}
 		if d.restart(ctx, n) {
 			delay = restartDelay

@@ -19,6 +19,7 @@ import (
 
 	"github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/ctxtime"
 )
 
 // retryPause is the time between two requests to a cluster that cannot answer yet.
@@ -170,10 +171,8 @@ func patiently[T any](ctx context.Context, o Options, call func() (*T, error)) (
 		if first && o.Waiting != nil {
 			o.Waiting(err)
 		}
-		select {
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, retryPause) {
 			return nil, err
-		case <-time.After(retryPause):
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/ctxtime"
 )
 
 const (
@@ -44,10 +45,8 @@ func (t *Terminal) AwaitDeletion(ctx context.Context, c *client.Client, x *types
 	latest.Store(x)
 	defer t.StartMeter(func(time.Duration) string { return "deleted so far: " + DeletedText(latest.Load()) })()
 	for heard := time.Now(); x.Status != "done"; {
-		select {
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, deletionPoll) {
 			return nil, fmt.Errorf("the cluster goes on with the deletion %s: %w; %s", x.ID, ctx.Err(), advice)
-		case <-time.After(deletionPoll):
 		}
 		switch next, err := c.Deletion(ctx, x.ID); {
 		case err == nil:

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/internal/ctxtime"
 )
 
 const (
@@ -26,10 +27,8 @@ func AwaitPage[Request, Page any](ctx context.Context, send func(context.Context
 		if !ok || limited.Code != "rate_limited" || limited.RetryAfter > longest || waits == maxPageWaits {
 			return page, err
 		}
-		select {
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, limited.RetryAfter) {
 			return nil, err
-		case <-time.After(limited.RetryAfter):
 		}
 	}
 }

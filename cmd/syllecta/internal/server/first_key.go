@@ -12,6 +12,7 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
+	"github.com/syllecta/syllecta/internal/ctxtime"
 	"github.com/syllecta/syllecta/internal/inprocess"
 )
 
@@ -27,10 +28,8 @@ func welcome(ctx context.Context, s *settings.Node, server *api.Server, node *cl
 		return
 	}
 	for _, known := node.Leader(); !known; _, known = node.Leader() {
-		select {
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, leaderPoll) {
 			return
-		case <-time.After(leaderPoll):
 		}
 	}
 	keyFile := filepath.Join(s.SecretsDir, "api-key")

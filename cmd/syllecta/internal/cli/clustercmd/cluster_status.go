@@ -16,6 +16,7 @@ import (
 	"github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/internal/ctxtime"
 	"github.com/syllecta/syllecta/internal/words"
 )
 
@@ -179,10 +180,8 @@ func watchCluster(f *cli.AdminFlags, ctx context.Context, c *client.Client) erro
 		if err := showOnce(f, view, err, notes...); err != nil {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, watchEvery) {
 			return nil
-		case <-time.After(watchEvery):
 		}
 	}
 }

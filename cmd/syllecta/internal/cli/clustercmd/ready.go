@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/internal/ctxtime"
 )
 
 // readyEvery is the time between two requests to a node that is not ready.
@@ -60,10 +61,7 @@ func awaitReady(f *cli.AdminFlags, ctx context.Context, wait time.Duration) erro
 			last = why
 			fmt.Fprint(f.Term.Err, cli.ErrorLine(fmt.Errorf("waiting: %w", why)))
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(readyEvery):
-		}
+		ctxtime.Sleep(ctx, readyEvery)
 	}
 }
 

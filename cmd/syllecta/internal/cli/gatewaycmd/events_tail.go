@@ -11,6 +11,7 @@ import (
 	"github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/internal/ctxtime"
 )
 
 const (
@@ -69,10 +70,8 @@ func (x *tail) run(ctx context.Context, lines int, every time.Duration) error {
 		return x.WithHint(err)
 	}
 	for {
-		select {
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, every) {
 			return nil
-		case <-time.After(every):
 		}
 		err := x.poll(ctx)
 		switch code := cli.ExitCode(err); {
