@@ -299,11 +299,12 @@ func replaceSecretFile(path, content string) (err error) {
 	if err != nil {
 		return err
 	}
-	return durable.Replace(path, func(f *os.File) error {
+	err = durable.Replace(path, func(f *os.File) error {
 		_, err := f.WriteString(content)
 		if owner, ok := old.Sys().(*syscall.Stat_t); ok && err == nil {
 			err = errors.Join(f.Chown(int(owner.Uid), int(owner.Gid)), f.Chmod(old.Mode().Perm()))
 		}
 		return err
 	})
+	return unlessUnlistable(filepath.Dir(path), err)
 }

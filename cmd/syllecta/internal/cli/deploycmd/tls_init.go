@@ -26,6 +26,7 @@ import (
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
+	"github.com/syllecta/syllecta/internal/durable"
 )
 
 const (
@@ -338,7 +339,15 @@ func (f *newFiles) create(name string, content []byte) (fs.FileInfo, error) {
 	_, err = file.Write(content)
 	err = errors.Join(err, file.Sync())
 	info, statErr := file.Stat()
-	return info, errors.Join(err, statErr, file.Close())
+	return info, errors.Join(err, statErr, file.Close(), unlessUnlistable(f.dir, durable.SyncDir(f.dir)))
+}
+
+// unlessUnlistable drops the error that dir cannot be opened for its sync. A user who may write there, but not list it, still gets the file.
+func unlessUnlistable(dir string, err error) error {
+	if failed, ok := errors.AsType[*fs.PathError](err); ok && failed.Path == dir && errors.Is(err, fs.ErrPermission) {
+		return nil
+	}
+	return err
 }
 
 // remove deletes all files that were written.
