@@ -6,13 +6,13 @@ import (
 	"strconv"
 	"strings"
 
-	strictjson "github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/syllecta/syllecta/api/types"
 )
 
-// All callers wait while the client writes their batch, so claims and results are encoded without reflection.
+// All callers wait while the client writes and reads their batch. With reflection, that took a seventh of a round trip. Reading
+// alone by reflection costs 64 callers about 5 % of their claims per second, and the client a fifth more processor time.
 
 const (
 	// usualClaimBytes is the size of a claim with a UUID as its key, or of a save without its result.
@@ -162,21 +162,61 @@ func joinOperations(batch []*queued, onlyClaims bool) []byte {
 	return append(b[:len(b)-1], "]}"...)
 }
 
-// decodeGranted reads a response in which the server refused no operation. It returns nil for any other.
+// decodeGranted reads a response in which all claims got their locks and all results were saved, spelled as the server does. It
+// returns nil for any other.
 func decodeGranted(body []byte) []types.BatchResult {
-	var usual struct {
-		Results []struct {
-			types.ClaimResult
-			OK        bool   `json:"ok"`
-			ExpiresAt string `json:"expiresAt"`
-		} `json:"results"`
+	rest, ok := string(body), true
+	// hexAfter reads a fixed text, and returns the hexadecimal digits that follow it.
+	hexAfter := func(before string) string {
+		if ok {
+			rest, ok = strings.CutPrefix(rest, before)
+		}
+		n := 0
+		for n < len(rest) && isHex[rest[n]] {
+			n++
+		}
+		digits := rest[:n]
+		rest = rest[n:]
+		return digits
 	}
-	if strictjson.Unmarshal(body, &usual, strictjson.RejectUnknownMembers(true)) != nil || usual.Results == nil {
-		return nil
+	numberAfter := func(before string) int64 {
+		n, err := strconv.ParseInt(hexAfter(before), 10, 64)
+		ok = ok && err == nil
+		return n
 	}
-	results := make([]types.BatchResult, len(usual.Results))
-	for i, result := range usual.Results {
-		results[i].ClaimResult = result.ClaimResult
+	const granted, fingerprint, saved = `{"cached":false,"locked":true,"token":"`, `,"fingerprint":"`, `{"ok":true,"expiresAt":"`
+	results := make([]types.BatchResult, 0, min(strings.Count(rest, "{"), maxBatchOperations))
+	for rest, ok = strings.CutPrefix(rest, `{"results":[`); ok; rest, ok = strings.CutPrefix(rest, "},") {
+		var result types.ClaimResult
+		if after, isSave := strings.CutPrefix(rest, saved); isSave {
+			var expiresAt string
+			expiresAt, rest, ok = strings.Cut(after, `"`)
+			ok = ok && !strings.Contains(expiresAt, `\`)
+		} else {
+			result.Locked, result.Token = true, strings.Clone(hexAfter(granted))
+			result.Fence, result.LeaseMs = uint64(numberAfter(`","fence":`)), numberAfter(`,"leaseMs":`)
+			if after, first := strings.CutPrefix(rest, `,"takeover":false`); first {
+				rest, result.Takeover = after, new(false)
+			}
+			if ok && strings.HasPrefix(rest, fingerprint) { // the middleware's is a hash
+				result.Fingerprint = strings.Clone(hexAfter(fingerprint))
+				rest, ok = strings.CutPrefix(rest, `"`)
+			}
+		}
+		if !ok {
+			return nil
+		}
+		results = append(results, types.BatchResult{ClaimResult: result})
+		if rest == "}]}" {
+			return results
+		}
 	}
-	return results
+	return nil
 }
+
+var isHex = func() (is [256]bool) {
+	for _, c := range "0123456789abcdef" {
+		is[c] = true
+	}
+	return is
+}()

@@ -189,6 +189,20 @@ func unmarshal(body []byte, out any) error {
 		if batch.Results = decodeGranted(body); batch.Results != nil {
 			return nil
 		}
+		var usual struct {
+			Results []struct {
+				types.ClaimResult
+				OK        bool   `json:"ok"`
+				ExpiresAt string `json:"expiresAt"`
+			} `json:"results"`
+		}
+		if strictjson.Unmarshal(body, &usual, strictjson.RejectUnknownMembers(true)) == nil {
+			batch.Results = make([]types.BatchResult, len(usual.Results))
+			for i, result := range usual.Results {
+				batch.Results[i].ClaimResult = result.ClaimResult
+			}
+			return nil
+		}
 	}
 	return json.Unmarshal(body, out)
 }
