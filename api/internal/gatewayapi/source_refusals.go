@@ -122,6 +122,7 @@ func (r *refusals) share(nowMs int64) (latest []cluster.WebhookRefusals) {
 
 // Refused counts a problem for the source that a provider's request names, if there is one.
 func (req *request) Refused(p *problem.Problem) {
+	// A starting server refuses requests before it has a node, and req.Node needs one.
 	if req.Request.Node() == nil || p.Kind == problem.OutcomeUnknown {
 		return
 	}

@@ -23,5 +23,6 @@ func (req *request) roomOf(s *fsm.Source) *types.SourceRoom {
 
 // secondsToUse returns how long a room lasts, but at most ten years: much more would overflow a time.Duration.
 func secondsToUse(room, perDay int64) int64 {
-	return int64(min(float64(room)*(24*60*60)/float64(perDay), fsm.MaxRetentionMs/1_000))
+	const daySeconds = 86_400
+	return int64(min(float64(room)*daySeconds/float64(perDay), fsm.MaxRetentionMs/1_000))
 }

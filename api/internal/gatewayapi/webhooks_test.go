@@ -125,7 +125,7 @@ func TestWebhookToNobody(t *testing.T) {
 func TestWebhookThatFindsNoHandler(t *testing.T) {
 	t.Parallel()
 	g := apitest.NewGateway(t, nil)
-	large := "X-Pad: " + strings.Repeat("x", (16<<10))
+	large := "X-Pad: " + strings.Repeat("x", 16<<10)
 	for _, path := range []string{apitest.StripeRoute, "/v1/webhooks/stripe"} {
 		for _, c := range []struct {
 			method, target string
@@ -136,7 +136,7 @@ func TestWebhookThatFindsNoHandler(t *testing.T) {
 			{"PUT", path, nil, problem.MethodNotAllowed, "method not allowed"},
 			{"DELETE", path + "?source=x", nil, problem.MethodNotAllowed, "method not allowed"},
 			{"POST", path, []string{large}, problem.HeadersTooLarge, "headers too large"},
-			{"POST", path + "?pad=" + strings.Repeat("x", (16<<10)), nil, problem.HeadersTooLarge, "headers too large"},
+			{"POST", path + "?pad=" + strings.Repeat("x", 16<<10), nil, problem.HeadersTooLarge, "headers too large"},
 			{"POST", path + "/more", nil, problem.NotFound, "not found"},
 			{"POST", strings.TrimSuffix(path, "stripe"), nil, problem.NotFound, "not found"},
 			{"POST", strings.Replace(path, "/stripe", "//stripe", 1), nil, problem.NotFound, "not found"},

@@ -3,7 +3,7 @@
 //
 // # Writing an endpoint
 //
-// A handler gets a request and returns a response or an error, both of package types. This one would belong in package tenantapi:
+// A handler takes and returns objects of package types. This one would belong in package tenantapi:
 //
 //	// renameTenant gives a tenant another name.
 //	func renameTenant(ctx context.Context, req *request, in types.NewName) (*types.Tenant, error) {
@@ -28,7 +28,7 @@
 // error is the redirect or the leader's response. To refuse a request, it returns a problem (RFC 9457) of package problem.
 //
 // [Handle] reads the request as the type's tags say (package codec). [Coded] takes a decoder and an encoder that were written by hand,
-// where speed counts. [Raw] is for responses that are not JSON.
+// where speed counts. [Raw] is for responses that are not of package types.
 //
 // # The way of a request
 //
@@ -55,7 +55,8 @@
 //	Request    what a handler reads of HTTP
 //	exchange   the checks and the response
 //
-// A subject wraps the Request in a type of its own, which adds the subject's state. The lock listener has only a Caller, in a [Conn].
+// A subject wraps the Request in a type of its own, which adds the subject's state. Its handlers must take that type, or they
+// panic at their first request. The lock listener has only a Caller, in a [Conn].
 //
 // The pages of the Backoffice call the API in this process. Their requests have no credentials: the context says who is signed in, and
 // authenticate looks that up. A follower forwards them in every mode.

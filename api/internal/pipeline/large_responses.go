@@ -13,8 +13,8 @@ import (
 // The node tells the size of a large result without its content. The request reserves that many bytes, loads the content, and
 // keeps the reservation until the client has taken the response. Meanwhile the content is in memory about twice.
 const (
-	// freeResultBytes need no reservation: the number of connections bounds them.
-	freeResultBytes = eagerBodyBytes
+	// FreeResultBytes need no reservation: the number of connections bounds them.
+	FreeResultBytes = eagerBodyBytes
 	// Reservations may take one budgetPerResultByte-th of the memory budget, and less if the node is nearly full.
 	// minResultBytes lets two of the largest batches through.
 	budgetPerResultByte            = 16
@@ -53,7 +53,7 @@ func (c *Caller) memoryShare() fsm.TenantID {
 // they waited for more could block each other.
 func (c *Caller) Reserve(ctx context.Context, bytes int) *problem.Problem {
 	c.Unreserve()
-	if bytes <= freeResultBytes {
+	if bytes <= FreeResultBytes {
 		return nil
 	}
 	if !c.s.resultMemory.Take(ctx, c.memoryShare(), int64(bytes)) {
@@ -69,7 +69,7 @@ func (c *Caller) Unreserve() { c.hold(0) }
 
 // hold sets the reservation to what the request really holds, without waiting.
 func (c *Caller) hold(bytes int) {
-	if bytes <= freeResultBytes {
+	if bytes <= FreeResultBytes {
 		bytes = 0
 	} else if c.reserved.bytes == 0 {
 		c.reserved.share = c.memoryShare()

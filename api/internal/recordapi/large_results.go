@@ -89,7 +89,7 @@ const longestWithholding = time.Second
 // reserveForBatch is Reserve, but gives up in time for the batch's other results to reach the client, also through a follower.
 func (c *caller) reserveForBatch(ctx context.Context, bytes int, results []fsm.Result) *problem.Problem {
 	deadline, bounded := ctx.Deadline()
-	if !bounded || bytes == 0 {
+	if !bounded || bytes <= pipeline.FreeResultBytes {
 		return c.Reserve(ctx, bytes)
 	}
 	wait := time.Until(deadline) / 2
