@@ -120,12 +120,12 @@ var allowedImports = map[string][]string{
 
 type goPackage struct {
 	ImportPath, Dir, Doc string
-	Imports              []string
+	Imports, Deps        []string
 	GoFiles              []string
 }
 
 var packagesAsJSON = sync.OnceValues(func() ([]byte, error) {
-	cmd := exec.Command("go", "list", "-json=ImportPath,Dir,Doc,Imports,GoFiles", "./...")
+	cmd := exec.Command("go", "list", "-json=ImportPath,Dir,Doc,Imports,Deps,GoFiles", "./...")
 	cmd.Dir = "../.."
 	cmd.Stderr = os.Stderr
 	return cmd.Output()
@@ -146,6 +146,17 @@ func listPackages(t *testing.T) (all []goPackage) {
 		}
 		all = append(all, p)
 	}
+}
+
+// dependencies returns a line for each package that the named one imports, directly or not.
+func dependencies(t *testing.T, name string) []byte {
+	t.Helper()
+	all := listPackages(t)
+	i := slices.IndexFunc(all, func(p goPackage) bool { return p.ImportPath == module+name })
+	if i < 0 {
+		t.Fatalf("there is no package %s", name)
+	}
+	return []byte(strings.Join(all[i].Deps, "\n"))
 }
 
 func TestImportsPointOneWay(t *testing.T) {
@@ -222,9 +233,9 @@ func TestRecordsNeedNoGateway(t *testing.T) {
 	t.Parallel()
 	gateway := regexp.MustCompile(`(?m)^` + module + `(api/(webhook.*|envelope|internal/(gatewayapi|certificates))|internal/deliverydefaults)$`)
 	for name, needs := range map[string]bool{"pipeline": false, "recordapi": false, "gatewayapi": true} {
-		out, err := exec.Command("go", "list", "-deps", module+"api/internal/"+name).Output()
-		if linked := gateway.FindAll(out, -1); err != nil || needs != (linked != nil) {
-			t.Errorf("of the gateway, %s links %s (%v)", name, linked, err)
+		out := dependencies(t, "api/internal/"+name)
+		if linked := gateway.FindAll(out, -1); needs != (linked != nil) {
+			t.Errorf("of the gateway, %s links %s", name, linked)
 		}
 	}
 }
@@ -241,9 +252,9 @@ func TestWallsBetweenCommands(t *testing.T) {
 		"cli/tenantcmd":  node,
 		"cli/clustercmd": node,
 	} {
-		out, err := exec.Command("go", "list", "-deps", module+"cmd/syllecta/internal/"+name).Output()
-		if linked := regexp.MustCompile(`(?m)^` + module + `(` + forbidden + `)$`).Find(out); err != nil || linked != nil {
-			t.Errorf("%s links %s (%v)", name, linked, err)
+		out := dependencies(t, "cmd/syllecta/internal/"+name)
+		if linked := regexp.MustCompile(`(?m)^` + module + `(` + forbidden + `)$`).Find(out); linked != nil {
+			t.Errorf("%s links %s", name, linked)
 		}
 	}
 }

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/api"
-	"github.com/syllecta/syllecta/api/internal/adminapi"
 	"github.com/syllecta/syllecta/api/internal/apitest"
 	"github.com/syllecta/syllecta/api/internal/codec"
 	"github.com/syllecta/syllecta/api/internal/fakenode"
@@ -29,16 +28,16 @@ func TestMembers(t *testing.T) {
 		status               int
 		answer               string
 	}{
-		{"POST", "/v1/admin/nodes", `{"raftAddr":"10.0.0.4:4100"}`, "add 10.0.0.4:4100 false", 201, adminapi.FakeMemberJSON},
-		{"POST", "/v1/admin/nodes", `{"raftAddr":"[::1]:1","nonVoter":true}`, "add [::1]:1 true", 201, adminapi.FakeMemberJSON},
-		{"POST", "/v1/admin/nodes", `{"raftAddr":"n.example:9","nonVoter":false}`, "add n.example:9 false", 201, adminapi.FakeMemberJSON},
-		{"POST", "/v1/admin/nodes", `{"nonVoter":null,"raftAddr":"h:1"}`, "add h:1 false", 201, adminapi.FakeMemberJSON},
+		{"POST", "/v1/admin/nodes", `{"raftAddr":"10.0.0.4:4100"}`, "add 10.0.0.4:4100 false", 201, fakeMemberJSON},
+		{"POST", "/v1/admin/nodes", `{"raftAddr":"[::1]:1","nonVoter":true}`, "add [::1]:1 true", 201, fakeMemberJSON},
+		{"POST", "/v1/admin/nodes", `{"raftAddr":"n.example:9","nonVoter":false}`, "add n.example:9 false", 201, fakeMemberJSON},
+		{"POST", "/v1/admin/nodes", `{"nonVoter":null,"raftAddr":"h:1"}`, "add h:1 false", 201, fakeMemberJSON},
 		{"DELETE", "/v1/admin/nodes/n3", "", "remove n3 false", 200, removed},
 		{"DELETE", "/v1/admin/nodes/n3?force=true", "", "remove n3 true", 200, removed},
 		{"DELETE", "/v1/admin/nodes/n3?force=false&dryRun=false", "", "remove n3 false", 200, removed},
 		{"DELETE", "/v1/admin/nodes/n3?dryRun=true", "", "plan n3", 200, apitest.Planned},
 		{"DELETE", "/v1/admin/nodes/n3?force=true&dryRun=true", "", "plan n3", 200, apitest.Planned},
-		{"POST", "/v1/admin/nodes/n3/promote", "", "promote n3", 200, adminapi.FakeMemberJSON},
+		{"POST", "/v1/admin/nodes/n3/promote", "", "promote n3", 200, fakeMemberJSON},
 		{"POST", apitest.LeaderPath, "", `transfer ""`, 200, led},
 		{"POST", apitest.LeaderPath, "{}", `transfer ""`, 200, led},
 		{"POST", apitest.LeaderPath, `{"nodeId":"n2"}`, `transfer "n2"`, 200, led},
@@ -216,7 +215,7 @@ func TestMembersFailures(t *testing.T) {
 func TestMembersHaveTheirOwnTime(t *testing.T) {
 	t.Parallel()
 	for configured, least := range map[time.Duration]time.Duration{
-		time.Second: adminapi.MemberTimeout / 2, time.Minute: time.Minute / 2,
+		time.Second: 13 * time.Second / 2, time.Minute: time.Minute / 2,
 	} {
 		n, _ := fakenode.New(t, "n1")
 		s := apitest.NewServer(t, n, func(c *api.Config) { c.RequestTimeout = configured })

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/syllecta/syllecta/api/internal/adminapi"
 	"github.com/syllecta/syllecta/api/internal/apitest"
 	"github.com/syllecta/syllecta/api/internal/fakenode"
 )
@@ -19,7 +18,7 @@ func TestProfiles(t *testing.T) {
 	n.Follow(nil)
 	want := func(path, token string, status int, text string) {
 		t.Helper()
-		r, w := httptest.NewRequest("GET", adminapi.ProfilesPath+path, nil), httptest.NewRecorder()
+		r, w := httptest.NewRequest("GET", "/debug/pprof"+path, nil), httptest.NewRecorder()
 		if token != "" {
 			r.Header.Set("Authorization", "Bearer "+token)
 		}

@@ -136,6 +136,7 @@ func TestFindsTheNextLeader(t *testing.T) {
 	f := newFakeCluster(t, 2, 0)
 	f.fault = func(int64, http.ResponseWriter) bool {
 		if f.leader.Load() == 1 || f.scrapes.Load() < 2 {
+			time.Sleep(5 * time.Millisecond) // or the load would keep all processors busy for the whole run
 			return false
 		}
 		f.dead.Store(1)
