@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -115,8 +116,33 @@ func (g *gossip) config(label string) (*memberlist.Config, error) {
 	if c.AdvertiseAddr, c.AdvertisePort, err = splitAddr(g.cfg.GossipAdvertise); err != nil {
 		return nil, err
 	}
+	if c.AdvertiseAddr == debianOwnAddress && net.ParseIP(c.BindAddr).IsUnspecified() {
+		c.AdvertiseAddr = cmp.Or(addressTowards(g.cfg.Join), c.AdvertiseAddr)
+	}
 	c.Transport, err = newCappedTransport(c)
 	return c, err
+}
+
+// debianOwnAddress is what a machine's own name resolves to on Debian and Ubuntu. Other nodes would reach themselves there.
+const debianOwnAddress = "127.0.1.1"
+
+// addressTowards returns the address from which this machine reaches one of the peers, or else its first address in a network, or "".
+func addressTowards(peers []string) string {
+	for _, peer := range peers {
+		if conn, err := net.DialTimeout("udp", peer, gossipTimeout); err == nil { // this only looks up the route
+			ip := conn.LocalAddr().(*net.UDPAddr).IP
+			if conn.Close(); ip.IsGlobalUnicast() {
+				return ip.String()
+			}
+		}
+	}
+	own, _ := net.InterfaceAddrs() // after an error there are none
+	for _, address := range own {
+		if network, ok := address.(*net.IPNet); ok && network.IP.IsGlobalUnicast() {
+			return network.IP.String()
+		}
+	}
+	return ""
 }
 
 // relabel restarts gossip if the label has changed, and reports whether it did.

@@ -26,20 +26,22 @@ const (
 // identity returns the node's id, which the data directory stores. Raft counts votes by it, so a directory never
 // changes its id.
 func identity(dir, configured string) (string, error) {
-	kept, err := readIdentity(dir, nodeIDFile, namePattern, logstore.BoltFile, logstore.WALDir)
-	switch {
-	case err != nil:
-		return "", err
-	case kept != "" && configured != "" && kept != configured:
-		return "", fmt.Errorf("this data directory belongs to node %q, not %q: use its own id, or another directory",
-			kept, configured)
-	case kept != "":
-		return kept, nil
+	if kept, err := keptIdentity(dir, configured); err != nil || kept != "" {
+		return kept, err
 	}
 	if configured == "" {
 		configured = "node-" + randomHex(4)
 	}
 	return configured, keepIdentity(dir, nodeIDFile, configured)
+}
+
+// keptIdentity returns the id that the data directory stores, or "". It fails if another id is configured.
+func keptIdentity(dir, configured string) (string, error) {
+	kept, err := readIdentity(dir, nodeIDFile, namePattern, logstore.BoltFile, logstore.WALDir)
+	if kept != "" && configured != "" && kept != configured {
+		return "", fmt.Errorf("this data directory belongs to node %q, not %q: use its own id, or another directory", kept, configured)
+	}
+	return kept, err
 }
 
 // HasNode reports whether a node may have run in a data directory.

@@ -29,9 +29,12 @@ func TestUnitIsInStep(t *testing.T) {
 	var environ []string
 	for line := range strings.Lines(unitFile) {
 		if setting, ok := strings.CutPrefix(strings.TrimSpace(line), "Environment="); ok {
-			name, value, _ := strings.Cut(setting, "=")
-			environ = append(environ, name+"="+strings.NewReplacer("%H", "node1", "%S", "/var/lib").Replace(value))
+			environ = append(environ, setting)
 		}
+	}
+	host, err := os.Hostname()
+	if err != nil {
+		t.Fatal(err)
 	}
 	for _, file := range []string{"packaging/syllecta.toml", examplesOf(t, "packaging/syllecta.toml")} {
 		l, err := settings.Load(serverCommand(t).Flags(), environ, file)
@@ -39,8 +42,8 @@ func TestUnitIsInStep(t *testing.T) {
 			t.Errorf("%s: %v", file, err)
 			continue
 		}
-		if l.Cluster.NodeID != "node1" || l.Cluster.DataDir != "/var/lib/syllecta" || !strings.HasSuffix(l.Cluster.HTTPURL, "://node1:4000") ||
-			l.Cluster.RaftAdvertise != "node1:4100" || l.Cluster.GossipAdvertise != "node1:4200" || l.AllowPublicPlaintext {
+		if len(l.Unknown) > 0 || l.Cluster.DataDir != "/var/lib/syllecta" || !strings.HasSuffix(l.Cluster.HTTPURL, "://"+host+":4000") ||
+			l.Cluster.RaftAdvertise != host+":4100" || l.Cluster.GossipAdvertise != host+":4200" || l.AllowPublicPlaintext {
 			t.Errorf("%s: got %+v", file, l)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/signal"
 	"slices"
+	"sync"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -25,6 +26,7 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/recordcmd"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/tenantcmd"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/server"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/service"
 )
 
 // privateUmask keeps every file this process creates, logs and raft snapshots included, from other users.
@@ -62,10 +64,11 @@ func newRoot(t *cli.Terminal) *cobra.Command {
 func processTerminal() *cli.Terminal {
 	return &cli.Terminal{
 		In: os.Stdin, Out: os.Stdout, Err: os.Stderr,
-		Env:      os.Getenv,
-		Keyboard: "/dev/tty",
-		Color:    wantsColor(os.Stdout, os.Getenv),
-		ErrColor: wantsColor(os.Stderr, os.Getenv),
+		Env:       os.Getenv,
+		LocalNode: sync.OnceValues(service.LocalNode),
+		Keyboard:  "/dev/tty",
+		Color:     wantsColor(os.Stdout, os.Getenv),
+		ErrColor:  wantsColor(os.Stderr, os.Getenv),
 	}
 }
 

@@ -34,8 +34,7 @@ contents:
     type: dir
     file_info: {mode: 0750}
   - src: syllecta.toml
-    dst: /etc/syllecta/syllecta.toml
-    type: config|noreplace
+    dst: /usr/share/syllecta/syllecta.toml # see postinstall.sh
     file_info: {mode: 0644}
   - src: man/*.1.gz
     dst: /usr/share/man/man1/
@@ -71,6 +70,7 @@ contents:
     dst: /usr/share/doc/syllecta/changelog.Debian.gz
     file_info: {mode: 0644}
 scripts:
+  preinstall: preinstall.sh
   postinstall: postinstall.sh
   preremove: preremove.sh
   postremove: postremove.sh

@@ -9,10 +9,14 @@ systemd-sysusers syllecta.conf
 # Keys and tokens lie here: for root to write, for the service to read.
 chown root:syllecta /etc/syllecta
 chmod 0750 /etc/syllecta
+# The settings are no conffile, because dpkg would offer to replace them whenever a comment in the packaged file changes.
+[ -e /etc/syllecta/syllecta.toml ] || [ -L /etc/syllecta/syllecta.toml ] || install -m 644 /usr/share/syllecta/syllecta.toml /etc/syllecta
 
 [ -d /run/systemd/system ] || exit 0
 systemctl daemon-reload
 [ -n "$previous" ] || exit 0
+# This shows the settings that are overridden, and why the restart will fail, if it does.
+! systemctl --quiet is-active syllecta.service || syllecta server --check >/dev/null || true
 # An upgrade restarts a node that runs, and waits a while until it is ready again, so that upgrading one machine after
 # the other is a rolling restart.
 if ! timeout 120 systemctl try-restart syllecta.service; then

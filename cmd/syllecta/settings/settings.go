@@ -58,6 +58,10 @@ type Node struct {
 	Changed []slog.Attr
 	// Unknown are the variables of the environment that look like settings and are none, each with the nearest name.
 	Unknown map[string]string
+	// Overridden are the keys of the file whose values do not apply, each with the flag, variable or file that wins.
+	Overridden map[string]string
+
+	hostName string // see machine.fillIn
 }
 
 // flagValue is a setting on the command line. It stays text until all sources have been read.
@@ -116,11 +120,18 @@ func CommandLine(values map[string]string) string {
 }
 
 // given is the value of a setting, with the setting's name as its source spells it.
-type given struct{ value, name string }
+type given struct {
+	value, name string
+	inFile      bool
+}
 
 // Load reads all sources and checks every value. A flag wins over the environment, the environment over the file, the file over
 // the default. An error names the setting as it was spelled.
 func Load(flags *pflag.FlagSet, environ []string, configFile string) (Node, error) {
+	return thisMachine.load(flags, environ, configFile)
+}
+
+func (m machine) load(flags *pflag.FlagSet, environ []string, configFile string) (Node, error) {
 	values := map[string]given{} // by the setting's key
 	if configFile != "" {
 		inFile, err := readFile(configFile)
@@ -132,23 +143,31 @@ func Load(flags *pflag.FlagSet, environ []string, configFile string) (Node, erro
 		}
 		for _, s := range table {
 			if value, ok := inFile[s.key()]; ok {
-				values[s.key()] = given{valueText(value, s.list), s.key() + " in " + configFile}
+				values[s.key()] = given{valueText(value, s.list), s.key() + " in " + configFile, true}
 			}
 		}
 	}
+	ofFile := maps.Clone(values)
 	variables := variablesOf(environ)
 	for _, s := range table {
 		for _, name := range []string{s.alias, s.env()} {
 			if value, ok := variables[name]; ok {
-				values[s.key()] = given{value, name}
+				values[s.key()] = given{value: value, name: name}
 			}
 		}
 		if flag := flags.Lookup(s.name); flag != nil && flag.Changed {
-			values[s.key()] = given{flag.Value.String(), "--" + s.name}
+			values[s.key()] = given{value: flag.Value.String(), name: "--" + s.name}
+		}
+	}
+	var host string
+	if variables[serviceVariable] != "" {
+		var err error
+		if host, err = m.fillIn(values); err != nil {
+			return Node{}, err
 		}
 	}
 	n, err := checked(values)
-	n.Unknown = unknownVariables(environ)
+	n.Unknown, n.Overridden, n.hostName = unknownVariables(environ), overridden(ofFile, values), host
 	if err != nil { // a misspelt name may be the reason, and there will be no log to say so
 		for _, name := range slices.Sorted(maps.Keys(n.Unknown)) {
 			err = fmt.Errorf("%w; %s is unknown, did you mean %s?", err, name, n.Unknown[name])
@@ -157,8 +176,19 @@ func Load(flags *pflag.FlagSet, environ []string, configFile string) (Node, erro
 	return n, err
 }
 
-// otherVariables are those of the other verbs, and those that Kubernetes makes for a Service whose name begins with syllecta.
-var otherVariables = regexp.MustCompile(`^SYLLECTA_(SERVER|API_KEY|ADMIN_TOKEN|CA_FILE|IDENTITY_FILE|FENCE)$|_SERVICE_(HOST|PORT)|_PORT_\d`)
+// overridden returns the keys of the file that have another value in the end, each with the source of that value.
+func overridden(ofFile, values map[string]given) map[string]string {
+	winners := map[string]string{}
+	for key, lost := range ofFile {
+		if values[key].value != lost.value {
+			winners[key] = values[key].name
+		}
+	}
+	return winners
+}
+
+// otherVariables are those of the unit and the other verbs, and those that Kubernetes makes for a Service whose name begins with syllecta.
+var otherVariables = regexp.MustCompile(`^SYLLECTA_(SERVER|API_KEY|ADMIN_TOKEN|CA_FILE|IDENTITY_FILE|FENCE|SYSTEMD)$|_SERVICE_(HOST|PORT)|_PORT_\d`)
 
 func unknownVariables(environ []string) (nearest map[string]string) {
 	var known []string

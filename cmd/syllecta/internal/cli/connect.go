@@ -71,7 +71,7 @@ func (f *AdminFlags) operatorToken(file, namedBy string) (string, error) {
 // AddServers adds the flags that say where the cluster is.
 func (f *AdminFlags) AddServers(flags *pflag.FlagSet) {
 	flags.StringSliceVar(&f.servers, "server", nil,
-		"`url` or host:port of any node, several separated by commas (default "+DefaultServer+") [SYLLECTA_SERVER]")
+		"`url` or host:port of any node, several separated by commas (default this machine's node, or "+DefaultServer+") [SYLLECTA_SERVER]")
 	flags.StringVar(&f.caFile, "ca-file", "",
 		"`file` with the CAs, in PEM, that alone may sign a node's certificate; none takes the system's [SYLLECTA_CA_FILE]")
 }
@@ -103,12 +103,16 @@ func (f *AdminFlags) ConnectTo(urls []string, options ...client.Option) (*client
 	return c, nil
 }
 
-// CAFile returns the file of CAs that the flag or the environment names, or "".
-func (f *AdminFlags) CAFile() string { return cmp.Or(f.caFile, f.Term.Env("SYLLECTA_CA_FILE")) }
+// CAFile returns the file of CAs that the flag, the environment or this machine's node names, or "".
+func (f *AdminFlags) CAFile() string {
+	local, _ := f.local() // Token reports the error
+	return cmp.Or(f.caFile, f.Term.Env("SYLLECTA_CA_FILE"), local.CAFile)
+}
 
 // Addresses returns the URLs of the servers. A host:port gets https if a CA is named, so that no secret travels in plain text by mistake.
 func (f *AdminFlags) Addresses() []string {
-	urls := strings.Split(cmp.Or(strings.Join(f.servers, ","), f.Term.Variable("SYLLECTA_SERVER"), DefaultServer), ",")
+	local, _ := f.local() // Token reports the error
+	urls := strings.Split(cmp.Or(strings.Join(f.servers, ","), f.Term.Variable("SYLLECTA_SERVER"), local.URL, DefaultServer), ",")
 	scheme := "http://"
 	if cmp.Or(f.caFile, f.Term.Variable("SYLLECTA_CA_FILE")) != "" {
 		scheme = "https://"
@@ -143,12 +147,15 @@ func (f *AdminFlags) Token() (string, error) {
 		}
 		return f.operatorToken(operator, "SYLLECTA_OPERATOR_TOKEN_FILE")
 	}
-	if file == "" {
-		return "", Fail(ExitNotAuthorised, ErrNoAdminToken)
-	}
 	f.Term.tokenFrom = file + " (SYLLECTA_ADMIN_TOKEN_FILE)"
 	if f.tokenFile != "" {
 		f.Term.tokenFrom = file + " (--admin-token-file)"
+	}
+	if file == "" {
+		if file, err = f.localTokenFile(ErrNoAdminToken); err != nil {
+			return "", err
+		}
+		f.Term.tokenFrom = file + " (the settings of this machine's node)"
 	}
 	token, err := ReadAdminToken(file)
 	f.Term.tokenFrom += quotesNote(token)
@@ -207,5 +214,5 @@ func (f *AdminFlags) PatientClient(apiKeyFile string) (_ *client.Client, err err
 			return nil, err
 		}
 	}
-	return client.New(client.WithAPIKey(key), client.WithServers(f.Addresses()...), client.WithCAFile(f.caFile))
+	return client.New(client.WithAPIKey(key), client.WithServers(f.Addresses()...), client.WithCAFile(f.CAFile()))
 }

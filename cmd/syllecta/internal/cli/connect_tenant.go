@@ -54,7 +54,7 @@ func (f *TenantFlags) checkCredentials() error {
 }
 
 // APIKey returns the API key to use, or "" to use the admin token. Flags come first, then an admin token in the environment,
-// then an API key there.
+// then an API key there, and last the admin token of this machine's node.
 func (f *TenantFlags) APIKey() (string, error) {
 	if err := f.checkCredentials(); err != nil {
 		return "", err
@@ -69,7 +69,8 @@ func (f *TenantFlags) APIKey() (string, error) {
 	case key != "":
 		return key, nil
 	default:
-		return "", Fail(ExitNotAuthorised, errNoCredentials)
+		_, err := f.localTokenFile(errNoCredentials)
+		return "", err
 	}
 }
 

@@ -24,6 +24,9 @@ type Terminal struct {
 	ErrColor bool // whether to colour Err
 	JSON     bool // whether to write JSON to Out
 
+	// LocalNode finds the node of this machine. It may be nil.
+	LocalNode func() (LocalNode, error)
+
 	Keyboard  string // the device at which the user types although In is redirected; "" for none
 	tokenFrom string // where the admin token was read, if one was
 }

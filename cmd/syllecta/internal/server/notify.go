@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"time"
@@ -26,6 +27,8 @@ const (
 	// startGrace, again and again. If it hangs, the service manager's own limit ends it.
 	startGrace  = 60 * time.Second
 	extendEvery = 10 * time.Second
+	// bootWait is how long a machine's boot waits for a node that is open but not ready, as when the cluster has no majority.
+	bootWait = 20 * time.Second
 )
 
 // observed is what a notifier needs of a cluster.Node. Tests replace it.
@@ -40,6 +43,7 @@ type notifier struct {
 	log     *slog.Logger
 	period  time.Duration // between two looks at a node that has been ready
 	guarded bool          // the manager ends a process that gives no sign of life
+	booting bool          // the machine's boot waits for this start
 
 	attached chan observed
 	quit     context.CancelFunc
@@ -47,6 +51,7 @@ type notifier struct {
 
 	// The rest belongs to run.
 	ready    bool
+	opened   time.Time // when the node was attached
 	said     string    // the status text sent last
 	extended time.Time // when the last extension of the start was asked for
 	deaf     bool      // the manager's socket failed, and the log says so
@@ -62,6 +67,9 @@ func startNotifier(log *slog.Logger) *notifier {
 		log.Warn("cannot serve the watchdog of the service manager", "error", err)
 	}
 	n := newNotifier(log, watchdog)
+	if dir := os.Getenv("RUNTIME_DIRECTORY"); dir != "" {
+		n.booting = !isMissing(filepath.Join(dir, "booting")) // see the unit
+	}
 	ctx, quit := context.WithCancel(context.Background())
 	n.quit = quit
 	go n.run(ctx)
@@ -118,6 +126,7 @@ func (n *notifier) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case node = <-n.attached:
+			n.opened = time.Now()
 		case <-timer.C:
 		}
 		n.report(node)
@@ -148,7 +157,8 @@ func (n *notifier) due(now time.Time, alive, ready bool, text string) (lines []s
 		n.said = text
 		lines = append(lines, "STATUS="+text)
 	}
-	if ready && !n.ready {
+	holdsUpBoot := n.booting && !n.opened.IsZero() && now.Sub(n.opened) >= bootWait
+	if (ready || holdsUpBoot) && !n.ready {
 		n.ready = true
 		lines = append(lines, daemon.SdNotifyReady)
 	}

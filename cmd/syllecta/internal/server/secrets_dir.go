@@ -19,15 +19,20 @@ import (
 // UseSecretsDir names the files of --secrets-dir for the secrets that have no setting of their own. A node that creates a cluster
 // alone also creates those files. Other nodes need the secrets of their cluster.
 func UseSecretsDir(s *settings.Node, log *slog.Logger) error {
-	if s.SecretsDir == "" {
-		return nil
-	}
-	alone := s.Cluster.BootstrapExpect == 1
-	if alone {
+	if s.SecretsDir != "" && s.Cluster.BootstrapExpect == 1 {
 		if err := os.MkdirAll(s.SecretsDir, 0o700); err != nil {
 			return fmt.Errorf("--secrets-dir: %w", err)
 		}
 	}
+	return findSecrets(s, func(file *string, content string) error { return createSecret(*file, content, log) })
+}
+
+// findSecrets names the files, and calls create with the setting of each one that is missing and may be created.
+func findSecrets(s *settings.Node, create func(file *string, content string) error) error {
+	if s.SecretsDir == "" {
+		return nil
+	}
+	alone := s.Cluster.BootstrapExpect == 1
 	_, kek := envelope.NewKEK()
 	for _, secret := range []struct {
 		file          *string
@@ -47,7 +52,7 @@ func UseSecretsDir(s *settings.Node, log *slog.Logger) error {
 			return fmt.Errorf("%s is missing, and a new key could not decrypt the webhooks in %s: put your copy back; "+
 				"if this node never had a key, create one with: syllecta kek generate --out %s", path, s.Cluster.DataDir, shellWord(path))
 		}
-		if err := createSecret(path, secret.content, log); err != nil {
+		if err := create(secret.file, secret.content); err != nil {
 			return err
 		}
 	}

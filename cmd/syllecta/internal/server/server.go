@@ -78,21 +78,9 @@ func Run(ctx context.Context, s settings.Node, log *slog.Logger, build Build) er
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), buildGauge(build))
 	s.Cluster.Logger, s.Cluster.Metrics, s.Cluster.Version = log, registry, build.Version
 	s.API.Logger, s.API.Metrics, s.API.Version = log, registry, build.Version
-	if err := secureHTTP(&s, files); err != nil {
-		return err
-	}
-	if s.API.Vault, err = openVault(s.KEKFile, log, files); err != nil {
-		return err
-	}
-	if err := deliverEvents(&s); err != nil {
-		return err
-	}
-	if err := errors.Join(encryptBackups(&s), uploadBackups(&s)); err != nil {
-		return err
-	}
-	server, err := api.New(s.API)
+	server, err := prepare(&s, files)
 	if err != nil {
-		return fmt.Errorf("preparing the HTTP API: %w", err)
+		return err
 	}
 	files.add(func() {
 		if node := budget.node.Load(); node != nil { // a node that is still opening notices changed files by itself
@@ -100,6 +88,27 @@ func Run(ctx context.Context, s settings.Node, log *slog.Logger, build Build) er
 		}
 	})
 	return runNode(ctx, server, listener, locks, &s, budget)
+}
+
+// prepare reads the files that the settings name, and returns the API. It starts nothing.
+func prepare(s *settings.Node, files *reloads) (_ *api.Server, err error) {
+	if err := secureHTTP(s, files); err != nil {
+		return nil, err
+	}
+	if s.API.Vault, err = openVault(s.KEKFile, s.API.Logger, files); err != nil {
+		return nil, err
+	}
+	if err := deliverEvents(s); err != nil {
+		return nil, err
+	}
+	if err := errors.Join(encryptBackups(s), uploadBackups(s)); err != nil {
+		return nil, err
+	}
+	server, err := api.New(s.API)
+	if err != nil {
+		return nil, fmt.Errorf("preparing the HTTP API: %w", err)
+	}
+	return server, nil
 }
 
 // serveClients serves HTTP, and the lock listener unless locks is nil, until ctx ends or HTTP fails.
@@ -135,6 +144,9 @@ func runNode(ctx context.Context, server *api.Server, listener, locks net.Listen
 			return err
 		}
 		return fmt.Errorf("opening the node: %w", err)
+	}
+	if err := s.KeepHostName(); err != nil {
+		config.Logger.Warn("cannot save the host name", "error", err)
 	}
 	budget.node.Store(node)
 	server.Attach(node)

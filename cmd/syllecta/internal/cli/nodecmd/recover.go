@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -24,7 +23,7 @@ Run it on a stopped node. Without --yes it changes nothing. With --yes the node'
 
 The result is a new cluster with a new id, which members of the old one reject. So do not recover while other members
 live: the command contacts them, and refuses if one responds. If nodes have certificates, it needs those of this node, and
-finds them in the same settings as syllecta server.
+finds them in the same settings as syllecta server. On a node that systemd runs, it takes the settings of that service.
 
   1. Stop every node that is left, and keep the others from starting.
   2. Run "syllecta recover --data-dir DIR" on each of them. Choose the node with the highest last term, and among those
@@ -69,7 +68,7 @@ func newRecover(t *cli.Terminal, version string) *cobra.Command {
 	f.t.AddJSON(flags)
 	_ = cmd.MarkFlagDirname("data-dir") // fails only for a flag that does not exist
 	cmd.RunE = cli.Verb(func(cmd *cobra.Command, _ []string) error {
-		s, err := settings.Load(cmd.Flags(), os.Environ(), f.config)
+		s, _, err := nodeSettings(cmd, f.config)
 		if err != nil {
 			return cli.UsageErrorf("%w", err)
 		}

@@ -12,13 +12,13 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/owner"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/server"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/service"
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
-	"github.com/syllecta/syllecta/internal/input"
 )
 
 func newServer(t *cli.Terminal, build server.Build) *cobra.Command {
 	var configFile string
-	var exitWithStdin bool
+	var exitWithStdin, checkOnly bool
 	cmd := &cobra.Command{
 		Use:   "server",
 		Short: "Run a node",
@@ -31,20 +31,28 @@ func newServer(t *cli.Terminal, build server.Build) *cobra.Command {
 			"get the same --bootstrap-expect and --join, each its own addresses.",
 		Example: `  syllecta server --data-dir data --secrets-dir secrets --bootstrap
   syllecta server --config /etc/syllecta/syllecta.toml --log-level debug
+  syllecta server --check
   syllecta server --data-dir d --raft-addr 10.0.0.1:4100 --gossip-addr 10.0.0.1:4200 --allow-public-plaintext \
     --http-addr 0.0.0.0:4000 --http-advertise 10.0.0.1:4000 --bootstrap-expect 3 --join 10.0.0.2:4100,10.0.0.3:4100`,
 	}
 	flags := cmd.Flags()
 	flags.SortFlags = false
 	flags.StringVar(&configFile, "config", "", "TOML `file` with settings")
+	flags.BoolVar(&checkOnly, "check", false, "only check the settings and the files that they name; on a node, those of its service")
 	settings.AddFlags(cmd)
 	flags.BoolVar(&exitWithStdin, "exit-with-stdin", false, "exit at once when standard input ends")
 	_ = flags.MarkHidden("exit-with-stdin") // fails only for a flag that does not exist
 	cmd.RunE = cli.Verb(func(cmd *cobra.Command, _ []string) error {
+		if checkOnly {
+			return check(t, cmd, configFile)
+		}
 		if exitWithStdin {
 			go exitAtEOF(t.In) // ends with the process
 		}
 		s, err := settings.Load(cmd.Flags(), os.Environ(), configFile)
+		if err != nil && sameFile(configFile, service.ConfigFile) { // an operator runs the service's node by hand
+			s, _, err = nodeSettings(cmd, configFile)
+		}
 		if err != nil {
 			return cli.UsageErrorf("%w", err)
 		}
@@ -69,6 +77,9 @@ func serve(ctx context.Context, t *cli.Terminal, s settings.Node, build server.B
 	for name, nearest := range s.Unknown {
 		log.Warn("ignoring an unknown environment variable", "name", name, "didYouMean", nearest)
 	}
+	for key, winner := range s.Overridden {
+		log.Warn("a setting of the file is overridden", "setting", key, "by", winner)
+	}
 	if err := unusableFile(s.Cluster.DataDir, s.Cluster.BackupDir); err != nil { // the node may not need that file
 		log.Warn("cannot use a file", "error", err)
 	}
@@ -78,18 +89,8 @@ func serve(ctx context.Context, t *cli.Terminal, s settings.Node, build server.B
 	if err := server.UseSecretsDir(&s, log); err != nil {
 		return err
 	}
-	if s.AdminTokenFile != "" {
-		if s.API.AdminToken, err = cli.ReadAdminToken(s.AdminTokenFile); err != nil {
-			return err
-		}
-		if _, err := input.Secret(s.API.AdminToken); err != nil {
-			log.Warn("the quotes around the admin token count as part of it", "file", s.AdminTokenFile)
-		}
-	}
-	if s.OperatorTokenFile != "" {
-		if s.API.OperatorToken, err = cli.ReadSecret("operator token", s.OperatorTokenFile); err != nil {
-			return err
-		}
+	if err := server.ReadTokens(&s, log); err != nil {
+		return err
 	}
 	err = server.Run(ctx, s, log, build)
 	switch {

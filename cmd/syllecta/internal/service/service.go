@@ -1,0 +1,234 @@
+// Package service lets a command on a node see what the systemd service sees. It asks systemd for the service's flags and variables,
+// so it also knows /etc/default/syllecta, overrides of the unit, and the units of earlier releases.
+package service
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"os/user"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/syllecta/syllecta/cmd/syllecta/settings"
+	"github.com/syllecta/syllecta/internal/input"
+)
+
+// The places of the packaged service.
+const (
+	ConfigFile    = "/etc/syllecta/syllecta.toml"
+	variablesFile = "/etc/default/syllecta"
+	unit          = "syllecta.service"
+)
+
+// systemctlTimeout is longer than the unit's TimeoutStopSec.
+const systemctlTimeout = time.Minute
+
+// ErrNone means that systemd has no unit syllecta.
+var ErrNone = errors.New("this machine has no systemd service syllecta")
+
+// Service is how systemd runs the node of this machine.
+type Service struct {
+	ConfigFile string
+	Environ    []string // with a variable for each flag
+	State      string   // such as active, activating, inactive or failed
+	Status     string   // what the node has last reported
+	Enabled    bool     // starts at boot
+
+	user   string
+	groups []string
+	hidden []string // directories
+}
+
+// Systemctl runs that program on the service, and returns its output.
+func Systemctl(ctx context.Context, args ...string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, systemctlTimeout)
+	defer cancel()
+	out, err := exec.CommandContext(ctx, "systemctl", append(args, unit)...).CombinedOutput()
+	if err != nil {
+		return "", fmt.Errorf("systemctl %s %s: %w: %s", args[0], unit, err, out)
+	}
+	return string(out), nil
+}
+
+// Find asks systemd for the service.
+func Find(ctx context.Context) (*Service, error) {
+	if _, err := os.Stat("/run/systemd/system"); err != nil {
+		return nil, ErrNone
+	}
+	shown, err := Systemctl(ctx, "show", "--property=LoadState,ActiveState,UnitFileState,StatusText,User,Group,SupplementaryGroups,"+
+		"Environment,EnvironmentFiles,ExecStart,ProtectHome,PrivateTmp,BindPaths,BindReadOnlyPaths")
+	if err != nil {
+		return nil, err
+	}
+	return parse(shown)
+}
+
+// Packaged returns the service that the package would install.
+func Packaged() (*Service, error) {
+	s := &Service{Environ: []string{"SYLLECTA_SYSTEMD=1"}, State: "inactive", user: "syllecta"}
+	if _, err := os.Stat(ConfigFile); err == nil {
+		s.ConfigFile = ConfigFile
+	}
+	return s, s.readVariables(variablesFile)
+}
+
+var (
+	assignment = regexp.MustCompile(`(?m)^[ \t]*(\w+)[ \t]*=(.*)$`)
+	word       = regexp.MustCompile(`"(?:\\.|[^"\\])*"|\S+`)
+	escaped    = regexp.MustCompile(`\\(.)`)
+	arguments  = regexp.MustCompile(`argv\[\]=(.*?) ; `)
+)
+
+// parse reads the output of systemctl show.
+func parse(shown string) (*Service, error) {
+	property := map[string]string{}
+	var files []string
+	for _, m := range assignment.FindAllStringSubmatch(shown, -1) {
+		if property[m[1]] = m[2]; m[1] == "EnvironmentFiles" {
+			file, _, _ := strings.Cut(m[2], " (ignore_errors=")
+			files = append(files, file)
+		}
+	}
+	command := arguments.FindStringSubmatch(property["ExecStart"])
+	if property["LoadState"] == "masked" { // as an operator does to keep a node stopped; systemd then knows nothing of the unit
+		return Packaged()
+	}
+	if command == nil {
+		return nil, ErrNone
+	}
+	s := &Service{
+		State: property["ActiveState"], Status: property["StatusText"], Enabled: property["UnitFileState"] == "enabled",
+		user: property["User"], groups: strings.Fields(property["Group"] + " " + property["SupplementaryGroups"]),
+	}
+	if property["ProtectHome"] == "yes" {
+		s.hidden = []string{"/home", "/root"}
+	}
+	if property["PrivateTmp"] == "yes" && property["BindPaths"]+property["BindReadOnlyPaths"] == "" {
+		s.hidden = append(s.hidden, "/tmp", "/var/tmp")
+	}
+	for _, variable := range word.FindAllString(property["Environment"], -1) {
+		if len(variable) > 1 && variable[0] == '"' {
+			variable = escaped.ReplaceAllString(variable[1:len(variable)-1], "$1")
+		}
+		s.Environ = append(s.Environ, variable)
+	}
+	for _, file := range files {
+		if err := s.readVariables(file); err != nil {
+			return nil, err
+		}
+	}
+	return s, s.readFlags(strings.Fields(os.Expand(command[1], s.variable)))
+}
+
+func (s *Service) readVariables(file string) error {
+	text, err := os.ReadFile(file)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("reading the variables of the service: %w", err)
+	}
+	for _, m := range assignment.FindAllStringSubmatch(strings.ReplaceAll(string(text), "\\\n", ""), -1) {
+		s.Environ = append(s.Environ, m[1]+"="+input.Value(m[2]))
+	}
+	return nil
+}
+
+func (s *Service) variable(name string) string {
+	for _, variable := range slices.Backward(s.Environ) {
+		if value, ok := strings.CutPrefix(variable, name+"="); ok {
+			return value
+		}
+	}
+	return ""
+}
+
+func (s *Service) readFlags(args []string) error {
+	server := new(cobra.Command)
+	settings.AddFlags(server)
+	flags := server.Flags()
+	flags.StringVar(&s.ConfigFile, "config", "", "")
+	flags.ParseErrorsAllowlist.UnknownFlags = true // those of a wrapper, such as taskset
+	if err := flags.Parse(args); err != nil {
+		return fmt.Errorf("the command line of the service: %w", err)
+	}
+	flags.Visit(func(f *pflag.Flag) {
+		if settings.IsFlag(f) {
+			s.Environ = append(s.Environ, "SYLLECTA_"+strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_"))+"="+f.Value.String())
+		}
+	})
+	return nil
+}
+
+// Settings returns the settings with which the service would start now.
+func (s *Service) Settings() (settings.Node, error) {
+	return settings.Load(new(pflag.FlagSet), s.Environ, s.ConfigFile)
+}
+
+// Stopped reports whether the service neither runs nor is about to.
+func (s *Service) Stopped() bool { return s.State == "inactive" || s.State == "failed" }
+
+// User returns the ids of the service's user and groups.
+func (s *Service) User() (uid, gid int, groups []int, err error) {
+	u, err := user.Lookup(cmp.Or(s.user, "root"))
+	if err != nil {
+		return 0, 0, nil, fmt.Errorf("the user of the service: %w", err)
+	}
+	ids, err := u.GroupIds()
+	if err != nil {
+		return 0, 0, nil, fmt.Errorf("the groups of the service: %w", err)
+	}
+	for _, name := range s.groups {
+		if group, err := user.LookupGroup(name); err == nil {
+			name = group.Gid
+		}
+		ids = append(ids, name)
+	}
+	for _, id := range ids {
+		if number, err := strconv.Atoi(id); err == nil {
+			groups = append(groups, number)
+		}
+	}
+	uid, _ = strconv.Atoi(u.Uid) // ids are numbers on every system that has systemd
+	gid, _ = strconv.Atoi(u.Gid)
+	return uid, gid, groups, nil
+}
+
+// BecomeUser gives up the rights of root for those of the service, for the rest of the process. Other users stay who they are.
+func (s *Service) BecomeUser() error {
+	if os.Geteuid() != 0 {
+		return nil
+	}
+	uid, gid, groups, err := s.User()
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(syscall.Setgroups(groups), syscall.Setgid(gid), syscall.Setuid(uid)); err != nil {
+		return fmt.Errorf("becoming the user of the service: %w", err)
+	}
+	return nil
+}
+
+// Reaches returns an error if the unit hides a path of the settings. A private /tmp would even take the data, and lose it at the next stop.
+func (s *Service) Reaches(n settings.Node) error {
+	for _, path := range []string{
+		n.Cluster.DataDir, n.SecretsDir, n.AdminTokenFile, n.OperatorTokenFile, n.KEKFile, n.HTTPCertFile, n.HTTPKeyFile,
+		n.Cluster.NodeCAFile, n.Cluster.NodeCertFile, n.Cluster.NodeKeyFile, n.Cluster.GossipKeyFile,
+	} {
+		for _, dir := range s.hidden {
+			if strings.HasPrefix(path+"/", dir+"/") {
+				return fmt.Errorf("the service cannot use %s, because its unit hides %s; choose another place", path, dir)
+			}
+		}
+	}
+	return nil
+}
