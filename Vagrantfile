@@ -1,4 +1,4 @@
-# Three Debian 12 machines that run one Syllecta cluster, secured by TLS, with the same settings on each of them:
+# Three Debian 12 machines that run one Syllecta cluster, secured by TLS:
 #
 #   vagrant up                                    # the last lines it prints are the URLs and an API key
 #   cmd/syllecta/packaging/vagrant/smoke.sh       # kills the leader under load and checks that nothing is lost
@@ -60,7 +60,7 @@ Vagrant.configure("2") do |config|
                                destination: "/home/vagrant/syllecta/node.tar"
       node.vm.provision :shell, name: "install and start", run: "always",
                                 path: File.join(PACKAGING, "vagrant/provision.sh"),
-                                args: ["/home/vagrant/syllecta/node.tar", *addresses]
+                                args: ["/home/vagrant/syllecta/node.tar"]
       next unless name == machines.keys.last
 
       node.vm.provision :shell, name: "welcome", run: "always", path: File.join(PACKAGING, "vagrant/welcome.sh"),

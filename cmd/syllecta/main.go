@@ -53,7 +53,7 @@ func newRoot(t *cli.Terminal) *cobra.Command {
 		recordcmd.Commands(t),
 		gatewaycmd.Commands(t),
 		tenantcmd.Commands(t, tenantcmd.Generators{APIKey: api.NewAPIKey, SigningSecret: api.NewSigningSecret}),
-		clustercmd.Commands(t),
+		clustercmd.Commands(t, deploycmd.ClusterCommands(t)...),
 		backupcmd.Commands(t),
 		nodecmd.Commands(t, server.Build{Version: b.Version, Commit: b.Commit}),
 		deploycmd.Commands(t, thisRelease()),

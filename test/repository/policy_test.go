@@ -76,14 +76,14 @@ var allowedImports = map[string][]string{
 	"api/webhook":                  {"api/envelope", "api/types", "api/webhook/redact", "cluster", "fsm"},
 	"api/webhook/redact":           {},
 	"api/webhook/delivery":         {"api/envelope", "api/webhook", "api/webhook/redact", "cluster", "fsm", "internal/deliverydefaults"},
-	"cmd/syllecta":                 {"api", "cmd/syllecta/internal/cli", "cmd/syllecta/internal/cli/backupcmd", "cmd/syllecta/internal/cli/clustercmd", "cmd/syllecta/internal/cli/deploycmd", "cmd/syllecta/internal/cli/gatewaycmd", "cmd/syllecta/internal/cli/nodecmd", "cmd/syllecta/internal/cli/recordcmd", "cmd/syllecta/internal/cli/tenantcmd", "cmd/syllecta/internal/server"},
-	"cmd/syllecta/internal/server": {"api", "api/client", "api/envelope", "api/redis", "api/types", "api/webhook/delivery", "cluster", "cmd/syllecta/internal/backupfile", "cmd/syllecta/internal/bucket", "cmd/syllecta/internal/hangup", "cmd/syllecta/internal/memory", "cmd/syllecta/settings", "internal/inprocess"},
+	"cmd/syllecta":                 {"api", "cmd/syllecta/internal/cli", "cmd/syllecta/internal/cli/backupcmd", "cmd/syllecta/internal/cli/clustercmd", "cmd/syllecta/internal/cli/deploycmd", "cmd/syllecta/internal/cli/gatewaycmd", "cmd/syllecta/internal/cli/nodecmd", "cmd/syllecta/internal/cli/recordcmd", "cmd/syllecta/internal/cli/tenantcmd", "cmd/syllecta/internal/server", "cmd/syllecta/internal/service"},
+	"cmd/syllecta/internal/server": {"api", "api/client", "api/envelope", "api/redis", "api/types", "api/webhook/delivery", "cluster", "cmd/syllecta/internal/backupfile", "cmd/syllecta/internal/bucket", "cmd/syllecta/internal/cli", "cmd/syllecta/internal/hangup", "cmd/syllecta/internal/memory", "cmd/syllecta/internal/owner", "cmd/syllecta/settings", "internal/inprocess"},
 	"cmd/syllecta/internal/apply":  {"api/client", "api/spelling", "api/types"},
 	"cmd/syllecta/internal/proxy":  {"api/client", "api/client/idempotency"},
 	"cmd/syllecta/internal/once":   {"api/client", "api/types", "fsm"},
 	"cmd/syllecta/bench":           {"api/client", "api/types", "fsm"},
 	"cmd/syllecta/dev":             {"api/client", "api/envelope", "api/types", "cmd/syllecta/settings"},
-	"cmd/syllecta/settings":        {"api", "api/spelling", "api/webhook/delivery", "cluster", "cluster/logstore", "cmd/syllecta/internal/backupfile", "cmd/syllecta/internal/bucket", "fsm"},
+	"cmd/syllecta/settings":        {"api", "api/spelling", "api/webhook/delivery", "cluster", "cluster/logstore", "cmd/syllecta/internal/backupfile", "cmd/syllecta/internal/bucket", "fsm", "internal/durable"},
 	"test/failures":                {},
 	"test/manual":                  {},
 	"test/repository":              {},
@@ -109,13 +109,17 @@ var allowedImports = map[string][]string{
 	"cmd/syllecta/internal/cli/backupcmd":  {"api/client", "api/envelope", "api/types", "cluster", "cmd/syllecta/internal/backupfile", "cmd/syllecta/internal/bucket", "cmd/syllecta/internal/cli", "cmd/syllecta/internal/cli/clustercmd", "cmd/syllecta/internal/cli/tenantcmd", "fsm", "internal/durable", "snapshot"},
 	"cmd/syllecta/internal/cli/clitest":    {"api/client", "cmd/syllecta/internal/cli", "internal/secretfile", "test/testcluster"},
 	"cmd/syllecta/internal/cli/clustercmd": {"api/client", "api/types", "cmd/syllecta/internal/cli"},
-	"cmd/syllecta/internal/cli/deploycmd":  {"api/client", "api/envelope", "api/types", "cluster", "cmd/syllecta/internal/cli", "cmd/syllecta/settings", "internal/durable"},
+	"cmd/syllecta/internal/cli/deploycmd":  {"api/client", "api/envelope", "api/types", "cluster", "cmd/syllecta/internal/cli", "cmd/syllecta/internal/cli/deploycmd/internal/machine", "cmd/syllecta/internal/cli/deploycmd/internal/rollout", "cmd/syllecta/settings", "internal/durable", "internal/secretfile"},
 	"cmd/syllecta/internal/cli/gatewaycmd": {"api/client", "api/types", "api/webhook", "cmd/syllecta/internal/cli", "fsm", "internal/deliverydefaults"},
-	"cmd/syllecta/internal/cli/nodecmd":    {"cluster", "cmd/syllecta/dev", "cmd/syllecta/internal/cli", "cmd/syllecta/internal/owner", "cmd/syllecta/internal/server", "cmd/syllecta/settings"},
+	"cmd/syllecta/internal/cli/nodecmd":    {"cluster", "cmd/syllecta/dev", "cmd/syllecta/internal/cli", "cmd/syllecta/internal/owner", "cmd/syllecta/internal/server", "cmd/syllecta/internal/service", "cmd/syllecta/settings"},
 	"cmd/syllecta/internal/cli/recordcmd":  {"api/client", "api/types", "cmd/syllecta/bench", "cmd/syllecta/internal/cli", "cmd/syllecta/internal/hangup", "cmd/syllecta/internal/once", "cmd/syllecta/internal/proxy", "fsm", "internal/secretfile"},
 	"cmd/syllecta/internal/cli/tenantcmd":  {"api/client", "api/types", "cmd/syllecta/internal/apply", "cmd/syllecta/internal/cli", "fsm"},
 	"cmd/syllecta/internal/hangup":         {},
-	"internal/deliverydefaults":            {},
+	"cmd/syllecta/internal/service":        {"cluster", "cmd/syllecta/internal/cli", "cmd/syllecta/settings"},
+
+	"cmd/syllecta/internal/cli/deploycmd/internal/machine": {"cluster", "cmd/syllecta/internal/server", "cmd/syllecta/internal/service", "cmd/syllecta/settings", "internal/durable", "internal/secretfile"},
+	"cmd/syllecta/internal/cli/deploycmd/internal/rollout": {"api/client", "api/types", "cmd/syllecta/internal/cli", "cmd/syllecta/internal/cli/deploycmd/internal/machine", "internal/durable", "internal/secretfile"},
+	"internal/deliverydefaults":                            {},
 }
 
 type goPackage struct {
@@ -183,9 +187,9 @@ func TestImportsPointOneWay(t *testing.T) {
 func TestWallsBetweenLibraries(t *testing.T) {
 	t.Parallel()
 	homes := map[string][]string{
-		"net/http":                 {"api", "api/backoffice", "api/client", "api/client/clienttest", "api/client/idempotency", "api/internal/apidoc", "api/internal/adminapi", "api/internal/apitest", "api/internal/certificates", "api/internal/gatewayapi", "api/internal/pipeline", "api/internal/problem", "api/internal/recordapi", "api/openapicheck", "api/webhook", "api/webhook/delivery", "api/webhook/redact", "cmd/syllecta/internal/cli", "cmd/syllecta/internal/cli/backupcmd", "cmd/syllecta/internal/cli/clitest", "cmd/syllecta/internal/cli/clustercmd", "cmd/syllecta/internal/cli/recordcmd", "cmd/syllecta/bench", "cmd/syllecta/dev", "cmd/syllecta/internal/apply", "cmd/syllecta/internal/bucket", "cmd/syllecta/internal/once", "cmd/syllecta/internal/proxy", "docs/examples/tutorial", "docs/examples/webhook-receiver", "internal/inprocess"},
+		"net/http":                 {"api", "api/backoffice", "api/client", "api/client/clienttest", "api/client/idempotency", "api/internal/apidoc", "api/internal/adminapi", "api/internal/apitest", "api/internal/certificates", "api/internal/gatewayapi", "api/internal/pipeline", "api/internal/problem", "api/internal/recordapi", "api/openapicheck", "api/webhook", "api/webhook/delivery", "api/webhook/redact", "cmd/syllecta/internal/cli", "cmd/syllecta/internal/cli/backupcmd", "cmd/syllecta/internal/cli/clitest", "cmd/syllecta/internal/cli/clustercmd", "cmd/syllecta/internal/cli/deploycmd/internal/rollout", "cmd/syllecta/internal/cli/recordcmd", "cmd/syllecta/bench", "cmd/syllecta/dev", "cmd/syllecta/internal/apply", "cmd/syllecta/internal/bucket", "cmd/syllecta/internal/once", "cmd/syllecta/internal/proxy", "docs/examples/tutorial", "docs/examples/webhook-receiver", "internal/inprocess"},
 		"github.com/hashicorp/":    {"cluster", "cluster/internal/raftwrap", "cluster/internal/propose", "cluster/internal/snaplog", "cluster/internal/snapstore", "cluster/logstore"},
-		"github.com/spf13/":        {"cmd/syllecta", "cmd/syllecta/internal/cli", "cmd/syllecta/internal/cli/backupcmd", "cmd/syllecta/internal/cli/clitest", "cmd/syllecta/internal/cli/clustercmd", "cmd/syllecta/internal/cli/deploycmd", "cmd/syllecta/internal/cli/gatewaycmd", "cmd/syllecta/internal/cli/nodecmd", "cmd/syllecta/internal/cli/recordcmd", "cmd/syllecta/internal/cli/tenantcmd", "cmd/syllecta/settings"},
+		"github.com/spf13/":        {"cmd/syllecta", "cmd/syllecta/internal/cli", "cmd/syllecta/internal/cli/backupcmd", "cmd/syllecta/internal/cli/clitest", "cmd/syllecta/internal/cli/clustercmd", "cmd/syllecta/internal/cli/deploycmd", "cmd/syllecta/internal/cli/gatewaycmd", "cmd/syllecta/internal/cli/nodecmd", "cmd/syllecta/internal/cli/recordcmd", "cmd/syllecta/internal/cli/tenantcmd", "cmd/syllecta/internal/cli/deploycmd/internal/machine", "cmd/syllecta/internal/service", "cmd/syllecta/settings"},
 		"github.com/jedib0t/":      {"cmd/syllecta/internal/cli", "cmd/syllecta/internal/cli/clustercmd", "cmd/syllecta/internal/cli/gatewaycmd", "cmd/syllecta/internal/cli/nodecmd", "cmd/syllecta/internal/cli/recordcmd", "cmd/syllecta/internal/cli/tenantcmd"},
 		"github.com/julienschmidt": {"api/internal/pipeline"},
 		"github.com/cockroachdb/":  {"cluster/internal/rowstore"},

@@ -45,6 +45,8 @@ type Service struct {
 	State      string   // such as active, activating, inactive or failed
 	Status     string   // what the node has last reported
 	Enabled    bool     // starts at boot
+	Runs       bool     // has a process now
+	Failed     bool     // its last process has failed
 
 	user   string
 	groups []string
@@ -67,7 +69,7 @@ func Find(ctx context.Context) (*Service, error) {
 	if _, err := os.Stat("/run/systemd/system"); err != nil {
 		return nil, ErrNone
 	}
-	shown, err := Systemctl(ctx, "show", "--property=LoadState,ActiveState,UnitFileState,StatusText,User,Group,SupplementaryGroups,"+
+	shown, err := Systemctl(ctx, "show", "--property=LoadState,ActiveState,MainPID,Result,UnitFileState,StatusText,User,Group,SupplementaryGroups,"+
 		"Environment,EnvironmentFiles,ExecStart,ProtectHome,PrivateTmp,BindPaths,BindReadOnlyPaths")
 	if err != nil {
 		return nil, err
@@ -110,6 +112,7 @@ func parse(shown string) (*Service, error) {
 	}
 	s := &Service{
 		State: property["ActiveState"], Status: property["StatusText"], Enabled: property["UnitFileState"] == "enabled",
+		Runs: property["MainPID"] != "0", Failed: property["Result"] != "success",
 		user: property["User"], groups: strings.Fields(property["Group"] + " " + property["SupplementaryGroups"]),
 	}
 	if property["ProtectHome"] == "yes" {

@@ -4,22 +4,8 @@
 # Waits for the cluster, makes a tenant with an API key, once, and tells how to go on. The URLs are those on the host.
 set -eu
 
-for _ in $(seq 600); do
-    if [ "$(systemctl is-active syllecta)" = active ]; then
-        ready=yes
-        break
-    fi
-    sleep 0.3
-done
-if [ -z "${ready:-}" ]; then
-    systemctl status --no-pager syllecta || true
-    exit 1
-fi
+syllecta ready --wait 3m
 
-SYLLECTA_SERVER="https://$(hostname):4000"
-SYLLECTA_CA_FILE=/etc/syllecta/ca.pem
-SYLLECTA_ADMIN_TOKEN_FILE=/etc/syllecta/admin-token
-export SYLLECTA_SERVER SYLLECTA_CA_FILE SYLLECTA_ADMIN_TOKEN_FILE
 key=/etc/syllecta/demo-key
 if ! syllecta tenant list --json | grep -q '"slug":"demo"'; then
     syllecta tenant create demo >/dev/null

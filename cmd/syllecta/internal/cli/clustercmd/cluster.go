@@ -14,9 +14,10 @@ import (
 func newCluster(t *cli.Terminal) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cluster",
-		Short: "Show the cluster, and change its members",
-		Long: "Show the cluster, and change its members and its leader.\n\n" +
-			"status and leave are about the node that --server names. All other commands go to the leader.",
+		Short: "Create and show the cluster, and change its members",
+		Long: "Create and show the cluster, and change its members and its leader.\n\n" +
+			"up and bundle take machines. status and leave are about the node that --server names. All other commands go\n" +
+			"to the leader.",
 		Example: `  syllecta cluster status --watch
   syllecta cluster remove node3 --dry-run
   syllecta cluster transfer node2`,

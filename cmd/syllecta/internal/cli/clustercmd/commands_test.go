@@ -3,11 +3,14 @@ package clustercmd
 import (
 	"testing"
 
+	"github.com/spf13/cobra"
+
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-var program = clitest.ProgramOf(Commands)
+var program = clitest.ProgramOf(func(t *cli.Terminal) []*cobra.Command { return Commands(t) })
 
 func TestMain(m *testing.M) {
 	testcluster.CleanEnvironment()

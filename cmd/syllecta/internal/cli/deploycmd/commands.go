@@ -1,5 +1,6 @@
-// Package deploycmd has the commands that make the files of a deployment: tls for certificates, kek for the keys that encrypt webhooks,
-// and generate for units, manifests and manual pages. The tests of generate are in cmd/syllecta, which embeds those files.
+// Package deploycmd has the commands that deploy a cluster: cluster up with its parts cluster bundle and install, tls for certificates,
+// kek for the keys that encrypt webhooks, and generate for units, manifests and manual pages.
+// The tests of generate are in cmd/syllecta, which embeds those files.
 package deploycmd
 
 import (
@@ -10,7 +11,7 @@ import (
 
 // Commands returns the commands of this group.
 func Commands(t *cli.Terminal, r Release) []*cobra.Command {
-	return []*cobra.Command{newTLS(t), newKEK(t), newGenerate(t, r)}
+	return []*cobra.Command{newInstall(t), newTLS(t), newKEK(t), newGenerate(t, r)}
 }
 
 // Release is what `generate` needs to know about the program.

@@ -10,7 +10,9 @@ import (
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-var program = clitest.ProgramOf(func(t *cli.Terminal) []*cobra.Command { return Commands(t, Release{}) })
+var program = clitest.ProgramOf(func(t *cli.Terminal) []*cobra.Command {
+	return append(Commands(t, Release{}), ClusterCommands(t)...)
+})
 
 func TestMain(m *testing.M) {
 	testcluster.CleanEnvironment()

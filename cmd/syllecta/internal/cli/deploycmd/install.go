@@ -1,0 +1,70 @@
+package deploycmd
+
+import (
+	"errors"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/deploycmd/internal/machine"
+)
+
+func newInstall(t *cli.Terminal) *cobra.Command {
+	var survey bool
+	cmd := &cobra.Command{
+		Use:   "install BUNDLE",
+		Short: "Make this machine a node, from a bundle",
+		Long: `Make this machine a node, from a bundle of "cluster bundle". Run it as root, after installing the package. - reads the
+bundle from standard input.
+
+The command checks the bundle, writes its files to /etc/syllecta, and starts the service, now and at every boot. It does
+not wait for the other nodes: "syllecta ready --wait 2m" does.
+
+It never changes a setting or a secret that the machine has. On a node that is set up already, it only adds missing files
+and replaces older certificates, without a restart.`,
+		Example: `  syllecta install node1.tar
+  syllecta install --json - < node1.tar`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if survey {
+				return nil
+			}
+			return cobra.ExactArgs(1)(cmd, args)
+		},
+	}
+	cmd.Flags().BoolVar(&survey, "survey", false, "describe this machine to \"cluster up\", and change nothing")
+	cmd.Flags().Lookup("survey").Hidden = true
+	t.AddJSON(cmd.Flags())
+	cmd.RunE = cli.Verb(func(cmd *cobra.Command, args []string) error {
+		if survey {
+			return machine.Survey(cmd.Context(), t.In, t.Out)
+		}
+		in := t.In
+		if args[0] != "-" {
+			file, err := os.Open(args[0])
+			if err != nil {
+				return err
+			}
+			defer file.Close()
+			in = file
+		}
+		bundle, err := machine.ReadBundle(in)
+		if err != nil {
+			return cli.UsageErrorf("%s is not a bundle of \"syllecta cluster bundle\": %w", args[0], err)
+		}
+		if os.Geteuid() != 0 {
+			return cli.Fail(cli.ExitNotAuthorised, errors.New("only root can install a node; use sudo"))
+		}
+		node, err := machine.Install(cmd.Context(), bundle)
+		if err != nil {
+			return err
+		}
+		return t.Print(node, func() error {
+			for _, file := range node.Kept {
+				t.Note(file + " differs from the bundle's file, and stays as it is")
+			}
+			return t.Say("%s %s at %s: %s", map[bool]string{true: "Installed", false: "Nothing was changed for"}[node.Changed], node.NodeID, node.URL, node.Status)
+		})
+	})
+	return cmd
+}

@@ -1,0 +1,166 @@
+package machine
+
+import (
+	"bytes"
+	"crypto/subtle"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+
+	"github.com/pelletier/go-toml/v2"
+	"github.com/spf13/pflag"
+
+	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/server"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/service"
+	"github.com/syllecta/syllecta/cmd/syllecta/settings"
+	"github.com/syllecta/syllecta/internal/input"
+	"github.com/syllecta/syllecta/internal/secretfile"
+)
+
+// plan is what a bundle would change on a machine. Making one changes nothing.
+type plan struct {
+	node   settings.Node // as it will be
+	id     string
+	writes []write
+	kept   []string // the paths of secrets that differ from the bundle's
+}
+
+type write struct {
+	name, path string
+	content    []byte
+}
+
+// pathsOf returns the setting that names each file of a bundle.
+func pathsOf(n *settings.Node) map[string]*string {
+	return map[string]*string{
+		CA: &n.Cluster.NodeCAFile, NodeCert: &n.Cluster.NodeCertFile, NodeKey: &n.Cluster.NodeKeyFile, HTTPCert: &n.HTTPCertFile,
+		HTTPKey: &n.HTTPKeyFile, GossipKey: &n.Cluster.GossipKeyFile, AdminToken: &n.AdminTokenFile, KEK: &n.KEKFile,
+	}
+}
+
+// newPlan unpacks the bundle into the empty directory stage, and checks the node as it would be after the changes.
+func newPlan(svc *service.Service, b Bundle, stage string) (*plan, error) {
+	for name, content := range b {
+		if err := os.WriteFile(filepath.Join(stage, name), content, 0o600); err != nil {
+			return nil, fmt.Errorf("unpacking the bundle: %w", err)
+		}
+	}
+	p := new(plan)
+	text, err := p.loadSettings(svc, b[Settings], filepath.Join(stage, Settings))
+	if err != nil {
+		return nil, err
+	}
+	cas, _ := cluster.ReadCertificates(p.node.Cluster.NodeCAFile) // a new machine has none, and Check reports a damaged file
+	if own, err := cluster.ReadCertificates(filepath.Join(stage, NodeCert)); err == nil && len(cas) > 0 && !service.SignedBy(own[0], cas) {
+		return nil, fmt.Errorf("%s is of another cluster than the bundle", p.node.Cluster.NodeCAFile)
+	}
+
+	staged := p.node
+	paths := pathsOf(&staged)
+	certificateOf := map[string]string{NodeKey: NodeCert, NodeCert: NodeCert, HTTPKey: HTTPCert, HTTPCert: HTTPCert}
+	for _, name := range names {
+		path, cert := paths[name], certificateOf[name]
+		if path == nil || *path == "" {
+			continue
+		}
+		present, err := secretfile.ReadPublic(*path)
+		replace := errors.Is(err, fs.ErrNotExist)
+		if cert != "" {
+			replace = supersedes(filepath.Join(stage, cert), *paths[cert], cas)
+		}
+		switch {
+		case err == nil && subtle.ConstantTimeCompare(bytes.TrimSpace(present), bytes.TrimSpace(b[name])) == 1:
+		case replace:
+			p.writes = append(p.writes, write{name, *path, b[name]})
+			*path = filepath.Join(stage, name)
+		case cert == "":
+			p.kept = append(p.kept, *path)
+		}
+	}
+	if text != nil {
+		p.writes = append(p.writes, write{Settings, svc.ConfigFile, text})
+	}
+	if p.id, err = server.Check(staged); err != nil {
+		return nil, err
+	}
+	// Even if the machine keeps its certificate, the bundle must be this node's.
+	staged.Cluster.NodeID, *paths[NodeCert], *paths[NodeKey] = p.id, filepath.Join(stage, NodeCert), filepath.Join(stage, NodeKey)
+	if _, err := cluster.CheckConfig(staged.Cluster); err != nil {
+		return nil, err
+	}
+	return p, svc.Reaches(p.node)
+}
+
+// supersedes reports whether the offered certificate replaces the present one. A newer one stays, and so does one that the operator
+// got from another CA than the cluster's.
+func supersedes(offeredFile, presentFile string, cas []*x509.Certificate) bool {
+	present, err := cluster.ReadCertificates(presentFile)
+	if err != nil {
+		return errors.Is(err, fs.ErrNotExist)
+	}
+	offered, err := cluster.ReadCertificates(offeredFile)
+	return err != nil || service.SignedBy(present[0], cas) && !present[0].NotBefore.After(offered[0].NotBefore) // Check reports err
+}
+
+// settingKey matches the key of a line in a settings file.
+var settingKey = regexp.MustCompile(`(?m)^[\t\p{Zs}]*["']?(\w+)["']?[\t\p{Zs}]*=`)
+
+// loadSettings returns the new text of the service's settings file, or nil if the node was set up before. A new node gets those settings
+// of the bundle that its file lacks.
+func (p *plan) loadSettings(svc *service.Service, offered []byte, scratchFile string) (text []byte, err error) {
+	var values map[string]any
+	if _, err := settings.Load(new(pflag.FlagSet), []string{"SYLLECTA_DATA_DIR=."}, scratchFile); err != nil {
+		return nil, err
+	}
+	if err := toml.Unmarshal(offered, &values); err != nil {
+		return nil, fmt.Errorf("the bundle's settings: %w", err)
+	}
+	founder := values["bootstrap_expect"] != nil
+	if p.node, err = presentSettings(svc); err != nil {
+		return nil, err
+	}
+	_, clusterID, err := cluster.IdentityIn(p.node.Cluster.DataDir)
+	switch setUp := p.node.Cluster.NodeCertFile != ""; {
+	case err != nil:
+		return nil, err
+	case clusterID != "" && !setUp:
+		return nil, fmt.Errorf("%s has the data of cluster %s, but the settings name no certificates", p.node.Cluster.DataDir, clusterID)
+	case clusterID == "" && !founder && p.node.Cluster.BootstrapExpect == 1:
+		return nil, fmt.Errorf("the node would create a second cluster; in %s, replace the line for bootstrap by one for join", svc.ConfigFile)
+	case setUp:
+		p.node, err = svc.Settings()
+		return nil, err
+	}
+
+	if text, err = input.ReadFile(svc.ConfigFile, secretfile.MaxBytes); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("reading %s: %w", svc.ConfigFile, err)
+	}
+	for _, m := range settingKey.FindAllSubmatch(text, -1) {
+		delete(values, string(m[1]))
+	}
+	added, err := toml.Marshal(values)
+	if err != nil {
+		return nil, fmt.Errorf("the bundle's settings: %w", err)
+	}
+	text = slices.Concat(text, []byte("\n# `syllecta install` has added these settings. It will not change this file again.\n"), added)
+	if err := os.WriteFile(scratchFile, text, 0o600); err != nil {
+		return nil, fmt.Errorf("unpacking the bundle: %w", err)
+	}
+	p.node, err = settings.Load(new(pflag.FlagSet), svc.Environ, scratchFile)
+	return text, err
+}
+
+// presentSettings loads settings that a bundle may have yet to complete: the file may be missing, or name public addresses without TLS.
+func presentSettings(svc *service.Service) (settings.Node, error) {
+	file := svc.ConfigFile
+	if _, err := os.Lstat(file); errors.Is(err, fs.ErrNotExist) {
+		file = ""
+	}
+	return settings.Load(new(pflag.FlagSet), append(slices.Clip(svc.Environ), "SYLLECTA_ALLOW_PUBLIC_PLAINTEXT=true"), file)
+}

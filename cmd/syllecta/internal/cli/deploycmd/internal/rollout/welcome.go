@@ -1,0 +1,153 @@
+package rollout
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/deploycmd/internal/machine"
+	"github.com/syllecta/syllecta/internal/durable"
+)
+
+const (
+	// FoundersFile is the file of the directory that names the nodes that create the cluster.
+	FoundersFile = "founders"
+
+	apiKeyFile  = "api-key"
+	firstTenant = "default"
+	linkSeconds = 60 * 60
+)
+
+// result is what a run prints as JSON.
+type result struct {
+	Changed        bool     `json:"changed"`
+	Servers        []string `json:"servers"`
+	CAFile         string   `json:"caFile"`
+	AdminTokenFile string   `json:"adminTokenFile"`
+	APIKeyFile     string   `json:"apiKeyFile,omitzero"`
+	Backoffice     string   `json:"backoffice,omitzero"` // a link that signs in once
+}
+
+// welcome gives a new cluster its first tenant, and prints what the operator needs next.
+func (r *Rollout) welcome(ctx context.Context) error {
+	var view *types.Cluster
+	err := r.await(ctx, 0, func() (err error) { // the nodes learn of each other's health a moment later
+		if view, err = r.admin.Cluster(ctx); err != nil {
+			return err
+		}
+		return each(r.Hosts, func(h *Host) error {
+			if !slices.ContainsFunc(view.Nodes, func(n types.Node) bool { return n.ID == h.ID && n.Healthy }) {
+				return fmt.Errorf("%s does not see %s as healthy", view.NodeID, h.ID)
+			}
+			return nil
+		})
+	})
+	if err != nil {
+		return err
+	}
+	r.done("%d of %s healthy, led by %s", view.HealthyVoters, cli.Count(view.Voters, "voter"), view.LeaderID)
+	// A directory that has an API key has had a cluster. If that cluster is lost, the new one stays empty for the restore.
+	if r.has(FoundersFile) && !r.has(apiKeyFile) {
+		if err := r.firstRecord(context.WithoutCancel(ctx)); err != nil { // an interruption could lose the key
+			return err
+		}
+	}
+	r.warn(ctx, view)
+
+	dir, err := filepath.Abs(r.Dir.Path(""))
+	if err != nil {
+		return err
+	}
+	out := result{Changed: r.changed, Servers: urlsOf(r.Hosts), CAFile: filepath.Join(dir, machine.CA), AdminTokenFile: filepath.Join(dir, machine.AdminToken)}
+	exports := "export SYLLECTA_SERVER=" + cli.ShellWord(strings.Join(out.Servers, ",")) + "\nexport SYLLECTA_CA_FILE=" + cli.ShellWord(out.CAFile) +
+		"\nexport SYLLECTA_ADMIN_TOKEN_FILE=" + cli.ShellWord(out.AdminTokenFile) + "\n"
+	if r.has(apiKeyFile) {
+		out.APIKeyFile = filepath.Join(dir, apiKeyFile)
+		exports += "export SYLLECTA_API_KEY=$(cat " + cli.ShellWord(out.APIKeyFile) + ")\n"
+	}
+	last := "Nothing was changed. With these variables, `syllecta backoffice --open` opens the Backoffice.\n"
+	if r.changed { // a link is a write, too
+		last = "Keep " + cli.Printable(dir) + " safe: it has the CA's key and the cluster's secrets, and later runs need it.\n"
+		if link, err := r.admin.CreateSignInLink(ctx, types.NewSignInLink{Name: "cluster up", LinkSeconds: linkSeconds}); err != nil {
+			r.Term.Note("there is no link to the Backoffice: " + err.Error())
+		} else {
+			out.Backoffice, exports = link.URL, "Open "+cli.Printable(link.URL)+"\n\n"+exports
+		}
+	}
+	return r.Term.Print(out, func() error { return r.Term.PrintText("\n" + exports + "\n" + last) })
+}
+
+func (r *Rollout) has(name string) bool {
+	_, err := os.Stat(r.Dir.Path(name))
+	return err == nil
+}
+
+// warn shows what the run has left to the operator.
+func (r *Rollout) warn(ctx context.Context, view *types.Cluster) {
+	for _, n := range view.Nodes {
+		switch named := r.where(func(h *Host) bool { return h.ID == n.ID }); {
+		case len(named) == 0:
+			r.Term.Note(n.ID + " was not named, and stays a member as it is")
+		case named[0].Alone && len(view.Nodes) > 1:
+			r.Term.Note(n.ID + " would create a second cluster if it lost its data; in its settings, replace the line for bootstrap by one for join")
+		}
+	}
+	if list, err := r.admin.AllWarnings(ctx, types.WarningQuery{NodesOnly: true}); err == nil { // doctor reports the error
+		for _, w := range list.Warnings {
+			r.Term.Note(w.Text + "; see syllecta doctor")
+		}
+	}
+}
+
+// firstRecord creates a tenant and its API key, and saves and replays a record with that key. It leaves a cluster alone that is in use.
+func (r *Rollout) firstRecord(ctx context.Context) error {
+	list, err := r.admin.Tenants(ctx, types.TenantQuery{})
+	if err == nil && len(list.Tenants) == 0 {
+		_, err = r.admin.CreateTenant(ctx, types.NewTenant{Slug: firstTenant, Name: "Default"})
+	} else if err == nil && (len(list.Tenants) > 1 || list.Tenants[0].Slug != firstTenant) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("creating the first tenant: %w", err)
+	}
+	tenant := r.admin.ForTenant(firstTenant)
+	if keys, err := tenant.Keys(ctx); err != nil || len(keys.Keys) > 0 {
+		return err
+	}
+	key, err := tenant.CreateKey(ctx, types.NewKey{Name: "first key"})
+	if err != nil {
+		return fmt.Errorf("creating the first API key: %w", err)
+	}
+	r.changed = true
+	if err := durable.Replace(r.Dir.Path(apiKeyFile), func(f *os.File) error { _, err := f.WriteString(key.Secret + "\n"); return err }); err != nil {
+		return fmt.Errorf("saving the first API key: %w", err)
+	}
+
+	first, last := r.Hosts[0], r.Hosts[len(r.Hosts)-1]
+	runs := 0
+	for i, h := range []*Host{first, last} {
+		c, err := r.client([]*Host{h}, client.WithAPIKey(key.Secret))
+		if err != nil {
+			return err
+		}
+		got, err := client.Once(ctx, c, "cluster-up", "hello", func(context.Context, *client.Lock) (string, error) {
+			runs++
+			return "hello at " + time.Now().UTC().Format(time.TimeOnly), nil
+		})
+		if err != nil {
+			return fmt.Errorf("the first record: %w", err)
+		}
+		if runs > 1 {
+			return fmt.Errorf("%s did not replay the record that %s has saved", last.ID, first.ID)
+		}
+		r.done([]string{"saved the result %q through %s", "a retry got the result %q through %s, without running again"}[i], got, h.ID)
+	}
+	return nil
+}
