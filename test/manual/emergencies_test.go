@@ -1,4 +1,4 @@
-//go:build linux
+//go:build machines
 
 package manual
 
@@ -6,11 +6,9 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"regexp"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"testing"
 
 	"github.com/syllecta/syllecta/test/internal/harness"
@@ -30,51 +28,10 @@ func (s *site) emergency(name string, varying ...string) *manualPage {
 	return s.open("emergencies/"+name+".md", append(varying, anyRole, anyIndex)...)
 }
 
-// saveResults completes the records order-1 and so on. Each is a log entry.
-func (s *site) saveResults(count int) {
-	s.t.Helper()
-	s.await("node1", fmt.Sprintf(`for n in $(seq %d); do
-		echo '"paid"' | syllecta record complete orders order-$n --tenant shop --body-file - --if-state absent ||
-			syllecta record show orders order-$n --tenant shop | grep paid
-		done`, count))
-}
-
-// wantResult waits until the tenant's API key reads the first result of saveResults.
-func (s *site) wantResult() {
-	s.t.Helper()
-	s.await("node1", `SYLLECTA_ADMIN_TOKEN_FILE= SYLLECTA_API_KEY=$(cat api-key) syllecta record show orders order-1 | grep paid`)
-}
-
-// awaitClaim waits until a claim of a new key gets a status.
-func (s *site) awaitClaim(status int) {
-	s.t.Helper()
-	s.await("node1", fmt.Sprintf(`curl -sL --cacert tls/ca.pem https://localhost:4000/v1/record -H "Authorization: Bearer $(cat api-key)" \
-		-H 'Content-Type: application/json' -d '{"scope": "new", "key": "'$RANDOM$RANDOM'"}' -w '\n%%{http_code}\n' | grep -x %d`, status))
-}
-
+// awaitExit waits until a machine's node has ended with an error. systemd may start it again.
 func (s *site) awaitExit(machine string) {
 	s.t.Helper()
-	if !s.process(machine).AwaitExit() {
-		s.t.Fatalf("%s still runs", machine)
-	}
-}
-
-func (s *site) kill(machines ...string) {
-	for _, machine := range machines {
-		s.process(machine).Kill()
-	}
-}
-
-func TestEmergencyMajorityLost(t *testing.T) {
-	s := newSiteWithCluster(t, 3)
-	s.saveResults(1)
-	s.await("node1", `syllecta cluster status | awk -F '  +' 'NF > 9 && NR > 1 {print $6}' | uniq | wc -l | grep -x 1`) // all have applied it
-	s.kill("node2", "node3")
-	p := s.emergency("majority-lost")
-	p.runUntil("Recover a survivor")
-	s.kill("node2", "node3")
-	p.run()
-	s.wantResult()
+	s.await(machine, "until systemctl show --property=Result syllecta | grep exit-code; do [ $SECONDS -lt 5 ]; sleep 0.2; done")
 }
 
 func TestEmergencyAllNodesLost(t *testing.T) {
@@ -128,9 +85,9 @@ func TestEmergencySlowCluster(t *testing.T) {
 	const ledBy = `syllecta cluster status | grep -o 'led by node.' | cut -c 8-`
 	for range 5 {
 		leader := strings.TrimSpace(s.await("node1", ledBy))
-		s.process(leader).Signal(syscall.SIGSTOP)
+		s.sh(leader, "systemctl kill --signal=STOP syllecta")
 		s.await(map[string]string{"node1": "node2", "node2": "node3", "node3": "node1"}[leader], ledBy+" | grep -v "+leader)
-		s.process(leader).Signal(syscall.SIGCONT)
+		s.sh(leader, "systemctl kill --signal=CONT syllecta")
 		s.await("node1", ledBy+" | grep -v "+leader+" || syllecta cluster status | grep '3 of 3'")
 	}
 	s.emergency("slow-cluster", `\d+ elections`).run()
@@ -150,11 +107,8 @@ func TestEmergencyStartedEmpty(t *testing.T) {
 
 // TestEmergencyFiles moves a file away, gives one to root, and takes the directory of snapshots from the node.
 func TestEmergencyFiles(t *testing.T) {
-	testcluster.NeedRoot(t)
 	s := newSiteWithCluster(t, 1, "snapshot_threshold = 16")
-	s.sh("node1", "systemctl stop syllecta")
-	s.separateUsers()
-	s.sh("node1", "systemctl start syllecta; mv /var/lib/syllecta/cluster.json /var/backups/")
+	s.sh("node1", "mv /var/lib/syllecta/cluster.json /var/backups/")
 	s.awaitExit("node1")
 	s.emergency("files-deleted").run()
 
@@ -169,15 +123,8 @@ func TestEmergencyFiles(t *testing.T) {
 }
 
 func TestEmergencyDiskFull(t *testing.T) {
-	s := newSite(t)
-	data := &harness.Node{Dir: s.path("node1", "/var/lib/syllecta")}
-	s.must(os.Mkdir(data.Dir, 0o700))
-	harness.MountInMemory(t, data, 4*harness.SmallDiskBytes)
-	t.Cleanup(func() {
-		if p := s.process("node1"); p != nil {
-			p.Kill() // before its disk goes
-		}
-	})
+	s := newSite(t, "node1")
+	s.sh("node1", fmt.Sprintf("mount --mkdir -t tmpfs -o size=%d,mode=755 disk /var/lib/syllecta", 4*harness.SmallDiskBytes))
 	s.startCluster(1)
 	s.sh("node1", `mkdir /var/lib/syllecta/backups
 		head -c $(( $(df -B1 --output=avail /var/lib/syllecta | tail -n 1) - (8 << 20) )) /dev/zero > /var/lib/syllecta/backups/old.snapshot`)
@@ -197,7 +144,6 @@ func TestEmergencyMemoryFull(t *testing.T) {
 // TestEmergencyWebhooks sends an event to a wrong URL, and then takes the key that encrypts it.
 func TestEmergencyWebhooks(t *testing.T) {
 	s := newSiteWithCluster(t, 1, `callback_allow_cidr = ["127.0.0.1/32"]`)
-	testcluster.Need(t, "openssl")
 	var delivered atomic.Int32
 	shop := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/hooks" {

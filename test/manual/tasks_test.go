@@ -1,3 +1,5 @@
+//go:build machines
+
 package manual
 
 import (
@@ -7,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/test/internal/harness"
-	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // These patterns match what differs between runs in the output of the pages: who leads, positions in the log, versions, and
@@ -27,7 +28,6 @@ func openTask(s *site, name string, varying ...string) *manualPage {
 // TestTasksOfACluster installs three nodes as the manual says, and then follows the pages that need several nodes.
 func TestTasksOfACluster(t *testing.T) {
 	s := newSite(t)
-	testcluster.Need(t, "openssl")
 	openTask(s, "install.md").run()
 
 	p := openTask(s, "monitor.md")
@@ -83,8 +83,6 @@ func changeNodes(s *site) {
 	s.await("node1", `syllecta cluster status --json | grep '"healthyVoters":4' | grep 'node4:6380'`)
 }
 
-var threeMachines = []string{"node1", "node2", "node3"}
-
 // awaitLogs waits until the change has made each of three nodes log the text once more.
 func awaitLogs(s *site, text string, change func()) {
 	s.t.Helper()
@@ -106,7 +104,6 @@ func awaitLogs(s *site, text string, change func()) {
 // TestTasksOfOneNode follows the pages for which one node is enough.
 func TestTasksOfOneNode(t *testing.T) {
 	s := newSiteWithCluster(t, 1, `callback_allow_cidr = ["127.0.0.1/32"]`)
-	testcluster.Need(t, "openssl")
 
 	p := openTask(s, "tenants.md")
 	replaceIn(p, "shop", "mall") // the site has the tenant shop already
@@ -122,7 +119,6 @@ func TestTasksOfOneNode(t *testing.T) {
 	p = openTask(s, "restore.md")
 	p.runUntil("Practise a restore")
 	s.sh("node1", "syllecta tenant list > tenants; grep -q shop tenants; ! grep later tenants")
-	p.variables += "export " + strings.Join(siteEnvironment, " ") + "\n"
 	p.run()
 }
 
