@@ -38,7 +38,7 @@ make_image() {
 # The image's name changes with its recipe.
 site_image() (
   image=$cache/debian-$(declare -f make_image | sha256sum | cut -c-12)
-  mkdir -p "$cache"
+  install -d -m 700 "$cache" # other users must not reach the image's setuid programs
   exec 9>"$image.lock"
   flock 9
   if [ ! -d "$image" ]; then
