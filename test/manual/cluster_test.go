@@ -13,6 +13,9 @@ var threeMachines = []string{"node1", "node2", "node3"}
 // asAdmin begins commands on the operator's machine that call node1 with the admin token.
 const asAdmin = "export SYLLECTA_SERVER=https://node1:4000 SYLLECTA_CA_FILE=tls/ca.pem SYLLECTA_ADMIN_TOKEN_FILE=tls/admin-token\n"
 
+// allowDeliveries is the setting that lets nodes deliver events to a server of the test.
+const allowDeliveries = `callback_allow_cidr = ["` + switchAddress + `/32"]`
+
 // newSiteWithCluster returns a site whose machines are a ready cluster with the tenant shop. The settings are further lines of
 // syllecta.toml.
 func newSiteWithCluster(t *testing.T, size int, settings ...string) *site {

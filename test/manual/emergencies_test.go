@@ -5,7 +5,6 @@ package manual
 import (
 	"fmt"
 	"net/http"
-	"net/http/httptest"
 	"regexp"
 	"strings"
 	"sync/atomic"
@@ -39,7 +38,9 @@ func TestEmergencyAllNodesLost(t *testing.T) {
 	s.saveResults(2)
 	s.await("node1", "mkdir -p /var/backups/syllecta; syllecta snapshot save /var/backups/syllecta/syllecta-node1-20261227T042540Z-7.snapshot")
 	s.kill("node1", "node2", "node3")
-	s.sh("node1", "rm -r node1:/var/lib/syllecta node2:/var/lib/syllecta node3:/var/lib/syllecta")
+	for _, machine := range threeMachines {
+		s.sh(machine, "rm -r /var/lib/syllecta")
+	}
 	s.emergency("all-nodes-lost").run()
 	s.wantResult()
 }
@@ -70,12 +71,12 @@ func TestEmergencyOneNode(t *testing.T) {
 
 func TestEmergencyClonedMachine(t *testing.T) {
 	s := newSiteWithCluster(t, 3)
-	s.sh("node3", `systemctl stop syllecta
-		cp -a /etc/syllecta/. node4:/etc/syllecta
-		cp -a /var/lib/syllecta node4:/var/lib/syllecta
-		echo SYLLECTA_NODE_ID=node3 > node4:/etc/default/syllecta
-		systemctl start syllecta`)
-	s.sh("node4", "systemctl start --no-block syllecta")
+	s.add("node4")
+	s.install(currentPackage, "node4")
+	s.sh(operator, `ssh node3 sudo systemctl stop syllecta
+		ssh node3 sudo tar -C / -cS etc/syllecta var/lib/syllecta | ssh node4 sudo tar -C / -x
+		ssh node3 sudo systemctl start syllecta`)
+	s.sh("node4", "sed -i /_advertise/s/node3/node4/ "+siteSettings+"; systemctl enable --now --no-block syllecta")
 	s.emergency("cloned-machine").run()
 }
 
@@ -143,30 +144,29 @@ func TestEmergencyMemoryFull(t *testing.T) {
 
 // TestEmergencyWebhooks sends an event to a wrong URL, and then takes the key that encrypts it.
 func TestEmergencyWebhooks(t *testing.T) {
-	s := newSiteWithCluster(t, 1, `callback_allow_cidr = ["127.0.0.1/32"]`)
+	s := newSiteWithCluster(t, 1, allowDeliveries)
 	var delivered atomic.Int32
-	shop := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	shop := s.serve(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/hooks" {
 			http.NotFound(w, r)
 			return
 		}
 		delivered.Add(1)
-	}))
-	defer shop.Close()
+	})
 	s.sh("node1", `umask 077; openssl rand -hex 16 > secret
-		syllecta source create generic --tenant shop --secret-file secret --retry-delays 1s --callback-url `+shop.URL+`/wrong`)
+		syllecta source create generic --tenant shop --secret-file secret --retry-delays 1s --callback-url `+shop+`/wrong`)
 	const send = `body='{"id":"evt-%d","type":"order.paid","data":{}}' now=$(date +%%s)
-		curl -sf --cacert tls/ca.pem https://localhost:4000/v1/t/shop/webhooks/generic -d "$body" \
+		curl -sf --cacert /etc/syllecta/ca.pem https://localhost:4000/v1/t/shop/webhooks/generic -d "$body" \
 			-H "X-Syllecta-Signature: t=$now,v1=$(printf %%s "$now.$body" | openssl dgst -sha256 -hmac "$(cat secret)" -hex | sed 's/.* //')"`
 	s.await("node1", fmt.Sprintf(send, 1))
 	s.await("node1", "syllecta events list --tenant shop | grep delivery_failed")
-	s.emergency("failed-deliveries").putIn("https://shop.example", shop.URL).run()
+	s.emergency("failed-deliveries").putIn("https://shop.example", shop).run()
 	if delivered.Load() == 0 {
 		t.Fatal("the dead letter was not delivered")
 	}
 
 	s.sh("node1", "systemctl stop syllecta; mv /etc/syllecta/kek /root/kek; syllecta kek generate --out /etc/syllecta/kek; systemctl start syllecta")
-	s.await("node1", "curl -s --cacert tls/ca.pem https://localhost:4000/metrics | grep '^syllecta_kek_missing_tenants 1'")
+	s.await("node1", "curl -s --cacert /etc/syllecta/ca.pem https://localhost:4000/metrics | grep '^syllecta_kek_missing_tenants 1'")
 	s.emergency("kek-missing").run()
 	s.await("node1", fmt.Sprintf(send, 2))
 }

@@ -2,16 +2,90 @@
 
 package manual
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 // The stage machines runs the tests whose names begin with TestMachines. The stage long runs the others.
 
+func TestMachinesInstallAndChangeNodes(t *testing.T) {
+	s := newSite(t, threeMachines...)
+	openTask(s, "install.md").run()
+	s.createShop()
+	s.saveResults(1)
+	changeNodes(s)
+	s.wantResult()
+}
+
 func TestMachinesMajorityLost(t *testing.T) {
+	s := newSiteWithCluster(t, 3)
+	s.saveResults(1)
+	loseMajority(s)
+}
+
+// TestMachinesUpgrade upgrades the release's cluster with apt alone, and then loses its majority.
+func TestMachinesUpgrade(t *testing.T) {
+	s := newSiteAsReleased(t, releasedPackage)
+	s.saveResults(1)
+	s.install(currentPackage, operator)
+	for _, machine := range threeMachines {
+		s.sh(machine, "cp "+siteSettings+" before.toml")
+		s.install(currentPackage, machine)
+		s.sh(machine, "diff before.toml "+siteSettings+"; systemctl is-enabled syllecta")
+		s.wantInstalledProgram(machine)
+		s.awaitVoters(3)
+		s.wantResult()
+	}
+	loseMajority(s)
+}
+
+// wantInstalledProgram fails unless a machine's node is ready, and has started since the last installation.
+func (s *site) wantInstalledProgram(machine string) {
+	s.t.Helper()
+	s.sh(machine, "systemctl is-active syllecta; test /proc/$(systemctl show -P MainPID syllecta)/exe -ef /usr/bin/syllecta")
+}
+
+// TestMachinesReleasedInstallPage keeps the scripts working that users have made from the release's page. It then purges a package.
+func TestMachinesReleasedInstallPage(t *testing.T) {
 	s := newSiteAsReleased(t, currentPackage)
 	s.saveResults(1)
-	s.reboot("node2")
+	s.wantResult()
+	s.sh("node3", `set -x
+		test "$(stat -c '%U:%G %a' /etc/syllecta)" = 'root:syllecta 750'
+		apt-get purge -y syllecta
+		test ! -e /usr/share/doc/syllecta
+		ls /var/lib/syllecta/cluster.json /etc/syllecta/kek
+		! pgrep -u syllecta`)
+}
+
+func TestMachinesCrashAndReboot(t *testing.T) {
+	s := newSiteWithCluster(t, 3)
+	s.saveResults(1)
+	// Only a limit of 1 keeps the core from both a file and a pipe.
+	s.sh("node1", "grep -E 'core file size +1 +1 ' /proc/$(systemctl show -P MainPID syllecta)/limits")
+	for i, signal := range []string{"ABRT", "SEGV", "KILL"} { // the first is the watchdog's
+		machine := threeMachines[i]
+		s.sh(machine, "kill -"+signal+" $(systemctl show -P MainPID syllecta)")
+		s.await(machine, "systemctl show -P NRestarts syllecta | grep -x 1; systemctl is-active syllecta; journalctl --sync")
+		log := s.log(machine)
+		if !strings.Contains(log, "code=killed") {
+			t.Errorf("after SIG%s, the node has exited by itself, or dumped its core", signal)
+		}
+		if signal != "KILL" && !strings.Contains(log, "\ngoroutine ") {
+			t.Errorf("after SIG%s, the log has no stack trace", signal)
+		}
+		s.awaitVoters(3)
+	}
+
+	s.reboot("node1")
 	s.awaitVoters(3)
-	loseMajority(s)
+	s.wantResult()
+
+	s.powerOff(threeMachines...)
+	s.powerOn(threeMachines...)
+	s.awaitVoters(3)
+	s.wantResult()
 }
 
 // loseMajority follows the page "Majority lost", in a cluster that has a result.

@@ -7,16 +7,22 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/syllecta/syllecta/test/internal/harness"
 	"github.com/syllecta/syllecta/test/testcluster"
@@ -29,6 +35,8 @@ const (
 	siteSettings = "/etc/syllecta/syllecta.toml"
 	// operatorHome is the working directory on the operator's machine. On a node, it is /root.
 	operatorHome = "/home/admin"
+	// switchAddress is where the machines reach a server of the test.
+	switchAddress = "192.168.56.1"
 	// scriptsDir holds the commands that a test has run on a machine, and their output.
 	scriptsDir = "/var/local/test"
 	// commandsTimeout ends commands that hang, so that the test fails with the machines' logs.
@@ -190,6 +198,28 @@ func (s *site) write(machine, name string, content []byte) {
 	s.t.Helper()
 	s.must(os.WriteFile(s.path(machine, name), content, 0o644))
 	s.must(os.Chmod(s.path(machine, name), 0o644))
+}
+
+// serve runs an HTTP server in the site's network until the test ends, and returns its URL.
+func (s *site) serve(handler http.HandlerFunc) string {
+	s.t.Helper()
+	network, err := os.Open(filepath.Join(s.dir, "net"))
+	s.must(err)
+	defer network.Close()
+	server := &httptest.Server{Config: &http.Server{Handler: handler}}
+	listening := make(chan error)
+	go func() {
+		runtime.LockOSThread() // so that no other goroutine gets the thread, which stays in that network
+		err := unix.Setns(int(network.Fd()), unix.CLONE_NEWNET)
+		if err == nil {
+			server.Listener, err = net.Listen("tcp4", switchAddress+":0")
+		}
+		listening <- err
+	}()
+	s.must(<-listening)
+	server.Start()
+	s.t.Cleanup(server.Close)
+	return server.URL
 }
 
 // log returns the journal of a machine's node, even if the machine is off.

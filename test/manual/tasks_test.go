@@ -4,11 +4,10 @@ package manual
 
 import (
 	"fmt"
+	"net/http"
 	"regexp"
 	"strings"
 	"testing"
-
-	"github.com/syllecta/syllecta/test/internal/harness"
 )
 
 // These patterns match what differs between runs in the output of the pages: who leads, positions in the log, versions, and
@@ -25,10 +24,9 @@ func openTask(s *site, name string, varying ...string) *manualPage {
 	return s.open("tasks/"+name, append(varying, varyingInTasks...)...)
 }
 
-// TestTasksOfACluster installs three nodes as the manual says, and then follows the pages that need several nodes.
+// TestTasksOfACluster follows the pages that need several nodes.
 func TestTasksOfACluster(t *testing.T) {
-	s := newSite(t)
-	openTask(s, "install.md").run()
+	s := newSiteWithCluster(t, 3)
 
 	p := openTask(s, "monitor.md")
 	replaceIn(p, "All 34 checks are fine.", "…") // a busy machine can cause warnings about its disk
@@ -38,7 +36,7 @@ func TestTasksOfACluster(t *testing.T) {
 	p = openTask(s, "upgrade.md")
 	repeatable(p, "cluster transfer")
 	p.run()
-	s.await("node1", "unset SYLLECTA_ADMIN_TOKEN_FILE; syllecta cluster status --operator-token-file operator-token")
+	s.await(operator, asAdmin+"unset SYLLECTA_ADMIN_TOKEN_FILE; syllecta cluster status --operator-token-file operator-token")
 
 	rotateKeys(s)
 	changeNodes(s)
@@ -46,15 +44,16 @@ func TestTasksOfACluster(t *testing.T) {
 
 func rotateKeys(s *site) {
 	s.t.Helper()
-	s.await("node1", "syllecta tenant show shop || syllecta tenant create shop")
 	// A source gives the tenant a data key.
 	s.sh("node1", "echo a-secret-of-the-provider | syllecta source create generic --tenant shop --secret-file -")
 	old := firstOf(s, `key_\w+`, s.sh("node1", "syllecta key create --tenant shop"))
 
+	s.sh(operator, "cp tls/node2-http.pem old.pem")
 	p := openTask(s, "keys.md")
 	replaceIn(p, "OLD_KEY_ID", old)
 	p.runUntil("Rotate the gossip key")
-	s.await("node2", `openssl s_client -connect 127.0.0.1:4000 < /dev/null 2> /dev/null | openssl x509 | cmp - tls/node2-http.pem`)
+	s.sh(operator, "! cmp old.pem tls/node2-http.pem")
+	s.await(operator, `openssl s_client -connect node2:4000 < /dev/null 2> /dev/null | openssl x509 | cmp - tls/node2-http.pem`)
 	for range 3 {
 		awaitLogs(s, `"of":"the gossip keys"`, func() { p.runBlocks(1) })
 	}
@@ -72,7 +71,6 @@ func changeNodes(s *site) {
 	s.t.Helper()
 	p := openTask(s, "nodes.md", `\d+ entries with .*`)
 	s.sh("node4", "cp operator-token /etc/syllecta/") // a further file that the settings name
-	replaceIn(p, ":4101", ":6380")
 	repeatable(p, "cluster remove")
 	p.runUntil("Use a machine again")
 	s.sh("node3", "sed -i 's/^bootstrap_expect.*/non_voter = true/' "+siteSettings)
@@ -80,7 +78,7 @@ func changeNodes(s *site) {
 	s.await("node1", "syllecta cluster status | grep 'node5 .* never .* healthy'")
 	repeatable(p, "cluster promote")
 	p.run()
-	s.await("node1", `syllecta cluster status --json | grep '"healthyVoters":4' | grep 'node4:6380'`)
+	s.await("node1", `syllecta cluster status --json | grep '"healthyVoters":4' | grep 'node4:4101'`)
 }
 
 // awaitLogs waits until the change has made each of three nodes log the text once more.
@@ -103,7 +101,7 @@ func awaitLogs(s *site, text string, change func()) {
 
 // TestTasksOfOneNode follows the pages for which one node is enough.
 func TestTasksOfOneNode(t *testing.T) {
-	s := newSiteWithCluster(t, 1, `callback_allow_cidr = ["127.0.0.1/32"]`)
+	s := newSiteWithCluster(t, 1, allowDeliveries)
 
 	p := openTask(s, "tenants.md")
 	replaceIn(p, "shop", "mall") // the site has the tenant shop already
@@ -115,28 +113,31 @@ func TestTasksOfOneNode(t *testing.T) {
 	receiveWebhooks(s)
 
 	openTask(s, "backup.md").run()
-	s.sh("node1", "syllecta tenant create later; cp tls/{admin-token,kek} .")
+	s.sh("node1", "syllecta tenant create later")
 	p = openTask(s, "restore.md")
 	p.runUntil("Practise a restore")
 	s.sh("node1", "syllecta tenant list > tenants; grep -q shop tenants; ! grep later tenants")
+	s.add("node4")
+	s.install(currentPackage, "node4")
+	s.sh(operator, "ssh node1 sudo tar -c -C /root backup.snapshot -C /etc/syllecta admin-token kek | ssh node4 sudo tar -xo -C /root")
 	p.run()
 }
 
 func settleRecords(s *site) {
 	s.t.Helper()
-	const record = `record() {
-		curl -fsS --cacert tls/ca.pem -H "Authorization: Bearer $(cat api-key)" -X "$1" https://localhost:4000/v1/record -d "{\"scope\":\"orders\",$2}"
+	const record = asAdmin + `record() {
+		curl -fsS --cacert tls/ca.pem -H "Authorization: Bearer $(cat api-key)" -X "$1" https://node1:4000/v1/record -d "{\"scope\":\"orders\",$2}"
 	}
 	`
-	s.sh("node1", record+`record PUT '"key":"order-2996","status":402,"body":{"status":"declined"}'
+	s.sh(operator, record+`record PUT '"key":"order-2996","status":402,"body":{"status":"declined"}'
 		for n in 7 8 9; do record POST '"key":"order-299'$n'","owner":"web-1","lockMs":1000'; done`)
 	s.await("node1", "syllecta record list --tenant shop | grep -c order-299 | grep -x 3")
-	token := firstOf(s, `"token":"\w+"`, s.sh("node1", record+`record POST '"key":"order-2997","owner":"web-2"'`))
-	s.sh("node1", record+`record PUT '"key":"order-2997","status":201,"body":{"status":"paid"},`+token+`'`)
+	token := firstOf(s, `"token":"\w+"`, s.sh(operator, record+`record POST '"key":"order-2997","owner":"web-2"'`))
+	s.sh(operator, record+`record PUT '"key":"order-2997","status":201,"body":{"status":"paid"},`+token+`'`)
 
 	p := openTask(s, "records.md", `order-299[89] +lapsed`) // locks have no order
 	p.run()
-	s.sh("node1", record+`record POST '"key":"order-2998"' | grep '"body":{"status":"paid"}'
+	s.sh(operator, record+`record POST '"key":"order-2998"' | grep '"body":{"status":"paid"}'
 		record POST '"key":"order-2999"' | grep '"takeover":false'
 		syllecta record complete orders order-3000 --tenant shop --if-state absent
 		syllecta record delete orders order-3000 --tenant shop --if-state completed`)
@@ -145,7 +146,7 @@ func settleRecords(s *site) {
 func receiveWebhooks(s *site) {
 	s.t.Helper()
 	p := openTask(s, "webhooks.md")
-	replaceIn(p, "http://10.1.0.7:8000", harness.NewReceiver(s.t).URL)
+	replaceIn(p, "http://10.1.0.7:8000", s.serve(func(http.ResponseWriter, *http.Request) {}))
 	p.runUntil("Rotate the provider's secret")
 	replaceIn(p, "OLD_SECRET_ID", firstOf(s, `sec_\w+`, s.sh("node1", "syllecta source show generic --tenant shop --json")))
 	p.runUntil("Rotate the signing secret")
