@@ -115,7 +115,7 @@ named() { printf '^%s$\n' "$@" | paste -sd'|'; }
   not_for_race=('TestEveryByteOf.*' TestStoreIsWhatWasStored TestStoreOnAFullDisk TestOutsizedFileIsRefusedCheaply "$simulations")
   # These only drive programs that are built without the race detector.
   not_for_race+=('TestDev(Ready|Bind|ChoosesFreePorts|KilledLeavesNothing|EndsWithGoRun|PortInUse)' TestApplyTheManual TestOneNodeIsOneCommand
-    TestTopHelpShowsANodeThatMakesKeys TestUnitRestartsACrashedNode TestTimerSlack TestRootLeavesNoFilesInAnotherUsersDirectory TestSamples)
+    TestTopHelpShowsANodeThatMakesKeys TestTimerSlack TestRootLeavesNoFilesInAnotherUsersDirectory TestSamples)
 }
 
 # race_tests runs tests under the race detector, with the arguments of tests.
@@ -163,6 +163,20 @@ tests() {
 
   unmatched "$pattern" "$events" | sed 's/^/no test matches the pattern /' | grep . && status=1
   [ "$status" = 0 ] || failed "${command[@]}"
+}
+
+# machine_tests TITLE ARGUMENT… runs those tests of test/manual that boot machines.
+machine_tests() {
+  if [ "$EUID" != 0 ]; then
+    unchecked "$1, because only root can boot them"
+    [ -z "$REQUIRE_TOOLS" ] || failed sudo .ci/run "${0##*/}"
+    return
+  fi
+  need mmdebstrap systemd-nspawn:systemd-container ip:iproute2 ssh:openssh-client
+  [ -e /usr/share/keyrings/debian-archive-keyring.gpg ] || .ci/install debian-archive-keyring
+  beside step "the machines' root file system" test/machines/site.sh image
+  # These are the settings of build.sh and of the stage packages, so no dependency is compiled again.
+  CGO_ENABLED=0 GOFLAGS=-trimpath GOGC=400 tests "$1" -tags machines -parallel 3 ./test/manual "${@:2}"
 }
 
 fuzzed_packages() { grep -rlE '^func Fuzz' --include='*_test.go' --exclude-dir=node_modules . | xargs dirname | sort -u; }

@@ -15,7 +15,7 @@ jobs:
       matrix:
         stage: >-
           ${{ fromJSON(github.event_name == 'schedule' && '["long"]' ||
-          '["lint","tests","checkers","faults","clients","releases","integrations","packages","portable","race","fuzz"]') }}
+          '["lint","tests","checkers","faults","clients","releases","integrations","packages","machines","portable","race","fuzz"]') }}
     runs-on: ubuntu-24.04
     timeout-minutes: ${{ matrix.stage == 'long' && 300 || 30 }}
     env:
@@ -42,6 +42,7 @@ jobs:
       - run: sudo mkdir -p "$CACHE" && sudo chown -R root "$CACHE"
       - run: >-
           sudo env CI=true "PATH=$PATH" "XDG_CACHE_HOME=$CACHE" "GOMODCACHE=$CACHE/go-mod" "npm_config_cache=$CACHE/npm" .ci/run "$STAGE"
+      - run: sudo rm -rf "$CACHE/syllecta-machines" # a root file system is useless without its owners
       - run: sudo chown -R "$USER" "$CACHE" # the runner's user saves the cache
 
   # A branch's protection can require this one job, whatever the stages are called.
