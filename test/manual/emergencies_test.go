@@ -1,16 +1,13 @@
-//go:build linux
+//go:build machines
 
 package manual
 
 import (
 	"fmt"
 	"net/http"
-	"net/http/httptest"
-	"os"
 	"regexp"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"testing"
 
 	"github.com/syllecta/syllecta/test/internal/harness"
@@ -30,51 +27,10 @@ func (s *site) emergency(name string, varying ...string) *manualPage {
 	return s.open("emergencies/"+name+".md", append(varying, anyRole, anyIndex)...)
 }
 
-// saveResults completes the records order-1 and so on. Each is a log entry.
-func (s *site) saveResults(count int) {
-	s.t.Helper()
-	s.await("node1", fmt.Sprintf(`for n in $(seq %d); do
-		echo '"paid"' | syllecta record complete orders order-$n --tenant shop --body-file - --if-state absent ||
-			syllecta record show orders order-$n --tenant shop | grep paid
-		done`, count))
-}
-
-// wantResult waits until the tenant's API key reads the first result of saveResults.
-func (s *site) wantResult() {
-	s.t.Helper()
-	s.await("node1", `SYLLECTA_ADMIN_TOKEN_FILE= SYLLECTA_API_KEY=$(cat api-key) syllecta record show orders order-1 | grep paid`)
-}
-
-// awaitClaim waits until a claim of a new key gets a status.
-func (s *site) awaitClaim(status int) {
-	s.t.Helper()
-	s.await("node1", fmt.Sprintf(`curl -sL --cacert tls/ca.pem https://localhost:4000/v1/record -H "Authorization: Bearer $(cat api-key)" \
-		-H 'Content-Type: application/json' -d '{"scope": "new", "key": "'$RANDOM$RANDOM'"}' -w '\n%%{http_code}\n' | grep -x %d`, status))
-}
-
+// awaitExit waits until a machine's node has ended with an error. systemd may start it again.
 func (s *site) awaitExit(machine string) {
 	s.t.Helper()
-	if !s.process(machine).AwaitExit() {
-		s.t.Fatalf("%s still runs", machine)
-	}
-}
-
-func (s *site) kill(machines ...string) {
-	for _, machine := range machines {
-		s.process(machine).Kill()
-	}
-}
-
-func TestEmergencyMajorityLost(t *testing.T) {
-	s := newSiteWithCluster(t, 3)
-	s.saveResults(1)
-	s.await("node1", `syllecta cluster status | awk -F '  +' 'NF > 9 && NR > 1 {print $6}' | uniq | wc -l | grep -x 1`) // all have applied it
-	s.kill("node2", "node3")
-	p := s.emergency("majority-lost")
-	p.runUntil("Recover a survivor")
-	s.kill("node2", "node3")
-	p.run()
-	s.wantResult()
+	s.await(machine, "until systemctl show --property=Result syllecta | grep exit-code; do [ $SECONDS -lt 5 ]; sleep 0.2; done")
 }
 
 func TestEmergencyAllNodesLost(t *testing.T) {
@@ -82,7 +38,9 @@ func TestEmergencyAllNodesLost(t *testing.T) {
 	s.saveResults(2)
 	s.await("node1", "mkdir -p /var/backups/syllecta; syllecta snapshot save /var/backups/syllecta/syllecta-node1-20261227T042540Z-7.snapshot")
 	s.kill("node1", "node2", "node3")
-	s.sh("node1", "rm -r node1:/var/lib/syllecta node2:/var/lib/syllecta node3:/var/lib/syllecta")
+	for _, machine := range threeMachines {
+		s.sh(machine, "rm -r /var/lib/syllecta")
+	}
 	s.emergency("all-nodes-lost").run()
 	s.wantResult()
 }
@@ -113,12 +71,12 @@ func TestEmergencyOneNode(t *testing.T) {
 
 func TestEmergencyClonedMachine(t *testing.T) {
 	s := newSiteWithCluster(t, 3)
-	s.sh("node3", `systemctl stop syllecta
-		cp -a /etc/syllecta/. node4:/etc/syllecta
-		cp -a /var/lib/syllecta node4:/var/lib/syllecta
-		echo SYLLECTA_NODE_ID=node3 > node4:/etc/default/syllecta
-		systemctl start syllecta`)
-	s.sh("node4", "systemctl start --no-block syllecta")
+	s.add("node4")
+	s.install(currentPackage, "node4")
+	s.sh(operator, `ssh node3 sudo systemctl stop syllecta
+		ssh node3 sudo tar -C / -cS etc/syllecta var/lib/syllecta | ssh node4 sudo tar -C / -x
+		ssh node3 sudo systemctl start syllecta`)
+	s.sh("node4", "sed -i /_advertise/s/node3/node4/ "+siteSettings+"; systemctl enable --now --no-block syllecta")
 	s.emergency("cloned-machine").run()
 }
 
@@ -128,9 +86,9 @@ func TestEmergencySlowCluster(t *testing.T) {
 	const ledBy = `syllecta cluster status | grep -o 'led by node.' | cut -c 8-`
 	for range 5 {
 		leader := strings.TrimSpace(s.await("node1", ledBy))
-		s.process(leader).Signal(syscall.SIGSTOP)
+		s.sh(leader, "systemctl kill --signal=STOP syllecta")
 		s.await(map[string]string{"node1": "node2", "node2": "node3", "node3": "node1"}[leader], ledBy+" | grep -v "+leader)
-		s.process(leader).Signal(syscall.SIGCONT)
+		s.sh(leader, "systemctl kill --signal=CONT syllecta")
 		s.await("node1", ledBy+" | grep -v "+leader+" || syllecta cluster status | grep '3 of 3'")
 	}
 	s.emergency("slow-cluster", `\d+ elections`).run()
@@ -150,11 +108,8 @@ func TestEmergencyStartedEmpty(t *testing.T) {
 
 // TestEmergencyFiles moves a file away, gives one to root, and takes the directory of snapshots from the node.
 func TestEmergencyFiles(t *testing.T) {
-	testcluster.NeedRoot(t)
 	s := newSiteWithCluster(t, 1, "snapshot_threshold = 16")
-	s.sh("node1", "systemctl stop syllecta")
-	s.separateUsers()
-	s.sh("node1", "systemctl start syllecta; mv /var/lib/syllecta/cluster.json /var/backups/")
+	s.sh("node1", "mv /var/lib/syllecta/cluster.json /var/backups/")
 	s.awaitExit("node1")
 	s.emergency("files-deleted").run()
 
@@ -169,15 +124,8 @@ func TestEmergencyFiles(t *testing.T) {
 }
 
 func TestEmergencyDiskFull(t *testing.T) {
-	s := newSite(t)
-	data := &harness.Node{Dir: s.path("node1", "/var/lib/syllecta")}
-	s.must(os.Mkdir(data.Dir, 0o700))
-	harness.MountInMemory(t, data, 4*harness.SmallDiskBytes)
-	t.Cleanup(func() {
-		if p := s.process("node1"); p != nil {
-			p.Kill() // before its disk goes
-		}
-	})
+	s := newSite(t, "node1")
+	s.sh("node1", fmt.Sprintf("mount --mkdir -t tmpfs -o size=%d,mode=755 disk /var/lib/syllecta", 4*harness.SmallDiskBytes))
 	s.startCluster(1)
 	s.sh("node1", `mkdir /var/lib/syllecta/backups
 		head -c $(( $(df -B1 --output=avail /var/lib/syllecta | tail -n 1) - (8 << 20) )) /dev/zero > /var/lib/syllecta/backups/old.snapshot`)
@@ -196,31 +144,29 @@ func TestEmergencyMemoryFull(t *testing.T) {
 
 // TestEmergencyWebhooks sends an event to a wrong URL, and then takes the key that encrypts it.
 func TestEmergencyWebhooks(t *testing.T) {
-	s := newSiteWithCluster(t, 1, `callback_allow_cidr = ["127.0.0.1/32"]`)
-	testcluster.Need(t, "openssl")
+	s := newSiteWithCluster(t, 1, allowDeliveries)
 	var delivered atomic.Int32
-	shop := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	shop := s.serve(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/hooks" {
 			http.NotFound(w, r)
 			return
 		}
 		delivered.Add(1)
-	}))
-	defer shop.Close()
+	})
 	s.sh("node1", `umask 077; openssl rand -hex 16 > secret
-		syllecta source create generic --tenant shop --secret-file secret --retry-delays 1s --callback-url `+shop.URL+`/wrong`)
+		syllecta source create generic --tenant shop --secret-file secret --retry-delays 1s --callback-url `+shop+`/wrong`)
 	const send = `body='{"id":"evt-%d","type":"order.paid","data":{}}' now=$(date +%%s)
-		curl -sf --cacert tls/ca.pem https://localhost:4000/v1/t/shop/webhooks/generic -d "$body" \
+		curl -sf --cacert /etc/syllecta/ca.pem https://localhost:4000/v1/t/shop/webhooks/generic -d "$body" \
 			-H "X-Syllecta-Signature: t=$now,v1=$(printf %%s "$now.$body" | openssl dgst -sha256 -hmac "$(cat secret)" -hex | sed 's/.* //')"`
 	s.await("node1", fmt.Sprintf(send, 1))
 	s.await("node1", "syllecta events list --tenant shop | grep delivery_failed")
-	s.emergency("failed-deliveries").putIn("https://shop.example", shop.URL).run()
+	s.emergency("failed-deliveries").putIn("https://shop.example", shop).run()
 	if delivered.Load() == 0 {
 		t.Fatal("the dead letter was not delivered")
 	}
 
 	s.sh("node1", "systemctl stop syllecta; mv /etc/syllecta/kek /root/kek; syllecta kek generate --out /etc/syllecta/kek; systemctl start syllecta")
-	s.await("node1", "curl -s --cacert tls/ca.pem https://localhost:4000/metrics | grep '^syllecta_kek_missing_tenants 1'")
+	s.await("node1", "curl -s --cacert /etc/syllecta/ca.pem https://localhost:4000/metrics | grep '^syllecta_kek_missing_tenants 1'")
 	s.emergency("kek-missing").run()
 	s.await("node1", fmt.Sprintf(send, 2))
 }

@@ -1,48 +1,101 @@
+//go:build machines
+
 package manual
 
 import (
-	"context"
-	"flag"
-	"os/exec"
-	"os/signal"
-	"syscall"
+	"strings"
 	"testing"
-	"time"
 )
 
-var (
-	machinesFlag      = flag.Bool("machines", false, "run TestMachines: a real `vagrant up` of three machines")
-	machinesCacheFlag = flag.String("machines-cache", "", "`directory` that keeps TestMachines' root file system for the next run")
-)
+// The stage machines runs the tests whose names begin with TestMachines. The stage long runs the others.
 
-// machinesCleanup is how long the machines have to go away when the test's time is over.
-const machinesCleanup = 90 * time.Second
+func TestMachinesInstallAndChangeNodes(t *testing.T) {
+	s := newSite(t, threeMachines...)
+	openTask(s, "install.md").run()
+	s.createShop()
+	s.saveResults(1)
+	changeNodes(s)
+	s.wantResult()
+}
 
-// TestMachines brings up what users bring up, see test/machines/run.sh: three machines with the Debian package, under
-// systemd, secured by TLS. It kills the leader, removes a node, and leaves nothing behind.
-func TestMachines(t *testing.T) {
-	if !*machinesFlag {
-		t.Skip("a real vagrant up takes minutes, root, and vagrant, mmdebstrap and systemd-container: ask for it with -machines")
+func TestMachinesMajorityLost(t *testing.T) {
+	s := newSiteWithCluster(t, 3)
+	s.saveResults(1)
+	loseMajority(s)
+}
+
+// TestMachinesUpgrade upgrades the release's cluster with apt alone, and then loses its majority.
+func TestMachinesUpgrade(t *testing.T) {
+	s := newSiteAsReleased(t, releasedPackage)
+	s.saveResults(1)
+	s.install(currentPackage, operator)
+	for _, machine := range threeMachines {
+		s.sh(machine, "cp "+siteSettings+" before.toml")
+		s.install(currentPackage, machine)
+		s.sh(machine, "diff before.toml "+siteSettings+"; systemctl is-enabled syllecta")
+		s.wantInstalledProgram(machine)
+		s.awaitVoters(3)
+		s.wantResult()
 	}
-	// Ctrl-C does not reach the script, which has a process group of its own.
-	ctx, stop := signal.NotifyContext(t.Context(), syscall.SIGINT, syscall.SIGTERM)
-	defer stop()
-	if deadline, ok := t.Deadline(); ok {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-machinesCleanup))
-		defer cancel()
+	loseMajority(s)
+}
+
+// wantInstalledProgram fails unless a machine's node is ready, and has started since the last installation.
+func (s *site) wantInstalledProgram(machine string) {
+	s.t.Helper()
+	s.sh(machine, "systemctl is-active syllecta; test /proc/$(systemctl show -P MainPID syllecta)/exe -ef /usr/bin/syllecta")
+}
+
+// TestMachinesReleasedInstallPage keeps the scripts working that users have made from the release's page. It then purges a package.
+func TestMachinesReleasedInstallPage(t *testing.T) {
+	s := newSiteAsReleased(t, currentPackage)
+	s.saveResults(1)
+	s.wantResult()
+	s.sh("node3", `set -x
+		test "$(stat -c '%U:%G %a' /etc/syllecta)" = 'root:syllecta 750'
+		apt-get purge -y syllecta
+		test ! -e /usr/share/doc/syllecta
+		ls /var/lib/syllecta/cluster.json /etc/syllecta/kek
+		! pgrep -u syllecta`)
+}
+
+func TestMachinesCrashAndReboot(t *testing.T) {
+	s := newSiteWithCluster(t, 3)
+	s.saveResults(1)
+	// Only a limit of 1 keeps the core from both a file and a pipe.
+	s.sh("node1", "grep -E 'core file size +1 +1 ' /proc/$(systemctl show -P MainPID syllecta)/limits")
+	for i, signal := range []string{"ABRT", "SEGV", "KILL"} { // the first is the watchdog's
+		machine := threeMachines[i]
+		s.sh(machine, "kill -"+signal+" $(systemctl show -P MainPID syllecta)")
+		s.await(machine, "systemctl show -P NRestarts syllecta | grep -x 1; systemctl is-active syllecta; journalctl --sync")
+		log := s.log(machine)
+		if !strings.Contains(log, "code=killed") {
+			t.Errorf("after SIG%s, the node has exited by itself, or dumped its core", signal)
+		}
+		if signal != "KILL" && !strings.Contains(log, "\ngoroutine ") {
+			t.Errorf("after SIG%s, the log has no stack trace", signal)
+		}
+		s.awaitVoters(3)
 	}
-	var args []string
-	if *machinesCacheFlag != "" {
-		args = append(args, *machinesCacheFlag)
-	}
-	cmd := exec.CommandContext(ctx, "../machines/run.sh", args...)
-	cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
-	// The script and all that it runs get the signal; the script then cleans up.
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }
-	cmd.WaitDelay = machinesCleanup
-	if err := cmd.Run(); err != nil {
-		t.Fatalf("machines/run.sh: %v", err)
-	}
+
+	s.reboot("node1")
+	s.awaitVoters(3)
+	s.wantResult()
+
+	s.powerOff(threeMachines...)
+	s.powerOn(threeMachines...)
+	s.awaitVoters(3)
+	s.wantResult()
+}
+
+// loseMajority follows the page "Majority lost", in a cluster that has a result.
+func loseMajority(s *site) {
+	s.t.Helper()
+	s.await(operator, asAdmin+`syllecta cluster status | awk -F '  +' 'NF > 9 && NR > 1 {print $6}' | uniq | wc -l | grep -x 1`) // all have applied it
+	s.kill("node2", "node3")
+	p := s.emergency("majority-lost")
+	p.runUntil("Recover a survivor")
+	s.kill("node2", "node3")
+	p.run()
+	s.wantResult()
 }
