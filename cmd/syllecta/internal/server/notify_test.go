@@ -266,3 +266,18 @@ func TestStatusTextIsOneLine(t *testing.T) {
 		t.Errorf("%q is not UTF-8", got)
 	}
 }
+
+func TestOnlyABootEndsWithoutAMajority(t *testing.T) {
+	t.Parallel()
+	now := time.Now()
+	for _, c := range []struct {
+		booting bool
+		opened  time.Time
+		want    bool
+	}{{true, now.Add(-bootWait), true}, {true, now, false}, {true, time.Time{}, false}, {false, now.Add(-time.Hour), false}} {
+		n := &notifier{booting: c.booting, opened: c.opened}
+		if lines := n.due(now, true, false, "no leader"); slices.Contains(lines, "READY=1") != c.want {
+			t.Errorf("%+v: got %q", c, lines)
+		}
+	}
+}

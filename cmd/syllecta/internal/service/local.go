@@ -24,7 +24,7 @@ func LocalNode() (cli.LocalNode, error) {
 		return cli.LocalNode{}, err
 	}
 	n, err := s.Settings()
-	if err != nil && s.Stopped() && !s.Enabled || err == nil && !cluster.HasNode(n.Cluster.DataDir) {
+	if s.Stopped() && !s.Enabled && (err != nil || !cluster.HasNode(n.Cluster.DataDir)) {
 		return cli.LocalNode{}, nil // the package is installed for its commands
 	}
 	if err != nil {
