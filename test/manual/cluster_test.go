@@ -42,6 +42,7 @@ func (s *site) startCluster(size int, settings ...string) {
 func newSiteAsReleased(t *testing.T, deb string) *site {
 	t.Helper()
 	s := newSite(t, threeMachines...)
+	s.sh(operator, "sudo dpkg --purge syllecta")
 	s.install(deb, s.machines...)
 	for _, machine := range threeMachines {
 		// That page logs in as root, and its text asks for this change of /etc/hosts.

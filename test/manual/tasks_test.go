@@ -103,7 +103,7 @@ func awaitLogs(s *site, text string, change func()) {
 func TestTasksOfOneNode(t *testing.T) {
 	s := newSiteWithCluster(t, 1, allowDeliveries)
 
-	p := openTask(s, "tenants.md")
+	p := openTask(s, "tenants.md", `\d+(\.\d+){3}`) // the audit log has addresses
 	replaceIn(p, "shop", "mall") // the site has the tenant shop already
 	p.run()
 	s.sh("node1", "syllecta plan set gold --max-events 500000 --max-event-bytes 4GiB")
