@@ -42,7 +42,8 @@
 //
 // A node that is recovered without a majority (recover.go) first takes a new cluster id. So it can neither follow nor lead
 // nor remove its former peers. When another node says that this node was removed, this node believes only the leader or a
-// majority of its own configuration (removal.go).
+// majority of its own configuration (removal.go). Former peers that come back and meet the recovered node serve no more
+// (superseded.go), and both sides report each other (rivals.go).
 //
 // Gossip only finds addresses; raft dials ids (addresses.go). The log decides who is a member: adding or removing one is first
 // a command and then a change of raft's configuration. If that is interrupted in between, the leader completes it

@@ -20,8 +20,8 @@ const (
 	minObservations = 100
 )
 
-// Facts are what a node tells the others for an operator's sake. The cluster acts only on Room, DiskFloor and WantedIndex. Times
-// are Unix milliseconds by the node's wall clock, and 0 if there is none.
+// Facts are what a node tells the others for an operator's sake. The cluster acts only on Room, DiskFloor, WantedIndex and
+// Standing. Times are Unix milliseconds by the node's wall clock, and 0 if there is none.
 type Facts struct {
 	StartedAtMs int64
 	// LeaderSinceMs is when the node last became leader. LeaderGap is how long it had not heard from a leader by then.
@@ -50,6 +50,8 @@ type Facts struct {
 	ScrubDueMs int64
 	// WantedIndex is the entry that such a scrub waits for, or 0.
 	WantedIndex uint64
+	Standing    Standing
+	Rivals      []string // see Rivals; nobody changes the slice
 }
 
 // APIFacts are the facts that only the node's API knows.

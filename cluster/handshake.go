@@ -20,6 +20,7 @@ type handshake struct {
 	roster    *roster
 	addresses *addressBook // learns the current address of each member that connects
 	callers   callers
+	rivals    rivals
 }
 
 func newHandshake(cfg Config, nodeID raft.ServerID, diskID string, binding *clusterBinding) *handshake {
@@ -86,6 +87,9 @@ func (hs *handshake) checkPeer(kind stream, h hello) *Refusal {
 	case h.ClusterName != hs.cfg.ClusterName:
 		return &Refusal{ReasonOtherCluster, fmt.Sprintf("it belongs to cluster %q, this node to %q", h.ClusterName, hs.cfg.ClusterName)}
 	case kind == streamJoin:
+		if h.isRival(own) {
+			hs.rivals.heard(h)
+		}
 		return nil
 	case own == "" || h.ClusterID != own:
 		return &Refusal{ReasonOtherCluster, fmt.Sprintf("it belongs to cluster %s, this node to %s",

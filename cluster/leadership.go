@@ -53,6 +53,8 @@ type leadership struct {
 	peers     *peers
 	tasks     *tasks
 
+	recoveries *recoveryWatch // nil without a disk
+
 	confirmer coalescer // quorum confirms on the leader
 	catchUp   coalescer // questions to the leader on a follower
 	// lastMajority confirmed the term in the last round of confirmer. Only these rounds use it.
@@ -100,7 +102,7 @@ func (l *leadership) startLeaderLoop(ctx context.Context, duties []func(context.
 // leaderLoop does the leader's work until ctx ends.
 func (l *leadership) leaderLoop(ctx context.Context, duties []func(context.Context)) {
 	defer l.state.clock.runSlow()
-	if !l.establishLeadership(ctx) {
+	if !l.recoveries.admit(ctx) || !l.establishLeadership(ctx) {
 		return
 	}
 	defer l.revokeLeadership()

@@ -125,6 +125,7 @@ var stateHelp = map[string]string{
 	"syllecta_state_blind":                          "1 if too few voters respond to find the node whose state is damaged.",
 	"syllecta_unequal_settings":                     "Settings that must be equal on all nodes, and differ between those that respond.",
 	"syllecta_cloned_addresses":                     "Addresses at which a member's id runs while it also runs at another.",
+	"syllecta_rival_nodes":                          "Running nodes of a second cluster that a recovery has split from this one.",
 	"syllecta_gossip_members":                       "Nodes that gossip reports as alive, including this one.",
 	"syllecta_feature_level":                        "Feature level of the cluster.",
 	"syllecta_certificate_expiry_timestamp_seconds": "When this node's certificate for other nodes expires, in Unix seconds.",
@@ -188,6 +189,7 @@ func (c *stateCollector) Collect(out chan<- prometheus.Metric) {
 	gauge("syllecta_state_blind", truth(status.StateBlind))
 	gauge("syllecta_unequal_settings", float64(len(UnequalSettings(status.Nodes))))
 	gauge("syllecta_cloned_addresses", float64(len(Clones(status.Nodes))))
+	gauge("syllecta_rival_nodes", float64(len(Rivals(status.Nodes))))
 	gauge("syllecta_gossip_members", float64(len(n.gossip.members())))
 	gauge("syllecta_feature_level", float64(status.FeatureLevel))
 	gauge("syllecta_deliveries_held", truth(status.DeliveriesHeld))

@@ -92,8 +92,9 @@ type deps struct {
 	logs       raft.LogStore
 	stable     raft.StableStore
 	snapshots  *snapshotStore
-	ballast    *ballast     // nil without a disk
-	files      *neededFiles // likewise
+	ballast    *ballast       // nil without a disk
+	files      *neededFiles   // likewise
+	recoveries *recoveryWatch // likewise
 	transport  raft.Transport
 	peerClient peerClient
 	hangUp     func() // closes inbound raft connections; nil if none can block raft
@@ -232,7 +233,10 @@ func (n *Node) makeParts(p deps, notify <-chan bool) {
 	n.leadership = &leadership{
 		cfg: n.cfg, log: n.log, wall: p.wall, metrics: n.metrics, raft: n.raft, notify: notify, roster: n.roster,
 		handshake: n.handshake, state: n.State, strain: n.strain, proposer: n.proposer, peers: n.peers,
-		transport: n.transport, failure: n.failure, tasks: &n.tasks,
+		transport: n.transport, failure: n.failure, tasks: &n.tasks, recoveries: p.recoveries,
+	}
+	if p.recoveries != nil {
+		p.recoveries.leadership = n.leadership
 	}
 	n.leadership.confirmer = coalescer{
 		round: n.leadership.confirmTerm, timeout: strainBackoff * n.cfg.electionTimeout(), tasks: &n.tasks,
@@ -299,7 +303,9 @@ func (n *Node) run() {
 	n.loops.start(func() { n.room.run(ctx) })
 	n.loops.start(func() { n.sample(ctx) })
 	n.loops.start(func() { n.strain.watch(ctx) })
-	n.loops.start(func() { n.transport.Run(ctx, n.logWatch.Check, n.logWatch.SkipCovered) })
+	n.loops.start(func() { n.recoveries.run(ctx) })
+	answer := func(rpc *raft.RPC) bool { return n.recoveries.refuseVote(rpc) || n.logWatch.SkipCovered(rpc) }
+	n.loops.start(func() { n.transport.Run(ctx, n.logWatch.Check, answer) })
 	n.loops.start(func() { n.backups.runBackups(ctx) })
 	n.loops.start(func() { n.warnOfNoCluster(ctx) })
 	n.loops.start(func() { n.verifyTables(ctx) })

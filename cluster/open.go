@@ -67,6 +67,10 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	if err := applyRecovery(cfg, hs, store, snapshots); err != nil {
 		return nil, err
 	}
+	recoveries, err := openRecoveryWatch(cfg.DataDir, hs.binding.clusterID())
+	if err != nil {
+		return nil, err
+	}
 	reserve, err := openBallast(cfg.DataDir, log)
 	if err != nil {
 		return nil, err
@@ -87,7 +91,7 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 		transport.CloseStreams() // the idle ones to other nodes
 	})
 	n, err := assemble(cfg, deps{
-		handshake: hs, logs: store, stable: store, snapshots: snapshots, ballast: reserve,
+		handshake: hs, logs: store, stable: store, snapshots: snapshots, ballast: reserve, recoveries: recoveries,
 		files:     &neededFiles{dir: cfg.DataDir, handshake: hs, log: store, snapshots: snapshots.files},
 		transport: transport, peerClient: newRPCClient(hs), hangUp: w.hangUp, wall: time.Now, ticketKey: ticketKey, givenUp: ctx.Err,
 	})

@@ -112,7 +112,7 @@ func (p *peers) run(ctx context.Context) {
 // pause returns how long to wait until the next round.
 func (p *peers) pause() time.Duration {
 	_, elected := p.raft.LeaderWithID()
-	if _, ready := p.Leader(); elected != "" && !ready {
+	if _, ready := p.Leader(); elected != "" && !ready && !p.facts.get().Standing.Superseded {
 		return pingSoon
 	}
 	return pingEvery

@@ -127,6 +127,8 @@ type NodeReport struct {
 	ScrubDueAt Time `json:"scrubDueAt,omitzero"`
 	// KEKMissing says that the node lacks the key-encryption key of a tenant, and so cannot take its webhooks.
 	KEKMissing bool `json:"kekMissing"`
+	// Superseded says that the node has met a cluster that was recovered from its own, and waits for an operator's decision.
+	Superseded bool `json:"superseded,omitzero"`
 }
 
 // NewNode adds the node that responds at an address.

@@ -182,6 +182,7 @@ func nodeOf(n *cluster.NodeStatus) *types.Node {
 		BackupBytes:   n.BackupBytes,
 		ScrubDueAt:    types.TimeOf(n.ScrubDueMs),
 		KEKMissing:    n.LockedTenants > 0,
+		Superseded:    n.Standing.Superseded,
 	}
 	_, out.CertificateExpiresAt = warnings.FirstCertificate(n)
 	if n.LastContact >= 0 {

@@ -38,6 +38,16 @@ func (v *clusterView) nodeCloned() (found []types.Warning) {
 	return found
 }
 
+var chooseCluster = "decide which cluster stays: " + runbook("emergencies/two-clusters.md")
+
+func (v *clusterView) twoClusters() []types.Warning {
+	rivals := cluster.Rivals(v.Nodes)
+	return warnIf(len(rivals) > 0, types.Warning{
+		Severity: failsNow, Action: chooseCluster,
+		Text: "Two clusters run since a recovery, so a key may run twice. The other one has " + listed(rivals),
+	})
+}
+
 // listed writes "a, b and c".
 func listed(words []string) string {
 	last := len(words) - 1

@@ -32,6 +32,7 @@ var nodeChecks = []struct {
 	code string
 	find func(*clusterView) []types.Warning
 }{
+	{"two_clusters", (*clusterView).twoClusters},
 	{"no_leader", (*clusterView).noLeader},
 	{"state_differs", (*clusterView).stateDiffers},
 	{"node_cloned", (*clusterView).nodeCloned},
@@ -102,10 +103,21 @@ func warnIf(condition bool, w types.Warning) []types.Warning {
 
 func (v *clusterView) noLeader() []types.Warning {
 	d := v.node.LeaderlessFor()
-	return warnIf(v.LeaderID == "", types.Warning{
+	w := types.Warning{
 		Severity: failsNow, Since: types.Time{Time: v.now.Add(-d)},
 		Text: "No node has led for " + types.Roughly(d) + ": nothing can be written", Action: runbook("emergencies/majority-lost.md"),
-	})
+	}
+	var superseded []string
+	for i := range v.Nodes {
+		if n := &v.Nodes[i]; n.Reachable && n.Standing.Superseded {
+			superseded = append(superseded, n.ID)
+		}
+	}
+	if len(superseded) > 0 {
+		w.Text += ", because a recovered cluster has superseded " + listed(superseded)
+		w.Action = chooseCluster
+	}
+	return warnIf(v.LeaderID == "", w)
 }
 
 func (v *clusterView) stateDiffers() []types.Warning {

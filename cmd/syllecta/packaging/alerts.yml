@@ -98,6 +98,14 @@ groups:
           summary: "In {{ $labels.job }}, 1 of 100 commits takes more than 250 ms."
           runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/slow-cluster.md
 
+      - alert: SyllectaTwoClusters
+        expr: max by (job) (syllecta_rival_nodes) > 0
+        for: 30s
+        labels: {severity: page}
+        annotations:
+          summary: "A recovery has split {{ $labels.job }}, and both clusters run. A key may run twice."
+          runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/two-clusters.md
+
       - alert: SyllectaNodeCloned
         expr: max by (job) (syllecta_cloned_addresses) > 0
         for: 1m

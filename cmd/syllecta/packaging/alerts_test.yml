@@ -230,6 +230,22 @@ tests:
               summary: In bad, 1 of 100 commits takes more than 250 ms.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/slow-cluster.md
 
+  - name: TwoClusters
+    interval: 1m
+    input_series:
+      - {series: 'syllecta_rival_nodes{job="bad", instance="node1"}', values: 1+0x25 0+0x15}
+      - {series: 'syllecta_rival_nodes{job="good", instance="node1"}', values: 0+0x40}
+    alert_rule_test:
+      - {alertname: SyllectaTwoClusters, eval_time: 0m, exp_alerts: []}
+      - {alertname: SyllectaTwoClusters, eval_time: 27m, exp_alerts: []}
+      - alertname: SyllectaTwoClusters
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: page, job: bad}
+            exp_annotations:
+              summary: A recovery has split bad, and both clusters run. A key may run twice.
+              runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/two-clusters.md
+
   - name: NodeCloned
     interval: 1m
     input_series:

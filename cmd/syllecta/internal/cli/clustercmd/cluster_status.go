@@ -237,6 +237,9 @@ func describeCluster(v *types.Cluster) (words string, colour text.Color) {
 func leaderless(v *types.Cluster, needed int) string {
 	answering := 0
 	for _, m := range v.Nodes {
+		if m.Reachable && m.NodeReport != nil && m.Superseded {
+			return "no leader: a recovered cluster has superseded this one; see emergencies/two-clusters.md in the manual"
+		}
 		if m.Voter && m.Reachable {
 			answering++
 		}
