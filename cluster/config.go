@@ -119,6 +119,10 @@ type Config struct {
 
 	// Settings are those that must be equal on all nodes. The node only reports them, see UnequalSettings.
 	Settings []Setting
+	// Secrets returns a new map of the secrets that must be equal on all nodes, by their names for people. See UnequalSecrets.
+	Secrets func() map[string][]byte
+	// FileChecks load further files that the next start needs. The node reports their errors, which must name the file and hold no secret.
+	FileChecks []func() error
 
 	// OnLeader runs while this node leads; nil does nothing. It must return soon after ctx ends: until then, the node
 	// cannot lead again.

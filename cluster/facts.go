@@ -52,6 +52,9 @@ type Facts struct {
 	WantedIndex uint64
 	Standing    Standing
 	Rivals      []string // see Rivals; nobody changes the slice
+	Secrets     SecretPrints
+	// UnusableFiles are the errors at which the next start would fail. Nobody changes the slice.
+	UnusableFiles []string
 }
 
 // APIFacts are the facts that only the node's API knows.
@@ -147,13 +150,13 @@ func (n *Node) sample(ctx context.Context) {
 	ticker := time.NewTicker(sampleEvery)
 	defer ticker.Stop()
 	for i := 0; ; i = (i + 1) % len(window) {
-		api := n.askAPI()
+		api, secrets := n.askAPI(), n.secretPrints()
 		old, now := window[i], reading{latenciesOf(n.metrics.storeSeconds), latenciesOf(n.metrics.commitSeconds), api}
 		window[i] = now
 		api.InvalidSignatures -= old.api.InvalidSignatures
 		api.LockFailures -= old.api.LockFailures
 		n.ownFacts.update(func(f *Facts) {
-			f.APIFacts, f.DiskFloor = api, n.disk.floor()
+			f.APIFacts, f.Secrets, f.DiskFloor = api, secrets, n.disk.floor()
 			f.StoreP99, f.CommitP99 = now.store.since(old.store).steadyP99(), now.commit.since(old.commit).steadyP99()
 			f.SnapshotFailures, f.SnapshotError = n.snapshots.Failures(FactsWindow)
 			f.Clones = n.handshake.callers.clones(time.Now())

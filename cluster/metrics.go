@@ -124,6 +124,8 @@ var stateHelp = map[string]string{
 	"syllecta_state_differs":                        "1 if this node's state differs from that of another voter.",
 	"syllecta_state_blind":                          "1 if too few voters respond to find the node whose state is damaged.",
 	"syllecta_unequal_settings":                     "Settings that must be equal on all nodes, and differ between those that respond.",
+	"syllecta_unequal_secrets":                      "Tokens and keys that must be equal on all nodes, and differ between those that respond.",
+	"syllecta_unusable_files":                       "Certificates, keys and tokens that this node needs at its next start, and cannot load now.",
 	"syllecta_cloned_addresses":                     "Addresses at which a member's id runs while it also runs at another.",
 	"syllecta_rival_nodes":                          "Running nodes of a second cluster that a recovery has split from this one.",
 	"syllecta_gossip_members":                       "Nodes that gossip reports as alive, including this one.",
@@ -188,6 +190,8 @@ func (c *stateCollector) Collect(out chan<- prometheus.Metric) {
 	gauge("syllecta_state_differs", truth(status.StateDiffersFrom != ""))
 	gauge("syllecta_state_blind", truth(status.StateBlind))
 	gauge("syllecta_unequal_settings", float64(len(UnequalSettings(status.Nodes))))
+	gauge("syllecta_unequal_secrets", float64(len(UnequalSecrets(status.Nodes))))
+	gauge("syllecta_unusable_files", float64(len(n.ownFacts.get().UnusableFiles)))
 	gauge("syllecta_cloned_addresses", float64(len(Clones(status.Nodes))))
 	gauge("syllecta_rival_nodes", float64(len(Rivals(status.Nodes))))
 	gauge("syllecta_gossip_members", float64(len(n.gossip.members())))

@@ -310,6 +310,7 @@ func (n *Node) run() {
 	n.loops.start(func() { n.warnOfNoCluster(ctx) })
 	n.loops.start(func() { n.verifyTables(ctx) })
 	n.loops.start(func() { n.watchFiles(ctx) })
+	n.loops.start(func() { n.watchStartFiles(ctx) })
 	// These may wait for raft, which may be receiving a snapshot until it is shut down.
 	n.tasks.start(func() { n.applier.tidy(ctx) })
 	n.tasks.start(func() { n.renewSnapshots(ctx) })

@@ -3,7 +3,7 @@ package cluster
 import "github.com/syllecta/syllecta/internal/secretfile"
 
 // Reloaded is a value that is read from files, and read again once they have changed. It keeps its last good value while the
-// files are unreadable or invalid. Its methods are Current, Reload and Invalidate.
+// files are unreadable or invalid. Its methods are Current, Reload, Check and Invalidate.
 type Reloaded[T any] = secretfile.Reloaded[T]
 
 // NewReloaded calls load for the first value. The files at paths are those that load reads.

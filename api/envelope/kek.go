@@ -4,6 +4,7 @@ import (
 	"crypto/aes"
 	"crypto/cipher"
 	"crypto/rand"
+	"crypto/sha256"
 	"crypto/subtle"
 	"encoding/base64"
 	"encoding/hex"
@@ -35,8 +36,9 @@ var kekIDPattern = regexp.MustCompile(fmt.Sprintf(`^[A-Za-z0-9][A-Za-z0-9._-]{0,
 type KEKs struct{ keys []kek }
 
 type kek struct {
-	id   string
-	aead cipher.AEAD // prepends a random nonce
+	id     string
+	aead   cipher.AEAD // prepends a random nonce
+	digest [sha256.Size]byte
 }
 
 // LoadKEKs reads a file of key-encryption keys, in the format of ParseKEKs. Only its owner may have access to it.
@@ -97,7 +99,7 @@ func (l *kekLines) add(number int, line string) error {
 	if len(l.secrets) == MaxKEKs {
 		return fmt.Errorf("there are more than %d key-encryption keys", MaxKEKs)
 	}
-	l.keks.keys = append(l.keks.keys, kek{id: id, aead: gcm(secret)})
+	l.keks.keys = append(l.keks.keys, kek{id: id, aead: gcm(secret), digest: sha256.Sum256(secret)})
 	l.secrets, l.numbers = append(l.secrets, secret), append(l.numbers, number)
 	return nil
 }

@@ -39,6 +39,20 @@ func (v *Vault) Current() (id string, ok bool) {
 // IDs returns the ids of all key-encryption keys, the current one first.
 func (v *Vault) IDs() []string { return v.keks().IDs() }
 
+// Digests returns a new map with a hash of each key-encryption key, by its SecretName. The hashes tell keys with the same id apart.
+func (v *Vault) Digests() map[string][]byte {
+	all := map[string][]byte{}
+	if keks := v.keks(); keks != nil {
+		for _, key := range keks.keys {
+			all[SecretName(key.id)] = key.digest[:]
+		}
+	}
+	return all
+}
+
+// SecretName names a key-encryption key among a node's other secrets. Nodes of different releases compare that text.
+func SecretName(id string) string { return "key-encryption key " + id }
+
 // NewDataKey creates a data key for a tenant and returns it wrapped, to be stored in the state. The only possible error
 // is ErrNoKEK.
 func (v *Vault) NewDataKey(tenantPublicID string) (wrapped []byte, err error) {

@@ -12,6 +12,8 @@ type RewrappedKeys struct {
 	Unreadable []UnreadableKey `json:"unreadable"`
 	// MoreUnreadable is the number of such data keys that Unreadable leaves out.
 	MoreUnreadable int64 `json:"moreUnreadable,omitzero"`
+	// UncheckedNodes are the ids of the nodes that may lack the key, because they are down or name no keys.
+	UncheckedNodes []string `json:"uncheckedNodes,omitzero"`
 }
 
 // UnreadableKey is a data key that the node cannot decrypt.

@@ -31,7 +31,7 @@ type Warning struct {
 	Severity string `json:"severity" enum:"error,warning"`
 	// Tenant is the slug of the tenant. It is absent if the warning is about nodes.
 	Tenant string `json:"tenant,omitzero"`
-	// Target is a node's id, the name of a setting, a source as provider/name, the id of an API key, or a limit of the plan: claims,
+	// Target is a node's id, the name of a setting or secret, a source as provider/name, the id of an API key, or a limit of the plan: claims,
 	// events, storage or backlog.
 	Target string `json:"target,omitzero"`
 	// SourceID is the id of the source that Target names.

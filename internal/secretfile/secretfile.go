@@ -73,6 +73,14 @@ func (r *Reloaded[T]) Reload() (changed bool, err error) {
 	return true, nil
 }
 
+// Check returns why the files cannot be loaded now, or nil. It leaves Current as it is.
+func (r *Reloaded[T]) Check() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	_, err := r.load()
+	return err
+}
+
 // Invalidate makes the next Reload read the files even if they seem unchanged, and return a failure that it has returned before.
 func (r *Reloaded[T]) Invalidate() {
 	r.mu.Lock()

@@ -31,7 +31,7 @@ func TestTasksOfACluster(t *testing.T) {
 	openTask(s, "install.md").run()
 
 	p := openTask(s, "monitor.md")
-	replaceIn(p, "All 34 checks are fine.", "…") // a busy machine can cause warnings about its disk
+	replaceIn(p, "All 37 checks are fine.", "…") // a busy machine can cause warnings about its disk
 	p.run()
 	s.sh("node1", `grep -q 'alert: SyllectaDiskLow' syllecta-alerts.yml; grep -q '"panels"' syllecta-dashboard.json`)
 

@@ -17,9 +17,13 @@ const (
 )
 
 // rewrapDataKeys encrypts the tenants' data keys with the current key-encryption key, if they are encrypted with another one. It
-// can be repeated at any time.
+// can be repeated at any time. It changes nothing while a node that responds lacks the key.
 func rewrapDataKeys(ctx context.Context, req *request, _ struct{}) (*types.RewrappedKeys, error) {
 	if err := req.CatchUp(ctx); err != nil {
+		return nil, err
+	}
+	unchecked, err := req.awaitKEKs(ctx)
+	if err != nil {
 		return nil, err
 	}
 	current, ok := req.api.Vault.Current()
@@ -27,7 +31,7 @@ func rewrapDataKeys(ctx context.Context, req *request, _ struct{}) (*types.Rewra
 		return nil, problem.NoKEK.New("this node has no key-encryption key: make one with syllecta kek generate, give it to every " +
 			"node and start them with --kek-file; nothing was changed")
 	}
-	out := &types.RewrappedKeys{KEK: current}
+	out := &types.RewrappedKeys{KEK: current, UncheckedNodes: unchecked}
 	calls := req.planRewrap(out)
 	if len(calls) == 0 {
 		return out, nil

@@ -9,16 +9,30 @@ import (
 
 func (v *clusterView) settingsDiffer() (found []types.Warning) {
 	for _, s := range cluster.UnequalSettings(v.Nodes) {
-		var values []string
-		for _, one := range s.Values {
-			values = append(values, one.Value+" on "+listed(one.Nodes))
-		}
 		found = append(found, types.Warning{
-			Target: s.Name, Text: s.Name + " must be equal on all nodes, but is " + strings.Join(values, "; "),
+			Target: s.Name, Text: s.Name + " must be equal on all nodes, but is " + whoHasWhat(s),
 			Action: "give all nodes the same --" + s.Name + ", and restart the changed nodes one at a time",
 		})
 	}
 	return found
+}
+
+func (v *clusterView) secretsDiffer() (found []types.Warning) {
+	for _, s := range cluster.UnequalSecrets(v.Nodes) {
+		found = append(found, types.Warning{
+			Target: s.Name, Text: "The nodes differ in the " + s.Name + ": " + whoHasWhat(s),
+			Action: "give all nodes the same file, and restart a node whose token has changed; " + runbook("tasks/keys.md"),
+		})
+	}
+	return found
+}
+
+func whoHasWhat(s cluster.UnequalSetting) string {
+	var values []string
+	for _, one := range s.Values {
+		values = append(values, one.Value+" on "+listed(one.Nodes))
+	}
+	return strings.Join(values, "; ")
 }
 
 func (v *clusterView) nodeCloned() (found []types.Warning) {

@@ -35,3 +35,29 @@ func TestWarningOfAClone(t *testing.T) {
 	n.want(t,
 		"error node_cloned: n1 runs at 10.0.0.1:4100 and 10.0.0.9:4100 at the same time: was its machine cloned?")
 }
+
+func TestWarningOfUnequalSecrets(t *testing.T) {
+	t.Parallel()
+	const start = "warning secrets_differ: The nodes differ in the admin token: one on n1 and n2; "
+	token := func(under, value string) cluster.SecretPrints {
+		return cluster.SecretPrints{Under: under, ByName: map[string]string{"admin token": value}}
+	}
+	for _, c := range []struct {
+		third    cluster.SecretPrints
+		nonVoter bool
+		want     []string
+	}{
+		{token("k", "a"), false, nil},
+		{cluster.SecretPrints{}, false, nil}, // an older release
+		{token("before a restore", "b"), false, nil},
+		{cluster.SecretPrints{Under: "k"}, true, nil},
+		{cluster.SecretPrints{Under: "k"}, false, []string{start + "none on n3"}},
+		{token("k", "b"), true, []string{start + "another on n3"}},
+	} {
+		n := healthyBut(func(m []cluster.NodeStatus) {
+			m[0].Self, m[2].NonVoter = true, c.nonVoter
+			m[0].Secrets, m[1].Secrets, m[2].Secrets = token("k", "a"), token("k", "a"), c.third
+		})
+		n.want(t, c.want...)
+	}
+}

@@ -44,6 +44,8 @@ var nodeChecks = []struct {
 	{"snapshots_failing", eachNode("emergencies/snapshots-fail.md", (*clusterView).snapshotsFailing)},
 	{"kek_missing", eachNode("emergencies/kek-missing.md", (*clusterView).kekMissing)},
 	{"certificate_ends", eachNode("tasks/keys.md", (*clusterView).certificateEnds)},
+	{"files_unusable", eachNode("tasks/keys.md", (*clusterView).filesUnusable)},
+	{"secrets_differ", (*clusterView).secretsDiffer},
 	{"settings_differ", (*clusterView).settingsDiffer},
 	{"locks_failing", eachNode("tasks/lock-listener.md", (*clusterView).locksFailing)},
 	{"elections", (*clusterView).elections},
@@ -211,6 +213,13 @@ func (*clusterView) diskLow(n *cluster.NodeStatus) (text string, fails bool) {
 func (*clusterView) snapshotsFailing(n *cluster.NodeStatus) (text string, fails bool) {
 	if n.SnapshotFailures > maxSnapshotFailures {
 		text = fmt.Sprintf("could not save its last %d snapshots: %s", n.SnapshotFailures, n.SnapshotError)
+	}
+	return text, false
+}
+
+func (*clusterView) filesUnusable(n *cluster.NodeStatus) (text string, fails bool) {
+	if len(n.UnusableFiles) > 0 {
+		text = "would not start again: " + strings.Join(n.UnusableFiles, "; ")
 	}
 	return text, false
 }

@@ -114,6 +114,22 @@ groups:
           summary: "A member of {{ $labels.job }} runs at two addresses. syllecta doctor names both."
           runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/cloned-machine.md
 
+      - alert: SyllectaFilesUnusable
+        expr: max by (job) (syllecta_unusable_files) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "A node of {{ $labels.job }} would not start again. syllecta doctor names the node and the file."
+          runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/keys.md
+
+      - alert: SyllectaSecretsDiffer
+        expr: max by (job) (syllecta_unequal_secrets) > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The nodes of {{ $labels.job }} differ in a token or key. syllecta doctor names it."
+          runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/keys.md
+
       - alert: SyllectaSettingsDiffer
         expr: max by (job) (syllecta_unequal_settings) > 0
         for: 15m

@@ -261,6 +261,38 @@ tests:
               summary: A member of bad runs at two addresses. syllecta doctor names both.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/cloned-machine.md
 
+  - name: FilesUnusable
+    interval: 1m
+    input_series:
+      - {series: 'syllecta_unusable_files{job="bad", instance="node1"}', values: 1+0x25 0+0x15}
+      - {series: 'syllecta_unusable_files{job="good", instance="node1"}', values: 0+0x40}
+    alert_rule_test:
+      - {alertname: SyllectaFilesUnusable, eval_time: 0m, exp_alerts: []}
+      - {alertname: SyllectaFilesUnusable, eval_time: 27m, exp_alerts: []}
+      - alertname: SyllectaFilesUnusable
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: ticket, job: bad}
+            exp_annotations:
+              summary: A node of bad would not start again. syllecta doctor names the node and the file.
+              runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/keys.md
+
+  - name: SecretsDiffer
+    interval: 1m
+    input_series:
+      - {series: 'syllecta_unequal_secrets{job="bad", instance="node1"}', values: 1+0x25 0+0x15}
+      - {series: 'syllecta_unequal_secrets{job="good", instance="node1"}', values: 0+0x40}
+    alert_rule_test:
+      - {alertname: SyllectaSecretsDiffer, eval_time: 0m, exp_alerts: []}
+      - {alertname: SyllectaSecretsDiffer, eval_time: 27m, exp_alerts: []}
+      - alertname: SyllectaSecretsDiffer
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: ticket, job: bad}
+            exp_annotations:
+              summary: The nodes of bad differ in a token or key. syllecta doctor names it.
+              runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/keys.md
+
   - name: SettingsDiffer
     interval: 1m
     input_series:

@@ -99,6 +99,12 @@ func Run(ctx context.Context, s settings.Node, log *slog.Logger, build Build) er
 			node.ReloadSecrets()
 		}
 	})
+	s.Cluster.FileChecks = append(s.Cluster.FileChecks, fileChecks(s)...)
+	s.Cluster.Secrets = func() map[string][]byte {
+		all := s.API.Vault.Digests()
+		all["admin token"], all["operator token"] = []byte(s.API.AdminToken), []byte(s.API.OperatorToken)
+		return all
+	}
 	return runNode(ctx, server, listener, locks, &s, budget)
 }
 

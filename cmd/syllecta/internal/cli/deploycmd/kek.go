@@ -157,7 +157,8 @@ func newKEKRewrap(t *cli.Terminal) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rewrap",
 		Short: "Encrypt all data keys under the current key-encryption key",
-		Long: "Encrypt the data keys of all tenants under the current key-encryption key: the first one of the leader's file.\n\n" +
+		Long: "Encrypt the data keys of all tenants under the current key-encryption key: the first one of the leader's file.\n" +
+			"If a node that responds lacks the key, the command names that node and changes nothing.\n\n" +
 			"When it is done, nothing in the cluster needs the others. Backups made before do: keep the old keys for as long as\n" +
 			"one of those may be restored.",
 		Example: `  syllecta kek rewrap
@@ -197,6 +198,9 @@ func rewrapDataKeys(ctx context.Context, c *client.Client) (*types.RewrappedKeys
 func reportRewrapped(f *cli.AdminFlags, all *types.RewrappedKeys) error {
 	if err := f.Print(all, nil, func() error { return printRewrapped(f.Term, all) }); err != nil {
 		return err
+	}
+	for _, id := range all.UncheckedNodes {
+		fmt.Fprintln(f.Term.Err, cli.Printable(id+" was not checked; it can take no webhooks unless its --kek-file has "+all.KEK))
 	}
 	if n := int64(len(all.Unreadable)) + all.MoreUnreadable; n > 0 {
 		return fmt.Errorf("%d data keys cannot be decrypted: add the missing key-encryption keys to the leader's file", n)

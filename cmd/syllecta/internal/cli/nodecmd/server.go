@@ -91,6 +91,7 @@ func serve(ctx context.Context, t *cli.Terminal, s settings.Node, build server.B
 			return err
 		}
 	}
+	s.Cluster.FileChecks = tokenChecks(&s)
 	err = server.Run(ctx, s, log, build)
 	switch {
 	case errors.Is(err, cluster.ErrRemoved):

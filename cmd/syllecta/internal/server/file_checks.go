@@ -1,0 +1,24 @@
+package server
+
+import (
+	"github.com/syllecta/syllecta/api/envelope"
+	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/cmd/syllecta/settings"
+)
+
+// fileChecks returns functions that load the files which Run loads. They work on a copy of the settings, so they change nothing.
+func fileChecks(s settings.Node) []func() error {
+	checks := []func() error{
+		func() error { return encryptBackups(&s) },
+		func() error { return errorOf(outgoingProxy(&s)) },
+	}
+	if s.HTTPCertFile != "" {
+		checks = append(checks, func() error { return errorOf(cluster.ReadKeyPair(s.HTTPCertFile, s.HTTPKeyFile)) })
+	}
+	if s.KEKFile != "" {
+		checks = append(checks, func() error { return errorOf(envelope.LoadKEKs(s.KEKFile)) })
+	}
+	return checks
+}
+
+func errorOf[T any](_ T, err error) error { return err }
