@@ -204,6 +204,9 @@ func (*clusterView) memoryLow(n *cluster.NodeStatus) (text string, fails bool) {
 }
 
 func (*clusterView) diskLow(n *cluster.NodeStatus) (text string, fails bool) {
+	if n.Room.DiskFull && n.DiskFree >= n.DiskFloor {
+		return "has run out of disk space, and refuses claims until it has its reserve back", true
+	}
 	if n.DiskFree < diskLowFloors*n.DiskFloor {
 		text = fmt.Sprintf("has %d MiB of free disk space, and refuses claims below %d MiB", n.DiskFree>>20, n.DiskFloor>>20)
 	}

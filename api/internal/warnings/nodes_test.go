@@ -89,7 +89,8 @@ func TestWarningsOfNodes(t *testing.T) {
 		"warning snapshots_failing: n2 could not save its last 3 snapshots: permission denied": {
 			SnapshotFailures: 3, SnapshotError: "permission denied",
 		},
-		"error kek_missing: n2 lacks the key-encryption key for the webhooks of 1 tenant": {APIFacts: cluster.APIFacts{LockedTenants: 1}},
+		"error disk_low: n2 has run out of disk space, and refuses claims until it has its reserve back": {Room: cluster.Room{DiskFull: true}},
+		"error kek_missing: n2 lacks the key-encryption key for the webhooks of 1 tenant":                {APIFacts: cluster.APIFacts{LockedTenants: 1}},
 		"warning locks_failing: n2 could not serve 61 commands of its lock listener in 10 min": {
 			APIFacts: cluster.APIFacts{LockFailures: 61},
 		},

@@ -144,10 +144,11 @@ func diagnose(f *cli.AdminFlags, ctx context.Context) (*diagnosis, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &diagnosis{Summary: summarise(best.view), exit: cli.ExitFailure}
+	d := &diagnosis{exit: cli.ExitFailure}
 	if err := d.readWarnings(ctx, best.client); err != nil {
 		return nil, err
 	}
+	d.Summary = d.summarise(best.view)
 	probes := append(named, others...)
 	reachesNode := slices.ContainsFunc(probes, func(p probe) bool { return p.responds() && p.node(best.view) != nil })
 	if !reachesNode && best.view.Forwards {
@@ -207,7 +208,8 @@ func (d *diagnosis) addProbes(probes []probe, v *types.Cluster) {
 			w.Code, w.Text, w.Action = codeNoConnection, silent+p.ready.Error(), cli.ConnectionStep(p.ready)
 		case cli.ExitCode(p.refused) == cli.ExitNotAuthorised:
 			w.Code, w.Text = codeTokenRefused, " does not know this admin token"
-			w.Action = "compare it with the node's: --admin-token-file, SYLLECTA_ADMIN_TOKEN or SYLLECTA_ADMIN_TOKEN_FILE"
+			w.Action = "compare it with the node's: --admin-token-file, SYLLECTA_ADMIN_TOKEN or SYLLECTA_ADMIN_TOKEN_FILE\n" +
+				"a node keeps its old token until it restarts"
 		case p.refused != nil, p.ready != nil && (!d.has("no_leader") || v.Voters == 0):
 			w.Code, w.Text, w.Action = codeNotReady, " is not ready: "+cmp.Or(p.ready, p.refused).Error(), "read its log"
 		default:
@@ -218,13 +220,56 @@ func (d *diagnosis) addProbes(probes []probe, v *types.Cluster) {
 	}
 }
 
-// summarise says whether the cluster works, and who leads it.
-func summarise(v *types.Cluster) string {
+// summarise says what fails or that the cluster works, and who leads it.
+func (d *diagnosis) summarise(v *types.Cluster) string {
 	words, _ := describeCluster(v)
 	if v.LeaderID == "" || v.FailureTolerance < 0 {
 		return v.ClusterName + " does not work; " + words + "."
 	}
-	return fmt.Sprintf("%s works. %s. %s has led for %s.", v.ClusterName, words, v.LeaderID, types.Roughly(time.Since(v.LeaderSince.Time)))
+	return fmt.Sprintf("%s %s. %s has led for %s.", d.verdict(v), words, v.LeaderID, types.Roughly(time.Since(v.LeaderSince.Time)))
+}
+
+// verdict is the first sentence about a cluster that has a leader. The only error with which it still works is a node that is down.
+func (d *diagnosis) verdict(v *types.Cluster) string {
+	if d.isFull(v) {
+		return v.ClusterName + " refuses new claims and webhooks."
+	}
+	for _, w := range d.Warnings {
+		if w.Severity == "error" && w.Code != "node_down" {
+			return sentence(w)
+		}
+	}
+	return v.ClusterName + " works."
+}
+
+// isFull reports whether the leader, or a voter that it needs for a majority, is out of disk space or memory.
+func (d *diagnosis) isFull(v *types.Cluster) bool {
+	full, able := map[string]bool{}, 0
+	for _, w := range d.Warnings {
+		if w.Severity == "error" && (w.Code == "disk_low" || w.Code == "memory_low") {
+			full[w.Target] = true
+		}
+	}
+	for _, n := range v.Nodes {
+		if n.Voter && !d.isDown(&n) && !full[n.ID] {
+			able++
+		}
+	}
+	return full[v.LeaderID] || len(full) > 0 && able <= v.Voters/2
+}
+
+// sentence writes a warning for people.
+func sentence(w types.Warning) string {
+	if w.Tenant != "" {
+		w.Text = w.Tenant + ": " + w.Text
+	}
+	if w.SourceID != "" && w.Code != "source_refusing" && w.Code != "source_unmatched" && w.Code != "source_dropping" {
+		w.Text += ". " + cli.Count(w.Count, "event") + words.Form(w.Count, " waits", " wait")
+	}
+	if !strings.HasSuffix(w.Text, "?") {
+		w.Text += "."
+	}
+	return w.Text
 }
 
 func diagnosisText(t *cli.Terminal, d *diagnosis) string {
@@ -235,16 +280,7 @@ func diagnosisText(t *cli.Terminal, d *diagnosis) string {
 		if w.Severity == "error" {
 			sign = t.Paint(text.FgRed, "✕")
 		}
-		if w.Tenant != "" {
-			w.Text = w.Tenant + ": " + w.Text
-		}
-		if w.SourceID != "" && w.Code != "source_refusing" && w.Code != "source_unmatched" && w.Code != "source_dropping" {
-			w.Text += ". " + cli.Count(w.Count, "event") + words.Form(w.Count, " waits", " wait")
-		}
-		if !strings.HasSuffix(w.Text, "?") {
-			w.Text += "."
-		}
-		b.WriteString(sign + " " + cli.Printable(w.Text) + "\n")
+		b.WriteString(sign + " " + cli.Printable(sentence(w)) + "\n")
 		for line := range strings.SplitSeq(w.Action, "\n") {
 			b.WriteString("    " + cli.Printable(line) + "\n")
 		}

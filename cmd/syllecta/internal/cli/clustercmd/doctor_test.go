@@ -79,3 +79,31 @@ func TestRefusedWebhooksDoNotWait(t *testing.T) {
 		t.Errorf("refused webhooks do not wait:\n%s", text)
 	}
 }
+
+func TestDoctorBeginsWithWhatFails(t *testing.T) {
+	t.Parallel()
+	failing := func(code, target string) string {
+		return fmt.Sprintf(`{"code":%q,"severity":"error","target":%q,"text":"%[2]s has %[1]s"}`, code, target)
+	}
+	for warnings, want := range map[string]string{
+		failing("disk_low", "n1"):                                                             "prod refuses new claims and webhooks. 3 of 3",
+		failing("disk_low", "n2") + "," + failing("memory_low", "n3"):                         "prod refuses new claims and webhooks.",
+		failing("node_down", "n2") + "," + failing("disk_low", "n3"):                          "prod refuses new claims and webhooks.",
+		failing("disk_low", "n2"):                                                             "n2 has disk_low. 3 of 3",
+		failing("node_down", "n2") + "," + failing("kek_missing", "n3"):                       "n3 has kek_missing.",
+		`{"code":"plan_nearly_used","severity":"error","tenant":"shop","text":"all is used"}`: "shop: all is used.",
+		`{"code":"disk_low","severity":"warning","target":"n1"}`:                              "prod works.",
+		failing("node_down", "n2"):                                                            "prod works.",
+	} {
+		node := clitest.NewAdminAPI(t, map[string]string{
+			"GET /readyz": "{}", "GET /v1/admin/warnings": `{"warnings":[` + warnings + `]}`,
+			"GET /v1/admin/cluster": `{"clusterName":"prod","leaderId":"n1","voters":3,"healthyVoters":3,"failureTolerance":1,"nodes":[` +
+				`{"id":"n1","voter":true,"reachable":true,"lag":0},{"id":"n2","voter":true,"reachable":true,"lag":0},` +
+				`{"id":"n3","voter":true,"reachable":true,"lag":0}]}`,
+		})
+		env := map[string]string{"SYLLECTA_SERVER": node.URL, "SYLLECTA_ADMIN_TOKEN": clitest.Token}
+		if out, errText, exit := program.Run(t, env, "doctor"); exit != cli.ExitFailure || !strings.HasPrefix(out, want) {
+			t.Errorf("exit %d\n%s%s\nwant %s", exit, out, errText, want)
+		}
+	}
+}
