@@ -105,6 +105,21 @@ type SetupResult struct {
 	Notes []string `json:"notes,omitzero"`
 	// Available is how many more of this kind could be created before the request, if the action is create.
 	Available int64 `json:"available,omitzero"`
+	// KeyID is the id of the API key, if the request names one that existed before.
+	KeyID string `json:"keyId,omitzero"`
+	// Extras are what the thing has beyond the request. They stay as they are.
+	Extras []SetupExtra `json:"extras,omitzero"`
+}
+
+// SetupExtra is something that a Setup does not mention: a setting that differs from its default, a tenant's valid API key or source,
+// or a source's further destination or secret.
+type SetupExtra struct {
+	// Kind says which of those it is.
+	Kind string `json:"kind" enum:"setting,key,source,destination,secret"`
+	// Name is the name of the setting's field, or of the thing.
+	Name string `json:"name,omitzero"`
+	// ID is the id of an API key or a secret.
+	ID string `json:"id,omitzero"`
 }
 
 // SetupChange is a field that differs.

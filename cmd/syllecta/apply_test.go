@@ -61,3 +61,74 @@ func TestApplyTheManual(t *testing.T) {
 	save(block("toml"))
 	run("syllecta key generate --signing-secret > crm.signing; syllecta apply - < setup.toml", cli.ExitOK, "signingSecret: new value", "1 updated")
 }
+
+func TestApplyListsWhatTheFileLacks(t *testing.T) {
+	n := newOneNode(t)
+	defer n.start(n.example, "ready to use")()
+	env := map[string]string{
+		"SYLLECTA_SERVER": n.url, "SYLLECTA_ADMIN_TOKEN_FILE": filepath.Join(n.dir, "secrets/admin-token"), "S": "whsec_hidden0123456789",
+	}
+	env["A"], _, _ = program.Run(t, nil, "key", "generate")
+	env["B"], _, _ = program.Run(t, nil, "key", "generate")
+	// The lines that begin with a space are deleted later.
+	const whole = `[[plans]]
+name = "gold"
+ monthlyClaims = 5
+[[tenants]]
+slug = "shop"
+ plan = "gold"
+[[tenants.keys]]
+name = "checkout"
+secret = { env = "A" }
+ scopes = ["records:read"]
+ [[tenants.keys]]
+ name = "checkout before"
+ secret = { env = "B" }
+[[tenants.sources]]
+provider = "stripe"
+ secrets = [{ env = "S" }]
+callbackUrl = "https://shop.example/"
+ filter = { "/livemode" = ["true"] }
+[[tenants.sources.destinations]]
+name = "crm"
+callbackUrl = "https://crm.example/"
+ headers = { Authorization = { env = "S" } }
+ [[tenants.sources.destinations]]
+ name = "mail"
+ callbackUrl = "https://mail.example/"
+ [[tenants.sources]]
+ provider = "github"
+`
+	apply := func(text string) string {
+		file := filepath.Join(n.dir, "setup.toml")
+		n.check(os.WriteFile(file, []byte(text), 0o600))
+		out, errText, code := program.Run(t, env, "apply", file)
+		if code != cli.ExitOK {
+			t.Fatalf("exit code %d: %s%s", code, out, errText)
+		}
+		return regexp.MustCompile(`_\w{22}`).ReplaceAllString(out, "_ID")
+	}
+	apply(whole)
+	const want = `keep plan gold
+  not in the file: setting monthlyClaims
+keep tenant shop
+  not in the file: setting plan
+  not in the file: key checkout before key_ID
+  not in the file: source github/default
+keep key shop checkout
+  not in the file: setting scopes
+keep source shop stripe/default
+  not in the file: setting filter
+  not in the file: destination mail
+  not in the file: secret sec_ID
+keep destination shop stripe/default crm
+  not in the file: setting headers
+The cluster has all that is in the file, and 9 things more; nothing was changed.
+`
+	if got := apply(regexp.MustCompile(`(?m)^ .*\n`).ReplaceAllString(whole, "")); got != want {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
+	}
+	if got := apply(whole); got != "The cluster matches the file; nothing was changed.\n" {
+		t.Errorf("with the whole file again:\n%s", got)
+	}
+}

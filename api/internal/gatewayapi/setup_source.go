@@ -37,12 +37,14 @@ type sourceSetup struct {
 	in        *types.SourceSetup
 	name      string
 	before    *fsm.Source // as it is stored, or else with the defaults
+	defaults  *fsm.Source
 	exists    bool
 	available int // how many more fit, unless it exists
 
 	put     fsm.PutSource
 	changes []types.SetupChange
 	notes   []string
+	extras  []types.SetupExtra
 	// The secrets that are still to be encrypted. They are zero where the stored ones stay.
 	newSecrets []string
 	newHeaders delivery.Headers
@@ -68,7 +70,7 @@ func (req *request) setUpSource(ctx context.Context, t *fsm.Tenant, in *types.So
 		}
 	}
 	req.defaultDedupe(src)
-	s := &sourceSetup{in: in, name: src.Provider + "/" + src.Name, before: src, available: fsm.MaxSourcesPerTenant}
+	s := &sourceSetup{in: in, name: src.Provider + "/" + src.Name, before: src, defaults: src, available: fsm.MaxSourcesPerTenant}
 	if t != nil {
 		for _, other := range req.Node().Directory().Sources(t.ID) {
 			if other.Parent != "" {
@@ -103,6 +105,7 @@ func (req *request) setUpDestination(ctx context.Context, t *fsm.Tenant, in *typ
 		in:   &types.SourceSetup{SigningSetup: in.SigningSetup, SourceSettings: sourceSettingsOf(&in.DestinationSettings)},
 		name: in.Name, before: newDestination(parent, all, in.Name), available: fsm.MaxDestinations - len(all),
 	}
+	s.defaults = s.before
 	if i := slices.IndexFunc(all, func(d *fsm.Source) bool { return d.Destination == in.Name }); i >= 0 {
 		s.before, s.exists = all[i], true
 	}
@@ -143,6 +146,9 @@ func (req *request) finishSetup(ctx context.Context, t *fsm.Tenant, s *sourceSet
 		return nil, p
 	}
 	out := setup.Result(s.name, s.exists, s.changes, s.available)
+	if s.exists {
+		out.Extras = append(req.sourceExtras(s), s.extras...)
+	}
 	if out.Notes = s.notes; dryRun || out.Action == setup.ActionNone {
 		return out, nil
 	}
@@ -163,6 +169,22 @@ func (req *request) finishSetup(ctx context.Context, t *fsm.Tenant, s *sourceSet
 	}
 	_, err = req.Commit(ctx, s.put, setup.UnlessRaced(sourceRefusal))
 	return out, err
+}
+
+// sourceExtras returns the settings and destinations that a stored source or destination has beyond the request.
+func (req *request) sourceExtras(s *sourceSetup) []types.SetupExtra {
+	defaults := settingsOf(s.defaults)
+	if s.before.Parent != "" { // the window is a setting of the source
+		defaults.DedupeWindowSeconds = s.before.DedupeWindowMs / 1_000
+	}
+	extras := setup.ExtraSettings(defaults, settingsOf(s.before), &s.in.SourceSettings)
+	if s.in.Headers == nil && len(s.before.HeaderNames) > 0 {
+		extras = append(extras, types.SetupExtra{Kind: "setting", Name: "headers"})
+	}
+	for _, d := range req.Node().Directory().Destinations(s.before)[1:] {
+		extras = append(extras, types.SetupExtra{Kind: "destination", Name: d.Destination})
+	}
+	return extras
 }
 
 // keyToCompare returns the tenant's data key. If there is none yet, it returns nil, and checks that one could be made.
@@ -257,9 +279,13 @@ func (req *request) compareSecrets(s *sourceSetup, _ *envelope.DataKey) (p *prob
 	if len(stored)+len(s.newSecrets) > fsm.MaxSourceSecrets {
 		return problem.AtLimit(fsm.MaxSourceSecrets, "secrets would be more than %d with those that the source has; remove one first", fsm.MaxSourceSecrets)
 	}
-	for i, secret := range stored {
-		if !slices.ContainsFunc(s.in.Secrets, func(other string) bool { return sameSecret(other, secret) }) {
-			s.notes = append(s.notes, "the source also accepts the secret "+s.before.Secrets[i].PublicID+", until: syllecta source secret remove")
+	for i, secret := range s.before.Secrets {
+		if slices.ContainsFunc(s.in.Secrets, func(other string) bool { return sameSecret(other, stored[i]) }) {
+			continue
+		}
+		s.extras = append(s.extras, types.SetupExtra{Kind: "secret", ID: secret.PublicID})
+		if len(s.in.Secrets) > 0 {
+			s.notes = append(s.notes, "the source also accepts the secret "+secret.PublicID+", until: syllecta source secret remove")
 		}
 	}
 	return nil

@@ -64,6 +64,18 @@ func Differences(before, after any) (changes []types.SetupChange) {
 	return changes
 }
 
+// ExtraSettings returns the fields that differ from their defaults, and that the request does not give.
+func ExtraSettings(defaults, stored, request any) (extras []types.SetupExtra) {
+	var given map[string]jsontext.Value
+	CopyFields(request, &given)
+	for _, c := range Differences(defaults, stored) {
+		if given[c.Field] == nil {
+			extras = append(extras, types.SetupExtra{Kind: "setting", Name: c.Field})
+		}
+	}
+	return extras
+}
+
 // CopyFields sets the fields of to that the JSON of from has.
 func CopyFields(from, to any) {
 	text, err := json.Marshal(from, json.Deterministic(true))

@@ -34,6 +34,7 @@ func (req *request) setUpPlan(ctx context.Context, in *types.PlanSetup, dryRun b
 	after := *before
 	setup.CopyFields(in, &after)
 	out := setup.Result(in.Name, old != nil, setup.Differences(before, &after), fsm.MaxPlans-(len(dir.Plans())-1))
+	out.Extras = setup.ExtraSettings(planOf(&fsm.Plan{Name: in.Name}), before, in)
 	if out.Action == setup.ActionNone {
 		return out, nil
 	}
@@ -50,6 +51,9 @@ func (req *request) setUpPlan(ctx context.Context, in *types.PlanSetup, dryRun b
 
 func (req *request) setUpTenant(ctx context.Context, t *fsm.Tenant, in *types.Setup) (*types.SetupResult, error) {
 	out := setup.Result(in.Tenant, t != nil, tenantDifferences(t, in.Settings), fsm.MaxTenants-len(req.Node().Directory().Tenants()))
+	if t != nil {
+		out.Extras = req.tenantExtras(t, in.Settings)
+	}
 	if out.Action == setup.ActionNone {
 		return out, nil
 	}
@@ -72,6 +76,26 @@ func (req *request) setUpTenant(ctx context.Context, t *fsm.Tenant, in *types.Se
 	}
 	_, err := req.Commit(ctx, tenantChangeFrom(t.ID, in.Settings), tenantRefusal)
 	return out, err
+}
+
+// tenantExtras returns what a tenant has beyond the given settings.
+func (req *request) tenantExtras(t *fsm.Tenant, given *types.TenantChange) []types.SetupExtra {
+	dir, fresh := req.Node().Directory(), &fsm.Tenant{PublicID: t.PublicID, Slug: t.Slug, CreatedAtMs: t.CreatedAtMs}
+	if dir.HasLevel(fsm.Level6) { // as in fsm.CreateTenant
+		fresh.PayloadPolicy, fresh.HashAuditKeys = fsm.PayloadReplayWindow, true
+	}
+	extras := setup.ExtraSettings(tenantOf(fresh), tenantOf(t), given)
+	for _, k := range dir.Keys(t.ID) {
+		if k.Good(req.ClusterMs()) {
+			extras = append(extras, types.SetupExtra{Kind: "key", Name: k.Name, ID: k.PublicID})
+		}
+	}
+	for _, s := range dir.Sources(t.ID) {
+		if s.Parent == "" {
+			extras = append(extras, types.SetupExtra{Kind: "source", Name: s.Provider + "/" + s.Name})
+		}
+	}
+	return extras
 }
 
 // tenantDifferences returns the settings that a tenant lacks. t may be nil.

@@ -39,6 +39,9 @@ func (req *request) setUpKey(ctx context.Context, t *fsm.Tenant, in *types.KeySe
 			return nil, p
 		}
 		out := setup.Result(in.Name, true, nil, 0)
+		unlimited := *old
+		unlimited.Scopes, unlimited.ExpiresAtMs = keyFrom(&types.NewKey{}).Scopes, 0
+		out.KeyID, out.Extras = old.PublicID, setup.ExtraSettings(keyOf(&unlimited), keyOf(old), in)
 		if !old.Good(now) {
 			out.Notes = []string{"the key has expired; supply a new one"}
 		}

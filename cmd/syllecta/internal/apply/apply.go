@@ -44,6 +44,8 @@ type Result struct {
 	Action  string              `json:"action"`
 	Changes []types.SetupChange `json:"changes"`
 	Notes   []string            `json:"notes,omitzero"`
+	// Extras are what the thing has in the cluster, but not in the file.
+	Extras []types.SetupExtra `json:"extras,omitzero"`
 }
 
 // Apply makes the cluster match the file. The error is Faults if the file has any, and then nothing was changed. Beside another
@@ -66,9 +68,22 @@ func (f *File) Apply(ctx context.Context, admin *client.Client, o Options) ([]Re
 			}
 		}
 		// The dry run says what happened: a request that is repeated after a lost response finds no difference.
-		results = append(results, Result{t.kind, t.label(), f.line(t.path), t.planned.Action, t.planned.Changes, t.planned.Notes})
+		results = append(results, Result{t.kind, t.label(), f.line(t.path), t.planned.Action, t.planned.Changes, t.planned.Notes, f.extras(t)})
 	}
 	return results, nil
+}
+
+// extras returns what a thing has beyond its own table and the tables below that.
+func (f *File) extras(t *thing) []types.SetupExtra {
+	var extras []types.SetupExtra
+	for _, e := range t.planned.Extras {
+		if !slices.ContainsFunc(f.things, func(other *thing) bool {
+			return other.parent == t && e == types.SetupExtra{Kind: other.kind, Name: other.name(), ID: other.planned.KeyID}
+		}) {
+			extras = append(extras, e)
+		}
+	}
+	return extras
 }
 
 // check adds the faults that only the cluster can see, and plans each thing.

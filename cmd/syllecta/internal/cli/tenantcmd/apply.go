@@ -32,8 +32,8 @@ func newApply(t *cli.Terminal) *cobra.Command {
   secret = { env = "SHOP_API_KEY" }   # or { file = "shop.key" }; from syllecta key generate
 
 The fields are those of the API, and docs/SETUP.md lists them. A second run changes nothing. Nothing is
-deleted or revoked, and what the file does not mention stays as it is. If the file has faults, the command
-names their lines, changes nothing, and exits with 2.`,
+deleted or revoked: what the file's plans and tenants have beyond the file is listed, and stays as it is.
+If the file has faults, the command names their lines, changes nothing, and exits with 2.`,
 		Example: `  syllecta apply setup.toml --dry-run
   syllecta apply setup.toml`,
 		Args: cobra.ExactArgs(1),
@@ -105,13 +105,13 @@ type applied struct {
 	Results []apply.Result `json:"results"`
 }
 
-// text has the things that differ or have a note, and a summary if the run is complete.
+// text has the things that differ or have a note or extras, and a summary if the run is complete.
 func (a *applied) text(complete bool) string {
 	var b strings.Builder
 	line := func(format string, args ...any) { b.WriteString(cli.Printable(fmt.Sprintf(format, args...)) + "\n") }
-	counts := make(map[string]int)
+	counts, extras := make(map[string]int), 0
 	for _, r := range a.Results {
-		if counts[r.Action]++; r.Action == "none" && len(r.Notes) == 0 {
+		if counts[r.Action]++; r.Action == "none" && len(r.Notes)+len(r.Extras) == 0 {
 			continue
 		}
 		line("%s %s %s", strings.Replace(r.Action, "none", "keep", 1), r.Kind, r.Name)
@@ -125,12 +125,18 @@ func (a *applied) text(complete bool) string {
 				line("  %s: %s -> %s", c.Field, cmp.Or(c.Before, "none"), cmp.Or(c.After, "none"))
 			}
 		}
+		for _, e := range r.Extras {
+			line("  not in the file: %s %s", e.Kind, strings.TrimSpace(e.Name+" "+e.ID))
+			extras++
+		}
 		for _, note := range r.Notes {
 			line("  note: %s", note)
 		}
 	}
 	switch {
 	case !complete:
+	case counts["none"] == len(a.Results) && extras > 0:
+		line("The cluster has all that is in the file, and %s more; nothing was changed.", cli.Count(extras, "thing"))
 	case counts["none"] == len(a.Results):
 		line("The cluster matches the file; nothing was changed.")
 	case a.DryRun:
