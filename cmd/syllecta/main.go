@@ -48,13 +48,13 @@ func main() {
 func newRoot(t *cli.Terminal) *cobra.Command {
 	b := thisBuild()
 	return cli.NewRoot(t, b.String(), slices.Concat(
-		recordcmd.Commands(t),
-		gatewaycmd.Commands(t),
-		tenantcmd.Commands(t, tenantcmd.Generators{APIKey: api.NewAPIKey, SigningSecret: api.NewSigningSecret}),
-		clustercmd.Commands(t),
-		backupcmd.Commands(t),
-		nodecmd.Commands(t, server.Build{Version: b.Version, Commit: b.Commit}),
-		deploycmd.Commands(t, thisRelease()),
+		cli.Group("Install and run nodes",
+			nodecmd.Commands(t, server.Build{Version: b.Version, Commit: b.Commit}),
+			deploycmd.Commands(t, thisRelease())),
+		cli.Group("Operate a cluster", clustercmd.Commands(t), backupcmd.Commands(t)),
+		cli.Group("Tenants and access", tenantcmd.Commands(t, tenantcmd.Generators{APIKey: api.NewAPIKey, SigningSecret: api.NewSigningSecret})),
+		cli.Group("Records", recordcmd.Commands(t)),
+		cli.Group("Webhooks", gatewaycmd.Commands(t)),
 		[]*cobra.Command{newVersion(t)},
 	)...)
 }

@@ -89,11 +89,15 @@ func IsFlag(f *pflag.Flag) bool {
 
 // AddFlags adds a flag for each setting, or only for the named ones if names are given.
 func AddFlags(cmd *cobra.Command, names ...string) {
+	subject := ""
 	for _, s := range table {
 		if len(names) > 0 && !slices.Contains(names, s.name) {
 			continue
 		}
 		flag := cmd.Flags().VarPF(&flagValue{setting: s}, s.name, "", s.help())
+		if subject = cmp.Or(subjects[s.name], subject); len(names) == 0 { // a few flags need no headings
+			flag.Annotations = map[string][]string{"subject": {subject}}
+		}
 		if s.boolean {
 			flag.NoOptDefVal = "true"
 		}

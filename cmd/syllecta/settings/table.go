@@ -87,6 +87,21 @@ const (
 	maxRequestRate = 1_000_000
 )
 
+// subjects are the headings of the help, by the row of table with which each begins.
+var subjects = map[string]string{
+	"data-dir":              "This node",
+	"http-addr":             "Addresses",
+	"node-ca-file":          "Encrypted connections",
+	"bootstrap":             "Membership",
+	"backup-dir":            "Backups",
+	"secrets-dir":           "Tokens and keys",
+	"callback-allow-cidr":   "Webhook deliveries",
+	"max-record-body-bytes": "Records",
+	"followers":             "HTTP API and Backoffice",
+	"raft-multiplier":       "Raft, disk and memory",
+	"log-level":             "Logging",
+}
+
 // table is for all that needs no values, such as the help.
 var table = new(Node).table()
 

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -29,26 +30,6 @@ func Execute(t *Terminal, root *cobra.Command, args []string) int {
 	return ExitCode(err)
 }
 
-// usageTemplate is cobra's, with the descriptions of flags wrapped at 100 columns.
-const usageTemplate = `Usage:{{if and .Runnable (not .HasAvailableSubCommands)}}
-  {{.UseLine}}{{end}}{{if .HasAvailableSubCommands}}
-  {{.CommandPath}} [command]{{end}}{{if .HasExample}}
-
-Examples:
-{{.Example}}{{end}}{{if .HasAvailableSubCommands}}
-
-Commands:{{range .Commands}}{{if (or .IsAvailableCommand (eq .Name "help"))}}
-  {{rpad .Name .NamePadding}} {{.Short}}{{end}}{{end}}{{end}}{{if .HasAvailableLocalFlags}}
-
-Flags:
-{{.LocalFlags.FlagUsagesWrapped 100 | trimTrailingWhitespaces}}{{end}}{{if .HasAvailableInheritedFlags}}
-
-Flags of all these commands:
-{{.InheritedFlags.FlagUsagesWrapped 100 | trimTrailingWhitespaces}}{{end}}{{if .HasAvailableSubCommands}}
-
-Use "{{.CommandPath}} [command] --help" for more about a command.{{end}}
-`
-
 // NewRoot returns the command syllecta with these commands below it. version is what --version prints.
 func NewRoot(t *Terminal, version string, commands ...*cobra.Command) *cobra.Command {
 	root := &cobra.Command{
@@ -70,6 +51,12 @@ func NewRoot(t *Terminal, version string, commands ...*cobra.Command) *cobra.Com
 	root.SetOut(t.Out)
 	root.SetErr(t.Err)
 	root.SetUsageTemplate(usageTemplate)
+	root.SetHelpTemplate(helpTemplate)
+	for _, cmd := range commands {
+		if cmd.GroupID != "" && !root.ContainsGroup(cmd.GroupID) {
+			root.AddGroup(&cobra.Group{ID: cmd.GroupID, Title: cmd.GroupID})
+		}
+	}
 	root.AddCommand(commands...)
 	setDefaults(root)
 	return root
@@ -92,16 +79,33 @@ func setDefaults(cmd *cobra.Command) {
 	}
 }
 
-// knownCommand refuses an unknown subcommand, and suggests a similar one.
+// knownCommand refuses an unknown subcommand, and suggests one of that name from a lower level, or else a similar one.
 func knownCommand(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
 	hint := ""
-	if near := cmd.SuggestionsFor(args[0]); len(near) > 0 {
+	near := commandsCalled(cmd, args[0])
+	if len(near) == 0 {
+		near = cmd.SuggestionsFor(args[0])
+	}
+	if len(near) > 0 {
 		hint = "; did you mean " + strings.Join(near, " or ") + "?"
 	}
 	return UsageErrorf("unknown command %q for %q%s", args[0], cmd.CommandPath(), hint)
+}
+
+// commandsCalled returns the paths from cmd to the commands that have a word as their name, or in SuggestFor.
+func commandsCalled(cmd *cobra.Command, word string) (paths []string) {
+	for _, sub := range cmd.Commands() {
+		if sub.IsAvailableCommand() && (sub.Name() == word || slices.Contains(sub.SuggestFor, word)) {
+			paths = append(paths, sub.Name())
+		}
+		for _, below := range commandsCalled(sub, word) {
+			paths = append(paths, sub.Name()+" "+below)
+		}
+	}
+	return paths
 }
 
 // maxTypos is the largest edit distance at which a command or flag is suggested.

@@ -200,8 +200,9 @@ func newSnapshotSave(t *cli.Terminal) *cobra.Command {
 	var force bool
 	var encryptTo, recipientsFiles []string
 	cmd := &cobra.Command{
-		Use:   "save FILE",
-		Short: "Save a backup of a running cluster",
+		Use:        "save FILE",
+		SuggestFor: []string{"backup"},
+		Short:      "Save a backup of a running cluster",
 		Long: "Save a backup of a running cluster: everything that was acknowledged before the command began. The node that\n" +
 			"--server names sends it, and all nodes keep serving. The command verifies the backup, and writes FILE only if it is\n" +
 			"complete. With - the backup goes to standard output, and the exit code tells whether it is complete.\n" +
