@@ -1,6 +1,8 @@
 package server
 
 import (
+	"os"
+
 	"github.com/syllecta/syllecta/api/envelope"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
@@ -8,9 +10,9 @@ import (
 
 // fileChecks returns functions that load the files which Run loads. They work on a copy of the settings, so they change nothing.
 func fileChecks(s settings.Node) []func() error {
-	checks := []func() error{
-		func() error { return encryptBackups(&s) },
-		func() error { return errorOf(outgoingProxy(&s)) },
+	checks := []func() error{func() error { return errorOf(outgoingProxy(&s)) }}
+	if info, err := os.Stat(s.BackupRecipientsFile); err == nil && info.Mode().IsRegular() { // a pipe can be read only once
+		checks = append(checks, func() error { return encryptBackups(&s) })
 	}
 	if s.HTTPCertFile != "" {
 		checks = append(checks, func() error { return errorOf(cluster.ReadKeyPair(s.HTTPCertFile, s.HTTPKeyFile)) })
