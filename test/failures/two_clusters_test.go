@@ -101,6 +101,13 @@ func TestServingMajorityGoesOnBesideItsSuccessor(t *testing.T) {
 		old.RestartAll()
 		b.write(t, 1)
 	}
+	t.Run("a slow restart", func(t *testing.T) {
+		testcluster.Long(t)
+		old.Nodes[0].Kill()
+		time.Sleep(12 * time.Second) // the other node's last leader no longer counts as recent
+		old.RestartAll()
+		b.write(t, 1)
+	})
 	old.KillAll()
 	awaitRivals(t, false, successor)
 }
