@@ -1,6 +1,7 @@
 package server
 
 import (
+	"log/slog"
 	"os"
 
 	"github.com/syllecta/syllecta/api/envelope"
@@ -8,9 +9,14 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
 )
 
-// fileChecks returns functions that load the files which Run loads. They work on a copy of the settings, so they change nothing.
+// fileChecks returns functions that load the files which a start loads. They work on a copy of the settings, so they change nothing.
 func fileChecks(s settings.Node) []func() error {
-	checks := []func() error{func() error { return errorOf(outgoingProxy(&s)) }}
+	quiet := slog.New(slog.DiscardHandler)
+	checks := []func() error{
+		func() error { return ReadTokens(&settings.Node{AdminTokenFile: s.AdminTokenFile}, quiet) },
+		func() error { return ReadTokens(&settings.Node{OperatorTokenFile: s.OperatorTokenFile}, quiet) },
+		func() error { return errorOf(outgoingProxy(&s)) },
+	}
 	if info, err := os.Stat(s.BackupRecipientsFile); err == nil && info.Mode().IsRegular() { // a pipe can be read only once
 		checks = append(checks, func() error { return encryptBackups(&s) })
 	}
