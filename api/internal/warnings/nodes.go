@@ -32,6 +32,7 @@ var nodeChecks = []struct {
 	code string
 	find func(*clusterView) []types.Warning
 }{
+	{"two_clusters", (*clusterView).twoClusters},
 	{"no_leader", (*clusterView).noLeader},
 	{"state_differs", (*clusterView).stateDiffers},
 	{"node_cloned", (*clusterView).nodeCloned},
@@ -43,6 +44,8 @@ var nodeChecks = []struct {
 	{"snapshots_failing", eachNode("emergencies/snapshots-fail.md", (*clusterView).snapshotsFailing)},
 	{"kek_missing", eachNode("emergencies/kek-missing.md", (*clusterView).kekMissing)},
 	{"certificate_ends", eachNode("tasks/keys.md", (*clusterView).certificateEnds)},
+	{"files_unusable", eachNode("tasks/keys.md", (*clusterView).filesUnusable)},
+	{"secrets_differ", (*clusterView).secretsDiffer},
 	{"settings_differ", (*clusterView).settingsDiffer},
 	{"locks_failing", eachNode("tasks/lock-listener.md", (*clusterView).locksFailing)},
 	{"elections", (*clusterView).elections},
@@ -102,10 +105,21 @@ func warnIf(condition bool, w types.Warning) []types.Warning {
 
 func (v *clusterView) noLeader() []types.Warning {
 	d := v.node.LeaderlessFor()
-	return warnIf(v.LeaderID == "", types.Warning{
+	w := types.Warning{
 		Severity: failsNow, Since: types.Time{Time: v.now.Add(-d)},
 		Text: "No node has led for " + types.Roughly(d) + ": nothing can be written", Action: runbook("emergencies/majority-lost.md"),
-	})
+	}
+	var superseded []string
+	for i := range v.Nodes {
+		if n := &v.Nodes[i]; n.Reachable && n.Standing.Superseded {
+			superseded = append(superseded, n.ID)
+		}
+	}
+	if len(superseded) > 0 {
+		w.Text += ", because a recovered cluster has superseded " + listed(superseded)
+		w.Action = chooseCluster
+	}
+	return warnIf(v.LeaderID == "", w)
 }
 
 func (v *clusterView) stateDiffers() []types.Warning {
@@ -190,6 +204,9 @@ func (*clusterView) memoryLow(n *cluster.NodeStatus) (text string, fails bool) {
 }
 
 func (*clusterView) diskLow(n *cluster.NodeStatus) (text string, fails bool) {
+	if n.Room.DiskFull && n.DiskFree >= n.DiskFloor {
+		return "has run out of disk space, and refuses claims until it has its reserve back", true
+	}
 	if n.DiskFree < diskLowFloors*n.DiskFloor {
 		text = fmt.Sprintf("has %d MiB of free disk space, and refuses claims below %d MiB", n.DiskFree>>20, n.DiskFloor>>20)
 	}
@@ -199,6 +216,13 @@ func (*clusterView) diskLow(n *cluster.NodeStatus) (text string, fails bool) {
 func (*clusterView) snapshotsFailing(n *cluster.NodeStatus) (text string, fails bool) {
 	if n.SnapshotFailures > maxSnapshotFailures {
 		text = fmt.Sprintf("could not save its last %d snapshots: %s", n.SnapshotFailures, n.SnapshotError)
+	}
+	return text, false
+}
+
+func (*clusterView) filesUnusable(n *cluster.NodeStatus) (text string, fails bool) {
+	if len(n.UnusableFiles) > 0 {
+		text = "would not start again: " + strings.Join(n.UnusableFiles, "; ")
 	}
 	return text, false
 }

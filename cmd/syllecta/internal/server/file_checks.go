@@ -1,0 +1,32 @@
+package server
+
+import (
+	"log/slog"
+	"os"
+
+	"github.com/syllecta/syllecta/api/envelope"
+	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/cmd/syllecta/settings"
+)
+
+// fileChecks returns functions that load the files which a start loads. They work on a copy of the settings, so they change nothing.
+func fileChecks(s settings.Node) []func() error {
+	quiet := slog.New(slog.DiscardHandler)
+	checks := []func() error{
+		func() error { return ReadTokens(&settings.Node{AdminTokenFile: s.AdminTokenFile}, quiet) },
+		func() error { return ReadTokens(&settings.Node{OperatorTokenFile: s.OperatorTokenFile}, quiet) },
+		func() error { return errorOf(outgoingProxy(&s)) },
+	}
+	if info, err := os.Stat(s.BackupRecipientsFile); err == nil && info.Mode().IsRegular() { // a pipe can be read only once
+		checks = append(checks, func() error { return encryptBackups(&s) })
+	}
+	if s.HTTPCertFile != "" {
+		checks = append(checks, func() error { return errorOf(cluster.ReadKeyPair(s.HTTPCertFile, s.HTTPKeyFile)) })
+	}
+	if s.KEKFile != "" {
+		checks = append(checks, func() error { return errorOf(envelope.LoadKEKs(s.KEKFile)) })
+	}
+	return checks
+}
+
+func errorOf[T any](_ T, err error) error { return err }
