@@ -188,6 +188,9 @@ func overridden(ofFile, values map[string]given) map[string]string {
 			winners[key] = values[key].name
 		}
 	}
+	if len(winners) == 0 {
+		return nil
+	}
 	return winners
 }
 

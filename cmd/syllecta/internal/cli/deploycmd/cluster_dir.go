@@ -21,6 +21,7 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/deploycmd/internal/machine"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/deploycmd/internal/rollout"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/service"
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
 	"github.com/syllecta/syllecta/internal/durable"
 	"github.com/syllecta/syllecta/internal/input"
@@ -219,6 +220,9 @@ func (d *clusterDir) issue(h *rollout.Host, files []string) error {
 		return nil
 	}
 	if old := d.certificate(files[2]); old != nil {
+		if cas, _ := cluster.ReadCertificates(d.Path(caCertFile)); !service.SignedBy(old, cas) {
+			return fmt.Errorf("%s is of another CA; move it and its key away; a node keeps such a certificate if it has one", d.Path(files[2]))
+		}
 		names = append(names, machine.NamesOf(old)...)
 	} else {
 		names = withLocal(names)

@@ -59,6 +59,15 @@ func TestBundlesForADirectoryOfTLSInit(t *testing.T) {
 	if err := clitest.ReadCert(t, dir, "a-http.pem").VerifyHostname("api.example"); err != nil {
 		t.Error(err)
 	}
+
+	other := t.TempDir()
+	program.Run(t, nil, "tls", "init", "--dir", other, "a=a")
+	if err := os.Rename(filepath.Join(other, "a-http.pem"), filepath.Join(dir, "a-http.pem")); err != nil {
+		t.Fatal(err)
+	}
+	if _, errText, _ := program.Run(t, nil, "bundle", "--dir", dir, "--renew", "a", "b"); !strings.Contains(errText, "of another CA") {
+		t.Errorf("the operator's own certificate: got %q", errText)
+	}
 }
 
 func TestMachinesThatAreRefused(t *testing.T) {

@@ -72,7 +72,7 @@ func (r *Rollout) Run(ctx context.Context) (err error) {
 	r.done("checked %s", cli.Count(len(r.Hosts), "machine"))
 	for _, step := range []func(context.Context) error{r.startStopped, r.updateServing, r.addNew, r.welcome} {
 		if err := step(ctx); err != nil {
-			return fmt.Errorf("%w; run the same command again to go on", cmp.Or(context.Cause(ctx), err))
+			return fmt.Errorf("%w; another run goes on from here", cmp.Or(context.Cause(ctx), err))
 		}
 	}
 	return nil
