@@ -27,8 +27,8 @@ make_image() {
     --include=systemd,systemd-sysv,dbus,openssh-server,sudo,rsync,iproute2,nftables,procps,curl,ca-certificates bookworm "$1"
   chroot "$1" useradd --create-home --uid 1000 --shell /bin/bash admin
   echo 'admin ALL=(ALL) NOPASSWD: ALL' >"$1/etc/sudoers.d/admin"
-  # The default key exchange would take most of the tests' processor time.
-  echo 'KexAlgorithms curve25519-sha256' >"$1/etc/ssh/sshd_config.d/cheap.conf"
+  # The default key exchange would take most of the tests' processor time. Vagrant needs the second one.
+  echo 'KexAlgorithms curve25519-sha256,ecdh-sha2-nistp256' >"$1/etc/ssh/sshd_config.d/cheap.conf"
   : >"$1/etc/resolv.conf"
   : >"$1/etc/machine-id"
   # These timers would take apt's lock at a random time.

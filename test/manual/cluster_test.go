@@ -90,6 +90,12 @@ func (s *site) awaitVoters(count int) {
 	s.await(operator, asAdmin+fmt.Sprintf(`syllecta cluster status | tee -a /dev/stderr | grep '^%d of %[1]d voters\? healthy'`, count))
 }
 
+// awaitApplied waits until all nodes have applied the same entries.
+func (s *site) awaitApplied() {
+	s.t.Helper()
+	s.await(operator, asAdmin+`syllecta cluster status | awk -F '  +' 'NF > 9 && NR > 1 {print $6}' | uniq | wc -l | grep -x 1`)
+}
+
 // kill ends nodes with SIGKILL, and keeps systemd from starting them again.
 func (s *site) kill(machines ...string) {
 	s.t.Helper()

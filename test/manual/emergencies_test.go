@@ -45,6 +45,45 @@ func TestEmergencyAllNodesLost(t *testing.T) {
 	s.wantResult()
 }
 
+func TestEmergencyAllMachinesLost(t *testing.T) {
+	s := newSiteWithCluster(t, 3)
+	s.saveResults(2)
+	s.await(operator, asAdmin+"syllecta snapshot save backup")
+	s.add(threeMachines...)
+	s.install(currentPackage, "node1")
+	s.sh(operator, "ssh node1 sudo install -D /dev/stdin /var/backups/syllecta/syllecta-node1-20261227T042540Z-7.snapshot < backup")
+	p := s.emergency("all-nodes-lost")
+	p.runUntil("Start an empty cluster")
+	s.sh(operator, "syllecta cluster up --package syllecta.deb admin@node1 admin@node2 admin@node3")
+	p.run()
+	s.wantResult()
+}
+
+// TestEmergencyTwoClusters boots two machines after the third was recovered. It takes both ways of the page, one after the other.
+func TestEmergencyTwoClusters(t *testing.T) {
+	s := newSiteWithCluster(t, 3)
+	s.saveResults(1)
+	s.awaitApplied()
+	s.powerOff("node2", "node3")
+	s.sh("node1", "systemctl stop syllecta; syllecta recover --config "+siteSettings+" --yes; systemctl start syllecta")
+	s.powerOn("node2", "node3")
+	const warnings = "{ syllecta doctor || true; } | tee warnings; "
+	for _, machine := range threeMachines {
+		s.await(machine, warnings+"grep 'Two clusters' warnings")
+	}
+	const alone = warnings + "grep 'syllecta works' warnings; syllecta record show orders order-1 --tenant shop | grep paid; ! grep 'Two clusters' warnings"
+
+	p := s.emergency("two-clusters")
+	p.runUntil("Keep the old cluster")
+	s.await("node1", alone)
+
+	for _, machine := range []string{"node2", "node3"} {
+		s.sh(machine, "ls /var/lib/syllecta/superseded.json; systemctl enable --now --no-block syllecta")
+	}
+	p.run()
+	s.await("node2", alone)
+}
+
 // TestEmergencyOneNode kills a node, and then damages and replaces it. A test cannot give a node a wrong clock, so that page
 // meets a healthy cluster.
 func TestEmergencyOneNode(t *testing.T) {
@@ -63,8 +102,11 @@ func TestEmergencyOneNode(t *testing.T) {
 	s.awaitExit("node3")
 	damaged := s.emergency("damaged-data")
 	damaged.runUntil("Check that it worked")
-	s.sh("node3", "rm /etc/syllecta/*") // as on a new machine
-	s.emergency("replace-node").run()
+	replace := s.emergency("replace-node")
+	replace.runUntil("Give the machine a new id")
+	replace.runBlocks(1)
+	s.add("node3") // a new machine, because the tests of "Majority lost" use the old ones again
+	replace.run()
 	damaged.run()
 	s.wantResult()
 }

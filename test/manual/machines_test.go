@@ -91,7 +91,7 @@ func TestMachinesCrashAndReboot(t *testing.T) {
 // loseMajority follows the page "Majority lost", in a cluster that has a result.
 func loseMajority(s *site) {
 	s.t.Helper()
-	s.await(operator, asAdmin+`syllecta cluster status | awk -F '  +' 'NF > 9 && NR > 1 {print $6}' | uniq | wc -l | grep -x 1`) // all have applied it
+	s.awaitApplied()
 	s.kill("node2", "node3")
 	p := s.emergency("majority-lost")
 	p.runUntil("Recover a survivor")

@@ -29,17 +29,21 @@ func TestTasksOfACluster(t *testing.T) {
 	s := newSiteWithCluster(t, 3)
 
 	p := openTask(s, "monitor.md")
-	replaceIn(p, "All 37 checks are fine.", "…") // a busy machine can cause warnings about its disk
+	replaceIn(p, firstOf(s, `All \d+ checks are fine\.`, p.blocks[0].output), "…") // a busy machine can cause warnings about its disk
 	p.run()
 	s.sh("node1", `grep -q 'alert: SyllectaDiskLow' syllecta-alerts.yml; grep -q '"panels"' syllecta-dashboard.json`)
 
+	s.sh(operator, "mv -f "+s.download(nextPackage)+" "+currentPackage)
 	p = openTask(s, "upgrade.md")
 	repeatable(p, "cluster transfer")
 	p.run()
+	for _, machine := range threeMachines {
+		s.sh(operator, "test $(ssh "+machine+" dpkg-query --show syllecta | cut -f 2) = $(dpkg-deb --field syllecta.deb Version)")
+		s.wantInstalledProgram(machine)
+	}
 	s.await(operator, asAdmin+"unset SYLLECTA_ADMIN_TOKEN_FILE; syllecta cluster status --operator-token-file operator-token")
 
 	rotateKeys(s)
-	changeNodes(s)
 }
 
 func rotateKeys(s *site) {
@@ -51,9 +55,13 @@ func rotateKeys(s *site) {
 	s.sh(operator, "cp tls/node2-http.pem old.pem")
 	p := openTask(s, "keys.md")
 	replaceIn(p, "OLD_KEY_ID", old)
-	p.runUntil("Rotate the gossip key")
+	p.runUntil("Change to a new CA")
 	s.sh(operator, "! cmp old.pem tls/node2-http.pem")
 	s.await(operator, `openssl s_client -connect node2:4000 < /dev/null 2> /dev/null | openssl x509 | cmp - tls/node2-http.pem`)
+	p.runUntil("Rotate the gossip key")
+	s.sh(operator, "! openssl verify -CAfile tls/ca.pem old.pem")
+	s.sh("node2", "systemctl restart syllecta") // only new connections use the new certificates
+	s.awaitVoters(3)
 	for range 3 {
 		awaitLogs(s, `"of":"the gossip keys"`, func() { p.runBlocks(1) })
 	}
@@ -70,9 +78,10 @@ func rotateKeys(s *site) {
 func changeNodes(s *site) {
 	s.t.Helper()
 	p := openTask(s, "nodes.md", `\d+ entries with .*`)
-	s.sh("node4", "cp operator-token /etc/syllecta/") // a further file that the settings name
+	s.add("node4")
 	repeatable(p, "cluster remove")
 	p.runUntil("Use a machine again")
+	s.await("node3", "systemctl is-failed syllecta; systemctl show -P ExecMainStatus syllecta | grep -x 8")
 	s.sh("node3", "sed -i 's/^bootstrap_expect.*/non_voter = true/' "+siteSettings)
 	p.runUntil("Add a non-voter")
 	s.await("node1", "syllecta cluster status | grep 'node5 .* never .* healthy'")
