@@ -49,11 +49,13 @@ func main() {
 // newRoot returns the command tree.
 func newRoot(t *cli.Terminal) *cobra.Command {
 	b := thisBuild()
+	operate := clustercmd.Commands(t)
+	operate[0].AddCommand(deploycmd.ClusterCommands(t)...)
 	return cli.NewRoot(t, b.String(), slices.Concat(
 		cli.Group("Install and run nodes",
 			nodecmd.Commands(t, server.Build{Version: b.Version, Commit: b.Commit}),
 			deploycmd.Commands(t, thisRelease())),
-		cli.Group("Operate a cluster", clustercmd.Commands(t, deploycmd.ClusterCommands(t)...), backupcmd.Commands(t)),
+		cli.Group("Operate a cluster", operate, backupcmd.Commands(t)),
 		cli.Group("Tenants and access", tenantcmd.Commands(t, tenantcmd.Generators{APIKey: api.NewAPIKey, SigningSecret: api.NewSigningSecret})),
 		cli.Group("Records", recordcmd.Commands(t)),
 		cli.Group("Webhooks", gatewaycmd.Commands(t)),

@@ -93,6 +93,7 @@ func TestHelp(t *testing.T) {
 		{"source", "create"}, {"source", "update"}, {"source", "enable"}, {"source", "disable"}, {"source", "delete"},
 		{"source", "secret"}, {"source", "secret", "add"}, {"source", "secret", "remove"}, {"source", "roll-signing-secret"}, {"source", "test"},
 		{"events"}, {"events", "list"}, {"events", "show"}, {"events", "replay"}, {"events", "ignore"}, {"events", "tail"},
+		{"install"}, {"cluster", "up"}, {"cluster", "bundle"},
 		{"ready"}, {"record"}, {"record", "list"}, {"record", "show"}, {"record", "complete"}, {"record", "delete"},
 	} {
 		out, _, code := program.Run(t, nil, append(args, "--help")...)

@@ -7,9 +7,7 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 )
 
-// Commands returns the commands of this group. belowCluster are commands of other groups that stand below `cluster`.
-func Commands(t *cli.Terminal, belowCluster ...*cobra.Command) []*cobra.Command {
-	cluster := newCluster(t)
-	cluster.AddCommand(belowCluster...)
-	return []*cobra.Command{cluster, newDoctor(t), newReady(t)}
+// Commands returns the commands of this group. The first is `cluster`.
+func Commands(t *cli.Terminal) []*cobra.Command {
+	return []*cobra.Command{newCluster(t), newDoctor(t), newReady(t)}
 }

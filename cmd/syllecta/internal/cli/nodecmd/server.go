@@ -30,8 +30,7 @@ func newServer(t *cli.Terminal, build server.Build) *cobra.Command {
 			"that --config names. A flag wins over the environment, the environment over the file. The nodes of a cluster\n" +
 			"get the same --bootstrap-expect and --join, each its own addresses.",
 		Example: `  syllecta server --data-dir data --secrets-dir secrets --bootstrap
-  syllecta server --config /etc/syllecta/syllecta.toml --log-level debug
-  syllecta server --check
+  syllecta server --config /etc/syllecta/syllecta.toml --check
   syllecta server --data-dir d --raft-addr 10.0.0.1:4100 --gossip-addr 10.0.0.1:4200 --allow-public-plaintext \
     --http-addr 0.0.0.0:4000 --http-advertise 10.0.0.1:4000 --bootstrap-expect 3 --join 10.0.0.2:4100,10.0.0.3:4100`,
 	}
