@@ -139,7 +139,7 @@ func TestEmergencySlowCluster(t *testing.T) {
 func TestEmergencyStartedEmpty(t *testing.T) {
 	s := newSiteWithCluster(t, 1, `backup_dir = "/var/lib/syllecta/backups"`, `backup_every = "1s"`, "backup_keep = 1000")
 	s.saveResults(2)
-	s.await("node1", `syllecta snapshot verify "$(ls /var/lib/syllecta/backups/*.snapshot | tail -n 1)" | grep '2 records'`)
+	s.await("node1", `syllecta snapshot verify "$(ls /var/lib/syllecta/backups/*.snapshot | tail -n 1)" | grep '3 records'`) // one is from cluster up
 	old := regexp.MustCompile(`[0-9a-f]{32}`).FindString(s.sh("node1", "syllecta cluster status"))
 	s.sh("node1", `systemctl stop syllecta
 		find /var/lib/syllecta -mindepth 1 -maxdepth 1 ! -name backups -exec rm -r {} +
