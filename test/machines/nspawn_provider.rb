@@ -19,7 +19,8 @@ module NspawnProvider
 
     def boot
       site("add", ip)
-      run("chroot", root, "useradd", "--create-home", "--skel", "/home/admin", "--shell", "/bin/bash", "vagrant")
+      run("chroot", root, "useradd", "--create-home", "--shell", "/bin/bash", "vagrant")
+      run("chroot", root, "install", "-D", "--owner=vagrant", "--mode=600", "-t", "/home/vagrant/.ssh", "/home/admin/.ssh/authorized_keys")
       File.write("#{root}/etc/sudoers.d/vagrant", "vagrant ALL=(ALL) NOPASSWD: ALL\n")
       networks(:forwarded_port).each { |port| forward(port) unless port[:id] == "ssh" }
       site("on")
