@@ -179,17 +179,22 @@ func (d *diagnosis) isDown(n *types.Node) bool {
 // readWarnings makes do with the warnings about nodes if this machine cannot ask the leader.
 func (d *diagnosis) readWarnings(ctx context.Context, c *client.Client) error {
 	list, why := c.AllWarnings(ctx, types.WarningQuery{})
+	own, err := c.AllWarnings(ctx, types.WarningQuery{NodesOnly: true})
 	if why != nil {
-		var err error
-		if list, err = c.AllWarnings(ctx, types.WarningQuery{NodesOnly: true}); err != nil {
+		if err != nil {
 			return err
 		}
-		list.Warnings = append(list.Warnings, types.Warning{
+		d.WarningList = *own
+		d.Warnings = append(d.Warnings, types.Warning{
 			Code: codeNoConnection, Severity: "warning", Text: "The tenants were not checked: " + why.Error(),
 			Action: "run syllecta doctor on a machine that reaches the leader",
 		})
+		return nil
 	}
-	d.WarningList = *list
+	if d.WarningList = *list; err == nil { // a leader of an older release lacks some of the checks that this node makes
+		checked := func(w types.Warning) bool { return d.has(w.Code) || slices.Contains(d.Passed, w.Code) }
+		d.Warnings = append(d.Warnings, slices.DeleteFunc(own.Warnings, checked)...)
+	}
 	return nil
 }
 

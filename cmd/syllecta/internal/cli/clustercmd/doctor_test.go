@@ -107,3 +107,21 @@ func TestDoctorBeginsWithWhatFails(t *testing.T) {
 		}
 	}
 }
+
+func TestDoctorAddsChecksThatAnOlderLeaderLacks(t *testing.T) {
+	t.Parallel()
+	node := clitest.NewNode(t, func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case r.URL.Path != "/v1/admin/warnings":
+			io.WriteString(w, `{"leaderId":"n2","voters":3}`)
+		case r.URL.RawQuery == "nodesOnly=true":
+			io.WriteString(w, `{"warnings":[{"code":"secrets_differ","text":"new"},{"code":"disk_low"},{"code":"clock_off"}]}`)
+		default:
+			io.WriteString(w, `{"warnings":[{"code":"disk_low","text":"old"}],"passed":["clock_off"]}`)
+		}
+	})
+	out, _, _ := program.Run(t, map[string]string{"SYLLECTA_SERVER": node.URL, "SYLLECTA_ADMIN_TOKEN": clitest.Token}, "doctor")
+	if !strings.Contains(out, "! new.") || strings.Count(out, "!") != 2 {
+		t.Error(out)
+	}
+}
