@@ -100,6 +100,6 @@ func (s *site) awaitApplied() {
 func (s *site) kill(machines ...string) {
 	s.t.Helper()
 	for _, machine := range machines {
-		s.sh(machine, "systemctl kill --signal=KILL syllecta; systemctl stop syllecta")
+		s.sh(machine, "systemctl kill --kill-whom=main --signal=KILL syllecta; systemctl stop syllecta")
 	}
 }

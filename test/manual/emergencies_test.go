@@ -128,9 +128,9 @@ func TestEmergencySlowCluster(t *testing.T) {
 	const ledBy = `syllecta cluster status | grep -o 'led by node.' | cut -c 8-`
 	for range 5 {
 		leader := strings.TrimSpace(s.await("node1", ledBy))
-		s.sh(leader, "systemctl kill --signal=STOP syllecta")
+		s.sh(leader, "systemctl kill --kill-whom=main --signal=STOP syllecta")
 		s.await(map[string]string{"node1": "node2", "node2": "node3", "node3": "node1"}[leader], ledBy+" | grep -v "+leader)
-		s.sh(leader, "systemctl kill --signal=CONT syllecta")
+		s.sh(leader, "systemctl kill --kill-whom=main --signal=CONT syllecta")
 		s.await("node1", ledBy+" | grep -v "+leader+" || syllecta cluster status | grep '3 of 3'")
 	}
 	s.emergency("slow-cluster", `\d+ elections`).run()
