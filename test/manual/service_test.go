@@ -28,18 +28,21 @@ func TestMachinesService(t *testing.T) {
 
 	process := s.sh("node1", showProcess+"cp -a /etc/syllecta good")
 	for fault, text := range map[string]string{
-		"chown root:root /etc/syllecta/http.key":                  "sudo chown syllecta /etc/syllecta/http.key",
-		"chown root:root " + siteSettings:                         "cannot read its settings",
-		"echo 'folowers = \"forward\"' >> " + siteSettings:        `did you mean "followers"`,
-		"echo SYLLECTA_NODE_ID=other > /etc/default/syllecta":     `and this is "other"`,
-		"echo SYLLECTA_DATA_DIR=/srv/new > /etc/default/syllecta": "cannot write to /srv/new",
-		"echo SYLLECTA_DATA_DIR=/home/x > /etc/default/syllecta":  "hides /home",
+		"chown root:root /etc/syllecta/http.key":                                          "sudo chown syllecta /etc/syllecta/http.key",
+		"echo SYLLECTA_HTTP_ADDR=" + s.address("node9") + ":4000 > /etc/default/syllecta": "cannot listen at",
+		"chown root:root " + siteSettings:                                                 "cannot read its settings",
+		"echo 'folowers = \"forward\"' >> " + siteSettings:                                `did you mean "followers"`,
+		"echo SYLLECTA_NODE_ID=other > /etc/default/syllecta":                             `and this is "other"`,
+		"echo SYLLECTA_DATA_DIR=/srv/new > /etc/default/syllecta":                         "cannot write to /srv/new",
+		"echo SYLLECTA_DATA_DIR=/home/x > /etc/default/syllecta":                          "hides /home",
 	} {
 		s.refuses("node1", fault+"; syllecta server --check", text)
 		s.refuses("node1", "systemctl reload syllecta")
 		s.sh("node1", "cp -a good/. /etc/syllecta; rm -f /etc/default/syllecta; syllecta server --check; systemctl reload syllecta")
 	}
-	s.contains(s.sh("node1", showProcess), process)
+	s.sh("node1", "chown root:root /etc/syllecta/node.key")
+	s.await("node1", "{ syllecta doctor || true; } | grep 'node1 .*node.key: permission denied'")
+	s.contains(s.sh("node1", "chgrp syllecta /etc/syllecta/node.key; "+showProcess), process)
 
 	// Without these lines, the addresses follow the host name.
 	s.contains(s.sh("node1", "sed -i /^[a-z]*_advertise/d "+siteSettings+`; systemctl restart syllecta
@@ -54,4 +57,8 @@ func TestMachinesService(t *testing.T) {
 	s.write("node1", "/etc/systemd/system/syllecta.service.d/override.conf", []byte(override))
 	s.sh("node1", "systemctl daemon-reload; systemctl restart syllecta; systemctl reload syllecta; syllecta cluster status")
 	s.contains(s.sh(operator, "curl -fsS --cacert tls/ca.pem https://node1/readyz; syllecta cluster up node1"), "https://node1:443")
+
+	s.sh("node1", "mv "+siteSettings+` /etc/syllecta/own.toml; install -m 600 /dev/null /etc/default/syllecta
+		printf '[Service]\nExecStart=\nExecStart=/usr/bin/syllecta server --config /etc/syllecta/own.toml\n' > /etc/systemd/system/syllecta.service.d/own.conf
+		systemctl daemon-reload; systemctl restart syllecta; systemctl reload syllecta`)
 }

@@ -143,13 +143,34 @@ func TestMachinesUpUpgradesARelease(t *testing.T) {
 	s.saveResults(1)
 	s.sh("node2", `printf 'node_id = "other"\ndata_dir = "/srv/other"\nraft_advertise = "other:4100"\n' >> `+siteSettings+`
 		hostname node2.example.net`)
-	before := s.onEach(threeMachines, "sha256sum /etc/syllecta/[a-t]*")
+	// The certificate of node3 lacks this address, so the command must replace that certificate before it can see the node's health.
+	s.sh("node3", "echo SYLLECTA_HTTP_ADVERTISE="+s.address("node3")+":4000 > /etc/default/syllecta; systemctl restart syllecta")
+	before := s.onEach(threeMachines[:2], "sha256sum /etc/syllecta/[a-t]*")
 	s.contains(s.sh(operator, "dpkg-deb -x syllecta.deb new; new/usr/bin/"+upWithPackage+threeLogins), "3 of 3 voters healthy")
-	if after := s.onEach(threeMachines, "sha256sum /etc/syllecta/[a-t]*"); after != before {
+	if after := s.onEach(threeMachines[:2], "sha256sum /etc/syllecta/[a-t]*"); after != before {
 		t.Fatalf("before:\n%s\nafter:\n%s", before, after)
 	}
 	s.wantResult()
 	s.contains(s.sh("node2", "syllecta server --check; syllecta cluster status"), "node2:4100", "with its data in /var/lib/syllecta",
 		"node_id in the settings file does not apply", "data_dir in the settings file", "raft_advertise in the settings file")
 	s.await("node2", `journalctl -u syllecta | grep 'is overridden.*data_dir.*/etc/syllecta/upgraded'`)
+}
+
+// TestMachinesUpOnAPreparedMachine gives a node its own id, port, key and disk. It takes the disk away, and then goes back to the release.
+func TestMachinesUpOnAPreparedMachine(t *testing.T) {
+	s := newSite(t, "node1")
+	s.sh(operator, "mkdir tls; syllecta kek generate --out tls/kek; scp tls/kek node1:")
+	s.sh("node1", `mkdir /etc/syllecta /srv/disk /srv/data; mount --bind /srv/disk /srv/data; install -m 600 ~admin/kek /etc/syllecta
+		printf 'data_dir = "/srv/data"\nhttp_addr = "0.0.0.0:8443"\n' > `+siteSettings)
+	machine := "n1=" + s.address("node1")
+	s.contains(s.sh(operator, upWithPackage+machine), s.address("node1")+":8443")
+
+	s.sh("node1", "systemctl stop syllecta; umount /srv/data")
+	s.refuses(operator, upWithPackage+machine, "mount the disks")
+	s.refuses(operator, "syllecta cluster bundle "+machine+"; ssh node1 sudo syllecta install - < tls/n1.tar", "does not start", "permission denied")
+
+	s.sh("node1", "systemctl stop syllecta; mount --bind /srv/disk /srv/data; systemctl start syllecta; dpkg --force-confold -i ~admin/"+
+		s.download(releasedPackage, "node1"))
+	s.contains(s.sh(operator, asAdmin+"SYLLECTA_SERVER=https://"+s.address("node1")+`:8443
+		syllecta cluster status; syllecta record show cluster-up hello --tenant default`), "0.6.0", s.address("node1")+":4100", "hello at")
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"net"
 	"path/filepath"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -15,8 +16,8 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
 )
 
-// Check returns an error if a node would refuse to start with these settings and the files that they name. It writes nothing and opens
-// no port, so the node may be running. nodeID is "" if the node would draw one.
+// Check returns an error if a node would refuse to start with these settings and the files that they name. It writes nothing and leaves
+// the node's ports alone, so the node may be running. nodeID is "" if the node would draw one.
 func Check(s settings.Node) (nodeID string, err error) {
 	s.API.Logger, s.API.Metrics = slog.New(slog.DiscardHandler), prometheus.NewRegistry()
 	if err := findSecrets(&s, func(file *string, _ string) error { *file = ""; return nil }); err != nil {
@@ -31,6 +32,13 @@ func Check(s settings.Node) (nodeID string, err error) {
 	for _, dir := range []string{s.Cluster.DataDir, s.Cluster.BackupDir} {
 		if err := writable(dir); dir != "" && err != nil {
 			return "", fmt.Errorf("cannot write to %s: %w; create it with: sudo install -d -m 700 -o %s %s", dir, err, owner.Self(), shellWord(dir))
+		}
+	}
+	for _, address := range []string{s.HTTPAddr, s.RedisAddr, s.Cluster.RaftAddr, s.Cluster.GossipAddr} {
+		if host, _, err := net.SplitHostPort(address); err == nil { // an empty address is turned off
+			if err := settings.TryPort("udp", net.JoinHostPort(host, "0")); err != nil {
+				return "", fmt.Errorf("this machine cannot listen at %s: %w", address, err)
+			}
 		}
 	}
 	return cluster.CheckConfig(s.Cluster)

@@ -45,6 +45,7 @@ type Service struct {
 	State      string   // such as active, activating, inactive or failed
 	Status     string   // what the node has last reported
 	Enabled    bool     // starts at boot
+	Reloads    bool     // this process is the service's own ExecReload
 	Runs       bool     // has a process now
 	Failed     bool     // its last process has failed
 
@@ -113,7 +114,8 @@ func parse(shown string) (*Service, error) {
 	s := &Service{
 		State: property["ActiveState"], Status: property["StatusText"], Enabled: property["UnitFileState"] == "enabled",
 		Runs: property["MainPID"] != "0", Failed: property["Result"] != "success",
-		user: property["User"], groups: strings.Fields(property["Group"] + " " + property["SupplementaryGroups"]),
+		Reloads: os.Getenv("MAINPID") != "" && os.Getenv("MAINPID") == property["MainPID"],
+		user:    property["User"], groups: strings.Fields(property["Group"] + " " + property["SupplementaryGroups"]),
 	}
 	if property["ProtectHome"] == "yes" {
 		s.hidden = []string{"/home", "/root"}
@@ -137,7 +139,7 @@ func parse(shown string) (*Service, error) {
 
 func (s *Service) readVariables(file string) error {
 	text, err := os.ReadFile(file)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) && !s.Reloads { // systemd has given a reload these variables
 		return fmt.Errorf("reading the variables of the service: %w", err)
 	}
 	for _, m := range assignment.FindAllStringSubmatch(strings.ReplaceAll(string(text), "\\\n", ""), -1) {

@@ -1,6 +1,7 @@
 package deploycmd
 
 import (
+	"bytes"
 	"crypto/subtle"
 	"crypto/x509"
 	"errors"
@@ -35,6 +36,7 @@ type clusterDir struct {
 
 	ca     *issuer
 	shared map[string]any // the operator's settings for all new nodes
+	issued []string       // the nodes that this run has given certificates
 	lock   *os.File
 }
 
@@ -101,6 +103,9 @@ func (d *clusterDir) Prepare(hosts []*rollout.Host, founding bool) (founders []s
 	if d.ca, isNew, err = d.authority(out, time.Now()); err == nil && isNew {
 		err = makeTokenAndKEK(out)
 	}
+	if err != nil && len(d.founders()) > 0 && len(d.Others(nil)) == 0 {
+		err = fmt.Errorf("%w; no node has a certificate yet, so you can also delete %s and start again", err, d.dir)
+	}
 	if err != nil {
 		return nil, errors.Join(err, out.remove())
 	}
@@ -154,7 +159,7 @@ func (d *clusterDir) readShared() error {
 		if err != nil {
 			return err
 		}
-		if err := toml.Unmarshal(text, &d.shared); err != nil {
+		if err := toml.Unmarshal(bytes.ReplaceAll(text, []byte("\u00a0"), []byte(" ")), &d.shared); err != nil { // as Load, it takes no-break spaces
 			return fmt.Errorf("reading %s: %w", path, err)
 		}
 		d.clusterName = n.Cluster.ClusterName
@@ -213,16 +218,21 @@ func (d *clusterDir) Bundle(h *rollout.Host, hosts []*rollout.Host, founders []s
 func (d *clusterDir) issue(h *rollout.Host, files []string) error {
 	names := append([]string{h.Address}, h.Names...)
 	expires, err := d.checkKept(d.ca, tlsNode{id: h.ID, addresses: names})
-	if err == nil && !d.renew {
+	if err == nil && (!d.renew || slices.Contains(d.issued, h.ID)) {
 		if time.Now().After(expires) {
 			return fmt.Errorf("%s has expired; add --renew", d.Path(files[0]))
 		}
 		return nil
 	}
-	if old := d.certificate(files[2]); old != nil {
-		if cas, _ := cluster.ReadCertificates(d.Path(caCertFile)); !service.SignedBy(old, cas) {
-			return fmt.Errorf("%s is of another CA; move it and its key away; a node keeps such a certificate if it has one", d.Path(files[2]))
+	cas, _ := cluster.ReadCertificates(d.Path(caCertFile)) // Prepare has read that file
+	for i, file := range files {
+		cert := d.certificate(files[i-i%2]) // each key follows its certificate
+		if _, err := os.Lstat(d.Path(file)); err == nil && (cert == nil || !service.SignedBy(cert, cas)) {
+			return fmt.Errorf("%s is damaged or of another CA; move it away; a node keeps its own certificate of another CA", d.Path(file))
 		}
+	}
+	d.issued = append(d.issued, h.ID)
+	if old := d.certificate(files[2]); old != nil {
 		names = append(names, machine.NamesOf(old)...)
 	} else {
 		names = withLocal(names)

@@ -82,8 +82,8 @@ func newClusterBundle(t *cli.Terminal) *cobra.Command {
 		Long: `Write a bundle for each node: a tar archive with its certificates, secrets and settings. Copy it to the machine, and run
 "syllecta install" there. "cluster up" does both through ssh; this command is for tools such as Ansible and cloud-init.
 
-A MACHINE is [ID=]HOST, as for "cluster up". Always name all machines. Those of the first run create the cluster
-together, and later ones join it. A second run changes no file.`,
+A MACHINE is [ID=]HOST, as for "cluster up". Always name all machines, and repeat --followers. The machines of the
+first run create the cluster together, and later ones join it. A second run changes no file.`,
 		Example: `  syllecta cluster bundle node1 node2 node3
   syllecta cluster bundle --followers forward n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3`,
 		Args: cobra.MinimumNArgs(1),
@@ -117,7 +117,7 @@ func (f *bundleFlags) addTo(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.dir.dir, "dir", "tls", "`directory` with the cluster's CA and secrets, as of \"tls init\"; the first run creates it")
 	flags.StringVar(&f.followers, "followers", "",
-		"`mode` of new nodes: redirect, or forward for clients that follow no redirects (default redirect, in a new cluster)")
+		"`mode` of new nodes: redirect, or forward for clients that follow no redirects (default redirect; up keeps a cluster's mode)")
 	flags.BoolVar(&f.dir.renew, "renew", false, "replace the certificates of the nodes by new ones")
 	cli.OfferChoices(cmd, "followers", followerModes)
 	for _, name := range connectionFlags {
@@ -175,6 +175,11 @@ func (f *bundleFlags) writeBundles(t *cli.Terminal, hosts []*rollout.Host) error
 	founders := d.founders()
 	if len(founders) == 1 && len(hosts) > 1 {
 		founders = nil // a node that has created the cluster alone would do so again, and not join the others
+	}
+	if len(founders) == 0 || slices.ContainsFunc(founders, func(id string) bool {
+		return !slices.ContainsFunc(hosts, func(h *rollout.Host) bool { return h.ID == id })
+	}) {
+		t.Note("these bundles need an existing cluster, because " + d.dir + " was not made for them; for a new cluster, choose another --dir")
 	}
 	var written []writtenBundle
 	table := t.NewTable("NODE", "BUNDLE", "ON AN EMPTY MACHINE, IT")

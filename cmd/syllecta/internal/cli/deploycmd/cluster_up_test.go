@@ -34,7 +34,7 @@ func TestBundles(t *testing.T) {
 	if last := first["fd00--3.tar"]; !strings.Contains(last, "bootstrap_expect = 3") || !strings.Contains(last, "http_advertise = '[fd00::3]:4000'") {
 		t.Errorf("a founder has the bundle %q", last)
 	}
-	if err := os.WriteFile(filepath.Join(dir, "syllecta.toml"), []byte("\ufeffcallback_ports = [\r\n443, 8443]\r\n"), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "syllecta.toml"), []byte("\ufeffcallback_ports\u00a0= [\r\n443, 8443]\r\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	later := run("d", "--renew")
@@ -53,13 +53,20 @@ func TestBundlesForADirectoryOfTLSInit(t *testing.T) {
 	dir := t.TempDir()
 	program.Run(t, nil, "tls", "init", "--dir", dir, "--cluster-name", "eu", "a=a,api.example")
 	_, errText, _ := program.Run(t, nil, "bundle", "--dir", dir, "--renew", "a", "b")
-	if b := clitest.ReadFiles(t, dir)["b.tar"]; strings.Contains(b, "bootstrap") || !strings.Contains(b, "cluster_name = 'eu'") {
+	if b := clitest.ReadFiles(t, dir)["b.tar"]; strings.Contains(b, "bootstrap") || !strings.Contains(b, "cluster_name = 'eu'") ||
+		!strings.Contains(errText, "need an existing cluster") {
 		t.Errorf("got %s %q", errText, b)
 	}
 	if err := clitest.ReadCert(t, dir, "a-http.pem").VerifyHostname("api.example"); err != nil {
 		t.Error(err)
 	}
 
+	if err := os.WriteFile(filepath.Join(dir, "c.key"), []byte("the operator's"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, errText, _ := program.Run(t, nil, "bundle", "--dir", dir, "a", "c"); !strings.Contains(errText, "c.key is damaged or") {
+		t.Errorf("the operator's own key: got %q", errText)
+	}
 	other := t.TempDir()
 	program.Run(t, nil, "tls", "init", "--dir", other, "a=a")
 	if err := os.Rename(filepath.Join(other, "a-http.pem"), filepath.Join(dir, "a-http.pem")); err != nil {

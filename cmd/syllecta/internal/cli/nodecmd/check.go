@@ -25,7 +25,9 @@ func nodeSettings(cmd *cobra.Command, configFile string) (settings.Node, *servic
 	if err != nil {
 		return own, nil, ownErr
 	}
-	if ownErr == nil && !sameFile(configFile, svc.ConfigFile) {
+	if svc.Reloads {
+		configFile = svc.ConfigFile // an override may have changed the file in ExecStart alone
+	} else if ownErr == nil && !sameFile(configFile, svc.ConfigFile) {
 		if its, err := svc.Settings(); err != nil || !sameFile(own.Cluster.DataDir, its.Cluster.DataDir) {
 			return own, nil, nil
 		}

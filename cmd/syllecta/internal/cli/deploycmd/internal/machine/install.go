@@ -9,8 +9,10 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/service"
@@ -51,7 +53,7 @@ func Install(ctx context.Context, b Bundle) (Installed, error) {
 	if err != nil {
 		return Installed{}, fmt.Errorf("%s; the bundle was not installed", strings.ReplaceAll(err.Error(), stage+"/", "the bundle's "))
 	}
-	if slices.ContainsFunc(p.writes, func(w write) bool { return w.name == Settings }) && !svc.Stopped() {
+	if p.first && !svc.Stopped() {
 		if _, err := service.Systemctl(ctx, "stop"); err != nil { // this node has no cluster
 			return Installed{}, err
 		}
@@ -66,7 +68,7 @@ func Install(ctx context.Context, b Bundle) (Installed, error) {
 		_, err = service.Systemctl(ctx, "enable", "--now", "--no-block")
 	case done.Changed && svc.State == "active":
 		if _, err = service.Systemctl(ctx, "reload"); err != nil {
-			err = fmt.Errorf("the reload has failed: %s", lastLogLine(ctx))
+			err = fmt.Errorf("the reload has failed: %s", lastError(ctx))
 		}
 	}
 	if err == nil {
@@ -80,9 +82,14 @@ func (p *plan) apply(svc *service.Service) error {
 	if err != nil {
 		return err
 	}
-	for _, dir := range []string{p.node.Cluster.DataDir, p.node.Cluster.BackupDir} {
-		if err := claimDirectory(dir, uid, gid); err != nil {
-			return fmt.Errorf("preparing %s: %w", dir, err)
+	if p.first { // later, an empty directory of root is the mount point of a disk that is missing
+		if err := errors.Join(claimDirectory(p.node.Cluster.DataDir, uid, gid), claimDirectory(p.node.Cluster.BackupDir, uid, gid)); err != nil {
+			return fmt.Errorf("%w; mount its disk, or create the directory", err)
+		}
+	}
+	for _, path := range p.present {
+		if err := share(path, gid); err != nil {
+			return err
 		}
 	}
 	for _, w := range p.writes {
@@ -96,6 +103,18 @@ func (p *plan) apply(svc *service.Service) error {
 		}
 	}
 	return nil
+}
+
+// share lets the service read a file that root has copied into the service's own directory.
+func share(path string, gid int) error {
+	info, err := os.Lstat(path)
+	if err != nil || !info.Mode().IsRegular() || !strings.HasPrefix(path, configDir) {
+		return err
+	}
+	if owner := info.Sys().(*syscall.Stat_t); owner.Uid != 0 || info.Mode()&0o004 != 0 || owner.Gid != 0 && info.Mode()&0o040 != 0 {
+		return nil
+	}
+	return errors.Join(os.Chown(path, 0, gid), os.Chmod(path, 0o640))
 }
 
 // claimDirectory gives the service a directory that is missing or empty, as a new disk is. It creates no parent, because a missing
@@ -124,13 +143,20 @@ func awaitOpen(ctx context.Context) (status string, err error) {
 		case svc.Runs && (svc.State == "active" || strings.HasPrefix(svc.Status, "not ready") || late):
 			return svc.Status, nil
 		case svc.Failed && !svc.Runs && time.Until(deadline) < startWait-restartWait, late:
-			return "", fmt.Errorf("the node does not start: %s", lastLogLine(ctx))
+			return "", fmt.Errorf("the node does not start: %s", lastError(ctx))
 		}
 	}
 	return "", ctx.Err()
 }
 
-func lastLogLine(ctx context.Context) string {
-	out, _ := exec.CommandContext(ctx, "journalctl", "--identifier=syllecta", "--lines=1", "--output=cat").Output() // the hint remains
-	return strings.TrimPrefix(strings.TrimSpace(string(out)), "syllecta: ") + " (see: journalctl -u syllecta)"
+var errorLine = regexp.MustCompile(`(?m)^syllecta: (.*)|^(.*"level":"ERROR".*)`)
+
+// lastError returns the error with which the node or its check has just ended, and where to read more.
+func lastError(ctx context.Context) string {
+	const hint = "see journalctl -u syllecta"
+	out, _ := exec.CommandContext(ctx, "journalctl", "--identifier=syllecta", "--lines=10", "--output=cat").Output() // the hint remains
+	if found := errorLine.FindAllStringSubmatch(string(out), -1); found != nil {
+		return cmp.Or(found[len(found)-1][1:]...) + "; " + hint
+	}
+	return hint
 }

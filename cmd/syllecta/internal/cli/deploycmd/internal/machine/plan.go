@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -25,10 +26,12 @@ import (
 
 // plan is what a bundle would change on a machine. Making one changes nothing.
 type plan struct {
-	node   settings.Node // as it will be
-	id     string
-	writes []write
-	kept   []string // the paths of secrets that differ from the bundle's
+	node    settings.Node // as it will be
+	id      string
+	writes  []write
+	present []string // the paths of the files that exist already
+	first   bool     // the machine gets its settings
+	kept    []string // the paths of secrets that differ from the bundle's
 }
 
 type write struct {
@@ -74,8 +77,13 @@ func newPlan(svc *service.Service, b Bundle, stage string) (*plan, error) {
 		if cert != "" {
 			replace = supersedes(filepath.Join(stage, cert), *paths[cert], cas)
 		}
+		if err == nil {
+			p.present = append(p.present, *path)
+		}
 		switch {
 		case err == nil && subtle.ConstantTimeCompare(bytes.TrimSpace(present), bytes.TrimSpace(b[name])) == 1:
+		case replace && err == nil && name != cert && isMissing(*paths[cert]):
+			return nil, fmt.Errorf("%s has no certificate, and would be replaced; add %s, or move the key away", *path, *paths[cert])
 		case replace:
 			p.writes = append(p.writes, write{name, *path, b[name]})
 			*path = filepath.Join(stage, name)
@@ -83,7 +91,7 @@ func newPlan(svc *service.Service, b Bundle, stage string) (*plan, error) {
 			p.kept = append(p.kept, *path)
 		}
 	}
-	if text != nil {
+	if p.first = text != nil; p.first {
 		p.writes = append(p.writes, write{Settings, svc.ConfigFile, text})
 	}
 	if p.id, err = server.Check(staged); err != nil {
@@ -144,6 +152,14 @@ func (p *plan) loadSettings(svc *service.Service, offered []byte, scratchFile st
 	for _, m := range settingKey.FindAllSubmatch(text, -1) {
 		delete(values, string(m[1]))
 	}
+	for name, listens := range map[string]string{"http": p.node.HTTPAddr, "raft": p.node.Cluster.RaftAddr, "gossip": p.node.Cluster.GossipAddr} {
+		if advertised, ok := values[name+"_advertise"].(string); ok && values[name+"_addr"] == nil { // the machine has chosen its own port
+			host, _, hostErr := net.SplitHostPort(advertised)
+			if _, port, err := net.SplitHostPort(listens); err == nil && hostErr == nil {
+				values[name+"_advertise"] = net.JoinHostPort(host, port)
+			}
+		}
+	}
 	added, err := toml.Marshal(values)
 	if err != nil {
 		return nil, fmt.Errorf("the bundle's settings: %w", err)
@@ -159,8 +175,13 @@ func (p *plan) loadSettings(svc *service.Service, offered []byte, scratchFile st
 // presentSettings loads settings that a bundle may have yet to complete: the file may be missing, or name public addresses without TLS.
 func presentSettings(svc *service.Service) (settings.Node, error) {
 	file := svc.ConfigFile
-	if _, err := os.Lstat(file); errors.Is(err, fs.ErrNotExist) {
+	if isMissing(file) {
 		file = ""
 	}
 	return settings.Load(new(pflag.FlagSet), append(slices.Clip(svc.Environ), "SYLLECTA_ALLOW_PUBLIC_PLAINTEXT=true"), file)
+}
+
+func isMissing(path string) bool {
+	_, err := os.Lstat(path)
+	return errors.Is(err, fs.ErrNotExist)
 }

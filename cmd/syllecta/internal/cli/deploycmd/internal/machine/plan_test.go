@@ -57,6 +57,7 @@ func TestPlan(t *testing.T) {
 		"an older bundle":       {with(node, renewed), own, "[] 0 <nil>"},
 		"a rotated key":         {with(node, machine.Bundle{"kek": foreign["kek"]}), own, "[] 1 <nil>"},
 		"a public CA":           {with(node, machine.Bundle{"http.pem": foreign["http.pem"], "http.key": foreign["http.key"]}), renewed, "[node.key node.pem] 0"},
+		"a key alone":           {machine.Bundle{"http.key": foreign["http.key"]}, own, "has no certificate"},
 		"another cluster":       {node, foreign, "of another cluster"},
 		"another node":          {with(node, renewed), neighbour, `certificate of node "b"`},
 		"a wrong key":           {nil, with(own, machine.Bundle{"http.key": own["node.key"]}), "does not match"},

@@ -18,17 +18,18 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
 )
 
-// Facts describe a machine before `cluster up` changes it.
+// Facts describe a machine before `cluster up` changes it. The package's preremove.sh reads them, too.
 type Facts struct {
 	SetUp     bool      `json:"setUp"` // its settings name certificates
 	Serving   bool      `json:"serving"`
-	Expired   bool      `json:"expired"` // its HTTP certificate from the cluster's CA
+	Rejected  bool      `json:"rejected"` // its HTTP certificate from the cluster's CA has expired, or lacks its name
+	URL       string    `json:"url"`
 	Listens   bool      `json:"listens"` // the survey holds the ports of a node that is yet to start
 	Alone     bool      `json:"alone"`   // without its data, it would create a cluster of its own
 	NodeID    string    `json:"nodeId"`
 	ClusterID string    `json:"clusterId"`
 	DataDir   string    `json:"dataDir"`
-	At        Addresses `json:"at"`    // is empty unless it is set up
+	At        Addresses `json:"at"`
 	CAs       [][]byte  `json:"cas"`   // in DER
 	Names     []string  `json:"names"` // of its HTTP certificate, if the cluster's CA has signed that
 }
@@ -88,14 +89,14 @@ func Survey(ctx context.Context, in io.Reader, out io.Writer) error {
 }
 
 func factsOf(n settings.Node, active bool) (f Facts, err error) {
-	f = Facts{SetUp: n.Cluster.NodeCertFile != "", Alone: n.Cluster.BootstrapExpect == 1, DataDir: n.Cluster.DataDir}
+	f = Facts{SetUp: n.Cluster.NodeCertFile != "", Alone: n.Cluster.BootstrapExpect == 1, DataDir: n.Cluster.DataDir, URL: n.Cluster.HTTPURL}
 	if f.NodeID, f.ClusterID, err = cluster.IdentityIn(f.DataDir); err != nil {
 		return f, err
 	}
 	if _, err := cluster.CheckConfig(n.Cluster); errors.Is(err, cluster.ErrRemoved) {
 		return f, err
 	}
-	if u, err := url.Parse(n.Cluster.HTTPURL); err == nil && f.SetUp {
+	if u, err := url.Parse(n.Cluster.HTTPURL); err == nil {
 		f.At = Addresses{
 			net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "443")),
 			cmp.Or(n.Cluster.RaftAdvertise, n.Cluster.RaftAddr), cmp.Or(n.Cluster.GossipAdvertise, n.Cluster.GossipAddr),
@@ -108,7 +109,8 @@ func factsOf(n settings.Node, active bool) (f Facts, err error) {
 	}
 	f.Serving = active && f.ClusterID != ""
 	if chain, err := cluster.ReadCertificates(n.HTTPCertFile); err == nil && service.SignedBy(chain[0], cas) {
-		f.Expired, f.Names = time.Now().After(chain[0].NotAfter), NamesOf(chain[0])
+		host, _, _ := net.SplitHostPort(f.At.HTTP)
+		f.Rejected, f.Names = time.Now().After(chain[0].NotAfter) || chain[0].VerifyHostname(host) != nil, NamesOf(chain[0])
 	}
 	return f, nil
 }

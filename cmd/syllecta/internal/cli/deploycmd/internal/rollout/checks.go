@@ -96,7 +96,7 @@ func (r *Rollout) checkIdentities() error {
 		case h.ClusterID != "" && h.ClusterID != member.ClusterID:
 			return fmt.Errorf("%s and %s belong to different clusters, %s and %s", member.Login, h.Login, member.ClusterID, h.ClusterID)
 		case h.ClusterID != "" && (!h.SetUp || len(h.CAs) == 0):
-			return fmt.Errorf("%s has the data of a cluster in %s, but no certificates", h.Login, h.DataDir)
+			return fmt.Errorf("%s has the data of a cluster in %s, but no certificates; manage such a cluster by hand", h.Login, h.DataDir)
 		case len(h.CAs) > 0 && !trusts:
 			return fmt.Errorf("%s was set up for a cluster whose CA is not in %s; name that cluster's directory with --dir", h.Login, r.Dir.Path(""))
 		case h.ClusterID == "" && h.Alone && len(r.Hosts) > 1:
@@ -106,6 +106,11 @@ func (r *Rollout) checkIdentities() error {
 	})
 	if err != nil || member != nil {
 		return err
+	}
+	hadCluster := r.has(clusterIDFile) || ca != nil && !r.has(FoundersFile)
+	if setUp := r.where(func(h *Host) bool { return h.SetUp }); hadCluster && len(setUp) > 0 {
+		return fmt.Errorf("no machine has the cluster's data, although %s is set up to keep it in %s; mount the disks, or see "+
+			"emergencies/all-nodes-lost.md in the manual", setUp[0].Login, setUp[0].DataDir)
 	}
 	if absent := r.Dir.Others(r.Hosts); len(absent) > 0 {
 		return fmt.Errorf("none of these machines has a cluster, but %s also has the nodes %s, which may have one; name their machines, too, "+

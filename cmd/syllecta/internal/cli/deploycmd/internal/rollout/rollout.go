@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"os"
 	"slices"
 	"time"
 
@@ -65,6 +66,11 @@ func (r *Rollout) Run(ctx context.Context) (err error) {
 	if r.founders, err = r.Dir.Prepare(r.Hosts, r.member() == nil); err != nil {
 		return err
 	}
+	if len(r.founders) > 0 && r.has(clusterIDFile) { // new machines replace a lost cluster, and this run may be interrupted
+		if err := os.Remove(r.Dir.Path(clusterIDFile)); err != nil {
+			return err
+		}
+	}
 	if err := r.connect(); err != nil {
 		return err
 	}
@@ -85,10 +91,10 @@ func (r *Rollout) where(is func(*Host) bool) []*Host {
 // isNew reports whether a machine is to join a cluster that others have created.
 func (r *Rollout) isNew(h *Host) bool { return h.ClusterID == "" && !slices.Contains(r.founders, h.ID) }
 
-// startStopped starts the founders, or the members that are down, and renews expired certificates. It waits only after the last of these
-// nodes, because none may be able to become healthy without the others.
+// startStopped starts the founders, or the members that are down, and replaces certificates that clients reject. It waits only after
+// the last of these nodes, because none may be able to become healthy without the others.
 func (r *Rollout) startStopped(ctx context.Context) error {
-	for _, h := range r.where(func(h *Host) bool { return !r.isNew(h) && (!h.Serving || h.Expired) }) {
+	for _, h := range r.where(func(h *Host) bool { return !r.isNew(h) && (!h.Serving || h.Rejected) }) {
 		if _, err := r.update(ctx, h, !h.Serving); err != nil {
 			return err
 		}
@@ -139,9 +145,13 @@ func (r *Rollout) checkNew(view *types.Cluster) error {
 	}
 	return each(r.where(r.isNew), func(h *Host) error {
 		// A machine that has an id may have joined since the survey.
-		if slices.Contains(view.RemovedNodeIDs, h.ID) || h.NodeID == "" && slices.ContainsFunc(view.Nodes, func(n types.Node) bool { return n.ID == h.ID }) {
-			return fmt.Errorf("%s has no data in %s, and the cluster has had a node %s; mount its disk, or give it a new id, as in %[3]sb=%[1]s",
-				h.Login, h.DataDir, h.ID)
+		at := slices.IndexFunc(view.Nodes, func(n types.Node) bool { return n.ID != h.NodeID && (n.ID == h.ID || n.RaftAddr == h.At.Raft) })
+		if at >= 0 {
+			return fmt.Errorf("%s lacks the data of the member %s in %s; mount its disk, or run \"syllecta cluster remove %[2]s\" and "+
+				"give it a new id, as in %[2]sb=%[1]s", h.Login, view.Nodes[at].ID, h.DataDir)
+		}
+		if slices.Contains(view.RemovedNodeIDs, h.ID) {
+			return fmt.Errorf("%s was removed from the cluster; give the machine a new id, as in %[1]sb=%s", h.ID, h.Login)
 		}
 		return nil
 	})
@@ -162,14 +172,14 @@ func (r *Rollout) addNew(ctx context.Context) error {
 
 // update installs the bundle. Before that, it installs the package if the machine needs it and its node may restart.
 func (r *Rollout) update(ctx context.Context, h *Host, mayRestart bool) (changed bool, err error) {
-	if h.outdated && !mayRestart {
-		return false, fmt.Errorf("the certificates of %s have expired; renew them before the upgrade, with --renew and without --package", h.ID)
-	}
 	bundle, err := r.Dir.Bundle(h, r.Hosts, r.founders, r.Followers)
 	if err != nil {
 		return false, err
 	}
-	if h.outdated {
+	script := installBundle
+	if h.outdated && !mayRestart { // the installed release may lack that command
+		script, bundle = fmt.Sprintf(receivePackage+useUnpacked+installBundle, len(r.Package)), slices.Concat(r.Package, bundle)
+	} else if h.outdated {
 		var installed struct{ Version string }
 		if err := h.run(ctx, fmt.Sprintf(installPackage, len(r.Package)), r.Package, &installed); err != nil {
 			return false, err
@@ -177,7 +187,7 @@ func (r *Rollout) update(ctx context.Context, h *Host, mayRestart bool) (changed
 		r.done("%s has the package %s", h.ID, installed.Version)
 	}
 	var node machine.Installed
-	if err := h.run(ctx, installBundle, bundle, &node); err != nil {
+	if err := h.run(ctx, script, bundle, &node); err != nil {
 		return false, err
 	}
 	for _, file := range node.Kept {
@@ -190,7 +200,7 @@ func (r *Rollout) update(ctx context.Context, h *Host, mayRestart bool) (changed
 		r.done("%s has started", h.ID)
 	}
 	changed = h.outdated || node.Changed
-	r.changed = r.changed || changed
+	r.changed = r.changed || changed || !h.Serving
 	if u, err := url.Parse(node.URL); err == nil && !h.SetUp { // the machine's own settings may name another address
 		h.At.HTTP = u.Host
 	}

@@ -11,13 +11,15 @@ fail() { echo "$*" >&2; exit 1; }
 [ -d /run/systemd/system ] || fail "the machine does not run systemd"`
 
 // receivePackage takes the size of the package at the start of the input. It uses /var/lib, because /tmp may forbid running programs.
+// It deletes what a power failure has left of an earlier run.
 const receivePackage = preamble + `
 command -v apt-get >/dev/null || fail "the package needs Debian or Ubuntu"
+find /var/lib -maxdepth 1 -name "syllecta-package.??????" -mmin +30 -exec rm -r {} +
 dir=$(mktemp -d /var/lib/syllecta-package.XXXXXX)
 trap "rm -r $dir" EXIT
 trap "exit 1" HUP PIPE TERM
 deb=$dir/syllecta.deb size=%d
-head -c $size >"$deb"
+head -c $size >"$deb" || fail "cannot store the package in /var/lib"
 [ "$(stat -c %%s "$deb")" = $size ] || fail "the package has not arrived whole"`
 
 // surveyWithPackage lets the package's own binary survey the machine, which may have no binary yet, or one without that command.
@@ -27,9 +29,11 @@ name=$(dpkg-deb -f "$deb" Package) version=$(dpkg-deb -f "$deb" Version) arch=$(
 [ "$arch" = "$(dpkg --print-architecture)" ] || fail "the package is for $arch, and the machine needs $(dpkg --print-architecture)"
 set -- $(dpkg-query -W -f "\${db:Status-Status} \${Version}" syllecta 2>/dev/null) "" ""
 dpkg --compare-versions "$2" le "$version" || fail "the package has version $version, and the machine has the newer $2"
-if [ "$1 $2" = "installed $version" ]; then outdated=false; else outdated=true; fi
+if [ "$1 $2" = "installed $version" ]; then outdated=false; else outdated=true; fi` + useUnpacked + survey
+
+const useUnpacked = `
 dpkg-deb -x "$deb" "$dir/files"
-PATH=$dir/files/usr/bin:$PATH` + survey
+PATH=$dir/files/usr/bin:$PATH`
 
 const surveyInstalled = preamble + `
 command -v syllecta >/dev/null || fail "syllecta is not installed; name its package with --package"
@@ -48,4 +52,5 @@ dpkg --configure syllecta >/dev/null 2>&1 || true
 apt-get install -y -qq --no-remove -o DPkg::Lock::Timeout=300 "$deb" >"$dir/log" 2>&1 || fail "apt-get has failed: $(tail -n 8 "$dir/log")"
 echo "{\"version\":\"$(dpkg-deb -f "$deb" Version)\"}"`
 
-const installBundle = `syllecta install --json -`
+const installBundle = `
+syllecta install --json -`

@@ -19,6 +19,8 @@ import (
 const (
 	// FoundersFile is the file of the directory that names the nodes that create the cluster.
 	FoundersFile = "founders"
+	// clusterIDFile shows that the founders have done so.
+	clusterIDFile = "cluster-id"
 
 	apiKeyFile  = "api-key"
 	firstTenant = "default"
@@ -53,6 +55,14 @@ func (r *Rollout) welcome(ctx context.Context) error {
 		return err
 	}
 	r.done("%d of %s healthy, led by %s", view.HealthyVoters, cli.Count(view.Voters, "voter"), view.LeaderID)
+	if kept, _ := os.ReadFile(r.Dir.Path(clusterIDFile)); strings.TrimSpace(string(kept)) != view.ClusterID {
+		if len(kept) > 0 {
+			r.Term.Note("the cluster has another id than at the last run; unless you recovered or rebuilt it, see emergencies/started-empty.md")
+		}
+		if err := r.save(clusterIDFile, view.ClusterID); err != nil {
+			return fmt.Errorf("saving the cluster's id: %w", err)
+		}
+	}
 	// A directory that has an API key has had a cluster. If that cluster is lost, the new one stays empty for the restore.
 	if r.has(FoundersFile) && !r.has(apiKeyFile) {
 		if err := r.firstRecord(context.WithoutCancel(ctx)); err != nil { // an interruption could lose the key
@@ -72,16 +82,19 @@ func (r *Rollout) welcome(ctx context.Context) error {
 		out.APIKeyFile = filepath.Join(dir, apiKeyFile)
 		exports += "export SYLLECTA_API_KEY=$(cat " + cli.ShellWord(out.APIKeyFile) + ")\n"
 	}
-	last := "Nothing was changed. With these variables, `syllecta backoffice --open` opens the Backoffice.\n"
-	if r.changed { // a link is a write, too
-		last = "Keep " + cli.Printable(dir) + " safe: it has the CA's key and the cluster's secrets, and later runs need it.\n"
-		if link, err := r.admin.CreateSignInLink(ctx, types.NewSignInLink{Name: "cluster up", LinkSeconds: linkSeconds}); err != nil {
-			r.Term.Note("there is no link to the Backoffice: " + err.Error())
-		} else {
-			out.Backoffice, exports = link.URL, "Open "+cli.Printable(link.URL)+"\n\n"+exports
-		}
+	last := "Keep " + cli.Printable(dir) + " safe: it has the CA's key and the cluster's secrets, and later runs need it.\n"
+	if !r.changed { // a link would be a write, too
+		last += "Nothing was changed. With these variables, `syllecta backoffice --open` opens the Backoffice.\n"
+	} else if link, err := r.admin.CreateSignInLink(ctx, types.NewSignInLink{Name: "cluster up", LinkSeconds: linkSeconds}); err != nil {
+		r.Term.Note("there is no link to the Backoffice: " + err.Error())
+	} else {
+		out.Backoffice, exports = link.URL, "Open "+cli.Printable(link.URL)+"\n\n"+exports
 	}
 	return r.Term.Print(out, func() error { return r.Term.PrintText("\n" + exports + "\n" + last) })
+}
+
+func (r *Rollout) save(name, line string) error {
+	return durable.Replace(r.Dir.Path(name), func(f *os.File) error { _, err := f.WriteString(line + "\n"); return err })
 }
 
 func (r *Rollout) has(name string) bool {
@@ -126,7 +139,7 @@ func (r *Rollout) firstRecord(ctx context.Context) error {
 		return fmt.Errorf("creating the first API key: %w", err)
 	}
 	r.changed = true
-	if err := durable.Replace(r.Dir.Path(apiKeyFile), func(f *os.File) error { _, err := f.WriteString(key.Secret + "\n"); return err }); err != nil {
+	if err := r.save(apiKeyFile, key.Secret); err != nil {
 		return fmt.Errorf("saving the first API key: %w", err)
 	}
 
