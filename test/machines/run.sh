@@ -23,6 +23,7 @@ step() { printf '\n== %s (%d s)\n' "$1" "$SECONDS"; }
 
 step 'site'
 coproc setsid "$here/site.sh" open
+# shellcheck disable=SC2034 # the trap closes this input, which ends the site
 owner=$! input=${COPROC[1]}
 trap 'exec {input}>&-; wait "$owner"' EXIT
 read -r work <&"${COPROC[0]}"

@@ -113,7 +113,7 @@ func TestTasksOfOneNode(t *testing.T) {
 	s := newSiteWithCluster(t, 1, allowDeliveries)
 
 	p := openTask(s, "tenants.md", `\d+(\.\d+){3}`) // the audit log has addresses
-	replaceIn(p, "shop", "mall") // the site has the tenant shop already
+	replaceIn(p, "shop", "mall")                    // the site has the tenant shop already
 	p.run()
 	s.sh("node1", "syllecta plan set gold --max-events 500000 --max-event-bytes 4GiB")
 	openTask(s, "once.md").run()
