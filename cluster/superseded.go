@@ -42,8 +42,8 @@ type Standing struct{ Reported, Serving, Superseded bool }
 // this node is superseded: it neither votes nor starts a term, so it grants and delivers nothing. Only a response at a member's
 // address counts, because a caller could be a copy of a disk that somebody has recovered for practice.
 //
-// A cluster that is serving at that moment has writes that the recovered one lacks, so it goes on. Its nodes then count as serving
-// until the recovered member is removed, and tell that to each peer that restarts.
+// A cluster that is serving at that moment has writes that the recovered one lacks, so it goes on. A node that has known a leader
+// since that moment counts as serving until the recovered member is removed, and tells that to each peer that restarts.
 type recoveryWatch struct {
 	path        string
 	predecessor string // the id of the cluster from which this node was recovered, or ""
@@ -53,7 +53,8 @@ type recoveryWatch struct {
 	mu     sync.Mutex
 	by     raft.ServerID // the member that has superseded this node, or ""
 	saved  bool          // the file says so
-	beside raft.ServerID // the recovered member beside which the cluster has kept serving
+	beside raft.ServerID // the recovered member that this node met while the cluster counted as serving
+	metAt  time.Duration // when that was, counted like peers.leaderSeen
 }
 
 func openRecoveryWatch(dir, clusterID string) (*recoveryWatch, error) {
@@ -127,7 +128,9 @@ func (w *recoveryWatch) look(ctx context.Context) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.serving() || peerServes {
-		w.beside = cmp.Or(met, w.beside)
+		if met != "" && !w.servedBeside() {
+			w.beside, w.metAt = met, time.Since(l.peers.opened)
+		}
 		w.unmark()
 	} else if by := cmp.Or(met, w.by); by != "" && !w.saved {
 		w.mark(by)
@@ -141,10 +144,13 @@ func (w *recoveryWatch) look(ctx context.Context) {
 	l.peers.facts.update(func(f *Facts) { f.Standing, f.Rivals = standing, names })
 }
 
-// serving needs mu, as mark and unmark do.
-func (w *recoveryWatch) serving() bool {
+// serving needs mu, as servedBeside, mark and unmark do.
+func (w *recoveryWatch) serving() bool { return w.knewLeader() || w.servedBeside() }
+
+// servedBeside reports whether the cluster has had a leader beside a recovered member. A minority only remembers one from before.
+func (w *recoveryWatch) servedBeside() bool {
 	_, member := w.leadership.roster.serverOf(w.beside)
-	return member || w.knewLeader()
+	return member && time.Duration(w.leadership.peers.leaderSeen.Load()) > w.metAt
 }
 
 // probe returns a member at whose address a cluster responds that was recovered from this one, or "". It also probes the known rivals,
@@ -204,7 +210,7 @@ func (w *recoveryWatch) mark(by raft.ServerID) {
 			l.log.Error("cannot mark the data directory as superseded", "error", err)
 		}
 	}
-	w.by, w.saved = by, err == nil
+	w.by, w.saved, w.beside = by, err == nil, ""
 }
 
 func (w *recoveryWatch) unmark() {

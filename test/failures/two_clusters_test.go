@@ -112,6 +112,28 @@ func TestServingMajorityGoesOnBesideItsSuccessor(t *testing.T) {
 	awaitRivals(t, false, successor)
 }
 
+// TestMinorityDoesNotCountAsServing recovers a node so soon that the member which keeps running still remembers its last leader.
+func TestMinorityDoesNotCountAsServing(t *testing.T) {
+	t.Parallel()
+	c := harness.PlanCluster(t, 3)
+	successor, running, late := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+	late.Ports.Redis = testcluster.FreeAddress(t)
+	c.RestartAll()
+	key := c.NewTenant("two", 0).Key
+	c.WaitConverged()
+	successor.Kill()
+	late.Kill()
+	awaitDoctor(t, running, "No node has led", true)
+	surveyOf(successor, "--yes", "--abandon-living-members")
+	successor.Restart()
+	testcluster.Eventually(t, running.Name+" is superseded", func() bool {
+		_, err := os.Stat(filepath.Join(running.Dir, "superseded.json"))
+		return err == nil
+	})
+	late.Start()
+	wantNoGrant(t, late, key)
+}
+
 // TestOtherClusterAtAMembersAddress gives a member's id and address to a practice cluster, which has a backup of the real one.
 func TestOtherClusterAtAMembersAddress(t *testing.T) {
 	t.Parallel()
