@@ -87,6 +87,7 @@ secret = { env = "A" }
 [[tenants.sources]]
 provider = "stripe"
  secrets = [{ env = "S" }]
+raw = true
 callbackUrl = "https://shop.example/"
  filter = { "/livemode" = ["true"] }
 [[tenants.sources.destinations]]

@@ -173,11 +173,11 @@ func (req *request) finishSetup(ctx context.Context, t *fsm.Tenant, s *sourceSet
 
 // sourceExtras returns the settings and destinations that a stored source or destination has beyond the request.
 func (req *request) sourceExtras(s *sourceSetup) []types.SetupExtra {
-	defaults := settingsOf(s.defaults)
-	if s.before.Parent != "" { // the window is a setting of the source
-		defaults.DedupeWindowSeconds = s.before.DedupeWindowMs / 1_000
+	defaults, stored := settingsOf(s.defaults), settingsOf(s.before)
+	extras := setup.ExtraSettings(defaults, stored, &s.in.SourceSettings)
+	if s.before.Parent != "" { // its other settings are copies of the source's
+		extras = setup.ExtraSettings(defaults.OfDestination(), stored.OfDestination(), &s.in.SourceSettings)
 	}
-	extras := setup.ExtraSettings(defaults, settingsOf(s.before), &s.in.SourceSettings)
 	if s.in.Headers == nil && len(s.before.HeaderNames) > 0 {
 		extras = append(extras, types.SetupExtra{Kind: "setting", Name: "headers"})
 	}
