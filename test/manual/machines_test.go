@@ -62,6 +62,10 @@ func TestMachinesReleasedInstallPage(t *testing.T) {
 func TestMachinesCrashAndReboot(t *testing.T) {
 	s := newSiteWithCluster(t, 3)
 	s.saveResults(1)
+	// A node that advertised Debian's address for its own name, 127.0.1.1, would get no gossip from the others.
+	s.sh("node1", `nft 'add table inet seen; add chain inet seen in { type filter hook input priority 0; }'
+		nft add rule inet seen in iif != lo udp dport 4200 counter`)
+	s.await("node1", "nft list table inet seen | grep 'packets [1-9]'")
 	// Only a limit of 1 keeps the core from both a file and a pipe.
 	s.sh("node1", "grep -E 'core file size +1 +1 ' /proc/$(systemctl show -P MainPID syllecta)/limits")
 	for i, signal := range []string{"ABRT", "SEGV", "KILL"} { // the first is the watchdog's
@@ -83,7 +87,14 @@ func TestMachinesCrashAndReboot(t *testing.T) {
 	s.wantResult()
 
 	s.powerOff(threeMachines...)
-	s.powerOn(threeMachines...)
+	s.powerOn("node1")
+	s.sh("node1", `timeout 120 systemctl is-system-running --wait || true
+		systemctl is-active multi-user.target; systemctl list-jobs | grep 'No jobs'
+		systemctl show -P StatusText syllecta | grep 'not ready'
+		systemctl restart --no-block syllecta`)
+	// Outside a boot, a start still waits for the majority.
+	s.await("node1", "systemctl show -P SubState syllecta | grep -x start; test ! -e /run/syllecta/booting")
+	s.powerOn("node2", "node3")
 	s.awaitVoters(3)
 	s.wantResult()
 }

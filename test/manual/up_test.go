@@ -132,9 +132,6 @@ func TestMachinesUpAgain(t *testing.T) {
 		t.Fatalf("got the versions\n%s", versions)
 	}
 	s.refuses(operator, upWithPackage+"admin@node1", "the machine has the newer")
-	if log := s.log("node1") + s.log("node4"); strings.Contains(log, "127.0.1.1") || strings.Contains(log, "unexpected node") {
-		t.Error("a node has told the others the address that Debian gives its own name")
-	}
 }
 
 // TestMachinesUpUpgradesARelease gives the command a cluster that the release's page has set up, with lines that the release ignores.
