@@ -70,7 +70,6 @@ contents:
     dst: /usr/share/doc/syllecta/changelog.Debian.gz
     file_info: {mode: 0644}
 scripts:
-  preinstall: preinstall.sh
   postinstall: postinstall.sh
   preremove: preremove.sh
   postremove: postremove.sh
