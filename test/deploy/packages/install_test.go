@@ -85,6 +85,19 @@ func TestInstall(t *testing.T) {
 		checkManual(t, sh.dir+"/usr/share/doc/syllecta", shippedPages(t)...)
 		checkSum(t, dist, stem+".deb")
 	})
+	way("deb with its scripts", []string{"dpkg", "unshare", "systemd-sysusers"}, func(t *testing.T, sh shell) {
+		testcluster.NeedRoot(t)
+		const private = "unshare --mount --propagation private "
+		if out, err := sh.command(private + programs + "/overlay.sh true").CombinedOutput(); err != nil {
+			testcluster.Missing(t, "this test needs overlayfs: %v: %s", err, out)
+		}
+		sh.expect("root:syllecta 750", private+programs+`/overlay.sh sh -ec '
+			dpkg --no-triggers --install "$DIST"/`+stem+`.deb
+			stat -c "%U:%G %a" /etc/syllecta
+			runuser -u syllecta -- /usr/bin/syllecta version
+			dpkg --no-triggers --purge syllecta
+			test ! -e /usr/share/doc/syllecta'`)
+	})
 
 	// The environments borrow the machine's pip, because a copy takes seconds.
 	const venv, activate = "python3 -m venv --without-pip --system-site-packages venv; ", ". venv/bin/activate; "
