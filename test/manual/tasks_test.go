@@ -79,8 +79,12 @@ func changeNodes(s *site) {
 	s.t.Helper()
 	p := openTask(s, "nodes.md", `\d+ entries with .*`)
 	s.add("node4")
+	// The page leaves further settings, and the files that they name, to its reader.
+	s.sh(operator, `echo 'operator_token_file = "/etc/syllecta/operator-token"' > tls/syllecta.toml`)
+	s.sh("node4", "mkdir /etc/syllecta; umask 077; openssl rand -hex 16 > /etc/syllecta/operator-token")
 	repeatable(p, "cluster remove")
 	p.runUntil("Use a machine again")
+	s.await("node4", "syllecta cluster status --operator-token-file /etc/syllecta/operator-token")
 	s.await("node3", "systemctl is-failed syllecta; systemctl show -P ExecMainStatus syllecta | grep -x 8")
 	s.sh("node3", "sed -i 's/^bootstrap_expect.*/non_voter = true/' "+siteSettings)
 	p.runUntil("Add a non-voter")

@@ -87,7 +87,7 @@ func (p *plan) apply(svc *service.Service) error {
 			return fmt.Errorf("%w; mount its disk, or create the directory", err)
 		}
 	}
-	for _, path := range p.present {
+	for _, path := range append(p.present, p.node.OperatorTokenFile, p.node.CallbackProxyPasswordFile, p.node.BackupRecipientsFile) {
 		if err := share(path, gid); err != nil {
 			return err
 		}
@@ -107,8 +107,11 @@ func (p *plan) apply(svc *service.Service) error {
 
 // share lets the service read a file that root has copied into the service's own directory.
 func share(path string, gid int) error {
+	if !strings.HasPrefix(filepath.Clean(path), configDir) {
+		return nil
+	}
 	info, err := os.Lstat(path)
-	if err != nil || !info.Mode().IsRegular() || !strings.HasPrefix(path, configDir) {
+	if err != nil || !info.Mode().IsRegular() {
 		return err
 	}
 	if owner := info.Sys().(*syscall.Stat_t); owner.Uid != 0 || info.Mode()&0o004 != 0 || owner.Gid != 0 && info.Mode()&0o040 != 0 {
