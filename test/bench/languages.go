@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -13,8 +14,9 @@ import (
 type language struct {
 	prefix       string // of the names of its rows
 	redisLibrary string
-	// install builds the worker in dir, from the checkout at root.
-	install func(ctx context.Context, root, dir string) (workerProgram, error)
+	checkout     string // whose client is measured; empty for this one
+	// install builds the worker of the checkout at root in dir, with the client of the checkout at clients.
+	install func(ctx context.Context, root, clients, dir string) (workerProgram, error)
 	program workerProgram
 	err     error // of install
 }
@@ -26,21 +28,33 @@ type workerProgram struct {
 	version      string // of the interpreter
 }
 
+// from returns the language with the client of another checkout, if one is named.
+func (l *language) from(checkout string) *language {
+	if checkout == "" {
+		return l
+	}
+	return &language{prefix: l.prefix, install: l.install, checkout: checkout}
+}
+
 // prepare installs the worker once for all rows of the language.
 func (l *language) prepare(ctx context.Context, programs string) error {
 	if l.program.path != "" || l.err != nil {
 		return l.err
 	}
-	root, err := exec.CommandContext(ctx, "go", "list", "-m", "-f", "{{.Dir}}", "github.com/syllecta/syllecta").Output()
+	said, err := exec.CommandContext(ctx, "go", "list", "-m", "-f", "{{.Dir}}", "github.com/syllecta/syllecta").Output()
 	if err != nil {
 		return complaint("looking for the source", err, nil)
 	}
-	l.program, l.err = l.install(ctx, strings.TrimSpace(string(root)), filepath.Join(programs, l.prefix+"worker"))
+	root, dir := strings.TrimSpace(string(said)), filepath.Join(programs, l.prefix+"worker")
+	if l.checkout != "" {
+		dir += baselineSuffix
+	}
+	l.program, l.err = l.install(ctx, root, cmp.Or(l.checkout, root), dir)
 	return l.err
 }
 
 // installTypeScript builds the client by its own script, so that the worker imports the package that users get.
-func installTypeScript(ctx context.Context, root, dir string) (workerProgram, error) {
+func installTypeScript(ctx context.Context, root, clients, dir string) (workerProgram, error) {
 	node, nodeErr := findProgram("node")
 	npm, npmErr := findProgram("npm")
 	if err := errors.Join(nodeErr, npmErr); err != nil {
@@ -53,7 +67,7 @@ func installTypeScript(ctx context.Context, root, dir string) (workerProgram, er
 		return workerProgram{}, err
 	}
 	ours := filepath.Join(dir, "node_modules/syllecta")
-	if err := copyPackage(ours, filepath.Join(root, "api/client/js")); err != nil {
+	if err := copyPackage(ours, filepath.Join(clients, "api/client/js")); err != nil {
 		return workerProgram{}, err
 	}
 	if err := runIn(ctx, ours, "building api/client/js", node, "build.js"); err != nil {
@@ -86,7 +100,7 @@ func copyPackage(to, from string) error {
 	return err
 }
 
-func installPython(ctx context.Context, root, dir string) (workerProgram, error) {
+func installPython(ctx context.Context, root, clients, dir string) (workerProgram, error) {
 	python, err := findProgram("python3")
 	if err != nil {
 		return workerProgram{}, err
@@ -99,7 +113,7 @@ func installPython(ctx context.Context, root, dir string) (workerProgram, error)
 	}
 	version, err := versionOf(ctx, python, "--version")
 	return workerProgram{path: python, script: filepath.Join(source, "worker.py"), version: version, environment: []string{
-		"PYTHONPATH=" + filepath.Join(root, "api/client/python") + ":" + dir, "PYTHONDONTWRITEBYTECODE=1",
+		"PYTHONPATH=" + filepath.Join(clients, "api/client/python") + ":" + dir, "PYTHONDONTWRITEBYTECODE=1",
 	}}, err
 }
 
@@ -111,8 +125,9 @@ type languageClient struct {
 
 func (c languageClient) name() string { return c.language.prefix + clientRow + c.suffix }
 
-func (languageClient) settings() string {
-	return "three nodes of Syllecta, defaults; `once` of this checkout's client, one client in one process for all workers"
+func (c languageClient) settings() string {
+	return "three nodes of Syllecta, defaults; `once` of the client in " + cmp.Or(c.language.checkout, "this checkout") +
+		", one client in one process for all workers"
 }
 
 func (languageClient) work() []string { return []string{jobWork} }

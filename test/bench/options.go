@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -42,6 +43,7 @@ type options struct {
 	dir         string        // where the temporary directory is made
 	syllecta    string        // our binary; empty builds it
 	baseline    string        // a second binary of ours; empty for none
+	clients     string        // a checkout with the TypeScript and Python clients of the baseline; empty for this one
 	json        string        // file for the raw results; empty for none
 
 	latency  latencyRun
@@ -71,6 +73,12 @@ func parseOptions(args []string, output io.Writer) (options, error) {
 	flags.StringVar(&o.dir, "dir", os.TempDir(), "`directory`, on a real disk, for everybody's data")
 	flags.StringVar(&o.syllecta, "syllecta", "", "`path` of our binary (default: build it)")
 	flags.StringVar(&o.baseline, "baseline", "", "`path` of another binary of ours to measure beside it")
+	flags.Func("baseline-clients", "`directory` of another checkout, whose TypeScript and Python clients to measure beside ours", func(dir string) (err error) {
+		if o.clients, err = filepath.Abs(dir); err == nil {
+			_, err = os.Stat(filepath.Join(dir, "api/client"))
+		}
+		return err
+	})
 	flags.StringVar(&o.json, "json", "", "`file` for the results of every turn")
 	o.latency.define(flags)
 	o.failover.define(flags)
@@ -164,7 +172,7 @@ func chosen(name, list string, known []string, into *[]string) error {
 // wants reports whether a peer is to be measured.
 func (o options) wants(name string) bool {
 	name, isBaseline := strings.CutSuffix(name, baselineSuffix)
-	if isBaseline && o.baseline == "" {
+	if isBaseline && o.baseline == "" && (o.clients == "" || languageOf(name) == "") {
 		return false
 	}
 	return len(o.only) == 0 || slices.Contains(o.only, name)

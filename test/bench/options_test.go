@@ -73,10 +73,11 @@ func TestPeersAreThoseThatAreWanted(t *testing.T) {
 		"-work claim":                          "syllecta go-client lock-listener etcd nats postgres redis redis-wait",
 		"-baseline b -work claim": "syllecta syllecta-baseline go-client go-client-baseline lock-listener lock-listener-baseline " +
 			"etcd nats postgres redis redis-wait",
-		"-only redis-wait,etcd":               "etcd redis-wait",
-		"-work replay":                        "syllecta go-client",
-		"-baseline b -only syllecta,etcd":     "syllecta syllecta-baseline etcd",
-		"-syllecta s -only syllecta,postgres": "syllecta postgres",
+		"-only redis-wait,etcd": "etcd redis-wait",
+		"-work replay":          "syllecta go-client",
+		"-baseline-clients ../.. -only go-client,ts-client": "go-client ts-client ts-client-baseline",
+		"-baseline b -only syllecta,etcd":                   "syllecta syllecta-baseline etcd",
+		"-syllecta s -only syllecta,postgres":               "syllecta postgres",
 	} {
 		o, err := parseOptions(strings.Fields(args), io.Discard)
 		if err != nil {

@@ -92,7 +92,7 @@ const (
 	ourName      = "syllecta"      // our nodes, called over plain HTTP
 	goClientName = "go-client"     // our nodes, called through api/client
 	listenerName = "lock-listener" // our nodes, called by a Redis client
-	// baselineSuffix follows these names for the binary of -baseline.
+	// baselineSuffix follows these names for the binary of -baseline, and the clients of -baseline-clients.
 	baselineSuffix = "-baseline"
 )
 
@@ -117,13 +117,16 @@ func newPeers(o options) []peer {
 	results, all := newOrders(o.resultBytes), tasks(o)
 	ours := &syllecta{given: o.syllecta != "", binary: o.syllecta, preload: o.preload, orders: results}
 	before := &syllecta{suffix: baselineSuffix, given: true, binary: o.baseline, preload: o.preload, orders: results}
+	if o.baseline == "" { // only the clients differ
+		before.given, before.binary = ours.given, ours.binary
+	}
 	ts := &language{prefix: tsPrefix, install: installTypeScript, redisLibrary: "ioredis, one connection for all workers"}
 	python := &language{prefix: pythonPrefix, install: installPython, redisLibrary: "redis-py with asyncio, a connection for each worker"}
 	return slices.DeleteFunc([]peer{
 		ours, before, goClient{ours}, goClient{before}, lockListener{ours}, lockListener{before},
 		&etcd{}, &nats{}, &postgres{maxConnections: o.mostConnections()}, &redis{}, &redis{replicas: 2},
-		languageClient{ours, ts}, languageClient{before, ts}, languageRedis{&redis{}, ts},
-		languageClient{ours, python}, languageClient{before, python}, languageRedis{&redis{}, python},
+		languageClient{ours, ts}, languageClient{before, ts.from(o.clients)}, languageRedis{&redis{}, ts},
+		languageClient{ours, python}, languageClient{before, python.from(o.clients)}, languageRedis{&redis{}, python},
 	}, func(p peer) bool {
 		hasWork := slices.ContainsFunc(all, func(t task) bool { return slices.Contains(p.work(), t.Scenario) })
 		return !hasWork || !o.wants(p.name())
