@@ -8,7 +8,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/pipeline"
 )
 
-//go:generate go test -run OpenAPI -write-openapi
+//go:generate go test -run ^TestOpenAPI$ -write-openapi
 
 // openAPI is the description of the API. Package apidoc makes it from the table of routes and the types.
 //

@@ -51,7 +51,7 @@ func drawCommand(t *rapid.T, types int64) Command {
 			[]*State{nil, new(StateAbsent), new(StateLocked), new(StateLapsed)}[number(0, 3, "state")],
 		}
 	case 3:
-		return Renew{id, tk, lease, flag, number(0, 1, "new attempt") == 1}
+		return Renew{id, tk, lease, flag, number(0, 1, "new attempt") == 1, false}
 	case 4:
 		return Release{id, tk}
 	case 5:

@@ -99,6 +99,7 @@ func (m *Machine) claim(d decoder, r *Result) {
 		m.grant(&c, key, &held, r)
 	case bytes.Equal(held.Owner, c.owner):
 		r.Reentered = true
+		m.locks.SetDeclined(&held, false, held.WasDeclined) // its owner may now work again
 		m.granted(&held, r)
 	default:
 		heldByAnother(&held, m.clockMs, r)
@@ -135,6 +136,7 @@ func (m *Machine) grant(c *claimView, key store.Key, old *store.Lock, r *Result)
 			l.BegunMs, l.Earlier = old.WorkBegunMs(), old.Holder()
 			l.SoleOwner = (old.Attempt == 1 || old.SoleOwner) && bytes.Equal(old.Owner, c.owner)
 		}
+		l.WasDeclined = old.Declined
 	}
 	if m.directory.HasLevel(Level5) {
 		l.Attempt = attempt
@@ -153,7 +155,7 @@ func (m *Machine) granted(l *store.Lock, r *Result) {
 	r.Fence = l.Fence
 	r.Attempt = l.Attempt
 	if l.Attempt > 1 {
-		r.EarlierAttemptMs, r.SoleOwner = l.BegunMs, l.SoleOwner
+		r.EarlierAttemptMs, r.SoleOwner, r.EarlierDeclined = l.BegunMs, l.SoleOwner, l.WasDeclined
 	}
 	r.LeaseMs = l.RemainingMs(m.clockMs)
 	r.LeaseEndMs = l.LeaseEndMs

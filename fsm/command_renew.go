@@ -11,10 +11,16 @@ type Renew struct {
 	KeepLease bool
 	// NewAttempt says that the holder begins the work now. The next takeover gets this date. It needs Level6.
 	NewAttempt bool
+	// Declined says that the work has ended with a plain error. The next takeover learns that, unless a new attempt begins first.
+	// It needs Level7.
+	Declined bool
 }
 
-// RequiredLevel is Level6 for a new attempt.
+// RequiredLevel is Level6 for a new attempt, and Level7 for a declined one.
 func (c Renew) RequiredLevel() uint32 {
+	if c.Declined {
+		return Level7
+	}
 	if c.NewAttempt {
 		return Level6
 	}
@@ -31,6 +37,9 @@ func (c Renew) appendPayload(b []byte) []byte {
 	if c.RequiredLevel() >= Level6 {
 		b = appendBool(b, c.NewAttempt)
 	}
+	if c.RequiredLevel() >= Level7 {
+		b = appendBool(b, c.Declined)
+	}
 	return b
 }
 
@@ -38,7 +47,9 @@ func (c Renew) appendPayload(b []byte) []byte {
 func (d *decoder) renew() (idView, Renew) {
 	id, c := d.recordID(), Renew{Token: d.token(), LeaseMs: d.lease(), KeepLease: d.bool("keep lease")}
 	if d.version >= Level6 {
-		if c.NewAttempt = d.bool("new attempt"); c.RequiredLevel() < Level6 {
+		c.NewAttempt = d.bool("new attempt")
+		c.Declined = d.version >= Level7 && d.bool("declined")
+		if c.RequiredLevel() < uint32(d.version) {
 			d.fail("version of a renewal")
 		}
 	}
@@ -65,6 +76,9 @@ func (m *Machine) renew(d decoder, r *Result) {
 	}
 	if c.NewAttempt && m.directory.HasLevel(Level6) {
 		m.locks.SetBegun(&held, m.wallMs())
+		m.locks.SetDeclined(&held, false, false)
+	} else if c.Declined && m.directory.HasLevel(Level7) {
+		m.locks.SetDeclined(&held, true, held.WasDeclined)
 	}
 	lease := held.LeaseMs
 	if !c.KeepLease {

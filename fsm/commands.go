@@ -119,7 +119,7 @@ func init() {
 
 		TypeClaim:    {decode: decodeClaim, check: checkClaim, apply: (*Machine).claim},
 		TypeComplete: {decode: decodeComplete, check: checkComplete, apply: (*Machine).complete, byActor: true},
-		TypeRenew:    {decode: decodeRenew, check: checkRenew, apply: (*Machine).renew, later: versions{Level6}},
+		TypeRenew:    {decode: decodeRenew, check: checkRenew, apply: (*Machine).renew, later: versions{Level6, Level7}},
 		TypeRelease:  {decode: decodeRelease, check: checkRelease, apply: (*Machine).release},
 		TypeDelete:   {decode: decodeDelete, check: checkDelete, apply: (*Machine).delete, byActor: true}, // notes an erasure itself
 

@@ -1,6 +1,9 @@
 package fsm
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestTakeoversInheritTheEarlierAttempt(t *testing.T) {
 	t.Parallel()
@@ -129,5 +132,42 @@ func TestRecordsNameTheEarlierHolder(t *testing.T) {
 		j.apply(0, Complete{ID: recordID("k"), Token: tok(3), Status: 200, Headers: []byte("{}"), Body: []byte("1"), TTLMs: dayMs})
 		j.m = mustRestore(t, written(t, j.m.Snapshot()))
 		expect("the result", j.m.View(recordID("k")).Record.Earlier)
+	}
+}
+
+func TestATakeoverLearnsOfADecline(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		level uint32
+		steps string // after the first claim
+		want  bool   // of the last claim
+	}{
+		{Level7, "takeover", false},
+		{Level7, "decline takeover", true},
+		{Level6, "decline takeover", false},
+		{Level7, "decline renew takeover", true},
+		{Level7, "decline begin takeover", false},
+		{Level7, "decline reenter takeover", false},
+		{Level7, "decline takeover reenter", true},
+		{Level7, "decline takeover begin reenter", false},
+		{Level7, "decline takeover takeover", false},
+		{Level7, "decline takeover decline takeover", true},
+		{Level7, "decline expire", false},
+	} {
+		j, c := newJournal(t), claimBy("a", tok(99))
+		j.apply(0, RaiseFeatureLevel{Level: tt.level, Version: "v"})
+		last := j.apply(noon2026, c)
+		for i, step := range strings.Fields(tt.steps) {
+			if after, claims := map[string]int64{"reenter": 0, "takeover": leaseMs, "expire": 3 * dayMs}[step]; claims {
+				c.Token = tok(byte(i + 1))
+				last = j.apply(j.m.ClockMs()+after, c)
+			} else {
+				j.apply(0, Renew{ID: c.ID, Token: last.Token, KeepLease: true, Declined: step == "decline", NewAttempt: step == "begin"})
+			}
+			j.m = mustRestore(t, written(t, j.m.Snapshot()))
+		}
+		if last.Outcome != Granted || last.EarlierDeclined != tt.want {
+			t.Errorf("%+v: got %+v", tt, last)
+		}
 	}
 }

@@ -138,6 +138,7 @@ var goldenCommands = []goldenCommand{
 	{"put_destination", goldenDestination},
 	{"put_source_all", PutSource{Source: aSource(), IfRevision: 4, AllDestinations: true}},
 	{"renew_new_attempt", Renew{ID: newID(1, "s", "k"), Token: Token{7}, KeepLease: true, NewAttempt: true}},
+	{"renew_declined", Renew{ID: newID(1, "s", "k"), Token: Token{7}, LeaseMs: MinLeaseMs, Declined: true}},
 	{"accept_event_routed", AcceptEvent{Tenant: 1, Source: 1, Nonce: 11, ProviderID: "evt_1", Routing: Routing{"page.echo", 77}}},
 	{"accept_event_unrepeated", AcceptEvent{Tenant: 1, Source: 1, Nonce: 12, ProviderID: "evt_1", Repeats: RepeatsNever}},
 	{"accept_event_renamed", AcceptEvent{Tenant: 1, Source: 1, Nonce: 13, ProviderID: "evt_1", Former: FormerID{"sha256:0f", "1e"}}},

@@ -10,6 +10,7 @@ import (
 var (
 	toLevel5 = RaiseFeatureLevel{Level: Level5, Version: "0.5.0"}
 	toLevel6 = RaiseFeatureLevel{Level: Level6, Version: "0.6.0"}
+	toLevel7 = RaiseFeatureLevel{Level: Level7, Version: "0.7.0"}
 )
 
 // atLevel5 is connected with all that level 5 stores. Its golden file is released, so it must never change.
@@ -77,6 +78,21 @@ func atLevel6(tb testing.TB) *journal {
 	return j
 }
 
+// atLevel7 is atLevel6 with all that level 7 stores. A golden file holds it.
+func atLevel7(tb testing.TB) *journal {
+	j := atLevel6(tb)
+	j.apply(0, toLevel7)
+	c := Claim{ID: RecordID{Tenant: 1, Scope: "cards"}, Owner: "a", Token: tok(71), LeaseMs: MinLeaseMs, TTLMs: dayMs}
+	for _, c.ID.Key = range []string{"declined", "taken"} {
+		j.apply(0, c)
+		j.apply(0, Renew{ID: c.ID, Token: c.Token, KeepLease: true, Declined: true})
+	}
+	if r := j.apply(j.m.ClockMs()+MinLeaseMs, c); !r.EarlierDeclined {
+		tb.Fatalf("the takeover gave %+v", r)
+	}
+	return j
+}
+
 func TestGrantsCountTakeovers(t *testing.T) {
 	t.Parallel()
 	j := connectedJournal(t, Plan{})
@@ -101,6 +117,7 @@ func TestGrantsCountTakeovers(t *testing.T) {
 
 func TestGoldenSnapshotOfLevel5(t *testing.T) { wantGoldenSnapshot(t, "snapshot_v5", atLevel5) }
 func TestGoldenSnapshotOfLevel6(t *testing.T) { wantGoldenSnapshot(t, "snapshot_v6", atLevel6) }
+func TestGoldenSnapshotOfLevel7(t *testing.T) { wantGoldenSnapshot(t, "snapshot_v7", atLevel7) }
 
 func wantGoldenSnapshot(t *testing.T, name string, state func(testing.TB) *journal) {
 	t.Parallel()

@@ -157,6 +157,9 @@ func (s *Snapshot) writeLocks(w *snapshot.Writer) error {
 			b = appendBool(binary.AppendVarint(b, l.BegunMs), l.SoleOwner)
 			b = appendString(b, string(l.Earlier))
 		}
+		if s.directory.HasLevel(Level7) {
+			b = appendBool(appendBool(b, l.Declined), l.WasDeclined)
+		}
 		if err := w.Append(b); err != nil {
 			return err
 		}
@@ -190,6 +193,9 @@ func (s *sectionReader) readLock(d *decoder) error {
 		if l.Earlier = Holder(d.string(0, store.MaxHolderBytes, "earlier holder")); l.Earlier != "" && !l.Earlier.Valid() {
 			d.fail("earlier holder")
 		}
+	}
+	if d.version >= Level7 {
+		l.Declined, l.WasDeclined = d.bool("declined"), d.bool("was declined")
 	}
 	if _, ok := l.ID(); !ok {
 		d.fail("lock key")

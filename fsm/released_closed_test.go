@@ -16,7 +16,7 @@ import (
 const lastReleasedLevel = Level6
 
 // usesOfReleasedLevels says how often the code of this package names each released level. Only a refactoring may change a count.
-var usesOfReleasedLevels = map[string]int{"Level5": 57, "Level6": 80}
+var usesOfReleasedLevels = map[string]int{"Level5": 57, "Level6": 79}
 
 const useNextLevel = "a released level never changes, so use the next one, as .github/CONTRIBUTING.md describes"
 

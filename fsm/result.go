@@ -78,6 +78,8 @@ type Result struct {
 	EarlierAttemptMs int64
 	// SoleOwner says that all holders of a lock that was taken over had the claim's owner. It needs Level6, and the digest does not hash it.
 	SoleOwner bool
+	// EarlierDeclined says that the claim took over a lock that [Renew.Declined] had marked. The digest does not hash it.
+	EarlierDeclined bool
 
 	Token Token
 	// Fence rises with every lock that the cluster grants. It stays below 2^53, so that JSON numbers hold it exactly.

@@ -46,6 +46,9 @@ type ClaimResult struct {
 	// SoleOwner says that all holders of this lock had the claim's owner, so the claim took over only from its own repetitions. If that
 	// owner never began the work, it may release the lock. Only a takeover has it, from feature level 6 on.
 	SoleOwner bool `json:"soleOwner,omitzero"`
+	// EarlierDeclined says that the claim took over a lock whose holder had renewed with declined. Each grant of a lock with a
+	// fingerprint has it, from feature level 7 on.
+	EarlierDeclined *bool `json:"earlierDeclined,omitzero"`
 
 	// RetryAfterMs is how long to wait before the next claim, if another client holds the lock.
 	RetryAfterMs int64 `json:"retryAfterMs,omitzero"`
@@ -190,6 +193,9 @@ type HeldLock struct {
 	// NewAttempt says in a renewal that the holder has found no earlier work, and begins now. The next takeover gets this time as
 	// earlierAttemptAt. Send it only if the grant had earlierAttemptAt, because older servers refuse the field.
 	NewAttempt bool `json:"newAttempt,omitzero"`
+	// Declined says in a renewal that the work has ended with a plain error, such as a declined card. The next takeover gets
+	// earlierDeclined, unless the holder claims again or sends newAttempt. Send it only if the grant had that field.
+	Declined bool `json:"declined,omitzero"`
 }
 
 // RenewedLock is a lock whose lease begins anew.

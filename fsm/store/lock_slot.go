@@ -17,7 +17,7 @@ const (
 )
 
 // The flags of a lockSlot.
-const slotSoleOwner, slotHasEarlier = 1, 2
+const slotSoleOwner, slotHasEarlier, slotDeclined, slotWasDeclined = 1, 2, 4, 8
 
 func lockSlotBytes(l *Lock) int {
 	return lockHeaderBytes + len(l.Key) + len(l.Fingerprint) + len(l.Owner) + l.Earlier.size()
@@ -54,6 +54,18 @@ func (s lockSlot) setLease(leaseMs, leaseEndMs int64) {
 }
 
 func (s lockSlot) setBegun(dateMs int64) { binary.LittleEndian.PutUint64(s[87:], uint64(dateMs)) }
+
+func (s lockSlot) setFlags(l *Lock) {
+	s[95] = bitIf(l.SoleOwner, slotSoleOwner) | bitIf(l.Earlier != "", slotHasEarlier) |
+		bitIf(l.Declined, slotDeclined) | bitIf(l.WasDeclined, slotWasDeclined)
+}
+
+func bitIf(set bool, bit byte) byte {
+	if set {
+		return bit
+	}
+	return 0
+}
 
 func (s lockSlot) key() []byte {
 	end := lockHeaderBytes + int(binary.LittleEndian.Uint16(s[80:]))
@@ -92,6 +104,8 @@ func (s lockSlot) lock() Lock {
 		Attempt:     le.Uint16(s[85:]),
 		BegunMs:     int64(le.Uint64(s[87:])),
 		SoleOwner:   s[95]&slotSoleOwner != 0,
+		Declined:    s[95]&slotDeclined != 0,
+		WasDeclined: s[95]&slotWasDeclined != 0,
 		Earlier:     earlier,
 	}
 }
@@ -110,12 +124,7 @@ func (s lockSlot) set(l *Lock) {
 	s[84] = byte(len(l.Owner))
 	le.PutUint16(s[85:], l.Attempt)
 	s.setBegun(l.BegunMs)
-	if s[95] = 0; l.SoleOwner {
-		s[95] = slotSoleOwner
-	}
-	if l.Earlier != "" {
-		s[95] |= slotHasEarlier
-	}
+	s.setFlags(l)
 	n := lockHeaderBytes
 	n += copy(s[n:], l.Key)
 	n += copy(s[n:], l.Fingerprint)

@@ -18,6 +18,8 @@ type Lock struct {
 	Attempt     uint16 // 1 for the first holder, and one more with each takeover; 0 if that is unknown
 	BegunMs     int64  // a date that a takeover inherited or a renewal set, or 0; see WorkBegunMs
 	SoleOwner   bool   // the lock was taken over, and all of its holders are known to have had this owner
+	Declined    bool   // the holder has said that its work ended with a plain error
+	WasDeclined bool   // the lock from which this one took over was declined, and no attempt has begun since
 	Earlier     Holder // from whom the lock was taken over last. It does not count for Size.
 
 	// Get sets ref and hash, so that Remove and SetLease need no lookup. ref is 0 for a lock that is not from Get.
@@ -157,6 +159,14 @@ func (t *Locks) SetLease(l *Lock, leaseMs, leaseEndMs, nowMs int64) ExpiryChange
 
 // SetBegun changes BegunMs of a lock that Get returned. The lock keeps its place, so SetLease may follow.
 func (t *Locks) SetBegun(l *Lock, dateMs int64) { t.pages.write(l.ref).setBegun(dateMs) }
+
+// SetDeclined changes Declined and WasDeclined, as SetBegun changes its field.
+func (t *Locks) SetDeclined(l *Lock, is, was bool) {
+	if l.Declined != is || l.WasDeclined != was {
+		l.Declined, l.WasDeclined = is, was
+		t.pages.write(l.ref).setFlags(l)
+	}
+}
 
 func (t *Locks) setLease(ref lockRef, leaseMs, leaseEndMs, nowMs int64) ExpiryChange {
 	s := t.pages.write(ref)

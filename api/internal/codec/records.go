@@ -297,6 +297,9 @@ func AppendClaimResult(b []byte, r *types.ClaimResult) []byte {
 		if r.SoleOwner {
 			b = append(b, `,"soleOwner":true`...)
 		}
+		if r.EarlierDeclined != nil {
+			b = AppendBoolField(b, "earlierDeclined", *r.EarlierDeclined)
+		}
 	} else {
 		b = appendIntField(b, "retryAfterMs", r.RetryAfterMs)
 		b = appendLeaseRemaining(b, r.LeaseRemainingMs)

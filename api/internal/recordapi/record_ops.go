@@ -77,6 +77,7 @@ func (c *caller) renewal(in *types.HeldLock) fsm.Renew {
 		cmd.LeaseMs = *in.LockMs
 	}
 	cmd.NewAttempt = in.NewAttempt && c.Node().Directory().HasLevel(fsm.Level6) // a lower level renews all the same
+	cmd.Declined = in.Declined && c.Node().Directory().HasLevel(fsm.Level7)
 	return cmd
 }
 

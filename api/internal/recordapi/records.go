@@ -238,6 +238,9 @@ func (c *caller) claimResultOf(r *fsm.Result) types.ClaimResult {
 		if r.Attempt > 1 && c.Node().Directory().HasLevel(fsm.Level5) {
 			out.Takeovers = takeoversOf(r.Attempt)
 		}
+		if r.Fingerprint != "" && out.Takeover != nil && c.Node().Directory().HasLevel(fsm.Level7) {
+			out.EarlierDeclined = new(r.EarlierDeclined)
+		}
 		return out
 	case fsm.Cached:
 		return types.ClaimResult{Cached: true, Record: recordOf(&r.Record)}

@@ -61,3 +61,30 @@ func TestTakeoverTellsOfEarlierAttempts(t *testing.T) {
 		}
 	}
 }
+
+func TestADeclineNeedsLevel7(t *testing.T) {
+	t.Parallel()
+	for level, want := range map[uint32]string{fsm.Level6: "<nil> <nil>", fsm.Level7: "false true"} {
+		n, key := fakenode.New(t, "n1")
+		n.Apply(fsm.RaiseFeatureLevel{Level: level, Version: "v"})
+		s := apitest.NewServer(t, n, nil)
+		send := func(kind, fields string) (r map[string]any) {
+			results, _ := apitest.SendBatch(t, s, key, fmt.Sprintf(`{%q:{"scope":"s","key":"k",%s}}`, kind, fields))
+			if err := json.Unmarshal(results[0], &r); err != nil || r["leaseMs"] == nil {
+				t.Fatalf("level %d: the %s got %s", level, kind, results[0])
+			}
+			return r
+		}
+		first := send("claim", `"fingerprint":"f"`)
+		send("renew", fmt.Sprintf(`"token":%q,"declined":true`, first["token"]))
+		n.Advance(time.Minute)
+		if got := fmt.Sprint(first["earlierDeclined"], send("claim", `"fingerprint":"f"`)["earlierDeclined"]); got != want {
+			t.Errorf("level %d: the grants have %s, want %s", level, got, want)
+		}
+		for _, c := range n.Proposed() {
+			if fsm.RequiredLevel(c.Command) > level {
+				t.Errorf("level %d: older nodes cannot apply %+v", level, c.Command)
+			}
+		}
+	}
+}
