@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/syllecta/syllecta/api/client"
@@ -100,13 +101,15 @@ func New(c *client.Client, config Config) (func(http.Handler) http.Handler, erro
 	config.DocsURL = cmp.Or(config.DocsURL, draftURL)
 	config.Logger = cmp.Or(config.Logger, slog.Default()).With("scope", config.Scope)
 	config.Methods = strings.Fields(strings.ToUpper(cmp.Or(strings.Join(config.Methods, " "), "POST PATCH")))
-	return func(next http.Handler) http.Handler { return &middleware{config, c, next} }, nil
+	late := new(sync.Map)
+	return func(next http.Handler) http.Handler { return &middleware{config, c, next, late} }, nil
 }
 
 type middleware struct {
 	Config
 	client *client.Client
 	next   http.Handler
+	late   *sync.Map // by key, a channel that is closed when reportLate has ended
 }
 
 func (m *middleware) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -140,6 +143,7 @@ func (m *middleware) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	// A claim that ended with the customer's connection could leave a lock without a holder.
 	ctx, cancel := withDeadlineOnly(r.Context())
 	defer cancel()
+	m.awaitLate(ctx, key)
 	for claims := 1; ; claims++ {
 		claim, err := m.claim(ctx, r, body, key)
 		if claim.Lock != nil {
@@ -235,7 +239,12 @@ func (m *middleware) run(ctx context.Context, out http.ResponseWriter, r *http.R
 	ctx, interrupt := context.WithCancel(context.WithValue(ctx, m.heldKey(r, key), lock))
 	defer interrupt()
 	working, stop := lock.KeepAlive(ctx)
-	defer stop()
+	defer func() {
+		if w.late == nil {
+			stop()
+		}
+		w.left = w.late != nil || !w.ended // after a panic, Echo writes its 500 here
+	}()
 	var calls callWatch
 	if m.AtMostOnce { // after KeepAlive, because a renewal is no call of the handler
 		working = calls.in(working)
@@ -259,6 +268,11 @@ func (m *middleware) run(ctx context.Context, out http.ResponseWriter, r *http.R
 	if w.status == 0 && body.broken.Load() {
 		m.refuse(w, http.StatusBadRequest, "the body is incomplete")
 	}
+	if w.status == 0 && underEcho() {
+		body.drain(out)
+		m.reportLate(r.Context(), attempt{key, lock, body.sum(), &calls}, w, stop)
+		return nil
+	}
 	w.WriteHeader(http.StatusOK)
 	// A complaint about half a body must not become the response to the retry, which has the same fingerprint.
 	cutOff := body.broken.Load() && w.status >= http.StatusBadRequest && w.status < http.StatusInternalServerError
@@ -266,26 +280,39 @@ func (m *middleware) run(ctx context.Context, out http.ResponseWriter, r *http.R
 		body.drain(out)
 	}
 
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), saveTimeout)
-	defer cancel()
-	switch {
-	case m.keeps(w.status, w.header) && !cutOff:
-		if err := w.save(ctx, lock, body.sum()); err != nil {
-			m.Logger.ErrorContext(ctx, "cannot save the response; unless a save in the background succeeds, the handler may run twice", "key", key, "error", err)
-		}
-	case errors.Is(context.Cause(working), client.ErrLockLost): // the lapsed lock shows that the work may be half done
-	case m.AtMostOnce && (calls.interrupted(working, w.status) || m.isAmbiguous(w.status)):
-	case w.watch.mayStillRun(w.status):
-		m.Logger.WarnContext(ctx, "the handler may still run after a timeout, so the key stays locked until the lease expires; "+
-			"put the timeout outside the idempotency middleware", "key", key)
-	default:
-		if err := lock.Release(ctx); err != nil {
-			m.Logger.WarnContext(ctx, "cannot release the key", "key", key, "error", err)
-		}
-	}
+	m.report(working, attempt{key, lock, body.sum(), &calls}, w, cutOff)
 	w.onSend = func() {} // nothing is left to interrupt, and watching the customer costs a goroutine
 	w.send()
 	return nil
+}
+
+// attempt is one run of the handler.
+type attempt struct {
+	key     string
+	lock    *client.Lock
+	request string // the hash of its canonical form
+	calls   *callWatch
+}
+
+// report saves the handler's response, or ends the lock as that response asks.
+func (m *middleware) report(working context.Context, a attempt, w *recorder, cutOff bool) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(working), saveTimeout)
+	defer cancel()
+	switch {
+	case m.keeps(w.status, w.header) && !cutOff:
+		if err := w.save(ctx, a.lock, a.request); err != nil {
+			m.Logger.ErrorContext(ctx, "cannot save the response; unless a save in the background succeeds, the handler may run twice", "key", a.key, "error", err)
+		}
+	case errors.Is(context.Cause(working), client.ErrLockLost): // the lapsed lock shows that the work may be half done
+	case m.AtMostOnce && (a.calls.interrupted(working, w.status) || m.isAmbiguous(w.status)):
+	case w.watch.mayStillRun(w.status):
+		m.Logger.WarnContext(ctx, "the handler may still run after a timeout, so the key stays locked until the lease expires; "+
+			"put the timeout outside the idempotency middleware", "key", a.key)
+	default:
+		if err := a.lock.Release(ctx); err != nil {
+			m.Logger.WarnContext(ctx, "cannot release the key", "key", a.key, "error", err)
+		}
+	}
 }
 
 // isAmbiguous reports whether a response with this status leaves it unknown if the work was done.

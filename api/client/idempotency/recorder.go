@@ -26,10 +26,17 @@ type recorder struct {
 	body    []byte
 	sent    bool
 	partial bool // body lacks something
+
+	ended bool          // the handler has returned
+	left  bool          // the middleware has returned without a response, so what the framework writes now passes through
+	late  *lateResponse // keeps a copy of that; nil after a panic
 }
 
 func (r *recorder) WriteHeader(status int) {
 	switch {
+	case r.left:
+		r.late.note(status, r.Header(), nil)
+		r.ResponseWriter.WriteHeader(status)
 	case r.status != 0:
 	case status < http.StatusOK: // such as 103 Early Hints
 		r.ResponseWriter.WriteHeader(status)
@@ -39,6 +46,10 @@ func (r *recorder) WriteHeader(status int) {
 }
 
 func (r *recorder) Write(b []byte) (int, error) {
+	if r.left {
+		r.late.note(http.StatusOK, r.Header(), b)
+		return r.ResponseWriter.Write(b)
+	}
 	r.WriteHeader(http.StatusOK)
 	r.watch.noteWrite(r.status)
 	if r.partial || len(r.body)+len(b) > maxBodyBytes {
@@ -60,8 +71,19 @@ func (r *recorder) stops(err error) bool {
 	return err != nil && (r.partial && !r.writesOn || r.watch.Err() != nil || isMisuse(err))
 }
 
+type statusWriter interface {
+	Status() int
+	Written() bool
+}
+
 // end notes that the handler has returned. One whose context has ended may have left a stream unfinished.
 func (r *recorder) end(method string) {
+	r.ended = true
+	// An adapter for gin that does not replace the framework's writer lets the handler write past the recorder.
+	if outer, ok := r.ResponseWriter.(statusWriter); ok && r.status == 0 && (outer.Written() || outer.Status() > http.StatusOK) {
+		r.WriteHeader(outer.Status())
+		r.sent, r.partial = true, outer.Written()
+	}
 	header := r.header
 	if r.status == 0 {
 		header = r.Header()
@@ -98,6 +120,9 @@ func (r *recorder) send() {
 func (r *recorder) Flush() { r.FlushError() }
 
 func (r *recorder) FlushError() error {
+	if r.left {
+		return http.NewResponseController(r.ResponseWriter).Flush()
+	}
 	r.WriteHeader(http.StatusOK)
 	r.send()
 	if err := http.NewResponseController(r.ResponseWriter).Flush(); r.stops(err) {
