@@ -198,6 +198,9 @@ func decodeGranted(body []byte) []types.BatchResult {
 			if after, first := strings.CutPrefix(rest, `,"takeover":false`); first {
 				rest, result.Takeover = after, new(false)
 			}
+			if after, first := strings.CutPrefix(rest, `,"earlierDeclined":false`); first {
+				rest, result.EarlierDeclined = after, new(false)
+			}
 			if ok && strings.HasPrefix(rest, fingerprint) { // the middleware's is a hash
 				result.Fingerprint = strings.Clone(hexAfter(fingerprint))
 				rest, ok = strings.CutPrefix(rest, `"`)

@@ -44,7 +44,7 @@ func FuzzDecodeGranted(f *testing.F) {
 	if len(decodeGranted([]byte(two))) != 2 {
 		f.Error("the usual response is not read")
 	}
-	const mixed = `{"results":[{"ok":true,"expiresAt":"2026-11-20T12:00:00.000Z"},` + granted + `,"takeover":false,"fingerprint":"0f"}]}`
+	const mixed = `{"results":[{"ok":true,"expiresAt":"2026-11-20T12:00:00.000Z"},` + granted + `,"takeover":false,"earlierDeclined":false,"fingerprint":"0f"}]}`
 	if len(decodeGranted([]byte(mixed))) != 2 {
 		f.Error("the usual response with a save is not read")
 	}

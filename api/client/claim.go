@@ -40,14 +40,16 @@ type claimRequest struct {
 	atMostOnce bool
 	usersOwner bool // the user may claim again with this owner, so the client never withdraws the claim
 	reconciles bool // the caller settles a doubt
-	// settlesOthers says that the caller also settles the doubt of another request, and then claims again.
-	settlesOthers  bool
-	ambiguousLease time.Duration // 0 is the whole lease
+	// settlesOthers says that the caller also takes over the lapsed lock of another request, to see whether it can end that lock.
+	settlesOthers    bool
+	reconcilesOthers bool
+	ambiguousLease   time.Duration // 0 is the whole lease
 	// unanswered is this claim, or the one for a takeover in its place, if it may have been granted without a response.
 	unanswered *claimRequest
 	// unused is a lock that an earlier round got, but could not renew.
 	unused    *Lock
 	failsOpen *func(error) bool // a pointer keeps the type comparable, as it was released
+	safe      *func(error) bool
 
 	reconcile, encode, decode any // the functions for Once, whose types depend on its value
 }
@@ -92,8 +94,7 @@ func OwnerPrefix(s string) ClaimOption {
 // AtMostOnce never takes over a lapsed lock, since its holder may have done the work. The claim gets [ErrOutcomeUnknown] until
 // somebody completes or deletes the record, or its TTL ends. All callers of the key must use it.
 //
-// [Once] then also lets the lock lapse if the work fails after its context has ended, or with a failure of network, I/O, time or
-// cancellation, however that is wrapped.
+// [Once] then also lets the lock lapse after an ambiguous failure of the work: see [SafeErrors].
 func AtMostOnce() ClaimOption { return func(r *claimRequest) { r.atMostOnce = true } }
 
 // FailOpen is for a caller of [Client.Claim] that does the work without a lock after the errors for which proceeds returns true.
@@ -106,8 +107,8 @@ func FailOpen(proceeds func(error) bool) ClaimOption {
 	}
 }
 
-// AmbiguousLease shortens the time for which [Once] with [Reconcile] keeps the lock after a failure of network, I/O, time or
-// cancellation, to no less than a second. The default is the whole [Lease], or a minute if that is for ever. A request of the work
+// AmbiguousLease shortens the time for which [Once] with [Reconcile] or [SafeErrors] keeps the lock after an ambiguous
+// failure, to no less than a second. The default is the whole [Lease], or a minute if that is for ever. A request of the work
 // that arrives after this time may take effect although reconcile has found nothing.
 func AmbiguousLease(d time.Duration) ClaimOption {
 	return func(r *claimRequest) { r.ambiguousLease = max(d, minLease) }
@@ -175,7 +176,7 @@ func (c *Client) poll(ctx context.Context, r *claimRequest) (Claim, error) {
 			return claim, err
 		}
 		if fake, ok := c.http.Transport.(waitSkipper); ok {
-			began = began.Add(-fake.SkipWait(r.Owner, r.Scope, r.Key, r.wait-time.Since(began)))
+			began = began.Add(-fake.SkipWait(ctx, r.Owner, r.Scope, r.Key, r.wait-time.Since(began)))
 		}
 		if !sleep(ctx, min(poll-time.Since(sent), r.wait-time.Since(began))) {
 			return Claim{}, context.Cause(ctx)
@@ -207,6 +208,9 @@ func (c *Client) ask(ctx context.Context, r *claimRequest, sent time.Time) (Clai
 		return Claim{RetryAfter: time.Duration(max(result.RetryAfterMs, 1)) * time.Millisecond}, nil
 	}
 	l := c.newLock(r, result, sent)
+	if fake, ok := c.http.Transport.(waitSkipper); ok {
+		l.whenEnded(fake.Holds(l.fence))
+	}
 	// After a long wait the client cannot tell how much of the lease is left.
 	if due, expires := l.renewalDue(); expires && due <= 0 {
 		if err := l.Renew(ctx); errors.Is(err, ErrLockLost) {
@@ -344,7 +348,8 @@ func callersPart(fingerprint string) string {
 
 // waitSkipper is the transport of clienttest, in which a wait can pass without sleeping.
 type waitSkipper interface {
-	SkipWait(owner, scope, key string, left time.Duration) time.Duration
+	SkipWait(ctx context.Context, owner, scope, key string, left time.Duration) time.Duration
+	Holds(fence uint64) (ended func())
 }
 
 // sleep reports whether the context has lasted for d.

@@ -1,8 +1,7 @@
 // Package client does work once, with the help of a Syllecta cluster.
 //
 //	c, err := client.New() // with SYLLECTA_SERVER and SYLLECTA_API_KEY in the environment
-//	receipt, err := client.Once(ctx, c, "charge-order", order.ID,
-//		func(ctx context.Context, l *client.Lock) (Receipt, error) { return charge(ctx, order, l.Fence()) })
+//	receipt, err := client.Once(ctx, c, "charge-order", order.ID, charge, client.Reconcile(findCharge), client.SafeErrors(isDeclined))
 //
 // Most programs need only [Once]. [Client.Lock] is a lock without a result, and [Client.Claim] leaves each step to the caller.
 // Share one Client: its concurrent claims, saves, renewals and releases travel together. Package clienttest has a client for tests.
@@ -14,8 +13,6 @@ package client
 
 import (
 	"cmp"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"net/http"
@@ -49,10 +46,11 @@ type Client struct {
 	once     bool
 	// preferred is the server that served the last request: the leader, if the servers redirect to it.
 	preferred *atomic.Int32
-	batcher   *batcher  // nil if each operation travels alone
-	batchAll  bool      // the program has asked for batches, whatever hooks it has
-	silence   *silence  // nil if each request is sent once
-	losses    *sync.Map // the warnings of warnOfLoss that were given
+	batcher   *batcher      // nil if each operation travels alone
+	batchAll  bool          // the program has asked for batches, whatever hooks it has
+	silence   *silence      // nil if each request is sent once
+	losses    *sync.Map     // the warnings of warnOfLoss that were given
+	guessed   *warnedScopes // in which an unknown error has freed a protected key
 	reports   *reportQueue
 }
 
@@ -164,7 +162,7 @@ func WithBatching() Option {
 // New returns a client. It reads the environment for what no option sets.
 func New(options ...Option) (*Client, error) {
 	c := &Client{preferred: new(atomic.Int32), batcher: new(batcher), silence: &silence{probes: map[string]*probe{}}, losses: new(sync.Map)}
-	c.timeout, c.reports = callTimeout, new(reportQueue)
+	c.timeout, c.reports, c.guessed = callTimeout, new(reportQueue), new(warnedScopes)
 	for _, set := range options {
 		if err := set(c); err != nil {
 			return nil, err
@@ -199,29 +197,6 @@ func New(options ...Option) (*Client, error) {
 	h.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	c.http = &h
 	return c, nil
-}
-
-// maxCAFileBytes is far more than the bundle of a system has.
-const maxCAFileBytes = 16 << 20
-
-// transportFor returns a transport that trusts only the CAs in a file, if one is named.
-func transportFor(caFile string) (*pool, error) {
-	caFile, err := input.Path(caFile)
-	if err != nil {
-		return nil, fmt.Errorf("CA file: %w", err)
-	}
-	if caFile == "" {
-		return defaultPool, nil
-	}
-	pem, err := input.ReadFile(caFile, maxCAFileBytes)
-	if err != nil {
-		return nil, fmt.Errorf("CA file: %w", err)
-	}
-	roots := x509.NewCertPool()
-	if !roots.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("CA file %s: it has no certificate in PEM", caFile)
-	}
-	return newPool(&tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}), nil
 }
 
 // ForTenant returns a client whose calls are about the tenant with that slug. It needs the admin token: an API key is always

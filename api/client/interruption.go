@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"os"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -42,8 +43,8 @@ func causes(err error) []error {
 	return all
 }
 
-// interrupts reports whether an error is a failure of network, I/O, time or cancellation. That says nothing about the effect: the
-// bank may have charged. An error with too many causes to look at counts as one.
+// interrupts reports whether an error is a failure of network, I/O, time, cancellation or a parser. That says nothing about the effect:
+// the bank may have charged. An error with too many causes to look at counts as one.
 func interrupts(err error) bool {
 	all := causes(err)
 	return len(all) == maxCauses || slices.ContainsFunc(all, isInterruption)
@@ -66,8 +67,11 @@ func isInterruption(err error) bool {
 	}
 	is, hasIs := err.(interface{ Is(error) bool })
 	return slices.ContainsFunc(interruptions, func(known error) bool { return err == known || hasIs && is.Is(known) }) ||
-		soundsInterrupted(err.Error()) || hasDoubtfulStatus(err)
+		soundsInterrupted(err.Error()) || hasDoubtfulStatus(err) || parserType.MatchString(reflect.TypeOf(err).String())
 }
+
+// parserType matches the errors of the parsers of JSON and XML, and of the libraries that imitate them. A parser fails on a gateway's page.
+var parserType = regexp.MustCompile(`\.(Syntax|Syntactic|Semantic|Unmarshal|UnmarshalType|MismatchType|Deserialization)Error$`)
 
 // hasDoubtfulStatus reports whether an SDK has made the error of a 408 or 5xx, which says nothing about the effect. The program's own
 // errors often have a StatusCode of 500, so there only a gateway's statuses count.
@@ -111,5 +115,7 @@ var interruptionPhrases = []string{
 	"connection reset", "connection refused", "connection timed out", "connection abort", "dial tcp", "read tcp", "write tcp",
 	"net/http: ", "http2: ", "http: server closed", "stream error: stream ID", "tls: ",
 	"code = Canceled", "code = DeadlineExceeded", "code = Unavailable", "code = Internal", // gRPC
+	"looking for beginning of", "after top-level value", " in literal ", "unexpected end of JSON", "json: cannot unmarshal", "error found in #",
+	"XML syntax error", "expected element type", "invalid wire-format", "gzip: invalid", "zlib: invalid", "flate: corrupt",
 	"driver: bad connection", "sql: connection is already closed",
 }

@@ -23,6 +23,8 @@ type Lock struct {
 	takeover         *bool // nil if the cluster cannot tell
 	soleOwner        bool  // all earlier holders were this claim, and began no work
 	earlierAttemptAt time.Time
+	earlierDeclined  *bool        // nil if the cluster cannot tell
+	declined         atomic.Bool  // Once knows that the last attempt has ended with a plain error
 	mismatch         *error       // set if the lock is that of another request
 	kept             atomic.Bool  // Complete or Abandon was called, even in vain
 	saves            atomic.Int64 // counts them, so that one in the background gives way to a later one
@@ -40,7 +42,7 @@ type Lock struct {
 func (c *Client) newLock(r *claimRequest, grant *types.ClaimResult, sent time.Time) *Lock {
 	return &Lock{
 		client: c, held: types.HeldLock{Scope: r.Scope, Key: r.Key, Token: grant.Token}, fence: grant.Fence, takeover: grant.Takeover,
-		claim: r, soleOwner: grant.SoleOwner && !r.usersOwner, earlierAttemptAt: grant.EarlierAttemptAt.Time,
+		claim: r, soleOwner: grant.SoleOwner && !r.usersOwner, earlierAttemptAt: grant.EarlierAttemptAt.Time, earlierDeclined: grant.EarlierDeclined,
 		since: sent, date: sent.Round(0), lease: time.Duration(grant.LeaseMs) * time.Millisecond, atEnd: new([]func()),
 	}
 }
@@ -274,7 +276,7 @@ func (l *Lock) lapseIn(ctx context.Context, lease time.Duration) error {
 	ctx, cancel := l.client.reportContext(ctx)
 	defer cancel()
 	held := l.held
-	held.LockMs = new(lease.Milliseconds())
+	held.LockMs, held.Declined = new(lease.Milliseconds()), l.declined.Load()
 	lasts := l.wholeLease() // a later renewal would only bring a lapsed lock back
 	if l.claim.lease() == 0 {
 		lasts = l.claim.lifetime()

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"reflect"
-	"slices"
 	"time"
 )
 
@@ -20,7 +19,7 @@ const DefaultWait = 30 * time.Second
 //
 //   - While another caller holds the lock, Once waits for its result. After [Wait] it returns [ErrInProgress].
 //   - Work begins only with at least half of the lease left. If the lock is lost before, Once claims again.
-//   - If work fails, Once releases the lock and the next caller tries again. An error wrapped in [Final] is saved instead.
+//   - If work fails, Once releases the lock and the next caller tries again. [SafeErrors] and [Final] change that.
 //   - If work panics or the process dies, the lease expires and the next caller does the work again. See [Reconcile] and [AtMostOnce].
 //   - If the lease is lost, the context of work ends. Once still tries to save a value. It returns [ErrLockLost] if another caller has
 //     taken over, or if work fails.
@@ -67,6 +66,11 @@ type job[T any] struct {
 
 // hold reconciles and works under a lock, and tells the cluster what came of it. It returns errClaimAgain only before the work.
 func (j *job[T]) hold(ctx context.Context, l *Lock) (none T, err error) {
+	l.declined.Store(l.earlierDeclined != nil && *l.earlierDeclined)
+	if l.mismatch != nil && !l.maySettle() {
+		l.giveBack(ctx)
+		return none, *l.mismatch
+	}
 	if err := l.Confirm(ctx); err != nil {
 		return none, l.notBegun(ctx, err)
 	}
@@ -86,10 +90,13 @@ func (j *job[T]) hold(ctx context.Context, l *Lock) (none T, err error) {
 				return none, l.notBegun(ctx, err)
 			}
 		}
-		l.callWork(func() { value, err = j.work(working, l) })
+		l.declined.Store(false)
+		if l.callWork(func() { value, err = j.work(working, l) }); err != nil {
+			return none, l.failWork(ctx, working, err)
+		}
 	}
 	if err != nil {
-		if failure := l.fail(ctx, err, working.Err() != nil || interrupts(err)); l.mismatch == nil || !isFinal(err) {
+		if failure := l.fail(ctx, err, guessKind(working, err)); l.mismatch == nil || !isFinal(err) {
 			return none, failure
 		}
 		return none, *l.mismatch
@@ -104,6 +111,19 @@ func (j *job[T]) hold(ctx context.Context, l *Lock) (none T, err error) {
 		l.warnOfLoss(value)
 	}
 	return decodeValue(body, j.decode)
+}
+
+// maySettle reports whether this call's reconcile may speak for the request whose lock it has. If that request's charge is in doubt,
+// a reconcile that searches by the new request's card would miss it.
+func (l *Lock) maySettle() bool {
+	switch {
+	case l.claim.reconcilesOthers || !l.Takeover():
+		return true
+	case l.earlierDeclined == nil: // an older cluster cannot tell, but with SafeErrors a decline leaves no lock
+		return l.claim.safe == nil
+	default:
+		return *l.earlierDeclined
+	}
 }
 
 // makeWay releases the lock of another request, which has had no effect.
@@ -131,12 +151,12 @@ func typed[F any](option any, into *F) error {
 //   - false: it is certain that nothing happened, and the work runs;
 //   - an error: the doubt stays for the next caller, unless it is [Final].
 //
-// [Lock.EarlierAttemptAt] says from when on to search. After an error the lock is not released, but lapses: in a second, or after a
-// whole lease if a request of the work may still arrive, see [AmbiguousLease]. The doubt ends with the [TTL]. All callers of the key
-// must use Reconcile or [AtMostOnce]; with both, Once takes over the lapsed locks of callers that have only AtMostOnce.
+// [Lock.EarlierAttemptAt] says from when on to search. Unless an error is among the [SafeErrors], the lock lapses after it:
+// in a second, or after a whole lease if the failure is ambiguous, see [AmbiguousLease]. The doubt ends with the [TTL]. All callers of
+// the key must use Reconcile or [AtMostOnce]; with both, Once takes over the lapsed locks of callers that have only AtMostOnce.
 //
-// Once also waits for the lock of a request with another [Fingerprint], and reconciles when it has lapsed. If nothing happened, the
-// work of the new request runs. A value is saved for the other request, and Once returns [ErrFingerprintMismatch].
+// Once also waits for the lock of a request with another [Fingerprint]. The new request runs if the earlier one was declined. After a
+// crash or an ambiguous failure, Once returns [ErrFingerprintMismatch], but see [ReconcileOthers].
 //
 // [Client.Claim] and [Client.Lock] take over the locks of the same request, and leave it to their caller to reconcile and to call
 // [Lock.BeginAttempt].
@@ -144,71 +164,7 @@ func Reconcile[T any](reconcile func(context.Context, *Lock) (value T, happened 
 	return func(r *claimRequest) { r.reconcile, r.reconciles = reconcile, reconcile != nil }
 }
 
-// ambiguousLease is how long a lock with Reconcile outlasts an interruption, whose request may still arrive.
-func (l *Lock) ambiguousLease() time.Duration {
-	whole := l.wholeLease()
-	return min(cmp.Or(l.claim.ambiguousLease, whole), whole)
-}
-
-// fail reports the error of the work to the cluster, and returns that of Once.
-func (l *Lock) fail(ctx context.Context, failure error, interrupted bool) error {
-	r := l.claim
-	ctx, cancel := l.client.reportContext(ctx)
-	defer cancel()
-	var err error
-	switch {
-	case isFinal(failure):
-		err = l.saveFailure(ctx, failure)
-	case l.isLost(): // the work may have been cut off halfway, which a lapsed lock shows
-		if r.reconciles { // unless another caller has taken over, the lock can still outlast a request that is on its way
-			held := l.held
-			held.LockMs = new(l.ambiguousLease().Milliseconds())
-			l.tellLater(ctx, renewKind, held, l.ambiguousLease())
-		}
-		if slices.Contains(causes(failure), ErrLockLost) {
-			return failure
-		}
-		err = ErrLockLost
-	case r.reconciles:
-		lease := minLease
-		if interrupted {
-			lease = l.ambiguousLease()
-		}
-		if err = l.lapseIn(ctx, lease); err != nil {
-			err = fmt.Errorf("cannot change the lease: %w", err)
-		}
-	case interrupted && r.atMostOnce:
-	default:
-		if err = l.Release(ctx); err != nil {
-			err = fmt.Errorf("cannot release the lock: %w", err)
-		}
-	}
-	if err == nil {
-		return failure
-	}
-	return fmt.Errorf("%w; %w", failure, err)
-}
-
-func isFinal(err error) bool {
-	if all := causes(err); len(all) == maxCauses { // errors.As may never return
-		return slices.ContainsFunc(all, func(e error) bool { _, final := e.(*FinalError); return final })
-	}
-	_, final := errors.AsType[*FinalError](err)
-	return final
-}
-
-// FinalError is a failure that [Once] saves. Later callers get its message, but not its type.
-type FinalError struct{ Err error }
-
-func (e *FinalError) Error() string { return e.Err.Error() }
-
-func (e *FinalError) Unwrap() error { return e.Err }
-
-// Final marks an error that another attempt would not change, such as a declined card. [Once] saves it, and returns a
-// [*FinalError] to every caller. Final(nil) is nil.
-func Final(err error) error {
-	if err == nil {
-		return nil
-	}
-	return &FinalError{err}
-}
+// ReconcileOthers lets [Reconcile] also settle the doubt of a request with another [Fingerprint]. Use it only if reconcile searches by
+// the key alone. If nothing happened, the work of the new request runs. A value is saved for the other request, and [Once] returns
+// [ErrFingerprintMismatch].
+func ReconcileOthers() ClaimOption { return func(r *claimRequest) { r.reconcilesOthers = true } }

@@ -510,7 +510,7 @@ func TestAnotherRequestWithReconcile(t *testing.T) {
 					options = append(options, client.AtMostOnce())
 				}
 				g.crash(append(options, client.Fingerprint("old"))...)
-				got, err := client.Once(g.Context(), g.c, "s", "k", returning("charged", nil), append(options, client.Fingerprint("new"))...)
+				got, err := client.Once(g.Context(), g.c, "s", "k", returning("charged", nil), append(options, client.Fingerprint("new"), client.ReconcileOthers())...)
 				found := g.record()
 				if found.Record != nil {
 					found.Fingerprint = found.Record.Fingerprint

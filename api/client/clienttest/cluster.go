@@ -42,7 +42,8 @@ const (
 )
 
 // Crash calls action, and kills the first holder that reaches the point. The holder's call returns an error, and its lock stays
-// until the lease expires. The test fails if no holder came that far.
+// until the lease expires. The test fails if no holder came that far. Unlike a real crash, that error still runs the
+// program's error handlers and deferred calls.
 func (c *Cluster) Crash(point CrashPoint, action func()) {
 	c.t.Helper()
 	if point != BeforeWork && point != BeforeSave {
@@ -77,28 +78,4 @@ func (s *server) crashes(point CrashPoint, id fsm.RecordID, token fsm.Token) boo
 func (s *server) noteGone(id fsm.RecordID) {
 	s.gone[s.machine.Peek(id, s.now.UnixMilli()).Fence] = true
 	s.wake()
-}
-
-// SkipWait returns how much of a caller's wait has passed without sleeping. The client calls it between two claims.
-func (s *server) SkipWait(owner, scope, key string, left time.Duration) time.Duration {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	seen, known := s.waiters[owner]
-	if !known {
-		return 0
-	}
-	v := s.machine.Peek(fsm.RecordID{Tenant: 1, Scope: scope, Key: key}, s.now.UnixMilli())
-	if rest := left - s.now.Sub(seen); rest > 0 && s.gone[v.Fence] && v.LeaseRemainingMs > 0 {
-		s.now = s.now.Add(min(rest, time.Duration(v.LeaseRemainingMs)*time.Millisecond))
-		s.wake()
-	}
-	s.waiters[owner] = s.now
-	return s.now.Sub(seen)
-}
-
-// canSkip reports whether a claim that was told to wait must return, so that its client calls SkipWait.
-func (s *server) canSkip(claim fsm.Claim) bool {
-	seen, known := s.waiters[claim.Owner]
-	v := s.machine.Peek(claim.ID, s.now.UnixMilli())
-	return known && (s.now.After(seen) || s.gone[v.Fence] && v.LeaseRemainingMs > 0)
 }

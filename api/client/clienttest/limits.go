@@ -12,9 +12,9 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// The default limits of a node.
+// The default limits of a node. That of the TTL is the highest that an operator can set.
 const (
-	maxTTLSeconds = 30 * 86_400
+	maxTTLSeconds = fsm.MaxTTLMs / 1_000
 	maxWaitMs     = 30_000
 	maxBodyBytes  = 256 << 10
 	maxHeaders    = 64

@@ -44,6 +44,7 @@ type server struct {
 	crash   CrashPoint           // the one that has yet to happen
 	dead    map[fsm.Token]bool   // the holders that have crashed
 	gone    map[uint64]bool      // the fences of those, and of the holders that have given up
+	holders map[uint64]string    // the goroutine of each fence, until its holder stops
 	waiters map[string]time.Time // the time that each owner has last seen; nil if waits go by the time of the process
 }
 
@@ -55,6 +56,7 @@ type fields struct {
 	Headers, Body json.RawMessage
 	IfState       string
 	NewAttempt    bool
+	Declined      bool
 }
 
 func (s *server) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -127,7 +129,7 @@ func (s *server) serve(r *http.Request) (any, error) {
 		result, err := s.apply(complete)
 		return types.Completed{OK: true, ExpiresAt: types.TimeOf(result.ExpiresAtMs)}, err
 	case http.MethodPost + "/renew":
-		result, err := s.apply(fsm.Renew{ID: id, Token: token, LeaseMs: leaseMs, KeepLease: in.LockMs == nil, NewAttempt: in.NewAttempt})
+		result, err := s.apply(fsm.Renew{ID: id, Token: token, LeaseMs: leaseMs, KeepLease: in.LockMs == nil, NewAttempt: in.NewAttempt, Declined: in.Declined})
 		if err == nil && in.LockMs != nil { // the client names a lease in a renewal only when it gives up
 			s.noteGone(id)
 		}
@@ -186,22 +188,20 @@ func (s *server) claim(ctx context.Context, claim fsm.Claim, wait time.Duration)
 		case r.Outcome == fsm.Granted && s.crashes(BeforeWork, claim.ID, r.Token):
 			return nil, problem(http.StatusConflict, "crashed", crashed)
 		case r.Outcome == fsm.Granted:
+			s.holders[r.Fence] = "" // a client behind another transport never calls Holds
 			out.Token, out.Fence = hex.EncodeToString(r.Token[:]), r.Fence
 			out.Takeover, out.EarlierAttemptAt, out.SoleOwner = r.Takeover(), types.TimeOf(r.EarlierAttemptMs), r.SoleOwner
 			if r.Attempt > 1 {
 				out.Takeovers = new(int64(r.Attempt) - 1)
 			}
+			if r.Fingerprint != "" {
+				out.EarlierDeclined = &r.EarlierDeclined
+			}
 			return claimResult{ClaimResult: out, Locked: true, LeaseMs: &r.LeaseMs}, nil
 		case err != nil, waiting.Err() != nil, s.canSkip(claim):
 			return claimResult{ClaimResult: out}, err
 		}
-		changed := s.changed
-		s.mu.Unlock()
-		select {
-		case <-changed:
-		case <-waiting.Done():
-		}
-		s.mu.Lock()
+		s.await(waiting)
 	}
 	return nil, ctx.Err()
 }

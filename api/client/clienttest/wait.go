@@ -1,0 +1,98 @@
+package clienttest
+
+import (
+	"context"
+	"runtime"
+	"strings"
+	"time"
+
+	"github.com/syllecta/syllecta/fsm"
+)
+
+// SkipWait returns how much of a caller's wait has passed without sleeping. The client calls it between two claims.
+func (s *server) SkipWait(ctx context.Context, owner, scope, key string, left time.Duration) time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	id := fsm.RecordID{Tenant: 1, Scope: scope, Key: key}
+	skipped := s.skipByClock(owner, id, left)
+	deadline, bounded := ctx.Deadline()
+	endsFirst := left < fsm.MaxLeaseMs*time.Millisecond && (!bounded || left < time.Until(deadline)) // Client.Lock waits for ever
+	if skipped == 0 && left > grace && endsFirst && s.staysIdle(ctx, id) {
+		return left
+	}
+	return skipped
+}
+
+func (s *server) skipByClock(owner string, id fsm.RecordID, left time.Duration) time.Duration {
+	seen, known := s.waiters[owner]
+	if !known {
+		return 0
+	}
+	v := s.machine.Peek(id, s.now.UnixMilli())
+	if rest := left - s.now.Sub(seen); rest > 0 && s.gone[v.Fence] && v.LeaseRemainingMs > 0 {
+		s.now = s.now.Add(min(rest, time.Duration(v.LeaseRemainingMs)*time.Millisecond))
+		s.wake()
+	}
+	s.waiters[owner] = s.now
+	return s.now.Sub(seen)
+}
+
+// canSkip reports whether a claim that was told to wait must return, so that its client calls SkipWait.
+func (s *server) canSkip(claim fsm.Claim) bool {
+	seen, known := s.waiters[claim.Owner]
+	v := s.machine.Peek(claim.ID, s.now.UnixMilli())
+	return known && (s.now.After(seen) || s.gone[v.Fence] && v.LeaseRemainingMs > 0)
+}
+
+// grace is the real time in which a test can still end an idle lock, or move the clock.
+const grace = time.Second
+
+// staysIdle reports whether nobody is going to end a record's live lock: its holder has stopped, or is the very goroutine that waits.
+// It gives up s.mu for up to the grace.
+func (s *server) staysIdle(ctx context.Context, id fsm.RecordID) bool {
+	me, inBubble := goroutine()
+	if inBubble { // there, sleeping costs no time
+		return false
+	}
+	waiting, cancel := context.WithTimeout(ctx, grace)
+	defer cancel()
+	for began := s.now; ; s.await(waiting) {
+		v := s.machine.Peek(id, s.now.UnixMilli())
+		if holder, holds := s.holders[v.Fence]; holds && holder != me || v.State != fsm.StateLocked || s.now.After(began) {
+			return false
+		}
+		if waiting.Err() != nil {
+			return ctx.Err() == nil
+		}
+	}
+}
+
+// Holds notes that the calling goroutine has got a lock. The client calls ended when the holder stops.
+func (s *server) Holds(fence uint64) (ended func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.holders[fence], _ = goroutine()
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		delete(s.holders, fence)
+	}
+}
+
+// goroutine names the caller's goroutine, and reports whether testing/synctest runs it.
+func goroutine() (name string, inBubble bool) {
+	stack := make([]byte, 128)
+	name, state, _ := strings.Cut(string(stack[:runtime.Stack(stack, false)]), "[")
+	return name, strings.Contains(state, "synctest bubble")
+}
+
+// await gives up s.mu until something has changed, or the context has ended.
+func (s *server) await(ctx context.Context) {
+	changed := s.changed
+	s.mu.Unlock()
+	defer s.mu.Lock()
+	select {
+	case <-changed:
+	case <-ctx.Done():
+	}
+}

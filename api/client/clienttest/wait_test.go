@@ -1,0 +1,66 @@
+package clienttest_test
+
+import (
+	"context"
+	"errors"
+	"io"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/api/client/clienttest"
+)
+
+func TestAWaitForAnIdleHolderEndsEarly(t *testing.T) {
+	t.Parallel()
+	for name, hold := range map[string]func(context.Context, *client.Client){
+		"claim": func(ctx context.Context, c *client.Client) { _, _ = c.Claim(ctx, "pay", "1") },
+		"lock":  func(ctx context.Context, c *client.Client) { _, _ = c.Lock(ctx, "pay", "1") },
+		"ambiguous failure": func(ctx context.Context, c *client.Client) {
+			_, _ = client.Once(ctx, c, "pay", "1", func(context.Context, *client.Lock) (int, error) { return 0, io.EOF }, client.AtMostOnce())
+		},
+	} {
+		plain, _ := clienttest.New(t)
+		for _, c := range []*client.Client{plain, clienttest.NewCluster(t).Client} {
+			t.Run(name, func(t *testing.T) {
+				t.Parallel()
+				ctx, cancel := context.WithCancel(t.Context())
+				defer time.AfterFunc(20*time.Second, cancel).Stop()
+				hold(ctx, c)
+				if _, err := client.Once(ctx, c, "pay", "1", new(shop).charge); !errors.Is(err, client.ErrInProgress) {
+					t.Errorf("got %v", err)
+				}
+			})
+		}
+	}
+}
+
+func TestASlowHolderIsWaitedFor(t *testing.T) {
+	t.Parallel()
+	c, _ := clienttest.New(t)
+	var callers sync.WaitGroup
+	for range 2 {
+		callers.Go(func() {
+			slow := func(_ context.Context, _ *client.Lock) (int, error) {
+				time.Sleep(1500 * time.Millisecond)
+				return 7, nil
+			}
+			if got, err := client.Once(t.Context(), c, "pay", "1", slow); got != 7 {
+				t.Errorf("got %d, %v", got, err)
+			}
+		})
+	}
+	callers.Wait()
+}
+
+func TestAResultIsKeptFor90Days(t *testing.T) {
+	t.Parallel()
+	s := &shop{Cluster: clienttest.NewCluster(t)}
+	for _, want := range []int{1, 1, 2} {
+		if got, err := client.Once(t.Context(), s.Client, "pay", "1", s.charge, client.TTL(90*24*time.Hour)); got != want {
+			t.Errorf("got %d, %v, want %d", got, err, want)
+		}
+		s.Advance(89 * 24 * time.Hour)
+	}
+}

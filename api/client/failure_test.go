@@ -1,0 +1,164 @@
+package client_test
+
+import (
+	"compress/gzip"
+	"context"
+	"encoding/json"
+	"encoding/xml"
+	"errors"
+	"fmt"
+	"io"
+	"log"
+	"log/slog"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/api/client/clienttest"
+	"github.com/syllecta/syllecta/api/types"
+)
+
+var errDeclinedCard = errors.New("the card was declined")
+
+func declinesAreSafe() client.ClaimOption {
+	return client.SafeErrors(func(err error) bool { return errors.Is(err, errDeclinedCard) })
+}
+
+func findsNothing(err error) client.ClaimOption {
+	return client.Reconcile(func(context.Context, *client.Lock) (int, bool, error) { return 0, false, err })
+}
+
+// failWith calls Once with work that returns this error.
+func failWith(t *testing.T, c *client.Client, failure error, options ...client.ClaimOption) error {
+	_, err := client.Once(t.Context(), c, t.Name(), "1", func(context.Context, *client.Lock) (int, error) { return 1, failure }, options...)
+	return err
+}
+
+func TestWhatAFailureLeavesOfTheLock(t *testing.T) {
+	t.Parallel()
+	const page = "<html><body><h1>504 Gateway Time-out</h1><hr></body></html>"
+	type row struct {
+		failure error
+		named   bool   // the program has SafeErrors
+		want    string // the seconds of the lease: plain, with Reconcile, with AtMostOnce, and with both
+	}
+	rows := []row{
+		{errDeclinedCard, false, "absent 1 absent 1"},
+		{errors.New("invalid character '!' in the coupon"), false, "absent 1 absent 1"},
+		{errDeclinedCard, true, "absent absent absent absent"},
+		{errors.Join(io.EOF, errDeclinedCard), true, "absent absent absent absent"},
+		{errors.New("the bank responded with 504"), true, "60 60 60 60"},
+		{client.Final(errDeclinedCard), true, "completed completed completed completed"},
+	}
+	_, unzipped := gzip.NewReader(strings.NewReader(page))
+	parsed := []error{xml.Unmarshal([]byte(page), new(struct{})), unzipped}
+	for _, body := range []string{page, "", "504 Gateway Timeout", "timeout", "upstream request timeout", `"timeout"`} {
+		parsed = append(parsed, json.Unmarshal([]byte(body), new(struct{})))
+	}
+	for _, err := range parsed {
+		rows = append(rows, row{fmt.Errorf("bank: %w", err), false, "absent 60 60 60"}, row{errors.New(err.Error()), false, "absent 60 60 60"})
+	}
+	for _, r := range rows {
+		var got []string
+		for _, options := range [][]client.ClaimOption{nil, {findsNothing(nil)}, {client.AtMostOnce()}, {findsNothing(nil), client.AtMostOnce()}} {
+			c, _ := clienttest.New(t)
+			if r.named {
+				options = append(options, declinesAreSafe())
+			}
+			failure := failWith(t, c, r.failure, options...)
+			found, err := c.Record(t.Context(), types.RecordQuery{Scope: t.Name(), Key: "1"})
+			if err != nil || !errors.Is(failure, r.failure) {
+				t.Fatal(failure, err)
+			}
+			got = append(got, strings.Replace(found.State, "locked", fmt.Sprint(found.LeaseRemainingMs/1000), 1))
+		}
+		if strings.Join(got, " ") != r.want {
+			t.Errorf("%+v (%v): got %s", r, r.failure, got)
+		}
+	}
+}
+
+// withoutDeclines is a cluster below feature level 7.
+type withoutDeclines struct{ http.RoundTripper }
+
+func (w withoutDeclines) RoundTrip(r *http.Request) (*http.Response, error) {
+	response, err := w.RoundTripper.RoundTrip(r)
+	if err == nil {
+		body, _ := io.ReadAll(response.Body)
+		response.Body = io.NopCloser(strings.NewReader(strings.Replace(string(body), `,"earlierDeclined":false`, "", 1)))
+	}
+	return response, err
+}
+
+func TestAnotherCardNeedsADecline(t *testing.T) {
+	t.Parallel()
+	none, refused := client.Wait(0), client.ErrFingerprintMismatch
+	for name, c := range map[string]struct {
+		failures []error // of the first card
+		option   client.ClaimOption
+		older    bool
+		want     error
+	}{
+		"a decline":                         {[]error{errDeclinedCard}, none, false, nil},
+		"a decline, at most once":           {[]error{errDeclinedCard}, client.AtMostOnce(), false, nil},
+		"a safe error":                      {[]error{errDeclinedCard}, declinesAreSafe(), false, nil},
+		"a lost response":                   {[]error{io.EOF}, none, false, refused},
+		"a lost response, a short lease":    {[]error{io.EOF}, client.Lease(time.Second), false, refused},
+		"a lost response, at most once":     {[]error{io.EOF}, client.AtMostOnce(), false, refused},
+		"a lost response, as asked for":     {[]error{io.EOF}, client.ReconcileOthers(), false, nil},
+		"a lost response after a decline":   {[]error{errDeclinedCard, io.EOF}, none, false, refused},
+		"a decline after a lost response":   {[]error{io.EOF, errDeclinedCard}, none, false, nil},
+		"an older cluster, a decline":       {[]error{errDeclinedCard}, none, true, nil},
+		"an older cluster, with SafeErrors": {[]error{io.EOF}, declinesAreSafe(), true, refused},
+	} {
+		fake := clienttest.NewCluster(t)
+		if c.older {
+			fake.Client, _ = client.New(client.WithAPIKey("k"), client.WithHTTPClient(&http.Client{Transport: withoutDeclines{fake.Transport()}}))
+		}
+		pay := func(card string, failure, search error) error {
+			defer fake.Advance(time.Minute)
+			return failWith(t, fake.Client, failure, client.Fingerprint(card), findsNothing(search), c.option)
+		}
+		for _, failure := range c.failures {
+			if err := pay("visa", failure, nil); !errors.Is(err, failure) {
+				t.Errorf("%s: the first card got %v", name, err)
+			}
+		}
+		_ = pay("amex", nil, errDeclinedCard) // a failed search changes nothing, whatever its error is
+		if err := pay("amex", nil, nil); !errors.Is(err, c.want) {
+			t.Errorf("%s: the other card got %v, want %v", name, err, c.want)
+		}
+		if c.want != nil && !errors.Is(pay("visa", nil, io.ErrClosedPipe), io.ErrClosedPipe) {
+			t.Errorf("%s: the first card's retry did not reconcile", name)
+		}
+	}
+}
+
+// The test replaces the default logger, so it is not parallel.
+func TestAnUnknownErrorWarnsOnce(t *testing.T) {
+	defer log.SetOutput(log.Writer())
+	defer slog.SetDefault(slog.Default())
+	for _, c := range []struct {
+		failure error
+		options []client.ClaimOption
+		want    int
+	}{
+		{errDeclinedCard, []client.ClaimOption{client.AtMostOnce()}, 1},
+		{errDeclinedCard, []client.ClaimOption{findsNothing(nil)}, 1},
+		{errDeclinedCard, []client.ClaimOption{findsNothing(nil), declinesAreSafe()}, 0},
+		{errDeclinedCard, nil, 0},
+		{io.EOF, []client.ClaimOption{findsNothing(nil)}, 0},
+	} {
+		var logged strings.Builder
+		slog.SetDefault(slog.New(slog.NewTextHandler(&logged, nil)))
+		fake := clienttest.NewCluster(t)
+		for range 3 {
+			_ = failWith(t, fake.Client, c.failure, c.options...)
+		}
+		if got := strings.Count(logged.String(), "SafeErrors"); got != c.want {
+			t.Errorf("%v with %d options: %d warnings, want %d", c.failure, len(c.options), got, c.want)
+		}
+	}
+}
