@@ -1,7 +1,9 @@
 package judge
 
 import (
+	"cmp"
 	"encoding/json"
+	"io"
 	"net/http"
 	"time"
 )
@@ -10,7 +12,11 @@ import (
 func (s *subject) bank() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /{call}", func(w http.ResponseWriter, r *http.Request) {
-		if response, ok := s.charge(s.callNamed(r.PathValue("call"))); ok {
+		if c := s.callNamed(r.PathValue("call")); c.page {
+			s.background.Go(func() { s.charge(c) })
+			w.WriteHeader(http.StatusGatewayTimeout)
+			_, _ = io.WriteString(w, "<html><h1>504 Gateway Time-out</h1></html>")
+		} else if response, ok := s.charge(c); ok {
 			_ = json.NewEncoder(w).Encode(response) // the caller may have left
 		} else {
 			w.WriteHeader(http.StatusPaymentRequired)
@@ -18,8 +24,11 @@ func (s *subject) bank() http.Handler {
 	})
 	mux.HandleFunc("GET /{call}", func(w http.ResponseWriter, r *http.Request) {
 		var found script
-		if charges := s.journal.story(s.callNamed(r.PathValue("call")).key).all(charged); len(charges) > 0 {
-			found.Receipt = charges[0].call
+		c := s.callNamed(r.PathValue("call"))
+		for _, charge := range s.journal.story(c.key).all(charged) {
+			if !c.byCard || s.callNamed(charge.call).card == c.card {
+				found.Receipt = cmp.Or(found.Receipt, charge.call)
+			}
 		}
 		_ = json.NewEncoder(w).Encode(found)
 	})

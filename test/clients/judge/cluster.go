@@ -22,7 +22,10 @@ type cluster struct {
 	brink     atomic.Pointer[chan struct{}] // set just before an outage, and closed when that has begun
 }
 
-func (c *cluster) serving() string { return strings.Split(c.Servers, ",")[c.place.Load()] }
+// after returns the URL of the node that is so many places after the leader.
+func (c *cluster) after(places int32) string {
+	return strings.Split(c.Servers, ",")[(c.place.Load()+places)%3]
+}
 
 // watch follows the leader, as a balancer's health check does, and notes when there is none.
 func (c *cluster) watch(ctx context.Context) {

@@ -41,6 +41,7 @@ func (p *process) send(c *call) bool {
 	defer p.count(-1)
 	line, _ := json.Marshal(job{ // never fails
 		Call: c.name, Key: c.key, Bank: s.bankServer.URL + "/" + c.name, Fingerprint: cmp.Or(c.card, "visa"), AtMostOnce: c.atMostOnce,
+		Repeatable: c.repeatable, SafeErrors: c.safeErrors && !s.released, AnyCard: c.anyCard && !s.released,
 		LeaseMs: c.lease.Milliseconds(), BlockMs: c.block.Milliseconds(), CancelMs: c.cancel.Milliseconds(),
 		GiveUpMs: cmp.Or(c.giveUp, callLimit).Milliseconds(),
 	})

@@ -1,4 +1,4 @@
-// Package judge drives all clients, their middleware and the proxy through random faults, and checks the six rules of
+// Package judge drives all clients, their middleware and the proxy through random faults, and checks the rules of
 // docs/CLIENTS.md. It needs the packages that the tests in the parent directory need.
 //
 //	go -C test/clients test ./judge -v                           # one run with a new seed

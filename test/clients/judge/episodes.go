@@ -21,6 +21,7 @@ func (p *process) episodes(random *rand.Rand) []episode {
 		rest = []episode{
 			{"a paused process", pause}, {"a cancelled claim", cancelClaim}, {"an address that swallows packets", swallowAddress},
 			{"lost responses for longer than the timeout", loseResponses}, {"408, 429 and 5xx", refuse}, {"resets", reset},
+			{"a follower that redirects", redirect},
 		}
 		if !s.isProxy() {
 			rest = append(rest, episode{"jobs that queue for a blocked thread", queue})
@@ -34,7 +35,8 @@ func (p *process) episodes(random *rand.Rand) []episode {
 			{"a cancelled bank call", cancelWork},
 		}
 		if !s.serves {
-			rest = append(rest, episode{"another card after a declined one", changeCard})
+			rest = append(rest, episode{"another card after a declined one", changeCard}, episode{"a decline with the defaults", decline},
+				episode{"an HTML 504 before the charge", gatewayPage})
 		}
 		for _, shape := range []shape{binary, zeros, latin1, large, broken, short, stream, crashing} {
 			if s.serves && (shape != crashing || s.isProxy()) { // a handler's own 500 says that nothing happened
@@ -44,6 +46,9 @@ func (p *process) episodes(random *rand.Rand) []episode {
 		if s.isProxy() {
 			rest = append(rest, episode{"a broken upload", breakUpload})
 		}
+	}
+	if (p == s.a) == s.serves { // a middleware has a short lease only in "a"
+		rest = append(rest, episode{"work that lasts three leases", workLong})
 	}
 	random.Shuffle(len(rest), func(i, j int) { rest[i], rest[j] = rest[j], rest[i] })
 	return append(first, rest...)
@@ -84,6 +89,8 @@ func (s *subject) trade(done <-chan struct{}) {
 	random, room := s.random(s.name), make(chan struct{}, 3)
 	for {
 		o, p := order{atMostOnce: random.IntN(2) == 0}, []*process{s.a, s.b}[random.IntN(2)]
+		o.repeatable = random.IntN(2) == 0
+		o.safeErrors = !o.repeatable && random.IntN(2) == 0
 		a := attempt{delay: between(random, 0, 400*time.Millisecond), decline: random.IntN(8) == 0}
 		if random.IntN(6) == 0 {
 			a.cancel = between(random, time.Millisecond, 100*time.Millisecond)

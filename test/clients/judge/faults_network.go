@@ -128,3 +128,13 @@ func refuseReports(p *process, random *rand.Rand) bool {
 	p.recover()
 	return f.hits.Load() > 0
 }
+
+// redirect lets the address that the process uses lead to a follower: once before the claim, and once before the save.
+func redirect(p *process, _ *rand.Rand) bool {
+	s, g := p.subject, &p.gateway
+	defer g.follower.Store(nil)
+	demote := func() { g.follower.Store(g.lastUsed.Load()) }
+	demote()
+	before := g.redirects.Load()
+	return p.call(s.place("redirect", order{repeatable: true}), attempt{atBank: demote}) && g.redirects.Load() >= before+2
+}

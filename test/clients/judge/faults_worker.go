@@ -121,12 +121,3 @@ func outlive(p *process, _ *rand.Rand) bool {
 	})
 	return s.saw(o, began)
 }
-
-// changeCard has a card declined. All later calls have the fingerprint of another.
-func changeCard(p *process, _ *rand.Rand) bool {
-	s := p.subject
-	o := s.place("card", order{})
-	p.call(o, attempt{card: "expired", decline: true})
-	s.customers.Go(func() { s.retry(o, 3, s.other(p)) })
-	return s.saw(o, declined)
-}

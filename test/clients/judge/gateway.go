@@ -26,6 +26,8 @@ type gateway struct {
 	onGrant   atomic.Pointer[func(key string)] // runs before the grant is noted and delivered
 	fences    sync.Map                         // by token
 	lastUsed  atomic.Pointer[address]
+	follower  atomic.Pointer[address] // leads to a follower, whose redirects point at the other address
+	redirects atomic.Int32
 	sawHTTP2  atomic.Bool
 }
 
@@ -138,20 +140,31 @@ func (g *gateway) forward(r *http.Request, body []byte, operations []operation) 
 	}()
 	ctx, cancel := context.WithTimeout(s.ctx, wait+5*time.Second)
 	defer cancel()
-	out, err := http.NewRequestWithContext(ctx, r.Method, s.cluster.serving()+r.RequestURI, bytes.NewReader(body))
+	// Only the follower's address passes a redirect on. The others follow it, as a balancer that has found the new leader.
+	node, send, follower := s.cluster.after(0), (&http.Client{Transport: &s.cluster.transport}).Do, g.follower.Load()
+	if r.Context().Value(connKey{}).(*conn).address == follower {
+		node, send = s.cluster.after(1), s.cluster.transport.RoundTrip
+	}
+	out, err := http.NewRequestWithContext(ctx, r.Method, node+r.RequestURI, bytes.NewReader(body))
 	if err != nil {
 		return http.StatusBadGateway, nil, nil
 	}
 	for _, name := range []string{"Authorization", "Content-Type", "User-Agent"} {
 		out.Header[name] = r.Header[name]
 	}
-	resp, err := s.cluster.transport.RoundTrip(out)
+	resp, err := send(out)
 	if err != nil {
 		return http.StatusBadGateway, nil, nil
 	}
 	defer resp.Body.Close()
 	if response, err = io.ReadAll(resp.Body); err != nil {
 		return http.StatusBadGateway, nil, nil
+	}
+	if resp.StatusCode == http.StatusTemporaryRedirect {
+		g.redirects.Add(1)
+		leader := g.servers[1-slices.Index(g.addresses, follower)].URL
+		resp.Header.Set("Location", leader+r.RequestURI)
+		resp.Header.Set("Syllecta-Leader", leader)
 	}
 	return resp.StatusCode, resp.Header, response
 }

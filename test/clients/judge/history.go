@@ -83,7 +83,9 @@ type reply struct {
 // story is all that is known about one key.
 type story struct {
 	key        string
-	atMostOnce bool  // otherwise it has reconcile
+	atMostOnce bool // otherwise it has reconcile, unless it is repeatable
+	repeatable bool
+	long       bool  // nothing but the loss of its lock ends its work before the charge
 	whole      reply // what the handler means to send
 	mustKeep   bool  // nothing excuses a replay without the body
 	proxied    bool  // the work is seen only when it reaches the service

@@ -51,12 +51,14 @@ func prepare(t *testing.T) []program {
 	}
 	proxy := *serverBinary
 	if *release != "" {
-		if *release != testcluster.Release50d1910.String() {
-			t.Fatalf("-clients is %q; only %s has reconcile and the proxy", *release, testcluster.Release50d1910)
+		known := []testcluster.Release{testcluster.Release50d1910, testcluster.Release9b7e554}
+		i := slices.IndexFunc(known, func(r testcluster.Release) bool { return r.String() == *release })
+		if i < 0 {
+			t.Fatalf("-clients is %q; only %s have reconcile and the proxy", *release, known)
 		}
-		source, err = testcluster.Release50d1910.Source()
+		source, err = known[i].Source()
 		must(t, err)
-		proxy, err = testcluster.Release50d1910.Build(dir)
+		proxy, err = known[i].Build(dir)
 		must(t, err)
 		*timeout = 15 * time.Second
 	}
@@ -81,9 +83,9 @@ func run(t *testing.T, seed uint64, programs []program) {
 	defer cancel()
 	c := new(cluster)
 	c.transport.MaxIdleConnsPerHost = 64
-	tr := &trial{t: t, ctx: ctx, seed: seed, dir: t.TempDir(), timeout: *timeout, cluster: c}
+	tr := &trial{t: t, ctx: ctx, seed: seed, dir: t.TempDir(), timeout: *timeout, cluster: c, released: *release != ""}
 	defer c.Stop()
-	must(t, c.Start(*serverBinary, tr.dir, func(string) []string { return []string{"--followers=forward"} }))
+	must(t, c.Start(*serverBinary, tr.dir, func(string) []string { return nil }))
 	var watchers sync.WaitGroup
 	watchers.Go(func() { c.watch(ctx) })
 	watchers.Go(func() { c.watchMachine(ctx) })

@@ -19,7 +19,12 @@ const (
 // order is what a customer wants to pay once. All calls for it have its key.
 type order struct {
 	key        string
-	atMostOnce bool          // otherwise it has reconcile
+	atMostOnce bool          // otherwise it has reconcile, unless it is repeatable
+	repeatable bool          // it has plain once
+	safeErrors bool          // the worker names the decline as safe, and has an error of its own for a 5xx
+	byCard     bool          // reconcile finds only the charges of its own card
+	anyCard    bool          // reconcile may settle the doubt of another card
+	long       bool          // its first work lasts three leases
 	lease      time.Duration // for once; a middleware has that of its process
 	shape      shape
 }
@@ -32,6 +37,7 @@ type attempt struct {
 	giveUp  time.Duration // the work waits only so long for the bank
 	delay   time.Duration // the bank charges after so long
 	decline bool
+	page    bool   // the bank's gateway responds with an HTML 504 before the charge
 	atBank  func() // runs before the bank responds
 }
 
@@ -42,6 +48,9 @@ type job struct {
 	Bank        string `json:"bank"`
 	Fingerprint string `json:"fingerprint"`
 	AtMostOnce  bool   `json:"atMostOnce"`
+	Repeatable  bool   `json:"repeatable"`
+	SafeErrors  bool   `json:"safeErrors"`
+	AnyCard     bool   `json:"anyCard"`
 	LeaseMs     int64  `json:"leaseMs"`
 	BlockMs     int64  `json:"blockMs"`
 	CancelMs    int64  `json:"cancelMs"`

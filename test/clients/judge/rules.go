@@ -2,6 +2,7 @@ package judge
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 )
@@ -20,14 +21,16 @@ type violation struct {
 	what  string
 }
 
-// keyRules are the rules 1 to 5. Each returns what is wrong with a key, or "".
-var keyRules = []func(history, story) string{beginsWithLease, chargesOnce, freesKey, savesResult, replaysWhole}
+// keyRules are the rules by their numbers, without rule 6. Each returns what is wrong with a key, or "".
+var keyRules = map[int]func(history, story) string{
+	1: beginsWithLease, 2: chargesOnce, 3: freesKey, 4: savesResult, 5: replaysWhole, 7: keepsLease, 8: releasesAfterFailure,
+}
 
 func (h history) violations() (found []violation) {
 	for _, s := range h.stories {
-		for i, rule := range keyRules {
-			if what := rule(h, s); what != "" {
-				found = append(found, violation{i + 1, s, what})
+		for _, rule := range slices.Sorted(maps.Keys(keyRules)) {
+			if what := keyRules[rule](h, s); what != "" {
+				found = append(found, violation{rule, s, what})
 			}
 		}
 	}
@@ -88,12 +91,15 @@ func chargesOnce(h history, s story) string {
 			return start.call == charge.call && h.mayBegin(s, start) && charge.at > s.protectedUntil(start)
 		})
 	})
-	if len(blamed) > 1 {
+	if len(blamed) > 1 && !s.repeatable {
 		return fmt.Sprintf("the order was charged %d times", len(charges))
 	}
 	for _, result := range s.all(returned) {
 		if !slices.ContainsFunc(charges, func(charge event) bool { return charge.call == result.detail }) {
 			return fmt.Sprintf("call %s returned the receipt %q, which the ledger lacks", result.call, result.detail)
+		}
+		if first := s.all(returned)[0]; result.detail != first.detail {
+			return fmt.Sprintf("the calls %s and %s returned different receipts", first.call, result.call)
 		}
 	}
 	if !s.atMostOnce && !s.has(returned) {

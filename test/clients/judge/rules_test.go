@@ -49,6 +49,14 @@ func TestRulesForKeys(t *testing.T) {
 	replay := func(mustKeep bool, got reply) story {
 		return story{atMostOnce: true, state: "absent", whole: whole, mustKeep: mustKeep, events: []event{{kind: replayed, reply: got}}}
 	}
+	long := func(events ...event) story {
+		return story{repeatable: true, long: true, events: append(events, grant, on("a", 1.1, began), on("a", 4, charged), receipt("a"))}
+	}
+	failing := func(events ...event) story {
+		s := taken(append(events, grant, on("a", 1.1, began), on("a", 1.2, declined), on("a", 1.4, failed))...)
+		s.repeatable = true
+		return s
+	}
 	unsaved := once("lapsed", longGrant, on("a", 1.1, began), on("a", 1.2, charged), on("a", 1.3, finished))
 	for _, c := range []struct {
 		name  string
@@ -94,6 +102,17 @@ func TestRulesForKeys(t *testing.T) {
 		{"death before the save", unsaved, during(killed, "a", 2, 3), nil},
 		{"a result that only reconcile saved", taken(longGrant, on("a", 1.3, finished), on("b", 4.4, saved)), nil, []int{4}},
 		{"a save that came too late", taken(longGrant, on("a", 1.3, finished), on("a", 30, superseded)), nil, nil},
+
+		{"a holder that renews", long(lease("a", 1.7, renewed, 2), lease("a", 2.4, renewed, 2)), nil, nil},
+		{"a holder that never renews", long(), nil, []int{7}},
+		{"a holder that renews once", long(lease("a", 1.7, renewed, 2)), nil, []int{7}},
+		{"a holder that renews too late", long(lease("a", 3.5, renewed, 2)), nil, []int{7}},
+		{"a holder that cannot renew", long(), during("429", "a", 1.5, 3), nil},
+		{"a failure that releases", failing(on("a", 1.3, releasing)), nil, nil},
+		{"a failure that keeps its lock", failing(), nil, []int{8}},
+		{"a failure in a fault", failing(), during(killed, "a", 1.3, 2), nil},
+		{"plain once may charge again", failing(on("a", 1.3, releasing), on("a", 2, charged)), nil, nil},
+		{"but has one receipt", failing(on("a", 1.3, releasing), on("a", 2, charged), receipt("a")), nil, []int{2}},
 
 		{"a whole replay", replay(true, whole), nil, nil},
 		{"half a replay", replay(false, reply{201, "café", "half", false}), nil, []int{5}},

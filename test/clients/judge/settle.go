@@ -10,7 +10,7 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 )
 
-// settle runs after the last fault. It retries each order that has reconcile until it is paid, and asks for the replays.
+// settle runs after the last fault. It retries each order without at most once until it is paid, and asks for the replays.
 func (s *subject) settle() {
 	together(s.a.recover, s.b.recover)
 	s.customers.Wait()
@@ -22,6 +22,9 @@ func (s *subject) settle() {
 			s.retry(o, 1, s.b)
 		}
 		for !o.atMostOnce && !s.saw(o, returned) && !s.retry(o, 2, s.a) && s.ctx.Err() == nil {
+			if o.byCard && s.a.call(o, attempt{card: otherCard}) {
+				return
+			}
 			// A lock can have a whole lease left, and the client has its time to recover.
 			if _, calm := s.spans().calm(from, now()); calm > o.lease+recoveryTime {
 				return
@@ -47,7 +50,7 @@ func (s *subject) history() (history, error) {
 			story := s.journal.story(o.key)
 			story.state = states[o.key]
 			h.stories = append(h.stories, story)
-			waiting = waiting || freesKey(h, story) != "" || slices.ContainsFunc(story.unsaved(), func(result event) bool {
+			waiting = waiting || freesKey(h, story)+releasesAfterFailure(h, story) != "" || slices.ContainsFunc(story.unsaved(), func(result event) bool {
 				return story.protectedUntil(result) > h.end && h.killedAfter(result.process, result.at) == forever
 			})
 		}

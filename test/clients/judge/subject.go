@@ -23,12 +23,13 @@ import (
 
 // trial is what the subjects of one run share.
 type trial struct {
-	t       *testing.T
-	ctx     context.Context
-	seed    uint64
-	dir     string
-	timeout time.Duration // of the clients
-	cluster *cluster
+	t        *testing.T
+	ctx      context.Context
+	seed     uint64
+	dir      string
+	timeout  time.Duration // of the clients
+	cluster  *cluster
+	released bool // the clients lack the newer options
 }
 
 // random returns the choices of one part of the run, which do not depend on the timing of the others.
@@ -104,12 +105,15 @@ func (s *subject) stop() {
 // place gives an order its key, which begins with name, and opens its story. A middleware has no reconcile.
 func (s *subject) place(name string, o order) order {
 	o.key, o.atMostOnce = fmt.Sprint(name, "-", s.counter.Add(1)), o.atMostOnce || s.serves
+	o.repeatable = o.repeatable && !o.atMostOnce
 	if o.lease == 0 {
 		o.lease = shortLease
 	}
 	_, whole := o.response()
 	mustKeep := o.shape == binary || o.shape == zeros || o.shape == latin1 || o.shape == stream && s.isProxy()
-	s.journal.open(story{key: o.key, atMostOnce: o.atMostOnce, whole: whole, mustKeep: mustKeep, proxied: s.isProxy()})
+	s.journal.open(story{
+		key: o.key, atMostOnce: o.atMostOnce, repeatable: o.repeatable, long: o.long, whole: whole, mustKeep: mustKeep, proxied: s.isProxy(),
+	})
 	s.orders.Store(o.key, o)
 	return o
 }

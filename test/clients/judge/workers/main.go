@@ -17,9 +17,9 @@ import (
 )
 
 type job struct {
-	Call, Key, Bank, Fingerprint         string
-	AtMostOnce                           bool
-	LeaseMs, BlockMs, CancelMs, GiveUpMs int64
+	Call, Key, Bank, Fingerprint                string
+	AtMostOnce, Repeatable, SafeErrors, AnyCard bool
+	LeaseMs, BlockMs, CancelMs, GiveUpMs        int64
 }
 
 type script struct {
@@ -66,13 +66,17 @@ func once(client *syllecta.Client, j job) {
 			return found.Receipt, found.Receipt != "", err
 		})
 	}
+	chosen := append(newerOptions(j), syllecta.Lease(ms(j.LeaseMs)), syllecta.Wait(time.Second), syllecta.Fingerprint(j.Fingerprint))
+	if !j.Repeatable {
+		chosen = append(chosen, doubt)
+	}
 	receipt, err := syllecta.Once(ctx, client, "orders", j.Key, func(ctx context.Context, l *syllecta.Lock) (string, error) {
 		s, err := charge(ctx, j, l.Fence())
 		if err == nil {
 			say("finished", j, l.Fence(), "")
 		}
 		return s.Receipt, err
-	}, doubt, syllecta.Lease(ms(j.LeaseMs)), syllecta.Wait(time.Second), syllecta.Fingerprint(j.Fingerprint))
+	}, chosen...)
 	if err != nil {
 		say("failed", j, 0, err.Error())
 	} else {
@@ -104,6 +108,9 @@ func askBank(ctx context.Context, method string, j job) (s script, err error) {
 	defer resp.Body.Close()
 	if resp.StatusCode == http.StatusPaymentRequired {
 		return s, errDeclined
+	}
+	if j.SafeErrors && resp.StatusCode != http.StatusOK {
+		return s, errors.New("the bank has failed")
 	}
 	err = json.NewDecoder(resp.Body).Decode(&s)
 	return s, err

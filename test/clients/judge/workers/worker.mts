@@ -8,7 +8,8 @@ import { setTimeout } from "node:timers/promises"
 import { Syllecta, SyllectaError, type Finding, type Work } from "syllecta"
 
 type Job = Record<"call" | "key" | "bank" | "fingerprint", string> &
-  Record<"leaseMs" | "blockMs" | "cancelMs" | "giveUpMs", number> & { atMostOnce: boolean }
+  Record<"leaseMs" | "blockMs" | "cancelMs" | "giveUpMs", number> &
+  Record<"atMostOnce" | "repeatable" | "safeErrors" | "anyCard", boolean>
 type Script = { receipt: string; status: number; headers: Record<string, string>; parts: string[]; pauseMs: number; abort: boolean; whole: boolean }
 
 class Declined extends Error {}
@@ -24,6 +25,7 @@ function askBank(method: string, job: Job, cancelled?: AbortSignal): Promise<Scr
   return new Promise((resolve, reject) => {
     const asking = request(job.bank, { method, agent: false, signal: cancelled, timeout: job.giveUpMs }, (response) => {
       if (response.statusCode === 402) reject(new Declined("declined"))
+      else if (job.safeErrors && response.statusCode !== 200) reject(new Error("the bank has failed"))
       json(response).then((script) => resolve(script as Script), reject)
     })
     asking.on("timeout", () => asking.destroy(new DOMException("the bank is silent", "TimeoutError")))
@@ -51,7 +53,9 @@ function once(job: Job): void {
     say("finished", call, fence)
     return receipt
   }
-  syllecta.once("orders", key, work, { fingerprint, atMostOnce, leaseMs, waitMs: 1000, signal, reconcile: atMostOnce ? undefined : find }).then(
+  const reconcile = atMostOnce || job.repeatable ? undefined : find
+  const newer = { ...(job.safeErrors && { safeErrors: [Declined] }), ...(job.anyCard && { reconcileOthers: true }) }
+  syllecta.once("orders", key, work, { fingerprint, atMostOnce, leaseMs, waitMs: 1000, signal, reconcile, ...newer }).then(
     (receipt) => say("returned", call, 0, receipt),
     (error) => say("failed", call, 0, error instanceof SyllectaError ? error.code : String(error)),
   )

@@ -41,6 +41,8 @@ def ask_bank(method: str, job: Json) -> Json:
         response = connection.getresponse()
         if response.status == 402:
             raise Declined("declined")
+        if job["safeErrors"] and response.status != 200:
+            raise RuntimeError("the bank has failed")
         script: Json = json.load(response)
         return script
 
@@ -78,6 +80,9 @@ async def work_async(job: Json) -> object:
 
 
 def once(job: Json, function: Callable[[Json], Any], find: Callable[[Json], object]) -> Any:
+    newer: Json = {"safe_errors": Declined} if job["safeErrors"] else {}
+    if job["anyCard"]:
+        newer["reconcile_others"] = True
     return syllecta.once(
         "orders",
         key=lambda job: job["key"],
@@ -85,7 +90,8 @@ def once(job: Json, function: Callable[[Json], Any], find: Callable[[Json], obje
         lease=job["leaseMs"] / 1000,
         wait=1,
         at_most_once=job["atMostOnce"],
-        reconcile=None if job["atMostOnce"] else find,
+        reconcile=None if job["atMostOnce"] or job["repeatable"] else find,
+        **newer,
     )(function)(job)
 
 

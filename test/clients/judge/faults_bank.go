@@ -1,0 +1,64 @@
+package judge
+
+import (
+	"math/rand/v2"
+	"sync/atomic"
+	"time"
+)
+
+const otherCard = "amex"
+
+// changeCard has a card declined. All later calls have the fingerprint of another.
+func changeCard(p *process, _ *rand.Rand) bool {
+	s := p.subject
+	o := s.place("card", order{anyCard: true})
+	p.call(o, attempt{card: "expired", decline: true})
+	s.customers.Go(func() { s.retry(o, 3, s.other(p)) })
+	return s.saw(o, declined)
+}
+
+// decline has a card declined with plain once, and with a reconcile that knows only its own card. There, another card must pay.
+// A fault can make the decline look like a crash, and then the episode is repeated.
+func decline(p *process, _ *rand.Rand) bool {
+	s := p.subject
+	repeatable := s.place("decline", order{repeatable: true})
+	p.call(repeatable, attempt{decline: true})
+	orders := []order{s.place("decline", order{byCard: true}), s.place("decline", order{byCard: true, safeErrors: true})}
+	each(orders, func(o order) {
+		p.call(o, attempt{decline: true})
+		_ = s.saw(o, declined) && (p.call(o, attempt{card: otherCard}) || p.call(o, attempt{card: otherCard}))
+	})
+	return len(s.spans().calmFailures(s.journal.story(repeatable.key))) > 0 && s.saw(orders[0], returned) && s.saw(orders[1], returned)
+}
+
+// gatewayPage has the bank's gateway give up before the bank charges. The customer retries at once, or later with another card.
+func gatewayPage(p *process, _ *rand.Rand) bool {
+	const delay, lease = 4 * time.Second, 6 * time.Second
+	s := p.subject
+	var missed atomic.Bool
+	each([]order{{}, {safeErrors: true}, {atMostOnce: true}, {atMostOnce: true, safeErrors: true}, {byCard: true}}, func(o order) {
+		o.lease = lease
+		o = s.place("page", o)
+		if p.call(o, attempt{page: true, delay: delay}); !s.saw(o, began) {
+			missed.Store(true)
+		}
+		s.customers.Go(func() {
+			if !o.byCard {
+				s.retry(o, 3, p)
+			} else if sleep(s.ctx, lease) {
+				s.other(p).call(o, attempt{card: otherCard})
+			}
+		})
+	})
+	return !missed.Load()
+}
+
+// workLong keeps the work at the bank for three leases, while the other process asks for the same order.
+func workLong(p *process, _ *rand.Rand) bool {
+	s := p.subject
+	o, from := s.place("long", order{repeatable: true, long: true}), now()
+	s.customers.Go(func() { _ = sleep(s.ctx, 2*shortLease) && s.other(p).call(o, attempt{}) })
+	p.call(o, attempt{delay: 3 * shortLease})
+	starts := s.journal.story(o.key).all(began)
+	return len(starts) > 0 && starts[0].process == p.name && s.spans().healthy(p.name, from, starts[0].at+shortLease)
+}
