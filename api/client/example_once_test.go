@@ -21,7 +21,7 @@ func ExampleOnce() {
 		return Receipt{ChargeID: "ch_1"}, nil
 	}
 	for range 2 {
-		receipt, err := client.Once(context.Background(), c, "charge-order", "order-1", charge)
+		receipt, err := client.Once(context.Background(), c, "charge-order", "order-1", charge, client.AtMostOnce(), client.SafeErrors(nothingHappened))
 		if err != nil {
 			fmt.Println(err)
 			return
@@ -50,7 +50,7 @@ func ExampleOnce_reconcile() {
 			chargeID, found := bank[order] // with a real bank, return an error unless the response is certain
 			return chargeID, found, nil
 		}
-		return client.Once(context.Background(), fake.Client, "charge-order", order, charge, client.Reconcile(findCharge))
+		return client.Once(context.Background(), fake.Client, "charge-order", order, charge, client.Reconcile(findCharge), client.SafeErrors(nothingHappened))
 	}
 
 	fake.Crash(clienttest.BeforeSave, func() { pay("order-1") })
@@ -68,19 +68,19 @@ func ExampleOnce_reconcile() {
 	// paid with ch_1
 }
 
-// After an ordinary error, the next call runs the function again. An error that is wrapped in Final is saved like a result.
+// After a safe error, the next call runs the function again. An error that is wrapped in Final is saved like a result.
 func ExampleOnce_final() {
 	c := newFakeCluster().Client // in a program: client.New()
 
 	attempts := 0
 	charge := func(context.Context, *client.Lock) (string, error) {
 		if attempts++; attempts == 1 {
-			return "", errors.New("the bank is closed")
+			return "", errClosed
 		}
 		return "", client.Final(errors.New("the card was declined"))
 	}
 	for range 3 {
-		_, err := client.Once(context.Background(), c, "charge-order", "order-1", charge)
+		_, err := client.Once(context.Background(), c, "charge-order", "order-1", charge, client.AtMostOnce(), client.SafeErrors(nothingHappened))
 		fmt.Printf("%v (attempts: %d)\n", err, attempts)
 	}
 	// Output:
@@ -88,6 +88,10 @@ func ExampleOnce_final() {
 	// the card was declined (attempts: 2)
 	// the card was declined (attempts: 2)
 }
+
+var errClosed = errors.New("the bank is closed")
+
+func nothingHappened(err error) bool { return errors.Is(err, errClosed) }
 
 // newFakeCluster returns a cluster in memory. An example has no testing.T of its own.
 func newFakeCluster() *clienttest.Cluster { return clienttest.NewCluster(new(testing.T)) }

@@ -26,7 +26,7 @@ func TestGoREADMEShowsTestedCode(t *testing.T) {
 		must(t, err)
 		return strings.ReplaceAll(string(text), "\t", "")
 	}
-	tested := read("go_readme_test.go") + read("gocron_test.go") + read("recipes/stripe.go")
+	tested := read("go_readme_test.go") + read("frameworks_test.go") + read("gocron_test.go") + read("recipes/stripe.go")
 	blocks := regexp.MustCompile("(?s)```go\n(.*?)\n```").FindAllStringSubmatch(read("../../api/client/README.md"), -1)
 	if len(blocks) == 0 {
 		t.Fatal("the README has no Go code")
@@ -42,7 +42,7 @@ func TestGoREADMEShowsTestedCode(t *testing.T) {
 
 type Receipt struct{ Fence uint64 }
 
-var ErrNoSuchCharge = errors.New("no such charge")
+var ErrDeclined = errors.New("declined")
 
 // forgetfulBank loses the first request, and the response to the second.
 type forgetfulBank struct{ requests, charges int }
@@ -54,11 +54,11 @@ func (b *forgetfulBank) Charge(context.Context, string) (Receipt, error) {
 	return Receipt{}, io.ErrUnexpectedEOF
 }
 
-func (b *forgetfulBank) FindCharge(context.Context, string) (Receipt, error) {
+func (b *forgetfulBank) FindCharge(context.Context, string) (Receipt, bool, error) {
 	if b.charges == 0 {
-		return Receipt{}, ErrNoSuchCharge
+		return Receipt{}, false, nil
 	}
-	return Receipt{7}, nil
+	return Receipt{7}, true, nil
 }
 
 func TestGoREADME(t *testing.T) {
@@ -106,15 +106,14 @@ func TestGoREADME(t *testing.T) {
 		c, clock := clienttest.New(t)
 		bank := new(forgetfulBank)
 		for _, want := range []uint64{0, 0, 7, 7} {
-			receipt, err := syllecta.Once(ctx, c, "charge-order", order.ID,
-				func(ctx context.Context, _ *syllecta.Lock) (Receipt, error) { return bank.Charge(ctx, order.ID) },
-				syllecta.Reconcile(func(ctx context.Context, _ *syllecta.Lock) (Receipt, bool, error) {
-					receipt, err := bank.FindCharge(ctx, order.ID)
-					if errors.Is(err, ErrNoSuchCharge) {
-						return Receipt{}, false, nil // nothing happened, so charge
-					}
-					return receipt, true, err
-				}))
+			charge := func(ctx context.Context, _ *syllecta.Lock) (Receipt, error) { return bank.Charge(ctx, order.ID) }
+			findCharge := func(ctx context.Context, _ *syllecta.Lock) (_ Receipt, found bool, _ error) {
+				return bank.FindCharge(ctx, order.ID)
+			}
+			declined := func(err error) bool { return errors.Is(err, ErrDeclined) }
+
+			receipt, err := syllecta.Once(ctx, c, "charge-order", order.ID, charge,
+				syllecta.Reconcile(findCharge), syllecta.SafeErrors(declined))
 			if receipt.Fence != want || bank.charges > 1 {
 				t.Errorf("got %v, %v after %d charges", receipt, err, bank.charges)
 			}
@@ -157,9 +156,11 @@ func TestGoREADME(t *testing.T) {
 		mux, createPayment := http.NewServeMux(), http.HandlerFunc(followScript)
 		userID := func(r *http.Request) string { return r.Header.Get("X-User") }
 		protect, err := idempotency.New(c, idempotency.Config{
-			Scope:     "payments",
-			Principal: func(r *http.Request) string { return userID(r) },
-			Required:  true,
+			Scope:           "payments",
+			Principal:       func(r *http.Request) string { return userID(r) },
+			Required:        true,
+			AtMostOnce:      true,
+			ReleaseStatuses: []int{}, // no 5xx proves that nothing was charged
 		})
 		must(t, err)
 		mux.Handle("POST /payments", protect(createPayment))

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"strconv"
 	"time"
 
@@ -21,6 +22,9 @@ type Receipt struct {
 	Cents    int    `json:"cents"`
 }
 
+// ErrDeclined is the only error of a Bank that proves that nothing was charged.
+var ErrDeclined = errors.New("the card was declined")
+
 // Bank is your payment provider.
 type Bank interface {
 	Charge(ctx context.Context, order Order) (Receipt, error)
@@ -36,12 +40,13 @@ func Pay(ctx context.Context, client *syllecta.Client, bank Bank, order Order) (
 	charge := func(ctx context.Context, _ *syllecta.Lock) (Receipt, error) {
 		return bank.Charge(ctx, order)
 	}
-	// After a crash or an error, only the bank knows whether the earlier attempt has charged.
+	// After a crash or an unknown error, only the bank knows whether the earlier attempt has charged.
 	findCharge := func(ctx context.Context, _ *syllecta.Lock) (Receipt, bool, error) {
 		return bank.FindCharge(ctx, order.ID)
 	}
 	return syllecta.Once(ctx, client, "charge-order", order.ID, charge,
 		syllecta.Reconcile(findCharge),
+		syllecta.SafeErrors(func(err error) bool { return errors.Is(err, ErrDeclined) }),
 		syllecta.Fingerprint(strconv.Itoa(order.Cents)), // refuses the same order with another amount
 		syllecta.Lease(lease))
 }

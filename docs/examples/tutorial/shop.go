@@ -53,6 +53,7 @@ func (s *shop) payAndReconcile(ctx context.Context, order Order) (Receipt, error
 	return syllecta.Once(ctx, s.client, "charge-order", order.ID,
 		func(context.Context, *syllecta.Lock) (Receipt, error) { return s.charge(order) },
 		syllecta.Lease(3*time.Second),
+		syllecta.SafeErrors(func(err error) bool { return errors.Is(err, errDeclined) }),
 		syllecta.Reconcile(func(context.Context, *syllecta.Lock) (Receipt, bool, error) {
 			receipt, err := s.findCharge(order)
 			if errors.Is(err, errNoCharge) {
@@ -82,7 +83,10 @@ func (s *shop) charge(order Order) (Receipt, error) {
 	return receipt, err
 }
 
-var errNoCharge = errors.New("the bank has no charge for this order")
+var (
+	errDeclined = errors.New("the card was declined")
+	errNoCharge = errors.New("the bank has no charge for this order")
+)
 
 func (s *shop) findCharge(order Order) (Receipt, error) { return s.callBank(http.MethodGet, order) }
 
@@ -102,6 +106,8 @@ func (s *shop) callBank(method string, order Order) (receipt Receipt, err error)
 	case http.StatusOK:
 		err = json.NewDecoder(response.Body).Decode(&receipt)
 		return receipt, err
+	case http.StatusPaymentRequired:
+		return receipt, errDeclined
 	case http.StatusNotFound:
 		return receipt, errNoCharge
 	default:
