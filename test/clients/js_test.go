@@ -49,7 +49,7 @@ func TestTypeScript(t *testing.T) {
 	typeScript.require(t)
 	t.Run("failover", testTypeScriptAdaptersUnderLeaderKills)
 	t.Parallel() // only now, when no more leaders are killed
-	suites := []string{"imports", "client", "batch", "http", "hooks", "once", "timing", "faults", "middleware", "adapters", "testing"}
+	suites := []string{"imports", "client", "batch", "http", "hooks", "once", "failures", "timing", "faults", "middleware", "adapters", "testing"}
 	if *runtimes {
 		suites = append(suites, "runtimes")
 	}

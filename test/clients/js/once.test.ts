@@ -211,7 +211,7 @@ describe("reconcile", { concurrency: true }, () => {
 
     test(`saves the result of another request for that request, atMostOnce: ${atMostOnce}`, async () => {
       const key = await crashed(first)
-      await assert.rejects(syllecta.once("s", key, mustNotRun, { ...second, reconcile: paid }), { code: "fingerprint_mismatch" })
+      await assert.rejects(syllecta.once("s", key, mustNotRun, { ...second, reconcile: paid, reconcileOthers: true }), { code: "fingerprint_mismatch" })
       assert.equal(await syllecta.once("s", key, mustNotRun, { ...first, waitMs: 0 }), "paid")
     })
 

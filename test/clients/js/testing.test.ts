@@ -68,7 +68,7 @@ const cases: Record<string, () => Promise<void>> = {
 
   async "another request waits for the lock of a crashed one"() {
     const fake = new FakeSyllecta()
-    const pay = (card: string) => fake.once("pay", 1, () => card, { fingerprint: card, reconcile: () => ({ happened: false }) })
+    const pay = (card: string) => fake.once("pay", 1, () => card, { fingerprint: card, reconcileOthers: true, reconcile: () => ({ happened: false }) })
     await fake.crash("beforeWork", () => pay("a"))
     await assert.rejects(pay("b"), { code: "fingerprint_mismatch" })
     await fake.advance(60_000)

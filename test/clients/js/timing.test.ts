@@ -520,3 +520,13 @@ test("saves go before the other reports in the background", async (t) => {
   const before = sent.slice(0, sent.findIndex(({ body }) => body.includes("paid"))).map(({ body }) => body).join("").split('"token"').length - 1
   assert.ok(before <= 16, `${before} releases went first`)
 })
+
+test("a cluster that cannot mark a decline is not asked to, and there safeErrors keeps another card from reconciling", async (t) => {
+  const lapsed = { code: "fingerprint_mismatch", state: "lapsed", fingerprint: "first" }
+  const { client, sent, turn } = scripted(t, ({ body }) => (body.includes("second") ? Response.json(lapsed, { status: 422 }) : grant({ takeover: true })))
+  await assert.rejects(turn(client.once("s", "k", () => assert.fail("no funds"), { fingerprint: "first", reconcile: nothing })), /no funds/)
+  const second = { fingerprint: "second", reconcile: () => assert.fail("reconciling") }
+  await assert.rejects(turn(client.once("s", "k", assert.fail, second)), /reconciling/)
+  await assert.rejects(turn(client.once("s", "k", assert.fail, { ...second, safeErrors: [] })), { code: "fingerprint_mismatch" })
+  assert.deepEqual([sent.at(-1).lockMs, sent.some(({ body }) => body.includes("declined"))], [1000, false])
+})

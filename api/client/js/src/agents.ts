@@ -1,6 +1,7 @@
 import { sha256, utf8 } from "./bytes.js"
-import { checkOptions, type ClaimOptions, type Key, type Syllecta } from "./client.js"
+import { checkOptions, type Key, type OnceOptions, type Syllecta } from "./client.js"
 import { SyllectaError } from "./errors.js"
+import { checkSafeErrors } from "./failure.js"
 
 const unknownOutcome = "it is unknown whether this happened; check before you call it again"
 const advice = new Map([
@@ -11,7 +12,7 @@ const advice = new Map([
 ])
 
 /** GuardOptions say which calls of a tool are the same. They need `key` or `run`. */
-export type GuardOptions<Params extends unknown[]> = Pick<ClaimOptions, "leaseMs" | "waitMs" | "ttlSeconds"> & {
+export type GuardOptions<Params extends unknown[]> = Pick<OnceOptions<unknown>, "leaseMs" | "waitMs" | "ttlSeconds" | "safeErrors"> & {
   /** The tool's name. It is the scope of the records. */
   tool: string
 } & (
@@ -36,10 +37,11 @@ export function guard<Params extends unknown[], T>(
   options: NoInfer<GuardOptions<Params>>,
   execute: (...params: Params) => T | PromiseLike<T>,
 ): (...params: Params) => Promise<T> {
-  const { tool, key, run, leaseMs, ttlSeconds, waitMs = 0 } = options
+  const { tool, key, run, leaseMs, ttlSeconds, safeErrors, waitMs = 0 } = options
   if (!tool) throw new TypeError("guard needs tool, the name of the tool")
   if (!key === !run) throw new TypeError("guard needs either key or run, to tell a repeated call from a new one")
   checkOptions(options)
+  checkSafeErrors(safeErrors)
 
   async function keyOf(params: Params) {
     if (key) return key(...params)
@@ -49,7 +51,7 @@ export function guard<Params extends unknown[], T>(
   }
 
   return async (...params) => {
-    const claim = { leaseMs, ttlSeconds, waitMs, atMostOnce: true, signal: signalOf(params) }
+    const claim = { leaseMs, ttlSeconds, waitMs, safeErrors, atMostOnce: true, signal: signalOf(params) }
     try {
       return await syllecta.once(tool, await keyOf(params), () => execute(...params), claim)
     } catch (error) {

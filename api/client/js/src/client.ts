@@ -1,6 +1,7 @@
 import { Backlog } from "./backlog.js"
 import { byteLength, randomHex } from "./bytes.js"
 import { hasCode, SyllectaError } from "./errors.js"
+import { checkSafeErrors, type SafeErrors } from "./failure.js"
 import { Halt, type Signal } from "./halt.js"
 import { holdOf, type RecordID } from "./held.js"
 import { Lock, maxGrants, minLeaseMs, neverBegun, type Grant, type Link, type Origin } from "./lock.js"
@@ -62,7 +63,18 @@ export interface OnceOptions<T, Encoded = unknown> extends ClaimOptions {
    */
   reconcile?: Work<Finding<NoInfer<T>>>
   /**
-   * With `reconcile`, how long the lock stays after a failure of network, I/O, time or cancellation, whose request may still have
+   * Lets `reconcile` also settle the crash or ambiguous failure of a request with another fingerprint. It must then search by the
+   * key alone. By default, such a call fails with `fingerprint_mismatch`.
+   */
+  reconcileOthers?: boolean
+  /**
+   * The errors of the work that prove that nothing happened, such as a declined card: an array of classes, or a predicate. They
+   * release the lock. Every other error but a {@link Final} is ambiguous, and keeps the key locked as a crash does. Without this
+   * option, only the failures of network, I/O, time, cancellation and parsers are ambiguous.
+   */
+  safeErrors?: SafeErrors
+  /**
+   * With `reconcile` or `safeErrors`, how long the lock stays after an ambiguous failure, whose request may still have
    * its effect: 1 s or more. The default, and the most, is a whole lease, or a minute if the lease is for ever.
    */
   ambiguousLeaseMs?: number
@@ -91,6 +103,7 @@ export interface RecordState {
 export class Syllecta {
   readonly #transport: Transport
   readonly #link: Link
+  readonly #warned = new Set<string>()
 
   constructor(options: ClientOptions = {}) {
     this.#transport = (options as { [ownTransport]?: Transport })[ownTransport] ?? new Transport(options)
@@ -113,6 +126,8 @@ export class Syllecta {
     for (const name of ["reconcile", "encode", "decode"] as const) {
       if (options[name] !== undefined && typeof options[name] !== "function") throw new TypeError(`${name} must be a function`)
     }
+    checkSafeErrors(options.safeErrors)
+    if (typeof (options.reconcileOthers ?? false) !== "boolean") throw new TypeError("reconcileOthers must be true or false")
     const decoded = (result: Result) => (decode ? decode(valueOf(result) as Encoded) : (valueOf(result) as T))
     const id = this.#idOf(scope, key)
     // In Node 20, an object that begins with a spread and then gains a field is slow to make and to read.
@@ -129,7 +144,7 @@ export class Syllecta {
       })
       if (record) return decoded(record)
       if (!lock) throw inProgress(retryAfterMs)
-      const done = await run(id, lock, work, options)
+      const done = await run(id, lock, work, options, this.#warned)
       if (!done) continue
       const { value } = done
       // save spares a second parse of the JSON, but would pass by a complete that the program has replaced.

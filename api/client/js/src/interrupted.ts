@@ -15,6 +15,7 @@ const names = anyOf([
   /^(Abort|Cancel|Cancell?ed|Cancellation|APIUserAbort|RequestAborted)(Error|Exception)?$/,
   /(Connection|Network|Networking|Socket|ServerSelection)(Error|Exception)$/,
   /Connection(Closed|Lost|Reset|Refused|Aborted)|^(SocketClosed|BrokenPipe|UnexpectedEof|MaxRetriesPerRequest)/,
+  /(JSON|Json|XML|Xml|SAX|Response)(Pars|Decod)|^Deserialization/, // a bare ParseError is often a validator's
 ])
 
 const errno = /\bE(CONN[A-Z]+|(SOCKET)?TIMEDOUT|TIMEOUT|SOCKET|PIPE|NOTFOUND|AI_AGAIN|(HOST|NET)(UNREACH|DOWN|RESET)|PROTO|IO|NOSPC|CANCELED)\b/
@@ -25,15 +26,17 @@ const codes = anyOf([
   /^(Connection(Closed|Refused)|FailedToOpenSocket|Malformed_HTTP_Response)$/, // Bun
   /^(PROTOCOL_)?(CONNECT(ION)?|SEQUENCE)_(LOST|CLOSED|ENDED|DESTROYED|TIMEOUT)$|^(08\w{3}|57014|57P0[123]|P100[128]|P1017|P2024)$/, // MySQL, PostgreSQL, Prisma
   /^(unavailable|outcome_unknown|lock_lost|deadline[-_]exceeded)$/, // this client, Firebase
+  /^(Z_DATA_ERROR|ERR__ERROR_|ZSTD_error|ERR_ENCODING_INVALID_ENCODED_DATA|ERR_BODY_PARSE_FAILURE|PARSE_ERROR$)/, // Node's decoders, got, Azure
 ])
 
-/** For errors with nothing else to tell them by: those of fetch outside Node, of pg, of ioredis, and of a race with a timer. */
+/** For errors with nothing else to tell them by: those of fetch outside Node, of pg, of ioredis, of parsers, and of a race with a timer. */
 const messages = anyOf(
   [
     /fetch failed|^failed to fetch$|^load failed$|^terminated$|^network ?error|error sending request|error reading a body/,
     /socket hang up|stream has been aborted|operation was aborted|connection (was |is )?(lost|closed|reset|terminated)/,
     /\btimed out\b|^((query read|request|operation) )?timeout[.!]?$|\btimeout (of \d|after|exceeded|expired)/,
-    /invalid JSON received from the Stripe API/,
+    /"(\.\.\.)? is not valid JSON|JSON at position|end of JSON input|JSON[. ]parse( error)?:|invalid JSON (received|response)|deserialization error/,
+    /\nLine: \d+\nColumn: \d+|(closing|unclosed) tag|char '.' is not expected/, // xml2js, fast-xml-parser
   ],
   "i",
 )
@@ -45,7 +48,7 @@ export const gatewayStatuses: unknown[] = [502, 504]
 
 type Fields = Record<string, unknown>
 
-/** interrupted reports whether an error, or one that it wraps, is a failure of network, I/O, time or cancellation. */
+/** interrupted reports whether an error, or one that it wraps, is a failure of network, I/O, time, cancellation or a parser. */
 export function interrupted(error: unknown): boolean {
   const found = new Set([error])
   try {
@@ -78,6 +81,8 @@ function isInterruption(error: Fields): boolean {
     matches(codes, error.code) ||
     matches(messages, error.message) ||
     matches(errno, error.message) ||
+    (error.name === "SyntaxError" && !matches(/BigInt|regular expression/, error.message)) ||
+    (error.name === "ParseError" && "locator" in error) || // xmldom
     typeof error.syscall === "string" ||
     (typeof error.details === "string" && "metadata" in error && grpcCodes.includes(error.code)) ||
     Boolean(error.isAxiosError && error.request && !response) ||

@@ -25,7 +25,7 @@ const defaultTTLSeconds = 86_400
 export const maxGrants = 10
 
 /** @internal */
-export type Grant = { fence: number; leaseMs: number; takeover?: boolean; takeovers?: number; soleOwner?: boolean; earlierAttemptAt?: string }
+export type Grant = { fence: number; leaseMs: number; takeover?: boolean; takeovers?: number; soleOwner?: boolean; earlierAttemptAt?: string; earlierDeclined?: boolean }
 type LockID = { scope: string; key: string; token: string }
 
 /** @internal Link is what the locks of one client share. */
@@ -69,6 +69,10 @@ export class Lock {
   readonly earlierAttemptAt?: Date
   /** @internal Is set if the lock has the fingerprint of another request, whose doubt the holder settles. */
   declare mismatch?: SyllectaError
+  /** @internal Whether the lock that this one took over was declined. It is undefined without a fingerprint, or if the cluster cannot tell. */
+  readonly earlierDeclined?: boolean
+  /** @internal The last attempt has ended with a plain error. A lapse tells that to the next holder. */
+  declined?: boolean
   readonly #link: Link
   readonly #origin: Origin
   readonly #id: LockID
@@ -92,6 +96,7 @@ export class Lock {
     this.fence = grant.fence
     this.takeover = grant.takeover
     this.earlierAttemptAt = grant.earlierAttemptAt ? new Date(grant.earlierAttemptAt) : undefined
+    this.earlierDeclined = grant.earlierDeclined
     this.#startLease(sent, grant.leaseMs)
   }
 
@@ -242,7 +247,8 @@ export class Lock {
   }
 
   #lapsing(ms: number): Call {
-    return { kind: "renew", method: "POST", path: "/v1/record/renew", body: () => JSON.stringify({ ...this.#id, lockMs: Math.max(minLeaseMs, Math.min(ms, this.wholeLeaseMs)) }) }
+    const body = () => JSON.stringify({ ...this.#id, lockMs: Math.max(minLeaseMs, Math.min(ms, this.wholeLeaseMs)), declined: this.declined || undefined })
+    return { kind: "renew", method: "POST", path: "/v1/record/renew", body }
   }
 
   /** #usedShare asks both clocks: the monotonic one can stand still while the machine sleeps, and the wall clock can be set back. */

@@ -12,13 +12,15 @@ const maxBodyBytes = 256 << 10
 const maxHeaders = 64
 const maxHeadersBytes = 8 << 10
 const maxBytes = { scope: 128, key: 512, owner: 128, fingerprint: 256 }
-const ranges = { ttlSeconds: [1, 30 * 86_400], lockMs: [0, 86_400_000], waitMs: [0, 30_000], status: [100, 599] } as const
+/** The limit of the TTL is the highest that an operator can set. */
+const ranges = { ttlSeconds: [1, 10 * 366 * 86_400], lockMs: [0, 86_400_000], waitMs: [0, 30_000], status: [100, 599] } as const
 
 type State = "absent" | "locked" | "lapsed" | "completed"
 
 /** Fields are those of all requests. A result's headers and body keep their text. */
 export type Fields = Partial<Record<keyof typeof maxBytes | "token" | "ifState" | "headers" | "body", string> & Record<keyof typeof ranges, number>> & {
   newAttempt?: boolean
+  declined?: boolean
 }
 
 /** Entry is a lock, and with a result a completed record. All times are milliseconds of the cluster clock. */
@@ -28,6 +30,8 @@ interface Entry {
   takeovers?: number
   earlierHolder?: { owner?: string; fence?: number; lockedAt?: string }
   soleOwner?: boolean
+  declined?: boolean
+  earlierDeclined?: boolean
   owner?: string
   fingerprint?: string
   leaseMs: number
@@ -92,9 +96,11 @@ export class Memory {
       const left = this.#leaseLeft(entry)
       return { cached: false, locked: false, retryAfterMs: Math.min(left ?? Infinity, retryAfterMs), leaseRemainingMs: left, fingerprint: entry.fingerprint }
     }
+    entry.declined = false // its owner may now work again
     const { token, fence, takeovers, fingerprint } = entry
+    const named = fingerprint ? { earlierDeclined: Boolean(entry.earlierDeclined), fingerprint } : {}
     const earlier = takeovers ? { takeovers, earlierAttemptAt: dateOf(entry.attemptAt), soleOwner: entry.soleOwner || undefined } : {}
-    return { cached: false, locked: true, token, fence, leaseMs: this.#leaseLeft(entry) ?? 0, takeover: Boolean(takeovers), ...earlier, fingerprint }
+    return { cached: false, locked: true, token, fence, leaseMs: this.#leaseLeft(entry) ?? 0, takeover: Boolean(takeovers), ...earlier, ...named }
   }
 
   #grant(lapsed: Entry | undefined, request: Fields): Entry {
@@ -105,6 +111,7 @@ export class Memory {
       takeovers: (lapsed?.takeovers ?? -1) + 1,
       earlierHolder: lapsed && { owner: lapsed.owner, fence: lapsed.fence, lockedAt: dateOf(lapsed.createdAt) },
       soleOwner: !lapsed || Boolean(lapsed.soleOwner && lapsed.owner && lapsed.owner === request.owner),
+      earlierDeclined: lapsed?.declined,
       owner: request.owner,
       fingerprint: request.fingerprint ?? lapsed?.fingerprint,
       attemptAt: lapsed?.attemptAt ?? this.nowMs,
@@ -140,7 +147,8 @@ export class Memory {
   #renew(entry: Entry | undefined, request: Fields): object {
     const lock = held(entry, request)
     this.#startLease(lock, request.lockMs ?? lock.leaseMs)
-    if (request.newAttempt) lock.attemptAt = this.nowMs
+    if (request.newAttempt) Object.assign(lock, { attemptAt: this.nowMs, declined: false, earlierDeclined: false })
+    else if (request.declined) lock.declined = true
     return { ok: true, leaseMs: lock.leaseMs }
   }
 

@@ -1,5 +1,6 @@
 // What `once` does while it holds the lock.
 import { Final, hasCode, messageOf, SyllectaError } from "./errors.js"
+import { isSafe, warnOfGuess, type SafeErrors } from "./failure.js"
 import { Halt } from "./halt.js"
 import { holding, type RecordID } from "./held.js"
 import { interrupted } from "./interrupted.js"
@@ -14,18 +15,32 @@ export type Work<T> = (lock: Pick<Lock, "signal" | "fence" | "takeover" | "earli
 /** Finding is what `reconcile` has found out about an earlier attempt. */
 export type Finding<T> = { happened: true; value: T } | { happened: false }
 
-type Options<T> = { signal?: AbortSignal; atMostOnce?: boolean; reconcile?: Work<Finding<T>>; ambiguousLeaseMs?: number }
+interface Options<T> {
+  signal?: AbortSignal
+  atMostOnce?: boolean
+  reconcile?: Work<Finding<T>>
+  reconcileOthers?: boolean
+  safeErrors?: SafeErrors
+  ambiguousLeaseMs?: number
+}
 
 /**
  * run returns the value that reconcile finds, or else that of work. It ends the lock if either throws. It returns undefined if
- * the work has not begun and the lock is gone, so that the caller must claim again.
+ * the work has not begun and the lock is gone, so that the caller must claim again. warned has the scopes of the client's warnings.
  */
-export async function run<T>(id: RecordID, lock: Lock, work: Work<T>, options: Options<T>): Promise<{ value: T } | undefined> {
+export async function run<T>(id: RecordID, lock: Lock, work: Work<T>, options: Options<T>, warned: Set<string>): Promise<{ value: T } | undefined> {
   const { signal, reconcile } = options
   const reconciles = reconcile && lock.takeover !== false
+  lock.declined = lock.earlierDeclined
+  // This reconcile may not see what another request did. An older cluster marks no declines, but with safeErrors those leave no lock.
+  if (reconciles && lock.mismatch && !options.reconcileOthers && !(lock.earlierDeclined ?? !options.safeErrors)) {
+    await lock.lapse().catch(() => {}) // it goes on in the background
+    throw lock.mismatch
+  }
   lock.startRenewing()
   if (reconciles) {
-    const asking = await lock.begin(() => holding(id, lock.lost, () => guarded(lock, (view) => find(id.scope, reconcile, view), options)), { signal })
+    const ask = () => guarded(lock, (view) => find(id.scope, reconcile, view), { ...options, safeErrors: undefined })
+    const asking = await lock.begin(() => holding(id, lock.lost, ask), { signal })
     if (!asking) return undefined
     const finding = await asking.begun
     if (finding.happened) return { value: finding.value }
@@ -35,7 +50,14 @@ export async function run<T>(id: RecordID, lock: Lock, work: Work<T>, options: O
     await lock.release().catch((error) => (hasCode(error, "lock_lost") ? undefined : Promise.reject(error)))
     return undefined
   }
-  const begin = () => holding(id, lock.lost, (hold) => guarded(lock, async (view) => refuseGenerator(await (hold.returned = work(view))), options))
+  const onPlainError = (error: unknown) => {
+    lock.declined = lock.earlierDeclined !== undefined // an older cluster refuses the field
+    if (reconcile || options.atMostOnce) warnOfGuess(warned, id.scope, error)
+  }
+  const begin = () => {
+    lock.declined = false
+    return holding(id, lock.lost, (hold) => guarded(lock, async (view) => refuseGenerator(await (hold.returned = work(view))), options, onPlainError))
+  }
   const working = await lock.begin(begin, { signal, newAttempt: reconciles })
   return working && { value: await working.begun }
 }
@@ -55,8 +77,9 @@ function refuseGenerator<T>(value: T): T {
   return value
 }
 
-/** guarded calls a function of the program at once, and ends the lock if it throws. */
-async function guarded<T>(lock: Lock, action: Work<T>, { signal, atMostOnce, reconcile, ambiguousLeaseMs }: Options<unknown>): Promise<T> {
+/** guarded calls a function of the program at once, and ends the lock if it throws. A plain error is one that only seems harmless. */
+async function guarded<T>(lock: Lock, action: Work<T>, options: Options<unknown>, onPlainError?: (error: unknown) => void): Promise<T> {
+  const { signal, atMostOnce, reconcile, safeErrors, ambiguousLeaseMs } = options
   const abort = new Halt()
   const listeners = [lock.lost, signal].map((signal) => onAbort(signal, (reason) => abort.abort(reason)))
   const view = {
@@ -82,10 +105,11 @@ async function guarded<T>(lock: Lock, action: Work<T>, { signal, atMostOnce, rec
       if (reconcile) lock.lapseLater(doubtMs) // the cluster grants that unless another caller has taken over
       throw new SyllectaError("lock_lost", "the lock was lost before the work was done", { cause: error })
     }
-    const inDoubt = abort.aborted || interrupted(error)
+    const inDoubt = safeErrors ? !isSafe(safeErrors, error) : abort.aborted || interrupted(error)
+    if (!safeErrors && !inDoubt) onPlainError?.(error)
     // If these requests fail, they go on in the background, and the caller needs its own error.
-    if (reconcile) await lock.lapse(inDoubt ? doubtMs : undefined).catch(() => {})
-    else if (atMostOnce && inDoubt) lock.stopRenewing()
+    if (inDoubt && atMostOnce && !reconcile) lock.stopRenewing()
+    else if (safeErrors ? inDoubt : reconcile) await lock.lapse(inDoubt ? doubtMs : undefined).catch(() => {})
     else await lock.release().catch(() => {})
     throw error
   } finally {
