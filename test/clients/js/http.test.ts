@@ -1,9 +1,14 @@
 // What users of fetch rely on, although Node's requests go through node:http. The tests change globals, so they run in turn.
 import assert from "node:assert/strict"
 import { execFile } from "node:child_process"
-import type { Socket } from "node:net"
+import { once } from "node:events"
+import { createServer } from "node:http"
+import https from "node:https"
+import { connect, type AddressInfo, type Socket } from "node:net"
+import { pipeline } from "node:stream"
 import { test } from "node:test"
 import { promisify } from "node:util"
+import { HttpsProxyAgent } from "https-proxy-agent"
 import { Syllecta } from "syllecta"
 import { listen } from "./fixtures.js"
 
@@ -46,6 +51,23 @@ test("a global dispatcher is used, unless it is the default", async () => {
     assert.equal(await usesFetch(), true)
   }
   globalThis[slot] = plain
+})
+
+test("with a CA file, a proxy agent in https.globalAgent is used", async (t) => {
+  const { TLS_SERVER: servers, TLS_CA_FILE: caFile } = process.env
+  const tunnels = new Set<string>()
+  const proxy = createServer().on("connect", ({ url }, socket) => {
+    tunnels.add(`https://${url}`)
+    socket.write("HTTP/1.1 200 OK\r\n\r\n")
+    pipeline(socket, connect(Number(new URL(servers).port), "127.0.0.1"), socket, () => {})
+  })
+  await once(proxy.listen(0, "127.0.0.1").unref(), "listening")
+  const [client, plain] = [new Syllecta({ servers, caFile }), https.globalAgent]
+  t.after(() => (https.globalAgent = plain))
+  https.globalAgent = new HttpsProxyAgent(`http://127.0.0.1:${(proxy.address() as AddressInfo).port}`)
+  assert.deepEqual([await client.once("proxy", 1, () => "paid"), [...tunnels]], ["paid", [servers]])
+  https.globalAgent = new https.Agent({ ca: [] }) // it would replace the CA file
+  assert.equal((await client.get("proxy", 1)).state, "completed")
 })
 
 test("NODE_EXTRA_CA_CERTS is trusted, and an idle client leaves nothing that keeps the process", async () => {

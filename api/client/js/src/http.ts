@@ -2,7 +2,7 @@
 import { byteLength, readAtLeast } from "./bytes.js"
 import type { Halt } from "./halt.js"
 import { fetchIsNative, fetchIsPlain, hasNodeModules, requestIsPlain } from "./plain.js"
-import { agentOf, condemn, lookupOf } from "./pool.js"
+import { agentOf, condemn, lookupOf, programsAgent } from "./pool.js"
 import { after, now } from "./time.js"
 import { version } from "./version.js"
 
@@ -44,7 +44,7 @@ export function sender(own: Fetch | undefined, caFile: string | undefined): Send
       const direct = (ca && url.protocol === "https:") || (hasNodeModules() && fetchIsPlain())
       return direct ? throughNode(ca, url, request, halt, silentAt) : throughFetch(fetch, url, request, halt)
     },
-    hooked: () => !(fetchIsPlain() ? !hasNodeModules() || requestIsPlain() : fetchIsNative()),
+    hooked: () => !(fetchIsPlain() ? !hasNodeModules() || requestIsPlain() : fetchIsNative()) || Boolean(ca && programsAgent()),
   }
 }
 
@@ -83,12 +83,20 @@ async function throughFetch(fetch: Fetch, url: URL, request: HTTPRequest, halt: 
   return { status, location: headers.get("location"), retryAfter: headers.get("retry-after"), text: new TextDecoder().decode(bytes) }
 }
 
+/** identityCheckOf makes up for proxy agents that hide an IP address from TLS, which then expects a certificate for localhost. */
+function identityCheckOf({ hostname }: URL): typeof import("node:tls").checkServerIdentity {
+  return (name, cert) => process.getBuiltinModule("node:tls").checkServerIdentity(name === "localhost" ? hostname.replace(/^\[|]$/g, "") : name, cert)
+}
+
 function throughNode(ca: string | undefined, url: URL, { method, headers, body }: HTTPRequest, halt: Halt, silentAt: number): Promise<HTTPResponse> {
   return new Promise((resolve, reject) => {
     halt.throwIfAborted()
     // An import of these modules would break bundles for Workers and browsers.
     const http = url.protocol === "https:" ? process.getBuiltinModule("node:https") : process.getBuiltinModule("node:http")
-    const request = http.request(url, { agent: agentOf(url, http), lookup: lookupOf(url), ca, method, headers }, (response) => {
+    // With an authority, no dispatcher of fetch can name a proxy.
+    const own = ca && url.protocol === "https:" && programsAgent()
+    const route = own ? { agent: own, checkServerIdentity: identityCheckOf(url) } : { agent: agentOf(url, http), lookup: lookupOf(url) }
+    const request = http.request(url, { ca, method, headers, ...route }, (response) => {
       const chunks: Buffer[] = []
       let size = 0
       response.on("error", reject)

@@ -16,6 +16,13 @@ export function agentOf({ protocol }: URL, http: { Agent: typeof Agent }): Agent
   return (agents[protocol] ??= new http.Agent({ keepAlive: true, timeout: idleMs }))
 }
 
+/** programsAgent returns https.globalAgent if it has its own way to a server, such as a proxy, or a client certificate. */
+export function programsAgent(): Agent | undefined {
+  const { globalAgent: agent, Agent } = process.getBuiltinModule("node:https")
+  const special = ["proxyEnv", "cert", "pfx"].some((name) => Reflect.get(agent.options ?? {}, name))
+  return special || agent.constructor !== Agent || agent.createConnection !== Agent.prototype.createConnection ? agent : undefined
+}
+
 /** condemn makes the next request dial, and prefer another address. What has forgotten one connection has forgotten the idle ones, too. */
 export function condemn({ protocol, host }: URL, { socket }: ClientRequest): void {
   if (!socket?.remoteAddress) return // Node itself passes over an address that accepts no connection
