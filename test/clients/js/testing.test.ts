@@ -106,6 +106,13 @@ const cases: Record<string, () => Promise<void>> = {
     await Promise.all([lock.release(), other.release()])
   },
 
+  async "a result lasts for 90 days"() {
+    const { fake, pay } = shop({ ttlSeconds: 90 * 86_400 })
+    await pay()
+    await fake.advance(89 * 86_400_000)
+    assert.equal(await pay(), 1)
+  },
+
   async "a signal ends a wait"() {
     const [fake, abort] = [new FakeSyllecta(), new AbortController()]
     await fake.claim("deploy", 1, { leaseMs: 0 })
@@ -133,6 +140,17 @@ for (const timers of ["real", "fake"]) {
     }
   })
 }
+
+test("a wait for a holder that the test keeps ends soon, and leaves its lease alone", { timeout: 25_000 }, async () => {
+  const [locked, gated, slow, { open, work }] = [shop(), shop(), shop(), gate()]
+  const [lock, first] = [await locked.fake.lock("pay", 1, { leaseMs: 20_000 }), gated.pay(work)]
+  const waited = Promise.all([slow.pay(() => new Promise((resolve) => setTimeout(resolve, 1200, 7))), slow.pay()])
+  await Promise.all([locked, gated].map(({ pay }) => assert.rejects(pay(), { code: "in_progress" })))
+  assert.equal((await locked.fake.get("pay", 1)).leaseRemainingMs, 20_000)
+  await lock.release()
+  open(7)
+  assert.deepEqual([await first, await waited], [7, [7, 7]])
+})
 
 test("the middleware replays, and keeps the key after a crash", async () => {
   const fake = new FakeSyllecta()

@@ -11,6 +11,12 @@ const server = "http://syllecta-testing.invalid"
 const crashed = "the test has simulated a crash of this holder"
 /** More turns than the client takes from a call to its wait, or from a grant to its renewals. */
 const settlingTurns = 1000
+/** The real time after which a wait for a live holder ends: the test itself may keep that holder. Jest and Vitest allow a test 5 s. */
+const graceMs = 3000
+/** A wait that is longer than the default takes its whole time. */
+const maxShortenedWaitMs = 30_000
+/** Under fake timers, a holder's seconds pass at once. They must not use up the grace. */
+const { setTimeout: realTimeout, clearTimeout: clearRealTimeout } = globalThis.process?.getBuiltinModule?.("node:timers") ?? globalThis
 
 export type CrashPoint = "beforeWork" | "beforeSave"
 
@@ -64,7 +70,9 @@ export class StandIn extends Transport {
         entry.leaseEnd -= skipped
         return skipped
       }
-      await this.#change(leftMs, signal)
+      const { token } = entry
+      const lasts = () => memory.find(id) === entry && memory.nowMs === began && this.#renewing.has(token) && !this.#dead.has(token)
+      if (await this.#outlastsGrace(lasts, leftMs, signal)) return leftMs
     }
     signal?.throwIfAborted()
     return memory.nowMs - began
@@ -93,11 +101,15 @@ export class StandIn extends Transport {
     return true
   }
 
-  #change(timeoutMs: number, signal?: AbortSignal): Promise<void> {
-    let wake!: () => void
-    const changed = new Promise<void>((resolve) => this.#waiters.add((wake = resolve)))
-    const stops = [after(Math.ceil(timeoutMs), wake), onAbort(signal, () => wake()), () => this.#waiters.delete(wake)]
-    return changed.then(() => stops.forEach((stop) => stop()))
+  /** #outlastsGrace waits until lasts is false after a change, or the wait ends. It reports whether the grace has ended first. */
+  #outlastsGrace(lasts: () => boolean, waitMs: number, signal?: AbortSignal): Promise<boolean> {
+    let end!: (outlasted: boolean) => void
+    const ended = new Promise<boolean>((resolve) => (end = resolve))
+    const wake = () => lasts() || end(false)
+    this.#waiters.add(wake)
+    const grace = Math.floor(waitMs) <= maxShortenedWaitMs ? realTimeout(() => end(true), graceMs) : undefined
+    const stops = [after(Math.ceil(waitMs), () => end(false)), onAbort(signal, () => end(false)), () => this.#waiters.delete(wake), () => clearRealTimeout(grace)]
+    return ended.finally(() => stops.forEach((stop) => stop()))
   }
 
   #wake(): void {

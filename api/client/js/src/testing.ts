@@ -5,6 +5,7 @@ import { settle, StandIn } from "./stand-in.js"
 /**
  * FakeSyllecta is a client of an empty cluster in memory, whose clock stands still until the test moves it. A caller never sleeps
  * for a holder that does not renew its lease. It takes over at once if the lease ends within its wait, and otherwise gets `in_progress`.
+ * A wait of up to 30 s for a live holder ends after 3 real seconds.
  */
 export class FakeSyllecta extends Syllecta {
   readonly #cluster: StandIn
@@ -31,6 +32,7 @@ export class FakeSyllecta extends Syllecta {
   /**
    * crash calls action, and kills the first holder that gets a lock (`beforeWork`), or that wants to save a result (`beforeSave`).
    * Its lock stays until the lease expires. The error of action after the crash is dropped. crash fails if no holder came that far.
+   * Unlike a real crash, this one still runs the program's `catch` and `finally` blocks.
    */
   async crash(point: "beforeWork" | "beforeSave", action: () => unknown): Promise<void> {
     if (point !== "beforeWork" && point !== "beforeSave") throw new TypeError('point must be "beforeWork" or "beforeSave"')
