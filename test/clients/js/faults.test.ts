@@ -6,6 +6,7 @@ import { once } from "node:events"
 import { readFileSync } from "node:fs"
 import type { IncomingMessage, ServerResponse } from "node:http"
 import { createServer, type Socket } from "node:net"
+import { json } from "node:stream/consumers"
 import { test } from "node:test"
 import { promisify } from "node:util"
 import { Syllecta } from "syllecta"
@@ -46,6 +47,21 @@ test("gathered jobs that block the event loop begin on fresh leases, and are sav
   assert.deepEqual(jobs.filter(({ leaseAgeMs }) => leaseAgeMs >= leaseMs), [])
   assert.ok(jobs.length === 20 && jobs[19].saved >= 10, JSON.stringify(jobs))
 })
+
+for (const [name, resets] of [["one batch", 1], ["three batches", 3], ["every batch", Infinity]] as const) {
+  test(`a reset of ${name} costs 200 callers few connections`, async () => {
+    const sockets = new Set<Socket>()
+    let [batches, most] = [0, 0]
+    const url = await listen((req, res) => void json(req).then(({ operations }) => {
+      if (operations && batches++ < resets) return sockets.delete(req.socket.resetAndDestroy())
+      most = Math.max(most, sockets.add(req.socket).size)
+      setTimeout(() => res.end(JSON.stringify(operations ? { results: operations.map(() => grant) } : grant)), 5)
+    }, () => {}))
+    const client = new Syllecta({ servers: [url, url, url], timeoutMs: 60_000 })
+    await Promise.all(Array.from({ length: 200 }, (_, key) => client.claim("s", key)))
+    assert.ok(batches > 0 && most <= 64, `${most} connections`)
+  })
+}
 
 test("a silent connection condemns the idle ones", async () => {
   const sockets = new Set<Socket>()

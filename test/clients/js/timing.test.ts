@@ -530,3 +530,35 @@ test("a cluster that cannot mark a decline is not asked to, and there safeErrors
   await assert.rejects(turn(client.once("s", "k", assert.fail, { ...second, safeErrors: [] })), { code: "fingerprint_mismatch" })
   assert.deepEqual([sent.at(-1).lockMs, sent.some(({ body }) => body.includes("declined"))], [1000, false])
 })
+
+for (const [name, count, arrives] of [["a lone save", 1, true], ["a batch of saves", 20, true], ["a save whose request is lost", 1, false]] as const) {
+  test(`${name} outlasts an event loop that is blocked for 14 s`, async (t) => {
+    const { client, turn } = scripted(t, async (request) => {
+      if (request.at > 0 || !request.body.includes("paid")) return grantAll(request)
+      await new Promise(setImmediate)
+      t.mock.timers.tick(14_000) // all timers fire before the response is read
+      await new Promise(setImmediate)
+      return arrives ? grantAll(request) : silence
+    })
+    const claims = await Promise.all(Array.from({ length: count }, (_, key) => client.claim("s", key)))
+    await new Promise(setImmediate)
+    await turn(Promise.all(claims.map(({ lock }) => lock.complete({ body: "paid" }))))
+    assert.ok(Date.now() >= 14_000)
+  })
+}
+
+test("a save that cannot be repeated reads the response that arrived while the event loop was blocked", async (t) => {
+  const { client } = scripted(t, () => new Promise(setImmediate).then(granted))
+  const saving = client.save("s", "k", {})
+  t.mock.timers.tick(14_000)
+  await assert.doesNotReject(saving)
+})
+
+test("quick jobs that one response has granted are saved together", async (t) => {
+  const { client, sent } = scripted(t, grantAll)
+  // On a busy machine, a round can count as blocked.
+  for (let round = 0; sent.splice(0).length !== 2; round++) {
+    assert.ok(round < 50, "no round took only two requests")
+    await Promise.all(Array.from({ length: 8 }, (_, key) => client.once("s", key, () => key)))
+  }
+})

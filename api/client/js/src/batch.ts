@@ -7,12 +7,15 @@ import { inWorker } from "./plain.js"
 import { isSuccess, isTemporary, leaderSilent, problemOf, type Problem } from "./problem.js"
 import { Queue, type Operation, type Outcome } from "./queue.js"
 import { rawResults } from "./result.js"
-import { after, now } from "./time.js"
+import { now, timeOut } from "./time.js"
+import type { Turns } from "./turns.js"
 
 /** A larger operation travels alone, so that it holds back no renewal. */
 const maxOperationBytes = 16 << 10
 /** How long operations travel alone after a server has not known the route. */
 const pauseMs = 60_000
+/** How many operations of a failed batch travel alone at a time. Each takes a connection. */
+const maxAloneAtOnce = 8
 
 /** Passenger is an attempt that waits for a batch, or travels in one. */
 interface Passenger extends Operation {
@@ -28,13 +31,15 @@ interface Passenger extends Operation {
 export class Batcher {
   readonly #request: (exchange: Exchange) => Promise<Success & { url: URL }>
   readonly #allowed: () => boolean
+  readonly #turns: Turns
   /** By the index of the server. */
   readonly #queues: Queue<Passenger>[] = []
   #pausedUntil = -Infinity
 
-  constructor(request: (exchange: Exchange) => Promise<Success & { url: URL }>, allowed: () => boolean) {
+  constructor(request: (exchange: Exchange) => Promise<Success & { url: URL }>, allowed: () => boolean, turns: Turns) {
     this.#request = request
     this.#allowed = allowed
+    this.#turns = turns
   }
 
   get active(): boolean {
@@ -62,12 +67,12 @@ export class Batcher {
         return waits
       }
       const passenger: Passenger = { kind, body, bytes, call, attempt, wanted, onLeave: undefined, resolve: leaving(resolve), reject: leaving(reject) }
-      const cancel = after(timeoutMs, () => {
+      const cancel = timeOut(timeoutMs, () => {
         const code = passenger.onLeave ? "no_response" : "no_connection"
         passenger.reject(new SyllectaError(code, `no response from ${new URL(attempt.origin).host}: timed out`))
       })
       attempt.signal.addEventListener("abort", () => passenger.reject(attempt.signal.reason))
-      const queue = (this.#queues[attempt.at] ??= new Queue((passengers) => this.#carry(passengers)))
+      const queue = (this.#queues[attempt.at] ??= new Queue((passengers) => this.#carry(passengers), this.#turns))
       queue.add(passenger)
     })
   }
@@ -99,14 +104,31 @@ export class Batcher {
       return passengers.some(({ kind }, i) => wrote(kind, results[i])) ? "wrote" : "read"
     } catch (error) {
       if (error instanceof SyllectaError && !isTemporary(error)) this.#refused(passengers, error)
-      else {
-        for (const { call, wanted, reject } of passengers) {
-          if (wanted() && hasCode(error, "no_response", "bad_response", "internal")) call.kind = undefined
-          reject(error)
-        }
-      }
+      else void this.#failed(passengers, error)
       return "failed"
     }
+  }
+
+  /** #failed lets the calls retry in batches. After a second failure the batch itself may be the cause, so they first try alone. */
+  async #failed(passengers: Passenger[], error: unknown): Promise<void> {
+    const suspect = hasCode(error, "no_response", "bad_response", "internal") && !error.retryAfterMs
+    const rest: Passenger[] = []
+    for (const passenger of passengers) {
+      if (suspect && passenger.call.batchFailed) rest.push(passenger)
+      else passenger.reject(error)
+      passenger.call.batchFailed ||= suspect
+    }
+    const carryInTurn = async (): Promise<void> => {
+      for (let next; (next = rest.shift()); ) {
+        if (!next.wanted()) continue
+        next.call.onDoubt?.()
+        const response = this.#alone(next.call, next.attempt, next.body)
+        next.resolve(response)
+        if (await response.then(() => false, (error) => error instanceof SyllectaError && isTemporary(error))) return
+      }
+    }
+    await Promise.all(Array.from({ length: maxAloneAtOnce }, carryInTurn))
+    for (const { reject } of rest) reject(error) // single requests fail, too
   }
 
   #refused(passengers: Passenger[], { code, status = 0 }: SyllectaError): void {

@@ -8,8 +8,10 @@ export interface Call {
   path: string
   /** Makes the body of each attempt. waitMs is what is left of the wait. */
   body?: (waitMs: number) => string
-  /** Lets an attempt travel in a batch, unless it is large or may wait. It is removed if a batch may be the cause of a failure. */
+  /** Lets an attempt travel in a batch, unless it is large or may wait. */
   kind?: Operation["kind"]
+  /** Is set once a batch with this call has failed as a whole. */
+  batchFailed?: boolean
   /** How long the server may hold the response back. */
   waitMs?: number
   /** Lowers the client's timeout. */

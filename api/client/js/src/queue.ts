@@ -1,6 +1,7 @@
 // Which operations travel together, and when.
 import { Pace } from "./pace.js"
 import { after, now } from "./time.js"
+import type { Turns } from "./turns.js"
 
 const maxOperations = 256
 const maxBytes = 256 << 10
@@ -32,6 +33,7 @@ export type Outcome = "failed" | "wrote" | "read"
  */
 export class Queue<T extends Operation> {
   readonly #send: (operations: T[]) => Promise<Outcome>
+  readonly #turns: Turns
   readonly #pace = new Pace()
   #waiting: T[] = []
   /** The requests that hold back the next. */
@@ -41,8 +43,9 @@ export class Queue<T extends Operation> {
   #scheduled = false
 
   /** send gets one operation or more, and never rejects. */
-  constructor(send: (operations: T[]) => Promise<Outcome>) {
+  constructor(send: (operations: T[]) => Promise<Outcome>, turns: Turns) {
     this.#send = send
+    this.#turns = turns
   }
 
   add(operation: T): void {
@@ -54,7 +57,7 @@ export class Queue<T extends Operation> {
   #schedule(when: typeof soon): void {
     if (this.#scheduled) return
     this.#scheduled = true
-    when(() => this.#flush())
+    when(() => (this.#waiting.some(({ kind }) => kind === "renew") ? this.#flush() : this.#turns.afterQuickJobs(() => this.#flush())))
   }
 
   #flush(): void {

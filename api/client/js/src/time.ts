@@ -13,6 +13,23 @@ export function after(ms: number, action: () => void, { background = false } = {
   return () => clearTimeout(timer)
 }
 
+/** A timer that is later than this shows that the event loop was blocked, or the process stopped. */
+const maxJitterMs = 250
+const catchUpMs = 1000
+
+/** blockedSince returns for how long the process could not run, given the time at which it should have. */
+export function blockedSince(dueAt: number): number {
+  const lateMs = now() - dueAt
+  return lateMs > maxJitterMs ? lateMs : 0
+}
+
+/** timeOut is after for a request. A blocked event loop runs its timers before it reads the responses, so those get a moment more. */
+export function timeOut(ms: number, action: () => void): () => void {
+  const dueAt = now() + ms
+  let cancel = after(ms, () => (blockedSince(dueAt) ? (cancel = after(catchUpMs, action)) : action()))
+  return () => cancel()
+}
+
 /** onAbort calls action when signal is aborted, and returns the function that stops listening. */
 export function onAbort(signal: Signal | undefined, action: (reason: unknown) => void): () => void {
   const listener = () => action(signal?.reason)

@@ -5,7 +5,7 @@ import { Halt, type Signal } from "./halt.js"
 import { sender, type HTTPRequest, type Sender } from "./http.js"
 import { isGatewayFault, isTemporary, leaderSilent, maybeApplied, problemOf } from "./problem.js"
 import { memoryMs, patienceMs, Silence } from "./silence.js"
-import { after, backoffMs, now, onAbort, sleep } from "./time.js"
+import { after, backoffMs, blockedSince, now, onAbort, sleep, timeOut } from "./time.js"
 import { Turns } from "./turns.js"
 
 const defaultServer = "http://localhost:4000"
@@ -47,9 +47,9 @@ export class Transport {
   readonly #timeoutMs: number
   readonly #http: Sender
   readonly #batching: boolean | undefined
-  readonly #batcher = new Batcher((exchange) => this.#request(exchange), () => this.#batching ?? !this.#http.hooked())
-  readonly #silence = new Silence()
   readonly #turns = new Turns()
+  readonly #batcher = new Batcher((exchange) => this.#request(exchange), () => this.#batching ?? !this.#http.hooked(), this.#turns)
+  readonly #silence = new Silence()
   #preferred = 0
 
   constructor(options: ClientOptions) {
@@ -160,7 +160,8 @@ export class Transport {
         let cancel = () => {}
         await new Promise<void>((resolve) => (cancel = after(wakeAt - from, (wake = resolve))))
         cancel()
-        if (patient) deadline += Math.max(0, Math.min(now(), waitEnds) - from) // waiting for a holder does not use up the time for retries
+        // Neither a wait for a holder nor a blocked event loop uses up the time for retries.
+        deadline += Math.max(patient ? Math.min(now(), waitEnds) - from : 0, blockedSince(Math.max(from, wakeAt)))
       }
     } finally {
       stopListening()
@@ -229,7 +230,7 @@ export class Transport {
 
   async #send(url: URL, request: HTTPRequest, dueAt: number, timeoutMs: number, signal: Signal) {
     const abort = new Halt()
-    const cancel = after(timeoutMs, () => abort.abort(new Error("timed out")))
+    const cancel = timeOut(timeoutMs, () => abort.abort(new Error("timed out")))
     const stopListening = onAbort(signal, (reason) => abort.abort(reason))
     try {
       // The connection is condemned a little before the next attempt begins.

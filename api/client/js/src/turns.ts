@@ -26,6 +26,8 @@ export class Turns {
   readonly #waiting: (() => void)[] = []
   #busy = false
   #began = 0
+  #blocked = false
+  readonly #afterSlice: (() => void)[] = []
 
   take(): Promise<void> | undefined {
     // Workers forbid a request to wait for another, and there each lock comes with a response of its own.
@@ -33,12 +35,21 @@ export class Turns {
     if (this.#busy) return new Promise((resolve) => this.#waiting.push(resolve))
     this.#busy = true
     this.#began = realNow()
-    nextTurn(this.#endSlice)
+    nextTurn(() => this.#endSlice(true))
     return undefined
   }
 
-  readonly #endSlice = (): void => {
+  /** afterQuickJobs lets a request wait for the jobs that are about to begin, so that it carries their saves, unless jobs have blocked the loop. */
+  afterQuickJobs(send: () => void): void {
+    if (this.#waiting.length && !this.#blocked) this.#afterSlice.push(send)
+    else send()
+  }
+
+  readonly #endSlice = (first = false): void => {
     const spentMs = realNow() - this.#began
+    this.#blocked = spentMs >= sliceMs
+    // The first slice has only the job that did not wait.
+    if (this.#blocked || !first) for (const send of this.#afterSlice.splice(0)) send()
     if (!this.#waiting.length) this.#busy = false
     else if (spentMs < blockedMs || this.#waiting.length === 1) this.#beginSlice()
     else pause(this.#beginSlice, Math.min(spentMs / 10, maxPauseMs))
