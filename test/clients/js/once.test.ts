@@ -85,6 +85,7 @@ describe("a value", { concurrency: true }, () => {
       [[new Money(), -Infinity], /Money.*-Infinity/],
       [{ receipt: Promise.resolve(1), error: Object.assign(new Error("no"), { code: 1 }) }, /Promise.*Error/],
       [() => 1, /function/],
+      [{ total: Object.defineProperty({}, "toJSON", { value: () => NaN }) }, /the NaN at "value.total"/],
       [{ at: new Date(), url: new URL(bank), none: {}, list: [], gone: undefined, other: runInNewContext("({})"), intent: await libraries.stripe("200") }, /^$/],
     ]) {
       const scope = newKey()

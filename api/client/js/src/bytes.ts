@@ -9,9 +9,22 @@ export const byteLength = (text: string): number => globalThis.Buffer?.byteLengt
 
 const hexOfByte = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, "0"))
 
-const hex = (bytes: Uint8Array) => bytes.reduce((text, byte) => text + hexOfByte[byte], "")
+const hex = (bytes: Uint8Array) => globalThis.Buffer?.from(bytes).toString("hex") ?? bytes.reduce((text, byte) => text + hexOfByte[byte], "")
 
-export const randomHex = (digits: number): string => hex(crypto.getRandomValues(new Uint8Array(digits / 2)))
+const bytesPerDraw = 256
+let drawn = ""
+let drawnOn = 0
+
+/** randomHex draws for several calls, because a draw is slow. The rest lasts a millisecond, so that the clones of a machine share none. */
+export function randomHex(digits: number): string {
+  if (drawn.length < digits || drawnOn !== Date.now()) {
+    drawn = hex(crypto.getRandomValues(new Uint8Array(bytesPerDraw)))
+    drawnOn = Date.now()
+  }
+  const text = drawn.slice(0, digits)
+  drawn = drawn.slice(digits)
+  return text
+}
 
 export async function sha256(...parts: Uint8Array[]): Promise<string> {
   // Web Crypto goes through another thread, which costs more than a short hash. An import would break bundles.

@@ -9,6 +9,8 @@ import { warn } from "./warn.js"
 const maxReasonBytes = 200
 const maxCutMessageBytes = 1000
 const maxLosses = 5
+/** Ends the search in a value that contains itself. */
+const maxPlainDepth = 32
 /** No cluster accepts more. It may close the connection instead of responding, which looks like a failure of the network. */
 const maxJSONLength = 1 << 20
 
@@ -20,7 +22,8 @@ export async function saveValue(scope: string, encode: () => unknown, complete: 
   let result: Result | undefined
   let reason: unknown
   try {
-    const json = toJSON(await encode(), noting(losses))
+    const value = await encode()
+    const json = toJSON(value, isPlainData(value) ? undefined : noting(losses))
     result = json === undefined ? { status: 204 } : { status: 200, json }
   } catch (error) {
     reason = error
@@ -69,6 +72,14 @@ async function refusalOf(complete: Complete, result: Result, later: (refusal: Er
     ifRefusedLater(error, later)
     throw error
   }
+}
+
+/** isPlainData recognises most values that lose nothing. They need no replacer, which doubles the time of JSON.stringify. */
+function isPlainData(value: unknown, depth = 0): boolean {
+  if (typeof value !== "object" || value === null) return !lossOf(value)
+  if (depth > maxPlainDepth || "toJSON" in value) return value instanceof Date
+  const parts = Array.isArray(value) ? value : Object.getPrototypeOf(value) === Object.prototype && Object.values(value)
+  return parts && parts.every((part) => isPlainData(part, depth + 1))
 }
 
 /** noting returns a replacer for JSON.stringify that changes nothing, and lists what JSON drops in silence. */

@@ -9,8 +9,10 @@ import { onAbort } from "./time.js"
 import { saveFinal } from "./value.js"
 import { warn } from "./warn.js"
 
+type View = Pick<Lock, "signal" | "fence" | "takeover" | "earlierAttemptAt">
+
 /** Work is the function of `once`. It should stop when signal is aborted. */
-export type Work<T> = (lock: Pick<Lock, "signal" | "fence" | "takeover" | "earlierAttemptAt">) => T | PromiseLike<T>
+export type Work<T> = (lock: View) => T | PromiseLike<T>
 
 /** Finding is what `reconcile` has found out about an earlier attempt. */
 export type Finding<T> = { happened: true; value: T } | { happened: false }
@@ -62,7 +64,7 @@ export async function run<T>(id: RecordID, lock: Lock, work: Work<T>, options: O
   return working && { value: await working.begun }
 }
 
-async function find<T>(scope: string, reconcile: Work<Finding<T>>, view: Parameters<Work<T>>[0]): Promise<Finding<T>> {
+async function find<T>(scope: string, reconcile: Work<Finding<T>>, view: View): Promise<Finding<T>> {
   const finding = await reconcile(view)
   if (typeof finding?.happened !== "boolean") throw new TypeError("reconcile must return { happened: true, value } or { happened: false }")
   if (finding.happened && Array.isArray(finding.value) && finding.value.length === 0) {
@@ -77,21 +79,28 @@ function refuseGenerator<T>(value: T): T {
   return value
 }
 
+const halt = Symbol("syllecta.halt")
+/** All views share this getter. V8 would keep one of their own, and with it the whole job, until a full garbage collection. */
+const lazySignal = {
+  get(this: { [halt]: Halt }): AbortSignal {
+    return this[halt].signal
+  },
+  enumerable: true,
+  configurable: true,
+}
+
+function viewOf({ fence, takeover, earlierAttemptAt }: Lock, abort: Halt): View {
+  const view = Object.defineProperty({ fence, takeover, earlierAttemptAt }, halt, { value: abort })
+  return Object.defineProperty(view, "signal", lazySignal) as View
+}
+
 /** guarded calls a function of the program at once, and ends the lock if it throws. A plain error is one that only seems harmless. */
 async function guarded<T>(lock: Lock, action: Work<T>, options: Options<unknown>, onPlainError?: (error: unknown) => void): Promise<T> {
   const { signal, atMostOnce, reconcile, safeErrors, ambiguousLeaseMs } = options
   const abort = new Halt()
   const listeners = [lock.lost, signal].map((signal) => onAbort(signal, (reason) => abort.abort(reason)))
-  const view = {
-    get signal() {
-      return abort.signal
-    },
-    fence: lock.fence,
-    takeover: lock.takeover,
-    earlierAttemptAt: lock.earlierAttemptAt,
-  }
   try {
-    return await action(view)
+    return await action(viewOf(lock, abort))
   } catch (error) {
     if (error instanceof Final) {
       await saveFinal(error, (result) => lock.complete(result)).catch((failure) => {
