@@ -588,3 +588,36 @@ describe("a timeout", { concurrency: true }, () => {
     }
   })
 })
+
+describe("a failing handler", { concurrency: true }, () => {
+  const declined = () => Object.assign(new Error("declined"), { status: 402, statusCode: 402 })
+  const raise = (error: unknown) => {
+    throw error
+  }
+  const apps = {
+    express: (handler) => quietExpress().use(forExpress(syllecta, defaults)).post("/", handler),
+    fastify: async (handler) => (await fastify().register(forFastify(syllecta, defaults)).post("/", handler).ready()).routing,
+    hono: (handler) => getRequestListener(new Hono().use(forHono(syllecta, defaults)).post("/", handler).fetch),
+    fetch: (handler) => getRequestListener(forFetch(syllecta, defaults, handler)),
+  }
+  for (const [name, how, status, handler] of [
+    ["express", "responds", 402, (_, res) => res.sendStatus(402)],
+    ["express", "passes an error on", 402, (_, __, next) => next(declined())],
+    ["express", "throws", 402, () => raise(declined())],
+    ["fastify", "responds", 402, (_, reply) => reply.code(402).send()],
+    ["fastify", "returns an error", 402, async () => declined()],
+    ["fastify", "throws", 402, () => raise(declined())],
+    ["hono", "responds", 402, (c) => c.body(null, 402)],
+    ["hono", "throws", 402, () => raise(new HTTPException(402))],
+    ["hono", "throws a string", 500, () => raise("broken")],
+    ["hono", "returns nothing", 500, async () => {}],
+    ["fetch", "responds", 402, () => new Response(null, { status: 402 })],
+    ...Object.keys(apps).flatMap((name) => [[name, "throws", 500, () => raise(new Error("broken"))], [name, "rejects", 500, () => Promise.reject(new Error("broken"))]]),
+  ]) {
+    test(`${name}: ${how}, and both calls get ${status}`, async () => {
+      let runs = 0
+      const [url, key] = [await listen(await apps[name]((...args) => (runs++, handler(...args)))), newKey()]
+      assert.deepEqual([(await post(url, key)).status, (await post(url, key)).status, runs], [status, status, status === 402 ? 1 : 2])
+    })
+  }
+})
