@@ -5,7 +5,7 @@ import { join } from "node:path"
 import { afterEach, beforeEach, test } from "node:test"
 import { FakeSyllecta } from "syllecta/testing"
 import { FileBank } from "./bank.js"
-import { leaseMs, pay } from "./checkout.js"
+import { CardDeclined, leaseMs, pay } from "./checkout.js"
 
 const order = { id: "order-1", cents: 4200 }
 let syllecta: FakeSyllecta
@@ -47,6 +47,15 @@ test("nothing is charged while the bank cannot tell", async (t) => {
   await syllecta.advance(leaseMs)
   t.mock.method(bank, "findCharge", () => Promise.reject(new Error("the bank's search is down")), { times: 1 })
   await assert.rejects(pay(syllecta, bank, order), /search is down/)
+  await payOnce()
+})
+
+test("only a declined card frees the key at once", async (t) => {
+  for (const [error, state] of [[new CardDeclined(), "absent"], [new Error("the bank said 504"), "locked"]] as const) {
+    t.mock.method(bank, "charge", () => Promise.reject(error), { times: 1 })
+    await assert.rejects(pay(syllecta, bank, order), error)
+    assert.equal((await syllecta.get("charge-order", order.id)).state, state)
+  }
   await payOnce()
 })
 

@@ -12,6 +12,9 @@ export interface Receipt {
   cents: number
 }
 
+/** CardDeclined is the bank's word that it has charged nothing. */
+export class CardDeclined extends Error {}
+
 /** Bank is your payment provider. */
 export interface Bank {
   charge(order: Order): Promise<Receipt>
@@ -25,7 +28,8 @@ export const leaseMs = 5000
 /** pay charges an order once, and returns the same receipt to every caller. */
 export function pay(syllecta: Syllecta, bank: Bank, order: Order): Promise<Receipt> {
   return syllecta.once("charge-order", order.id, () => bank.charge(order), {
-    // After a crash or an error, only the bank knows whether the earlier attempt has charged.
+    safeErrors: [CardDeclined],
+    // After a crash or any other error, only the bank knows whether the earlier attempt has charged.
     async reconcile() {
       const receipt = await bank.findCharge(order.id)
       return receipt ? { happened: true, value: receipt } : { happened: false }

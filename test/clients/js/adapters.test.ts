@@ -132,8 +132,7 @@ describe("each example of the README has its effect once", () => {
   }
 
   const checks: Record<string, (example: any) => Promise<void>> = {
-    once: async ({ receipt }) => assert.deepEqual(await syllecta.once("charge-order", order.id, mustNotRun), receipt),
-    payments: async ({ receipt }) => assert.deepEqual(await syllecta.once("charge-order", order.id, mustNotRun), receipt),
+    syllecta: async ({ receipt }) => assert.deepEqual(await syllecta.once("charge-order", order.id, mustNotRun), receipt),
     values: async ({ total }) => assert.deepEqual([total, await syllecta.once("book-order", order.id, mustNotRun)], [1n, "1"]),
     locks: async () => assert.equal((await syllecta.get("deploy", "production")).state, "absent"),
     testing: async () => assert.equal((await syllecta.get("charge-order", order.id)).state, "absent"),

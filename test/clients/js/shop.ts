@@ -4,7 +4,9 @@ import { Syllecta } from "syllecta"
 export const syllecta = new Syllecta({ timeoutMs: 60_000 })
 export const order = { id: "order-3001" }
 export const effects: unknown[] = []
-export const charge = async (order: unknown, _lock?: { signal: AbortSignal; fence: number }) => ({ receipt: effects.push(order) })
+export const charge = async (order: unknown) => ({ receipt: effects.push(order) })
+export const CardDeclined = class extends Error {}
+export const sendInvoice = (order: unknown) => charge(order)
 export const findCharges = async (_id: string): Promise<{ receipt: number }[]> => []
 export const book = async (order: unknown) => BigInt(effects.push(order))
 export const sendRefund = (args: { orderId: string }) => charge(args)

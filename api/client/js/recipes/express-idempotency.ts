@@ -1,4 +1,4 @@
-// Storage for express-idempotency, on Express 5: app.use(idempotency({ dataAdapter: dataAdapter(syllecta, "payments") }))
+// Storage for express-idempotency, on Express 5: app.use(idempotency({ dataAdapter: dataAdapter(syllecta, "invoices") }))
 // Nothing renews the lease, so a handler has to end within 60 s. All your customers share its keys.
 import type { IdempotencyResource, IIdempotencyDataAdapter } from "express-idempotency"
 import type { Lock, Syllecta } from "syllecta"

@@ -1,4 +1,4 @@
-// Storage for @node-idempotency/core: new Idempotency(storage(syllecta, "payments"))
+// Storage for @node-idempotency/core: new Idempotency(storage(syllecta, "invoices"))
 // Nothing renews the lease, so a handler has to end within 60 s. All your customers share its keys.
 import type { Lock, Syllecta } from "syllecta"
 
