@@ -14,7 +14,7 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 )
 
-// A payment is charged once, however often the order is sent.
+// An invoice is rendered once, however often the order is sent.
 func ExampleClient_ClaimRecord() {
 	node := playNode()
 	defer node.Close()
@@ -23,31 +23,31 @@ func ExampleClient_ClaimRecord() {
 		fmt.Println(err)
 		return
 	}
-	pay := func(ctx context.Context, order string) error {
+	render := func(ctx context.Context, order string) error {
 		claim, err := c.ClaimRecord(ctx, types.Claim{Scope: "orders", Key: order})
 		switch {
 		case err != nil:
 			return err
 		case claim.Cached:
-			fmt.Printf("paid before: %s\n", claim.Record.Body)
+			fmt.Printf("done before: %s\n", claim.Record.Body)
 			return nil
 		case !claim.Locked:
 			return fmt.Errorf("in progress; try again in %d ms", claim.RetryAfterMs)
 		}
-		fmt.Println("charging the card")
+		fmt.Println("rendering the invoice")
 		_, err = c.CompleteRecord(ctx, types.Completion{
-			Scope: "orders", Key: order, Token: claim.Token, Body: []byte(`{"receipt": 7}`),
+			Scope: "orders", Key: order, Token: claim.Token, Body: []byte(`{"invoice": 7}`),
 		})
 		return err
 	}
 	for range 2 {
-		if err := pay(context.Background(), "order-2001"); err != nil {
+		if err := render(context.Background(), "order-2001"); err != nil {
 			fmt.Println(err)
 		}
 	}
 	// Output:
-	// charging the card
-	// paid before: {"receipt": 7}
+	// rendering the invoice
+	// done before: {"invoice": 7}
 }
 
 func ExampleClient_ForTenant() {

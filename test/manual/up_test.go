@@ -158,7 +158,7 @@ func TestMachinesUpOnAPreparedMachine(t *testing.T) {
 	s := newSite(t, "node1")
 	s.sh(operator, "mkdir tls; syllecta kek generate --out tls/kek; scp tls/kek node1:")
 	s.sh("node1", `mkdir /etc/syllecta /srv/disk /srv/data; mount --bind /srv/disk /srv/data; install -m 600 ~admin/kek /etc/syllecta
-		printf 'data_dir = "/srv/data"\nhttp_addr = "0.0.0.0:8443"\n' > `+siteSettings)
+		printf 'data_dir = "/srv/data"\nhttp_addr = "0.0.0.0:8443"\nmax_feature_level = 6\n' > `+siteSettings)
 	machine := "n1=" + s.address("node1")
 	s.contains(s.sh(operator, upWithPackage+machine), s.address("node1")+":8443")
 

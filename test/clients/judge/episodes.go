@@ -36,7 +36,7 @@ func (p *process) episodes(random *rand.Rand) []episode {
 		}
 		if !s.serves {
 			rest = append(rest, episode{"another card after a declined one", changeCard}, episode{"a decline with the defaults", decline},
-				episode{"an HTML 504 before the charge", gatewayPage})
+				episode{"an HTML 504 before the charge", gatewayPage}, episode{"plain work that fails", fail})
 		}
 		for _, shape := range []shape{binary, zeros, latin1, large, broken, short, stream, crashing} {
 			if s.serves && (shape != crashing || s.isProxy()) { // a handler's own 500 says that nothing happened
@@ -64,10 +64,12 @@ func (all spans) triedEnough(try int, from, to moment) bool {
 	return try >= tries && calm > recoveryTime
 }
 
-// play repeats an episode that another fault has spoilt.
-func (p *process) play() {
+func (p *process) play() { p.playEach(p.episodes(p.subject.random(p.subject.name + p.name))...) }
+
+// playEach repeats an episode that another fault has spoilt.
+func (p *process) playEach(episodes ...episode) {
 	s := p.subject
-	for _, e := range p.episodes(s.random(s.name + p.name)) {
+	for _, e := range episodes {
 		random := s.random(s.name + e.name)
 		for try, from := 1, now(); ; try++ {
 			for s.cluster.down.Load() && sleep(s.ctx, 100*time.Millisecond) {

@@ -17,18 +17,24 @@ func changeCard(p *process, _ *rand.Rand) bool {
 	return s.saw(o, declined)
 }
 
-// decline has a card declined with plain once, and with a reconcile that knows only its own card. There, another card must pay.
+// fail lets the work of a plain once fail.
+func fail(p *process, _ *rand.Rand) bool {
+	s := p.subject
+	o := s.place("fail", order{repeatable: true, lease: 3 * shortLease})
+	p.call(o, attempt{decline: true})
+	return len(s.spans().calmFailures(s.journal.story(o.key))) > 0
+}
+
+// decline has a card declined, and another card must pay, although reconcile knows only its own card.
 // A fault can make the decline look like a crash, and then the episode is repeated.
 func decline(p *process, _ *rand.Rand) bool {
 	s := p.subject
-	repeatable := s.place("decline", order{repeatable: true})
-	p.call(repeatable, attempt{decline: true})
 	orders := []order{s.place("decline", order{byCard: true}), s.place("decline", order{byCard: true, safeErrors: true})}
 	each(orders, func(o order) {
 		p.call(o, attempt{decline: true})
 		_ = s.saw(o, declined) && (p.call(o, attempt{card: otherCard}) || p.call(o, attempt{card: otherCard}))
 	})
-	return len(s.spans().calmFailures(s.journal.story(repeatable.key))) > 0 && s.saw(orders[0], returned) && s.saw(orders[1], returned)
+	return s.saw(orders[0], returned) && s.saw(orders[1], returned)
 }
 
 // gatewayPage has the bank's gateway give up before the bank charges. The customer retries at once, or later with another card.

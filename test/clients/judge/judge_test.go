@@ -36,7 +36,7 @@ func TestJudge(t *testing.T) {
 		*firstSeed = 1 + rand.Uint64N(1e6)
 	}
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
-		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { run(t, seed, programs) })
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { run(t, seed, programs, playAll) })
 	}
 }
 
@@ -45,10 +45,7 @@ func prepare(t *testing.T) []program {
 	dir := t.TempDir()
 	source, err := filepath.Abs("../..")
 	must(t, err)
-	if *serverBinary == "" {
-		*serverBinary, err = testcluster.Build(dir)
-		must(t, err)
-	}
+	buildServer(t)
 	proxy := *serverBinary
 	if *release != "" {
 		known := []testcluster.Release{testcluster.Release50d1910, testcluster.Release9b7e554}
@@ -78,7 +75,17 @@ func prepare(t *testing.T) []program {
 	return chosen
 }
 
-func run(t *testing.T, seed uint64, programs []program) {
+// buildServer builds the binary for one test, unless the command line names one.
+func buildServer(t *testing.T) {
+	if *serverBinary == "" {
+		built, err := testcluster.Build(t.TempDir())
+		must(t, err)
+		*serverBinary = built
+		t.Cleanup(func() { *serverBinary = "" })
+	}
+}
+
+func run(t *testing.T, seed uint64, programs []program, play func(*trial, []*subject)) {
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()
 	c := new(cluster)
@@ -108,6 +115,13 @@ func run(t *testing.T, seed uint64, programs []program) {
 	}
 
 	t.Logf("seed %d: the faults begin at %.3f", seed, now().Seconds())
+	play(tr, subjects)
+	if ctx.Err() != nil {
+		t.Errorf("seed %d: the run did not end in time", seed)
+	}
+}
+
+func playAll(tr *trial, subjects []*subject) {
 	shaken := make(chan struct{})
 	together(func() { tr.shake(subjects); close(shaken) }, func() {
 		each(subjects, func(s *subject) {
@@ -122,9 +136,6 @@ func run(t *testing.T, seed uint64, programs []program) {
 			pronounce(s, played)
 		})
 	})
-	if ctx.Err() != nil {
-		t.Errorf("seed %d: the run did not end in time", seed)
-	}
 }
 
 // pronounce checks the rules for a subject, and that its run was not empty.
