@@ -176,7 +176,7 @@ class Reconciling(Gateway):
             def pay(wait: float, card: str) -> Any:
                 options = {"wait": wait, "at_most_once": at_most_once, "reconcile": lambda _: "old card" if charged else NOTHING_HAPPENED}
                 client = self.client if reads else self.near
-                return client.once(self.scope, key=lambda _: key, fingerprint=str, **options)(lambda card: f"{card} card")(card)
+                return client.once(self.scope, key=lambda _: key, fingerprint=str, reconcile_others=True, **options)("{} card".format)(card)
 
             lock = (await self.client.aclaim(self.scope, key, fingerprint="old", lease=0, at_most_once=at_most_once)).lock
             with self.assertRaises(FingerprintMismatch):

@@ -47,7 +47,7 @@ class Options(TypedDict, total=False):
     at_most_once: bool
     """Raise OutcomeUnknown instead of taking over from a dead holder. All callers of a key must use it."""
     ambiguous_lease: float
-    """With reconcile, shortens how long the lock lasts after an unclear failure: a whole lease by default."""
+    """With reconcile or safe_errors, shortens how long the lock lasts after an ambiguous failure: a whole lease by default."""
 
 
 @dataclass(frozen=True)

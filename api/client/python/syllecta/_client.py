@@ -14,14 +14,13 @@ from typing import Any, Self, TypeVar, Unpack, cast
 from . import _reports
 from ._claim import Claim, Key, Options, Owner, Record, check
 from ._errors import AlreadyCompleted
+from ._failure import SafeErrors, predicate_of
 from ._lock import Lock
-from ._once import Once, name_of, warn
+from ._once import MAX_REMEMBERED_SCOPES, Once, name_of, warn
 from ._steps import run, run_async
 from ._transport import Transport
 
 F = TypeVar("F", bound=Callable[..., Any])
-
-MAX_REMEMBERED_SCOPES = 1000
 
 _functions: dict[tuple[bytes, str], str] = {}  # the name of the first function of each tenant and scope
 
@@ -46,6 +45,7 @@ class Syllecta:
             raise ValueError("timeout must be more than 0 seconds")
         urls = servers.strip(", ").split(",") if isinstance(servers, str) else servers
         self._transport = Transport(urls, api_key, ca_file or os.environ.get("SYLLECTA_CA_FILE"), timeout)
+        self._warned_scopes: set[str] = set()
 
     def once(
         self,
@@ -55,6 +55,8 @@ class Syllecta:
         fingerprint: Callable[..., str] | None = None,
         wait: float = 30,
         reconcile: Callable[..., object] | None = None,
+        reconcile_others: bool = False,
+        safe_errors: SafeErrors | None = None,
         encoder: Callable[[Any], object] | None = None,
         decoder: Callable[[Any], object] | None = None,
         **options: Unpack[Options],
@@ -64,8 +66,11 @@ class Syllecta:
         Every caller gets the result as it comes back from the record, the first one, too. A caller waits up to wait seconds
         for the holder, and then gets InProgress. An exception releases the key, unless it is Final.
 
+        safe_errors names the exceptions that prove that nothing happened, such as a declined card: a class, a tuple or list of
+        classes, or a function that returns True for them. Then only these release the key, and all others are ambiguous.
         reconcile gets the arguments, too. After a crash or an exception of an earlier call it runs first, and returns the
         result, DONE for a result of None, or NOTHING_HAPPENED to let the function run.
+        reconcile_others promises that reconcile searches by the key alone, so it may run for a request with another fingerprint.
         encoder turns the result into a JSON value, and decoder turns that back.
         """
         check(scope, options)
@@ -73,6 +78,8 @@ class Syllecta:
             raise TypeError("key and fingerprint must be functions of the arguments, such as lambda order: order.id")
         if not all(each is None or callable(each) for each in (reconcile, encoder, decoder)):
             raise TypeError("reconcile, encoder and decoder must be functions")
+        is_safe = None if safe_errors is None else predicate_of(safe_errors)
+        at_most_once, ambiguous_lease = options.get("at_most_once", False), options.get("ambiguous_lease")
 
         def owner(*args: Any, **kwargs: Any) -> Owner:
             request = key(*args, **kwargs), fingerprint(*args, **kwargs) if fingerprint else ""
@@ -84,7 +91,7 @@ class Syllecta:
             if inspect.iscoroutinefunction(reconcile) and not inspect.iscoroutinefunction(function):
                 raise TypeError("reconcile can be async only for an async def")
             _warn_of_shared_scope(self._transport.tenant, scope, function)
-            once = Once(function, options.get("at_most_once", False), reconcile, encoder, decoder, options.get("ambiguous_lease"))
+            once = Once(function, at_most_once, reconcile, encoder, decoder, ambiguous_lease, is_safe, reconcile_others, self._warned_scopes)
 
             def call(*args: Any, **kwargs: Any) -> Any:
                 return once.call(owner(*args, **kwargs), args, kwargs)

@@ -47,6 +47,8 @@ class Entry:
     created_at: int = 0
     attempt_at: int = 0
     sole_owner: bool = True
+    declined: bool = False
+    earlier_declined: bool = False
     earlier_holder: Fields | None = None
     result: Fields | None = None
 
@@ -102,6 +104,7 @@ class Memory:
             left = self._lease_left(entry)
             wait = {"retryAfterMs": min(left or RETRY_AFTER_MS, RETRY_AFTER_MS), "leaseRemainingMs": left}
             return {"cached": False, "locked": False, **wait, "fingerprint": entry.fingerprint}
+        entry.declined = False
         return {
             "cached": False,
             "locked": True,
@@ -111,6 +114,7 @@ class Memory:
             "takeover": bool(entry.takeovers),
             "takeovers": entry.takeovers or None,
             "earlierAttemptAt": _date(entry.attempt_at) if entry.takeovers else None,
+            "earlierDeclined": entry.earlier_declined if entry.fingerprint else None,
             "soleOwner": True if entry.takeovers and entry.sole_owner else None,
             "fingerprint": entry.fingerprint,
         }
@@ -125,6 +129,7 @@ class Memory:
             entry.takeovers, entry.attempt_at = (lapsed.takeovers or 0) + 1, lapsed.attempt_at
             entry.fingerprint = entry.fingerprint or lapsed.fingerprint
             entry.sole_owner = lapsed.sole_owner and bool(lapsed.owner) and lapsed.owner == entry.owner
+            entry.earlier_declined = lapsed.declined
             entry.earlier_holder = {"fence": lapsed.fence, "lockedAt": _date(lapsed.created_at)}
             if lapsed.owner:
                 entry.earlier_holder["owner"] = lapsed.owner
@@ -151,7 +156,8 @@ class Memory:
         entry = _held(entry, request)
         self._start_lease(entry, request.get("lockMs", entry.lease_ms))
         if request.get("newAttempt"):
-            entry.attempt_at = self.now_ms
+            entry.attempt_at, entry.declined = self.now_ms, False
+        entry.declined |= bool(request.get("declined"))
         return {"ok": True, "leaseMs": entry.lease_ms}
 
     def _release(self, name: tuple[str, str], entry: Entry | None, request: Fields) -> Fields:

@@ -9,7 +9,7 @@ import sys
 import warnings
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass
-from typing import Any, NoReturn
+from typing import Any, Literal, NoReturn
 
 from . import _outcome, _value
 from ._claim import Owner, Record
@@ -18,6 +18,10 @@ from ._failure import leaves_doubt
 from ._lock import Lock
 from ._reactor import log
 from ._steps import Steps, run, run_async
+
+MAX_REMEMBERED_SCOPES = 1000
+
+Stage = Literal["reconcile", "confirm", "work"]
 
 
 class Finding(enum.Enum):
@@ -43,55 +47,68 @@ class Once:
     encoder: Callable[[Any], object] | None
     decoder: Callable[[Any], object] | None
     ambiguous_lease: float | None
+    is_safe: Callable[[BaseException], bool] | None
+    reconcile_others: bool
+    warned_scopes: set[str]  # of the client
 
     def call(self, owner: Owner, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         """Does the work or replays its result. SystemExit and KeyboardInterrupt report nothing, like the death of the process."""
         while not isinstance(found := owner.wait(), Record):
-            outer, confirming = sys.exception(), False
+            outer = sys.exception()
+            stage: Stage = "reconcile"
             try:
                 with found._renewing(), found._as_current():
                     value: object = NOTHING_HAPPENED
                     if self.reconcile and found.takeover is not False:
+                        self._before_reconcile(owner, found)
                         value = self._checked(found, self.reconcile(*args, **kwargs))
                     if value is NOTHING_HAPPENED:
-                        confirming = True
+                        stage = "confirm"
                         run(self._before_work(owner, found))
-                        confirming = False
+                        stage = "work"
                         value = self.function(*args, **kwargs)
                     save = self._saver(found, value)
             except _ClaimAgain:
                 run(_leave(owner, found))
                 continue
             except Exception as error:
-                run(self._fail(owner, found, error, outer, confirming))
+                run(self._fail(owner, found, error, outer, stage))
                 raise
             return run(_unless_other_request(owner, save()))
         return self._replay(found)
 
     async def call_async(self, owner: Owner, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         while not isinstance(found := await owner.wait_async(), Record):
-            outer, confirming = sys.exception(), False
+            outer = sys.exception()
+            stage: Stage = "reconcile"
             try:
                 async with found._renewing_or_cancelling():
                     with found._as_current():
                         value: object = NOTHING_HAPPENED
                         if self.reconcile and found.takeover is not False:
+                            self._before_reconcile(owner, found)
                             value = self.reconcile(*args, **kwargs)
                             value = self._checked(found, await value if inspect.isawaitable(value) else value)
                         if value is NOTHING_HAPPENED:
-                            confirming = True
+                            stage = "confirm"
                             await run_async(self._before_work(owner, found))
-                            confirming = False
+                            stage = "work"
                             value = await self.function(*args, **kwargs)
                         save = self._saver(found, value)
             except _ClaimAgain:
                 await run_async(_leave(owner, found))
                 continue
             except (Exception, asyncio.CancelledError) as error:
-                await run_async(self._fail(owner, found, error, outer, confirming))
+                await run_async(self._fail(owner, found, error, outer, stage))
                 raise
             return await run_async(_unless_other_request(owner, save()))
         return self._replay(found)
+
+    def _before_reconcile(self, owner: Owner, lock: Lock) -> None:
+        """A reconcile that searches by the details of this request, such as its card, would miss the charge of another request."""
+        declined = self.is_safe is None if lock._earlier_declined is None else lock._earlier_declined
+        if owner.other_request and not (declined or self.reconcile_others):
+            raise owner.other_request
 
     def _checked(self, lock: Lock, found: object) -> object:
         # None is what a forgotten return gives, and what most lookups give if they find nothing. Neither meaning is safe to guess.
@@ -114,14 +131,35 @@ class Once:
             except LockLost:
                 raise _ClaimAgain from None
 
-    def _fail(self, owner: Owner, lock: Lock, error: BaseException, outer: BaseException | None, confirming: bool) -> Steps[None]:
+    def _fail(self, owner: Owner, lock: Lock, error: BaseException, outer: BaseException | None, stage: Stage) -> Steps[None]:
         if isinstance(error, Final):
             yield from _unless_other_request(owner, _save_final(lock, error))
-        elif self.reconcile:
-            in_flight = not confirming and leaves_doubt(error, outer)  # a failed renewal leaves no request on its way to the bank
-            yield from lock._lapse_or_warn(in_flight=in_flight, ambiguous_lease=self.ambiguous_lease)
-        elif not (lock.lost.is_set() or self.at_most_once and leaves_doubt(error, outer)):  # interrupted work stays listed as lapsed
-            yield from lock._release_or_warn()
+        elif stage == "work":
+            yield from self._fail_work(lock, error, outer)
+        else:  # neither a failed renewal nor a refusal leaves a request on its way to the bank
+            in_flight = stage == "reconcile" and error is not owner.other_request and leaves_doubt(error, outer)
+            yield from lock._lapse_or_warn(in_flight=in_flight, ambiguous_lease=self.ambiguous_lease, declined=lock._earlier_declined)
+
+    def _fail_work(self, lock: Lock, error: BaseException, outer: BaseException | None) -> Steps[None]:
+        protected, lost = self.at_most_once or self.reconcile is not None, lock.lost.is_set()
+        if self.is_safe:
+            ambiguous = not self.is_safe(error) or lost and leaves_doubt(error, outer)
+        else:
+            ambiguous = protected and leaves_doubt(error, outer)
+        if ambiguous:
+            if self.reconcile or not (self.at_most_once or lost):
+                yield from lock._lapse_or_warn(in_flight=True, ambiguous_lease=self.ambiguous_lease)
+        elif not lost:  # interrupted work stays listed as lapsed
+            if protected and not self.is_safe:
+                self._warn_of_unknown(lock.scope, error)
+            yield from lock._lapse_or_warn(declined=True) if self.reconcile and not self.is_safe else lock._release_or_warn()
+
+    def _warn_of_unknown(self, scope: str, error: BaseException) -> None:
+        if scope not in self.warned_scopes and len(self.warned_scopes) < MAX_REMEMBERED_SCOPES:
+            self.warned_scopes.add(scope)
+            advice = "name the errors that prove that nothing happened with safe_errors"
+            with contextlib.suppress(Exception):  # of a handler or a filter
+                log.warning("%s has freed a key in scope %s, so a retry may repeat the work; %s", type(error).__name__, scope, advice)
 
     def _saver(self, lock: Lock, value: object) -> Callable[[], Steps[Any]]:
         """Encodes while the lease is renewed. The returned function makes the steps that save, and return the result."""

@@ -58,7 +58,7 @@ class Withdrawal:
             takeovers = found.get("takeovers") if found and found.get("fence") == lock.fence else None
         from_itself = lock._sole_owner or was_first and takeovers == 1
         only_holder = not self.reconciles if lock.takeover is None else not lock.takeover or from_itself
-        yield from lock._release_or_warn() if only_holder else lock._lapse_or_warn()
+        yield from lock._release_or_warn() if only_holder else lock._lapse_or_warn(declined=lock._earlier_declined)
         self.releases += only_holder
         if only_holder and self.in_doubt and self.releases < MAX_RELEASES:
             self.in_doubt = False

@@ -10,6 +10,7 @@ import celery  # type: ignore[import-untyped, unused-ignore]
 
 from ._claim import Key, Options
 from ._client import F, Syllecta
+from ._failure import SafeErrors
 
 __all__ = ["once_task"]
 
@@ -21,6 +22,8 @@ def once_task(
     key: Callable[..., Key] | None = None,
     wait: float = math.inf,
     reconcile: Callable[..., object] | None = None,
+    reconcile_others: bool = False,
+    safe_errors: SafeErrors | None = None,
     encoder: Callable[[Any], object] | None = None,
     decoder: Callable[[Any], object] | None = None,
     **options: Unpack[Options],
@@ -45,6 +48,16 @@ def once_task(
                 raise TypeError(f"{function.__name__} is not the function of the running task {task.name}; pass key to once_task")
             return str(task.request.id)
 
-        return client.once(scope, key=key or task_id, wait=wait, reconcile=reconcile, encoder=encoder, decoder=decoder, **options)(function)
+        return client.once(
+            scope,
+            key=key or task_id,
+            wait=wait,
+            reconcile=reconcile,
+            reconcile_others=reconcile_others,
+            safe_errors=safe_errors,
+            encoder=encoder,
+            decoder=decoder,
+            **options,
+        )(function)
 
     return decorate
