@@ -103,11 +103,10 @@ class Owner:
         reconciles: bool = False,
         fails_open: Callable[[SyllectaError], bool] | None = None,
     ) -> None:
-        """prefix begins the random name of the owner, which other callers can read.
+        """scope and options have passed check. prefix begins the random name of the owner, which other callers can read.
 
         fails_open says after which errors the caller does the work without a lock. A lock that it may have got then stays.
         """
-        check(scope, options)
         # str(None) would give all orders without an id the same result.
         if isinstance(key, bool) or not isinstance(key, Key):
             raise TypeError(f"key must be a str, an int or a UUID, not {type(key).__name__}")
@@ -193,12 +192,13 @@ class Owner:
         withdrawal.in_doubt = operation.in_doubt
         if operation.in_doubt:  # the grant of a repeated claim has only what is left of the lease
             lock._whole_lease = max(lock._whole_lease, self._asked_lease)
-        if operation.unwanted:
+        # Nothing may be awaited between the last look at the lease and the work.
+        if operation.unwanted or time.monotonic() < lock._renew_at and not lock._is_stale():
             return Claim(lock=lock)
         try:
-            if lock._renew_at <= time.monotonic() and not lock._is_stale():  # the wait counts against the lease
+            if not lock._is_stale():  # the wait counts against the lease
                 yield from lock._renew()
-            yield from lock._confirm()  # nothing may be awaited between this and the work
+            yield from lock._confirm()
         except LockLost:
             self._withdraw(operation)  # another attempt of this very claim may have taken the lock over
             self.arrive()

@@ -15,7 +15,7 @@ from . import _reports
 from ._claim import Claim, Key, Options, Owner, Record, check
 from ._errors import AlreadyCompleted
 from ._failure import SafeErrors, predicate_of
-from ._lock import Lock
+from ._lock import Lock, Renewing, RenewingOrCancelling
 from ._once import MAX_REMEMBERED_SCOPES, Once, name_of, warn
 from ._steps import run, run_async
 from ._transport import Transport
@@ -81,7 +81,7 @@ class Syllecta:
         is_safe = None if safe_errors is None else predicate_of(safe_errors)
         at_most_once, ambiguous_lease = options.get("at_most_once", False), options.get("ambiguous_lease")
 
-        def owner(*args: Any, **kwargs: Any) -> Owner:
+        def owner(args: tuple[Any, ...], kwargs: dict[str, Any]) -> Owner:
             request = key(*args, **kwargs), fingerprint(*args, **kwargs) if fingerprint else ""
             return Owner(self._transport, scope, *request, options, wait, reconciles=reconcile is not None)
 
@@ -94,10 +94,10 @@ class Syllecta:
             once = Once(function, at_most_once, reconcile, encoder, decoder, ambiguous_lease, is_safe, reconcile_others, self._warned_scopes)
 
             def call(*args: Any, **kwargs: Any) -> Any:
-                return once.call(owner(*args, **kwargs), args, kwargs)
+                return once.call(owner(args, kwargs), args, kwargs)
 
             async def acall(*args: Any, **kwargs: Any) -> Any:
-                return await once.call_async(owner(*args, **kwargs), args, kwargs)
+                return await once.call_async(owner(args, kwargs), args, kwargs)
 
             return cast(F, functools.update_wrapper(acall if inspect.iscoroutinefunction(function) else call, function))
 
@@ -108,15 +108,15 @@ class Syllecta:
 
         A lost lease sets lock.lost and cancels an async block. The with statement then raises LockLost.
         """
-        return LockContext(lambda: Owner(self._transport, scope, key, "", options, wait).limit_wait_for_own_key())
+        return LockContext(lambda: self._owner(scope, key, "", options, wait).limit_wait_for_own_key())
 
     def claim(self, scope: str, key: Key, *, fingerprint: str = "", **options: Unpack[Options]) -> Claim:
         """Asks once, and does not renew the lease."""
-        return Owner(self._transport, scope, key, fingerprint, options).claim()
+        return self._owner(scope, key, fingerprint, options).claim()
 
     async def aclaim(self, scope: str, key: Key, *, fingerprint: str = "", **options: Unpack[Options]) -> Claim:
         """claim, for coroutines."""
-        return await Owner(self._transport, scope, key, fingerprint, options).aclaim()
+        return await self._owner(scope, key, fingerprint, options).aclaim()
 
     def flush(self, timeout: float | None = None) -> bool:
         """Waits for the saves, releases and withdrawals that go on in the background. Returns False if timeout ends the wait."""
@@ -133,6 +133,10 @@ class Syllecta:
     def close(self) -> None:
         """Closes the idle connections. What goes on in the background is not stopped."""
         self._transport.close()
+
+    def _owner(self, scope: str, key: Key, fingerprint: str, options: Options, wait: float = 0) -> Owner:
+        check(scope, options)
+        return Owner(self._transport, scope, key, fingerprint, options, wait)
 
     def __enter__(self) -> Self:
         return self
@@ -177,7 +181,7 @@ def _lock_of(found: Lock | Record) -> Lock:
 def _holding(lock: Lock) -> Iterator[Lock]:
     lock._mark_own(inherited=False)  # a task that the block starts may wait for its turn
     try:
-        with lock._renewing():
+        with Renewing(lock):
             yield lock
             lock._check()
     finally:
@@ -188,7 +192,7 @@ def _holding(lock: Lock) -> Iterator[Lock]:
 async def _holding_async(lock: Lock) -> AsyncIterator[Lock]:
     lock._mark_own(inherited=False)
     try:
-        async with lock._renewing_or_cancelling():
+        with RenewingOrCancelling(lock):
             yield lock
             lock._check()
     finally:

@@ -2,6 +2,7 @@
 
 import json
 import re
+from collections.abc import Callable
 from typing import Any
 
 # Numbers stay strings, because int refuses more than 4300 digits.
@@ -16,6 +17,9 @@ class Raw(str):
     """JSON text, which encode leaves as it is."""
 
 
+_WRITERS: dict[type, Callable[[Any], str]] = {str: json.encoder.encode_basestring, int: str, Raw: str}  # faster than encode
+
+
 def encode(value: object) -> Raw:
     if isinstance(value, Raw):
         return value
@@ -24,13 +28,8 @@ def encode(value: object) -> Raw:
 
 def join(fields: dict[str, object]) -> bytes:
     """Returns an object of the fields that are not None."""
-    return ("{" + ",".join([f'"{name}":{_text(value)}' for name, value in fields.items() if value is not None]) + "}").encode()
-
-
-def _text(value: object) -> str:
-    if type(value) is str:
-        return json.encoder.encode_basestring(value)
-    return str(value) if type(value) is int else encode(value)
+    parts = [f'"{name}":{_WRITERS.get(type(value), encode)(value)}' for name, value in fields.items() if value is not None]
+    return ("{" + ",".join(parts) + "}").encode()
 
 
 def split(text: str) -> dict[str, Raw]:

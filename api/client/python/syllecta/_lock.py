@@ -7,7 +7,7 @@ import math
 import sys
 import threading
 import time
-from collections.abc import AsyncIterator, Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextvars import ContextVar
 from datetime import datetime
 from typing import Any, NamedTuple
@@ -88,12 +88,12 @@ class Lock:
 
     fence: int
     """Rises with each lock. Give it to what you write to, and refuse smaller ones there."""
-    lost: threading.Event
-    """Is set when the lease can no longer be relied on. After a plain claim, only this lock's methods set it."""
     takeover: bool | None
     """Whether it took over a lapsed lock, whose work may have had its effect. None if the cluster is too old to tell."""
     earlier_attempt_at: datetime | None
     """After a takeover, when the attempt began that may have done the work. None if that is unknown."""
+
+    _lost: threading.Event | None = None  # an Event is costly, and most locks end without one
 
     def __init__(
         self,
@@ -107,7 +107,6 @@ class Lock:
     ) -> None:
         """lifetime is how long the lock can outlast its lease. gap is clock_gap from before the claim."""
         self.scope, self.key, self.fence = scope, key, granted["fence"]
-        self.lost = threading.Event()
         self.takeover = granted.get("takeover")
         self.earlier_attempt_at = datetime.fromisoformat(at) if (at := granted.get("earlierAttemptAt")) else None
         self._takeovers: int | None = granted.get("takeovers")
@@ -123,6 +122,11 @@ class Lock:
         self._report: Report | None = None  # what repeats the latest ending or lapse in the background
         self._sent = -math.inf
         self._start_lease(granted, sent, clock_gap() if gap is None else gap)
+
+    @property
+    def lost(self) -> threading.Event:
+        """Is set when the lease can no longer be relied on. After a plain claim, only this lock's methods set it."""
+        return self._lost or vars(self).setdefault("_lost", threading.Event())  # atomic, so all threads get the same
 
     def complete(self, body: object = None, *, status: int = 200, headers: Mapping[str, str] | None = None) -> None:
         """Saves body as JSON and ends the lock. Raises LockLost if another caller has taken over."""
@@ -163,18 +167,6 @@ class Lock:
         return self._save({"status": status, "headers": dict(headers) if headers else _NO_HEADERS, "body": _json.encode(body)}, instead)
 
     def _save(self, result: dict[str, Any], instead: Instead | None) -> Steps[None]:
-        def again() -> "Steps[None]":  # quoted, or each save would spend time on the subscript
-            try:
-                yield from self._end("PUT", "/v1/record", ATTEMPT_SECONDS, **result)
-            except SyllectaError as error:
-                if not (instead and is_refusal(error)):
-                    raise
-                try:
-                    yield from instead(error)
-                except SyllectaError as other:
-                    if is_verdict(other):  # otherwise it has a report of its own
-                        raise
-
         self._cancel_report()
         try:
             yield from self._end("PUT", "/v1/record", SAVE_SECONDS, **result)
@@ -183,8 +175,21 @@ class Lock:
                 return (yield from instead(error))
             if not is_verdict(error):
                 until = time.monotonic() + max(self._whole_lease, STAND_IN_LEASE_SECONDS)
+                again = functools.partial(self._save_again, result, instead)
                 self._queue(Report(f"a result in scope {self.scope}", again, until, saves=True, size=sys.getsizeof(result["body"])))
             raise
+
+    def _save_again(self, result: dict[str, Any], instead: Instead | None) -> Steps[None]:
+        try:
+            yield from self._end("PUT", "/v1/record", ATTEMPT_SECONDS, **result)
+        except SyllectaError as error:
+            if not (instead and is_refusal(error)):
+                raise
+            try:
+                yield from instead(error)
+            except SyllectaError as other:
+                if is_verdict(other):  # otherwise it has a report of its own
+                    raise
 
     def _release(self) -> Steps[None]:
         self._cancel_report()
@@ -268,7 +273,8 @@ class Lock:
         return Operation(self._transport, method, path, fields, timeout=timeout)
 
     def _end(self, method: str, path: str, timeout: float, **fields: object) -> Steps[None]:
-        yield from self._await_ending()
+        if self._ending:
+            yield from self._await_ending()
         self._ending = self._operation(method, path, timeout, **fields)
         try:
             yield from self._ending.reply()
@@ -373,50 +379,64 @@ class Lock:
         elif left > 0 and not self._stopped:
             self._renew_later(on_lost)
 
-    @contextlib.contextmanager
-    def _renewing(self, on_lost: Callable[[], None] = lambda: None) -> Iterator[None]:
-        """Renews the lease during the block. The reactor does it, so that a blocked event loop loses no lock."""
-        self._renew_later(on_lost)
-        try:
-            yield
-        finally:
-            self._stop_renewing()
-
-    @contextlib.asynccontextmanager
-    async def _renewing_or_cancelling(self) -> AsyncIterator[None]:
-        """Like _renewing, but a lost lease cancels the block, which then raises LockLost."""
-        # A timeout knows how to tell its own cancellation from the caller's.
-        loop, timeout = asyncio.get_running_loop(), asyncio.timeout(None)
-
-        def cancel() -> None:
-            if not self._stopped:
-                timeout.reschedule(0)
-
-        def on_lost() -> None:
-            with contextlib.suppress(RuntimeError):  # the loop is closed
-                loop.call_soon_threadsafe(cancel)
-
-        try:
-            async with timeout:
-                with self._renewing(on_lost):
-                    yield
-        except TimeoutError:
-            if timeout.expired():
-                raise self._lost_error() from None
-            raise
-
     def _mark_own(self, *, inherited: bool) -> None:
         # Nothing resets the variable, because a with statement may end in another context than it began in.
-        _own.set((*(own for own in _own.get() if not own.lock._stopped), Own(self, _runner(), threading.current_thread(), inherited)))
+        _own.set((*[own for own in _own.get() if not own.lock._stopped], Own(self, _runner(), threading.current_thread(), inherited)))
 
-    @contextlib.contextmanager
-    def _as_current(self) -> Iterator[None]:
-        self._mark_own(inherited=True)
-        previous = _current.set(self)
-        try:
-            yield
-        finally:
-            _current.reset(previous)
+
+# Every job enters these context managers. As classes, they take a fraction of the time that contextlib's generators take.
+
+
+class Renewing:
+    """Renews the lease during the block. The reactor does it, so that a blocked event loop loses no lock."""
+
+    def __init__(self, lock: Lock) -> None:
+        self._lock = lock
+
+    def __enter__(self) -> None:
+        self._lock._renew_later(lambda: None)
+
+    def __exit__(self, *_: object) -> None:
+        self._lock._stop_renewing()
+
+
+class RenewingOrCancelling:
+    """Like Renewing, but a lost lease cancels the task in the block, which then raises LockLost."""
+
+    def __init__(self, lock: Lock) -> None:
+        if not (task := asyncio.current_task()):
+            raise RuntimeError("a coroutine can hold a lock only in a task")
+        self._lock, self._task, self._earlier_cancels, self._cancelled = lock, task, task.cancelling(), False
+
+    def __enter__(self) -> None:
+        self._lock._renew_later(self._on_lost)
+
+    def __exit__(self, _kind: object, error: BaseException | None, _traceback: object) -> None:
+        self._lock._stop_renewing()
+        # If the caller has cancelled the task as well, that cancellation must pass.
+        if self._cancelled and self._task.uncancel() <= self._earlier_cancels and isinstance(error, asyncio.CancelledError | TimeoutError):
+            raise self._lock._lost_error() from None
+
+    def _on_lost(self) -> None:
+        with contextlib.suppress(RuntimeError):  # the loop is closed
+            self._task.get_loop().call_soon_threadsafe(self._cancel)
+
+    def _cancel(self) -> None:
+        self._cancelled = not self._lock._stopped and self._task.cancel()
+
+
+class AsCurrent:
+    """Makes current_lock return the lock during the block."""
+
+    def __init__(self, lock: Lock) -> None:
+        self._lock = lock
+
+    def __enter__(self) -> None:
+        self._lock._mark_own(inherited=True)
+        self._previous = _current.set(self._lock)
+
+    def __exit__(self, *_: object) -> None:
+        _current.reset(self._previous)
 
 
 def _prospect(error: SyllectaError) -> str:

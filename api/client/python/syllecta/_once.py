@@ -15,7 +15,7 @@ from . import _outcome, _value
 from ._claim import Owner, Record
 from ._errors import Final, LockLost, OutcomeUnknown, SyllectaError
 from ._failure import leaves_doubt
-from ._lock import Lock
+from ._lock import AsCurrent, Lock, Renewing, RenewingOrCancelling
 from ._reactor import log
 from ._steps import Steps, run, run_async
 
@@ -57,14 +57,15 @@ class Once:
             outer = sys.exception()
             stage: Stage = "reconcile"
             try:
-                with found._renewing(), found._as_current():
+                with Renewing(found), AsCurrent(found):
                     value: object = NOTHING_HAPPENED
                     if self.reconcile and found.takeover is not False:
                         self._before_reconcile(owner, found)
                         value = self._checked(found, self.reconcile(*args, **kwargs))
                     if value is NOTHING_HAPPENED:
-                        stage = "confirm"
-                        run(self._before_work(owner, found))
+                        if self.reconcile:
+                            stage = "confirm"
+                            run(self._before_work(owner, found))
                         stage = "work"
                         value = self.function(*args, **kwargs)
                     save = self._saver(found, value)
@@ -82,19 +83,19 @@ class Once:
             outer = sys.exception()
             stage: Stage = "reconcile"
             try:
-                async with found._renewing_or_cancelling():
-                    with found._as_current():
-                        value: object = NOTHING_HAPPENED
-                        if self.reconcile and found.takeover is not False:
-                            self._before_reconcile(owner, found)
-                            value = self.reconcile(*args, **kwargs)
-                            value = self._checked(found, await value if inspect.isawaitable(value) else value)
-                        if value is NOTHING_HAPPENED:
+                with RenewingOrCancelling(found), AsCurrent(found):
+                    value: object = NOTHING_HAPPENED
+                    if self.reconcile and found.takeover is not False:
+                        self._before_reconcile(owner, found)
+                        value = self.reconcile(*args, **kwargs)
+                        value = self._checked(found, await value if inspect.isawaitable(value) else value)
+                    if value is NOTHING_HAPPENED:
+                        if self.reconcile:
                             stage = "confirm"
                             await run_async(self._before_work(owner, found))
-                            stage = "work"
-                            value = await self.function(*args, **kwargs)
-                        save = self._saver(found, value)
+                        stage = "work"
+                        value = await self.function(*args, **kwargs)
+                    save = self._saver(found, value)
             except _ClaimAgain:
                 await run_async(_leave(owner, found))
                 continue
@@ -125,7 +126,7 @@ class Once:
     def _before_work(self, owner: Owner, lock: Lock) -> Steps[None]:
         if owner.other_request:  # the lock has that request's fingerprint
             raise _ClaimAgain
-        if self.reconcile and lock.takeover is not False:  # otherwise the claim has just confirmed the lock
+        if lock.takeover is not False:  # otherwise the claim has just confirmed the lock
             try:
                 yield from lock._confirm(new_attempt=True)
             except LockLost:
@@ -235,11 +236,13 @@ def _save_final(lock: Lock, error: Final) -> Steps[None]:
 
 def _unless_other_request(owner: Owner, save: Steps[Any]) -> Steps[Any]:
     """What reconcile finds under the lock of another request is that request's. This caller must not get it, saved or not."""
-    if not owner.other_request:
-        return (yield from save)
+    return _save_and_refuse(save, owner.other_request) if owner.other_request else save
+
+
+def _save_and_refuse(save: Steps[Any], mismatch: SyllectaError) -> Steps[NoReturn]:
     with contextlib.suppress(OutcomeUnknown, LockLost):
         yield from save
-    raise owner.other_request
+    raise mismatch
 
 
 def _raise_unknown(cause: Exception, value: object) -> NoReturn:

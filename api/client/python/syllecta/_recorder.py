@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable
 from . import _response
 from ._failure import GATEWAY_STATUSES, leaves_doubt
 from ._handler import Handler, is_timeout, note_exception
-from ._lock import Lock
+from ._lock import AsCurrent, Lock, Renewing
 from ._request import Message, Receive, Request, RequestBody, Send
 from ._steps import run_async
 
@@ -36,9 +36,9 @@ class Recorder:
 
     async def run(self, app: Callable[[Request, Receive, Send], Awaitable[None]], request: Request) -> None:
         with contextlib.ExitStack() as renewing:
-            renewing.enter_context(self._lock._renewing())
+            renewing.enter_context(Renewing(self._lock))
             try:
-                with self._lock._as_current(), self._handler.running():
+                with AsCurrent(self._lock), self._handler.running():
                     try:
                         await app(request, self._receive, self._record_in_turn)
                     except Exception:

@@ -51,7 +51,7 @@ _TEXTS: dict[str, tuple[type, Callable[[Any], str], Callable[[str], Any]]] = {
 }
 
 
-@dataclass(frozen=True)
+@dataclass
 class Saved:
     body: _json.Raw
     headers: dict[str, Any]
