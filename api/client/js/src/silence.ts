@@ -13,9 +13,11 @@ type Times = { heardAt: number; silentAt: number; probedAt: number; triedAt: num
 /** Silence knows which nodes accept connections and respond to nothing, as a frozen process does. It names them by their origin. */
 export class Silence {
   readonly #nodes = new Map<string, Times>()
+  /** Spares each operation a search and a look at the clock while all nodes respond. */
+  #anyMissed = false
 
   has(origin: string): boolean {
-    return now() < this.#times(origin).silentAt + memoryMs
+    return this.#anyMissed && now() < this.#times(origin).silentAt + memoryMs
   }
 
   /** admits counts a request, and reports whether it may leave. */
@@ -32,6 +34,7 @@ export class Silence {
 
   /** missed notes that a request is overdue. A node that has responded to others since is only slow. */
   missed(origin: string, sentAt: number): void {
+    this.#anyMissed = true
     const times = this.#times(origin)
     if (times.heardAt < sentAt) times.silentAt = now()
   }

@@ -160,6 +160,7 @@ export class Transport {
         let cancel = () => {}
         await new Promise<void>((resolve) => (cancel = after(wakeAt - from, (wake = resolve))))
         cancel()
+        if (reply) return reply
         // Neither a wait for a holder nor a blocked event loop uses up the time for retries.
         deadline += Math.max(patient ? Math.min(now(), waitEnds) - from : 0, blockedSince(Math.max(from, wakeAt)))
       }
@@ -187,6 +188,8 @@ export class Transport {
   /** #choose returns the server for the next attempt, if one is worth it yet. */
   #choose(next: number, open: Attempt[]): number | undefined {
     if (open.length >= maxOpenAttempts) return undefined
+    const usual = next % this.#servers.length
+    if (!open.length && !this.#silence.has(this.#origins[usual]!)) return usual
     const all = this.#servers.map((_, i) => (next + i) % this.#servers.length)
     const idle = all.filter((at) => !open.some(({ origin }) => origin === this.#servers[at]!.origin))
     const sound = idle.find((at) => !this.#silence.has(this.#servers[at]!.origin))

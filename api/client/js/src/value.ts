@@ -78,8 +78,10 @@ async function refusalOf(complete: Complete, result: Result, later: (refusal: Er
 function isPlainData(value: unknown, depth = 0): boolean {
   if (typeof value !== "object" || value === null) return !lossOf(value)
   if (depth > maxPlainDepth || "toJSON" in value) return value instanceof Date
-  const parts = Array.isArray(value) ? value : Object.getPrototypeOf(value) === Object.prototype && Object.values(value)
-  return parts && parts.every((part) => isPlainData(part, depth + 1))
+  if (Array.isArray(value)) return value.every((part) => isPlainData(part, depth + 1))
+  if (Object.getPrototypeOf(value) !== Object.prototype) return false
+  for (const field in value) if (!isPlainData(value[field as keyof object], depth + 1)) return false
+  return true
 }
 
 /** noting returns a replacer for JSON.stringify that changes nothing, and lists what JSON drops in silence. */
