@@ -107,8 +107,8 @@ func FailOpen(proceeds func(error) bool) ClaimOption {
 	}
 }
 
-// AmbiguousLease shortens the time for which [Once] with [Reconcile] or [SafeErrors] keeps the lock after an ambiguous
-// failure, to no less than a second. The default is the whole [Lease], or a minute if that is for ever. A request of the work
+// AmbiguousLease shortens the time for which [Once] keeps the lock after an ambiguous failure, to no less than a second. It has no
+// effect with [AtMostOnce] alone. The default is the whole [Lease], or a minute if that is for ever. A request of the work
 // that arrives after this time may take effect although reconcile has found nothing.
 func AmbiguousLease(d time.Duration) ClaimOption {
 	return func(r *claimRequest) { r.ambiguousLease = max(d, minLease) }
@@ -209,7 +209,7 @@ func (c *Client) ask(ctx context.Context, r *claimRequest, sent time.Time) (Clai
 	}
 	l := c.newLock(r, result, sent)
 	if fake, ok := c.http.Transport.(waitSkipper); ok {
-		l.whenEnded(fake.Holds(l.fence))
+		fake.Holds(l.fence)() // the lock is idle until KeepAlive
 	}
 	// After a long wait the client cannot tell how much of the lease is left.
 	if due, expires := l.renewalDue(); expires && due <= 0 {

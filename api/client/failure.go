@@ -12,7 +12,7 @@ import (
 
 // SafeErrors names the errors of the work that prove that nothing happened, such as a declined card. After one for which safe returns
 // true, [Once] releases the lock. Every other error is ambiguous: the key stays locked until a lease has passed, as after a crash.
-// A [Final] error is saved all the same.
+// A [Final] error is saved all the same, and a panic of safe is one of the work.
 //
 // Without this option, only the failures of network, I/O, time, cancellation and parsers are ambiguous.
 func SafeErrors(safe func(error) bool) ClaimOption {

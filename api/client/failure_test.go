@@ -162,3 +162,17 @@ func TestAnUnknownErrorWarnsOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestALockThatIsGivenBackKeepsTheDecline(t *testing.T) {
+	t.Parallel()
+	fake := clienttest.NewCluster(t)
+	_ = failWith(t, fake.Client, errDeclinedCard, client.Fingerprint("visa"), findsNothing(nil))
+	claim, err := fake.Client.Claim(t.Context(), t.Name(), "1", client.Wait(time.Minute))
+	if err != nil {
+		t.Fatal(err)
+	}
+	claim.Lock.GiveBack(t.Context())
+	if err := failWith(t, fake.Client, nil, client.Fingerprint("amex"), findsNothing(nil)); err != nil {
+		t.Errorf("the other card got %v", err)
+	}
+}

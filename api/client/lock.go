@@ -24,7 +24,7 @@ type Lock struct {
 	soleOwner        bool  // all earlier holders were this claim, and began no work
 	earlierAttemptAt time.Time
 	earlierDeclined  *bool        // nil if the cluster cannot tell
-	declined         atomic.Bool  // Once knows that the last attempt has ended with a plain error
+	declined         atomic.Bool  // the last attempt has ended with a plain error
 	mismatch         *error       // set if the lock is that of another request
 	kept             atomic.Bool  // Complete or Abandon was called, even in vain
 	saves            atomic.Int64 // counts them, so that one in the background gives way to a later one
@@ -309,6 +309,7 @@ func (l *Lock) startGiveBack(ctx context.Context) <-chan struct{} {
 func (l *Lock) giveBack(ctx context.Context) {
 	ctx, cancel := l.client.reportContext(ctx)
 	defer cancel()
+	l.declined.Store(l.followsDecline())
 	end := l.Release
 	if l.Takeover() && (l.takeover != nil || l.claim.reconciles) && !l.soleOwner {
 		end = l.Abandon
@@ -399,6 +400,9 @@ func (l *Lock) renewalDue() (due time.Duration, expires bool) {
 // Defer stop, which closes Lost and tells the cluster nothing: after a panic, the lease expires.
 func (l *Lock) KeepAlive(ctx context.Context) (work context.Context, stop func()) {
 	work, cancelWork := context.WithCancelCause(l.heldBy(ctx))
+	if fake, ok := l.client.http.Transport.(waitSkipper); ok {
+		l.whenEnded(fake.Holds(l.fence))
+	}
 	// Most work ends before its first renewal, and so costs one timer and no goroutine.
 	var first *time.Timer
 	if due, expires := l.renewalDue(); expires {

@@ -66,7 +66,7 @@ type job[T any] struct {
 
 // hold reconciles and works under a lock, and tells the cluster what came of it. It returns errClaimAgain only before the work.
 func (j *job[T]) hold(ctx context.Context, l *Lock) (none T, err error) {
-	l.declined.Store(l.earlierDeclined != nil && *l.earlierDeclined)
+	l.declined.Store(l.followsDecline())
 	if l.mismatch != nil && !l.maySettle() {
 		l.giveBack(ctx)
 		return none, *l.mismatch
@@ -112,6 +112,8 @@ func (j *job[T]) hold(ctx context.Context, l *Lock) (none T, err error) {
 	}
 	return decodeValue(body, j.decode)
 }
+
+func (l *Lock) followsDecline() bool { return l.earlierDeclined != nil && *l.earlierDeclined }
 
 // maySettle reports whether this call's reconcile may speak for the request whose lock it has. If that request's charge is in doubt,
 // a reconcile that searches by the new request's card would miss it.

@@ -193,3 +193,6 @@ func warnAbout(scope, key, message string, attributes ...any) {
 	defer func() { _ = recover() }() // the program's log handler must not fail a call whose work is done
 	slog.Warn(message, append(attributes, "scope", scope, "key", key)...)
 }
+
+// Go runs report in a goroutine for which [Client.Flush] waits. It is for middleware that ends a lock after its request has ended.
+func (c *Client) Go(report func()) { c.reports.track(report) }

@@ -82,7 +82,7 @@ func (w *withdrawal) attempt(ctx context.Context) progress {
 	onlyOurs := !l.Takeover() || l.soleOwner || w.wasFirst && w.takeovers != nil && *w.takeovers == 1
 	k, held := releaseKind, l.held
 	if !onlyOurs { // another holder's doubt must stay
-		k, held.LockMs = renewKind, new(minLease.Milliseconds())
+		k, held.LockMs, held.Declined = renewKind, new(minLease.Milliseconds()), l.followsDecline()
 	}
 	_, err := w.client.sendHeld(ctx, k, held)
 	if lacksVerdict(err) || k == renewKind && err == nil {

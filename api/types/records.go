@@ -193,7 +193,7 @@ type HeldLock struct {
 	// NewAttempt says in a renewal that the holder has found no earlier work, and begins now. The next takeover gets this time as
 	// earlierAttemptAt. Send it only if the grant had earlierAttemptAt, because older servers refuse the field.
 	NewAttempt bool `json:"newAttempt,omitzero"`
-	// Declined says in a renewal that the work has ended with a plain error, such as a declined card. The next takeover gets
+	// Declined is for a renewal. It says that the work has ended with a plain error, such as a declined card. The next takeover gets
 	// earlierDeclined, unless the holder claims again or sends newAttempt. Send it only if the grant had that field.
 	Declined bool `json:"declined,omitzero"`
 }

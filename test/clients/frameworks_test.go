@@ -19,7 +19,9 @@ import (
 	"github.com/labstack/echo/v4"
 	"github.com/labstack/echo/v4/middleware"
 	echo5 "github.com/labstack/echo/v5"
+	middleware5 "github.com/labstack/echo/v5/middleware"
 
+	"github.com/syllecta/syllecta/api/client/clienttest"
 	"github.com/syllecta/syllecta/api/client/idempotency"
 	"github.com/syllecta/syllecta/test/clients/recipes"
 )
@@ -38,6 +40,17 @@ func echoApp(work func() error, mount func(*echo.Echo)) http.Handler {
 		}
 		return echo.NewHTTPError(http.StatusPaymentRequired, "no funds")
 	})
+	return e
+}
+
+func echo5App(work func() error, chain ...echo5.MiddlewareFunc) http.Handler {
+	e := echo5.New()
+	e.POST("/", func(*echo5.Context) error {
+		if err := work(); !errors.Is(err, errNoFunds) {
+			return err
+		}
+		return echo5.NewHTTPError(http.StatusPaymentRequired, "no funds")
+	}, chain...)
 	return e
 }
 
@@ -64,13 +77,12 @@ var goFrameworks = map[string]func(protect protector, work func() error) http.Ha
 		return echoApp(work, func(e *echo.Echo) {
 			e.Use(echo.WrapMiddleware(protect), func(next echo.HandlerFunc) echo.HandlerFunc {
 				return func(c echo.Context) error {
-					err := next(c)
-					if err != nil {
+					if err := next(c); err != nil {
 						c.Error(err) // responds now, so that the response is saved before it is sent
-					} else if !c.Response().Committed {
+					} else if !c.Response().Committed && c.Request().Context().Err() == nil {
 						c.Response().WriteHeader(http.StatusOK)
 					}
-					return err
+					return nil
 				}
 			})
 		})
@@ -82,14 +94,20 @@ var goFrameworks = map[string]func(protect protector, work func() error) http.Ha
 		return echoApp(work, func(e *echo.Echo) { e.Use(middleware.ContextTimeout(time.Minute), echo.WrapMiddleware(protect)) })
 	},
 	"Echo 5, only wrapped": func(protect protector, work func() error) http.Handler {
-		e := echo5.New()
-		e.POST("/", func(*echo5.Context) error {
-			if err := work(); !errors.Is(err, errNoFunds) {
-				return err
+		return echo5App(work, echo5.WrapMiddleware(protect))
+	},
+	"Echo 5, inside Gzip's writer": func(protect protector, work func() error) http.Handler {
+		return echo5App(work, middleware5.Gzip(), echo5.WrapMiddleware(protect))
+	},
+	"Echo 5": func(protect protector, work func() error) http.Handler {
+		return echo5App(work, middleware5.Gzip(), echo5.WrapMiddleware(protect), func(next echo5.HandlerFunc) echo5.HandlerFunc {
+			return func(c *echo5.Context) error {
+				if err := next(c); err != nil {
+					c.Echo().HTTPErrorHandler(c, err)
+				}
+				return nil
 			}
-			return echo5.NewHTTPError(http.StatusPaymentRequired, "no funds")
-		}, echo5.WrapMiddleware(protect))
-		return e
+		})
 	},
 	"gin": func(protect protector, work func() error) http.Handler {
 		return ginApp(work, func(router *gin.Engine) {
@@ -98,10 +116,13 @@ var goFrameworks = map[string]func(protect protector, work func() error) http.Ha
 				defer func() { c.Writer = outer; c.Abort() }()
 				protect(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 					c.Writer, c.Request = gin.CreateTestContextOnly(w, router).Writer, r // gin has no other way to wrap a writer
+					c.Status(outer.Status())
 					if c.Next(); len(c.Errors) > 0 && !c.Writer.Written() && c.Writer.Status() == http.StatusOK {
 						c.Status(http.StatusInternalServerError)
 					}
-					c.Writer.WriteHeaderNow()
+					if c.Writer.Status() != http.StatusOK {
+						c.Writer.WriteHeaderNow()
+					}
 				})).ServeHTTP(outer, c.Request)
 			})
 		})
@@ -115,6 +136,8 @@ var goFrameworks = map[string]func(protect protector, work func() error) http.Ha
 		})
 	},
 }
+
+func ann(*http.Request) string { return "ann" }
 
 func init() { gin.SetMode(gin.ReleaseMode) }
 
@@ -130,7 +153,7 @@ func postTwice(t *testing.T, app http.Handler) (statuses []int) {
 		must(t, err)
 		body, err := io.ReadAll(response.Body)
 		must(t, errors.Join(err, response.Body.Close()))
-		omitted := response.Header.Get("Idempotent-Body-Omitted") == "true" && strings.Contains(t.Name(), "own_writer")
+		omitted := response.Header.Get("Idempotent-Body-Omitted") == "true" && strings.HasSuffix(t.Name(), "writer")
 		if response.StatusCode == http.StatusPaymentRequired && strings.Count(string(body), "no funds") != 1 && !omitted {
 			t.Errorf("the 402 has the body %q", body)
 		}
@@ -141,7 +164,7 @@ func postTwice(t *testing.T, app http.Handler) (statuses []int) {
 
 func TestAFailingHandlerInGoFrameworks(t *testing.T) {
 	t.Parallel()
-	protect, err := idempotency.New(newTenant(t).Client, idempotency.Config{Scope: "pay", Principal: func(*http.Request) string { return "ann" }})
+	protect, err := idempotency.New(newTenant(t).Client, idempotency.Config{Scope: "pay", Principal: ann})
 	must(t, err)
 	for name, app := range goFrameworks {
 		t.Run(name, func(t *testing.T) {
@@ -158,6 +181,10 @@ func TestAFailingHandlerInGoFrameworks(t *testing.T) {
 		if got := postTwice(t, goFrameworks[name](protect, func() error { panic("a bug") })); !slices.Equal(got, []int{500, 409}) {
 			t.Errorf("%s: a panic gave %v", name, got)
 		}
+		w := httptest.NewRecorder()
+		if goFrameworks[name](protect, nil).ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/nowhere", nil)); w.Code != http.StatusNotFound {
+			t.Errorf("%s: an unknown path gave %d", name, w.Code)
+		}
 	}
 }
 
@@ -170,5 +197,23 @@ func TestAFailingHandlerInFiber(t *testing.T) {
 		if got := postTwice(t, adaptor.FiberApp(app)); !slices.Equal(got, want) {
 			t.Errorf("%v: got %v, want %v", failure, got, want)
 		}
+	}
+}
+
+func TestFlushWaitsForEcho(t *testing.T) {
+	t.Parallel()
+	c, clock := clienttest.New(t)
+	runs := 0
+	for range 2 {
+		protect, err := idempotency.New(c, idempotency.Config{Scope: "pay", Principal: ann})
+		must(t, err)
+		r := httptest.NewRequest(http.MethodPost, "/", nil)
+		r.Header.Set("Idempotency-Key", "k")
+		goFrameworks["Echo, only wrapped"](protect, func() error { runs++; return nil }).ServeHTTP(httptest.NewRecorder(), r)
+		must(t, c.Flush(t.Context()))
+		clock.Advance(time.Hour)
+	}
+	if runs != 1 {
+		t.Errorf("the handler ran %d times", runs)
 	}
 }

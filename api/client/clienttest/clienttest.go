@@ -25,7 +25,7 @@ func New(t testing.TB) (*client.Client, *Clock) {
 	t.Helper()
 	s := &server{
 		machine: fsm.New(fsm.Config{HashSeed: maphash.MakeSeed()}), now: time.Now(), changed: make(chan struct{}),
-		dead: map[fsm.Token]bool{}, gone: map[uint64]bool{}, holders: map[uint64]string{},
+		dead: map[fsm.Token]bool{}, gone: map[uint64]bool{}, holders: map[uint64]string{}, skipping: map[string]bool{},
 	}
 	if _, err := s.apply(fsm.RaiseFeatureLevel{Level: fsm.FeatureLevel, Version: "clienttest"}); err != nil {
 		t.Fatal(err)
@@ -42,8 +42,8 @@ func New(t testing.TB) (*client.Client, *Clock) {
 }
 
 // Clock is the cluster clock, by which leases and results expire. It stands still until Advance moves it. The client renews by
-// the time of the process, and that of [New] also waits by it. But a wait ends after a second if the lock's holder has
-// stopped, or is the goroutine that waits.
+// the time of the process, and that of [New] also waits by it. But a wait ends after two seconds if no other goroutine
+// keeps the lock alive.
 type Clock struct{ server *server }
 
 // Now returns the time of the cluster.

@@ -41,11 +41,12 @@ type server struct {
 	now     time.Time
 	changed chan struct{} // closed when a claim that waits should ask again
 
-	crash   CrashPoint           // the one that has yet to happen
-	dead    map[fsm.Token]bool   // the holders that have crashed
-	gone    map[uint64]bool      // the fences of those, and of the holders that have given up
-	holders map[uint64]string    // the goroutine of each fence, until its holder stops
-	waiters map[string]time.Time // the time that each owner has last seen; nil if waits go by the time of the process
+	crash    CrashPoint           // the one that has yet to happen
+	dead     map[fsm.Token]bool   // the holders that have crashed
+	gone     map[uint64]bool      // the fences of those, and of the holders that have given up
+	holders  map[uint64]string    // the goroutine of each fence, until its holder stops
+	skipping map[string]bool      // the owners that have called SkipWait
+	waiters  map[string]time.Time // the time that each owner has last seen; nil if waits go by the time of the process
 }
 
 // fields are those of all requests.
@@ -176,6 +177,9 @@ type claimResult struct {
 
 // claim gives up s.mu while it waits.
 func (s *server) claim(ctx context.Context, claim fsm.Claim, wait time.Duration) (any, error) {
+	if _, inBubble := goroutine(); !inBubble && s.skipping[claim.Owner] {
+		wait = min(wait, grace) // so that the client calls SkipWait again
+	}
 	waiting, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	for ctx.Err() == nil {

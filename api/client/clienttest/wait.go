@@ -14,6 +14,7 @@ func (s *server) SkipWait(ctx context.Context, owner, scope, key string, left ti
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	id := fsm.RecordID{Tenant: 1, Scope: scope, Key: key}
+	s.skipping[owner] = true
 	skipped := s.skipByClock(owner, id, left)
 	deadline, bounded := ctx.Deadline()
 	endsFirst := left < fsm.MaxLeaseMs*time.Millisecond && (!bounded || left < time.Until(deadline)) // Client.Lock waits for ever
@@ -45,9 +46,9 @@ func (s *server) canSkip(claim fsm.Claim) bool {
 }
 
 // grace is the real time in which a test can still end an idle lock, or move the clock.
-const grace = time.Second
+const grace = 2 * time.Second
 
-// staysIdle reports whether nobody is going to end a record's live lock: its holder has stopped, or is the very goroutine that waits.
+// staysIdle reports whether nobody is going to end a record's live lock: nobody renews it, or only the very goroutine that waits.
 // It gives up s.mu for up to the grace.
 func (s *server) staysIdle(ctx context.Context, id fsm.RecordID) bool {
 	me, inBubble := goroutine()
@@ -67,7 +68,7 @@ func (s *server) staysIdle(ctx context.Context, id fsm.RecordID) bool {
 	}
 }
 
-// Holds notes that the calling goroutine has got a lock. The client calls ended when the holder stops.
+// Holds notes that the calling goroutine keeps a lock alive. The client calls ended when the holder stops.
 func (s *server) Holds(fence uint64) (ended func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

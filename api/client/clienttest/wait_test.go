@@ -14,22 +14,28 @@ import (
 
 func TestAWaitForAnIdleHolderEndsEarly(t *testing.T) {
 	t.Parallel()
+	var cases sync.WaitGroup
+	defer cases.Wait()
 	for name, hold := range map[string]func(context.Context, *client.Client){
 		"claim": func(ctx context.Context, c *client.Client) { _, _ = c.Claim(ctx, "pay", "1") },
-		"lock":  func(ctx context.Context, c *client.Client) { _, _ = c.Lock(ctx, "pay", "1") },
+		"claim of another goroutine": func(ctx context.Context, c *client.Client) {
+			var other sync.WaitGroup
+			other.Go(func() { _, _ = c.Claim(ctx, "pay", "1") })
+			other.Wait()
+		},
+		"lock": func(ctx context.Context, c *client.Client) { _, _ = c.Lock(ctx, "pay", "1") },
 		"ambiguous failure": func(ctx context.Context, c *client.Client) {
 			_, _ = client.Once(ctx, c, "pay", "1", func(context.Context, *client.Lock) (int, error) { return 0, io.EOF }, client.AtMostOnce())
 		},
 	} {
 		plain, _ := clienttest.New(t)
 		for _, c := range []*client.Client{plain, clienttest.NewCluster(t).Client} {
-			t.Run(name, func(t *testing.T) {
-				t.Parallel()
+			cases.Go(func() {
 				ctx, cancel := context.WithCancel(t.Context())
 				defer time.AfterFunc(20*time.Second, cancel).Stop()
 				hold(ctx, c)
 				if _, err := client.Once(ctx, c, "pay", "1", new(shop).charge); !errors.Is(err, client.ErrInProgress) {
-					t.Errorf("got %v", err)
+					t.Errorf("%s: got %v", name, err)
 				}
 			})
 		}
@@ -43,7 +49,7 @@ func TestASlowHolderIsWaitedFor(t *testing.T) {
 	for range 2 {
 		callers.Go(func() {
 			slow := func(_ context.Context, _ *client.Lock) (int, error) {
-				time.Sleep(1500 * time.Millisecond)
+				time.Sleep(2500 * time.Millisecond)
 				return 7, nil
 			}
 			if got, err := client.Once(t.Context(), c, "pay", "1", slow); got != 7 {

@@ -254,12 +254,15 @@ func (m *middleware) run(ctx context.Context, out http.ResponseWriter, r *http.R
 	if m.StreamTimeout > 0 {
 		w.ResponseWriter, w.writesOn = &timedWriter{ResponseWriter: out, left: m.StreamTimeout, failed: leave}, true
 	}
-	w.watch = &timeoutWatch{Context: working, began: time.Now()}
+	w.watch = &timeoutWatch{Context: working}
+	began := time.Now()
 	w.onSend = func() {
 		body.gap.Store(r.ProtoMajor == 1) // its server discards unread bytes when the response begins
 		interruptAfter(customer, ctx, m.grace(w.header), interrupt)
 	}
 	m.next.ServeHTTP(w, r.WithContext(w.watch))
+	w.watch.took = time.Since(began)
+	w.adopt(out)
 	w.end(r.Method)
 	if w.status == 0 && working.Err() != nil { // the handler gave up, which must not be saved as an empty 200
 		m.postpone(w.ResponseWriter, http.StatusServiceUnavailable, 0, "the request was interrupted; retry with the same key")
@@ -271,6 +274,7 @@ func (m *middleware) run(ctx context.Context, out http.ResponseWriter, r *http.R
 	if w.status == 0 && underEcho() {
 		body.drain(out)
 		m.reportLate(r.Context(), attempt{key, lock, body.sum(), &calls}, w, stop)
+		w.late.overhear(out)
 		return nil
 	}
 	w.WriteHeader(http.StatusOK)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"reflect"
 	"runtime"
 	"strings"
 	"sync"
@@ -57,6 +58,24 @@ func (l *lateResponse) note(status int, header http.Header, body []byte) {
 	}
 }
 
+// overhear learns at least the status if other middleware, such as Gzip in Echo 5, gives Echo its own writer back.
+func (l *lateResponse) overhear(out http.ResponseWriter) {
+	if echo, ok := out.(interface{ Before(func()) }); ok {
+		if v := reflect.Indirect(reflect.ValueOf(out)); v.Kind() == reflect.Struct && v.FieldByName("Status").CanInt() {
+			echo.Before(func() {
+				l.mu.Lock()
+				defer l.mu.Unlock()
+				if status := int(v.FieldByName("Status").Int()); l.copy.status == 0 && status > http.StatusOK {
+					l.copy.status, l.copy.header, l.copy.partial = status, out.Header().Clone(), true
+				}
+			})
+		}
+	}
+	if wrapper, ok := out.(interface{ Unwrap() http.ResponseWriter }); ok {
+		l.overhear(wrapper.Unwrap())
+	}
+}
+
 // wait returns the response when the request has ended. Its status is 0 if the framework has written nothing.
 func (l *lateResponse) wait() recorder {
 	if l.request.Done() != nil {
@@ -77,14 +96,14 @@ func (m *middleware) reportLate(request context.Context, a attempt, w *recorder,
 	w.late = &lateResponse{request: request, copy: recorder{outer: w.outer, watch: w.watch, header: w.Header().Clone()}}
 	done := make(chan struct{})
 	m.late.Store(a.key, done)
-	go func() {
+	m.client.Go(func() {
 		defer close(done)
 		defer m.late.CompareAndDelete(a.key, done)
 		defer stop()
 		response := w.late.wait()
 		response.status = cmp.Or(response.status, http.StatusOK)
 		m.report(context.WithoutCancel(request), a, &response, false)
-	}()
+	})
 }
 
 // awaitLate lets a prompt retry find the response that its customer has already got.

@@ -71,19 +71,21 @@ func (r *recorder) stops(err error) bool {
 	return err != nil && (r.partial && !r.writesOn || r.watch.Err() != nil || isMisuse(err))
 }
 
-type statusWriter interface {
-	Status() int
-	Written() bool
+// adopt takes the status that the handler has written past the recorder, as under an adapter for gin that keeps gin's own writer.
+func (r *recorder) adopt(out http.ResponseWriter) {
+	type statusWriter interface {
+		Status() int
+		Written() bool
+	}
+	if outer, ok := out.(statusWriter); ok && r.status == 0 && (outer.Written() || outer.Status() > http.StatusOK) {
+		r.WriteHeader(outer.Status())
+		r.sent, r.partial = true, outer.Written()
+	}
 }
 
 // end notes that the handler has returned. One whose context has ended may have left a stream unfinished.
 func (r *recorder) end(method string) {
 	r.ended = true
-	// An adapter for gin that does not replace the framework's writer lets the handler write past the recorder.
-	if outer, ok := r.ResponseWriter.(statusWriter); ok && r.status == 0 && (outer.Written() || outer.Status() > http.StatusOK) {
-		r.WriteHeader(outer.Status())
-		r.sent, r.partial = true, outer.Written()
-	}
 	header := r.header
 	if r.status == 0 {
 		header = r.Header()

@@ -16,8 +16,8 @@ const minTimeout = time.Second
 // goroutine. Package net/http has no way to ask that, or to wait for such a handler. The watch is the handler's context.
 type timeoutWatch struct {
 	context.Context
-	began time.Time
-	timed atomic.Bool // somebody has asked for the deadline, as context.WithTimeout does
+	took  time.Duration // until the handler returned
+	timed atomic.Bool   // somebody has asked for the deadline, as context.WithTimeout does
 	// expired and ended say that http.TimeoutHandler has written its own response, or has copied the handler's.
 	expired, ended bool
 }
@@ -49,7 +49,7 @@ func (t *timeoutWatch) noteWrite(status int) {
 // mayStillRun reports whether the handler may work on behind this response. Other timeout middleware looks just like a slow handler
 // that sets a deadline and gives up, so both count.
 func (t *timeoutWatch) mayStillRun(status int) bool {
-	return t.expired || likeTimeout(status) && !t.ended && t.timed.Load() && time.Since(t.began) >= minTimeout && !pastDeadline(t.Context)
+	return t.expired || likeTimeout(status) && !t.ended && t.timed.Load() && t.took >= minTimeout && !pastDeadline(t.Context)
 }
 
 func likeTimeout(status int) bool {

@@ -37,7 +37,7 @@ func decline(p *process, _ *rand.Rand) bool {
 	return s.saw(orders[0], returned) && s.saw(orders[1], returned)
 }
 
-// gatewayPage has the bank's gateway give up before the bank charges. The customer retries at once, or later with another card.
+// gatewayPage has the bank's gateway give up before the bank charges. The customer retries at once, and later with another card.
 func gatewayPage(p *process, _ *rand.Rand) bool {
 	const delay, lease = 4 * time.Second, 6 * time.Second
 	s := p.subject
@@ -45,13 +45,14 @@ func gatewayPage(p *process, _ *rand.Rand) bool {
 	each([]order{{}, {safeErrors: true}, {atMostOnce: true}, {atMostOnce: true, safeErrors: true}, {byCard: true}}, func(o order) {
 		o.lease = lease
 		o = s.place("page", o)
-		if p.call(o, attempt{page: true, delay: delay}); !s.saw(o, began) {
+		p.call(o, attempt{page: true, delay: delay})
+		from := now()
+		met := s.saw(o, began)
+		if s.retry(o, 2, p); !met || !s.spans().healthy(p.name, from, now()) {
 			missed.Store(true)
 		}
 		s.customers.Go(func() {
-			if !o.byCard {
-				s.retry(o, 3, p)
-			} else if sleep(s.ctx, lease) {
+			if o.byCard && sleep(s.ctx, from+lease-now()) {
 				s.other(p).call(o, attempt{card: otherCard})
 			}
 		})
