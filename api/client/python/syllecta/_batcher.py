@@ -180,4 +180,7 @@ class Batcher:
 
 
 def _expire(operation: Operation) -> None:
-    operation.fail(operation.error or Unavailable("cannot get a response from the cluster: timed out behind earlier requests"))
+    if operation.extend_after_standstill(time.monotonic()):
+        operation.timer = operation.reactor.call_at(operation.deadline, functools.partial(_expire, operation))
+    else:
+        operation.fail(operation.error or Unavailable("cannot get a response from the cluster: timed out behind earlier requests"))

@@ -90,6 +90,8 @@ class Call:
         now, servers = time.monotonic(), self._servers.urls
         for operation in self._operations:
             if not operation.done and operation.deadline <= (now if self._pending else max(now, self._pause_until)):
+                if operation.extend_after_standstill(now):
+                    continue
                 operation.in_doubt |= any(attempt.exchange.connected for attempt in self._pending)
                 operation.fail(self._last_error(operation))
         self._operations = operations = [operation for operation in self._operations if not operation.done]

@@ -43,14 +43,13 @@ class Own(NamedTuple):
     """A lock of the calling work."""
 
     lock: "Lock"
-    runner: object  # the task that runs the work, or else its thread
     thread: threading.Thread
     inherited: bool  # the tasks and threads that the work starts belong to it, too
 
     def waits_for_caller(self, *, blocking: bool) -> bool:
         """Reports whether it is certain that the work cannot end before the caller's wait does."""
         in_its_thread = self.thread is threading.current_thread()
-        return self.runner is _runner() or in_its_thread and (blocking or self.runner is self.thread)
+        return self.lock._runner is _runner() or in_its_thread and (blocking or self.lock._runner is self.thread)
 
 
 def current_lock() -> "Lock":
@@ -66,7 +65,7 @@ def find_own(transport: Transport, scope: str, key: str) -> Own | None:
     for own in _own.get():
         lock = own.lock
         same = (lock._transport.tenant, lock.scope, lock.key) == (transport.tenant, scope, key)
-        if same and (own.inherited or own.runner is _runner()) and not (lock._stopped or lock.lost.is_set()):
+        if same and (own.inherited or lock._runner is _runner()) and not (lock._stopped or lock.lost.is_set()):
             return own
     return None
 
@@ -117,6 +116,7 @@ class Lock:
         self._held = True
         self._work_done = False  # complete was called, even in vain
         self._stopped = False
+        self._runner: object = None  # the task that runs the work, or else its thread
         self._renewal = Timer()
         self._ending: Operation | None = None  # the latest save or release
         self._report: Report | None = None  # what repeats the latest ending or lapse in the background
@@ -333,6 +333,7 @@ class Lock:
     def _stop_renewing(self) -> None:
         """Lets the lease expire. Until another caller takes over, a result can still be saved."""
         self._stopped = True
+        self._runner = None  # a task's context has the lock, and that cycle would keep the connections of a dropped client open
         self._renewal.cancel()
 
     def _check(self) -> None:
@@ -380,8 +381,9 @@ class Lock:
             self._renew_later(on_lost)
 
     def _mark_own(self, *, inherited: bool) -> None:
+        self._runner = _runner()
         # Nothing resets the variable, because a with statement may end in another context than it began in.
-        _own.set((*[own for own in _own.get() if not own.lock._stopped], Own(self, _runner(), threading.current_thread(), inherited)))
+        _own.set((*[own for own in _own.get() if not own.lock._stopped], Own(self, threading.current_thread(), inherited)))
 
 
 # Every job enters these context managers. As classes, they take a fraction of the time that contextlib's generators take.

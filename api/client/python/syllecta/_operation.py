@@ -11,6 +11,8 @@ from ._reactor import Timer, reactor
 from ._steps import Step, Steps
 
 MAX_BATCHED_BYTES = 16 << 10
+STANDSTILL_SECONDS = 0.1  # if a deadline is noticed this late, the client's own thread could not run
+MAX_STANDSTILLS = 3
 
 _KINDS = {
     ("POST", "/v1/record"): b"claim",
@@ -37,6 +39,7 @@ class Operation(Step):
     tried = under_way = False
     in_doubt = False  # an attempt has no response that tells whether it was applied, or still will be
     failing_since = math.inf
+    _standstills = 0
 
     def __init__(
         self, transport: Sender, method: str, path: str, fields: dict[str, object], *, timeout: float = math.inf, hold: float = 0
@@ -49,7 +52,15 @@ class Operation(Step):
         self.alone = bool(hold) or not (self.kind and self.repeatable) or len(self.body) > MAX_BATCHED_BYTES
         now = time.monotonic()
         self.hold_until = now + hold if hold else 0
-        self.deadline = now + hold + min(timeout, transport.timeout)
+        self._timeout = min(timeout, transport.timeout)
+        self.deadline = now + hold + self._timeout
+
+    def extend_after_standstill(self, now: float) -> bool:
+        """Gives a save its time anew if other work has blocked the whole process, since the cluster may never have been asked."""
+        if now < self.deadline + STANDSTILL_SECONDS or self.kind != b"save" or self._standstills == MAX_STANDSTILLS:
+            return False
+        self.deadline, self._standstills = now + self._timeout, self._standstills + 1
+        return True
 
     def reply(self) -> Steps[Reply]:
         yield self
