@@ -8,6 +8,7 @@ import subprocess
 import sys
 import tempfile
 import threading
+import time
 import tomllib
 import unittest
 from collections.abc import Callable
@@ -103,7 +104,8 @@ class Fake(unittest.TestCase):
 
     def test_another_request_waits_for_the_lock_of_a_crashed_one(self) -> None:
         fake = FakeSyllecta()
-        pay = fake.once("pay", key=lambda _: 1, fingerprint=str, wait=3000, lease=6000, reconcile=lambda _: NOTHING_HAPPENED)(str.upper)
+        options: dict[str, Any] = {"reconcile": lambda _: NOTHING_HAPPENED, "reconcile_others": True}
+        pay = fake.once("pay", key=lambda _: 1, fingerprint=str, wait=3000, lease=6000, **options)(str.upper)
         with fake.crash("before_work"):
             pay("a")
         self.assertRaises(syllecta.FingerprintMismatch, pay, "b")
@@ -125,6 +127,49 @@ class Fake(unittest.TestCase):
             self.assertRaises(TimeoutError, second.result, 0.05)
             go.set()
             self.assertEqual((first.result(), second.result()), (7, 7))
+
+    @mock.patch("syllecta._stand_in.PARKED_SECONDS", 0.01)
+    def test_a_wait_for_a_holder_that_waits_for_the_caller_ends_soon(self) -> None:
+        shop, pool = Shop(wait=PATIENCE), self.enterContext(ThreadPoolExecutor(1))
+
+        def in_thread() -> None:
+            self.assertRaises(InProgress, pool.submit(shop.pay).result, PATIENCE / 2)
+
+        async def in_task() -> None:
+            lock = (await shop.fake.aclaim("pay", 1)).lock
+            with self.assertRaises(InProgress):
+                await asyncio.wait_for(asyncio.create_task(shop.apay()), PATIENCE / 2)
+            await lock.arelease()
+
+        asyncio.run(in_task())
+        with shop.fake.lock("pay", 1):
+            in_thread()
+        shop.pay(in_thread)
+        self.assertEqual((shop.pay(), shop.charges), (None, 0))
+
+    @mock.patch("syllecta._stand_in.PARKED_SECONDS", 0.01)
+    def test_a_holder_that_sleeps_is_waited_for(self) -> None:
+        shop, pool = Shop(wait=PATIENCE), self.enterContext(ThreadPoolExecutor(1))
+        pool.submit(int).result()  # to start a thread is to wait for it
+
+        async def in_task() -> bool:
+            async with shop.fake.lock("pay", 1):
+                waiter = pool.submit(shop.pay)
+                await asyncio.sleep(0.1)
+                return waiter.done()
+
+        with shop.fake.lock("pay", 1):
+            waiter = pool.submit(shop.pay, lambda: 1 / 0)
+            time.sleep(0.1)
+            self.assertFalse(waiter.done())
+        waiter.exception()
+        self.assertFalse(asyncio.run(in_task()))
+
+    def test_a_ttl_of_90_days(self) -> None:
+        shop = Shop(ttl=90 * 86400)
+        for days, want in (0, 1), (89, 1), (1, 2):
+            shop.fake.advance(days * 86400)
+            self.assertEqual(shop.pay(), want)
 
     def test_the_clock_ends_a_wait_and_then_the_lease(self) -> None:
         shop = Shop(wait=3000, lease=6000)

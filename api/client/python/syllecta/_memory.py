@@ -1,4 +1,4 @@
-"""The records of one tenant in memory, with a node's default limits. test/clients/fakes.json holds it equal to a node."""
+"""The records of one tenant in memory, with a node's default limits and any TTL. test/clients/fakes.json holds it equal to a node."""
 
 import json
 import math
@@ -11,6 +11,7 @@ from typing import Any
 from urllib.parse import parse_qsl
 
 from . import _json
+from ._claim import MAX_TTL_SECONDS
 
 DEFAULT_LEASE_MS = 60_000
 DEFAULT_TTL_SECONDS = 86_400
@@ -21,7 +22,7 @@ MAX_BODY_BYTES = 256 << 10
 MAX_HEADERS, MAX_HEADERS_BYTES = 64, 8 << 10
 
 _MAX_BYTES = {"scope": 128, "key": 512, "owner": 128, "fingerprint": 256}
-_RANGES = {"ttlSeconds": (1, 30 * 86_400), "lockMs": (0, 86_400_000), "waitMs": (0, 30_000), "status": (100, 599)}
+_RANGES = {"ttlSeconds": (1, MAX_TTL_SECONDS), "lockMs": (0, 86_400_000), "waitMs": (0, 30_000), "status": (100, 599)}
 
 Fields = dict[str, Any]
 
@@ -156,8 +157,9 @@ class Memory:
         entry = _held(entry, request)
         self._start_lease(entry, request.get("lockMs", entry.lease_ms))
         if request.get("newAttempt"):
-            entry.attempt_at, entry.declined = self.now_ms, False
-        entry.declined |= bool(request.get("declined"))
+            entry.attempt_at, entry.declined, entry.earlier_declined = self.now_ms, False, False
+        elif request.get("declined"):
+            entry.declined = True
         return {"ok": True, "leaseMs": entry.lease_ms}
 
     def _release(self, name: tuple[str, str], entry: Entry | None, request: Fields) -> Fields:

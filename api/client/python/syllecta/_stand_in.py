@@ -2,14 +2,18 @@
 
 import asyncio
 import math
+import sys
 import threading
 import time
 from dataclasses import dataclass
+from typing import Any
 
 from . import _json
 from ._call import problem_of
 from ._memory import Fields, Memory, Problem, read_request
 from ._operation import Operation
+
+PARKED_SECONDS = 2.0  # of real time, after which a parked holder most likely waits for the caller that waits for it
 
 _CRASHED = "the test has simulated a crash of this holder"
 
@@ -35,6 +39,16 @@ class Runner:
             return not self._task.done() and self._task is not waiter._task
         return self._thread.is_alive() and self._thread is not waiter._thread
 
+    def is_parked(self) -> bool:
+        """Reports whether it waits for another task or thread. One that sleeps or computes goes on by itself."""
+        if self._task:
+            awaited: Any = self._task.get_coro()
+            while asyncio.iscoroutine(inner := getattr(awaited, "cr_await", None)):
+                awaited = inner
+            return inner is not None and awaited.__name__ != "sleep"
+        frame = sys._current_frames().get(self._thread.ident or 0)
+        return frame is not None and frame.f_globals is vars(threading)
+
 
 class FakeCluster:
     def __init__(self) -> None:
@@ -44,6 +58,7 @@ class FakeCluster:
         self._holders: dict[str, Runner] = {}  # by token, until the holder gives up
         self._dead: set[str] = set()  # tokens
         self._waiters: dict[str, int] = {}  # the time that each owner has last seen
+        self._parked_since: dict[tuple[str, Runner], float] = {}  # by waiting owner and holder
 
     def advance(self, seconds: float) -> None:
         with self._mutex:
@@ -56,9 +71,9 @@ class FakeCluster:
         return True
 
     def skip(self, owner: str, scope: str, key: str, left: float) -> float:
-        """Returns how many seconds of a wait have passed without sleeping: by the test's clock, or because the holder is gone.
+        """Returns how many seconds of a wait have passed without sleeping: by the test's clock, or because the holder is gone or parked.
 
-        Only the lease of that holder gets shorter, so that no other caller loses its lock or its wait.
+        Only the lease of a holder that is gone gets shorter, so that no other caller loses its lock or its wait.
         """
         with self._mutex:
             now = self.memory.now_ms
@@ -69,10 +84,18 @@ class FakeCluster:
                 return 0  # the next claim may succeed
             holder = self._holders.get(entry.token)
             seconds = min(left - moved, (entry.lease_end - now) / 1000)
-            if holder and holder.can_run_while(Runner()) or not 0 < seconds < math.inf:
+            if holder and holder.can_run_while(Runner()):
+                return left if left < math.inf and self._stays_parked(owner, holder) else moved
+            if not 0 < seconds < math.inf:
                 return moved
             entry.lease_end = max(entry.lease_end - math.ceil(seconds * 1000), now)
             return left if seconds == left - moved else moved + seconds  # a sum could leave a rest of the wait
+
+    def _stays_parked(self, owner: str, holder: Runner) -> bool:
+        now = time.monotonic()
+        if not holder.is_parked():
+            self._parked_since[owner, holder] = now
+        return now - self._parked_since.setdefault((owner, holder), now) > PARKED_SECONDS
 
     def _finish(self, operation: Operation, request: Fields, runner: Runner) -> None:
         sent = time.monotonic()

@@ -24,7 +24,8 @@ class FakeSyllecta(Syllecta):
     """A client of an empty cluster in memory, whose clock stands still until the test moves it.
 
     A caller never sleeps for a holder that has crashed, given up or ended, or that is the caller's own thread or task.
-    It takes over at once if the lease ends within its wait, and otherwise gets InProgress.
+    It takes over at once if the lease ends within its wait, and otherwise gets InProgress. It also gets InProgress after two
+    real seconds in which the holder has only waited for another thread or task.
     """
 
     def __init__(self) -> None:
@@ -46,6 +47,7 @@ class FakeSyllecta(Syllecta):
         """Kills the first holder that gets a lock (before_work), or that wants to save a result (before_save), during the block.
 
         Its lock stays until the lease expires. The exception that ends the block after the crash is dropped.
+        Unlike a real crash, that exception runs the program's except and finally blocks.
         Raises AssertionError if no holder came that far.
         """
         if point not in ("before_work", "before_save"):
