@@ -256,11 +256,17 @@ func releasedTypeScriptTests(t *testing.T, release string, waiting []string) fun
 	}
 }
 
+// releasedPythonTests also runs the release's recipes and the examples of its README on today's package.
 func releasedPythonTests(t *testing.T, release string, waiting []string) func() []verdict {
 	root := t.TempDir()
 	tests := filepath.Join(root, "test/clients")
 	copyTests(t, release, tests)
-	must(t, os.Symlink(orExit(filepath.Abs("../../api")), filepath.Join(root, "api")))
+	client := filepath.Join(tests, pythonClient)
+	must(t, os.CopyFS(filepath.Join(client, "syllecta"), os.DirFS(pythonClient+"/syllecta")))
+	must(t, os.Symlink(orExit(filepath.Abs(pythonClient+"/pyproject.toml")), filepath.Join(client, "pyproject.toml")))
+	for _, name := range []string{"README.md", "recipes"} {
+		must(t, os.Symlink(filepath.Join(release, "api/client/python", name), filepath.Join(client, name)))
+	}
 	must(t, os.Symlink(orExit(filepath.Abs("python/.venv")), filepath.Join(tests, "python/.venv")))
 	runner := orExit(filepath.Abs("testdata/verdicts.py"))
 	return func() []verdict {
