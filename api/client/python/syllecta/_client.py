@@ -11,7 +11,7 @@ import time
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from typing import Any, Self, TypeVar, Unpack, cast
 
-from . import _reports
+from . import _django, _reports
 from ._claim import Claim, Key, Options, Owner, Record, check
 from ._errors import AlreadyCompleted
 from ._failure import SafeErrors, predicate_of
@@ -94,6 +94,9 @@ class Syllecta:
             once = Once(function, at_most_once, reconcile, encoder, decoder, ambiguous_lease, is_safe, reconcile_others, self._warned_scopes)
 
             def call(*args: Any, **kwargs: Any) -> Any:
+                if _django.in_transaction():
+                    slip = f"{name_of(function)} is called in an atomic block, so retries get its saved result even after a rollback"
+                    warn(slip + "; commit inside the function, and give a view @transaction.non_atomic_requests", stacklevel=2)
                 return once.call(owner(args, kwargs), args, kwargs)
 
             async def acall(*args: Any, **kwargs: Any) -> Any:

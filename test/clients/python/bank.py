@@ -1,0 +1,16 @@
+"""The payment provider of the README and the recipes."""
+
+charges: list[dict[str, object]] = []
+
+
+class Declined(Exception):
+    pass
+
+
+def charge(order_id: object) -> dict[str, object]:
+    charges.append({"order": order_id, "charge": len(charges) + 1})
+    return charges[-1]
+
+
+def find_charge(order_id: object) -> dict[str, object] | None:
+    return next((each for each in charges if each["order"] == order_id), None)
