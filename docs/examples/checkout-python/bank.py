@@ -4,6 +4,12 @@ import json
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
+LIMIT_CENTS = 100_000
+
+
+class Declined(Exception):
+    """The bank has refused the card, and has charged nothing."""
+
 
 @dataclass(frozen=True)
 class Receipt:
@@ -22,6 +28,8 @@ class Bank:
         self.path = path
 
     def charge(self, order_id: str, cents: int) -> Receipt:
+        if cents > LIMIT_CENTS:
+            raise Declined(f"the card is declined above {LIMIT_CENTS} cents")
         charges = self.charges()
         receipt = Receipt(f"ch_{len(charges) + 1}", order_id, cents)
         self.path.write_text(json.dumps([asdict(charge) for charge in [*charges, receipt]]))

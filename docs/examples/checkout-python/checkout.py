@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from bank import Bank, Receipt
+from bank import Bank, Declined, Receipt
 from syllecta import NOTHING_HAPPENED, Syllecta
 
 # The lease must be longer than the bank's slowest call. After a crash, the retry waits until the lease has expired.
@@ -26,6 +26,7 @@ def find_charge(bank: Bank, order: Order) -> object:
     "charge-order",
     key=lambda bank, order: order.id,
     reconcile=find_charge,
+    safe_errors=Declined,  # after any other exception, the bank may still charge
     fingerprint=lambda bank, order: str(order.cents),  # refuses the same order with another amount
     lease=LEASE_SECONDS,
 )

@@ -2,7 +2,7 @@ from pathlib import Path
 from unittest import mock
 
 import pytest
-from bank import Bank
+from bank import LIMIT_CENTS, Bank, Declined
 from checkout import LEASE_SECONDS, Order, pay
 from syllecta import FingerprintMismatch
 from syllecta.testing import FakeSyllecta
@@ -46,6 +46,12 @@ def test_nothing_is_charged_while_the_bank_cannot_tell(fake_syllecta: FakeSyllec
     fake_syllecta.advance(LEASE_SECONDS)
     with mock.patch.object(bank, "find_charge", side_effect=TimeoutError), pytest.raises(TimeoutError):
         pay(bank, ORDER)
+    pay_once(bank)
+
+
+def test_a_declined_card_frees_the_order(fake_syllecta: FakeSyllecta, bank: Bank) -> None:
+    with pytest.raises(Declined):
+        pay(bank, Order(ORDER.id, LIMIT_CENTS + 1))
     pay_once(bank)
 
 

@@ -1,11 +1,9 @@
-"""ASGI, Celery, Powertools, the recipe and the README, beside the proofs in Go."""
+"""ASGI, Celery, Powertools and the README, beside the proofs in Go."""
 
 import asyncio
 import contextlib
 import io
 import re
-import runpy
-import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from types import SimpleNamespace
@@ -189,6 +187,8 @@ class Documents(ClusterTest):
             with contextlib.redirect_stdout(io.StringIO()) as printed:
                 exec(code, vars(readme))
             self.assertEqual(printed.getvalue(), output)
+        self.assertEqual(readme.charge(1), readme.charge(1))
+        readme.api.post("/payments")(lambda: "paid")
         for app in readme.api, readme.application:
             for visit, (user, replayed) in enumerate([("ann", False), ("ann", True), ("bob", False)]):
                 cookies = [(b"cookie", f"_ga={visit}; sessionid={user}".encode()), (b"cookie", b"a=%d" % visit)]
@@ -196,12 +196,6 @@ class Documents(ClusterTest):
                 self.assertEqual((await post(app, user=SimpleNamespace(username=user), headers=headers))[::2], (200, replayed))
         with contextlib.redirect_stdout(io.StringIO()) as printed:
             for _ in range(2):
-                readme.refund.apply([1], task_id="a").get()
+                readme.send_invoice.apply([1], task_id="a").get()
                 readme.handler({"order": 1}, CONTEXT)
-        self.assertEqual(printed.getvalue(), "refunding 1\nshipping 1\n")
-
-    def test_the_django_recipe(self):
-        sys.modules["shop"] = SimpleNamespace(charge=lambda user, order_id: self.runs.append(user) or {"receipt": len(self.runs)})
-        pay = runpy.run_path(str(CLIENT / "recipes/django_view.py"))["pay"]
-        receipts = [pay(SimpleNamespace(user=SimpleNamespace(pk=user)), self.scope).content for user in (1, 1, 2)]
-        self.assertEqual(receipts, [b'{"receipt": 1}', b'{"receipt": 1}', b'{"receipt": 2}'])
+        self.assertEqual(printed.getvalue(), "invoicing 1\nshipping 1\n")

@@ -260,11 +260,11 @@ def test_nothing_has_changed():
 
 def test_a_late_import(fake_syllecta):
     import shop
-    assert shop.charge({"id": 1, "amount": 1}) == {"paid": 1}
+    assert shop.charge(1) == {"order": 1, "charge": 1}
 
 def test_the_next_test_has_an_empty_cluster(fake_syllecta):
     import shop
-    assert shop.charge({"id": 1, "amount": 2}) == {"paid": 2}
+    assert shop.charge(1) == {"order": 1, "charge": 2}
 
 test_nothing_has_changed_afterwards = test_nothing_has_changed
 """
@@ -274,7 +274,8 @@ class Pytest(unittest.TestCase):
     def setUp(self) -> None:
         self.project = Path(self.enterContext(tempfile.TemporaryDirectory()))
         self.blocks = re.findall(r"```py(?:thon)?\n(.*?)```", (CLIENT / "README.md").read_text(), re.DOTALL)
-        (self.project / "shop.py").write_text(self.blocks[0].partition("print(charge(")[0])
+        (self.project / "shop.py").write_text(self.blocks[0])
+        (self.project / "bank.py").write_text(Path(__file__).with_name("bank.py").read_text())
         metadata = self.project / "syllecta-0.dist-info"  # as an installation makes it
         metadata.mkdir()
         (metadata / "METADATA").write_text("Name: syllecta\nVersion: 0\n")
@@ -291,7 +292,7 @@ class Pytest(unittest.TestCase):
         for block in self.blocks:
             if name := re.match(r"# (\w+\.py)\n", block):
                 (self.project / name[1]).write_text(block)
-        self.assertIn("2 passed", self.python("-m", "pytest", "-p", "no:anyio", "-Werror"))
+        self.assertIn("1 passed", self.python("-m", "pytest", "-p", "no:anyio", "-Werror"))
 
     def test_the_plugin_leaves_other_tests_alone(self) -> None:
         (self.project / "test_other.py").write_text(UNDISTURBED)

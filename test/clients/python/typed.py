@@ -8,9 +8,11 @@ from syllecta.asgi import IdempotencyMiddleware
 
 syllecta = Syllecta()
 Starlette().add_middleware(IdempotencyMiddleware, syllecta, scope="payments", principal=lambda asgi: "ann", lease=5)
+syllecta.once("orders", key=str, safe_errors=lambda error: error.code == 402)
+syllecta.once("orders", key=str, safe_errors="Declined")  # type: ignore[arg-type]
 
 
-@syllecta.once("orders", key=lambda order: order)
+@syllecta.once("orders", key=lambda order: order, safe_errors=[KeyError, ValueError])
 async def charge(order: int) -> str:
     async with syllecta.lock("deploy", order, leese=5) as lock:  # type: ignore[call-arg]
         assert_type(lock.fence, int)
