@@ -43,7 +43,7 @@ func New(t testing.TB) (*client.Client, *Clock) {
 
 // Clock is the cluster clock, by which leases and results expire. It stands still until Advance moves it. The client renews by
 // the time of the process, and that of [New] also waits by it. But a wait ends after two seconds if no other goroutine
-// keeps the lock alive.
+// works under the lock.
 type Clock struct{ server *server }
 
 // Now returns the time of the cluster.

@@ -15,13 +15,15 @@ func (s *server) SkipWait(ctx context.Context, owner, scope, key string, left ti
 	defer s.mu.Unlock()
 	id := fsm.RecordID{Tenant: 1, Scope: scope, Key: key}
 	s.skipping[owner] = true
-	skipped := s.skipByClock(owner, id, left)
+	if skipped := s.skipByClock(owner, id, left); skipped > 0 {
+		return skipped
+	}
 	deadline, bounded := ctx.Deadline()
 	endsFirst := left < fsm.MaxLeaseMs*time.Millisecond && (!bounded || left < time.Until(deadline)) // Client.Lock waits for ever
-	if skipped == 0 && left > grace && endsFirst && s.staysIdle(ctx, id) {
+	if left > grace && endsFirst && s.staysIdle(ctx, id) {
 		return left
 	}
-	return skipped
+	return s.skipByClock(owner, id, left)
 }
 
 func (s *server) skipByClock(owner string, id fsm.RecordID, left time.Duration) time.Duration {
@@ -48,7 +50,7 @@ func (s *server) canSkip(claim fsm.Claim) bool {
 // grace is the real time in which a test can still end an idle lock, or move the clock.
 const grace = 2 * time.Second
 
-// staysIdle reports whether nobody is going to end a record's live lock: nobody renews it, or only the very goroutine that waits.
+// staysIdle reports whether nobody is going to end a record's live lock: nobody renews it, or its holder waits for the test.
 // It gives up s.mu for up to the grace.
 func (s *server) staysIdle(ctx context.Context, id fsm.RecordID) bool {
 	me, inBubble := goroutine()
@@ -59,11 +61,12 @@ func (s *server) staysIdle(ctx context.Context, id fsm.RecordID) bool {
 	defer cancel()
 	for began := s.now; ; s.await(waiting) {
 		v := s.machine.Peek(id, s.now.UnixMilli())
-		if holder, holds := s.holders[v.Fence]; holds && holder != me || v.State != fsm.StateLocked || s.now.After(began) {
+		if v.State != fsm.StateLocked || s.now.After(began) || s.waiters != nil && s.gone[v.Fence] {
 			return false
 		}
 		if waiting.Err() != nil {
-			return ctx.Err() == nil
+			holder, holds := s.holders[v.Fence]
+			return ctx.Err() == nil && (!holds || holder == me || isParked(holder))
 		}
 	}
 }
@@ -85,6 +88,13 @@ func goroutine() (name string, inBubble bool) {
 	stack := make([]byte, 128)
 	name, state, _ := strings.Cut(string(stack[:runtime.Stack(stack, false)]), "[")
 	return name, strings.Contains(state, "synctest bubble")
+}
+
+// isParked reports whether a goroutine waits for another one. One that sleeps, selects or reads may well end by itself.
+func isParked(name string) bool {
+	stacks := make([]byte, 4<<20)
+	_, state, _ := strings.Cut(string(stacks[:runtime.Stack(stacks, true)]), "\n"+name+"[")
+	return strings.HasPrefix(state, "chan receive") || strings.HasPrefix(state, "sync.WaitGroup")
 }
 
 // await gives up s.mu until something has changed, or the context has ended.

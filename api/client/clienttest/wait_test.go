@@ -23,6 +23,12 @@ func TestAWaitForAnIdleHolderEndsEarly(t *testing.T) {
 			other.Go(func() { _, _ = c.Claim(ctx, "pay", "1") })
 			other.Wait()
 		},
+		"work that waits for the test": func(ctx context.Context, c *client.Client) {
+			began := make(chan struct{})
+			work := func(context.Context, *client.Lock) (int, error) { close(began); <-ctx.Done(); return 0, nil }
+			cases.Go(func() { _, _ = client.Once(ctx, c, "pay", "1", work) })
+			<-began
+		},
 		"lock": func(ctx context.Context, c *client.Client) { _, _ = c.Lock(ctx, "pay", "1") },
 		"ambiguous failure": func(ctx context.Context, c *client.Client) {
 			_, _ = client.Once(ctx, c, "pay", "1", func(context.Context, *client.Lock) (int, error) { return 0, io.EOF }, client.AtMostOnce())
@@ -33,6 +39,7 @@ func TestAWaitForAnIdleHolderEndsEarly(t *testing.T) {
 			cases.Go(func() {
 				ctx, cancel := context.WithCancel(t.Context())
 				defer time.AfterFunc(20*time.Second, cancel).Stop()
+				defer cancel()
 				hold(ctx, c)
 				if _, err := client.Once(ctx, c, "pay", "1", new(shop).charge); !errors.Is(err, client.ErrInProgress) {
 					t.Errorf("%s: got %v", name, err)

@@ -228,6 +228,7 @@ export class Lock {
 
   /** @internal giveBack ends a lock whose work has not begun. A release would hide that an earlier holder may have begun it. */
   giveBack(): Promise<void> {
+    this.declined = this.earlierDeclined
     return (this.#origin.inDoubt ? this.lapse() : this.release()).finally(this.#origin.withdraw)
   }
 

@@ -128,6 +128,10 @@ class Lock:
         """Is set when the lease can no longer be relied on. After a plain claim, only this lock's methods set it."""
         return self._lost or vars(self).setdefault("_lost", threading.Event())  # atomic, so all threads get the same
 
+    @lost.setter
+    def lost(self, event: threading.Event) -> None:
+        self._lost = event
+
     def complete(self, body: object = None, *, status: int = 200, headers: Mapping[str, str] | None = None) -> None:
         """Saves body as JSON and ends the lock. Raises LockLost if another caller has taken over."""
         run(self._complete(body, status=status, headers=headers))
