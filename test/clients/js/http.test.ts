@@ -66,8 +66,10 @@ test("with a CA file, a proxy agent in https.globalAgent is used", async (t) => 
   t.after(() => (https.globalAgent = plain))
   https.globalAgent = new HttpsProxyAgent(`http://127.0.0.1:${(proxy.address() as AddressInfo).port}`)
   assert.deepEqual([await client.once("proxy", 1, () => "paid"), [...tunnels]], ["paid", [servers]])
-  https.globalAgent = new https.Agent({ ca: [] }) // it would replace the CA file
-  assert.equal((await client.get("proxy", 1)).state, "completed")
+  for (const Agent of [https.Agent, class extends https.Agent {}]) {
+    https.globalAgent = new Agent({ ca: [] }) // it would replace the CA file
+    assert.equal((await client.get("proxy", 1)).state, "completed")
+  }
 })
 
 test("NODE_EXTRA_CA_CERTS is trusted, and an idle client leaves nothing that keeps the process", async () => {

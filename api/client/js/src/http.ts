@@ -44,7 +44,7 @@ export function sender(own: Fetch | undefined, caFile: string | undefined): Send
       const direct = (ca && url.protocol === "https:") || (hasNodeModules() && fetchIsPlain())
       return direct ? throughNode(ca, url, request, halt, silentAt) : throughFetch(fetch, url, request, halt)
     },
-    hooked: () => !(fetchIsPlain() ? !hasNodeModules() || requestIsPlain() : fetchIsNative()) || Boolean(ca && programsAgent()),
+    hooked: () => !(fetchIsPlain() ? !hasNodeModules() || requestIsPlain() : fetchIsNative()) || Boolean(ca && programsAgent(ca)),
   }
 }
 
@@ -94,7 +94,7 @@ function throughNode(ca: string | undefined, url: URL, { method, headers, body }
     // An import of these modules would break bundles for Workers and browsers.
     const http = url.protocol === "https:" ? process.getBuiltinModule("node:https") : process.getBuiltinModule("node:http")
     // With an authority, no dispatcher of fetch can name a proxy.
-    const own = ca && url.protocol === "https:" && programsAgent()
+    const own = ca && url.protocol === "https:" && programsAgent(ca)
     const route = own ? { agent: own, checkServerIdentity: identityCheckOf(url) } : { agent: agentOf(url, http), lookup: lookupOf(url) }
     const request = http.request(url, { ca, method, headers, ...route }, (response) => {
       const chunks: Buffer[] = []

@@ -17,8 +17,11 @@ export function agentOf({ protocol }: URL, http: { Agent: typeof Agent }): Agent
 }
 
 /** programsAgent returns https.globalAgent if it has its own way to a server, such as a proxy, or a client certificate. */
-export function programsAgent(): Agent | undefined {
+export function programsAgent(ca: string): Agent | undefined {
   const { globalAgent: agent, Agent } = process.getBuiltinModule("node:https")
+  // An agent's authorities replace those of the request. One that lacks the cluster's is meant for other servers.
+  const trusted = agent.options?.ca
+  if (trusted && !String(trusted).includes(ca.trim())) return undefined
   const special = ["proxyEnv", "cert", "pfx"].some((name) => Reflect.get(agent.options ?? {}, name))
   return special || agent.constructor !== Agent || agent.createConnection !== Agent.prototype.createConnection ? agent : undefined
 }
