@@ -74,13 +74,16 @@ async function refusalOf(complete: Complete, result: Result, later: (refusal: Er
   }
 }
 
+/** A getter must run only once. This finds one without the cost of a descriptor. */
+const getterOf: (field: string) => unknown = Reflect.get(Object.prototype, "__lookupGetter__")
+
 /** isPlainData recognises most values that lose nothing. They need no replacer, which doubles the time of JSON.stringify. */
 function isPlainData(value: unknown, depth = 0): boolean {
   if (typeof value !== "object" || value === null) return !lossOf(value)
   if (depth > maxPlainDepth || "toJSON" in value) return value instanceof Date
   if (Array.isArray(value)) return value.every((part) => isPlainData(part, depth + 1))
   if (Object.getPrototypeOf(value) !== Object.prototype) return false
-  for (const field in value) if (!isPlainData(value[field as keyof object], depth + 1)) return false
+  for (const field in value) if (getterOf.call(value, field) || !isPlainData(value[field as keyof object], depth + 1)) return false
   return true
 }
 
