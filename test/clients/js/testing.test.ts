@@ -106,6 +106,11 @@ const cases: Record<string, () => Promise<void>> = {
     await Promise.all([lock.release(), other.release()])
   },
 
+  async "a getter of a result runs once"() {
+    let reads = 0
+    assert.deepEqual(await new FakeSyllecta().once("pay", 1, () => [{ get number() { return ++reads } }]), [{ number: 1 }])
+  },
+
   async "a result lasts for 90 days"() {
     const { fake, pay } = shop({ ttlSeconds: 90 * 86_400 })
     await pay()
@@ -144,7 +149,7 @@ for (const timers of ["real", "fake"]) {
 test("a wait for a holder that the test keeps ends soon, and leaves its lease alone", { timeout: 25_000 }, async () => {
   const [locked, gated, slow, { open, work }] = [shop(), shop(), shop(), gate()]
   const [lock, first] = [await locked.fake.lock("pay", 1, { leaseMs: 20_000 }), gated.pay(work)]
-  const waited = Promise.all([slow.pay(() => new Promise((resolve) => setTimeout(resolve, 1200, 7))), slow.pay()])
+  const waited = Promise.all([slow.pay(() => new Promise((resolve) => setTimeout(resolve, 3300, 7))), slow.pay()])
   await Promise.all([locked, gated].map(({ pay }) => assert.rejects(pay(), { code: "in_progress" })))
   assert.equal((await locked.fake.get("pay", 1)).leaseRemainingMs, 20_000)
   await lock.release()

@@ -29,7 +29,7 @@ function storage(): AsyncLocalStorage<Hold[]> | undefined {
   return (shared[slot] = Storage && new Storage())
 }
 
-const current = (): Hold[] => storage()?.getStore()?.filter(({ ended }) => !ended) ?? []
+export const current = (): Hold[] => storage()?.getStore()?.filter(({ ended }) => !ended) ?? []
 
 /** holdOf finds the function that holds a key, if the calling code is that function or a task that it has started. */
 export const holdOf = (id: RecordID): Hold | undefined => current().find(({ covers }) => covers(id))

@@ -4,6 +4,7 @@ import { randomHex } from "./bytes.js"
 import type { Call } from "./call.js"
 import { Memory, readRequest, Refusal, type Fields } from "./memory.js"
 import { problemOf } from "./problem.js"
+import { noteHolder, sleeps } from "./sleepers.js"
 import { after, now, onAbort } from "./time.js"
 import { Transport, type Reply } from "./transport.js"
 
@@ -54,12 +55,13 @@ export class StandIn extends Transport {
   override takeTurn(): undefined {}
 
   override noteRenewing(token: string, renewing: boolean): void {
+    noteHolder(token, renewing)
     if (renewing) this.#renewing.add(token)
     else if (this.#renewing.delete(token)) this.#wake()
   }
 
   /** pause does not sleep for a holder that is gone. Only that holder's lease gets shorter, so no other caller loses its lock or its wait. */
-  override async pause(id: Fields, _ms: number, leftMs: number, signal?: AbortSignal): Promise<number> {
+  override async pause(id: { scope: string; key: string }, _ms: number, leftMs: number, signal?: AbortSignal): Promise<number> {
     const { memory } = this
     const [began, seen] = [memory.nowMs, memory.find(id)]
     await settle()
@@ -72,7 +74,7 @@ export class StandIn extends Transport {
       }
       const { token } = entry
       const lasts = () => memory.find(id) === entry && memory.nowMs === began && this.#renewing.has(token) && !this.#dead.has(token)
-      if (await this.#outlastsGrace(lasts, leftMs, signal)) return leftMs
+      if (await this.#outlastsGrace(lasts, leftMs, signal) && !sleeps({ ...this.account, ...id })) return leftMs
     }
     signal?.throwIfAborted()
     return memory.nowMs - began

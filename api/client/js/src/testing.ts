@@ -5,7 +5,7 @@ import { settle, StandIn } from "./stand-in.js"
 /**
  * FakeSyllecta is a client of an empty cluster in memory, whose clock stands still until the test moves it. A caller never sleeps
  * for a holder that does not renew its lease. It takes over at once if the lease ends within its wait, and otherwise gets `in_progress`.
- * A wait of up to 30 s for a live holder ends after 3 real seconds.
+ * A wait of up to 30 s for a live holder ends after 3 real seconds, unless Node shows that its work has a pending timer.
  */
 export class FakeSyllecta extends Syllecta {
   readonly #cluster: StandIn
