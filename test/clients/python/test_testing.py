@@ -165,6 +165,19 @@ class Fake(unittest.TestCase):
         waiter.exception()
         self.assertFalse(asyncio.run(in_task()))
 
+    @mock.patch("syllecta._stand_in.PARKED_SECONDS", 0.3)
+    def test_a_holder_whose_task_or_thread_works_is_waited_for(self) -> None:
+        @FakeSyllecta().once("pay", key=lambda: 1)
+        async def pay() -> int:
+            await asyncio.gather(asyncio.sleep(0.4))
+            await asyncio.to_thread(time.sleep, 0.4)
+            return 7
+
+        async def twice() -> list[int]:
+            return list(await asyncio.gather(pay(), pay()))
+
+        self.assertEqual(asyncio.run(twice()), [7, 7])
+
     def test_a_ttl_of_90_days(self) -> None:
         shop = Shop(ttl=90 * 86400)
         for days, want in (0, 1), (89, 1), (1, 2):

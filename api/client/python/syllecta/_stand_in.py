@@ -1,15 +1,19 @@
 """What replaces the network in a test: records in memory, and what the test does to their holders."""
 
 import asyncio
+import inspect
 import math
 import sys
 import threading
 import time
+import traceback
 from dataclasses import dataclass
+from types import FrameType
 from typing import Any
 
 from . import _json
 from ._call import problem_of
+from ._claim import Owner
 from ._memory import Fields, Memory, Problem, read_request
 from ._operation import Operation
 
@@ -40,14 +44,31 @@ class Runner:
         return self._thread.is_alive() and self._thread is not waiter._thread
 
     def is_parked(self) -> bool:
-        """Reports whether it waits for another task or thread. One that sleeps or computes goes on by itself."""
+        """Reports whether it waits for another task or thread, while none that it may have started goes on by itself."""
+        frames = sys._current_frames()
+        frame = frames.pop(self._thread.ident or 0, None)
+        if any(map(_works_in_pool, frames.values())):
+            return False
         if self._task:
-            awaited: Any = self._task.get_coro()
-            while asyncio.iscoroutine(inner := getattr(awaited, "cr_await", None)):
-                awaited = inner
-            return inner is not None and awaited.__name__ != "sleep"
-        frame = sys._current_frames().get(self._thread.ident or 0)
+            waits = getattr(self._task.get_coro(), "cr_await", None) is not None
+            return waits and not any(map(_sleeps, asyncio.all_tasks(self._task.get_loop())))
         return frame is not None and frame.f_globals is vars(threading)
+
+
+def _sleeps(task: asyncio.Task[Any]) -> bool:
+    """Reports whether a task sleeps, other than in a wait for a holder."""
+    awaited: Any = task.get_coro()
+    while inspect.iscoroutine(awaited) and awaited.__name__ not in ("sleep", Owner.wait_async.__name__):
+        awaited = awaited.cr_await
+    # An async generator hides what it awaits, and may sleep.
+    return asyncio.iscoroutine(awaited) and getattr(awaited, "__name__", "sleep") == "sleep"
+
+
+def _works_in_pool(frame: FrameType) -> bool:
+    """Reports whether the thread of a frame runs an executor's job, which waits neither for another thread nor for a holder."""
+    modules = [each.f_globals.get("__name__") for each, _ in traceback.walk_stack(frame)]
+    idle = modules[0] == "threading" or frame.f_code.co_name == "_worker"
+    return "concurrent.futures.thread" in modules and not idle and Owner.__module__ not in modules
 
 
 class FakeCluster:

@@ -25,7 +25,7 @@ class FakeSyllecta(Syllecta):
 
     A caller never sleeps for a holder that has crashed, given up or ended, or that is the caller's own thread or task.
     It takes over at once if the lease ends within its wait, and otherwise gets InProgress. It also gets InProgress after two
-    real seconds in which the holder has only waited for another thread or task.
+    real seconds in which the holder has only waited for another thread or task, while no task slept and no executor worked.
     """
 
     def __init__(self) -> None:
