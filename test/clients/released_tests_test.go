@@ -256,6 +256,14 @@ func releasedTypeScriptTests(t *testing.T, release string, waiting []string) fun
 	}
 }
 
+// withoutStragglers runs a script, and does not wait for the threads of a failed test, which retry for minutes against its closed server.
+const withoutStragglers = `import asyncio, os, runpy, sys
+asyncio.BaseEventLoop.shutdown_default_executor = lambda *_: asyncio.sleep(0)
+del sys.argv[0]
+runpy.run_path(sys.argv[0])
+sys.stdout.flush()
+os._exit(0)`
+
 // releasedPythonTests also runs the release's recipes and the examples of its README on today's package.
 func releasedPythonTests(t *testing.T, release string, waiting []string) func() []verdict {
 	root := t.TempDir()
@@ -271,7 +279,7 @@ func releasedPythonTests(t *testing.T, release string, waiting []string) func() 
 	runner := orExit(filepath.Abs("testdata/verdicts.py"))
 	return func() []verdict {
 		return runSuites(t, pythonSuites(tests), func(suite string) *exec.Cmd {
-			cmd := newTenant(t).command(t, inPython(append([]string{runner, suite, fmt.Sprint(waitingSeconds)}, waiting...)...)...)
+			cmd := newTenant(t).command(t, inPython(append([]string{"-c", withoutStragglers, runner, suite, fmt.Sprint(waitingSeconds)}, waiting...)...)...)
 			cmd.Dir = tests
 			return cmd
 		})

@@ -3,9 +3,7 @@
 The arguments are the module, a number of seconds, and the tests that fail after that time.
 """
 
-import asyncio
 import json
-import os
 import signal
 import sys
 import unittest
@@ -33,10 +31,7 @@ class Verdicts(unittest.TestResult):
         self.errors, self.failures, self.skipped = [], [], []
 
 
-# A failed test may leave threads that retry for minutes against its closed server. Neither its loop nor the exit waits for them.
-asyncio.BaseEventLoop.shutdown_default_executor = lambda *_: asyncio.sleep(0)
 result = Verdicts()
 unittest.defaultTestLoader.discover("python", pattern=sys.argv[1] + ".py").run(result)
 if result.errors:
     result.report(sys.argv[1], "fail")
-os._exit(0)
