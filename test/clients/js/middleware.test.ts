@@ -371,7 +371,7 @@ describe("the neighbours of the middleware", { concurrency: true }, () => {
     async fastify() {
       const app = fastify().register(forFastify(syllecta, defaults))
       await app.register(fastifyCompress, { threshold: 0 })
-      return serveFastify(app.post("/", async () => newKey()))
+      return serveFastify(app.post("/", async () => `key ${newKey()}`)) // the plugin takes a text that begins with "80" for deflate
     },
   }
   for (const [name, serve] of Object.entries(compressing)) {
