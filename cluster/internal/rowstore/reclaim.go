@@ -2,8 +2,6 @@ package rowstore
 
 import (
 	"bytes"
-	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -283,25 +281,6 @@ func (r *round) resumeIfOfUse(all []*piece) {
 		r.resumedAt, r.resumedRoom = time.Now(), room
 		r.compactions.resume()
 	}
-}
-
-// compact compacts a piece, and reports whether there was room for that.
-func (r *round) compact(p *piece) bool {
-	ctx, cancel := context.WithCancel(r.life)
-	defer cancel()
-	r.shortage.mu.Lock()
-	r.shortage.interrupt = cancel
-	r.shortage.mu.Unlock()
-	if r.compactions.paused() || float64(r.room()) < p.bytes-p.dead {
-		return false
-	}
-	r.writeAgain(p.rewrite)
-	err := r.pebble.Compact(ctx, p.From, p.To, false)
-	if mustLive(r.life); ctx.Err() != nil || errors.Is(err, errNoRoom) {
-		return false
-	}
-	r.must("compact deleted rows", err)
-	return true
 }
 
 // writeAgain writes rows with the values that they have. Pebble rewrites the tables of its last level only if something comes

@@ -66,6 +66,12 @@ func (d *DB) room() int64 {
 // Cramped reports whether writes that can wait should do so. Deletions take space, too, until they are compacted.
 func (d *DB) Cramped() bool { return d.room() < int64(d.sizes.memtable) }
 
+// WorkingSpaceFor returns the free space, beside the reserved part, below which a store with that MemoryBudget is cramped.
+func WorkingSpaceFor(budget, diskBytes int64) int64 {
+	o := Options{MemoryBudget: budget, Space: func() Space { return Space{Total: diskBytes} }}
+	return (flushMemtables + 1) * int64(o.sizes().memtable)
+}
+
 // headroom returns the free space that compactions need in a store of that size.
 func (d *DB) headroom(storeBytes int64) int64 {
 	need := usualCompaction * int64(d.sizes.memtable)

@@ -57,6 +57,7 @@ type DB struct {
 	shortage    shortage
 	garbage     garbage
 	reshaping   chan struct{} // held by a round of reclaim, and by Scrub
+	requested   chan error    // gets the result of their last compaction; nil once that was received
 	writing     chan struct{} // see lockWrites, which guards the next two
 	watched     store.Range
 	written     bool // whether a row in watched was set

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"syscall"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -53,6 +54,9 @@ func (d *DB) Checkpoint(dir string) (err error) {
 	defer store.Catch(&err)
 	d.enter(d.life)
 	defer d.leave()
+	if !d.canFlush(d.space()) {
+		return fmt.Errorf("write a checkpoint of results and events: %w", syscall.ENOSPC)
+	}
 	d.flush()
 	// The first check sees a manifest that Pebble replaces during the copy, and the second one damage that comes meanwhile.
 	d.must("write a checkpoint", d.inventory.check(d.inventory.verifyMetadata))
