@@ -23,6 +23,8 @@ const (
 	ballastShare    = 50
 	// ballastReleaseShare: the ballast is released when the free space is less than this part of the ballast's size.
 	ballastReleaseShare = 4
+	// startShare is the size of the reserve for the next start, as a part of the ballast's size.
+	startShare = 8
 	// ballastPause is how long the node waits before it reserves the ballast again, after releasing it or after a
 	// failure.
 	ballastPause = 10 * time.Second
@@ -155,3 +157,15 @@ func (b *ballast) freeSpace() {
 // spent reports whether the ballast was released for a write and is not reserved again yet. All free space then belongs
 // to the log.
 func (b *ballast) spent() bool { return b.short.Load() }
+
+// reserveNextStart keeps the space that the next start needs to open its store, because the ballast may be spent by then. The file
+// lies in the directory that each start empties. A node without the file only lacks that protection.
+func (n *Node) reserveNextStart() {
+	if n.disk.ballast == nil {
+		return
+	}
+	space, reserve := n.disk.space(), ballast{path: filepath.Join(n.cfg.DataDir, liveRowsDir, ballastFile)}
+	if err := reserve.make(min(ballastSize(space.Total)/startShare, space.Free-space.Free/4)); err != nil {
+		n.log.Debug("cannot reserve disk space for the next start", "error", err)
+	}
+}

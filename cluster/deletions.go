@@ -8,26 +8,38 @@ import (
 	"github.com/syllecta/syllecta/internal/ctxtime"
 )
 
-// deletionPoll is how often an idle leader looks for a new deletion.
-const deletionPoll = 100 * time.Millisecond
+const (
+	// deletionPoll is how often an idle leader looks for a new deletion.
+	deletionPoll = 100 * time.Millisecond
+	// diskReportLag is the time within which a member measures its disk, and the leader learns the result.
+	diskReportLag = housekeepEvery + 2*pingEvery
+	// A step writes a record's key to the log, and to two tombstones. An event has several rows with short keys.
+	deletedKeyCopies, deletedEventBytes = 3, 512
+)
 
 // advanceDeletions takes the steps of the running deletions in turn, until ctx ends. It rests after each step for as long as the step
 // took, so that the entries of other tenants get at least half of the time.
-func (l *leadership) advanceDeletions(ctx context.Context) {
+func (n *Node) advanceDeletions(ctx context.Context) {
 	searches := make(map[int64]fsm.DeletionSearch)
+	var debts stepDebts
 	for ctx.Err() == nil {
 		var running []int64
-		l.state.read(func(m *fsm.Machine) { running = m.RunningDeletions() })
+		n.read(func(m *fsm.Machine) { running = m.RunningDeletions() })
 		if len(running) == 0 {
 			ctxtime.Sleep(ctx, deletionPoll)
 		}
 		next := make(map[int64]fsm.DeletionSearch, len(running))
 		for _, number := range running {
 			start := time.Now()
-			search, err := l.stepDeletion(ctx, number, searches[number])
+			step, search, err := n.findStep(number, searches[number])
+			if err == nil && step != nil {
+				start = start.Add(n.awaitRoom(ctx, step, &debts))
+				search, err = n.commitStep(ctx, step, search)
+				debts.last = n.applied.get()
+			}
 			pause := time.Since(start)
 			if err != nil {
-				l.log.Debug("cannot commit a step of a deletion", "deletion", fsm.DeletionID(number), "error", err)
+				n.log.Debug("cannot commit a step of a deletion", "deletion", fsm.DeletionID(number), "error", err)
 				search, pause = searches[number], deletionPoll
 			}
 			if next[number] = search; !ctxtime.Sleep(ctx, pause) {
@@ -38,20 +50,39 @@ func (l *leadership) advanceDeletions(ctx context.Context) {
 	}
 }
 
-// stepDeletion commits the next step of a deletion, and returns where the search goes on.
-func (l *leadership) stepDeletion(ctx context.Context, number int64, from fsm.DeletionSearch) (fsm.DeletionSearch, error) {
-	step, next, err := l.state.findStep(number, from)
-	if err != nil || step == nil {
+// awaitRoom waits until every member has room for a step, or ctx ends. It returns how long that took.
+func (n *Node) awaitRoom(ctx context.Context, step *fsm.DeletionStep, debts *stepDebts) time.Duration {
+	bytes := deletedEventBytes * len(step.Events)
+	for _, r := range step.Records {
+		bytes += deletedKeyCopies*(len(r.Scope)+len(r.Key)) + keyRowBytes
+	}
+	defer n.ownFacts.update(func(f *Facts) { f.DeletionsWait = "" })
+	for start := time.Now(); ; {
+		why := debts.take(int64(bytes), n.awaitedMembers())
+		// The first pause only waits for new reports.
+		if why != "" && why != n.ownFacts.get().DeletionsWait && time.Since(start) >= diskReportLag {
+			n.log.Warn("deletions wait", "reason", why)
+			n.ownFacts.update(func(f *Facts) { f.DeletionsWait = why })
+		}
+		if why == "" || !ctxtime.Sleep(ctx, diskReportLag) {
+			return time.Since(start)
+		}
+	}
+}
+
+// commitStep commits a step of a deletion, and returns where the search goes on.
+func (n *Node) commitStep(ctx context.Context, step *fsm.DeletionStep, next fsm.DeletionSearch) (fsm.DeletionSearch, error) {
+	if err := ctx.Err(); err != nil {
 		return next, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, startTermTimeout)
 	defer cancel()
-	results, _, err := l.proposer.Propose(ctx, []Call{{Command: *step}})
+	results, _, err := n.proposer.Propose(ctx, []Call{{Command: *step}})
 	if err != nil || results[0].Outcome != fsm.OK {
 		return fsm.DeletionSearch{}, err
 	}
 	if step.Last {
-		l.log.Info("finished a deletion", "deletion", fsm.DeletionID(number))
+		n.log.Info("finished a deletion", "deletion", fsm.DeletionID(step.Deletion))
 	}
 	return next, nil
 }

@@ -55,6 +55,8 @@ type Facts struct {
 	Secrets     SecretPrints
 	// UnusableFiles are the errors at which the next start would fail. Nobody changes the slice.
 	UnusableFiles []string
+	StoreBytes    int64  // of results and events
+	DeletionsWait string // why this leader takes no step of the running deletions; "" if it does
 }
 
 // APIFacts are the facts that only the node's API knows.
@@ -156,7 +158,7 @@ func (n *Node) sample(ctx context.Context) {
 		api.InvalidSignatures -= old.api.InvalidSignatures
 		api.LockFailures -= old.api.LockFailures
 		n.ownFacts.update(func(f *Facts) {
-			f.APIFacts, f.Secrets, f.DiskFloor = api, secrets, n.disk.floor()
+			f.APIFacts, f.Secrets, f.DiskFloor, f.StoreBytes = api, secrets, n.disk.floor(), n.disk.store.Load()
 			f.StoreP99, f.CommitP99 = now.store.since(old.store).steadyP99(), now.commit.since(old.commit).steadyP99()
 			f.SnapshotFailures, f.SnapshotError = n.snapshots.Failures(FactsWindow)
 			f.Clones = n.handshake.callers.clones(time.Now())

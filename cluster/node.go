@@ -152,6 +152,7 @@ func assemble(cfg Config, p deps) (*Node, error) {
 	}
 	n.roster.raft.Store(n.raft)
 	n.snapshots.Serve()
+	n.reserveNextStart()
 	n.transport.Attach(n.raft)
 	n.strain.raft = n.raft
 	n.makeParts(p, notify)
@@ -292,7 +293,7 @@ func raftConfig(cfg Config, id raft.ServerID, log hclog.Logger) *raft.Config {
 // run starts the node's loops.
 func (n *Node) run() {
 	ctx := n.ctx
-	duties := []func(context.Context){n.membership.reconcileMembers, n.room.handOver, n.leadership.advanceDeletions}
+	duties := []func(context.Context){n.membership.reconcileMembers, n.room.handOver, n.advanceDeletions}
 	if n.cfg.OnLeader != nil {
 		duties = append(duties, func(ctx context.Context) { n.cfg.OnLeader(ctx, n) })
 	}

@@ -66,6 +66,10 @@ func (q *requests) refuseNew(ctx context.Context, calls []Call, short shortage) 
 		switch cmd := fsm.Bare(c.Command).(type) {
 		case fsm.AcceptEvent:
 			return short.err()
+		case fsm.EraseEvents: // its caller takes the steps, so its caller must wait
+			if deletionRoom(q.room.freeOfMajority(), q.room.disk.total.Load(), q.peers.facts.get()) <= 0 {
+				return ErrStorageFull
+			}
 		case fsm.Claim:
 			if q.state.MayGrant(Call{Command: cmd}) > 0 { // without Wait: a waiter gets a result, or takes a holder's place
 				return short.err()

@@ -16,7 +16,7 @@ import (
 // Deleted data stays in the log, in tables and in snapshots until later writes replace them, which on a quiet cluster is never.
 // So Config.ScrubAfter after an erasure, a node scrubs its files. A scrub covers all erasures before it.
 const (
-	// scrubPatience is how long a scrub waits for a new entry, for members that lag, and for the removal of files.
+	// scrubPatience is how long a scrub waits for a new entry, and for the removal of files.
 	scrubPatience = time.Minute
 	scrubPoll     = 50 * time.Millisecond
 	// The pause after a failed scrub doubles from firstScrubRetry to lastScrubRetry.
@@ -69,15 +69,15 @@ func (n *Node) scrub(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// A member that is away needs a snapshot afterwards. One that only lags should not.
-	n.snapshots.NoteSent(next)
-	_ = awaitScrub(ctx, func() error {
-		if n.peers.anyMember(func(h peerStatus) bool { return h.reply.Applied < next }) {
-			return errors.New("a member lags")
-		}
-		return nil
-	})
+	// Snapshots shorten the log, too.
+	if err := n.awaitMembers(ctx, next); err != nil {
+		return err
+	}
+	n.snapshots.NoteSent(next) // for a member that stops during the scrub
 	if err := n.scrubSnapshots(ctx); err != nil {
+		return err
+	}
+	if err := n.awaitMembers(ctx, next); err != nil { // one may have joined or returned
 		return err
 	}
 	if err := n.logWatch.DropLogBefore(next); err != nil {
@@ -87,6 +87,26 @@ func (n *Node) scrub(ctx context.Context) error {
 		return nil
 	}
 	return awaitScrub(ctx, func() error { return n.sealer.CheckGone(index) })
+}
+
+// awaitMembers waits until the members have applied an entry. Without the log before that entry, a member would need a second copy
+// of the store, for which it may have no room.
+func (n *Node) awaitMembers(ctx context.Context, index uint64) error {
+	var logged raft.ServerID
+	for start := time.Now(); ; {
+		members := n.awaitedMembers()
+		at := slices.IndexFunc(members, func(h peerStatus) bool { return h.reply.Applied < index })
+		if at < 0 {
+			return nil
+		}
+		if id := members[at].reply.ID; id != logged && time.Since(start) > peerFresh {
+			logged = id
+			n.log.Warn("the scrub waits for a member that needs the log; start that member, or remove it from the cluster", "member", id)
+		}
+		if !ctxtime.Sleep(ctx, pingEvery) {
+			return ctx.Err()
+		}
+	}
 }
 
 // checkScrubRoom returns an error unless the disk has room for a snapshot. A checkpoint needs little, and a portable one is a full copy.

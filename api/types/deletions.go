@@ -23,6 +23,8 @@ type Deletion struct {
 	Of string `json:"of" enum:"tenant,records"`
 	// Status is running until all is deleted, and then done. A dry run is planned.
 	Status string `json:"status" enum:"planned,running,done"`
+	// Waiting says why a running deletion pauses, such as for a node without free disk space. The deletion goes on by itself.
+	Waiting string `json:"waiting,omitzero"`
 	// Records counts the saved results that are deleted so far, or that a dry run would delete.
 	Records int64 `json:"records"`
 	// Locks counts the locks in the same way.

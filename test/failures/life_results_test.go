@@ -63,8 +63,9 @@ func newLot(random *rand.Rand, scope string, size int, until time.Time) lot {
 }
 
 // batch returns the answers to operations that are safe to repeat.
-func (l *life) batch(operations []harness.BatchOperation) (answers []harness.Answer) {
+func (l *life) batch(scope string, operations []harness.BatchOperation) (answers []harness.Answer) {
 	l.ask(func(c *harness.Client) harness.Answer {
+		c.Key = l.apiKeyOf(scope)
 		answers = c.Batch(operations)
 		return answers[max(0, slices.IndexFunc(answers, func(a harness.Answer) bool { return !a.Told() }))]
 	})
@@ -90,7 +91,7 @@ func (l *life) claim(all lot) (saves []harness.BatchOperation, err error) {
 	for _, key := range all.keys {
 		claims = append(claims, harness.BatchOperation{Claim: &harness.ClaimRequest{Scope: all.scope, Key: key, Owner: "life", TTLSeconds: ttl}})
 	}
-	for i, a := range l.batch(claims) {
+	for i, a := range l.batch(all.scope, claims) {
 		if granted := harness.ClaimedOf(a); granted.Locked {
 			saves = append(saves, harness.BatchOperation{Save: &harness.PutRequest{Scope: all.scope, Key: all.keys[i], Token: granted.Token, TTLSeconds: ttl}})
 		} else if a.Status != http.StatusInsufficientStorage {
@@ -112,7 +113,7 @@ func (l *life) complete(all lot, granted []harness.BatchOperation) (accepted int
 	}
 	saved := all
 	saved.keys = nil
-	for i, a := range l.batch(saves) {
+	for i, a := range l.batch(all.scope, saves) {
 		if key := saves[i].Save.Key; a.Outcome == harness.OK {
 			saved.keys, accepted = append(saved.keys, key), accepted+len(key)+all.size
 		} else if a.Status != http.StatusInsufficientStorage && time.Now().Before(all.until) { // a late save may find its lock expired
@@ -254,8 +255,9 @@ func (saved lot) claimOf(key string) *harness.ClaimRequest {
 }
 
 // askReplays sends a batch of claims. It repeats the batch while one of them gets 503 busy, as ask does for a whole request.
-func (l *life) askReplays(path string, request any) harness.Answer {
+func (l *life) askReplays(scope, path string, request any) harness.Answer {
 	return l.ask(func(c *harness.Client) harness.Answer {
+		c.Key = l.apiKeyOf(scope)
 		a := c.Call(http.MethodPost, path, harness.Encode(request))
 		if bytes.Contains(a.Body, []byte(`"code":"busy"`)) {
 			a.Status = http.StatusServiceUnavailable
@@ -273,7 +275,7 @@ func (l *life) replay(saved lot) error {
 	for _, key := range saved.keys {
 		claims = append(claims, harness.BatchOperation{Claim: saved.claimOf(key)})
 	}
-	a := l.askReplays("/v1/batch", map[string]any{"operations": claims})
+	a := l.askReplays(saved.scope, "/v1/batch", map[string]any{"operations": claims})
 	// Decoding gigabytes of JSON would take longer than all else, so the bodies are looked for in the response, in their order.
 	rest := a.Body
 	for _, key := range saved.keys {
@@ -321,7 +323,7 @@ func (l *life) replayLargest() error {
 			}
 			path, request = "/v1/batch", map[string]any{"operations": operations}
 		}
-		a := l.askReplays(path, request)
+		a := l.askReplays(largest.scope, path, request)
 		var response struct {
 			Results []struct {
 				Record harness.Record

@@ -28,11 +28,11 @@ import (
 )
 
 var (
-	lifeRounds = flag.Int("life.rounds", 3, "TestLife: how often the disks are filled and emptied")
+	lifeRounds = flag.Int("life.rounds", 4, "TestLife: how often the disks are filled and emptied")
 	lifeDisk   = flag.Int64("life.disk-mib", 256, "TestLife: the size of each disk; above 1024 it is an ext4 image")
 	lifeMemory = flag.Uint64("life.memory-mib", uint64(400+24*runtime.NumCPU()), "TestLife: each node's limit of data; 0 is none")
 	lifeTTL    = flag.Duration("life.ttl", 25*time.Second, "TestLife: how long after the beginning of a round its results expire")
-	lifeOnly   = flag.String("life.only", "", "TestLife: the only kind of round: expiry, deletion, drain or small")
+	lifeOnly   = flag.String("life.only", "", "TestLife: the only kind of round: expiry, deletion, drain, tenant or small")
 )
 
 const (
@@ -63,13 +63,15 @@ func TestLife(t *testing.T) {
 		}
 	}()
 
-	// The first three rounds take each way to lose data once. Small results need the most time to fill a disk, so they come later.
-	rounds := map[string]func() error{"expiry": l.expiryRound, "deletion": l.deletionRound, "drain": l.drainRound, "small": l.smallRound}
-	kinds := []string{"expiry", "deletion", "drain", "small"}
-	l.random.Shuffle(3, func(i, j int) { kinds[i], kinds[j] = kinds[j], kinds[i] })
+	// The first four rounds take each way to lose data once. Small results need the most time to fill a disk, so they come later.
+	rounds := map[string]func() error{
+		"expiry": l.expiryRound, "deletion": l.deletionRound, "drain": l.drainRound, "tenant": l.tenantRound, "small": l.smallRound,
+	}
+	kinds := []string{"expiry", "deletion", "drain", "tenant", "small"}
+	l.random.Shuffle(4, func(i, j int) { kinds[i], kinds[j] = kinds[j], kinds[i] })
 	for i := range *lifeRounds {
 		if i >= len(kinds) {
-			kinds = append(kinds, kinds[l.random.IntN(4)])
+			kinds = append(kinds, kinds[l.random.IntN(len(rounds))])
 		}
 		kind := cmp.Or(*lifeOnly, kinds[i])
 		if rounds[kind] == nil {
@@ -80,6 +82,7 @@ func TestLife(t *testing.T) {
 		l.must(l.awaitRecovery())
 		l.must(l.saveKeepsakes())
 	}
+	l.must(l.awaitScrubs())
 	l.must(l.replayAll())
 }
 
@@ -100,6 +103,7 @@ type life struct {
 
 	lifeResults
 	lifeEvents
+	lifeUpkeep
 }
 
 func newLife(t *testing.T, seed uint64) *life {
@@ -112,7 +116,7 @@ func newLife(t *testing.T, seed uint64) *life {
 			mountImage(t, n, *lifeDisk<<20)
 		}
 	}, "--kek-file="+harness.WriteKEK(t), "--callback-allow-cidr=127.0.0.1/32", fmt.Sprintf("--max-record-body-bytes=%d", largestResult),
-		"--raft-multiplier=3") // six busy processes share the processors
+		"--scrub-after=3s", "--raft-multiplier=3") // six busy processes share the processors
 	l.ctx, l.end = context.WithCancelCause(t.Context())
 	for _, n := range l.c.Nodes {
 		l.watch(n)
@@ -255,6 +259,12 @@ func (l *life) restart() error {
 			n.Terminate()
 		}
 	}
+	l.t.Logf("%s: stopped %d nodes; killed: %t", l.round, len(nodes), kill)
+	return l.start(nodes...)
+}
+
+// start starts nodes that the test has stopped, and waits until they are ready.
+func (l *life) start(nodes ...*harness.Node) error {
 	began := time.Now()
 	for _, n := range nodes {
 		n.Start()
@@ -268,7 +278,7 @@ func (l *life) restart() error {
 		}
 		return nil
 	})
-	l.t.Logf("%s: restarted %d nodes in %.1f s; killed: %t", l.round, len(nodes), time.Since(began).Seconds(), kill)
+	l.t.Logf("%s: restarted %d nodes in %.1f s", l.round, len(nodes), time.Since(began).Seconds())
 	return err
 }
 

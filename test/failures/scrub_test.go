@@ -21,10 +21,13 @@ import (
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-const scrubDueMetric = "syllecta_scrub_due_timestamp_seconds"
+const (
+	scrubDueMetric = "syllecta_scrub_due_timestamp_seconds"
+	scrubWaits     = "the scrub waits for a member"
+)
 
 // TestErasedBytesLeaveTheDisk: one node runs throughout, one restarts between the erasure and its scrub, and one is down until the
-// others have dropped their logs.
+// others' snapshots have replaced the log with the erasure.
 func TestErasedBytesLeaveTheDisk(t *testing.T) {
 	testcluster.Long(t)
 	t.Parallel()
@@ -84,7 +87,9 @@ func TestErasedBytesLeaveTheDisk(t *testing.T) {
 	restarted.Kill()
 	restarted.Args = usual
 	restarted.Restart()
-	awaitScrubs(c, t)
+	testcluster.Eventually(t, "the scrub names the member that it waits for", func() bool {
+		return strings.Contains(restarted.LogText(), scrubWaits)
+	}, restarted.LogTail)
 	down.Restart()
 	c.WaitConverged()
 	awaitScrubs(c, t)

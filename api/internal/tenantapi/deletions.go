@@ -119,6 +119,13 @@ func (req *request) deletionWhere(matches func(fsm.Deletion) bool) (*types.Delet
 	}
 	if x.EndedAtMs != 0 {
 		out.Status, out.EndedAt = "done", types.TimeOf(x.EndedAtMs)
+		return out, nil
+	}
+	status := req.Node().Status()
+	for i := range status.Nodes {
+		if n := &status.Nodes[i]; n.ID == status.LeaderID {
+			out.Waiting = n.DeletionsWait
+		}
 	}
 	return out, nil
 }

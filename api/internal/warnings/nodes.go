@@ -41,6 +41,7 @@ var nodeChecks = []struct {
 	{"no_failure_tolerance", (*clusterView).noFailureTolerance},
 	{"disk_low", eachNode("emergencies/disk-full.md", (*clusterView).diskLow)},
 	{"memory_low", eachNode("emergencies/memory-full.md", (*clusterView).memoryLow)},
+	{"no_room_for_copy", eachNode("tasks/sizing.md", (*clusterView).noRoomForCopy)},
 	{"snapshots_failing", eachNode("emergencies/snapshots-fail.md", (*clusterView).snapshotsFailing)},
 	{"kek_missing", eachNode("emergencies/kek-missing.md", (*clusterView).kekMissing)},
 	{"certificate_ends", eachNode("tasks/keys.md", (*clusterView).certificateEnds)},
@@ -211,6 +212,13 @@ func (*clusterView) diskLow(n *cluster.NodeStatus) (text string, fails bool) {
 		text = fmt.Sprintf("has %d MiB of free disk space, and refuses claims below %d MiB", n.DiskFree>>20, n.DiskFloor>>20)
 	}
 	return text, n.DiskFree < n.DiskFloor
+}
+
+func (v *clusterView) noRoomForCopy(n *cluster.NodeStatus) (text string, fails bool) {
+	if lacks := n.StoreBytes + n.DiskFloor - n.DiskFree; lacks > 0 && n.StoreBytes > 0 && len(v.Nodes) > 1 {
+		text = fmt.Sprintf("lacks %d MiB of disk space for a second copy of its data, which it needs after a long absence", (lacks-1)>>20+1)
+	}
+	return text, false
 }
 
 func (*clusterView) snapshotsFailing(n *cluster.NodeStatus) (text string, fails bool) {

@@ -86,6 +86,9 @@ func TestWarningsOfNodes(t *testing.T) {
 		"error memory_low: n2 uses 800 of its 1024 MiB of memory, and has no room for new claims": {
 			Room: cluster.Room{Memory: cluster.Memory{Used: 800 << 20, Budget: 1 << 30}, MemoryFull: true},
 		},
+		"warning no_room_for_copy: n2 lacks 76 MiB of disk space for a second copy of its data, which it needs after a long absence": {
+			DiskFloor: 200 << 20, StoreBytes: 900 << 20,
+		},
 		"warning snapshots_failing: n2 could not save its last 3 snapshots: permission denied": {
 			SnapshotFailures: 3, SnapshotError: "permission denied",
 		},
@@ -103,6 +106,7 @@ func TestWarningsOfNodes(t *testing.T) {
 	}
 	n := healthyBut(func(m []cluster.NodeStatus) {
 		m[1].Facts = cluster.Facts{DiskFloor: 256 << 20, CertificateEndMs: nowMs + 14*day, BackupEvery: 12 * time.Hour, BackupAtMs: nowMs - day} // just fine
+		m[1].StoreBytes = 768 << 20
 		m[2].ClockOffset = -time.Second
 	})
 	n.minutes = []cluster.Minute{{AtMs: nowMs - 600_000, Elections: 9}, {AtMs: nowMs - 60_000, Elections: 3}, {AtMs: nowMs, Elections: 1}}

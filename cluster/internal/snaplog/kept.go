@@ -56,7 +56,7 @@ func (l *keptLogs) DeleteRange(lo, hi uint64) error {
 	return l.LogStore.DeleteRange(lo, hi)
 }
 
-// DropLogBefore compacts the log up to an entry that raft's newest snapshot covers, even if a member still needs that part.
+// DropLogBefore compacts the log up to an entry that raft's newest snapshot covers. The caller must know that no member needs that part.
 func (w *Watch) DropLogBefore(next uint64) error {
 	restored := &w.snapshots.restored
 	defer restored.ending.Take()() // as raft's own compaction does

@@ -66,6 +66,14 @@ groups:
           summary: "{{ $labels.instance }} has little free disk space, and refuses claims below the floor."
           runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/disk-full.md
 
+      - alert: SyllectaNoRoomForCopy
+        expr: syllecta_disk_free_bytes < syllecta_disk_free_floor_bytes + syllecta_store_bytes and syllecta_raft_voters > 1
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} has no room for a second copy of its data, which it needs after a long absence."
+          runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/sizing.md
+
       - alert: SyllectaMemoryLow
         expr: syllecta_memory_used_bytes >= 0.5 * (syllecta_memory_budget_bytes > 0)
         for: 2m

@@ -158,6 +158,31 @@ tests:
               summary: node1 has little free disk space, and refuses claims below the floor.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/disk-full.md
 
+  - name: NoRoomForCopy
+    interval: 1m
+    input_series:
+      - {series: 'syllecta_disk_free_bytes{job="bad", instance="node1"}', values: 999+0x40}
+      - {series: 'syllecta_disk_free_floor_bytes{job="bad", instance="node1"}', values: 100+0x40}
+      - {series: 'syllecta_store_bytes{job="bad", instance="node1"}', values: 900+0x40}
+      - {series: 'syllecta_raft_voters{job="bad", instance="node1"}', values: 3+0x40}
+      - {series: 'syllecta_disk_free_bytes{job="good", instance="node1"}', values: 1000+0x40}
+      - {series: 'syllecta_disk_free_floor_bytes{job="good", instance="node1"}', values: 100+0x40}
+      - {series: 'syllecta_store_bytes{job="good", instance="node1"}', values: 900+0x40}
+      - {series: 'syllecta_raft_voters{job="good", instance="node1"}', values: 3+0x40}
+      - {series: 'syllecta_disk_free_bytes{job="alone", instance="node1"}', values: 999+0x40}
+      - {series: 'syllecta_disk_free_floor_bytes{job="alone", instance="node1"}', values: 100+0x40}
+      - {series: 'syllecta_store_bytes{job="alone", instance="node1"}', values: 900+0x40}
+      - {series: 'syllecta_raft_voters{job="alone", instance="node1"}', values: 1+0x40}
+    alert_rule_test:
+      - {alertname: SyllectaNoRoomForCopy, eval_time: 14m, exp_alerts: []}
+      - alertname: SyllectaNoRoomForCopy
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: ticket, job: bad, instance: node1}
+            exp_annotations:
+              summary: node1 has no room for a second copy of its data, which it needs after a long absence.
+              runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/sizing.md
+
   - name: MemoryLow
     interval: 1m
     input_series:

@@ -31,6 +31,13 @@ func DeletedText(x *types.Deletion) string {
 	return results + " and " + Count(x.Locks, "lapsed lock")
 }
 
+func progressText(x *types.Deletion) string {
+	if x.Waiting != "" {
+		return "the deletion waits: " + x.Waiting
+	}
+	return "deleted so far: " + DeletedText(x)
+}
+
 // AwaitDeletion shows the progress of a deletion until it is done. err is that of the request that began it. caveat follows
 // the advice in an error.
 func (t *Terminal) AwaitDeletion(ctx context.Context, c *client.Client, x *types.Deletion, err error, caveat string) (*types.Deletion, error) {
@@ -43,7 +50,7 @@ func (t *Terminal) AwaitDeletion(ctx context.Context, c *client.Client, x *types
 	advice := "GET /v1/deletions/" + x.ID + " shows the progress" + caveat
 	var latest atomic.Pointer[types.Deletion]
 	latest.Store(x)
-	defer t.StartMeter(func(time.Duration) string { return "deleted so far: " + DeletedText(latest.Load()) })()
+	defer t.StartMeter(func(time.Duration) string { return progressText(latest.Load()) })()
 	for heard := time.Now(); x.Status != "done"; {
 		if !ctxtime.Sleep(ctx, deletionPoll) {
 			return nil, fmt.Errorf("the cluster goes on with the deletion %s: %w; %s", x.ID, ctx.Err(), advice)
