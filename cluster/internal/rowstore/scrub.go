@@ -114,8 +114,11 @@ func (d *DB) scrubPiece(ctx context.Context, p *piece, newest pebble.SeqNum, spa
 		case !fits(size):
 			return errScrubSpace
 		}
-		d.touch(keys)
-		newest = d.flushAll() // the deletions of touch must go, too
+		// Pebble moves a table that overlaps no other down unchanged, with its deletions. Two tables with the same keys must be merged.
+		for range min(try+1, 2) {
+			d.touch(keys)
+			newest = d.flushAll() // the deletions of touch must go, too
+		}
 		r := round{DB: d}
 		if !r.outlastViews() {
 			if err := yield(); err != nil {

@@ -162,3 +162,23 @@ func TestScrubRewritesLittleAndOnlyWithRoom(t *testing.T) {
 		}
 	})
 }
+
+// A table with nothing but a deletion moves to the last level unchanged. Pebble removes it there at a moment of its own, so the
+// test repeats the race with that removal.
+func TestScrubEndsWhereNoRowIsLeft(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newSmallDisk(t).open()
+		defer s.lock(s.reshaping)()
+		for i := range 100 {
+			s.Commit([]store.Write{{Key: row(store.KindKey, i), Deleted: true}}, nil)
+			settle := func() int64 { synctest.Wait(); return ample() }
+			if err := s.scrubPiece(t.Context(), &piece{Range: spanOf(store.KindKey)}, s.flushAll(), settle, nil); err != nil {
+				t.Fatal(err)
+			}
+			if left := s.tables(); len(left) > 0 {
+				t.Fatalf("%d tables are left", len(left))
+			}
+		}
+	})
+}
