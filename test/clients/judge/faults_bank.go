@@ -32,7 +32,9 @@ func decline(p *process, _ *rand.Rand) bool {
 	orders := []order{s.place("decline", order{byCard: true}), s.place("decline", order{byCard: true, safeErrors: true})}
 	each(orders, func(o order) {
 		p.call(o, attempt{decline: true})
-		_ = s.saw(o, declined) && (p.call(o, attempt{card: otherCard}) || p.call(o, attempt{card: otherCard}))
+		if s.saw(o, declined) && !p.call(o, attempt{card: otherCard}) {
+			p.call(o, attempt{card: otherCard})
+		}
 	})
 	return s.saw(orders[0], returned) && s.saw(orders[1], returned)
 }
