@@ -28,7 +28,7 @@ func (s *walStore) Seal(index uint64) (next uint64) {
 			return info.BaseIndex
 		}
 	}
-	s.meta.rotation.upTo.Store(index)
+	s.files.sealUpTo.Store(index)
 	return 0
 }
 

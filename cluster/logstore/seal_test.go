@@ -40,7 +40,7 @@ func TestSealLetsTheOldFileGo(t *testing.T) {
 		t.Fatalf("a file begins at %d before the next write", next)
 	}
 	write(3, 4, 5)
-	reopen() // the sealed file has no index
+	reopen()
 	if next := store.(Sealer).Seal(2); next != 4 || store.(Sealer).CheckGone(2) == nil {
 		t.Fatalf("the next file begins at %d, want 4, with the old one beside it", next)
 	}

@@ -25,8 +25,8 @@ const (
 
 // walStore is a log and stable store on raft-wal. It adds to raft-wal:
 //   - It verifies the last segment when it opens the log, and repairs a write that a crash interrupted (walCheck).
-//   - It repeats a write that found no space, where that is safe: in a file, not in the log, because raft-wal counts entries
-//     that it could not write (walFile, walMeta).
+//   - It repeats a write that found no space (walFile, walMeta). The guard cannot do that: raft-wal begins the next segment in
+//     the background, and does not undo an index that it could not write.
 //   - Indexes may be missing. raft-wal's log is contiguous, and raft would empty it when it installs a snapshot with a later
 //     index. But a node needs the log before a restored snapshot if the restore fails (keptLogs). So walStore is no
 //     raft.MonotonicLogStore. An entry of walGapType stands for each missing index, and GetLog does not find it.
@@ -91,7 +91,7 @@ func openSegments(path string, meta *walMeta, room *roomForWrites, o Options) (s
 	if err := (&walCheck{path, meta, files, o.Logger}).run(); err != nil {
 		return nil, err
 	}
-	w, err := wal.Open(path, wal.WithMetaStore(meta), wal.WithSegmentFiler(&walFiler{segment.NewFiler(path, files), &meta.rotation}),
+	w, err := wal.Open(path, wal.WithMetaStore(meta), wal.WithSegmentFiler(&walFiler{segment.NewFiler(path, files), files}),
 		wal.WithSegmentSize(cmp.Or(o.SegmentBytes, DefaultSegmentBytes)), wal.WithLogger(o.Logger.Named("wal")))
 	if err != nil {
 		return nil, err
@@ -133,6 +133,8 @@ func (s *walStore) NoteRest() error {
 
 // Close records the last index, so that the next start notices a loss, and closes the log.
 func (s *walStore) Close() error {
+	s.shorten.Lock() // a closed raft-wal would never wake a deletion that waits for the next segment
+	defer s.shorten.Unlock()
 	last, err := s.LastIndex()
 	if errors.Is(err, wal.ErrClosed) {
 		return nil
@@ -141,9 +143,8 @@ func (s *walStore) Close() error {
 		err = s.meta.reached(last)
 	}
 	err = errors.Join(err, s.WAL.Close())
-	s.meta.rotation.begin() // releases waiters: the rotation will never begin
 	s.files.remover.close()
-	return errors.Join(err, s.meta.Close())
+	return err
 }
 
 // GetLog implements raft.LogStore. raft-wal panics at some damaged entries, and it still finds compacted entries while
@@ -247,7 +248,6 @@ func (s *walStore) DeleteRange(lo, hi uint64) error {
 func (s *walStore) truncate(lo, hi uint64) error {
 	s.shorten.Lock()
 	defer s.shorten.Unlock()
-	s.meta.rotation.wait()
 	return s.WAL.DeleteRange(lo, hi)
 }
 

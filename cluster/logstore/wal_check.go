@@ -24,7 +24,7 @@ import (
 // the interrupted write with zeros, so that nothing of it can mix with later writes.
 //
 // A crash may also come between the last write to a segment and the note that the next segment has begun. raft-wal
-// 0.4.0 cannot open such a log, so walCheck adds the note.
+// 0.4.1 cannot append to such a log, so walCheck adds the note.
 type walCheck struct {
 	path  string
 	meta  *walMeta
@@ -67,7 +67,7 @@ func (c *walCheck) sealed(info *types.SegmentInfo) error {
 	return nil
 }
 
-// overruled checks a segment that was closed early, because its last entries were overruled or by Seal. All of it was on disk then.
+// overruled checks a segment that a release up to 0.6.0 closed early, without an index. All of it was on disk then.
 func (c *walCheck) overruled(info *types.SegmentInfo) error {
 	s, _, err := c.scan(info)
 	if err != nil {

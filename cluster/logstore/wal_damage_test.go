@@ -341,7 +341,7 @@ func TestLostLastWrite(t *testing.T) {
 	copied := func() string {
 		t.Helper()
 		s := store.(*walStore) // no file may come or go while they are copied
-		s.meta.rotation.wait()
+		awaitRotation(t, s)
 		s.files.remover.task.Wait()
 		return copyDir(t, dir)
 	}

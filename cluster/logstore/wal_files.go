@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"sync"
 	"sync/atomic"
 
 	"github.com/hashicorp/raft-wal/segment"
@@ -40,6 +39,8 @@ type walFiles struct {
 	ends     map[string]int64 // of what is whole in files that are not to be mended, by path
 	remover  segmentRemover
 	opened   atomic.Bool // raft-wal has opened the log
+	// sealUpTo makes a segment that begins at or before that index end with its next write, see Sealer.
+	sealUpTo atomic.Uint64
 }
 
 // ListDir implements types.VFS.
@@ -187,10 +188,10 @@ func (*unchangedFile) WriteAt([]byte, int64) (int, error) { return 0, errReadOnl
 // Sync implements types.WritableFile.
 func (*unchangedFile) Sync() error { return errReadOnly }
 
-// walFiler is a types.SegmentFiler that adds the file name to errors and repairs a fault of raft-wal.
+// walFiler is a types.SegmentFiler that adds the file name to errors, and opens segments without an index.
 type walFiler struct {
 	*segment.Filer
-	rotation *rotation
+	files *walFiles
 }
 
 // Create implements types.SegmentFiler.
@@ -208,13 +209,12 @@ func (f *walFiler) watch(info types.SegmentInfo) func(types.SegmentWriter, error
 		if err != nil {
 			return nil, ofSegment(info, err)
 		}
-		return &watchedWriter{w, f.rotation, info.BaseIndex}, nil
+		return &sealingWriter{w, f, info}, nil
 	}
 }
 
-// Open implements types.SegmentFiler. A segment whose last entries were overruled while it was still written to has no
-// index (raft-wal 0.4.0 starts a new one and leaves it as it is), and could not be read again: where its entries are is
-// found out as for one that is still written to.
+// Open implements types.SegmentFiler. Releases up to 0.6.0 wrote no index for a segment that ended early. Its entries are found
+// like those of the last segment.
 func (f *walFiler) Open(info types.SegmentInfo) (types.SegmentReader, error) {
 	if info.IndexStart == 0 {
 		return f.RecoverTail(info)
@@ -230,58 +230,18 @@ func ofSegment(info types.SegmentInfo, err error) error {
 	return nil
 }
 
-// rotation is the change to the next segment. raft-wal makes it in the background after the write that has filled a
-// segment. Later writes wait for it, but deletions (in 0.4.0) do not, and a deletion in between would close the wrong
-// segment.
-type rotation struct {
-	mu  sync.Mutex
-	due chan struct{} // closed when it has begun; nil if none is due
-	// upTo makes a segment that begins at or before that index end with its next write, see Sealer.
-	upTo atomic.Uint64
-}
-
-// schedule marks a rotation of the segment as pending.
-func (r *rotation) schedule() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.due == nil {
-		r.due = make(chan struct{})
-	}
-}
-
-// begin ends the waiting: the rotation has begun and holds raft-wal's lock until it is done, or it will never begin.
-func (r *rotation) begin() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.due != nil {
-		close(r.due)
-		r.due = nil
-	}
-}
-
-// wait waits until a pending rotation has begun.
-func (r *rotation) wait() {
-	r.mu.Lock()
-	due := r.due
-	r.mu.Unlock()
-	if due != nil {
-		<-due
-	}
-}
-
-// watchedWriter is a segment that schedules the rotation when it is full.
-type watchedWriter struct {
+// sealingWriter is a segment that is, or was, the last one.
+type sealingWriter struct {
 	types.SegmentWriter
-	rotation *rotation
-	first    uint64 // the index at which it begins
+	filer *walFiler
+	info  types.SegmentInfo
 }
 
-// Sealed implements types.SegmentWriter. raft-wal calls it after each write. A segment that ends early has no index, like one whose
-// last entries were overruled.
-func (w *watchedWriter) Sealed() (full bool, index uint64, err error) {
+// Sealed implements types.SegmentWriter. raft-wal calls it after each write.
+func (w *sealingWriter) Sealed() (full bool, index uint64, err error) {
 	full, index, err = w.SegmentWriter.Sealed()
-	if full = full || w.first <= w.rotation.upTo.Load(); full && err == nil {
-		w.rotation.schedule()
+	if full = full || w.info.BaseIndex <= w.filer.files.sealUpTo.Load(); full && err == nil {
+		index, err = w.ForceSeal()
 	}
 	return full, index, err
 }

@@ -50,8 +50,7 @@ type indexRange struct{ Lo, Hi uint64 }
 type walMark struct{ SegmentID, Index uint64 }
 
 // walMeta is a types.MetaStore. It stores a walRecord and raft's state in a bbolt file, each value with a checksum.
-// raft-wal's own metadb.BoltMetaDB has no checksums, waits for ever for a file that another process has open, and stays
-// open when its log is closed.
+// raft-wal's own metadb.BoltMetaDB has no checksums, and waits for ever for a file that another process has open.
 type walMeta struct {
 	dir      string // of the log
 	db       *bbolt.DB
@@ -59,7 +58,6 @@ type walMeta struct {
 	ops      operations // of the whole log
 	readOnly bool
 	room     *roomForWrites
-	rotation rotation
 
 	mu     sync.Mutex // held while one of these is read or replaced
 	record walRecord
@@ -135,9 +133,6 @@ func (m *walMeta) Load(string) (types.PersistentState, error) { return m.record.
 func (m *walMeta) CommitState(s types.PersistentState) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.leavesTail(s) {
-		m.rotation.begin()
-	}
 	end := uint64(math.MaxUint64)
 	if last := lastSegment(s); last != nil && (m.tail() == nil || last.ID != m.tail().ID) {
 		if err := m.room.write(OutOfSpace, func() error { return m.makeSegment(last) }); err != nil {
@@ -149,14 +144,6 @@ func (m *walMeta) CommitState(s types.PersistentState) error {
 		return r.Hi < s.Segments[0].MinIndex || r.Hi >= end
 	})
 	return m.commit(walRecord{s, m.record.Reached, missing})
-}
-
-// leavesTail reports whether the current last segment is no longer the last one in s.
-func (m *walMeta) leavesTail(s types.PersistentState) bool {
-	tail := m.tail()
-	return tail == nil || !slices.ContainsFunc(s.Segments, func(i types.SegmentInfo) bool {
-		return i.ID == tail.ID && i.SealTime.IsZero()
-	})
 }
 
 // miss records that indexes within the log are missing.

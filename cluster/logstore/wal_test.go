@@ -2,6 +2,7 @@ package logstore
 
 import (
 	"errors"
+	"math"
 	"os"
 	"path/filepath"
 	"testing"
@@ -82,11 +83,8 @@ func TestSealedByACrash(t *testing.T) {
 			if err := logs.StoreLogs([]*raft.Log{walEntry(last)}); err != nil {
 				t.Fatal(err)
 			}
-			meta := store.(*walStore).meta
-			meta.rotation.wait()
-			meta.mu.Lock() // a rotation that has begun holds it until the next segment is there
+			awaitRotation(t, store)
 			segments = len(segmentsIn(t, dir))
-			meta.mu.Unlock()
 		}
 		if err := store.Close(); err != nil {
 			t.Fatal(err)
@@ -145,5 +143,46 @@ func TestWALFilesAreLost(t *testing.T) {
 		if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("%s was made anew", filepath.Base(path))
 		}
+	}
+}
+
+// awaitRotation waits until a full segment has a successor. A deletion does that, even if it finds nothing to delete.
+func awaitRotation(t *testing.T, store Store) {
+	t.Helper()
+	if err := store.DeleteRange(math.MaxUint64, math.MaxUint64); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// Overruling entries writes the segment's index, and then the list of segments. Releases up to 0.6.0 wrote only the list.
+func TestOverruledSegmentOpens(t *testing.T) {
+	t.Parallel()
+	for name, last := range map[string]uint64{"no index": 3, "only the index": 5} {
+		t.Run(name, func(t *testing.T) {
+			must := func(err error) {
+				t.Helper()
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			dir := t.TempDir()
+			store, err := openStore(dir, WAL)
+			must(err)
+			defer store.Close()
+			must(guardedBy(t, store).StoreLogs([]*raft.Log{walEntry(1), walEntry(2), walEntry(3), walEntry(4), walEntry(5)}))
+			meta := store.(*walStore).meta
+			if before := meta.record; name == "no index" {
+				must((&walCheck{meta: meta}).seal(*meta.tail(), last, 0))
+			} else {
+				must(errors.Join(store.DeleteRange(4, 5), meta.commit(before)))
+			}
+			killed := copyDir(t, dir)
+			back, err := openStore(killed, WAL)
+			must(err)
+			must(errors.Join(guardedBy(t, back).StoreLog(walEntry(last+1)), back.Close()))
+			if refused, got := walVerdictOf(t, killed); refused != "" || got != last+1 {
+				t.Errorf("the log ends with %d, want %d: %s", got, last+1, refused)
+			}
+		})
 	}
 }
