@@ -39,6 +39,7 @@ type walFiles struct {
 	ends     map[string]int64 // of what is whole in files that are not to be mended, by path
 	remover  segmentRemover
 	opened   atomic.Bool // raft-wal has opened the log
+	tail     *walFile    // the last segment; raft-wal's lock for writes guards it
 	// sealUpTo makes a segment that begins at or before that index end with its next write, see Sealer.
 	sealUpTo atomic.Uint64
 }
@@ -73,8 +74,11 @@ func (w *walFiles) Delete(dir, name string) error {
 	return nil
 }
 
-// OpenReader implements types.VFS.
+// OpenReader implements types.VFS. The reader of the last segment gets its writer's file, whose name may lead to another by now.
 func (w *walFiles) OpenReader(dir, name string) (types.ReadableFile, error) {
+	if w.tail != nil && w.tail.Name() == filepath.Join(dir, name) {
+		return w.tail, nil
+	}
 	f, err := w.segments.open(filepath.Join(dir, name), os.O_RDONLY, w.ops)
 	if err != nil {
 		return nil, err
@@ -96,6 +100,7 @@ func (w *walFiles) OpenWriter(dir, name string) (types.WritableFile, error) {
 	if err := file.zeros.open(path, f.opened.Size()); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
+	w.tail = file
 	return file, nil
 }
 
@@ -209,7 +214,10 @@ func (f *walFiler) watch(info types.SegmentInfo) func(types.SegmentWriter, error
 		if err != nil {
 			return nil, ofSegment(info, err)
 		}
-		return &sealingWriter{w, f, info}, nil
+		s, r := &sealingWriter{filer: f, info: info, writer: w}, types.SegmentReader(w)
+		s.reader.Store(&r)
+		s.last.Store(w.LastIndex())
+		return s, nil
 	}
 }
 
@@ -228,20 +236,4 @@ func ofSegment(info types.SegmentInfo, err error) error {
 		return fmt.Errorf("segment %s: %w", segment.FileName(info), err)
 	}
 	return nil
-}
-
-// sealingWriter is a segment that is, or was, the last one.
-type sealingWriter struct {
-	types.SegmentWriter
-	filer *walFiler
-	info  types.SegmentInfo
-}
-
-// Sealed implements types.SegmentWriter. raft-wal calls it after each write.
-func (w *sealingWriter) Sealed() (full bool, index uint64, err error) {
-	full, index, err = w.SegmentWriter.Sealed()
-	if full = full || w.info.BaseIndex <= w.filer.files.sealUpTo.Load(); full && err == nil {
-		index, err = w.ForceSeal()
-	}
-	return full, index, err
 }
