@@ -8,8 +8,10 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"time"
 
+	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 	"github.com/syllecta/syllecta/cluster/logstore"
 	"github.com/syllecta/syllecta/internal/ctxtime"
 )
@@ -27,13 +29,57 @@ type neededFiles struct {
 	handshake      *handshake
 	log, snapshots logstore.FileChecker
 	names          logstore.DirCheck
+
+	mu      sync.Mutex // held during a quick check, so that no write overtakes the one that has learnt of a change
+	watch   *nameWatch // nil if the system has none to give
+	watched bool       // the last quick check passed, and watch covers all its directories
 }
 
-// check returns a logstore.ErrLost, or nil. It may be called on nil.
+// check returns a logstore.ErrLost, or nil. It may be called on nil. Each commit waits for a quick check, so that check looks at
+// the files only after the kernel has reported a change.
 func (f *neededFiles) check(thorough bool) error {
 	if f == nil {
 		return nil
 	}
+	if thorough {
+		return f.look(true)
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.watched && f.watch.quiet() {
+		return nil
+	}
+	watched := f.watch != nil && f.watchDirs() // first, so that no change falls between the look and the watch
+	err := f.look(false)
+	f.watched = watched && err == nil
+	return err
+}
+
+// watchDirs reports whether it could watch all directories with needed files. A new snapshot gets its name by a rename, which counts
+// as a change.
+func (f *neededFiles) watchDirs() bool {
+	snapshots := filepath.Join(f.dir, snapstore.Dir)
+	if !f.watch.add(f.dir) || !f.watch.add(filepath.Join(f.dir, logstore.WALDir)) || !f.watch.add(snapshots) {
+		return false
+	}
+	entries, err := os.ReadDir(snapshots)
+	for _, e := range entries {
+		dir := filepath.Join(snapshots, e.Name())
+		if _, complete := snapstore.Order(e.Name()); complete && (!f.watch.add(dir) || !f.watch.add(filepath.Join(dir, liveRowsDir))) {
+			return false
+		}
+	}
+	return err == nil
+}
+
+func (f *neededFiles) close() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.watch.close()
+	f.watch, f.watched = nil, false
+}
+
+func (f *neededFiles) look(thorough bool) error {
 	return cmp.Or(f.names.Run(f.dir, thorough, f.checkIdentity), f.log.CheckFiles(thorough), f.snapshots.CheckFiles(thorough))
 }
 

@@ -103,3 +103,47 @@ func TestSnapshotsWithoutHardLinks(t *testing.T) {
 		closeForCopy(t, n, dir)
 	}
 }
+
+type countedCheck struct {
+	calls int
+	err   error
+}
+
+func (c *countedCheck) CheckFiles(bool) error {
+	c.calls++
+	return c.err
+}
+
+func TestQuickCheckLooksOnlyAfterAChange(t *testing.T) {
+	t.Parallel()
+	n := waitForLeader(t, openNode(t, Config{BootstrapExpect: 1}))
+	log := &countedCheck{}
+	f := &neededFiles{dir: n.files.dir, handshake: n.files.handshake, log: log, snapshots: &countedCheck{}, watch: newNameWatch()}
+	defer f.close()
+	if f.watch == nil {
+		t.Skip("needs inotify")
+	}
+	rests := func() bool {
+		before := log.calls
+		return f.check(false) == nil && log.calls == before
+	}
+	waitFor(t, "a check that looks at nothing", rests)
+	newTenant(t, n)
+	mustSnapshot(t, n) // its directories are newer than the watch
+	for _, pattern := range []string{".", logstore.WALDir, snapstore.Dir, "snapshots/*", "snapshots/*/rows"} {
+		dirs, _ := filepath.Glob(filepath.Join(f.dir, pattern))
+		path := filepath.Join(dirs[0], "needed")
+		waitFor(t, "a check that looks at nothing", rests)
+		if err := errors.Join(os.WriteFile(path, nil, 0o600), os.Remove(path)); err != nil {
+			t.Fatal(err)
+		}
+		log.err = logstore.ErrLost
+		if first, second := f.check(false), f.check(false); first == nil || second == nil {
+			t.Errorf("after a loss in %s: %v, and then %v", pattern, first, second)
+		}
+		log.err = nil
+	}
+	if f.close(); rests() || rests() {
+		t.Error("a check without a watch looked at nothing")
+	}
+}

@@ -90,9 +90,10 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 		transport.Close()
 		transport.CloseStreams() // the idle ones to other nodes
 	})
+	files := &neededFiles{dir: cfg.DataDir, handshake: hs, log: store, snapshots: snapshots.files, watch: newNameWatch()}
+	cleanup.add(files.close)
 	n, err := assemble(cfg, deps{
-		handshake: hs, logs: store, stable: store, snapshots: snapshots, ballast: reserve, recoveries: recoveries,
-		files:     &neededFiles{dir: cfg.DataDir, handshake: hs, log: store, snapshots: snapshots.files},
+		handshake: hs, logs: store, stable: store, snapshots: snapshots, ballast: reserve, recoveries: recoveries, files: files,
 		transport: transport, peerClient: newRPCClient(hs), hangUp: w.hangUp, wall: time.Now, ticketKey: ticketKey, givenUp: ctx.Err,
 	})
 	if err != nil {

@@ -14,3 +14,11 @@ func allocateFile(f *os.File, size int64) error {
 	}
 	return nil
 }
+
+// nameWatch needs Linux. Without one, each write looks at the directories.
+type nameWatch struct{}
+
+func newNameWatch() *nameWatch     { return nil }
+func (*nameWatch) add(string) bool { return false }
+func (*nameWatch) quiet() bool     { return false }
+func (*nameWatch) close()          {}

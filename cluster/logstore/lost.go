@@ -64,6 +64,7 @@ func openNamed(path string, flag int) (namedFile, error) {
 	if err != nil {
 		return namedFile{}, errors.Join(err, f.Close())
 	}
+	keepAccessTime(f)
 	return namedFile{f, info}, nil
 }
 

@@ -139,3 +139,19 @@ func BenchmarkQuickCheck(b *testing.B) {
 		b.Fatal(err)
 	}
 }
+
+// No name changes, so the node makes no check after these writes.
+func TestWriteFindsAnEmptiedSegment(t *testing.T) {
+	t.Parallel()
+	for written := range 2 {
+		dir := t.TempDir()
+		g := openGuarded(t, dir, WAL, time.Hour, 8<<10)
+		g.logs.guard.CheckFiles = nil
+		if err := errors.Join(g.append(written), os.Truncate(filepath.Join(dir, WALDir, segmentsIn(t, dir)[0]), 0)); err != nil {
+			t.Fatal(err)
+		}
+		if err := g.append(1); !errors.Is(err, ErrLost) {
+			t.Errorf("after %d entries: %v", written, err)
+		}
+	}
+}

@@ -25,3 +25,7 @@ func flushData(f *os.File) error {
 		}
 	}
 }
+
+// keepAccessTime stops reads from changing the file's inode. Even with relatime, each read after a write would go through the file
+// system's journal. Only the file's owner may ask for this.
+func keepAccessTime(f *os.File) { _, _ = unix.FcntlInt(f.Fd(), unix.F_SETFL, unix.O_NOATIME) }

@@ -9,3 +9,5 @@ func preallocate(*os.File, int64, int64) error { return nil }
 
 // flushData must use Sync, which is F_FULLFSYNC on macOS. A plain fsync there leaves the data in the cache of the drive.
 func flushData(f *os.File) error { return f.Sync() }
+
+func keepAccessTime(*os.File) {}

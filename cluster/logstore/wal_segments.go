@@ -46,10 +46,11 @@ func (f *segmentFile) wrote(p []byte, at int64) {
 	}
 }
 
+// checkEnd finds a segment that was emptied or overwritten in place. Before the first write, only its size can show that.
 func (f *segmentFile) checkEnd() error {
 	end := f.end.Load()
 	if end == nil {
-		return nil
+		return f.checkName()
 	}
 	var found [8]byte
 	if _, err := f.File.ReadAt(found[:], end.at); err != nil || found != end.bytes {
