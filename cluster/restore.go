@@ -55,7 +55,10 @@ type Restored struct {
 	DeliveriesHeld bool
 	QueuedEvents   int
 	// RevokedKeys are valid in the backup and were revoked later. They stay revoked without RestoreOptions.ReviveKeys.
+	// The deletion of a tenant revokes its keys.
 	RevokedKeys []*fsm.APIKey
+	// UndoneDeletions are the audit entries of the deletions since the backup, those of tenants first.
+	UndoneDeletions []fsm.AuditEntry
 }
 
 // Restore replaces the state of the whole cluster by that of a backup: tenants, keys, usage, locks and records. The
@@ -105,7 +108,7 @@ func (b *backups) Restore(ctx context.Context, r io.Reader, options RestoreOptio
 	}
 	done.Backup = held.Backup
 	b.log.Warn("restored a backup", "index", done.Index, "epoch", done.Epoch, "records", done.Records,
-		"revokedKeys", len(done.RevokedKeys), "revived", options.ReviveKeys)
+		"revokedKeys", len(done.RevokedKeys), "revived", options.ReviveKeys, "undoneDeletions", len(done.UndoneDeletions))
 	b.leadership.warnOfHold()
 	return done, nil
 }
@@ -125,6 +128,7 @@ func (b *backups) replaceState(ctx context.Context, spooled *spool, held *fsm.Di
 	to := b.state.identity()
 	to.Epoch = max(to.Epoch+1, options.MinEpoch) - 1 // the restored state gets a higher one
 	to.RestoredBy, to.RestoredAtMs = options.By, b.state.date().UnixMilli()
+	undone := to.UndoDeletions(spooled.identity, held)
 	revoked := held.GoodKeys(to.RevokedKeys)
 	if options.ReviveKeys {
 		for _, k := range revoked {
@@ -145,7 +149,7 @@ func (b *backups) replaceState(ctx context.Context, spooled *spool, held *fsm.Di
 		return Restored{}, restoreError(err, backup.Installed())
 	}
 	done := b.adopt(date.Add(time.Since(began)), offset)
-	done.RevokedKeys = revoked
+	done.RevokedKeys, done.UndoneDeletions = revoked, undone
 	return done, nil
 }
 
@@ -233,18 +237,21 @@ func (b *backups) checkBackup(ctx context.Context, s *spool, options RestoreOpti
 	}
 	r, end = b.files.Step("loading a backup on trial", &boundReader{ctx, r}, s.size)
 	defer end()
-	if err := b.rehearse(r); err != nil {
+	if s.identity, err = b.rehearse(r); err != nil {
 		return Inspection{}, b.refuseBackup(ctx, err)
 	}
 	return held, nil
 }
 
 // rehearse restores a backup into a temporary state machine, and releases its disk and memory.
-func (b *backups) rehearse(r io.Reader) error {
-	_, rows, err := b.scratch.load(r, nil)
+func (b *backups) rehearse(r io.Reader) (id fsm.Identity, err error) {
+	m, rows, err := b.scratch.load(r, nil)
+	if err == nil {
+		id = m.Identity()
+	}
 	rows.Close()
 	debug.FreeOSMemory()
-	return err
+	return id, err
 }
 
 // refuseBackup returns why a file cannot be restored.
@@ -308,8 +315,9 @@ const (
 
 // spool is an uploaded backup on disk.
 type spool struct {
-	file *os.File
-	size int64
+	file     *os.File
+	size     int64
+	identity fsm.Identity // set by checkBackup
 }
 
 // spoolBackup saves an upload to disk. There must be space for it twice, because a snapshot is made from it.

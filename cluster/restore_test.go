@@ -154,6 +154,59 @@ func TestRestoreKeepsKeysRevoked(t *testing.T) {
 	}
 }
 
+func TestRestoreAfterATenantWasDeleted(t *testing.T) {
+	t.Parallel()
+	n := waitForLeader(t, openNode(t, Config{BootstrapExpect: 1}))
+	kept := mustPropose(t, n, fsm.CreateTenant{PublicID: "ten_kept", Slug: "kept"}).Tenant.ID
+	mustPropose(t, n, fsm.CreateKey{Tenant: kept, PublicID: "key_kept", Hash: [32]byte{1}})
+	mustPropose(t, n, fsm.DeleteRecords{Tenant: kept, Scope: "before"})
+	older := backupOf(t, n)
+	gone := newTenant(t, n)
+	mustPropose(t, n, fsm.CreateKey{Tenant: gone, PublicID: "key_gone", Hash: [32]byte{2}})
+	file, linkMadeAt := backupOf(t, n), n.State.date().UnixMilli()
+	remove := func() {
+		mustPropose(t, n, fsm.UpdateTenant{Tenant: gone, SetSuspended: true, Suspended: true})
+		mustPropose(t, n, fsm.DeleteTenant{Tenant: gone})
+	}
+	restore := func(what string, backup []byte, revive bool, want string) {
+		t.Helper()
+		done, err := n.Restore(t.Context(), bytes.NewReader(backup), RestoreOptions{ReviveKeys: revive})
+		d, got := n.Directory(), ""
+		for _, e := range done.UndoneDeletions {
+			got += e.Action + " "
+		}
+		got += "good:"
+		for i := range byte(4) {
+			if k := d.KeyByHash([32]byte{i}); k != nil && k.Good(0) {
+				got += " " + k.PublicID
+			}
+		}
+		if err != nil || got != want {
+			t.Fatalf("%s: got %q, want %q: %v", what, got, want, err)
+		}
+		if d.TenantByName("ten_1") != nil && !d.SessionEnded(gone, "lnk_1", true, linkMadeAt) || d.SessionEnded(kept, "lnk_2", true, linkMadeAt) ||
+			d.SessionEnded(gone, "lnk_3", true, n.State.date().UnixMilli()+1_000) {
+			t.Errorf("%s: only the older links of the deleted tenant must end", what)
+		}
+	}
+	mustPropose(t, n, fsm.DeleteRecords{Tenant: kept, Scope: "after"})
+	remove()
+	waitFor(t, "the end of the deletion", func() bool { return n.Directory().DeletedTenant("demo") == nil })
+	heir := mustPropose(t, n, fsm.CreateTenant{PublicID: "ten_heir", Slug: "demo"}).Tenant.ID
+	mustPropose(t, n, fsm.CreateKey{Tenant: heir, PublicID: "key_heir", Hash: [32]byte{3}})
+	reused := backupOf(t, n)
+
+	restore("the first restore", file, false, "tenant.delete records.delete good: key_kept")
+	restore("a reused slug", reused, false, "good: key_kept key_heir")
+	restore("a backup without the tenant", older, false, "records.delete good: key_kept")
+	restore("a second restore", file, false, "tenant.delete good: key_kept")
+	restore("revived keys", file, true, "tenant.delete good: key_kept key_gone")
+	revived := backupOf(t, n)
+	restore("a backup of the revived tenant", revived, false, "good: key_kept key_gone")
+	remove()
+	restore("a deletion that has just begun", revived, false, "tenant.delete good: key_kept")
+}
+
 // waitConverged waits until all nodes have the same state at the same index, beyond a checkpoint of digests.
 func waitConverged(t *testing.T, nodes ...*Node) {
 	t.Helper()

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"time"
 
@@ -97,25 +98,16 @@ func (m *Machine) AuditLog(after uint64, limit int) (entries []AuditEntry, total
 	return entries, total
 }
 
-// auditPage is how many entries revokedKeys decodes at a time.
+// auditPage is how many entries auditEntries decodes at a time.
 const auditPage = 1_000
 
-// revokedKeys returns the dates at which API keys were revoked, by their public ids, and the entries about it. The
-// audit log has all of them; the directory forgets revoked keys when it needs room.
-func (m *Machine) revokedKeys() (revoked map[string]int64, told []AuditEntry) {
-	revoked = make(map[string]int64)
-	for seen := uint64(0); ; {
-		entries, total := m.AuditLog(seen, auditPage)
-		for i := range entries {
-			if e := &entries[i]; e.Action == ActionRevokeKey {
-				revoked[e.Target] = e.AtMs
-				told = append(told, *e)
-			}
-		}
-		if seen += uint64(len(entries)); seen >= total {
-			return revoked, told
-		}
+// auditEntries returns the entries with one of the actions, in order.
+func (m *Machine) auditEntries(actions ...string) (found []AuditEntry) {
+	for seen := 0; seen < len(m.audit.entries); seen += auditPage {
+		page, _ := m.AuditLog(uint64(seen), auditPage)
+		found = append(found, slices.DeleteFunc(page, func(e AuditEntry) bool { return !slices.Contains(actions, e.Action) })...)
 	}
+	return found
 }
 
 // note adds an audit entry for a command that changed the control plane.

@@ -1,9 +1,11 @@
 package fsm
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strconv"
 
 	"github.com/syllecta/syllecta/snapshot"
@@ -20,6 +22,8 @@ type Identity struct {
 	// RevokedKeys maps the public ids of revoked API keys to the dates of revocation. They stay revoked.
 	RevokedKeys map[string]int64
 	revocations []AuditEntry // their entries in the audit log, in order
+	deletions   []AuditEntry // the entries about deleted data, in order
+	lostTenants []AuditEntry // those about tenants that were deleted since the backup, see UndoDeletions
 	// RestoredBy is who restores the backup, and RestoredAtMs the date, for the audit log. Without a name there is no
 	// entry.
 	RestoredBy   Actor
@@ -29,7 +33,11 @@ type Identity struct {
 // Identity returns the cluster's identity as of the last entry applied.
 func (m *Machine) Identity() Identity {
 	d := m.directory
-	revoked, revocations := m.revokedKeys()
+	// The audit log has all revocations and deletions. The rest of the state forgets old ones.
+	revoked, revocations := make(map[string]int64), m.auditEntries(ActionRevokeKey)
+	for _, e := range revocations {
+		revoked[e.Target] = e.AtMs
+	}
 	return Identity{
 		ClusterID:      d.ClusterID,
 		Epoch:          m.epoch,
@@ -39,7 +47,40 @@ func (m *Machine) Identity() Identity {
 		Members:        d.Members(),
 		RevokedKeys:    revoked,
 		revocations:    revocations,
+		deletions:      m.auditEntries(ActionDeleteTenant, "records.delete", "record.delete", "event.erase", "source.delete", "destination.delete"),
 	}
+}
+
+// UndoDeletions returns the audit entries of the deletions that a backup with the directory held undoes, those of tenants first. It
+// adds the API keys of those tenants to RevokedKeys, and makes Rebase end their sessions.
+//
+// A deletion is newer than the backup if the backup's audit log lacks it. Dates and indexes could not tell that after another restore.
+func (id *Identity) UndoDeletions(backup Identity, held *Directory) []AuditEntry {
+	name := func(e AuditEntry) string {
+		e.Seq, e.Index = 0, 0 // writeRestored changes them
+		return string(appendAuditEntry(nil, &e))
+	}
+	known := make(map[string]bool)
+	for _, e := range backup.deletions {
+		known[name(e)] = true
+	}
+	var tenants, others []AuditEntry
+	for _, e := range id.deletions {
+		switch t := held.TenantByName(cmp.Or(e.Tenant, e.Target)); {
+		case known[name(e)]:
+		case e.Action == ActionDeleteTenant:
+			if id.lostTenants = append(id.lostTenants, e); t == nil {
+				continue
+			}
+			tenants = append(tenants, e)
+			for _, k := range held.Keys(t.ID) {
+				id.RevokedKeys[k.PublicID] = cmp.Or(id.RevokedKeys[k.PublicID], e.AtMs)
+			}
+		case t != nil:
+			others = append(others, e)
+		}
+	}
+	return append(tenants, others...)
 }
 
 // Rebase copies a backup from r to w, as the state of the cluster to at (index, term). It returns a summary of what it
@@ -107,6 +148,8 @@ func (x *rebase) copySections(r *snapshot.Reader) error {
 				return err
 			}
 			switch section.ID {
+			case sectionSessions:
+				return nil // writeSessions needs all of them
 			case sectionKeys:
 				b = x.revoke(b, section.Version)
 			case sectionAudit:
@@ -118,6 +161,8 @@ func (x *rebase) copySections(r *snapshot.Reader) error {
 		})
 		if err == nil && section.ID == sectionAudit {
 			err = x.writeRestored()
+		} else if err == nil && section.ID == sectionSessions {
+			err = x.writeSessions()
 		}
 		return err
 	})
@@ -135,9 +180,24 @@ func (x *rebase) revoke(b []byte, version uint16) []byte {
 	return encodeKey(k)
 }
 
-// writeRestored adds entries to the backup's audit log: one about the restore, and one for each key that the cluster
-// revoked since. Keys that the backup does not have are included, because a backup that is restored later may have
-// them.
+// writeSessions writes the backup's sessions, but ends all sessions and links of the tenants that were deleted since.
+func (x *rebase) writeSessions() error {
+	d := x.in.m.directory
+	for _, e := range x.to.lostTenants {
+		if t := d.TenantByName(e.Target); t != nil {
+			i, found := d.sessions.search(t.ID)
+			if !found {
+				d.sessions = slices.Insert(d.sessions, i, nil)
+			}
+			d.sessions[i] = []keptSession{{Session{Tenant: t.ID, State: SignedOut, MadeAtMs: x.to.RestoredAtMs}, x.to.RestoredAtMs}}
+		}
+	}
+	return (&Snapshot{directory: d}).writeSessions(x.w)
+}
+
+// writeRestored adds entries to the backup's audit log: one about the restore, and one for each key that the cluster revoked, and
+// each tenant that it deleted, since. Those that the backup does not have are included, because a backup that is restored later may
+// have them.
 func (x *rebase) writeRestored() error {
 	in := x.in.m
 	log := auditLog{total: in.audit.total, last: in.audit.last}
@@ -156,6 +216,10 @@ func (x *rebase) writeRestored() error {
 			e.Index = x.index
 			log.append(e)
 		}
+	}
+	for _, e := range x.to.lostTenants {
+		e.Index = x.index
+		log.append(e)
 	}
 	for _, e := range log.entries {
 		if _, err := decodeAuditEntry(e); err != nil { // no node could load the result

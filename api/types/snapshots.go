@@ -22,10 +22,14 @@ type RestoredSnapshot struct {
 	DeliveriesHeld bool `json:"deliveriesHeld"`
 	// QueuedEvents is the number of events that wait for their delivery.
 	QueuedEvents int `json:"queuedEvents"`
-	// RevokedKeys is the number of API keys that are valid in the backup and were revoked since.
+	// RevokedKeys is the number of API keys that are valid in the backup and were revoked since, or whose tenant was deleted.
 	RevokedKeys int `json:"revokedKeys"`
 	// RevokedKeyIDs are the ids of the first 100 of them.
 	RevokedKeyIDs []string `json:"revokedKeyIds"`
+	// UndoneDeletions is the number of deletions that were made since the backup, for tenants that the backup has. It is absent if there are none.
+	UndoneDeletions int `json:"undoneDeletions,omitzero"`
+	// UndoneDeletionEntries are up to 1,000 of them, as entries of the replaced audit log. Deleted tenants come first.
+	UndoneDeletionEntries []AuditEntry `json:"undoneDeletionEntries,omitzero"`
 	// KEKs says whether the nodes have the key-encryption keys that the backup needs. It is absent if the backup needs none.
 	KEKs *KEKFit `json:"keks,omitzero"`
 	// Backup describes the file, unless that is a snapshot out of a data directory.

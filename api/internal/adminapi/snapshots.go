@@ -7,8 +7,10 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/syllecta/syllecta/api/internal/tenantapi"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/fsm"
 )
 
 // snapshotType is the media type of a backup.
@@ -71,22 +73,26 @@ func restoreSnapshot(ctx context.Context, req *request, in types.SnapshotRestore
 	if err != nil {
 		return nil, err
 	}
-	out := restoredOf(&done)
+	out := restoredOf(req.Node().Directory(), &done)
 	out.KEKs = req.api.Gateway.KEKFit(req.Request)
 	return out, nil
 }
 
-// maxRevokedKeyIDs is how many keys the response to a restore names.
-const maxRevokedKeyIDs = 100
+// How many keys and deletions the response to a restore names.
+const maxRevokedKeyIDs, maxUndoneDeletions = 100, 1_000
 
-func restoredOf(r *cluster.Restored) *types.RestoredSnapshot {
+func restoredOf(d *fsm.Directory, r *cluster.Restored) *types.RestoredSnapshot {
 	out := &types.RestoredSnapshot{
-		Index:          r.Index,
-		Epoch:          r.Epoch,
-		Records:        r.Records,
-		DeliveriesHeld: r.DeliveriesHeld,
-		QueuedEvents:   r.QueuedEvents,
-		RevokedKeys:    len(r.RevokedKeys),
+		Index:           r.Index,
+		Epoch:           r.Epoch,
+		Records:         r.Records,
+		DeliveriesHeld:  r.DeliveriesHeld,
+		QueuedEvents:    r.QueuedEvents,
+		RevokedKeys:     len(r.RevokedKeys),
+		UndoneDeletions: len(r.UndoneDeletions),
+	}
+	for _, e := range r.UndoneDeletions[:min(len(r.UndoneDeletions), maxUndoneDeletions)] {
+		out.UndoneDeletionEntries = append(out.UndoneDeletionEntries, tenantapi.AuditEntryOf(d, &e))
 	}
 	for _, k := range r.RevokedKeys[:min(len(r.RevokedKeys), maxRevokedKeyIDs)] {
 		out.RevokedKeyIDs = append(out.RevokedKeyIDs, k.PublicID)

@@ -127,7 +127,7 @@ func (req *request) auditPage(ctx context.Context, in types.AuditQuery) (*types.
 				page.Next = page.Entries[limit-1].Seq
 				return page, nil
 			}
-			entry := auditEntryOf(directory, e)
+			entry := AuditEntryOf(directory, e)
 			entry.ActorName = names.of(directory, e)
 			page.Entries = append(page.Entries, entry)
 		}
@@ -155,7 +155,8 @@ func targetName(d *fsm.Directory, e *fsm.AuditEntry) string {
 	return ""
 }
 
-func auditEntryOf(d *fsm.Directory, e *fsm.AuditEntry) types.AuditEntry {
+// AuditEntryOf returns an entry as an admin sees it.
+func AuditEntryOf(d *fsm.Directory, e *fsm.AuditEntry) types.AuditEntry {
 	out := types.AuditEntry{
 		Seq:        e.Seq,
 		Index:      e.Index,

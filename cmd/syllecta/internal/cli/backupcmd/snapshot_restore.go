@@ -40,8 +40,8 @@ func newSnapshotRestore(t *cli.Terminal) *cobra.Command {
 			"cluster keeps its identity and its members. Everything that was acknowledged after the backup is lost.\n\n" +
 			"New fences are greater than all of this cluster and of the backup's epoch. If another cluster was restored or\n" +
 			"recovered since the backup, name an epoch above its own with --min-epoch, or both grant the same fences.\n\n" +
-			"API keys that were revoked since the backup stay revoked. Events wait until you run:\n" +
-			"syllecta cluster release-deliveries\n\n" +
+			"API keys that were revoked since the backup stay revoked, also those of deleted tenants. Deleted data comes back,\n" +
+			"and the command lists those deletions. Events wait until you run: syllecta cluster release-deliveries\n\n" +
 			"This command verifies the file, and the leader verifies it again before it changes anything. The cluster responds\n" +
 			"with 503 until every node has written the new state to its disk. If a node lacks the key-encryption key for the\n" +
 			"backup's webhooks, the command warns before the restore and in its result.\n\n" + backupFormsHelp + "\n" +
@@ -105,11 +105,31 @@ func (f *restoreFlags) restore(ctx context.Context, path string) error {
 	}
 	words := fmt.Sprintf("restored %d records at index %d; fences go on in epoch %d\n", done.Records, done.Index, done.Epoch)
 	done.KEKs = cmp.Or(done.KEKs, keks) // a leader of an older release says nothing about keys
-	words += kekWarning(done.KEKs) + f.describeRevoked(done.RevokedKeys, done.RevokedKeyIDs)
+	words += kekWarning(done.KEKs) + f.describeRevoked(done.RevokedKeys, done.RevokedKeyIDs) + describeUndone(done, file.Directory)
 	if done.DeliveriesHeld {
 		words += clustercmd.DescribeHold(done.QueuedEvents) + "\n"
 	}
 	return f.Term.Print(done, func() error { return f.Term.PrintText(words) })
+}
+
+// describeUndone lists every deletion that the response names, because the restored audit log lacks them.
+func describeUndone(done *types.RestoredSnapshot, held *fsm.Directory) (text string) {
+	if done.UndoneDeletions > 0 {
+		text = fmt.Sprintf("the restore undid these deletions (%d of %d shown); repeat them:\n", len(done.UndoneDeletionEntries), done.UndoneDeletions)
+	}
+	for _, e := range done.UndoneDeletionEntries {
+		line := fmt.Sprintf("  %s %s %s", e.At, e.Action, e.Target)
+		if t := held.TenantByName(cmp.Or(e.Tenant, e.Target)); t != nil {
+			line += ", tenant " + t.Slug
+		}
+		for _, c := range e.Changes {
+			if c.Member == "scope" || c.Member == "key" || c.Member == "events" {
+				line += ", " + c.Member + " " + c.Before + c.After
+			}
+		}
+		text += cli.Printable(line) + "\n"
+	}
+	return text
 }
 
 // maxShownKeys bounds the revoked keys that are listed.
