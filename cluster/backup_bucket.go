@@ -17,11 +17,17 @@ type BackupBucket interface {
 	Delete(ctx context.Context, name string) error
 }
 
+// BackupUpload may be implemented by the writer that BackupBucket.Put provides.
+type BackupUpload interface {
+	// Expect gets the estimated size before the first write, and returns the memory that the upload will take. The upload calls waiting
+	// with each error after which it tries again, and with nil when it goes on.
+	Expect(bytes int64, waiting func(error)) (memoryBytes int64)
+}
+
 // backupBucket keeps scheduled backups in Config.BackupBucket.
 type backupBucket struct {
 	BackupBucket
-	keep      int
-	encrypted bool
+	cfg Config
 }
 
 func (b *backupBucket) list(ctx context.Context, _ string) ([]StoredBackup, error) {
@@ -34,12 +40,15 @@ func (b *backupBucket) list(ctx context.Context, _ string) ([]StoredBackup, erro
 func (b *backupBucket) makeRoom(context.Context, []StoredBackup) {}
 
 func (b *backupBucket) save(ctx context.Context, info BackupInfo, write func(io.Writer) error) (string, error) {
-	name := longBackupName(info, b.encrypted)
+	name := b.cfg.longBackupName(info)
 	return name, b.Put(ctx, name, write)
 }
 
 func (b *backupBucket) expire(ctx context.Context, own []StoredBackup) error {
-	for _, old := range own[:max(0, len(own)-b.keep)] {
+	if b.cfg.BackupBucketRotates {
+		return nil
+	}
+	for _, old := range own[:max(0, len(own)-b.cfg.BackupKeep)] {
 		if err := b.Delete(ctx, old.Name); err != nil {
 			return err
 		}

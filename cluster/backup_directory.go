@@ -11,7 +11,11 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/klauspost/compress/zstd"
+	"golang.org/x/sys/unix"
+
 	"github.com/syllecta/syllecta/cluster/internal/snapstore"
+	"github.com/syllecta/syllecta/cluster/logstore"
 	"github.com/syllecta/syllecta/internal/durable"
 	"github.com/syllecta/syllecta/snapshot"
 )
@@ -26,11 +30,17 @@ type backupDirectory struct {
 	oversized bool // the newest backup alone exceeds the limit in bytes, and that was logged
 }
 
-// prepareBackups checks that the node can write backups, and removes unfinished ones that a crash left behind.
-func prepareBackups(cfg Config, nodeID string) error {
+// prepareBackups checks that the node can write backups, and removes unfinished ones that a crash left behind. Only a mistake in the
+// set-up is an error: a full or broken disk must not keep the node from starting, and the next backup reports it.
+func prepareBackups(cfg Config, nodeID string) (err error) {
 	if cfg.BackupDir == "" {
 		return nil
 	}
+	defer func() {
+		if logstore.OutOfSpace(err) || errors.Is(err, unix.EIO) || errors.Is(err, unix.ESTALE) {
+			err = nil
+		}
+	}()
 	if err := os.MkdirAll(cfg.BackupDir, 0o700); err != nil {
 		return fmt.Errorf("backup directory: %w", err)
 	}
@@ -63,6 +73,9 @@ func (d *backupDirectory) makeRoom(ctx context.Context, own []StoredBackup) { _ 
 
 // save writes a file, verifies it, and then gives it its name.
 func (d *backupDirectory) save(ctx context.Context, info BackupInfo, write func(io.Writer) error) (string, error) {
+	if err := os.MkdirAll(d.cfg.BackupDir, 0o700); err != nil { // the node may have started on a full disk
+		return "", err
+	}
 	f, err := os.CreateTemp(d.cfg.BackupDir, unfinishedBackup(info.ClusterName, info.NodeID)) // mode 0600
 	if err != nil {
 		return "", err
@@ -71,14 +84,14 @@ func (d *backupDirectory) save(ctx context.Context, info BackupInfo, write func(
 	return name, durable.ReplaceWith(f, filepath.Join(d.cfg.BackupDir, name), func(f *os.File) error { return d.writeFile(ctx, f, write) })
 }
 
-// nameOf returns the short name, unless the backup is encrypted, or would replace a file that may be of another cluster.
+// nameOf returns the short name, unless the backup is compressed or encrypted, or would replace a file that may be of another cluster.
 func (d *backupDirectory) nameOf(info BackupInfo) string {
-	short, encrypted := shortBackupName(info), d.cfg.EncryptBackup != nil
+	short, packed := shortBackupName(info), d.cfg.BackupCompress || d.cfg.EncryptBackup != nil
 	path := filepath.Join(d.cfg.BackupDir, short)
 	_, err := os.Lstat(path)
 	there := describedIn(path, func(path string) (io.ReadCloser, error) { return os.Open(path) })
-	if encrypted || !errors.Is(err, os.ErrNotExist) && (there == nil || there.ClusterID != info.ClusterID) {
-		return longBackupName(info, encrypted)
+	if packed || !errors.Is(err, os.ErrNotExist) && (there == nil || there.ClusterID != info.ClusterID) {
+		return d.cfg.longBackupName(info)
 	}
 	return short
 }
@@ -88,7 +101,7 @@ func (d *backupDirectory) writeFile(ctx context.Context, f *os.File, write func(
 	err := write(&spaceCheckedWriter{w: io.MultiWriter(f, written), room: func(bytes int64) error {
 		return roomIn(d.cfg.BackupDir, bytes, d.cfg.DiskFreeFloor)
 	}})
-	if errors.Is(err, ErrStorageFull) {
+	if errors.Is(err, ErrStorageFull) && !errors.Is(err, errBackupYields) {
 		return fmt.Errorf("the backup does not fit into %s beside those that are kept; free space there, lower "+
 			"--backup-keep-bytes, or move --backup-dir to a larger disk: %w", d.cfg.BackupDir, err)
 	}
@@ -103,7 +116,7 @@ func (d *backupDirectory) writeFile(ctx context.Context, f *os.File, write func(
 	}
 	// The node cannot read an encrypted backup, so it compares the bytes.
 	if d.cfg.EncryptBackup == nil {
-		_, err = snapshot.Verify(&boundReader{ctx, f})
+		err = d.verify(&boundReader{ctx, f})
 	} else if _, err = io.Copy(read, &boundReader{ctx, f}); err == nil && read.Sum32() != written.Sum32() {
 		err = errors.New("the file has other bytes")
 	}
@@ -113,7 +126,20 @@ func (d *backupDirectory) writeFile(ctx context.Context, f *os.File, write func(
 	return nil
 }
 
-// spaceCheckedWriter fails before the file system of the backups is full, since the log may be on the same one.
+func (d *backupDirectory) verify(r io.Reader) error {
+	if d.cfg.BackupCompress {
+		plain, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1))
+		if err != nil {
+			return err
+		}
+		defer plain.Close()
+		r = plain
+	}
+	_, err := snapshot.Verify(r)
+	return err
+}
+
+// spaceCheckedWriter asks for room ahead of its writes, so that a backup fails before the node does.
 type spaceCheckedWriter struct {
 	w         io.Writer
 	room      func(bytes int64) error

@@ -16,20 +16,24 @@ import (
 
 const (
 	backupSuffix     = ".snapshot"
+	compressedSuffix = ".zst"
 	encryptedSuffix  = ".age"
 	backupTimeFormat = "20060102T150405Z"
 )
 
-// backupName matches CLUSTER-NODE-TIME-INDEX[-CLUSTERID].snapshot[.age]. A plain backup in a directory has the short name that all
-// releases gave it, and its content says whose it is. Any other has the cluster's id in its name, because the node cannot read it, or
-// need not be allowed to.
-var backupName = regexp.MustCompile(`^(.+)-([0-9]{8}T[0-9]{6}Z)-([0-9]+)(?:\.snapshot|-([0-9a-f]{32}(?:\.[0-9a-f]{16})?)\.snapshot(\.age)?)$`)
+// backupName matches CLUSTER-NODE-TIME-INDEX[-CLUSTERID].snapshot[.zst][.age]. A plain backup in a directory has the short name that all
+// releases gave it, and its content says whose it is. Any other has the cluster's id in its name, so that a listing needs
+// neither a key nor the permission to read.
+var backupName = regexp.MustCompile(`^(.+)-([0-9]{8}T[0-9]{6}Z)-([0-9]+)(?:\.snapshot|-([0-9a-f]{32}(?:\.[0-9a-f]{16})?)\.snapshot(?:\.zst)?(\.age)?)$`)
 
 func shortBackupName(info BackupInfo) string { return backupStem(info) + backupSuffix }
 
-func longBackupName(info BackupInfo, encrypted bool) string {
+func (cfg Config) longBackupName(info BackupInfo) string {
 	name := backupStem(info) + "-" + info.ClusterID + backupSuffix
-	if encrypted {
+	if cfg.BackupCompress {
+		name += compressedSuffix
+	}
+	if cfg.EncryptBackup != nil {
 		name += encryptedSuffix
 	}
 	return name

@@ -263,7 +263,7 @@ func TestFailingBucket(t *testing.T) {
 	awaitBackupsIn(t, n, log, bucket.String(), 1)
 	for _, method := range []string{"Put", "List", "Delete"} {
 		// Rotation would delete this backup at once.
-		old := longBackupName(BackupInfo{ClusterID: n.Directory().ClusterID, ClusterName: DefaultClusterName, NodeID: "n1"}, false)
+		old := Config{}.longBackupName(BackupInfo{ClusterID: n.Directory().ClusterID, ClusterName: DefaultClusterName, NodeID: "n1"})
 		bucket.with(func() { bucket.refused = method })
 		if method != "Delete" {
 			waitFor(t, "a failure of "+method, func() bool { return n.ownFacts.get().Backups.UploadError != "" })

@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/syllecta/syllecta/cluster/internal/snaplog"
@@ -40,9 +42,10 @@ type backupPlace interface {
 type BackupFacts struct {
 	// Bucket is the URL of the bucket, if the time and the size in Facts are of its newest backup.
 	Bucket string
-	// UploadError says why the last upload, or the rotation after it, has failed; "" if it has not.
+	// UploadError says why the last upload, or the rotation after it, has failed, or why the present one waits.
 	UploadError string
 	Others      OtherBackups
+	Removed     RemovedBackups
 }
 
 // OtherBackups are the backups that a node finds under its own name, but that are of another cluster. It never deletes them.
@@ -60,6 +63,7 @@ type backupSchedule struct {
 	failures      prometheus.Counter
 	uploadFailing prometheus.Gauge
 	others        prometheus.Gauge
+	removed       prometheus.Gauge
 	clusterID     func() string // "" until the node belongs to a cluster
 
 	mu     sync.Mutex // guards what the series have found
@@ -70,10 +74,12 @@ type backupSchedule struct {
 type backupSeries struct {
 	place   backupPlace
 	uploads bool
-	failing bool // the last backup failed, and the failure was logged
+	failing bool          // the last backup failed, and the failure was logged
+	servers []raft.Server // the members at the last listing
 
 	newest      StoredBackup
 	others      OtherBackups
+	removed     RemovedBackups
 	uploadError string
 }
 
@@ -99,15 +105,19 @@ func newBackupSchedule(cfg Config, log *slog.Logger, clusterID func() string) *b
 			Name: "syllecta_backups_of_other_clusters",
 			Help: "Backups under this node's name that are of another cluster, and that it never deletes.",
 		}),
+		removed: prometheus.NewGauge(prometheus.GaugeOpts{
+			Name: "syllecta_backups_of_removed_nodes",
+			Help: "Backups of nodes that were removed from the cluster, which no node deletes.",
+		}),
 	}
 	if cfg.BackupDir != "" {
 		s.series = append(s.series, &backupSeries{place: &backupDirectory{cfg: cfg, log: log}})
 	}
 	if cfg.BackupBucket != nil {
-		s.series = append(s.series, &backupSeries{place: &backupBucket{cfg.BackupBucket, cfg.BackupKeep, cfg.EncryptBackup != nil}, uploads: true})
+		s.series = append(s.series, &backupSeries{place: &backupBucket{cfg.BackupBucket, cfg}, uploads: true})
 	}
 	if cfg.schedulesBackups() {
-		cfg.Metrics.MustRegister(s.lastSuccess, s.failures, s.uploadFailing, s.others, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		cfg.Metrics.MustRegister(s.lastSuccess, s.failures, s.uploadFailing, s.others, s.removed, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "syllecta_backup_interval_seconds",
 			Help: "Time between two scheduled backups.",
 		}, cfg.BackupEvery.Seconds))
@@ -142,20 +152,19 @@ func (b *backups) runSeries(ctx context.Context, s *backupSeries) {
 	}
 }
 
-// awaitBackup reports whether the pause has ended before ctx. Meanwhile it notices when the backups of another cluster are gone.
+// awaitBackup reports whether the pause has ended before ctx. Meanwhile it notices when a node is removed, and when
+// the backups that the node warns of are gone.
 func (b *backups) awaitBackup(ctx context.Context, s *backupSeries, pause time.Duration) bool {
 	for due := time.After(pause); ; {
-		var again <-chan time.Time
-		if s.others.Count > 0 {
-			again = time.After(backupRetry)
-		}
 		select {
 		case <-ctx.Done():
 			return false
 		case <-due:
 			return true
-		case <-again:
-			_, _ = b.survey(ctx, s) // the next backup reports an error
+		case <-time.After(backupRetry):
+			if s.others.Count+s.removed.Count > 0 || !slices.Equal(s.servers, b.roster.servers()) {
+				_, _ = b.survey(ctx, s) // the next backup reports an error
+			}
 		}
 	}
 }
@@ -190,7 +199,13 @@ func (b *backups) makeBackup(ctx context.Context, s *backupSeries) (takenAt time
 	s.place.makeRoom(ctx, own)
 	var name string
 	info, err := b.captured(ctx, func(info BackupInfo, state *fsm.Snapshot) (err error) {
-		name, err = s.place.save(ctx, info, func(w io.Writer) error { return b.writeScheduled(&boundWriter{ctx, w}, info, state) })
+		name, err = s.place.save(ctx, info, func(w io.Writer) error {
+			w, err := b.yielding(s, w)
+			if err != nil {
+				return err
+			}
+			return b.writeScheduled(&boundWriter{ctx, w}, info, state)
+		})
 		return err
 	})
 	if err != nil {
@@ -203,21 +218,6 @@ func (b *backups) makeBackup(ctx context.Context, s *backupSeries) (takenAt time
 	return info.TakenAt, err
 }
 
-// writeScheduled encrypts while it writes, so that no plain byte reaches a place.
-func (b *backups) writeScheduled(w io.Writer, info BackupInfo, state *fsm.Snapshot) error {
-	if b.cfg.EncryptBackup == nil {
-		return writeBackup(w, info, state)
-	}
-	plain, err := b.cfg.EncryptBackup(w)
-	if err != nil {
-		return err
-	}
-	if err := writeBackup(plain, info, state); err != nil {
-		return err
-	}
-	return plain.Close()
-}
-
 // survey lists a place, publishes what it has found, and returns the backups that the node may delete, oldest first: those that it
 // has made under the cluster's present id. A restore keeps the id of the running cluster, and a recovery makes a new one. So the
 // backups of a lost cluster stay, and so do those of a cluster of which a copy was recovered elsewhere.
@@ -227,7 +227,7 @@ func (b *backups) survey(ctx context.Context, s *backupSeries) (own []StoredBack
 		return nil, nil
 	}
 	maker := b.cfg.ClusterName + "-" + self
-	all, err := s.place.list(ctx, maker)
+	all, err := s.place.list(ctx, b.cfg.ClusterName+"-")
 	if err != nil {
 		return nil, err
 	}
@@ -247,27 +247,45 @@ func (b *backups) survey(ctx context.Context, s *backupSeries) (own []StoredBack
 			"if data was lost, restore the newest; the node never deletes them, and warns until they are moved or deleted",
 			"in", others.Place, "count", others.Count, "newest", others.Newest, "theirCluster", others.ClusterID, "cluster", clusterID)
 	}
-	b.publishBackups(func() { s.newest, s.others = newest, others })
+	s.servers = b.roster.servers()
+	removed := b.ofRemovedNodes(s, all, clusterID)
+	b.publishBackups(func() { s.newest, s.others, s.removed = newest, others, removed })
 	return own, nil
 }
 
 // reportBackup counts a failure, and logs the first one of a row.
 func (b *backups) reportBackup(s *backupSeries, err error) {
-	var cause string
 	switch {
 	case err != nil:
 		b.schedule.failures.Inc()
 		if !s.failing {
 			b.log.Error("a scheduled backup failed; retrying without another message", "error", err)
 		}
-		cause, _, _ = strings.Cut(err.Error(), "\n")
 	case s.failing:
 		b.log.Info("scheduled backups work again", "in", s.place.String())
 	}
 	s.failing = err != nil
 	if s.uploads && !errors.Is(err, ErrUnavailable) { // without a leader there was no upload
-		b.publishBackups(func() { s.uploadError = strings.ToValidUTF8(cause[:min(len(cause), snaplog.MaxErrorBytes)], "") })
+		b.publishUploadError(s, err)
 	}
+}
+
+// reportWait shows why an upload waits for the store, or with nil that it goes on. The failure of an earlier upload stays visible.
+func (b *backups) reportWait(s *backupSeries, err error) {
+	if err != nil && s.uploadError == "" {
+		b.log.Warn("an upload waits for the store", "in", s.place.String(), "error", err)
+	}
+	if err != nil || !s.failing {
+		b.publishUploadError(s, err)
+	}
+}
+
+func (b *backups) publishUploadError(s *backupSeries, err error) {
+	var cause string
+	if err != nil {
+		cause, _, _ = strings.Cut(err.Error(), "\n")
+	}
+	b.publishBackups(func() { s.uploadError = strings.ToValidUTF8(cause[:min(len(cause), snaplog.MaxErrorBytes)], "") })
 }
 
 // publishBackups makes a change to a series, and updates the facts and the metrics. The place that is furthest behind gives the time,
@@ -278,14 +296,15 @@ func (b *backups) publishBackups(change func()) {
 	defer schedule.mu.Unlock()
 	change()
 	var facts BackupFacts
-	var others, atMs int64
+	var others, removed, atMs int64
 	behind := schedule.series[0]
 	for _, s := range schedule.series {
 		if s.newest.TakenAt.Before(behind.newest.TakenAt) {
 			behind = s
 		}
 		facts.UploadError, facts.Others = cmp.Or(facts.UploadError, s.uploadError), cmp.Or(facts.Others, s.others)
-		others += s.others.Count
+		facts.Removed = cmp.Or(facts.Removed, s.removed)
+		others, removed = others+s.others.Count, removed+s.removed.Count
 	}
 	if behind.uploads {
 		facts.Bucket = behind.place.String()
@@ -295,6 +314,7 @@ func (b *backups) publishBackups(change func()) {
 	}
 	schedule.lastSuccess.Set(float64(atMs / 1000))
 	schedule.others.Set(float64(others))
+	schedule.removed.Set(float64(removed))
 	schedule.uploadFailing.Set(float64(min(1, len(facts.UploadError))))
 	b.peers.facts.update(func(f *Facts) { f.BackupAtMs, f.BackupBytes, f.Backups = atMs, behind.newest.Bytes, facts })
 }

@@ -90,6 +90,10 @@ type Config struct {
 	BackupKeepBytes int64
 	// BackupBucket receives backups like BackupDir, with or without it. BackupKeepBytes does not apply to it.
 	BackupBucket BackupBucket
+	// BackupBucketRotates leaves the deletion of old backups in the bucket to its lifecycle rule.
+	BackupBucketRotates bool
+	// BackupCompress compresses scheduled backups with zstd, before any encryption.
+	BackupCompress bool
 	// EncryptBackup returns a writer that encrypts a scheduled backup into w, in the format of age. With nil, backups are plain.
 	EncryptBackup func(w io.Writer) (io.WriteCloser, error)
 

@@ -54,6 +54,7 @@ var nodeChecks = []struct {
 	{"backups_of_other_cluster", eachNode("emergencies/started-empty.md", (*clusterView).otherBackups)},
 	{"backup_upload_failing", eachNode("tasks/backup.md", (*clusterView).uploadFailing)},
 	{"backup_old", eachNode("tasks/backup.md", (*clusterView).backupOld)},
+	{"backups_of_removed_node", (*clusterView).removedBackups},
 	{"invalid_signatures", eachNode("emergencies/failed-deliveries.md", (*clusterView).invalidSignatures)},
 	{"clock_off", eachNode("emergencies/wrong-clocks.md", (*clusterView).clockOff)},
 }

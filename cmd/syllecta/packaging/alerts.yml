@@ -169,6 +169,14 @@ groups:
           summary: "{{ $labels.instance }} finds backups of another cluster under its name. Was its data lost?"
           runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/started-empty.md
 
+      - alert: SyllectaBackupsOfRemovedNode
+        expr: max by (job) (syllecta_backups_of_removed_nodes) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.job }} has backups of a removed node, which no node deletes."
+          runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/backup.md#backups-of-a-removed-node
+
       - alert: SyllectaBackupOld
         expr: time() - syllecta_backup_last_success_timestamp_seconds > 2 * syllecta_backup_interval_seconds
         for: 10m

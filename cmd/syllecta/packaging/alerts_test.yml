@@ -368,6 +368,22 @@ tests:
               summary: node1 finds backups of another cluster under its name. Was its data lost?
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/started-empty.md
 
+  - name: BackupsOfRemovedNode
+    interval: 1m
+    input_series:
+      - {series: 'syllecta_backups_of_removed_nodes{job="bad", instance="node1"}', values: 1+0x40}
+      - {series: 'syllecta_backups_of_removed_nodes{job="bad", instance="node2"}', values: 1+0x40}
+      - {series: 'syllecta_backups_of_removed_nodes{job="good", instance="node1"}', values: 1 1 0+0x38}
+    alert_rule_test:
+      - {alertname: SyllectaBackupsOfRemovedNode, eval_time: 4m, exp_alerts: []}
+      - alertname: SyllectaBackupsOfRemovedNode
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: ticket, job: bad}
+            exp_annotations:
+              summary: bad has backups of a removed node, which no node deletes.
+              runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/backup.md#backups-of-a-removed-node
+
   - name: BackupOld
     interval: 1m
     input_series:

@@ -229,6 +229,8 @@ var badValues = []struct{ name, value string }{
 	{"s3-endpoint", "store.example:9000"},
 	{"s3-region", strings.Repeat("x", maxTextBytes+1)},
 	{"s3-instance-role", "maybe"},
+	{"backup-bucket-rotates", "daily"},
+	{"backup-compress", "zstd"},
 	{"backup-keep", "0"},
 	{"backup-keep", "10001"},
 	{"backup-keep-bytes", "-1"},

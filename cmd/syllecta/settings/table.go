@@ -170,6 +170,8 @@ func (n *Node) table() []setting {
 		integer("backup-keep-bytes", "bytes", 0, 0, 1<<50,
 			"limit of all backups in backup-dir together, of which the newest always stays; 0 lets them take as much of the data's disk as they leave free",
 			&n.Cluster.BackupKeepBytes),
+		toggle("backup-bucket-rotates", "delete no backup in the bucket, because a lifecycle rule does that", &n.Cluster.BackupBucketRotates),
+		toggle("backup-compress", "compress scheduled backups with zstd", &n.Cluster.BackupCompress),
 		{
 			name: "backup-encrypt-to", unit: "key", list: true, set: n.setBackupRecipients, shown: shownIf(parseRecipients),
 			allowed: "a public key of age, as age-keygen -y prints it, and never a secret key; several are repeated or separated by commas",

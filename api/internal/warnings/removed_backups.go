@@ -1,0 +1,22 @@
+package warnings
+
+import (
+	"fmt"
+
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/cluster"
+)
+
+// removedBackups warns once of the backups that several nodes find in a shared place.
+func (v *clusterView) removedBackups() []types.Warning {
+	seen := map[cluster.RemovedBackups]bool{}
+	return eachNode("tasks/backup.md", func(_ *clusterView, n *cluster.NodeStatus) (text string, fails bool) {
+		r := n.Backups.Removed
+		if r.Count == 0 || seen[r] {
+			return "", false
+		}
+		seen[r] = n.Reachable
+		return fmt.Sprintf("finds backups of removed nodes (%s) in %s, which no node deletes. It finds %d, of which the newest is %s. "+
+			"This warning ends when they are moved or deleted", r.Nodes, r.Place, r.Count, r.Newest), false
+	})(v)
+}
