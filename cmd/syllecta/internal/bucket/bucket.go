@@ -8,11 +8,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"net/url"
 	"os"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/minio/minio-go/v7"
@@ -23,8 +23,6 @@ import (
 const (
 	scheme          = "s3://"
 	defaultEndpoint = "https://s3.amazonaws.com"
-	// attempts is how often a request is sent before it has failed.
-	attempts = 3
 	// maxObjects bounds a listing.
 	maxObjects = 200_000
 )
@@ -85,12 +83,20 @@ func ParseEndpoint(text string) (*url.URL, error) {
 
 // Bucket is a prefix in a bucket. It is safe for concurrent use.
 type Bucket struct {
-	at     Location
-	client *minio.Core
-	// patience bounds a request, and a read of an object. partPatience bounds a request that carries partBytes.
+	at       Location
+	endpoint *url.URL
+	keys     *keys
+	creds    *credentials.Credentials
+	region   string                     // "" if the store is asked
+	client   atomic.Pointer[minio.Core] // replaced when the store names another region
+	// overflows counts the uploads that needed too many parts. Each one doubles the size of later parts.
+	overflows atomic.Int32
+	// patience bounds a request, and a read of an object. partPatience bounds a request that carries partBytes, and the
+	// time in which a transfer is repeated without progress.
 	patience, partPatience time.Duration
 	partBytes              int
 	grace                  time.Duration // see abortGrace
+	pause                  time.Duration // before a step of a transfer is repeated
 }
 
 // New returns the bucket at a prefix. It sends no request.
@@ -99,16 +105,22 @@ func New(at Location, o Options) (*Bucket, error) {
 	if err != nil {
 		return nil, err
 	}
-	client, err := minio.NewCore(endpoint.Host, &minio.Options{
-		Creds:      credentials.New(&keys{instanceRole: o.InstanceRole}),
-		Secure:     endpoint.Scheme == "https",
-		Region:     cmp.Or(o.Region, os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION")),
-		MaxRetries: attempts,
-	})
-	if err != nil {
-		return nil, fmt.Errorf("the endpoint of the store: %w", err)
+	b := &Bucket{
+		at: at, endpoint: endpoint, keys: &keys{instanceRole: o.InstanceRole},
+		region:   cmp.Or(o.Region, os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION")),
+		patience: time.Minute, partPatience: 5 * time.Minute, partBytes: PartBytes, grace: abortGrace, pause: time.Second,
 	}
-	return &Bucket{at: at, client: client, patience: time.Minute, partPatience: 5 * time.Minute, partBytes: PartBytes, grace: abortGrace}, nil
+	b.creds = credentials.New(b.keys)
+	return b, b.useRegion(b.region)
+}
+
+func (b *Bucket) useRegion(region string) error {
+	client, err := minio.NewCore(b.endpoint.Host, &minio.Options{Creds: b.creds, Secure: b.endpoint.Scheme == "https", Region: region})
+	if err != nil {
+		return fmt.Errorf("the endpoint of the store: %w", err)
+	}
+	b.client.Store(client)
+	return nil
 }
 
 // String returns the URL of the prefix.
@@ -120,8 +132,8 @@ func (b *Bucket) URL(name string) string { return b.String() + "/" + name }
 // List returns the size of each object directly below the prefix, by name.
 func (b *Bucket) List(ctx context.Context) (map[string]int64, error) {
 	sizes, prefix := map[string]int64{}, b.at.key("")
-	err := request(ctx, b.patience, func(ctx context.Context) error {
-		for o := range b.client.ListObjectsIter(ctx, b.at.Bucket, minio.ListObjectsOptions{Prefix: prefix, FetchOwner: new(false)}) {
+	err := b.request(ctx, b.patience, func(ctx context.Context) error {
+		for o := range b.client.Load().ListObjectsIter(ctx, b.at.Bucket, minio.ListObjectsOptions{Prefix: prefix, FetchOwner: new(false)}) {
 			if o.Err != nil {
 				return o.Err
 			}
@@ -142,47 +154,13 @@ func (b *Bucket) List(ctx context.Context) (map[string]int64, error) {
 
 // Delete removes an object. It is no error if there is none.
 func (b *Bucket) Delete(ctx context.Context, name string) error {
-	err := request(ctx, b.patience, func(ctx context.Context) error {
-		return b.client.RemoveObject(ctx, b.at.Bucket, b.at.key(name), minio.RemoveObjectOptions{})
+	err := b.request(ctx, b.patience, func(ctx context.Context) error {
+		return b.client.Load().RemoveObject(ctx, b.at.Bucket, b.at.key(name), minio.RemoveObjectOptions{})
 	})
-	if err != nil {
+	if err != nil && lasting(err) {
+		return fmt.Errorf("delete a backup (if the bucket forbids that, set --backup-bucket-rotates): %w: %s", err, b.URL(name))
+	} else if err != nil {
 		return fmt.Errorf("delete %s: %w", b.URL(name), err)
 	}
 	return nil
-}
-
-// request calls send with a deadline.
-func request(ctx context.Context, patience time.Duration, send func(context.Context) error) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, patience, silence(patience))
-	defer cancel()
-	return explain(ctx, send(ctx))
-}
-
-func silence(patience time.Duration) error {
-	return fmt.Errorf("the store did not answer within %s", patience)
-}
-
-// explain adds the cause to an error of the library.
-func explain(ctx context.Context, err error) error {
-	var response minio.ErrorResponse
-	switch {
-	case err == nil || err == io.EOF:
-		return err
-	case ctx.Err() != nil:
-		return context.Cause(ctx)
-	case errors.As(err, &response):
-		return refusal{response}
-	}
-	return err
-}
-
-// refusal is an error that the store has sent.
-type refusal struct{ minio.ErrorResponse }
-
-func (r refusal) Error() string {
-	return fmt.Sprintf("%s (%s)", strings.TrimSuffix(r.ErrorResponse.Error(), "."), r.Code)
-}
-
-func (r refusal) Is(target error) bool {
-	return target == fs.ErrNotExist && (r.Code == minio.NoSuchKey || r.Code == minio.NoSuchBucket)
 }

@@ -110,10 +110,10 @@ func newStore(t *testing.T, fault func(http.ResponseWriter, *http.Request) bool)
 func (s *store) open(t *testing.T, o Options) *Bucket {
 	t.Helper()
 	b, err := New(Location{"backups", "p"}, o)
-	if err != nil || b.client.EndpointURL().String() != s.url {
+	if err != nil || b.client.Load().EndpointURL().String() != s.url {
 		t.Fatalf("the client is not aimed at the mock: %v", err)
 	}
-	b.partBytes, b.grace = 4, time.Minute
+	b.partBytes, b.grace, b.pause = 4, time.Minute, time.Millisecond
 	return b
 }
 

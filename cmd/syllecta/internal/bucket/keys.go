@@ -10,6 +10,7 @@ import (
 	"os"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
@@ -32,6 +33,7 @@ var syntaxError = regexp.MustCompile(`^(key-value delimiter not found|empty key 
 type keys struct {
 	instanceRole bool
 	until        time.Time
+	source       atomic.Value // a string that tells errors where the credentials came from
 	// finding lets one search run at most, because the credential_process of a profile cannot be interrupted.
 	finding singleflight.Group
 }
@@ -62,17 +64,20 @@ func (k *keys) find() (credentials.Value, error) {
 		return v, errors.New("AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY must both be set")
 	}
 	if v.AccessKeyID != "" {
+		k.source.Store("AWS_ACCESS_KEY_ID")
 		return v, nil
 	}
 	network := &credentials.CredContext{Client: k.client()}
 	v, err := fromProfile(network)
 	switch {
 	case err != nil || v.AccessKeyID != "":
+		k.source.Store(profileSource())
 		return v, err
 	case !k.instanceRole:
-		return v, errors.New("there are no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_SHARED_CREDENTIALS_FILE, " +
-			"or allow the role of the machine with --s3-instance-role")
+		return v, fmt.Errorf("there are no credentials for %s: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_SHARED_CREDENTIALS_FILE, "+
+			"or allow the role of the machine with --s3-instance-role", profileSource())
 	}
+	k.source.Store("the machine's role")
 	if v, err = (&credentials.IAM{Endpoint: roleEndpoint()}).RetrieveWithCredContext(network); err != nil {
 		return v, fmt.Errorf("get the credentials of the machine's role: %w", err)
 	}
@@ -94,7 +99,17 @@ func fromProfile(network *credentials.CredContext) (credentials.Value, error) {
 		err.Error() == `section "default" does not exist`):
 		return credentials.Value{}, nil
 	}
-	return v, fmt.Errorf("the AWS profile %s: %w", cmp.Or(profile, "default"), err)
+	return v, fmt.Errorf("%s: %w", profileSource(), err)
+}
+
+// profileSource names the profile, and the files in which the library looks for it.
+func profileSource() string {
+	dir := cmp.Or(os.Getenv("HOME"), "~") + "/.aws/"
+	files, config := cmp.Or(os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), dir+"credentials"), cmp.Or(os.Getenv("AWS_CONFIG_FILE"), dir+"config")
+	if _, err := os.Stat(config); err == nil {
+		files += " and " + config
+	}
+	return "the AWS profile " + cmp.Or(os.Getenv("AWS_PROFILE"), "default") + " in " + files
 }
 
 // client returns the client for all requests for credentials. Without the setting it sends none: even a profile can ask for one,
