@@ -13,7 +13,6 @@ import (
 	"syscall"
 
 	"github.com/spf13/cobra"
-	_ "golang.org/x/crypto/x509roots/fallback" // the container image has no CA certificates
 	"golang.org/x/term"
 
 	"github.com/syllecta/syllecta/api"
@@ -42,6 +41,7 @@ func main() {
 	if len(os.Args) > 1 && os.Args[1] == "server" {
 		server.RelaxTimers()
 	}
+	trustPublicRoots(systemBundles)
 	t := processTerminal()
 	os.Exit(cli.Execute(t, newRoot(t), os.Args[1:]))
 }

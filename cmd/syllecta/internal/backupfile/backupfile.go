@@ -24,6 +24,8 @@ type Options struct {
 	Identities func() ([]age.Identity, error)
 	// SpoolDir is set by a caller that reads the backup more than once. A stream is kept there meanwhile.
 	SpoolDir string
+	// SpoolBesideData says that a node keeps its data in SpoolDir, so the stream must not fill that disk.
+	SpoolBesideData bool
 	// Store is for a name that begins with s3://.
 	Store bucket.Options
 }
@@ -59,7 +61,7 @@ func Open(ctx context.Context, name string, o Options) (*File, error) {
 		if err != nil {
 			return nil, errors.Join(err, source.Close())
 		}
-		source = spooled
+		source, spooled.besideData = spooled, o.SpoolBesideData
 	}
 	f := &File{Name: name, ctx: ctx, source: source, sourceSize: size, identities: o.Identities}
 	if f.content, err = unpack(source, o.Identities); err != nil {

@@ -7,6 +7,7 @@ import (
 	"os"
 
 	"filippo.io/age"
+	"golang.org/x/sys/unix"
 )
 
 // spool keeps a stream while it is read, so that it can be read again. Its file has no name, and is encrypted to a key that only
@@ -18,6 +19,9 @@ type spool struct {
 	key     *age.X25519Identity
 	keeping io.WriteCloser // nil after the first Seek
 	again   io.Reader
+
+	besideData bool
+	kept       uint64 // bytes
 }
 
 func newSpool(source io.ReadCloser, dir string) (_ *spool, err error) {
@@ -46,6 +50,10 @@ func (s *spool) Read(p []byte) (int, error) {
 		return s.again.Read(p)
 	}
 	n, err := s.source.Read(p)
+	var disk unix.Statfs_t
+	if s.kept += uint64(n); s.besideData && unix.Statfs(s.dir, &disk) == nil && uint64(disk.Bavail)*uint64(disk.Bsize) < 2*s.kept {
+		return 0, s.failed(errors.New("the node needs twice the backup's size free beside it"))
+	}
 	if _, err := s.keeping.Write(p[:n]); err != nil {
 		return 0, s.failed(err)
 	}

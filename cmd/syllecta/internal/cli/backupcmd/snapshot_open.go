@@ -49,7 +49,7 @@ func (r *backupReader) open(ctx context.Context, name string) (*backupfile.File,
 	// An identity may come from a pipe, which can be read only once.
 	o := backupfile.Options{Stdin: r.t.In, Identities: sync.OnceValues(r.identities), Store: r.store.Options}
 	if r.again {
-		o.SpoolDir = r.spoolDir()
+		o.SpoolDir, o.SpoolBesideData = spoolDir(r.t.Env, "/var/tmp", os.TempDir()) // /tmp is memory on many systems
 	}
 	if start := time.Now(); name != backupfile.StandardInput && !bucket.IsURL(name) { // the command before the pipe may be asking for a passphrase
 		defer r.t.StartMeter(func(time.Duration) string {
@@ -102,11 +102,16 @@ func (r *backupReader) identities() (all []backupfile.Identity, err error) {
 	return all, nil
 }
 
-// spoolDir prefers /var/tmp, because /tmp is memory on many systems.
-func (r *backupReader) spoolDir() string {
-	dir := "/var/tmp"
-	if unix.Access(dir, unix.W_OK) != nil {
-		dir = os.TempDir()
+// spoolDir returns TMPDIR, or the first of the usual directories that is writable. A container with a read-only root has only its
+// node's data directory.
+func spoolDir(env func(string) string, usual ...string) (dir string, besideData bool) {
+	if dir = env("TMPDIR"); dir != "" {
+		return dir, false
 	}
-	return cmp.Or(r.t.Env("TMPDIR"), dir)
+	for _, dir = range usual {
+		if unix.Access(dir, unix.W_OK) == nil {
+			return dir, false
+		}
+	}
+	return cmp.Or(env("SYLLECTA_DATA_DIR"), dir), true
 }
