@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"slices"
 	"strings"
-
-	"github.com/hashicorp/raft"
 )
 
 // maxNamedNodes bounds RemovedBackups.Nodes, which every reply to a ping carries.
@@ -18,15 +16,26 @@ type RemovedBackups struct {
 	Place, Nodes, Newest string
 }
 
+func (b *backups) removedIDs() (ids []string) {
+	if d := b.roster.directory(); d != nil {
+		for _, m := range d.Members() {
+			if m.Removed() {
+				ids = append(ids, m.NodeID)
+			}
+		}
+	}
+	return ids
+}
+
 // ofRemovedNodes picks from the backups of a place, which are sorted by age. It includes those from before a recovery.
 func (b *backups) ofRemovedNodes(s *backupSeries, all []StoredBackup, clusterID string) (removed RemovedBackups) {
-	if s.uploads && b.cfg.BackupBucketRotates || len(s.servers) == 0 {
+	if s.uploads && b.cfg.BackupBucketRotates {
 		return removed
 	}
 	var ids []string
 	for _, found := range all {
 		id := cmp.Or(found.nodeID, strings.TrimPrefix(found.maker, b.cfg.ClusterName+"-"))
-		if originOf(found.ClusterID) != originOf(clusterID) || !b.roster.isRemoved(raft.ServerID(id)) {
+		if originOf(found.ClusterID) != originOf(clusterID) || !slices.Contains(s.removedIDs, id) {
 			continue
 		}
 		if len(ids) < maxNamedNodes && !slices.Contains(ids, id) {

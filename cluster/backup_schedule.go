@@ -12,7 +12,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/syllecta/syllecta/cluster/internal/snaplog"
@@ -72,10 +71,10 @@ type backupSchedule struct {
 
 // backupSeries are the backups in one place. Each has a loop of its own, so that a store that hangs delays no backup on the disk.
 type backupSeries struct {
-	place   backupPlace
-	uploads bool
-	failing bool          // the last backup failed, and the failure was logged
-	servers []raft.Server // the members at the last listing
+	place      backupPlace
+	uploads    bool
+	failing    bool     // the last backup failed, and the failure was logged
+	removedIDs []string // the removed nodes at the last listing
 
 	newest      StoredBackup
 	others      OtherBackups
@@ -162,7 +161,7 @@ func (b *backups) awaitBackup(ctx context.Context, s *backupSeries, pause time.D
 		case <-due:
 			return true
 		case <-time.After(backupRetry):
-			if s.others.Count+s.removed.Count > 0 || !slices.Equal(s.servers, b.roster.servers()) {
+			if s.others.Count+s.removed.Count > 0 || !slices.Equal(s.removedIDs, b.removedIDs()) {
 				_, _ = b.survey(ctx, s) // the next backup reports an error
 			}
 		}
@@ -247,7 +246,7 @@ func (b *backups) survey(ctx context.Context, s *backupSeries) (own []StoredBack
 			"if data was lost, restore the newest; the node never deletes them, and warns until they are moved or deleted",
 			"in", others.Place, "count", others.Count, "newest", others.Newest, "theirCluster", others.ClusterID, "cluster", clusterID)
 	}
-	s.servers = b.roster.servers()
+	s.removedIDs = b.removedIDs()
 	removed := b.ofRemovedNodes(s, all, clusterID)
 	b.publishBackups(func() { s.newest, s.others, s.removed = newest, others, removed })
 	return own, nil

@@ -38,9 +38,10 @@ func writeThrough(w io.Writer, layer func(io.Writer) (io.WriteCloser, error), wr
 	return inner.Close()
 }
 
-// compressBackup starts no goroutine and has a small window, which leaves the other cores and the memory to requests.
+// compressBackup starts no goroutine and has a small window, which leaves the other cores and the memory to requests. The last option
+// shrinks text without repetitions, such as base64.
 func compressBackup(w io.Writer) (io.WriteCloser, error) {
-	return zstd.NewWriter(w, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(1<<20))
+	return zstd.NewWriter(w, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(1<<20), zstd.WithAllLitEntropyCompression(true))
 }
 
 // yielding returns a writer into w that fails when the node needs the backup's memory or disk space for claims.

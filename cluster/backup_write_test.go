@@ -7,6 +7,7 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/klauspost/compress/zstd"
@@ -133,6 +134,12 @@ func TestBackupsOfARemovedNode(t *testing.T) {
 	waitFor(t, "the removal", func() bool {
 		_, _ = waitForLeader(t, leader, followers[1]).RemoveNode(t.Context(), gone, RemoveOptions{Force: true})
 		return leader.roster.isRemoved(followers[0].roster.self)
+	})
+	synctest.Test(t, func(t *testing.T) {
+		b, s := backupsOf(leader, places[1])
+		if b.awaitBackup(t.Context(), s, backupRetry+time.Second); s.removed.Count != 1 {
+			t.Error("the warning waits for the next backup")
+		}
 	})
 	for i, want := range []int64{1, 1, 0} {
 		b, s := backupsOf(leader, places[i])
