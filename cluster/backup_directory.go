@@ -73,9 +73,6 @@ func (d *backupDirectory) makeRoom(ctx context.Context, own []StoredBackup) { _ 
 
 // save writes a file, verifies it, and then gives it its name.
 func (d *backupDirectory) save(ctx context.Context, info BackupInfo, write func(io.Writer) error) (string, error) {
-	if err := os.MkdirAll(d.cfg.BackupDir, 0o700); err != nil { // the node may have started on a full disk
-		return "", err
-	}
 	f, err := os.CreateTemp(d.cfg.BackupDir, unfinishedBackup(info.ClusterName, info.NodeID)) // mode 0600
 	if err != nil {
 		return "", err

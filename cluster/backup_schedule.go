@@ -71,6 +71,7 @@ type backupSchedule struct {
 
 // backupSeries are the backups in one place. Each has a loop of its own, so that a store that hangs delays no backup on the disk.
 type backupSeries struct {
+	yielded    bool // the last backup ended for a new shortage
 	place      backupPlace
 	uploads    bool
 	failing    bool     // the last backup failed, and the failure was logged
@@ -143,7 +144,7 @@ func (b *backups) runSeries(ctx context.Context, s *backupSeries) {
 		switch {
 		case !takenAt.IsZero(): // also if the rotation has failed, which more backups would not mend
 			pause = b.dueAfter(takenAt)
-		case errors.Is(err, ErrStorageFull):
+		case errors.Is(err, ErrStorageFull) && !errors.Is(err, ErrMemoryFull):
 			pause = min(backupFullRetry, b.cfg.BackupEvery)
 		default:
 			pause = min(backupRetry, b.cfg.BackupEvery)

@@ -11,6 +11,9 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
+// smallUploadBytes is the memory that an upload may always take, so that a node with full memory still makes backups.
+const smallUploadBytes = 16 << 20
+
 var errBackupYields = errors.New("the backup gave way to the node's work")
 
 // writeScheduled compresses and encrypts while it writes, so that no plain byte reaches a place.
@@ -51,17 +54,20 @@ func (b *backups) yielding(s *backupSeries, w io.Writer) (io.Writer, error) {
 		b.state.glance(func(m *fsm.Machine) { results = int64(m.RecordBytes()) })
 		// The store compresses results, so they count in full. Its size stands for their keys and for the events.
 		need := upload.Expect(results+b.disk.store.Load(), func(err error) { b.reportWait(s, err) })
-		if b.cfg.memory().plus(need).Reaches(MemoryFullPercent) {
+		if need > smallUploadBytes && b.cfg.memory().plus(need).Reaches(memorySpentPercent) {
 			runtime.GC() // the measurement may still include the last upload
 		}
-		if m := b.cfg.memory(); m.plus(need).Reaches(MemoryFullPercent) {
+		if m := b.cfg.memory(); need > smallUploadBytes && m.plus(need).Reaches(memorySpentPercent) {
 			return nil, fmt.Errorf("%w: it needs %d MiB of memory, and the node uses %d of its %d MiB", errBackupYields, need>>20, m.Used>>20, m.Budget>>20)
 		}
 	}
 	besideData, before := !s.uploads && onOneDisk(b.cfg.BackupDir, b.cfg.DataDir), b.peers.facts.get().Room.shortage()
+	mayYield := !s.yielded // a cluster that lives at its floor would never finish a backup
+	s.yielded = false
 	return &spaceCheckedWriter{w: w, room: func(bytes int64) error {
 		// The captured state keeps all that was deleted since. A shortage that is older than the backup has another cause.
-		if now := b.peers.facts.get().Room.shortage(); now > before {
+		if now := b.peers.facts.get().Room.shortage(); now > before && mayYield {
+			s.yielded = true
 			return fmt.Errorf("%w: %w", errBackupYields, now.err())
 		}
 		if besideData {

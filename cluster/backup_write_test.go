@@ -108,9 +108,10 @@ func TestBackupYields(t *testing.T) {
 		}
 	}
 
-	// The disk fills during the first upload, and is still full during the second.
+	// The disk fills during the first and the second upload, and is still full during the third.
 	b.peers = &peers{facts: new(ownFacts)}
-	for _, want := range []error{errBackupYields, nil} {
+	for i, want := range []error{errBackupYields, nil, nil} {
+		b.peers.facts.update(func(f *Facts) { f.Room.DiskFull = i == 2 })
 		w, _ := b.yielding(s, io.Discard)
 		b.peers.facts.update(func(f *Facts) { f.Room.DiskFull = true })
 		if _, err := w.Write([]byte("x")); !errors.Is(err, want) {

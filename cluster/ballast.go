@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -42,11 +43,16 @@ type ballast struct {
 	mu      sync.Mutex // held while the file is made or removed
 	notYet  time.Time  // no attempt to reserve before this
 	refused string     // why it could not be reserved the last time
+
+	freedAtStart, forStart int64 // bytes; see reserveNextStart, which only housekeep calls
 }
 
 // openBallast finds the ballast of an earlier process. It keeps a complete one and removes an incomplete one.
 func openBallast(dir string, log *slog.Logger) (*ballast, error) {
 	b := &ballast{path: filepath.Join(dir, ballastFile), log: log}
+	if info, err := os.Stat(b.startPath()); err == nil {
+		b.freedAtStart = info.Size()
+	}
 	var s unix.Stat_t
 	err := unix.Stat(b.path, &s)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -158,14 +164,23 @@ func (b *ballast) freeSpace() {
 // to the log.
 func (b *ballast) spent() bool { return b.short.Load() }
 
-// reserveNextStart keeps the space that the next start needs to open its store, because the ballast may be spent by then. The file
-// lies in the directory that each start empties. A node without the file only lacks that protection.
-func (n *Node) reserveNextStart() {
-	if n.disk.ballast == nil {
+// reserveNextStart keeps the space that the next start needs to open its store, because the ballast may be spent by then. Without
+// the ballast, the log needs the free space, so the node takes back only what its own start has freed. It may be called on nil.
+func (b *ballast) reserveNextStart(free int64) {
+	if b == nil {
 		return
 	}
-	space, reserve := n.disk.space(), ballast{path: filepath.Join(n.cfg.DataDir, liveRowsDir, ballastFile)}
-	if err := reserve.make(min(ballastSize(space.Total)/startShare, space.Free-space.Free/4)); err != nil {
-		n.log.Debug("cannot reserve disk space for the next start", "error", err)
+	size := cmp.Or(b.held.Load()/startShare, min(b.freedAtStart, free-free/4))
+	if b.freedAtStart = 0; size <= b.forStart {
+		return
 	}
+	b.forStart = size
+	if err := (&ballast{path: b.startPath()}).make(size); err != nil {
+		b.log.Debug("cannot reserve disk space for the next start", "error", err)
+	}
+}
+
+// startPath lies in the directory that each start empties.
+func (b *ballast) startPath() string {
+	return filepath.Join(filepath.Dir(b.path), liveRowsDir, ballastFile)
 }

@@ -35,7 +35,7 @@ func (n *Node) advanceDeletions(ctx context.Context) {
 			if err == nil && step != nil {
 				start = start.Add(n.awaitRoom(ctx, step, &debts))
 				search, err = n.commitStep(ctx, step, search)
-				debts.last = n.applied.get()
+				debts.last, debts.lastAt = n.applied.get(), time.Now()
 			}
 			pause := time.Since(start)
 			if err != nil {

@@ -45,6 +45,13 @@ func (e memoryFull) Error() string { return string(e) }
 
 func (memoryFull) Is(target error) bool { return target == ErrMemoryFull || target == ErrStorageFull }
 
+// diskSpent is an ErrDiskSpent with another text for the client.
+type diskSpent string
+
+func (e diskSpent) Error() string { return string(e) }
+
+func (diskSpent) Unwrap() error { return ErrDiskSpent }
+
 // Reason is the machine-readable part of a Refusal.
 type Reason string
 

@@ -76,6 +76,8 @@ type Node struct {
 	telling   sync.Mutex                 // see tellRaft
 	followers map[raft.ServerID]progress // as keepLog saw them last
 
+	lastAtStart uint64 // the log's last index when raft started
+
 	ctx      context.Context // of the loops
 	stop     context.CancelFunc
 	tasks    tasks    // short ones
@@ -152,7 +154,7 @@ func assemble(cfg Config, p deps) (*Node, error) {
 	}
 	n.roster.raft.Store(n.raft)
 	n.snapshots.Serve()
-	n.reserveNextStart()
+	n.lastAtStart = n.raft.LastIndex()
 	n.transport.Attach(n.raft)
 	n.strain.raft = n.raft
 	n.makeParts(p, notify)
@@ -352,6 +354,7 @@ func (n *Node) housekeep(ctx context.Context) {
 	for {
 		n.disk.measureStore(n.State.rows.Load())
 		n.disk.check()
+		n.disk.ballast.reserveNextStart(n.disk.free.Load())
 		n.checkRemoved()
 		n.keepLog()
 		n.planSnapshot()

@@ -68,7 +68,7 @@ func (q *requests) refuseNew(ctx context.Context, calls []Call, short shortage) 
 			return short.err()
 		case fsm.EraseEvents: // its caller takes the steps, so its caller must wait
 			if deletionRoom(q.room.freeOfMajority(), q.room.disk.total.Load(), q.peers.facts.get()) <= 0 {
-				return ErrStorageFull
+				return diskSpent("too little disk space is free to erase events; free some, and repeat the erasure")
 			}
 		case fsm.Claim:
 			if q.state.MayGrant(Call{Command: cmd}) > 0 { // without Wait: a waiter gets a result, or takes a holder's place

@@ -3,6 +3,9 @@ package cluster
 import (
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 func TestStepsWaitForRoomOnEveryMember(t *testing.T) {
@@ -22,7 +25,7 @@ func TestStepsWaitForRoomOnEveryMember(t *testing.T) {
 		"away, with room for some": {kept + 5*step, total, floor, true, 5, 0, "must catch up"},
 		"away, with ample room":    {50 << 30, total, floor, true, 100, 100, ""},
 		"above a low floor":        {8 * step, total, step, false, 7, 7, "n2 has too little"},
-		"never heard from":         {0, 0, 0, true, 100, 100, ""},
+		"no measured disk":         {0, 0, 0, true, 100, 100, ""},
 	} {
 		members := []peerStatus{
 			{reply: PingReply{ID: "n2", DiskFree: c.free, DiskTotal: c.total, Facts: Facts{DiskFloor: c.floor}}},
@@ -43,5 +46,14 @@ func TestStepsWaitForRoomOnEveryMember(t *testing.T) {
 				t.Errorf("%s: %d steps, and then %q; want %d and %q", name, steps, why, want, c.why)
 			}
 		}
+	}
+}
+
+func TestStepsThatAMemberHasReportedAreNoDebt(t *testing.T) {
+	t.Parallel()
+	debts := stepDebts{bytes: map[raft.ServerID]int64{"n2": 1 << 40}, last: 7, lastAt: time.Now().Add(-time.Hour)}
+	away := peerStatus{reply: PingReply{ID: "n2", Applied: 7, DiskFree: 1 << 30, DiskTotal: 4 << 30}, asked: time.Now(), gone: true}
+	if why := debts.take(1<<20, []peerStatus{away}); why != "" {
+		t.Error(why)
 	}
 }

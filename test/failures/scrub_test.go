@@ -27,7 +27,7 @@ const (
 )
 
 // TestErasedBytesLeaveTheDisk: one node runs throughout, one restarts between the erasure and its scrub, and one is down until the
-// others' snapshots have replaced the log with the erasure.
+// others have dropped their logs.
 func TestErasedBytesLeaveTheDisk(t *testing.T) {
 	testcluster.Long(t)
 	t.Parallel()
@@ -90,6 +90,11 @@ func TestErasedBytesLeaveTheDisk(t *testing.T) {
 	testcluster.Eventually(t, "the scrub names the member that it waits for", func() bool {
 		return strings.Contains(restarted.LogText(), scrubWaits)
 	}, restarted.LogTail)
+	testcluster.Eventually(t, "the log has left that member behind", func() bool {
+		c.AwaitCheckpoints(t, acme.Key)
+		return restarted.Metric(scrubDueMetric) == 0
+	}, restarted.LogTail)
+	awaitScrubs(c, t)
 	down.Restart()
 	c.WaitConverged()
 	awaitScrubs(c, t)

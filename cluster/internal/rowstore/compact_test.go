@@ -60,10 +60,11 @@ func TestCheckpointWaitsForRoomToFlush(t *testing.T) {
 		s := newSmallDisk(t).open()
 		fill(s.DB, store.KindPayload, 0, 10)
 		s.size.Store(1000)
+		s.options.FreeSpace = func() {}
 		if err := s.Checkpoint("copy"); !errors.Is(err, syscall.ENOSPC) {
 			t.Errorf("without room: %v", err)
 		}
-		s.size.Store(1 << 30)
+		s.options.FreeSpace = func() { s.size.Store(1 << 30) }
 		checkpoint(t, s.DB, "copy")
 	})
 }

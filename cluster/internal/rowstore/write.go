@@ -54,6 +54,9 @@ func (d *DB) Checkpoint(dir string) (err error) {
 	defer store.Catch(&err)
 	d.enter(d.life)
 	defer d.leave()
+	if !d.canFlush(d.space()) && d.options.FreeSpace != nil {
+		d.options.FreeSpace() // a checkpoint frees the log, which is worth the reserve
+	}
 	if !d.canFlush(d.space()) {
 		return fmt.Errorf("write a checkpoint of results and events: %w", syscall.ENOSPC)
 	}

@@ -91,7 +91,8 @@ func (r refusal) Error() string {
 	if r.elsewhere() {
 		message = "the bucket needs --s3-region " + r.Region
 	}
-	return fmt.Sprintf("%s (%s); asked in region %s with the keys of %s", message, r.Code, r.asked, r.keys)
+	// The store's message comes last, because a warning cuts a long text off.
+	return fmt.Sprintf("%s in region %s with the keys of %s: %s", r.Code, r.asked, r.keys, message)
 }
 
 func (r refusal) Is(target error) bool {
