@@ -92,7 +92,7 @@ func (r refusal) Error() string {
 		message = "the bucket needs --s3-region " + r.Region
 	}
 	// The store's message comes last, because a warning cuts a long text off.
-	return fmt.Sprintf("%s in region %s with the keys of %s: %s", r.Code, r.asked, r.keys, message)
+	return fmt.Sprintf("asked in region %s with the keys of %s: %s (%s)", r.asked, r.keys, message, r.Code)
 }
 
 func (r refusal) Is(target error) bool {
