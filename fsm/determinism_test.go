@@ -24,7 +24,7 @@ func randomCommands(rng *rand.Rand, n int) []step {
 			tr.model.now = tr.m.clockMs
 			tr.skipAudit()
 		} else if err := tr.do(s); err != nil {
-			panic(err)
+			panic(fmt.Errorf("step %d, %T%+[2]v: %w", i, s.cmd, err))
 		}
 		steps = append(steps, step{max(s.timestampMs, tr.m.clockMs), s.cmd})
 	}

@@ -82,12 +82,14 @@ func (o *model) changeUnseen(cmd Command) Result {
 
 func (o *model) putSession(s Session) Result {
 	old := o.control.sessions[s.ID]
+	forgotten := func(_ string, kept keptSession) bool { return o.wall() >= kept.changedAtMs+25*3_600_000 }
 	switch {
 	case o.level < Level5:
 		return Result{Outcome: NotFound}
-	case old.State >= s.State && o.wall() < old.changedAtMs+25*3_600_000, s.State == LinkUsed && o.control.links[s.ID] > o.wall():
+	case old.State >= s.State && !forgotten(s.ID, old), s.State == LinkUsed && o.control.links[s.ID] > o.wall():
 		return Result{Outcome: Conflict}
 	}
+	maps.DeleteFunc(o.control.sessions, forgotten) // they stay forgotten if the date goes back
 	o.control.sessions[s.ID] = keptSession{s, o.wall()}
 	return Result{Outcome: OK}
 }
