@@ -50,7 +50,7 @@ type ballast struct {
 // openBallast finds the ballast of an earlier process. It keeps a complete one and removes an incomplete one.
 func openBallast(dir string, log *slog.Logger) (*ballast, error) {
 	b := &ballast{path: filepath.Join(dir, ballastFile), log: log}
-	if info, err := os.Stat(b.startPath()); err == nil {
+	if info, err := os.Stat(b.startPath()); err == nil && os.Remove(b.startPath()) == nil {
 		b.freedAtStart = info.Size()
 	}
 	var s unix.Stat_t
@@ -180,7 +180,5 @@ func (b *ballast) reserveNextStart(free int64) {
 	}
 }
 
-// startPath lies in the directory that each start empties.
-func (b *ballast) startPath() string {
-	return filepath.Join(filepath.Dir(b.path), liveRowsDir, ballastFile)
-}
+// startPath is the file of reserveNextStart, which openBallast removes.
+func (b *ballast) startPath() string { return b.path + "-start" }
