@@ -15,6 +15,7 @@ func TestClaimWritesNoMoreThanItMust(t *testing.T) {
 	t.Parallel()
 	n := openNode(t, Config{BootstrapExpect: 1})
 	waitForLeader(t, n)
+	waitFor(t, "the entry in which the leader records itself", func() bool { return n.Directory().Member(n.ID()) != nil })
 	tenant := newTenant(t, n)
 	done := fsm.RecordID{Tenant: tenant, Scope: "orders", Key: "done"}
 	held := fsm.RecordID{Tenant: tenant, Scope: "orders", Key: "held"}
