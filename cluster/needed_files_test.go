@@ -143,7 +143,10 @@ func TestQuickCheckLooksOnlyAfterAChange(t *testing.T) {
 		}
 		log.err = nil
 	}
-	if f.close(); rests() || rests() {
-		t.Error("a check without a watch looked at nothing")
+	f.close()
+	for range 2 {
+		if rests() {
+			t.Error("a check without a watch looked at nothing")
+		}
 	}
 }
