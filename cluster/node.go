@@ -295,7 +295,7 @@ func raftConfig(cfg Config, id raft.ServerID, log hclog.Logger) *raft.Config {
 // run starts the node's loops.
 func (n *Node) run() {
 	ctx := n.ctx
-	duties := []func(context.Context){n.membership.reconcileMembers, n.room.handOver, n.advanceDeletions}
+	duties := []func(context.Context){n.membership.reconcileMembers, n.room.handOver, n.advanceDeletions, n.evictPayloads}
 	if n.cfg.OnLeader != nil {
 		duties = append(duties, func(ctx context.Context) { n.cfg.OnLeader(ctx, n) })
 	}

@@ -54,7 +54,7 @@ func (q *requests) Propose(ctx context.Context, calls ...Call) ([]fsm.Result, Re
 	return q.proposer.Propose(ctx, calls)
 }
 
-// refuseNew returns the shortage's error if a call would create something: a new lock, an incoming event, or a result without
+// refuseNew returns the shortage's error if a call would create something: a new lock, an event, or a result without
 // a lock. Only a linearizable read can tell whether a record exists. A result for a lock is accepted until the node would
 // die of it.
 func (q *requests) refuseNew(ctx context.Context, calls []Call, short shortage) error {
@@ -64,7 +64,7 @@ func (q *requests) refuseNew(ctx context.Context, calls []Call, short shortage) 
 	var saved int64
 	for _, c := range calls {
 		switch cmd := fsm.Bare(c.Command).(type) {
-		case fsm.AcceptEvent:
+		case fsm.AcceptEvent, fsm.ReplayTo:
 			return short.err()
 		case fsm.EraseEvents: // its caller takes the steps, so its caller must wait
 			if deletionRoom(q.room.freeOfMajority(), q.room.disk.total.Load(), q.peers.facts.get()) <= 0 {

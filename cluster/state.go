@@ -321,6 +321,12 @@ func (s *State) AwaitingEvents(id fsm.SourceID) (a fsm.AwaitingEvents) {
 	return a
 }
 
+// EventAt returns a destination's event of the same webhook as e. See [fsm.Machine.EventAt].
+func (s *State) EventAt(e *fsm.Event, to *fsm.Source) (own *fsm.Event, has bool) {
+	s.read(func(m *fsm.Machine) { own, has = m.EventAt(e, to) })
+	return own, has
+}
+
 // Arrivals returns what the stored events of a source tell about its provider.
 func (s *State) Arrivals(id fsm.SourceID) (a fsm.Arrivals) {
 	s.read(func(m *fsm.Machine) { a = m.Arrivals(id) })

@@ -24,6 +24,8 @@ type AcceptEvent struct {
 	Former  FormerID
 	// Refused are the filters that refuse the payload, at most MaxDestinations; needs Level6.
 	Refused []FilterID
+	// Filters is the FilterVersion of the source's destinations. If it is outdated, the result is Conflict, and nothing changes.
+	Filters uint64
 }
 
 func (AcceptEvent) commandType() CommandType { return TypeAcceptEvent }
@@ -47,7 +49,7 @@ func (c AcceptEvent) appendPayload(b []byte) []byte {
 		b = appendString(appendString(b, c.Former.ID), c.Former.Distinction)
 		b = appendRefused(b, c.Refused)
 	}
-	return b
+	return appendFilterVersion(b, c.Filters)
 }
 
 func decodeAcceptEvent(d *decoder) Command {
@@ -70,7 +72,7 @@ func decodeAcceptEvent(d *decoder) Command {
 		c.Routing = d.routing()
 		c.Repeats = Repeats(d.small(0, byte(RepeatsNever)+1, "repeats"))
 		c.Former = FormerID{d.string(0, MaxKeyBytes, "former id"), d.string(0, MaxDistinctionBytes, "former distinction")}
-		c.Refused = d.refused()
+		c.Refused, c.Filters = d.refused(), d.filterVersion()
 	}
 	if level := c.RequiredLevel(); (d.version >= Level5) != (level >= Level5) || (d.version >= Level6) != (level >= Level6) {
 		d.fail("payload, distinction or routing for this version")
@@ -88,6 +90,9 @@ func (c AcceptEvent) apply(m *Machine) Result {
 	t, source := d.Tenant(c.Tenant), d.SourceByID(c.Source)
 	if t == nil || source == nil || source.Tenant != c.Tenant || source.Parent != "" {
 		return Result{Outcome: NotFound}
+	}
+	if c.Filters != d.FilterVersion(d.Destinations(source)...) {
+		return Result{Outcome: Conflict}
 	}
 	f := m.findMissing(&c, source)
 	limit := d.PlanOf(t).MonthlyEvents

@@ -1,9 +1,6 @@
 package fsm
 
-import (
-	"encoding/binary"
-	"slices"
-)
+import "encoding/binary"
 
 // DeleteSource removes a source with all its destinations, or one further destination, unless they have unsettled events. Their
 // events stay.
@@ -29,21 +26,14 @@ func (c DeleteSource) apply(m *Machine) Result {
 	if s == nil {
 		return Result{Outcome: NotFound}
 	}
-	gone, waiting := d.Destinations(s), int64(0)
-	for _, one := range gone {
+	var waiting int64
+	for _, one := range d.Destinations(s) {
 		waiting += m.events.waiting(one.ID)
 	}
 	if waiting > 0 {
 		return Result{Outcome: Conflict, Source: s, Count: waiting}
 	}
-	d = d.clone()
-	d.sourcesByTenant[c.Tenant] = slices.DeleteFunc(slices.Clone(d.sourcesByTenant[c.Tenant]),
-		func(other *Source) bool { return slices.Contains(gone, other) })
-	d.indexDestinations(s)
-	for _, one := range gone {
-		m.dropSource(d, one)
-	}
-	m.directory = d
+	m.removeSource(s)
 	return Result{Outcome: OK, Existed: true, Source: s}
 }
 

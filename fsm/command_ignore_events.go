@@ -19,17 +19,7 @@ func decodeIgnoreEvents(d *decoder) Command {
 	return IgnoreEvents{Tenant: d.tenant(), Events: d.eventIDs()}
 }
 
-// apply settles events without delivering them. It keeps their payloads, so that a mistake can be undone by a replay.
-func (c IgnoreEvents) apply(m *Machine) Result {
-	return m.changeEvents(c.Tenant, c.Events, func(e *Event) bool {
-		if e.Status.Settled() {
-			return false
-		}
-		m.end(e, EventIgnored)
-		m.notePast(e, pastIgnored)
-		return true
-	})
-}
+func (c IgnoreEvents) apply(m *Machine) Result { return m.ignore(c.Tenant, c.Events) }
 
 func (c IgnoreEvents) audit(before, _ *Directory, r *Result) subject {
 	return eventsSubject("event.ignore", before.Tenant(c.Tenant), c.Events, r)

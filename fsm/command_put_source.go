@@ -126,7 +126,7 @@ func (m *Machine) assignSource(d *Directory, s, old *Source) {
 		d.lastSource++
 		s.ID, s.CreatedAtMs = d.lastSource, m.wallMs()
 	} else {
-		s.ID, s.CreatedAtMs = old.ID, old.CreatedAtMs
+		s.ID, s.CreatedAtMs, s.removed = old.ID, old.CreatedAtMs, old.removed
 	}
 	switch {
 	case !s.Disabled:

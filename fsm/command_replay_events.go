@@ -13,10 +13,15 @@ type ReplayEvents struct {
 	Nonce  string    // drawn by the proposer, 1…MaxNameBytes
 	// Refused has the filters that refuse the payload of an unmatched event; needs Level6.
 	Refused map[EventID][]FilterID
+	// Filters is the FilterVersion of all the tenant's destinations. If it is outdated, unmatched events stay unmatched.
+	Filters uint64
 }
 
 // RequiredLevel is the feature level that the command needs.
 func (c ReplayEvents) RequiredLevel() uint32 {
+	if c.Filters != 0 {
+		return Level7
+	}
 	if slices.ContainsFunc(c.Events, func(id EventID) bool { return len(c.Refused[id]) > 0 }) {
 		return Level6
 	}
@@ -34,7 +39,7 @@ func (c ReplayEvents) appendPayload(b []byte) []byte {
 			b = appendRefused(b, c.Refused[id])
 		}
 	}
-	return b
+	return appendFilterVersion(b, c.Filters)
 }
 
 func decodeReplayEvents(d *decoder) Command {
@@ -48,7 +53,7 @@ func decodeReplayEvents(d *decoder) Command {
 			}
 			c.Refused[id] = refused
 		}
-		if c.RequiredLevel() < Level6 {
+		if c.Filters = d.filterVersion(); c.RequiredLevel() < Level6 {
 			d.fail("no field for this version")
 		}
 	}
@@ -75,7 +80,7 @@ func (c ReplayEvents) apply(m *Machine) Result {
 		e.Status, e.NextAtMs, e.EndedAtMs, e.SweepAtMs, e.Expiring = EventQueued, m.clockMs, 0, 0, false
 		e.ScheduleAttempts, e.Replay = 0, c.Nonce
 		e.Replays++
-		return !e.Unmatched() || m.reroute(e, c.Refused[e.ID])
+		return !e.Unmatched() || c.Filters == m.directory.FilterVersion(m.directory.Sources(c.Tenant)...) && m.reroute(e, c.Refused[e.ID])
 	})
 }
 

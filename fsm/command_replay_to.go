@@ -18,22 +18,29 @@ type ReplayTo struct {
 	PayloadBytes int64
 	// Nonce is drawn by the proposer, 1…MaxNameBytes. Commands with the same nonce deliver a webhook once.
 	Nonce string
+	// Filters is the FilterVersion of the destination that the proposer has asked.
+	Filters uint64
 }
 
 func (ReplayTo) commandType() CommandType { return TypeReplayTo }
 
 // RequiredLevel is the feature level that the command needs.
-func (ReplayTo) RequiredLevel() uint32 { return Level6 }
+func (c ReplayTo) RequiredLevel() uint32 {
+	if c.Filters != 0 {
+		return Level7
+	}
+	return Level6
+}
 
 func (c ReplayTo) appendPayload(b []byte) []byte {
 	b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(c.Tenant)), uint64(c.Destination))
 	b = binary.AppendVarint(appendEventIDs(b, c.Events), c.PayloadBytes)
-	return appendString(b, c.Nonce)
+	return appendFilterVersion(appendString(b, c.Nonce), c.Filters)
 }
 
 func decodeReplayTo(d *decoder) Command {
 	c := ReplayTo{Tenant: d.tenant(), Destination: d.sourceID(), Events: d.eventIDs(),
-		PayloadBytes: d.integer(0, MaxReplayToBytes, "payload bytes"), Nonce: d.string(1, MaxNameBytes, "nonce")}
+		PayloadBytes: d.integer(0, MaxReplayToBytes, "payload bytes"), Nonce: d.string(1, MaxNameBytes, "nonce"), Filters: d.filterVersion()}
 	if len(c.Events) > MaxEventsPerReplayTo {
 		d.fail("events")
 	}
@@ -42,13 +49,16 @@ func decodeReplayTo(d *decoder) Command {
 
 // apply replays the destination's own event of each webhook, or gives the destination a copy if it has none. It skips events of
 // other sources and events without a complete payload. At the first payload that exceeds the destination's quota, or
-// would evict another payload, it stops, and sets the result's Source.
+// if the destination's filter has changed, it stops, and sets the result's Source.
 func (c ReplayTo) apply(m *Machine) Result {
 	to := m.directory.SourceByID(c.Destination)
 	if to == nil || to.Tenant != c.Tenant || to.CallbackURL == "" {
 		return Result{Outcome: NotFound}
 	}
-	r := Result{Outcome: EventsChanged}
+	if c.Filters != m.directory.FilterVersion(to) {
+		return Result{Outcome: EventsChanged, Source: to}
+	}
+	r, level7 := Result{Outcome: EventsChanged}, m.directory.HasLevel(Level7)
 	for _, id := range c.Events {
 		e := m.events.find(c.Tenant, id)
 		if e == nil || !e.hasFullPayload() {
@@ -66,11 +76,17 @@ func (c ReplayTo) apply(m *Machine) Result {
 		if queued {
 			r.Count++
 		}
+		if queued && level7 {
+			m.endAwaiting(c.Tenant, id)
+			m.payForCopy(c.Tenant, id)
+		}
 	}
 	if r.Count > 0 {
 		m.warnOfShare(m.directory.Tenant(c.Tenant), to)
 		m.warnOfStorage(m.directory.Tenant(c.Tenant), to)
-		m.fitPlan(c.Tenant)
+		if !level7 {
+			m.fitPlan(c.Tenant)
+		}
 	}
 	return r
 }

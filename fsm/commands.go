@@ -51,6 +51,9 @@ const (
 	TypeDeletionStep  CommandType = 66
 
 	TypeEraseEvents CommandType = 68
+
+	TypeEvictPayloads CommandType = 70
+	TypeForceDelete   CommandType = 71
 )
 
 // Command is one requested change of the state. Its effect depends only on the state and the timestamp with which it is
@@ -144,15 +147,18 @@ func init() {
 		TypeRecordUsage: {decode: decodeRecordUsage},
 		TypeAudited:     {decode: decodeAudited},
 
-		TypeAcceptEvent:   {decode: decodeAcceptEvent, later: versions{Level5, Level6}},
+		TypeAcceptEvent:   {decode: decodeAcceptEvent, later: versions{Level5, Level6, Level7}},
 		TypeReportAttempt: {decode: decodeReportAttempt},
-		TypeReplayEvents:  {decode: decodeReplayEvents, byActor: true, later: versions{Level6}},
+		TypeReplayEvents:  {decode: decodeReplayEvents, byActor: true, later: versions{Level6, Level7}},
 		TypeIgnoreEvents:  {decode: decodeIgnoreEvents, byActor: true},
-		TypeReplayTo:      {decode: decodeReplayTo, byActor: true},
+		TypeReplayTo:      {decode: decodeReplayTo, byActor: true, later: versions{Level7}},
 		TypeEraseEvents:   {decode: decodeEraseEvents, byActor: true, erases: true},
 
 		TypeHoldDeliveries: {decode: decodeHoldDeliveries, byActor: true},
 
 		TypeForgetEvent: {decode: decodeForgetEvent, byActor: true},
+
+		TypeEvictPayloads: {decode: decodeEvictPayloads},
+		TypeForceDelete:   {decode: decodeForceDelete, byActor: true, erases: true},
 	}
 }

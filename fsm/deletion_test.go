@@ -152,10 +152,18 @@ func fillTenant(j *journal, mark string) {
 func TestDeletedTenantLeavesNoTrace(t *testing.T) {
 	t.Parallel()
 	const mark = "zq7x"
-	j := level6OnDisk(t)
-	j.must(PutSource{Source: aSource()}, anEvent("e"), saved(recordID("k"), "1"), lockOf(recordID("held"), NeverMs))
-	alone, stored := stateBytes(t, j.m), j.m.StoredBytes(1)
+	j, twin := level6OnDisk(t), level6OnDisk(t)
+	for _, j := range []*journal{j, twin} {
+		j.must(PutSource{Source: aSource()}, anEvent("e"), saved(recordID("k"), "1"), lockOf(recordID("held"), NeverMs))
+	}
+	twin.must(toLevel7)
+	alone, stored := stateBytes(t, twin.m), j.m.StoredBytes(1)
 	fillTenant(j, mark)
+	j.must(toLevel7) // for the queues by age
+	for _, bare := range []bool{false, true} {
+		e := j.m.events.first(queueOf(kindDue, j.m.directory.Sources(2)[0].ID))
+		j.must(ReportAttempt{Tenant: 2, Event: e.ID, Number: 1, Result: DeliverySucceeded, SetPayload: bare})
+	}
 	j.must(Audited{goldenBy, PutPlan{Plan{Name: "later"}}})
 	full := stateBytes(t, j.m)
 	for kind := kindEvent; kind < queueKindsEnd; kind++ {

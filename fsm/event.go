@@ -192,6 +192,8 @@ type Event struct {
 	// Forgotten says that a person has let the provider's next resend through, and Resent that this event is such a resend. See
 	// ForgetEvent. For keptOnArrival, see Awaiting.
 	Forgotten, Resent, keptOnArrival bool
+	// byAge puts a settled event into the queues by age instead of kindSettled. It is set from Level7 on.
+	byAge bool
 
 	// allTypesGrouped says that the event's group has every name of its type. Like blocks, it may differ between nodes.
 	allTypesGrouped bool
@@ -404,6 +406,8 @@ func (s *sectionReader) readEvent(d *decoder) error {
 		return fmt.Errorf("%w: event number above the last one", ErrMalformed)
 	case last != nil && (last.Tenant > e.Tenant || last.Tenant == e.Tenant && last.ID.Seq >= e.ID.Seq):
 		return fmt.Errorf("%w: event out of order", ErrMalformed)
+	case e.byAge && d.version < Level7:
+		return fmt.Errorf("%w: event with a mark of a later level", ErrMalformed)
 	case e.Status == EventQueued && e.Source == 0:
 		return fmt.Errorf("%w: queued event without a source", ErrMalformed)
 	}

@@ -1,5 +1,7 @@
 package fsm
 
+import "cmp"
+
 // Arrivals is what the stored events of a source tell about its provider. It is derived from them, is in no snapshot, and
 // decides no result.
 type Arrivals struct {
@@ -8,6 +10,8 @@ type Arrivals struct {
 	LastAtMs int64
 	// Mismatched is the number of events of which a duplicate had another payload.
 	Mismatched int64
+	// OldestPayloadAtMs is the date of the oldest delivered or ignored event with a complete payload. It is 0 for none, and below Level7.
+	OldestPayloadAtMs int64
 
 	events     int64
 	sourceGone bool
@@ -18,9 +22,16 @@ type Arrivals struct {
 func (m *Machine) Arrivals(id SourceID) Arrivals {
 	all := m.events.arrivals[id]
 	if source := m.directory.SourceByID(id); source != nil {
+		ids := append([]SourceID{id}, source.removed...)
 		for _, s := range m.directory.Destinations(source)[1:] {
 			a := m.events.arrivals[s.ID]
 			all.LastAtMs, all.Mismatched = max(all.LastAtMs, a.LastAtMs), all.Mismatched+a.Mismatched
+			ids = append(ids, s.ID)
+		}
+		for _, id := range ids {
+			if atMs, ok := m.events.firstAtMs(queueOf(kindReplayable, id)); ok {
+				all.OldestPayloadAtMs = min(atMs, cmp.Or(all.OldestPayloadAtMs, atMs))
+			}
 		}
 	}
 	return all

@@ -40,13 +40,24 @@ func policyRetentionMs(policy PayloadPolicy, e *Event) int64 {
 	}
 }
 
-// nextEvicted returns the settled event that a tenant, which has one, loses next: the oldest of those that await a destination, or the
+// nextEvicted is nextEviction without the queues by age. It returns the oldest of the settled events that await a destination, or the
 // oldest of the others, whichever are more. So a flood of either kind cannot evict all of the other.
 func (m *Machine) nextEvicted(tenant TenantID) *Event {
-	if t := m.events.tenants[tenant]; 2*t.awaitingCount > t.settledCount {
+	if m.events.tenants[tenant].mostlyAwaiting() {
 		return m.events.first(queueOf(kindAwaiting, tenant))
 	}
 	return m.events.first(queueOf(kindSettled, tenant))
+}
+
+func (t eventTotals) mostlyAwaiting() bool { return 2*t.awaitingCount > t.settledCount }
+
+// endAwaiting notes that a destination has got the webhook of an unmatched event. The payload stays for other destinations.
+func (m *Machine) endAwaiting(tenant TenantID, id EventID) {
+	m.changeEvents(tenant, []EventID{id}, func(e *Event) bool {
+		awaited := e.Awaiting() && e.Unmatched()
+		e.keptOnArrival, e.byAge = false, true
+		return awaited
+	})
 }
 
 // countAwaiting adds an event to the counts of those that await a destination, or with sign -1 takes it away.

@@ -38,6 +38,18 @@ func (m *Machine) changeEvents(tenant TenantID, ids []EventID, change func(*Even
 	return r
 }
 
+// ignore settles events without delivering them. It keeps their payloads, so that a mistake can be undone by a replay.
+func (m *Machine) ignore(tenant TenantID, ids []EventID) Result {
+	return m.changeEvents(tenant, ids, func(e *Event) bool {
+		if e.Status.Settled() {
+			return false
+		}
+		m.end(e, EventIgnored)
+		m.notePast(e, pastIgnored)
+		return true
+	})
+}
+
 // eventsSubject describes a command about several events. It names the first.
 func eventsSubject(action string, t *Tenant, ids []EventID, r *Result) subject {
 	return subject{action, ids[0].String(), []AuditChange{

@@ -55,6 +55,16 @@ func (m *Machine) webhookAt(e *Event, to *Source) knownWebhook {
 	return known
 }
 
+// EventAt returns a destination's event of the same webhook as e, or nil. has reports whether the destination was ever given that
+// webhook, as far as events and remembered ids tell. Several calls may run at once.
+func (m *Machine) EventAt(e *Event, to *Source) (own *Event, has bool) {
+	known := m.webhookAt(e, to)
+	if own = known.event; own == nil {
+		return nil, known.remembered
+	}
+	return own, !own.Unmatched() && (own.past != pastSkipped || own.Replays > 0)
+}
+
 // maxRuneBytes is the length of the longest character in UTF-8.
 const maxRuneBytes = 4
 
@@ -104,20 +114,47 @@ func (m *Machine) withinQuota(to *Source, size int64) bool {
 	if shared {
 		count, bytes = r.share()
 	}
+	if r.own.queued > 0 && m.directory.HasLevel(Level7) { // the rest is for the provider's new events
+		count, bytes = count-count/4, bytes-bytes/4
+	}
 	return r.own.count() < count && r.own.bytes+size <= bytes
 }
 
-// makeRoomForCopy removes the settled events that a copy of that size would evict, and reports whether the copy then fits. It stops
-// at an event with a complete payload, because the same replay may still need that one.
-func (m *Machine) makeRoomForCopy(t *Tenant, size int64) bool {
+// admitCopy reports whether the tenant's limits allow a copy. Below Level7, a copy evicts no event with a complete payload.
+func (m *Machine) admitCopy(copied *Event) bool {
+	if m.directory.HasLevel(Level7) {
+		return true // payForCopy makes the room
+	}
+	t, size := m.directory.Tenant(copied.Tenant), copied.size()
 	limits, stored := m.directory.EventLimits(t), m.directory.PlanOf(t).MaxStoredBytes
 	fits := func() bool {
 		totals := m.events.tenants[t.ID]
 		totals.count, totals.bytes = totals.count+1, totals.bytes+size
 		return totals.settledCount == 0 || !limits.exceededBy(totals) && (stored == 0 || m.StoredBytes(t.ID)+size <= stored)
 	}
-	m.removeSettled(t.ID, func() bool { return fits() || m.nextEvicted(t.ID).hasFullPayload() })
-	return fits()
+	m.evictUntil(t.ID, eventTotals{}, func() bool { return fits() || m.nextEvicted(t.ID).hasFullPayload() })
+	return fits() && m.admitEvent(t, copied).Outcome == 0
+}
+
+// payForCopy makes room for the copy of an event within the limits of a plan. The same replay may still need every other payload, so
+// the copy costs the original its payload, and then the tenant's oldest events without a payload.
+func (m *Machine) payForCopy(tenant TenantID, original EventID) {
+	t := m.directory.Tenant(tenant)
+	plan := m.directory.PlanOf(t)
+	exceeds := func() bool {
+		return plan.limitsEvents() && m.needsTrim(t) || plan.MaxStoredBytes > 0 && m.StoredBytes(tenant) > plan.MaxStoredBytes
+	}
+	if !exceeds() {
+		return
+	}
+	if e := m.events.find(tenant, original); e.Status.Settled() && !e.Awaiting() {
+		m.removePayload(e)
+	}
+	for range 2 { // for the copy and its remembered id
+		if bare := m.events.first(queueOf(kindBare, tenant)); bare != nil && exceeds() {
+			m.removeEvent(bare)
+		}
+	}
 }
 
 // copyEvent queues a new event for a destination with the payload of e, and remembers it, so that a provider's resend is a
@@ -128,7 +165,7 @@ func (m *Machine) copyEvent(e *Event, to *Source, known *knownWebhook, replay st
 		OccurredAtMs: e.OccurredAtMs, Synthetic: e.Synthetic, BodyHash: e.BodyHash, Payload: e.Payload, Routing: e.Routing,
 	}, to, m.directory.nameInEvents(to))
 	copied.ReceivedAtMs, copied.Replay, copied.Replays = e.ReceivedAtMs, replay, 1
-	if t := m.directory.Tenant(e.Tenant); !m.makeRoomForCopy(t, copied.size()) || m.admitEvent(t, copied).Outcome != 0 {
+	if !m.admitCopy(copied) {
 		return false
 	}
 	m.keepEvent(copied)

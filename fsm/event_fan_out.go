@@ -113,6 +113,14 @@ func (m *Machine) findMissing(c *AcceptEvent, source *Source) (f fanOut) {
 			f.missing = append(f.missing, missingEvent{m.newEvent(&own, s, m.directory.nameInEvents(s)), superseded, own.Distinction})
 		}
 	}
+	if remembered, ok := m.rememberedByRemoved(*c, source); ok {
+		erased = erased || remembered.Status == statusErased
+		if !sentAgain {
+			r, again := m.noteDuplicate(c, &remembered)
+			f.note(m.directory, r)
+			f.known, sentAgain, retried = true, true, !again
+		}
+	}
 	if sentAgain && !retried {
 		m.count(c.Tenant, MeterDuplicates, 1)
 	}
@@ -127,6 +135,19 @@ func (m *Machine) findMissing(c *AcceptEvent, source *Source) (f fanOut) {
 		f.missing[0].superseded = unmatched
 	}
 	return f
+}
+
+// rememberedByRemoved returns the record of a deleted destination that was done with a webhook.
+func (m *Machine) rememberedByRemoved(c AcceptEvent, source *Source) (Record, bool) {
+	for _, c.Source = range source.removed {
+		id, _ := m.identity(&c)
+		if v := m.View(dedupeID(c.Tenant, c.Source, id)); v.State == StateCompleted && v.Record.Status != statusForgotten {
+			if old := m.events.find(c.Tenant, rememberedID(&v.Record)); old == nil || !old.owed() {
+				return v.Record, true
+			}
+		}
+	}
+	return Record{}, false
 }
 
 // note keeps the result that the provider must hear of: a refusal, so that it sends the webhook again; otherwise an event that is on

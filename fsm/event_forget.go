@@ -62,13 +62,9 @@ func (m *Machine) bringsPayloadBack(c *AcceptEvent, old *Event) bool {
 // supersede forgets an event that a new one stands for, and removes its payload: a replay would deliver it twice.
 func (m *Machine) supersede(old *Event) {
 	m.forget(old)
-	if old.Form == PayloadNone || m.events.find(old.Tenant, old.ID) == nil { // it may have made room
-		return
+	if e := m.events.find(old.Tenant, old.ID); e != nil && e.Form != PayloadNone { // it may have made room
+		m.removePayload(old)
 	}
-	e := *old
-	e.dropPayload()
-	m.scheduleSweep(&e)
-	m.events.put(&e, old)
 }
 
 // removeEvent removes an event. If it is owed, its id is forgotten, because supersededBy cannot judge an event that is gone.

@@ -78,13 +78,15 @@ func (m *Machine) makeUnsharedRoom(e *Event, limits EventLimits) bool {
 // event will take after an attempt: the tenant does not grow, and trimSettled removes a drained backlog at its own pace.
 func (m *Machine) replaceSettled(e *Event, limits EventLimits) {
 	paidAt := m.events.tenants[e.Tenant].bytes - e.size() - maxAttemptBytes
-	m.removeSettled(e.Tenant, func() bool {
+	more := eventTotals{count: 1, bytes: e.size()}
+	if e.Status.Settled() {
+		more.settledCount, more.settledBytes = 1, e.size()
+	}
+	m.evictUntil(e.Tenant, more, func() bool {
 		t := m.events.tenants[e.Tenant]
 		paid := t.bytes <= paidAt
-		t.count, t.bytes = t.count+1, t.bytes+e.size()
-		if e.Status.Settled() {
-			t.settledCount, t.settledBytes = t.settledCount+1, t.settledBytes+e.size()
-		}
+		t.count, t.bytes = t.count+more.count, t.bytes+more.bytes
+		t.settledCount, t.settledBytes = t.settledCount+more.settledCount, t.settledBytes+more.settledBytes
 		return paid || !limits.exceededBy(t)
 	})
 }
@@ -100,7 +102,7 @@ const (
 )
 
 // trimSettled removes the oldest settled events of tenants that are beyond their limits: a backlog was delivered, or the
-// plan has changed. It takes one step if the clock has passed a full second since beforeMs.
+// plan has changed. It also sorts older events by age. It takes one step if the clock has passed a full second since beforeMs.
 func (m *Machine) trimSettled(beforeMs int64) {
 	if beforeMs/trimEveryMs == m.clockMs/trimEveryMs {
 		return
@@ -108,11 +110,14 @@ func (m *Machine) trimSettled(beforeMs int64) {
 	left := maxTrimmed
 	for _, t := range m.directory.tenants {
 		for ; left > 0 && m.needsTrim(t); left-- {
-			e := m.nextEvicted(t.ID)
+			e, whole := m.nextEviction(t.ID, eventTotals{})
 			if m.clockMs-e.EndedAtMs < trimAfterMs {
 				break
 			}
-			m.removeEvent(e)
+			m.evict(e, whole)
+		}
+		for ; left > 0 && m.needsSorting(t); left-- {
+			m.sortOldest(t)
 		}
 	}
 }
@@ -122,7 +127,8 @@ func (m *Machine) needsTrim(t *Tenant) bool {
 	return kept.settledCount > 0 && m.directory.HasLevel(Level5) && m.directory.EventLimits(t).exceededBy(kept)
 }
 
-// trimDueMs returns when trimSettled takes its next step; ok is false if all tenants are within their limits.
+// trimDueMs returns when trimSettled takes its next step; ok is false if it has nothing to do.
 func (m *Machine) trimDueMs() (dueMs int64, ok bool) {
-	return (m.clockMs/trimEveryMs + 1) * trimEveryMs, slices.ContainsFunc(m.directory.tenants, m.needsTrim)
+	return (m.clockMs/trimEveryMs + 1) * trimEveryMs,
+		slices.ContainsFunc(m.directory.tenants, func(t *Tenant) bool { return m.needsTrim(t) || m.needsSorting(t) })
 }

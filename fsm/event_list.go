@@ -33,13 +33,16 @@ type EventQuery struct {
 	BySource bool
 	// Before selects events with a smaller Seq; 0 starts with the newest.
 	Before uint64
-	Limit  int
+	// OldestFirst reverses a listing, which then begins behind the Seq After.
+	OldestFirst bool
+	After       uint64
+	Limit       int
 }
 
 // EventPage is a page of events without their payloads, newest first.
 type EventPage struct {
 	Events []*Event
-	// Next is the Before of the next page; 0 if there is none.
+	// Next is the Before of the next page, or with OldestFirst its After; 0 if there is none.
 	Next uint64
 	// Partial says that too many events have the NamePrefix, so that some were not searched.
 	Partial bool

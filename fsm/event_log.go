@@ -137,7 +137,7 @@ func (s *eventSearch) matchesGroup(group, stored []byte) bool {
 	return g.matches && (!g.byRawType || MatchesPattern(s.Type, storedRawType(stored)))
 }
 
-// run calls visit for the selected events until it returns false, newest first unless it is counting. stored is for storedEvent, and
+// run calls visit for the selected events until it returns false, newest first unless it is counting or OldestFirst. stored is for storedEvent, and
 // nil for the tally of a block.
 func (s *eventSearch) run(visit func(t groupTally, atMs int64, stored []byte) bool) {
 	before, more := cmp.Or(s.Before, math.MaxUint64), true
@@ -151,7 +151,7 @@ func (s *eventSearch) run(visit func(t groupTally, atMs int64, stored []byte) bo
 		}
 		return more
 	}
-	if seqs, ok := s.named(); ok {
+	if seqs, ok := s.named(); ok && !s.OldestFirst {
 		for _, seq := range slices.Backward(seqs) {
 			if row, ok := s.rows.Get(eventKey(s.Tenant, seq)); ok && seq < before && !visitRow(nil, row) {
 				return
@@ -159,15 +159,16 @@ func (s *eventSearch) run(visit func(t groupTally, atMs int64, stored []byte) bo
 		}
 		return
 	}
+	backwards := !s.counting && !s.OldestFirst
 	// scan reads the blocks of a tier that begin at from ≤ Seq < to, and below the last tier the events.
 	var scan func(tier int, from, to uint64)
 	scan = func(tier int, from, to uint64) {
 		if tier == len(blockTiers) {
-			s.rows.Scan(eventKey(s.Tenant, from), eventKey(s.Tenant, to), !s.counting, visitRow)
+			s.rows.Scan(eventKey(s.Tenant, min(max(from, s.After+1), to)), eventKey(s.Tenant, to), backwards, visitRow)
 			return
 		}
 		kind := blockTiers[tier].kind
-		s.rows.Scan(rowKey(kind, uint32(s.Tenant), from), rowKey(kind, uint32(s.Tenant), to), !s.counting, func(key, row []byte) bool {
+		s.rows.Scan(rowKey(kind, uint32(s.Tenant), from), rowKey(kind, uint32(s.Tenant), to), backwards, func(key, row []byte) bool {
 			if b := decodeBlock(row); !s.pass(&b, visit) {
 				scan(tier+1, numberIn(key), min(b.lastSeq+1, to))
 			}
@@ -179,7 +180,7 @@ func (s *eventSearch) run(visit func(t groupTally, atMs int64, stored []byte) bo
 
 // pass reports whether the search need not look into a block: it has nothing selected, or visit has counted its tallies.
 func (s *eventSearch) pass(b *eventBlock, visit func(t groupTally, atMs int64, stored []byte) bool) bool {
-	if b.latestMs < s.FromMs || s.ToMs != 0 && b.earliestMs >= s.ToMs {
+	if b.lastSeq <= s.After || b.latestMs < s.FromMs || s.ToMs != 0 && b.earliestMs >= s.ToMs {
 		return true
 	}
 	whole := s.counting && s.Name == "" && s.matchesTime(b.earliestMs) && s.matchesTime(b.latestMs) &&

@@ -2,7 +2,8 @@ package fsm
 
 // The marks of an event share one byte with its eventPast. They are set from Level6 on, and are part of the snapshot format.
 const (
-	markKeptOnArrival = 1 << (5 + iota)
+	markByAge = 1 << (4 + iota) // from Level7 on
+	markKeptOnArrival
 	markForgotten
 	markResent
 )
@@ -10,6 +11,9 @@ const (
 // pastAndMarks returns the byte that stores an event's past and its marks.
 func (e *Event) pastAndMarks() byte {
 	b := byte(e.past)
+	if e.byAge {
+		b |= markByAge
+	}
 	if e.keptOnArrival {
 		b |= markKeptOnArrival
 	}
@@ -30,7 +34,8 @@ func (d *decoder) pastAndMarks(e *Event, marked bool) {
 	}
 	if marked {
 		e.keptOnArrival, e.Forgotten, e.Resent = b&markKeptOnArrival != 0, b&markForgotten != 0, b&markResent != 0
-		b &^= markKeptOnArrival | markForgotten | markResent
+		e.byAge = b&markByAge != 0
+		b &^= markByAge | markKeptOnArrival | markForgotten | markResent
 	}
 	if e.past = eventPast(b); e.past >= eventPastEnd || e.Erased() && !marked {
 		d.fail("past")

@@ -19,13 +19,18 @@ const (
 	// The other kinds are queues.
 	kindDue        // source, NextAtMs, ref: a queued event, as DueEvents returns it
 	kindSweep      // 0, SweepAtMs, ref: an ended event
-	kindSettled    // tenant, ref: a settled event that is not Awaiting
+	kindSettled    // tenant, ref: a settled event that is neither Awaiting nor byAge
 	kindUnsettled  // tenant, ref: the status of a dead letter or held event
 	kindParked     // source, ref: a dead letter or held event
 	kindLastParked // source, ^seq, ref: the same, the newest first
 
 	kindAwaiting     // tenant, ref: an event that is Awaiting
 	kindLastAwaiting // source, ^seq, ref: the same, the newest first
+
+	// These are the queues by age.
+	kindBare       // tenant, ReceivedAtMs, ref: a settled event without a payload
+	kindCached     // tenant, ReceivedAtMs, ref: a settled event with a payload, unless it is Awaiting
+	kindReplayable // source, ReceivedAtMs, ref: the same, if the payload is complete
 
 	queueKindsEnd
 )
@@ -80,11 +85,19 @@ func queueKeys(e *Event) [][]byte {
 	if e.Awaiting() {
 		return [][]byte{sweep, key(queueOf(kindAwaiting, e.Tenant)), key(queueOf(kindLastAwaiting, e.Source), ^e.ID.Seq)}
 	}
-	if e.Status.Settled() {
+	switch atMs := uint64(e.ReceivedAtMs); {
+	case !e.Status.Settled():
+		return [][]byte{sweep, key(queueOf(kindUnsettled, e.Tenant)), key(queueOf(kindParked, e.Source)),
+			key(queueOf(kindLastParked, e.Source), ^e.ID.Seq)}
+	case !e.byAge:
 		return [][]byte{sweep, key(queueOf(kindSettled, e.Tenant))}
+	case e.Form == PayloadNone:
+		return [][]byte{sweep, key(queueOf(kindBare, e.Tenant), atMs)}
+	case e.Form == PayloadPartial:
+		return [][]byte{sweep, key(queueOf(kindCached, e.Tenant), atMs)}
+	default:
+		return [][]byte{sweep, key(queueOf(kindCached, e.Tenant), atMs), key(queueOf(kindReplayable, e.Source), atMs)}
 	}
-	return [][]byte{sweep, key(queueOf(kindUnsettled, e.Tenant)), key(queueOf(kindParked, e.Source)),
-		key(queueOf(kindLastParked, e.Source), ^e.ID.Seq)}
 }
 
 // queueValue returns the value of an event's row in a queue.

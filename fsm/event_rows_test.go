@@ -36,6 +36,13 @@ func (x *eventTraffic) checkQueries(n int) {
 		if got := log.Count(q); !slices.Equal(got, counts) {
 			x.tb.Fatalf("%+v: counts %v, want %v", q, got, counts)
 		}
+		q.Limit = len(all)
+		want := log.List(q).Events
+		q.OldestFirst, q.After = true, q.Before/2
+		want = slices.DeleteFunc(want, func(e *Event) bool { return e.ID.Seq <= q.After })
+		if slices.Reverse(want); !slices.EqualFunc(log.List(q).Events, want, func(a, b *Event) bool { return a.ID == b.ID }) {
+			x.tb.Fatalf("%+v: the oldest events do not come first", q)
+		}
 	}
 }
 

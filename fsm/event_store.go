@@ -225,6 +225,18 @@ func (s *eventStore) ofSource(id SourceID, more sourceTotals) {
 // waiting returns how many events of a source are not settled.
 func (s *eventStore) waiting(id SourceID) int64 { return s.sources[id].count() }
 
+// firstWaiting returns at most that many of those events.
+func (s *eventStore) firstWaiting(id SourceID, most int) (ids []EventID) {
+	collect := func(e *Event) bool {
+		ids = append(ids, e.ID)
+		return len(ids) < most
+	}
+	if s.each(queueOf(kindDue, id), collect) {
+		s.each(queueOf(kindParked, id), collect)
+	}
+	return ids
+}
+
 // first returns the first event of a queue, or nil.
 func (s *eventStore) first(id queueID) *Event { return s.referred(s.queues.first(id)) }
 

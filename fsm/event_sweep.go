@@ -50,7 +50,7 @@ func (m *Machine) scheduleSweep(e *Event) {
 	if e.undelivered() {
 		keep = keep * WarnPercent / 100
 	}
-	e.SweepAtMs = e.EndedAtMs + keep
+	e.SweepAtMs, e.byAge = e.EndedAtMs+keep, m.directory.HasLevel(Level7)
 }
 
 // sweepEvents removes payloads and events after their retention, earliest first. If an event was never delivered, it
@@ -72,9 +72,7 @@ func (m *Machine) sweepEvents(limit int) {
 		case e.Form == PayloadNone:
 			m.removeEvent(e)
 		default:
-			next.dropPayload()
-			m.scheduleSweep(&next)
-			m.events.put(&next, e)
+			m.removePayload(e)
 		}
 	}
 }
@@ -100,13 +98,6 @@ func (m *Machine) makeRoomAtLevel1(e *Event) bool {
 		m.removeEvent(old)
 	}
 	return enough
-}
-
-// removeSettled removes a tenant's oldest settled events until enough returns true, but at most maxEvictedPerEvent.
-func (m *Machine) removeSettled(tenant TenantID, enough func() bool) {
-	for n := 0; n < maxEvictedPerEvent && m.events.tenants[tenant].settledCount > 0 && !enough(); n++ {
-		m.removeEvent(m.nextEvicted(tenant))
-	}
 }
 
 // expendable yields the events that a new one may replace, in that order: first ended events, then queued events of

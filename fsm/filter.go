@@ -8,7 +8,8 @@ import (
 )
 
 // The machine cannot decrypt a payload. So the proposer evaluates the filters, and its command names those that refuse the event.
-// A filter that has changed or was added since then is not named, and its destination gets the event. All of this needs Level6.
+// All of this needs Level6. A filter that has changed or was added since then is not named. So from Level7 on, the command also has
+// the FilterVersion that the proposer saw, and the machine routes no event by an outdated one.
 
 // Limits of filters.
 const (
@@ -36,6 +37,34 @@ type FieldFilter struct {
 // refuses reports whether the proposer has found that the destination's present filter refuses an event.
 func (s *Source) refuses(refused []FilterID) bool {
 	return s.Filter.ID != 0 && slices.Contains(refused, s.Filter.ID)
+}
+
+// FilterVersion changes whenever a filter of the destinations is added, changed or removed. It is 0 if they have no filter, and below
+// Level7.
+func (d *Directory) FilterVersion(destinations ...*Source) (version uint64) {
+	if d.HasLevel(Level7) {
+		for _, s := range destinations {
+			version += uint64(s.Filter.ID) * (2*s.Revision + 1) // an odd factor loses no bit
+		}
+	}
+	return version
+}
+
+// appendFilterVersion ends a command, which needs Level7 exactly if it has a version.
+func appendFilterVersion(b []byte, version uint64) []byte {
+	if version == 0 {
+		return b
+	}
+	return binary.AppendUvarint(b, version)
+}
+
+func (d *decoder) filterVersion() (version uint64) {
+	if d.version >= Level7 {
+		if version = d.uvarint("filters"); version == 0 {
+			d.fail("no field for this version")
+		}
+	}
+	return version
 }
 
 // hasRouting reports whether a source has any of the fields that appendSourceRouting encodes.

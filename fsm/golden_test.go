@@ -158,6 +158,11 @@ var goldenCommands = []goldenCommand{
 	{"delete_records", DeleteRecords{Tenant: 1, Scope: "orders", Prefix: "k-"}},
 	{"delete_tenant", DeleteTenant{Tenant: 2}},
 	{"deletion_step", DeletionStep{Deletion: 1, Epoch: 1, Records: []RecordPosition{{"orders", "k-1"}}, Events: []uint64{300}, Last: true, KeptLocks: 2}},
+	{"accept_event_versioned", AcceptEvent{Tenant: 1, Source: 1, Nonce: 11, ProviderID: "evt_1", Filters: 300}},
+	{"replay_events_versioned", ReplayEvents{Tenant: 1, Events: []EventID{{1, 2}}, Nonce: "rpl_1", Refused: map[EventID][]FilterID{{1, 2}: {7}}, Filters: 300}},
+	{"replay_to_versioned", ReplayTo{Tenant: 1, Destination: 2, Events: []EventID{{1, 7}}, Nonce: "rpl_1", Filters: 300}},
+	{"evict_payloads", EvictPayloads{Tenant: 1, Bytes: 1 << 20}},
+	{"force_delete", ForceDelete{Tenant: 1, PublicID: "dst_1"}},
 }
 
 var goldenDestination = PutSource{Source: Source{

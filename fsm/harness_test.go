@@ -224,6 +224,9 @@ func dumpEvents(m *Machine) (lines []string) {
 			if s.needsLevel6() {
 				lines = append(lines, fmt.Sprintf("source at level 6 %x", appendLevel6Source(nil, s)))
 			}
+			if len(s.removed) > 0 {
+				lines = append(lines, fmt.Sprintf("source %d had the destinations %v", s.ID, s.removed))
+			}
 			if s.needsLevel5() {
 				lines = append(lines, fmt.Sprintf("destination %d %x", s.ID, appendDestination(nil, s)))
 			}

@@ -313,8 +313,8 @@ func TestHistoriesHaveEveryCommand(t *testing.T) {
 	t.Parallel()
 	drawn := map[CommandType]bool{TypeInit: true, TypeCreateTenant: true} // they come before a history
 	for _, kind := range []CommandType{TypePutDataKey, TypePutSource, TypeDeleteSource, TypeAcceptEvent, TypeReportAttempt,
-		TypeReplayEvents, TypeReplayTo, TypeIgnoreEvents, TypeHoldDeliveries, TypeForgetEvent, TypeEraseEvents} {
-		drawn[kind] = true // TestEventsProperty and TestRandomDestinations are about webhooks
+		TypeReplayEvents, TypeReplayTo, TypeIgnoreEvents, TypeHoldDeliveries, TypeForgetEvent, TypeEraseEvents, TypeEvictPayloads, TypeForceDelete} {
+		drawn[kind] = true // TestEventsProperty, TestRandomDestinations and TestCacheIsTheSameAfterARestore are about webhooks
 	}
 	tr, rng := newTrial(0), rand.New(rand.NewPCG(1, 1))
 	for range 2_000 {

@@ -90,6 +90,13 @@ func atLevel7(tb testing.TB) *journal {
 	if r := j.apply(j.m.ClockMs()+MinLeaseMs, c); !r.EarlierDeclined {
 		tb.Fatalf("the takeover gave %+v", r)
 	}
+	source, further := aSource(), aDestination("retired")
+	source.PublicID, source.Name, further.Source.Parent = "src_7", "seven", "src_7"
+	j.must(PutSource{Source: source}, further)
+	j.send(j.m.directory.Source(1, "src_7").ID, 9)
+	if r := j.apply(0, ForceDelete{1, "dst_retired"}); r.Outcome != OK || r.Count != 1 {
+		tb.Fatalf("the removal gave %+v", r)
+	}
 	return j
 }
 

@@ -96,6 +96,8 @@ type Source struct {
 	SigningSecretCreatedAtMs int64
 	// Revision is the log index of the source's last change.
 	Revision uint64
+	// removed are the MaxDestinations further destinations that were deleted last, from Level7 on. Their records still know duplicates.
+	removed []SourceID
 }
 
 // SourceSecret is one of a source's secrets, encrypted under the tenant's data key.
@@ -145,6 +147,24 @@ func (d *Directory) setSource(s *Source) {
 	if s.Parent != "" {
 		d.indexDestinations(s)
 	}
+}
+
+// removeSource removes a source with all its destinations, or one further destination.
+func (m *Machine) removeSource(s *Source) {
+	d, gone := m.directory.clone(), m.directory.Destinations(s)
+	d.sourcesByTenant[s.Tenant] = slices.DeleteFunc(slices.Clone(d.sourcesByTenant[s.Tenant]),
+		func(other *Source) bool { return slices.Contains(gone, other) })
+	d.indexDestinations(s)
+	for _, one := range gone {
+		m.dropSource(d, one)
+	}
+	if old := d.Source(s.Tenant, s.Parent); old != nil && d.HasLevel(Level7) {
+		parent := *old
+		parent.removed = appendNewest(old.removed, s.ID, MaxDestinations)
+		d.setSource(&parent)
+		m.noteOverlap(&parent, old)
+	}
+	m.directory = d
 }
 
 // dropSource forgets a source that d, a cloned directory, no longer lists for its tenant.
@@ -357,6 +377,12 @@ func (s *Snapshot) writeSources(w *snapshot.Writer) error {
 			if s.directory.HasLevel(Level6) {
 				b = appendLevel6Source(b, source)
 			}
+			if s.directory.HasLevel(Level7) {
+				b = binary.AppendUvarint(b, uint64(len(source.removed)))
+				for _, id := range source.removed {
+					b = binary.AppendUvarint(b, uint64(id))
+				}
+			}
 			if err := w.Append(b); err != nil {
 				return err
 			}
@@ -372,6 +398,11 @@ func (s *sectionReader) readSource(d *decoder) error {
 	}
 	if d.version >= Level6 {
 		d.level6Source(&x)
+	}
+	if d.version >= Level7 {
+		for range d.length(MaxDestinations, "removed destinations") {
+			x.removed = append(x.removed, d.sourceID())
+		}
 	}
 	if err := d.finish(); err != nil {
 		return err

@@ -144,9 +144,7 @@ func (m *Machine) fitPlan(tenant TenantID) {
 		return
 	}
 	if limit := m.directory.PlanOf(m.directory.Tenant(tenant)).MaxStoredBytes; limit > 0 {
-		before := m.events.tenants[tenant].settledCount
-		m.removeSettled(tenant, func() bool { return m.StoredBytes(tenant) <= limit })
-		m.fitted += before - m.events.tenants[tenant].settledCount
+		m.fitted += m.evictUntil(tenant, eventTotals{}, func() bool { return m.StoredBytes(tenant) <= limit })
 	}
 }
 

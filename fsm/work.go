@@ -33,7 +33,7 @@ func (d *Directory) ExtraWork(cmd Command) int {
 		return 2*len(c.Events) + int(c.PayloadBytes/copiedBytesPerWork)
 	case IgnoreEvents:
 		return len(c.Events)
-	case DeletionStep:
+	case DeletionStep, EvictPayloads, ForceDelete:
 		return MaxEntryWork
 	default:
 		return 0

@@ -37,6 +37,11 @@ func (c *Client) DeleteDestination(ctx context.Context, sourceID, name string) (
 	return change[types.Done](ctx, c, http.MethodDelete, c.destinationPath(sourceID, name), nil)
 }
 
+// ForceDeleteDestination is DeleteDestination for a destination that has undelivered events. Those events are ignored.
+func (c *Client) ForceDeleteDestination(ctx context.Context, sourceID, name string) (*types.Done, error) {
+	return change[types.Done](ctx, c, http.MethodDelete, c.destinationPath(sourceID, name), types.DestinationRemoval{Force: true})
+}
+
 // RollDestinationSecret replaces the secret that signs the deliveries to a destination. Only its response has the new one.
 func (c *Client) RollDestinationSecret(ctx context.Context, sourceID, name string, how types.SigningSecretRoll) (*types.Destination, error) {
 	return change[types.Destination](ctx, c, http.MethodPost, c.destinationPath(sourceID, name)+"/signing-secret", how)

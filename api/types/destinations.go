@@ -92,3 +92,9 @@ type DestinationSettings struct {
 	// MaxPerSecond is how many attempts may begin per second. 0 restores the default.
 	MaxPerSecond *int64 `json:"maxPerSecond,omitzero" maximum:"10000"`
 }
+
+// DestinationRemoval says how to delete a destination.
+type DestinationRemoval struct {
+	// Force ignores the destination's undelivered events, which would otherwise prevent the deletion. It needs feature level 7.
+	Force bool `json:"force,omitzero"`
+}

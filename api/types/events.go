@@ -219,8 +219,13 @@ type EventReplay struct {
 	// ToDestination is the name of the destination that gets the webhooks of the selected events, each once, if its filters take them.
 	// It gets a new event, unless it has one of that webhook. By default each event goes to its own destination. It needs feature level 6.
 	ToDestination string `json:"toDestination,omitzero" format:"slug"`
-	// Cursor is the NextCursor of the response before. The default is to begin with the newest events.
-	Cursor string `json:"cursor,omitzero" minBytes:"1" maxBytes:"64"`
+	// OldestFirst lets the pages for toDestination go from the oldest events to the newest, so that all webhooks keep their order. It needs
+	// feature level 7.
+	OldestFirst bool `json:"oldestFirst,omitzero"`
+	// MissingOnly leaves out the webhooks that toDestination has or had. It needs feature level 7.
+	MissingOnly bool `json:"missingOnly,omitzero"`
+	// Cursor is the NextCursor of the response before. The default is the first page.
+	Cursor string `json:"cursor,omitzero" minBytes:"1" maxBytes:"96"`
 }
 
 // ReplayedEvents says how many events were replayed.

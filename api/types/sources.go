@@ -130,6 +130,9 @@ type SourceIntake struct {
 	// AwaitingReplay is the number of events that keep their payload for a replay, because no destination took them or the tenant was
 	// suspended.
 	AwaitingReplay int64 `json:"awaitingReplay,omitzero"`
+	// OldestPayloadAt is when the oldest delivered or ignored event arrived that still has its complete payload. A replay reaches back
+	// that far. It needs feature level 7.
+	OldestPayloadAt Time `json:"oldestPayloadAt,omitzero"`
 	// DedupeWarning is there while the source has no dedupe setting and trusts an id that is only guessed. Its words may change.
 	DedupeWarning string `json:"dedupeWarning,omitzero"`
 }

@@ -25,8 +25,6 @@ type lifeEvents struct {
 func (l *life) addSource() {
 	const sources = "/v1/admin/tenants/shop/sources"
 	l.destination = harness.NewReceiver(l.t)
-	// A new tenant keeps delivered payloads for a week, and the rounds wait for their disk.
-	l.c.Admin(http.MethodPatch, "/v1/admin/tenants/shop", map[string]any{"payloadPolicy": "metadata_only"}, new(json.RawMessage))
 	var source struct{ ID string }
 	l.c.Admin(http.MethodPost, sources, map[string]any{
 		"provider": "generic", "callbackUrl": l.destination.URL, "secrets": []string{harness.WebhookSecret},

@@ -348,6 +348,12 @@ func (n *Node) Arrivals(id fsm.SourceID) fsm.Arrivals {
 	return n.Machine.Arrivals(id)
 }
 
+func (n *Node) EventAt(e *fsm.Event, to *fsm.Source) (*fsm.Event, bool) {
+	n.Mu.Lock()
+	defer n.Mu.Unlock()
+	return n.Machine.EventAt(e, to)
+}
+
 func (n *Node) AwaitingEvents(id fsm.SourceID) fsm.AwaitingEvents {
 	n.Mu.Lock()
 	defer n.Mu.Unlock()

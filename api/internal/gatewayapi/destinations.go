@@ -9,6 +9,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/apikey"
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/internal/input"
 )
@@ -93,7 +94,8 @@ func updateDestination(ctx context.Context, req *request, in types.DestinationCh
 }
 
 // deleteDestination deletes a destination other than the first. Its events stay, so none of them may wait for a delivery.
-func deleteDestination(ctx context.Context, req *request, _ struct{}) (*types.Done, error) {
+// With force, the waiting events are ignored.
+func deleteDestination(ctx context.Context, req *request, in types.DestinationRemoval) (*types.Done, error) {
 	_, s, err := req.source(ctx)
 	if err != nil {
 		return nil, err
@@ -102,7 +104,42 @@ func deleteDestination(ctx context.Context, req *request, _ struct{}) (*types.Do
 		return nil, problem.Conflict.New("the destination %s is part of its source: set its callbackUrl to \"\" instead; nothing was changed",
 			fsm.DefaultDestination)
 	}
-	return req.removeSource(ctx, s, "destination")
+	if in.Force {
+		return req.forceRemoval(ctx, s)
+	}
+	return req.removeSource(ctx, s, "destination", ", or remove it with force")
+}
+
+// forceRemoval ignores a destination's waiting events in steps. The last step also deletes the destination, so no event comes between.
+func (req *request) forceRemoval(ctx context.Context, s *fsm.Source) (*types.Done, error) {
+	if !req.Node().Directory().HasLevel(fsm.Level7) {
+		return nil, needsLevel7("force")
+	}
+	step := fsm.ForceDelete{Tenant: s.Tenant, PublicID: s.PublicID}
+	refusal := func(r *fsm.Result) *problem.Problem {
+		if r.Outcome == fsm.EventsChanged {
+			return nil
+		}
+		return sourceRefusal(r)
+	}
+	r, err := req.Commit(ctx, step, refusal)
+	if err != nil {
+		return nil, err
+	}
+	for ignored := r.Count; r.Outcome == fsm.EventsChanged; ignored += r.Count {
+		results, receipt, err := req.Node().Propose(ctx, cluster.Call{Command: fsm.Audited{By: req.Actor(), Command: step}})
+		if err != nil || refusal(&results[0]) != nil {
+			req.NoteCause(err)
+			return nil, problem.OutcomeUnknown.New("%d events of the destination are ignored, perhaps more; to remove it, repeat the request", ignored)
+		}
+		req.NoteReceipt(receipt)
+		r = &results[0]
+	}
+	return &types.Done{OK: true}, nil
+}
+
+func needsLevel7(field string) *problem.Problem {
+	return problem.UpgradePending.New("%s needs feature level %d: upgrade all nodes first; nothing was changed", field, fsm.Level7)
 }
 
 // rollDestinationSecret replaces the secret that signs a destination's deliveries. The previous one signs them, too, for a while.

@@ -3,6 +3,7 @@ package gatewayapi
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"regexp"
 	"slices"
 	"strconv"
@@ -23,14 +24,16 @@ type selection struct {
 	limit int
 	// nonce is the same on all pages, because the cursor carries it.
 	nonce string
-	// events are those to change, the newest first.
+	// events are those to change, in the order of the query.
 	events []selectedEvent
-	// next is the query's Before for the next page; 0 on the last page.
+	// next is the Seq of the event that begins the next page; 0 on the last page.
 	next uint64
 	// These count what the page costs: the payloads that were decrypted, and the bytes that were decoded or will be copied.
 	decrypted, bytes int
 	// gone is how many events have lost their payload between their selection and their replay to one destination.
 	gone int64
+	// filters has the FilterVersion of each destination of such a replay, from before the first filter was asked.
+	filters map[fsm.SourceID]uint64
 }
 
 // A page of a replay ends at the first of these limits, so that its request ends in time with a cursor.
@@ -52,8 +55,8 @@ type selectedEvent struct {
 	copies       int // that the replay of an unmatched event makes for further destinations
 }
 
-// selectionCursor is a nonce, and the Before of a page.
-var selectionCursor = regexp.MustCompile(`^(rpl_[0-9A-Za-z]{1,40})\.([0-9]{1,19})$`)
+// selectionCursor is a nonce, the Before of a page and, if the oldest events come first, its After.
+var selectionCursor = regexp.MustCompile(`^(rpl_[0-9A-Za-z]{1,40})\.([0-9]{1,19})(?:\.([0-9]{1,19}))?$`)
 
 // newSelection checks a filter, and takes the request's tokens.
 func (req *request) newSelection(ctx context.Context, f *types.EventFilter, status string, limit int64, cursor string) (*selection, error) {
@@ -74,6 +77,8 @@ func (req *request) newSelectionAt(ctx context.Context, cost int, f *types.Event
 		}
 		s.nonce = parts[1]
 		s.query.Before, _ = strconv.ParseUint(parts[2], 10, 64) // 19 digits fit
+		s.query.After, _ = strconv.ParseUint(parts[3], 10, 64)
+		s.query.OldestFirst = parts[3] != ""
 	}
 	t, err := req.Tenant(ctx)
 	if err != nil {
@@ -83,9 +88,12 @@ func (req *request) newSelectionAt(ctx context.Context, cost int, f *types.Event
 	return s, req.takeReplays(t, cost)
 }
 
-// cursorAt returns the cursor of the page with that Before.
-func (s *selection) cursorAt(before uint64) string {
-	return s.nonce + "." + strconv.FormatUint(before, 10)
+// cursorAt returns the cursor of the page that a query begins.
+func (s *selection) cursorAt(q *fsm.EventQuery) string {
+	if q.OldestFirst {
+		return fmt.Sprintf("%s.%d.%d", s.nonce, q.Before, q.After)
+	}
+	return fmt.Sprintf("%s.%d", s.nonce, q.Before)
 }
 
 // rest reports whether another page follows, and returns its cursor.
@@ -93,7 +101,18 @@ func (s *selection) rest() (more bool, cursor string) {
 	if s.next == 0 {
 		return false, ""
 	}
-	return true, s.cursorAt(s.next)
+	q := s.query
+	if q.OldestFirst {
+		q.After = s.next - 1
+	} else {
+		q.Before = s.next + 1
+	}
+	return true, s.cursorAt(&q)
+}
+
+// again returns the response for a page that a changed filter has stopped. The next request asks the new filter, and counts the rest.
+func (s *selection) again(replayed int64) *types.ReplayedEvents {
+	return &types.ReplayedEvents{OK: true, Matched: replayed, Replayed: replayed, More: true, NextCursor: s.cursorAt(&s.query)}
 }
 
 // add adds an event, unless the page is full.
@@ -105,7 +124,7 @@ func (s *selection) add(e *fsm.Event, destination fsm.SourceID) (added bool) {
 	return true
 }
 
-// eachSelected calls visit for the events of the query, the newest first. The first event for which visit returns false begins the
+// eachSelected calls visit for the events of the query, in its order. The first event for which visit returns false begins the
 // next page.
 func (req *request) eachSelected(ctx context.Context, s *selection, visit func(*fsm.Event, *fsm.Directory) (bool, error)) error {
 	for q := s.query; ; {
@@ -116,12 +135,17 @@ func (req *request) eachSelected(ctx context.Context, s *selection, visit func(*
 		dir := req.Node().Directory()
 		for _, e := range page.Events {
 			if more, err := visit(e, dir); err != nil || !more {
-				s.next = e.ID.Seq + 1
+				s.next = e.ID.Seq
 				return err
 			}
 		}
-		if q.Before = page.Next; page.Next == 0 {
+		switch {
+		case page.Next == 0:
 			return nil
+		case q.OldestFirst:
+			q.After = page.Next
+		default:
+			q.Before = page.Next
 		}
 	}
 }
@@ -151,7 +175,7 @@ func (s *selection) commands(of func([]fsm.EventID) fsm.Command) (cmds []fsm.Com
 }
 
 // changeSelected commits each command in an entry of its own, and returns how many events were changed. full is the destination
-// whose quota has stopped the commands, or nil. done says what happens to the events, such as "replayed".
+// whose quota or new filter has stopped the commands, or nil. done says what happens to the events, such as "replayed".
 //
 // Once an event was changed, the error never says that nothing was changed, and never redirects the client to another node.
 func (req *request) changeSelected(ctx context.Context, s *selection, cmds []fsm.Command, done string) (changed int64, full *fsm.Source, err error) {

@@ -1,6 +1,7 @@
 package gatewayapi
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
@@ -22,10 +23,12 @@ func (in *ingress) route(dir *fsm.Directory, key *envelope.DataKey, events []web
 	if !dir.HasLevel(fsm.Level6) {
 		return
 	}
-	router := webhook.Router{Provider: in.source.Provider, OrderBy: in.source.OrderBy, Filters: filtersOf(dir, in.source)}
+	source := cmp.Or(dir.SourceByID(in.source.ID), in.source) // it has the first filter, which may have changed meanwhile
+	router := webhook.Router{Provider: in.source.Provider, OrderBy: in.source.OrderBy, Filters: filtersOf(dir, source)}
 	for i := range events {
 		route, c := router.Route(&events[i]), calls[i].Command.(fsm.AcceptEvent)
 		c.FineType, c.Refused = problem.Truncate(route.FineType, fsm.MaxEventTypeBytes), route.Refused
+		c.Filters = dir.FilterVersion(dir.Destinations(source)...)
 		if route.Order != "" {
 			c.OrderKey = max(key.Hash("order/"+in.source.PublicID, route.Order), 1)
 		}

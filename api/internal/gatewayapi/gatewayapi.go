@@ -38,6 +38,7 @@ type Node interface {
 	InSearchTurn(ctx context.Context, tenant fsm.TenantID, work func()) error
 	CountEvents(ctx context.Context, q fsm.EventQuery) ([]fsm.EventCount, error)
 	Event(ctx context.Context, tenant fsm.TenantID, id fsm.EventID) (*fsm.Event, error)
+	EventAt(e *fsm.Event, to *fsm.Source) (own *fsm.Event, has bool)
 	SourceQueue(id fsm.SourceID) (queued, dueMs int64)
 	Arrivals(id fsm.SourceID) fsm.Arrivals
 	AwaitingEvents(id fsm.SourceID) fsm.AwaitingEvents

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/syllecta/syllecta/api/internal/pipeline"
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/fsm"
@@ -27,15 +28,25 @@ func (req *request) replayToDestination(ctx context.Context, in *types.EventRepl
 	if p := req.CheckLevelOnFollower("toDestination"); p != nil {
 		return nil, p
 	}
+	// An older leader knows neither these fields nor their cursor.
+	if (in.MissingOnly || in.OldestFirst) && !req.Node().Directory().HasLevel(fsm.Level7) {
+		return nil, needsLevel7("missingOnly or oldestFirst")
+	}
 	s, err := req.newSelection(ctx, &in.EventFilter, in.Status, in.Limit, in.Cursor)
 	if err != nil {
 		return nil, err
 	}
-	if p := refuseReplayTo(req.Node().Directory(), &s.query, in.ToDestination); p != nil {
+	dir := req.Node().Directory()
+	if p := refuseReplayTo(dir, &s.query, in.ToDestination); p != nil {
 		return nil, p
 	}
+	if in.OldestFirst && in.Cursor == "" {
+		if err := req.beginWithOldest(ctx, &s.query); err != nil {
+			return nil, err
+		}
+	}
 	out := &types.ReplayedEvents{OK: true, DryRun: in.DryRun}
-	if err := req.selectWebhooks(ctx, s, in.ToDestination, out); err != nil {
+	if err := req.selectWebhooks(ctx, s, dir, in, out); err != nil {
 		return nil, err
 	}
 	out.Matched = int64(len(s.events))
@@ -51,13 +62,29 @@ func (req *request) replayToDestination(ctx context.Context, in *types.EventRepl
 		return nil, err
 	}
 	out.Matched, out.PassedOver, out.WithoutPayload = out.Matched-s.gone, out.PassedOver+s.gone, out.WithoutPayload+s.gone
-	if full != nil { // the same page again: its nonce leaves out what is replayed already
-		out.QuotaFull, out.More, out.NextCursor = true, true, s.cursorAt(s.query.Before)
-		out.Note = fmt.Sprintf("the destination %q of %s/%s has used up its quota of undelivered events, or a new event would evict a kept payload; "+
-			"continue when it has delivered some, or when the tenant has more room for events",
-			full.DestinationName(), full.Provider, full.Name)
+	if full == nil {
+		return out, nil
 	}
+	// The next request takes the same page again, and its nonce leaves out what is replayed already.
+	out.More, out.NextCursor = true, s.cursorAt(&s.query)
+	if dir.FilterVersion(full) != s.filters[full.ID] {
+		return s.again(out.Replayed), nil
+	}
+	out.QuotaFull = true
+	out.Note = fmt.Sprintf("the destination %q of %s/%s has used up its quota; continue when it has delivered some events, or the plan allows more",
+		full.DestinationName(), full.Provider, full.Name)
 	return out, nil
+}
+
+// beginWithOldest turns a query around, and lets it end with the tenant's present events.
+func (req *request) beginWithOldest(ctx context.Context, q *fsm.EventQuery) error {
+	newest, err := pipeline.FromLeader(ctx, &req.Caller, func() (fsm.EventPage, error) {
+		return req.Node().ListEvents(ctx, fsm.EventQuery{Tenant: q.Tenant, Limit: 1})
+	})
+	if len(newest.Events) > 0 {
+		q.OldestFirst, q.Before = true, newest.Events[0].ID.Seq+1
+	}
+	return err
 }
 
 // refuseReplayTo says why no selected source can replay to a destination of that name. It returns nil if one can.
@@ -82,15 +109,17 @@ const (
 	fateWithoutPayload             // an event of another destination may still have the payload
 	fateFiltered
 	fateSelected
+	fateDone // the destination needs no replay of it
 )
 
 // selectWebhooks selects one event with a payload of each webhook that the destination takes, and counts the other webhooks in out.
-func (req *request) selectWebhooks(ctx context.Context, s *selection, name string, out *types.ReplayedEvents) error {
+func (req *request) selectWebhooks(ctx context.Context, s *selection, dir *fsm.Directory, in *types.EventReplay, out *types.ReplayedEvents) error {
 	fates := make(map[webhookKey]webhookFate)
-	err := req.eachSelected(ctx, s, func(e *fsm.Event, dir *fsm.Directory) (bool, error) {
+	s.filters = make(map[fsm.SourceID]uint64)
+	err := req.eachSelected(ctx, s, func(e *fsm.Event, _ *fsm.Directory) (bool, error) {
 		var to *fsm.Source
 		if origin := dir.Origin(e); origin != nil {
-			to = dir.Destination(origin, name)
+			to = dir.Destination(origin, in.ToDestination)
 		}
 		if to == nil || to.CallbackURL == "" {
 			return true, nil // the event is of another source
@@ -105,6 +134,9 @@ func (req *request) selectWebhooks(ctx context.Context, s *selection, name strin
 		case !to.Takes(e.Kind(), nil):
 			fates[key] = fateFiltered
 			return true, nil
+		case req.needsNoReplay(s, in, e, to):
+			fates[key] = fateDone
+			return true, nil
 		case !hasPayload(e):
 			fates[key] = fateWithoutPayload
 			return true, nil
@@ -115,7 +147,7 @@ func (req *request) selectWebhooks(ctx context.Context, s *selection, name strin
 				return true, err
 			}
 		}
-		fates[key] = fateSelected
+		fates[key], s.filters[to.ID] = fateSelected, dir.FilterVersion(to)
 		s.bytes += e.PayloadBytes()
 		return s.add(e, to.ID), nil
 	})
@@ -131,13 +163,22 @@ func (req *request) selectWebhooks(ctx context.Context, s *selection, name strin
 	return err
 }
 
+// needsNoReplay reports whether missingOnly leaves a webhook out, or an earlier page has replayed it.
+func (req *request) needsNoReplay(s *selection, in *types.EventReplay, e *fsm.Event, to *fsm.Source) bool {
+	if !in.MissingOnly && in.Cursor == "" {
+		return false
+	}
+	own, has := req.Node().EventAt(e, to)
+	return in.MissingOnly && has || own != nil && own.Replay == s.nonce
+}
+
 // replaysTo returns the commands for the selected webhooks, each destination's in the order of their arrival.
 func (s *selection) replaysTo() (cmds []fsm.Command) {
 	slices.SortFunc(s.events, func(a, b selectedEvent) int {
 		return cmp.Or(cmp.Compare(a.destination, b.destination), cmp.Compare(a.receivedAtMs, b.receivedAtMs), cmp.Compare(a.id.Seq, b.id.Seq))
 	})
 	for rest := s.events; len(rest) > 0; {
-		cmd := fsm.ReplayTo{Tenant: s.query.Tenant, Destination: rest[0].destination, Nonce: s.nonce}
+		cmd := fsm.ReplayTo{Tenant: s.query.Tenant, Destination: rest[0].destination, Nonce: s.nonce, Filters: s.filters[rest[0].destination]}
 		for len(rest) > 0 && rest[0].destination == cmd.Destination && len(cmd.Events) < fsm.MaxEventsPerReplayTo &&
 			cmd.PayloadBytes+int64(rest[0].payloadBytes) <= fsm.MaxReplayToBytes {
 			cmd.Events, cmd.PayloadBytes = append(cmd.Events, rest[0].id), cmd.PayloadBytes+int64(rest[0].payloadBytes)

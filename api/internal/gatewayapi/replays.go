@@ -6,6 +6,7 @@ import (
 
 	"github.com/syllecta/syllecta/api/internal/apikey"
 	"github.com/syllecta/syllecta/api/internal/pipeline"
+	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/fsm"
 )
@@ -36,10 +37,22 @@ func replayEvent(ctx context.Context, req *request, _ struct{}) (*types.ChangedE
 		return nil, err
 	}
 	cmd := fsm.ReplayEvents{Tenant: t.ID, Events: []fsm.EventID{e.ID}, Nonce: newReplayNonce(), Refused: eventRefusals{}}
+	cmd.Filters = req.filterVersionOf(t.ID)
 	if err := req.noteRefusals(ctx, e, cmd.Refused, new(selection)); err != nil {
 		return nil, err
 	}
-	return req.changeEvent(ctx, cmd, func() string { return notReplayed(e, req.Node().Directory(), cmd.Refused[e.ID]) })
+	return req.changeEvent(ctx, cmd, func() string {
+		if e.Unmatched() && cmd.Filters != req.filterVersionOf(t.ID) {
+			return "a filter has changed meanwhile: repeat the request"
+		}
+		return notReplayed(e, req.Node().Directory(), cmd.Refused[e.ID])
+	})
+}
+
+// filterVersionOf returns the version of a tenant's filters. A replay reads it before it asks any filter.
+func (req *request) filterVersionOf(tenant fsm.TenantID) uint64 {
+	dir := req.Node().Directory()
+	return dir.FilterVersion(dir.Sources(tenant)...)
 }
 
 func notReplayed(e *fsm.Event, dir *fsm.Directory, refused []fsm.FilterID) string {
@@ -89,12 +102,15 @@ func replayEvents(ctx context.Context, req *request, in types.EventReplay) (*typ
 	if in.ToDestination != "" {
 		return req.replayToDestination(ctx, &in)
 	}
+	if in.MissingOnly || in.OldestFirst {
+		return nil, problem.MissingField.New("missingOnly and oldestFirst need toDestination")
+	}
 	s, err := req.newSelection(ctx, &in.EventFilter, cmp.Or(in.Status, fsm.EventFailed.String()), in.Limit, in.Cursor)
 	if err != nil {
 		return nil, err
 	}
 	out := &types.ReplayedEvents{OK: true, DryRun: in.DryRun}
-	refused := eventRefusals{}
+	refused, filters := eventRefusals{}, req.filterVersionOf(s.query.Tenant)
 	err = req.eachSelected(ctx, s, func(e *fsm.Event, dir *fsm.Directory) (bool, error) {
 		if replayable(e, dir) {
 			if s.full() {
@@ -127,10 +143,14 @@ func replayEvents(ctx context.Context, req *request, in types.EventReplay) (*typ
 	if !in.DryRun {
 		nonce := newReplayNonce()
 		cmds := s.commands(func(ids []fsm.EventID) fsm.Command {
-			return fsm.ReplayEvents{Tenant: s.query.Tenant, Events: ids, Nonce: nonce, Refused: refused}
+			return fsm.ReplayEvents{Tenant: s.query.Tenant, Events: ids, Nonce: nonce, Refused: refused, Filters: filters}
 		})
 		if out.Replayed, _, err = req.changeSelected(ctx, s, cmds, "replayed"); err != nil {
 			return nil, err
+		}
+		// The replayed events are not ignored any more, so the same page now has only the rest.
+		if (s.query.Unmatched || s.query.Status == fsm.EventIgnored) && out.Replayed < out.Matched && filters != req.filterVersionOf(s.query.Tenant) {
+			return s.again(out.Replayed), nil
 		}
 	}
 	return out, nil

@@ -156,7 +156,7 @@ func (req *request) refusalRows(s *fsm.Source) []cluster.WebhookRefusals {
 func (req *request) intakeOf(s *fsm.Source) types.SourceIntake {
 	arrivals, nowMs := req.Node().Arrivals(s.ID), req.ClusterMs()
 	out := types.SourceIntake{LastAcceptedAt: types.TimeOf(arrivals.LastAtMs), PayloadMismatches: arrivals.Mismatched}
-	out.AwaitingReplay = req.Node().AwaitingEvents(s.ID).Count
+	out.AwaitingReplay, out.OldestPayloadAt = req.Node().AwaitingEvents(s.ID).Count, types.TimeOf(arrivals.OldestPayloadAtMs)
 	out.DedupeWarning = req.dedupeWarningOf(s)
 	byReason, runs, run := make(map[string]types.Refusal), make(map[string]int64), types.Refusal{}
 	for _, row := range req.refusalRows(s) {

@@ -224,14 +224,15 @@ func deleteSource(ctx context.Context, req *request, _ struct{}) (*types.Done, e
 	if err != nil {
 		return nil, err
 	}
-	return req.removeSource(ctx, s, "source")
+	return req.removeSource(ctx, s, "source", "")
 }
 
-// removeSource deletes a source or a further destination; kind says which.
-func (req *request) removeSource(ctx context.Context, s *fsm.Source, kind string) (*types.Done, error) {
+// removeSource deletes a source or a further destination; kind says which. otherwise ends the advice about waiting events.
+func (req *request) removeSource(ctx context.Context, s *fsm.Source, kind, otherwise string) (*types.Done, error) {
 	_, err := req.Commit(ctx, fsm.DeleteSource{Tenant: s.Tenant, PublicID: s.PublicID}, func(r *fsm.Result) *problem.Problem {
 		if r.Outcome == fsm.Conflict {
-			return problem.Conflict.New("events of the %s wait to be delivered, %d of them; have them delivered, or ignore them, first", kind, r.Count)
+			return problem.Conflict.New("events of the %s wait to be delivered, %d of them; have them delivered, or ignore them, first%s",
+				kind, r.Count, otherwise)
 		}
 		return sourceRefusal(r)
 	})

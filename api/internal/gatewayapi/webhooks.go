@@ -189,6 +189,9 @@ const maxIngressBytes = 1 << 20
 // maxStoredBatchBytes bounds what the events of one request store together: each has a copy of what they share.
 const maxStoredBatchBytes = 32 << 20
 
+// maxReroutes is how often one webhook is routed again because a filter has changed.
+const maxReroutes = 20
+
 // receivedEvents are the events of a webhook that was accepted.
 type receivedEvents struct {
 	receipt webhook.Receipt
@@ -251,13 +254,18 @@ func (req *request) receiveEvents(ctx context.Context, in *ingress) (got receive
 	}
 	in.route(req.Node().Directory(), key, got.receipt.Events, calls)
 	var full *problem.Problem // of one destination: the others still get the rest of a batch
-	for len(calls) > 0 {
+	for reroutes := 0; len(calls) > 0; {
 		n := entryOf(req.Node().Directory(), calls)
 		results, receipt, err := req.Node().Propose(ctx, calls[:n]...)
 		if err != nil {
 			return got, req.AfterPart(err, len(got.results) > 0)
 		}
 		req.NoteReceipt(receipt)
+		if results[0].Outcome == fsm.Conflict && reroutes < maxReroutes { // a filter has changed, so the entry has accepted nothing
+			reroutes++
+			in.route(req.Node().Directory(), key, got.receipt.Events[len(got.results):], calls)
+			continue
+		}
 		for i := range results {
 			if p := req.problemOfEvent(in.source, &results[i]); p != nil {
 				if p.Kind != problem.EventsFull || len(req.Node().Directory().Destinations(in.source)) == 1 {
@@ -454,6 +462,8 @@ func (req *request) problemOfEvent(s *fsm.Source, r *fsm.Result) *problem.Proble
 		p.Meter = "events"
 		p.Detail = "the tenant's limit of " + strconv.FormatInt(r.Limit, 10) + " events per month is used up"
 		return p
+	case fsm.Conflict:
+		return problem.Busy.New("the filters of the source keep changing; send the webhook again")
 	case fsm.NotFound:
 		return problem.NotFound.New("the source %q of %q is gone", s.Name, s.Provider)
 	default:

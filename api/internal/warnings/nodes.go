@@ -21,7 +21,6 @@ const (
 	maxStoreLatency     = 100 * time.Millisecond
 	maxCommitLatency    = 250 * time.Millisecond
 	certificateNotice   = 14 * 24 * time.Hour
-	diskLowFloors       = 4 // times the free space below which claims are refused
 	maxSnapshotFailures = 2 // in a row
 	// These count within cluster.FactsWindow.
 	maxElections, maxInvalidSignatures, maxLockFailures = 3, 60, 60
@@ -209,7 +208,7 @@ func (*clusterView) diskLow(n *cluster.NodeStatus) (text string, fails bool) {
 	if n.Room.DiskFull && n.DiskFree >= n.DiskFloor {
 		return "has run out of disk space, and refuses claims until it has its reserve back", true
 	}
-	if n.DiskFree < diskLowFloors*n.DiskFloor {
+	if n.DiskFree < cluster.DiskLowFloors*n.DiskFloor {
 		text = fmt.Sprintf("has %d MiB of free disk space, and refuses claims below %d MiB", n.DiskFree>>20, n.DiskFloor>>20)
 	}
 	return text, n.DiskFree < n.DiskFloor

@@ -3,15 +3,18 @@ package gatewaycmd
 import (
 	"cmp"
 	"context"
+	"errors"
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/internal/ctxtime"
 )
 
 // changeFlags are the flags and steps that the verbs replay and ignore share. Both count the selected events, ask, and change the
@@ -72,6 +75,9 @@ func (r *changeFlags) changeMany(ctx context.Context, c *client.Client, request 
 	}.run(ctx, &r.bulkFlags)
 }
 
+// A replay that has filled a destination's quota waits for deliveries. It stops after maxQuotaPauses without progress.
+const quotaPause, maxQuotaPauses = time.Second, 30
+
 // sendPages returns the sum of the pages up to the limit. With an error, it returns the sum of the pages before.
 func (r *changeFlags) sendPages(ctx context.Context, c *client.Client, request types.EventReplay) (*types.ReplayedEvents, error) {
 	limit := int64(r.limit)
@@ -79,11 +85,22 @@ func (r *changeFlags) sendPages(ctx context.Context, c *client.Client, request t
 		limit = math.MaxInt64
 	}
 	sum := new(types.ReplayedEvents)
-	for {
+	for pauses := 0; ; {
 		request.Limit = min(limit-sum.Matched, maxEventsLimit)
 		page, err := r.sendPage(ctx, c, request)
+		if e, ok := errors.AsType[*client.Error](err); ok && request.OldestFirst && (e.Code == "upgrade_pending" || e.Code == "unknown_field") {
+			r.Term.Note("the cluster is below feature level 7, so the pages go from new events to old ones")
+			request.OldestFirst = false
+			continue
+		}
 		if err != nil {
 			return sum, err
+		}
+		if pauses--; page.Replayed > 0 {
+			pauses = maxQuotaPauses
+		}
+		if r.all && page.QuotaFull && pauses > 0 && ctxtime.Sleep(ctx, quotaPause) { // the next request counts the rest again
+			page = &types.ReplayedEvents{Matched: page.Replayed, Replayed: page.Replayed, NextCursor: page.NextCursor}
 		}
 		if sum.Matched+sum.PassedOver > 0 && !page.QuotaFull {
 			page.Note = "" // it is about an empty last page

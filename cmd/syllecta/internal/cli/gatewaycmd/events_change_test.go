@@ -15,7 +15,8 @@ func TestEventsAreChangedPageByPage(t *testing.T) {
 	t.Parallel()
 	const first, last = `{"matched":10000,"replayed":10000,"ignored":10000,"more":true,"nextCursor":"c"}`, `{"matched":2,"replayed":2,"ignored":2}`
 	const limited = `{"type":"/docs/errors#rate_limited","title":"Too many","status":429,"code":"rate_limited","requestId":"r","retryAfterMs":1}`
-	const ignored, replayed = `ignores {"destination":"old","limit":10000`, `replays {"limit":10000,"toDestination":"new"`
+	const older = `{"type":"/docs/errors#unknown_field","title":"Unknown","status":400,"code":"unknown_field","requestId":"r"}`
+	const ignored, replayed = `ignores {"destination":"old","limit":10000`, `replays {"limit":10000,"toDestination":"new","oldestFirst":true`
 	for _, c := range []struct {
 		args      string
 		responses []string
@@ -40,6 +41,9 @@ func TestEventsAreChangedPageByPage(t *testing.T) {
 			replayed + "}" + replayed + `,"cursor":"c"}`, "10002 events will be replayed; 4 were skipped: the payload is not kept any more; " +
 				"1 was skipped: not taken by the destination's filters; 1 was with the destination already\n", cli.ExitOK},
 		{"replay --to-destination new --yes", []string{`{"matched":3,"quotaFull":true,"nextCursor":"c"}`}, replayed + "}", "with --cursor c", cli.ExitQuota},
+		{"replay --to-destination new --yes", []string{`{"matched":3,"replayed":1,"quotaFull":true,"nextCursor":"c"}`, last},
+			replayed + "}" + replayed + `,"cursor":"c"}`, "3 events will be replayed\n", cli.ExitOK},
+		{"replay --to-destination new --yes", []string{older, last}, replayed + `}replays {"limit":10000,"toDestination":"new"}`, "2 events", cli.ExitOK},
 		{"replay --destination new --yes", []string{`{}`}, `replays {"destination":"new","limit":10000}`, "use --to-destination new", cli.ExitOK},
 		{"replay --to billing", nil, "", "a destination is named by --to-destination", cli.ExitUsage},
 	} {
@@ -56,6 +60,10 @@ func TestEventsAreChangedPageByPage(t *testing.T) {
 					if responses[0] == limited {
 						w.Header().Set("Content-Type", "application/problem+json")
 						w.WriteHeader(http.StatusTooManyRequests)
+					}
+					if responses[0] == older {
+						w.Header().Set("Content-Type", "application/problem+json")
+						w.WriteHeader(http.StatusBadRequest)
 					}
 					io.WriteString(w, responses[0])
 					responses = responses[1:]

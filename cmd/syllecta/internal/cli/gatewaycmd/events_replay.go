@@ -34,7 +34,7 @@ func newEventsReplay(f *cli.TenantFlags) *cobra.Command {
 			"The next attempt for a queued event starts at once. Events that their source holds, or whose payload was deleted, are\n" +
 			"skipped. The command asks before it replays several events, unless --yes is given.\n\n" +
 			"--destination selects the events that a destination has. --to-destination sends the selected webhooks to one\n" +
-			"destination, each once, if its filters take them. It selects every status, and has no limit unless you give one.",
+			"destination, each once, if its filters take them. It selects every status. Without --limit it sends all, oldest first.",
 		Example: `  syllecta events replay evt_0000000000001c9n6bq1v3k2fg --tenant shop
   syllecta events replay --tenant shop --status delivery_failed --from 2026-11-01 --dry-run
   syllecta events replay --api-key-file key --provider stripe --from 7d --to-destination billing --yes --json`,
@@ -56,7 +56,7 @@ func newEventsReplay(f *cli.TenantFlags) *cobra.Command {
 			return r.Print(done, err, func() error { return r.Term.Say("%s is being replayed", args[0]) })
 		}
 		r.all = r.all || r.toDestination != "" && !cmd.Flags().Changed("limit")
-		return r.changeMany(ctx, c, types.EventReplay{ToDestination: r.toDestination, Cursor: r.cursor})
+		return r.changeMany(ctx, c, types.EventReplay{ToDestination: r.toDestination, OldestFirst: r.all && r.toDestination != "", Cursor: r.cursor})
 	})
 	return cmd
 }

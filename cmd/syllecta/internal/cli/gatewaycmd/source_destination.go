@@ -142,11 +142,16 @@ func changeDestination(f *cli.TenantFlags, change types.DestinationSettings) cli
 }
 
 func newDestinationRemove(f *cli.TenantFlags) *cobra.Command {
-	cmd := destinationVerb(f, "remove", "Remove a destination that has no queued events", "")
-	cmd.Long = "Remove a destination that has no queued events. You can still show its earlier events, but not replay them. The\n" +
-		"destination default stays with its source."
+	cmd := destinationVerb(f, "remove", "Remove a destination", "")
+	cmd.Long = "Remove a destination. Undelivered events prevent that, so a destination with traffic needs --force. You can still show\n" +
+		"its earlier events. The destination default stays with its source."
+	force := cmd.Flags().Bool("force", false, "ignore the destination's undelivered events")
 	cmd.RunE = asDestination(f, func(ctx context.Context, c *client.Client, id, name string) error {
-		done, err := c.DeleteDestination(ctx, id, name)
+		remove := c.DeleteDestination
+		if *force {
+			remove = c.ForceDeleteDestination
+		}
+		done, err := remove(ctx, id, name)
 		return f.Print(done, err, func() error { return f.Term.Say("destination %s was removed", name) })
 	})
 	return cmd

@@ -194,6 +194,9 @@ func intakeLines(x *types.Source) (lines [][2]string) {
 	if !in.LastAcceptedAt.IsZero() {
 		lines = append(lines, [2]string{"last webhook accepted", in.LastAcceptedAt.String()})
 	}
+	if !in.OldestPayloadAt.IsZero() {
+		lines = append(lines, [2]string{"oldest delivered payload", in.OldestPayloadAt.String()})
+	}
 	if r := in.Refusing; r != nil {
 		lines = append(lines, [2]string{"refusing since", r.FirstAt.String() + ", " + cli.Count(r.Count, "webhook")})
 	}

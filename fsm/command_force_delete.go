@@ -1,0 +1,39 @@
+package fsm
+
+import "strconv"
+
+// ForceDelete ignores up to MaxEventsPerCommand unsettled events of a further destination, and removes the destination if those were
+// all. Otherwise the result is EventsChanged, and the proposer repeats the command.
+type ForceDelete DeleteSource
+
+func (ForceDelete) commandType() CommandType { return TypeForceDelete }
+
+// RequiredLevel is the feature level that the command needs.
+func (ForceDelete) RequiredLevel() uint32 { return Level7 }
+
+func (c ForceDelete) appendPayload(b []byte) []byte { return DeleteSource(c).appendPayload(b) }
+
+func decodeForceDelete(d *decoder) Command { return ForceDelete(decodeDeleteSource(d).(DeleteSource)) }
+
+func (c ForceDelete) apply(m *Machine) Result {
+	s := m.directory.Source(c.Tenant, c.PublicID)
+	if s == nil || s.Parent == "" {
+		return Result{Outcome: NotFound}
+	}
+	r := m.ignore(c.Tenant, m.events.firstWaiting(s.ID, MaxEventsPerCommand))
+	if m.events.waiting(s.ID) == 0 {
+		m.removeSource(s)
+		r.Outcome = OK
+	}
+	return r
+}
+
+func (c ForceDelete) audit(before, _ *Directory, r *Result) subject {
+	ignored := AuditChange{Member: "events", After: strconv.FormatInt(r.Count, 10)}
+	if r.Outcome == EventsChanged {
+		return subject{"event.ignore", c.PublicID, []AuditChange{ignored}}
+	}
+	return subject{"destination.delete", c.PublicID, append(compare(sourceFields(before, before.Source(c.Tenant, c.PublicID)), nil), ignored)}
+}
+
+func (c ForceDelete) ownAudit() (TenantID, int64) { return c.Tenant, MaxOwnAuditBytesPerDay }
