@@ -53,7 +53,7 @@ func (n *Node) evictRound(ctx context.Context, wanted int64, debts *stepDebts) (
 	return freed, nil
 }
 
-// lackingDisk returns the most bytes that a member lacks to have no low disk.
+// lackingDisk returns by how many bytes the store must shrink, so that no member has a low disk.
 func (n *Node) lackingDisk() (most int64) {
 	for _, m := range n.awaitedMembers() {
 		// The report of an absent member would never show the gain.
@@ -61,5 +61,5 @@ func (n *Node) lackingDisk() (most int64) {
 			most = max(most, DiskLowFloors*r.Facts.DiskFloor-r.DiskFree)
 		}
 	}
-	return most
+	return most * storeShare / (storeShare + DiskLowFloors) // the floor sinks with the size of the store
 }
