@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptrace"
+	"net/url"
 	"strings"
 	"time"
 
@@ -174,7 +175,7 @@ func (w *Worker) send(r *http.Request, secret Headers) response {
 	}
 	body := io.LimitReader(resp.Body, maxResponseBody)
 	if !out.delivered() && w.keepsAnswersOf(peer) {
-		out.answer = readAnswer(body, secret)
+		out.answer = readAnswer(redirectLine(resp), body, secret)
 	}
 	_, _ = io.Copy(io.Discard, body)
 	return out
@@ -191,12 +192,22 @@ func (w *Worker) keepsAnswersOf(peer net.Addr) bool {
 	return isPublic(a) && !w.cfg.Guard.isAllowed(a) || w.cfg.KeepLoopbackAnswers && a.IsLoopback()
 }
 
-// readAnswer returns the beginning of a body. It redacts before it cuts, because no rule recognises half a value.
-func readAnswer(body io.Reader, secret Headers) string {
-	read, err := io.ReadAll(io.LimitReader(body, maxRedactedBytes))
-	if err != nil {
+// redirectLine says where a redirect leads. It omits the user, query and fragment, in which a page for signing in has its tokens.
+func redirectLine(resp *http.Response) string {
+	to, err := url.Parse(resp.Header.Get("Location"))
+	if err != nil || resp.StatusCode/100 != 3 || to.Host+to.Path == "" {
 		return ""
 	}
-	text := secret.mask(redact.Text(strings.ToValidUTF8(string(read), "\uFFFD")))
+	to.User, to.RawQuery, to.Fragment = nil, "", ""
+	return "Location: " + redact.Text(to.String()) + "\n"
+}
+
+// readAnswer returns head and the beginning of a body. It redacts before it cuts, because no rule recognises half a value.
+func readAnswer(head string, body io.Reader, secret Headers) string {
+	read, err := io.ReadAll(io.LimitReader(body, maxRedactedBytes))
+	if err != nil {
+		read = nil
+	}
+	text := secret.mask(head + redact.Text(strings.ToValidUTF8(string(read), "\uFFFD")))
 	return strings.TrimSpace(strings.ToValidUTF8(text[:min(len(text), maxAnswerBytes)], ""))
 }

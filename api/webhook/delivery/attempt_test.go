@@ -50,3 +50,34 @@ func TestAnswersOfInnerAddresses(t *testing.T) {
 		}
 	}
 }
+
+func TestRedirectShowsItsLocation(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		loopback       bool
+		status         int
+		location, want string
+	}{
+		{true, 301, "https://shop.example/hooks/", "Location: https://shop.example/hooks/\nmoved"},
+		{true, 302, "https://ann:pw@shop.example/login?state=abc#def", "Location: https://shop.example/login\nmoved"},
+		{true, 302, "https://shop.example:8443/auth/token", "Location: https://shop.example:8443/auth/token\nmoved"},
+		{true, 307, "/in/my-own-header", "Location: /in/[redacted]\nmoved"},
+		{true, 307, "/users/ann@example.com", "Location: [redacted]\nmoved"},
+		{true, 308, strings.Repeat("/x", 5_000), "Location: " + strings.Repeat("/x", 251)},
+		{true, 302, "", "moved"},
+		{true, 500, "/elsewhere", "moved"},
+		{false, 302, "/intranet", ""},
+	} {
+		o := newOutbox(t)
+		s := o.source("default", serve(t, func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Location", c.location)
+			w.WriteHeader(c.status)
+			io.WriteString(w, "moved")
+		}).URL, func(s *fsm.Source) { Headers{"X-Key": "my-own-header"}.Seal(o.key(), s) })
+		start(t, o, func(w *Worker) { w.cfg.KeepLoopbackAnswers = c.loopback })
+		e := o.waitAttempts(o.accept(s, "e"), 1)
+		if got, _ := o.key().Open(AnswerPurpose(e.ID), []byte(e.Kept[0].Answer)); string(got) != c.want {
+			t.Errorf("got %q, want %q", got, c.want)
+		}
+	}
+}

@@ -32,7 +32,8 @@ func TestCustomHeadersArrive(t *testing.T) {
 	if fmt.Sprint(h["X-Api-Key"], h["Authorization"], h["Syllecta-Original-X-Api-Key"]) != "[plain words] [Bearer a:b] [123]" {
 		t.Errorf("got %v", h)
 	}
-	if answer, err := o.key().Open(AnswerPurpose(e.ID), []byte(e.Kept[0].Answer)); string(answer) != "[redacted] is unknown" {
+	want := "Location: " + elsewhereURL + "\n[redacted] is unknown"
+	if answer, err := o.key().Open(AnswerPurpose(e.ID), []byte(e.Kept[0].Answer)); string(answer) != want {
 		t.Errorf("the answer is %q, %v", answer, err)
 	}
 	if len(elsewhere.got()) > 0 {
