@@ -33,6 +33,16 @@ type ReportAttempt struct {
 	SetPayload bool
 	Form       PayloadForm
 	Payload    []byte
+	// Excused blames the destination for a DeliveryRetry: the event keeps its place in the queue and in its schedule.
+	Excused bool
+}
+
+// RequiredLevel is Level7 for an excused attempt.
+func (c ReportAttempt) RequiredLevel() uint32 {
+	if c.Excused {
+		return Level7
+	}
+	return 1
 }
 
 func (ReportAttempt) commandType() CommandType { return TypeReportAttempt }
@@ -60,6 +70,7 @@ func decodeReportAttempt(d *decoder) Command {
 		SetPayload: d.bool("set payload"),
 		Form:       PayloadForm(d.small(0, byte(payloadFormsEnd), "form")),
 		Payload:    d.kept(0, MaxEventPayloadBytes, "payload"),
+		Excused:    d.version >= Level7, // only an excused attempt has that version
 	}
 }
 
@@ -99,7 +110,9 @@ func (c ReportAttempt) apply(m *Machine) Result {
 		m.end(&e, EventFailed)
 		warning = "events.delivery_failed"
 	case DeliveryRetry:
-		e.NextAtMs = max(c.NextAtMs, m.clockMs)
+		if e.NextAtMs = max(c.NextAtMs, m.clockMs); c.Excused {
+			e.NextAtMs, e.ScheduleAttempts = old.NextAtMs, old.ScheduleAttempts
+		}
 	case DeliveryDisable:
 		e.NextAtMs = m.clockMs
 		if m.disableSource(e.Source, goneReason) {
@@ -118,6 +131,7 @@ func (c ReportAttempt) apply(m *Machine) Result {
 	if warning != "" {
 		m.warnOfFailure(&e, warning, &c.Attempt)
 	}
+	m.warnOfOutage(&e, &c.Attempt)
 	return Result{Outcome: AttemptNoted, Event: &e}
 }
 

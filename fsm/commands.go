@@ -145,7 +145,7 @@ func init() {
 		TypeAudited:     {decode: decodeAudited},
 
 		TypeAcceptEvent:   {decode: decodeAcceptEvent, later: versions{Level5, Level6}},
-		TypeReportAttempt: {decode: decodeReportAttempt},
+		TypeReportAttempt: {decode: decodeReportAttempt, later: versions{Level7}},
 		TypeReplayEvents:  {decode: decodeReplayEvents, byActor: true, later: versions{Level6}},
 		TypeIgnoreEvents:  {decode: decodeIgnoreEvents, byActor: true},
 		TypeReplayTo:      {decode: decodeReplayTo, byActor: true},

@@ -15,14 +15,48 @@ func (m *Machine) warnOfFailure(e *Event, kind string, a *Attempt) {
 	if !d.HasLevel(Level6) || s == nil || e.Provider == OwnProvider || d.SourceNamed(e.Tenant, OwnProvider, DefaultSourceName) == nil {
 		return
 	}
-	m.notifyOfDestination(s, kind, rewarnOfFailureMs, fmt.Sprintf(`"eventId":%q,"attempts":%d,"statusCode":%d`, e.ID, e.Attempts, a.StatusCode))
+	m.notifyOfDestination(s, kind, rewarnOfFailureMs, failureFields(e, a))
+}
+
+func failureFields(e *Event, a *Attempt) string {
+	return fmt.Sprintf(`"eventId":%q,"attempts":%d,"statusCode":%d`, e.ID, e.Attempts, a.StatusCode)
+}
+
+// outageMs is how long all attempts to a destination must have failed before its tenant is warned.
+const outageMs = 5 * 60_000
+
+// warnOfOutage follows each attempt, and warns once for each outage of a destination. A record lasts from the first failure to the next
+// delivery, so a new leader neither delays nor repeats the warning. It is sent to the same tenants as that of warnOfFailure.
+func (m *Machine) warnOfOutage(e *Event, a *Attempt) {
+	const kind = "destination.failing"
+	d := m.directory
+	s := d.SourceByID(e.Source)
+	if !d.HasLevel(Level7) || s == nil || e.Provider == OwnProvider || d.SourceNamed(e.Tenant, OwnProvider, DefaultSourceName) == nil {
+		return
+	}
+	var outage Record
+	id := dedupeID(e.Tenant, 0, kind+"/"+s.PublicID)
+	key := m.dedupeKey(id)
+	switch known, delivered := m.records.Get(key, m.clockMs, &outage), e.Status == EventProcessed; {
+	case !known && !delivered:
+		m.remember(id, key, e, "", rewarnMs)
+	case known && delivered:
+		m.countStored(e.Tenant, &outage, len(id.Scope)+len(id.Key), -1)
+		m.records.Remove(key)
+	case known && m.clockMs >= outage.ExpiresAtMs-rewarnMs+outageMs:
+		m.notifyEvery(d.Tenant(e.Tenant), kind, fmt.Sprint(id.Key, ".", outage.CreatedAtMs), rewarnMs,
+			aboutDestination(s, fmt.Sprintf(`%s,"failingSince":%q`, failureFields(e, a), instantText(outage.CreatedAtMs))))
+	}
 }
 
 // notifyOfDestination calls notify, unless the destination has caused an event of that kind within everyMs. fields are those of a JSON
 // object, without its braces.
 func (m *Machine) notifyOfDestination(s *Source, kind string, everyMs int64, fields string) {
-	m.notifyEvery(m.directory.Tenant(s.Tenant), kind, kind+"/"+s.PublicID, everyMs,
-		fmt.Sprintf(`{%s,"provider":%q,"source":%q,"destination":%q}`, fields, s.Provider, s.Name, s.DestinationName()))
+	m.notifyEvery(m.directory.Tenant(s.Tenant), kind, kind+"/"+s.PublicID, everyMs, aboutDestination(s, fields))
+}
+
+func aboutDestination(s *Source, fields string) string {
+	return fmt.Sprintf(`{%s,"provider":%q,"source":%q,"destination":%q}`, fields, s.Provider, s.Name, s.DestinationName())
 }
 
 // maxWarningsBeyondLimits is how many undelivered warnings a tenant may have although its other events have used up its limits.

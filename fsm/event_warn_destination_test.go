@@ -88,3 +88,30 @@ func TestAWarningEvictsNoDeadLetter(t *testing.T) {
 		t.Error("the dead letter is gone")
 	}
 }
+
+func TestEachOutageWarnsOnce(t *testing.T) {
+	t.Parallel()
+	const kind = "destination.failing"
+	for _, plan := range []Plan{{MaxEvents: 3}, {MaxEventBytes: 20_000}, {MaxStoredBytes: 20_000}} {
+		j := keepingJournal(t, plan, PayloadMetadataOnly)
+		j.addWarningsSource()
+		waiting, _ := j.fill(1, 1_000)
+		failAfter := func(ms int64, want ...string) {
+			t.Helper()
+			j.advance(j.m.ClockMs() + ms)
+			waiting[0] = j.attempt(waiting[0], DeliveryRetry)
+			j.wantWarned(t, kind, want...)
+			j.m = mustRestore(t, written(t, j.m.Snapshot()))
+		}
+		failAfter(0)
+		failAfter(hourMs)
+		j.apply(0, toLevel7)
+		failAfter(0)
+		failAfter(outageMs - 1)
+		failAfter(1, "default")
+		failAfter(dayMs, "default")
+		j.attempt(waiting[1], DeliverySucceeded)
+		failAfter(hourMs, "default")
+		failAfter(outageMs, "default", "default")
+	}
+}

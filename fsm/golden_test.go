@@ -158,6 +158,7 @@ var goldenCommands = []goldenCommand{
 	{"delete_records", DeleteRecords{Tenant: 1, Scope: "orders", Prefix: "k-"}},
 	{"delete_tenant", DeleteTenant{Tenant: 2}},
 	{"deletion_step", DeletionStep{Deletion: 1, Epoch: 1, Records: []RecordPosition{{"orders", "k-1"}}, Events: []uint64{300}, Last: true, KeptLocks: 2}},
+	{"report_attempt_excused", ReportAttempt{Tenant: 1, Event: EventID{1, 9}, Number: 1, Result: DeliveryRetry, Excused: true}},
 }
 
 var goldenDestination = PutSource{Source: Source{
