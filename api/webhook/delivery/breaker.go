@@ -10,6 +10,8 @@ const (
 	// breakerFailures in a row open a destination's circuit breaker. The oldest event then gets one attempt in each breakerCooldown.
 	breakerFailures = 5
 	breakerCooldown = 30 * time.Second
+	// After an excused attempt, the oldest event waits for breakerCooldown divided by excusedPausePart: 1 s.
+	excusedPausePart = 30
 	// slowFailure is from when on a failed attempt starts the probes at once, because five of them would take long.
 	slowFailure = 2 * time.Second
 	// lockedPause is how long a destination is paused when the node lacks its key.
@@ -24,6 +26,7 @@ type breaker struct {
 	// stuck says that probes go past them until one succeeds.
 	failing, stuck bool
 	pausedUntilMs  int64 // on the cluster clock
+	upAtMs         int64 // the StartedAtMs of the latest attempt that found the destination working
 
 	failingSinceMs int64
 	lastFailure    fsm.Attempt
@@ -49,12 +52,14 @@ func (b *breaker) note(out outcome, probe bool, nowMs int64, cooldown time.Durat
 	switch {
 	case !out.sent:
 	case !out.response.failing():
-		b.failures, b.openUntil = 0, time.Time{}
+		b.failures, b.openUntil, b.upAtMs = 0, time.Time{}, max(b.upAtMs, last.StartedAtMs)
 		b.failing, b.stuck = b.failing && probe, b.stuck && probe
 	case !probe:
 		if b.failures++; b.tripped() {
 			b.openUntil = time.Now().Add(cooldown)
+		} else if out.report.Excused {
+			b.openUntil = time.Now().Add(cooldown / excusedPausePart)
 		}
-		b.failing, b.stuck = true, b.stuck || b.tripped() || out.took >= slowFailure
+		b.failing, b.stuck = true, b.stuck || b.tripped() || out.took >= slowFailure || out.report.Excused
 	}
 }

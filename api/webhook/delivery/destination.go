@@ -42,16 +42,20 @@ type destination struct {
 	queue      queue
 	breaker    breaker
 	probes     probes
+	retries    retries
 	probesTurn bool          // an attempt in the order of the queue has started since the last search
 	limiter    *rate.Limiter // nil without a limit
 	inFlight   int
 	inOrder    int // the attempts in flight that are no probes
 	open       int // the attempts that are in flight or not reported yet
 	gone       int // the responses 410 whose reports have not disabled the destination yet
+	// excused has the ordered events that have failed and kept their turn, with the date of the first failure's end.
+	excused map[fsm.DuePosition]int64
 }
 
 func newDestination(t *term, id fsm.SourceID) *destination {
 	d := &destination{term: t, id: id, queue: queue{taken: make(map[uint64]takenEvent), keys: make(map[uint64]fsm.DuePosition)}}
+	d.excused = make(map[fsm.DuePosition]int64)
 	d.timer = time.AfterFunc(maxWait, func() { d.post(nil) })
 	return d
 }
@@ -137,7 +141,7 @@ func (d *destination) startDue() time.Duration {
 		d.follow(s)
 	}
 	if d.grown.Swap(false) {
-		d.queue.readAtMs, d.probes.exhausted = 0, false
+		d.queue.readAtMs, d.retries.readAtMs, d.probes.exhausted = 0, 0, false
 	}
 	for directory.Delivers(d.id) && d.gone == 0 && d.inFlight < concurrency(d.source) && d.open < maxUnreported {
 		nowMs, now := d.term.outbox.ClusterNowMs(), time.Now()
@@ -180,6 +184,13 @@ func (d *destination) next(nowMs int64, now time.Time) (e *fsm.Event, probe bool
 		return e, false, wait
 	}
 	d.queue.putBackWaiting()
+	if e = d.nextRetry(nowMs); e != nil {
+		oldest, _ := d.nextInOrder(nowMs, now, 1)
+		if oldest != nil && oldest.ID == e.ID { // it needs no probe
+			return oldest, false, 0
+		}
+		return e, true, 0
+	}
 	if d.probesTurn || len(d.probes.found) > 0 {
 		if e, _ = d.nextProbe(nowMs, now); e != nil {
 			return e, true, 0
@@ -189,7 +200,7 @@ func (d *destination) next(nowMs int64, now time.Time) (e *fsm.Event, probe bool
 		return e, false, 0
 	}
 	e, probeWait := d.nextProbe(nowMs, now)
-	return e, true, sooner(wait, probeWait)
+	return e, true, sooner(sooner(wait, probeWait), until(d.retries.readAtMs, nowMs))
 }
 
 // nextInOrder returns the oldest event that may start. It reads at most that many ahead.
@@ -215,11 +226,15 @@ func (d *destination) read(f func(fsm.DueLog)) (ok bool) {
 
 // start starts the attempt for the event that next has returned.
 func (d *destination) start(del delivery, probe bool, held *slot, now time.Time) {
-	if probe {
+	switch {
+	case probe && del.event.ScheduleAttempts > 0:
+		d.queue.take(del.event)
+		d.retries.cursor.Seq++
+	case probe:
 		d.queue.take(del.event)
 		d.probes.found = d.probes.found[1:]
 		d.probes.spend(now, d.term.worker.cooldown)
-	} else {
+	default:
 		d.queue.ready, d.probesTurn = d.queue.ready[1:], true
 		d.inOrder++
 	}
@@ -229,10 +244,11 @@ func (d *destination) start(del delivery, probe bool, held *slot, now time.Time)
 	d.inFlight++
 	d.open++
 	d.publish()
+	before := d.breaker
 	d.term.running.Go(func() {
 		out := d.term.attempt(d.term.ctx, del, held)
 		held.end(len(out.report.Payload))
-		d.post(func() { d.finish(out, probe, held) })
+		d.post(func() { d.finish(d.excuse(out, probe, before), probe, held) })
 	})
 }
 
@@ -252,7 +268,10 @@ func (d *destination) finish(out outcome, probe bool, held *slot) {
 		held.close()
 		return
 	}
-	d.queue.end(out.event)
+	excused := out.report.Excused
+	if !excused {
+		d.queue.end(out.event)
+	}
 	d.term.worker.metrics.count(out)
 	e, gone := out.event, 0
 	if out.report.Result == fsm.DeliveryDisable {
@@ -263,7 +282,12 @@ func (d *destination) finish(out outcome, probe bool, held *slot) {
 	d.term.report(pendingReport{out.report, func() {
 		held.close()
 		d.post(func() {
-			d.queue.forget(e)
+			if excused {
+				d.queue.putBack(e)
+				d.probes.exhausted = false
+			} else {
+				d.queue.forget(e)
+			}
 			d.open, d.gone = d.open-1, d.gone-gone
 		})
 	}})

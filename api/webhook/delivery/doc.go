@@ -14,6 +14,7 @@
 //	queue        its cursor over the due events, which keeps the order of first attempts for each key
 //	breaker      its failures and its pause
 //	probes       choose events that go past those that fail at the head of its queue
+//	retries      its cursor over the retries, which get a probe when they are due
 //	pool         the slots and the payload memory of all destinations
 //	delivery     an event with its source and tenant, from which a request is made
 //	outcome      the result of one attempt, and its report to the log
@@ -25,4 +26,5 @@
 // pool, and competes only for further slots and for the memory of large payloads. A slot is free again before its report is committed.
 //
 // An open breaker, a requested pause and the source's rate delay attempts. They do not use up the schedule of the events.
+// Nor does an excused attempt: a failed probe of a retry, or the failure of an ordered event while the whole destination is down.
 package delivery

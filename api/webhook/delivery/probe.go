@@ -22,13 +22,14 @@ const (
 
 // probes take events past those that fail at the head of a queue. A failure does not say whether the destination is down or cannot
 // handle that event, so a probe tries another one. The pause between probes grows by half until one succeeds. Only an event of a
-// kind that has not failed need not wait for it. A probe is always the first attempt of a schedule, so it makes no dead letter.
+// kind that has not failed need not wait for it. A probe that finds the destination failing makes no dead letter.
 type probes struct {
 	sinceMs int64 // when they began, on the cluster clock
 	failed  map[kind]bool
 	pause   time.Duration
 	nextAt  time.Time // the end of the pause
 	free    int
+	waiting int          // the first attempts that nextRetry has passed since a probe succeeded
 	found   []*fsm.Event // by the last search, the best first
 	random  bool         // the next search starts anywhere instead of at the newest event, which may be among bad ones, too
 	// The next search waits until searchAt, unless it may take any kind and the last one might not.
@@ -41,10 +42,14 @@ type probes struct {
 type kind struct {
 	rawType string
 	later   bool // it arrived after the probes began
+	status  int  // for a retry, that of the attempt before it; otherwise -1
 }
 
 func (p *probes) kindOf(e *fsm.Event) kind {
-	return kind{e.RawType, e.ScheduleAttempts == 0 && e.NextAtMs > p.sinceMs}
+	if e.ScheduleAttempts > 0 {
+		return kind{e.RawType, false, int(e.Kept[len(e.Kept)-1].StatusCode)}
+	}
+	return kind{e.RawType, e.NextAtMs > p.sinceMs, -1}
 }
 
 func (p *probes) hasFailed(e *fsm.Event) bool {
@@ -72,7 +77,7 @@ func (p *probes) note(out outcome, probe bool, cooldown time.Duration) {
 	if probe {
 		p.found = nil
 	}
-	if out.response.status == http.StatusTooManyRequests { // no other event would fare better
+	if probe && out.event.Attempts == 0 && out.response.status == http.StatusTooManyRequests { // no other event would fare better
 		p.free, p.found, p.searchAt, p.searchedAll = 0, nil, time.Now().Add(cooldown), true
 	}
 }
@@ -111,6 +116,53 @@ func (d *destination) nextProbe(nowMs int64, now time.Time) (e *fsm.Event, wait 
 	return nil, sooner(p.nextAt.Sub(now), p.searchAt.Sub(now))
 }
 
+// retries is a second cursor over a queue whose head is stuck. It gives each retry one probe when the retry is due.
+type retries struct {
+	cursor   fsm.DuePosition
+	readAtMs int64 // when a read can find more, unless the queue grows before
+}
+
+// nextRetry moves the cursor to the next retry that gets a probe. It skips those that were due over maxWait ago, so that a new leader
+// does not send all retries of a long outage.
+func (d *destination) nextRetry(nowMs int64) (found *fsm.Event) {
+	r, p, passed := &d.retries, &d.probes, 0
+	if r.readAtMs >= nowMs {
+		return nil
+	}
+	if recent := (fsm.DuePosition{AtMs: nowMs - maxWait.Milliseconds()}); r.cursor.Before(recent) {
+		r.cursor = recent
+	}
+	if r.readAtMs = never; !d.term.outbox.Directory().HasLevel(fsm.Level7) { // a failed probe could not be excused
+		return nil
+	}
+	d.read(func(log fsm.DueLog) {
+		log.Scan(r.cursor, func(e *fsm.Event) bool {
+			if passed++; e.NextAtMs >= nowMs || passed > maxPassed {
+				r.readAtMs = e.NextAtMs
+				return false
+			}
+			if r.cursor = e.DuePosition(); e.ScheduleAttempts == 0 {
+				p.waiting++
+			} else if d.queue.free(e) && d.worthProbing(e) {
+				found, r.readAtMs = e, 0
+				return false
+			}
+			r.cursor.Seq++
+			return true
+		})
+	})
+	return found
+}
+
+// worthProbing gives up on a kind of retry that has failed again if it is slow, or if the destination looks down and many events wait.
+func (d *destination) worthProbing(retry *fsm.Event) bool {
+	last := retry.Kept[len(retry.Kept)-1]
+	if last.LatencyMs >= slowFailure.Milliseconds() {
+		return !d.probes.hasFailed(retry) && d.inFlight == 0
+	}
+	return !d.probes.hasFailed(retry) || patience(last) == 0 || d.probes.waiting <= freeProbes
+}
+
 // sooner returns the shorter of the waits that are positive, or 0.
 func sooner(a, b time.Duration) time.Duration {
 	if a <= 0 || b <= 0 {
@@ -126,7 +178,7 @@ func (d *destination) search(nowMs int64, unfit func(*fsm.Event) bool) []*fsm.Ev
 	if d.term.ctx.Err() != nil { // many searches may have waited
 		return nil
 	}
-	var hopeful, others []*fsm.Event
+	var hopeful, others, excused []*fsm.Event
 	read, keys := 0, make(map[uint64]bool)
 	d.read(func(log fsm.DueLog) {
 		log.Scan(d.queue.cursor, func(e *fsm.Event) bool {
@@ -141,6 +193,8 @@ func (d *destination) search(nowMs int64, unfit func(*fsm.Event) bool) []*fsm.Ev
 			}
 			switch {
 			case unfit(e):
+			case d.excused[e.DuePosition()] != 0:
+				excused = append(excused, e)
 			case d.probes.hasFailed(e):
 				others = append(others, e)
 			default:
@@ -149,6 +203,9 @@ func (d *destination) search(nowMs int64, unfit func(*fsm.Event) bool) []*fsm.Ev
 			return true
 		})
 	})
+	if len(others) == 0 { // an event that has kept its turn must not take the probes from those that have had none
+		others = excused
+	}
 	if len(hopeful) == 0 {
 		if hopeful = others; d.probes.random && d.probes.free == 0 && len(others) > 0 {
 			hopeful = others[:1+rand.IntN(len(others))]

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,8 +17,8 @@ import (
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-// hang stands for a status that never comes.
-const hang = -1
+// hang stands for a status that never comes, and refuse for a refused connection.
+const hang, refuse = -1, -2
 
 // scene is a source and its destination on a simulated clock, without a network. The destination takes 20 ms. It responds
 // with badStatus to events whose id begins with "bad", and to all while it is down.
@@ -27,6 +28,7 @@ type scene struct {
 	began     time.Time
 	badStatus int
 	down      atomic.Bool
+	once      atomic.Int64 // the status for the next request of a good event; 0 is 200
 	requests  atomic.Int64
 	inFlight  atomic.Int64
 	good      []fsm.EventID
@@ -36,10 +38,21 @@ type scene struct {
 }
 
 func play(t *testing.T, name string, badStatus int, change func(*fsm.Source), script func(*testing.T, *scene)) {
+	playAt(t, fsm.FeatureLevel, name, badStatus, change, script)
+}
+
+func (s *scene) raise(to uint32) {
+	for level := uint32(fsm.Level5); level <= to; level++ {
+		s.apply(fsm.RaiseFeatureLevel{Level: level, Version: fmt.Sprintf("0.%d.0", level)})
+	}
+}
+
+func playAt(t *testing.T, level uint32, name string, badStatus int, change func(*fsm.Source), script func(*testing.T, *scene)) {
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s := &scene{outbox: newOutbox(t), began: time.Now(), badStatus: badStatus, stop: func() {}}
 			s.source = s.outbox.source("default", "http://127.0.0.1/", change)
+			s.raise(level)
 			s.elect()
 			script(t, s)
 		})
@@ -88,6 +101,11 @@ func (s *scene) RoundTrip(r *http.Request) (*http.Response, error) {
 	status := http.StatusOK
 	if s.down.Load() || strings.HasPrefix(r.Header.Get("Syllecta-Event-Id"), "bad") {
 		status = s.badStatus
+	} else if once := s.once.Swap(0); once != 0 {
+		status = int(once)
+	}
+	if status == refuse {
+		return nil, syscall.ECONNREFUSED
 	}
 	if status == hang {
 		<-r.Context().Done()
@@ -216,8 +234,8 @@ func TestDestinationThatIsDownIsSpared(t *testing.T) {
 				}
 			}
 			for _, id := range s.good {
-				if e := s.event(id); e.Attempts > 1 {
-					t.Errorf("an event has lost %d attempts", e.Attempts)
+				if e := s.event(id); e.ScheduleAttempts > 1 {
+					t.Errorf("an event has lost %d attempts", e.ScheduleAttempts)
 				}
 			}
 			s.down.Store(false)

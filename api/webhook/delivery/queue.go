@@ -33,9 +33,9 @@ type takenEvent struct {
 	again fsm.DuePosition
 }
 
-// orderKey returns the key whose order the next attempt of an event keeps, or 0. Only first attempts have an order.
+// orderKey returns the key whose order the next attempt of an event keeps, or 0. Retries have no order.
 func orderKey(e *fsm.Event) uint64 {
-	if e.Attempts > 0 {
+	if e.ScheduleAttempts > 0 {
 		return 0
 	}
 	return e.OrderKey
@@ -139,7 +139,7 @@ func (q *queue) forget(e *fsm.Event) {
 	delete(q.taken, e.ID.Seq)
 }
 
-// putBack returns an event for which no attempt was made.
+// putBack returns an event that has kept its place: no attempt was made, or the attempt was excused.
 func (q *queue) putBack(e *fsm.Event) {
 	q.forget(e)
 	q.rewind(e.DuePosition())

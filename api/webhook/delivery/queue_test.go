@@ -18,7 +18,6 @@ import (
 // watchOrder fails the test if a first attempt begins while an earlier one of its key has not ended. It returns the function that
 // sends events with a key.
 func (s *scene) watchOrder() (send func(n int, kind string, key uint64)) {
-	s.apply(fsm.RaiseFeatureLevel{Level: fsm.Level5, Version: "0.5.0"}, fsm.RaiseFeatureLevel{Level: fsm.Level6, Version: "0.6.0"})
 	var mu sync.Mutex
 	last, before, ended := map[uint64]uint64{}, map[uint64]uint64{}, map[uint64]bool{0: true}
 	s.watch = func(id, attempt string) func() {

@@ -43,6 +43,15 @@ func delayBefore(s *fsm.Source, tries uint32, random float64) (wait time.Duratio
 	return wait + time.Duration(float64(wait)*maxJitter*random), true
 }
 
+// scheduleLength is the sum of a destination's retry delays.
+func scheduleLength(s *fsm.Source) (sum time.Duration) {
+	for n := range uint32(fsm.MaxRetryDelays) {
+		wait, _ := delayBefore(s, n+1, 0)
+		sum += wait
+	}
+	return sum
+}
+
 // response is what a request led to.
 type response struct {
 	status     int // 0 without a response

@@ -1,0 +1,159 @@
+package delivery
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/syllecta/syllecta/fsm"
+)
+
+func withSlots(n int64) func(*fsm.Source) { return func(s *fsm.Source) { s.MaxConcurrency = n } }
+
+func TestRetryPassesBadEvents(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ bad, status, once int }{
+		{1, 500, 500}, {8, 500, 500}, {100, 500, 500}, {8, 502, 502}, {8, 503, 503}, {8, 429, 429},
+		{100, 500, 503}, {100, 502, 500}, {100, 502, refuse}, {8, hang, 500}, {100, hang, 503}, {8, 500, hang},
+	} {
+		for _, slots := range []int64{1, 4} {
+			for _, after := range []time.Duration{0, 20 * time.Second} {
+				play(t, fmt.Sprint(c, slots, after), c.status, withSlots(slots), func(_ *testing.T, s *scene) {
+					s.send(c.bad, "bad", "a")
+					time.Sleep(after)
+					s.once.Store(int64(c.once))
+					s.send(1, "good", "a")
+					for s.event(s.good[0]).Attempts == 0 {
+						time.Sleep(100 * time.Millisecond)
+					}
+					within := 7 * time.Second
+					if c.status == hang && slots == 1 {
+						within += 3 * AttemptTimeout
+					}
+					s.delivered(within)
+				})
+			}
+		}
+	}
+	play(t, "new leader", 500, nil, func(_ *testing.T, s *scene) {
+		s.send(8, "bad", "a")
+		time.Sleep(3 * time.Second)
+		s.once.Store(500)
+		s.send(1, "good", "b")
+		time.Sleep(4 * time.Second)
+		s.elect()
+		s.delivered(7 * time.Second)
+	})
+}
+
+// deliveredInOrder is like delivered, and also checks the order within each key.
+func (s *scene) deliveredInOrder(within time.Duration) {
+	s.t.Helper()
+	ids, lastMs := s.good, map[uint64]int64{}
+	s.delivered(within)
+	for _, id := range ids {
+		e := s.event(id)
+		atMs := e.Kept[len(e.Kept)-1].StartedAtMs
+		if atMs < lastMs[e.OrderKey] {
+			s.t.Fatalf("%s has overtaken the event before it", e.ProviderID)
+		}
+		lastMs[e.OrderKey] = atMs
+	}
+}
+
+func TestOrderOutlastsAnOutage(t *testing.T) {
+	t.Parallel()
+	for _, status := range []int{502, 503, 504, 429, refuse, hang} {
+		for _, c := range []struct {
+			chats uint64
+			slots int64
+			elect bool
+		}{{1, 4, false}, {1, 1, true}, {7, 1, false}, {7, 4, true}} {
+			play(t, fmt.Sprint(status, c), status, withSlots(c.slots), func(_ *testing.T, s *scene) {
+				for i := range uint64(60) {
+					s.down.Store(i >= 10 && i < 40)
+					s.orderKey = 1 + i%c.chats
+					s.send(1, "good", "a")
+					if time.Sleep(100 * time.Millisecond); c.elect && i == 25 {
+						s.elect()
+					}
+				}
+				within := 3 * time.Second
+				if status == hang || status == 429 {
+					within += breakerCooldown
+				}
+				s.deliveredInOrder(within)
+			})
+		}
+	}
+	play(t, "for an hour", 503, nil, func(t *testing.T, s *scene) {
+		s.down.Store(true)
+		s.orderKey = 1
+		s.send(10, "good", "a")
+		if time.Sleep(time.Hour); s.requests.Load() > 5*60 {
+			t.Errorf("%d requests", s.requests.Load())
+		}
+		s.down.Store(false)
+		s.deliveredInOrder(breakerCooldown + time.Second)
+	})
+}
+
+func TestBadEventLosesItsTurn(t *testing.T) {
+	t.Parallel()
+	for _, status := range []int{502, 503, 429, hang} {
+		for _, bad := range []uint64{1, 8, 100} {
+			if bad > 1 && (status == 429 || status == hang) {
+				continue // the probes pause, or the bad events take all slots
+			}
+			play(t, fmt.Sprint("beside another chat/", status, "/", bad), status, nil, func(_ *testing.T, s *scene) {
+				for s.orderKey = 1; s.orderKey <= bad; s.orderKey++ {
+					s.send(1, "bad", "a")
+					s.send(2, "good", "a")
+				}
+				behind := s.good
+				s.good = nil
+				for range 50 {
+					s.send(1, "good", "a")
+					s.delivered(4 * time.Second)
+					time.Sleep(time.Second)
+				}
+				s.good = behind
+				s.deliveredInOrder(0)
+			})
+		}
+	}
+	alone := func(within time.Duration) func(*testing.T, *scene) {
+		return func(_ *testing.T, s *scene) {
+			s.orderKey = 1
+			s.send(1, "bad", "a")
+			s.send(3, "good", "a")
+			s.deliveredInOrder(within)
+		}
+	}
+	play(t, "500", 500, nil, alone(time.Second))
+	play(t, "502", 502, nil, alone(6*time.Minute))
+	play(t, "hang", hang, nil, alone(7*time.Minute))
+	play(t, "short schedule", 503, func(s *fsm.Source) { s.RetryDelaysMs = []int64{1_000} }, alone(5*time.Second))
+	playAt(t, fsm.Level6, "level 6", 503, nil, alone(time.Second))
+}
+
+func TestOutageIsReportedOnce(t *testing.T) {
+	t.Parallel()
+	for _, status := range []int{503, 404, refuse, hang} {
+		for key := range uint64(2) {
+			play(t, fmt.Sprint(status, "/", key), status, nil, func(t *testing.T, s *scene) {
+				s.outbox.source("default", "", func(s *fsm.Source) { s.PublicID, s.Provider = "src_own", fsm.OwnProvider })
+				s.down.Store(true)
+				s.orderKey = key
+				s.send(1, "good", "a")
+				for _, want := range []int{0, 1, 1, 1} {
+					time.Sleep(4 * time.Minute)
+					if n := s.count(fsm.EventIgnored); n != want { // the source for warnings has no URL
+						t.Fatalf("%d warnings after %v", n, time.Since(s.began))
+					}
+					s.elect()
+				}
+			})
+		}
+	}
+}
