@@ -163,6 +163,7 @@ var goldenCommands = []goldenCommand{
 	{"replay_to_versioned", ReplayTo{Tenant: 1, Destination: 2, Events: []EventID{{1, 7}}, Nonce: "rpl_1", Filters: 300}},
 	{"evict_payloads", EvictPayloads{Tenant: 1, Bytes: 1 << 20}},
 	{"force_delete", ForceDelete{Tenant: 1, PublicID: "dst_1"}},
+	{"report_attempt_excused", ReportAttempt{Tenant: 1, Event: EventID{1, 9}, Number: 1, Result: DeliveryRetry, Excused: true}},
 }
 
 var goldenDestination = PutSource{Source: Source{
