@@ -51,7 +51,7 @@ func (e *Event) identify() {
 // lastingJSON returns what a retry leaves unchanged of a JSON value: all but spacing, the order of fields, and the fields at the
 // changing paths, which lead through every element of an array. The result is only good for hashing.
 func lastingJSON(value jsontext.Value, changing ...string) []byte {
-	o, err := parseObject(value)
+	o, err := splitObject(value)
 	if err != nil {
 		return value
 	}
@@ -68,7 +68,9 @@ func lastingJSON(value jsontext.Value, changing ...string) []byte {
 		}
 		field := o[name].Clone()
 		if inner == nil {
-			_ = field.Format(jsontext.ReorderRawObjects(true)) // what strict JSON forbids stays as it is
+			if field.Format() == nil { // what strict JSON forbids stays as it is
+				field = sortFields(field)
+			}
 		} else if elements, err := parseArray(field); err != nil {
 			field = lastingJSON(field, inner...)
 		} else {

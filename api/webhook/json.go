@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -72,30 +73,56 @@ func parseBody(raw []byte) (object, jsontext.Value, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	if value.Kind() != jsontext.KindBeginObject {
-		return nil, nil, fmt.Errorf("%w: %w", ErrUnreadable, errNotObject)
-	}
-	d := newJSONDecoder(value)
-	if _, err := d.ReadToken(); err != nil {
+	o, err := splitObject(value)
+	if err != nil {
 		return nil, nil, fmt.Errorf("%w: %w", ErrUnreadable, err)
 	}
-	o := object{}
-	for d.PeekKind() != jsontext.KindEndObject {
-		name, err := d.ReadToken()
-		if err != nil {
-			return nil, nil, fmt.Errorf("%w: %w", ErrUnreadable, err)
-		}
-		key := name.String()
-		member, err := d.ReadValue()
-		if err != nil {
-			return nil, nil, fmt.Errorf("%w: %w", ErrUnreadable, err)
-		}
-		if _, twice := o[key]; twice {
-			return nil, nil, fmt.Errorf("%w: %w", ErrUnreadable, errDuplicate)
-		}
-		o[key] = member[:len(member):len(member)]
-	}
 	return o, value, nil
+}
+
+// splitObject is parseObject for a value that parseValue has checked, or for a part of one.
+func splitObject(value jsontext.Value) (object, error) {
+	if value.Kind() != jsontext.KindBeginObject {
+		return nil, errNotObject
+	}
+	d, o := newJSONDecoder(value), object{}
+	err := eachMember(d, func(name []byte) error {
+		if o[string(name)] != nil {
+			return errDuplicate
+		}
+		member, err := d.ReadValue()
+		o[string(name)] = slices.Clip(member)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return o, nil
+}
+
+// eachMember reads the next value, and calls read with the name of each field, or with the index of each element. read must take that
+// member from d, and must not keep the name.
+func eachMember(d *jsontext.Decoder, read func(name []byte) error) error {
+	begin, err := d.ReadToken()
+	kind := begin.Kind()
+	if err != nil || kind != jsontext.KindBeginObject && kind != jsontext.KindBeginArray {
+		return err
+	}
+	var name []byte
+	for i := int64(0); d.PeekKind() != jsontext.KindEndObject && d.PeekKind() != jsontext.KindEndArray; i++ {
+		if kind == jsontext.KindBeginArray {
+			name = strconv.AppendInt(name[:0], i, 10)
+		} else if quoted, err := d.ReadValue(); err == nil {
+			name, _ = jsontext.AppendUnquote(name[:0], quoted) // half a surrogate pair becomes U+FFFD
+		} else {
+			return err
+		}
+		if err := read(name); err != nil {
+			return err
+		}
+	}
+	_, err = d.ReadToken()
+	return err
 }
 
 // parseArray returns the elements of an array, at most MaxEvents.
@@ -132,40 +159,42 @@ func (o object) value(path string) jsontext.Value {
 
 func (o object) member(names ...string) jsontext.Value { return descend(o[names[0]], names[1:]) }
 
-// descend follows names of fields and indexes of arrays; nil if one does not exist.
-func descend(value jsontext.Value, names []string) jsontext.Value {
-	for _, name := range names {
-		if value.Kind() == jsontext.KindBeginArray {
-			value = elementAt(value, name)
-		} else {
-			value = fieldsOf(value)[name]
+// descend follows names of fields and indexes of arrays in one pass; nil if one does not exist, or if an object on the way repeats a name.
+func descend(value jsontext.Value, names []string) (found jsontext.Value) {
+	if len(names) == 0 || value == nil {
+		return value
+	}
+	d := newJSONDecoder(value)
+	var follow func(names []string) error
+	follow = func(names []string) (err error) {
+		if len(names) == 0 {
+			found, err = d.ReadValue()
+			return err
 		}
+		seen, isObject := map[string]bool{}, d.PeekKind() == jsontext.KindBeginObject
+		return eachMember(d, func(name []byte) error {
+			if seen[string(name)] {
+				return errDuplicate
+			} else if isObject {
+				seen[string(name)] = true
+			}
+			if string(name) == names[0] {
+				return follow(names[1:])
+			}
+			_, err := d.ReadValue()
+			return err
+		})
 	}
-	return value
+	if follow(names) != nil {
+		return nil
+	}
+	return slices.Clip(found)
 }
 
-// fieldsOf returns the fields of an object; none if parseObject refuses it.
-func fieldsOf(raw []byte) object {
-	o, _ := parseObject(raw)
+// fieldsOf returns the fields of a checked value; none if splitObject refuses it.
+func fieldsOf(value []byte) object {
+	o, _ := splitObject(value)
 	return o
-}
-
-// elementAt returns the element of an array at an index, written as in a JSON Pointer; nil if there is none.
-func elementAt(array jsontext.Value, index string) jsontext.Value {
-	n, err := strconv.Atoi(index)
-	if err != nil || n < 0 || strconv.Itoa(n) != index {
-		return nil
-	}
-	d := newJSONDecoder(array)
-	_, err = d.ReadToken()
-	for ; err == nil && n > 0; n-- {
-		_, err = d.ReadValue()
-	}
-	element, err := d.ReadValue()
-	if err != nil {
-		return nil
-	}
-	return element
 }
 
 // text returns the string at a path; "" if there is none.

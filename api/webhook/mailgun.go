@@ -17,7 +17,8 @@ func mailgunSum(secret, timestamp, token string) []byte {
 
 // verifyMailgun verifies the signature in the body. The event of a subaccount has a second one, by the primary account's key.
 func verifyMailgun(s Source, r Request) (int, error) {
-	o := fieldsOf(fieldsOf(toUTF8(r.Body))["signature"])
+	root, _ := parseObject(toUTF8(r.Body))
+	o := fieldsOf(root["signature"])
 	timestamp, token := o.scalar("timestamp"), o.text("token")
 	signatures := decodeAll([]string{o.text("signature"), o.text("parent-signature")}, hexText, sha256.Size)
 	matched := s.match(func(secret string) bool { return matchesAny(mailgunSum(secret, timestamp, token), signatures) })

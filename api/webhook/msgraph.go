@@ -14,7 +14,8 @@ func challengeGraph(_ Source, r Request) (Receipt, bool) { return echoParameter(
 
 // verifyGraph wants a secret of the source as the clientState of every notification. They may belong to several subscriptions.
 func verifyGraph(s Source, r Request) (int, error) {
-	items, _ := fieldsOf(toUTF8(r.Body)).parts("value")
+	root, _ := parseObject(toUTF8(r.Body))
+	items, _ := root.parts("value")
 	matched := noSecret
 	for _, item := range items {
 		state := fieldsOf(item.value).text("clientState")

@@ -21,7 +21,7 @@ func readShopify(_ Source, r Request, _ int) (Receipt, error) {
 	if !whole {
 		e.lasting = append(appendSized(nil, firstHeader(r, "X-Shopify-Shop-Domain", "Shopify-Shop-Domain")), lastingJSON(payload)...)
 	}
-	o := fieldsOf(r.Body)
+	o := fieldsOf(payload)
 	e.Type = shopifyInquiry(shopifyTypes.normalise(topic, o.text("status")), o)
 	return oneEvent(e), nil
 }

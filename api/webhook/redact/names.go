@@ -67,7 +67,9 @@ func ruleOf(parent, name label) rule {
 	if own := name.rule(); own != nothing || parent.joined == "" {
 		return own
 	}
-	for _, of := range []string{parent.joined, strings.TrimSuffix(parent.joined, "s")} {
+	const longestEnd = 64 // more than any of sensitiveEnds, so that a long name is not copied for each field below it
+	end := parent.joined[max(len(parent.joined)-longestEnd, 0):]
+	for _, of := range []string{end, strings.TrimSuffix(end, "s")} {
 		if endsSensitive(of + withoutDigits(name.joined)) {
 			return everything
 		}
