@@ -2,6 +2,7 @@ package webhook
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/go-json-experiment/json/jsontext"
 
@@ -10,12 +11,27 @@ import (
 
 // Refusals returns the filters that refuse a payload.
 func Refusals(filters []fsm.Filter, payload []byte) []fsm.FilterID {
-	var tree pointerTree
-	refusals := watchFilters(&tree, filters)
-	if tree.scan(payload) != nil {
-		return nil // a payload that cannot be judged is delivered
+	return Router{Filters: filters}.Route(&Event{Payload: payload}).Refused
+}
+
+// withSingleStars returns equivalent filters without runs of stars. Each step of a match then consumes a part of the value.
+func withSingleStars(filters []fsm.Filter) []fsm.Filter {
+	short := make([]fsm.Filter, len(filters))
+	for i, filter := range filters {
+		short[i].ID = filter.ID
+		for _, field := range filter.Fields {
+			field.Values = slices.Clone(field.Values)
+			for j, pattern := range field.Values {
+				if strings.Trim(pattern, "*") == "" {
+					field.Values[j] = pattern[:min(len(pattern), 2)] // a single star would also match an object
+				} else if strings.Contains(pattern, "**") {
+					field.Values[j] = string(slices.CompactFunc([]byte(pattern), func(a, b byte) bool { return a == '*' && b == '*' }))
+				}
+			}
+			short[i].Fields = append(short[i].Fields, field)
+		}
 	}
-	return refusals()
+	return short
 }
 
 // watchFilters adds the fields of filters to a tree. After the scan, the returned function names the filters that refuse.
@@ -25,7 +41,7 @@ func watchFilters(tree *pointerTree, filters []fsm.Filter) func() []fsm.FilterID
 		matches[i] = make([]fieldMatch, len(filter.Fields))
 		for j, field := range filter.Fields {
 			matches[i][j].patterns = field.Values
-			tree.add(field.Pointer, matches[i][j].visit)
+			*tree = append(*tree, watch{pointer: field.Pointer, visit: matches[i][j].compare, elements: true})
 		}
 	}
 	return func() (refused []fsm.FilterID) {
@@ -49,21 +65,6 @@ const noValue = "null"
 
 func (m fieldMatch) fails() bool {
 	return !m.matched && (m.seen || !slices.Contains(m.patterns, noValue))
-}
-
-// visit compares a value, or each element of an array.
-func (m *fieldMatch) visit(value jsontext.Value) {
-	if value.Kind() != jsontext.KindBeginArray {
-		m.compare(value)
-		return
-	}
-	d := newJSONDecoder(value)
-	_, err := d.ReadToken()
-	for err == nil && !m.matched && d.PeekKind() != jsontext.KindEndArray {
-		if value, err = d.ReadValue(); err == nil {
-			m.compare(value)
-		}
-	}
 }
 
 func (m *fieldMatch) compare(value jsontext.Value) {

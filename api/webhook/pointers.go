@@ -1,8 +1,9 @@
 package webhook
 
 import (
+	"bytes"
+	"context"
 	"errors"
-	"strconv"
 	"strings"
 
 	"github.com/go-json-experiment/json/jsontext"
@@ -19,70 +20,72 @@ func CheckPointer(pointer string) error {
 	return nil
 }
 
-// pointerTree finds the values of many JSON Pointers in one pass over a payload.
-type pointerTree struct {
-	below  map[string]*pointerTree
-	visits []func(jsontext.Value)
+// pointerTree finds the values of many JSON Pointers in one pass over a payload. It branches only where the payload does, so a long
+// pointer costs a small payload nothing. In an array, * stands for each index.
+type pointerTree []watch
+
+// watch is the part of a pointer that is still to be followed.
+type watch struct {
+	pointer string
+	// visit gets each value at the pointer. Of an object or an array, it gets only the opening bracket.
+	visit func(jsontext.Value)
+	// elements makes visit get the elements of an array at the pointer, instead of the array.
+	elements bool
 }
 
-// add makes scan call visit with the value at a pointer. If the payload repeats a name, visit gets each value.
 func (t *pointerTree) add(pointer string, visit func(jsontext.Value)) {
-	for _, name := range pointerNames(pointer) {
-		if t.below == nil {
-			t.below = map[string]*pointerTree{}
-		}
-		if t.below[name] == nil {
-			t.below[name] = new(pointerTree)
-		}
-		t = t.below[name]
-	}
-	t.visits = append(t.visits, visit)
+	*t = append(*t, watch{pointer: pointer, visit: visit})
 }
 
 // scan reads a payload, unless the tree is empty.
-func (t *pointerTree) scan(payload []byte) error {
-	if len(t.below) == 0 {
+func (t pointerTree) scan(ctx context.Context, payload []byte) error {
+	if len(t) == 0 {
 		return nil
 	}
-	return t.readMembers(newJSONDecoder(payload))
+	return t.read(ctx, newJSONDecoder(payload))
 }
 
-func (t *pointerTree) read(d *jsontext.Decoder) error {
-	switch {
-	case t == nil:
-		return d.SkipValue()
-	case len(t.visits) == 0:
-		return t.readMembers(d)
-	}
-	value, err := d.ReadValue()
-	if err != nil {
+func (t pointerTree) read(ctx context.Context, d *jsontext.Decoder) (err error) {
+	var value jsontext.Value
+	kind := d.PeekKind()
+	isArray := kind == jsontext.KindBeginArray
+	enters := len(t) > 0 && (isArray || kind == jsontext.KindBeginObject)
+	if enters {
+		value = jsontext.Value{byte(kind)}
+	} else if value, err = d.ReadValue(); err != nil {
 		return err
 	}
-	for _, visit := range t.visits {
-		visit(value)
+	for _, w := range t {
+		if w.pointer == "" && (!isArray || !w.elements) && ctx.Err() == nil {
+			w.visit(value)
+		}
 	}
-	return t.scan(value)
+	if !enters {
+		return ctx.Err()
+	}
+	var next pointerTree
+	return eachMember(d, func(name []byte) error {
+		if !isArray && bytes.ContainsAny(name, "~/") {
+			name = []byte(pointerEscapes.Replace(string(name)))
+		}
+		next = next[:0]
+		for _, w := range t {
+			if w.follow(name) || isArray && w.follow([]byte("*")) {
+				next = append(next, w)
+			} else if isArray && w.elements && w.pointer == "" {
+				next = append(next, watch{visit: w.visit})
+			}
+		}
+		return next.read(ctx, d)
+	})
 }
 
-func (t *pointerTree) readMembers(d *jsontext.Decoder) error {
-	begin, err := d.ReadToken()
-	kind := begin.Kind()
-	if err != nil || kind != jsontext.KindBeginObject && kind != jsontext.KindBeginArray {
-		return err
+// follow removes an escaped name from the beginning of the pointer, and reports whether the name was there.
+func (w *watch) follow(name []byte) bool {
+	end := 1 + len(name)
+	if len(w.pointer) < end || len(w.pointer) > end && w.pointer[end] != '/' || w.pointer[1:end] != string(name) {
+		return false
 	}
-	for i := 0; d.PeekKind() != jsontext.KindEndObject && d.PeekKind() != jsontext.KindEndArray; i++ {
-		var next *pointerTree
-		if kind == jsontext.KindBeginArray {
-			next = t.below[strconv.Itoa(i)]
-		} else if name, err := d.ReadToken(); err == nil {
-			next = t.below[name.String()]
-		} else {
-			return err
-		}
-		if err := next.read(d); err != nil {
-			return err
-		}
-	}
-	_, err = d.ReadToken()
-	return err
+	w.pointer = w.pointer[end:]
+	return true
 }

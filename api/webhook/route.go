@@ -1,6 +1,10 @@
 package webhook
 
-import "github.com/syllecta/syllecta/fsm"
+import (
+	"context"
+
+	"github.com/syllecta/syllecta/fsm"
+)
 
 // Router reads from the payloads of a source what decides their destinations and their order.
 type Router struct {
@@ -23,12 +27,24 @@ type Route struct {
 
 // Route reads an event's payload once. It does not read it if neither the provider nor the source asks for a field.
 func (r Router) Route(e *Event) Route {
-	var tree pointerTree
-	fineType := watchFineType(&tree, r.Provider, e.RawType)
-	order := r.watchOrder(&tree, e.RawType)
-	refusals := watchFilters(&tree, r.Filters)
-	if tree.scan(e.Payload) != nil {
-		return Route{} // a payload that cannot be judged is delivered
+	routes, _ := r.RouteAll(context.Background(), *e) // that context never ends
+	return routes[0]
+}
+
+// RouteAll is Route for the events of one request. It fails only if ctx ends.
+func (r Router) RouteAll(ctx context.Context, events ...Event) ([]Route, error) {
+	routes, filters := make([]Route, len(events)), withSingleStars(r.Filters)
+	for i := range events {
+		var tree pointerTree
+		fineType := watchFineType(&tree, r.Provider, events[i].RawType)
+		order := r.watchOrder(&tree, events[i].RawType)
+		refusals := watchFilters(&tree, filters)
+		if tree.scan(ctx, events[i].Payload) == nil { // a payload that cannot be judged is delivered
+			routes[i] = Route{FineType: fineType(), Order: order(), Refused: refusals()}
+		}
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
 	}
-	return Route{FineType: fineType(), Order: order(), Refused: refusals()}
+	return routes, nil
 }

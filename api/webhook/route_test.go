@@ -34,6 +34,27 @@ func TestFilterComparesValues(t *testing.T) {
 	}
 }
 
+func TestStarStandsForEachElement(t *testing.T) {
+	t.Parallel()
+	const payload = `{"commits":[{"modified":["a"]},{"modified":["b","docs/c"],"by":[{"id":1}]}],"o":{"*":1,"x":2},"none":[],"m":[[1],[2]]}`
+	for rule, want := range map[string]bool{
+		"/commits/*/modified=docs/*": true, "/commits/*/modified=a": true, "/commits/*/modified=c": false, "/commits/*/by/*/id=1": true,
+		"/commits/*/modified=null": false, "/commits/*/added=null": true, "/commits/*/modified/*=d***c": true, "/commits/*=***": false,
+		"/none/*=*": false, "/none/*/a=null": true, "/o/*=1": true, "/o/*=2": false, "/m/*=2": true, "/m=2": false, "/o=**": false,
+	} {
+		pointer, value, _ := strings.Cut(rule, "=")
+		filter := fsm.Filter{ID: 1, Fields: []fsm.FieldFilter{
+			{Pointer: pointer, Values: []string{value}}, {Pointer: "/commits/1/modified", Values: []string{"b"}},
+		}}
+		if got := Refusals([]fsm.Filter{filter}, []byte(payload)) == nil; got != want {
+			t.Errorf("%s matches: %v", rule, got)
+		}
+	}
+	if order := (Router{OrderBy: "/commits/*/by/*/id"}).Route(&Event{Payload: []byte(payload)}).Order; order != "1" {
+		t.Errorf("the order key is %q", order)
+	}
+}
+
 func TestFilterNeedsAllItsFields(t *testing.T) {
 	t.Parallel()
 	object, inner := fsm.FieldFilter{Pointer: "/a", Values: []string{"*"}}, fsm.FieldFilter{Pointer: "/a/b", Values: []string{"1"}}

@@ -3,6 +3,8 @@ package webhook
 import (
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/fsm"
 )
 
 // Tests that count the allocations of the process are not parallel.
@@ -25,5 +27,21 @@ func TestLongPointerIsFollowedOnce(t *testing.T) {
 	body := strings.Repeat(`{"a":`, depth) + `7,"b":[` + strings.Repeat("0,", 2<<20) + "0]" + strings.Repeat("}", depth)
 	if id := (&HMAC{IDPointer: strings.Repeat("/a", depth)}).id(Request{}, []byte(body)); id != "7" {
 		t.Errorf("the id is %q", id)
+	}
+}
+
+// TestRunOfStarsIsOneStep has a longer pattern than the API takes, so that a step for each star would never end.
+func TestRunOfStarsIsOneStep(t *testing.T) {
+	t.Parallel()
+	filter := fsm.Filter{ID: 1, Fields: []fsm.FieldFilter{{Pointer: "/a", Values: []string{strings.Repeat("*", 1<<20) + "1"}}}}
+	if Refusals([]fsm.Filter{filter}, []byte(`{"a":[`+strings.Repeat("0,", 100_000)+`1]}`)) != nil {
+		t.Error("the last element does not match")
+	}
+}
+
+func TestLongPointersCostASmallEventNothing(t *testing.T) {
+	r := Router{OrderBy: strings.Repeat("/a", fsm.MaxPointerBytes/2)}
+	if n := testing.AllocsPerRun(1, func() { r.Route(&Event{Payload: []byte(`{}`)}) }); n > 50 {
+		t.Errorf("%g allocations", n)
 	}
 }
