@@ -1,5 +1,7 @@
 package webhook
 
+import "cmp"
+
 // noSecret is what verify returns if no secret matches, instead of the secret's index.
 const noSecret = -1
 
@@ -37,7 +39,7 @@ func Accept(s Source, r Request) (Receipt, error) {
 		return Receipt{}, err
 	}
 	secret, err := p.verify(s, r)
-	if err != nil {
+	if err := cmp.Or(r.context().Err(), err); err != nil { // a verification that was cut short proves nothing
 		return Receipt{}, err
 	}
 	if p.isPing != nil && p.isPing(r.Body) {
@@ -51,9 +53,13 @@ func Accept(s Source, r Request) (Receipt, error) {
 	if p.respond != nil && len(receipt.Events) > 0 {
 		receipt.Response = p.respond(r, receipt.Events[0])
 	}
+	query := receipt.Query.canonical()
 	for i := range receipt.Events {
+		if err := r.context().Err(); err != nil {
+			return Receipt{}, err
+		}
 		e := &receipt.Events[i]
-		s.identify(e, receipt.Query)
+		s.identify(e, query)
 		if e.Type == "" {
 			e.Type = e.RawType
 		}

@@ -25,36 +25,39 @@ func verifyAdyen(s Source, r Request) (int, error) {
 	if r.has(adyenHeader.header) {
 		return checkMatch(adyenHeader.verify(s, r))
 	}
+	const signaturePath = "additionalData.hmacSignature"
 	matched, unfit := noSecret, make(map[string]bool)
-	for item, err := range adyenItems(r.Body) {
-		if err != nil {
-			return checkMatch(noSecret)
-		}
-		signature := decodeAll([]string{item.text("additionalData.hmacSignature")}, base64Text, sha256.Size)
-		matched = s.match(func(secret string) bool {
-			if key, err := hexKey(secret); err != nil || !matchesAny(adyenSum(key, item.object), signature) {
+	match := func(scalar func(path string) string) int {
+		signature := decodeAll([]string{scalar(signaturePath)}, base64Text, sha256.Size)
+		return s.match(func(secret string) bool {
+			if key, err := hexKey(secret); err != nil || !matchesAny(adyenSum(key, scalar), signature) {
 				unfit[secret] = true
 			}
 			return !unfit[secret]
 		})
-		if matched == noSecret {
-			break
+	}
+	if match(r.peek("/notificationItems/0/NotificationRequestItem", append([]string{signaturePath}, adyenSignedFields...)...)) == noSecret {
+		return checkMatch(noSecret)
+	}
+	for item, err := range adyenItems(r.Body) {
+		if matched = match(item.scalar); err != nil || matched == noSecret {
+			return checkMatch(noSecret)
 		}
 	}
 	return checkMatch(matched)
 }
 
-func adyenSignedText(item object) []byte {
+func adyenSignedText(scalar func(path string) string) []byte {
 	parts := make([]string, len(adyenSignedFields))
 	for i, path := range adyenSignedFields {
-		parts[i] = item.scalar(path)
+		parts[i] = scalar(path)
 	}
 	return []byte(strings.Join(parts, ":"))
 }
 
-func adyenSum(key []byte, item object) []byte {
+func adyenSum(key []byte, scalar func(path string) string) []byte {
 	mac := newMAC(sha256.New, key)
-	_, _ = mac.Write(adyenSignedText(item))
+	_, _ = mac.Write(adyenSignedText(scalar))
 	return mac.Sum(nil)
 }
 
@@ -111,7 +114,7 @@ func readAdyen(_ Source, r Request, _ int) (Receipt, error) {
 		e.Type = adyenTypes.normalise(e.RawType, success)
 		if reference := item.text("pspReference"); reference != "" {
 			e.ID = compositeID(reference, e.RawType, success)
-			e.lasting = adyenSignedText(item.object)
+			e.lasting = adyenSignedText(item.scalar)
 		} else {
 			e.lasting = lastingJSON(item.raw, "eventDate", "additionalData.hmacSignature")
 		}

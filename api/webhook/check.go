@@ -20,6 +20,9 @@ func (s Source) isCheck(r Request) bool {
 
 // isSlackCheck recognises the form with which Slack checks the certificate of a command's URL. It need not be signed.
 func isSlackCheck(_ Source, r Request) bool {
+	if len(r.Body) > maxChallengeBytes { // the form has two short fields
+		return false
+	}
 	encoded := string(r.Body)
 	if r.Method == http.MethodGet {
 		encoded = r.query()

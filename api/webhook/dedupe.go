@@ -52,8 +52,8 @@ type betterID struct {
 	lasting []byte
 }
 
-// identify gives an event its id, and all else by which the state machine recognises a duplicate.
-func (s Source) identify(e *Event, query Query) {
+// identify gives an event its id, and all else by which the state machine recognises a duplicate. query is canonical.
+func (s Source) identify(e *Event, query []byte) {
 	if e.kind == idPromised && s.GuessesIDs() {
 		e.kind = idGuessed
 	}
@@ -78,7 +78,7 @@ func (s Source) identify(e *Event, query Query) {
 
 // distinguish makes the distinction of an event that has its id. The parts are the chosen fields, the content and the query. Each
 // setting takes the first few, so the distinctions of a retry agree under all settings.
-func (e *Event) distinguish(setting fsm.Dedupe, query Query) {
+func (e *Event) distinguish(setting fsm.Dedupe, query []byte) {
 	var parts []string
 	add := func(b []byte) {
 		sum := sha256.Sum256(append([]byte(e.ID+"\n"), b...)) // with the id, whose end may be cut for the distinction
@@ -97,7 +97,7 @@ func (e *Event) distinguish(setting fsm.Dedupe, query Query) {
 		}
 	}
 	if withQuery {
-		add(query.canonical())
+		add(query)
 	}
 	if setting == fsm.DedupeOff {
 		parts, e.Repeats = nil, fsm.RepeatsNever

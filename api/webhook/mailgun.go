@@ -17,15 +17,21 @@ func mailgunSum(secret, timestamp, token string) []byte {
 
 // verifyMailgun verifies the signature in the body. The event of a subaccount has a second one, by the primary account's key.
 func verifyMailgun(s Source, r Request) (int, error) {
-	root, _ := parseObject(toUTF8(r.Body))
-	o := fieldsOf(root["signature"])
-	timestamp, token := o.scalar("timestamp"), o.text("token")
-	signatures := decodeAll([]string{o.text("signature"), o.text("parent-signature")}, hexText, sha256.Size)
-	matched := s.match(func(secret string) bool { return matchesAny(mailgunSum(secret, timestamp, token), signatures) })
-	if token == "" || !fresh(timestamp, unixSeconds, r.ReceivedAt, s.tolerance(mailgunTolerance)) {
+	if matchMailgun(s, r, r.peek("/signature", "timestamp", "token", "signature", "parent-signature")) == noSecret {
 		return checkMatch(noSecret)
 	}
-	return checkMatch(matched)
+	root, _ := parseObject(toUTF8(r.Body))
+	return checkMatch(matchMailgun(s, r, fieldsOf(root["signature"]).scalar))
+}
+
+func matchMailgun(s Source, r Request, scalar func(path string) string) int {
+	timestamp, token := scalar("timestamp"), scalar("token")
+	signatures := decodeAll([]string{scalar("signature"), scalar("parent-signature")}, hexText, sha256.Size)
+	matched := s.match(func(secret string) bool { return matchesAny(mailgunSum(secret, timestamp, token), signatures) })
+	if token == "" || !fresh(timestamp, unixSeconds, r.ReceivedAt, s.tolerance(mailgunTolerance)) {
+		return noSecret
+	}
+	return matched
 }
 
 // readMailgun leaves the signature out of the payload: it fits any event, so a reader of the payload could forge others.

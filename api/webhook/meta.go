@@ -55,7 +55,7 @@ func readMeta(_ Source, r Request, _ int) (Receipt, error) {
 		err := metaEntry(entry.value, r.ReceivedAt, func(e Event) error {
 			e.RawType = strings.TrimSuffix(root.text("object")+"."+e.RawType, ".")
 			e.Payload = root.narrowed(part{entry.array, e.Payload}, "entry")
-			return all.add(e)
+			return all.add(r.context(), e)
 		})
 		if err != nil {
 			return Receipt{}, err

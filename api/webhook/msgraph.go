@@ -14,12 +14,15 @@ func challengeGraph(_ Source, r Request) (Receipt, bool) { return echoParameter(
 
 // verifyGraph wants a secret of the source as the clientState of every notification. They may belong to several subscriptions.
 func verifyGraph(s Source, r Request) (int, error) {
+	match := func(state string) int { return s.match(func(secret string) bool { return sameSecret(state, secret) }) }
+	if match(r.peek("/value/0", "clientState")("clientState")) == noSecret {
+		return checkMatch(noSecret)
+	}
 	root, _ := parseObject(toUTF8(r.Body))
 	items, _ := root.parts("value")
 	matched := noSecret
 	for _, item := range items {
-		state := fieldsOf(item.value).text("clientState")
-		if matched = s.match(func(secret string) bool { return sameSecret(state, secret) }); matched == noSecret {
+		if matched = match(fieldsOf(item.value).text("clientState")); matched == noSecret {
 			break
 		}
 	}
@@ -47,7 +50,7 @@ func readGraph(_ Source, r Request, _ int) (Receipt, error) {
 			// OneDrive sends the same bytes for every change. A retry must pass, or later changes would be lost.
 			e.lasting = strconv.AppendInt(e.lasting, r.ReceivedAt.UnixNano(), 10)
 		}
-		if err := all.add(e); err != nil {
+		if err := all.add(r.context(), e); err != nil {
 			return Receipt{}, err
 		}
 	}

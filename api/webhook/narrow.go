@@ -1,6 +1,7 @@
 package webhook
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -78,7 +79,7 @@ type batch struct {
 	bytes  int
 }
 
-func (b *batch) add(e Event) error {
+func (b *batch) add(ctx context.Context, e Event) error {
 	b.events, b.bytes = append(b.events, e), b.bytes+len(e.Payload)
 	switch {
 	case len(b.events) > MaxEvents:
@@ -86,5 +87,5 @@ func (b *batch) add(e Event) error {
 	case b.bytes > maxNarrowedBytes:
 		return errBatchTooLarge
 	}
-	return nil
+	return ctx.Err()
 }

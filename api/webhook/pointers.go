@@ -89,3 +89,15 @@ func (w *watch) follow(name []byte) bool {
 	w.pointer = w.pointer[end:]
 	return true
 }
+
+// peek finds the scalars at paths below a pointer, in one pass over a body that anybody may have sent. It allows repeated names, so its
+// result is only a reason to refuse a request. Paths are names separated by dots.
+func (r Request) peek(pointer string, paths ...string) (scalar func(path string) string) {
+	var tree pointerTree
+	found := map[string]jsontext.Value{}
+	for _, path := range paths {
+		tree.add(pointer+"/"+strings.ReplaceAll(path, ".", "/"), func(value jsontext.Value) { found[path] = value })
+	}
+	_ = tree.scan(r.context(), r.Body) // the strict reading refuses broken JSON
+	return func(path string) string { return scalarOf(toUTF8(found[path])) }
+}

@@ -37,6 +37,9 @@ func LooksSigned(s Source, r Request) bool {
 // is outside the tolerance. The source's owner may learn that, the sender may not.
 func Outdated(s Source, r Request) bool {
 	p := lookup[s.Provider]
+	if p.Tolerance == 0 && s.Tolerance == 0 { // no timestamp was checked
+		return false
+	}
 	s.Tolerance, s.Secrets = math.MaxInt64, s.spellings(p)
 	_, err := p.verify(s, r)
 	return err == nil

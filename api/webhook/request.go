@@ -1,6 +1,8 @@
 package webhook
 
 import (
+	"cmp"
+	"context"
 	"net/http"
 	"net/url"
 	"strings"
@@ -21,7 +23,17 @@ type Request struct {
 	ReceivedAt time.Time
 	// Raw says that the destination gets Body as it is, so it may be any bytes.
 	Raw bool
+
+	ctx context.Context // may be nil
 }
+
+// WithContext returns a request that Accept abandons with ctx's error when ctx ends.
+func (r Request) WithContext(ctx context.Context) Request {
+	r.ctx = ctx
+	return r
+}
+
+func (r Request) context() context.Context { return cmp.Or(r.ctx, context.Background()) }
 
 // header returns the value of a header that occurs exactly once, otherwise "". Of two values, nobody knows which one
 // the provider means.

@@ -47,7 +47,7 @@ func (c *scheme) verifyURL(s Source, r Request, url string) int {
 
 // parse reads the signatures and the signed values from the headers.
 func (c *scheme) parse(r Request) ([]string, signedValues, bool) {
-	values := signedValues{method: r.Method, body: r.Body}
+	values := signedValues{method: r.Method, body: r.Body, ctx: r.ctx}
 	header := r.header(c.header)
 	if header == "" || len(header) > maxSignatureBytes {
 		return nil, values, false

@@ -61,5 +61,5 @@ func SignAdyen(secret string, item []byte) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return base64.StdEncoding.EncodeToString(adyenSum(key, o)), nil
+	return base64.StdEncoding.EncodeToString(adyenSum(key, o.scalar)), nil
 }

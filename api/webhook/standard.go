@@ -1,6 +1,7 @@
 package webhook
 
 import (
+	"bytes"
 	"crypto/ed25519"
 	"crypto/sha256"
 	"encoding/base64"
@@ -80,16 +81,16 @@ func (c *scheme) verifyStandardPublic(s Source, r Request) int {
 	public := *c
 	public.list = &list{separator: " ", assign: ",", signature: "v1a"}
 	texts, values, ok := public.parse(r)
-	if !ok {
+	if !ok || len(texts) == 0 {
 		return noSecret
 	}
-	var message strings.Builder
+	var message bytes.Buffer
 	values.write(&message, c.signed)
 	signatures := decodeAll(texts, base64Text, ed25519.SignatureSize)
 	matched := s.match(func(secret string) bool {
 		key, err := standardPublicKey(secret)
 		return err == nil && strings.HasPrefix(secret, publicPrefix) && slices.ContainsFunc(signatures, func(signature []byte) bool {
-			return ed25519.Verify(key, []byte(message.String()), signature)
+			return r.context().Err() == nil && ed25519.Verify(key, message.Bytes(), signature)
 		})
 	})
 	if !c.fresh(s, r, values.timestamp) {

@@ -1,6 +1,7 @@
 package webhook
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"strings"
@@ -10,12 +11,14 @@ import (
 type signedValues struct {
 	method, url, id, timestamp string
 	body                       []byte
+	// ctx cuts write short, because a template may repeat the body hundreds of times. It may be nil.
+	ctx context.Context
 }
 
 // write writes the signed bytes: the template with {method}, {url}, {id}, {timestamp} and {body} replaced. Braces
 // within values stay. w must be a hash, which cannot fail.
 func (v signedValues) write(w io.Writer, template string) {
-	for template != "" {
+	for template != "" && (v.ctx == nil || v.ctx.Err() == nil) {
 		before, rest, found := strings.Cut(template, "{")
 		_, _ = io.WriteString(w, before)
 		if !found {

@@ -23,8 +23,11 @@ const (
 // form, and only the URL is signed. Either way the whole body is covered, with two gaps: Twilio puts no separators
 // between names and values, and signs equal values of a field only once.
 func verifyTwilio(s Source, r Request) (int, error) {
-	fields, ok := twilioSignedFields(r)
 	signatures := decodeAll([]string{r.header(twilioSignature)}, base64Text, sha1.Size)
+	if len(signatures) == 0 {
+		return checkMatch(noSecret)
+	}
+	fields, ok := twilioSignedFields(r)
 	urls := portVariants(s.signedURL(r))
 	matched := s.match(func(secret string) bool {
 		good := false

@@ -1,6 +1,9 @@
 package webhook
 
 import (
+	"errors"
+	"fmt"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -43,5 +46,34 @@ func TestLongPointersCostASmallEventNothing(t *testing.T) {
 	r := Router{OrderBy: strings.Repeat("/a", fsm.MaxPointerBytes/2)}
 	if n := testing.AllocsPerRun(1, func() { r.Route(&Event{Payload: []byte(`{}`)}) }); n > 50 {
 		t.Errorf("%g allocations", n)
+	}
+}
+
+func TestWrongSecretIsFoundWithoutCopies(t *testing.T) {
+	var fields strings.Builder
+	for i := range 50_000 {
+		fmt.Fprintf(&fields, `"field%d":0,`, i)
+	}
+	wide := `{` + fields.String() + `"a":0}`
+	for provider, body := range map[string]string{
+		"adyen": `{"notificationItems":[{"NotificationRequestItem":` + wide + `}]}`, "msgraph": `{"value":[` + wide + `]}`,
+		"mailgun": `{"signature":` + wide + `}`, "slack": "a=" + wide, "twilio": "a=" + wide, "standardwebhooks": wide,
+	} {
+		s, r := withSecret(provider, "00ff"), post(body, "Webhook-Id", "1", "Webhook-Timestamp", "1", "Webhook-Signature", "v1,AAAA")
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		_, err := Accept(s, r)
+		runtime.ReadMemStats(&after)
+		if n := after.TotalAlloc - before.TotalAlloc; n > uint64(len(body)/2) || !errors.Is(err, ErrInvalidSignature) {
+			t.Errorf("%s: %d bytes for a body of %d: %v", provider, n, len(body), err)
+		}
+	}
+}
+
+func TestBatchSortsItsQueryOnce(t *testing.T) {
+	const n = 300
+	s := anySigned(t, "sendgrid", "["+strings.Repeat("{},", n)+"{}]").on("POST", "https://in.example/?"+strings.Repeat("a=1&", n))
+	if got := testing.AllocsPerRun(1, func() { acceptedEvents(t, s) }); got > n*n/2 {
+		t.Errorf("%g allocations", got)
 	}
 }
