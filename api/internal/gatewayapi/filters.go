@@ -18,19 +18,24 @@ import (
 )
 
 // route adds to the calls that accept events what the machine cannot read from their payloads.
-func (in *ingress) route(dir *fsm.Directory, key *envelope.DataKey, events []webhook.Event, calls []cluster.Call) {
+func (in *ingress) route(ctx context.Context, dir *fsm.Directory, key *envelope.DataKey, events []webhook.Event, calls []cluster.Call) error {
 	if !dir.HasLevel(fsm.Level6) {
-		return
+		return nil
 	}
 	router := webhook.Router{Provider: in.source.Provider, OrderBy: in.source.OrderBy, Filters: filtersOf(dir, in.source)}
-	for i := range events {
-		route, c := router.Route(&events[i]), calls[i].Command.(fsm.AcceptEvent)
+	routes, err := router.RouteAll(ctx, events...)
+	if err != nil {
+		return errRequestEnded
+	}
+	for i, route := range routes {
+		c := calls[i].Command.(fsm.AcceptEvent)
 		c.FineType, c.Refused = problem.Truncate(route.FineType, fsm.MaxEventTypeBytes), route.Refused
 		if route.Order != "" {
 			c.OrderKey = max(key.Hash("order/"+in.source.PublicID, route.Order), 1)
 		}
 		calls[i].Command = c
 	}
+	return nil
 }
 
 // filtersOf returns the filters of a source's destinations.
@@ -80,7 +85,11 @@ func (req *request) refusalsOf(ctx context.Context, e *fsm.Event, page *selectio
 		req.unopenedPayload(e, err)
 		return nil, nil
 	}
-	return webhook.Refusals(filters, stored.Payload), nil
+	routes, err := webhook.Router{Filters: filters}.RouteAll(ctx, webhook.Event{Payload: stored.Payload})
+	if err != nil {
+		return nil, errRequestEnded
+	}
+	return routes[0].Refused, nil
 }
 
 // eventRefusals has the filters that refuse each of several events.

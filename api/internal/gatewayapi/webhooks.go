@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net/http"
 	"slices"
@@ -43,6 +44,9 @@ type ingress struct {
 }
 
 const jsonType = "application/json"
+
+// errRequestEnded stops the work for a client that has left, or whose time is over. Nothing of that work was proposed.
+var errRequestEnded = fmt.Errorf("%w: the request ended while a payload was read", cluster.ErrUnavailable)
 
 // webhookEndpoint receives webhooks, of the API key's tenant or of the one in the path.
 func webhookEndpoint() pipeline.Endpoint {
@@ -229,11 +233,15 @@ func (req *request) receiveEvents(ctx context.Context, in *ingress) (got receive
 	certificates := certificateUse{by: req, source: in.source.ID}
 	adapter.Certificates = certificates.fetch
 	adapter.Dedupe, adapter.BelowLevel6, adapter.HasAPIKey = in.source.Dedupe, !req.Node().Directory().HasLevel(fsm.Level6), apikey.AppearsIn
+	in.request = in.request.WithContext(ctx)
 	in.request.Raw = in.source.Raw
 	got.receipt, err = webhook.Accept(adapter, in.request)
 	if errors.Is(err, webhook.ErrInvalidSignature) && webhook.LooksSigned(adapter, in.request) {
 		adapter.Certificates = certificates.fetched
 		in.outdated = webhook.Outdated(adapter, in.request)
+	}
+	if ctx.Err() != nil {
+		return got, errRequestEnded
 	}
 	if err != nil {
 		return got, req.problemOfWebhook(in.source, err)
@@ -249,7 +257,9 @@ func (req *request) receiveEvents(ctx context.Context, in *ingress) (got receive
 	if p != nil {
 		return got, p
 	}
-	in.route(req.Node().Directory(), key, got.receipt.Events, calls)
+	if err := in.route(ctx, req.Node().Directory(), key, got.receipt.Events, calls); err != nil {
+		return got, err
+	}
 	var full *problem.Problem // of one destination: the others still get the rest of a batch
 	for len(calls) > 0 {
 		n := entryOf(req.Node().Directory(), calls)
