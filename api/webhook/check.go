@@ -3,7 +3,9 @@ package webhook
 import (
 	"crypto/sha256"
 	"net/http"
+	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/syllecta/syllecta/internal/input"
 )
@@ -31,6 +33,17 @@ func isSlackCheck(_ Source, r Request) bool {
 	}
 	f, err := parseForm(encoded)
 	return err == nil && f.get("ssl_check") == "1" && f.all("command") == nil && f.all("payload") == nil
+}
+
+var wooCommercePing = regexp.MustCompile(`^webhook_id=\d{1,20}$`)
+
+// isWooCommerceCheck recognises the unsigned form with which WooCommerce checks a new URL. For a source with a token, only the user
+// agent tells that form from another sender's event.
+func isWooCommerceCheck(s Source, r Request) bool {
+	const signature = "X-WC-Webhook-Signature"
+	fromShop := s.HMAC != nil && strings.EqualFold(s.HMAC.Header, signature) ||
+		s.Token != nil && strings.HasPrefix(r.header("User-Agent"), "WooCommerce/")
+	return fromShop && !r.has(signature) && wooCommercePing.Match(r.Body)
 }
 
 var zendeskScheme = &scheme{

@@ -56,3 +56,23 @@ func TestResponsesInJSON(t *testing.T) {
 		}
 	}
 }
+
+func TestWooCommerceChecksItsURL(t *testing.T) {
+	t.Parallel()
+	const ping, header = "webhook_id=7", "x-wc-webhook-signature"
+	shop := Source{Provider: "generic", Secrets: []string{hush}, HMAC: &HMAC{Header: header, Encoding: "base64"}}
+	token := Source{Provider: "generic", Secrets: []string{hush}, Token: &Token{Header: "X-Key"}}
+	for _, s := range []sample{
+		{source: shop, request: post(ping)}, {source: token, request: post(ping, "X-Key", hush, "User-Agent", "WooCommerce/9.0 Hookshot")},
+	} {
+		if receipt, err := Accept(s.source, s.request); err != nil || receipt.Response.Status != 200 || len(receipt.Events) > 0 {
+			t.Errorf("got %+v, %v", receipt, err)
+		}
+	}
+	if receipt, err := Accept(token, post(ping, "X-Key", hush)); err != nil || len(receipt.Events) != 1 {
+		t.Errorf("another sender's event: got %+v, %v", receipt, err)
+	}
+	sample{source: shop, request: post(ping + "&order=1")}.refused(t, "a longer form")
+	sample{source: shop, request: post(ping, header, "AAAA")}.refused(t, "a wrong signature")
+	sample{source: withSecret("generic", hush), request: post(ping)}.refused(t, "another sender")
+}

@@ -171,6 +171,7 @@ var table = []provider{
 			Retries: "Depends on the sender",
 		},
 		configured: configuredGeneric, checkSecret: checkGenericSecret, challenge: challengeGeneric, verify: verifyGeneric, read: readGeneric,
+		isCheck: isWooCommerceCheck,
 	},
 	{
 		Provider: Provider{
