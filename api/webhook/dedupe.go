@@ -65,6 +65,10 @@ func (s Source) identify(e *Event, query []byte) {
 	switch {
 	case s.BelowLevel6:
 		setting = fsm.DedupeID
+	case e.Former.ID != "": // a hash of the content
+		former := Event{ID: e.Former.ID, kind: idOfContent}
+		former.distinguish(fsm.DedupeUnset, query)
+		e.Former.Distinction = former.Distinction
 	case better != nil && setting != fsm.DedupeUnset:
 		former := *e
 		former.identify()

@@ -1,6 +1,7 @@
 package webhook
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"errors"
 	"net/http"
@@ -41,7 +42,16 @@ var metaUpdates = []string{"changes", "messaging", "standby"}
 
 // readMeta makes an event of each update, because a retry may batch them differently. A payload is the body as Meta would have
 // sent it with that update alone.
-func readMeta(_ Source, r Request, _ int) (Receipt, error) {
+func readMeta(s Source, r Request, _ int) (Receipt, error) {
+	receipt, err := splitMeta(r, whatsappUpdates)
+	if err == nil && !s.BelowLevel7 {
+		receipt.Events = splitEchoes(r, receipt.Events)
+	}
+	return receipt, err
+}
+
+// splitMeta also splits each change, by the elements of the named arrays in its value.
+func splitMeta(r Request, arrays []string) (Receipt, error) {
 	root, payload, err := parseBody(toUTF8(r.Body))
 	if err != nil {
 		return Receipt{}, err
@@ -52,7 +62,7 @@ func readMeta(_ Source, r Request, _ int) (Receipt, error) {
 	}
 	var all batch
 	for _, entry := range entries {
-		err := metaEntry(entry.value, r.ReceivedAt, func(e Event) error {
+		err := metaEntry(entry.value, arrays, r.ReceivedAt, func(e Event) error {
 			e.RawType = strings.TrimSuffix(root.text("object")+"."+e.RawType, ".")
 			e.Payload = root.narrowed(part{entry.array, e.Payload}, "entry")
 			return all.add(r.context(), e)
@@ -62,13 +72,18 @@ func readMeta(_ Source, r Request, _ int) (Receipt, error) {
 		}
 	}
 	if len(all.events) == 1 {
-		all.events[0].Payload = payload
+		e := &all.events[0]
+		e.Payload = payload
+		if topic := root.text("topic"); topic != "" && e.RawType == "" { // Threads
+			e.identify() // without the type, as earlier releases did
+			e.RawType = strings.TrimSuffix(topic+"."+cmp.Or(root.text("values.field"), root.text("values.0.field")), ".")
+		}
 	}
 	return Receipt{Events: all.events}, nil
 }
 
 // metaEntry adds the events of an entry. The payload of each is the entry with one update.
-func metaEntry(value []byte, receivedAt time.Time, add func(Event) error) error {
+func metaEntry(value []byte, arrays []string, receivedAt time.Time, add func(Event) error) error {
 	entry := fieldsOf(value)
 	if entry == nil {
 		return add(Event{Payload: value})
@@ -87,7 +102,7 @@ func metaEntry(value []byte, receivedAt time.Time, add func(Event) error) error 
 		case "": // Instagram's comments have their field in the entry itself
 			err = inEntry(Event{RawType: entry.text("field"), OccurredAt: at})
 		case "changes":
-			err = metaChange(update.value, at, receivedAt, inEntry)
+			err = metaChange(update.value, arrays, at, receivedAt, inEntry)
 		default: // the entry's time says when it was sent, so it does not tell updates apart
 			err = inEntry(Event{
 				ID: o.text("message.mid"), RawType: update.array, OccurredAt: o.time("timestamp", unixMillis), Payload: update.value,
@@ -105,10 +120,10 @@ func metaEntry(value []byte, receivedAt time.Time, add func(Event) error) error 
 var metaChangeIDs = map[string]string{"leadgen": "leadgen_id", "comments": "id", "live_comments": "id"}
 
 // metaChange adds the events of a change: one for each message and status of WhatsApp, or else one without an id.
-func metaChange(value []byte, at, receivedAt time.Time, add func(Event) error) error {
+func metaChange(value []byte, arrays []string, at, receivedAt time.Time, add func(Event) error) error {
 	change := fieldsOf(value)
 	inner := fieldsOf(change["value"])
-	items, err := inner.parts(whatsappUpdates...)
+	items, err := inner.parts(arrays...)
 	if err != nil {
 		return err
 	}

@@ -90,3 +90,15 @@ func TestInstagramCommentsHaveTheirType(t *testing.T) {
 		t.Errorf("got %s: %s", e.Type, e.Payload)
 	}
 }
+
+func TestThreadsHasATypeAndKeepsItsID(t *testing.T) {
+	t.Parallel()
+	for _, values := range []string{`{"field":"replies"}`, `[{"field":"replies"}]`} {
+		body := `{"topic":"moderate","values":` + values + `}`
+		untyped := Event{Payload: []byte(body)}
+		untyped.identify()
+		if e := eventsOf(t, signed(t, "meta", body))[0]; e.Type != "moderate.replies" || e.ID != untyped.ID || string(e.Payload) != body {
+			t.Errorf("%s: got the type %q and the id %s, want %s", body, e.Type, e.ID, untyped.ID)
+		}
+	}
+}

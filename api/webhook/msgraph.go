@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"regexp"
 	"strconv"
+	"strings"
 )
 
 // unversionedEtag matches a missing etag, and Outlook's short one, which is the same for all versions of an item.
@@ -31,7 +32,7 @@ func verifyGraph(s Source, r Request) (int, error) {
 
 // readGraph makes an event of each notification. A payload is the body with that notification alone and without its clientState.
 // It keeps the validationTokens, which the destination needs for encrypted content.
-func readGraph(_ Source, r Request, _ int) (Receipt, error) {
+func readGraph(s Source, r Request, _ int) (Receipt, error) {
 	root := fieldsOf(toUTF8(r.Body))
 	items, _ := root.parts("value") // verifyGraph has read them
 	var all batch
@@ -46,6 +47,12 @@ func readGraph(_ Source, r Request, _ int) (Receipt, error) {
 		switch {
 		case o.text("id") != "":
 			e.ID = compositeID(o.text("subscriptionId"), o.text("id"))
+		case !s.BelowLevel7 && e.RawType == "created" && o.text("resourceData.id") != "" &&
+			strings.EqualFold(textOf(o.member("resourceData", "@odata.type")), "#Microsoft.Graph.chatMessage"):
+			// A chat message is created only once. Other resources, such as a member, can come back with the same id.
+			former := e
+			former.identify()
+			e.Former.ID, e.lasting = former.ID, lastingJSON(item.value, "subscriptionExpirationDateTime", "encryptedContent")
 		case unversionedEtag.MatchString(textOf(o.member("resourceData", "@odata.etag"))) && o.text("encryptedContent.dataKey") == "":
 			// OneDrive sends the same bytes for every change. A retry must pass, or later changes would be lost.
 			e.lasting = strconv.AppendInt(e.lasting, r.ReceivedAt.UnixNano(), 10)

@@ -30,6 +30,8 @@ func (r Router) watchOrder(tree *pointerTree, rawType string) func() string {
 		return watchMetaUser(tree, metaChangeValue) // Instagram also sends messages as changes
 	case strings.HasPrefix(field, "statuses."):
 		return watchFirst(tree, below(metaChangeValue+"/statuses/0", whatsappUsers...)...)
+	case strings.HasSuffix(field, "message_echoes"):
+		return watchFirst(tree, below(metaChangeValue+"/message_echoes/0", "to_user_id", "to")...)
 	default:
 		return watchFirst(tree, below(metaChangeValue+"/messages/0", whatsappUsers...)...)
 	}

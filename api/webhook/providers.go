@@ -281,7 +281,7 @@ var table = []provider{
 			AddressAt:       "App Dashboard → Webhooks → Callback URL, with the verify token",
 			SecretAt:        "App Dashboard → App settings → Basic; you choose the verify token",
 			SignatureHeader: metaScheme.header, Signed: "HMAC-SHA256 of the body; sha256=<hexadecimal>",
-			ID: "of each message its id, of each status also the status; or the update's hash", IDSigned: true, Offline: true,
+			ID: "of each message or echo its id, of each status also the status; or the update's hash", IDSigned: true, Offline: true,
 			Gap: "WhatsApp's errors without a message have neither an id nor a time, so they never count as duplicates. " +
 				"The hash of other changes includes the entry's time, and Meta does not say that a retry keeps it.",
 			Documentation: "https://developers.facebook.com/docs/graph-api/webhooks/getting-started/", Level5: true,
@@ -297,9 +297,10 @@ var table = []provider{
 			AddressAt:       "the subscription's notificationUrl and lifecycleNotificationUrl",
 			SecretAt:        "you choose it: POST /subscriptions",
 			SignatureHeader: "clientState of each notification", Signed: "none; the secret itself",
-			ID: "subscriptionId and id, or the hash of one with an etag or encrypted content", Offline: true,
+			ID: "subscriptionId and id, or the hash of one with an etag, encrypted content or a new chat message", Offline: true,
 			Gap: unsignedToken + " A batch is refused unless each clientState is a secret of the source. Notifications without an id, " +
-				"a version in their etag or encrypted content look alike for different changes, so they never count as duplicates. Your service checks validationTokens.",
+				"a version in their etag or encrypted content look alike for different changes, so they never count as duplicates, " +
+				"except for the creation of a chat message. Your service checks validationTokens.",
 			Documentation: "https://learn.microsoft.com/graph/change-notifications-delivery-webhooks",
 			Retries:       "Yes, for 4 hours",
 		},

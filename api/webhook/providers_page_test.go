@@ -111,7 +111,8 @@ For these providers, Syllecta derives the type and the payload of an event as fo
 |---|---|---|
 | Mailgun | event-data.event, such as delivered | The body without its signature |
 | Meta | object and field, such as page.feed or page.messaging | The body with one change or message |
-| WhatsApp | whatsapp_business_account.messages, or ….statuses.read | The body with one message or status, without the contacts of the others |
+| WhatsApp | whatsapp_business_account.messages, or ….statuses.read | The body with one message, echo or status, without the contacts of the others |
+| Threads | topic and values.field, such as moderate.replies | The body |
 | Microsoft Graph | changeType, or lifecycleEvent | The body with one notification, without clientState; also if raw |
 | Postmark | RecordType, or Inbound | The body |
 | Telegram | The update's field, such as callback_query | The body |

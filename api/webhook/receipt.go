@@ -44,7 +44,7 @@ type Event struct {
 	Distinction string
 	// Repeats says what else the state machine may expect of a retry.
 	Repeats fsm.Repeats
-	// Former is set if the event had another ID while its source had no dedupe setting.
+	// Former is set if the event had another ID while its source had no dedupe setting, or below feature level 7.
 	Former fsm.FormerID
 	// better identifies the event for a source with a dedupe setting; nil if ID does. Other sources keep the ids that their
 	// destinations know.

@@ -40,6 +40,8 @@ type Source struct {
 	Dedupe fsm.Dedupe
 	// BelowLevel6 says that some nodes go by the id and the chosen fields alone, so all must.
 	BelowLevel6 bool
+	// BelowLevel7 says that some nodes do not know the ids of WhatsApp's echoes and of Microsoft Graph's chat messages.
+	BelowLevel7 bool
 	// HasAPIKey finds the cluster's API keys, which are left out of headers and the query as the source's secrets are. It may be nil.
 	HasAPIKey func(text string) bool
 

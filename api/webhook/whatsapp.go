@@ -22,7 +22,7 @@ var whatsappLinks = []string{
 // whatsappUsers are the fields in which a message or status names its user. A phone number may be missing, or differ from the
 // contact's wa_id, so the user ids come first.
 var whatsappUsers = []string{
-	"from_user_id", "recipient_participant_user_id", "recipient_user_id", "from", "recipient_participant_id", "recipient_id",
+	"from_user_id", "recipient_participant_user_id", "recipient_user_id", "from", "recipient_participant_id", "recipient_id", "to_user_id", "to",
 }
 
 // whatsappEvents adds an event for each of the items, which are the messages and statuses of the change.
@@ -51,6 +51,34 @@ func whatsappEvents(change object, items []part, at time.Time, add func(Event) e
 		}
 	}
 	return nil
+}
+
+// splitEchoes makes an event of each echo, which is a message that the business has sent. An echo's former id is that of its whole
+// change, so a retry from below feature level 7 stays a duplicate. Echoes that would exceed the limits of a batch stay together.
+func splitEchoes(r Request, events []Event) []Event {
+	const echoes = "message_echoes"
+	var all batch
+	for _, whole := range events {
+		parts := []Event{whole}
+		if whole.ID == "" && whole.lasting == nil && descend(whole.Payload, pointerNames(metaChangeValue+"/"+echoes+"/0/id")) != nil {
+			r.Body = whole.Payload
+			split, err := splitMeta(r, []string{echoes})
+			if err != nil {
+				return events
+			}
+			whole.identify()
+			parts = split.Events
+			for i := range parts {
+				parts[i].Former.ID = whole.ID
+			}
+		}
+		for _, e := range parts {
+			if all.add(r.context(), e) != nil {
+				return events
+			}
+		}
+	}
+	return all.events
 }
 
 // contactsOf returns the array of contacts for each item, or nil for none. A destination takes the first contact for the item's

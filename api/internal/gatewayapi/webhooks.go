@@ -233,6 +233,7 @@ func (req *request) receiveEvents(ctx context.Context, in *ingress) (got receive
 	certificates := certificateUse{by: req, source: in.source.ID}
 	adapter.Certificates = certificates.fetch
 	adapter.Dedupe, adapter.BelowLevel6, adapter.HasAPIKey = in.source.Dedupe, !req.Node().Directory().HasLevel(fsm.Level6), apikey.AppearsIn
+	adapter.BelowLevel7 = !req.Node().Directory().HasLevel(fsm.Level7)
 	in.request = in.request.WithContext(ctx)
 	in.request.Raw = in.source.Raw
 	got.receipt, err = webhook.Accept(adapter, in.request)

@@ -2,6 +2,8 @@ package gatewayapi_test
 
 import (
 	"context"
+	"crypto/hmac"
+	"crypto/sha256"
 	"fmt"
 	"net/http/httptest"
 	"strings"
@@ -33,5 +35,65 @@ func TestWorkEndsWithItsRequest(t *testing.T) {
 	w := apitest.Respond(t, g.Server, httptest.NewRequestWithContext(ctx, "POST", demoWebhooks+"generic?k=the-token", body))
 	if w.Code != 503 || len(g.Events()) > 0 {
 		t.Errorf("%d events after %d %s", len(g.Events()), w.Code, w.Body)
+	}
+}
+
+// wantEvents sends a body to a source of Meta or Microsoft Graph, and checks how many events that adds.
+func wantEvents(t *testing.T, g *apitest.Gateway, provider, body string, want int) {
+	t.Helper()
+	mac, before := hmac.New(sha256.New, []byte("app")), len(g.Events())
+	mac.Write([]byte(body))
+	w := apitest.Call(t, g.Server, "POST", demoWebhooks+provider+"?shop=1", body, fmt.Sprintf("X-Hub-Signature-256: sha256=%x", mac.Sum(nil)))
+	if got := len(g.Events()) - before; w.Code != 200 || got != want {
+		t.Errorf("%s: %d events, want %d: %d %s", body, got, want, w.Code, w.Body)
+	}
+}
+
+func echoes(ids ...string) string {
+	for i, id := range ids {
+		ids[i] = `{"id":"` + id + `","from":"1","to":"2"}`
+	}
+	return `{"object":"whatsapp_business_account","entry":[{"changes":[{"field":"smb_message_echoes","value":{"message_echoes":[` +
+		strings.Join(ids, ",") + `]}}]}]}`
+}
+
+func TestEachEchoArrivesOnce(t *testing.T) {
+	t.Parallel()
+	for _, setting := range []fsm.Dedupe{fsm.DedupeUnset, fsm.DedupeAuto, fsm.DedupeID, fsm.DedupeContent} {
+		g := newKeepingGateway(t)
+		g.AddSource(t, fsm.Source{Provider: "meta", Dedupe: setting}, "app|verify")
+		wantEvents(t, g, "meta", echoes("a", "b"), 1)
+		raiseTo(g, fsm.Level7)
+		wantEvents(t, g, "meta", echoes("a", "b"), 0)
+		wantEvents(t, g, "meta", echoes("c", "d"), 2)
+		wantEvents(t, g, "meta", echoes("d"), 0)
+		wantEvents(t, g, "meta", echoes("c", "e"), 1)
+		for _, e := range g.Events() {
+			if e.Type != "whatsapp_business_account.smb_message_echoes" || e.OrderKey == 0 {
+				t.Errorf("%s has the type %s and the order key %d", e.ProviderID, e.Type, e.OrderKey)
+			}
+		}
+	}
+}
+
+func TestChatMessageIsCreatedOnce(t *testing.T) {
+	t.Parallel()
+	g := newKeepingGateway(t)
+	g.AddSource(t, fsm.Source{Provider: "msgraph", Dedupe: fsm.DedupeAuto}, "state")
+	send := func(change, kind, chat, key string, want int) {
+		t.Helper()
+		now := g.Server.Config.Now().Add(time.Second)
+		g.Server.Config.Now = func() time.Time { return now }
+		wantEvents(t, g, "msgraph", fmt.Sprintf(`{"value":[{"clientState":"state","changeType":%q,"resource":%q,
+			"resourceData":{"id":"1","@odata.type":"#Microsoft.Graph.%s"},"encryptedContent":{"dataKey":%q}}]}`, change, chat, kind, key), want)
+	}
+	send("created", "chatMessage", "old", "k", 1)
+	raiseTo(g, fsm.Level7)
+	send("created", "chatMessage", "old", "k", 0)
+	for _, want := range []int{1, 0} {
+		send("created", "chatMessage", "a", "", want)
+		send("created", "ChatMessage", "b", fmt.Sprint("k", want), want)
+		send("updated", "chatMessage", "a", "", 1)
+		send("created", "aadUserConversationMember", "a", "", 1)
 	}
 }
