@@ -45,6 +45,11 @@ func (s Source) GuessesIDs() bool {
 	return s.Provider == "zendesk" || s.Provider == "generic" && (h == nil || h.IDHeader == "" && h.IDPointer == "" && !h.IDOfBody)
 }
 
+// IgnoresQuery reports whether the source has idOfBody and no dedupe setting. Equal bodies are then one event, as in version 0.5.0.
+func (s Source) IgnoresQuery() bool {
+	return s.Dedupe == fsm.DedupeUnset && (s.HMAC != nil && s.HMAC.IDOfBody || s.Token != nil && s.Token.IDOfBody)
+}
+
 // betterID replaces the fields of an Event that have the same names.
 type betterID struct {
 	id      string
@@ -63,7 +68,7 @@ func (s Source) identify(e *Event, query []byte) {
 		better = nil
 	}
 	switch {
-	case s.BelowLevel6:
+	case s.BelowLevel6, s.IgnoresQuery():
 		setting = fsm.DedupeID
 	case e.Former.ID != "": // a hash of the content
 		former := Event{ID: e.Former.ID, kind: idOfContent}

@@ -26,13 +26,16 @@ func (req *request) checkDedupe(s *fsm.Source) *problem.Problem {
 	return nil
 }
 
-// dedupeWarningOf warns of a source that trusts a guessed id although nobody has chosen that.
+// dedupeWarningOf warns of a source that trusts a guessed id, or ignores the query, although nobody has chosen that.
 func (req *request) dedupeWarningOf(s *fsm.Source) string {
 	if s.Dedupe != fsm.DedupeUnset || s.Parent != "" || !req.Node().Directory().HasLevel(fsm.Level6) {
 		return ""
 	}
-	if adapter, err := webhook.NewSource(s.Provider, s.Options, nil); err != nil || !adapter.GuessesIDs() {
-		return ""
+	switch adapter, _ := webhook.NewSource(s.Provider, s.Options, nil); { // unreadable options give a source without a provider
+	case adapter.IgnoresQuery():
+		return "events with equal bodies are dropped even if their queries differ; set dedupe to auto, or to id if retries change the query"
+	case adapter.GuessesIDs():
+		return "events that share an id are dropped even if they differ; set dedupe to auto, or to id if the sender's ids are unique"
 	}
-	return "events that share an id are dropped even if they differ; set dedupe to auto, or to id if the sender's ids are unique"
+	return ""
 }

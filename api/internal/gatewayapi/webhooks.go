@@ -31,6 +31,8 @@ type ingress struct {
 	request webhook.Request
 	// kept are the headers that are stored with the events.
 	kept map[string][]string
+	// ignoredQuery is hashed with the payload, so that a duplicate with another query is a mismatch, and warns the source's owner.
+	ignoredQuery string
 	// synthetic marks a simulation.
 	synthetic bool
 	// compresses says that the cluster has the feature level for compressed payloads.
@@ -254,6 +256,9 @@ func (req *request) receiveEvents(ctx context.Context, in *ingress) (got receive
 		cleaned.request.Body, in = got.receipt.Body, &cleaned
 	}
 	got.receipt.Query.AddTo(in.kept)
+	if adapter.IgnoresQuery() && !adapter.BelowLevel6 {
+		in.ignoredQuery = got.receipt.Query.Text
+	}
 	calls, p := in.calls(key, got.receipt.Events, req.Node().Directory().HasLevel(fsm.Level5))
 	if p != nil {
 		return got, p
@@ -332,6 +337,9 @@ func (in *ingress) calls(key *envelope.DataKey, events []webhook.Event, level5 b
 			e.Distinction = ""
 		}
 		sum := sha256.Sum256(e.Payload)
+		if in.ignoredQuery != "" {
+			sum = sha256.Sum256(append(sum[:], in.ignoredQuery...))
+		}
 		calls[i].Command = fsm.AcceptEvent{
 			Tenant: in.tenant.ID, Source: in.source.ID, Nonce: in.nonce(i), ProviderID: e.ID, Distinction: e.Distinction, Repeats: e.Repeats, Former: e.Former,
 			RawType: problem.Truncate(e.RawType, fsm.MaxEventTypeBytes), Type: problem.Truncate(e.Type, fsm.MaxEventTypeBytes), OccurredAtMs: occurredMs(e.OccurredAt),

@@ -97,3 +97,25 @@ func TestChatMessageIsCreatedOnce(t *testing.T) {
 		send("created", "aadUserConversationMember", "a", "", 1)
 	}
 }
+
+func TestOlderSourceWithIDOfBodyIgnoresTheQuery(t *testing.T) {
+	t.Parallel()
+	g := apitest.NewGateway(t, nil)
+	raiseTo(g, fsm.Level5)
+	path := apitest.SourcesPath + "/" + apitest.MakeSource(t, g.Server, g.Key, fmt.Sprintf(tokenSource, `,"idOfBody":true`, "")).ID
+	raiseTo(g, fsm.Level6)
+	shows := func(path, text string) bool {
+		return strings.Contains(apitest.Call(t, g.Server, "GET", path, "", apitest.AsTenant(g.Key)).Body.String(), text)
+	}
+	wantReceipt(t, g, "&attempt=1", opened, apitest.AcceptedReceipt)
+	wantReceipt(t, g, "&attempt=1", opened, apitest.CachedReceipt)
+	if !shows(path, "dedupeWarning") || shows("/v1/warnings", "source_dropping") {
+		t.Error("want only the source's notice after an equal request")
+	}
+	wantReceipt(t, g, "&attempt=2", opened, apitest.CachedReceipt)
+	wantReceipt(t, g, "&attempt=3", opened, apitest.CachedReceipt)
+	wantReceipt(t, g, "&attempt=3", closed, apitest.AcceptedReceipt)
+	if !shows("/v1/warnings", "source_dropping") {
+		t.Error("no warning tells of the dropped requests")
+	}
+}
