@@ -19,13 +19,20 @@ func (e *Event) Awaiting() bool {
 // skip settles a new event that cannot be delivered. Below Level6 it removes the payload, unless the tenant is active and keeps all
 // payloads.
 func (m *Machine) skip(t *Tenant, e *Event) {
-	if m.directory.HasLevel(Level6) {
+	if m.directory.HasLevel(Level6) && (!e.Unmatched() || m.keepsUnmatched(e)) {
 		e.keptOnArrival = true
 	} else if t.Suspended || t.PayloadPolicy != PayloadRawDebugWindow {
 		e.dropPayload()
 	}
 	m.end(e, EventIgnored)
 	m.notePast(e, pastSkipped)
+}
+
+// keepsUnmatched reports whether an event that no destination takes may keep its payload. From Level7 on, PayloadMetadataOnly keeps no
+// payload that patterns or filters have rejected.
+func (m *Machine) keepsUnmatched(e *Event) bool {
+	d := m.directory
+	return !d.HasLevel(Level7) || d.Tenant(e.Tenant).PayloadPolicy != PayloadMetadataOnly || m.lacksOnlyURL(d.SourceByID(e.Source), e)
 }
 
 // policyRetentionMs returns the longest time for which a tenant's payload policy keeps the payload of an ended event.

@@ -94,6 +94,30 @@ func TestResendBringsBackAnUnmatchedPayload(t *testing.T) {
 	}
 }
 
+func TestMetadataOnlyKeepsNoRejectedPayload(t *testing.T) {
+	t.Parallel()
+	j := keepingJournal(t, Plan{}, PayloadMetadataOnly)
+	j.apply(0, toLevel7)
+	j.setPatterns("none")
+	if e := j.apply(0, anEvent("e")).Event; !e.Unmatched() || j.m.EventPayload(1, e.ID) != nil {
+		t.Errorf("got %+v", e)
+	}
+	if r := j.apply(0, repetition("e")); r.Outcome != EventDuplicate {
+		t.Errorf("a resend that is rejected again: %v", r.Outcome)
+	}
+	j.setPatterns()
+	if r := j.apply(0, typed("e", "payment.succeeded", 9)); r.Outcome != EventAccepted || r.Event.Status != EventQueued {
+		t.Errorf("a resend that matches: %v", r.Outcome)
+	}
+	if j.setDestination(""); !j.send(1, 9).Event.Awaiting() {
+		t.Error("an event that lacks only a URL has lost its payload")
+	}
+	j.apply(0, UpdateTenant{Tenant: 1, SetPayloadPolicy: true, PayloadPolicy: PayloadReplayWindow})
+	if j.setPatterns("none"); !j.send(1, 9).Event.Awaiting() {
+		t.Error("the default policy has lost a payload")
+	}
+}
+
 func TestAwaitingEventsCostNoUndeliveredEvent(t *testing.T) {
 	t.Parallel()
 	for _, plan := range []Plan{{MaxEvents: 10}, {MaxEventBytes: 20_000}, {MaxStoredBytes: 40_000}} {

@@ -99,7 +99,7 @@ func (m *Machine) findMissing(c *AcceptEvent, source *Source) (f fanOut) {
 			} else if takes && remembered.Status == statusForgotten && rememberedID(&remembered).Nonce != c.Nonce {
 				f.missing = append(f.missing, m.resendOf(&own, s, old))
 				continue
-			} else if len(takers) == 0 && m.bringsPayloadBack(&own, old) {
+			} else if len(takers) == 0 && m.bringsPayloadBack(&own, old) && m.keepsUnmatched(old) {
 				unmatched = cmp.Or(unmatched, old) // the new event takes over the record of the first destination
 			} else if superseded = m.supersededBy(&own, old); superseded == nil || !takes {
 				r, again := m.noteDuplicate(&own, &remembered)
