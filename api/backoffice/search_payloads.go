@@ -19,7 +19,7 @@ func (p *searchPage) addPayloads(ctx context.Context, v *visit, cursor string) e
 	from := func(cursor string) string {
 		return queryOf("q", p.Query, "scope", p.Scope, "in", "payloads", "cursor", cursor)
 	}
-	found, err := v.api.SearchEvents(ctx, types.EventSearch{PayloadContains: text, Limit: listedMatches, Cursor: cursor})
+	found, err := v.api.SearchEvents(ctx, types.EventSearch{PayloadContains: text, Limit: listedMatches, Cursor: cursor, Raw: v.Who.Role == "admin"})
 	switch code := client.CodeOf(err); {
 	case code == "rate_limited": // the other parts are of use without this one
 		part.Reach, part.More = "Payloads were not searched, because this tenant has too many searches just now.", from(cursor)
@@ -52,7 +52,9 @@ func (v *visit) sayReach(found *types.FoundEvents, again bool) string {
 	case !found.SearchedBackTo.IsZero():
 		text += ", back to " + v.clock(found.SearchedBackTo)
 	}
-	text += ". Masked values are not searched."
+	if text += "."; found.Masked {
+		text += " Masked values are not searched."
+	}
 	if found.WithoutPayload > 0 {
 		text += " " + count(found.WithoutPayload, "event", "events") + " had no kept payload to search."
 	}

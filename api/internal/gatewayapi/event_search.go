@@ -45,10 +45,12 @@ func searchEvents(ctx context.Context, req *request, in types.EventSearch) (*typ
 		return nil, err
 	}
 	q.Tenant = t.ID
+	// An erasure begins with the admin's search for a masked value. The result has no payloads, and the admin could change the policy anyway.
+	masked := masksPayloads(t, in.Raw) && (!in.Raw || req.Role() != pipeline.RoleAdmin)
 	var s payloadSearch
 	next, err := pipeline.FromLeader(ctx, &req.Caller, func() (uint64, error) {
 		s = payloadSearch{req: req, tenant: t, text: []byte(in.PayloadContains), limit: cmp.Or(int(in.Limit), defaultListedEvents)}
-		s.found = types.FoundEvents{Events: []types.Event{}, Masked: masksPayloads(t, in.Raw)}
+		s.found = types.FoundEvents{Events: []types.Event{}, Masked: masked}
 		return req.Node().ScanEvents(ctx, q, s.visit)
 	})
 	if err != nil {

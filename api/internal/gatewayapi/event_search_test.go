@@ -13,6 +13,7 @@ import (
 
 	"github.com/syllecta/syllecta/api/envelope"
 	"github.com/syllecta/syllecta/api/internal/apitest"
+	"github.com/syllecta/syllecta/api/internal/fakenode"
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/api/webhook"
@@ -195,5 +196,20 @@ func TestOtherRoutesRefuseASearch(t *testing.T) {
 	for _, path := range []string{"/v1/replays", "/v1/ignores"} {
 		apitest.WantProblem(t, apitest.Call(t, n.Server, "POST", path, `{"provider":"github","payloadContains":"a"}`, apitest.AsTenant(n.Key)), problem.UnknownField)
 		apitest.WantProblem(t, apitest.Call(t, n.Server, "POST", path+"?payloadContains=a", `{"provider":"github"}`, apitest.AsTenant(n.Key)), problem.UnknownField)
+	}
+}
+
+func TestAdminFindsMaskedValues(t *testing.T) {
+	t.Parallel()
+	n := newPayloadNode(t, `{"email":"ann@example.com"}`)
+	for query, want := range map[string]bool{"": false, "&raw=true": true} {
+		got := apitest.Call(t, n.Server, "GET", "/v1/admin/tenants/demo/event-search?payloadContains=ann@example.com"+query, "", apitest.AsAdmin).Body.String()
+		if strings.Contains(got, `"id":"0"`) != want || strings.Contains(got, `"masked":true`) == want || strings.Contains(got, "ann@") {
+			t.Errorf("%q: %s", query, got)
+		}
+	}
+	for token, want := range map[string]string{n.Key: "Masked values are not searched.", fakenode.AdminToken: "1 event found"} {
+		b := apitest.SignedIn(t, n.Server, token)
+		b.Want(b.Send("GET", apitest.DemoPage+"/search?q=ann@example.com", nil), 200, want)
 	}
 }

@@ -20,7 +20,7 @@ func newEventsSearch(f *cli.TenantFlags) *cobra.Command {
 		Use:   "search TEXT",
 		Short: "Find the events whose kept payload contains a text",
 		Long: "Find the events whose kept payload contains a text, the newest first. Upper and lower case differ, and masked values are\n" +
-			"not searched. The search reads each payload, so --from and the other filters make it shorter. It says how many events\n" +
+			"searched only with --raw. The search reads each payload, so --from and the other filters make it shorter. It says how many events\n" +
 			"had no kept payload.",
 		Example: `  syllecta events search order-48200 --tenant shop
   syllecta events search order-48200 --api-key-file key --provider stripe --from 2026-11-01 --json`,
@@ -30,7 +30,7 @@ func newEventsSearch(f *cli.TenantFlags) *cobra.Command {
 	filter.addTo(cmd, eventStatuses)
 	cmd.Flags().IntVar(&limit, "limit", defaultEventsLimit, "largest `number` of events")
 	cmd.Flags().StringVar(&search.Cursor, "cursor", "", "`cursor` that the search before ended with")
-	cmd.Flags().BoolVar(&search.Raw, "raw", false, "search sensitive values, too, if the tenant's payload policy allows it")
+	cmd.Flags().BoolVar(&search.Raw, "raw", false, "search masked values, too; needs the admin token or the policy raw_debug_window")
 	cli.CompleteFlag(cmd, "cursor", cobra.NoFileCompletions)
 	cmd.RunE = f.ForTenant(func(ctx context.Context, c *client.Client, args []string) error {
 		if err := cmp.Or(filter.check(cmd, eventStatuses), cli.InRange("limit", limit, 1, maxEventsLimit)); err != nil {
@@ -43,6 +43,9 @@ func newEventsSearch(f *cli.TenantFlags) *cobra.Command {
 		found, err := searchEvents(ctx, c, search, limit)
 		if client.CodeOf(err) == cli.CodeNotFound {
 			return fmt.Errorf("%w; a search in payloads needs a server of version 0.6.0 or later", err)
+		}
+		if err == nil && found.Masked && (search.Raw || len(found.Events) == 0) {
+			f.Term.Note("masked values, such as e-mail addresses, were not searched; that needs --raw with the admin token")
 		}
 		return f.Print(found, err, func() error { return printFoundEvents(f.Term, found) })
 	})
