@@ -150,7 +150,10 @@ func (f *File) checkPlans(stored []types.Plan) {
 			names = append(names, fields.Name)
 		case *tenant:
 			if fields.Plan != nil && !slices.Contains(names, *fields.Plan) {
-				_, hint := suggest(*fields.Plan, names)
+				hint := "see syllecta plan list"
+				if len(f.faults) < maxListed { // a suggestion compares the name with every plan
+					_, hint = suggest(*fields.Plan, names)
+				}
 				f.fault(t.path+".plan", "plan %q is neither in the file nor in the cluster; %s", clip(*fields.Plan), hint)
 				t.drop("plan")
 			}

@@ -65,6 +65,10 @@ var layout = []tableList{
 // Parse reads the text of a file, and the secrets that it names. The file keeps its faults.
 func Parse(text []byte, secrets Secrets) *File {
 	f := &File{secrets: secrets}
+	if line := lineOfExcess(text); line > 0 {
+		f.faults = Faults{{line, "there are too many keys up to here; split the file"}}
+		return f
+	}
 	var top map[string]any
 	if err := toml.Unmarshal(text, &top); err != nil {
 		line := 1

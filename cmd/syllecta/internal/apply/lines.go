@@ -13,7 +13,8 @@ import (
 
 var indexes = regexp.MustCompile(`\[\d+\]`)
 
-func join(path, name string) string { return strings.TrimPrefix(path+"."+name, ".") }
+// join clips the name, because the path of each value below it has a copy.
+func join(path, name string) string { return strings.TrimPrefix(path+"."+clip(name), ".") }
 
 func index(path string, i int) string { return path + "[" + strconv.Itoa(i) + "]" }
 

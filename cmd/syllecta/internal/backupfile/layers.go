@@ -27,6 +27,8 @@ const (
 	maxLayers = 6
 	// maxWindowBytes bounds the memory for zstd. The zstd command has the same limit, which --long and --ultra -22 reach.
 	maxWindowBytes = 128 << 20
+	// maxLineBytes is more than armor allows: 64 bytes in a line, and 1 KiB of space at each end.
+	maxLineBytes = 4 << 10
 	// headBytes is enough to recognise each form.
 	headBytes = 512
 )
@@ -134,7 +136,7 @@ func (u *unpacked) refuse(form string, head []byte) error {
 func (u *unpacked) open(form string, r io.Reader, identities func() ([]age.Identity, error)) (io.Reader, error) {
 	switch form {
 	case Armor:
-		return armor.NewReader(r), nil
+		return armor.NewReader(&shortLines{r: r}), nil
 	case Gzip:
 		return gzip.NewReader(r)
 	case Zstd:
@@ -151,6 +153,24 @@ func (u *unpacked) open(form string, r io.Reader, identities func() ([]age.Ident
 		}
 	}
 	return age.Decrypt(r, append(slices.Clone(keys), lastIdentity{u, len(keys) > 0})...)
+}
+
+// shortLines fails in an endless line, which the reader of armor would hold in memory before it checks the length.
+type shortLines struct {
+	r    io.Reader
+	line int // the bytes since the last line break
+}
+
+func (s *shortLines) Read(p []byte) (int, error) {
+	if s.line > maxLineBytes {
+		return 0, fmt.Errorf("a line has more than %d bytes", maxLineBytes)
+	}
+	n, err := s.r.Read(p)
+	s.line += n
+	if at := bytes.LastIndexByte(p[:n], '\n'); at >= 0 {
+		s.line = n - at - 1
+	}
+	return n, err
 }
 
 // lastIdentity is asked when no identity has matched. It sees the kinds of the recipients, and so knows what to say.
