@@ -7,7 +7,7 @@ type EventSearch struct {
 	EventFilter
 	// Status selects events with this status, as in a list of events.
 	Status string `json:"status,omitzero" enum:"queued,processed,delivery_failed,held,ignored,cached,payload_mismatch,unmatched"`
-	// Raw searches sensitive values, too, if the tenant's payload policy is raw_debug_window.
+	// Raw searches sensitive values, too, for the admin or if the tenant's payload policy is raw_debug_window.
 	Raw bool `json:"raw,omitzero"`
 	// Limit is the largest number of events. The default is 50.
 	Limit int64 `json:"limit,omitzero" minimum:"1" maximum:"500"`

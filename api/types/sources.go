@@ -130,7 +130,7 @@ type SourceIntake struct {
 	// AwaitingReplay is the number of events that keep their payload for a replay, because no destination took them or the tenant was
 	// suspended.
 	AwaitingReplay int64 `json:"awaitingReplay,omitzero"`
-	// DedupeWarning is there while the source has no dedupe setting and trusts an id that is only guessed. Its words may change.
+	// DedupeWarning is there while the source has no dedupe setting, and has idOfBody or only guesses its ids. Its words may change.
 	DedupeWarning string `json:"dedupeWarning,omitzero"`
 }
 
@@ -295,7 +295,8 @@ type HMAC struct {
 	IDHeader string `json:"idHeader,omitzero" maxBytes:"128"`
 	// IDPointer is a JSON Pointer to the id in the body, a string or a number. It may lead through arrays. The default is /id.
 	IDPointer string `json:"idPointer,omitzero" maxBytes:"1024"`
-	// IDOfBody says that events have no id: two are the same if their bodies are equal.
+	// IDOfBody says that events have no id: two are the same if their bodies are equal. With dedupe auto or content, the query
+	// counts, too.
 	IDOfBody bool `json:"idOfBody,omitzero"`
 	// TypeHeader is the name of the header that has the event's type.
 	TypeHeader string `json:"typeHeader,omitzero" maxBytes:"128"`
