@@ -70,6 +70,15 @@ func (m *Machine) identity(c *AcceptEvent) (id, distinction string) {
 	return m.distinctID(c), c.Distinction
 }
 
+// leaveFormerID gives own, which is c for one destination, its present id before it becomes a new event. From Level7 on, the parts of an
+// older event share its id as their former id. If the first part took that id over, the other parts would be its duplicates.
+func (m *Machine) leaveFormerID(own, c *AcceptEvent) {
+	if c.Former.ID != "" && m.directory.HasLevel(Level7) {
+		own.ProviderID, own.Distinction = c.ProviderID, c.Distinction
+		own.ProviderID = m.distinctID(own)
+	}
+}
+
 // distinctID returns the id that tells an event from others of its ProviderID. The candidates are the provider's id, and that id
 // with one part of the distinction more each. A candidate that remembers the same event wins, and otherwise the shortest free one.
 // Longer ids are looked up first, because their records may outlast those of shorter ones.

@@ -110,6 +110,7 @@ func (m *Machine) findMissing(c *AcceptEvent, source *Source) (f fanOut) {
 			}
 		}
 		if takes {
+			m.leaveFormerID(&own, c)
 			f.missing = append(f.missing, missingEvent{m.newEvent(&own, s, m.directory.nameInEvents(s)), superseded, own.Distinction})
 		}
 	}
@@ -122,6 +123,7 @@ func (m *Machine) findMissing(c *AcceptEvent, source *Source) (f fanOut) {
 	case len(takers) == 0 && !f.known:
 		own := *c
 		own.ProviderID, own.Distinction = m.identity(c)
+		m.leaveFormerID(&own, c)
 		f.missing = []missingEvent{{m.newEvent(&own, source, noDestination), unmatched, own.Distinction}}
 	case unmatched != nil && len(f.missing) > 0 && f.missing[0].superseded == nil:
 		f.missing[0].superseded = unmatched

@@ -76,6 +76,17 @@ func TestEachEchoArrivesOnce(t *testing.T) {
 	}
 }
 
+func TestResendOfUnmatchedEchoesBringsAll(t *testing.T) {
+	t.Parallel()
+	g := newKeepingGateway(t)
+	s := g.AddSource(t, fsm.Source{Provider: "meta", EventTypes: []string{"none"}}, "app|verify")
+	wantEvents(t, g, "meta", echoes("a", "b"), 1)
+	raiseTo(g, fsm.Level7)
+	apitest.Call(t, g.Server, "PATCH", apitest.SourcesPath+"/"+s.PublicID, `{"eventTypes":["*"]}`, apitest.AsTenant(g.Key))
+	wantEvents(t, g, "meta", echoes("a", "b"), 2)
+	wantEvents(t, g, "meta", echoes("a", "b"), 0)
+}
+
 func TestChatMessageIsCreatedOnce(t *testing.T) {
 	t.Parallel()
 	g := newKeepingGateway(t)
