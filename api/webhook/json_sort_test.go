@@ -10,7 +10,9 @@ import (
 )
 
 func drawJSON(t *rapid.T, depth int) string {
-	texts := rapid.SampledFrom([]string{`""`, `"a"`, `"\u0061"`, `"ab"`, `"b"`, `"{,}"`, `"\""`, `"\n"`, `"é"`, `"\ue000"`, `"\uffff"`, `"😀"`, `"\/"`})
+	texts := rapid.SampledFrom([]string{
+		`""`, `"a"`, `"\u0061"`, `"ab"`, `"b"`, `"{,}"`, `"\""`, `"\n"`, `"é"`, `"\ue000"`, `"\uffff"`, `"😀"`, `"\/"`,
+	})
 	kind := rapid.IntRange(0, 4).Draw(t, "kind")
 	if depth == 0 || kind == 4 {
 		return rapid.OneOf(texts, rapid.SampledFrom([]string{"1.50", "null", "-0"})).Draw(t, "scalar")

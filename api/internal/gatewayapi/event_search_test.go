@@ -203,7 +203,8 @@ func TestAdminFindsMaskedValues(t *testing.T) {
 	t.Parallel()
 	n := newPayloadNode(t, `{"email":"ann@example.com"}`)
 	for query, want := range map[string]bool{"": false, "&raw=true": true} {
-		got := apitest.Call(t, n.Server, "GET", "/v1/admin/tenants/demo/event-search?payloadContains=ann@example.com"+query, "", apitest.AsAdmin).Body.String()
+		const target = "/v1/admin/tenants/demo/event-search?payloadContains=ann@example.com"
+		got := apitest.Call(t, n.Server, "GET", target+query, "", apitest.AsAdmin).Body.String()
 		if strings.Contains(got, `"id":"0"`) != want || strings.Contains(got, `"masked":true`) == want || strings.Contains(got, "ann@") {
 			t.Errorf("%q: %s", query, got)
 		}

@@ -19,9 +19,12 @@ func TestWorkEndsWithItsRequest(t *testing.T) {
 	t.Parallel()
 	g := newKeepingGateway(t)
 	id := apitest.MakeSource(t, g.Server, g.Key, fmt.Sprintf(tokenSource, `,"idPointer":"/id"`, "")).ID
-	var fields []string
+	var fields, values []string
+	for i := range fsm.MaxFilterValues {
+		values = append(values, fmt.Sprintf(`"*0*x%d"`, i))
+	}
 	for _, steps := range strings.Fields("0/0/0 0/0/* 0/*/0 0/*/* */0/0 */0/* */*/0 */*/*") {
-		fields = append(fields, `"/a/`+steps+`":[`+strings.Repeat(`"*0*x",`, fsm.MaxFilterValues-1)+`"x"]`)
+		fields = append(fields, `"/a/`+steps+`":[`+strings.Join(values, ",")+`]`)
 	}
 	for i := 1; i < fsm.MaxDestinations; i++ {
 		body := fmt.Sprintf(`{"name":"d%d","callbackUrl":"https://a.example","filter":{%s}}`, i, strings.Join(fields, ","))
@@ -120,13 +123,13 @@ func TestOlderSourceWithIDOfBodyIgnoresTheQuery(t *testing.T) {
 	}
 	wantReceipt(t, g, "&attempt=1", opened, apitest.AcceptedReceipt)
 	wantReceipt(t, g, "&attempt=1", opened, apitest.CachedReceipt)
-	if !shows(path, "dedupeWarning") || shows("/v1/warnings", "source_dropping") {
+	if !shows(path, "dedupeWarning") || shows("/v1/warnings", "has dropped") {
 		t.Error("want only the source's notice after an equal request")
 	}
 	wantReceipt(t, g, "&attempt=2", opened, apitest.CachedReceipt)
 	wantReceipt(t, g, "&attempt=3", opened, apitest.CachedReceipt)
 	wantReceipt(t, g, "&attempt=3", closed, apitest.AcceptedReceipt)
-	if !shows("/v1/warnings", "source_dropping") {
+	if !shows("/v1/warnings", "has dropped") {
 		t.Error("no warning tells of the dropped requests")
 	}
 }

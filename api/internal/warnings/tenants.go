@@ -131,7 +131,8 @@ func (v *tenantView) sourceDropping() (found []types.Warning) {
 	for _, s := range v.dir.Sources(v.tenant.ID) {
 		if in := v.Intake(s); in.DedupeWarning != "" && in.PayloadMismatches > 0 {
 			w := v.ofSource(s, types.Time{}, in.PayloadMismatches,
-				"has dropped webhooks that share an id with an earlier one, but have another payload or query: set dedupe to auto, or to id if they are retries")
+				"has dropped webhooks that share an id with an earlier one, but have another payload or query: "+
+					"set dedupe to auto, or to id if they are retries")
 			w.Action = v.command("source update " + w.Target + " --dedupe auto")
 			found = append(found, w)
 		}
