@@ -99,7 +99,7 @@ func (m *Machine) findMissing(c *AcceptEvent, source *Source) (f fanOut) {
 			} else if takes && remembered.Status == statusForgotten && rememberedID(&remembered).Nonce != c.Nonce {
 				f.missing = append(f.missing, m.resendOf(&own, s, old))
 				continue
-			} else if len(takers) == 0 && m.bringsPayloadBack(&own, old) {
+			} else if len(takers) == 0 && m.bringsPayloadBack(&own, old) && m.keepsUnmatched(old) {
 				unmatched = cmp.Or(unmatched, old) // the new event takes over the record of the first destination
 			} else if superseded = m.supersededBy(&own, old); superseded == nil || !takes {
 				r, again := m.noteDuplicate(&own, &remembered)
@@ -110,6 +110,7 @@ func (m *Machine) findMissing(c *AcceptEvent, source *Source) (f fanOut) {
 			}
 		}
 		if takes {
+			m.leaveFormerID(&own, c)
 			f.missing = append(f.missing, missingEvent{m.newEvent(&own, s, m.directory.nameInEvents(s)), superseded, own.Distinction})
 		}
 	}
@@ -130,6 +131,7 @@ func (m *Machine) findMissing(c *AcceptEvent, source *Source) (f fanOut) {
 	case len(takers) == 0 && !f.known:
 		own := *c
 		own.ProviderID, own.Distinction = m.identity(c)
+		m.leaveFormerID(&own, c)
 		f.missing = []missingEvent{{m.newEvent(&own, source, noDestination), unmatched, own.Distinction}}
 	case unmatched != nil && len(f.missing) > 0 && f.missing[0].superseded == nil:
 		f.missing[0].superseded = unmatched

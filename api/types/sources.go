@@ -133,7 +133,7 @@ type SourceIntake struct {
 	// OldestPayloadAt is when the oldest delivered or ignored event arrived that still has its complete payload. A replay reaches back
 	// that far. It needs feature level 7.
 	OldestPayloadAt Time `json:"oldestPayloadAt,omitzero"`
-	// DedupeWarning is there while the source has no dedupe setting and trusts an id that is only guessed. Its words may change.
+	// DedupeWarning is there while the source has no dedupe setting, and has idOfBody or only guesses its ids. Its words may change.
 	DedupeWarning string `json:"dedupeWarning,omitzero"`
 }
 
@@ -298,7 +298,8 @@ type HMAC struct {
 	IDHeader string `json:"idHeader,omitzero" maxBytes:"128"`
 	// IDPointer is a JSON Pointer to the id in the body, a string or a number. It may lead through arrays. The default is /id.
 	IDPointer string `json:"idPointer,omitzero" maxBytes:"1024"`
-	// IDOfBody says that events have no id: two are the same if their bodies are equal.
+	// IDOfBody says that events have no id: two are the same if their bodies are equal. With dedupe auto or content, the query
+	// counts, too.
 	IDOfBody bool `json:"idOfBody,omitzero"`
 	// TypeHeader is the name of the header that has the event's type.
 	TypeHeader string `json:"typeHeader,omitzero" maxBytes:"128"`

@@ -45,6 +45,11 @@ func (s Source) GuessesIDs() bool {
 	return s.Provider == "zendesk" || s.Provider == "generic" && (h == nil || h.IDHeader == "" && h.IDPointer == "" && !h.IDOfBody)
 }
 
+// IgnoresQuery reports whether the source has idOfBody and no dedupe setting. Equal bodies are then one event, as in version 0.5.0.
+func (s Source) IgnoresQuery() bool {
+	return s.Dedupe == fsm.DedupeUnset && (s.HMAC != nil && s.HMAC.IDOfBody || s.Token != nil && s.Token.IDOfBody)
+}
+
 // betterID replaces the fields of an Event that have the same names.
 type betterID struct {
 	id      string
@@ -52,8 +57,8 @@ type betterID struct {
 	lasting []byte
 }
 
-// identify gives an event its id, and all else by which the state machine recognises a duplicate.
-func (s Source) identify(e *Event, query Query) {
+// identify gives an event its id, and all else by which the state machine recognises a duplicate. query is canonical.
+func (s Source) identify(e *Event, query []byte) {
 	if e.kind == idPromised && s.GuessesIDs() {
 		e.kind = idGuessed
 	}
@@ -63,8 +68,12 @@ func (s Source) identify(e *Event, query Query) {
 		better = nil
 	}
 	switch {
-	case s.BelowLevel6:
+	case s.BelowLevel6, s.IgnoresQuery():
 		setting = fsm.DedupeID
+	case e.Former.ID != "": // a hash of the content
+		former := Event{ID: e.Former.ID, kind: idOfContent}
+		former.distinguish(fsm.DedupeUnset, query)
+		e.Former.Distinction = former.Distinction
 	case better != nil && setting != fsm.DedupeUnset:
 		former := *e
 		former.identify()
@@ -78,7 +87,7 @@ func (s Source) identify(e *Event, query Query) {
 
 // distinguish makes the distinction of an event that has its id. The parts are the chosen fields, the content and the query. Each
 // setting takes the first few, so the distinctions of a retry agree under all settings.
-func (e *Event) distinguish(setting fsm.Dedupe, query Query) {
+func (e *Event) distinguish(setting fsm.Dedupe, query []byte) {
 	var parts []string
 	add := func(b []byte) {
 		sum := sha256.Sum256(append([]byte(e.ID+"\n"), b...)) // with the id, whose end may be cut for the distinction
@@ -97,7 +106,7 @@ func (e *Event) distinguish(setting fsm.Dedupe, query Query) {
 		}
 	}
 	if withQuery {
-		add(query.canonical())
+		add(query)
 	}
 	if setting == fsm.DedupeOff {
 		parts, e.Repeats = nil, fsm.RepeatsNever

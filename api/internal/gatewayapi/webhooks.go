@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net/http"
 	"slices"
@@ -30,6 +31,8 @@ type ingress struct {
 	request webhook.Request
 	// kept are the headers that are stored with the events.
 	kept map[string][]string
+	// ignoredQuery is hashed with the payload, so that a duplicate with another query is a mismatch, and warns the source's owner.
+	ignoredQuery string
 	// synthetic marks a simulation.
 	synthetic bool
 	// compresses says that the cluster has the feature level for compressed payloads.
@@ -43,6 +46,9 @@ type ingress struct {
 }
 
 const jsonType = "application/json"
+
+// errRequestEnded stops the work for a client that has left, or whose time is over. Nothing of that work was proposed.
+var errRequestEnded = fmt.Errorf("%w: the request ended while a payload was read", cluster.ErrUnavailable)
 
 // webhookEndpoint receives webhooks, of the API key's tenant or of the one in the path.
 func webhookEndpoint() pipeline.Endpoint {
@@ -232,11 +238,16 @@ func (req *request) receiveEvents(ctx context.Context, in *ingress) (got receive
 	certificates := certificateUse{by: req, source: in.source.ID}
 	adapter.Certificates = certificates.fetch
 	adapter.Dedupe, adapter.BelowLevel6, adapter.HasAPIKey = in.source.Dedupe, !req.Node().Directory().HasLevel(fsm.Level6), apikey.AppearsIn
+	adapter.BelowLevel7 = !req.Node().Directory().HasLevel(fsm.Level7)
+	in.request = in.request.WithContext(ctx)
 	in.request.Raw = in.source.Raw
 	got.receipt, err = webhook.Accept(adapter, in.request)
 	if errors.Is(err, webhook.ErrInvalidSignature) && webhook.LooksSigned(adapter, in.request) {
 		adapter.Certificates = certificates.fetched
 		in.outdated = webhook.Outdated(adapter, in.request)
+	}
+	if ctx.Err() != nil {
+		return got, errRequestEnded
 	}
 	if err != nil {
 		return got, req.problemOfWebhook(in.source, err)
@@ -248,11 +259,16 @@ func (req *request) receiveEvents(ctx context.Context, in *ingress) (got receive
 		cleaned.request.Body, in = got.receipt.Body, &cleaned
 	}
 	got.receipt.Query.AddTo(in.kept)
+	if adapter.IgnoresQuery() && !adapter.BelowLevel6 {
+		in.ignoredQuery = got.receipt.Query.Text
+	}
 	calls, p := in.calls(key, got.receipt.Events, req.Node().Directory().HasLevel(fsm.Level5))
 	if p != nil {
 		return got, p
 	}
-	in.route(req.Node().Directory(), key, got.receipt.Events, calls)
+	if err := in.route(ctx, req.Node().Directory(), key, got.receipt.Events, calls); err != nil {
+		return got, err
+	}
 	var full *problem.Problem // of one destination: the others still get the rest of a batch
 	for reroutes := 0; len(calls) > 0; {
 		n := entryOf(req.Node().Directory(), calls)
@@ -263,7 +279,9 @@ func (req *request) receiveEvents(ctx context.Context, in *ingress) (got receive
 		req.NoteReceipt(receipt)
 		if results[0].Outcome == fsm.Conflict && reroutes < maxReroutes { // a filter has changed, so the entry has accepted nothing
 			reroutes++
-			in.route(req.Node().Directory(), key, got.receipt.Events[len(got.results):], calls)
+			if err := in.route(ctx, req.Node().Directory(), key, got.receipt.Events[len(got.results):], calls); err != nil {
+				return got, err
+			}
 			continue
 		}
 		for i := range results {
@@ -329,6 +347,9 @@ func (in *ingress) calls(key *envelope.DataKey, events []webhook.Event, level5 b
 			e.Distinction = ""
 		}
 		sum := sha256.Sum256(e.Payload)
+		if in.ignoredQuery != "" {
+			sum = sha256.Sum256(append(sum[:], in.ignoredQuery...))
+		}
 		calls[i].Command = fsm.AcceptEvent{
 			Tenant: in.tenant.ID, Source: in.source.ID, Nonce: in.nonce(i), ProviderID: e.ID, Distinction: e.Distinction, Repeats: e.Repeats, Former: e.Former,
 			RawType: problem.Truncate(e.RawType, fsm.MaxEventTypeBytes), Type: problem.Truncate(e.Type, fsm.MaxEventTypeBytes), OccurredAtMs: occurredMs(e.OccurredAt),

@@ -1,0 +1,135 @@
+package gatewayapi_test
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"fmt"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/syllecta/syllecta/api/internal/apitest"
+	"github.com/syllecta/syllecta/fsm"
+)
+
+// TestWorkEndsWithItsRequest sends a webhook that needs 720 million comparisons.
+func TestWorkEndsWithItsRequest(t *testing.T) {
+	t.Parallel()
+	g := newKeepingGateway(t)
+	id := apitest.MakeSource(t, g.Server, g.Key, fmt.Sprintf(tokenSource, `,"idPointer":"/id"`, "")).ID
+	var fields, values []string
+	for i := range fsm.MaxFilterValues {
+		values = append(values, fmt.Sprintf(`"*0*x%d"`, i))
+	}
+	for _, steps := range strings.Fields("0/0/0 0/0/* 0/*/0 0/*/* */0/0 */0/* */*/0 */*/*") {
+		fields = append(fields, `"/a/`+steps+`":[`+strings.Join(values, ",")+`]`)
+	}
+	for i := 1; i < fsm.MaxDestinations; i++ {
+		body := fmt.Sprintf(`{"name":"d%d","callbackUrl":"https://a.example","filter":{%s}}`, i, strings.Join(fields, ","))
+		if w := apitest.Call(t, g.Server, "POST", apitest.SourcesPath+"/"+id+"/destinations", body, apitest.AsTenant(g.Key)); w.Code != 201 {
+			t.Fatalf("%d %s", w.Code, w.Body)
+		}
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+	defer cancel()
+	body := strings.NewReader(`{"id":1,"a":[[[[` + strings.Repeat("0,", 500_000) + `0]]]]}`)
+	w := apitest.Respond(t, g.Server, httptest.NewRequestWithContext(ctx, "POST", demoWebhooks+"generic?k=the-token", body))
+	if w.Code != 503 || len(g.Events()) > 0 {
+		t.Errorf("%d events after %d %s", len(g.Events()), w.Code, w.Body)
+	}
+}
+
+// wantEvents sends a body to a source of Meta or Microsoft Graph, and checks how many events that adds.
+func wantEvents(t *testing.T, g *apitest.Gateway, provider, body string, want int) {
+	t.Helper()
+	mac, before := hmac.New(sha256.New, []byte("app")), len(g.Events())
+	mac.Write([]byte(body))
+	w := apitest.Call(t, g.Server, "POST", demoWebhooks+provider+"?shop=1", body, fmt.Sprintf("X-Hub-Signature-256: sha256=%x", mac.Sum(nil)))
+	if got := len(g.Events()) - before; w.Code != 200 || got != want {
+		t.Errorf("%s: %d events, want %d: %d %s", body, got, want, w.Code, w.Body)
+	}
+}
+
+func echoes(ids ...string) string {
+	for i, id := range ids {
+		ids[i] = `{"id":"` + id + `","from":"1","to":"2"}`
+	}
+	return `{"object":"whatsapp_business_account","entry":[{"changes":[{"field":"smb_message_echoes","value":{"message_echoes":[` +
+		strings.Join(ids, ",") + `]}}]}]}`
+}
+
+func TestEachEchoArrivesOnce(t *testing.T) {
+	t.Parallel()
+	for _, setting := range []fsm.Dedupe{fsm.DedupeUnset, fsm.DedupeAuto, fsm.DedupeID, fsm.DedupeContent} {
+		g := newKeepingGateway(t)
+		g.AddSource(t, fsm.Source{Provider: "meta", Dedupe: setting}, "app|verify")
+		wantEvents(t, g, "meta", echoes("a", "b"), 1)
+		raiseTo(g, fsm.Level7)
+		wantEvents(t, g, "meta", echoes("a", "b"), 0)
+		wantEvents(t, g, "meta", echoes("c", "d"), 2)
+		wantEvents(t, g, "meta", echoes("d"), 0)
+		wantEvents(t, g, "meta", echoes("c", "e"), 1)
+		for _, e := range g.Events() {
+			if e.Type != "whatsapp_business_account.smb_message_echoes" || e.OrderKey == 0 {
+				t.Errorf("%s has the type %s and the order key %d", e.ProviderID, e.Type, e.OrderKey)
+			}
+		}
+	}
+}
+
+func TestResendOfUnmatchedEchoesBringsAll(t *testing.T) {
+	t.Parallel()
+	g := newKeepingGateway(t)
+	s := g.AddSource(t, fsm.Source{Provider: "meta", EventTypes: []string{"none"}}, "app|verify")
+	wantEvents(t, g, "meta", echoes("a", "b"), 1)
+	raiseTo(g, fsm.Level7)
+	apitest.Call(t, g.Server, "PATCH", apitest.SourcesPath+"/"+s.PublicID, `{"eventTypes":["*"]}`, apitest.AsTenant(g.Key))
+	wantEvents(t, g, "meta", echoes("a", "b"), 2)
+	wantEvents(t, g, "meta", echoes("a", "b"), 0)
+}
+
+func TestChatMessageIsCreatedOnce(t *testing.T) {
+	t.Parallel()
+	g := newKeepingGateway(t)
+	g.AddSource(t, fsm.Source{Provider: "msgraph", Dedupe: fsm.DedupeAuto}, "state")
+	send := func(change, kind, chat, key string, want int) {
+		t.Helper()
+		now := g.Server.Config.Now().Add(time.Second)
+		g.Server.Config.Now = func() time.Time { return now }
+		wantEvents(t, g, "msgraph", fmt.Sprintf(`{"value":[{"clientState":"state","changeType":%q,"resource":%q,
+			"resourceData":{"id":"1","@odata.type":"#Microsoft.Graph.%s"},"encryptedContent":{"dataKey":%q}}]}`, change, chat, kind, key), want)
+	}
+	send("created", "chatMessage", "old", "k", 1)
+	raiseTo(g, fsm.Level7)
+	send("created", "chatMessage", "old", "k", 0)
+	for _, want := range []int{1, 0} {
+		send("created", "chatMessage", "a", "", want)
+		send("created", "ChatMessage", "b", fmt.Sprint("k", want), want)
+		send("updated", "chatMessage", "a", "", 1)
+		send("created", "aadUserConversationMember", "a", "", 1)
+	}
+}
+
+func TestOlderSourceWithIDOfBodyIgnoresTheQuery(t *testing.T) {
+	t.Parallel()
+	g := apitest.NewGateway(t, nil)
+	raiseTo(g, fsm.Level5)
+	path := apitest.SourcesPath + "/" + apitest.MakeSource(t, g.Server, g.Key, fmt.Sprintf(tokenSource, `,"idOfBody":true`, "")).ID
+	raiseTo(g, fsm.Level6)
+	shows := func(path, text string) bool {
+		return strings.Contains(apitest.Call(t, g.Server, "GET", path, "", apitest.AsTenant(g.Key)).Body.String(), text)
+	}
+	wantReceipt(t, g, "&attempt=1", opened, apitest.AcceptedReceipt)
+	wantReceipt(t, g, "&attempt=1", opened, apitest.CachedReceipt)
+	if !shows(path, "dedupeWarning") || shows("/v1/warnings", "has dropped") {
+		t.Error("want only the source's notice after an equal request")
+	}
+	wantReceipt(t, g, "&attempt=2", opened, apitest.CachedReceipt)
+	wantReceipt(t, g, "&attempt=3", opened, apitest.CachedReceipt)
+	wantReceipt(t, g, "&attempt=3", closed, apitest.AcceptedReceipt)
+	if !shows("/v1/warnings", "has dropped") {
+		t.Error("no warning tells of the dropped requests")
+	}
+}
