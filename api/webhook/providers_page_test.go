@@ -50,6 +50,18 @@ website shows that secret.
 
 For a sender that is not in the table and signs nothing, see [tokens and challenges](WEBHOOKS.md#tokens-and-challenges).
 
+## A secret that looks wrong
+
+Syllecta accepts the following secrets with a warning. The Backoffice, ` + "`source create`" + `, ` + "`source show`" + `, ` + "`source secret add`" + ` and ` + "`apply`" + ` show it, and the API has it
+in the secret's field ` + "`warning`" + `. A secret without a warning can still be wrong: only a webhook of the provider shows that both sides have the same one.
+
+| Provider | The secret gets a warning if it |
+|---|---|
+| Stripe, Paddle, Standard Webhooks | lacks the provider's prefix, such as ` + "`whsec_`" + ` |
+| Slack, Twilio, Meta's app secret | is not 32 hexadecimal digits |
+| Adyen | is not 64 hexadecimal digits |
+| GitHub, GitLab, HubSpot, Intercom, Linear, Mailgun, Razorpay, Shopify, Square | begins like another credential of that provider, such as ` + "`shpat_`" + ` |
+
 ## What is verified
 
 Syllecta first verifies the signature, over the bytes that it received. Only PayPal's signature needs the network, because Syllecta fetches PayPal's certificate.

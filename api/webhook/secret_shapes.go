@@ -1,0 +1,43 @@
+package webhook
+
+import (
+	"regexp"
+
+	"github.com/syllecta/syllecta/internal/input"
+)
+
+// secretShapes has a pattern for the secrets of a provider. If they have no fixed shape, the pattern is that of a lookAlike:
+// another credential of the provider, which people paste by mistake.
+var secretShapes = map[string]struct {
+	pattern   *regexp.Regexp
+	lookAlike bool
+	fault     string
+}{
+	"adyen":            {regexp.MustCompile(`^[[:xdigit:]]{64}$`), false, "is not 64 hexadecimal digits"},
+	"github":           {regexp.MustCompile(`^(gh[opsur]|github_pat)_`), true, "looks like an access token"},
+	"gitlab":           {regexp.MustCompile(`^glpat-`), true, "looks like an access token"},
+	"hubspot":          {regexp.MustCompile(`^pat-`), true, "looks like an access token"},
+	"intercom":         {regexp.MustCompile(`^dG9rO`), true, "looks like an access token"},
+	"linear":           {regexp.MustCompile(`^lin_(api|oauth)_`), true, "looks like an API key or an access token"},
+	"mailgun":          {regexp.MustCompile(`^pubkey-`), true, "looks like the public validation key"},
+	"meta":             {regexp.MustCompile(`^[[:xdigit:]]{32}\|`), false, "does not have 32 hexadecimal digits before the |"},
+	"paddle":           {regexp.MustCompile(`^pdl_ntfset_`), false, "does not begin with pdl_ntfset_, so it may be an API key or an id"},
+	"razorpay":         {regexp.MustCompile(`^rzp_(live|test)_`), true, "looks like the id of an API key"},
+	"shopify":          {regexp.MustCompile(`^shp(at|ca|pa)_`), true, "looks like an access token"},
+	"slack":            {regexp.MustCompile(`^[[:xdigit:]]{32}$`), false, "is not 32 hexadecimal digits, so it may be a token"},
+	"square":           {regexp.MustCompile(`^(EAAA.{40}|(sandbox-)?sq0[a-z]{3}-)`), true, "looks like an access token, or an application's id or secret"},
+	"standardwebhooks": {regexp.MustCompile(`^wh(sec|pk)_`), false, "begins with neither whsec_ nor whpk_"},
+	"stripe":           {regexp.MustCompile(`^whsec_`), false, "does not begin with whsec_, so it may be an API key"},
+	"twilio":           {regexp.MustCompile(`^[[:xdigit:]]{32}$`), false, "is not 32 hexadecimal digits, so it may be a SID or an API key"},
+}
+
+// SecretWarning says why a secret is probably the wrong one, or returns "". The text never contains the secret. It is no reason to
+// refuse the secret, because a provider can change its format, and a mock may sign with any text.
+func SecretWarning(provider, secret string) string {
+	shape, known := secretShapes[provider]
+	if !known || shape.pattern.MatchString(input.Value(secret)) != shape.lookAlike {
+		return ""
+	}
+	p := lookup[provider]
+	return "the secret " + shape.fault + "; the source needs the “" + p.SecretName + "” from " + p.Title + " (" + p.SecretAt + ")"
+}
