@@ -5,6 +5,8 @@ type SourceRoom struct {
 	Events, Bytes int64
 	// UsedPercent is the used part of the tenant's EventLimits, or of the source's share of them.
 	UsedPercent int64
+	// Failed is the number of the source's dead letters, which use a part of its room.
+	Failed int64
 	// EventRate and ByteRate are how much of the room goes per day if events arrive as in the last hour, and none is delivered.
 	// ClusterByteRate is what the events of all tenants then take. All are 0 if the rate is not known.
 	EventRate, ByteRate, ClusterByteRate int64
@@ -25,6 +27,7 @@ func (m *Machine) SourceRoom(id SourceID, nowMs int64) (room SourceRoom, ok bool
 		mostCount, mostBytes, stored = shareOf(r.count), shareOf(r.bytes), shareOf(r.stored)-bytes
 	}
 	room.Events, room.Bytes = max(0, mostCount-count), max(0, min(mostBytes-bytes, stored))
+	room.Failed = m.events.sources[id].failed
 	room.UsedPercent = min(100, max(100*count/max(1, mostCount), 100*bytes/max(1, mostBytes)))
 	if room.EventRate, room.ByteRate = m.inflows.bySource[id].perDay(nowMs); room.EventRate == 0 {
 		return room, true

@@ -40,6 +40,8 @@ type Destination struct {
 	Delivery SourceDelivery `json:"delivery"`
 	// Room is what is left for undelivered events.
 	Room *SourceRoom `json:"room,omitzero"`
+	// Histogram has the destination's part of its source's histogram, if a request for the source asks for buckets.
+	Histogram *EventHistogram `json:"histogram,omitzero"`
 	// SigningSecret signs the deliveries. Only the response to the request that made it has it.
 	SigningSecret string `json:"signingSecret,omitzero"`
 }

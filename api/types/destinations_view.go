@@ -8,7 +8,7 @@ func (d *Destination) AsSource() *Source {
 		RetryDelaysSeconds: d.RetryDelaysSeconds, MaxConcurrency: d.MaxConcurrency, MaxPerSecond: d.MaxPerSecond,
 		SigningSecret: d.SigningSecret, SigningSecretCreatedAt: d.SigningSecretCreatedAt,
 		PreviousSigningSecretEndsAt: d.PreviousSigningSecretEndsAt,
-		CreatedAt:                   d.CreatedAt, UpdatedAt: d.UpdatedAt, Delivery: d.Delivery, Room: d.Room, Filter: d.Filter,
+		CreatedAt:                   d.CreatedAt, UpdatedAt: d.UpdatedAt, Delivery: d.Delivery, Room: d.Room, Filter: d.Filter, Histogram: d.Histogram,
 	}
 }
 

@@ -83,6 +83,8 @@ type SourceSecret struct {
 	ID string `json:"id"`
 	// Hint is the end of the secret. It is empty for a short one.
 	Hint string `json:"hint"`
+	// Warning is there if the secret does not look like those with which the provider signs. Its words may change.
+	Warning string `json:"warning,omitzero"`
 	// CreatedAt is when the secret was added.
 	CreatedAt Time `json:"createdAt"`
 }
@@ -95,6 +97,8 @@ type SourceDelivery struct {
 	InFlight int `json:"inFlight"`
 	// Queued is the number of events that wait for their delivery.
 	Queued int64 `json:"queued"`
+	// Failed is the number of stored dead letters, of any age. It needs feature level 5.
+	Failed int64 `json:"failed,omitzero"`
 	// NextAttemptAt is when the next attempt for the oldest event may begin, if one waits. Another event may be tried sooner.
 	NextAttemptAt Time `json:"nextAttemptAt,omitzero"`
 	// FailingSince is when the first attempt began since which all have failed.
@@ -113,6 +117,8 @@ type SourceRoom struct {
 	LastsSeconds *int64 `json:"lastsSeconds,omitzero"`
 	// Disk says that free disk space limits LastsSeconds or, without that, Bytes.
 	Disk bool `json:"disk,omitzero"`
+	// NearlyFull says that undelivered events use at least 80 % of the quota.
+	NearlyFull bool `json:"nearlyFull,omitzero"`
 }
 
 // SourceIntake is how a source's webhooks come in. Test events and simulations are no part of it.

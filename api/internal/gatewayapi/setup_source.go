@@ -20,6 +20,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/setup"
 	"github.com/syllecta/syllecta/api/spelling"
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/api/webhook"
 	"github.com/syllecta/syllecta/api/webhook/delivery"
 	"github.com/syllecta/syllecta/api/webhook/redact"
 	"github.com/syllecta/syllecta/fsm"
@@ -274,6 +275,9 @@ func (req *request) compareSecrets(s *sourceSetup, _ *envelope.DataKey) (p *prob
 		}
 		if !slices.ContainsFunc(slices.Concat(stored, s.newSecrets), func(other string) bool { return sameSecret(other, *secret) }) {
 			s.newSecrets, s.changes = append(s.newSecrets, *secret), append(s.changes, types.SetupChange{Field: field})
+			if warning := webhook.SecretWarning(s.before.Provider, *secret); warning != "" {
+				s.notes = append(s.notes, field+": "+warning)
+			}
 		}
 	}
 	if len(stored)+len(s.newSecrets) > fsm.MaxSourceSecrets {

@@ -12,6 +12,7 @@ import (
 )
 
 // simulateChargeback sends signed events about a chargeback that never happened, through all that webhooks go through.
+// They are signed with the stored secret, so they cannot show that the provider has the same one.
 func simulateChargeback(ctx context.Context, req *request, in types.Simulation) (*types.SimulatedEvents, error) {
 	t, err := req.Tenant(ctx)
 	if err != nil {

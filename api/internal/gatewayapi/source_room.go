@@ -13,7 +13,7 @@ func (req *request) roomOf(s *fsm.Source) *types.SourceRoom {
 		return nil
 	}
 	disk := req.memberReports().freeDisk
-	out := &types.SourceRoom{Events: r.Events, Bytes: min(r.Bytes, disk), Disk: disk < r.Bytes}
+	out := &types.SourceRoom{Events: r.Events, Bytes: min(r.Bytes, disk), Disk: disk < r.Bytes, NearlyFull: r.UsedPercent >= fsm.WarnPercent}
 	if clockKnown && r.EventRate > 0 {
 		plan, onDisk := min(secondsToUse(r.Events, r.EventRate), secondsToUse(r.Bytes, r.ByteRate)), secondsToUse(disk, r.ClusterByteRate)
 		out.LastsSeconds, out.Disk = new(min(plan, onDisk)), onDisk < plan

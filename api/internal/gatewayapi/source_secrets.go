@@ -12,6 +12,8 @@ import (
 	"github.com/syllecta/syllecta/api/envelope"
 	"github.com/syllecta/syllecta/api/internal/apikey"
 	"github.com/syllecta/syllecta/api/internal/problem"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/api/webhook"
 	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/internal/input"
 )
@@ -44,6 +46,18 @@ func sealSecret(key *envelope.DataKey, sourceID, secret string) fsm.SourceSecret
 	return fsm.SourceSecret{
 		PublicID: apikey.NewPublicID("sec_"), Sealed: key.Seal(secretPurpose(sourceID), []byte(secret)), Hint: secretHint(input.Value(secret)),
 	}
+}
+
+// secretOf describes a secret. A node that cannot decrypt the secret still shows it, without a warning.
+func (req *request) secretOf(s *fsm.Source, kept *fsm.SourceSecret) types.SourceSecret {
+	out := types.SourceSecret{ID: kept.PublicID, Hint: kept.Hint, CreatedAt: types.TimeOf(kept.CreatedAtMs)}
+	t := req.Node().Directory().Tenant(s.Tenant)
+	if key, err := req.api.Vault.DataKey(t.PublicID, []byte(t.DataKey)); err == nil {
+		if plain, err := key.Open(secretPurpose(s.PublicID), kept.Sealed); err == nil {
+			out.Warning = webhook.SecretWarning(s.Provider, string(plain))
+		}
+	}
+	return out
 }
 
 const hintChars = 4

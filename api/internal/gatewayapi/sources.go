@@ -92,6 +92,9 @@ func (req *request) sourcesOf(ctx context.Context, t *fsm.Tenant, buckets int64,
 		var own []fsm.EventCount
 		for _, destination := range req.Node().Directory().Destinations(s) {
 			own = append(own, bySource[destination.ID]...)
+			if j := slices.IndexFunc(list[i].Destinations, func(d types.Destination) bool { return d.Name == destination.DestinationName() }); j >= 0 {
+				list[i].Destinations[j].Histogram = histogramOf(bySource[destination.ID], &q)
+			}
 		}
 		list[i].Histogram = histogramOf(own, &q)
 	}
@@ -261,7 +264,7 @@ func addSourceSecret(ctx context.Context, req *request, in types.NewSourceSecret
 	if err != nil {
 		return nil, err
 	}
-	secret := secretOf(&s.Secrets[len(s.Secrets)-1])
+	secret := req.secretOf(s, &s.Secrets[len(s.Secrets)-1])
 	return &secret, nil
 }
 
@@ -603,7 +606,7 @@ func (req *request) sourceOf(s *fsm.Source) *types.Source {
 		out.RetryDelaysSeconds = append(out.RetryDelaysSeconds, ms/1_000)
 	}
 	for i := range s.Secrets {
-		out.Secrets = append(out.Secrets, secretOf(&s.Secrets[i]))
+		out.Secrets = append(out.Secrets, req.secretOf(s, &s.Secrets[i]))
 	}
 	if s.Previous.EndsAtMs != 0 {
 		out.PreviousSigningSecretEndsAt = types.TimeOf(dir.WallMs(s.Previous.EndsAtMs))
@@ -629,14 +632,11 @@ func optionsOf(s *fsm.Source) (options types.SourceOptions) {
 	return options
 }
 
-func secretOf(s *fsm.SourceSecret) types.SourceSecret {
-	return types.SourceSecret{ID: s.PublicID, Hint: s.Hint, CreatedAt: types.TimeOf(s.CreatedAtMs)}
-}
-
 func (req *request) deliveryOf(s *fsm.Source) types.SourceDelivery {
 	d := req.api.Destination(s)
 	queued, dueMs := req.Node().SourceQueue(s.ID)
-	out := types.SourceDelivery{Breaker: d.Breaker, InFlight: d.InFlight, Queued: queued, FailingSince: types.TimeOf(d.FailingSinceMs)}
+	room, _ := req.Node().SourceRoom(s.ID, 0) // only its rates depend on the time
+	out := types.SourceDelivery{Breaker: d.Breaker, InFlight: d.InFlight, Queued: queued, Failed: room.Failed, FailingSince: types.TimeOf(d.FailingSinceMs)}
 	if dueMs != 0 {
 		out.NextAttemptAt = types.TimeOf(req.Node().Directory().WallMs(max(dueMs, d.PausedUntilMs)))
 	}
