@@ -81,6 +81,7 @@ func urlText(x *types.Source) string {
 func reportSource(f *cli.TenantFlags, x *types.Source, err error) error {
 	if err == nil {
 		warnOfClearedHeaders(f.Term, x.ClearedHeaders)
+		warnOfSecrets(f.Term, x.Secrets...)
 	}
 	return f.Print(x, err, func() error {
 		if x.IngressURL == "" && x.IngressPath != "" {

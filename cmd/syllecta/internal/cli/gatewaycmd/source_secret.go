@@ -105,12 +105,24 @@ func newSourceSecretAdd(f *cli.TenantFlags) *cobra.Command {
 		}
 		return asSource(f, func(ctx context.Context, c *client.Client, id string, args []string) error {
 			added, err := c.AddSourceSecret(ctx, id, types.NewSourceSecret{Secret: secrets[0]})
+			if err == nil {
+				warnOfSecrets(f.Term, *added)
+			}
 			return f.Print(added, err, func() error {
 				return f.Term.Say("secret %s (%s) was added to %s", added.ID, endingOf(added), args[0])
 			})
 		})(cmd, args)
 	})
 	return cmd
+}
+
+// warnOfSecrets writes to standard error, so that a person sees the warnings with --json, too.
+func warnOfSecrets(t *cli.Terminal, secrets ...types.SourceSecret) {
+	for _, s := range secrets {
+		if s.Warning != "" {
+			fmt.Fprintf(t.Err, "syllecta: warning: %s\n", cli.Printable(s.ID+": "+s.Warning))
+		}
+	}
 }
 
 func newSourceSecretRemove(f *cli.TenantFlags) *cobra.Command {
