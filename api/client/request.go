@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"math/rand/v2"
 	"net"
 	"net/http"
@@ -111,7 +112,7 @@ func call[Out any](ctx context.Context, c *Client, r request) (*Out, error) {
 // path: the secret ".." of a source would be the source itself.
 func (r *request) encode() error {
 	if path.Clean(r.path) != r.path {
-		return fmt.Errorf("an id in %s is empty or consists of dots", r.path)
+		return fmt.Errorf("an id in %s is empty or consists of dots: %w", r.path, fs.ErrInvalid)
 	}
 	if r.in == nil {
 		return nil
