@@ -1,12 +1,14 @@
 package backoffice
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"net/url"
 	"slices"
 	"strings"
 
+	"github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/api/types"
 	parse "github.com/syllecta/syllecta/internal/input"
 	"github.com/syllecta/syllecta/internal/words"
@@ -23,32 +25,75 @@ const (
 func (v *visit) openDestination(of *openSource, d *types.Destination) *openSource {
 	o := v.openSource(d.AsSource(), of.providers)
 	o.Destination, o.Title = d.Name, destinationName(of.Title, d.Name)
-	o.Path, o.Home = of.Path+"/destinations/"+d.Name, of.Path
-	if o.State.Class == "idle" { // its events are not counted
-		o.State = state{"ok", "ok", "On"}
-	}
-	if of.Events != "" {
-		query := url.Values{"provider": {of.Provider}, "source": {of.Name}, "destination": {d.Name}}.Encode()
-		o.Events, o.Replay = v.Path("events")+"?"+query, v.Path("replays")+"?"+query+"&status=delivery_failed&last=month&older"
-		o.Ignore = v.Path("ignores") + "?" + query + "&last=month&older"
-		o.ReplayTo = v.Path("replays") + "?" + url.Values{"provider": {of.Provider}, "source": {of.Name}, "toDestination": {d.Name}, "last": {"week"}}.Encode()
-	}
+	o.Path, o.Home, o.HomeTitle = of.Path+destinationPath(d.Name), of.Path, of.Title
+	o.linkEvents(v, url.Values{"provider": {of.Provider}, "source": {of.Name}, "destination": {d.Name}})
 	return o
+}
+
+// linkEvents adds the links to the events that a filter selects, if the visitor may read them.
+func (s *openSource) linkEvents(v *visit, filter url.Values) {
+	if s.filter = filter; v.allows("events:read") {
+		query := "?" + filter.Encode()
+		s.Events, s.Ignore = v.Path("events")+query, v.Path("ignores")+query+"&last=month&older"
+		s.Replay = v.Path("replays") + query + "&status=delivery_failed&last=month&older"
+	}
+}
+
+// offerLastWeek offers a destination the webhooks that it lacks. The dry run reads a week of events, and counts against the tenant's
+// rate of replays. So the page's polls carry the result along, and the question counts again.
+func (s *openSource) offerLastWeek(ctx context.Context, v *visit) {
+	query := url.Values{"provider": s.filter["provider"], "source": s.filter["source"], "toDestination": {s.Destination}, "last": {"week"}}
+	offer, live := v.Path("replays")+"?"+query.Encode(), v.r.URL.Query()
+	if !v.poll() || !live.Has("lacks") {
+		filter, _ := v.eventFilter(query)
+		found, err := v.api.ReplayEvents(ctx, types.EventReplay{EventFilter: filter, ToDestination: s.Destination, DryRun: true})
+		switch {
+		case client.CodeOf(err) == "rate_limited":
+			s.ReplayTo = offer
+			return
+		case err != nil || found.Matched == 0: // a destination without a URL takes no replay, and still has a page
+			live.Set("lacks", "")
+		case found.More:
+			live.Set("lacks", "at least "+count(found.Matched, "event", "events"))
+		default:
+			live.Set("lacks", count(found.Matched, "event", "events"))
+		}
+	}
+	if s.Lacks, v.LiveURL = live.Get("lacks"), s.Path+"?"+live.Encode(); s.Lacks != "" {
+		s.ReplayTo = offer
+	}
+}
+
+// otherDestinations returns the events that other destinations have of the same webhook. An error leaves them out, because the page
+// is of use without them.
+func (v *visit) otherDestinations(ctx context.Context, e *types.Event) (rows []eventRow) {
+	filter := types.EventFilter{Provider: e.Provider, Source: e.Source}
+	found, err := v.api.Events(ctx, types.EventQuery{EventFilter: filter, ID: e.ID, Counts: new(false)})
+	if err != nil {
+		return nil
+	}
+	for _, other := range slices.Backward(found.Events) {
+		row := v.eventRow(&other)
+		row.Destination, row.Path = cmp.Or(row.Destination, firstDestination), v.Path("events", row.ID)
+		// A provider may use an id again. A replay keeps the time of arrival, and a resend keeps the provider's time.
+		same := other.ID == e.ID && (other.ReceivedAt.Equal(e.ReceivedAt.Time) || !e.OccurredAt.IsZero() && other.OccurredAt.Equal(e.OccurredAt.Time))
+		if same && !other.Unmatched && (e.Unmatched || row.Destination != cmp.Or(e.Destination, firstDestination)) {
+			rows = append(rows, row)
+		}
+	}
+	return rows
 }
 
 // destinationName names a destination with its source.
 func destinationName(source, destination string) string { return source + " → " + destination }
 
-// destinationAnchor is the place of a destination on its source's page, or "" without a name.
-func destinationAnchor(name string) string {
+// destinationPath leads from the page of a source to that of a destination. It is "" without a name.
+func destinationPath(name string) string {
 	if name == "" {
 		return ""
 	}
-	return "#to-" + name
+	return "/destinations/" + name
 }
-
-// Back is where the source's page shows it.
-func (s *openSource) Back() string { return s.Home + destinationAnchor(s.Destination) }
 
 // Removable reports whether it is a further destination.
 func (s *openSource) Removable() bool {

@@ -18,7 +18,7 @@ func TestDestinationPages(t *testing.T) {
 	n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level5, Version: "0.5.0"})
 	s := apitest.NewSourceServer(t, n)
 	b := apitest.SignedIn(t, s, key)
-	page := apitest.SourcePages + "/" + apitest.MakeSource(t, s, key, `{"provider":"stripe","secrets":["x"],"callbackUrl":"https://shop.example/in","maxPerSecond":7}`).ID
+	page := apitest.SourcePages + "/" + apitest.MakeSource(t, s, key, `{"provider":"stripe","secrets":["whsec_x"],"callbackUrl":"https://shop.example/in","maxPerSecond":7}`).ID
 	stored := func(name string) *fsm.Source { return n.Directory().Destination(n.Directory().Sources(1)[0], name) }
 	const events, chargeback = "/backoffice/t/demo/events", "amount=42&currency=eur&finalStatus=won"
 	lacks := func(shown string, texts ...string) {
@@ -29,27 +29,32 @@ func TestDestinationPages(t *testing.T) {
 			}
 		}
 	}
-	lacks(b.Send("GET", page, nil).Body.String()+b.Send("GET", events, nil).Body.String(), "Event types", "to-default", "f-destination")
+	lacks(b.Send("GET", page, nil).Body.String()+b.Send("GET", events, nil).Body.String(), "Event types", "destination-default", "f-destination")
 
 	b.Submit(page+"/destination", "callbackUrl=https://shop.example/in&eventTypes=chargeback.won", 200, "<code>chargeback.won</code>")
 	const add = "name=billing&callbackUrl=https://billing.example/&eventTypes= chargeback.open*, 'invoice.*',"
 	b.Submit(page+"/add-destination", "name=billing&callbackUrl=nowhere&eventTypes=a.*", 400, "callbackUrl", `value="a.*"`)
-	b.Submit(page+"/add-destination", add, 200, "stripe → billing", "<code>whsec_", page+"#to-billing")
+	b.Submit(page+"/add-destination", add, 200, "stripe → billing", "<code>whsec_", page+"/destinations/billing")
 	b.Submit(page+"/add-destination", add, 409, `role="alert"`) // as a reload does
 	if got := stored("billing").EventTypes; !slices.Equal(got, []string{"chargeback.open*", "invoice.*"}) {
 		t.Errorf("the patterns are %q", got)
 	}
 	billing, first := page+"/destinations/billing", page+"/destinations/default"
 	shown := b.Send("GET", page, nil)
-	b.Want(shown, 200, `id="to-default"`, `id="to-billing"`, "chargeback.open*, invoice.*", billing+"/delete", "destination=billing")
-	lacks(shown.Body.String(), "whsec_", first+"/delete")
+	b.Want(shown, 200, `href="`+first+`"`, `href="`+billing+`"`)
+	lacks(shown.Body.String(), "whsec_", billing+"/")
+	shown = b.Send("GET", billing, nil)
+	b.Want(shown, 200, "chargeback.open*, invoice.*", billing+"/delete", "destination=billing")
+	lacks(shown.Body.String()+b.Send("GET", first, nil).Body.String(), "whsec_", first+"/delete")
 
-	b.Submit(billing+"/settings", "retryDelays=9s&maxPerSecond=3", 200, "At most 3", "At most 7")
-	b.Submit(page+"/settings", "dedupeWindow=3d&format=Raw", 200, "for 3 days", "At most 3", "At most 7")
-	b.Submit(billing+"/destination", "callbackUrl=https://new.example/&eventTypes=chargeback.open*", 200, "https://new.example/", "https://shop.example/in")
+	b.Submit(billing+"/settings", "retryDelays=9s&maxPerSecond=3", 200, "At most 3")
+	b.Submit(page+"/settings", "dedupeWindow=3d&format=Raw", 200, "for 3 days")
+	b.Submit(billing+"/destination", "callbackUrl=https://new.example/&eventTypes=chargeback.open*", 200, "https://new.example/", "At most 3")
+	b.Want(b.Send("GET", first, nil), 200, "At most 7", "https://shop.example/in")
 	for _, name := range []string{"billing", "default"} {
-		b.Submit(page+"/destinations/"+name+"/off", "", 200, "Events for "+name+" are held.", "Turn all on", "Turn all off")
-		lacks(b.Submit(page+"/destinations/"+name+"/on", "", 200), "are held", "Turn all on")
+		b.Submit(page+"/destinations/"+name+"/off", "", 200, "Off since", "Turn on")
+		b.Want(b.Send("GET", page, nil), 200, "Events for "+name+" are held.", "Turn all on", "Turn all off")
+		lacks(b.Submit(page+"/destinations/"+name+"/on", "", 200)+b.Send("GET", page, nil).Body.String(), "are held", "Turn all on")
 	}
 	lacks(b.Submit(page+"/off", "", 200, "Off since"), "Turn all off")
 	lacks(b.Submit(page+"/on", "", 200), "Turn on")
@@ -63,6 +68,7 @@ func TestDestinationPages(t *testing.T) {
 		t.Error("the first destination has a new signing secret, too")
 	}
 
+	n.Advance(5 * time.Second) // the pages of the destinations have used up the rate of replays
 	b.Submit(page+"/chargeback", chargeback, 200, "→ billing", "→ default", "Matched nothing", "status=unmatched")
 	shown = b.Send("GET", events+"?destination=billing", nil)
 	b.Want(shown, 200, "chargeback.opened")
@@ -92,5 +98,5 @@ func TestDestinationPages(t *testing.T) {
 	}
 	b.Submit(page+"/add-destination", "name=crm&callbackUrl=https://crm.example/", 200)
 	b.Submit(page+"/destinations/crm/delete", "name=stripe", 400, "the name is not crm")
-	lacks(b.Submit(page+"/destinations/crm/delete", "name=crm", 200, "to-billing"), "to-crm")
+	lacks(b.Submit(page+"/destinations/crm/delete", "name=crm", 200, "destination-billing"), "destination-crm")
 }

@@ -48,7 +48,7 @@ func askReplayTo(found *types.ReplayedEvents, destination string) (title, text, 
 	if found.Matched > 0 {
 		verb = "Replay " + count(found.Matched, "event", "events")
 		title = verb + " to " + destination + "?"
-		text = "The destination gets each webhook once, oldest first. If it had one before, that keeps its webhook-id."
+		text = "The destination gets the webhooks that it lacks, each once, oldest first."
 	}
 	if found.More {
 		text += " There are more: these are the newest. The command syllecta events replay --to-destination takes all."

@@ -464,6 +464,7 @@ type openEvent struct {
 	Name, From    string
 	State         state
 	Story         []step
+	Others        []eventRow // of the same webhook, at other destinations
 	Lines         []jsonLine // of the payload
 	Cut           bool       // the payload is longer
 	Occurred      string
@@ -494,7 +495,7 @@ func (v *visit) openEvent(ctx context.Context, id string) (*openEvent, error) {
 	}
 	o := &openEvent{
 		Event: e, Path: v.Path("events", e.EventID), Close: (&eventList{query: v.r.URL.Query()}).with("cursor", v.r.URL.Query().Get("cursor")),
-		Name: typeOf(e), From: sourceName(e.Provider, e.Source), State: stateOf(e), Story: v.storyOf(e),
+		Name: typeOf(e), From: sourceName(e.Provider, e.Source), State: stateOf(e), Story: v.storyOf(e), Others: v.otherDestinations(ctx, e),
 	}
 	if !e.OccurredAt.IsZero() {
 		o.Occurred = e.OccurredAt.In(v.Zone).Format("2 Jan 2006 15:04:05")
@@ -561,6 +562,9 @@ func (v *visit) storyOf(e *types.Event) []step {
 			last.at = e.NextAttemptAt.Time
 		}
 		story = append(story, last)
+	}
+	if e.Synthetic {
+		story[0].Note = "simulated by Syllecta"
 	}
 	if e.Resent {
 		story[0].Note = "a resend that was let through"

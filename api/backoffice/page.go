@@ -7,12 +7,15 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
+	"fmt"
+	"io/fs"
 	"net/http"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 	_ "time/tzdata" // the container image has no zone files
+	"unicode/utf8"
 
 	"github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/api/types"
@@ -90,6 +93,7 @@ var pages = []pageRow{
 	{pattern: "POST " + ofTenant + "/sources/{source}/on", show: enableSource},
 	{pattern: "GET " + ofTenant + "/sources/{source}/{action}", template: "question.html", under: "Sources", show: actOnSource},
 	{pattern: "POST " + ofTenant + "/sources/{source}/{action}", template: "question.html", under: "Sources", show: actOnSource},
+	{pattern: "GET " + ofTenant + "/sources/{source}/destinations/{destination}", template: "sources.html", live: 10 * time.Second, show: showSource},
 	{pattern: "POST " + ofTenant + "/sources/{source}/destinations/{destination}/on", show: enableSource},
 	{pattern: "GET " + ofTenant + "/sources/{source}/destinations/{destination}/{action}", template: "question.html", under: "Sources", show: actOnSource},
 	{pattern: "POST " + ofTenant + "/sources/{source}/destinations/{destination}/{action}", template: "question.html", under: "Sources", show: actOnSource},
@@ -388,7 +392,7 @@ func (v *visit) fail(err error) {
 		status, template = http.StatusGone, "link-ended.html"
 	case errors.Is(err, errOtherSite):
 		status, p.Title = http.StatusForbidden, "Another site has sent this form."
-	case errors.Is(err, errNotFound), status == http.StatusNotFound:
+	case errors.Is(err, errNotFound), status == http.StatusNotFound, errors.Is(err, fs.ErrInvalid): // the client refuses an id such as ".."
 		status, template = http.StatusNotFound, "not-found.html"
 	case p.Code == "forbidden":
 		p.Title = "Your key does not allow this."
@@ -399,6 +403,8 @@ func (v *visit) fail(err error) {
 				p.Cluster = v.pageOf(c)
 			}
 		}
+	case status == 0 && !utf8.ValidString(fmt.Sprint(v.r.URL.Query())): // no request to the API can be made of it
+		status, p.Title, p.Detail = http.StatusBadRequest, "This address is malformed.", "Its query is not UTF-8."
 	case status == 0:
 		status, p.Title, p.Detail = http.StatusInternalServerError, "This page could not be made.", err.Error()
 	}

@@ -40,7 +40,7 @@ func actOnSource(ctx context.Context, v *visit) (page, error) {
 	if a == nil {
 		return nil, errNotFound
 	}
-	if a.Back = s.Back(); v.r.Method != http.MethodPost {
+	if a.Back = s.Path; v.r.Method != http.MethodPost {
 		return a.question, nil
 	}
 	if err := v.answered(a.Inputs); err != nil {
@@ -78,7 +78,9 @@ func deleteSource(v *visit, s *openSource) *sourceAction {
 	} else if s.Destination != "" {
 		return nil
 	}
-	if n := s.Queued(); n > 0 {
+	if n := s.Queued(); n > 0 && s.Removable() {
+		q.Text += " " + count(n, "event waits", "events wait") + " for it, and will not be delivered."
+	} else if n > 0 {
 		q = question{Title: s.Title + " cannot be deleted yet", Text: count(n, "event waits", "events wait") + " for delivery. Deliver or ignore what waits first."}
 	}
 	return &sourceAction{q, func(ctx context.Context) (page, error) {
@@ -296,7 +298,7 @@ func rollSigningSecret(v *visit, s *openSource) *sourceAction {
 	}
 	return &sourceAction{q, func(ctx context.Context) (page, error) {
 		if v.typed("replaces") != present {
-			return redirect(s.Home + "?rolled"), nil
+			return redirect(s.Path + "?rolled"), nil
 		}
 		if err := s.confirmed(v); err != nil && how.OverlapSeconds != nil {
 			return nil, err
@@ -315,7 +317,8 @@ func simulateChargeback(v *visit, s *openSource) *sourceAction {
 	}
 	return &sourceAction{question{
 		Title: "Simulate a chargeback?", Verb: "Send 3 events",
-		Text: "Your destination gets 3 events, as from " + s.From.Title + ": opened, under review, and closed. It may act on them.",
+		Text: "Your destination gets 3 events, as from " + s.From.Title + ": opened, under review, and closed. It may act on them. " +
+			"Syllecta signs them with the stored secret, so they cannot show that the secret is right.",
 		Inputs: []input{
 			{Name: "amount", Label: "Amount", Hint: "in the smallest unit, such as cents", Value: "4200", Required: true},
 			{Name: "currency", Label: "Currency", Value: "usd", Required: true},

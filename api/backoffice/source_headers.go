@@ -52,18 +52,11 @@ func (v *visit) typedTimeout() (*int64, error) {
 }
 
 // clearedQuery makes the next page say that a new URL has cleared the headers of a destination.
-func clearedQuery(destination string, names []string) string {
+func clearedQuery(names []string) string {
 	if len(names) == 0 {
 		return ""
 	}
-	return "?cleared=" + destination
-}
-
-// noteCleared marks the destination that a clearedQuery names.
-func (s *openSource) noteCleared(destination string) {
-	for _, d := range append([]*openSource{s}, s.Several...) {
-		d.Cleared = cmp.Or(d.Destination, firstDestination) == destination && len(d.HeaderNames) == 0
-	}
+	return "?cleared"
 }
 
 func removeHeaders(v *visit, s *openSource) *sourceAction {

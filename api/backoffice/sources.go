@@ -13,6 +13,9 @@ import (
 	"github.com/syllecta/syllecta/internal/words"
 )
 
+// A quota is near, however little of it is used, if one large event or an outage of a day would reach it.
+const nearQuotaBytes, nearQuotaSeconds = 1 << 20, 24 * 60 * 60
+
 // sourcesPage shows the list of sources, the providers, the form for a new source, or one source.
 type sourcesPage struct {
 	List      *sourceList
@@ -38,20 +41,25 @@ type sourceRow struct {
 	// To is the destination without the parts that may have a secret.
 	To        string
 	Delivered string
+	Processed int64       // in the last 24 hours
 	Chart     *eventChart // nil without events
 }
 
-// openSource is a source on its own page, or one of its several destinations there.
+// openSource is a source, or one of its several destinations. The page of a source with one destination is that destination's, too.
 type openSource struct {
 	sourceRow
 	providers *types.ProviderList
 	Zone      *time.Location
-	// Home is the source's page. Path is where the paths of the actions begin.
-	Home string
-	// Destination is the name of a destination, and Replay leads to the question whether to replay its dead letters.
-	Destination, Replay string
-	// ReplayTo leads to the question whether to send it the webhooks of the last week, and Ignore to that about its backlog.
-	ReplayTo, Ignore string
+	// Home is the source's page, and HomeTitle its name. Path is where the paths of the actions begin.
+	Home, HomeTitle string
+	// Destination is the name of a destination. It is "" for a source.
+	Destination string
+	// Replay leads to the question whether to replay its dead letters, and Ignore to that about its backlog.
+	Replay, Ignore string
+	// ReplayTo leads to the question whether to send it the last week's webhooks. Lacks says how many, or is "" if that is unknown.
+	ReplayTo, Lacks string
+	// filter selects its events.
+	filter url.Values
 	// Several are the destinations of a source that has more than one.
 	Several []*openSource
 	// From is the provider. It is zero for the source of the cluster's own events.
@@ -64,7 +72,7 @@ type openSource struct {
 	// Accepted is when the provider's latest webhook was accepted, or "".
 	Accepted string
 	Refusals []refusalRow
-	// RoomBytes is what is left for undelivered events. RoomLasts is for how long, or "".
+	// RoomBytes is what is left for undelivered events, or "" while the quota is far. RoomLasts is for how long, or "".
 	RoomBytes, RoomLasts string
 	// Added is set on the page that has created the source.
 	Added bool
@@ -132,7 +140,7 @@ func (v *visit) sourceRow(s *types.Source, height int) sourceRow {
 			all, delivered, failed = all+allOf(&b), delivered+b.Processed, failed+b.DeliveryFailed
 		}
 	}
-	if all > 0 {
+	if row.Processed = delivered; all > 0 {
 		bars := *s.Histogram
 		if s.Enabled && s.Delivery.LastFailure != nil || len(failing) > 0 { // it takes days until an event is given up, so mark those that wait, too
 			bars.Buckets = slices.Clone(bars.Buckets)
@@ -182,7 +190,7 @@ func (v *visit) sourceRow(s *types.Source, height int) sourceRow {
 	return row
 }
 
-// showSource shows GET /v1/sources/:source, and the story of the test event that the query names.
+// showSource shows GET /v1/sources/:source or one of its destinations, and the story of the test event that the query names.
 func showSource(ctx context.Context, v *visit) (page, error) {
 	q := types.SourceQuery{Buckets: 48}
 	if v.part() != "" {
@@ -193,7 +201,10 @@ func showSource(ctx context.Context, v *visit) (page, error) {
 		return nil, err
 	}
 	s.Rolled = v.r.URL.Query().Has("rolled")
-	s.noteCleared(v.r.URL.Query().Get("cleared"))
+	s.Cleared = v.r.URL.Query().Has("cleared") && len(s.HeaderNames) == 0
+	if s.Destination != "" && s.Events != "" {
+		s.offerLastWeek(ctx, v)
+	}
 	return sourcesPage{Source: s}, s.watch(ctx, v, v.r.URL.Query().Get("event"))
 }
 
@@ -209,7 +220,7 @@ func (v *visit) sourceInPath(ctx context.Context, q types.SourceQuery) (*openSou
 	}
 	o := v.openSource(s, providers)
 	name := v.r.PathValue("destination")
-	if name == "" {
+	if name == "" || name == firstDestination && o.Several == nil && v.r.PathValue("action") == "" {
 		return o, nil
 	}
 	if i := slices.IndexFunc(o.Several, func(d *openSource) bool { return d.Destination == name }); i >= 0 {
@@ -223,9 +234,7 @@ func (v *visit) openSource(s *types.Source, providers *types.ProviderList) *open
 		sourceRow: v.sourceRow(s, chartHeight), From: providerNamed(providers, s.Provider), Address: v.b.origin(v.r) + s.IngressPath,
 		DedupeWindow: types.Exactly(s.DedupeWindowSeconds), providers: providers, Zone: v.Zone, Home: v.Path("sources", s.ID),
 	}
-	if v.allows("events:read") {
-		o.Events = v.Path("events") + "?" + url.Values{"provider": {s.Provider}, "source": {s.Name}}.Encode()
-	}
+	o.linkEvents(v, url.Values{"provider": {s.Provider}, "source": {s.Name}})
 	if a := s.Delivery.LastFailure; a != nil {
 		o.Since, o.LastFailure = v.clock(s.Delivery.FailingSince), sayResponse(a)+" in "+words.Number(a.LatencyMs)+" ms, at "+v.clock(a.At)
 	}
@@ -244,7 +253,7 @@ func (v *visit) openSource(s *types.Source, providers *types.ProviderList) *open
 	if next := s.Delivery.NextAttemptAt; next.After(v.b.cfg.Now()) {
 		o.NextAttempt = v.clock(next)
 	}
-	if r := s.Room; r != nil {
+	if r := s.Room; r != nil && (r.NearlyFull || r.Bytes < nearQuotaBytes || r.LastsSeconds != nil && *r.LastsSeconds < nearQuotaSeconds) {
 		o.RoomBytes = words.Size(r.Bytes)
 		if r.LastsSeconds != nil {
 			o.RoomLasts = types.Roughly(time.Duration(*r.LastsSeconds) * time.Second)
@@ -325,7 +334,7 @@ func enableSource(ctx context.Context, v *visit) (page, error) {
 	return v.updateSource(ctx, types.SourceSettings{Enabled: new(true)})
 }
 
-// updateSource changes the source or destination in the path, and leads to the source's page.
+// updateSource changes the source or destination in the path, and leads to its page.
 func (v *visit) updateSource(ctx context.Context, settings types.SourceSettings) (page, error) {
 	source, name := v.r.PathValue("source"), v.r.PathValue("destination")
 	if name == "" {
@@ -333,11 +342,11 @@ func (v *visit) updateSource(ctx context.Context, settings types.SourceSettings)
 		if err != nil {
 			return nil, err
 		}
-		return redirect(v.Path("sources", source) + clearedQuery(firstDestination, s.ClearedHeaders)), nil
+		return redirect(v.Path("sources", source) + clearedQuery(s.ClearedHeaders)), nil
 	}
 	d, err := v.api.UpdateDestination(ctx, source, name, types.DestinationChange{DestinationSettings: settings.OfDestination()})
 	if err != nil {
 		return nil, err
 	}
-	return redirect(v.Path("sources", source) + clearedQuery(d.Name, d.ClearedHeaders) + destinationAnchor(name)), nil
+	return redirect(v.Path("sources", source) + destinationPath(name) + clearedQuery(d.ClearedHeaders)), nil
 }

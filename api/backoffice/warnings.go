@@ -87,7 +87,7 @@ func (v *visit) warningRow(w types.Warning) warningRow {
 		r.Aside = "oldest " + types.Roughly(v.b.cfg.Now().Sub(w.Since.Time))
 	}
 	if w.SourceID != "" {
-		r.Path, r.menu, r.Aside = v.Path("sources", w.SourceID)+destinationAnchor(w.Destination), "Sources", count(w.Count, "event waits", "events wait")
+		r.Path, r.menu, r.Aside = v.Path("sources", w.SourceID)+destinationPath(w.Destination), "Sources", count(w.Count, "event waits", "events wait")
 	}
 	switch w.Code {
 	case "source_refusing":

@@ -63,7 +63,7 @@ func firstWebhook(b *tab, d *dev) {
 
 	addStripe(b, destination.URL)
 	if b.script {
-		b.see("It works.")
+		b.see("The test event was delivered.")
 	}
 	b.click("Events")
 	b.see("Duplicates")
