@@ -202,6 +202,9 @@ func createLink(ctx context.Context, v *visit) (page, error) {
 // askToChangePlan says whether the tenant fits into a plan.
 func askToChangePlan(ctx context.Context, v *visit) (page, error) {
 	t := v.Tenant
+	if v.r.FormValue("plan") == "" {
+		return redirect(tenantPath + t.Slug), nil // where the plans are offered
+	}
 	plan, err := v.api.Plan(ctx, v.r.FormValue("plan"))
 	if err != nil {
 		return nil, err
