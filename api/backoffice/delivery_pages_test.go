@@ -126,11 +126,32 @@ func TestOfferOfTheLastWeek(t *testing.T) {
 	offer := address(`href="([^"]*toDestination[^"]*)"`)
 	wantText(b, offer, "Replay 2 events to billing?")
 	b.Submit(offer, "", 200, "2 events are queued")
+	wantText(b, billing, "!7 days")
 	for range 5 {
 		b.Send("GET", billing, nil)
 	}
 	wantText(b, billing, "Count the events", "Waiting 2 events")
 	wantText(b, apitest.DemoPage+"/events/"+g.Events()[0].ID.String(), "To default", "Other destinations billing Queued Payload")
+}
+
+func TestOneClickSendsEveryPage(t *testing.T) {
+	t.Parallel()
+	g, b := withDestinations(t)
+	for i := range 70 { // a page copies 64 MiB
+		e := g.Node.Apply(fsm.AcceptEvent{Tenant: 1, Source: 1, Nonce: 1, ProviderID: fmt.Sprint(i), Payload: make([]byte, 1<<20)})[0].Event
+		g.Node.Apply(fsm.ReportAttempt{Tenant: 1, Event: e.ID, Number: 1, Result: fsm.DeliverySucceeded})
+		g.Node.Advance(time.Second)
+	}
+	wantText(b, stripePage, "Oldest payload "+types.Roughly(70*time.Second)+" old")
+	addDestination(t, g, "billing", "*")
+	b.Submit(apitest.DemoPage+"/replays?toDestination=billing&last=week&missing", "", 200, "70 events are queued")
+	if first := g.Events()[70]; first.ProviderID != "0" {
+		t.Errorf("the replay began with the webhook %s", first.ProviderID)
+	}
+	b.Submit(stripePage+"/destinations/billing/delete", "name=billing", 200)
+	if n := g.Node.Machine.Events(fsm.EventIgnored); n != 70 {
+		t.Errorf("the removal has ignored %d events", n)
+	}
 }
 
 func TestEventLinksToItsOtherDestinations(t *testing.T) {

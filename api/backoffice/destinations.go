@@ -42,17 +42,19 @@ func (s *openSource) linkEvents(v *visit, filter url.Values) {
 // offerLastWeek offers a destination the webhooks that it lacks. The dry run reads a week of events, and counts against the tenant's
 // rate of replays. So the page's polls carry the result along, and the question counts again.
 func (s *openSource) offerLastWeek(ctx context.Context, v *visit) {
-	query := url.Values{"provider": s.filter["provider"], "source": s.filter["source"], "toDestination": {s.Destination}, "last": {"week"}}
+	query := url.Values{"provider": s.filter["provider"], "source": s.filter["source"], "toDestination": {s.Destination}, "last": {"week"}, "missing": {""}}
 	offer, live := v.Path("replays")+"?"+query.Encode(), v.r.URL.Query()
 	if !v.poll() || !live.Has("lacks") {
 		filter, _ := v.eventFilter(query)
-		found, err := v.api.ReplayEvents(ctx, types.EventReplay{EventFilter: filter, ToDestination: s.Destination, DryRun: true})
+		found, err := v.api.ReplayEvents(ctx, types.EventReplay{EventFilter: filter, ToDestination: s.Destination, MissingOnly: true, DryRun: true})
 		switch {
 		case client.CodeOf(err) == "rate_limited":
 			s.ReplayTo = offer
 			return
-		case err != nil || found.Matched == 0: // a destination without a URL takes no replay, and still has a page
+		case err != nil || found.Matched == 0 && !found.More: // a destination without a URL takes no replay, and still has a page
 			live.Set("lacks", "")
+		case found.Matched == 0:
+			live.Set("lacks", "any older events")
 		case found.More:
 			live.Set("lacks", "at least "+count(found.Matched, "event", "events"))
 		default:

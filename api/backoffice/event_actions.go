@@ -71,7 +71,8 @@ func (v *visit) replayOf() types.EventReplay {
 	if query.Has("older") { // a dead letter can be older than the longest time range
 		filter.From = ""
 	}
-	return types.EventReplay{EventFilter: filter, Status: query.Get("status"), ToDestination: query.Get("toDestination")}
+	return types.EventReplay{EventFilter: filter, Status: query.Get("status"), ToDestination: query.Get("toDestination"),
+		MissingOnly: query.Has("missing"), Cursor: query.Get("rest")}
 }
 
 // askToReplay says how many events would be replayed.
@@ -85,7 +86,7 @@ func askToReplay(ctx context.Context, v *visit) (page, error) {
 	l := eventList{query: v.r.URL.Query()}
 	q := question{Back: v.Path("events") + l.with()}
 	if replay.ToDestination != "" {
-		q.Title, q.Text, q.Verb = askReplayTo(found, replay.ToDestination)
+		q.Title, q.Text, q.Verb = askReplayTo(found, &replay)
 		return q, nil
 	}
 	kind := strings.ToLower(cmp.Or(eventStates[replay.Status].Word, "failed"))
@@ -98,11 +99,19 @@ func askToReplay(ctx context.Context, v *visit) (page, error) {
 
 // replayEvents delivers all events again that the query selects. The list then says how many.
 func replayEvents(ctx context.Context, v *visit) (page, error) {
-	done, err := v.api.ReplayEvents(ctx, v.replayOf())
+	replay, send := v.replayOf(), v.api.ReplayEvents
+	if replay.ToDestination != "" {
+		send = v.replayPages
+	}
+	done, err := send(ctx, replay)
 	if err != nil {
 		return nil, err
 	}
 	l := eventList{query: v.r.URL.Query()}
+	if replay.ToDestination != "" && done.More && !done.QuotaFull {
+		l.query.Set("rest", done.NextCursor)
+		return redirect(v.Path("replays") + "?" + l.query.Encode()), nil
+	}
 	stopped := ""
 	if done.QuotaFull {
 		stopped = "quota"

@@ -6,8 +6,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
+	"github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/ctxtime"
 	"github.com/syllecta/syllecta/internal/words"
 )
 
@@ -43,15 +46,23 @@ func (l *eventList) destinationsOf(sources []types.Source) (names []string) {
 }
 
 // askReplayTo asks whether to replay the webhooks that a dry run has found to a destination.
-func askReplayTo(found *types.ReplayedEvents, destination string) (title, text, verb string) {
-	title, text = "Nothing to replay to "+destination, "No such event can go there."
-	if found.Matched > 0 {
+func askReplayTo(found *types.ReplayedEvents, replay *types.EventReplay) (title, text, verb string) {
+	switch {
+	case replay.Cursor != "":
+		verb = "Replay the remaining events"
+	case found.More:
+		verb = "Replay all these events"
+	case found.Matched > 0:
 		verb = "Replay " + count(found.Matched, "event", "events")
-		title = verb + " to " + destination + "?"
-		text = "The destination gets the webhooks that it lacks, each once, oldest first."
+	}
+	title, text = verb+" to "+replay.ToDestination+"?", "The destination gets each webhook once, oldest first."
+	if verb == "" {
+		title, text = "Nothing to replay to "+replay.ToDestination, "No such event can go there."
+	} else if !replay.MissingOnly {
+		text += " If it had one before, that keeps its webhook-id."
 	}
 	if found.More {
-		text += " There are more: these are the newest. The command syllecta events replay --to-destination takes all."
+		return title, text + " There are too many to count here; syllecta events replay --dry-run counts all.", verb
 	}
 	if found.WithoutPayload > 0 {
 		text += " Left out because the payload is not stored any more: " + words.Number(found.WithoutPayload) + "."
@@ -60,6 +71,34 @@ func askReplayTo(found *types.ReplayedEvents, destination string) (title, text, 
 		text += " Left out by the destination's filters: " + words.Number(found.Filtered) + "."
 	}
 	return title, text, verb
+}
+
+// replayPatience is how long one click goes on with a replay. The visitor is then asked about the rest.
+const replayPatience = 20 * time.Second
+
+// replayPages replays to one destination page by page, oldest first. It returns the last page, with the sum of Replayed.
+func (v *visit) replayPages(ctx context.Context, replay types.EventReplay) (last *types.ReplayedEvents, err error) {
+	replay.OldestFirst = true
+	for began, replayed := time.Now(), int64(0); last == nil || last.More && time.Since(began) < replayPatience; {
+		page, err := v.api.ReplayEvents(ctx, replay)
+		switch code := client.CodeOf(err); {
+		case code == "upgrade_pending" && replay.OldestFirst:
+			replay.OldestFirst = false
+		case code == "rate_limited" && last != nil && ctxtime.Sleep(ctx, time.Second):
+		case err != nil:
+			return nil, err
+		default:
+			stuck := page.QuotaFull && (page.Replayed == 0 || !ctxtime.Sleep(ctx, time.Second))
+			replayed += page.Replayed
+			if last, page.Replayed, replay.Cursor = page, replayed, page.NextCursor; stuck {
+				return last, nil
+			}
+		}
+	}
+	if last.More {
+		ctxtime.Sleep(ctx, time.Second) // the question about the rest needs a turn of the tenant's rate of replays, too
+	}
+	return last, nil
 }
 
 // ignoreOf returns the request to ignore all events that the query selects. The page's own time range is no filter that the visitor

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/api/types"
 )
 
@@ -74,7 +75,7 @@ func deleteSource(v *visit, s *openSource) *sourceAction {
 	}
 	if s.Removable() {
 		q.Title, q.Verb = "Remove "+s.Title+"?", "Remove destination"
-		q.Text = "It gets no more events. Its events stay in the list, but can no longer be replayed."
+		q.Text = "It gets no more events, and its undelivered events are ignored. Its events stay in the list, but can no longer be replayed."
 	} else if s.Destination != "" {
 		return nil
 	}
@@ -88,7 +89,10 @@ func deleteSource(v *visit, s *openSource) *sourceAction {
 			return nil, err
 		}
 		if s.Removable() {
-			_, err := v.api.DeleteDestination(ctx, v.r.PathValue("source"), s.Destination)
+			_, err := v.api.ForceDeleteDestination(ctx, v.r.PathValue("source"), s.Destination)
+			if code := client.CodeOf(err); code == "upgrade_pending" || code == "unknown_field" {
+				_, err = v.api.DeleteDestination(ctx, v.r.PathValue("source"), s.Destination)
+			}
 			return redirect(s.Home), err
 		}
 		_, err := v.api.DeleteSource(ctx, s.ID)

@@ -71,7 +71,9 @@ type openSource struct {
 	Schedule, GivenUp, DedupeWindow string
 	// Accepted is when the provider's latest webhook was accepted, or "".
 	Accepted string
-	Refusals []refusalRow
+	// PayloadAge is how far back the payloads of delivered events reach, or "".
+	PayloadAge string
+	Refusals   []refusalRow
 	// RoomBytes is what is left for undelivered events, or "" while the quota is far. RoomLasts is for how long, or "".
 	RoomBytes, RoomLasts string
 	// Added is set on the page that has created the source.
@@ -243,6 +245,9 @@ func (v *visit) openSource(s *types.Source, providers *types.ProviderList) *open
 	}
 	if r := s.Intake.Refusing; r != nil {
 		o.Since = v.clock(r.FirstAt)
+	}
+	if at := s.Intake.OldestPayloadAt; !at.IsZero() {
+		o.PayloadAge = types.Roughly(v.b.cfg.Now().Sub(at.Time))
 	}
 	if at := s.Intake.LastAcceptedAt; !at.IsZero() {
 		o.Accepted = v.clock(at)
