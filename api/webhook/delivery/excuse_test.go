@@ -157,3 +157,21 @@ func TestOutageIsReportedOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestRetriesSpareADestinationThatIsDown(t *testing.T) {
+	t.Parallel()
+	for _, status := range []int{503, 429, refuse} {
+		play(t, fmt.Sprint(status), status, func(s *fsm.Source) { s.RetryDelaysMs = []int64{10_000, 600_000} }, func(t *testing.T, s *scene) {
+			for range 200 {
+				s.once.Store(404)
+				s.send(1, "good", "a")
+				time.Sleep(30 * time.Millisecond)
+			}
+			s.down.Store(true)
+			s.requests.Store(0)
+			if time.Sleep(time.Minute); s.requests.Load() > 35 {
+				t.Errorf("%d requests", s.requests.Load())
+			}
+		})
+	}
+}

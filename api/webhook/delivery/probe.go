@@ -30,6 +30,7 @@ type probes struct {
 	nextAt  time.Time // the end of the pause
 	free    int
 	waiting int          // the first attempts that nextRetry has passed since a probe succeeded
+	down    int          // the probes of retries that have found the destination down since then
 	found   []*fsm.Event // by the last search, the best first
 	random  bool         // the next search starts anywhere instead of at the newest event, which may be among bad ones, too
 	// The next search waits until searchAt, unless it may take any kind and the last one might not.
@@ -76,6 +77,9 @@ func (p *probes) note(out outcome, probe bool, cooldown time.Duration) {
 	}
 	if probe {
 		p.found = nil
+	}
+	if probe && out.event.ScheduleAttempts > 0 && patience(out.report.Attempt) > 0 {
+		p.down++
 	}
 	if probe && out.event.Attempts == 0 && out.response.status == http.StatusTooManyRequests { // no other event would fare better
 		p.free, p.found, p.searchAt, p.searchedAll = 0, nil, time.Now().Add(cooldown), true
@@ -154,13 +158,14 @@ func (d *destination) nextRetry(nowMs int64) (found *fsm.Event) {
 	return found
 }
 
-// worthProbing gives up on a kind of retry that has failed again if it is slow, or if the destination looks down and many events wait.
+// worthProbing gives up on a kind of retry that has failed again if it is slow, or if the destination looks down: to many
+// such probes, or to this retry while many events wait.
 func (d *destination) worthProbing(retry *fsm.Event) bool {
 	last := retry.Kept[len(retry.Kept)-1]
 	if last.LatencyMs >= slowFailure.Milliseconds() {
 		return !d.probes.hasFailed(retry) && d.inFlight == 0
 	}
-	return !d.probes.hasFailed(retry) || patience(last) == 0 || d.probes.waiting <= freeProbes
+	return !d.probes.hasFailed(retry) || d.probes.down < freeProbes && (patience(last) == 0 || d.probes.waiting <= freeProbes)
 }
 
 // sooner returns the shorter of the waits that are positive, or 0.
