@@ -42,9 +42,13 @@ func (d *destination) excuses(out outcome, probe bool, before breaker) bool {
 		return probe && e.ScheduleAttempts > 0
 	}
 	// The event itself is at fault if the destination has worked between two of its failures.
-	if atMs, ok := d.excused[e.DuePosition()]; ok && atMs < before.upAtMs {
+	atMs, known := d.excused[e.DuePosition()]
+	if known && atMs < before.upAtMs {
 		return false
 	}
-	waitedMs := a.StartedAtMs - max(directory.WallMs(e.NextAtMs), cmp.Or(before.failingSinceMs, a.StartedAtMs))
-	return max(waitedMs, 0) < min(patience(a), scheduleLength(out.source)).Milliseconds()
+	sinceMs := directory.WallMs(e.NextAtMs)
+	if known || e.Attempts == 0 { // otherwise an earlier leader has excused the event, and an election must not restart its time
+		sinceMs = max(sinceMs, cmp.Or(before.failingSinceMs, a.StartedAtMs))
+	}
+	return max(a.StartedAtMs-sinceMs, 0) < min(patience(a), scheduleLength(out.source)).Milliseconds()
 }

@@ -175,3 +175,19 @@ func TestRetriesSpareADestinationThatIsDown(t *testing.T) {
 		})
 	}
 }
+
+func TestElectionsDoNotProlongATurn(t *testing.T) {
+	t.Parallel()
+	play(t, "503", 503, func(s *fsm.Source) { s.RetryDelaysMs = []int64{60_000} }, func(t *testing.T, s *scene) {
+		s.orderKey = 1
+		s.send(1, "bad", "a")
+		s.send(1, "good", "a")
+		for range 6 {
+			time.Sleep(50 * time.Second)
+			s.elect()
+		}
+		if s.delivered(0); s.count(fsm.EventFailed) != 1 {
+			t.Error("there is no dead letter")
+		}
+	})
+}
