@@ -191,3 +191,22 @@ func TestElectionsDoNotProlongATurn(t *testing.T) {
 		}
 	})
 }
+
+func TestReplayedEventTakesNoTurn(t *testing.T) {
+	t.Parallel()
+	for _, level := range []uint32{fsm.Level6, fsm.Level7} {
+		playAt(t, level, fmt.Sprint(level), hang, nil, func(_ *testing.T, s *scene) {
+			s.orderKey = 1
+			s.once.Store(404)
+			s.send(1, "good", "a")
+			time.Sleep(time.Second)
+			s.apply(fsm.IgnoreEvents{Tenant: tenantID, Events: s.good})
+			s.once.Store(hang)
+			s.apply(fsm.ReplayEvents{Tenant: tenantID, Events: s.good, Nonce: "again"})
+			time.Sleep(time.Second)
+			s.good = nil
+			s.send(1, "good", "a")
+			s.delivered(time.Second)
+		})
+	}
+}

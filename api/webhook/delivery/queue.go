@@ -33,9 +33,10 @@ type takenEvent struct {
 	again fsm.DuePosition
 }
 
-// orderKey returns the key whose order the next attempt of an event keeps, or 0. Retries have no order.
+// orderKey returns the key whose order the next attempt of an event keeps, or 0. Retries have no order, nor has an event
+// that was replayed since its last attempt.
 func orderKey(e *fsm.Event) uint64 {
-	if e.ScheduleAttempts > 0 {
+	if n := len(e.Kept); e.ScheduleAttempts > 0 || n > 0 && e.Kept[n-1].Replay != e.Replay {
 		return 0
 	}
 	return e.OrderKey
