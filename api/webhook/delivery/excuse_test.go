@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/syllecta/syllecta/fsm"
 )
 
@@ -207,6 +209,23 @@ func TestReplayedEventTakesNoTurn(t *testing.T) {
 			s.good = nil
 			s.send(1, "good", "a")
 			s.delivered(time.Second)
+		})
+	}
+}
+
+func TestRateLimitSlowsProbes(t *testing.T) {
+	t.Parallel()
+	for level, most := range map[uint32]int64{fsm.Level6: 60, fsm.Level7: 600} {
+		playAt(t, level, fmt.Sprint(level), 429, nil, func(t *testing.T, s *scene) {
+			limit := rate.NewLimiter(10, 10)
+			s.watch = func(_, _ string) func() {
+				s.down.Store(!limit.Allow())
+				return func() {}
+			}
+			s.send(600, "good", "a")
+			if time.Sleep(time.Minute); s.requests.Load() > most {
+				t.Errorf("%d requests", s.requests.Load())
+			}
 		})
 	}
 }

@@ -81,7 +81,9 @@ func (p *probes) note(out outcome, probe bool, cooldown time.Duration) {
 	if probe && out.event.ScheduleAttempts > 0 && patience(out.report.Attempt) > 0 {
 		p.down++
 	}
-	if probe && out.event.Attempts == 0 && out.response.status == http.StatusTooManyRequests { // no other event would fare better
+	// After a 429, no other event would fare better. But only another event can show that one which keeps its turn is at fault.
+	keepsTurn := out.report.Excused && orderKey(out.event) != 0 && (!probe || out.event.Attempts > 0)
+	if out.response.status == http.StatusTooManyRequests && !keepsTurn {
 		p.free, p.found, p.searchAt, p.searchedAll = 0, nil, time.Now().Add(cooldown), true
 	}
 }
@@ -162,7 +164,9 @@ func (d *destination) nextRetry(nowMs int64) (found *fsm.Event) {
 // such probes, or to this retry while many events wait.
 func (d *destination) worthProbing(retry *fsm.Event) bool {
 	last := retry.Kept[len(retry.Kept)-1]
-	if last.LatencyMs >= slowFailure.Milliseconds() {
+	// A rate limit lets some probes succeed, and each success would allow many more.
+	limited := last.StatusCode == http.StatusTooManyRequests && d.breaker.upAtMs > last.StartedAtMs
+	if limited || last.LatencyMs >= slowFailure.Milliseconds() {
 		return !d.probes.hasFailed(retry) && d.inFlight == 0
 	}
 	return !d.probes.hasFailed(retry) || d.probes.down < freeProbes && (patience(last) == 0 || d.probes.waiting <= freeProbes)
