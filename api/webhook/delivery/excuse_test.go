@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/syllecta/syllecta/fsm"
 )
 
@@ -155,5 +157,75 @@ func TestOutageIsReportedOnce(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+func TestRetriesSpareADestinationThatIsDown(t *testing.T) {
+	t.Parallel()
+	for _, status := range []int{503, 429, refuse} {
+		play(t, fmt.Sprint(status), status, func(s *fsm.Source) { s.RetryDelaysMs = []int64{10_000, 600_000} }, func(t *testing.T, s *scene) {
+			for range 200 {
+				s.once.Store(404)
+				s.send(1, "good", "a")
+				time.Sleep(30 * time.Millisecond)
+			}
+			s.down.Store(true)
+			s.requests.Store(0)
+			if time.Sleep(time.Minute); s.requests.Load() > 35 {
+				t.Errorf("%d requests", s.requests.Load())
+			}
+		})
+	}
+}
+
+func TestElectionsDoNotProlongATurn(t *testing.T) {
+	t.Parallel()
+	play(t, "503", 503, func(s *fsm.Source) { s.RetryDelaysMs = []int64{60_000} }, func(t *testing.T, s *scene) {
+		s.orderKey = 1
+		s.send(1, "bad", "a")
+		s.send(1, "good", "a")
+		for range 6 {
+			time.Sleep(50 * time.Second)
+			s.elect()
+		}
+		if s.delivered(0); s.count(fsm.EventFailed) != 1 {
+			t.Error("there is no dead letter")
+		}
+	})
+}
+
+func TestReplayedEventTakesNoTurn(t *testing.T) {
+	t.Parallel()
+	for _, level := range []uint32{fsm.Level6, fsm.Level7} {
+		playAt(t, level, fmt.Sprint(level), hang, nil, func(_ *testing.T, s *scene) {
+			s.orderKey = 1
+			s.once.Store(404)
+			s.send(1, "good", "a")
+			time.Sleep(time.Second)
+			s.apply(fsm.IgnoreEvents{Tenant: tenantID, Events: s.good})
+			s.once.Store(hang)
+			s.apply(fsm.ReplayEvents{Tenant: tenantID, Events: s.good, Nonce: "again"})
+			time.Sleep(time.Second)
+			s.good = nil
+			s.send(1, "good", "a")
+			s.delivered(time.Second)
+		})
+	}
+}
+
+func TestRateLimitSlowsProbes(t *testing.T) {
+	t.Parallel()
+	for level, most := range map[uint32]int64{fsm.Level6: 60, fsm.Level7: 600} {
+		playAt(t, level, fmt.Sprint(level), 429, nil, func(t *testing.T, s *scene) {
+			limit := rate.NewLimiter(10, 10)
+			s.watch = func(_, _ string) func() {
+				s.down.Store(!limit.Allow())
+				return func() {}
+			}
+			s.send(600, "good", "a")
+			if time.Sleep(time.Minute); s.requests.Load() > most {
+				t.Errorf("%d requests", s.requests.Load())
+			}
+		})
 	}
 }
