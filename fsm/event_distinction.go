@@ -59,15 +59,18 @@ func (c *AcceptEvent) longerID(suffix string) string {
 }
 
 // identity returns the id under which an event is looked up and accepted, and the distinction to remember with that id. A former id
-// that is still remembered wins, together with its own distinction, because a distinction is hashed with its id.
+// that is still remembered wins, together with its own distinction, because a distinction is hashed with its id. From Level7 on, a
+// remembered present id comes first, because a part of an older event may have arrived on its own since.
 func (m *Machine) identity(c *AcceptEvent) (id, distinction string) {
-	if c.Former.ID != "" && c.Repeats != RepeatsNever {
+	present := m.distinctID(c)
+	if c.Former.ID != "" && c.Repeats != RepeatsNever &&
+		(!m.directory.HasLevel(Level7) || m.View(dedupeID(c.Tenant, c.Source, present)).State != StateCompleted) {
 		id = m.distinctID(&AcceptEvent{Tenant: c.Tenant, Source: c.Source, ProviderID: c.Former.ID, Distinction: c.Former.Distinction})
 		if m.View(dedupeID(c.Tenant, c.Source, id)).State == StateCompleted {
 			return id, c.Former.Distinction
 		}
 	}
-	return m.distinctID(c), c.Distinction
+	return present, c.Distinction
 }
 
 // leaveFormerID gives own, which is c for one destination, its present id before it becomes a new event. From Level7 on, the parts of an

@@ -97,6 +97,9 @@ func (m *Machine) findMissing(c *AcceptEvent, source *Source) (f fanOut) {
 			if old != nil && old.Unmatched() && len(takers) > 0 && !erased {
 				f.known, unmatched = true, old
 			} else if takes && remembered.Status == statusForgotten && rememberedID(&remembered).Nonce != c.Nonce {
+				if old == nil || old.BodyHash != c.BodyHash { // the whole event keeps its id, by which an erasure finds both
+					m.leaveFormerID(&own, c)
+				}
 				f.missing = append(f.missing, m.resendOf(&own, s, old))
 				continue
 			} else if len(takers) == 0 && m.bringsPayloadBack(&own, old) && m.keepsUnmatched(old) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/api/internal/apitest"
+	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/fsm"
 )
 
@@ -132,4 +133,22 @@ func TestOlderSourceWithIDOfBodyIgnoresTheQuery(t *testing.T) {
 	if !shows("/v1/warnings", "has dropped") {
 		t.Error("no warning tells of the dropped requests")
 	}
+}
+
+func TestEchoOfAnOlderEventArrivesOnce(t *testing.T) {
+	t.Parallel()
+	g := newKeepingGateway(t)
+	s := g.AddSource(t, fsm.Source{Provider: "meta", EventTypes: []string{"none"}}, "app|verify")
+	wantEvents(t, g, "meta", echoes("a", "b"), 1)
+	apitest.Call(t, g.Server, "PATCH", apitest.SourcesPath+"/"+s.PublicID, `{"eventTypes":["*"]}`, apitest.AsTenant(g.Key))
+	wantEvents(t, g, "meta", echoes("c", "d"), 1)
+	raiseTo(g, fsm.Level7)
+	delivered := apitest.Ask[types.EventPage](t, g, "GET", "/v1/events", "").Events[0].EventID
+	id, _ := fsm.ParseEventID(delivered)
+	g.Node.Apply(fsm.ReportAttempt{Tenant: 1, Event: id, Number: 1, Result: fsm.DeliverySucceeded, SetPayload: true})
+	apitest.Ask[types.ChangedEvents](t, g, "POST", "/v1/events/"+delivered+"/forget", "")
+	wantEvents(t, g, "meta", echoes("a"), 1)
+	wantEvents(t, g, "meta", echoes("a", "b"), 1)
+	wantEvents(t, g, "meta", echoes("c", "d"), 2)
+	wantEvents(t, g, "meta", echoes("c", "d"), 0)
 }
