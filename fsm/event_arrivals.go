@@ -52,6 +52,7 @@ func (s *eventStore) pruneArrivals(id SourceID, gone bool) {
 	case a.events == 0 && (gone || a.sourceGone):
 		delete(s.arrivals, id)
 		delete(s.lastTaken, id)
+		delete(s.lastDropped, id)
 	case gone:
 		a.sourceGone = true
 		s.arrivals[id] = a

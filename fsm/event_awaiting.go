@@ -19,9 +19,15 @@ func (e *Event) Awaiting() bool {
 // skip settles a new event that cannot be delivered. Below Level6 it removes the payload, unless the tenant is active and keeps all
 // payloads.
 func (m *Machine) skip(t *Tenant, e *Event) {
-	if m.directory.HasLevel(Level6) && (!e.Unmatched() || m.keepsUnmatched(e)) {
+	switch {
+	case e.Unmatched() && !m.keepsUnmatched(e):
+		e.dropPayload()
+		if !e.Synthetic {
+			m.events.lastDropped[e.Source] = e.ReceivedAtMs
+		}
+	case m.directory.HasLevel(Level6):
 		e.keptOnArrival = true
-	} else if t.Suspended || t.PayloadPolicy != PayloadRawDebugWindow {
+	case t.Suspended || t.PayloadPolicy != PayloadRawDebugWindow:
 		e.dropPayload()
 	}
 	m.end(e, EventIgnored)
@@ -74,6 +80,8 @@ type AwaitingEvents struct {
 	Newest *Event
 	// LastTakenAtMs is the date of the newest event that a destination has taken; 0 if none is known.
 	LastTakenAtMs int64
+	// LastDroppedAtMs is the date of the newest unmatched event whose payload the policy did not keep; 0 if none is known.
+	LastDroppedAtMs int64
 }
 
 // AwaitingEvents covers all destinations of a source. It takes a time that does not grow with the number of events. Several calls may
@@ -83,6 +91,7 @@ func (m *Machine) AwaitingEvents(id SourceID) (a AwaitingEvents) {
 	if source == nil {
 		return a
 	}
+	a.LastDroppedAtMs = m.events.lastDropped[id]
 	for _, s := range m.directory.Destinations(source) {
 		a.Count += m.events.awaiting[s.ID]
 		a.LastTakenAtMs = max(a.LastTakenAtMs, m.events.lastTaken[s.ID])

@@ -23,6 +23,8 @@ type eventStore struct {
 	arrivals map[SourceID]Arrivals
 	// awaiting counts the events that are Awaiting. lastTaken has the date of each destination's newest event, and decides no result.
 	awaiting, lastTaken map[SourceID]int64
+	// lastDropped has the date of each source's newest event that keepsUnmatched refused. It is not saved, and decides no result.
+	lastDropped map[SourceID]int64
 	// byStatus counts the events of all tenants.
 	byStatus [eventStatusEnd]int
 	changes  uint64 // rises with every change
@@ -61,8 +63,8 @@ func newEventStore(rows *store.Rows) *eventStore {
 
 		arrivals:  make(map[SourceID]Arrivals),
 		awaiting:  make(map[SourceID]int64),
-		lastTaken: make(map[SourceID]int64),
-		grown:     tree.New(treeDegree, cmp.Less[SourceID]),
+		lastTaken: make(map[SourceID]int64), lastDropped: make(map[SourceID]int64),
+		grown: tree.New(treeDegree, cmp.Less[SourceID]),
 	}
 }
 

@@ -113,8 +113,8 @@ type Event struct {
 	Source string `json:"source"`
 	// Destination is the name of the event's destination, if its source had several.
 	Destination string `json:"destination,omitzero"`
-	// Unmatched says that the event is ignored because no destination took it: none matched, or none had a URL. It keeps its payload
-	// for three days, or longer by the payload policy. A replay gives it to those that match by then.
+	// Unmatched says that the event is ignored because no destination took it: none matched, or none had a URL. The payload policy
+	// decides whether it keeps its payload, and for how long. A replay gives it to those that match by then.
 	Unmatched bool `json:"unmatched,omitzero"`
 	// ProviderRawType is the type as the provider calls it, such as charge.dispute.updated.
 	ProviderRawType string `json:"providerRawType"`

@@ -52,6 +52,30 @@ func TestSourceWarnsWhenNothingMatches(t *testing.T) {
 	warned() // the source takes some types, and leaves others
 }
 
+func TestSourceWarnsWhenItDropsEveryPayload(t *testing.T) {
+	t.Parallel()
+	g := newKeepingGateway(t)
+	raiseTo(g, fsm.Level7)
+	g.Node.Apply(fsm.UpdateTenant{Tenant: 1, SetPayloadPolicy: true, PayloadPolicy: fsm.PayloadMetadataOnly})
+	const drops = "warning source_unmatched: stripe/default drops every recent payload under metadata_only: " +
+		"no destination takes the events; correct the event types or filters"
+	for _, step := range []struct {
+		pattern, event string
+		want           []string
+	}{
+		{"invoices.*", "invoice.paid", []string{drops}}, {"invoice.*", "", nil}, {"", "invoice.sent", nil}, {"", "plan.created", nil},
+		{"none", "invoice.voided", []string{drops}},
+	} {
+		if g.Node.Advance(time.Second); step.pattern != "" {
+			apitest.Ask[types.Source](t, g, "PATCH", fannedSource, `{"eventTypes":["`+step.pattern+`"]}`)
+		}
+		if g.Node.Advance(time.Second); step.event != "" {
+			g.Post(t, apitest.StripeRoute, apitest.StripeEvent(step.event, step.event))
+		}
+		apitest.WantWarnings(t, g.Server, "/v1/warnings", apitest.AsTenant(g.Key), step.want...)
+	}
+}
+
 func TestForgetEvent(t *testing.T) {
 	t.Parallel()
 	g := newKeepingGateway(t)

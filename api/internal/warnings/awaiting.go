@@ -23,12 +23,11 @@ func (v *tenantView) sourceUnmatched() (found []types.Warning) {
 		if s.Parent != "" {
 			continue
 		}
-		if a := v.Node.AwaitingEvents(s.ID); a.Newest != nil {
-			if text, action := v.whyUnmatched(s, a); text != "" {
-				w := v.ofSource(s, types.Time{}, a.Count, text)
-				w.Action = action
-				found = append(found, w)
-			}
+		a := v.Node.AwaitingEvents(s.ID)
+		if text, action := v.whyUnmatched(s, a); text != "" {
+			w := v.ofSource(s, types.Time{}, a.Count, text)
+			w.Action = action
+			found = append(found, w)
 		}
 	}
 	return found
@@ -45,8 +44,14 @@ func (v *tenantView) whyUnmatched(s *fsm.Source, a fsm.AwaitingEvents) (text, ac
 	replay := func(status string) string {
 		return v.command(fmt.Sprintf("events replay --status %s --provider %s --source %s", status, s.Provider, s.Name))
 	}
-	changedSince := changedAtMs >= e.ReceivedAtMs
+	changedSince := e != nil && changedAtMs >= e.ReceivedAtMs
+	recentMs := max(changedAtMs, v.now.Add(-recentMatch).UnixMilli())
 	switch {
+	case a.LastDroppedAtMs > recentMs && a.LastTakenAtMs < recentMs:
+		return "drops every recent payload under metadata_only: no destination takes the events; correct the event types or filters",
+			v.command("events list --status unmatched") + "\n" + v.command("source destination list "+name)
+	case e == nil:
+		return "", ""
 	case !slices.ContainsFunc(destinations, func(d *fsm.Source) bool { return d.CallbackURL != "" }):
 		return "has no URL, and " + kept, v.command("source update "+name+" --callback-url URL") + "\n" + replay("unmatched")
 	case !e.Unmatched():

@@ -42,7 +42,7 @@ func newEvents(t *cli.Terminal) *cobra.Command {
   cached           is a duplicate, and was not delivered again
 
 --status payload_mismatch lists the events of which a duplicate had another payload. --status unmatched lists the
-ignored events that no destination took. They keep their payloads for at least three days.
+ignored events that no destination took. The payload policy decides whether they keep their payloads.
 
 With the admin token, name the tenant with --tenant. An API key stands for its own tenant: it needs the scope events:read
 to show events, and webhooks:write to change them.`,
