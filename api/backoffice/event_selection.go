@@ -64,7 +64,7 @@ func askReplayTo(found *types.ReplayedEvents, replay *types.EventReplay) (title,
 	if found.More {
 		return title, text + " There are too many to count here; syllecta events replay --dry-run counts all.", verb
 	}
-	if found.WithoutPayload > 0 {
+	if found.WithoutPayload > 0 && !replay.MissingOnly { // that number includes the webhooks that the destination has
 		text += " Left out because the payload is not stored any more: " + words.Number(found.WithoutPayload) + "."
 	}
 	if found.Filtered > 0 {

@@ -115,6 +115,18 @@ func TestDestinationGetsWhatItLacks(t *testing.T) {
 	wantBilled(t, g, "evt_2 evt_0 evt_1")
 }
 
+func TestSearchForMissingWebhooksEndsItsPage(t *testing.T) {
+	t.Parallel()
+	g := newBusyGateway(t, 0)
+	apitest.Ask[types.Destination](t, g, "PATCH", billingPath, `{"eventTypes":["*"]}`)
+	for i := range 4_001 {
+		g.Node.Apply(fsm.AcceptEvent{Tenant: 1, Source: 1, Nonce: 1, ProviderID: fmt.Sprint(i), Type: "order.made", Payload: []byte("x")})
+	}
+	if matched, pages := replayPages(t, g, `"toDestination":"billing","missingOnly":true,"oldestFirst":true`); matched != 0 || pages != 2 {
+		t.Errorf("%d webhooks in %d pages", matched, pages)
+	}
+}
+
 func TestDestinationWithTrafficIsRemovedByForce(t *testing.T) {
 	t.Parallel()
 	const backlog = fsm.MaxEventsPerCommand + 1

@@ -28,8 +28,9 @@ type selection struct {
 	events []selectedEvent
 	// next is the Seq of the event that begins the next page; 0 on the last page.
 	next uint64
-	// These count what the page costs: the payloads that were decrypted, and the bytes that were decoded or will be copied.
-	decrypted, bytes int
+	// These count what the page costs: the payloads that were decrypted, the webhooks that were looked up at a destination, and the
+	// bytes that were decoded or will be copied.
+	decrypted, lookedUp, bytes int
 	// gone is how many events have lost their payload between their selection and their replay to one destination.
 	gone int64
 	// filters has the FilterVersion of each destination of such a replay, from before the first filter was asked.
@@ -40,11 +41,12 @@ type selection struct {
 const (
 	maxExaminedBytes = 64 << 20 // of payloads
 	maxDecrypted     = 2_000    // payloads for a filter on fields; each is a read of its own
+	maxLookedUp      = 4_000    // each takes a turn between the log entries
 )
 
 // full reports whether the next event belongs to another page.
 func (s *selection) full() bool {
-	return len(s.events) == s.limit || s.bytes >= maxExaminedBytes || s.decrypted >= maxDecrypted
+	return len(s.events) == s.limit || s.bytes >= maxExaminedBytes || s.decrypted >= maxDecrypted || s.lookedUp >= maxLookedUp
 }
 
 type selectedEvent struct {

@@ -165,8 +165,11 @@ func (req *request) selectWebhooks(ctx context.Context, s *selection, dir *fsm.D
 
 // needsNoReplay reports whether missingOnly leaves a webhook out, or an earlier page has replayed it.
 func (req *request) needsNoReplay(s *selection, in *types.EventReplay, e *fsm.Event, to *fsm.Source) bool {
-	if !in.MissingOnly && in.Cursor == "" {
+	if in.MissingOnly && !hasPayload(e) || !in.MissingOnly && (in.Cursor == "" || !s.query.OldestFirst) {
 		return false
+	}
+	if e.Source != to.ID {
+		s.lookedUp++
 	}
 	own, has := req.Node().EventAt(e, to)
 	return in.MissingOnly && has || own != nil && own.Replay == s.nonce

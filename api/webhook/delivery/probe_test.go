@@ -221,7 +221,7 @@ func TestDestinationThatIsDownIsSpared(t *testing.T) {
 	testcluster.Long(t)
 	t.Parallel()
 	for _, status := range []int{503, 429, hang} {
-		play(t, fmt.Sprint(status), status, nil, func(t *testing.T, s *scene) {
+		script := func(t *testing.T, s *scene) {
 			s.down.Store(true)
 			s.send(500, "good", "a")
 			for _, most := range []int64{30, 16, 12, 6, 6, 6} { // in each minute
@@ -234,13 +234,16 @@ func TestDestinationThatIsDownIsSpared(t *testing.T) {
 				}
 			}
 			for _, id := range s.good {
-				if e := s.event(id); e.ScheduleAttempts > 1 {
-					t.Errorf("an event has lost %d attempts", e.ScheduleAttempts)
+				// From level 7 on, the history also has the attempts that use up no retry.
+				if e := s.event(id); e.ScheduleAttempts > 1 || e.Attempts > 1 && !s.Directory().HasLevel(fsm.Level7) {
+					t.Errorf("an event has lost %d of its %d attempts", e.ScheduleAttempts, e.Attempts)
 				}
 			}
 			s.down.Store(false)
 			s.delivered(breakerCooldown + AttemptTimeout)
-		})
+		}
+		play(t, fmt.Sprint(status), status, nil, script)
+		playAt(t, fsm.Level6, fmt.Sprint(status, " at level 6"), status, nil, script)
 	}
 	play(t, "short schedule", 503, func(s *fsm.Source) { s.RetryDelaysMs = []int64{1_000} }, func(_ *testing.T, s *scene) {
 		s.down.Store(true)
