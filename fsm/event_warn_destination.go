@@ -44,7 +44,7 @@ func (m *Machine) warnOfOutage(e *Event, a *Attempt) {
 		m.countStored(e.Tenant, &outage, len(id.Scope)+len(id.Key), -1)
 		m.records.Remove(key)
 	case known && m.clockMs >= outage.ExpiresAtMs-rewarnMs+outageMs:
-		m.notifyEvery(d.Tenant(e.Tenant), kind, fmt.Sprint(id.Key, ".", outage.CreatedAtMs), rewarnMs,
+		m.notifyEvery(d.Tenant(e.Tenant), kind, fmt.Sprintf("%s.%d", id.Key, outage.CreatedAtMs), rewarnMs,
 			aboutDestination(s, fmt.Sprintf(`%s,"failingSince":%q`, failureFields(e, a), instantText(outage.CreatedAtMs))))
 	}
 }
