@@ -308,6 +308,7 @@ func TestDiskFull(t *testing.T) {
 		"a claim":               {{Command: claim(fresh, "other")}},
 		"a claim among others":  {{Command: complete(id, "1")}, {Command: claim(fresh, "other")}},
 		"an event":              {{Command: event}},
+		"a copy of an event":    {{Command: fsm.ReplayTo{Tenant: id.Tenant, Destination: event.Source, Events: []fsm.EventID{accepted.ID}, Nonce: "n"}}},
 		"a result without lock": {{Command: complete(fsm.RecordID{Tenant: id.Tenant, Scope: "orders", Key: "2"}, "1")}},
 	} {
 		waitFor(t, what+" to be refused", func() bool {
