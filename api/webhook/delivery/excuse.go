@@ -8,7 +8,7 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// patience returns for how long a failure is taken for an outage of the whole destination, unless another event shows that it works.
+// patience returns for how long a failure is taken for an outage of the whole destination, unless another event is delivered.
 func patience(a fsm.Attempt) time.Duration {
 	switch code := a.StatusCode; {
 	case code == http.StatusBadGateway, code >= http.StatusGatewayTimeout, a.Error == failedTimeout, a.Error == failedReset:

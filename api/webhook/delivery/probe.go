@@ -81,7 +81,7 @@ func (p *probes) note(out outcome, probe bool, cooldown time.Duration) {
 	if probe && out.event.ScheduleAttempts > 0 && patience(out.report.Attempt) > 0 {
 		p.down++
 	}
-	// After a 429, no other event would fare better. But only another event can show that one which keeps its turn is at fault.
+	// After a 429, no other event would fare better. An ordered event is the exception: only a probe can end its turn.
 	keepsTurn := out.report.Excused && orderKey(out.event) != 0 && (!probe || out.event.Attempts > 0)
 	if out.response.status == http.StatusTooManyRequests && !keepsTurn {
 		p.free, p.found, p.searchAt, p.searchedAll = 0, nil, time.Now().Add(cooldown), true
@@ -160,8 +160,8 @@ func (d *destination) nextRetry(nowMs int64) (found *fsm.Event) {
 	return found
 }
 
-// worthProbing gives up on a kind of retry that has failed again if it is slow, or if the destination looks down: to many
-// such probes, or to this retry while many events wait.
+// worthProbing reports whether a due retry gets a probe. Once a retry of the same kind has failed, it gets none if its last attempt was
+// slow or rate-limited, if many probes have found the destination down, or if its own attempt did and many events wait.
 func (d *destination) worthProbing(retry *fsm.Event) bool {
 	last := retry.Kept[len(retry.Kept)-1]
 	// A rate limit lets some probes succeed, and each success would allow many more.
