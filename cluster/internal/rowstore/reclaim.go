@@ -97,6 +97,7 @@ func (r *round) run() {
 			p.dead = 0
 		}
 	}
+	r.thinLevel0()
 	if r.viewed || len(chosen) > 0 {
 		r.garbage.changed.Store(true)
 	}

@@ -1,0 +1,39 @@
+package rowstore
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/syllecta/syllecta/fsm/store"
+)
+
+// keptInLevel0 is half of the number of tables from which Pebble compacts level 0 after each flush.
+const keptInLevel0 = 250
+
+// thinLevel0 moves old tables down from level 0, which usually writes nothing. Large rows arrive in the order of their keys, so their
+// tables overlap no other, and Pebble (2.1.7) lets them pile up. At its limit it would first merge the few new key rows with the next
+// level after every flush, which doubles the bytes that a node writes.
+func (r *round) thinLevel0() {
+	levels, err := r.pebble.SSTables()
+	r.must("list the tables", err)
+	surplus := len(levels[0]) - keptInLevel0
+	for _, t := range levels[0] { // the oldest comes first
+		if surplus <= 0 {
+			return
+		}
+		overlaps := func(other pebble.SSTableInfo) bool {
+			return other.FileNum != t.FileNum &&
+				bytes.Compare(other.Smallest.UserKey, t.Largest.UserKey) <= 0 && bytes.Compare(t.Smallest.UserKey, other.Largest.UserKey) <= 0
+		}
+		if slices.ContainsFunc(levels, func(level []pebble.SSTableInfo) bool { return slices.ContainsFunc(level, overlaps) }) {
+			continue
+		}
+		keys := store.Range{From: t.Smallest.UserKey, To: slices.Concat(t.Smallest.UserKey, gap)}
+		if !r.compact(&piece{Range: keys, bytes: float64(t.Size)}) {
+			return
+		}
+		surplus--
+	}
+}
