@@ -5,7 +5,7 @@
 //
 // Every peer runs on loopback with settings that survive a power loss, in temporary directories on a real disk. All are
 // up at once, and the load moves from one to the next. A round gives each of them one turn. Ratios compare turns of the
-// same round. docs/PERFORMANCE.md has the method and the settings, and says what is not measured.
+// same round. README.md has the method and the settings, and docs/PERFORMANCE.md says what is not measured.
 //
 // It is a module of its own, so that the product depends on none of its peers.
 package main
