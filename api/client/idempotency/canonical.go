@@ -26,8 +26,8 @@ const (
 // parameter finds the parameters of a Content-Type. Package mime refuses bare boundaries that the other languages take, such as a=b.
 var parameter = regexp.MustCompile(`;\s*([^\s;=]+)\s*=\s*(?:"([^"]*)"|([^\s;]*))`)
 
-// canonical hashes the form of a request that stays the same when the customer's library encodes it again. docs/CLIENTS.md
-// defines that form for all languages.
+// canonical hashes the form of a request that stays the same when the customer's library encodes it again.
+// docs/internals/clients.md defines that form for all languages.
 type canonical struct {
 	opening string
 	whole   gohash.Hash
