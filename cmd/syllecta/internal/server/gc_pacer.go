@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"os"
 	"regexp"
+	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
 	"sync"
@@ -24,7 +25,7 @@ const (
 	minGCRoom = 64 << 20
 	// minLiveBytes is the size assumed before the first collection. It is Go's own least heap.
 	minLiveBytes = 4 << 20
-	// gcInterval is how often the pacer checks the heap; gcStep is the least change of GOGC, in percent, that it applies.
+	// gcInterval is how often the pacer reads the limits; gcStep is the least change of GOGC, in percent, that it applies.
 	gcInterval = time.Second
 	gcStep     = 10
 )
@@ -43,17 +44,17 @@ func startGCPacer(budget *memoryBudget, log *slog.Logger) (stop func()) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var pacing sync.WaitGroup
-	pacing.Go(func() { paceGC(ctx, budget, gogc == "") })
+	pacing.Go(func() { paceGC(ctx, budget, time.Tick(gcInterval), gogc == "") })
 	return func() {
 		cancel()
 		pacing.Wait()
 	}
 }
 
-func paceGC(ctx context.Context, budget *memoryBudget, setsGOGC bool) {
-	ticker := time.NewTicker(gcInterval)
-	defer ticker.Stop()
-	current := 0
+// paceGC sets GOGC after each collection. The live heap can grow tenfold between two ticks, as when a node replays its log, and the
+// percentage for the small heap would then allow ten times the garbage.
+func paceGC(ctx context.Context, budget *memoryBudget, ticks <-chan time.Time, setsGOGC bool) {
+	current, collected := 0, nextCollection()
 	for {
 		if percent := gcPercent(heapSizes()); setsGOGC && changed(current, percent) {
 			debug.SetGCPercent(percent)
@@ -62,10 +63,20 @@ func paceGC(ctx context.Context, budget *memoryBudget, setsGOGC bool) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-ticker.C:
+		case <-collected:
+			collected = nextCollection()
+		case <-ticks:
 			budget.refresh()
 		}
 	}
+}
+
+// nextCollection returns a channel that is closed after the next garbage collection.
+func nextCollection() <-chan struct{} {
+	collected := make(chan struct{})
+	// An object with a pointer never shares its allocation with another, which could keep it alive.
+	runtime.AddCleanup(new(*byte), func(c chan struct{}) { close(c) }, collected)
+	return collected
 }
 
 // changed reports whether the new percentage differs enough. Setting it stops the process for a moment.

@@ -2,7 +2,12 @@ package server
 
 import (
 	"runtime"
+	"runtime/debug"
+	"runtime/metrics"
+	"sync"
 	"testing"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 func TestGCPercent(t *testing.T) {
@@ -44,4 +49,30 @@ func TestHeapSizes(t *testing.T) {
 	if live, scannable := heapSizes(); live == 0 || scannable == 0 {
 		t.Errorf("%d bytes live, %d scannable: the runtime knows these no more", live, scannable)
 	}
+}
+
+// The test changes the collector of the process, so it does not run in parallel.
+func TestGCPercentFollowsAGrowingHeapBetweenTicks(t *testing.T) {
+	before := debug.SetGCPercent(1)
+	var pacing sync.WaitGroup
+	t.Cleanup(func() {
+		pacing.Wait()
+		debug.SetGCPercent(before)
+	})
+	percentAfterCollection := func() uint64 {
+		runtime.GC()
+		sample := []metrics.Sample{{Name: "/gc/gogc:percent"}}
+		metrics.Read(sample)
+		return sample[0].Value.Uint64()
+	}
+	runtime.GC()
+	pacing.Go(func() { paceGC(t.Context(), nil, nil, true) })
+	if !testcluster.Holds(func() bool { return percentAfterCollection() > 100 }) {
+		t.Fatalf("GOGC is %d for a small heap", percentAfterCollection())
+	}
+	replayed := make([]byte, 2*minGCRoom)
+	if !testcluster.Holds(func() bool { return percentAfterCollection() < 100 }) {
+		t.Errorf("GOGC is still %d for a large heap", percentAfterCollection())
+	}
+	runtime.KeepAlive(replayed)
 }
