@@ -29,7 +29,7 @@ func newMetrics(registry prometheus.Registerer) *metrics {
 	m := &metrics{
 		batchCalls: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name:    "syllecta_proposer_batch_calls",
-			Help:    "Calls that shared one log entry.",
+			Help:    "Writes that shared one log entry.",
 			Buckets: prometheus.ExponentialBuckets(1, 2, 10),
 		}),
 		commitSeconds: prometheus.NewHistogram(prometheus.HistogramOpts{
@@ -59,11 +59,11 @@ func newMetrics(registry prometheus.Registerer) *metrics {
 		}),
 		rejected: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "syllecta_proposer_rejected_total",
-			Help: "Calls rejected because the proposal queue was full.",
+			Help: "Writes rejected because the proposal queue was full.",
 		}),
 		unknown: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "syllecta_proposer_outcome_unknown_total",
-			Help: "Log entries or calls whose outcome stayed unknown.",
+			Help: "Log entries or writes whose outcome stayed unknown.",
 		}),
 		stalls: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "syllecta_raft_replication_stalls_total",
@@ -71,7 +71,7 @@ func newMetrics(registry prometheus.Registerer) *metrics {
 		}),
 		strains: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "syllecta_process_strains_total",
-			Help: "Times this process waited so long for processor time that it could have missed an election timeout.",
+			Help: "Times this process waited so long for CPU time that it could have missed an election timeout.",
 		}),
 		clockOffset: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "syllecta_clock_offset_seconds",
@@ -102,14 +102,14 @@ var stateHelp = map[string]string{
 	"syllecta_fsm_clock_seconds":                    "Committed cluster clock, in seconds. It stops while the cluster is down.",
 	"syllecta_fsm_records":                          "Completed records.",
 	"syllecta_fsm_record_bytes":                     "Size of the completed records before compression.",
-	"syllecta_fsm_record_dead_bytes":                "Memory that deleted records still take: none, because records are on disk.",
+	"syllecta_fsm_record_dead_bytes":                "Always 0: records are on disk, so deleted records take no memory.",
 	"syllecta_fsm_locks":                            "Locks, including lapsed ones.",
 	"syllecta_fsm_events_queued":                    "Events that wait for their next delivery attempt.",
 	"syllecta_fsm_events_failed":                    "Dead letters: events whose attempts have all failed. They wait to be replayed or ignored.",
 	"syllecta_fsm_events_held":                      "Events above a plan's limit. They wait to be replayed or ignored.",
 	"syllecta_fsm_events_settled":                   "Stored events that were delivered or ignored.",
 	"syllecta_store_bytes":                          "Disk space of the store of results and events. The newest snapshot shares most of it.",
-	"syllecta_store_memory_bytes":                   "Memory of that store outside Go's heap. It counts in syllecta_memory_used_bytes.",
+	"syllecta_store_memory_bytes":                   "Memory of the store of results and events, outside Go's heap. It counts in syllecta_memory_used_bytes.",
 	"syllecta_scrub_due_timestamp_seconds":          "When this node begins, or began, to remove erased data from its files, in Unix seconds; 0 when that is done.",
 	"syllecta_deliveries_held":                      "1 while deliveries are held, after a backup was restored or with --hold-deliveries.",
 	"syllecta_raft_leader":                          "1 if this node leads and is ready to serve.",
@@ -130,10 +130,10 @@ var stateHelp = map[string]string{
 	"syllecta_rival_nodes":                          "Running nodes of a second cluster that a recovery has split from this one.",
 	"syllecta_gossip_members":                       "Nodes that gossip reports as alive, including this one.",
 	"syllecta_feature_level":                        "Feature level of the cluster.",
-	"syllecta_certificate_expiry_timestamp_seconds": "When this node's certificate for other nodes expires, in Unix seconds.",
+	"syllecta_certificate_expiry_timestamp_seconds": "When this node's certificate for other nodes expires, in Unix seconds; absent without TLS.",
 	"syllecta_raft_last_contact_seconds":            "Time since a follower's last contact with a leader; 0 on the leader.",
 	"syllecta_raft_behind_seconds":                  "How long a follower has lacked entries that the leader had applied; 0 if it lacks none.",
-	"syllecta_proposer_queue_calls":                 "Calls waiting to be proposed.",
+	"syllecta_proposer_queue_calls":                 "Writes waiting to be proposed.",
 	"syllecta_proposer_queue_bytes":                 "Bytes waiting to be proposed.",
 }
 

@@ -24,7 +24,7 @@ func CheckRelease(dir string) error {
 		"if it has lost its majority, recover it with that release first. "+
 		"2. Stop it, and start this release with empty data directories and the same key-encryption key. "+
 		"3. Run \"syllecta snapshot restore FILE\". 4. Run \"syllecta cluster release-deliveries\". "+
-		"See docs/UPGRADING.md", dir, legacy.Release)
+		"Read more with: syllecta manual UPGRADING.md", dir, legacy.Release)
 }
 
 func isLegacy(dir string) bool {

@@ -83,7 +83,7 @@ func newRoomWatch(l *leadership, disk *diskState) *roomWatch {
 	}
 	gauge("syllecta_memory_used_bytes", "Memory that this node needs, without garbage.",
 		func(r Room) float64 { return float64(r.Memory.Used) })
-	gauge("syllecta_memory_budget_bytes", "The least of the memory limits of setting, cgroup, rlimit and machine; 0 if none is known.",
+	gauge("syllecta_memory_budget_bytes", "The lowest of --memory-limit-bytes and the limits of the cgroup, rlimit and machine; 0 if none is known.",
 		func(r Room) float64 { return float64(r.Memory.Budget) })
 	gauge("syllecta_memory_full", "1 while this node has no memory for new claims and events.",
 		func(r Room) float64 { return truth(r.MemoryFull) })

@@ -110,7 +110,7 @@ func (n *Node) checkLeader() Check {
 	}
 	c := Check{Name: "leader", Detail: "no leader that is ready to serve is known"}
 	if n.ownFacts.get().Standing.Superseded {
-		c.Detail += "; this node is superseded by a recovered cluster: see emergencies/two-clusters.md in the manual"
+		c.Detail += "; this node is superseded by a recovered cluster; read the runbook with: syllecta manual emergencies/two-clusters.md"
 	}
 	if rejected := n.membership.bootstrap.describeRejected(); rejected != "" { // the others may have been recovered as another cluster
 		c.Detail = oneLine(c.Detail + "; rejected peers: " + rejected)

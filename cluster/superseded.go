@@ -204,7 +204,8 @@ func (w *recoveryWatch) mark(by raft.ServerID) {
 	l := w.leadership
 	err := writeDocument(w.path, supersededMark{documentHead{documentVersion}, l.handshake.binding.clusterID(), by})
 	if w.by == "" {
-		l.log.Error("a member was recovered as another cluster; this node grants nothing until you decide: see emergencies/two-clusters.md",
+		l.log.Error("a member was recovered as another cluster; this node grants nothing until you decide; "+
+			"read the runbook with: syllecta manual emergencies/two-clusters.md",
 			"peer", by, "file", w.path)
 		if err != nil {
 			l.log.Error("cannot mark the data directory as superseded", "error", err)

@@ -38,7 +38,7 @@ var keyScopes = []keyScope{
 	{Name: "records:write", Label: "Use records", Note: "Claim, save, renew, forget"},
 	{Name: "records:read", Label: "Read records", Note: "Look, and change nothing"},
 	{Name: "events:read", Label: "Read events", Note: "With masked payloads"},
-	{Name: "webhooks:write", Label: "Run webhooks", Note: "Sources, their secrets, replays"},
+	{Name: "webhooks:write", Label: "Run webhooks", Note: "Sources and secrets; can replay payloads to any URL, and erase them"},
 	{Name: "usage:read", Label: "Read usage", Note: "Counts by day"},
 	{Name: "admin:tenant", Label: "Run the tenant", Note: "Keys and payload policy"},
 }

@@ -35,7 +35,7 @@ type AuditPage struct {
 type AuditEntry struct {
 	// Seq numbers the entries: 1, 2, 3…
 	Seq uint64 `json:"seq"`
-	// Index is the place of the change in the Raft log.
+	// Index is the position of the change in the Raft log.
 	Index uint64 `json:"index"`
 	// At is when the change was made.
 	At Time `json:"at"`

@@ -97,7 +97,7 @@ type NodeReport struct {
 	Lag uint64 `json:"lag"`
 	// LastContactMs is how long ago the node heard from the leader.
 	LastContactMs *int64 `json:"lastContactMs,omitzero"`
-	// Strained says that the node gets too little processor time.
+	// Strained says that the node gets too little CPU time.
 	Strained bool `json:"strained"`
 	// Task says, for people, how far the node is with a snapshot or a backup that it receives, verifies or loads.
 	Task string `json:"task,omitzero"`

@@ -22,7 +22,7 @@ type Plan struct {
 	// PayloadRetentionDays is how long the payloads of events are kept.
 	PayloadRetentionDays int64 `json:"payloadRetentionDays" maximum:"3660"`
 	// MaxStoredBytes is how much one tenant may store in locks, results and events. At the limit its delivered and ignored
-	// events make room. Without those it gets no new ones, but can still renew, release and complete its locks.
+	// events are evicted. If none are left, the tenant gets no new locks or events, but can still renew, release and complete its locks.
 	MaxStoredBytes int64 `json:"maxStoredBytes" maximum:"9007199254740991"`
 	// MaxEvents is how many events one tenant may store. 0 is 5,000,000.
 	MaxEvents int64 `json:"maxEvents,omitzero" maximum:"9007199254740991"`

@@ -32,7 +32,7 @@ type ClaimResult struct {
 
 	// Token proves that the client holds the lock. Send it with the result.
 	Token string `json:"token,omitzero"`
-	// Fence rises with each lock. Let the systems to which you write refuse smaller ones.
+	// Fence is the fencing token, which rises with each lock. Let the systems to which you write refuse smaller ones.
 	Fence uint64 `json:"fence,omitzero"`
 	// LeaseMs is how long the lock protects the client. 0 is for ever.
 	LeaseMs int64 `json:"leaseMs,omitzero"`
@@ -153,7 +153,7 @@ type RecordState struct {
 type Holder struct {
 	// Owner is that of its claim, if it had one.
 	Owner string `json:"owner,omitzero"`
-	// Fence is the number that it got with the lock.
+	// Fence is the fencing token that the holder got with the lock.
 	Fence uint64 `json:"fence"`
 	// LockedAt is when it got the lock.
 	LockedAt Time `json:"lockedAt"`
@@ -260,7 +260,7 @@ type Lock struct {
 	Key string `json:"key"`
 	// State says whether the lock protects its holder.
 	State string `json:"state" enum:"lapsed,locked"`
-	// Fence is the number that the holder got with the lock.
+	// Fence is the fencing token that the holder got with the lock.
 	Fence uint64 `json:"fence"`
 	// Owner is that of the claim, if it had one.
 	Owner string `json:"owner,omitzero"`

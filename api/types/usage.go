@@ -89,7 +89,7 @@ type MonthUsage struct {
 	// StoredBytes is the size of all locks, results and events. A lock counts 128 bytes plus its scope, key, owner and
 	// fingerprint. An expired record counts for up to one more hour.
 	StoredBytes int64 `json:"storedBytes"`
-	// ReclaimableBytes is the part of StoredBytes in delivered and ignored events. At the limit they make room, the oldest first.
+	// ReclaimableBytes is the part of StoredBytes in delivered and ignored events. At the limit they are evicted, the oldest first.
 	ReclaimableBytes int64 `json:"reclaimableBytes,omitzero"`
 	// StoredBytesLimit is the largest number of StoredBytes.
 	StoredBytesLimit int64 `json:"storedBytesLimit"`

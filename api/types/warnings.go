@@ -25,7 +25,7 @@ type WarningList struct {
 
 // Warning is one thing that needs a person. It ends by itself when its cause has gone.
 type Warning struct {
-	// Code names the condition. SETTINGS.md lists all.
+	// Code names the condition. The command "syllecta manual SETTINGS.md" lists all codes.
 	Code string `json:"code"`
 	// Severity is error if something fails now, and warning if it may fail soon.
 	Severity string `json:"severity" enum:"error,warning"`

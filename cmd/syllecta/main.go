@@ -59,7 +59,7 @@ func newRoot(t *cli.Terminal) *cobra.Command {
 		cli.Group("Tenants and access", tenantcmd.Commands(t, tenantcmd.Generators{APIKey: api.NewAPIKey, SigningSecret: api.NewSigningSecret})),
 		cli.Group("Records", recordcmd.Commands(t)),
 		cli.Group("Webhooks", gatewaycmd.Commands(t)),
-		[]*cobra.Command{newVersion(t)},
+		[]*cobra.Command{newManual(t), newVersion(t)},
 	)...)
 }
 

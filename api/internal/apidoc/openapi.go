@@ -93,8 +93,8 @@ var pathParameters = obj(
 // headers describe the header fields of responses.
 var headers = obj(
 	"Syllecta-Request-Id", "The id of the request. The logs of the nodes have it, too.",
-	"Syllecta-Index", "The place in the Raft log that decided the response, or up to which the state was read.",
-	"Syllecta-Term", "The Raft term of that place.",
+	"Syllecta-Index", "The index in the Raft log that decided the response, or up to which the state was read.",
+	"Syllecta-Term", "The Raft term of that log entry.",
 	"Retry-After", "The number of seconds after which to try again.",
 	"Location", "The address at which to repeat the request. For an API key it has a ticket, which is good once, within ten seconds.",
 	"Syllecta-Leader", "The leader's address.",

@@ -36,7 +36,7 @@ func (a *API) registerMetrics(r prometheus.Registerer) error {
 func (a *API) newLockedTenants() prometheus.Collector {
 	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "syllecta_kek_missing_tenants",
-		Help: "Tenants whose webhooks this node could not take, for want of the key-encryption key of their data key.",
+		Help: "Tenants whose webhooks this node cannot accept, because it lacks their key-encryption key.",
 	}, func() float64 { return float64(a.lockedTenants()) })
 }
 

@@ -24,21 +24,20 @@ func newMetrics(r prometheus.Registerer) (*metrics, error) {
 	m := &metrics{
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "syllecta_http_requests_total",
-			Help: "Requests answered, by route and by what the protocol answered or the problem's code.",
+			Help: "Requests served. The label code is the outcome, such as locked, or the code of the error. It is not the HTTP status.",
 		}, []string{"route", "method", "code"}),
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name:    "syllecta_http_request_seconds",
-			Help:    "Time from a request's header to the end of its answer, waiting included.",
+			Help:    "Latency from a request's header to the end of its response, including any wait.",
 			Buckets: requestBuckets,
 		}, []string{"route"}),
 		inFlight: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "syllecta_http_in_flight",
-			Help: "Requests being answered.",
+			Help: "Requests that the node is serving.",
 		}),
 		limited: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "syllecta_http_rate_limited_total",
-			Help: "Requests refused because too many came: with one API key, from one address, with refused credentials, or by or about " +
-				"one tenant.",
+			Help: "Requests refused by a rate limit. The reason is key, address, failed_auth, replays, listings, searches or changes.",
 		}, []string{"reason"}),
 	}
 	for _, c := range []prometheus.Collector{m.requests, m.seconds, m.inFlight, m.limited} {

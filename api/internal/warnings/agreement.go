@@ -52,7 +52,7 @@ func (v *clusterView) nodeCloned() (found []types.Warning) {
 	return found
 }
 
-var chooseCluster = "decide which cluster stays: " + runbook("emergencies/two-clusters.md")
+var chooseCluster = "decide which cluster stays; " + runbook("emergencies/two-clusters.md")
 
 func (v *clusterView) twoClusters() []types.Warning {
 	rivals := cluster.Rivals(v.Nodes)

@@ -75,8 +75,8 @@ func (c *Checkup) OfCluster(node Node, now time.Time) {
 	}
 }
 
-// runbook sends the reader to a page below docs/.
-func runbook(page string) string { return "see " + page + " in the manual" }
+// runbook names the command that prints a page below docs/.
+func runbook(page string) string { return "read the runbook with: syllecta manual " + page }
 
 // eachNode makes a check of all nodes that respond from the check of one, whose text is "" if the node is fine.
 func eachNode(page string, check func(*clusterView, *cluster.NodeStatus) (text string, fails bool)) func(*clusterView) []types.Warning {

@@ -26,11 +26,11 @@ func newMetrics(registry prometheus.Registerer, w *Worker) (*metrics, error) {
 	m := &metrics{
 		attempts: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "syllecta_delivery_attempts_total",
-			Help: "Attempts to deliver an event, by result: after retry another attempt follows, failed was the last one.",
+			Help: "Attempts to deliver an event, by outcome: delivered, retry (another attempt follows), failed (it was the last) or disabled.",
 		}, []string{"outcome"}),
 		seconds: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name:    "syllecta_delivery_attempt_seconds",
-			Help:    "Time from the start of a request to the header of its response, or to its failure.",
+			Help:    "Time from the start of a delivery attempt to the header of its response, or to its failure.",
 			Buckets: attemptBuckets,
 		}),
 	}
@@ -44,7 +44,7 @@ func newMetrics(registry prometheus.Registerer, w *Worker) (*metrics, error) {
 	}
 	for _, c := range []prometheus.Collector{
 		m.attempts, m.seconds,
-		gauge("syllecta_delivery_in_flight", "Attempts in flight.", func(t *term) float64 { return float64(t.pool.inFlight()) }),
+		gauge("syllecta_delivery_in_flight", "Delivery attempts in flight.", func(t *term) float64 { return float64(t.pool.inFlight()) }),
 		gauge("syllecta_delivery_lag_seconds", "How long the oldest due event has been waiting, on the leader.", (*term).lagSeconds),
 		gauge("syllecta_delivery_breakers_open", "Destinations whose circuit breaker is not closed, on the leader.",
 			func(t *term) float64 { return float64(t.breakersOpen()) }),

@@ -1,6 +1,7 @@
 # Alerts for Prometheus. Scrape each cluster as one job, and name this file under rule_files.
 #
 # The alert SyllectaDiskLow is the warning disk_low, about which `syllecta doctor` says more.
+# `syllecta manual URL` prints the page of a runbook_url without a network.
 # The severity says when a person must look: page is now, ticket is tomorrow.
 # Fit the thresholds of SlowDisk, SlowCommits, LocksFailing and InvalidSignatures to your machines and traffic.
 groups:

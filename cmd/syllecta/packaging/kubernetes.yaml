@@ -134,7 +134,7 @@ spec:
             httpGet: {path: /readyz, port: https, scheme: HTTPS}
             periodSeconds: 2
             timeoutSeconds: 2
-          # See tasks/sizing.md in the manual. Processor time has no limit, because a throttled leader loses its leadership.
+          # See `syllecta manual tasks/sizing.md`. CPU time has no limit, because a throttled leader loses its leadership.
           resources:
             requests: {cpu: "1", memory: 2Gi}
             limits: {memory: 2Gi}

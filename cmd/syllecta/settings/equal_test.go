@@ -55,11 +55,11 @@ func TestEqualSettingsCompareByMeaning(t *testing.T) {
 
 func TestManualListsTheEqualSettings(t *testing.T) {
 	t.Parallel()
-	text, err := os.ReadFile("../../../docs/SETTINGS.md")
+	text, err := os.ReadFile("../../../docs/reference/settings.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, section, _ := strings.Cut(string(text), "# Equal settings\n")
+	_, section, _ := strings.Cut(string(text), "must be equal on all nodes")
 	section, _, _ = strings.Cut(section, "\n#")
 	for _, s := range table {
 		if listed := strings.Contains(section, "`"+s.name+"`"); listed != (s.equal != nil) {

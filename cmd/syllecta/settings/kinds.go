@@ -88,7 +88,7 @@ func parseWhole(value string, low, high int64) (int64, bool) {
 // duration is a length of time, such as 1m30s or 7d.
 func duration(name string, def, low, high time.Duration, usage string, to *time.Duration) setting {
 	return setting{name: name, unit: "duration", def: def.String(), usage: usage,
-		allowed: fmt.Sprintf("a time from %v to %v such as 1500ms or 10s", low, high),
+		allowed: fmt.Sprintf("a time from %v to %v, with a unit such as ms, s, m, h or d", low, high),
 		set: func(value string) bool {
 			d, err := input.Duration(value)
 			*to = d

@@ -47,7 +47,8 @@ func portError(err error, address, setting string) error {
 		return fmt.Errorf("port %s is already in use (%s); choose another with --%s", port, address, setting)
 	}
 	if errors.Is(err, syscall.EACCES) {
-		return fmt.Errorf("--%s: %w; a port below 1024 needs the capability CAP_NET_BIND_SERVICE: see docs/SETTINGS.md", setting, err)
+		return fmt.Errorf("--%s: %w; a port below 1024 needs the capability CAP_NET_BIND_SERVICE; "+
+			"read more with: syllecta manual SETTINGS.md#the-systemd-service", setting, err)
 	}
 	return fmt.Errorf("--%s: %w", setting, err)
 }

@@ -79,7 +79,7 @@ const (
 	envPrefix = "SYLLECTA_"
 
 	maxTTLSeconds = fsm.MaxTTLMs / 1000
-	filesTogether = "node-ca-file, node-cert-file and node-key-file are given together"
+	filesTogether = "a path (set node-ca-file, node-cert-file and node-key-file together)"
 	minDiskFloor  = 1 << 20
 	maxDiskFloor  = 1 << 50
 
@@ -108,40 +108,40 @@ var table = new(Node).table()
 // table returns every setting of `syllecta server`, in the order of its help. Each sets its field of n.
 func (n *Node) table() []setting {
 	return []setting{
-		freeText("data-dir", "directory", "", "required", "directory for this node's identity, log and snapshots", &n.Cluster.DataDir),
+		freeText("data-dir", "directory", "", "a path, which is required", "directory for this node's identity, log and snapshots", &n.Cluster.DataDir),
 		identifier("node-id", "",
-			"id of this node; none takes the one in its certificate or data directory, or a new random one", &n.Cluster.NodeID),
+			"id of this node; by default the id in its certificate or data directory, or a new random id", &n.Cluster.NodeID),
 		identifier("cluster-name", cluster.DefaultClusterName, "name of the cluster; nodes of other clusters are rejected",
 			&n.Cluster.ClusterName),
 
 		address("http-addr", "127.0.0.1:4000", false, "address on which the public HTTP API listens", &n.HTTPAddr),
 		{
-			name: "http-advertise", unit: "url", allowed: "a URL or host:port that is no wildcard",
-			usage: "where clients and other nodes reach this node's API; none takes http-addr",
+			name: "http-advertise", unit: "url", allowed: "a URL or host:port, but no wildcard address such as 0.0.0.0",
+			usage: "where clients and other nodes reach this node's API; by default http-addr",
 			set:   n.setHTTPAdvertise,
 		},
-		address("redis-addr", "", true, "address of the lock listener, which serves the lock libraries of Redis; none turns it off", &n.RedisAddr),
-		address("raft-addr", "127.0.0.1:4100", false, "address on which raft listens", &n.Cluster.RaftAddr),
-		address("raft-advertise", "", true, "where other nodes reach this node's raft; none takes raft-addr", &n.Cluster.RaftAdvertise),
+		address("redis-addr", "", true, "address of the lock listener, which serves the lock libraries of Redis; off by default", &n.RedisAddr),
+		address("raft-addr", "127.0.0.1:4100", false, "address on which Raft listens for the other nodes", &n.Cluster.RaftAddr),
+		address("raft-advertise", "", true, "where other nodes reach this node's Raft port; by default raft-addr", &n.Cluster.RaftAdvertise),
 		address("gossip-addr", "127.0.0.1:4200", true,
-			"address on which gossip listens, TCP and UDP; empty for a single node without it", &n.Cluster.GossipAddr),
-		address("gossip-advertise", "", true, "where other nodes reach this node's gossip; none takes gossip-addr",
+			"address on which gossip listens, TCP and UDP; empty for a single node without gossip", &n.Cluster.GossipAddr),
+		address("gossip-advertise", "", true, "where other nodes reach this node's gossip port; by default gossip-addr",
 			&n.Cluster.GossipAdvertise),
 
 		freeText("node-ca-file", "file", "", filesTogether,
 			"CA certificates, in PEM, that sign the certificates of this cluster's nodes", &n.Cluster.NodeCAFile),
 		freeText("node-cert-file", "file", "", filesTogether,
-			"certificate, in PEM, with which this node speaks raft; it names the cluster and the node", &n.Cluster.NodeCertFile),
+			"certificate, in PEM, for mutual TLS (mTLS) between nodes; it names the cluster and the node", &n.Cluster.NodeCertFile),
 		freeText("node-key-file", "file", "", filesTogether+", and only its owner may read it",
-			"key, in PEM, of the node's certificate", &n.Cluster.NodeKeyFile),
-		freeText("http-cert-file", "file", "", "given together with http-key-file",
-			"certificate, in PEM, of the HTTP API, which speaks TLS with it", &n.HTTPCertFile),
-		freeText("http-key-file", "file", "", "given together with http-cert-file, and only its owner may read it",
-			"key, in PEM, of the HTTP API's certificate", &n.HTTPKeyFile),
-		freeText("gossip-key-file", "file", "", "one key a line, 32 bytes in base64, and only its owner may read it",
-			"keys of gossip: the first encrypts, all of them decrypt", &n.Cluster.GossipKeyFile),
+			"private key, in PEM, of the node's certificate", &n.Cluster.NodeKeyFile),
+		freeText("http-cert-file", "file", "", "a path, set together with http-key-file",
+			"TLS certificate, in PEM, with which the API serves HTTPS", &n.HTTPCertFile),
+		freeText("http-key-file", "file", "", "a path, set together with http-cert-file, and only its owner may read it",
+			"private key, in PEM, of the HTTP API's certificate", &n.HTTPKeyFile),
+		freeText("gossip-key-file", "file", "", "a file that only its owner can read, with one key of 32 bytes in base64 per line",
+			"encryption keys for gossip: the first encrypts, all of them decrypt", &n.Cluster.GossipKeyFile),
 		toggle("allow-public-plaintext",
-			"let HTTP, the lock listener and raft without certificate, and gossip without key, listen outside loopback", &n.AllowPublicPlaintext),
+			"let HTTP, the lock listener, Raft and gossip listen outside loopback without encryption", &n.AllowPublicPlaintext),
 
 		toggle("bootstrap", "create a new cluster with this node alone, unless the data directory has one; others may join it", &n.Bootstrap),
 		integer("bootstrap-expect", "nodes", 0, 0, cluster.MaxBootstrapExpect,
@@ -149,7 +149,7 @@ func (n *Node) table() []setting {
 		{
 			name: "join", unit: "host:port", list: true, set: n.setJoin,
 			allowed: "a host or IP address, a colon and a port; several are repeated or separated by commas",
-			usage:   "raft addresses of other nodes, through which this one finds the cluster; its own is ignored",
+			usage:   "raft addresses of other nodes, through which this one finds the cluster; the node ignores its own address",
 		},
 		toggle("non-voter", "join as a non-voter, which has all data and never votes", &n.Cluster.NonVoter),
 		equal(timeOf(&n.Cluster.PromoteAfter), duration("promote-after", cluster.DefaultPromoteAfter, 100*time.Millisecond, time.Hour,
@@ -157,7 +157,7 @@ func (n *Node) table() []setting {
 		integer("max-feature-level", "level", 0, 0, fsm.MaxFeatureLevel,
 			"highest feature level to which the cluster may rise, so that an upgrade can be undone; 0 is no limit", &n.Cluster.MaxFeatureLevel),
 
-		freeText("backup-dir", "directory", "", "a path", "directory for scheduled backups; without it and backup-url there are none",
+		freeText("backup-dir", "directory", "", "a path", "directory for scheduled backups; the node makes backups only with this setting or backup-url",
 			&n.Cluster.BackupDir),
 		{
 			name: "backup-url", unit: "url", set: n.setBackupURL, shown: shownIf(bucket.Parse),
@@ -168,14 +168,15 @@ func (n *Node) table() []setting {
 		integer("backup-keep", "backups", cluster.DefaultBackupKeep, 1, 10_000, "number of backups to keep; the oldest are deleted",
 			&n.Cluster.BackupKeep),
 		integer("backup-keep-bytes", "bytes", 0, 0, 1<<50,
-			"limit of all backups in backup-dir together, of which the newest always stays; 0 lets them take as much of the data's disk as they leave free",
+			"largest total size of the backups in backup-dir, but the newest always stays; "+
+				"with 0, backups on the data's disk use at most half of the space that the data leaves",
 			&n.Cluster.BackupKeepBytes),
 		toggle("backup-bucket-rotates", "delete no backup in the bucket, because a lifecycle rule does that", &n.Cluster.BackupBucketRotates),
 		toggle("backup-compress", "compress scheduled backups with zstd", &n.Cluster.BackupCompress),
 		{
 			name: "backup-encrypt-to", unit: "key", list: true, set: n.setBackupRecipients, shown: shownIf(parseRecipients),
 			allowed: "a public key of age, as age-keygen -y prints it, and never a secret key; several are repeated or separated by commas",
-			usage:   "recipient to which scheduled backups are encrypted; without any they are plain",
+			usage:   "recipient to which scheduled backups are encrypted; without a recipient, backups are not encrypted",
 		},
 		{
 			name: "backup-recipients-file", unit: "file", set: n.setBackupRecipientsFile, shown: shownUnlessIdentity,
@@ -185,27 +186,28 @@ func (n *Node) table() []setting {
 		{
 			name: "s3-endpoint", unit: "url", set: n.setS3Endpoint, shown: shownIf(bucket.ParseEndpoint),
 			allowed: "a URL of http or https without a user or a path",
-			usage:   "address of the store that has the bucket; none takes AWS_ENDPOINT_URL_S3 or AWS_ENDPOINT_URL, and then AWS",
+			usage:   "address of the store that has the bucket; by default AWS_ENDPOINT_URL_S3 or AWS_ENDPOINT_URL, or else AWS",
 		},
-		freeText("s3-region", "region", "", "a name, as eu-central-1",
-			"region of the bucket; none takes AWS_REGION or AWS_DEFAULT_REGION, and then asks the store", &n.S3.Region),
+		freeText("s3-region", "region", "", "a name, such as eu-central-1",
+			"region of the bucket; by default AWS_REGION or AWS_DEFAULT_REGION, or else the node asks the store", &n.S3.Region),
 		toggle("s3-instance-role",
-			"if no variable or file has keys for the bucket, get those of the role of this machine, container or pod", &n.S3.InstanceRole),
+			"if no variable or file has credentials for the bucket, use the IAM role of this machine, container or pod", &n.S3.InstanceRole),
 
-		freeText("secrets-dir", "directory", "", "admin-token-file and kek-file win over it",
+		freeText("secrets-dir", "directory", "", "a path, which admin-token-file and kek-file override",
 			"directory with the files admin-token and kek; with bootstrap the node creates them, and api-key for a first tenant", &n.SecretsDir),
-		freeText("admin-token-file", "file", "", "only its owner may read it, at least 16 bytes inside",
+		freeText("admin-token-file", "file", "", "a file of at least 16 bytes that only its owner can read",
 			"file with the token of the admin API; without one that API is off", &n.AdminTokenFile),
-		freeText("operator-token-file", "file", "", "only its owner may read it, at least 16 bytes inside",
+		freeText("operator-token-file", "file", "", "a file of at least 16 bytes that only its owner can read",
 			"file with a read-only token for doctor, cluster status and the Cluster page", &n.OperatorTokenFile),
 		freeText("kek-file", "file", "",
-			"lines of an id, a colon and 32 bytes in base64, the same on all nodes, and only its owner may read it",
-			"key-encryption keys for webhooks: the first encrypts, all of them decrypt; none keeps no secrets and no payloads", &n.KEKFile),
+			"a file that is the same on all nodes and that only its owner can read, with an id, a colon and 32 bytes in base64 per line",
+			"key-encryption keys for webhooks: the first encrypts, all of them decrypt; without them, the node stores no secrets or payloads",
+			&n.KEKFile),
 		{
 			name: "callback-allow-cidr", unit: "cidr", list: true, set: n.setCallbackAllowCIDR, equal: setOf(&n.CallbackAllowCIDR),
-			allowed: "an address, a slash and a length, as 10.1.0.0/16; several are repeated or separated by commas",
+			allowed: "an address, a slash and a length, such as 10.1.0.0/16; several are repeated or separated by commas",
 			usage: "private addresses to which events may be delivered, on every port and also without TLS; " +
-				"without any, events go to public addresses by https only",
+				"by default, events go only to public addresses over HTTPS, which prevents SSRF",
 		},
 		{
 			name: "callback-ports", unit: "port", list: true, def: "443", set: n.setCallbackPorts, equal: setOf(&n.CallbackPorts),
@@ -214,18 +216,18 @@ func (n *Node) table() []setting {
 		},
 		{
 			name: "callback-proxy", unit: "url", set: n.setCallbackProxy, shown: shownProxy, equal: n.hasCallbackProxy,
-			allowed: "a URL of http or https without a path, as http://user:password@10.0.0.5:3128, with %xx for special characters of the password",
+			allowed: "a URL of http or https without a path, such as http://user:password@10.0.0.5:3128, with %xx for special characters of the password",
 			usage:   "HTTP proxy through which all deliveries go, and requests for PayPal's certificates; HTTP_PROXY is ignored",
 		},
-		freeText("callback-proxy-password-file", "file", "", "only its owner may read it",
+		freeText("callback-proxy-password-file", "file", "", "a file that only its owner can read",
 			"file with the password of the user in callback-proxy", &n.CallbackProxyPasswordFile),
 		equal(valueOf(&n.CallbackProxyResolves), toggle("callback-proxy-resolves",
 			"send callback-proxy the names of destinations instead of checked addresses; the proxy must then refuse private addresses",
 			&n.CallbackProxyResolves)),
 		equal(valueOf(&n.KeepLoopbackAnswers), toggle("keep-loopback-answers",
-			"show tenants what destinations on this machine respond to failed attempts: for development", &n.KeepLoopbackAnswers)),
+			"for development: show tenants the error responses of destinations on this machine", &n.KeepLoopbackAnswers)),
 		equal(valueOf(&n.Cluster.HoldDeliveries), toggle("hold-deliveries",
-			"hold all deliveries of events while this node leads: for drills", &n.Cluster.HoldDeliveries)),
+			"hold all deliveries of events while this node leads, such as in a restore drill", &n.Cluster.HoldDeliveries)),
 		equal(valueOf(&n.API.MaxRecordBodyBytes), withAlias("IDEMPOTENCY_MAX_RECORD_BODY_BYTES",
 			integer("max-record-body-bytes", "bytes", api.DefaultMaxRecordBodyBytes, 1, fsm.MaxBodyBytes, "largest body that a record may have",
 				&n.API.MaxRecordBodyBytes))),
@@ -241,12 +243,12 @@ func (n *Node) table() []setting {
 		equal(timeOf(&n.API.RequestTimeout), duration("request-timeout", api.DefaultRequestTimeout, 100*time.Millisecond, 5*time.Minute,
 			"longest time that a request may take, without the time that it asks to wait", &n.API.RequestTimeout)),
 		integer("max-connections", "connections", api.DefaultMaxConnections, 1, 1_000_000,
-			"HTTP connections served at the same time; one address has three quarters of them at most", &n.API.MaxConnections),
+			"HTTP connections served at the same time; one client address may use three quarters of them", &n.API.MaxConnections),
 		integer("failed-auth-per-second", "requests", api.DefaultFailedAuthPerSecond, 0, maxRequestRate,
-			"requests with wrong credentials that one address may send in a second, in a burst five times as many; 0 sets no limit",
+			"requests with wrong credentials that one address may send per second, and five times as many in a burst; 0 sets no limit",
 			&n.API.FailedAuthPerSecond),
 		integer("requests-per-address", "requests", 0, 0, maxRequestRate,
-			"requests that one address may send in a second, in a burst twice as many; 0 sets no limit", &n.API.RequestsPerAddress),
+			"rate limit of one client address, in requests per second, and twice as many in a burst; 0 sets no limit", &n.API.RequestsPerAddress),
 		{
 			name: "backoffice", unit: "bool", def: "true", allowed: "true or false", choices: []string{"true", "false"}, boolean: true,
 			usage: "serve the Backoffice, the web pages of this node; it needs an admin token", set: n.setBackoffice,
@@ -254,11 +256,11 @@ func (n *Node) table() []setting {
 		{
 			name: "public-url", unit: "url", set: n.setPublicURL, equal: n.publicURL,
 			allowed: "a URL of http or https with a host and without a path: the cluster needs a host name or a port of its own",
-			usage:   "address at which people and providers reach the cluster, as behind a proxy; none takes that of each request",
+			usage:   "address at which people and providers reach the cluster, such as a load balancer's; by default the host of each request",
 		},
 		{
 			name: "trusted-proxies", unit: "cidr", list: true, set: n.setTrustedProxies,
-			allowed: "an address or a range, as 10.0.0.5 or 10.1.0.0/16, but not all addresses; several are repeated or separated by commas",
+			allowed: "an address or a range, such as 10.0.0.5 or 10.1.0.0/16, but not all addresses; several are repeated or separated by commas",
 			usage:   "proxies whose X-Forwarded-For names the client, for the audit log and the limits per address",
 		},
 		equal(timeOf(&n.API.SessionIdle), duration("session-idle", api.DefaultSessionIdle, time.Minute, 12*time.Hour,
@@ -280,7 +282,7 @@ func (n *Node) table() []setting {
 		integer("disk-free-floor-bytes", "bytes", cluster.DefaultDiskFreeFloor, minDiskFloor, maxDiskFloor,
 			"free disk space below which the node refuses claims and webhooks", &n.Cluster.DiskFreeFloor),
 		integer("memory-limit-bytes", "bytes", 0, 0, maxMemoryLimit,
-			"memory budget: at 80 % of it the node refuses claims and webhooks; 0 leaves it to cgroup, rlimit and machine", &n.MemoryLimit),
+			"memory budget, at 80 % of which the node refuses claims and webhooks; 0 uses the limit of the cgroup, rlimit or machine", &n.MemoryLimit),
 
 		choice("log-level", "info", []string{"debug", "info", "warn", "error"}, "least severe message that is logged", &n.LogLevel),
 		choice("log-format", "auto", []string{"auto", "text", "json"},

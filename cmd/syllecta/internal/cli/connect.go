@@ -73,7 +73,7 @@ func (f *AdminFlags) AddServers(flags *pflag.FlagSet) {
 	flags.StringSliceVar(&f.servers, "server", nil,
 		"`url` or host:port of any node, several separated by commas (default this machine's node, or "+DefaultServer+") [SYLLECTA_SERVER]")
 	flags.StringVar(&f.caFile, "ca-file", "",
-		"`file` with the CAs, in PEM, that alone may sign a node's certificate; none takes the system's [SYLLECTA_CA_FILE]")
+		"`file` with the CAs, in PEM, that alone may sign a node's certificate; by default the system's CAs [SYLLECTA_CA_FILE]")
 }
 
 // AdminClient returns a client with the admin token.

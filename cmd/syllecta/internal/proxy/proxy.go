@@ -55,7 +55,7 @@ func New(c *client.Client, config Config) (*Proxy, error) {
 			Name: "syllecta_proxy_requests_total", Help: "Requests that have ended, by outcome and status code.",
 		}, []string{"outcome", "code"}),
 		inFlight: prometheus.NewGauge(prometheus.GaugeOpts{
-			Name: "syllecta_proxy_requests_in_flight", Help: "Requests that are running, with streams and WebSockets.",
+			Name: "syllecta_proxy_requests_in_flight", Help: "Requests that are running, including streams and WebSockets.",
 		}),
 	}
 	p.transport = newTransport(p.tls)

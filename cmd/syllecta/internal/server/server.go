@@ -358,7 +358,7 @@ func buildGauge(b Build) prometheus.Collector {
 func expiryGauge(certificate *onDemand[tls.Certificate]) prometheus.Collector {
 	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "syllecta_http_certificate_expiry_timestamp_seconds",
-		Help: "When the certificate of the HTTP API expires, in Unix time.",
+		Help: "When the certificate of the HTTP API expires, in Unix seconds; absent without TLS.",
 	}, func() float64 { return float64(certificate.current().Leaf.NotAfter.Unix()) })
 }
 

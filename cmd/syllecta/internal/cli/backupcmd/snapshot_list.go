@@ -17,10 +17,10 @@ import (
 type storeFlags struct{ bucket.Options }
 
 func (s *storeFlags) addTo(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&s.Endpoint, "s3-endpoint", "", "`url` of the store that has the bucket; none is AWS [AWS_ENDPOINT_URL]")
-	cmd.Flags().StringVar(&s.Region, "s3-region", "", "`region` of the bucket; none asks the store [AWS_REGION]")
+	cmd.Flags().StringVar(&s.Endpoint, "s3-endpoint", "", "`url` of the store that has the bucket; by default AWS [AWS_ENDPOINT_URL]")
+	cmd.Flags().StringVar(&s.Region, "s3-region", "", "`region` of the bucket; by default the command asks the store [AWS_REGION]")
 	cmd.Flags().BoolVar(&s.InstanceRole, "s3-instance-role", false,
-		"if no AWS variable or file has keys for the bucket, get those of the role of this machine, container or pod")
+		"if no AWS variable or file has credentials for the bucket, use the IAM role of this machine, container or pod")
 }
 
 // check refuses a URL of the wrong form without repeating it, because it may contain a password.

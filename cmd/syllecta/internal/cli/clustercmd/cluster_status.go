@@ -238,7 +238,7 @@ func leaderless(v *types.Cluster, needed int) string {
 	answering := 0
 	for _, m := range v.Nodes {
 		if m.Reachable && m.NodeReport != nil && m.Superseded {
-			return "no leader: a recovered cluster has superseded this one; see emergencies/two-clusters.md in the manual"
+			return "no leader: a recovered cluster has superseded this one; read the runbook with: syllecta manual emergencies/two-clusters.md"
 		}
 		if m.Voter && m.Reachable {
 			answering++

@@ -27,7 +27,7 @@ of them must be ready. It exits with 0 or 1, as the health check of a container 
   syllecta ready --wait 30s --server https://10.0.0.11:4000 --ca-file tls/ca.pem`,
 	}
 	f.AddServers(cmd.Flags())
-	cmd.Flags().DurationVar(&wait, "wait", 0, "longest `time` to wait, such as 30s; none asks once")
+	cmd.Flags().DurationVar(&wait, "wait", 0, "longest `time` to wait, such as 30s; by default the command asks once")
 	cmd.RunE = cli.Verb(func(cmd *cobra.Command, _ []string) error {
 		if wait < 0 {
 			return cli.UsageErrorf("--wait: %s is not allowed; it must be a time such as 30s", wait)

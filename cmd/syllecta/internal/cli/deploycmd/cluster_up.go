@@ -115,7 +115,7 @@ var (
 
 func (f *bundleFlags) addTo(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.StringVar(&f.dir.dir, "dir", "tls", "`directory` with the cluster's CA and secrets, as of \"tls init\"; the first run creates it")
+	flags.StringVar(&f.dir.dir, "dir", "tls", "`directory` with the cluster's CA and secrets, as \"tls init\" writes it; the first run creates it")
 	flags.StringVar(&f.followers, "followers", "",
 		"`mode` of new nodes: redirect, or forward for clients that follow no redirects (default redirect; up keeps a cluster's mode)")
 	flags.BoolVar(&f.dir.renew, "renew", false, "replace the certificates of the nodes by new ones")

@@ -159,7 +159,7 @@ func newKEKRewrap(t *cli.Terminal) *cobra.Command {
 		Short: "Encrypt all data keys under the current key-encryption key",
 		Long: "Encrypt the data keys of all tenants under the current key-encryption key: the first one of the leader's file.\n" +
 			"If a node that responds lacks the key, the command names that node and changes nothing.\n\n" +
-			"When it is done, nothing in the cluster needs the others. Backups made before do: keep the old keys for as long as\n" +
+			"When it is done, the cluster no longer needs the old keys. Earlier backups do: keep the old keys for as long as\n" +
 			"one of those may be restored.",
 		Example: `  syllecta kek rewrap
   syllecta kek rewrap --json`,

@@ -78,8 +78,8 @@ func (f *eventFilter) addTo(cmd *cobra.Command, allowed []string) {
 		return
 	}
 	flags.StringVar(&f.status, "status", "", "`status` of the events: "+words.OneOf(allowed))
-	flags.StringVar(&f.From, "from", "", "`instant` from which on they arrived, such as \"2026-11-30 12:00\" (UTC) or 1h for an hour ago, or first day")
-	flags.StringVar(&f.To, "to", "", "`instant` before which they arrived, or last day (UTC)")
+	flags.StringVar(&f.From, "from", "", "`instant` since which the events arrived, such as \"2026-11-30 12:00\" (UTC) or 1h for an hour ago, or first day")
+	flags.StringVar(&f.To, "to", "", "`instant` before which the events arrived, or last day (UTC)")
 	cli.OfferChoices(cmd, "status", allowed)
 	cli.CompleteFlag(cmd, "from", cobra.NoFileCompletions)
 	cli.CompleteFlag(cmd, "to", cobra.NoFileCompletions)
@@ -133,7 +133,7 @@ func newEventsList(f *cli.TenantFlags) *cobra.Command {
 	filter.addTo(cmd, eventStatuses)
 	cmd.Flags().IntVar(&limit, "limit", defaultEventsLimit, "largest `number` of events")
 	idPrefix := cmd.Flags().String("id-prefix", "", "`text` with which the event's id, or the provider's, begins")
-	cmd.Flags().StringVar(&cursor, "cursor", "", "`cursor` that the list before ended with")
+	cmd.Flags().StringVar(&cursor, "cursor", "", "`cursor` with which the previous list ended")
 	cli.CompleteFlag(cmd, "cursor", cobra.NoFileCompletions)
 	cmd.RunE = f.ForTenant(func(ctx context.Context, c *client.Client, _ []string) error {
 		if err := filter.check(cmd, eventStatuses); err != nil {

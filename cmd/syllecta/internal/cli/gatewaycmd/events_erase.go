@@ -29,7 +29,7 @@ func newEventsErase(f *cli.TenantFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "erase [EVENT...]",
 		Short: "Delete the payloads of events for good, and keep their resends duplicates",
-		Long: "Delete the payloads, headers and answers of events, also in their copies for other destinations. An erased event is\n" +
+		Long: "Delete the payloads, headers and responses of events, also in their copies for other destinations. An erased event is\n" +
 			"never delivered again, and the provider's resend stays a duplicate. Name the events, or describe them with flags;\n" +
 			"--type '*' selects all. The command asks first, unless --yes is given. After an interruption, run it again.",
 		Example: `  syllecta events erase evt_0000000000001c9n6bq1v3k2fg --tenant shop

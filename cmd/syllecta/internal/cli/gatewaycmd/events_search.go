@@ -29,7 +29,7 @@ func newEventsSearch(f *cli.TenantFlags) *cobra.Command {
 	}
 	filter.addTo(cmd, eventStatuses)
 	cmd.Flags().IntVar(&limit, "limit", defaultEventsLimit, "largest `number` of events")
-	cmd.Flags().StringVar(&search.Cursor, "cursor", "", "`cursor` that the search before ended with")
+	cmd.Flags().StringVar(&search.Cursor, "cursor", "", "`cursor` with which the previous search ended")
 	cmd.Flags().BoolVar(&search.Raw, "raw", false, "search masked values, too; needs the admin token or the policy raw_debug_window")
 	cli.CompleteFlag(cmd, "cursor", cobra.NoFileCompletions)
 	cmd.RunE = f.ForTenant(func(ctx context.Context, c *client.Client, args []string) error {

@@ -248,7 +248,7 @@ func newSourceDisable(f *cli.TenantFlags) *cobra.Command {
 		Use:   "disable SOURCE",
 		Short: "Pause the deliveries of a source",
 		Long: "Pause the deliveries of a source. The cluster still accepts its events, and holds them until the source is enabled\n" +
-			"again. Both verbs act on all its destinations.",
+			"again. Disabling and enabling act on all its destinations.",
 		Example: `  syllecta source disable stripe --tenant shop
   syllecta source disable stripe --tenant shop --json`,
 		Args:              cobra.ExactArgs(1),

@@ -16,7 +16,7 @@ func newLogStore(t *cli.Terminal) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "log-store",
 		Short: "Convert the log of a stopped node",
-		Long: "Convert the log of a stopped node from one kind into another: see --log-store of the server verb.\n\n" +
+		Long: "Convert the log of a stopped node from one kind into another: see --log-store of syllecta server.\n\n" +
 			"Members of a cluster may keep their logs in different ways.",
 		Example: `  syllecta log-store convert --data-dir /var/lib/syllecta --to wal
   syllecta log-store convert --data-dir /var/lib/syllecta --to boltdb`,

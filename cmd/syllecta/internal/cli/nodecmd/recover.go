@@ -60,7 +60,7 @@ func newRecover(t *cli.Terminal, version string) *cobra.Command {
 	flags.StringVar(&f.config, "config", "", "TOML `file` with the settings of the node")
 	settings.AddFlags(cmd, "data-dir", "node-ca-file", "node-cert-file", "node-key-file")
 	flags.StringArrayVar(&f.peers, "peer", nil,
-		"`ID=HOST:PORT` of a voter of the recovered cluster, with its raft address; two at most; none is this node alone")
+		"`ID=HOST:PORT` of a voter of the recovered cluster, with its raft address; two at most; by default this node alone")
 	flags.BoolVar(&f.yes, "yes", false, "recover, at the next start of the node")
 	flags.BoolVar(&f.abandonLiving, "abandon-living-members", false,
 		"recover although other members respond: the new cluster lacks what they acknowledged without this node")

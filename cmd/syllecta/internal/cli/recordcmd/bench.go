@@ -89,7 +89,7 @@ func (f *benchFlags) addTo(cmd *cobra.Command) {
 		"TTL of the records, in `seconds` (default the time of the run and five minutes)")
 	flags.StringVar(&o.Scope, "scope", "bench", "scope of the keys")
 	flags.StringVar(&f.apiKeyFile, "api-key-file", "",
-		"`file` with an API key [SYLLECTA_API_KEY with the key itself]; none makes one with the admin token")
+		"`file` with an API key [SYLLECTA_API_KEY with the key itself]; by default, bench creates a key with the admin token")
 	f.AdminFlags.AddTo(cmd)
 }
 

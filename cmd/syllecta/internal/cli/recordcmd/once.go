@@ -29,8 +29,8 @@ func newOnce(t *cli.Terminal) *cobra.Command {
 200 KB of its output. Every later call prints that output and exits with that code.
 
 If the command fails, or its output cannot be written, the next call runs it again. If the machine
-dies, the next call runs it when the lease has expired. SYLLECTA_FENCE gives the command a number
-that rises with each lock.
+dies, the next call runs it when the lease has expired. SYLLECTA_FENCE gives the command a fencing
+token: a number that rises with each lock.
 
 Before the key is free, all processes of the command get SIGTERM, and SIGKILL after 10 s or before
 the lease expires. Those that a successful command leaves running live on. Outside Linux the signals
@@ -40,8 +40,8 @@ After a failure or a crash, the next call first runs the shell command of --reco
 out what happened, and exits with:
   0    the work is done: the output of --reconcile is saved, and the command does not run
   119  nothing happened, for certain: the command runs
-With any other code the doubt stays, and the command does not run. SYLLECTA_EARLIER_ATTEMPT_AT tells
---reconcile when the earlier attempt began, if the cluster knows.
+With any other code the outcome stays unknown, and the command does not run.
+SYLLECTA_EARLIER_ATTEMPT_AT tells --reconcile when the earlier attempt began, if the cluster knows.
 
 Exit codes, beside those of the command:
   75   another call still holds the lock, or no leader responds: try again

@@ -41,7 +41,7 @@ func newProxy(t *cli.Terminal) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "proxy --upstream URL --scope SCOPE --principal-header NAME [flags]",
 		Short: "Give an unchanged HTTP service the header Idempotency-Key",
-		Long: `Stands in front of an HTTP service. Of all requests with the same Idempotency-Key and principal, the
+		Long: `Run a reverse proxy for an HTTP service. Of all requests with the same Idempotency-Key and principal, the
 service gets one, with the header Syllecta-Fence. The others get its response. All other requests,
 streams and WebSockets pass through.
 

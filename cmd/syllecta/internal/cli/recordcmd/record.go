@@ -132,7 +132,7 @@ func newRecordComplete(f *cli.TenantFlags) *cobra.Command {
 		Args: cobra.ExactArgs(2),
 	}
 	addState(cmd, &state, "if-state", ifStateUsage, "locked", "absent")
-	cmd.Flags().StringVar(&file, "body-file", "", "`file` with the result as JSON, - for standard input; none saves null")
+	cmd.Flags().StringVar(&file, "body-file", "", "`file` with the result as JSON, - for standard input; by default the result is null")
 	cmd.Flags().Int64Var(&result.Status, "status", http.StatusOK, "HTTP `status` of the result")
 	cmd.RunE = f.ForTenant(func(ctx context.Context, c *client.Client, args []string) (err error) {
 		if err := cli.InRange("status", result.Status, 100, 599); err != nil {

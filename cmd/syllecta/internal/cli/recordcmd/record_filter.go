@@ -15,8 +15,8 @@ import (
 // addRecordFilter adds the flags that select records by time, saved status and takeover.
 func addRecordFilter(cmd *cobra.Command, query *types.LockQuery) {
 	flags := cmd.Flags()
-	flags.StringVar(&query.Since, "since", "", "`instant` from which on they were saved or locked, such as \"2026-11-30 12:00\" (UTC) or 1h for an hour ago, or first day")
-	flags.StringVar(&query.Until, "until", "", "`instant` before which they were saved or locked, or last day (UTC)")
+	flags.StringVar(&query.Since, "since", "", "`instant` since which the records were saved or locked, such as \"2026-11-30 12:00\" (UTC) or 1h for an hour ago, or first day")
+	flags.StringVar(&query.Until, "until", "", "`instant` before which the records were saved or locked, or last day (UTC)")
 	flags.StringVar(&query.Status, "status", "", "saved `status` of the results: 402, 4xx, 400-499, or 400+ for 400 and above")
 	flags.BoolVar(&query.TakenOver, "taken-over", false, "only records whose lock was taken over, so that the work may have run twice")
 	for _, name := range []string{"since", "until", "status"} {

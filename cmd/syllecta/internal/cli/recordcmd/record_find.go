@@ -26,7 +26,7 @@ func newRecordFind(f *cli.TenantFlags) *cobra.Command {
   syllecta record find order-2001 --api-key-file key --scope orders --json`,
 		Args: cobra.ExactArgs(1),
 	}
-	cmd.Flags().StringVar(&scope, "scope", "", "`name` of a scope; none searches all of them")
+	cmd.Flags().StringVar(&scope, "scope", "", "`name` of a scope; by default all scopes")
 	cmd.RunE = f.ForTenant(func(ctx context.Context, c *client.Client, args []string) error {
 		key := args[0]
 		if key == "" {

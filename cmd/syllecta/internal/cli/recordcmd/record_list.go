@@ -17,7 +17,7 @@ const defaultRecordsLimit, maxRecordsLimit = 100, 1_000
 
 func addPaging(cmd *cobra.Command, things string, limit *int64, cursor *string) {
 	cmd.Flags().Int64Var(limit, "limit", defaultRecordsLimit, "largest `number` of "+things)
-	cmd.Flags().StringVar(cursor, "cursor", "", "`cursor` that the list before ended with")
+	cmd.Flags().StringVar(cursor, "cursor", "", "`cursor` with which the previous list ended")
 }
 
 // printPage prints a table, and how to get the next page if there is a cursor.
@@ -41,7 +41,7 @@ func newRecordList(f *cli.TenantFlags) *cobra.Command {
   syllecta record list --tenant shop --scope charges --since 24h --status 400+ --json`,
 	}
 	addState(cmd, &query.State, "state", "`state` of the records", "locked", "completed", "any")
-	cmd.Flags().StringVar(&query.Scope, "scope", "", "`name` of a scope; none lists all of them")
+	cmd.Flags().StringVar(&query.Scope, "scope", "", "`name` of a scope; by default all scopes")
 	cmd.Flags().StringVar(&query.Prefix, "prefix", "", "`text` with which the keys begin")
 	cmd.Flags().StringVar(&query.Key, "key", "", "one `key`, in any scope")
 	cmd.Flags().StringVar(&query.IdempotencyKey, "idempotency-key", "", "`header` for which the middleware has stored the records")

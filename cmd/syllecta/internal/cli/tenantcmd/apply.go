@@ -31,9 +31,9 @@ func newApply(t *cli.Terminal) *cobra.Command {
   name = "checkout"
   secret = { env = "SHOP_API_KEY" }   # or { file = "shop.key" }; from syllecta key generate
 
-The fields are those of the API, and docs/SETUP.md lists them. A second run changes nothing. Nothing is
-deleted or revoked: what the file's plans and tenants have beyond the file is listed, and stays as it is.
-If the file has faults, the command names their lines, changes nothing, and exits with 2.`,
+The fields are those of the API, and "syllecta manual SETUP.md" lists them. A second run changes nothing.
+Nothing is deleted or revoked: if the file's plans and tenants have more than the file names, the command lists that.
+If the file has errors, the command names their lines, changes nothing, and exits with 2.`,
 		Example: `  syllecta apply setup.toml --dry-run
   syllecta apply setup.toml`,
 		Args: cobra.ExactArgs(1),

@@ -32,7 +32,7 @@ func newBackoffice(t *cli.Terminal) *cobra.Command {
 		Example: `  syllecta backoffice --open
   syllecta backoffice --tenant shop --scope events:read --name anna`,
 	}
-	f.AddTo(cmd, "`slug` of the tenant whose pages the link opens; none opens all pages")
+	f.AddTo(cmd, "`slug` of the tenant whose pages the link opens; by default it opens all pages")
 	flags := cmd.Flags()
 	flags.BoolVar(&open, "open", false, "open the link in this machine's browser")
 	flags.StringVar(&link.Name, "name", "", "who the link is for, as the audit log shows it")

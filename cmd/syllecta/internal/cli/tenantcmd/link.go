@@ -23,7 +23,7 @@ func newLink(t *cli.Terminal) *cobra.Command {
   syllecta link revoke lnk_2Qx…`,
 	}
 	f := cli.NewTenantFlags(t)
-	f.AddTo(cmd, "`slug` of the tenant whose links are meant; none means all links")
+	f.AddTo(cmd, "`slug` of the tenant that has the links; by default all links")
 	cmd.AddCommand(newLinkList(f), newLinkRevoke(f))
 	return cmd
 }

@@ -32,7 +32,7 @@ func newPlan(t *cli.Terminal) *cobra.Command {
 		Short: "Create, change and delete plans",
 		Long: "Create, change and delete plans. A plan sets the limits of its tenants. A change takes effect at once, on every\n" +
 			"node.\n\n" +
-			"Two are built in: unlimited, which every tenant without another one has and which never changes, and starter,\n" +
+			"Two plans are built in: unlimited, which is the default and never changes, and starter,\n" +
 			"an example to change or to copy.",
 		Example: `  syllecta plan set gold --monthly-claims 1000000 --requests-per-second 200
   syllecta tenant update shop --plan gold

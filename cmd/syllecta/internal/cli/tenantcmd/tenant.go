@@ -60,7 +60,7 @@ func newTenantCreate(f *cli.AdminFlags) *cobra.Command {
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions, // the slug is a new one
 	}
-	cmd.Flags().StringVar(&spec.Name, "name", "", "name for people")
+	cmd.Flags().StringVar(&spec.Name, "name", "", "display name of the tenant")
 	cmd.Flags().StringVar(&spec.Plan, "plan", "", "`name` of its plan (default "+unlimitedPlan+")")
 	cmd.Flags().Int64Var(&spec.MonthlyClaims, "monthly-claims", 0, monthlyClaimsUsage)
 	cmd.Flags().StringVar(&spec.PayloadPolicy, "payload-policy", "",
@@ -138,8 +138,8 @@ func newTenantUpdate(f *cli.AdminFlags) *cobra.Command {
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cli.CompleteFirst(cli.CompleteTenants(f)),
 	}
-	cmd.Flags().StringVar(&name, "name", "", "name for people")
-	cmd.Flags().StringVar(&plan, "plan", "", "`name` of its plan; "+unlimitedPlan+" takes away the one it has")
+	cmd.Flags().StringVar(&name, "name", "", "display name of the tenant")
+	cmd.Flags().StringVar(&plan, "plan", "", "`name` of its plan; "+unlimitedPlan+" removes the plan's limits")
 	cmd.Flags().Int64Var(&monthlyClaims, "monthly-claims", 0, monthlyClaimsUsage)
 	cmd.Flags().StringVar(&policy, "payload-policy", "",
 		"what is kept of an event's payload after its delivery: "+words.OneOf(payloadPolicies))

@@ -41,7 +41,7 @@ Days and months are those of UTC.`,
   syllecta usage --from 2026-11-01 --to 2026-11-30 --json
   syllecta usage --api-key-file key`,
 	}
-	f.AddTo(cmd, "`slug` of a tenant; none shows all of them")
+	f.AddTo(cmd, "`slug` of a tenant; by default all tenants")
 	flags := cmd.Flags()
 	flags.StringVar(&f.days.From, "from", "", "first `day`, such as 2026-11-01, or 7d for a week ago")
 	flags.StringVar(&f.days.To, "to", "", "last `day`, such as 2026-11-30 or yesterday")

@@ -109,8 +109,8 @@ func (r *Rollout) checkIdentities() error {
 	}
 	hadCluster := r.has(clusterIDFile) || ca != nil && !r.has(FoundersFile)
 	if setUp := r.where(func(h *Host) bool { return h.SetUp }); hadCluster && len(setUp) > 0 {
-		return fmt.Errorf("no machine has the cluster's data, although %s is set up to keep it in %s; mount the disks, or see "+
-			"emergencies/all-nodes-lost.md in the manual", setUp[0].Login, setUp[0].DataDir)
+		return fmt.Errorf("no machine has the cluster's data, although %s is set up to keep it in %s; mount the disks, or "+
+			"read the runbook with: syllecta manual emergencies/all-nodes-lost.md", setUp[0].Login, setUp[0].DataDir)
 	}
 	if absent := r.Dir.Others(r.Hosts); len(absent) > 0 {
 		return fmt.Errorf("none of these machines has a cluster, but %s also has the nodes %s, which may have one; name their machines, too, "+

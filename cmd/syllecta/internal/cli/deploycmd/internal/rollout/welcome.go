@@ -57,7 +57,8 @@ func (r *Rollout) welcome(ctx context.Context) error {
 	r.done("%d of %s healthy, led by %s", view.HealthyVoters, cli.Count(view.Voters, "voter"), view.LeaderID)
 	if kept, _ := os.ReadFile(r.Dir.Path(clusterIDFile)); strings.TrimSpace(string(kept)) != view.ClusterID {
 		if len(kept) > 0 {
-			r.Term.Note("the cluster has another id than at the last run; unless you recovered or rebuilt it, see emergencies/started-empty.md")
+			r.Term.Note("the cluster has another id than at the last run; unless you recovered or rebuilt it, " +
+				"read the runbook with: syllecta manual emergencies/started-empty.md")
 		}
 		if err := r.save(clusterIDFile, view.ClusterID); err != nil {
 			return fmt.Errorf("saving the cluster's id: %w", err)

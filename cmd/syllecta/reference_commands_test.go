@@ -1,0 +1,154 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/cmd/syllecta/settings"
+)
+
+const commandsIntro = "# All commands\n\n" +
+	"This page lists every command and flag of the command line (CLI). Each command prints the same text with `--help`.\n"
+
+func commandsPage(t *testing.T) string {
+	t.Helper()
+	root := newRoot(&cli.Terminal{Env: func(string) string { return "" }})
+	root.InitDefaultCompletionCmd()
+	root.InitDefaultVersionFlag()
+	p := commandWriter{t: t, uses: map[string]int{}}
+	commands := commandsFrom(root)
+	var common []string
+	for _, cmd := range commands {
+		for _, f := range visibleFlags(cmd.LocalFlags()) {
+			row := p.flagRow(f)
+			if p.uses[row]++; p.uses[row] == commonFlagUses {
+				common = append(common, row)
+			}
+		}
+	}
+	for _, cmd := range commands {
+		p.command(cmd)
+	}
+	text := strings.ReplaceAll(p.String(), "syllecta:"+version, "syllecta:VERSION") // a new version does not make the page stale
+	return commandsIntro + text + "\n## Common flags\n\nEach command above says which of these flags it takes.\n" + flagsHead + strings.Join(common, "")
+}
+
+// commonFlagUses is the number of commands from which a flag is described only once, so that a search does not find all of them.
+const commonFlagUses = 8
+
+var flagsHead = tableHead("Flag", "Meaning")
+
+type commandWriter struct {
+	strings.Builder
+	t    *testing.T
+	uses map[string]int // by the flag's row
+}
+
+func (p *commandWriter) command(cmd *cobra.Command) {
+	level := "##"
+	if cmd.HasParent() && cmd.Parent().HasParent() {
+		level = "###"
+	}
+	fmt.Fprintf(p, "\n%s %s\n\n%s\n", level, cmd.CommandPath(), description(cmp.Or(cmd.Long, cmd.Short+".")))
+	if cmd.HasAvailableSubCommands() {
+		p.WriteString(tableHead("Command", "Purpose"))
+		for _, sub := range subcommands(cmd) {
+			p.WriteString(tableRow(commandLink(sub), sentence(sub.Short)))
+		}
+	} else {
+		fmt.Fprintf(p, "\nUsage: `%s`\n", cmd.UseLine())
+	}
+	if cmd.HasExample() {
+		fmt.Fprintf(p, "\n```sh\n%s\n```\n", indent.ReplaceAllString(cmd.Example, ""))
+	}
+	var rows, common, ofNode []string
+	for _, f := range slices.Concat(visibleFlags(cmd.LocalFlags()), visibleFlags(cmd.InheritedFlags())) {
+		switch row := p.flagRow(f); {
+		case cmd.HasSubCommands() && cmd.HasParent(): // each subcommand lists the flags of its group
+		case settings.IsFlag(f):
+			ofNode = append(ofNode, fmt.Sprintf("[`--%s`](settings.md#%[1]s)", f.Name))
+		case p.uses[row] >= commonFlagUses:
+			common = append(common, "`--"+f.Name+"`")
+		default:
+			rows = append(rows, row)
+		}
+	}
+	if rows != nil {
+		p.WriteString(flagsHead + strings.Join(rows, ""))
+	}
+	if common != nil {
+		fmt.Fprintf(p, "\n[Common flags](#common-flags): %s.\n", strings.Join(common, ", "))
+	}
+	if ofNode != nil {
+		fmt.Fprintf(p, "\nSettings of the node:\n%s.\n", strings.Join(ofNode, ",\n"))
+	}
+}
+
+func (p *commandWriter) flagRow(f *pflag.Flag) string {
+	value, usage := pflag.UnquoteUsage(f)
+	if usage == "" {
+		p.t.Fatalf("--%s has no description", f.Name)
+	}
+	name := "`" + strings.TrimSpace("--"+f.Name+" "+value) + "`"
+	if f.Shorthand != "" {
+		name = "`-" + f.Shorthand + "`, " + name
+	}
+	usage = markdown(strings.Join(strings.Fields(usage), " ")) // no capital letter, because many begin with a literal value
+	if !slices.Contains([]string{"", "0", "0s", "false", "[]"}, f.DefValue) {
+		usage += " (default `" + strings.Trim(f.DefValue, "[]") + "`)"
+	}
+	return tableRow(name, usage)
+}
+
+var (
+	indent        = regexp.MustCompile(`(?m)^(  |\t)`)
+	indentedLines = regexp.MustCompile(`(?m)^[ \t].*(\n+[ \t].*)*`)
+	heading       = regexp.MustCompile(`(?m)^#+ `) // cobra's help for completion has some
+)
+
+// description converts a command's long help, in which indented lines are tables or examples.
+func description(text string) string {
+	var parts []string
+	blocks := indentedLines.FindAllString(text, -1)
+	for i, prose := range indentedLines.Split(text, -1) {
+		parts = append(parts, markdown(heading.ReplaceAllString(strings.TrimSpace(prose), "")))
+		if i < len(blocks) {
+			parts = append(parts, "```text\n"+indent.ReplaceAllString(blocks[i], "")+"\n```")
+		}
+	}
+	return strings.TrimSpace(strings.Join(parts, "\n\n"))
+}
+
+func commandLink(cmd *cobra.Command) string {
+	return fmt.Sprintf("[`%s`](#%s)", cmd.Name(), strings.ReplaceAll(cmd.CommandPath(), " ", "-"))
+}
+
+func subcommands(cmd *cobra.Command) []*cobra.Command {
+	return slices.DeleteFunc(slices.Clone(cmd.Commands()), func(sub *cobra.Command) bool { return !sub.IsAvailableCommand() })
+}
+
+// commandsFrom returns a command and all commands below it.
+func commandsFrom(cmd *cobra.Command) []*cobra.Command {
+	all := []*cobra.Command{cmd}
+	for _, sub := range subcommands(cmd) {
+		all = append(all, commandsFrom(sub)...)
+	}
+	return all
+}
+
+func visibleFlags(set *pflag.FlagSet) (flags []*pflag.Flag) {
+	set.VisitAll(func(f *pflag.Flag) {
+		if !f.Hidden {
+			flags = append(flags, f)
+		}
+	})
+	return flags
+}

@@ -1,0 +1,193 @@
+package main
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"io"
+	"io/fs"
+	"maps"
+	"net/http"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+const metricsIntro = "# All metrics\n\n" +
+	"Each node serves these Prometheus metrics at `/metrics`, together with the standard `go_*` and `process_*` metrics.\n" +
+	"[Monitor a cluster](../tasks/monitor.md#set-up-alerts-and-a-dashboard) sets up scraping, alerts and a dashboard.\n" +
+	"A series with labels may be absent until it has counted something.\n"
+
+// metricSections are the parts of the page. A metric belongs to the first part that matches its name after "syllecta_".
+var metricSections = []struct{ heading, pattern, note string }{
+	{"Request metrics", "http_(request|in_flight|rate)",
+		"Each operation of a batch counts under its own route, and the batch itself under `route=\"/v1/batch\"`. Leave that route out when\n" +
+			"you add up requests."},
+	{"Record and lock metrics", "fsm_(record|locks)|lock_",
+		"The commands of the [lock listener](../tasks/lock-listener.md#watch-it) count in the request metrics, under `route=\"lock-listener\"`."},
+	{"Webhook metrics", "webhook_|deliver|fsm_events|kek_",
+		"Only the leader delivers events, so the gauges `syllecta_delivery_*` are 0 on followers. Every node reports the same\n" +
+			"`syllecta_fsm_events_*`, so do not add those up."},
+	{"Raft metrics", "raft_|proposer_|fsm_", "The proposer is the leader's queue of writes. Its metrics change only while the node leads."},
+	{"Disk, memory and CPU metrics", "disk_|store_|memory_|process_|scrub_|snapshot_", ""},
+	{"Backup metrics", "backup", "A node has these metrics only if it makes [scheduled backups](../tasks/backup.md)."},
+	{"Proxy metrics", "proxy_", "[`syllecta proxy`](../PROXY.md#metrics) serves these metrics at the address in `--metrics-listen`. Nodes do not have them."},
+	{"Cluster health metrics", "", ""},
+}
+
+func metricsPage(t *testing.T) string {
+	t.Helper()
+	metrics := declaredMetrics(t)
+	var b strings.Builder
+	for _, section := range metricSections {
+		b.WriteString("\n## " + strings.TrimSpace(section.heading+"\n\n"+section.note) + "\n" + tableHead("Name", "Type", "Labels", "Meaning"))
+		belongs := regexp.MustCompile("^syllecta_(" + section.pattern + ")")
+		for _, name := range slices.Sorted(maps.Keys(metrics)) {
+			if m := metrics[name]; belongs.MatchString(name) {
+				b.WriteString(tableRow("`"+name+"`", m.kind, m.labelsCell(), markdown(m.help)))
+				delete(metrics, name)
+			}
+		}
+	}
+	return metricsIntro + b.String()
+}
+
+// TestServedMetricsAreDeclared checks the reading of the source against a running node.
+func TestServedMetricsAreDeclared(t *testing.T) {
+	t.Parallel()
+	resp, err := http.Get(startServer(t, "--backup-dir="+t.TempDir()).url + "/metrics")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	served := regexp.MustCompile(`# HELP (syllecta_\w+) (.*)\n# TYPE \w+ (\w+)`).FindAllStringSubmatch(string(text), -1)
+	if err != nil || served == nil {
+		t.Fatalf("got %q (%v)", text, err)
+	}
+	declared := declaredMetrics(t)
+	for _, s := range served {
+		if m := declared[s[1]]; m.help != s[2] || m.kind != s[3] {
+			t.Errorf("the node serves %q, but the page has %+v", s[0], m)
+		}
+	}
+}
+
+type metric struct {
+	name, kind, help string
+	labels           []string
+}
+
+func (m metric) labelsCell() string {
+	if m.labels == nil {
+		return ""
+	}
+	return "`" + strings.Join(slices.Sorted(slices.Values(m.labels)), "`, `") + "`"
+}
+
+var metricName = regexp.MustCompile(`^syllecta_\w+$`)
+
+// declaredMetrics reads the source, because a running node shows neither vectors without samples nor the metrics of features that are off.
+func declaredMetrics(t *testing.T) map[string]metric {
+	t.Helper()
+	metrics, named := map[string]metric{}, map[string]string{}
+	inspectProduct(t, func(file string, n ast.Node) {
+		if name := stringOf(n); metricName.MatchString(name) {
+			named[name] = file
+		}
+		if m := metricOf(n); metricName.MatchString(m.name) && m.help != "" && !strings.Contains(m.help, unknownText) {
+			metrics[m.name] = m
+		}
+	})
+	for name, file := range named {
+		if _, found := metrics[name]; !found {
+			t.Errorf("%s names %s, but metricOf finds no declaration with a help text", file, name)
+		}
+	}
+	return metrics
+}
+
+// metricOf reads a call of one of Prometheus's constructors. A name that is directly followed by its help, in a map or a call, is a gauge.
+func metricOf(n ast.Node) (m metric) {
+	if pair, ok := n.(*ast.KeyValueExpr); ok {
+		return metric{name: stringOf(pair.Key), kind: "gauge", help: stringOf(pair.Value)}
+	}
+	call, ok := n.(*ast.CallExpr)
+	if !ok || len(call.Args) == 0 {
+		return m
+	}
+	options, ok := call.Args[0].(*ast.CompositeLit)
+	if !ok {
+		if len(call.Args) > 1 {
+			m = metric{name: stringOf(call.Args[0]), kind: "gauge", help: stringOf(call.Args[1])}
+		}
+		return m
+	}
+	kind, ok := options.Type.(*ast.SelectorExpr)
+	if !ok || !strings.HasSuffix(kind.Sel.Name, "Opts") {
+		return m
+	}
+	m.kind = strings.ToLower(strings.TrimSuffix(kind.Sel.Name, "Opts"))
+	for _, element := range options.Elts {
+		switch field := element.(*ast.KeyValueExpr); field.Key.(*ast.Ident).Name {
+		case "Name":
+			m.name = stringOf(field.Value)
+		case "Help":
+			m.help = stringOf(field.Value)
+		case "ConstLabels":
+			for _, label := range field.Value.(*ast.CompositeLit).Elts {
+				m.labels = append(m.labels, stringOf(label.(*ast.KeyValueExpr).Key))
+			}
+		}
+	}
+	if constructor, ok := call.Fun.(*ast.SelectorExpr); ok && strings.HasSuffix(constructor.Sel.Name, "Vec") {
+		for _, label := range call.Args[1].(*ast.CompositeLit).Elts {
+			m.labels = append(m.labels, stringOf(label))
+		}
+	}
+	return m
+}
+
+// unknownText stands for an expression that is no string literal.
+const unknownText = "\x00"
+
+// stringOf returns the value of a string literal, or of a sum of such literals.
+func stringOf(n ast.Node) string {
+	switch n := n.(type) {
+	case *ast.BasicLit:
+		if text, err := strconv.Unquote(n.Value); err == nil {
+			return text
+		}
+	case *ast.BinaryExpr:
+		return stringOf(n.X) + stringOf(n.Y)
+	}
+	return unknownText
+}
+
+// inspectProduct visits the syntax of the product's Go files, for all operating systems.
+func inspectProduct(t *testing.T, visit func(file string, n ast.Node)) {
+	t.Helper()
+	for _, dir := range []string{"api", "cluster", "cmd", "fsm", "internal", "snapshot"} {
+		err := filepath.WalkDir("../../"+dir, func(file string, entry fs.DirEntry, err error) error {
+			if err == nil && slices.Contains([]string{"apidoc", "node_modules", "packaging", "testdata"}, entry.Name()) {
+				return fs.SkipDir
+			}
+			if err != nil || filepath.Ext(file) != ".go" || strings.HasSuffix(file, "_test.go") {
+				return err
+			}
+			syntax, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.SkipObjectResolution)
+			if err == nil {
+				for n := range ast.Preorder(syntax) {
+					visit(file, n)
+				}
+			}
+			return err
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}

@@ -1,0 +1,60 @@
+package main
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/syllecta/syllecta/cmd/syllecta/settings"
+)
+
+const settingsIntro = `# All settings
+
+This page lists every configuration setting of a node. A flag overrides an environment variable, which overrides a key in the TOML file.
+[Settings and limits](../SETTINGS.md) says where that file is, how to write times and sizes, and
+[which defaults differ under systemd](../SETTINGS.md#the-systemd-service).
+
+These settings [must be equal on all nodes](../SETTINGS.md#equal-settings):
+`
+
+// settingHelp splits the description of a setting's flag into the meaning, the mark of an equal setting, the allowed values, the
+// default and the variables.
+var settingHelp = regexp.MustCompile(`^(.+?)(; set it alike on all nodes)?; ([^;]+(?:; several [^;]+)?) \(default (\S+)\) \[(.+)\]$`)
+
+func settingsPage(t *testing.T) string {
+	t.Helper()
+	var cmd cobra.Command
+	cmd.Flags().SortFlags = false
+	settings.AddFlags(&cmd)
+	var (
+		b       strings.Builder
+		equal   []string
+		subject string
+	)
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		m := settingHelp.FindStringSubmatch(f.Usage)
+		if m == nil {
+			t.Fatalf("the help of --%s has an unknown form: %s", f.Name, f.Usage)
+		}
+		meaning, mustBeEqual, allowed, def, variables := m[1], m[2] != "", m[3], m[4], m[5]
+		if next := f.Annotations["subject"][0]; next != subject {
+			subject = next
+			fmt.Fprintf(&b, "\n## %s\n", subject)
+		}
+		fmt.Fprintf(&b, "\n### %s\n\n%s\n%s\n", f.Name, sentence(meaning), sentence("value: "+allowed))
+		if mustBeEqual {
+			equal = append(equal, fmt.Sprintf("[`%s`](#%[1]s)", f.Name))
+			b.WriteString("**It must be equal on all nodes.**\n")
+		}
+		if def != "none" {
+			def = "`" + def + "`"
+		}
+		b.WriteString(tableHead("Flag", "File key", "Variable", "Default"))
+		b.WriteString(tableRow("`--"+f.Name+"`", "`"+strings.ReplaceAll(f.Name, "-", "_")+"`", markdown(variables), def))
+	})
+	return settingsIntro + strings.Join(equal, ",\n") + ".\n" + b.String()
+}
