@@ -33,8 +33,8 @@
 // Locks are in memory. Completed records and events are in the rows of package [store], on the disk that the owner
 // supplies. A read that the disk fails panics with a [store.Failure]. Functions that return an error return that instead.
 //
-// Apply never waits for work that grows with the state, and a snapshot captures a list of pages and a view of the rows. The
-// one exception is [StartTerm], which visits every lock.
+// Most entries take a bounded amount of work, and a snapshot captures a list of pages and a view of the rows. A few steps grow with
+// the state, such as [StartTerm], which visits every lock. docs/ARCHITECTURE.md lists them all.
 //
 // # Concurrency
 //
