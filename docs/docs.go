@@ -4,7 +4,7 @@ package docs
 
 import "embed"
 
-// Pages has the manual as Markdown, without the examples and the directory internals.
+// Pages has the manual as Markdown, without the examples.
 //
-//go:embed *.md emergencies/*.md reference/*.md tasks/*.md
+//go:embed *.md emergencies/*.md internals/*.md reference/*.md tasks/*.md
 var Pages embed.FS

@@ -47,7 +47,7 @@ Exit codes, beside those of the command:
   75   another call still holds the lock, or no leader responds: try again
   125  any other failure of syllecta once`,
 		Example: `  syllecta once --scope deploy --key 2026-12-17 -- ./deploy.sh
-  syllecta once --scope invoices --key "$(date +%Y-%m)" --ttl 40d --at-most-once -- ./send.sh
+  syllecta once --scope invoices --key "$(date +%G-W%V)" --ttl 8d --at-most-once -- ./send.sh
   syllecta once --scope pay-rent --key 2026-12 --reconcile ./ask-bank.sh -- ./pay.sh`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
