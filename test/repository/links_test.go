@@ -17,6 +17,7 @@ var (
 	codeSpan      = regexp.MustCompile("`[^`\n]*`")
 	markdownLink  = regexp.MustCompile(`\]\(([^)\s]+)`)
 	markdownTitle = regexp.MustCompile(`(?m)^#+ (.*)`)
+	htmlAnchor    = regexp.MustCompile(`<a id="([^"]+)"></a>`)
 	notInAnchor   = regexp.MustCompile(`[^\pL\pN _-]`)
 	// pathFromRoot finds the URL of one of our pages, or the package or script that a command names.
 	pathFromRoot = regexp.MustCompile(`syllecta/blob/main/([\w./#-]*\w)|[\s\x60]((?:\./(?:api|cluster|cmd|fsm|snapshot|test)\b|\.ci/)[\w/-]*)`)
@@ -76,6 +77,7 @@ func TestBrokenLinksAreFound(t *testing.T) {
 	root := fstest.MapFS{
 		"api/a.md": {Data: []byte("# Claim, `save`\n## Twice\n## Twice\n```sh\n# comment\n```\n")},
 		"docs/b.md": {Data: []byte("# Here\n[a](#here) [b](../api) [c](../api/a.md#claim-save) [d](../api/a.md#twice-1) [e](https://x.example/y)\n" +
+			"<a id=\"old\"></a> [j](#old) `<a id=\"gone\"></a>`\n" +
 			"`f[T](x)` [g](#gone) ![h](gone.png) [i](../api/a.md#comment)\n```sh\ngo test ./api/... ./cmd/gone\n.ci/gone\n```\n" +
 			"https://github.com/syllecta/syllecta/blob/main/api/a.md#thrice.")},
 	}
@@ -122,7 +124,7 @@ func brokenLinks(t *testing.T, root fs.FS, file string) []string {
 	})
 }
 
-// anchorsOf names a page's headings as GitHub does: a repeated one gets a number.
+// anchorsOf names a page's headings as GitHub does: a repeated one gets a number. It adds the anchors that are written in HTML.
 func anchorsOf(page string) (anchors []string) {
 	for _, m := range markdownTitle.FindAllStringSubmatch(codeBlock.ReplaceAllString(page, ""), -1) {
 		plain := strings.ReplaceAll(notInAnchor.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-")
@@ -131,6 +133,9 @@ func anchorsOf(page string) (anchors []string) {
 			anchor = fmt.Sprintf("%s-%d", plain, n)
 		}
 		anchors = append(anchors, anchor)
+	}
+	for _, m := range htmlAnchor.FindAllStringSubmatch(codeSpan.ReplaceAllString(codeBlock.ReplaceAllString(page, ""), ""), -1) {
+		anchors = append(anchors, m[1])
 	}
 	return anchors
 }

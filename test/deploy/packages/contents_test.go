@@ -20,6 +20,7 @@ import (
 
 var (
 	inRepository = regexp.MustCompile(`^` + regexp.QuoteMeta(repository) + `/(?:blob|raw|tree)/[^/]+/(.*)`)
+	htmlAnchor   = regexp.MustCompile(`^<a id="([^"]+)">$`)
 	notInAnchor  = regexp.MustCompile(`[^\pL\pN _-]`)
 )
 
@@ -94,6 +95,10 @@ func parsePage(content []byte) (links, anchors []string) {
 			links = append(links, string(node.Destination))
 		case *ast.Image:
 			links = append(links, string(node.Destination))
+		case *ast.RawHTML:
+			if m := htmlAnchor.FindSubmatch(node.Segments.Value(content)); m != nil {
+				anchors = append(anchors, string(m[1]))
+			}
 		case *ast.Heading:
 			plain := strings.ReplaceAll(notInAnchor.ReplaceAllString(strings.ToLower(string(node.Lines().Value(content))), ""), " ", "-")
 			anchor := plain
@@ -109,11 +114,11 @@ func parsePage(content []byte) (links, anchors []string) {
 
 func TestDeadLinksAreFound(t *testing.T) {
 	const blob = repository + "/blob/v1/"
-	alive := []string{"#here", "b.md#claim-save", "b.md#twice-1", blob + "docs/c.md#there", "https://x.example/y"}
+	alive := []string{"#here", "b.md#claim-save", "b.md#twice-1", "b.md#old", blob + "docs/c.md#there", "https://x.example/y"}
 	dead := []string{"#gone", "gone.md", "b.md#comment", "../a.md", "docs/c.md", blob + "b.md", blob + "docs/c.md#gone"}
 	installed := fstest.MapFS{
 		"a.md": {Data: []byte("# Here\n`f[T](x)` [a](" + strings.Join(slices.Concat(alive, dead), ") [a](") + ") ![a][b]\n\n[b]: gone.png\n")},
-		"b.md": {Data: []byte("# Claim, `save`\n## Twice\n## Twice\n```sh\n# comment\n```\n")},
+		"b.md": {Data: []byte("# Claim, `save`\n<a id=\"old\"></a>\n## Twice\n## Twice\n```sh\n# comment\n```\n")},
 	}
 	source := fstest.MapFS{"docs/c.md": {Data: []byte("# There\n")}}
 	if got, want := deadLinks(t, installed, source, "a.md"), append(dead, "gone.png"); !slices.Equal(got, want) {
