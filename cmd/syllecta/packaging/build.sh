@@ -11,10 +11,11 @@
 #           image    image/, for `docker build`; with buildah also syllecta_VERSION_linux_ARCH.image.tar, for `docker load`
 #           wheel    syllecta-VERSION-py3-none-any.whl, the Python client; Python spells 1.2.3-rc.1 as 1.2.3rc1
 #           npm      syllecta-VERSION.tgz, the TypeScript client
+#           site     manual-html/, the manual as a site with search; the archive and the package carry it as html/, even without this word
 #
 # It needs Go 1.26. The archive and the package also need Linux, because the binary writes their manual pages.
-# The wheel needs python3 with pip, and the npm tarball needs Node 20 with npm. A client that cannot be built is left out with
-# a message, unless ONLY names it: then the build fails.
+# The wheel needs python3 with pip, and the npm tarball needs Node 20 with npm. The site needs Python 3.11 with pip.
+# A client or a site that cannot be built is left out with a message, unless ONLY names it: then the build fails.
 set -euo pipefail
 umask 022
 
@@ -27,13 +28,15 @@ command=$(dirname "$packaging")
 project=$(cd "$command/../.." && pwd)
 version=${1:-$(sed -n 's/^var version = "\(.*\)"$/\1/p' "$command/version.go")}
 architectures=${ARCH:-amd64 arm64}
-artefacts=${ONLY:-archive deb sbom image wheel npm}
+artefacts=${ONLY:-archive deb sbom image wheel npm site}
 
 # check NAME VALUE PATTERN ALLOWED
 check() { [[ $2 =~ ^($3)$ ]] || { echo "build.sh: $1: \"$2\" is not allowed; it must be $4" >&2; exit 2; }; }
 check VERSION "${*:-$version}" '[0-9]+\.[0-9]+\.[0-9]+(-[0-9A-Za-z.]+)?' 'like 0.7.0 or 0.7.0-rc.1'
 for arch in $architectures; do check ARCH "$arch" 'amd64|arm64' 'amd64 or arm64'; done
-for artefact in $artefacts; do check ONLY "$artefact" 'archive|deb|sbom|image|wheel|npm' 'archive, deb, sbom, image, wheel or npm'; done
+for artefact in $artefacts; do
+  check ONLY "$artefact" 'archive|deb|sbom|image|wheel|npm|site' 'archive, deb, sbom, image, wheel, npm or site'
+done
 
 out=$(mkdir -p "${OUT:-dist}" && cd "${OUT:-dist}" && pwd)
 work=$(mktemp -d)
@@ -80,15 +83,54 @@ docs_files() (
     find docs \( -name node_modules -o -name __pycache__ \) -prune -o -type f -print
 )
 
-# manual DIRECTORY fills it with all pages, so that they can be read without a network. The two READMEs need different names there.
-manual() {
-  local file pages=(README.md=README.md docs/README.md=CONTENTS.md LICENSE=LICENSE api/backoffice/screenshot.png=screenshot.png
+# copy_manual DIRECTORY PATTERN [SOURCE=COPY…] copies the pages outside docs, and those files of docs that match the pattern.
+# The READMEs need different names there.
+copy_manual() {
+  local file pages=("${@:3}" README.md=README.md docs/README.md=CONTENTS.md api/backoffice/screenshot.png=screenshot.png
     .github/CONTRIBUTING.md=CONTRIBUTING.md .github/SECURITY.md=SECURITY.md
     api/client/README.md=CLIENT-GO.md api/client/js/README.md=CLIENT-TYPESCRIPT.md api/client/python/README.md=CLIENT-PYTHON.md)
   while IFS= read -r file; do
-    [[ $file = docs/README.md || $file = */.* || ! -f $project/$file ]] || pages+=("$file=${file#docs/}")
+    [[ $file = docs/README.md || $file = */.* || ! $file =~ $2 || ! -f $project/$file ]] || pages+=("$file=${file#docs/}")
   done < <(docs_files)
   copy_pages "$1" "${pages[@]}"
+}
+
+# manual DIRECTORY fills it with all pages and the site, so that they can be read without a network.
+manual() {
+  copy_manual "$1" . LICENSE=LICENSE
+  [ ! -d "$work/html" ] || cp -R "$work/html" "$1"
+}
+
+# mkdocs ARGUMENT… runs the pinned MkDocs, which it installs unless the user's cache has it.
+mkdocs() {
+  local requirements=$packaging/mkdocs/requirements.txt cache fresh
+  python3 -c 'import pip, sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null ||
+    { echo 'build.sh: the site needs Python 3.11 or later with pip' >&2; exit 1; }
+  cache=${XDG_CACHE_HOME:-$HOME/.cache}/syllecta-mkdocs/$(python3 -VV | cat - "$requirements" | cksum | cut -d' ' -f1)
+  if [ ! -d "$cache/lib" ]; then
+    PIP_ROOT_USER_ACTION=ignore python3 -m pip install --quiet --disable-pip-version-check --no-deps --target "$work/lib" -r "$requirements" >&2
+    # The last move is atomic, so that a build which runs at the same time sees all files or none.
+    fresh=$(mkdir -p "$cache" && mktemp -d "$cache/XXXXXX")
+    mv "$work/lib" "$fresh"
+    mv "$fresh/lib" "$cache" 2>/dev/null || [ -d "$cache/lib" ]
+    rm -rf "$fresh"
+  fi
+  # -S hides the machine's own packages, and -B keeps the checkout unchanged.
+  PYTHONPATH=$cache/lib NO_MKDOCS_2_WARNING=1 python3 -S -B -X utf8 -m mkdocs "$@"
+}
+
+# render_site leaves out the source of the examples, which a browser would download. Links to it lead to the repository.
+render_site() {
+  copy_manual "$work/pages" '\.(md|png|svg)$'
+  PAGES=$work/pages mkdocs build --config-file "$packaging/mkdocs/mkdocs.yml" --site-dir "$work/site" >&2
+  mv "$work/site" "$work/html"
+}
+
+build_site() {
+  rm -rf "$out/manual-html"
+  [ -d "$work/html" ] || return 0
+  cp -R "$work/html" "$out/manual-html"
+  echo "build.sh: the site is at $out/manual-html/index.html" >&2
 }
 
 # stage DIRECTORY fills it with what the archive and the package have in common.
@@ -235,12 +277,21 @@ build_client() {
   }
 }
 
+if [[ $artefacts =~ archive|deb|site ]]; then
+  render_site & # in the background for the same reason as in build_client
+  wait $! || {
+    [[ ${ONLY:-} != *site* ]] || exit 1
+    echo 'build.sh: left out the site, for the reason above; the packages have the manual only as Markdown' >&2
+  }
+fi
+
 wheel=syllecta-$(python_version)-py3-none-any.whl
 tarball=syllecta-$version.tgz
 for artefact in $artefacts; do
   case $artefact in
     wheel) build_client wheel "$wheel" ;;
     npm) build_client npm "$tarball" ;;
+    site) build_site ;;
     *)
       for arch in $architectures; do
         name=syllecta_${version}_linux_$arch

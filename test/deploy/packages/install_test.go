@@ -31,7 +31,7 @@ const (
 
 func TestInstall(t *testing.T) {
 	dist := t.TempDir()
-	build := newShell(t, "OUT="+dist, "ARCH="+runtime.GOARCH, "ONLY=archive deb sbom image wheel npm")
+	build := newShell(t, "OUT="+dist, "ARCH="+runtime.GOARCH, "ONLY=archive deb sbom image wheel npm site")
 	build.run(buildScript + " " + version)
 	build.run(`cd "$OUT" && sha256sum --check SHA256SUMS`)
 	clone := commitWorkingTree(t)
@@ -67,11 +67,16 @@ func TestInstall(t *testing.T) {
 		checkClient(sh, "main.go", "go run .")
 	})
 
-	way("a machine with only Go", nil, checkBuildWithOnlyGo)
+	way("a machine with only Go", []string{"dpkg-deb"}, checkBuildWithOnlyGo)
+	way("the same bytes again", python, func(t *testing.T, sh shell) {
+		sh.with("OUT=.", "ARCH="+runtime.GOARCH, "ONLY=archive deb").run(buildScript + " " + version)
+		sh.run(`cmp {"$DIST",.}/` + stem + `.tar.gz; cmp {"$DIST",.}/` + stem + ".deb")
+	})
 	way("archive", nil, func(t *testing.T, sh shell) {
 		sh.expect("syllecta "+version+" ", archive.dir+"/syllecta version")
 		checkJob(sh, archive.dir+"/syllecta")
 		checkManual(t, archive.dir, shippedPages(t)...)
+		checkSite(t, archive.dir+"/html")
 		checkLicences(t, archive.dir)
 		checkSum(t, dist, stem+".tar.gz")
 		checkSum(t, dist, stem+".cdx.json")
@@ -83,6 +88,7 @@ func TestInstall(t *testing.T) {
 		sh.expect("syllecta "+version+" ", "usr/bin/syllecta version")
 		checkBinary(t, sh.dir+"/usr/bin/syllecta")
 		checkManual(t, sh.dir+"/usr/share/doc/syllecta", shippedPages(t)...)
+		checkSite(t, sh.dir+"/usr/share/doc/syllecta/html")
 		checkSum(t, dist, stem+".deb")
 	})
 	way("deb with its scripts", []string{"dpkg", "unshare", "systemd-sysusers"}, func(t *testing.T, sh shell) {
@@ -137,24 +143,28 @@ func TestInstall(t *testing.T) {
 	})
 }
 
-// checkBuildWithOnlyGo hides Python and Node behind programs that fail. The other packages must have the bytes of those in $DIST.
+// checkBuildWithOnlyGo hides Python and Node behind programs that fail. The other packages must equal those in $DIST, but for the site.
 func checkBuildWithOnlyGo(t *testing.T, sh shell) {
 	sh = sh.with("OUT=dist", "ARCH="+runtime.GOARCH, "ONLY=")
 	sh.run("mkdir bin; for tool in python3 node npm; do ln -s /bin/false bin/$tool; done")
 	build := "PATH=$PWD/bin:$PATH " + buildScript + " " + version
 	out := sh.run(build)
-	for _, want := range []string{"left out " + wheel, "left out " + tarball, "the wheel needs python3"} {
+	for _, want := range []string{"left out " + wheel, "left out " + tarball, "the wheel needs python3", "left out the site"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("the output lacks %q:\n%s", want, out)
 		}
 	}
 	for _, name := range []string{stem + ".tar.gz", stem + ".deb", stem + ".cdx.json"} {
 		checkSum(t, sh.dir+"/dist", name)
-		sh.run(`cmp {"$DIST",dist}/` + name)
 	}
-	for _, client := range []string{"wheel", "npm"} {
-		if out, err := sh.command("ONLY=" + client + " " + build).CombinedOutput(); err == nil {
-			t.Errorf("ONLY=%s succeeded without its tools:\n%s", client, out)
+	sh.with("stem=" + stem).run(`cmp {"$DIST",dist}/$stem.cdx.json
+		unpack() { dpkg-deb --extract "$1/$stem.deb" $2; tar -C $2 -xf "$1/$stem.tar.gz"; }
+		unpack "$DIST" with; unpack dist without
+		rm -r with/{$stem,usr/share/doc/syllecta}/html
+		diff -r with without`)
+	for _, artefact := range []string{"wheel", "npm", "site"} {
+		if out, err := sh.command("ONLY=" + artefact + " " + build).CombinedOutput(); err == nil {
+			t.Errorf("ONLY=%s succeeded without its tools:\n%s", artefact, out)
 		}
 	}
 }
