@@ -31,7 +31,7 @@ jobs:
         run: command -v buildah || .ci/install buildah
       - name: Build
         env:
-          ONLY: archive deb sbom image wheel npm # a client that is named here cannot be left out
+          ONLY: archive deb sbom image wheel npm site # a client or a site that is named here cannot be left out
         run: cmd/syllecta/packaging/build.sh
       - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         with:
