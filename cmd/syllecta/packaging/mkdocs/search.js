@@ -4,6 +4,7 @@
 {
   const SETUP = 0;
   const QUERY = 2;
+  const FILLERS = ["much", "many", "need", "want", "happen", "happens", "s", "t"]; // stop words of questions that Lunr lacks
   const wordsOf = (text) => text.toLowerCase().match(/[a-z0-9]+/g) ?? [];
   const normalize = (text) => text.toLowerCase().replaceAll("-", "_"); // a setting is a flag, a variable and a key of the file
   const stem = (word) => lunr.stemmer(new lunr.Token(word)).toString();
@@ -12,6 +13,7 @@
 
   const sections = new Map();
   let terms = []; // the stems of the question, without stop words
+  let pairs = []; // each two neighbouring stems, with stop words, so that "how many nodes" finds more than "nodes"
   let names = []; // the question's flags, metrics and error codes
 
   const setUp = (docs) => {
@@ -33,7 +35,6 @@
   // A section weighs more if the title of its page fits, if it has the words in their order, and above all if it has a name.
   const weightOf = ({ isIntroduction, literal, stems, page }) => {
     const count = (list, text) => list.filter((words) => text.includes(` ${words} `)).length;
-    const pairs = terms.slice(1).map((term, i) => `${terms[i]} ${term}`);
     return (
       (isIntroduction ? 0.4 : 1) * // undoes the theme's bonus for the top of a page
       (1 + count(terms, page) / terms.length) *
@@ -61,8 +62,9 @@
     if (message.type === SETUP) setUp(message.data.docs);
     if (message.type !== QUERY) return;
     const words = wordsOf(message.data);
-    const keywords = words.filter((word) => lunr.stopWordFilter(word));
+    const keywords = words.filter((word) => lunr.stopWordFilter(word) && !FILLERS.includes(word));
     terms = (keywords.length > 0 ? keywords : words).map(stem);
+    pairs = words.slice(1).map((word, i) => `${stem(words[i])} ${stem(word)}`);
     names = (message.data.match(/--\w[\w-]*|\w+_\w+|^\w+-[\w-]+$/g) ?? []).map((name) => normalize(name.replace(/^--/, "")));
     message.data = terms.join(" ");
   });
