@@ -53,7 +53,8 @@ func TestInstall(t *testing.T) {
 	// The slowest way comes first, so that the others run beside it.
 	way("go install", nil, func(t *testing.T, sh shell) {
 		sh = withGoModulesFrom(sh, clone)
-		sh.run(`export GOBIN=$PWD; ` + documented(t, "README.md", "go install "))
+		sh.run(`GOBIN=$PWD/published go install github.com/syllecta/syllecta/cmd/syllecta@latest; published/syllecta version`)
+		sh.run(`export GOBIN=$PWD; cd "$CHECKOUT"; ` + documented(t, "README.md", "go install "))
 		checkBinary(t, sh.dir+"/syllecta")
 	})
 	way("go get", nil, func(t *testing.T, sh shell) {
