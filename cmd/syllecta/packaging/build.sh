@@ -87,7 +87,7 @@ docs_files() (
 # The READMEs need different names there.
 copy_manual() {
   local file pages=("${@:3}" README.md=README.md docs/README.md=CONTENTS.md api/backoffice/screenshot.png=screenshot.png
-    .github/CONTRIBUTING.md=CONTRIBUTING.md .github/SECURITY.md=SECURITY.md
+    .github/CONTRIBUTING.md=CONTRIBUTING.md .github/SECURITY.md=SECURITY.md test/bench/README.md=BENCHMARKS.md
     api/client/README.md=CLIENT-GO.md api/client/js/README.md=CLIENT-TYPESCRIPT.md api/client/python/README.md=CLIENT-PYTHON.md)
   while IFS= read -r file; do
     [[ $file = docs/README.md || $file = */.* || ! $file =~ $2 || ! -f $project/$file ]] || pages+=("$file=${file#docs/}")

@@ -55,6 +55,7 @@ extra:
 nav:
   - Overview: README.md
   - Tutorial: TUTORIAL.md
+  - Concepts: CONCEPTS.md
   - Examples:
       - All examples: examples/README.md
       - examples/checkout-go/README.md
@@ -95,6 +96,7 @@ nav:
       - ERASURE.md
       - OPERATIONS.md
   - Emergencies:
+      - Troubleshooting: emergencies/README.md
       - emergencies/node-down.md
       - emergencies/replace-node.md
       - emergencies/cloned-machine.md
@@ -114,6 +116,9 @@ nav:
       - emergencies/kek-missing.md
   - Reference:
       - API.md
+      - reference/commands.md
+      - reference/settings.md
+      - reference/metrics.md
       - SETTINGS.md
       - PERFORMANCE.md
   - Releases:
@@ -123,5 +128,10 @@ nav:
   - Contribute:
       - CONTRIBUTING.md
       - ARCHITECTURE.md
+      - internals/clients.md
+      - internals/webhooks.md
+      - internals/storage.md
+      - internals/failures.md
       - TESTING.md
+      - BENCHMARKS.md
   - All pages: CONTENTS.md
