@@ -4,19 +4,21 @@ Python-Markdown, the default, breaks lists that are indented by fewer than four 
 MkDocs still gets the tree of each page, from which it makes the table of contents and checks the links.
 """
 
+from collections.abc import Iterable
 from xml.etree import ElementTree
 
 import pygments
-from markdown import Extension
+from markdown import Extension, Markdown
 from markdown_it import MarkdownIt
 from mdit_py_plugins.anchors import anchors_plugin
+from mkdocs.config.defaults import MkDocsConfig
 from mkdocs.exceptions import PluginError
 from pygments.formatters import HtmlFormatter
 from pygments.lexers import get_lexer_by_name
 from pygments.util import ClassNotFound
 
 
-def highlight(code, language, _attributes):
+def highlight(code: str, language: str, _attributes: str) -> str:
     try:
         spans = pygments.highlight(code, get_lexer_by_name(language, stripnl=False), HtmlFormatter(nowrap=True))
     except ClassNotFound:
@@ -27,7 +29,7 @@ def highlight(code, language, _attributes):
 parser = MarkdownIt("commonmark", {"highlight": highlight}).enable(["table", "strikethrough"]).use(anchors_plugin, max_level=6)
 
 
-def parse(lines):
+def parse(lines: Iterable[str]) -> ElementTree.ElementTree:
     html = parser.render("\n".join(lines))
     try:
         root = ElementTree.fromstring(f"<div>{html}</div>")
@@ -44,13 +46,13 @@ def parse(lines):
 
 
 class GitHubMarkdown(Extension):
-    def extendMarkdown(self, md):
-        md.parser.parseDocument = parse
+    def extendMarkdown(self, md: Markdown) -> None:
+        md.parser.parseDocument = parse  # type: ignore[method-assign]
         for name in ("normalize_whitespace", "fenced_code_block", "html_block"):
             md.preprocessors.deregister(name)
         for name in ("inline", "prettify"):
             md.treeprocessors.deregister(name)
 
 
-def on_config(config):
-    config.markdown_extensions.append(GitHubMarkdown())
+def on_config(config: MkDocsConfig) -> None:
+    config.markdown_extensions.append(GitHubMarkdown())  # type: ignore[arg-type]  # MkDocs passes objects on, too
