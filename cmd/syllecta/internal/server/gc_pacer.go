@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"os"
 	"regexp"
-	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
 	"sync"
@@ -25,9 +24,13 @@ const (
 	minGCRoom = 64 << 20
 	// minLiveBytes is the size assumed before the first collection. It is Go's own least heap.
 	minLiveBytes = 4 << 20
-	// gcInterval is how often the pacer reads the limits; gcStep is the least change of GOGC, in percent, that it applies.
-	gcInterval = time.Second
-	gcStep     = 10
+	// gcInterval is how often the pacer checks the heap. The live heap can grow tenfold within a second, as when a node replays its
+	// log, and the percentage for the small heap would then allow ten times the garbage.
+	gcInterval = 50 * time.Millisecond
+	// gcStep is the least change of GOGC, in percent, that the pacer applies.
+	gcStep = 10
+	// budgetInterval is how often the pacer reads the limits of the process.
+	budgetInterval = time.Second
 )
 
 // gcMetrics selects Go's metrics of CPU time: the total, and that of garbage collection.
@@ -44,39 +47,48 @@ func startGCPacer(budget *memoryBudget, log *slog.Logger) (stop func()) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var pacing sync.WaitGroup
-	pacing.Go(func() { paceGC(ctx, budget, time.Tick(gcInterval), gogc == "") })
+	pacing.Go(func() { paceGC(ctx, budget, time.Tick(budgetInterval), gogc == "") })
 	return func() {
 		cancel()
 		pacing.Wait()
 	}
 }
 
-// paceGC sets GOGC after each collection. The live heap can grow tenfold between two ticks, as when a node replays its log, and the
-// percentage for the small heap would then allow ten times the garbage.
-func paceGC(ctx context.Context, budget *memoryBudget, ticks <-chan time.Time, setsGOGC bool) {
-	current, collected := 0, nextCollection()
+func paceGC(ctx context.Context, budget *memoryBudget, budgetTicks <-chan time.Time, setsGOGC bool) {
+	pacer, heapTicks := gcPacer{}, time.Tick(gcInterval)
 	for {
-		if percent := gcPercent(heapSizes()); setsGOGC && changed(current, percent) {
-			debug.SetGCPercent(percent)
-			current = percent
+		if setsGOGC && pacer.follow(heapSizes()) {
+			debug.SetGCPercent(pacer.percent)
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-collected:
-			collected = nextCollection()
-		case <-ticks:
+		case <-heapTicks:
+		case <-budgetTicks:
 			budget.refresh()
 		}
 	}
 }
 
-// nextCollection returns a channel that is closed after the next garbage collection.
-func nextCollection() <-chan struct{} {
-	collected := make(chan struct{})
-	// An object with a pointer never shares its allocation with another, which could keep it alive.
-	runtime.AddCleanup(new(*byte), func(c chan struct{}) { close(c) }, collected)
-	return collected
+// gcPacer is the GOGC in force, and the live heap of the last collection that was seen.
+type gcPacer struct {
+	percent int
+	live    uint64
+}
+
+// follow reports whether it has changed the percentage. It decides once for each collection, because the scannable bytes include all
+// garbage since then. That garbage would otherwise postpone its own collection.
+func (p *gcPacer) follow(live, scannable uint64) bool {
+	if p.percent > 0 && live == p.live {
+		return false
+	}
+	p.live = live
+	percent := gcPercent(live, scannable)
+	if !changed(p.percent, percent) {
+		return false
+	}
+	p.percent = percent
+	return true
 }
 
 // changed reports whether the new percentage differs enough. Setting it stops the process for a moment.
@@ -91,7 +103,7 @@ func gcPercent(live, scannable uint64) int {
 	return int(max(1, room*100/live))
 }
 
-// heapSizes returns the live heap and the part of it that may hold pointers, as of the last collection.
+// heapSizes returns the live heap as of the last collection, and the bytes of the present heap that may hold pointers.
 func heapSizes() (live, scannable uint64) {
 	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/heap:bytes"}}
 	metrics.Read(samples)

@@ -43,6 +43,20 @@ func TestGCPercentSettles(t *testing.T) {
 	}
 }
 
+func TestGarbageDoesNotPostponeItsCollection(t *testing.T) {
+	t.Parallel()
+	var p gcPacer
+	for _, step := range []struct {
+		liveMB, scannableMB uint64
+		want                int
+	}{{0, 0, 1600}, {128, 8, 50}, {128, 40, 50}, {128, 120, 50}, {160, 40, 100}} {
+		before := p.percent
+		if set := p.follow(step.liveMB<<20, step.scannableMB<<20); p.percent != step.want || set != (before != step.want) {
+			t.Errorf("%+v: %d %%, changed: %t", step, p.percent, set)
+		}
+	}
+}
+
 func TestHeapSizes(t *testing.T) {
 	t.Parallel()
 	runtime.GC()
@@ -52,7 +66,7 @@ func TestHeapSizes(t *testing.T) {
 }
 
 // The test changes the collector of the process, so it does not run in parallel.
-func TestGCPercentFollowsAGrowingHeapBetweenTicks(t *testing.T) {
+func TestGCPercentFollowsAGrowingHeapBetweenBudgetTicks(t *testing.T) {
 	before := debug.SetGCPercent(1)
 	var pacing sync.WaitGroup
 	t.Cleanup(func() {
