@@ -19,7 +19,7 @@ func (r *round) thinLevel0() {
 	levels, err := r.pebble.SSTables()
 	r.must("list the tables", err)
 	surplus := min(len(levels[0])-keptInLevel0, maxCompacted) // a scrub may be waiting for the round
-	for _, t := range levels[0] { // the oldest comes first
+	for _, t := range levels[0] {                             // the oldest comes first
 		if surplus <= 0 || r.full { // a request may flush
 			return
 		}
