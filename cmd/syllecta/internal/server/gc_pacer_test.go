@@ -4,10 +4,9 @@ import (
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
-	"sync"
 	"testing"
-
-	"github.com/syllecta/syllecta/test/testcluster"
+	"testing/synctest"
+	"time"
 )
 
 func TestGCPercent(t *testing.T) {
@@ -67,26 +66,23 @@ func TestHeapSizes(t *testing.T) {
 
 // The test changes the collector of the process, so it does not run in parallel.
 func TestGCPercentFollowsAGrowingHeapBetweenBudgetTicks(t *testing.T) {
-	before := debug.SetGCPercent(1)
-	var pacing sync.WaitGroup
-	t.Cleanup(func() {
-		pacing.Wait()
-		debug.SetGCPercent(before)
+	defer debug.SetGCPercent(debug.SetGCPercent(100))
+	synctest.Test(t, func(t *testing.T) {
+		percentSoonAfterCollection := func() uint64 {
+			runtime.GC()
+			time.Sleep(100 * time.Millisecond) // of the bubble's clock
+			sample := []metrics.Sample{{Name: "/gc/gogc:percent"}}
+			metrics.Read(sample)
+			return sample[0].Value.Uint64()
+		}
+		go paceGC(t.Context(), nil, nil, true)
+		if percent := percentSoonAfterCollection(); percent <= 100 {
+			t.Fatalf("GOGC is %d for a small heap", percent)
+		}
+		replayed := make([]byte, 2*minGCRoom)
+		if percent := percentSoonAfterCollection(); percent >= 100 {
+			t.Errorf("GOGC is still %d for a large heap", percent)
+		}
+		runtime.KeepAlive(replayed)
 	})
-	percentAfterCollection := func() uint64 {
-		runtime.GC()
-		sample := []metrics.Sample{{Name: "/gc/gogc:percent"}}
-		metrics.Read(sample)
-		return sample[0].Value.Uint64()
-	}
-	runtime.GC()
-	pacing.Go(func() { paceGC(t.Context(), nil, nil, true) })
-	if !testcluster.Holds(func() bool { return percentAfterCollection() > 100 }) {
-		t.Fatalf("GOGC is %d for a small heap", percentAfterCollection())
-	}
-	replayed := make([]byte, 2*minGCRoom)
-	if !testcluster.Holds(func() bool { return percentAfterCollection() < 100 }) {
-		t.Errorf("GOGC is still %d for a large heap", percentAfterCollection())
-	}
-	runtime.KeepAlive(replayed)
 }
