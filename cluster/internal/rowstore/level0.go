@@ -13,14 +13,15 @@ import (
 const keptInLevel0 = 250
 
 // thinLevel0 moves old tables down from level 0, which usually writes nothing. Large rows arrive in the order of their keys, so their
-// tables overlap no other, and Pebble (2.1.7) lets them pile up. At its limit it would first merge the few new key rows with the next
-// level after every flush, which doubles the bytes that a node writes.
+// tables overlap no other, and Pebble (2.1.7) lets them pile up. At its limit, Pebble would merge the few new key rows with the next
+// level after every flush, instead of after every sixth.
 func (r *round) thinLevel0() {
 	levels, err := r.pebble.SSTables()
 	r.must("list the tables", err)
-	surplus := min(len(levels[0])-keptInLevel0, maxCompacted) // a scrub may be waiting for the round
-	for _, t := range levels[0] {                             // the oldest comes first
-		if surplus <= 0 || r.full { // a request may flush
+	// The moves of one round are limited, because a scrub may be waiting for the round.
+	surplus := min(len(levels[0])-keptInLevel0, maxCompacted)
+	for _, t := range levels[0] { // the oldest table comes first
+		if surplus <= 0 || r.full { // a move may cause a flush, which needs free space
 			return
 		}
 		overlaps := func(other pebble.SSTableInfo) bool {
