@@ -120,7 +120,7 @@ func TestInstall(t *testing.T) {
 		checkSum(t, dist, wheel)
 	})
 	way("pip from git", python, func(t *testing.T, sh shell) {
-		sh.run(venv + activate + withRepository(documented(t, pythonReadme, `python3 -m pip install "git+`), clone))
+		sh.run(venv + activate + documented(t, pythonReadme, `python3 -m pip install "git+`))
 		checkPython(sh)
 	})
 	way("pip from a checkout", python, func(t *testing.T, sh shell) {
@@ -139,7 +139,7 @@ func TestInstall(t *testing.T) {
 	})
 	way("pnpm from git", node, func(t *testing.T, sh shell) {
 		sh.run(project + `pnpm() { npx --yes ` + pnpm + ` "$@" --store-dir "$PWD/store" --config.cache-dir="$PWD/cache"; }; ` +
-			withRepository(documented(t, jsReadme, "pnpm add "), clone))
+			documented(t, jsReadme, "pnpm add "))
 		checkTypeScript(sh)
 	})
 }

@@ -85,11 +85,6 @@ func withVersion(command, version string) string {
 	return regexp.MustCompile(`\d+\.\d+\.\d+`).ReplaceAllLiteralString(command, version)
 }
 
-// withRepository replaces the public repository by a local one.
-func withRepository(command, clone string) string {
-	return strings.NewReplacer(repository+".git", "file://"+clone, repository, "file://"+clone).Replace(command)
-}
-
 func read(t *testing.T, path string) string {
 	t.Helper()
 	content, err := os.ReadFile(path)
