@@ -76,6 +76,61 @@ func wantStoredState(t *testing.T, m *fsm.Machine) {
 		wantStoredFilter(t, m)
 		wantStoredDeletion(t, m)
 	}
+	if m.Directory().HasLevel(fsm.Level7) {
+		wantStoredCache(t, m)
+		wantStoredOutage(t, m)
+	}
+}
+
+// cacheTenant is in the files from feature level 7 on.
+const cacheTenant fsm.TenantID = 5
+
+// storedEvents returns the events of one of cacheTenant's sources, oldest first.
+func storedEvents(m *fsm.Machine, source string) []*fsm.Event {
+	log := m.EventLog()
+	defer log.Close()
+	events := log.List(fsm.EventQuery{Tenant: cacheTenant, Provider: "generic", Limit: 20}).Events
+	slices.Reverse(events)
+	return slices.DeleteFunc(events, func(e *fsm.Event) bool { return e.SourceName != source })
+}
+
+// wantStoredCache checks that all delivered events are there, and that only the oldest have lost their payloads.
+func wantStoredCache(t *testing.T, m *fsm.Machine) {
+	t.Helper()
+	var hasPayload []bool
+	for _, e := range storedEvents(m, "cached") {
+		hasPayload = append(hasPayload, len(m.Event(cacheTenant, e.ID).Payload) > 0)
+	}
+	if want := []bool{false, false, false, false, false, false, true, true}; !slices.Equal(hasPayload, want) {
+		t.Errorf("the events have payloads: %v, want %v", hasPayload, want)
+	}
+}
+
+// wantStoredOutage checks that the attempts in an outage have used no retry, and that the removed destination's event was ignored.
+func wantStoredOutage(t *testing.T, m *fsm.Machine) {
+	t.Helper()
+	var got []string
+	for _, e := range storedEvents(m, "down") {
+		got = append(got, fmt.Sprintf("%s: %s, attempted: %v, retries used: %d", e.Destination, e.Status, e.Attempts > 0, e.ScheduleAttempts))
+	}
+	want := []string{"default: queued, attempted: true, retries used: 0", "removed: ignored, attempted: false, retries used: 0"}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// wantDeclineKnown takes the declined lock over, once its lease of a second has expired.
+func wantDeclineKnown(t *testing.T, n *Node) {
+	t.Helper()
+	takeover := claim(fsm.RecordID{Tenant: cacheTenant, Scope: "s", Key: "declined"}, "other")
+	var r fsm.Result
+	waitFor(t, "the takeover of the declined lock", func() bool {
+		r = mustPropose(t, n, takeover)
+		return r.Outcome == fsm.Granted
+	})
+	if !r.EarlierDeclined {
+		t.Errorf("the takeover does not know of the decline: %+v", r)
+	}
 }
 
 // The files have these tenants from feature level 6 on.
@@ -191,6 +246,9 @@ func wantStoredService(t *testing.T, n *Node, dir string, was *fsm.Directory) {
 	}
 	if was.HasLevel(fsm.Level6) {
 		wantDeletionFinished(t, n)
+	}
+	if was.HasLevel(fsm.Level7) {
+		wantDeclineKnown(t, n)
 	}
 	if entries, _ := n.AuditLog(told.AuditSeq-1, 1); len(entries) != 1 || hex.EncodeToString(entries[0].Hash[:]) != told.AuditHash {
 		t.Errorf("audit entry %d: %+v", told.AuditSeq, entries)

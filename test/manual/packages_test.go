@@ -25,6 +25,7 @@ const (
 	releasedPackage = "syllecta-0.6.0.deb"
 )
 
+// release is the last one whose unit overrode the settings file, so its package has the hardest upgrade.
 const release = testcluster.Release9b7e554
 
 var (

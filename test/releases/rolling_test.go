@@ -23,6 +23,9 @@ func upgradeAndGoBack(t *testing.T, release version) {
 	if release.level >= 6 {
 		s.addJobsOfLevel6(t)
 	}
+	if release.level >= 7 {
+		s.addJobsOfLevel7(t)
+	}
 	stop := s.load(t)
 	s.lead(t, 2)
 	s.progress(t)

@@ -22,7 +22,7 @@ import (
 var archives embed.FS
 
 // Releases are the commits that have an archive, oldest first. The first one's data moves only by a backup.
-var Releases = []string{"581cd29", "55f02ef", "50d1910", "9b7e554"}
+var Releases = []string{"581cd29", "55f02ef", "50d1910", "9b7e554", "1dc4285"}
 
 // Directories are the names of the data directories of each release.
 var Directories = []string{"wal-log", "wal-snapshot", "boltdb-log", "boltdb-snapshot"}

@@ -18,6 +18,7 @@ const (
 	Release55f02ef Release = "55f02ef8892d3ad15bdd34fb1d2a541cfbd8ae1b"
 	Release50d1910 Release = "50d1910c5bd946376bdac7974ebf38c703b52095" // 0.5.0
 	Release9b7e554 Release = "9b7e554d3d66e9aab0cab1293374367573b1ab19" // 0.6.0
+	Release1dc4285 Release = "1dc428589e0625126667f22376216ad11c25edf5" // 0.7.0
 )
 
 // ErrNoHistory means that the source came as an archive or a shallow clone.
