@@ -169,7 +169,7 @@ func (c *Client) poll(ctx context.Context, r *claimRequest) (Claim, error) {
 		}
 		if other, ok := err.(otherRequestsLock); ok {
 			if claim, err = (Claim{RetryAfter: maxPoll}), nil; time.Since(began) >= r.wait {
-				return Claim{}, other.error
+				return Claim{}, r.explainMismatch(other.error)
 			}
 		}
 		if err != nil || claim.RetryAfter == 0 || time.Since(began) >= r.wait {

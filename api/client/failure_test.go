@@ -176,3 +176,34 @@ func TestALockThatIsGivenBackKeepsTheDecline(t *testing.T) {
 		t.Errorf("the other card got %v", err)
 	}
 }
+
+func TestARefusalOfAnotherCardNamesTheRemedy(t *testing.T) {
+	t.Parallel()
+	fake := clienttest.NewCluster(t)
+	pay := func(card string, failure error, options ...client.ClaimOption) error {
+		return failWith(t, fake.Client, failure, append(options, client.Fingerprint(card), findsNothing(nil), client.Wait(0))...)
+	}
+	_ = pay("visa", io.EOF)
+	if err := pay("amex", nil, client.ReconcileOthers()); err == nil || strings.Contains(err.Error(), "ReconcileOthers") {
+		t.Errorf("with the option: got %v, want a refusal without advice", err)
+	}
+	for _, state := range []string{"locked", "lapsed"} {
+		err := pay("amex", nil)
+		problem, ok := err.(*client.Error)
+		if !ok || problem.Code != "fingerprint_mismatch" || !strings.Contains(err.Error(), "add ReconcileOthers") {
+			t.Errorf("%s: got %v", state, err)
+		}
+		fake.Advance(time.Minute)
+	}
+}
+
+func TestAKeyThatAParseErrorHasBlockedNamesTheRemedy(t *testing.T) {
+	t.Parallel()
+	fake := clienttest.NewCluster(t)
+	_ = failWith(t, fake.Client, json.Unmarshal([]byte("{x"), new(any)), client.AtMostOnce())
+	fake.Advance(time.Minute)
+	err := failWith(t, fake.Client, nil, client.AtMostOnce())
+	if !errors.Is(err, client.ErrOutcomeUnknown) || !strings.Contains(err.Error(), "parse before Once, or name that error with SafeErrors") {
+		t.Errorf("got %v", err)
+	}
+}

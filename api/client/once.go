@@ -13,6 +13,9 @@ import (
 // DefaultWait is how long [Once] waits for the result of another caller, unless [Wait] says otherwise.
 const DefaultWait = 30 * time.Second
 
+// parseAdvice is for a key that AtMostOnce has blocked. The record does not say which error did that.
+const parseAdvice = "if the work only failed to parse its own input, parse before Once, or name that error with SafeErrors"
+
 // Once calls work unless the record has a result, saves its value as JSON, and returns that value to every caller with this scope
 // and key. Name the scope after the action, such as "charge-order". The first caller gets the value decoded, too, so a type that
 // does not survive JSON fails in the first test. Inside an any, a number is a float64, or a json.Number if that would change it.
@@ -39,6 +42,8 @@ func Once[T any](ctx context.Context, c *Client, scope, key string, work func(co
 		}
 		r.settlesOthers = r.reconciles
 		switch claim, err := c.claimUnlessHeld(ctx, r); {
+		case errors.Is(err, ErrOutcomeUnknown):
+			return none, fmt.Errorf("%w; %s", err, parseAdvice)
 		case err != nil:
 			return none, err
 		case claim.Record != nil && claim.Record.Status >= http.StatusBadRequest:
@@ -69,7 +74,7 @@ func (j *job[T]) hold(ctx context.Context, l *Lock) (none T, err error) {
 	l.declined.Store(l.followsDecline())
 	if l.mismatch != nil && !l.maySettle() {
 		l.giveBack(ctx)
-		return none, *l.mismatch
+		return none, l.claim.explainMismatch(*l.mismatch)
 	}
 	if err := l.Confirm(ctx); err != nil {
 		return none, l.notBegun(ctx, err)
@@ -126,6 +131,17 @@ func (l *Lock) maySettle() bool {
 	default:
 		return *l.earlierDeclined
 	}
+}
+
+// explainMismatch adds the remedies to the mismatch with another request that has no result yet.
+func (r *claimRequest) explainMismatch(mismatch error) error {
+	problem, ok := mismatch.(*Error)
+	if !ok || r.reconcilesOthers {
+		return mismatch
+	}
+	explained := *problem
+	explained.Detail += "; that request may have had its effect, so retry it first, or add ReconcileOthers if reconcile searches by the key alone"
+	return &explained
 }
 
 // makeWay releases the lock of another request, which has had no effect.

@@ -11,7 +11,7 @@ import (
 )
 
 // version is that of the npm and Python packages, too. A build may set another: -ldflags "-X main.version=1.2.3".
-var version = "0.7.0"
+var version = "0.8.0"
 
 // build describes the source of this binary.
 type build struct {

@@ -27,6 +27,8 @@ func New(t testing.TB) (*client.Client, *Clock) {
 		machine: fsm.New(fsm.Config{HashSeed: maphash.MakeSeed()}), now: time.Now(), changed: make(chan struct{}),
 		dead: map[fsm.Token]bool{}, gone: map[uint64]bool{}, holders: map[uint64]string{}, skipping: map[string]bool{},
 	}
+	s.logf = t.Logf
+	t.Cleanup(s.stopLogging)
 	if _, err := s.apply(fsm.RaiseFeatureLevel{Level: fsm.FeatureLevel, Version: "clienttest"}); err != nil {
 		t.Fatal(err)
 	}
@@ -43,8 +45,16 @@ func New(t testing.TB) (*client.Client, *Clock) {
 
 // Clock is the cluster clock, by which leases and results expire. It stands still until Advance moves it. The client renews by
 // the time of the process, and that of [New] also waits by it. But a wait ends after two seconds if no other goroutine
-// works under the lock.
+// works under the lock, unless the test has called [Clock.UseRealWaits].
 type Clock struct{ server *server }
+
+// UseRealWaits lets a caller wait for a live holder as long as it would on a cluster. Call it if the holder's work waits for
+// another goroutine, or for an HTTP response, for more than two seconds.
+func (c *Clock) UseRealWaits() {
+	c.server.mu.Lock()
+	defer c.server.mu.Unlock()
+	c.server.realWaits = true
+}
 
 // Now returns the time of the cluster.
 func (c *Clock) Now() time.Time {

@@ -47,6 +47,9 @@ type server struct {
 	holders  map[uint64]string    // the goroutine of each fence, until its holder stops
 	skipping map[string]bool      // the owners that have called SkipWait
 	waiters  map[string]time.Time // the time that each owner has last seen; nil if waits go by the time of the process
+
+	realWaits bool                             // no wait for a live holder ends early
+	logf      func(format string, args ...any) // nil once the test has ended
 }
 
 // fields are those of all requests.

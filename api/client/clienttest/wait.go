@@ -20,10 +20,27 @@ func (s *server) SkipWait(ctx context.Context, owner, scope, key string, left ti
 	}
 	deadline, bounded := ctx.Deadline()
 	endsFirst := left < fsm.MaxLeaseMs*time.Millisecond && (!bounded || left < time.Until(deadline)) // Client.Lock waits for ever
-	if left > grace && endsFirst && s.staysIdle(ctx, id) {
+	mayEndEarly := !s.realWaits && left > grace && endsFirst
+	if mayEndEarly && s.staysIdle(ctx, id) {
+		s.explainEarlyEnd(id)
 		return left
 	}
 	return s.skipByClock(owner, id, left)
+}
+
+// explainEarlyEnd writes to the test's log, because the caller's error must stay ErrInProgress itself.
+func (s *server) explainEarlyEnd(id fsm.RecordID) {
+	if s.logf != nil {
+		s.logf("clienttest: the wait for %s/%s ended after %s, because the holder seemed idle; if it was still working, call UseRealWaits",
+			id.Scope, id.Key, grace)
+	}
+}
+
+// stopLogging protects a caller that outlives its test, whose log would panic.
+func (s *server) stopLogging() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.logf = nil
 }
 
 func (s *server) skipByClock(owner string, id fsm.RecordID, left time.Duration) time.Duration {

@@ -3,7 +3,9 @@ package clienttest_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -65,6 +67,49 @@ func TestASlowHolderIsWaitedFor(t *testing.T) {
 		})
 	}
 	callers.Wait()
+}
+
+// loggingTest keeps what the fake writes to the test's log.
+type loggingTest struct {
+	testing.TB
+	log string
+}
+
+func (t *loggingTest) Logf(format string, args ...any) { t.log += fmt.Sprintf(format, args...) }
+
+// waitForWorkerPool calls Once while the holder waits for another goroutine, for longer than the fake's grace.
+func waitForWorkerPool(ctx context.Context, c *client.Client) (int, error) {
+	began, receipt := make(chan struct{}), make(chan int)
+	var holder sync.WaitGroup
+	defer holder.Wait()
+	holder.Go(func() {
+		_, _ = client.Once(ctx, c, "pay", "1", func(context.Context, *client.Lock) (int, error) { close(began); return <-receipt, nil })
+	})
+	<-began
+	time.AfterFunc(3*time.Second, func() { receipt <- 7 })
+	return client.Once(ctx, c, "pay", "1", new(shop).charge)
+}
+
+func TestRealWaitsOutlastAHolderThatSeemsIdle(t *testing.T) {
+	t.Parallel()
+	fake := clienttest.NewCluster(t)
+	fake.UseRealWaits()
+	if got, err := waitForWorkerPool(t.Context(), fake.Client); got != 7 {
+		t.Errorf("got %d, %v", got, err)
+	}
+}
+
+func TestAnEarlyEndOfAWaitNamesRealWaits(t *testing.T) {
+	t.Parallel()
+	logging := &loggingTest{TB: t}
+	c, _ := clienttest.New(logging)
+	_, _ = c.Claim(t.Context(), "pay", "1")
+	if _, err := client.Once(t.Context(), c, "pay", "1", new(shop).charge); err != client.ErrInProgress {
+		t.Errorf("got %v", err)
+	}
+	if !strings.Contains(logging.log, "call UseRealWaits") {
+		t.Errorf("the log has %q", logging.log)
+	}
 }
 
 func TestAResultIsKeptFor90Days(t *testing.T) {

@@ -127,6 +127,24 @@ const cases: Record<string, () => Promise<void>> = {
     await waiting
   },
 
+  async "a refusal of another card names the remedy"() {
+    const fake = new FakeSyllecta()
+    const pay = (fingerprint: string, reconcileOthers = false) =>
+      fake.once("pay", 1, () => 1, { fingerprint, reconcileOthers, waitMs: 0, reconcile: () => ({ happened: false }) })
+    await fake.crash("beforeSave", () => pay("visa"))
+    await assert.rejects(pay("amex", true), { code: "fingerprint_mismatch", message: /fingerprint$/ })
+    await assert.rejects(pay("amex"), { code: "fingerprint_mismatch", status: 422, stack: /add reconcileOthers/ })
+    await fake.advance(60_000)
+    await assert.rejects(pay("amex"), { code: "fingerprint_mismatch", status: 422, stack: /add reconcileOthers/ })
+  },
+
+  async "a key that a parse error has blocked names the remedy"() {
+    const { fake, pay } = shop({ atMostOnce: true })
+    await assert.rejects(pay(() => JSON.parse("{x")), SyntaxError)
+    await fake.advance(60_000)
+    await assert.rejects(pay(), { code: "outcome_unknown", message: /parse before once, or name that error in safeErrors/ })
+  },
+
   async "wrong use is refused"() {
     const { fake, pay } = shop()
     await assert.rejects(fake.crash("beforeSave", () => {}), /nothing crashed/)
@@ -150,11 +168,19 @@ test("a wait for a holder that the test keeps ends soon, and leaves its lease al
   const [locked, gated, slow, { open, work }] = [shop(), shop(), shop(), gate()]
   const [lock, first] = [await locked.fake.lock("pay", 1, { leaseMs: 20_000 }), gated.pay(work)]
   const waited = Promise.all([slow.pay(() => new Promise((resolve) => setTimeout(resolve, 3300, 7))), slow.pay()])
-  await Promise.all([locked, gated].map(({ pay }) => assert.rejects(pay(), { code: "in_progress" })))
+  await Promise.all([locked, gated].map(({ pay }) => assert.rejects(pay(), { code: "in_progress", message: /call useRealWaits/ })))
   assert.equal((await locked.fake.get("pay", 1)).leaseRemainingMs, 20_000)
   await lock.release()
   open(7)
   assert.deepEqual([await first, await waited], [7, [7, 7]])
+})
+
+test("real waits outlast a holder that seems idle", { timeout: 25_000 }, async () => {
+  const [{ fake, pay }, { open, work }] = [shop(), gate()]
+  fake.useRealWaits()
+  const callers = Promise.all([pay(work), pay()])
+  setTimeout(open, 3500, 7) // outside the work, as the response of a server is
+  assert.deepEqual(await callers, [7, 7])
 })
 
 test("the middleware replays, and keeps the key after a crash", async () => {

@@ -1,6 +1,7 @@
 """The fake of syllecta.testing, and the fixture. No test here may sleep for a lease or a wait."""
 
 import asyncio
+import json
 import math
 import os
 import re
@@ -111,6 +112,38 @@ class Fake(unittest.TestCase):
         self.assertRaises(syllecta.FingerprintMismatch, pay, "b")
         fake.advance(6000)
         self.assertEqual(pay("b"), "B")
+
+    def test_a_refusal_of_another_card_names_the_remedy(self) -> None:
+        fake = FakeSyllecta()
+        pay = fake.once("pay", key=lambda _: 1, fingerprint=str, wait=0, reconcile=lambda _: NOTHING_HAPPENED)(str.upper)
+        with fake.crash("before_save"):
+            pay("visa")
+        for _ in "locked", "lapsed":
+            self.assertRaisesRegex(syllecta.FingerprintMismatch, "set reconcile_others", pay, "amex")
+            fake.advance(60)
+
+    def test_a_key_that_a_parse_error_has_blocked_names_the_remedy(self) -> None:
+        shop = Shop(at_most_once=True)
+        self.assertRaises(ValueError, shop.pay, lambda: json.loads("{x"))
+        shop.fake.advance(60)
+        self.assertRaisesRegex(OutcomeUnknown, "parse before once, or name that error in safe_errors", shop.pay)
+
+    def test_real_waits_outlast_a_holder_that_seems_idle(self) -> None:
+        async def race(shop: Shop, work_seconds: float) -> Any:
+            response = asyncio.get_running_loop().create_future()
+            asyncio.get_running_loop().call_later(work_seconds, response.set_result, 7)
+            began = asyncio.Event()
+            holder = asyncio.create_task(shop.apay(lambda: began.set() or response))
+            await began.wait()
+            try:
+                return await shop.apay()
+            finally:
+                holder.cancel()
+
+        self.assertRaisesRegex(InProgress, "call use_real_waits", asyncio.run, race(Shop(), PATIENCE))
+        shop = Shop()
+        shop.fake.use_real_waits()
+        self.assertEqual(asyncio.run(race(shop, 3)), 7)
 
     def test_threads_wait_for_a_holder_at_work(self) -> None:
         shop, began, go = Shop(wait=PATIENCE), threading.Event(), threading.Event()

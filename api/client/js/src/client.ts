@@ -11,7 +11,7 @@ import { after, backoffMs, now, onAbort } from "./time.js"
 import { Transport, type ClientOptions } from "./transport.js"
 import { saveValue } from "./value.js"
 import { recordPath, withdraw, type ClaimFields } from "./withdraw.js"
-import { run, unsaved, type Finding, type Work } from "./work.js"
+import { explainMismatch, run, unsaved, type Finding, type Work } from "./work.js"
 
 /** The longest wait of one request that the API allows, and the default wait of `once`. */
 const maxWaitMs = 30_000
@@ -143,7 +143,7 @@ export class Syllecta {
         throw grants && reconcile && hasCode(error, "unavailable") ? neverBegun(error) : error
       })
       if (record) return decoded(record)
-      if (!lock) throw inProgress(retryAfterMs)
+      if (!lock) throw inProgress(retryAfterMs, this.#transport.explainWait(id))
       const done = await run(id, lock, work, options, this.#warned)
       if (!done) continue
       const { value } = done
@@ -171,7 +171,7 @@ export class Syllecta {
     for (let grants = 0; grants < maxGrants; grants++) {
       const { lock, record, retryAfterMs } = await claimUnlessHeld(id, (options) => this.claim(scope, key, options), { ...options, waitMs }, call)
       if (record) throw new SyllectaError("already_completed", "the record is completed, so it has no lock; claim returns its result")
-      if (!lock) throw inProgress(retryAfterMs)
+      if (!lock) throw inProgress(retryAfterMs, this.#transport.explainWait(id))
       if (await lock.startRenewing().begin(() => {}, { signal: options.signal })) return lock
     }
     throw neverBegun()
@@ -276,7 +276,7 @@ export class Syllecta {
         })
         if (claim.retryAfterMs === undefined) return claim
         if (now() >= deadline) {
-          if (mismatch) throw mismatch
+          if (mismatch) throw explainMismatch(mismatch, options as OnceOptions<unknown>)
           return claim
         }
         // The server lets a claim wait, unless it refuses the fingerprint.
@@ -349,7 +349,9 @@ export class Syllecta {
       return { ...claim, mismatch: other }
     }
     if (state === "lapsed") {
-      throw new SyllectaError("outcome_unknown", "an earlier caller began the work and saved no result; check it, then save or delete the record")
+      const remedy = "check it, then save or delete the record"
+      const advice = "if the work only failed to parse its own input, parse before once, or name that error in safeErrors"
+      throw new SyllectaError("outcome_unknown", `an earlier caller began the work and saved no result; ${remedy}; ${advice}`)
     }
     return record ? { record } : { retryAfterMs: state === "absent" ? 1 : defaultRetryAfterMs, mismatch: other }
   }
@@ -430,8 +432,8 @@ function abandonable(ask: (signal?: Signal) => Promise<Claim>, onAbandon: (rest:
   })
 }
 
-function inProgress(retryAfterMs: number) {
-  return new SyllectaError("in_progress", "another caller holds the lock; try again later", { retryAfterMs })
+function inProgress(retryAfterMs: number, advice = "try again later") {
+  return new SyllectaError("in_progress", `another caller holds the lock; ${advice}`, { retryAfterMs })
 }
 
 type RecordName = { scope: string; key: string }

@@ -29,9 +29,13 @@ export async function settle(): Promise<void> {
 export class StandIn extends Transport {
   readonly memory: Memory = new Memory()
   crash?: { point: CrashPoint; happened: boolean }
+  /** No wait for a live holder ends early. */
+  realWaits = false
   /** The tokens of the holders that renew their leases, and of those that have crashed. */
   readonly #renewing = new Set<string>()
   readonly #dead = new Set<string>()
+  /** The tokens of the live holders for which a wait has ended early. */
+  readonly #seemedIdle = new Set<string>()
   readonly #waiters = new Set<() => void>()
 
   constructor() {
@@ -74,10 +78,19 @@ export class StandIn extends Transport {
       }
       const { token } = entry
       const lasts = () => memory.find(id) === entry && memory.nowMs === began && this.#renewing.has(token) && !this.#dead.has(token)
-      if (await this.#outlastsGrace(lasts, leftMs, signal) && !sleeps({ ...this.account, ...id })) return leftMs
+      if (await this.#outlastsGrace(lasts, leftMs, signal) && !sleeps({ ...this.account, ...id })) {
+        this.#seemedIdle.add(token)
+        return leftMs
+      }
     }
     signal?.throwIfAborted()
     return memory.nowMs - began
+  }
+
+  override explainWait(id: { scope: string; key: string }): string | undefined {
+    const token = this.memory.find(id)?.token
+    if (!token || !this.#seemedIdle.has(token)) return undefined
+    return `the fake ended the wait after ${graceMs / 1000} s, because the holder seemed idle; if it was still working, call useRealWaits()`
   }
 
   advance(ms: number): void {
@@ -109,7 +122,8 @@ export class StandIn extends Transport {
     const ended = new Promise<boolean>((resolve) => (end = resolve))
     const wake = () => lasts() || end(false)
     this.#waiters.add(wake)
-    const grace = Math.floor(waitMs) <= maxShortenedWaitMs ? realTimeout(() => end(true), graceMs) : undefined
+    const mayEndEarly = !this.realWaits && Math.floor(waitMs) <= maxShortenedWaitMs
+    const grace = mayEndEarly ? realTimeout(() => end(true), graceMs) : undefined
     const stops = [after(Math.ceil(waitMs), () => end(false)), onAbort(signal, () => end(false)), () => this.#waiters.delete(wake), () => clearRealTimeout(grace)]
     return ended.finally(() => stops.forEach((stop) => stop()))
   }

@@ -6,6 +6,7 @@ import { settle, StandIn } from "./stand-in.js"
  * FakeSyllecta is a client of an empty cluster in memory, whose clock stands still until the test moves it. A caller never sleeps
  * for a holder that does not renew its lease. It takes over at once if the lease ends within its wait, and otherwise gets `in_progress`.
  * A wait of up to 30 s for a live holder ends after 3 real seconds, unless Node shows that its work has a pending timer.
+ * {@link FakeSyllecta.useRealWaits} turns that off.
  */
 export class FakeSyllecta extends Syllecta {
   readonly #cluster: StandIn
@@ -19,6 +20,11 @@ export class FakeSyllecta extends Syllecta {
   /** now returns the time of the cluster. */
   now(): Date {
     return new Date(this.#cluster.memory.nowMs)
+  }
+
+  /** useRealWaits lets a caller wait for a live holder as long as it would on a cluster. Call it if the work waits for I/O or a thread. */
+  useRealWaits(): void {
+    this.#cluster.realWaits = true
   }
 
   /** advance moves the clock, as if all holders were stopped meanwhile. Leases, TTLs and waits end. */

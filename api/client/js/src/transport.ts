@@ -81,6 +81,11 @@ export class Transport {
     return sleep(ms, signal).then(() => 0)
   }
 
+  /** explainWait says what to do about a wait that has ended early. Only a fake ends one so. */
+  explainWait(_id: { scope: string; key: string }): string | undefined {
+    return undefined
+  }
+
   /** takeTurn waits until a job may begin without keeping the requests of others from leaving. A fake has no such requests. */
   takeTurn(): Promise<void> | undefined {
     return this.#turns.take()

@@ -37,7 +37,7 @@ export async function run<T>(id: RecordID, lock: Lock, work: Work<T>, options: O
   // This reconcile may not see what another request did. An older cluster marks no declines, but with safeErrors those leave no lock.
   if (reconciles && lock.mismatch && !options.reconcileOthers && !(lock.earlierDeclined ?? !options.safeErrors)) {
     await lock.lapse().catch(() => {}) // it goes on in the background
-    throw lock.mismatch
+    throw explainMismatch(lock.mismatch, options)
   }
   lock.startRenewing()
   if (reconciles) {
@@ -124,6 +124,14 @@ async function guarded<T>(lock: Lock, action: Work<T>, options: Options<unknown>
   } finally {
     for (const stopListening of listeners) stopListening()
   }
+}
+
+/** explainMismatch adds the remedies to the mismatch with another request that has no result yet. */
+export function explainMismatch(mismatch: SyllectaError, { reconcileOthers }: { reconcileOthers?: boolean }): SyllectaError {
+  if (reconcileOthers) return mismatch
+  const { code, message, status, requestId } = mismatch
+  const advice = "that request may have had its effect, so retry it first, or add reconcileOthers if reconcile searches by the key alone"
+  return new SyllectaError(code, `${message}; ${advice}`, { status, requestId })
 }
 
 export function unsaved(error: unknown, details: { value?: unknown; cause: unknown }): SyllectaError {

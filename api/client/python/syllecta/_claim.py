@@ -101,6 +101,7 @@ class Owner:
         *,
         prefix: str = "",
         reconciles: bool = False,
+        reconciles_others: bool = False,
         fails_open: Callable[[SyllectaError], bool] | None = None,
     ) -> None:
         """scope and options have passed check. prefix begins the random name of the owner, which other callers can read.
@@ -112,6 +113,7 @@ class Owner:
             raise TypeError(f"key must be a str, an int or a UUID, not {type(key).__name__}")
         self._transport, self._scope, self._key, self._fingerprint = transport, scope, str(key), fingerprint
         self._at_most_once, self._reconciles = options.get("at_most_once", False), reconciles
+        self._reconciles_others = reconciles_others
         self._fails_open, self._asked_lease = fails_open, options.get("lease", STAND_IN_LEASE_SECONDS)
         self._wait, self._prefix, self._lifetime = wait, prefix, options.get("ttl", DEFAULT_TTL_SECONDS)
         self._fields: dict[str, object] = {
@@ -162,7 +164,8 @@ class Owner:
             return _without_lock(found)
         if not self._reconciles:
             raise OutcomeUnknown(
-                f"the holder of {self._scope}/{self._key} saved no result; find out what it did, then complete or delete the record"
+                f"the holder of {self._scope}/{self._key} saved no result; find out what it did, then complete or delete the record; "
+                "if the function only failed to parse its own input, parse before once, or name that error in safe_errors"
             )
         try:
             claim = yield from self._claim(0, theirs)
@@ -324,14 +327,22 @@ class Owner:
             self._deadline, left, self._backoff = self._deadline - skipped, left - skipped, FAKE_POLL_SECONDS
         if left <= 0:
             if self.other_request:
-                raise self.other_request
-            error = InProgress(f"another caller holds the lock of {self._scope}/{self._key}; try again later")
+                raise self.other_request if self._reconciles_others else explain_mismatch(self.other_request)
+            advice = fake and fake.explain_wait(self._scope, self._key) or "try again later"
+            error = InProgress(f"another caller holds the lock of {self._scope}/{self._key}; {advice}")
             if find_own(self._transport, self._scope, self._key):
                 error = self._reentrant()
             error.retry_after = claim.retry_after
             raise error
         self._backoff = min(2 * self._backoff, MAX_POLL_SECONDS)
         return min(random.uniform(self._backoff / 2, self._backoff), claim.retry_after, left)
+
+
+def explain_mismatch(mismatch: FingerprintMismatch) -> FingerprintMismatch:
+    """Adds the remedies to the mismatch with another request that has no result yet."""
+    advice = "that request may have had its effect, so retry it first, or set reconcile_others if reconcile searches by the key alone"
+    mismatch.args = (f"{mismatch}; {advice}",)
+    return mismatch
 
 
 def record_of(response: dict[str, Any]) -> Record | None:

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Any, Literal, NoReturn
 
 from . import _outcome, _value
-from ._claim import Owner, Record
+from ._claim import Owner, Record, explain_mismatch
 from ._errors import Final, LockLost, OutcomeUnknown, SyllectaError
 from ._failure import leaves_doubt
 from ._lock import AsCurrent, Lock, Renewing, RenewingOrCancelling
@@ -109,7 +109,7 @@ class Once:
         """A reconcile that searches by the details of this request, such as its card, would miss the charge of another request."""
         declined = self.is_safe is None if lock._earlier_declined is None else lock._earlier_declined
         if owner.other_request and not (declined or self.reconcile_others):
-            raise owner.other_request
+            raise explain_mismatch(owner.other_request)
 
     def _checked(self, lock: Lock, found: object) -> object:
         # None is what a forgotten return gives, and what most lookups give if they find nothing. Neither meaning is safe to guess.

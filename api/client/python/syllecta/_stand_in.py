@@ -75,7 +75,9 @@ class FakeCluster:
     def __init__(self) -> None:
         self.memory = Memory()
         self.crash: Crash | None = None
+        self.real_waits = False  # no wait for a live holder ends early
         self._mutex = threading.RLock()
+        self._seemed_idle: set[str] = set()  # the tokens of the live holders for which a wait has ended early
         self._holders: dict[str, Runner] = {}  # by token, until the holder gives up
         self._dead: set[str] = set()  # tokens
         self._waiters: dict[str, int] = {}  # the time that each owner has last seen
@@ -106,11 +108,23 @@ class FakeCluster:
             holder = self._holders.get(entry.token)
             seconds = min(left - moved, (entry.lease_end - now) / 1000)
             if holder and holder.can_run_while(Runner()):
-                return left if left < math.inf and self._stays_parked(owner, holder) else moved
+                may_end_early = not self.real_waits and left < math.inf
+                if may_end_early and self._stays_parked(owner, holder):
+                    self._seemed_idle.add(entry.token)
+                    return left
+                return moved
             if not 0 < seconds < math.inf:
                 return moved
             entry.lease_end = max(entry.lease_end - math.ceil(seconds * 1000), now)
             return left if seconds == left - moved else moved + seconds  # a sum could leave a rest of the wait
+
+    def explain_wait(self, scope: str, key: str) -> str | None:
+        with self._mutex:
+            entry = self.memory.find(scope, key)
+            if not entry or entry.token not in self._seemed_idle:
+                return None
+        cause = f"the fake ended the wait after {PARKED_SECONDS:g} s, because the holder seemed idle"
+        return f"{cause}; if it was still working, call use_real_waits()"
 
     def _stays_parked(self, owner: str, holder: Runner) -> bool:
         now = time.monotonic()

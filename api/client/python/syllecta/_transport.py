@@ -23,6 +23,9 @@ class StandIn(Protocol):
     def skip(self, owner: str, scope: str, key: str, left: float, /) -> float | None:
         """Returns how many seconds of a wait have passed without sleeping, or None for a real server."""
 
+    def explain_wait(self, scope: str, key: str, /) -> str | None:
+        """Says what to do about a wait that has ended early, or returns None."""
+
 
 class Transport:
     stand_in: StandIn | None = None  # of one client, or of all

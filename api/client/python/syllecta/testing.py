@@ -26,6 +26,7 @@ class FakeSyllecta(Syllecta):
     A caller never sleeps for a holder that has crashed, given up or ended, or that is the caller's own thread or task.
     It takes over at once if the lease ends within its wait, and otherwise gets InProgress. It also gets InProgress after two
     real seconds in which the holder has only waited for another thread or task, while no task slept and no executor worked.
+    use_real_waits turns that off.
     """
 
     def __init__(self) -> None:
@@ -35,6 +36,10 @@ class FakeSyllecta(Syllecta):
     def now(self) -> datetime:
         """Returns the time of the cluster."""
         return datetime_of(self._cluster.memory.now_ms)
+
+    def use_real_waits(self) -> None:
+        """Lets a caller wait for a live holder as long as it would on a cluster. Call it if the work waits for I/O or a thread."""
+        self._cluster.real_waits = True
 
     def advance(self, seconds: float) -> None:
         """Moves the clock, as if all holders were stopped meanwhile. Leases, TTLs and waits end."""
@@ -108,4 +113,7 @@ class _Unpatched:
         return True
 
     def skip(self, _owner: str, _scope: str, _key: str, _left: float, /) -> float | None:
+        return None
+
+    def explain_wait(self, _scope: str, _key: str, /) -> str | None:
         return None
