@@ -148,7 +148,7 @@ tests() {
     [[ $argument != -run=* ]] || pattern=${argument#-run=}
     previous=$argument
   done
-  command=(LONG_TESTS=1 ${TAGS:+"GOFLAGS=-tags=$TAGS"} ${GORACE:+"GORACE=$GORACE"} "${command[@]}" "$@")
+  command=(LONG_TESTS=1 ${TAGS:+"GOFLAGS=-tags=$TAGS"} ${GORACE:+"GORACE=$GORACE"} ${GOTOOLCHAIN:+"GOTOOLCHAIN=$GOTOOLCHAIN"} "${command[@]}" "$@")
   echo "\$ $(shown "${command[@]}")"
 
   runner=$(tool "$gotestsum")

@@ -128,3 +128,24 @@ func TestWorkflowHasAJobForEachStage(t *testing.T) {
 		}
 	}
 }
+
+func TestPagesNameTheNewestGo(t *testing.T) {
+	t.Parallel()
+	find := func(path, pattern string) string {
+		text, err := os.ReadFile("../../" + path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		match := regexp.MustCompile(pattern).FindSubmatch(text)
+		if match == nil {
+			t.Fatalf("%s lacks %s", path, pattern)
+		}
+		return string(match[1])
+	}
+	newest := find("cmd/syllecta/packaging/build.sh", `(?m)^newest_go=(\S+)`)
+	for _, page := range []string{"README.md", "docs/tasks/install.md"} {
+		if named := find(page, "GOTOOLCHAIN=([^`]+)"); named != newest {
+			t.Errorf("%s selects %s, but build.sh selects %s", page, named, newest)
+		}
+	}
+}

@@ -98,6 +98,7 @@ var allowedImports = map[string][]string{
 	"test/testcluster":             {"api/client", "api/types"},
 
 	"cmd/syllecta/packaging/manual": {},
+	"cmd/syllecta/packaging/pack":   {},
 
 	"docs/examples/checkout-go":      {"api/client"},
 	"docs/examples/queue-consumer":   {"api/client"},

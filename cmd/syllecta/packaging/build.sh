@@ -13,12 +13,13 @@
 #           npm      syllecta-VERSION.tgz, the TypeScript client
 #           site     manual-html/, the manual as a site with search; the archive and the package carry it as html/, even without this word
 #
-# It needs Go 1.26. The archive and the package also need Linux, because the binary writes their manual pages.
+# It needs Go 1.26 or later, on Linux or macOS. For macOS it has only been tested with stand-ins, and no Mac has run it.
 # The wheel needs python3 with pip, and the npm tarball needs Node 20 with npm. The site needs Python 3.11 with pip.
 # A client or a site that cannot be built is left out with a message, unless ONLY names it: then the build fails.
 set -euo pipefail
 umask 022
 
+newest_go=go1.27.3 # Pebble's dependency swiss refuses to compile with a later minor version
 nfpm=github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.43.4
 cyclonedx=github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.10.0
 flit=flit_core==3.12.0 # pinned, because the wheel names the version that built it
@@ -32,7 +33,7 @@ artefacts=${ONLY:-archive deb sbom image wheel npm site}
 
 # check NAME VALUE PATTERN ALLOWED
 check() { [[ $2 =~ ^($3)$ ]] || { echo "build.sh: $1: \"$2\" is not allowed; it must be $4" >&2; exit 2; }; }
-check VERSION "${*:-$version}" '[0-9]+\.[0-9]+\.[0-9]+(-[0-9A-Za-z.]+)?' 'like 0.7.0 or 0.7.0-rc.1'
+check VERSION "${*:-$version}" '[0-9]+\.[0-9]+\.[0-9]+(-[0-9A-Za-z.]+)?' 'like 0.8.0 or 0.8.0-rc.1'
 for arch in $architectures; do check ARCH "$arch" 'amd64|arm64' 'amd64 or arm64'; done
 for artefact in $artefacts; do
   check ONLY "$artefact" 'archive|deb|sbom|image|wheel|npm|site' 'archive, deb, sbom, image, wheel, npm or site'
@@ -49,9 +50,29 @@ SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || 
 export SOURCE_DATE_EPOCH
 revision=$(git --git-dir "$project/.git" rev-parse --verify --quiet HEAD 2>/dev/null || echo "v$version")
 
-# compile ARCH
+# minor_of VERSION prints the 27 of go1.27.3.
+minor_of() { [[ $1 =~ go1\.([0-9]+) ]] && echo "${BASH_REMATCH[1]}"; }
+
+installed_go=$(go env GOVERSION)
+if [ "$(minor_of "$installed_go")" -gt "$(minor_of "$newest_go")" ]; then
+  echo "build.sh: $installed_go is too new for a dependency, so the build uses GOTOOLCHAIN=$newest_go" >&2
+  export GOTOOLCHAIN=$newest_go
+fi
+
+# compile OS ARCH prints the path of the binary.
 compile() {
-  [ -e "$work/$1/syllecta" ] || GOOS=linux GOARCH=$1 go build -ldflags "-s -w -X main.version=$version" -o "$work/$1/syllecta" .
+  local binary=$work/$1-$2/syllecta
+  [ -e "$binary" ] || GOOS=$1 GOARCH=$2 go build -ldflags "-s -w -X main.version=$version" -o "$binary" . >&2 || return
+  echo "$binary"
+}
+
+# source_date FORMAT prints the date of the files, with the date of GNU or of BSD.
+source_date() {
+  if date --version >/dev/null 2>&1; then
+    date -d "@$SOURCE_DATE_EPOCH" "+$1"
+  else
+    date -r "$SOURCE_DATE_EPOCH" "+$1"
+  fi
 }
 
 # licences prints the licences and notices of all that is in the binary. It fails if a module has none.
@@ -135,21 +156,20 @@ build_site() {
 
 # stage DIRECTORY fills it with what the archive and the package have in common.
 stage() {
-  local host shell
-  host=$(go env GOHOSTARCH)
-  compile "$host"
+  local native shell
+  native=$(compile "$(go env GOHOSTOS)" "$(go env GOHOSTARCH)") # this machine may not be able to run the binary that it packs
   mkdir -p "$1"/{man,completion}
-  install -m 755 "$work/$arch/syllecta" "$1"
+  install -m 755 "$binary" "$1"
   install -m 644 "$work/$arch/THIRD-PARTY-LICENSES" "$packaging"/{syllecta.{service,sysusers,toml},alerts.yml,dashboard.json} "$1"
-  "$work/$host/syllecta" generate man "$1/man"
+  "$native" generate man "$1/man"
   gzip -9n "$1"/man/*
   for shell in bash zsh fish; do
-    "$work/$host/syllecta" completion "$shell" >"$1/completion/$shell"
+    "$native" completion "$shell" >"$1/completion/$shell"
   done
 }
 
 # pack DIRECTORY FILE… prints a tar file that says nothing of this machine.
-pack() { tar -C "$1" --format=ustar --sort=name --mtime="@$SOURCE_DATE_EPOCH" --owner=0 --group=0 --numeric-owner -cf - "${@:2}"; }
+pack() { go run "$packaging/pack" -dir "$1" -date "$SOURCE_DATE_EPOCH" "${@:2}"; }
 
 build_archive() {
   stage "$work/$name"
@@ -161,7 +181,7 @@ build_deb() (
   export ARCH=$arch VERSION=${version//-/\~} # 0.1.0~dev is older than 0.1.0
   stage "$work/$arch/deb"
   manual "$work/$arch/deb/manual"
-  find "$work/$arch/deb/manual" -exec touch -d "@$SOURCE_DATE_EPOCH" {} + # nfpm keeps the dates of a tree
+  find "$work/$arch/deb/manual" -exec touch -t "$(source_date %Y%m%d%H%M.%S)" {} + # nfpm keeps the dates of a tree
   cd "$work/$arch/deb"
   cp "$packaging"/{nfpm.yaml,copyright,lintian-overrides,*install.sh,*remove.sh} .
   gzip -9n >changelog.Debian.gz <<END
@@ -169,13 +189,13 @@ syllecta ($VERSION-1) unstable; urgency=medium
 
   * Version $version.
 
- -- The Syllecta authors <maintainers@syllecta.invalid>  $(date -R -d "@$SOURCE_DATE_EPOCH")
+ -- The Syllecta authors <maintainers@syllecta.invalid>  $(source_date '%a, %d %b %Y %H:%M:%S %z')
 END
   go run "$nfpm" package --config nfpm.yaml --packager deb --target "$out/$name.deb" >/dev/null
 )
 
 build_sbom() {
-  go run "$cyclonedx" bin -json -std -noserial -notimestamp -version "v$version" -output "$work/modules.json" "$work/$arch/syllecta"
+  go run "$cyclonedx" bin -json -std -noserial -notimestamp -version "v$version" -output "$work/modules.json" "$binary"
 
   # The tool sees only Go modules. Add htmx, which the binary embeds, to the components and to what the binary depends on.
   local file=$project/api/backoffice/static/vendor/htmx.min.js htmx purl
@@ -201,7 +221,7 @@ build_image() {
   rm -rf "$root"
   mkdir -p "$out/image/empty" "$root"/{etc,var/lib,usr/bin,usr/share/doc/syllecta}
   install -m 644 "$packaging/Dockerfile" "$out/image"
-  install -m 755 "$work/$arch/syllecta" "$root/usr/bin"
+  install -m 755 "$binary" "$root/usr/bin"
   install -m 644 "$project/LICENSE" "$work/$arch/THIRD-PARTY-LICENSES" "$root/usr/share/doc/syllecta"
   rm -f "$out/$name.image.tar"
   if ! command -v buildah >/dev/null; then
@@ -295,7 +315,8 @@ for artefact in $artefacts; do
     *)
       for arch in $architectures; do
         name=syllecta_${version}_linux_$arch
-        compile "$arch"
+        binary=$(compile linux "$arch")
+        mkdir -p "$work/$arch"
         [ -e "$work/$arch/THIRD-PARTY-LICENSES" ] || licences >"$work/$arch/THIRD-PARTY-LICENSES"
         "build_$artefact"
       done
@@ -306,4 +327,9 @@ done
 cd "$out"
 set --
 for file in "syllecta_${version}_"* "$wheel" "$tarball"; do [ ! -e "$file" ] || set -- "$@" "$file"; done
-[ $# = 0 ] || sha256sum "$@" | tee SHA256SUMS
+checksum=(sha256sum)
+command -v sha256sum >/dev/null || checksum=(shasum -a 256) # macOS
+[ $# = 0 ] || "${checksum[@]}" "$@" | tee SHA256SUMS
+
+# Some tools ignore the umask, and another user may install the files.
+for file in "$@" SHA256SUMS image manual-html; do [ ! -e "$file" ] || chmod -R a+rX "$file"; done

@@ -3,9 +3,12 @@ package packages
 import (
 	"crypto/sha256"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"strings"
 	"testing"
@@ -34,6 +37,9 @@ func TestInstall(t *testing.T) {
 	build := newShell(t, "OUT="+dist, "ARCH="+runtime.GOARCH, "ONLY=archive deb sbom image wheel npm site")
 	build.run(buildScript + " " + version)
 	build.run(`cd "$OUT" && sha256sum --check SHA256SUMS`)
+	if private := build.run(`find "$OUT" -mindepth 1 ! -perm -o=r -o -mindepth 1 -type d ! -perm -o=x`); private != "" {
+		t.Errorf("other users cannot read:\n%s", private)
+	}
 	clone := commitWorkingTree(t)
 
 	// The clients talk to a cluster of the archive's binary.
@@ -59,20 +65,19 @@ func TestInstall(t *testing.T) {
 	})
 	way("go get", nil, func(t *testing.T, sh shell) {
 		sh = withGoModulesFrom(sh, clone)
-		sh.run("go mod init example.com/shop; " + documented(t, goReadme, "go get "))
+		sh.run("go mod init example.com/shop; go get github.com/syllecta/syllecta/api/client")
 		checkClient(sh, "main.go", "go run .")
 	})
 	way("go mod edit", nil, func(t *testing.T, sh shell) {
+		sh = sh.with("GOPROXY=" + startForbiddingProxy(t))
 		sh.run(`ln -s "$CHECKOUT" ../syllecta; go mod init example.com/shop; cp ` + programs + "/main.go .")
-		sh.run(documented(t, goReadme, "go mod edit ") + "; " + documented(t, goReadme, "go mod tidy"))
+		commands := regexp.MustCompile(`(?m)^go (mod|get) .*`).FindAllString(read(t, checkout+"/"+goReadme), -1)
+		sh.run(strings.Join(commands, "\n"))
 		checkClient(sh, "main.go", "go run .")
 	})
 
 	way("a machine with only Go", []string{"dpkg-deb"}, checkBuildWithOnlyGo)
-	way("the same bytes again", python, func(t *testing.T, sh shell) {
-		sh.with("OUT=.", "ARCH="+runtime.GOARCH, "ONLY=archive deb").run(buildScript + " " + version)
-		sh.run(`cmp {"$DIST",.}/` + stem + `.tar.gz; cmp {"$DIST",.}/` + stem + ".deb")
-	})
+	way("the same bytes on a Mac with a later Go", []string{"python3", "shasum"}, checkBuildOnAMac)
 	way("archive", nil, func(t *testing.T, sh shell) {
 		sh.expect("syllecta "+version+" ", archive.dir+"/syllecta version")
 		checkJob(sh, archive.dir+"/syllecta")
@@ -168,6 +173,38 @@ func checkBuildWithOnlyGo(t *testing.T, sh shell) {
 			t.Errorf("ONLY=%s succeeded without its tools:\n%s", artefact, out)
 		}
 	}
+}
+
+// checkBuildOnAMac builds with the stand-ins of testdata/mac, and without GNU's tar and sha256sum. The files must equal those in $DIST.
+func checkBuildOnAMac(t *testing.T, sh shell) {
+	sh = sh.with("OUT=dist", "ARCH="+runtime.GOARCH, "ONLY=archive deb")
+	sh.expect("uses GOTOOLCHAIN=go1.", `mkdir bin; cp `+programs+`/mac/* bin
+		for dir in ${PATH//:/ }; do ln -s "$dir"/* bin 2>/dev/null || true; done
+		ln -sf "$(python3 -c 'import sys; print(sys.executable)')" bin/python3
+		rm bin/tar bin/sha256sum
+		LINUX_PATH=$PATH LINUX_GOTOOLCHAIN=$(go env GOTOOLCHAIN) GOTOOLCHAIN=auto PATH=$PWD/bin `+buildScript+" "+version)
+	for _, name := range []string{stem + ".tar.gz", stem + ".deb"} {
+		sh.run(`cmp {"$DIST",dist}/` + name)
+		checkSum(t, sh.dir+"/dist", name)
+	}
+}
+
+// startForbiddingProxy returns a GOPROXY that responds with 403 for this module, as a company's proxy does for an unknown one.
+// It sends the go command to the user's proxy for all other modules.
+func startForbiddingProxy(t *testing.T) string {
+	t.Helper()
+	setting, err := exec.Command("go", "env", "GOPROXY").Output()
+	check(t, err)
+	users := regexp.MustCompile(`^[^,|\s]*`).FindString(string(setting))
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasPrefix(r.URL.Path, "/github.com/syllecta/") {
+			http.Error(w, "this module is not approved", http.StatusForbidden)
+			return
+		}
+		http.Redirect(w, r, strings.TrimSuffix(users, "/")+r.URL.EscapedPath(), http.StatusFound)
+	}))
+	t.Cleanup(proxy.Close)
+	return proxy.URL
 }
 
 // withGoModulesFrom makes the go command fetch this module from a local repository. It gets a module cache of its own, which is
