@@ -36,15 +36,15 @@ var (
 	lessonNotDone = regexp.MustCompile(`"code":"(no_leader|busy)"`)
 )
 
-// TestTutorial follows the README's first screen and then the tutorial, as a reader does, and compares all output with the pages.
+// TestTutorial follows the README up to the installation, and then the tutorial, as a reader does, and compares all output with the pages.
 func TestTutorial(t *testing.T) {
 	testcluster.Long(t)
 	testcluster.Need(t, "bash", "curl")
 	t.Parallel()
-	firstScreen, _, _ := strings.Cut(lessonFile(t, "README.md"), "\n## ")
+	readme, _, _ := strings.Cut(lessonFile(t, "README.md"), "\n## Install")
 	l := startLesson(t)
 
-	printed := strings.Split(strings.TrimSpace(l.follow(firstScreen)), "\n")
+	printed := strings.Split(strings.TrimSpace(l.follow(readme)[0]), "\n")
 	if printed[0] == "" || printed[0] != printed[len(printed)-1] {
 		t.Errorf("the README's command printed %q, want the same line first and last", printed)
 	}
@@ -133,8 +133,8 @@ func (l *lesson) startShell() {
 	l.run(`curl() { printf '%s\n' "$(command curl -q -sS --noproxy '*' "$@" 2>&1)"; }`+"\n", "")
 }
 
-// follow runs each block of commands on a page, and returns the output of the last one.
-func (l *lesson) follow(page string) (printed string) {
+// follow runs each block of commands on a page, and returns the output of each block after dev.
+func (l *lesson) follow(page string) (printed []string) {
 	steps := lessonStep.FindAllStringSubmatch(page, -1)
 	if len(steps) < 2 || steps[0][1] != lessonDev {
 		l.t.Fatalf("the page must begin with %q, and has the steps %q", lessonDev, steps)
@@ -149,7 +149,7 @@ func (l *lesson) follow(page string) (printed string) {
 		if strings.Contains(commands, "LEADER_PID") {
 			commands = strings.ReplaceAll(commands, "LEADER_PID", l.leaderPID())
 		}
-		printed = l.run(commands, step[2])
+		printed = append(printed, l.run(commands, step[2]))
 	}
 	return printed
 }
