@@ -14,6 +14,11 @@ if [ "$EUID" = 0 ]; then
   export GOMODCACHE=${GOMODCACHE:-$XDG_CACHE_HOME/go-mod}
 fi
 
+# Compiling is half of the work. With the settings of build.sh, all stages, checkouts and releases share their compiled packages.
+# The stage race builds with cgo, and the stage long with Go's defaults. Fewer garbage collections make the compiler faster.
+export DEFAULT_GOFLAGS=${DEFAULT_GOFLAGS-$(go env GOFLAGS)}
+export CGO_ENABLED=0 GOFLAGS="$DEFAULT_GOFLAGS -trimpath '-toolexec=env GOGC=400'"
+
 scratch=$(mktemp -d)
 report=${CI_REPORT:-$scratch}
 stage_failed='' background=() as_user=()
@@ -78,7 +83,7 @@ beside() {
 tool() {
   local name=${1%@*} dir
   dir=${XDG_CACHE_HOME:-$HOME/.cache}/syllecta-tools/$(go env GOVERSION | cut -d' ' -f1)/$1
-  [ -x "$dir/${name##*/}" ] || GOBIN=$dir GOGC=400 go install "$1" >&2 || return
+  [ -x "$dir/${name##*/}" ] || GOBIN=$dir go install "$1" >&2 || return
   echo "$dir/${name##*/}"
 }
 
@@ -111,6 +116,11 @@ named() { printf '^%s$\n' "$@" | paste -sd'|'; }
   store_faults=('TestEveryByteOf.*' TestStoreOnAFullDisk TestStoreIsWhatWasStored TestStoreKilled)
   fsm_checkers=(TestRandomHistories TestDeterminism 'TestInspectAndRebaseRefuseDamage.*' TestValidateAgreesWithDecode TestEntryDamage)
   simulations='TestSim[A-Z].*'
+  # These packages have the code that runs concurrently.
+  concurrent_packages=(./api ./api/client/... ./api/internal/{pipeline,recordapi,limiter} ./api/redis ./api/webhook/delivery ./cluster/...
+    ./cmd/syllecta/internal/{once,proxy})
+  # These only repeat, with a release's package, what another test of the stage machines does.
+  machines_for_long=(TestMachinesReleasedInstallPage TestMachinesUpUpgradesARelease TestMachinesUpOnAPreparedMachine)
   # These work long in one goroutine, count allocations, or need a process of their own under the race detector.
   not_for_race=('TestEveryByteOf.*' TestStoreIsWhatWasStored TestStoreOnAFullDisk TestOutsizedFileIsRefusedCheaply "$simulations")
   # These only drive programs that are built without the race detector.
@@ -119,7 +129,7 @@ named() { printf '^%s$\n' "$@" | paste -sd'|'; }
 }
 
 # race_tests runs tests under the race detector, with the arguments of tests.
-race_tests() { GORACE="suppressions=$PWD/.ci/race.suppressions" tests "$1" -race "${@:2}"; }
+race_tests() { CGO_ENABLED=1 GORACE="suppressions=$PWD/.ci/race.suppressions" tests "$1" -race "${@:2}"; }
 
 # unmatched PATTERN EVENTS prints each alternative of a -run pattern that selected no test. EVENTS is the output of go test -json.
 # Go ignores such an alternative, so a renamed test would leave CI unnoticed. Alternatives must not stand in parentheses.
@@ -175,8 +185,22 @@ machine_tests() {
   need mmdebstrap systemd-nspawn:systemd-container ip:iproute2 ssh:openssh-client
   [ -e /usr/share/keyrings/debian-archive-keyring.gpg ] || .ci/install debian-archive-keyring
   beside step "the machines' root file system" test/machines/site.sh image
-  # These are the settings of build.sh and of the stage packages, so no dependency is compiled again.
-  CGO_ENABLED=0 GOFLAGS=-trimpath GOGC=400 tests "$1" -tags machines -parallel 3 ./test/manual "${@:2}"
+  tests "$1" -tags machines -parallel 3 ./test/manual "${@:2}"
+}
+
+# packages_to_lint MODULE prints the module's packages. The modules below test depend on large libraries, which the linters would
+# analyse, too. So unless LINT_ALL is set, it leaves out their packages that are as the last release had them.
+packages_to_lint() {
+  local release package
+  release=$(grep -oE '[0-9a-f]{40}' test/testcluster/release.go | tail -n 1)
+  if [ "$1" = . ] || [ -n "${LINT_ALL:-}" ] || ! git cat-file -e "$release" 2>/dev/null; then
+    echo ./...
+    return
+  fi
+  go -C "$1" list -f '{{.Dir}}' ./... | while IFS= read -r package; do
+    { git diff --name-only "$release" -- ":(glob)$package/*.go" && git ls-files --others --exclude-standard -- ":(glob)$package/*.go"; } |
+      grep . >/dev/null && echo ".${package#"$(cd "$1" && pwd)"}"
+  done || true
 }
 
 fuzzed_packages() { grep -rlE '^func Fuzz' --include='*_test.go' --exclude-dir=node_modules . | xargs dirname | sort -u; }

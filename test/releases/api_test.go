@@ -23,7 +23,7 @@ func install(t *testing.T, tool string) string {
 func TestGoAPIStays(t *testing.T) {
 	t.Parallel()
 	tool, exported := install(t, apidiff), filepath.Join(t.TempDir(), "exported")
-	for _, release := range upgradable {
+	for _, release := range chosen(upgradable) {
 		old := release.source(t)
 		for pkg := range strings.FieldsSeq(run(t, old, "go", "list", "./api/client/...", "./api/types")) {
 			run(t, old, tool, "-w", exported, pkg)

@@ -10,7 +10,7 @@ import (
 // TestReleasedClients runs a release's own tests of its three clients against today's server. It is not parallel, because
 // they wait for short leases, which a compiler beside them would let lapse.
 func TestReleasedClients(t *testing.T) {
-	for _, release := range chosen() {
+	for _, release := range chosen(upgradable) {
 		// These tests put the most on the wire: batches, failovers, and results that cross languages.
 		tests := "OnceUnderLeaderKills|StoppedClientCannotOverwrite|LanguagesShareResults|GoREADME"
 		if release.name == v55f02ef.name { // TestTheLastReleasesTests in ../clients runs the suites of the later releases

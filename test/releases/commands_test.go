@@ -21,7 +21,7 @@ func (c *cluster) wantCLIRefused(t *testing.T, v version, text string, args ...s
 // TestReleasedSnapshotCommands saves and restores a backup of today's feature level with the binaries of releases.
 func TestReleasedSnapshotCommands(t *testing.T) {
 	t.Parallel()
-	for _, release := range upgradable {
+	for _, release := range chosen(upgradable) {
 		t.Run(release.name, func(t *testing.T) {
 			t.Parallel()
 			kek, backup := newKEK(t, today), filepath.Join(t.TempDir(), "backup")

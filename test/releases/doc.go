@@ -3,7 +3,7 @@
 // or fail if the variable REQUIRE_TOOLS is set.
 //
 //	go test -v .
-//	go test -v . -earlier -run 'Rolling|ReleasedClients'
+//	go test -v . -earlier
 //	go test . -run Rolling -binary /path/to/new -binary-1dc4285 /path/to/old
 //
 // The tests of the clients use the packages that .ci/lint installs for ../clients.

@@ -35,15 +35,23 @@ var (
 	binaries string // the directory
 )
 
-var earlier = flag.Bool("earlier", false, "run the rolling upgrades and the clients of the releases before the last one, instead of the last one's")
+var earlier = flag.Bool("earlier", false, "test the releases before the last one, instead of the last one")
 
-// chosen returns the releases for the tests that take too long to cover all of them in each run.
-func chosen() []version {
-	last := len(upgradable) - 1
+// chosen returns the last of these releases, or with -earlier the others. Each release takes minutes to build, and the last one has
+// kept the promises to those before it.
+func chosen(among []version) []version {
+	last := len(among) - 1
 	if *earlier {
-		return upgradable[:last]
+		return among[:last]
 	}
-	return upgradable[last:]
+	return among[last:]
+}
+
+// needEarlier skips a test that is only about an earlier release.
+func needEarlier(t *testing.T) {
+	if !*earlier {
+		t.Skip("it builds an earlier release: run it with -earlier")
+	}
 }
 
 func released(r testcluster.Release, level uint32) version {

@@ -13,6 +13,7 @@ import (
 
 // TestMigration takes the steps of docs/UPGRADING.md from 581cd29.
 func TestMigration(t *testing.T) {
+	needEarlier(t)
 	t.Parallel()
 	kek, backup := newKEK(t, v581cd29), filepath.Join(t.TempDir(), "backup")
 	old := startCluster(t, v581cd29, kek)

@@ -57,7 +57,7 @@ func commandLine(t *testing.T, binary string, command ...string) names {
 func TestCommandsFlagsAndSettingsStay(t *testing.T) {
 	t.Parallel()
 	now := commandLine(t, today.binary(t))
-	for _, release := range releases {
+	for _, release := range chosen(releases) {
 		t.Run(release.name, func(t *testing.T) {
 			wantKept(t, commandLine(t, release.binary(t)), now,
 				"snapshot restore --yes", "audit verify --json", "server -h", "server --snapshot-threshold", "server $SYLLECTA_DATA_DIR")

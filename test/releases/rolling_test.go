@@ -10,7 +10,7 @@ import (
 // TestRollingUpgrade goes from a release to today, back, and up for good, while the load never pauses.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
-	for _, release := range chosen() {
+	for _, release := range chosen(upgradable) {
 		t.Run(release.name, func(t *testing.T) { upgradeAndGoBack(t, release) })
 	}
 }
