@@ -80,6 +80,33 @@ var onceCases = map[string]func(scripter){
 		s.run("true", 125, "--key are required", "--key=")
 		s.run("true", 125, "1s to 24h", "--lease=5ms")
 	},
+	"only a named exit code frees a protected key": func(s scripter) {
+		for _, protection := range []string{"--at-most-once", "--reconcile=exit 119"} {
+			flags := []string{protection, "--release-exit-codes=6,64-78", "--wait=0s"}
+			s.run("exit 70", 70, "", flags...)
+			s.await("absent")
+			s.run("exit 28", 28, "", flags...)
+			s.run("true", 75, "still holds the lock", flags...)
+			found, err := s.Record(s.Context(), types.RecordQuery{Scope: s.Name(), Key: "k"})
+			if s.is(err, nil); found.LeaseRemainingMs < 5_000 {
+				s.Errorf("%s: the lock is %+v, want most of its minute left", protection, found)
+			}
+			s.delete()
+		}
+	},
+	"a guess warns": func(s scripter) {
+		s.run("exit 28", 28, "--release-exit-codes", "--at-most-once")
+		s.await("absent")
+		s.run("exit 28", 28, "--release-exit-codes", "--reconcile=exit 119")
+		s.await("lapsed")
+	},
+	"a wrong list of exit codes": func(s scripter) {
+		for _, list := range []string{"0", "256", "7-6", "x", "1-99999999999999999999"} {
+			s.run("true", 125, "from 1 to 255", "--at-most-once", "--release-exit-codes="+list)
+		}
+		s.run("true", 125, "needs --reconcile or --at-most-once", "--release-exit-codes=")
+		s.run("true", 125, "--keep-failures saves every failure", "--at-most-once", "--keep-failures", "--release-exit-codes=6")
+	},
 	"long output": func(s scripter) {
 		for script, kept := range map[string]int{"seq 50000": 200_000, "head -c 99999 /dev/zero; echo end": 30_000} {
 			first, again := s.run(script, 0, ""), s.run("false", 0, "bytes of the output were not saved")

@@ -46,8 +46,8 @@ type Config struct {
 	Wait time.Duration
 	// KeepServerErrors saves 5xx responses, too. Choose it if a handler that failed may have charged.
 	KeepServerErrors bool
-	// AtMostOnce does not run the handler again after it has panicked, has failed through network or time, or its process has
-	// died. The key then gets 409 until somebody completes or deletes its record, or TTL ends.
+	// AtMostOnce does not run the handler again after a panic, the death of its process, or a failure that ReleaseStatuses does not
+	// name. The key then gets 409 until somebody completes or deletes its record, or TTL ends.
 	AtMostOnce bool
 	// FailOpen runs the handler unprotected if the cluster cannot be reached or a limit of the plan is used up.
 	FailOpen bool
@@ -63,8 +63,8 @@ type Config struct {
 	DocsURL string
 	// Logger gets the cluster's errors, which customers never see. The default is slog.Default().
 	Logger *slog.Logger
-	// ReleaseStatuses are the only 5xx statuses that release the key with AtMostOnce. After the others, retries get 409.
-	// An empty list releases after none. The default, nil, releases after all but 502 and 504.
+	// ReleaseStatuses names the failures, of 408 and 500 to 599, that prove that nothing happened. With AtMostOnce, only these release
+	// the key, and every other failure counts as a crash. Give an empty list if no failure proves that. With nil, the middleware guesses.
 	ReleaseStatuses []int
 	// StreamTimeout is how long the handler of a response in parts goes on after its customer has left, without errors from its writes.
 	// A customer whose slow reading has held the handler up for that long in all is cut off, and counts as gone.
@@ -92,17 +92,16 @@ func New(c *client.Client, config Config) (func(http.Handler) http.Handler, erro
 		return nil, errors.New("idempotency: TTL and Wait must be 0 or more")
 	case config.StreamTimeout < 0:
 		return nil, errors.New("idempotency: StreamTimeout must be 0 or more")
-	case config.ReleaseStatuses != nil && (!config.AtMostOnce || config.KeepServerErrors):
-		return nil, errors.New("idempotency: ReleaseStatuses needs AtMostOnce, and has no effect with KeepServerErrors")
-	case slices.ContainsFunc(config.ReleaseStatuses, func(status int) bool { return status < 500 || status > 599 }):
-		return nil, fmt.Errorf("idempotency: ReleaseStatuses is %v; each must be 500 to 599", config.ReleaseStatuses)
+	}
+	if err := config.checkReleaseStatuses(); err != nil {
+		return nil, err
 	}
 	config.ReleaseStatuses = slices.Clone(config.ReleaseStatuses)
 	config.DocsURL = cmp.Or(config.DocsURL, draftURL)
 	config.Logger = cmp.Or(config.Logger, slog.Default()).With("scope", config.Scope)
 	config.Methods = strings.Fields(strings.ToUpper(cmp.Or(strings.Join(config.Methods, " "), "POST PATCH")))
-	late := new(sync.Map)
-	return func(next http.Handler) http.Handler { return &middleware{config, c, next, late} }, nil
+	late, guessed := new(sync.Map), new(sync.Once)
+	return func(next http.Handler) http.Handler { return &middleware{config, c, next, late, guessed} }, nil
 }
 
 type middleware struct {
@@ -110,6 +109,8 @@ type middleware struct {
 	client *client.Client
 	next   http.Handler
 	late   *sync.Map // by key, a channel that is closed when reportLate has ended
+
+	guessed *sync.Once // logs the warning of warnOfGuess
 }
 
 func (m *middleware) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -308,23 +309,16 @@ func (m *middleware) report(working context.Context, a attempt, w *recorder, cut
 			m.Logger.ErrorContext(ctx, "cannot save the response; unless a save in the background succeeds, the handler may run twice", "key", a.key, "error", err)
 		}
 	case errors.Is(context.Cause(working), client.ErrLockLost): // the lapsed lock shows that the work may be half done
-	case m.AtMostOnce && (a.calls.interrupted(working, w.status) || m.isAmbiguous(w.status)):
+	case m.countsAsCrash(working, a, w.status):
 	case w.watch.mayStillRun(w.status):
 		m.Logger.WarnContext(ctx, "the handler may still run after a timeout, so the key stays locked until the lease expires; "+
 			"put the timeout outside the idempotency middleware", "key", a.key)
 	default:
+		m.warnOfGuess(ctx, w.status)
 		if err := a.lock.Release(ctx); err != nil {
 			m.Logger.WarnContext(ctx, "cannot release the key", "key", a.key, "error", err)
 		}
 	}
-}
-
-// isAmbiguous reports whether a response with this status leaves it unknown if the work was done.
-func (m *middleware) isAmbiguous(status int) bool {
-	if m.ReleaseStatuses == nil {
-		return status == http.StatusBadGateway || status == http.StatusGatewayTimeout
-	}
-	return status >= http.StatusInternalServerError && !slices.Contains(m.ReleaseStatuses, status)
 }
 
 // keeps reports whether a response is final. The others ask for the request again.

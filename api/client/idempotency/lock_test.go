@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -74,6 +75,51 @@ func TestReleaseStatuses(t *testing.T) {
 		}
 		if fmt.Sprint(released) != c.want {
 			t.Errorf("%#v releases after %v, want %s", c.listed, released, c.want)
+		}
+	}
+}
+
+func TestOnlyANamed408FreesTheKey(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		config Config
+		retry  string
+	}{
+		"no list":                 {Config{}, "408"},
+		"an empty list":           {Config{ReleaseStatuses: []int{}}, "409"},
+		"another status":          {Config{ReleaseStatuses: []int{503}}, "409"},
+		"named":                   {Config{ReleaseStatuses: []int{408}}, "408"},
+		"beside saved 5xx":        {Config{ReleaseStatuses: []int{}, KeepServerErrors: true}, "409"},
+		"named, beside saved 5xx": {Config{ReleaseStatuses: []int{408}, KeepServerErrors: true}, "408"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c.config.AtMostOnce = true
+			h := protect(t, fake(t), c.config, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusRequestTimeout) })
+			expect(t, h, post("/", ""), "408")
+			expect(t, h, post("/", ""), c.retry)
+		})
+	}
+}
+
+func TestAGuessWarnsOnce(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		config           Config
+		status, warnings int
+	}{
+		"a guess":         {Config{AtMostOnce: true}, 500, 1},
+		"a named status":  {Config{AtMostOnce: true, ReleaseStatuses: []int{500}}, 500, 0},
+		"a refusal":       {Config{AtMostOnce: true}, 429, 0},
+		"no at most once": {Config{}, 500, 0},
+	} {
+		var log strings.Builder
+		c.config.Logger = slog.New(slog.NewTextHandler(&log, nil))
+		h := protect(t, fake(t), c.config, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(c.status) })
+		for range 2 {
+			expect(t, h, post("/", ""), fmt.Sprint(c.status))
+		}
+		if got := strings.Count(log.String(), "ReleaseStatuses"); got != c.warnings {
+			t.Errorf("%s: %d warnings, want %d:\n%s", name, got, c.warnings, &log)
 		}
 	}
 }

@@ -67,8 +67,7 @@ func (c *callWatch) in(ctx context.Context) context.Context {
 	})
 }
 
-// interrupted reports whether a response with this status stands for a failure of network or time.
-func (c *callWatch) interrupted(handler context.Context, status int) bool {
-	failed := status >= http.StatusInternalServerError || status == http.StatusRequestTimeout
-	return failed && (c.open.Load() > 0 || handler.Err() != nil)
+// interrupted reports whether the handler has met a failure of network or time.
+func (c *callWatch) interrupted(handler context.Context) bool {
+	return c.open.Load() > 0 || handler.Err() != nil
 }

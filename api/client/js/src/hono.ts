@@ -103,6 +103,7 @@ async function recordLate(handlers: Handlers, timeout: Response, recorder: Recor
   const { late } = handlers
   recorder.threw = !late
   if (!late) {
+    recorder.timedOut = true
     recorder.head(timeout.status, {}, {})
     recorder.omitBody()
     return recorder.finish()

@@ -89,6 +89,7 @@ export function overtaking(request: object, res: ServerResponse, recorder: Recor
         // A handler that returned before the timeout may still work in callbacks, whose end is hidden.
         if (last !== ended && last.state === "returned" && likely) return recorder.lapseAfter(0)
         recorder.threw ||= likely
+        recorder.timedOut = likely
         void recorder.finish()
       }
       follow()

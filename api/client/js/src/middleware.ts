@@ -3,6 +3,7 @@
 import { sha256, utf8 } from "./bytes.js"
 import { checkOptions, failingOpen, ownedBy, readRefused, type Claim, type ClaimOptions, type Syllecta } from "./client.js"
 import { hasCode, SyllectaError } from "./errors.js"
+import { FailureRule } from "./failure-rule.js"
 import { identify, type Identity, type Incoming } from "./identity.js"
 import { maxGrants } from "./lock.js"
 import { Recorder } from "./recorder.js"
@@ -51,6 +52,11 @@ export interface IdempotencyOptions<Req> extends Pick<ClaimOptions, "leaseMs" | 
   waitMs?: number
   /** Save 5xx responses, too. Choose it if a handler that fails may have charged. */
   keepServerErrors?: boolean
+  /**
+   * The failures, of 408 and 500 to 599, that prove that nothing happened. With `atMostOnce`, only these release the key, and every
+   * other failure counts as a crash. Give `[]` if no failure proves that. Without a list, the middleware guesses.
+   */
+  releaseStatuses?: readonly number[]
   /** Run the handler unprotected if the cluster is unavailable or a limit is used up. The default is 503. */
   failOpen?: boolean
   /** The `type` of problems: your page about idempotency keys. */
@@ -69,6 +75,7 @@ export class Gate<Req extends object> {
   readonly #syllecta: Syllecta
   readonly #options: IdempotencyOptions<Req>
   readonly #methods: string[]
+  readonly #failures: FailureRule
 
   constructor(syllecta: Syllecta, options: IdempotencyOptions<Req>) {
     if (!options?.scope || utf8(options.scope).length > maxScopeBytes) throw new TypeError(`scope must have 1 to ${maxScopeBytes} bytes`)
@@ -78,6 +85,7 @@ export class Gate<Req extends object> {
       throw new TypeError('methods must be a list of HTTP methods, such as ["POST", "PUT"]')
     }
     checkOptions(options)
+    this.#failures = new FailureRule(options)
     this.#methods = methods.map((method) => method.toUpperCase())
     this.#syllecta = syllecta
     this.#options = options
@@ -118,7 +126,7 @@ export class Gate<Req extends object> {
         const { lock, record, retryAfterMs } = claim
         if (record) return { response: await replay(record, incoming.header("accept-encoding")) }
         const running = await lock?.startRenewing().begin(() => {
-          const recorder = new Recorder(lock, identity, this.#options, this.#report)
+          const recorder = new Recorder(lock, identity, this.#failures, this.#report)
           holdings.set(request, (holdings.get(request) ?? new Map()).set(name, recorder))
           return begin(recorder)
         })

@@ -182,7 +182,7 @@ export function record(res: ServerResponse, recorder: Recorder, earlier: Fields,
     const unread = !res.req.complete || res.req.readableLength > 0
     const cutOff = socket.readable === false && unread && res.statusCode >= 400 && res.statusCode < 500
     const stopGuarding = guard(socket, res)
-    const sent = (overtaken ? Promise.resolve() : cutOff ? recorder.release() : recorder.finish()).then(() => {
+    const sent = (overtaken ? Promise.resolve() : cutOff ? recorder.finishCutOff() : recorder.finish()).then(() => {
       stopGuarding()
       state = "sending"
       Reflect.deleteProperty(res, "writableEnded")

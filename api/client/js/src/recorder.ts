@@ -1,8 +1,8 @@
 // What becomes of the response of a handler that holds a key.
 import { concat, toBase64, utf8 } from "./bytes.js"
+import type { FailureRule } from "./failure-rule.js"
 import { bytesOfField, withBytes } from "./headers.js"
 import type { Identity } from "./identity.js"
-import { gatewayStatuses } from "./interrupted.js"
 import type { Lock } from "./lock.js"
 import { unsavedHeaders, type Fields } from "./replay.js"
 import type { Result } from "./result.js"
@@ -23,17 +23,17 @@ export const timeoutStatuses = [408, 503, 504]
 /** mayBeTimeout reports whether a response that has overtaken the handler is a failure, which says nothing about the work. */
 export const mayBeTimeout = (status: number): boolean => status >= 500 || repeatStatuses.includes(status)
 
-type FailureOptions = { keepServerErrors?: boolean; atMostOnce?: boolean }
-
 /** Recorder collects the response of a handler that holds the lock. Its promises never reject: the response is sent in any case. */
 export class Recorder {
   /** Says that the response may be what the framework has made of an exception. */
   threw = false
+  /** Says that the response is a timeout's, and that the handler has ended without one of its own. */
+  timedOut = false
   /** Returns the bytes with which a header leaves. */
   bytesOfField: (value: string, name: string) => Uint8Array = bytesOfField
   readonly #lock: Lock
   readonly #request: Identity
-  readonly #options: FailureOptions
+  readonly #failures: FailureRule
   readonly #report: (error: unknown) => void
   #status = 500
   #headers: Fields = {}
@@ -45,10 +45,10 @@ export class Recorder {
   #finished?: Promise<void>
   #cancelLapse?: () => void
 
-  constructor(lock: Lock, request: Identity, options: FailureOptions, report: (error: unknown) => void) {
+  constructor(lock: Lock, request: Identity, failures: FailureRule, report: (error: unknown) => void) {
     this.#lock = lock
     this.#request = request
-    this.#options = options
+    this.#failures = failures
     this.#report = report
   }
 
@@ -98,12 +98,18 @@ export class Recorder {
   /** finish saves the response, or releases the key if a retry could succeed. Without a head, the handler has failed. */
   finish(): Promise<void> {
     this.#cancelLapse?.()
-    const failed = this.#status >= 500 && !this.#options.keepServerErrors
-    const inDoubt = (failed || this.#status === 408) && (this.threw || gatewayStatuses.includes(this.#status))
-    // The handler may have had its effect, so the lock lapses as if the process had died.
-    if (inDoubt && this.#options.atMostOnce) return (this.#finished ??= Promise.resolve(this.#lock.stopRenewing()))
+    if (this.#finished) return this.#finished
+    const failed = this.#failures.isFailure(this.#status)
+    if (failed && this.#failures.countsAsCrash({ status: this.#status, threw: this.threw, timedOut: this.timedOut })) {
+      return (this.#finished = Promise.resolve(this.#lock.stopRenewing()))
+    }
     if (failed || this.#asksAgain) return this.release()
-    return (this.#finished ??= this.#save().catch(this.#report))
+    return (this.#finished = this.#save().catch(this.#report))
+  }
+
+  /** finishCutOff ends a 4xx to a request whose client has left. It may complain of a missing body, so it is never saved. */
+  finishCutOff(): Promise<void> {
+    return this.#status === 408 && this.#failures.hasList ? this.finish() : this.release()
   }
 
   release(): Promise<void> {

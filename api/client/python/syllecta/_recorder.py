@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable
 
 from . import _response
 from ._failure import GATEWAY_STATUSES, leaves_doubt
+from ._failure_rule import FailureRule
 from ._handler import Handler, is_timeout, note_exception
 from ._lock import AsCurrent, Lock, Renewing
 from ._request import Message, Receive, Request, RequestBody, Send
@@ -22,9 +23,9 @@ _watchers: set[asyncio.Task[None]] = set()  # the loop keeps no task alive
 class Recorder:
     """Holds a response back until it is saved. A stream and a large body pass at once, and only their end waits."""
 
-    def __init__(self, lock: Lock, request_body: RequestBody, send: Send, *, keep_server_errors: bool, at_most_once: bool) -> None:
+    def __init__(self, lock: Lock, request_body: RequestBody, send: Send, failures: FailureRule) -> None:
         self._lock, self._request_body, self._send = lock, request_body, send
-        self._keep_server_errors, self._at_most_once = keep_server_errors, at_most_once
+        self._failures = failures
         self._handler = Handler()
         self._start: Message = {}
         self._headers: dict[str, bytes] = {}
@@ -129,7 +130,7 @@ class Recorder:
 
     def _saves(self, status: int, headers: dict[str, bytes]) -> bool:
         if status >= 500:
-            return self._keep_server_errors
+            return self._failures.keep_server_errors
         # A complaint about half a body must not become the response to the retry, which has the same fingerprint.
         return not (status in ASKS_AGAIN or status == 409 and "retry-after" in headers or status >= 400 and self._request_body.cut_off)
 
@@ -139,10 +140,15 @@ class Recorder:
         try:
             if self._saves(status, headers):
                 await self._save(status, headers, body)
-            elif not (self._timed_out or self._at_most_once and self._handler.raised or self._lock.lost.is_set()):
-                await run_async(self._lock._release_or_warn())  # interrupted work, in contrast, stays listed as lapsed
+            elif self._frees_key(status):
+                await run_async(self._lock._release_or_warn())
         finally:
             self._ended.set()
+
+    def _frees_key(self, status: int) -> bool:
+        if self._timed_out or self._lock.lost.is_set():  # interrupted work stays listed as lapsed
+            return False
+        return not self._failures.counts_as_crash(status, raised=self._handler.raised)
 
     async def _save(self, status: int, headers: dict[str, bytes], body: bytes | None) -> None:
         try:

@@ -14,6 +14,7 @@ from . import _json, _response
 from ._claim import Options, Owner, Record, check, record_of
 from ._client import Syllecta
 from ._errors import FingerprintMismatch, InProgress, OutcomeUnknown, SyllectaError, Unavailable, UsageLimit
+from ._failure_rule import FailureRule
 from ._handler import note_exception
 from ._lock import Lock
 from ._reactor import log
@@ -40,6 +41,8 @@ class IdempotencyMiddleware:
     required responds with 400 to a request without a key.
     wait is how long a repeated request waits for the first, before it gets 409.
     keep_server_errors saves 5xx, too. Choose it if a failed handler may have charged.
+    release_statuses names the failures, of 408 and 500 to 599, that prove that nothing happened. With at_most_once, only these release
+    the key, and every other failure counts as a crash. Give [] if no failure proves that. Without a list, the middleware guesses.
     fail_open runs the handler unprotected when the cluster cannot be reached, or the plan's limit is used up.
     fingerprint gets the ASGI scope and the first MiB of the body, and returns what is equal for equal requests.
     docs_url is the type of the problems.
@@ -56,6 +59,7 @@ class IdempotencyMiddleware:
         required: bool = False,
         wait: float = 0,
         keep_server_errors: bool = False,
+        release_statuses: Iterable[int] | None = None,
         fail_open: bool = False,
         fingerprint: Callable[[Request, bytes], str | bytes] | None = None,
         docs_url: str = DRAFT_URL,
@@ -69,7 +73,9 @@ class IdempotencyMiddleware:
             raise ValueError('methods must list at least one method, such as ["POST", "PUT"]')
         self.app = app
         self._client, self._scope, self._principal, self._options = client, scope, principal, options
-        self._required, self._wait, self._keep_server_errors, self._fail_open = required, wait, keep_server_errors, fail_open
+        self._required, self._wait, self._fail_open = required, wait, fail_open
+        at_most_once = options.get("at_most_once", False)
+        self._failures = FailureRule(scope, at_most_once=at_most_once, keep_server_errors=keep_server_errors, release_statuses=release_statuses)
         self._fingerprint, self._docs_url = fingerprint, docs_url
         if django := sys.modules.get("django.core.signals"):  # Django makes a 500 of an exception before it gets here
             django.got_request_exception.connect(note_exception)
@@ -163,11 +169,10 @@ class IdempotencyMiddleware:
         await _respond(send, record.status, {**headers, "idempotent-replayed": "true"}, saved)
 
     async def _run(self, lock: Lock, request: Request, body: RequestBody, send: Send) -> None:
-        at_most_once = self._options.get("at_most_once", False)
         held = request.get(_HELD, ())
         request[_HELD] = (*held, (lock.scope, lock.key))  # in place, because outer middleware reads what the router adds
         try:
-            await Recorder(lock, body, send, keep_server_errors=self._keep_server_errors, at_most_once=at_most_once).run(self.app, request)
+            await Recorder(lock, body, send, self._failures).run(self.app, request)
         finally:
             request[_HELD] = held
 

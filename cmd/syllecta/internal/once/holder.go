@@ -201,17 +201,46 @@ func (h *holder) work(ctx context.Context, command []string) (int, error) {
 		}
 	case r.LeaseEnded || h.lost():
 		return 0, fmt.Errorf("the command was stopped: %w", client.ErrLockLost)
-	case h.Reconcile != "" && (interrupted(r) || r.cutOff()): // a request may still arrive, so the lock keeps a whole lease
-		renewing, cancel := context.WithTimeout(context.WithoutCancel(ctx), signalledFlushTime)
-		defer cancel()
-		_ = h.renew(renewing) // or else what is left of it
-	case h.AtMostOnce && (interrupted(r) || r.cutOff()):
-	case h.Reconcile != "":
-		err = errors.Join(err, h.abandon(ctx))
 	default:
-		err = errors.Join(err, h.release(ctx))
+		err = errors.Join(err, h.fail(ctx, r, interrupted(r)))
 	}
 	return code, err
+}
+
+// fail ends the lock after a run that is not saved.
+func (h *holder) fail(ctx context.Context, r report, interrupted bool) error {
+	choseItsCode := !interrupted && r.WriteError == ""
+	switch {
+	case !h.isProtected():
+		return h.release(ctx)
+	case choseItsCode && slices.Contains(h.ReleaseExitCodes, r.ExitCode):
+		return h.release(ctx)
+	case h.ReleaseExitCodes == nil && !interrupted && !r.cutOff():
+		return h.guessHarmless(ctx, r.ExitCode)
+	default:
+		h.leaveAsAfterCrash(ctx)
+		return nil
+	}
+}
+
+// guessHarmless is what calls without --release-exit-codes rely on.
+func (h *holder) guessHarmless(ctx context.Context, exitCode int) error {
+	fmt.Fprintf(h.Stderr, "syllecta: the exit code %d has freed a protected key, so the work may take effect twice; name the codes "+
+		"that prove that nothing happened with --release-exit-codes, or none with --release-exit-codes=\n", exitCode)
+	if h.Reconcile != "" {
+		return h.abandon(ctx)
+	}
+	return h.release(ctx)
+}
+
+// leaveAsAfterCrash lets the lock lapse. A request of the command may still arrive, so --reconcile must wait for a whole lease.
+func (h *holder) leaveAsAfterCrash(ctx context.Context) {
+	if h.Reconcile == "" {
+		return
+	}
+	renewing, cancel := context.WithTimeout(context.WithoutCancel(ctx), signalledFlushTime)
+	defer cancel()
+	_ = h.renew(renewing) // if that fails, the lock keeps what is left of its lease
 }
 
 // save tries for a lease more if the cluster gives no verdict. A signal ends that wait.

@@ -57,6 +57,7 @@ type Call struct {
 	Reconcile                string // a shell command; "" for none
 	Wait, Lease, TTL         time.Duration
 	KeepFailures, AtMostOnce bool
+	ReleaseExitCodes         []int // nil if the flag is not given
 
 	// QuotedRecord is the scope and the key as two words of a shell, for the commands that an error suggests.
 	QuotedRecord   string
@@ -75,9 +76,16 @@ func (call *Call) Check(command []string) error {
 		return fmt.Errorf("--lease: %s is not allowed; it must be 1s to 24h", call.Lease)
 	case call.Wait < 0 || call.TTL < 0:
 		return errors.New("--wait and --ttl must not be negative")
+	case call.ReleaseExitCodes != nil && !call.isProtected():
+		return errors.New("--release-exit-codes needs --reconcile or --at-most-once; without them, every failure frees the key")
+	case len(call.ReleaseExitCodes) > 0 && call.KeepFailures:
+		return errors.New("--release-exit-codes names a code, but --keep-failures saves every failure; leave one of them out")
 	}
 	return nil
 }
+
+// isProtected reports whether the command must not simply run again after a crash.
+func (call *Call) isProtected() bool { return call.AtMostOnce || call.Reconcile != "" }
 
 // Run runs the command unless an earlier call has, and returns the exit code. With an error, 0 stands for ExitFailed.
 // It is client.Once with two differences: a saved failure has output, and a result shrinks to fit.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"time"
 
@@ -18,6 +19,8 @@ type onceFlags struct {
 	*cli.AdminFlags
 	apiKeyFile string
 	call       once.Call
+
+	releaseExitCodes []string
 }
 
 func newOnce(t *cli.Terminal) *cobra.Command {
@@ -36,8 +39,12 @@ Before the key is free, all processes of the command get SIGTERM, and SIGKILL af
 the lease expires. Those that a successful command leaves running live on. Outside Linux the signals
 reach only the command's process group, and at a terminal only the command itself.
 
-After a failure or a crash, the next call first runs the shell command of --reconcile, which finds
-out what happened, and exits with:
+With --reconcile or --at-most-once, a failure frees the key only if --release-exit-codes names its
+exit code. Every other failure counts as a crash. Without that list, every exit code but those of
+signals counts as harmless, and once warns.
+
+After a crash, the next call first runs the shell command of --reconcile, which finds out what
+happened, and exits with:
   0    the work is done: the output of --reconcile is saved, and the command does not run
   119  nothing happened, for certain: the command runs
 With any other code the outcome stays unknown, and the command does not run.
@@ -47,12 +54,17 @@ Exit codes, beside those of the command:
   75   another call still holds the lock, or no leader responds: try again
   125  any other failure of syllecta once`,
 		Example: `  syllecta once --scope deploy --key 2026-12-17 -- ./deploy.sh
-  syllecta once --scope invoices --key "$(date +%G-W%V)" --ttl 8d --at-most-once -- ./send.sh
-  syllecta once --scope pay-rent --key 2026-12 --reconcile ./ask-bank.sh -- ./pay.sh`,
+  syllecta once --scope invoices --key "$(date +%G-W%V)" --ttl 8d --at-most-once --release-exit-codes= -- ./send.sh
+  syllecta once --scope pay-rent --key 2026-12 --reconcile ./ask-bank.sh --release-exit-codes=6,7 -- ./pay.sh`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().Changed("reconcile") && strings.TrimSpace(f.call.Reconcile) == "" { // a shell would exit with 0
 				return cli.Fail(once.ExitFailed, errors.New("--reconcile is empty: give it a command"))
+			}
+			if cmd.Flags().Changed("release-exit-codes") {
+				if err := f.parseReleaseExitCodes(); err != nil {
+					return cli.Fail(once.ExitFailed, err)
+				}
 			}
 			code, err := f.once(cmd.Context(), args)
 			if err != nil {
@@ -79,7 +91,21 @@ Exit codes, beside those of the command:
 	flags.BoolVar(&f.call.KeepFailures, "keep-failures", false, "save a failure, too, so that the command does not run again")
 	flags.BoolVar(&f.call.AtMostOnce, "at-most-once", false, "refuse to run if an earlier call was cut off; all calls need this flag")
 	flags.StringVar(&f.call.Reconcile, "reconcile", "", "shell `command` that finds out whether an earlier call did the work; all calls need this flag")
+	flags.StringSliceVar(&f.releaseExitCodes, "release-exit-codes", nil, "exit `codes` or ranges that prove that the command did nothing, such as 6,64-78; may be empty")
 	return cmd
+}
+
+// parseReleaseExitCodes never leaves a nil list, with which the call would guess.
+func (f *onceFlags) parseReleaseExitCodes() error {
+	f.call.ReleaseExitCodes = []int{}
+	for _, value := range f.releaseExitCodes {
+		codes, ok := parseRange(value, func(code int) bool { return code >= 1 && code <= 255 })
+		if !ok {
+			return fmt.Errorf("--release-exit-codes: %q is not allowed; name codes or ranges from 1 to 255, such as 6,64-78", value)
+		}
+		f.call.ReleaseExitCodes = append(f.call.ReleaseExitCodes, codes...)
+	}
+	return nil
 }
 
 // once returns the exit code.

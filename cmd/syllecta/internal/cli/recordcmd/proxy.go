@@ -4,10 +4,10 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/http"
 	"net/url"
 	"runtime/debug"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -48,11 +48,12 @@ streams and WebSockets pass through.
 A replay does not reach the service's authentication. So the principal must be a credential, such
 as Authorization or a session cookie, or be set by a gateway in front.
 
-The key is released if the service cannot be reached, gets no whole request, or responds 503. After
-another 5xx, or if the connection breaks or times out, the outcome is unknown: retries get 409 until
-somebody completes or deletes the record, or its TTL ends.`,
-		Example: `  syllecta proxy --upstream http://127.0.0.1:3000 --scope payments --principal-header Authorization
-  syllecta proxy --listen :8080 --upstream http://127.0.0.1:3000 --scope shop --principal-cookie PHPSESSID`,
+A 5xx or 408 frees the key only if --release-statuses names it. After any other such failure, or if
+the connection breaks or times out, the outcome is unknown: retries get 409 until somebody completes
+or deletes the record, or its TTL ends. The key is also freed if the service cannot be reached, or
+gets no whole request. Without --release-statuses, 503 and 408 free the key, and the proxy warns.`,
+		Example: `  syllecta proxy --upstream http://127.0.0.1:3000 --scope payments --principal-header Authorization --release-statuses=
+  syllecta proxy --listen :8080 --upstream http://127.0.0.1:3000 --scope shop --principal-cookie PHPSESSID --release-statuses=`,
 		RunE: cli.Verb(func(cmd *cobra.Command, _ []string) error {
 			f.releaseStatusesSet = cmd.Flags().Changed("release-statuses")
 			return f.serve(cmd.Context())
@@ -72,7 +73,7 @@ somebody completes or deletes the record, or its TTL ends.`,
 	flags.DurationVar(&f.Wait, "wait", 0, "how long a retry waits for the first request, before it gets 409")
 	flags.BoolVar(&f.KeepServerErrors, "keep-server-errors", false, "save the service's 5xx responses, too, so that it does not run again")
 	flags.BoolVar(&f.AtMostOnce, "at-most-once", true, "refuse retries after an unknown outcome; with =false they run when the lease has expired")
-	flags.StringSliceVar(&f.releaseStatuses, "release-statuses", []string{"503"}, "5xx `statuses` or ranges after which a retry runs with --at-most-once, such as 503,520-529")
+	flags.StringSliceVar(&f.releaseStatuses, "release-statuses", []string{"503"}, "`statuses` or ranges that prove that the service did nothing, such as 408,520-529; may be empty")
 	flags.StringSliceVar(&f.AllowOrigins, "allow-origins", nil, "`origins` whose pages may read the proxy's own responses, such as https://shop.example, or *")
 	flags.BoolVar(&f.FailOpen, "fail-open", false, "pass requests on unprotected if the cluster cannot be reached or a limit is used up")
 	flags.DurationVar(&f.Lease, "lease", time.Minute, "how long a key stays locked after a proxy has died: 1s to 24h")
@@ -113,30 +114,49 @@ func (f *proxyFlags) check() (err error) {
 			return cli.UsageErrorf("--allow-origins: value %d: %w", i+1, err) // the value may be a URL with a password
 		}
 	}
-	if f.AtMostOnce && !f.KeepServerErrors {
-		f.ReleaseStatuses, err = parseServerErrors(f.releaseStatuses)
-	} else if f.releaseStatusesSet {
-		err = cli.UsageErrorf("--release-statuses has no effect with --keep-server-errors or --at-most-once=false; leave one of them out")
-	}
-	return err
+	return f.checkReleaseStatuses()
 }
 
-// parseServerErrors reads --release-statuses. It never returns a nil list, which would choose the middleware's default.
-func parseServerErrors(values []string) ([]int, error) {
+// checkReleaseStatuses sets f.ReleaseStatuses.
+func (f *proxyFlags) checkReleaseStatuses() (err error) {
+	switch {
+	case !f.AtMostOnce && f.releaseStatusesSet:
+		return cli.UsageErrorf("--release-statuses has no effect with --at-most-once=false; leave one of them out")
+	case !f.AtMostOnce:
+		return nil
+	case !f.releaseStatusesSet:
+		f.ReleaseStatuses = f.guessedStatuses()
+		return nil
+	}
+	if f.ReleaseStatuses, err = parseReleaseStatuses(f.releaseStatuses); err != nil {
+		return err
+	}
+	namesServerError := slices.ContainsFunc(f.ReleaseStatuses, isServerError)
+	if f.KeepServerErrors && namesServerError {
+		return cli.UsageErrorf("--release-statuses names a 5xx, but --keep-server-errors saves every 5xx; leave one of them out")
+	}
+	return nil
+}
+
+// guessedStatuses are those that proxies without --release-statuses rely on.
+func (f *proxyFlags) guessedStatuses() []int {
+	if f.KeepServerErrors {
+		return []int{http.StatusRequestTimeout}
+	}
+	return []int{http.StatusRequestTimeout, http.StatusServiceUnavailable}
+}
+
+func isServerError(status int) bool { return status >= 500 && status <= 599 }
+
+// parseReleaseStatuses never returns a nil list, with which the middleware would guess.
+func parseReleaseStatuses(values []string) ([]int, error) {
 	statuses := []int{}
 	for _, value := range values {
-		first, last, isRange := strings.Cut(strings.TrimSpace(value), "-")
-		if !isRange {
-			last = first
+		named, ok := parseRange(value, func(status int) bool { return status == http.StatusRequestTimeout || isServerError(status) })
+		if !ok {
+			return nil, cli.UsageErrorf("--release-statuses: %q is not allowed; name 408, or statuses or ranges from 500 to 599, such as 408,520-529", value)
 		}
-		from, _ := strconv.Atoi(first) // an error gives a number outside of the range
-		to, _ := strconv.Atoi(last)
-		if from < 500 || to < from || to > 599 {
-			return nil, cli.UsageErrorf("--release-statuses: %q is not allowed; name statuses or ranges from 500 to 599, such as 503,520-529", value)
-		}
-		for status := from; status <= to; status++ {
-			statuses = append(statuses, status)
-		}
+		statuses = append(statuses, named...)
 	}
 	return statuses, nil
 }
@@ -151,6 +171,10 @@ func (f *proxyFlags) serve(ctx context.Context) error {
 	}
 	if f.Logger, err = f.Term.NewLogger("info", "auto"); err != nil {
 		return err
+	}
+	if f.AtMostOnce && !f.releaseStatusesSet {
+		f.Logger.Warn("these statuses free a key, so a service that responds with one after its timeout may do the work twice; "+
+			"name the safe statuses with --release-statuses, or none with --release-statuses=", "statuses", f.ReleaseStatuses)
 	}
 	defer hangup.Handle(func() { f.Logger.Info("got SIGHUP; going on; a new API key or CA needs a restart") })()
 	p, err := proxy.New(c, f.Config)

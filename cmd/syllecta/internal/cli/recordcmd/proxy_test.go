@@ -29,12 +29,20 @@ func TestProxyRefusesWrongFlags(t *testing.T) {
 		"--upstream=", "--upstream=127.0.0.1:3000", "--upstream=http://u:secret@127.0.0.1", "--scope=", "--principal-header=",
 		"--principal-header=X-User:secret", "--principal-cookie=sid", "--methods=", "--methods=POST;PUT", "--lease=1ms", "--wait=-1s",
 		"--timeout=0s", "--listen=8080", "--metrics-listen=9090", "--release-statuses=429", "--release-statuses=5xx",
-		"--release-statuses=503-500", "--release-statuses=500-", "--release-statuses=503 --keep-server-errors",
+		"--release-statuses=503-500", "--release-statuses=500-", "--release-statuses=408-500", "--release-statuses=503 --keep-server-errors",
 		"--release-statuses= --at-most-once=false", "--allow-origins=shop.example", "--allow-origins=https://u:secret@shop.example",
 	} {
 		name, _, _ := strings.Cut(flag, "=")
 		if errText, code := start("right", flag); code != cli.ExitUsage || !strings.Contains(errText, name) || strings.Contains(errText, "secret") {
 			t.Errorf("%s: got %d, %s", flag, code, errText)
+		}
+	}
+	// The wrong API key ends the proxy after its start.
+	for flags, warns := range map[string]bool{
+		"": true, "--keep-server-errors": true, "--release-statuses=": false, "--release-statuses= --keep-server-errors": false, "--at-most-once=false": false,
+	} {
+		if errText, code := start("wrong", flags); strings.Contains(errText, "--release-statuses") != warns || code != cli.ExitNotAuthorised {
+			t.Errorf("%q: got %d, %s", flags, code, errText)
 		}
 	}
 	if errText, code := start("wrong", "--listen=8080"); code != cli.ExitNotAuthorised {
@@ -44,12 +52,24 @@ func TestProxyRefusesWrongFlags(t *testing.T) {
 
 func TestProxyParsesReleaseStatuses(t *testing.T) {
 	t.Parallel()
-	for text, want := range map[string]string{"": "[]int{}", "503": "[]int{503}", "500 597-599": "[]int{500, 597, 598, 599}"} {
-		if got, err := parseServerErrors(strings.Fields(text)); fmt.Sprintf("%#v", got) != want || err != nil {
+	for text, want := range map[string]string{"": "[]int{}", "503": "[]int{503}", "408 597-599": "[]int{408, 597, 598, 599}"} {
+		if got, err := parseReleaseStatuses(strings.Fields(text)); fmt.Sprintf("%#v", got) != want || err != nil {
 			t.Errorf("%q: got %#v (%v), want %s", text, got, err, want)
 		}
 	}
 	if got := newProxy(nil).Flag("release-statuses").DefValue; got != "[503]" {
 		t.Errorf("the default is %s", got)
+	}
+}
+
+func TestProxyWithoutAListKeepsItsGuess(t *testing.T) {
+	t.Parallel()
+	for keepsServerErrors, want := range map[bool]string{false: "[408 503]", true: "[408]"} {
+		var f proxyFlags
+		f.AtMostOnce = true
+		f.KeepServerErrors = keepsServerErrors
+		if err := f.checkReleaseStatuses(); fmt.Sprint(f.ReleaseStatuses) != want || err != nil {
+			t.Errorf("got %v (%v), want %s", f.ReleaseStatuses, err, want)
+		}
 	}
 }

@@ -1,0 +1,55 @@
+package idempotency
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+)
+
+// isFailure reports whether a response with this status leaves it open whether the handler did its work.
+func isFailure(status int) bool {
+	return status == http.StatusRequestTimeout || status >= http.StatusInternalServerError
+}
+
+func (config *Config) checkReleaseStatuses() error {
+	if config.ReleaseStatuses != nil && !config.AtMostOnce {
+		return errors.New("idempotency: ReleaseStatuses needs AtMostOnce")
+	}
+	for _, status := range config.ReleaseStatuses {
+		if !isFailure(status) || status > 599 {
+			return fmt.Errorf("idempotency: ReleaseStatuses has %d; each status must be 408, or 500 to 599", status)
+		}
+		if config.KeepServerErrors && status != http.StatusRequestTimeout {
+			return fmt.Errorf("idempotency: ReleaseStatuses has %d, but KeepServerErrors saves every 5xx", status)
+		}
+	}
+	return nil
+}
+
+// countsAsCrash reports whether AtMostOnce keeps the key after an attempt whose response is not saved.
+func (m *middleware) countsAsCrash(working context.Context, a attempt, status int) bool {
+	if !m.AtMostOnce || !isFailure(status) {
+		return false
+	}
+	if a.calls.interrupted(working) {
+		return true
+	}
+	if m.ReleaseStatuses == nil { // the guess that programs without a list rely on
+		return status == http.StatusBadGateway || status == http.StatusGatewayTimeout
+	}
+	return !slices.Contains(m.ReleaseStatuses, status)
+}
+
+// warnOfGuess warns once if a status frees a protected key although the program has not named it.
+func (m *middleware) warnOfGuess(ctx context.Context, status int) {
+	isGuess := m.AtMostOnce && m.ReleaseStatuses == nil && isFailure(status)
+	if !isGuess {
+		return
+	}
+	m.guessed.Do(func() {
+		m.Logger.WarnContext(ctx, "a failure has freed a protected key, so the work may take effect twice; "+
+			"name the statuses that prove that nothing happened with ReleaseStatuses, which may be empty", "status", status)
+	})
+}
