@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"time"
 )
 
 // fileBank stands in for a payment provider. It keeps its charges in a file, so that they outlive a crash, and serves one process
@@ -43,6 +44,9 @@ func (b fileBank) FindCharge(_ context.Context, orderID string) (Receipt, bool, 
 	}
 	return Receipt{}, false, nil
 }
+
+// SearchLag is 0, because the file shows a charge at once. A real bank needs minutes.
+func (fileBank) SearchLag() time.Duration { return 0 }
 
 func (b fileBank) charges() ([]Receipt, error) {
 	text, err := os.ReadFile(b.path)

@@ -28,9 +28,13 @@ var ErrDeclined = errors.New("the card was declined")
 // Bank is your payment provider.
 type Bank interface {
 	Charge(ctx context.Context, order Order) (Receipt, error)
-	// FindCharge must return an error unless it is certain whether the order was charged.
 	FindCharge(ctx context.Context, orderID string) (receipt Receipt, found bool, err error)
+	// SearchLag is the longest time from the start of a call of Charge until FindCharge shows its charge.
+	SearchLag() time.Duration
 }
+
+// ErrSearchMayLag says that the bank cannot tell yet whether the order was charged. Try again later.
+var ErrSearchMayLag = errors.New("the bank's search may not show the charge yet")
 
 // lease must be longer than the bank's slowest call. After a crash, the retry waits until the lease has expired.
 const lease = 5 * time.Second
@@ -41,8 +45,15 @@ func Pay(ctx context.Context, client *syllecta.Client, bank Bank, order Order) (
 		return bank.Charge(ctx, order)
 	}
 	// After a crash or an unknown error, only the bank knows whether the earlier attempt has charged.
-	findCharge := func(ctx context.Context, _ *syllecta.Lock) (Receipt, bool, error) {
-		return bank.FindCharge(ctx, order.ID)
+	findCharge := func(ctx context.Context, lock *syllecta.Lock) (Receipt, bool, error) {
+		// The time is taken before the search, because a slow search must not outlast the lag.
+		began := lock.EarlierAttemptAt()
+		mayLag := began.IsZero() || time.Since(began) < bank.SearchLag()
+		receipt, found, err := bank.FindCharge(ctx, order.ID)
+		if err == nil && !found && mayLag {
+			return Receipt{}, false, ErrSearchMayLag
+		}
+		return receipt, found, err
 	}
 	return syllecta.Once(ctx, client, "charge-order", order.ID, charge,
 		syllecta.Reconcile(findCharge),

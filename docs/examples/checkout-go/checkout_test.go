@@ -5,6 +5,7 @@ import (
 	"errors"
 	"path/filepath"
 	"testing"
+	"time"
 
 	syllecta "github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/api/client/clienttest"
@@ -62,6 +63,24 @@ func TestNothingIsChargedWhileTheBankCannotTell(t *testing.T) {
 	fake.Advance(lease)
 	if _, err := Pay(t.Context(), fake.Client, bankWithoutSearch{bank}, order); !errors.Is(err, errSearch) {
 		t.Fatalf("got %v, want %v", err, errSearch)
+	}
+	payOnce(t, fake, bank)
+}
+
+type laggingBank struct{ Bank }
+
+func (laggingBank) FindCharge(context.Context, string) (Receipt, bool, error) {
+	return Receipt{}, false, nil
+}
+
+func (laggingBank) SearchLag() time.Duration { return time.Hour }
+
+func TestNothingIsChargedWhileTheSearchMayLag(t *testing.T) {
+	fake, bank := setUp(t)
+	fake.Crash(clienttest.BeforeSave, func() { Pay(t.Context(), fake.Client, bank, order) })
+	fake.Advance(lease)
+	if _, err := Pay(t.Context(), fake.Client, laggingBank{bank}, order); !errors.Is(err, ErrSearchMayLag) {
+		t.Fatalf("got %v, want %v", err, ErrSearchMayLag)
 	}
 	payOnce(t, fake, bank)
 }

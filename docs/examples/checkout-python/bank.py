@@ -2,6 +2,7 @@
 
 import json
 from dataclasses import asdict, dataclass
+from datetime import timedelta
 from pathlib import Path
 
 LIMIT_CENTS = 100_000
@@ -24,6 +25,9 @@ class Bank:
     Like a careless provider, it charges an order as often as it is asked to.
     """
 
+    # The longest time from the start of a call of charge until find_charge shows its charge. A real bank needs minutes.
+    search_lag = timedelta(0)
+
     def __init__(self, path: Path) -> None:
         self.path = path
 
@@ -37,7 +41,6 @@ class Bank:
         return receipt
 
     def find_charge(self, order_id: str) -> Receipt | None:
-        """Must raise unless it is certain whether the order was charged."""
         for receipt in self.charges():
             if receipt.order_id == order_id:
                 print(f"bank: found {receipt.charge_id} for {order_id}", flush=True)

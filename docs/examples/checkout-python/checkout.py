@@ -1,14 +1,19 @@
 """Charges each order once."""
 
 from dataclasses import dataclass
+from datetime import UTC, datetime
 
 from bank import Bank, Declined, Receipt
-from syllecta import NOTHING_HAPPENED, Syllecta
+from syllecta import NOTHING_HAPPENED, Syllecta, current_lock
 
 # The lease must be longer than the bank's slowest call. After a crash, the retry waits until the lease has expired.
 LEASE_SECONDS = 5
 
 syllecta = Syllecta()  # reads SYLLECTA_SERVER and SYLLECTA_API_KEY
+
+
+class SearchMayLag(Exception):
+    """The bank cannot tell yet whether the order was charged. Try again later."""
 
 
 @dataclass(frozen=True)
@@ -19,7 +24,14 @@ class Order:
 
 def find_charge(bank: Bank, order: Order) -> object:
     """After a crash or an exception, only the bank knows whether the earlier attempt has charged."""
-    return bank.find_charge(order.id) or NOTHING_HAPPENED
+    # The time is taken before the search, because a slow search must not outlast the lag.
+    began = current_lock().earlier_attempt_at
+    may_lag = began is None or datetime.now(UTC) - began < bank.search_lag
+    if receipt := bank.find_charge(order.id):
+        return receipt
+    if may_lag:
+        raise SearchMayLag("the bank's search may not show the charge yet")
+    return NOTHING_HAPPENED
 
 
 @syllecta.once(

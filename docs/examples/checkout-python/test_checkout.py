@@ -1,9 +1,10 @@
+from datetime import timedelta
 from pathlib import Path
 from unittest import mock
 
 import pytest
 from bank import LIMIT_CENTS, Bank, Declined
-from checkout import LEASE_SECONDS, Order, pay
+from checkout import LEASE_SECONDS, Order, SearchMayLag, pay
 from syllecta import FingerprintMismatch
 from syllecta.testing import FakeSyllecta
 
@@ -45,6 +46,16 @@ def test_nothing_is_charged_while_the_bank_cannot_tell(fake_syllecta: FakeSyllec
         pay(bank, ORDER)
     fake_syllecta.advance(LEASE_SECONDS)
     with mock.patch.object(bank, "find_charge", side_effect=TimeoutError), pytest.raises(TimeoutError):
+        pay(bank, ORDER)
+    pay_once(bank)
+
+
+def test_nothing_is_charged_while_the_search_may_lag(fake_syllecta: FakeSyllecta, bank: Bank) -> None:
+    bank.search_lag = timedelta(hours=1)
+    with fake_syllecta.crash("before_save"):
+        pay(bank, ORDER)
+    fake_syllecta.advance(LEASE_SECONDS)
+    with mock.patch.object(bank, "find_charge", return_value=None), pytest.raises(SearchMayLag):
         pay(bank, ORDER)
     pay_once(bank)
 

@@ -7,6 +7,8 @@ import type { Bank, Order, Receipt } from "./checkout.js"
  */
 export class FileBank implements Bank {
   readonly path: string
+  /** The file shows a charge at once. A real bank needs minutes. */
+  searchLagMs = 0
 
   constructor(path: string) {
     this.path = path

@@ -50,6 +50,15 @@ test("nothing is charged while the bank cannot tell", async (t) => {
   await payOnce()
 })
 
+test("nothing is charged while the search may lag", async (t) => {
+  bank.searchLagMs = 3_600_000
+  await syllecta.crash("beforeSave", () => pay(syllecta, bank, order))
+  await syllecta.advance(leaseMs)
+  t.mock.method(bank, "findCharge", async () => undefined, { times: 1 })
+  await assert.rejects(pay(syllecta, bank, order), /may not show the charge yet/)
+  await payOnce()
+})
+
 test("only a declined card frees the key at once", async (t) => {
   for (const [error, state] of [[new CardDeclined(), "absent"], [new Error("the bank said 504"), "locked"]] as const) {
     t.mock.method(bank, "charge", () => Promise.reject(error), { times: 1 })

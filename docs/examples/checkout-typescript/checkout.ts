@@ -18,8 +18,9 @@ export class CardDeclined extends Error {}
 /** Bank is your payment provider. */
 export interface Bank {
   charge(order: Order): Promise<Receipt>
-  /** findCharge must throw unless it is certain whether the order was charged. */
   findCharge(orderId: string): Promise<Receipt | undefined>
+  /** The longest time from the start of a call of charge until findCharge shows its charge. */
+  searchLagMs: number
 }
 
 /** The lease must be longer than the bank's slowest call. After a crash, the retry waits until the lease has expired. */
@@ -30,9 +31,13 @@ export function pay(syllecta: Syllecta, bank: Bank, order: Order): Promise<Recei
   return syllecta.once("charge-order", order.id, () => bank.charge(order), {
     safeErrors: [CardDeclined],
     // After a crash or any other error, only the bank knows whether the earlier attempt has charged.
-    async reconcile() {
+    async reconcile({ earlierAttemptAt }) {
+      // The time is taken before the search, because a slow search must not outlast the lag.
+      const mayLag = !earlierAttemptAt || Date.now() - earlierAttemptAt.getTime() < bank.searchLagMs
       const receipt = await bank.findCharge(order.id)
-      return receipt ? { happened: true, value: receipt } : { happened: false }
+      if (receipt) return { happened: true, value: receipt }
+      if (mayLag) throw new Error("the bank's search may not show the charge yet")
+      return { happened: false }
     },
     fingerprint: String(order.cents), // refuses the same order with another amount
     leaseMs,
