@@ -5,7 +5,7 @@
 //	go test . -run /python                     # of the common proofs, those of one language
 //	go test . -run 'LeaderKills|TypeScript/failover' -kills 20 -keys 5000
 //
-// Each language has a row in languages, and two programs. Both read SYLLECTA_SERVER and SYLLECTA_API_KEY, and exit at once when
+// Each language has a row in languages, and three programs. All read SYLLECTA_SERVER and SYLLECTA_API_KEY, and exit at once when
 // their standard input ends.
 //
 // # The worker
@@ -44,6 +44,8 @@
 //	/open      FailOpen
 //	/short     a lease of 2 s
 //	/most      a lease of 2 s, and AtMostOnce
+//	/named     AtMostOnce, and the ReleaseStatuses 408 and 502
+//	/none      AtMostOnce, and empty ReleaseStatuses
 //	/put       the methods PUT and DELETE
 //
 // All paths have the same handler. It reads the request's body (up to 4 MiB, of any Content-Type) and posts these bytes to the URL
@@ -54,4 +56,14 @@
 // With stream, the handler sends the body as a stream: it flushes, and names no length. With throw, it panics or throws.
 // The cases are in middleware.json. fingerprints.json has requests with the SHA-256 of their canonical form.
 // fakes.json has the cases that hold the fakes of all three languages equal to a node.
+//
+// # The payer
+//
+// It runs the payment examples of the client's README through Stripe's SDK, against the mock at STRIPE_URL. Each line of its input
+// starts one payment, and it prints a line when that ends:
+//
+//	{"example":"keys","order":"o","card":"o_visa"}
+//	{"order":"o","result":"paid","detail":"pi_o_0"}
+//
+// payments_test.go lists the examples and the results.
 package clients

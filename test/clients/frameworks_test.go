@@ -23,6 +23,7 @@ import (
 
 	"github.com/syllecta/syllecta/api/client/clienttest"
 	"github.com/syllecta/syllecta/api/client/idempotency"
+	"github.com/syllecta/syllecta/test/clients/mounts"
 	"github.com/syllecta/syllecta/test/clients/recipes"
 )
 
@@ -74,18 +75,7 @@ var goFrameworks = map[string]func(protect protector, work func() error) http.Ha
 		return protect(ginApp(work, func(*gin.Engine) {}))
 	},
 	"Echo": func(protect protector, work func() error) http.Handler {
-		return echoApp(work, func(e *echo.Echo) {
-			e.Use(echo.WrapMiddleware(protect), func(next echo.HandlerFunc) echo.HandlerFunc {
-				return func(c echo.Context) error {
-					if err := next(c); err != nil {
-						c.Error(err) // responds now, so that the response is saved before it is sent
-					} else if !c.Response().Committed && c.Request().Context().Err() == nil {
-						c.Response().WriteHeader(http.StatusOK)
-					}
-					return nil
-				}
-			})
-		})
+		return echoApp(work, func(e *echo.Echo) { mounts.Echo(e, protect) })
 	},
 	"Echo, only wrapped": func(protect protector, work func() error) http.Handler {
 		return echoApp(work, func(e *echo.Echo) { e.Use(echo.WrapMiddleware(protect)) })
@@ -110,22 +100,7 @@ var goFrameworks = map[string]func(protect protector, work func() error) http.Ha
 		})
 	},
 	"gin": func(protect protector, work func() error) http.Handler {
-		return ginApp(work, func(router *gin.Engine) {
-			router.Use(func(c *gin.Context) {
-				outer := c.Writer
-				defer func() { c.Writer = outer; c.Abort() }()
-				protect(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-					c.Writer, c.Request = gin.CreateTestContextOnly(w, router).Writer, r // gin has no other way to wrap a writer
-					c.Status(outer.Status())
-					if c.Next(); len(c.Errors) > 0 && !c.Writer.Written() && c.Writer.Status() == http.StatusOK {
-						c.Status(http.StatusInternalServerError)
-					}
-					if c.Writer.Status() != http.StatusOK {
-						c.Writer.WriteHeaderNow()
-					}
-				})).ServeHTTP(outer, c.Request)
-			})
-		})
+		return ginApp(work, func(router *gin.Engine) { mounts.Gin(router, protect) })
 	},
 	"gin, with its own writer": func(protect protector, work func() error) http.Handler {
 		return ginApp(work, func(router *gin.Engine) {

@@ -26,7 +26,7 @@ func TestGoREADMEShowsTestedCode(t *testing.T) {
 		must(t, err)
 		return strings.ReplaceAll(string(text), "\t", "")
 	}
-	tested := read("go_readme_test.go") + read("frameworks_test.go") + read("gocron_test.go") + read("recipes/stripe.go")
+	tested := read("go_readme_test.go") + read("payments_go_test.go") + read("mounts/mounts.go") + read("gocron_test.go") + read("recipes/stripe.go")
 	blocks := regexp.MustCompile("(?s)```go\n(.*?)\n```").FindAllStringSubmatch(read("../../api/client/README.md"), -1)
 	if len(blocks) == 0 {
 		t.Fatal("the README has no Go code")
@@ -160,7 +160,7 @@ func TestGoREADME(t *testing.T) {
 			Principal:       func(r *http.Request) string { return userID(r) },
 			Required:        true,
 			AtMostOnce:      true,
-			ReleaseStatuses: []int{}, // no 5xx proves that nothing was charged
+			ReleaseStatuses: []int{}, // no failure proves that nothing was charged
 		})
 		must(t, err)
 		mux.Handle("POST /payments", protect(createPayment))

@@ -17,8 +17,8 @@ import (
 	"github.com/syllecta/syllecta/api/client/idempotency"
 )
 
-// goPrograms are the worker and the server in Go. The test binary becomes one of them if its argument says so.
-var goPrograms = map[string]func(*syllecta.Client){"worker": goWorker, "server": goServer}
+// goPrograms are the worker, the server and the payer in Go. The test binary becomes one of them if its argument says so.
+var goPrograms = map[string]func(*syllecta.Client){"worker": goWorker, "server": goServer, "payer": goPayer}
 
 func orExit[T any](value T, err error) T {
 	if err != nil {
@@ -126,6 +126,8 @@ func goServer(c *syllecta.Client) {
 		"/open":     {FailOpen: true},
 		"/short":    {Lease: 2 * time.Second},
 		"/most":     {Lease: 2 * time.Second, AtMostOnce: true},
+		"/named":    {AtMostOnce: true, ReleaseStatuses: []int{408, 502}},
+		"/none":     {AtMostOnce: true, ReleaseStatuses: []int{}},
 		"/put":      {Methods: []string{"PUT", "DELETE"}},
 	} {
 		config.Scope, config.DocsURL = httpScope, docsURL

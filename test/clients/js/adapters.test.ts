@@ -132,7 +132,6 @@ describe("each example of the README has its effect once", () => {
   }
 
   const checks: Record<string, (example: any) => Promise<void>> = {
-    syllecta: async ({ receipt }) => assert.deepEqual(await syllecta.once("charge-order", order.id, mustNotRun), receipt),
     values: async ({ total }) => assert.deepEqual([total, await syllecta.once("book-order", order.id, mustNotRun)], [1n, "1"]),
     locks: async () => assert.equal((await syllecta.get("deploy", "production")).state, "absent"),
     testing: async () => assert.equal((await syllecta.get("charge-order", order.id)).state, "absent"),
@@ -141,12 +140,6 @@ describe("each example of the README has its effect once", () => {
     fastify: async ({ app }) => payTwice((await app.ready()).routing),
     next: ({ POST }) => payTwice(getRequestListener(POST)),
     powertools: async ({ handler }) => assert.deepEqual(await handler(order), await handler(order)),
-    async workers({ respond }) {
-      const awaited: Promise<unknown>[] = []
-      const pay = async () => (await respond({ waitUntil: (work: Promise<unknown>) => awaited.push(work) })).json()
-      assert.deepEqual(await pay(), await pay())
-      assert.equal((await Promise.all(awaited)).length, 2)
-    },
     async tools({ refund }) {
       const model = new MockLanguageModelV3({
         doGenerate: async () => ({
@@ -161,7 +154,8 @@ describe("each example of the README has its effect once", () => {
     },
   }
   const examples = readdirSync("copied").flatMap((file) => /^readme-(\w+)/.exec(file)?.[1] ?? [])
-  for (const name of new Set([...examples, ...Object.keys(checks)])) {
+  const runByPayer = ["syllecta", "reconciliation", "workers"]
+  for (const name of new Set([...examples.filter((name) => !runByPayer.includes(name)), ...Object.keys(checks)])) {
     test(name, async () => {
       effects.length = 0
       order.id = newKey()

@@ -15,13 +15,14 @@ for (const name of ["package.json", "build.js", "tsconfig.json", "tsconfig.cjs.j
 mkdirSync("copied")
 cpSync(`${client}/recipes`, "copied", { recursive: true })
 
-// Each example is named after its heading. shop.ts has what the examples leave to the reader.
+// Each example is named after its heading. shop.ts and bank.ts have what the examples leave to the reader.
 const names = [...readFileSync("shop.ts", "utf8").matchAll(/^export const (\w+)/gm)].map(([, name]) => name)
 for (const section of readFileSync(`${client}/README.md`, "utf8").split(/^#+ /m)) {
   for (const [, code] of section.matchAll(/^```ts\n(.*?)^```/gms)) {
     const missing = names.filter((name) => !code.includes(`const ${name} `))
     const file = `copied/readme-${section.split(/\W/)[0].toLowerCase()}.ts`
-    writeFileSync(file, `import { ${missing} } from "../shop.js"\n${code}`, { flag: "wx" })
+    const bank = /\b(bank|stripe)\./.test(code) ? 'import { bank, stripe } from "../bank.js"\n' : ""
+    writeFileSync(file, `import { ${missing} } from "../shop.js"\n${bank}${code}`, { flag: "wx" })
   }
 }
 

@@ -225,6 +225,36 @@ async function raw(url: string, key: string, headers: Record<string, string> = {
 const serveFetch = (handler: (request: Request) => Response | Promise<Response>) => listen(getRequestListener(handler))
 const serveFastify = async (app: ReturnType<typeof fastify>) => listen((await app.ready()).routing)
 
+describe("releaseStatuses", () => {
+  const options = { ...defaults, atMostOnce: true }
+
+  test("refuses a list that cannot work", () => {
+    for (const wrong of [{ releaseStatuses: [429] }, { releaseStatuses: 503 }, { releaseStatuses: ["503"] }, { releaseStatuses: [], atMostOnce: false },
+      { releaseStatuses: [503], keepServerErrors: true }]) {
+      assert.throws(() => forExpress(syllecta, { ...options, ...wrong } as never), /releaseStatuses/)
+    }
+  })
+
+  test("is named in one warning when a guess frees a key", async (t) => {
+    const warn = t.mock.method(console, "warn", () => {})
+    for (const [more, status, warnings] of [[{ releaseStatuses: [500] }, 500, 0], [{}, 429, 0], [{ atMostOnce: false }, 500, 0], [{}, 500, 1]] as const) {
+      const [route, key] = [forFetch(syllecta, { ...options, ...more }, () => new Response(null, { status })), newKey()]
+      const send = async () => (await route(new Request("http://shop/", { method: "POST", headers: { "idempotency-key": key } }))).status
+      assert.deepEqual([await send(), await send()], [status, status])
+      assert.equal(warn.mock.calls.filter(({ arguments: [text] }) => /releaseStatuses/.test(text)).length, warnings)
+    }
+  })
+
+  test("keeps the key after a named status that a timeout has sent", async () => {
+    const [key, ended] = [newKey(), latch()]
+    const app = new Hono().use(forHono(syllecta, { ...options, releaseStatuses: [504], leaseMs: 1000 }), timeout(20))
+    app.post("/", () => ended.then(() => Promise.reject(new Error("the bank is silent")))).onError((_, c) => c.body(null, 504))
+    assert.equal((await app.request("/", { method: "POST", headers: { "idempotency-key": key } })).status, 504)
+    ended.open()
+    await untilKey(key, "lapsed")
+  })
+})
+
 describe("a replay", { concurrency: true }, () => {
   const protect = forExpress(syllecta, defaults)
   const send = (route: (request: Request) => Promise<Response>, key: string) => route(new Request("http://shop/", { method: "POST", headers: { "idempotency-key": key } }))

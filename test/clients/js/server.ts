@@ -14,6 +14,8 @@ const paths = Object.entries({
   "/open": { failOpen: true },
   "/short": { leaseMs: 2000 },
   "/most": { leaseMs: 2000, atMostOnce: true },
+  "/named": { atMostOnce: true, releaseStatuses: [408, 502] },
+  "/none": { atMostOnce: true, releaseStatuses: [] },
   "/put": { methods: ["PUT", "DELETE"] },
 }).map(([path, options]) => ({ path, scope: "http", docsUrl: "https://example.com/idempotency", ...options }))
 

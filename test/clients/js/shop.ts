@@ -6,8 +6,8 @@ export const order = { id: "order-3001" }
 export const effects: unknown[] = []
 export const charge = async (order: unknown) => ({ receipt: effects.push(order) })
 export const CardDeclined = class extends Error {}
+export const RateLimited = class extends Error {}
 export const sendInvoice = (order: unknown) => charge(order)
-export const findCharges = async (_id: string): Promise<{ receipt: number }[]> => []
 export const book = async (order: unknown) => BigInt(effects.push(order))
 export const sendRefund = (args: { orderId: string }) => charge(args)
 export const deploy = (signal: AbortSignal) => charge(signal)

@@ -43,7 +43,7 @@ func (p *process) send(c *call) bool {
 		Call: c.name, Key: c.key, Bank: s.bankServer.URL + "/" + c.name, Fingerprint: cmp.Or(c.card, "visa"), AtMostOnce: c.atMostOnce,
 		Repeatable: c.repeatable, SafeErrors: c.safeErrors && !s.released, AnyCard: c.anyCard && !s.released,
 		LeaseMs: c.lease.Milliseconds(), BlockMs: c.block.Milliseconds(), CancelMs: c.cancel.Milliseconds(),
-		GiveUpMs: cmp.Or(c.giveUp, callLimit).Milliseconds(),
+		GiveUpMs: cmp.Or(c.giveUp, callLimit).Milliseconds(), FailStatus: cmp.Or(c.failStatus, http.StatusGatewayTimeout),
 	})
 	c.note(event{kind: called, detail: c.card})
 	ctx, cancel := context.WithTimeout(s.ctx, callLimit)

@@ -15,9 +15,9 @@
 //
 // # Workers
 //
-// The programs in workers take the argument "once" (Python also "asyncio") or "serve". With "once" they read a job from each line
-// of their input. With "serve" they get it in the header X-Job, behind the middleware with at most once. They print lines of JSON
-// with the fields event, call and at, which is the wall clock in milliseconds:
+// The programs in workers take the argument "once" (Python also "asyncio", Go also "command" and a binary), or "serve" and a
+// framework. With "once" they read a job from each line of their input. With "serve" they get it in the header X-Job, behind the
+// middleware. They print lines of JSON with the fields event, call and at, which is the wall clock in milliseconds:
 //
 //	ready        the worker takes jobs; value is the URL of a server
 //	reconciling  the first instruction of reconcile, with the fence
@@ -27,4 +27,5 @@
 //	failed       once has failed; value is the code or the message
 //
 // They read the variables JUDGE_TIMEOUT_MS, the client's timeout, and JUDGE_LEASE_MS, the middleware's lease.
+// JUDGE_OPTIONS has the options for failures, which manual.go reads from the examples of the manual.
 package judge

@@ -39,7 +39,7 @@ func (p *process) episodes(random *rand.Rand) []episode {
 				episode{"an HTML 504 before the charge", gatewayPage}, episode{"plain work that fails", fail})
 		}
 		for _, shape := range []shape{binary, zeros, latin1, large, broken, short, stream, crashing} {
-			if s.serves && (shape != crashing || s.isProxy()) { // a handler's own 500 says that nothing happened
+			if s.serves {
 				rest = append(rest, episode{string(shape), respond(shape)})
 			}
 		}

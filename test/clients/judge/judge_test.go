@@ -31,7 +31,7 @@ var (
 func TestJudge(t *testing.T) {
 	t.Chdir("..")
 	testcluster.Need(t, "node", python, nodeModules+"/.bin/tsc")
-	programs := prepare(t)
+	programs := slices.DeleteFunc(prepare(t), func(p program) bool { return p.failuresOnly })
 	if *firstSeed == 0 {
 		*firstSeed = 1 + rand.Uint64N(1e6)
 	}
@@ -59,7 +59,7 @@ func prepare(t *testing.T) []program {
 		must(t, err)
 		*timeout = 15 * time.Second
 	}
-	programs, err := buildPrograms(source, proxy, dir, *release != "")
+	programs, err := build{source: source, binary: proxy, released: *release != "", dir: dir}.programs()
 	must(t, err)
 	if *only == "" {
 		return programs
@@ -68,7 +68,7 @@ func prepare(t *testing.T) []program {
 	for name := range strings.SplitSeq(*only, ",") {
 		i := slices.IndexFunc(programs, func(p program) bool { return p.name == name })
 		if i < 0 {
-			t.Fatalf("-subjects has %q; the subjects are go, typescript, python, asyncio, net-http, express, asgi and proxy", name)
+			t.Fatalf("-subjects has %q; programs.go lists the subjects", name)
 		}
 		chosen = append(chosen, programs[i])
 	}

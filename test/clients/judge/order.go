@@ -39,6 +39,8 @@ type attempt struct {
 	decline bool
 	page    bool   // the bank's gateway responds with an HTML 504 before the charge
 	atBank  func() // runs before the bank responds
+	// failStatus is how a handler responds to an error of the bank: 504 by default, or uncaught.
+	failStatus int
 }
 
 // job is a call as a worker gets it.
@@ -55,6 +57,7 @@ type job struct {
 	BlockMs     int64  `json:"blockMs"`
 	CancelMs    int64  `json:"cancelMs"`
 	GiveUpMs    int64  `json:"giveUpMs"`
+	FailStatus  int    `json:"failStatus"`
 }
 
 // shape is a kind of response of a handler.

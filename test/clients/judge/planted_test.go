@@ -1,6 +1,7 @@
 package judge
 
 import (
+	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -13,50 +14,98 @@ import (
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-// plantedBugs take the renewals and the releases out of each client.
-var plantedBugs = []struct{ file, right, wrong string }{
-	{"lock.go", "l.renewUntilLost(ctx, due)", ""},
-	{"failure.go", "l.Release(ctx)", "nil"},
-	{"js/src/lock.ts", "startRenewing(): this {", "startRenewing(): this { return this;"},
-	{"js/src/lock.ts", "async release(): Promise<void> {", "async release(): Promise<void> { return this.stopRenewing();"},
-	{"python/syllecta/_lock.py", "run_in_reactor(self._renew_now(on_lost))", "None"},
-	{"python/syllecta/_lock.py", "yield from self._release()", "yield from ()"},
+type bug struct{ file, right, wrong string }
+
+// lockBugs take the renewals and the releases out of each client.
+var lockBugs = []bug{
+	{"api/client/lock.go", "l.renewUntilLost(ctx, due)", ""},
+	{"api/client/failure.go", "l.Release(ctx)", "nil"},
+	{"api/client/js/src/lock.ts", "startRenewing(): this {", "startRenewing(): this { return this;"},
+	{"api/client/js/src/lock.ts", "async release(): Promise<void> {", "async release(): Promise<void> { return this.stopRenewing();"},
+	{"api/client/python/syllecta/_lock.py", "run_in_reactor(self._renew_now(on_lost))", "None"},
+	{"api/client/python/syllecta/_lock.py", "yield from self._release()", "yield from ()"},
+}
+
+// failureBugs let an unnamed failure free the key, in each entrance. The proxy has the bug of the Go middleware.
+var failureBugs = []bug{
+	{"api/client/failure.go", "case (*r.safe)(failure):", "case true:"},
+	{"api/client/js/src/work.ts", "!isSafe(safeErrors, error)", "false"},
+	{"api/client/python/syllecta/_once.py", "not self.is_safe(error) or", "False or"},
+	{"api/client/idempotency/failure.go", "!slices.Contains(m.ReleaseStatuses, status)", "slices.Contains(m.ReleaseStatuses, 0)"},
+	{"api/client/js/src/failure-rule.ts", "!releaseStatuses.includes(status)", "false"},
+	{"api/client/python/syllecta/_failure_rule.py", "status not in self._release_statuses", "False"},
+	{"cmd/syllecta/internal/once/holder.go", "slices.Contains(h.ReleaseExitCodes, r.ExitCode)", "true"},
 }
 
 func TestPlantedBugsAreFound(t *testing.T) {
 	t.Chdir("..")
+	programs, err := plant(t, lockBugs).programs()
+	must(t, err)
+	programs = slices.DeleteFunc(programs, func(p program) bool { return p.serves || p.failuresOnly })
+	run(t, 1, programs, func(_ *trial, subjects []*subject) {
+		each(subjects, func(s *subject) {
+			s.b.playEach(s.breaks(7, workLong), s.breaks(8, fail))
+			s.customers.Wait()
+		})
+	})
+}
+
+func TestPlantedFailureBugsAreFound(t *testing.T) {
+	t.Chdir("..")
+	testcluster.Need(t, "curl")
+	b := plant(t, failureBugs)
+	b.binary = filepath.Join(b.dir, "syllecta")
+	building := exec.Command("go", "build", "-C", "../..", "-buildvcs=false", "-overlay", b.overlay, "-o", b.binary, "./cmd/syllecta")
+	if out, err := building.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	programs, err := b.programs()
+	must(t, err)
+	run(t, 1, programs, func(_ *trial, subjects []*subject) {
+		each(subjects, func(s *subject) {
+			s.b.playEach(s.breaks(2, failUnnamed))
+			s.customers.Wait()
+		})
+	})
+}
+
+// plant returns the build of a copy of the clients with bugs.
+func plant(t *testing.T, bugs []bug) build {
 	testcluster.Need(t, "node", python, nodeModules+"/.bin/tsc")
 	buildServer(t)
-	source := t.TempDir()
-	copying := exec.Command("sh", "-c", `tar -c -C ../.. go.mod go.sum api/client api/types internal | tar -x -C "$0"`, source)
+	root, err := filepath.Abs("../..")
+	must(t, err)
+	b := build{source: t.TempDir(), dir: t.TempDir()}
+	copying := exec.Command("sh", "-c", `tar -c -C ../.. api/client cmd/syllecta/internal/once | tar -x -C "$0"`, b.source)
 	if out, err := copying.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	for _, bug := range plantedBugs {
-		path := filepath.Join(source, "api/client", bug.file)
+	replaced := map[string]string{}
+	for _, bug := range bugs {
+		path := filepath.Join(b.source, bug.file)
 		text, err := os.ReadFile(path)
 		if err != nil || !strings.Contains(string(text), bug.right) {
 			t.Fatalf("%s lacks %q, so plant the bug elsewhere (%v)", bug.file, bug.right, err)
 		}
 		must(t, os.WriteFile(path, []byte(strings.ReplaceAll(string(text), bug.right, bug.wrong)), 0o600))
+		replaced[filepath.Join(root, bug.file)] = path
 	}
-	programs, err := buildPrograms(source, "", t.TempDir(), false)
+	overlay, err := json.Marshal(map[string]any{"Replace": replaced})
 	must(t, err)
-	run(t, 1, slices.DeleteFunc(programs, func(p program) bool { return p.serves }), func(_ *trial, subjects []*subject) {
-		each(subjects, func(s *subject) {
-			// Like an episode, a bug is tried again if a stall of the machine has excused it.
-			breaks := func(rule int, play func(*process, *rand.Rand) bool) episode {
-				return episode{fmt.Sprint("a violation of rule ", rule), func(p *process, random *rand.Rand) bool {
-					play(p, random)
-					return slices.ContainsFunc(s.allOrders(), func(o order) bool {
-						story := s.journal.story(o.key)
-						story.state = "absent" // the most lenient one
-						return keyRules[rule](history{spans: s.spans(), end: now()}, story) != ""
-					})
-				}}
-			}
-			s.b.playEach(breaks(7, workLong), breaks(8, fail))
-			s.customers.Wait()
+	b.overlay = filepath.Join(b.dir, "overlay.json")
+	must(t, os.WriteFile(b.overlay, overlay, 0o600))
+	return b
+}
+
+// breaks returns an episode that has happened when a rule is broken. So a bug is tried again if a stall of the machine has excused it.
+func (s *subject) breaks(rule int, play func(*process, *rand.Rand) bool) episode {
+	return episode{fmt.Sprint("a violation of rule ", rule), func(p *process, random *rand.Rand) bool {
+		play(p, random)
+		return slices.ContainsFunc(s.allOrders(), func(o order) bool {
+			story := s.journal.story(o.key)
+			story.state = "absent"                                  // the most lenient one
+			isUnsettled := rule == 2 && len(story.all(charged)) < 2 // that rule would also object to an order that nobody has retried yet
+			return !isUnsettled && keyRules[rule](history{spans: s.spans(), end: now()}, story) != ""
 		})
-	})
+	}}
 }

@@ -18,47 +18,121 @@ const (
 type program struct {
 	name    string
 	command []string
-	serves  bool // it is a middleware or the proxy
+	serves  bool   // it is a middleware or the proxy
+	options string // for JUDGE_OPTIONS
+	// failuresOnly keeps the subject out of the random faults. A framework shares all other code with another subject, and
+	// test/requests has the faults of the command.
+	failuresOnly bool
 }
 
-// buildPrograms builds the workers with the clients in source, which is this repository or a release. It writes only into dir.
-func buildPrograms(source, proxy, dir string, released bool) ([]program, error) {
-	here, err := os.Getwd()
+// build says which code is on trial.
+type build struct {
+	source   string // has api/client: this repository, a release, or a copy with planted bugs
+	binary   string // for the proxy and the command
+	released bool
+	overlay  string // for go build, with the planted bugs in Go
+	dir      string // the build writes only there
+}
+
+// middleware lists the subjects that are a middleware, with their examples in the manual.
+var middleware = []struct {
+	name, language string
+	example        example
+	failuresOnly   bool
+}{
+	{"net-http", "go", example{goPage, "idempotency.Config"}, false},
+	{"echo", "go", example{goPage, "idempotency.Config"}, true},
+	{"gin", "go", example{goPage, "idempotency.Config"}, true},
+	{"express", "typescript", example{jsPage, "syllecta/express"}, false},
+	{"fastify", "typescript", example{jsPage, "syllecta/fastify"}, true},
+	{"hono", "typescript", example{jsPage, "syllecta/hono"}, true},
+	{"fetch", "typescript", example{jsPage, "syllecta/fetch"}, true},
+	{"asgi", "python", example{pythonPage, "add_middleware"}, false},
+	{"fastapi", "python", example{pythonPage, "add_middleware"}, true},
+	{"starlette", "python", example{pythonPage, "add_middleware"}, true},
+	{"django", "python", example{pythonPage, "get_asgi_application"}, true},
+}
+
+// programs builds the workers, and returns all subjects. Those of a release name no safe failures.
+func (b build) programs() ([]program, error) {
+	if err := b.compile(); err != nil {
+		return nil, err
+	}
+	all := []program{
+		{name: "go", command: b.worker("go", "once")},
+		{name: "typescript", command: b.worker("typescript", "once")},
+		{name: "python", command: b.worker("python", "once")},
+		{name: "asyncio", command: b.worker("python", "asyncio")},
+	}
+	for _, m := range middleware {
+		options, err := m.example.middlewareOptions()
+		if err != nil {
+			return nil, err
+		}
+		if b.released {
+			options = `{"atMostOnce":true}`
+		}
+		all = append(all, program{m.name, b.worker(m.language, "serve", m.name), true, options, m.failuresOnly})
+	}
+	proxyFlags, err := example{"docs/PROXY.md", "syllecta proxy"}.releaseFlags()
 	if err != nil {
 		return nil, err
 	}
-	goWorker, options := filepath.Join(dir, "worker"), map[bool]string{false: "options.go", true: "options_released.go"}[released]
-	build := []string{"go", "build", "-C", source, "-buildvcs=false", "-ldflags=-s -w", "-o", goWorker}
-	for _, file := range []string{"main.go", "serve.go", options} {
-		build = append(build, filepath.Join(here, workers, file))
+	options, err := commandOptions()
+	if err != nil {
+		return nil, err
 	}
-	// The worker finds the client in the nearer node_modules, and Express in the farther one.
-	app, js, tsc := filepath.Join(dir, "app"), filepath.Join(source, "api/client/js"), filepath.Join(nodeModules, ".bin/tsc")
+	if b.released {
+		proxyFlags, options = nil, "{}"
+	}
+	proxy := append([]string{b.binary, "proxy", "--scope", scope, "--principal-header", "X-User"}, proxyFlags...)
+	return append(all,
+		program{name: "proxy", command: proxy, serves: true},
+		program{name: "command", command: b.worker("go", "command", b.binary), options: options, failuresOnly: true}), nil
+}
+
+func (b build) worker(language string, args ...string) []string {
+	commands := map[string][]string{
+		"go":         {filepath.Join(b.dir, "worker")},
+		"typescript": {"node", filepath.Join(b.dir, "app/worker.mjs")},
+		"python":     {"env", "PYTHONPATH=" + filepath.Join(b.source, "api/client/python"), python, workers + "/worker.py"},
+	}
+	return append(commands[language], args...)
+}
+
+func (b build) compile() error {
+	here, err := os.Getwd()
+	if err != nil {
+		return err
+	}
+	// The worker finds the client in the nearer node_modules, and the frameworks in the farther one.
+	app, js, tsc := filepath.Join(b.dir, "app"), filepath.Join(b.source, "api/client/js"), filepath.Join(nodeModules, ".bin/tsc")
 	client := filepath.Join(app, "node_modules/syllecta")
 	for _, command := range [][]string{
-		build,
+		b.goBuild(here),
 		{"mkdir", "-p", client},
-		{"ln", "-s", filepath.Join(here, nodeModules), dir},
+		{"ln", "-s", filepath.Join(here, nodeModules), b.dir},
 		{"cp", "-R", js + "/src", js + "/package.json", js + "/tsconfig.json", client},
 		{"cp", workers + "/worker.mts", app},
 		{tsc, "--noCheck", "--declaration", "false", "-p", client},
 		{tsc, "--noCheck", "--module", "nodenext", "--target", "es2022", app + "/worker.mts"},
 	} {
 		if out, err := exec.Command(command[0], command[1:]...).CombinedOutput(); err != nil {
-			return nil, fmt.Errorf("%v: %w\n%s", command, err, out)
+			return fmt.Errorf("%v: %w\n%s", command, err, out)
 		}
 	}
-	inPython := func(mode string) []string {
-		return []string{"env", "PYTHONPATH=" + filepath.Join(source, "api/client/python"), python, workers + "/worker.py", mode}
+	return nil
+}
+
+// goBuild returns the command that builds the Go worker. A release's module has no frameworks, so it gets only some of the files.
+func (b build) goBuild(here string) []string {
+	flags := []string{"-buildvcs=false", "-ldflags=-s -w", "-overlay=" + b.overlay, "-o", filepath.Join(b.dir, "worker")}
+	if !b.released {
+		return append(append([]string{"go", "build"}, flags...), "./"+workers)
 	}
-	return []program{
-		{"go", []string{goWorker, "once"}, false},
-		{"typescript", []string{"node", app + "/worker.mjs", "once"}, false},
-		{"python", inPython("once"), false},
-		{"asyncio", inPython("asyncio"), false},
-		{"net-http", []string{goWorker, "serve"}, true},
-		{"express", []string{"node", app + "/worker.mjs", "serve"}, true},
-		{"asgi", inPython("serve"), true},
-		{"proxy", []string{proxy, "proxy", "--scope", scope, "--principal-header", "X-User"}, true},
-	}, nil
+	command := append([]string{"go", "build", "-C", b.source}, flags...)
+	for _, file := range []string{"main.go", "serve.go", "command.go", "options_released.go"} {
+		command = append(command, filepath.Join(here, workers, file))
+	}
+	return command
 }

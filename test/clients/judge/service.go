@@ -18,6 +18,14 @@ func (s *subject) serve(w http.ResponseWriter, r *http.Request) {
 	}
 	c := s.callNamed(j.Call)
 	c.note(event{kind: began, at: arrived})
+	if c.page { // as a timeout does, which responds while the handler goes on
+		s.background.Go(func() { s.charge(c) })
+		if j.FailStatus == uncaught {
+			panic(http.ErrAbortHandler)
+		}
+		w.WriteHeader(j.FailStatus)
+		return
+	}
 	response, ok := s.charge(c)
 	switch {
 	case !ok:

@@ -79,6 +79,7 @@ func (s *subject) start() error {
 		p.env = []string{
 			"PATH=" + os.Getenv("PATH"), "SYLLECTA_API_KEY=" + apiKey,
 			fmt.Sprint("JUDGE_TIMEOUT_MS=", s.timeout.Milliseconds()), fmt.Sprint("JUDGE_LEASE_MS=", p.lease.Milliseconds()),
+			"JUDGE_OPTIONS=" + s.options,
 		}
 	}
 	s.a.env = append(s.a.env, "SYLLECTA_SERVER="+s.a.gateway.listen(false).URL+","+s.a.gateway.listen(false).URL)

@@ -1,5 +1,9 @@
 """The payment provider of the README and the recipes."""
 
+from datetime import timedelta
+
+SEARCH_LAG = timedelta(0)
+
 charges: list[dict[str, object]] = []
 
 

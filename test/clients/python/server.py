@@ -30,6 +30,8 @@ OPTIONS = {
     "open": {"fail_open": True},
     "short": {"lease": 2},
     "most": {"lease": 2, "at_most_once": True},
+    "named": {"at_most_once": True, "release_statuses": [408, 502]},
+    "none": {"at_most_once": True, "release_statuses": []},
     "put": {"methods": ["PUT", "DELETE"]},
 }
 urlpatterns = []

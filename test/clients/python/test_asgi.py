@@ -72,6 +72,21 @@ class MiddlewareTest(ClusterTest):
             yield case
 
 
+class ReleaseStatuses(MiddlewareTest):
+    def test_a_list_that_cannot_work_is_refused(self):
+        lists = [{"release_statuses": wrong} for wrong in ([429], 503, "503", ["503"])]
+        for wrong in *lists, {"release_statuses": [], "at_most_once": False}, {"release_statuses": [503], "keep_server_errors": True}:
+            with self.assertRaisesRegex((TypeError, ValueError), "release_statuses"):
+                self.protect(None, **{"at_most_once": True, **wrong})
+
+    async def test_a_guess_warns_once(self):
+        for options, status, warnings in ({"release_statuses": [500]}, 500, 0), ({}, 429, 0), ({"at_most_once": False}, 500, 0), ({}, 500, 1):
+            app = self.protect(Response(status_code=status), **{"at_most_once": True, **options})
+            with mock.patch("syllecta._failure_rule.log") as log:
+                self.assertEqual([(await send(app)).status_code for _ in range(2)], [status, status])
+            self.assertEqual(str(log.warning.call_args_list).count("release_statuses"), warnings)
+
+
 class Requests(MiddlewareTest):
     async def test_a_handler_does_not_wait_for_its_own_key_for_ever(self):
         def in_a_thread():

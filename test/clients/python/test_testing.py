@@ -320,7 +320,7 @@ class Pytest(unittest.TestCase):
     def setUp(self) -> None:
         self.project = Path(self.enterContext(tempfile.TemporaryDirectory()))
         self.blocks = re.findall(r"```py(?:thon)?\n(.*?)```", (CLIENT / "README.md").read_text(), re.DOTALL)
-        (self.project / "shop.py").write_text(self.blocks[0])
+        (self.project / "shop.py").write_text(next(block for block in self.blocks if "reconcile=" in block))
         (self.project / "bank.py").write_text(Path(__file__).with_name("bank.py").read_text())
         metadata = self.project / "syllecta-0.dist-info"  # as an installation makes it
         metadata.mkdir()

@@ -20,6 +20,7 @@ type job struct {
 	Call, Key, Bank, Fingerprint                string
 	AtMostOnce, Repeatable, SafeErrors, AnyCard bool
 	LeaseMs, BlockMs, CancelMs, GiveUpMs        int64
+	FailStatus                                  int
 }
 
 type script struct {
@@ -40,7 +41,7 @@ func main() {
 	}
 	url := ""
 	if os.Args[1] == "serve" {
-		url = serve(client)
+		url = serve(client, os.Args[2])
 	}
 	say("ready", job{}, 0, url)
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
@@ -48,7 +49,11 @@ func main() {
 		if err := json.Unmarshal(lines.Bytes(), &j); err != nil {
 			log.Fatal(err)
 		}
-		go once(client, j)
+		if os.Args[1] == "command" {
+			go runCommand(os.Args[2], j)
+		} else {
+			go once(client, j)
+		}
 	}
 }
 

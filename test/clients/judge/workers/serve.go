@@ -6,6 +6,7 @@ import (
 	"log"
 	"net"
 	"net/http"
+	"os"
 	"time"
 
 	syllecta "github.com/syllecta/syllecta/api/client"
@@ -13,11 +14,15 @@ import (
 )
 
 // serve starts a server with the middleware, and returns its URL.
-func serve(client *syllecta.Client) string {
-	protect, err := idempotency.New(client, idempotency.Config{
-		Scope: "orders", AtMostOnce: true, Lease: variable("JUDGE_LEASE_MS"),
+func serve(client *syllecta.Client, framework string) string {
+	config := idempotency.Config{
+		Scope: "orders", Lease: variable("JUDGE_LEASE_MS"),
 		Principal: func(r *http.Request) string { return r.Header.Get("X-User") },
-	})
+	}
+	if err := json.Unmarshal([]byte(os.Getenv("JUDGE_OPTIONS")), &config); err != nil {
+		log.Fatal(err)
+	}
+	protect, err := idempotency.New(client, config)
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -25,22 +30,32 @@ func serve(client *syllecta.Client) string {
 	if err != nil {
 		log.Fatal(err)
 	}
-	go func() { log.Fatal(http.Serve(listener, protect(http.HandlerFunc(handle)))) }()
+	go func() { log.Fatal(http.Serve(listener, mount(framework, protect))) }()
 	return "http://" + listener.Addr().String()
 }
 
 func handle(w http.ResponseWriter, r *http.Request) {
+	if respond(w, r) != nil {
+		panic(http.ErrAbortHandler)
+	}
+}
+
+// respond returns the bank's error if the job says that the handler does not catch it.
+func respond(w http.ResponseWriter, r *http.Request) error {
 	var j job
 	if err := json.Unmarshal([]byte(r.Header.Get("X-Job")), &j); err != nil {
 		log.Fatal(err)
 	}
 	s, err := charge(r.Context(), j, 0)
-	if errors.Is(err, errDeclined) {
+	switch {
+	case errors.Is(err, errDeclined):
 		w.WriteHeader(http.StatusTooManyRequests) // which releases the key
-		return
-	} else if err != nil {
-		w.WriteHeader(http.StatusGatewayTimeout)
-		return
+		return nil
+	case err != nil && j.FailStatus < 0:
+		return err
+	case err != nil:
+		w.WriteHeader(j.FailStatus)
+		return nil
 	}
 	for name, value := range s.Headers {
 		var bytes []byte
@@ -63,4 +78,5 @@ func handle(w http.ResponseWriter, r *http.Request) {
 	if s.Whole {
 		say("finished", j, 0, "")
 	}
+	return nil
 }

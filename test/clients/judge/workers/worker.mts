@@ -1,6 +1,6 @@
 // The judge's worker for the TypeScript client, as ../doc.go describes it.
 import { writeSync } from "node:fs"
-import { request } from "node:http"
+import { createServer, request, type RequestListener } from "node:http"
 import type { AddressInfo } from "node:net"
 import { createInterface } from "node:readline"
 import { json } from "node:stream/consumers"
@@ -8,7 +8,7 @@ import { setTimeout } from "node:timers/promises"
 import { Syllecta, SyllectaError, type Finding, type Work } from "syllecta"
 
 type Job = Record<"call" | "key" | "bank" | "fingerprint", string> &
-  Record<"leaseMs" | "blockMs" | "cancelMs" | "giveUpMs", number> &
+  Record<"leaseMs" | "blockMs" | "cancelMs" | "giveUpMs" | "failStatus", number> &
   Record<"atMostOnce" | "repeatable" | "safeErrors" | "anyCard", boolean>
 type Script = { receipt: string; status: number; headers: Record<string, string>; parts: string[]; pauseMs: number; abort: boolean; whole: boolean }
 
@@ -61,30 +61,77 @@ function once(job: Job): void {
   )
 }
 
-async function serve(): Promise<string> {
-  const { default: express } = await import("express")
-  const { idempotency } = await import("syllecta/express")
-  const app = express()
-  const leaseMs = Number(process.env.JUDGE_LEASE_MS)
-  app.use(idempotency(syllecta, { scope: "orders", atMostOnce: true, leaseMs, principal: (req) => req.get("x-user")! }))
-  app.post("/pay", async (req, res) => {
-    const job: Job = JSON.parse(req.get("x-job")!)
-    const script = await charge(job, 0).catch((error) => void res.status(error instanceof Declined ? 429 : 504).end())
-    if (!script) return
-    res.status(script.status).setHeaders(new Map(Object.entries(script.headers)))
-    for (const part of script.parts) {
-      res.write(Buffer.from(part, "base64"))
-      if (script.pauseMs > 0) await setTimeout(script.pauseMs)
-    }
-    if (script.abort) throw new Error("the script says so")
-    res.end()
-    if (script.whole) say("finished", job.call)
-  })
-  const server = app.listen(0, "127.0.0.1")
+/** statusAfter returns the status with which a handler responds to an error of the bank, unless the job leaves it uncaught. */
+function statusAfter(error: unknown, job: Job): number {
+  if (error instanceof Declined) return 429
+  if (job.failStatus < 0) throw error
+  return job.failStatus
+}
+
+/** pay is the handler of the frameworks that meet only failures. It returns the status. */
+async function pay(header: unknown): Promise<number> {
+  const job: Job = JSON.parse(header as string)
+  return charge(job, 0).then(({ status }) => status, (error) => statusAfter(error, job))
+}
+
+const options = { scope: "orders", leaseMs: Number(process.env.JUDGE_LEASE_MS), principal: () => "ann", ...JSON.parse(process.env.JUDGE_OPTIONS || "{}") }
+
+const frameworks: Record<string, () => Promise<RequestListener>> = {
+  async express() {
+    const { default: express } = await import("express")
+    const { idempotency } = await import("syllecta/express")
+    const app = express()
+    app.use(idempotency(syllecta, options))
+    app.post("/pay", async (req, res) => {
+      const job: Job = JSON.parse(req.get("x-job")!)
+      const script = await charge(job, 0).catch((error) => void res.status(statusAfter(error, job)).end())
+      if (!script) return
+      res.status(script.status).setHeaders(new Map(Object.entries(script.headers)))
+      for (const part of script.parts) {
+        res.write(Buffer.from(part, "base64"))
+        if (script.pauseMs > 0) await setTimeout(script.pauseMs)
+      }
+      if (script.abort) throw new Error("the script says so")
+      res.end()
+      if (script.whole) say("finished", job.call)
+    })
+    return app
+  },
+
+  async fastify() {
+    const { fastify } = await import("fastify")
+    const { idempotency } = await import("syllecta/fastify")
+    const app = fastify()
+    app.register(idempotency(syllecta, options))
+    app.post("/pay", async (request, reply) => reply.code(await pay(request.headers["x-job"])).send())
+    await app.ready()
+    return app.routing
+  },
+
+  async hono() {
+    const { Hono } = await import("hono")
+    const { getRequestListener } = await import("@hono/node-server")
+    const { idempotency } = await import("syllecta/hono")
+    const app = new Hono()
+    app.use(idempotency(syllecta, options))
+    app.post("/pay", async (c) => new Response(null, { status: await pay(c.req.header("x-job")) }))
+    return getRequestListener(app.fetch)
+  },
+
+  // Next.js calls such a function for a route.
+  async fetch() {
+    const { getRequestListener } = await import("@hono/node-server")
+    const { idempotency } = await import("syllecta/fetch")
+    return getRequestListener(idempotency(syllecta, options, async (request) => new Response(null, { status: await pay(request.headers.get("x-job")) })))
+  },
+}
+
+async function serve(framework: string): Promise<string> {
+  const server = createServer(await frameworks[framework]()).listen(0, "127.0.0.1")
   await new Promise((resolve) => server.on("listening", resolve))
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
 }
 
-say("ready", "", 0, process.argv[2] === "serve" ? await serve() : "")
+say("ready", "", 0, process.argv[2] === "serve" ? await serve(process.argv[3]) : "")
 for await (const line of createInterface(process.stdin)) once(JSON.parse(line))
 process.exit()

@@ -115,12 +115,30 @@ async def run_async(job: Json) -> None:
         say("returned", job["call"], value=receipt)
 
 
+def status_after(error: Exception, job: Json) -> int:
+    """Returns the status with which a handler responds to an error of the bank, unless the job leaves it uncaught."""
+    if isinstance(error, Declined):
+        return 429
+    if job["failStatus"] < 0:
+        raise error
+    return int(job["failStatus"])
+
+
+async def pay(header: str) -> int:
+    """The handler of the frameworks that meet only failures. It returns the status."""
+    job = json.loads(header)
+    try:
+        return int((await charge(job, 0))["status"])
+    except Exception as error:
+        return status_after(error, job)
+
+
 async def handle(request: Json, receive: object, send: Callable[[Json], Awaitable[None]]) -> None:
     job = json.loads(dict(request["headers"])[b"x-job"])
     try:
         script = await charge(job, 0)
-    except (Declined, OSError) as error:
-        await send({"type": "http.response.start", "status": 429 if isinstance(error, Declined) else 504, "headers": []})
+    except Exception as error:
+        await send({"type": "http.response.start", "status": status_after(error, job), "headers": []})
         return await send({"type": "http.response.body"})
     headers = [(name.lower().encode(), value.encode("latin-1")) for name, value in script["headers"].items()]
     await send({"type": "http.response.start", "status": script["status"], "headers": headers})
@@ -134,29 +152,72 @@ async def handle(request: Json, receive: object, send: Callable[[Json], Awaitabl
     await send({"type": "http.response.body"})
 
 
-def serve(loop: asyncio.AbstractEventLoop) -> str:
-    import uvicorn
+def protected(framework: str) -> Any:
     from syllecta.asgi import IdempotencyMiddleware
 
-    app = IdempotencyMiddleware(
-        handle,
-        syllecta,
-        scope="orders",
-        principal=lambda request: dict(request["headers"])[b"x-user"].decode(),
-        at_most_once=True,
-        lease=int(os.environ["JUDGE_LEASE_MS"]) / 1000,
-    )
+    manual = json.loads(os.environ["JUDGE_OPTIONS"])
+    options = {"client": syllecta, "scope": "orders", "principal": lambda _: "ann", "lease": int(os.environ["JUDGE_LEASE_MS"]) / 1000}
+    options["at_most_once"] = manual["atMostOnce"]
+    if "releaseStatuses" in manual:
+        options["release_statuses"] = manual["releaseStatuses"]
+    if framework == "asgi":
+        return IdempotencyMiddleware(handle, **options)
+    if framework == "django":
+        return IdempotencyMiddleware(django_app(), **options)
+    app = starlette_app(framework)
+    app.add_middleware(IdempotencyMiddleware, **options)
+    return app
+
+
+def starlette_app(framework: str) -> Any:
+    from starlette.applications import Starlette
+    from starlette.requests import Request
+    from starlette.responses import Response
+
+    async def route(request: Request) -> Response:
+        return Response(status_code=await pay(request.headers["x-job"]))
+
+    if framework == "fastapi":
+        from fastapi import FastAPI
+
+        api = FastAPI()
+        api.add_api_route("/pay", route, methods=["POST"])
+        return api
+    app = Starlette()
+    app.add_route("/pay", route, methods=["POST"])
+    return app
+
+
+def django_app() -> Any:
+    from django.conf import settings
+    from django.core.asgi import get_asgi_application
+    from django.http import HttpResponse
+    from django.urls import path
+
+    async def view(request: Any) -> HttpResponse:
+        return HttpResponse(status=await pay(request.headers["x-job"]))
+
+    settings.configure(ROOT_URLCONF=__name__, SECRET_KEY="test")
+    urlpatterns.append(path("pay", view))
+    return get_asgi_application()
+
+
+def serve(loop: asyncio.AbstractEventLoop, framework: str) -> str:
+    import uvicorn
+
+    app = protected(framework)
     listener = socket.create_server(("127.0.0.1", 0))
     server = uvicorn.Server(uvicorn.Config(app, lifespan="off", log_level="warning"))
     running.append(asyncio.run_coroutine_threadsafe(server.serve([listener]), loop))
     return f"http://127.0.0.1:{listener.getsockname()[1]}"
 
 
+urlpatterns: list[object] = []  # for Django
 running: list[object] = []  # the loop keeps only weak references to its tasks
 loop, one_thread = asyncio.new_event_loop(), ThreadPoolExecutor(1)
 loop.set_default_executor(ThreadPoolExecutor(100))
 threading.Thread(target=loop.run_forever, daemon=True).start()
-say("ready", "", value=serve(loop) if sys.argv[1] == "serve" else "")
+say("ready", "", value=serve(loop, sys.argv[2]) if sys.argv[1] == "serve" else "")
 for job in map(json.loads, sys.stdin.buffer):
     if sys.argv[1] == "asyncio":
         running.append(asyncio.run_coroutine_threadsafe(run_async(job), loop))

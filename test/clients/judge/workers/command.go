@@ -1,0 +1,44 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+)
+
+// askScript is the command of --reconcile. It needs the URL of the bank.
+const askScript = `found=$(curl --fail --silent %s) || exit 1
+case $found in *'"receipt":""'*) exit 119 ;; esac
+echo "$found"`
+
+// runCommand charges with curl under `syllecta once`. JUDGE_OPTIONS has the manual's flags for each kind of protection.
+func runCommand(binary string, j job) {
+	var flags struct{ AtMostOnce, Reconcile []string }
+	if err := json.Unmarshal([]byte(os.Getenv("JUDGE_OPTIONS")), &flags); err != nil {
+		say("failed", j, 0, err.Error())
+		return
+	}
+	args := []string{"once", "--scope=orders", "--key", j.Key, "--wait=1s", "--lease", ms(j.LeaseMs).String()}
+	if j.AtMostOnce {
+		args = append(args, "--at-most-once")
+		args = append(args, flags.AtMostOnce...)
+	} else {
+		args = append(args, "--reconcile", fmt.Sprintf(askScript, j.Bank))
+		args = append(args, flags.Reconcile...)
+	}
+	args = append(args, "--", "curl", "--fail", "--silent", "--max-time", fmt.Sprint(ms(j.GiveUpMs).Seconds()), "-X", "POST", j.Bank)
+
+	cmd := exec.Command(binary, args...)
+	cmd.Stderr = os.Stderr
+	out, err := cmd.Output()
+	var response script
+	if err == nil {
+		err = json.Unmarshal(out, &response)
+	}
+	if err != nil {
+		say("failed", j, 0, err.Error())
+		return
+	}
+	say("returned", j, 0, response.Receipt)
+}

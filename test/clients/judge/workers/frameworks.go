@@ -1,0 +1,35 @@
+//go:build !released
+
+package main
+
+import (
+	"net/http"
+
+	"github.com/gin-gonic/gin"
+	"github.com/labstack/echo/v4"
+
+	"github.com/syllecta/syllecta/test/clients/mounts"
+)
+
+// mount returns the protected handler inside a framework. Each framework gets an uncaught error in its usual way.
+func mount(framework string, protect func(http.Handler) http.Handler) http.Handler {
+	switch framework {
+	case "echo":
+		e := echo.New()
+		mounts.Echo(e, protect)
+		e.POST("/pay", func(c echo.Context) error { return respond(c.Response(), c.Request()) })
+		return e
+	case "gin":
+		gin.SetMode(gin.ReleaseMode)
+		router := gin.New()
+		mounts.Gin(router, protect)
+		router.POST("/pay", func(c *gin.Context) {
+			if err := respond(c.Writer, c.Request); err != nil {
+				_ = c.Error(err) // returns its argument
+			}
+		})
+		return router
+	default:
+		return protect(http.HandlerFunc(handle))
+	}
+}

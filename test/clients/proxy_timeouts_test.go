@@ -1,0 +1,55 @@
+package clients
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+// TestProxyBeforeATimeout puts the first example of PROXY.md before services whose timeout responds while the handler charges.
+func TestProxyBeforeATimeout(t *testing.T) {
+	t.Parallel()
+	example := regexp.MustCompile(`(?m)^syllecta proxy .*`).Find(orExit(os.ReadFile("../../docs/PROXY.md")))
+	flags := regexp.MustCompile(`--release-statuses\S*`).FindAllString(string(example), -1)
+	for framework, timeoutStatus := range map[string]int{"go": 503, "express": 503, "fastify": 503, "nestjs": 408} {
+		if framework != "go" && !typeScript.installed() {
+			continue
+		}
+		t.Run(framework, func(t *testing.T) {
+			t.Parallel()
+			var charges atomic.Int32
+			slowBank := http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+				charges.Add(1)
+				<-t.Context().Done()
+			})
+			tn := newTenant(t)
+			proxy, _ := tn.startProxy(t, strings.TrimPrefix(tn.startTimingOut(t, framework, slowBank), "http://"), flags...)
+
+			if status, body := placeOrder(browser, proxy, "slow"); status != timeoutStatus {
+				t.Fatalf("got %d %s, want the timeout's %d", status, body, timeoutStatus)
+			}
+			eventually(t, "the charge", func() bool { return charges.Load() > 0 })
+			if status, body := placeOrder(browser, proxy, "slow"); status != http.StatusConflict || charges.Load() != 1 {
+				t.Errorf("the retry got %d %s, and there are %d charges", status, body, charges.Load())
+			}
+		})
+	}
+}
+
+// startTimingOut starts a service that calls the bank under its framework's timeout, and returns its URL.
+func (tn tenant) startTimingOut(t *testing.T, framework string, bank http.Handler) string {
+	if framework == "go" {
+		bank = http.TimeoutHandler(bank, 200*time.Millisecond, "")
+	}
+	server := httptest.NewServer(bank)
+	t.Cleanup(server.Close)
+	if framework == "go" {
+		return server.URL
+	}
+	return tn.start(t, "node", "js/dist/timeouts.js", framework, server.URL).line(t)
+}
