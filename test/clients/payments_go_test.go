@@ -48,6 +48,7 @@ func payWithKeys(ctx context.Context, c *syllecta.Client, order shopOrder, card 
 		return ok && refusal.Type == stripe.ErrorTypeCard
 	}
 
+	// charge gives the bank a key of order and card, so it is safe to repeat after a crash.
 	paymentID, err := syllecta.Once(ctx, c, "charge-order", order.ID, charge,
 		syllecta.Fingerprint(card), syllecta.SafeErrors(declined))
 	return paymentID, err

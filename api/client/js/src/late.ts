@@ -68,6 +68,7 @@ export interface Late {
 export function overtaking(request: object, res: ServerResponse, recorder: Recorder, late: Late): (status: number) => boolean {
   return (status) => {
     const handler = reached.get(request)
+    recorder.handlerFailed = handler?.state === "failed"
     if (!handler || handler.state === "failed" || (handler.state === "returned" && late.endsWith?.(handler.result))) return false
     const foreign = current.getStore() !== handler
     const likely = late.timedOut() || (foreign && timeoutStatuses.includes(status))

@@ -27,6 +27,8 @@ export const mayBeTimeout = (status: number): boolean => status >= 500 || repeat
 export class Recorder {
   /** Says that the response may be what the framework has made of an exception. */
   threw = false
+  /** Says for certain that an error has escaped the handler. */
+  handlerFailed = false
   /** Says that the response is a timeout's, and that the handler has ended without one of its own. */
   timedOut = false
   /** Returns the bytes with which a header leaves. */
@@ -99,7 +101,9 @@ export class Recorder {
   finish(): Promise<void> {
     this.#cancelLapse?.()
     if (this.#finished) return this.#finished
-    const failed = this.#failures.isFailure(this.#status)
+    // Express and Fastify respond with the statusCode of an error, which may be the bank's 429 after an attempt that has charged.
+    const isErrorAsRefusal = this.handlerFailed && this.#asksAgain && this.#failures.hasList
+    const failed = this.#failures.isFailure(this.#status) || isErrorAsRefusal
     if (failed && this.#failures.countsAsCrash({ status: this.#status, threw: this.threw, timedOut: this.timedOut })) {
       return (this.#finished = Promise.resolve(this.#lock.stopRenewing()))
     }

@@ -64,7 +64,7 @@ function once(job: Job): void {
 /** statusAfter returns the status with which a handler responds to an error of the bank, unless the job leaves it uncaught. */
 function statusAfter(error: unknown, job: Job): number {
   if (error instanceof Declined) return 429
-  if (job.failStatus < 0) throw error
+  if (job.failStatus < 0) throw Object.assign(error as Error, { statusCode: 429 }) // as from Stripe's SDK, after its own retry
   return job.failStatus
 }
 

@@ -55,7 +55,7 @@ Exit codes, beside those of the command:
   125  any other failure of syllecta once`,
 		Example: `  syllecta once --scope deploy --key 2026-12-17 -- ./deploy.sh
   syllecta once --scope invoices --key "$(date +%G-W%V)" --ttl 8d --at-most-once --release-exit-codes= -- ./send.sh
-  syllecta once --scope pay-rent --key 2026-12 --reconcile ./ask-bank.sh --release-exit-codes=6,7 -- ./pay.sh`,
+  syllecta once --scope pay-rent --key 2026-12 --reconcile ./ask-bank.sh --release-exit-codes= -- ./pay.sh`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().Changed("reconcile") && strings.TrimSpace(f.call.Reconcile) == "" { // a shell would exit with 0

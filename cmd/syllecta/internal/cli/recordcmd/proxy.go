@@ -73,7 +73,7 @@ gets no whole request. Without --release-statuses, 503 and 408 free the key, and
 	flags.DurationVar(&f.Wait, "wait", 0, "how long a retry waits for the first request, before it gets 409")
 	flags.BoolVar(&f.KeepServerErrors, "keep-server-errors", false, "save the service's 5xx responses, too, so that it does not run again")
 	flags.BoolVar(&f.AtMostOnce, "at-most-once", true, "refuse retries after an unknown outcome; with =false they run when the lease has expired")
-	flags.StringSliceVar(&f.releaseStatuses, "release-statuses", []string{"503"}, "`statuses` or ranges that prove that the service did nothing, such as 408,520-529; may be empty")
+	flags.StringSliceVar(&f.releaseStatuses, "release-statuses", nil, "`statuses` or ranges that prove that the service did nothing, such as 520-529; may be empty (default: 408,503, with a warning)")
 	flags.StringSliceVar(&f.AllowOrigins, "allow-origins", nil, "`origins` whose pages may read the proxy's own responses, such as https://shop.example, or *")
 	flags.BoolVar(&f.FailOpen, "fail-open", false, "pass requests on unprotected if the cluster cannot be reached or a limit is used up")
 	flags.DurationVar(&f.Lease, "lease", time.Minute, "how long a key stays locked after a proxy has died: 1s to 24h")
@@ -154,7 +154,7 @@ func parseReleaseStatuses(values []string) ([]int, error) {
 	for _, value := range values {
 		named, ok := parseRange(value, func(status int) bool { return status == http.StatusRequestTimeout || isServerError(status) })
 		if !ok {
-			return nil, cli.UsageErrorf("--release-statuses: %q is not allowed; name 408, or statuses or ranges from 500 to 599, such as 408,520-529", value)
+			return nil, cli.UsageErrorf("--release-statuses: %q is not allowed; name 408, or statuses or ranges from 500 to 599, such as 520-529", value)
 		}
 		statuses = append(statuses, named...)
 	}

@@ -57,9 +57,6 @@ func TestProxyParsesReleaseStatuses(t *testing.T) {
 			t.Errorf("%q: got %#v (%v), want %s", text, got, err, want)
 		}
 	}
-	if got := newProxy(nil).Flag("release-statuses").DefValue; got != "[503]" {
-		t.Errorf("the default is %s", got)
-	}
 }
 
 func TestProxyWithoutAListKeepsItsGuess(t *testing.T) {
