@@ -87,8 +87,9 @@ var onceCases = map[string]func(scripter){
 			s.await("absent")
 			s.run("exit 28", 28, "", flags...)
 			s.run("true", 75, "still holds the lock", flags...)
-			found, err := s.Record(s.Context(), types.RecordQuery{Scope: s.Name(), Key: "k"})
-			if s.is(err, nil); found.LeaseRemainingMs < 5_000 {
+			found, err := s.c.Record(s.Context(), types.RecordQuery{Scope: s.Name(), Key: "k"})
+			s.is(err, nil)
+			if found.LeaseRemainingMs < 5_000 {
 				s.Errorf("%s: the lock is %+v, want most of its minute left", protection, found)
 			}
 			s.delete()
