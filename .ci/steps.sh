@@ -119,8 +119,9 @@ named() { printf '^%s$\n' "$@" | paste -sd'|'; }
   # These packages have the code that runs concurrently.
   concurrent_packages=(./api ./api/client/... ./api/internal/{pipeline,recordapi,limiter} ./api/redis ./api/webhook/delivery ./cluster/...
     ./cmd/syllecta/internal/{once,proxy})
-  # These only repeat, with a release's package, what another test of the stage machines does.
-  machines_for_long=(TestMachinesReleasedInstallPage TestMachinesUpUpgradesARelease TestMachinesUpOnAPreparedMachine)
+  # Only the stage long runs these. Each is a larger or rarer case of what another test checks in every run.
+  slow_variants=(TestAuditChain TestFullTenant TestJoinUnderLoad TestRecoverTwo TestExpiredResultsLeaveTheDisk TestLinkerSetsTheVersion)
+  machines_for_long=(TestMachines{MajorityLost,ReleasedInstallPage,UpChecksFirst,UpUpgradesARelease,UpOnAPreparedMachine})
   # These work long in one goroutine, count allocations, or need a process of their own under the race detector.
   not_for_race=('TestEveryByteOf.*' TestStoreIsWhatWasStored TestStoreOnAFullDisk TestOutsizedFileIsRefusedCheaply "$simulations")
   # These only drive programs that are built without the race detector.

@@ -9,10 +9,12 @@ import (
 	"github.com/syllecta/syllecta/api/backoffice"
 	"github.com/syllecta/syllecta/api/internal/apitest"
 	"github.com/syllecta/syllecta/api/internal/fakenode"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // TestNoAddressBreaksAPage requests each page without a query, with empty and wrong parameters, and with wrong ids in its path.
 func TestNoAddressBreaksAPage(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	g, _ := withDestinations(t, "billing")
 	sendWebhook(t, g, "evt_1")

@@ -24,8 +24,17 @@ type view struct {
 	theme string
 }
 
-// checked has each layout, and both themes in the widest, which hides nothing.
-var checked = []view{{360, "dark"}, {768, "light"}, {1280, "dark"}, {1280, "light"}}
+var allViews = flag.Bool("all-views", false, "check each page in all layouts and themes, which takes twice as long")
+
+// checkedViews returns the narrowest and the widest layout. With -all-views it has each layout, and both themes in the widest, which
+// hides nothing.
+func checkedViews() []view {
+	views := []view{{360, "dark"}, {1280, "light"}}
+	if *allViews {
+		views = append(views, view{768, "light"}, view{1280, "dark"})
+	}
+	return views
+}
 
 // faults lists what axe-core finds, and whether the page is wider than the window.
 const faults = `axe.run({preload: false, resultTypes: ['violations'], rules: {'target-size': {enabled: true}}}).then(r => [
@@ -54,7 +63,7 @@ func TestEveryPage(t *testing.T) {
 		t.Helper()
 		b.see(says)
 		must(evaluate[bool](b, string(axe)+`; if (typeof paused === 'boolean') paused = true; true`)) // no live update while axe reads
-		for _, v := range checked {
+		for _, v := range checkedViews() {
 			b.show(v)
 			for _, fault := range must(evaluate[[]string](b, faults)) {
 				t.Errorf("%s, %d px, %s: %s", name, v.width, v.theme, fault)
@@ -143,7 +152,7 @@ func TestEveryPage(t *testing.T) {
 	b.click("Create")
 	check("tenant-created", "ck_")
 	visit("tenants", "/backoffice/tenants", "shop")
-	b.show(checked[len(checked)-1])
+	b.show(view{1280, "light"})
 	b.click("shop") // the menu of tenants
 	b.await(`document.activeElement.matches('#tenant-menu input')`)
 	b.do("typing", chromedp.KeyEvent("dem"))
