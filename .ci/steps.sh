@@ -159,7 +159,7 @@ tests() {
     [[ $argument != -run=* ]] || pattern=${argument#-run=}
     previous=$argument
   done
-  command=(LONG_TESTS=1 ${TAGS:+"GOFLAGS=-tags=$TAGS"} ${GORACE:+"GORACE=$GORACE"} ${GOTOOLCHAIN:+"GOTOOLCHAIN=$GOTOOLCHAIN"} "${command[@]}" "$@")
+  command=("LONG_TESTS=$LONG_TESTS" ${TAGS:+"GOFLAGS=-tags=$TAGS"} ${GORACE:+"GORACE=$GORACE"} ${GOTOOLCHAIN:+"GOTOOLCHAIN=$GOTOOLCHAIN"} "${command[@]}" "$@")
   echo "\$ $(shown "${command[@]}")"
 
   runner=$(tool "$gotestsum")
