@@ -80,7 +80,8 @@ class ReleaseStatuses(MiddlewareTest):
                 self.protect(None, **{"at_most_once": True, **wrong})
 
     async def test_a_guess_warns_once(self):
-        for options, status, warnings in ({"release_statuses": [500]}, 500, 0), ({}, 429, 0), ({"at_most_once": False}, 500, 0), ({}, 500, 1):
+        cases = ({"release_statuses": [500]}, 500, 0), ({}, 429, 0), ({"at_most_once": False}, 500, 0), ({}, 500, 1)
+        for options, status, warnings in cases:
             app = self.protect(Response(status_code=status), **{"at_most_once": True, **options})
             with mock.patch("syllecta._failure_rule.log") as log:
                 self.assertEqual([(await send(app)).status_code for _ in range(2)], [status, status])
