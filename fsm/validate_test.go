@@ -33,7 +33,7 @@ func TestValidateAgreesWithDecode(t *testing.T) {
 	})
 }
 
-// distort sets every member to something within its bounds or just beyond them.
+// distort sets every exported member to something within its bounds or just beyond them.
 func distort(rt *rapid.T, v reflect.Value) {
 	number := func(choice ...int64) int64 { return rapid.SampledFrom(choice).Draw(rt, "number") }
 	length := func() int {
@@ -44,7 +44,9 @@ func distort(rt *rapid.T, v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Struct:
 		for i := range v.NumField() {
-			distort(rt, v.Field(i))
+			if v.Type().Field(i).IsExported() {
+				distort(rt, v.Field(i))
+			}
 		}
 	case reflect.String:
 		v.SetString(string(make([]byte, length())))
