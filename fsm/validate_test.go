@@ -28,24 +28,25 @@ func TestValidateAgreesWithDecode(t *testing.T) {
 		if rapid.Bool().Draw(rt, "from what was drawn") {
 			cmd.Set(reflect.ValueOf(drawn))
 		}
-		distort(rt, cmd)
+		distort(rt, cmd, MaxBodyBytes+1)
 		wantValidated(rt, cmd.Interface().(Command))
 	})
 }
 
-// distort sets every exported member to something within its bounds or just beyond them.
-func distort(rt *rapid.T, v reflect.Value) {
+// distort sets every exported member to something within its bounds or just beyond them. No text gets more than longest bytes.
+func distort(rt *rapid.T, v reflect.Value, longest int) {
 	number := func(choice ...int64) int64 { return rapid.SampledFrom(choice).Draw(rt, "number") }
 	length := func() int {
-		return int(number(1, 1, 1, 1, 1, 0, 2, MaxSlugBytes, MaxNameBytes, MaxNameBytes+1, MaxOwnerBytes+OwnerPrefixBytes,
+		n := int(number(1, 1, 1, 1, 1, 0, 2, MaxSlugBytes, MaxNameBytes, MaxNameBytes+1, MaxOwnerBytes+OwnerPrefixBytes,
 			MaxOwnerBytes+OwnerPrefixBytes+1, MaxFingerprintBytes, MaxFingerprintBytes+1, MaxKeyBytes, MaxKeyBytes+1,
 			MaxHeadersBytes, MaxHeadersBytes+1, MaxBodyBytes, MaxBodyBytes+1))
+		return min(n, longest)
 	}
 	switch v.Kind() {
 	case reflect.Struct:
 		for i := range v.NumField() {
 			if v.Type().Field(i).IsExported() {
-				distort(rt, v.Field(i))
+				distort(rt, v.Field(i), longest)
 			}
 		}
 	case reflect.String:
@@ -57,7 +58,7 @@ func distort(rt *rapid.T, v reflect.Value) {
 			inner := reflect.New(reflect.TypeOf(all[i].cmd)).Elem()
 			inner.Set(reflect.ValueOf(all[i].cmd))
 			if all[i].cmd.commandType() != TypeAudited && number(0, 1) == 1 {
-				distort(rt, inner)
+				distort(rt, inner, longest)
 			}
 			v.Set(inner)
 		}
@@ -68,9 +69,12 @@ func distort(rt *rapid.T, v reflect.Value) {
 		}
 		n := int(number(0, 1, 2, MaxUsageCounts, MaxUsageCounts+1))
 		v.Set(reflect.MakeSlice(v.Type(), n, n))
+		if n >= MaxUsageCounts {
+			longest = MaxKeyBytes + 1 // so many copies of the largest body would take gigabytes
+		}
 		for i := range n {
 			if i < 2 {
-				distort(rt, v.Index(i))
+				distort(rt, v.Index(i), longest)
 			} else {
 				v.Index(i).Set(v.Index(0))
 			}
