@@ -49,9 +49,17 @@ func TestReleasedLevelsGainNoRule(t *testing.T) {
 // TestReleasedGoldenFilesStay notices a golden file that was deleted and written anew, and a new command or field at a released level.
 func TestReleasedGoldenFilesStay(t *testing.T) {
 	t.Parallel()
-	list, err := os.ReadFile("testdata/released.sha256")
+	files, err := filepath.Glob("testdata/released*.sha256")
 	if err != nil {
 		t.Fatal(err)
+	}
+	var list []byte
+	for _, file := range files {
+		sums, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		list = append(list, sums...)
 	}
 	released := make(map[string]bool)
 	for line := range strings.Lines(string(list)) {
@@ -66,7 +74,7 @@ func TestReleasedGoldenFilesStay(t *testing.T) {
 	for _, g := range goldenCommands {
 		name := fmt.Sprintf("command_v%d_%s.golden", versionOf(Bare(g.cmd)), g.name)
 		if level := RequiredLevel(g.cmd); (level <= lastReleasedLevel) != released[name] {
-			t.Errorf("%s needs level %d, and released.sha256 lists it: %t; %s", name, level, released[name], useNextLevel)
+			t.Errorf("%s needs level %d, and a released*.sha256 lists it: %t; %s", name, level, released[name], useNextLevel)
 		}
 	}
 }

@@ -1,5 +1,5 @@
 // Package stored gives tests the data directories and backups that the binaries of releases wrote.
-// testdata/record_release.py lists them, and records those of a new release. testdata/record.py recorded the releases before 0.5.0.
+// The recorders in testdata list them: record.py before 0.5.0, record_release.py for 0.5.0 and 0.6.0, and record_level7.py for 0.7.0.
 package stored
 
 import (

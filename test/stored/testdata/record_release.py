@@ -10,12 +10,10 @@ It writes COMMIT.tar.gz. Record a release once, and never replace its file. The 
 From feature level 5 on, a snapshot is a checkpoint, and the tenant `fan` has a source with several destinations.
 
 From level 6 on, the tenant `kept` has a filter and the payload of a delivered event. The node is killed while it deletes the
-tenant `gone`, and the plain backups have that deletion, too. The recorder then needs age-keygen, and the archive also has:
+tenant `gone`, and the backups have that deletion, too. The recorder then needs age-keygen, and the archive also has:
 
     wal-log.backup.age, identity   an encrypted backup, and its secret key
     kek                            the key-encryption key of all directories and backups
-
-From level 7 on, the tenant `cache` has evicted payloads, a declined lock, an attempt in an outage, and a removed destination.
 """
 
 import hmac
@@ -39,7 +37,6 @@ TOKEN = "admin-token-of-the-stored-releases"
 SECRET = "secret-of-the-provider-0123456789"
 TENANT = "/v1/admin/tenants/shop"
 GONE = "/v1/admin/tenants/gone"
-CACHE = "/v1/admin/tenants/cache"
 
 
 def free_address() -> str:
@@ -121,42 +118,6 @@ def fill_gone() -> None:
     call("PATCH", GONE, {"status": "suspended"})
 
 
-def fill_declined_lock(key: str) -> None:
-    lock = call("POST", "/v1/record", {"scope": "s", "key": "declined", "owner": "o", "fingerprint": "card", "lockMs": 60000}, key)
-    call("POST", "/v1/record/renew", {"scope": "s", "key": "declined", "token": lock["token"], "lockMs": 1000, "declined": True}, key)
-
-
-def fill_cache() -> None:
-    """The delivered payloads exceed the plan, so the oldest are evicted. They are random, because a node compresses them."""
-    with HTTPServer(("127.0.0.1", 0), Destination) as destination:
-        threading.Thread(target=destination.serve_forever, daemon=True).start()
-        url = f"http://127.0.0.1:{destination.server_port}"
-        call("POST", CACHE + "/sources", {"provider": "generic", "name": "cached", "secrets": [SECRET], "callbackUrl": url})
-        for number in range(8):
-            send("cache", "cached", f"cached-{number}", "order.paid", filler=os.urandom(6000).hex())
-            until(lambda: not call("GET", CACHE + "/events?status=queued")["events"])
-        destination.shutdown()
-
-
-def fill_outage() -> None:
-    """An ordered event meets a destination that refuses connections. A second destination is removed with its waiting event."""
-    down = {"callbackUrl": f"http://{free_address()}", "retryDelaysSeconds": [7200]}
-    source = call("POST", CACHE + "/sources", {"provider": "generic", "name": "down", "secrets": [SECRET], "orderBy": "/type", **down})
-    destinations = f"{CACHE}/sources/{source['id']}/destinations"
-    call("POST", destinations, {"name": "removed", "enabled": False, "filter": {"/type": ["order.*"]}, **down})
-    send("cache", "down", "turn", "order.paid")
-    call("DELETE", destinations + "/removed?force=true")
-    until(lambda: any(e["attempts"] for e in call("GET", CACHE + "/events?status=queued")["events"]))
-
-
-def fill_level7() -> None:
-    call("PUT", "/v1/admin/plans/cache", {"maxEventBytes": 1 << 15})
-    call("POST", "/v1/admin/tenants", {"slug": "cache", "plan": "cache"})
-    fill_declined_lock(call("POST", CACHE + "/keys", {})["secret"])
-    fill_cache()
-    fill_outage()
-
-
 def has_level(level: int) -> bool:
     return bool(call("GET", "/v1/admin/cluster")["featureLevel"] >= level)
 
@@ -185,8 +146,6 @@ def fill(snapshots: Path | None) -> dict[str, object]:
     last = call("GET", "/v1/admin/audit?limit=1000")["entries"][-1]  # the deletion changes the hashes of later entries
     if has_level(6):
         fill_gone()
-    if has_level(7):
-        fill_level7()
     if snapshots:
         earlier = set(snapshots.glob("*[0-9]"))
         until(lambda: call("PUT", "/v1/admin/plans/other", {}) and set(snapshots.glob("*[0-9]")) - earlier)
@@ -208,10 +167,10 @@ def save_during_deletion(binary: str, name: str) -> bool:
         subprocess.run(["age-keygen", "-o", "out/identity"], check=True)
         shutil.copy("kek", "out")
     recipient = subprocess.check_output(["age-keygen", "-y", "out/identity"], text=True).strip()
-    if name == "out/wal-log":
-        save(binary, name + ".backup.age", "--encrypt-to", recipient)
     deletion = call("DELETE", GONE)["id"]
     save(binary, name + ".backup")
+    if name == "out/wal-log":
+        save(binary, name + ".backup.age", "--encrypt-to", recipient)
     progress = call("GET", "/v1/deletions/" + deletion)
     return not (progress["records"] or progress["locks"] or progress["events"])
 
