@@ -26,6 +26,8 @@ type AcceptEvent struct {
 	Refused []FilterID
 	// Filters is the FilterVersion of the source's destinations. If it is outdated, the result is Conflict, and nothing changes.
 	Filters uint64
+	// APIVersion is the provider's version of the payload, for which ValidAPIVersion holds; "" for none. It needs Level8.
+	APIVersion string
 }
 
 func (AcceptEvent) commandType() CommandType { return TypeAcceptEvent }
@@ -48,6 +50,9 @@ func (c AcceptEvent) appendPayload(b []byte) []byte {
 		b = append(appendRouting(b, c.Routing), byte(c.Repeats))
 		b = appendString(appendString(b, c.Former.ID), c.Former.Distinction)
 		b = appendRefused(b, c.Refused)
+	}
+	if c.RequiredLevel() >= Level8 {
+		return appendString(binary.AppendUvarint(b, c.Filters), c.APIVersion)
 	}
 	return appendFilterVersion(b, c.Filters)
 }
@@ -72,7 +77,16 @@ func decodeAcceptEvent(d *decoder) Command {
 		c.Routing = d.routing()
 		c.Repeats = Repeats(d.small(0, byte(RepeatsNever)+1, "repeats"))
 		c.Former = FormerID{d.string(0, MaxKeyBytes, "former id"), d.string(0, MaxDistinctionBytes, "former distinction")}
-		c.Refused, c.Filters = d.refused(), d.filterVersion()
+		c.Refused = d.refused()
+	}
+	if d.version >= Level8 {
+		c.Filters = d.uvarint("filters")
+		c.APIVersion = d.string(1, MaxAPIVersionBytes, "API version")
+		if !ValidAPIVersion(c.APIVersion) {
+			d.fail("API version")
+		}
+	} else {
+		c.Filters = d.filterVersion()
 	}
 	if level := c.RequiredLevel(); (d.version >= Level5) != (level >= Level5) || (d.version >= Level6) != (level >= Level6) {
 		d.fail("payload, distinction or routing for this version")
@@ -114,7 +128,9 @@ func (c AcceptEvent) apply(m *Machine) Result {
 		m.keepEvent(e)
 		m.inflows.note(e, m.clockMs)
 		id := dedupeID(c.Tenant, e.Source, e.ProviderID)
-		m.remember(id, m.dedupeKey(id), e, missing.distinction, c.windowMs(source))
+		remembered := m.recordOf(statusRemembered, e, missing.distinction, c.windowMs(source))
+		remembered.Headers = versionHeaders(c.APIVersion)
+		m.keepRecord(id, m.dedupeKey(id), remembered)
 		f.note(d, Result{Outcome: EventAccepted, Event: e})
 		served = append(served, d.SourceByID(e.Source))
 	}
@@ -186,8 +202,8 @@ func (m *Machine) lacksOnlyURL(source *Source, e *Event) bool {
 }
 
 // noteDuplicate records that the provider sent an event again. If only the proposer retried its command, nothing
-// changes, the result is the same as before, and sentAgain is false.
-func (m *Machine) noteDuplicate(c *AcceptEvent, remembered *Record) (r Result, sentAgain bool) {
+// changes, the result is the same as before, and sentAgain is false. noted says that another destination's event has this duplicate.
+func (m *Machine) noteDuplicate(c *AcceptEvent, remembered *Record, noted bool) (r Result, sentAgain bool) {
 	id := rememberedID(remembered)
 	old := m.events.get(c.Tenant, id)
 	switch {
@@ -199,6 +215,9 @@ func (m *Machine) noteDuplicate(c *AcceptEvent, remembered *Record) (r Result, s
 		return Result{Outcome: EventDuplicate}, true
 	}
 	e := *old
+	if e.Duplicates == 0 {
+		e.sharesDuplicates = noted && m.directory.HasLevel(Level8)
+	}
 	e.Duplicates++
 	e.Mismatch = e.Mismatch || e.BodyHash != c.BodyHash
 	e.KeptDuplicates = appendNewest(old.KeptDuplicates, m.wallMs(), MaxKeptDuplicates)

@@ -30,19 +30,31 @@ func (c EvictPayloads) apply(m *Machine) Result {
 	}
 	r, before := Result{Outcome: OK}, m.events.tenants[t.ID].bytes
 	for steps := 0; steps < MaxStepItems && r.Count < c.Bytes && m.hasCache(t); steps++ {
-		if m.needsTrim(t) {
-			m.evict(m.nextEviction(t.ID, eventTotals{}))
-		} else {
+		switch {
+		case !m.trimsForDisk(t):
 			m.removePayload(m.events.oldestIn(t.ID, kindSettled, kindCached))
+		case m.directory.HasLevel(Level8):
+			m.evict(m.nextOfHistory(t.ID, eventTotals{}, true))
+		default:
+			m.evict(m.nextEviction(t.ID, eventTotals{}))
 		}
 		r.Count = before - m.events.tenants[t.ID].bytes
 	}
 	return r
 }
 
+// trimsForDisk reports whether a tenant is beyond its limits with events that a low disk may evict. From Level8 on, those that await
+// a destination are spared.
+func (m *Machine) trimsForDisk(t *Tenant) bool {
+	if !m.needsTrim(t) {
+		return false
+	}
+	return !m.directory.HasLevel(Level8) || m.events.oldestIn(t.ID, kindSettled, kindCached, kindBare) != nil
+}
+
 // hasCache reports whether an EvictPayloads would change an event of the tenant.
 func (m *Machine) hasCache(t *Tenant) bool {
-	return m.directory.HasLevel(Level7) && (m.needsTrim(t) || m.needsSorting(t) || m.events.queues.first(queueOf(kindCached, t.ID)) != nil)
+	return m.directory.HasLevel(Level7) && (m.trimsForDisk(t) || m.needsSorting(t) || m.events.queues.first(queueOf(kindCached, t.ID)) != nil)
 }
 
 // LargestCache returns the tenant for the next EvictPayloads, or 0 if no tenant has anything to evict. Several calls may run at once.

@@ -54,6 +54,8 @@ const (
 
 	TypeEvictPayloads CommandType = 70
 	TypeForceDelete   CommandType = 71
+
+	TypeWarnOfOutage CommandType = 80
 )
 
 // Command is one requested change of the state. Its effect depends only on the state and the timestamp with which it is
@@ -147,7 +149,7 @@ func init() {
 		TypeRecordUsage: {decode: decodeRecordUsage},
 		TypeAudited:     {decode: decodeAudited},
 
-		TypeAcceptEvent:   {decode: decodeAcceptEvent, later: versions{Level5, Level6, Level7}},
+		TypeAcceptEvent:   {decode: decodeAcceptEvent, later: versions{Level5, Level6, Level7, Level8}},
 		TypeReportAttempt: {decode: decodeReportAttempt, later: versions{Level7}},
 		TypeReplayEvents:  {decode: decodeReplayEvents, byActor: true, later: versions{Level6, Level7}},
 		TypeIgnoreEvents:  {decode: decodeIgnoreEvents, byActor: true},
@@ -160,5 +162,7 @@ func init() {
 
 		TypeEvictPayloads: {decode: decodeEvictPayloads},
 		TypeForceDelete:   {decode: decodeForceDelete, byActor: true, erases: true},
+
+		TypeWarnOfOutage: {decode: decodeWarnOfOutage},
 	}
 }

@@ -27,7 +27,7 @@ const (
 	MaxKeptDuplicates = 16
 	// MaxEventsPerTenant and MaxEventBytesPerTenant bound a tenant's stored events below Level5. To make room, the oldest
 	// settled events are removed first, then the oldest failed and held ones. A new event is refused only if queued events
-	// take all the room. For Level5, see event_limits.go and event_share.go.
+	// take all the room. For later levels, see event_limits.go and event_share.go.
 	MaxEventsPerTenant     = 200_000
 	MaxEventBytesPerTenant = 256 << 20
 	// MaxEventsPerCommand bounds the events that one command replays or ignores.
@@ -194,6 +194,8 @@ type Event struct {
 	Forgotten, Resent, keptOnArrival bool
 	// byAge puts a settled event into the queues by age instead of kindSettled. It is set from Level7 on.
 	byAge bool
+	// sharesDuplicates says that another destination's event counts the same duplicates. It is set from Level8 on.
+	sharesDuplicates bool
 
 	// allTypesGrouped says that the event's group has every name of its type. Like blocks, it may differ between nodes.
 	allTypesGrouped bool
@@ -406,7 +408,7 @@ func (s *sectionReader) readEvent(d *decoder) error {
 		return fmt.Errorf("%w: event number above the last one", ErrMalformed)
 	case last != nil && (last.Tenant > e.Tenant || last.Tenant == e.Tenant && last.ID.Seq >= e.ID.Seq):
 		return fmt.Errorf("%w: event out of order", ErrMalformed)
-	case e.byAge && d.version < Level7:
+	case e.byAge && d.version < Level7, e.sharesDuplicates && d.version < Level8:
 		return fmt.Errorf("%w: event with a mark of a later level", ErrMalformed)
 	case e.Status == EventQueued && e.Source == 0:
 		return fmt.Errorf("%w: queued event without a source", ErrMalformed)

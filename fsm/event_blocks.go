@@ -35,9 +35,27 @@ type groupTally struct {
 	events, duplicates uint64
 }
 
+// What a group says about the duplicates of its events.
+const (
+	noDuplicates = iota
+	ownDuplicates
+	sharedDuplicates // from Level8 on
+)
+
+func duplicatesOf(e *Event) byte {
+	switch {
+	case e.Duplicates == 0:
+		return noDuplicates
+	case e.sharesDuplicates:
+		return sharedDuplicates
+	default:
+		return ownDuplicates
+	}
+}
+
 func groupOf(e *Event) []byte {
 	b := binary.AppendUvarint(append(make([]byte, 0, 64), byte(e.Status)), uint64(e.Source))
-	b = appendBool(appendBool(b, e.Duplicates > 0), e.Mismatch)
+	b = appendBool(append(b, duplicatesOf(e)), e.Mismatch)
 	b = appendString(appendString(appendString(b, e.Provider), e.SourceName), e.Type)
 	if e.allTypesGrouped {
 		return appendString(appendString(appendString(b, e.Destination), e.RawType), e.FineType)
@@ -50,6 +68,7 @@ func sampleOf(group []byte) (e Event) {
 	d := decoder{b: group}
 	e.Status, e.Source = EventStatus(d.small(byte(EventQueued), byte(eventStatusEnd), "status")), d.sourceID()
 	e.Duplicates, e.Mismatch = d.uvarint("duplicates"), d.bool("mismatch")
+	e.sharesDuplicates = e.Duplicates == sharedDuplicates
 	e.Provider, e.SourceName = d.string(0, MaxSlugBytes, "provider"), d.string(0, MaxSlugBytes, "source name")
 	e.Type = d.string(0, MaxEventTypeBytes, "type")
 	if len(d.b) > 0 {

@@ -4,7 +4,7 @@ import "cmp"
 
 // From Level7 on, the payloads of settled events are a cache. A tenant at a limit of bytes loses, in this order: the events without a
 // payload that are older than ReplayWindowMs, the oldest payloads, and the other events. A copy is as old as its webhook, so a replay
-// that begins with the oldest webhook never evicts a payload that it still needs.
+// that begins with the oldest webhook never evicts a payload that it still needs. event_history.go has the order from Level8 on.
 
 // newerThan orders events by the arrival of their webhooks.
 func (e *Event) newerThan(other *Event) bool {
@@ -24,6 +24,9 @@ func (s *eventStore) oldestIn(tenant TenantID, kinds ...byte) (oldest *Event) {
 // nextEviction returns the settled event that a tenant, which has one, gives up next, and whether more than its payload must go.
 // more counts the events that are about to be stored.
 func (m *Machine) nextEviction(tenant TenantID, more eventTotals) (e *Event, whole bool) {
+	if m.directory.HasLevel(Level8) {
+		return m.nextOfHistory(tenant, more, false)
+	}
 	s, t := m.events, m.events.tenants[tenant]
 	if !m.directory.HasLevel(Level7) || t.mostlyAwaiting() {
 		return m.nextEvicted(tenant), true

@@ -110,12 +110,21 @@ func (m *Machine) remember(id RecordID, key store.Key, e *Event, distinction str
 }
 
 func (m *Machine) rememberAs(status uint16, id RecordID, key store.Key, e *Event, distinction string, windowMs int64) {
-	remembered := Record{
-		Status: status, Headers: []byte("{}"), Body: quoted(e.ID.String()), CreatedAtMs: m.wallMs(),
+	m.keepRecord(id, key, m.recordOf(status, e, distinction, windowMs))
+}
+
+// recordOf returns a record that remembers an event.
+func (m *Machine) recordOf(status uint16, e *Event, distinction string, windowMs int64) *Record {
+	return &Record{
+		Status: status, Headers: versionHeaders(""), Body: quoted(e.ID.String()), CreatedAtMs: m.wallMs(),
 		ExpiresAtMs: m.clockMs + windowMs, Fingerprint: distinction,
 	}
-	m.records.Put(key, &remembered, m.clockMs)
-	m.countStored(e.Tenant, &remembered, len(id.Scope)+len(id.Key), 1)
+}
+
+// keepRecord stores a record that dedupeID names.
+func (m *Machine) keepRecord(id RecordID, key store.Key, r *Record) {
+	m.records.Put(key, r, m.clockMs)
+	m.countStored(id.Tenant, r, len(id.Scope)+len(id.Key), 1)
 }
 
 // quoted returns an id as JSON, because bodies of records are JSON.

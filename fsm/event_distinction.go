@@ -35,6 +35,9 @@ const proposerRetryMs = 10 * 60_000
 
 // RequiredLevel is the feature level that the command needs.
 func (c AcceptEvent) RequiredLevel() uint32 {
+	if c.APIVersion != "" {
+		return Level8
+	}
 	if c.Filters != 0 {
 		return Level7
 	}

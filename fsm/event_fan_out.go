@@ -69,7 +69,9 @@ type fanOut struct {
 	missing []missingEvent
 	// known says that a destination had the webhook before, so it was counted in usage. held says that it exceeded the plan then.
 	known, held bool
-	result      Result
+	// noted says that a stored event has counted the webhook as its duplicate.
+	noted  bool
+	result Result
 }
 
 // missingEvent is an event that a destination does not have yet.
@@ -105,7 +107,9 @@ func (m *Machine) findMissing(c *AcceptEvent, source *Source) (f fanOut) {
 			} else if len(takers) == 0 && m.bringsPayloadBack(&own, old) && m.keepsUnmatched(old) {
 				unmatched = cmp.Or(unmatched, old) // the new event takes over the record of the first destination
 			} else if superseded = m.supersededBy(&own, old); superseded == nil || !takes {
-				r, again := m.noteDuplicate(&own, &remembered)
+				m.noteVersions(&own, &remembered)
+				r, again := m.noteDuplicate(&own, &remembered, f.noted)
+				f.noted = f.noted || r.Event != nil
 				f.note(m.directory, r)
 				f.known, f.held = true, f.held || old != nil && old.Status == EventHeld
 				sentAgain, retried = true, retried || !again
@@ -120,7 +124,7 @@ func (m *Machine) findMissing(c *AcceptEvent, source *Source) (f fanOut) {
 	if remembered, ok := m.rememberedByRemoved(*c, source); ok {
 		erased = erased || remembered.Status == statusErased
 		if !sentAgain {
-			r, again := m.noteDuplicate(c, &remembered)
+			r, again := m.noteDuplicate(c, &remembered, false)
 			f.note(m.directory, r)
 			f.known, sentAgain, retried = true, true, !again
 		}

@@ -18,6 +18,8 @@ type EventLimits struct {
 	// settledApart says that only unsettled events count. The settled ones then have a room of their own, MaxEventsPerTenant
 	// and MaxEventBytesPerTenant: a tenant whose destinations work needs little disk.
 	settledApart bool
+	// onlyBytes says that the number of settled events has no limit. That holds from Level8 on, unless the plan has MaxEvents.
+	onlyBytes bool
 }
 
 // EventLimits returns a tenant's room for events.
@@ -26,7 +28,12 @@ func (d *Directory) EventLimits(t *Tenant) EventLimits {
 		return EventLimits{Events: MaxEventsPerTenant, Bytes: MaxEventBytesPerTenant}
 	}
 	p := d.PlanOf(t)
-	return EventLimits{cmp.Or(p.MaxEvents, DefaultMaxEvents), cmp.Or(p.MaxEventBytes, DefaultMaxEventBytes), !p.limitsEvents()}
+	return EventLimits{
+		Events:       cmp.Or(p.MaxEvents, DefaultMaxEvents),
+		Bytes:        cmp.Or(p.MaxEventBytes, DefaultMaxEventBytes),
+		settledApart: !p.limitsEvents(),
+		onlyBytes:    p.MaxEvents == 0 && d.HasLevel(Level8),
+	}
 }
 
 func (t eventTotals) unsettled() (count, bytes int64) {
@@ -36,9 +43,11 @@ func (t eventTotals) unsettled() (count, bytes int64) {
 // exceededBy reports whether settled events have to go for that many events to be within the limits.
 func (l EventLimits) exceededBy(t eventTotals) bool {
 	if l.settledApart {
-		return t.settledCount > MaxEventsPerTenant || t.settledBytes > MaxEventBytesPerTenant
+		tooMany := !l.onlyBytes && t.settledCount > MaxEventsPerTenant
+		return tooMany || t.settledBytes > MaxEventBytesPerTenant
 	}
-	return t.settledCount > 0 && (int64(t.count) > l.Events || t.bytes > l.Bytes)
+	tooMany := !l.onlyBytes && int64(t.count) > l.Events
+	return t.settledCount > 0 && (tooMany || t.bytes > l.Bytes)
 }
 
 // makeRoom removes events of a tenant until a new one fits. If that is impossible, it removes none and returns false.

@@ -57,6 +57,8 @@ type EventCount struct {
 	Bucket     int
 	Events     int64
 	Duplicates int64
+	// DuplicateWebhooks counts each duplicate once, however many destinations have the event. Below Level8 it equals Duplicates.
+	DuplicateWebhooks int64
 }
 
 // EventVersion changes whenever events or sources do. Values of different machines cannot be compared.

@@ -64,6 +64,9 @@ func (l EventLog) Count(q EventQuery) (counts []EventCount) {
 		}
 		counts[g.place].Events += int64(t.events)
 		counts[g.place].Duplicates += int64(t.duplicates)
+		if !g.sharesDuplicates || q.Destination != "" {
+			counts[g.place].DuplicateWebhooks += int64(t.duplicates)
+		}
 		return true
 	})
 	slices.SortFunc(counts, compareCounts)
@@ -104,6 +107,8 @@ type searchedGroup struct {
 	count     EventCount // without numbers
 	place     int        // of count in the result, if placed
 	placed    bool
+
+	sharesDuplicates bool
 }
 
 // maxSearchedGroups bounds what a search remembers: each event may have a type of its own.
@@ -117,7 +122,7 @@ func (s *eventSearch) group(group []byte) *searchedGroup {
 		s.groups = make(map[string]*searchedGroup)
 	}
 	e := sampleOf(group)
-	g := &searchedGroup{count: EventCount{Provider: e.Provider, Status: e.StatusIn(s.directory)}}
+	g := &searchedGroup{count: EventCount{Provider: e.Provider, Status: e.StatusIn(s.directory)}, sharesDuplicates: e.sharesDuplicates}
 	if s.BySource {
 		g.count.Source = e.Source
 	}

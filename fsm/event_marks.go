@@ -2,7 +2,8 @@ package fsm
 
 // The marks of an event share one byte with its eventPast. They are set from Level6 on, and are part of the snapshot format.
 const (
-	markByAge = 1 << (4 + iota) // from Level7 on
+	markSharesDuplicates = 1 << (3 + iota) // from Level8 on
+	markByAge                              // from Level7 on
 	markKeptOnArrival
 	markForgotten
 	markResent
@@ -11,6 +12,9 @@ const (
 // pastAndMarks returns the byte that stores an event's past and its marks.
 func (e *Event) pastAndMarks() byte {
 	b := byte(e.past)
+	if e.sharesDuplicates {
+		b |= markSharesDuplicates
+	}
 	if e.byAge {
 		b |= markByAge
 	}
@@ -35,7 +39,8 @@ func (d *decoder) pastAndMarks(e *Event, marked bool) {
 	if marked {
 		e.keptOnArrival, e.Forgotten, e.Resent = b&markKeptOnArrival != 0, b&markForgotten != 0, b&markResent != 0
 		e.byAge = b&markByAge != 0
-		b &^= markByAge | markKeptOnArrival | markForgotten | markResent
+		e.sharesDuplicates = b&markSharesDuplicates != 0
+		b &^= markSharesDuplicates | markByAge | markKeptOnArrival | markForgotten | markResent
 	}
 	if e.past = eventPast(b); e.past >= eventPastEnd || e.Erased() && !marked {
 		d.fail("past")

@@ -449,7 +449,7 @@ func TestListEvents(t *testing.T) {
 		}
 	}
 	got := fmt.Sprint(j.m.EventLog().Count(EventQuery{Tenant: 1, Status: EventFailed, Before: 2, FromMs: noon2026 + 1}))
-	if want := "[{stripe 0 queued 0 8 1} {stripe 0 processed 0 1 0}]"; got != want {
+	if want := "[{stripe 0 queued 0 8 1 1} {stripe 0 processed 0 1 0 0}]"; got != want {
 		t.Errorf("counts are %s, want %s", got, want)
 	}
 }

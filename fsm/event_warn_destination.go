@@ -22,8 +22,8 @@ func failureFields(e *Event, a *Attempt) string {
 	return fmt.Sprintf(`"eventId":%q,"attempts":%d,"statusCode":%d`, e.ID, e.Attempts, a.StatusCode)
 }
 
-// outageMs is how long all attempts to a destination must have failed before its tenant is warned.
-const outageMs = 5 * 60_000
+// OutageMs is how long all attempts to a destination must have failed before its tenant is warned.
+const OutageMs = 5 * 60_000
 
 // warnOfOutage follows each attempt, and warns once for each outage of a destination. A record lasts from the first failure to the next
 // delivery, so a new leader neither delays nor repeats the warning. It is sent to the same tenants as that of warnOfFailure.
@@ -43,7 +43,7 @@ func (m *Machine) warnOfOutage(e *Event, a *Attempt) {
 	case known && delivered:
 		m.countStored(e.Tenant, &outage, len(id.Scope)+len(id.Key), -1)
 		m.records.Remove(key)
-	case known && m.clockMs >= outage.ExpiresAtMs-rewarnMs+outageMs:
+	case known && m.clockMs >= outage.ExpiresAtMs-rewarnMs+OutageMs:
 		m.notifyEvery(d.Tenant(e.Tenant), kind, fmt.Sprintf("%s.%d", id.Key, outage.CreatedAtMs), rewarnMs,
 			aboutDestination(s, fmt.Sprintf(`%s,"failingSince":%q`, failureFields(e, a), instantText(outage.CreatedAtMs))))
 	}

@@ -107,11 +107,11 @@ func TestEachOutageWarnsOnce(t *testing.T) {
 		failAfter(hourMs)
 		j.apply(0, toLevel7)
 		failAfter(0)
-		failAfter(outageMs - 1)
+		failAfter(OutageMs - 1)
 		failAfter(1, "default")
 		failAfter(dayMs, "default")
 		j.attempt(waiting[1], DeliverySucceeded)
 		failAfter(hourMs, "default")
-		failAfter(outageMs, "default", "default")
+		failAfter(OutageMs, "default", "default")
 	}
 }

@@ -8,7 +8,7 @@ import (
 // FeatureLevel is the highest level that this build supports. The cluster's own level, in its [Directory], says what
 // its log and snapshots may contain. [RaiseFeatureLevel] raises it when all nodes support the next one. A release that
 // changes a command, a stored form or a rule adds a level. .github/CONTRIBUTING.md has the steps.
-const FeatureLevel = Level7
+const FeatureLevel = Level8
 
 // Level5 is the feature level of version 0.5.0. It follows level 1: release 581cd29 used 2 to 4 for older formats.
 const Level5 = 5
@@ -18,6 +18,9 @@ const Level6 = 6
 
 // Level7 is the feature level of version 0.7.0.
 const Level7 = 7
+
+// Level8 is the feature level of version 0.8.0.
+const Level8 = 8
 
 // UsableLevel returns the highest level, up to limit, at which a cluster can run.
 func UsableLevel(limit uint32) uint32 {

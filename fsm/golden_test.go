@@ -164,6 +164,8 @@ var goldenCommands = []goldenCommand{
 	{"evict_payloads", EvictPayloads{Tenant: 1, Bytes: 1 << 20}},
 	{"force_delete", ForceDelete{Tenant: 1, PublicID: "dst_1"}},
 	{"report_attempt_excused", ReportAttempt{Tenant: 1, Event: EventID{1, 9}, Number: 1, Result: DeliveryRetry, Excused: true}},
+	{"accept_event_api_version", AcceptEvent{Tenant: 1, Source: 1, Nonce: 12, ProviderID: "evt_1", APIVersion: "2025-09-30.clover"}},
+	{"warn_of_outage", WarnOfOutage{Tenant: 1, Event: EventID{1, 9}}},
 }
 
 var goldenDestination = PutSource{Source: Source{

@@ -11,6 +11,7 @@ var (
 	toLevel5 = RaiseFeatureLevel{Level: Level5, Version: "0.5.0"}
 	toLevel6 = RaiseFeatureLevel{Level: Level6, Version: "0.6.0"}
 	toLevel7 = RaiseFeatureLevel{Level: Level7, Version: "0.7.0"}
+	toLevel8 = RaiseFeatureLevel{Level: Level8, Version: "0.8.0"}
 )
 
 // atLevel5 is connected with all that level 5 stores. Its golden file is released, so it must never change.
@@ -100,6 +101,23 @@ func atLevel7(tb testing.TB) *journal {
 	return j
 }
 
+// atLevel8 is atLevel7 with all that level 8 stores. A golden file holds it.
+func atLevel8(tb testing.TB) *journal {
+	j := atLevel7(tb)
+	j.apply(0, toLevel8)
+	further := aDestination("second")
+	further.Source.Parent = "src_7"
+	j.must(further)
+	source := j.m.directory.Source(1, "src_7")
+	for i, version := range []string{"2025-09-30.clover", "2026-03-25.dahlia"} {
+		j.apply(0, AcceptEvent{Tenant: 1, Source: source.ID, Nonce: uint64(81 + i), ProviderID: "twice", Payload: []byte{8}, APIVersion: version})
+	}
+	if events := j.listed(EventQuery{Name: "twice"}); len(events) != 2 || !events[1].sharesDuplicates || j.m.MixedVersions(source) == nil {
+		tb.Fatalf("the events are %+v, and the versions %q", events, j.m.MixedVersions(source))
+	}
+	return j
+}
+
 func TestGrantsCountTakeovers(t *testing.T) {
 	t.Parallel()
 	j := connectedJournal(t, Plan{})
@@ -125,6 +143,7 @@ func TestGrantsCountTakeovers(t *testing.T) {
 func TestGoldenSnapshotOfLevel5(t *testing.T) { wantGoldenSnapshot(t, "snapshot_v5", atLevel5) }
 func TestGoldenSnapshotOfLevel6(t *testing.T) { wantGoldenSnapshot(t, "snapshot_v6", atLevel6) }
 func TestGoldenSnapshotOfLevel7(t *testing.T) { wantGoldenSnapshot(t, "snapshot_v7", atLevel7) }
+func TestGoldenSnapshotOfLevel8(t *testing.T) { wantGoldenSnapshot(t, "snapshot_v8", atLevel8) }
 
 func wantGoldenSnapshot(t *testing.T, name string, state func(testing.TB) *journal) {
 	t.Parallel()

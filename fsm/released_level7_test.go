@@ -154,7 +154,7 @@ func withFilterVersion(j *journal, pick func(int) int, cmd Command) Command {
 // TestLimitsOfLevel7 pins the limits that decide a result, but that the history is too small or too coarse to reach.
 func TestLimitsOfLevel7(t *testing.T) {
 	t.Parallel()
-	got := fmt.Appendln(nil, outageMs, ReplayWindowMs, MaxEventsPerCommand, MaxDestinations)
+	got := fmt.Appendln(nil, OutageMs, ReplayWindowMs, MaxEventsPerCommand, MaxDestinations)
 	if want := golden(t, "limits_v7", got); !bytes.Equal(got, want) {
 		t.Errorf("the limits are\n%swant\n%s", got, want)
 	}

@@ -61,7 +61,7 @@ func TestWebhooksOnARealNode(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
 	counts, err := n.CountEvents(ctx, fsm.EventQuery{Tenant: n.Directory().TenantByName("acme").ID})
-	want := fsm.EventCount{Provider: "stripe", Status: fsm.EventQueued, Events: 5, Duplicates: 2}
+	want := fsm.EventCount{Provider: "stripe", Status: fsm.EventQueued, Events: 5, Duplicates: 2, DuplicateWebhooks: 2}
 	if err != nil || len(counts) != 1 || counts[0] != want {
 		t.Errorf("%+v, %v", counts, err)
 	}

@@ -1,0 +1,37 @@
+package fsm
+
+import "encoding/binary"
+
+// WarnOfOutage sends the warning destination.failing if it is due. The leader proposes it while a Retry-After pauses a destination,
+// because otherwise only the next attempt would send the warning.
+type WarnOfOutage struct {
+	Tenant TenantID
+	Event  EventID // of the destination's last attempt, which has failed
+}
+
+func (WarnOfOutage) commandType() CommandType { return TypeWarnOfOutage }
+
+// RequiredLevel is the feature level that the command needs.
+func (WarnOfOutage) RequiredLevel() uint32 { return Level8 }
+
+func (c WarnOfOutage) appendPayload(b []byte) []byte {
+	b = binary.AppendUvarint(b, uint64(c.Tenant))
+	return appendEventID(b, c.Event)
+}
+
+func decodeWarnOfOutage(d *decoder) Command {
+	return WarnOfOutage{Tenant: d.tenant(), Event: d.eventID()}
+}
+
+// apply treats the event's last attempt as if it had failed again. It changes neither the event nor the usage.
+func (c WarnOfOutage) apply(m *Machine) Result {
+	e := m.events.find(c.Tenant, c.Event)
+	if e == nil {
+		return Result{Outcome: NotFound}
+	}
+	if len(e.Kept) == 0 || e.Status == EventProcessed {
+		return Result{Outcome: Conflict}
+	}
+	m.warnOfOutage(e, &e.Kept[len(e.Kept)-1])
+	return Result{Outcome: OK}
+}
