@@ -333,6 +333,18 @@ func (s *State) Arrivals(id fsm.SourceID) (a fsm.Arrivals) {
 	return a
 }
 
+// MixedVersions returns the API versions in which a source has recently got one event. See [fsm.Machine.MixedVersions].
+func (s *State) MixedVersions(source *fsm.Source) (versions []string) {
+	s.read(func(m *fsm.Machine) { versions = m.MixedVersions(source) })
+	return versions
+}
+
+// HistorySinceMs returns the date of a tenant's oldest delivered, ignored or unmatched event, or 0.
+func (s *State) HistorySinceMs(tenant fsm.TenantID) (atMs int64) {
+	s.read(func(m *fsm.Machine) { atMs = m.HistorySinceMs(tenant) })
+	return atMs
+}
+
 // SourceRoom returns how much more a source can keep of undelivered events. See [fsm.Machine.SourceRoom].
 func (s *State) SourceRoom(id fsm.SourceID, nowMs int64) (room fsm.SourceRoom, ok bool) {
 	s.read(func(m *fsm.Machine) { room, ok = m.SourceRoom(id, nowMs) })

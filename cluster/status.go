@@ -14,6 +14,9 @@ import (
 // maxReadyLag is how many committed entries a ready node may lack.
 const maxReadyLag = 1_000
 
+// CheckApplied names the check that fails while a node lacks entries that the leader has applied.
+const CheckApplied = "applied"
+
 // Check is one line of the readiness report.
 type Check struct {
 	Name   string
@@ -125,20 +128,20 @@ func (n *Node) checkLeader() Check {
 // committed. A node that has just started does not know what is committed; only the leader can tell it.
 func (n *Node) checkApplied() Check {
 	if n.State.isDropped() {
-		return Check{Name: "applied", Detail: "this node has dropped its state to make room for a snapshot"}
+		return Check{Name: CheckApplied, Detail: "this node has dropped its state to make room for a snapshot"}
 	}
 	if !n.IsLeader() && !n.State.staleness.caughtUp(n.State.applied.get()) {
-		return Check{Name: "applied", Detail: "this node has not caught up with the leader since it started"}
+		return Check{Name: CheckApplied, Detail: "this node has not caught up with the leader since it started"}
 	}
 	if behind := n.State.behind(); behind > maxReadyBehind {
-		return Check{Name: "applied", Detail: fmt.Sprintf("this node lacks entries that the leader had applied %s ago",
+		return Check{Name: CheckApplied, Detail: fmt.Sprintf("this node lacks entries that the leader had applied %s ago",
 			behind.Round(time.Second))}
 	}
 	committed, applied := n.raft.CommitIndex(), n.raft.AppliedIndex()
 	if committed > applied+maxReadyLag {
-		return Check{Name: "applied", Detail: fmt.Sprintf("%d committed entries are not applied yet", committed-applied)}
+		return Check{Name: CheckApplied, Detail: fmt.Sprintf("%d committed entries are not applied yet", committed-applied)}
 	}
-	return Check{Name: "applied", OK: true, Detail: fmt.Sprintf("index %d", n.State.applied.get())}
+	return Check{Name: CheckApplied, OK: true, Detail: fmt.Sprintf("index %d", n.State.applied.get())}
 }
 
 // Status is a node's own view of itself and the cluster.
