@@ -22,12 +22,14 @@ type outcome struct {
 	delivery
 	sent     bool // a request was sent, and response is set
 	response response
-	took     time.Duration // until the end of the response
 	report   fsm.ReportAttempt
 	pause    time.Duration // for the destination
 	// err is why there is nothing to report: the node lacks the key, cannot read the payload, or the attempt is obsolete.
 	err error
 }
+
+// failing reports whether the attempt counts against the destination.
+func (out outcome) failing() bool { return out.err == nil && out.sent && out.response.failing() }
 
 // errObsolete says that the node has stepped down, or that the event or its destination has changed since the loop read it.
 var errObsolete = errors.New("the attempt is obsolete")
@@ -66,9 +68,7 @@ func (t *term) attempt(ctx context.Context, del delivery, held *slot) outcome {
 		return t.complete(out, opened, failedURL)
 	}
 	out.sent = true
-	start := time.Now()
 	out.response = t.worker.send(request, opened.headers)
-	out.took = time.Since(start)
 	if ctx.Err() != nil {
 		out.err = errObsolete
 		return out
@@ -160,16 +160,17 @@ func (t *term) hasChanged(s *fsm.Source) bool {
 func (w *Worker) send(r *http.Request, secret Headers) response {
 	var peer net.Addr
 	r = r.WithContext(httptrace.WithClientTrace(r.Context(), &httptrace.ClientTrace{
+		GetConn: func(string) { peer = nil }, // the transport dials again if an idle connection breaks
 		GotConn: func(c httptrace.GotConnInfo) { peer = c.Conn.RemoteAddr() },
 	}))
 	start := time.Now()
 	resp, err := w.transports.of(r.URL.Scheme).RoundTrip(r)
 	latency := time.Since(start)
 	if err != nil {
-		return response{err: err, latency: latency}
+		return response{err: err, connected: peer != nil, latency: latency}
 	}
 	defer resp.Body.Close()
-	out := response{status: resp.StatusCode, latency: latency, retryAfter: retryAfter(resp.StatusCode, resp.Header, w.wall())}
+	out := response{status: resp.StatusCode, connected: true, latency: latency, retryAfter: retryAfter(resp.StatusCode, resp.Header, w.wall())}
 	if resp.StatusCode == http.StatusSwitchingProtocols { // no body follows, and reading might never end
 		return out
 	}

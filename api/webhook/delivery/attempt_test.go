@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 func TestAnswers(t *testing.T) {
@@ -78,6 +79,20 @@ func TestRedirectShowsItsLocation(t *testing.T) {
 		e := o.waitAttempts(o.accept(s, "e"), 1)
 		if got, _ := o.key().Open(AnswerPurpose(e.ID), []byte(e.Kept[0].Answer)); string(got) != c.want {
 			t.Errorf("got %q, want %q", got, c.want)
+		}
+	}
+}
+
+func TestOnlyAConnectionCanBlameTheEvent(t *testing.T) {
+	t.Parallel()
+	closing := hostile(t, func(conn net.Conn) { readRequest(conn) })
+	for url, want := range map[string]bool{closing: true, "http://" + testcluster.FreeAddress(t): false} {
+		request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, url, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := workerOf(t, newOutbox(t), nil).send(request, nil); got.err == nil || got.connected != want {
+			t.Errorf("the response is %+v, want a failure with connected %t", got, want)
 		}
 	}
 }

@@ -1,42 +1,50 @@
 package delivery
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/syllecta/syllecta/fsm"
 )
 
 const (
-	// breakerFailures in a row open a destination's circuit breaker. The oldest event then gets one attempt in each breakerCooldown.
+	// breakerFailures in a row begin a destination's pauses.
 	breakerFailures = 5
-	breakerCooldown = 30 * time.Second
-	// After an excused attempt, the oldest event waits for breakerCooldown divided by excusedPausePart: 1 s.
-	excusedPausePart = 30
-	// slowFailure is from when on a failed attempt starts the probes at once, because five of them would take long.
-	slowFailure = 2 * time.Second
+	// The pauses double from breakerCooldown/firstPausePart, which is 250 ms, up to breakerCooldown.
+	breakerCooldown, firstPausePart = 30 * time.Second, 120
+	// recentlyMs is how long a success after a pause says something about the next failures.
+	recentlyMs = 20_000
 	// lockedPause is how long a destination is paused when the node lacks its key.
 	lockedPause = 10 * time.Second
 )
 
-// breaker is what the leader has learned from the attempts to a destination.
+// breaker is what the leader has learned from the attempts to a destination. While pause is not 0, only probes start.
 type breaker struct {
-	failures  int // of attempts in the order of the queue, since the last success of any attempt
-	openUntil time.Time
-	// failing says that the last attempt in the order of the queue has failed. Such attempts then go one at a time.
-	// stuck says that probes go past them until one succeeds.
-	failing, stuck bool
-	pausedUntilMs  int64 // on the cluster clock
-	upAtMs         int64 // the StartedAtMs of the latest attempt that found the destination working
+	failures      int // in a row
+	pause         time.Duration
+	openUntil     time.Time // when the next round of probes may begin
+	round         *round    // the latest; not nil while pause is not 0
+	pausedUntilMs int64     // for a Retry-After or a missing key, on the cluster clock; it holds back probes, too
+
+	// These are the StartedAtMs of the latest attempts that found the destination working.
+	upAtMs       int64 // any attempt
+	probeUpAtMs  int64 // a probe
+	oldestUpAtMs int64 // the oldest event's first attempt after a pause
 
 	failingSinceMs int64
 	lastFailure    fsm.Attempt
+	lastFailed     fsm.EventID
+	warnAtMs       int64 // when the outage needs a warning, on the cluster clock; 0 until the log has the first failure
 }
 
-// tripped reports whether the breaker is open or half open.
+// tripped reports whether the breaker is shown as open or half open.
 func (b *breaker) tripped() bool { return b.failures >= breakerFailures }
 
+// limited reports whether a pause has recently helped the oldest event, so that a refusal is probably a rate limit.
+func (b *breaker) limited(atMs int64) bool { return atMs < b.oldestUpAtMs+recentlyMs }
+
 // note learns from an attempt that has ended.
-func (b *breaker) note(out outcome, probe bool, nowMs int64, cooldown time.Duration) {
+func (b *breaker) note(a attemptStart, out outcome, nowMs int64, cooldown time.Duration) {
 	last, pause := out.report.Attempt, out.pause
 	if out.err != nil {
 		last.Error, pause = failedLocked, lockedPause
@@ -45,21 +53,33 @@ func (b *breaker) note(out outcome, probe bool, nowMs int64, cooldown time.Durat
 		b.pausedUntilMs = max(b.pausedUntilMs, nowMs+pause.Milliseconds())
 	}
 	if out.report.Result == fsm.DeliverySucceeded {
-		b.failingSinceMs, b.lastFailure = 0, fsm.Attempt{}
-	} else if b.lastFailure = last; b.failingSinceMs == 0 {
-		b.failingSinceMs = last.StartedAtMs
+		b.failingSinceMs, b.lastFailure, b.warnAtMs = 0, fsm.Attempt{}, 0
+	} else {
+		b.failingSinceMs = cmp.Or(b.failingSinceMs, last.StartedAtMs)
+		b.lastFailure, b.lastFailed = last, out.event.ID
 	}
-	switch {
-	case !out.sent:
-	case !out.response.failing():
-		b.failures, b.openUntil, b.upAtMs = 0, time.Time{}, max(b.upAtMs, last.StartedAtMs)
-		b.failing, b.stuck = b.failing && probe, b.stuck && probe
-	case !probe:
-		if b.failures++; b.tripped() {
-			b.openUntil = time.Now().Add(cooldown)
-		} else if out.report.Excused {
-			b.openUntil = time.Now().Add(cooldown / excusedPausePart)
+	if out.failing() {
+		b.failures++
+		keptTurn := out.report.Excused && a.round == nil
+		if b.pause == 0 && (b.tripped() || keptTurn) {
+			b.pause = cooldown / firstPausePart
+			b.round = new(round)
+			b.openUntil = time.Now().Add(b.pause)
 		}
-		b.failing, b.stuck = true, b.stuck || b.tripped() || out.took >= slowFailure || out.report.Excused
+	} else if out.sent {
+		b.noteUp(a, last.StartedAtMs)
+	}
+}
+
+// noteUp lets only a probe end the pauses, because an earlier attempt does not show that the destination works now.
+func (b *breaker) noteUp(a attemptStart, atMs int64) {
+	b.failures = 0
+	b.upAtMs = max(b.upAtMs, atMs)
+	if a.round != nil {
+		b.pause, b.openUntil, b.probeUpAtMs = 0, time.Time{}, atMs
+	}
+	// An ordered event that has not kept its turn is only next in line, so its success says nothing about the failures.
+	if a.oldest && (orderKey(a.event) == 0 || a.event.Attempts > 0) {
+		b.oldestUpAtMs = atMs
 	}
 }

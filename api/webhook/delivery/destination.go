@@ -38,24 +38,19 @@ type destination struct {
 	shown          shownState
 
 	// Only the loop uses what follows.
-	source     *fsm.Source
-	queue      queue
-	breaker    breaker
-	probes     probes
-	retries    retries
-	probesTurn bool          // an attempt in the order of the queue has started since the last search
-	limiter    *rate.Limiter // nil without a limit
-	inFlight   int
-	inOrder    int // the attempts in flight that are no probes
-	open       int // the attempts that are in flight or not reported yet
-	gone       int // the responses 410 whose reports have not disabled the destination yet
-	// excused has the ordered events that have failed and kept their turn, with the date of the first failure's end.
-	excused map[fsm.DuePosition]int64
+	source    *fsm.Source
+	queue     queue
+	breaker   breaker
+	otherType string        // of the latest second probe; the next one prefers another type
+	detour    []*fsm.Event  // pass the oldest events after a probe has, the last first
+	limiter   *rate.Limiter // nil without a limit
+	inFlight  int
+	open      int // the attempts that are in flight or not reported yet
+	gone      int // the responses 410 whose reports have not disabled the destination yet
 }
 
 func newDestination(t *term, id fsm.SourceID) *destination {
 	d := &destination{term: t, id: id, queue: queue{taken: make(map[uint64]takenEvent), keys: make(map[uint64]fsm.DuePosition)}}
-	d.excused = make(map[fsm.DuePosition]int64)
 	d.timer = time.AfterFunc(maxWait, func() { d.post(nil) })
 	return d
 }
@@ -117,14 +112,14 @@ func (d *destination) loop() {
 // changed notices that a destination was enabled, even if the loop never saw it disabled. old may be nil.
 func (d *destination) changed(old, s *fsm.Source) {
 	if old != nil && old.Disabled && !s.Disabled && d.source != nil && d.source.Revision < s.Revision {
-		d.breaker, d.probes = breaker{}, probes{}
+		d.breaker = breaker{}
 	}
 }
 
 // follow takes the current version of the destination.
 func (d *destination) follow(s *fsm.Source) {
 	if d.source != nil && startsAfresh(d.source, s) {
-		d.breaker, d.probes = breaker{}, probes{}
+		d.breaker = breaker{}
 	}
 	if n := s.MaxPerSecond; n == 0 {
 		d.limiter = nil
@@ -141,32 +136,46 @@ func (d *destination) startDue() time.Duration {
 		d.follow(s)
 	}
 	if d.grown.Swap(false) {
-		d.queue.readAtMs, d.retries.readAtMs, d.probes.exhausted = 0, 0, false
+		d.queue.readAtMs = 0
 	}
 	for directory.Delivers(d.id) && d.gone == 0 && d.inFlight < concurrency(d.source) && d.open < maxUnreported {
 		nowMs, now := d.term.outbox.ClusterNowMs(), time.Now()
 		if d.breaker.pausedUntilMs > nowMs {
-			d.queue.putBackWaiting()
-			return until(d.breaker.pausedUntilMs, nowMs)
+			return d.waitOutPause(nowMs)
 		}
 		if d.limiter != nil && d.limiter.TokensAt(now) < 1 {
 			return time.Millisecond + time.Duration((1-d.limiter.TokensAt(now))/float64(d.limiter.Limit())*float64(time.Second))
 		}
-		e, probe, wait := d.next(nowMs, now)
-		if e == nil {
+		c, wait := d.next(nowMs, now)
+		if c.event == nil {
 			return wait
 		}
 		if d.term.outbox.Directory() != directory { // the event may be newer than a change of its destination
 			d.post(nil)
 			return 0
 		}
-		held := d.term.pool.take(d.source, d.breaker.failing && !(probe && d.probes.free == freeProbes), d.open)
+		held := d.term.pool.take(d.source, d.breaker.failures > 0, d.open)
 		if held == nil {
 			return askAgain
 		}
-		d.start(delivery{event: e, source: d.source, tenant: directory.Tenant(e.Tenant)}, probe, held, now)
+		d.start(c, directory.Tenant(c.event.Tenant), held, nowMs, now)
 	}
 	return 0
+}
+
+// waitOutPause returns when to look again during a requested pause. No attempt can cause the warning of an outage then, so
+// waitOutPause asks for it.
+func (d *destination) waitOutPause(nowMs int64) time.Duration {
+	b := &d.breaker
+	d.queue.putBackWaiting()
+	if b.round != nil {
+		b.round.justFailed = false
+	}
+	if b.warnAtMs != 0 && b.warnAtMs <= nowMs {
+		b.warnAtMs = never
+		d.term.warnOfOutage(d.source, b.lastFailed)
+	}
+	return until(min(b.pausedUntilMs, cmp.Or(b.warnAtMs, never)), nowMs)
 }
 
 func until(atMs, nowMs int64) time.Duration {
@@ -176,47 +185,42 @@ func until(atMs, nowMs int64) time.Duration {
 	return time.Duration(min(max(atMs-nowMs, 1), maxWait.Milliseconds())) * time.Millisecond
 }
 
-// next returns the event for the next attempt, or else how long to wait. Probes and the order of the queue take turns, so that
-// both get on with a single slot.
-func (d *destination) next(nowMs int64, now time.Time) (e *fsm.Event, probe bool, wait time.Duration) {
-	if !d.breaker.stuck {
-		e, wait = d.nextInOrder(nowMs, now, readAhead)
-		return e, false, wait
+// dateMs converts a time of the cluster clock to a date, as attempts have it.
+func (d *destination) dateMs(ms int64) int64 { return d.term.outbox.Directory().WallMs(ms) }
+
+// choice is the event for the next attempt.
+type choice struct {
+	event   *fsm.Event
+	inOrder bool   // the event is the first that the queue has ready
+	round   *round // nil unless the attempt is a probe
+}
+
+// next returns the event for the next attempt, or else how long to wait.
+func (d *destination) next(nowMs int64, now time.Time) (choice, time.Duration) {
+	if d.breaker.pause > 0 {
+		return d.nextProbe(nowMs, now)
 	}
-	d.queue.putBackWaiting()
-	if e = d.nextRetry(nowMs); e != nil {
-		oldest, _ := d.nextInOrder(nowMs, now, 1)
-		if oldest != nil && oldest.ID == e.ID { // it needs no probe
-			return oldest, false, 0
+	for len(d.detour) > 0 {
+		e := d.detour[len(d.detour)-1]
+		d.detour = d.detour[:len(d.detour)-1]
+		if d.queue.free(e) {
+			return choice{event: e}, 0
 		}
-		return e, true, 0
 	}
-	if d.probesTurn || len(d.probes.found) > 0 {
-		if e, _ = d.nextProbe(nowMs, now); e != nil {
-			return e, true, 0
-		}
-	}
-	if e, wait = d.nextInOrder(nowMs, now, 1); e != nil {
-		return e, false, 0
-	}
-	e, probeWait := d.nextProbe(nowMs, now)
-	return e, true, sooner(sooner(wait, probeWait), until(d.retries.readAtMs, nowMs))
+	return d.nextInOrder(nowMs, readAhead)
 }
 
 // nextInOrder returns the oldest event that may start. It reads at most that many ahead.
-func (d *destination) nextInOrder(nowMs int64, now time.Time, ahead int) (e *fsm.Event, wait time.Duration) {
+func (d *destination) nextInOrder(nowMs int64, ahead int) (choice, time.Duration) {
 	q := &d.queue
-	if d.breaker.failing && d.inOrder > 0 || now.Before(d.breaker.openUntil) {
-		return nil, max(d.breaker.openUntil.Sub(now), 0)
-	}
 	if len(q.ready) == 0 && q.mayHaveMore(nowMs) && !d.read(func(log fsm.DueLog) { q.read(log, nowMs, ahead) }) {
 		q.readAtMs = 0
-		return nil, askAgain
+		return choice{}, askAgain
 	}
 	if len(q.ready) == 0 {
-		return nil, until(q.readAtMs, nowMs)
+		return choice{}, until(q.readAtMs, nowMs)
 	}
-	return q.ready[0], 0
+	return choice{event: q.ready[0], inOrder: true}, 0
 }
 
 // read reads the destination's queue. A node whose store has failed logs that itself, and halts.
@@ -224,19 +228,24 @@ func (d *destination) read(f func(fsm.DueLog)) (ok bool) {
 	return d.term.outbox.ReadDue(d.id, f) == nil
 }
 
+// attemptStart is what the loop knew when it started an attempt.
+type attemptStart struct {
+	choice
+	breaker breaker
+	oldest  bool // the event has been the oldest since the last pause
+}
+
 // start starts the attempt for the event that next has returned.
-func (d *destination) start(del delivery, probe bool, held *slot, now time.Time) {
-	switch {
-	case probe && del.event.ScheduleAttempts > 0:
-		d.queue.take(del.event)
-		d.retries.cursor.Seq++
-	case probe:
-		d.queue.take(del.event)
-		d.probes.found = d.probes.found[1:]
-		d.probes.spend(now, d.term.worker.cooldown)
-	default:
-		d.queue.ready, d.probesTurn = d.queue.ready[1:], true
-		d.inOrder++
+func (d *destination) start(c choice, tenant *fsm.Tenant, held *slot, nowMs int64, now time.Time) {
+	if c.round != nil {
+		d.startProbe(c, nowMs, now)
+	}
+	a := attemptStart{choice: c, breaker: d.breaker}
+	if c.inOrder {
+		d.queue.ready = d.queue.ready[1:]
+		a.oldest = d.breaker.round.beganWith(c.event)
+	} else {
+		d.queue.take(c.event)
 	}
 	if d.limiter != nil {
 		d.limiter.AllowN(now, 1)
@@ -244,64 +253,72 @@ func (d *destination) start(del delivery, probe bool, held *slot, now time.Time)
 	d.inFlight++
 	d.open++
 	d.publish()
-	before := d.breaker
+	del := delivery{event: c.event, source: d.source, tenant: tenant}
 	d.term.running.Go(func() {
 		out := d.term.attempt(d.term.ctx, del, held)
 		held.end(len(out.report.Payload))
-		d.post(func() { d.finish(d.excuse(out, probe, before), probe, held) })
+		d.post(func() { d.finish(a, out, held) })
 	})
 }
 
 // finish handles the outcome of an attempt. The next attempt need not wait for the commit of its report.
-func (d *destination) finish(out outcome, probe bool, held *slot) {
-	if d.inFlight--; !probe {
-		d.inOrder--
+func (d *destination) finish(a attemptStart, out outcome, held *slot) {
+	d.inFlight--
+	if d.excuses(a, out) {
+		out.report.Result, out.report.Excused = fsm.DeliveryRetry, true
 	}
-	d.probes.exhausted = d.probes.exhausted && orderKey(out.event) == 0 // the next event of the key may be a probe now
 	if !errors.Is(out.err, errObsolete) && sameServer(out.source, d.source) {
-		d.learn(out, probe)
+		d.learn(a, out)
 	}
-	if out.err != nil {
-		d.queue.putBack(out.event)
-		d.probes.exhausted = false
-		d.open--
+	if out.err == nil {
+		d.term.worker.metrics.count(out)
+	}
+	// Below its feature level an excused attempt is left out of the log, so that it uses no retry there, either.
+	if out.err != nil || !d.term.outbox.Directory().HasLevel(out.report.RequiredLevel()) {
 		held.close()
+		d.settle(a, out)
 		return
 	}
-	excused := out.report.Excused
-	if !excused {
+	if !out.report.Excused {
 		d.queue.end(out.event)
 	}
-	d.term.worker.metrics.count(out)
-	e, gone := out.event, 0
 	if out.report.Result == fsm.DeliveryDisable {
-		gone = 1
+		d.gone++
 	}
-	d.gone += gone
 	d.publish() // before the report can be seen
 	d.term.report(pendingReport{out.report, func() {
 		held.close()
-		d.post(func() {
-			if excused {
-				d.queue.putBack(e)
-				d.probes.exhausted = false
-			} else {
-				d.queue.forget(e)
-			}
-			d.open, d.gone = d.open-1, d.gone-gone
-		})
+		d.post(func() { d.settle(a, out) })
 	}})
 }
 
-// learn updates the breaker and the probes, and logs what an operator should know.
-func (d *destination) learn(out outcome, probe bool) {
-	w, before, nowMs := d.term.worker, d.breaker, d.term.outbox.ClusterNowMs()
-	d.breaker.note(out, probe, nowMs, w.cooldown)
-	if d.breaker.stuck && !before.stuck {
-		d.probes.begin(nowMs, w.cooldown)
+// settle gives an event back to the queue, when the report of its attempt is committed or there is none.
+func (d *destination) settle(a attemptStart, out outcome) {
+	d.open--
+	if r := a.round; r != nil {
+		r.open--
+		r.secondAt = time.Time{}
+		r.justFailed = out.failing() && out.response.connected
 	}
-	if out.sent {
-		d.probes.note(out, probe, w.cooldown)
+	if out.err != nil || out.report.Excused {
+		d.queue.putBack(out.event)
+	} else {
+		d.queue.forget(out.event)
+	}
+	if out.report.Result == fsm.DeliveryDisable {
+		d.gone--
+	}
+	if b := &d.breaker; out.err == nil && b.failingSinceMs != 0 && b.warnAtMs == 0 {
+		b.warnAtMs = d.term.outbox.ClusterNowMs() + fsm.OutageMs
+	}
+}
+
+// learn updates the breaker, and logs what an operator should know.
+func (d *destination) learn(a attemptStart, out outcome) {
+	w, was := d.term.worker, d.breaker.tripped()
+	d.breaker.note(a, out, d.term.outbox.ClusterNowMs(), w.cooldown)
+	if out.failing() && !a.inOrder {
+		d.detour = nil
 	}
 	about := func(more ...any) []any {
 		return append([]any{"source", out.source.OriginID(), "destination", out.source.DestinationName(), "tenant", out.tenant.PublicID}, more...)
@@ -309,7 +326,7 @@ func (d *destination) learn(out outcome, probe bool) {
 	if out.err != nil {
 		d.term.lockedLog.Do(func() { w.cfg.Logger.Warn("events wait: cannot decrypt their payloads", about("error", out.err)...) })
 	}
-	if was, is := before.tripped(), d.breaker.tripped(); was != is {
+	if is := d.breaker.tripped(); was != is {
 		names := map[bool]string{false: "closed", true: "open"}
 		w.cfg.Logger.Info("circuit breaker changed state", about("from", names[was], "to", names[is])...)
 	}

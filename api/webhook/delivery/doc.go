@@ -12,9 +12,8 @@
 //	term         wakes the destinations after a change, and commits their reports, while the node leads
 //	destination  the loop that decides which attempts of one destination start
 //	queue        its cursor over the due events, which keeps the order of first attempts for each key
-//	breaker      its failures and its pause
-//	probes       choose events that go past those that fail at the head of its queue
-//	retries      its cursor over the retries, which get a probe when they are due
+//	breaker      its failures and its pauses
+//	round        the two probes that follow a pause
 //	pool         the slots and the payload memory of all destinations
 //	delivery     an event with its source and tenant, from which a request is made
 //	outcome      the result of one attempt, and its report to the log
@@ -25,6 +24,8 @@
 // while it decides, so a destination that is idle or waits costs a timer at most. Each destination has a slot of its own in the
 // pool, and competes only for further slots and for the memory of large payloads. A slot is free again before its report is committed.
 //
-// An open breaker, a requested pause and the source's rate delay attempts. They do not use up the schedule of the events.
-// Nor does an excused attempt: a failed probe of a retry, or the failure of an ordered event while the whole destination is down.
+// # Pauses
+//
+// A destination either sends its due events in order, or pauses and sends only probes. docs/WEBHOOKS.md has the model in the words
+// of its users, and simulation_test.go checks its two promises.
 package delivery

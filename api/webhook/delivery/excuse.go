@@ -8,47 +8,49 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// patience returns for how long a failure is taken for an outage of the whole destination, unless another event is delivered.
-func patience(a fsm.Attempt) time.Duration {
-	switch code := a.StatusCode; {
-	case code == http.StatusBadGateway, code >= http.StatusGatewayTimeout, a.Error == failedTimeout, a.Error == failedReset:
-		return 5 * time.Minute // the event itself may crash or stall the handler
-	case code == http.StatusServiceUnavailable, code == http.StatusTooManyRequests, code == 0:
-		return never
+// crashPatience limits the turn of an event that may crash the handler. No other event could then show that the destination works.
+const crashPatience = 5 * time.Minute
+
+// excuses reports whether an attempt leaves its event's place in the queue and in the schedule as they were.
+func (d *destination) excuses(a attemptStart, out outcome) bool {
+	e, directory := out.event, d.term.outbox.Directory()
+	ordered := orderKey(e) != 0
+	if !out.failing() || ordered && !directory.HasLevel(fsm.Level7) {
+		return false
+	}
+	atMs := out.report.Attempt.StartedAtMs
+	if out.response.refused() && a.breaker.limited(atMs) {
+		return true
+	}
+	if !ordered {
+		// The oldest event uses its first attempt, and one retry after each longest pause. So an outage still ends in dead letters.
+		counts := a.oldest && (e.ScheduleAttempts == 0 || a.breaker.pause == d.term.worker.cooldown)
+		return a.round != nil && !counts
+	}
+	if out.response.connected && workedSinceFailure(e, a.breaker.upAtMs) {
+		return false // the event itself is at fault
+	}
+	sinceMs := max(directory.WallMs(e.NextAtMs), cmp.Or(a.breaker.failingSinceMs, atMs))
+	return max(atMs-sinceMs, 0) < patience(out).Milliseconds()
+}
+
+// workedSinceFailure reports whether a successful attempt began after an attempt of the event had failed. The queue has only the
+// event's last attempt, which began after all earlier ones had ended.
+func workedSinceFailure(e *fsm.Event, upAtMs int64) bool {
+	if len(e.Kept) == 0 {
+		return false
+	}
+	last := e.Kept[len(e.Kept)-1]
+	return upAtMs >= last.StartedAtMs+last.LatencyMs || e.Attempts > 1 && upAtMs > last.StartedAtMs
+}
+
+// patience returns for how long an ordered event keeps its turn in an outage with such failures.
+func patience(out outcome) time.Duration {
+	switch status := out.response.status; {
+	case out.response.refused():
+		return scheduleLength(out.source)
+	case status == 0 || status >= http.StatusBadGateway:
+		return min(scheduleLength(out.source), crashPatience)
 	}
 	return 0
-}
-
-// excuse marks the report of an attempt whose failure is the destination's.
-func (d *destination) excuse(out outcome, probe bool, before breaker) outcome {
-	at, a := out.event.DuePosition(), out.report.Attempt
-	if d.excuses(out, probe, before) {
-		if out.report.Result, out.report.Excused = fsm.DeliveryRetry, true; orderKey(out.event) != 0 {
-			d.excused[at] = cmp.Or(d.excused[at], a.StartedAtMs+a.LatencyMs)
-		}
-	} else if out.err == nil {
-		delete(d.excused, at)
-	}
-	return out
-}
-
-// excuses reports whether a failed attempt leaves its event's turn and schedule as they were. before is the breaker as the attempt began.
-func (d *destination) excuses(out outcome, probe bool, before breaker) bool {
-	e, a, directory := out.event, out.report.Attempt, d.term.outbox.Directory()
-	if out.err != nil || !out.sent || !out.response.failing() || !directory.HasLevel(fsm.Level7) {
-		return false
-	}
-	if orderKey(e) == 0 {
-		return probe && e.ScheduleAttempts > 0
-	}
-	// The event itself is at fault if the destination has worked between two of its failures.
-	atMs, known := d.excused[e.DuePosition()]
-	if known && atMs < before.upAtMs {
-		return false
-	}
-	sinceMs := directory.WallMs(e.NextAtMs)
-	if known || e.Attempts == 0 { // otherwise an earlier leader has excused the event, and an election must not restart its time
-		sinceMs = max(sinceMs, cmp.Or(before.failingSinceMs, a.StartedAtMs))
-	}
-	return max(a.StartedAtMs-sinceMs, 0) < min(patience(a), scheduleLength(out.source)).Milliseconds()
 }

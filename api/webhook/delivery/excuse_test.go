@@ -28,7 +28,7 @@ func TestRetryPassesBadEvents(t *testing.T) {
 					for s.event(s.good[0]).Attempts == 0 {
 						time.Sleep(100 * time.Millisecond)
 					}
-					within := 7 * time.Second
+					within := 2*breakerCooldown + time.Second // the newest event is the second probe of every other round
 					if c.status == hang && slots == 1 {
 						within += 3 * AttemptTimeout
 					}
@@ -116,7 +116,7 @@ func TestBadEventLosesItsTurn(t *testing.T) {
 				s.good = nil
 				for range 50 {
 					s.send(1, "good", "a")
-					s.delivered(4 * time.Second)
+					s.delivered(10 * time.Second)
 					time.Sleep(time.Second)
 				}
 				s.good = behind
@@ -133,8 +133,9 @@ func TestBadEventLosesItsTurn(t *testing.T) {
 		}
 	}
 	play(t, "500", 500, nil, alone(time.Second))
-	play(t, "502", 502, nil, alone(6*time.Minute))
-	play(t, "hang", hang, nil, alone(7*time.Minute))
+	play(t, "502", 502, nil, alone(35*time.Second))
+	play(t, "503", 503, nil, alone(35*time.Second))
+	play(t, "hang", hang, nil, alone(50*time.Second))
 	play(t, "short schedule", 503, func(s *fsm.Source) { s.RetryDelaysMs = []int64{1_000} }, alone(5*time.Second))
 	playAt(t, fsm.Level6, "level 6", 503, nil, alone(time.Second))
 }
@@ -215,16 +216,17 @@ func TestReplayedEventTakesNoTurn(t *testing.T) {
 
 func TestRateLimitSlowsProbes(t *testing.T) {
 	t.Parallel()
-	for level, most := range map[uint32]int64{fsm.Level6: 60, fsm.Level7: 600} {
+	for _, level := range []uint32{fsm.Level6, fsm.Level7} {
 		playAt(t, level, fmt.Sprint(level), 429, nil, func(t *testing.T, s *scene) {
 			limit := rate.NewLimiter(10, 10)
 			s.watch = func(_, _ string) func() {
 				s.down.Store(!limit.Allow())
 				return func() {}
 			}
-			s.send(600, "good", "a")
-			if time.Sleep(time.Minute); s.requests.Load() > most {
-				t.Errorf("%d requests", s.requests.Load())
+			s.send(200, "good", "a")
+			time.Sleep(15 * time.Second)
+			if refused := s.requests.Load() - int64(s.count(fsm.EventProcessed)); refused > 200 {
+				t.Errorf("the handler has refused %d requests, want at most one for each event", refused)
 			}
 		})
 	}

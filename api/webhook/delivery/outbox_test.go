@@ -245,7 +245,9 @@ func (o *outbox) Propose(ctx context.Context, calls ...cluster.Call) ([]fsm.Resu
 	var batch []fsm.ReportAttempt
 	for _, c := range calls {
 		commands = append(commands, c.Command)
-		batch = append(batch, c.Command.(fsm.ReportAttempt))
+		if report, ok := c.Command.(fsm.ReportAttempt); ok {
+			batch = append(batch, report)
+		}
 	}
 	o.batches = append(o.batches, batch)
 	results, err := o.entry(commands)

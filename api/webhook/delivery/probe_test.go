@@ -2,8 +2,11 @@ package delivery
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net"
 	"net/http"
+	"net/http/httptrace"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -24,17 +27,20 @@ const hang, refuse = -1, -2
 // with badStatus to events whose id begins with "bad", and to all while it is down.
 type scene struct {
 	*outbox
-	source    *fsm.Source
-	began     time.Time
-	badStatus int
-	down      atomic.Bool
-	once      atomic.Int64 // the status for the next request of a good event; 0 is 200
-	requests  atomic.Int64
-	inFlight  atomic.Int64
-	good      []fsm.EventID
-	stop      func()
-	orderKey  uint64                                  // of the events that send accepts
-	watch     func(id, attempt string) (ended func()) // sees each request; may be nil
+	source     *fsm.Source
+	began      time.Time
+	badStatus  int
+	down       atomic.Bool
+	once       atomic.Int64 // the status for the next request of a good event; 0 is 200
+	requests   atomic.Int64
+	inFlight   atomic.Int64
+	good       []fsm.EventID
+	stop       func()
+	worker     *Worker                                 // of the leader
+	retryAfter string                                  // of each failed response
+	orderKey   uint64                                  // of the events that send accepts
+	watch      func(id, attempt string) (ended func()) // sees each request; may be nil
+	respond    http.RoundTripper                       // replaces the destination; may be nil
 }
 
 func play(t *testing.T, name string, badStatus int, change func(*fsm.Source), script func(*testing.T, *scene)) {
@@ -63,6 +69,7 @@ func playAt(t *testing.T, level uint32, name string, badStatus int, change func(
 func (s *scene) elect() {
 	s.stop()
 	w := workerOf(s.t, s.outbox, nil)
+	s.worker = w
 	w.transports.of("http").RegisterProtocol("http", s)
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan struct{})
@@ -89,7 +96,20 @@ func (s *scene) Propose(ctx context.Context, calls ...cluster.Call) ([]fsm.Resul
 	return s.outbox.Propose(ctx, calls...)
 }
 
+// someConn stands for the connection of a simulated request.
+type someConn struct{ net.Conn }
+
+func (someConn) RemoteAddr() net.Addr { return new(net.UnixAddr) }
+
 func (s *scene) RoundTrip(r *http.Request) (*http.Response, error) {
+	resp, err := s.handle(r)
+	if !errors.Is(err, syscall.ECONNREFUSED) {
+		httptrace.ContextClientTrace(r.Context()).GotConn(httptrace.GotConnInfo{Conn: someConn{}})
+	}
+	return resp, err
+}
+
+func (s *scene) handle(r *http.Request) (*http.Response, error) {
 	s.requests.Add(1)
 	defer s.inFlight.Add(-1)
 	if n := s.inFlight.Add(1); n > int64(concurrency(s.source)) && len(s.Directory().Sources(tenantID)) == 1 {
@@ -97,6 +117,9 @@ func (s *scene) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	if s.watch != nil {
 		defer s.watch(r.Header.Get("Syllecta-Event-Id"), r.Header.Get("Syllecta-Attempt"))()
+	}
+	if s.respond != nil {
+		return s.respond.RoundTrip(r)
 	}
 	status := http.StatusOK
 	if s.down.Load() || strings.HasPrefix(r.Header.Get("Syllecta-Event-Id"), "bad") {
@@ -112,7 +135,7 @@ func (s *scene) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, r.Context().Err()
 	}
 	time.Sleep(20 * time.Millisecond)
-	return &http.Response{StatusCode: status, Body: http.NoBody}, nil
+	return &http.Response{StatusCode: status, Header: http.Header{"Retry-After": {s.retryAfter}}, Body: http.NoBody}, nil
 }
 
 // send accepts n events whose ids begin with kind.
@@ -159,15 +182,13 @@ func TestGoodEventsPassBadOnes(t *testing.T) {
 				if status == 422 && goodType == "other" {
 					continue // a refusal says that the destination is up, whatever the type
 				}
-				soon, first := 6*time.Second, 6*time.Second
+				soon, first := breakerCooldown+time.Second, 6*time.Second
 				switch status {
 				case hang:
-					first += AttemptTimeout // the first bad events take all slots
-					if goodType == "same" {
-						soon = first // probes of that type hang, too
-					}
+					soon += AttemptTimeout
+					first += 2 * AttemptTimeout // the first bad events take all slots, twice
 				case 422:
-					soon += time.Duration(bad) * 10 * time.Millisecond // each is refused twice, in its turn
+					soon = first + time.Duration(bad)*10*time.Millisecond // each is refused twice, in its turn
 					first = soon
 				}
 				name := fmt.Sprint(status, "/", bad, "/", goodType)
@@ -198,7 +219,8 @@ func TestGoodEventsPassBadOnes(t *testing.T) {
 						s.send(5, "bad", "same")
 						s.send(1, "good", goodType)
 					}
-					s.delivered(first + time.Duration(bad)*20*time.Millisecond)
+					each := map[int]time.Duration{422: 20 * time.Millisecond, 500: 300 * time.Millisecond, hang: 300 * time.Millisecond}[status]
+					s.delivered(first + soon + time.Duration(bad)*each)
 				})
 			}
 		}
@@ -207,7 +229,7 @@ func TestGoodEventsPassBadOnes(t *testing.T) {
 
 func TestGoodEventsPassOneAtATime(t *testing.T) {
 	t.Parallel()
-	for status, within := range map[int]time.Duration{500: 5 * time.Second, hang: AttemptTimeout + 5*time.Second} {
+	for status, within := range map[int]time.Duration{500: 5 * time.Second, hang: (breakerFailures + 4) * AttemptTimeout} {
 		play(t, fmt.Sprint(status), status, func(s *fsm.Source) { s.MaxConcurrency = 1 }, func(_ *testing.T, s *scene) {
 			s.send(20, "bad", "one")
 			s.send(20, "good", "other")

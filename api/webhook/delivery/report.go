@@ -43,7 +43,7 @@ func (t *term) report(r pendingReport) {
 
 // commitReports proposes reports until none waits. The next ones collect during each proposal.
 func (t *term) commitReports() {
-	for batch := t.nextReports(); len(batch) > 0 && t.propose(t.ctx, batch); batch = t.nextReports() {
+	for batch := t.nextReports(); len(batch) > 0 && t.commit(batch); batch = t.nextReports() {
 		for _, r := range batch {
 			r.committed()
 		}
@@ -65,25 +65,33 @@ func (t *term) nextReports() (batch []pendingReport) {
 	return batch
 }
 
-// propose commits reports. It tries until ctx ends, even if an outcome is unknown: a report that is applied twice
-// changes nothing.
-func (t *term) propose(ctx context.Context, reports []pendingReport) (committed bool) {
+// commit commits reports, unless the term ends first. A report may change nothing: its event may have been ignored meanwhile.
+func (t *term) commit(reports []pendingReport) (committed bool) {
 	calls := make([]cluster.Call, len(reports))
 	for i, report := range reports {
 		calls[i].Command = report.ReportAttempt
 	}
+	return t.propose(t.ctx, calls...)
+}
+
+// warnOfOutage has the tenant warned of the outage in which an event has failed.
+func (t *term) warnOfOutage(s *fsm.Source, failed fsm.EventID) {
+	warn := fsm.WarnOfOutage{Tenant: s.Tenant, Event: failed}
+	if t.outbox.Directory().HasLevel(warn.RequiredLevel()) {
+		t.running.Go(func() { t.propose(t.ctx, cluster.Call{Command: warn}) })
+	}
+}
+
+// propose tries until ctx ends, even if an outcome is unknown: a command that is applied twice changes nothing.
+func (t *term) propose(ctx context.Context, calls ...cluster.Call) (committed bool) {
 	for pause := minProposePause; ; pause = min(2*pause, maxProposePause) {
 		proposing, cancel := context.WithTimeout(ctx, proposeTimeout)
-		results, _, err := t.outbox.Propose(proposing, calls...)
+		_, _, err := t.outbox.Propose(proposing, calls...)
 		cancel()
-		if err == nil {
-			t.checkReports(reports, results)
-			return true
+		if err == nil || ctx.Err() != nil {
+			return err == nil
 		}
-		if ctx.Err() != nil {
-			return false
-		}
-		t.logUnreported(ctx, len(reports), err)
+		t.logUnreported(ctx, len(calls), err)
 		if !ctxtime.Sleep(ctx, pause) {
 			return false
 		}
@@ -97,14 +105,4 @@ func (t *term) logUnreported(ctx context.Context, events int, err error) {
 		level = slog.LevelDebug
 	}
 	t.worker.cfg.Logger.Log(ctx, level, "cannot commit reports of deliveries; trying again", "events", events, "error", err)
-}
-
-// checkReports logs reports that changed nothing. An event may be ignored while an attempt is in flight.
-func (t *term) checkReports(reports []pendingReport, results []fsm.Result) {
-	for i, result := range results {
-		if result.Outcome != fsm.AttemptNoted {
-			t.worker.cfg.Logger.Debug("ignored a report of an attempt: its event has changed",
-				"event", reports[i].Event.String(), "attempt", reports[i].Number)
-		}
-	}
 }

@@ -56,6 +56,7 @@ func scheduleLength(s *fsm.Source) (sum time.Duration) {
 type response struct {
 	status     int // 0 without a response
 	err        error
+	connected  bool          // without a connection, the event cannot have caused the failure
 	retryAfter time.Duration // requested by the destination; 0 if it did not
 	latency    time.Duration
 	answer     string // what may be stored of the body
@@ -68,6 +69,11 @@ func (a response) delivered() bool { return a.status >= 200 && a.status < 300 }
 // server cannot respond now. If it refuses an event, it may still accept the next one.
 func (a response) failing() bool {
 	return a.status == 0 || a.status >= 500 || a.status == http.StatusTooManyRequests
+}
+
+// refused reports whether the destination has taken no request, or says that it takes none now.
+func (a response) refused() bool {
+	return a.status == http.StatusTooManyRequests || a.status == http.StatusServiceUnavailable || !a.connected
 }
 
 // decision is what happens to an event after an attempt.

@@ -15,7 +15,7 @@ func TestDestinationStates(t *testing.T) {
 	o := newOutbox(t)
 	rc, url := newReceiver(t)
 	s := o.source("default", url, func(s *fsm.Source) { s.RetryDelaysMs = []int64{60_000, 0, 0, 0, 0, 0, 0} })
-	w := start(t, o, func(w *Worker) { w.cooldown = time.Hour })
+	w := start(t, o, func(w *Worker) { w.cooldown = firstPausePart * time.Hour })
 	fresh := DestinationState{Breaker: "closed"}
 	if state := w.Destination(s); state != fresh {
 		t.Errorf("before anything came: %+v", state)

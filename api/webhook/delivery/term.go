@@ -18,7 +18,6 @@ type term struct {
 	outbox    Outbox
 	pool      *pool
 	searches  *rate.Limiter // the events that all searches for probes may read
-	searching sync.Mutex    // one search runs at a time, because several would take all processors from the healthy destinations
 	lockedLog rate.Sometimes
 	running   sync.WaitGroup
 

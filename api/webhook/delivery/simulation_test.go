@@ -1,0 +1,235 @@
+package delivery
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/test/testcluster"
+)
+
+// reset stands for a connection that the handler closes without a response.
+const reset = -3
+
+// world is the random part of a simulation: a destination, its traffic and its faults.
+type world struct {
+	Chats    int // that the events belong to; 0 if the events have no order
+	Slots    int64
+	Latency  time.Duration // of a successful request
+	Gap      time.Duration // between two webhooks
+	Events   int
+	Limit    int // of requests in a second, beyond which the handler responds with 429; 0 for none
+	Poison   int // the number of the event on which the handler fails; 0 for none
+	Fails    int // how the handler fails on that event
+	DownAt   time.Duration
+	DownFor  time.Duration // 0 without an outage
+	DownWith int
+}
+
+func pick[T any](random *rand.Rand, among ...T) T { return among[random.IntN(len(among))] }
+
+// newWorld has no limit below four requests a second. The probes can use such a limit up, and UPGRADING.md names that exception.
+func newWorld(seed uint64) world {
+	random := rand.New(rand.NewPCG(seed, 65))
+	w := world{
+		Chats:   pick(random, 0, 1, 1, 2, 7),
+		Slots:   pick[int64](random, 1, 4, 4),
+		Latency: pick(random, 5*time.Millisecond, 20*time.Millisecond, 200*time.Millisecond, 3*time.Second),
+		Gap:     pick(random, 10*time.Millisecond, 500*time.Millisecond, 4*time.Second, 25*time.Second),
+		Events:  10 + random.IntN(20),
+		Limit:   pick(random, 0, 0, 0, 5, 10),
+	}
+	if random.IntN(2) == 0 {
+		w.Poison = 1 + random.IntN(w.Events/2)
+		w.Fails = pick(random, 404, 429, 500, 502, 503, 504, hang, reset)
+	}
+	if w.Poison == 0 || random.IntN(3) == 0 {
+		w.DownWith = pick(random, 429, 502, 503, 504, hang, reset, refuse)
+		w.DownAt = time.Duration(random.Int64N(int64(w.Gap) * int64(w.Events) / 2))
+		// These are the outages in which 0.7.0 keeps the order.
+		longest := pick(random, 10*time.Second, 4*time.Minute)
+		if w.DownWith == 429 || w.DownWith == 503 || w.DownWith == refuse {
+			longest = pick(random, longest, time.Hour)
+		}
+		w.DownFor = 1 + time.Duration(random.Int64N(int64(longest)))
+	}
+	return w
+}
+
+// handler is the destination of a world.
+type handler struct {
+	world
+	began   time.Time
+	limiter *rate.Limiter
+
+	mu        sync.Mutex
+	handledAt map[int]time.Duration // by the event's number
+	requests  map[int]int           // likewise
+	handled   []int
+}
+
+func (h *handler) RoundTrip(r *http.Request) (*http.Response, error) {
+	number, err := strconv.Atoi(strings.TrimPrefix(r.Header.Get("Syllecta-Event-Id"), "good"))
+	if err != nil {
+		return nil, err
+	}
+	switch status := h.status(number); status {
+	case refuse:
+		return nil, syscall.ECONNREFUSED
+	case reset:
+		return nil, syscall.ECONNRESET
+	case hang:
+		<-r.Context().Done()
+		return nil, r.Context().Err()
+	case http.StatusOK:
+		time.Sleep(h.Latency)
+		return &http.Response{StatusCode: status, Body: http.NoBody}, nil
+	default:
+		time.Sleep(5 * time.Millisecond)
+		return &http.Response{StatusCode: status, Body: http.NoBody}, nil
+	}
+}
+
+func (h *handler) status(number int) int {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.requests[number]++
+	now := time.Since(h.began)
+	switch {
+	case now >= h.DownAt && now < h.DownAt+h.DownFor:
+		return h.DownWith
+	case h.Limit > 0 && !h.limiter.Allow():
+		return http.StatusTooManyRequests
+	case number == h.Poison:
+		return h.Fails
+	}
+	h.handledAt[number] = now
+	h.handled = append(h.handled, number)
+	return http.StatusOK
+}
+
+// simulate sends a world's events, and returns its handler once all but the poison event are delivered.
+func simulate(t *testing.T, name string, w world) *handler {
+	h := &handler{world: w, limiter: rate.NewLimiter(rate.Limit(w.Limit), w.Limit)}
+	h.handledAt, h.requests = make(map[int]time.Duration), make(map[int]int)
+	play(t, name, 0, withSlots(w.Slots), func(t *testing.T, s *scene) {
+		t.Logf("%+v", w)
+		h.began = time.Now()
+		s.respond = h
+		for number := 1; number <= w.Events; number++ {
+			s.orderKey = uint64(w.chatOf(number))
+			s.send(1, "good", "a")
+			if number == w.Poison {
+				s.good = s.good[:len(s.good)-1]
+			}
+			time.Sleep(w.Gap)
+		}
+		time.Sleep(w.DownAt + w.DownFor - time.Since(h.began))
+		s.delivered(6 * time.Hour) // an unordered event may wait for its own retry
+		if n := s.count(fsm.EventFailed); n > 0 {
+			t.Errorf("%d dead letters", n)
+		}
+	})
+	return h
+}
+
+// chatOf returns the order key of an event, or 0.
+func (w world) chatOf(number int) int {
+	if w.Chats == 0 {
+		return 0
+	}
+	return 1 + number%w.Chats
+}
+
+// overtakers counts, for each chat, the events that were handled before an earlier one.
+func (h *handler) overtakers() map[int]int {
+	count := make(map[int]int)
+	for i, number := range h.handled {
+		chat := h.chatOf(number)
+		for _, later := range h.handled[i:] {
+			if chat != 0 && h.chatOf(later) == chat && later < number {
+				count[chat]++
+				break
+			}
+		}
+	}
+	return count
+}
+
+// checkDelay compares a world with the same world without its poison event.
+func checkDelay(t *testing.T, seed uint64, with *handler) {
+	healthy := with.world
+	healthy.Poison = 0
+	without := simulate(t, fmt.Sprint(seed, " without poison"), healthy)
+	for number, at := range with.handledAt {
+		if with.Chats == 0 && with.requests[number] > 2 {
+			continue // the event has waited for its own retries
+		}
+		expected := without.handledAt[number]
+		// An event that waits for a moment may meet the outage, and then waits for the end of a pause.
+		if with.DownFor > 0 && at > with.DownAt && expected+time.Minute > with.DownAt {
+			expected = max(expected, with.DownAt+with.DownFor+breakerCooldown+time.Duration(with.Events)*with.Latency)
+		}
+		if with.Slots == 1 && with.Fails == hang {
+			expected += AttemptTimeout // the retry of the poison event takes the only slot, too
+		}
+		if delay := at - expected; delay > time.Minute {
+			t.Errorf("seed %d: the poison event delays event %d by %v in %+v", seed, number, delay, with.world)
+			return
+		}
+	}
+}
+
+// checkWorlds checks both promises of the model in random worlds.
+func checkWorlds(t *testing.T, from, to uint64) {
+	outages, reordered := 0, 0
+	for seed := from; seed < to; seed++ {
+		w := newWorld(seed)
+		h := simulate(t, fmt.Sprint(seed), w)
+		if w.Poison != 0 {
+			checkDelay(t, seed, h)
+			continue
+		}
+		allowed := 1
+		if w.DownWith == refuse {
+			allowed = 0
+		}
+		overtakers := h.overtakers()
+		for chat, n := range overtakers {
+			if n > allowed {
+				t.Errorf("seed %d: %d events of chat %d have overtaken, want at most %d; %v in %+v", seed, n, chat, allowed, h.handled, w)
+			}
+		}
+		if w.Chats > 0 {
+			outages++
+		}
+		if len(overtakers) > 0 {
+			t.Logf("seed %d: %v in %+v", seed, overtakers, w)
+			reordered++
+		}
+	}
+	t.Logf("an event has overtaken in %d of %d outages", reordered, outages)
+	if reordered > 1+outages/20 {
+		t.Errorf("an event has overtaken in %d of %d outages, want at most a twentieth", reordered, outages)
+	}
+}
+
+func TestRandomWorlds(t *testing.T) {
+	t.Parallel()
+	checkWorlds(t, 0, 12)
+}
+
+func TestManyRandomWorlds(t *testing.T) {
+	testcluster.Long(t)
+	t.Parallel()
+	checkWorlds(t, 12, 1_000)
+}
