@@ -101,6 +101,8 @@ type Config struct {
 	// Destination returns what this node knows about a source's destination while it leads. It may be called by several
 	// goroutines at a time.
 	Destination func(*fsm.Source) delivery.DestinationState
+	// Resume ends the pause of a destination while this node leads. It may be called by several goroutines at a time.
+	Resume func(fsm.SourceID)
 
 	// PublicURL is the address that people and providers use: a scheme and a host. nil means that of each request.
 	PublicURL *url.URL
@@ -137,6 +139,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Destination == nil {
 		c.Destination = new(delivery.Worker).Destination
+	}
+	if c.Resume == nil {
+		c.Resume = new(delivery.Worker).Resume
 	}
 	if c.Metrics == nil {
 		c.Metrics = prometheus.NewRegistry()
@@ -223,5 +228,5 @@ func (c Config) ofRecords() recordapi.Config {
 }
 
 func (c Config) ofGateway() gatewayapi.Config {
-	return gatewayapi.Config{Vault: c.Vault, CheckCallback: c.CheckCallback, DialProvider: c.DialProvider, Destination: c.Destination}
+	return gatewayapi.Config{Vault: c.Vault, CheckCallback: c.CheckCallback, DialProvider: c.DialProvider, Destination: c.Destination, Resume: c.Resume}
 }

@@ -42,27 +42,46 @@ func (s *openSource) linkEvents(v *visit, filter url.Values) {
 // offerLastWeek offers a destination the webhooks that it lacks. The dry run reads a week of events, and counts against the tenant's
 // rate of replays. So the page's polls carry the result along, and the question counts again.
 func (s *openSource) offerLastWeek(ctx context.Context, v *visit) {
-	query := url.Values{"provider": s.filter["provider"], "source": s.filter["source"], "toDestination": {s.Destination}, "last": {"week"}, "missing": {""}}
-	offer, live := v.Path("replays")+"?"+query.Encode(), v.r.URL.Query()
+	query := url.Values{"provider": s.filter["provider"], "source": s.filter["source"], "toDestination": {s.Destination}, "last": {"week"}}
+	live := v.r.URL.Query()
+	limited := false
 	if !v.poll() || !live.Has("lacks") {
 		filter, _ := v.eventFilter(query)
-		found, err := v.api.ReplayEvents(ctx, types.EventReplay{EventFilter: filter, ToDestination: s.Destination, MissingOnly: true, DryRun: true})
-		switch {
-		case client.CodeOf(err) == "rate_limited":
-			s.ReplayTo = offer
-			return
-		case err != nil || found.Matched == 0 && !found.More: // a destination without a URL takes no replay, and still has a page
-			live.Set("lacks", "")
-		case found.Matched == 0:
-			live.Set("lacks", "any older events")
-		case found.More:
-			live.Set("lacks", "at least "+count(found.Matched, "event", "events"))
-		default:
-			live.Set("lacks", count(found.Matched, "event", "events"))
+		dryRun := types.EventReplay{EventFilter: filter, ToDestination: s.Destination, MissingOnly: true, DryRun: true}
+		found, err := v.api.ReplayEvents(ctx, dryRun)
+		live.Del("all")
+		if client.CodeOf(err) == "upgrade_pending" { // below feature level 7
+			dryRun.MissingOnly = false
+			live.Set("all", "")
+			found, err = v.api.ReplayEvents(ctx, dryRun)
 		}
+		limited = client.CodeOf(err) == "rate_limited"
+		live.Set("lacks", sayMatched(found, err))
 	}
-	if s.Lacks, v.LiveURL = live.Get("lacks"), s.Path+"?"+live.Encode(); s.Lacks != "" {
-		s.ReplayTo = offer
+	if s.ReplaysAll = live.Has("all"); !s.ReplaysAll {
+		query.Set("missing", "")
+	}
+	if !limited {
+		s.Lacks = live.Get("lacks")
+		v.LiveURL = s.Path + "?" + live.Encode()
+	}
+	if limited || s.Lacks != "" {
+		s.ReplayTo = v.Path("replays") + "?" + query.Encode()
+	}
+}
+
+// sayMatched says how many events a dry run has found. It returns "" for none, and after an error: a destination without a URL takes no
+// replay, and still has a page.
+func sayMatched(found *types.ReplayedEvents, err error) string {
+	switch {
+	case err != nil || found.Matched == 0 && !found.More:
+		return ""
+	case found.Matched == 0:
+		return "any older events"
+	case found.More:
+		return "at least " + count(found.Matched, "event", "events")
+	default:
+		return count(found.Matched, "event", "events")
 	}
 }
 

@@ -23,7 +23,7 @@ func (v *visit) whyNotReplayed(e *types.Event) string {
 	switch {
 	case !v.allows("webhooks:write"):
 		return "This needs a key with the scope webhooks:write."
-	case e.Status == "queued" && !e.NextAttemptAt.After(v.b.cfg.Now()):
+	case e.Status == "queued" && e.PausedBy == "" && !e.NextAttemptAt.After(v.b.cfg.Now()):
 		return "The next attempt is due."
 	case e.Status == "queued" || e.PayloadForm == "raw" || e.Provider == "syllecta" && e.Payload != nil:
 		return ""
@@ -94,21 +94,20 @@ func askToReplay(ctx context.Context, v *visit) (page, error) {
 		kind = statusUnmatched
 	}
 	q.Title, q.Text, q.Verb = askReplay(found, kind, l.way())
+	if replay.Cursor != "" && q.Verb != "" {
+		q.Title, q.Verb = "Replay the remaining events?", "Replay the remaining events"
+	}
 	return q, nil
 }
 
 // replayEvents delivers all events again that the query selects. The list then says how many.
 func replayEvents(ctx context.Context, v *visit) (page, error) {
-	replay, send := v.replayOf(), v.api.ReplayEvents
-	if replay.ToDestination != "" {
-		send = v.replayPages
-	}
-	done, err := send(ctx, replay)
+	done, err := v.replayPages(ctx, v.replayOf())
 	if err != nil {
 		return nil, err
 	}
 	l := eventList{query: v.r.URL.Query()}
-	if replay.ToDestination != "" && done.More && !done.QuotaFull {
+	if done.More && !done.QuotaFull {
 		l.query.Set("rest", done.NextCursor)
 		return redirect(v.Path("replays") + "?" + l.query.Encode()), nil
 	}

@@ -76,7 +76,7 @@ func askReplayTo(found *types.ReplayedEvents, replay *types.EventReplay) (title,
 // replayPatience is how long one click goes on with a replay. The visitor is then asked about the rest.
 const replayPatience = 20 * time.Second
 
-// replayPages replays to one destination page by page, oldest first. It returns the last page, with the sum of Replayed.
+// replayPages replays page by page, oldest first. It returns the last page, with the sum of Replayed.
 func (v *visit) replayPages(ctx context.Context, replay types.EventReplay) (last *types.ReplayedEvents, err error) {
 	replay.OldestFirst = true
 	for began, replayed := time.Now(), int64(0); last == nil || last.More && time.Since(began) < replayPatience; {

@@ -64,6 +64,8 @@ type eventList struct {
 	Stopped bool
 	// Chart has a bar for each part of the time. It is nil without events.
 	Chart *eventChart
+	// History is the date of the oldest delivered or ignored event, or "".
+	History string
 	// Same is set if all rows have the same status.
 	Same bool
 }
@@ -85,6 +87,8 @@ type eventRow struct {
 	State                                                 state
 	Attempts, Duplicates                                  int64
 	Open                                                  bool
+	// Last is the last response, and Next says when the next attempt is.
+	Last, Next string
 	// Found is set in a search. Its parts may show an event twice, so its rows have no id.
 	Found bool
 }
@@ -192,9 +196,12 @@ func (v *visit) eventList(ctx context.Context, query url.Values) (*eventList, er
 		total.DeliveryFailed += c.DeliveryFailed
 		total.Held += c.Held
 		total.Ignored += c.Ignored
-		total.Cached += c.Cached
+		total.Cached += cmp.Or(c.CachedWebhooks, c.Cached)
 	}
 	l.ID = q.IDPrefix
+	if since := found.HistorySince; !since.IsZero() {
+		l.History = since.In(v.Zone).Format("2 Jan 2006 15:04")
+	}
 	if found.Histogram != nil && allOf(&total.StatusCounts) > 0 {
 		l.Chart = v.chartOf(found.Histogram, within, chartHeight)
 	}
@@ -298,9 +305,10 @@ func (l *eventList) addRows(v *visit, found *types.EventPage) {
 }
 
 func (v *visit) eventRow(e *types.Event) eventRow {
+	last, next := v.sayProgress(e)
 	return eventRow{
 		ID: e.EventID, ProviderID: e.ID, Time: v.clock(e.ReceivedAt), Type: typeOf(e), Source: sourceName(e.Provider, e.Source),
-		Destination: e.Destination, State: stateOf(e), Attempts: e.Attempts, Duplicates: e.ReplayCount,
+		Destination: e.Destination, State: stateOf(e), Attempts: e.Attempts, Duplicates: e.ReplayCount, Last: last, Next: next,
 	}
 }
 
@@ -475,6 +483,8 @@ type openEvent struct {
 	Here string
 	// Verb is what the button for a replay says. NoReplay says why there can be none.
 	Verb, NoReplay string
+	// Pause says why the event's destination is paused, or is "".
+	Pause string
 	// Ignore leads to the question whether to ignore the event. It is "" if that is not possible.
 	Ignore string
 	// Forget does the same for the question whether to let the provider's next resend through, and Erase for erasing the event.
@@ -514,6 +524,10 @@ func (v *visit) openEvent(ctx context.Context, id string) (*openEvent, error) {
 	o.Verb, o.NoReplay = "Replay", v.whyNotReplayed(e)
 	if e.Status == "queued" {
 		o.Verb = "Deliver now"
+	}
+	if e.PausedBy != "" {
+		o.Verb = "Retry now"
+		o.Pause = "The destination is paused, because " + sayPauseCause(e.PausedBy) + "."
 	}
 	if v.allows("webhooks:write") && e.Status != "processed" && e.Status != "ignored" {
 		o.Ignore = o.Path + "/ignore?" + url.Values{"next": {o.Here}}.Encode()

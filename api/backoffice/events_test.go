@@ -58,7 +58,7 @@ func TestAskReplay(t *testing.T) {
 	}{
 		{types.ReplayedEvents{PassedOver: 3}, "None of these", "not stored", ""},
 		{types.ReplayedEvents{Matched: 1}, "Replay 1 failed event?", "the destination of stripe", "Replay 1 event"},
-		{types.ReplayedEvents{Matched: 10_000, More: true, PassedOver: 2}, "Replay 10,000 failed events?", "Left out: 2 events", "Replay 10,000 events"},
+		{types.ReplayedEvents{Matched: 10_000, More: true, PassedOver: 2}, "Replay all these failed events?", "Left out: 2 events", "Replay all these events"},
 	} {
 		title, text, verb := askReplay(&c.found, "failed", "stripe")
 		if !strings.HasPrefix(title, c.title) || !strings.Contains(text, c.text) || verb != c.verb {

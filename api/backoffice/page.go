@@ -91,10 +91,12 @@ var pages = []pageRow{
 	{pattern: "GET " + ofTenant + "/sources/{source}", template: "sources.html", live: 10 * time.Second, show: showSource},
 	{pattern: "POST " + ofTenant + "/sources/{source}/test", template: "sources.html", show: testSource},
 	{pattern: "POST " + ofTenant + "/sources/{source}/on", show: enableSource},
+	{pattern: "POST " + ofTenant + "/sources/{source}/retry", show: retryNow},
 	{pattern: "GET " + ofTenant + "/sources/{source}/{action}", template: "question.html", under: "Sources", show: actOnSource},
 	{pattern: "POST " + ofTenant + "/sources/{source}/{action}", template: "question.html", under: "Sources", show: actOnSource},
 	{pattern: "GET " + ofTenant + "/sources/{source}/destinations/{destination}", template: "sources.html", live: 10 * time.Second, show: showSource},
 	{pattern: "POST " + ofTenant + "/sources/{source}/destinations/{destination}/on", show: enableSource},
+	{pattern: "POST " + ofTenant + "/sources/{source}/destinations/{destination}/retry", show: retryNow},
 	{pattern: "GET " + ofTenant + "/sources/{source}/destinations/{destination}/{action}", template: "question.html", under: "Sources", show: actOnSource},
 	{pattern: "POST " + ofTenant + "/sources/{source}/destinations/{destination}/{action}", template: "question.html", under: "Sources", show: actOnSource},
 

@@ -58,6 +58,12 @@ type openSource struct {
 	Replay, Ignore string
 	// ReplayTo leads to the question whether to send it the last week's webhooks. Lacks says how many, or is "" if that is unknown.
 	ReplayTo, Lacks string
+	// ReplaysAll says that ReplayTo also sends the webhooks that the destination has, because the cluster cannot leave them out yet.
+	ReplaysAll bool
+	// PausedUntil and PauseCause are "" unless the destination is paused.
+	PausedUntil, PauseCause string
+	// Recent are its latest events.
+	Recent []eventRow
 	// filter selects its events.
 	filter url.Values
 	// Several are the destinations of a source that has more than one.
@@ -207,6 +213,9 @@ func showSource(ctx context.Context, v *visit) (page, error) {
 	if s.Destination != "" && s.Events != "" {
 		s.offerLastWeek(ctx, v)
 	}
+	if s.Several == nil && s.Events != "" && v.part() == "" {
+		s.addRecent(ctx, v)
+	}
 	return sourcesPage{Source: s}, s.watch(ctx, v, v.r.URL.Query().Get("event"))
 }
 
@@ -257,6 +266,9 @@ func (v *visit) openSource(s *types.Source, providers *types.ProviderList) *open
 	}
 	if next := s.Delivery.NextAttemptAt; next.After(v.b.cfg.Now()) {
 		o.NextAttempt = v.clock(next)
+	}
+	if until := s.Delivery.PausedUntil; !until.IsZero() {
+		o.PausedUntil, o.PauseCause = v.clock(until), sayPauseCause(s.Delivery.PausedBy)
 	}
 	if r := s.Room; r != nil && (r.NearlyFull || r.Bytes < nearQuotaBytes || r.LastsSeconds != nil && *r.LastsSeconds < nearQuotaSeconds) {
 		o.RoomBytes = words.Size(r.Bytes)

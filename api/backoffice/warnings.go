@@ -95,7 +95,10 @@ func (v *visit) warningRow(w types.Warning) warningRow {
 	case "source_unmatched":
 		r.State.Word, r.Aside = "Unmatched", ""
 	case "source_dropping":
-		r.State.Word, r.Aside = "Dropping", count(w.Count, "id", "ids")
+		r.State.Word, r.Aside = "Dropping", ""
+		if w.Count > 0 {
+			r.Aside = count(w.Count, "id", "ids")
+		}
 	case "deliveries_late":
 		r.State = state{"warn", "wait", "Late"}
 	case "events_failed":

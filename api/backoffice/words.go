@@ -499,7 +499,8 @@ func askReplay(found *types.ReplayedEvents, status, source string) (title, text,
 	}
 	text = "Delivered to " + to + ", oldest first. Each keeps its webhook-id, by which a destination recognises what it has seen."
 	if found.More {
-		text += " There are more: these are the newest."
+		title, events = "Replay all these "+status+" events?", "all these events"
+		text += " There are too many to count here."
 	}
 	if found.PassedOver > 0 {
 		text += " Left out: " + count(found.PassedOver, "event", "events") + ", because " + why + "."

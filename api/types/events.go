@@ -64,6 +64,8 @@ type EventPage struct {
 	Counts map[string]EventCounts `json:"counts,omitzero"`
 	// Histogram has the numbers of events over time, whatever their status.
 	Histogram *EventHistogram `json:"histogram,omitzero"`
+	// HistorySince is when the tenant's oldest delivered, ignored or unmatched event arrived that is still stored. It comes with the counts.
+	HistorySince Time `json:"historySince,omitzero"`
 	// NextCursor is the Cursor of the next page. The last page has none.
 	NextCursor string `json:"nextCursor,omitzero"`
 	// Note says why events are missing: the provider, source or destination does not exist, no event has the type, or too many ids begin with the prefix.
@@ -85,6 +87,9 @@ type EventCounts struct {
 	StatusCounts
 	// Cached is the number of duplicates, which were not delivered again.
 	Cached int64 `json:"cached"`
+	// CachedWebhooks counts each duplicate once, as the usage does, however many destinations have its event. It is absent if that
+	// is the same as Cached.
+	CachedWebhooks int64 `json:"cachedWebhooks,omitzero"`
 }
 
 // StatusCounts are numbers of events by their status.
@@ -134,6 +139,10 @@ type Event struct {
 	ReplayCount int64 `json:"replayCount"`
 	// NextAttemptAt is when the next attempt begins.
 	NextAttemptAt Time `json:"nextAttemptAt,omitzero"`
+	// PausedBy says why the destination of a queued event is paused, as in SourceDelivery.
+	PausedBy string `json:"pausedBy,omitzero"`
+	// LastAttempt is the latest attempt.
+	LastAttempt *Attempt `json:"lastAttempt,omitzero"`
 	// Synthetic says that the event was simulated.
 	Synthetic bool `json:"synthetic,omitzero"`
 	// PayloadForm is what is stored of the payload: all, a part, or nothing.
@@ -206,7 +215,7 @@ type ChangedEvents struct {
 }
 
 // EventReplay replays the newest events that it selects: they are delivered again, with a new schedule of attempts. The next
-// attempt for a queued event starts at once.
+// attempt for a queued event starts at once, even if its destination was paused.
 type EventReplay struct {
 	EventFilter
 	// Status selects events with this status. The default is delivery_failed, and with toDestination any status. unmatched selects
@@ -219,8 +228,8 @@ type EventReplay struct {
 	// ToDestination is the name of the destination that gets the webhooks of the selected events, each once, if its filters take them.
 	// It gets a new event, unless it has one of that webhook. By default each event goes to its own destination. It needs feature level 6.
 	ToDestination string `json:"toDestination,omitzero" format:"slug"`
-	// OldestFirst lets the pages for toDestination go from the oldest events to the newest, so that all webhooks keep their order. It needs
-	// feature level 7.
+	// OldestFirst lets the pages go from the oldest events to the newest, so that all webhooks keep their order. It needs feature level 8,
+	// or with toDestination level 7.
 	OldestFirst bool `json:"oldestFirst,omitzero"`
 	// MissingOnly leaves out the webhooks that toDestination has or had. It needs feature level 7.
 	MissingOnly bool `json:"missingOnly,omitzero"`

@@ -26,7 +26,7 @@ type Plan struct {
 	MaxStoredBytes int64 `json:"maxStoredBytes" maximum:"9007199254740991"`
 	// MaxEvents is how many events one tenant may store. 0 is 5,000,000.
 	MaxEvents int64 `json:"maxEvents,omitzero" maximum:"9007199254740991"`
-	// MaxEventBytes is their size. 0 is 32 GiB. If both are 0, delivered and ignored events are kept within 200,000 and 256 MiB.
+	// MaxEventBytes is their size. 0 is 32 GiB. If both are 0, delivered and ignored events are kept within 256 MiB.
 	MaxEventBytes int64 `json:"maxEventBytes,omitzero" maximum:"9007199254740991"`
 }
 

@@ -91,7 +91,7 @@ type SourceSecret struct {
 
 // SourceDelivery is how the deliveries to a source's destination go.
 type SourceDelivery struct {
-	// Breaker is open while the oldest events wait, and only single others are tried. After half_open, the next attempt decides.
+	// Breaker is closed until five attempts in a row have failed. It is then open during a pause, and half_open while the next attempt decides.
 	Breaker string `json:"breaker" enum:"closed,open,half_open"`
 	// InFlight is the number of attempts under way.
 	InFlight int `json:"inFlight"`
@@ -101,6 +101,11 @@ type SourceDelivery struct {
 	Failed int64 `json:"failed,omitzero"`
 	// NextAttemptAt is when the next attempt for the oldest event may begin, if one waits. Another event may be tried sooner.
 	NextAttemptAt Time `json:"nextAttemptAt,omitzero"`
+	// PausedUntil is when the destination's pause ends. A replay ends it sooner.
+	PausedUntil Time `json:"pausedUntil,omitzero"`
+	// PausedBy is failures, retry_after if the destination has asked for the pause, or missing_key if the leader cannot decrypt the
+	// payloads. More may be added.
+	PausedBy string `json:"pausedBy,omitzero"`
 	// FailingSince is when the first attempt began since which all have failed.
 	FailingSince Time `json:"failingSince,omitzero"`
 	// LastFailure is the latest failed attempt since then.
@@ -141,6 +146,9 @@ type SourceIntake struct {
 	OldestPayloadAt Time `json:"oldestPayloadAt,omitzero"`
 	// DedupeWarning is there while the source has no dedupe setting, and has idOfBody or only guesses its ids. Its words may change.
 	DedupeWarning string `json:"dedupeWarning,omitzero"`
+	// MixedVersions are two API versions in which the provider has sent one event during the last day. The webhook in the second
+	// version was dropped as a duplicate. It needs feature level 8.
+	MixedVersions []string `json:"mixedVersions,omitzero"`
 }
 
 // Refusal counts the requests that a source has refused for one reason. It has nothing of their content.

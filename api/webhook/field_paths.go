@@ -6,6 +6,7 @@ type fieldPaths struct {
 	discriminator string   // added to the id, if present
 	rawType       string   // the provider's type
 	subtype       []string // also decide the normalised type; the first one present counts
+	apiVersion    string   // the version of the payload, if the provider can send one event in several
 	at            string   // when it happened
 	atFormat      timestampFormat
 	changing      []string // what a retry may change; an event without an id is known by the rest
@@ -29,6 +30,9 @@ func (m fieldPaths) event(r Request, idHeader string) (Event, object, error) {
 		id = compositeID(id, extra)
 	}
 	e := Event{ID: id, RawType: o.text(m.rawType), Payload: payload, changing: m.changing}
+	if m.apiVersion != "" {
+		e.APIVersion = o.text(m.apiVersion)
+	}
 	if m.isSample != nil && m.isSample(id) {
 		e.kind = idReused
 	}

@@ -480,7 +480,7 @@ var table = []provider{
 		},
 		checkSecret: anySecret, schemes: []*scheme{stripeScheme},
 		read: readFields(stripeTypes, "", fieldPaths{
-			id: "id", discriminator: "account", rawType: "type", subtype: []string{"data.object.status"},
+			id: "id", discriminator: "account", rawType: "type", apiVersion: "api_version", subtype: []string{"data.object.status"},
 			at: "created", atFormat: unixSeconds, changing: []string{"pending_webhooks"}, refine: stripeInquiry,
 			isSample: func(id string) bool { return strings.Contains(id, "_00000000000000") },
 		}),

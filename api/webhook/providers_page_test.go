@@ -115,6 +115,31 @@ Each new source has a ` + "`dedupe`" + ` setting. Such a source uses a more exac
 | Zendesk's events, as opposed to triggers | The id in the body, with equal content |
 | Zoom's events without a uuid | The hash of the body without the token and the links of a recording |
 
+## Change the API version
+
+Stripe's guide changes the API version with a second endpoint at the same URL. Both endpoints get each event with the same id, so **a source keeps whichever
+arrives first, and drops the other as a duplicate.** If your service ignores one version, it loses about half of the events. The source has the warning
+` + "`source_dropping`" + ` from the first such duplicate until a day after the last one.
+
+If your service understands both versions, one source is enough. Otherwise give the new version a source of its own:
+
+1. Let your service use the provider's ` + "`id`" + ` as the key of ` + "`once`" + `. The ` + "`Idempotency-Key`" + ` names the source, so it would differ between the versions.
+2. Create a second source, and disable it, so that it holds its events. Give its URL to a new endpoint with the new version, and add that endpoint's secret:
+
+       syllecta source create stripe --name new --tenant shop --callback-url https://shop.example/hooks
+       syllecta source disable stripe/new --tenant shop
+       syllecta source secret add stripe/new --tenant shop --secret-file FILE
+
+3. Wait until the old source has delivered the events from before the new endpoint. Then deploy the service for the new version, with the new source's signing secret.
+4. Run ` + "`syllecta source enable stripe/new --tenant shop`" + `. Your service gets the held events, and skips those that it has handled.
+5. Delete the old endpoint at Stripe. Then [ignore](tasks/webhooks.md#replay-or-ignore-events) the old source's queued events, which the new source has delivered, too.
+
+To recover events that one source has dropped, set up the second source, and have Stripe resend them to the new endpoint.
+
+Paddle's notification destinations and Square's subscriptions also have an API version each, and share their events' ids. Use the same steps for them. Their
+payloads do not name the version, so there is no warning, but ` + "`events list --status payload_mismatch`" + ` finds the events whose duplicate differed.
+Each subscription of Shopify has ids of its own, so both versions arrive.
+
 ## Types and payloads
 
 For these providers, Syllecta derives the type and the payload of an event as follows:

@@ -61,6 +61,8 @@ type Event struct {
 	RawType string
 	// Type is the type in the vocabulary that all providers share, or RawType if that has no equivalent.
 	Type string
+	// APIVersion is the version of the payload, if the provider can send one event in several; otherwise "".
+	APIVersion string
 	// OccurredAt is by the provider's clock; zero if unknown.
 	OccurredAt time.Time
 	// Payload is the event as JSON: the bytes that were sent, an object with the fields of a form, or a string with

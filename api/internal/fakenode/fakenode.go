@@ -348,6 +348,18 @@ func (n *Node) Arrivals(id fsm.SourceID) fsm.Arrivals {
 	return n.Machine.Arrivals(id)
 }
 
+func (n *Node) MixedVersions(source *fsm.Source) []string {
+	n.Mu.Lock()
+	defer n.Mu.Unlock()
+	return n.Machine.MixedVersions(source)
+}
+
+func (n *Node) HistorySinceMs(tenant fsm.TenantID) int64 {
+	n.Mu.Lock()
+	defer n.Mu.Unlock()
+	return n.Machine.HistorySinceMs(tenant)
+}
+
 func (n *Node) EventAt(e *fsm.Event, to *fsm.Source) (*fsm.Event, bool) {
 	n.Mu.Lock()
 	defer n.Mu.Unlock()

@@ -112,8 +112,8 @@ func deleteDestination(ctx context.Context, req *request, in types.DestinationRe
 
 // forceRemoval ignores a destination's waiting events in steps. The last step also deletes the destination, so no event comes between.
 func (req *request) forceRemoval(ctx context.Context, s *fsm.Source) (*types.Done, error) {
-	if !req.Node().Directory().HasLevel(fsm.Level7) {
-		return nil, needsLevel7("force")
+	if err := req.RequireLevel(ctx, fsm.Level7, "force"); err != nil {
+		return nil, err
 	}
 	step := fsm.ForceDelete{Tenant: s.Tenant, PublicID: s.PublicID}
 	refusal := func(r *fsm.Result) *problem.Problem {
@@ -136,10 +136,6 @@ func (req *request) forceRemoval(ctx context.Context, s *fsm.Source) (*types.Don
 		r = &results[0]
 	}
 	return &types.Done{OK: true}, nil
-}
-
-func needsLevel7(field string) *problem.Problem {
-	return problem.UpgradePending.New("%s needs feature level %d: upgrade all nodes first; nothing was changed", field, fsm.Level7)
 }
 
 // rollDestinationSecret replaces the secret that signs a destination's deliveries. The previous one signs them, too, for a while.

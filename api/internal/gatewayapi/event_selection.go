@@ -163,7 +163,11 @@ func (s *selection) addWithCopies(e *fsm.Event, copies int) {
 func (s *selection) commands(of func([]fsm.EventID) fsm.Command) (cmds []fsm.Command) {
 	var ids []fsm.EventID
 	written, copied := 0, 0
-	for _, e := range slices.Backward(s.events) {
+	oldestFirst := slices.Clone(s.events)
+	if !s.query.OldestFirst {
+		slices.Reverse(oldestFirst)
+	}
+	for _, e := range oldestFirst {
 		events, bytes := 1+e.copies, e.copies*e.payloadBytes
 		if len(ids) > 0 && (written+events > fsm.MaxEventsPerCommand || copied+bytes > fsm.MaxReplayToBytes) {
 			cmds, ids, written, copied = append(cmds, of(ids)), nil, 0, 0

@@ -105,13 +105,14 @@ func (req *request) listEvents(ctx context.Context, q fsm.EventQuery, counted bo
 	}
 	page := &types.EventPage{Events: make([]types.Event, len(found.Events))}
 	for i, e := range found.Events {
-		page.Events[i] = eventOf(e, req.Node().Directory())
+		page.Events[i] = req.eventWithPause(e)
 		if q.HasDuplicates {
 			page.Events[i].Status, page.Events[i].Duplicates = statusCached, duplicatesOf(e)
 		}
 	}
 	if counted {
 		page.Counts = eventCountsOf(counts)
+		page.HistorySince = types.TimeOf(req.Node().HistorySinceMs(q.Tenant))
 		if q.Buckets > 0 {
 			page.Histogram = histogramOf(counts, &q)
 		}
@@ -134,7 +135,7 @@ func showEvent(ctx context.Context, req *request, in types.PayloadQuery) (*types
 		return nil, err
 	}
 	dir := req.Node().Directory()
-	out := eventOf(e, dir)
+	out := req.eventWithPause(e)
 	out.AttemptLog, out.Duplicates = attemptLogOf(e), duplicatesOf(e)
 	if e.EndedAtMs != 0 {
 		out.SettledAt = types.TimeOf(dir.EndedDateMs(e))
@@ -354,6 +355,9 @@ func eventOf(e *fsm.Event, dir *fsm.Directory) types.Event {
 	if out.Unmatched = e.Unmatched(); !out.Unmatched {
 		out.Destination = e.Destination
 	}
+	if n := len(e.Kept); n > 0 {
+		out.LastAttempt = new(attemptOf(&e.Kept[n-1]))
+	}
 	if status == fsm.EventQueued {
 		out.NextAttemptAt = types.TimeOf(dir.WallMs(e.NextAtMs))
 	}
@@ -390,7 +394,14 @@ func eventCountsOf(counts []fsm.EventCount) map[string]types.EventCounts {
 		sum := byProvider[c.Provider]
 		addEvents(&sum.StatusCounts, c)
 		sum.Cached += c.Duplicates
+		sum.CachedWebhooks += c.DuplicateWebhooks
 		byProvider[c.Provider] = sum
+	}
+	for provider, sum := range byProvider {
+		if sum.CachedWebhooks == sum.Cached {
+			sum.CachedWebhooks = 0
+			byProvider[provider] = sum
+		}
 	}
 	return byProvider
 }

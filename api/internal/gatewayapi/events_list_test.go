@@ -28,15 +28,17 @@ func TestListEvents(t *testing.T) {
 		`{"eventId":"` + id("d1") + `","id":"d1","provider":"github","source":"off","providerRawType":"raw.push",` +
 		`"type":"push","status":"held","receivedAt":"2026-11-20T12:00:04.000Z","attempts":0,"replayCount":0,"payloadForm":"raw"},` +
 		`{"eventId":"` + id("g1") + `","id":"g1","provider":"github","source":"ci","providerRawType":"raw.push",` +
-		`"type":"push","status":"delivery_failed","receivedAt":"2026-11-20T12:00:03.000Z","attempts":2,"replayCount":0,"payloadForm":"raw"},` +
+		`"type":"push","status":"delivery_failed","receivedAt":"2026-11-20T12:00:03.000Z","attempts":2,"replayCount":0,` +
+		`"lastAttempt":{"at":"2026-11-20T12:00:03.000Z","latencyMs":3,"statusCode":500},"payloadForm":"raw"},` +
 		`{"eventId":"` + id("s2") + `","id":"s2","provider":"stripe","source":"default","providerRawType":"raw.payment.failed",` +
 		`"type":"payment.failed","status":"queued","receivedAt":"2026-11-20T12:00:02.000Z","attempts":0,"replayCount":0,` +
 		`"nextAttemptAt":"2026-11-20T12:00:02.000Z","payloadForm":"raw"},` +
 		`{"eventId":"` + id("s1") + `","id":"s1","provider":"stripe","source":"default","providerRawType":"raw.payment.succeeded",` +
-		`"type":"payment.succeeded","status":"processed","receivedAt":"2026-11-20T12:00:01.000Z","attempts":1,"replayCount":2,"payloadForm":"raw"}],` +
+		`"type":"payment.succeeded","status":"processed","receivedAt":"2026-11-20T12:00:01.000Z","attempts":1,"replayCount":2,` +
+		`"lastAttempt":{"at":"2026-11-20T12:00:01.000Z","latencyMs":12,"statusCode":200},"payloadForm":"raw"}],` +
 		`"counts":{"github":{"queued":0,"processed":0,"delivery_failed":1,"held":1,"ignored":0,"cached":0},` +
 		`"shopify":{` + one("ignored") + `},` +
-		`"stripe":{"queued":1,"processed":1,"delivery_failed":0,"held":0,"ignored":0,"cached":2}}}`
+		`"stripe":{"queued":1,"processed":1,"delivery_failed":0,"held":0,"ignored":0,"cached":2}},"historySince":"2026-11-20T12:00:01.000Z"}`
 	apitest.WantBody(t, apitest.Call(t, n.Server, "GET", "/v1/events", "", apitest.AsTenant(n.Key)), 200, want)
 	apitest.WantBody(t, apitest.Call(t, n.Server, "GET", apitest.EventsOfDemo, "", apitest.AsAdmin), 200, want)
 	apitest.WantProblem(t, apitest.Call(t, n.Server, "GET", "/v1/admin/tenants/nosuch/events", "", apitest.AsAdmin), problem.UnknownTenant)

@@ -18,6 +18,8 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
+const filtering = "matching a payload against the destinations' filters; use fewer patterns with *, or raise --request-timeout"
+
 // route adds to the calls that accept events what the machine cannot read from their payloads.
 func (in *ingress) route(ctx context.Context, dir *fsm.Directory, key *envelope.DataKey, events []webhook.Event, calls []cluster.Call) error {
 	if !dir.HasLevel(fsm.Level6) {
@@ -27,12 +29,15 @@ func (in *ingress) route(ctx context.Context, dir *fsm.Directory, key *envelope.
 	router := webhook.Router{Provider: in.source.Provider, OrderBy: in.source.OrderBy, Filters: filtersOf(dir, source)}
 	routes, err := router.RouteAll(ctx, events...)
 	if err != nil {
-		return errRequestEnded
+		return outOfTime(filtering)
 	}
 	for i, route := range routes {
 		c := calls[i].Command.(fsm.AcceptEvent)
 		c.FineType, c.Refused = problem.Truncate(route.FineType, fsm.MaxEventTypeBytes), route.Refused
 		c.Filters = dir.FilterVersion(dir.Destinations(source)...)
+		if dir.HasLevel(fsm.Level8) && fsm.ValidAPIVersion(events[i].APIVersion) {
+			c.APIVersion = events[i].APIVersion
+		}
 		if route.Order != "" {
 			c.OrderKey = max(key.Hash("order/"+in.source.PublicID, route.Order), 1)
 		}
@@ -90,7 +95,7 @@ func (req *request) refusalsOf(ctx context.Context, e *fsm.Event, page *selectio
 	}
 	routes, err := webhook.Router{Filters: filters}.RouteAll(ctx, webhook.Event{Payload: stored.Payload})
 	if err != nil {
-		return nil, errRequestEnded
+		return nil, outOfTime(filtering)
 	}
 	return routes[0].Refused, nil
 }

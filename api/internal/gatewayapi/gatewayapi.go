@@ -41,6 +41,8 @@ type Node interface {
 	EventAt(e *fsm.Event, to *fsm.Source) (own *fsm.Event, has bool)
 	SourceQueue(id fsm.SourceID) (queued, dueMs int64)
 	Arrivals(id fsm.SourceID) fsm.Arrivals
+	MixedVersions(source *fsm.Source) []string
+	HistorySinceMs(tenant fsm.TenantID) int64
 	AwaitingEvents(id fsm.SourceID) fsm.AwaitingEvents
 	SourceRoom(id fsm.SourceID, nowMs int64) (fsm.SourceRoom, bool)
 	Status() cluster.Status
@@ -54,6 +56,7 @@ type Config struct {
 	CheckCallback func(url string) error
 	DialProvider  delivery.DialFunc
 	Destination   func(*fsm.Source) delivery.DestinationState
+	Resume        func(fsm.SourceID)
 }
 
 // API serves the gateway of one node.

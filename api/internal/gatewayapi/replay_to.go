@@ -25,25 +25,21 @@ type webhookKey struct {
 
 // replayToDestination replays the webhooks of the selected events to the destination that the request names, or counts them.
 func (req *request) replayToDestination(ctx context.Context, in *types.EventReplay) (*types.ReplayedEvents, error) {
-	if p := req.CheckLevelOnFollower("toDestination"); p != nil {
-		return nil, p
+	if err := req.RequireLevel(ctx, fsm.Level6, "toDestination"); err != nil {
+		return nil, err
 	}
-	// An older leader knows neither these fields nor their cursor.
-	if (in.MissingOnly || in.OldestFirst) && !req.Node().Directory().HasLevel(fsm.Level7) {
-		return nil, needsLevel7("missingOnly or oldestFirst")
+	if in.MissingOnly || in.OldestFirst {
+		if err := req.RequireLevel(ctx, fsm.Level7, "missingOnly or oldestFirst"); err != nil {
+			return nil, err
+		}
 	}
-	s, err := req.newSelection(ctx, &in.EventFilter, in.Status, in.Limit, in.Cursor)
+	s, err := req.newReplaySelection(ctx, in, in.Status)
 	if err != nil {
 		return nil, err
 	}
 	dir := req.Node().Directory()
 	if p := refuseReplayTo(dir, &s.query, in.ToDestination); p != nil {
 		return nil, p
-	}
-	if in.OldestFirst && in.Cursor == "" {
-		if err := req.beginWithOldest(ctx, &s.query); err != nil {
-			return nil, err
-		}
 	}
 	out := &types.ReplayedEvents{OK: true, DryRun: in.DryRun}
 	if err := req.selectWebhooks(ctx, s, dir, in, out); err != nil {
@@ -60,6 +56,12 @@ func (req *request) replayToDestination(ctx context.Context, in *types.EventRepl
 	var full *fsm.Source
 	if out.Replayed, full, err = req.changeSelected(ctx, s, s.replaysTo(), "replayed"); err != nil {
 		return nil, err
+	}
+	// Later pages may wait for the quota, and must not end each pause that the destination asks for meanwhile.
+	if in.Cursor == "" {
+		for id := range s.filters {
+			req.api.Resume(id)
+		}
 	}
 	out.Matched, out.PassedOver, out.WithoutPayload = out.Matched-s.gone, out.PassedOver+s.gone, out.WithoutPayload+s.gone
 	if full == nil {
@@ -89,9 +91,6 @@ func (req *request) beginWithOldest(ctx context.Context, q *fsm.EventQuery) erro
 
 // refuseReplayTo says why no selected source can replay to a destination of that name. It returns nil if one can.
 func refuseReplayTo(dir *fsm.Directory, q *fsm.EventQuery, name string) *problem.Problem {
-	if !dir.HasLevel(fsm.Level6) {
-		return problem.UpgradePending.New("toDestination needs feature level %d: upgrade all nodes first; nothing was changed", fsm.Level6)
-	}
 	if why := cmp.Or(whyNoSource(dir, q), whyNoDestination(dir, q, name)); why != "" {
 		return problem.NotFound.New("%s; nothing was changed", why)
 	}

@@ -27,7 +27,8 @@ func (req *request) takeReplays(t *fsm.Tenant, cost int) error {
 
 func newReplayNonce() string { return apikey.NewPublicID("rpl_") }
 
-// replayEvent delivers an event again, with a new schedule. The next attempt for a queued event starts at once.
+// replayEvent delivers an event again, with a new schedule. The next attempt for a queued event starts at once. The replay ends a
+// pause of the event's destination.
 func replayEvent(ctx context.Context, req *request, _ struct{}) (*types.ChangedEvents, error) {
 	t, e, err := req.event(ctx)
 	if err != nil {
@@ -36,17 +37,28 @@ func replayEvent(ctx context.Context, req *request, _ struct{}) (*types.ChangedE
 	if err := req.takeReplays(t, replayCost); err != nil {
 		return nil, err
 	}
+	if req.waitsForPause(e) {
+		req.api.Resume(e.Source)
+		return &types.ChangedEvents{OK: true, Changed: 1}, nil
+	}
 	cmd := fsm.ReplayEvents{Tenant: t.ID, Events: []fsm.EventID{e.ID}, Nonce: newReplayNonce(), Refused: eventRefusals{}}
 	cmd.Filters = req.filterVersionOf(t.ID)
 	if err := req.noteRefusals(ctx, e, cmd.Refused, new(selection)); err != nil {
 		return nil, err
 	}
-	return req.changeEvent(ctx, cmd, func() string {
+	changed, err := req.changeEvent(ctx, cmd, func() string {
 		if e.Unmatched() && cmd.Filters != req.filterVersionOf(t.ID) {
 			return "a filter has changed meanwhile: repeat the request"
 		}
 		return notReplayed(e, req.Node().Directory(), cmd.Refused[e.ID])
 	})
+	if err != nil {
+		return nil, err
+	}
+	served := destinationSet{}
+	served.add(e, req.Node().Directory(), cmd.Refused[e.ID])
+	req.resume(served)
+	return changed, nil
 }
 
 // filterVersionOf returns the version of a tenant's filters. A replay reads it before it asks any filter.
@@ -97,39 +109,26 @@ func policyInWords(e *fsm.Event, dir *fsm.Directory) string {
 // hasPayload reports whether the complete payload is still stored.
 func hasPayload(e *fsm.Event) bool { return e.Form == fsm.PayloadWhole || e.Detail != "" }
 
-// replayEvents replays the newest events that a filter selects, or counts them.
+// replayEvents replays the newest events that a filter selects, or counts them. The replay ends the pauses of their destinations.
 func replayEvents(ctx context.Context, req *request, in types.EventReplay) (*types.ReplayedEvents, error) {
 	if in.ToDestination != "" {
 		return req.replayToDestination(ctx, &in)
 	}
-	if in.MissingOnly || in.OldestFirst {
-		return nil, problem.MissingField.New("missingOnly and oldestFirst need toDestination")
+	if in.MissingOnly {
+		return nil, problem.MissingField.New("missingOnly needs toDestination")
 	}
-	s, err := req.newSelection(ctx, &in.EventFilter, cmp.Or(in.Status, fsm.EventFailed.String()), in.Limit, in.Cursor)
+	if in.OldestFirst {
+		if err := req.RequireLevel(ctx, fsm.Level8, "oldestFirst without toDestination"); err != nil {
+			return nil, err
+		}
+	}
+	s, err := req.newReplaySelection(ctx, &in, cmp.Or(in.Status, fsm.EventFailed.String()))
 	if err != nil {
 		return nil, err
 	}
 	out := &types.ReplayedEvents{OK: true, DryRun: in.DryRun}
-	refused, filters := eventRefusals{}, req.filterVersionOf(s.query.Tenant)
-	err = req.eachSelected(ctx, s, func(e *fsm.Event, dir *fsm.Directory) (bool, error) {
-		if replayable(e, dir) {
-			if s.full() {
-				return false, nil
-			}
-			if err := req.noteRefusals(ctx, e, refused, s); err != nil {
-				return false, err
-			}
-			if hasTaker(e, dir, refused[e.ID]) {
-				s.addWithCopies(e, copiesOf(e, dir, refused[e.ID]))
-				return true, nil
-			}
-		}
-		delete(refused, e.ID)
-		if out.PassedOver++; e.Status != fsm.EventQueued && !hasPayload(e) {
-			out.WithoutPayload++
-		}
-		return true, nil
-	})
+	filters := req.filterVersionOf(s.query.Tenant)
+	page, err := req.selectReplayable(ctx, s, out)
 	if err != nil {
 		return nil, err
 	}
@@ -140,20 +139,71 @@ func replayEvents(ctx context.Context, req *request, in types.EventReplay) (*typ
 	} else if out.Matched == 0 {
 		out.Note = whyNoSource(req.Node().Directory(), &s.query)
 	}
-	if !in.DryRun {
-		nonce := newReplayNonce()
-		cmds := s.commands(func(ids []fsm.EventID) fsm.Command {
-			return fsm.ReplayEvents{Tenant: s.query.Tenant, Events: ids, Nonce: nonce, Refused: refused, Filters: filters}
-		})
-		if out.Replayed, _, err = req.changeSelected(ctx, s, cmds, "replayed"); err != nil {
-			return nil, err
-		}
-		// The replayed events are not ignored any more, so the same page now has only the rest.
-		if (s.query.Unmatched || s.query.Status == fsm.EventIgnored) && out.Replayed < out.Matched && filters != req.filterVersionOf(s.query.Tenant) {
-			return s.again(out.Replayed), nil
-		}
+	if in.DryRun {
+		return out, nil
+	}
+	nonce := newReplayNonce()
+	cmds := s.commands(func(ids []fsm.EventID) fsm.Command {
+		return fsm.ReplayEvents{Tenant: s.query.Tenant, Events: ids, Nonce: nonce, Refused: page.refused, Filters: filters}
+	})
+	if out.Replayed, _, err = req.changeSelected(ctx, s, cmds, "replayed"); err != nil {
+		return nil, err
+	}
+	req.resume(page.served)
+	out.Replayed = min(out.Replayed+page.waiting, out.Matched)
+	// The replayed events are not ignored any more, so the same page now has only the rest.
+	mayBeUnmatched := s.query.Unmatched || s.query.Status == fsm.EventIgnored
+	if mayBeUnmatched && out.Replayed < out.Matched && filters != req.filterVersionOf(s.query.Tenant) {
+		return s.again(out.Replayed), nil
 	}
 	return out, nil
+}
+
+// newReplaySelection is newSelection for a replay, which may begin with the oldest events.
+func (req *request) newReplaySelection(ctx context.Context, in *types.EventReplay, status string) (*selection, error) {
+	s, err := req.newSelection(ctx, &in.EventFilter, status, in.Limit, in.Cursor)
+	if err != nil || !in.OldestFirst || in.Cursor != "" {
+		return s, err
+	}
+	return s, req.beginWithOldest(ctx, &s.query)
+}
+
+// replayPage is what a replay learns about its events while it selects them.
+type replayPage struct {
+	refused eventRefusals
+	served  destinationSet
+	// waiting counts the events that wait only for a pause. The commands do not change them, but the end of the pause starts them.
+	waiting int64
+}
+
+// selectReplayable selects the events that can be replayed, and counts the others in out.
+func (req *request) selectReplayable(ctx context.Context, s *selection, out *types.ReplayedEvents) (*replayPage, error) {
+	page := &replayPage{refused: eventRefusals{}, served: destinationSet{}}
+	err := req.eachSelected(ctx, s, func(e *fsm.Event, dir *fsm.Directory) (bool, error) {
+		if replayable(e, dir) {
+			if s.full() {
+				return false, nil
+			}
+			if err := req.noteRefusals(ctx, e, page.refused, s); err != nil {
+				return false, err
+			}
+			if refused := page.refused[e.ID]; hasTaker(e, dir, refused) {
+				s.addWithCopies(e, copiesOf(e, dir, refused))
+				page.served.add(e, dir, refused)
+				if req.waitsForPause(e) {
+					page.waiting++
+				}
+				return true, nil
+			}
+		}
+		delete(page.refused, e.ID)
+		out.PassedOver++
+		if e.Status != fsm.EventQueued && !hasPayload(e) {
+			out.WithoutPayload++
+		}
+		return true, nil
+	})
+	return page, err
 }
 
 // replayable reports whether an event can be delivered again, or earlier.

@@ -158,6 +158,9 @@ func (req *request) intakeOf(s *fsm.Source) types.SourceIntake {
 	out := types.SourceIntake{LastAcceptedAt: types.TimeOf(arrivals.LastAtMs), PayloadMismatches: arrivals.Mismatched}
 	out.AwaitingReplay, out.OldestPayloadAt = req.Node().AwaitingEvents(s.ID).Count, types.TimeOf(arrivals.OldestPayloadAtMs)
 	out.DedupeWarning = req.dedupeWarningOf(s)
+	if s.Parent == "" {
+		out.MixedVersions = req.Node().MixedVersions(s)
+	}
 	byReason, runs, run := make(map[string]types.Refusal), make(map[string]int64), types.Refusal{}
 	for _, row := range req.refusalRows(s) {
 		if nowMs-row.LastAtMs > refusalsKept.Milliseconds() {

@@ -638,6 +638,9 @@ func (req *request) deliveryOf(s *fsm.Source) types.SourceDelivery {
 	queued, dueMs := req.Node().SourceQueue(s.ID)
 	room, _ := req.Node().SourceRoom(s.ID, 0) // only its rates depend on the time
 	out := types.SourceDelivery{Breaker: d.Breaker, InFlight: d.InFlight, Queued: queued, Failed: room.Failed, FailingSince: types.TimeOf(d.FailingSinceMs)}
+	if d.PausedBy != "" {
+		out.PausedUntil, out.PausedBy = types.TimeOf(req.Node().Directory().WallMs(d.PausedUntilMs)), d.PausedBy
+	}
 	if dueMs != 0 {
 		out.NextAttemptAt = types.TimeOf(req.Node().Directory().WallMs(max(dueMs, d.PausedUntilMs)))
 	}

@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net/http"
 	"slices"
@@ -47,8 +46,10 @@ type ingress struct {
 
 const jsonType = "application/json"
 
-// errRequestEnded stops the work for a client that has left, or whose time is over. Nothing of that work was proposed.
-var errRequestEnded = fmt.Errorf("%w: the request ended while a payload was read", cluster.ErrUnavailable)
+// outOfTime stops the work for a client that has left, or whose time is over. work is what took too long.
+func outOfTime(work string) *problem.Problem {
+	return problem.Busy.New("the request's time ran out while the node was %s", work)
+}
 
 // webhookEndpoint receives webhooks, of the API key's tenant or of the one in the path.
 func webhookEndpoint() pipeline.Endpoint {
@@ -247,7 +248,7 @@ func (req *request) receiveEvents(ctx context.Context, in *ingress) (got receive
 		in.outdated = webhook.Outdated(adapter, in.request)
 	}
 	if ctx.Err() != nil {
-		return got, errRequestEnded
+		return got, outOfTime("verifying and reading the webhook")
 	}
 	if err != nil {
 		return got, req.problemOfWebhook(in.source, err)

@@ -125,8 +125,34 @@ func (c *Caller) CheckLevelOf(cmd fsm.Command, what string) error {
 // CheckLevelOnFollower refuses a field of level 6 before the request is forwarded: below that level, the leader may run a release that
 // ignores the field and reports success. A leader checks the level itself, once it has caught up.
 func (c *Caller) CheckLevelOnFollower(field string) *problem.Problem {
-	if c.node.IsLeader() || c.node.Directory().HasLevel(fsm.Level6) {
+	if c.node.IsLeader() {
 		return nil
 	}
-	return problem.UpgradePending.New("%s needs feature level %d: upgrade all nodes first; nothing was changed", field, fsm.Level6)
+	return c.checkLevel(fsm.Level6, field)
+}
+
+// RequireLevel refuses a field below a feature level, at a follower as well as at the leader.
+func (c *Caller) RequireLevel(ctx context.Context, level uint32, field string) error {
+	if c.node.IsLeader() {
+		if err := c.CatchUp(ctx); err != nil {
+			return err
+		}
+	}
+	if p := c.checkLevel(level, field); p != nil {
+		return p
+	}
+	return nil
+}
+
+// checkLevel blames an unfinished upgrade only if this node knows the cluster's level. A node that lacks entries may not.
+func (c *Caller) checkLevel(level uint32, field string) *problem.Problem {
+	if c.node.Directory().HasLevel(level) {
+		return nil
+	}
+	for _, check := range c.node.Readiness() {
+		if check.Name == cluster.CheckApplied && !check.OK {
+			return problem.Busy.New("%s, so it does not know yet whether the cluster takes %s; nothing was changed", check.Detail, field)
+		}
+	}
+	return problem.UpgradePending.New("%s needs feature level %d: upgrade all nodes first; nothing was changed", field, level)
 }

@@ -129,7 +129,11 @@ func (v *tenantView) sourceRefusing() (found []types.Warning) {
 
 func (v *tenantView) sourceDropping() (found []types.Warning) {
 	for _, s := range v.dir.Sources(v.tenant.ID) {
-		if in := v.Intake(s); in.DedupeWarning != "" && in.PayloadMismatches > 0 {
+		in := v.Intake(s)
+		if len(in.MixedVersions) == 2 {
+			found = append(found, v.mixedVersions(s, in.MixedVersions[0], in.MixedVersions[1]))
+		}
+		if in.DedupeWarning != "" && in.PayloadMismatches > 0 {
 			w := v.ofSource(s, types.Time{}, in.PayloadMismatches,
 				"has dropped webhooks that share an id with an earlier one, but have another payload or query: "+
 					"set dedupe to auto, or to id if they are retries")
@@ -138,6 +142,14 @@ func (v *tenantView) sourceDropping() (found []types.Warning) {
 		}
 	}
 	return found
+}
+
+func (v *tenantView) mixedVersions(s *fsm.Source, kept, dropped string) types.Warning {
+	text := fmt.Sprintf("gets events in two API versions, and has dropped one in %s as a duplicate of one in %s: "+
+		"create a second source for the new version, and enable it once your service has switched", dropped, kept)
+	w := v.ofSource(s, types.Time{}, 0, text)
+	w.Action = "syllecta manual PROVIDERS.md#change-the-api-version"
+	return w
 }
 
 func (v *tenantView) deliveriesLate() (found []types.Warning) {

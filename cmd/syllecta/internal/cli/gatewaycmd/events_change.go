@@ -3,7 +3,6 @@ package gatewaycmd
 import (
 	"cmp"
 	"context"
-	"errors"
 	"math"
 	"slices"
 	"strings"
@@ -78,6 +77,9 @@ func (r *changeFlags) changeMany(ctx context.Context, c *client.Client, request 
 // A replay that has filled a destination's quota waits for deliveries. It stops after maxQuotaPauses without progress.
 const quotaPause, maxQuotaPauses = time.Second, 30
 
+// refusalsOfOlderClusters are the codes with which each earlier release, or a cluster at its level, refuses oldestFirst.
+var refusalsOfOlderClusters = []string{"upgrade_pending", "unknown_field", "missing_field"}
+
 // sendPages returns the sum of the pages up to the limit. With an error, it returns the sum of the pages before.
 func (r *changeFlags) sendPages(ctx context.Context, c *client.Client, request types.EventReplay) (*types.ReplayedEvents, error) {
 	limit := int64(r.limit)
@@ -88,8 +90,8 @@ func (r *changeFlags) sendPages(ctx context.Context, c *client.Client, request t
 	for pauses := 0; ; {
 		request.Limit = min(limit-sum.Matched, maxEventsLimit)
 		page, err := r.sendPage(ctx, c, request)
-		if e, ok := errors.AsType[*client.Error](err); ok && request.OldestFirst && (e.Code == "upgrade_pending" || e.Code == "unknown_field") {
-			r.Term.Note("the cluster is below feature level 7, so the pages go from new events to old ones")
+		if request.OldestFirst && slices.Contains(refusalsOfOlderClusters, client.CodeOf(err)) {
+			r.Term.Note("the cluster's feature level is too low for oldest first, so the pages go from new events to old ones")
 			request.OldestFirst = false
 			continue
 		}

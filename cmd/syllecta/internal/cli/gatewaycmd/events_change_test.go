@@ -36,7 +36,10 @@ func TestEventsAreChangedPageByPage(t *testing.T) {
 		{"ignore --yes --destination=", nil, "", "must not be empty", cli.ExitUsage},
 		{"ignore evt_1 --dry-run", nil, "", "--dry-run cannot be used with the id", cli.ExitUsage},
 		{"replay --type a --yes", []string{first}, `replays {"type":"a","limit":10000}`, "10000 events will be replayed, and there are more", cli.ExitOK},
-		{"replay --type a --yes --all", []string{first, last}, `replays {"type":"a","limit":10000}replays {"type":"a","limit":10000,"cursor":"c"}`, "10002 events", cli.ExitOK},
+		{"replay --type a --yes --all", []string{first, last},
+			`replays {"type":"a","limit":10000,"oldestFirst":true}replays {"type":"a","limit":10000,"oldestFirst":true,"cursor":"c"}`, "10002 events", cli.ExitOK},
+		{"replay --type a --yes --all", []string{older, first, last}, `replays {"type":"a","limit":10000,"oldestFirst":true}` +
+			`replays {"type":"a","limit":10000}replays {"type":"a","limit":10000,"cursor":"c"}`, "10002 events", cli.ExitOK},
 		{"replay --to-destination new --yes", []string{first, `{"matched":3,"replayed":2,"passedOver":5,"withoutPayload":4,"filtered":1}`},
 			replayed + "}" + replayed + `,"cursor":"c"}`, "10002 events will be replayed; 4 were skipped: the payload is not kept any more; " +
 				"1 was skipped: not taken by the destination's filters; 1 was with the destination already\n", cli.ExitOK},

@@ -31,8 +31,8 @@ func newEventsReplay(f *cli.TenantFlags) *cobra.Command {
 		Short: "Replay events: one, or those that a filter finds",
 		Long: "Replay events: deliver them again, with a new schedule of attempts. Name one event, or describe several with flags;\n" +
 			"then the newest are replayed, and of these the failed ones unless --status says otherwise.\n\n" +
-			"The next attempt for a queued event starts at once. Events that their source holds, or whose payload was deleted, are\n" +
-			"skipped. The command asks before it replays several events, unless --yes is given.\n\n" +
+			"The next attempt for a queued event starts at once, and a pause of its destination ends. Events that their source\n" +
+			"holds, or whose payload was deleted, are skipped. The command asks before it replays several events, unless --yes is given.\n\n" +
 			"--destination selects the events that a destination has. --to-destination sends the selected webhooks to one\n" +
 			"destination, each once, if its filters take them. It selects every status. Without --limit it sends all, oldest first.",
 		Example: `  syllecta events replay evt_0000000000001c9n6bq1v3k2fg --tenant shop
@@ -42,7 +42,7 @@ func newEventsReplay(f *cli.TenantFlags) *cobra.Command {
 		ValidArgsFunction: cli.CompleteFirst(completeEvents(f)),
 	}
 	r.addTo(cmd, maxEventsLimit, "largest `number` of events")
-	cmd.Flags().BoolVar(&r.all, "all", false, "replay all selected events, without a limit")
+	cmd.Flags().BoolVar(&r.all, "all", false, "replay all selected events, oldest first, without a limit")
 	cmd.Flags().StringVar(&r.toDestination, "to-destination", "", "`name` of the destination that gets the events; by default each goes to its own")
 	cmd.Flags().StringVar(&r.cursor, "cursor", "", "`cursor` at which a replay with the same filters has stopped")
 	cli.CompleteFlag(cmd, "to-destination", cobra.NoFileCompletions)
@@ -56,7 +56,7 @@ func newEventsReplay(f *cli.TenantFlags) *cobra.Command {
 			return r.Print(done, err, func() error { return r.Term.Say("%s is being replayed", args[0]) })
 		}
 		r.all = r.all || r.toDestination != "" && !cmd.Flags().Changed("limit")
-		return r.changeMany(ctx, c, types.EventReplay{ToDestination: r.toDestination, OldestFirst: r.all && r.toDestination != "", Cursor: r.cursor})
+		return r.changeMany(ctx, c, types.EventReplay{ToDestination: r.toDestination, OldestFirst: r.all, Cursor: r.cursor})
 	})
 	return cmd
 }

@@ -197,6 +197,9 @@ func newSourceCreate(f *cli.TenantFlags) *cobra.Command {
 		}
 		spec.Provider = providerName(args[0])
 		made, err := c.CreateSource(ctx, spec)
+		if err == nil && made.Raw {
+			f.Term.Note(rawAdvice)
+		}
 		return reportSource(f, made, err)
 	})
 	return cmd
@@ -224,7 +227,11 @@ func newSourceUpdate(f *cli.TenantFlags) *cobra.Command {
 		if err := needChange(cmd); err != nil {
 			return err
 		}
-		return changeSource(f, change)(cmd, args)
+		err := changeSource(f, change)(cmd, args)
+		if err == nil && settings.raw {
+			f.Term.Note(rawAdvice)
+		}
+		return err
 	})
 	return cmd
 }
@@ -329,7 +336,7 @@ func (m *sourceFlags) addTo(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&m.options, "options", "",
 		"JSON `object` with options of the provider, such as {\"toleranceSeconds\":60}; {} removes them")
-	flags.BoolVar(&m.raw, "raw", false, "deliver the provider's own bytes and headers instead of normalised JSON")
+	flags.BoolVar(&m.raw, "raw", false, "deliver the provider's own bytes and headers instead of normalised JSON; still verify Syllecta's signature, not the provider's")
 	flags.StringVar(&m.dedupe, "dedupe", "",
 		"`rule` for duplicates: id, content (id, content and query), off, or auto (id if it is promised to be unique)")
 	cli.CompleteFlag(cmd, "dedupe", cobra.FixedCompletions(dedupeRules, cobra.ShellCompDirectiveNoFileComp))

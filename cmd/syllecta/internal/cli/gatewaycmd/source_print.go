@@ -77,6 +77,10 @@ func urlText(x *types.Source) string {
 	return cmp.Or(x.CallbackURL, "none: events are kept, and not delivered")
 }
 
+// rawAdvice is shown when a source begins to deliver the provider's own bytes and headers.
+const rawAdvice = "with --raw, verify Syllecta's webhook-signature with the signing secret, and not the provider's signature, " +
+	"which a late delivery or a replay can fail. The svix library prefers forwarded svix-* headers, so pass it only the webhook-* headers"
+
 // reportSource prints a source, and its signing secret if the response contains it.
 func reportSource(f *cli.TenantFlags, x *types.Source, err error) error {
 	if err == nil {
@@ -212,6 +216,11 @@ func intakeLines(x *types.Source) (lines [][2]string) {
 	if in.DedupeWarning != "" {
 		lines = append(lines, [2]string{"warning", in.DedupeWarning}, [2]string{"", "source update " + sourceTitle(x) + " --dedupe auto"})
 	}
+	if v := in.MixedVersions; len(v) == 2 {
+		lines = append(lines,
+			[2]string{"warning", "a webhook in API version " + v[1] + " was dropped as a duplicate of one in " + v[0]},
+			[2]string{"", "give the new version a source of its own: syllecta manual PROVIDERS.md#change-the-api-version"})
+	}
 	if n := in.PayloadMismatches; n > 0 {
 		lines = append(lines,
 			[2]string{"duplicates that differ", "of " + cli.Count(n, "event") + "; some providers change a field in each retry"},
@@ -243,6 +252,11 @@ func roomLines(r *types.SourceRoom) [][2]string {
 // deliveryLines returns the state in detail.
 func deliveryLines(d *types.SourceDelivery) [][2]string {
 	lines := [][2]string{{"breaker", d.Breaker}}
+	if !d.PausedUntil.IsZero() {
+		lines = append(lines,
+			[2]string{"paused until", d.PausedUntil.String() + ", by " + d.PausedBy},
+			[2]string{"", "events replay --status queued ends the pause"})
+	}
 	if !d.FailingSince.IsZero() {
 		lines = append(lines, [2]string{"nothing delivered since", d.FailingSince.String()})
 	}

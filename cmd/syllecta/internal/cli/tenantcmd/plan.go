@@ -121,7 +121,7 @@ var planLimits = []planLimit{
 		func(p *types.Plan) *int64 { return &p.MaxEvents }},
 	{"max-event-bytes", "EVENT BYTES", "default", fsm.MaxMonthlyClaims,
 		"`bytes` of events that may be kept; 0 is 32 GiB. If this and --max-events are 0, delivered and ignored events are kept " +
-			"within 200000 and 256 MiB",
+			"within 256 MiB",
 		func(p *types.Plan) *int64 { return &p.MaxEventBytes }},
 }
 

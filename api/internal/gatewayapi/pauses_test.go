@@ -1,0 +1,54 @@
+package gatewayapi_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/syllecta/syllecta/api/internal/apitest"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/api/webhook/delivery"
+	"github.com/syllecta/syllecta/fsm"
+)
+
+func TestReplayEndsAPause(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		path, body string
+		resumes    bool
+	}{
+		"a due event":        {"/v1/events/%s/replay", "", true},
+		"the queued events":  {"/v1/replays", `{"status":"queued"}`, true},
+		"to the destination": {"/v1/replays", `{"toDestination":"default"}`, true},
+		"a dry run":          {"/v1/replays", `{"status":"queued","dryRun":true}`, false},
+		"no event":           {"/v1/replays", `{"status":"delivery_failed"}`, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			g := apitest.NewGateway(t, nil)
+			raiseTo(g, fsm.Level8)
+			g.Post(t, apitest.StripeRoute, apitest.StripeEvent("evt_1", "charge.succeeded"))
+			e, untilMs := g.Events()[0], g.Node.NowMs+86_400_000
+			g.Server.Gateway.Destination = func(*fsm.Source) delivery.DestinationState {
+				return delivery.DestinationState{Breaker: "closed", PausedUntilMs: untilMs, PausedBy: "retry_after"}
+			}
+			var resumed []fsm.SourceID
+			g.Server.Gateway.Resume = func(id fsm.SourceID) { resumed = append(resumed, id) }
+
+			listed := apitest.Ask[types.EventPage](t, g, "GET", "/v1/events", "").Events[0]
+			if listed.PausedBy != "retry_after" || listed.NextAttemptAt.UnixMilli() != untilMs {
+				t.Errorf("the event is paused by %q until %v, want retry_after for a day", listed.PausedBy, listed.NextAttemptAt)
+			}
+			path := c.path
+			if c.body == "" {
+				path = fmt.Sprintf(path, e.ID)
+			}
+			done := apitest.Ask[struct{ Changed, Replayed int64 }](t, g, "POST", path, c.body)
+			if got := slices.Equal(resumed, []fsm.SourceID{e.Source}); got != c.resumes {
+				t.Errorf("the pauses of %v have ended; want that of the event's destination: %t", resumed, c.resumes)
+			}
+			if c.resumes && name != "to the destination" && done.Changed+done.Replayed != 1 {
+				t.Errorf("the response counts %+v, want one event", done)
+			}
+		})
+	}
+}
