@@ -32,6 +32,14 @@ func (c WarnOfOutage) apply(m *Machine) Result {
 	if len(e.Kept) == 0 || e.Status == EventProcessed {
 		return Result{Outcome: Conflict}
 	}
-	m.warnOfOutage(e, &e.Kept[len(e.Kept)-1])
+	last := &e.Kept[len(e.Kept)-1]
+	// An attempt that was in flight as the pause began may have succeeded, and so has removed the record of the outage.
+	if s, id := m.outageOf(e); s != nil && !m.records.Has(m.dedupeKey(id), m.clockMs) {
+		failingForMs := min(max(m.wallMs()-last.StartedAtMs, 0), OutageMs)
+		outage := m.recordOf(statusRemembered, e, "", rewarnMs-failingForMs)
+		outage.CreatedAtMs = last.StartedAtMs
+		m.keepRecord(id, m.dedupeKey(id), outage)
+	}
+	m.warnOfOutage(e, last)
 	return Result{Outcome: OK}
 }

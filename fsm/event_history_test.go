@@ -145,6 +145,13 @@ func TestWarningOfAnOutageWithoutAnAttempt(t *testing.T) {
 	j.apply(j.m.ClockMs()+1, warn)
 	j.apply(0, warn)
 	j.wantWarned(t, kind, "default")
+
+	// An attempt that was in flight succeeds after the failure that has paused the destination.
+	warn.Event = j.attempt(j.send(1, 9).Event, DeliveryRetry).ID
+	j.attempt(j.send(1, 9).Event, DeliverySucceeded)
+	j.apply(j.m.ClockMs()+OutageMs, warn)
+	j.apply(0, warn)
+	j.wantWarned(t, kind, "default", "default")
 	if r := j.apply(0, WarnOfOutage{Tenant: 1, Event: j.send(1, 9).Event.ID}); r.Outcome != Conflict {
 		t.Errorf("an event without an attempt gives %v, want a conflict", r.Outcome)
 	}

@@ -25,17 +25,27 @@ func failureFields(e *Event, a *Attempt) string {
 // OutageMs is how long all attempts to a destination must have failed before its tenant is warned.
 const OutageMs = 5 * 60_000
 
+// outageKind is the type of the warning that all attempts to a destination fail.
+const outageKind = "destination.failing"
+
+// outageOf returns the destination of an event, and the id of the record of its outage. s is nil if its tenant gets no such warning.
+func (m *Machine) outageOf(e *Event) (s *Source, id RecordID) {
+	d := m.directory
+	s = d.SourceByID(e.Source)
+	if !d.HasLevel(Level7) || s == nil || e.Provider == OwnProvider || d.SourceNamed(e.Tenant, OwnProvider, DefaultSourceName) == nil {
+		return nil, id
+	}
+	return s, dedupeID(e.Tenant, 0, outageKind+"/"+s.PublicID)
+}
+
 // warnOfOutage follows each attempt, and warns once for each outage of a destination. A record lasts from the first failure to the next
 // delivery, so a new leader neither delays nor repeats the warning. It is sent to the same tenants as that of warnOfFailure.
 func (m *Machine) warnOfOutage(e *Event, a *Attempt) {
-	const kind = "destination.failing"
-	d := m.directory
-	s := d.SourceByID(e.Source)
-	if !d.HasLevel(Level7) || s == nil || e.Provider == OwnProvider || d.SourceNamed(e.Tenant, OwnProvider, DefaultSourceName) == nil {
+	s, id := m.outageOf(e)
+	if s == nil {
 		return
 	}
 	var outage Record
-	id := dedupeID(e.Tenant, 0, kind+"/"+s.PublicID)
 	key := m.dedupeKey(id)
 	switch known, delivered := m.records.Get(key, m.clockMs, &outage), e.Status == EventProcessed; {
 	case !known && !delivered:
@@ -44,7 +54,7 @@ func (m *Machine) warnOfOutage(e *Event, a *Attempt) {
 		m.countStored(e.Tenant, &outage, len(id.Scope)+len(id.Key), -1)
 		m.records.Remove(key)
 	case known && m.clockMs >= outage.ExpiresAtMs-rewarnMs+OutageMs:
-		m.notifyEvery(d.Tenant(e.Tenant), kind, fmt.Sprintf("%s.%d", id.Key, outage.CreatedAtMs), rewarnMs,
+		m.notifyEvery(m.directory.Tenant(e.Tenant), outageKind, fmt.Sprintf("%s.%d", id.Key, outage.CreatedAtMs), rewarnMs,
 			aboutDestination(s, fmt.Sprintf(`%s,"failingSince":%q`, failureFields(e, a), instantText(outage.CreatedAtMs))))
 	}
 }

@@ -12,7 +12,7 @@ const recentDeliveries = 10
 
 // pauseCauses completes "The destination is paused, because".
 var pauseCauses = map[string]string{
-	"failures":    "its attempts keep failing",
+	"failures":    "its last attempt has failed",
 	"retry_after": "it has asked for that with Retry-After",
 	"missing_key": "the leader lacks the key that decrypts the payloads",
 }

@@ -124,6 +124,7 @@ arrives first, and drops the other as a duplicate.** If your service ignores one
 If your service understands both versions, one source is enough. Otherwise give the new version a source of its own:
 
 1. Let your service use the provider's ` + "`id`" + ` as the key of ` + "`once`" + `. The ` + "`Idempotency-Key`" + ` names the source, so it would differ between the versions.
+   Give the results a TTL that outlasts step 4, because the default is one day.
 2. Create a second source, and disable it, so that it holds its events. Give its URL to a new endpoint with the new version, and add that endpoint's secret:
 
        syllecta source create stripe --name new --tenant shop --callback-url https://shop.example/hooks

@@ -4,7 +4,9 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -12,30 +14,42 @@ import (
 	"testing"
 	"time"
 
+	"github.com/syllecta/syllecta/api/webhook"
 	"github.com/syllecta/syllecta/test/internal/harness"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-// versionedShop understands one API version at a time, and ignores the other. It handles each of the provider's ids once.
+// versionedShop knows one API version and one signing secret at a time. It handles each of the provider's ids once.
 type versionedShop struct {
-	mu      sync.Mutex
-	version string
-	handled map[string]bool
+	mu                     sync.Mutex
+	version, signingSecret string
+	handled                map[string]bool
+}
+
+func (s *versionedShop) deploy(version, signingSecret string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.version, s.signingSecret = version, signingSecret
 }
 
 func (s *versionedShop) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	var event struct {
 		ID      string
 		Payload struct {
 			Version string `json:"api_version"`
 		}
 	}
-	if err := json.NewDecoder(r.Body).Decode(&event); err != nil {
+	body, err := io.ReadAll(r.Body)
+	if err == nil {
+		source := webhook.Source{Provider: "standardwebhooks", Secrets: []string{s.signingSecret}}
+		_, err = webhook.Accept(source, webhook.Request{Method: r.Method, Header: r.Header, Body: body, ReceivedAt: time.Now()})
+	}
+	if err = errors.Join(err, json.Unmarshal(body, &event)); err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	if event.Payload.Version == s.version {
 		s.handled[event.ID] = true
 	}
@@ -74,15 +88,17 @@ func TestChangeOfTheAPIVersion(t *testing.T) {
 	testcluster.Long(t)
 	t.Parallel()
 	const oldVersion, newVersion = "2025-09-30.clover", "2026-03-25.dahlia"
-	shop := &versionedShop{version: oldVersion, handled: make(map[string]bool)}
+	shop := &versionedShop{handled: make(map[string]bool)}
 	server := httptest.NewServer(shop)
 	t.Cleanup(server.Close)
 	c := harness.NewCluster(t, 3, "--kek-file="+harness.WriteKEK(t), "--callback-allow-cidr=127.0.0.1/32")
 	c.NewTenant("acme", 0)
-	create := func(name string) {
+	create := func(name string) (signingSecret string) {
+		var made struct{ SigningSecret string }
 		c.Admin(http.MethodPost, "/v1/admin/tenants/acme/sources", map[string]any{
 			"provider": "stripe", "name": name, "callbackUrl": server.URL, "secrets": []string{harness.WebhookSecret},
-		}, new(json.RawMessage))
+		}, &made)
+		return made.SigningSecret
 	}
 	run := func(args ...string) string {
 		output, err := harness.Command(t.Context(), c.Leader(), append(args, "--tenant", "acme")...)
@@ -100,10 +116,10 @@ func TestChangeOfTheAPIVersion(t *testing.T) {
 			}
 		}
 	}
-	create("default")
+	shop.deploy(oldVersion, create("default"))
 	traffic()
 
-	create("dahlia")
+	newSecret := create("dahlia")
 	run("source", "disable", "stripe/dahlia")
 	endpoints["dahlia"] = newVersion
 	traffic()
@@ -111,12 +127,11 @@ func TestChangeOfTheAPIVersion(t *testing.T) {
 	c.Leader().Kill()
 	traffic()
 
-	shop.mu.Lock()
-	shop.version = newVersion
-	shop.mu.Unlock()
+	shop.deploy(newVersion, newSecret)
 	traffic()
 	run("source", "enable", "stripe/dahlia")
 	delete(endpoints, "default")
+	run("events", "ignore", "--source", "default", "--status", "queued", "--yes")
 	traffic()
 	testcluster.Eventually(t, "the shop has handled every event", func() bool { return shop.count() == sent })
 

@@ -52,11 +52,11 @@ func (b *breaker) note(a attemptStart, out outcome, nowMs int64, cooldown time.D
 	if pause > 0 {
 		b.pausedUntilMs = max(b.pausedUntilMs, nowMs+pause.Milliseconds())
 	}
-	if out.report.Result == fsm.DeliverySucceeded {
-		b.failingSinceMs, b.lastFailure, b.warnAtMs = 0, fsm.Attempt{}, 0
-	} else {
+	if out.report.Result != fsm.DeliverySucceeded {
 		b.failingSinceMs = cmp.Or(b.failingSinceMs, last.StartedAtMs)
 		b.lastFailure, b.lastFailed = last, out.event.ID
+	} else if b.pausedUntilMs <= nowMs { // a late success must not hide why the destination is paused
+		b.failingSinceMs, b.lastFailure, b.warnAtMs = 0, fsm.Attempt{}, 0
 	}
 	if out.failing() {
 		b.failures++

@@ -168,9 +168,6 @@ func (d *destination) startDue() time.Duration {
 func (d *destination) waitOutPause(nowMs int64) time.Duration {
 	b := &d.breaker
 	d.queue.putBackWaiting()
-	if b.round != nil {
-		b.round.justFailed = false
-	}
 	if b.warnAtMs != 0 && b.warnAtMs <= nowMs {
 		b.warnAtMs = never
 		d.term.warnOfOutage(d.source, b.lastFailed)
@@ -298,7 +295,9 @@ func (d *destination) settle(a attemptStart, out outcome) {
 	if r := a.round; r != nil {
 		r.open--
 		r.secondAt = time.Time{}
-		r.justFailed = out.failing() && out.response.connected
+		if out.failing() && out.response.connected {
+			r.failedAt = time.Now()
+		}
 	}
 	if out.err != nil || out.report.Excused {
 		d.queue.putBack(out.event)

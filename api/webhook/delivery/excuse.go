@@ -22,26 +22,31 @@ func (d *destination) excuses(a attemptStart, out outcome) bool {
 	if out.response.refused() && a.breaker.limited(atMs) {
 		return true
 	}
+	if ordered && out.response.connected && a.breaker.blames(e) {
+		return false
+	}
+	if a.round != nil && !a.oldest {
+		return true
+	}
 	if !ordered {
 		// The oldest event uses its first attempt, and one retry after each longest pause. So an outage still ends in dead letters.
-		counts := a.oldest && (e.ScheduleAttempts == 0 || a.breaker.pause == d.term.worker.cooldown)
-		return a.round != nil && !counts
-	}
-	if out.response.connected && workedSinceFailure(e, a.breaker.upAtMs) {
-		return false // the event itself is at fault
+		return a.round != nil && e.ScheduleAttempts > 0 && a.breaker.pause < d.term.worker.cooldown
 	}
 	sinceMs := max(directory.WallMs(e.NextAtMs), cmp.Or(a.breaker.failingSinceMs, atMs))
 	return max(atMs-sinceMs, 0) < patience(out).Milliseconds()
 }
 
-// workedSinceFailure reports whether a successful attempt began after an attempt of the event had failed. The queue has only the
-// event's last attempt, which began after all earlier ones had ended.
-func workedSinceFailure(e *fsm.Event, upAtMs int64) bool {
+// blames reports whether the destination has worked since an event failed, so that another failure is the event's own.
+func (b *breaker) blames(e *fsm.Event) bool {
 	if len(e.Kept) == 0 {
 		return false
 	}
 	last := e.Kept[len(e.Kept)-1]
-	return upAtMs >= last.StartedAtMs+last.LatencyMs || e.Attempts > 1 && upAtMs > last.StartedAtMs
+	if last.StartedAtMs < b.oldestUpAtMs {
+		return false // that failure was part of an outage, which has ended
+	}
+	// The queue has only the last attempt. A success during that attempt came after the failure before it.
+	return b.upAtMs >= last.StartedAtMs+last.LatencyMs || e.Attempts > 1 && b.upAtMs > last.StartedAtMs
 }
 
 // patience returns for how long an ordered event keeps its turn in an outage with such failures.

@@ -28,7 +28,7 @@ func TestRetryPassesBadEvents(t *testing.T) {
 					for s.event(s.good[0]).Attempts == 0 {
 						time.Sleep(100 * time.Millisecond)
 					}
-					within := 2*breakerCooldown + time.Second // the newest event is the second probe of every other round
+					within := 3*breakerCooldown + time.Second // the newest event is the second probe of every third round
 					if c.status == hang && slots == 1 {
 						within += 3 * AttemptTimeout
 					}

@@ -96,6 +96,13 @@ func TestLongRetryAfterWarnsAndCanBeEnded(t *testing.T) {
 		play(t, fmt.Sprint(key), 0, nil, func(t *testing.T, s *scene) {
 			s.outbox.source("default", "", func(s *fsm.Source) { s.PublicID, s.Provider = "src_own", fsm.OwnProvider })
 			s.retryAfter = "86400"
+			s.watch = func(id, _ string) func() {
+				if strings.HasPrefix(id, "slow") {
+					time.Sleep(200 * time.Millisecond) // so it succeeds after the pause has begun
+				}
+				return func() {}
+			}
+			s.send(1, "slow", "a")
 			s.once.Store(http.StatusServiceUnavailable)
 			s.orderKey = key
 			s.send(1, "good", "a")
@@ -110,8 +117,8 @@ func TestLongRetryAfterWarnsAndCanBeEnded(t *testing.T) {
 					t.Fatalf("%d warnings after %v, want %d", n, time.Since(s.began), step.warnings)
 				}
 			}
-			if n := s.requests.Load(); n != 1 {
-				t.Errorf("%d requests during the pause, want only the first", n)
+			if n := s.requests.Load(); n != 2 {
+				t.Errorf("%d requests, want only the two before the pause", n)
 			}
 			if by := stateOf(s.worker, s.source).PausedBy; by != "retry_after" {
 				t.Errorf("the destination is paused by %q, want retry_after", by)
@@ -202,4 +209,61 @@ func TestBadEventsAtBothEnds(t *testing.T) {
 			s.delivered(3 * time.Minute)
 		})
 	}
+}
+
+func TestNewestBadEventHidesNoOther(t *testing.T) {
+	t.Parallel()
+	play(t, "500", 500, nil, func(_ *testing.T, s *scene) {
+		s.send(200, "bad", "a")
+		time.Sleep(100 * time.Second)
+		s.send(1, "good", "a")
+		s.send(1, "bad", "a")
+		s.delivered(4 * breakerCooldown)
+	})
+}
+
+func TestFailureAfterAnOutageKeepsTheOrder(t *testing.T) {
+	t.Parallel()
+	play(t, "502", 502, nil, func(_ *testing.T, s *scene) {
+		s.down.Store(true)
+		s.orderKey = 1
+		s.send(12, "good", "a")
+		time.Sleep(123 * time.Second) // the successors are tried meanwhile
+		s.down.Store(false)
+		requests := 0
+		s.watch = func(_, _ string) func() {
+			if requests++; requests == 3 {
+				s.once.Store(http.StatusBadGateway)
+			}
+			return func() {}
+		}
+		s.deliveredInOrder(breakerCooldown + time.Second)
+	})
+}
+
+func TestBadEventWithAShortRetryAfterLosesItsTurn(t *testing.T) {
+	t.Parallel()
+	play(t, "503", 503, nil, func(_ *testing.T, s *scene) {
+		s.retryAfter = "5"
+		s.orderKey = 1
+		s.send(1, "bad", "a")
+		s.send(2, "good", "a")
+		s.deliveredInOrder(time.Minute)
+	})
+}
+
+func TestWebhooksDuringAPauseCauseFewSearches(t *testing.T) {
+	t.Parallel()
+	play(t, "refused", refuse, nil, func(t *testing.T, s *scene) {
+		s.down.Store(true)
+		s.orderKey = 1
+		for range 200 {
+			s.send(1, "good", "a")
+			time.Sleep(50 * time.Millisecond)
+		}
+		s.stop()
+		if n := s.reads[s.source.ID]; n > 40 {
+			t.Errorf("the queue was read %d times in 10 s, want at most 40", n)
+		}
+	})
 }

@@ -12,6 +12,8 @@ import (
 const (
 	// successorAfterMs is how long all attempts must have failed before an event is tried ahead of its turn.
 	successorAfterMs = 20_000
+	// successorWithin is how soon after a failed probe a successor may start. It overtakes if an outage ends in that time.
+	successorWithin = 6 * time.Second
 	// A search reads at most searchWindow events. Beyond the first maxPassed of each, all searches share searchedPerSecond.
 	searchWindow, searchedPerSecond = 20_000, 200_000
 	// A detour ends after maxDetour events, so that the oldest events get their turn again.
@@ -25,8 +27,7 @@ type round struct {
 	first, second *fsm.Event
 	secondAt      time.Time // from when the second probe may start
 	open          int       // the probes that are in flight or not reported yet
-	// justFailed allows a successor as the second probe. A successor overtakes if an outage has ended since the first probe.
-	justFailed bool
+	failedAt      time.Time // when the handler failed on the first probe, which allows a successor
 }
 
 // beganWith reports whether an event was the first probe of a round, which may be nil.
@@ -36,21 +37,23 @@ func (r *round) beganWith(e *fsm.Event) bool { return r != nil && r.first != nil
 func (d *destination) nextProbe(nowMs int64, now time.Time) (choice, time.Duration) {
 	d.queue.putBackWaiting()
 	b, r := &d.breaker, d.breaker.round
-	if r.first != nil && r.second == nil {
-		if now.Before(r.secondAt) {
-			return choice{}, r.secondAt.Sub(now)
-		}
+	lacksSecond := r.first != nil && r.second == nil
+	if lacksSecond && !now.Before(r.secondAt) {
 		if e := d.chooseOther(nowMs, r); e != nil {
 			return choice{event: e, round: r}, 0
 		}
-		r.justFailed = false
+		r.failedAt = time.Time{}
+		r.secondAt = now.Add(time.Second) // or each new webhook would cause a search
+	} else if lacksSecond && r.open > 0 {
+		return choice{}, r.secondAt.Sub(now)
 	}
 	if r.open > 0 || now.Before(b.openUntil) {
 		return choice{}, b.openUntil.Sub(now)
 	}
 	next := &round{number: r.number + 1}
 	// Under a rate limit only the first probe succeeds, so the newest events and the oldest take turns at being first.
-	if b.limited(d.dateMs(nowMs)) && b.oldestUpAtMs >= b.probeUpAtMs {
+	oldestWasLast := b.oldestUpAtMs >= b.probeUpAtMs
+	if oldestWasLast && b.limited(d.dateMs(nowMs)) {
 		if heads, _ := d.search(nowMs); len(heads) > 0 {
 			return choice{event: d.beginDetour(heads), round: next}, 0
 		}
@@ -79,30 +82,35 @@ func (d *destination) startProbe(c choice, nowMs int64, now time.Time) {
 	b.openUntil = now.Add(b.pause)
 }
 
-// chooseOther returns the second probe of a round, or nil. That is the newest event. Once the newest event has failed, it takes
-// turns with a random one, so that events that fail at both ends of the queue do not hide the others.
+// chooseOther returns the second probe of a round, or nil. The newest event, the newest untried one and a random one take turns,
+// so that events that fail at both ends of the queue do not hide the others. A successor is the last resort.
 func (d *destination) chooseOther(nowMs int64, r *round) *fsm.Event {
 	untried := func(e *fsm.Event) bool { return e.Attempts == 0 }
 	events, successors := d.search(nowMs)
 	events = slices.DeleteFunc(events, func(e *fsm.Event) bool { return e.ID == r.first.ID })
 	events = prefer(events, func(e *fsm.Event) bool { return e.RawType != d.otherType })
-	if n := len(events); n > 0 && (untried(events[n-1]) || r.number%2 == 0) {
-		if orderKey(r.first) != 0 { // its next attempt decides about its turn, so it must not wait for a detour
-			return events[n-1]
+	ordered := orderKey(r.first) != 0
+	if ordered && !slices.ContainsFunc(events, untried) {
+		if r.open > 0 {
+			return nil // a successor may only follow a failure
 		}
-		return d.beginDetour(events)
+		if time.Since(r.failedAt) < successorWithin && d.dateMs(nowMs) >= d.breaker.failingSinceMs+successorAfterMs {
+			events = append(successors, events...)
+		}
 	}
-	if r.open > 0 && orderKey(r.first) != 0 {
-		return nil // a successor can be chosen only after the first probe has failed
-	}
-	if r.justFailed && d.dateMs(nowMs) >= d.breaker.failingSinceMs+successorAfterMs {
-		events = append(events, successors...)
-	}
-	events = prefer(events, untried)
 	if len(events) == 0 {
 		return nil
 	}
-	return events[rand.IntN(len(events))]
+	if turn := r.number % 3; turn != 0 && !untried(events[len(events)-1]) {
+		events = prefer(events, untried)
+		if turn == 2 || !untried(events[0]) {
+			events = events[:1+rand.IntN(len(events))]
+		}
+	}
+	if ordered { // the next attempt of the first probe decides about its turn, so it must not wait for a detour
+		return events[len(events)-1]
+	}
+	return d.beginDetour(events)
 }
 
 // prefer returns the events that match, or all events if none does.

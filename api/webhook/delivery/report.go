@@ -3,7 +3,6 @@ package delivery
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"time"
 
 	"github.com/syllecta/syllecta/cluster"
@@ -41,9 +40,17 @@ func (t *term) report(r pendingReport) {
 	}
 }
 
-// commitReports proposes reports until none waits. The next ones collect during each proposal.
+// commitReports proposes reports until none waits. The next ones collect during each proposal. A report may change nothing, because
+// its event may have been ignored meanwhile.
 func (t *term) commitReports() {
-	for batch := t.nextReports(); len(batch) > 0 && t.commit(batch); batch = t.nextReports() {
+	for batch := t.nextReports(); len(batch) > 0; batch = t.nextReports() {
+		calls := make([]cluster.Call, len(batch))
+		for i, r := range batch {
+			calls[i].Command = r.ReportAttempt
+		}
+		if !t.propose(calls...) {
+			return
+		}
 		for _, r := range batch {
 			r.committed()
 		}
@@ -65,44 +72,28 @@ func (t *term) nextReports() (batch []pendingReport) {
 	return batch
 }
 
-// commit commits reports, unless the term ends first. A report may change nothing: its event may have been ignored meanwhile.
-func (t *term) commit(reports []pendingReport) (committed bool) {
-	calls := make([]cluster.Call, len(reports))
-	for i, report := range reports {
-		calls[i].Command = report.ReportAttempt
-	}
-	return t.propose(t.ctx, calls...)
-}
-
 // warnOfOutage has the tenant warned of the outage in which an event has failed.
 func (t *term) warnOfOutage(s *fsm.Source, failed fsm.EventID) {
 	warn := fsm.WarnOfOutage{Tenant: s.Tenant, Event: failed}
 	if t.outbox.Directory().HasLevel(warn.RequiredLevel()) {
-		t.running.Go(func() { t.propose(t.ctx, cluster.Call{Command: warn}) })
+		t.running.Go(func() { t.propose(cluster.Call{Command: warn}) })
 	}
 }
 
-// propose tries until ctx ends, even if an outcome is unknown: a command that is applied twice changes nothing.
-func (t *term) propose(ctx context.Context, calls ...cluster.Call) (committed bool) {
+// propose tries until the term ends, even if an outcome is unknown: a command that is applied twice changes nothing.
+func (t *term) propose(calls ...cluster.Call) (committed bool) {
 	for pause := minProposePause; ; pause = min(2*pause, maxProposePause) {
-		proposing, cancel := context.WithTimeout(ctx, proposeTimeout)
+		proposing, cancel := context.WithTimeout(t.ctx, proposeTimeout)
 		_, _, err := t.outbox.Propose(proposing, calls...)
 		cancel()
-		if err == nil || ctx.Err() != nil {
-			return err == nil
+		if err == nil {
+			return true
 		}
-		t.logUnreported(ctx, len(calls), err)
-		if !ctxtime.Sleep(ctx, pause) {
+		if t.ctx.Err() == nil && !errors.Is(err, cluster.ErrNotLeader) {
+			t.worker.cfg.Logger.Warn("cannot commit reports of deliveries; trying again", "events", len(calls), "error", err)
+		}
+		if !ctxtime.Sleep(t.ctx, pause) {
 			return false
 		}
 	}
-}
-
-// logUnreported logs a failed proposal. It is no warning if the node has stepped down.
-func (t *term) logUnreported(ctx context.Context, events int, err error) {
-	level := slog.LevelWarn
-	if errors.Is(err, cluster.ErrNotLeader) {
-		level = slog.LevelDebug
-	}
-	t.worker.cfg.Logger.Log(ctx, level, "cannot commit reports of deliveries; trying again", "events", events, "error", err)
 }

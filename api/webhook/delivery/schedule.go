@@ -108,12 +108,9 @@ func retryAfter(status int, h http.Header, now time.Time) time.Duration {
 		return 0
 	}
 	text := strings.TrimSpace(h.Get("Retry-After"))
-	if isDigits(text) {
-		seconds, err := strconv.ParseInt(text, 10, 64)
-		if err != nil || seconds > int64(maxRetryAfter/time.Second) {
-			return maxRetryAfter // too large for an int64, or for the limit
-		}
-		return time.Duration(seconds) * time.Second
+	if text != "" && strings.Trim(text, "0123456789") == "" {
+		seconds, _ := strconv.ParseUint(text, 10, 32) // a number that is out of range gives the largest one
+		return min(time.Duration(seconds)*time.Second, maxRetryAfter)
 	}
 	at, err := http.ParseTime(text)
 	if err != nil {
@@ -123,8 +120,4 @@ func retryAfter(status int, h http.Header, now time.Time) time.Duration {
 		now = theirs
 	}
 	return min(max(at.Sub(now), 0), maxRetryAfter)
-}
-
-func isDigits(s string) bool {
-	return s != "" && strings.Trim(s, "0123456789") == ""
 }

@@ -189,37 +189,43 @@ func checkDelay(t *testing.T, seed uint64, with *handler) {
 	}
 }
 
-// checkWorlds checks both promises of the model in random worlds.
+// checkOrder reports whether an event has overtaken as a world's outage ended.
+func checkOrder(t *testing.T, seed uint64, h *handler) (overtaken bool) {
+	allowed := 1
+	if h.DownWith == refuse {
+		allowed = 0
+	}
+	for chat, n := range h.overtakers() {
+		overtaken = true
+		if n > allowed {
+			t.Errorf("seed %d: %d events of chat %d have overtaken, want at most %d; %v in %+v", seed, n, chat, allowed, h.handled, h.world)
+		}
+	}
+	return overtaken
+}
+
+// checkWorlds checks both promises of the model in random worlds. Outages with hanging requests are counted apart, because the
+// first promise forces a successor after each timeout. UPGRADING.md names that exception.
 func checkWorlds(t *testing.T, from, to uint64) {
-	outages, reordered := 0, 0
+	outages, reordered := make(map[bool]int), make(map[bool]int)
 	for seed := from; seed < to; seed++ {
 		w := newWorld(seed)
 		h := simulate(t, fmt.Sprint(seed), w)
-		if w.Poison != 0 {
+		switch hangs := w.DownWith == hang; {
+		case w.Poison != 0:
 			checkDelay(t, seed, h)
-			continue
-		}
-		allowed := 1
-		if w.DownWith == refuse {
-			allowed = 0
-		}
-		overtakers := h.overtakers()
-		for chat, n := range overtakers {
-			if n > allowed {
-				t.Errorf("seed %d: %d events of chat %d have overtaken, want at most %d; %v in %+v", seed, n, chat, allowed, h.handled, w)
+		case w.Chats > 0:
+			outages[hangs]++
+			if checkOrder(t, seed, h) {
+				reordered[hangs]++
 			}
 		}
-		if w.Chats > 0 {
-			outages++
-		}
-		if len(overtakers) > 0 {
-			t.Logf("seed %d: %v in %+v", seed, overtakers, w)
-			reordered++
-		}
 	}
-	t.Logf("an event has overtaken in %d of %d outages", reordered, outages)
-	if reordered > 1+outages/20 {
-		t.Errorf("an event has overtaken in %d of %d outages, want at most a twentieth", reordered, outages)
+	for hangs, oneIn := range map[bool]int{false: 50, true: 2} {
+		t.Logf("hanging requests %t: an event has overtaken in %d of %d outages", hangs, reordered[hangs], outages[hangs])
+		if reordered[hangs] > 1+outages[hangs]/oneIn {
+			t.Errorf("that is more than one in %d", oneIn)
+		}
 	}
 }
 
