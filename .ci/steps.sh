@@ -120,7 +120,8 @@ named() { printf '^%s$\n' "$@" | paste -sd'|'; }
   concurrent_packages=(./api ./api/client/... ./api/internal/{pipeline,recordapi,limiter} ./api/redis ./api/webhook/delivery ./cluster/...
     ./cmd/syllecta/internal/{once,proxy})
   # Only the stage long runs these. Each is a larger or rarer case of what another test checks in every run.
-  slow_variants=(TestAuditChain TestFullTenant TestJoinUnderLoad TestRecoverTwo TestExpiredResultsLeaveTheDisk TestLinkerSetsTheVersion)
+  slow_variants=(TestAuditChain TestFullTenant TestJoinUnderLoad TestRecoverTwo TestExpiredResultsLeaveTheDisk TestLinkerSetsTheVersion
+    TestManyRandomWorlds)
   machines_for_long=(TestMachines{MajorityLost,ReleasedInstallPage,UpChecksFirst,UpUpgradesARelease,UpOnAPreparedMachine})
   # These work long in one goroutine, count allocations, or need a process of their own under the race detector.
   not_for_race=('TestEveryByteOf.*' TestStoreIsWhatWasStored TestStoreOnAFullDisk TestOutsizedFileIsRefusedCheaply "$simulations")

@@ -8,11 +8,13 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 func withSlots(n int64) func(*fsm.Source) { return func(s *fsm.Source) { s.MaxConcurrency = n } }
 
 func TestRetryPassesBadEvents(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	for _, c := range []struct{ bad, status, once int }{
 		{1, 500, 500}, {8, 500, 500}, {100, 500, 500}, {8, 502, 502}, {8, 503, 503}, {8, 429, 429},
@@ -64,6 +66,7 @@ func (s *scene) deliveredInOrder(within time.Duration) {
 }
 
 func TestOrderOutlastsAnOutage(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	for _, status := range []int{502, 503, 504, 429, refuse, hang} {
 		for _, c := range []struct {
@@ -162,6 +165,7 @@ func TestOutageIsReportedOnce(t *testing.T) {
 }
 
 func TestRetriesSpareADestinationThatIsDown(t *testing.T) {
+	testcluster.Long(t)
 	t.Parallel()
 	for _, status := range []int{503, 429, refuse} {
 		play(t, fmt.Sprint(status), status, func(s *fsm.Source) { s.RetryDelaysMs = []int64{10_000, 600_000} }, func(t *testing.T, s *scene) {
