@@ -159,10 +159,12 @@ func TestCacheIsTheSameAfterARestore(t *testing.T) {
 		pick := rand.New(rand.NewPCG(seed, 7)).IntN
 		plan := []Plan{{MaxEvents: 15}, {MaxEventBytes: 25_000}, {MaxStoredBytes: 25_000}}[seed%3]
 		steady, restored := lateJournal(t, plan), lateJournal(t, plan)
-		for step := range 400 {
+		for step := range 550 {
 			cmd := cacheCommand(steady, pick)
 			if step == 100 {
 				cmd = toLevel7
+			} else if step == 400 {
+				cmd = toLevel8
 			} else if !steady.m.directory.HasLevel(RequiredLevel(cmd)) {
 				continue
 			}
@@ -198,6 +200,9 @@ func cacheCommand(j *journal, pick func(int) int) Command {
 	cmd := level6EventCommand(j, pick)
 	if c, ok := cmd.(AcceptEvent); ok {
 		c.Payload = make([]byte, 1+pick(1_500))
+		if j.m.directory.HasLevel(Level8) {
+			c.APIVersion = []string{"", "old", "new"}[pick(3)]
+		}
 		return c
 	}
 	return cmd

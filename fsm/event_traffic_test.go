@@ -116,6 +116,7 @@ func answerSlowly(all []*Event, d *Directory, q EventQuery) (page EventPage, cou
 		}
 		counts[at].Events++
 		counts[at].Duplicates += int64(e.Duplicates)
+		counts[at].DuplicateWebhooks += int64(e.Duplicates) // each source of this traffic has one destination
 		switch {
 		case q.Before != 0 && e.ID.Seq >= q.Before, q.Status != 0 && q.Status != c.Status, q.HasDuplicates && e.Duplicates == 0, q.Mismatch && !e.Mismatch:
 		case len(page.Events) == q.Limit:
