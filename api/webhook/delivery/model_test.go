@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -225,18 +226,18 @@ func TestNewestBadEventHidesNoOther(t *testing.T) {
 func TestFailureAfterAnOutageKeepsTheOrder(t *testing.T) {
 	t.Parallel()
 	play(t, "502", 502, nil, func(_ *testing.T, s *scene) {
+		var afterOutage atomic.Int32
+		s.watch = func(_, _ string) func() {
+			if !s.down.Load() && afterOutage.Add(1) == 3 {
+				s.once.Store(http.StatusBadGateway)
+			}
+			return func() {}
+		}
 		s.down.Store(true)
 		s.orderKey = 1
 		s.send(12, "good", "a")
 		time.Sleep(123 * time.Second) // the successors are tried meanwhile
 		s.down.Store(false)
-		requests := 0
-		s.watch = func(_, _ string) func() {
-			if requests++; requests == 3 {
-				s.once.Store(http.StatusBadGateway)
-			}
-			return func() {}
-		}
 		s.deliveredInOrder(breakerCooldown + time.Second)
 	})
 }
