@@ -72,7 +72,11 @@ func (d *destination) startProbe(c choice, nowMs int64, now time.Time) {
 		d.otherType = c.event.RawType
 	} else {
 		r.first = c.event
-		r.secondAt = now.Add(cooldown / firstPausePart)
+		// After a hung request both probes start at once. A lucky first probe would leave good events behind those that hang.
+		hangsAfter := cooldown / firstPausePart
+		if b.lastFailure.StatusCode != 0 || b.lastFailure.LatencyMs < hangsAfter.Milliseconds() {
+			r.secondAt = now.Add(hangsAfter)
+		}
 		b.round = r
 		if d.dateMs(nowMs) >= b.probeUpAtMs+recentlyMs {
 			b.pause = min(2*b.pause, cooldown)
