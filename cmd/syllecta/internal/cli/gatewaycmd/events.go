@@ -163,6 +163,7 @@ func listEvents(ctx context.Context, c *client.Client, query types.EventQuery, l
 		}
 		if page.Counts != nil {
 			all.Counts = page.Counts
+			all.HistorySince = page.HistorySince
 		}
 		all.Events, all.Note = append(all.Events, page.Events...), page.Note
 		all.NextCursor, query.Cursor = page.NextCursor, page.NextCursor

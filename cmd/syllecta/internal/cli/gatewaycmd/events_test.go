@@ -27,7 +27,7 @@ var (
 
 const (
 	eventCounts = `"counts":{"github":{"queued":1,"processed":0,"delivery_failed":0,"held":0,"ignored":0,"cached":0},` +
-		`"stripe":{"queued":0,"processed":0,"delivery_failed":1,"held":0,"ignored":0,"cached":3}}`
+		`"stripe":{"queued":0,"processed":0,"delivery_failed":1,"held":0,"ignored":0,"cached":3}},"historySince":"2026-11-01T00:00:00.000Z"`
 
 	eventTable = "EVENT  RECEIVED                  PROVIDER  SOURCE   TYPE            STATUS           ATTEMPTS  DUPLICATES  NEXT ATTEMPT\n" +
 		"evt_2  2026-11-29T12:00:02.000Z  stripe    default  payment.failed  delivery_failed  10        3\n" +
