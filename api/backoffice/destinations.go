@@ -74,7 +74,7 @@ func (s *openSource) offerLastWeek(ctx context.Context, v *visit) {
 // replay, and still has a page.
 func sayMatched(found *types.ReplayedEvents, err error) string {
 	switch {
-	case err != nil || found.Matched == 0 && !found.More:
+	case err != nil || (found.Matched == 0 && !found.More):
 		return ""
 	case found.Matched == 0:
 		return "any older events"

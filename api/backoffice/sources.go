@@ -268,7 +268,8 @@ func (v *visit) openSource(s *types.Source, providers *types.ProviderList) *open
 		o.NextAttempt = v.clock(next)
 	}
 	if until := s.Delivery.PausedUntil; !until.IsZero() {
-		o.PausedUntil, o.PauseCause = v.clock(until), sayPauseCause(s.Delivery.PausedBy)
+		o.PausedUntil = v.clock(until)
+		o.PauseCause = sayPauseCause(s.Delivery.PausedBy)
 	}
 	if r := s.Room; r != nil && (r.NearlyFull || r.Bytes < nearQuotaBytes || r.LastsSeconds != nil && *r.LastsSeconds < nearQuotaSeconds) {
 		o.RoomBytes = words.Size(r.Bytes)

@@ -15,7 +15,8 @@ const crashPatience = 5 * time.Minute
 func (d *destination) excuses(a attemptStart, out outcome) bool {
 	e, directory := out.event, d.term.outbox.Directory()
 	ordered := orderKey(e) != 0
-	if !out.failing() || ordered && !directory.HasLevel(fsm.Level7) {
+	cannotKeepTurn := ordered && !directory.HasLevel(fsm.Level7)
+	if !out.failing() || cannotKeepTurn {
 		return false
 	}
 	atMs := out.report.Attempt.StartedAtMs
@@ -45,8 +46,10 @@ func (b *breaker) blames(e *fsm.Event) bool {
 	if last.StartedAtMs < b.oldestUpAtMs {
 		return false // that failure was part of an outage, which has ended
 	}
+	upAfterLast := b.upAtMs >= last.StartedAtMs+last.LatencyMs
 	// The queue has only the last attempt. A success during that attempt came after the failure before it.
-	return b.upAtMs >= last.StartedAtMs+last.LatencyMs || e.Attempts > 1 && b.upAtMs > last.StartedAtMs
+	upAfterEarlier := e.Attempts > 1 && b.upAtMs > last.StartedAtMs
+	return upAfterLast || upAfterEarlier
 }
 
 // patience returns for how long an ordered event keeps its turn in an outage with such failures.
