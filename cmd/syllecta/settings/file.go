@@ -1,73 +1,29 @@
 package settings
 
 import (
-	"bytes"
-	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/pelletier/go-toml/v2"
-
 	"github.com/syllecta/syllecta/api/spelling"
-	"github.com/syllecta/syllecta/internal/input"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/tomlfile"
 )
-
-// maxMarks bounds the keys, list elements and levels of nesting in a file, by the marks that introduce them. A file with every
-// setting and full lists has about 600. The TOML library has no limits: it recurses for each level, and compares each key with all
-// earlier ones.
-const maxMarks = 4_096
-
-const marks = "=,.[{"
-
-// markOrText matches a mark, or a comment or string, in which marks do not count. A string that is not closed is the parser's to refuse.
-var markOrText = regexp.MustCompile(`[` + marks + `]|#.*|"""(?s:\\.?|[^\\])*?(?:"{3,5}|\z)|'''(?s:.)*?(?:'{3,5}|\z)|"(?:\\.|[^"\\\n])*"?|'[^'\n]*'?`)
-
-// checkMarks refuses a text with more than maxMarks.
-func checkMarks(text []byte) error {
-	for at, count := 0, 0; ; {
-		found := markOrText.FindIndex(text[at:])
-		if found == nil {
-			return nil
-		}
-		if strings.IndexByte(marks, text[at+found[0]]) >= 0 {
-			count++
-		}
-		if at += found[1]; count > maxMarks {
-			return fmt.Errorf("line %d: over %d keys, list elements and levels of nesting is more than settings need; is this the right file?",
-				1+bytes.Count(text[:at], []byte("\n")), maxMarks)
-		}
-	}
-}
 
 // maxKeyBytes is far longer than the name of any setting. An error shows no more of a key.
 const maxKeyBytes = 200
 
-const maxConfigBytes = 16 << 20
-
-// noBreakAssignment is a key and = with no-break spaces, which come along from web pages and which TOML does not know.
-var noBreakAssignment = regexp.MustCompile(`(?m)^(\w+)(?:\p{Zs}*\x{a0}\p{Zs}*=\p{Zs}*|\p{Zs}*=\p{Zs}*\x{a0}\p{Zs}*)`)
-
-// readFile returns the values of a configuration file by their keys. No setting is nested, so a table becomes its first key, such
-// as http.addr, which Load refuses.
+// readFile returns the values of a configuration file by their keys.
 func readFile(path string) (map[string]any, error) {
-	text, err := input.ReadFile(path, maxConfigBytes)
+	file, err := tomlfile.ReadSettings(path)
 	if err != nil {
 		return nil, err
 	}
-	if err := input.CheckUTF8(text); err != nil {
-		return nil, err
-	}
-	text = noBreakAssignment.ReplaceAll(text, []byte("$1 = "))
-	if err := checkMarks(text); err != nil {
-		return nil, err
-	}
-	var parsed map[string]any
-	if err := toml.Unmarshal(text, &parsed); err != nil {
-		return nil, err
-	}
+	return flatten(file.Values), nil
+}
+
+// flatten replaces a table by its first key, such as http.addr. No setting is nested, so that key is then refused.
+func flatten(parsed map[string]any) map[string]any {
 	flat := make(map[string]any, len(parsed))
 	for key, value := range parsed {
 		for table, _ := value.(map[string]any); len(table) > 0; table, _ = value.(map[string]any) {
@@ -78,7 +34,7 @@ func readFile(path string) (map[string]any, error) {
 		}
 		flat[key[:min(len(key), maxKeyBytes)]] = value
 	}
-	return flat, nil
+	return flat
 }
 
 // valueText returns a value of the file as the text that its flag takes.
@@ -106,14 +62,4 @@ func refuseUnknown(keys []string, configFile string) error {
 		}
 	}
 	return nil
-}
-
-// tomlError adds the position to a syntax error of the configuration file.
-func tomlError(err error) error {
-	var syntax *toml.DecodeError
-	if !errors.As(err, &syntax) {
-		return err
-	}
-	line, column := syntax.Position() // the column counts from the end of the indentation
-	return fmt.Errorf(`line %d, column %d: %w; write name = "value", with straight quotes`, line, column, err)
 }

@@ -140,7 +140,7 @@ func (m machine) load(flags *pflag.FlagSet, environ []string, configFile string)
 	if configFile != "" {
 		inFile, err := readFile(configFile)
 		if err != nil {
-			return Node{}, fmt.Errorf("cannot read the configuration file %s: %w", configFile, tomlError(err))
+			return Node{}, fmt.Errorf("cannot read the configuration file %s: %w", configFile, err)
 		}
 		if err := refuseUnknown(slices.Sorted(maps.Keys(inFile)), configFile); err != nil {
 			return Node{}, err

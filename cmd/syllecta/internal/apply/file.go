@@ -9,9 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pelletier/go-toml/v2"
-
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/tomlfile"
 )
 
 // MaxFileBytes bounds the text of a file.
@@ -65,20 +64,13 @@ var layout = []tableList{
 // Parse reads the text of a file, and the secrets that it names. The file keeps its faults.
 func Parse(text []byte, secrets Secrets) *File {
 	f := &File{secrets: secrets}
-	if line := lineOfExcess(text); line > 0 {
-		f.faults = Faults{{line, "there are too many keys up to here; split the file"}}
+	document, err := tomlfile.Parse(text, checkKeys)
+	if err != nil {
+		f.faults = faultsOf(err)
 		return f
 	}
-	var top map[string]any
-	if err := toml.Unmarshal(text, &top); err != nil {
-		line := 1
-		if at, ok := errors.AsType[*toml.DecodeError](err); ok {
-			line, _ = at.Position()
-		}
-		f.faults = Faults{{line, "this is not TOML: " + clip(strings.TrimPrefix(err.Error(), "toml: "))}}
-		return f
-	}
-	f.lines = linesOf(text)
+	top := maps.Clone(document.Values)
+	f.lines = linesOf(document.Strict)
 	if len(top) == 0 { // a pipe or a mount has gone wrong
 		f.fault("", "the file is empty; it needs [[plans]] or [[tenants]]")
 	}
@@ -87,6 +79,24 @@ func Parse(text []byte, secrets Secrets) *File {
 		f.unknown("", name, []string{"plans", "tenants"})
 	}
 	return f
+}
+
+func checkKeys(text []byte) error {
+	if line := lineOfExcess(text); line > 0 {
+		return Faults{{line, "there are too many keys up to here; split the file"}}
+	}
+	return nil
+}
+
+// faultsOf returns the fault of a text that could not be read as TOML.
+func faultsOf(err error) Faults {
+	if faults, ok := errors.AsType[Faults](err); ok {
+		return faults
+	}
+	if syntax, ok := errors.AsType[*tomlfile.SyntaxError](err); ok {
+		return Faults{{syntax.Line, "this is not TOML: " + clip(syntax.Reason)}}
+	}
+	return Faults{{1, "this is not TOML: " + err.Error()}}
 }
 
 // readLists reads the lists that a table has, and takes them out of it.

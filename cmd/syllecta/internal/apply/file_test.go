@@ -25,6 +25,8 @@ func TestFaults(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
 		{"# nothing", "line 1: the file is empty"},
 		{shop + "name = Shop", "line 3: this is not TOML"},
+		{shop + "name\u00a0=\u00a07", "line 3: name must be a string"},
+		{shop + "name = “Shop”", "line 3: this is not TOML: the character U+201C '“'"},
 		{shop + "slug = 'b'", "line 3: this is not TOML"},
 		{"\n[[tenant]]\nslug = 'a'", `line 2: "tenant" is not a field here; did you mean tenants?`},
 		{"\n[tenants]\nslug = 'a'", "line 2: tenants must be a list of tables: begin each with [[tenants]]"},

@@ -1,7 +1,6 @@
 package deploycmd
 
 import (
-	"bytes"
 	"crypto/subtle"
 	"crypto/x509"
 	"errors"
@@ -23,9 +22,9 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/deploycmd/internal/machine"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/deploycmd/internal/rollout"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/service"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/tomlfile"
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
 	"github.com/syllecta/syllecta/internal/durable"
-	"github.com/syllecta/syllecta/internal/input"
 	"github.com/syllecta/syllecta/internal/secretfile"
 )
 
@@ -151,7 +150,7 @@ func checkIDs(hosts []*rollout.Host) error {
 func (d *clusterDir) readShared() error {
 	path := d.Path(machine.Settings)
 	d.clusterName = cluster.DefaultClusterName
-	if text, err := input.ReadFile(path, secretfile.MaxBytes); !errors.Is(err, fs.ErrNotExist) {
+	if file, err := tomlfile.ReadSettings(path); !errors.Is(err, fs.ErrNotExist) {
 		if err != nil {
 			return fmt.Errorf("reading %s: %w", path, err)
 		}
@@ -159,9 +158,7 @@ func (d *clusterDir) readShared() error {
 		if err != nil {
 			return err
 		}
-		if err := toml.Unmarshal(bytes.ReplaceAll(text, []byte("\u00a0"), []byte(" ")), &d.shared); err != nil { // as Load, it takes no-break spaces
-			return fmt.Errorf("reading %s: %w", path, err)
-		}
+		d.shared = file.Values
 		d.clusterName = n.Cluster.ClusterName
 	}
 	for _, key := range append(slices.Sorted(maps.Keys(machine.NewSettings(""))), "node_id", "join", "bootstrap", "bootstrap_expect") {

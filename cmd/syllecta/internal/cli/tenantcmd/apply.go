@@ -85,7 +85,7 @@ func readSetup(t *cli.Terminal, name string) (*apply.File, error) {
 	if err != nil {
 		return nil, cli.UsageErrorf("%s: %w", name, err)
 	}
-	return apply.Parse(input.Lines(text), secrets), nil
+	return apply.Parse(text, secrets), nil
 }
 
 // printFaults writes each fault as compilers do, so that editors find its line.

@@ -7,10 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 
 	"github.com/pelletier/go-toml/v2"
@@ -19,8 +19,8 @@ import (
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/server"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/service"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/tomlfile"
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
-	"github.com/syllecta/syllecta/internal/input"
 	"github.com/syllecta/syllecta/internal/secretfile"
 )
 
@@ -116,19 +116,17 @@ func supersedes(offeredFile, presentFile string, cas []*x509.Certificate) bool {
 	return err != nil || service.SignedBy(present[0], cas) && !present[0].NotBefore.After(offered[0].NotBefore) // Check reports err
 }
 
-// settingKey matches the key of a line in a settings file.
-var settingKey = regexp.MustCompile(`(?m)^[\t\p{Zs}]*["']?(\w+)["']?[\t\p{Zs}]*=`)
-
 // loadSettings returns the new text of the service's settings file, or nil if the node was set up before. A new node gets those settings
 // of the bundle that its file lacks.
 func (p *plan) loadSettings(svc *service.Service, offered []byte, scratchFile string) (text []byte, err error) {
-	var values map[string]any
 	if _, err := settings.Load(new(pflag.FlagSet), []string{"SYLLECTA_DATA_DIR=."}, scratchFile); err != nil {
 		return nil, err
 	}
-	if err := toml.Unmarshal(offered, &values); err != nil {
+	bundled, err := tomlfile.ParseSettings(offered)
+	if err != nil {
 		return nil, fmt.Errorf("the bundle's settings: %w", err)
 	}
+	values := maps.Clone(bundled.Values)
 	founder := values["bootstrap_expect"] != nil
 	if p.node, err = presentSettings(svc); err != nil {
 		return nil, err
@@ -146,11 +144,14 @@ func (p *plan) loadSettings(svc *service.Service, offered []byte, scratchFile st
 		return nil, err
 	}
 
-	if text, err = input.ReadFile(svc.ConfigFile, secretfile.MaxBytes); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	switch own, err := tomlfile.ReadSettings(svc.ConfigFile); {
+	case err == nil:
+		text = own.Text()
+		for key := range own.Values {
+			delete(values, key)
+		}
+	case !errors.Is(err, fs.ErrNotExist):
 		return nil, fmt.Errorf("reading %s: %w", svc.ConfigFile, err)
-	}
-	for _, m := range settingKey.FindAllSubmatch(text, -1) {
-		delete(values, string(m[1]))
 	}
 	for name, listens := range map[string]string{"http": p.node.HTTPAddr, "raft": p.node.Cluster.RaftAddr, "gossip": p.node.Cluster.GossipAddr} {
 		if advertised, ok := values[name+"_advertise"].(string); ok && values[name+"_addr"] == nil { // the machine has chosen its own port
@@ -164,7 +165,7 @@ func (p *plan) loadSettings(svc *service.Service, offered []byte, scratchFile st
 	if err != nil {
 		return nil, fmt.Errorf("the bundle's settings: %w", err)
 	}
-	text = slices.Concat(text, []byte("\n# `syllecta install` has added these settings. It will not change this file again.\n"), added)
+	text = slices.Concat(text, []byte("\n# `syllecta install` has added these settings.\n"), added)
 	if err := os.WriteFile(scratchFile, text, 0o600); err != nil {
 		return nil, fmt.Errorf("unpacking the bundle: %w", err)
 	}
