@@ -86,6 +86,9 @@ func (n *Node) checkMembership() Check {
 	if c.Detail == "" {
 		c.Detail = "this node is not in the cluster's configuration yet"
 	}
+	if !n.membership.belongs() && n.cfg.BootstrapExpect == 0 {
+		c.Detail += "; " + n.cfg.DataDir + " has no cluster's data, so check that its disk is mounted"
+	}
 	c.Detail = oneLine(c.Detail)
 	return c
 }

@@ -111,7 +111,7 @@ var allowedImports = map[string][]string{
 	"cmd/syllecta/internal/cli/backupcmd":  {"api/client", "api/envelope", "api/types", "cluster", "cmd/syllecta/internal/backupfile", "cmd/syllecta/internal/bucket", "cmd/syllecta/internal/cli", "cmd/syllecta/internal/cli/clustercmd", "cmd/syllecta/internal/cli/tenantcmd", "fsm", "internal/durable", "snapshot"},
 	"cmd/syllecta/internal/cli/clitest":    {"api/client", "cmd/syllecta/internal/cli", "internal/secretfile", "test/testcluster"},
 	"cmd/syllecta/internal/cli/clustercmd": {"api/client", "api/types", "cmd/syllecta/internal/cli"},
-	"cmd/syllecta/internal/cli/deploycmd":  {"api/client", "api/envelope", "api/types", "cluster", "cmd/syllecta/internal/cli", "cmd/syllecta/internal/cli/deploycmd/internal/machine", "cmd/syllecta/internal/cli/deploycmd/internal/rollout", "cmd/syllecta/internal/service", "cmd/syllecta/internal/tomlfile", "cmd/syllecta/settings", "internal/durable", "internal/secretfile"},
+	"cmd/syllecta/internal/cli/deploycmd":  {"api/client", "api/envelope", "api/types", "cluster", "cmd/syllecta/internal/cli", "cmd/syllecta/internal/cli/deploycmd/internal/clusterfile", "cmd/syllecta/internal/cli/deploycmd/internal/machine", "cmd/syllecta/internal/cli/deploycmd/internal/rollout", "cmd/syllecta/internal/service", "cmd/syllecta/internal/tomlfile", "cmd/syllecta/settings", "internal/durable", "internal/secretfile"},
 	"cmd/syllecta/internal/cli/gatewaycmd": {"api/client", "api/types", "api/webhook", "cmd/syllecta/internal/cli", "fsm", "internal/deliverydefaults"},
 	"cmd/syllecta/internal/cli/nodecmd":    {"cluster", "cmd/syllecta/dev", "cmd/syllecta/internal/cli", "cmd/syllecta/internal/owner", "cmd/syllecta/internal/server", "cmd/syllecta/internal/service", "cmd/syllecta/settings"},
 	"cmd/syllecta/internal/cli/recordcmd":  {"api/client", "api/types", "cmd/syllecta/bench", "cmd/syllecta/internal/cli", "cmd/syllecta/internal/hangup", "cmd/syllecta/internal/once", "cmd/syllecta/internal/proxy", "fsm", "internal/secretfile"},
@@ -120,9 +120,10 @@ var allowedImports = map[string][]string{
 	"cmd/syllecta/internal/tomlfile":       {},
 	"cmd/syllecta/internal/service":        {"cluster", "cmd/syllecta/internal/cli", "cmd/syllecta/settings"},
 
-	"cmd/syllecta/internal/cli/deploycmd/internal/machine": {"cluster", "cmd/syllecta/internal/server", "cmd/syllecta/internal/service", "cmd/syllecta/internal/tomlfile", "cmd/syllecta/settings", "internal/durable", "internal/secretfile"},
-	"cmd/syllecta/internal/cli/deploycmd/internal/rollout": {"api/client", "api/types", "cmd/syllecta/internal/cli", "cmd/syllecta/internal/cli/deploycmd/internal/machine", "internal/durable", "internal/secretfile"},
-	"internal/deliverydefaults":                            {},
+	"cmd/syllecta/internal/cli/deploycmd/internal/machine":     {"cluster", "cmd/syllecta/internal/server", "cmd/syllecta/internal/service", "cmd/syllecta/internal/tomlfile", "cmd/syllecta/settings", "fsm", "internal/durable", "internal/secretfile"},
+	"cmd/syllecta/internal/cli/deploycmd/internal/clusterfile": {"cmd/syllecta/internal/cli", "cmd/syllecta/internal/cli/deploycmd/internal/machine", "cmd/syllecta/internal/tomlfile", "cmd/syllecta/settings"},
+	"cmd/syllecta/internal/cli/deploycmd/internal/rollout":     {"api/client", "api/envelope", "api/types", "cluster", "cmd/syllecta/internal/cli", "cmd/syllecta/internal/cli/deploycmd/internal/clusterfile", "cmd/syllecta/internal/cli/deploycmd/internal/machine", "cmd/syllecta/internal/service", "cmd/syllecta/internal/tomlfile", "cmd/syllecta/settings", "fsm", "internal/durable", "internal/secretfile"},
+	"internal/deliverydefaults":                                {},
 }
 
 type goPackage struct {

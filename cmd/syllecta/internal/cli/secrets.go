@@ -30,6 +30,11 @@ func ReadSecret(what, path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	return CheckSecret(what, path, content)
+}
+
+// CheckSecret returns the secret in the content of a file.
+func CheckSecret(what, path string, content []byte) (string, error) {
 	secret := input.Trim(string(content))
 	if len(secret) < minAdminTokenBytes || len(secret) > maxAdminTokenBytes {
 		return "", UsageErrorf("%s file %s: it has %d bytes; it must have %d to %d",

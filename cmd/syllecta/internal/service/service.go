@@ -3,6 +3,7 @@
 package service
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -28,9 +29,13 @@ import (
 // The places of the packaged service.
 const (
 	ConfigFile    = "/etc/syllecta/syllecta.toml"
-	variablesFile = "/etc/default/syllecta"
+	VariablesFile = "/etc/default/syllecta"
 	unit          = "syllecta.service"
 )
+
+// Properties are those that `systemctl show` must print for [Describe].
+const Properties = "LoadState,ActiveState,MainPID,Result,UnitFileState,StatusText,User,Group,SupplementaryGroups," +
+	"Environment,EnvironmentFiles,ExecStart,ProtectHome,PrivateTmp,BindPaths,BindReadOnlyPaths"
 
 // systemctlTimeout is longer than the unit's TimeoutStopSec.
 const systemctlTimeout = time.Minute
@@ -48,6 +53,9 @@ type Service struct {
 	Reloads    bool     // this process is the service's own ExecReload
 	Runs       bool     // has a process now
 	Failed     bool     // its last process has failed
+
+	// VariableFiles are the files from which Environ has variables, whether or not they exist.
+	VariableFiles []string
 
 	user   string
 	groups []string
@@ -70,21 +78,26 @@ func Find(ctx context.Context) (*Service, error) {
 	if _, err := os.Stat("/run/systemd/system"); err != nil {
 		return nil, ErrNone
 	}
-	shown, err := Systemctl(ctx, "show", "--property=LoadState,ActiveState,MainPID,Result,UnitFileState,StatusText,User,Group,SupplementaryGroups,"+
-		"Environment,EnvironmentFiles,ExecStart,ProtectHome,PrivateTmp,BindPaths,BindReadOnlyPaths")
+	shown, err := Systemctl(ctx, "show", "--property="+Properties)
 	if err != nil {
 		return nil, err
 	}
 	return parse(shown)
 }
 
+// ReadFile reads a file of the machine that has the service.
+type ReadFile func(path string) ([]byte, error)
+
 // Packaged returns the service that the package would install.
-func Packaged() (*Service, error) {
+func Packaged() (*Service, error) { return PackagedOn(os.ReadFile) }
+
+// PackagedOn is [Packaged] for another machine.
+func PackagedOn(read ReadFile) (*Service, error) {
 	s := &Service{Environ: []string{"SYLLECTA_SYSTEMD=1"}, State: "inactive", user: "syllecta"}
-	if _, err := os.Stat(ConfigFile); err == nil {
+	if _, err := read(ConfigFile); !errors.Is(err, fs.ErrNotExist) {
 		s.ConfigFile = ConfigFile
 	}
-	return s, s.readVariables(variablesFile)
+	return s, s.readVariables(VariablesFile, read)
 }
 
 var (
@@ -94,8 +107,10 @@ var (
 	arguments  = regexp.MustCompile(`argv\[\]=(.*?) ; `)
 )
 
-// parse reads the output of systemctl show.
-func parse(shown string) (*Service, error) {
+func parse(shown string) (*Service, error) { return Describe(shown, os.ReadFile) }
+
+// Describe returns a service from the output of `systemctl show`, which may be that of another machine.
+func Describe(shown string, read ReadFile) (*Service, error) {
 	property := map[string]string{}
 	var files []string
 	for _, m := range assignment.FindAllStringSubmatch(shown, -1) {
@@ -106,7 +121,7 @@ func parse(shown string) (*Service, error) {
 	}
 	command := arguments.FindStringSubmatch(property["ExecStart"])
 	if property["LoadState"] == "masked" { // as an operator does to keep a node stopped; systemd then knows nothing of the unit
-		return Packaged()
+		return PackagedOn(read)
 	}
 	if command == nil {
 		return nil, ErrNone
@@ -130,15 +145,16 @@ func parse(shown string) (*Service, error) {
 		s.Environ = append(s.Environ, variable)
 	}
 	for _, file := range files {
-		if err := s.readVariables(file); err != nil {
+		if err := s.readVariables(file, read); err != nil {
 			return nil, err
 		}
 	}
-	return s, s.readFlags(strings.Fields(os.Expand(command[1], s.variable)))
+	return s, s.readFlags(strings.Fields(os.Expand(command[1], s.Variable)))
 }
 
-func (s *Service) readVariables(file string) error {
-	text, err := os.ReadFile(file)
+func (s *Service) readVariables(file string, read ReadFile) error {
+	s.VariableFiles = append(s.VariableFiles, file)
+	text, err := read(file)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) && !s.Reloads { // systemd has given a reload these variables
 		return fmt.Errorf("reading the variables of the service: %w", err)
 	}
@@ -148,7 +164,26 @@ func (s *Service) readVariables(file string) error {
 	return nil
 }
 
-func (s *Service) variable(name string) string {
+// WithoutVariables returns the text of a file of variables without the assignments to some of them.
+func WithoutVariables(text []byte, names []string) []byte {
+	var kept []byte
+	dropping := false
+	continued := false // the line before has ended with a backslash
+	for line := range bytes.Lines(text) {
+		if !continued {
+			m := assignment.FindSubmatch(line)
+			dropping = m != nil && slices.Contains(names, string(m[1]))
+		}
+		continued = bytes.HasSuffix(line, []byte("\\\n"))
+		if !dropping {
+			kept = append(kept, line...)
+		}
+	}
+	return kept
+}
+
+// Variable returns a variable of the service's environment, or "".
+func (s *Service) Variable(name string) string {
 	for _, variable := range slices.Backward(s.Environ) {
 		if value, ok := strings.CutPrefix(variable, name+"="); ok {
 			return value

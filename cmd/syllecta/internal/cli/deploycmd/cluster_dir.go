@@ -1,6 +1,7 @@
 package deploycmd
 
 import (
+	"cmp"
 	"crypto/subtle"
 	"crypto/x509"
 	"errors"
@@ -17,29 +18,45 @@ import (
 	"github.com/pelletier/go-toml/v2"
 	"github.com/spf13/pflag"
 
+	"github.com/syllecta/syllecta/api/envelope"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/deploycmd/internal/clusterfile"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/deploycmd/internal/machine"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/deploycmd/internal/rollout"
-	"github.com/syllecta/syllecta/cmd/syllecta/internal/service"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/tomlfile"
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
 	"github.com/syllecta/syllecta/internal/durable"
+	"github.com/syllecta/syllecta/internal/input"
 	"github.com/syllecta/syllecta/internal/secretfile"
 )
+
+// defaultDir is the usual name of the operator's directory.
+const defaultDir = "tls"
 
 // clusterDir is the directory of `tls init`, as the source of bundles. It implements [rollout.Directory].
 type clusterDir struct {
 	tlsOptions
-	renew bool
 
-	ca     *issuer
-	shared map[string]any // the operator's settings for all new nodes
-	issued []string       // the nodes that this run has given certificates
+	shared map[string]any  // the operator's settings for all new nodes
+	issued map[string]bool // the certificates that this run has signed, by file name
 	lock   *os.File
 }
 
 func (d *clusterDir) Path(name string) string { return filepath.Join(d.dir, name) }
+
+// filePath returns the path of the cluster's file. Directories with other names than tls may lie side by side, so each has its own file.
+func (d *clusterDir) filePath() (string, error) {
+	absolute, err := filepath.Abs(d.dir)
+	if err != nil {
+		return "", err
+	}
+	name := clusterfile.Name
+	if base := filepath.Base(absolute); base != defaultDir {
+		name = base + "." + name
+	}
+	return filepath.Join(d.dir, "..", name), nil
+}
 
 // certificate returns the first certificate of a file, or nil if that is missing or damaged.
 func (d *clusterDir) certificate(name string) *x509.Certificate {
@@ -49,11 +66,9 @@ func (d *clusterDir) certificate(name string) *x509.Certificate {
 	return nil
 }
 
-func (d *clusterDir) CA() []byte {
-	if ca := d.certificate(caCertFile); ca != nil {
-		return ca.Raw
-	}
-	return nil
+func (d *clusterDir) CAs() []*x509.Certificate {
+	cas, _ := cluster.ReadCertificates(d.Path(caCertFile)) // Prepare reports a damaged file
+	return cas
 }
 
 func (d *clusterDir) Others(hosts []*rollout.Host) (ids []string) {
@@ -69,50 +84,81 @@ func (d *clusterDir) Others(hosts []*rollout.Host) (ids []string) {
 	return ids
 }
 
-func (d *clusterDir) Prepare(hosts []*rollout.Host, founding bool) (founders []string, err error) {
-	if err := errors.Join(checkIDs(hosts), d.readShared()); err != nil {
-		return nil, cli.UsageErrorf("%w", err)
+func (d *clusterDir) Prepare(founders []string, clusterName string) error {
+	if _, err := d.ForNewNodes(); err != nil {
+		return cli.UsageErrorf("%w", err)
 	}
-	if founding && len(hosts) > cluster.MaxBootstrapExpect {
-		return nil, cli.UsageErrorf("a new cluster has at most %d nodes; add the others afterwards", cluster.MaxBootstrapExpect)
+	d.clusterName = d.nameOfCluster(clusterName)
+	if err := d.Open(); err != nil {
+		return err
 	}
-	if err := d.open(); err != nil {
-		return nil, err
-	}
-	if founding {
-		for _, h := range hosts {
-			founders = append(founders, h.ID)
-		}
-		// A machine of an interrupted run has the number of founders in its settings.
-		earlier := d.founders()
-		if slices.ContainsFunc(hosts, func(h *rollout.Host) bool { return h.SetUp }) && len(earlier) > 1 {
-			if len(hosts) < len(earlier) {
-				return nil, cli.UsageErrorf("the machines were set up to create a cluster of %d nodes; name that many", len(earlier))
-			}
-			if !slices.ContainsFunc(earlier, func(id string) bool { return !slices.Contains(founders, id) }) {
-				founders = earlier
-			}
-			founders = founders[:len(earlier)]
-		}
-		if err := d.put(rollout.FoundersFile, []byte(strings.Join(founders, "\n")+"\n")); err != nil {
-			return nil, err
+	if len(founders) > 0 {
+		if err := d.Put(rollout.FoundersFile, []byte(strings.Join(founders, "\n")+"\n")); err != nil {
+			return err
 		}
 	}
-	out, isNew := &newFiles{dir: d.dir}, false
-	if d.ca, isNew, err = d.authority(out, time.Now()); err == nil && isNew {
-		err = makeTokenAndKEK(out)
+	if err := d.complete(); err != nil {
+		if len(d.Founders()) > 0 && len(d.Others(nil)) == 0 {
+			return fmt.Errorf("%w; no node has a certificate yet, so you can also delete %s and start again", err, d.dir)
+		}
+		return err
 	}
-	if err != nil && len(d.founders()) > 0 && len(d.Others(nil)) == 0 {
-		err = fmt.Errorf("%w; no node has a certificate yet, so you can also delete %s and start again", err, d.dir)
-	}
-	if err != nil {
-		return nil, errors.Join(err, out.remove())
-	}
-	return founders, nil
+	return d.checkSecrets()
 }
 
-// open creates the directory, and keeps a second run out of it until close.
-func (d *clusterDir) open() (err error) {
+// nameOfCluster prefers the name in the directory's settings, then that of an existing CA, and then the suggested one.
+func (d *clusterDir) nameOfCluster(suggested string) string {
+	if name, given := d.shared["cluster_name"]; given {
+		return input.Value(fmt.Sprint(name))
+	}
+	if ca := d.certificate(caCertFile); ca != nil {
+		if name, isOurs := strings.CutSuffix(ca.Subject.CommonName, caName("")); isOurs {
+			return name
+		}
+	}
+	return cmp.Or(suggested, cluster.DefaultClusterName)
+}
+
+// complete gives a new directory its CA and secrets. An existing one needs ca.key only to sign.
+func (d *clusterDir) complete() error {
+	if len(d.CAs()) > 0 {
+		_, err := cluster.ReadGossipKeys(d.Path(gossipKeyFile))
+		return err
+	}
+	out := &newFiles{dir: d.dir}
+	_, isNew, err := d.authority(out, time.Now())
+	if err == nil && isNew {
+		err = makeTokenAndKEK(out)
+	}
+	if err != nil {
+		return errors.Join(err, out.remove())
+	}
+	return nil
+}
+
+// checkSecrets refuses secrets with which no node would start, before a bundle has them.
+func (d *clusterDir) checkSecrets() error {
+	kek, err := secretfile.ReadPublic(d.Path(kekFile))
+	if err == nil {
+		_, err = envelope.ParseKEKs(kek)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // Bundle reports a missing file
+		return cli.UsageErrorf("%s: %w; restore it from a node or from your safe copy", d.Path(kekFile), err)
+	}
+	token, err := secretfile.ReadPublic(d.Path(adminTokenFile))
+	if err == nil {
+		_, err = cli.CheckSecret("admin token", d.Path(adminTokenFile), token)
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+func (d *clusterDir) Open() (err error) {
+	if d.lock != nil {
+		return nil
+	}
 	if err := os.MkdirAll(d.dir, 0o700); err != nil {
 		return err
 	}
@@ -127,126 +173,93 @@ func (d *clusterDir) open() (err error) {
 
 func (d *clusterDir) close() { d.lock.Close() }
 
-// founders returns the nodes that create the cluster. A directory of `tls init` names none, because its cluster may exist.
-func (d *clusterDir) founders() []string {
+// Founders returns none for a directory of `tls init`, because its cluster may exist.
+func (d *clusterDir) Founders() []string {
 	ids, _ := os.ReadFile(d.Path(rollout.FoundersFile))
 	return strings.Fields(string(ids))
 }
 
-// checkIDs refuses ids whose files would replace each other, also on a file system that ignores case.
-func checkIDs(hosts []*rollout.Host) error {
-	taken := map[string]bool{"ca": true, "gossip": true}
-	for _, h := range hosts {
-		id := strings.ToLower(h.ID)
-		if !settings.IsName(id) || taken[id] || strings.HasSuffix(id, "-http") {
-			return fmt.Errorf("%q is taken, or cannot be a node's id; put another id before the machine, as in n1=%s", cli.Shorten(h.ID), h.Login)
-		}
-		taken[id] = true
-	}
-	return nil
-}
-
-// readShared reads the operator's settings, and finds the cluster's name.
-func (d *clusterDir) readShared() error {
+func (d *clusterDir) ForNewNodes() (settings.Values, error) {
 	path := d.Path(machine.Settings)
-	d.clusterName = cluster.DefaultClusterName
-	if file, err := tomlfile.ReadSettings(path); !errors.Is(err, fs.ErrNotExist) {
-		if err != nil {
-			return fmt.Errorf("reading %s: %w", path, err)
-		}
-		n, err := settings.Load(new(pflag.FlagSet), []string{"SYLLECTA_SYSTEMD=1", "SYLLECTA_ALLOW_PUBLIC_PLAINTEXT=true"}, path)
-		if err != nil {
-			return err
-		}
-		d.shared = file.Values
-		d.clusterName = n.Cluster.ClusterName
+	file, err := tomlfile.ReadSettings(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
 	}
-	for _, key := range append(slices.Sorted(maps.Keys(machine.NewSettings(""))), "node_id", "join", "bootstrap", "bootstrap_expect") {
-		if d.shared[key] != nil {
-			return fmt.Errorf("%s must not set %s, which each node gets from its bundle", path, key)
-		}
+	if err != nil {
+		return nil, fmt.Errorf("reading %s: %w", path, err)
 	}
-	if ca := d.certificate(caCertFile); ca != nil && d.shared["cluster_name"] == nil {
-		d.clusterName = strings.TrimSuffix(ca.Subject.CommonName, caName(""))
-	}
-	return nil
-}
-
-func (d *clusterDir) Bundle(h *rollout.Host, hosts []*rollout.Host, founders []string, followers string) ([]byte, error) {
-	own := tlsNode{id: h.ID}.ownFiles()
-	if err := d.issue(h, own); err != nil {
+	if _, err := settings.Load(new(pflag.FlagSet), []string{"SYLLECTA_SYSTEMD=1", "SYLLECTA_ALLOW_PUBLIC_PLAINTEXT=true"}, path); err != nil {
 		return nil, err
 	}
-	values := machine.NewSettings(h.Address)
-	maps.Copy(values, d.shared)
-	if d.clusterName != cluster.DefaultClusterName {
-		values["cluster_name"] = d.clusterName
+	for _, key := range append(slices.Sorted(maps.Keys(machine.SettingsAt("", nil))), clusterfile.Owned...) {
+		if file.Values[key] != nil {
+			return nil, fmt.Errorf("%s must not set %s, which each node gets from its bundle", path, key)
+		}
 	}
-	if followers != "" {
-		values["followers"] = followers
-	}
-	var join []string
-	for _, peer := range hosts {
-		join = append(join, peer.At.Raft)
-	}
-	if len(hosts) > 1 {
-		values["join"] = join
-	}
-	if slices.Contains(founders, h.ID) {
-		values["bootstrap_expect"] = len(founders)
-	}
+	d.shared = file.Values
+	return settings.ValuesOf(file.Values, path)
+}
+
+func (d *clusterDir) Bundle(o rollout.Order) ([]byte, error) {
+	values := d.settingsFor(o)
 	text, err := toml.Marshal(values)
 	if err != nil {
 		return nil, fmt.Errorf("writing the settings: %w", err)
 	}
-	b := machine.Bundle{machine.Settings: text}
-	for name, file := range map[string]string{
-		machine.CA: caCertFile, machine.GossipKey: gossipKeyFile, machine.AdminToken: adminTokenFile, machine.KEK: kekFile,
-		machine.NodeCert: own[0], machine.NodeKey: own[1], machine.HTTPCert: own[2], machine.HTTPKey: own[3],
-	} {
-		if b[name], err = secretfile.ReadPublic(d.Path(file)); err != nil {
-			return nil, fmt.Errorf("the bundle of %s: %w", h.ID, err)
+	if public, given := values["public_url"]; given && !o.Host.SetUp {
+		o.PublicURL = input.Value(fmt.Sprint(public))
+	}
+	b, err := d.certificatesFor(o)
+	if err != nil {
+		return nil, err
+	}
+	b[machine.Settings] = text
+	for _, name := range []string{machine.CA, machine.GossipKey, machine.AdminToken, machine.KEK} {
+		if b[name], err = secretfile.ReadPublic(d.Path(name)); err != nil {
+			return nil, fmt.Errorf("the bundle of %s: %w", o.Host.ID, err)
 		}
 	}
 	return b.Tar()
 }
 
-// issue writes a node's four files, unless they are usable and have all its names. A new certificate keeps the names of the old one.
-func (d *clusterDir) issue(h *rollout.Host, files []string) error {
-	names := append([]string{h.Address}, h.Names...)
-	expires, err := d.checkKept(d.ca, tlsNode{id: h.ID, addresses: names})
-	if err == nil && (!d.renew || slices.Contains(d.issued, h.ID)) {
-		if time.Now().After(expires) {
-			return fmt.Errorf("%s has expired; add --renew", d.Path(files[0]))
-		}
-		return nil
+// settingsFor returns the settings of a bundle. The command line wins over the directory's settings, and those over the cluster's file.
+func (d *clusterDir) settingsFor(o rollout.Order) map[string]any {
+	values := map[string]any{}
+	ofFile := o.Settings
+	if ofFile == nil {
+		ofFile = machine.SettingsAt(o.Host.Address, nil)
 	}
-	cas, _ := cluster.ReadCertificates(d.Path(caCertFile)) // Prepare has read that file
-	for i, file := range files {
-		cert := d.certificate(files[i-i%2]) // each key follows its certificate
-		if _, err := os.Lstat(d.Path(file)); err == nil && (cert == nil || !service.SignedBy(cert, cas)) {
-			return fmt.Errorf("%s is damaged or of another CA; move it away; a node keeps its own certificate of another CA", d.Path(file))
+	for key := range ofFile {
+		if !clusterfile.IsVariable(key) {
+			values[key] = ofFile.Typed(key)
 		}
 	}
-	d.issued = append(d.issued, h.ID)
-	if old := d.certificate(files[2]); old != nil {
-		names = append(names, machine.NamesOf(old)...)
-	} else {
-		names = withLocal(names)
+	if !o.OnlyFile {
+		maps.Copy(values, d.shared)
 	}
-	slices.Sort(names)
-	valid := validity{time.Now(), defaultCertDays}
-	raft, raftErr := d.ca.node(d.clusterName, h.ID, valid)
-	http, httpErr := d.ca.http(h.ID, slices.Compact(names), valid)
-	if err := errors.Join(raftErr, httpErr); err != nil {
-		return err
+	if d.clusterName != cluster.DefaultClusterName {
+		values["cluster_name"] = d.clusterName
 	}
-	return errors.Join(d.put(files[0], raft.cert), d.put(files[1], raft.key), d.put(files[2], http.cert), d.put(files[3], http.key))
+	if o.Followers != "" {
+		values["followers"] = o.Followers
+	}
+	founds := slices.Contains(o.Founders, o.Host.ID)
+	if founds {
+		values["bootstrap_expect"] = len(o.Founders)
+	}
+	var join []string
+	for _, peer := range o.Hosts {
+		join = append(join, peer.At.Raft)
+	}
+	if foundsAlone := founds && len(o.Founders) == 1; len(join) > 1 && !foundsAlone {
+		values["join"] = join
+	}
+	return values
 }
 
-// put writes a file, unless it has this content already.
-func (d *clusterDir) put(name string, content []byte) error {
-	if present, _ := os.ReadFile(d.Path(name)); subtle.ConstantTimeCompare(present, content) == 1 {
+// Put leaves a file alone that has this content already.
+func (d *clusterDir) Put(name string, content []byte) error {
+	if present, err := os.ReadFile(d.Path(name)); err == nil && subtle.ConstantTimeCompare(present, content) == 1 {
 		return nil
 	}
 	if err := durable.Replace(d.Path(name), func(f *os.File) error { _, err := f.Write(content); return err }); err != nil {

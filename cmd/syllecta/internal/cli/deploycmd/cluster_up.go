@@ -6,61 +6,94 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/deploycmd/internal/clusterfile"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/deploycmd/internal/machine"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/deploycmd/internal/rollout"
-	"github.com/syllecta/syllecta/cmd/syllecta/settings"
+	"github.com/syllecta/syllecta/internal/input"
 )
 
 const maxPackageBytes = 256 << 20
 
 // ClusterCommands returns the commands of this group that stand below `cluster`.
 func ClusterCommands(t *cli.Terminal) []*cobra.Command {
-	return []*cobra.Command{newClusterUp(t), newClusterBundle(t)}
+	return []*cobra.Command{newClusterUp(t), newClusterRotate(t), newClusterBundle(t)}
 }
 
 func newClusterUp(t *cli.Terminal) *cobra.Command {
 	var f bundleFlags
 	var packageFile string
+	r := &rollout.Rollout{Term: t, Dir: &f.dir}
 	cmd := &cobra.Command{
-		Use:   "up MACHINE …",
-		Short: "Make machines a cluster with TLS, add one, or upgrade them",
-		Long: `Make machines a cluster with TLS, through ssh. A MACHINE is [ID=][USER@]HOST. USER is root or may use sudo. HOST is the
-name or IP address under which clients and the other nodes reach the machine, and is also the default of the node's ID.
+		Use:   "up [MACHINE …]",
+		Short: "Make machines a cluster with TLS, change its settings or nodes, or upgrade it",
+		Long: `Make machines a cluster with TLS, through ssh. The command checks all machines before it changes one, and then does only
+what is missing, so you can repeat it after an interruption. It changes one serving node at a time, and stops at the
+first that does not become healthy.
 
-The command checks all machines before it changes one, and then does only what is missing. So run it again, with all
-machines, to go on after an interruption, to add a machine, to upgrade or to renew certificates. It changes one serving
-node at a time, and stops at the first that does not become healthy.
+Without machines, it applies the file cluster.toml beside --dir: it shows the differences, changes the nodes' settings,
+adds new nodes, and renews certificates that end within 90 days. A node that does not become healthy gets its old
+settings back. For a --dir that is not called tls, the file is DIR.cluster.toml.
 
-It never removes a member, deletes data, or changes a setting or a secret that a machine has. New nodes also get the
-settings in the file syllecta.toml of --dir, if there is one.`,
+With machines, it changes no setting of a running node, and writes cluster.toml if that is missing. A MACHINE is
+[ID=][USER@]HOST. USER is root or may use sudo. HOST is the name or IP address under which clients and the other nodes
+reach the machine, and is also the default of the node's ID. New nodes get the settings in cluster.toml, and those in
+the file syllecta.toml of --dir.
+
+Both forms refill a missing or stale --dir from the members. Only --remove and --replace remove a member.`,
 		Example: `  syllecta cluster up --package syllecta.deb admin@node1 admin@node2 admin@node3
   syllecta cluster up --package syllecta.deb n1=root@10.0.0.1 n2=root@10.0.0.2 n3=root@10.0.0.3
-  syllecta cluster up --renew admin@node1 admin@node2 admin@node3`,
-		Args: cobra.MinimumNArgs(1),
+  syllecta cluster up --dry-run
+  syllecta cluster up --replace node3`,
+		Args: cobra.ArbitraryArgs,
 	}
-	cmd.Flags().StringVar(&packageFile, "package", "", "Debian package `file` for the machines that lack it or have an older version")
+	flags := cmd.Flags()
+	flags.StringVar(&packageFile, "package", "", "Debian package `file` for the machines that lack it or have another version")
+	flags.BoolVar(&r.DryRun, "dry-run", false, "show the differences, and change nothing")
+	flags.BoolVar(&r.Overwrite, "overwrite", false, "apply cluster.toml although somebody else has changed a node, or has applied a newer file")
+	flags.BoolVar(&r.Bootstrap, "bootstrap", false, "create an empty cluster if no machine has data")
+	flags.StringSliceVar(&r.Remove, "remove", nil, "remove the node with this `id` for good, from the cluster and from cluster.toml")
+	flags.StringSliceVar(&r.Replace, "replace", nil,
+		"remove the node with this `id` for good, move its data aside, and let its machine join under a new id")
 	f.addTo(cmd)
 	cmd.RunE = cli.Verb(func(cmd *cobra.Command, args []string) (err error) {
-		r := &rollout.Rollout{Term: t, Dir: &f.dir, Followers: f.followers}
 		if r.Hosts, err = f.parse(cmd, args); err != nil {
 			return err
 		}
-		if cmd.Flags().Changed("package") {
+		if err := refuseFlagsOfTheOtherForm(cmd, len(r.Hosts) > 0); err != nil {
+			return err
+		}
+		if flags.Changed("package") {
 			if r.Package, err = readPackage(packageFile); err != nil {
 				return cli.UsageErrorf("--package: %w", err)
 			}
 		}
+		if r.FilePath, err = f.dir.filePath(); err != nil {
+			return err
+		}
+		r.Followers = f.followers
+		r.Renew = f.renew
 		defer f.dir.close()
 		return r.Run(cmd.Context())
 	})
 	return cmd
+}
+
+func refuseFlagsOfTheOtherForm(cmd *cobra.Command, namesMachines bool) error {
+	if !namesMachines && cmd.Flags().Changed("followers") {
+		return cli.UsageErrorf("--followers needs machines; otherwise set followers in %s", clusterfile.Name)
+	}
+	for _, name := range []string{"overwrite", "remove", "replace"} {
+		if namesMachines && cmd.Flags().Changed(name) {
+			return cli.UsageErrorf("--%s applies %s; leave out the machines", name, clusterfile.Name)
+		}
+	}
+	return nil
 }
 
 func readPackage(path string) ([]byte, error) {
@@ -104,53 +137,79 @@ first run create the cluster together, and later ones join it. A second run chan
 type bundleFlags struct {
 	dir       clusterDir
 	followers string
+	renew     bool
 }
 
 var (
 	followerModes = []string{"redirect", "forward"}
-	// connectionFlags are inherited from `cluster`. Here the arguments and the directory take their place.
+	// connectionFlags are inherited from `cluster`. Here the machines and the directory take their place.
 	connectionFlags = []string{"server", "ca-file", "admin-token-file"}
-	machinePattern  = regexp.MustCompile(`^(?:([^=@]+)=)?(\w[\w.@$\\+-]*@)?(?:\[([\w:.]+)\]|([^@]+))$`)
 )
 
 func (f *bundleFlags) addTo(cmd *cobra.Command) {
+	addDirFlag(cmd, &f.dir)
 	flags := cmd.Flags()
-	flags.StringVar(&f.dir.dir, "dir", "tls", "`directory` with the cluster's CA and secrets, as \"tls init\" writes it; the first run creates it")
 	flags.StringVar(&f.followers, "followers", "",
 		"`mode` of new nodes: redirect, or forward for clients that follow no redirects (default redirect; up keeps a cluster's mode)")
-	flags.BoolVar(&f.dir.renew, "renew", false, "replace the certificates of the nodes by new ones")
+	flags.BoolVar(&f.renew, "renew", false, "replace the certificates of the nodes by new ones")
 	cli.OfferChoices(cmd, "followers", followerModes)
+}
+
+// addDirFlag adds --dir, and hides connectionFlags.
+func addDirFlag(cmd *cobra.Command, d *clusterDir) {
+	flags := cmd.Flags()
+	flags.StringVar(&d.dir, "dir", defaultDir, "`directory` with the cluster's CA and secrets, as \"tls init\" writes it; the first run creates it")
 	for _, name := range connectionFlags {
 		flags.String(name, "", "does not apply to this command")
 		flags.Lookup(name).Hidden = true
 	}
 }
 
+func refuseConnectionFlags(cmd *cobra.Command) error {
+	if at := slices.IndexFunc(connectionFlags, cmd.Flags().Changed); at >= 0 {
+		return cli.UsageErrorf("--%s does not apply here: name the cluster's directory with --dir", connectionFlags[at])
+	}
+	return nil
+}
+
 // parse checks the flags, and returns the machines.
 func (f *bundleFlags) parse(cmd *cobra.Command, args []string) (hosts []*rollout.Host, err error) {
-	switch at := slices.IndexFunc(connectionFlags, cmd.Flags().Changed); {
-	case at >= 0:
-		return nil, cli.UsageErrorf("--%s does not apply here: name the machines, and the cluster's directory with --dir", connectionFlags[at])
+	if err := refuseConnectionFlags(cmd); err != nil {
+		return nil, err
+	}
+	machines := machinesIn(args)
+	switch {
 	case f.followers != "" && !slices.Contains(followerModes, f.followers):
 		return nil, cli.UsageErrorf("--followers: %q is not allowed; it must be redirect or forward", cli.Shorten(f.followers))
-	case len(args) > maxTLSNodes:
-		return nil, cli.UsageErrorf("%d machines are more than %d", len(args), maxTLSNodes)
-	case f.dir.renew && f.dir.CA() == nil:
+	case len(machines) == 0 && len(args) > 0: // an empty variable of a script must not apply the file
+		return nil, cli.UsageErrorf("the list of machines is empty")
+	case len(machines) > maxTLSNodes:
+		return nil, cli.UsageErrorf("%d machines are more than %d", len(machines), maxTLSNodes)
+	case f.renew && len(f.dir.CAs()) == 0:
 		return nil, cli.UsageErrorf("--renew: %s has no CA; name the cluster's directory with --dir", f.dir.dir)
 	}
-	for _, arg := range args {
-		m := machinePattern.FindStringSubmatch(arg)
-		if m == nil || !isHost(m[3]+m[4]) || m[1] != "" && !settings.IsName(m[1]) {
+	for _, text := range machines {
+		n, valid := clusterfile.ParseMachine(text)
+		if !valid {
 			return nil, cli.UsageErrorf("%q is not allowed; a machine is [ID=][USER@]HOST, such as admin@node1 or n1=admin@10.0.0.1; "+
-				"a port of ssh belongs in ~/.ssh/config", cli.Shorten(arg))
+				"a port of ssh belongs in ~/.ssh/config", cli.Shorten(text))
 		}
-		h := &rollout.Host{ID: m[1], Login: m[2] + m[3] + m[4], Address: m[3] + m[4]}
-		if slices.ContainsFunc(hosts, func(other *rollout.Host) bool { return strings.EqualFold(other.Address, h.Address) }) {
-			return nil, cli.UsageErrorf("%s is named twice", h.Address)
+		if slices.ContainsFunc(hosts, func(other *rollout.Host) bool { return strings.EqualFold(other.Address, n.Address) }) {
+			return nil, cli.UsageErrorf("%s is named twice", n.Address)
 		}
-		hosts = append(hosts, h)
+		hosts = append(hosts, &rollout.Host{ID: n.ID, Login: n.Login, Address: n.Address})
 	}
 	return hosts, nil
+}
+
+// machinesIn returns the words of the arguments. They may come from a file, with its line ends and its byte order mark.
+func machinesIn(args []string) (machines []string) {
+	for _, word := range strings.Fields(strings.Join(args, " ")) {
+		if word = input.Value(word); word != "" {
+			machines = append(machines, word)
+		}
+	}
+	return machines
 }
 
 // writtenBundle is what `cluster bundle` prints about a node.
@@ -168,11 +227,10 @@ func (f *bundleFlags) writeBundles(t *cli.Terminal, hosts []*rollout.Host) error
 	if others := d.Others(hosts); len(hosts) == 1 && len(others) > 0 {
 		return cli.UsageErrorf("name the other machines, too, so that the node finds them; %s has %s", d.dir, strings.Join(others, ", "))
 	}
-	_, missing := os.Lstat(d.Path(caCertFile))
-	if _, err := d.Prepare(hosts, missing != nil); err != nil {
+	if err := d.prepareForBundles(hosts); err != nil {
 		return err
 	}
-	founders := d.founders()
+	founders := d.Founders()
 	if len(founders) == 1 && len(hosts) > 1 {
 		founders = nil // a node that has created the cluster alone would do so again, and not join the others
 	}
@@ -185,9 +243,9 @@ func (f *bundleFlags) writeBundles(t *cli.Terminal, hosts []*rollout.Host) error
 	table := t.NewTable("NODE", "BUNDLE", "ON AN EMPTY MACHINE, IT")
 	for _, h := range hosts {
 		w := writtenBundle{h.ID, d.Path(h.ID + ".tar"), slices.Contains(founders, h.ID)}
-		bundle, err := d.Bundle(h, hosts, founders, f.followers)
+		bundle, err := d.Bundle(rollout.Order{Host: h, Hosts: hosts, Founders: founders, Followers: f.followers, Renew: f.renew})
 		if err == nil {
-			err = d.put(h.ID+".tar", bundle)
+			err = d.Put(h.ID+".tar", bundle)
 		}
 		if err != nil {
 			return err
@@ -198,4 +256,21 @@ func (f *bundleFlags) writeBundles(t *cli.Terminal, hosts []*rollout.Host) error
 	return t.Print(map[string]any{"bundles": written}, func() error {
 		return errors.Join(t.PrintTable(table), t.PrintText("\nEach bundle has secrets. On its machine, run: sudo syllecta install BUNDLE\n"))
 	})
+}
+
+// prepareForBundles makes the machines the founders of a new directory.
+func (d *clusterDir) prepareForBundles(hosts []*rollout.Host) error {
+	if err := rollout.CheckIDs(hosts); err != nil {
+		return err
+	}
+	var founders []string
+	if _, err := os.Lstat(d.Path(caCertFile)); err != nil {
+		for _, h := range hosts {
+			founders = append(founders, h.ID)
+		}
+		if err := rollout.CheckFounders(founders); err != nil {
+			return err
+		}
+	}
+	return d.Prepare(founders, "")
 }

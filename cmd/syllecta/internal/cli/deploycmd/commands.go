@@ -1,4 +1,4 @@
-// Package deploycmd has the commands that deploy a cluster: cluster up with its parts cluster bundle and install, tls for certificates,
+// Package deploycmd has the commands that deploy a cluster: cluster up with its parts cluster bundle and install, cluster rotate, tls for certificates,
 // kek for the keys that encrypt webhooks, and generate for units, manifests and manual pages.
 // The tests of generate are in cmd/syllecta, which embeds those files.
 package deploycmd

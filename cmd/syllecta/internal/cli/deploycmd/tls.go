@@ -16,6 +16,7 @@ import (
 
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/deploycmd/internal/rollout"
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
 	"github.com/syllecta/syllecta/internal/durable"
 )
@@ -240,7 +241,7 @@ func addGossipKey(keys []string) ([]string, error) {
 		return nil, cli.UsageErrorf("the file has %d keys, the most that are allowed; remove the old ones with --prune",
 			len(keys))
 	}
-	return slices.Insert(keys, 1, newGossipKey()), nil
+	return slices.Insert(keys, 1, rollout.NewGossipKey()), nil
 }
 
 func promoteGossipKey(keys []string) ([]string, error) {

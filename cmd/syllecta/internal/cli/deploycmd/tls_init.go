@@ -7,17 +7,14 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
-	"encoding/base64"
 	"encoding/pem"
 	"errors"
 	"fmt"
 	"io/fs"
 	"net"
-	"net/netip"
 	"net/url"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -25,6 +22,8 @@ import (
 	"github.com/syllecta/syllecta/api/envelope"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/deploycmd/internal/clusterfile"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/deploycmd/internal/rollout"
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
 	"github.com/syllecta/syllecta/internal/durable"
 )
@@ -81,13 +80,6 @@ type madeTLSNode struct {
 	Kept     bool              `json:"kept,omitempty"` // the files were there before
 }
 
-const (
-	dnsLabel    = `[A-Za-z0-9_]([A-Za-z0-9_-]{0,61}[A-Za-z0-9])?`
-	maxDNSBytes = 253
-)
-
-var dnsPattern = regexp.MustCompile(`^` + dnsLabel + `(\.` + dnsLabel + `)*$`)
-
 // parse parses the nodes and checks all arguments.
 func (o *tlsOptions) parse(args []string) error {
 	if !settings.IsName(o.clusterName) {
@@ -111,7 +103,7 @@ func (o *tlsOptions) parse(args []string) error {
 		id, list, _ := strings.Cut(arg, "=")
 		n := tlsNode{id: id, memberID: id, addresses: strings.Split(list, ",")}
 		if !settings.IsName(id) || list == "" || len(n.addresses) > maxNodeAddresses ||
-			slices.ContainsFunc(n.addresses, func(a string) bool { return !isHost(a) }) {
+			slices.ContainsFunc(n.addresses, func(a string) bool { return !clusterfile.IsHost(a) }) {
 			return cli.UsageErrorf("%q is not allowed; it must be a node's id, = and 1 to %d IP addresses or DNS names without "+
 				"ports, such as n1=10.0.0.1,n1.example.net", cli.Shorten(arg), maxNodeAddresses)
 		}
@@ -121,13 +113,6 @@ func (o *tlsOptions) parse(args []string) error {
 		o.nodes = append(o.nodes, n)
 	}
 	return nil
-}
-
-func isHost(address string) bool {
-	if _, err := netip.ParseAddr(address); err == nil {
-		return !strings.Contains(address, "%") // a zone is valid on one machine only
-	}
-	return dnsPattern.MatchString(address) && len(address) <= maxDNSBytes
 }
 
 // makeAll creates the missing files. If a file is in the way, it fails before it writes anything. If it fails later, it
@@ -238,17 +223,11 @@ func (o *tlsOptions) authority(out *newFiles, now time.Time) (ca *issuer, made b
 		if key != nil {
 			o.notForNodes = append(o.notForNodes, key)
 		}
-		return ca, true, errors.Join(err, out.write(caCertFile, pair.cert), out.write(gossipKeyFile, []byte(newGossipKey()+"\n")))
+		return ca, true, errors.Join(err, out.write(caCertFile, pair.cert), out.write(gossipKeyFile, []byte(rollout.NewGossipKey()+"\n")))
 	default:
 		return nil, false, fmt.Errorf("%s has only a part of the CA and gossip key, without %s; restore that, or use "+
 			"another directory", o.dir, strings.Join(missing, " and "))
 	}
-}
-
-func newGossipKey() string {
-	key := make([]byte, cluster.GossipKeyBytes)
-	_, _ = rand.Read(key) // never fails (crypto/rand)
-	return base64.StdEncoding.EncodeToString(key)
 }
 
 // issueNode writes the files of a node, and returns when they expire.

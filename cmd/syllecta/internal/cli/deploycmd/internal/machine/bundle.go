@@ -8,9 +8,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"path"
 	"slices"
 
+	"github.com/syllecta/syllecta/cmd/syllecta/settings"
 	"github.com/syllecta/syllecta/internal/secretfile"
 )
 
@@ -30,8 +32,18 @@ const (
 // names has each key before its certificate. The certificate decides whether the pair is replaced, so it must be written last.
 var names = []string{CA, GossipKey, AdminToken, KEK, NodeKey, NodeCert, HTTPKey, HTTPCert, Settings}
 
+// SettingFor has the key of the setting that names each file of a bundle.
+var SettingFor = map[string]string{
+	CA: "node_ca_file", NodeCert: "node_cert_file", NodeKey: "node_key_file", HTTPCert: "http_cert_file", HTTPKey: "http_key_file",
+	GossipKey: "gossip_key_file", AdminToken: "admin_token_file", KEK: "kek_file",
+}
+
 const (
-	configDir      = "/etc/syllecta/"
+	// ConfigDir has a node's settings and keys.
+	ConfigDir = "/etc/syllecta/"
+	// Upgraded is the file in ConfigDir that makes a node ignore five settings of its file, as the unit of 0.6.0 did.
+	Upgraded = "upgraded"
+
 	maxBundleBytes = 4 << 20
 )
 
@@ -86,14 +98,19 @@ func ReadBundle(in io.Reader) (Bundle, error) {
 	return b, nil
 }
 
-// NewSettings returns the settings of a new node that others reach under a name or an IP address.
-func NewSettings(host string) map[string]any {
-	at := AddressesOf(host)
-	return map[string]any{
-		"http_addr": wildcard.HTTP, "raft_addr": wildcard.Raft, "gossip_addr": wildcard.Gossip,
-		"http_advertise": at.HTTP, "raft_advertise": at.Raft, "gossip_advertise": at.Gossip,
-		"node_ca_file": configDir + CA, "node_cert_file": configDir + NodeCert, "node_key_file": configDir + NodeKey,
-		"http_cert_file": configDir + HTTPCert, "http_key_file": configDir + HTTPKey, "gossip_key_file": configDir + GossipKey,
-		"admin_token_file": configDir + AdminToken, "kek_file": configDir + KEK,
+// SettingsAt returns the settings of a node that others reach under a name or an IP address. The node advertises the ports on which it
+// listens according to own, which may be nil.
+func SettingsAt(host string, own settings.Values) settings.Values {
+	values := settings.Values{"http_addr": wildcard.HTTP, "raft_addr": wildcard.Raft, "gossip_addr": wildcard.Gossip}
+	for _, wire := range []string{"http", "raft", "gossip"} {
+		_, port, err := net.SplitHostPort(own[wire+"_addr"])
+		if err != nil {
+			_, port, _ = net.SplitHostPort(values[wire+"_addr"])
+		}
+		values[wire+"_advertise"] = net.JoinHostPort(host, port)
 	}
+	for name, key := range SettingFor {
+		values[key] = ConfigDir + name
+	}
+	return values
 }

@@ -83,9 +83,10 @@ func (p *plan) apply(svc *service.Service) error {
 		return err
 	}
 	if p.first { // later, an empty directory of root is the mount point of a disk that is missing
-		if err := errors.Join(claimDirectory(p.node.Cluster.DataDir, uid, gid), claimDirectory(p.node.Cluster.BackupDir, uid, gid)); err != nil {
+		if err := claimDirectory(p.node.Cluster.DataDir, uid, gid); err != nil {
 			return fmt.Errorf("%w; mount its disk, or create the directory", err)
 		}
+		_ = claimDirectory(p.node.Cluster.BackupDir, uid, gid) // the node starts without this directory, and warns
 	}
 	for _, path := range append(p.present, p.node.OperatorTokenFile, p.node.CallbackProxyPasswordFile, p.node.BackupRecipientsFile) {
 		if err := share(path, gid); err != nil {
@@ -107,7 +108,7 @@ func (p *plan) apply(svc *service.Service) error {
 
 // share lets the service read a file that root has copied into the service's own directory.
 func share(path string, gid int) error {
-	if !strings.HasPrefix(filepath.Clean(path), configDir) {
+	if !strings.HasPrefix(filepath.Clean(path), ConfigDir) {
 		return nil
 	}
 	info, err := os.Lstat(path)

@@ -16,6 +16,7 @@ import (
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/service"
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
+	"github.com/syllecta/syllecta/fsm"
 )
 
 // Facts describe a machine before `cluster up` changes it. The package's preremove.sh reads them, too.
@@ -32,6 +33,8 @@ type Facts struct {
 	At        Addresses `json:"at"`
 	CAs       [][]byte  `json:"cas"`   // in DER
 	Names     []string  `json:"names"` // of its HTTP certificate, if the cluster's CA has signed that
+	// FeatureLevel is the highest level of the binary that has made the survey. 0.7.0 does not report it.
+	FeatureLevel uint32 `json:"featureLevel"`
 }
 
 // Trial asks a machine to resolve its own name, and to reach its peers.
@@ -90,6 +93,7 @@ func Survey(ctx context.Context, in io.Reader, out io.Writer) error {
 
 func factsOf(n settings.Node, active bool) (f Facts, err error) {
 	f = Facts{SetUp: n.Cluster.NodeCertFile != "", Alone: n.Cluster.BootstrapExpect == 1, DataDir: n.Cluster.DataDir, URL: n.Cluster.HTTPURL}
+	f.FeatureLevel = fsm.FeatureLevel
 	if f.NodeID, f.ClusterID, err = cluster.IdentityIn(f.DataDir); err != nil {
 		return f, err
 	}
@@ -98,12 +102,12 @@ func factsOf(n settings.Node, active bool) (f Facts, err error) {
 	}
 	if u, err := url.Parse(n.Cluster.HTTPURL); err == nil {
 		f.At = Addresses{
-			net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "443")),
+			HTTPAddress(u),
 			cmp.Or(n.Cluster.RaftAdvertise, n.Cluster.RaftAddr), cmp.Or(n.Cluster.GossipAdvertise, n.Cluster.GossipAddr),
 		}
 	}
 	// Install reports the files that are damaged.
-	cas, _ := cluster.ReadCertificates(cmp.Or(n.Cluster.NodeCAFile, configDir+CA))
+	cas, _ := cluster.ReadCertificates(cmp.Or(n.Cluster.NodeCAFile, ConfigDir+CA))
 	for _, ca := range cas {
 		f.CAs = append(f.CAs, ca.Raw)
 	}
@@ -114,6 +118,9 @@ func factsOf(n settings.Node, active bool) (f Facts, err error) {
 	}
 	return f, nil
 }
+
+// HTTPAddress returns the host:port of a node's URL.
+func HTTPAddress(u *url.URL) string { return net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "443")) }
 
 // NamesOf returns the host names and IP addresses of a certificate.
 func NamesOf(cert *x509.Certificate) []string {

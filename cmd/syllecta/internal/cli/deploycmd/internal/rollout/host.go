@@ -1,167 +1,218 @@
 package rollout
 
 import (
-	"bufio"
-	"bytes"
-	"cmp"
 	"context"
-	"encoding/json"
+	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"fmt"
-	"io"
-	"net"
-	"os"
-	"os/exec"
-	"regexp"
+	"io/fs"
+	"maps"
+	"path"
+	"slices"
 	"strings"
-	"time"
-
-	"golang.org/x/term"
 
 	"github.com/syllecta/syllecta/api/client"
-	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/deploycmd/internal/clusterfile"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/deploycmd/internal/machine"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/service"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/tomlfile"
+	"github.com/syllecta/syllecta/cmd/syllecta/settings"
+	"github.com/syllecta/syllecta/internal/input"
 )
 
 const (
-	// commandTimeout bounds one command on a machine, with the upload of the package.
-	commandTimeout = 30 * time.Minute
-	// maxErrorBytes is how much is kept of the end of a command's standard error.
-	maxErrorBytes = 1000
-	// sshFailed is the exit code with which ssh reports its own errors.
-	sshFailed = 255
+	// maxFileBytes bounds a file that is read from a machine, or copied to one.
+	maxFileBytes = 1 << 20
+
+	copyPath     = machine.ConfigDir + clusterfile.Name
+	upgradedPath = machine.ConfigDir + machine.Upgraded
 )
 
-// Host is a machine that the operator has named.
+// overriddenKeys are the settings that a node does not take from its file while it has the file at upgradedPath.
+var overriddenKeys = []string{"node_id", "data_dir", "http_advertise", "raft_advertise", "gossip_advertise"}
+
+// Host is a machine that the operator or the file has named.
 type Host struct {
 	ID      string // of its node; "" until the operator or the survey gives one
 	Login   string // the destination for ssh
 	Address string // its name or IP address
 
-	machine.Facts
-	sudo     string // what a command needs before it to run as root
-	password []byte // of sudo, with a line end
-	outdated bool   // needs the package
-	api      *client.Client
+	machine.Facts // of the survey at the start of the run
+	configuration
+
+	wasServing bool // its node has served at the start of the run
+	hasData    bool // its node belongs to the cluster
+	joins      bool // it is to join a cluster that others have created
+
+	packages packageVersions
+	outdated bool // needs the package
+
+	loggedIn   bool
+	sshOptions []string
+	sudo       string // what a command needs before it to run as root
+	password   []byte // of sudo, with a line end
+	api        *client.Client
 }
 
-// session is a command that runs on a machine.
-type session struct {
-	host   *Host
-	cmd    *exec.Cmd
-	cancel context.CancelFunc
-	in     io.WriteCloser
-	out    *bufio.Scanner
-	errors tail
+// packageVersions compares the operator's package with the installed one.
+type packageVersions struct {
+	Offered, Installed string
+	Outdated           bool
+	GoesBack           bool // the offered package is the older one
 }
 
-// tail keeps the end of what is written to it.
-type tail []byte
+// configuration is what a machine had when it was last read.
+type configuration struct {
+	unit      string            // as systemctl shows it
+	files     map[string][]byte // those that were fetched, by path; nil is a missing file
+	installed bool              // it has the unit
 
-func (t *tail) Write(p []byte) (int, error) {
-	*t = append(*t, p...)
-	*t = (*t)[max(0, len(*t)-maxErrorBytes):]
-	return len(p), nil
+	service  *service.Service
+	settings settings.Values   // with which its node would start now, from all sources
+	own      machine.Bundle    // its certificates and secrets, wherever its settings have them
+	copy     *clusterfile.File // what was last applied to it, or nil
 }
 
-// start runs a script as root, and sends it the input. A script is a constant, except for numbers. Names and secrets travel as input.
-func (h *Host) start(ctx context.Context, script string, input []byte) (*session, error) {
-	s := &session{host: h}
-	ctx, s.cancel = context.WithTimeout(ctx, commandTimeout)
-	s.cmd = exec.CommandContext(ctx, "ssh", "-T", "-o", "ConnectTimeout=20", "-o", "ServerAliveInterval=15", "-o", "RemoteCommand=none",
-		"--", h.Login, h.sudo+"sh -ec "+cli.ShellWord(script))
-	s.cmd.Stderr, s.cmd.WaitDelay = &s.errors, time.Second // a shared connection of ssh may keep the pipe open
-	in, inErr := s.cmd.StdinPipe()
-	out, outErr := s.cmd.StdoutPipe()
-	if err := errors.Join(inErr, outErr, s.cmd.Start()); err != nil {
-		s.cancel()
-		return nil, fmt.Errorf("starting ssh: %w", err)
+// read fetches a machine's configuration again.
+func (h *Host) read(ctx context.Context) error {
+	usual := []string{service.ConfigFile, service.VariablesFile, copyPath, upgradedPath}
+	for name := range machine.SettingFor {
+		usual = append(usual, machine.ConfigDir+name)
 	}
-	s.in, s.out = in, bufio.NewScanner(out)
-	_, _ = io.Copy(in, io.MultiReader(bytes.NewReader(h.password), bytes.NewReader(input))) // end reports why a command has stopped reading
-	return s, nil
-}
-
-// receive reads the next line of JSON. It skips what the user's login scripts print.
-func (s *session) receive(reply any) error {
-	for s.out.Scan() {
-		if at := bytes.Index(s.out.Bytes(), []byte(`{"`)); at >= 0 && json.Unmarshal(s.out.Bytes()[at:], reply) == nil {
-			return nil
+	h.files = map[string][]byte{}
+	if err := h.fetch(ctx, usual...); err != nil {
+		return err
+	}
+	h.installed = !strings.Contains(h.unit, "LoadState=not-found")
+	var err error
+	if h.service, h.settings, err = h.settingsWith(h.reader(ctx)); err != nil {
+		return fmt.Errorf("%s: %w", h.Login, err)
+	}
+	h.own = machine.Bundle{}
+	for name := range machine.SettingFor {
+		content, err := h.file(ctx, pathOf(h.settings, name))
+		if err != nil {
+			return err
+		}
+		if text, err := input.Decode(content); err == nil && len(text) > 0 { // the node reports a damaged file
+			h.own[name] = input.Lines(text)
 		}
 	}
-	return cmp.Or(s.end(), fmt.Errorf("%s: the command has ended without a result", s.host.Login))
+	h.copy, _ = clusterfile.Parse(h.files[copyPath]) // a damaged copy is as good as none
+	return nil
 }
 
-// end closes the command's input, and waits for it.
-func (s *session) end() error {
-	defer s.cancel()
-	s.in.Close()
-	err := s.cmd.Wait()
-	if err == nil || errors.Is(err, exec.ErrWaitDelay) {
-		return nil
+// pathOf returns where a node with these settings has a file of its bundle, or "".
+func pathOf(values settings.Values, name string) string {
+	named := values.Get(machine.SettingFor[name])
+	inSecretsDir := name == machine.AdminToken || name == machine.KEK
+	if dir := values.Get("secrets_dir"); named == "" && dir != "" && inSecretsDir {
+		return path.Join(dir, name)
 	}
-	said := cmp.Or(strings.TrimPrefix(strings.TrimSpace(string(s.errors)), "syllecta: "), err.Error())
-	if s.cmd.ProcessState.ExitCode() == sshFailed {
-		return cli.Fail(cli.ExitUnreachable, fmt.Errorf("%s: ssh has failed: %s", s.host.Login, said))
-	}
-	return fmt.Errorf("%s: %s", s.host.Login, said)
+	return named
 }
 
-// run runs a script to its end, and reads its reply.
-func (h *Host) run(ctx context.Context, script string, input []byte, reply any) error {
-	s, err := h.start(ctx, script, input)
+// settingsWith returns the service and the settings that the machine would have with certain files.
+func (h *Host) settingsWith(read service.ReadFile) (*service.Service, settings.Values, error) {
+	svc, err := service.Describe(h.unit, read)
+	if errors.Is(err, service.ErrNone) {
+		svc, err = service.PackagedOn(read)
+	}
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
-	s.in.Close()
-	if err := s.receive(reply); err != nil {
-		return err
+	text, err := read(svc.ConfigFile)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, nil, err
 	}
-	return s.end()
-}
-
-// logIn finds out how to become root on the machine.
-func (h *Host) logIn(ctx context.Context, t *cli.Terminal) error {
-	var user struct{ Is string }
-	if err := h.run(ctx, loginScript, nil, &user); err != nil || user.Is == "root" {
-		return err
-	}
-	if h.sudo = "sudo -n "; user.Is == "sudoer" {
-		return nil
-	}
-	keyboard, isFile := t.In.(*os.File)
-	if !isFile || !cli.IsTerminal(keyboard) {
-		return cli.Fail(cli.ExitNotAuthorised, fmt.Errorf("%s: sudo is not allowed, or needs a password, which can be typed only at a terminal", h.Login))
-	}
-	password, err := askPassword(keyboard, t.Err, "Password for sudo as "+cli.Printable(h.Login)+": ")
+	file, err := tomlfile.ParseSettings(text)
 	if err != nil {
-		return fmt.Errorf("reading the password: %w", err)
+		return nil, nil, fmt.Errorf("%s: %w", svc.ConfigFile, err)
 	}
-	h.sudo, h.password = "sudo -k -S -p '' ", []byte(password+"\n") // with -k, sudo always consumes that line
-	return h.run(ctx, loginScript, nil, &user)
-}
-
-// askPassword reads in raw mode, in which Ctrl-C ends the input. A signal would not interrupt the read.
-func askPassword(keyboard *os.File, screen io.Writer, prompt string) (password string, err error) {
-	before, err := term.MakeRaw(int(keyboard.Fd()))
+	values, err := settings.ValuesOf(file.Values, svc.ConfigFile)
 	if err != nil {
-		return "", err
+		return nil, nil, err
 	}
-	password, err = term.NewTerminal(struct {
-		io.Reader
-		io.Writer
-	}{keyboard, screen}, "").ReadPassword(prompt)
-	return password, errors.Join(err, term.Restore(int(keyboard.Fd()), before))
-}
-
-var sshHostName = regexp.MustCompile(`(?m)^hostname ([\w.:-]+)$`)
-
-// resolveAlias replaces a name that only the configuration of ssh knows by its HostName.
-func (h *Host) resolveAlias(ctx context.Context) {
-	config, _ := exec.CommandContext(ctx, "ssh", "-G", "--", h.Login).Output() // the login has reported what is wrong with it
-	if m := sshHostName.FindSubmatch(config); m != nil && !strings.EqualFold(string(m[1]), h.Address) {
-		if _, err := net.DefaultResolver.LookupHost(ctx, h.Address); err != nil {
-			h.Address = string(m[1])
+	if _, err := read(upgradedPath); err == nil {
+		maps.DeleteFunc(values, func(key, _ string) bool { return slices.Contains(overriddenKeys, key) })
+	}
+	maps.Copy(values, settings.ValuesIn(svc.Environ))
+	for _, name := range clusterfile.Variables {
+		if value := svc.Variable(name); value != "" {
+			values[name] = value
 		}
 	}
+	// Without these settings, the addresses follow the machine's host name. The survey has found what they are.
+	for key, address := range map[string]string{"http_advertise": h.URL, "raft_advertise": h.At.Raft, "gossip_advertise": h.At.Gossip} {
+		if _, given := values[key]; !given && h.SetUp {
+			values[key] = address
+		}
+	}
+	if values.Get("node_id") == h.ID { // the node's certificate has its id anyway
+		delete(values, "node_id")
+	}
+	return svc, values, nil
+}
+
+// reader returns a function that reads the machine's files.
+func (h *Host) reader(ctx context.Context) service.ReadFile {
+	return func(path string) ([]byte, error) {
+		content, err := h.file(ctx, path)
+		if err == nil && content == nil {
+			return nil, fs.ErrNotExist
+		}
+		return content, err
+	}
+}
+
+// file returns the content of a file, or nil if the file is missing. It fetches each file once until the next read.
+func (h *Host) file(ctx context.Context, path string) ([]byte, error) {
+	if _, fetched := h.files[path]; !fetched && path != "" {
+		if err := h.fetch(ctx, path); err != nil {
+			return nil, err
+		}
+	}
+	return h.files[path], nil
+}
+
+func (h *Host) fetch(ctx context.Context, paths ...string) error {
+	if at := slices.IndexFunc(paths, func(path string) bool { return strings.Contains(path, "\n") }); at >= 0 {
+		return fmt.Errorf("%s: the path %q has a line break", h.Login, paths[at])
+	}
+	var reply struct {
+		Unit  []byte
+		Files [][]byte
+	}
+	if err := h.run(ctx, fmt.Sprintf(readFiles, maxFileBytes+1), []byte(strings.Join(paths, "\n")+"\n"), &reply); err != nil {
+		return err
+	}
+	if len(reply.Files) != len(paths) {
+		return fmt.Errorf("%s has sent %d files instead of %d", h.Login, len(reply.Files), len(paths))
+	}
+	h.unit = string(reply.Unit)
+	for i, content := range reply.Files {
+		if len(content) > maxFileBytes {
+			return fmt.Errorf("%s: %s is larger than %d bytes", h.Login, paths[i], maxFileBytes)
+		}
+		h.files[paths[i]] = content
+	}
+	return nil
+}
+
+// certificates returns those in one of the machine's files.
+func (h *Host) certificates(name string) []*x509.Certificate { return parseCertificates(h.own[name]) }
+
+func (h *Host) signedByItsCA(cert *x509.Certificate) bool {
+	return service.SignedBy(cert, h.certificates(machine.CA))
+}
+
+// parseCertificates skips what is no certificate. The node that has such a file reports it.
+func parseCertificates(text []byte) (certs []*x509.Certificate) {
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		if cert, err := x509.ParseCertificate(block.Bytes); err == nil {
+			certs = append(certs, cert)
+		}
+	}
+	return certs
 }

@@ -1,7 +1,13 @@
-// Package rollout is the operator's side of `cluster up`. It reaches the machines through the system's ssh, and the cluster through its API.
+// Package rollout is the operator's side of `cluster up` and `cluster rotate`. It reaches the machines, and through them the cluster's
+// API, with the system's ssh.
 //
 // A run keeps no record of its progress. It surveys the machines, and does what is missing, so an interrupted run can simply be repeated.
 // It starts the nodes that are down, then updates the serving nodes one at a time, and then adds the new ones.
+//
+// A run either applies cluster.toml, or works on machines that the command line names. Only the first kind changes the settings of a
+// member. Both take the secrets and the membership from the members, and the settings of new nodes from the file.
+//
+// The settings are read and written by shell scripts, not by the nodes' binary, because that binary may be of an earlier release.
 package rollout
 
 import (
@@ -9,14 +15,14 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"net/url"
-	"os"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/deploycmd/internal/clusterfile"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/deploycmd/internal/machine"
 )
 
@@ -30,53 +36,59 @@ const (
 	joinWait = 10 * time.Second
 )
 
-// Directory is the operator's directory, with the CA and the cluster's secrets.
-type Directory interface {
-	// Path returns the path of one of its files.
-	Path(name string) string
-	// CA returns the CA's certificate in DER, or nil if the directory is new.
-	CA() []byte
-	// Others returns the ids of the nodes that have certificates here, and are not among the hosts under an address of that certificate.
-	Others(hosts []*Host) []string
-	// Prepare creates what a new directory lacks. With founding, it returns the ids of the nodes that create the cluster together.
-	Prepare(hosts []*Host, founding bool) (founders []string, err error)
-	// Bundle returns the bundle of one of the hosts, as a tar archive. followers may be "".
-	Bundle(h *Host, hosts []*Host, founders []string, followers string) ([]byte, error)
-}
-
-// Rollout is one run of `cluster up`.
+// Rollout is one run.
 type Rollout struct {
 	Term      *cli.Terminal
 	Dir       Directory
-	Hosts     []*Host
-	Package   []byte // nil keeps the installed version
-	Followers string // "" is what the cluster does already
+	FilePath  string  // of cluster.toml
+	Hosts     []*Host // without any, the run applies the file
+	Package   []byte  // nil keeps the installed version
+	Followers string  // "" is what the cluster does already
 
+	Renew, DryRun, Overwrite, Bootstrap bool
+	Remove, Replace                     []string // ids of nodes
+
+	applies   bool // the run takes its machines from the file, and applies it unless it rotates a secret
+	rotates   bool
+	file      *clusterfile.File // as the run wants it; nil if there is none
+	savedFile []byte            // the text at FilePath; nil if there is none
+	keepsFile bool              // the run must not write the file or its copies
+	newest    *clusterfile.File // the copy with the highest revision that the survey has found, or nil
+
+	foreign  bool           // the members are not the cluster that the directory has had
+	secrets  machine.Bundle // the files that all nodes share
+	lost     []*Host        // the machines of the nodes to replace; they are not in Hosts
+	leaving  []string       // the nodes in Remove that the file has named
 	founders []string
-	changed  bool
-	web      *http.Client
-	admin    *client.Client
+	view     *types.Cluster // before the first change; nil if no member has responded
+
+	differences []difference
+	changed     bool
+
+	ssh       sharedLogins
+	tunnels   sync.WaitGroup
+	transport *http.Transport
+	admin     *client.Client
 }
 
 // Run brings the cluster up, and says how to use it.
-func (r *Rollout) Run(ctx context.Context) (err error) {
-	if err := r.inspect(ctx); err != nil {
+func (r *Rollout) Run(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer r.close(cancel)
+	if err := r.loadFile(); err != nil {
+		return err
+	}
+	if err := r.prepare(ctx); err != nil {
 		return fmt.Errorf("nothing was changed: %w", cmp.Or(context.Cause(ctx), err))
 	}
-	if r.founders, err = r.Dir.Prepare(r.Hosts, r.member() == nil); err != nil {
-		return err
+	if r.DryRun {
+		return r.printDryRun()
 	}
-	if len(r.founders) > 0 && r.has(clusterIDFile) { // new machines replace a lost cluster, and this run may be interrupted
-		if err := os.Remove(r.Dir.Path(clusterIDFile)); err != nil {
-			return err
-		}
-	}
-	if err := r.connect(); err != nil {
-		return err
-	}
-	defer r.web.CloseIdleConnections()
-	r.done("checked %s", cli.Count(len(r.Hosts), "machine"))
-	for _, step := range []func(context.Context) error{r.startStopped, r.updateServing, r.addNew, r.welcome} {
+	return r.takeSteps(ctx, r.replaceLost, r.startStopped, r.removeUnhealthy, r.updateServing, r.addNew, r.removeHealthy, r.settle, r.welcome)
+}
+
+func (r *Rollout) takeSteps(ctx context.Context, steps ...func(context.Context) error) error {
+	for _, step := range steps {
 		if err := step(ctx); err != nil {
 			return fmt.Errorf("%w; another run goes on from here", cmp.Or(context.Cause(ctx), err))
 		}
@@ -84,22 +96,61 @@ func (r *Rollout) Run(ctx context.Context) (err error) {
 	return nil
 }
 
+// close ends all processes of ssh.
+func (r *Rollout) close(cancel context.CancelFunc) {
+	if r.transport != nil {
+		r.transport.CloseIdleConnections()
+	}
+	cancel()
+	r.tunnels.Wait()
+	r.ssh.close()
+}
+
+// prepare does all that comes before the first change of a machine.
+func (r *Rollout) prepare(ctx context.Context) error {
+	if err := r.inspect(ctx); err != nil {
+		return err
+	}
+	r.done("checked %s", cli.Count(len(r.Hosts)+len(r.lost), "machine"))
+	if err := r.refill(ctx); err != nil {
+		return err
+	}
+	if err := r.chooseFounders(); err != nil {
+		return err
+	}
+	if err := r.lookAtCluster(ctx); err != nil {
+		return err
+	}
+	if err := r.review(ctx); err != nil || r.DryRun {
+		return err
+	}
+	if err := r.checkChanges(ctx); err != nil {
+		return err
+	}
+	return r.prepareDirectory(ctx)
+}
+
 func (r *Rollout) where(is func(*Host) bool) []*Host {
 	return slices.DeleteFunc(slices.Clone(r.Hosts), func(h *Host) bool { return !is(h) })
 }
 
-// isNew reports whether a machine is to join a cluster that others have created.
-func (r *Rollout) isNew(h *Host) bool { return h.ClusterID == "" && !slices.Contains(r.founders, h.ID) }
-
 // startStopped starts the founders, or the members that are down, and replaces certificates that clients reject. It waits only after
 // the last of these nodes, because none may be able to become healthy without the others.
 func (r *Rollout) startStopped(ctx context.Context) error {
-	for _, h := range r.where(func(h *Host) bool { return !r.isNew(h) && (!h.Serving || h.Rejected) }) {
-		if _, err := r.update(ctx, h, !h.Serving); err != nil {
+	for _, h := range r.Hosts {
+		var err error
+		switch {
+		case h.joins:
+		case !h.wasServing:
+			err = r.start(ctx, h)
+		case h.Rejected:
+			_, err = r.installBundle(ctx, h)
+		}
+		if err != nil {
 			return err
 		}
 	}
-	for _, h := range r.where(func(h *Host) bool { return !r.isNew(h) }) {
+	for _, h := range r.where(func(h *Host) bool { return !h.joins }) {
 		if err := r.awaitHealthy(ctx, h, 0); err != nil {
 			return err
 		}
@@ -107,59 +158,109 @@ func (r *Rollout) startStopped(ctx context.Context) error {
 	return nil
 }
 
-// updateServing gives one node at a time the package and the certificates. The leader comes last, so that there is only one election.
+// start gives a node that does not serve its package, settings and bundle, and starts it.
+func (r *Rollout) start(ctx context.Context, h *Host) error {
+	if _, err := r.Dir.Bundle(r.orderFor(h)); err != nil { // a certificate that cannot be signed must stop the run before any change
+		return err
+	}
+	r.changed = true
+	if !h.installed { // the settings need the package's directory and user
+		if err := r.installPackage(ctx, h); err != nil {
+			return err
+		}
+	}
+	// The package may restart the node, so the settings come first: they may hold the feature level back.
+	return r.configure(ctx, h, func() error {
+		if err := r.installPackage(ctx, h); err != nil {
+			return err
+		}
+		_, err := r.installBundle(ctx, h)
+		return err
+	})
+}
+
+// updateServing gives the serving nodes their settings, and then their package and certificates. All nodes have their settings before
+// the first one gets a new release, so max_feature_level holds whatever stops the run.
 func (r *Rollout) updateServing(ctx context.Context) error {
 	view, err := r.admin.Cluster(ctx)
 	if err != nil {
 		return err
 	}
-	if err := r.checkNew(view); err != nil {
-		return cli.Fail(cli.ExitConflict, err)
+	if err := r.checkNew(ctx, view); err != nil {
+		return err
 	}
-	for _, leader := range []bool{false, true} {
-		for _, h := range r.where(func(h *Host) bool { return h.Serving && (h.ID == view.LeaderID) == leader }) {
-			if h.outdated {
-				if err := r.awaitVoters(ctx, h); err != nil {
-					return err
-				}
-			}
-			changed, err := r.update(ctx, h, true)
-			if err == nil && changed {
-				err = r.awaitHealthy(ctx, h, steadyFor)
-			}
-			if err != nil {
-				return err
-			}
+	r.adoptFollowers(view)
+	if r.applies {
+		if err := r.oneAtATime(ctx, r.updateSettings); err != nil {
+			return err
+		}
+	}
+	return r.oneAtATime(ctx, r.updateSoftware)
+}
+
+// oneAtATime updates each serving node. The leader comes last, so that there is only one election.
+func (r *Rollout) oneAtATime(ctx context.Context, update func(context.Context, *Host) error) error {
+	view, err := r.admin.Cluster(ctx)
+	if err != nil {
+		return err
+	}
+	followers := r.where(func(h *Host) bool { return h.wasServing && h.ID != view.LeaderID })
+	leader := r.where(func(h *Host) bool { return h.wasServing && h.ID == view.LeaderID })
+	for _, h := range slices.Concat(followers, leader) {
+		if err := update(ctx, h); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-// checkNew refuses a new node whose id the cluster knows already, and lets new nodes treat requests as the others do.
-func (r *Rollout) checkNew(view *types.Cluster) error {
-	if r.Followers != "" && (r.Followers == "forward") != view.Forwards {
-		r.Term.Note("--followers applies only to new nodes; on the others, set followers in /etc/syllecta/syllecta.toml, and restart them")
+func (r *Rollout) updateSettings(ctx context.Context, h *Host) error {
+	err := r.configure(ctx, h, func() error {
+		if _, err := r.installBundle(ctx, h); err != nil {
+			return err
+		}
+		return r.awaitHealthy(ctx, h, steadyFor)
+	})
+	if err != nil {
+		return err
 	}
-	if r.Followers == "" && view.Forwards {
+	return r.record(ctx, h)
+}
+
+func (r *Rollout) updateSoftware(ctx context.Context, h *Host) error {
+	restarts := h.outdated
+	if restarts {
+		if err := r.awaitVoters(ctx, h); err != nil {
+			return err
+		}
+		if err := r.installPackage(ctx, h); err != nil {
+			return err
+		}
+	}
+	changed, err := r.installBundle(ctx, h)
+	if err != nil {
+		return err
+	}
+	if restarts || changed {
+		return r.awaitHealthy(ctx, h, steadyFor)
+	}
+	return nil
+}
+
+// adoptFollowers lets the new nodes of a command line treat requests as the others do.
+func (r *Rollout) adoptFollowers(view *types.Cluster) {
+	if r.Followers != "" && (r.Followers == "forward") != view.Forwards {
+		r.Term.Note("--followers applies only to new nodes; for the others, set followers in " + r.FilePath + ", and run: syllecta cluster up")
+	}
+	fileDecides := r.file != nil && r.file.Shared.Get("public_url") != ""
+	if r.Followers == "" && view.Forwards && !fileDecides {
 		r.Followers = "forward"
 	}
-	return each(r.where(r.isNew), func(h *Host) error {
-		// A machine that has an id may have joined since the survey.
-		at := slices.IndexFunc(view.Nodes, func(n types.Node) bool { return n.ID != h.NodeID && (n.ID == h.ID || n.RaftAddr == h.At.Raft) })
-		if at >= 0 {
-			return fmt.Errorf("%s lacks the data of the member %s in %s; mount its disk, or run \"syllecta cluster remove %[2]s\" and "+
-				"give it a new id, as in %[2]sb=%[1]s", h.Login, view.Nodes[at].ID, h.DataDir)
-		}
-		if slices.Contains(view.RemovedNodeIDs, h.ID) {
-			return fmt.Errorf("%s was removed from the cluster; give the machine a new id, as in %[1]sb=%s", h.ID, h.Login)
-		}
-		return nil
-	})
 }
 
 func (r *Rollout) addNew(ctx context.Context) error {
-	for _, h := range r.where(r.isNew) {
-		if _, err := r.update(ctx, h, true); err != nil {
+	for _, h := range r.where(func(h *Host) bool { return h.joins }) {
+		if err := r.start(ctx, h); err != nil {
 			return err
 		}
 		if err := r.awaitHealthy(ctx, h, 0); err != nil {
@@ -170,46 +271,11 @@ func (r *Rollout) addNew(ctx context.Context) error {
 	return nil
 }
 
-// update installs the bundle. Before that, it installs the package if the machine needs it and its node may restart.
-func (r *Rollout) update(ctx context.Context, h *Host, mayRestart bool) (changed bool, err error) {
-	bundle, err := r.Dir.Bundle(h, r.Hosts, r.founders, r.Followers)
-	if err != nil {
-		return false, err
-	}
-	script := installBundle
-	if h.outdated && !mayRestart { // the installed release may lack that command
-		script, bundle = fmt.Sprintf(receivePackage+useUnpacked+installBundle, len(r.Package)), slices.Concat(r.Package, bundle)
-	} else if h.outdated {
-		var installed struct{ Version string }
-		if err := h.run(ctx, fmt.Sprintf(installPackage, len(r.Package)), r.Package, &installed); err != nil {
-			return false, err
-		}
-		r.done("%s has the package %s", h.ID, installed.Version)
-	}
-	var node machine.Installed
-	if err := h.run(ctx, script, bundle, &node); err != nil {
-		return false, err
-	}
-	for _, file := range node.Kept {
-		r.Term.Note(h.ID + " keeps its " + file + ", which differs from the file in " + r.Dir.Path(""))
-	}
-	switch {
-	case node.Changed && h.Serving:
-		r.done("%s has its current certificates", h.ID)
-	case node.Changed:
-		r.done("%s has started", h.ID)
-	}
-	changed = h.outdated || node.Changed
-	r.changed = r.changed || changed || !h.Serving
-	if u, err := url.Parse(node.URL); err == nil && !h.SetUp { // the machine's own settings may name another address
-		h.At.HTTP = u.Host
-	}
-	return changed, r.connect()
-}
-
 // done shows a step that has succeeded.
-func (r *Rollout) done(format string, args ...any) {
+func (r *Rollout) done(format string, args ...any) { r.say("  ✓ "+format, args...) }
+
+func (r *Rollout) say(format string, args ...any) {
 	if !r.Term.JSON {
-		_ = r.Term.Say("  ✓ "+format, args...) // the work goes on if nobody reads the output
+		_ = r.Term.Say(format, args...) // the work goes on if nobody reads the output
 	}
 }

@@ -1,5 +1,7 @@
 package rollout
 
+import "github.com/syllecta/syllecta/cmd/syllecta/internal/service"
+
 // These scripts run on the machines, with sh -e. Each prints its result as a line of JSON.
 
 const loginScript = `
@@ -28,7 +30,8 @@ name=$(dpkg-deb -f "$deb" Package) version=$(dpkg-deb -f "$deb" Version) arch=$(
 [ "$name" = syllecta ] || fail "the package is $name, not syllecta"
 [ "$arch" = "$(dpkg --print-architecture)" ] || fail "the package is for $arch, and the machine needs $(dpkg --print-architecture)"
 set -- $(dpkg-query -W -f "\${db:Status-Status} \${Version}" syllecta 2>/dev/null) "" ""
-dpkg --compare-versions "$2" le "$version" || fail "the package has version $version, and the machine has the newer $2"
+installed=$2
+if dpkg --compare-versions "$installed" le "$version"; then back=false; else back=true; fi
 if [ "$1 $2" = "installed $version" ]; then outdated=false; else outdated=true; fi` + useUnpacked + survey
 
 const useUnpacked = `
@@ -37,11 +40,14 @@ PATH=$dir/files/usr/bin:$PATH`
 
 const surveyInstalled = preamble + `
 command -v syllecta >/dev/null || fail "syllecta is not installed; name its package with --package"
-outdated=false` + survey
+outdated=false back=false version= installed=` + survey
 
 const survey = `
 syllecta --help | grep -q "^ *install " || fail "this needs syllecta 0.7.0 or later; name such a package with --package"
-echo "{\"outdated\":$outdated}"
+echo "{\"outdated\":$outdated,\"goesBack\":$back,\"offered\":\"$version\",\"installed\":\"$installed\"}"
+syllecta install --survey`
+
+const surveyAgain = `
 syllecta install --survey`
 
 // installPackage sends the output to a file, so that a lost connection does not interrupt dpkg. If something else has interrupted dpkg,
@@ -49,8 +55,90 @@ syllecta install --survey`
 const installPackage = receivePackage + `
 export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
 dpkg --configure syllecta >/dev/null 2>&1 || true
-apt-get install -y -qq --no-remove -o DPkg::Lock::Timeout=300 "$deb" >"$dir/log" 2>&1 || fail "apt-get has failed: $(tail -n 8 "$dir/log")"
+apt-get install -y -qq --no-remove --allow-downgrades -o DPkg::Lock::Timeout=300 "$deb" >"$dir/log" 2>&1 || fail "apt-get has failed: $(tail -n 8 "$dir/log")"
 echo "{\"version\":\"$(dpkg-deb -f "$deb" Version)\"}"`
 
 const installBundle = `
 syllecta install --json -`
+
+// readFiles takes the most bytes to read of a file. Its input has a path in each line.
+const readFiles = preamble + `
+printf '{"unit":"%%s","files":[' "$(systemctl show --property=` + service.Properties + ` syllecta.service | base64 -w0)"
+comma=
+while IFS= read -r path; do
+  printf %%s "$comma"
+  comma=,
+  if [ -f "$path" ]; then printf '"%%s"' "$(head -c %d -- "$path" | base64 -w0)"; else printf null; fi
+done
+echo "]}"`
+
+// stagePrefix begins the name of the directory in which takeSteps works. /run is in memory, so secrets reach no other disk.
+const stagePrefix = "/run/syllecta-change."
+
+// takeSteps takes a number for the name of its directory. Its input has three lines for each [step], and then the line "end". The script
+// begins only when it has all steps, and a lost connection does not stop it. So a node never has new settings without their restart.
+const takeSteps = preamble + `
+umask 077
+stage=` + stagePrefix + `%d new=
+mkdir $stage
+trap 'rm -rf $stage "$new"' EXIT
+trap "" HUP PIPE
+cat >$stage/steps
+[ "$(tail -n 1 $stage/steps)" = end ] || fail "the change has not arrived whole"
+user=$(systemctl show --value --property=User syllecta.service)
+user=$(id -un "${user:-syllecta}" 2>/dev/null) || user=root
+group=$(id -g "$user")
+chgrp "$group" $stage
+chmod 750 $stage
+decoded() { printf %%s "$content" | base64 -d; }
+
+step_write() {
+  target=$(readlink -m -- "$target")
+  new=$(mktemp "$target.XXXXXX")
+  decoded >"$new" || fail "cannot write $target"
+  chgrp "$group" "$new"
+  chmod 640 "$new"
+  sync "$new"
+  mv "$new" "$target"
+  sync "${target%%/*}"
+}
+step_delete() { rm -f -- "$target"; }
+step_claim() {
+  mkdir -m 700 -- "$target" 2>/dev/null || true
+  ls -A -- "$target" 2>/dev/null | grep -qvx lost+found || chown -h "$user:" "$target" 2>/dev/null || true
+}
+step_export() { export "$target=$(decoded)"; }
+step_check() {
+  syllecta server --check --config "$target" >/dev/null 2>$stage/log || fail "$(grep -v "^note: " $stage/log)"
+}
+step_systemctl() { systemctl $target syllecta.service; }
+step_aside() {
+  [ -d "$target" ] || return 0
+  decoded >$stage/stay
+  aside=$(mktemp -d "$target/replaced.XXXXXX")
+  for entry in "$target"/* "$target"/.[!.]*; do
+    case ${entry##*/} in replaced.* | lost+found) continue ;; esac
+    [ ! -e "$entry" ] || mountpoint -q "$entry" || grep -qxF -- "${entry##*/}" $stage/stay || mv "$entry" "$aside"
+  done
+  chown "$user:" "$aside"
+  rmdir --ignore-fail-on-non-empty "$aside"
+}
+
+while read -r verb && IFS= read -r target && read -r content; do
+  "step_$verb" </dev/null
+done <$stage/steps
+echo '{"done":true}'`
+
+// relayOpen is what relay prints when it has connected.
+const relayOpen = `{"open":true}`
+
+// relay connects its input and output to the host and port in its first line. It runs in bash as the user who logs in, so it works
+// where sshd forbids the forwarding of ports.
+const relay = `
+read -r host port
+exec 3<>"/dev/tcp/$host/$port"
+echo '` + relayOpen + `'
+cat <&0 >&3 &
+cat <&3 &
+wait -n || true
+kill $(jobs -p) 2>/dev/null || true`

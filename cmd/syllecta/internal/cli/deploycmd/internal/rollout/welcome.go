@@ -3,7 +3,6 @@ package rollout
 import (
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -13,15 +12,9 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/deploycmd/internal/machine"
-	"github.com/syllecta/syllecta/internal/durable"
 )
 
 const (
-	// FoundersFile is the file of the directory that names the nodes that create the cluster.
-	FoundersFile = "founders"
-	// clusterIDFile shows that the founders have done so.
-	clusterIDFile = "cluster-id"
-
 	apiKeyFile  = "api-key"
 	firstTenant = "default"
 	linkSeconds = 60 * 60
@@ -29,12 +22,13 @@ const (
 
 // result is what a run prints as JSON.
 type result struct {
-	Changed        bool     `json:"changed"`
-	Servers        []string `json:"servers"`
-	CAFile         string   `json:"caFile"`
-	AdminTokenFile string   `json:"adminTokenFile"`
-	APIKeyFile     string   `json:"apiKeyFile,omitzero"`
-	Backoffice     string   `json:"backoffice,omitzero"` // a link that signs in once
+	Changed        bool         `json:"changed"`
+	Servers        []string     `json:"servers"`
+	CAFile         string       `json:"caFile"`
+	AdminTokenFile string       `json:"adminTokenFile"`
+	APIKeyFile     string       `json:"apiKeyFile,omitzero"`
+	Backoffice     string       `json:"backoffice,omitzero"` // a link that signs in once
+	Differences    []difference `json:"differences"`
 }
 
 // welcome gives a new cluster its first tenant, and prints what the operator needs next.
@@ -55,14 +49,11 @@ func (r *Rollout) welcome(ctx context.Context) error {
 		return err
 	}
 	r.done("%d of %s healthy, led by %s", view.HealthyVoters, cli.Count(view.Voters, "voter"), view.LeaderID)
-	if kept, _ := os.ReadFile(r.Dir.Path(clusterIDFile)); strings.TrimSpace(string(kept)) != view.ClusterID {
-		if len(kept) > 0 {
-			r.Term.Note("the cluster has another id than at the last run; unless you recovered or rebuilt it, " +
-				"read the runbook with: syllecta manual emergencies/started-empty.md")
-		}
-		if err := r.save(clusterIDFile, view.ClusterID); err != nil {
-			return fmt.Errorf("saving the cluster's id: %w", err)
-		}
+	if r.foreign {
+		r.Term.Note("the cluster has another id than " + r.Dir.Path(clusterIDFile) + "; if you recovered or rebuilt it, delete that file; " +
+			"otherwise read the runbook with: syllecta manual emergencies/started-empty.md")
+	} else if err := r.save(clusterIDFile, view.ClusterID); err != nil {
+		return fmt.Errorf("saving the cluster's id: %w", err)
 	}
 	// A directory that has an API key has had a cluster. If that cluster is lost, the new one stays empty for the restore.
 	if r.has(FoundersFile) && !r.has(apiKeyFile) {
@@ -77,13 +68,14 @@ func (r *Rollout) welcome(ctx context.Context) error {
 		return err
 	}
 	out := result{Changed: r.changed, Servers: urlsOf(r.Hosts), CAFile: filepath.Join(dir, machine.CA), AdminTokenFile: filepath.Join(dir, machine.AdminToken)}
+	out.Differences = cli.OrEmpty(r.differences)
 	exports := "export SYLLECTA_SERVER=" + cli.ShellWord(strings.Join(out.Servers, ",")) + "\nexport SYLLECTA_CA_FILE=" + cli.ShellWord(out.CAFile) +
 		"\nexport SYLLECTA_ADMIN_TOKEN_FILE=" + cli.ShellWord(out.AdminTokenFile) + "\n"
 	if r.has(apiKeyFile) {
 		out.APIKeyFile = filepath.Join(dir, apiKeyFile)
 		exports += "export SYLLECTA_API_KEY=$(cat " + cli.ShellWord(out.APIKeyFile) + ")\n"
 	}
-	last := "Keep " + cli.Printable(dir) + " safe: it has the CA's key and the cluster's secrets, and later runs need it.\n"
+	last := "Keep " + cli.Printable(dir) + " safe: it has the cluster's secrets. With it, " + cli.Printable(r.FilePath) + " and a backup, you can rebuild the cluster.\n"
 	if !r.changed { // a link would be a write, too
 		last += "Nothing was changed. With these variables, `syllecta backoffice --open` opens the Backoffice.\n"
 	} else if link, err := r.admin.CreateSignInLink(ctx, types.NewSignInLink{Name: "cluster up", LinkSeconds: linkSeconds}); err != nil {
@@ -94,25 +86,29 @@ func (r *Rollout) welcome(ctx context.Context) error {
 	return r.Term.Print(out, func() error { return r.Term.PrintText("\n" + exports + "\n" + last) })
 }
 
-func (r *Rollout) save(name, line string) error {
-	return durable.Replace(r.Dir.Path(name), func(f *os.File) error { _, err := f.WriteString(line + "\n"); return err })
-}
-
-func (r *Rollout) has(name string) bool {
-	_, err := os.Stat(r.Dir.Path(name))
-	return err == nil
-}
+func (r *Rollout) save(name, line string) error { return r.Dir.Put(name, []byte(line+"\n")) }
 
 // warn shows what the run has left to the operator.
 func (r *Rollout) warn(ctx context.Context, view *types.Cluster) {
+	var bootstrap []string
 	for _, n := range view.Nodes {
 		switch named := r.where(func(h *Host) bool { return h.ID == n.ID }); {
+		case len(named) == 0 && r.applies:
+			r.Term.Note(n.ID + " is not in " + r.FilePath + ", and stays a member as it is; only --remove " + n.ID + " removes it")
 		case len(named) == 0:
 			r.Term.Note(n.ID + " was not named, and stays a member as it is")
-		case named[0].Alone && len(view.Nodes) > 1:
-			r.Term.Note(n.ID + " would create a second cluster if it lost its data; in its settings, replace the line for bootstrap by one for join")
+		case named[0].settings.Plain("bootstrap_expect") != "0" || named[0].settings.Plain("bootstrap") == "true":
+			bootstrap = append(bootstrap, n.ID)
 		}
 	}
+	if len(bootstrap) > 0 {
+		r.Term.Note(strings.Join(bootstrap, ", ") + " would bootstrap an empty cluster if the data disks were not mounted; " +
+			"to end that, run cluster up without machines")
+	}
+	if view.LacksBackups() {
+		r.Term.Note("no node makes scheduled backups; set backup_dir or backup_url in " + r.FilePath + ", and see: syllecta manual tasks/backup.md")
+	}
+	r.noteInterruptedRotations()
 	if list, err := r.admin.AllWarnings(ctx, types.WarningQuery{NodesOnly: true}); err == nil { // doctor reports the error
 		for _, w := range list.Warnings {
 			r.Term.Note(w.Text + "; see syllecta doctor")

@@ -1,0 +1,191 @@
+package deploycmd
+
+import (
+	"crypto/ecdsa"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/deploycmd/internal/machine"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/deploycmd/internal/rollout"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/service"
+	"github.com/syllecta/syllecta/internal/secretfile"
+)
+
+// nextCAFile has the certificate and the key of the CA that is to follow the present one. It exists only during a rotation.
+const nextCAFile = "ca.key.next"
+
+// keyPair is one of a node's two certificates in the directory.
+type keyPair struct {
+	certFile, keyFile string
+	needed            []string // the names without which nobody can call the node
+	wished            []string
+}
+
+// certificatesFor returns a node's certificates and keys, and signs those that are due.
+func (d *clusterDir) certificatesFor(o rollout.Order) (machine.Bundle, error) {
+	b := machine.Bundle{}
+	files := rollout.CertificateFiles(o.Host.ID)
+	for _, name := range []string{machine.NodeCert, machine.HTTPCert} {
+		key := rollout.KeyOf[name]
+		pair := keyPair{certFile: files[name], keyFile: files[key]}
+		if name == machine.HTTPCert {
+			pair.needed, pair.wished = namesFor(o)
+		}
+		err := d.signIfDue(o, name, pair)
+		if err != nil && name == machine.HTTPCert && o.OwnHTTP != nil { // the node keeps its own certificate anyway
+			maps.Copy(b, o.OwnHTTP)
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		for _, part := range []string{name, key} {
+			if b[part], err = secretfile.ReadPublic(d.Path(files[part])); err != nil {
+				return nil, fmt.Errorf("the bundle of %s: %w", o.Host.ID, err)
+			}
+		}
+	}
+	return b, nil
+}
+
+// namesFor returns the names of a node's HTTP certificate.
+func namesFor(o rollout.Order) (needed, wished []string) {
+	needed = append([]string{o.Host.Address}, o.Host.Names...)
+	if advertised := rollout.HostOf(o.Settings["http_advertise"]); advertised != "" {
+		needed = append(needed, advertised)
+	}
+	if public := rollout.HostOf(o.PublicURL); public != "" {
+		wished = []string{public}
+	}
+	return needed, wished
+}
+
+// signIfDue leaves a usable certificate alone. One that only could be better is replaced if the directory can sign.
+func (d *clusterDir) signIfDue(o rollout.Order, name string, pair keyPair) error {
+	present, err := cluster.ReadKeyPair(d.Path(pair.certFile), d.Path(pair.keyFile))
+	usable := err == nil && service.SignedBy(present.Leaf, d.CAs()) && hasNames(present.Leaf, pair.needed)
+	renews := o.Renew && !d.issued[pair.certFile]
+	ca, cannotSign := d.signer()
+	if usable && !renews {
+		endsSoon := cannotSign == nil && present.Leaf.NotAfter.Before(o.RenewUntil) && present.Leaf.NotAfter.Before(ca.cert.NotAfter)
+		lacksName := cannotSign == nil && !hasNames(present.Leaf, pair.wished)
+		if !endsSoon && !lacksName {
+			if time.Now().After(present.Leaf.NotAfter) {
+				return fmt.Errorf("%s has expired; add --renew", d.Path(pair.certFile))
+			}
+			return nil
+		}
+	}
+	old := d.certificate(pair.certFile)
+	for _, file := range []string{pair.certFile, pair.keyFile} {
+		if _, err := os.Lstat(d.Path(file)); err == nil && (old == nil || !service.SignedBy(old, d.CAs())) {
+			return fmt.Errorf("%s is damaged or of another CA; move it away; a node keeps its own certificate of another CA", d.Path(file))
+		}
+	}
+	if cannotSign != nil {
+		return fmt.Errorf("%s needs a new certificate: %w", o.Host.ID, cannotSign)
+	}
+	return d.sign(ca, o.Host.ID, name, pair, old)
+}
+
+func hasNames(cert *x509.Certificate, names []string) bool {
+	return !slices.ContainsFunc(names, func(name string) bool { return cert.VerifyHostname(name) != nil })
+}
+
+// sign writes a new certificate and its key. The certificate keeps the names of the old one, which may be nil.
+func (d *clusterDir) sign(ca *issuer, id, name string, pair keyPair, old *x509.Certificate) (err error) {
+	names := slices.Concat(pair.needed, pair.wished)
+	if old == nil {
+		names = withLocal(names)
+	} else {
+		names = append(names, machine.NamesOf(old)...)
+	}
+	slices.Sort(names)
+	valid := validity{time.Now(), defaultCertDays}
+	var made issued
+	if name == machine.NodeCert {
+		made, err = ca.node(d.clusterName, id, valid)
+	} else {
+		made, err = ca.http(id, slices.Compact(names), valid)
+	}
+	if err != nil {
+		return err
+	}
+	if d.issued == nil {
+		d.issued = map[string]bool{}
+	}
+	d.issued[pair.certFile] = true
+	return errors.Join(d.Put(pair.certFile, made.cert), d.Put(pair.keyFile, made.key))
+}
+
+func (d *clusterDir) CanSign() error {
+	_, err := d.signer()
+	return err
+}
+
+// signer returns the CA of ca.pem to which ca.key belongs. During a rotation, that need not be the first one.
+func (d *clusterDir) signer() (*issuer, error) {
+	key, err := cluster.ReadSecretFile(d.Path(caKeyFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, cli.Fail(cli.ExitConflict, fmt.Errorf("only %s can sign certificates, and no node has that file; "+
+			"get it from whoever made the CA, or make a new CA with: syllecta cluster rotate ca", d.Path(caKeyFile)))
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, ca := range d.CAs() {
+		pair, err := tls.X509KeyPair(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ca.Raw}), key)
+		if private, isOurs := pair.PrivateKey.(*ecdsa.PrivateKey); err == nil && isOurs && ca.IsCA {
+			return &issuer{cert: ca, key: private}, nil
+		}
+	}
+	return nil, cli.Fail(cli.ExitConflict, fmt.Errorf("%s is not the key of a CA in %s; after a rotation, get the new key from whoever made it",
+		d.Path(caKeyFile), d.Path(caCertFile)))
+}
+
+func (d *clusterDir) NextCA(create bool) ([]byte, error) {
+	cert, _, err := d.readNextCA()
+	if !errors.Is(err, fs.ErrNotExist) {
+		return cert, err
+	}
+	if !create {
+		return nil, cli.UsageErrorf("%s has begun no rotation of the CA; first run: syllecta cluster rotate ca", d.dir)
+	}
+	_, made, err := newIssuer(d.clusterName, time.Now())
+	if err != nil {
+		return nil, err
+	}
+	return made.cert, d.Put(nextCAFile, slices.Concat(made.cert, made.key))
+}
+
+func (d *clusterDir) readNextCA() (cert, key []byte, err error) {
+	text, err := cluster.ReadSecretFile(d.Path(nextCAFile))
+	if err != nil {
+		return nil, nil, err
+	}
+	if _, err := tls.X509KeyPair(text, text); err != nil {
+		return nil, nil, fmt.Errorf("%s: %w", d.Path(nextCAFile), err)
+	}
+	block, key := pem.Decode(text)
+	return pem.EncodeToMemory(block), key, nil
+}
+
+func (d *clusterDir) SignWithNextCA() error {
+	_, key, err := d.readNextCA()
+	if err != nil {
+		return err
+	}
+	return d.Put(caKeyFile, key)
+}
+
+func (d *clusterDir) ForgetNextCA() error { return os.Remove(d.Path(nextCAFile)) }

@@ -1,0 +1,253 @@
+package rollout
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/deploycmd/internal/clusterfile"
+	"github.com/syllecta/syllecta/internal/durable"
+)
+
+// loadFile reads cluster.toml. Without named machines, it takes the machines from that file.
+func (r *Rollout) loadFile() error {
+	r.applies = len(r.Hosts) == 0
+	var err error
+	if r.savedFile, err = readLocal(r.FilePath); err == nil {
+		r.file, err = clusterfile.Parse(r.savedFile)
+	}
+	switch missing := errors.Is(err, fs.ErrNotExist); {
+	case r.applies && missing:
+		return cli.UsageErrorf("%s does not exist; name the machines once, and the command writes that file, as in: syllecta cluster up %s",
+			r.FilePath, r.exampleMachines())
+	case r.applies && err != nil:
+		return cli.UsageErrorf("%s: %w", r.FilePath, err)
+	case r.applies:
+		return r.hostsFromFile()
+	case err != nil && !missing: // a command line must work whatever has that name
+		r.ignoreFile(fmt.Sprintf("%s is ignored: %v", r.FilePath, err))
+	}
+	return nil
+}
+
+func (r *Rollout) ignoreFile(reason string) {
+	r.Term.Note(reason)
+	r.file = nil
+	r.keepsFile = true
+}
+
+func (r *Rollout) exampleMachines() string {
+	ids := r.Dir.Others(nil)
+	if len(ids) == 0 {
+		ids = []string{"node1", "node2", "node3"}
+	}
+	return "admin@" + strings.Join(ids, " admin@")
+}
+
+// readLocal reads a file of the operator's machine as it is.
+func readLocal(path string) ([]byte, error) {
+	info, err := os.Stat(path)
+	if err != nil {
+		return nil, err
+	}
+	if !info.Mode().IsRegular() || info.Size() > maxFileBytes {
+		return nil, fmt.Errorf("%s is not a file of at most %d bytes", path, maxFileBytes)
+	}
+	return os.ReadFile(path)
+}
+
+// localPath returns the absolute path of a file that cluster.toml names.
+func (r *Rollout) localPath(named string) string {
+	path, _ := filepath.Abs(filepath.Join(filepath.Dir(r.FilePath), named)) // reading the file reports a lost working directory
+	return path
+}
+
+func (r *Rollout) hostsFromFile() error {
+	for _, id := range r.Replace {
+		_, named := r.file.Node(id)
+		_, replaced := r.file.Node(successor(id))
+		if slices.Contains(r.Remove, id) {
+			return cli.UsageErrorf("%s cannot be both removed and replaced", cli.Shorten(id))
+		}
+		if !named && !replaced {
+			return cli.UsageErrorf("--replace: %s has no node %q", r.FilePath, cli.Shorten(id))
+		}
+	}
+	for _, n := range r.file.Nodes {
+		h := &Host{ID: n.ID, Login: n.Login, Address: n.Address}
+		switch {
+		case slices.Contains(r.Replace, n.ID):
+			r.lost = append(r.lost, h)
+		case !slices.Contains(r.Remove, n.ID):
+			r.Hosts = append(r.Hosts, h)
+		}
+	}
+	if len(r.Hosts) == 0 {
+		return cli.UsageErrorf("no node would be left to keep the data; for a lost cluster, read: syllecta manual emergencies/all-nodes-lost.md")
+	}
+	return nil
+}
+
+// nodeOf returns the table of a machine's node. A machine that the file lacks has no exceptions.
+func (r *Rollout) nodeOf(h *Host) clusterfile.Node { return nodeIn(r.file, h) }
+
+func nodeIn(file *clusterfile.File, h *Host) clusterfile.Node {
+	if n, found := file.Node(h.ID); found {
+		return n
+	}
+	return clusterfile.Node{ID: h.ID, Login: h.Login, Address: h.Address}
+}
+
+// compareFile holds the file against the machines' copies, and takes out the nodes that the run removes.
+func (r *Rollout) compareFile() (err error) {
+	for _, h := range r.Hosts {
+		if h.copy != nil && (r.newest == nil || h.copy.Revision > r.newest.Revision) {
+			r.newest = h.copy
+		}
+	}
+	if !r.applies {
+		r.chooseFile()
+		return nil
+	}
+	if r.rotates { // a rotation changes no setting
+		return nil
+	}
+	if r.isStale() && !r.Overwrite {
+		return cli.Fail(cli.ExitConflict, fmt.Errorf("%s, which has %s; get that revision, or delete the file and name the machines "+
+			"to fetch it, or add --overwrite", r.staleness(), strings.Join(r.missedChanges(), ", ")))
+	}
+	for _, id := range r.Remove {
+		if _, named := r.file.Node(id); named {
+			r.leaving = append(r.leaving, id)
+		}
+		if r.file, err = r.file.Without(id); err != nil {
+			return err
+		}
+	}
+	return r.number()
+}
+
+// chooseFile decides which file a run on named machines follows and updates.
+func (r *Rollout) chooseFile() {
+	rebuilds := len(r.members()) == 0 && len(r.Dir.CAs()) > 0
+	switch {
+	case r.foreign:
+		r.file = nil
+		r.keepsFile = true
+	case r.file == nil:
+		r.file = r.newest
+	case !rebuilds && !slices.ContainsFunc(r.Hosts, r.isInFile):
+		r.ignoreFile(r.FilePath + " is ignored, because it names none of these machines")
+	case r.isStale():
+		r.ignoreFile(r.staleness() + ", so new nodes follow that copy")
+		r.file = r.newest
+	}
+}
+
+func (r *Rollout) isInFile(h *Host) bool {
+	return slices.ContainsFunc(r.file.Nodes, func(n clusterfile.Node) bool { return n.ID == h.ID || n.Address == h.Address })
+}
+
+// isStale reports whether somebody has applied a change that the file lacks.
+func (r *Rollout) isStale() bool {
+	return r.newest != nil && r.newest.Revision > r.file.Revision && !r.newest.Agrees(r.file)
+}
+
+func (r *Rollout) staleness() string {
+	return fmt.Sprintf("%s has revision %d, but somebody has applied revision %d", r.FilePath, r.file.Revision, r.newest.Revision)
+}
+
+// missedChanges says what the newest copy has, where the file differs from it.
+func (r *Rollout) missedChanges() []string {
+	changes := map[string]bool{}
+	for _, theirs := range r.newest.Nodes {
+		ours, found := r.file.Node(theirs.ID)
+		if !found {
+			changes["the node "+theirs.ID] = true
+			continue
+		}
+		values := r.newest.SettingsOf(theirs)
+		for _, key := range values.Differing(r.file.SettingsOf(ours)) {
+			changes[key+" = "+values.Shown(key)] = true
+		}
+	}
+	for _, ours := range r.file.Nodes {
+		if _, found := r.newest.Node(ours.ID); !found {
+			changes["no node "+ours.ID] = true
+		}
+	}
+	return sortedKeys(changes)
+}
+
+func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
+
+// number gives the file the revision under which the nodes are to get it.
+func (r *Rollout) number() (err error) {
+	least := 1
+	if r.newest != nil {
+		least = r.newest.Revision
+		if !r.newest.Agrees(r.file) {
+			least++
+		}
+	}
+	r.file, err = r.file.WithRevision(max(least, r.file.Revision))
+	return err
+}
+
+// record gives a node its copy of the file, if the node has the file's settings. The copy is what a later run compares the node's settings
+// with. The operator's file gets its new revision only afterwards, so it never claims a revision that no node has.
+func (r *Rollout) record(ctx context.Context, h *Host) error {
+	n, named := r.file.Node(h.ID)
+	if !named || len(withoutOwned(h.settings.Differing(r.file.SettingsOf(n)))) > 0 {
+		return nil
+	}
+	if h.copy == nil || h.copy.Revision != r.file.Revision || !h.copy.Agrees(r.file) {
+		if err := h.take(ctx, writeStep(copyPath, r.file.Text())); err != nil {
+			return err
+		}
+		h.copy = r.file
+	}
+	return r.saveFile()
+}
+
+func withoutOwned(keys []string) []string {
+	return slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return slices.Contains(clusterfile.Owned, key) })
+}
+
+// saveFile writes the file, unless the operator has edited it during the run.
+func (r *Rollout) saveFile() error {
+	if saved, err := clusterfile.Parse(r.savedFile); r.keepsFile || (err == nil && bytes.Equal(saved.Text(), r.file.Text())) {
+		return nil
+	}
+	if present, _ := readLocal(r.FilePath); !bytes.Equal(present, r.savedFile) {
+		r.keepsFile = true
+		r.Term.Note(r.FilePath + " was edited during this run, and stays as it is; the nodes have what was applied in " + copyPath)
+		return nil
+	}
+	mode := fs.FileMode(0o644)
+	if info, err := os.Stat(r.FilePath); err == nil {
+		mode = info.Mode().Perm()
+	}
+	target, _ := filepath.EvalSymlinks(r.FilePath) // a new file has none
+	err := durable.Replace(cmp.Or(target, r.FilePath), func(f *os.File) error {
+		_, err := f.Write(r.file.Text())
+		return errors.Join(err, f.Chmod(mode))
+	})
+	if err != nil { // a read-only checkout must not stop a rollout
+		r.keepsFile = true
+		r.Term.Note(fmt.Sprintf("cannot write %s: %v; the nodes have that file in %s", r.FilePath, err, copyPath))
+		return nil
+	}
+	r.savedFile = r.file.Text()
+	r.done("%s has revision %d", r.FilePath, r.file.Revision)
+	return nil
+}

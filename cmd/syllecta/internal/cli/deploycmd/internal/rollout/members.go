@@ -1,0 +1,196 @@
+package rollout
+
+import (
+	"context"
+	"fmt"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+)
+
+func memberOf(view *types.Cluster, id string) (types.Node, bool) {
+	if at := slices.IndexFunc(view.Nodes, func(n types.Node) bool { return n.ID == id }); at >= 0 {
+		return view.Nodes[at], true
+	}
+	return types.Node{}, false
+}
+
+// reviewRemovals refuses an id that neither the file nor the cluster knows, and notes the differences.
+func (r *Rollout) reviewRemovals() error {
+	for _, id := range r.Remove {
+		known := slices.Contains(r.leaving, id)
+		if r.view != nil {
+			_, isMember := memberOf(r.view, id)
+			known = known || isMember || slices.Contains(r.view.RemovedNodeIDs, id)
+		}
+		if !known {
+			return cli.UsageErrorf("--remove: neither %s nor the cluster has a node %q", r.FilePath, cli.Shorten(id))
+		}
+		r.addDifference(id, "is removed for good")
+	}
+	for _, h := range r.lost {
+		r.addDifference(h.ID, "is removed for good, and "+h.Login+" joins as "+r.newID(h.ID))
+	}
+	return nil
+}
+
+// removeUnhealthy comes before any restart, because a voter that is down keeps the others from restarting.
+func (r *Rollout) removeUnhealthy(ctx context.Context) error {
+	return r.removeWhere(ctx, func(n types.Node) bool { return !n.Healthy })
+}
+
+// removeHealthy comes after the new nodes have joined, so that the cluster keeps its fault tolerance.
+func (r *Rollout) removeHealthy(ctx context.Context) error {
+	return r.removeWhere(ctx, func(types.Node) bool { return true })
+}
+
+func (r *Rollout) removeWhere(ctx context.Context, is func(types.Node) bool) error {
+	for _, id := range r.Remove {
+		view, err := r.admin.Cluster(ctx)
+		if err != nil {
+			return err
+		}
+		if n, isMember := memberOf(view, id); isMember && !is(n) {
+			continue
+		}
+		if err := r.removeMember(ctx, id); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// removeMember returns when a node is no member. The cluster refuses a removal that would leave too few healthy voters.
+func (r *Rollout) removeMember(ctx context.Context, id string) error {
+	removed := false
+	err := r.await(ctx, 0, func() error {
+		view, err := r.admin.Cluster(ctx)
+		if err != nil {
+			return err
+		}
+		if _, isMember := memberOf(view, id); !isMember {
+			return nil
+		}
+		removed = true
+		if _, err := r.admin.RemoveNode(ctx, id, types.NodeRemoval{}); err != nil {
+			return err
+		}
+		return fmt.Errorf("%s still lists it", view.NodeID)
+	})
+	if err != nil {
+		return fmt.Errorf("%s was not removed: %w", id, err)
+	}
+	if removed {
+		r.changed = true
+		r.done("%s was removed", id)
+	}
+	return r.retireCertificates(id)
+}
+
+// lettered matches an id such as node3b.
+var lettered = regexp.MustCompile(`\d[b-y]$`)
+
+// successor returns the id that follows another: node3, node3b, node3c.
+func successor(id string) string {
+	if lettered.MatchString(id) {
+		last := len(id) - 1
+		return id[:last] + string(id[last]+1)
+	}
+	return id + "b"
+}
+
+// newID returns the first successor of an id that no node has or has had.
+func (r *Rollout) newID(id string) string {
+	for {
+		id = successor(id)
+		_, taken := r.file.Node(id)
+		if r.view != nil {
+			_, isMember := memberOf(r.view, id)
+			taken = taken || isMember || slices.Contains(r.view.RemovedNodeIDs, id)
+		}
+		if !taken {
+			return id
+		}
+	}
+}
+
+// checkLost refuses to empty a machine that has another node than the one to replace. A survey would fail on damaged data.
+func (r *Rollout) checkLost(ctx context.Context) error {
+	return each(r.lost, func(h *Host) error {
+		if !h.installed && r.Package == nil {
+			return fmt.Errorf("%s: syllecta is not installed; name its package with --package", h.Login)
+		}
+		h.DataDir = h.settings.Get("data_dir")
+		content, err := h.file(ctx, path.Join(h.DataDir, "node-id"))
+		if err != nil {
+			return err
+		}
+		if h.NodeID = strings.TrimSpace(string(content)); h.NodeID != "" && h.NodeID != h.ID {
+			return fmt.Errorf("%s has the data of the node %s in %s, not that of %s", h.Login, cli.Shorten(h.NodeID), h.DataDir, h.ID)
+		}
+		return r.checkCA(h)
+	})
+}
+
+// replaceLost removes the nodes to replace, empties their machines, and gives them new ids in the file. They then are new nodes like any other.
+func (r *Rollout) replaceLost(ctx context.Context) error {
+	if len(r.lost) == 0 {
+		return nil
+	}
+	if err := r.startStopped(ctx); err != nil {
+		return err
+	}
+	for _, h := range r.lost {
+		if err := r.removeMember(ctx, h.ID); err != nil {
+			return err
+		}
+		if err := r.moveDataAside(ctx, h); err != nil {
+			return err
+		}
+		if err := r.rename(h); err != nil {
+			return err
+		}
+	}
+	r.Hosts = append(r.Hosts, r.lost...)
+	r.lost = nil
+	r.Replace = nil
+	return r.prepare(ctx)
+}
+
+// moveDataAside keeps a node's data on its own disk, because another disk may not be encrypted. What the settings name stays in place.
+func (r *Rollout) moveDataAside(ctx context.Context, h *Host) error {
+	if !h.installed {
+		return nil
+	}
+	staying := []string{"backups"}
+	for key := range h.settings {
+		if inside, err := filepath.Rel(h.DataDir, h.settings.Get(key)); err == nil {
+			name, _, _ := strings.Cut(inside, "/")
+			staying = append(staying, name)
+		}
+	}
+	if err := h.take(ctx, stopStep, step{"aside", h.DataDir, []byte(strings.Join(staying, "\n") + "\n")}); err != nil {
+		return err
+	}
+	if h.NodeID != "" {
+		r.Term.Note(fmt.Sprintf("%s has the old data of %s in %s/replaced.*; delete it when you no longer need it", h.Login, h.ID, h.DataDir))
+	}
+	return nil
+}
+
+func (r *Rollout) rename(h *Host) (err error) {
+	id := r.newID(h.ID)
+	if r.file, err = r.file.Renamed(h.ID, id); err != nil {
+		return fmt.Errorf("giving %s the id %s: %w", h.Login, id, err)
+	}
+	h.ID = id
+	if err := r.number(); err != nil {
+		return err
+	}
+	return r.saveFile()
+}

@@ -1,0 +1,308 @@
+package rollout
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/syllecta/syllecta/api/envelope"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/deploycmd/internal/machine"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/service"
+	"github.com/syllecta/syllecta/internal/ctxtime"
+)
+
+// Secrets has the file of each secret that [Rollout.Rotate] replaces.
+var Secrets = map[string]string{"ca": machine.CA, "gossip-key": machine.GossipKey, "kek": machine.KEK, "admin-token": machine.AdminToken}
+
+// retiredKEKs is the file of the directory that keeps the keys which the nodes no longer have. Old backups need them.
+const retiredKEKs = "kek.retired"
+
+// Rotate replaces a secret on all members, without a restart. With finish, it drops the old CAs or key-encryption keys instead.
+//
+// After each of its steps, every node can read what any other node writes. So a rotation may stop anywhere, and another one begins from
+// whatever the nodes have.
+func (r *Rollout) Rotate(ctx context.Context, secret string, finish bool) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer r.close(cancel)
+	if err := r.loadFile(); err != nil {
+		return err
+	}
+	name := Secrets[secret]
+	if err := r.prepareRotation(ctx, name); err != nil {
+		return fmt.Errorf("nothing was changed: %w", cmp.Or(context.Cause(ctx), err))
+	}
+	var rotate func(context.Context) error
+	var next string
+	switch {
+	case name == machine.CA && finish:
+		rotate = r.finishCA
+		next = "The nodes trust only the new CA. Give " + r.Dir.Path(name) + " to the clients again, so that they drop the old one, too."
+	case name == machine.CA:
+		rotate = r.addCA
+		next = "The nodes trust both CAs. Give " + r.Dir.Path(name) + " to every client, and then run: syllecta cluster rotate ca --finish"
+	case name == machine.KEK && finish:
+		rotate = r.finishKEK
+		next = "The nodes have only the current key. Earlier backups need the keys in " + r.Dir.Path(retiredKEKs) + "."
+	case name == machine.KEK:
+		rotate = r.rotateKEK
+		next = "Update your safe copy of " + r.Dir.Path(name) + ". It keeps the old keys, because earlier backups need them."
+	case name == machine.GossipKey:
+		rotate = r.rotateGossipKey
+		next = "The nodes have only the new gossip key."
+	default:
+		rotate = r.rotateAdminToken
+		next = "The nodes accept only the new admin token, which is in " + r.Dir.Path(name) + "."
+	}
+	if err := r.takeSteps(ctx, rotate, r.awaitAll); err != nil {
+		return err
+	}
+	out := struct {
+		Secret string `json:"secret"`
+		File   string `json:"file"`
+	}{secret, r.absolute(name)}
+	return r.Term.Print(out, func() error { return r.Term.Say("%s", next) })
+}
+
+// prepareRotation makes sure that the run reaches every member, because one that missed a rotation could not come back.
+func (r *Rollout) prepareRotation(ctx context.Context, name string) error {
+	r.rotates = true
+	if err := r.inspect(ctx); err != nil {
+		return err
+	}
+	r.done("checked %s", cli.Count(len(r.Hosts), "machine"))
+	err := each(r.Hosts, func(h *Host) error {
+		if !h.wasServing {
+			return fmt.Errorf("%s does not serve; first run: syllecta cluster up", h.ID)
+		}
+		if len(h.keys(name)) == 0 {
+			return fmt.Errorf("%s has no %s", h.ID, name)
+		}
+		if name == machine.AdminToken && h.FeatureLevel == 0 {
+			return fmt.Errorf("%s has 0.7.0, which cannot reload its token; upgrade first", h.ID)
+		}
+		return nil
+	})
+	if err != nil {
+		return cli.Fail(cli.ExitConflict, err)
+	}
+	if err := r.refill(ctx); err != nil {
+		return err
+	}
+	if err := r.lookAtCluster(ctx); err != nil {
+		return err
+	}
+	if r.view == nil {
+		return cli.Fail(cli.ExitUnreachable, errors.New("no member responds; first run: syllecta cluster up"))
+	}
+	for _, n := range r.view.Nodes {
+		if _, named := r.file.Node(n.ID); !named {
+			return cli.Fail(cli.ExitConflict, fmt.Errorf("the member %s is not in %s; add it there, or remove it", n.ID, r.FilePath))
+		}
+	}
+	return r.Dir.Prepare(nil, r.file.Shared.Get("cluster_name"))
+}
+
+func (r *Rollout) awaitAll(ctx context.Context) error {
+	return each(r.Hosts, func(h *Host) error { return r.awaitHealthy(ctx, h, 0) })
+}
+
+// spread gives each node the keys that a function returns for the node's present ones. It returns when the nodes have loaded them.
+func (r *Rollout) spread(ctx context.Context, name, outcome string, keysFor func(present keyList) keyList) error {
+	for _, h := range r.Hosts {
+		if err := h.read(ctx); err != nil {
+			return err
+		}
+		keys := keysFor(h.keys(name))
+		if keys.equal(h.keys(name)) {
+			continue
+		}
+		// The reload fails if the node could not start with the file.
+		if err := h.take(ctx, writeStep(pathOf(h.settings, name), keys.text()), reloadStep); err != nil {
+			return err
+		}
+		h.own[name] = keys.text()
+		r.done("%s %s", h.ID, outcome)
+	}
+	// A node reloads at once after the signal, and otherwise within a second. It reports only the key that it encrypts with.
+	if !ctxtime.Sleep(ctx, steadyFor) {
+		return ctx.Err()
+	}
+	return r.connect(ctx)
+}
+
+// switchTo makes all nodes accept the keys, and then use the first of them. The nodes keep the keys that any of them has used until now.
+func (r *Rollout) switchTo(ctx context.Context, name string, keys keyList) error {
+	all := keys
+	for _, h := range r.Hosts {
+		all = all.with(h.keys(name)[0])
+	}
+	err := r.spread(ctx, name, "accepts the new key", func(present keyList) keyList { return present[:min(1, len(present))].with(all...) })
+	if err != nil {
+		return err
+	}
+	return r.spread(ctx, name, "uses the new key", func(keyList) keyList { return all })
+}
+
+// dropOld leaves the nodes and the directory only one key.
+func (r *Rollout) dropOld(ctx context.Context, name, key string) error {
+	only := keyList{key}
+	if err := r.spread(ctx, name, "has only the new key", func(keyList) keyList { return only }); err != nil {
+		return err
+	}
+	return r.Dir.Put(name, only.text())
+}
+
+// NewGossipKey returns a line for the file of gossip keys.
+func NewGossipKey() string {
+	key := make([]byte, cluster.GossipKeyBytes)
+	_, _ = rand.Read(key) // never fails (crypto/rand)
+	return base64.StdEncoding.EncodeToString(key)
+}
+
+func (r *Rollout) rotateGossipKey(ctx context.Context) error {
+	key := NewGossipKey()
+	if err := r.switchTo(ctx, machine.GossipKey, keyList{key}); err != nil {
+		return err
+	}
+	return r.dropOld(ctx, machine.GossipKey, key)
+}
+
+func (r *Rollout) rotateAdminToken(ctx context.Context) error {
+	return r.dropOld(ctx, machine.AdminToken, rand.Text())
+}
+
+func (r *Rollout) rotateKEK(ctx context.Context) error {
+	old := keysIn(machine.KEK, r.secrets[machine.KEK])
+	if len(old) >= envelope.MaxKEKs {
+		return cli.Fail(cli.ExitConflict, fmt.Errorf("%s has %d keys, the most that are allowed; first run: syllecta cluster rotate kek --finish",
+			r.Dir.Path(machine.KEK), len(old)))
+	}
+	_, key := envelope.NewKEK()
+	// The directory has the key before anything is encrypted with it.
+	if err := r.Dir.Put(machine.KEK, old.with(key).text()); err != nil {
+		return err
+	}
+	keys := keyList{key}.with(old...)
+	if err := r.switchTo(ctx, machine.KEK, keys); err != nil {
+		return err
+	}
+	if err := r.Dir.Put(machine.KEK, keys.text()); err != nil {
+		return err
+	}
+	return r.rewrap(ctx, key)
+}
+
+// rewrap returns when all data keys are encrypted with a key.
+func (r *Rollout) rewrap(ctx context.Context, key string) error {
+	id, _, _ := strings.Cut(key, ":")
+	var result *types.RewrappedKeys
+	err := r.await(ctx, 0, func() (err error) {
+		switch result, err = r.admin.RewrapDataKeys(ctx); {
+		case err != nil:
+			return err
+		case result.KEK != strings.TrimSpace(id):
+			return errors.New("the leader still encrypts with " + result.KEK)
+		case result.Remaining > 0 && result.Rewrapped > 0:
+			return busyError{fmt.Errorf("%d data keys remain", result.Remaining)}
+		case result.Remaining > 0:
+			return fmt.Errorf("%d data keys remain, because others are changing them", result.Remaining)
+		}
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("encrypting the data keys again: %w", err)
+	}
+	if len(result.Unreadable) > 0 {
+		return errors.New("some data keys need a key that no node has; read the runbook with: syllecta manual emergencies/kek-missing.md")
+	}
+	r.done("all data keys are encrypted with %s", id)
+	return nil
+}
+
+func (r *Rollout) finishKEK(ctx context.Context) error {
+	keys := keysIn(machine.KEK, r.secrets[machine.KEK])
+	var inUse keyList // the directory may have more keys than a node can hold
+	for _, h := range r.Hosts {
+		inUse = inUse.with(h.keys(machine.KEK)...)
+	}
+	if err := r.switchTo(ctx, machine.KEK, inUse); err != nil {
+		return err
+	}
+	if err := r.rewrap(ctx, inUse[0]); err != nil {
+		return err
+	}
+	earlier, err := os.ReadFile(r.Dir.Path(retiredKEKs))
+	if err != nil && r.has(retiredKEKs) {
+		return err
+	}
+	if retired := keysIn(machine.KEK, earlier).with(keys[1:]...); len(retired) > 0 {
+		if err := r.Dir.Put(retiredKEKs, retired.text()); err != nil {
+			return err
+		}
+	}
+	return r.dropOld(ctx, machine.KEK, inUse[0])
+}
+
+// addCA makes the nodes trust the next CA. The present one goes on signing, because the clients know only that one.
+func (r *Rollout) addCA(ctx context.Context) error {
+	next, err := r.Dir.NextCA(true)
+	if err != nil {
+		return err
+	}
+	all := keysIn(machine.CA, r.secrets[machine.CA]).with(keysIn(machine.CA, next)...)
+	if err := r.spread(ctx, machine.CA, "trusts the new CA", func(keyList) keyList { return all }); err != nil {
+		return err
+	}
+	return r.Dir.Put(machine.CA, all.text())
+}
+
+// finishCA gives the nodes certificates of the next CA, and then drops the other CAs.
+func (r *Rollout) finishCA(ctx context.Context) error {
+	text, err := r.Dir.NextCA(false)
+	if err != nil {
+		return err
+	}
+	next := keysIn(machine.CA, text)[0]
+	if at := slices.IndexFunc(r.Hosts, func(h *Host) bool { return !h.keys(machine.CA).has(next) }); at >= 0 {
+		return cli.Fail(cli.ExitConflict, fmt.Errorf("%s does not trust the new CA yet; first run: syllecta cluster rotate ca", r.Hosts[at].ID))
+	}
+	if err := r.Dir.SignWithNextCA(); err != nil {
+		return err
+	}
+	r.Renew = true
+	if err := r.oneAtATime(ctx, r.updateSoftware); err != nil {
+		return err
+	}
+	for _, h := range r.Hosts {
+		for name := range KeyOf {
+			certs := h.certificates(name)
+			if len(certs) > 0 && h.signedByItsCA(certs[0]) && !service.SignedBy(certs[0], parseCertificates(text)) {
+				return fmt.Errorf("%s has kept a certificate of the old CA that is dated later than the new one; check this machine's clock", h.ID)
+			}
+		}
+	}
+	if err := r.dropOld(ctx, machine.CA, next); err != nil {
+		return err
+	}
+	return r.Dir.ForgetNextCA()
+}
+
+// noteInterruptedRotations names the secrets on which the members disagree.
+func (r *Rollout) noteInterruptedRotations() {
+	for _, secret := range sortedKeys(Secrets) {
+		name := Secrets[secret]
+		first := r.Hosts[0].keys(name)
+		if slices.ContainsFunc(r.Hosts, func(h *Host) bool { return !h.keys(name).equal(first) }) {
+			r.Term.Note("the nodes differ in their " + name + ", as after an interrupted rotation; run: syllecta cluster rotate " + secret)
+		}
+	}
+}
