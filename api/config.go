@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"net/netip"
 	"net/url"
-	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -62,6 +61,7 @@ type Config struct {
 	// AdminToken allows clients to use the admin API. It has at least MinAdminTokenBytes. "" turns the admin API off.
 	AdminToken string
 	// OperatorToken allows clients to read the state of the nodes and the warnings. It has the form of AdminToken, and needs one.
+	// Server.SetTokens replaces both tokens.
 	OperatorToken string
 
 	MaxRecordBodyBytes int           // size of the largest saved result, at most fsm.MaxBodyBytes; a plan may allow less
@@ -160,17 +160,7 @@ func (c Config) validate() error {
 		}
 	}
 	check(c.Gatherer != nil, "a registerer that cannot gather needs a gatherer beside it")
-	check(c.AdminToken == "" || len(c.AdminToken) >= MinAdminTokenBytes,
-		"the admin token is shorter than %d bytes", MinAdminTokenBytes)
-	check(!strings.ContainsFunc(c.AdminToken, func(r rune) bool { return r <= ' ' || r == ',' || r > '~' }),
-		"the admin token has characters that cannot be sent after Bearer")
-	if c.OperatorToken != "" {
-		check(len(c.OperatorToken) >= MinAdminTokenBytes, "the operator token is shorter than %d bytes", MinAdminTokenBytes)
-		check(!strings.ContainsFunc(c.OperatorToken, func(r rune) bool { return r <= ' ' || r == ',' || r > '~' }),
-			"the operator token has characters that cannot be sent after Bearer")
-		check(c.AdminToken != "", "the operator token needs an admin token beside it, without which the admin API is off")
-		check(c.OperatorToken != c.AdminToken, "the operator token is the same as the admin token; make another one")
-	}
+	errs = append(errs, CheckTokens(c.AdminToken, c.OperatorToken))
 	check(c.MaxRecordBodyBytes > 0 && c.MaxRecordBodyBytes <= fsm.MaxBodyBytes,
 		"the body limit %d is not between 1 and %d bytes", c.MaxRecordBodyBytes, fsm.MaxBodyBytes)
 	check(c.MaxRecordTTL >= time.Second && c.MaxRecordTTL.Milliseconds() <= fsm.MaxTTLMs,

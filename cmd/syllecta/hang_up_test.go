@@ -57,6 +57,21 @@ func TestSIGHUPReloadsCertificatesAndKeys(t *testing.T) {
 	}
 }
 
+func TestSIGHUPReloadsTheAdminToken(t *testing.T) {
+	t.Parallel()
+	n := newOneNode(t)
+	send := n.hangUp(n.example, "ready to use")
+	n.check(os.Rename(filepath.Join(n.dir, "secrets/admin-token"), filepath.Join(n.dir, "old-token")))
+	send("cannot reload the admin token")
+	list := "syllecta tenant list --server " + n.url + " --admin-token-file "
+	n.check(n.command(list + "old-token").Run())
+
+	n.check(os.WriteFile(filepath.Join(n.dir, "secrets/admin-token"), []byte("the-admin-token-of-this-year"), 0o600))
+	send("reloaded the admin token")
+	n.check(n.command(list + "secrets/admin-token").Run())
+	n.wantRefusal(list+"old-token", "does not know the admin token")
+}
+
 func TestProxyOutlivesSIGHUP(t *testing.T) {
 	t.Parallel()
 	n := newOneNode(t)

@@ -93,6 +93,9 @@ func TestDoctorNamesTheNodeWithOtherSecrets(t *testing.T) {
 		awaitDoctor(t, odd, words, true, asOdd)
 	}
 
+	odd.ReplaceSecret(t, "admin-token", []byte(harness.AdminToken))
+	awaitDoctor(t, odd, "The nodes differ", false)
+
 	harness.RunBinary(t, "kek", "generate", "--add", "--out", kek)
 	for _, n := range c.Nodes[:2] {
 		n.ReplaceSecret(t, "kek", harness.ReadFile(t, kek))
@@ -107,7 +110,6 @@ func TestDoctorNamesTheNodeWithOtherSecrets(t *testing.T) {
 		t.Errorf("rewrap while node3 is down: %v\n%s", err, out)
 	}
 	odd.ReplaceSecret(t, "kek", harness.ReadFile(t, kek))
-	odd.ReplaceSecret(t, "admin-token", []byte(harness.AdminToken))
 	odd.Restart()
 	awaitDoctor(t, odd, "The nodes differ", false)
 }

@@ -76,6 +76,18 @@ func newAdminToken(secret string) adminToken {
 	return adminToken{sha256.Sum256([]byte(secret)), secret != ""}
 }
 
+// tokens are the admin token and the operator token. A pair is immutable, and SetTokens replaces it as a whole.
+type tokens struct{ admin, operator adminToken }
+
+// SetTokens replaces the admin token and the operator token. It is safe for concurrent use. The keys of the Backoffice follow, because
+// they are derived for each use. Tickets stay valid: no client gets one for a token.
+func (s *Server) SetTokens(admin, operator string) {
+	s.tokens.Store(&tokens{admin: newAdminToken(admin), operator: newAdminToken(operator)})
+}
+
+// HasAdminToken reports whether the admin API is on.
+func (s *Server) HasAdminToken() bool { return s.tokens.Load().admin.set }
+
 // matches compares in constant time.
 func (t adminToken) matches(presented string) bool {
 	hash := sha256.Sum256([]byte(presented))
@@ -110,7 +122,7 @@ func (x *exchange) identify() *problem.Problem {
 		}
 		return x.admitSession(sessionOf(x.signedIn))
 	}
-	if x.route.Role == RoleAdmin && !x.s.admin.set {
+	if x.route.Role == RoleAdmin && !x.s.HasAdminToken() {
 		return problem.Forbidden.New("the admin API is off: the node has no admin token configured; start it with --admin-token-file or --secrets-dir")
 	}
 	return x.checkCredentials(x.identifyByAny)
@@ -142,11 +154,12 @@ func (x *exchange) identifyByAny(throttled bool) *problem.Problem {
 		}
 	}
 	secret, present := bearer(x.r.Header)
-	if x.s.operator.set && x.s.operator.matches(secret) {
+	known := x.s.tokens.Load()
+	if known.operator.set && known.operator.matches(secret) {
 		x.principal = principal{role: RoleOperator}
 		return nil
 	}
-	if x.route.Role == RoleAdmin || x.route.Role == RoleClient && x.s.admin.matches(secret) {
+	if x.route.Role == RoleAdmin || x.route.Role == RoleClient && known.admin.matches(secret) {
 		return x.identifyAdmin(secret, present)
 	}
 	return x.identifyTenant(x.r.Context(), secret, throttled)
@@ -164,7 +177,7 @@ func (x *exchange) identifyProvider() *problem.Problem {
 }
 
 func (x *exchange) identifyAdmin(secret string, present bool) *problem.Problem {
-	if x.s.admin.matches(secret) {
+	if x.s.tokens.Load().admin.matches(secret) {
 		x.principal = principal{role: RoleAdmin}
 		return nil
 	}

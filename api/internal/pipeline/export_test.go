@@ -59,7 +59,7 @@ func (s *Server) FailedAuthRate() int                             { return s.fai
 func (s *Server) FailedAuthUntil() int64                          { return s.failedAuth.until.Load() }
 func (s *Server) FallsBack() bool                                 { return s.fallback.Load() != nil }
 func (s *Server) Forwarder() *http.Transport                      { return s.forwarder }
-func (s *Server) IsAdminToken(secret string) bool                 { return s.admin.matches(secret) }
+func (s *Server) IsAdminToken(secret string) bool                 { return s.tokens.Load().admin.matches(secret) }
 func (s *Server) LargeMemory() *limiter.Memory                    { return s.largeMemory }
 func (s *Server) LargeRequests() *limiter.Shares                  { return s.largeRequests }
 func (s *Server) LeaderWaits() *limiter.Shares                    { return s.leaderWaits }

@@ -22,10 +22,11 @@ func refuseOperator(rt *Route) *problem.Problem {
 // OperatorID stands for the operator token in a session's cookie, so that a new token ends the sessions of the old one. It is ""
 // if the node has no such token.
 func (s *Server) OperatorID() string {
-	if !s.operator.set {
+	operator := s.tokens.Load().operator
+	if !operator.set {
 		return ""
 	}
-	return hex.EncodeToString(s.BackofficeKey("operator " + string(s.operator.hash[:])))
+	return hex.EncodeToString(s.BackofficeKey("operator " + string(operator.hash[:])))
 }
 
 // admitOperator makes a person who signed in with the operator token the principal.

@@ -14,11 +14,12 @@ import (
 // reads a backup could forge sessions otherwise. So a new token ends all sessions.
 func (s *Server) BackofficeKey(purpose string) []byte {
 	n := s.Node()
-	if n == nil || !s.admin.set || n.Directory().ClusterID == "" {
+	admin := s.tokens.Load().admin
+	if n == nil || !admin.set || n.Directory().ClusterID == "" {
 		return nil
 	}
 	salt := n.Directory().KeyHashSecret
-	key, err := hkdf.Key(sha256.New, s.admin.hash[:], salt[:], "syllecta backoffice 1 "+purpose, sha256.Size)
+	key, err := hkdf.Key(sha256.New, admin.hash[:], salt[:], "syllecta backoffice 1 "+purpose, sha256.Size)
 	if err != nil {
 		return nil // of a length that HKDF cannot make
 	}

@@ -45,8 +45,7 @@ const (
 // Server takes the requests of one node to the routes that are registered with it.
 type Server struct {
 	cfg             Config
-	admin           adminToken
-	operator        adminToken
+	tokens          atomic.Pointer[tokens]
 	metrics         *metrics
 	routes          []Route
 	ingressPrefixes []string // the paths of the routes for providers, up to the first parameter
@@ -94,8 +93,6 @@ func New(cfg Config) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{
-		admin:     newAdminToken(cfg.AdminToken),
-		operator:  newAdminToken(cfg.OperatorToken),
 		metrics:   m,
 		forwarder: newForwarder(cfg.ForwardRoots),
 		began:     time.Now(),
@@ -116,6 +113,7 @@ func New(cfg Config) (*Server, error) {
 	if cfg.MaxAllConnections > 0 {
 		s.connections = semaphore.NewWeighted(int64(cfg.MaxAllConnections))
 	}
+	s.SetTokens(cfg.AdminToken, cfg.OperatorToken)
 	cfg.AdminToken, cfg.OperatorToken = "", ""
 	s.cfg = cfg
 	s.draining, s.startDraining = context.WithCancel(context.Background())

@@ -21,7 +21,7 @@ func (v *clusterView) secretsDiffer() (found []types.Warning) {
 	for _, s := range cluster.UnequalSecrets(v.Nodes) {
 		found = append(found, types.Warning{
 			Target: s.Name, Text: "The nodes differ in the " + s.Name + ": " + whoHasWhat(s),
-			Action: "give all nodes the same file, and restart a node whose token has changed; " + runbook("tasks/keys.md"),
+			Action: "give all nodes the same file; " + runbook("tasks/keys.md"),
 		})
 	}
 	return found

@@ -1,9 +1,11 @@
 package server
 
 import (
+	"fmt"
 	"log/slog"
 	"os"
 
+	"github.com/syllecta/syllecta/api"
 	"github.com/syllecta/syllecta/api/envelope"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
@@ -15,6 +17,7 @@ func fileChecks(s settings.Node) []func() error {
 	checks := []func() error{
 		func() error { return ReadTokens(&settings.Node{AdminTokenFile: s.AdminTokenFile}, quiet) },
 		func() error { return ReadTokens(&settings.Node{OperatorTokenFile: s.OperatorTokenFile}, quiet) },
+		func() error { return checkTokenPair(s.AdminTokenFile, s.OperatorTokenFile) },
 		func() error { return errorOf(outgoingProxy(&s)) },
 	}
 	if info, err := os.Stat(s.BackupRecipientsFile); err == nil && info.Mode().IsRegular() { // a pipe can be read only once
@@ -27,6 +30,19 @@ func fileChecks(s settings.Node) []func() error {
 		checks = append(checks, func() error { return errorOf(envelope.LoadKEKs(s.KEKFile)) })
 	}
 	return checks
+}
+
+// checkTokenPair returns an error if the two files can be loaded, but their tokens do not go together.
+func checkTokenPair(adminFile, operatorFile string) error {
+	s := settings.Node{AdminTokenFile: adminFile, OperatorTokenFile: operatorFile}
+	loaded := ReadTokens(&s, slog.New(slog.DiscardHandler)) == nil
+	if !loaded { // each file has a check of its own
+		return nil
+	}
+	if err := api.CheckTokens(s.API.AdminToken, s.API.OperatorToken); err != nil {
+		return fmt.Errorf("%s and %s: %w", adminFile, operatorFile, err)
+	}
+	return nil
 }
 
 func errorOf[T any](_ T, err error) error { return err }

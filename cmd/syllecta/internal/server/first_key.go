@@ -23,7 +23,7 @@ const (
 )
 
 // welcome gives the cluster of a node with --secrets-dir and --bootstrap its first tenant and API key, and logs how to go on.
-func welcome(ctx context.Context, s *settings.Node, server *api.Server, node *cluster.Node, log *slog.Logger) {
+func welcome(ctx context.Context, s *settings.Node, tokens *reloadedTokens, server *api.Server, node *cluster.Node, log *slog.Logger) {
 	if s.SecretsDir == "" || s.Cluster.BootstrapExpect != 1 {
 		return
 	}
@@ -35,7 +35,7 @@ func welcome(ctx context.Context, s *settings.Node, server *api.Server, node *cl
 	keyFile := filepath.Join(s.SecretsDir, "api-key")
 	asAdmin := " --server " + shellWord(s.Cluster.HTTPURL) + " --admin-token-file " + shellWord(s.AdminTokenFile)
 	next := []any{"url", s.Cluster.HTTPURL}
-	if err := createFirstKey(ctx, s.API.AdminToken, keyFile, server, node, log); ctx.Err() != nil {
+	if err := createFirstKey(ctx, tokens.current().admin, keyFile, server, node, log); ctx.Err() != nil {
 		return
 	} else if err != nil {
 		log.Warn("cannot create the first API key", "error", err)

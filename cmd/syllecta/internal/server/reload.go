@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// reloads read a node's certificates and keys again, whether or not their files seem changed. Each logs its own result.
+// reloads read a node's certificates, keys and tokens again, whether or not their files seem changed. Each logs its own result.
 type reloads struct {
 	mu  sync.Mutex
 	all []func()
@@ -20,7 +20,7 @@ func (r *reloads) add(reload func()) {
 func (r *reloads) run(log *slog.Logger) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	log.Info("got SIGHUP; reloading certificates and keys; settings and tokens need a restart")
+	log.Info("got SIGHUP; reloading certificates, keys and tokens; settings need a restart")
 	for _, reload := range r.all {
 		reload()
 	}

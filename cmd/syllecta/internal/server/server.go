@@ -87,13 +87,18 @@ func Run(ctx context.Context, s settings.Node, log *slog.Logger, build Build) er
 			node.ReloadSecrets()
 		}
 	})
+	tokens := newReloadedTokens(s, server.SetTokens, log)
+	files.add(tokens.reloadNow)
+	defer tokens.watch()()
 	s.Cluster.FileChecks = fileChecks(s)
 	s.Cluster.Secrets = func() map[string][]byte {
 		all := s.API.Vault.Digests()
-		all["admin token"], all["operator token"] = []byte(s.API.AdminToken), []byte(s.API.OperatorToken)
+		inUse := tokens.current()
+		all["admin token"] = []byte(inUse.admin)
+		all["operator token"] = []byte(inUse.operator)
 		return all
 	}
-	return runNode(ctx, server, listener, locks, &s, budget)
+	return runNode(ctx, server, listener, locks, &s, budget, tokens)
 }
 
 // prepare reads the files that the settings name, and returns the API. It starts nothing.
@@ -130,7 +135,9 @@ func serveClients(ctx context.Context, server *api.Server, listener, locks net.L
 }
 
 // runNode serves HTTP from the start, so that /readyz responds while the node still replays its log.
-func runNode(ctx context.Context, server *api.Server, listener, locks net.Listener, s *settings.Node, budget *memoryBudget) error {
+func runNode(
+	ctx context.Context, server *api.Server, listener, locks net.Listener, s *settings.Node, budget *memoryBudget, tokens *reloadedTokens,
+) error {
 	config := s.Cluster
 	serving, stopServing := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopServing()
@@ -163,7 +170,7 @@ func runNode(ctx context.Context, server *api.Server, listener, locks net.Listen
 	running, cancel := context.WithCancel(ctx)
 	defer cancel()
 	welcoming.Go(func() { forgetDataKeys(running, s.API.Vault, node) })
-	welcoming.Go(func() { welcome(running, s, server, node, config.Logger) })
+	welcoming.Go(func() { welcome(running, s, tokens, server, node, config.Logger) })
 
 	select {
 	case err := <-node.Fatal():

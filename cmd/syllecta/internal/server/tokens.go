@@ -1,10 +1,14 @@
 package server
 
 import (
+	"context"
 	"log/slog"
+	"sync"
+	"sync/atomic"
 
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
+	"github.com/syllecta/syllecta/internal/ctxtime"
 	"github.com/syllecta/syllecta/internal/input"
 )
 
@@ -14,9 +18,7 @@ func ReadTokens(s *settings.Node, log *slog.Logger) (err error) {
 		if s.API.AdminToken, err = cli.ReadAdminToken(s.AdminTokenFile); err != nil {
 			return err
 		}
-		if _, err := input.Secret(s.API.AdminToken); err != nil {
-			log.Warn("the quotes around the admin token count as part of it", "file", s.AdminTokenFile)
-		}
+		warnOfQuotes(s.API.AdminToken, s.AdminTokenFile, log)
 	}
 	if s.OperatorTokenFile != "" {
 		if s.API.OperatorToken, err = cli.ReadSecret("operator token", s.OperatorTokenFile); err != nil {
@@ -24,4 +26,126 @@ func ReadTokens(s *settings.Node, log *slog.Logger) (err error) {
 		}
 	}
 	return nil
+}
+
+func warnOfQuotes(adminToken, file string, log *slog.Logger) {
+	if _, err := input.Secret(adminToken); err != nil {
+		log.Warn("the quotes around the admin token count as part of it", "file", file)
+	}
+}
+
+// tokensReadEvery lets a new token take effect within a second, also on a busy machine.
+const tokensReadEvery = filesCheckedEvery / 2
+
+type tokenPair struct{ admin, operator string }
+
+// reloadedTokens keeps the API's tokens equal to their files. Unlike onDemand it has a goroutine, because every claim is compared with
+// the tokens, and no claim may wait for a file. It reads both files each time, because one token is valid only beside the other.
+type reloadedTokens struct {
+	set   func(admin, operator string) error // of the API
+	log   *slog.Logger
+	inUse atomic.Pointer[tokenPair]
+
+	mu              sync.Mutex // of reload
+	admin, operator tokenFile
+}
+
+// tokenFile is the file of one token.
+type tokenFile struct {
+	what   string
+	path   string // "" if the token has no file
+	failed string // the error that was logged last; "" after a success
+}
+
+// newReloadedTokens begins with the tokens that ReadTokens has put into s.
+func newReloadedTokens(s settings.Node, set func(admin, operator string) error, log *slog.Logger) *reloadedTokens {
+	r := &reloadedTokens{
+		set:      set,
+		log:      log,
+		admin:    tokenFile{what: "admin token", path: s.AdminTokenFile},
+		operator: tokenFile{what: "operator token", path: s.OperatorTokenFile},
+	}
+	r.inUse.Store(&tokenPair{admin: s.API.AdminToken, operator: s.API.OperatorToken})
+	return r
+}
+
+// current returns the tokens that the API accepts. It is safe for concurrent use.
+func (r *reloadedTokens) current() tokenPair { return *r.inUse.Load() }
+
+// watch reloads the tokens until stop is called. stop does not wait, so that a file that hangs cannot delay the end of the process.
+func (r *reloadedTokens) watch() (stop func()) {
+	ctx, stop := context.WithCancel(context.Background())
+	go func() {
+		for ctxtime.Sleep(ctx, tokensReadEvery) {
+			r.reload(false)
+		}
+	}()
+	return stop
+}
+
+// reloadNow logs its result even if nothing has changed.
+func (r *reloadedTokens) reloadNow() { r.reload(true) }
+
+// reload takes each token that is valid, so that a broken file does not keep the other token from being replaced.
+func (r *reloadedTokens) reload(alwaysLog bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	old := r.current()
+	admin, adminErr := r.admin.readOr(old.admin)
+	operator, operatorErr := r.operator.readOr(old.operator)
+	adminChanged := admin != old.admin
+	operatorChanged := operator != old.operator
+	var refused error
+	if adminChanged || operatorChanged {
+		refused = r.use(tokenPair{admin: admin, operator: operator})
+	}
+	if adminChanged {
+		adminErr = refused
+	}
+	if operatorChanged {
+		operatorErr = refused
+	}
+	r.admin.report(r.log, adminErr, adminChanged, alwaysLog)
+	r.operator.report(r.log, operatorErr, operatorChanged, alwaysLog)
+	if adminChanged && refused == nil {
+		warnOfQuotes(admin, r.admin.path, r.log)
+	}
+}
+
+func (r *reloadedTokens) use(next tokenPair) error {
+	if err := r.set(next.admin, next.operator); err != nil {
+		return err
+	}
+	r.inUse.Store(&next)
+	return nil
+}
+
+// readOr returns the token in the file. Without a file, and with an error, it returns old.
+func (f *tokenFile) readOr(old string) (string, error) {
+	if f.path == "" {
+		return old, nil
+	}
+	token, err := cli.ReadSecret(f.what, f.path)
+	if err != nil {
+		return old, err
+	}
+	return token, nil
+}
+
+// report logs a new token, a repaired file, and a failure that differs from the last one.
+func (f *tokenFile) report(log *slog.Logger, err error, changed, always bool) {
+	if f.path == "" {
+		return
+	}
+	if err != nil {
+		if always || err.Error() != f.failed {
+			log.Error("cannot reload the "+f.what+"; the old one stays in use", "file", f.path, "error", err)
+		}
+		f.failed = err.Error()
+		return
+	}
+	if always || changed || f.failed != "" {
+		log.Info("reloaded the " + f.what)
+	}
+	f.failed = ""
 }

@@ -214,7 +214,7 @@ func (d *diagnosis) addProbes(probes []probe, v *types.Cluster) {
 		case cli.ExitCode(p.refused) == cli.ExitNotAuthorised:
 			w.Code, w.Text = codeTokenRefused, " does not know this admin token"
 			w.Action = "compare it with the node's: --admin-token-file, SYLLECTA_ADMIN_TOKEN or SYLLECTA_ADMIN_TOKEN_FILE\n" +
-				"a node keeps its old token until it restarts"
+				"a node that cannot load a new token keeps the old one, and its log says why"
 		case p.refused != nil, p.ready != nil && (!d.has("no_leader") || v.Voters == 0):
 			w.Code, w.Text, w.Action = codeNotReady, " is not ready: "+cmp.Or(p.ready, p.refused).Error(), "read its log"
 		default:
