@@ -12,7 +12,6 @@ import (
 	"path/filepath"
 
 	"github.com/klauspost/compress/zstd"
-	"golang.org/x/sys/unix"
 
 	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 	"github.com/syllecta/syllecta/cluster/logstore"
@@ -28,29 +27,34 @@ type backupDirectory struct {
 	cfg       Config
 	log       *slog.Logger
 	oversized bool // the newest backup alone exceeds the limit in bytes, and that was logged
+	existed   bool // the node has found or created the directory since its start
 }
 
-// prepareBackups checks that the node can write backups, and removes unfinished ones that a crash left behind. Only a mistake in the
-// set-up is an error: a full or broken disk must not keep the node from starting, and the next backup reports it.
-func prepareBackups(cfg Config, nodeID string) (err error) {
-	if cfg.BackupDir == "" {
+// prepare returns why the node cannot write to the directory, and removes unfinished backups that a crash left behind. A full disk is
+// no error here, because the next backup first removes old ones.
+func (d *backupDirectory) prepare(nodeID string) error {
+	err := d.tryWriting(unfinishedBackup(d.cfg.ClusterName, nodeID))
+	if err == nil || logstore.OutOfSpace(err) {
 		return nil
 	}
-	defer func() {
-		if logstore.OutOfSpace(err) || errors.Is(err, unix.EIO) || errors.Is(err, unix.ESTALE) {
-			err = nil
+	return fmt.Errorf("%s: %w", d.cfg.BackupDir, err)
+}
+
+func (d *backupDirectory) tryWriting(pattern string) error {
+	// A directory that vanishes later has probably lost its disk. A new one would put the backups on another disk, unnoticed.
+	if !d.existed {
+		if err := os.MkdirAll(d.cfg.BackupDir, 0o700); err != nil {
+			return err
 		}
-	}()
-	if err := os.MkdirAll(cfg.BackupDir, 0o700); err != nil {
-		return fmt.Errorf("backup directory: %w", err)
+		d.existed = true
 	}
-	pattern := unfinishedBackup(cfg.ClusterName, nodeID)
-	if err := snapstore.RemoveUnfinished(filepath.Join(cfg.BackupDir, pattern)); err != nil {
-		return fmt.Errorf("backup directory: %w", err)
+	if err := snapstore.RemoveUnfinished(filepath.Join(d.cfg.BackupDir, pattern)); err != nil {
+		return err
 	}
-	f, err := os.CreateTemp(cfg.BackupDir, pattern)
+	f, err := os.CreateTemp(d.cfg.BackupDir, pattern)
 	if err != nil {
-		return fmt.Errorf("backup directory: cannot create a file: %w", err)
+		// The file's name is random, and would make each attempt look like a new cause.
+		return fmt.Errorf("cannot create a file: %w", cmp.Or(errors.Unwrap(err), err))
 	}
 	return errors.Join(f.Close(), os.Remove(f.Name()))
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/syllecta/syllecta/cluster/internal/snaplog"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/ctxtime"
 )
 
 const (
@@ -24,6 +25,8 @@ const (
 	backupPatience  = 30 * time.Second
 	backupRetry     = time.Minute
 	backupFullRetry = time.Hour
+	// directoryRetry is how often the node tries a directory to which it cannot write. That is far cheaper than a backup.
+	directoryRetry = time.Second
 )
 
 // backupPlace is the directory or the bucket. own are the backups that this node has made of this cluster, oldest first.
@@ -43,8 +46,10 @@ type BackupFacts struct {
 	Bucket string
 	// UploadError says why the last upload, or the rotation after it, has failed, or why the present one waits.
 	UploadError string
-	Others      OtherBackups
-	Removed     RemovedBackups
+	// DirectoryError names the directory, and says why the node cannot write to it.
+	DirectoryError string
+	Others         OtherBackups
+	Removed        RemovedBackups
 }
 
 // OtherBackups are the backups that a node finds under its own name, but that are of another cluster. It never deletes them.
@@ -77,10 +82,11 @@ type backupSeries struct {
 	failing    bool     // the last backup failed, and the failure was logged
 	removedIDs []string // the removed nodes at the last listing
 
-	newest      StoredBackup
-	others      OtherBackups
-	removed     RemovedBackups
-	uploadError string
+	newest         StoredBackup
+	others         OtherBackups
+	removed        RemovedBackups
+	uploadError    string
+	directoryError string
 }
 
 func (cfg Config) schedulesBackups() bool { return cfg.BackupDir != "" || cfg.BackupBucket != nil }
@@ -135,7 +141,11 @@ func (b *backups) runBackups(ctx context.Context) {
 }
 
 func (b *backups) runSeries(ctx context.Context, s *backupSeries) {
-	for pause := b.untilBackup(ctx, s); b.awaitBackup(ctx, s, pause); {
+	// The directory is checked before the first backup is due, so that the operator learns of a fault soon after the start.
+	if !b.awaitDirectory(ctx, s) {
+		return
+	}
+	for pause := b.untilBackup(ctx, s); b.awaitBackup(ctx, s, pause) && b.awaitDirectory(ctx, s); {
 		takenAt, err := b.makeBackup(ctx, s)
 		if ctx.Err() != nil {
 			return
@@ -148,6 +158,30 @@ func (b *backups) runSeries(ctx context.Context, s *backupSeries) {
 			pause = min(backupFullRetry, b.cfg.BackupEvery)
 		default:
 			pause = min(backupRetry, b.cfg.BackupEvery)
+		}
+	}
+}
+
+// awaitDirectory waits until the node can write to the directory of a series, and reports whether that was before ctx ended. Meanwhile
+// it publishes the cause, and counts a failure as often as a failed backup would be repeated. A bucket needs no wait.
+func (b *backups) awaitDirectory(ctx context.Context, s *backupSeries) bool {
+	dir, ok := s.place.(*backupDirectory)
+	if !ok {
+		return true
+	}
+	var reported time.Time
+	for {
+		err := dir.prepare(string(b.roster.self))
+		b.publishBackups(func() { s.directoryError = shortCause(err) })
+		if err == nil {
+			return true
+		}
+		if time.Since(reported) >= min(backupRetry, b.cfg.BackupEvery) {
+			b.reportBackup(s, err)
+			reported = time.Now()
+		}
+		if !ctxtime.Sleep(ctx, directoryRetry) {
+			return false
 		}
 	}
 }
@@ -281,11 +315,16 @@ func (b *backups) reportWait(s *backupSeries, err error) {
 }
 
 func (b *backups) publishUploadError(s *backupSeries, err error) {
-	var cause string
-	if err != nil {
-		cause, _, _ = strings.Cut(err.Error(), "\n")
+	b.publishBackups(func() { s.uploadError = shortCause(err) })
+}
+
+// shortCause returns as much of an error as the node tells its peers, and "" for nil.
+func shortCause(err error) string {
+	if err == nil {
+		return ""
 	}
-	b.publishBackups(func() { s.uploadError = strings.ToValidUTF8(cause[:min(len(cause), snaplog.MaxErrorBytes)], "") })
+	cause, _, _ := strings.Cut(err.Error(), "\n")
+	return strings.ToValidUTF8(cause[:min(len(cause), snaplog.MaxErrorBytes)], "")
 }
 
 // publishBackups makes a change to a series, and updates the facts and the metrics. The place that is furthest behind gives the time,
@@ -303,6 +342,7 @@ func (b *backups) publishBackups(change func()) {
 			behind = s
 		}
 		facts.UploadError, facts.Others = cmp.Or(facts.UploadError, s.uploadError), cmp.Or(facts.Others, s.others)
+		facts.DirectoryError = cmp.Or(facts.DirectoryError, s.directoryError)
 		facts.Removed = cmp.Or(facts.Removed, s.removed)
 		others, removed = others+s.others.Count, removed+s.removed.Count
 	}

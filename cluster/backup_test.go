@@ -256,27 +256,49 @@ func TestBackupFailureIsSaidOnce(t *testing.T) {
 	}
 }
 
-// TestBackupDirectory: a directory that cannot be written is noticed at the start, one that does not exist is made.
-func TestBackupDirectory(t *testing.T) {
+// TestBackupsWaitForTheirDirectory starts a node whose directory cannot be created. A file is in the way, which stops root, too.
+func TestBackupsWaitForTheirDirectory(t *testing.T) {
 	t.Parallel()
-	file := filepath.Join(t.TempDir(), "file")
-	if err := os.WriteFile(file, nil, 0o600); err != nil {
+	disk := filepath.Join(t.TempDir(), "disk")
+	if err := os.WriteFile(disk, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	cfg := Config{DataDir: t.TempDir(), RaftAddr: freeAddr(t), BackupDir: file}
-	if n, err := Open(t.Context(), cfg); err == nil || !strings.Contains(err.Error(), "backup directory") {
-		if err == nil {
-			closeNode(t, n)
-		}
-		t.Errorf("opened with a file for a backup directory: %v", err)
+	dir := filepath.Join(disk, "backups")
+	n := openNode(t, Config{NodeID: "n1", BootstrapExpect: 1, BackupDir: dir, BackupEvery: time.Hour})
+	cause := func() string { return n.ownFacts.get().Backups.DirectoryError }
+	waitFor(t, "the cause", func() bool { return cause() != "" })
+	if got, want := cause(), dir+": mkdir "+disk+": not a directory"; got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
-	made := filepath.Join(t.TempDir(), "a", "b")
-	if err := prepareBackups(Config{BackupDir: made}, "n1"); err != nil {
+
+	if err := os.Remove(disk); err != nil {
 		t.Fatal(err)
 	}
-	if info, err := os.Stat(made); err != nil || info.Mode().Perm() != 0o700 || len(snapshotsIn(t, made)) != 0 {
-		t.Errorf("%v, %v", info, err)
+	waitFor(t, "a backup", func() bool { return n.ownFacts.get().BackupAtMs != 0 }, cause)
+	if got := cause(); got != "" {
+		t.Errorf("got %q after a backup, want no cause", got)
 	}
+	info, err := os.Stat(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := info.Mode().Perm(); got != 0o700 {
+		t.Errorf("the directory has the mode %o, want 700", got)
+	}
+}
+
+// TestVanishedBackupDirectoryIsReported does not create it again, because that would put the backups on the wrong disk.
+func TestVanishedBackupDirectoryIsReported(t *testing.T) {
+	t.Parallel()
+	dir := filepath.Join(t.TempDir(), "backups")
+	n := openNode(t, Config{NodeID: "n1", BootstrapExpect: 1, BackupDir: dir, BackupEvery: 20 * time.Millisecond})
+	waitFor(t, "a backup", func() bool { return n.ownFacts.get().BackupAtMs != 0 })
+	if err := os.Rename(dir, dir+"-unmounted"); err != nil {
+		t.Fatal(err)
+	}
+	cause := func() string { return n.ownFacts.get().Backups.DirectoryError }
+	want := dir + ": cannot create a file: no such file or directory"
+	waitFor(t, want, func() bool { return cause() == want }, cause)
 }
 
 // TestBackupNeedsRoom stops before the disk is full.

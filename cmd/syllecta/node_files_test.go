@@ -95,3 +95,24 @@ func TestNodeNamesAFileThatItCannotUse(t *testing.T) {
 		}
 	}
 }
+
+func TestNodeStartsWithoutItsBackupDirectory(t *testing.T) {
+	t.Parallel()
+	n := newOneNode(t)
+	n.check(os.WriteFile(filepath.Join(n.dir, "disk"), nil, 0o600)) // unlike a mode, a file in the way also stops root
+	server := n.example + " --backup-dir disk/backups"
+	out, err := n.command(server + " --check").CombinedOutput()
+	if err != nil {
+		t.Fatalf("--check: got %v, want success: %s", err, out)
+	}
+	if want := "cannot write backups to disk/backups: not a directory"; !strings.Contains(string(out), want) {
+		t.Errorf("--check: got %s, want %q", out, want)
+	}
+
+	n.start(server, "ready to use")
+	const warning = "cannot keep its backups in disk/backups: mkdir disk: not a directory"
+	testcluster.Eventually(t, warning, func() bool {
+		out, _ = n.command("syllecta doctor --admin-token-file secrets/admin-token --server " + n.url).CombinedOutput()
+		return strings.Contains(string(out), warning)
+	}, func() string { return string(out) })
+}

@@ -313,9 +313,15 @@ func (v *clusterView) backupOld(n *cluster.NodeStatus) (text string, fails bool)
 	return text, false
 }
 
+// uploadFailing also covers the directory, so that one code says that a place for backups is unusable.
 func (*clusterView) uploadFailing(n *cluster.NodeStatus) (text string, fails bool) {
-	if cause := n.Backups.UploadError; cause != "" {
-		text = "cannot keep its backups in the bucket: " + cause
+	switch b := n.Backups; {
+	case b.UploadError != "" && b.DirectoryError != "":
+		text = "cannot keep its backups in the bucket: " + b.UploadError + "; nor in " + b.DirectoryError
+	case b.UploadError != "":
+		text = "cannot keep its backups in the bucket: " + b.UploadError
+	case b.DirectoryError != "":
+		text = "cannot keep its backups in " + b.DirectoryError + ". Is its disk mounted, and writable for the node?"
 	}
 	return text, false
 }

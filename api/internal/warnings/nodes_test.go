@@ -66,6 +66,12 @@ func TestWarningsOfNodes(t *testing.T) {
 		"warning backup_old: n2 has uploaded no backup to s3://b/p for 24 h; its log says why": {
 			BackupEvery: time.Hour, BackupAtMs: nowMs - day, Backups: cluster.BackupFacts{Bucket: "s3://b/p"},
 		},
+		"warning backup_upload_failing: n2 cannot keep its backups in /b: read-only file system. Is its disk mounted, and writable for the node?": {
+			Backups: cluster.BackupFacts{DirectoryError: "/b: read-only file system"},
+		},
+		"warning backup_upload_failing: n2 cannot keep its backups in the bucket: Access Denied; nor in /b: read-only file system": {
+			Backups: cluster.BackupFacts{UploadError: "Access Denied", DirectoryError: "/b: read-only file system"},
+		},
 		"warning backup_upload_failing: n2 cannot keep its backups in the bucket: Access Denied": {
 			Backups: cluster.BackupFacts{UploadError: "Access Denied"},
 		},

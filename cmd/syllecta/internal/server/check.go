@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"net"
+	"os"
 	"path/filepath"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -29,10 +30,9 @@ func Check(s settings.Node) (nodeID string, err error) {
 	if _, err := prepare(&s, new(reloads)); err != nil {
 		return "", err
 	}
-	for _, dir := range []string{s.Cluster.DataDir, s.Cluster.BackupDir} {
-		if err := writable(dir); dir != "" && err != nil {
-			return "", fmt.Errorf("cannot write to %s: %w; create it with: sudo install -d -m 700 -o %s %s", dir, err, owner.Self(), shellWord(dir))
-		}
+	dataDir := s.Cluster.DataDir
+	if err := writable(dataDir); dataDir != "" && err != nil {
+		return "", fmt.Errorf("cannot write to %s: %w; create it with: %s", dataDir, err, createCommand(dataDir))
 	}
 	for _, address := range []string{s.HTTPAddr, s.RedisAddr, s.Cluster.RaftAddr, s.Cluster.GossipAddr} {
 		if host, _, err := net.SplitHostPort(address); err == nil { // an empty address is turned off
@@ -42,6 +42,28 @@ func Check(s settings.Node) (nodeID string, err error) {
 		}
 	}
 	return cluster.CheckConfig(s.Cluster)
+}
+
+// CheckBackupDir returns why this user cannot write to the directory for scheduled backups, or nil if the settings name none. A node
+// starts in spite of such an error, so Check ignores it. CheckBackupDir writes nothing.
+func CheckBackupDir(s settings.Node) error {
+	dir := s.Cluster.BackupDir
+	if dir == "" {
+		return nil
+	}
+	err := writable(dir)
+	if err == nil && !isMissing(dir) {
+		_, err = os.Stat(dir) // a link may lead to a disk that is not mounted
+	}
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("cannot write backups to %s: %w; mount its disk for writing, and then run: %s", dir, err, createCommand(dir))
+}
+
+// createCommand returns the command that creates a directory for this user, or gives an existing one to this user.
+func createCommand(dir string) string {
+	return "sudo install -d -m 700 -o " + owner.Self() + " " + shellWord(dir)
 }
 
 // stateDirectory is created by systemd before the service starts.

@@ -65,7 +65,10 @@ func check(t *cli.Terminal, cmd *cobra.Command, configFile string) error {
 	}
 	id, err := server.Check(s)
 	if err != nil {
-		return namingUnusable(err, s.Cluster.DataDir, s.Cluster.BackupDir)
+		return namingUnusable(err, s.Cluster.DataDir)
+	}
+	if err := server.CheckBackupDir(s); err != nil {
+		t.Note("the node would start, but " + err.Error())
 	}
 	if !cluster.HasNode(s.Cluster.DataDir) {
 		t.Note(s.Cluster.DataDir + " has no data, so a new node would start there")

@@ -56,7 +56,7 @@ func newServer(t *cli.Terminal, build server.Build) *cobra.Command {
 			return cli.UsageErrorf("%w", err)
 		}
 		defer t.WatchOwners(s.Cluster.DataDir, s.Cluster.BackupDir, s.SecretsDir)()
-		return namingUnusable(serve(cmd.Context(), t, s, build), s.Cluster.DataDir, s.Cluster.BackupDir)
+		return namingUnusable(serve(cmd.Context(), t, s, build), s.Cluster.DataDir)
 	})
 	return cmd
 }
