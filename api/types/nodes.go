@@ -119,6 +119,8 @@ type NodeReport struct {
 	StartedAt Time `json:"startedAt,omitzero"`
 	// CertificateExpiresAt is when the first of its certificates expires: that for other nodes, or that for clients.
 	CertificateExpiresAt Time `json:"certificateExpiresAt,omitzero"`
+	// SchedulesBackups says whether the node has a directory or a bucket for scheduled backups. It is absent if that is unknown.
+	SchedulesBackups *bool `json:"schedulesBackups,omitzero"`
 	// LastBackupAt is when the node made its newest scheduled backup.
 	LastBackupAt Time `json:"lastBackupAt,omitzero"`
 	// BackupBytes is the size of that backup.

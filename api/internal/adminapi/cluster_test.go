@@ -1,11 +1,14 @@
 package adminapi_test
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/syllecta/syllecta/api/internal/apitest"
 	"github.com/syllecta/syllecta/api/internal/fakenode"
+	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/cluster"
 )
 
@@ -59,5 +62,36 @@ func TestNodeThatSaysLittle(t *testing.T) {
 	want = strings.Replace(want, `"diskFreeBytes":1073741824,"diskTotalBytes":4294967296,`, ``, 1)
 	if !strings.Contains(got, want) {
 		t.Errorf("got  %s\nwant %s", got, want)
+	}
+}
+
+func TestClusterSaysWhetherItLacksBackups(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		change func(*cluster.NodeStatus)
+		want   bool
+	}{
+		"no member has a schedule":     {func(*cluster.NodeStatus) {}, true},
+		"one has a schedule":           {func(m *cluster.NodeStatus) { m.BackupEvery = time.Hour }, false},
+		"one is down":                  {func(m *cluster.NodeStatus) { m.Reachable = false }, false},
+		"one was never reached":        {func(m *cluster.NodeStatus) { m.LastSeen = -1 }, false},
+		"one's release sends no facts": {func(m *cluster.NodeStatus) { m.Facts = cluster.Facts{} }, false},
+	} {
+		n, _ := fakenode.New(t, "n1")
+		s := apitest.NewServer(t, apitest.ThreeNodes{Node: n, Change: func(all []cluster.NodeStatus) {
+			for i := range all {
+				all[i] = fakenode.Member
+				all[i].StartedAtMs = n.NowMs
+			}
+			c.change(&all[1])
+		}}, nil)
+		var view types.Cluster
+		body := apitest.Call(t, s, "GET", "/v1/admin/cluster", "", apitest.AsAdmin).Body.Bytes()
+		if err := json.Unmarshal(body, &view); err != nil {
+			t.Fatal(err)
+		}
+		if got := view.LacksBackups(); got != c.want {
+			t.Errorf("%s: got %v, want %v: %s", name, got, c.want, body)
+		}
 	}
 }

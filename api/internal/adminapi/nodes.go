@@ -188,6 +188,9 @@ func nodeOf(n *cluster.NodeStatus) *types.Node {
 	if n.LastContact >= 0 {
 		out.LastContactMs = new(n.LastContact.Milliseconds())
 	}
+	if n.StartedAtMs != 0 { // a release that sends no facts may well make backups
+		out.SchedulesBackups = new(n.BackupEvery > 0)
+	}
 	if n.DiskTotal > 0 {
 		out.DiskFreeBytes, out.DiskTotalBytes = new(n.DiskFree), new(n.DiskTotal)
 	}

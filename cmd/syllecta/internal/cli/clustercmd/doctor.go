@@ -29,7 +29,8 @@ func newDoctor(t *cli.Terminal) *cobra.Command {
 
 It checks the connection from this machine (name, TCP, TLS, admin token), reads the warnings of the
 cluster, and asks every node whether it is ready. ✕ fails now, ! may fail soon. Behind a load
-balancer, this machine need not reach the nodes themselves.
+balancer, this machine need not reach the nodes themselves. If the cluster makes no scheduled
+backups, a note says so. A note does not change the exit code.
 
 It exits with 0 if all is well, 1 if something needs a look, 4 if the admin token is refused, and 6
 if no node responds.`,
@@ -45,6 +46,7 @@ if no node responds.`,
 		}
 		slices.SortStableFunc(d.Warnings, func(a, b types.Warning) int { return cmp.Compare(a.Severity, b.Severity) })
 		d.Warnings, d.Passed = cli.OrEmpty(d.Warnings), cli.OrEmpty(d.Passed)
+		d.Notes = cli.OrEmpty(d.Notes)
 		if err := t.Print(d, func() error { return t.PrintText(diagnosisText(t, d)) }); err != nil || len(d.Warnings) == 0 {
 			return err
 		}
@@ -57,7 +59,21 @@ if no node responds.`,
 type diagnosis struct {
 	Summary string `json:"summary"`
 	types.WarningList
-	exit int // if there are warnings
+	Notes []note `json:"notes"`
+	exit  int    // if there are warnings
+}
+
+// note is advice about a set-up that may be intended. Unlike a warning, it does not change the exit code.
+type note struct {
+	Code   string `json:"code"`
+	Text   string `json:"text"`
+	Action string `json:"action"`
+}
+
+var noBackups = note{
+	Code:   "no_backups",
+	Text:   "The cluster makes no scheduled backups: no node has backup_dir or backup_url",
+	Action: "read how to set them up with: syllecta manual tasks/backup.md",
 }
 
 // The codes of the doctor's own checks.
@@ -149,6 +165,9 @@ func diagnose(f *cli.AdminFlags, ctx context.Context) (*diagnosis, error) {
 		return nil, err
 	}
 	d.Summary = d.summarise(best.view)
+	if best.view.LacksBackups() {
+		d.Notes = append(d.Notes, noBackups)
+	}
 	probes := append(named, others...)
 	reachesNode := slices.ContainsFunc(probes, func(p probe) bool { return p.responds() && p.node(best.view) != nil })
 	if !reachesNode && best.view.Forwards {
@@ -292,6 +311,9 @@ func diagnosisText(t *cli.Terminal, d *diagnosis) string {
 	}
 	if d.More > 0 {
 		b.WriteString("Not shown: " + cli.Count(d.More, "more warning") + ".\n")
+	}
+	for _, n := range d.Notes {
+		b.WriteString("Note: " + n.Text + ".\n    " + n.Action + "\n")
 	}
 	if n := len(d.Passed); len(d.Warnings) == 0 {
 		fmt.Fprintf(&b, "All %d checks are fine.\n", n)

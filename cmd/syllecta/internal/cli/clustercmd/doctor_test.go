@@ -125,3 +125,31 @@ func TestDoctorAddsChecksThatAnOlderLeaderLacks(t *testing.T) {
 		t.Error(out)
 	}
 }
+
+func TestDoctorNotesThatThereAreNoBackups(t *testing.T) {
+	t.Parallel()
+	const fine = "All 3 checks are fine.\n"
+	const noted = "\n\nNote: The cluster makes no scheduled backups: no node has backup_dir or backup_url.\n" +
+		"    read how to set them up with: syllecta manual tasks/backup.md\n" + fine
+	for name, c := range map[string]struct{ nodes, text, json string }{
+		"none":             {`{"reachable":true,"schedulesBackups":false}`, noted, `"notes":[{"code":"no_backups",`},
+		"some":             {`{"reachable":true,"schedulesBackups":true}`, "\n\n" + fine, `"notes":[]`},
+		"an older release": {`{"reachable":true,"lag":0}`, "\n\n" + fine, `"notes":[]`},
+		"no members":       {``, "\n\n" + fine, `"notes":[]`},
+	} {
+		node := clitest.NewAdminAPI(t, map[string]string{
+			"GET /readyz":            "{}",
+			"GET /v1/admin/warnings": "{}",
+			"GET /v1/admin/cluster":  `{"leaderId":"n1","voters":1,"nodes":[` + c.nodes + `]}`,
+		})
+		env := map[string]string{"SYLLECTA_SERVER": node.URL, "SYLLECTA_ADMIN_TOKEN": clitest.Token}
+		if out, _, exit := program.Run(t, env, "doctor"); exit != cli.ExitOK || !strings.HasSuffix(out, c.text) {
+			t.Errorf("%s: got exit %d and %q, want 0 and the end %q", name, exit, out, c.text)
+		}
+		out, _, exit := program.Run(t, env, "doctor", "--json")
+		compact := strings.Join(strings.Fields(out), "")
+		if exit != cli.ExitOK || !strings.Contains(compact, c.json) {
+			t.Errorf("%s: got exit %d and %s, want 0 and %s", name, exit, out, c.json)
+		}
+	}
+}
