@@ -17,7 +17,7 @@ const asAdmin = "export SYLLECTA_SERVER=https://node1:4000 SYLLECTA_CA_FILE=tls/
 const allowDeliveries = `callback_allow_cidr = ["` + switchAddress + `/32"]`
 
 // newSiteWithCluster returns a site whose machines are a ready cluster with the tenant shop. The settings are further lines of
-// syllecta.toml.
+// cluster.toml.
 func newSiteWithCluster(t *testing.T, size int, settings ...string) *site {
 	t.Helper()
 	s := newSite(t, threeMachines[:size]...)
@@ -30,12 +30,16 @@ func (s *site) startCluster(size int, settings ...string) {
 	s.t.Helper()
 	s.sh(operator, "syllecta cluster up --package syllecta.deb admin@"+strings.Join(threeMachines[:size], " admin@"))
 	if len(settings) > 0 {
-		for _, machine := range threeMachines[:size] {
-			s.sh(machine, fmt.Sprintf("echo '%s' >> %s; systemctl restart syllecta", strings.Join(settings, "\n"), siteSettings))
-		}
+		s.apply(settings...)
 	}
 	s.awaitVoters(size)
 	s.createShop()
+}
+
+// apply appends lines to cluster.toml, and returns what cluster up prints.
+func (s *site) apply(lines ...string) string {
+	s.t.Helper()
+	return s.sh(operator, "cat >> cluster.toml <<'END'\n"+strings.Join(lines, "\n")+"\nEND\nsyllecta cluster up")
 }
 
 // newSiteAsReleased returns three machines with a package, which the install page of the release has made a cluster.

@@ -33,30 +33,45 @@ func (s *site) awaitExit(machine string) {
 	s.await(machine, "until systemctl show --property=Result syllecta | grep exit-code; do [ $SECONDS -lt 5 ]; sleep 0.2; done")
 }
 
+// saveBackup gives the operator a backup in the directory backups.
+func (s *site) saveBackup() {
+	s.t.Helper()
+	s.await(operator, asAdmin+"mkdir -p backups; syllecta snapshot save backups/syllecta-node1-20261227T042540Z-7.snapshot")
+}
+
+// TestEmergencyAllNodesLost first boots the machines without their data, as if their disks were not mounted.
 func TestEmergencyAllNodesLost(t *testing.T) {
 	s := newSiteWithCluster(t, 3)
 	s.saveResults(2)
-	s.await("node1", "mkdir -p /var/backups/syllecta; syllecta snapshot save /var/backups/syllecta/syllecta-node1-20261227T042540Z-7.snapshot")
-	s.kill("node1", "node2", "node3")
+	s.saveBackup()
+	s.kill(threeMachines...)
+	s.onEach(threeMachines, "rm -r /var/lib/syllecta; systemctl start --no-block syllecta")
 	for _, machine := range threeMachines {
-		s.sh(machine, "rm -r /var/lib/syllecta")
+		s.await(machine, "systemctl show -P StatusText syllecta | grep 'check that its disk is mounted'")
 	}
+	s.refuses(operator, "syllecta cluster up", "mount the disks")
 	s.emergency("all-nodes-lost").run()
 	s.wantResult()
+	s.onEach(threeMachines, "! grep ^bootstrap "+siteSettings)
 }
 
+// TestEmergencyAllMachinesLost loses a cluster that has settings, and from which a node was removed without cluster up.
 func TestEmergencyAllMachinesLost(t *testing.T) {
-	s := newSiteWithCluster(t, 3)
+	s := newSite(t, "node1", "node2", "node3", "node4")
+	s.sh(operator, upWithPackage+threeLogins+" admin@node4; echo '[default]' > tls/aws-credentials")
+	s.apply(`default_ttl_seconds = "7d"`, `backup_dir = "/var/lib/syllecta/backups"`, `AWS_SHARED_CREDENTIALS_FILE = "tls/aws-credentials"`)
+	s.createShop()
 	s.saveResults(2)
-	s.await(operator, asAdmin+"syllecta snapshot save backup")
+	s.await("node1", "syllecta cluster remove node4 --yes")
+	s.saveBackup()
 	s.add(threeMachines...)
-	s.install(currentPackage, "node1")
-	s.sh(operator, "ssh node1 sudo install -D /dev/stdin /var/backups/syllecta/syllecta-node1-20261227T042540Z-7.snapshot < backup")
-	p := s.emergency("all-nodes-lost")
-	p.runUntil("Start an empty cluster")
-	s.sh(operator, "syllecta cluster up --package syllecta.deb admin@node1 admin@node2 admin@node3")
-	p.run()
+	s.powerOff("node4")
+	s.refuses(operator, upWithPackage+threeLogins, "add --bootstrap")
+	s.emergency("all-nodes-lost").putIn("--bootstrap", "--bootstrap --remove node4").run()
 	s.wantResult()
+	s.onEach(threeMachines, `grep 'default_ttl_seconds = "7d"' `+siteSettings+`; grep default /etc/syllecta/aws-credentials
+		grep -z AWS_SHARED_CREDENTIALS_FILE=/etc/syllecta/aws-credentials /proc/$(systemctl show -P MainPID syllecta)/environ`)
+	s.await("node3", "ls /var/lib/syllecta/backups/*.snapshot")
 }
 
 // TestEmergencyTwoClusters boots two machines after the third was recovered. It takes both ways of the page, one after the other.
@@ -104,7 +119,6 @@ func TestEmergencyOneNode(t *testing.T) {
 	damaged.runUntil("Check that it worked")
 	replace := s.emergency("replace-node")
 	replace.runUntil("Give the machine a new id")
-	replace.runBlocks(1)
 	s.add("node3") // a new machine, because the tests of "Majority lost" use the old ones again
 	replace.run()
 	damaged.run()
@@ -143,6 +157,7 @@ func TestEmergencyStartedEmpty(t *testing.T) {
 	old := regexp.MustCompile(`[0-9a-f]{32}`).FindString(s.sh("node1", "syllecta cluster status"))
 	s.sh("node1", `systemctl stop syllecta
 		find /var/lib/syllecta -mindepth 1 -maxdepth 1 ! -name backups -exec rm -r {} +
+		echo 'bootstrap_expect = 1' >> `+siteSettings+` # as a bundle has it
 		systemctl start syllecta`)
 	s.emergency("started-empty").putIn("d5166923e553e5c638faf99e9ab25248", old).run()
 	s.wantResult()
@@ -209,6 +224,7 @@ func TestEmergencyWebhooks(t *testing.T) {
 
 	s.sh("node1", "systemctl stop syllecta; mv /etc/syllecta/kek /root/kek; syllecta kek generate --out /etc/syllecta/kek; systemctl start syllecta")
 	s.await("node1", "curl -s --cacert /etc/syllecta/ca.pem https://localhost:4000/metrics | grep '^syllecta_kek_missing_tenants 1'")
+	s.sh(operator, "mv tls/kek old-kek; ssh node1 sudo cat /etc/syllecta/kek > tls/kek")
 	s.emergency("kek-missing").run()
 	s.await("node1", fmt.Sprintf(send, 2))
 }

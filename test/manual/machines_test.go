@@ -37,6 +37,7 @@ func TestMachinesUpgrade(t *testing.T) {
 		s.awaitVoters(3)
 		s.wantResult()
 	}
+	s.sh(operator, "syllecta cluster up "+threeLogins) // writes cluster.toml
 	loseMajority(s)
 }
 

@@ -23,6 +23,8 @@ const (
 	nextPackage = "syllecta-next.deb"
 	// releasedPackage is that of release.
 	releasedPackage = "syllecta-0.6.0.deb"
+	// firstUpPackage is that of 0.7.0, the first release with cluster up.
+	firstUpPackage = "syllecta-0.7.0.deb"
 )
 
 // release is the last one whose unit overrode the settings file, so its package has the hardest upgrade.
@@ -48,8 +50,15 @@ var (
 			dpkg-deb -Znone --build next >&2; cat next.deb`)
 	})
 
-	// buildReleased keeps the package in the cache, beside the release's source.
-	buildReleased = sync.OnceValues(func() ([]byte, error) {
+	builders = map[string]func() ([]byte, error){
+		currentPackage: buildCurrent, nextPackage: buildNext,
+		releasedPackage: builderOf(release), firstUpPackage: builderOf(testcluster.Release1dc4285),
+	}
+)
+
+// builderOf keeps the package of a release in the cache, beside the release's source.
+func builderOf(release testcluster.Release) func() ([]byte, error) {
+	return sync.OnceValues(func() ([]byte, error) {
 		source, err := release.Source()
 		if err != nil {
 			return nil, err
@@ -59,9 +68,7 @@ var (
 			fi
 			cat "$PWD.deb"`)
 	})
-
-	builders = map[string]func() ([]byte, error){currentPackage: buildCurrent, nextPackage: buildNext, releasedPackage: buildReleased}
-)
+}
 
 // build runs commands that print a package. They can use the temporary directory $OUT.
 func build(dir string, input []byte, commands string) ([]byte, error) {

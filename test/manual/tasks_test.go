@@ -3,7 +3,6 @@
 package manual
 
 import (
-	"fmt"
 	"net/http"
 	"regexp"
 	"strings"
@@ -28,20 +27,19 @@ func openTask(s *site, name string, varying ...string) *manualPage {
 func TestTasksOfACluster(t *testing.T) {
 	s := newSiteWithCluster(t, 3)
 
+	openTask(s, "configure.md").run()
 	p := openTask(s, "monitor.md")
 	replaceIn(p, firstOf(s, `All \d+ checks are fine\.`, p.blocks[0].output), "…") // a busy machine can cause warnings about its disk
 	p.run()
 	s.sh("node1", `grep -q 'alert: SyllectaDiskLow' syllecta-alerts.yml; grep -q '"panels"' syllecta-dashboard.json`)
 
 	s.sh(operator, "mv -f "+s.download(nextPackage)+" "+currentPackage)
-	p = openTask(s, "upgrade.md")
-	repeatable(p, "cluster transfer")
-	p.run()
+	openTask(s, "upgrade.md").run()
 	for _, machine := range threeMachines {
 		s.sh(operator, "test $(ssh "+machine+" dpkg-query --show syllecta | cut -f 2) = $(dpkg-deb --field syllecta.deb Version)")
 		s.wantInstalledProgram(machine)
 	}
-	s.await(operator, asAdmin+"unset SYLLECTA_ADMIN_TOKEN_FILE; syllecta cluster status --operator-token-file operator-token")
+	s.await(operator, asAdmin+"unset SYLLECTA_ADMIN_TOKEN_FILE; syllecta cluster status --operator-token-file tls/operator-token")
 
 	rotateKeys(s)
 }
@@ -58,59 +56,24 @@ func rotateKeys(s *site) {
 	p.runUntil("Change to a new CA")
 	s.sh(operator, "! cmp old.pem tls/node2-http.pem")
 	s.await(operator, `openssl s_client -connect node2:4000 < /dev/null 2> /dev/null | openssl x509 | cmp - tls/node2-http.pem`)
-	p.runUntil("Rotate the gossip key")
+	p.run()
 	s.sh(operator, "! openssl verify -CAfile tls/ca.pem old.pem")
 	s.sh("node2", "systemctl restart syllecta") // only new connections use the new certificates
 	s.awaitVoters(3)
-	for range 3 {
-		awaitLogs(s, `"of":"the gossip keys"`, func() { p.runBlocks(1) })
-	}
-	awaitLogs(s, "reloaded the file of key-encryption keys", func() {
-		p.runBlocks(1)
-		// A node looks at this file only when it needs a key, so only a signal makes it log.
-		for _, machine := range threeMachines {
-			s.sh(machine, "systemctl reload syllecta")
-		}
-	})
-	p.run()
 }
 
 func changeNodes(s *site) {
 	s.t.Helper()
 	p := openTask(s, "nodes.md", `\d+ entries with .*`)
 	s.add("node4")
-	// The page leaves further settings, and the files that they name, to its reader.
-	s.sh(operator, `echo 'operator_token_file = "/etc/syllecta/operator-token"' > tls/syllecta.toml`)
-	s.sh("node4", "mkdir /etc/syllecta; umask 077; openssl rand -hex 16 > /etc/syllecta/operator-token")
-	repeatable(p, "cluster remove")
-	p.runUntil("Add a non-voter")
+	// A new node gets the settings, and the files that they name. The nodes that run get them in the same run.
+	s.sh(operator, `umask 077; openssl rand -hex 16 > tls/operator-token; echo 'operator_token_file = "tls/operator-token"' >> cluster.toml`)
+	p.runUntil("Change an address")
 	s.await("node4", "syllecta cluster status --operator-token-file /etc/syllecta/operator-token")
 	s.await("node3", "systemctl is-failed syllecta; systemctl show -P ExecMainStatus syllecta | grep -x 8")
-	s.sh("node3", "sed -i 's/^bootstrap_expect.*/non_voter = true/' "+siteSettings)
-	s.sh("node3", "systemctl stop syllecta; find /var/lib/syllecta -mindepth 1 -delete")
-	s.sh(operator, "syllecta cluster up admin@node1 admin@node2 admin@node4 node5=admin@node3")
-	s.await("node1", "syllecta cluster status | grep 'node5 .* never .* healthy'")
-	repeatable(p, "cluster promote")
+	s.sh("node1", "grep ^join "+siteSettings+" | grep node4 | grep -v node3")
 	p.run()
-	s.await("node1", `syllecta cluster status --json | grep '"healthyVoters":4' | grep 'node4:4101'`)
-}
-
-// awaitLogs waits until the change has made each of three nodes log the text once more.
-func awaitLogs(s *site, text string, change func()) {
-	s.t.Helper()
-	before := map[string]int{}
-	for _, machine := range threeMachines {
-		before[machine] = strings.Count(s.log(machine), text)
-	}
-	change()
-	for _, machine := range threeMachines {
-		s.must(repeat(func() error {
-			if strings.Count(s.log(machine), text) == before[machine] {
-				return fmt.Errorf("%s has not logged %s", machine, text)
-			}
-			return nil
-		}))
-	}
+	s.await("node1", `syllecta cluster status --json | grep '"healthyVoters":3' | grep 'node4:4101'`)
 }
 
 // TestTasksOfOneNode follows the pages for which one node is enough.
@@ -174,16 +137,6 @@ func replaceIn(p *manualPage, example, value string) {
 	for i, b := range p.blocks {
 		p.blocks[i].commands = strings.ReplaceAll(b.commands, example, value)
 		p.blocks[i].output = strings.ReplaceAll(b.output, example, value)
-	}
-}
-
-// repeatable lets the blocks with a command be repeated. On a busy machine, the cluster may refuse a change of its members or its
-// leader for a moment.
-func repeatable(p *manualPage, command string) {
-	for i, b := range p.blocks {
-		if strings.Contains(b.commands, command) {
-			p.blocks[i].heading = "Check: " + b.heading
-		}
 	}
 }
 

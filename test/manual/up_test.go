@@ -44,7 +44,9 @@ func (s *site) onEach(machines []string, commands string) (out string) {
 
 const (
 	showProcess = "systemctl show --property MainPID syllecta\n"
-	showFiles   = "stat -c '%n %i %z' /etc/syllecta/* /usr/bin/syllecta; ls /var/lib /run | grep syllecta\n"
+	// showSums leaves out the two files that an upgrade adds: upgraded and cluster.toml.
+	showSums  = "ls /etc/syllecta/[a-t]* | grep -v cluster.toml | xargs sha256sum"
+	showFiles = "stat -c '%n %i %z' /etc/syllecta/* /usr/bin/syllecta; ls /var/lib /run | grep syllecta\n"
 )
 
 // TestMachinesUpChecksFirst breaks one machine in one way after the other. At last it uses addresses, an alias of ssh and a password.
@@ -101,7 +103,9 @@ func TestMachinesUpAgain(t *testing.T) {
 	s.contains(s.sh(operator, upWithPackage+threeLogins), "Nothing was changed")
 	s.contains(s.sh(operator, "syllecta cluster up admin@node1 admin@node2"), "node3 was not named", "3 of 3 voters")
 	s.refuses(operator, upWithPackage+"admin@node4", "none of these machines has a cluster")
-	s.refuses(operator, upWithPackage+"--dir lost admin@node3 admin@node4", "admin@node3 was set up for a cluster whose CA is not in lost")
+	s.refuses(operator, "syllecta tls init --dir other n=n; "+upWithPackage+"--dir other admin@node3 admin@node4",
+		"admin@node3 was set up for a cluster whose CA is not in other")
+	s.refuses(operator, upWithPackage+"--dir lost admin@node3 admin@node4", "only lost/ca.key can sign")
 	s.refuses(operator, upWithPackage+"admin@node1 node2=admin@node4", "give it a new id")
 	if after := state(); after != before {
 		t.Fatalf("before:\n%s\nafter:\n%s", before, after)
@@ -142,9 +146,9 @@ func TestMachinesUpUpgradesARelease(t *testing.T) {
 		hostname node2.example.net`)
 	// The certificate of node3 lacks this address, so the command must replace that certificate before it can see the node's health.
 	s.sh("node3", "echo SYLLECTA_HTTP_ADVERTISE="+s.address("node3")+":4000 > /etc/default/syllecta; systemctl restart syllecta")
-	before := s.onEach(threeMachines[:2], "sha256sum /etc/syllecta/[a-t]*")
+	before := s.onEach(threeMachines[:2], showSums)
 	s.contains(s.sh(operator, "dpkg-deb -x syllecta.deb new; new/usr/bin/"+upWithPackage+threeLogins), "3 of 3 voters healthy")
-	if after := s.onEach(threeMachines[:2], "sha256sum /etc/syllecta/[a-t]*"); after != before {
+	if after := s.onEach(threeMachines[:2], showSums); after != before {
 		t.Fatalf("before:\n%s\nafter:\n%s", before, after)
 	}
 	s.wantResult()

@@ -86,6 +86,7 @@ nav:
       - tasks/tenants.md
       - SETUP.md
   - Operate a cluster:
+      - tasks/configure.md
       - tasks/monitor.md
       - tasks/backoffice.md
       - tasks/backup.md
