@@ -76,7 +76,7 @@ func TestMachinesFile(t *testing.T) {
 	s.contains(s.sh(operator, colleague+"cp ../cluster.toml .; "+upWithFile+`
 		cmp tls/admin-token ../tls/admin-token; cmp tls/operator-token ../tls/operator-token`), "Nothing was changed")
 
-	// No check can know that sshd has this port.
+	// The check does not try ports, and the node may not open this one.
 	files := s.onEach(threeMachines, "cat "+siteSettings+" /etc/syllecta/cluster.toml")
 	s.refuses(operator, `echo 'redis_addr = "0.0.0.0:22"' >> cluster.toml; `+upWithFile, "does not start", "has its old settings again")
 	if after := s.onEach(threeMachines, "systemctl --quiet is-active syllecta; cat "+siteSettings+" /etc/syllecta/cluster.toml"); after != files {
@@ -120,7 +120,7 @@ func TestMachinesRotations(t *testing.T) {
 	stop()
 
 	// A copy of the directory that has got a cluster of its own takes nothing from this one.
-	s.refuses(operator, `mkdir drill; cp -a first drill/tls; cp cluster.toml drill; cd drill; cp ../tls/ca.pem tls
+	s.refuses(operator, `mkdir drill; cp -a tls cluster.toml drill; cd drill; cp ../first/admin-token ../first/kek tls
 		echo 0123 > tls/cluster-id; `+upWithFile, "is of the cluster 0123")
 	s.sh(operator, "cd drill; "+upWithFile+" "+threeLogins+"; cmp tls/admin-token ../first/admin-token; cmp tls/kek ../first/kek")
 }
@@ -191,7 +191,7 @@ func TestMachinesFileFromTheStart(t *testing.T) {
 	s.sh("node1", "systemctl stop syllecta; rm -r /var/lib/syllecta; mv /srv/data /var/lib/syllecta")
 	s.contains(s.sh(operator, upWithFile), "node1 has started", "3 of 3 voters healthy")
 
-	s.contains(s.sh(operator, "cp cluster.toml whole.toml; sed -i '/^non_voter/d' cluster.toml; head -n -4 cluster.toml > less; mv less cluster.toml; "+upWithFile),
+	s.contains(s.sh(operator, "sed -i '/^non_voter/d' cluster.toml; head -n -4 cluster.toml > less; mv less cluster.toml; "+upWithFile),
 		"node3 is not in cluster.toml, and stays a member", "3 of 3 voters healthy")
 	s.sh(operator, "cat >> cluster.toml <<'END'\n"+table("node3")+"END")
 	s.interrupt(upWithFile+" --overwrite --replace node3", "node3 was removed")

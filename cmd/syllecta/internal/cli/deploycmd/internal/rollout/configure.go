@@ -167,7 +167,7 @@ func (c *change) check(ctx context.Context) error {
 	}
 	steps = append(steps, writeStep(in.path(machine.Settings), text), step{verb: "check", target: in.path(machine.Settings)})
 	if err := c.host.takeIn(ctx, in, steps); err != nil {
-		return cli.Fail(cli.ExitUsage, errors.New(strings.ReplaceAll(err.Error(), in.path(""), "the new ")))
+		return cli.Fail(cli.ExitUsage, errors.New(strings.ReplaceAll(err.Error(), in.path(""), "")))
 	}
 	return nil
 }

@@ -43,9 +43,6 @@ func (r *Rollout) installBundle(ctx context.Context, h *Host) (changed bool, err
 	if err := h.run(ctx, script, bundle, &node); err != nil {
 		return false, err
 	}
-	for _, file := range node.Kept {
-		r.Term.Note(h.ID + " keeps its " + file + ", which differs from the file in " + r.Dir.Path(""))
-	}
 	switch {
 	case node.Changed && h.Serving:
 		r.done("%s has its current certificates", h.ID)

@@ -296,13 +296,21 @@ func (r *Rollout) finishCA(ctx context.Context) error {
 	return r.Dir.ForgetNextCA()
 }
 
-// noteInterruptedRotations names the secrets on which the members disagree.
-func (r *Rollout) noteInterruptedRotations() {
+// noteSecrets names the rotations that are not finished, and the secrets of the directory that the nodes do not have.
+func (r *Rollout) noteSecrets() {
+	_, noNextCA := r.Dir.NextCA(false)
 	for _, secret := range sortedKeys(Secrets) {
 		name := Secrets[secret]
 		first := r.Hosts[0].keys(name)
-		if slices.ContainsFunc(r.Hosts, func(h *Host) bool { return !h.keys(name).equal(first) }) {
-			r.Term.Note("the nodes differ in their " + name + ", as after an interrupted rotation; run: syllecta cluster rotate " + secret)
+		nodesDiffer := slices.ContainsFunc(r.Hosts, func(h *Host) bool { return !h.keys(name).equal(first) })
+		keepsOldKey := name == machine.GossipKey && len(first) > 1
+		switch {
+		case name == machine.CA && noNextCA == nil:
+			r.Term.Note("a rotation of the CA is not finished; for the next step, run: syllecta cluster rotate ca")
+		case nodesDiffer || keepsOldKey:
+			r.Term.Note("the nodes have several versions of " + name + ", as after an interrupted rotation; run: syllecta cluster rotate " + secret)
+		case len(first) > 0 && !first.equal(keysIn(name, r.secrets[name])):
+			r.Term.Note("the nodes keep their " + name + ", which differs from " + r.Dir.Path(name))
 		}
 	}
 }

@@ -108,7 +108,7 @@ func (r *Rollout) warn(ctx context.Context, view *types.Cluster) {
 	if view.LacksBackups() {
 		r.Term.Note("no node makes scheduled backups; set backup_dir or backup_url in " + r.FilePath + ", and see: syllecta manual tasks/backup.md")
 	}
-	r.noteInterruptedRotations()
+	r.noteSecrets()
 	if list, err := r.admin.AllWarnings(ctx, types.WarningQuery{NodesOnly: true}); err == nil { // doctor reports the error
 		for _, w := range list.Warnings {
 			r.Term.Note(w.Text + "; see syllecta doctor")
