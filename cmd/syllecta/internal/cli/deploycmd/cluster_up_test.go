@@ -1,15 +1,18 @@
 package deploycmd
 
 import (
+	"errors"
 	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/deploycmd/internal/rollout"
 )
 
 func TestBundles(t *testing.T) {
@@ -94,11 +97,89 @@ func TestMachinesThatAreRefused(t *testing.T) {
 		"bundle --renew a":              "has no CA",
 		"bundle --server a a":           "does not apply",
 		"up --package tls.go a.invalid": "not a Debian package",
+		"up":                            "cluster.toml does not exist",
+		"up --remove a a.invalid":       "leave out the machines",
+		"up --followers forward":        "needs machines",
+		"rotate password":               "it must be admin-token, ca, gossip-key or kek",
+		"rotate admin-token --finish":   "applies only to ca and kek",
 	} {
 		dir := t.TempDir()
 		_, errText, code := program.Run(t, nil, slices.Insert(strings.Fields(args), 1, "--dir", dir)...)
 		if code != cli.ExitUsage || !strings.Contains(errText, want) || len(clitest.ReadFiles(t, dir)) > 0 {
 			t.Errorf("%s: got %d, %q, want %q and no files", args, code, errText, want)
+		}
+	}
+}
+
+func TestBundlesFromAListWithCRLF(t *testing.T) {
+	t.Parallel()
+	for _, list := range [][]string{{"\ufeffa\r", "b=admin@b\r", "\r"}, {"a\r\nb\r\n"}} {
+		dir := t.TempDir()
+		_, errText, _ := program.Run(t, nil, append([]string{"bundle", "--dir", dir}, list...)...)
+		if got := clitest.ReadFiles(t, dir)["founders"]; got != "a\nb\n" {
+			t.Errorf("%q: got the founders %q, want a and b; %s", list, got, errText)
+		}
+	}
+	if _, errText, _ := program.Run(t, nil, "up", "--dir", t.TempDir(), "\r"); !strings.Contains(errText, "list of machines is empty") {
+		t.Errorf("an empty list: got %q", errText)
+	}
+}
+
+func TestBundlesHaveNoDamagedSecret(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"kek", "admin-token", "gossip.key"} {
+		for _, content := range []string{"", "\r\n", "damaged"} {
+			dir := t.TempDir()
+			program.Run(t, nil, "tls", "init", "--dir", dir, "a=a")
+			if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			_, errText, _ := program.Run(t, nil, "bundle", "--dir", dir, "a")
+			if _, packed := clitest.ReadFiles(t, dir)["a.tar"]; packed || !strings.Contains(errText, filepath.Join(dir, name)) {
+				t.Errorf("%s with %q: packed: %t, and got %q", name, content, packed, errText)
+			}
+		}
+	}
+}
+
+// TestCAKeyIsNeededOnlyToSign also checks that a certificate gets the host of public_url as soon as the directory can sign.
+func TestCAKeyIsNeededOnlyToSign(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	program.Run(t, nil, "bundle", "--dir", dir, "a", "b")
+	key, away := filepath.Join(dir, "ca.key"), filepath.Join(dir, "away")
+	if err := errors.Join(os.Rename(key, away), os.WriteFile(filepath.Join(dir, "syllecta.toml"), []byte("public_url = 'https://api.example:8443'"), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	if _, errText, code := program.Run(t, nil, "bundle", "--dir", dir, "a", "b"); code != cli.ExitOK {
+		t.Errorf("the same nodes: got %q", errText)
+	}
+	if _, errText, _ := program.Run(t, nil, "bundle", "--dir", dir, "a", "b", "c"); !strings.Contains(errText, "c needs a new certificate") {
+		t.Errorf("a new node: got %q", errText)
+	}
+	if err := os.Rename(away, key); err != nil {
+		t.Fatal(err)
+	}
+	program.Run(t, nil, "bundle", "--dir", dir, "a", "b")
+	if err := clitest.ReadCert(t, dir, "a-http.pem").VerifyHostname("api.example"); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestCertificatesThatEndSoonAreRenewed(t *testing.T) {
+	t.Parallel()
+	for days, want := range map[string]bool{"89": true, "91": false} {
+		d := &clusterDir{tlsOptions: tlsOptions{dir: t.TempDir(), clusterName: "syllecta"}}
+		program.Run(t, nil, "tls", "init", "--dir", d.dir, "--days", days, "a=a")
+		until := time.Now().AddDate(0, 0, 90)
+		before := clitest.ReadFiles(t, d.dir)
+		if _, err := d.Bundle(rollout.Order{Host: &rollout.Host{ID: "a", Address: "a"}, RenewUntil: until}); err != nil {
+			t.Fatal(err)
+		}
+		for _, file := range []string{"a.pem", "a-http.pem"} {
+			if got := clitest.ReadFiles(t, d.dir)[file] != before[file]; got != want {
+				t.Errorf("%s for %s days: renewed: %t, want %t", file, days, got, want)
+			}
 		}
 	}
 }
