@@ -116,6 +116,7 @@ func TestMachinesRotations(t *testing.T) {
 	// A directory that has missed all of that catches up, and loses no key. Its CA's key can no longer sign.
 	s.sh(operator, "cd stale; "+upWithFile+`; grep kek_mine tls/kek; grep -Fxf ../tls/kek tls/kek
 		for file in admin-token gossip.key ca.pem node2.pem; do cmp tls/$file ../tls/$file; done`)
+	s.sh("node2", "test $(grep -c : /etc/syllecta/kek) = 1") // the retired keys stay away
 	s.refuses(operator, "cd stale; "+upWithFile+" --renew", "ca.key is not the key of a CA")
 	stop()
 
@@ -199,4 +200,21 @@ func TestMachinesFileFromTheStart(t *testing.T) {
 	s.sh("node3", "ls /var/lib/syllecta/replaced.*/cluster.json")
 	s.contains(s.sh(operator, upWithFile+" --replace node3"), "Nothing was changed")
 	stop()
+}
+
+// TestMachinesFileAfterLosses loses the system disk of a machine, and then the data of all machines together with the directory.
+func TestMachinesFileAfterLosses(t *testing.T) {
+	s := newSite(t, threeMachines...)
+	s.sh(operator, `mkdir tls; echo 'data_dir = "/srv/data"' > tls/syllecta.toml; `+upWithPackage+threeLogins)
+	s.sh("node3", "apt-get purge -y syllecta; rm -r /etc/syllecta")
+	s.contains(s.sh(operator, upWithPackage), "node3 has started", "3 of 3 voters healthy")
+
+	s.kill(threeMachines...)
+	s.onEach(threeMachines, "rm -r /srv/data")
+	s.sh(operator, "mv tls lost; cp -a lost tls; openssl rand -hex 16 > tls/admin-token")
+	s.refuses(operator, upWithFile+" --bootstrap", "node1 has another /etc/syllecta/admin-token")
+	s.contains(s.sh(operator, "rm -r tls cluster.toml; "+upWithFile+" --bootstrap "+threeLogins+"; cat cluster.toml"),
+		"3 of 3 voters healthy", `data_dir = "/srv/data"`)
+	s.sh(operator, `cmp tls/admin-token lost/admin-token; grep -Fxf tls/kek lost/kek`)
+	s.onEach(threeMachines, "! grep ^bootstrap "+siteSettings)
 }

@@ -67,11 +67,13 @@ func changeNodes(s *site) {
 	p := openTask(s, "nodes.md", `\d+ entries with .*`)
 	s.add("node4")
 	// A new node gets the settings, and the files that they name. The nodes that run get them in the same run.
-	s.sh(operator, `umask 077; openssl rand -hex 16 > tls/operator-token; echo 'operator_token_file = "tls/operator-token"' >> cluster.toml`)
-	p.runUntil("Change an address")
+	s.sh(operator, `umask 077; openssl rand -hex 16 > tls/operator-token; echo 'operator_token_file = "tls/operator-token"' >> cluster.toml
+		sed -i 's/^\[settings\]/[[nodes]]\nid = "node4"\nssh = "admin@node4"\n&/' cluster.toml`)
+	p.runUntil("Change the log store")
 	s.await("node4", "syllecta cluster status --operator-token-file /etc/syllecta/operator-token")
 	s.await("node3", "systemctl is-failed syllecta; systemctl show -P ExecMainStatus syllecta | grep -x 8")
 	s.sh("node1", "grep ^join "+siteSettings+" | grep node4 | grep -v node3")
+	s.sh(operator, `sed -i '/^id = "node4"/a raft_addr = "0.0.0.0:4101"' cluster.toml; syllecta cluster up`)
 	p.run()
 	s.await("node1", `syllecta cluster status --json | grep '"healthyVoters":3' | grep 'node4:4101'`)
 }

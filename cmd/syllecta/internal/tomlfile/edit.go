@@ -14,6 +14,9 @@ import (
 // Lines are the lines of a document from the index From up to, but without, the index To.
 type Lines struct{ From, To int }
 
+// End is an index behind the last line of any document.
+const End = MaxBytes
+
 // Section is the top of a document, or a table with its header. Its Lines end with its last statement.
 type Section struct {
 	Lines

@@ -30,7 +30,7 @@ import (
 
 const (
 	caCertFile     = "ca.pem"
-	caKeyFile      = "ca.key"
+	caKeyFile      = rollout.CAKeyFile
 	gossipKeyFile  = "gossip.key"
 	adminTokenFile = "admin-token"
 	kekFile        = "kek"

@@ -22,7 +22,7 @@ const (
 # A setting in such a table is an exception for that node. Deleting a table removes no node: cluster up --remove does.
 `
 	settingsComment = `
-# The settings of all nodes. "syllecta manual reference/settings.md" explains each of them.
+# The settings of all nodes, which "syllecta manual reference/settings.md" explains. Keep this table last, so that you can append to it.
 # A relative path names a file on this machine, which cluster up copies to the nodes. Examples:
 #   default_ttl_seconds = "7d"
 #   public_url = "https://syllecta.example.com"
@@ -98,10 +98,10 @@ func (f *File) nodeSections() []tomlfile.Section {
 	return slices.DeleteFunc(f.document.Sections(), func(s tomlfile.Section) bool { return s.Name != "nodes" })
 }
 
-// With returns a file that describes a further node. That node takes the place of one with the same address.
+// With returns a file that describes a further node. That node takes the place of one with the same id or address.
 func (f *File) With(n Existing) (*File, error) {
 	sections := f.nodeSections()
-	if at := slices.IndexFunc(f.Nodes, func(other Node) bool { return strings.EqualFold(other.Address, n.Address) }); at >= 0 {
+	if at := slices.IndexFunc(f.Nodes, func(other Node) bool { return other.ID == n.ID || strings.EqualFold(other.Address, n.Address) }); at >= 0 {
 		return fromDocument(f.document.Replace(sections[at].Lines, f.tableOf(n)))
 	}
 	end := sections[len(sections)-1].To

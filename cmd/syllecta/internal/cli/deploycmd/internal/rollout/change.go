@@ -43,7 +43,7 @@ func (r *Rollout) changeFor(ctx context.Context, h *Host) (*change, error) {
 		c.lines = append(c.lines, fmt.Sprintf("%s: %s → %s", key, h.settings.Shown(key), c.want.Shown(key)))
 	}
 	c.restart = len(withoutOwned(c.keys)) > 0
-	if h.hasData && slices.Contains(c.keys, "data_dir") {
+	if h.hasData && h.DataDir != c.want.Plain("data_dir") && slices.Contains(c.keys, "data_dir") {
 		return nil, cli.Fail(cli.ExitConflict, fmt.Errorf("%s has its data in %s, and would start empty in %s; give it that data_dir, or "+
 			"move it to the new directory with --replace %[1]s", h.ID, h.settings.Get("data_dir"), c.want.Get("data_dir")))
 	}
@@ -120,7 +120,7 @@ func (c *change) compareWithCopy() {
 		}
 	}
 	for _, key := range withoutOwned(c.keys) {
-		if !h.settings.Agrees(applied, key) {
+		if !asImported(h.settings).Agrees(applied, key) {
 			c.conflicts = append(c.conflicts, fmt.Sprintf("%s has %s = %s", h.ID, key, h.settings.Shown(key)))
 		}
 	}
@@ -175,7 +175,7 @@ func (r *Rollout) addSecrets(ctx context.Context, c *change) error {
 	h := c.host
 	for _, name := range sharedSecrets {
 		path := pathOf(c.want, name)
-		ours := keysIn(name, r.secrets[name])
+		ours := r.keysForNodes(name)
 		if path == "" || len(ours) == 0 {
 			continue
 		}
@@ -183,7 +183,7 @@ func (r *Rollout) addSecrets(ctx context.Context, c *change) error {
 		if err != nil {
 			return err
 		}
-		present := keysIn(name, content)
+		present := keysIn(name, textOf(content))
 		want := secretFor(name, present, ours, h.hasData)
 		if want.equal(present) {
 			continue
@@ -191,6 +191,9 @@ func (r *Rollout) addSecrets(ctx context.Context, c *change) error {
 		if _, err := envelope.ParseKEKs(want.text()); name == machine.KEK && err != nil {
 			return cli.UsageErrorf("the keys in %s and those of %s do not fit into one file: %w; move the lines of retired keys to another file",
 				r.Dir.Path(name), h.ID, err)
+		}
+		if len(r.members()) == 0 && len(present) > 0 && name != machine.KEK { // without members, the directory may be the stale one
+			c.conflicts = append(c.conflicts, fmt.Sprintf("%s has another %s than %s", h.ID, path, r.Dir.Path(name)))
 		}
 		c.addCopy(path, want.text(), "gets "+r.Dir.Path(name))
 	}
@@ -229,12 +232,14 @@ func (c *change) editSettings(ctx context.Context) error {
 		return err
 	}
 	_, result, err := h.settingsWith(func(path string) ([]byte, error) {
-		if content, changed := c.files[path]; changed && content == nil {
-			return nil, fs.ErrNotExist
-		} else if changed {
-			return content, nil
+		content, changed := c.files[path]
+		if !changed {
+			return h.reader(ctx)(path)
 		}
-		return h.reader(ctx)(path)
+		if content == nil {
+			return nil, fs.ErrNotExist
+		}
+		return content, nil
 	})
 	if err != nil {
 		return err
@@ -273,7 +278,7 @@ func withSettings(text []byte, values settings.Values, keys []string) ([]byte, e
 			break
 		}
 		top := file.Sections()[0]
-		top.To = len(text) + len(keys) // behind the last line, so that a new key follows the package's comments
+		top.To = tomlfile.End // a new key follows the package's comments
 		file, err = file.Set(top, key, values.Typed(key))
 	}
 	if err != nil {

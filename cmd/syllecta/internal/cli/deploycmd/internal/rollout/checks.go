@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"path"
 	"slices"
 	"strings"
 
@@ -47,6 +48,9 @@ func (r *Rollout) inspect(ctx context.Context) error {
 		r.locate(ctx, h)
 	}
 	if err := each(slices.Concat(r.Hosts, r.lost), func(h *Host) error { return h.read(ctx) }); err != nil {
+		return err
+	}
+	if err := each(r.Hosts, func(h *Host) error { return r.findData(ctx, h) }); err != nil {
 		return err
 	}
 	if err := r.checkIdentities(); err != nil {
@@ -111,6 +115,39 @@ func (r *Rollout) locate(ctx context.Context, h *Host) {
 	}
 }
 
+// findData looks into the file's data_dir of a machine that has no settings. The survey has looked only into the default directory, and a
+// reinstalled machine may have kept its data disk.
+func (r *Rollout) findData(ctx context.Context, h *Host) error {
+	if !r.applies || h.SetUp {
+		return nil
+	}
+	want := r.file.SettingsOf(r.nodeOf(h))
+	if h.ClusterID == "" {
+		h.DataDir = want.Plain("data_dir")
+		var err error
+		if h.NodeID, h.ClusterID, err = h.identity(ctx); err != nil {
+			return err
+		}
+	}
+	h.hasData = h.ClusterID != ""
+	h.reinstalled = h.hasData && h.ClusterID == r.ownClusterID() && h.service.Stopped()
+	if h.reinstalled {
+		h.At = addressesIn(want)
+	}
+	return nil
+}
+
+// identity reads the ids of the node and the cluster in the machine's data directory. Each is "" if its file is missing or damaged.
+func (h *Host) identity(ctx context.Context) (nodeID, clusterID string, err error) {
+	nodePath, clusterPath := path.Join(h.DataDir, "node-id"), path.Join(h.DataDir, "cluster.json")
+	if err := h.fetch(ctx, nodePath, clusterPath); err != nil {
+		return "", "", err
+	}
+	var binding struct{ ClusterID string }
+	_ = json.Unmarshal(h.files[clusterPath], &binding)
+	return strings.TrimSpace(string(h.files[nodePath])), binding.ClusterID, nil
+}
+
 // addressesIn returns the addresses that checked settings advertise.
 func addressesIn(values settings.Values) machine.Addresses {
 	at := machine.Addresses{HTTP: values.Get("http_advertise"), Raft: values.Get("raft_advertise"), Gossip: values.Get("gossip_advertise")}
@@ -165,7 +202,7 @@ func (r *Rollout) checkIdentity(h *Host, members []*Host) error {
 		return fmt.Errorf("%s has the data of the node %s in %s; the new id %s needs an empty directory", h.Login, h.NodeID, h.DataDir, h.ID)
 	case h.ClusterID != "" && h.ClusterID != members[0].ClusterID:
 		return fmt.Errorf("%s and %s belong to different clusters, %s and %s", members[0].Login, h.Login, members[0].ClusterID, h.ClusterID)
-	case h.ClusterID != "" && (!h.SetUp || len(h.CAs) == 0):
+	case h.ClusterID != "" && !h.reinstalled && (!h.SetUp || len(h.CAs) == 0):
 		return fmt.Errorf("%s has the data of a cluster in %s, but no certificates; manage such a cluster by hand", h.Login, h.DataDir)
 	case h.ClusterID == "" && h.Alone && len(r.Hosts) > 1 && !r.applies && !r.Bootstrap:
 		return fmt.Errorf("%s would create a cluster of its own; in its settings, replace the line for bootstrap by one for join", h.Login)
@@ -191,6 +228,9 @@ func (r *Rollout) knownCAs() []*x509.Certificate {
 	known := r.Dir.CAs()
 	own := r.ownClusterID()
 	isNew := len(known) == 0 && own == ""
+	if witnesses := r.witnesses(); r.rebuildsWithoutDirectory() && len(witnesses) > 0 {
+		return witnesses[0].certificates(machine.CA)
+	}
 	for _, h := range r.members() {
 		if isNew || h.ClusterID == own {
 			known = append(known, h.certificates(machine.CA)...)

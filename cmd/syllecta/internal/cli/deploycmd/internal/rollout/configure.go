@@ -16,16 +16,13 @@ import (
 )
 
 // configure gives a machine its settings and the files that they name. bringUp must then succeed, or a member gets its old settings back.
-// It is called if the node does not serve yet, or has restarted. With nil, configure makes only a change that needs no restart.
+// It is called if the node does not serve yet, or has restarted.
 func (r *Rollout) configure(ctx context.Context, h *Host, bringUp func() error) error {
 	c, err := r.freshChange(ctx, h)
 	if err != nil {
 		return err
 	}
-	if bringUp == nil && len(withoutOwned(c.keys)) > 0 {
-		return cli.Fail(cli.ExitConflict, fmt.Errorf("somebody has changed the settings of %s during this run", h.ID))
-	}
-	if bringUp == nil || (h.wasServing && !c.restart) {
+	if h.wasServing && !c.restart {
 		return r.applyQuietly(ctx, c)
 	}
 	if c.isEmpty() {
@@ -45,12 +42,24 @@ func (r *Rollout) configure(ctx context.Context, h *Host, bringUp func() error) 
 	}
 	switch {
 	case !h.hasData || ctx.Err() != nil:
-	case err != nil:
+	case err != nil && len(undo) > 0:
 		return r.putBack(ctx, h, undo, err)
-	default:
+	case err == nil:
 		r.done("%s runs with its new settings", h.ID)
 	}
 	return err
+}
+
+// configureQuietly gives a running node the settings that only say how to find the cluster.
+func (r *Rollout) configureQuietly(ctx context.Context, h *Host) error {
+	c, err := r.freshChange(ctx, h)
+	if err != nil {
+		return err
+	}
+	if len(withoutOwned(c.keys)) > 0 {
+		return cli.Fail(cli.ExitConflict, fmt.Errorf("somebody has changed the settings of %s during this run", h.ID))
+	}
+	return r.applyQuietly(ctx, c)
 }
 
 // freshChange reads a machine again, because a run can take long, and somebody may have changed the machine meanwhile.
@@ -134,7 +143,7 @@ func (r *Rollout) checkChanges(ctx context.Context) error {
 	if !r.applies {
 		return nil
 	}
-	return each(r.members(), func(h *Host) error {
+	return each(r.where(func(h *Host) bool { return h.hasData && h.SetUp }), func(h *Host) error {
 		c, err := r.changeFor(ctx, h)
 		if err != nil || len(c.files) == 0 {
 			return err

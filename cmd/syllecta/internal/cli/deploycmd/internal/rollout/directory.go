@@ -19,6 +19,8 @@ import (
 const (
 	// FoundersFile is the file of the directory that names the nodes that create the cluster.
 	FoundersFile = "founders"
+	// CAKeyFile is the file of the directory that signs certificates.
+	CAKeyFile = "ca.key"
 	// clusterIDFile names the directory's own cluster. It is empty from the start of a bootstrap until its end.
 	clusterIDFile = "cluster-id"
 )

@@ -98,7 +98,13 @@ func (r *Rollout) hostsFromFile() error {
 }
 
 // nodeOf returns the table of a machine's node. A machine that the file lacks has no exceptions.
-func (r *Rollout) nodeOf(h *Host) clusterfile.Node { return nodeIn(r.file, h) }
+func (r *Rollout) nodeOf(h *Host) clusterfile.Node {
+	n := nodeIn(r.file, h)
+	if !r.applies && !h.SetUp && n.Address != h.Address { // the command line gives the id to another machine
+		return clusterfile.Node{ID: h.ID, Login: h.Login, Address: h.Address}
+	}
+	return n
+}
 
 func nodeIn(file *clusterfile.File, h *Host) clusterfile.Node {
 	if n, found := file.Node(h.ID); found {
@@ -121,9 +127,13 @@ func (r *Rollout) compareFile() (err error) {
 	if r.rotates { // a rotation changes no setting
 		return nil
 	}
-	if r.isStale() && !r.Overwrite {
-		return cli.Fail(cli.ExitConflict, fmt.Errorf("%s, which has %s; get that revision, or delete the file and name the machines "+
-			"to fetch it, or add --overwrite", r.staleness(), strings.Join(r.missedChanges(), ", ")))
+	if r.isStale() {
+		missed := r.staleness() + ", which has " + strings.Join(r.missedChanges(), ", ")
+		if !r.Overwrite {
+			return cli.Fail(cli.ExitConflict, errors.New(missed+"; get that revision, or delete the file and name the machines to fetch it, "+
+				"or add --overwrite"))
+		}
+		r.Term.Note("this run overwrites a change: " + missed)
 	}
 	for _, id := range r.Remove {
 		if _, named := r.file.Node(id); named {
@@ -141,8 +151,7 @@ func (r *Rollout) chooseFile() {
 	rebuilds := len(r.members()) == 0 && len(r.Dir.CAs()) > 0
 	switch {
 	case r.foreign:
-		r.file = nil
-		r.keepsFile = true
+		r.keepsFile = true // new nodes still get its settings, because the cluster may have been recovered
 	case r.file == nil:
 		r.file = r.newest
 	case !rebuilds && !slices.ContainsFunc(r.Hosts, r.isInFile):
@@ -204,10 +213,10 @@ func (r *Rollout) number() (err error) {
 }
 
 // record gives a node its copy of the file, if the node has the file's settings. The copy is what a later run compares the node's settings
-// with. The operator's file gets its new revision only afterwards, so it never claims a revision that no node has.
+// with. The operator's file gets its new revision afterwards, so a change that no node has taken uses up no revision.
 func (r *Rollout) record(ctx context.Context, h *Host) error {
 	n, named := r.file.Node(h.ID)
-	if !named || len(withoutOwned(h.settings.Differing(r.file.SettingsOf(n)))) > 0 {
+	if !named || len(withoutOwned(asImported(h.settings).Differing(r.file.SettingsOf(n)))) > 0 {
 		return nil
 	}
 	if h.copy == nil || h.copy.Revision != r.file.Revision || !h.copy.Agrees(r.file) {
@@ -215,6 +224,7 @@ func (r *Rollout) record(ctx context.Context, h *Host) error {
 			return err
 		}
 		h.copy = r.file
+		r.recorded = true
 	}
 	return r.saveFile()
 }

@@ -41,9 +41,10 @@ type Host struct {
 	machine.Facts // of the survey at the start of the run
 	configuration
 
-	wasServing bool // its node has served at the start of the run
-	hasData    bool // its node belongs to the cluster
-	joins      bool // it is to join a cluster that others have created
+	wasServing  bool // its node has served at the start of the run
+	reinstalled bool // it has the cluster's data, but has lost its settings and keys
+	hasData     bool // its node belongs to the cluster
+	joins       bool // it is to join a cluster that others have created
 
 	packages packageVersions
 	outdated bool // needs the package
@@ -95,12 +96,18 @@ func (h *Host) read(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if text, err := input.Decode(content); err == nil && len(text) > 0 { // the node reports a damaged file
-			h.own[name] = input.Lines(text)
+		if text := textOf(content); len(text) > 0 {
+			h.own[name] = text
 		}
 	}
 	h.copy, _ = clusterfile.Parse(h.files[copyPath]) // a damaged copy is as good as none
 	return nil
+}
+
+// textOf reads a file as a node does. The node reports one that is damaged.
+func textOf(content []byte) []byte {
+	text, _ := input.Decode(content)
+	return input.Lines(text)
 }
 
 // pathOf returns where a node with these settings has a file of its bundle, or "".
@@ -205,6 +212,12 @@ func (h *Host) certificates(name string) []*x509.Certificate { return parseCerti
 
 func (h *Host) signedByItsCA(cert *x509.Certificate) bool {
 	return service.SignedBy(cert, h.certificates(machine.CA))
+}
+
+// hasOwnHTTPCertificate reports whether the operator has given the node's API a certificate of another CA.
+func (h *Host) hasOwnHTTPCertificate() bool {
+	certs := h.certificates(machine.HTTPCert)
+	return len(certs) > 0 && !h.signedByItsCA(certs[0])
 }
 
 // parseCertificates skips what is no certificate. The node that has such a file reports it.

@@ -28,7 +28,7 @@ func (r *Rollout) settle(ctx context.Context) error {
 	if r.applies || r.bootstrapping() {
 		for _, h := range r.Hosts {
 			h.hasData = true
-			if err := r.configure(ctx, h, nil); err != nil {
+			if err := r.configureQuietly(ctx, h); err != nil {
 				return err
 			}
 		}
@@ -51,14 +51,17 @@ func (r *Rollout) settle(ctx context.Context) error {
 			return nil
 		}
 	}
-	return each(r.Hosts, func(h *Host) error { return r.record(ctx, h) })
+	if err := each(r.Hosts, func(h *Host) error { return r.record(ctx, h) }); err != nil {
+		return err
+	}
+	return r.saveFile()
 }
 
 // describeMachines adds the named machines to the file, or makes a new file of them.
 func (r *Rollout) describeMachines(ctx context.Context, view *types.Cluster) (err error) {
 	var lacking []clusterfile.Existing
 	for _, h := range r.Hosts {
-		if r.file != nil && slices.ContainsFunc(r.file.Nodes, func(n clusterfile.Node) bool { return n.ID == h.ID }) {
+		if r.describes(h) {
 			continue
 		}
 		n, err := r.importNode(ctx, h)
@@ -76,6 +79,15 @@ func (r *Rollout) describeMachines(ctx context.Context, view *types.Cluster) (er
 		return err
 	}
 	return r.number()
+}
+
+// describes reports whether the file has the table of a node. That of a new node must also have its address.
+func (r *Rollout) describes(h *Host) bool {
+	if r.file == nil {
+		return false
+	}
+	n, named := r.file.Node(h.ID)
+	return named && (h.SetUp || n.Address == h.Address)
 }
 
 // withMembers returns the file with further nodes, and without those that have left the cluster.
@@ -141,13 +153,29 @@ func (r *Rollout) adopt(name string, content []byte) (string, error) {
 	return filepath.Rel(r.localPath("."), r.absolute(name))
 }
 
-// moveProxyPassword keeps the one secret that a setting can have out of the file.
-func (r *Rollout) moveProxyPassword(values settings.Values) error {
-	proxy, err := url.Parse(values.Get("callback_proxy"))
+// splitProxy returns callback_proxy without its password, and the password. That is the one secret which a setting can have.
+func splitProxy(values settings.Values) (proxy, password string, has bool) {
+	u, err := url.Parse(values.Get("callback_proxy"))
 	if err != nil {
-		return errors.New("callback_proxy is not a URL") // the parser's error would show the password
+		return "", "", false // the node does not start with it
 	}
-	password, has := proxy.User.Password()
+	password, has = u.User.Password()
+	u.User = url.User(u.User.Username())
+	return u.String(), password, has
+}
+
+// asImported returns a node's settings as a file describes them that was imported from the node.
+func asImported(values settings.Values) settings.Values {
+	if proxy, _, has := splitProxy(values); has {
+		values = maps.Clone(values)
+		values["callback_proxy"] = proxy
+		values["callback_proxy_password_file"] = clusterfile.PathOnNode(proxyPasswordFile)
+	}
+	return values
+}
+
+func (r *Rollout) moveProxyPassword(values settings.Values) error {
+	proxy, password, has := splitProxy(values)
 	if !has {
 		return nil
 	}
@@ -158,8 +186,7 @@ func (r *Rollout) moveProxyPassword(values settings.Values) error {
 	if local == "" {
 		return errors.New("callback_proxy has another password than " + r.Dir.Path(proxyPasswordFile))
 	}
-	proxy.User = url.User(proxy.User.Username())
-	values["callback_proxy"] = proxy.String()
+	values["callback_proxy"] = proxy
 	values["callback_proxy_password_file"] = local
 	return nil
 }
@@ -172,6 +199,9 @@ func (r *Rollout) noteWhatStays(h *Host, values settings.Values) {
 		if clusterfile.Copies(key) && path.IsAbs(onNode) && !clusterfile.IsReserved(path.Base(onNode)) {
 			staying = append(staying, onNode)
 		}
+	}
+	if h.hasOwnHTTPCertificate() && values.Get("http_cert_file") == machine.ConfigDir+machine.HTTPCert {
+		staying = append(staying, values.Get("http_cert_file"))
 	}
 	for _, variable := range h.service.Environ {
 		name, _, _ := strings.Cut(variable, "=")

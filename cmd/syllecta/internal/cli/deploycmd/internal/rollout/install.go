@@ -71,7 +71,7 @@ func (r *Rollout) orderFor(h *Host) Order {
 		o.OnlyFile = true
 		o.RenewUntil = time.Now().Add(renewWithin)
 	}
-	if certs := h.certificates(machine.HTTPCert); len(certs) > 0 && !h.signedByItsCA(certs[0]) {
+	if h.hasOwnHTTPCertificate() {
 		o.OwnHTTP = machine.Bundle{machine.HTTPCert: h.own[machine.HTTPCert], machine.HTTPKey: h.own[machine.HTTPKey]}
 	}
 	return o

@@ -3,7 +3,6 @@ package rollout
 import (
 	"context"
 	"fmt"
-	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -126,11 +125,14 @@ func (r *Rollout) checkLost(ctx context.Context) error {
 			return fmt.Errorf("%s: syllecta is not installed; name its package with --package", h.Login)
 		}
 		h.DataDir = h.settings.Get("data_dir")
-		content, err := h.file(ctx, path.Join(h.DataDir, "node-id"))
-		if err != nil {
+		if h.settings.Get("node_cert_file") == "" { // the machine was reinstalled, and may have kept its data disk
+			h.DataDir = r.file.SettingsOf(r.nodeOf(h)).Plain("data_dir")
+		}
+		var err error
+		if h.NodeID, _, err = h.identity(ctx); err != nil {
 			return err
 		}
-		if h.NodeID = strings.TrimSpace(string(content)); h.NodeID != "" && h.NodeID != h.ID {
+		if h.NodeID != "" && h.NodeID != h.ID {
 			return fmt.Errorf("%s has the data of the node %s in %s, not that of %s", h.Login, cli.Shorten(h.NodeID), h.DataDir, h.ID)
 		}
 		return r.checkCA(h)
@@ -164,9 +166,6 @@ func (r *Rollout) replaceLost(ctx context.Context) error {
 
 // moveDataAside keeps a node's data on its own disk, because another disk may not be encrypted. What the settings name stays in place.
 func (r *Rollout) moveDataAside(ctx context.Context, h *Host) error {
-	if !h.installed {
-		return nil
-	}
 	staying := []string{"backups"}
 	for key := range h.settings {
 		if inside, err := filepath.Rel(h.DataDir, h.settings.Get(key)); err == nil {
@@ -174,7 +173,12 @@ func (r *Rollout) moveDataAside(ctx context.Context, h *Host) error {
 			staying = append(staying, name)
 		}
 	}
-	if err := h.take(ctx, stopStep, step{"aside", h.DataDir, []byte(strings.Join(staying, "\n") + "\n")}); err != nil {
+	var steps []step
+	if h.installed { // until it has its new settings, the empty node must not start at a boot
+		steps = append(steps, step{verb: "systemctl", target: "disable --now --quiet"})
+	}
+	steps = append(steps, step{"aside", h.DataDir, []byte(strings.Join(staying, "\n") + "\n")})
+	if err := h.take(ctx, steps...); err != nil {
 		return err
 	}
 	if h.NodeID != "" {

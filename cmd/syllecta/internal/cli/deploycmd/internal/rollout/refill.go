@@ -2,6 +2,7 @@ package rollout
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -54,14 +55,22 @@ func (r *Rollout) refill(ctx context.Context) error {
 }
 
 // witnesses returns the machines whose secrets are those of the directory's own cluster: the running members, or else all members.
+// If the data and the directory are both lost, the empty machines still have the secrets.
 func (r *Rollout) witnesses() []*Host {
-	if r.foreign {
+	serving := r.where(func(h *Host) bool { return h.wasServing })
+	switch {
+	case r.foreign:
 		return nil
-	}
-	if serving := r.where(func(h *Host) bool { return h.wasServing }); len(serving) > 0 {
+	case len(serving) > 0:
 		return serving
+	case r.rebuildsWithoutDirectory():
+		return r.where(func(h *Host) bool { return h.SetUp })
 	}
 	return r.members()
+}
+
+func (r *Rollout) rebuildsWithoutDirectory() bool {
+	return r.Bootstrap && len(r.members()) == 0 && len(r.Dir.CAs()) == 0
 }
 
 // currentKeys returns what a shared file of the directory is to have. The members disagree only after an interrupted rotation.
@@ -135,7 +144,7 @@ func (r *Rollout) saveFresh(fresh map[string][]byte) error {
 		if err := r.keepOld(name); err != nil {
 			return err
 		}
-		if err := r.Dir.Put(name, fresh[name]); err != nil {
+		if err := r.putFresh(name, fresh[name]); err != nil {
 			return err
 		}
 	}
@@ -145,7 +154,14 @@ func (r *Rollout) saveFresh(fresh map[string][]byte) error {
 	return nil
 }
 
-// keepOld copies a file of the directory into oldFiles, if it exists.
+func (r *Rollout) putFresh(name string, content []byte) error {
+	if name == machine.KEK {
+		return r.saveKEKs(keysIn(name, content))
+	}
+	return r.Dir.Put(name, content)
+}
+
+// keepOld copies a file of the directory into oldFiles, if it exists. A checksum in the copy's name keeps earlier copies from being replaced.
 func (r *Rollout) keepOld(name string) error {
 	content, err := os.ReadFile(r.Dir.Path(name))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -157,7 +173,8 @@ func (r *Rollout) keepOld(name string) error {
 	if err != nil {
 		return fmt.Errorf("keeping the old %s: %w", name, err)
 	}
-	return r.Dir.Put(filepath.Join(oldFiles, name), content)
+	sum := sha256.Sum256(content)
+	return r.Dir.Put(filepath.Join(oldFiles, fmt.Sprintf("%s.%x", name, sum[:4])), content)
 }
 
 // retireCertificates moves the files of a removed node into oldFiles, so that no later run takes it for a member.

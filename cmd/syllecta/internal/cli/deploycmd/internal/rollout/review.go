@@ -58,7 +58,23 @@ func (r *Rollout) review(ctx context.Context) error {
 	if err := r.reviewLevel(); err != nil {
 		return cli.Fail(cli.ExitConflict, err)
 	}
+	conflicts = append(conflicts, r.downgradeConflicts()...)
+	if r.Overwrite && len(conflicts) > 0 {
+		r.Term.Note("this run overwrites these changes: " + strings.Join(conflicts, ", "))
+	}
 	return r.refuseConflicts(conflicts)
+}
+
+// downgradeConflicts keeps an old package that was meant for a new node from undoing a colleague's upgrade. A rollback is expected only
+// while the file holds the feature level.
+func (r *Rollout) downgradeConflicts() (conflicts []string) {
+	addsNodes := len(r.lost) > 0 || slices.ContainsFunc(r.Hosts, func(h *Host) bool { return h.joins })
+	for _, h := range r.where(func(h *Host) bool { return h.packages.GoesBack }) {
+		if addsNodes || r.wanted(h).Plain("max_feature_level") == "0" {
+			conflicts = append(conflicts, h.ID+" has the newer package "+h.packages.Installed)
+		}
+	}
+	return conflicts
 }
 
 func (r *Rollout) linesFor(c *change) (lines []string) {

@@ -1,8 +1,8 @@
 // Package rollout is the operator's side of `cluster up` and `cluster rotate`. It reaches the machines, and through them the cluster's
 // API, with the system's ssh.
 //
-// A run keeps no record of its progress. It surveys the machines, and does what is missing, so an interrupted run can simply be repeated.
-// It starts the nodes that are down, then updates the serving nodes one at a time, and then adds the new ones.
+// A run surveys the machines, and does what is missing, so an interrupted run can simply be repeated. Only two things leave a mark in the
+// operator's directory while they are unfinished: a bootstrap, and a rotation of the CA.
 //
 // A run either applies cluster.toml, or works on machines that the command line names. Only the first kind changes the settings of a
 // member. Both take the secrets and the membership from the members, and the settings of new nodes from the file.
@@ -63,7 +63,8 @@ type Rollout struct {
 	view     *types.Cluster // before the first change; nil if no member has responded
 
 	differences []difference
-	changed     bool
+	changed     bool // a node or the cluster
+	recorded    bool // a node has got a copy of the file
 
 	ssh       sharedLogins
 	tunnels   sync.WaitGroup
@@ -84,7 +85,13 @@ func (r *Rollout) Run(ctx context.Context) error {
 	if r.DryRun {
 		return r.printDryRun()
 	}
-	return r.takeSteps(ctx, r.replaceLost, r.startStopped, r.removeUnhealthy, r.updateServing, r.addNew, r.removeHealthy, r.settle, r.welcome)
+	if !r.applies {
+		return r.takeSteps(ctx, r.startStopped, r.admitNew, r.updateSoftwareOfAll, r.addNew, r.settle, r.welcome)
+	}
+	// New nodes join before any node restarts, and a healthy node leaves last, so each restart has as many voters as possible. All nodes
+	// have their settings before the first one gets a new release, so max_feature_level holds whatever stops the run.
+	return r.takeSteps(ctx, r.replaceLost, r.startStopped, r.removeUnhealthy, r.admitNew, r.addNew,
+		r.updateSettingsOfAll, r.updateSoftwareOfAll, r.removeHealthy, r.settle, r.welcome)
 }
 
 func (r *Rollout) takeSteps(ctx context.Context, steps ...func(context.Context) error) error {
@@ -179,22 +186,21 @@ func (r *Rollout) start(ctx context.Context, h *Host) error {
 	})
 }
 
-// updateServing gives the serving nodes their settings, and then their package and certificates. All nodes have their settings before
-// the first one gets a new release, so max_feature_level holds whatever stops the run.
-func (r *Rollout) updateServing(ctx context.Context) error {
+// admitNew checks the new nodes against the cluster, which may not have responded before.
+func (r *Rollout) admitNew(ctx context.Context) error {
 	view, err := r.admin.Cluster(ctx)
 	if err != nil {
 		return err
 	}
-	if err := r.checkNew(ctx, view); err != nil {
-		return err
-	}
 	r.adoptFollowers(view)
-	if r.applies {
-		if err := r.oneAtATime(ctx, r.updateSettings); err != nil {
-			return err
-		}
-	}
+	return r.checkNew(ctx, view)
+}
+
+func (r *Rollout) updateSettingsOfAll(ctx context.Context) error {
+	return r.oneAtATime(ctx, r.updateSettings)
+}
+
+func (r *Rollout) updateSoftwareOfAll(ctx context.Context) error {
 	return r.oneAtATime(ctx, r.updateSoftware)
 }
 

@@ -7,7 +7,6 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
@@ -22,9 +21,6 @@ import (
 
 // Secrets has the file of each secret that [Rollout.Rotate] replaces.
 var Secrets = map[string]string{"ca": machine.CA, "gossip-key": machine.GossipKey, "kek": machine.KEK, "admin-token": machine.AdminToken}
-
-// retiredKEKs is the file of the directory that keeps the keys which the nodes no longer have. Old backups need them.
-const retiredKEKs = "kek.retired"
 
 // Rotate replaces a secret on all members, without a restart. With finish, it drops the old CAs or key-encryption keys instead.
 //
@@ -86,6 +82,9 @@ func (r *Rollout) prepareRotation(ctx context.Context, name string) error {
 		if len(h.keys(name)) == 0 {
 			return fmt.Errorf("%s has no %s", h.ID, name)
 		}
+		if name == machine.CA && h.needsIntermediate() {
+			return fmt.Errorf("%s has a certificate of an intermediate CA, which this command would not replace; change that CA by hand", h.ID)
+		}
 		if name == machine.AdminToken && h.FeatureLevel == 0 {
 			return fmt.Errorf("%s has 0.7.0, which cannot reload its token; upgrade first", h.ID)
 		}
@@ -111,6 +110,17 @@ func (r *Rollout) prepareRotation(ctx context.Context, name string) error {
 	return r.Dir.Prepare(nil, r.file.Shared.Get("cluster_name"))
 }
 
+// needsIntermediate reports whether a certificate of the node leads to the cluster's CA only through another one.
+func (h *Host) needsIntermediate() bool {
+	for name := range KeyOf {
+		chain := h.certificates(name)
+		if len(chain) > 1 && !h.signedByItsCA(chain[0]) && h.signedByItsCA(chain[len(chain)-1]) {
+			return true
+		}
+	}
+	return false
+}
+
 func (r *Rollout) awaitAll(ctx context.Context) error {
 	return each(r.Hosts, func(h *Host) error { return r.awaitHealthy(ctx, h, 0) })
 }
@@ -126,8 +136,9 @@ func (r *Rollout) spread(ctx context.Context, name, outcome string, keysFor func
 			continue
 		}
 		// The reload fails if the node could not start with the file.
-		if err := h.take(ctx, writeStep(pathOf(h.settings, name), keys.text()), reloadStep); err != nil {
-			return err
+		path := pathOf(h.settings, name)
+		if err := h.take(ctx, writeStep(path, keys.text()), reloadStep); err != nil {
+			return errors.Join(err, h.take(ctx, writeStep(path, h.files[path])))
 		}
 		h.own[name] = keys.text()
 		r.done("%s %s", h.ID, outcome)
@@ -145,11 +156,17 @@ func (r *Rollout) switchTo(ctx context.Context, name string, keys keyList) error
 	for _, h := range r.Hosts {
 		all = all.with(h.keys(name)[0])
 	}
-	err := r.spread(ctx, name, "accepts the new key", func(present keyList) keyList { return present[:min(1, len(present))].with(all...) })
-	if err != nil {
+	// A gossip key that no node uses can go. A key of the kek stays, even if somebody has added it during this run.
+	kept := func(present keyList) keyList {
+		if name == machine.KEK {
+			return present
+		}
+		return present[:min(1, len(present))]
+	}
+	if err := r.spread(ctx, name, "accepts the new key", func(present keyList) keyList { return kept(present).with(all...) }); err != nil {
 		return err
 	}
-	return r.spread(ctx, name, "uses the new key", func(keyList) keyList { return all })
+	return r.spread(ctx, name, "uses the new key", func(present keyList) keyList { return all.with(kept(present)...) })
 }
 
 // dropOld leaves the nodes and the directory only one key.
@@ -181,21 +198,18 @@ func (r *Rollout) rotateAdminToken(ctx context.Context) error {
 }
 
 func (r *Rollout) rotateKEK(ctx context.Context) error {
-	old := keysIn(machine.KEK, r.secrets[machine.KEK])
+	old := r.keysForNodes(machine.KEK)
 	if len(old) >= envelope.MaxKEKs {
-		return cli.Fail(cli.ExitConflict, fmt.Errorf("%s has %d keys, the most that are allowed; first run: syllecta cluster rotate kek --finish",
-			r.Dir.Path(machine.KEK), len(old)))
+		return cli.Fail(cli.ExitConflict, fmt.Errorf("the nodes have %d keys, the most that are allowed; first run: syllecta cluster rotate kek --finish",
+			len(old)))
 	}
 	_, key := envelope.NewKEK()
-	// The directory has the key before anything is encrypted with it.
-	if err := r.Dir.Put(machine.KEK, old.with(key).text()); err != nil {
-		return err
-	}
 	keys := keyList{key}.with(old...)
-	if err := r.switchTo(ctx, machine.KEK, keys); err != nil {
+	// The directory has the key before anything is encrypted with it.
+	if err := r.saveKEKs(keys.with(keysIn(machine.KEK, r.secrets[machine.KEK])...)); err != nil {
 		return err
 	}
-	if err := r.Dir.Put(machine.KEK, keys.text()); err != nil {
+	if err := r.switchTo(ctx, machine.KEK, keys); err != nil {
 		return err
 	}
 	return r.rewrap(ctx, key)
@@ -229,25 +243,19 @@ func (r *Rollout) rewrap(ctx context.Context, key string) error {
 }
 
 func (r *Rollout) finishKEK(ctx context.Context) error {
-	keys := keysIn(machine.KEK, r.secrets[machine.KEK])
-	var inUse keyList // the directory may have more keys than a node can hold
-	for _, h := range r.Hosts {
-		inUse = inUse.with(h.keys(machine.KEK)...)
-	}
+	inUse := r.keysForNodes(machine.KEK)
 	if err := r.switchTo(ctx, machine.KEK, inUse); err != nil {
 		return err
 	}
 	if err := r.rewrap(ctx, inUse[0]); err != nil {
 		return err
 	}
-	earlier, err := os.ReadFile(r.Dir.Path(retiredKEKs))
-	if err != nil && r.has(retiredKEKs) {
-		return err
+	all := inUse.with(keysIn(machine.KEK, r.secrets[machine.KEK])...)
+	for _, h := range r.Hosts {
+		all = all.with(h.keys(machine.KEK)...)
 	}
-	if retired := keysIn(machine.KEK, earlier).with(keys[1:]...); len(retired) > 0 {
-		if err := r.Dir.Put(retiredKEKs, retired.text()); err != nil {
-			return err
-		}
+	if err := r.retireKEKs(all[1:]); err != nil {
+		return err
 	}
 	return r.dropOld(ctx, machine.KEK, inUse[0])
 }
@@ -275,11 +283,14 @@ func (r *Rollout) finishCA(ctx context.Context) error {
 	if at := slices.IndexFunc(r.Hosts, func(h *Host) bool { return !h.keys(machine.CA).has(next) }); at >= 0 {
 		return cli.Fail(cli.ExitConflict, fmt.Errorf("%s does not trust the new CA yet; first run: syllecta cluster rotate ca", r.Hosts[at].ID))
 	}
+	if err := r.keepOld(CAKeyFile); err != nil {
+		return err
+	}
 	if err := r.Dir.SignWithNextCA(); err != nil {
 		return err
 	}
 	r.Renew = true
-	if err := r.oneAtATime(ctx, r.updateSoftware); err != nil {
+	if err := r.updateSoftwareOfAll(ctx); err != nil {
 		return err
 	}
 	for _, h := range r.Hosts {
@@ -298,18 +309,19 @@ func (r *Rollout) finishCA(ctx context.Context) error {
 
 // noteSecrets names the rotations that are not finished, and the secrets of the directory that the nodes do not have.
 func (r *Rollout) noteSecrets() {
-	_, noNextCA := r.Dir.NextCA(false)
+	_, err := r.Dir.NextCA(false)
+	hasNextCA := err == nil
 	for _, secret := range sortedKeys(Secrets) {
 		name := Secrets[secret]
 		first := r.Hosts[0].keys(name)
 		nodesDiffer := slices.ContainsFunc(r.Hosts, func(h *Host) bool { return !h.keys(name).equal(first) })
 		keepsOldKey := name == machine.GossipKey && len(first) > 1
 		switch {
-		case name == machine.CA && noNextCA == nil:
+		case name == machine.CA && hasNextCA:
 			r.Term.Note("a rotation of the CA is not finished; for the next step, run: syllecta cluster rotate ca")
 		case nodesDiffer || keepsOldKey:
 			r.Term.Note("the nodes have several versions of " + name + ", as after an interrupted rotation; run: syllecta cluster rotate " + secret)
-		case len(first) > 0 && !first.equal(keysIn(name, r.secrets[name])):
+		case len(first) > 0 && !keysIn(name, r.secrets[name]).has(first[0]):
 			r.Term.Note("the nodes keep their " + name + ", which differs from " + r.Dir.Path(name))
 		}
 	}

@@ -8,6 +8,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/syllecta/syllecta/api/envelope"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/deploycmd/internal/machine"
 	"github.com/syllecta/syllecta/internal/secretfile"
 )
@@ -70,5 +73,50 @@ func (r *Rollout) readSecrets() error {
 		}
 		r.secrets[name] = content
 	}
+	return nil
+}
+
+// keysForNodes returns what the nodes are to have of a shared secret. The directory's kek may have keys that somebody has retired, so the
+// nodes get those only when a cluster is rebuilt, or lacks a key.
+func (r *Rollout) keysForNodes(name string) keyList {
+	ours := keysIn(name, r.secrets[name])
+	if name != machine.KEK {
+		return ours
+	}
+	var ofMembers keyList
+	for _, h := range r.witnesses() {
+		ofMembers = ofMembers.with(h.keys(name)...)
+	}
+	lacksKey := r.view != nil && slices.ContainsFunc(r.view.Nodes, func(n types.Node) bool { return n.NodeReport != nil && n.KEKMissing })
+	if len(ofMembers) == 0 || lacksKey || len(r.members()) == 0 {
+		return ofMembers.with(ours...)
+	}
+	return ofMembers
+}
+
+// saveKEKs writes the directory's kek. The keys that do not fit go to retiredKEKs first.
+func (r *Rollout) saveKEKs(keys keyList) error {
+	fitting := min(len(keys), envelope.MaxKEKs)
+	if err := r.retireKEKs(keys[fitting:]); err != nil {
+		return err
+	}
+	return r.Dir.Put(machine.KEK, keys[:fitting].text())
+}
+
+// retiredKEKs is the file of the directory that keeps the keys which the nodes no longer have. Old backups need them.
+const retiredKEKs = "kek.retired"
+
+func (r *Rollout) retireKEKs(keys keyList) error {
+	if len(keys) == 0 {
+		return nil
+	}
+	earlier, err := secretfile.ReadPublic(r.Dir.Path(retiredKEKs))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := r.Dir.Put(retiredKEKs, keysIn(machine.KEK, earlier).with(keys...).text()); err != nil {
+		return err
+	}
+	r.done("%s keeps %s", r.Dir.Path(retiredKEKs), cli.Count(len(keys), "old key"))
 	return nil
 }

@@ -77,7 +77,11 @@ func (r *Rollout) welcome(ctx context.Context) error {
 	}
 	last := "Keep " + cli.Printable(dir) + " safe: it has the cluster's secrets. With it, " + cli.Printable(r.FilePath) + " and a backup, you can rebuild the cluster.\n"
 	if !r.changed { // a link would be a write, too
-		last += "Nothing was changed. With these variables, `syllecta backoffice --open` opens the Backoffice.\n"
+		last += "Nothing was changed"
+		if r.recorded {
+			last += " but the nodes' copy of the file"
+		}
+		last += ". With these variables, `syllecta backoffice --open` opens the Backoffice.\n"
 	} else if link, err := r.admin.CreateSignInLink(ctx, types.NewSignInLink{Name: "cluster up", LinkSeconds: linkSeconds}); err != nil {
 		r.Term.Note("there is no link to the Backoffice: " + err.Error())
 	} else {
