@@ -115,11 +115,12 @@ func settleRecords(s *site) {
 	s.sh(operator, record+`record PUT '"key":"order-2997","status":201,"body":{"status":"paid"},`+token+`'`)
 
 	p := openTask(s, "records.md", `order-299[89] +lapsed`) // locks have no order
-	p.run()
+	p.runUntil("Delete a key so the job runs again")
 	s.sh(operator, record+`record POST '"key":"order-2998"' | grep '"body":{"status":"paid"}'
 		record POST '"key":"order-2999"' | grep '"takeover":false'
 		syllecta record complete orders order-3000 --tenant shop --if-state absent
 		syllecta record delete orders order-3000 --tenant shop --if-state completed`)
+	p.run()
 }
 
 func receiveWebhooks(s *site) {

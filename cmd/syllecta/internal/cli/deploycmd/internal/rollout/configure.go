@@ -36,6 +36,7 @@ func (r *Rollout) configure(ctx context.Context, h *Host, bringUp func() error) 
 		restart = []step{stopStep, startStep}
 	}
 	undo := c.undo()
+	h.edited = true
 	r.changed = true
 	if err = h.take(ctx, slices.Concat(c.steps(), restart)...); err == nil {
 		err = bringUp()
@@ -126,6 +127,7 @@ func (c *change) undo() (steps []step) {
 
 // putBack restarts a node with its old settings, and returns why that was needed.
 func (r *Rollout) putBack(ctx context.Context, h *Host, undo []step, cause error) error {
+	h.edited = true
 	err := h.take(ctx, append(undo, stopStep, startStep)...)
 	if err == nil && h.wasServing {
 		if _, err = r.installBundle(ctx, h); err == nil {

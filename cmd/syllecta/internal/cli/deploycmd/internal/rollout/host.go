@@ -68,6 +68,7 @@ type configuration struct {
 	unit      string            // as systemctl shows it
 	files     map[string][]byte // those that were fetched, by path; nil is a missing file
 	installed bool              // it has the unit
+	edited bool // the run has changed the machine since
 
 	service  *service.Service
 	settings settings.Values   // with which its node would start now, from all sources
@@ -82,6 +83,7 @@ func (h *Host) read(ctx context.Context) error {
 		usual = append(usual, machine.ConfigDir+name)
 	}
 	h.files = map[string][]byte{}
+	h.edited = false
 	if err := h.fetch(ctx, usual...); err != nil {
 		return err
 	}

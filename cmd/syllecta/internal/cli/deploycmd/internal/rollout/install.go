@@ -23,6 +23,7 @@ func (r *Rollout) installPackage(ctx context.Context, h *Host) error {
 		return err
 	}
 	h.outdated = false
+	h.edited = true
 	r.changed = true
 	r.done("%s has the package %s", h.ID, installed.Version)
 	return nil
@@ -52,6 +53,9 @@ func (r *Rollout) installBundle(ctx context.Context, h *Host) (changed bool, err
 	r.changed = r.changed || node.Changed
 	if u, err := url.Parse(node.URL); err == nil { // the node's settings may have changed its address
 		h.At.HTTP = machine.HTTPAddress(u)
+	}
+	if !node.Changed && !h.edited {
+		return false, nil
 	}
 	if err := h.read(ctx); err != nil {
 		return false, err
