@@ -144,7 +144,8 @@ func (h *Host) identity(ctx context.Context) (nodeID, clusterID string, err erro
 		return "", "", err
 	}
 	var binding struct{ ClusterID string }
-	_ = json.Unmarshal(h.files[clusterPath], &binding)
+	firstLine, _, _ := strings.Cut(string(h.files[clusterPath]), "\n") // the node verifies the checksum in the second line
+	_ = json.Unmarshal([]byte(firstLine), &binding)
 	return strings.TrimSpace(string(h.files[nodePath])), binding.ClusterID, nil
 }
 
