@@ -202,12 +202,17 @@ func TestMachinesFileFromTheStart(t *testing.T) {
 	stop()
 }
 
-// TestMachinesFileAfterLosses loses the system disk of a machine, and then the data of all machines together with the directory.
+// TestMachinesFileAfterLosses loses the system disk of a machine, fills the disks of the settings, and then loses all data and the directory.
 func TestMachinesFileAfterLosses(t *testing.T) {
 	s := newSite(t, threeMachines...)
 	s.sh(operator, `mkdir tls; echo 'data_dir = "/srv/data"' > tls/syllecta.toml; `+upWithPackage+threeLogins)
 	s.sh("node3", "apt-get purge -y syllecta; rm -r /etc/syllecta")
 	s.contains(s.sh(operator, upWithPackage), "node3 has started", "3 of 3 voters healthy")
+
+	s.onEach(threeMachines, `cp -a /etc/syllecta settings; mount -t tmpfs -o size=256k,mode=750,gid=syllecta small /etc/syllecta
+		cp -a settings/. /etc/syllecta; ! cp /dev/zero /etc/syllecta/filler`)
+	s.refuses(operator, `echo 'log_level = "warn"' >> cluster.toml; `+upWithFile, "cannot write "+siteSettings, "has its old settings again")
+	s.onEach(threeMachines, "rm /etc/syllecta/filler; diff -r settings /etc/syllecta; systemctl is-active syllecta")
 
 	s.kill(threeMachines...)
 	s.onEach(threeMachines, "rm -r /srv/data")

@@ -35,7 +35,7 @@ const (
 	adminTokenFile = "admin-token"
 	kekFile        = "kek"
 
-	maxTLSNodes      = 64
+	maxTLSNodes      = clusterfile.MaxNodes
 	maxNodeAddresses = 32
 )
 

@@ -23,7 +23,11 @@ import (
 // Name is the file's name on the nodes, and beside the directory tls.
 const Name = "cluster.toml"
 
-const maxRevision = 1 << 30
+const (
+	// MaxNodes bounds the machines of a file or a command line.
+	MaxNodes    = 64
+	maxRevision = 1 << 30
+)
 
 // File is a valid cluster.toml. It is immutable.
 type File struct {
@@ -60,6 +64,9 @@ func fromDocument(document *tomlfile.Document, err error) (*File, error) {
 	}
 	if len(tables) == 0 {
 		return nil, errors.New("it names no node; each needs a table [[nodes]] with id and ssh")
+	}
+	if len(tables) > MaxNodes {
+		return nil, fmt.Errorf("%d nodes are more than %d", len(tables), MaxNodes)
 	}
 	for i, table := range tables {
 		if err := f.readNode(table.(map[string]any)); err != nil {
@@ -188,16 +195,17 @@ func readValues(table map[string]any, name string) (settings.Values, error) {
 func checkValue(key, value string) error {
 	needsEscapes := strings.ContainsFunc(value, func(r rune) bool { return r < ' ' || strings.ContainsRune("\"\\$`", r) })
 	isRelative := value != "" && !path.IsAbs(value)
+	isCopied := isRelative && NamesFile(key)
 	switch {
 	case slices.Contains(Owned, key):
 		return errors.New("cluster up sets it; delete the line")
-	case needsEscapes && (IsVariable(key) || isRelative && NamesFile(key)):
+	case needsEscapes && (IsVariable(key) || isCopied):
 		return errors.New("quotes, backslashes, $ and control characters are not allowed")
 	case key == "callback_proxy" && hasPassword(value):
 		return errors.New("this file must hold no secret; move the password to a file, and name that in callback_proxy_password_file")
 	case isRelative && strings.HasSuffix(key, "_dir"):
 		return errors.New("it must be an absolute path on the node")
-	case isRelative && NamesFile(key):
+	case isCopied:
 		return checkCopied(key, value)
 	}
 	return nil

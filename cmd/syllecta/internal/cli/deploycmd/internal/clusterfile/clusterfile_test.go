@@ -35,6 +35,7 @@ func TestFilesThatAreRefused(t *testing.T) {
 		"[[nodes]]\nssh = 'a'":            "line 1: id must",
 		"[[nodes]]\nid = 'a'\nssh = '-oProxyCommand=x'":      "ssh must be",
 		nodeA + "address = 'a:4000'":                         "without a port",
+		strings.Repeat(nodeA, 65):                            "more than 64",
 		nodeA + nodeA:                                        "line 4: a is named twice",
 		nodeA + "[[nodes]]\nid = 'b'\nssh = 'A'":             "same address",
 		nodeA + "log_levl = 'warn'":                          `did you mean "log_level"`,

@@ -118,7 +118,8 @@ func (r *Rollout) await(ctx context.Context, steady time.Duration, check func() 
 			return cli.Fail(cli.ExitUnreachable, err)
 		}
 		if err != nil {
-			if failed = time.Now(); failed.Sub(shown) > healthWait/5 {
+			failed = time.Now()
+			if failed.Sub(shown) > healthWait/5 {
 				shown = failed
 				r.Term.Note("waiting: " + err.Error())
 			}
@@ -154,10 +155,12 @@ func (r *Rollout) awaitHealthy(ctx context.Context, h *Host, steady time.Duratio
 			}
 			return cmp.Or(err, notReady, errors.New(h.ID+" is not a member yet"))
 		}
-		switch node := view.Nodes[at]; {
+		node := view.Nodes[at]
+		awaitsVote := !node.Voter && !node.NonVoter
+		switch {
 		case notReady != nil && node.Reachable && node.NodeReport != nil && node.Task != "":
 			return busyError{errors.New(h.ID + ": " + node.Task)}
-		case notReady == nil && (!node.Healthy || !node.Voter && !node.NonVoter):
+		case notReady == nil && (!node.Healthy || awaitsVote):
 			return errors.New(h.ID + " has not caught up yet")
 		}
 		return notReady

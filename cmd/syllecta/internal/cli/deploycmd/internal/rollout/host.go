@@ -68,7 +68,7 @@ type configuration struct {
 	unit      string            // as systemctl shows it
 	files     map[string][]byte // those that were fetched, by path; nil is a missing file
 	installed bool              // it has the unit
-	edited bool // the run has changed the machine since
+	edited    bool              // the run has changed the machine since
 
 	service  *service.Service
 	settings settings.Values   // with which its node would start now, from all sources

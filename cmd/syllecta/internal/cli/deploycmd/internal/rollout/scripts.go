@@ -94,6 +94,7 @@ decoded() { printf %%s "$content" | base64 -d; }
 
 step_write() {
   target=$(readlink -m -- "$target")
+  if decoded | cmp -s - "$target"; then return; fi # so that old settings can be put back on a full disk
   new=$(mktemp "$target.XXXXXX")
   decoded >"$new" || fail "cannot write $target"
   chgrp "$group" "$new"

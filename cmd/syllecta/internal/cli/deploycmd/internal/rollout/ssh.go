@@ -163,7 +163,8 @@ func (h *Host) logIn(ctx context.Context, t *cli.Terminal) error {
 	if err := h.run(ctx, loginScript, nil, &user); err != nil || user.Is == "root" {
 		return err
 	}
-	if h.sudo = "sudo -n "; user.Is == "sudoer" {
+	h.sudo = "sudo -n "
+	if user.Is == "sudoer" {
 		return nil
 	}
 	keyboard, isFile := t.In.(*os.File)

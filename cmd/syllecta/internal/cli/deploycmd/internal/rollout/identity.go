@@ -1,0 +1,139 @@
+package rollout
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/deploycmd/internal/machine"
+)
+
+// members returns the machines that belonged to a cluster at the start of the run.
+func (r *Rollout) members() []*Host { return r.where(func(h *Host) bool { return h.ClusterID != "" }) }
+
+// checkIdentities refuses machines that do not belong together, or do not belong to the operator's directory.
+func (r *Rollout) checkIdentities() error {
+	members := r.members()
+	if err := each(r.Hosts, func(h *Host) error { return r.checkIdentity(h, members) }); err != nil {
+		return err
+	}
+	if len(members) == 0 {
+		return r.checkBootstrap()
+	}
+	own := r.ownClusterID()
+	r.foreign = own != "" && own != members[0].ClusterID
+	if r.foreign && r.applies {
+		return fmt.Errorf("the machines have the cluster %s, and %s is of the cluster %s; if you recovered or rebuilt the cluster, delete %s; "+
+			"otherwise read the runbook with: syllecta manual emergencies/started-empty.md",
+			members[0].ClusterID, r.Dir.Path(""), own, r.Dir.Path(clusterIDFile))
+	}
+	return nil
+}
+
+func (r *Rollout) checkIdentity(h *Host, members []*Host) error {
+	switch first := r.where(func(other *Host) bool { return other.ID == h.ID })[0]; {
+	case first != h:
+		return fmt.Errorf("%s and %s would both be the node %s", first.Login, h.Login, h.ID)
+	case h.NodeID != "" && h.NodeID != h.ID:
+		return fmt.Errorf("%s has the data of the node %s in %s; the new id %s needs an empty directory", h.Login, h.NodeID, h.DataDir, h.ID)
+	case h.ClusterID != "" && h.ClusterID != members[0].ClusterID:
+		return fmt.Errorf("%s and %s belong to different clusters, %s and %s", members[0].Login, h.Login, members[0].ClusterID, h.ClusterID)
+	case h.ClusterID != "" && !h.reinstalled && (!h.SetUp || len(h.CAs) == 0):
+		return fmt.Errorf("%s has the data of a cluster in %s, but no certificates; manage such a cluster by hand", h.Login, h.DataDir)
+	case h.ClusterID == "" && h.Alone && len(r.Hosts) > 1 && !r.applies && !r.Bootstrap:
+		return fmt.Errorf("%s would create a cluster of its own; in its settings, replace the line for bootstrap by one for join", h.Login)
+	}
+	return r.checkCA(h)
+}
+
+// checkCA refuses a machine that was set up for another cluster.
+func (r *Rollout) checkCA(h *Host) error {
+	its := h.certificates(machine.CA)
+	if len(its) == 0 {
+		its = parseCertificates(h.files[machine.ConfigDir+machine.CA])
+	}
+	known := r.knownCAs()
+	if len(its) == 0 || slices.ContainsFunc(its, func(ca *x509.Certificate) bool { return slices.ContainsFunc(known, ca.Equal) }) {
+		return nil
+	}
+	return fmt.Errorf("%s was set up for a cluster whose CA is not in %s; name that cluster's directory with --dir", h.Login, r.Dir.Path(""))
+}
+
+// knownCAs returns the CAs of the directory's cluster. The members know them better if the directory is new, or has their cluster's id.
+func (r *Rollout) knownCAs() []*x509.Certificate {
+	known := r.Dir.CAs()
+	own := r.ownClusterID()
+	isNew := len(known) == 0 && own == ""
+	if witnesses := r.witnesses(); r.rebuildsWithoutDirectory() && len(witnesses) > 0 {
+		return witnesses[0].certificates(machine.CA)
+	}
+	for _, h := range r.members() {
+		if isNew || h.ClusterID == own {
+			known = append(known, h.certificates(machine.CA)...)
+		}
+	}
+	return known
+}
+
+// checkBootstrap decides whether machines without data may create a cluster. A disk that looks empty may only be unmounted.
+func (r *Rollout) checkBootstrap() error {
+	const wayOut = "if the data is lost, read the runbook with: syllecta manual emergencies/all-nodes-lost.md"
+	hadCluster := r.ownClusterID() != "" || (len(r.Dir.CAs()) > 0 && !r.has(FoundersFile))
+	setUp := r.where(func(h *Host) bool { return h.SetUp })
+	absent := r.Dir.Others(r.Hosts)
+	switch {
+	case len(r.lost) > 0:
+		return errors.New("no other machine has the cluster's data, so no node can be replaced; " + wayOut)
+	case r.Bootstrap:
+		return nil
+	case hadCluster && len(setUp) > 0:
+		return fmt.Errorf("no machine has the cluster's data, although %s is set up to keep it in %s; mount the disks; %s",
+			setUp[0].Login, setUp[0].DataDir, wayOut)
+	case r.applies:
+		return errors.New("no machine has a cluster's data; mount the disks, or add --bootstrap to create an empty cluster")
+	case len(absent) > 0:
+		return fmt.Errorf("none of these machines has a cluster, but %s also has the nodes %s, which may have one; name their machines, too, "+
+			"or add --bootstrap if those nodes are gone", r.Dir.Path(""), strings.Join(absent, ", "))
+	}
+	return nil
+}
+
+// checkNew refuses a new node whose id or address the cluster knows already.
+func (r *Rollout) checkNew(ctx context.Context, view *types.Cluster) error {
+	err := each(r.where(func(h *Host) bool { return h.joins }), func(h *Host) error {
+		if slices.Contains(view.RemovedNodeIDs, h.ID) {
+			return fmt.Errorf("%s was removed from the cluster; %s", h.ID, r.howToReplace(h, h.ID))
+		}
+		at := slices.IndexFunc(view.Nodes, func(n types.Node) bool { return n.ID == h.ID || n.RaftAddr == h.At.Raft })
+		if at < 0 || h.hasJoined(ctx) {
+			return nil
+		}
+		id := view.Nodes[at].ID
+		return fmt.Errorf("%s lacks the data of the member %s in %s; mount its disk, or %s", h.Login, id, h.DataDir, r.howToReplace(h, id))
+	})
+	if err != nil {
+		return cli.Fail(cli.ExitConflict, err)
+	}
+	return nil
+}
+
+func (r *Rollout) howToReplace(h *Host, id string) string {
+	switch {
+	case !r.applies:
+		return fmt.Sprintf("remove %s if it is a member, and give it a new id, as in %[1]sb=%s", id, h.Login)
+	case id != h.ID:
+		return fmt.Sprintf("name it %s in %s again, and add --replace %[1]s", id, r.FilePath)
+	}
+	return "give it a new id with --replace " + id
+}
+
+// hasJoined reports whether a node that was waiting at the time of the survey has found the cluster since.
+func (h *Host) hasJoined(ctx context.Context) bool {
+	var now machine.Facts
+	return h.NodeID != "" && h.run(ctx, surveyAgain, nil, &now) == nil && now.ClusterID != ""
+}
