@@ -123,7 +123,7 @@ named() { printf '^%s$\n' "$@" | paste -sd'|'; }
   slow_variants=(TestAuditChain TestFullTenant TestJoinUnderLoad TestRecoverTwo TestExpiredResultsLeaveTheDisk TestLinkerSetsTheVersion
     TestManyRandomWorlds)
   machines_for_long=(TestMachines{MajorityLost,ReleasedInstallPage,UpChecksFirst,UpUpgradesARelease,UpOnAPreparedMachine})
-  machines_for_long+=(TestMachines{UpAgain,Upgrade,Rotations,FileOfARelease,FileFromTheStart,FileAfterLosses})
+  machines_for_long+=(TestMachines{UpAgain,Upgrade,Rotations,FileOfARelease,FileFromTheStart,FileAfterLosses,ReleasedRunbooks})
   # These work long in one goroutine, count allocations, or need a process of their own under the race detector.
   not_for_race=('TestEveryByteOf.*' TestStoreIsWhatWasStored TestStoreOnAFullDisk TestOutsizedFileIsRefusedCheaply "$simulations")
   # These only drive programs that are built without the race detector.
