@@ -47,7 +47,6 @@ the file syllecta.toml of --dir.
 
 Both forms refill a missing or stale --dir from the members. Only --remove and --replace remove a member.`,
 		Example: `  syllecta cluster up --package syllecta.deb admin@node1 admin@node2 admin@node3
-  syllecta cluster up --package syllecta.deb n1=root@10.0.0.1 n2=root@10.0.0.2 n3=root@10.0.0.3
   syllecta cluster up --dry-run
   syllecta cluster up --replace node3`,
 		Args: cobra.ArbitraryArgs,
