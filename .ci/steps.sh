@@ -123,7 +123,10 @@ named() { printf '^%s$\n' "$@" | paste -sd'|'; }
   slow_variants=(TestAuditChain TestFullTenant TestJoinUnderLoad TestRecoverTwo TestExpiredResultsLeaveTheDisk TestLinkerSetsTheVersion
     TestManyRandomWorlds)
   machines_for_long=(TestMachines{MajorityLost,ReleasedInstallPage,UpChecksFirst,UpUpgradesARelease,UpOnAPreparedMachine})
-  machines_for_long+=(TestMachines{UpAgain,Upgrade,Rotations,FileOfARelease,FileFromTheStart,FileAfterLosses,ReleasedRunbooks})
+  machines_for_long+=(TestMachines{UpAgain,Upgrade,Rotations,FileOfARelease,FileFromTheStart,FileAfterLosses,ReleasedRunbooks,CrashAndReboot})
+  # The stage machines runs the package's scripts, too.
+  rare_installs=$(printf '^TestInstall$/^%s$\n' go_get pnpm_from_git a_machine_with_only_Go the_same_bytes_on_a_Mac_with_a_later_Go \
+    deb_with_its_scripts | paste -sd'|')
   # These work long in one goroutine, count allocations, or need a process of their own under the race detector.
   not_for_race=('TestEveryByteOf.*' TestStoreIsWhatWasStored TestStoreOnAFullDisk TestOutsizedFileIsRefusedCheaply "$simulations")
   # These only drive programs that are built without the race detector.
