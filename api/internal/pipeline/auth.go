@@ -159,7 +159,8 @@ func (x *exchange) identifyByAny(throttled bool) *problem.Problem {
 		x.principal = principal{role: RoleOperator}
 		return nil
 	}
-	if x.route.Role == RoleAdmin || x.route.Role == RoleClient && known.admin.matches(secret) {
+	adminOnClientRoute := x.route.Role == RoleClient && known.admin.matches(secret)
+	if x.route.Role == RoleAdmin || adminOnClientRoute {
 		return x.identifyAdmin(secret, present)
 	}
 	return x.identifyTenant(x.r.Context(), secret, throttled)

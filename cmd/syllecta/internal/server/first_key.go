@@ -35,9 +35,11 @@ func welcome(ctx context.Context, s *settings.Node, tokens *reloadedTokens, serv
 	keyFile := filepath.Join(s.SecretsDir, "api-key")
 	asAdmin := " --server " + shellWord(s.Cluster.HTTPURL) + " --admin-token-file " + shellWord(s.AdminTokenFile)
 	next := []any{"url", s.Cluster.HTTPURL}
-	if err := createFirstKey(ctx, tokens.current().admin, keyFile, server, node, log); ctx.Err() != nil {
+	err := createFirstKey(ctx, tokens.current().admin, keyFile, server, node, log)
+	if ctx.Err() != nil {
 		return
-	} else if err != nil {
+	}
+	if err != nil {
 		log.Warn("cannot create the first API key", "error", err)
 	} else if isMissing(keyFile) {
 		next = append(next, "forAnAPIKey", "syllecta key create --tenant "+firstTenant+asAdmin)

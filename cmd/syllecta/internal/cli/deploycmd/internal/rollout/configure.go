@@ -15,8 +15,8 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
 )
 
-// configure gives a machine its settings and the files that they name. bringUp must then succeed, or a member gets its old settings back.
-// It is called if the node does not serve yet, or has restarted.
+// configure gives a machine its settings and the files that they name. If the node does not serve yet, or has to restart, configure then
+// calls bringUp. If bringUp fails, a member gets its old settings back.
 func (r *Rollout) configure(ctx context.Context, h *Host, bringUp func() error) error {
 	c, err := r.freshChange(ctx, h)
 	if err != nil {
@@ -41,11 +41,13 @@ func (r *Rollout) configure(ctx context.Context, h *Host, bringUp func() error) 
 	if err = h.take(ctx, slices.Concat(c.steps(), restart)...); err == nil {
 		err = bringUp()
 	}
-	switch {
-	case !h.hasData || ctx.Err() != nil:
-	case err != nil && len(undo) > 0:
+	if !h.hasData || ctx.Err() != nil { // a new node has no old settings, and an interrupted run cannot wait for them
+		return err
+	}
+	if err != nil && len(undo) > 0 {
 		return r.putBack(ctx, h, undo, err)
-	case err == nil:
+	}
+	if err == nil {
 		r.done("%s runs with its new settings", h.ID)
 	}
 	return err

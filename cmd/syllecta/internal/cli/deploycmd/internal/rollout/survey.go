@@ -162,7 +162,8 @@ func DefaultID(address string) string { return strings.ReplaceAll(address, ":", 
 // each calls do for every machine, and returns all errors.
 func each(hosts []*Host, do func(*Host) error) (all error) {
 	for _, h := range hosts {
-		if err := do(h); all == nil {
+		err := do(h)
+		if all == nil {
 			all = err
 		} else if err != nil {
 			all = fmt.Errorf("%w; %w", all, err)
