@@ -133,7 +133,8 @@ func TestBackupsOfARemovedNode(t *testing.T) {
 	}
 	bucket.objects[Config{}.longBackupName(BackupInfo{ClusterID: strings.Repeat("a", 32), ClusterName: DefaultClusterName, NodeID: gone})] = nil
 	waitFor(t, "the removal", func() bool {
-		_, _ = waitForLeader(t, leader, followers[1]).RemoveNode(t.Context(), gone, RemoveOptions{Force: true})
+		// On a busy machine, any node may lead by now. A leader that is to be removed hands over first.
+		_, _ = waitForLeader(t, leader, followers[0], followers[1]).RemoveNode(t.Context(), gone, RemoveOptions{Force: true})
 		return leader.roster.isRemoved(followers[0].roster.self)
 	})
 	synctest.Test(t, func(t *testing.T) {
