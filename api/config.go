@@ -21,6 +21,7 @@ import (
 	"github.com/syllecta/syllecta/api/webhook/delivery"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/supervisor"
 )
 
 // FollowerMode says what a follower does with a request for the leader.
@@ -117,6 +118,8 @@ type Config struct {
 	NoBackoffice bool
 
 	Version string // shown by /v1/admin/status
+	// Supervisor runs this node. It decides the advice for a node that is down, and is systemd by default.
+	Supervisor supervisor.Kind
 }
 
 func (c Config) withDefaults() Config {

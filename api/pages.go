@@ -29,6 +29,7 @@ func (s *Server) newBackoffice(cfg *Config) (*backoffice.Backoffice, error) {
 		Closed:      cfg.AdminToken == "" || cfg.NoBackoffice,
 		PublicURL:   cfg.PublicURL,
 		SessionIdle: cfg.SessionIdle,
+		Supervisor:  cfg.Supervisor,
 		Now:         func() time.Time { return s.pipeline.Config().Now() },
 	})
 }

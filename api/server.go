@@ -56,7 +56,9 @@ func New(cfg Config) (*Server, error) {
 		return nil, fmt.Errorf("configuring the Backoffice: %w", err)
 	}
 	tenants := tenantapi.New(pages)
-	admin := &adminapi.API{Tenants: tenants, Gateway: s.gateway, Version: cfg.Version, Forwards: cfg.Followers == FollowersForward}
+	admin := &adminapi.API{
+		Tenants: tenants, Gateway: s.gateway, Version: cfg.Version, Forwards: cfg.Followers == FollowersForward, Supervisor: cfg.Supervisor,
+	}
 
 	p.Register(s.records.Wrap, s.records.Routes()...)
 	p.Register(s.gateway.Wrap, s.gateway.Routes()...)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/api/internal/docs"
+	"github.com/syllecta/syllecta/internal/supervisor"
 )
 
 // root is the path of the Backoffice.
@@ -36,7 +37,9 @@ type Config struct {
 	PublicURL *url.URL
 	// SessionIdle is how long a session lasts after the last click.
 	SessionIdle time.Duration
-	Now         func() time.Time
+	// Supervisor runs the node.
+	Supervisor supervisor.Kind
+	Now        func() time.Time
 }
 
 // Backoffice serves the web pages of a node.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/supervisor"
 	"github.com/syllecta/syllecta/internal/words"
 )
 
@@ -55,8 +56,7 @@ type nodeRow struct {
 // awayNode is a node that does not respond.
 type awayNode struct {
 	ID string
-	// Host is where it runs. It is "" if that is the machine of all nodes.
-	Host string
+	supervisor.Advice
 	// Removable says that it can be removed now.
 	Removable bool
 }
@@ -83,7 +83,7 @@ func (v *visit) pageOf(c *types.Cluster) *clusterPage {
 		n := &c.Nodes[i]
 		p.Nodes = append(p.Nodes, rowOf(c, n))
 		if !n.Reachable {
-			p.Away = append(p.Away, awayNode{ID: n.ID, Host: remoteHost(n.RaftAddr), Removable: c.LeaderID != ""})
+			p.Away = append(p.Away, awayNode{ID: n.ID, Advice: v.adviceFor(n), Removable: c.LeaderID != ""})
 		} else if p.Join == "" {
 			p.Join = n.RaftAddr
 		}
@@ -148,13 +148,13 @@ func hostOf(address string) string {
 	return host
 }
 
-// remoteHost is hostOf for another machine. For a node on a loopback address, it returns "".
-func remoteHost(address string) string {
-	host := hostOf(address)
-	if ip := net.ParseIP(host); host == "localhost" || ip != nil && ip.IsLoopback() {
-		return ""
+// adviceFor returns the commands that bring a node back.
+func (v *visit) adviceFor(n *types.Node) supervisor.Advice {
+	httpURL := ""
+	if n.NodeReport != nil {
+		httpURL = n.HTTPURL
 	}
-	return host
+	return v.b.cfg.Supervisor.AdviceFor(n.RaftAddr, httpURL)
 }
 
 // newNodeID returns an id that continues those of the nodes: node4 after node1 to node3. The id of a removed node cannot be used again.

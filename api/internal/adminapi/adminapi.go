@@ -12,6 +12,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/warnings"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/supervisor"
 )
 
 // Node has the methods of cluster.Node that this package uses.
@@ -41,6 +42,8 @@ type API struct {
 	// Version and Forwards are shown in the status of the cluster.
 	Version  string
 	Forwards bool
+	// Supervisor runs this node.
+	Supervisor supervisor.Kind
 }
 
 type request struct {

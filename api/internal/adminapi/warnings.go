@@ -30,7 +30,7 @@ func listWarnings(ctx context.Context, req *request, in types.WarningQuery) (*ty
 			return nil, err
 		}
 	}
-	var c warnings.Checkup
+	c := warnings.Checkup{Supervisor: req.api.Supervisor}
 	c.OfCluster(req.Node(), req.Now())
 	if !in.NodesOnly {
 		c.OfTenants(req.warningsView(), req.Node().Directory().Tenants()...)

@@ -3,8 +3,6 @@ package warnings
 import (
 	"cmp"
 	"fmt"
-	"net"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +10,7 @@ import (
 	"github.com/syllecta/syllecta/api/envelope"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/internal/supervisor"
 	"github.com/syllecta/syllecta/internal/words"
 )
 
@@ -62,14 +61,15 @@ var nodeChecks = []struct {
 // clusterView is what the checks of the nodes look at.
 type clusterView struct {
 	cluster.Status
-	node Node
-	now  time.Time
-	keks map[string]int64 // see tenantsByKEK
+	node       Node
+	supervisor supervisor.Kind
+	now        time.Time
+	keks       map[string]int64 // see tenantsByKEK
 }
 
 // OfCluster makes the checks of the nodes, as one of them sees them.
 func (c *Checkup) OfCluster(node Node, now time.Time) {
-	v := &clusterView{Status: node.Status(), node: node, now: now}
+	v := &clusterView{Status: node.Status(), node: node, supervisor: c.Supervisor, now: now}
 	for _, check := range nodeChecks {
 		c.note(check.code, check.find(v))
 	}
@@ -146,7 +146,7 @@ func (v *clusterView) noFailureTolerance() []types.Warning {
 func (v *clusterView) nodeDown() (found []types.Warning) {
 	for i := range v.Nodes {
 		n := &v.Nodes[i]
-		w := types.Warning{Severity: failsNow, Target: n.ID, Action: restartCommands(n.RaftAddr)}
+		w := types.Warning{Severity: failsNow, Target: n.ID, Action: v.restartCommands(n)}
 		switch {
 		case n.LastSeen < 0:
 			w.Text = n.ID + " has not responded yet"
@@ -162,19 +162,13 @@ func (v *clusterView) nodeDown() (found []types.Warning) {
 	return found
 }
 
-// podHost matches the name that a pod of `syllecta generate kubernetes` advertises.
-var podHost = regexp.MustCompile(`^(syllecta-\d+)\.syllecta(\.|$)`)
-
-// restartCommands returns what shows why the node at an address has stopped, and starts it again.
-func restartCommands(address string) string {
-	host, _, err := net.SplitHostPort(address)
-	if err != nil || host == "localhost" || net.ParseIP(host).IsLoopback() {
+// restartCommands returns what shows why a node has stopped, and starts it again.
+func (v *clusterView) restartCommands(n *cluster.NodeStatus) string {
+	commands := v.supervisor.AdviceFor(n.RaftAddr, n.HTTPURL).Commands()
+	if len(commands) == 0 {
 		return "read its log, and start it again as you did before"
 	}
-	if pod := podHost.FindStringSubmatch(host); pod != nil {
-		return "kubectl describe pod " + pod[1] + "\nkubectl logs " + pod[1] + " --tail 50"
-	}
-	return "ssh " + host + " journalctl -u syllecta -n 50\nssh " + host + " sudo systemctl restart syllecta"
+	return strings.Join(commands, "\n")
 }
 
 func (v *clusterView) clockOff(n *cluster.NodeStatus) (text string, fails bool) {

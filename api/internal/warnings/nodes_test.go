@@ -9,6 +9,7 @@ import (
 
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/supervisor"
 )
 
 var nowMs = time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC).UnixMilli()
@@ -121,12 +122,16 @@ func TestWarningsOfNodes(t *testing.T) {
 }
 
 func TestAPodIsNotReachedBySSH(t *testing.T) {
-	for address, want := range map[string]string{
-		"syllecta-2.syllecta:4100":    "kubectl describe pod syllecta-2\n",
-		"syllecta-2.example.net:4100": "ssh syllecta-2.example.net ",
+	for _, c := range []struct {
+		supervisor    supervisor.Kind
+		address, want string
+	}{
+		{supervisor.Kubernetes, "syllecta-2.syllecta:4100", "kubectl describe pod syllecta-2\n"},
+		{supervisor.Systemd, "syllecta-2.example.net:4100", "ssh syllecta-2.example.net "},
 	} {
-		if got := restartCommands(address); !strings.HasPrefix(got, want) {
-			t.Errorf("%s: got %q", address, got)
+		view := clusterView{supervisor: c.supervisor}
+		if got := view.restartCommands(&cluster.NodeStatus{RaftAddr: c.address}); !strings.HasPrefix(got, c.want) {
+			t.Errorf("%s: got %q, want %q at the beginning", c.address, got, c.want)
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/supervisor"
 )
 
 const (
@@ -35,6 +36,9 @@ type Node interface {
 // Checkup collects the warnings for one request. Each page of the Backoffice asks for them, so checks read counters, and search no
 // events.
 type Checkup struct {
+	// Supervisor runs the responding node.
+	Supervisor supervisor.Kind
+
 	found  []types.Warning
 	passed []string
 }

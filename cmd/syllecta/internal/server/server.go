@@ -27,6 +27,7 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/hangup"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/memory"
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
+	"github.com/syllecta/syllecta/internal/supervisor"
 )
 
 const (
@@ -78,6 +79,7 @@ func Run(ctx context.Context, s settings.Node, log *slog.Logger, build Build) er
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), buildGauge(build))
 	s.Cluster.Logger, s.Cluster.Metrics, s.Cluster.Version = log, registry, build.Version
 	s.API.Logger, s.API.Metrics, s.API.Version = log, registry, build.Version
+	s.API.Supervisor = supervisor.Of(os.Getenv)
 	server, err := prepare(&s, files)
 	if err != nil {
 		return err
