@@ -24,8 +24,9 @@ const (
 
 // Peer is a member of the cluster as this node knows it.
 type Peer struct {
-	ID      string
-	HTTPURL string // the advertised base URL, no trailing slash; "" while unknown
+	ID       string
+	HTTPURL  string // the advertised base URL, no trailing slash; "" while unknown
+	RaftAddr string // the advertised host:port
 	// TicketKey signs requests that are redirected to that node.
 	TicketKey []byte
 }
@@ -338,14 +339,15 @@ func (p *peers) knownLeader() (Peer, bool) {
 	if p.roster.IsLeader() {
 		return p.self, true
 	}
-	_, id := p.raft.LeaderWithID()
+	at, id := p.raft.LeaderWithID()
 	h, ok := p.get(id)
 	// What it said in an earlier term may be from before it was restarted.
 	current := ok && h.reply.Leading && h.reply.Term == p.raft.CurrentTerm() && h.fresh()
 	if id == p.roster.self || !current || h.reply.HTTPURL == "" {
 		return Peer{}, false
 	}
-	return Peer{ID: string(id), HTTPURL: h.reply.HTTPURL, TicketKey: h.reply.TicketKey}, true
+	_, raftAddr := locate(at)
+	return Peer{ID: string(id), HTTPURL: h.reply.HTTPURL, RaftAddr: raftAddr, TicketKey: h.reply.TicketKey}, true
 }
 
 // LeaderlessFor returns how long this node has known no leader, counted from when it was opened if it never knew one.

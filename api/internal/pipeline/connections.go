@@ -3,7 +3,6 @@ package pipeline
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"net"
 	"net/http"
 	"net/netip"
@@ -192,20 +191,6 @@ func (s *Server) tlsConfig() *tls.Config {
 	config := s.cfg.TLS.Clone()
 	config.MinVersion = max(config.MinVersion, tls.VersionTLS12)
 	return config
-}
-
-// dialTLS returns a function that connects to a leader by TLS, and verifies the leader's name.
-func dialTLS(dialer *net.Dialer, roots func() *x509.CertPool) func(ctx context.Context, network, to string) (
-	net.Conn, error) {
-	return func(ctx context.Context, network, to string) (net.Conn, error) {
-		ctx, cancel := context.WithTimeout(ctx, forwardTLSTimeout)
-		defer cancel()
-		config := &tls.Config{MinVersion: tls.VersionTLS12}
-		if roots != nil {
-			config.RootCAs = roots()
-		}
-		return (&tls.Dialer{NetDialer: dialer, Config: config}).DialContext(ctx, network, to)
-	}
 }
 
 // GuardListener gives the lock listener the TLS and the connection limits of the HTTP API. Its connections are counted apart, so that

@@ -161,6 +161,7 @@ func (c *Caller) forwardedRequest(ctx context.Context, leader cluster.Peer, f *f
 	if p != nil {
 		return nil, p
 	}
+	ctx = context.WithValue(ctx, raftAddrKey{}, leader.RaftAddr)
 	req, err := http.NewRequestWithContext(ctx, f.method, target, bytes.NewReader(f.body))
 	if err != nil {
 		c.err = err

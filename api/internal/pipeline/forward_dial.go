@@ -1,0 +1,56 @@
+package pipeline
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"net"
+)
+
+// raftAddrKey is the key of the leader's Raft address in the context of a forwarded request.
+type raftAddrKey struct{}
+
+// dialTLS returns a function that connects to the leader by TLS, and verifies the leader's name.
+//
+// If that fails, the function tries the same port at the host of the leader's Raft address, and still verifies the name. A node
+// announces a new Raft address itself, while DNS caches may keep the old address of its name, as they do for a restarted pod.
+func dialTLS(dialer *net.Dialer, roots func() *x509.CertPool) func(ctx context.Context, network, to string) (net.Conn, error) {
+	return func(ctx context.Context, network, to string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, forwardTLSTimeout)
+		defer cancel()
+		name, port, err := net.SplitHostPort(to)
+		if err != nil {
+			return nil, fmt.Errorf("the leader's address: %w", err)
+		}
+		config := &tls.Config{MinVersion: tls.VersionTLS12, ServerName: name}
+		if roots != nil {
+			config.RootCAs = roots()
+		}
+		secure := &tls.Dialer{NetDialer: dialer, Config: config}
+
+		conn, errByName := secure.DialContext(ctx, network, to)
+		if errByName == nil {
+			return conn, nil
+		}
+		raftHost := raftHostIn(ctx)
+		if raftHost == "" || raftHost == name {
+			return nil, errByName
+		}
+		conn, err = secure.DialContext(ctx, network, net.JoinHostPort(raftHost, port))
+		if err != nil {
+			return nil, errByName // the operator has to mend the advertised name, so its error is the useful one
+		}
+		return conn, nil
+	}
+}
+
+// raftHostIn returns the host of the leader's Raft address, or "" if the context has none.
+func raftHostIn(ctx context.Context) string {
+	address, _ := ctx.Value(raftAddrKey{}).(string)
+	host, _, err := net.SplitHostPort(address)
+	if err != nil {
+		return ""
+	}
+	return host
+}
