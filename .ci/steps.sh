@@ -124,6 +124,7 @@ named() { printf '^%s$\n' "$@" | paste -sd'|'; }
     TestManyRandomWorlds)
   machines_for_long=(TestMachines{MajorityLost,ReleasedInstallPage,UpChecksFirst,UpUpgradesARelease,UpOnAPreparedMachine})
   machines_for_long+=(TestMachines{UpAgain,Upgrade,Rotations,FileOfARelease,FileFromTheStart,FileAfterLosses,ReleasedRunbooks,CrashAndReboot})
+  containers_in_every_run=(TestDocker TestKubernetesStartAndRestart TestEveryRecipeHasATest)
   # The stage machines runs the package's scripts, too.
   rare_installs=$(printf '^TestInstall$/^%s$\n' go_get pnpm_from_git a_machine_with_only_Go the_same_bytes_on_a_Mac_with_a_later_Go \
     deb_with_its_scripts | paste -sd'|')
@@ -181,17 +182,36 @@ tests() {
   [ "$status" = 0 ] || failed "${command[@]}"
 }
 
+# need_root TITLE fails unless root runs the stage, and then reports the step as not checked.
+need_root() {
+  [ "$EUID" != 0 ] || return 0
+  unchecked "$1, because only root can boot the machines"
+  [ -z "$REQUIRE_TOOLS" ] || failed sudo .ci/run "${0##*/}"
+  return 1
+}
+
 # machine_tests TITLE ARGUMENT… runs those tests of test/manual that boot machines.
 machine_tests() {
-  if [ "$EUID" != 0 ]; then
-    unchecked "$1, because only root can boot them"
-    [ -z "$REQUIRE_TOOLS" ] || failed sudo .ci/run "${0##*/}"
-    return
-  fi
+  need_root "$1" || return 0
   need mmdebstrap systemd-nspawn:systemd-container ip:iproute2 ssh:openssh-client
   [ -e /usr/share/keyrings/debian-archive-keyring.gpg ] || .ci/install debian-archive-keyring
   beside step "the machines' root file system" test/machines/site.sh image
   tests "$1" -tags machines -parallel 3 ./test/manual "${@:2}"
+}
+
+# container_tests TITLE ARGUMENT… runs tests of test/containers. The variable KUBERNETES chooses another version.
+container_tests() {
+  need_root "$1" || return 0
+  local version=${KUBERNETES:-1.34.3}
+  need dockerd:docker.io containerd runc /usr/lib/cni/ptp:containernetworking-plugins iptables conntrack etcd:etcd-server ip:iproute2 \
+    openssl curl script:bsdutils
+  # The pods' first process is a copy of BusyBox without libraries.
+  dpkg --status busybox-static >/dev/null 2>&1 || .ci/install busybox-static
+  forge kubelet "kubernetes-server=$version"
+  forge kubectl "kubernetes-client=$version"
+  forge coredns coredns=1.8.4
+  forge docker-compose docker-compose=2.40.1
+  tests "$1" -tags containers -parallel 2 ./test/containers "${@:2}"
 }
 
 # packages_to_lint MODULE prints the module's packages. The modules below test depend on large libraries, which the linters would

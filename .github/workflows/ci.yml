@@ -15,7 +15,7 @@ jobs:
       matrix:
         stage: >-
           ${{ fromJSON(github.event_name == 'schedule' && '["long"]' ||
-          '["lint","tests","checkers","faults","clients","releases","integrations","packages","machines","portable","race","fuzz"]') }}
+          '["lint","tests","checkers","faults","clients","releases","integrations","packages","machines","containers","portable","race","fuzz"]') }}
     runs-on: ubuntu-24.04
     timeout-minutes: ${{ matrix.stage == 'long' && 300 || 30 }}
     env:

@@ -10,7 +10,7 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
 )
 
-// TestManifestsAreInStep compares the manifests with the settings, and with the Secret of `tls init`. test/deploy runs them.
+// TestManifestsAreInStep compares the manifests with the settings, and with the Secret of `tls init`. test/containers runs them.
 func TestManifestsAreInStep(t *testing.T) {
 	t.Parallel()
 	manifests, _, _ := program.Run(t, nil, "generate", "kubernetes", "--image=shop/syllecta:1")

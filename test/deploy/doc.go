@@ -1,11 +1,11 @@
 // Package deploy tests what cmd/syllecta/packaging ships. It is a module of its own, so that the product does not depend on the
-// libraries of Docker and Kubernetes.
+// libraries of these tests.
 //
-//	go -C test/deploy test                                    # the compose file as processes, and the manual's nginx
+//	go -C test/deploy test                                    # the manual's files for nginx and Prometheus
 //	sudo go -C test/deploy test -tags release -timeout 30m    # before a release; the first run takes some minutes
 //
-// The directory packages has the tests of every way to install.
+// The directory packages has the tests of every way to install. test/containers runs the image, Compose and Kubernetes.
 //
-// With the tag, it builds a release twice and compares the two, checks each file, and runs the image and the pods of the manifests
-// in containers. That needs, of Debian on amd64: buildah iproute2 lintian npm python3-pip qemu-user-static.
+// With the tag, it builds a release twice and compares the two, and checks each file. That needs, of Debian on amd64: buildah
+// lintian npm python3-pip qemu-user-static.
 package deploy

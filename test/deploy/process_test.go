@@ -87,16 +87,6 @@ func (c container) await(t *testing.T, pattern, command string) {
 	}))
 }
 
-// checkCluster waits until all three nodes are healthy voters, and each of them takes a write.
-func checkCluster(t *testing.T, nodes []container) {
-	t.Helper()
-	for _, n := range nodes {
-		n.await(t, `^ready\n$`, "ready")
-		n.await(t, `"healthyVoters":3`, "cluster status --json")
-		n.await(t, `"monthlyClaims":7`, "plan set gold --monthly-claims 7 --json")
-	}
-}
-
 func TestBuildRefusesBadInput(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ env, version, want string }{

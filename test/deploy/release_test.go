@@ -51,9 +51,6 @@ func TestRelease(t *testing.T) {
 			t.Log(run(t, "lintian", "--fail-on", "error", stem+arch+".deb"))
 		})
 	}
-	image := unpackImage(t, stem+"amd64.image.tar")
-	t.Run("dev", image.testDev)
-	t.Run("pods", image.testPods)
 }
 
 // checkModules looks for each module of the binary in the licences and in the SBOM.

@@ -1,4 +1,4 @@
-# Three Syllecta nodes on one machine. They survive the loss of a container, but not that of the machine.
+# Three Syllecta nodes on one machine, for trials. They survive the loss of a container, but not that of the machine or its disk.
 #
 #   docker compose up --detach
 #   docker compose exec node1 syllecta ready --wait 30s
@@ -10,6 +10,14 @@
 # Or keep tenants, API keys and sources in setup.toml (see syllecta apply --help), and pass each variable that it names with -e:
 #
 #   docker compose run --rm -T -e SHOP_API_KEY apply < setup.toml
+#
+# After a change of the image or of a setting, a plain `docker compose up` restarts all nodes together, and requests fail meanwhile.
+# These commands wait until all nodes are healthy, and then update one node at a time:
+#
+#   docker compose up --wait --no-recreate &&
+#     docker compose up --wait --no-deps node1 &&
+#     docker compose up --wait --no-deps node2 &&
+#     docker compose up --wait --no-deps node3
 #
 # Keep a copy of /etc/syllecta/kek, apart from the backups: without it nobody can decrypt the webhooks in them.
 name: syllecta
@@ -27,6 +35,8 @@ x-node: &node
   <<: *container
   restart: unless-stopped
   stop_grace_period: 30s
+  # Without a limit, each node would count on the whole machine's memory. See `syllecta manual tasks/sizing.md`.
+  mem_limit: 1g
   depends_on:
     secrets: {condition: service_completed_successfully}
   environment:
@@ -42,6 +52,8 @@ x-node: &node
     SYLLECTA_GOSSIP_KEY_FILE: /etc/syllecta/gossip.key
     SYLLECTA_ADMIN_TOKEN_FILE: /etc/syllecta/admin-token
     SYLLECTA_KEK_FILE: /etc/syllecta/kek
+    # Tells the node that it runs under Compose, so that `syllecta doctor` advises Compose's commands.
+    COMPOSE_PROJECT_NAME: syllecta
     # For the health check, and for commands in the container.
     SYLLECTA_SERVER: https://localhost:4000
     SYLLECTA_CA_FILE: /etc/syllecta/ca.pem

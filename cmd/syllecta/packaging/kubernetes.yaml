@@ -56,6 +56,8 @@ spec:
   serviceName: syllecta
   # The first three nodes wait for each other.
   podManagementPolicy: Parallel
+  # Followers forward requests to the leader by its name. While DNS caches (30 s) have a restarted pod's old address, each new
+  # connection to that pod is slow. So an update waits that long before it stops the next pod, which may be the leader.
   minReadySeconds: 30
   selector:
     matchLabels: {app.kubernetes.io/name: syllecta}
@@ -98,8 +100,8 @@ spec:
             - {name: SYLLECTA_RAFT_ADDR, value: "0.0.0.0:4100"}
             - {name: SYLLECTA_GOSSIP_ADDR, value: "0.0.0.0:4200"}
             - {name: SYLLECTA_HTTP_ADVERTISE, value: "$(POD_NAME).syllecta:4000"}
-            - {name: SYLLECTA_RAFT_ADVERTISE, value: "$(POD_NAME).syllecta:4100"}
-            # Gossip resolves its own name when it starts. DNS may then still have the address of the pod before.
+            # After a restart, DNS caches still have the pod's old address. So Raft and gossip use no names.
+            - {name: SYLLECTA_RAFT_ADVERTISE, value: "[$(POD_IP)]:4100"}
             - {name: SYLLECTA_GOSSIP_ADVERTISE, value: "[$(POD_IP)]:4200"}
             - {name: SYLLECTA_NODE_CA_FILE, value: /etc/syllecta/ca.pem}
             - {name: SYLLECTA_NODE_CERT_FILE, value: /etc/syllecta/$(POD_NAME).pem}
@@ -117,11 +119,10 @@ spec:
             - {name: raft, containerPort: 4100}
             - {name: gossip, containerPort: 4200}
             - {name: gossip-udp, containerPort: 4200, protocol: UDP}
-          # The node serves on while the Service stops sending to it, and until DNS caches (30 s) have the address of the pod that
-          # was updated before it. minReadySeconds is not enough: some versions of Kubernetes ignore it for Parallel pods.
+          # The node keeps serving until the Service has stopped sending to it.
           lifecycle:
             preStop:
-              sleep: {seconds: 35}
+              sleep: {seconds: 5}
           # A node has ten minutes to load its snapshot.
           startupProbe:
             httpGet: {path: /livez, port: https, scheme: HTTPS}

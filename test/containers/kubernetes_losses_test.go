@@ -1,0 +1,137 @@
+//go:build containers
+
+package containers
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/syllecta/syllecta/api/client"
+)
+
+func (l *lab) machineOf(pod string) string {
+	l.t.Helper()
+	return l.sh("kubectl get pod/" + pod + " --output jsonpath={.spec.nodeName}")
+}
+
+// loseMachinesOf cuts the power of the pods' machines, and waits until Kubernetes has noticed that.
+func (l *lab) loseMachinesOf(pods ...string) {
+	l.t.Helper()
+	nodes := ""
+	for _, pod := range pods {
+		machine := l.machineOf(pod)
+		l.do("stop", strings.TrimPrefix(machine, "m"))
+		nodes += " node/" + machine
+	}
+	l.sh("kubectl wait --for=condition=Ready=Unknown --timeout 4m" + nodes)
+}
+
+func TestKubernetesUpdateWaitsForAPendingPod(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 3)
+	jobs := l.startTraffic(l.start(current), client.WithoutRetries())
+	l.sh("kubectl wait --for=jsonpath={.status.availableReplicas}=3 statefulset/syllecta --timeout 4m")
+	machine := l.machineOf("syllecta-0")
+	l.sh("kubectl drain " + machine)
+	l.await("kubectl get pod/syllecta-0", "Pending")
+	l.await("kubectl exec syllecta-1 -- syllecta doctor", "kubectl describe pod syllecta-0")
+
+	healthy := l.podIDs("syllecta-1 syllecta-2")
+	l.sh("(" + l.recipe("Update")[0] + "echo the update has ended) > update.log 2>&1 &")
+	l.await("cat update.log", "Waiting for 1 pods to be ready")
+	if now := l.podIDs("syllecta-1 syllecta-2"); !slices.Equal(now, healthy) {
+		t.Fatalf("the pods are %q, want %q: the update has not waited", now, healthy)
+	}
+	l.sh("kubectl uncordon " + machine)
+	l.await("cat update.log", "the update has ended")
+	l.checkReplaced(healthy)
+	l.awaitVoters(3)
+	jobs.stop()
+	jobs.checkResults()
+}
+
+// TestKubernetesMendAPod gives only syllecta-0 too little memory, which the page's example mends.
+func TestKubernetesMendAPod(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 3)
+	jobs := l.startTraffic(l.start(current), client.WithoutRetries())
+	l.sh(`kubectl wait --for=jsonpath={.status.availableReplicas}=3 statefulset/syllecta --timeout 4m
+		kubectl patch statefulset/syllecta --patch '{"spec": {"updateStrategy": {"type": "OnDelete", "rollingUpdate": null}}}'
+		kubectl set resources statefulset/syllecta --requests memory=12Mi --limits memory=12Mi
+		kubectl delete pod/syllecta-0`)
+	l.await("kubectl get pod/syllecta-0", "CrashLoopBackOff")
+
+	before := l.podIDs("")
+	l.follow("Mend a pod that crashes")
+	l.checkReplaced(before)
+	l.awaitVoters(3)
+	jobs.stop()
+	jobs.checkResults()
+}
+
+// TestKubernetesAllPodsMove gives all pods new addresses at once, so that each knows only outdated addresses of the others.
+func TestKubernetesAllPodsMove(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 3)
+	jobs := l.startTraffic(l.start(current), client.WithoutRetries())
+	jobs.stop()
+	l.sh("kubectl delete pods --all")
+	l.awaitVoters(3)
+	jobs.checkResults()
+}
+
+func TestKubernetesLostMachine(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 4)
+	service := l.start(current)
+	before := l.startTraffic(service, client.WithoutRetries())
+	before.stop()
+	l.loseMachinesOf("syllecta-2")
+
+	jobs := l.startTraffic(service)
+	l.follow("Replace a lost volume")
+	l.awaitVoters(3)
+	jobs.stop()
+	before.checkResults()
+	jobs.checkResults()
+}
+
+// TestKubernetesLostVolumeAndRenewal also checks that the renewed certificate keeps the pod's new node id.
+func TestKubernetesLostVolumeAndRenewal(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 3)
+	jobs := l.startTraffic(l.start(current))
+	l.sh(`volume=$(kubectl get pvc/data-syllecta-2 --output jsonpath={.spec.volumeName})
+		rm -r "$(kubectl get "pv/$volume" --output jsonpath={.spec.local.path})/data"`)
+	l.await("kubectl exec syllecta-0 -- syllecta cluster status", "2 of 3 voters healthy")
+	l.follow("Replace a lost volume")
+	l.awaitVoters(3)
+
+	l.follow("Renew certificates")
+	l.sh("kubectl delete pod/syllecta-2")
+	l.await("kubectl exec syllecta-2 -- syllecta cluster status", "3 of 3 voters healthy")
+	l.sh("kubectl exec syllecta-2 -- syllecta cluster status | grep syllecta-2b")
+	jobs.stop()
+	jobs.checkResults()
+}
+
+func TestKubernetesMajorityLost(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 3)
+	jobs := l.startTraffic(l.start(current), client.WithoutRetries())
+	jobs.stop()
+	l.awaitVoters(3)
+	l.loseMachinesOf("syllecta-0", "syllecta-2")
+	l.do("start", "4")
+	l.do("start", "5")
+
+	// The page's text tells the reader to delete the pods of machines that are off.
+	const wait = "kubectl wait --for=delete"
+	for _, block := range l.recipe("Majority lost") {
+		l.sh(strings.Replace(block, wait, "kubectl delete pod/syllecta-0 pod/syllecta-2 --force\n"+wait, 1))
+	}
+	l.awaitVoters(3)
+	l.sh("kubectl exec syllecta-2 -- syllecta cluster status | grep syllecta-0c")
+	jobs.checkResults()
+}
