@@ -299,10 +299,34 @@ func (hs *handshake) contact(ctx context.Context, members []RecoveryPeer) ([]Lef
 		})
 	}
 	_ = group.Wait() // no contact fails
+	hs.contactMoved(ctx, all)
 	if err := ctx.Err(); err != nil {
 		return nil, fmt.Errorf("not all members were contacted, and nothing was changed: %w", err)
 	}
 	return all, nil
+}
+
+// contactMoved corrects the results for the members that respond at a new address.
+func (hs *handshake) contactMoved(ctx context.Context, all []LeftOut) {
+	if len(all) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	var known []string
+	for _, m := range all {
+		known = append(known, m.Address)
+	}
+	moved := hs.findMoved(ctx, known)
+	for i, m := range all {
+		who, responds := moved[raft.ServerID(m.ID)]
+		if !responds {
+			continue
+		}
+		if living, answer := hs.checkLeftOut(who, nil); living {
+			all[i] = LeftOut{RecoveryPeer{m.ID, oneLine(who.RaftAddr)}, living, answer}
+		}
+	}
 }
 
 // checkLeftOut tells whether a probe's result means that the member lives.

@@ -40,7 +40,8 @@ type Standing struct{ Reported, Serving, Superseded bool }
 //
 // It probes the addresses of silent members. If it finds the recovered cluster there while neither this node nor a peer is serving,
 // this node is superseded: it neither votes nor starts a term, so it grants and delivers nothing. Only a response at a member's
-// address counts, because a caller could be a copy of a disk that somebody has recovered for practice.
+// address counts, or the member's own response at an address of the setting join. A caller could be a copy of a disk that somebody
+// has recovered for practice.
 //
 // A cluster that is serving at that moment has writes that the recovered one lacks, so it goes on. A node that has known a leader
 // since that moment counts as serving until the recovered member is removed, and tells that to each peer that restarts.
@@ -153,31 +154,47 @@ func (w *recoveryWatch) servedBeside() bool {
 	return member && time.Duration(w.leadership.peers.leaderSeen.Load()) > w.metAt
 }
 
-// probe returns a member at whose address a cluster responds that was recovered from this one, or "". It also probes the known rivals,
-// so that the alarm lasts for as long as they run.
+// probe returns a silent member in whose place a cluster responds that was recovered from this one, or "". It also probes the known
+// rivals, so that the alarm lasts for as long as they run.
 func (w *recoveryWatch) probe(ctx context.Context) raft.ServerID {
 	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
 	hs := w.leadership.handshake
-	servers := hs.roster.servers()
-	met := make([]raft.ServerID, len(servers))
-	var probes sync.WaitGroup
-	for i, s := range servers {
-		if h, _ := w.leadership.peers.get(s.ID); s.ID == hs.roster.self || h.fresh() {
-			continue
+	var addresses []string
+	var silent []raft.Server
+	for _, s := range hs.roster.servers() {
+		_, at := locate(hs.addresses.at(s))
+		addresses = append(addresses, at)
+		if h, _ := w.leadership.peers.get(s.ID); s.ID != hs.roster.self && !h.fresh() {
+			silent = append(silent, raft.Server{ID: s.ID, Address: raft.ServerAddress(at)})
 		}
+	}
+
+	var probes sync.WaitGroup
+	atOldAddress := make([]hello, len(silent))
+	for i, s := range silent {
 		probes.Go(func() {
-			_, at := locate(hs.addresses.at(s))
-			if who, err := hs.probe(ctx, at); err == nil && w.supersedes(who, s.ID, hs.binding.clusterID()) {
-				met[i] = s.ID
+			if who, err := hs.probe(ctx, string(s.Address)); err == nil {
+				atOldAddress[i] = who
 			}
 		})
+	}
+	var moved map[raft.ServerID]hello
+	if len(silent) > 0 {
+		probes.Go(func() { moved = hs.findMoved(ctx, addresses) })
 	}
 	for _, r := range hs.rivals.running() {
 		probes.Go(func() { _, _ = hs.probe(ctx, r.Address) }) // the handshake notes a response
 	}
 	probes.Wait()
-	return cmp.Or(met...)
+
+	own := hs.binding.clusterID()
+	for i, s := range silent {
+		if w.supersedes(atOldAddress[i], s.ID, own) || w.supersedes(moved[s.ID], s.ID, own) {
+			return s.ID
+		}
+	}
+	return ""
 }
 
 // supersedes reports whether the node at a member's address is in a later cluster than own. All rivals of a cluster that was never

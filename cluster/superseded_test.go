@@ -61,3 +61,41 @@ func TestSupersededNodeDoesNotVote(t *testing.T) {
 	prepare(t, hosts[1].cfg.DataDir) // its own recovery is a decision, too
 	waitForLeader(t, hosts[1].start(t))
 }
+
+// move gives hosts new Raft addresses, to which only their setting join leads.
+func move(t *testing.T, hosts []*host) {
+	t.Helper()
+	var addresses []string
+	for _, h := range hosts {
+		h.cfg.RaftAddr = freeAddr(t)
+		h.cfg.GossipAddr = freeAddr(t)
+		addresses = append(addresses, h.cfg.RaftAddr)
+	}
+	for _, h := range hosts {
+		h.cfg.Join = addresses
+	}
+}
+
+func TestRecoveryAfterAllNodesHaveMoved(t *testing.T) {
+	t.Parallel()
+	hosts := securedHosts(t, 3)
+	nodes := startAll(t, hosts)
+	formed(t, nodes)
+	for _, n := range nodes {
+		closeNode(t, n)
+	}
+	move(t, hosts)
+
+	living := hosts[1].start(t)
+	_, _, err := PrepareRecovery(t.Context(), hosts[0].cfg, RecoveryOptions{At: time.Now()})
+	wantRefused(t, err, ReasonLivingMembers, "n1 at "+hosts[1].cfg.RaftAddr+" answers")
+	closeNode(t, living)
+
+	prepare(t, hosts[0].cfg.DataDir)
+	waitForLeader(t, hosts[0].start(t))
+	hosts[1].start(t)
+	waitFor(t, "the node that was left out to be superseded", func() bool {
+		_, err := os.Stat(filepath.Join(hosts[1].cfg.DataDir, supersededFile))
+		return err == nil
+	})
+}

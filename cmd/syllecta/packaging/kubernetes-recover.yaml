@@ -22,6 +22,8 @@ spec:
       args: [ready, --wait=24h]
       env:
         - {name: SYLLECTA_DATA_DIR, value: /var/lib/syllecta/data}
+        # The recovery refuses to leave out a pod that still runs. These names lead to the pods even if they have new addresses.
+        - {name: SYLLECTA_JOIN, value: "syllecta-0.syllecta:4100,syllecta-1.syllecta:4100,syllecta-2.syllecta:4100"}
         - {name: SYLLECTA_NODE_CA_FILE, value: /etc/syllecta/ca.pem}
         - {name: SYLLECTA_NODE_CERT_FILE, value: /etc/syllecta/POD_NAME.pem}
         - {name: SYLLECTA_NODE_KEY_FILE, value: /etc/syllecta/POD_NAME.key}
