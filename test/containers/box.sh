@@ -134,7 +134,7 @@ halt() {
   local pid cgroup
   if [ -s "$lab/$1.pid" ]; then
     pid=$(<"$lab/$1.pid")
-    kill -KILL "$pid"
+    kill -KILL "$pid" || true # it may have ended already
     await "the end of $1" test ! -e "/proc/$pid/ns/net"
     rm "$lab/$1.pid"
   fi

@@ -93,7 +93,7 @@ func (l *lab) checkComposeAdvice() {
 // checkComposeUpdate puts another image into the file. Each node must be healthy again before the next one stops.
 func (l *lab) checkComposeUpdate(commands string) {
 	l.t.Helper()
-	l.sh(`image=$(docker compose config --images | head -n 1)
+	l.sh(`image=$(docker compose config --images | sed -n 1p)
 		printf 'FROM %s\nLABEL next=yes\n' "$image" | docker build --quiet --tag localhost/syllecta:next -
 		sed -i "s|$image|localhost/syllecta:next|" compose.yaml
 		until [ "$(docker ps --filter health=healthy --quiet | wc -l)" = 3 ]; do sleep 0.2; done`)

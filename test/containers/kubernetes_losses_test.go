@@ -3,7 +3,6 @@
 package containers
 
 import (
-	"slices"
 	"strings"
 	"testing"
 
@@ -37,11 +36,13 @@ func TestKubernetesUpdateWaitsForAPendingPod(t *testing.T) {
 	l.await("kubectl get pod/syllecta-0", "Pending")
 	l.await("kubectl exec syllecta-1 -- syllecta doctor", "kubectl describe pod syllecta-0")
 
+	const generation = "kubectl get statefulset/syllecta --output jsonpath={.metadata.generation}"
+	unchanged := l.sh(generation)
 	healthy := l.podIDs("syllecta-1 syllecta-2")
 	l.sh("(" + l.recipe("Update")[0] + "echo the update has ended) > update.log 2>&1 &")
 	l.await("cat update.log", "Waiting for 1 pods to be ready")
-	if now := l.podIDs("syllecta-1 syllecta-2"); !slices.Equal(now, healthy) {
-		t.Fatalf("the pods are %q, want %q: the update has not waited", now, healthy)
+	if now := l.sh(generation); now != unchanged {
+		t.Fatalf("the StatefulSet has the generation %s, want %s: the update has not waited", now, unchanged)
 	}
 	l.sh("kubectl uncordon " + machine)
 	l.await("cat update.log", "the update has ended")
@@ -126,12 +127,22 @@ func TestKubernetesMajorityLost(t *testing.T) {
 	l.do("start", "4")
 	l.do("start", "5")
 
-	// The page's text tells the reader to delete the pods of machines that are off.
-	const wait = "kubectl wait --for=delete"
-	for _, block := range l.recipe("Majority lost") {
-		l.sh(strings.Replace(block, wait, "kubectl delete pod/syllecta-0 pod/syllecta-2 --force\n"+wait, 1))
-	}
+	l.follow("Majority lost")
 	l.awaitVoters(3)
 	l.sh("kubectl exec syllecta-2 -- syllecta cluster status | grep syllecta-0c")
 	jobs.checkResults()
+}
+
+// TestKubernetesRecoveryBesideOldVolumes leaves out the page's third step. So the other pods return with their old volumes, and all
+// pods have new addresses. The pods that were left out must not become a second cluster.
+func TestKubernetesRecoveryBesideOldVolumes(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 3)
+	l.start(current)
+	steps := l.recipe("Majority lost")
+	stopAll, inspect, recoverVolume := steps[0], steps[2], steps[3]
+	l.sh(stopAll + inspect + recoverVolume)
+	l.sh("kubectl delete pod/syllecta-recover; kubectl scale statefulset/syllecta --replicas 3")
+	l.await("kubectl logs syllecta-0; kubectl logs syllecta-2", "a member was recovered as another cluster")
+	l.await("kubectl exec syllecta-1 -- syllecta tenant list", "shop")
 }

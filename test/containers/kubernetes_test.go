@@ -78,6 +78,7 @@ func TestKubernetesScaling(t *testing.T) {
 	jobs := l.startTraffic(l.start(current), client.WithoutRetries())
 	l.follow("Scale up")
 	l.awaitVoters(5)
+	l.sh(l.recipe("Update")[1] + "kubectl get statefulset/syllecta | grep 5/5")
 	l.follow("Scale down")
 	l.awaitVoters(3)
 	jobs.stop()
@@ -97,6 +98,12 @@ func TestKubernetesSetUpAndRestore(t *testing.T) {
 
 	jobs := l.startTraffic(service, client.WithoutRetries())
 	jobs.stop()
-	l.follow("Backups")
+	commands := l.recipe("Backups")
+	l.sh(commands[0] + "mv syllecta-*.snapshot backup.snapshot")
+	l.sh("kubectl exec syllecta-0 -- syllecta tenant create later")
+	l.sh(commands[1])
+	if tenants := l.sh("kubectl exec syllecta-0 -- syllecta tenant list"); strings.Contains(tenants, "later") {
+		t.Error("the tenant that was created after the backup still exists")
+	}
 	jobs.checkResults()
 }

@@ -53,7 +53,9 @@ _enter() { enter "$@"; }
 
 _docker() {
   boot docker
-  daemon_on docker containerd
+  # The plugin for Kubernetes would write to the host's /etc/cni.
+  printf 'version = 2\ndisabled_plugins = ["io.containerd.grpc.v1.cri"]\n' >"$lab/docker-containerd.toml"
+  daemon_on docker containerd --config "$lab/docker-containerd.toml"
   await containerd enter docker test -S /run/containerd/containerd.sock
   daemon_on docker dockerd --host "$DOCKER_HOST" --containerd /run/containerd/containerd.sock --exec-opt native.cgroupdriver=cgroupfs
   await Docker docker version

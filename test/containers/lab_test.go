@@ -77,6 +77,7 @@ func newLab(t *testing.T, machines int) *lab {
 	var log bytes.Buffer
 	cmd := exec.Command(labScript, "open", strconv.Itoa(machines))
 	cmd.Stderr = &log
+	cmd.SysProcAttr = &unix.SysProcAttr{Setsid: true} // the script must outlive a kill of the tests' process group, to remove the lab
 	input, err := cmd.StdinPipe()
 	l.must(err)
 	output, err := cmd.StdoutPipe()

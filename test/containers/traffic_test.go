@@ -75,7 +75,7 @@ type traffic struct {
 	failures []error
 }
 
-// startTraffic returns when the first job has succeeded.
+// startTraffic returns when each caller has run its first job.
 func (l *lab) startTraffic(e endpoint, options ...client.Option) *traffic {
 	l.t.Helper()
 	ctx, cancel := context.WithCancel(l.t.Context())

@@ -57,7 +57,8 @@ spec:
   # The first three nodes wait for each other.
   podManagementPolicy: Parallel
   # Followers forward requests to the leader by its name. While DNS caches (30 s) have a restarted pod's old address, each new
-  # connection to that pod is slow. So an update waits that long before it stops the next pod, which may be the leader.
+  # connection to that pod is slow. So an update waits that long before it stops the next pod, which may be the leader. Kubernetes
+  # before 1.34 ignores this setting for Parallel pods.
   minReadySeconds: 30
   selector:
     matchLabels: {app.kubernetes.io/name: syllecta}
