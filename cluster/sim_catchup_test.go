@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/syllecta/syllecta/cluster/internal/raftwrap"
 	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
@@ -47,5 +48,35 @@ func TestSimCatchUpUnderLoad(t *testing.T) {
 			}
 		}
 		t.Errorf("it is at entry %d of %d", at(), c.journal.last())
+	})
+}
+
+// TestSimCatchingUpOverASlowLink: a follower gets many small entries in each round trip, though raft puts only one into a request.
+func TestSimCatchingUpOverASlowLink(t *testing.T) {
+	testcluster.Long(t)
+	t.Parallel()
+	inSimulation(t, 3, 17, func(t *testing.T, c *simCluster) {
+		const entries, roundTrip = 10 * raftwrap.MaxAppendEntries, 100 * time.Millisecond
+		leader := c.waitLeader()
+		late := c.others(leader)[0]
+		c.crash(late)
+		for range entries {
+			if _, _, err := leader.process.Load().Propose(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		goal := c.journal.last()
+		c.net.delay(leader.addr, late.addr, roundTrip/2)
+		c.net.delay(late.addr, leader.addr, roundTrip/2)
+		c.restart(late)
+		var roundTrips int
+		for late.process.Load().applier.applied.get() < goal {
+			time.Sleep(roundTrip)
+			roundTrips++
+		}
+		t.Logf("%d entries took %d round trips", entries, roundTrips)
+		if roundTrips > entries/10 {
+			t.Errorf("%d entries took %d round trips, want at most %d", entries, roundTrips, entries/10)
+		}
 	})
 }

@@ -11,12 +11,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-const (
-	// MaxAppendEntries is how many entries a leader sends in one request.
-	MaxAppendEntries = 64
-	// awayCheckEvery is how often awaitReturn checks whether the follower was removed or the term has ended.
-	awayCheckEvery = 200 * time.Millisecond
-)
+// awayCheckEvery is how often awaitReturn checks whether the follower was removed or the term has ended.
+const awayCheckEvery = 200 * time.Millisecond
 
 // closableTransport is what all our transports implement.
 type closableTransport interface {
