@@ -20,7 +20,8 @@ const (
 	maxStoreLatency     = 100 * time.Millisecond
 	maxCommitLatency    = 250 * time.Millisecond
 	certificateNotice   = 14 * 24 * time.Hour
-	maxSnapshotFailures = 2 // in a row
+	maxSnapshotFailures = 2             // in a row
+	maxScrubTime        = 6 * time.Hour // a scrub of a large store rewrites many tables
 	// These count within cluster.FactsWindow.
 	maxElections, maxInvalidSignatures, maxLockFailures = 3, 60, 60
 )
@@ -54,6 +55,7 @@ var nodeChecks = []struct {
 	{"backup_upload_failing", eachNode("tasks/backup.md", (*clusterView).uploadFailing)},
 	{"backup_old", eachNode("tasks/backup.md", (*clusterView).backupOld)},
 	{"backups_of_removed_node", (*clusterView).removedBackups},
+	{"erasure_overdue", eachNode("ERASURE.md#when-the-bytes-are-gone", (*clusterView).erasureOverdue)},
 	{"invalid_signatures", eachNode("emergencies/failed-deliveries.md", (*clusterView).invalidSignatures)},
 	{"clock_off", eachNode("emergencies/wrong-clocks.md", (*clusterView).clockOff)},
 }
@@ -331,6 +333,16 @@ func (*clusterView) otherBackups(n *cluster.NodeStatus) (text string, fails bool
 	}
 	return fmt.Sprintf("%s, and never deletes the backups of cluster %s in %s. It finds %d, of which the newest is %s. %s"+
 		"This warning ends when they are moved or deleted", cause, o.ClusterID, o.Place, o.Count, o.Newest, advice), false
+}
+
+func (v *clusterView) erasureOverdue(n *cluster.NodeStatus) (text string, fails bool) {
+	if n.ScrubDueMs == 0 {
+		return "", false
+	}
+	if late := v.now.Sub(time.UnixMilli(n.ScrubDueMs)); late > maxScrubTime {
+		text = "still has erased data in its files, although their scrub was due " + types.Roughly(late) + " ago; its log says why"
+	}
+	return text, false
 }
 
 func (*clusterView) locksFailing(n *cluster.NodeStatus) (text string, fails bool) {

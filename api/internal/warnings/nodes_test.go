@@ -96,6 +96,9 @@ func TestWarningsOfNodes(t *testing.T) {
 		"warning no_room_for_copy: n2 lacks 76 MiB of disk space for a second copy of its data, which it needs after a long absence": {
 			DiskFloor: 200 << 20, StoreBytes: 900 << 20,
 		},
+		"warning erasure_overdue: n2 still has erased data in its files, although their scrub was due 7 h ago; its log says why": {
+			ScrubDueMs: nowMs - 7*3_600_000,
+		},
 		"warning snapshots_failing: n2 could not save its last 3 snapshots: permission denied": {
 			SnapshotFailures: 3, SnapshotError: "permission denied",
 		},
@@ -114,6 +117,7 @@ func TestWarningsOfNodes(t *testing.T) {
 	n := healthyBut(func(m []cluster.NodeStatus) {
 		m[1].Facts = cluster.Facts{DiskFloor: 256 << 20, CertificateEndMs: nowMs + 14*day, BackupEvery: 12 * time.Hour, BackupAtMs: nowMs - day} // just fine
 		m[1].StoreBytes = 768 << 20
+		m[1].ScrubDueMs = nowMs - 6*3_600_000
 		m[2].ClockOffset = -time.Second
 	})
 	n.minutes = []cluster.Minute{{AtMs: nowMs - 600_000, Elections: 9}, {AtMs: nowMs - 60_000, Elections: 3}, {AtMs: nowMs, Elections: 1}}

@@ -194,6 +194,14 @@ groups:
           summary: "{{ $labels.instance }} has missed two backups. Its log says why."
           runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/backup.md#check-the-scheduled-backups
 
+      - alert: SyllectaErasureOverdue
+        expr: time() - (syllecta_scrub_due_timestamp_seconds > 0) > 6 * 3600
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} still has erased data in its files, six hours after their scrub was due. Its log says why."
+          runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/ERASURE.md#when-the-bytes-are-gone
+
       - alert: SyllectaKekMissing
         expr: syllecta_kek_missing_tenants > 0
         for: 1m

@@ -426,6 +426,22 @@ tests:
               summary: node1 has missed two backups. Its log says why.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/backup.md#check-the-scheduled-backups
 
+  - name: ErasureOverdue
+    interval: 1m
+    input_series:
+      - {series: 'syllecta_scrub_due_timestamp_seconds{job="bad", instance="node1"}', values: 60+0x420}
+      - {series: 'syllecta_scrub_due_timestamp_seconds{job="good", instance="node1"}', values: 0+0x420}
+      - {series: 'syllecta_scrub_due_timestamp_seconds{job="good", instance="node2"}', values: 86400+0x420}
+    alert_rule_test:
+      - {alertname: SyllectaErasureOverdue, eval_time: 6h5m, exp_alerts: []}
+      - alertname: SyllectaErasureOverdue
+        eval_time: 6h20m
+        exp_alerts:
+          - exp_labels: {severity: ticket, job: bad, instance: node1}
+            exp_annotations:
+              summary: node1 still has erased data in its files, six hours after their scrub was due. Its log says why.
+              runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/ERASURE.md#when-the-bytes-are-gone
+
   - name: KekMissing
     interval: 1m
     input_series:
