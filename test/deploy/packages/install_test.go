@@ -60,7 +60,7 @@ func TestInstall(t *testing.T) {
 	way("go install", nil, func(t *testing.T, sh shell) {
 		sh = withGoModulesFrom(sh, clone)
 		sh.run(`GOBIN=$PWD/published go install github.com/syllecta/syllecta/cmd/syllecta@latest; published/syllecta version`)
-		sh.run(`export GOBIN=$PWD; cd "$CHECKOUT"; ` + documented(t, "README.md", "go install "))
+		sh.run(`export GOBIN=$PWD; cd "$CHECKOUT"; ` + documented(t, "README.md", "CGO_ENABLED=0 go install "))
 		checkBinary(t, sh.dir+"/syllecta")
 	})
 	way("go get", nil, func(t *testing.T, sh shell) {
