@@ -96,8 +96,13 @@ func encodeInner(s Stored, body []byte) ([]byte, error) {
 	return b, err
 }
 
+// largeEncoderSlots is a semaphore. An encoder for a large body takes about 9 MiB, for which its request has reserved no memory.
+var largeEncoderSlots = make(chan struct{}, maxSharedCoders)
+
 // compressLarge appends the compressed inner to head. It gives up as soon as the result is too long.
 func compressLarge(head, inner []byte) ([]byte, error) {
+	largeEncoderSlots <- struct{}{}
+	defer func() { <-largeEncoderSlots }()
 	encoder, err := newEncoder(zstd.SpeedBetterCompression, largeWindowBytes, 1)
 	if err != nil {
 		return nil, fmt.Errorf("webhook: preparing compression: %w", err)
