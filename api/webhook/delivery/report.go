@@ -15,6 +15,8 @@ const (
 	// maxReports and maxReportBytes limit one proposal. A single report may have more bytes.
 	maxReports     = 100
 	maxReportBytes = 1 << 20
+	// reportPause lets reports collect between two proposals, because each log entry costs every node a flush.
+	reportPause = 5 * time.Millisecond
 	// proposeTimeout limits one attempt to propose. minProposePause and maxProposePause limit the pause before the
 	// next.
 	proposeTimeout  = 10 * time.Second
@@ -40,8 +42,8 @@ func (t *term) report(r pendingReport) {
 	}
 }
 
-// commitReports proposes reports until none waits. The next ones collect during each proposal. A report may change nothing, because
-// its event may have been ignored meanwhile.
+// commitReports proposes reports until none waits. The next ones collect during each proposal and the pause after it.
+// A report may change nothing, because its event may have been ignored meanwhile.
 func (t *term) commitReports() {
 	for batch := t.nextReports(); len(batch) > 0; batch = t.nextReports() {
 		calls := make([]cluster.Call, len(batch))
@@ -55,6 +57,9 @@ func (t *term) commitReports() {
 			r.committed()
 		}
 		clear(batch) // frees the payloads
+		if len(batch) < maxReports {
+			ctxtime.Sleep(t.ctx, reportPause)
+		}
 	}
 }
 
