@@ -23,19 +23,21 @@ const (
 	forwardDialTimeout = 500 * time.Millisecond // then it asks again who leads
 	forwardTLSTimeout  = 4 * time.Second        // dialling included
 	forwardIdleTimeout = 30 * time.Second
-	forwardIdleConns   = 64
+	// A follower keeps up to an eighth of its own limit of connections open to the leader, which usually has the same limit. With
+	// fewer idle connections than concurrent requests, each commit would close some and the next requests would need handshakes.
+	forwardIdleDivisor, minForwardIdleConns = 8, 64
 	// leaderCheckEvery is how often a request that waits for the leader's response checks whether that node still leads.
 	leaderCheckEvery = 200 * time.Millisecond
 	// maxRefusalBytes bounds how much of a problem is read to decide whether the client gets it.
 	maxRefusalBytes = 8 << 10
 )
 
-func newForwarder(roots func() *x509.CertPool) *http.Transport {
+func newForwarder(roots func() *x509.CertPool, maxConnections int) *http.Transport {
 	dialer := &net.Dialer{Timeout: forwardDialTimeout}
 	return &http.Transport{
 		DialContext:            dialer.DialContext,
 		DialTLSContext:         dialTLS(dialer, roots),
-		MaxIdleConnsPerHost:    forwardIdleConns,
+		MaxIdleConnsPerHost:    max(minForwardIdleConns, maxConnections/forwardIdleDivisor),
 		IdleConnTimeout:        forwardIdleTimeout,
 		MaxResponseHeaderBytes: maxHeaderBytes,
 		DisableCompression:     true,

@@ -94,7 +94,7 @@ func New(cfg Config) (*Server, error) {
 	}
 	s := &Server{
 		metrics:   m,
-		forwarder: newForwarder(cfg.ForwardRoots),
+		forwarder: newForwarder(cfg.ForwardRoots, cfg.MaxConnections),
 		began:     time.Now(),
 		opened:    make(chan struct{}),
 
