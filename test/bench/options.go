@@ -69,7 +69,7 @@ func parseOptions(args []string, output io.Writer) (options, error) {
 	flags.IntVar(&o.backlog, "backlog", 0, "instead: measure one node with this `number` of undelivered events")
 	flags.IntVar(&o.drain, "drain", 0, "instead: measure how fast one node delivers this `number` of events")
 	flags.IntVar(&o.isolation, "isolation", 0, "instead: measure a destination beside three dead ones, each with this `number` of due events")
-	flags.StringVar(&only, "only", "", "`names` of the peers to measure, of "+strings.Join(peerNames, ",")+" (default all)")
+	flags.StringVar(&only, "only", "", "`names` of the peers to measure, of "+strings.Join(peerNames, ",")+" (default all but "+followerName+")")
 	flags.StringVar(&o.dir, "dir", os.TempDir(), "`directory`, on a real disk, for everybody's data")
 	flags.StringVar(&o.syllecta, "syllecta", "", "`path` of our binary (default: build it)")
 	flags.StringVar(&o.baseline, "baseline", "", "`path` of another binary of ours to measure beside it")
@@ -175,7 +175,10 @@ func (o options) wants(name string) bool {
 	if isBaseline && o.baseline == "" && (o.clients == "" || languageOf(name) == "") {
 		return false
 	}
-	return len(o.only) == 0 || slices.Contains(o.only, name)
+	if len(o.only) == 0 {
+		return name != followerName // no other system is measured with TLS
+	}
+	return slices.Contains(o.only, name)
 }
 
 // mostConnections is the largest of the numbers.

@@ -77,6 +77,7 @@ func TestPeersAreThoseThatAreWanted(t *testing.T) {
 		"-work replay":          "syllecta go-client",
 		"-baseline-clients ../.. -only go-client,ts-client": "go-client ts-client ts-client-baseline",
 		"-baseline b -only syllecta,etcd":                   "syllecta syllecta-baseline etcd",
+		"-baseline b -only tls-follower":                    "tls-follower tls-follower-baseline",
 		"-syllecta s -only syllecta,postgres":               "syllecta postgres",
 	} {
 		o, err := parseOptions(strings.Fields(args), io.Discard)

@@ -86,12 +86,13 @@ func tasks(o options) []task {
 var peerNames = slices.Concat(ourNames, []string{"etcd", "nats", "postgres", "redis", "redis-wait", tsPrefix + redisRow, pythonPrefix + redisRow})
 
 // ourNames are the ways to call our nodes.
-var ourNames = []string{ourName, goClientName, listenerName, tsPrefix + clientRow, pythonPrefix + clientRow}
+var ourNames = []string{ourName, goClientName, listenerName, followerName, tsPrefix + clientRow, pythonPrefix + clientRow}
 
 const (
 	ourName      = "syllecta"      // our nodes, called over plain HTTP
 	goClientName = "go-client"     // our nodes, called through api/client
 	listenerName = "lock-listener" // our nodes, called by a Redis client
+	followerName = "tls-follower"  // our nodes, called by HTTPS through a follower; measured only if -only names it
 	// baselineSuffix follows these names for the binary of -baseline, and the clients of -baseline-clients.
 	baselineSuffix = "-baseline"
 )
@@ -123,7 +124,7 @@ func newPeers(o options) []peer {
 	ts := &language{prefix: tsPrefix, install: installTypeScript, redisLibrary: "ioredis, one connection for all workers"}
 	python := &language{prefix: pythonPrefix, install: installPython, redisLibrary: "redis-py with asyncio, a connection for each worker"}
 	return slices.DeleteFunc([]peer{
-		ours, before, goClient{ours}, goClient{before}, lockListener{ours}, lockListener{before},
+		ours, before, goClient{ours}, goClient{before}, lockListener{ours}, lockListener{before}, tlsFollower{ours}, tlsFollower{before},
 		&etcd{}, &nats{}, &postgres{maxConnections: o.mostConnections()}, &redis{}, &redis{replicas: 2},
 		languageClient{ours, ts}, languageClient{before, ts.from(o.clients)}, languageRedis{&redis{}, ts},
 		languageClient{ours, python}, languageClient{before, python.from(o.clients)}, languageRedis{&redis{}, python},

@@ -17,7 +17,7 @@ import (
 // maxResponseBytes has room for the largest result.
 const maxResponseBytes = 4 * maxResultBytes
 
-// plainHTTP is one worker's connection to the leader, for the work that `syllecta bench` lacks. Like that, it does
+// plainHTTP is one worker's connection to a node, for the work that `syllecta bench` lacks. Like that, it does
 // without http.Client, whose goroutines would cost about as much as the server.
 type plainHTTP struct {
 	conn    net.Conn
@@ -33,6 +33,11 @@ func (c *ourCluster) dialHTTP(ctx context.Context, t task) ([]claim, func(), err
 		return nil, nil, err
 	}
 	host := strings.TrimPrefix(c.urls[leader], "http://")
+	return c.connectWorkers(t, func() (net.Conn, error) { return new(net.Dialer).DialContext(ctx, "tcp", host) })
+}
+
+// connectWorkers gives each worker a connection of its own.
+func (c *ourCluster) connectWorkers(t task, dial func() (net.Conn, error)) ([]claim, func(), error) {
 	var open []net.Conn
 	hangUp := func() {
 		for _, conn := range open {
@@ -41,7 +46,7 @@ func (c *ourCluster) dialHTTP(ctx context.Context, t task) ([]claim, func(), err
 	}
 	var claims []claim
 	for range t.Connections {
-		conn, err := new(net.Dialer).DialContext(ctx, "tcp", host)
+		conn, err := dial()
 		if err != nil {
 			hangUp()
 			return nil, nil, err

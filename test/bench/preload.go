@@ -19,7 +19,7 @@ const (
 
 // preload saves the orders of n keys. Its client retries, because nothing is measured yet.
 func (c *ourCluster) preload(ctx context.Context, n int, o orders) error {
-	shared, err := client.New(client.WithServers(c.urls...), client.WithAPIKey(c.apiKey))
+	shared, err := c.clientWith(client.WithAPIKey(c.apiKey))
 	if err != nil {
 		return err
 	}

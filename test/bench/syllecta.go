@@ -23,6 +23,7 @@ type syllecta struct {
 	preload int    // how many orders a cluster gets at its start
 	orders  orders
 	network *latencyNetwork // nil for plain loopback
+	tlsDir  string          // has the certificates; empty for plain text
 }
 
 func (s *syllecta) name() string { return ourName + s.suffix }
@@ -108,20 +109,27 @@ func (s *syllecta) startNodes(ctx context.Context, dir string, nodes int, listen
 		if nodes > 1 {
 			plans[i].args = append(plans[i].args, "--join="+strings.Join(publicRaft, ","))
 		}
+		if s.tlsDir != "" {
+			plans[i].args = append(plans[i].args, s.tlsFlags(name)...)
+		}
 		if listen {
 			plans[i].args = append(plans[i].args, "--redis-addr="+locks[i])
 		}
 	}
+	scheme, checkReady := "http://", allReady
+	if s.tlsDir != "" {
+		scheme, checkReady = "https://", s.allReadyByTLS
+	}
 	var urls []string
 	for _, address := range publicAPI {
-		urls = append(urls, "http://"+address)
+		urls = append(urls, scheme+address)
 	}
 	servers, err := startServers(plans)
 	if err != nil {
 		return nil, err
 	}
-	running := &ourCluster{servers: servers, urls: urls, listeners: locks}
-	err = awaitServing(ctx, servers, func(ctx context.Context) error { return allReady(ctx, urls) })
+	running := &ourCluster{servers: servers, urls: urls, listeners: locks, caFile: s.caFile()}
+	err = awaitServing(ctx, servers, func(ctx context.Context) error { return checkReady(ctx, urls) })
 	if err == nil {
 		running.apiKey, err = s.createKey(ctx, urls[0], token)
 	}
@@ -193,6 +201,9 @@ func (s *syllecta) createKey(ctx context.Context, url, token string) (string, er
 // admin runs one of the binary's own verbs.
 func (s *syllecta) admin(ctx context.Context, url, token string, verb ...string) ([]byte, error) {
 	args := append(verb, "--server="+url, "--admin-token-file="+token, "--json")
+	if s.tlsDir != "" {
+		args = append(args, "--ca-file="+s.caFile())
+	}
 	command := exec.CommandContext(ctx, s.binary, args...)
 	command.Env = plainEnvironment(os.Environ())
 	said, err := command.Output()

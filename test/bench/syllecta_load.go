@@ -22,11 +22,21 @@ type ourCluster struct {
 	urls      []string
 	apiKey    string
 	listeners []string // the addresses of the lock listeners, in the order of urls
+	caFile    string   // empty without TLS
+}
+
+// clientWith returns a client of all nodes.
+func (c *ourCluster) clientWith(credential client.Option) (*client.Client, error) {
+	options := []client.Option{client.WithServers(c.urls...), credential}
+	if c.caFile != "" {
+		options = append(options, client.WithCAFile(c.caFile))
+	}
+	return client.New(options...)
 }
 
 // leader returns the leader's place in urls.
 func (c *ourCluster) leader(ctx context.Context) (int, error) {
-	admin, err := client.New(client.WithServers(c.urls...), client.WithAdminToken(ourAdminToken))
+	admin, err := c.clientWith(client.WithAdminToken(ourAdminToken))
 	if err != nil {
 		return 0, err
 	}
