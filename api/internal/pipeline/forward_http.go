@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/cluster"
@@ -16,6 +17,11 @@ import (
 var requestFields = []string{
 	"Accept", "Content-Type", "Idempotency-Key", "Prefer", "Traceparent", "Tracestate", "User-Agent",
 }
+
+// copyBuffers spares each forwarded response the allocation of io.Copy's buffer.
+var copyBuffers = sync.Pool{New: func() any { return new(copyBuffer) }}
+
+type copyBuffer [32 << 10]byte
 
 // connectionFields are those of the leader's response that only concern the connection to it.
 var connectionFields = []string{"Connection", "Date", "Keep-Alive", "Transfer-Encoding"}
@@ -130,7 +136,9 @@ func (x *exchange) passOn(resp *leaderResponse) {
 	}
 	x.outcome = "forwarded"
 	x.WriteHeader(resp.StatusCode)
-	if _, err := io.Copy(x, resp.body); err != nil {
+	buffer := copyBuffers.Get().(*copyBuffer)
+	defer copyBuffers.Put(buffer)
+	if _, err := io.CopyBuffer(x, resp.body, buffer[:]); err != nil {
 		x.err = err
 		panic(http.ErrAbortHandler)
 	}
