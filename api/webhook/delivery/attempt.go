@@ -36,7 +36,7 @@ var errObsolete = errors.New("the attempt is obsolete")
 
 // attempt makes one attempt. If ctx ends, it returns early and there is nothing to report.
 func (t *term) attempt(ctx context.Context, del delivery, held *slot) outcome {
-	sealed, err := t.load(ctx, del, held)
+	payload, err := t.load(ctx, del, held)
 	nowMs := t.outbox.ClusterNowMs()
 	out := outcome{delivery: del, report: fsm.ReportAttempt{
 		Tenant: del.event.Tenant, Event: del.event.ID, Number: del.number(),
@@ -48,7 +48,7 @@ func (t *term) attempt(ctx context.Context, del delivery, held *slot) outcome {
 	if del.source.CallbackURL == "" {
 		return out.failed(failedNoURL)
 	}
-	opened, err := t.worker.open(del, sealed, nowMs)
+	opened, err := t.worker.open(del, payload, nowMs)
 	switch {
 	case errors.Is(err, errDropped):
 		return out.failed(failedDropped)
@@ -76,8 +76,8 @@ func (t *term) attempt(ctx context.Context, del delivery, held *slot) outcome {
 	return t.complete(out, opened, describe(out.response.err))
 }
 
-// load returns an event's encrypted payload when the slot has the memory to decode it. It keeps no payload while it waits for that.
-func (t *term) load(ctx context.Context, del delivery, held *slot) (sealed []byte, err error) {
+// load returns an event's payload when the slot has the memory to decode it. It keeps no payload while it waits for that.
+func (t *term) load(ctx context.Context, del delivery, held *slot) (loadedPayload, error) {
 	for bytes := del.event.PayloadBytes(); ctx.Err() == nil; {
 		if wait := held.reserve(bytes); wait != nil {
 			select {
@@ -89,32 +89,20 @@ func (t *term) load(ctx context.Context, del delivery, held *slot) (sealed []byt
 		e, err := t.outbox.EventToDeliver(del.event.Tenant, del.event.ID)
 		switch {
 		case err != nil:
-			return nil, err
+			return loadedPayload{}, err
 		case e == nil || !sameTurn(e, del.event) || t.hasChanged(del.source) || !t.outbox.Directory().Delivers(e.Source):
-			return nil, errObsolete
+			return loadedPayload{}, errObsolete
 		case e.Form != fsm.PayloadWhole:
-			return nil, nil
+			return loadedPayload{}, nil
 		}
-		decoded := t.worker.decodedSize(del, e.Payload)
+		payload := t.worker.decrypt(del, e.Payload)
+		decoded := webhook.DecodedSize(payload.plain)
 		if decoded <= bytes || held.reserve(decoded) == nil {
-			return e.Payload, nil
+			return payload, nil
 		}
 		bytes = decoded
 	}
-	return nil, errObsolete
-}
-
-// decodedSize returns how large a payload is when it is decoded, or 0 if open will say why it cannot be.
-func (w *Worker) decodedSize(del delivery, sealed []byte) int {
-	key, err := w.cfg.Vault.DataKey(del.tenant.PublicID, []byte(del.tenant.DataKey))
-	if err != nil {
-		return 0
-	}
-	plain, err := key.Open(payloadPurpose(del.source), sealed)
-	if err != nil {
-		return 0
-	}
-	return webhook.DecodedSize(plain)
+	return loadedPayload{}, errObsolete
 }
 
 // failed returns the outcome for an event that no attempt can deliver.

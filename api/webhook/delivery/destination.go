@@ -86,6 +86,7 @@ func (d *destination) stop() {
 }
 
 func (d *destination) loop() {
+	growStack()
 	for {
 		d.mu.Lock()
 		inbox, woken := d.inbox, d.woken && d.term.ctx.Err() == nil
@@ -252,6 +253,7 @@ func (d *destination) start(c choice, tenant *fsm.Tenant, held *slot, nowMs int6
 	d.publish()
 	del := delivery{event: c.event, source: d.source, tenant: tenant}
 	d.term.running.Go(func() {
+		growStack()
 		out := d.term.attempt(d.term.ctx, del, held)
 		held.end(len(out.report.Payload))
 		d.post(func() { d.finish(a, out, held) })

@@ -334,3 +334,10 @@ func randomText() string {
 	_, _ = rand.Read(b[:]) // never fails (crypto/rand)
 	return base64.RawURLEncoding.EncodeToString(b[:])
 }
+
+// openPayload decrypts and decodes a stored payload.
+func openPayload(k *envelope.DataKey, source *fsm.Source, sealed []byte) (s webhook.Stored, compressed bool, err error) {
+	var payload loadedPayload
+	payload.plain, payload.err = k.Open(payloadPurpose(source), sealed)
+	return payload.decode()
+}

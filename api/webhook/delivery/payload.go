@@ -34,9 +34,37 @@ type decryptedEvent struct {
 	compressed bool
 }
 
-// open decrypts an event's payload, and the keys that sign its delivery at nowMs.
-func (w *Worker) open(d delivery, payload []byte, nowMs int64) (opened decryptedEvent, err error) {
-	if !d.own() && len(payload) == 0 {
+// loadedPayload is an event's payload, decrypted but not yet decoded. The zero value stands for a payload that was dropped.
+type loadedPayload struct {
+	exists bool
+	plain  []byte
+	err    error // why it cannot be decrypted
+}
+
+// decrypt leaves a failure to open, which knows whether the delivery needs the payload.
+func (w *Worker) decrypt(d delivery, sealed []byte) loadedPayload {
+	payload := loadedPayload{exists: len(sealed) > 0}
+	key, err := w.cfg.Vault.DataKey(d.tenant.PublicID, []byte(d.tenant.DataKey))
+	if err != nil {
+		payload.err = err
+		return payload
+	}
+	payload.plain, payload.err = key.Open(payloadPurpose(d.source), sealed)
+	return payload
+}
+
+// decode returns the stored request, and whether it was compressed.
+func (p loadedPayload) decode() (s webhook.Stored, compressed bool, err error) {
+	if p.err != nil {
+		return webhook.Stored{}, false, p.err
+	}
+	s, err = webhook.DecodeStored(p.plain)
+	return s, webhook.IsCompressed(p.plain), err
+}
+
+// open decodes an event's payload, and decrypts the keys that sign its delivery at nowMs.
+func (w *Worker) open(d delivery, payload loadedPayload, nowMs int64) (opened decryptedEvent, err error) {
+	if !d.own() && !payload.exists {
 		return decryptedEvent{}, errDropped
 	}
 	secrets := signingSecrets(d.source, nowMs)
@@ -57,7 +85,7 @@ func (w *Worker) open(d delivery, payload []byte, nowMs int64) (opened decrypted
 		return decryptedEvent{}, err
 	}
 	if !d.own() {
-		if opened.stored, opened.compressed, err = openPayload(opened.data, d.source, payload); err != nil {
+		if opened.stored, opened.compressed, err = payload.decode(); err != nil {
 			return decryptedEvent{}, fmt.Errorf("%w: %w", errUnreadable, err)
 		}
 	}
@@ -81,15 +109,6 @@ func openSigningKey(k *envelope.DataKey, s *fsm.Source, sealed []byte) ([]byte, 
 		return nil, err
 	}
 	return signingKey(secret)
-}
-
-func openPayload(k *envelope.DataKey, source *fsm.Source, sealed []byte) (s webhook.Stored, compressed bool, err error) {
-	plain, err := k.Open(payloadPurpose(source), sealed)
-	if err != nil {
-		return webhook.Stored{}, false, err
-	}
-	s, err = webhook.DecodeStored(plain)
-	return s, webhook.IsCompressed(plain), err
 }
 
 // keep returns the payload to store after a delivery, as the tenant's policy demands. set is false if it stays as it
