@@ -1,4 +1,4 @@
-# shellcheck shell=bash
+# shellcheck shell=bash disable=SC2154 # lab.sh sets the variables lab and self
 # A box stands for a machine: it is a set of namespaces and a cgroup. When its first process ends, the kernel ends all others.
 # lab.sh sources this file. The branches for version 2 of cgroups have never run.
 

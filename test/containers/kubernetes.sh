@@ -1,4 +1,4 @@
-# shellcheck shell=bash
+# shellcheck shell=bash disable=SC2154 # lab.sh sets the variables lab and self
 # The lab's Kubernetes. lab.sh sources this file, and runs its functions in the box hub.
 #
 # The hub has the control plane and DNS, and routes between the machines. The machine mN has the address 10.77.N.2, pods in

@@ -55,7 +55,7 @@ var nodeChecks = []struct {
 	{"backup_upload_failing", eachNode("tasks/backup.md", (*clusterView).uploadFailing)},
 	{"backup_old", eachNode("tasks/backup.md", (*clusterView).backupOld)},
 	{"backups_of_removed_node", (*clusterView).removedBackups},
-	{"erasure_overdue", eachNode("ERASURE.md#when-the-bytes-are-gone", (*clusterView).erasureOverdue)},
+	{"erasure_overdue", eachNode("ERASURE.md", (*clusterView).erasureOverdue)},
 	{"invalid_signatures", eachNode("emergencies/failed-deliveries.md", (*clusterView).invalidSignatures)},
 	{"clock_off", eachNode("emergencies/wrong-clocks.md", (*clusterView).clockOff)},
 }
