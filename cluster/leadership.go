@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	// startTermTimeout bounds each step of starting a term. startTermRetry is the pause before the next try.
+	// startTermTimeout bounds a step of starting a term. startTermRetry is the pause before the next try.
 	startTermTimeout = 5 * time.Second
 	startTermRetry   = 50 * time.Millisecond
 	// tickEvery is how often an idle leader checks whether an entry should remove something that has expired.
@@ -142,7 +142,8 @@ func (l *leadership) establishLeadership(ctx context.Context) bool {
 // startTerm makes this node ready to serve as leader. It applies all earlier entries, continues the cluster clock, and
 // commits the first entry of the term.
 func (l *leadership) startTerm(ctx context.Context, term uint64) error {
-	if err := l.raft.Barrier(startTermTimeout).Error(); err != nil {
+	// Raft accepts the barrier only when it has queued the earlier entries, so no timeout would fit. watchStart notices a stall.
+	if err := l.raft.Barrier(0).Error(); err != nil {
 		return fmt.Errorf("barrier: %w", err)
 	}
 	if l.roster.halted.Load() { // the barrier passes all the same, and the state may look like that of a new cluster

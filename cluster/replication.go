@@ -19,7 +19,12 @@ const (
 )
 
 // progress is how far a member has come, according to its status.
-type progress struct{ last, applied, received uint64 }
+type progress struct {
+	last     uint64 // the end of its log
+	queued   uint64 // the last entry that raft has passed on; it stands still while a node replays its log
+	applied  uint64 // the last entry of its state machine
+	received uint64 // bytes of snapshots
+}
 
 // standstill is since when a member that lacks entries has made no progress.
 type standstill struct {
@@ -53,8 +58,8 @@ func (m *membership) restartReplication(context.Context) error {
 			delete(m.replication.members, s.ID)
 			continue
 		}
-		at := progress{h.reply.Last, h.reply.RaftApplied, h.reply.Received}
-		still := m.replication.note(s.ID, at, at.last < last || at.applied < commit, now)
+		at := progress{last: h.reply.Last, queued: h.reply.RaftApplied, applied: h.reply.Applied, received: h.reply.Received}
+		still := m.replication.note(s.ID, at, at.last < last || at.queued < commit, now)
 		if still < stallAfter || !m.replication.electionAt.IsZero() && now.Sub(m.replication.electionAt) < stallPause {
 			continue
 		}

@@ -80,3 +80,37 @@ func TestSimCatchingUpOverASlowLink(t *testing.T) {
 		}
 	})
 }
+
+// TestSimSlowReplayCausesNoElection: raft's main goroutine waits for the state machine during most of a replay. That is no stall.
+func TestSimSlowReplayCausesNoElection(t *testing.T) {
+	testcluster.Long(t)
+	t.Parallel()
+	const entries, applyTime = 1_000, 100 * time.Millisecond
+	for name, restart := range map[string]func(*simCluster){
+		"of a follower": func(c *simCluster) {
+			follower := c.others(c.waitLeader())[0]
+			c.crash(follower)
+			c.restart(follower)
+		},
+		"of all nodes": func(c *simCluster) { c.restartAll(time.Second) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inSimulation(t, 3, 17, func(t *testing.T, c *simCluster) {
+				leader := c.waitLeader().process.Load()
+				for range entries {
+					if _, _, err := leader.Propose(t.Context()); err != nil {
+						t.Fatal(err)
+					}
+				}
+				c.applyTime = applyTime
+				restart(c)
+				time.Sleep(4 * time.Second) // for the first election
+				term := c.nodes[0].process.Load().raft.CurrentTerm()
+				time.Sleep(entries * applyTime)
+				if got := c.waitLeader().process.Load().raft.CurrentTerm(); got != term {
+					t.Errorf("the term is %d after the replay, want %d", got, term)
+				}
+			})
+		})
+	}
+}

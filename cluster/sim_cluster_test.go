@@ -60,6 +60,8 @@ type simCluster struct {
 	// restores says that a restore may fail. A node then ends itself, and supervise starts it again.
 	restores bool
 	onPebble bool // see simPebble
+	// applyTime is how long each entry takes on the nodes that start from now on.
+	applyTime time.Duration
 
 	mu    sync.Mutex // for other goroutines than the test's, guards nodes and disks
 	disks []*simDisk // also of nodes that were removed
@@ -260,6 +262,7 @@ func (c *simCluster) openSnapshots(s *simNode) *snapshotStore {
 // tap has the journal told of everything a node applies, before the node itself is.
 func (c *simCluster) tap(s *simNode, n *Node) {
 	onApply, onRestore := n.applier.onApply, n.applier.onRestore
+	applyTime := c.applyTime
 	var from simPosition // of the state that the next entry meets
 	installed := func(m *fsm.Machine) { from = s.journal.installed(c.t, m) }
 	n.applier.onRestore = func(index uint64) {
@@ -276,6 +279,9 @@ func (c *simCluster) tap(s *simNode, n *Node) {
 		}
 		s.journal.record(s.id, index, term, n.applier.machineWhileApplying().Digest(), from, e, slices.Clone(results))
 		from = simPosition{index, term}
+		if applyTime > 0 {
+			time.Sleep(applyTime)
+		}
 		onApply(index, term, e, results)
 	}
 }

@@ -1,6 +1,7 @@
 package raftwrap
 
 import (
+	"maps"
 	"sync"
 
 	"github.com/hashicorp/raft"
@@ -13,25 +14,19 @@ const maxBacklogBytes = 16 << 20
 // before it queues the entry, and GetLog delays that read while the backlog is full. Raft's main goroutine then stands still, as it
 // does when its own queue is full. So a follower that catches up accepts entries only as fast as it applies them.
 //
-// The wait always ends. Raft queues each entry before it reads the next one (see RaftBatchEntries), so the state machine can
-// apply every entry that is counted. A leader's replication may read a committed entry first, and then counts it in raft's place.
-// The entries that a leader has proposed itself are not read, and the proposer has only one of those in flight.
+// A read waits only for entries before its own, so the wait always ends: raft queues each entry before it reads the next one (see
+// RaftBatchEntries), and the state machine applies them in that order. A leader's replication may read a committed entry first, and
+// then counts it in raft's place. The entries that a leader has proposed itself are not read, and only one of those is in flight.
 type Backlog struct {
 	raft.LogStore
 	// progress returns the last entry that raft has reported as queued, and the last committed entry.
 	progress func() (queued, committed uint64)
 
-	mu      sync.Mutex
-	shrunk  *sync.Cond
-	waiting []waitingEntry // in the order of their indexes
-	bytes   int64          // the sum over waiting
-	counted uint64         // the highest index that was ever in waiting, or that was applied
-	closed  bool
-}
-
-type waitingEntry struct {
-	index uint64
-	bytes int64
+	mu          sync.Mutex
+	shrunk      *sync.Cond
+	waiting     map[uint64]int64 // the bytes of each entry that was read, by its index; all indexes are above lastApplied
+	lastApplied uint64
+	closed      bool
 }
 
 // NewBacklog returns a view of a log that only raft may use. running returns nil until raft has started.
@@ -46,7 +41,7 @@ func NewBacklog(log raft.LogStore, running func() *raft.Raft) *Backlog {
 }
 
 func newBacklog(log raft.LogStore, progress func() (queued, committed uint64)) *Backlog {
-	b := &Backlog{LogStore: log, progress: progress}
+	b := &Backlog{LogStore: log, progress: progress, waiting: make(map[uint64]int64)}
 	b.shrunk = sync.NewCond(&b.mu)
 	return b
 }
@@ -59,35 +54,39 @@ func (b *Backlog) GetLog(index uint64, log *raft.Log) error {
 	queued, committed := b.progress()
 	forStateMachine := log.Type == raft.LogCommand && queued < index && index <= committed
 	if forStateMachine {
-		b.admit(waitingEntry{index, EntryBytes(log)})
+		b.admit(index, EntryBytes(log))
 	}
 	return nil
 }
 
-// admit waits until the backlog has room, and counts the entry. It does neither for an entry before one that was counted.
-func (b *Backlog) admit(entry waitingEntry) {
+// admit waits until the backlog has room for an entry, and counts the entry.
+func (b *Backlog) admit(index uint64, bytes int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for entry.index > b.counted && !b.closed {
-		if b.bytes < maxBacklogBytes {
-			b.waiting = append(b.waiting, entry)
-			b.bytes += entry.bytes
-			b.counted = entry.index
-			return
-		}
+	for !b.closed && b.bytesBefore(index) >= maxBacklogBytes {
 		b.shrunk.Wait()
 	}
+	if index > b.lastApplied {
+		b.waiting[index] = bytes
+	}
+}
+
+// bytesBefore needs mu. Raft's own queue keeps the number of waiting entries at about 128.
+func (b *Backlog) bytesBefore(index uint64) (sum int64) {
+	for earlier, bytes := range b.waiting {
+		if earlier < index {
+			sum += bytes
+		}
+	}
+	return sum
 }
 
 // applied notes that the state machine is done with the entries up to an index.
 func (b *Backlog) applied(index uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.counted = max(b.counted, index)
-	for len(b.waiting) > 0 && b.waiting[0].index <= index {
-		b.bytes -= b.waiting[0].bytes
-		b.waiting = b.waiting[1:]
-	}
+	b.lastApplied = index
+	maps.DeleteFunc(b.waiting, func(waiting uint64, _ int64) bool { return waiting <= index })
 	b.shrunk.Broadcast()
 }
 

@@ -139,8 +139,9 @@ func TestBacklogDelaysOnlyNewCommittedEntries(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		read(5) // a leader's replication fills the backlog
-		for _, index := range []uint64{1, queued, 3, 4, 5, committed + 1} {
+		read(9) // a leader's replication runs ahead
+		read(5) // fills the backlog
+		for _, index := range []uint64{1, queued, 5, committed + 1} {
 			read(index)
 		}
 
@@ -156,7 +157,7 @@ func TestBacklogDelaysOnlyNewCommittedEntries(t *testing.T) {
 		backlog.applied(5)
 		synctest.Wait()
 		if !done.Load() {
-			t.Error("the next committed entry still waits although the backlog is empty")
+			t.Error("the next committed entry still waits although no entry is before it")
 		}
 	})
 }

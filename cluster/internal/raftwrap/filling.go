@@ -18,7 +18,7 @@ const (
 // far the follower has come.
 type FillingTransport struct {
 	*Transport
-	// Log must be the log as raft sees it, so that a request has only entries that raft would send.
+	// Log must be the log as raft sees it, so that a request has no entry that is hidden from raft.
 	Log raft.LogStore
 }
 
