@@ -38,7 +38,8 @@ type decryptedEvent struct {
 type loadedPayload struct {
 	exists bool
 	plain  []byte
-	err    error // why it cannot be decrypted
+	// keyErr says why the tenant's key is not available, and err why that key cannot decrypt the payload.
+	keyErr, err error
 }
 
 // decrypt leaves a failure to open, which knows whether the delivery needs the payload.
@@ -46,7 +47,7 @@ func (w *Worker) decrypt(d delivery, sealed []byte) loadedPayload {
 	payload := loadedPayload{exists: len(sealed) > 0}
 	key, err := w.cfg.Vault.DataKey(d.tenant.PublicID, []byte(d.tenant.DataKey))
 	if err != nil {
-		payload.err = err
+		payload.keyErr = err
 		return payload
 	}
 	payload.plain, payload.err = key.Open(payloadPurpose(d.source), sealed)
@@ -85,6 +86,9 @@ func (w *Worker) open(d delivery, payload loadedPayload, nowMs int64) (opened de
 		return decryptedEvent{}, err
 	}
 	if !d.own() {
+		if payload.keyErr != nil { // the key has arrived only just now, so the next attempt will succeed
+			return decryptedEvent{}, payload.keyErr
+		}
 		if opened.stored, opened.compressed, err = payload.decode(); err != nil {
 			return decryptedEvent{}, fmt.Errorf("%w: %w", errUnreadable, err)
 		}
