@@ -52,7 +52,7 @@ func TestFollowersSeeWhatWasAcknowledged(t *testing.T) {
 			t.Errorf("read on a follower: %v", err)
 		}
 		p, ok := f.WaitLeader(t.Context())
-		want := Peer{ID: leader.ID(), HTTPURL: leader.cfg.HTTPURL, TicketKey: leader.TicketKey()}
+		want := Peer{ID: leader.ID(), HTTPURL: leader.cfg.HTTPURL, RaftAddr: leader.cfg.RaftAdvertise, TicketKey: leader.TicketKey()}
 		if !ok || !reflect.DeepEqual(p, want) {
 			t.Errorf("the leader is %+v", p)
 		}
