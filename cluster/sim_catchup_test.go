@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -113,4 +114,40 @@ func TestSimSlowReplayCausesNoElection(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestSimLargeEntriesWaitOnDisk: a follower with a slow state machine holds only a part of the entries that it has missed in memory.
+func TestSimLargeEntriesWaitOnDisk(t *testing.T) {
+	testcluster.Long(t)
+	t.Parallel()
+	inSimulation(t, 3, 17, func(t *testing.T, c *simCluster) {
+		const entries, entryBytes, mostQueued = 30, 1_000_000, 17 // 16 MiB, and the entry that exceeds them
+		leader := c.waitLeader()
+		late := c.others(leader)[0]
+		c.crash(late)
+		for i := range entries {
+			save := Call{Command: complete(simRecordID(fmt.Sprint(i)), strings.Repeat("x", entryBytes))}
+			if _, _, err := leader.process.Load().Propose(t.Context(), save); err != nil {
+				t.Fatal(err)
+			}
+		}
+		goal := c.journal.last()
+		c.applyTime = 500 * time.Millisecond
+		c.restart(late)
+		n := late.process.Load()
+		peak := 0
+		for n.applier.applied.get() < goal {
+			time.Sleep(100 * time.Millisecond)
+			queued, err := strconv.Atoi(n.raft.Stats()["fsm_pending"])
+			if err != nil {
+				t.Fatal(err)
+			}
+			if n.applier.applied.get()+entries >= goal { // the small entries from before the crash are applied
+				peak = max(peak, queued)
+			}
+		}
+		if peak == 0 || peak > mostQueued {
+			t.Errorf("raft has queued up to %d entries, want 1 to %d", peak, mostQueued)
+		}
+	})
 }

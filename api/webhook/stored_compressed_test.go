@@ -12,6 +12,7 @@ import (
 	"reflect"
 	"slices"
 	"testing"
+	"testing/synctest"
 )
 
 // commitsJSON returns a push of about that size, whose commits differ in a hash of that many bytes.
@@ -149,4 +150,29 @@ func BenchmarkStored(b *testing.B) {
 			}
 		})
 	}
+}
+
+// TestLargeEncodersAreBounded takes all slots, so it must not run beside other tests.
+func TestLargeEncodersAreBounded(t *testing.T) {
+	shared := largeEncoderSlots
+	defer func() { largeEncoderSlots = shared }()
+	synctest.Test(t, func(t *testing.T) {
+		largeEncoderSlots = make(chan struct{}, cap(shared)) // synctest sees only waits on channels of its own
+		for range cap(shared) {
+			largeEncoderSlots <- struct{}{}
+		}
+		done := make(chan error, 1)
+		go func() {
+			_, err := compressLarge(nil, commitsJSON(1<<10, 20))
+			done <- err
+		}()
+		synctest.Wait()
+		if len(done) > 0 {
+			t.Fatal("an encoder has run although all slots were taken")
+		}
+		<-largeEncoderSlots
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+	})
 }

@@ -4,6 +4,9 @@ import (
 	"crypto/x509"
 	"net"
 	"net/http"
+	"net/http/httptest"
+	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/syllecta/syllecta/api"
@@ -39,5 +42,48 @@ func TestForwardingToTheRaftHost(t *testing.T) {
 		if w := apitest.Call(t, follower, "POST", "/v1/record", someClaim, apitest.AsTenant(p.Key)); w.Code != c.want {
 			t.Errorf("%s: got %d %s, want %d", c.name, w.Code, w.Body, c.want)
 		}
+	}
+}
+
+// TestForwardingKeepsItsConnections sends two waves of requests, which the leader answers all at once, as it does after a commit.
+func TestForwardingKeepsItsConnections(t *testing.T) {
+	t.Parallel()
+	const callers = 192
+	var connections atomic.Int64
+	arrived, committed := make(chan struct{}), make(chan struct{})
+	leader := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		arrived <- struct{}{}
+		<-committed
+	}))
+	leader.Config.ConnState = func(_ net.Conn, state http.ConnState) {
+		if state == http.StateNew {
+			connections.Add(1)
+		}
+	}
+	leader.Start()
+	defer leader.Close()
+	follower, _ := defaultForwarder(t, nil, func(*api.Config) {})
+	forwarder := &http.Client{Transport: follower.Pipeline.Forwarder()}
+
+	for range 2 {
+		var wave sync.WaitGroup
+		for range callers {
+			wave.Go(func() {
+				resp, err := forwarder.Get(leader.URL)
+				if err != nil {
+					t.Error(err)
+					return
+				}
+				resp.Body.Close()
+			})
+			<-arrived
+		}
+		for range callers {
+			committed <- struct{}{}
+		}
+		wave.Wait()
+	}
+	if got := connections.Load(); got != callers {
+		t.Errorf("two waves opened %d connections, want %d", got, callers)
 	}
 }

@@ -37,7 +37,7 @@
 //   - A request has no limit in bytes.
 //     (filling.go, FillingTransport: TestRequestIsFilled, TestSimCatchingUpOverASlowLink)
 //   - The queue of the state machine has no limit in bytes, so a follower that catches up runs out of memory.
-//     (backlog.go, Backlog: TestBacklogIsBoundedInBytes)
+//     (backlog.go, Backlog: TestBacklogIsBoundedInBytes, TestSimLargeEntriesWaitOnDisk)
 //   - A leader whose disk hangs stays the leader (hashicorp/raft #503), and a node goes on after a failed write.
 //     (cluster/logstore/guard.go, Guard: TestStoreHangIsFatal, TestStoreErrorIsFatal)
 //   - NewRaft panics at an entry that it cannot read.
