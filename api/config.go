@@ -118,7 +118,7 @@ type Config struct {
 	NoBackoffice bool
 
 	Version string // shown by /v1/admin/status
-	// Supervisor runs this node. It decides the advice for a node that is down, and is systemd by default.
+	// Supervisor is the program that runs this node. It decides the advice for a node that is down, and is systemd by default.
 	Supervisor supervisor.Kind
 }
 

@@ -142,7 +142,8 @@ func (l *leadership) establishLeadership(ctx context.Context) bool {
 // startTerm makes this node ready to serve as leader. It applies all earlier entries, continues the cluster clock, and
 // commits the first entry of the term.
 func (l *leadership) startTerm(ctx context.Context, term uint64) error {
-	// Raft accepts the barrier only when it has queued the earlier entries, so no timeout would fit. watchStart notices a stall.
+	// Raft accepts the barrier only after it has queued the earlier entries, which may take as long as a replay of the log. So the
+	// barrier has no timeout, and watchStart notices a stall.
 	if err := l.raft.Barrier(0).Error(); err != nil {
 		return fmt.Errorf("barrier: %w", err)
 	}

@@ -37,7 +37,7 @@ type Config struct {
 	PublicURL *url.URL
 	// SessionIdle is how long a session lasts after the last click.
 	SessionIdle time.Duration
-	// Supervisor runs the node.
+	// Supervisor is the program that runs the node. It decides the advice for a node that is down.
 	Supervisor supervisor.Kind
 	Now        func() time.Time
 }

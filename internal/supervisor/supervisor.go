@@ -19,7 +19,7 @@ const (
 	Unknown
 )
 
-// Of returns the supervisor of a process, which says so in the environment of that process.
+// Of returns the supervisor of a process. Each supervisor sets a variable of its own in the process's environment.
 func Of(getenv func(name string) string) Kind {
 	switch {
 	case getenv("SYLLECTA_SYSTEMD") != "":

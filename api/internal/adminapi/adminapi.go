@@ -42,7 +42,7 @@ type API struct {
 	// Version and Forwards are shown in the status of the cluster.
 	Version  string
 	Forwards bool
-	// Supervisor runs this node.
+	// Supervisor is the program that runs this node.
 	Supervisor supervisor.Kind
 }
 

@@ -36,7 +36,7 @@ type Node interface {
 // Checkup collects the warnings for one request. Each page of the Backoffice asks for them, so checks read counters, and search no
 // events.
 type Checkup struct {
-	// Supervisor runs the responding node.
+	// Supervisor is the program that runs the responding node.
 	Supervisor supervisor.Kind
 
 	found  []types.Warning

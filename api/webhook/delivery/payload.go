@@ -42,7 +42,7 @@ type loadedPayload struct {
 	keyErr, err error
 }
 
-// decrypt leaves a failure to open, which knows whether the delivery needs the payload.
+// decrypt returns a failure as part of the payload, because only [Worker.open] knows whether the delivery needs the payload.
 func (w *Worker) decrypt(d delivery, sealed []byte) loadedPayload {
 	payload := loadedPayload{exists: len(sealed) > 0}
 	key, err := w.cfg.Vault.DataKey(d.tenant.PublicID, []byte(d.tenant.DataKey))

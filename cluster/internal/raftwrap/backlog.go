@@ -71,7 +71,8 @@ func (b *Backlog) admit(index uint64, bytes int64) {
 	}
 }
 
-// bytesBefore needs mu. Raft's own queue keeps the number of waiting entries at about 128.
+// bytesBefore returns the size of the waiting entries before an index. The caller holds mu. The loop is short, because raft's own
+// queue holds only 128 entries.
 func (b *Backlog) bytesBefore(index uint64) (sum int64) {
 	for earlier, bytes := range b.waiting {
 		if earlier < index {
