@@ -121,7 +121,8 @@ func TestSimLargeEntriesWaitOnDisk(t *testing.T) {
 	testcluster.Long(t)
 	t.Parallel()
 	inSimulation(t, 3, 17, func(t *testing.T, c *simCluster) {
-		const entries, entryBytes, mostQueued = 30, 1_000_000, 17 // 16 MiB, and the entry that exceeds them
+		// The backlog holds 17 of these entries. Raft's queue also has the few small ones that the leader writes by itself.
+		const entries, entryBytes, mostQueued = 30, 1_000_000, 17 + 7
 		leader := c.waitLeader()
 		late := c.others(leader)[0]
 		c.crash(late)
