@@ -21,7 +21,7 @@
 // is no leader lease: a paused machine would outlast it without noticing.
 //
 // A claim that would change nothing is served as such a read: a claim of a completed record, or of a lock that another
-// caller holds (claim.go). So replays and polls write nothing to the log. The same holds for a result that is already saved or
+// caller holds (request_claim.go). So replays and polls write nothing to the log. The same holds for a result that is already saved or
 // comes too late.
 //
 // # Time
@@ -30,41 +30,41 @@
 //
 // # Identity and membership
 //
-// A node is identified by its id and by the id of its data directory (identity.go): a machine whose disk was emptied has
+// A node is identified by its id and by the id of its data directory (node_identity.go): a machine whose disk was emptied has
 // forgotten its votes. Every connection between nodes begins with a hello that contains both and the cluster's id
-// (handshake.go). With certificates, connections use mutual TLS. Raft's connections and the peer service accept only members of
-// the same cluster (handshake.go). The join service accepts other nodes, too: nodes that bootstrap a cluster (bootstrap.go)
+// (transport_handshake.go). With certificates, connections use mutual TLS. Raft's connections and the peer service accept only members of
+// the same cluster (transport_handshake.go). The join service accepts other nodes, too: nodes that bootstrap a cluster (bootstrap.go)
 // or join one (join.go, join_service.go).
 //
 // A cluster is bootstrapped once. The node with the lowest id proposes a cluster id and the initial voters. Each of them
-// saves its agreement to exactly one such proposal (binding.go), and only then raft is bootstrapped. From then on the
+// saves its agreement to exactly one such proposal (bootstrap_binding.go), and only then raft is bootstrapped. From then on the
 // cluster's id is part of the gossip label and of every hello, so two clusters never merge.
 //
 // A node that is recovered without a majority (recover.go) first takes a new cluster id. So it can neither follow nor lead
 // nor remove its former peers. When another node says that this node was removed, this node believes only the leader or a
-// majority of its own configuration (removal.go). Former peers that come back and meet the recovered node serve no more
-// (superseded.go), and both sides report each other (rivals.go).
+// majority of its own configuration (membership_removal.go). Former peers that come back and meet the recovered node serve no more
+// (recover_superseded.go), and both sides report each other (recover_rivals.go).
 //
-// Gossip only finds addresses; raft dials ids (addresses.go). The log decides who is a member: adding or removing one is first
+// Gossip only finds addresses; raft dials ids (peer_addresses.go). The log decides who is a member: adding or removing one is first
 // a command and then a change of raft's configuration. If that is interrupted in between, the leader completes it
 // (membership.go). A node joins as a non-voter and becomes a voter once it is healthy.
 //
 // # Replicating
 //
 // Package raftwrap stands between raft and its log and transport. It also lists the defects of raft that a node works
-// around. A node that gets too little processor time lengthens its timeouts (strain.go).
+// around. A node that gets too little processor time lengthens its timeouts (raft_timeouts.go).
 //
 // # Failing
 //
 // After an error of the log or stable store, nobody knows whether the write happened. A call that hangs leaves a leader that
 // cannot commit. An entry that cannot be read must not be skipped. In all three cases the node reports
 // the error through Fatal, and its process must end. One failure is an exception: a write that found no space left nothing
-// behind, so the node releases the ballast and repeats it once (ballast.go).
+// behind, so the node releases the ballast and repeats it once (disk_ballast.go).
 //
 // # Reporting
 //
-// The status that nodes exchange also carries what operators ask about: each node's facts (facts.go) and the last hour
-// (rates.go). So every node can tell them, also without a leader.
+// The status that nodes exchange also carries what operators ask about: each node's facts (status_facts.go) and the last hour
+// (status_rates.go). So every node can tell them, also without a leader.
 //
 // # The log
 //

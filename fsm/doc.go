@@ -6,7 +6,7 @@
 // order of a map reach a result. Time comes from the timestamp that the leader writes into each entry. The proposer draws
 // tokens and ids, and sends them in the command. TestPurity refuses imports and calls that would break this.
 //
-// Each command has a file, command_<name>.go, with its fields, limits, encoding, rule and audit entry. commands.go has a
+// Each command has a file, <subject>_<verb>.go, with its fields, limits, encoding, rule and audit entry. command.go has a
 // row for each. Each kind of state has a file with its type, its limits and its part of a snapshot; snapshot.go has a row
 // for each. What several commands need stands with the state, so no command calls another. There are two exceptions:
 // [Audited] carries one, and [ReportAttempt] disables the source of a destination that is gone.

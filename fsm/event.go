@@ -27,7 +27,7 @@ const (
 	MaxKeptDuplicates = 16
 	// MaxEventsPerTenant and MaxEventBytesPerTenant bound a tenant's stored events below Level5. To make room, the oldest
 	// settled events are removed first, then the oldest failed and held ones. A new event is refused only if queued events
-	// take all the room. For later levels, see event_limits.go and event_share.go.
+	// take all the room. For later levels, see event_limits.go and event_quota.go.
 	MaxEventsPerTenant     = 200_000
 	MaxEventBytesPerTenant = 256 << 20
 	// MaxEventsPerCommand bounds the events that one command replays or ignores.

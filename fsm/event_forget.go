@@ -1,91 +1,83 @@
 package fsm
 
-import (
-	"bytes"
-	"slices"
-)
+import "encoding/binary"
 
-// eventPast tells what an event's status cannot: whether its destination is still owed it. It is set from Level5 on.
-// Values are part of the snapshot format.
-type eventPast uint8
+// ForgetEvent lets the provider's next resend of an event through to the event's destination, once. The source's other destinations
+// still take the resend for a duplicate. It needs Level6.
+type ForgetEvent struct {
+	Tenant TenantID
+	Event  EventID
+}
 
+func (ForgetEvent) commandType() CommandType { return TypeForgetEvent }
+
+// RequiredLevel is the feature level that the command needs.
+func (ForgetEvent) RequiredLevel() uint32 { return Level6 }
+
+func (c ForgetEvent) appendPayload(b []byte) []byte {
+	return appendEventID(binary.AppendUvarint(b, uint64(c.Tenant)), c.Event)
+}
+
+func decodeForgetEvent(d *decoder) Command {
+	return ForgetEvent{Tenant: d.tenant(), Event: d.eventID()}
+}
+
+// Forgettable reports whether an event is the provider's and not erased, and no attempt or replay is expected to deliver it.
+func (e *Event) Forgettable() bool {
+	return e.Provider != OwnProvider && e.Status != EventQueued && !e.undelivered() && !e.Erased()
+}
+
+// apply changes nothing if the event is not Forgettable, if its destination was deleted, or if a later event has its id.
+func (c ForgetEvent) apply(m *Machine) Result {
+	if !m.directory.HasLevel(Level6) {
+		return Result{Outcome: NotFound}
+	}
+	return m.changeEvents(c.Tenant, []EventID{c.Event}, func(e *Event) bool {
+		e.Forgotten = true
+		return e.Forgettable() && m.awaitResend(e)
+	})
+}
+
+func (c ForgetEvent) audit(before, _ *Directory, r *Result) subject {
+	return eventsSubject("event.forget", before.Tenant(c.Tenant), []EventID{c.Event}, r)
+}
+
+func (c ForgetEvent) ownAudit() (TenantID, int64) { return c.Tenant, MaxOwnAuditBytesPerDay / 2 }
+
+// The statuses of a record that remembers an event's id.
 const (
-	pastUnknown   eventPast = iota
-	pastSkipped             // ignored on arrival: there was no destination, or the tenant was suspended
-	pastIgnored             // ignored by a person
-	pastDelivered           // delivered, and then replayed
-	pastErased              // see EraseEvents; from Level6 on
-	eventPastEnd
+	statusRemembered = 200
+	statusForgotten  = 410 // the next resend is a new event, and Resent
+	statusErased     = 451 // a resend is a duplicate for every destination, even for one that never had the event
 )
 
-// notePast sets an event's past. Nothing undoes a delivery.
-func (m *Machine) notePast(e *Event, past eventPast) {
-	if m.directory.HasLevel(Level5) && e.past != pastDelivered {
-		e.past = past
-	}
-}
-
-// owed reports whether an event was neither delivered, nor ignored or erased by a person.
-func (e *Event) owed() bool {
-	switch {
-	case e.Status == EventProcessed || e.past == pastDelivered || e.Erased():
+// awaitResend marks the record of an event's id as forgotten, for a new dedupe window. Removing the record would not do: the resend
+// would get the Idempotency-Key that the destination has seen. It returns false if the destination is gone, or a later event has the id.
+func (m *Machine) awaitResend(e *Event) bool {
+	id, source := dedupeID(e.Tenant, e.Source, e.ProviderID), m.directory.SourceByID(e.Source)
+	old := m.View(id)
+	if source == nil || old.State == StateCompleted && rememberedID(&old.Record) != e.ID {
 		return false
-	case slices.ContainsFunc(e.Kept, func(a Attempt) bool { return a.StatusCode/100 == 2 }): // delivered and replayed below Level5
-		return false
-	case e.Status != EventIgnored:
-		return true
-	case e.past == pastUnknown: // an event that a person has ignored keeps its payload
-		return e.Attempts == 0 && e.Replays == 0 && e.Form == PayloadNone
-	default:
-		return e.past == pastSkipped
 	}
+	distinction := old.Fingerprint
+	m.forget(e)
+	m.rememberAs(statusForgotten, id, m.hasher.Key(appendStoreKey(nil, id)), e, distinction, source.DedupeWindowMs)
+	return true
 }
 
-// supersededBy returns old, the remembered event, if c is its only way to the destination, so that c is no duplicate. Otherwise,
-// and if only the proposer retried its command, it returns nil.
-func (m *Machine) supersededBy(c *AcceptEvent, old *Event) *Event {
-	if !m.directory.HasLevel(Level5) || old == nil || old.ID.Nonce == c.Nonce || old.Status == EventQueued || !old.owed() {
-		return nil
+// resendOf returns the new event for a resend that a person has let through. old is the forgotten event, or nil if it was removed.
+func (m *Machine) resendOf(c *AcceptEvent, s *Source, old *Event) missingEvent {
+	missing := missingEvent{event: m.newEvent(c, s, m.directory.nameInEvents(s)), distinction: c.Distinction}
+	missing.event.Resent = true
+	if old != nil && old.Status == EventIgnored && old.owed() {
+		missing.superseded = old
 	}
-	deliverable := m.directory.SourceByID(c.Source).CallbackURL != "" && !m.directory.Tenant(c.Tenant).Suspended
-	if !old.hasFullPayload() || old.Status == EventIgnored && deliverable {
-		return old
-	}
-	return nil
+	return missing
 }
 
-// bringsPayloadBack reports whether c, which no destination takes, has the payload that old has lost before any destination got it.
-func (m *Machine) bringsPayloadBack(c *AcceptEvent, old *Event) bool {
-	return m.directory.HasLevel(Level6) && m.supersededBy(c, old) != nil && !old.hasFullPayload()
-}
-
-// supersede forgets an event that a new one stands for, and removes its payload: a replay would deliver it twice.
-func (m *Machine) supersede(old *Event) {
-	m.forget(old)
-	if e := m.events.find(old.Tenant, old.ID); e != nil && e.Form != PayloadNone { // it may have made room
-		m.removePayload(old)
-	}
-}
-
-// removeEvent removes an event. If it is owed, its id is forgotten, because supersededBy cannot judge an event that is gone.
-func (m *Machine) removeEvent(e *Event) {
-	m.events.remove(e)
-	switch {
-	case !m.directory.HasLevel(Level5) || !e.owed():
-	case e.Resent: // the destination has still seen the key of the first event
-		m.awaitResend(e)
-	default:
-		m.forget(e)
-	}
-}
-
-// forget removes the record that remembers an event, unless a later event has that id.
-func (m *Machine) forget(e *Event) {
-	id := dedupeID(e.Tenant, e.Source, e.ProviderID)
-	key := m.hasher.Key(appendStoreKey(nil, id)) // m.keyBuf holds the key of the running command
-	var rec Record
-	if m.records.Get(key, m.clockMs, &rec) && bytes.Equal(rec.Body, quoted(e.ID.String())) {
-		m.countStored(e.Tenant, &rec, len(id.Scope)+len(id.Key), -1)
-		m.records.Remove(key)
+// dropForgotten removes the record that has let a resend through, so that it no longer counts as stored.
+func (m *Machine) dropForgotten(e *Event) {
+	if old := m.View(dedupeID(e.Tenant, e.Source, e.ProviderID)); old.State == StateCompleted {
+		m.forget(&Event{ID: rememberedID(&old.Record), Tenant: e.Tenant, Source: e.Source, ProviderID: e.ProviderID})
 	}
 }

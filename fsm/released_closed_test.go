@@ -26,7 +26,7 @@ func TestReleasedLevelsGainNoRule(t *testing.T) {
 	uses := make(map[string]int)
 	paths, _ := filepath.Glob("*.go")
 	for _, path := range paths {
-		if strings.HasSuffix(path, "_test.go") || path == "feature.go" { // which defines the levels
+		if strings.HasSuffix(path, "_test.go") || path == "cluster_level.go" { // which defines the levels
 			continue
 		}
 		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)

@@ -13,8 +13,8 @@
 //
 // # Adding a provider
 //
-// Add a row to the table in providers.go. Most providers sign with an HMAC: they need a scheme (scheme.go) and the paths of
-// a few fields (field_paths.go), both of which are data. Other providers have a file of their own.
+// Add a row to the table in provider.go. Most providers sign with an HMAC: they need a scheme (verify_scheme.go) and the paths of
+// a few fields (event_field_paths.go), both of which are data. Other providers have a file of their own.
 //
 // # Also here
 //

@@ -10,11 +10,11 @@
 //   - Heartbeats change the term beside the main goroutine. A candidate then counts old votes, and a term has two leaders.
 //     (transport.go, Transport: TestLateVoteAfterHeartbeat, TestSimLateVotes, TestSimSlowDisks)
 //   - VerifyLeader counts responses to heartbeats that were sent before the call, so a read may be stale.
-//     (cluster/confirm.go, confirmTerm: TestSimReadsAreNeverStale, TestSimReplaysAreNeverStale)
+//     (cluster/read_confirm.go, confirmTerm: TestSimReadsAreNeverStale, TestSimReplaysAreNeverStale)
 //   - The leader's lease cannot change at run time, so a starved leader steps down although its followers respond.
 //     (contacts.go, contacts: TestSimStrainedLeader)
 //   - A transfer refuses writes while the successor catches up, and a second one can block for ever (hashicorp/raft #696).
-//     (cluster/transfer.go, askToLead: TestSimTransferCostsOneTimeout, TestSimTransferLeavesNothingBehind)
+//     (cluster/leader_transfer.go, askToLead: TestSimTransferCostsOneTimeout, TestSimTransferLeavesNothingBehind)
 //   - Replication outlives its term, and may join the entries of two leaders in one request.
 //     (transport.go, AppendEntries: TestNoEntriesAreSentForAnEndedTerm)
 //   - A follower limits the commit index by its log instead of the request, and applies overruled entries.
@@ -24,7 +24,7 @@
 //   - Heartbeats do not end the pause after failures, so a follower that is back gets no entries for up to 10 s.
 //     (transport.go, awaitReturn: TestSimReturnedNodeTakesOver)
 //   - A leader stays as long as its heartbeats arrive, even if none of its entries do.
-//     (cluster/replication.go, restartReplication: TestSimStuckReplication, TestSimLeaderThatCannotStart)
+//     (cluster/raft_replication.go, restartReplication: TestSimStuckReplication, TestSimLeaderThatCannotStart)
 //   - A follower's id is read without its lock. The id never changes, so the race detector is told to ignore that.
 //     (.ci/race.suppressions, updateLastAppended: no test)
 //
@@ -48,16 +48,16 @@
 //   - While a leader is silent in the middle of a snapshot, its follower neither votes nor shuts down.
 //     (cluster/node.go, endSilence: TestSilentSnapshot, TestShutdownAmidSnapshot)
 //   - A start falls back from a damaged snapshot to an older one, and the metadata of a snapshot has no checksum.
-//     (cluster/snapshots.go, openSnapshots: TestOlderSnapshotIsNeverOffered, TestEveryByteOfTheMetadata)
-//   - The files of an unfinished snapshot stay after a crash, and after a failed write (orRemove in cluster/ballast.go).
-//     (cluster/snapshots.go, openSnapshots: TestUnfinishedSnapshotsAreRemoved, TestSnapshotWithoutSpace)
+//     (cluster/snapshot.go, openSnapshots: TestOlderSnapshotIsNeverOffered, TestEveryByteOfTheMetadata)
+//   - The files of an unfinished snapshot stay after a crash, and after a failed write (orRemove in cluster/disk_ballast.go).
+//     (cluster/snapshot.go, openSnapshots: TestUnfinishedSnapshotsAreRemoved, TestSnapshotWithoutSpace)
 //   - NewRaft does not return why the state machine rejected a snapshot.
-//     (cluster/apply.go, restoreErr: no test)
+//     (cluster/raft_apply.go, restoreErr: no test)
 //
 // # Restoring a backup
 //
 //   - If the log ends just before a restored snapshot, a subtraction overflows, and raft copies that state again and again.
-//     (cluster/apply.go, Snapshot: TestSimRestoreIsNotCopied)
+//     (cluster/raft_apply.go, Snapshot: TestSimRestoreIsNotCopied)
 //   - The error of Restore does not say whether the state was replaced.
 //     (cluster/restore.go, restoreError: TestRestoreOvertaken, TestSimRestoreStaysInItsTerm)
 //   - Restore panics if the state machine rejects the backup.

@@ -209,7 +209,7 @@ func checkedWith(t *testing.T) map[string]string {
 	}
 	for _, p := range Providers() {
 		if checked[p.Name] == "" {
-			t.Errorf("vectors_test.go lacks a signature of %s", p.Name)
+			t.Errorf("verify_vectors_test.go lacks a signature of %s", p.Name)
 		}
 	}
 	return checked
