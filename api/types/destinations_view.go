@@ -1,23 +1,20 @@
 package types
 
-// AsSource returns a source that has only this destination, and no intake. So a program can show both by the same code.
+import "github.com/syllecta/syllecta/internal/fields"
+
+// AsSource returns a source that has only this destination, and no intake. A program can thus show sources and destinations with the
+// same code.
 func (d *Destination) AsSource() *Source {
-	return &Source{
-		CallbackURL: d.CallbackURL, EventTypes: d.EventTypes, HeaderNames: d.HeaderNames, TimeoutSeconds: d.TimeoutSeconds,
-		Enabled: d.Enabled, DisabledReason: d.DisabledReason, DisabledAt: d.DisabledAt,
-		RetryDelaysSeconds: d.RetryDelaysSeconds, MaxConcurrency: d.MaxConcurrency, MaxPerSecond: d.MaxPerSecond,
-		SigningSecret: d.SigningSecret, SigningSecretCreatedAt: d.SigningSecretCreatedAt,
-		PreviousSigningSecretEndsAt: d.PreviousSigningSecretEndsAt,
-		CreatedAt:                   d.CreatedAt, UpdatedAt: d.UpdatedAt, Delivery: d.Delivery, Room: d.Room, Filter: d.Filter, Histogram: d.Histogram,
-	}
+	source := fields.CopyAs[Source](d)
+	// These fields would describe the source itself, and a change of it.
+	source.Name = ""
+	source.ClearedHeaders = nil
+	return &source
 }
 
-// OfDestination returns those settings that each destination has for itself.
+// OfDestination returns the settings that each destination has for itself.
 func (s *SourceSettings) OfDestination() DestinationSettings {
-	return DestinationSettings{
-		CallbackURL: s.CallbackURL, EventTypes: s.EventTypes, Headers: s.Headers, TimeoutSeconds: s.TimeoutSeconds, Enabled: s.Enabled,
-		RetryDelaysSeconds: s.RetryDelaysSeconds, MaxConcurrency: s.MaxConcurrency, MaxPerSecond: s.MaxPerSecond, Filter: s.Filter,
-	}
+	return fields.CopyAs[DestinationSettings](s)
 }
 
 // Queued returns the number of events that wait for any destination of the source.

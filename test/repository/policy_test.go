@@ -16,7 +16,7 @@ import (
 const module = "github.com/syllecta/syllecta/"
 
 // commonImports are the packages that every package may import.
-var commonImports = []string{"internal/ctxtime", "internal/fairshare", "internal/input", "internal/words"}
+var commonImports = []string{"internal/ctxtime", "internal/fairshare", "internal/fields", "internal/input", "internal/words"}
 
 // allowedImports lists the packages that each package may import, besides commonImports. Requests walk straight down and back up once.
 var allowedImports = map[string][]string{
@@ -24,6 +24,7 @@ var allowedImports = map[string][]string{
 	"internal/fairshare":           {},
 	"internal/inprocess":           {},
 	"internal/input":               {},
+	"internal/fields":              {},
 	"internal/words":               {},
 	"internal/secretfile":          {},
 	"internal/supervisor":          {},

@@ -3,15 +3,12 @@ package gatewayapi
 import (
 	"context"
 	"slices"
-	"strings"
-	"unicode"
 
 	"github.com/syllecta/syllecta/api/internal/apikey"
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
-	"github.com/syllecta/syllecta/internal/input"
 )
 
 // listDestinations lists the destinations of a source.
@@ -147,46 +144,6 @@ func rollDestinationSecret(ctx context.Context, req *request, in types.SigningSe
 	return req.destinationOf(s, signingSecret), nil
 }
 
-// sourceSettingsOf lets a destination be checked and changed by the code that does so for a source.
-func sourceSettingsOf(in *types.DestinationSettings) types.SourceSettings {
-	return types.SourceSettings{
-		CallbackURL: in.CallbackURL, EventTypes: in.EventTypes, Headers: in.Headers, TimeoutSeconds: in.TimeoutSeconds, Enabled: in.Enabled,
-		RetryDelaysSeconds: in.RetryDelaysSeconds, MaxConcurrency: in.MaxConcurrency, MaxPerSecond: in.MaxPerSecond, Filter: in.Filter,
-	}
-}
-
-// patternsOf returns eventTypes without spaces and quotes around them.
-func patternsOf(eventTypes []string) (patterns []string) {
-	for _, typed := range eventTypes {
-		patterns = append(patterns, input.Value(typed))
-	}
-	return patterns
-}
-
-// checkDestination refuses a callbackUrl, eventTypes or a filter that cannot work.
-func (req *request) checkDestination(in *types.SourceSettings) *problem.Problem {
-	for i, pattern := range patternsOf(in.EventTypes) {
-		switch {
-		case pattern == "":
-			return problem.InvalidField.New("eventTypes[%d] is empty", i)
-		case strings.ContainsFunc(pattern, unicode.IsControl):
-			return problem.InvalidField.New("eventTypes[%d] has a control character", i)
-		case strings.ContainsAny(pattern, ",|?^$\\"):
-			return problem.InvalidField.New("eventTypes[%d] looks like a list or a regular expression: give one pattern in each element, "+
-				"with * for any characters", i)
-		}
-	}
-	if p := checkRouting(in); p != nil {
-		return p
-	}
-	if len(in.Filter) > 0 || in.OrderBy != nil && *in.OrderBy != "" || in.Dedupe != "" {
-		if p := req.CheckLevelOnFollower("filter, orderBy or dedupe"); p != nil {
-			return p
-		}
-	}
-	return req.checkCallback(in.CallbackURL)
-}
-
 // checkPut refuses a source with fields that its provider, or a node of the cluster, cannot have.
 func (req *request) checkPut(put *fsm.PutSource) *problem.Problem {
 	if put.Source.Provider == fsm.OwnProvider && len(put.Source.EventTypes) > 0 {
@@ -213,23 +170,4 @@ func (req *request) destinationsOf(all []*fsm.Source) (list []types.Destination)
 		list = append(list, *req.destinationOf(s, ""))
 	}
 	return list
-}
-
-// destinationOf returns a destination as the leader shows it. signingSecret is "" unless the request has made it.
-func (req *request) destinationOf(s *fsm.Source, signingSecret string) *types.Destination {
-	out := &types.Destination{
-		Name: s.DestinationName(), CallbackURL: s.CallbackURL, EventTypes: s.EventTypes, Filter: filterOf(s),
-		HeaderNames: s.HeaderNames, TimeoutSeconds: s.TimeoutMs / 1_000,
-		Enabled: !s.Disabled, DisabledReason: s.DisabledReason, DisabledAt: types.TimeOf(s.DisabledAtMs),
-		MaxConcurrency: s.MaxConcurrency, MaxPerSecond: s.MaxPerSecond,
-		SigningSecret: signingSecret, SigningSecretCreatedAt: types.TimeOf(s.SigningSecretCreatedAtMs),
-		CreatedAt: types.TimeOf(s.CreatedAtMs), UpdatedAt: types.TimeOf(s.UpdatedAtMs), Delivery: req.deliveryOf(s), Room: req.roomOf(s),
-	}
-	for _, ms := range s.RetryDelaysMs {
-		out.RetryDelaysSeconds = append(out.RetryDelaysSeconds, ms/1_000)
-	}
-	if s.Previous.EndsAtMs != 0 {
-		out.PreviousSigningSecretEndsAt = types.TimeOf(req.Node().Directory().WallMs(s.Previous.EndsAtMs))
-	}
-	return out
 }

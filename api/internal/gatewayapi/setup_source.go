@@ -1,7 +1,6 @@
 package gatewayapi
 
 import (
-	"cmp"
 	"context"
 	"crypto/subtle"
 	"encoding/base64"
@@ -241,21 +240,6 @@ func maskedURL(raw string) string {
 	var quoted jsontext.Value
 	setup.CopyFields(text, &quoted)
 	return string(quoted)
-}
-
-// settingsOf returns all settings of a source but its headers.
-func settingsOf(s *fsm.Source) *types.SourceSettings {
-	out := &types.SourceSettings{
-		CallbackURL: &s.CallbackURL, EventTypes: append([]string{}, s.EventTypes...), Filter: map[string][]string{},
-		TimeoutSeconds: new(s.TimeoutMs / 1_000), OrderBy: &s.OrderBy, Options: new(optionsOf(s)), Raw: &s.Raw, Enabled: new(!s.Disabled),
-		Dedupe: cmp.Or(s.Dedupe.String(), "none"), DedupeWindowSeconds: s.DedupeWindowMs / 1_000, RetryDelaysSeconds: []int64{},
-		MaxConcurrency: &s.MaxConcurrency, MaxPerSecond: &s.MaxPerSecond,
-	}
-	maps.Copy(out.Filter, filterOf(s))
-	for _, ms := range s.RetryDelaysMs {
-		out.RetryDelaysSeconds = append(out.RetryDelaysSeconds, ms/1_000)
-	}
-	return out
 }
 
 func sameSecret(a, b string) bool { return subtle.ConstantTimeCompare([]byte(a), []byte(b)) == 1 }

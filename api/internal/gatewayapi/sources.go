@@ -405,57 +405,6 @@ func sourceFrom(in *types.NewSource) (*fsm.Source, *problem.Problem) {
 	return src, nil
 }
 
-// applySettings changes the fields that are there, except for the headers, which setHeaders encrypts. It returns the names of
-// the headers that a new URL has cleared, unless the settings replace them.
-func applySettings(s *fsm.Source, in *types.SourceSettings) (cleared []string) {
-	if in.CallbackURL != nil {
-		if names := setCallback(s, *in.CallbackURL); in.Headers == nil {
-			cleared = names
-		}
-	}
-	if in.TimeoutSeconds != nil {
-		s.TimeoutMs = *in.TimeoutSeconds * 1_000
-	}
-	if in.EventTypes != nil {
-		s.EventTypes = patternsOf(in.EventTypes)
-	}
-	applyRouting(s, in)
-	if in.Options != nil {
-		s.Options = nil
-		if *in.Options != (types.SourceOptions{}) {
-			s.Options = codec.AppendJSON(nil, in.Options)
-		}
-	}
-	if in.Raw != nil {
-		s.Raw = *in.Raw
-	}
-	if in.Enabled != nil {
-		s.Disabled = !*in.Enabled
-	}
-	if !s.Disabled {
-		s.DisabledReason = ""
-	}
-	if in.Dedupe != "" {
-		s.Dedupe = fsm.DedupeNamed(in.Dedupe)
-	}
-	if in.DedupeWindowSeconds != 0 {
-		s.DedupeWindowMs = in.DedupeWindowSeconds * 1_000
-	}
-	if in.RetryDelaysSeconds != nil {
-		s.RetryDelaysMs = make([]int64, len(in.RetryDelaysSeconds))
-		for i, seconds := range in.RetryDelaysSeconds {
-			s.RetryDelaysMs[i] = seconds * 1_000
-		}
-	}
-	if in.MaxConcurrency != nil {
-		s.MaxConcurrency = *in.MaxConcurrency
-	}
-	if in.MaxPerSecond != nil {
-		s.MaxPerSecond = *in.MaxPerSecond
-	}
-	return cleared
-}
-
 // checkCallback refuses a destination to which the node must not deliver.
 func (req *request) checkCallback(url *string) *problem.Problem {
 	if req.api.CheckCallback == nil || url == nil || *url == "" {
@@ -570,32 +519,15 @@ func sourceRefusal(r *fsm.Result) *problem.Problem {
 // sourceOf returns a source as the leader shows it.
 func (req *request) sourceOf(s *fsm.Source) *types.Source {
 	dir := req.Node().Directory()
-	out := &types.Source{
-		ID:                  s.PublicID,
-		Provider:            s.Provider,
-		Name:                s.Name,
-		CallbackURL:         s.CallbackURL,
-		HeaderNames:         s.HeaderNames,
-		TimeoutSeconds:      s.TimeoutMs / 1_000,
-		EventTypes:          s.EventTypes,
-		Filter:              filterOf(s),
-		OrderBy:             s.OrderBy,
-		Enabled:             !s.Disabled,
-		DisabledReason:      s.DisabledReason,
-		Raw:                 s.Raw,
-		Dedupe:              s.Dedupe.String(),
-		DedupeWindowSeconds: s.DedupeWindowMs / 1_000,
-		MaxConcurrency:      s.MaxConcurrency,
-		MaxPerSecond:        s.MaxPerSecond,
-		CreatedAt:           types.TimeOf(s.CreatedAtMs),
-		UpdatedAt:           types.TimeOf(s.UpdatedAtMs),
-		Delivery:            req.deliveryOf(s),
-		Intake:              req.intakeOf(s),
-		Room:                req.roomOf(s),
-
-		DisabledAt:             types.TimeOf(s.DisabledAtMs),
-		SigningSecretCreatedAt: types.TimeOf(s.SigningSecretCreatedAtMs),
-	}
+	out := req.destinationOf(s, "").AsSource() // a source holds its first destination
+	out.ID = s.PublicID
+	out.Provider = s.Provider
+	out.Name = s.Name
+	out.OrderBy = s.OrderBy
+	out.Raw = s.Raw
+	out.Dedupe = s.Dedupe.String()
+	out.DedupeWindowSeconds = s.DedupeWindowMs / 1_000
+	out.Intake = req.intakeOf(s)
 	if all := dir.Destinations(s); len(all) > 1 {
 		out.Destinations = req.destinationsOf(all)
 		if anyEnabled(all) {
@@ -603,14 +535,8 @@ func (req *request) sourceOf(s *fsm.Source) *types.Source {
 		}
 	}
 	out.Options = optionsOf(s)
-	for _, ms := range s.RetryDelaysMs {
-		out.RetryDelaysSeconds = append(out.RetryDelaysSeconds, ms/1_000)
-	}
 	for i := range s.Secrets {
 		out.Secrets = append(out.Secrets, req.secretOf(s, &s.Secrets[i]))
-	}
-	if s.Previous.EndsAtMs != 0 {
-		out.PreviousSigningSecretEndsAt = types.TimeOf(dir.WallMs(s.Previous.EndsAtMs))
 	}
 	if s.Provider != fsm.OwnProvider {
 		out.IngressPath = "/v1/t/" + dir.Tenant(s.Tenant).Slug + "/webhooks/" + s.Provider

@@ -1,0 +1,140 @@
+package gatewayapi
+
+// This file has all code of the package that names each setting of a destination: it checks the settings, stores them in an
+// fsm.Source, and reads them back.
+
+import (
+	"cmp"
+	"maps"
+	"strings"
+	"unicode"
+
+	"github.com/syllecta/syllecta/api/internal/codec"
+	"github.com/syllecta/syllecta/api/internal/problem"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/fields"
+	"github.com/syllecta/syllecta/internal/input"
+)
+
+// sourceSettingsOf converts a destination's settings, so that the code for sources can check and store them.
+func sourceSettingsOf(in *types.DestinationSettings) types.SourceSettings {
+	return fields.CopyAs[types.SourceSettings](in)
+}
+
+// checkDestination refuses a callbackUrl, eventTypes or a filter that cannot work.
+func (req *request) checkDestination(in *types.SourceSettings) *problem.Problem {
+	for i, pattern := range patternsOf(in.EventTypes) {
+		switch {
+		case pattern == "":
+			return problem.InvalidField.New("eventTypes[%d] is empty", i)
+		case strings.ContainsFunc(pattern, unicode.IsControl):
+			return problem.InvalidField.New("eventTypes[%d] has a control character", i)
+		case strings.ContainsAny(pattern, ",|?^$\\"):
+			return problem.InvalidField.New("eventTypes[%d] looks like a list or a regular expression: give one pattern in each element, "+
+				"with * for any characters", i)
+		}
+	}
+	if p := checkRouting(in); p != nil {
+		return p
+	}
+	if len(in.Filter) > 0 || in.OrderBy != nil && *in.OrderBy != "" || in.Dedupe != "" {
+		if p := req.CheckLevelOnFollower("filter, orderBy or dedupe"); p != nil {
+			return p
+		}
+	}
+	return req.checkCallback(in.CallbackURL)
+}
+
+// patternsOf returns eventTypes without spaces and quotes around them.
+func patternsOf(eventTypes []string) (patterns []string) {
+	for _, typed := range eventTypes {
+		patterns = append(patterns, input.Value(typed))
+	}
+	return patterns
+}
+
+// applySettings changes the fields that are there, except for the headers, which setHeaders encrypts. It returns the names of
+// the headers that a new URL has cleared, unless the settings replace them.
+func applySettings(s *fsm.Source, in *types.SourceSettings) (cleared []string) {
+	if in.CallbackURL != nil {
+		if names := setCallback(s, *in.CallbackURL); in.Headers == nil {
+			cleared = names
+		}
+	}
+	if in.TimeoutSeconds != nil {
+		s.TimeoutMs = *in.TimeoutSeconds * 1_000
+	}
+	if in.EventTypes != nil {
+		s.EventTypes = patternsOf(in.EventTypes)
+	}
+	applyRouting(s, in)
+	if in.Options != nil {
+		s.Options = nil
+		if *in.Options != (types.SourceOptions{}) {
+			s.Options = codec.AppendJSON(nil, in.Options)
+		}
+	}
+	if in.Raw != nil {
+		s.Raw = *in.Raw
+	}
+	if in.Enabled != nil {
+		s.Disabled = !*in.Enabled
+	}
+	if !s.Disabled {
+		s.DisabledReason = ""
+	}
+	if in.Dedupe != "" {
+		s.Dedupe = fsm.DedupeNamed(in.Dedupe)
+	}
+	if in.DedupeWindowSeconds != 0 {
+		s.DedupeWindowMs = in.DedupeWindowSeconds * 1_000
+	}
+	if in.RetryDelaysSeconds != nil {
+		s.RetryDelaysMs = make([]int64, len(in.RetryDelaysSeconds))
+		for i, seconds := range in.RetryDelaysSeconds {
+			s.RetryDelaysMs[i] = seconds * 1_000
+		}
+	}
+	if in.MaxConcurrency != nil {
+		s.MaxConcurrency = *in.MaxConcurrency
+	}
+	if in.MaxPerSecond != nil {
+		s.MaxPerSecond = *in.MaxPerSecond
+	}
+	return cleared
+}
+
+// settingsOf returns all settings of a source but its headers.
+func settingsOf(s *fsm.Source) *types.SourceSettings {
+	out := &types.SourceSettings{
+		CallbackURL: &s.CallbackURL, EventTypes: append([]string{}, s.EventTypes...), Filter: map[string][]string{},
+		TimeoutSeconds: new(s.TimeoutMs / 1_000), OrderBy: &s.OrderBy, Options: new(optionsOf(s)), Raw: &s.Raw, Enabled: new(!s.Disabled),
+		Dedupe: cmp.Or(s.Dedupe.String(), "none"), DedupeWindowSeconds: s.DedupeWindowMs / 1_000, RetryDelaysSeconds: []int64{},
+		MaxConcurrency: &s.MaxConcurrency, MaxPerSecond: &s.MaxPerSecond,
+	}
+	maps.Copy(out.Filter, filterOf(s))
+	for _, ms := range s.RetryDelaysMs {
+		out.RetryDelaysSeconds = append(out.RetryDelaysSeconds, ms/1_000)
+	}
+	return out
+}
+
+// destinationOf returns a destination as the leader shows it. signingSecret is "" unless the request has made it.
+func (req *request) destinationOf(s *fsm.Source, signingSecret string) *types.Destination {
+	out := &types.Destination{
+		Name: s.DestinationName(), CallbackURL: s.CallbackURL, EventTypes: s.EventTypes, Filter: filterOf(s),
+		HeaderNames: s.HeaderNames, TimeoutSeconds: s.TimeoutMs / 1_000,
+		Enabled: !s.Disabled, DisabledReason: s.DisabledReason, DisabledAt: types.TimeOf(s.DisabledAtMs),
+		MaxConcurrency: s.MaxConcurrency, MaxPerSecond: s.MaxPerSecond,
+		SigningSecret: signingSecret, SigningSecretCreatedAt: types.TimeOf(s.SigningSecretCreatedAtMs),
+		CreatedAt: types.TimeOf(s.CreatedAtMs), UpdatedAt: types.TimeOf(s.UpdatedAtMs), Delivery: req.deliveryOf(s), Room: req.roomOf(s),
+	}
+	for _, ms := range s.RetryDelaysMs {
+		out.RetryDelaysSeconds = append(out.RetryDelaysSeconds, ms/1_000)
+	}
+	if s.Previous.EndsAtMs != 0 {
+		out.PreviousSigningSecretEndsAt = types.TimeOf(req.Node().Directory().WallMs(s.Previous.EndsAtMs))
+	}
+	return out
+}
