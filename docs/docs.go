@@ -1,5 +1,6 @@
-// Package docs puts the user's manual into the binary. The command `syllecta manual` prints it, so a message can name a page
-// that opens without a network, in a container, and in the version that the operator runs.
+// Package docs embeds the user's manual in the binary, and the command `syllecta manual` prints it. So a message can refer
+// the operator to a page of the manual. The page opens without a network, even in a container, and matches the version that
+// the operator runs.
 package docs
 
 import "embed"

@@ -27,7 +27,7 @@ var metricSections = []struct{ heading, pattern, note string }{
 		"Each operation of a batch counts under its own route, and the batch itself under `route=\"/v1/batch\"`. Leave that route out when\n" +
 			"you add up requests."},
 	{"Record and lock metrics", "fsm_(record|locks)|lock_",
-		"The commands of the [lock listener](../tasks/lock-listener.md#watch-it) count in the request metrics, under `route=\"lock-listener\"`."},
+		"The commands of the [Redis-compatible endpoint](../tasks/lock-listener.md#watch-it) count in the request metrics, under `route=\"lock-listener\"`."},
 	{"Webhook metrics", "webhook_|deliver|fsm_events|kek_",
 		"Only the leader delivers events, so the gauges `syllecta_delivery_*` are 0 on followers. Every node reports the same\n" +
 			"`syllecta_fsm_events_*`, so do not add those up."},

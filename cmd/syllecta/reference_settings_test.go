@@ -12,10 +12,12 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
 )
 
-const settingsIntro = `# All settings
+const settingsIntro = `# Reference of node settings
+
+<a id="all-settings"></a>
 
 This page lists every configuration setting of a node. A flag overrides an environment variable, which overrides a key in the TOML file.
-[Settings and limits](../SETTINGS.md) says where that file is, how to write times and sizes, and
+[Running a node](../SETTINGS.md) says where that file is, how to write times and sizes, and
 [which defaults differ under systemd](../SETTINGS.md#the-systemd-service).
 
 These settings [must be equal on all nodes](../SETTINGS.md#equal-settings):

@@ -26,7 +26,7 @@ var (
 // installedDirs hold what tools have installed or built, with pages that are not ours.
 var installedDirs = []string{".git", ".vagrant", ".venv", "dist", "lib", "node_modules", "site", "target"}
 
-// TestLinks follows the links in all Markdown files, in the alerts, and in the errors of the lock listener.
+// TestLinks follows the links in all Markdown files, in the alerts, and in the errors of the Redis-compatible endpoint.
 func TestLinks(t *testing.T) {
 	t.Parallel()
 	root := os.DirFS("../..")
@@ -62,7 +62,8 @@ func TestContentsListAllPages(t *testing.T) {
 		if err == nil && entry.IsDir() && slices.Contains(installedDirs, entry.Name()) {
 			return fs.SkipDir
 		}
-		if path.Ext(name) == ".md" && name != "README.md" && !strings.Contains(string(contents), "]("+name+")") {
+		unlisted := name == "README.md" || name == "OPERATIONS.md" // the contents themselves, and the redirects for released alerts
+		if path.Ext(name) == ".md" && !unlisted && !strings.Contains(string(contents), "]("+name+")") {
 			t.Errorf("docs/README.md has no link to %s", name)
 		}
 		return err

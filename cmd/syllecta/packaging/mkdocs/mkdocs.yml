@@ -52,6 +52,9 @@ extra:
     reference/commands.md: 0.6
     examples/*: 0.7
 
+# This page only redirects the links of released alerts.
+not_in_nav: /OPERATIONS.md
+
 nav:
   - Overview: README.md
   - Tutorial: TUTORIAL.md
@@ -95,7 +98,6 @@ nav:
       - tasks/nodes.md
       - tasks/keys.md
       - ERASURE.md
-      - OPERATIONS.md
   - Emergencies:
       - Troubleshooting: emergencies/README.md
       - emergencies/node-down.md
