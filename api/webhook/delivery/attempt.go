@@ -23,18 +23,20 @@ type outcome struct {
 	sent     bool // a request was sent, and response is set
 	response response
 	report   fsm.ReportAttempt
-	pause    time.Duration // for the destination
-	// err is why there is nothing to report: the node lacks the key, cannot read the payload, or the attempt is obsolete.
+	pause    time.Duration // how long the whole destination pauses
+	// err is set if the attempt has no outcome to record in the Raft log. The possible causes are that the node lacks the
+	// tenant's data key, that it cannot read the payload from its store, or that the attempt is obsolete.
 	err error
 }
 
-// failing reports whether the attempt counts against the destination.
+// failing reports whether the attempt counts as a failure of the destination.
 func (out outcome) failing() bool { return out.err == nil && out.sent && out.response.failing() }
 
-// errObsolete says that the node has stepped down, or that the event or its destination has changed since the loop read it.
+// errObsolete says that the node has stepped down, or that the event or its destination has changed since the destination's
+// delivery loop read them.
 var errObsolete = errors.New("the attempt is obsolete")
 
-// attempt makes one attempt. If ctx ends, it returns early and there is nothing to report.
+// attempt makes one attempt to deliver an event. If ctx ends, it returns early, with an outcome that is not to be recorded.
 func (t *term) attempt(ctx context.Context, del delivery, held *slot) outcome {
 	payload, err := t.load(ctx, del, held)
 	nowMs := t.outbox.ClusterNowMs()
@@ -42,7 +44,8 @@ func (t *term) attempt(ctx context.Context, del delivery, held *slot) outcome {
 		Tenant: del.event.Tenant, Event: del.event.ID, Number: del.number(),
 		Attempt: fsm.Attempt{StartedAtMs: t.outbox.Directory().WallMs(nowMs), Replay: del.event.Replay},
 	}}
-	if out.err = err; err != nil {
+	if err != nil {
+		out.err = err
 		return out
 	}
 	if del.source.CallbackURL == "" {
@@ -58,7 +61,9 @@ func (t *term) attempt(ctx context.Context, del delivery, held *slot) outcome {
 		out.err = err
 		return out
 	}
-	sending, cancel := context.WithTimeout(ctx, cmp.Or(time.Duration(del.source.TimeoutMs)*time.Millisecond, t.worker.timeout))
+
+	timeout := cmp.Or(time.Duration(del.source.TimeoutMs)*time.Millisecond, t.worker.timeout)
+	sending, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	request, err := del.request(sending, opened, t.worker.wall(), t.worker.agent)
 	switch {
@@ -76,7 +81,8 @@ func (t *term) attempt(ctx context.Context, del delivery, held *slot) outcome {
 	return t.complete(out, opened, describe(out.response.err))
 }
 
-// load returns an event's payload when the slot has the memory to decode it. It keeps no payload while it waits for that.
+// load reads and decrypts an event's payload. It first reserves, through the attempt's slot, enough memory to decode the
+// payload. While load waits for that memory, it keeps no payload in memory.
 func (t *term) load(ctx context.Context, del delivery, held *slot) (loadedPayload, error) {
 	for bytes := del.event.PayloadBytes(); ctx.Err() == nil; {
 		if wait := held.reserve(bytes); wait != nil {
@@ -95,6 +101,8 @@ func (t *term) load(ctx context.Context, del delivery, held *slot) (loadedPayloa
 		case e.Form != fsm.PayloadWhole:
 			return loadedPayload{}, nil
 		}
+
+		// The decoded size is known only after decryption. If that much memory is not available, drop the payload and wait.
 		payload := t.worker.decrypt(del, e.Payload)
 		decoded := webhook.DecodedSize(payload.plain)
 		if decoded <= bytes || held.reserve(decoded) == nil {
@@ -112,14 +120,16 @@ func (out outcome) failed(why string) outcome {
 	return out
 }
 
-// complete fills in the report of an attempt. failure is why there was no response.
+// complete fills in out.report, the command that records the attempt. The parameter `failure` says why there was no
+// response, and is ignored if there was a response.
 func (t *term) complete(out outcome, opened decryptedEvent, failure string) outcome {
 	next := decide(out.source, out.event.ScheduleAttempts, out.response)
 	if next.result != fsm.DeliverySucceeded && t.hasChanged(out.source) {
-		next = decision{result: fsm.DeliveryRetry} // at once, because another server may respond now
+		next = decision{result: fsm.DeliveryRetry} // retry at once, because the changed destination may work
 	}
 	report := &out.report
-	report.Result, out.pause = next.result, next.pause
+	report.Result = next.result
+	out.pause = next.pause
 	report.Attempt.LatencyMs = out.response.latency.Milliseconds()
 	report.Attempt.StatusCode = uint16(out.response.status)
 	if out.response.status == 0 {
@@ -143,8 +153,11 @@ func (t *term) hasChanged(s *fsm.Source) bool {
 	return now == nil || !sameServer(now, s)
 }
 
-// send sends the request. Only the response's status decides. A short body is read so that the connection can be used
-// again. The values of secret are masked in the answer.
+// send sends the request. Only the response's status decides whether the attempt has succeeded. If the response's body is
+// short, send reads it to the end, so that the connection can be reused.
+//
+// The part of the body that tenants may read is called the answer. In the answer, send masks the values of the headers in
+// the parameter `secret`.
 func (w *Worker) send(r *http.Request, secret Headers) response {
 	var peer net.Addr
 	r = r.WithContext(httptrace.WithClientTrace(r.Context(), &httptrace.ClientTrace{
@@ -158,7 +171,13 @@ func (w *Worker) send(r *http.Request, secret Headers) response {
 		return response{err: err, connected: peer != nil, latency: latency}
 	}
 	defer resp.Body.Close()
-	out := response{status: resp.StatusCode, connected: true, latency: latency, retryAfter: retryAfter(resp.StatusCode, resp.Header, w.wall())}
+
+	out := response{
+		status:     resp.StatusCode,
+		connected:  true,
+		latency:    latency,
+		retryAfter: retryAfter(resp.StatusCode, resp.Header, w.wall()),
+	}
 	if resp.StatusCode == http.StatusSwitchingProtocols { // no body follows, and reading might never end
 		return out
 	}
@@ -170,28 +189,35 @@ func (w *Worker) send(r *http.Request, secret Headers) response {
 	return out
 }
 
-// keepsAnswersOf reports whether tenants may read what a server responds. Through a range that the operator has opened for
-// deliveries, they could otherwise read inner services.
+// keepsAnswersOf reports whether tenants may read the responses of the server at peer. It excludes the address ranges that
+// the operator has opened for deliveries, because tenants could otherwise read from internal services.
 func (w *Worker) keepsAnswersOf(peer net.Addr) bool {
 	tcp, ok := peer.(*net.TCPAddr)
 	if !ok {
 		return false
 	}
 	a := tcp.AddrPort().Addr().Unmap()
-	return isPublic(a) && !w.cfg.Guard.isAllowed(a) || w.cfg.KeepLoopbackAnswers && a.IsLoopback()
+	if isPublic(a) && !w.cfg.Guard.isAllowed(a) {
+		return true
+	}
+	return w.cfg.KeepLoopbackAnswers && a.IsLoopback()
 }
 
-// redirectLine says where a redirect leads. It omits the user, query and fragment, in which a page for signing in has its tokens.
+// redirectLine returns a line with the target of a redirect, or "" for any other response. It omits the URL's user, query
+// and fragment, because sign-in pages put their tokens there.
 func redirectLine(resp *http.Response) string {
 	to, err := url.Parse(resp.Header.Get("Location"))
 	if err != nil || resp.StatusCode/100 != 3 || to.Host+to.Path == "" {
 		return ""
 	}
-	to.User, to.RawQuery, to.Fragment = nil, "", ""
+	to.User = nil
+	to.RawQuery = ""
+	to.Fragment = ""
 	return "Location: " + redact.Text(to.String()) + "\n"
 }
 
-// readAnswer returns head and the beginning of a body. It redacts before it cuts, because no rule recognises half a value.
+// readAnswer returns the string `head`, followed by the beginning of a response's body. It redacts the text before
+// truncating it, because the redaction rules would not recognise a truncated value.
 func readAnswer(head string, body io.Reader, secret Headers) string {
 	read, err := io.ReadAll(io.LimitReader(body, maxRedactedBytes))
 	if err != nil {

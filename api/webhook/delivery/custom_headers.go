@@ -17,17 +17,20 @@ import (
 	"github.com/syllecta/syllecta/internal/input"
 )
 
-// maxCustomHeaderBytes limits the names and values of a destination's headers together. Common servers refuse more.
+// maxCustomHeaderBytes limits the total size of the names and values of a destination's headers. Common servers refuse more.
 const maxCustomHeaderBytes = 8 << 10
 
-// Headers are those that a tenant has set for a destination, by canonical name. Their values are secrets.
+// Headers are the custom headers that a tenant has set for a destination, by canonical name. Their values are secrets.
 type Headers map[string]string
 
-// NewHeaders checks the headers that a tenant has given. The error contains no value, and no name that may be a misplaced value.
+// NewHeaders checks the headers that a tenant has given. The error never contains a header's value, because values are
+// secrets. It does not quote an invalid name either, because that may be a secret that was entered in the wrong field.
 func NewHeaders(given map[string]string) (Headers, error) {
-	h, size := make(Headers, len(given)), 0
+	h := make(Headers, len(given))
+	size := 0
 	for _, typed := range slices.Sorted(maps.Keys(given)) {
-		name, value := http.CanonicalHeaderKey(input.Trim(typed)), input.Trim(given[typed])
+		name := http.CanonicalHeaderKey(input.Trim(typed))
+		value := input.Trim(given[typed])
 		switch {
 		case !httpguts.ValidHeaderFieldName(name) || len(name) > fsm.MaxHeaderNameBytes:
 			return nil, fmt.Errorf("a name must be such as X-Api-Key: 1 to %d bytes, without spaces or a colon", fsm.MaxHeaderNameBytes)
@@ -49,7 +52,8 @@ func NewHeaders(given map[string]string) (Headers, error) {
 	return h, nil
 }
 
-// isReserved reports whether a header describes the event, the body or the connection.
+// isReserved reports whether tenants are forbidden to set a header, because it describes the event, the body or the
+// connection.
 func isReserved(name string) bool {
 	switch name {
 	case "Authorization", "Cookie":
@@ -62,9 +66,10 @@ func isReserved(name string) bool {
 
 func headersPurpose(s *fsm.Source) string { return "source/" + s.PublicID + "/headers" }
 
-// Seal replaces the headers of a destination.
+// Seal encrypts the headers and stores them in the destination s, replacing its previous headers.
 func (h Headers) Seal(k *envelope.DataKey, s *fsm.Source) {
-	s.Headers, s.HeaderNames = nil, slices.Sorted(maps.Keys(h))
+	s.Headers = nil
+	s.HeaderNames = slices.Sorted(maps.Keys(h))
 	var plain []byte
 	for _, name := range s.HeaderNames {
 		plain = fmt.Appendf(plain, "%s:%s\n", name, h[name])
@@ -74,7 +79,7 @@ func (h Headers) Seal(k *envelope.DataKey, s *fsm.Source) {
 	}
 }
 
-// OpenHeaders decrypts the headers of a destination. It uses the key only if there are any.
+// OpenHeaders decrypts the headers of a destination. If the destination has no headers, the key k is not used.
 func OpenHeaders(k *envelope.DataKey, s *fsm.Source) (Headers, error) {
 	if len(s.Headers) == 0 {
 		return nil, nil
@@ -91,7 +96,8 @@ func OpenHeaders(k *envelope.DataKey, s *fsm.Source) (Headers, error) {
 	return h, nil
 }
 
-// addTo adds the headers to those of an attempt. A provider's header of the same name gets originalPrefix.
+// addTo adds the custom headers to the headers of a delivery attempt. If a header that is forwarded from the provider has
+// the same name, the provider's header is kept under that name with originalPrefix in front.
 func (h Headers) addTo(all http.Header) {
 	for name, value := range h {
 		if provider, taken := all[name]; taken {
@@ -101,8 +107,9 @@ func (h Headers) addTo(all http.Header) {
 	}
 }
 
-// KeepsHeaders reports whether headers that were given for one URL may go to another: host and port stay, and so does TLS.
-// Otherwise anybody who may change the URL could read them.
+// KeepsHeaders reports whether a destination keeps its custom headers when its URL changes. The host and the port must stay
+// the same, and https must not become http; an upgrade from http to https may move from port 80 to 443. Otherwise anybody
+// who may change the URL could send the headers to their own server.
 func KeepsHeaders(oldURL, newURL string) bool {
 	from, fromErr := url.Parse(oldURL)
 	to, toErr := url.Parse(newURL)
@@ -112,8 +119,10 @@ func KeepsHeaders(oldURL, newURL string) bool {
 	port := func(u *url.URL) string {
 		return cmp.Or(u.Port(), map[string]string{"http": "80", "https": "443"}[u.Scheme])
 	}
+	samePort := port(from) == port(to)
 	if from.Scheme == "http" && to.Scheme == "https" {
-		return port(from) == port(to) || port(from) == "80" && port(to) == "443"
+		defaultPorts := port(from) == "80" && port(to) == "443"
+		return samePort || defaultPorts
 	}
-	return from.Scheme == to.Scheme && port(from) == port(to)
+	return from.Scheme == to.Scheme && samePort
 }

@@ -17,40 +17,61 @@ import (
 const (
 	// DefaultConcurrency is how many attempts of a source run at once, unless the source says otherwise.
 	DefaultConcurrency = deliverydefaults.Concurrency
-	// maxUnreported limits the attempts of a destination that are in flight or not reported yet. They are repeated if the node fails.
+	// maxUnreported limits how many attempts of one destination may be running or waiting for their report to be committed.
+	// A report is the command that records an attempt's outcome in the Raft log. If the node fails, all these attempts are
+	// repeated.
 	maxUnreported = 256
-	// askAgain is how long a destination waits after the pool had no slot for it, or its queue could not be read.
+	// askAgain is how long a destination waits before it tries again, if the pool had no slot for its attempt or its queue
+	// could not be read.
 	askAgain = 250 * time.Millisecond
-	// maxWait limits a wait for the cluster clock, which may jump ahead of this node's timers.
+	// maxWait limits each wait for a time on the cluster clock, because that clock may jump ahead of this node's timers.
 	maxWait = time.Minute
 )
 
-// destination delivers the events of one queue. Its loop has a goroutine only while it has something to decide.
+// destination delivers the events of one queue. The method `loop` makes all decisions, and runs in a goroutine only while it
+// has work. Other goroutines pass work to the loop by calling the method `post`.
+//
+// At most one goroutine runs the loop at a time, and inFlight <= open <= maxUnreported always holds. A goroutine that holds
+// term.mu may lock mu, but not the other way round.
 type destination struct {
+	// These fields are constant, or safe for concurrent use.
 	term  *term
 	id    fsm.SourceID
-	timer *time.Timer
-	grown atomic.Bool // its queue has, since the loop looked
+	timer *time.Timer // wakes the loop
+	grown atomic.Bool // the queue has grown since the loop last checked
 
-	mu             sync.Mutex
-	inbox          []func() // for the loop to call
-	woken, looping bool
-	shown          shownState
+	// mu guards the fields of this group.
+	mu      sync.Mutex
+	inbox   []func()   // functions that the loop must call, in this order
+	woken   bool       // the loop must make another pass
+	looping bool       // a goroutine is running the loop
+	shown   shownState // the loop's state as last published
 
-	// Only the loop uses what follows.
-	source    *fsm.Source
-	queue     queue
-	breaker   breaker
-	otherType string        // of the latest second probe; the next one prefers another type
-	detour    []*fsm.Event  // pass the oldest events after a probe has, the last first
-	limiter   *rate.Limiter // nil without a limit
-	inFlight  int
-	open      int // the attempts that are in flight or not reported yet
-	gone      int // the responses 410 whose reports have not disabled the destination yet
+	// The loop owns the remaining fields, and uses them without a lock.
+	source  *fsm.Source
+	queue   queue
+	breaker breaker
+	// After the breaker has paused the destination, a round of up to two attempts tests whether the destination works again.
+	// These attempts are called probes (see the type round). otherType is the type of the event that was last sent as the
+	// second probe of a round. The second probe of the next round prefers an event of another type.
+	otherType string
+	// detour holds events that are sent ahead of the oldest events after a probe has succeeded. They are sent in reverse
+	// order, beginning with the last element.
+	detour   []*fsm.Event
+	limiter  *rate.Limiter // nil if the destination has no rate limit
+	inFlight int           // the number of running attempts
+	open     int           // the number of attempts that are running or whose report is not committed yet
+	// gone counts the attempts that got the response 410 Gone and whose report is not committed yet. Such a report disables
+	// the destination.
+	gone int
 }
 
 func newDestination(t *term, id fsm.SourceID) *destination {
-	d := &destination{term: t, id: id, queue: queue{taken: make(map[uint64]takenEvent), keys: make(map[uint64]fsm.DuePosition)}}
+	d := &destination{
+		term:  t,
+		id:    id,
+		queue: queue{taken: make(map[uint64]takenEvent), keys: make(map[uint64]fsm.DuePosition)},
+	}
 	d.timer = time.AfterFunc(maxWait, func() { d.post(nil) })
 	return d
 }
@@ -63,7 +84,10 @@ func sameServer(a, b *fsm.Source) bool {
 }
 
 // startsAfresh reports whether a change of a destination ends its pause and closes its breaker.
-func startsAfresh(old, s *fsm.Source) bool { return !sameServer(old, s) || old.Disabled && !s.Disabled }
+func startsAfresh(old, s *fsm.Source) bool { return !sameServer(old, s) || wasEnabled(old, s) }
+
+// wasEnabled reports whether a change has enabled a disabled destination.
+func wasEnabled(old, s *fsm.Source) bool { return old.Disabled && !s.Disabled }
 
 // post wakes the loop, which first calls f unless that is nil.
 func (d *destination) post(f func()) {
@@ -72,29 +96,27 @@ func (d *destination) post(f func()) {
 	if f != nil {
 		d.inbox = append(d.inbox, f)
 	}
-	if d.woken = true; !d.looping && d.term.ctx.Err() == nil {
+	d.woken = true
+	if !d.looping && d.term.ctx.Err() == nil {
 		d.looping = true
 		d.term.running.Go(d.loop)
 	}
 }
 
-// stop is called when the term is over. It takes the lock, so that no post is about to start the loop afterwards.
+// stop stops the timer after the leader's term has ended. It locks mu in order to wait for any concurrent call of post. So
+// no loop starts after stop has returned.
 func (d *destination) stop() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.timer.Stop()
 }
 
+// loop makes passes in which it calls the posted functions and starts the attempts that are due. It returns when nothing has
+// woken it since its last pass.
 func (d *destination) loop() {
 	growStack()
 	for {
-		d.mu.Lock()
-		inbox, woken := d.inbox, d.woken && d.term.ctx.Err() == nil
-		d.inbox, d.woken, d.looping = nil, false, woken
-		if !woken && d.term.ctx.Err() != nil {
-			d.timer.Stop()
-		}
-		d.mu.Unlock()
+		inbox, woken := d.takeInbox()
 		if !woken {
 			return
 		}
@@ -110,14 +132,38 @@ func (d *destination) loop() {
 	}
 }
 
-// changed notices that a destination was enabled, even if the loop never saw it disabled. old may be nil.
+// takeInbox empties the inbox and returns its functions. If woken is false, the loop must return. The next call of post then
+// starts a new loop, unless the term has ended.
+func (d *destination) takeInbox() (inbox []func(), woken bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	inbox = d.inbox
+	woken = d.woken && d.term.ctx.Err() == nil
+
+	d.inbox = nil
+	d.woken = false
+	d.looping = woken
+	if !woken && d.term.ctx.Err() != nil {
+		d.timer.Stop()
+	}
+	return inbox, woken
+}
+
+// changed resets the breaker if the destination was disabled in the version `old` and is enabled in the version s. `old` may
+// be nil.
+//
+// The method `follow` also resets the breaker in that case, but it compares only the versions that the loop has seen. It
+// would miss the change if the destination was disabled and enabled again between two passes of the loop.
 func (d *destination) changed(old, s *fsm.Source) {
-	if old != nil && old.Disabled && !s.Disabled && d.source != nil && d.source.Revision < s.Revision {
+	if old == nil || !wasEnabled(old, s) {
+		return
+	}
+	if d.source != nil && d.source.Revision < s.Revision {
 		d.breaker = breaker{}
 	}
 }
 
-// follow takes the current version of the destination.
+// follow adopts s as the current version of the destination, and adjusts the breaker and the rate limit to it.
 func (d *destination) follow(s *fsm.Source) {
 	if d.source != nil && startsAfresh(d.source, s) {
 		d.breaker = breaker{}
@@ -130,7 +176,8 @@ func (d *destination) follow(s *fsm.Source) {
 	d.source = s
 }
 
-// startDue starts all attempts that may start. It returns when to look again; 0 if only a change or an attempt can allow more.
+// startDue starts all attempts that may start now, and returns how long to wait before the next call. It returns 0 if no
+// timer is needed, because further attempts can start only after a change or after a running attempt has ended.
 func (d *destination) startDue() time.Duration {
 	directory := d.term.outbox.Directory()
 	if s := directory.SourceByID(d.id); s != nil {
@@ -140,18 +187,22 @@ func (d *destination) startDue() time.Duration {
 		d.queue.readAtMs = 0
 	}
 	for directory.Delivers(d.id) && d.gone == 0 && d.inFlight < concurrency(d.source) && d.open < maxUnreported {
-		nowMs, now := d.term.outbox.ClusterNowMs(), time.Now()
+		nowMs := d.term.outbox.ClusterNowMs()
+		now := time.Now()
 		if d.breaker.pausedUntilMs > nowMs {
 			return d.waitOutPause(nowMs)
 		}
 		if d.limiter != nil && d.limiter.TokensAt(now) < 1 {
-			return time.Millisecond + time.Duration((1-d.limiter.TokensAt(now))/float64(d.limiter.Limit())*float64(time.Second))
+			secondsToToken := (1 - d.limiter.TokensAt(now)) / float64(d.limiter.Limit())
+			return time.Millisecond + time.Duration(secondsToToken*float64(time.Second))
 		}
 		c, wait := d.next(nowMs, now)
 		if c.event == nil {
 			return wait
 		}
-		if d.term.outbox.Directory() != directory { // the event may be newer than a change of its destination
+		// If the directory has changed meanwhile, start over. The event may have arrived after a change of its destination,
+		// and must not be sent with the old settings.
+		if d.term.outbox.Directory() != directory {
 			d.post(nil)
 			return 0
 		}
@@ -164,8 +215,10 @@ func (d *destination) startDue() time.Duration {
 	return 0
 }
 
-// waitOutPause returns when to look again during a requested pause. No attempt can cause the warning of an outage then, so
-// waitOutPause asks for it.
+// waitOutPause returns how long to wait during a pause that was caused by a Retry-After header or a missing data key.
+//
+// The tenant is normally warned of an outage when a failed attempt is reported. But no attempt runs during such a pause, so
+// waitOutPause itself proposes the warning when it is due.
 func (d *destination) waitOutPause(nowMs int64) time.Duration {
 	b := &d.breaker
 	d.queue.putBackWaiting()
@@ -176,6 +229,8 @@ func (d *destination) waitOutPause(nowMs int64) time.Duration {
 	return until(min(b.pausedUntilMs, cmp.Or(b.warnAtMs, never)), nowMs)
 }
 
+// until returns the time to wait from nowMs to atMs, which is at least 1 ms and at most maxWait. It returns 0 if atMs is the
+// constant `never`.
 func until(atMs, nowMs int64) time.Duration {
 	if atMs == never {
 		return 0
@@ -183,13 +238,13 @@ func until(atMs, nowMs int64) time.Duration {
 	return time.Duration(min(max(atMs-nowMs, 1), maxWait.Milliseconds())) * time.Millisecond
 }
 
-// dateMs converts a time of the cluster clock to a date, as attempts have it.
+// dateMs converts a time on the cluster clock to wall-clock time, because the times in an attempt are wall-clock times.
 func (d *destination) dateMs(ms int64) int64 { return d.term.outbox.Directory().WallMs(ms) }
 
 // choice is the event for the next attempt.
 type choice struct {
 	event   *fsm.Event
-	inOrder bool   // the event is the first that the queue has ready
+	inOrder bool   // the event is queue.ready[0]
 	round   *round // nil unless the attempt is a probe
 }
 
@@ -208,12 +263,16 @@ func (d *destination) next(nowMs int64, now time.Time) (choice, time.Duration) {
 	return d.nextInOrder(nowMs, readAhead)
 }
 
-// nextInOrder returns the oldest event that may start. It reads at most that many ahead.
+// nextInOrder returns the oldest event that may start, or else how long to wait. If no event is ready, it first refills
+// queue.ready. The parameter `ahead` limits how many events it reads for that.
 func (d *destination) nextInOrder(nowMs int64, ahead int) (choice, time.Duration) {
 	q := &d.queue
-	if len(q.ready) == 0 && q.mayHaveMore(nowMs) && !d.read(func(log fsm.DueLog) { q.read(log, nowMs, ahead) }) {
-		q.readAtMs = 0
-		return choice{}, askAgain
+	if len(q.ready) == 0 && q.mayHaveMore(nowMs) {
+		ok := d.read(func(log fsm.DueLog) { q.read(log, nowMs, ahead) })
+		if !ok {
+			q.readAtMs = 0
+			return choice{}, askAgain
+		}
 	}
 	if len(q.ready) == 0 {
 		return choice{}, until(q.readAtMs, nowMs)
@@ -221,19 +280,20 @@ func (d *destination) nextInOrder(nowMs int64, ahead int) (choice, time.Duration
 	return choice{event: q.ready[0], inOrder: true}, 0
 }
 
-// read reads the destination's queue. A node whose store has failed logs that itself, and halts.
+// read calls f with a view of the destination's queue, and reports whether the read worked. It drops the error, because a
+// node whose store has failed logs that itself, and halts.
 func (d *destination) read(f func(fsm.DueLog)) (ok bool) {
 	return d.term.outbox.ReadDue(d.id, f) == nil
 }
 
-// attemptStart is what the loop knew when it started an attempt.
+// attemptStart records the loop's state at the start of an attempt.
 type attemptStart struct {
 	choice
 	breaker breaker
-	oldest  bool // the event has been the oldest since the last pause
+	oldest  bool // the event was the first probe of the latest round, and is still first in the queue
 }
 
-// start starts the attempt for the event that next has returned.
+// start starts an attempt for the event that the method `next` has chosen.
 func (d *destination) start(c choice, tenant *fsm.Tenant, held *slot, nowMs int64, now time.Time) {
 	if c.round != nil {
 		d.startProbe(c, nowMs, now)
@@ -260,11 +320,13 @@ func (d *destination) start(c choice, tenant *fsm.Tenant, held *slot, nowMs int6
 	})
 }
 
-// finish handles the outcome of an attempt. The next attempt need not wait for the commit of its report.
+// finish handles the outcome of an attempt, and reports it to the cluster. The destination's next attempt may start before
+// that report is committed.
 func (d *destination) finish(a attemptStart, out outcome, held *slot) {
 	d.inFlight--
 	if d.excuses(a, out) {
-		out.report.Result, out.report.Excused = fsm.DeliveryRetry, true
+		out.report.Result = fsm.DeliveryRetry
+		out.report.Excused = true
 	}
 	if !errors.Is(out.err, errObsolete) && sameServer(out.source, d.source) {
 		d.learn(a, out)
@@ -272,7 +334,10 @@ func (d *destination) finish(a attemptStart, out outcome, held *slot) {
 	if out.err == nil {
 		d.term.worker.metrics.count(out)
 	}
-	// Below its feature level an excused attempt is left out of the log, so that it uses no retry there, either.
+
+	// An excused attempt is one whose failure is blamed on the destination, so that the event uses up no retry. If the
+	// cluster's feature level is too low to record such an attempt, the attempt is not reported at all, which also uses up
+	// no retry.
 	if out.err != nil || !d.term.outbox.Directory().HasLevel(out.report.RequiredLevel()) {
 		held.close()
 		d.settle(a, out)
@@ -284,14 +349,15 @@ func (d *destination) finish(a attemptStart, out outcome, held *slot) {
 	if out.report.Result == fsm.DeliveryDisable {
 		d.gone++
 	}
-	d.publish() // before the report can be seen
+	d.publish() // publish first, so that a reader who sees the report also sees the new state
 	d.term.report(pendingReport{out.report, func() {
 		held.close()
 		d.post(func() { d.settle(a, out) })
 	}})
 }
 
-// settle gives an event back to the queue, when the report of its attempt is committed or there is none.
+// settle ends an attempt and gives its event back to the queue. It is called when the attempt's report is committed, or at
+// once if there is no report.
 func (d *destination) settle(a attemptStart, out outcome) {
 	d.open--
 	if r := a.round; r != nil {
@@ -309,26 +375,34 @@ func (d *destination) settle(a attemptStart, out outcome) {
 	if out.report.Result == fsm.DeliveryDisable {
 		d.gone--
 	}
-	if b := &d.breaker; out.err == nil && b.failingSinceMs != 0 && b.warnAtMs == 0 {
+
+	b := &d.breaker
+	if out.err == nil && b.failingSinceMs != 0 && b.warnAtMs == 0 {
 		b.warnAtMs = d.term.outbox.ClusterNowMs() + fsm.OutageMs
 	}
 }
 
-// learn updates the breaker, and logs what an operator should know.
+// learn updates the breaker with the outcome of an attempt. It logs a payload that cannot be decrypted, and a change of the breaker's
+// state.
 func (d *destination) learn(a attemptStart, out outcome) {
-	w, was := d.term.worker, d.breaker.tripped()
+	w := d.term.worker
+	wasTripped := d.breaker.tripped()
 	d.breaker.note(a, out, d.term.outbox.ClusterNowMs(), w.cooldown)
 	if out.failing() && !a.inOrder {
 		d.detour = nil
 	}
+
 	about := func(more ...any) []any {
-		return append([]any{"source", out.source.OriginID(), "destination", out.source.DestinationName(), "tenant", out.tenant.PublicID}, more...)
+		s := out.source
+		return append([]any{"source", s.OriginID(), "destination", s.DestinationName(), "tenant", out.tenant.PublicID}, more...)
 	}
 	if out.err != nil {
-		d.term.lockedLog.Do(func() { w.cfg.Logger.Warn("events wait: cannot decrypt their payloads", about("error", out.err)...) })
+		d.term.lockedLog.Do(func() {
+			w.cfg.Logger.Warn("events wait: cannot decrypt their payloads", about("error", out.err)...)
+		})
 	}
-	if is := d.breaker.tripped(); was != is {
+	if tripped := d.breaker.tripped(); tripped != wasTripped {
 		names := map[bool]string{false: "closed", true: "open"}
-		w.cfg.Logger.Info("circuit breaker changed state", about("from", names[was], "to", names[is])...)
+		w.cfg.Logger.Info("circuit breaker changed state", about("from", names[wasTripped], "to", names[tripped])...)
 	}
 }

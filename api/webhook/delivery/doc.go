@@ -3,29 +3,40 @@
 //
 // # At least once
 //
-// An event is delivered again if the result of an attempt was not committed: the leader was lost, or the response was. All
-// attempts of an event have the same webhook-id and Idempotency-Key, by which the receiver recognises them.
+// An event is delivered again if the leader fails before the result of an attempt is committed, or if the response is lost. All
+// attempts of an event have the same webhook-id and Idempotency-Key, by which the destination recognises them.
 //
 // # Parts
 //
-//	Guard        decides where callbacks may go, by the address that is dialled
-//	term         wakes the destinations after a change, and commits their reports, while the node leads
-//	destination  the loop that decides which attempts of one destination start
-//	queue        its cursor over the due events, which keeps the order of first attempts for each key
-//	breaker      its failures and its pauses
-//	round        the two probes that follow a pause
-//	pool         the slots and the payload memory of all destinations
-//	delivery     an event with its source and tenant, from which a request is made
-//	outcome      the result of one attempt, and its report to the log
+//   - Guard decides where deliveries may go, by checking the address that is dialled.
+//   - A term runs while the node leads. It wakes the destinations after a change, and commits the outcomes of their attempts.
+//   - A destination has a loop that decides which of its attempts start.
+//   - A queue is a destination's cursor over its due events. It keeps first attempts in order; see "Order" below.
+//   - A breaker is a destination's circuit breaker, which tracks the destination's failures and pauses.
+//   - A round consists of the two probes (trial attempts) that follow a pause.
+//   - The pool holds the slots (permits for concurrent attempts) and the payload memory of all destinations.
+//   - A delivery is an event together with its source and tenant. The HTTP request is made from it.
+//   - An outcome is the result of one attempt, together with the command that writes this result to the Raft log.
 //
 // # Isolation
 //
-// A loop reads only its own queue, from a view that does not keep the node from applying entries. It has a goroutine only
-// while it decides, so a destination that is idle or waits costs a timer at most. Each destination has a slot of its own in the
-// pool, and competes only for further slots and for the memory of large payloads. A slot is free again before its report is committed.
+// A destination's loop reads only its own queue, and the node can go on applying entries during that read. The loop has a
+// goroutine only while it decides which attempts to start, so a destination that is idle or waiting costs at most a timer. Each
+// destination has a slot of its own in the pool, and competes only for further slots and for the memory of large payloads. An
+// attempt frees its slot without waiting for its outcome to be committed.
+//
+// # Order
+//
+// Events with the same order key get their first attempts one at a time. The event whose attempt is next or running is said to
+// have the key's turn.
+//
+// During an outage of the destination, that event keeps the turn although its attempts fail. The later events with the same key
+// have to wait (head-of-line blocking). A failed attempt during such an outage is called excused: it uses up no retry, and the
+// event keeps its position in the queue.
 //
 // # Pauses
 //
-// A destination either sends its due events in order, or pauses and sends only probes. docs/WEBHOOKS.md has the model in the words
-// of its users, and simulation_test.go checks its two promises.
+// A destination either sends its due events in order, or pauses and sends only probes. A probe is an attempt after a pause, which shows
+// whether the destination works again. docs/WEBHOOKS.md explains this model to users. simulation_test.go checks the model's two
+// promises: an event that always fails (a poison message) delays later events only briefly, and an outage does not reorder events.
 package delivery

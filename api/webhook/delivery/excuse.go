@@ -8,36 +8,47 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// crashPatience limits the turn of an event that may crash the handler. No other event could then show that the destination works.
+// Events with the same order key are delivered one at a time. The event that is next has the key's "turn", and the later
+// events wait for it. crashPatience limits how long an event keeps the turn if it may be crashing the destination's handler.
+// The limit is needed because, while the handler keeps crashing, no other event can succeed and show that this event is at
+// fault.
 const crashPatience = 5 * time.Minute
 
-// excuses reports whether an attempt leaves its event's place in the queue and in the schedule as they were.
+// excuses reports whether a failed attempt is excused, which means that the failure counts against the destination and not
+// against the event. The event then keeps its position in the queue, and uses up no retry of its schedule.
 func (d *destination) excuses(a attemptStart, out outcome) bool {
-	e, directory := out.event, d.term.outbox.Directory()
+	e := out.event
+	directory := d.term.outbox.Directory()
 	ordered := orderKey(e) != 0
 	cannotKeepTurn := ordered && !directory.HasLevel(fsm.Level7)
 	if !out.failing() || cannotKeepTurn {
 		return false
 	}
+
 	atMs := out.report.Attempt.StartedAtMs
-	if out.response.refused() && a.breaker.limited(atMs) {
+	isProbe := a.round != nil
+	switch {
+	case out.response.refused() && a.breaker.limited(atMs): // the destination's rate limit refused the request
 		return true
-	}
-	if ordered && out.response.connected && a.breaker.blames(e) {
+	case ordered && out.response.connected && a.breaker.blames(e):
 		return false
-	}
-	if a.round != nil && !a.oldest {
+	case isProbe && !a.oldest: // during pauses, only the oldest event can use up a retry
 		return true
+	case !ordered:
+		// Only a probe (an attempt after a pause) can be excused here. It is not excused if it is the event's first attempt,
+		// or if the pause had the maximum length. So the oldest event still uses up its retries in a long outage, and
+		// becomes a dead letter.
+		return isProbe && e.ScheduleAttempts > 0 && a.breaker.pause < d.term.worker.cooldown
 	}
-	if !ordered {
-		// The oldest event uses its first attempt, and one retry after each longest pause. So an outage still ends in dead letters.
-		return a.round != nil && e.ScheduleAttempts > 0 && a.breaker.pause < d.term.worker.cooldown
-	}
+
+	// An event with an order key keeps its turn for a limited time. That time starts when the event became due or when the
+	// outage began, whichever is later.
 	sinceMs := max(directory.WallMs(e.NextAtMs), cmp.Or(a.breaker.failingSinceMs, atMs))
 	return max(atMs-sinceMs, 0) < patience(out).Milliseconds()
 }
 
-// blames reports whether the destination has worked since an event failed, so that another failure is the event's own.
+// blames reports whether the destination has worked at some time after a failed attempt of the event e. If so, another
+// failure of e is the fault of the event, and not of the destination.
 func (b *breaker) blames(e *fsm.Event) bool {
 	if len(e.Kept) == 0 {
 		return false
@@ -47,12 +58,14 @@ func (b *breaker) blames(e *fsm.Event) bool {
 		return false // that failure was part of an outage, which has ended
 	}
 	upAfterLast := b.upAtMs >= last.StartedAtMs+last.LatencyMs
-	// The queue has only the last attempt. A success during that attempt came after the failure before it.
+	// An event that was read from the queue carries only its last attempt. But if e.Attempts shows earlier attempts, these
+	// have failed too. Any success after the start of the last attempt then also came after a failure of this event.
 	upAfterEarlier := e.Attempts > 1 && b.upAtMs > last.StartedAtMs
 	return upAfterLast || upAfterEarlier
 }
 
-// patience returns for how long an ordered event keeps its turn in an outage with such failures.
+// patience returns how long an event with an order key keeps its turn during an outage. That depends on the kind of failure,
+// which the parameter out describes.
 func patience(out outcome) time.Duration {
 	switch status := out.response.status; {
 	case out.response.refused():

@@ -11,7 +11,7 @@ import (
 	"syscall"
 )
 
-// Why an attempt got no response. Tenants see one of these texts, never the error itself, which may contain
+// These texts say why an attempt got no response. Tenants see one of them, never the error itself, which may contain
 // addresses of the operator's network and parts of the response.
 const (
 	failedTimeout     = "no response in time"
@@ -51,7 +51,8 @@ func describe(err error) string {
 		return failedCertificate
 	case errors.As(err, &dns) && dns.IsNotFound:
 		return failedName
-	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded), errors.As(err, &timeout) && timeout.Timeout():
+	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded),
+		errors.As(err, &timeout) && timeout.Timeout():
 		return failedTimeout
 	case errors.As(err, &dns):
 		return failedResolver

@@ -20,16 +20,16 @@ const (
 // DefaultPort is the port for callbacks unless the operator names others.
 const DefaultPort = 443
 
-// dialTimeout limits connecting, for all addresses of a name together.
+// dialTimeout limits the total time for connecting, however many addresses a host name resolves to.
 const dialTimeout = 10 * time.Second
 
-// ErrNotAllowed means that a callback must not go to an address. It does not name the address, because tenants must not
-// learn what a name resolves to inside the operator's network.
+// ErrNotAllowed means that a callback must not go to an address. The error's text leaves out the address, because tenants
+// must not learn what a host name resolves to inside the operator's network.
 var ErrNotAllowed = errors.New("the address is not allowed")
 
-// Guard decides where callbacks may go: by https to public addresses, and to the ranges that the operator allows. It
-// checks the address that is about to be dialled, so it does not matter what a name resolves to, or how often that
-// changes.
+// Guard decides where callbacks, the requests that deliver events, may go. They may go to public addresses by https, and to
+// the address ranges that the operator allows. The guard checks the IP address that is about to be dialled, so it does not
+// matter what a host name resolves to, or how often that changes.
 type Guard struct {
 	allowed []netip.Prefix
 	ports   []uint16
@@ -37,9 +37,9 @@ type Guard struct {
 	resolver *net.Resolver // nil is the system's; tests set it
 }
 
-// NewGuard returns a guard. allowed are at most MaxAllowedPrefixes ranges that need not be public, and are open on
-// every port, even without TLS. ports are the allowed ports on public addresses, at most MaxPorts; none means
-// DefaultPort.
+// NewGuard returns a guard. The parameter `allowed` lists up to MaxAllowedPrefixes address ranges, which need not be public.
+// Callbacks may go to every port in those ranges, even without TLS. The parameter `ports` lists up to MaxPorts ports that
+// are allowed on public addresses. If it is empty, only DefaultPort is allowed there.
 func NewGuard(allowed []netip.Prefix, ports []uint16) (*Guard, error) {
 	if len(allowed) > MaxAllowedPrefixes {
 		return nil, fmt.Errorf("%d allowed ranges: at most %d", len(allowed), MaxAllowedPrefixes)
@@ -63,7 +63,7 @@ func NewGuard(allowed []netip.Prefix, ports []uint16) (*Guard, error) {
 	return g, nil
 }
 
-// check decides about an address. Without TLS, only the operator's ranges are allowed.
+// check returns ErrNotAllowed unless callbacks may go to the address. Without TLS, only the operator's ranges are allowed.
 func (g *Guard) check(to netip.AddrPort, secure bool) error {
 	a := to.Addr()
 	if !a.IsValid() || a.Zone() != "" {
@@ -84,12 +84,13 @@ func (g *Guard) allowsPublic(port uint16, secure bool) bool {
 	return secure && slices.Contains(g.ports, port)
 }
 
+// isAllowed reports whether an address is in one of the operator's ranges.
 func (g *Guard) isAllowed(a netip.Addr) bool {
 	return slices.ContainsFunc(g.allowed, func(p netip.Prefix) bool { return p.Contains(a) })
 }
 
-// dialer returns a dialer for allowed addresses. It checks every address of a name, after the socket is made and before
-// it connects.
+// dialer returns a dialer that connects only to allowed addresses. It checks each address of a host name that it tries,
+// after the socket is created and before the socket connects.
 func (g *Guard) dialer(secure bool) *net.Dialer {
 	return &net.Dialer{
 		Timeout:  dialTimeout,

@@ -6,9 +6,12 @@ import (
 	"net/url"
 )
 
-// proxyTargets returns what a proxy may be asked to connect to for a host and port: the allowed addresses of the host, at most
-// maxProxyTargets. Without resolve, a name stays a name. It must then be allowed as if it had a public address, because nothing shows
-// that it is in one of the operator's ranges.
+// proxyTargets returns the targets that a proxy may be asked to connect to in order to reach hostPort. These are up to
+// maxProxyTargets allowed addresses of the host.
+//
+// If the parameter `resolve` is false, a host name is returned unresolved, and the proxy resolves it. The guard then does not
+// know the address, so it cannot tell whether the host is in one of the ranges that the operator has allowed. It therefore
+// applies the rules for public addresses: the connection must use https and an allowed port.
 func (g *Guard) proxyTargets(ctx context.Context, hostPort string, secure, resolve bool) (targets []string, err error) {
 	u := &url.URL{Host: hostPort}
 	port, portErr := portOf(u)
@@ -27,8 +30,10 @@ func (g *Guard) proxyTargets(ctx context.Context, hostPort string, secure, resol
 			return nil, err
 		}
 	}
+
 	for _, a := range addresses {
-		if to := netip.AddrPortFrom(a.Unmap(), port); g.check(to, secure) == nil && len(targets) < maxProxyTargets {
+		to := netip.AddrPortFrom(a.Unmap(), port)
+		if g.check(to, secure) == nil && len(targets) < maxProxyTargets {
 			targets = append(targets, to.String())
 		}
 	}

@@ -6,8 +6,8 @@ import (
 )
 
 // specialIPv4 are IPv4 addresses that are not hosts on the public internet: all of IANA's registry of special-purpose
-// addresses (RFC 6890), and multicast. Some registered addresses are reachable from everywhere, but no tenant's server
-// has one.
+// addresses (RFC 6890), and multicast. Some addresses in that registry are reachable from everywhere, but they are listed
+// too, because no tenant's server has such an address.
 var specialIPv4 = prefixes(
 	"0.0.0.0/8",       // this network
 	"10.0.0.0/8",      // private
@@ -27,12 +27,14 @@ var specialIPv4 = prefixes(
 	"203.0.113.0/24",  // documentation
 	"224.0.0.0/4",     // multicast
 	"240.0.0.0/4",     // reserved, broadcast among them
-	// Public and in no registry: machines of one cloud reach their host's agent there.
+	// This address is public, and is not in IANA's registry. But in one cloud, each virtual machine reaches an agent on its
+	// physical host at this address.
 	"168.63.129.16/32",
 )
 
-// globalIPv6 is all of IPv6 that is assigned to hosts of the public internet; specialIPv6 is what is not theirs in it.
-// Outside are loopback, mapped, translated (64:ff9b::/96), unique local, link-local and multicast addresses.
+// globalIPv6 is the range from which hosts of the public internet get their IPv6 addresses. It excludes loopback, mapped,
+// translated (64:ff9b::/96), unique local, link-local and multicast addresses. specialIPv6 lists the parts of globalIPv6
+// that do not belong to such hosts.
 var (
 	globalIPv6  = netip.MustParsePrefix("2000::/3")
 	specialIPv6 = prefixes(
@@ -52,7 +54,8 @@ func prefixes(texts ...string) []netip.Prefix {
 	return all
 }
 
-// isPublic reports whether an unmapped address may be a host on the public internet.
+// isPublic reports whether an address may be a host on the public internet. The caller must first convert an IPv4-mapped
+// IPv6 address to IPv4.
 func isPublic(a netip.Addr) bool {
 	contains := func(p netip.Prefix) bool { return p.Contains(a) }
 	if a.Is4() {

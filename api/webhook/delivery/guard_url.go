@@ -15,8 +15,8 @@ import (
 // maxHostBytes is the longest name in the DNS (RFC 1035).
 const maxHostBytes = 253
 
-// CheckURL returns why a URL cannot be a callback, so that a tenant learns it when it sets the URL. It resolves no
-// names. The guard checks the address again before every connection.
+// CheckURL returns an error if a URL is not allowed as a destination, so that a tenant learns the reason when it sets the
+// URL. CheckURL resolves no host names. The guard checks the address again before every connection.
 func (g *Guard) CheckURL(raw string) error {
 	if len(raw) > fsm.MaxURLBytes {
 		return fmt.Errorf("the URL has %d bytes: at most %d", len(raw), fsm.MaxURLBytes)
@@ -62,7 +62,7 @@ func (e ruleError) Error() string { return string(e) }
 
 func (ruleError) Is(target error) bool { return target == ErrNotAllowed }
 
-// anyPublic stands for a name's address, which is not known yet.
+// anyPublic is an arbitrary public address. CheckURL uses it in place of the address of a host name, which is not known yet.
 var anyPublic = netip.MustParseAddr("1.1.1.1")
 
 // parseURL parses an absolute http or https URL. It refuses parts that a callback cannot use.
@@ -75,7 +75,7 @@ func parseURL(raw string) (*url.URL, error) {
 	}
 	u, err := url.Parse(raw)
 	if err != nil {
-		return nil, errors.New("the URL cannot be parsed") // the error would repeat what may be a secret
+		return nil, errors.New("the URL cannot be parsed") // the parser's error would quote the URL, which may contain a secret
 	}
 	switch {
 	case u.Scheme != "https" && u.Scheme != "http":
@@ -112,7 +112,7 @@ var (
 	numberPattern = regexp.MustCompile(`(^|\.)([0-9]+|0[xX][0-9A-Fa-f]*)\.?$`)
 )
 
-// hostAddress returns the URL's address, if its host is not a name.
+// hostAddress returns the URL's host as an IP address. If the host is a name, isAddress is false.
 func hostAddress(u *url.URL) (a netip.Addr, isAddress bool, err error) {
 	host := u.Hostname()
 	if a, err := netip.ParseAddr(host); err == nil {

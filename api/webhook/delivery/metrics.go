@@ -8,10 +8,11 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// attemptBuckets range from a receiver on the same machine to the longest timeout.
+// attemptBuckets are the histogram buckets for the duration of an attempt, in seconds. They range from the response time of
+// a destination on the same machine to the longest timeout.
 var attemptBuckets = []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 15, 60, 300}
 
-// The values of the label outcome.
+// outcomes has the values of the metric label "outcome".
 var outcomes = map[fsm.DeliveryResult]string{
 	fsm.DeliverySucceeded: "delivered", fsm.DeliveryRetry: "retry", fsm.DeliveryFailed: "failed", fsm.DeliveryDisable: "disabled",
 }

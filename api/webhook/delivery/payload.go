@@ -11,17 +11,19 @@ import (
 )
 
 var (
-	// errDropped and errUnreadable concern one event, which can never be delivered. Any other error of open concerns
-	// all events of the source, until an operator fixes it.
+	// errDropped and errUnreadable concern one event, which can never be delivered. Any other error of Worker.open concerns
+	// all events of the source, until an operator fixes the cause.
 	errDropped    = errors.New("the payload was removed")
 	errUnreadable = errors.New("the payload cannot be read")
 )
 
-// payloadPurpose and signingPurpose bind a ciphertext to its purpose.
+// payloadPurpose and signingPurpose return the purpose strings for a source's payloads and for its signing secrets. A
+// ciphertext can be decrypted only with the purpose string with which it was encrypted.
 func payloadPurpose(s *fsm.Source) string { return "event/" + s.OriginID() }
 func signingPurpose(s *fsm.Source) string { return "source/" + s.PublicID + "/signing" }
 
-// AnswerPurpose binds the encrypted answers of a destination to their event.
+// AnswerPurpose returns the purpose string for encrypting an answer, which is the stored part of a destination's response.
+// The string binds the answer to its event.
 func AnswerPurpose(id fsm.EventID) string { return "answer/" + id.String() }
 
 // decryptedEvent is an event's payload with the keys for its delivery.
@@ -30,7 +32,8 @@ type decryptedEvent struct {
 	signing [][]byte // the signing keys, newest first; none without a signing secret
 	headers Headers
 	data    *envelope.DataKey // encrypts the payload; nil if nothing is encrypted
-	// compressed says that the payload was stored so. That proves that all members can read a compressed payload.
+	// compressed is true if the payload was stored compressed. That proves that all members can read compressed payloads, so
+	// the redacted payload may be stored compressed, too.
 	compressed bool
 }
 
@@ -38,11 +41,12 @@ type decryptedEvent struct {
 type loadedPayload struct {
 	exists bool
 	plain  []byte
-	// keyErr says why the tenant's key is not available, and err why that key cannot decrypt the payload.
+	// keyErr says why the tenant's data key is not available. err says why that key cannot decrypt the payload.
 	keyErr, err error
 }
 
-// decrypt returns a failure as part of the payload, because only [Worker.open] knows whether the delivery needs the payload.
+// decrypt decrypts an event's payload. Instead of returning an error, it stores the error in the loadedPayload. Some
+// deliveries need no payload, and only [Worker.open] knows whether this one does.
 func (w *Worker) decrypt(d delivery, sealed []byte) loadedPayload {
 	payload := loadedPayload{exists: len(sealed) > 0}
 	key, err := w.cfg.Vault.DataKey(d.tenant.PublicID, []byte(d.tenant.DataKey))
@@ -85,13 +89,18 @@ func (w *Worker) open(d delivery, payload loadedPayload, nowMs int64) (opened de
 	if opened.headers, err = OpenHeaders(opened.data, d.source); err != nil {
 		return decryptedEvent{}, err
 	}
-	if !d.own() {
-		if payload.keyErr != nil { // the key has arrived only just now, so the next attempt will succeed
-			return decryptedEvent{}, payload.keyErr
-		}
-		if opened.stored, opened.compressed, err = payload.decode(); err != nil {
-			return decryptedEvent{}, fmt.Errorf("%w: %w", errUnreadable, err)
-		}
+	if d.own() {
+		return opened, nil
+	}
+
+	// keyErr means that the data key was not available when decrypt ran. The key is available by now, because it was loaded
+	// above. So this attempt fails, but the next attempt can decrypt the payload.
+	if payload.keyErr != nil {
+		return decryptedEvent{}, payload.keyErr
+	}
+	opened.stored, opened.compressed, err = payload.decode()
+	if err != nil {
+		return decryptedEvent{}, fmt.Errorf("%w: %w", errUnreadable, err)
 	}
 	return opened, nil
 }
@@ -115,8 +124,8 @@ func openSigningKey(k *envelope.DataKey, s *fsm.Source, sealed []byte) ([]byte, 
 	return signingKey(secret)
 }
 
-// keep returns the payload to store after a delivery, as the tenant's policy demands. set is false if it stays as it
-// is.
+// keep returns the payload to store after a delivery, as the tenant's policy demands. The result `set` is false if the
+// stored payload stays unchanged.
 func keep(d delivery, opened decryptedEvent) (set bool, form fsm.PayloadForm, sealed []byte) {
 	if d.own() || d.event.Form == fsm.PayloadNone {
 		return false, 0, nil
@@ -135,8 +144,8 @@ func keep(d delivery, opened decryptedEvent) (set bool, form fsm.PayloadForm, se
 	}
 }
 
-// sealRedacted returns the redacted payload, encrypted. It returns nil if that is too long: a replacement may be longer
-// than the sensitive value.
+// sealRedacted returns the redacted payload, encrypted. It returns nil if the result is too long to store, which can happen
+// because a replacement may be longer than the sensitive value.
 func sealRedacted(d delivery, opened decryptedEvent) []byte {
 	encode := webhook.EncodeStored
 	if opened.compressed {

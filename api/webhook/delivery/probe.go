@@ -10,48 +10,67 @@ import (
 )
 
 const (
-	// successorAfterMs is how long all attempts must have failed before an event is tried ahead of its turn.
+	// While a destination fails, its deliveries pause. A probe is an attempt after a pause, which shows whether the
+	// destination works again.
+	//
+	// Events with the same order key normally get their first attempts in the order of arrival, so an earlier event blocks
+	// the later ones. A blocked event is called a successor if all the events that block it have already had a failed
+	// attempt.
+	//
+	// successorAfterMs is how long the destination must have failed every attempt before a successor is used as a probe.
 	successorAfterMs = 20_000
-	// successorWithin is how soon after a failed probe a successor may start. It overtakes if an outage ends in that time.
+	// successorWithin is how soon after a failed probe the attempt for a successor must start. If an outage ends between
+	// these two attempts, the successor is delivered before the failed event, out of order.
 	successorWithin = 6 * time.Second
-	// A search reads at most searchWindow events. Beyond the first maxPassed of each, all searches share searchedPerSecond.
-	searchWindow, searchedPerSecond = 20_000, 200_000
-	// A detour ends after maxDetour events, so that the oldest events get their turn again.
+	// searchWindow limits how many events one search for probes reads.
+	searchWindow = 20_000
+	// searchedPerSecond limits how many events all searches together read in a second. Each search may read its first
+	// maxPassed events regardless of this limit.
+	searchedPerSecond = 200_000
+	// A detour is a list of events that are sent ahead of the oldest events after a successful probe; see beginDetour.
+	// maxDetour limits its length, so that the oldest events soon get attempts again.
 	maxDetour = 256
 )
 
-// round is the probes that follow one pause: the oldest event and, if that fails or hangs, one other. A failure does not say whether
-// the destination is down or cannot handle that event, but the second probe does.
+// round holds the probes that follow one pause. The first probe normally sends the oldest event. If that probe fails or
+// hangs, a second probe sends another event. One failure does not show whether the destination is down or just cannot handle
+// the first event, but the second probe does.
 type round struct {
-	number        int // since the pauses began
+	number        int // counts the rounds since the pauses began
 	first, second *fsm.Event
-	secondAt      time.Time // from when the second probe may start
-	open          int       // the probes that are in flight or not reported yet
-	failedAt      time.Time // when the handler failed on the first probe, which allows a successor
+	secondAt      time.Time // the earliest start of the second probe
+	open          int       // counts the probes that are in flight, or whose outcome is not committed yet
+	// failedAt is when a probe reached the destination and failed. A successor may be sent up to successorWithin after that
+	// time.
+	failedAt time.Time
 }
 
-// beganWith reports whether an event was the first probe of a round, which may be nil.
+// beganWith reports whether an event was the first probe of the round. r may be nil.
 func (r *round) beganWith(e *fsm.Event) bool { return r != nil && r.first != nil && r.first.ID == e.ID }
 
 // nextProbe returns the event for the next probe, or else how long to wait.
 func (d *destination) nextProbe(nowMs int64, now time.Time) (choice, time.Duration) {
 	d.queue.putBackWaiting()
-	b, r := &d.breaker, d.breaker.round
+	b := &d.breaker
+	r := d.breaker.round
 	lacksSecond := r.first != nil && r.second == nil
 	if lacksSecond && !now.Before(r.secondAt) {
 		if e := d.chooseOther(nowMs, r); e != nil {
 			return choice{event: e, round: r}, 0
 		}
 		r.failedAt = time.Time{}
-		r.secondAt = now.Add(time.Second) // or each new webhook would cause a search
+		r.secondAt = now.Add(time.Second) // without this delay, each new webhook would cause a search
 	} else if lacksSecond && r.open > 0 {
 		return choice{}, r.secondAt.Sub(now)
 	}
 	if r.open > 0 || now.Before(b.openUntil) {
 		return choice{}, b.openUntil.Sub(now)
 	}
+
 	next := &round{number: r.number + 1}
-	// Under a rate limit only the first probe succeeds, so the newest events and the oldest take turns at being first.
+	// If the destination enforces a rate limit, only the first probe of a round succeeds. If that probe always sent the
+	// oldest event, new events would have to wait for the whole backlog. So the first probe alternates between the newest
+	// and the oldest event.
 	oldestWasLast := b.oldestUpAtMs >= b.probeUpAtMs
 	if oldestWasLast && b.limited(d.dateMs(nowMs)) {
 		if heads, _ := d.search(nowMs); len(heads) > 0 {
@@ -64,15 +83,20 @@ func (d *destination) nextProbe(nowMs int64, now time.Time) (choice, time.Durati
 	return c, wait
 }
 
-// startProbe starts the next pause, too, because a probe may hang. The pauses stay short while some probes succeed.
+// startProbe records the start of a probe. The next pause is counted from the start of the probe rather than from its end,
+// because a probe may hang. Each new round doubles the pause, unless a probe has succeeded recently.
 func (d *destination) startProbe(c choice, nowMs int64, now time.Time) {
-	r, b, cooldown := c.round, &d.breaker, d.term.worker.cooldown
+	r := c.round
+	b := &d.breaker
+	cooldown := d.term.worker.cooldown
 	if r == b.round {
 		r.second = c.event
 		d.otherType = c.event.RawType
 	} else {
 		r.first = c.event
-		// After a hung request both probes start at once. A lucky first probe would leave good events behind those that hang.
+		// The second probe normally starts after a delay. But if the last failure was a request that hung, both probes start
+		// at once. With the delay, a first probe that happens to succeed would end the round before the second probe starts.
+		// Good events would then keep waiting behind events that hang.
 		hangsAfter := cooldown / firstPausePart
 		if b.lastFailure.StatusCode != 0 || b.lastFailure.LatencyMs < hangsAfter.Milliseconds() {
 			r.secondAt = now.Add(hangsAfter)
@@ -86,32 +110,39 @@ func (d *destination) startProbe(c choice, nowMs int64, now time.Time) {
 	b.openUntil = now.Add(b.pause)
 }
 
-// chooseOther returns the second probe of a round, or nil. The newest event, the newest untried one and a random one take turns,
-// so that events that fail at both ends of the queue do not hide the others. A successor is the last resort.
+// chooseOther returns the event for the second probe of a round, or nil. From round to round, it rotates between the newest
+// event, the newest event that has had no attempt, and a random event. So it finds an event that the destination accepts,
+// even if the events at both ends of the queue fail. A successor (see successorAfterMs) is the last resort.
 func (d *destination) chooseOther(nowMs int64, r *round) *fsm.Event {
 	untried := func(e *fsm.Event) bool { return e.Attempts == 0 }
 	events, successors := d.search(nowMs)
 	events = slices.DeleteFunc(events, func(e *fsm.Event) bool { return e.ID == r.first.ID })
 	events = prefer(events, func(e *fsm.Event) bool { return e.RawType != d.otherType })
+
 	ordered := orderKey(r.first) != 0
 	if ordered && !slices.ContainsFunc(events, untried) {
 		if r.open > 0 {
 			return nil // a successor may only follow a failure
 		}
-		if time.Since(r.failedAt) < successorWithin && d.dateMs(nowMs) >= d.breaker.failingSinceMs+successorAfterMs {
+		justFailed := time.Since(r.failedAt) < successorWithin
+		if justFailed && d.dateMs(nowMs) >= d.breaker.failingSinceMs+successorAfterMs {
 			events = append(successors, events...)
 		}
 	}
 	if len(events) == 0 {
 		return nil
 	}
+
+	// The last of the events becomes the probe.
 	if turn := r.number % 3; turn != 0 && !untried(events[len(events)-1]) {
 		events = prefer(events, untried)
 		if turn == 2 || !untried(events[0]) {
 			events = events[:1+rand.IntN(len(events))]
 		}
 	}
-	if ordered { // the next attempt of the first probe decides about its turn, so it must not wait for a detour
+	// If r.first has an order key, no detour is begun, because a detour would delay the next attempt for r.first. That
+	// attempt decides whether r.first keeps blocking the later events of its order key.
+	if ordered {
 		return events[len(events)-1]
 	}
 	return d.beginDetour(events)
@@ -125,17 +156,22 @@ func prefer(events []*fsm.Event, matches func(*fsm.Event) bool) []*fsm.Event {
 	return slices.DeleteFunc(events, func(e *fsm.Event) bool { return !matches(e) })
 }
 
-// beginDetour returns the last of the events for a probe. If that succeeds, the events before it follow until one fails.
+// beginDetour returns the last of the given events, to be sent as a probe, and saves the events before it as a detour. If
+// the probe succeeds, the events of the detour are sent in reverse order, until one of them fails. They go ahead of the
+// oldest events in the queue.
 func (d *destination) beginDetour(events []*fsm.Event) *fsm.Event {
 	last := len(events) - 1
 	d.detour = slices.Clone(events[max(last-maxDetour, 0):last])
 	return events[last]
 }
 
-// search returns the due events that may start. heads wait for no other event, and are in the order of their arrival. successors
-// wait only for events that have kept their turn.
+// search returns the due events that could serve as probes. The events in heads wait for no other event, and are sorted by
+// arrival. The events in successors wait only for earlier events of their order key that have failed, but are still ahead of
+// them in the order.
 func (d *destination) search(nowMs int64) (heads, successors []*fsm.Event) {
-	passable := make(map[uint64]bool) // for each order key that the search has met
+	// passable has each order key that the search has met. The value is true if all the key's events so far have had an
+	// attempt.
+	passable := make(map[uint64]bool)
 	read := 0
 	d.read(func(log fsm.DueLog) {
 		log.Scan(d.queue.cursor, func(e *fsm.Event) bool {

@@ -22,9 +22,9 @@ import (
 )
 
 const (
-	// maxProxyTargets is how many addresses of a name the proxy is asked for.
+	// maxProxyTargets limits how many of a host name's IP addresses the node tries to reach through the proxy.
 	maxProxyTargets = 4
-	// proxyWarningEvery is the least time between two lines in the log about the proxy.
+	// proxyWarningEvery is the minimum time between two logged warnings about the proxy.
 	proxyWarningEvery = time.Minute
 )
 
@@ -44,9 +44,11 @@ const (
 // DialFunc opens a connection to a host and port, as http.Transport.DialContext does.
 type DialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
 
-// Proxy is an outgoing HTTP proxy. Every connection through it is a tunnel that CONNECT has opened, also for a destination without
-// TLS. So no response of the proxy can pass for the destination's. http.Transport.Proxy would not ensure that, and it could not ask
-// for the address that the guard has checked.
+// Proxy is an outgoing HTTP proxy. Every connection through it is a tunnel opened with CONNECT, even for a destination
+// without TLS. So a response from the proxy cannot be mistaken for a response from the destination.
+//
+// http.Transport.Proxy is not used, for two reasons. It opens no tunnel for a destination without TLS. It also cannot make
+// the proxy connect to exactly the IP address that the [Guard] has checked.
 type Proxy struct {
 	address       string // host and port
 	secure        bool
@@ -55,14 +57,13 @@ type Proxy struct {
 	log           *slog.Logger
 	warnings      rate.Sometimes
 
-	roots *x509.CertPool // nil is the system's; tests set it
+	roots *x509.CertPool // the trusted CAs; nil means the system's CAs; only tests set it
 }
 
 // ParseProxyURL parses the URL of a proxy, which may have a user and a password. The error contains no part of the URL.
 func ParseProxyURL(raw string) (*url.URL, error) {
 	u, err := url.Parse(raw)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" ||
-		u.Path != "" && u.Path != "/" || strings.ContainsAny(raw, "?#") {
+	if err != nil || !isHTTPOrigin(u) || strings.ContainsAny(raw, "?#") {
 		return nil, errors.New("the proxy's URL must have http or https and a host, and no path")
 	}
 	if _, err := portOf(u); err != nil {
@@ -71,8 +72,16 @@ func ParseProxyURL(raw string) (*url.URL, error) {
 	return u, nil
 }
 
-// NewProxy returns the proxy at a URL that ParseProxyURL has accepted. The guard does not check the proxy's own address. With
-// resolves, the proxy gets the names of destinations, and must check their addresses itself.
+// isHTTPOrigin reports whether a URL has the scheme http or https, a host, and no path.
+func isHTTPOrigin(u *url.URL) bool {
+	isHTTP := u.Scheme == "http" || u.Scheme == "https"
+	noPath := u.Path == "" || u.Path == "/"
+	return isHTTP && u.Hostname() != "" && noPath
+}
+
+// NewProxy returns the proxy at a URL that ParseProxyURL has accepted. The [Guard] does not check the proxy's own address.
+// If the parameter `resolves` is true, the proxy gets the host names of destinations instead of IP addresses, and must check
+// their addresses itself.
 func NewProxy(u *url.URL, resolves bool, log *slog.Logger) *Proxy {
 	p := &Proxy{secure: u.Scheme == "https", resolves: resolves, log: log, warnings: rate.Sometimes{Interval: proxyWarningEvery}}
 	port, _ := portOf(u) // ParseProxyURL has checked it
@@ -84,7 +93,8 @@ func NewProxy(u *url.URL, resolves bool, log *slog.Logger) *Proxy {
 	return p
 }
 
-// Dialer returns a function that opens tunnels to the destinations that g allows. secure says that the caller speaks TLS in them.
+// Dialer returns a function that opens tunnels to the destinations that g allows. The parameter `secure` says whether the
+// caller will use TLS inside the tunnels.
 func (p *Proxy) Dialer(g *Guard, secure bool) DialFunc {
 	return func(ctx context.Context, _, address string) (conn net.Conn, err error) {
 		deadline := time.Now().Add(dialTimeout)
@@ -95,7 +105,8 @@ func (p *Proxy) Dialer(g *Guard, secure bool) DialFunc {
 			return nil, err
 		}
 		for i, target := range targets {
-			conn, err = p.open(ctx, target, time.Until(deadline)/time.Duration(len(targets)-i))
+			timeout := time.Until(deadline) / time.Duration(len(targets)-i) // the remaining targets share the remaining time
+			conn, err = p.open(ctx, target, timeout)
 			if err == nil || errors.Is(err, errProxyUnreachable) || errors.Is(err, errProxyCredentials) {
 				break // another address would change nothing
 			}
@@ -133,7 +144,8 @@ func (p *Proxy) open(ctx context.Context, target string, timeout time.Duration) 
 	return tunnel{conn, target}, nil
 }
 
-// connect asks for the tunnel. Of a response, the error has only the status: the rest might repeat the credentials.
+// connect sends the CONNECT request. An error includes only the status of the proxy's response, because the rest of the
+// response might echo the credentials.
 func (p *Proxy) connect(conn net.Conn, target string) error {
 	request := &http.Request{Method: http.MethodConnect, URL: &url.URL{Opaque: target}, Host: target, Header: http.Header{}}
 	request.Header.Set("User-Agent", "Syllecta-Webhooks")
@@ -152,7 +164,9 @@ func (p *Proxy) connect(conn net.Conn, target string) error {
 	switch status := resp.StatusCode; {
 	case status/100 == 2 && in.Buffered() == 0:
 		return nil
-	case status/100 == 2: // a destination never speaks first, so these bytes are the proxy's
+	// More bytes have followed the response. A destination sends nothing before it gets a request, so these bytes come from
+	// the proxy.
+	case status/100 == 2:
 		fault = errProxyResponse
 	case status == http.StatusProxyAuthRequired:
 		fault = errProxyCredentials
@@ -168,8 +182,8 @@ type tunnel struct {
 	target string
 }
 
-// RemoteAddr is the destination's address, by which the worker decides whether tenants may read its answers. It is no *net.TCPAddr
-// if only the proxy knows the address.
+// RemoteAddr returns the destination's address. The worker uses that address to decide whether tenants may read the
+// destination's responses. If only the proxy knows the address, the result is not a *net.TCPAddr.
 func (t tunnel) RemoteAddr() net.Addr {
 	if to, err := netip.ParseAddrPort(t.target); err == nil {
 		return net.TCPAddrFromAddrPort(to)

@@ -6,43 +6,73 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// One read takes at most readAhead events, and passes at most maxPassed. The loop then turns to its attempts again.
-const readAhead, maxPassed = 32, 1_024
+// These limits keep one read of the queue short, so that the destination's loop can soon handle its attempts again.
+const (
+	readAhead = 32    // the most events that one read adds to queue.ready
+	maxPassed = 1_024 // the most events that one read moves the cursor past
+)
 
-// never is a time on the cluster clock, and nowhere a position behind all events.
+// never is a time that the cluster clock does not reach.
 const never = math.MaxInt64
 
+// nowhere is a position after all events.
 var nowhere = fsm.DuePosition{AtMs: never}
 
-// queue reads the due events of one destination with a cursor. Each event before the cursor is taken, or waits for its order key.
+// queue reads the due events of one destination with a cursor. The destination's loop owns the queue, so it has no lock.
+//
+// An event is "taken" once the queue has picked it for an attempt. An event may have an order key, which groups the events
+// that must stay in order. Events with the same order key get their first attempts one at a time. The event whose attempt is
+// next or running has the key's "turn".
+//
+// These invariants hold:
+//
+//   - Every event before the cursor is taken, or waits because its order key is in the map `keys`. Code that releases a taken
+//     event or drops a key rewinds the cursor as far as needed, so no event is skipped.
+//   - The cursor never passes the state machine's clock. Later log entries queue their events at or after that time, so a new
+//     event never lands before the cursor.
+//   - Every event in `ready` is also in `taken`, and no second attempt starts for a taken event.
+//   - At most one event has the turn of an order key. The key 0 means "no order", and is never in `keys`.
 type queue struct {
-	cursor   fsm.DuePosition
-	readAtMs int64        // when a read can find more, unless the queue grows before
-	ready    []*fsm.Event // taken, and not started
-	// taken has the events that are ready, in flight or not reported yet, by Seq. No other attempt starts for them.
+	cursor fsm.DuePosition
+	// readAtMs is the earliest time at which a read can find another event. It is reset to 0 when the queue grows.
+	readAtMs int64
+	// ready has the taken events whose attempts have not started yet, in the order in which the attempts will start.
+	ready []*fsm.Event
+	// taken has the taken events by their ID.Seq. Such an event is in `ready`, or its attempt is in flight, or the attempt's
+	// outcome is not yet committed to the log.
 	taken map[uint64]takenEvent
-	// keys has the order keys whose turn an event has, with the position from which the cursor has passed later ones of the key.
-	// The passed events stay on the disk, so a busy key takes no memory. ended are the keys whose next event must be looked up.
-	keys  map[uint64]fsm.DuePosition
+	// keys has the busy order keys. A key is busy while one of its events has the turn, or while the key is listed in the
+	// field `ended`.
+	//
+	// A read skips the other events of a busy key. They stay on disk, so they take no memory. The map's value is the
+	// position from which to look for those skipped events later. It is `nowhere` if no event of the key was skipped.
+	keys map[uint64]fsm.DuePosition
+	// ended lists the order keys for which an attempt has just ended. The next read must look up the next event of each of
+	// them.
 	ended []uint64
 }
 
-// takenEvent is an event as it was read. again is where the cursor has met it since, after a replay or a retry.
+// takenEvent is an event as it was when the queue took it.
 type takenEvent struct {
 	*fsm.Event
+	// A replay or a retry may queue the event anew while it is still taken. The field `again` is the earliest position at
+	// which a read has found the event queued anew. It is `nowhere` if that has not happened.
 	again fsm.DuePosition
 }
 
-// orderKey returns the key whose order the next attempt of an event keeps, or 0. Retries have no order, nor has an event
-// that was replayed since its last attempt.
+// orderKey returns the order key that applies to an event's next attempt, or 0 if that attempt need not keep any order. It
+// returns 0 for a retry, and for an event that was replayed since its last attempt.
 func orderKey(e *fsm.Event) uint64 {
-	if n := len(e.Kept); e.ScheduleAttempts > 0 || n > 0 && e.Kept[n-1].Replay != e.Replay {
+	if e.ScheduleAttempts > 0 {
+		return 0
+	}
+	if n := len(e.Kept); n > 0 && e.Kept[n-1].Replay != e.Replay {
 		return 0
 	}
 	return e.OrderKey
 }
 
-// sameTurn reports whether two readings of an event wait for the same attempt.
+// sameTurn reports whether two copies of an event, read at different times, wait for the same attempt.
 func sameTurn(a, b *fsm.Event) bool {
 	return a.Status == b.Status && a.NextAtMs == b.NextAtMs && a.Attempts == b.Attempts && a.Replays == b.Replays
 }
@@ -54,7 +84,7 @@ func earlier(p, q fsm.DuePosition) fsm.DuePosition {
 	return p
 }
 
-// free reports whether an event is not taken, and no other one has the turn of its key.
+// free reports whether an event may be taken: it is not taken yet, and its order key is not busy.
 func (q *queue) free(e *fsm.Event) bool {
 	_, taken := q.taken[e.ID.Seq]
 	_, busy := q.keys[orderKey(e)]
@@ -72,45 +102,56 @@ func (q *queue) take(e *fsm.Event) {
 // mayHaveMore reports whether a read can find an event.
 func (q *queue) mayHaveMore(nowMs int64) bool { return len(q.ended) > 0 || q.readAtMs <= nowMs }
 
-// read makes the next event of each ended key ready, and then others until most are.
+// read fills q.ready. First it adds the next event of each order key in q.ended. Then it advances the cursor and takes due
+// events, until the length of q.ready reaches the parameter `most`.
 func (q *queue) read(log fsm.DueLog, nowMs int64, most int) {
 	for _, key := range q.ended {
 		q.readKey(log, key)
 	}
-	if q.ended = nil; q.readAtMs > nowMs {
+	q.ended = nil
+	if q.readAtMs > nowMs {
 		return
 	}
-	next, passed := fsm.DuePosition{AtMs: nowMs + 1}, 0
+	next := fsm.DuePosition{AtMs: nowMs + 1}
+	passed := 0
 	q.readAtMs = never
 	log.Scan(q.cursor, func(e *fsm.Event) bool {
 		at := e.DuePosition()
 		if e.NextAtMs > nowMs || len(q.ready) >= most || passed >= maxPassed {
-			next, q.readAtMs = earlier(next, at), e.NextAtMs
+			next = earlier(next, at)
+			q.readAtMs = e.NextAtMs
 			return false
 		}
-		if e.NextAtMs < log.ClockMs { // the cursor stays before the others, so the next read would pass them again
+		// Count only the events before the state machine's clock, because the cursor cannot move past that time. Every read
+		// scans the later events again. If they counted too, each read could reach maxPassed at the same event, and never
+		// get further.
+		if e.NextAtMs < log.ClockMs {
 			passed++
 		}
 		switch old, taken := q.taken[e.ID.Seq]; {
 		case q.free(e):
 			q.take(e)
 			q.ready = append(q.ready, e)
-		case !taken:
+		case !taken: // the event waits for its order key
 			q.keys[e.OrderKey] = earlier(q.keys[e.OrderKey], at)
-		case !sameTurn(old.Event, e):
+		case !sameTurn(old.Event, e): // the event was queued again while it was taken
 			q.taken[e.ID.Seq] = takenEvent{old.Event, earlier(old.again, at)}
 		}
 		return true
 	})
-	// A later entry may queue an event at the machine's clock, so the cursor never passes that.
+
+	// A later log entry may queue an event at the state machine's current time, so the cursor must not pass that time.
 	q.cursor = earlier(next, fsm.DuePosition{AtMs: log.ClockMs})
 }
 
-// readKey gives the turn of a key to the first of its events that the cursor has passed.
+// readKey finds the first event that waits for an order key, among the events before the cursor. It takes that event, and
+// gives it the key's turn.
 func (q *queue) readKey(log fsm.DueLog, key uint64) {
 	from := q.keys[key]
 	delete(q.keys, key)
-	q.readAtMs = 0 // the last read may have passed events of the key that are still ahead of the cursor
+	// The scan below stops at the cursor, but the last read may also have skipped events of this key beyond the cursor. Let
+	// the next read look for them at once.
+	q.readAtMs = 0
 	log.Scan(from, func(e *fsm.Event) bool {
 		at := e.DuePosition()
 		if !at.Before(q.cursor) {
@@ -120,12 +161,13 @@ func (q *queue) readKey(log fsm.DueLog, key uint64) {
 			return true
 		}
 		q.take(e)
-		q.keys[key], q.ready = fsm.DuePosition{AtMs: at.AtMs, Seq: at.Seq + 1}, append(q.ready, e)
+		q.keys[key] = fsm.DuePosition{AtMs: at.AtMs, Seq: at.Seq + 1}
+		q.ready = append(q.ready, e)
 		return false
 	})
 }
 
-// end passes on the turn of an event's key, because its attempt has ended.
+// end releases the turn of an event's order key, because the event's attempt has ended.
 func (q *queue) end(e *fsm.Event) {
 	if key := orderKey(e); q.keys[key] == nowhere {
 		delete(q.keys, key)
@@ -134,20 +176,24 @@ func (q *queue) end(e *fsm.Event) {
 	}
 }
 
-// forget lets an event be read again, because the state has the result of its attempt.
+// forget removes an event from q.taken, so that a read can take it again. If the outcome of an attempt is being reported to
+// the log, the caller must first wait until that report is committed.
 func (q *queue) forget(e *fsm.Event) {
 	q.rewind(q.taken[e.ID.Seq].again)
 	delete(q.taken, e.ID.Seq)
 }
 
-// putBack returns an event that has kept its place: no attempt was made, or the attempt was excused.
+// putBack releases a taken event whose position in the queue has not changed, and rewinds the cursor to it. An event keeps
+// its position if no attempt was made. It also keeps it if a failed attempt was excused, which means that the failure counts
+// against the destination and not against the event (see excuse.go).
 func (q *queue) putBack(e *fsm.Event) {
 	q.forget(e)
 	q.rewind(e.DuePosition())
 	q.dropKey(orderKey(e))
 }
 
-// putBackWaiting returns all events that have not started, so that a probe can take them.
+// putBackWaiting releases all taken events whose attempts have not started. They can then be taken for a probe, which is an
+// attempt after a pause.
 func (q *queue) putBackWaiting() {
 	for _, e := range q.ready {
 		q.putBack(e)
@@ -155,9 +201,11 @@ func (q *queue) putBackWaiting() {
 	for _, key := range q.ended {
 		q.dropKey(key)
 	}
-	q.ready, q.ended = nil, nil
+	q.ready = nil
+	q.ended = nil
 }
 
+// dropKey frees an order key, and rewinds the cursor to the events that have waited for it.
 func (q *queue) dropKey(key uint64) {
 	if from, ok := q.keys[key]; ok {
 		q.rewind(from)
@@ -165,8 +213,11 @@ func (q *queue) dropKey(key uint64) {
 	}
 }
 
+// rewind moves the cursor back to the given position, unless the cursor is already before it. It also resets readAtMs, so
+// that the next read need not wait.
 func (q *queue) rewind(to fsm.DuePosition) {
 	if to != nowhere {
-		q.cursor, q.readAtMs = earlier(q.cursor, to), 0
+		q.cursor = earlier(q.cursor, to)
+		q.readAtMs = 0
 	}
 }

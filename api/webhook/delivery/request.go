@@ -26,10 +26,10 @@ type delivery struct {
 // number is the number of the attempt, counted from 1 over all attempts of the event.
 func (d delivery) number() uint32 { return d.event.Attempts + 1 }
 
-// own reports whether the cluster created the event itself. It then has no provider's payload.
+// own reports whether the cluster created the event itself. Such an event has no payload from a provider.
 func (d delivery) own() bool { return d.event.Provider == fsm.OwnProvider }
 
-// normalised is the documented JSON. The fields after headers are our additions.
+// normalised is the documented JSON body of a delivery. The fields after Headers are Syllecta's additions.
 type normalised struct {
 	ID              string            `json:"id"`
 	Provider        string            `json:"provider"`
@@ -45,7 +45,7 @@ type normalised struct {
 	Destination     string            `json:"destination,omitempty"`
 	FineType        string            `json:"fineType,omitempty"`
 	Synthetic       bool              `json:"synthetic,omitempty"`
-	Query           string            `json:"query,omitempty"` // that the provider called and signed
+	Query           string            `json:"query,omitempty"` // the query string of the provider's request, if it was signed
 	UnsignedQuery   string            `json:"unsignedQuery,omitempty"`
 }
 
@@ -63,10 +63,20 @@ func (d delivery) normalise(stored webhook.Stored) ([]byte, error) {
 	e := d.event
 	query, headers := webhook.SplitQuery(stored.Headers)
 	n := normalised{
-		ID: e.ProviderID, Provider: e.Provider, ProviderRawType: e.RawType, Type: e.Type, TenantID: d.tenant.PublicID,
-		OccurredAt: instant(cmp.Or(e.OccurredAtMs, e.ReceivedAtMs)), ReceivedAt: instant(e.ReceivedAtMs),
-		Payload: stored.Payload, Headers: flatten(headers),
-		EventID: e.ID.String(), Source: e.SourceName, Destination: e.Destination, FineType: e.FineType, Synthetic: e.Synthetic,
+		ID:              e.ProviderID,
+		Provider:        e.Provider,
+		ProviderRawType: e.RawType,
+		Type:            e.Type,
+		TenantID:        d.tenant.PublicID,
+		OccurredAt:      instant(cmp.Or(e.OccurredAtMs, e.ReceivedAtMs)),
+		ReceivedAt:      instant(e.ReceivedAtMs),
+		Payload:         stored.Payload,
+		Headers:         flatten(headers),
+		EventID:         e.ID.String(),
+		Source:          e.SourceName,
+		Destination:     e.Destination,
+		FineType:        e.FineType,
+		Synthetic:       e.Synthetic,
 	}
 	if query.Signed {
 		n.Query = query.Text
@@ -76,7 +86,8 @@ func (d delivery) normalise(stored webhook.Stored) ([]byte, error) {
 	if d.own() {
 		n.Payload = json.RawMessage(e.Detail)
 	}
-	// The encoder would keep several copies of a large payload, so the payload is put in afterwards.
+	// The JSON encoder would make several copies of a large payload. So encode the event with null as its payload, and then
+	// replace that null with the real payload.
 	payload := n.Payload
 	n.Payload = nil
 	var out bytes.Buffer
@@ -85,16 +96,21 @@ func (d delivery) normalise(stored webhook.Stored) ([]byte, error) {
 	if err := encoder.Encode(n); err != nil {
 		return nil, fmt.Errorf("%w: making its JSON: %w", errUnreadable, err)
 	}
-	const name = `,"payload":` // no string contains it, because a string's quotes are escaped
-	head, tail, _ := bytes.Cut(bytes.TrimSuffix(out.Bytes(), []byte("\n")), []byte(name+"null"))
-	body := bytes.NewBuffer(append(append(make([]byte, 0, out.Len()+len(payload)), head...), name...))
+
+	// A search for this text cannot match inside a JSON string, because quotes are escaped there.
+	const name = `,"payload":`
+	encoded := bytes.TrimSuffix(out.Bytes(), []byte("\n"))
+	head, tail, _ := bytes.Cut(encoded, []byte(name+"null"))
+	body := bytes.NewBuffer(make([]byte, 0, out.Len()+len(payload)))
+	body.Write(head)
+	body.WriteString(name)
 	if err := json.Compact(body, payload); err != nil {
 		return nil, fmt.Errorf("%w: making its JSON: %w", errUnreadable, err)
 	}
 	return append(body.Bytes(), tail...), nil
 }
 
-// instant formats a date as ISO 8601 in UTC, with milliseconds.
+// instant formats a time in Unix milliseconds as ISO 8601 in UTC, with milliseconds.
 func instant(ms int64) string { return time.UnixMilli(ms).UTC().Format("2006-01-02T15:04:05.000Z") }
 
 // flatten joins the values of each header, under its name in lower case.

@@ -22,7 +22,7 @@ const (
 	// maxForwardedHeaders and maxForwardedHeaderBytes limit the provider's headers that are forwarded.
 	maxForwardedHeaders     = 64
 	maxForwardedHeaderBytes = 16 << 10
-	// maxHeaderTextBytes limits a provider's id in a header.
+	// maxHeaderTextBytes limits a text that is sent in one of our own headers, such as the provider's id of the event.
 	maxHeaderTextBytes = 1 << 10
 )
 
@@ -36,15 +36,17 @@ const (
 	attemptHeader   = "Syllecta-Attempt"
 	replayHeader    = "Syllecta-Replay"
 
-	// ownPrefix is reserved: provider's headers with it are dropped. A provider's header whose name we use ourselves is
-	// forwarded with originalPrefix.
+	// ownPrefix is reserved: a provider's header with this prefix is dropped. If another header of the provider has the same
+	// name as one of ours, it is forwarded with originalPrefix in front of its name.
 	ownPrefix      = "Syllecta-"
 	originalPrefix = "Syllecta-Original-"
 )
 
 // headers returns the headers of an attempt: the forwarded ones and our own.
 func (d delivery) headers(provider http.Header, body []byte, contentType string, keys [][]byte, now time.Time, agent string) http.Header {
-	e, id, seconds := d.event, d.event.ID.String(), now.Unix()
+	e := d.event
+	id := e.ID.String()
+	seconds := now.Unix()
 	own := http.Header{
 		"Content-Type":    {contentType},
 		"User-Agent":      {agent},
@@ -84,9 +86,9 @@ var neverForwarded = map[string]bool{
 	"Content-Length": true, "Content-Encoding": true, "Accept-Encoding": true,
 }
 
-// forwarded returns the provider's headers that a delivery may have, in canonical spelling.
+// forwarded returns those of the provider's headers that may be passed on to the destination, in canonical spelling.
 func forwarded(provider http.Header) http.Header {
-	hops := make(map[string]bool) // which the sender declared as hop-by-hop
+	hops := make(map[string]bool) // the headers that the sender declared as hop-by-hop
 	for _, line := range provider.Values("Connection") {
 		for name := range strings.SplitSeq(line, ",") {
 			hops[http.CanonicalHeaderKey(strings.TrimSpace(name))] = true
@@ -96,7 +98,8 @@ func forwarded(provider http.Header) http.Header {
 	bytes := 0
 	for _, name := range slices.Sorted(maps.Keys(provider)) {
 		canonical := http.CanonicalHeaderKey(name)
-		if neverForwarded[canonical] || hops[canonical] || strings.HasPrefix(canonical, ownPrefix) || !httpguts.ValidHeaderFieldName(name) {
+		excluded := neverForwarded[canonical] || hops[canonical] || strings.HasPrefix(canonical, ownPrefix)
+		if excluded || !httpguts.ValidHeaderFieldName(name) {
 			continue
 		}
 		for _, value := range provider[name] {
@@ -115,9 +118,14 @@ func forwarded(provider http.Header) http.Header {
 // validValue rejects line breaks and other control characters.
 func validValue(value string) bool { return value != "" && httpguts.ValidHeaderFieldValue(value) }
 
-// idempotencyKey is the same for all attempts and replays of an event, and unique among the tenant's events. So it names a further
-// destination: two services that claim it in one scope must both do their work. A resend that a person has let through
-// has a key of its own, because the work is to be done again.
+// idempotencyKey returns a key that is the same for all attempts and replays of an event, and unique among the tenant's
+// events.
+//
+// The key includes the destination's name, unless it is the default destination. Two destinations may be services that claim
+// their keys in the same scope, and with equal keys only one of them would do its work.
+//
+// A person can ask that the provider's next resend of an event be delivered, instead of counting as a duplicate. Such a resend
+// gets a key of its own, because its work must be done again.
 func idempotencyKey(e *fsm.Event) string {
 	source := e.SourceName
 	if e.Destination != "" && e.Destination != fsm.DefaultDestination {
@@ -129,8 +137,8 @@ func idempotencyKey(e *fsm.Event) string {
 	return headerText(e.Provider + ":" + source + ":" + e.ProviderID)
 }
 
-// headerText encodes a text in visible ASCII: all other bytes, and the percent sign, become %XX. The end of a text that
-// is too long is replaced by a hash of the whole.
+// headerText encodes a text in visible ASCII: all other bytes, and the percent sign, become %XX. If the encoded text is too
+// long, its end is replaced by a hash of the whole text.
 func headerText(s string) string {
 	var b strings.Builder
 	for _, c := range []byte(s) {

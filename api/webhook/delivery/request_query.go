@@ -14,8 +14,9 @@ const (
 	maxQueryBytes = 4 << 10
 )
 
-// addQuery passes on the query that the provider called. Only a signed query joins the URL, where a destination cannot tell it
-// from the parameters that its owner has set.
+// addQuery passes on the query string of the URL that the provider called. It puts the query in a header of the request to
+// the destination. If the provider has signed the query, addQuery also adds it to the destination's URL. An unsigned query
+// stays out of the URL, because there it would look like the parameters that the destination's owner has configured.
 func addQuery(r *http.Request, q webhook.Query) {
 	switch {
 	case q.Text == "" || len(q.Text) > maxQueryBytes:

@@ -12,18 +12,19 @@ import (
 )
 
 const (
-	// maxJitter is the largest part of a delay that is randomly added, so that events which failed together are not
-	// retried together.
+	// maxJitter is the largest fraction by which a delay is randomly lengthened, so that events which failed together are
+	// not retried together.
 	maxJitter = 0.2
 	// maxRetryAfter limits the pause that a destination may ask for.
 	maxRetryAfter = 24 * time.Hour
 )
 
-// DefaultSchedule returns the delays of a source that has none of its own, in seconds.
+// DefaultSchedule returns the retry delays, in seconds, for a source that sets no delays of its own.
 func DefaultSchedule() (seconds []int64) { return deliverydefaults.DelaySeconds() }
 
-// delayBefore returns the delay before the next attempt, after that many attempts of the schedule. ok is false if there
-// is no next one. random is in [0, 1).
+// delayBefore returns the delay before an event's next attempt. The parameter `tries` is how many attempts of its retry
+// schedule the event has used. ok is false if the schedule has no further attempt. The parameter `random`, in [0, 1),
+// selects the jitter.
 func delayBefore(s *fsm.Source, tries uint32, random float64) (wait time.Duration, ok bool) {
 	if tries == 0 {
 		return 0, true
@@ -52,31 +53,33 @@ func scheduleLength(s *fsm.Source) (sum time.Duration) {
 	return sum
 }
 
-// response is what a request led to.
+// response is the result of one request: an HTTP response, or the error that prevented it.
 type response struct {
-	status     int // 0 without a response
-	err        error
-	connected  bool          // without a connection, the event cannot have caused the failure
-	retryAfter time.Duration // requested by the destination; 0 if it did not
+	status int // 0 without a response
+	err    error
+	// The field `connected` says whether a connection to the destination was made. If none was made, the failure cannot be
+	// the event's fault.
+	connected  bool
+	retryAfter time.Duration // the pause that the destination asked for; 0 for none
 	latency    time.Duration
-	answer     string // what may be stored of the body
+	answer     string // the redacted beginning of the body, if it may be stored
 }
 
 // delivered reports whether the destination has accepted the event.
 func (a response) delivered() bool { return a.status >= 200 && a.status < 300 }
 
-// failing reports whether the destination failed, and not just this event: there was no response, or it says that the
-// server cannot respond now. If it refuses an event, it may still accept the next one.
+// failing reports whether the destination as a whole has failed: there was no response, or the status is 429 or 5xx. Any
+// other status concerns only this event, and the destination may still accept the next one.
 func (a response) failing() bool {
 	return a.status == 0 || a.status >= 500 || a.status == http.StatusTooManyRequests
 }
 
-// refused reports whether the destination has taken no request, or says that it takes none now.
+// refused reports whether the destination takes no requests at present: no connection was made, or the status is 429 or 503.
 func (a response) refused() bool {
 	return a.status == http.StatusTooManyRequests || a.status == http.StatusServiceUnavailable || !a.connected
 }
 
-// decision is what happens to an event after an attempt.
+// decision says how an event's delivery continues after an attempt.
 type decision struct {
 	result fsm.DeliveryResult
 	wait   time.Duration // until the next attempt; for fsm.DeliveryRetry
@@ -99,8 +102,8 @@ func decide(s *fsm.Source, triesBefore uint32, a response) decision {
 	return decision{result: fsm.DeliveryRetry, wait: max(wait, a.retryAfter), pause: a.retryAfter}
 }
 
-// retryAfter returns the pause that a response asks for, in seconds or as a date by the destination's clock (RFC 9110
-// 10.2.3). It is 0 for statuses with which Retry-After makes no sense.
+// retryAfter returns the pause that a response asks for in Retry-After. The header holds either seconds or a date by the
+// destination's clock (RFC 9110 10.2.3). The pause is 0 for statuses with which Retry-After makes no sense.
 func retryAfter(status int, h http.Header, now time.Time) time.Duration {
 	switch status {
 	case http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:

@@ -14,7 +14,7 @@ const signingSecretPrefix = "whsec_"
 
 var errSigningSecret = errors.New("the signing secret is not whsec_ and base64")
 
-// signingKey decodes a signing secret, "whsec_" and base64.
+// signingKey decodes a signing secret, which is "whsec_" followed by the key in base64.
 func signingKey(secret []byte) ([]byte, error) {
 	text, ok := strings.CutPrefix(string(secret), signingSecretPrefix)
 	key, err := base64.StdEncoding.DecodeString(text)

@@ -1,6 +1,7 @@
 package delivery
 
-// attemptStackBytes is about the stack that an attempt needs, most of it to read the event from the store.
+// attemptStackBytes is roughly how much stack a delivery attempt needs. Most of that is for reading the event from the
+// store.
 const attemptStackBytes = 12 << 10
 
 // growStack enlarges the stack of a new goroutine in one step, while that stack is nearly empty. Otherwise Go would double and
@@ -12,7 +13,7 @@ func growStack() {
 	keepFrame(frame[:])
 }
 
-// keepFrame keeps the compiler from removing the frame.
+// keepFrame keeps the compiler from removing the array that growStack puts on the stack.
 //
 //go:noinline
 func keepFrame([]byte) {}

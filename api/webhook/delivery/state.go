@@ -6,14 +6,16 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// failedLocked is shown for an attempt that was not made because the node lacks a key. No report of it reaches the log.
+// failedLocked is the error text for an attempt that was not made because the node lacks the key to decrypt the payload.
+// Such an attempt is not recorded in the Raft log.
 const failedLocked = "cannot decrypt the payload"
 
-// DestinationState is what the leader knows about a source's destination from its own attempts, since it became leader
-// or the destination was enabled, or got another URL or other headers.
+// DestinationState describes a destination, as the leader's own attempts show it. The state starts afresh with each new
+// leader, and when the destination is enabled or gets another URL or other headers.
 type DestinationState struct {
-	// Breaker is "closed" until five attempts in a row have failed. It is then "open" during a pause, and "half_open" while the next
-	// attempt decides.
+	// Breaker is the state of the destination's circuit breaker. It is "closed" until five attempts in a row have failed. It
+	// is then "open" while deliveries are paused, and "half_open" after the pause, until an attempt shows whether the
+	// destination works again.
 	Breaker string
 	// InFlight is the number of attempts in flight.
 	InFlight int
@@ -21,13 +23,14 @@ type DestinationState struct {
 	PausedUntilMs int64
 	// PausedBy is "failures", "retry_after" or "missing_key" while the destination is paused.
 	PausedBy string
-	// FailingSinceMs is when the first attempt since the last delivery began; 0 if none has failed since. LastFailure
-	// is the last failed attempt.
+	// FailingSinceMs is the start time of the first failed attempt after the last successful delivery. It is 0 if no attempt
+	// has failed since that delivery. LastFailure is the last failed attempt.
 	FailingSinceMs int64
 	LastFailure    fsm.Attempt
 }
 
-// destination returns nil if this node is not the leader, or has had no event for the destination.
+// destination returns the destination with that id. It returns nil if this node is not the leader, or has had no event for
+// the destination.
 func (w *Worker) destination(id fsm.SourceID) *destination {
 	t := w.current.Load()
 	if t == nil {
@@ -51,19 +54,22 @@ func (w *Worker) Destination(s *fsm.Source) DestinationState {
 	if shown.source == nil || startsAfresh(shown.source, s) {
 		return state
 	}
-	state.FailingSinceMs, state.LastFailure = shown.failingSinceMs, shown.lastFailure
+	state.FailingSinceMs = shown.failingSinceMs
+	state.LastFailure = shown.lastFailure
 	nowMs := d.term.outbox.ClusterNowMs()
 	if shown.tripped() {
 		state.Breaker = "half_open"
 	}
 	if rest := time.Until(shown.openUntil); rest > 0 {
-		state.PausedUntilMs, state.PausedBy = nowMs+rest.Milliseconds(), "failures"
+		state.PausedUntilMs = nowMs + rest.Milliseconds()
+		state.PausedBy = "failures"
 		if shown.tripped() {
 			state.Breaker = "open"
 		}
 	}
 	if shown.pausedUntilMs > max(nowMs, state.PausedUntilMs) {
-		state.PausedUntilMs, state.PausedBy = shown.pausedUntilMs, "retry_after"
+		state.PausedUntilMs = shown.pausedUntilMs
+		state.PausedBy = "retry_after"
 		if shown.lastFailure.Error == failedLocked {
 			state.PausedBy = "missing_key"
 		}
@@ -74,23 +80,29 @@ func (w *Worker) Destination(s *fsm.Source) DestinationState {
 // Resume ends the present pause of a destination, whatever its cause. It does nothing unless this node is the leader.
 func (w *Worker) Resume(id fsm.SourceID) {
 	if d := w.destination(id); d != nil {
-		d.post(func() { d.breaker.pausedUntilMs, d.breaker.openUntil = 0, time.Time{} })
+		d.post(func() {
+			d.breaker.pausedUntilMs = 0
+			d.breaker.openUntil = time.Time{}
+		})
 	}
 }
 
-// shownState is a copy of what a destination's loop knows, for other goroutines.
+// shownState is a copy of the state of a destination's delivery loop, which other goroutines may read. They must not
+// dereference the pointer breaker.round, because only the loop may use what it points to.
 type shownState struct {
 	breaker
 	source   *fsm.Source
 	inFlight int
 }
 
+// show returns the state that the loop has last published.
 func (d *destination) show() shownState {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.shown
 }
 
+// publish copies the loop's state to where the method show reads it. Only the loop may call publish.
 func (d *destination) publish() {
 	d.mu.Lock()
 	defer d.mu.Unlock()

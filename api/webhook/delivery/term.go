@@ -10,29 +10,43 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// term delivers events from the time when the node becomes leader until it steps down. It decides nothing: it wakes the
-// destinations that a change concerns, and holds what they share.
+// A term delivers events during one leadership term, from when the node becomes leader until it steps down. The decisions
+// are made by one loop for each destination. The term only wakes the destinations that are affected by a change, and holds
+// the resources that they share.
+//
+// The lock order is term.mu, then destination.mu. No other lock of this package is taken while reportsMu is held.
 type term struct {
-	ctx       context.Context // ends when the node steps down
-	worker    *Worker
-	outbox    Outbox
-	pool      *pool
-	searches  *rate.Limiter // the events that all searches for probes may read
-	lockedLog rate.Sometimes
-	running   sync.WaitGroup
+	// These fields are constant, or safe for concurrent use.
+	ctx    context.Context // ends when the node steps down
+	worker *Worker
+	outbox Outbox
+	pool   *pool
+	// A destination that has paused after failures searches its queue for an event to attempt as a test (a probe). The field
+	// `searches` limits how many events all these searches together read per second.
+	searches  *rate.Limiter
+	lockedLog rate.Sometimes // limits the warnings about payloads that cannot be decrypted
+	running   sync.WaitGroup // counts the goroutines that the method run waits for
 
+	// mu guards destinations. Only the goroutine of run changes the map, so that goroutine may read it without the lock.
 	mu           sync.Mutex
-	destinations map[fsm.SourceID]*destination // those that have had queued events
+	destinations map[fsm.SourceID]*destination // the destinations that have had queued events in this term
 
+	// reportsMu guards the fields reports and reporting. A report is the command that records the outcome of an attempt in
+	// the Raft log. At most one goroutine takes reports from the queue, which keeps them in order.
 	reportsMu sync.Mutex
-	reports   []pendingReport
-	reporting bool
+	reports   []pendingReport // the reports that are not proposed yet, oldest first
+	reporting bool            // commitReports has started, and has not found reports empty yet
 }
 
 func newTerm(ctx context.Context, w *Worker, outbox Outbox) *term {
 	return &term{
-		ctx: ctx, worker: w, outbox: outbox, pool: newPool(), searches: rate.NewLimiter(searchedPerSecond, searchedPerSecond),
-		lockedLog: rate.Sometimes{Interval: time.Minute}, destinations: make(map[fsm.SourceID]*destination),
+		ctx:          ctx,
+		worker:       w,
+		outbox:       outbox,
+		pool:         newPool(),
+		searches:     rate.NewLimiter(searchedPerSecond, searchedPerSecond),
+		lockedLog:    rate.Sometimes{Interval: time.Minute},
+		destinations: make(map[fsm.SourceID]*destination),
 	}
 }
 
@@ -55,14 +69,16 @@ func (t *term) run() {
 	t.running.Wait()
 }
 
-// notify wakes the destinations whose queues have grown, and all of them if the directory has changed: a destination may have
-// seen a directory between the two, such as one that held its deliveries.
+// notify wakes the destinations whose queues have grown. If the directory (the replicated tenants and sources) has changed,
+// it wakes all destinations. That includes those whose settings are equal in `before` and `after`, because a destination's
+// loop may have seen a directory between the two, such as one in which its deliveries were held.
 func (t *term) notify(grown []fsm.SourceID, before, after *fsm.Directory) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if before != after {
 		for id, d := range t.destinations {
-			if old, s := before.SourceByID(id), after.SourceByID(id); s != nil {
+			old := before.SourceByID(id)
+			if s := after.SourceByID(id); s != nil {
 				d.post(func() { d.changed(old, s) })
 			} else {
 				d.timer.Stop()

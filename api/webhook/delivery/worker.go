@@ -15,7 +15,7 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// Outbox is the part of a leading *cluster.Node that a Worker uses.
+// Outbox has the methods of *cluster.Node that a Worker uses while that node is the leader.
 type Outbox interface {
 	TakeGrownQueues(all bool) []fsm.SourceID
 	ReadDue(id fsm.SourceID, read func(fsm.DueLog)) error
@@ -32,9 +32,10 @@ type Config struct {
 	Guard *Guard
 	// Proxy carries all deliveries; nil connects directly.
 	Proxy *Proxy
-	// KeepLoopbackAnswers stores the answers of destinations on this machine, as it does those of public addresses.
+	// KeepLoopbackAnswers stores the answers of destinations on this machine, too. Otherwise only answers from public
+	// addresses are stored.
 	KeepLoopbackAnswers bool
-	// Vault decrypts payloads and secrets. Events wait while it lacks their key.
+	// Vault decrypts payloads and secrets. An event is not delivered as long as the vault lacks the key that decrypts it.
 	Vault *envelope.Vault
 	// Version is the release, which the User-Agent shows to destinations.
 	Version string
@@ -48,11 +49,11 @@ type Worker struct {
 	transports transports
 	agent      string
 	metrics    *metrics
-	current    atomic.Pointer[term] // nil while the node is not the leader
+	current    atomic.Pointer[term] // only Run sets it; nil while the node is not the leader
 
 	// Tests change these.
-	timeout  time.Duration // of an attempt, by default
-	cooldown time.Duration // of a breaker
+	timeout  time.Duration // the default timeout of an attempt
+	cooldown time.Duration // the longest pause of a destination's circuit breaker
 	wall     func() time.Time
 }
 
@@ -60,7 +61,7 @@ type Worker struct {
 // registered already.
 func New(cfg Config) (*Worker, error) { return newWorker(cfg, nil) }
 
-// newWorker is New with other certificate authorities than the system's, unless roots is nil.
+// newWorker is like New. If roots is not nil, the worker trusts those certificate authorities instead of the system's.
 func newWorker(cfg Config, roots *x509.CertPool) (*Worker, error) {
 	if cfg.Guard == nil || cfg.Vault == nil || cfg.Logger == nil || cfg.Metrics == nil {
 		return nil, errors.New("delivery: Guard, Vault, Logger and Metrics are required")
@@ -80,9 +81,9 @@ func newWorker(cfg Config, roots *x509.CertPool) (*Worker, error) {
 	return w, nil
 }
 
-// Run delivers the outbox's events until ctx ends, which must happen when the node steps down. It then cancels running
-// attempts without reporting them; the next leader repeats them. All goroutines have ended when Run returns. Run must
-// not be called while another call runs.
+// Run delivers the outbox's events until ctx ends. The caller must end ctx when the node steps down as leader. Run then
+// cancels the running attempts without recording them in the log, and the next leader repeats them. All goroutines have
+// ended when Run returns. Calls of Run must not overlap.
 func (w *Worker) Run(ctx context.Context, outbox Outbox) {
 	t := newTerm(ctx, w, outbox)
 	w.current.Store(t)
