@@ -35,8 +35,11 @@ func TestAnswers(t *testing.T) {
 			start(t, o, func(w *Worker) { w.cfg.KeepLoopbackAnswers = c.loopback })
 			e := o.waitAttempts(o.accept(s, "e"), 1)
 			got, err := o.key().Open(AnswerPurpose(e.ID), []byte(e.Kept[0].Answer))
-			if string(got) != c.want || c.want == "" && e.Kept[0].Answer != "" {
-				t.Errorf("got %q, %v, want %q", got, err, c.want)
+			if string(got) != c.want {
+				t.Errorf("decrypted answer = %q (error %v), want %q", got, err, c.want)
+			}
+			if c.want == "" && e.Kept[0].Answer != "" {
+				t.Errorf("stored answer = %q, want none", e.Kept[0].Answer)
 			}
 		})
 	}
@@ -47,7 +50,7 @@ func TestAnswersOfInnerAddresses(t *testing.T) {
 	w := &Worker{cfg: Config{Guard: &Guard{allowed: prefixes("10.0.0.0/8", "9.9.9.0/24")}, KeepLoopbackAnswers: true}}
 	for address, want := range map[string]bool{"8.8.8.8": true, "::1": true, "10.1.2.3": false, "9.9.9.9": false, "169.254.169.254": false} {
 		if got := w.keepsAnswersOf(&net.TCPAddr{IP: net.ParseIP(address)}); got != want {
-			t.Errorf("%s: got %v", address, got)
+			t.Errorf("keepsAnswersOf(%s) = %v, want %v", address, got, want)
 		}
 	}
 }

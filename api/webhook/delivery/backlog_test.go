@@ -32,7 +32,7 @@ func TestBacklogDrainsWithoutSearches(t *testing.T) {
 			s.delivered(AttemptTimeout + 10*time.Second) // one that hangs still, and its retry
 			s.stop()
 			if n := s.reads[s.source.ID]; n > 1_000/10 {
-				t.Errorf("the queue was read %d times for 1,000 events", n)
+				t.Errorf("the queue was read %d times for 1,000 events, want at most 100", n)
 			}
 		})
 	}

@@ -37,14 +37,15 @@ func TestOldDestinationsDoNotAffectNewOnes(t *testing.T) {
 			second := o.accept(s, "evt_2")
 			close(release)
 			if e := o.waitAttempts(first, 1); e.Kept[0].StatusCode != uint16(status) {
-				t.Errorf("attempts %+v", e.Kept)
+				t.Errorf("status code of the first attempt = %d, want %d", e.Kept[0].StatusCode, status)
 			}
 			o.waitStatus(second, fsm.EventProcessed)
 			o.advance(10 * time.Second)
 			o.waitStatus(first, fsm.EventProcessed)
-			if state := stateOf(w, s); len(rc.got()) != 2 || state.PausedUntilMs != 0 || o.Directory().SourceByID(s.ID).Disabled {
-				t.Errorf("%d requests to the new destination, %+v", len(rc.got()), state)
-			}
+			state := stateOf(w, s)
+			expect(t, "requests to the new destination", len(rc.got()), 2)
+			expect(t, "PausedUntilMs", state.PausedUntilMs, 0)
+			expect(t, "Disabled", o.Directory().SourceByID(s.ID).Disabled, false)
 		})
 	}
 }
@@ -91,14 +92,17 @@ func TestWhichChangesEndAPause(t *testing.T) {
 				next := *o.Directory().SourceByID(s.ID)
 				change(o, &next)
 				if r := o.apply(fsm.PutSource{Source: next, IfRevision: next.Revision})[0]; r.Outcome != fsm.OK {
-					t.Fatalf("%+v", r)
+					t.Fatalf("result of change %d = %+v, want the outcome OK", i, r)
 				}
 				o.waitStatus(o.accept(other, fmt.Sprint("evt_", i)), fsm.EventProcessed) // the worker has seen the change
 			}
 			if c.ends {
 				o.waitStatus(id, fsm.EventProcessed)
-			} else if state := stateOf(w, s); state.Breaker != "open" || state.PausedUntilMs != noon2026+600_000 || o.event(id).Attempts > 0 {
-				t.Errorf("state %+v", state)
+			} else {
+				state := stateOf(w, s)
+				expect(t, "breaker", state.Breaker, "open")
+				expect(t, "PausedUntilMs", state.PausedUntilMs, noon2026+600_000)
+				expect(t, "attempts of the waiting event", o.event(id).Attempts, 0)
 			}
 		})
 	}
@@ -121,7 +125,5 @@ func TestHoldThatOnlyTheDestinationSaw(t *testing.T) {
 	o.apply(fsm.HoldDeliveries{})
 	term.notify(o.TakeGrownQueues(false), before, o.Directory())
 	term.running.Wait()
-	if e := o.event(id); e.Status != fsm.EventProcessed {
-		t.Errorf("the event is %s", e.Status)
-	}
+	expect(t, "status of the event", o.event(id).Status, fsm.EventProcessed)
 }

@@ -28,6 +28,6 @@ func TestLargePayloadIsDeliveredAndRedacted(t *testing.T) {
 	}
 	kept, _, err := openPayload(o.key(), s, e.Payload)
 	if err != nil || string(kept.Payload) != strings.Replace(payload, "123", redact.Redacted, 1) {
-		t.Errorf("kept as %v: %.50s, %v", e.Form, kept.Payload, err)
+		t.Errorf("payload kept as %v = %.50s (error %v), want the original with 123 redacted", e.Form, kept.Payload, err)
 	}
 }

@@ -29,12 +29,11 @@ func TestCustomHeadersArrive(t *testing.T) {
 	start(t, o, func(w *Worker) { w.cfg.KeepLoopbackAnswers = true })
 	e := o.waitAttempts(o.accept(s, "e"), 1)
 	h := <-got
-	if fmt.Sprint(h["X-Api-Key"], h["Authorization"], h["Syllecta-Original-X-Api-Key"]) != "[plain words] [Bearer a:b] [123]" {
-		t.Errorf("got %v", h)
-	}
+	sent := fmt.Sprint(h["X-Api-Key"], h["Authorization"], h["Syllecta-Original-X-Api-Key"])
+	expect(t, "X-Api-Key, Authorization and Syllecta-Original-X-Api-Key", sent, "[plain words] [Bearer a:b] [123]")
 	want := "Location: " + elsewhereURL + "\n[redacted] is unknown"
 	if answer, err := o.key().Open(AnswerPurpose(e.ID), []byte(e.Kept[0].Answer)); string(answer) != want {
-		t.Errorf("the answer is %q, %v", answer, err)
+		t.Errorf("answer = %q (error %v), want %q", answer, err, want)
 	}
 	if len(elsewhere.got()) > 0 {
 		t.Error("the redirect was followed")
@@ -83,9 +82,12 @@ func TestTimeoutOfADestination(t *testing.T) {
 		play(t, fmt.Sprint(timeoutMs), hang, func(s *fsm.Source) { s.TimeoutMs = timeoutMs }, func(t *testing.T, s *scene) {
 			id := s.accept(s.source, "bad")
 			time.Sleep(time.Duration(want)*time.Millisecond + time.Second)
-			if kept := s.event(id).Kept; len(kept) != 1 || kept[0].LatencyMs != want || kept[0].Error != failedTimeout {
-				t.Errorf("attempts %+v", kept)
+			kept := s.event(id).Kept
+			if len(kept) != 1 {
+				t.Fatalf("attempts = %+v, want one", kept)
 			}
+			expect(t, "LatencyMs", kept[0].LatencyMs, want)
+			expect(t, "error of the attempt", kept[0].Error, failedTimeout)
 		})
 	}
 }
@@ -112,7 +114,7 @@ func TestLongTimeoutsLeaveRoom(t *testing.T) {
 			id := s.accept(source, "good")
 			time.Sleep(time.Second)
 			if status := s.event(id).Status; status != fsm.EventProcessed {
-				t.Errorf("the event of %s is %v", source.Name, status)
+				t.Errorf("status of the event of %s = %v, want %v", source.Name, status, fsm.EventProcessed)
 			}
 		}
 		hangs("a", 100)
@@ -125,8 +127,9 @@ func TestLongTimeoutsLeaveRoom(t *testing.T) {
 		began := time.Now()
 		s.stop()
 		synctest.Wait()
-		if s.inFlight.Load() != 0 || time.Since(began) > 0 {
-			t.Errorf("stepping down took %v, and left %d attempts", time.Since(began), s.inFlight.Load())
+		expect(t, "attempts in flight after stepping down", s.inFlight.Load(), 0)
+		if took := time.Since(began); took > 0 {
+			t.Errorf("stepping down took %v, want no time", took)
 		}
 	})
 }

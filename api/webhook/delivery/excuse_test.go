@@ -96,7 +96,7 @@ func TestOrderOutlastsAnOutage(t *testing.T) {
 		s.orderKey = 1
 		s.send(10, "good", "a")
 		if time.Sleep(time.Hour); s.requests.Load() > 5*60 {
-			t.Errorf("%d requests", s.requests.Load())
+			t.Errorf("requests = %d, want at most %d", s.requests.Load(), 5*60)
 		}
 		s.down.Store(false)
 		s.deliveredInOrder(breakerCooldown + time.Second)
@@ -155,7 +155,7 @@ func TestOutageIsReportedOnce(t *testing.T) {
 				for _, want := range []int{0, 1, 1, 1} {
 					time.Sleep(4 * time.Minute)
 					if n := s.count(fsm.EventIgnored); n != want { // the source for warnings has no URL
-						t.Fatalf("%d warnings after %v", n, time.Since(s.began))
+						t.Fatalf("warnings after %v = %d, want %d", time.Since(s.began), n, want)
 					}
 					s.elect()
 				}
@@ -177,7 +177,7 @@ func TestRetriesSpareADestinationThatIsDown(t *testing.T) {
 			s.down.Store(true)
 			s.requests.Store(0)
 			if time.Sleep(time.Minute); s.requests.Load() > 35 {
-				t.Errorf("%d requests", s.requests.Load())
+				t.Errorf("requests = %d, want at most 35", s.requests.Load())
 			}
 		})
 	}

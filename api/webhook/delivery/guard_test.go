@@ -120,7 +120,7 @@ func TestGuardAllowsPublicAddresses(t *testing.T) {
 			t.Errorf("%s: %v, want it let through: %v", to, err, a.public)
 		}
 		if err := g.check(to, false); !errors.Is(err, ErrNotAllowed) {
-			t.Errorf("%s without TLS: %v", to, err)
+			t.Errorf("check of %s without TLS = %v, want ErrNotAllowed", to, err)
 		}
 	}
 }
@@ -148,10 +148,10 @@ func TestGuardKnowsPortsAndRanges(t *testing.T) {
 	} {
 		to := netip.MustParseAddrPort(c.to)
 		if err := g.check(to, true); (err == nil) != c.secure {
-			t.Errorf("%s with TLS: %v", to, err)
+			t.Errorf("check of %s with TLS = %v, want allowed: %t", to, err, c.secure)
 		}
 		if err := g.check(to, false); (err == nil) != c.plain {
-			t.Errorf("%s without TLS: %v", to, err)
+			t.Errorf("check of %s without TLS = %v, want allowed: %t", to, err, c.plain)
 		}
 	}
 }
@@ -169,7 +169,7 @@ func TestNewGuardRefusesSettings(t *testing.T) {
 		"too many ports":  {ports: make([]uint16, MaxPorts+1)},
 	} {
 		if _, err := NewGuard(c.allowed, c.ports); err == nil {
-			t.Errorf("%s: taken", name)
+			t.Errorf("%s: NewGuard succeeded, want an error", name)
 		}
 	}
 }
@@ -278,9 +278,16 @@ func TestCheckURLNamesTheRule(t *testing.T) {
 	g := newTestGuard(t, "172.30.0.0/16")
 	for _, raw := range []string{"https://10.0.0.1/", "http://1.1.1.1/", "https://1.1.1.1:8443/"} {
 		err := g.CheckURL(raw)
-		if !errors.Is(err, ErrNotAllowed) || !strings.Contains(err.Error(), "an https URL with a public address and port 443; operators allow others with --callback-allow-cidr") ||
-			strings.Contains(err.Error(), "172.30") {
-			t.Errorf("%s: %v", raw, err)
+		if !errors.Is(err, ErrNotAllowed) {
+			t.Errorf("CheckURL(%s) = %v, want ErrNotAllowed", raw, err)
+			continue
+		}
+		const rule = "an https URL with a public address and port 443; operators allow others with --callback-allow-cidr"
+		if !strings.Contains(err.Error(), rule) {
+			t.Errorf("CheckURL(%s) = %q, want it to contain %q", raw, err, rule)
+		}
+		if strings.Contains(err.Error(), "172.30") {
+			t.Errorf("CheckURL(%s) = %q, want no mention of the operator's range", raw, err)
 		}
 	}
 }
@@ -299,9 +306,9 @@ func FuzzCallbackURL(f *testing.F) {
 		if err != nil {
 			t.Fatalf("%q is taken, and cannot be parsed: %v", raw, err)
 		}
-		if u.Scheme != "https" || u.User != nil || u.Fragment != "" {
-			t.Errorf("%q is taken", raw)
-		}
+		expect(t, "scheme of the accepted URL "+raw, u.Scheme, "https")
+		expect(t, "user of the accepted URL "+raw, u.User, nil)
+		expect(t, "fragment of the accepted URL "+raw, u.Fragment, "")
 		host := strings.TrimSuffix(u.Hostname(), ".")
 		if a, err := netip.ParseAddr(host); err == nil {
 			if !isPublic(a.Unmap()) {
@@ -382,14 +389,17 @@ func TestGuardChecksTheDialledAddress(t *testing.T) {
 	}
 	// The first address is allowed, so a check of the name before dialling would be deceived.
 	first, err := g.resolver.LookupNetIP(t.Context(), "ip4", "rebind.test")
-	if err != nil || len(first) != 1 || g.check(netip.AddrPortFrom(first[0], 443), true) != nil {
-		t.Fatalf("the name server answered %v, %v", first, err)
+	if err != nil || len(first) != 1 {
+		t.Fatalf("first lookup = %v (error %v), want one address", first, err)
+	}
+	if err := g.check(netip.AddrPortFrom(first[0], 443), true); err != nil {
+		t.Fatalf("check of the first address %v = %v, want nil", first[0], err)
 	}
 	for range 20 {
 		for _, secure := range []bool{true, false} {
 			conn, err := g.dialer(secure).DialContext(t.Context(), "tcp", "rebind.test:"+port)
 			if !errors.Is(err, ErrNotAllowed) {
-				t.Errorf("dialled: %v", err)
+				t.Errorf("error of the dial = %v, want ErrNotAllowed", err)
 			}
 			if err == nil {
 				_ = conn.Close() // the test has failed anyway
@@ -399,7 +409,5 @@ func TestGuardChecksTheDialledAddress(t *testing.T) {
 	if names.questions.Load() < 2 {
 		t.Error("the name was not asked for again")
 	}
-	if n := reached.Load(); n != 0 {
-		t.Errorf("the inner server was reached %d times", n)
-	}
+	expect(t, "connections to the inner server", reached.Load(), 0)
 }

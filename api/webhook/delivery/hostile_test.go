@@ -142,14 +142,14 @@ func TestHostileReceivers(t *testing.T) {
 				t.Errorf("status %d and %q, want %d and %q", e.Kept[0].StatusCode, e.Kept[0].Error, c.status, c.failure)
 			}
 			if delivered := e.Status == fsm.EventProcessed; delivered != (c.status == 200) {
-				t.Errorf("the event is %v", e.Status)
+				t.Errorf("status of the event = %v, want delivered: %t", e.Status, c.status == 200)
 			}
 		})
 	}
 	// What is written beyond what is read stays in the buffers of the two sockets.
 	t.Cleanup(func() {
 		if n := written.Load(); n > 256<<20 {
-			t.Errorf("%d bytes were taken from those that write without end", n)
+			t.Errorf("bytes read from endless responses = %d, want at most %d", n, 256<<20)
 		}
 	})
 }
@@ -179,7 +179,7 @@ func TestGzipBombIsNotOpened(t *testing.T) {
 	o.waitStatus(o.accept(s, "evt_1"), fsm.EventProcessed)
 	runtime.ReadMemStats(&after)
 	if asked.Load() != "" {
-		t.Errorf("Accept-Encoding is %q", asked.Load())
+		t.Errorf("Accept-Encoding = %q, want none", asked.Load())
 	}
 	if grown := after.TotalAlloc - before.TotalAlloc; grown > 48<<20 {
 		t.Logf("%d bytes were allocated meanwhile, by other tests too", grown)
@@ -240,9 +240,8 @@ func TestPlainServerBehindHTTPS(t *testing.T) {
 	_, url := newReceiver(t)
 	start(t, o, nil)
 	s := o.source("default", strings.Replace(url, "http:", "https:", 1), nil)
-	if e := o.waitAttempts(o.accept(s, "evt_1"), 1); e.Kept[0].Error != failedTLS {
-		t.Errorf("%+v", e.Kept[0])
-	}
+	e := o.waitAttempts(o.accept(s, "evt_1"), 1)
+	expect(t, "error of the attempt", e.Kept[0].Error, failedTLS)
 }
 
 func TestNobodyListens(t *testing.T) {
@@ -250,9 +249,8 @@ func TestNobodyListens(t *testing.T) {
 	o := newOutbox(t)
 	start(t, o, nil)
 	s := o.source("default", "http://"+testcluster.FreeAddress(t), nil)
-	if e := o.waitAttempts(o.accept(s, "evt_1"), 1); e.Kept[0].Error != failedRefused {
-		t.Errorf("%+v", e.Kept[0])
-	}
+	e := o.waitAttempts(o.accept(s, "evt_1"), 1)
+	expect(t, "error of the attempt", e.Kept[0].Error, failedRefused)
 }
 
 // TestProxyOfTheEnvironmentIsNotUsed is not parallel: it changes the environment.
@@ -272,9 +270,8 @@ func TestProxyOfTheEnvironmentIsNotUsed(t *testing.T) {
 	rc, url := newReceiver(t)
 	start(t, o, nil)
 	o.waitStatus(o.accept(o.source("default", url, nil), "evt_1"), fsm.EventProcessed)
-	if proxied.Load() != 0 || len(rc.got()) != 1 {
-		t.Errorf("%d requests came by the proxy", proxied.Load())
-	}
+	expect(t, "requests through the proxy", proxied.Load(), 0)
+	expect(t, "requests to the destination", len(rc.got()), 1)
 }
 
 // goroutines returns the stacks of goroutines that run code of this package or of its requests, other than tests' own.
@@ -308,24 +305,18 @@ func TestRunLeavesNothing(t *testing.T) {
 		o.waitStatus(o.accept(live, fmt.Sprint("evt_", i)), fsm.EventProcessed)
 		<-arrived
 	}
-	if n := len(rc.got()); n != 3 {
-		t.Errorf("%d requests", n)
-	}
+	expect(t, "requests", len(rc.got()), 3)
 	stop()
-	if state := w.Destination(dead); state != (DestinationState{Breaker: "closed"}) {
-		t.Errorf("a worker that has ended knows %+v", state)
-	}
+	expect(t, "state after the worker has ended", w.Destination(dead), DestinationState{Breaker: "closed"})
 	waitFor(t, "nothing is left", func() bool { return len(goroutines()) == 0 })
 	for _, id := range hung {
 		if e := o.event(id); e.Attempts != 0 || e.Status != fsm.EventQueued {
-			t.Errorf("an attempt that was broken off: %v after %d attempts", e.Status, e.Attempts)
+			t.Errorf("after a cancelled attempt the event is %v with %d attempts, want queued with 0", e.Status, e.Attempts)
 		}
 	}
 	close(release)
 	run(t, w, o) // the next leader makes them again
 	for _, id := range hung {
-		if e := o.waitStatus(id, fsm.EventProcessed); e.Attempts != 1 {
-			t.Errorf("%d attempts", e.Attempts)
-		}
+		expect(t, "attempts", o.waitStatus(id, fsm.EventProcessed).Attempts, 1)
 	}
 }

@@ -44,7 +44,7 @@ func TestMetrics(t *testing.T) {
 	registry := w.cfg.Metrics.(*prometheus.Registry)
 	for _, name := range []string{"delivered", "retry", "failed", "disabled"} {
 		if n, shown := gathered(t, registry)["syllecta_delivery_attempts_total "+name]; !shown || n != 0 {
-			t.Errorf("%s is %v at first", name, n)
+			t.Errorf("%s at the start = %v (shown: %t), want 0 and shown", name, n, shown)
 		}
 	}
 	rc, url := newReceiver(t)
@@ -70,10 +70,8 @@ func TestMetrics(t *testing.T) {
 	stop()
 	for _, name := range []string{"syllecta_delivery_lag_seconds", "syllecta_delivery_breakers_open", "syllecta_delivery_in_flight"} {
 		if got := gathered(t, registry)[name]; got != 0 {
-			t.Errorf("%s is %v on a node that leads no more", name, got)
+			t.Errorf("%s after stepping down = %v, want 0", name, got)
 		}
 	}
-	if n := len(rc.got()); n != 1 {
-		t.Errorf("%d requests", n)
-	}
+	expect(t, "requests", len(rc.got()), 1)
 }

@@ -44,9 +44,10 @@ func TestPoolLeavesASlotToEachDestination(t *testing.T) {
 			s.close()
 		}
 		for _, b := range []budget{p.own, p.shared, p.memory, p.largeMemory} {
-			if b.free != b.size || len(b.destinations)+len(b.tenants)+p.open != 0 {
-				t.Errorf("%s: something is left of %+v", name, b)
-			}
+			expect(t, name+": free amount of a budget", b.free, b.size)
+			expect(t, name+": destinations that hold some of a budget", len(b.destinations), 0)
+			expect(t, name+": tenants that hold some of a budget", len(b.tenants), 0)
+			expect(t, name+": open slots", p.open, 0)
 		}
 	}
 }
@@ -56,8 +57,14 @@ func TestPoolBoundsPayloads(t *testing.T) {
 	p := newPool()
 	take := func(n int) *slot { return p.take(&fsm.Source{ID: fsm.SourceID(n), Tenant: fsm.TenantID(n)}, false, 0) }
 	first, third := take(1), take(3)
-	if first.reserve(25<<20) != nil || take(2).reserve(25<<20) != nil || take(4).reserve(ownBytes) != nil {
-		t.Fatal("two large payloads and a small one do not fit")
+	if first.reserve(25<<20) != nil {
+		t.Fatal("the first large payload must wait, want it to fit")
+	}
+	if take(2).reserve(25<<20) != nil {
+		t.Fatal("the second large payload must wait, want it to fit")
+	}
+	if take(4).reserve(ownBytes) != nil {
+		t.Fatal("a small payload must wait after two large ones, want it to fit")
 	}
 	wait := third.reserve(25 << 20)
 	if wait == nil {

@@ -113,7 +113,7 @@ func (s *scene) handle(r *http.Request) (*http.Response, error) {
 	s.requests.Add(1)
 	defer s.inFlight.Add(-1)
 	if n := s.inFlight.Add(1); n > int64(concurrency(s.source)) && len(s.Directory().Sources(tenantID)) == 1 {
-		s.t.Errorf("%d requests at once", n)
+		s.t.Errorf("concurrent requests = %d, want at most %d", n, concurrency(s.source))
 	}
 	if s.watch != nil {
 		defer s.watch(r.Header.Get("Syllecta-Event-Id"), r.Header.Get("Syllecta-Attempt"))()
@@ -257,8 +257,12 @@ func TestDestinationThatIsDownIsSpared(t *testing.T) {
 			}
 			for _, id := range s.good {
 				// From level 7 on, the history also has the attempts that use up no retry.
-				if e := s.event(id); e.ScheduleAttempts > 1 || e.Attempts > 1 && !s.Directory().HasLevel(fsm.Level7) {
-					t.Errorf("an event has lost %d of its %d attempts", e.ScheduleAttempts, e.Attempts)
+				e := s.event(id)
+				if e.ScheduleAttempts > 1 {
+					t.Errorf("a good event has used up %d attempts of its schedule, want at most 1", e.ScheduleAttempts)
+				}
+				if e.Attempts > 1 && !s.Directory().HasLevel(fsm.Level7) {
+					t.Errorf("a good event has %d attempts below level 7, want at most 1", e.Attempts)
 				}
 			}
 			s.down.Store(false)

@@ -156,9 +156,10 @@ func TestDeliveriesThroughAProxy(t *testing.T) {
 				return server
 			}
 			destination := listen(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				if !strings.Contains(c.url, r.Host) || r.Header.Get("Proxy-Authorization") != "" {
-					t.Errorf("the destination got %s with %v", r.Host, r.Header)
+				if !strings.Contains(c.url, r.Host) {
+					t.Errorf("host at the destination = %s, want that of %s", r.Host, c.url)
 				}
+				expect(t, "Proxy-Authorization at the destination", r.Header.Get("Proxy-Authorization"), "")
 				http.Error(w, "an inner service", http.StatusConflict)
 			}), strings.HasPrefix(c.url, "https"))
 			mock := &mockProxy{to: destination.Listener.Addr().String(), response: c.response}
@@ -180,20 +181,28 @@ func TestDeliveriesThroughAProxy(t *testing.T) {
 			start(t, o, func(w *Worker) { w.cfg.Guard, w.transports = guard, newTransports(guard, roots).through(proxy, guard) })
 			e := o.waitAttempts(o.accept(s, "evt_1"), 1)
 			a := e.Kept[0]
-			if a.Error != c.failure || (a.StatusCode == http.StatusConflict) != (c.failure == "") || c.failure != "" && a.StatusCode != 0 || a.Answer != "" {
-				t.Errorf("the attempt is %+v", a)
+			var wantStatus uint16
+			if c.failure == "" {
+				wantStatus = http.StatusConflict
 			}
-			if status := e.StatusIn(o.Directory()); status != fsm.EventQueued {
-				t.Errorf("the event is %v", status)
-			}
+			expect(t, "status code of the attempt", a.StatusCode, wantStatus)
+			expect(t, "error of the attempt", a.Error, c.failure)
+			expect(t, "stored answer", a.Answer, "")
+			expect(t, "status of the event", e.StatusIn(o.Directory()), fsm.EventQueued)
 			mock.mu.Lock()
 			defer mock.mu.Unlock()
-			if (c.target == "") != (len(mock.targets) == 0) || c.target != "" && !slices.Contains(mock.targets, "CONNECT "+c.target) {
-				t.Errorf("the proxy was asked for %q", mock.targets)
+			if c.target == "" && len(mock.targets) > 0 {
+				t.Errorf("requests to the proxy = %q, want none", mock.targets)
+			}
+			if c.target != "" && !slices.Contains(mock.targets, "CONNECT "+c.target) {
+				t.Errorf("requests to the proxy = %q, want CONNECT %s among them", mock.targets, c.target)
 			}
 			logged := log.String()
-			if strings.Contains(c.failure, "proxy") != (logged != "") || strings.Contains(logged, proxyPassword) || strings.Contains(logged, proxyAuthorization) {
-				t.Errorf("the log has %q", logged)
+			if wantWarning := strings.Contains(c.failure, "proxy"); wantWarning != (logged != "") {
+				t.Errorf("log = %q, want a warning: %t", logged, wantWarning)
+			}
+			if strings.Contains(logged, proxyPassword) || strings.Contains(logged, proxyAuthorization) {
+				t.Errorf("log = %q, want none of the proxy's credentials", logged)
 			}
 		})
 	}
@@ -223,8 +232,11 @@ func TestProxyTargets(t *testing.T) {
 		{anyPublic.String() + ":22", true, true, ""},
 	} {
 		got, err := g.proxyTargets(t.Context(), c.address, c.secure, c.resolve)
-		if strings.Join(got, " ") != c.want || errors.Is(err, ErrNotAllowed) != (c.want == "") {
-			t.Errorf("%+v: %q, %v", c, got, err)
+		if strings.Join(got, " ") != c.want {
+			t.Errorf("%+v: targets = %q, want %q", c, got, c.want)
+		}
+		if wantRefusal := c.want == ""; errors.Is(err, ErrNotAllowed) != wantRefusal {
+			t.Errorf("%+v: error = %v, want ErrNotAllowed: %t", c, err, wantRefusal)
 		}
 	}
 }

@@ -129,8 +129,6 @@ func TestOnlyItsOwnChangesWakeADestination(t *testing.T) {
 		s.outbox.source("new", s.source.CallbackURL, nil)
 		s.delivered(time.Second)
 		synctest.Wait()
-		if n := reads()[quiet.ID] - before[quiet.ID]; n != 0 {
-			t.Errorf("the queue of another destination was read %d times", n)
-		}
+		expect(t, "reads of another destination's queue", reads()[quiet.ID]-before[quiet.ID], 0)
 	})
 }

@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
@@ -33,11 +34,18 @@ func TestQueryReachesTheDestination(t *testing.T) {
 			stored.Headers.Set(queryHeader, "forged=1")
 			for range 2 { // an attempt leaves the event as it is
 				r, body := request(t, d, stored)
-				if r.URL.RawQuery != c.inURL || r.Header.Get(queryHeader) != c.signed || r.Header.Get(unsignedQueryHeader) != c.unsigned {
-					t.Errorf("raw %t: %s %v", raw, r.URL, r.Header)
+				mode := fmt.Sprintf("raw %t: ", raw)
+				expect(t, mode+"query of the URL", r.URL.RawQuery, c.inURL)
+				expect(t, mode+queryHeader, r.Header.Get(queryHeader), c.signed)
+				expect(t, mode+unsignedQueryHeader, r.Header.Get(unsignedQueryHeader), c.unsigned)
+				if raw {
+					continue
 				}
-				if !raw && (!strings.HasSuffix(body, `"`+c.field+`":"`+c.query.Text+`"}`) || strings.Contains(body, `":query"`)) {
-					t.Error(body)
+				if end := `"` + c.field + `":"` + c.query.Text + `"}`; !strings.HasSuffix(body, end) {
+					t.Errorf("body = %s, want it to end with %s", body, end)
+				}
+				if strings.Contains(body, `":query"`) {
+					t.Errorf("body = %s, want no header :query", body)
 				}
 			}
 		}
@@ -48,6 +56,6 @@ func TestStoredQueryIsRedacted(t *testing.T) {
 	t.Parallel()
 	got, _ := webhook.SplitQuery(redact.Header(storedWith(webhook.Query{Text: "phone=5550100&order=77"}).Headers))
 	if want := "phone=" + redact.Redacted + "&order=77"; got.Text != want {
-		t.Errorf("got %q", got.Text)
+		t.Errorf("redacted query = %q, want %q", got.Text, want)
 	}
 }

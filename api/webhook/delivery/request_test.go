@@ -42,9 +42,7 @@ func request(t *testing.T, o delivery, stored webhook.Stored) (*http.Request, st
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r.ContentLength != int64(len(body)) {
-		t.Errorf("content length %d of %d bytes", r.ContentLength, len(body))
-	}
+	expect(t, "ContentLength", r.ContentLength, int64(len(body)))
 	return r, string(body)
 }
 
@@ -77,9 +75,8 @@ func TestNormalisedJSON(t *testing.T) {
 		if want := c.want; body != want {
 			t.Errorf("%s:\n%s\nwant\n%s", name, body, want)
 		}
-		if r.Header.Get("Content-Type") != "application/json" || r.Header.Get("Stripe-Signature") != "" {
-			t.Errorf("%s: header %v", name, r.Header)
-		}
+		expect(t, name+": Content-Type", r.Header.Get("Content-Type"), "application/json")
+		expect(t, name+": Stripe-Signature", r.Header.Get("Stripe-Signature"), "")
 	}
 }
 
@@ -90,8 +87,8 @@ func TestOwnEvents(t *testing.T) {
 	o.event.Provider, o.event.RawType, o.event.Type = fsm.OwnProvider, "usage.warning", "usage.warning"
 	o.event.Form, o.event.Detail = fsm.PayloadNone, `{"percent":80}`
 	_, body := request(t, o, webhook.Stored{})
-	if !strings.Contains(body, `"payload":{"percent":80},"headers":{},`) {
-		t.Error(body)
+	if want := `"payload":{"percent":80},"headers":{},`; !strings.Contains(body, want) {
+		t.Errorf("body = %s, want it to contain %s", body, want)
 	}
 }
 
@@ -115,7 +112,7 @@ func TestRawDelivery(t *testing.T) {
 		},
 	})
 	if body != string(raw) {
-		t.Errorf("body %q", body)
+		t.Errorf("body = %q, want %q", body, raw)
 	}
 	want := map[string][]string{
 		"Stripe-Signature": {"t=1,v1=aa"}, "X-Twice": {"a", "b"}, "X-Syllecta-Signature": {"t=1,v1=bb"},
@@ -138,9 +135,7 @@ func TestRawDelivery(t *testing.T) {
 			t.Errorf("%s is passed on: %q", name, r.Header[name])
 		}
 	}
-	if r.Host != "example.com" {
-		t.Errorf("host %q", r.Host)
-	}
+	expect(t, "host", r.Host, "example.com")
 }
 
 // TestSignature has the adapter of Standard Webhooks verify what we send, and compares with the vector that the standard
@@ -165,7 +160,7 @@ func TestSignature(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(receipt.Events) != 1 || receipt.Events[0].ID != newDelivery().event.ID.String() {
-		t.Errorf("received %+v", receipt)
+		t.Errorf("receipt = %+v, want one event with the id %s", receipt, newDelivery().event.ID)
 	}
 	received.Body = bytes.Replace(received.Body, []byte("1"), []byte("2"), 1)
 	if _, err := webhook.Accept(source, received); err == nil {
@@ -177,7 +172,7 @@ func TestSigningSecrets(t *testing.T) {
 	t.Parallel()
 	for _, bad := range []string{"", "whsec_", "whsec_!", "MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw", "whpk_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"} {
 		if _, err := signingKey([]byte(bad)); err == nil {
-			t.Errorf("%q is a key", bad)
+			t.Errorf("signingKey(%q) succeeded, want an error", bad)
 		}
 	}
 }
@@ -199,9 +194,11 @@ func TestIdempotencyKeys(t *testing.T) {
 	long := strings.Repeat("ü", 256)
 	a := idempotencyKey(&fsm.Event{Provider: "stripe", SourceName: "default", ProviderID: long})
 	b := idempotencyKey(&fsm.Event{Provider: "stripe", SourceName: "default", ProviderID: long[:510] + "ö"})
-	if a == b || len(a) != maxHeaderTextBytes || len(b) != maxHeaderTextBytes {
-		t.Errorf("long ids: %d bytes %q and %d bytes %q", len(a), a, len(b), b)
+	if a == b {
+		t.Errorf("two long ids both give %q, want different keys", a)
 	}
+	expect(t, "length of the first key", len(a), maxHeaderTextBytes)
+	expect(t, "length of the second key", len(b), maxHeaderTextBytes)
 }
 
 func TestForwardedHeadersAreBounded(t *testing.T) {
@@ -213,7 +210,7 @@ func TestForwardedHeadersAreBounded(t *testing.T) {
 		long[name] = append(long[name], strings.Repeat("v", 4_000))
 	}
 	if n := len(forwarded(many)); n > maxForwardedHeaders {
-		t.Errorf("%d headers", n)
+		t.Errorf("forwarded headers = %d, want at most %d", n, maxForwardedHeaders)
 	}
 	size := 0
 	for name, values := range forwarded(long) {
@@ -222,7 +219,7 @@ func TestForwardedHeadersAreBounded(t *testing.T) {
 		}
 	}
 	if size == 0 || size > maxForwardedHeaderBytes {
-		t.Errorf("%d bytes of headers", size)
+		t.Errorf("bytes of forwarded headers = %d, want 1 to %d", size, maxForwardedHeaderBytes)
 	}
 }
 
@@ -242,15 +239,14 @@ func FuzzForwardedHeaders(f *testing.F) {
 			t.Fatal(err)
 		}
 		if lines := strings.Count(wire.String(), "\n"); lines > 9 {
-			t.Errorf("%d lines:\n%s", lines, wire.String())
+			t.Errorf("header lines = %d, want at most 9:\n%s", lines, wire.String())
 		}
 		for _, forbidden := range []string{"Host", "Authorization", "Cookie", "Content-Length", "Transfer-Encoding", "Connection"} {
 			if h.Get(forbidden) != "" {
-				t.Errorf("%s is %q", forbidden, h.Get(forbidden))
+				t.Errorf("%s = %q, want none", forbidden, h.Get(forbidden))
 			}
 		}
-		if h.Get("Syllecta-Attempt") != "1" || h.Get("Webhook-Id") != o.event.ID.String() {
-			t.Errorf("a header of ours was changed: %v", h)
-		}
+		expect(t, "Syllecta-Attempt", h.Get("Syllecta-Attempt"), "1")
+		expect(t, "Webhook-Id", h.Get("Webhook-Id"), o.event.ID.String())
 	})
 }

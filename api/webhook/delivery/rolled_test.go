@@ -42,15 +42,13 @@ func verifiedBy(r received, secrets ...string) (good []string) {
 // signedBy returns the secret of each signature of a delivery, in their order.
 func signedBy(t *testing.T, r received) (secrets []string) {
 	t.Helper()
-	if n := len(r.header.Values(signatureHeader)); n != 1 {
-		t.Errorf("%d headers with signatures", n)
-	}
+	expect(t, "signature headers", len(r.header.Values(signatureHeader)), 1)
 	for part := range strings.SplitSeq(r.header.Get(signatureHeader), " ") {
 		one := received{r.header.Clone(), r.body}
 		one.header.Set(signatureHeader, part)
 		good := verifiedBy(one, signingSecret, rolledSecret)
 		if len(good) != 1 {
-			t.Fatalf("the signature %q is verified by %q", part, good)
+			t.Fatalf("secrets that verify the signature %q = %q, want exactly one", part, good)
 		}
 		secrets = append(secrets, good[0])
 	}
@@ -82,7 +80,7 @@ func TestRolledSecretsOverlap(t *testing.T) {
 			o.waitStatus(o.accept(s, "evt_2"), fsm.EventProcessed)
 			got := rc.got()
 			if before := signedBy(t, got[0]); !slices.Equal(before, []string{signingSecret}) {
-				t.Errorf("before it was rolled: signed by %q", before)
+				t.Errorf("secrets that sign before the roll = %q, want only %q", before, signingSecret)
 			}
 			if signed := signedBy(t, got[1]); !slices.Equal(signed, c.want) {
 				t.Errorf("signed by %q, want %q", signed, c.want)
@@ -130,6 +128,6 @@ func TestRawDeliveriesCarryBothSignatures(t *testing.T) {
 	start(t, o, nil)
 	o.waitStatus(o.accept(raw, "evt_1"), fsm.EventProcessed)
 	if signed := signedBy(t, rc.got()[0]); !slices.Equal(signed, []string{rolledSecret, signingSecret}) {
-		t.Errorf("signed by %q", signed)
+		t.Errorf("secrets that sign = %q, want %q and %q", signed, rolledSecret, signingSecret)
 	}
 }

@@ -23,8 +23,11 @@ func TestDelays(t *testing.T) {
 		for tries, want := range c.want {
 			least, ok := delayBefore(&c.source, uint32(tries), 0)
 			most, _ := delayBefore(&c.source, uint32(tries), 1)
-			if !ok || least != want || most != want+want/5 {
-				t.Errorf("%s: after %d tries %v to %v (%v), want %v to a fifth more", name, tries, least, most, ok, want)
+			if !ok {
+				t.Errorf("%s: the schedule ends after %d attempts, want another attempt", name, tries)
+			}
+			if least != want || most != want+want/5 {
+				t.Errorf("%s: delay after %d attempts = %v to %v, want %v to %v", name, tries, least, most, want, want+want/5)
 			}
 		}
 		if _, ok := delayBefore(&c.source, uint32(len(c.want)), 0); ok {
@@ -59,11 +62,10 @@ func TestDecide(t *testing.T) {
 		}
 	}
 	d := decide(source, 0, response{status: 503, retryAfter: time.Hour})
-	if d.wait != time.Hour || d.pause != time.Hour {
-		t.Errorf("asked to wait an hour: %+v", d)
-	}
+	expect(t, "wait after a Retry-After of an hour", d.wait, time.Hour)
+	expect(t, "pause after a Retry-After of an hour", d.pause, time.Hour)
 	if d := decide(source, 0, response{status: 503, retryAfter: time.Millisecond}); d.wait < time.Second {
-		t.Errorf("asked to come back early: %+v", d)
+		t.Errorf("wait after a Retry-After of 1 ms = %v, want at least 1s", d.wait)
 	}
 }
 

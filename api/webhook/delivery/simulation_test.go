@@ -136,7 +136,7 @@ func simulate(t *testing.T, name string, w world) *handler {
 		time.Sleep(w.DownAt + w.DownFor - time.Since(h.began))
 		s.delivered(6 * time.Hour) // an unordered event may wait for its own retry
 		if n := s.count(fsm.EventFailed); n > 0 {
-			t.Errorf("%d dead letters", n)
+			t.Errorf("dead letters = %d, want 0", n)
 		}
 	})
 	return h

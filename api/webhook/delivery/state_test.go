@@ -17,13 +17,9 @@ func TestDestinationStates(t *testing.T) {
 	s := o.source("default", url, func(s *fsm.Source) { s.RetryDelaysMs = []int64{60_000, 0, 0, 0, 0, 0, 0} })
 	w := start(t, o, func(w *Worker) { w.cooldown = firstPausePart * time.Hour })
 	fresh := DestinationState{Breaker: "closed"}
-	if state := w.Destination(s); state != fresh {
-		t.Errorf("before anything came: %+v", state)
-	}
+	expect(t, "state before the first event", w.Destination(s), fresh)
 	o.waitStatus(o.accept(s, "evt_good"), fsm.EventProcessed)
-	if state := w.Destination(s); state != fresh {
-		t.Errorf("after a delivery: %+v", state)
-	}
+	expect(t, "state after a delivery", w.Destination(s), fresh)
 
 	rc.status.Store(http.StatusNotFound) // which is no matter of the breaker
 	o.waitAttempts(o.accept(s, "evt_404"), 1)
@@ -32,12 +28,12 @@ func TestDestinationStates(t *testing.T) {
 	o.accept(s, "evt_503")
 	waitFor(t, "the breaker opens", func() bool { return w.Destination(s).Breaker == "open" })
 	state := w.Destination(s)
-	if state.FailingSinceMs != noon2026 || state.LastFailure.StatusCode != http.StatusServiceUnavailable ||
-		state.LastFailure.StartedAtMs != noon2026+120_000 || state.LastFailure.Error != "" {
-		t.Errorf("state %+v", state)
-	}
+	expect(t, "FailingSinceMs", state.FailingSinceMs, noon2026)
+	expect(t, "status code of the last failure", state.LastFailure.StatusCode, http.StatusServiceUnavailable)
+	expect(t, "start of the last failure", state.LastFailure.StartedAtMs, noon2026+120_000)
+	expect(t, "error of the last failure", state.LastFailure.Error, "")
 	if left := time.Duration(state.PausedUntilMs-noon2026-120_000) * time.Millisecond; left > time.Hour || left < 59*time.Minute {
-		t.Errorf("it is paused for %v", left)
+		t.Errorf("rest of the pause = %v, want 59 to 60 minutes", left)
 	}
 
 	rc.status.Store(0)
@@ -45,7 +41,7 @@ func TestDestinationStates(t *testing.T) {
 	changed.CallbackURL += "/new"
 	next := o.apply(fsm.PutSource{Source: changed, IfRevision: changed.Revision})[0].Source
 	if state := w.Destination(next); state.Breaker != "closed" || state.FailingSinceMs != 0 {
-		t.Errorf("right after a change of the source: %+v", state)
+		t.Errorf("state right after a change of the source = %+v, want a closed breaker and FailingSinceMs 0", state)
 	}
 	o.advance(2 * time.Minute)
 	waitFor(t, "all is delivered", func() bool { return o.count(fsm.EventProcessed) == 3 && w.Destination(next) == fresh })
@@ -63,6 +59,6 @@ func TestHalfOpenDestination(t *testing.T) {
 	}
 	waitFor(t, "the breaker lets one attempt through", func() bool { return w.Destination(s).Breaker == "half_open" })
 	if state := w.Destination(s); state.PausedUntilMs != 0 || state.FailingSinceMs != noon2026 {
-		t.Errorf("state %+v", state)
+		t.Errorf("state = %+v, want PausedUntilMs 0 and FailingSinceMs %d", state, noon2026)
 	}
 }

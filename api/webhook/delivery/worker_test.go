@@ -71,15 +71,18 @@ func TestDelivery(t *testing.T) {
 	start(t, o, nil)
 	id := o.accept(s, "evt_theirs")
 	e := o.waitStatus(id, fsm.EventProcessed)
-	if e.Attempts != 1 || len(e.Kept) != 1 || e.Kept[0].StatusCode != 200 || e.Kept[0].Error != "" || e.Kept[0].StartedAtMs != noon2026 {
-		t.Errorf("attempts %+v", e.Kept)
+	expect(t, "attempts", e.Attempts, 1)
+	if len(e.Kept) != 1 {
+		t.Fatalf("kept attempts = %+v, want one", e.Kept)
 	}
-	if e.Form != fsm.PayloadNone || len(e.Payload) != 0 {
-		t.Errorf("the payload is kept as %v", e.Form)
-	}
+	expect(t, "status code of the attempt", e.Kept[0].StatusCode, 200)
+	expect(t, "error of the attempt", e.Kept[0].Error, "")
+	expect(t, "start of the attempt", e.Kept[0].StartedAtMs, noon2026)
+	expect(t, "form of the payload", e.Form, fsm.PayloadNone)
+	expect(t, "bytes of the payload", len(e.Payload), 0)
 	got := rc.got()
 	if len(got) != 1 {
-		t.Fatalf("%d requests", len(got))
+		t.Fatalf("requests = %d, want 1", len(got))
 	}
 	source := webhook.Source{Provider: "standard-webhooks", Secrets: []string{signingSecret}}
 	_, err := webhook.Accept(source, webhook.Request{
@@ -92,9 +95,9 @@ func TestDelivery(t *testing.T) {
 	if err := json.Unmarshal([]byte(got[0].body), &n); err != nil {
 		t.Fatal(err)
 	}
-	if n.ID != "evt_theirs" || n.EventID != id.String() || string(n.Payload) != `{"id":"evt_theirs","amount":12.50,"cvc":"123"}` {
-		t.Errorf("received %s", got[0].body)
-	}
+	expect(t, "id", n.ID, "evt_theirs")
+	expect(t, "eventId", n.EventID, id.String())
+	expect(t, "payload", string(n.Payload), `{"id":"evt_theirs","amount":12.50,"cvc":"123"}`)
 }
 
 func TestRawSourcesGetTheProvidersBytes(t *testing.T) {
@@ -105,10 +108,9 @@ func TestRawSourcesGetTheProvidersBytes(t *testing.T) {
 	start(t, o, nil)
 	o.waitStatus(o.accept(s, "evt_1"), fsm.EventProcessed)
 	got := rc.got()[0]
-	if got.body != `{ "id": "evt_1", "amount": 12.50 }` || got.header.Get("Stripe-Signature") != "t=1,v1=00" ||
-		got.header.Get("Content-Type") != "application/json; charset=utf-8" {
-		t.Errorf("received %+v", got)
-	}
+	expect(t, "body", got.body, `{ "id": "evt_1", "amount": 12.50 }`)
+	expect(t, "Stripe-Signature", got.header.Get("Stripe-Signature"), "t=1,v1=00")
+	expect(t, "Content-Type", got.header.Get("Content-Type"), "application/json; charset=utf-8")
 }
 
 func TestRetriesWaitForTheirTime(t *testing.T) {
@@ -129,34 +131,29 @@ func TestRetriesWaitForTheirTime(t *testing.T) {
 		other, otherURL := newReceiver(t)
 		o.waitStatus(o.accept(o.source(fmt.Sprint("other", n), otherURL, nil), "evt_2"), fsm.EventProcessed)
 		if len(other.got()) != 1 || len(rc.got()) != n+1 {
-			t.Fatalf("%d attempts before the time has come", len(rc.got()))
+			t.Fatalf("before the retry is due: %d requests, and %d to the other destination; want %d and 1",
+				len(rc.got()), len(other.got()), n+1)
 		}
 		o.advance(time.Duration(wait/4) * time.Millisecond)
 		e = o.waitAttempts(id, uint32(n+2))
 	}
-	if e.Status != fsm.EventFailed || e.Form != fsm.PayloadWhole {
-		t.Errorf("after the schedule: %v, payload %v", e.Status, e.Form)
-	}
+	expect(t, "status after the schedule", e.Status, fsm.EventFailed)
+	expect(t, "form of the payload after the schedule", e.Form, fsm.PayloadWhole)
 	var attempts []string
 	for _, got := range rc.got() {
-		if got.header.Get("Webhook-Id") != id.String() || got.header.Get("Idempotency-Key") != "stripe:default:evt_1" {
-			t.Errorf("header %v", got.header)
-		}
+		expect(t, "Webhook-Id", got.header.Get("Webhook-Id"), id.String())
+		expect(t, "Idempotency-Key", got.header.Get("Idempotency-Key"), "stripe:default:evt_1")
 		attempts = append(attempts, got.header.Get("Syllecta-Attempt"))
 	}
-	if strings.Join(attempts, " ") != "1 2 3" {
-		t.Errorf("attempts %v", attempts)
-	}
+	expect(t, "numbers of the attempts", strings.Join(attempts, " "), "1 2 3")
 	rc.status.Store(0)
 	o.apply(audited(fsm.ReplayEvents{Tenant: tenantID, Events: []fsm.EventID{id}, Nonce: "again"}))
 	e = o.waitStatus(id, fsm.EventProcessed)
 	last := rc.got()[3].header
-	if last.Get("Syllecta-Attempt") != "4" || last.Get("Syllecta-Replay") != "again" || last.Get("Webhook-Id") != id.String() {
-		t.Errorf("replayed with %v", last)
-	}
-	if e.Kept[3].Replay != "again" {
-		t.Errorf("attempts %+v", e.Kept)
-	}
+	expect(t, "Syllecta-Attempt of the replay", last.Get("Syllecta-Attempt"), "4")
+	expect(t, "Syllecta-Replay of the replay", last.Get("Syllecta-Replay"), "again")
+	expect(t, "Webhook-Id of the replay", last.Get("Webhook-Id"), id.String())
+	expect(t, "Replay of the fourth attempt", e.Kept[3].Replay, "again")
 }
 
 func audited(c fsm.Command) fsm.Audited {
@@ -173,9 +170,7 @@ func TestGoneDisablesTheSource(t *testing.T) {
 	first, second := o.accept(s, "evt_1"), o.accept(s, "evt_2")
 	waitFor(t, "the source is disabled", func() bool { return o.Directory().SourceByID(s.ID).Disabled })
 	for _, id := range []fsm.EventID{first, second} {
-		if status := o.event(id).StatusIn(o.Directory()); status != fsm.EventHeld {
-			t.Errorf("an event is %v", status)
-		}
+		expect(t, "status of an event", o.event(id).StatusIn(o.Directory()), fsm.EventHeld)
 	}
 	rc.status.Store(0)
 	again := *o.Directory().SourceByID(s.ID)
@@ -199,24 +194,18 @@ func TestRetryAfterPausesTheDestination(t *testing.T) {
 	w := start(t, o, nil)
 	first := o.accept(s, "evt_1")
 	e := o.waitAttempts(first, 1)
-	if e.NextAtMs != noon2026+600_000 {
-		t.Errorf("the next attempt is due in %d ms", e.NextAtMs-noon2026)
-	}
+	expect(t, "milliseconds until the next attempt", e.NextAtMs-noon2026, 600_000)
 	second := o.accept(s, "evt_2")
 	o.advance(599 * time.Second)
 	_, otherURL := newReceiver(t)
 	o.waitStatus(o.accept(o.source("other", otherURL, nil), "evt_3"), fsm.EventProcessed)
-	if n := requests.Load(); n != 1 {
-		t.Errorf("%d requests while the destination is to be left alone", n)
-	}
-	if state := stateOf(w, s); state.PausedUntilMs != noon2026+600_000 || state.Breaker != "closed" {
-		t.Errorf("state %+v", state)
-	}
+	expect(t, "requests before the pause ends", requests.Load(), 1)
+	state := stateOf(w, s)
+	expect(t, "PausedUntilMs", state.PausedUntilMs, noon2026+600_000)
+	expect(t, "breaker", state.Breaker, "closed")
 	o.advance(time.Second)
 	o.waitStatus(first, fsm.EventProcessed)
-	if e := o.waitStatus(second, fsm.EventProcessed); e.Attempts != 1 {
-		t.Errorf("the second event took %d attempts", e.Attempts)
-	}
+	expect(t, "attempts of the second event", o.waitStatus(second, fsm.EventProcessed).Attempts, 1)
 }
 
 // stateOf returns what a worker knows of a source's destination.
@@ -244,20 +233,14 @@ func TestBreakerUsesUpNoSchedule(t *testing.T) {
 	attempts := len(rc.got())
 	close(release)
 	if attempts < breakerFailures || attempts > breakerFailures+DefaultConcurrency {
-		t.Errorf("it took %d attempts", attempts)
+		t.Errorf("attempts until the breaker opened = %d, want %d to %d", attempts, breakerFailures, breakerFailures+DefaultConcurrency)
 	}
-	if n := w.current.Load().breakersOpen(); n != 1 {
-		t.Errorf("%d breakers are open", n)
-	}
+	expect(t, "open breakers", w.current.Load().breakersOpen(), 1)
 	o.advance(24 * time.Hour)
 	_, otherURL := newReceiver(t)
 	o.waitStatus(o.accept(o.source("other", otherURL, nil), "evt_other"), fsm.EventProcessed)
-	if n := len(rc.got()); n != attempts {
-		t.Errorf("%d attempts while the breaker is open", n-attempts)
-	}
-	if n := o.count(fsm.EventQueued); n != len(ids) {
-		t.Errorf("%d events of %d still wait", n, len(ids))
-	}
+	expect(t, "attempts while the breaker is open", len(rc.got())-attempts, 0)
+	expect(t, "queued events", o.count(fsm.EventQueued), len(ids))
 	// A new URL closes the breaker.
 	rc.status.Store(0)
 	changed := *o.Directory().SourceByID(s.ID)
@@ -296,9 +279,7 @@ func TestRefusedEventsDoNotOpenTheBreaker(t *testing.T) {
 		o.waitAttempts(o.accept(s, fmt.Sprint("evt_", i)), 1)
 	}
 	o.waitStatus(o.accept(s, "evt_good"), fsm.EventProcessed)
-	if state := stateOf(w, s); state.Breaker != "closed" {
-		t.Errorf("the breaker is %s", state.Breaker)
-	}
+	expect(t, "breaker", stateOf(w, s).Breaker, "closed")
 }
 
 // TestDeadDestinationsDoNotDelayOthers has 50 destinations. One of them accepts connections and never responds.
@@ -322,15 +303,9 @@ func TestDeadDestinationsDoNotDelayOthers(t *testing.T) {
 	}
 	w := start(t, o, nil)
 	waitFor(t, "49 destinations have their events", func() bool { return o.count(fsm.EventProcessed) == (destinations-1)*events })
-	if n := len(rc.got()); n != (destinations-1)*events {
-		t.Errorf("%d requests for %d events", n, (destinations-1)*events)
-	}
-	if n := o.count(fsm.EventQueued); n != events {
-		t.Errorf("%d events of the dead destination are queued", n)
-	}
-	if state := stateOf(w, dead); state.InFlight != DefaultConcurrency {
-		t.Errorf("state of the dead destination: %+v", state)
-	}
+	expect(t, "requests", len(rc.got()), (destinations-1)*events)
+	expect(t, "queued events of the dead destination", o.count(fsm.EventQueued), events)
+	expect(t, "attempts in flight to the dead destination", stateOf(w, dead).InFlight, DefaultConcurrency)
 }
 
 // TestInFlightIsNeverDoubled scans the outbox many times while attempts are in flight and reports fail.
@@ -367,27 +342,25 @@ func TestInFlightIsNeverDoubled(t *testing.T) {
 		defer mu.Unlock()
 		return len(finished) == maxUnreported
 	})
-	if n := o.count(fsm.EventQueued); n != events {
-		t.Errorf("%d events are queued", n)
-	}
+	expect(t, "queued events", o.count(fsm.EventQueued), events)
 	o.setRefuse(nil)
 	waitFor(t, "every report is taken", func() bool { return o.count(fsm.EventProcessed) == events })
 	mu.Lock()
 	defer mu.Unlock()
 	for id, n := range finished {
 		if n != 1 {
-			t.Errorf("%s was delivered %d times", id, n)
+			t.Errorf("deliveries of %s = %d, want 1", id, n)
 		}
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, b := range o.batches {
 		if len(b) > maxReports {
-			t.Errorf("%d reports in one proposal", len(b))
+			t.Errorf("reports in one proposal = %d, want at most %d", len(b), maxReports)
 		}
 	}
 	if len(o.batches) >= events {
-		t.Errorf("%d proposals for %d reports", len(o.batches), events)
+		t.Errorf("%d proposals for %d reports, want fewer proposals than reports", len(o.batches), events)
 	}
 }
 
@@ -411,7 +384,7 @@ func TestConcurrencyAndRate(t *testing.T) {
 	start(t, o, nil)
 	waitFor(t, "all is delivered", func() bool { return o.count(fsm.EventProcessed) == 60 })
 	if n := most.Load(); n > 4 {
-		t.Errorf("%d requests at once to two destinations of two", n)
+		t.Errorf("concurrent requests to two destinations with two slots each = %d, want at most 4", n)
 	}
 }
 
@@ -421,7 +394,7 @@ func TestRateDelaysAttempts(t *testing.T) {
 		s.send(100, "good", "a")
 		time.Sleep(time.Second)
 		if n := s.requests.Load(); n < 20 || n > 22 {
-			t.Errorf("%d attempts in a second", n)
+			t.Errorf("attempts in a second = %d, want 20 to 22", n)
 		}
 	})
 }
@@ -453,8 +426,9 @@ func TestFailedReadMakesNoDeadLetter(t *testing.T) {
 	out := otherPayload{outbox: o, err: io.ErrUnexpectedEOF}.attempt(t, delivery{
 		event: o.event(o.accept(s, "evt_1")), source: s, tenant: o.Directory().Tenant(tenantID),
 	})
-	if out.sent || out.err == nil {
-		t.Errorf("%+v", out)
+	expect(t, "sent", out.sent, false)
+	if out.err == nil {
+		t.Error("error of the attempt = nil, want an error")
 	}
 }
 
@@ -476,19 +450,17 @@ func TestUndeliverableEvents(t *testing.T) {
 			event: o.event(id), source: s, tenant: o.Directory().Tenant(tenantID),
 		})
 		want := map[fsm.EventID]string{dropped: failedDropped, damaged: failedUnreadable}[id]
-		if out.sent || out.report.Result != fsm.DeliveryFailed || out.report.Attempt.Error != want {
-			t.Errorf("%s: %+v", want, out.report)
-		}
+		expect(t, want+": sent", out.sent, false)
+		expect(t, want+": result", out.report.Result, fsm.DeliveryFailed)
+		expect(t, "error of the attempt", out.report.Attempt.Error, want)
 	}
 	start(t, o, nil)
-	if e := o.waitStatus(lost, fsm.EventFailed); e.Kept[0].Error != failedNoURL {
-		t.Errorf("without a URL: %+v", e.Kept)
-	}
-	if e := o.waitAttempts(forbidden, 1); e.Status != fsm.EventQueued || e.Kept[0].Error != failedNotAllowed {
-		t.Errorf("to an address that is not allowed: %v %+v", e.Status, e.Kept)
-	}
+	expect(t, "error without a URL", o.waitStatus(lost, fsm.EventFailed).Kept[0].Error, failedNoURL)
+	refused := o.waitAttempts(forbidden, 1)
+	expect(t, "status for a forbidden address", refused.Status, fsm.EventQueued)
+	expect(t, "error for a forbidden address", refused.Kept[0].Error, failedNotAllowed)
 	if n := len(rc.got()); n > 2 {
-		t.Errorf("%d requests", n)
+		t.Errorf("requests = %d, want at most 2", n)
 	}
 }
 
@@ -504,18 +476,18 @@ func TestEventsWaitForTheirKey(t *testing.T) {
 	waitFor(t, "the destination is paused", func() bool { return stateOf(w, s).PausedUntilMs > 0 })
 	o.advance(time.Minute)
 	waitFor(t, "it is asked again, and paused again", func() bool { return stateOf(w, s).PausedUntilMs > noon2026+60_000 })
-	if e := o.event(id); e.Attempts != 0 || e.Status != fsm.EventQueued || len(rc.got()) != 0 {
-		t.Errorf("without a key: %v after %d attempts", e.Status, e.Attempts)
-	}
+	waiting := o.event(id)
+	expect(t, "attempts without a key", waiting.Attempts, 0)
+	expect(t, "status without a key", waiting.Status, fsm.EventQueued)
+	expect(t, "requests without a key", len(rc.got()), 0)
 	// There is no report in the log, so only the leader knows this.
-	if d := stateOf(w, s); d.Breaker != "closed" || d.FailingSinceMs != noon2026 || d.LastFailure.Error != failedLocked {
-		t.Errorf("state %+v", d)
-	}
+	state := stateOf(w, s)
+	expect(t, "breaker", state.Breaker, "closed")
+	expect(t, "FailingSinceMs", state.FailingSinceMs, noon2026)
+	expect(t, "error of the last failure", state.LastFailure.Error, failedLocked)
 	stop()
 	start(t, o, nil)
-	if e := o.waitStatus(id, fsm.EventProcessed); e.Attempts != 1 {
-		t.Errorf("%d attempts", e.Attempts)
-	}
+	expect(t, "attempts", o.waitStatus(id, fsm.EventProcessed).Attempts, 1)
 }
 
 func TestPayloadPolicies(t *testing.T) {
@@ -535,7 +507,7 @@ func TestPayloadPolicies(t *testing.T) {
 			id := o.accept(s, "evt_1")
 			e := o.waitStatus(id, fsm.EventProcessed)
 			if e.Form != want || (len(e.Payload) == 0) != (want == fsm.PayloadNone) {
-				t.Fatalf("kept as %v with %d bytes", e.Form, len(e.Payload))
+				t.Fatalf("payload kept as %v with %d bytes, want %v", e.Form, len(e.Payload), want)
 			}
 			if want == fsm.PayloadNone {
 				return
@@ -547,7 +519,7 @@ func TestPayloadPolicies(t *testing.T) {
 			redacted := string(stored.Payload) == `{"id":"evt_1","amount":12.50,"cvc":"`+redact.Redacted+`"}` &&
 				stored.Headers.Get("X-Api-Key") == redact.Redacted && len(stored.Raw) == 0
 			if redacted != (want == fsm.PayloadPartial) {
-				t.Errorf("kept %+v: %s", stored, stored.Payload)
+				t.Errorf("kept %+v with the payload %s, want redacted: %t", stored, stored.Payload, want == fsm.PayloadPartial)
 			}
 			replay := o.apply(audited(fsm.ReplayEvents{Tenant: tenantID, Events: []fsm.EventID{id}, Nonce: "again"}))
 			if want == fsm.PayloadPartial {
@@ -557,10 +529,10 @@ func TestPayloadPolicies(t *testing.T) {
 				return
 			}
 			if e := o.waitAttempts(id, 2); e.Form != want || e.Status != fsm.EventProcessed {
-				t.Errorf("after a replay: kept as %v, %v", e.Form, e.Status)
+				t.Errorf("after a replay: form %v and status %v, want %v and %v", e.Form, e.Status, want, fsm.EventProcessed)
 			}
 			if got := rc.got(); got[1].body != got[0].body {
-				t.Errorf("replayed as %s", got[1].body)
+				t.Errorf("body of the replay = %s, want %s", got[1].body, got[0].body)
 			}
 		})
 	}
@@ -576,9 +548,7 @@ func TestRedactedPayloadsMayBeTooLong(t *testing.T) {
 	start(t, o, nil)
 	short := `["` + strings.Repeat(`a@b.cd","`, fsm.MaxEventPayloadBytes/10) + `"]`
 	id := o.acceptStored(s, "evt_1", webhook.Stored{Payload: json.RawMessage(short)})
-	if e := o.waitStatus(id, fsm.EventProcessed); e.Form != fsm.PayloadNone {
-		t.Errorf("kept as %v", e.Form)
-	}
+	expect(t, "form of the payload", o.waitStatus(id, fsm.EventProcessed).Form, fsm.PayloadNone)
 }
 
 // TestLargeReportsAreProposedApart has redacted payloads that are too large together for one entry.
@@ -600,7 +570,7 @@ func TestLargeReportsAreProposedApart(t *testing.T) {
 	defer o.mu.Unlock()
 	for _, b := range o.batches {
 		if len(b) > 2 {
-			t.Errorf("%d large reports in one proposal", len(b))
+			t.Errorf("large reports in one proposal = %d, want at most 2", len(b))
 		}
 	}
 }
@@ -622,23 +592,22 @@ func TestLateReportsChangeNothing(t *testing.T) {
 	close(release)
 	waitFor(t, "the attempt has ended", func() bool { return stateOf(w, s).InFlight == 0 })
 	if e := o.event(id); e.Status != fsm.EventIgnored || e.Attempts != 0 {
-		t.Errorf("%v after %d attempts", e.Status, e.Attempts)
+		t.Errorf("the event is %v with %d attempts, want ignored with 0", e.Status, e.Attempts)
 	}
 }
 
 func TestNewNeedsItsConfiguration(t *testing.T) {
 	t.Parallel()
 	if _, err := New(Config{}); err == nil {
-		t.Error("taken")
+		t.Error("New accepted an incomplete Config, want an error")
 	}
 	o := newOutbox(t)
 	w := workerOf(t, o, nil)
 	if _, err := New(w.cfg); err == nil {
 		t.Error("the metrics are registered twice")
 	}
-	if state := w.Destination(o.source("default", "https://callback.example/", nil)); state != (DestinationState{Breaker: "closed"}) {
-		t.Errorf("a worker that does not work knows %+v", state)
-	}
+	state := w.Destination(o.source("default", "https://callback.example/", nil))
+	expect(t, "state before Run", state, DestinationState{Breaker: "closed"})
 }
 
 func TestReportsAreRetriedUntilTheEnd(t *testing.T) {
@@ -653,17 +622,17 @@ func TestReportsAreRetriedUntilTheEnd(t *testing.T) {
 	waitFor(t, "the event is delivered", func() bool { return len(rc.got()) == 1 })
 	stop() // with a report that nobody takes
 	if e := o.event(id); e.Status != fsm.EventQueued || e.Attempts != 0 {
-		t.Errorf("%v after %d attempts", e.Status, e.Attempts)
+		t.Errorf("the event is %v with %d attempts, want queued with 0", e.Status, e.Attempts)
 	}
 	o.setRefuse(nil)
 	run(t, w, o) // the same node leads again
-	if e := o.waitStatus(id, fsm.EventProcessed); e.Attempts != 1 {
-		t.Errorf("%d attempts", e.Attempts)
-	}
+	expect(t, "attempts", o.waitStatus(id, fsm.EventProcessed).Attempts, 1)
 	got := rc.got()
-	if len(got) != 2 || got[0].header.Get("Webhook-Id") != got[1].header.Get("Webhook-Id") || got[0].body != got[1].body {
-		t.Errorf("received %+v", got)
+	if len(got) != 2 {
+		t.Fatalf("requests = %d, want 2", len(got))
 	}
+	expect(t, "Webhook-Id of the second request", got[1].header.Get("Webhook-Id"), got[0].header.Get("Webhook-Id"))
+	expect(t, "body of the second request", got[1].body, got[0].body)
 }
 
 // lockedBuffer takes what several goroutines write.
@@ -713,13 +682,19 @@ func TestNothingSecretIsLogged(t *testing.T) {
 	o.waitAttempts(ids[0], breakerFailures)
 	o.waitAttempts(ids[1], 1)
 	waitFor(t, "the source whose secret cannot be opened is paused", func() bool { return stateOf(w, sources[2]).PausedUntilMs > 0 })
-	if text := logged.String(); !strings.Contains(text, "src_sealed") || !strings.Contains(text, "src_bad") || strings.Contains(text, canary) {
-		t.Errorf("logged:\n%s", text)
+	text := logged.String()
+	for _, source := range []string{"src_sealed", "src_bad"} {
+		if !strings.Contains(text, source) {
+			t.Errorf("want %s in the log, got:\n%s", source, text)
+		}
+	}
+	if strings.Contains(text, canary) {
+		t.Errorf("want no secret in the log, got:\n%s", text)
 	}
 	for _, id := range ids {
 		for _, a := range o.event(id).Kept {
 			if strings.Contains(a.Error, canary) || strings.Contains(a.Error, "::1") {
-				t.Errorf("an attempt tells %q", a.Error)
+				t.Errorf("error of an attempt = %q, want neither a secret nor an address", a.Error)
 			}
 		}
 	}
