@@ -1,7 +1,8 @@
 package redact
 
-// The lengths of card numbers (ISO/IEC 7812-1), and of card numbers that are JSON numbers. The latter are stricter: many
-// ids are numbers, and one in ten has a valid check digit by chance.
+// These constants say how many digits a card number has (ISO/IEC 7812-1). The range from minCardDigits to maxCardDigits
+// applies inside strings. The range from minCardAsNumber to maxCardAsNumber applies to JSON numbers. It is narrower, because
+// many ids are JSON numbers, and one id in ten has a valid check digit by chance.
 const (
 	minCardDigits = 13
 	maxCardDigits = 19
@@ -16,7 +17,8 @@ const (
 // hasCard reports whether a text contains a card number: groups of digits with spaces or dashes between.
 func hasCard(text string) bool {
 	var run cardRun
-	gap, inGroup := 0, false
+	gap := 0
+	inGroup := false
 	for _, r := range text {
 		switch {
 		case r >= '0' && r <= '9':
@@ -24,7 +26,8 @@ func hasCard(text string) bool {
 				run.beginGroup(gap <= maxCardGap)
 			}
 			run.digits = append(run.digits, byte(r))
-			gap, inGroup = 0, true
+			gap = 0
+			inGroup = true
 			continue
 		case inGroup && run.endsWithCard():
 			return true
@@ -39,18 +42,23 @@ func hasCard(text string) bool {
 }
 
 func isCardSeparator(r rune) bool {
-	return r == ' ' || r == '-' || r == '\u00A0' || r >= '\u2010' && r <= '\u2015' || r == '\u202F'
+	isSpace := r == ' ' || r == '\u00A0' || r == '\u202F'
+	isUnicodeDash := r >= '\u2010' && r <= '\u2015'
+	return isSpace || r == '-' || isUnicodeDash
 }
 
 // cardRun holds groups of digits that may belong to one number.
 type cardRun struct {
 	digits []byte
-	starts []int // of the groups, in digits
+	starts []int // the index in digits at which each group begins
 }
 
-func (c *cardRun) beginGroup(goesOn bool) {
-	if !goesOn {
-		c.digits, c.starts = c.digits[:0], c.starts[:0]
+// beginGroup begins a group of digits. If continuesRun is false, the new group cannot belong to the same number as the
+// earlier groups, so they are dropped.
+func (c *cardRun) beginGroup(continuesRun bool) {
+	if !continuesRun {
+		c.digits = c.digits[:0]
+		c.starts = c.starts[:0]
 	}
 	c.starts = append(c.starts, len(c.digits))
 }
@@ -84,8 +92,8 @@ func isCard(digits []byte) bool {
 	return len(digits) >= minCardDigits && len(digits) <= maxCardDigits && beginsLikeCard(digits) && luhn(digits)
 }
 
-// beginsLikeCard excludes first digits that no card has, so that fewer ids and times look like cards: 0, 8, 9 except
-// Troy, and 1 except UATP.
+// beginsLikeCard checks the first digits, so that fewer ids and timestamps are mistaken for cards. No card number begins
+// with 0 or 8. Only cards of the scheme Troy begin with 9, and only those of UATP begin with 1.
 func beginsLikeCard(digits []byte) bool {
 	switch first := digits[0]; first {
 	case '0', '8':
@@ -105,7 +113,8 @@ func luhn(digits []byte) bool {
 	for i, digit := range digits {
 		n := int(digit - '0')
 		if (len(digits)-i)%2 == 0 {
-			if n *= 2; n > 9 {
+			n *= 2
+			if n > 9 {
 				n -= 9
 			}
 		}

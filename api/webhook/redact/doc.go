@@ -1,5 +1,5 @@
-// Package redact removes sensitive values from payloads: card data, accounts, credentials, and contact details. The rest
-// helps to find out what happened to an event. It is not anonymous.
+// Package redact removes sensitive values from payloads: card data, accounts, credentials, and contact details. The remaining
+// data helps to find out what happened to an event. A redacted payload is not anonymous.
 //
 // # Rules
 //
@@ -7,9 +7,9 @@
 //	values   (values.go, card.go,  decide by the text itself, wherever it is: in fields of any name, in names,
 //	          iban.go)             and in JSON within texts
 //
-// If a rule matches, Redacted replaces the whole value, because the text around a match might reveal it. In a URL with
-// parameters, only the parameters' values are replaced. Everything else stays the same, byte for byte: order, space and
-// digits. Redacting a payload again changes nothing.
+// If a rule matches, the constant [Redacted] replaces the whole value, because the text around a match might reveal the
+// sensitive part. In a URL with parameters, only the parameters' values are replaced. Everything else stays the same, byte for
+// byte, including the order of fields, white space and the digits of numbers. Redacting a payload again changes nothing.
 //
 // # Limits
 //

@@ -2,7 +2,8 @@ package redact
 
 import "net/http"
 
-// sensitiveHeaders are sensitive in addition to the names of fields: they identify a client to a proxy.
+// sensitiveHeaders lists the headers that are redacted although the rules for field names do not match them. These headers
+// identify a client to a proxy.
 var sensitiveHeaders = map[string]bool{"xclientcert": true, "xforwardedclientcert": true}
 
 // Header returns a copy of headers with Redacted in place of sensitive values. Nil stays nil.

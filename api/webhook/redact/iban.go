@@ -10,15 +10,20 @@ const (
 // dash between.
 func hasIBAN(text string) bool {
 	for i := 0; i+minIBAN <= len(text); i++ {
-		begins := isLetter(text[i]) && isLetter(text[i+1]) && isDigit(text[i+2]) && isDigit(text[i+3])
-		if begins && (i == 0 || !isLetter(text[i-1]) && !isDigit(text[i-1])) && beginsWithIBAN(text[i:]) {
+		hasPrefix := isLetter(text[i]) && isLetter(text[i+1]) && isDigit(text[i+2]) && isDigit(text[i+3])
+		if !hasPrefix {
+			continue
+		}
+		insideWord := i > 0 && (isLetter(text[i-1]) || isDigit(text[i-1]))
+		if !insideWord && beginsWithIBAN(text[i:]) {
 			return true
 		}
 	}
 	return false
 }
 
-// beginsWithIBAN reports whether a text begins with an IBAN. It may end at the end of any group.
+// beginsWithIBAN reports whether a text begins with an IBAN. The text's first byte must be a letter. Other words may follow
+// the IBAN, so the check digits are tested at the end of every group of characters.
 func beginsWithIBAN(text string) bool {
 	number := make([]byte, 0, maxIBAN)
 	var capital, small bool
@@ -39,7 +44,8 @@ func beginsWithIBAN(text string) bool {
 		default:
 			return isIBAN(number)
 		}
-		if len(number) == maxIBAN || capital && small {
+		mixedCase := capital && small
+		if len(number) == maxIBAN || mixedCase {
 			return false
 		}
 		number = append(number, c)
@@ -67,4 +73,8 @@ func isIBAN(number []byte) bool {
 
 func isDigit(c byte) bool { return c >= '0' && c <= '9' }
 
-func isLetter(c byte) bool { return c >= 'A' && c <= 'Z' || c >= 'a' && c <= 'z' }
+func isLetter(c byte) bool {
+	isUpper := c >= 'A' && c <= 'Z'
+	isLower := c >= 'a' && c <= 'z'
+	return isUpper || isLower
+}

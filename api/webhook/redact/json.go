@@ -9,19 +9,26 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// Redacted replaces sensitive values.
+// Redacted is the text that takes the place of a sensitive value.
 const Redacted = redactedPrefix + "]"
 
 const redactedPrefix = "[redacted"
 
-// maxDepth limits the nesting of objects and arrays, including JSON in texts. Deeper values are replaced.
+// maxDepth limits the nesting of objects and arrays, including JSON that is embedded in strings. Deeper values are replaced
+// with Redacted.
 const maxDepth = 64
 
 var quotedRedacted = []byte(`"` + Redacted + `"`)
 
-// Limits of the memory for a large payload; none of 1 MiB reaches them. A longer text is replaced, because each level of JSON in it
-// would need copies of it. A payload whose replacements make it longer than maxOutputBytes is replaced as a whole.
-const maxTextBytes, maxOutputBytes = 2 << 20, 32 << 20
+// These limits bound the memory for a large payload. No payload of 1 MiB reaches them.
+const (
+	// maxTextBytes limits the length of a string. A longer string is replaced with Redacted, because it would have to be
+	// copied for each level of JSON that is embedded in it.
+	maxTextBytes = 2 << 20
+	// maxOutputBytes limits the redacted payload. If the replacements make a payload longer than this limit, the whole
+	// payload is replaced with Redacted.
+	maxOutputBytes = 32 << 20
+)
 
 var (
 	errTrailing = errors.New("trailing data after the JSON value")
@@ -40,10 +47,10 @@ func JSON(payload []byte) []byte {
 
 // redactJSON redacts one JSON value at a given depth.
 func redactJSON(src []byte, depth int) ([]byte, error) {
-	// jsontext reads a bytes.Buffer in place: what it returns are slices of src.
+	// jsontext reads a bytes.Buffer in place, so the values that it returns are slices of src.
 	w := walker{src: src, in: jsontext.NewDecoder(bytes.NewBuffer(src),
 		jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))}
-	if err := w.value(place{}, depth); err != nil {
+	if err := w.value(location{}, depth); err != nil {
 		return nil, err
 	}
 	if len(bytes.Trim(src[w.in.InputOffset():], " \t\r\n")) > 0 {
@@ -57,17 +64,18 @@ type walker struct {
 	src  []byte
 	in   *jsontext.Decoder
 	out  []byte
-	done int // how much of src was copied or replaced
+	done int // the cursor: src[:done] has been copied to out or replaced, and the decoder is never behind it
 }
 
-// place describes where a value is, and which rule its name demands.
-type place struct {
+// location describes where a value is: the name of its field, and the name of the enclosing field. It also has the redaction
+// rule that follows from those names.
+type location struct {
 	parent, name label
 	rule         rule
 }
 
 // value copies the next value.
-func (w *walker) value(at place, depth int) error {
+func (w *walker) value(at location, depth int) error {
 	switch kind := w.in.PeekKind(); kind {
 	case jsontext.KindBeginObject, jsontext.KindBeginArray:
 		if depth >= maxDepth {
@@ -91,8 +99,8 @@ func (w *walker) value(at place, depth int) error {
 	}
 }
 
-// elements copies the rest of an array. Its elements have the array's place.
-func (w *walker) elements(at place, depth int) error {
+// elements copies the rest of an array. Its elements have the same location as the array.
+func (w *walker) elements(at location, depth int) error {
 	for w.in.PeekKind() != jsontext.KindEndArray {
 		if err := w.value(at, depth); err != nil {
 			return err
@@ -103,16 +111,18 @@ func (w *walker) elements(at place, depth int) error {
 }
 
 // fields copies the rest of an object.
-func (w *walker) fields(at place, depth int) error {
-	taken := 0 // replaced names
+func (w *walker) fields(at location, depth int) error {
+	taken := 0 // the number of names replaced so far
 	for w.in.PeekKind() != jsontext.KindEndObject {
-		inside := place{parent: at.name}
+		inside := location{parent: at.name}
 		err := w.replace(func(raw []byte) ([]byte, bool) {
 			name := unquote(raw)
 			inside.name = parseLabel(name)
 			inside.rule = ruleOf(at.name, inside.name)
 			if strings.HasPrefix(name, redactedPrefix) {
-				inside.name = label{} // treat it like a name that was just replaced
+				// An earlier redaction may have replaced this name, and then ignored the name when it chose the rules for
+				// the nested fields (see below). Ignore it here too, so that redacting a payload again changes nothing.
+				inside.name = label{}
 			}
 			if !isSensitive(name) {
 				return nil, false
@@ -135,7 +145,8 @@ func (w *walker) fields(at place, depth int) error {
 	return err
 }
 
-// replacedName returns a different name for each replaced one.
+// replacedName returns the replacement for the nth sensitive name in an object. The replacements differ, so that the names
+// stay unique.
 func replacedName(n int) string {
 	if n == 1 {
 		return Redacted
@@ -143,28 +154,33 @@ func replacedName(n int) string {
 	return fmt.Sprintf("%s %d]", redactedPrefix, n)
 }
 
-// replace reads the next name or value. It copies it, or writes what by returns instead.
+// replace reads the next name or value, and passes it to the function `by`. If that function returns true, the bytes that it
+// returns replace the name or value in the output.
 func (w *walker) replace(by func(raw []byte) ([]byte, bool)) error {
 	raw, err := w.in.ReadValue()
 	if err != nil {
 		return err
 	}
-	if other, ok := by(raw); ok {
-		end := int(w.in.InputOffset())
-		if len(w.out)+len(other)+len(w.src)-w.done-len(raw) > maxOutputBytes {
-			return errTooLong
-		}
-		if w.out == nil {
-			w.out = make([]byte, 0, len(w.src)+len(w.src)/8) // growing in steps would leave several copies as garbage
-		}
-		w.out = append(w.out, w.src[w.done:end-len(raw)]...)
-		w.out = append(w.out, other...)
-		w.done = end
+	other, ok := by(raw)
+	if !ok {
+		return nil
 	}
+
+	unchangedBytes := len(w.src) - w.done - len(raw)
+	if len(w.out)+len(other)+unchangedBytes > maxOutputBytes {
+		return errTooLong
+	}
+	if w.out == nil {
+		w.out = make([]byte, 0, len(w.src)+len(w.src)/8) // growing in steps would leave several copies as garbage
+	}
+	end := int(w.in.InputOffset())
+	w.out = append(w.out, w.src[w.done:end-len(raw)]...)
+	w.out = append(w.out, other...)
+	w.done = end
 	return nil
 }
 
-// redactString returns the replacement of a quoted string; ok is false if it stays.
+// redactString returns the replacement of a quoted string. It returns false if the string stays unchanged.
 func redactString(raw []byte, by rule, depth int) ([]byte, bool) {
 	if len(raw) > maxTextBytes*len(`\u0000`) {
 		return quotedRedacted, true
@@ -183,7 +199,7 @@ func redactString(raw []byte, by rule, depth int) ([]byte, bool) {
 	return quote(other), true
 }
 
-// redactText redacts a text, whatever its name. JSON in it is redacted as JSON.
+// redactText redacts a text by its content alone. A text that is JSON is redacted as JSON.
 func redactText(text string, depth int) string {
 	if mayBeJSON(text) {
 		if depth >= maxDepth {
@@ -218,6 +234,6 @@ func unquote(raw []byte) string {
 }
 
 func quote(text string) []byte {
-	quoted, _ := jsontext.AppendQuote(nil, text) // as in unquote
+	quoted, _ := jsontext.AppendQuote(nil, text) // the error only reports that invalid UTF-8 was replaced
 	return quoted
 }

@@ -6,14 +6,15 @@ import (
 	"unicode"
 )
 
-// rule says what a field's name demands.
+// rule says which values are replaced because of a field's name.
 type rule uint8
 
 const (
 	nothing rule = iota
-	// texts replaces texts, including those in arrays. Fields of objects are judged by their own names.
+	// The rule texts replaces strings, including those in arrays. If the value is an object, the name of each of its fields
+	// decides the rule for that field.
 	texts
-	// everything replaces texts and numbers at any depth.
+	// The rule everything replaces strings and numbers at any depth.
 	everything
 )
 
@@ -27,16 +28,18 @@ type label struct {
 func parseLabel(name string) label {
 	runes := []rune(name)
 	var joined strings.Builder
-	last, between := 0, false
+	last := 0
+	between := false
 	for i, r := range runes {
 		if !unicode.IsLetter(r) && !unicode.IsDigit(r) {
 			between = true
 			continue
 		}
 		if between || beginsWord(runes, i) {
-			last, between = joined.Len(), false
+			last = joined.Len()
+			between = false
 		}
-		// Upper case first, so that the long s and the Kelvin sign become what they look like.
+		// Convert to upper case first, so that the long s (ſ) and the Kelvin sign end up as a plain s and k.
 		joined.WriteRune(unicode.ToLower(unicode.ToUpper(r)))
 	}
 	return label{joined.String(), joined.String()[last:]}
@@ -62,12 +65,14 @@ func withoutDigits(name string) string {
 	return name
 }
 
-// ruleOf returns the rule for a name, alone and together with its parent's: card.number, email.address.
+// ruleOf returns the rule for a field. It checks the field's name alone, and then joined to the name of the parent field, as
+// in card.number or email.address.
 func ruleOf(parent, name label) rule {
 	if own := name.rule(); own != nothing || parent.joined == "" {
 		return own
 	}
-	const longestEnd = 64 // more than any of sensitiveEnds, so that a long name is not copied for each field below it
+	// Use only the end of the parent's name, so that a long name is not copied for each field below it.
+	const longestEnd = 64 // longer than any of sensitiveEnds
 	end := parent.joined[max(len(parent.joined)-longestEnd, 0):]
 	for _, of := range []string{end, strings.TrimSuffix(end, "s")} {
 		if endsSensitive(of + withoutDigits(name.joined)) {
@@ -100,14 +105,14 @@ func isAddressLine(name, withoutDigits string) bool {
 	return name != withoutDigits && (withoutDigits == "line" || strings.HasSuffix(withoutDigits, "address"))
 }
 
-// sensitiveParts make every name sensitive that contains one.
+// A name is sensitive if it contains one of sensitiveParts.
 var sensitiveParts = []string{
 	"cardnumber", "accountnumber", "routingnumber", "socialsecurity",
 	"password", "passwd", "passphrase", "secret", "apikey", "privatekey", "accesstoken", "refreshtoken",
 	"emailaddress", "phonenumber", "ipaddress", "addressline",
 }
 
-// sensitiveEnds make every name sensitive that ends with one.
+// A name is sensitive if it ends with one of sensitiveEnds.
 var sensitiveEnds = []string{
 	// Cards
 	"cardnumber", "cardno", "cardnum", "ccnumber", "ccnum", "primaryaccountnumber", "cardholder", "holdername", "nameoncard",
@@ -128,8 +133,8 @@ var sensitiveEnds = []string{
 	"ipaddress", "ipaddr", "ipaddresses", "ipv", "forwardedfor", "remoteaddr", "remoteaddress",
 }
 
-// sensitiveWords make a name sensitive if they are all of it, or its last word. They are too short to search for within
-// other words (zip, company, opinion).
+// A name is sensitive if the whole name, or its last word, is one of sensitiveWords. These words are too short to search for
+// within other words: "ip" would match zip, "pan" company, and "pin" opinion.
 var sensitiveWords = map[string]bool{
 	"pan": true, "cvc": true, "cvv": true, "cvn": true, "csc": true, "pin": true, "otp": true, "pwd": true, "sig": true,
 	"jwt": true, "csrf": true, "xsrf": true, "bearer": true, "ssn": true, "tin": true, "ein": true, "dob": true,
@@ -137,5 +142,5 @@ var sensitiveWords = map[string]bool{
 	"forwarded": true,
 }
 
-// sensitiveTexts are names of sensitive texts. If the value is an object, its fields are judged by their own names.
+// sensitiveTexts are the names that get the rule `texts`.
 var sensitiveTexts = map[string]bool{"creditcard": true, "debitcard": true}

@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// isSensitive reports whether a text contains something sensitive, whatever its name.
+// isSensitive reports whether a text contains something sensitive. It looks only at the text, not at the name of the field
+// that holds it.
 func isSensitive(text string) bool {
 	return hasCard(text) || hasMailAddress(text) || hasCredential(text) || hasBasic(text) || hasIBAN(text) || isPhone(text)
 }
@@ -22,11 +23,11 @@ func hasMailAddress(text string) bool {
 
 // credential is the documented format of a kind of credentials.
 type credential struct {
-	part string // a part that all of them contain, which is fast to search for
+	part string // a substring of every credential of this kind, which is fast to search for
 	form *regexp.Regexp
 }
 
-// credentials are the formats. A letter or digit must not precede them.
+// credentials lists the known formats. A match counts only if no letter or digit precedes it.
 var credentials = func(forms [][2]string) (all []credential) {
 	for _, f := range forms {
 		all = append(all, credential{part: f[0], form: regexp.MustCompile(`(?:^|[^A-Za-z0-9])` + f[1])})
@@ -77,8 +78,8 @@ func hasCredential(text string) bool {
 	return strings.Contains(strings.ToLower(text), "bearer") && bearer.MatchString(text)
 }
 
-// hasBasic reports whether a text contains credentials of HTTP's Basic scheme. It decodes what follows "basic", because
-// that may be just another word.
+// hasBasic reports whether a text contains credentials of HTTP's Basic scheme. It decodes the text after "basic" and looks
+// for a colon, because "basic" may also be an ordinary word.
 func hasBasic(text string) bool {
 	if !strings.Contains(strings.ToLower(text), "basic") {
 		return false
@@ -115,10 +116,12 @@ func isPhone(text string) bool {
 	return digits >= minPhoneDigits && digits <= maxPhoneDigits
 }
 
-// parameter matches a parameter of a URL, a form or a cookie: what precedes it, its name, and its value.
+// parameter matches a parameter of a URL, a form or a cookie. Its groups are the preceding separator, the name, and the
+// value.
 var parameter = regexp.MustCompile(`((?:^|[?&;#])\s*)([A-Za-z0-9_.%\[\]-]+)=([^&;#\s"'<>]+)`)
 
-// sensitiveParameters are sensitive in addition to the names of fields: they open a page, or are exchanged for a token.
+// sensitiveParameters are names that count as sensitive for a parameter, but not for a JSON field. The values of such
+// parameters give access to a page, or can be exchanged for a token.
 var sensitiveParameters = map[string]bool{"key": true, "code": true, "auth": true, "session": true, "sessionid": true}
 
 // redactParameters replaces the values of sensitive parameters in a text.
