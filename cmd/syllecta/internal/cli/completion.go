@@ -13,15 +13,16 @@ import (
 // tabTimeout bounds how long a shell waits for the cluster after the user presses Tab.
 const tabTimeout = 1500 * time.Millisecond
 
-// CompleteWith completes with offers from a list of the cluster, if the cluster responds within tabTimeout. After an error it offers
-// nothing, because a shell cannot show the error. The verb itself will.
+// CompleteWith returns a completion function that fetches a list from the cluster, and calls the function offers to turn
+// that list into suggestions. After an error, or if the cluster does not respond within tabTimeout, it suggests nothing. A
+// shell cannot show an error during completion, so the user sees the error only when the command runs.
 func CompleteWith[L any](connect func() (*client.Client, error), list func(*client.Client, context.Context) (*L, error),
 	offers func(*L) []cobra.Completion,
 ) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, _ []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		parent := cmd.Context()
 		if parent == nil {
-			parent = context.Background() // cobra completes without one unless it was given one
+			parent = context.Background() // cobra has a context during completion only if its caller has set one
 		}
 		ctx, cancel := context.WithTimeout(parent, tabTimeout)
 		defer cancel()
@@ -49,7 +50,7 @@ func CompleteFirst(complete cobra.CompletionFunc) cobra.CompletionFunc {
 
 // CompleteFlag sets the completion of a flag.
 func CompleteFlag(cmd *cobra.Command, name string, complete cobra.CompletionFunc) {
-	// It fails only for a flag that does not exist or was registered twice, which a test would show.
+	// The call fails only for a flag that does not exist or was registered twice, which a test would show.
 	_ = cmd.RegisterFlagCompletionFunc(name, complete)
 }
 

@@ -8,13 +8,14 @@ import (
 	"strings"
 )
 
-// Question asks the user before a command changes something for good.
+// Question has the texts with which a command asks for confirmation before it makes a permanent change.
 type Question struct {
-	// Stakes begins the error for a run without a terminal, such as "3 events would be erased".
+	// Stakes says what the command would do, such as "3 events would be erased". It is the start of the error message if
+	// there is no terminal at which to ask.
 	Stakes string
 	// Prompt is shown at a terminal. It must be printable.
 	Prompt string
-	// Unchanged begins the error after the user has declined, such as "nothing is erased".
+	// Unchanged is the start of the error message if the user declines, such as "nothing is erased".
 	Unchanged string
 }
 
@@ -33,7 +34,7 @@ func (t *Terminal) Confirm(ctx context.Context, q Question) error {
 	return nil
 }
 
-// ConfirmByName returns an error unless the user types name. The prompt must ask for that.
+// ConfirmByName returns an error unless the user types the given name. q.Prompt must ask the user to type it.
 func (t *Terminal) ConfirmByName(ctx context.Context, name string, q Question) error {
 	if err := NeedTerminal(t.In, q.Stakes); err != nil {
 		return err
@@ -48,7 +49,8 @@ func (t *Terminal) ConfirmByName(ctx context.Context, name string, q Question) e
 	return nil
 }
 
-// NeedTerminal returns a usage error that begins with stakes, unless a user can type at keyboard.
+// NeedTerminal returns a usage error unless the reader `keyboard` is a terminal. The error message begins with the text
+// `stakes`.
 func NeedTerminal(keyboard io.Reader, stakes string) error {
 	if !IsTerminal(keyboard) {
 		return UsageErrorf("%s: without a terminal to confirm it, add --yes", stakes)
@@ -62,8 +64,8 @@ func (t *Terminal) Ask(ctx context.Context, keyboard io.Reader, prompt string) (
 	return readLine(ctx, keyboard)
 }
 
-// readLine reads one line, or returns when ctx ends. Its goroutine then keeps reading until the process ends, because nothing
-// else can interrupt it.
+// readLine reads one line, or returns early when ctx ends. In that case its goroutine keeps reading until the process ends,
+// because a read cannot be interrupted.
 func readLine(ctx context.Context, in io.Reader) (string, error) {
 	type reading struct {
 		line string

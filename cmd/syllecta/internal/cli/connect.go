@@ -21,7 +21,7 @@ const DefaultServer = "http://127.0.0.1:4000"
 // ErrNoAdminToken means that neither a flag nor the environment has an admin token.
 var ErrNoAdminToken = errors.New("no admin token: name its file with --admin-token-file or SYLLECTA_ADMIN_TOKEN_FILE")
 
-// AdminFlags are the flags that all verbs of the admin API share.
+// AdminFlags are the flags that are shared by all verbs (subcommands) that call the admin API.
 type AdminFlags struct {
 	// Term is where the verbs read and write.
 	Term *Terminal
@@ -29,20 +29,22 @@ type AdminFlags struct {
 	servers   []string
 	tokenFile string
 	caFile    string
-	tenant    string // the slug that --tenant names, in groups that have the flag
+	tenant    string // the slug that --tenant names, in command groups that have that flag
 
-	// takesOperator is set for verbs that the operator token serves, and operatorFile is their flag.
+	// takesOperator is set if the running verb accepts the operator token. operatorFile is the value of
+	// --operator-token-file.
 	takesOperator bool
 	operatorFile  string
 
-	// things are what the group is about, and list is the command that lists them: both are for hints.
+	// The field `things` says what the command group manages, such as "plans". The field `list` is the command that lists
+	// those things. WithHint uses both.
 	things, list string
 }
 
 // NewAdminFlags returns flags that are not yet part of a command. AddTo or AddServers adds them to one.
 func NewAdminFlags(t *Terminal) *AdminFlags { return &AdminFlags{Term: t} }
 
-// AddTo gives a group of verbs the flags.
+// AddTo adds the flags to a verb, or to a group of verbs.
 func (f *AdminFlags) AddTo(cmd *cobra.Command) {
 	flags := cmd.PersistentFlags()
 	f.AddServers(flags)
@@ -51,11 +53,12 @@ func (f *AdminFlags) AddTo(cmd *cobra.Command) {
 	f.Term.AddJSON(flags)
 }
 
-// AddOperator lets a verb that only reads the state of the cluster take the operator token.
+// AddOperator makes a verb accept the operator token. It is meant for verbs that only read the state of the cluster.
 func (f *AdminFlags) AddOperator(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.operatorFile, "operator-token-file", "",
 		"`file` with the read-only operator token, which is used instead of the admin token [SYLLECTA_OPERATOR_TOKEN_FILE]")
-	cmd.PreRun = func(*cobra.Command, []string) { f.takesOperator = true } // the verbs of a group share f
+	// The verbs of a group share f, so the field is set only when this verb runs.
+	cmd.PreRun = func(*cobra.Command, []string) { f.takesOperator = true }
 }
 
 // operatorToken reads the operator token from the file that a flag or variable names.
@@ -103,16 +106,19 @@ func (f *AdminFlags) ConnectTo(urls []string, options ...client.Option) (*client
 	return c, nil
 }
 
-// CAFile returns the file of CAs that the flag, the environment or this machine's node names, or "".
+// CAFile returns the path of the file with the trusted CAs, or "". The path comes from --ca-file, from the environment, or
+// from the settings of the node on this machine.
 func (f *AdminFlags) CAFile() string {
 	local, _ := f.local() // Token reports the error
 	return cmp.Or(f.caFile, f.Term.Env("SYLLECTA_CA_FILE"), local.CAFile)
 }
 
-// Addresses returns the URLs of the servers. A host:port gets https if a CA is named, so that no secret travels in plain text by mistake.
+// Addresses returns the URLs of the servers. An address of the form host:port gets the scheme https if the user names a CA,
+// so that no secret travels in plain text by mistake.
 func (f *AdminFlags) Addresses() []string {
 	local, _ := f.local() // Token reports the error
-	urls := strings.Split(cmp.Or(strings.Join(f.servers, ","), f.Term.Variable("SYLLECTA_SERVER"), local.URL, DefaultServer), ",")
+	servers := cmp.Or(strings.Join(f.servers, ","), f.Term.Variable("SYLLECTA_SERVER"), local.URL, DefaultServer)
+	urls := strings.Split(servers, ",")
 	scheme := "http://"
 	if cmp.Or(f.caFile, f.Term.Variable("SYLLECTA_CA_FILE")) != "" {
 		scheme = "https://"
@@ -126,7 +132,11 @@ func (f *AdminFlags) Addresses() []string {
 	return urls
 }
 
-// Token finds the admin token. A token is never a flag: command lines can be seen by other users.
+// Token returns the admin token, or the operator token for a verb that accepts it. It uses the first of these that is set:
+// --operator-token-file, --admin-token-file, SYLLECTA_ADMIN_TOKEN, SYLLECTA_ADMIN_TOKEN_FILE, SYLLECTA_OPERATOR_TOKEN_FILE,
+// and the settings of this machine's node.
+//
+// No flag takes the token itself, because other users can see a command line.
 func (f *AdminFlags) Token() (string, error) {
 	if f.operatorFile != "" {
 		return f.operatorToken(f.operatorFile, "--operator-token-file")
@@ -143,7 +153,8 @@ func (f *AdminFlags) Token() (string, error) {
 	}
 	if operator := f.Term.Variable("SYLLECTA_OPERATOR_TOKEN_FILE"); file == "" && operator != "" {
 		if !f.takesOperator {
-			return "", Fail(ExitNotAuthorised, fmt.Errorf("%w; the operator token only serves doctor and cluster status", ErrNoAdminToken))
+			return "", Fail(ExitNotAuthorised,
+				fmt.Errorf("%w; the operator token only serves doctor and cluster status", ErrNoAdminToken))
 		}
 		return f.operatorToken(operator, "SYLLECTA_OPERATOR_TOKEN_FILE")
 	}
@@ -162,7 +173,9 @@ func (f *AdminFlags) Token() (string, error) {
 	return token, err
 }
 
-// quotesNote explains why a token with quotes may be refused. They are sent, because the nodes' file may have them too.
+// quotesNote returns a note if the token has quotes around it, and otherwise "". The note is shown if the cluster refuses
+// the token. The command does not remove the quotes, because the token file of the nodes may have them too, and they are
+// then part of the token.
 func quotesNote(token string) string {
 	if _, err := input.Secret(token); err != nil {
 		return ": " + err.Error()
@@ -170,24 +183,30 @@ func quotesNote(token string) string {
 	return ""
 }
 
-// namingToken says where an admin token came from that the cluster has refused. A wrong API key has the same code.
-func (t *Terminal) namingToken(err error) error {
-	if t.tokenFrom != "" && client.CodeOf(err) == "invalid_api_key" && strings.Contains(err.Error(), "does not know this admin token") {
-		if strings.Contains(t.tokenFrom, "--operator-token-file") || strings.Contains(t.tokenFrom, "SYLLECTA_OPERATOR_TOKEN_FILE") {
-			return errors.New("the cluster does not know the operator token in " + t.tokenFrom)
-		}
-		return errors.New("the cluster does not know the admin token in " + t.tokenFrom)
+// withTokenOrigin replaces the error about an unknown admin token with one that says where the token came from. It
+// returns other errors unchanged.
+func (t *Terminal) withTokenOrigin(err error) error {
+	if t.tokenFrom == "" || !isUnknownAdminToken(err) {
+		return err
 	}
-	return err
+	if strings.Contains(t.tokenFrom, "--operator-token-file") || strings.Contains(t.tokenFrom, "SYLLECTA_OPERATOR_TOKEN_FILE") {
+		return errors.New("the cluster does not know the operator token in " + t.tokenFrom)
+	}
+	return errors.New("the cluster does not know the admin token in " + t.tokenFrom)
 }
 
-// Request is the work of a verb that has a client.
+// isUnknownAdminToken checks the message as well as the code, because a wrong API key has the same code.
+func isUnknownAdminToken(err error) bool {
+	return client.CodeOf(err) == "invalid_api_key" && strings.Contains(err.Error(), "does not know this admin token")
+}
+
+// Request is the function that does the work of a verb that calls the API.
 type Request func(ctx context.Context, c *client.Client, args []string) error
 
-// AsAdmin returns the work of a verb that needs the admin token.
+// AsAdmin returns a RunE that calls the function `do` with a client that has the admin token.
 func (f *AdminFlags) AsAdmin(do Request) RunE { return WithClient(f.AdminClient, do) }
 
-// WithClient returns the work of a verb that gets its client from connect.
+// WithClient returns a RunE that gets a client from the function `connect`, and passes it to the function `do`.
 func WithClient(connect func() (*client.Client, error), do Request) RunE {
 	return Verb(func(cmd *cobra.Command, args []string) error {
 		c, err := connect()
@@ -198,7 +217,8 @@ func WithClient(connect func() (*client.Client, error), do Request) RunE {
 	})
 }
 
-// Print prints the response to a request: as JSON with --json, and otherwise by text. To the request's error it adds the next step.
+// Print prints the response to a request. With --json it prints JSON, and otherwise it calls the function `text`. If the
+// request has failed, Print returns err with a hint at the next step.
 func (f *AdminFlags) Print(response any, err error, text func() error) error {
 	if err != nil {
 		return f.WithHint(err)
@@ -206,7 +226,8 @@ func (f *AdminFlags) Print(response any, err error, text func() error) error {
 	return f.Term.Print(response, text)
 }
 
-// PatientClient returns a client with an API key that waits for servers to come back, unlike those of the other verbs: a result must not get lost.
+// PatientClient returns a client with an API key. Unlike the clients of the other verbs, it waits for unavailable servers to
+// come back, so that the result of finished work can still be saved.
 func (f *AdminFlags) PatientClient(apiKeyFile string) (_ *client.Client, err error) {
 	key := f.Term.Variable("SYLLECTA_API_KEY")
 	if apiKeyFile != "" {

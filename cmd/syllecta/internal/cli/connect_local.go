@@ -6,10 +6,11 @@ import (
 	"io/fs"
 )
 
-// LocalNode is how a command reaches the node of its own machine. Each field may be empty.
+// LocalNode has the settings with which a command reaches the node on its own machine. Each field may be empty.
 type LocalNode struct{ URL, CAFile, AdminTokenFile string }
 
-// local returns the node of this machine, unless the user names a server: the node's token must not travel to another cluster.
+// local returns the node of this machine. If the user names a server, it returns the zero value, because the local node's
+// token must not be sent to another cluster.
 func (f *AdminFlags) local() (LocalNode, error) {
 	if len(f.servers) > 0 || f.Term.Variable("SYLLECTA_SERVER") != "" || f.Term.LocalNode == nil {
 		return LocalNode{}, nil
@@ -17,7 +18,8 @@ func (f *AdminFlags) local() (LocalNode, error) {
 	return f.Term.LocalNode()
 }
 
-// localTokenFile returns the file with the admin token of this machine's node. Without one, it returns missing and the reason.
+// localTokenFile returns the file with the admin token of this machine's node. If it finds no such file, it returns the
+// error that the caller has passed as `missing`. If it knows why it found no file, it adds that reason to the error.
 func (f *AdminFlags) localTokenFile(missing error) (string, error) {
 	switch node, err := f.local(); {
 	case errors.Is(err, fs.ErrPermission):

@@ -53,8 +53,9 @@ func (f *TenantFlags) checkCredentials() error {
 	return nil
 }
 
-// APIKey returns the API key to use, or "" to use the admin token. Flags come first, then an admin token in the environment,
-// then an API key there, and last the admin token of this machine's node.
+// APIKey returns the API key to use, or "" if the admin token is to be used. It chooses the first of these that is present:
+// a credential in the flags, an admin token in the environment, an API key in the environment, and the admin token of this
+// machine's node. With --tenant, it always chooses the admin token.
 func (f *TenantFlags) APIKey() (string, error) {
 	if err := f.checkCredentials(); err != nil {
 		return "", err
@@ -74,10 +75,11 @@ func (f *TenantFlags) APIKey() (string, error) {
 	}
 }
 
-// KeyOrAdmin returns a client with the API key or the admin token, which needs no tenant here.
+// KeyOrAdmin returns a client with the API key or the admin token. Unlike Client, it does not require --tenant with the
+// admin token.
 func (f *TenantFlags) KeyOrAdmin() (*client.Client, error) { return f.keyOr(f.AdminClient) }
 
-// keyOr returns a client with the API key, or that of AsAdmin if the admin token is to be used.
+// keyOr returns a client with the API key. If the admin token is to be used, it returns the client from asAdmin.
 func (f *TenantFlags) keyOr(asAdmin func() (*client.Client, error)) (*client.Client, error) {
 	key, err := f.APIKey()
 	switch {
@@ -90,7 +92,7 @@ func (f *TenantFlags) keyOr(asAdmin func() (*client.Client, error)) (*client.Cli
 	}
 }
 
-// ForTenant returns the work of a verb that is about one tenant.
+// ForTenant returns the RunE of a verb that is about one tenant. It calls do with a client for that tenant.
 func (f *TenantFlags) ForTenant(do Request) RunE { return WithClient(f.Client, do) }
 
 // Client returns a client for the tenant of the API key, or for the one that --tenant names.

@@ -13,13 +13,13 @@ import (
 )
 
 const (
-	// deletionPoll is the time between two questions about a deletion's progress.
+	// deletionPoll is the time between two requests for a deletion's progress.
 	deletionPoll = 250 * time.Millisecond
 	// deletionPatience is how long a command waits for a cluster that does not respond, as during an election or a restart.
 	deletionPatience = time.Minute
 )
 
-// DeletedText counts what a deletion removes: "2 results and 1 lapsed lock".
+// DeletedText describes the counts of a deletion, such as "2 results and 1 lapsed lock".
 func DeletedText(x *types.Deletion) string {
 	results := Count(x.Records, "result")
 	switch {
@@ -38,28 +38,40 @@ func progressText(x *types.Deletion) string {
 	return "deleted so far: " + DeletedText(x)
 }
 
-// AwaitDeletion shows the progress of a deletion until it is done. err is that of the request that began it. caveat follows
-// the advice in an error.
-func (t *Terminal) AwaitDeletion(ctx context.Context, c *client.Client, x *types.Deletion, err error, caveat string) (*types.Deletion, error) {
-	if client.CodeOf(err) == CodeOutcomeUnknown { // no list shows whether it began
+// AwaitDeletion shows the progress of a deletion until it is done. x and err are the return values of the request that began
+// the deletion. If AwaitDeletion returns an error with advice, it appends the text `caveat` to that advice.
+func (t *Terminal) AwaitDeletion(ctx context.Context, c *client.Client, x *types.Deletion, err error,
+	caveat string,
+) (*types.Deletion, error) {
+	// After an unknown outcome, other commands advise the user to check with a list command. That would not help here,
+	// because no list shows whether a deletion has begun.
+	if client.CodeOf(err) == CodeOutcomeUnknown {
 		return nil, Fail(ExitCode(err), fmt.Errorf("%s; run the command again%s", err.Error(), caveat))
 	}
 	if err != nil {
 		return nil, err
 	}
+
 	advice := "GET /v1/deletions/" + x.ID + " shows the progress" + caveat
-	var latest atomic.Pointer[types.Deletion]
+	var latest atomic.Pointer[types.Deletion] // read by the meter's goroutine
 	latest.Store(x)
-	defer t.StartMeter(func(time.Duration) string { return progressText(latest.Load()) })()
-	for heard := time.Now(); x.Status != "done"; {
+	finishMeter := t.StartMeter(func(time.Duration) string { return progressText(latest.Load()) })
+	defer finishMeter()
+
+	lastResponse := time.Now()
+	for x.Status != "done" {
 		if !ctxtime.Sleep(ctx, deletionPoll) {
 			return nil, fmt.Errorf("the cluster goes on with the deletion %s: %w; %s", x.ID, ctx.Err(), advice)
 		}
-		switch next, err := c.Deletion(ctx, x.ID); {
-		case err == nil:
-			x, heard = next, time.Now()
+		next, err := c.Deletion(ctx, x.ID)
+		if err == nil {
+			x = next
+			lastResponse = time.Now()
 			latest.Store(x)
-		case !errors.Is(err, client.ErrUnavailable) && !errors.Is(err, client.ErrRateLimited) || time.Since(heard) > deletionPatience:
+			continue
+		}
+		temporary := errors.Is(err, client.ErrUnavailable) || errors.Is(err, client.ErrRateLimited)
+		if !temporary || time.Since(lastResponse) > deletionPatience {
 			return nil, fmt.Errorf("the deletion %s has begun, and its progress is unknown: %w; %s", x.ID, err, advice)
 		}
 	}

@@ -1,16 +1,16 @@
-// Package cli has what the commands of syllecta share. Each package below it is a group of commands, and offers them as Commands.
-// A verb is a command that does work, unlike one that only groups others.
+// Package cli has the code that the commands of syllecta share. Each package below it implements a group of commands, and returns
+// them from its function Commands. A "verb" is a command that does work, unlike a parent command, which only groups other commands.
 //
 //   - [Terminal] is where a verb reads, prints, asks for confirmation and shows progress. Data goes to Out, and messages and logs go
 //     to Err. With --json, Out carries only JSON.
 //   - [AdminFlags] and [TenantFlags] find the cluster and the credentials, and give a verb its client.
 //   - [Verb], [Fail] and [UsageErrorf] choose the exit code. An error of the API gets the code that fits its status.
-//   - [CompleteWith] and [OfferChoices] serve the Tab key.
+//   - [CompleteWith] and [OfferChoices] provide shell completion.
 //   - [NewRoot] and [Execute] put the groups together, and run a command line.
 //
 // # Writing a command
 //
-// The parent adds the flags that its verbs share:
+// The parent command adds the flags that its verbs share:
 //
 //	f := cli.NewAdminFlags(t)
 //	f.HintAtList("plans", "plan list")
@@ -37,9 +37,9 @@
 //		}
 //	}
 //
-// A verb without a client wraps its work in [Verb]. Text that others chose must pass through [Printable]; [Row], [Shorten] and
-// [Terminal.Say] do that themselves. Larger work belongs in a package that returns errors and knows no flags, such as internal/once.
-// The package clitest runs a verb against canned responses.
+// A verb that needs no client wraps its function in [Verb]. Untrusted text, such as a name in a response, must pass through
+// [Printable]; [Row], [Shorten] and [Terminal.Say] do that themselves. If a verb has much logic, put that logic in a package that
+// returns errors and knows no flags, such as internal/once. The package clitest runs a verb against canned responses.
 //
-// This package imports neither the server nor the gateway, because every group and its tests would have to link them.
+// This package imports neither the server nor the gateway, because every group of commands and its tests would have to link them.
 package cli

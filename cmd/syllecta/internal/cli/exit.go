@@ -39,7 +39,7 @@ const exitCodesHelp = `Exit codes:
 type failure struct {
 	code   int
 	err    error
-	logged bool // the log or the output has the error, so the error line would repeat it
+	logged bool // the log or the output already shows the error, so ErrorLine omits it
 }
 
 func (f *failure) Error() string { return f.err.Error() }
@@ -62,11 +62,14 @@ func UsageErrorf(format string, args ...any) error {
 	return Fail(ExitUsage, fmt.Errorf(format, args...))
 }
 
-// RunE is a verb's work.
+// RunE is the function that cobra calls to run a verb, which is a subcommand such as `cluster status`.
 type RunE func(cmd *cobra.Command, args []string) error
 
-// Verb adapts a verb's work for cobra. An error without an exit code becomes ExitFailure. Errors of cobra itself do not pass
-// here, so ExitCode takes them for wrong usage.
+// Verb wraps the function that runs a verb. If that function returns an error that has no exit code and does not come from
+// the API, Verb gives the error the code ExitFailure.
+//
+// Cobra's own errors, such as an unknown flag, do not pass through Verb. So if an error has no exit code and does not come
+// from the API, it must be one of cobra's, and ExitCode reports it as wrong usage.
 func Verb(work RunE) RunE {
 	return func(cmd *cobra.Command, args []string) error {
 		err := work(cmd, args)
@@ -94,14 +97,17 @@ func ExitCode(err error) int {
 	return ExitUsage
 }
 
-// ErrorLine returns the line that tells people what went wrong, or "" if the log has it.
+// ErrorLine returns the line that reports err to the user. It returns "" for nil, and for an error from [FailSilently].
 func ErrorLine(err error) string {
-	var known *failure
-	if err == nil || errors.As(err, &known) && known.logged {
+	if err == nil {
 		return ""
 	}
+	if known, ok := errors.AsType[*failure](err); ok && known.logged {
+		return ""
+	}
+
 	line := "syllecta: " + Printable(OneLine(err.Error()))
-	if unknown := (x509.UnknownAuthorityError{}); errors.As(err, &unknown) {
+	if _, unknownCA := errors.AsType[x509.UnknownAuthorityError](err); unknownCA {
 		line += "; name the CA that signed it with --ca-file"
 	}
 	if errors.Is(err, http.ErrSchemeMismatch) {
@@ -110,7 +116,8 @@ func ErrorLine(err error) string {
 	return line + "\n"
 }
 
-// exitCodeOfStatus maps the status of an error response to an exit code. Each code of the API has one status. 0 is no response.
+// exitCodeOfStatus maps the HTTP status of an error response to an exit code. The status suffices, because each error code
+// of the API has one status. Status 0 means that no response arrived.
 func exitCodeOfStatus(status int) int {
 	switch status {
 	case http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType:

@@ -25,7 +25,8 @@ func IfGiven[T any](cmd *cobra.Command, flag string, value *T) *T {
 	return value
 }
 
-// ReadPeriodEnd rewrites an end of a period as every node takes it. A day stays a day, because --to includes all of it.
+// ReadPeriodEnd rewrites the value of --from or --to in a form that every node accepts: an RFC 3339 time, or a date. It does
+// not convert a date to a time, because that would change the meaning: with a date, --to includes that whole day.
 func ReadPeriodEnd(cmd *cobra.Command, flag string, text *string, now time.Time) error {
 	if !cmd.Flags().Changed(flag) {
 		return nil
@@ -45,10 +46,11 @@ func ReadPeriodEnd(cmd *cobra.Command, flag string, text *string, now time.Time)
 	return nil
 }
 
-// MinEpochUsage describes --min-epoch, which a restore and a recovery have.
+// MinEpochUsage is the help text of --min-epoch. The commands that restore a backup and that recover a cluster both have
+// this flag.
 const MinEpochUsage = "lowest `epoch` of new fences: name one above that of every other cluster that had this data"
 
-// CheckMinEpoch refuses a --min-epoch above highest.
+// CheckMinEpoch returns a usage error if the value of --min-epoch exceeds the parameter `highest`.
 func CheckMinEpoch(epoch, highest uint64) error {
 	if epoch > highest {
 		return UsageErrorf("--min-epoch %d: want at most %d; the epoch of a fence is the fence divided by 2^40", epoch, highest)

@@ -15,7 +15,8 @@ const helpTemplate = `{{$text := splitAtExitCodes (or .Long .Short)}}{{index $te
 Exit codes{{.}}
 {{end}}`
 
-// usageTemplate is cobra's, with commands and flags by subject, and with the descriptions of flags wrapped at 100 columns.
+// usageTemplate is cobra's default template with two changes: commands and flags are grouped by subject, and the
+// descriptions of flags are wrapped at 100 columns.
 const usageTemplate = `Usage:{{if and .Runnable (not .HasAvailableSubCommands)}}
   {{.UseLine}}{{end}}{{if .HasAvailableSubCommands}}
   {{.CommandPath}} [command]{{end}}{{if .HasExample}}
@@ -40,7 +41,13 @@ Use "{{.CommandPath}} [command] --help" for more about a command.{{end}}
 
 func init() {
 	cobra.AddTemplateFunc("flagsBySubject", flagsBySubject)
-	cobra.AddTemplateFunc("splitAtExitCodes", func(text string) []string { return append(strings.SplitN(text, "\n\nExit codes", 2), "") })
+	cobra.AddTemplateFunc("splitAtExitCodes", splitAtExitCodes)
+}
+
+// splitAtExitCodes splits a text at the heading "Exit codes". Element 0 of the result is the text before the heading.
+// Element 1 is the text after the heading, or "" if there is no such heading.
+func splitAtExitCodes(text string) []string {
+	return append(strings.SplitN(text, "\n\nExit codes", 2), "")
 }
 
 // Group puts commands under a heading of the help. The headings appear in the order in which [NewRoot] gets the commands.
@@ -52,13 +59,16 @@ func Group(heading string, lists ...[]*cobra.Command) []*cobra.Command {
 	return commands
 }
 
-// flagsBySubject returns a set of flags for each heading. The flags without the annotation "subject" come first.
+// flagsBySubject groups flags by their annotation "subject", and returns one set for each subject. The subject becomes the
+// set's heading in the help. The first set holds the flags without that annotation.
 func flagsBySubject(all *pflag.FlagSet) (sets []*pflag.FlagSet) {
 	byHeading := map[string]*pflag.FlagSet{}
 	setOf := func(heading string) *pflag.FlagSet {
 		if byHeading[heading] == nil {
 			set := pflag.NewFlagSet(heading, pflag.ContinueOnError)
-			set.SortFlags, byHeading[heading], sets = false, set, append(sets, set)
+			set.SortFlags = false
+			byHeading[heading] = set
+			sets = append(sets, set)
 		}
 		return byHeading[heading]
 	}

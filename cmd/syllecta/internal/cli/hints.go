@@ -16,7 +16,8 @@ const (
 	CodeOutcomeUnknown = "outcome_unknown"
 )
 
-// nextSteps tell what to do about an error of the API, by its code. The other errors say it themselves.
+// nextSteps has a hint for some error codes of the API. The other codes need no hint, because their error messages already
+// name the next step.
 var nextSteps = map[string]string{
 	"unknown_tenant":   "list the tenants with: syllecta tenant list",
 	"unknown_node":     "list the members with: syllecta cluster status",
@@ -32,12 +33,16 @@ var nextSteps = map[string]string{
 	"upgrade_pending":  "see the nodes' versions with: syllecta cluster status",
 }
 
-// HintAtList names what the verbs are about, such as "API keys", and the command that lists those, such as "key list".
-// WithHint points to that command.
-func (f *AdminFlags) HintAtList(things, list string) { f.things, f.list = things, list }
+// HintAtList tells WithHint which list command to recommend for this group of commands. The parameter `things` names the
+// objects that the group manages, such as "API keys". The parameter `list` is the command that lists them, such as "key
+// list".
+func (f *AdminFlags) HintAtList(things, list string) {
+	f.things = things
+	f.list = list
+}
 
-// WithHint adds the next step to an error of the API that has one. The list of the group's things shows whether one exists, and
-// whether it was changed.
+// WithHint appends the next step to an error of the API, if a step is known. After not_found and outcome_unknown it points
+// to the group's list command, which shows whether an object exists and whether it was changed.
 func (f *AdminFlags) WithHint(err error) error {
 	code := client.CodeOf(err)
 	step := nextSteps[code]
@@ -54,7 +59,7 @@ func (f *AdminFlags) WithHint(err error) error {
 	return fmt.Errorf("%w; %s", err, step)
 }
 
-// ListCommand returns the command that lists the group's things, those of the same tenant if there is one.
+// ListCommand returns the group's list command, with --tenant if the user has named a tenant.
 func (f *AdminFlags) ListCommand() string {
 	if f.tenant == "" {
 		return f.list
@@ -62,7 +67,7 @@ func (f *AdminFlags) ListCommand() string {
 	return f.list + " --tenant " + f.tenant
 }
 
-// ConnectionStep says what to check, by the step of the connection that has failed.
+// ConnectionStep returns advice for a failed connection. The advice depends on the stage that failed: DNS, TCP or TLS.
 func ConnectionStep(err error) string {
 	var (
 		name        *net.DNSError

@@ -7,9 +7,13 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/owner"
 )
 
-// WatchOwners is for every command that creates files which a node may need. The command defers handOver, which gives what root
-// has created at these paths to the owner of the directory. A failure of that is only reported, because the work itself is done.
-// The files that are passed to handOver stay root's.
+// WatchOwners keeps a command that runs as root from leaving files that the node's user cannot use. If a command creates
+// files that a node may need, it must first call WatchOwners with their paths, and defer the returned function handOver.
+//
+// handOver finds the files that root has created at these paths since the call of WatchOwners. It gives them to the user who
+// owns the directory in which they were created. Files that are passed to handOver as exceptions remain root's.
+//
+// If handOver fails, it only prints the error, because the command's own work is done by then.
 func (t *Terminal) WatchOwners(paths ...string) (handOver func(except ...fs.FileInfo)) {
 	var places []*owner.Place
 	for _, path := range paths {

@@ -10,14 +10,16 @@ import (
 )
 
 const (
-	// maxPageWaits is how often one page waits for the tenant's rate limit.
+	// maxPageWaits limits how often AwaitPage repeats one request after the tenant's rate limit has refused it.
 	maxPageWaits = 30
-	// ShortPageWait is enough for a rate limit, and too short for a daily share, such as that of the audit log.
+	// ShortPageWait is a value for AwaitPage's parameter `longest`. It is long enough to wait out a rate limit, but not a
+	// daily quota such as that of the audit log.
 	ShortPageWait = time.Minute
 )
 
-// AwaitPage sends the request for one page, and repeats it after a rate limit that asks for a wait of at most longest. A command may
-// have more pages than the limit allows at once.
+// AwaitPage sends the request for one page of a listing. If a rate limit refuses the request, AwaitPage waits as long as the
+// server asks, and repeats the request. It gives up if the server asks for a wait above the parameter `longest`. Waiting is
+// necessary because a command may need more pages than the rate limit allows at once.
 func AwaitPage[Request, Page any](ctx context.Context, send func(context.Context, Request) (*Page, error), request Request,
 	longest time.Duration,
 ) (*Page, error) {

@@ -9,19 +9,28 @@ import (
 )
 
 const (
-	// MeterEvery is the time between two lines of a meter in a file, and meterFrame that between two updates on a terminal.
+	// MeterEvery is the time between two progress lines if standard error is not a terminal.
 	MeterEvery = 5 * time.Second
+	// meterFrame is the time between two updates of the progress line on a terminal.
 	meterFrame = 500 * time.Millisecond
 )
 
-// StartMeter shows the progress of long work on standard error, in a line that gets the time since the last one. On a terminal each
-// line replaces the last one. The caller must call finish once, which removes the line.
+// StartMeter starts a meter, which shows the progress of a long operation on standard error. A new goroutine calls the
+// function `line` at intervals, passes it the length of the interval, and prints the text that it returns. On a terminal each
+// line replaces the previous one.
+//
+// The caller must call `finish` once. That function waits until the goroutine has ended. On a terminal, the goroutine first
+// erases the progress line.
 func (t *Terminal) StartMeter(line func(since time.Duration) string) (finish func()) {
-	every, format := MeterEvery, "%s\n"
-	if IsTerminal(t.Err) {
-		every, format = meterFrame, "\r\x1b[K%s"
+	every := MeterEvery
+	format := "%s\n"
+	onTerminal := IsTerminal(t.Err)
+	if onTerminal {
+		every = meterFrame
+		format = "\r\x1b[K%s"
 	}
-	stop, done := make(chan struct{}), make(chan struct{})
+	stop := make(chan struct{})
+	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		ticker := time.NewTicker(every)
@@ -29,7 +38,7 @@ func (t *Terminal) StartMeter(line func(since time.Duration) string) (finish fun
 		for {
 			select {
 			case <-stop:
-				if format[0] == '\r' {
+				if onTerminal {
 					fmt.Fprintf(t.Err, format, "")
 				}
 				return
@@ -44,25 +53,32 @@ func (t *Terminal) StartMeter(line func(since time.Duration) string) (finish fun
 	}
 }
 
-// Transfer counts the bytes that are written to it, and shows how many.
+// Transfer counts the bytes that are written to it, and reports them as progress.
+//
+// The count is atomic, so any goroutine may read or change it. But the method Line writes a field that is not atomic, so only
+// the goroutine that shows the progress may call Line.
 type Transfer struct {
-	what   string // "saved"
+	what   string // a verb such as "saved"
 	total  int64  // bytes; 0 if unknown
-	then   string // what the program waits for after the transfer; "" for nothing
+	then   string // the step that the program waits for after the transfer, or ""
 	moved  atomic.Int64
-	took   time.Duration // until the last line before the transfer's end
+	took   time.Duration // the elapsed time at the last call of Line during the transfer
 	finish func()
 }
 
-// NewTransfer returns a transfer that shows nothing itself, for a caller that puts its Line into a meter. what is a verb such as "saved",
-// total is in bytes or 0 if unknown, and then names what the program waits for after the last byte, if anything.
+// NewTransfer returns a transfer that prints nothing. It is for a caller that has started its own meter, and calls Line from
+// there.
+//
+// The parameter `what` is a verb such as "saved". `total` is in bytes, or 0 if unknown. `then` names the step that the
+// program waits for after the last byte, or is empty.
 func NewTransfer(what string, total int64, then string) *Transfer {
 	return &Transfer{what: what, total: total, then: then, finish: func() {}}
 }
 
 // StartTransfer is [NewTransfer] with a meter that shows the progress. The caller must call Finish once.
 func (t *Terminal) StartTransfer(what string, total int64, then string) *Transfer {
-	x, start := NewTransfer(what, total, then), time.Now()
+	x := NewTransfer(what, total, then)
+	start := time.Now()
 	x.finish = t.StartMeter(func(time.Duration) string { return x.Line(time.Since(start)) })
 	return x
 }
@@ -85,14 +101,17 @@ func (x *Transfer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Line is, for instance, "saved 40 MB of 80 MB, 12 MB/s".
+// Line describes the progress, as in "saved 40 MB of 80 MB, 12 MB/s". After the last byte, it says how long the program has
+// waited for the following step, if there is one.
 func (x *Transfer) Line(elapsed time.Duration) string {
 	moved := x.moved.Load()
-	of := ""
 	if x.total > 0 && moved >= x.total && x.then != "" {
-		return fmt.Sprintf("%s %s; %s, %s so far", x.what, words.Size(moved), x.then, (elapsed - x.took).Round(time.Second))
+		waited := (elapsed - x.took).Round(time.Second)
+		return fmt.Sprintf("%s %s; %s, %s so far", x.what, words.Size(moved), x.then, waited)
 	}
+
 	x.took = elapsed
+	of := ""
 	if x.total > 0 {
 		of = " of " + words.Size(x.total)
 	}

@@ -26,7 +26,7 @@ func Execute(t *Terminal, root *cobra.Command, args []string) int {
 
 	root.SetArgs(args)
 	err := root.ExecuteContext(ctx)
-	fmt.Fprint(t.Err, ErrorLine(t.namingToken(err)))
+	fmt.Fprint(t.Err, ErrorLine(t.withTokenOrigin(err)))
 	return ExitCode(err)
 }
 
@@ -62,24 +62,27 @@ func NewRoot(t *Terminal, version string, commands ...*cobra.Command) *cobra.Com
 	return root
 }
 
-// setDefaults makes a command that only groups others show its help. All others take no arguments unless they say so.
+// setDefaults prepares cmd and all commands below it. A command that only groups others shows its help. A command without
+// subcommands takes no arguments unless it sets Args.
 func setDefaults(cmd *cobra.Command) {
 	switch {
 	case cmd.HasSubCommands():
-		cmd.Args, cmd.SuggestionsMinimumDistance = knownCommand, maxTypos
+		cmd.Args = knownCommand
+		cmd.SuggestionsMinimumDistance = maxTypos
 		cmd.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
 	case cmd.Args == nil:
 		cmd.Args = cobra.NoArgs
 	default:
-		cmd.Args = namingMissing(cmd.Args)
+		cmd.Args = withArgumentNames(cmd.Args)
 	}
-	takeAsTyped(cmd)
+	acceptAllSpellings(cmd)
 	for _, sub := range cmd.Commands() {
 		setDefaults(sub)
 	}
 }
 
-// knownCommand refuses an unknown subcommand, and suggests one of that name from a lower level, or else a similar one.
+// knownCommand refuses an unknown subcommand. It suggests a command of that name further down the tree, or else a subcommand
+// with a similar name.
 func knownCommand(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
@@ -95,7 +98,8 @@ func knownCommand(cmd *cobra.Command, args []string) error {
 	return UsageErrorf("unknown command %q for %q%s", args[0], cmd.CommandPath(), hint)
 }
 
-// commandsCalled returns the paths from cmd to the commands that have a word as their name, or in SuggestFor.
+// commandsCalled returns the paths, relative to cmd, of the commands below cmd that have word as their name or in
+// SuggestFor.
 func commandsCalled(cmd *cobra.Command, word string) (paths []string) {
 	for _, sub := range cmd.Commands() {
 		if sub.IsAvailableCommand() && (sub.Name() == word || slices.Contains(sub.SuggestFor, word)) {
@@ -111,13 +115,16 @@ func commandsCalled(cmd *cobra.Command, word string) (paths []string) {
 // maxTypos is the largest edit distance at which a command or flag is suggested.
 const maxTypos = 2
 
-// SuggestFlag adds a similar flag to the error about an unknown one.
+// SuggestFlag extends the error about an unknown flag with a suggestion of a flag that has a similar name.
 func SuggestFlag(cmd *cobra.Command, err error) error {
 	unknown, ok := errors.AsType[*pflag.NotExistError](err)
 	if !ok {
 		return err
 	}
-	if before := cmd.Flags().Args(); cmd.HasSubCommands() && len(before) > 0 { // the flag belongs to a command that is misspelt
+	// If the command has subcommands, an argument before the unknown flag must be a misspelt subcommand, because cobra would
+	// have chosen a correctly spelt one as cmd. The flag was meant for that subcommand, so report the misspelling instead of
+	// the flag.
+	if before := cmd.Flags().Args(); cmd.HasSubCommands() && len(before) > 0 {
 		return knownCommand(cmd, before)
 	}
 	var names []string
@@ -133,18 +140,19 @@ func SuggestFlag(cmd *cobra.Command, err error) error {
 	return err
 }
 
-// argumentNames are those for which "a" and the word of the usage line would be wrong.
+// argumentNames says how error messages describe certain arguments. By default, an argument such as FILE is called "a file".
 var argumentNames = map[string]string{
 	"EVENT": "the id of an event", "KEYID": "the id of an API key", "SECRETID": "the id of a secret", "DIR": "a directory",
 }
 
-// namingMissing makes a check of the number of arguments name the first one that is missing.
-func namingMissing(check cobra.PositionalArgs) cobra.PositionalArgs {
+// withArgumentNames wraps a check of the number of arguments, so that its error names the first missing argument.
+func withArgumentNames(check cobra.PositionalArgs) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if check(cmd, args) == nil {
 			return nil
 		}
-		name, wanted := strings.TrimPrefix(cmd.CommandPath(), "syllecta "), strings.Fields(cmd.Use)[1:]
+		name := strings.TrimPrefix(cmd.CommandPath(), "syllecta ")
+		wanted := strings.Fields(cmd.Use)[1:]
 		if len(args) >= len(wanted) {
 			return UsageErrorf("%s has too many arguments: %s", name, cmd.UseLine())
 		}

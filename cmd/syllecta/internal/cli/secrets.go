@@ -18,13 +18,14 @@ const (
 // ReadAdminToken reads the admin token from a file, which must be readable by its owner alone.
 func ReadAdminToken(path string) (string, error) { return ReadSecret("admin token", path) }
 
-// ReadAPIKey reads an API key from a file that only its owner can read. No key has quotes of its own.
+// ReadAPIKey reads an API key from a file that only its owner can read. It removes quotes around the key, because they are
+// never part of a key.
 func ReadAPIKey(path string) (string, error) {
 	key, err := ReadSecret("API key", path)
 	return input.Value(key), err
 }
 
-// ReadSecret reads a secret from a file that only its owner can read. Errors call the secret what.
+// ReadSecret reads a secret from a file that only its owner can read. The parameter what names the secret in errors.
 func ReadSecret(what, path string) (string, error) {
 	content, err := ReadPrivate(what, path)
 	if err != nil {
@@ -33,7 +34,7 @@ func ReadSecret(what, path string) (string, error) {
 	return CheckSecret(what, path, content)
 }
 
-// CheckSecret returns the secret in the content of a file.
+// CheckSecret trims the content of a secret's file, checks its length and characters, and returns the secret.
 func CheckSecret(what, path string, content []byte) (string, error) {
 	secret := input.Trim(string(content))
 	if len(secret) < minAdminTokenBytes || len(secret) > maxAdminTokenBytes {
@@ -49,7 +50,8 @@ func CheckSecret(what, path string, content []byte) (string, error) {
 	return secret, nil
 }
 
-// ReadPrivate reads a file that only its owner can read. Errors call the content what.
+// ReadPrivate reads a file that only its owner can read, and trims each line. The parameter what names the content in
+// errors.
 func ReadPrivate(what, path string) ([]byte, error) {
 	content, err := ReadPrivateText(what, path)
 	if err != nil {

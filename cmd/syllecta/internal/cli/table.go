@@ -31,7 +31,7 @@ func (t *Terminal) PrintTable(w table.Writer) error {
 	return err
 }
 
-// Row makes the cells of a table from text that others chose. It escapes characters that would control the terminal.
+// Row makes a table row from untrusted text. It replaces characters that would control the terminal.
 func Row(cells ...string) table.Row {
 	r := make(table.Row, len(cells))
 	for i, cell := range cells {

@@ -15,7 +15,7 @@ import (
 	"github.com/syllecta/syllecta/internal/input"
 )
 
-// Terminal is where a verb reads and writes.
+// Terminal holds the input and output of a verb, which is a subcommand of syllecta.
 type Terminal struct {
 	In       io.Reader
 	Out, Err io.Writer
@@ -27,8 +27,8 @@ type Terminal struct {
 	// LocalNode finds the node of this machine. It may be nil.
 	LocalNode func() (LocalNode, error)
 
-	Keyboard  string // the device at which the user types although In is redirected; "" for none
-	tokenFrom string // where the admin token was read, if one was
+	Keyboard  string // the device from which to read a confirmation while In is redirected, or ""
+	tokenFrom string // where the admin or operator token was read from, or ""
 }
 
 // PrintJSON writes v as one line.
@@ -46,7 +46,7 @@ func (t *Terminal) AddJSON(flags *pflag.FlagSet) {
 	flags.BoolVar(&t.JSON, "json", false, "print a JSON object")
 }
 
-// Print prints v as JSON with --json, and otherwise by text.
+// Print prints v as JSON if the flag --json was given. Otherwise it calls the function `text`.
 func (t *Terminal) Print(v any, text func() error) error {
 	if t.JSON {
 		return t.PrintJSON(v)
@@ -81,13 +81,16 @@ func (t *Terminal) Note(text string) {
 	}
 }
 
-// NewLogger returns the process's logger; level and format are those of the settings of these names.
+// NewLogger returns the process's logger. level and format take the values of the settings log-level and log-format.
 func (t *Terminal) NewLogger(level, format string) (*slog.Logger, error) {
 	var least slog.Level
 	if err := least.UnmarshalText([]byte(level)); err != nil {
 		return nil, fmt.Errorf("log level: %w", err)
 	}
-	if format == "text" || format == "auto" && IsTerminal(t.Err) {
+	if format == "auto" && IsTerminal(t.Err) {
+		format = "text"
+	}
+	if format == "text" {
 		return slog.New(tint.NewTextHandler(t.Err, &tint.Options{
 			Level: least, TimeFormat: time.TimeOnly + ".000", NoColor: !t.ErrColor,
 		})), nil
@@ -101,5 +104,5 @@ func IsTerminal(w any) bool {
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
-// Variable returns a variable of the environment without the spaces, line end or quotes that a file of variables leaves around it.
+// Variable returns an environment variable without the spaces, line end or quotes that an env file can leave around it.
 func (t *Terminal) Variable(name string) string { return input.Value(t.Env(name)) }

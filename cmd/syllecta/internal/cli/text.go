@@ -14,7 +14,7 @@ import (
 	"github.com/syllecta/syllecta/internal/words"
 )
 
-// Printable replaces the characters that would control the terminal. All text that others chose must pass through it.
+// Printable replaces the characters that would control the terminal. All untrusted text must pass through it.
 func Printable(s string) string {
 	return strings.Map(func(r rune) rune {
 		if input.IsControl(r) {
@@ -26,7 +26,7 @@ func Printable(s string) string {
 
 var plainWord = regexp.MustCompile(`^[\w./:@+-]+$`)
 
-// ShellWord quotes a word of a command that people paste, if a shell would change it.
+// ShellWord quotes a word if a shell would otherwise change it. It is for commands that the user copies from the output.
 func ShellWord(word string) string {
 	if plainWord.MatchString(word) {
 		return word
@@ -34,7 +34,7 @@ func ShellWord(word string) string {
 	return "'" + strings.ReplaceAll(word, `'`, `'\''`) + "'"
 }
 
-// maxShownBytes bounds how much text from others is shown.
+// maxShownBytes limits how much of an untrusted text is shown.
 const maxShownBytes = 200
 
 // Shorten cuts a message so that it fits one line of a terminal.
@@ -57,7 +57,7 @@ func OrEmpty[T any](list []T) []T {
 // Count returns a number with its noun: "1 node", "3 nodes".
 func Count[N int | int64](n N, thing string) string { return words.Count(n, thing, thing+"s") }
 
-// ShortDuration returns milliseconds in about three digits: "250ms", "1m5s".
+// ShortDuration formats a duration, given in milliseconds, with about three digits: "250ms", "1m5s".
 func ShortDuration(ms int64) string {
 	if ms < 1_000 {
 		return fmt.Sprintf("%dms", ms)
@@ -65,8 +65,8 @@ func ShortDuration(ms int64) string {
 	return (time.Duration(ms) * time.Millisecond).Round(time.Second).String()
 }
 
-// IndentedJSON returns JSON for people. Its strings cannot control the terminal: JSON escapes the C0 control characters, and
-// IndentedJSON replaces the others.
+// IndentedJSON formats JSON for display. Its strings cannot control the terminal: JSON escapes the C0 control characters,
+// and IndentedJSON replaces the other control characters.
 func IndentedJSON(text json.RawMessage) string {
 	var b bytes.Buffer
 	if err := json.Indent(&b, text, "", "  "); err != nil {
@@ -79,12 +79,12 @@ func IndentedJSON(text json.RawMessage) string {
 	return strings.Join(lines, "\n")
 }
 
-// OneLine joins the lines of a message: joined errors come with newlines.
+// OneLine joins the lines of a message, such as those that errors.Join produces, with semicolons.
 func OneLine(message string) string {
 	return strings.Join(strings.FieldsFunc(message, func(r rune) bool { return r == '\n' || r == '\r' }), "; ")
 }
 
-// LimitOr returns a limit as text, or the text for no limit.
+// LimitOr returns a limit as text. If the limit is 0, it returns the text in the parameter `none`.
 func LimitOr(limit int64, none string) string {
 	if limit == 0 {
 		return none

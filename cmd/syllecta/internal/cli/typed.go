@@ -11,39 +11,67 @@ import (
 	"github.com/syllecta/syllecta/internal/input"
 )
 
-// takeAsTyped lets the flags and arguments of a command take all spellings of their kind of value. The kind is that of the help:
-// a flag's type or `unit`, an argument's word. All others stay exact bytes, such as the scope and key of a record.
-func takeAsTyped(cmd *cobra.Command) {
-	for _, flags := range []*pflag.FlagSet{cmd.Flags(), cmd.PersistentFlags()} {
-		flags.VisitAll(func(f *pflag.Flag) {
-			if _, done := f.Value.(spellingReader); done {
-				return
-			}
-			if unit := unitOf(f); unit != "" {
-				f.Value = typedValue{f.Value, unit, f.Annotations[choicesKey]}
-				if f.DefValue == "0s" || f.DefValue == "[]" {
-					f.DefValue = "" // pflag leaves these out of the help only for its own types
-				}
-			}
-		})
+// acceptAllSpellings lets the flags and arguments of a command accept every spelling of a value, such as "1 kB" for 1000 or
+// "Yes" for true.
+//
+// The spellings depend on the value's unit, which is taken from the help text. For a flag, the unit follows from the flag's
+// type, or from the word in backquotes in its usage. For an argument, it follows from the argument's name in the usage line.
+// Values without a known unit, such as the scope and key of a record, stay unchanged.
+func acceptAllSpellings(cmd *cobra.Command) {
+	cmd.Flags().VisitAll(wrapFlagValue)
+	cmd.PersistentFlags().VisitAll(wrapFlagValue)
+
+	run := cmd.RunE
+	usageWords := strings.Fields(cmd.Use)[1:]
+	if run == nil {
+		return
 	}
-	if run, words := cmd.RunE, strings.Fields(cmd.Use)[1:]; run != nil {
-		cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
-			for i, word := range words[:min(len(words), len(args))] {
-				if unit, known := argumentUnits[strings.Trim(word, "[].")]; known {
-					if args[i], err = input.Plain(unit, args[i]); err != nil {
-						return UsageErrorf("%s: %w", word, err)
-					}
-				}
-			}
-			return run(cmd, args)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := normaliseArguments(usageWords, args); err != nil {
+			return err
 		}
+		return run(cmd, args)
 	}
 }
 
+// wrapFlagValue makes a flag with a known unit accept every spelling, unless it does so already.
+func wrapFlagValue(f *pflag.Flag) {
+	if _, done := f.Value.(spellingReader); done {
+		return
+	}
+	unit := unitOf(f)
+	if unit == "" {
+		return
+	}
+	f.Value = typedValue{Value: f.Value, unit: unit, choices: f.Annotations[choicesKey]}
+	if f.DefValue == "0s" || f.DefValue == "[]" {
+		// pflag leaves these empty defaults out of the help only for its own value types. It would print them for the
+		// wrapper.
+		f.DefValue = ""
+	}
+}
+
+// normaliseArguments replaces each argument that has a known unit with its plain spelling. usageWords are the names of
+// the arguments in the usage line, such as FILE.
+func normaliseArguments(usageWords, args []string) (err error) {
+	for i := range min(len(usageWords), len(args)) {
+		word := usageWords[i]
+		unit, known := argumentUnits[strings.Trim(word, "[].")]
+		if !known {
+			continue
+		}
+		if args[i], err = input.Plain(unit, args[i]); err != nil {
+			return UsageErrorf("%s: %w", word, err)
+		}
+	}
+	return nil
+}
+
+// argumentUnits maps the name of an argument in a usage line to its unit for input.Plain.
 var argumentUnits = map[string]string{
 	"FILE": "file", "DIR": "directory",
-	"SLUG": "word", "NAME": "word", "NODE": "word", "SOURCE": "word", "EVENT": "word", "KEYID": "word", "SECRETID": "word", "LINKID": "word",
+	"SLUG": "word", "NAME": "word", "NODE": "word", "SOURCE": "word", "EVENT": "word",
+	"KEYID": "word", "SECRETID": "word", "LINKID": "word",
 }
 
 // unitOf returns the unit for input.Plain, or "" for a flag whose value stays as it is.
@@ -63,16 +91,17 @@ func unitOf(f *pflag.Flag) string {
 	switch {
 	case slices.Contains([]string{"file", "directory", "url", "slug", "cursor", "hash", "object"}, unit):
 		return unit
-	case f.Annotations[choicesKey] != nil, slices.Contains([]string{"plan", "source", "destination", "cluster-name", "bind"}, f.Name):
+	case f.Annotations[choicesKey] != nil,
+		slices.Contains([]string{"plan", "source", "destination", "cluster-name", "bind"}, f.Name):
 		return "word"
 	}
 	return ""
 }
 
-// spellingReader is the value of a flag that takes all spellings already, as the settings of a node do.
+// spellingReader marks a flag value that already accepts every spelling, as the settings of a node do.
 type spellingReader interface{ ReadsAllSpellings() }
 
-// typedValue gives a value of pflag the plain spelling of what was typed.
+// typedValue wraps a pflag value, and converts the user's input to its plain spelling before pflag parses it.
 type typedValue struct {
 	pflag.Value
 	unit    string
@@ -85,7 +114,9 @@ func (v typedValue) Set(text string) error {
 	if !strings.HasPrefix(v.Type(), "string") && v.Value.Set(text) == nil {
 		return nil // pflag has spellings of its own, such as 0x10
 	}
-	if v.Type() == "stringSlice" { // its quotes are those of CSV, which pflag reads
+	// pflag reads a list as CSV, in which quotes have a meaning. So a list skips input.Plain, which would remove the quotes
+	// around it.
+	if v.Type() == "stringSlice" {
 		parts := strings.Split(input.Trim(text), ",")
 		for i, part := range parts {
 			parts[i], _ = input.Choice(part, v.choices...)
@@ -97,12 +128,14 @@ func (v typedValue) Set(text string) error {
 		return err
 	}
 	plain, _ = input.Choice(plain, v.choices...)
-	return v.Value.Set(cmp.Or(plain, text)) // a blank is not the empty value, which removes a destination
+	// If the input is blank, pass it on unchanged. It must not be trimmed to "", because an empty value can mean that a
+	// destination is to be removed.
+	return v.Value.Set(cmp.Or(plain, text))
 }
 
 const choicesKey = "choices"
 
-// OfferChoices completes a flag with the words that it takes, and lets it take them in any case.
+// OfferChoices offers the choices of a flag for completion, and lets the flag accept them in upper or lower case.
 func OfferChoices(cmd *cobra.Command, flag string, choices []string) {
 	CompleteFlag(cmd, flag, cobra.FixedCompletions(choices, cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.Flags().SetAnnotation(flag, choicesKey, choices) // it fails only for a flag that does not exist

@@ -25,7 +25,7 @@ func NewNode(t *testing.T, handler http.HandlerFunc) *httptest.Server {
 	return node
 }
 
-// BodyOf reads what a test server was sent.
+// BodyOf returns the body of a request to a test server.
 func BodyOf(t *testing.T, r *http.Request) string {
 	t.Helper()
 	body, err := io.ReadAll(r.Body)
@@ -45,14 +45,16 @@ func NewClient(t *testing.T, url string) *client.Client {
 	return c
 }
 
-// AdminAPI plays the admin API of a node. What it was asked is recorded as "METHOD path body".
+// AdminAPI is a fake of a node's admin API. It records each request as "METHOD path body". It has no lock, so requests must
+// arrive one at a time.
 type AdminAPI struct {
 	*httptest.Server
 	Requests []string
 	Tokens   []string // the Authorization header of each request
 }
 
-// NewAdminAPI answers each "METHOD path" with a canned body; a body that is a problem sets the status.
+// NewAdminAPI starts a fake admin API. The parameter answers maps "METHOD path" to the body of the response, and all other
+// requests get 404. If the body is a problem (an error response), its field "status" becomes the HTTP status.
 func NewAdminAPI(t *testing.T, answers map[string]string) *AdminAPI {
 	t.Helper()
 	a := &AdminAPI{}
@@ -68,7 +70,8 @@ func NewAdminAPI(t *testing.T, answers map[string]string) *AdminAPI {
 			answer = `{"title":"Not found","status":404,"detail":"no such thing","code":"not_found"}`
 		}
 		var p struct {
-			Status any // a number in a problem, and a word in a tenant
+			// Status is a number if the body is a problem, but a string if the body describes a tenant.
+			Status any
 		}
 		if err := json.Unmarshal([]byte(answer), &p); err != nil {
 			t.Errorf("the test's answer: %v", err)
@@ -82,7 +85,7 @@ func NewAdminAPI(t *testing.T, answers map[string]string) *AdminAPI {
 	return a
 }
 
-// Env is an environment in which the verbs talk to a.
+// Env returns environment variables that make the CLI's commands send their requests to this fake.
 func (a *AdminAPI) Env() map[string]string {
 	return map[string]string{"SYLLECTA_SERVER": a.URL, "SYLLECTA_ADMIN_TOKEN": Token}
 }

@@ -38,7 +38,8 @@ func ReadFiles(t *testing.T, dir string) map[string]string {
 	return content
 }
 
-// SavedAs returns a text of ASCII as editors and shells save it.
+// SavedAs returns an ASCII text in the forms in which editors and shells save it: with extra spaces and CRLF, with a byte
+// order mark, and as UTF-16.
 func SavedAs(text string) []string {
 	text = strings.ReplaceAll(text, "\n", " \r\n")
 	wide := strings.Join(strings.Split(text, ""), "\x00")

@@ -1,6 +1,6 @@
 package clitest
 
-// Line is a line of output, or nothing.
+// Line appends a newline to line, unless line is empty.
 func Line(line string) string {
 	if line == "" {
 		return ""
@@ -8,5 +8,5 @@ func Line(line string) string {
 	return line + "\n"
 }
 
-// NoTime ends the error about a flag whose value is not a time.
+// NoTime is the end of the error message for a flag whose value is not a valid time.
 const NoTime = "it is not a time such as 2026-12-25, 2026-12-25 10:00, 2026-12-25T10:00:00+01:00 or 1h ago"

@@ -1,5 +1,5 @@
-// Package clitest runs command lines in the process of a test, and plays the API that they call. It links no part of the server, so
-// that the tests of a group of commands build quickly.
+// Package clitest runs command lines in the process of a test, and fakes the API that they call. It links no part of the
+// server, so that the tests of a group of commands build quickly.
 package clitest
 
 import (
@@ -32,25 +32,32 @@ func ProgramOf(groups ...func(*cli.Terminal) []*cobra.Command) Program {
 // RunAt executes a command line at a terminal, and returns the exit code.
 func (p Program) RunAt(t *cli.Terminal, args []string) int { return cli.Execute(t, p(t), args) }
 
-// Run executes a command line as a process would, with that environment. It leaves the progress of transfers out of errText.
+// Run executes a command line as a process with the given environment would. It removes the progress lines of transfers from
+// errText.
 func (p Program) Run(t *testing.T, environ map[string]string, args ...string) (out, errText string, code int) {
 	t.Helper()
 	out, errText, code = p.RunPiped(t, environ, strings.NewReader(""), "", args...)
 	return out, transferLine.ReplaceAllString(errText, ""), code
 }
 
-// transferLine matches the progress of a transfer. The machine's speed decides whether a command prints it.
+// transferLine matches a line that shows the progress of a transfer. Whether a command prints such a line depends on the
+// machine's speed.
 var transferLine = regexp.MustCompile(`(?m)^[a-z ]+ \d.*(B/s|s so far)\n`)
 
-// RunPiped executes a command line with standard input. The user types at the device keyboard, if there is one.
-func (p Program) RunPiped(t *testing.T, environ map[string]string, in io.Reader, keyboard string, args ...string) (out, errText string, code int) {
+// RunPiped executes a command line with the reader `in` as its standard input. The parameter `keyboard` is the path of a
+// device from which the command may read a confirmation, or "".
+func (p Program) RunPiped(t *testing.T, environ map[string]string, in io.Reader, keyboard string,
+	args ...string,
+) (out, errText string, code int) {
 	t.Helper()
 	var stdout, stderr bytes.Buffer
-	code = p.RunAt(&cli.Terminal{In: in, Keyboard: keyboard, Out: &stdout, Err: &stderr, Env: func(name string) string { return environ[name] }}, args)
+	env := func(name string) string { return environ[name] }
+	code = p.RunAt(&cli.Terminal{In: in, Keyboard: keyboard, Out: &stdout, Err: &stderr, Env: env}, args)
 	return stdout.String(), stderr.String(), code
 }
 
-// Complete asks for completions as a shell does, and returns the offers and the directive's line.
+// Complete asks for completions as a shell does. It returns the suggested completions, and the last line of the output,
+// which is cobra's directive to the shell.
 func (p Program) Complete(t *testing.T, environ map[string]string, args ...string) (offers []string, directive string) {
 	t.Helper()
 	out, _, code := p.Run(t, environ, append([]string{"__complete"}, args...)...)
@@ -64,7 +71,8 @@ func (p Program) Complete(t *testing.T, environ map[string]string, args ...strin
 // NoFiles is the directive that keeps a shell from offering files.
 const NoFiles = ":4"
 
-// Case is a command line, what it asks the API, and what it prints. It is an alias, so that go vet accepts rows without field names.
+// Case is a command line with the requests, output and exit code that a test expects. It is an alias, so that go vet accepts
+// literals without field names.
 type Case = struct {
 	Args     string
 	Requests []string
@@ -73,7 +81,8 @@ type Case = struct {
 	Code     int
 }
 
-// Check runs the command line of a case against an API with those answers.
+// Check runs the command line of a case against an [AdminAPI] with the given responses, and compares the outcome with the
+// case.
 func (p Program) Check(t *testing.T, c Case, answers map[string]string) {
 	t.Helper()
 	api := NewAdminAPI(t, answers)

@@ -13,7 +13,8 @@ func Problem(status int, code string) string {
 	return fmt.Sprintf(`{"title":"T","status":%d,"detail":"it cannot be","code":%q}`, status, code)
 }
 
-// FullJSON returns a JSON object with all fields of its type, as a node sends it and --json prints it.
+// FullJSON decodes the JSON object in text as a T, and encodes it again with all fields of T. That is the form in which a
+// node sends the object, and in which --json prints it.
 func FullJSON[T any](text string) string {
 	var v T
 	if err := json.Unmarshal([]byte(text), &v); err != nil {
@@ -33,10 +34,10 @@ const (
 	DemoTenant = `{"id":"ten_2","slug":"demo","name":"","plan":"unlimited","status":"suspended","monthlyClaims":0,` +
 		`"payloadPolicy":"redacted_payload","createdAt":"2026-11-23T11:00:00.000Z"}`
 
-	keyOneMembers = `{"id":"key_1","name":"checkout","hint":"x7Qz","scopes":["records:read","records:write"],` +
+	keyOneFields = `{"id":"key_1","name":"checkout","hint":"x7Qz","scopes":["records:read","records:write"],` +
 		`"createdAt":"2026-11-23T10:00:00.000Z","expiresAt":"2027-01-01T00:00:00.000Z"`
-	keyOne     = keyOneMembers + `,"lastUsedAt":"2026-11-24T10:00:00.000Z"}`
-	KeyOneMade = keyOneMembers + `,"secret":"ck_secret"}` // the answer to making keyOne
+	keyOne     = keyOneFields + `,"lastUsedAt":"2026-11-24T10:00:00.000Z"}`
+	KeyOneMade = keyOneFields + `,"secret":"ck_secret"}` // the response to creating keyOne
 
 	KeyTwo = `{"id":"key_2","name":"","hint":"9aBc","scopes":["*"],"createdAt":"2026-11-23T10:05:00.000Z",` +
 		`"revokedAt":"2026-11-23T11:00:00.000Z"}`

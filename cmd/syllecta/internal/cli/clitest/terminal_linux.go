@@ -10,7 +10,7 @@ import (
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-// OpenTerminal returns both ends of a pseudo terminal: what is written to the keyboard can be read from tty.
+// OpenTerminal returns both ends of a pseudo terminal. Bytes that a test writes to keyboard can be read from tty.
 func OpenTerminal(t *testing.T) (keyboard, tty *os.File) {
 	t.Helper()
 	keyboard, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
