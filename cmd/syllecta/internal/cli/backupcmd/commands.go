@@ -1,4 +1,4 @@
-// Package backupcmd has the command snapshot, which saves, lists, inspects and restores backups.
+// Package backupcmd implements `syllecta snapshot`, which saves, lists, inspects and restores backups.
 package backupcmd
 
 import (

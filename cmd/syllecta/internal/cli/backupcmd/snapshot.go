@@ -40,12 +40,13 @@ func newSnapshot(t *cli.Terminal) *cobra.Command {
 // inspectedFile is a snapshot file that was verified to its last byte.
 type inspectedFile struct {
 	path   string
-	bytes  int64    // of the plain content
-	layers []string // the compression and encryption around it, the outermost first
+	bytes  int64    // the size after decryption and decompression
+	layers []string // the file's compression and encryption, the outermost first
 	cluster.Inspection
 }
 
-// checksumsOnly reports whether the file is of a newer release, whose records this one cannot read.
+// checksumsOnly reports whether only the checksums were verified, because a newer release wrote the file and this release
+// cannot read its records.
 func (i *inspectedFile) checksumsOnly() bool { return i.Directory == nil }
 
 // inspectFile verifies a backup and returns a description of its contents.
@@ -62,14 +63,14 @@ func (r *backupReader) inspectFile(ctx context.Context, name string) (inspectedF
 func inspect(t *cli.Terminal, name string, f *backupfile.File) (inspectedFile, error) {
 	m := t.StartTransfer("verified", f.Size(), "")
 	defer m.Finish()
-	held, err := cluster.Inspect(io.TeeReader(f, m))
+	contents, err := cluster.Inspect(io.TeeReader(f, m))
 	if err != nil {
 		return inspectedFile{}, fmt.Errorf("%s: %w", backupName(name), err)
 	}
-	return inspectedFile{path: name, bytes: m.Bytes(), layers: f.Layers, Inspection: held}, nil
+	return inspectedFile{path: name, bytes: m.Bytes(), layers: f.Layers, Inspection: contents}, nil
 }
 
-// describe returns the contents of a file as text.
+// describe writes a summary of the file to w, one field in each line.
 func (i *inspectedFile) describe(w io.Writer) error {
 	s := i.State
 	of := "cluster " + s.ClusterID
@@ -129,7 +130,8 @@ type fileJSON struct {
 	KEKIDs []string `json:"kekIds"`
 	// Layers are the compression and encryption of the file, the outermost first. Bytes is the size without them.
 	Layers []string `json:"layers,omitempty"`
-	// ChecksumsOnly says that the backup is of a newer release, so its contents were not counted.
+	// ChecksumsOnly says that a newer release wrote the backup. Only its checksums were verified, and its contents were not
+	// counted.
 	ChecksumsOnly bool `json:"checksumsOnly,omitempty"`
 }
 
@@ -195,10 +197,16 @@ func newSnapshotVerify(t *cli.Terminal) *cobra.Command {
 // standardOutput is the file name that stands for standard output.
 const standardOutput = "-"
 
+// saveFlags are the flags of snapshot save.
+type saveFlags struct {
+	*cli.AdminFlags
+	force           bool
+	encryptTo       []string
+	recipientsFiles []string
+}
+
 func newSnapshotSave(t *cli.Terminal) *cobra.Command {
-	flags := cli.NewAdminFlags(t)
-	var force bool
-	var encryptTo, recipientsFiles []string
+	f := &saveFlags{AdminFlags: cli.NewAdminFlags(t)}
 	cmd := &cobra.Command{
 		Use:        "save FILE",
 		SuggestFor: []string{"backup"},
@@ -214,45 +222,55 @@ func newSnapshotSave(t *cli.Terminal) *cobra.Command {
   syllecta snapshot save - --server http://10.0.0.2:4000 | zstd > backup.snapshot.zst`,
 		Args: cobra.ExactArgs(1),
 	}
-	flags.AddTo(cmd)
-	cmd.Flags().BoolVar(&force, "force", false, "replace FILE if it exists")
-	cmd.Flags().StringArrayVar(&encryptTo, "encrypt-to", nil, "encrypt the backup to this age `recipient` (age1…); repeat it for several")
-	cmd.Flags().StringArrayVar(&recipientsFiles, "recipients-file", nil, "encrypt the backup to the age recipients in this `file`, one in each line")
+	f.AddTo(cmd)
+	cmd.Flags().BoolVar(&f.force, "force", false, "replace FILE if it exists")
+	cmd.Flags().StringArrayVar(&f.encryptTo, "encrypt-to", nil,
+		"encrypt the backup to this age `recipient` (age1…); repeat it for several")
+	cmd.Flags().StringArrayVar(&f.recipientsFiles, "recipients-file", nil,
+		"encrypt the backup to the age recipients in this `file`, one in each line")
 	cmd.RunE = cli.Verb(func(cmd *cobra.Command, args []string) error {
-		recipients, err := recipientsOf(encryptTo, recipientsFiles)
-		if err != nil {
-			return err
-		}
-		if len(recipients) == 0 && strings.HasSuffix(args[0], ".age") {
-			fmt.Fprintf(t.Err, "syllecta: warning: %s will not be encrypted, because --encrypt-to is missing\n", cli.Printable(args[0]))
-		}
-		c, err := flags.AdminClient()
-		if err != nil {
-			return err
-		}
-		if args[0] == standardOutput {
-			return saveToOutput(cmd.Context(), t, c, recipients...)
-		}
-		if _, err := os.Lstat(args[0]); err == nil && !force {
-			return cli.Fail(cli.ExitConflict, fmt.Errorf("%s exists; --force replaces it", args[0]))
-		}
-		file, err := saveToFile(cmd.Context(), t, c, args[0], recipients...)
-		if err != nil {
-			return err
-		}
-		return t.Print(file.json(), func() error {
-			size := words.Size(file.bytes)
-			if len(recipients) > 0 {
-				size += ", encrypted to " + cli.Count(len(recipients), "recipient")
-			}
-			if file.checksumsOnly() {
-				return t.Say("saved %s: %s, of cluster %s at index %d", file.path, size, file.Backup.ClusterName, file.State.Index)
-			}
-			return t.Say("saved %s: %s, %d records, %d locks, of cluster %s at index %d", file.path, size,
-				file.State.Records, file.State.Locks, file.Backup.ClusterName, file.State.Index)
-		})
+		return f.save(cmd.Context(), args[0])
 	})
 	return cmd
+}
+
+func (f *saveFlags) save(ctx context.Context, path string) error {
+	t := f.Term
+	recipients, err := recipientsOf(f.encryptTo, f.recipientsFiles)
+	if err != nil {
+		return err
+	}
+	if len(recipients) == 0 && strings.HasSuffix(path, ".age") {
+		fmt.Fprintf(t.Err, "syllecta: warning: %s will not be encrypted, because --encrypt-to is missing\n", cli.Printable(path))
+	}
+	c, err := f.AdminClient()
+	if err != nil {
+		return err
+	}
+	if path == standardOutput {
+		return saveToOutput(ctx, t, c, recipients...)
+	}
+
+	if _, err := os.Lstat(path); err == nil && !f.force {
+		return cli.Fail(cli.ExitConflict, fmt.Errorf("%s exists; --force replaces it", path))
+	}
+	file, err := saveToFile(ctx, t, c, path, recipients...)
+	if err != nil {
+		return err
+	}
+	return t.Print(file.json(), func() error { return printSaved(t, &file, len(recipients)) })
+}
+
+func printSaved(t *cli.Terminal, file *inspectedFile, recipients int) error {
+	size := words.Size(file.bytes)
+	if recipients > 0 {
+		size += ", encrypted to " + cli.Count(recipients, "recipient")
+	}
+	if file.checksumsOnly() {
+		return t.Say("saved %s: %s, of cluster %s at index %d", file.path, size, file.Backup.ClusterName, file.State.Index)
+	}
+	return t.Say("saved %s: %s, %d records, %d locks, of cluster %s at index %d", file.path, size,
+		file.State.Records, file.State.Locks, file.Backup.ClusterName, file.State.Index)
 }
 
 // recipientsOf returns the recipients of --encrypt-to and --recipients-file together.
@@ -279,9 +297,12 @@ func saveToOutput(ctx context.Context, t *cli.Terminal, c *client.Client, recipi
 	return err
 }
 
-// saveToFile saves a backup to a file. The file gets its name when the backup is complete and on disk.
-func saveToFile(ctx context.Context, t *cli.Terminal, c *client.Client, path string, recipients ...backupfile.Recipient) (inspectedFile, error) {
-	// The name is fixed, so that the next run reuses the space of one that was killed.
+// saveToFile saves a backup to a file. It writes a temporary file, and renames that to `path` when the backup is complete
+// and on disk.
+func saveToFile(ctx context.Context, t *cli.Terminal, c *client.Client, path string,
+	recipients ...backupfile.Recipient,
+) (inspectedFile, error) {
+	// The temporary name is fixed, so that the next run overwrites the file that a killed run has left.
 	temporary, err := os.OpenFile(path+".tmp", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	if err != nil {
 		return inspectedFile{}, err
@@ -297,13 +318,16 @@ func saveToFile(ctx context.Context, t *cli.Terminal, c *client.Client, path str
 		m := t.StartTransfer("saved", file.bytes, "writing it to the disk")
 		defer m.Finish()
 		m.Set(file.bytes)
-		return f.Sync() // this may take long, so it happens while the meter runs
+		return f.Sync() // this may take long, so do it while progress is still shown
 	})
 	return file, err
 }
 
 // saveTo copies a backup from a node to w, and verifies it while copying. It encrypts the backup if there are recipients.
-func saveTo(ctx context.Context, t *cli.Terminal, c *client.Client, w io.Writer, recipients []backupfile.Recipient) (cluster.Inspection, int64, error) {
+// It returns a description of the backup, and its size before encryption.
+func saveTo(ctx context.Context, t *cli.Terminal, c *client.Client, w io.Writer,
+	recipients []backupfile.Recipient,
+) (cluster.Inspection, int64, error) {
 	m := t.StartTransfer("saved", 0, "")
 	defer m.Finish()
 	backup, err := c.SaveSnapshot(ctx)
@@ -315,26 +339,37 @@ func saveTo(ctx context.Context, t *cli.Terminal, c *client.Client, w io.Writer,
 	if err != nil {
 		return cluster.Inspection{}, 0, err
 	}
-	held, err := copyVerified(io.MultiWriter(sealed, m), backup)
-	switch newer, b := errors.Is(err, fsm.ErrUnsupported), held.Backup; {
-	case newer && b != nil:
-		fmt.Fprintf(t.Err, "syllecta: warning: the backup is of the newer version %s, so only its checksums were verified\n", cli.Printable(b.Version))
-		held.State, err = fsm.Summary{ClusterID: b.ClusterID, Index: b.Index, Term: b.Term, Epoch: b.Epoch, ClockMs: b.ClockMs,
-			FeatureLevel: b.FeatureLevel}, nil
-	case newer || errors.Is(err, snapshot.ErrNewerFormat):
-		return held, 0, fmt.Errorf("the backup has a newer format, and was not saved: use the cluster's version of syllecta: %w", err)
-	case err == nil && b == nil:
+
+	contents, err := copyVerified(io.MultiWriter(sealed, m), backup)
+	info := contents.Backup
+	newerRelease := errors.Is(err, fsm.ErrUnsupported)
+	switch {
+	case newerRelease && info != nil:
+		fmt.Fprintf(t.Err, "syllecta: warning: the backup is of the newer version %s, so only its checksums were verified\n",
+			cli.Printable(info.Version))
+		contents.State = fsm.Summary{
+			ClusterID: info.ClusterID, Index: info.Index, Term: info.Term,
+			Epoch: info.Epoch, ClockMs: info.ClockMs, FeatureLevel: info.FeatureLevel,
+		}
+		err = nil
+	case newerRelease || errors.Is(err, snapshot.ErrNewerFormat):
+		return contents, 0, fmt.Errorf(
+			"the backup has a newer format, and was not saved: use the cluster's version of syllecta: %w", err)
+	case err == nil && info == nil:
 		err = errors.New("it does not name its cluster")
 	}
 	if err != nil {
-		return held, 0, cli.Fail(cli.ExitUnreachable, fmt.Errorf(
+		return contents, 0, cli.Fail(cli.ExitUnreachable, fmt.Errorf(
 			"the backup arrived incomplete or damaged, and was not saved: %w", err))
 	}
-	return held, m.Bytes(), sealed.Close() // only a complete backup gets the end that age accepts
+
+	// sealed.Close writes the final chunk, without which age cannot decrypt the file. The error paths above skip Close on
+	// purpose, so that an incomplete backup fails to decrypt.
+	return contents, m.Bytes(), sealed.Close()
 }
 
-// copyVerified copies a snapshot and returns a description of its contents. The reader verifies the snapshot, and fails at the
-// first damage.
+// copyVerified copies a snapshot and returns a description of its contents. It verifies the snapshot while copying, and
+// fails at the first damage.
 func copyVerified(w io.Writer, r io.Reader) (cluster.Inspection, error) {
 	return cluster.Inspect(io.TeeReader(r, w))
 }

@@ -17,10 +17,11 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// maxCheckedKeys is the limit of types.KEKCheck.
+// maxCheckedKeys is the largest number of data keys that the API accepts in a types.KEKCheck.
 const maxCheckedKeys = 64
 
-// tenantsByKEK returns one tenant of the backup for each key-encryption key that it needs, by the id of that key.
+// tenantsByKEK has an entry for each key-encryption key (KEK) that the backup needs. The entry maps the KEK's id to one of
+// the tenants whose data key is encrypted with that KEK.
 func (i *inspectedFile) tenantsByKEK() map[string]*fsm.Tenant {
 	tenants := map[string]*fsm.Tenant{}
 	if i.checksumsOnly() {
@@ -37,10 +38,12 @@ func (i *inspectedFile) tenantsByKEK() map[string]*fsm.Tenant {
 // kekIDs returns the ids of the key-encryption keys that the backup needs.
 func (i *inspectedFile) kekIDs() []string { return slices.Sorted(maps.Keys(i.tenantsByKEK())) }
 
-// checkKEKs asks the cluster whether it can decrypt the webhooks of a backup. It returns nil if the backup needs no key. It never
-// fails: a restore under another key brings back everything but webhooks, and the key can follow later.
+// checkKEKs asks the cluster whether it has the keys to decrypt the webhooks of a backup. It returns nil if the backup needs
+// no key. If the check fails, the result has only a warning. That is enough, because a restore without the key still brings
+// back everything but webhooks, and the operator can add the key later.
 func checkKEKs(ctx context.Context, c *client.Client, file *inspectedFile) *types.KEKFit {
-	tenants, ids := file.tenantsByKEK(), file.kekIDs()
+	tenants := file.tenantsByKEK()
+	ids := file.kekIDs()
 	if len(ids) == 0 {
 		return nil
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/syllecta/syllecta/internal/words"
 )
 
-// storeFlags say how a command reaches the store of a bucket. They have the names of a node's settings.
+// storeFlags configure the access to an S3-compatible store. The flags have the same names as a node's settings.
 type storeFlags struct{ bucket.Options }
 
 func (s *storeFlags) addTo(cmd *cobra.Command) {
@@ -23,7 +23,7 @@ func (s *storeFlags) addTo(cmd *cobra.Command) {
 		"if no AWS variable or file has credentials for the bucket, use the IAM role of this machine, container or pod")
 }
 
-// check refuses a URL of the wrong form without repeating it, because it may contain a password.
+// check refuses a malformed bucket URL. The error does not quote the URL, because the URL may contain a password.
 func (s *storeFlags) check(name string) error {
 	if !bucket.IsURL(name) {
 		return nil
@@ -68,7 +68,8 @@ func newSnapshotList(t *cli.Terminal) *cobra.Command {
 		all, err := backupfile.List(cmd.Context(), args[0], store.Options)
 		if errors.Is(err, fs.ErrNotExist) {
 			return cli.Fail(cli.ExitNotFound, err)
-		} else if err != nil {
+		}
+		if err != nil {
 			return err
 		}
 		listed := []listedBackup{}

@@ -29,7 +29,7 @@ type backupReader struct {
 	t             *cli.Terminal
 	identityFiles []string
 	store         storeFlags
-	again         bool // the command reads the backup more than once
+	rereads       bool // the command reads the backup more than once
 }
 
 func (r *backupReader) addTo(cmd *cobra.Command) {
@@ -38,7 +38,10 @@ func (r *backupReader) addTo(cmd *cobra.Command) {
 	r.store.addTo(cmd)
 }
 
-// open opens a backup with a sign of life, because all tables of a checkpoint are read first.
+// open opens a backup, and attaches the matching exit code to an error.
+//
+// A local path may name a checkpoint, which is a snapshot in a node's data directory. Opening a checkpoint takes time,
+// because all of its table files are read first. So open shows progress for every local file or directory.
 func (r *backupReader) open(ctx context.Context, name string) (*backupfile.File, error) {
 	if name == backupfile.StandardInput && cli.IsTerminal(r.t.In) {
 		return nil, cli.UsageErrorf("a backup cannot be read from a terminal: redirect the input, or name a file")
@@ -46,16 +49,24 @@ func (r *backupReader) open(ctx context.Context, name string) (*backupfile.File,
 	if err := r.store.check(name); err != nil {
 		return nil, err
 	}
-	// An identity may come from a pipe, which can be read only once.
+
+	// The file of an identity (an age secret key) may be a pipe, which can be read only once. So the identities are cached.
 	o := backupfile.Options{Stdin: r.t.In, Identities: sync.OnceValues(r.identities), Store: r.store.Options}
-	if r.again {
-		o.SpoolDir, o.SpoolBesideData = spoolDir(r.t.Env, "/var/tmp", os.TempDir()) // /tmp is memory on many systems
+	if r.rereads {
+		// Prefer /var/tmp, because /tmp is in memory on many systems.
+		o.SpoolDir, o.SpoolBesideData = spoolDir(r.t.Env, "/var/tmp", os.TempDir())
 	}
-	if start := time.Now(); name != backupfile.StandardInput && !bucket.IsURL(name) { // the command before the pipe may be asking for a passphrase
-		defer r.t.StartMeter(func(time.Duration) string {
+
+	// Show no progress for standard input, because the command that writes into the pipe may be asking for a passphrase on
+	// the terminal.
+	if name != backupfile.StandardInput && !bucket.IsURL(name) {
+		start := time.Now()
+		finishMeter := r.t.StartMeter(func(time.Duration) string {
 			return fmt.Sprintf("verifying the files of the snapshot, %s so far", time.Since(start).Round(time.Second))
-		})()
+		})
+		defer finishMeter()
 	}
+
 	f, err := backupfile.Open(ctx, name, o)
 	if err == nil && f.Name != name {
 		fmt.Fprintf(r.t.Err, "syllecta: the newest backup there is %s\n", cli.Printable(f.Name))
@@ -63,10 +74,15 @@ func (r *backupReader) open(ctx context.Context, name string) (*backupfile.File,
 	if err == nil || cli.HasExitCode(err) {
 		return f, err
 	}
-	switch missing, _ := errors.AsType[*fs.PathError](err); {
+
+	missing, _ := errors.AsType[*fs.PathError](err)
+	switch {
 	case errors.Is(err, backupfile.ErrNoIdentity):
-		return nil, cli.UsageErrorf("%s: %w: name the file of its secret key with --identity or %s", backupName(name), err, identityVariable)
-	case errors.Is(err, backupfile.ErrWrongIdentity), errors.Is(err, backupfile.ErrNotAFile), errors.Is(err, backupfile.ErrSeveralClusters):
+		return nil, cli.UsageErrorf("%s: %w: name the file of its secret key with --identity or %s",
+			backupName(name), err, identityVariable)
+	case errors.Is(err, backupfile.ErrWrongIdentity),
+		errors.Is(err, backupfile.ErrNotAFile),
+		errors.Is(err, backupfile.ErrSeveralClusters):
 		return nil, cli.UsageErrorf("%s: %w", backupName(name), err)
 	case errors.Is(err, backupfile.ErrNotFound) && missing != nil:
 		return nil, cli.Fail(cli.ExitNotFound, missing)
@@ -76,7 +92,7 @@ func (r *backupReader) open(ctx context.Context, name string) (*backupfile.File,
 	return nil, fmt.Errorf("%s: %w", backupName(name), err)
 }
 
-// backupName is what messages call a backup.
+// backupName returns the name of a backup for messages.
 func backupName(name string) string {
 	if name == backupfile.StandardInput {
 		return "standard input"
@@ -85,12 +101,15 @@ func backupName(name string) string {
 }
 
 func (r *backupReader) identities() (all []backupfile.Identity, err error) {
-	from, files := "--identity", r.identityFiles
+	from := "--identity"
+	files := r.identityFiles
 	if len(files) == 0 && r.t.Variable(identityVariable) != "" {
+		from = identityVariable
 		file, err := input.Path(r.t.Env(identityVariable))
-		if from, files = identityVariable, []string{file}; err != nil {
+		if err != nil {
 			return nil, cli.UsageErrorf("%s: %w", from, err)
 		}
+		files = []string{file}
 	}
 	for _, file := range files {
 		identities, err := backupfile.ReadIdentities(file)
@@ -102,10 +121,12 @@ func (r *backupReader) identities() (all []backupfile.Identity, err error) {
 	return all, nil
 }
 
-// spoolDir returns TMPDIR, or the first of the usual directories that is writable. A container with a read-only root has only its
-// node's data directory.
+// spoolDir returns the directory for the temporary copy of a backup that arrives as a stream. That is TMPDIR, or else the
+// first writable directory in the parameter usual. In a container with a read-only root, none of those is writable. spoolDir
+// then falls back to the node's data directory, and sets besideData.
 func spoolDir(env func(string) string, usual ...string) (dir string, besideData bool) {
-	if dir = env("TMPDIR"); dir != "" {
+	dir = env("TMPDIR")
+	if dir != "" {
 		return dir, false
 	}
 	for _, dir = range usual {

@@ -32,7 +32,7 @@ type restoreFlags struct {
 }
 
 func newSnapshotRestore(t *cli.Terminal) *cobra.Command {
-	f := &restoreFlags{AdminFlags: cli.NewAdminFlags(t), reader: backupReader{t: t, again: true}}
+	f := &restoreFlags{AdminFlags: cli.NewAdminFlags(t), reader: backupReader{t: t, rereads: true}}
 	cmd := &cobra.Command{
 		Use:   "restore FILE",
 		Short: "Restore a backup into a running cluster",
@@ -73,11 +73,14 @@ func (f *restoreFlags) restore(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
+
+	// If standard input carries the backup, the confirmation must come from the terminal device.
 	keyboard := f.Term.In
 	if path == backupfile.StandardInput && !f.yes && !cli.IsTerminal(f.Term.In) {
 		tty, err := os.OpenFile(f.Term.Keyboard, os.O_RDONLY|syscall.O_NOCTTY, 0)
 		if err != nil {
-			return cli.UsageErrorf("a restore replaces everything in the cluster: standard input has the backup, and there is no terminal to confirm it; add --yes")
+			return cli.UsageErrorf("a restore replaces everything in the cluster: " +
+				"standard input has the backup, and there is no terminal to confirm it; add --yes")
 		}
 		defer tty.Close()
 		keyboard = tty
@@ -99,27 +102,34 @@ func (f *restoreFlags) restore(ctx context.Context, path string) error {
 	} else if warning := kekWarning(keks); warning != "" {
 		fmt.Fprint(f.Term.Err, "syllecta: "+warning)
 	}
+
 	done, err := f.upload(ctx, c, content, file.bytes)
 	if err != nil {
 		return err
 	}
-	words := fmt.Sprintf("restored %d records at index %d; fences go on in epoch %d\n", done.Records, done.Index, done.Epoch)
-	done.KEKs = cmp.Or(done.KEKs, keks) // a leader of an older release says nothing about keys
-	words += kekWarning(done.KEKs) + f.describeRevoked(done.RevokedKeys, done.RevokedKeyIDs) + describeUndone(done, file.Directory)
+	// A leader of an older release does not report on key-encryption keys, so use this command's own check in that case.
+	done.KEKs = cmp.Or(done.KEKs, keks)
+
+	text := fmt.Sprintf("restored %d records at index %d; fences go on in epoch %d\n", done.Records, done.Index, done.Epoch)
+	text += kekWarning(done.KEKs)
+	text += f.describeRevoked(done.RevokedKeys, done.RevokedKeyIDs)
+	text += describeUndone(done, file.Directory)
 	if done.DeliveriesHeld {
-		words += clustercmd.DescribeHold(done.QueuedEvents) + "\n"
+		text += clustercmd.DescribeHold(done.QueuedEvents) + "\n"
 	}
-	return f.Term.Print(done, func() error { return f.Term.PrintText(words) })
+	return f.Term.Print(done, func() error { return f.Term.PrintText(text) })
 }
 
-// describeUndone lists every deletion that the response names, because the restored audit log lacks them.
-func describeUndone(done *types.RestoredSnapshot, held *fsm.Directory) (text string) {
+// describeUndone lists the deletions that the restore has undone. It shows every deletion that the response names, because
+// the operator cannot look them up later: the restore has replaced the audit log with that of the backup.
+func describeUndone(done *types.RestoredSnapshot, directory *fsm.Directory) (text string) {
 	if done.UndoneDeletions > 0 {
-		text = fmt.Sprintf("the restore undid these deletions (%d of %d shown); repeat them:\n", len(done.UndoneDeletionEntries), done.UndoneDeletions)
+		text = fmt.Sprintf("the restore undid these deletions (%d of %d shown); repeat them:\n",
+			len(done.UndoneDeletionEntries), done.UndoneDeletions)
 	}
 	for _, e := range done.UndoneDeletionEntries {
 		line := fmt.Sprintf("  %s %s %s", e.At, e.Action, e.Target)
-		if t := held.TenantByName(cmp.Or(e.Tenant, e.Target)); t != nil {
+		if t := directory.TenantByName(cmp.Or(e.Tenant, e.Target)); t != nil {
 			line += ", tenant " + t.Slug
 		}
 		for _, c := range e.Changes {
@@ -153,7 +163,8 @@ func (f *restoreFlags) describeRevoked(total int, ids []string) string {
 		become, strings.Join(shown, ", "), more)) + "\n"
 }
 
-// revokedSince returns the keys that are valid in the file and were revoked since.
+// revokedSince returns the ids of the API keys that are valid in the backup, but revoked according to the cluster's audit
+// log.
 func revokedSince(ctx context.Context, c *client.Client, file *inspectedFile) (ids []string, err error) {
 	revoked := make(map[string]int64)
 	_, err = tenantcmd.WalkAudit(ctx, c, 0, math.MaxInt, func(e *types.AuditEntry) error {
@@ -168,7 +179,7 @@ func revokedSince(ctx context.Context, c *client.Client, file *inspectedFile) (i
 	return ids, err
 }
 
-// confirm shows the present state and that of the backup, and asks the user to type the cluster's name.
+// confirm describes the backup and the cluster's present state, and asks the user to type the cluster's name.
 func (f *restoreFlags) confirm(ctx context.Context, c *client.Client, file *inspectedFile, keyboard io.Reader, warning string) error {
 	if err := cli.NeedTerminal(keyboard, "a restore replaces everything in the cluster"); err != nil {
 		return err
@@ -184,22 +195,28 @@ func (f *restoreFlags) confirm(ctx context.Context, c *client.Client, file *insp
 	if err != nil {
 		return err
 	}
+
+	warnings := warning + f.describeRevoked(len(revoked), revoked)
 	prompt := fmt.Sprintf("%-14s cluster %s (%s): %d records, %d locks\n\n%sThis replaces everything in it. "+
 		"Type the cluster's name to continue: ", "Replaces",
-		cli.Printable(now.ClusterName), cli.Printable(now.ClusterID), now.Records, now.Locks, warning+f.describeRevoked(len(revoked), revoked))
+		cli.Printable(now.ClusterName), cli.Printable(now.ClusterID), now.Records, now.Locks, warnings)
 	if typed, err := f.Term.Ask(ctx, keyboard, prompt); err != nil || typed != now.ClusterName {
 		return cli.Fail(cli.ExitFailure, fmt.Errorf("that is not the name of the cluster: nothing was changed"))
 	}
 	return nil
 }
 
+// upload sends the backup to the cluster. It shows the progress of the transfer. Once everything is sent, it shows the
+// progress of a node that is still busy.
 func (f *restoreFlags) upload(ctx context.Context, c *client.Client, file io.ReadSeeker, size int64) (*types.RestoredSnapshot, error) {
-	watcher, err := f.AdminClient() // its failures must not change which node c prefers
+	// The progress meter has its own client, so that its failed requests do not change which node the client c prefers.
+	watcher, err := f.AdminClient()
 	if err != nil {
 		return nil, err
 	}
 	watching, stop := context.WithCancel(ctx)
-	m, start := cli.NewTransfer("sent", size, "the cluster applies it"), time.Now()
+	m := cli.NewTransfer("sent", size, "the cluster applies it")
+	start := time.Now()
 	finish := f.Term.StartMeter(func(time.Duration) string {
 		if m.Bytes() >= size {
 			if task := firstTask(watching, watcher); task != "" {
@@ -209,13 +226,14 @@ func (f *restoreFlags) upload(ctx context.Context, c *client.Client, file io.Rea
 		return m.Line(time.Since(start))
 	})
 	defer finish()
-	defer stop()
+	defer stop() // runs first, so that finish does not wait for a request of the meter
 	return c.RestoreSnapshot(ctx, &countedFile{file, m}, types.SnapshotRestore{
 		OtherCluster: f.otherCluster, ReviveKeys: f.reviveKeys, MinEpoch: int64(f.minEpoch),
 	})
 }
 
-// firstTask says how far one busy node is, because a meter has one line. It returns "" if it learns of none in time.
+// firstTask returns the progress of the first busy node, because the progress meter has space for only one node. It returns
+// "" if no node is busy, or if the request fails or times out.
 func firstTask(ctx context.Context, c *client.Client) string {
 	ctx, cancel := context.WithTimeout(ctx, cli.MeterEvery)
 	defer cancel()
@@ -227,7 +245,7 @@ func firstTask(ctx context.Context, c *client.Client) string {
 	return ""
 }
 
-// countedFile shows how much of a file was read since the last Seek.
+// countedFile counts the bytes that were read from a file since the last Seek.
 type countedFile struct {
 	file  io.ReadSeeker
 	count *cli.Transfer
