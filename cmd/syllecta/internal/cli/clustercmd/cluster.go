@@ -88,7 +88,11 @@ func newClusterTransfer(f *cli.AdminFlags) *cobra.Command {
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: completeNode(f),
 		RunE: f.AsAdmin(func(ctx context.Context, c *client.Client, args []string) error {
-			now, err := c.TransferLeadership(ctx, types.LeaderTransfer{NodeID: append(args, "")[0]})
+			var transfer types.LeaderTransfer
+			if len(args) > 0 {
+				transfer.NodeID = args[0]
+			}
+			now, err := c.TransferLeadership(ctx, transfer)
 			return f.Print(now, err, func() error { return f.Term.Say("%s leads now", now.LeaderID) })
 		}),
 	}
@@ -175,7 +179,7 @@ func (r *removeFlags) remove(ctx context.Context, c *client.Client, id string) e
 	if r.dryRun {
 		return r.showPlan(plan)
 	}
-	if err := r.allowed(plan); err != nil {
+	if err := r.checkAllowed(plan); err != nil {
 		return err
 	}
 	if err := r.confirm(ctx, plan); err != nil {
@@ -186,15 +190,19 @@ func (r *removeFlags) remove(ctx context.Context, c *client.Client, id string) e
 }
 
 func (r *removeFlags) showPlan(plan *types.RemovedNode) error {
-	words := plan.Consequence
-	if !plan.Safe {
-		words += " (this is refused" + map[bool]string{true: " without --force"}[plan.Voters > 0] + ")"
+	text := plan.Consequence
+	switch {
+	case plan.Safe:
+	case plan.Voters > 0:
+		text += " (this is refused without --force)"
+	default:
+		text += " (this is refused)"
 	}
-	return r.Term.Print(plan, func() error { return r.Term.Say("%s", words) })
+	return r.Term.Print(plan, func() error { return r.Term.Say("%s", text) })
 }
 
-// allowed returns an error if the leader would refuse the removal, so that the user need not confirm it first.
-func (r *removeFlags) allowed(plan *types.RemovedNode) error {
+// checkAllowed returns an error if the leader would refuse the removal, so that the user need not confirm it first.
+func (r *removeFlags) checkAllowed(plan *types.RemovedNode) error {
 	next := ""
 	switch {
 	case plan.Safe:
@@ -215,18 +223,20 @@ func (r *removeFlags) confirm(ctx context.Context, plan *types.RemovedNode) erro
 		return nil
 	}
 	return r.Term.ConfirmByName(ctx, plan.NodeID, cli.Question{
-		Stakes:    "removing " + plan.NodeID + " is for good",
-		Prompt:    fmt.Sprintf("%s\nIts id is never used again. Type %s to remove it: ", cli.Printable(plan.Consequence), cli.Printable(plan.NodeID)),
+		Stakes: "removing " + plan.NodeID + " is for good",
+		Prompt: fmt.Sprintf("%s\nIts id is never used again. Type %s to remove it: ",
+			cli.Printable(plan.Consequence), cli.Printable(plan.NodeID)),
 		Unchanged: plan.NodeID + " is not removed",
 	})
 }
 
-// completeNode completes the one member that a verb takes.
+// completeNode completes the first argument with the ids of the members.
 func completeNode(f *cli.AdminFlags) cobra.CompletionFunc {
-	return cli.CompleteFirst(cli.CompleteWith(f.AdminClient, (*client.Client).Cluster, func(view *types.Cluster) (offers []cobra.Completion) {
+	members := func(view *types.Cluster) (offers []cobra.Completion) {
 		for _, n := range view.Nodes {
 			offers = append(offers, cli.Offer(n.ID, n.RaftAddr))
 		}
 		return offers
-	}))
+	}
+	return cli.CompleteFirst(cli.CompleteWith(f.AdminClient, (*client.Client).Cluster, members))
 }

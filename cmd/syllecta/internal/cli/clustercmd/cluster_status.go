@@ -49,12 +49,14 @@ func newClusterStatus(f *cli.AdminFlags) *cobra.Command {
 	return cmd
 }
 
-// readCluster returns the status and, for people, the warning that it cannot show: each leader looks fine while leaders change too often.
+// readCluster returns the status of the cluster. For text output, it also returns a note if the cluster warns about frequent
+// elections. The status alone would hide that problem: it shows a single moment, at which the current leader looks healthy.
 func readCluster(f *cli.AdminFlags, ctx context.Context, c *client.Client) (view *types.Cluster, notes []string, err error) {
 	if view, err = c.Cluster(ctx); err != nil || f.Term.JSON {
 		return view, nil, err
 	}
-	if list, err := c.AllWarnings(ctx, types.WarningQuery{NodesOnly: true}); err == nil { // the status helps without them, too
+	// Ignore an error, because the status is useful without the notes.
+	if list, err := c.AllWarnings(ctx, types.WarningQuery{NodesOnly: true}); err == nil {
 		for _, w := range list.Warnings {
 			if w.Code == "elections" {
 				notes = append(notes, w.Text)
@@ -79,34 +81,44 @@ func clusterText(t *cli.Terminal, v *types.Cluster, notes ...string) string {
 		}
 		out = w.Render() + "\n\n"
 	}
-	words, colour := describeCluster(v)
-	out += t.Paint(colour, cli.Printable(words)) + "\n" + cli.Printable(whoseView(v)) + "\n"
+	summary, colour := describeCluster(v)
+	out += t.Paint(colour, cli.Printable(summary)) + "\n" + cli.Printable(whoseView(v)) + "\n"
 	for _, note := range append(clusterNotes(v), notes...) {
 		out += t.Paint(text.FgYellow, "note: ") + cli.Printable(note) + "\n"
 	}
 	return out
 }
 
-// unknown stands in a table for a value that the node does not know.
+// unknown is the placeholder that a table shows for a value that the responding node does not know.
 const unknown = "-"
 
 func memberRow(t *cli.Terminal, m *types.Node) table.Row {
+	// These are the indexes of some columns of the table in clusterText.
+	const (
+		roleColumn    = 1
+		healthColumn  = 3
+		termColumn    = 4
+		contactColumn = 7
+	)
+
 	health, colour := nodeHealth(m)
 	cells := []string{
 		m.ID, unknown, nodeVote(m), health, unknown, unknown, unknown, unknown, unknown, unknown, unknown, m.RaftAddr,
 	}
 	if m.NodeReport != nil {
-		copy(cells[4:], []string{
+		copy(cells[termColumn:], []string{
 			strconv.FormatUint(m.Term, 10), strconv.FormatUint(m.AppliedIndex, 10), strconv.FormatUint(m.Lag, 10),
 			unknown, offset(m.ClockOffsetMs), diskFree(m.NodeReport), m.Version,
 		})
 	}
+	// The last known role of an unreachable node is not shown, because another node may lead by now.
 	if m.Reachable {
-		// The last known role is out of date: another node may lead by now.
-		cells[1], cells[7] = m.Role, age(m.LastContactMs)
+		cells[roleColumn] = m.Role
+		cells[contactColumn] = age(m.LastContactMs)
 	}
+
 	r := cli.Row(cells...)
-	r[3] = t.Paint(colour, health)
+	r[healthColumn] = t.Paint(colour, health)
 	return r
 }
 
@@ -121,7 +133,8 @@ func nodeVote(m *types.Node) string {
 	}
 }
 
-// contactFresh is the age of the last contact from which on an unhealthy node counts as without a leader, not as behind.
+// contactFresh separates two kinds of unhealthy node. A node that has heard from the leader within this time is "behind".
+// Any other node has "no leader".
 const contactFresh = 2 * time.Second
 
 func nodeHealth(m *types.Node) (word string, colour text.Color) {
@@ -141,7 +154,7 @@ func nodeHealth(m *types.Node) (word string, colour text.Color) {
 
 func millis(ms int64) time.Duration { return time.Duration(ms) * time.Millisecond }
 
-// age returns a duration as text, or unknown for nil.
+// age formats a duration in milliseconds. If ms is nil, it returns the placeholder `unknown`.
 func age(ms *int64) string {
 	if ms == nil {
 		return unknown
@@ -160,7 +173,8 @@ func diskFree(m *types.NodeReport) string {
 	if m.DiskFreeBytes == nil || m.DiskTotalBytes == nil {
 		return unknown
 	}
-	free, total := *m.DiskFreeBytes, *m.DiskTotalBytes
+	free := *m.DiskFreeBytes
+	total := *m.DiskTotalBytes
 	return fmt.Sprintf("%s (%.0f%%)", words.Size(free), 100*float64(free)/float64(total))
 }
 
@@ -186,7 +200,8 @@ func watchCluster(f *cli.AdminFlags, ctx context.Context, c *client.Client) erro
 	}
 }
 
-// showOnce prints the status. On a terminal it replaces the last one.
+// showOnce prints one update of `cluster status --watch`. If the request for the status has failed, it prints the error
+// instead. On a terminal, text output replaces the previous update.
 func showOnce(f *cli.AdminFlags, view *types.Cluster, err error, notes ...string) error {
 	now := time.Now().UTC().Format(time.RFC3339)
 	if f.Term.JSON {
@@ -209,7 +224,7 @@ func showOnce(f *cli.AdminFlags, view *types.Cluster, err error, notes ...string
 	return failed
 }
 
-// maxClockOffset is the largest offset of a clock without a note about it.
+// maxClockOffset is the clock offset above which the status shows a note.
 const maxClockOffset = 500 * time.Millisecond
 
 // describeCluster says whether the cluster works, and how many more nodes may fail.
@@ -266,7 +281,7 @@ func whoseView(v *types.Cluster) string {
 		v.FeatureLevel)
 }
 
-// clusterNotes returns what an operator should look into.
+// clusterNotes returns notes about conditions that an operator should look into.
 func clusterNotes(v *types.Cluster) (all []string) {
 	if list := differing(v, func(m *types.NodeReport) string { return m.Version }); list != "" {
 		all = append(all, "the nodes run different versions: "+list)
@@ -300,7 +315,7 @@ func clusterNotes(v *types.Cluster) (all []string) {
 	return all
 }
 
-// NodeTasks says how far the nodes are with snapshots and backups.
+// NodeTasks returns a line of progress for each reachable node that is busy with a snapshot or a backup.
 func NodeTasks(v *types.Cluster) (all []string) {
 	for _, m := range v.Nodes {
 		if m.NodeReport != nil && m.Reachable && m.Task != "" {
@@ -316,7 +331,9 @@ func DescribeHold(queued int) string {
 		cli.Count(queued, "event"))
 }
 
-// differing lists the values and their nodes. It returns "" if all nodes that were seen have the same value.
+// differing finds out whether the nodes disagree on a value, which the function `of` takes from each node's report. It lists
+// each distinct value with the nodes that have it, as in "a on node1; b on node2". It returns "" if all nodes with a report
+// have the same value.
 func differing(v *types.Cluster, of func(*types.NodeReport) string) string {
 	holders := make(map[string][]string)
 	for _, m := range v.Nodes {

@@ -1,4 +1,4 @@
-// Package clustercmd has the commands that watch a running cluster and change its members: cluster, doctor and ready.
+// Package clustercmd has the commands `cluster`, `doctor` and `ready`, which watch a running cluster and change its members.
 package clustercmd
 
 import (

@@ -44,23 +44,29 @@ if no node responds.`,
 		if err = cmp.Or(err, cmd.Context().Err()); err != nil {
 			return err
 		}
+
+		// "error" sorts before "warning".
 		slices.SortStableFunc(d.Warnings, func(a, b types.Warning) int { return cmp.Compare(a.Severity, b.Severity) })
-		d.Warnings, d.Passed = cli.OrEmpty(d.Warnings), cli.OrEmpty(d.Passed)
+		d.Warnings = cli.OrEmpty(d.Warnings)
+		d.Passed = cli.OrEmpty(d.Passed)
 		d.Notes = cli.OrEmpty(d.Notes)
-		if err := t.Print(d, func() error { return t.PrintText(diagnosisText(t, d)) }); err != nil || len(d.Warnings) == 0 {
+		if err := t.Print(d, func() error { return t.PrintText(diagnosisText(t, d)) }); err != nil {
 			return err
+		}
+		if len(d.Warnings) == 0 {
+			return nil
 		}
 		return cli.FailSilently(d.exit, errors.New(d.Summary))
 	})
 	return cmd
 }
 
-// diagnosis has the warnings of the cluster, and those about the way from this machine to its nodes.
+// diagnosis has the cluster's own warnings, and warnings about the connections from this machine to the nodes.
 type diagnosis struct {
 	Summary string `json:"summary"`
 	types.WarningList
 	Notes []note `json:"notes"`
-	exit  int    // if there are warnings
+	exit  int    // the exit code if there are warnings
 }
 
 // note is advice about a set-up that may be intended. Unlike a warning, it does not change the exit code.
@@ -83,18 +89,20 @@ const (
 	codeNotReady     = "not_ready"
 )
 
-// probe is what came of calling one address.
+// probe is the result of the requests to one address.
 type probe struct {
-	url    string
-	client *client.Client
-	ready  error
-	// view and refused are the response to the admin token. Only servers that the user named get it.
+	url      string
+	client   *client.Client
+	readyErr error // nil if the node is ready
+
+	// view and viewErr are the result of a request for the cluster's status. That request carries the admin token, so
+	// it goes only to servers that the user has named.
 	view    *types.Cluster
-	refused error
+	viewErr error
 }
 
-// probeAll calls the addresses at the same time, so that it waits only once for all that hang. Without a token, it only asks
-// whether they are ready.
+// probeAll probes the addresses concurrently, so that the timeouts of hanging nodes overlap. With an empty token, it only
+// asks whether the nodes are ready.
 func probeAll(f *cli.AdminFlags, ctx context.Context, urls []string, token string) ([]probe, error) {
 	probes := make([]probe, len(urls))
 	var wg sync.WaitGroup
@@ -105,9 +113,9 @@ func probeAll(f *cli.AdminFlags, ctx context.Context, urls []string, token strin
 			return nil, err
 		}
 		wg.Go(func() {
-			p := probe{url: strings.TrimSuffix(url, "/"), client: c, ready: c.Ready(ctx)}
+			p := probe{url: strings.TrimSuffix(url, "/"), client: c, readyErr: c.Ready(ctx)}
 			if token != "" && p.responds() {
-				p.view, p.refused = c.Cluster(ctx)
+				p.view, p.viewErr = c.Cluster(ctx)
 			}
 			probes[i] = p
 		})
@@ -115,9 +123,13 @@ func probeAll(f *cli.AdminFlags, ctx context.Context, urls []string, token strin
 	return probes, nil
 }
 
+// responds reports whether the node has said that it is ready, or has said with status 503 that it is not.
 func (p *probe) responds() bool {
-	var e *client.Error
-	return p.ready == nil || errors.As(p.ready, &e) && e.Status == http.StatusServiceUnavailable
+	if p.readyErr == nil {
+		return true
+	}
+	e, ok := errors.AsType[*client.Error](p.readyErr)
+	return ok && e.Status == http.StatusServiceUnavailable
 }
 
 // node returns the member that has the probe's address, or nil.
@@ -128,6 +140,8 @@ func (p *probe) node(v *types.Cluster) *types.Node {
 	return nil
 }
 
+// diagnose probes the servers that the user has named, then the other members that those servers know, and reads the
+// cluster's warnings.
 func diagnose(f *cli.AdminFlags, ctx context.Context) (*diagnosis, error) {
 	token, err := f.Token()
 	if err != nil {
@@ -137,29 +151,15 @@ func diagnose(f *cli.AdminFlags, ctx context.Context) (*diagnosis, error) {
 	if err != nil {
 		return nil, err
 	}
-	var best *probe // a node that is cut off from the leader knows less
-	for i := range named {
-		if p := &named[i]; p.view != nil && (best == nil || best.view.LeaderID == "") {
-			best = p
-		}
-	}
+	best := bestProbe(named)
 	if best == nil {
-		d := &diagnosis{Summary: "No node responds.", exit: cli.ExitUnreachable}
-		if d.addProbes(named, &types.Cluster{}); d.has(codeTokenRefused) {
-			d.Summary, d.exit = "The cluster refuses the admin token.", cli.ExitNotAuthorised
-		}
-		return d, nil
+		return diagnoseWithoutView(named), nil
 	}
-	var urls []string
-	for _, n := range best.view.Nodes {
-		if n.Reachable && n.HTTPURL != "" && !slices.ContainsFunc(named, func(p probe) bool { return p.url == n.HTTPURL }) {
-			urls = append(urls, n.HTTPURL)
-		}
-	}
-	others, err := probeAll(f, ctx, urls, "")
+	others, err := probeAll(f, ctx, unprobedURLs(best.view, named), "")
 	if err != nil {
 		return nil, err
 	}
+
 	d := &diagnosis{exit: cli.ExitFailure}
 	if err := d.readWarnings(ctx, best.client); err != nil {
 		return nil, err
@@ -168,74 +168,156 @@ func diagnose(f *cli.AdminFlags, ctx context.Context) (*diagnosis, error) {
 	if best.view.LacksBackups() {
 		d.Notes = append(d.Notes, noBackups)
 	}
-	probes := append(named, others...)
-	reachesNode := slices.ContainsFunc(probes, func(p probe) bool { return p.responds() && p.node(best.view) != nil })
-	if !reachesNode && best.view.Forwards {
-		d.Summary += " This machine reaches the nodes only through " + best.url + "."
-		probes = named
-	}
-	own := len(d.Warnings)
-	if d.addProbes(probes, best.view); !reachesNode && !best.view.Forwards && len(d.Warnings) > own {
-		d.Warnings[len(d.Warnings)-1].Action += "\nif " + best.url + " is a load balancer, followers must forward: set --public-url on all nodes"
-	}
-	d.Passed = append(d.Passed, slices.DeleteFunc([]string{codeNoConnection, codeTokenRefused, codeNotReady}, func(code string) bool {
-		return d.has(code) || code == codeNotReady && d.has("no_leader")
-	})...)
+	d.checkConnections(best, named, others)
+	d.addPassedChecks()
 	return d, nil
+}
+
+// bestProbe returns a probe with a view of the cluster, or nil if none has one. It prefers a node that knows the leader,
+// because a node that is cut off from the leader knows less.
+func bestProbe(probes []probe) *probe {
+	var best *probe
+	for i := range probes {
+		p := &probes[i]
+		if p.view == nil {
+			continue
+		}
+		if p.view.LeaderID != "" {
+			return p
+		}
+		best = p
+	}
+	return best
+}
+
+// diagnoseWithoutView explains why none of the probed servers has returned the status of the cluster.
+func diagnoseWithoutView(probes []probe) *diagnosis {
+	d := &diagnosis{Summary: "No node responds.", exit: cli.ExitUnreachable}
+	d.addProbes(probes, &types.Cluster{})
+	if d.has(codeTokenRefused) {
+		d.Summary = "The cluster refuses the admin token."
+		d.exit = cli.ExitNotAuthorised
+	}
+	return d
+}
+
+// unprobedURLs returns the URLs of the reachable members that are not among the probes.
+func unprobedURLs(v *types.Cluster, probes []probe) []string {
+	var urls []string
+	for _, n := range v.Nodes {
+		if !n.Reachable || n.HTTPURL == "" {
+			continue
+		}
+		if !slices.ContainsFunc(probes, func(p probe) bool { return p.url == n.HTTPURL }) {
+			urls = append(urls, n.HTTPURL)
+		}
+	}
+	return urls
+}
+
+// checkConnections adds warnings about the probes. The parameter `best` is the probe that has returned the cluster's status.
+// If this machine reaches no member at the member's own address, the address of `best` may be a load balancer. Clients on
+// this machine then cannot follow a redirect to the leader, so that set-up works only if followers forward requests.
+func (d *diagnosis) checkConnections(best *probe, named, others []probe) {
+	all := slices.Concat(named, others)
+	reachesMember := slices.ContainsFunc(all, func(p probe) bool { return p.responds() && p.node(best.view) != nil })
+	switch {
+	case reachesMember:
+		d.addProbes(all, best.view)
+	case best.view.Forwards:
+		d.Summary += " This machine reaches the nodes only through " + best.url + "."
+		d.addProbes(named, best.view)
+	default:
+		before := len(d.Warnings)
+		d.addProbes(all, best.view)
+		if len(d.Warnings) > before {
+			last := &d.Warnings[len(d.Warnings)-1]
+			last.Action += "\nif " + best.url + " is a load balancer, followers must forward: set --public-url on all nodes"
+		}
+	}
+}
+
+// addPassedChecks records which of the doctor's own checks have passed.
+func (d *diagnosis) addPassedChecks() {
+	if !d.has(codeNoConnection) {
+		d.Passed = append(d.Passed, codeNoConnection)
+	}
+	if !d.has(codeTokenRefused) {
+		d.Passed = append(d.Passed, codeTokenRefused)
+	}
+	// Without a leader, addProbes omits the warnings about readiness, so their absence proves nothing.
+	if !d.has(codeNotReady) && !d.has("no_leader") {
+		d.Passed = append(d.Passed, codeNotReady)
+	}
 }
 
 func (d *diagnosis) has(code string) bool {
 	return slices.ContainsFunc(d.Warnings, func(w types.Warning) bool { return w.Code == code })
 }
 
-// isDown also looks at the warnings, because they are newer than n by the time that the probes took.
+// isDown reports whether a node is down. It also consults the cluster's warnings, because they were read after the probes
+// and so are newer than the status in n.
 func (d *diagnosis) isDown(n *types.Node) bool {
 	return !n.Reachable || slices.ContainsFunc(d.Warnings, func(w types.Warning) bool {
 		return w.Code == "node_down" && w.Severity == "error" && w.Target == n.ID
 	})
 }
 
-// readWarnings makes do with the warnings about nodes if this machine cannot ask the leader.
+// readWarnings reads the cluster's warnings. The full list needs the leader. If that request fails, readWarnings uses only
+// the warnings about nodes, which every node can provide.
 func (d *diagnosis) readWarnings(ctx context.Context, c *client.Client) error {
-	list, why := c.AllWarnings(ctx, types.WarningQuery{})
-	own, err := c.AllWarnings(ctx, types.WarningQuery{NodesOnly: true})
-	if why != nil {
-		if err != nil {
-			return err
+	all, leaderErr := c.AllWarnings(ctx, types.WarningQuery{})
+	aboutNodes, nodeErr := c.AllWarnings(ctx, types.WarningQuery{NodesOnly: true})
+	if leaderErr != nil {
+		if nodeErr != nil {
+			return nodeErr
 		}
-		d.WarningList = *own
+		d.WarningList = *aboutNodes
 		d.Warnings = append(d.Warnings, types.Warning{
-			Code: codeNoConnection, Severity: "warning", Text: "The tenants were not checked: " + why.Error(),
+			Code: codeNoConnection, Severity: "warning", Text: "The tenants were not checked: " + leaderErr.Error(),
 			Action: "run syllecta doctor on a machine that reaches the leader",
 		})
 		return nil
 	}
-	if d.WarningList = *list; err == nil { // a leader of an older release lacks some of the checks that this node makes
+
+	d.WarningList = *all
+	if nodeErr == nil {
+		// The full list comes from the leader. If the leader runs an older release than the queried node, it lacks some of
+		// that node's checks. Add the warnings of those checks.
 		checked := func(w types.Warning) bool { return d.has(w.Code) || slices.Contains(d.Passed, w.Code) }
-		d.Warnings = append(d.Warnings, slices.DeleteFunc(own.Warnings, checked)...)
+		d.Warnings = append(d.Warnings, slices.DeleteFunc(aboutNodes.Warnings, checked)...)
 	}
 	return nil
 }
 
-// addProbes adds what the probes have found, unless a warning of the cluster explains it.
+// addProbes adds a warning for each failed probe, unless a warning of the cluster already explains the failure.
 func (d *diagnosis) addProbes(probes []probe, v *types.Cluster) {
 	for _, p := range probes {
-		w, silent := types.Warning{Severity: "error", Target: p.url}, " does not respond: "
+		w := types.Warning{Severity: "error", Target: p.url}
+		silent := " does not respond: "
 		if n := p.node(v); n != nil {
 			if d.isDown(n) && !p.responds() {
 				continue
 			}
-			w.Target, silent = n.ID, " responds to the other nodes, but not to this machine: "
+			w.Target = n.ID
+			silent = " responds to the other nodes, but not to this machine: "
 		}
+
+		explainedByNoLeader := d.has("no_leader") && v.Voters != 0
 		switch {
 		case !p.responds():
-			w.Code, w.Text, w.Action = codeNoConnection, silent+p.ready.Error(), cli.ConnectionStep(p.ready)
-		case cli.ExitCode(p.refused) == cli.ExitNotAuthorised:
-			w.Code, w.Text = codeTokenRefused, " does not know this admin token"
+			w.Code = codeNoConnection
+			w.Text = silent + p.readyErr.Error()
+			w.Action = cli.ConnectionStep(p.readyErr)
+		case cli.ExitCode(p.viewErr) == cli.ExitNotAuthorised:
+			w.Code = codeTokenRefused
+			w.Text = " does not know this admin token"
 			w.Action = "compare it with the node's: --admin-token-file, SYLLECTA_ADMIN_TOKEN or SYLLECTA_ADMIN_TOKEN_FILE\n" +
 				"a node that cannot load a new token keeps the old one, and its log says why"
-		case p.refused != nil, p.ready != nil && (!d.has("no_leader") || v.Voters == 0):
-			w.Code, w.Text, w.Action = codeNotReady, " is not ready: "+cmp.Or(p.ready, p.refused).Error(), "read its log"
+		case p.viewErr != nil, p.readyErr != nil && !explainedByNoLeader:
+			w.Code = codeNotReady
+			w.Text = " is not ready: " + cmp.Or(p.readyErr, p.viewErr).Error()
+			w.Action = "read its log"
 		default:
 			continue
 		}
@@ -244,16 +326,18 @@ func (d *diagnosis) addProbes(probes []probe, v *types.Cluster) {
 	}
 }
 
-// summarise says what fails or that the cluster works, and who leads it.
+// summarise says whether the cluster works, and which node leads it.
 func (d *diagnosis) summarise(v *types.Cluster) string {
-	words, _ := describeCluster(v)
+	health, _ := describeCluster(v)
 	if v.LeaderID == "" || v.FailureTolerance < 0 {
-		return v.ClusterName + " does not work; " + words + "."
+		return v.ClusterName + " does not work; " + health + "."
 	}
-	return fmt.Sprintf("%s %s. %s has led for %s.", d.verdict(v), words, v.LeaderID, types.Roughly(time.Since(v.LeaderSince.Time)))
+	ledFor := types.Roughly(time.Since(v.LeaderSince.Time))
+	return fmt.Sprintf("%s %s. %s has led for %s.", d.verdict(v), health, v.LeaderID, ledFor)
 }
 
-// verdict is the first sentence about a cluster that has a leader. The only error with which it still works is a node that is down.
+// verdict returns the first sentence of the summary for a cluster that has a leader. The cluster counts as working if it has
+// no errors other than node_down.
 func (d *diagnosis) verdict(v *types.Cluster) string {
 	if d.isFull(v) {
 		return v.ClusterName + " refuses new claims and webhooks."
@@ -268,21 +352,26 @@ func (d *diagnosis) verdict(v *types.Cluster) string {
 
 // isFull reports whether the leader, or a voter that it needs for a majority, is out of disk space or memory.
 func (d *diagnosis) isFull(v *types.Cluster) bool {
-	full, able := map[string]bool{}, 0
+	full := map[string]bool{}
 	for _, w := range d.Warnings {
 		if w.Severity == "error" && (w.Code == "disk_low" || w.Code == "memory_low") {
 			full[w.Target] = true
 		}
 	}
+	if len(full) == 0 {
+		return false
+	}
+
+	usableVoters := 0
 	for _, n := range v.Nodes {
 		if n.Voter && !d.isDown(&n) && !full[n.ID] {
-			able++
+			usableVoters++
 		}
 	}
-	return full[v.LeaderID] || len(full) > 0 && able <= v.Voters/2
+	return full[v.LeaderID] || usableVoters <= v.Voters/2
 }
 
-// sentence writes a warning for people.
+// sentence formats a warning as text, with its tenant and the number of waiting events.
 func sentence(w types.Warning) string {
 	if w.Tenant != "" {
 		w.Text = w.Tenant + ": " + w.Text
@@ -315,10 +404,12 @@ func diagnosisText(t *cli.Terminal, d *diagnosis) string {
 	for _, n := range d.Notes {
 		b.WriteString("Note: " + n.Text + ".\n    " + n.Action + "\n")
 	}
-	if n := len(d.Passed); len(d.Warnings) == 0 {
-		fmt.Fprintf(&b, "All %d checks are fine.\n", n)
-	} else if n > 0 {
-		b.WriteString(cli.Count(n, "other check") + words.Form(n, " is", " are") + " fine.\n")
+
+	passed := len(d.Passed)
+	if len(d.Warnings) == 0 {
+		fmt.Fprintf(&b, "All %d checks are fine.\n", passed)
+	} else if passed > 0 {
+		b.WriteString(cli.Count(passed, "other check") + words.Form(passed, " is", " are") + " fine.\n")
 	}
 	return b.String()
 }

@@ -37,7 +37,8 @@ of them must be ready. It exits with 0 or 1, as the health check of a container 
 	return cmd
 }
 
-// awaitReady asks until all servers are ready. It says what it waits for whenever that changes.
+// awaitReady polls until all servers are ready, or until the duration `wait` has passed. It prints the reason for waiting
+// whenever that reason changes. If `wait` is 0, it asks only once.
 func awaitReady(f *cli.AdminFlags, ctx context.Context, wait time.Duration) error {
 	if wait > 0 {
 		var cancel context.CancelFunc
@@ -55,7 +56,8 @@ func awaitReady(f *cli.AdminFlags, ctx context.Context, wait time.Duration) erro
 			return f.Term.PrintText("ready\n")
 		case wait == 0, ctx.Err() != nil && last == nil:
 			return cli.Fail(cli.ExitFailure, why)
-		case ctx.Err() != nil: // this request was cut off, so the one before says more
+		case ctx.Err() != nil:
+			// The last request was cut off, so the error of the previous one is more useful.
 			return cli.Fail(cli.ExitFailure, fmt.Errorf("%w: %w", context.Cause(ctx), last))
 		case last == nil || why.Error() != last.Error():
 			last = why
@@ -67,8 +69,8 @@ func awaitReady(f *cli.AdminFlags, ctx context.Context, wait time.Duration) erro
 
 func whyNotReady(probes []probe) (why error) {
 	for _, p := range probes {
-		if p.ready != nil {
-			why = errors.Join(why, fmt.Errorf("%s is not ready: %w", p.url, p.ready))
+		if p.readyErr != nil {
+			why = errors.Join(why, fmt.Errorf("%s is not ready: %w", p.url, p.readyErr))
 		}
 	}
 	return why
