@@ -1,4 +1,5 @@
-// Package gatewaycmd has the commands for webhooks: source, with its destinations and secrets, and events.
+// Package gatewaycmd has the two commands for webhooks. `syllecta source` manages sources with their destinations and
+// secrets, and `syllecta events` manages events.
 package gatewaycmd
 
 import (

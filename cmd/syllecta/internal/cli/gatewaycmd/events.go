@@ -25,7 +25,7 @@ const (
 	maxEventsLimit     = 10_000
 )
 
-// eventStatuses are the values of --status for a list.
+// eventStatuses are the values that `events list --status` accepts.
 var eventStatuses = []string{"queued", "processed", "delivery_failed", "held", "ignored", "cached", "payload_mismatch", "unmatched"}
 
 func newEvents(t *cli.Terminal) *cobra.Command {
@@ -58,19 +58,21 @@ to show events, and webhooks:write to change them.`,
 	return cmd
 }
 
-// eventFilter are the flags that select events.
+// eventFilter has the flags that select events.
 type eventFilter struct {
 	types.EventFilter
 	status string
 }
 
-// addTo adds the flags of the filter to a verb. If no status is allowed, it leaves out the status and the times.
+// addTo adds the flags of the filter to a command. The parameter `allowed` lists the values that --status accepts. If it is
+// nil, addTo omits --status, --from and --to.
 func (f *eventFilter) addTo(cmd *cobra.Command, allowed []string) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.Provider, "provider", "", "`name` of the provider, such as stripe")
 	flags.StringVar(&f.Source, "source", "", "`name` of the source")
 	flags.StringVar(&f.Destination, "destination", "", "`name` of the destination; the first of a source is default")
-	flags.StringVar(&f.Type, "type", "", "`type` of the events by any of its names, such as payment.refunded or charge.refunded; * stands for any characters")
+	flags.StringVar(&f.Type, "type", "",
+		"`type` of the events by any of its names, such as payment.refunded or charge.refunded; * stands for any characters")
 	for _, name := range []string{"provider", "source", "destination", "type"} {
 		cli.CompleteFlag(cmd, name, cobra.NoFileCompletions)
 	}
@@ -78,23 +80,26 @@ func (f *eventFilter) addTo(cmd *cobra.Command, allowed []string) {
 		return
 	}
 	flags.StringVar(&f.status, "status", "", "`status` of the events: "+words.OneOf(allowed))
-	flags.StringVar(&f.From, "from", "", "`instant` since which the events arrived, such as \"2026-11-30 12:00\" (UTC) or 1h for an hour ago, or first day")
+	flags.StringVar(&f.From, "from", "",
+		"`instant` since which the events arrived, such as \"2026-11-30 12:00\" (UTC) or 1h for an hour ago, or first day")
 	flags.StringVar(&f.To, "to", "", "`instant` before which the events arrived, or last day (UTC)")
 	cli.OfferChoices(cmd, "status", allowed)
 	cli.CompleteFlag(cmd, "from", cobra.NoFileCompletions)
 	cli.CompleteFlag(cmd, "to", cobra.NoFileCompletions)
 }
 
-// check brings the values into the form of the API, and refuses those that no node accepts.
+// check converts the values to the form that the API expects, and refuses values that no node accepts.
 func (f *eventFilter) check(cmd *cobra.Command, allowed []string) error {
 	f.status = types.EventStatus(f.status)
 	if cmd.Flags().Changed("status") && !slices.Contains(allowed, f.status) {
 		return cli.UsageErrorf("--status: %q is not allowed; it must be %s", cli.Shorten(f.status), words.OneOf(allowed))
 	}
+
 	now := time.Now().UTC().Truncate(time.Millisecond)
 	if err := cmp.Or(cli.ReadPeriodEnd(cmd, "from", &f.From, now), cli.ReadPeriodEnd(cmd, "to", &f.To, now)); err != nil {
 		return err
 	}
+
 	f.Provider = providerName(f.Provider)
 	for _, name := range []string{"provider", "source", "destination", "type"} {
 		if cmd.Flags().Changed(name) && cmd.Flags().Lookup(name).Value.String() == "" {
@@ -104,10 +109,10 @@ func (f *eventFilter) check(cmd *cobra.Command, allowed []string) error {
 	return nil
 }
 
-// completeEvents completes one argument with the newest events.
+// completeEvents returns a shell completion that offers the ids of the newest events for the first argument.
 func completeEvents(f *cli.TenantFlags) cobra.CompletionFunc {
 	newest := func(c *client.Client, ctx context.Context) (*types.EventPage, error) {
-		return c.Events(ctx, types.EventQuery{Counts: new(bool)})
+		return c.Events(ctx, types.EventQuery{Counts: new(false)})
 	}
 	return cli.CompleteFirst(cli.CompleteWith(f.Client, newest, func(page *types.EventPage) (offers []cobra.Completion) {
 		for _, e := range page.Events {
@@ -152,7 +157,7 @@ func newEventsList(f *cli.TenantFlags) *cobra.Command {
 // eventPageEvents is the largest number of events in one response.
 const eventPageEvents = 500
 
-// listEvents returns at most limit events, as one page.
+// listEvents requests pages until it has `limit` events or no page is left. It returns the events as one page.
 func listEvents(ctx context.Context, c *client.Client, query types.EventQuery, limit int) (*types.EventPage, error) {
 	all := &types.EventPage{Events: []types.Event{}}
 	for {
@@ -165,8 +170,10 @@ func listEvents(ctx context.Context, c *client.Client, query types.EventQuery, l
 			all.Counts = page.Counts
 			all.HistorySince = page.HistorySince
 		}
-		all.Events, all.Note = append(all.Events, page.Events...), page.Note
-		all.NextCursor, query.Cursor = page.NextCursor, page.NextCursor
+		all.Events = append(all.Events, page.Events...)
+		all.Note = page.Note
+		all.NextCursor = page.NextCursor
+		query.Cursor = page.NextCursor
 		if page.NextCursor == "" || len(all.Events) >= limit {
 			return all, nil
 		}
@@ -194,7 +201,7 @@ func newEventsShow(f *cli.TenantFlags) *cobra.Command {
 	return cmd
 }
 
-// printEvents prints the events, the counts, and the cursor that lists more.
+// printEvents prints the events and their counts. If there are more events, it also prints the cursor for listing them.
 func printEvents(t *cli.Terminal, found *types.EventPage) error {
 	if err := printEventTable(t, found.Events...); err != nil {
 		return err
@@ -207,7 +214,7 @@ func printEvents(t *cli.Terminal, found *types.EventPage) error {
 	return err
 }
 
-// maxTypeWidth keeps one long type from widening all rows.
+// maxTypeWidth limits the column TYPE, so that one long event type does not widen the whole table.
 const maxTypeWidth = 64
 
 func printEventTable(t *cli.Terminal, events ...types.Event) error {
@@ -224,7 +231,7 @@ func printEventTable(t *cli.Terminal, events ...types.Event) error {
 	return t.PrintTable(w)
 }
 
-// destinationOf returns "" for the only destination of a source.
+// destinationOf returns the name of an event's destination for display. It is "" if the source has only one destination.
 func destinationOf(e *types.Event) string {
 	if e.Unmatched {
 		return "(none matched)"
@@ -246,7 +253,7 @@ func printCounts(t *cli.Terminal, byProvider map[string]types.EventCounts) error
 	return printPart(t, w)
 }
 
-// printEvent prints the parts of an event that are there.
+// printEvent prints an event, followed by its attempts and duplicates if it has any, and by its payload.
 func printEvent(t *cli.Terminal, e *types.Event) error {
 	if err := printEventTable(t, *e); err != nil {
 		return err
@@ -272,11 +279,14 @@ func printAttempts(t *cli.Terminal, attempts []types.EventAttempt) error {
 		if a.StatusCode != 0 {
 			status = strconv.Itoa(a.StatusCode)
 		}
-		w.AppendRow(cli.Row(strconv.FormatInt(a.Number, 10), a.At.String(), strconv.FormatInt(a.LatencyMs, 10), status, a.Error, a.Replay))
+		w.AppendRow(cli.Row(strconv.FormatInt(a.Number, 10), a.At.String(), strconv.FormatInt(a.LatencyMs, 10),
+			status, a.Error, a.Replay))
 		if a.Answer != "" {
 			fmt.Fprintf(&answers, "\nThe destination's answer to attempt %d:\n", a.Number)
 			for line := range strings.Lines(a.Answer) {
-				answers.WriteString("  " + cli.Printable(strings.TrimRight(strings.ReplaceAll(line, "\t", "  "), "\r\n")) + "\n")
+				line = strings.ReplaceAll(line, "\t", "  ")
+				line = strings.TrimRight(line, "\r\n")
+				answers.WriteString("  " + cli.Printable(line) + "\n")
 			}
 		}
 	}
@@ -297,7 +307,7 @@ func printDuplicates(t *cli.Terminal, duplicates []types.Duplicate) error {
 	return printPart(t, w)
 }
 
-// printPart writes a table below what is there already.
+// printPart prints an empty line and a table, so that the table stands apart from earlier output.
 func printPart(t *cli.Terminal, w table.Writer) error {
 	if _, err := fmt.Fprintln(t.Out); err != nil {
 		return err
@@ -305,7 +315,8 @@ func printPart(t *cli.Terminal, w table.Writer) error {
 	return t.PrintTable(w)
 }
 
-// payloadText returns the headers and the payload, or why they are not stored.
+// payloadText returns the text that follows an event's tables: remarks about the event, then its headers, and then its
+// payload or the reason why the payload is not shown.
 func payloadText(e *types.Event) string {
 	if e.Erased {
 		return "\nThe event was erased. It cannot be delivered again, and the provider's resend is a duplicate.\n"
@@ -316,7 +327,8 @@ func payloadText(e *types.Event) string {
 		if e.PayloadForm == "raw" {
 			next = "replay the event."
 		}
-		parts = append(parts, "No destination takes this event. Change the --event-types, --filter or --callback-url of one, then "+next)
+		parts = append(parts,
+			"No destination takes this event. Change the --event-types, --filter or --callback-url of one, then "+next)
 	}
 	if e.Forgotten {
 		parts = append(parts, "The event was forgotten, which lets one resend through.")

@@ -9,7 +9,7 @@ import (
 	"github.com/syllecta/syllecta/internal/words"
 )
 
-// bulkFlags are the flags of the verbs that change many events: replay, ignore and erase.
+// bulkFlags are the flags of the subcommands that change many events: replay, ignore and erase.
 type bulkFlags struct {
 	*cli.TenantFlags
 	filter      eventFilter
@@ -19,7 +19,8 @@ type bulkFlags struct {
 // filterFlags are the flags that select events.
 var filterFlags = []string{"provider", "source", "destination", "type", "status", "from", "to"}
 
-var errNoSelection = cli.UsageErrorf("name an event, or describe several with --status, --provider, --source, --destination, --type, --from or --to")
+var errNoSelection = cli.UsageErrorf(
+	"name an event, or describe several with --status, --provider, --source, --destination, --type, --from or --to")
 
 func (f *bulkFlags) addTo(cmd *cobra.Command, statuses []string) {
 	f.filter.addTo(cmd, statuses)
@@ -27,18 +28,21 @@ func (f *bulkFlags) addTo(cmd *cobra.Command, statuses []string) {
 	cmd.Flags().BoolVar(&f.yes, "yes", false, "do not ask")
 }
 
-// bulkChange has the steps in which those verbs differ. Sum is a response, added up over all pages.
+// bulkChange has the steps that differ between the subcommands replay, ignore and erase. Sum is the type of the API's
+// response. The events are changed in pages, and the counts in the responses for all pages are added up.
 type bulkChange[Sum any] struct {
-	// send changes the events page by page, or only counts them. With an error, it returns the sum of the pages before.
+	// send changes the events page by page, or only counts them. After an error, it returns the sum of the earlier pages.
 	send    func(dryRun bool) (Sum, error)
 	count   func(Sum) (matched, changed int64)
 	confirm func(context.Context, Sum) error
 	report  func(Sum) error
-	// partly follows "3 were" in the note about a change that an error has stopped.
-	partly string
+	// If an error interrupts the change, a note says how many events were changed until then. The note begins with a count
+	// such as "3 were", and partialNote is the rest of its text.
+	partialNote string
 }
 
-// run counts the events, asks for confirmation, and changes them.
+// run counts the events, asks for confirmation, and changes them. --dry-run stops after the count, and --yes skips the
+// count and the question.
 func (b bulkChange[Sum]) run(ctx context.Context, f *bulkFlags) error {
 	if f.dryRun || !f.yes {
 		plan, err := b.send(true)
@@ -55,7 +59,7 @@ func (b bulkChange[Sum]) run(ctx context.Context, f *bulkFlags) error {
 	sum, err := b.send(false)
 	if err != nil {
 		if _, changed := b.count(sum); changed > 0 {
-			f.Term.Note(wereCounted(changed) + " " + b.partly)
+			f.Term.Note(wereCounted(changed) + " " + b.partialNote)
 		}
 		return f.WithHint(err)
 	}

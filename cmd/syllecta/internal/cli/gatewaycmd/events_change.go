@@ -16,19 +16,21 @@ import (
 	"github.com/syllecta/syllecta/internal/ctxtime"
 )
 
-// changeFlags are the flags and steps that the verbs replay and ignore share. Both count the selected events, ask, and change the
-// events page by page. A replay's request and response have every field that ignoring needs, so they stand for both.
+// changeFlags has the flags and steps that the subcommands `replay` and `ignore` share. Both count the selected events, ask
+// for confirmation, and change the events page by page. Both use the request and response types of a replay, because these
+// types also have every field that `ignore` needs.
 type changeFlags struct {
 	bulkFlags
-	// done is what happens to the events, such as "replayed".
+	// done is the past participle that messages use, such as "replayed".
 	done     string
 	statuses []string
-	// send changes one page of events, or counts them. report prints the sum of all pages.
+	// The function `send` changes one page of events, or only counts them in a dry run. The function `report` prints the
+	// totals of all pages.
 	send   func(*client.Client, context.Context, types.EventReplay) (*types.ReplayedEvents, error)
 	report func(*types.ReplayedEvents) error
 
 	limit int
-	// all is set if no limit applies.
+	// The field `all` is true if the command changes all selected events, regardless of the field `limit`.
 	all bool
 }
 
@@ -37,11 +39,11 @@ func (r *changeFlags) addTo(cmd *cobra.Command, limit int, limitUsage string) {
 	cmd.Flags().IntVar(&r.limit, "limit", limit, limitUsage)
 }
 
-// check refuses a command line that names an event and describes several, or does neither. Each of the flags in enough describes
-// several events.
-func (r *changeFlags) check(cmd *cobra.Command, args, enough []string) error {
+// check refuses a command line unless it has either the id of an event or flags that select events, but not both. The
+// parameter selectors names the flags that select events; any one of them is enough.
+func (r *changeFlags) check(cmd *cobra.Command, args, selectors []string) error {
 	given := ""
-	for _, name := range slices.Concat(enough, []string{"limit", "dry-run", "all", "cursor"}) {
+	for _, name := range slices.Concat(selectors, []string{"limit", "dry-run", "all", "cursor"}) {
 		if cmd.Flags().Changed(name) {
 			given = name
 		}
@@ -49,7 +51,7 @@ func (r *changeFlags) check(cmd *cobra.Command, args, enough []string) error {
 	switch {
 	case len(args) == 1 && given != "":
 		return cli.UsageErrorf("--%s cannot be used with the id of an event", given)
-	case len(args) == 0 && !slices.ContainsFunc(enough, cmd.Flags().Changed):
+	case len(args) == 0 && !slices.ContainsFunc(selectors, cmd.Flags().Changed):
 		return errNoSelection
 	case cmd.Flags().Changed("limit"):
 		if err := cli.InRange("limit", r.limit, 1, maxEventsLimit); err != nil {
@@ -59,35 +61,44 @@ func (r *changeFlags) check(cmd *cobra.Command, args, enough []string) error {
 	return r.filter.check(cmd, r.statuses)
 }
 
-// changeMany counts the events, asks for confirmation, and changes them. The flags complete the request.
+// changeMany counts the events, asks for confirmation, and changes them. It adds the filter flags to request.
 func (r *changeFlags) changeMany(ctx context.Context, c *client.Client, request types.EventReplay) error {
-	request.EventFilter, request.Status = r.filter.EventFilter, r.filter.status
+	request.EventFilter = r.filter.EventFilter
+	request.Status = r.filter.status
 	return bulkChange[*types.ReplayedEvents]{
 		send: func(dryRun bool) (*types.ReplayedEvents, error) {
 			request.DryRun = dryRun
 			return r.sendPages(ctx, c, request)
 		},
-		count:   func(sum *types.ReplayedEvents) (int64, int64) { return sum.Matched, sum.Replayed },
-		confirm: r.confirm,
-		report:  r.report,
-		partly:  r.done + " before the error",
+		count:       func(sum *types.ReplayedEvents) (int64, int64) { return sum.Matched, sum.Replayed },
+		confirm:     r.confirm,
+		report:      r.report,
+		partialNote: r.done + " before the error",
 	}.run(ctx, &r.bulkFlags)
 }
 
-// A replay that has filled a destination's quota waits for deliveries. It stops after maxQuotaPauses without progress.
-const quotaPause, maxQuotaPauses = time.Second, 30
+// A replay of all events can fill a destination's quota of undelivered events. The command then pauses for quotaPause, so
+// that deliveries can free some of the quota. It stops after maxQuotaPauses requests in a row that replay nothing.
+const (
+	quotaPause     = time.Second
+	maxQuotaPauses = 30
+)
 
-// refusalsOfOlderClusters are the codes with which each earlier release, or a cluster at its level, refuses oldestFirst.
+// refusalsOfOlderClusters are the error codes with which an earlier release, or a cluster at a lower feature level,
+// refuses the field oldestFirst.
 var refusalsOfOlderClusters = []string{"upgrade_pending", "unknown_field", "missing_field"}
 
-// sendPages returns the sum of the pages up to the limit. With an error, it returns the sum of the pages before.
+// sendPages sends requests until it reaches the limit, the last page or a quota that stays full. It returns the sum of
+// the pages. After an error, it returns the sum of the earlier pages.
 func (r *changeFlags) sendPages(ctx context.Context, c *client.Client, request types.EventReplay) (*types.ReplayedEvents, error) {
 	limit := int64(r.limit)
 	if r.all {
 		limit = math.MaxInt64
 	}
+
 	sum := new(types.ReplayedEvents)
-	for pauses := 0; ; {
+	pausesLeft := 0 // a command that has replayed nothing yet does not wait for the quota
+	for {
 		request.Limit = min(limit-sum.Matched, maxEventsLimit)
 		page, err := r.sendPage(ctx, c, request)
 		if request.OldestFirst && slices.Contains(refusalsOfOlderClusters, client.CodeOf(err)) {
@@ -98,42 +109,59 @@ func (r *changeFlags) sendPages(ctx context.Context, c *client.Client, request t
 		if err != nil {
 			return sum, err
 		}
-		if pauses--; page.Replayed > 0 {
-			pauses = maxQuotaPauses
+
+		pausesLeft--
+		if page.Replayed > 0 {
+			pausesLeft = maxQuotaPauses
 		}
-		if r.all && page.QuotaFull && pauses > 0 && ctxtime.Sleep(ctx, quotaPause) { // the next request counts the rest again
+		waitForQuota := r.all && page.QuotaFull && pausesLeft > 0
+		if waitForQuota && ctxtime.Sleep(ctx, quotaPause) {
+			// Count only the replayed events, because the next request counts the others again.
 			page = &types.ReplayedEvents{Matched: page.Replayed, Replayed: page.Replayed, NextCursor: page.NextCursor}
 		}
-		if sum.Matched+sum.PassedOver > 0 && !page.QuotaFull {
-			page.Note = "" // it is about an empty last page
-		}
-		page.Matched += sum.Matched
-		page.Replayed += sum.Replayed
-		page.PassedOver += sum.PassedOver
-		page.WithoutPayload += sum.WithoutPayload
-		page.Filtered += sum.Filtered
-		if sum = page; sum.NextCursor == "" || sum.QuotaFull || sum.Matched >= limit {
+
+		sum = addEarlierPages(page, sum)
+		if sum.NextCursor == "" || sum.QuotaFull || sum.Matched >= limit {
 			return sum, nil
 		}
 		request.Cursor = sum.NextCursor
 	}
 }
 
-// sendPage sends one request. A command for all events may have more pages than the rate limit allows at once, so it waits for its turn.
-func (r *changeFlags) sendPage(ctx context.Context, c *client.Client, request types.EventReplay) (*types.ReplayedEvents, error) {
-	if !r.all {
-		return r.send(c, ctx, request)
+// addEarlierPages adds the counts of the earlier pages to page, and returns page as the new sum.
+func addEarlierPages(page, earlier *types.ReplayedEvents) *types.ReplayedEvents {
+	// The server adds a note to a page in two cases: the quota is full, or the page is empty. A note about an empty page
+	// would mislead the user if earlier pages had events, so drop it then.
+	if earlier.Matched+earlier.PassedOver > 0 && !page.QuotaFull {
+		page.Note = ""
 	}
-	return cli.AwaitPage(ctx, func(ctx context.Context, request types.EventReplay) (*types.ReplayedEvents, error) {
-		return r.send(c, ctx, request)
-	}, request, math.MaxInt64)
+	page.Matched += earlier.Matched
+	page.Replayed += earlier.Replayed
+	page.PassedOver += earlier.PassedOver
+	page.WithoutPayload += earlier.WithoutPayload
+	page.Filtered += earlier.Filtered
+	return page
 }
 
-// summary says how many events were changed, or would be. tense is the verb for a real run, such as "will be".
+// sendPage sends one request. A command that changes all selected events may send more requests than the rate limit allows.
+// For such a command, sendPage waits after a refusal by the rate limit, and then repeats the request.
+func (r *changeFlags) sendPage(ctx context.Context, c *client.Client, request types.EventReplay) (*types.ReplayedEvents, error) {
+	send := func(ctx context.Context, request types.EventReplay) (*types.ReplayedEvents, error) {
+		return r.send(c, ctx, request)
+	}
+	if !r.all {
+		return send(ctx, request)
+	}
+	return cli.AwaitPage(ctx, send, request, math.MaxInt64)
+}
+
+// summary says how many events were changed, or would be changed in a dry run. The parameter tense is the auxiliary verb for
+// a real run, such as "will be".
 func (r *changeFlags) summary(sum *types.ReplayedEvents, tense string) string {
 	events := sum.Replayed
 	if sum.DryRun {
-		events, tense = sum.Matched, "would be"
+		events = sum.Matched
+		tense = "would be"
 	}
 	text := cli.Count(events, "event") + " " + tense + " " + r.done
 	if sum.More {
@@ -142,7 +170,8 @@ func (r *changeFlags) summary(sum *types.ReplayedEvents, tense string) string {
 	return text
 }
 
-// noteWhy shows the node's note, and says so if nothing was selected. defaultStatus is what a request without a status selects.
+// noteWhy prints the note of the response, and another note if the filters have selected nothing. defaultStatus is the
+// status that a request selects if the user has given none.
 func (r *changeFlags) noteWhy(sum *types.ReplayedEvents, defaultStatus string) {
 	r.Term.Note(sum.Note)
 	if sum.Matched+sum.PassedOver == 0 {

@@ -16,10 +16,11 @@ import (
 // erasableStatuses are the values of --status for an erasure.
 var erasableStatuses = []string{"delivery_failed", "queued", "held", "processed", "ignored", "unmatched"}
 
-// erasedPerRequest keeps a request short enough for the time that the client gives one attempt.
+// erasedPerRequest limits how many events one request erases, so that the request ends within the client's timeout for one
+// attempt.
 const erasedPerRequest = 2_000
 
-// erasure is one run of events erase.
+// erasure is one run of the command `events erase`.
 type erasure struct {
 	bulkFlags
 }
@@ -57,9 +58,10 @@ func newEventsErase(f *cli.TenantFlags) *cobra.Command {
 	return cmd
 }
 
-// erasuresOf returns the requests that name the events.
+// erasuresOf removes duplicate ids, and divides the rest into requests of the size that the API allows.
 func erasuresOf(ids []string) (requests []types.EventErasure) {
-	for some := range slices.Chunk(slices.Compact(slices.Sorted(slices.Values(ids))), fsm.MaxEventsPerErasure) {
+	unique := slices.Compact(slices.Sorted(slices.Values(ids)))
+	for some := range slices.Chunk(unique, fsm.MaxEventsPerErasure) {
 		requests = append(requests, types.EventErasure{EventIDs: some})
 	}
 	return requests
@@ -68,21 +70,26 @@ func erasuresOf(ids []string) (requests []types.EventErasure) {
 // run counts the events, asks for confirmation, and erases them.
 func (r *erasure) run(ctx context.Context, c *client.Client, requests []types.EventErasure) error {
 	return bulkChange[*types.ErasedEvents]{
-		send:    func(dryRun bool) (*types.ErasedEvents, error) { return r.sendAll(ctx, c, requests, dryRun) },
-		count:   func(sum *types.ErasedEvents) (int64, int64) { return sum.Matched, sum.Erased },
-		confirm: r.confirm,
-		report:  r.report,
-		partly:  "erased before the error; run the command again for the rest",
+		send:        func(dryRun bool) (*types.ErasedEvents, error) { return r.sendAll(ctx, c, requests, dryRun) },
+		count:       func(sum *types.ErasedEvents) (int64, int64) { return sum.Matched, sum.Erased },
+		confirm:     r.confirm,
+		report:      r.report,
+		partialNote: "erased before the error; run the command again for the rest",
 	}.run(ctx, &r.bulkFlags)
 }
 
-// sendAll returns the sum of all pages of the requests. With an error, it returns the sum of the pages before.
-func (r *erasure) sendAll(ctx context.Context, c *client.Client, requests []types.EventErasure, dryRun bool) (*types.ErasedEvents, error) {
+// sendAll sends each request, repeats it for every further page, and returns the sum of the counts in the responses. After
+// an error, it returns the sum up to that error.
+func (r *erasure) sendAll(ctx context.Context, c *client.Client, requests []types.EventErasure,
+	dryRun bool,
+) (*types.ErasedEvents, error) {
 	sum := &types.ErasedEvents{OK: true, DryRun: dryRun}
 	for i, request := range requests {
-		if request.DryRun = dryRun; !dryRun && request.EventIDs == nil {
+		request.DryRun = dryRun
+		if !dryRun && request.EventIDs == nil {
 			request.Limit = erasedPerRequest
 		}
+		lastRequest := i == len(requests)-1
 		for more := true; more; {
 			page, err := cli.AwaitPage(ctx, c.EraseEvents, request, cli.ShortPageWait)
 			if err != nil {
@@ -95,8 +102,11 @@ func (r *erasure) sendAll(ctx context.Context, c *client.Client, requests []type
 			if sum.Matched+sum.AlreadyErased == 0 {
 				sum.Note = page.Note
 			}
-			request.Cursor, more = page.NextCursor, page.NextCursor != ""
-			if !dryRun && (more || i < len(requests)-1) {
+
+			request.Cursor = page.NextCursor
+			more = page.NextCursor != ""
+			finished := lastRequest && !more
+			if !dryRun && !finished {
 				r.Term.Note(wereCounted(sum.Erased) + " erased so far")
 			}
 		}
@@ -104,7 +114,7 @@ func (r *erasure) sendAll(ctx context.Context, c *client.Client, requests []type
 	return sum, nil
 }
 
-// confirm asks even for one event, because nothing undoes an erasure.
+// confirm asks for confirmation even for a single event, because an erasure cannot be undone.
 func (r *erasure) confirm(ctx context.Context, plan *types.ErasedEvents) error {
 	return r.Term.Confirm(ctx, cli.Question{
 		Stakes:    plannedErasure(plan, "would"),

@@ -35,7 +35,8 @@ func newEventsIgnore(f *cli.TenantFlags) *cobra.Command {
 		if err := r.check(cmd, args, filterFlags); err != nil {
 			return err
 		}
-		if r.all = !cmd.Flags().Changed("limit"); len(args) == 0 {
+		r.all = !cmd.Flags().Changed("limit")
+		if len(args) == 0 {
 			return r.changeMany(ctx, c, types.EventReplay{})
 		}
 		done, err := c.IgnoreEvent(ctx, args[0])
@@ -47,8 +48,12 @@ func newEventsIgnore(f *cli.TenantFlags) *cobra.Command {
 	return cmd
 }
 
+// ignorePage marks one page of events as ignored. It takes and returns the API types for replaying events, because
+// changeFlags uses those types for both subcommands.
 func ignorePage(c *client.Client, ctx context.Context, r types.EventReplay) (*types.ReplayedEvents, error) {
-	page, err := c.IgnoreEvents(ctx, types.EventIgnore{EventFilter: r.EventFilter, Status: r.Status, Limit: r.Limit, DryRun: r.DryRun, Cursor: r.Cursor})
+	page, err := c.IgnoreEvents(ctx, types.EventIgnore{
+		EventFilter: r.EventFilter, Status: r.Status, Limit: r.Limit, DryRun: r.DryRun, Cursor: r.Cursor,
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -15,7 +15,7 @@ import (
 // replayableStatuses are the statuses of events that can be replayed.
 var replayableStatuses = []string{"delivery_failed", "queued", "held", "processed", "ignored", "unmatched"}
 
-// replayFlags are the flags of the replay verb.
+// replayFlags are the flags of `syllecta events replay`.
 type replayFlags struct {
 	changeFlags
 	toDestination, cursor string
@@ -43,7 +43,8 @@ func newEventsReplay(f *cli.TenantFlags) *cobra.Command {
 	}
 	r.addTo(cmd, maxEventsLimit, "largest `number` of events")
 	cmd.Flags().BoolVar(&r.all, "all", false, "replay all selected events, oldest first, without a limit")
-	cmd.Flags().StringVar(&r.toDestination, "to-destination", "", "`name` of the destination that gets the events; by default each goes to its own")
+	cmd.Flags().StringVar(&r.toDestination, "to-destination", "",
+		"`name` of the destination that gets the events; by default each goes to its own")
 	cmd.Flags().StringVar(&r.cursor, "cursor", "", "`cursor` at which a replay with the same filters has stopped")
 	cli.CompleteFlag(cmd, "to-destination", cobra.NoFileCompletions)
 	cli.CompleteFlag(cmd, "cursor", cobra.NoFileCompletions)
@@ -55,7 +56,9 @@ func newEventsReplay(f *cli.TenantFlags) *cobra.Command {
 			done, err := c.ReplayEvent(ctx, args[0])
 			return r.Print(done, err, func() error { return r.Term.Say("%s is being replayed", args[0]) })
 		}
-		r.all = r.all || r.toDestination != "" && !cmd.Flags().Changed("limit")
+		if r.toDestination != "" && !cmd.Flags().Changed("limit") {
+			r.all = true
+		}
 		return r.changeMany(ctx, c, types.EventReplay{ToDestination: r.toDestination, OldestFirst: r.all, Cursor: r.cursor})
 	})
 	return cmd
@@ -71,35 +74,52 @@ func (r *replayFlags) check(cmd *cobra.Command, args []string) error {
 	return r.changeFlags.check(cmd, args, slices.Concat(filterFlags, []string{"to-destination", "limit", "dry-run", "all"}))
 }
 
+// printReplayed prints the outcome of a replay. If a full quota has stopped the replay, it returns an error that says how
+// to continue.
 func (r *replayFlags) printReplayed(sum *types.ReplayedEvents) error {
 	err := r.Print(sum, nil, func() error {
-		text, status := r.summary(sum, "will be"), "delivery_failed"
-		if r.toDestination != "" {
-			status = ""
-		}
-		r.noteWhy(sum, status)
-		if name := r.filter.Destination; name != "" && r.toDestination == "" && sum.Matched+sum.PassedOver == 0 {
-			r.Term.Note("--destination selects the events that a destination has; to send it those of others, use --to-destination " + name)
-		}
-		for _, skipped := range []struct {
-			events int64
-			why    string
-		}{
-			{sum.WithoutPayload, "the payload is not kept any more"},
-			{sum.Filtered, "not taken by the destination's filters"},
-			{sum.PassedOver - sum.WithoutPayload - sum.Filtered, "held by their source, or without a payload or a source any more"},
-		} {
-			if skipped.events > 0 {
-				text += fmt.Sprintf("; %s skipped: %s", wereCounted(skipped.events), skipped.why)
-			}
-		}
-		if had := sum.Matched - sum.Replayed; r.toDestination != "" && !sum.DryRun && !sum.QuotaFull && had > 0 {
-			text += fmt.Sprintf("; %s with the destination already", wereCounted(had))
-		}
-		return r.Term.Say("%s", text)
+		r.noteSelection(sum)
+		return r.Term.Say("%s", r.replayedText(sum))
 	})
 	if err == nil && sum.QuotaFull {
-		return cli.Fail(cli.ExitQuota, fmt.Errorf("the replay has stopped; to go on, repeat the command with --cursor %s", cli.Printable(sum.NextCursor)))
+		return cli.Fail(cli.ExitQuota, fmt.Errorf(
+			"the replay has stopped; to go on, repeat the command with --cursor %s", cli.Printable(sum.NextCursor)))
 	}
 	return err
+}
+
+// noteSelection prints the note that the API's response contains. If the flags selected no events, it explains why.
+func (r *replayFlags) noteSelection(sum *types.ReplayedEvents) {
+	if r.toDestination != "" {
+		r.noteWhy(sum, "") // --to-destination selects every status
+		return
+	}
+	r.noteWhy(sum, "delivery_failed")
+	if name := r.filter.Destination; name != "" && sum.Matched+sum.PassedOver == 0 {
+		r.Term.Note("--destination selects the events that a destination has; " +
+			"to send it those of others, use --to-destination " + name)
+	}
+}
+
+// replayedText says how many events are replayed, and why the others are not.
+func (r *replayFlags) replayedText(sum *types.ReplayedEvents) string {
+	text := r.summary(sum, "will be")
+	for _, skipped := range []struct {
+		events int64
+		why    string
+	}{
+		{sum.WithoutPayload, "the payload is not kept any more"},
+		{sum.Filtered, "not taken by the destination's filters"},
+		{sum.PassedOver - sum.WithoutPayload - sum.Filtered, "held by their source, or without a payload or a source any more"},
+	} {
+		if skipped.events > 0 {
+			text += fmt.Sprintf("; %s skipped: %s", wereCounted(skipped.events), skipped.why)
+		}
+	}
+
+	sentToDestination := r.toDestination != "" && !sum.DryRun && !sum.QuotaFull
+	if alreadyThere := sum.Matched - sum.Replayed; sentToDestination && alreadyThere > 0 {
+		text += fmt.Sprintf("; %s with the destination already", wereCounted(alreadyThere))
+	}
+	return text
 }

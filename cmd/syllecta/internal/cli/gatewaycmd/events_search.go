@@ -39,7 +39,9 @@ func newEventsSearch(f *cli.TenantFlags) *cobra.Command {
 		if args[0] == "" {
 			return cli.UsageErrorf("the text is empty")
 		}
-		search.PayloadContains, search.EventFilter, search.Status = args[0], filter.EventFilter, filter.status
+		search.PayloadContains = args[0]
+		search.EventFilter = filter.EventFilter
+		search.Status = filter.status
 		found, err := searchEvents(ctx, c, search, limit)
 		if client.CodeOf(err) == cli.CodeNotFound {
 			return fmt.Errorf("%w; a search in payloads needs a server of version 0.6.0 or later", err)
@@ -52,7 +54,7 @@ func newEventsSearch(f *cli.TenantFlags) *cobra.Command {
 	return cmd
 }
 
-// searchEvents goes on until it has limit events or has searched all, and returns that as one page.
+// searchEvents requests pages until it has found `limit` events or has searched all events. It merges the pages into one.
 func searchEvents(ctx context.Context, c *client.Client, search types.EventSearch, limit int) (*types.FoundEvents, error) {
 	all := &types.FoundEvents{Events: []types.Event{}}
 	for {
@@ -61,21 +63,26 @@ func searchEvents(ctx context.Context, c *client.Client, search types.EventSearc
 		if err != nil {
 			return nil, err
 		}
-		all.Events, all.Note, all.Masked = append(all.Events, page.Events...), cmp.Or(all.Note, page.Note), all.Masked || page.Masked
+
+		all.Events = append(all.Events, page.Events...)
+		all.Note = cmp.Or(all.Note, page.Note)
+		all.Masked = all.Masked || page.Masked
 		all.Searched += page.Searched
 		all.WithoutPayload += page.WithoutPayload
 		all.Unreadable += page.Unreadable
 		if !page.SearchedBackTo.IsZero() {
 			all.SearchedBackTo = page.SearchedBackTo
 		}
-		all.NextCursor, search.Cursor = page.NextCursor, page.NextCursor
+		all.NextCursor = page.NextCursor
+
+		search.Cursor = page.NextCursor
 		if page.NextCursor == "" || len(all.Events) >= limit {
 			return all, nil
 		}
 	}
 }
 
-// printFoundEvents prints the events, and what the search has left out.
+// printFoundEvents prints the events, and notes about the payloads that the search could not cover.
 func printFoundEvents(t *cli.Terminal, found *types.FoundEvents) error {
 	if err := printEventTable(t, found.Events...); err != nil {
 		return err

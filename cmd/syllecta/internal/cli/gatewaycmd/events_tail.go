@@ -17,9 +17,9 @@ import (
 const (
 	// tailEvery is the time between two requests for new events.
 	tailEvery = time.Second
-	// tailedEvents is the number of newest events that each request checks for changes, and whose last status is remembered.
+	// tailedEvents is how many of the newest events each poll checks for changes. The command remembers that many statuses.
 	tailedEvents = 100
-	// maxTailPages bounds the search for the event that was shown last.
+	// maxTailPages limits how many pages one poll reads to get back to the newest event of the previous poll.
 	maxTailPages = 50
 
 	defaultTailLines = 10
@@ -45,26 +45,33 @@ func newEventsTail(f *cli.TenantFlags) *cobra.Command {
 		if err := cli.InRange("lines", lines, 0, tailedEvents); err != nil {
 			return err
 		}
-		follow := &tail{TenantFlags: f, api: c, query: types.EventQuery{EventFilter: filter.EventFilter, Counts: new(bool)},
-			shown: make(map[string]string)}
+		follow := &tail{
+			TenantFlags: f,
+			api:         c,
+			query:       types.EventQuery{EventFilter: filter.EventFilter, Counts: new(false)},
+			shown:       make(map[string]string),
+		}
 		return follow.run(ctx, lines, tailEvery)
 	})
 	return cmd
 }
 
-// tail follows the events of a tenant.
+// tail follows the events of a tenant. Only one goroutine uses it.
+//
+// The field newest is the cursor, and never decreases: a poll treats only events with a greater id as new. The slice order
+// contains exactly the keys of the map shown, and has at most tailedEvents elements.
 type tail struct {
 	*cli.TenantFlags
 	api   *client.Client
 	query types.EventQuery
 
-	newest string            // id of the newest event that was seen; ids sort as events were accepted
-	shown  map[string]string // statuses by id
-	order  []string          // the ids in shown, in the order in which they were shown first
+	newest string            // id of the newest event that was seen; ids sort in the order in which events were accepted
+	shown  map[string]string // the status that was last shown, by event id
+	order  []string          // the ids in shown, in the order in which they were first shown
 }
 
-// run shows the last events, then all that are new or have changed, until ctx ends. After the first response it goes on when
-// the node cannot be reached.
+// run shows the latest events, and then every event that is new or has changed, until ctx ends. Once the first request has
+// succeeded, an unreachable node or a rate limit is reported, and does not end the command.
 func (x *tail) run(ctx context.Context, lines int, every time.Duration) error {
 	if err := x.begin(ctx, lines); err != nil {
 		return x.WithHint(err)
@@ -85,7 +92,7 @@ func (x *tail) run(ctx context.Context, lines int, every time.Duration) error {
 	}
 }
 
-// begin shows the last events.
+// begin shows the latest events, and sets the cursor. The parameter lines limits how many events it shows.
 func (x *tail) begin(ctx context.Context, lines int) error {
 	query := x.query
 	query.Limit = int64(max(lines, 1))
@@ -114,7 +121,9 @@ func (x *tail) poll(ctx context.Context) error {
 	}
 	for _, e := range slices.Backward(found) {
 		before, known := x.shown[e.EventID]
-		if known && before != e.Status || !known && e.EventID > x.newest {
+		changed := known && before != e.Status
+		isNew := !known && e.EventID > x.newest
+		if changed || isNew {
 			if err := x.show(&e); err != nil {
 				return err
 			}
@@ -124,7 +133,8 @@ func (x *tail) poll(ctx context.Context) error {
 	return nil
 }
 
-// find returns the newest events back to the last one that was seen, the newest first.
+// find returns the latest events, newest first. It reads pages until it reaches the newest event of the previous poll, but
+// at most maxTailPages.
 func (x *tail) find(ctx context.Context) (found []types.Event, err error) {
 	query := x.query
 	query.Limit = tailedEvents
@@ -153,14 +163,15 @@ func (x *tail) show(e *types.Event) error {
 	if before != "" {
 		status = before + " → " + status
 	}
-	way := e.Provider + "/" + e.Source
+	route := e.Provider + "/" + e.Source
 	if to := destinationOf(e); to != "" {
-		way += " to " + to
+		route += " to " + to
 	}
-	return x.Term.Say("%s  %s  %s  %s  %s", e.ReceivedAt, e.EventID, way, typeText(e), status)
+	return x.Term.Say("%s  %s  %s  %s  %s", e.ReceivedAt, e.EventID, route, typeText(e), status)
 }
 
-// remember stores the status of an event and returns the earlier one. It forgets the oldest beyond tailedEvents.
+// remember stores the status of an event, and returns its previous status or "". When more than tailedEvents are stored, it
+// forgets the event that was shown first.
 func (x *tail) remember(id, status string) (before string) {
 	before, known := x.shown[id]
 	x.shown[id] = status

@@ -37,7 +37,8 @@ func newSource(t *cli.Terminal) *cobra.Command {
 	return cmd
 }
 
-// asSource returns the work of a verb whose first argument names a source.
+// asSource returns the RunE of a subcommand whose first argument names a source. That RunE looks up the source's id, and
+// passes it to the function `do`.
 func asSource(f *cli.TenantFlags, do func(ctx context.Context, c *client.Client, id string, args []string) error) cli.RunE {
 	return f.ForTenant(func(ctx context.Context, c *client.Client, args []string) error {
 		id, err := sourceID(ctx, c, args[0])
@@ -48,10 +49,11 @@ func asSource(f *cli.TenantFlags, do func(ctx context.Context, c *client.Client,
 	})
 }
 
-// sourceIDPrefix begins the id of each source. The name of a source cannot contain an underscore.
+// sourceIDPrefix begins the id of each source. A name cannot be mistaken for an id, because names contain no underscore.
 const sourceIDPrefix = "src_"
 
-// sourceID returns the id of a source, which is named by that id, by PROVIDER if it is the default one, or by PROVIDER/NAME.
+// sourceID returns the id of the source that the user has named. The name is the id itself, PROVIDER for the provider's
+// default source, or PROVIDER/NAME.
 func sourceID(ctx context.Context, c *client.Client, named string) (string, error) {
 	if strings.HasPrefix(named, sourceIDPrefix) {
 		return named, nil
@@ -79,7 +81,7 @@ func findSource(ctx context.Context, c *client.Client, named string) (*types.Sou
 		"the tenant has no source %q; list its sources with: syllecta source list", cli.Shorten(named)))
 }
 
-// providerName returns the name of a provider as the API has it, for a name or alias in any case.
+// providerName returns the API's name of a provider. The user may type the name or an alias, in upper or lower case.
 func providerName(typed string) string {
 	name := strings.ToLower(input.Value(typed))
 	if p, known := webhook.ProviderNamed(name); known {
@@ -88,7 +90,7 @@ func providerName(typed string) string {
 	return name
 }
 
-// sourceTitle is the name of a source for people.
+// sourceTitle returns the name of a source for display: PROVIDER for the default source, and otherwise PROVIDER/NAME.
 func sourceTitle(x *types.Source) string {
 	if x.Name == "default" {
 		return x.Provider
@@ -109,7 +111,8 @@ func newSourceList(f *cli.TenantFlags) *cobra.Command {
 			}
 			allTenants := key == "" && f.Tenant() == ""
 			list, err := listSources(f, cmd.Context(), allTenants)
-			return f.Print(map[string]any{"sources": cli.OrEmpty(list)}, err, func() error { return printSources(f.Term, list, allTenants) })
+			response := map[string]any{"sources": cli.OrEmpty(list)}
+			return f.Print(response, err, func() error { return printSources(f.Term, list, allTenants) })
 		}),
 	}
 }
@@ -264,7 +267,7 @@ func newSourceDisable(f *cli.TenantFlags) *cobra.Command {
 	}
 }
 
-// changeSource returns the work of a verb that changes a source and prints it.
+// changeSource returns the RunE of a subcommand that changes a source and prints it.
 func changeSource(f *cli.TenantFlags, change types.SourceChange) cli.RunE {
 	return asSource(f, func(ctx context.Context, c *client.Client, id string, _ []string) error {
 		changed, err := c.UpdateSource(ctx, id, change)
@@ -336,7 +339,8 @@ func (m *sourceFlags) addTo(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&m.options, "options", "",
 		"JSON `object` with options of the provider, such as {\"toleranceSeconds\":60}; {} removes them")
-	flags.BoolVar(&m.raw, "raw", false, "deliver the provider's own bytes and headers instead of normalised JSON; still verify Syllecta's signature, not the provider's")
+	flags.BoolVar(&m.raw, "raw", false,
+		"deliver the provider's own bytes and headers instead of normalised JSON; still verify Syllecta's signature, not the provider's")
 	flags.StringVar(&m.dedupe, "dedupe", "",
 		"`rule` for duplicates: id, content (id, content and query), off, or auto (id if it is promised to be unique)")
 	cli.CompleteFlag(cmd, "dedupe", cobra.FixedCompletions(dedupeRules, cobra.ShellCompDirectiveNoFileComp))
@@ -357,8 +361,13 @@ func (m *sourceFlags) addDestinationTo(cmd *cobra.Command) {
 	flags.Int64Var(&m.maxPerSecond, "max-per-second", 0, "`number` of deliveries per second; 0 is the default")
 	m.headers.addTo(cmd)
 	m.routing.addFilterTo(cmd)
+
 	for _, name := range sourceFlagNames {
-		if name != "raw" && name != "dedupe" && name != "no-headers" && name != "header-file" && flags.Lookup(name) != nil {
+		switch name {
+		case "raw", "no-headers", "dedupe", "header-file":
+			continue // these flags take no value, have their own choices, or take a file
+		}
+		if flags.Lookup(name) != nil {
 			cli.CompleteFlag(cmd, name, cobra.NoFileCompletions)
 		}
 	}
@@ -366,6 +375,7 @@ func (m *sourceFlags) addDestinationTo(cmd *cobra.Command) {
 
 var dedupeRules = []string{"auto", "id", "content", "off"}
 
+// sourceFlagNames are the names of all sourceFlags. The subcommands for destinations have only some of these flags.
 var sourceFlagNames = []string{
 	"callback-url", "event-types", "options", "raw", "dedupe", "dedupe-window", "retry-delays", "max-concurrency", "max-per-second",
 	"header-file", "header", "no-headers", "filter", "order-by", "timeout",
@@ -382,36 +392,58 @@ func (m *sourceFlags) read(cmd *cobra.Command, to *types.SourceSettings) (err er
 	if err := m.routing.read(cmd, to); err != nil {
 		return err
 	}
-	to.CallbackURL, to.Raw = cli.IfGiven(cmd, "callback-url", &m.callbackURL), cli.IfGiven(cmd, "raw", &m.raw)
+
+	to.CallbackURL = cli.IfGiven(cmd, "callback-url", &m.callbackURL)
+	to.Raw = cli.IfGiven(cmd, "raw", &m.raw)
 	to.MaxConcurrency = cli.IfGiven(cmd, "max-concurrency", &m.maxConcurrency)
 	to.MaxPerSecond = cli.IfGiven(cmd, "max-per-second", &m.maxPerSecond)
+	to.Dedupe = m.dedupe
+	to.DedupeWindowSeconds = int64(m.dedupeWindow / time.Second)
 	if cmd.Flags().Changed("options") {
-		to.Options = new(types.SourceOptions)
-		options := json.NewDecoder(strings.NewReader(m.options))
-		options.DisallowUnknownFields()
-		if err := options.Decode(to.Options); err != nil {
-			return cli.UsageErrorf("--options: %s", strings.TrimPrefix(err.Error(), "json: "))
+		if to.Options, err = parseOptions(m.options); err != nil {
+			return err
 		}
 	}
 	if cmd.Flags().Changed("event-types") {
-		to.EventTypes = []string{} // which takes all
-		for _, pattern := range m.eventTypes {
-			if pattern = input.Value(pattern); pattern != "" {
-				to.EventTypes = append(to.EventTypes, pattern)
-			}
-		}
+		to.EventTypes = parseEventTypes(m.eventTypes)
 	}
-	to.Dedupe, to.DedupeWindowSeconds = m.dedupe, int64(m.dedupeWindow/time.Second)
 	if cmd.Flags().Changed("retry-delays") {
 		to.RetryDelaysSeconds = make([]int64, len(m.retryDelays))
 		for i, text := range m.retryDelays {
-			var err error
 			if to.RetryDelaysSeconds[i], err = delaySeconds(text); err != nil {
 				return err
 			}
 		}
 	}
 	return nil
+}
+
+// parseOptions parses the JSON of --options. It refuses unknown fields.
+func parseOptions(text string) (*types.SourceOptions, error) {
+	options := new(types.SourceOptions)
+	decoder := json.NewDecoder(strings.NewReader(text))
+	decoder.DisallowUnknownFields()
+	if err := decoder.Decode(options); err != nil {
+		return nil, cli.UsageErrorf("--options: %s", strings.TrimPrefix(err.Error(), "json: "))
+	}
+	return options, nil
+}
+
+// parseEventTypes returns the non-empty patterns of --event-types. It never returns nil, because nil would leave the setting
+// unchanged, whereas an empty list selects all types.
+func parseEventTypes(values []string) []string {
+	patterns := []string{}
+	for _, value := range values {
+		if pattern := input.Value(value); pattern != "" {
+			patterns = append(patterns, pattern)
+		}
+	}
+	return patterns
+}
+
+// isWholeSeconds reports whether d is a whole number of seconds from low to high.
+func isWholeSeconds(d, low, high time.Duration) bool {
+	return low <= d && d <= high && d%time.Second == 0
 }
 
 // delaySeconds parses the delay before an attempt.
@@ -421,7 +453,7 @@ func delaySeconds(text string) (int64, error) {
 	if err != nil {
 		return 0, cli.UsageErrorf("--retry-delays: %q is not allowed: %w", cli.Shorten(text), err)
 	}
-	if d < 0 || d > longest || d%time.Second != 0 {
+	if !isWholeSeconds(d, 0, longest) {
 		return 0, cli.UsageErrorf("--retry-delays: %q is not allowed; it must be a time of whole seconds up to %v such as 5m",
 			cli.Shorten(text), longest)
 	}
@@ -435,10 +467,11 @@ func (m *sourceFlags) check(cmd *cobra.Command) error {
 		return cli.UsageErrorf("--options: it must be a JSON object such as {\"toleranceSeconds\":60}")
 	}
 	if cmd.Flags().Changed("dedupe") && fsm.DedupeNamed(m.dedupe) == fsm.DedupeUnset {
-		return cli.UsageErrorf("--dedupe: %q is not allowed; it must be one of %s", cli.Shorten(m.dedupe), strings.Join(dedupeRules, ", "))
+		return cli.UsageErrorf("--dedupe: %q is not allowed; it must be one of %s",
+			cli.Shorten(m.dedupe), strings.Join(dedupeRules, ", "))
 	}
 	const low, high = fsm.MinDedupeWindowMs * time.Millisecond, fsm.MaxDedupeWindowMs * time.Millisecond
-	if w := m.dedupeWindow; cmd.Flags().Changed("dedupe-window") && (w < low || w > high || w%time.Second != 0) {
+	if w := m.dedupeWindow; cmd.Flags().Changed("dedupe-window") && !isWholeSeconds(w, low, high) {
 		return cli.UsageErrorf("--dedupe-window: %v is not allowed; it must be a time of whole seconds from %v to %v", w, low, high)
 	}
 	if len(m.retryDelays) > fsm.MaxRetryDelays {
@@ -450,6 +483,7 @@ func (m *sourceFlags) check(cmd *cobra.Command) error {
 	return cli.InRange("max-per-second", m.maxPerSecond, 0, fsm.MaxSourceRate)
 }
 
+// These are the default and the limit of --overlap, the time for which a replaced signing secret stays valid.
 const (
 	defaultOverlap = fsm.DefaultSigningOverlapMs * time.Millisecond
 	maxOverlap     = fsm.MaxSigningOverlapMs * time.Millisecond
@@ -464,7 +498,7 @@ func providerCompletions() []cobra.Completion {
 	return offers
 }
 
-// completeSources completes one argument with the sources of the tenant.
+// completeSources returns the shell completion for one argument. It offers the tenant's sources.
 func completeSources(f *cli.TenantFlags) cobra.CompletionFunc {
 	list := func(c *client.Client, ctx context.Context) (*types.SourceList, error) {
 		return c.Sources(ctx, types.SourceQuery{})

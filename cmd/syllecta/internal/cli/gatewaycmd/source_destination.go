@@ -30,7 +30,8 @@ func newSourceDestination(f *cli.TenantFlags) *cobra.Command {
 	return cmd
 }
 
-// destinationVerb returns a verb whose arguments name a source and one of its destinations. flags are those of its example.
+// destinationVerb returns a subcommand whose arguments name a source and one of its destinations. The parameter `flags` is
+// appended to the example in the subcommand's help.
 func destinationVerb(f *cli.TenantFlags, name, short, flags string) *cobra.Command {
 	example := "  syllecta source destination " + name + " stripe billing --tenant shop" + flags
 	return &cobra.Command{
@@ -39,7 +40,8 @@ func destinationVerb(f *cli.TenantFlags, name, short, flags string) *cobra.Comma
 	}
 }
 
-// asDestination is asSource, with hints that lead to the list of the source's destinations.
+// asDestination is like asSource, for a subcommand whose second argument names a destination. The hints in its errors
+// recommend the command that lists the source's destinations.
 func asDestination(f *cli.TenantFlags, do func(ctx context.Context, c *client.Client, id, name string) error) cli.RunE {
 	return asSource(f, func(ctx context.Context, c *client.Client, id string, args []string) error {
 		f.HintAtList("destinations", "source destination list "+args[0])
@@ -98,7 +100,8 @@ func newDestinationAdd(f *cli.TenantFlags) *cobra.Command {
 
 func newDestinationUpdate(f *cli.TenantFlags) *cobra.Command {
 	var flags sourceFlags
-	cmd := destinationVerb(f, "update", "Change a destination; only the values that are given change", " --event-types 'invoice.*,refund.*'")
+	cmd := destinationVerb(f, "update", "Change a destination; only the values that are given change",
+		" --event-types 'invoice.*,refund.*'")
 	flags.addDestinationTo(cmd)
 	cmd.Flags().Lookup("callback-url").Usage = "`url` of the destination"
 	cmd.RunE = cli.Verb(func(cmd *cobra.Command, args []string) error {
@@ -114,7 +117,8 @@ func newDestinationUpdate(f *cli.TenantFlags) *cobra.Command {
 	return cmd
 }
 
-// needChange refuses an update without any of the sourceFlags that its verb has.
+// needChange returns a usage error if an update command was given no flag that changes a setting. sourceFlagNames lists all
+// such flags, but the command for destinations has only some of them. So the error names only the flags that cmd has.
 func needChange(cmd *cobra.Command) error {
 	if slices.ContainsFunc(sourceFlagNames, cmd.Flags().Changed) {
 		return nil
@@ -158,7 +162,8 @@ func newDestinationRemove(f *cli.TenantFlags) *cobra.Command {
 }
 
 func newDestinationRoll(f *cli.TenantFlags) *cobra.Command {
-	cmd := destinationVerb(f, "roll-signing-secret", "Replace the secret that signs the deliveries to a destination, and print it once", " --overlap 72h")
+	cmd := destinationVerb(f, "roll-signing-secret",
+		"Replace the secret that signs the deliveries to a destination, and print it once", " --overlap 72h")
 	cmd.Long = rollHelp("source destination show")
 	readOverlap := addOverlap(cmd)
 	cmd.RunE = cli.Verb(func(cmd *cobra.Command, args []string) error {
@@ -177,7 +182,8 @@ func newDestinationRoll(f *cli.TenantFlags) *cobra.Command {
 	return cmd
 }
 
-// completeDestinations completes a source, and then one of its destinations.
+// completeDestinations provides shell completion: sources for the first argument, and that source's destinations for the
+// second.
 func completeDestinations(f *cli.TenantFlags) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		if len(args) != 1 {
@@ -186,6 +192,7 @@ func completeDestinations(f *cli.TenantFlags) cobra.CompletionFunc {
 		source := func(c *client.Client, ctx context.Context) (*types.Source, error) { return findSource(ctx, c, args[0]) }
 		return cli.CompleteWith(f.Client, source, func(found *types.Source) (offers []cobra.Completion) {
 			offers = append(offers, cli.Offer(fsm.DefaultDestination, found.CallbackURL))
+			// Destinations is empty, or begins with the default destination.
 			for _, d := range found.Destinations[min(1, len(found.Destinations)):] {
 				offers = append(offers, cli.Offer(d.Name, d.CallbackURL))
 			}

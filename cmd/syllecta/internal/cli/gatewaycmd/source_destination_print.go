@@ -13,7 +13,7 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 )
 
-// destinationTable has one line for each destination.
+// destinationTable returns a table with one line for each destination.
 func destinationTable(t *cli.Terminal, list []types.Destination) table.Writer {
 	w := t.NewTable("DESTINATION", "STATE", "DELIVERIES", "QUEUED", "EVENT TYPES", "URL")
 	for i := range list {
@@ -35,39 +35,50 @@ func reportDestination(f *cli.TenantFlags, d *types.Destination, err error) erro
 	return f.Print(d, err, func() error {
 		x := d.AsSource()
 		w := f.Term.NewTable("FIELD", "VALUE")
-		for _, line := range slices.Concat([][2]string{
+		basics := [][2]string{
 			{"destination", d.Name}, {"state", stateWithReason(x)}, {"url", urlText(x)}, {"event types", patternsText(x)},
-		}, filterLines(x), attemptLines(x), timeLines(x), deliveryLines(&x.Delivery), roomLines(x.Room)) {
+		}
+		lines := slices.Concat(basics, filterLines(x), attemptLines(x), timeLines(x), deliveryLines(&x.Delivery), roomLines(x.Room))
+		for _, line := range lines {
 			w.AppendRow(cli.Row(line[0], line[1]))
 		}
 		return printWithSigning(f.Term, w, x)
 	})
 }
 
-// describeDeliveries is describeDelivery for all destinations of a source. Of several, it names those that fail.
-func describeDeliveries(x *types.Source) (words string, colour text.Color) {
+// describeDeliveries summarises the deliveries to all destinations of a source, in a few words and a colour. If the source
+// has several destinations, the summary names those that fail.
+func describeDeliveries(x *types.Source) (summary string, colour text.Color) {
 	if len(x.Destinations) == 0 {
-		if words, colour = describeDelivery(&x.Delivery); words == "ok" && (x.CallbackURL == "" || !x.Enabled) {
-			words = "none"
+		summary, colour = describeDelivery(&x.Delivery)
+		delivers := x.CallbackURL != "" && x.Enabled
+		if summary == "ok" && !delivers {
+			summary = "none"
 		}
-		return words, colour
+		return summary, colour
 	}
-	words, colour = "none", text.Reset
+
+	summary = "none"
+	colour = text.Reset
 	var failing []string
 	for i := range x.Destinations {
-		w, c := describeDeliveries(x.Destinations[i].AsSource())
-		if c != text.Reset {
+		state, stateColour := describeDeliveries(x.Destinations[i].AsSource())
+		if stateColour != text.Reset {
 			failing = append(failing, x.Destinations[i].Name)
 		}
-		if c == text.FgRed || colour == text.Reset && w != "none" {
-			words, colour = w, c
+		// Keep the worst state. Red outranks yellow, which outranks "ok", which outranks "none".
+		replacesHarmless := colour == text.Reset && state != "none"
+		if stateColour == text.FgRed || replacesHarmless {
+			summary = state
+			colour = stateColour
 		}
 	}
+
 	if len(failing) > 1 {
-		words = "failing"
+		summary = "failing"
 	}
 	if len(failing) > 0 {
-		words += ": " + strings.Join(failing, ", ")
+		summary += ": " + strings.Join(failing, ", ")
 	}
-	return words, colour
+	return summary, colour
 }

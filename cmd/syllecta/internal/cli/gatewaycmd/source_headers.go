@@ -13,7 +13,7 @@ import (
 	"github.com/syllecta/syllecta/internal/input"
 )
 
-// maxHeaderFileBytes leaves room for comments.
+// maxHeaderFileBytes limits a header file on standard input. It is generous, because the file may have comments.
 const maxHeaderFileBytes = 64 << 10
 
 // headerFlags are the flags that set the headers and the timeout of a destination.
@@ -28,7 +28,8 @@ func (m *headerFlags) addTo(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&m.file, "header-file", "",
 		"`file` with lines such as \"X-Api-Key: abc\", - for standard input; they replace all headers of the destination")
-	flags.StringArrayVar(&m.lines, "header", nil, "`line` like those of --header-file, for a value that is no secret; repeat it for several")
+	flags.StringArrayVar(&m.lines, "header", nil,
+		"`line` like those of --header-file, for a value that is no secret; repeat it for several")
 	flags.BoolVar(&m.none, "no-headers", false, "remove all headers of the destination")
 	flags.DurationVar(&m.timeout, "timeout", 0, "`time` that an attempt may take, up to 5m; 0 is the default of 15s")
 }
@@ -36,7 +37,7 @@ func (m *headerFlags) addTo(cmd *cobra.Command) {
 // read returns the values of the flags, and nil for those that were not given.
 func (m *headerFlags) read(cmd *cobra.Command) (headers map[string]string, timeoutSeconds *int64, err error) {
 	const longest = fsm.MaxTimeoutMs * time.Millisecond
-	if m.timeout < 0 || m.timeout > longest || m.timeout%time.Second != 0 {
+	if !isWholeSeconds(m.timeout, 0, longest) {
 		return nil, nil, cli.UsageErrorf("--timeout: %v is not allowed; it must be a time of whole seconds up to %v", m.timeout, longest)
 	}
 	switch given := cmd.Flags().Changed("header") || cmd.Flags().Changed("header-file"); {
@@ -47,7 +48,8 @@ func (m *headerFlags) read(cmd *cobra.Command) (headers map[string]string, timeo
 	case m.none:
 		headers = map[string]string{}
 	}
-	return headers, cli.IfGiven(cmd, "timeout", new(int64(m.timeout/time.Second))), err
+	seconds := int64(m.timeout / time.Second)
+	return headers, cli.IfGiven(cmd, "timeout", &seconds), err
 }
 
 func (m *headerFlags) readHeaders(cmd *cobra.Command) (map[string]string, error) {
@@ -69,7 +71,8 @@ func (m *headerFlags) readHeaders(cmd *cobra.Command) (map[string]string, error)
 	if err != nil {
 		return nil, cli.UsageErrorf("--header-file: %w", err)
 	}
-	if len(inFile) == 0 { // as after a failed command in a pipe
+	// Empty input must not remove all headers, because it may come from a failed command in a pipe.
+	if len(inFile) == 0 {
 		return nil, cli.UsageErrorf("--header-file: it is empty; to remove all headers, give --no-headers")
 	}
 	for name, value := range inFile {
@@ -98,7 +101,7 @@ func (m *headerFlags) readFile(cmd *cobra.Command) ([]byte, error) {
 	return text, nil
 }
 
-// headerLines returns the headers and the timeout of a destination that has any.
+// headerLines returns table rows for a destination's header names and its timeout, each only if it is set.
 func headerLines(names []string, timeoutSeconds int64) (lines [][2]string) {
 	if len(names) > 0 {
 		lines = append(lines, [2]string{"headers", strings.Join(names, ", ")})
@@ -109,7 +112,7 @@ func headerLines(names []string, timeoutSeconds int64) (lines [][2]string) {
 	return lines
 }
 
-// warnOfClearedHeaders says that a new URL has cost a destination its headers.
+// warnOfClearedHeaders warns that the cluster has removed a destination's headers, because its new URL names another server.
 func warnOfClearedHeaders(t *cli.Terminal, names []string) {
 	if len(names) > 0 {
 		fmt.Fprintf(t.Err, "syllecta: warning: the URL names another server, so these headers were removed: %s; "+

@@ -17,7 +17,7 @@ import (
 	"github.com/syllecta/syllecta/internal/deliverydefaults"
 )
 
-// listedSource is a source in a list. Only the list of all tenants has the tenant's slug.
+// listedSource is a source in a list. Tenant, the tenant's slug, is set only if the list has the sources of all tenants.
 type listedSource struct {
 	Tenant string `json:"tenant,omitzero"`
 	types.Source
@@ -33,20 +33,23 @@ func printSources(t *cli.Terminal, list []listedSource, allTenants bool) error {
 		if n := len(x.Destinations); n > 0 {
 			to = cli.Count(n, "destination")
 		}
-		r := cli.Row(list[i].Tenant, x.ID, sourceTitle(x), "", "", strconv.FormatInt(x.Queued(), 10), strconv.Itoa(len(x.Secrets)), to, x.IngressPath)
+		r := cli.Row(list[i].Tenant, x.ID, sourceTitle(x), "", "",
+			strconv.FormatInt(x.Queued(), 10), strconv.Itoa(len(x.Secrets)), to, x.IngressPath)
 		r[3], r[4] = stateCells(t, x)
 		w.AppendRow(r)
 	}
 	return t.PrintTable(w)
 }
 
-// stateCells returns the state of a source and that of its deliveries, in colour if they need a look.
+// stateCells returns the state of a source and that of its deliveries. A state that needs attention is coloured.
 func stateCells(t *cli.Terminal, x *types.Source) (state, deliveries string) {
-	if state = cli.Printable(sourceState(x)); state != "enabled" {
+	state = cli.Printable(sourceState(x))
+	if state != "enabled" {
 		state = t.Paint(text.FgRed, state)
 	}
-	words, colour := describeDeliveries(x)
-	if deliveries = cli.Printable(words); colour != text.Reset {
+	summary, colour := describeDeliveries(x)
+	deliveries = cli.Printable(summary)
+	if colour != text.Reset {
 		deliveries = t.Paint(colour, deliveries)
 	}
 	return state, deliveries
@@ -100,16 +103,22 @@ func printSource(t *cli.Terminal, x *types.Source) error {
 	if err != nil {
 		return err
 	}
+
 	w := t.NewTable("FIELD", "VALUE")
-	lines := [][2]string{{"id", x.ID}, {"source", sourceTitle(x)}, {"state", stateWithReason(x)}, {"webhooks come in at", x.IngressURL}}
-	shared := [][2]string{{"delivers", deliveredForm(x)}, {"options", string(options)}, {"dedupe window", types.Exactly(x.DedupeWindowSeconds)}}
+	lines := [][2]string{
+		{"id", x.ID}, {"source", sourceTitle(x)}, {"state", stateWithReason(x)}, {"webhooks come in at", x.IngressURL},
+	}
+	shared := [][2]string{ // the settings that apply to all destinations
+		{"delivers", deliveredForm(x)}, {"options", string(options)}, {"dedupe window", types.Exactly(x.DedupeWindowSeconds)},
+	}
 	if x.Dedupe != "" {
 		shared = append(shared, [2]string{"dedupe", x.Dedupe})
 	}
 	if x.OrderBy != "" {
 		shared = append(shared, [2]string{"order by", x.OrderBy})
 	}
-	if len(x.Destinations) > 0 { // the source's own settings and deliveries are only those of the first
+	if len(x.Destinations) > 0 {
+		// Omit the source's delivery settings and state, because they describe only the first destination.
 		lines = slices.Concat(lines, shared, timeLines(x), intakeLines(x))
 	} else {
 		lines = append(lines, [2]string{"destination", urlText(x)})
@@ -117,7 +126,8 @@ func printSource(t *cli.Terminal, x *types.Source) error {
 			lines = append(lines, [2]string{"event types", patternsText(x)})
 		}
 		lines = append(lines, filterLines(x)...)
-		lines = slices.Concat(lines, shared, attemptLines(x), timeLines(x), intakeLines(x), deliveryLines(&x.Delivery), roomLines(x.Room))
+		lines = slices.Concat(lines, shared, attemptLines(x), timeLines(x), intakeLines(x),
+			deliveryLines(&x.Delivery), roomLines(x.Room))
 	}
 	for _, line := range lines {
 		w.AppendRow(cli.Row(line[0], line[1]))
@@ -135,7 +145,8 @@ func printSource(t *cli.Terminal, x *types.Source) error {
 // attemptLines returns the settings of a destination's attempts.
 func attemptLines(x *types.Source) [][2]string {
 	return append([][2]string{
-		{"retries after", retryText(x)}, {"deliveries at a time", cli.LimitOr(x.MaxConcurrency, fmt.Sprint(deliverydefaults.Concurrency, " (default)"))},
+		{"retries after", retryText(x)},
+		{"deliveries at a time", cli.LimitOr(x.MaxConcurrency, fmt.Sprint(deliverydefaults.Concurrency, " (default)"))},
 		{"deliveries per second", cli.LimitOr(x.MaxPerSecond, "no limit (default)")},
 	}, headerLines(x.HeaderNames, x.TimeoutSeconds)...)
 }
@@ -144,7 +155,8 @@ func timeLines(x *types.Source) [][2]string {
 	return [][2]string{{"created", x.CreatedAt.String()}, {"changed", x.UpdatedAt.String()}}
 }
 
-// printWithSigning prints a table of fields, then the destinations if there are several, and a new signing secret.
+// printWithSigning prints the table of fields w. It then prints the destinations if there are several, and the signing
+// secret if the response contains a new one.
 func printWithSigning(t *cli.Terminal, w table.Writer, x *types.Source) error {
 	if !x.PreviousSigningSecretEndsAt.IsZero() {
 		w.AppendRow(cli.Row("old signing secret", "signs beside the new one until "+x.PreviousSigningSecretEndsAt.String()))
@@ -193,7 +205,7 @@ func describeDelivery(d *types.SourceDelivery) (words string, colour text.Color)
 	return "ok", text.Reset
 }
 
-// intakeLines returns what was accepted and refused.
+// intakeLines returns table rows about the webhooks that the source has accepted and refused, with warnings and next steps.
 func intakeLines(x *types.Source) (lines [][2]string) {
 	in := &x.Intake
 	if !in.LastAcceptedAt.IsZero() {
@@ -229,7 +241,8 @@ func intakeLines(x *types.Source) (lines [][2]string) {
 	return lines
 }
 
-// roomLines returns what is left for undelivered events.
+// roomLines returns table rows for the API's field room: how many more undelivered events and bytes fit, and how long that
+// capacity lasts.
 func roomLines(r *types.SourceRoom) [][2]string {
 	if r == nil {
 		return nil
@@ -249,7 +262,7 @@ func roomLines(r *types.SourceRoom) [][2]string {
 	return lines
 }
 
-// deliveryLines returns the state in detail.
+// deliveryLines returns table rows with the detailed state of a destination's deliveries.
 func deliveryLines(d *types.SourceDelivery) [][2]string {
 	lines := [][2]string{{"breaker", d.Breaker}}
 	if !d.PausedUntil.IsZero() {

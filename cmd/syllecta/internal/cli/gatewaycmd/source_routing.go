@@ -29,7 +29,7 @@ func (r *routingFlags) addOrderTo(cmd *cobra.Command) {
 		"JSON `pointer` to a field, such as /customer/id; events with one value there keep their order; \"\" is the default")
 }
 
-// read copies the flags that were given.
+// read copies the values of the flags that the user gave into the settings `to`.
 func (r *routingFlags) read(cmd *cobra.Command, to *types.SourceSettings) error {
 	to.OrderBy = cli.IfGiven(cmd, "order-by", &r.orderBy)
 	if !cmd.Flags().Changed("filter") {
@@ -49,7 +49,8 @@ func (r *routingFlags) read(cmd *cobra.Command, to *types.SourceSettings) error 
 	return nil
 }
 
-// filterLines returns a line for each field of a destination's filter. The quotes show that a value with a comma is one value.
+// filterLines returns a line for each field of a destination's filter. It quotes the values, so that a value which contains
+// a comma is not mistaken for two values.
 func filterLines(x *types.Source) (lines [][2]string) {
 	for _, pointer := range slices.Sorted(maps.Keys(x.Filter)) {
 		var values []string
@@ -61,7 +62,7 @@ func filterLines(x *types.Source) (lines [][2]string) {
 	return lines
 }
 
-// takenText sums up which events a destination takes.
+// takenText summarises which events a destination receives.
 func takenText(x *types.Source) string {
 	if len(x.Filter) > 0 {
 		return patternsText(x) + " (filtered)"
@@ -69,7 +70,8 @@ func takenText(x *types.Source) string {
 	return patternsText(x)
 }
 
-// typeText returns an event's type, and its fine type if it has one.
+// typeText returns an event's type, followed by its finer type if it has one. A finer type such as page.messaging:echo,
+// which already contains the type, is shown alone.
 func typeText(e *types.Event) string {
 	if e.FineType == "" || e.Type == "" || strings.HasPrefix(e.FineType, e.Type+":") {
 		return cmp.Or(e.FineType, e.Type)

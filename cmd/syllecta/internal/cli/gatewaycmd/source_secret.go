@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -44,7 +45,8 @@ func newSourceRoll(f *cli.TenantFlags) *cobra.Command {
 	return cmd
 }
 
-// rollHelp explains the roll of a signing secret. show is the verb that shows its owner.
+// rollHelp returns the help text of a command that replaces (rolls) a signing secret. The parameter `show` names the command
+// that shows the source or destination with that secret.
 func rollHelp(show string) string {
 	return "Replace the secret that signs deliveries, and print the new one. It cannot be shown again.\n\n" +
 		"For the time of --overlap, deliveries carry two signatures, one with each secret. Give the new secret to the\n" +
@@ -52,22 +54,27 @@ func rollHelp(show string) string {
 		"again. If a secret has leaked, use --overlap 0s: all old secrets expire at once."
 }
 
-// addOverlap adds the flag of a roll, and returns the function that reads it.
+// addOverlap adds the flag --overlap, and returns a function that checks it and builds the request.
 func addOverlap(cmd *cobra.Command) func() (types.SigningSecretRoll, error) {
-	overlap := cmd.Flags().Duration("overlap", defaultOverlap, "`time` for which the old secret stays valid, up to 168h; 0s ends it at once")
+	overlap := cmd.Flags().Duration("overlap", defaultOverlap,
+		"`time` for which the old secret stays valid, up to 168h; 0s ends it at once")
 	cli.CompleteFlag(cmd, "overlap", cobra.NoFileCompletions)
 	return func() (how types.SigningSecretRoll, err error) {
-		if *overlap < 0 || *overlap > maxOverlap || *overlap%time.Second != 0 {
-			return how, cli.UsageErrorf("--overlap: %v is not allowed; it must be a time of whole seconds from 0s to %v", *overlap, maxOverlap)
+		if !isWholeSeconds(*overlap, 0, maxOverlap) {
+			return how, cli.UsageErrorf("--overlap: %v is not allowed; it must be a time of whole seconds from 0s to %v",
+				*overlap, maxOverlap)
 		}
-		how.OverlapSeconds = cli.IfGiven(cmd, "overlap", new(int64(*overlap/time.Second)))
+		seconds := int64(*overlap / time.Second)
+		how.OverlapSeconds = cli.IfGiven(cmd, "overlap", &seconds)
 		return how, nil
 	}
 }
 
-// unknownRoll says what to do after a roll whose outcome is unknown.
+// unknownRoll adds advice to the error of a request whose outcome is unknown: it may or may not have replaced the signing
+// secret.
 func unknownRoll(err error, show string) error {
-	return fmt.Errorf("%w; check whether it was done with: syllecta %s; if so, the new secret is lost: roll again with --overlap 0s", err, show)
+	return fmt.Errorf("%w; check whether it was done with: syllecta %s; if so, the new secret is lost: roll again with --overlap 0s",
+		err, show)
 }
 
 // maxSourceSecretBytes bounds a provider's secret, as the API does.
@@ -116,7 +123,8 @@ func newSourceSecretAdd(f *cli.TenantFlags) *cobra.Command {
 	return cmd
 }
 
-// warnOfSecrets writes to standard error, so that a person sees the warnings with --json, too.
+// warnOfSecrets prints the cluster's warnings about a provider's secrets. They go to standard error, so that they are also
+// visible with --json.
 func warnOfSecrets(t *cli.Terminal, secrets ...types.SourceSecret) {
 	for _, s := range secrets {
 		if s.Warning != "" {
@@ -141,51 +149,73 @@ func newSourceSecretRemove(f *cli.TenantFlags) *cobra.Command {
 	}
 }
 
-// readSourceSecrets reads a provider's secret from each file, - for standard input. A secret is never a flag: command
-// lines can be seen by other users.
+// readSourceSecrets reads one secret of a provider from each file. The name "-" stands for standard input. No flag takes
+// the secret itself, because other users can see a command line.
 func readSourceSecrets(t *cli.Terminal, files []string) ([]string, error) {
 	var secrets []string
-	fromInput := false
-	for _, file := range files {
-		what, text, err := "standard input", []byte(nil), error(nil)
-		if file == "-" {
-			if fromInput {
-				return nil, cli.UsageErrorf("--secret-file: standard input can be read only once")
-			}
-			fromInput = true
-			text, err = input.Read(t.In, 2*maxSourceSecretBytes) // with room for what is trimmed
-			if errors.Is(err, input.ErrTooLong) {
-				text, err = nil, nil // refused below
-			} else if err != nil {
-				err = cli.UsageErrorf("%s: %w", what, err)
-			}
-		} else {
-			what = "secret file " + file
-			text, err = cli.ReadPrivateText("secret", file)
+	for i, file := range files {
+		if file == "-" && slices.Contains(files[:i], "-") {
+			return nil, cli.UsageErrorf("--secret-file: standard input can be read only once")
 		}
+		text, origin, err := readSecretText(t, file)
 		if err != nil {
 			return nil, err
 		}
-		secret, quoted := input.Secret(string(text))
-		if len(secret) == 0 || len(secret) > maxSourceSecretBytes || strings.ContainsAny(secret, "\r\n") {
-			return nil, cli.UsageErrorf("%s: it must hold one line of 1 to %d bytes", what, maxSourceSecretBytes)
-		}
-		if err := input.CheckUTF8(text); err != nil {
-			return nil, cli.UsageErrorf("%s: %w", what, err)
-		}
-		if quoted != nil { // some providers let people choose any secret
-			fmt.Fprintf(t.Err, "syllecta: warning: %s: the secret has quotes around it; a webhook may be signed with them or without\n",
-				cli.Printable(what))
-		}
-		if line := input.LineOf(string(text), secret); len(line) <= maxSourceSecretBytes {
-			secret = line // its spaces may be part of it: a node tries it both ways
+		secret, err := parseSourceSecret(t, text, origin)
+		if err != nil {
+			return nil, err
 		}
 		secrets = append(secrets, secret)
 	}
 	return secrets, nil
 }
 
-// completeSourceSecrets completes a source, and then one of its secrets.
+// readSecretText reads a file, or standard input for "-". origin names the input in messages.
+func readSecretText(t *cli.Terminal, file string) (text []byte, origin string, err error) {
+	if file != "-" {
+		text, err = cli.ReadPrivateText("secret", file)
+		return text, "secret file " + file, err
+	}
+
+	origin = "standard input"
+	// Allow more than maxSourceSecretBytes, because there may be white space around the secret.
+	text, err = input.Read(t.In, 2*maxSourceSecretBytes)
+	if errors.Is(err, input.ErrTooLong) {
+		// Return an empty text, and leave the error to parseSourceSecret. It refuses an empty secret and a secret that is
+		// too long with the same message, which names the size limit.
+		return nil, origin, nil
+	}
+	if err != nil {
+		return nil, origin, cli.UsageErrorf("%s: %w", origin, err)
+	}
+	return text, origin, nil
+}
+
+// parseSourceSecret checks that text holds one secret, and returns that secret.
+func parseSourceSecret(t *cli.Terminal, text []byte, origin string) (string, error) {
+	secret, quotedErr := input.Secret(string(text))
+	if len(secret) == 0 || len(secret) > maxSourceSecretBytes || strings.ContainsAny(secret, "\r\n") {
+		return "", cli.UsageErrorf("%s: it must hold one line of 1 to %d bytes", origin, maxSourceSecretBytes)
+	}
+	if err := input.CheckUTF8(text); err != nil {
+		return "", cli.UsageErrorf("%s: %w", origin, err)
+	}
+
+	// Quotes get only a warning, because some providers let their users choose any secret.
+	if quotedErr != nil {
+		fmt.Fprintf(t.Err, "syllecta: warning: %s: the secret has quotes around it; a webhook may be signed with them or without\n",
+			cli.Printable(origin))
+	}
+
+	// The spaces around the secret may be part of it, so keep them unless that exceeds the size limit. A node tries the
+	// secret with and without them.
+	if line := input.LineOf(string(text), secret); len(line) <= maxSourceSecretBytes {
+		return line, nil
+	}
+	return secret, nil
+}
+
+// completeSourceSecrets returns the shell completion for two arguments: a source, and then one of its secrets.
 func completeSourceSecrets(f *cli.TenantFlags) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		if len(args) != 1 {
