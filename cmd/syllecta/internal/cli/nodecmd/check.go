@@ -17,24 +17,37 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
 )
 
-// nodeSettings returns the settings of the node that a command is about. That is the node of this machine's service, unless the command
-// has complete settings with another data directory. The service is nil for such a node.
+// nodeSettings returns the settings of the node that a command is about. By default, that is the node that runs as this
+// machine's systemd service, and nodeSettings also returns that service.
+//
+// The command also has settings of its own, from its flags, its environment and configFile. nodeSettings returns those,
+// and a nil service, in two cases:
+//   - The machine has no such service.
+//   - The command's own settings are complete, and name a different data directory than the service uses.
 func nodeSettings(cmd *cobra.Command, configFile string) (settings.Node, *service.Service, error) {
 	own, ownErr := settings.Load(cmd.Flags(), os.Environ(), configFile)
 	svc, err := service.Find(cmd.Context())
 	if err != nil {
 		return own, nil, ownErr
 	}
+
 	if svc.Reloads {
-		configFile = svc.ConfigFile // an override may have changed the file in ExecStart alone
+		// systemd runs this process as the unit's ExecReload command. Both ExecStart and ExecReload name a settings file,
+		// and an override of the unit may have changed the path only in ExecStart. So use the file that the service was
+		// started with.
+		configFile = svc.ConfigFile
 	} else if ownErr == nil && !sameFile(configFile, svc.ConfigFile) {
-		if its, err := svc.Settings(); err != nil || !sameFile(own.Cluster.DataDir, its.Cluster.DataDir) {
+		ofService, err := svc.Settings()
+		if err != nil || !sameFile(own.Cluster.DataDir, ofService.Cluster.DataDir) {
 			return own, nil, nil
 		}
 	}
-	// An operator's shell has these two variables for the commands that call the API.
+
+	// An operator's shell sets these two variables for the commands that call the API. They must not override the service's
+	// settings for the token files.
 	environ := slices.DeleteFunc(os.Environ(), func(variable string) bool {
-		return strings.HasPrefix(variable, "SYLLECTA_ADMIN_TOKEN_FILE=") || strings.HasPrefix(variable, "SYLLECTA_OPERATOR_TOKEN_FILE=")
+		return strings.HasPrefix(variable, "SYLLECTA_ADMIN_TOKEN_FILE=") ||
+			strings.HasPrefix(variable, "SYLLECTA_OPERATOR_TOKEN_FILE=")
 	})
 	s, err := settings.Load(cmd.Flags(), slices.Concat(svc.Environ, environ), cmp.Or(configFile, svc.ConfigFile))
 	return s, svc, err
@@ -46,7 +59,7 @@ func sameFile(a, b string) bool {
 	return errA == nil && errB == nil && os.SameFile(first, second)
 }
 
-// check is server --check.
+// check runs `syllecta server --check`.
 func check(t *cli.Terminal, cmd *cobra.Command, configFile string) error {
 	s, svc, err := nodeSettings(cmd, configFile)
 	if err != nil {
@@ -54,7 +67,7 @@ func check(t *cli.Terminal, cmd *cobra.Command, configFile string) error {
 	}
 	if svc != nil {
 		if err := checkAsService(svc, s); err != nil {
-			return namingUnusable(err)
+			return withOwnerHint(err)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.Unknown)) {
@@ -65,7 +78,7 @@ func check(t *cli.Terminal, cmd *cobra.Command, configFile string) error {
 	}
 	id, err := server.Check(s)
 	if err != nil {
-		return namingUnusable(err, s.Cluster.DataDir)
+		return withOwnerHint(err, s.Cluster.DataDir)
 	}
 	if err := server.CheckBackupDir(s); err != nil {
 		t.Note("the node would start, but " + err.Error())
@@ -73,10 +86,12 @@ func check(t *cli.Terminal, cmd *cobra.Command, configFile string) error {
 	if !cluster.HasNode(s.Cluster.DataDir) {
 		t.Note(s.Cluster.DataDir + " has no data, so a new node would start there")
 	}
-	return t.Say("The settings are fine: %s at %s, with its data in %s.", cmp.Or(id, "a new node"), s.Cluster.HTTPURL, s.Cluster.DataDir)
+	return t.Say("The settings are fine: %s at %s, with its data in %s.",
+		cmp.Or(id, "a new node"), s.Cluster.HTTPURL, s.Cluster.DataDir)
 }
 
-// checkAsService takes on the service's user, because root could read files that the service cannot.
+// checkAsService checks that the service can reach its paths and read its settings. It switches the process to the service's
+// user, because root can read files that the service cannot.
 func checkAsService(svc *service.Service, s settings.Node) error {
 	if err := svc.Reaches(s); err != nil {
 		return err

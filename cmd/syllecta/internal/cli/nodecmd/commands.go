@@ -1,5 +1,5 @@
-// Package nodecmd has the commands that run nodes, server and dev, and those that work on the directory of a stopped node, recover and
-// log-store. The tests that start the program as a process are in cmd/syllecta.
+// Package nodecmd has the commands that run nodes (server and dev), and the commands that work on the directory of a stopped
+// node (recover and log-store). The tests that start the program as a process are in cmd/syllecta.
 package nodecmd
 
 import (

@@ -37,9 +37,11 @@ func newDev(t *cli.Terminal, version string) *cobra.Command {
 		"`directory` for the data, kept between runs (default a temporary one, removed on exit)")
 	flags.IntVar(&o.Nodes, "nodes", 3, "`number` of nodes: 1, 3 or 5")
 	flags.StringVar(&o.Bind, "bind", "",
-		"IP `address` on which the nodes serve HTTP and locks in plain text, such as 0.0.0.0 in a container; followers then forward (default loopback)")
+		"IP `address` on which the nodes serve HTTP and locks in plain text, such as 0.0.0.0 in a container; "+
+			"followers then forward (default loopback)")
 	flags.IntVar(&o.Port, "port", 4000,
-		"first HTTP `port`, 1024 to 65000, or 0 for free ports; the nodes use this one and the following, raft those 100 above, gossip 200, lock listeners 300")
+		"first HTTP `port`, 1024 to 65000, or 0 for free ports; "+
+			"the nodes use this one and the following, raft those 100 above, gossip 200, lock listeners 300")
 	flags.IntVar(&o.RaftMultiplier, "raft-multiplier", 3,
 		"`factor` from 1 to 10 that scales all raft timeouts; a server has 1, but here builds and tests starve the nodes")
 	flags.BoolVar(&t.JSON, "json", false, "print one JSON object when ready, then one for each event")
@@ -63,7 +65,8 @@ func newDev(t *cli.Terminal, version string) *cobra.Command {
 	return cmd
 }
 
-// checkDevRelease checks the nodes' directories before dev.Run replaces the admin token and the logs beside them.
+// checkDevRelease checks that this release can use the data of each existing node. It must run before dev.Run, which
+// replaces the admin token and the log files next to the nodes' directories.
 func checkDevRelease(o dev.Options) error {
 	if o.DataDir == "" {
 		return nil
@@ -80,18 +83,25 @@ func checkDevRelease(o dev.Options) error {
 	return nil
 }
 
-// devReport prints what happens, as text or as one JSON object per line.
+// devReport prints the progress and the events of a dev cluster, as text or as one JSON object per line. It ignores write
+// errors, because the cluster should keep running when nobody reads the output.
 type devReport struct {
 	t       *cli.Terminal
 	version string
 	options dev.Options
-	mu      sync.Mutex // one message at a time
+	mu      sync.Mutex // serialises writes to t.Out; the other fields never change
 }
 
 func (r *devReport) print(format string, args ...any) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	fmt.Fprintf(r.t.Out, format, args...) // the cluster goes on if nobody reads the output
+	fmt.Fprintf(r.t.Out, format, args...)
+}
+
+func (r *devReport) printJSON(v any) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	_ = r.t.PrintJSON(v)
 }
 
 // starting prints the headline.
@@ -117,9 +127,7 @@ func (r *devReport) checked(step string) {
 func (r *devReport) ready(v dev.Ready) {
 	v.Version = r.version
 	if r.t.JSON {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		_ = r.t.PrintJSON(v) // the cluster goes on if nobody reads the output
+		r.printJSON(v)
 		return
 	}
 	r.print("%s", r.readyText(v))
@@ -134,8 +142,11 @@ func (r *devReport) readyText(v dev.Ready) string {
 		w.AppendRow([]any{n.Name, n.Role, n.URL, n.PID, n.Log})
 	}
 	admin := "SYLLECTA_ADMIN_TOKEN_FILE=" + cli.ShellWord(v.AdminTokenFile)
-	if r.options.Bind != "" { // a user outside the container reaches one port and no file
-		servers, admin = servers[:1], "SYLLECTA_ADMIN_TOKEN="+v.AdminToken
+	// --bind is meant for a container. A user outside the container can reach only one port, and cannot read the token's
+	// file.
+	if r.options.Bind != "" {
+		servers = servers[:1]
+		admin = "SYLLECTA_ADMIN_TOKEN=" + v.AdminToken
 	}
 	header := ` -H "Authorization: Bearer ` + v.APIKey + `" -H "Content-Type: application/json"`
 	farewell := "its data stays in " + v.DataDir
@@ -162,7 +173,8 @@ Ready in ` + fmt.Sprintf("%.1f", v.Seconds) + ` s. Kill any PID with kill -9 to 
 		`Ctrl-C stops the cluster; ` + farewell + ".\n"
 }
 
-// ownCommand returns what to type to run this binary. After `go run` it is not on the PATH.
+// ownCommand returns the command that runs this binary: "syllecta" if the PATH leads to it, and otherwise its full path, as
+// after `go run`.
 func ownCommand() string {
 	self, err := os.Executable()
 	if onPath, _ := exec.LookPath("syllecta"); err != nil || onPath == self {
@@ -171,7 +183,7 @@ func ownCommand() string {
 	return cli.ShellWord(self)
 }
 
-// event prints what happened.
+// event prints an event of the cluster with the current time.
 func (r *devReport) event(e dev.Event) {
 	now := time.Now()
 	if !r.t.JSON {
@@ -179,9 +191,7 @@ func (r *devReport) event(e dev.Event) {
 		return
 	}
 	e.Time = now.UTC().Format("2006-01-02T15:04:05.000Z07:00")
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	_ = r.t.PrintJSON(e) // as in ready
+	r.printJSON(e)
 }
 
 func (r *devReport) eventText(e dev.Event) string {

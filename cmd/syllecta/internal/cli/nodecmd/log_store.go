@@ -58,7 +58,7 @@ func newLogStoreConvert(t *cli.Terminal) *cobra.Command {
 	flags.StringVar(&f.to, "to", "", "`kind` of the new log: "+strings.Join(convertKinds, " or ")+" (required)")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "only read and verify the log")
 	t.AddJSON(flags)
-	_ = cmd.MarkFlagDirname("data-dir") // fail only for a flag that does not exist
+	_ = cmd.MarkFlagDirname("data-dir") // fails only for a flag that does not exist
 	cli.OfferChoices(cmd, "to", convertKinds)
 	cmd.RunE = cli.Verb(func(*cobra.Command, []string) error { return f.run() })
 	return cmd
@@ -82,12 +82,12 @@ func (f *convertFlags) run() error {
 	})
 	m.Finish()
 	if err != nil {
-		return namingUnusable(err, f.dir)
+		return withOwnerHint(err, f.dir)
 	}
 	return f.t.Print(conversionReport(c), func() error { return f.t.PrintText(conversionText(c)) })
 }
 
-// conversionReport is what the verb prints as JSON.
+// conversionReport is the output of `log-store convert --json`.
 type conversionReport struct {
 	From       string `json:"from"`
 	To         string `json:"to"`

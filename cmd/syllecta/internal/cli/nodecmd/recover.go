@@ -35,7 +35,7 @@ You can recover two nodes as one cluster: name both with --peer, each with its r
 list and --min-epoch before you start one of them. Both must then show the same new cluster id.
 The node with the latest data leads.`
 
-// recoverFlags are the flags of the recover verb.
+// recoverFlags are the flags of `syllecta recover`.
 type recoverFlags struct {
 	t                  *cli.Terminal
 	version            string
@@ -73,7 +73,7 @@ func newRecover(t *cli.Terminal, version string) *cobra.Command {
 			return cli.UsageErrorf("%w", err)
 		}
 		defer t.WatchOwners(s.Cluster.DataDir)()
-		return namingUnusable(f.run(cmd.Context(), s), s.Cluster.DataDir)
+		return withOwnerHint(f.run(cmd.Context(), s), s.Cluster.DataDir)
 	})
 	return cmd
 }
@@ -90,7 +90,7 @@ func (f *recoverFlags) run(ctx context.Context, s settings.Node) error {
 	found, leftOut, err := cluster.PrepareRecovery(ctx, s.Cluster, cluster.RecoveryOptions{
 		Peers: peers, AbandonLiving: f.abandonLiving, MinEpoch: f.minEpoch, LookOnly: !f.yes, At: time.Now(),
 	})
-	if refused := (*cluster.Refusal)(nil); errors.As(err, &refused) {
+	if _, refused := errors.AsType[*cluster.Refusal](err); refused {
 		return cli.Fail(cli.ExitConflict, err)
 	}
 	if err != nil {
@@ -103,13 +103,13 @@ func (f *recoverFlags) run(ctx context.Context, s settings.Node) error {
 	return f.t.Print(r.report(), func() error { return f.t.PrintText(r.text()) })
 }
 
-// recovery is what the verb reports.
+// recovery describes a stopped node's data, and the cluster that a recovery would make of it.
 type recovery struct {
 	cluster.Survey
 	leftOut []cluster.LeftOut
-	peers   []cluster.RecoveryPeer // of the recovered cluster
+	peers   []cluster.RecoveryPeer // the voters of the recovered cluster
 	dir     string
-	done    bool // this run has prepared it
+	done    bool // this run has prepared the recovery
 }
 
 func parsePeers(list []string) (peers []cluster.RecoveryPeer, err error) {
@@ -123,7 +123,7 @@ func parsePeers(list []string) (peers []cluster.RecoveryPeer, err error) {
 	return peers, nil
 }
 
-// recoveryReport is what the verb prints as JSON.
+// recoveryReport is the output of `recover --json`.
 type recoveryReport struct {
 	NodeID             string                 `json:"nodeId"`
 	ClusterID          string                 `json:"clusterId"`
@@ -138,9 +138,9 @@ type recoveryReport struct {
 	Records            int                    `json:"records"`
 	Locks              int                    `json:"locks"`
 	LeftOut            []cluster.LeftOut      `json:"leftOut"`
-	Peers              []cluster.RecoveryPeer `json:"peers"` // of the recovered cluster
+	Peers              []cluster.RecoveryPeer `json:"peers"` // the voters of the recovered cluster
 	NewClusterID       string                 `json:"newClusterId"`
-	NewEpoch           uint64                 `json:"newEpoch"` // of its fences
+	NewEpoch           uint64                 `json:"newEpoch"` // the upper bits of the recovered cluster's fences
 	Prepared           bool                   `json:"prepared"` // the next start of the node does the recovery
 }
 
@@ -190,7 +190,7 @@ func (r *recovery) text() string {
 	return b.String()
 }
 
-// onFirst names the first of several lines.
+// onFirst returns name for index 0 and "" otherwise, so that only the first of several lines has a label.
 func onFirst(i int, name string) string {
 	if i > 0 {
 		return ""
@@ -222,14 +222,14 @@ const recoveryUnseenOthers = `
 Members that do not answer may live all the same, behind a network that is cut. Make sure that they are gone for good.
 `
 
-const recoveryBesideOthers = `
+const recoveryLivingOthers = `
 Other members answer. If they have a majority, the cluster lives, and this node must not be recovered: start it as it is.
 `
 
 func (r *recovery) consequences() string {
 	text := recoveryMeaning
 	if slices.ContainsFunc(r.leftOut, func(m cluster.LeftOut) bool { return m.Living }) {
-		text += recoveryBesideOthers
+		text += recoveryLivingOthers
 	} else if len(r.leftOut) > 0 {
 		text += recoveryUnseenOthers
 	}

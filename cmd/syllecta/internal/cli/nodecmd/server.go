@@ -46,22 +46,25 @@ func newServer(t *cli.Terminal, build server.Build) *cobra.Command {
 			return check(t, cmd, configFile)
 		}
 		if exitWithStdin {
-			go exitAtEOF(t.In) // ends with the process
+			go exitAtEOF(t.In) // this goroutine runs until the process ends
 		}
 		s, err := settings.Load(cmd.Flags(), os.Environ(), configFile)
-		if err != nil && sameFile(configFile, service.ConfigFile) { // an operator runs the service's node by hand
+		// An operator may start the node of the systemd service by hand, with the service's settings file. If that file is not
+		// enough, load the settings again, together with the service's environment variables.
+		if err != nil && sameFile(configFile, service.ConfigFile) {
 			s, _, err = nodeSettings(cmd, configFile)
 		}
 		if err != nil {
 			return cli.UsageErrorf("%w", err)
 		}
 		defer t.WatchOwners(s.Cluster.DataDir, s.Cluster.BackupDir, s.SecretsDir)()
-		return namingUnusable(serve(cmd.Context(), t, s, build), s.Cluster.DataDir)
+		return withOwnerHint(serve(cmd.Context(), t, s, build), s.Cluster.DataDir)
 	})
 	return cmd
 }
 
-// exitAtEOF ends the process when r ends. The parent holds the other end of this pipe, so the parent has ended, too.
+// exitAtEOF exits the process when r reaches EOF. r is a pipe that the parent process holds open, so EOF means that the
+// parent has exited.
 func exitAtEOF(r io.Reader) {
 	_, _ = io.Copy(io.Discard, r) // an error, too, means that the parent has ended
 	os.Exit(cli.ExitFailure)
@@ -79,7 +82,8 @@ func serve(ctx context.Context, t *cli.Terminal, s settings.Node, build server.B
 	for key, winner := range s.Overridden {
 		log.Warn("a setting of the file is overridden", "setting", key, "by", winner)
 	}
-	if err := unusableFile(s.Cluster.DataDir, s.Cluster.BackupDir); err != nil { // the node may not need that file
+	// This is only a warning, because the node may not need the file.
+	if err := unusableFile(s.Cluster.DataDir, s.Cluster.BackupDir); err != nil {
 		log.Warn("cannot use a file", "error", err)
 	}
 	if os.Geteuid() == 0 && owner.Foreign(s.Cluster.DataDir) {

@@ -10,7 +10,8 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/owner"
 )
 
-// unusableFile names a file in a node's directories that this user cannot use, and how to mend that. It returns nil if there is none.
+// unusableFile looks in a node's directories for a file that this user cannot use. It returns an error that names the file
+// and the command that fixes it, or nil if there is no such file.
 func unusableFile(dirs ...string) error {
 	for _, dir := range dirs {
 		if dir == "" {
@@ -24,8 +25,9 @@ func unusableFile(dirs ...string) error {
 	return nil
 }
 
-// namingUnusable adds to a failure which file this user cannot use: one in the node's directories, or the one that the error names.
-func namingUnusable(err error, dirs ...string) error {
+// withOwnerHint adds a hint to err if a file belongs to another user. It first checks the files in the node's directories.
+// Then, if err says that permission to open a file was denied, it checks that file.
+func withOwnerHint(err error, dirs ...string) error {
 	if err == nil {
 		return nil
 	}
@@ -33,7 +35,8 @@ func namingUnusable(err error, dirs ...string) error {
 		return fmt.Errorf("%w; %w", err, unusable)
 	}
 	denied, ok := errors.AsType[*fs.PathError](err)
-	if !ok || !errors.Is(denied, fs.ErrPermission) || denied.Op != "open" || !owner.Foreign(denied.Path) {
+	cannotOpen := ok && denied.Op == "open" && errors.Is(denied, fs.ErrPermission)
+	if !cannotOpen || !owner.Foreign(denied.Path) {
 		return err
 	}
 	return fmt.Errorf("%w; the file belongs to another user; if the node runs as %s, run: sudo chown %[2]s %s",
