@@ -71,7 +71,8 @@ func newBench(t *cli.Terminal) *cobra.Command {
 }
 
 func (f *benchFlags) addTo(cmd *cobra.Command) {
-	flags, o := cmd.Flags(), &f.options
+	flags := cmd.Flags()
+	o := &f.options
 	flags.SortFlags = false
 	flags.IntVar(&o.Connections, "connections", 64, "`number` of connections, each with one request at a time")
 	flags.Float64Var(&o.Rate, "rate", 0,
@@ -111,9 +112,11 @@ func (f *benchFlags) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	result, err := bench.Run(ctx, c, f.options, func(phase string, total time.Duration, counts func() (int64, int64)) func() {
+
+	progress := func(phase string, total time.Duration, counts func() (int64, int64)) func() {
 		return showLoad(f.Term, phase, total, counts)
-	})
+	}
+	result, err := bench.Run(ctx, c, f.options, progress)
 	if errors.Is(err, bench.ErrUnknownLeader) {
 		err = cli.UsageErrorf("%w", err)
 	}
@@ -123,7 +126,7 @@ func (f *benchFlags) run(ctx context.Context) error {
 	return errors.Join(f.report(result), err)
 }
 
-// cluster returns where the load goes, as the flags and the environment say.
+// cluster returns the servers, credentials and TLS settings for the load, from the flags and the environment.
 func (f *benchFlags) cluster() (c bench.Cluster, err error) {
 	for _, address := range f.Addresses() {
 		u, err := url.Parse(address)
@@ -158,7 +161,7 @@ func (f *benchFlags) cluster() (c bench.Cluster, err error) {
 	return c, nil
 }
 
-// report prints the result. A load without any successful request is a failure.
+// report prints the figures of the run. It returns an error if no request succeeded.
 func (f *benchFlags) report(r *bench.Result) error {
 	err := f.Term.Print(r, func() error { return f.Term.PrintText(benchText(f.Term, r)) })
 	if err == nil && r.Requests == 0 {
@@ -167,7 +170,7 @@ func (f *benchFlags) report(r *bench.Result) error {
 	return err
 }
 
-// benchText is the result for people.
+// benchText formats the result as text.
 func benchText(t *cli.Terminal, r *bench.Result) string {
 	load := t.NewTable("SCENARIO", "CONNECTIONS", "RATE", "SECONDS", "REQUESTS", "REQUESTS/S", "OPERATIONS/S")
 	rate := "closed loop"
@@ -199,7 +202,7 @@ func latencyTable(t *cli.Terminal, r *bench.Result) string {
 	return w.Render()
 }
 
-// benchNotes are remarks on the result, one for each line.
+// benchNotes returns the lines below the tables: outcomes, errors, resource usage and the leader.
 func benchNotes(r *bench.Result) string {
 	o := r.Outcomes
 	var b strings.Builder
@@ -230,7 +233,7 @@ func benchNotes(r *bench.Result) string {
 	return b.String()
 }
 
-// countsText is, for instance, "busy 12, timeout 1"; what there is none of is left out.
+// countsText lists counts with their names, as in "busy 12, timeout 1". It omits counts of zero.
 func countsText(names []string, counts []int64) string {
 	var parts []string
 	for i, n := range counts {
@@ -244,9 +247,10 @@ func countsText(names []string, counts []int64) string {
 	return strings.Join(parts, ", ")
 }
 
-// showLoad shows the progress of a load until finish is called.
+// showLoad shows the progress of one phase of the benchmark, until the returned function finish is called.
 func showLoad(t *cli.Terminal, phase string, total time.Duration, counts func() (answered, failed int64)) (finish func()) {
-	start, last := time.Now(), int64(0)
+	start := time.Now()
+	last := int64(0)
 	return t.StartMeter(func(since time.Duration) string {
 		answered, failed := counts()
 		perSecond := float64(answered-last) / since.Seconds()
@@ -255,7 +259,8 @@ func showLoad(t *cli.Terminal, phase string, total time.Duration, counts func() 
 	})
 }
 
-// loadText is, for instance, "measuring, 5s of 10s: 122400 requests, 24480/s now, 3 errors". A total of 0 is unknown.
+// loadText returns a progress line such as "measuring, 5s of 10s: 122400 requests, 24480/s now, 3 errors". total is 0 if the
+// length of the phase is unknown.
 func loadText(phase string, elapsed, total time.Duration, answered, failed int64, perSecond float64) string {
 	of := ""
 	if total > 0 {

@@ -28,8 +28,11 @@ func TestBench(t *testing.T) {
 	moment := []string{"bench", "claim", "--connections=2", "--duration=100ms", "--warm-up=0s"}
 	out, errText, code := program.Run(t, environ, append(moment, "--json")...)
 	var all, latency map[string]json.RawMessage
-	if err := json.Unmarshal([]byte(out), &all); err != nil || code != cli.ExitOK {
-		t.Fatalf("exit code %d, %s, %v in %s", code, errText, err, out)
+	if code != cli.ExitOK {
+		t.Fatalf("exit code with --json = %d, want %d; stderr: %s", code, cli.ExitOK, errText)
+	}
+	if err := json.Unmarshal([]byte(out), &all); err != nil {
+		t.Fatalf("stdout = %q, want a JSON object: %v", out, err)
 	}
 	want := strings.Fields("connections durationSeconds errors generatorCpuMicrosPerRequest latencyMs latencyMsByCall " +
 		"leader leaderChanges operations operationsPerSecond outcomes rate requests requestsPerSecond scenario " +
@@ -40,16 +43,16 @@ func TestBench(t *testing.T) {
 	if err := json.Unmarshal(all["latencyMs"], &latency); err != nil {
 		t.Fatal(err)
 	}
-	if got := slices.Sorted(maps.Keys(latency)); !slices.Equal(got, strings.Fields("max mean p50 p90 p99 p999")) {
-		t.Errorf("got latencies %s", got)
+	want = strings.Fields("max mean p50 p90 p99 p999")
+	if got := slices.Sorted(maps.Keys(latency)); !slices.Equal(got, want) {
+		t.Errorf("fields of latencyMs = %s, want %s", got, want)
 	}
-	if string(all["errors"]) != "{}" {
-		t.Errorf("no errors are %s", all["errors"])
-	}
+	checkEqual(t, "the field errors", string(all["errors"]), "{}")
+
 	out, errText, code = program.Run(t, environ, moment...)
-	if code != cli.ExitOK || errText != "" || !strings.Contains(out, "leader    "+node.URL+", all the time") {
-		t.Errorf("exit code %d, %s, got\n%s", code, errText, out)
-	}
+	checkEqual(t, "exit code", code, cli.ExitOK)
+	checkEqual(t, "stderr", errText, "")
+	checkContains(t, "stdout", out, "leader    "+node.URL+", all the time")
 }
 
 // TestBenchFailures has a node that refuses the whole load, and one that redirects to a stranger.
@@ -109,7 +112,9 @@ leader    http://10.0.0.1:4000, at the end, after 1 change
 	if got := benchText((&cli.Terminal{}), r); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
-	r.ServerNodes, r.LeaderChanges, r.Errors = 0, 0, nil
+	r.ServerNodes = 0
+	r.LeaderChanges = 0
+	r.Errors = nil
 	got := benchText((&cli.Terminal{}), r)
 	for _, want := range []string{
 		"12.3 µs per request in this program; no node", "4000, all the time\n", "errors    none\n",
@@ -145,26 +150,27 @@ func TestBenchRefusals(t *testing.T) {
 	} {
 		fields := strings.Fields("bench " + args)
 		out, errText, code := program.Run(t, environ, fields...)
-		if code != cli.ExitUsage || out != "" || !strings.Contains(errText, want) {
-			t.Errorf("%q: exit code %d, %q, want %q", args, code, errText, want)
-		}
+		checkEqual(t, "exit code of bench "+args, code, cli.ExitUsage)
+		checkEqual(t, "stdout of bench "+args, out, "")
+		checkContains(t, "stderr of bench "+args, errText, want)
 	}
 	if len(node.Requests) != 0 {
-		t.Errorf("got the requests %q all the same", node.Requests)
+		t.Errorf("requests = %q, want none", node.Requests)
 	}
+
 	delete(environ, "SYLLECTA_API_KEY")
 	_, errText, code := program.Run(t, environ, "bench", "claim")
-	if code != cli.ExitNotAuthorised || !strings.Contains(errText, "--api-key-file") {
-		t.Errorf("without a key: exit code %d, %q", code, errText)
-	}
+	checkEqual(t, "exit code without a key", code, cli.ExitNotAuthorised)
+	checkContains(t, "stderr without a key", errText, "--api-key-file")
 }
 
 func TestBenchScenariosComplete(t *testing.T) {
 	t.Parallel()
 	offers, directive := program.Complete(t, nil, "bench", "")
-	if !slices.Equal(offers, bench.Scenarios) || directive != clitest.NoFiles {
-		t.Errorf("got %q and %s", offers, directive)
+	if !slices.Equal(offers, bench.Scenarios) {
+		t.Errorf("offers = %q, want %q", offers, bench.Scenarios)
 	}
+	checkEqual(t, "directive", directive, clitest.NoFiles)
 }
 
 // TestShowLoad follows a load for a quarter of a minute.
@@ -186,7 +192,7 @@ func TestShowLoad(t *testing.T) {
 	})
 }
 
-// TestLoadText has no end that is known.
+// TestLoadText checks the progress line of a phase whose length is unknown.
 func TestLoadText(t *testing.T) {
 	t.Parallel()
 	if got, want := loadText("preparing", time.Second, 0, 1, 0, 1), "preparing, 1s: 1 request, 1/s now, 0 errors"; got != want {

@@ -1,4 +1,5 @@
-// Package recordcmd has the commands that work with records: record, once, proxy and bench. It imports nothing of the gateway.
+// Package recordcmd has the commands that work with records: `record`, `once`, `proxy` and `bench`. It imports no package of
+// the webhook gateway.
 package recordcmd
 
 import (

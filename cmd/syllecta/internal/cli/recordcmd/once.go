@@ -58,7 +58,9 @@ Exit codes, beside those of the command:
   syllecta once --scope pay-rent --key 2026-12 --reconcile ./ask-bank.sh --release-exit-codes= -- ./pay.sh`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if cmd.Flags().Changed("reconcile") && strings.TrimSpace(f.call.Reconcile) == "" { // a shell would exit with 0
+			// Refuse an empty --reconcile. The shell would exit with 0 for the empty command, and exit code 0 from
+			// --reconcile means that the work is done.
+			if cmd.Flags().Changed("reconcile") && strings.TrimSpace(f.call.Reconcile) == "" {
 				return cli.Fail(once.ExitFailed, errors.New("--reconcile is empty: give it a command"))
 			}
 			if cmd.Flags().Changed("release-exit-codes") {
@@ -80,7 +82,7 @@ Exit codes, beside those of the command:
 		return cli.Fail(once.ExitFailed, cli.SuggestFlag(cmd, err))
 	})
 	flags := cmd.Flags()
-	flags.SetInterspersed(false) // flags after the command are the command's
+	flags.SetInterspersed(false) // flags after COMMAND are passed on to COMMAND
 	f.AddServers(flags)
 	flags.StringVar(&f.apiKeyFile, "api-key-file", "", "`file` with an API key [SYLLECTA_API_KEY with the key itself]")
 	flags.StringVar(&f.call.Scope, "scope", "", "`name` of a group of keys, such as deploy; required")
@@ -90,12 +92,15 @@ Exit codes, beside those of the command:
 	flags.DurationVar(&f.call.TTL, "ttl", 0, "how long the result is kept; then the command runs again (default: the cluster's, 24h)")
 	flags.BoolVar(&f.call.KeepFailures, "keep-failures", false, "save a failure, too, so that the command does not run again")
 	flags.BoolVar(&f.call.AtMostOnce, "at-most-once", false, "refuse to run if an earlier call was cut off; all calls need this flag")
-	flags.StringVar(&f.call.Reconcile, "reconcile", "", "shell `command` that finds out whether an earlier call did the work; all calls need this flag")
-	flags.StringSliceVar(&f.releaseExitCodes, "release-exit-codes", nil, "exit `codes` or ranges that prove that the command did nothing, such as 6,64-78; may be empty")
+	flags.StringVar(&f.call.Reconcile, "reconcile", "",
+		"shell `command` that finds out whether an earlier call did the work; all calls need this flag")
+	flags.StringSliceVar(&f.releaseExitCodes, "release-exit-codes", nil,
+		"exit `codes` or ranges that prove that the command did nothing, such as 6,64-78; may be empty")
 	return cmd
 }
 
-// parseReleaseExitCodes never leaves a nil list, with which the call would guess.
+// parseReleaseExitCodes sets f.call.ReleaseExitCodes. An empty flag gives an empty list rather than nil, because with nil
+// the call guesses which exit codes are harmless.
 func (f *onceFlags) parseReleaseExitCodes() error {
 	f.call.ReleaseExitCodes = []int{}
 	for _, value := range f.releaseExitCodes {
@@ -108,7 +113,7 @@ func (f *onceFlags) parseReleaseExitCodes() error {
 	return nil
 }
 
-// once returns the exit code.
+// once runs the command under its lock, and returns the exit code for this process.
 func (f *onceFlags) once(ctx context.Context, command []string) (int, error) {
 	call := f.call
 	if err := call.Check(command); err != nil {
@@ -118,7 +123,9 @@ func (f *onceFlags) once(ctx context.Context, command []string) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	call.Stdin, call.Stdout, call.Stderr = f.Term.In, f.Term.Out, f.Term.Err
+	call.Stdin = f.Term.In
+	call.Stdout = f.Term.Out
+	call.Stderr = f.Term.Err
 	call.QuotedRecord = cli.ShellWord(call.Scope) + " " + cli.ShellWord(call.Key)
 	return call.Run(ctx, c, command)
 }

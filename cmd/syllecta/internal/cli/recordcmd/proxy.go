@@ -22,10 +22,10 @@ import (
 	"github.com/syllecta/syllecta/internal/input"
 )
 
-// keyCheckTimeout is how long the start of a proxy waits for the cluster to judge its API key.
+// keyCheckTimeout is how long a starting proxy waits for the cluster to check its API key.
 const keyCheckTimeout = 2 * time.Second
 
-// proxyGOGC saves about 16 MB with 1,000 connections, against Go's 100.
+// proxyGOGC is the proxy's default for GOGC. With 1,000 connections, it saves about 16 MB compared with Go's default of 100.
 const proxyGOGC = 50
 
 type proxyFlags struct {
@@ -66,38 +66,49 @@ gets no whole request. Without --release-statuses, 503 and 408 free the key, and
 	flags.StringVar(&f.metricsListen, "metrics-listen", "", "`host:port` for /healthz, /readyz and /metrics (default: none)")
 	flags.StringVar(&f.upstream, "upstream", "", "`url` of the service; required")
 	flags.StringVar(&f.Scope, "scope", "", "`name` of a group of keys, such as payments; required")
-	flags.StringVar(&f.PrincipalHeader, "principal-header", "", "`name` of the header that tells callers apart; this or --principal-cookie is required")
+	flags.StringVar(&f.PrincipalHeader, "principal-header", "",
+		"`name` of the header that tells callers apart; this or --principal-cookie is required")
 	flags.StringVar(&f.PrincipalCookie, "principal-cookie", "", "`name` of the cookie that tells callers apart")
 	flags.StringSliceVar(&f.Methods, "methods", []string{"POST", "PATCH"}, "`methods` to protect, separated by commas")
 	flags.BoolVar(&f.Required, "required", false, "refuse a request of these methods without a key")
 	flags.DurationVar(&f.Wait, "wait", 0, "how long a retry waits for the first request, before it gets 409")
-	flags.BoolVar(&f.KeepServerErrors, "keep-server-errors", false, "save the service's 5xx responses, too, so that it does not run again")
-	flags.BoolVar(&f.AtMostOnce, "at-most-once", true, "refuse retries after an unknown outcome; with =false they run when the lease has expired")
-	flags.StringSliceVar(&f.releaseStatuses, "release-statuses", nil, "`statuses` or ranges that prove that the service did nothing, such as 520-529; may be empty (default: 408,503, with a warning)")
-	flags.StringSliceVar(&f.AllowOrigins, "allow-origins", nil, "`origins` whose pages may read the proxy's own responses, such as https://shop.example, or *")
-	flags.BoolVar(&f.FailOpen, "fail-open", false, "pass requests on unprotected if the cluster cannot be reached or a limit is used up")
+	flags.BoolVar(&f.KeepServerErrors, "keep-server-errors", false,
+		"save the service's 5xx responses, too, so that it does not run again")
+	flags.BoolVar(&f.AtMostOnce, "at-most-once", true,
+		"refuse retries after an unknown outcome; with =false they run when the lease has expired")
+	flags.StringSliceVar(&f.releaseStatuses, "release-statuses", nil,
+		"`statuses` or ranges that prove that the service did nothing, such as 520-529; may be empty (default: 408,503, with a warning)")
+	flags.StringSliceVar(&f.AllowOrigins, "allow-origins", nil,
+		"`origins` whose pages may read the proxy's own responses, such as https://shop.example, or *")
+	flags.BoolVar(&f.FailOpen, "fail-open", false,
+		"pass requests on unprotected if the cluster cannot be reached or a limit is used up")
 	flags.DurationVar(&f.Lease, "lease", time.Minute, "how long a key stays locked after a proxy has died: 1s to 24h")
 	flags.DurationVar(&f.TTL, "ttl", 0, "how long a response is kept (default: the cluster's, 24h)")
 	flags.StringVar(&f.DocsURL, "docs-url", "", "`url` of your page about idempotency keys, as the type of problems")
-	flags.DurationVar(&f.Timeout, "timeout", 5*time.Minute, "how long the service may be silent about a request with a key, or stream on without its caller")
+	flags.DurationVar(&f.Timeout, "timeout", 5*time.Minute,
+		"how long the service may be silent about a request with a key, or stream on without its caller")
 	flags.DurationVar(&f.DrainTimeout, "drain-timeout", 25*time.Second, "how long running requests may go on after SIGTERM")
 	return cmd
 }
 
-// check completes f.Config, or names the flag that is wrong.
+// check fills in the remaining fields of f.Config from the flags. Its error names the flag that is wrong.
 func (f *proxyFlags) check() (err error) {
-	f.PrincipalHeader, f.PrincipalCookie = input.Value(f.PrincipalHeader), input.Value(f.PrincipalCookie)
+	f.PrincipalHeader = input.Value(f.PrincipalHeader)
+	f.PrincipalCookie = input.Value(f.PrincipalCookie)
 	f.Methods = strings.Fields(strings.ToUpper(strings.Join(f.Methods, " ")))
-	isToken := httpguts.ValidHeaderFieldName
-	switch f.Upstream, err = url.Parse(f.upstream); {
-	case err != nil || f.Upstream.Scheme != "http" && f.Upstream.Scheme != "https" || f.Upstream.Hostname() == "":
+	f.Upstream, err = url.Parse(f.upstream)
+
+	isToken := httpguts.ValidHeaderFieldName // the names of headers, cookies and methods are all HTTP tokens
+	switch {
+	case err != nil || !isHTTPURL(f.Upstream):
 		return cli.UsageErrorf("--upstream must be the http or https URL of the service, such as http://127.0.0.1:3000")
 	case f.Upstream.User != nil || f.Upstream.RawQuery != "" || f.Upstream.Fragment != "":
 		return cli.UsageErrorf("--upstream must have no user, query or fragment")
 	case f.Scope == "" || len(f.Scope) > fsm.MaxScopeBytes:
 		return cli.UsageErrorf("--scope is required: a name of 1 to %d bytes, such as payments", fsm.MaxScopeBytes)
 	case (f.PrincipalHeader == "") == (f.PrincipalCookie == ""):
-		return cli.UsageErrorf("name either --principal-header or --principal-cookie, so that a saved response never reaches another caller")
+		return cli.UsageErrorf("name either --principal-header or --principal-cookie, " +
+			"so that a saved response never reaches another caller")
 	case !isToken(f.PrincipalHeader + f.PrincipalCookie):
 		return cli.UsageErrorf("--principal-header and --principal-cookie take only a name, such as Authorization or PHPSESSID")
 	case len(f.Methods) == 0 || slices.ContainsFunc(f.Methods, func(method string) bool { return !isToken(method) }):
@@ -109,15 +120,21 @@ func (f *proxyFlags) check() (err error) {
 	case f.Timeout <= 0:
 		return cli.UsageErrorf("--timeout must be more than 0")
 	}
+
 	for i, origin := range f.AllowOrigins {
 		if f.AllowOrigins[i], err = proxy.ParseOrigin(strings.TrimSpace(origin)); err != nil {
-			return cli.UsageErrorf("--allow-origins: value %d: %w", i+1, err) // the value may be a URL with a password
+			// Name the position rather than the value, which may be a URL with a password.
+			return cli.UsageErrorf("--allow-origins: value %d: %w", i+1, err)
 		}
 	}
 	return f.checkReleaseStatuses()
 }
 
-// checkReleaseStatuses sets f.ReleaseStatuses.
+func isHTTPURL(u *url.URL) bool {
+	return (u.Scheme == "http" || u.Scheme == "https") && u.Hostname() != ""
+}
+
+// checkReleaseStatuses checks --release-statuses against the other flags, and sets f.ReleaseStatuses.
 func (f *proxyFlags) checkReleaseStatuses() (err error) {
 	switch {
 	case !f.AtMostOnce && f.releaseStatusesSet:
@@ -138,7 +155,8 @@ func (f *proxyFlags) checkReleaseStatuses() (err error) {
 	return nil
 }
 
-// guessedStatuses are those that proxies without --release-statuses rely on.
+// guessedStatuses returns the default of --release-statuses: the response statuses after which the proxy releases the lock
+// of a key. Existing deployments that run without the flag rely on this default.
 func (f *proxyFlags) guessedStatuses() []int {
 	if f.KeepServerErrors {
 		return []int{http.StatusRequestTimeout}
@@ -148,13 +166,16 @@ func (f *proxyFlags) guessedStatuses() []int {
 
 func isServerError(status int) bool { return status >= 500 && status <= 599 }
 
-// parseReleaseStatuses never returns a nil list, with which the middleware would guess.
+// parseReleaseStatuses parses the values of --release-statuses. An empty flag gives an empty list rather than nil, because
+// with nil the middleware guesses which statuses are harmless.
 func parseReleaseStatuses(values []string) ([]int, error) {
+	allowed := func(status int) bool { return status == http.StatusRequestTimeout || isServerError(status) }
 	statuses := []int{}
 	for _, value := range values {
-		named, ok := parseRange(value, func(status int) bool { return status == http.StatusRequestTimeout || isServerError(status) })
+		named, ok := parseRange(value, allowed)
 		if !ok {
-			return nil, cli.UsageErrorf("--release-statuses: %q is not allowed; name 408, or statuses or ranges from 500 to 599, such as 520-529", value)
+			return nil, cli.UsageErrorf(
+				"--release-statuses: %q is not allowed; name 408, or statuses or ranges from 500 to 599, such as 520-529", value)
 		}
 		statuses = append(statuses, named...)
 	}
@@ -176,16 +197,20 @@ func (f *proxyFlags) serve(ctx context.Context) error {
 		f.Logger.Warn("these statuses free a key, so a service that responds with one after its timeout may do the work twice; "+
 			"name the safe statuses with --release-statuses, or none with --release-statuses=", "statuses", f.ReleaseStatuses)
 	}
-	defer hangup.Handle(func() { f.Logger.Info("got SIGHUP; going on; a new API key or CA needs a restart") })()
+	stopHandling := hangup.Handle(func() { f.Logger.Info("got SIGHUP; going on; a new API key or CA needs a restart") })
+	defer stopHandling()
 	p, err := proxy.New(c, f.Config)
 	if err != nil {
 		return err
 	}
-	asking, cancel := context.WithTimeout(ctx, keyCheckTimeout)
+
+	checkCtx, cancel := context.WithTimeout(ctx, keyCheckTimeout)
 	defer cancel()
-	if _, err := c.Whoami(asking); client.CodeOf(err) == "invalid_api_key" {
-		return err
-	} else if err != nil { // requests without a key need no cluster
+	if _, err := c.Whoami(checkCtx); err != nil {
+		if client.CodeOf(err) == "invalid_api_key" {
+			return err
+		}
+		// Start anyway, because requests without an Idempotency-Key do not need the cluster.
 		f.Logger.Warn("cannot check the API key", "error", err)
 	}
 	callers, err := listenAt("listen", f.listen)

@@ -33,20 +33,31 @@ func TestProxyRefusesWrongFlags(t *testing.T) {
 		"--release-statuses= --at-most-once=false", "--allow-origins=shop.example", "--allow-origins=https://u:secret@shop.example",
 	} {
 		name, _, _ := strings.Cut(flag, "=")
-		if errText, code := start("right", flag); code != cli.ExitUsage || !strings.Contains(errText, name) || strings.Contains(errText, "secret") {
-			t.Errorf("%s: got %d, %s", flag, code, errText)
+		errText, code := start("right", flag)
+		checkEqual(t, "exit code with "+flag, code, cli.ExitUsage)
+		checkContains(t, "stderr with "+flag, errText, name)
+		if strings.Contains(errText, "secret") {
+			t.Errorf("stderr with %s = %q, want it without the word secret", flag, errText)
 		}
 	}
 	// The wrong API key ends the proxy after its start.
 	for flags, warns := range map[string]bool{
-		"": true, "--keep-server-errors": true, "--release-statuses=": false, "--release-statuses= --keep-server-errors": false, "--at-most-once=false": false,
+		"":                     true,
+		"--keep-server-errors": true,
+		"--release-statuses=":  false,
+		"--release-statuses= --keep-server-errors": false,
+		"--at-most-once=false":                     false,
 	} {
-		if errText, code := start("wrong", flags); strings.Contains(errText, "--release-statuses") != warns || code != cli.ExitNotAuthorised {
-			t.Errorf("%q: got %d, %s", flags, code, errText)
+		errText, code := start("wrong", flags)
+		if code != cli.ExitNotAuthorised {
+			t.Errorf("exit code with %q = %d, want %d; stderr: %s", flags, code, cli.ExitNotAuthorised, errText)
+		}
+		if got := strings.Contains(errText, "--release-statuses"); got != warns {
+			t.Errorf("warning about --release-statuses with %q = %t, want %t; stderr: %s", flags, got, warns, errText)
 		}
 	}
 	if errText, code := start("wrong", "--listen=8080"); code != cli.ExitNotAuthorised {
-		t.Errorf("with a wrong API key: got %d, %s", code, errText)
+		t.Errorf("exit code with a wrong API key = %d, want %d; stderr: %s", code, cli.ExitNotAuthorised, errText)
 	}
 }
 

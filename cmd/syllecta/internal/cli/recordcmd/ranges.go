@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// parseRange reads a number such as 503, or a range such as 520-529. ok is false unless allowed accepts each of its numbers.
+// parseRange reads a number such as 503, or a range such as 520-529. ok is true if the text is valid and the function
+// `allowed` accepts every number in the range.
 func parseRange(text string, allowed func(int) bool) (numbers []int, ok bool) {
 	first, last, isRange := strings.Cut(strings.TrimSpace(text), "-")
 	if !isRange {

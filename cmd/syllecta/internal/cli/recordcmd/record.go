@@ -43,7 +43,8 @@ stands for its own tenant.`,
 	return cmd
 }
 
-// addState adds a flag that names a state: lapsed, the default, or one of the others.
+// addState adds a flag whose value is the state of a record. The flag accepts "lapsed", which is the default, and the states
+// in the parameter `others`. addState sets cmd.PreRunE to check the value.
 func addState(cmd *cobra.Command, state *string, flag, usage string, others ...string) {
 	allowed := append([]string{"lapsed"}, others...)
 	cmd.Flags().StringVar(state, flag, allowed[0], usage+": "+words.OneOf(allowed))
@@ -79,22 +80,33 @@ func noRecord(args []string) error {
 
 func printRecord(t *cli.Terminal, found *types.RecordState) error {
 	lines := [][2]string{{"state", found.State}}
-	fingerprint, expires, body := found.Fingerprint, found.ExpiresAt, ""
+	fingerprint := found.Fingerprint
+	expires := found.ExpiresAt
+	body := ""
 	switch r := found.Record; {
 	case r != nil:
 		lines = append(lines, [][2]string{
 			{"status", strconv.FormatInt(r.Status, 10)}, {"headers", string(r.Headers)}, {"saved", r.CreatedAt.String()},
 		}...)
-		fingerprint, expires, body = r.Fingerprint, r.ExpiresAt, "\n"+cli.IndentedJSON(r.Body)+"\n"
+		fingerprint = r.Fingerprint
+		expires = r.ExpiresAt
+		body = "\n" + cli.IndentedJSON(r.Body) + "\n"
 	case found.LeaseRemainingMs > 0:
 		lines = append(lines, [2]string{"lease", "expires in " + cli.ShortDuration(found.LeaseRemainingMs)})
 	case found.State == "locked":
 		lines = append(lines, [2]string{"lease", "never expires"})
 	}
-	lines = append(lines, [][2]string{{"owner", found.Owner}, {"fence", fenceText(found.Fence)}, {"takeovers", takeoversText(found.Takeovers)}}...)
-	lines = append(lines, [2]string{"note", twiceText(found.Takeovers, found.EarlierHolder)})
+	lines = append(lines, [][2]string{
+		{"owner", found.Owner},
+		{"fence", fenceText(found.Fence)},
+		{"takeovers", takeoversText(found.Takeovers)},
+		{"note", takeoverNote(found.Takeovers, found.EarlierHolder)},
+		{"fingerprint", fingerprint},
+		{"expires", expires.String()},
+	}...)
+
 	w := t.NewTable("FIELD", "VALUE")
-	for _, line := range append(lines, [2]string{"fingerprint", fingerprint}, [2]string{"expires", expires.String()}) {
+	for _, line := range lines {
 		if line[1] != "" {
 			w.AppendRow(cli.Row(line[:]...))
 		}
@@ -102,8 +114,8 @@ func printRecord(t *cli.Terminal, found *types.RecordState) error {
 	return t.PrintText(w.Render() + "\n" + body)
 }
 
-// checkState refuses to change a record in another state than the operator expects: the key may be misspelt, or a caller may have
-// taken over.
+// checkState returns an error unless the record has the state that the operator expects. Another state may mean that the key
+// is misspelt, or that a caller has taken over the lock.
 func checkState(f *cli.TenantFlags, ctx context.Context, c *client.Client, args []string, state string) error {
 	switch found, err := c.Record(ctx, types.RecordQuery{Scope: args[0], Key: args[1]}); {
 	case err != nil:
@@ -146,7 +158,10 @@ func newRecordComplete(f *cli.TenantFlags) *cobra.Command {
 		if err := checkState(f, ctx, c, args, state); err != nil {
 			return err
 		}
-		result.Scope, result.Key, result.IfState = args[0], args[1], state
+
+		result.Scope = args[0]
+		result.Key = args[1]
+		result.IfState = state
 		done, err := c.CompleteRecord(ctx, result)
 		return f.Print(done, err, func() error {
 			return f.Term.Say("%s is completed: callers get this result until %s", args[1], done.ExpiresAt)
@@ -172,7 +187,9 @@ func readBody(in io.Reader, name string) ([]byte, error) {
 	case err != nil:
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
-	if syntax, is := errors.AsType[*json.SyntaxError](json.Unmarshal(body, new(json.RawMessage))); is {
+
+	err = json.Unmarshal(body, new(json.RawMessage))
+	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
 		line := 1 + bytes.Count(body[:max(syntax.Offset-1, 0)], []byte("\n"))
 		return nil, fmt.Errorf("%s is not JSON, in which a text needs quotes: line %d: %w", name, line, syntax)
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// eraseAgain warns of running `record erase` again in order to see the progress.
+// eraseAgain is a warning for users who would run `record erase` again just to see the progress.
 const eraseAgain = "once a deletion has ended, the same command begins a new one, which also removes the results saved since"
 
 func newRecordErase(f *cli.TenantFlags) *cobra.Command {
@@ -37,7 +37,7 @@ func newRecordErase(f *cli.TenantFlags) *cobra.Command {
 	cmd.RunE = f.ForTenant(func(ctx context.Context, c *client.Client, args []string) error {
 		which.Scope = args[0]
 		switch {
-		case which.All == (which.Prefix != ""), which.All && cmd.Flags().Changed("prefix"):
+		case which.All && cmd.Flags().Changed("prefix"), !which.All && which.Prefix == "":
 			return cli.UsageErrorf("give either --prefix with some text, or --all for the whole scope")
 		case len(which.Prefix) > fsm.MaxKeyBytes:
 			return cli.UsageErrorf("--prefix: it has %d bytes, and a key has at most %d", len(which.Prefix), fsm.MaxKeyBytes)
@@ -60,7 +60,8 @@ func newRecordErase(f *cli.TenantFlags) *cobra.Command {
 	return cmd
 }
 
-// eraseQuestion is asked even if the dry run has found nothing: a record may be saved before the deletion begins.
+// eraseQuestion returns the question with which the command asks the user to confirm a deletion. The command asks it even if
+// the dry run has found nothing, because a record may be saved between the dry run and the deletion.
 func eraseQuestion(plan *types.Deletion) cli.Question {
 	return cli.Question{
 		Stakes:    cli.DeletedText(plan) + " would be deleted",

@@ -12,10 +12,12 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 )
 
-// addRecordFilter adds the flags that select records by time, saved status and takeover.
+// addRecordFilter adds the flags that select records by time, by the status of the saved result, and by whether their lock
+// was taken over.
 func addRecordFilter(cmd *cobra.Command, query *types.LockQuery) {
 	flags := cmd.Flags()
-	flags.StringVar(&query.Since, "since", "", "`instant` since which the records were saved or locked, such as \"2026-11-30 12:00\" (UTC) or 1h for an hour ago, or first day")
+	flags.StringVar(&query.Since, "since", "",
+		"`instant` since which the records were saved or locked, such as \"2026-11-30 12:00\" (UTC) or 1h for an hour ago, or first day")
 	flags.StringVar(&query.Until, "until", "", "`instant` before which the records were saved or locked, or last day (UTC)")
 	flags.StringVar(&query.Status, "status", "", "saved `status` of the results: 402, 4xx, 400-499, or 400+ for 400 and above")
 	flags.BoolVar(&query.TakenOver, "taken-over", false, "only records whose lock was taken over, so that the work may have run twice")
@@ -24,16 +26,20 @@ func addRecordFilter(cmd *cobra.Command, query *types.LockQuery) {
 	}
 }
 
-// checkRecordFilter brings the flags into the form of the API. With a filter, the default state is any in which a record can match.
+// checkRecordFilter converts the filter flags to the form that the API expects. A filter also changes the default of
+// --state. With --status the default is "completed", because only a saved result has a status. With the other filters it is
+// "any".
 func checkRecordFilter(cmd *cobra.Command, query *types.LockQuery) error {
 	now := time.Now().UTC().Truncate(time.Millisecond)
-	if err := cmp.Or(cli.ReadPeriodEnd(cmd, "since", &query.Since, now), cli.ReadPeriodEnd(cmd, "until", &query.Until, now)); err != nil {
+	sinceErr := cli.ReadPeriodEnd(cmd, "since", &query.Since, now)
+	untilErr := cli.ReadPeriodEnd(cmd, "until", &query.Until, now)
+	if err := cmp.Or(sinceErr, untilErr); err != nil {
 		return err
 	}
 	switch {
 	case cmd.Flags().Changed("status") && query.Status == "":
 		return cli.UsageErrorf("--status: it must not be empty")
-	case cmd.Flags().Changed("state"):
+	case cmd.Flags().Changed("state"): // keep the user's choice
 	case query.Status != "":
 		query.State = "completed"
 	case query.Filtered():
@@ -42,24 +48,37 @@ func checkRecordFilter(cmd *cobra.Command, query *types.LockQuery) error {
 	return nil
 }
 
-// listRecords returns the first page that has records, because an empty table would say that there are none. With a filter, a page
-// says little about the rest, so listRecords goes on until it has query.Limit records.
+// listRecords fetches the records for one table. It skips empty pages, because an empty table would suggest that there are
+// no records. Without a filter, it returns the first page that has records. With a filter, one page may hold only a few of
+// the matches, so listRecords merges pages until it has query.Limit records.
 func listRecords(ctx context.Context, c *client.Client, query types.LockQuery) (*types.LockList, error) {
 	all, err := cli.AwaitPage(ctx, c.Locks, query, cli.ShortPageWait)
-	for limit := query.Limit; err == nil && all.Cursor != ""; {
+	if err != nil {
+		return all, err
+	}
+
+	limit := query.Limit
+	for all.Cursor != "" {
 		found := int64(len(all.Records) + len(all.Completed))
-		if found >= limit || found > 0 && !query.Filtered() {
+		if found >= limit {
 			break
 		}
-		query.Cursor, query.Limit = all.Cursor, limit-found
-		var page *types.LockList
-		if page, err = cli.AwaitPage(ctx, c.Locks, query, cli.ShortPageWait); err != nil {
+		if found > 0 && !query.Filtered() {
+			break
+		}
+
+		query.Cursor = all.Cursor
+		query.Limit = limit - found
+		page, err := cli.AwaitPage(ctx, c.Locks, query, cli.ShortPageWait)
+		if err != nil {
 			return nil, err
 		}
-		all.Records, all.Completed, all.Cursor = append(all.Records, page.Records...), append(all.Completed, page.Completed...), page.Cursor
+		all.Records = append(all.Records, page.Records...)
+		all.Completed = append(all.Completed, page.Completed...)
+		all.Cursor = page.Cursor
 		if query.Filtered() {
 			*all.Searched += *page.Searched
 		}
 	}
-	return all, err
+	return all, nil
 }

@@ -38,9 +38,12 @@ func newRecordFind(f *cli.TenantFlags) *cobra.Command {
 			flag  string
 			query types.LockQuery
 		}{
-			{"key", types.LockQuery{Key: key}}, {"idempotency-key", types.LockQuery{IdempotencyKey: key}}, {"prefix", types.LockQuery{Prefix: key}},
+			{"key", types.LockQuery{Key: key}},
+			{"idempotency-key", types.LockQuery{IdempotencyKey: key}},
+			{"prefix", types.LockQuery{Prefix: key}},
 		} {
-			search.query.Scope, search.query.State = scope, "any"
+			search.query.Scope = scope
+			search.query.State = "any"
 			more, err := addFound(ctx, c, search.query, all)
 			if err != nil {
 				return f.WithHint(err)
@@ -61,7 +64,8 @@ func newRecordFind(f *cli.TenantFlags) *cobra.Command {
 	return cmd
 }
 
-// addFound adds the records of a query that all lacks, until it has read them all or a page's worth.
+// addFound runs a query, and adds each record that it finds to the list `all`, unless the list has that record already. It
+// stops after the last page, or once it has read defaultRecordsLimit records. The result `more` is true if pages are left.
 func addFound(ctx context.Context, c *client.Client, query types.LockQuery, all *types.LockList) (more bool, err error) {
 	for read := 0; read < defaultRecordsLimit; {
 		page, err := c.Locks(ctx, query)
@@ -69,19 +73,22 @@ func addFound(ctx context.Context, c *client.Client, query types.LockQuery, all 
 			return false, err
 		}
 		for _, l := range page.Records {
-			if !slices.ContainsFunc(all.Records, func(had types.Lock) bool { return had.Scope == l.Scope && had.Key == l.Key }) {
+			same := func(other types.Lock) bool { return other.Scope == l.Scope && other.Key == l.Key }
+			if !slices.ContainsFunc(all.Records, same) {
 				all.Records = append(all.Records, l)
 			}
 		}
 		for _, r := range page.Completed {
-			if !slices.ContainsFunc(all.Completed, func(had types.CompletedRecord) bool { return had.Scope == r.Scope && had.Key == r.Key }) {
+			same := func(other types.CompletedRecord) bool { return other.Scope == r.Scope && other.Key == r.Key }
+			if !slices.ContainsFunc(all.Completed, same) {
 				all.Completed = append(all.Completed, r)
 			}
 		}
 		if page.Cursor == "" {
 			return false, nil
 		}
-		read, query.Cursor = read+len(page.Records)+len(page.Completed), page.Cursor
+		read += len(page.Records) + len(page.Completed)
+		query.Cursor = page.Cursor
 	}
 	return true, nil
 }
@@ -90,7 +97,7 @@ func keyNotFound(key string) error {
 	return cli.Fail(cli.ExitNotFound, fmt.Errorf("no key is %q or begins with it%s", key, spaceHint(key)))
 }
 
-// spaceHint offers a key without the spaces that were pasted with it. It is "" for any other key.
+// spaceHint suggests the trimmed key if a key has spaces around it, as a pasted key may. For any other key it returns "".
 func spaceHint(key string) string {
 	if trimmed := strings.TrimSpace(key); trimmed != key && trimmed != "" {
 		return fmt.Sprintf("; spaces are part of a key, so try %q", trimmed)
@@ -98,7 +105,8 @@ func spaceHint(key string) string {
 	return ""
 }
 
-// foundTable has locks and completed records. Those whose key is first come before the others.
+// foundTable returns one table of locks and completed records. The records whose key equals the parameter `first` are at the
+// top.
 func foundTable(t *cli.Terminal, found *types.LockList, first string) table.Writer {
 	var exact, others []table.Row
 	add := func(scope, key, state string, since types.Time, owner string, fence uint64, note string) {
@@ -110,21 +118,22 @@ func foundTable(t *cli.Terminal, found *types.LockList, first string) table.Writ
 		}
 	}
 	for _, l := range found.Records {
-		add(l.Scope, l.Key, l.State, l.LockedAt, l.Owner, l.Fence, twiceText(l.Takeovers, l.EarlierHolder))
+		add(l.Scope, l.Key, l.State, l.LockedAt, l.Owner, l.Fence, takeoverNote(l.Takeovers, l.EarlierHolder))
 	}
 	for _, r := range found.Completed {
-		add(r.Scope, r.Key, "completed", r.CreatedAt, r.Owner, r.Fence, twiceText(r.Takeovers, r.EarlierHolder))
+		add(r.Scope, r.Key, "completed", r.CreatedAt, r.Owner, r.Fence, takeoverNote(r.Takeovers, r.EarlierHolder))
 	}
 	w := t.NewTable("SCOPE", "KEY", "STATE", "LOCKED OR SAVED", "OWNER", "FENCE", "NOTE")
 	w.AppendRows(append(exact, others...))
 	return w
 }
 
-// twiceText is "" unless the lock was taken over.
-func twiceText(takeovers *int64, earlier *types.Holder) string {
+// takeoverNote warns that the work may have run more than once. It returns "" unless the lock was taken over.
+func takeoverNote(takeovers *int64, earlier *types.Holder) string {
 	var from string
 	if earlier != nil {
-		from = fmt.Sprintf("; taken over from %s (fence %d, locked %s)", cmp.Or(earlier.Owner, "a client without an owner"), earlier.Fence, earlier.LockedAt)
+		owner := cmp.Or(earlier.Owner, "a client without an owner")
+		from = fmt.Sprintf("; taken over from %s (fence %d, locked %s)", owner, earlier.Fence, earlier.LockedAt)
 	}
 	switch {
 	case takeovers == nil || *takeovers == 0:

@@ -13,7 +13,10 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 )
 
-const defaultRecordsLimit, maxRecordsLimit = 100, 1_000
+const (
+	defaultRecordsLimit = 100
+	maxRecordsLimit     = 1_000
+)
 
 func addPaging(cmd *cobra.Command, things string, limit *int64, cursor *string) {
 	cmd.Flags().Int64Var(limit, "limit", defaultRecordsLimit, "largest `number` of "+things)
@@ -85,7 +88,7 @@ func completedTable(t *cli.Terminal, records []types.CompletedRecord) table.Writ
 	return w
 }
 
-// fenceText is "" if the fence is unknown.
+// fenceText formats a fence. It returns "" for 0, which means that the fence is unknown.
 func fenceText(fence uint64) string {
 	if fence == 0 {
 		return ""
@@ -93,7 +96,8 @@ func fenceText(fence uint64) string {
 	return strconv.FormatUint(fence, 10)
 }
 
-// takeoversText is "" if their number is unknown.
+// takeoversText formats how often a record's lock was taken over from an earlier holder. It returns "" for nil, which means
+// that the number is unknown.
 func takeoversText(n *int64) string {
 	if n == nil {
 		return ""
@@ -115,7 +119,9 @@ func newRecordScopes(f *cli.TenantFlags) *cobra.Command {
 			return err
 		}
 		page, err := c.Scopes(ctx, query)
-		for err == nil && len(page.Scopes) == 0 && page.Cursor != "" { // an empty table would say that there are none
+		// A page can be empty although more pages follow. Skip such pages, because an empty table would suggest that there
+		// are no scopes.
+		for err == nil && len(page.Scopes) == 0 && page.Cursor != "" {
 			query.Cursor = page.Cursor
 			page, err = c.Scopes(ctx, query)
 		}

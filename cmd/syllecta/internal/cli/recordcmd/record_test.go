@@ -116,12 +116,17 @@ func TestRecordFilters(t *testing.T) {
 
 func TestBodiesAsPeopleSaveThem(t *testing.T) {
 	t.Parallel()
+	const want = "[1, \r\n2]"
 	for _, saved := range clitest.SavedAs("[1,\n2]") {
-		if got, err := readBody(strings.NewReader(saved), "-"); string(bytes.TrimSpace(got)) != "[1, \r\n2]" {
-			t.Errorf("%q: got %q, %v", saved, got, err)
+		body, err := readBody(strings.NewReader(saved), "-")
+		if got := string(bytes.TrimSpace(body)); got != want {
+			t.Errorf("body read from %q = %q (error %v), want %q", saved, got, err, want)
 		}
 	}
-	if _, err := readBody(strings.NewReader("[1,\nx]"), "-"); err == nil || !strings.Contains(err.Error(), "line 2") {
-		t.Errorf("got %v", err)
+
+	_, err := readBody(strings.NewReader("[1,\nx]"), "-")
+	if err == nil {
+		t.Fatal("error for invalid JSON = nil, want one that names line 2")
 	}
+	checkContains(t, "error for invalid JSON", err.Error(), "line 2")
 }
