@@ -18,7 +18,9 @@ import (
 
 func newApply(t *cli.Terminal) *cobra.Command {
 	f := cli.NewAdminFlags(t)
-	o := apply.Options{Waiting: func(why error) { fmt.Fprint(t.Err, cli.ErrorLine(fmt.Errorf("waiting: %w", why))) }}
+	o := apply.Options{Waiting: func(why error) {
+		fmt.Fprint(t.Err, cli.ErrorLine(fmt.Errorf("waiting: %w", why)))
+	}}
 	cmd := &cobra.Command{
 		Use:   "apply FILE",
 		Short: "Make the cluster match a file of plans, tenants, API keys and sources",
@@ -50,25 +52,31 @@ If the file has errors, the command names their lines, changes nothing, and exit
 			return err
 		}
 		c, err := f.AdminClient()
-		if faults := file.Faults(); err != nil && faults != nil {
-			return printFaults(t, args[0], faults)
-		} else if err != nil {
+		if err != nil {
+			// Errors in the file can be found without a cluster, so report them first.
+			if faults := file.Faults(); faults != nil {
+				return printFaults(t, args[0], faults)
+			}
 			return err
 		}
+
 		results, err := file.Apply(cmd.Context(), c, o)
 		if faults, ok := errors.AsType[apply.Faults](err); ok {
 			return printFaults(t, args[0], faults)
-		} else if err != nil && len(results) == 0 {
+		}
+		if err != nil && len(results) == 0 {
 			return f.WithHint(err)
 		}
 		done := applied{DryRun: o.DryRun, Results: results}
-		return errors.Join(err, t.Print(done, func() error { return t.PrintText(done.text(err == nil)) }))
+		printErr := t.Print(done, func() error { return t.PrintText(done.text(err == nil)) })
+		return errors.Join(err, printErr)
 	})
 	return cmd
 }
 
 func readSetup(t *cli.Terminal, name string) (*apply.File, error) {
-	from, secrets := t.In, apply.Secrets{Env: t.Env}
+	from := t.In
+	secrets := apply.Secrets{Env: t.Env}
 	if name != "-" {
 		path, err := input.Path(name)
 		if err != nil {
@@ -79,7 +87,8 @@ func readSetup(t *cli.Terminal, name string) (*apply.File, error) {
 			return nil, cli.UsageErrorf("%w", err)
 		}
 		defer file.Close()
-		from, secrets.Dir = file, filepath.Dir(path)
+		from = file
+		secrets.Dir = filepath.Dir(path)
 	}
 	text, err := input.Read(from, apply.MaxFileBytes)
 	if err != nil {
@@ -88,7 +97,8 @@ func readSetup(t *cli.Terminal, name string) (*apply.File, error) {
 	return apply.Parse(text, secrets), nil
 }
 
-// printFaults writes each fault as compilers do, so that editors find its line.
+// printFaults prints the errors that were found in the file. Each has the form "file:line: text", as with compilers, so that
+// an editor can jump to its line.
 func printFaults(t *cli.Terminal, name string, faults apply.Faults) error {
 	if name == "-" {
 		name = "stdin"
@@ -99,19 +109,22 @@ func printFaults(t *cli.Terminal, name string, faults apply.Faults) error {
 	return cli.UsageErrorf("the file has %s; nothing was changed", cli.Count(len(faults), "fault"))
 }
 
-// applied is what apply prints.
+// applied is the output of apply.
 type applied struct {
 	DryRun  bool           `json:"dryRun"`
 	Results []apply.Result `json:"results"`
 }
 
-// text has the things that differ or have a note or extras, and a summary if the run is complete.
+// text lists each object that differs from the file, has a note, or contains something that the file does not name. If the
+// parameter `complete` is true, the command has run to its end, and a summary follows.
 func (a *applied) text(complete bool) string {
 	var b strings.Builder
 	line := func(format string, args ...any) { b.WriteString(cli.Printable(fmt.Sprintf(format, args...)) + "\n") }
-	counts, extras := make(map[string]int), 0
+	counts := make(map[string]int)
+	extras := 0
 	for _, r := range a.Results {
-		if counts[r.Action]++; r.Action == "none" && len(r.Notes)+len(r.Extras) == 0 {
+		counts[r.Action]++
+		if r.Action == "none" && len(r.Notes)+len(r.Extras) == 0 {
 			continue
 		}
 		line("%s %s %s", strings.Replace(r.Action, "none", "keep", 1), r.Kind, r.Name)
@@ -140,7 +153,8 @@ func (a *applied) text(complete bool) string {
 	case counts["none"] == len(a.Results):
 		line("The cluster matches the file; nothing was changed.")
 	case a.DryRun:
-		line("%d to create, %d to update, %d unchanged. This was a dry run; nothing was changed.", counts["create"], counts["update"], counts["none"])
+		line("%d to create, %d to update, %d unchanged. This was a dry run; nothing was changed.",
+			counts["create"], counts["update"], counts["none"])
 	default:
 		line("%d created, %d updated, %d unchanged.", counts["create"], counts["update"], counts["none"])
 	}

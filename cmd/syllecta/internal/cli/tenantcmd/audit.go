@@ -22,7 +22,7 @@ import (
 const (
 	defaultAuditLimit = 100
 	maxAuditLimit     = 100_000
-	maxAuditSeq       = 1<<53 - 1 // the largest number that every JSON reader takes exactly
+	maxAuditSeq       = 1<<53 - 1 // the largest integer that every JSON parser reads without rounding
 )
 
 func newAudit(t *cli.Terminal) *cobra.Command {
@@ -53,7 +53,8 @@ func newAuditList(f *cli.AdminFlags) *cobra.Command {
 	}
 	cmd.Flags().Int64Var(&after, "after", 0, "`number` of the entry after which to begin; 0 begins with the first")
 	cmd.Flags().IntVar(&limit, "limit", defaultAuditLimit, "largest `number` of entries")
-	cmd.Flags().StringVar(&key, "key", "", "list only the changes of records with this `key`, whether the entries hold it plain or hashed")
+	cmd.Flags().StringVar(&key, "key", "",
+		"list only the changes of records with this `key`, whether the entries hold it plain or hashed")
 	cli.CompleteFlag(cmd, "key", cobra.NoFileCompletions)
 	cmd.RunE = f.AsAdmin(func(ctx context.Context, c *client.Client, _ []string) error {
 		if cmd.Flags().Changed("key") && key == "" {
@@ -79,7 +80,8 @@ func newAuditList(f *cli.AdminFlags) *cobra.Command {
 // auditPageEntries is the largest number of entries in one response.
 const auditPageEntries = 1_000
 
-// WalkAudit calls see for at most limit entries after the one with that number, in their order. It returns the last page.
+// WalkAudit calls the function `see` for each audit entry whose sequence number is greater than the parameter `after`, in
+// order. It stops after `limit` entries, and returns the last page that it has read.
 func WalkAudit(ctx context.Context, c *client.Client, after int64, limit int, see func(*types.AuditEntry) error) (
 	*types.AuditPage, error) {
 	return walkAuditOfKey(ctx, c, "", after, limit, see)
@@ -200,14 +202,15 @@ func newAuditVerify(f *cli.AdminFlags) *cobra.Command {
 	return cmd
 }
 
-// auditPasses bounds how often a verification begins.
+// auditPasses limits how often verifyAudit reads the log from its beginning.
 const auditPasses = 3
 
-// errBrokenChain is the result for an entry with a wrong hash.
+// errBrokenChain means that an entry has a wrong hash.
 var errBrokenChain = errors.New("does not follow from the ones before")
 
-// verifyAudit verifies the log. The deletion of a tenant may give the log new hashes between two pages, so verifyAudit begins again if
-// the last good entry has changed.
+// verifyAudit verifies the audit log. Deleting a tenant gives the log new hashes, and if that happens between two pages, the
+// chain looks broken. So after a broken chain, verifyAudit reads the last good entry again, and starts over if its hash has
+// changed.
 func verifyAudit(ctx context.Context, c *client.Client, expected auditHash) (auditVerdict, error) {
 	for range auditPasses {
 		v, err := followAuditChain(ctx, c, expected)
@@ -216,25 +219,27 @@ func verifyAudit(ctx context.Context, c *client.Client, expected auditHash) (aud
 		}
 		again, readErr := c.AuditLog(ctx, types.AuditQuery{After: int64(v.Entries) - 1, Limit: 1})
 		if readErr != nil {
-			return v, fmt.Errorf("%w; a tenant's deletion may be the cause, but entry %d cannot be read again: %v", err, v.Entries, readErr)
+			return v, fmt.Errorf("%w; a tenant's deletion may be the cause, but entry %d cannot be read again: %v",
+				err, v.Entries, readErr)
 		}
 		if len(again.Entries) == 0 || again.Entries[0].Hash == v.LastHash.String() {
 			return v, err
 		}
 	}
-	return auditVerdict{}, fmt.Errorf("the audit log is not verified: it got new hashes during each of %d readings, as it does when a tenant "+
-		"is deleted; run the command again", auditPasses)
+	return auditVerdict{}, fmt.Errorf("the audit log is not verified: it got new hashes during each of %d readings, "+
+		"as it does when a tenant is deleted; run the command again", auditPasses)
 }
 
-// followAuditChain reads the log and recomputes its chain. After an error, v ends with the last good entry.
+// followAuditChain reads the log and recomputes its chain of hashes. After an error, v describes the log up to the last good
+// entry.
 func followAuditChain(ctx context.Context, c *client.Client, expected auditHash) (v auditVerdict, err error) {
-	notice := func() {
+	matchExpected := func() {
 		if v.LastHash == expected {
 			at := v.Entries
 			v.ExpectedAt = &at
 		}
 	}
-	notice() // the zeros of an empty log
+	matchExpected() // the expected hash may be that of an empty log, which is all zeros
 	last, err := WalkAudit(ctx, c, 0, math.MaxInt, func(e *types.AuditEntry) error {
 		if e.Seq != v.Entries+1 {
 			return fmt.Errorf("the audit log was changed: entry %d is missing", v.Entries+1)
@@ -243,8 +248,9 @@ func followAuditChain(ctx context.Context, c *client.Client, expected auditHash)
 		if err != nil {
 			return fmt.Errorf("the audit log was changed: entry %d %w: %w", e.Seq, errBrokenChain, err)
 		}
-		v.Entries, v.LastHash = e.Seq, hash
-		notice()
+		v.Entries = e.Seq
+		v.LastHash = hash
+		matchExpected()
 		return nil
 	})
 	if err == nil && v.Entries != last.Total {
@@ -255,11 +261,11 @@ func followAuditChain(ctx context.Context, c *client.Client, expected auditHash)
 }
 
 func printVerdict(t *cli.Terminal, v auditVerdict) error {
-	words := fmt.Sprintf("entries: %d, and every hash follows from the ones before\nlast hash: %s", v.Entries, v.LastHash)
+	text := fmt.Sprintf("entries: %d, and every hash follows from the ones before\nlast hash: %s", v.Entries, v.LastHash)
 	if v.ExpectedAt != nil {
-		words += fmt.Sprintf("\nup to entry %d the log is what it was when that hash was the last", *v.ExpectedAt)
+		text += fmt.Sprintf("\nup to entry %d the log is what it was when that hash was the last", *v.ExpectedAt)
 	}
-	_, err := fmt.Fprintln(t.Out, words)
+	_, err := fmt.Fprintln(t.Out, text)
 	return err
 }
 
@@ -273,10 +279,12 @@ func (h auditHash) MarshalJSON() ([]byte, error) { return json.Marshal(h.String(
 
 func parseAuditHash(text string) (h auditHash, ok bool) {
 	b, err := hex.DecodeString(text)
-	return auditHash(append(b, h[:]...)[:len(h)]), err == nil && len(b) == len(h)
+	copy(h[:], b)
+	return h, err == nil && len(b) == len(h)
 }
 
-// chainedHash returns the hash of an entry, if it follows from the content and the hash before.
+// chainedHash computes the hash of an entry from its content and the previous hash. It returns an error if the entry claims
+// another hash.
 func chainedHash(e *types.AuditEntry, previous auditHash) (auditHash, error) {
 	claimed, ok := parseAuditHash(e.Hash)
 	if !ok {

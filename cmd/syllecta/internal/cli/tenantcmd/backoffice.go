@@ -8,7 +8,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -16,7 +15,6 @@ import (
 	"github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
-	"github.com/syllecta/syllecta/internal/words"
 )
 
 func newBackoffice(t *cli.Terminal) *cobra.Command {
@@ -40,13 +38,8 @@ func newBackoffice(t *cli.Terminal) *cobra.Command {
 		"what the link allows: "+strings.Join(keyScopes, ", ")+"; repeat it for several (default all but admin:tenant)")
 	cli.OfferChoices(cmd, "scope", keyScopes)
 	cmd.RunE = cli.Verb(func(cmd *cobra.Command, _ []string) error {
-		for _, scope := range link.Scopes {
-			if !slices.Contains(keyScopes, scope) {
-				return cli.UsageErrorf("--scope: %q is not allowed; it must be %s", cli.Shorten(scope), words.OneOf(keyScopes))
-			}
-		}
-		if cmd.Flags().Changed("scope") && len(link.Scopes) == 0 {
-			return cli.UsageErrorf("--scope: it must be %s", words.OneOf(keyScopes))
+		if err := checkScopes(cmd, link.Scopes); err != nil {
+			return err
 		}
 		c, err := f.KeyOrAdmin()
 		if err != nil {
@@ -68,8 +61,8 @@ func showLink(f *cli.TenantFlags, ctx context.Context, c *client.Client, link ty
 	return f.Print(made, err, func() error { return f.Term.PrintText(made.URL + "\n") })
 }
 
-// openInBrowser opens a page that leads to a URL. The URL is a secret, and other users can see command lines, so the browser gets the
-// name of a file that only this user can read.
+// openInBrowser opens a URL in the browser. The URL is a secret, and other users can see a command line. So the browser gets
+// the name of a file that only this user can read, and the page in that file redirects to the URL.
 func openInBrowser(url string) error {
 	dir, err := os.UserCacheDir()
 	if err != nil {
@@ -79,17 +72,23 @@ func openInBrowser(url string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
+
+	// Remove an old file first, because WriteFile would keep its permissions, which may let others read it.
 	file := filepath.Join(dir, "backoffice.html")
-	if err := os.Remove(file); err != nil && !os.IsNotExist(err) { // others may have been allowed to read it
+	if err := os.Remove(file); err != nil && !os.IsNotExist(err) {
 		return err
 	}
 	page := `<!doctype html><meta http-equiv="refresh" content="0;url=` + html.EscapeString(url) + `"><title>Syllecta</title>`
 	if err := os.WriteFile(file, []byte(page), 0o600); err != nil {
 		return err
 	}
-	program := map[string]string{"darwin": "open", "windows": "explorer"}[runtime.GOOS]
-	if program == "" {
-		program = "xdg-open"
+
+	program := "xdg-open"
+	switch runtime.GOOS {
+	case "darwin":
+		program = "open"
+	case "windows":
+		program = "explorer"
 	}
 	return exec.Command(program, file).Run()
 }

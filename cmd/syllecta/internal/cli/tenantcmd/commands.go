@@ -16,8 +16,8 @@ func Commands(t *cli.Terminal, generate Generators) []*cobra.Command {
 	}
 }
 
-// Generators make the secrets that `key generate` prints. The server defines their formats. They are passed in, so that this package
-// and its tests need not link the server.
+// Generators make the secrets that `key generate` prints. The server defines the formats of those secrets. The caller passes
+// the functions in, so that this package and its tests need not link the server.
 type Generators struct {
 	APIKey        func(random io.Reader) (secret, hint string)
 	SigningSecret func() string

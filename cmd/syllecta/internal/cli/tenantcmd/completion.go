@@ -11,7 +11,7 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 )
 
-// completePlans completes the name of a plan, without those in except.
+// completePlans completes the name of a plan. It omits the plans in except.
 func completePlans(f *cli.AdminFlags, except ...string) cobra.CompletionFunc {
 	return cli.CompleteWith(f.AdminClient, (*client.Client).Plans, func(all *types.PlanList) (offers []cobra.Completion) {
 		for _, p := range all.Plans {
@@ -27,14 +27,15 @@ func completePlans(f *cli.AdminFlags, except ...string) cobra.CompletionFunc {
 	})
 }
 
-// completeKeys completes the ids of the tenant's valid API keys.
+// completeKeys completes the ids of the tenant's API keys that are not revoked.
 func completeKeys(f *cli.TenantFlags) cobra.CompletionFunc {
-	return cli.CompleteFirst(cli.CompleteWith(f.Client, (*client.Client).Keys, func(all *types.KeyList) (offers []cobra.Completion) {
+	notRevoked := func(all *types.KeyList) (offers []cobra.Completion) {
 		for _, k := range all.Keys {
 			if k.RevokedAt.IsZero() {
 				offers = append(offers, cli.Offer(k.ID, k.Name))
 			}
 		}
 		return offers
-	}))
+	}
+	return cli.CompleteFirst(cli.CompleteWith(f.Client, (*client.Client).Keys, notRevoked))
 }

@@ -108,7 +108,8 @@ func newKeyCreate(f *cli.TenantFlags) *cobra.Command {
 	flags.StringSliceVar(&given.scopes, "scope", nil,
 		"what the key allows: "+strings.Join(keyScopes, ", ")+"; repeat it for several (default everything)")
 	flags.DurationVar(&given.expiresIn, "expires-in", 0, "`time` after which the key expires, such as 30d")
-	flags.StringVar(&given.expiresAt, "expires-at", "", "`instant` at which the key expires, such as \"2027-01-31 10:00\"; in UTC unless it has an offset")
+	flags.StringVar(&given.expiresAt, "expires-at", "",
+		"`instant` at which the key expires, such as \"2027-01-31 10:00\"; in UTC unless it has an offset")
 	cli.OfferChoices(cmd, "scope", keyScopes)
 	cli.CompleteFlag(cmd, "expires-in", cobra.NoFileCompletions)
 	cli.CompleteFlag(cmd, "expires-at", cobra.NoFileCompletions)
@@ -129,18 +130,28 @@ func newKeyCreate(f *cli.TenantFlags) *cobra.Command {
 	return cmd
 }
 
-// spec checks the flags. It refuses a flag with an empty value, because the key would allow more than was meant.
-func (c *keyCreateFlags) spec(cmd *cobra.Command, now time.Time) (types.NewKey, error) {
-	spec := types.NewKey{Name: c.name, Scopes: c.scopes}
-	given := cmd.Flags().Changed
-	for _, scope := range c.scopes {
+// checkScopes refuses an unknown scope, and a --scope without a value.
+func checkScopes(cmd *cobra.Command, scopes []string) error {
+	for _, scope := range scopes {
 		if !slices.Contains(keyScopes, scope) {
-			return spec, cli.UsageErrorf("--scope: %q is not allowed; it must be %s", cli.Shorten(scope), words.OneOf(keyScopes))
+			return cli.UsageErrorf("--scope: %q is not allowed; it must be %s", cli.Shorten(scope), words.OneOf(keyScopes))
 		}
 	}
-	if given("scope") && len(c.scopes) == 0 {
-		return spec, cli.UsageErrorf("--scope: it must be %s", words.OneOf(keyScopes))
+	if cmd.Flags().Changed("scope") && len(scopes) == 0 {
+		return cli.UsageErrorf("--scope: it must be %s", words.OneOf(keyScopes))
 	}
+	return nil
+}
+
+// spec checks the flags, and returns the request for the new key. It refuses an empty scope or expiry, because the key
+// would then allow more than the user meant.
+func (c *keyCreateFlags) spec(cmd *cobra.Command, now time.Time) (types.NewKey, error) {
+	spec := types.NewKey{Name: c.name, Scopes: c.scopes}
+	if err := checkScopes(cmd, c.scopes); err != nil {
+		return spec, err
+	}
+
+	given := cmd.Flags().Changed
 	if given("expires-in") && given("expires-at") {
 		return spec, cli.UsageErrorf("--expires-in and --expires-at cannot be used together")
 	}
@@ -153,11 +164,12 @@ func (c *keyCreateFlags) spec(cmd *cobra.Command, now time.Time) (types.NewKey, 
 	}
 	if given("expires-at") {
 		at, err := input.Time(c.expiresAt, time.UTC, now)
-		if life, noLength := input.Duration(c.expiresAt); noLength == nil {
-			at = now.Add(life) // a key expires ahead
-		}
 		if err != nil {
 			return spec, cli.UsageErrorf("--expires-at: %q is not allowed: %w", cli.Shorten(c.expiresAt), err)
+		}
+		// input.Time reads a duration such as 30d as a time in the past, but an expiry lies in the future.
+		if lifetime, err := input.Duration(c.expiresAt); err == nil {
+			at = now.Add(lifetime)
 		}
 		spec.ExpiresAt = &types.Time{Time: at}
 	}

@@ -53,7 +53,9 @@ func newLinkRevoke(f *cli.TenantFlags) *cobra.Command {
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: cli.WithClient(f.KeyOrAdmin, func(ctx context.Context, c *client.Client, args []string) error {
 			id := args[0]
-			if !strings.HasPrefix(id, "lnk_") { // a URL is a secret, and the id would stay in the audit log
+			// The user may have pasted the link's URL instead of its id. The URL is a secret, and must not be sent as the
+			// id, because the audit log would keep it.
+			if !strings.HasPrefix(id, "lnk_") {
 				return cli.UsageErrorf("the id of a link begins with lnk_; find it with: syllecta link list")
 			}
 			list, err := c.SignInLinks(ctx, types.SignInLinkQuery{Tenant: f.Tenant()})
@@ -61,8 +63,10 @@ func newLinkRevoke(f *cli.TenantFlags) *cobra.Command {
 				return err
 			}
 			done, err := c.EndSignInLink(ctx, id, types.SignInLinkUse{})
-			if err == nil && !slices.ContainsFunc(list.Links, func(l types.OpenSignInLink) bool { return l.ID == id }) {
-				fmt.Fprintln(f.Term.Err, "note: this id was not among the open links; check it, unless an API key made the link and nobody has used it")
+			wasListed := slices.ContainsFunc(list.Links, func(l types.OpenSignInLink) bool { return l.ID == id })
+			if err == nil && !wasListed {
+				fmt.Fprintln(f.Term.Err, "note: this id was not among the open links; "+
+					"check it, unless an API key made the link and nobody has used it")
 			}
 			return f.Print(done, err, func() error { return f.Term.PrintText("revoked " + id + "\n") })
 		}),

@@ -127,13 +127,54 @@ var planLimits = []planLimit{
 
 const monthlyEvents = "monthly-events"
 
+// planLimit describes one limit of a plan, for its flag and its column.
 type planLimit struct {
 	flag   string
 	column string
-	zero   string // what the column shows for 0
+	zero   string // the text that the column shows for 0
 	high   int64  // the largest value
 	usage  string
-	of     func(*types.Plan) *int64
+	of     func(*types.Plan) *int64 // returns the limit's field in a plan
+}
+
+// planSetFlags are the flags of plan set.
+type planSetFlags struct {
+	limits   []int64 // in the order of planLimits
+	onExceed string
+}
+
+func (s *planSetFlags) addTo(cmd *cobra.Command) {
+	s.limits = make([]int64, len(planLimits))
+	for i, l := range planLimits {
+		cmd.Flags().Int64Var(&s.limits[i], l.flag, 0, l.usage)
+	}
+	cmd.Flags().StringVar(&s.onExceed, "on-exceed", "",
+		"what to do with events beyond --monthly-events: "+words.OneOf(onExceedWords)+" them until they are replayed")
+	cli.OfferChoices(cmd, "on-exceed", onExceedWords)
+}
+
+// check refuses invalid values.
+func (s *planSetFlags) check(cmd *cobra.Command) error {
+	for i, l := range planLimits {
+		if err := cli.InRange(l.flag, s.limits[i], 0, l.high); err != nil {
+			return err
+		}
+	}
+	if cmd.Flags().Changed("on-exceed") && !slices.Contains(onExceedWords, s.onExceed) {
+		return cli.UsageErrorf("--on-exceed: %q is not allowed; it must be %s", cli.Shorten(s.onExceed), words.OneOf(onExceedWords))
+	}
+	return nil
+}
+
+// change returns a copy of plan with the values of the flags that were given.
+func (s *planSetFlags) change(cmd *cobra.Command, plan types.Plan) types.Plan {
+	for i, l := range planLimits {
+		if cmd.Flags().Changed(l.flag) {
+			*l.of(&plan) = s.limits[i]
+		}
+	}
+	plan.OnExceed = cmp.Or(s.onExceed, plan.OnExceed)
+	return plan
 }
 
 func newPlanSet(f *cli.AdminFlags) *cobra.Command {
@@ -149,22 +190,11 @@ func newPlanSet(f *cli.AdminFlags) *cobra.Command {
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cli.CompleteFirst(completePlans(f, unlimitedPlan)),
 	}
-	given := make([]int64, len(planLimits))
-	for i, l := range planLimits {
-		cmd.Flags().Int64Var(&given[i], l.flag, 0, l.usage)
-	}
-	var onExceed string
-	cmd.Flags().StringVar(&onExceed, "on-exceed", "",
-		"what to do with events beyond --monthly-events: "+words.OneOf(onExceedWords)+" them until they are replayed")
-	cli.OfferChoices(cmd, "on-exceed", onExceedWords)
+	var given planSetFlags
+	given.addTo(cmd)
 	cmd.RunE = f.AsAdmin(func(ctx context.Context, c *client.Client, args []string) error {
-		for i, l := range planLimits {
-			if err := cli.InRange(l.flag, given[i], 0, l.high); err != nil {
-				return err
-			}
-		}
-		if cmd.Flags().Changed("on-exceed") && !slices.Contains(onExceedWords, onExceed) {
-			return cli.UsageErrorf("--on-exceed: %q is not allowed; it must be %s", cli.Shorten(onExceed), words.OneOf(onExceedWords))
+		if err := given.check(cmd); err != nil {
+			return err
 		}
 		before, err := c.Plan(ctx, args[0])
 		isNew := client.CodeOf(err) == cli.CodeNotFound
@@ -173,13 +203,8 @@ func newPlanSet(f *cli.AdminFlags) *cobra.Command {
 		} else if err != nil {
 			return err
 		}
-		after := *before
-		for i, l := range planLimits {
-			if cmd.Flags().Changed(l.flag) {
-				*l.of(&after) = given[i]
-			}
-		}
-		after.OnExceed = cmp.Or(onExceed, before.OnExceed)
+
+		after := given.change(cmd, *before)
 		kept, err := c.PutPlan(ctx, after)
 		return f.Print(kept, err, func() error {
 			if err := printPlans(f.Term, *kept); err != nil {
@@ -198,7 +223,9 @@ func describeChange(before, after *types.Plan, isNew bool) string {
 	}
 	var changes []string
 	for _, l := range planLimits {
-		if was, is := *l.of(before), *l.of(after); was != is {
+		was := *l.of(before)
+		is := *l.of(after)
+		if was != is {
 			changes = append(changes, fmt.Sprintf("%s from %d to %d", l.flag, was, is))
 		}
 	}

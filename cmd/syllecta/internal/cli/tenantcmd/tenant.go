@@ -24,7 +24,8 @@ const (
 
 // payloadPolicies are the values of a tenant's payload policy.
 var payloadPolicies = []string{
-	fsm.PayloadMetadataOnly.String(), fsm.PayloadRedacted.String(), fsm.PayloadRawDebugWindow.String(), fsm.PayloadReplayWindow.String(),
+	fsm.PayloadMetadataOnly.String(), fsm.PayloadRedacted.String(),
+	fsm.PayloadRawDebugWindow.String(), fsm.PayloadReplayWindow.String(),
 }
 
 // auditKeyForms are the ways in which audit entries hold a record's key.
@@ -58,7 +59,7 @@ func newTenantCreate(f *cli.AdminFlags) *cobra.Command {
   syllecta tenant create shop --name "The Shop" --plan starter
   syllecta tenant create shop --monthly-claims 100000 --json`,
 		Args:              cobra.ExactArgs(1),
-		ValidArgsFunction: cobra.NoFileCompletions, // the slug is a new one
+		ValidArgsFunction: cobra.NoFileCompletions, // the slug is new, so there is nothing to complete
 	}
 	cmd.Flags().StringVar(&spec.Name, "name", "", "display name of the tenant")
 	cmd.Flags().StringVar(&spec.Plan, "plan", "", "`name` of its plan (default "+unlimitedPlan+")")
@@ -143,7 +144,8 @@ func newTenantUpdate(f *cli.AdminFlags) *cobra.Command {
 	cmd.Flags().Int64Var(&monthlyClaims, "monthly-claims", 0, monthlyClaimsUsage)
 	cmd.Flags().StringVar(&policy, "payload-policy", "",
 		"what is kept of an event's payload after its delivery: "+words.OneOf(payloadPolicies))
-	cmd.Flags().StringVar(&auditKeys, "audit-keys", "", "`form` in which audit entries hold the key of a record: "+words.OneOf(auditKeyForms))
+	cmd.Flags().StringVar(&auditKeys, "audit-keys", "",
+		"`form` in which audit entries hold the key of a record: "+words.OneOf(auditKeyForms))
 	cli.CompleteFlag(cmd, "plan", completePlans(f))
 	cli.OfferChoices(cmd, "payload-policy", payloadPolicies)
 	cli.OfferChoices(cmd, "audit-keys", auditKeyForms)
@@ -154,10 +156,13 @@ func newTenantUpdate(f *cli.AdminFlags) *cobra.Command {
 		if cmd.Flags().Changed("audit-keys") && !slices.Contains(auditKeyForms, auditKeys) {
 			return cli.UsageErrorf("--audit-keys: %q is not allowed; it must be %s", cli.Shorten(auditKeys), words.OneOf(auditKeyForms))
 		}
+
 		change := types.TenantChange{
-			Name: cli.IfGiven(cmd, "name", &name), Plan: cli.IfGiven(cmd, "plan", &plan),
-			MonthlyClaims: cli.IfGiven(cmd, "monthly-claims", &monthlyClaims), PayloadPolicy: cli.IfGiven(cmd, "payload-policy", &policy),
-			AuditKeys: cli.IfGiven(cmd, "audit-keys", &auditKeys),
+			Name:          cli.IfGiven(cmd, "name", &name),
+			Plan:          cli.IfGiven(cmd, "plan", &plan),
+			MonthlyClaims: cli.IfGiven(cmd, "monthly-claims", &monthlyClaims),
+			PayloadPolicy: cli.IfGiven(cmd, "payload-policy", &policy),
+			AuditKeys:     cli.IfGiven(cmd, "audit-keys", &auditKeys),
 		}
 		if change == (types.TenantChange{}) {
 			return cli.UsageErrorf("nothing to change: give --name, --plan, --monthly-claims, --payload-policy or --audit-keys")

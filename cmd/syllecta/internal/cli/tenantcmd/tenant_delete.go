@@ -29,13 +29,16 @@ func newTenantDelete(f *cli.AdminFlags) *cobra.Command {
 		name := args[0]
 		found, err := c.ForTenant(name).Tenant(ctx)
 		switch {
-		case client.CodeOf(err) == "unknown_tenant": // its deletion may have begun
+		case client.CodeOf(err) == "unknown_tenant":
+			// The tenant's deletion may have begun already. Repeating the request then shows its progress.
 		case err != nil:
 			return f.WithHint(err)
 		case found.Status != tenantSuspended:
-			return cli.Fail(cli.ExitConflict, fmt.Errorf("%s is not suspended, and nothing was changed; first run: syllecta tenant suspend %[1]s", found.Slug))
+			return cli.Fail(cli.ExitConflict, fmt.Errorf(
+				"%s is not suspended, and nothing was changed; first run: syllecta tenant suspend %[1]s", found.Slug))
 		default:
-			name = found.ID // the slug may belong to another tenant once the question is answered
+			// Delete by id, because the slug may belong to another tenant by the time that the user has confirmed.
+			name = found.ID
 			if !yes {
 				if err := f.Term.ConfirmByName(ctx, found.Slug, deleteQuestion(found)); err != nil {
 					return err
@@ -54,8 +57,8 @@ func newTenantDelete(f *cli.AdminFlags) *cobra.Command {
 func deleteQuestion(tenant *types.Tenant) cli.Question {
 	return cli.Question{
 		Stakes: "deleting " + tenant.Slug + " is for good",
-		Prompt: fmt.Sprintf("This deletes all records, events, sources, keys, usage and audit entries of %s (%s), for good.\nType %[1]s to delete it: ",
-			cli.Printable(tenant.Slug), cli.Printable(tenant.ID)),
+		Prompt: fmt.Sprintf("This deletes all records, events, sources, keys, usage and audit entries of %s (%s), for good.\n"+
+			"Type %[1]s to delete it: ", cli.Printable(tenant.Slug), cli.Printable(tenant.ID)),
 		Unchanged: tenant.Slug + " is not deleted",
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/syllecta/syllecta/internal/input"
 )
 
-// usageFlags are the flags of the usage verb.
+// usageFlags are the flags of `syllecta usage`.
 type usageFlags struct {
 	*cli.TenantFlags
 	days types.UsageQuery
@@ -56,20 +56,30 @@ Days and months are those of UTC.`,
 	return cmd
 }
 
-// check takes the day of each time that is given, and refuses invalid flags.
+// check converts --from and --to to dates, and refuses invalid values.
 func (f *usageFlags) check(cmd *cobra.Command) error {
-	for i, day := range []*string{&f.days.From, &f.days.To} {
-		if flag := []string{"from", "to"}[i]; cmd.Flags().Changed(flag) {
-			at, err := input.Time(*day, time.UTC, time.Now())
-			if err != nil {
-				return cli.UsageErrorf("--%s: %q is not allowed: %w", flag, cli.Shorten(*day), err)
-			}
-			*day = at.UTC().Format(time.DateOnly)
-		}
+	if err := readDay(cmd, "from", &f.days.From); err != nil {
+		return err
+	}
+	if err := readDay(cmd, "to", &f.days.To); err != nil {
+		return err
 	}
 	if f.days.From != "" && f.days.To != "" && f.days.From > f.days.To {
 		return cli.UsageErrorf("--from: %s is not allowed; it must not be after --to, %s", f.days.From, f.days.To)
 	}
+	return nil
+}
+
+// readDay replaces the time in a flag with its date in UTC, if the flag was given.
+func readDay(cmd *cobra.Command, flag string, value *string) error {
+	if !cmd.Flags().Changed(flag) {
+		return nil
+	}
+	at, err := input.Time(*value, time.UTC, time.Now())
+	if err != nil {
+		return cli.UsageErrorf("--%s: %q is not allowed: %w", flag, cli.Shorten(*value), err)
+	}
+	*value = at.UTC().Format(time.DateOnly)
 	return nil
 }
 
@@ -128,7 +138,7 @@ func usageCounts(u *types.UsageCounts) []int64 {
 
 func usageCells(u *types.UsageCounts) []string { return cli.Numbers(usageCounts(u)) }
 
-// usageWarnPercent is the share of a month's limit from which on the command warns.
+// usageWarnPercent is the percentage of a monthly limit at which the command begins to warn.
 const usageWarnPercent = 80
 
 // printMonth prints the usage of a month, with its limits and warnings.
@@ -141,13 +151,16 @@ func printMonth(t *cli.Terminal, m *types.MonthUsage) error {
 	return err
 }
 
-// limitText says how much of a month's limit is used, and warns if that is much. then is what happens at the limit.
+// limitText says how much of a monthly limit is used, and adds a warning once the usage has reached usageWarnPercent. The
+// parameter `counted` is a plural noun such as "claims". The parameter `then` describes what happens when the limit is
+// reached.
 func limitText(t *cli.Terminal, m *types.MonthUsage, counted string, used, limit int64, then string) string {
 	if limit <= 0 {
 		return fmt.Sprintf("%s: %d %s, no limit\n", cli.Printable(m.Month), used, counted)
 	}
 	percent := int64(100 * (float64(used) / float64(limit)))
-	out := fmt.Sprintf("%s: %d of %d %s (%d%%), counted anew from %s\n", cli.Printable(m.Month), used, limit, counted, percent, m.ResetsAt)
+	out := fmt.Sprintf("%s: %d of %d %s (%d%%), counted anew from %s\n",
+		cli.Printable(m.Month), used, limit, counted, percent, m.ResetsAt)
 	switch {
 	case used >= limit:
 		out += t.Paint(text.FgRed, "warning: ") +
