@@ -17,10 +17,11 @@ func (s Source) match(matches func(secret string) bool) int {
 	return matched
 }
 
-// Accept verifies a request and reads it. The error wraps one of this package's. Only ErrUnreadable
-// proves that the provider sent the request. A batch is accepted as a whole or not at all.
+// Accept verifies a request and reads it. A returned error wraps one of this package's errors. Of those, only ErrUnreadable
+// proves that the provider sent the request. A batch of events is accepted as a whole or not at all.
 //
-// Only checks of the URL and challenges in the query are accepted without a signature: they are handshakes without events.
+// Only two kinds of request are accepted without a signature: a request that only checks whether the URL works, and a
+// challenge in the query string. Both are handshakes, and yield no events.
 func Accept(s Source, r Request) (Receipt, error) {
 	if s.isCheck(r) {
 		return checked(), nil
@@ -28,9 +29,11 @@ func Accept(s Source, r Request) (Receipt, error) {
 	if err := s.ValidateSettings(); err != nil {
 		return Receipt{}, err
 	}
-	p, stored := lookup[s.Provider], s
+	p := lookup[s.Provider]
+	stored := s
 	s.Secrets = s.spellings(p)
-	if p.challenge != nil { // some providers create the secret only after it
+	// Respond to a challenge before validating the secrets, because some providers create the secret only afterwards.
+	if p.challenge != nil {
 		if receipt, ok := p.challenge(s, r); ok {
 			return receipt, nil
 		}
@@ -49,7 +52,8 @@ func Accept(s Source, r Request) (Receipt, error) {
 	if err != nil {
 		return Receipt{}, err
 	}
-	receipt.Query, receipt.Only200 = s.queryOf(r), p.only200
+	receipt.Query = s.queryOf(r)
+	receipt.Only200 = p.only200
 	if p.respond != nil && len(receipt.Events) > 0 {
 		receipt.Response = p.respond(r, receipt.Events[0])
 	}

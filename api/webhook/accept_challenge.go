@@ -9,13 +9,14 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 )
 
-// Challenge says where a provider sends a text that it wants back before it sends events.
+// Challenge says where in a request a provider puts its challenge. A challenge is a text that the gateway must echo before
+// the provider sends events.
 type Challenge types.Challenge
 
-// maxChallengeBytes bounds a text that is sent back. Anybody can choose it.
+// maxChallengeBytes limits the length of a challenge, because anybody can send one and have the gateway echo it.
 const maxChallengeBytes = 1 << 10
 
-// check returns what is wrong with the description, beginning with the field's name.
+// check validates the challenge's settings. The error begins with the name of the field.
 func (c *Challenge) check(t *Token) error {
 	switch {
 	case (c.Query == "") == (c.Pointer == ""):
@@ -28,7 +29,8 @@ func (c *Challenge) check(t *Token) error {
 	return checkParameter("challenge.query", c.Query)
 }
 
-// echo returns the handshake that sends a text back, if that is one short line.
+// echo returns the Receipt for a provider's handshake, with text as the response. It returns false unless the text is one
+// short line.
 func echo(text string) (Receipt, bool) {
 	if text == "" || len(text) > maxChallengeBytes || !utf8.ValidString(text) || strings.ContainsFunc(text, unicode.IsControl) {
 		return Receipt{}, false
@@ -36,7 +38,8 @@ func echo(text string) (Receipt, bool) {
 	return Receipt{Handshake: true, Response: plainResponse(text)}, true
 }
 
-// echoParameter sends back a parameter of the query. A request with a body is no challenge: it may be an event, which would be lost.
+// echoParameter echoes a parameter of the query. It never treats a request with a body as a challenge, because the body may
+// be an event, which would be lost.
 func echoParameter(r Request, name string) (Receipt, bool) {
 	values := r.queryValues(name)
 	if len(values) != 1 || len(r.Body) > 0 {

@@ -1,7 +1,6 @@
 package webhook
 
 import (
-	"crypto/sha256"
 	"net/http"
 	"regexp"
 	"slices"
@@ -10,17 +9,24 @@ import (
 	"github.com/syllecta/syllecta/internal/input"
 )
 
-// checked is the receipt of a request that only checks the URL.
+// checked returns the receipt for a request that only checks whether the URL works.
 func checked() Receipt { return Receipt{Handshake: true, Response: Response{Status: http.StatusOK}} }
 
-// isCheck reports whether a request only checks the URL, and so needs none of the source's secrets. Anybody can send such
-// a request, so nothing of it may be stored or repeated in the response.
+// isCheck reports whether a request only checks whether the URL works. Such a request needs none of the source's secrets, so
+// anybody can send it. No part of it may therefore be stored, or echoed in the response.
 func (s Source) isCheck(r Request) bool {
 	p := lookup[s.Provider]
-	return p != nil && (r.Method == http.MethodHead || p.isCheck != nil && p.isCheck(s, r))
+	if p == nil {
+		return false
+	}
+	if r.Method == http.MethodHead {
+		return true
+	}
+	return p.isCheck != nil && p.isCheck(s, r)
 }
 
-// isSlackCheck recognises the form with which Slack checks the certificate of a command's URL. It need not be signed.
+// isSlackCheck recognises the form that Slack sends to check the TLS certificate of a slash command's URL. The form need not
+// be signed.
 func isSlackCheck(_ Source, r Request) bool {
 	if len(r.Body) > maxChallengeBytes { // the form has two short fields
 		return false
@@ -37,24 +43,20 @@ func isSlackCheck(_ Source, r Request) bool {
 
 var wooCommercePing = regexp.MustCompile(`^webhook_id=\d{1,20}$`)
 
-// isWooCommerceCheck recognises the unsigned form with which WooCommerce checks a new URL. For a source with a token, only the user
-// agent tells that form from another sender's event.
+// isWooCommerceCheck recognises the unsigned form that WooCommerce sends to check a new URL. If the source authenticates
+// requests with a token, the User-Agent header is the only difference between that form and an event from another sender.
 func isWooCommerceCheck(s Source, r Request) bool {
 	const signature = "X-WC-Webhook-Signature"
-	fromShop := s.HMAC != nil && strings.EqualFold(s.HMAC.Header, signature) ||
-		s.Token != nil && strings.HasPrefix(r.header("User-Agent"), "WooCommerce/")
-	return fromShop && !r.has(signature) && wooCommercePing.Match(r.Body)
+	bySignature := s.HMAC != nil && strings.EqualFold(s.HMAC.Header, signature)
+	byUserAgent := s.Token != nil && strings.HasPrefix(r.header("User-Agent"), "WooCommerce/")
+	return (bySignature || byUserAgent) && !r.has(signature) && wooCommercePing.Match(r.Body)
 }
 
-var zendeskScheme = &scheme{
-	header: "X-Zendesk-Webhook-Signature", hash: sha256.New, encoding: base64Text, key: rawKey,
-	signed: "{timestamp}{body}", atHeader: "X-Zendesk-Webhook-Signature-Timestamp", atFormat: rfc3339,
-}
-
-// zendeskTestSecret is published by Zendesk. It signs the tests of all webhooks that are not created yet.
+// zendeskTestSecret is published by Zendesk, which uses it to sign the test requests of webhooks that are not created yet.
 const zendeskTestSecret = "dGhpc19zZWNyZXRfaXNfZm9yX3Rlc3Rpbmdfb25seQ=="
 
-// isZendeskCheck recognises such a test. A source that has the test secret among its own gets it as an event.
+// isZendeskCheck recognises a request that is signed with zendeskTestSecret. If that is one of the source's own secrets, the
+// request is an event instead.
 func isZendeskCheck(s Source, r Request) bool {
 	if slices.ContainsFunc(s.Secrets, func(secret string) bool { return input.Value(secret) == zendeskTestSecret }) {
 		return false
@@ -63,7 +65,7 @@ func isZendeskCheck(s Source, r Request) bool {
 	return zendeskScheme.verify(s, r) != noSecret
 }
 
-// isIntercomPing recognises the ping that follows a change of the URL. It is signed. One with an id is an event.
+// isIntercomPing recognises the signed ping that Intercom sends after a change of the URL. A ping with an id is an event.
 func isIntercomPing(body []byte) bool {
 	o, err := parseObject(body)
 	return err == nil && o.text("topic") == "ping" && o.text("id") == ""

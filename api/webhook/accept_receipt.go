@@ -10,15 +10,17 @@ import (
 type Receipt struct {
 	// Events are the provider's events, in its order. A handshake has none, and a batch may be empty.
 	Events []Event
-	// Handshake is true if the provider only tests the destination. Response must then be sent.
+	// Handshake is true if the request is only the provider's test of the webhook's URL. The caller must then respond with
+	// Response.
 	Handshake bool
 	// Response is what the provider expects on success. It is zero if any body will do.
 	Response Response
-	// Only200 is true if the provider takes 202 for a failure.
+	// Only200 is true if the provider treats status 202 as a failure.
 	Only200 bool
-	// Query belongs to all events.
+	// Query is the request's query, which all its events share.
 	Query Query
-	// Body is set if the request's body has a secret. It is stored in its place, and for a single event it is the raw body.
+	// Body is set if the request's original body contains a secret. Body is then stored instead of the original. If the
+	// request has a single event, Body is also that event's raw body.
 	Body []byte
 }
 
@@ -29,44 +31,52 @@ type Response struct {
 	Body        []byte
 }
 
-// IsZero reports whether any body will do.
+// IsZero reports whether the response is unset, which means that the provider accepts any body.
 func (a Response) IsZero() bool { return a.Status == 0 }
 
 // Event is one thing that happened at a provider.
 type Event struct {
-	// ID is the same in all duplicates of an event, and different for all other events of the source. If the provider's
-	// id alone does not ensure that, other parts follow it, separated by slashes and escaped as in a URL's path. It is
-	// 1 to MaxIDBytes bytes of UTF-8 without control characters: a hash stands for an id that is not, and a hash of
-	// the content for one that is missing.
+	// ID is the same in all duplicates of an event, and different for all other events of the source. If the provider's id
+	// alone does not ensure that, other parts follow it, separated by slashes and escaped as in a URL's path.
+	//
+	// ID is 1 to MaxIDBytes bytes of UTF-8 without control characters. An id that breaks this rule is replaced by its hash,
+	// and a missing id by a hash of the content.
 	ID string
-	// Distinction is set if two events may share the ID. It has short hashes of all that tells them apart and that a retry leaves
-	// unchanged.
+	// Distinction is set if two events may share the ID. It consists of short hashes of the data that tells such events
+	// apart, and that stays the same in a retry.
 	Distinction string
-	// Repeats says what else the state machine may expect of a retry.
+	// Repeats tells the state machine how to recognise a retry of this event, beyond its ID and Distinction.
 	Repeats fsm.Repeats
-	// Former is set if the event had another ID while its source had no dedupe setting, or below feature level 7.
+	// Former is the ID that the event would have had without the source's dedupe setting, or below feature level 7. It is
+	// zero if the event has no other ID. With Former, a provider's retry is recognised even if the setting or the level has
+	// changed since the event first arrived.
 	Former fsm.FormerID
-	// better identifies the event for a source with a dedupe setting; nil if ID does. Other sources keep the ids that their
-	// destinations know.
+	// better holds an id that recognises duplicates better than ID does, or is nil if there is none. A change of ids would
+	// be visible to destinations, which already know the old ids. So this id replaces ID only if the source has a dedupe
+	// setting.
 	better *betterID
-	// kind says how much the ID proves.
+	// kind says how reliably the ID identifies the event.
 	kind idKind
-	// lasting is all content that a retry leaves unchanged. It counts under every setting, and stands for an id that is missing.
-	// Without it, the content is the payload without the fields at the changing paths.
+	// lasting is the content that stays the same when the provider retries the event. It is used to tell events apart,
+	// unless the source's dedupe setting is "off". Its hash replaces a missing id. If `lasting` is nil, the payload is used
+	// instead, without the JSON fields whose paths are listed in `changing`.
 	lasting  []byte
 	changing []string
 	// scope is set if the ID is unique only among the events that share the scope.
 	scope []byte
 	// RawType is the provider's own type; "" if it has none.
 	RawType string
-	// Type is the type in the vocabulary that all providers share, or RawType if that has no equivalent.
+	// Type is the type in the vocabulary that all providers share. If that vocabulary has no equivalent for RawType, Type
+	// equals RawType.
 	Type string
-	// APIVersion is the version of the payload, if the provider can send one event in several; otherwise "".
+	// APIVersion is the version of the payload, if the provider can send one event in several versions. Otherwise it is "".
 	APIVersion string
-	// OccurredAt is by the provider's clock; zero if unknown.
+	// OccurredAt is when the event happened, according to the provider's clock. It is zero if unknown.
 	OccurredAt time.Time
-	// Payload is the event as JSON: the bytes that were sent, an object with the fields of a form, or a string with
-	// other content (XML). The provider's JSON may have duplicate fields below the event's own level, and halves of
-	// surrogate pairs, which strict readers refuse.
+	// Payload is the event as JSON. If the provider sent JSON, it is the bytes that were sent. A form becomes an object with
+	// the form's fields, and other content, such as XML, becomes a string.
+	//
+	// The provider's JSON may contain two things that strict parsers refuse: duplicate fields in objects nested within the
+	// event, and unpaired surrogates.
 	Payload []byte
 }

@@ -6,12 +6,14 @@ import (
 	"strings"
 )
 
-// LooksSigned reports whether a request has something that may be a provider's signature, right or wrong. A scanner's has none.
-// It proves nothing, and only serves to explain a refusal.
+// LooksSigned reports whether a request carries anything that looks like a provider's signature, valid or not. Requests from
+// vulnerability scanners carry nothing like that. The answer proves nothing about the sender, and only helps to explain why
+// the request was refused.
 func LooksSigned(s Source, r Request) bool {
 	for name := range r.Header {
 		name = strings.ToLower(name)
-		if strings.Contains(name, "signature") || strings.Contains(name, "hmac") || strings.HasSuffix(name, "-sig") || name == "x-gitlab-token" {
+		namesSignature := strings.Contains(name, "signature") || strings.Contains(name, "hmac") || strings.HasSuffix(name, "-sig")
+		if namesSignature || name == "x-gitlab-token" {
 			return true
 		}
 	}
@@ -33,14 +35,16 @@ func LooksSigned(s Source, r Request) bool {
 	}
 }
 
-// Outdated reports whether a request that got ErrInvalidSignature is signed by a secret of the source, so that only its timestamp
-// is outside the tolerance. The source's owner may learn that, the sender may not.
+// Outdated reports whether a request that failed with ErrInvalidSignature failed only because its timestamp is outside the
+// tolerance. Such a request is correctly signed with one of the source's secrets. Show the answer to the source's owner, but
+// never to the sender.
 func Outdated(s Source, r Request) bool {
 	p := lookup[s.Provider]
 	if p.Tolerance == 0 && s.Tolerance == 0 { // no timestamp was checked
 		return false
 	}
-	s.Tolerance, s.Secrets = math.MaxInt64, s.spellings(p)
+	s.Secrets = s.spellings(p)
+	s.Tolerance = math.MaxInt64
 	_, err := p.verify(s, r)
 	return err == nil
 }

@@ -19,8 +19,8 @@ func Demands401(provider string, r Request) bool {
 	}
 }
 
-// respondToSlack acknowledges commands and interactions without a body: Slack shows a body to the user, or reads it as an
-// instruction for the modal. A menu that asks for its options gets none.
+// respondToSlack acknowledges commands and interactions with an empty body. Slack would show any other body to the user, or
+// read it as an instruction for the open modal dialog. If a select menu asks for its options, the response is an empty list.
 func respondToSlack(r Request, e Event) Response {
 	switch {
 	case isSlackJSON(r.Body):
@@ -32,8 +32,9 @@ func respondToSlack(r Request, e Event) Response {
 	}
 }
 
-// respondToDiscord acknowledges a webhook event with 204. An interaction gets 202, which leaves the reply to the
-// destination: any reply of ours would decide for it between a message and a modal, and who sees the message.
+// respondToDiscord acknowledges a webhook event with 204. An interaction, such as a slash command, needs a reply to the
+// user. It gets 202, which leaves that reply to the destination. If Syllecta replied, the destination could not choose
+// between a message and a modal dialog, nor choose who sees the message.
 func respondToDiscord(_ Request, e Event) Response {
 	if strings.HasPrefix(e.RawType, "interaction.") {
 		return Response{Status: http.StatusAccepted}
@@ -41,8 +42,9 @@ func respondToDiscord(_ Request, e Event) Response {
 	return Response{Status: http.StatusNoContent}
 }
 
-// respondToTwilio sends TwiML without instructions. Conversations, whose types begin with "on", reads the response as
-// JSON with changes to the action.
+// respondToTwilio responds with a TwiML document that has no instructions. The exception is Twilio Conversations, whose
+// event types begin with "on". That product gets an empty JSON object, because it reads the response as a set of changes to
+// the action that caused the event.
 func respondToTwilio(_ Request, e Event) Response {
 	if o, err := parseObject(e.Payload); err == nil && strings.HasPrefix(o.text("EventType"), "on") {
 		return jsonResponse([]byte(`{}`))

@@ -9,26 +9,37 @@ import (
 	"unicode/utf8"
 )
 
-// readAnyBytes is p.read, also for bodies that are not UTF-8 if they say that they are Latin-1. A raw source accepts every body
-// within the limits, because its destination gets the bytes and reads them itself, unless the provider is onlyJSON.
+// readAnyBytes calls p.read, and handles two kinds of bodies that p.read refuses. A source is called raw here if its
+// destination gets the unchanged body (Request.Raw).
+//
+//   - A body that is not UTF-8 is read as Latin-1, if the request declares that charset or the source is raw.
+//   - If the source is raw, an unreadable body becomes one event, because the destination parses the bytes itself. Such a
+//     body is still refused if it has too many ids or too large a batch. It is also refused if p.onlyJSON is set, which
+//     means that the provider's signature can be trusted only for valid JSON.
 func (p *provider) readAnyBytes(s Source, r Request, secret int) (Receipt, error) {
 	receipt, err := p.read(s, r, secret)
 	if errors.Is(err, errNotUTF8) && (r.Raw || r.isLatin1()) {
 		text := r
-		if text.Body = toUTF8(r.Body); len(text.Body) == len(r.Body) {
-			text.Body = formToUTF8(r.Body) // the bytes are escaped
+		text.Body = toUTF8(r.Body)
+		if len(text.Body) == len(r.Body) {
+			// toUTF8 has changed nothing, so the bytes that are not UTF-8 must be hidden in the percent-escapes of a form.
+			text.Body = formToUTF8(r.Body)
 		}
-		if receipt, err = p.read(s, text, secret); len(receipt.Events) == 1 && receipt.Events[0].ID == contentID(text.Body) {
-			receipt.Events[0].ID = contentID(r.Body) // different bytes may give the same text
+		receipt, err = p.read(s, text, secret)
+		if len(receipt.Events) == 1 && receipt.Events[0].ID == contentID(text.Body) {
+			receipt.Events[0].ID = contentID(r.Body) // hash the original, since different bytes may give the same text
 		}
 	}
-	if !r.Raw || p.onlyJSON || len(r.Body) == 0 || !errors.Is(err, ErrUnreadable) || errors.Is(err, errTooManyIDs) ||
-		errors.Is(err, errBatchTooLarge) {
+
+	acceptsAnyBody := r.Raw && !p.onlyJSON && len(r.Body) > 0
+	exceedsLimits := errors.Is(err, errTooManyIDs) || errors.Is(err, errBatchTooLarge)
+	if !acceptsAnyBody || !errors.Is(err, ErrUnreadable) || exceedsLimits {
 		return receipt, err
 	}
 	e := Event{ID: firstHeader(r, idHeaders[p.Name]...), Payload: quote(string(toUTF8(r.Body)))}
 	if e.ID == "" {
-		e.ID, e.kind = contentID(r.Body), idOfContent
+		e.ID = contentID(r.Body)
+		e.kind = idOfContent
 	}
 	receipt = oneEvent(e)
 	if p.Name == "adyen" {
@@ -37,20 +48,21 @@ func (p *provider) readAnyBytes(s Source, r Request, secret int) (Receipt, error
 	return receipt, nil
 }
 
-// idHeaders have the id of an event whose body is not in the provider's format.
+// idHeaders lists, by provider, the headers that hold an event's id. readAnyBytes uses them when the body is not in the
+// provider's format.
 var idHeaders = map[string][]string{
 	"github": {"X-GitHub-Delivery"}, "gitlab": {standardHMAC.idHeader, "Idempotency-Key"}, "linear": {"Linear-Delivery"},
 	"razorpay": {"X-Razorpay-Event-Id"}, "twilio": {"I-Twilio-Idempotency-Token"},
 }
 
-// isLatin1 reports whether Content-Type names that charset.
+// isLatin1 reports whether the Content-Type header names the charset Latin-1.
 func (r Request) isLatin1() bool {
 	_, parameters, _ := mime.ParseMediaType(r.header("Content-Type"))
 	charset := strings.ToLower(parameters["charset"])
 	return charset == "iso-8859-1" || charset == "latin1"
 }
 
-// toUTF8 reads the bytes that are not UTF-8 as Latin-1.
+// toUTF8 converts b to UTF-8. It keeps valid sequences, and reads every other byte as Latin-1.
 func toUTF8(b []byte) []byte {
 	if utf8.Valid(b) {
 		return b
@@ -61,7 +73,8 @@ func toUTF8(b []byte) []byte {
 		if n == 1 {
 			r = rune(b[0])
 		}
-		text, b = utf8.AppendRune(text, r), b[n:]
+		text = utf8.AppendRune(text, r)
+		b = b[n:]
 	}
 	return text
 }

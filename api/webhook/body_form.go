@@ -65,7 +65,8 @@ func (f form) all(name string) (values []string) {
 
 // payload encodes the fields as a JSON object. A field that occurs several times becomes an array.
 func (f form) payload() ([]byte, error) {
-	names, values := []string{}, map[string][]string{}
+	names := []string{}
+	values := map[string][]string{}
 	for _, field := range f {
 		if !utf8.ValidString(field.name) || !utf8.ValidString(field.value) {
 			return nil, fmt.Errorf("%w: %w", ErrUnreadable, errNotUTF8)
@@ -80,12 +81,14 @@ func (f form) payload() ([]byte, error) {
 		if i > 0 {
 			b = append(b, ',')
 		}
-		b = append(append(b, quote(name)...), ':')
+		b = append(b, quote(name)...)
+		b = append(b, ':')
 		b = append(b, quoteAll(values[name])...)
 	}
 	return append(b, '}'), nil
 }
 
+// quoteAll encodes one value as a JSON string, and several as an array of strings.
 func quoteAll(values []string) []byte {
 	if len(values) == 1 {
 		return quote(values[0])

@@ -25,14 +25,16 @@ var (
 	errTooManyIDs = fmt.Errorf("more than %d events", MaxEvents)
 )
 
-// MaxEvents bounds the events of one request. SendGrid's batches of 768 KB stay below it if an event has 16 bytes.
+// MaxEvents limits the events of one request. SendGrid's batches of 768 KB stay below it as long as an event has at least 16
+// bytes.
 const MaxEvents = 50_000
 
 // maxDepth is how deep jsontext lets objects and arrays be nested.
 const maxDepth = 10_000
 
-// newJSONDecoder reads what providers send. Duplicate fields that we do not read, and halves of surrogate pairs in
-// shortened texts, are passed on unchanged. Values are slices of raw, because jsontext reads a bytes.Buffer in place.
+// newJSONDecoder returns a decoder that is lenient enough for providers' JSON. It allows duplicate fields, and the unpaired
+// surrogates that result when a provider truncates a text. The decoded values share their memory with the parameter raw,
+// because jsontext reads a bytes.Buffer in place.
 func newJSONDecoder(raw []byte) *jsontext.Decoder {
 	return jsontext.NewDecoder(bytes.NewBuffer(raw), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 }
@@ -59,8 +61,8 @@ func parseValue(raw []byte) (jsontext.Value, error) {
 	return value[:len(value):len(value)], nil
 }
 
-// parseObject returns the fields of an object. It refuses duplicate fields at this level, because two readers might use
-// different ones as the event's id.
+// parseObject returns the fields of an object. It refuses an object that has a top-level field twice, because two JSON
+// parsers might then disagree about the event's id.
 func parseObject(raw []byte) (object, error) {
 	o, _, err := parseBody(raw)
 	return o, err
@@ -80,12 +82,13 @@ func parseBody(raw []byte) (object, jsontext.Value, error) {
 	return o, value, nil
 }
 
-// splitObject is parseObject for a value that parseValue has checked, or for a part of one.
+// splitObject is like parseObject, but takes a value that parseValue has already checked, or a value nested in such a value.
 func splitObject(value jsontext.Value) (object, error) {
 	if value.Kind() != jsontext.KindBeginObject {
 		return nil, errNotObject
 	}
-	d, o := newJSONDecoder(value), object{}
+	d := newJSONDecoder(value)
+	o := object{}
 	err := eachMember(d, func(name []byte) error {
 		if o[string(name)] != nil {
 			return errDuplicate
@@ -100,22 +103,29 @@ func splitObject(value jsontext.Value) (object, error) {
 	return o, nil
 }
 
-// eachMember reads the next value, and calls read with the name of each field, or with the index of each element. read must take that
-// member from d, and must not keep the name.
+// eachMember reads the next value from d. If the value is an object, eachMember calls the function read with the name of
+// each field. If it is an array, eachMember passes the index of each element as the name. The function must consume the
+// field's value or the element from d, and must not retain the name.
 func eachMember(d *jsontext.Decoder, read func(name []byte) error) error {
 	begin, err := d.ReadToken()
-	kind := begin.Kind()
-	if err != nil || kind != jsontext.KindBeginObject && kind != jsontext.KindBeginArray {
+	if err != nil {
 		return err
 	}
+	kind := begin.Kind()
+	if kind != jsontext.KindBeginObject && kind != jsontext.KindBeginArray {
+		return nil
+	}
+
 	var name []byte
 	for i := int64(0); d.PeekKind() != jsontext.KindEndObject && d.PeekKind() != jsontext.KindEndArray; i++ {
 		if kind == jsontext.KindBeginArray {
 			name = strconv.AppendInt(name[:0], i, 10)
-		} else if quoted, err := d.ReadValue(); err == nil {
-			name, _ = jsontext.AppendUnquote(name[:0], quoted) // half a surrogate pair becomes U+FFFD
 		} else {
-			return err
+			quoted, err := d.ReadValue()
+			if err != nil {
+				return err
+			}
+			name, _ = jsontext.AppendUnquote(name[:0], quoted) // half a surrogate pair becomes U+FFFD
 		}
 		if err := read(name); err != nil {
 			return err
@@ -159,7 +169,8 @@ func (o object) value(path string) jsontext.Value {
 
 func (o object) member(names ...string) jsontext.Value { return descend(o[names[0]], names[1:]) }
 
-// descend follows names of fields and indexes of arrays in one pass; nil if one does not exist, or if an object on the way repeats a name.
+// descend returns the value at a path of field names and array indexes, in one pass. It returns nil if the path does not
+// exist, or if an object on the path has a duplicate field.
 func descend(value jsontext.Value, names []string) (found jsontext.Value) {
 	if len(names) == 0 || value == nil {
 		return value
@@ -171,11 +182,13 @@ func descend(value jsontext.Value, names []string) (found jsontext.Value) {
 			found, err = d.ReadValue()
 			return err
 		}
-		seen, isObject := map[string]bool{}, d.PeekKind() == jsontext.KindBeginObject
+		seen := map[string]bool{}
+		isObject := d.PeekKind() == jsontext.KindBeginObject
 		return eachMember(d, func(name []byte) error {
 			if seen[string(name)] {
 				return errDuplicate
-			} else if isObject {
+			}
+			if isObject {
 				seen[string(name)] = true
 			}
 			if string(name) == names[0] {
@@ -191,7 +204,8 @@ func descend(value jsontext.Value, names []string) (found jsontext.Value) {
 	return slices.Clip(found)
 }
 
-// fieldsOf returns the fields of a checked value; none if splitObject refuses it.
+// fieldsOf returns the fields of a value that parseValue has checked. It returns nil if the value is not an object, or has a
+// duplicate field.
 func fieldsOf(value []byte) object {
 	o, _ := splitObject(value)
 	return o
@@ -214,7 +228,7 @@ func textOf(value jsontext.Value) string {
 	}
 	text, err := jsontext.AppendUnquote(nil, value)
 	if err != nil {
-		return "" // half a surrogate pair is no text
+		return "" // a string with half a surrogate pair is not valid text
 	}
 	return string(text)
 }
@@ -243,7 +257,8 @@ func scalarOf(value jsontext.Value) string {
 	}
 }
 
-// anyPayload is for bodies whose format the sender's user chose: JSON stays as it is, any other text becomes a string.
+// anyPayload returns the payload for a body that can have any format, because the provider lets its user choose the format.
+// JSON stays as it is, and any other text becomes a JSON string.
 func anyPayload(body []byte) ([]byte, error) {
 	if value, err := parseValue(body); err == nil {
 		return value, nil

@@ -7,10 +7,11 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// Two kinds of bodies take many times their size when they are read. No body of 1 MiB reaches either of these limits.
+// This file limits two kinds of bodies that need many times their own size in memory: JSON objects with very many fields,
+// and bodies with many control characters. A body of up to 1 MiB cannot reach either limit.
 
-// maxOpenFields bounds the fields of an object together with those of the objects around it. Reading and sorting them takes about
-// 100 bytes for each.
+// maxOpenFields limits the number of fields in a JSON object and in the objects that enclose it, all counted together.
+// Reading and sorting the fields takes about 100 bytes of memory for each.
 const maxOpenFields = 1 << 18
 
 var errTooManyFields = fmt.Errorf("an object has more than %d fields", maxOpenFields)
@@ -20,7 +21,8 @@ func checkFields(value []byte) error {
 	if bytes.Count(value, []byte(":")) <= maxOpenFields {
 		return nil
 	}
-	d, open := newJSONDecoder(value), int64(0)
+	d := newJSONDecoder(value)
+	open := int64(0)
 	for {
 		kind, read := d.StackIndex(d.StackDepth()) // names and values both count as read
 		token, err := d.ReadToken()
@@ -30,15 +32,17 @@ func checkFields(value []byte) error {
 		case token.Kind() == jsontext.KindEndObject:
 			open -= read / 2
 		case kind == jsontext.KindBeginObject && read%2 == 0:
-			if open++; open > maxOpenFields {
+			open++
+			if open > maxOpenFields {
 				return errTooManyFields
 			}
 		}
 	}
 }
 
-// CheckSize refuses a body that would exceed MaxDecodedBytes as a JSON string, where a control character takes six bytes. Valid JSON
-// has no such characters. The error wraps ErrTooLarge.
+// CheckSize refuses a body that would exceed MaxDecodedBytes if it were encoded as a JSON string. In such a string, each
+// control character is escaped and takes six bytes. A body that is valid JSON has no such characters. The error wraps
+// ErrTooLarge.
 func CheckSize(body []byte) error {
 	const escapeBytes = len(`\u0000`)
 	size := len(body)

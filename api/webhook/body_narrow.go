@@ -9,18 +9,20 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// maxNarrowedBytes bounds the payloads of a batch in which each event has a copy of what surrounds it.
+// maxNarrowedBytes limits the total size of the payloads into which a batch is split. That total can exceed the size of the
+// request, because each payload repeats the JSON that surrounds its event in the batch.
 const maxNarrowedBytes = 32 << 20
 
 var errBatchTooLarge = fmt.Errorf("%w: the batch's events need more than %d bytes", ErrUnreadable, maxNarrowedBytes)
 
 // part is one element of an array in an object.
 type part struct {
-	array string // the array's name; "" if the object has no elements
+	array string // the array's name; "" for the empty part, see object.parts
 	value jsontext.Value
 }
 
-// parts returns the elements of the arrays of these names, or one empty part if there are none.
+// parts returns the elements of the object's arrays with the given names. If there are no elements, it returns one empty
+// part.
 func (o object) parts(arrays ...string) ([]part, error) {
 	var parts []part
 	for _, name := range arrays {
@@ -41,7 +43,8 @@ func (o object) parts(arrays ...string) ([]part, error) {
 	return parts, nil
 }
 
-// narrowed encodes the object with one part in place of all that the arrays had.
+// narrowed encodes the object so that it contains only one of its parts, p. The array from which p comes keeps p as its only
+// element. The other arrays named in the parameter `arrays` are left out. All other fields stay.
 func (o object) narrowed(p part, arrays ...string) jsontext.Value {
 	if p.array == "" {
 		return o.encode()
@@ -56,7 +59,7 @@ func (o object) narrowed(p part, arrays ...string) jsontext.Value {
 	return rest.encode()
 }
 
-// arrayOf puts brackets around JSON values that commas separate.
+// arrayOf makes a JSON array of comma-separated values.
 func arrayOf(elements []byte) jsontext.Value {
 	return slices.Concat([]byte("["), elements, []byte("]"))
 }
@@ -68,19 +71,22 @@ func (o object) encode() jsontext.Value {
 		if i > 0 {
 			b = append(b, ',')
 		}
-		b = append(append(append(b, quote(name)...), ':'), o[name]...)
+		b = append(b, quote(name)...)
+		b = append(b, ':')
+		b = append(b, o[name]...)
 	}
 	return append(b, '}')
 }
 
-// batch collects events within the limits.
+// batch collects the events of a request, up to MaxEvents and maxNarrowedBytes.
 type batch struct {
 	events []Event
 	bytes  int
 }
 
 func (b *batch) add(ctx context.Context, e Event) error {
-	b.events, b.bytes = append(b.events, e), b.bytes+len(e.Payload)
+	b.events = append(b.events, e)
+	b.bytes += len(e.Payload)
 	switch {
 	case len(b.events) > MaxEvents:
 		return fmt.Errorf("%w: %w", ErrUnreadable, errTooManyIDs)

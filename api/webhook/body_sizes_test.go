@@ -16,8 +16,8 @@ const statedSize = 1 << 20
 
 // filled returns a text of statedSize bytes, in which fill takes the place of the asterisk.
 func filled(pattern, fill string) string {
-	room := statedSize - len(pattern) + 1
-	return strings.Replace(pattern, "*", strings.Repeat(fill, room/len(fill))+strings.Repeat("x", room%len(fill)), 1)
+	fillBytes := statedSize - len(pattern) + 1
+	return strings.Replace(pattern, "*", strings.Repeat(fill, fillBytes/len(fill))+strings.Repeat("x", fillBytes%len(fill)), 1)
 }
 
 // TestLargestBodies are stored whole, with the largest headers, however much longer they are as JSON.

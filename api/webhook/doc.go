@@ -1,10 +1,12 @@
-// Package webhook verifies and reads the webhooks of other companies: how each signs them, which id identifies duplicates,
-// and what its event types mean. The package is pure: it uses no network, reads no clock and writes no log.
+// Package webhook verifies and reads the webhooks of other companies, which are called providers. It knows how each provider
+// signs its webhooks, which id identifies duplicates, and what the provider's event types mean. The package is pure: it uses no
+// network, reads no clock and writes no log.
 //
 // # Steps
 //
-// Accept is the only way in. It verifies the signature over the original bytes before it reads them. So an unsigned request
-// never yields an id, and nobody can use up an event's id before the provider sends it.
+// Accept is the only entry point for a request. It verifies the signature over the original bytes before it parses them. So an
+// unsigned request never yields an id. Otherwise a forged request could take an event's id before the provider sends that event,
+// which would then count as a duplicate.
 //
 //	Validate    checks the source: is there a secret, and can it be a key of this provider
 //	verify      compares every secret with every signature, in constant time; then checks the signed timestamp, if any
@@ -19,7 +21,7 @@
 // # Also here
 //
 //	Options    a source's settings without its secrets, as stored
-//	Stored     what is stored of an event until it is delivered
+//	Stored     the parts of an event's request that are stored until it is delivered
 //	Simulate   simulated disputes, in the format of some providers
 //
 // # What signatures do not cover

@@ -3,12 +3,13 @@ package webhook
 import "errors"
 
 var (
-	// ErrInvalidSignature means that the provider did not send this request, or not now. The error does not say which
-	// check failed.
+	// ErrInvalidSignature means that the provider did not sign this request, or that its timestamp is outside the tolerance.
+	// The error does not say which check failed.
 	ErrInvalidSignature = errors.New("webhook: invalid signature")
 	// ErrUnreadable means that the signature is valid, but the body is not what the provider documents.
 	ErrUnreadable = errors.New("webhook: the body cannot be read")
-	// ErrMissingID is never returned: an event without an id gets one from its content. It stays for programs that name it.
+	// ErrMissingID is never returned, because an event without an id gets an id that is derived from its content. The
+	// variable exists so that programs that refer to it still compile.
 	ErrMissingID = errors.New("webhook: the event has no id")
 	// ErrNotConfigured means that no request can be verified: the provider is unknown, or secrets are missing or
 	// invalid. It says nothing about the request.

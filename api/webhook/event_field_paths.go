@@ -1,22 +1,29 @@
 package webhook
 
-// fieldPaths says where a JSON body has the parts of an event. Paths are names separated by dots.
+// fieldPaths says where in a provider's JSON body the properties of an event are. A path is a list of field names, separated
+// by dots.
 type fieldPaths struct {
-	id            string   // the event's id
-	discriminator string   // added to the id, if present
-	rawType       string   // the provider's type
-	subtype       []string // also decide the normalised type; the first one present counts
-	apiVersion    string   // the version of the payload, if the provider can send one event in several
-	at            string   // when it happened
-	atFormat      timestampFormat
-	changing      []string // what a retry may change; an event without an id is known by the rest
-	// isSample recognises the id that a test button gives to all its events; it may be nil.
+	id            string // the event's id
+	discriminator string // a field whose value, if present, is appended to the event's id
+	rawType       string // the event's type, as the provider names it
+	// subtype has the paths of fields that refine the normalised type. The first field that holds a text is used.
+	subtype []string
+	// apiVersion is the path of the payload's API version. It is set for providers that can send the same event in several
+	// API versions.
+	apiVersion string
+	at         string // when the event happened
+	atFormat   timestampFormat
+	// changing lists the fields that may change when the provider retries. An event without an id is identified by all its
+	// other fields.
+	changing []string
+	// isSample recognises the fixed id that a provider's "send test event" button gives to all its events. It may be nil.
 	isSample func(id string) bool
-	// refine corrects the normalised type by the body; it may be nil.
+	// refine gets the normalised type and the body, and returns a corrected type. It may be nil.
 	refine func(word string, o object) string
 }
 
-// event reads an event and the fields of its body. If idHeader is not "", that header has the id.
+// event parses the request's body, and returns the event and the body's fields. If idHeader is not "", the event's id comes
+// from that header instead of the body.
 func (m fieldPaths) event(r Request, idHeader string) (Event, object, error) {
 	o, payload, err := parseBody(r.Body)
 	if err != nil {
@@ -54,7 +61,7 @@ func (m fieldPaths) subtypeOf(o object) string {
 	return ""
 }
 
-// readFields reads bodies with a single event.
+// readFields returns the readFunc for a provider that sends one event in each body.
 func readFields(types typeTable, idHeader string, m fieldPaths) readFunc {
 	return func(_ Source, r Request, _ int) (Receipt, error) {
 		e, o, err := m.event(r, idHeader)

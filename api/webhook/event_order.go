@@ -7,19 +7,24 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// metaChangeValue points to the content of a change in an event's payload, which has only one.
+// metaChangeValue is a JSON Pointer into the payload of a Meta event. That payload has a list "changes" with only one
+// element, and the pointer leads to the field "value" of that element.
 const metaChangeValue = "/entry/0/changes/0/value"
 
 var pointerEscapes = strings.NewReplacer("~", "~0", "/", "~1")
 
-// watchOrder adds the fields of an event's order key to a tree. After the scan, the returned function has the key.
+// watchOrder prepares the search for an event's order key. Events with the same order key are delivered in order. watchOrder
+// adds to the tree the JSON Pointers of the fields that may hold the key. Call the returned function after the tree has
+// scanned the payload, to get the key.
 func (r Router) watchOrder(tree *pointerTree, rawType string) func() string {
 	switch {
 	case r.OrderBy != "":
 		return watchFirst(tree, r.OrderBy)
 	case r.Provider == "telegram":
-		// An update without a chat, such as an inline query, counts for the user's private chat, which has the user's id.
-		return watchFirst(tree, below("/"+pointerEscapes.Replace(rawType), "chat/id", "message/chat/id", "voter_chat/id", "from/id", "user/id")...)
+		// Telegram's events, which it calls updates, are ordered by chat. Some updates have no chat, such as an inline
+		// query. They are ordered with the user's private chat, whose id is the user's id.
+		update := "/" + pointerEscapes.Replace(rawType)
+		return watchFirst(tree, below(update, "chat/id", "message/chat/id", "voter_chat/id", "from/id", "user/id")...)
 	case r.Provider != "meta":
 		return watchFirst(tree)
 	}
@@ -37,9 +42,11 @@ func (r Router) watchOrder(tree *pointerTree, rawType string) func() string {
 	}
 }
 
-// watchMetaUser finds the user of a conversation. The sender of an echo is the business, which all conversations share.
+// watchMetaUser finds the user of a conversation, who is normally the sender. The exception is an echo, which is a copy of a
+// message that the business has sent. There the user is the recipient, because the sender is the same in all conversations.
 func watchMetaUser(tree *pointerTree, update string) func() string {
-	sender, recipient := watchFirst(tree, update+"/sender/id"), watchFirst(tree, update+"/recipient/id")
+	sender := watchFirst(tree, update+"/sender/id")
+	recipient := watchFirst(tree, update+"/recipient/id")
 	echo := watchFirst(tree, update+"/message/is_echo")
 	return func() string {
 		if echo() == "true" {
@@ -49,7 +56,8 @@ func watchMetaUser(tree *pointerTree, update string) func() string {
 	}
 }
 
-// watchFirst adds pointers to a tree. After the scan, the returned function has the text of the first one that has any.
+// watchFirst adds JSON Pointers to a tree. After the tree has scanned a payload, the returned function yields the first
+// non-empty text that these pointers point to.
 func watchFirst(tree *pointerTree, pointers ...string) func() string {
 	texts := make([]string, len(pointers))
 	for i, pointer := range pointers {
@@ -58,7 +66,7 @@ func watchFirst(tree *pointerTree, pointers ...string) func() string {
 	return func() string { return cmp.Or(texts...) }
 }
 
-// below returns a pointer for each of the paths below a pointer.
+// below appends each of the paths to a JSON Pointer, and returns the resulting pointers.
 func below(pointer string, paths ...string) []string {
 	pointers := make([]string, len(paths))
 	for i, path := range paths {

@@ -2,8 +2,9 @@ package webhook
 
 import "strings"
 
-// typeTable translates a provider's types to the vocabulary that all providers share. If the type alone does not
-// decide, the key is the type, a space, and the subtype. A type that is not in the table stays as it is.
+// typeTable translates a provider's event types to the vocabulary that all providers share. A key of the table is the provider's
+// type. Where the translation also depends on a subtype, the key is the type, a space, and the subtype. A type that is not in the
+// table stays as it is.
 //
 // The shared types are a noun and what happened to it:
 //
@@ -20,7 +21,8 @@ type typeTable map[string]string
 
 func (t typeTable) normalise(rawType, subtype string) string {
 	if strings.Contains(rawType, " ") {
-		return rawType // no provider's type has a space, and it must not match a key with a subtype
+		// No real type has a space. Skip the look-up, because this type could match a key of the form "type subtype".
+		return rawType
 	}
 	if subtype != "" {
 		if word, ok := t[rawType+" "+subtype]; ok {
@@ -33,8 +35,8 @@ func (t typeTable) normalise(rawType, subtype string) string {
 	return rawType
 }
 
-// stripeTypes has no charge.succeeded and charge.failed: the payment intent reports the same payment, which should
-// count once.
+// stripeTypes leaves out charge.succeeded and charge.failed. Stripe reports the same payment in a payment_intent event, and
+// the payment should count only once.
 var stripeTypes = typeTable{
 	"payment_intent.created":                   "payment.created",
 	"payment_intent.processing":                "payment.pending",
@@ -159,8 +161,8 @@ var braintreeTypes = typeTable{
 	"subscription_expired":                "subscription.expired",
 }
 
-// adyenTypes decides by the item's success. An acquirer may leave out the notification before a chargeback, so both
-// open it.
+// adyenTypes uses the field "success" of the notification item as the subtype. Both NOTIFICATION_OF_CHARGEBACK and
+// CHARGEBACK open a chargeback, because an acquirer may leave out the first of the two.
 var adyenTypes = typeTable{
 	"AUTHORISATION true":                "payment.authorized",
 	"AUTHORISATION false":               "payment.failed",
@@ -191,7 +193,7 @@ var adyenTypes = typeTable{
 	"ORDER_CLOSED false":                "order.canceled",
 }
 
-// squareTypes decides by the status, or a dispute's state, in the object that the event carries.
+// squareTypes uses the field "status" of the event's object as the subtype. For a dispute it uses the field "state".
 var squareTypes = typeTable{
 	"payment.updated APPROVED":             "payment.authorized",
 	"payment.updated COMPLETED":            "payment.succeeded",
@@ -211,7 +213,7 @@ var squareTypes = typeTable{
 	"invoice.scheduled_charge_failed":      "invoice.payment_failed",
 }
 
-// paddleTypes decides by what an adjustment is for, and whether it was approved.
+// paddleTypes uses an adjustment's action, such as refund or chargeback, as the subtype.
 var paddleTypes = typeTable{
 	"transaction.created":                   "payment.created",
 	"transaction.paid":                      "payment.captured",

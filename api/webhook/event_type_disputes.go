@@ -5,11 +5,11 @@ import (
 	"strings"
 )
 
-// An inquiry is a question about a payment, which may become a chargeback. Most providers send both with the same types of
-// events, and name the stage in the dispute.
+// An inquiry is a question about a payment, and may later become a chargeback. Most providers use the same event types for
+// inquiries and for chargebacks. A field of the dispute in the payload says which of the two stages it is in.
 
-// asInquiry returns the type of an event about an inquiry, given that about a chargeback. The types of outcomes stay, so that the
-// end of an inquiry can be seen.
+// asInquiry converts the event type of an open chargeback to chargeback.inquiry. It does not change the types that state an
+// outcome, so that the receiver can still see how an inquiry has ended.
 func asInquiry(word string) string {
 	if word == "chargeback.opened" || word == "chargeback.under_review" || word == "chargeback.updated" {
 		return "chargeback.inquiry"
@@ -17,7 +17,8 @@ func asInquiry(word string) string {
 	return word
 }
 
-// inquiryIf refines the types of disputes that have one of the stages at a path.
+// inquiryIf returns a refine function, which corrects an event's normalised type by looking at the payload. That function
+// applies asInquiry if the payload's field at `path` has one of the values in `stages`.
 func inquiryIf(path string, stages ...string) func(string, object) string {
 	return func(word string, o object) string {
 		if strings.HasPrefix(word, "chargeback.") && slices.Contains(stages, o.text(path)) {
@@ -35,7 +36,8 @@ var (
 	stripeWarning   = inquiryIf("data.object.status", "warning_needs_response", "warning_under_review")
 )
 
-// stripeInquiry also opens the chargeback that an inquiry has become, which Stripe reports as a mere update.
+// stripeInquiry is the refine function for Stripe. Stripe sends a plain update when an inquiry becomes a chargeback, and
+// stripeInquiry turns that into chargeback.opened.
 func stripeInquiry(word string, o object) string {
 	if word == "chargeback.under_review" && o.text("data.object.status") == "needs_response" &&
 		strings.HasPrefix(o.text("data.previous_attributes.status"), "warning_") {

@@ -10,16 +10,19 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// fineRule says where events have the detail of their fine type. That type is the raw type, a colon and the detail.
+// fineRule says how to make an event's fine type, a more specific type for routing. A fine type consists of the raw type
+// (the type that the provider sends), a colon, and a detail from the payload.
 type fineRule struct {
-	types   string   // a pattern of raw types
-	details []detail // the first that the payload has counts
-	then    string   // a pointer whose text follows the detail after a dot
-	absent  string   // the detail if the payload has none of them; with "" the event has no fine type
-	name    string   // replaces the raw type, where that says nothing
+	types   string   // a pattern for the raw types to which the rule applies
+	details []detail // candidates for the detail; the first that the payload has is used
+	then    string   // a JSON Pointer; the text there is appended to the detail, after a dot
+	absent  string   // the detail if no candidate is found; "" means no fine type in that case
+	name    string   // if set, it is used instead of the raw type, which is not informative
 }
 
-// detail is the text at a pointer, after prefix. If word is set, the detail is that word for any value but null and false.
+// detail says where in a payload the detail of a fine type is found. Normally the detail is `prefix` followed by the text at
+// the JSON Pointer `pointer`. If the field `word` is set, the detail is that word instead, provided that the value at the
+// pointer is neither null nor false.
 type detail struct{ pointer, word, prefix string }
 
 func (d detail) of(value jsontext.Value) string {
@@ -35,7 +38,7 @@ func (d detail) of(value jsontext.Value) string {
 	return ""
 }
 
-// valueAt returns details that are the texts at pointers.
+// valueAt returns one candidate for each JSON Pointer. The detail is the text at that pointer.
 func valueAt(pointers ...string) (details []detail) {
 	for _, pointer := range pointers {
 		details = append(details, detail{pointer: pointer})
@@ -43,7 +46,7 @@ func valueAt(pointers ...string) (details []detail) {
 	return details
 }
 
-// fieldIn returns details that are the names of an object's fields.
+// fieldIn returns one candidate for each name. The detail is the name itself, if the object at the pointer has such a field.
 func fieldIn(pointer string, names ...string) (details []detail) {
 	for _, name := range names {
 		details = append(details, detail{pointer: pointer + "/" + name, word: name})
@@ -51,7 +54,8 @@ func fieldIn(pointer string, names ...string) (details []detail) {
 	return details
 }
 
-// watchFineType adds the fields of an event's fine type to a tree. After the scan, the returned function has that type.
+// watchFineType makes the tree look for the payload fields from which an event's fine type is made. The returned function
+// must be called after the tree has scanned the payload. It returns the fine type, or "" if the event has none.
 func watchFineType(tree *pointerTree, provider, rawType string) func() string {
 	rules := fineRules[provider]
 	at := slices.IndexFunc(rules, func(r fineRule) bool { return fsm.MatchesPattern(r.types, rawType) })
@@ -68,7 +72,8 @@ func watchFineType(tree *pointerTree, provider, rawType string) func() string {
 		then = watchFirst(tree, rule.then)
 	}
 	return func() string {
-		name, text := cmp.Or(rule.name, rawType), cmp.Or(cmp.Or(found...), rule.absent)
+		name := cmp.Or(rule.name, rawType)
+		text := cmp.Or(cmp.Or(found...), rule.absent)
 		if name == "" || text == "" {
 			return ""
 		}

@@ -2,8 +2,12 @@ package webhook
 
 import "slices"
 
-// fineRules has the rules of each provider whose types are too coarse to route by. The first rule whose types match applies.
-// A released fine type keeps its meaning, so a new detail goes after the others.
+// fineRules has rules for each provider whose own event types are too coarse for routing. A rule makes a fine type, which is
+// the provider's type followed by a detail from the payload. The first rule whose pattern matches the provider's type
+// applies.
+//
+// A rule uses the first of its details that the payload has. So always add a new detail at the end of a rule's list.
+// Otherwise some events would get another fine type than before, and a fine type must keep its meaning once it is released.
 var fineRules = map[string][]fineRule{
 	"adyen": {{types: "*", details: valueAt("/success", "/data/status")}},
 	"discord": {
@@ -101,7 +105,8 @@ var fineRules = map[string][]fineRule{
 		{types: "chat_member", details: valueAt("/chat_member/new_chat_member/status")},
 		{types: "my_chat_member", details: valueAt("/my_chat_member/new_chat_member/status")},
 	},
-	// The raw type names the status of a message or call. Other callbacks have none, or that of the call that they belong to.
+	// Twilio's raw type names the status of a message or a call. Twilio's other callbacks either have no raw type, or have
+	// the raw type of the call to which they belong.
 	"twilio": {
 		{types: "", name: "callback", details: twilioDetails},
 		{types: "message.", name: "callback", details: twilioDetails},
@@ -115,16 +120,22 @@ var twilioDetails = append([]detail{
 	{pointer: "/TranscriptionStatus", prefix: "transcription."}, {pointer: "/RecordingStatus", prefix: "recording."},
 }, valueAt("/StatusCallbackEvent", "/EventType", "/StreamEvent", "/TranscriptionEvent")...)
 
-// messengerDetails tell the updates of Messenger and Instagram apart.
+// messengerDetails returns the details that distinguish the kinds of updates from Messenger and Instagram. The parameter
+// update is the JSON pointer of the update.
 func messengerDetails(update string) []detail {
-	return slices.Concat([]detail{{pointer: update + "/message/is_echo", word: "echo"}, {pointer: update + "/message/is_deleted", word: "deleted"}},
-		fieldIn(update, "message", "delivery", "read", "postback", "reaction", "message_edit", "referral", "optin", "account_linking",
-			"pass_thread_control", "take_thread_control", "request_thread_control", "app_roles", "policy_enforcement",
-			"messaging_feedback", "game_play"),
-		[]detail{{pointer: update + "/policy-enforcement", word: "policy_enforcement"}})
+	flags := []detail{
+		{pointer: update + "/message/is_echo", word: "echo"},
+		{pointer: update + "/message/is_deleted", word: "deleted"},
+	}
+	fields := fieldIn(update, "message", "delivery", "read", "postback", "reaction", "message_edit", "referral", "optin",
+		"account_linking", "pass_thread_control", "take_thread_control", "request_thread_control", "app_roles",
+		"policy_enforcement", "messaging_feedback", "game_play")
+	hyphenated := []detail{{pointer: update + "/policy-enforcement", word: "policy_enforcement"}}
+	return slices.Concat(flags, fields, hyphenated)
 }
 
-// telegramDetails name the content of a message. An animation also has a document, and a venue also has a location.
+// telegramDetails returns the details that name the kind of content in a message. Their order matters, because the first
+// match is used: a message with an animation also has the field document, and one with a venue also has the field location.
 func telegramDetails(message string) []detail {
 	return fieldIn(message, "text", "photo", "video", "animation", "audio", "voice", "video_note", "document", "sticker", "contact", "venue",
 		"location", "poll", "dice", "successful_payment", "refunded_payment", "new_chat_members", "left_chat_member", "pinned_message",

@@ -1,65 +1,73 @@
 package webhook
 
 import (
-	"crypto/sha1" // GitHub's old header and Intercom sign with HMAC-SHA1, which SHA-1's collisions do not concern.
+	"crypto/sha1" // GitHub's old header and Intercom use HMAC-SHA1, which is not affected by SHA-1 collisions.
 	"crypto/sha256"
 	"slices"
 	"strings"
 	"time"
 )
 
-// Provider is what users must know about a provider to set up a source.
+// Provider describes a provider to users who set up a source.
 type Provider struct {
-	Name    string   // what Source.Provider is
+	Name    string   // the value for Source.Provider
 	Aliases []string // other names for it
-	Title   string   // the provider's own spelling
+	Title   string   // the name as the provider itself spells it
 
 	NeedsSecret bool
-	Secret      string // the provider's name for the secret, and its format; without a secret, what the source needs instead
-	SecretAt    string // where the provider shows it
-	NeedsURL    bool   // the registered URL is signed, so the source must know it exactly
+	// Secret gives the provider's name for the secret, and the secret's format. If the provider uses no secret, Secret says
+	// what the source needs instead.
+	Secret   string
+	SecretAt string // where the provider shows the secret
+	NeedsURL bool   // the signature covers the webhook's URL, so the source must know that URL exactly
 
 	SecretName   string // the label of the secret's field in a form
 	SecretHint   string // what the secret looks like; "" if it is just text
-	AddressAt    string // where the provider asks for the address
-	AddressFirst bool   // the provider shows the secret only when it has the address
+	AddressAt    string // where the user enters the webhook's URL at the provider
+	AddressFirst bool   // the provider shows the secret only after that URL was entered
 
 	SignatureHeader string        // the header or field with the signature
 	Signed          string        // the algorithm, and what is signed
-	Tolerance       time.Duration // the default for signed timestamps; 0 if none are checked
+	Tolerance       time.Duration // by default, how far a signed timestamp may be off; 0 if timestamps are not checked
 
-	ID       string // where the id is that identifies duplicates
+	ID       string // where to find the event's id, by which duplicates are recognised
 	IDSigned bool   // the signature covers the id
 
 	Offline       bool   // requests can be verified without the network
 	Gap           string // what the signature does not cover; "" if nothing
 	Documentation string // the provider's own page on signatures
-	Retries       string // whether and when the provider sends an event again that was refused or got no response, in Markdown
+	// Retries says, in Markdown, whether and when the provider resends an event after a refusal or a missing response.
+	Retries string
 
 	Level5 bool // nodes below feature level 5 do not know the provider
 }
 
-// readFunc reads a verified request. secret is the index of the secret that matched.
+// readFunc extracts the events from a verified request. The parameter `secret` is the index of the source's secret that
+// matched.
 type readFunc func(s Source, r Request, secret int) (Receipt, error)
 
-// provider is a row of the table.
+// provider is an element of the variable `table`: a Provider, together with the functions that handle its requests.
 type provider struct {
 	Provider
 	configured  func(Source) error
 	checkSecret func(Source, string) error
 	challenge   func(Source, Request) (Receipt, bool) // responds to an unsigned challenge
-	schemes     []*scheme                             // take the place of verify, see bySchemes
-	token       *Token                                // takes the place of verify, if the secret itself is sent
+	schemes     []*scheme                             // if set, the function `verify` is built from these schemes; see bySchemes
+	token       *Token                                // if set, the provider sends the secret itself, and `verify` checks this token
 	verify      func(Source, Request) (int, error)
 	read        readFunc
 
-	isCheck func(Source, Request) bool    // recognises a check of the URL that no secret of the source signs
-	isPing  func(body []byte) bool        // recognises a signed check that any response satisfies
+	// isCheck recognises a request with which the provider only tests whether the URL works. Such a request is answered
+	// without verifying it against the source's secrets.
+	isCheck func(Source, Request) bool
+	isPing  func(body []byte) bool        // recognises a signed test request, for which any response will do
 	respond func(Request, Event) Response // for providers that read the response to an event
 	only200 bool                          // see Receipt.Only200
 
-	// onlyJSON is true if the signature does not say where the body begins or ends. Whoever has seen a request can then make
-	// it fit a shorter or longer body, which only shows in that it is not JSON.
+	// onlyJSON is true if the provider's signature can be trusted only for a body that is valid JSON. Such a provider signs
+	// the body joined to other text, such as a timestamp, without a separator. An attacker who has seen a request can move
+	// bytes between that text and the body, and the signature stays valid. The forged body can be recognised only because it
+	// is not valid JSON.
 	onlyJSON bool
 }
 
@@ -101,7 +109,7 @@ var lookup = func() map[string]*provider {
 	return byName
 }()
 
-// secretFor returns a check that decodes a secret as a key.
+// secretFor returns a function that checks whether a secret can be decoded into a key with the given decoding.
 func secretFor(key keyDecoding) func(Source, string) error {
 	return func(_ Source, secret string) error {
 		_, err := key(secret)
@@ -156,8 +164,8 @@ var table = []provider{
 			Gap:           "An interaction needs a reply within three seconds. Syllecta responds 202, and your service sends the reply to Discord's callback URL.",
 			Documentation: "https://discord.com/developers/docs/interactions/overview#setting-up-an-endpoint",
 			Retries:       "Events for 10 minutes. Interactions **never**.",
-		}, respond: respondToDiscord,
-
+		},
+		respond:     respondToDiscord,
 		checkSecret: checkDiscordSecret, verify: verifyDiscord, read: readDiscord, onlyJSON: true,
 	},
 	{
@@ -170,8 +178,8 @@ var table = []provider{
 			Tolerance: DefaultTolerance, ID: "id", IDSigned: true, Offline: true,
 			Retries: "Depends on the sender",
 		},
-		configured: configuredGeneric, checkSecret: checkGenericSecret, challenge: challengeGeneric, verify: verifyGeneric, read: readGeneric,
-		isCheck: isWooCommerceCheck,
+		configured: configuredGeneric, checkSecret: checkGenericSecret, challenge: challengeGeneric,
+		verify: verifyGeneric, read: readGeneric, isCheck: isWooCommerceCheck,
 	},
 	{
 		Provider: Provider{
@@ -233,8 +241,8 @@ var table = []provider{
 			ID: "id", IDSigned: true, Offline: true,
 			Documentation: "https://developers.intercom.com/docs/webhooks/setting-up-webhooks",
 			Retries:       "Once, after a minute; after a 429, for 2 hours",
-		}, isPing: isIntercomPing,
-
+		},
+		isPing:      isIntercomPing,
 		checkSecret: anySecret,
 		schemes: []*scheme{{header: "X-Hub-Signature", prefix: "sha1=", hash: sha1.New, encoding: hexText,
 			key: rawKey, signed: "{body}"}},
@@ -253,8 +261,8 @@ var table = []provider{
 			Tolerance: linearTolerance, ID: "Linear-Delivery", Offline: true, Gap: unsignedID,
 			Documentation: "https://linear.app/developers/webhooks",
 			Retries:       "Yes, after 1 minute, 1 hour and 6 hours. Then it may disable the webhook.",
-		}, only200: true,
-
+		},
+		only200:     true,
 		checkSecret: anySecret, verify: verifyLinear, read: readLinear,
 	},
 	{
@@ -270,8 +278,8 @@ var table = []provider{
 				"retries. So the payload lacks the signature, unless the source is raw. The forms that routes send are refused.",
 			Documentation: "https://documentation.mailgun.com/docs/mailgun/user-manual/webhooks/securing-webhooks",
 			Retries:       "Yes, 6 times in 8 hours, but **not** the notification of a delivery",
-		}, only200: true,
-
+		},
+		only200:     true,
 		checkSecret: anySecret, verify: verifyMailgun, read: readMailgun,
 	},
 	{
@@ -286,8 +294,8 @@ var table = []provider{
 				"The hash of other changes includes the entry's time, and Meta does not say that a retry keeps it.",
 			Documentation: "https://developers.facebook.com/docs/graph-api/webhooks/getting-started/", Level5: true,
 			Retries: "Yes, for 36 hours; WhatsApp for 7 days",
-		}, only200: true,
-
+		},
+		only200:     true,
 		checkSecret: secretFor(metaKey), challenge: challengeMeta, schemes: []*scheme{metaScheme}, read: readMeta,
 	},
 	{
@@ -316,8 +324,8 @@ var table = []provider{
 			Tolerance: DefaultTolerance, ID: "event_id", IDSigned: true, Offline: true,
 			Documentation: "https://developer.paddle.com/webhooks/signature-verification",
 			Retries:       "Yes, 60 times in 3 days; 3 times in 15 minutes in the sandbox",
-		}, only200: true,
-
+		},
+		only200:     true,
 		checkSecret: anySecret,
 		schemes: []*scheme{{
 			header: "Paddle-Signature", list: &list{separator: ";", assign: "=", signature: "h1", timestamp: "ts"},
@@ -358,8 +366,8 @@ var table = []provider{
 			ID: "X-PM-Webhook-Trace-Id, or the body's hash", Offline: true, Gap: unsignedToken,
 			Documentation: "https://postmarkapp.com/developer/webhooks/webhooks-overview",
 			Retries:       "After 408, 429 or 5xx, for about an hour; **not** after another 4xx. Lasting failures pause that type of event. Inbound mail 10 times in 10 hours.",
-		}, only200: true,
-
+		},
+		only200:     true,
 		checkSecret: postmarkToken.checkSecret, token: postmarkToken, read: readPostmark,
 	},
 	{
@@ -423,8 +431,8 @@ var table = []provider{
 			Tolerance: DefaultTolerance, ID: "event_id, or trigger_id of commands and interactions", IDSigned: true,
 			Offline: true, Documentation: "https://docs.slack.dev/authentication/verifying-requests-from-slack/",
 			Retries: "Events at once, after 1 minute and after 5. Commands and interactions **never**.",
-		}, isCheck: isSlackCheck, respond: respondToSlack,
-
+		},
+		isCheck: isSlackCheck, respond: respondToSlack,
 		checkSecret: anySecret,
 		schemes: []*scheme{{
 			header: "X-Slack-Signature", prefix: "v0=", hash: sha256.New, encoding: hexText, key: rawKey,
@@ -511,8 +519,8 @@ var table = []provider{
 				"or between the query and the first field.",
 			Documentation: "https://www.twilio.com/docs/usage/webhooks/webhooks-security",
 			Retries:       "**Only if it cannot connect,** unless the URL ends in `#rp=all`; within 15 s",
-		}, respond: respondToTwilio,
-
+		},
+		respond:     respondToTwilio,
 		checkSecret: anySecret, verify: verifyTwilio, read: readTwilio,
 	},
 	{
@@ -525,8 +533,8 @@ var table = []provider{
 			Tolerance: DefaultTolerance, ID: "X-Zendesk-Webhook-Invocation-Id", Offline: true, Gap: unsignedID,
 			Documentation: "https://developer.zendesk.com/documentation/webhooks/verifying/",
 			Retries:       "**Do not count on it,** least of all after a 507",
-		}, isCheck: isZendeskCheck,
-
+		},
+		isCheck:     isZendeskCheck,
 		checkSecret: anySecret,
 		schemes:     []*scheme{zendeskScheme},
 		read:        readZendesk,
@@ -541,8 +549,8 @@ var table = []provider{
 			Tolerance: DefaultTolerance, ID: "event, event_ts, uuid and participant, or the body's hash", IDSigned: true,
 			Offline: true, Documentation: "https://developers.zoom.us/docs/api/webhooks/#verify-webhook-events",
 			Retries: "After a 5xx, 3 times within 85 minutes",
-		}, only200: true,
-
+		},
+		only200:     true,
 		checkSecret: anySecret,
 		schemes: []*scheme{{
 			header: "x-zm-signature", prefix: "v0=", hash: sha256.New, encoding: hexText, key: rawKey,

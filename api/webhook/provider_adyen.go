@@ -13,20 +13,22 @@ var adyenHeader = &scheme{
 	header: "HmacSignature", hash: sha256.New, encoding: base64Text, key: hexKey, signed: "{body}",
 }
 
-// adyenSignedFields are the fields that an item's signature covers, in its order.
+// adyenSignedFields are the fields that an item's signature covers, in the order in which they are signed. An item is one
+// notification of a batch.
 var adyenSignedFields = []string{
 	"pspReference", "originalReference", "merchantAccountCode", "merchantReference", "amount.value",
 	"amount.currency", "eventCode", "success",
 }
 
-// verifyAdyen verifies the body if the request has a signature in its header, and otherwise each item by its own
-// signature. One secret must match all items.
+// verifyAdyen verifies a request in one of two ways. If the request has a signature in its header, that signature covers the
+// whole body. Otherwise each item has its own signature, and all items must be signed with the same secret.
 func verifyAdyen(s Source, r Request) (int, error) {
 	if r.has(adyenHeader.header) {
 		return checkMatch(adyenHeader.verify(s, r))
 	}
+
 	const signaturePath = "additionalData.hmacSignature"
-	matched, unfit := noSecret, make(map[string]bool)
+	unfit := make(map[string]bool) // the secrets that have failed for an item
 	match := func(scalar func(path string) string) int {
 		signature := decodeAll([]string{scalar(signaturePath)}, base64Text, sha256.Size)
 		return s.match(func(secret string) bool {
@@ -36,11 +38,17 @@ func verifyAdyen(s Source, r Request) (int, error) {
 			return !unfit[secret]
 		})
 	}
-	if match(r.peek("/notificationItems/0/NotificationRequestItem", append([]string{signaturePath}, adyenSignedFields...)...)) == noSecret {
+
+	// Check the first item cheaply, so that a forged request is refused before its whole body is parsed.
+	paths := append([]string{signaturePath}, adyenSignedFields...)
+	if match(r.peek("/notificationItems/0/NotificationRequestItem", paths...)) == noSecret {
 		return checkMatch(noSecret)
 	}
+
+	matched := noSecret
 	for item, err := range adyenItems(r.Body) {
-		if matched = match(item.scalar); err != nil || matched == noSecret {
+		matched = match(item.scalar)
+		if err != nil || matched == noSecret {
 			return checkMatch(noSecret)
 		}
 	}
@@ -67,8 +75,8 @@ type adyenItem struct {
 	raw jsontext.Value
 }
 
-// adyenItems yields the items of a batch; none if the body is not a batch. It parses one at a time, because the maps of all items
-// would take many times the size of the body.
+// adyenItems yields the items of a batch, or nothing if the body is not a batch. It parses one item at a time, because all
+// parsed items together would take many times as much memory as the body.
 func adyenItems(body []byte) iter.Seq2[adyenItem, error] {
 	return func(yield func(adyenItem, error) bool) {
 		var elements []jsontext.Value
@@ -98,9 +106,11 @@ func parseAdyenItem(element jsontext.Value) (item adyenItem, err error) {
 	return item, err
 }
 
-// readAdyen splits a batch. An item's id consists of the payment, the event code and whether it succeeded. Only its
-// signed fields distinguish it, because a duplicate may differ in the date and others. Adyen repeats
-// requests until the response is "[accepted]".
+// readAdyen makes an event of each item in a batch. The event's id consists of the payment's reference, the event code and
+// the flag "success".
+//
+// When Adyen sends an item again, its date and other unsigned fields may differ. So only the signed fields are compared in
+// order to recognise a duplicate. Adyen repeats a request until the response is "[accepted]".
 func readAdyen(_ Source, r Request, _ int) (Receipt, error) {
 	receipt := Receipt{Response: plainResponse("[accepted]")}
 	for item, err := range adyenItems(r.Body) {
@@ -128,8 +138,8 @@ func readAdyen(_ Source, r Request, _ int) (Receipt, error) {
 	return receipt, err
 }
 
-// readAdyenPlatform reads a webhook that is signed in its header. Its id is the object's, and repeats with every change
-// of the object. So the event's id is made from the body.
+// readAdyenPlatform reads a webhook that is signed in its header. The id in such a webhook identifies the object that has
+// changed, not the change, so different webhooks share it. The event's id is therefore a hash of the body.
 func readAdyenPlatform(body []byte) (Event, error) {
 	o, payload, err := parseBody(body)
 	if err != nil {

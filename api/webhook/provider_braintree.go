@@ -2,7 +2,7 @@ package webhook
 
 import (
 	"bytes"
-	"crypto/sha1" // Braintree signs with HMAC-SHA1, which SHA-1's collisions do not concern.
+	"crypto/sha1" // Braintree signs with HMAC-SHA1, which collisions of SHA-1 do not affect.
 	"encoding/base64"
 	"encoding/hex"
 	"encoding/xml"
@@ -18,8 +18,8 @@ import (
 // braintreeKeys are the two halves of an API key.
 type braintreeKeys struct{ public, private string }
 
-// parseBraintreeKeys parses "public key|private key", or just the private key. That one can verify webhooks, but not
-// respond to the challenge with which Braintree tests a new destination.
+// parseBraintreeKeys parses "public key|private key", or just the private key. The private key alone can verify webhooks,
+// but cannot respond to the challenge with which Braintree tests a new destination.
 func parseBraintreeKeys(secret string) braintreeKeys {
 	if public, private, ok := strings.Cut(secret, "|"); ok {
 		return braintreeKeys{public, private}
@@ -41,9 +41,12 @@ func (k braintreeKeys) sum(text string) []byte {
 	return mac.Sum(nil)
 }
 
-// challengeBraintree responds to the GET with which Braintree tests a new destination. It signs the challenge with the
-// first secret that has a public key. Anybody can send a challenge, so the result must never work as a notification's
-// signature: a challenge is 20 to 32 hexadecimal digits, and verifyBraintree refuses such payloads.
+// challengeBraintree responds to the GET with which Braintree tests a new destination. It signs the challenge with the first
+// secret that has a public key.
+//
+// Anybody can send a challenge and get it signed, so that signature must never be usable for a forged notification. Two
+// checks ensure this: a challenge must consist of 20 to 32 hexadecimal digits, and verifyBraintree refuses payloads of that
+// form.
 func challengeBraintree(s Source, r Request) (Receipt, bool) {
 	if r.Method != http.MethodGet {
 		return Receipt{}, false
@@ -54,7 +57,8 @@ func challengeBraintree(s Source, r Request) (Receipt, bool) {
 	}
 	for _, secret := range s.Secrets {
 		if k := parseBraintreeKeys(input.Value(secret)); k.public != "" {
-			return Receipt{Handshake: true, Response: plainResponse(k.public + "|" + hex.EncodeToString(k.sum(challenges[0])))}, true
+			signature := k.public + "|" + hex.EncodeToString(k.sum(challenges[0]))
+			return Receipt{Handshake: true, Response: plainResponse(signature)}, true
 		}
 	}
 	return Receipt{}, false
@@ -67,26 +71,30 @@ func isBraintreeChallenge(text string) bool {
 // braintreeAlphabet is base64 with line breaks.
 const braintreeAlphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/=\n"
 
-// verifyBraintree verifies the field bt_payload. bt_signature names the key of each signature. Braintree signs the
-// payload with the line break at its end, which some senders leave out.
+// verifyBraintree verifies the form field bt_payload against the signatures in the field bt_signature, each of which names
+// its public key. Braintree signs the payload including a final line break. Some senders leave that line break out, so both
+// forms are tried.
 func verifyBraintree(s Source, r Request) (int, error) {
 	f, err := parseForm(string(r.Body))
-	payload, header := f.get("bt_payload"), f.get("bt_signature")
-	wellFormed := err == nil && payload != "" && len(header) <= maxSignatureBytes &&
-		strings.Count(header, "&") < maxSignatures && strings.Trim(payload, braintreeAlphabet) == "" &&
-		!isBraintreeChallenge(strings.Trim(payload, "\n"))
-	if !wellFormed {
+	payload := f.get("bt_payload")
+	header := f.get("bt_signature")
+	if err != nil || len(header) > maxSignatureBytes || strings.Count(header, "&") >= maxSignatures {
+		return checkMatch(noSecret)
+	}
+	isBase64 := payload != "" && strings.Trim(payload, braintreeAlphabet) == ""
+	if !isBase64 || isBraintreeChallenge(strings.Trim(payload, "\n")) {
 		return checkMatch(noSecret)
 	}
 	return checkMatch(s.match(func(secret string) bool {
 		k := parseBraintreeKeys(secret)
 		signatures := decodeAll(k.signatures(header), hexText, sha1.Size)
-		exact, broken := matchesAny(k.sum(payload), signatures), matchesAny(k.sum(payload+"\n"), signatures)
-		return exact || broken
+		exact := matchesAny(k.sum(payload), signatures)
+		withLineBreak := matchesAny(k.sum(payload+"\n"), signatures)
+		return exact || withLineBreak
 	}))
 }
 
-// signatures returns the signatures made with k, or all if k has no public key.
+// signatures returns the signatures in header that name k's public key. If k has no public key, it returns all signatures.
 func (k braintreeKeys) signatures(header string) (signatures []string) {
 	for pair := range strings.SplitSeq(header, "&") {
 		if public, signature, ok := strings.Cut(pair, "|"); ok && (k.public == "" || k.public == public) {
@@ -101,11 +109,12 @@ type braintreeNotification struct {
 	XMLName   xml.Name `xml:"notification"`
 	Kind      string   `xml:"kind"`
 	Timestamp string   `xml:"timestamp"`
-	// DisputeKind is only in those about a dispute.
+	// DisputeKind is set only in notifications about a dispute.
 	DisputeKind string `xml:"subject>dispute>kind"`
 }
 
-// readBraintree reads the XML in the payload. Notifications have no id, but a duplicate has the same payload.
+// readBraintree reads the XML in the payload. Notifications have no id, so the event's id is derived from the payload, which
+// is the same in a duplicate.
 func readBraintree(_ Source, r Request, _ int) (Receipt, error) {
 	f, err := parseForm(string(r.Body))
 	if err != nil {

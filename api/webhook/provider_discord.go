@@ -30,7 +30,8 @@ func checkDiscordSecret(_ Source, secret string) error {
 	return err
 }
 
-// verifyDiscord checks the timestamp's age only if the source has a tolerance: Discord documents none.
+// verifyDiscord verifies the signature. Discord documents no maximum age for the timestamp, so the age is checked only if
+// the source sets a Tolerance.
 func verifyDiscord(s Source, r Request) (int, error) {
 	signature, err := hex.DecodeString(r.header(discordSignature))
 	timestamp := r.header(discordTimestamp)
@@ -48,8 +49,8 @@ func verifyDiscord(s Source, r Request) (int, error) {
 	return checkMatch(matched)
 }
 
-// readDiscord reads interactions, which have an id, and webhook events, which have none. Both have a numeric type. Type
-// 1 is a ping for interactions, but an event for webhook events, whose ping has type 0.
+// readDiscord reads interactions, which have an id, and webhook events, which have none. Both have a numeric type, with
+// different meanings. For an interaction, type 1 is a ping. For a webhook event, type 0 is a ping and type 1 is an event.
 func readDiscord(_ Source, r Request, _ int) (Receipt, error) {
 	o, payload, err := parseBody(r.Body)
 	if err != nil {
@@ -62,7 +63,8 @@ func readDiscord(_ Source, r Request, _ int) (Receipt, error) {
 			ID: contentID(r.Body), kind: idOfContent, RawType: o.text("event.type"), OccurredAt: o.time("event.timestamp", rfc3339),
 			Payload: payload,
 		}), nil
-	case kind == "0": // Discord demands a content type although there is no body
+	// Discord demands a content type in the response to this ping, although the response has no body.
+	case kind == "0":
 		return Receipt{Handshake: true, Response: Response{Status: http.StatusNoContent, ContentType: "application/json"}}, nil
 	case kind == "1":
 		return Receipt{Handshake: true, Response: jsonResponse([]byte(`{"type":1}`))}, nil

@@ -2,7 +2,7 @@ package webhook
 
 import (
 	"cmp"
-	"crypto/sha1" // Still in use by providers; HMAC does not depend on what SHA-1 has lost.
+	"crypto/sha1" // Some providers still use HMAC-SHA1, which collisions of SHA-1 do not affect.
 	"crypto/sha256"
 	"crypto/sha512"
 	"errors"
@@ -13,7 +13,7 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 )
 
-// genericScheme is our own scheme, for senders that have none.
+// genericScheme is Syllecta's own signature scheme, for senders that have no scheme of their own.
 var genericScheme = &scheme{
 	header: "X-Syllecta-Signature", list: &list{separator: ",", assign: "=", signature: "v1", timestamp: "t"},
 	hash: sha256.New, encoding: hexText, key: rawKey, signed: "{timestamp}.{body}",
@@ -29,7 +29,7 @@ var (
 	hmacTimestamps = map[string]timestampFormat{"": unixSeconds, "unix": unixSeconds, "unix-ms": unixMillis, "rfc3339": rfc3339}
 )
 
-// scheme checks the description and returns its scheme.
+// scheme validates h, and converts it to a scheme.
 func (h *HMAC) scheme() (*scheme, error) {
 	c := &scheme{
 		header: h.Header, prefix: h.Prefix, signed: h.Signed, hash: hmacHashes[h.Hash],
@@ -61,7 +61,8 @@ func (h *HMAC) scheme() (*scheme, error) {
 	return c, h.addSigned(c)
 }
 
-// addSigned sets the headers from which the template gets its values.
+// addSigned checks the template of the signed text, c.signed. It then sets in c the headers that provide the values for the
+// placeholders {timestamp} and {id}.
 func (h *HMAC) addSigned(c *scheme) error {
 	names, err := checkTemplate(c.signed)
 	switch {
@@ -76,7 +77,7 @@ func (h *HMAC) addSigned(c *scheme) error {
 	case names["id"] && h.IDHeader == "":
 		return errors.New("the header of {id} is missing")
 	}
-	if names["timestamp"] { // otherwise it is ignored
+	if names["timestamp"] { // otherwise TimestampHeader is ignored
 		c.atHeader = h.TimestampHeader
 	}
 	if names["id"] {
@@ -85,7 +86,13 @@ func (h *HMAC) addSigned(c *scheme) error {
 	return nil
 }
 
-func isPointer(text string) bool { return text == "" || text[0] == '/' && len(text) > 1 }
+// isPointer reports whether an optional JSON Pointer is empty, or is a slash followed by at least one character.
+func isPointer(text string) bool {
+	if text == "" {
+		return true
+	}
+	return text[0] == '/' && len(text) > 1
+}
 
 // genericSchemeOf returns the scheme of a generic source.
 func genericSchemeOf(s Source) (*scheme, error) {
@@ -143,9 +150,13 @@ func verifyGeneric(s Source, r Request) (int, error) {
 	return checkMatch(c.verify(s, r))
 }
 
+// readDocumented reads the documented format for generic sources: a JSON object with the fields id and type.
 var readDocumented = readFields(nil, "", fieldPaths{id: "id", rawType: "type"})
 
-// readGeneric takes the id of a standard header for an event that has none, so that equal bodies under different ids all arrive.
+// readGeneric reads the event of a generic source. An event without an id is normally identified by a hash of its content,
+// so equal bodies count as duplicates. If the request has the header webhook-id or Idempotency-Key, readGeneric offers that
+// value as a better id (see Event.better). With that id, equal bodies with different values in the header are separate
+// events.
 func readGeneric(s Source, r Request, secret int) (Receipt, error) {
 	receipt, err := readGenericBody(s, r, secret)
 	id := firstHeader(r, standardHMAC.idHeader, "Idempotency-Key")
@@ -158,16 +169,19 @@ func readGeneric(s Source, r Request, secret int) (Receipt, error) {
 func readGenericBody(s Source, r Request, secret int) (Receipt, error) {
 	if s.Challenge != nil && s.Challenge.Pointer != "" {
 		value, _ := parseValue(r.Body)
-		if receipt, ok := echo(textOrNumber(descend(value, pointerNames(s.Challenge.Pointer)))); ok {
+		challenge := descend(value, pointerNames(s.Challenge.Pointer))
+		if receipt, ok := echo(textOrNumber(challenge)); ok {
 			return receipt, nil
 		}
 	}
 	h := s.HMAC
 	switch {
-	case len(r.Body) == 0 && (s.Token != nil || s.Challenge != nil): // a visit of the URL, or a challenge that cannot be sent back
+	// An empty body means that somebody has merely opened the URL, or that the request was a challenge that could not be
+	// echoed.
+	case len(r.Body) == 0 && (s.Token != nil || s.Challenge != nil):
 		return Receipt{}, fmt.Errorf("%w: it is empty", ErrUnreadable)
 	case s.Token != nil:
-		h = s.Token.places()
+		h = s.Token.fieldLocations()
 	case h == nil:
 		return readDocumented(s, r, secret)
 	}
@@ -182,9 +196,12 @@ func readGenericBody(s Source, r Request, secret int) (Receipt, error) {
 	return oneEvent(e), nil
 }
 
-// places returns a description that only says where the id and the type are.
-func (t *Token) places() *HMAC {
-	return &HMAC{IDHeader: t.IDHeader, IDPointer: t.IDPointer, IDOfBody: t.IDOfBody, TypeHeader: t.TypeHeader, TypePointer: t.TypePointer}
+// fieldLocations returns an HMAC that only says where an event's id and type are.
+func (t *Token) fieldLocations() *HMAC {
+	return &HMAC{
+		IDHeader: t.IDHeader, IDPointer: t.IDPointer, IDOfBody: t.IDOfBody,
+		TypeHeader: t.TypeHeader, TypePointer: t.TypePointer,
+	}
 }
 
 func (h *HMAC) id(r Request, payload []byte) string {

@@ -2,8 +2,8 @@ package webhook
 
 import "fmt"
 
-// readGitHub uses the delivery's GUID as the id; a manual redelivery has the same one. The body is JSON, or a form with
-// JSON in the field payload, depending on the webhook's settings.
+// readGitHub uses the GUID of GitHub's delivery as the event's id. A manual redelivery has the same GUID. Depending on the
+// webhook's settings, the body is either JSON or a form whose field "payload" holds the JSON.
 func readGitHub(_ Source, r Request, _ int) (Receipt, error) {
 	body := r.Body
 	if r.isForm() {
@@ -11,7 +11,8 @@ func readGitHub(_ Source, r Request, _ int) (Receipt, error) {
 		if err != nil {
 			return Receipt{}, fmt.Errorf("%w: %w", ErrUnreadable, err)
 		}
-		if body = []byte(f.get("payload")); len(body) == 0 {
+		body = []byte(f.get("payload"))
+		if len(body) == 0 {
 			return Receipt{}, fmt.Errorf("%w: it is a form without the field payload; JSON needs Content-Type: application/json", ErrUnreadable)
 		}
 	}
@@ -21,7 +22,9 @@ func readGitHub(_ Source, r Request, _ int) (Receipt, error) {
 	}
 	e := Event{ID: r.header("X-GitHub-Delivery"), RawType: r.header("X-GitHub-Event"), Payload: payload}
 	if o, err := parseObject(body); err == nil {
-		if id := o.scalar("installation.id"); id != "" { // apps that get the same event share its GUID
+		// If several GitHub apps get the same event, their deliveries have the same GUID. The id of the app's installation
+		// tells them apart.
+		if id := o.scalar("installation.id"); id != "" {
 			e.scope = []byte(id)
 		}
 		if action := o.text("action"); action != "" && e.RawType != "" {

@@ -8,8 +8,8 @@ import (
 const gitlabTokenHeader = "X-Gitlab-Token"
 
 // verifyGitLab supports both kinds of secrets that GitLab has. A signing token (whsec_…) signs requests as in Standard
-// Webhooks. A secret token is sent in a header and signs nothing. The prefix decides: a signing token is never accepted
-// as the header's plain value.
+// Webhooks. A secret token is sent in a header and signs nothing. The prefix whsec_ decides which kind a secret is. So a
+// signing token is never accepted as a plain value in that header.
 func verifyGitLab(s Source, r Request) (int, error) {
 	matched := noSecret
 	if r.has(standardHMAC.header) {
@@ -45,14 +45,21 @@ func checkGitLabSecret(_ Source, secret string) error {
 	return err
 }
 
-// readGitLab uses the signed id; or else the idempotency key, which is the same in retries (GitLab 17.4 and later); or
-// else the event's UUID with a hash of the body, because several webhooks share a UUID.
+// readGitLab reads a GitLab webhook. It takes the event's id from the first of these that the request has:
+//
+//   - The id that the signature covers.
+//   - The idempotency key, which stays the same in retries (GitLab 17.4 and later).
+//   - The event's UUID together with a hash of the body. The hash is needed because several webhooks share a UUID.
 func readGitLab(_ Source, r Request, _ int) (Receipt, error) {
 	o, payload, err := parseBody(r.Body)
 	if err != nil {
 		return Receipt{}, err
 	}
-	e := Event{ID: firstHeader(r, standardHMAC.idHeader, "Idempotency-Key"), RawType: cmp.Or(o.text("object_kind"), o.text("event_name")), Payload: payload}
+	e := Event{
+		ID:      firstHeader(r, standardHMAC.idHeader, "Idempotency-Key"),
+		RawType: cmp.Or(o.text("object_kind"), o.text("event_name")),
+		Payload: payload,
+	}
 	if event := r.header("X-Gitlab-Event-UUID"); e.ID == "" && event != "" {
 		e.ID = compositeID(event, contentID(r.Body))
 	}

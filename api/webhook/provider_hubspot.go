@@ -21,8 +21,10 @@ const (
 	hubspotVersion   = "X-HubSpot-Signature-Version"
 )
 
-// verifyHubSpot verifies version 3 if the request has it, otherwise version 1 or 2. Those are plain hashes that begin
-// with the secret: an attacker who has seen one can append to the body and sign it, but the result is not JSON.
+// verifyHubSpot verifies the signature of version 3 if the request has one, and otherwise that of version 1 or 2. Versions 1
+// and 2 are not HMACs, but plain hashes of a text that begins with the secret. So an attacker who has seen such a signature
+// can append bytes to the body and sign the longer body (a length extension attack). But the longer body is not valid JSON,
+// so readHubSpot refuses it.
 func verifyHubSpot(s Source, r Request) (int, error) {
 	if !r.has(hubspotV3.header) {
 		return checkMatch(verifyHubSpotHash(s, r))
@@ -35,7 +37,7 @@ func verifyHubSpot(s Source, r Request) (int, error) {
 	return checkMatch(matched)
 }
 
-// hubspotUnescape decodes what HubSpot decodes in a URL before signing it.
+// hubspotUnescape decodes the escapes that HubSpot decodes in a URL before it signs the URL.
 var hubspotUnescape = strings.NewReplacer(
 	"%3A", ":", "%3a", ":", "%2F", "/", "%2f", "/", "%3F", "?", "%3f", "?", "%40", "@", "%21", "!", "%24", "$",
 	"%27", "'", "%28", "(", "%29", ")", "%2A", "*", "%2a", "*", "%2C", ",", "%2c", ",", "%3B", ";", "%3b", ";",
@@ -64,8 +66,8 @@ func verifyHubSpotHash(s Source, r Request) int {
 	})
 }
 
-// readHubSpot splits a batch. An item's eventId alone is not unique. Its bytes are not either, because attemptNumber
-// changes with every retry.
+// readHubSpot splits a batch into events. The eventId alone does not identify an item, because it is not unique. The item's
+// bytes do not identify it either, because attemptNumber changes with every retry.
 func readHubSpot(_ Source, r Request, _ int) (Receipt, error) {
 	elements, err := hubspotItems(toUTF8(r.Body))
 	if err != nil {
@@ -81,7 +83,9 @@ func readHubSpot(_ Source, r Request, _ int) (Receipt, error) {
 		if id := o.scalar("eventId"); id != "" {
 			e.ID = compositeID(o.scalar("portalId"), o.scalar("subscriptionId"), id, o.scalar("occurredAt"),
 				o.scalar("objectId"))
-		} else if !r.has(hubspotV3.header) { // a plain hash is only as good as the body is strict
+		} else if !r.has(hubspotV3.header) {
+			// Signatures of versions 1 and 2 are plain hashes, which allow a forged body (see verifyHubSpot). So with these
+			// versions, every item must have the expected form.
 			return Receipt{}, fmt.Errorf("%w: an item has no eventId, which needs a signature of version 3", ErrUnreadable)
 		}
 		receipt.Events = append(receipt.Events, e)

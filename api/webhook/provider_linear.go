@@ -5,14 +5,15 @@ import (
 	"time"
 )
 
-// linearTolerance is what Linear recommends.
+// linearTolerance is the default limit for the age of a webhook's timestamp. Linear recommends this value.
 const linearTolerance = time.Minute
 
 var linearScheme = &scheme{
 	header: "Linear-Signature", hash: sha256.New, encoding: hexText, key: rawKey, signed: "{body}",
 }
 
-// verifyLinear also checks the age of the timestamp in the body, which is signed. The one in the header is not.
+// verifyLinear checks the signature, and the age of the timestamp in the body. It ignores the timestamp in the header,
+// because only the body is signed.
 func verifyLinear(s Source, r Request) (int, error) {
 	matched := linearScheme.verify(s, r)
 	if matched == noSecret {

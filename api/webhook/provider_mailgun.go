@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// mailgunTolerance covers Mailgun's eight hours of retries. It does not say that it signs a retry anew.
+// mailgunTolerance is how old the signed timestamp of a webhook may be. Mailgun retries a webhook for eight hours, and does
+// not promise to sign a retry with a new timestamp. So the tolerance must be longer than that.
 const mailgunTolerance = 9 * time.Hour
 
 func mailgunSum(secret, timestamp, token string) []byte {
@@ -15,7 +16,8 @@ func mailgunSum(secret, timestamp, token string) []byte {
 	return mac.Sum(nil)
 }
 
-// verifyMailgun verifies the signature in the body. The event of a subaccount has a second one, by the primary account's key.
+// verifyMailgun verifies the signature in the body. The event of a subaccount has a second signature, which is made with the
+// primary account's key.
 func verifyMailgun(s Source, r Request) (int, error) {
 	if matchMailgun(s, r, r.peek("/signature", "timestamp", "token", "signature", "parent-signature")) == noSecret {
 		return checkMatch(noSecret)
@@ -25,7 +27,8 @@ func verifyMailgun(s Source, r Request) (int, error) {
 }
 
 func matchMailgun(s Source, r Request, scalar func(path string) string) int {
-	timestamp, token := scalar("timestamp"), scalar("token")
+	timestamp := scalar("timestamp")
+	token := scalar("token")
 	signatures := decodeAll([]string{scalar("signature"), scalar("parent-signature")}, hexText, sha256.Size)
 	matched := s.match(func(secret string) bool { return matchesAny(mailgunSum(secret, timestamp, token), signatures) })
 	if token == "" || !fresh(timestamp, unixSeconds, r.ReceivedAt, s.tolerance(mailgunTolerance)) {
@@ -34,7 +37,8 @@ func matchMailgun(s Source, r Request, scalar func(path string) string) int {
 	return matched
 }
 
-// readMailgun leaves the signature out of the payload: it fits any event, so a reader of the payload could forge others.
+// readMailgun reads the event, and removes the signature from the payload. The signature does not cover the event's data, so
+// anybody who reads the signature could use it to forge other events.
 func readMailgun(_ Source, r Request, _ int) (Receipt, error) {
 	o, err := parseObject(r.Body)
 	if err != nil {
@@ -44,14 +48,17 @@ func readMailgun(_ Source, r Request, _ int) (Receipt, error) {
 	data := fieldsOf(o["event-data"])
 	e := Event{ID: data.text("id"), RawType: data.text("event"), OccurredAt: data.time("timestamp", unixSeconds), Payload: o.encode()}
 	if e.ID != "" {
-		// An id is unique only within a day, and the test button sends one id and timestamp for several types.
-		e.scope, e.kind = data["timestamp"], idReused
+		// Mailgun's event ids are unique only within a day. Also, Mailgun's test button sends the same id and timestamp for
+		// several event types.
+		e.scope = data["timestamp"]
+		e.kind = idReused
 	}
 	return oneEvent(e), nil
 }
 
 func signMailgunTest(r *Request, secret, id string) error {
-	o, timestamp := fieldsOf(r.Body), unixSeconds.format(r.ReceivedAt)
+	o := fieldsOf(r.Body)
+	timestamp := unixSeconds.format(r.ReceivedAt)
 	o["signature"] = object{
 		"timestamp": quote(timestamp), "token": quote(id), "signature": quote(hex.EncodeToString(mailgunSum(secret, timestamp, id))),
 	}.encode()

@@ -15,16 +15,18 @@ var metaScheme = &scheme{
 	header: "X-Hub-Signature-256", prefix: "sha256=", hash: sha256.New, encoding: hexText, key: metaKey, signed: "{body}",
 }
 
-// metaKey returns the app secret of "app secret|verify token". The verify token travels in URLs, so it must never sign.
+// metaKey returns the app secret from a secret of the form "app secret|verify token". The verify token appears in URLs, so
+// it must never serve as the signing key.
 func metaKey(secret string) ([]byte, error) {
 	app, token, _ := strings.Cut(secret, "|")
-	if app == "" || token == "" || app == token || strings.TrimSpace(app) != app || strings.TrimSpace(token) != token {
+	isBare := func(text string) bool { return text != "" && strings.TrimSpace(text) == text }
+	if !isBare(app) || !isBare(token) || app == token {
 		return nil, errors.New("is not the app secret, then |, then a verify token that differs from it")
 	}
 	return []byte(app), nil
 }
 
-// challengeMeta responds to the GET with which Meta tests a URL, if that has a verify token of the source.
+// challengeMeta responds to the GET with which Meta tests a URL, if the request has one of the source's verify tokens.
 func challengeMeta(s Source, r Request) (Receipt, bool) {
 	sent := (&Token{Query: "hub.verify_token"}).sent(r)
 	known := s.match(func(secret string) bool {
@@ -37,11 +39,12 @@ func challengeMeta(s Source, r Request) (Receipt, bool) {
 	return echoParameter(r, "hub.challenge")
 }
 
-// metaUpdates are the arrays in which an entry has its updates.
+// metaUpdates names the arrays that hold updates. The body of a Meta webhook has a list of entries, and these arrays are
+// fields of an entry.
 var metaUpdates = []string{"changes", "messaging", "standby"}
 
-// readMeta makes an event of each update, because a retry may batch them differently. A payload is the body as Meta would have
-// sent it with that update alone.
+// readMeta makes a separate event of each update, because Meta may batch the updates differently in a retry. An event's
+// payload is the body that Meta would have sent if that update had been the only one.
 func readMeta(s Source, r Request, _ int) (Receipt, error) {
 	receipt, err := splitMeta(r, whatsappUpdates)
 	if err == nil && !s.BelowLevel7 {
@@ -50,7 +53,9 @@ func readMeta(s Source, r Request, _ int) (Receipt, error) {
 	return receipt, err
 }
 
-// splitMeta also splits each change, by the elements of the named arrays in its value.
+// splitMeta makes an event of each update in a body. An update in the array "changes" may be split further. The parameter
+// `arrays` lists names of arrays. If the update's field "value" contains such an array, each element of that array becomes
+// an event.
 func splitMeta(r Request, arrays []string) (Receipt, error) {
 	root, payload, err := parseBody(toUTF8(r.Body))
 	if err != nil {
@@ -75,14 +80,16 @@ func splitMeta(r Request, arrays []string) (Receipt, error) {
 		e := &all.events[0]
 		e.Payload = payload
 		if topic := root.text("topic"); topic != "" && e.RawType == "" { // Threads
-			e.identify() // without the type, as earlier releases did
+			// The id is a hash that includes the type. Earlier releases left the type of these events empty, so derive the
+			// id before the type is set. The id then stays the same as in those releases.
+			e.identify()
 			e.RawType = strings.TrimSuffix(topic+"."+cmp.Or(root.text("values.field"), root.text("values.0.field")), ".")
 		}
 	}
 	return Receipt{Events: all.events}, nil
 }
 
-// metaEntry adds the events of an entry. The payload of each is the entry with one update.
+// metaEntry calls add for each event of an entry. Each event's payload is the entry, reduced to that event's update.
 func metaEntry(value []byte, arrays []string, receivedAt time.Time, add func(Event) error) error {
 	entry := fieldsOf(value)
 	if entry == nil {
@@ -99,14 +106,18 @@ func metaEntry(value []byte, arrays []string, receivedAt time.Time, add func(Eve
 			return add(e)
 		}
 		switch o := fieldsOf(update.value); update.array {
-		case "": // Instagram's comments have their field in the entry itself
+		case "": // for Instagram's comments, the property "field" is directly in the entry
 			err = inEntry(Event{RawType: entry.text("field"), OccurredAt: at})
 		case "changes":
 			err = metaChange(update.value, arrays, at, receivedAt, inEntry)
-		default: // the entry's time says when it was sent, so it does not tell updates apart
+		default: // the entry's time only says when the entry was sent, so it does not tell updates apart
 			err = inEntry(Event{
-				ID: o.text("message.mid"), RawType: update.array, OccurredAt: o.time("timestamp", unixMillis), Payload: update.value,
-				lasting: lastingJSON(update.value, "message.attachments.payload.url"), // the link expires, so a retry may have a new one
+				ID:         o.text("message.mid"),
+				RawType:    update.array,
+				OccurredAt: o.time("timestamp", unixMillis),
+				Payload:    update.value,
+				// An attachment's link expires, so a retry may have a new one.
+				lasting: lastingJSON(update.value, "message.attachments.payload.url"),
 			})
 		}
 		if err != nil {
@@ -116,10 +127,13 @@ func metaEntry(value []byte, arrays []string, receivedAt time.Time, add func(Eve
 	return nil
 }
 
-// metaChangeIDs says where those changes have their id that happen only once to a thing.
+// metaChangeIDs maps a kind of change to the field that holds the id of the lead or comment that the change is about. Such
+// an id can identify an event only if the change happens once per lead or comment, so the map has only those kinds of
+// changes.
 var metaChangeIDs = map[string]string{"leadgen": "leadgen_id", "comments": "id", "live_comments": "id"}
 
-// metaChange adds the events of a change: one for each message and status of WhatsApp, or else one without an id.
+// metaChange calls add for each event of a change. A WhatsApp change gives one event for each of its messages and statuses.
+// Any other change gives a single event without an ID.
 func metaChange(value []byte, arrays []string, at, receivedAt time.Time, add func(Event) error) error {
 	change := fieldsOf(value)
 	inner := fieldsOf(change["value"])
@@ -131,11 +145,15 @@ func metaChange(value []byte, arrays []string, at, receivedAt time.Time, add fun
 		return whatsappEvents(change, items, at, add)
 	}
 	e := Event{RawType: change.text("field"), OccurredAt: at, Payload: value}
-	if id := inner.scalar(metaChangeIDs[e.RawType]); id != "" && metaChangeIDs[e.RawType] != "" { // a retry may have another time in its entry
+	idField := metaChangeIDs[e.RawType]
+	if id := inner.scalar(idField); id != "" && idField != "" {
+		// Without this id, the event is identified by a hash of its payload. That is less reliable, because the payload
+		// includes the entry's time, which may differ in a retry.
 		e.better = &betterID{id: compositeID(e.RawType, id), lasting: lastingJSON(value)}
 	}
 	if e.RawType == "messages" && inner["errors"] != nil {
-		// WhatsApp's errors have neither an id nor a time. A retry must pass, or later errors would be lost.
+		// WhatsApp's errors have neither an id nor a time, so a retry looks like a later error. Include the time of receipt,
+		// so that no error is dropped as a duplicate.
 		e.lasting = strconv.AppendInt(lastingJSON(value), receivedAt.UnixNano(), 10)
 	}
 	return add(e)

@@ -39,16 +39,22 @@ func configuredPayPal(s Source) error {
 // verifyPayPal verifies an RSA signature over the transmission's id and time, the webhook's id, and the CRC-32 of the
 // body. The request names the URL of the certificate.
 //
-// Offline verification is impossible, because PayPal publishes the certificate. The signature is also weak: it is easy
-// to make another body with the same CRC-32, so anybody who has seen a genuine request can send a forged one. Where
-// that matters, ask PayPal for the event (POST /v1/notifications/verify-webhook-signature, or GET
-// /v1/notifications/webhooks-events/{id}). The transmission's time is checked only if the source has a tolerance,
-// because PayPal documents none.
+// Offline verification is impossible, because the certificate must be fetched from PayPal.
+//
+// The signature is weak. It is easy to make another body with the same CRC-32, so anybody who has seen a genuine request can
+// send a forged one. Where that matters, ask PayPal for the event (POST /v1/notifications/verify-webhook-signature, or GET
+// /v1/notifications/webhooks-events/{id}).
+//
+// The transmission's time is checked only if the source has a Tolerance, because PayPal documents no maximum age.
 func verifyPayPal(s Source, r Request) (int, error) {
-	id, at := r.header(paypalID), r.header(paypalTime)
+	id := r.header(paypalID)
+	at := r.header(paypalTime)
 	signature, err := strictBase64.DecodeString(r.header(paypalSignature))
 	certURL := r.header(paypalCertURL)
-	if err != nil || id == "" || at == "" || r.header(paypalAlgorithm) != "SHA256withRSA" || !paypalURL.MatchString(certURL) {
+	if err != nil || id == "" || at == "" {
+		return noSecret, ErrInvalidSignature
+	}
+	if r.header(paypalAlgorithm) != "SHA256withRSA" || !paypalURL.MatchString(certURL) {
 		return noSecret, ErrInvalidSignature
 	}
 	chain, err := s.Certificates(certURL)
@@ -72,7 +78,7 @@ func verifyPayPal(s Source, r Request) (int, error) {
 
 // paypalURL matches the URLs of PayPal's certificates, such as
 // https://api.paypal.com/v1/notifications/certs/CERT-360caa42-fca2a594-df8cd2d5. It allows no other host, path, port or
-// query: the request must choose neither who vouches for it, nor what we fetch.
+// query. Otherwise a request could name a certificate of its own, or make the node fetch any URL.
 var paypalURL = regexp.MustCompile(`^https://([a-z0-9-]+\.)*paypal\.com/v1/notifications/certs/[A-Za-z0-9_-]{1,64}$`)
 
 func isPayPalHost(host string) bool {
@@ -83,13 +89,14 @@ func isPayPalHost(host string) bool {
 	return host == "paypal.com" || strings.HasSuffix(host, ".paypal.com")
 }
 
-// paypalKey returns the key of a certificate that belongs to a PayPal host and leads to a trusted root at the time of
-// receipt.
+// paypalKey returns the public key of the first certificate in chain. That certificate must belong to a PayPal host, and
+// must chain up to a trusted root at the time when the request was received.
 func paypalKey(s Source, r Request, chain []*x509.Certificate) (*rsa.PublicKey, bool) {
 	if len(chain) == 0 || len(chain) > maxCertificates || slices.Contains(chain, nil) {
 		return nil, false
 	}
-	leaf, intermediates := chain[0], x509.NewCertPool()
+	leaf := chain[0]
+	intermediates := x509.NewCertPool()
 	for _, c := range chain[1:] {
 		intermediates.AddCert(c)
 	}

@@ -7,7 +7,8 @@ import (
 
 var postmarkToken = &Token{Basic: true}
 
-// readPostmark does not take MessageID for the id: all events of a message share it, also those of different recipients.
+// readPostmark does not use MessageID as the id, because all events of a message share it, even those for different
+// recipients.
 func readPostmark(_ Source, r Request, _ int) (Receipt, error) {
 	o, payload, err := parseBody(r.Body)
 	if err != nil {

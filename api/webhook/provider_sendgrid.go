@@ -38,8 +38,8 @@ func checkSendGridSecret(_ Source, secret string) error {
 	return err
 }
 
-// verifySendGrid verifies an ECDSA signature over the timestamp and the body, which ends with CR LF. The timestamp's
-// age is checked only if the source has a tolerance, because SendGrid documents none.
+// verifySendGrid verifies an ECDSA signature over the timestamp and the body. The signed body includes its final CR LF. The
+// timestamp's age is checked only if the source sets a tolerance, because SendGrid documents no maximum age.
 func verifySendGrid(s Source, r Request) (int, error) {
 	signature, err := strictBase64.DecodeString(r.header(sendgridSignature))
 	timestamp := r.header(sendgridTimestamp)
@@ -70,7 +70,7 @@ func readSendGrid(_ Source, r Request, _ int) (Receipt, error) {
 	for _, element := range elements {
 		o := fieldsOf(element)
 		e := Event{ID: o.text("sg_event_id"), RawType: o.text("event"), OccurredAt: o.time("timestamp", unixSeconds), Payload: element}
-		if e.ID == "sg_event_id" { // all of SendGrid's samples
+		if e.ID == "sg_event_id" { // all of SendGrid's sample events have this id
 			e.kind = idReused
 		}
 		receipt.Events = append(receipt.Events, e)

@@ -1,7 +1,11 @@
 package webhook
 
-// readShopify uses the delivery's id, which is the same in retries. Otherwise it uses the event's id with the topic,
-// because all subscriptions share that id. X-Request-Id comes last: a proxy may set a new one each time.
+// readShopify reads a Shopify webhook. It takes the event's id from the first of these that the request has:
+//
+//   - The id of the delivery, which stays the same in retries.
+//   - The value of X-Shopify-Event-Id together with the topic. The topic is needed because Shopify sends the same value to
+//     all subscriptions that one action triggers.
+//   - X-Request-Id. It comes last, because a proxy may set a new value for each retry.
 func readShopify(_ Source, r Request, _ int) (Receipt, error) {
 	payload, err := anyPayload(r.Body)
 	if err != nil {
@@ -19,14 +23,16 @@ func readShopify(_ Source, r Request, _ int) (Receipt, error) {
 		e.kind = idGuessed
 	}
 	if !whole {
-		e.lasting = append(appendSized(nil, firstHeader(r, "X-Shopify-Shop-Domain", "Shopify-Shop-Domain")), lastingJSON(payload)...)
+		shop := firstHeader(r, "X-Shopify-Shop-Domain", "Shopify-Shop-Domain")
+		e.lasting = append(appendSized(nil, shop), lastingJSON(payload)...)
 	}
 	o := fieldsOf(payload)
 	e.Type = shopifyInquiry(shopifyTypes.normalise(topic, o.text("status")), o)
 	return oneEvent(e), nil
 }
 
-// shopifyID also reports whether the id alone identifies the event. One action may change several things under one event's id.
+// shopifyID returns the event's id, and reports whether that id alone identifies the event. An id from X-Shopify-Event-Id is
+// not enough, because one action may change several objects under the same id.
 func shopifyID(r Request, topic string) (id string, whole bool) {
 	if id := firstHeader(r, "X-Shopify-Webhook-Id", "Shopify-Webhook-Id"); id != "" {
 		return id, true
@@ -38,7 +44,8 @@ func shopifyID(r Request, topic string) (id string, whole bool) {
 	return id, id != ""
 }
 
-// firstHeader returns the first of several headers that the request has; "" if that one occurs twice.
+// firstHeader goes through the names in order, and returns the value of the first header that the request has. It returns ""
+// if the request has none of the headers, or if the header that it finds occurs twice.
 func firstHeader(r Request, names ...string) string {
 	for _, name := range names {
 		if r.has(name) {

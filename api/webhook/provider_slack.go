@@ -37,7 +37,8 @@ func readSlackEvent(body []byte) (Receipt, error) {
 	if kind == "url_verification" {
 		return Receipt{Handshake: true, Response: plainResponse(o.text("challenge"))}, nil
 	}
-	var app []byte // apps that get the same event share its id
+	// Slack sends an event with the same id to every app that gets it, so the app's id is needed to tell these events apart.
+	var app []byte
 	if id := o.text("api_app_id"); id != "" {
 		app = []byte(id)
 	}

@@ -37,7 +37,7 @@ var (
 
 var errPublicKey = errors.New("is a public key")
 
-// standardKey refuses public keys, which verifyStandardPublic uses.
+// standardKey decodes a secret into an HMAC key. It refuses a public key, because verifyStandardPublic handles those.
 func standardKey(secret string) ([]byte, error) {
 	if strings.HasPrefix(secret, publicPrefix) {
 		return nil, errPublicKey
@@ -76,7 +76,8 @@ func verifyStandard(s Source, r Request) (int, error) {
 	return checkMatch(matched)
 }
 
-// verifyStandardPublic is verify for signatures by a private key. Their label is v1a.
+// verifyStandardPublic is like the method verify, but checks ed25519 signatures against the source's public keys. In the
+// header, these signatures have the label v1a.
 func (c *scheme) verifyStandardPublic(s Source, r Request) int {
 	public := *c
 	public.list = &list{separator: " ", assign: ",", signature: "v1a"}
@@ -99,7 +100,8 @@ func (c *scheme) verifyStandardPublic(s Source, r Request) int {
 	return matched
 }
 
-// readStandard uses the signed id. The body should be an object with type and timestamp, but need not be.
+// readStandard reads the event, and takes its id from the signed id header. The body should be a JSON object with the fields
+// type and timestamp, but other bodies are accepted too.
 func readStandard(_ Source, r Request, _ int) (Receipt, error) {
 	payload, err := anyPayload(r.Body)
 	if err != nil {
@@ -113,7 +115,9 @@ func readStandard(_ Source, r Request, _ int) (Receipt, error) {
 	if o, err := parseObject(r.Body); err == nil {
 		e.RawType = o.text("type")
 		e.OccurredAt = o.time("timestamp", rfc3339)
-		if e.OccurredAt.IsZero() && e.RawType != "" { // in a body without a type, created_at is about an object
+		// A body without a type is not an event envelope. Its created_at says when some object was created, not when the
+		// event occurred.
+		if e.OccurredAt.IsZero() && e.RawType != "" {
 			e.OccurredAt = o.time("created_at", rfc3339)
 		}
 	}

@@ -13,7 +13,8 @@ var (
 	telegramSecret = regexp.MustCompile(`^[A-Za-z0-9_-]{1,256}$`)
 )
 
-// checkTelegramSecret also catches the bot's own token, which has a colon.
+// checkTelegramSecret checks the format of a secret_token. That also rejects a bot token given by mistake, which contains a
+// colon.
 func checkTelegramSecret(_ Source, secret string) error {
 	if !telegramSecret.MatchString(secret) {
 		return errors.New("is not a secret_token of 1 to 256 letters, digits, _ and -; the bot's token is something else")
@@ -21,13 +22,15 @@ func checkTelegramSecret(_ Source, secret string) error {
 	return nil
 }
 
-// readTelegram takes the type from the name of the one field that an update has beside its id.
+// readTelegram reads an update, which is Telegram's name for an event. Besides update_id, an update has one field, whose
+// name is the type of the event.
 func readTelegram(_ Source, r Request, _ int) (Receipt, error) {
 	o, payload, err := parseBody(r.Body)
 	if err != nil {
 		return Receipt{}, err
 	}
-	// Each bot counts its own ids, and starts anew at a random one after a pause. A retry has the same bytes.
+	// An update_id is not unique: each bot has its own sequence, which restarts at a random number after a pause. So an
+	// update counts as a duplicate only if its content matches too, as it does when Telegram retries.
 	e := Event{ID: o.scalar("update_id"), Payload: payload, lasting: lastingJSON(payload)}
 	delete(o, "update_id")
 	if len(o) > 0 {

@@ -3,7 +3,7 @@ package webhook
 import (
 	"bytes"
 	"cmp"
-	"crypto/sha1" // Twilio signs with HMAC-SHA1, which SHA-1's collisions do not concern.
+	"crypto/sha1" // Twilio signs with HMAC-SHA1, which collisions of SHA-1 do not affect.
 	"crypto/sha256"
 	"crypto/subtle"
 	"encoding/hex"
@@ -19,9 +19,10 @@ const (
 	twilioBodyHash  = "bodySHA256"
 )
 
-// verifyTwilio verifies the HMAC of the URL and a form's fields. If the URL contains the body's hash, the body is not a
-// form, and only the URL is signed. Either way the whole body is covered, with two gaps: Twilio puts no separators
-// between names and values, and signs equal values of a field only once.
+// verifyTwilio verifies Twilio's signature, which is an HMAC of the URL and the fields of the form in the body. If the body
+// is not a form, the URL contains the body's hash, and only the URL is signed. Either way the signature protects the whole
+// body, with two gaps for forms: Twilio puts no separators between names and values, and if a field has the same value
+// several times, Twilio signs that value only once.
 func verifyTwilio(s Source, r Request) (int, error) {
 	signatures := decodeAll([]string{r.header(twilioSignature)}, base64Text, sha1.Size)
 	if len(signatures) == 0 {
@@ -44,8 +45,8 @@ func verifyTwilio(s Source, r Request) (int, error) {
 	return checkMatch(matched)
 }
 
-// twilioSignedFields returns the signed text after the URL. ok is false if the body is no form, and the URL does not
-// contain its hash.
+// twilioSignedFields returns the text that follows the URL in the signed message. It reports false if the URL has a hash
+// that does not match the body, or if the URL has no hash and the body is not a form.
 func twilioSignedFields(r Request) (string, bool) {
 	if hashes := r.queryValues(twilioBodyHash); len(hashes) > 0 {
 		sum := sha256.Sum256(r.Body)
@@ -94,14 +95,16 @@ func readTwilio(_ Source, r Request, _ int) (Receipt, error) {
 		return Receipt{}, fmt.Errorf("%w: %w", ErrUnreadable, err)
 	}
 	e, err := f.twilioEvent(token)
-	if e.changing = []string{"RetryCount"}; token == "" {
+	e.changing = []string{"RetryCount"}
+	if token == "" {
 		e.lasting = f.twilioLasting(r)
 	}
 	receipt.Events = []Event{e}
 	return receipt, err
 }
 
-// twilioEvent uses the token that is the same in retries as the id, or else the ids in the form.
+// twilioEvent makes an event of the form. Its id is the idempotency token, which is the same in retries. Without a token,
+// the id is made from the ids in the form.
 func (f form) twilioEvent(token string) (Event, error) {
 	payload, err := f.payload()
 	if err != nil {
@@ -109,7 +112,8 @@ func (f form) twilioEvent(token string) (Event, error) {
 	}
 	at := cmp.Or(f.get("Timestamp"), f.get("DateRemoved"), f.get("DateUpdated"), f.get("DateCreated"))
 	e := Event{ID: token, OccurredAt: rfc3339.timeOrZero(at), Payload: payload}
-	message, call := f.get("MessageSid"), f.get("CallSid")
+	message := f.get("MessageSid")
+	call := f.get("CallSid")
 	switch {
 	case message != "":
 		status := cmp.Or(f.get("MessageStatus"), f.get("SmsStatus"))
@@ -122,8 +126,9 @@ func (f form) twilioEvent(token string) (Event, error) {
 	return e, nil
 }
 
-// twilioLasting returns what a retry leaves unchanged: the fields, but not the count of retries, nor the error with which
-// Twilio turns to a fallback URL. The query counts, because it may be all that tells two steps of a call apart.
+// twilioLasting returns the content of a request that stays the same when Twilio retries it. That is all fields except
+// RetryCount, and except the error fields that Twilio adds when it calls a fallback URL. The content includes the URL's
+// query, which may be the only difference between two steps of a phone call.
 func (f form) twilioLasting(r Request) []byte {
 	values := url.Values{}
 	for _, field := range f {
@@ -136,13 +141,14 @@ func (f form) twilioLasting(r Request) []byte {
 	}
 	query := r.query()
 	if r.Method == http.MethodGet {
-		query = "" // it is the fields
+		query = "" // the query of a GET holds the fields, which are included already
 	}
 	return []byte(values.Encode() + "?" + query)
 }
 
-// twilioCallID distinguishes the many requests of one call. Only status callbacks are numbered. Others, such as pressed
-// keys, come several times with the same status, but their duplicates are equal field by field.
+// twilioCallID returns an event id that distinguishes the many requests of one phone call. Only status callbacks have a
+// sequence number. Other requests, such as those for pressed keys, can come several times with the same status, so their id
+// includes a hash of all fields. That works because a true duplicate is equal in every field.
 func (f form) twilioCallID(call string) string {
 	if number := f.get("SequenceNumber"); number != "" {
 		return compositeID(call, f.get("CallStatus"), number)

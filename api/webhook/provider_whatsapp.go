@@ -10,10 +10,11 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// whatsappUpdates are the arrays in which a change of WhatsApp has its updates.
+// whatsappUpdates names the arrays that hold the updates in a change. A change is Meta's term for one notification within a
+// webhook.
 var whatsappUpdates = []string{"messages", "statuses"}
 
-// whatsappLinks expire, so a retry may have new ones.
+// whatsappLinks are the JSON paths of URLs that expire. A retry of the same webhook may therefore have different URLs there.
 var whatsappLinks = []string{
 	"audio.url", "document.url", "image.url", "sticker.url", "video.url",
 	"referral.image_url", "referral.thumbnail_url", "referral.video_url",
@@ -27,12 +28,15 @@ var whatsappUsers = []string{
 
 // whatsappEvents adds an event for each of the items, which are the messages and statuses of the change.
 func whatsappEvents(change object, items []part, at time.Time, add func(Event) error) error {
-	field, inner := change.text("field"), fieldsOf(change["value"])
-	// One source may serve several numbers, and Meta does not say that an id is unique across them.
+	field := change.text("field")
+	inner := fieldsOf(change["value"])
+	// One source may serve several phone numbers, and Meta does not promise that an id is unique across them. So the scope
+	// of an id includes the phone number.
 	scope := appendSized(appendSized(nil, field), inner.scalar("metadata.phone_number_id"))
 	contacts := contactsOf(items, inner["contacts"])
 	for i, item := range items {
-		if inner["contacts"] = contacts[i]; contacts[i] == nil {
+		inner["contacts"] = contacts[i]
+		if contacts[i] == nil {
 			delete(inner, "contacts")
 		}
 		change["value"] = inner.narrowed(item, whatsappUpdates...)
@@ -41,8 +45,9 @@ func whatsappEvents(change object, items []part, at time.Time, add func(Event) e
 			ID: o.text("id"), RawType: field, OccurredAt: cmp.Or(o.time("timestamp", unixSeconds), at), Payload: change.encode(),
 			lasting: slices.Concat(scope, lastingJSON(item.value, whatsappLinks...)),
 		}
-		if item.array == "statuses" { // which have the id of their message
-			if e.RawType = "statuses." + o.text("status"); e.ID != "" {
+		if item.array == "statuses" { // all statuses of a message have that message's id
+			e.RawType = "statuses." + o.text("status")
+			if e.ID != "" {
 				e.ID = compositeID(e.ID, o.text("status"))
 			}
 		}
@@ -53,16 +58,17 @@ func whatsappEvents(change object, items []part, at time.Time, add func(Event) e
 	return nil
 }
 
-// splitEchoes makes an event of each echo, which is a message that the business has sent. An echo's former id is that of its whole
-// change, so a retry from below feature level 7 stays a duplicate. Echoes that would exceed the limits of a batch stay together.
+// splitEchoes makes a separate event of each echo, which is a message that the business has sent. Below feature level 7, all
+// echoes of a change form one combined event. Each separate event gets the id of that combined event as its Former.ID, so a
+// retry of a webhook that was accepted unsplit is still a duplicate. If splitting would exceed the limits of a batch,
+// splitEchoes returns the events unchanged.
 func splitEchoes(r Request, events []Event) []Event {
-	const echoes = "message_echoes"
 	var all batch
 	for _, whole := range events {
 		parts := []Event{whole}
-		if whole.ID == "" && whole.lasting == nil && descend(whole.Payload, pointerNames(metaChangeValue+"/"+echoes+"/0/id")) != nil {
+		if hasUnsplitEchoes(whole) {
 			r.Body = whole.Payload
-			split, err := splitMeta(r, []string{echoes})
+			split, err := splitMeta(r, []string{whatsappEchoes})
 			if err != nil {
 				return events
 			}
@@ -81,47 +87,88 @@ func splitEchoes(r Request, events []Event) []Event {
 	return all.events
 }
 
-// contactsOf returns the array of contacts for each item, or nil for none. A destination takes the first contact for the item's
-// user, so an item gets only its own. If no contact fits it, it gets those that fit no other item.
+// whatsappEchoes is the array in which a change has its echoes.
+const whatsappEchoes = "message_echoes"
+
+// hasUnsplitEchoes reports whether an event is a whole change whose first echo has an id.
+func hasUnsplitEchoes(e Event) bool {
+	if e.ID != "" || e.lasting != nil {
+		return false
+	}
+	return descend(e.Payload, pointerNames(metaChangeValue+"/"+whatsappEchoes+"/0/id")) != nil
+}
+
+// contactsOf divides the contacts of a change, given in the parameter `all`, among the change's messages and statuses
+// (items). It returns a JSON array for each item, or nil if the item gets no contacts. Destinations assume that the first
+// contact is the item's user, so an item gets only its own contact. An item without a matching contact gets all contacts
+// that match no item.
 func contactsOf(items []part, all jsontext.Value) []jsontext.Value {
 	contacts, _ := parseArray(all)
 	if len(contacts) == 0 {
 		return slices.Repeat([]jsontext.Value{all}, len(items))
 	}
-	byUser := map[string]int{}
-	for i, contact := range contacts {
-		o := fieldsOf(contact)
-		for _, name := range []string{"wa_id", "user_id", "parent_user_id"} {
-			byUser[o.scalar(name)] = i
-		}
-	}
-	delete(byUser, "")
-	arrays, own := make([]jsontext.Value, len(items)), make([]jsontext.Value, len(contacts))
+
+	index := indexContacts(contacts)
+	arrays := make([]jsontext.Value, len(items))
+	// For each contact that matches an item, the slice `matched` holds a JSON array with just that contact. All items with
+	// that contact share this array, so a large contact is not copied here for each item. It is copied only into the events'
+	// payloads, and the limits of a batch bound their total size.
+	matched := make([]jsontext.Value, len(contacts))
 	for i, item := range items {
-		o := fieldsOf(item.value)
-		for _, name := range whatsappUsers {
-			if c, ok := byUser[strings.TrimPrefix(o.scalar(name), "+")]; ok {
-				if own[c] == nil { // items share it, so that copies count only against the batch's limit
-					own[c] = arrayOf(contacts[c])
-				}
-				arrays[i] = own[c]
-				break
-			}
+		c, ok := index.find(fieldsOf(item.value))
+		if !ok {
+			continue
 		}
-	}
-	var left [][]byte
-	for c, contact := range contacts {
-		if own[c] == nil {
-			left = append(left, contact)
+		if matched[c] == nil {
+			matched[c] = arrayOf(contacts[c])
 		}
+		arrays[i] = matched[c]
 	}
-	if left != nil {
-		others := arrayOf(bytes.Join(left, []byte(",")))
-		for i := range arrays {
-			if arrays[i] == nil {
-				arrays[i] = others
-			}
+
+	others := unmatchedContacts(contacts, matched)
+	for i := range arrays {
+		if arrays[i] == nil {
+			arrays[i] = others
 		}
 	}
 	return arrays
+}
+
+// contactIndex maps each id of a user to the index of that user's contact.
+type contactIndex map[string]int
+
+func indexContacts(contacts []jsontext.Value) contactIndex {
+	index := contactIndex{}
+	for i, contact := range contacts {
+		o := fieldsOf(contact)
+		for _, name := range []string{"wa_id", "user_id", "parent_user_id"} {
+			index[o.scalar(name)] = i
+		}
+	}
+	delete(index, "")
+	return index
+}
+
+// find returns the index of the contact for the user of a message or status.
+func (index contactIndex) find(item object) (contact int, ok bool) {
+	for _, name := range whatsappUsers {
+		if contact, ok := index[strings.TrimPrefix(item.scalar(name), "+")]; ok {
+			return contact, true
+		}
+	}
+	return 0, false
+}
+
+// unmatchedContacts returns a JSON array of the contacts whose element in matched is nil. It returns nil if there are none.
+func unmatchedContacts(contacts, matched []jsontext.Value) jsontext.Value {
+	var unmatched [][]byte
+	for i, contact := range contacts {
+		if matched[i] == nil {
+			unmatched = append(unmatched, contact)
+		}
+	}
+	if unmatched == nil {
+		return nil
+	}
+	return arrayOf(bytes.Join(unmatched, []byte(",")))
 }

@@ -6,16 +6,20 @@ import (
 	"net/http"
 )
 
-// zoomChanging are the token and the links of a recording, which Zoom may make anew for a duplicate.
+// zoomChanging lists the JSON paths of a recording's token and links. Zoom may generate new values for them when it retries
+// a webhook.
 var zoomChanging = []string{
 	"download_token", "payload.object.share_url", "payload.object.recording_play_passcode",
 	"payload.object.recording_files.download_url", "payload.object.recording_files.play_url",
 	"payload.object.participant_audio_files.download_url",
 }
 
-// readZoom responds to Zoom's URL validation with an HMAC by the secret that signed the request. It does so only after
-// verification; otherwise anybody could have any text signed. Other events have no id: it is made from the type, the
-// time and the meeting's uuid, or from the body if there is no uuid.
+// readZoom reads a webhook from Zoom. Zoom validates a URL by sending it a token. The response is an HMAC of that token, made
+// with the secret that signed the request. So readZoom must be called only for a verified request, because otherwise anybody
+// could get an HMAC of any text.
+//
+// All other requests are events. Zoom gives them no id, so readZoom builds one from the event's type, its time and the
+// meeting's uuid. If there is no uuid, it derives the id from the body.
 func readZoom(s Source, r Request, secret int) (Receipt, error) {
 	o, payload, err := parseBody(r.Body)
 	if err != nil {
@@ -28,7 +32,9 @@ func readZoom(s Source, r Request, secret int) (Receipt, error) {
 		ID: contentID(r.Body), kind: idOfContent,
 		RawType: o.text("event"), OccurredAt: o.time("event_ts", unixMillis), Payload: payload,
 	}
-	if uuid, at := o.text("payload.object.uuid"), o.scalar("event_ts"); uuid != "" && at != "" {
+	uuid := o.text("payload.object.uuid")
+	at := o.scalar("event_ts")
+	if uuid != "" && at != "" {
 		e.ID = compositeID(e.RawType, at, uuid, zoomParticipant(o))
 		e.lasting = lastingJSON(payload, zoomChanging...)
 	} else {
@@ -37,8 +43,8 @@ func readZoom(s Source, r Request, secret int) (Receipt, error) {
 	return oneEvent(e), nil
 }
 
-// zoomParticipant distinguishes participants who join or leave a meeting in the same millisecond; "" if the event is
-// about none.
+// zoomParticipant returns the id of the event's participant, or "" if it has none. The id distinguishes participants who
+// join or leave a meeting in the same millisecond.
 func zoomParticipant(o object) string {
 	if id := o.text("payload.object.participant.participant_uuid"); id != "" {
 		return id

@@ -12,22 +12,23 @@ import (
 // Request is an HTTP request as it arrived. Do not trust any of it before Accept.
 type Request struct {
 	Method string
-	// URL is the one that the provider was given, with scheme, host, path and query. A proxy may have changed the
-	// request's own.
+	// URL is the URL that the provider was told to call, with scheme, host, path and query. It may differ from the URL of
+	// the request that arrived, because a proxy may have changed that.
 	URL string
 	// Header has canonical names, as in net/http.
 	Header http.Header
 	// Body is the unchanged body. Payloads are slices of it, so it must not be changed later.
 	Body []byte
-	// ReceivedAt is compared with signed timestamps.
+	// ReceivedAt is when the request arrived. The timestamps that providers sign are compared with it.
 	ReceivedAt time.Time
-	// Raw says that the destination gets Body as it is, so it may be any bytes.
+	// Raw says that Body is delivered to the destination unchanged. Body may then contain any bytes.
 	Raw bool
 
 	ctx context.Context // may be nil
 }
 
-// WithContext returns a request that Accept abandons with ctx's error when ctx ends.
+// WithContext returns a copy of the request that has ctx. When ctx ends, Accept stops working on that request and returns
+// ctx's error.
 func (r Request) WithContext(ctx context.Context) Request {
 	r.ctx = ctx
 	return r
@@ -35,8 +36,8 @@ func (r Request) WithContext(ctx context.Context) Request {
 
 func (r Request) context() context.Context { return cmp.Or(r.ctx, context.Background()) }
 
-// header returns the value of a header that occurs exactly once, otherwise "". Of two values, nobody knows which one
-// the provider means.
+// header returns the value of a header that occurs exactly once, otherwise "". A repeated header is ambiguous, so it counts
+// as missing.
 func (r Request) header(name string) string {
 	values := r.Header.Values(name)
 	if len(values) != 1 {
@@ -54,7 +55,8 @@ func (r Request) query() string {
 	return query
 }
 
-// queryValues returns the values of a name in the query. Other parts of the query need not be a form.
+// queryValues returns the values of the query parameter with the given name. It works even if other parts of the query are
+// not valid form encoding.
 func (r Request) queryValues(name string) (values []string) {
 	for pair := range strings.SplitSeq(r.query(), "&") {
 		key, value, _ := strings.Cut(pair, "=")

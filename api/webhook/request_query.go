@@ -8,16 +8,18 @@ import (
 	"strings"
 )
 
-// Query is what a destination gets of the query that the provider called.
+// Query is the part of the provider's query string that is passed on to destinations.
 type Query struct {
-	// Text has the parameters in their order and spelling, without ours and without secrets. It is valid in a URL and in a header.
+	// Text has the parameters in their original order and spelling, without Syllecta's own parameters and without secrets.
+	// It is valid in a URL and in a header.
 	Text string
 	// Signed is true if the provider's signature covers the query. Otherwise anybody who has seen the request may have changed it.
 	Signed bool
 }
 
-// A query is stored among an event's headers, where every release can read it and the payload policy masks it. No request can
-// have a header of these names.
+// A query is stored among the event's headers, under one of these names, and not in a field of its own. So older releases
+// can still read the event, and the tenant's payload policy masks sensitive values in the query as it does in the headers.
+// The names are invalid in HTTP, so no real header can have them.
 const (
 	signedQueryName   = ":query"
 	unsignedQueryName = ":unsigned-query"
@@ -46,8 +48,9 @@ func SplitQuery(h http.Header) (Query, http.Header) {
 	return Query{}, h
 }
 
-// After returns a destination's own query, followed by the parameters whose names it lacks. Case does not count, because some
-// frameworks ignore it.
+// After appends q to a destination's own query string, the parameter `own`, and returns the combined query. It leaves out
+// the parameters of q whose names already occur in `own`. Names are compared without case, because some frameworks ignore
+// case.
 func (q Query) After(own string) string {
 	var all []string
 	taken := map[string]bool{}
@@ -82,10 +85,14 @@ func (s Source) queryOf(r Request) Query {
 	secrets := s.finder()
 	leavesOut := func(pair string) bool { return s.leavesOut(pair, secrets) }
 	for pair := range strings.SplitSeq(r.query(), "&") {
-		// Some take a semicolon for the beginning of another parameter.
-		if pair != "" && !leavesOut(pair) && (!strings.Contains(pair, ";") || !slices.ContainsFunc(strings.Split(pair, ";"), leavesOut)) {
-			kept = append(kept, escapeUnsafe(pair))
+		if pair == "" || leavesOut(pair) {
+			continue
 		}
+		// Some frameworks treat a semicolon as the beginning of another parameter.
+		if strings.Contains(pair, ";") && slices.ContainsFunc(strings.Split(pair, ";"), leavesOut) {
+			continue
+		}
+		kept = append(kept, escapeUnsafe(pair))
 	}
 	return Query{Text: strings.Join(kept, "&"), Signed: signed}
 }
@@ -112,20 +119,23 @@ var (
 	withoutSeparators = strings.NewReplacer("-", "", "_", "", ".", "", "[", "", "]", "")
 )
 
-// leavesOut reports whether a parameter is ours, is named like a secret, or holds one of the source.
+// leavesOut reports whether a parameter must not be passed on: it is Syllecta's own, is named like a secret, or contains a secret of
+// the source.
 func (s Source) leavesOut(parameter string, secrets secretFinder) bool {
 	name, value := decodePair(parameter)
-	if name == "source" || name == "ticket" || s.Token != nil && s.Token.Query != "" && name == s.Token.Query {
+	isToken := s.Token != nil && s.Token.Query != "" && name == s.Token.Query
+	if name == "source" || name == "ticket" || isToken {
 		return true
 	}
 	plain := withoutSeparators.Replace(strings.ToLower(name))
-	if slices.Contains(secretNames, plain) || slices.ContainsFunc(secretEnds, func(end string) bool { return strings.HasSuffix(plain, end) }) {
+	endsWith := func(end string) bool { return strings.HasSuffix(plain, end) }
+	if slices.Contains(secretNames, plain) || slices.ContainsFunc(secretEnds, endsWith) {
 		return true
 	}
 	return secrets.in(parameter) || secrets.in(value)
 }
 
-// decodePair decodes name=value. A part with a broken escape stays as it is.
+// decodePair decodes name=value. A name or value with an invalid percent escape is returned undecoded.
 func decodePair(pair string) (name, value string) {
 	name, value, _ = strings.Cut(pair, "=")
 	if plain, err := url.QueryUnescape(name); err == nil {
@@ -137,12 +147,15 @@ func decodePair(pair string) (name, value string) {
 	return name, value
 }
 
-// escapeUnsafe escapes what a URL may not contain, and the semicolon, at which some frameworks begin another parameter.
+// escapeUnsafe escapes the bytes that a URL may not contain. It also escapes the semicolon, at which some frameworks begin
+// another parameter.
 func escapeUnsafe(pair string) string {
 	_, broken := url.QueryUnescape(pair)
 	var b strings.Builder
 	for _, c := range []byte(pair) {
-		if c <= ' ' || c >= 0x7f || strings.IndexByte("\"#;<>\\^`{|}", c) >= 0 || c == '%' && broken != nil {
+		forbidden := c <= ' ' || c >= 0x7f || strings.IndexByte("\"#;<>\\^`{|}", c) >= 0
+		strayPercent := c == '%' && broken != nil
+		if forbidden || strayPercent {
 			fmt.Fprintf(&b, "%%%02X", c)
 		} else {
 			b.WriteByte(c)

@@ -11,8 +11,9 @@ func beforeQuery(u string) string {
 	return base
 }
 
-// portVariants returns a URL as it is, without its port, and with its scheme's default port. A proxy in front of us may
-// have added or removed the port that the provider signed.
+// portVariants returns the URLs that a provider may have signed, because a proxy in front of us may have added or removed
+// the port. The first variant is u itself. If u has a port, the second variant lacks it. Otherwise the second variant has
+// the default port of u's scheme.
 func portVariants(u string) []string {
 	variants := []string{u}
 	parsed, err := url.Parse(u)
@@ -24,7 +25,8 @@ func portVariants(u string) []string {
 	if end < 0 {
 		end = len(rest)
 	}
-	authority, tail := rest[:end], rest[end:]
+	authority := rest[:end]
+	tail := rest[end:]
 	if port := parsed.Port(); port != "" {
 		return append(variants, scheme+"://"+strings.TrimSuffix(authority, ":"+port)+tail)
 	}

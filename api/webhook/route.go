@@ -6,7 +6,8 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// Router reads from the payloads of a source what decides their destinations and their order.
+// Router reads those fields of an event's payload that decide which destinations get the event, and in which order. It
+// serves one source.
 type Router struct {
 	Provider string
 	// OrderBy is a JSON Pointer that replaces the provider's own order key; "" for none.
@@ -15,17 +16,20 @@ type Router struct {
 	Filters []fsm.Filter
 }
 
-// Route is what a Router has read from one event.
+// Route is the result of a Router for one event.
 type Route struct {
-	// FineType is a name, a colon and a detail; "" if the event has no finer type.
+	// FineType is a more specific type of the event, in the form name:detail, such as page.messaging:echo. It is "" if the
+	// event has none.
 	FineType string
-	// Order is equal for events that keep their order; "" for none. It may be personal data, such as a phone number.
+	// Order is the order key: events with the same key are delivered in order. It is "" for none. It may be personal data,
+	// such as a phone number.
 	Order string
 	// Refused are the filters that refuse the event.
 	Refused []fsm.FilterID
 }
 
-// Route reads an event's payload once. It does not read it if neither the provider nor the source asks for a field.
+// Route returns the route of an event. It scans the payload once, or not at all if neither the provider nor the source needs
+// a field of it.
 func (r Router) Route(e *Event) Route {
 	routes, _ := r.RouteAll(context.Background(), *e) // that context never ends
 	return routes[0]
@@ -33,13 +37,15 @@ func (r Router) Route(e *Event) Route {
 
 // RouteAll is Route for the events of one request. It fails only if ctx ends.
 func (r Router) RouteAll(ctx context.Context, events ...Event) ([]Route, error) {
-	routes, filters := make([]Route, len(events)), withSingleStars(r.Filters)
+	routes := make([]Route, len(events))
+	filters := withSingleStars(r.Filters)
 	for i := range events {
 		var tree pointerTree
 		fineType := watchFineType(&tree, r.Provider, events[i].RawType)
 		order := r.watchOrder(&tree, events[i].RawType)
 		refusals := watchFilters(&tree, filters)
-		if tree.scan(ctx, events[i].Payload) == nil { // a payload that cannot be judged is delivered
+		// If the payload cannot be parsed, its Route stays empty, so no filter refuses the event.
+		if tree.scan(ctx, events[i].Payload) == nil {
 			routes[i] = Route{FineType: fineType(), Order: order(), Refused: refusals()}
 		}
 		if err := ctx.Err(); err != nil {

@@ -14,7 +14,9 @@ func Refusals(filters []fsm.Filter, payload []byte) []fsm.FilterID {
 	return Router{Filters: filters}.Route(&Event{Payload: payload}).Refused
 }
 
-// withSingleStars returns equivalent filters without runs of stars. Each step of a match then consumes a part of the value.
+// withSingleStars returns equivalent filters in which consecutive * wildcards are merged into one. That limits the work of
+// matching. Matching takes one step for each star, and searches the value for the text that follows the star. If there is
+// text between all stars, a short value is used up after a few steps.
 func withSingleStars(filters []fsm.Filter) []fsm.Filter {
 	short := make([]fsm.Filter, len(filters))
 	for i, filter := range filters {
@@ -23,7 +25,9 @@ func withSingleStars(filters []fsm.Filter) []fsm.Filter {
 			field.Values = slices.Clone(field.Values)
 			for j, pattern := range field.Values {
 				if strings.Trim(pattern, "*") == "" {
-					field.Values[j] = pattern[:min(len(pattern), 2)] // a single star would also match an object
+					// The pattern has only stars. Do not shorten it to a single star, because "*" also matches an object and
+					// "**" does not.
+					field.Values[j] = pattern[:min(len(pattern), 2)]
 				} else if strings.Contains(pattern, "**") {
 					field.Values[j] = string(slices.CompactFunc([]byte(pattern), func(a, b byte) bool { return a == '*' && b == '*' }))
 				}
@@ -34,7 +38,8 @@ func withSingleStars(filters []fsm.Filter) []fsm.Filter {
 	return short
 }
 
-// watchFilters adds the fields of filters to a tree. After the scan, the returned function names the filters that refuse.
+// watchFilters adds the fields that the filters check to a pointerTree. Call the returned function after the tree has
+// scanned a payload. It returns the filters that refuse that payload.
 func watchFilters(tree *pointerTree, filters []fsm.Filter) func() []fsm.FilterID {
 	matches := make([][]fieldMatch, len(filters))
 	for i, filter := range filters {
@@ -60,7 +65,8 @@ type fieldMatch struct {
 	seen, matched bool
 }
 
-// noValue is the only pattern that matches null, an empty array or a missing field. So * asks for a field that has a value.
+// noValue is the only pattern that matches null, an empty array or a missing field. So * matches only a field that has a
+// value.
 const noValue = "null"
 
 func (m fieldMatch) fails() bool {
@@ -84,7 +90,7 @@ func (m *fieldMatch) compare(value jsontext.Value) {
 func plainText(value jsontext.Value) string {
 	switch value.Kind() {
 	case jsontext.KindString:
-		text, _ := jsontext.AppendUnquote(nil, value) // half a surrogate pair becomes U+FFFD, and the rest still counts
+		text, _ := jsontext.AppendUnquote(nil, value) // a lone surrogate becomes U+FFFD, and the rest is still decoded
 		return string(text)
 	case jsontext.KindNumber, jsontext.KindTrue, jsontext.KindFalse:
 		return string(value)

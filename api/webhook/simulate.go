@@ -17,27 +17,28 @@ const (
 
 // Dispute is a simulated chargeback.
 type Dispute struct {
-	// Seed consists of letters and digits. Every id is made from it, so each simulation needs its own.
+	// Seed consists of letters and digits. All generated ids are derived from it, so each simulation needs a different seed.
 	Seed string
 	// Amount is in the currency's smallest unit, 1…MaxDisputeAmount.
 	Amount int64
 	// Currency is a code of three letters (ISO 4217), in any case.
 	Currency string
-	// TransactionID is the disputed payment, 0…MaxTransactionIDBytes; "" makes one up.
+	// TransactionID is the id of the disputed payment, of at most MaxTransactionIDBytes. If it is "", an id is generated.
 	TransactionID string
-	// Lifecycle reports that the dispute was opened, is under review, and was closed. Otherwise there is one report.
+	// Lifecycle asks for three webhooks, which say that the dispute was opened, is under review, and was closed. Otherwise
+	// there is one webhook.
 	Lifecycle bool
-	// Final is how the dispute ends. With "", a lifecycle is lost, and a single report says that the dispute was
-	// opened.
+	// Final is how the dispute ends. If Final is "" and Lifecycle is set, the dispute ends as lost. If Final is "" without
+	// Lifecycle, the single webhook says that the dispute was opened.
 	Final DisputeEnd
-	// At is the time of the last report. Earlier ones are a second apart.
+	// At is the time of the last webhook. Each earlier webhook is one second before the next.
 	At time.Time
 }
 
 // DisputeEnd is how a dispute ends for the merchant.
 type DisputeEnd string
 
-// The ends of a dispute.
+// The ways in which a dispute can end.
 const (
 	DisputeWon  DisputeEnd = "won"
 	DisputeLost DisputeEnd = "lost"
@@ -46,7 +47,7 @@ const (
 // ErrNotSimulated means that a provider cannot be simulated.
 var ErrNotSimulated = errors.New("webhook: disputes are simulated for stripe, braintree and adyen")
 
-// disputeStage identifies a report about a dispute.
+// disputeStage is the stage of a dispute that one webhook reports.
 type disputeStage uint8
 
 const (
@@ -56,7 +57,7 @@ const (
 	stageLost
 )
 
-// disputeReport is a stage with the data that all providers report.
+// disputeReport is the content of one simulated webhook: the stage, and the data that all providers send.
 type disputeReport struct {
 	*Dispute
 	stage       disputeStage
@@ -72,7 +73,8 @@ var simulations = map[string]simulation{
 }
 
 // Simulate returns the requests that report a dispute, in order, as the provider would send them to a source with that
-// secret. The error wraps ErrNotSimulated, or says that the secret cannot sign.
+// secret. It returns ErrNotSimulated if the provider cannot be simulated. Any other error means that the requests cannot be
+// signed with the secret.
 func Simulate(provider, secret string, d Dispute) ([]Request, error) {
 	simulate := simulations[provider]
 	if simulate == nil {
@@ -82,7 +84,8 @@ func Simulate(provider, secret string, d Dispute) ([]Request, error) {
 	requests := make([]Request, len(stages))
 	for i, stage := range stages {
 		report := disputeReport{Dispute: &d, stage: stage, transaction: d.TransactionID}
-		report.at = d.At.UTC().Truncate(time.Second).Add(time.Duration(i-len(stages)+1) * time.Second)
+		secondsBeforeLast := len(stages) - 1 - i
+		report.at = d.At.UTC().Truncate(time.Second).Add(-time.Duration(secondsBeforeLast) * time.Second)
 		r, err := simulate(report, secret)
 		if err != nil {
 			return nil, fmt.Errorf("signing a simulated webhook of %s: %w", provider, err)
@@ -123,7 +126,7 @@ func (r *disputeReport) transactionID(prefix string) string {
 	return r.id(prefix)
 }
 
-// exponents has the currencies whose smallest unit is not a hundredth.
+// exponents has the number of decimal places of each currency whose smallest unit is not 1/100 of its main unit.
 var exponents = map[string]int{
 	"BIF": 0, "CLP": 0, "DJF": 0, "GNF": 0, "JPY": 0, "KMF": 0, "KRW": 0, "PYG": 0, "RWF": 0, "UGX": 0, "VND": 0, "VUV": 0,
 	"XAF": 0, "XOF": 0, "XPF": 0, "BHD": 3, "IQD": 3, "JOD": 3, "KWD": 3, "LYD": 3, "OMR": 3, "TND": 3,

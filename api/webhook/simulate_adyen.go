@@ -41,8 +41,8 @@ type adyenAmount struct {
 	Value    int64  `json:"value"`
 }
 
-// adyenStages are the event code and the dispute's status. A dispute is lost when the issuer confirms it with a second
-// chargeback.
+// adyenStages has Adyen's event code and dispute status for each stage of a dispute. A dispute is lost when the card's
+// issuer confirms it with a second chargeback.
 var adyenStages = [...]struct{ code, status string }{
 	stageOpened: {"CHARGEBACK", "Undefended"},
 	stageReview: {"INFORMATION_SUPPLIED", "Pending"},

@@ -36,7 +36,7 @@ type braintreeTransaction struct {
 	Amount string `xml:"amount"`
 }
 
-// braintreeStages are the notification's kind and the dispute's status.
+// braintreeStages has, for each stage of a dispute, Braintree's names for the notification's kind and the dispute's status.
 var braintreeStages = [...]struct{ kind, status string }{
 	stageOpened: {"dispute_opened", "open"},
 	stageReview: {"dispute_under_review", "under_review"},

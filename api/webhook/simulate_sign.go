@@ -23,7 +23,8 @@ func SignGeneric(secret string, body []byte, at time.Time) string {
 	return genericScheme.sign(secret, body, at)
 }
 
-// sign returns a list with one signature. The secret's own bytes are the key.
+// sign returns the value of the scheme's header, with a single signature. It uses the bytes of the secret as the HMAC key,
+// without decoding them.
 func (c *scheme) sign(secret string, body []byte, at time.Time) string {
 	return c.signature([]byte(secret), signedValues{timestamp: c.atFormat.format(at), body: body})
 }
@@ -41,8 +42,8 @@ func (c *scheme) signature(key []byte, values signedValues) string {
 	return c.list.timestamp + c.list.assign + values.timestamp + c.list.separator + text
 }
 
-// SignBraintree returns a webhook's body, which is a form, for an XML notification. The secret is "public key|private
-// key".
+// SignBraintree returns the signed, form-encoded body of a webhook that carries the given XML notification. The secret has
+// the format "public key|private key".
 func SignBraintree(secret string, notification []byte) []byte {
 	k := parseBraintreeKeys(secret)
 	payload := base64.StdEncoding.EncodeToString(notification) + "\n"

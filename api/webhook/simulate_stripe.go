@@ -43,7 +43,7 @@ type stripeDispute struct {
 	Status             string            `json:"status"`
 }
 
-// stripeStages are the event's type and the dispute's status.
+// stripeStages has Stripe's event type and dispute status for each stage of a dispute.
 var stripeStages = [...]struct{ rawType, status string }{
 	stageOpened: {"charge.dispute.created", "needs_response"},
 	stageReview: {"charge.dispute.updated", "under_review"},
@@ -60,7 +60,8 @@ func simulateStripe(r disputeReport, secret string) (Request, error) {
 		Currency: strings.ToLower(r.Currency), Metadata: map[string]string{}, Reason: "fraudulent", Status: stage.status,
 	}
 	if strings.HasPrefix(dispute.Charge, "pi_") {
-		dispute.PaymentIntent, dispute.Charge = &r.transaction, r.id("ch_sim")
+		dispute.PaymentIntent = &r.transaction
+		dispute.Charge = r.id("ch_sim")
 	}
 	body, err := json.Marshal(stripeEvent{
 		ID: r.eventID("evt_sim"), Object: "event", APIVersion: "2024-06-20", Created: r.at.Unix(),

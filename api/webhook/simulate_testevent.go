@@ -11,7 +11,7 @@ import (
 	"github.com/go-json-experiment/json"
 )
 
-// TestType is the type of test events. No provider has it, so no destination takes a test for a payment.
+// TestType is the type of test events. No provider uses it, so a destination cannot mistake a test for a payment.
 const TestType = "syllecta.test"
 
 // ErrCannotSign means that only the provider can sign for a source.
@@ -19,10 +19,11 @@ var ErrCannotSign = errors.New("webhook: the provider signs with a private key")
 
 // testEvent describes the smallest webhook of a provider.
 type testEvent struct {
-	// body may have {id}, {type} and {time}. The default is plainTest.
+	// body may contain the placeholders {id}, {type} and {time}. The default is plainTest.
 	body                 string
 	idHeader, typeHeader string
-	// sign is needed where the provider's row has no schemes.
+	// sign signs the request. If it is nil, the first of the Provider's signature schemes does that, so a Provider without
+	// schemes needs it.
 	sign func(r *Request, secret, id string) error
 }
 
@@ -64,11 +65,12 @@ func (p Provider) CanTest() bool {
 	return ok
 }
 
-// CanSimulate reports whether Simulate knows the provider's disputes.
+// CanSimulate reports whether Simulate can produce the provider's webhooks about payment disputes.
 func (p Provider) CanSimulate() bool { return simulations[p.Name] != nil }
 
-// TestRequest returns a webhook with one test event, as the provider would send it to url. The newest secret that can sign it does.
-// id consists of letters, digits and underscores. The error is ErrCannotSign, or that of Validate.
+// TestRequest returns a webhook with one test event, as the provider would send it to url. It is signed with the newest
+// secret that can sign. The parameter id must consist of letters, digits and underscores. TestRequest fails with
+// ErrCannotSign, or with the error from the source's Validate.
 func TestRequest(s Source, id, url string, at time.Time) (Request, error) {
 	p := lookup[s.Provider]
 	if p == nil || !p.CanTest() {
@@ -83,7 +85,7 @@ func TestRequest(s Source, id, url string, at time.Time) (Request, error) {
 		e = s.HMAC.testEvent(c.signRequest)
 	}
 	if s.Token != nil {
-		e = s.Token.places().testEvent(s.Token.signRequest)
+		e = s.Token.fieldLocations().testEvent(s.Token.signRequest)
 	}
 	if e.sign == nil {
 		e.sign = p.schemes[0].signRequest
@@ -121,11 +123,12 @@ func (c *scheme) signRequest(r *Request, secret, id string) error {
 	return nil
 }
 
-// testEvent has its id and type where a valid description looks for them.
+// testEvent returns a test event that has its id and type where h looks for them. h must be valid.
 func (h *HMAC) testEvent(sign func(r *Request, secret, id string) error) testEvent {
 	root := map[string]any{}
 	put := func(pointer, value string) {
-		o, names := root, pointerNames(pointer)
+		o := root
+		names := pointerNames(pointer)
 		for _, name := range names[:len(names)-1] {
 			inner, ok := o[name].(map[string]any)
 			if !ok {
@@ -138,7 +141,7 @@ func (h *HMAC) testEvent(sign func(r *Request, secret, id string) error) testEve
 	}
 	put(cmp.Or(h.TypePointer, "/type"), "{type}")
 	put(cmp.Or(h.IDPointer, "/id"), "{id}")
-	body, _ := json.Marshal(root, json.Deterministic(true)) // objects and strings, which came from JSON
+	body, _ := json.Marshal(root, json.Deterministic(true)) // cannot fail: root has only objects and strings, which came from JSON
 	return testEvent{body: string(body), idHeader: h.IDHeader, typeHeader: h.TypeHeader, sign: sign}
 }
 

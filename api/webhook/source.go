@@ -17,8 +17,8 @@ import (
 const (
 	// MaxSecrets limits the secrets of a source.
 	MaxSecrets = 8
-	// DefaultTolerance is the largest difference between a signed timestamp and the time of receipt, in both
-	// directions, unless the provider documents another one.
+	// DefaultTolerance is how far a signed timestamp may be before or after the time of receipt. It applies unless the
+	// provider documents a different tolerance.
 	DefaultTolerance = 5 * time.Minute
 )
 
@@ -26,23 +26,29 @@ const (
 type Source struct {
 	// Provider is a name or alias that Providers returns.
 	Provider string
-	// Secrets are 1 to MaxSecrets keys, in the form that the provider shows. A signature by any of them is valid, so
-	// that secrets can be rotated. PayPal has none.
+	// Secrets are 1 to MaxSecrets signing secrets, written as the provider displays them. A signature made with any of them
+	// is valid, so that secrets can be rotated. A PayPal source has no secrets.
 	Secrets []string
 	// Tolerance is the largest difference between a signed timestamp and the time of receipt, in both directions; 0 is
 	// the provider's default. Timestamps that are not signed are ignored.
 	Tolerance time.Duration
-	// NotificationURL is the URL that is registered with the provider, for those that sign it: Square, Twilio, HubSpot,
-	// and generic with {url}. It replaces Request.URL up to the query. The request's query is kept if it has one.
+	// NotificationURL is the URL that is registered with the provider. It matters for the providers that sign the URL:
+	// Square, Twilio, HubSpot, and a generic source whose signed text contains {url}. For verification, it replaces the part
+	// of Request.URL before the query. If the request has a query, that query is kept.
 	NotificationURL string
 
-	// Dedupe says what makes a duplicate.
+	// Dedupe selects how duplicates are recognised.
 	Dedupe fsm.Dedupe
-	// BelowLevel6 says that some nodes go by the id and the chosen fields alone, so all must.
+	// BelowLevel6 is true while the cluster is below feature level 6. Some nodes may then run an older release. That release
+	// recognises duplicates only by the event id and the fields that each provider's parser selects. All nodes must agree on
+	// what is a duplicate, so newer nodes then do the same.
 	BelowLevel6 bool
-	// BelowLevel7 says that some nodes do not know the ids of WhatsApp's echoes and of Microsoft Graph's chat messages.
+	// BelowLevel7 is true while the cluster is below feature level 7. Some nodes may then run an older release. That release
+	// does not identify Microsoft Graph's chat messages or WhatsApp's echoes (messages that the business has sent) by their
+	// own ids, so newer nodes then do not either.
 	BelowLevel7 bool
-	// HasAPIKey finds the cluster's API keys, which are left out of headers and the query as the source's secrets are. It may be nil.
+	// HasAPIKey reports whether a text contains one of the cluster's API keys. It is used to remove API keys from a
+	// request's headers and query, in the same way as the source's secrets. HasAPIKey may be nil.
 	HasAPIKey func(text string) bool
 
 	// WebhookID is the webhook's id in PayPal's dashboard.
@@ -52,16 +58,18 @@ type Source struct {
 	// Roots are the trusted roots for PayPal's certificates; nil means the system's.
 	Roots *x509.CertPool
 
-	// HMAC describes the signatures of a generic source; nil means the documented ones.
+	// HMAC describes the signatures of a generic source. nil means Syllecta's own scheme, with the header
+	// X-Syllecta-Signature.
 	HMAC *HMAC
-	// Token takes the place of signatures for a generic source.
+	// Token is for a generic source whose requests carry the secret itself instead of a signature. It says where the secret
+	// is.
 	Token *Token
 	// Challenge describes the handshake of a generic source; nil means that it has none.
 	Challenge *Challenge
 }
 
-// NewSource returns a source with stored options: a types.SourceOptions as JSON, or nothing. The caller must add Certificates
-// for PayPal.
+// NewSource builds a Source from its stored form. The parameter options is a types.SourceOptions as JSON, or empty. For
+// PayPal, the caller must also set the field Certificates.
 func NewSource(provider string, options []byte, secrets []string) (Source, error) {
 	var o types.SourceOptions
 	if len(options) > 0 {
@@ -78,11 +86,12 @@ func NewSource(provider string, options []byte, secrets []string) (Source, error
 	}, nil
 }
 
-// Certificates returns the certificate at a URL, followed by its intermediates. It gets only https URLs of PayPal's own
-// hosts, and must not follow redirects. Results may be cached, because the certificate at a URL never changes.
+// Certificates returns the certificate at a URL, followed by its intermediates. It is called only with https URLs of
+// PayPal's own hosts, and must not follow redirects. Results may be cached, because the certificate at a URL never changes.
 type Certificates func(url string) ([]*x509.Certificate, error)
 
-// Validate returns what is missing, as an error that wraps ErrNotConfigured. It never contains a part of a secret.
+// Validate checks that the source can verify requests. If it cannot, Validate returns an error that wraps ErrNotConfigured.
+// That error never contains a part of a secret.
 func (s Source) Validate() error {
 	if err := s.ValidateSettings(); err != nil {
 		return err
@@ -90,8 +99,8 @@ func (s Source) Validate() error {
 	return s.validateSecrets(lookup[s.Provider])
 }
 
-// ValidateSettings is Validate without the secrets. Some providers create them only after they know the URL for
-// webhooks.
+// ValidateSettings is like Validate, but does not check the secrets. A new source may lack them, because some providers
+// create a secret only after they were given the URL for webhooks.
 func (s Source) ValidateSettings() error {
 	p, known := lookup[s.Provider]
 	if !known {
@@ -120,7 +129,7 @@ func (s Source) ValidateSettings() error {
 	return nil
 }
 
-// NeedsLevel5 names the part of a source that nodes below feature level 5 do not know; "" if they know all.
+// NeedsLevel5 names the setting of a source that needs feature level 5. It returns "" if none does.
 func (s Source) NeedsLevel5() string {
 	switch p := lookup[s.Provider]; {
 	case p != nil && p.Level5:
@@ -151,8 +160,9 @@ func (s Source) validateSecrets(p *provider) error {
 	return nil
 }
 
-// spellings returns the secrets, and each of them without the byte order mark, the spaces and the quotes around it. Copying adds
-// these, but they can also be part of a secret.
+// spellings returns the secrets, followed by variants of them without a byte order mark and without surrounding spaces and
+// quotes. Such characters are often added by accident when a secret is copied. But they can also be a real part of the
+// secret, so both the original and its variants are accepted.
 func (s Source) spellings(p *provider) []string {
 	all := slices.Clip(s.Secrets)
 	for _, secret := range s.Secrets {

@@ -6,8 +6,9 @@ import (
 	"github.com/syllecta/syllecta/internal/input"
 )
 
-// secretShapes has a pattern for the secrets of a provider. If they have no fixed shape, the pattern is that of a lookAlike:
-// another credential of the provider, which people paste by mistake.
+// secretShapes has, for each provider, a pattern that its secrets match. Some providers' secrets have no fixed format. For
+// these providers lookAlike is true, and the pattern instead matches another of their credentials, which people paste by
+// mistake.
 var secretShapes = map[string]struct {
 	pattern   *regexp.Regexp
 	lookAlike bool
@@ -31,8 +32,8 @@ var secretShapes = map[string]struct {
 	"twilio":           {regexp.MustCompile(`^[[:xdigit:]]{32}$`), false, "is not 32 hexadecimal digits, so it may be a SID or an API key"},
 }
 
-// SecretWarning says why a secret is probably the wrong one, or returns "". The text never contains the secret. It is no reason to
-// refuse the secret, because a provider can change its format, and a mock may sign with any text.
+// SecretWarning says why a secret is probably the wrong one, or returns "". The text never contains the secret. Callers
+// should still accept the secret, because a provider can change its format, and a mock may sign with any text.
 func SecretWarning(provider, secret string) string {
 	shape, known := secretShapes[provider]
 	if !known || shape.pattern.MatchString(input.Value(secret)) != shape.lookAlike {

@@ -13,46 +13,49 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// Limits of what is stored of an event's request.
+// Limits of a Stored.
 const (
-	// MaxEncodedBytes limits an encoded Stored. Encryption needs the rest of fsm.MaxEventPayloadBytes.
+	// MaxEncodedBytes limits the size of an encoded Stored. It is lower than fsm.MaxEventPayloadBytes, because encryption
+	// adds some bytes.
 	MaxEncodedBytes = fsm.MaxEventPayloadBytes - 1<<10
-	// MaxStoredHeaders limits the headers. Each value counts.
+	// MaxStoredHeaders limits the number of headers. A header with several values counts once for each value.
 	MaxStoredHeaders = 1_000
 )
 
 var (
 	// ErrTooLarge means that a request exceeds MaxEncodedBytes or MaxStoredHeaders.
 	ErrTooLarge = errors.New("webhook: the request is too large to store")
-	// ErrDamaged means that DecodeStored got something that EncodeStored never returns.
+	// ErrDamaged means that the input of DecodeStored is not a valid encoding.
 	ErrDamaged = errors.New("webhook: the stored request is damaged")
 )
 
-// Stored is what is stored of an event, encrypted, until it is delivered.
+// Stored holds the parts of an event's request that are stored, encrypted, until the event is delivered.
 type Stored struct {
-	// Headers are the provider's, as returned by KeptHeaders.
+	// Headers are the headers of the provider's request, as returned by KeptHeaders.
 	Headers http.Header
-	// Payload is Event.Payload: JSON that strict readers may refuse.
+	// Payload is the event as JSON. Strict JSON parsers may refuse it: see Event.Payload.
 	Payload json.RawMessage
-	// Raw is the request's body, for sources with fsm.Source.Raw. If the request had several events, it is a batch of
-	// this one instead, because the body belongs to all of them.
+	// Raw is the request's body. It is set for sources that have the option fsm.Source.Raw. If the request had several
+	// events, Raw is instead a batch that contains only this event.
 	Raw []byte
 	// ContentType is the media type of Raw; "" if the provider named none.
 	ContentType string
 }
 
-// The encoding. Lengths and counts are uvarints, and each Stored has only one encoding.
+// A Stored is encoded as follows. Lengths and counts are uvarints, and each Stored has only one encoding.
 //
 //	version 1 | content type | number of header values | name, value… sorted by name | payload | form of raw | raw
+//
+// The "form of raw" is one of the constants rawNone, rawPayload and rawOwn.
 const (
 	storedVersion = 1
 
-	rawNone    = 0 // nothing follows
-	rawPayload = 1 // equal to the payload; nothing follows
-	rawOwn     = 2
+	rawNone    = 0 // Raw is empty; nothing follows
+	rawPayload = 1 // Raw equals the payload; nothing follows
+	rawOwn     = 2 // the bytes of Raw follow
 )
 
-// EncodeStored encodes s. The error wraps ErrTooLarge, or says that there is no payload.
+// EncodeStored encodes s. It fails if s has no payload. If s exceeds a limit, it returns an error that wraps ErrTooLarge.
 func EncodeStored(s Stored) ([]byte, error) { return encodeStored(s, MaxEncodedBytes) }
 
 func encodeStored(s Stored, limit int) ([]byte, error) {
@@ -60,7 +63,8 @@ func encodeStored(s Stored, limit int) ([]byte, error) {
 		return nil, errors.New("webhook: the event has no payload")
 	}
 	form, own := rawForm(s)
-	count, size := 0, len(s.ContentType)+len(s.Payload)+len(own)
+	count := 0
+	size := len(s.ContentType) + len(s.Payload) + len(own)
 	for name, values := range s.Headers {
 		for _, value := range values {
 			count++
@@ -107,8 +111,8 @@ func appendSized[T ~string | ~[]byte](b []byte, v T) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(v))), v...)
 }
 
-// DecodeStored is the inverse of EncodeStored, EncodeFitting and EncodeCompressed. The result may share b's memory. The error wraps
-// ErrDamaged.
+// DecodeStored is the inverse of EncodeStored, EncodeFitting and EncodeCompressed. The returned Stored may share b's memory.
+// If b is not a valid encoding, DecodeStored returns an error that wraps ErrDamaged.
 func DecodeStored(b []byte) (Stored, error) {
 	if len(b) > 0 && b[0] == largeVersion {
 		return decodeLarge(b[1:], MaxLargeBytes)
@@ -131,7 +135,8 @@ func decodeStored(b []byte, limit int) (Stored, error) {
 	case form == rawPayload:
 		s.Raw = s.Payload
 	case form == rawOwn:
-		s.Raw, d.rest = d.rest, nil
+		s.Raw = d.rest
+		d.rest = nil
 		d.ok = d.ok && len(s.Raw) > 0 && !bytes.Equal(s.Raw, s.Payload)
 	}
 	if !d.ok || len(d.rest) > 0 || len(s.Payload) == 0 {
@@ -140,16 +145,18 @@ func decodeStored(b []byte, limit int) (Stored, error) {
 	return s, nil
 }
 
-// storedDecoder reads from rest while ok is true. Results are meaningless when it is false.
+// storedDecoder decodes a Stored. The field `rest` holds the bytes that are not read yet. The field `ok` becomes false at
+// the first invalid input, and from then on the methods return meaningless values.
 type storedDecoder struct {
 	rest []byte
 	ok   bool
 }
 
-// number reads an integer of at most limit. It refuses longer encodings than necessary.
+// number reads a uvarint that must not exceed limit. It refuses an encoding that is longer than necessary.
 func (d *storedDecoder) number(limit uint64) uint64 {
 	v, n := binary.Uvarint(d.rest)
-	if !d.ok || n <= 0 || v > limit || n > 1 && d.rest[n-1] == 0 {
+	padded := n > 1 && d.rest[n-1] == 0
+	if !d.ok || n <= 0 || v > limit || padded {
 		d.ok = false
 		return 0
 	}
@@ -157,6 +164,7 @@ func (d *storedDecoder) number(limit uint64) uint64 {
 	return v
 }
 
+// sized reads a length, and then that many bytes.
 func (d *storedDecoder) sized() []byte {
 	n := d.number(MaxDecodedBytes)
 	if !d.ok || n > uint64(len(d.rest)) {
@@ -174,20 +182,23 @@ func (d *storedDecoder) headers() http.Header {
 	if !d.ok || count == 0 {
 		return nil
 	}
-	h, last := make(http.Header), ""
-	for i := range count {
-		name, value := string(d.sized()), string(d.sized())
-		if !d.ok || i > 0 && name < last {
+	h := make(http.Header)
+	last := ""
+	for range count {
+		name := string(d.sized())
+		value := string(d.sized())
+		if !d.ok || name < last {
 			d.ok = false
 			return nil
 		}
-		h[name], last = append(h[name], value), name
+		h[name] = append(h[name], value)
+		last = name
 	}
 	return h
 }
 
-// droppedHeaders are not stored: credentials, headers about the connection, and those that every new request sets
-// itself.
+// droppedHeaders are the headers that are not stored: credentials, headers about the connection, and headers that get their
+// own value in every new request.
 var droppedHeaders = map[string]bool{
 	"Authorization": true, "Proxy-Authorization": true, "Cookie": true,
 	http.CanonicalHeaderKey(gitlabTokenHeader): true, // the secret itself
@@ -196,8 +207,8 @@ var droppedHeaders = map[string]bool{
 	"Accept-Encoding": true,
 }
 
-// KeptHeaders returns the headers of a provider's request that are stored and forwarded with its events. Signatures are
-// among them: they prove something, but give no access. The values are shared with h.
+// KeptHeaders returns the headers of a provider's request that are stored and forwarded with its events. It keeps
+// signatures, because they are not credentials. The values are shared with h.
 func KeptHeaders(h http.Header) http.Header {
 	kept := make(http.Header, len(h))
 	for name, values := range h {

@@ -11,8 +11,8 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// The compressed encoding of a Stored. It needs feature level 6. The sizes come first, so that a reader can reserve memory before it
-// decompresses anything.
+// These constants belong to the compressed encoding of a [Stored], which needs feature level 6. It wraps one of the uncompressed
+// encodings, called the inner encoding. The lengths come first, so that a reader can reserve memory before it decompresses anything.
 //
 //	compressedVersion | length of the inner encoding | length of the payload | one of the other encodings, in Zstandard
 const (
@@ -20,12 +20,14 @@ const (
 
 	// MaxBodyBytes limits a request's body from feature level 6 on. GitHub and GitLab send up to 25 MB.
 	MaxBodyBytes = 25 << 20
-	// MaxDecodedBytes limits both lengths. A body that is not JSON needs more than MaxBodyBytes as a JSON string.
+	// MaxDecodedBytes limits the length of the inner encoding, and the length of the payload. It is larger than
+	// MaxBodyBytes, because a body that is not JSON grows when it is converted to a JSON string.
 	MaxDecodedBytes = 32 << 20
 
-	// minCompressedBytes is the size below which compression saves too few bytes for its time.
+	// minCompressedBytes is the size below which compression saves too few bytes to be worth the time.
 	minCompressedBytes = 1 << 10
-	// The windows bound the memory of the encoders. The shared encoder keeps its memory, so it has the smaller window.
+	// The size of the Zstandard window limits an encoder's memory. The shared encoder never frees its memory, so it has the
+	// smaller window.
 	sharedWindowBytes, largeWindowBytes = 256 << 10, 4 << 20
 	maxSharedCoders                     = 4
 )
@@ -33,8 +35,9 @@ const (
 // ErrIncompressible means that an event exceeds MaxLargeBytes even when it is compressed. It wraps ErrTooLarge.
 var ErrIncompressible = fmt.Errorf("%w: the event needs more than %d bytes even when it is compressed", ErrTooLarge, MaxLargeBytes)
 
-// Encodings of up to MaxLargeBytes share an encoder and a decoder. A longer one gets its own, so that it neither delays the short
-// ones nor leaves large buffers behind. Encryption detects damage, so frames have no checksum.
+// Encodings of up to MaxLargeBytes share an encoder and a decoder. A longer encoding gets its own encoder or decoder, so
+// that it neither delays the short encodings nor leaves large buffers behind. The Zstandard frames have no checksum, because
+// they are stored encrypted, and decryption already detects damage.
 var (
 	sharedEncoder = sync.OnceValues(func() (*zstd.Encoder, error) {
 		return newEncoder(zstd.SpeedFastest, sharedWindowBytes, min(runtime.GOMAXPROCS(0), maxSharedCoders))
@@ -53,8 +56,9 @@ func newDecoder(concurrency int) (*zstd.Decoder, error) {
 		zstd.WithDecoderMaxMemory(MaxDecodedBytes), zstd.WithDecodeAllCapLimit(true))
 }
 
-// EncodeCompressed is EncodeFitting for a cluster with feature level 6. It accepts all that EncodeFitting accepts, and compresses
-// the encoding if that saves an eighth. The result has at most MaxLargeBytes. body may be nil.
+// EncodeCompressed is the counterpart of EncodeFitting for a cluster with feature level 6. It accepts every input that
+// EncodeFitting accepts, and compresses the encoding if that saves at least 1/8 of its size. The result has at most
+// MaxLargeBytes. body may be nil.
 func EncodeCompressed(s Stored, body []byte) ([]byte, error) {
 	inner, err := encodeInner(s, body)
 	if err != nil || len(inner) < minCompressedBytes {
@@ -69,18 +73,28 @@ func EncodeCompressed(s Stored, body []byte) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("webhook: preparing compression: %w", err)
 	}
-	if b := encoder.EncodeAll(inner, append(make([]byte, 0, len(inner)/2), head...)); len(b) <= len(inner)-len(inner)/8 {
-		return b, nil
+	out := append(make([]byte, 0, len(inner)/2), head...)
+	out = encoder.EncodeAll(inner, out)
+	if len(out) <= len(inner)-len(inner)/8 {
+		return out, nil
 	}
 	return inner, nil
 }
 
-// fitsUncompressed reports whether an encoding is within the limit that it has without compression.
+// fitsUncompressed reports whether an encoding is small enough to be stored without compression.
 func fitsUncompressed(b []byte) bool {
-	return len(b) <= MaxEncodedBytes || len(b) <= MaxLargeBytes && b[0] == largeVersion
+	if len(b) <= MaxEncodedBytes {
+		return true
+	}
+	return len(b) <= MaxLargeBytes && b[0] == largeVersion
 }
 
-// encodeInner prefers an encoding that fits without compression, and otherwise one that holds the body once.
+// encodeInner returns the encoding to compress. It prefers the ordinary encoding of EncodeStored.
+//
+// If s is too large for that, encodeInner may try the large encoding, which holds only the request's body and derives the
+// payload from it. It does so in two cases: the body is small enough to be stored without compression, or the ordinary
+// encoding would hold the content twice, as the payload and as the raw body. The last resort is the ordinary encoding with
+// the higher limit MaxDecodedBytes.
 func encodeInner(s Stored, body []byte) ([]byte, error) {
 	if len(s.Payload) > MaxDecodedBytes {
 		return nil, tooLarge(len(s.Payload), len(s.Headers), MaxDecodedBytes)
@@ -96,10 +110,11 @@ func encodeInner(s Stored, body []byte) ([]byte, error) {
 	return b, err
 }
 
-// largeEncoderSlots is a semaphore. An encoder for a large body takes about 9 MiB, for which its request has reserved no memory.
+// largeEncoderSlots is a semaphore that limits the concurrent encoders for large bodies. Each takes about 9 MiB, for which
+// its request has reserved no memory. compressLarge holds one slot while it runs, and takes no other lock meanwhile.
 var largeEncoderSlots = make(chan struct{}, maxSharedCoders)
 
-// compressLarge appends the compressed inner to head. It gives up as soon as the result is too long.
+// compressLarge compresses `inner` and appends it to `head`. It gives up as soon as the output exceeds MaxLargeBytes.
 func compressLarge(head, inner []byte) ([]byte, error) {
 	largeEncoderSlots <- struct{}{}
 	defer func() { <-largeEncoderSlots }()
@@ -118,7 +133,7 @@ func compressLarge(head, inner []byte) ([]byte, error) {
 	return out.b, nil
 }
 
-// limitedBuffer takes up to MaxLargeBytes.
+// limitedBuffer collects up to MaxLargeBytes. A write beyond that fails with ErrIncompressible.
 type limitedBuffer struct{ b []byte }
 
 func (l *limitedBuffer) Write(p []byte) (int, error) {
@@ -135,7 +150,8 @@ func compressedParts(b []byte) (innerBytes, payloadBytes int, frame []byte, ok b
 		return 0, 0, nil, false
 	}
 	d := storedDecoder{rest: b[1:], ok: true}
-	innerBytes, payloadBytes = int(d.number(MaxDecodedBytes)), int(d.number(MaxDecodedBytes))
+	innerBytes = int(d.number(MaxDecodedBytes))
+	payloadBytes = int(d.number(MaxDecodedBytes))
 	return innerBytes, payloadBytes, d.rest, d.ok && innerBytes > 0
 }
 
@@ -151,8 +167,9 @@ func IsOversize(b []byte) bool {
 	return ok && innerBytes > MaxLargeBytes
 }
 
-// DecodedSize returns the size of what DecodeStored makes of b: of all parts, or of the payload alone if that is longer. It reads
-// only the first bytes of b, and allocates nothing. For a valid encoding the result is at most MaxDecodedBytes.
+// DecodedSize returns how large b will be after DecodeStored. That is the length of the uncompressed encoding, or the length
+// of the payload if that is larger. DecodedSize reads only the first bytes of b, and allocates nothing. For a valid encoding
+// the result is at most MaxDecodedBytes.
 func DecodedSize(b []byte) int {
 	if innerBytes, payloadBytes, _, ok := compressedParts(b); ok {
 		return max(innerBytes, payloadBytes)
@@ -166,7 +183,8 @@ func DecodedSize(b []byte) int {
 	return len(b)
 }
 
-// decodeCompressed refuses an encoding whose content has other sizes than it states.
+// decodeCompressed decodes a compressed encoding. It returns ErrDamaged if the content does not have the lengths that the
+// encoding states.
 func decodeCompressed(b []byte) (s Stored, err error) {
 	innerBytes, payloadBytes, frame, ok := compressedParts(b)
 	if !ok {

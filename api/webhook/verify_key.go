@@ -12,7 +12,7 @@ import (
 // keyDecoding converts a secret, as the provider shows it, to a MAC's key.
 type keyDecoding func(secret string) ([]byte, error)
 
-// Errors about a secret say what it should be. They never contain the secret.
+// These errors name the format that a secret should have. They never contain the secret.
 var (
 	errNotHexKey    = errors.New("is not hexadecimal")
 	errNotBase64Key = errors.New("is not base64")

@@ -10,24 +10,27 @@ import (
 type scheme struct {
 	header   string           // the header of the signature or signatures
 	prefix   string           // precedes a single signature, such as "sha256="
-	list     *list            // the format of a list; nil for a single signature
+	list     *list            // the format of a header with several signatures; nil if there is only one
 	hash     func() hash.Hash // the hash of the HMAC
 	encoding *encoding        // the signature's encoding
 	key      keyDecoding      // converts a secret to a key
 	signed   string           // the template of the signed text
-	idHeader string           // the header of {id}
-	atHeader string           // the header of {timestamp}, unless it is in the list
+	idHeader string           // the header whose value replaces {id} in the template
+	atHeader string           // the header whose value replaces {timestamp}, unless the list has the timestamp
 	atFormat timestampFormat  // the format of {timestamp}
 }
 
 // timed reports whether the signature covers a timestamp.
-func (c *scheme) timed() bool { return c.atHeader != "" || c.list != nil && c.list.timestamp != "" }
+func (c *scheme) timed() bool {
+	inList := c.list != nil && c.list.timestamp != ""
+	return inList || c.atHeader != ""
+}
 
 // verify returns the index of a secret that matches a signature, or noSecret.
 func (c *scheme) verify(s Source, r Request) int { return c.verifyURL(s, r, s.signedURL(r)) }
 
-// verifyURL is verify for a given URL. It tries every secret on every signature, and checks the timestamp last, so that its
-// duration reveals nothing.
+// verifyURL is like verify, but takes the signed URL as a parameter. It tries every secret on every signature, and checks
+// the timestamp last, so that its duration reveals nothing.
 func (c *scheme) verifyURL(s Source, r Request, url string) int {
 	texts, values, ok := c.parse(r)
 	if !ok {
@@ -66,12 +69,14 @@ func (c *scheme) parse(r Request) ([]string, signedValues, bool) {
 		}
 	}
 	if c.atHeader != "" {
-		if values.timestamp = r.header(c.atHeader); values.timestamp == "" {
+		values.timestamp = r.header(c.atHeader)
+		if values.timestamp == "" {
 			return nil, values, false
 		}
 	}
 	if c.idHeader != "" {
-		if values.id = r.header(c.idHeader); values.id == "" {
+		values.id = r.header(c.idHeader)
+		if values.id == "" {
 			return nil, values, false
 		}
 	}
@@ -97,8 +102,8 @@ func matchesAny(sum []byte, signatures [][]byte) bool {
 	return equal == 1
 }
 
-// bySchemes verifies by the first scheme whose header the request has. A wrong signature of one scheme never leads to
-// the next.
+// bySchemes returns a verify function for a provider with several schemes. The function uses the first scheme whose
+// signature header is present in the request. If that signature is wrong, it does not try the other schemes.
 func bySchemes(schemes ...*scheme) func(Source, Request) (int, error) {
 	return func(s Source, r Request) (int, error) {
 		for _, c := range schemes {

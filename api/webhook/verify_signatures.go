@@ -17,8 +17,9 @@ type list struct {
 	timestamp string // the label of the timestamp; "" if it comes elsewhere
 }
 
-// parse returns the encoded signatures and the timestamp of a list. It ignores values with unknown labels, which belong
-// to other schemes. ok is false if the list is too long, or does not have exactly one timestamp.
+// parse returns the encoded signatures and the timestamp in a header. It ignores values with unknown labels, which belong to
+// other schemes. ok is false if the header is too long. If the format includes a timestamp, ok is also false unless the
+// header has exactly one timestamp.
 func (l *list) parse(header string) (signatures []string, timestamp string, ok bool) {
 	if len(header) > maxSignatureBytes || strings.Count(header, l.separator) > maxSignatures {
 		return nil, "", false
@@ -38,7 +39,8 @@ func (l *list) parse(header string) (signatures []string, timestamp string, ok b
 	return signatures, timestamp, l.timestamp == "" || timestamps == 1
 }
 
-// decodeAll decodes the valid signatures. It skips invalid ones, which must not make a valid one fail.
+// decodeAll decodes the well-formed signatures. It skips malformed ones, so that they cannot cause a request with a valid
+// signature to be refused.
 func decodeAll(texts []string, enc *encoding, size int) [][]byte {
 	var decoded [][]byte
 	for _, text := range texts {

@@ -7,16 +7,18 @@ import (
 	"strings"
 )
 
-// signedValues are the values of a template's names.
+// signedValues are the values for the placeholders of a template. A template describes which bytes a provider signs.
 type signedValues struct {
 	method, url, id, timestamp string
 	body                       []byte
-	// ctx cuts write short, because a template may repeat the body hundreds of times. It may be nil.
+	// ctx lets the method `write` stop early, which matters because a template may contain {body} hundreds of times. ctx may
+	// be nil.
 	ctx context.Context
 }
 
-// write writes the signed bytes: the template with {method}, {url}, {id}, {timestamp} and {body} replaced. Braces
-// within values stay. w must be a hash, which cannot fail.
+// write writes the signed bytes: the template with {method}, {url}, {id}, {timestamp} and {body} replaced by their values.
+// Braces within a value are written unchanged. w must be a hash, because errors of w are ignored, and writing to a hash
+// cannot fail.
 func (v signedValues) write(w io.Writer, template string) {
 	for template != "" && (v.ctx == nil || v.ctx.Err() == nil) {
 		before, rest, found := strings.Cut(template, "{")

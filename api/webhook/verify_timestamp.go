@@ -14,7 +14,8 @@ const (
 	rfc3339
 )
 
-// Timestamps of more digits lie beyond the year 30000, where the arithmetic of package time is not exact.
+// These constants limit the digits of a Unix timestamp. A longer timestamp lies beyond the year 30000, where the arithmetic
+// of package time is not exact.
 const (
 	maxSecondsDigits = 12
 	maxMillisDigits  = 15
@@ -58,7 +59,7 @@ func fresh(text string, f timestampFormat, receivedAt time.Time, tolerance time.
 	return age <= tolerance && age >= -tolerance
 }
 
-// format writes what parse reads.
+// format is the inverse of parse.
 func (f timestampFormat) format(at time.Time) string {
 	switch f {
 	case unixSeconds:

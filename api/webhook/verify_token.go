@@ -16,10 +16,11 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 )
 
-// Token says where a provider that signs nothing sends the secret itself.
+// Token says where a request carries the secret itself, for a provider that does not sign its requests.
 type Token types.Token
 
-// token returns the source's token, or that of its provider; nil if the provider signs.
+// token returns the Token that the source's provider defines, or else the one that the source configures. It returns nil if
+// the provider signs its requests.
 func (s Source) token() *Token {
 	if p := lookup[s.Provider]; p != nil && p.token != nil {
 		return p.token
@@ -32,17 +33,18 @@ var (
 	parameterName = regexp.MustCompile(`^[0-9A-Za-z._~\[\]-]+$`)
 )
 
-// check returns what is wrong with the description, beginning with the field's name.
+// check validates the token's settings. If a setting is invalid, it returns an error that begins with the name of that
+// field.
 func (t *Token) check() error {
-	places := 0
+	locations := 0
 	for _, given := range []bool{t.Header != "", t.Query != "", t.Basic} {
 		if given {
-			places++
+			locations++
 		}
 	}
 	header := http.CanonicalHeaderKey(t.Header)
 	switch {
-	case places != 1:
+	case locations != 1:
 		return errors.New("token needs exactly one of header, query and basic")
 	case t.Prefix != "" && (t.Header == "" || strings.ContainsFunc(t.Prefix, unicode.IsControl)):
 		return errors.New("token.prefix needs token.header, and must be one line")
@@ -56,15 +58,18 @@ func (t *Token) check() error {
 	case !isPointer(t.TypePointer):
 		return errors.New("token.typePointer does not begin with a slash")
 	}
-	for _, f := range [][2]string{{"idHeader", t.IDHeader}, {"typeHeader", t.TypeHeader}} {
-		if f[1] != "" && (!headerName.MatchString(f[1]) || strings.EqualFold(f[1], t.header())) {
-			return fmt.Errorf("token.%s must be the name of a header, and not of the one with the secret", f[0])
+	for _, f := range []struct{ field, header string }{{"idHeader", t.IDHeader}, {"typeHeader", t.TypeHeader}} {
+		if f.header == "" {
+			continue
+		}
+		if !headerName.MatchString(f.header) || strings.EqualFold(f.header, t.header()) {
+			return fmt.Errorf("token.%s must be the name of a header, and not of the one with the secret", f.field)
 		}
 	}
 	return checkParameter("token.query", t.Query)
 }
 
-// checkParameter refuses a name that a provider cannot use in the query. "" passes.
+// checkParameter refuses a name that a provider cannot use in the query. It accepts "".
 func checkParameter(field, name string) error {
 	switch {
 	case name == "source" || name == "ticket":
@@ -94,11 +99,13 @@ func (t *Token) checkSecret(_ Source, secret string) error {
 	return nil
 }
 
-// sent returns the readings of what a request offers as the secret; none if it offers nothing, or several things.
+// sent returns the secret that a request presents. A secret in the query is returned in two decodings, because a "+" may
+// stand for a space or for itself. sent returns nil if the request presents no secret, or more than one.
 func (t *Token) sent(r Request) []string {
 	switch {
 	case t.Basic:
-		user, password, ok := (&http.Request{Header: http.Header{"Authorization": {r.header("Authorization")}}}).BasicAuth()
+		request := http.Request{Header: http.Header{"Authorization": {r.header("Authorization")}}}
+		user, password, ok := request.BasicAuth()
 		if ok {
 			return []string{user + ":" + password}
 		}
@@ -108,7 +115,8 @@ func (t *Token) sent(r Request) []string {
 			return append(values, r.queryValues(t.Query)...)
 		}
 	default:
-		value, prefix := r.header(t.Header), strings.TrimSpace(t.Prefix)
+		value := r.header(t.Header)
+		prefix := strings.TrimSpace(t.Prefix)
 		if len(value) > len(prefix) && strings.EqualFold(value[:len(prefix)], prefix) {
 			return []string{strings.TrimLeft(value[len(prefix):], " ")}
 		}
@@ -126,9 +134,11 @@ func (t *Token) verify(s Source, r Request) (int, error) {
 	}))
 }
 
-// sameSecret compares in constant time. Hashes have equal lengths, which hides the secret's.
+// sameSecret compares two secrets in constant time. It compares their hashes, so that its duration does not reveal the
+// secret's length.
 func sameSecret(sent, secret string) bool {
-	a, b := sha256.Sum256([]byte(sent)), sha256.Sum256([]byte(secret))
+	a := sha256.Sum256([]byte(sent))
+	b := sha256.Sum256([]byte(secret))
 	return subtle.ConstantTimeCompare(a[:], b[:]) == 1
 }
 
@@ -139,7 +149,7 @@ func AsksForBasic(s Source, r Request) bool {
 	return t != nil && t.Basic && !r.has("Authorization")
 }
 
-// signRequest adds the secret where sent looks for it.
+// signRequest adds the secret to a request, where [Token.sent] reads it.
 func (t *Token) signRequest(r *Request, secret, _ string) error {
 	switch {
 	case t.Basic:
