@@ -2,14 +2,15 @@ package store
 
 import "slices"
 
-// expiryBuckets groups things that expire at about the same time. T is a pointer to a bucket.
+// expiryBuckets groups locks or records that expire at about the same time. T is a pointer to a bucket.
 //
-// A bucket ends when its last content expires, or up to a second or a thirty-second of the remaining time later. So
-// there are only some hundreds of buckets, whatever TTLs clients choose. The rounding only delays the removal from
-// memory.
+// A bucket is identified by its end, which is the expiry time of its items, rounded up. The rounding adds at most one second
+// or 1/32 of the item's remaining time, whichever is more. Buckets are therefore wider the further in the future they end, and
+// there are only a few hundred of them, whatever TTLs clients choose. An item still expires on time: the rounding delays only
+// its removal from memory.
 type expiryBuckets[T any] struct {
 	byEnd map[int64]T
-	ends  []int64 // ascending
+	ends  []int64 // the keys of byEnd, ascending
 }
 
 const (
@@ -17,7 +18,7 @@ const (
 	bucketsPerHorizon = 64
 )
 
-// bucketEnd returns the end of the bucket for something that expires at dueMs. nowMs is the present time.
+// bucketEnd returns the end of the bucket for an item that is added at nowMs and expires at dueMs.
 func bucketEnd(nowMs, dueMs int64) int64 {
 	width := int64(minBucketMs)
 	for width < (dueMs-nowMs)/bucketsPerHorizon {

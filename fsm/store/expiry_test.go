@@ -57,8 +57,10 @@ func TestBucketsComeInOrder(t *testing.T) {
 	}
 	previous := int64(-1)
 	for end, b := range x.all {
-		if first, fb, _ := x.first(); previous == -1 && (first != end || fb != b) {
-			t.Errorf("first is %d, all begins with %d", first, end)
+		if previous == -1 {
+			firstEnd, firstBucket, _ := x.first()
+			check(t, "end of the first bucket", firstEnd, end)
+			check(t, "first bucket", firstBucket, b)
 		}
 		if end <= previous || x.at(end, nil) != b {
 			t.Fatalf("bucket %d after %d", end, previous)

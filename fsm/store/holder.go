@@ -2,30 +2,33 @@ package store
 
 import "encoding/binary"
 
-// Holder says who had a lock that was taken over. It is "" if that is unknown. Locks, rows and snapshots keep it in this form:
+// Holder identifies the earlier holder of a lock that was taken over, or is "" if that holder is unknown. Locks, rows and
+// snapshots store it in this form:
 //
 //	fence u64 · date i64 · owner
 type Holder string
 
 const (
 	holderHeaderBytes = 8 + 8
-	// MaxHolderBytes is the length of the longest Holder. It fits into one byte.
+	// MaxHolderBytes is the length of the longest Holder. This number fits into one byte.
 	MaxHolderBytes = holderHeaderBytes + OwnerPrefixBytes + MaxOwnerBytes
 )
 
-// Holder returns the lock's own holder.
+// Holder returns the current holder of the lock.
 func (l *Lock) Holder() Holder {
 	b := binary.LittleEndian.AppendUint64(make([]byte, 0, MaxHolderBytes), l.Fence)
-	return Holder(append(binary.LittleEndian.AppendUint64(b, uint64(l.DateMs)), l.Owner...))
+	b = binary.LittleEndian.AppendUint64(b, uint64(l.DateMs))
+	return Holder(append(b, l.Owner...))
 }
 
-// Fields returns the holder's owner with its prefix, its fence, and the date of its grant. h must be valid.
+// Fields returns the holder's owner, its fence, and the wall-clock time at which it got the lock. The owner includes its
+// prefix; see OwnerPrefixBytes. h must be valid.
 func (h Holder) Fields() (owner string, fence uint64, dateMs int64) {
 	head := []byte(h[:holderHeaderBytes])
 	return string(h[holderHeaderBytes:]), binary.LittleEndian.Uint64(head), int64(binary.LittleEndian.Uint64(head[8:]))
 }
 
-// Valid reports whether h, from a snapshot, names a holder within the limits.
+// Valid reports whether h is well-formed and within the limits. Use it for a Holder that was read from a snapshot.
 func (h Holder) Valid() bool {
 	if len(h) <= holderHeaderBytes || len(h) > MaxHolderBytes {
 		return false
@@ -34,7 +37,7 @@ func (h Holder) Valid() bool {
 	return dateMs >= 0 && dateMs <= MaxInstantMs
 }
 
-// size is the length of what appendTo appends.
+// size returns the number of bytes that appendTo appends.
 func (h Holder) size() int {
 	if h == "" {
 		return 0
@@ -42,7 +45,8 @@ func (h Holder) size() int {
 	return 1 + len(h)
 }
 
-// appendTo appends a known holder behind its length. An unknown one takes no bytes, because few locks are taken over.
+// appendTo appends the length of h, and then h. If h is "", it appends nothing, not even the length. That saves space,
+// because most locks are never taken over, and so have no earlier holder.
 func (h Holder) appendTo(b []byte) []byte {
 	if h == "" {
 		return b
@@ -50,7 +54,7 @@ func (h Holder) appendTo(b []byte) []byte {
 	return append(append(b, byte(len(h))), h...)
 }
 
-// cutHolder reads what appendTo has appended for a known holder.
+// cutHolder decodes a Holder from the start of b, where appendTo wrote it. That Holder must not have been "".
 func cutHolder(b []byte) (h Holder, rest []byte) {
 	end := 1 + int(b[0])
 	return Holder(b[1:end]), b[end:]

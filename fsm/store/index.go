@@ -1,30 +1,33 @@
 package store
 
 const (
-	// indexSegments is the number of segments, which grow one at a time: with ten million entries, growing one takes
-	// about ten microseconds. The upper bits of a hash select the segment, the lower half the place in it.
+	// indexSegments is the number of segments in an index. Each segment grows separately, which keeps pauses short: in an
+	// index with ten million entries, growing one segment takes about ten microseconds. The upper bits of a hash select the
+	// segment, and its lower 32 bits select the slot in that segment.
 	indexSegments    = 1 << indexSegmentBits
 	indexSegmentBits = 10
 	minSegmentHomes  = 8
 	minSpillSlots    = 8
 )
 
-// index finds locks by the hashes of their keys. It stores no keys: the caller compares the key with that of the
-// lock. Apart from its segments it has no pointers that the garbage collector must follow.
+// index finds locks by the hashes of their keys. It stores no keys, so the caller must compare the key that it seeks with
+// the key of each lock that is found. Apart from its segments, the index has no pointers that the garbage collector must
+// follow.
 type index struct {
-	segments []indexSegment // none before there is an entry
+	segments []indexSegment // nil until the first entry is added
 	count    int
 }
 
-// indexSegment is a hash table whose entries are sorted by hash, with gaps between them.
+// indexSegment is a hash table with linear probing, whose entries are sorted by hash.
 //
-// Each hash has a home, which is its slot if all hashes are spread evenly. Its entry is there or after it, with no gap
-// between. So a search ends at the first gap or greater hash, and growing copies from front to back. After the last
-// home there is spare room, which grows when it is full.
+// Each hash has a home: the slot that it would have if all hashes were spread evenly. An entry is at its home or after it,
+// and no slot between the two is empty. So a search can stop at the first slot that is empty or has a greater hash, and a
+// resize can copy the entries in one pass from front to back. After the last home come extra slots, for entries that spill
+// over the end. When these spill slots are full, more are added.
 type indexSegment struct {
 	slots []indexSlot
-	homes int
-	used  int
+	homes int // the number of slots that are homes; at most len(slots)
+	used  int // the number of entries
 }
 
 // indexSlot is an entry; ref 0 means that it is empty.
@@ -42,12 +45,13 @@ func (x *index) segment(hash uint64) *indexSegment {
 	return &x.segments[hash>>(64-indexSegmentBits)]
 }
 
-// find returns the first lock with that hash that matches.
+// find returns the first lock with that hash for which match returns true.
 func (x *index) find(hash uint64, match func(lockRef) bool) (lockRef, bool) {
 	if x.count == 0 {
 		return 0, false
 	}
-	s, h := x.segment(hash), uint32(hash)
+	s := x.segment(hash)
+	h := uint32(hash)
 	if s.used == 0 {
 		return 0, false
 	}
@@ -62,8 +66,8 @@ func (x *index) find(hash uint64, match func(lockRef) bool) (lockRef, bool) {
 	return 0, false
 }
 
-// touch reads the slot where find would start, so that the processor loads it. The result only keeps the compiler from
-// removing the read.
+// touch reads the slot where find would start, so that the CPU loads it into its cache. The result only keeps the compiler
+// from removing the read.
 func (x *index) touch(hash uint64) uint32 {
 	if x.count == 0 {
 		return 0
@@ -75,13 +79,14 @@ func (x *index) touch(hash uint64) uint32 {
 	return s.slots[s.home(uint32(hash))].hash
 }
 
-// Prefetch makes the processor load the places where the lookups of some keys will start. In a large index each lookup waits
-// for the main memory; here these waits overlap. The result means nothing.
+// Prefetch warms the CPU's cache for the lookups of the keys with these hashes. It reads the memory at which each lookup
+// will start. In a large index each lookup has a cache miss, and Prefetch lets these misses overlap. The return value has no
+// meaning.
 //
 //go:noinline
 func Prefetch(locks *Locks, records *Records, hashes []Hashes) (sum uint32) {
 	for _, h := range hashes {
-		block, _ := records.filter.place(h.stored)
+		block, _ := records.filter.locate(h.stored)
 		sum += locks.index.touch(h.hash) + uint32(block[0])
 	}
 	return sum
@@ -105,7 +110,7 @@ func (x *index) remove(hash uint64, ref lockRef) bool {
 		return false
 	}
 	s := x.segment(hash)
-	i := s.place(uint32(hash), ref)
+	i := s.slotOf(uint32(hash), ref)
 	if i < 0 {
 		return false
 	}
@@ -117,8 +122,8 @@ func (x *index) remove(hash uint64, ref lockRef) bool {
 	return true
 }
 
-// place returns the slot of a lock, or -1.
-func (s *indexSegment) place(hash uint32, ref lockRef) int {
+// slotOf returns the index of a lock's slot, or -1.
+func (s *indexSegment) slotOf(hash uint32, ref lockRef) int {
 	if s.used == 0 {
 		return -1
 	}
@@ -130,8 +135,8 @@ func (s *indexSegment) place(hash uint32, ref lockRef) int {
 	return -1
 }
 
-// insert adds an entry in the order of hashes, and moves later ones up to the next gap. If there is no gap, it changes
-// nothing and returns false.
+// insert adds an entry in the order of hashes, and shifts the following entries up to the next empty slot. If no empty slot
+// follows, it changes nothing and returns false.
 func (s *indexSegment) insert(slot indexSlot) bool {
 	i := s.home(slot.hash)
 	for i < len(s.slots) && s.slots[i].ref != 0 && s.slots[i].hash <= slot.hash {
@@ -161,7 +166,8 @@ func (s *indexSegment) close(i int) {
 	s.used--
 }
 
-// resize changes the number of homes. Spare room after them is for spill entries, or more if they do not fit.
+// resize rebuilds the segment with the given number of homes, followed by the given number of spill slots. It doubles the
+// number of spill slots until all entries fit.
 func (s *indexSegment) resize(homes, spill int) {
 	resized := indexSegment{slots: make([]indexSlot, homes+spill), homes: homes, used: s.used}
 	next := 0

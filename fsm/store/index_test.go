@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// indexTrial drives an index beside a plain map of what must be found.
+// indexTrial drives an index together with a plain map of what must be found.
 type indexTrial struct {
 	t    *testing.T
 	x    index
@@ -27,7 +27,7 @@ func (tr *indexTrial) add(hash uint64) {
 	tr.all = append(tr.all, p)
 }
 
-// remove takes out the lock at place i of all.
+// remove removes the lock at index i of all.
 func (tr *indexTrial) remove(i int) {
 	p := tr.all[i]
 	if !tr.x.remove(tr.want[p], p) || tr.x.remove(tr.want[p], p) {
@@ -67,8 +67,11 @@ func checkSegment(t *testing.T, s *indexSegment) (entries int) {
 			gap = i
 			continue
 		}
-		if home := s.home(slot.hash); home > i || home <= gap || slot.hash < last {
-			t.Fatalf("hash %x at %d: home %d, last gap %d, last hash %x", slot.hash, i, home, gap, last)
+		if home := s.home(slot.hash); home > i || home <= gap {
+			t.Fatalf("home of hash %x in slot %d = %d, want %d to %d", slot.hash, i, home, gap+1, i)
+		}
+		if slot.hash < last {
+			t.Fatalf("hash in slot %d = %x, want at least the previous hash %x", i, slot.hash, last)
 		}
 		last = slot.hash
 		entries++

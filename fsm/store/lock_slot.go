@@ -8,12 +8,16 @@ import "encoding/binary"
 //	date i64 · len(key) u16 · len(fingerprint) u16 · len(owner) u8 · attempt u16 · begun i64 · flags u8 ·
 //	key · fingerprint · owner · earlier holder
 //
-// Previous and next are its neighbours in the bucket with that end. The slice extends to the end of the page.
+// An expiry bucket groups the locks that expire at about the same time. The fields "previous" and "next" link the locks of one
+// bucket into a list, and "bucket end" identifies that bucket. The type Lock explains the other fields; "date" is Lock.DateMs.
+//
+// The slice extends to the end of the page, so it may be longer than the encoded lock.
 type lockSlot []byte
 
 const (
 	lockHeaderBytes  = 4 + 4 + 8 + 16 + 6*8 + 2 + 2 + 1 + 2 + 8 + 1
-	maxLockSlotBytes = lockHeaderBytes + maxStoreKeyBytes + MaxFingerprintBytes + MaxOwnerBytes + OwnerPrefixBytes + 1 + MaxHolderBytes
+	maxLockSlotBytes = lockHeaderBytes + maxStoreKeyBytes + MaxFingerprintBytes +
+		MaxOwnerBytes + OwnerPrefixBytes + 1 + MaxHolderBytes
 )
 
 // The flags of a lockSlot.
@@ -79,7 +83,7 @@ func (s lockSlot) size() int64 {
 	return lockSize(len(s.key()), int(binary.LittleEndian.Uint16(s[82:])), int(s[84]))
 }
 
-// lock decodes s. Byte slices of the lock alias s.
+// lock decodes s. The byte slices in the returned Lock point into s, and are not copies.
 func (s lockSlot) lock() Lock {
 	le := binary.LittleEndian
 	key := s.key()
@@ -110,7 +114,7 @@ func (s lockSlot) lock() Lock {
 	}
 }
 
-// set encodes all of l except its links.
+// set encodes l into s. It leaves the first three fields unchanged, which link the slot into its expiry bucket.
 func (s lockSlot) set(l *Lock) {
 	le := binary.LittleEndian
 	copy(s[16:32], l.Token[:])
@@ -129,5 +133,5 @@ func (s lockSlot) set(l *Lock) {
 	n += copy(s[n:], l.Key)
 	n += copy(s[n:], l.Fingerprint)
 	n += copy(s[n:], l.Owner)
-	l.Earlier.appendTo(s[:n]) // in place, because the slot has lockSlotBytes
+	l.Earlier.appendTo(s[:n]) // writes in place, because the slot has at least lockSlotBytes(l) bytes
 }

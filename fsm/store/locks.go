@@ -2,25 +2,36 @@ package store
 
 import "iter"
 
-// Lock is a live or lapsed lock. One that was read from the table aliases its memory, and is valid until the table
-// changes.
+// Lock is a live lock, or a lapsed one, whose lease has expired. A Lock that was read from [Locks] aliases that table's
+// memory, and is valid only until the table changes.
 type Lock struct {
-	Key         []byte // as made by AppendKey
-	Token       Token  // the holder's
-	Fence       uint64 // greater than that of every lock before
-	Owner       []byte // 1…MaxOwnerBytes, after a prefix of OwnerPrefixBytes
+	Key   []byte // as made by AppendKey
+	Token Token  // proves that a caller is the holder
+	Fence uint64 // the fencing token: greater than that of every earlier lock
+	// Owner names the holder. Its first OwnerPrefixBytes bytes say whether the client chose the name, or whether the
+	// request's id serves as the name. The name follows, and has 1…MaxOwnerBytes bytes.
+	Owner       []byte
 	Fingerprint []byte // of the client's request; 0…MaxFingerprintBytes
 	LeaseMs     int64  // the requested length; NeverMs for a lock that never lapses
 	LeaseEndMs  int64  // when the lease ends, on the cluster clock; NeverMs if never
 	CreatedAtMs int64  // when the lock was granted, on the cluster clock
-	TTLMs       int64  // how long the lock is kept at least, from CreatedAtMs on
-	DateMs      int64  // when the lock was granted, as a date in Unix milliseconds
-	Attempt     uint16 // 1 for the first holder, and one more with each takeover; 0 if that is unknown
-	BegunMs     int64  // a date that a takeover inherited or a renewal set, or 0; see WorkBegunMs
-	SoleOwner   bool   // the lock was taken over, and all of its holders are known to have had this owner
-	Declined    bool   // the holder has said that its work ended with a plain error
-	WasDeclined bool   // the lock from which this one took over was declined, and no attempt has begun since
-	Earlier     Holder // from whom the lock was taken over last. It does not count for Size.
+	TTLMs       int64  // the least time for which the lock is kept, counted from CreatedAtMs
+	DateMs      int64  // when the lock was granted, as a wall-clock time in Unix milliseconds
+	Attempt     uint16 // 1 for the first holder, plus 1 for each takeover of the lapsed lock; 0 if unknown
+
+	// BegunMs is the wall-clock time at which the latest attempt to do the work began, or 0 if it is not set. A takeover
+	// copies the time from the previous lock. A renewal that announces a new attempt sets it to the current time. See
+	// WorkBegunMs.
+	BegunMs int64
+	// SoleOwner says that the lock was taken over, and that all earlier holders are known to have had the same Owner.
+	SoleOwner bool
+	// Declined says that the holder has reported that its work definitely failed, for example because a card was declined. A
+	// failure that leaves the outcome of the work unknown does not count.
+	Declined bool
+	// WasDeclined says that Declined was set in the lock that this one took over, and that no new attempt has begun since.
+	WasDeclined bool
+	// Earlier is the holder before the last takeover. [Lock.Size] does not count it.
+	Earlier Holder
 
 	// Get sets ref and hash, so that Remove and SetLease need no lookup. ref is 0 for a lock that is not from Get.
 	ref  lockRef
@@ -33,8 +44,9 @@ func (l *Lock) ID() (id RecordID, ok bool) { return splitKey(string(l.Key)) }
 // Tenant returns the tenant that Key names.
 func (l *Lock) Tenant() TenantID { return tenantOf(l.Key) }
 
-// WorkBegunMs returns the date at which the attempt began that may have done the work, or 0 if that is unknown. The first holder
-// begins with its grant. A later holder may only have asked what happened, so the date of its grant says nothing.
+// WorkBegunMs returns the wall-clock time at which the latest attempt to do the work began, or 0 if that time is unknown.
+// For the first holder, that is by default the time at which the lock was granted. The grant to a later holder does not
+// count as an attempt, because that holder may have claimed the lock only to find out what happened.
 func (l *Lock) WorkBegunMs() int64 {
 	if l.BegunMs == 0 && l.Attempt == 1 {
 		return l.DateMs
@@ -42,11 +54,13 @@ func (l *Lock) WorkBegunMs() int64 {
 	return l.BegunMs
 }
 
-// lockOverheadBytes is about what a lock needs in its page and in the index, beyond the bytes that the client chose. Sizes
-// decide results, so it must stay the same when the layout changes.
+// lockOverheadBytes is roughly the memory that a lock needs in its page and in the index, beyond the bytes that the client
+// chose. It counts towards a tenant's stored bytes, and so affects the outcome of commands, which must be the same on all
+// nodes. So this number must stay the same even if the memory layout changes.
 const lockOverheadBytes = 128
 
-// Size is how many bytes the lock counts for: scope, key, owner, fingerprint and a fixed overhead.
+// Size returns how much the lock adds to its tenant's stored bytes: its scope, key, owner and fingerprint, and a fixed
+// overhead.
 func (l *Lock) Size() int64 { return lockSize(len(l.Key), len(l.Fingerprint), len(l.Owner)) }
 
 func lockSize(key, fingerprint, owner int) int64 {
@@ -60,11 +74,12 @@ func (l *Lock) Live(nowMs int64) bool { return l.LeaseEndMs == NeverMs || nowMs 
 // unless another claim takes the lock over.
 const minLapsedMs = 600_000
 
-// LeaseOnlyTTLMs is the TTL of a lock that ends with its lease, as a key of Redis does. Its holder has no result to save late.
+// LeaseOnlyTTLMs is a special TTL for a lock that disappears as soon as its lease ends, like a key in Redis. Such a lock is
+// not kept for minLapsedMs, because its holder has no result that it could still save.
 const LeaseOnlyTTLMs = 1
 
-// ExpiresAtMs is when the lock becomes absent: after its TTL, and at least ten minutes after its lease. It is NeverMs for
-// a lock that never lapses. See also LeaseOnlyTTLMs.
+// ExpiresAtMs returns when the lock becomes absent: at the end of its TTL, but no earlier than ten minutes after the end of
+// its lease. It returns NeverMs for a lock that never lapses. See LeaseOnlyTTLMs for an exception.
 func (l *Lock) ExpiresAtMs() int64 { return lockExpiry(l.LeaseEndMs, l.CreatedAtMs, l.TTLMs) }
 
 func lockExpiry(leaseEndMs, createdAtMs, ttlMs int64) int64 {
@@ -80,7 +95,7 @@ func (l *Lock) Expired(nowMs int64) bool {
 	return at != NeverMs && at <= nowMs
 }
 
-// RemainingMs is what is left of a live lease at nowMs; NeverMs if it never ends.
+// RemainingMs returns the remaining time of a live lease at nowMs, or NeverMs if the lease never ends.
 func (l *Lock) RemainingMs(nowMs int64) int64 {
 	if l.LeaseEndMs == NeverMs {
 		return NeverMs
@@ -88,13 +103,16 @@ func (l *Lock) RemainingMs(nowMs int64) int64 {
 	return l.LeaseEndMs - nowMs
 }
 
-// Locks holds locks by key. There are few of them while clients complete what they claim, and millions if they do not.
-// Locks are encoded in pages and linked by numbers, so the garbage collector follows no pointers and a snapshot
-// captures whole pages.
+// Locks is the table of locks, by key. There are few locks while clients complete what they claim, and millions if they do
+// not. So locks are encoded in pages of memory, and refer to each other by number instead of by pointer. The garbage
+// collector then has no pointers to follow, and a snapshot can capture whole pages.
+//
+// Each lock occupies one slot in `pages`, has one entry in `index`, and is counted in `scopes`. It is also linked into exactly
+// one bucket, which is a list of locks that expire at about the same time.
 type Locks struct {
 	hasher  *Hasher
 	pages   lockPages
-	index   index // of positions whose number is a lockRef
+	index   index
 	buckets expiryBuckets[*lockBucket]
 	forever lockBucket // locks that never expire
 	scopes  lockScopes
@@ -119,18 +137,19 @@ func (t *Locks) Get(key Key) (Lock, bool) {
 		return Lock{}, false
 	}
 	l := t.pages.read(ref).lock()
-	l.ref, l.hash = ref, key.hash
+	l.ref = ref
+	l.hash = key.hash
 	return l, true
 }
 
-// find returns the place of a key's lock, or 0.
+// find returns the address of a key's lock, or 0.
 func (t *Locks) find(key Key) lockRef {
 	ref, _ := t.index.find(key.hash, func(ref lockRef) bool { return string(t.pages.read(ref).key()) == string(key.bytes) })
 	return ref
 }
 
-// Put saves l as the lock of a key that has none, and sets l.Key. Remove an expired or lapsed lock first. The other byte
-// slices of l must not alias the table.
+// Put saves l as the lock of a key, and sets l.Key. The key must have no lock, so the caller must first remove an expired or
+// lapsed one. Apart from l.Key, the byte slices of l must not alias the table's memory.
 func (t *Locks) Put(key Key, l *Lock, nowMs int64) {
 	l.Key = key.bytes
 	ref := t.pages.allocate(lockSlotBytes(l))
@@ -140,7 +159,7 @@ func (t *Locks) Put(key Key, l *Lock, nowMs int64) {
 	t.scopes.count(key.bytes, 1)
 }
 
-// ExpiryChange says when a lock expired with its old lease, and when it does with the new one. Both may be the same.
+// ExpiryChange describes the effect of a new lease: the lock's expiry moves from FromMs to ToMs. The two may be equal.
 type ExpiryChange struct {
 	Tenant       TenantID
 	Size         int64 // see [Lock.Size]
@@ -157,13 +176,15 @@ func (t *Locks) SetLease(l *Lock, leaseMs, leaseEndMs, nowMs int64) ExpiryChange
 	return change
 }
 
-// SetBegun changes BegunMs of a lock that Get returned. The lock keeps its place, so SetLease may follow.
+// SetBegun changes BegunMs of a lock that Get returned. The lock keeps its address, so l stays valid for SetLease.
 func (t *Locks) SetBegun(l *Lock, dateMs int64) { t.pages.write(l.ref).setBegun(dateMs) }
 
-// SetDeclined changes Declined and WasDeclined, as SetBegun changes its field.
+// SetDeclined sets the fields Declined and WasDeclined of a lock that Get returned. As with SetBegun, l stays valid for
+// SetLease.
 func (t *Locks) SetDeclined(l *Lock, is, was bool) {
 	if l.Declined != is || l.WasDeclined != was {
-		l.Declined, l.WasDeclined = is, was
+		l.Declined = is
+		l.WasDeclined = was
 		t.pages.write(l.ref).setFlags(l)
 	}
 }
@@ -180,8 +201,9 @@ func (t *Locks) setLease(ref lockRef, leaseMs, leaseEndMs, nowMs int64) ExpiryCh
 	return ExpiryChange{s.tenant(), s.size(), before, after}
 }
 
-// Extend adds byMs to every lease that is live at nowMs, except those that never end. It calls changed for each.
-// It passes over the buckets in which all leases have ended: abandoned locks pile up for their whole TTL.
+// Extend adds byMs to every lease that is live at nowMs, except leases that never end. It calls the function changed for
+// each extended lease. It skips the buckets in which all leases have ended, because abandoned locks pile up there for their
+// whole TTL.
 func (t *Locks) Extend(byMs, nowMs int64, changed func(ExpiryChange)) {
 	var live []lockRef
 	for ref := range t.mayBeLive(nowMs) {
@@ -200,7 +222,8 @@ func (t *Locks) Extend(byMs, nowMs int64, changed func(ExpiryChange)) {
 	}
 }
 
-// Remove deletes a lock that Get returned. The table must not have changed since. The zero Lock changes nothing.
+// Remove deletes a lock that Get returned. The table must not have changed since. If l is the zero Lock, Remove does
+// nothing.
 func (t *Locks) Remove(l *Lock) {
 	if l.ref != 0 {
 		t.remove(l.hash, l.ref)
@@ -243,15 +266,18 @@ func (t *Locks) ReapDueMs() (dueMs int64, ok bool) {
 // maxScannedPages bounds the pages that one Scan reads, so that it takes about half a millisecond at most.
 const maxScannedPages = 64
 
-// LockCursor is a place in the memory of locks. 0 is the beginning.
+// LockCursor is a position in the memory of locks, at which Scan continues. 0 is the beginning.
 type LockCursor uint32
 
 // AllTenants makes Scan visit the locks of every tenant.
 const AllTenants TenantID = 0
 
-// Scan calls visit for the locks of a tenant from after on, in the order of their places in memory, until visit returns
-// false. It reads a bounded part of memory. If there may be more locks, next is where to go on: at the one that visit
-// refused, if any. A lock that exists from the first call to the last is visited once.
+// Scan calls visit for the locks of a tenant in memory order, until visit returns false. It starts at the cursor `after`,
+// and reads at most maxScannedPages pages.
+//
+// If `more` is true, the caller continues with another Scan at the cursor `next`. A lock that exists from the first Scan to
+// the last is visited exactly once, with one exception: if visit returns false for a lock, the next Scan begins with that
+// lock, and so visits it again.
 func (t *Locks) Scan(tenant TenantID, after LockCursor, visit func(*Lock) bool) (next LockCursor, more bool) {
 	x := &t.pages
 	first := max(1, lockRef(after).page())
@@ -262,7 +288,11 @@ func (t *Locks) Scan(tenant TenantID, after LockCursor, visit func(*Lock) bool) 
 		s := &x.pages[number]
 		for slot := uint16(0); slot < s.fresh; slot++ {
 			ref := s.ref(number, slot)
-			if ref < lockRef(after) || tenant != AllTenants && x.read(ref).tenant() != tenant || !t.holds(ref) {
+			if ref < lockRef(after) {
+				continue
+			}
+			otherTenant := tenant != AllTenants && x.read(ref).tenant() != tenant
+			if otherTenant || !t.holds(ref) {
 				continue
 			}
 			if l := x.read(ref).lock(); !visit(&l) {
@@ -273,12 +303,14 @@ func (t *Locks) Scan(tenant TenantID, after LockCursor, visit func(*Lock) bool) 
 	return 0, false
 }
 
-// holds reports whether a slot holds a lock. A released slot still contains its last key, but find does not return it.
+// holds reports whether the slot at ref is in use. A released slot still contains its last key, but the index no longer
+// leads to it.
 func (t *Locks) holds(ref lockRef) bool { return t.find(t.hasher.Key(t.pages.read(ref).key())) == ref }
 
 // link appends a lock to the bucket in which it expires.
 func (t *Locks) link(ref lockRef, expiresAtMs, nowMs int64) {
-	end, b := NeverMs, &t.forever
+	end := NeverMs
+	b := &t.forever
 	if expiresAtMs != NeverMs {
 		end = bucketEnd(nowMs, expiresAtMs)
 		b = t.buckets.at(end, func() *lockBucket { return &lockBucket{} })
@@ -329,12 +361,15 @@ func (t *Locks) lists() []lockRef {
 	return heads
 }
 
-// mayBeLive yields the locks of the buckets with a lease that ends after nowMs, in the order of lists. The table must not change
-// meanwhile.
+// mayBeLive yields all locks of those buckets in which a lease may end after nowMs, in the same order as Snapshot. The table
+// must not change meanwhile.
 func (t *Locks) mayBeLive(nowMs int64) iter.Seq[lockRef] {
 	return func(yield func(lockRef) bool) {
 		for _, b := range t.buckets.all {
-			for ref := b.head; ref != 0 && b.lastLeaseEndMs > nowMs; _, ref, _ = t.pages.read(ref).links() {
+			if b.lastLeaseEndMs <= nowMs {
+				continue
+			}
+			for ref := b.head; ref != 0; _, ref, _ = t.pages.read(ref).links() {
 				if !yield(ref) {
 					return
 				}

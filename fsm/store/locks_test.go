@@ -13,7 +13,7 @@ import (
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-// lockTrial drives a lock table beside a plain map, and keeps snapshots to look at later.
+// lockTrial drives a lock table together with a plain map, and keeps snapshots to look at later.
 type lockTrial struct {
 	t         *testing.T
 	rng       *rand.Rand
@@ -92,8 +92,11 @@ func (tr *lockTrial) reap() {
 	}
 	for key, l := range tr.want {
 		_, kept := tr.table.Get(tr.table.hasher.Key([]byte(key)))
-		if kept && l.Expired(tr.nowMs-ttlMs/16) || !kept && !l.Expired(tr.nowMs) {
-			tr.t.Fatalf("at %d, kept %v: a lock that expires at %d", tr.nowMs, kept, l.ExpiresAtMs())
+		if kept && l.Expired(tr.nowMs-ttlMs/16) {
+			tr.t.Fatalf("at %d, a lock that expired at %d is still there, want it removed", tr.nowMs, l.ExpiresAtMs())
+		}
+		if !kept && !l.Expired(tr.nowMs) {
+			tr.t.Fatalf("at %d, a lock that expires at %d is gone, want it kept", tr.nowMs, l.ExpiresAtMs())
 		}
 		if !kept {
 			delete(tr.want, key)
@@ -275,8 +278,15 @@ func TestExtendAndReap(t *testing.T) {
 		if want > noon2026 {
 			want += leaseMs
 		}
-		if l, ok := table.Get(table.hasher.of(benchID(int(i)))); !ok || l.LeaseEndMs != want || l.LeaseMs != leaseMs {
-			t.Fatalf("lock %d: %v, its lease of %d ms ends at %d, want %d", i, ok, l.LeaseMs, l.LeaseEndMs, want)
+		l, ok := table.Get(table.hasher.of(benchID(int(i))))
+		if !ok {
+			t.Fatalf("lock %d is missing after Extend", i)
+		}
+		if l.LeaseEndMs != want {
+			t.Fatalf("LeaseEndMs of lock %d = %d, want %d", i, l.LeaseEndMs, want)
+		}
+		if l.LeaseMs != leaseMs {
+			t.Fatalf("LeaseMs of lock %d = %d, want %d", i, l.LeaseMs, leaseMs)
 		}
 	}
 	for left := locks; left > 0; {
@@ -290,9 +300,10 @@ func TestExtendAndReap(t *testing.T) {
 		t.Errorf("the endless lock is there: %v, and ends at %d", ok, l.LeaseEndMs)
 	}
 	table.drop(endless)
-	if _, ok := table.ReapDueMs(); ok || table.Len() != 0 || table.pageCount() != 0 {
-		t.Errorf("due: %v, %d locks in %d pages are left", ok, table.Len(), table.pageCount())
-	}
+	_, due := table.ReapDueMs()
+	check(t, "a reap is due in the empty table", due, false)
+	check(t, "locks left", table.Len(), 0)
+	check(t, "pages left", table.pageCount(), 0)
 }
 
 func TestLockSlotRoundTrip(t *testing.T) {
@@ -314,9 +325,10 @@ func TestLockSlotRoundTrip(t *testing.T) {
 		if got := slot.lock(); !sameLock(&got, &l) {
 			t.Errorf("%s: %+v, want %+v", name, got, l)
 		}
-		if prev, next, end := slot.links(); prev != 1<<32-1 || next != 1<<31 || end != 1<<62 {
-			t.Errorf("%s: links %x, %x, %d", name, prev, next, end)
-		}
+		prev, next, end := slot.links()
+		check(t, name+": previous lock", prev, 1<<32-1)
+		check(t, name+": next lock", next, 1<<31)
+		check(t, name+": bucket end", end, 1<<62)
 		if size > maxLockSlotBytes {
 			t.Errorf("%s: a slot of %d bytes", name, size)
 		}

@@ -8,19 +8,24 @@ type Record struct {
 	Headers     []byte // JSON object, verbatim; at most MaxHeadersBytes
 	Body        []byte // JSON value, verbatim; 1…MaxBodyBytes
 	Fingerprint string // of the client's request; 0…MaxFingerprintBytes
-	CreatedAtMs int64  // when it was completed, as a date in Unix milliseconds
-	ExpiresAtMs int64  // on the cluster clock; results of commands have a date instead
+	// CreatedAtMs is the wall-clock time at which the record was completed, in Unix milliseconds.
+	CreatedAtMs int64
+	// ExpiresAtMs is when the record expires, on the cluster clock. But in the fsm.Result of a command, it is a wall-clock
+	// time.
+	ExpiresAtMs int64
 
-	// DuringDeletion is the number of the newest deletion that covered the record's key while the record was saved, or 0.
+	// DuringDeletion is 0 unless the record was saved during a bulk deletion that covered its key. Then it is the number of
+	// the newest such deletion. That deletion and older ones leave the record in place.
 	DuringDeletion int64
 
-	// These are of the lock that the result ended. Fence is 0 if there was none, or if the cluster did not keep them yet.
+	// These fields describe the lock that was held when the record was completed. Fence is 0 if there was no lock, or if the
+	// cluster's feature level was too low to store these fields.
 	Fence   uint64
-	Attempt uint16 // see Lock
-	Owner   []byte // with its prefix
-	Earlier Holder // see Lock
+	Attempt uint16 // 1 for the first holder, plus 1 for each takeover of the lock; 0 if unknown
+	Owner   []byte // begins with a prefix that says whether the client chose the owner; see OwnerPrefixBytes
+	Earlier Holder // the holder from whom the lock was last taken over
 
-	// Omitted is not nil while Headers, Body and the fields of the lock are left out.
+	// Omitted is not nil if Headers, Body and the fields of the lock have not been loaded yet. See [Records.Peek].
 	Omitted *Omitted
 }
 
@@ -29,24 +34,27 @@ type Record struct {
 //	size u32 · created i64 · expires i64 · tenant u32 · status u16 · len(scope) u8 · has lock u8 ·
 //	len(key) u16 · len(fingerprint) u16 · len(headers) u16 · len(body) u32 · scope · key · fingerprint · headers · body
 //
-// in rows and in snapshots. Empty headers take no bytes. If it has a lock, fence u64 · attempt u16 · owner follow. If "has lock" is
-// withEarlier, the earlier holder stands before the owner. If duringDeletion is added to "has lock", deletion i64 follows the
-// fingerprint.
+// in rows and in snapshots. Empty headers take no bytes. The byte "has lock" says which optional parts the record has:
+//
+//   - If it is 1, the body is followed by fence u64 · attempt u16 · owner.
+//   - If it is withEarlier, the body is followed by the same fields, with the earlier holder before the owner.
+//   - If the bit duringDeletion is also set, the fingerprint is followed by deletion i64.
 const recordHeaderBytes = 4 + 8 + 8 + 4 + 2 + 1 + 1 + 2 + 2 + 2 + 4
 
 // recordLockBytes is the size of a record's lock without its owner.
 const recordLockBytes = 8 + 2
 
-// withEarlier is "has lock" of a record whose lock was taken over from a known holder.
+// withEarlier is the value of "has lock" for a record whose lock was taken over from a known holder.
 const withEarlier = 2
 
-// duringDeletion is the bit of "has lock" that marks a record with a DuringDeletion, which takes recordDeletionBytes.
+// duringDeletion is the bit in the byte "has lock" that marks a record whose field DuringDeletion is set. That field takes
+// recordDeletionBytes bytes.
 const duringDeletion, recordDeletionBytes = 0x80, 8
 
 // emptyHeaders are returned for a record without headers.
 var emptyHeaders = []byte("{}")
 
-// encodedRecord is an encoded record.
+// encodedRecord is a record in the format that the comment on recordHeaderBytes describes.
 type encodedRecord []byte
 
 func (r encodedRecord) createdAtMs() int64 { return int64(binary.LittleEndian.Uint64(r[4:])) }
@@ -77,7 +85,7 @@ func (r encodedRecord) appendStoreKey(b []byte) []byte {
 	return AppendKey(b, TenantID(r.tenant()), at[:scope], at[scope:scope+key])
 }
 
-// headBytes is the length of r before the headers.
+// headBytes returns the number of bytes in r that come before the saved response's headers.
 func (r encodedRecord) headBytes() int {
 	scope, key, fingerprint, _, _ := r.lens()
 	return recordHeaderBytes + scope + key + fingerprint + r.deletionBytes()
@@ -116,40 +124,73 @@ func (r encodedRecord) decodeContent(rec *Record) {
 		rec.Headers = emptyHeaders
 	}
 	at = at[headers:]
-	rec.Body, at = at[:body:body], at[body:]
-	rec.Fence, rec.Attempt, rec.Owner, rec.Earlier = 0, 0, nil, ""
-	if len(at) > 0 {
-		rec.Fence, rec.Attempt = binary.LittleEndian.Uint64(at), binary.LittleEndian.Uint16(at[8:])
-		if at = at[recordLockBytes:]; r.hasLock() == withEarlier {
-			rec.Earlier, at = cutHolder(at)
-		}
-		rec.Owner = at[:len(at):len(at)]
+	rec.Body = at[:body:body]
+	at = at[body:]
+
+	rec.Fence = 0
+	rec.Attempt = 0
+	rec.Owner = nil
+	rec.Earlier = ""
+	if len(at) == 0 { // the record has no lock
+		return
 	}
+	rec.Fence = binary.LittleEndian.Uint64(at)
+	rec.Attempt = binary.LittleEndian.Uint16(at[8:])
+	at = at[recordLockBytes:]
+	if r.hasLock() == withEarlier {
+		rec.Earlier, at = cutHolder(at)
+	}
+	rec.Owner = at[:len(at):len(at)]
 }
 
-// ValidRecord reports whether b, from a snapshot, is one complete record within the limits. It may have a lock only withLock.
+// ValidRecord reports whether b, which was read from a snapshot, is exactly one record within the limits. A record with a lock is
+// valid only if withLock is true.
 func ValidRecord(b []byte, withLock bool) bool {
 	r := encodedRecord(b)
-	if len(r) < recordHeaderBytes || int(binary.LittleEndian.Uint32(r)) != len(r) {
+	if len(r) < recordHeaderBytes || int(binary.LittleEndian.Uint32(r)) != len(r) || !r.validHeader() {
 		return false
 	}
+
+	lockStart := r.headBytes() + r.contentBytes()
+	if lockStart > len(r) {
+		return false
+	}
+	if r.hasLock() == 0 {
+		return lockStart == len(r)
+	}
+	return withLock && validLock(r[lockStart:], r.hasLock())
+}
+
+// validHeader reports whether the fields of the header are within their limits.
+func (r encodedRecord) validHeader() bool {
 	scope, key, fingerprint, headers, body := r.lens()
 	status := binary.LittleEndian.Uint16(r[24:])
-	rest := len(r) - (r.headBytes() + headers + body)
-	known := r.hasLock() == 1
-	if r.hasLock() == withEarlier && rest > recordLockBytes && rest <= len(r) {
-		if at := r[len(r)-rest+recordLockBytes:]; int(at[0]) < len(at) {
-			earlier, _ := cutHolder(at)
-			known, rest = earlier.Valid(), rest-earlier.size()
-		}
+	validSizes := fingerprint <= MaxFingerprintBytes && headers <= MaxHeadersBytes && inRange(body, 1, MaxBodyBytes)
+	validTimes := inRange(r.createdAtMs(), 0, MaxInstantMs) && inRange(r.expiresAtMs(), 0, MaxInstantMs)
+	return validID(TenantID(r.tenant()), scope, key) && validSizes && validTimes && inRange(status, MinStatus, MaxStatus)
+}
+
+// validLock reports whether b, the bytes after a record's body, is a lock of the form that hasLock names.
+func validLock(b []byte, hasLock byte) bool {
+	if len(b) <= recordLockBytes {
+		return false
 	}
-	hasLock := withLock && known && rest > recordLockBytes && rest <= recordLockBytes+OwnerPrefixBytes+MaxOwnerBytes
-	return scope >= 1 && scope <= MaxScopeBytes && key >= 1 && key <= MaxKeyBytes &&
-		fingerprint <= MaxFingerprintBytes && headers <= MaxHeadersBytes && body >= 1 && body <= MaxBodyBytes &&
-		status >= MinStatus && status <= MaxStatus && r.tenant() >= 1 && r.tenant() <= MaxTenants &&
-		r.createdAtMs() >= 0 && r.createdAtMs() <= MaxInstantMs &&
-		r.expiresAtMs() >= 0 && r.expiresAtMs() <= MaxInstantMs &&
-		(hasLock || r.hasLock() == 0 && rest == 0)
+	owner := b[recordLockBytes:]
+	switch hasLock {
+	case 1:
+	case withEarlier:
+		if int(owner[0]) >= len(owner) {
+			return false
+		}
+		var earlier Holder
+		earlier, owner = cutHolder(owner)
+		if !earlier.Valid() {
+			return false
+		}
+	default:
+		return false
+	}
+	return inRange(len(owner), 1, OwnerPrefixBytes+MaxOwnerBytes)
 }
 
 // HasEarlierHolder reports whether a valid record names the holder from whom its lock was taken over.
@@ -168,13 +209,15 @@ func encodeRecord(key []byte, rec *Record) encodedRecord {
 	size := recordHeaderBytes + len(key) - storeKeyHeaderBytes + len(rec.Fingerprint) + len(headers) + len(rec.Body)
 	var hasLock byte
 	if rec.Fence != 0 {
-		size, hasLock = size+recordLockBytes+rec.Earlier.size()+len(rec.Owner), 1
+		size += recordLockBytes + rec.Earlier.size() + len(rec.Owner)
+		hasLock = 1
 		if rec.Earlier != "" {
 			hasLock = withEarlier
 		}
 	}
 	if rec.DuringDeletion != 0 {
-		size, hasLock = size+recordDeletionBytes, hasLock|duringDeletion
+		size += recordDeletionBytes
+		hasLock |= duringDeletion
 	}
 	b := le.AppendUint32(make([]byte, 0, size), uint32(size))
 	b = le.AppendUint64(b, uint64(rec.CreatedAtMs))
@@ -194,8 +237,10 @@ func encodeRecord(key []byte, rec *Record) encodedRecord {
 	b = append(b, headers...)
 	b = append(b, rec.Body...)
 	if rec.Fence != 0 {
-		b = le.AppendUint16(le.AppendUint64(b, rec.Fence), rec.Attempt)
-		b = append(rec.Earlier.appendTo(b), rec.Owner...)
+		b = le.AppendUint64(b, rec.Fence)
+		b = le.AppendUint16(b, rec.Attempt)
+		b = rec.Earlier.appendTo(b)
+		b = append(b, rec.Owner...)
 	}
 	return b
 }

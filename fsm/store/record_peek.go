@@ -6,24 +6,27 @@ import (
 	"github.com/syllecta/syllecta/fsm/internal/tree"
 )
 
-// SmallContentBytes is the size of headers and body up to which [Records.Peek] returns them.
+// SmallContentBytes is the largest content that [Records.Peek] still returns. The size of a record's content is that of its
+// headers and body together.
 const SmallContentBytes = 1 << 10
 
-// peekBytes of a row hold a whole record with a small content, and the head of any other.
+// peekBytes is how many bytes Peek reads of a row, which is a key-value pair on disk. That is enough for a whole record
+// whose content has at most SmallContentBytes. For a larger record, it is enough for the head, which is the part before the
+// saved response's headers.
 const peekBytes = recordHeaderBytes + MaxScopeBytes + MaxKeyBytes + MaxFingerprintBytes + recordDeletionBytes + SmallContentBytes +
 	recordLockBytes + 1 + MaxHolderBytes + OwnerPrefixBytes + MaxOwnerBytes
 
-// Peeker is a [Disk] that can read the beginning of a row without a copy of the rest.
+// Peeker is a [Disk] that can read the beginning of a row without copying the rest.
 type Peeker interface {
 	// Peek is like Get, but may return only the first n bytes of the value.
 	Peek(key []byte, n int) (value []byte, ok bool)
 }
 
-// Omitted stands for the content of a large record: its headers, its body and its lock. A caller learns the size first, and can
-// wait for that much memory before it calls [Record.Load].
+// Omitted is a placeholder for the content of a large record: its headers, its body and its lock. It lets a caller learn the
+// size first, and reserve that much memory before calling [Record.Load].
 type Omitted struct {
-	row  []byte
-	head encodedRecord // before the headers
+	row  []byte        // the key of the row that holds the content
+	head encodedRecord // the bytes of the record before its headers
 }
 
 // Sizes returns the lengths of Headers and Body, also if they are omitted.
@@ -35,12 +38,12 @@ func (rec *Record) Sizes() (headers, body int) {
 	return max(headers, len(emptyHeaders)), body
 }
 
-// Load fills in an omitted content. It returns false if the rows no longer have this record.
+// Load reads the content of rec if Peek has omitted it. It returns false if the record is no longer in `rows`.
 func (rec *Record) Load(rows Reader) bool {
 	if rec.Omitted == nil {
 		return true
 	}
-	// After a snapshot, the row may be that of another record.
+	// If a snapshot was installed since Peek, the row may belong to another record by now. So compare the head.
 	b, ok := rows.Get(rec.Omitted.row)
 	if !ok || !bytes.HasPrefix(b, rec.Omitted.head) {
 		return false
@@ -67,7 +70,7 @@ func (s *Records) Peek(key Key, nowMs int64, rec *Record) bool {
 	return true
 }
 
-// Whole returns a record that Peek has returned since the last change of the store, with its content.
+// Whole returns rec with its content loaded. rec must come from Peek, and the store must not have changed since.
 func (s *Records) Whole(rec Record) Record {
 	if !rec.Load(s.rows) {
 		panic(errRow)
@@ -82,15 +85,17 @@ func (r *Rows) peek(key []byte, n int) (value []byte, ok bool) {
 	return r.Get(key)
 }
 
-// Preread reads what Peek needs for the record with that key row, so that the disk has it at hand. It returns the size of the
-// content that Peek would omit. Nobody gets the rows, so they may be outdated or missing.
+// Preread warms the disk's cache with the rows that Peek needs for one record. keyRow is the key of the small row that
+// points to the record's content. Preread returns the size of the content that Peek would omit. It returns no data from the
+// rows, so it does not matter if they are outdated or missing.
 func Preread(rows Peeker, keyRow []byte, nowMs int64) (omittedBytes int) {
 	b, ok := rows.Peek(keyRow, peekBytes)
 	if !ok {
 		return 0
 	}
-	if p := decodePlace(b); p.expiresAtMs > nowMs {
-		if b, _ = rows.Peek(p.recordRow(), peekBytes); len(b) >= recordHeaderBytes && encodedRecord(b).contentBytes() > SmallContentBytes {
+	if p := decodeLocation(b); p.expiresAtMs > nowMs {
+		b, _ = rows.Peek(p.recordRow(), peekBytes)
+		if len(b) >= recordHeaderBytes && encodedRecord(b).contentBytes() > SmallContentBytes {
 			return encodedRecord(b).contentBytes()
 		}
 	}

@@ -6,13 +6,14 @@ import (
 	"errors"
 )
 
-// A record has two rows. The small one is found by the record's id. The large one stands with the others that expire at about
-// the same time, so that a disk writes it once, and drops them all together.
+// A record is stored in two rows. The small row, called the key row, is found by the record's id and points to the large row.
+// The large row holds the record itself. Large rows are grouped into buckets of records that expire at about the same time, so
+// that the disk store writes each large row only once, and can drop a whole bucket together.
 //
 //	KindKey · tenant u16 · scope · 00 01 · key    →  expires · bucket end − expires · number, as uvarints
 //	KindRecord · bucket end u64 · number u64      →  the encoded record
 //
-// Numbers in keys are big-endian, and a 00 in a scope is 00 FF. So key rows are ordered by tenant, scope and key.
+// Numbers in keys are big-endian, and a byte 00 in a scope is escaped as 00 FF. So key rows are ordered by tenant, scope and key.
 
 var scopeEnd = []byte{0, 1}
 
@@ -22,11 +23,12 @@ func appendTenantRow(b []byte, tenant TenantID) []byte {
 	return binary.BigEndian.AppendUint16(append(b, KindKey), uint16(tenant))
 }
 
-// appendScopeRow appends what the key rows of a scope begin with.
+// appendScopeRow appends the common prefix of the key rows of a scope.
 func appendScopeRow[T string | []byte](b []byte, tenant TenantID, scope T) []byte {
 	b = appendTenantRow(b, tenant)
 	for i := range len(scope) {
-		if b = append(b, scope[i]); scope[i] == 0 {
+		b = append(b, scope[i])
+		if scope[i] == 0 {
 			b = append(b, 0xff)
 		}
 	}
@@ -35,8 +37,9 @@ func appendScopeRow[T string | []byte](b []byte, tenant TenantID, scope T) []byt
 
 // keyRow returns the key of the small row for a store key.
 func keyRow(key []byte) []byte {
-	scope := storeKeyHeaderBytes + int(key[4])
-	return append(appendScopeRow(make([]byte, 0, len(key)), tenantOf(key), key[storeKeyHeaderBytes:scope]), key[scope:]...)
+	scopeEndsAt := storeKeyHeaderBytes + int(key[4])
+	row := appendScopeRow(make([]byte, 0, len(key)), tenantOf(key), key[storeKeyHeaderBytes:scopeEndsAt])
+	return append(row, key[scopeEndsAt:]...)
 }
 
 // splitKeyRow is the inverse of keyRow. Scope and key may alias row.
@@ -51,22 +54,23 @@ func splitKeyRow(row []byte) (tenant TenantID, scope, key []byte) {
 	return TenantID(binary.BigEndian.Uint16(row[1:])), scope, key
 }
 
-// place is the value of a key row.
-type place struct {
+// location is the value of a key row. It says when the record expires, and where its large row is.
+type location struct {
 	expiresAtMs, bucketEndMs int64
 	number                   uint64
 }
 
-func (p place) encode() []byte {
+func (p location) encode() []byte {
 	b := binary.AppendUvarint(make([]byte, 0, 16), uint64(p.expiresAtMs))
-	return binary.AppendUvarint(binary.AppendUvarint(b, uint64(p.bucketEndMs-p.expiresAtMs)), p.number)
+	b = binary.AppendUvarint(b, uint64(p.bucketEndMs-p.expiresAtMs))
+	return binary.AppendUvarint(b, p.number)
 }
 
-func decodePlace(b []byte) place {
+func decodeLocation(b []byte) location {
 	expires, b := cutUvarint(b)
 	later, b := cutUvarint(b)
 	number, _ := cutUvarint(b)
-	return place{int64(expires), int64(expires + later), number}
+	return location{int64(expires), int64(expires + later), number}
 }
 
 func cutUvarint(b []byte) (v uint64, rest []byte) {
@@ -78,23 +82,24 @@ func cutUvarint(b []byte) (v uint64, rest []byte) {
 }
 
 // recordRow returns the key of the large row.
-func (p place) recordRow() []byte {
+func (p location) recordRow() []byte {
 	b := binary.BigEndian.AppendUint64(append(make([]byte, 0, 17), KindRecord), uint64(p.bucketEndMs))
 	return binary.BigEndian.AppendUint64(b, p.number)
 }
 
-// read returns the record at a place that has not expired.
-func (p place) read(rows Reader) encodedRecord { return p.checked(rows.Get(p.recordRow())) }
+// read returns the record at p, which must not have expired.
+func (p location) read(rows Reader) encodedRecord { return p.checked(rows.Get(p.recordRow())) }
 
-// checked returns the value of the place's large row, which must be there.
-func (p place) checked(b []byte, ok bool) encodedRecord {
+// checked converts b to a record. b and ok are the return values of the Get that has read p's large row. It panics if the
+// row is missing or does not match p.
+func (p location) checked(b []byte, ok bool) encodedRecord {
 	if !ok || len(b) < recordHeaderBytes || encodedRecord(b).expiresAtMs() != p.expiresAtMs {
 		panic(errRow)
 	}
 	return b
 }
 
-// PrefixEnd returns the first key behind all that begin with prefix, which must have a byte below FF.
+// PrefixEnd returns the first key after all keys that begin with prefix. prefix must contain a byte below FF.
 func PrefixEnd(prefix []byte) []byte {
 	last := len(prefix) - 1
 	for prefix[last] == 0xff {

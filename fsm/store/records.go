@@ -5,17 +5,21 @@ import (
 	"iter"
 )
 
-// Records holds the completed records in rows. Only a filter of their keys and a count for each expiry bucket are in memory.
-// Most claims are of new keys, and the filter keeps them off the disk.
+// Records holds the completed records in [Rows], an ordered map that is usually on disk. Only two things are in memory: a
+// Bloom filter of the keys, and a count for each expiry bucket, which groups the records that expire at about the same time.
+// Most claims are for new keys, and the filter lets those claims skip the disk.
+//
+// The filter always contains the key of every unexpired record, and the field total is the sum of all buckets.
 type Records struct {
 	hasher  *Hasher
 	rows    *Rows
 	buckets expiryBuckets[*recordBucket]
 	total   recordTotals
 	last    uint64 // the number of the newest record
-	// droppedMs is the end of the last bucket that was dropped. Ranges that overlap would slow a disk down.
+	// droppedMs is the end time of the last bucket that was dropped. The next range deletion begins after that time, because
+	// overlapping range deletions would slow the disk down.
 	droppedMs int64
-	filter    filter // has each key with an unexpired record
+	filter    filter
 	sweep     sweep
 }
 
@@ -23,10 +27,12 @@ type recordTotals struct{ count, bytes int }
 
 type recordBucket struct {
 	recordTotals
-	hashes []byte // that are in no hash row yet
+	// hashes buffers the hashes of keys that were added to the bucket, until they are saved together in one row, called a
+	// hash row. Load rebuilds the filter from the hash rows.
+	hashes []byte
 }
 
-// NewRecords returns an empty store in rows that have no records.
+// NewRecords returns an empty store on top of rows. If rows already contain records, call Load next.
 func NewRecords(h *Hasher, rows *Rows) *Records {
 	return &Records{hasher: h, rows: rows, filter: newFilter(0)}
 }
@@ -34,13 +40,14 @@ func NewRecords(h *Hasher, rows *Rows) *Records {
 // Len is the number of records, including expired ones that are not reaped yet.
 func (s *Records) Len() int { return s.total.count }
 
-// Bytes is their size before compression.
+// Bytes is the size of the records that Len counts, before compression.
 func (s *Records) Bytes() int { return s.total.bytes }
 
-// MayHave is false if a lookup of the key reads no row.
+// MayHave asks only the filter. If it returns false, the key has no record, and a lookup reads no row.
 func (s *Records) MayHave(key Key) bool { return s.filter.mayHave(key.stored) }
 
-// FirstRow returns the row that a lookup of the key reads first, for [Preread], or nil if it reads none.
+// FirstRow returns the key of the first row that a lookup of key would read, so that the caller can pass it to [Preread]. It
+// returns nil if the lookup would read no row.
 func (s *Records) FirstRow(key Key) []byte {
 	if !s.MayHave(key) {
 		return nil
@@ -65,14 +72,14 @@ func (s *Records) Has(key Key, nowMs int64) bool {
 	return ok && p.expiresAtMs > nowMs
 }
 
-// find returns the place of a key's record, which may have expired.
-func (s *Records) find(key Key) (p place, ok bool) {
+// find returns the location of a key's record, which may have expired.
+func (s *Records) find(key Key) (p location, ok bool) {
 	if !s.MayHave(key) {
 		return p, false
 	}
 	b, ok := s.rows.Get(keyRow(key.bytes))
 	if ok {
-		p = decodePlace(b)
+		p = decodeLocation(b)
 	}
 	return p, ok
 }
@@ -95,11 +102,12 @@ func (s *Records) Import(b []byte, nowMs int64) bool {
 
 func (s *Records) put(key Key, r encodedRecord, nowMs int64) {
 	s.last++
-	p := place{r.expiresAtMs(), bucketEnd(nowMs, r.expiresAtMs()), s.last}
+	p := location{r.expiresAtMs(), bucketEnd(nowMs, r.expiresAtMs()), s.last}
 	s.rows.Set(keyRow(key.bytes), p.encode())
 	s.rows.Set(p.recordRow(), r)
 	b := s.count(p.bucketEndMs, recordTotals{1, len(r)})
-	if b.hashes = binary.LittleEndian.AppendUint64(b.hashes, key.stored); len(b.hashes) >= hashRowBytes {
+	b.hashes = binary.LittleEndian.AppendUint64(b.hashes, key.stored)
+	if len(b.hashes) >= hashRowBytes {
 		s.saveHashes(p.bucketEndMs, b)
 	}
 	s.filter.add(key.stored)
@@ -107,6 +115,8 @@ func (s *Records) put(key Key, r encodedRecord, nowMs int64) {
 	s.sweep.owed += sweptPerPut
 }
 
+// count adds the amounts in the parameter more to the totals of the store and to those of one bucket. It returns that
+// bucket.
 func (s *Records) count(bucketEndMs int64, more recordTotals) *recordBucket {
 	b := s.buckets.at(bucketEndMs, func() *recordBucket { return new(recordBucket) })
 	for _, t := range [...]*recordTotals{&s.total, &b.recordTotals} {
@@ -127,32 +137,38 @@ func (s *Records) Remove(key Key) {
 	s.rows.Delete(p.recordRow())
 }
 
-// EncodedRecords returns the records among rows that have not expired at nowMs, for Import. The bytes of each are valid until
-// the next.
+// EncodedRecords iterates over the records in rows that have not expired at nowMs, in the form that Import accepts. The
+// bytes of each record are valid only until the next iteration.
 func EncodedRecords(rows Reader, nowMs int64) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
-		rows.Scan(place{bucketEndMs: nowMs}.recordRow(), []byte{KindRecord + 1}, false, func(_, r []byte) bool {
+		rows.Scan(location{bucketEndMs: nowMs}.recordRow(), []byte{KindRecord + 1}, false, func(_, r []byte) bool {
 			return encodedRecord(r).expiresAtMs() <= nowMs || yield(r)
 		})
 	}
 }
 
-// Reap drops the buckets that have expired, and sweeps a bounded number of key rows. Call it once for each log entry.
+// Reap drops the buckets that have expired. It also advances the sweep by a bounded number of rows; the sweep is a gradual
+// pass that deletes the keys of expired records. Call Reap once for each log entry.
 func (s *Records) Reap(nowMs int64) {
 	from := s.droppedMs
-	for end, t, ok := s.buckets.first(); ok && end <= nowMs; end, t, ok = s.buckets.first() {
+	for {
+		end, b, ok := s.buckets.first()
+		if !ok || end > nowMs {
+			break
+		}
 		s.buckets.removeFirst()
-		s.total = recordTotals{s.total.count - t.count, s.total.bytes - t.bytes}
+		s.total.count -= b.count
+		s.total.bytes -= b.bytes
 		s.droppedMs = end
-		s.sweep.owed += sweptPerExpired * t.count
+		s.sweep.owed += sweptPerExpired * b.count
 	}
 	if s.droppedMs > from {
-		s.rows.Drop(place{bucketEndMs: from + 1}.recordRow(), place{bucketEndMs: s.droppedMs + 1}.recordRow())
+		s.rows.Drop(location{bucketEndMs: from + 1}.recordRow(), location{bucketEndMs: s.droppedMs + 1}.recordRow())
 	}
 	s.sweepIfDue(nowMs)
 }
 
-// ReapDueMs returns the time from which Reap may remove a record; ok is false if there is none.
+// ReapDueMs returns the earliest time at which Reap may remove a record. ok is false if there is nothing left to reap.
 func (s *Records) ReapDueMs() (dueMs int64, ok bool) {
 	dueMs, _, ok = s.buckets.first()
 	return dueMs, ok
@@ -173,16 +189,20 @@ func (s *Records) Save() {
 	s.rows.Set(sweepRow, s.sweep.encode(s.rows))
 }
 
-// Load makes a new store continue with the records in its rows. It reads eight bytes for each.
+// Load restores a new store from rows that Save has written. It reads eight bytes for each record.
 func (s *Records) Load() {
 	b, _ := s.rows.Get(recordSummaryRow)
 	next := func() (v uint64) {
 		v, b = cutUvarint(b)
 		return v
 	}
-	s.last, s.droppedMs = next(), int64(next())
+	s.last = next()
+	s.droppedMs = int64(next())
 	for len(b) > 0 {
-		s.count(int64(next()), recordTotals{int(next()), int(next())})
+		end := int64(next())
+		count := int(next())
+		bytes := int(next())
+		s.count(end, recordTotals{count, bytes})
 	}
 	s.loadFilter()
 	b, _ = s.rows.Get(sweepRow)

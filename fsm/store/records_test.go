@@ -14,7 +14,7 @@ import (
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-// shelf drives a Records beside a plain map that knows what must be found.
+// shelf drives a Records together with a plain map that knows what must be found.
 type shelf struct {
 	t     *testing.T
 	s     *Records
@@ -74,9 +74,10 @@ func (h *shelf) check(keys ...string) {
 
 func (h *shelf) wantEmpty() {
 	h.t.Helper()
-	if _, due := h.s.ReapDueMs(); due || h.s.total != (recordTotals{}) || tree.Of(h.s.rows.pending).Len() != 0 {
-		h.t.Errorf("%+v in %d rows are left, want none", h.s.total, tree.Of(h.s.rows.pending).Len())
-	}
+	_, due := h.s.ReapDueMs()
+	check(h.t, "a reap is due", due, false)
+	check(h.t, "totals", h.s.total, recordTotals{})
+	check(h.t, "rows left", tree.Of(h.s.rows.pending).Len(), 0)
 }
 
 func eachMask(t *testing.T, f func(t *testing.T, h *shelf)) {
@@ -176,8 +177,12 @@ func TestFilterFollowsTheStore(t *testing.T) {
 		t.Errorf("%d expired keys pass", old)
 	}
 	h.restart()
-	if own, old, others := passing("new"), passing("old"), passing("unknown"); own != n || max(old, others) > n/50 || h.s.Len() != n {
-		t.Errorf("after Load, %d of %d keys pass, %d expired and %d unknown ones", own, h.s.Len(), old, others)
+	check(t, "records after Load", h.s.Len(), n)
+	check(t, "saved keys that pass the filter after Load", passing("new"), n)
+	for _, prefix := range []string{"old", "unknown"} {
+		if got := passing(prefix); got > n/50 {
+			t.Errorf("%s keys that pass the filter after Load = %d, want at most %d", prefix, got, n/50)
+		}
 	}
 }
 
@@ -227,7 +232,7 @@ func TestMissingHashRowIsAFailure(t *testing.T) {
 		return nil
 	}()
 	if err != errRow {
-		t.Errorf("got %v", err)
+		t.Errorf("error of a start without hash rows = %v, want %v", err, errRow)
 	}
 }
 
@@ -237,9 +242,8 @@ func TestFormOfAHashRow(t *testing.T) {
 	h := newShelf(t, math.MaxUint64)
 	h.s.Put(h.s.hasher.of(RecordID{1, "s", "k"}), &Record{Status: 200, ExpiresAtMs: 1_000}, 0)
 	h.s.Save()
-	if got, _ := h.s.rows.Get([]byte("k\x00\x00\x00\x00\x00\x00\x00\x00\x03\xe8\x00\x00\x00\x00\x00\x00\x00\x01")); fmt.Sprintf("%x", got) != "ba42170d928a002c" {
-		t.Errorf("got %x", got)
-	}
+	got, _ := h.s.rows.Get([]byte("k\x00\x00\x00\x00\x00\x00\x00\x00\x03\xe8\x00\x00\x00\x00\x00\x00\x00\x01"))
+	check(t, "value of the hash row", fmt.Sprintf("%x", got), "ba42170d928a002c")
 }
 
 func TestMissingRecordRowIsAFailure(t *testing.T) {
@@ -253,7 +257,7 @@ func TestMissingRecordRowIsAFailure(t *testing.T) {
 		return nil
 	}()
 	if err != errRow {
-		t.Errorf("got %v", err)
+		t.Errorf("error of a Get without the large row = %v, want %v", err, errRow)
 	}
 }
 
@@ -281,8 +285,10 @@ func TestBrowse(t *testing.T) {
 		for _, scope := range scopes {
 			var got []string
 			Keys(h.s.rows, 2, scope, c.prefix, c.after, noon2026, func(key string, rec *Record) bool {
-				if (rec == nil) != (key == keys[0]) || rec != nil && string(rec.Body) != scope+key {
-					t.Errorf("%q of %q has %+v", key, scope, rec)
+				what := fmt.Sprintf("key %q of scope %q", key, scope)
+				check(t, what+" has expired", rec == nil, key == keys[0])
+				if rec != nil {
+					check(t, "body of "+what, string(rec.Body), scope+key)
 				}
 				got = append(got, key)
 				return true
@@ -323,11 +329,16 @@ func TestRecordRoundTrip(t *testing.T) {
 			t.Parallel()
 			key := tt.id.appendKey(nil)
 			r := encodeRecord(key, &tt.rec)
-			if got := r.decoded(); !sameRecord(&got, &tt.rec) || got.Earlier != tt.rec.Earlier || got.DuringDeletion != tt.rec.DuringDeletion {
-				t.Errorf("record changed by its encoding")
+			got := r.decoded()
+			if !sameRecord(&got, &tt.rec) {
+				t.Errorf("decoded record = %.200s, want %.200s", fmt.Sprintf("%+v", got), fmt.Sprintf("%+v", tt.rec))
 			}
-			if !ValidRecord(r, true) || ValidRecord(r, false) != (tt.rec.Fence == 0) || !bytes.Equal(r.appendStoreKey(nil), key) {
-				t.Error("the encoded record is not valid or not the record of its key")
+			check(t, "Earlier", got.Earlier, tt.rec.Earlier)
+			check(t, "DuringDeletion", got.DuringDeletion, tt.rec.DuringDeletion)
+			check(t, "ValidRecord with locks", ValidRecord(r, true), true)
+			check(t, "ValidRecord without locks", ValidRecord(r, false), tt.rec.Fence == 0)
+			if storeKey := r.appendStoreKey(nil); !bytes.Equal(storeKey, key) {
+				t.Errorf("store key = %q, want %q", storeKey, key)
 			}
 			if id, ok := splitKey(string(key)); !ok || id != tt.id {
 				t.Errorf("store key splits into %+v, %v", id, ok)

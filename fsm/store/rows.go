@@ -6,42 +6,53 @@ import (
 	"github.com/syllecta/syllecta/fsm/internal/tree"
 )
 
-// The first byte of a row's key is its kind. Kinds and the forms of their rows are part of the format of checkpoints.
+// The first byte of a row's key is the row's kind. The kinds, and the encoding of each kind's rows, are part of the
+// checkpoint format.
 const (
 	// KindEvents…KindEventsEnd-1 are the kinds of events and their indexes, which package fsm defines.
 	KindEvents, KindEventsEnd byte = 'A', 'Z' + 1
-	// KindPayload rows have the payloads of events, and KindRecord rows the completed records. Both are large, and written in
-	// the order of their keys. A disk may cut its files by the numbers with which these begin: an event's Seq, and milliseconds.
+	// KindPayload rows hold the payloads of events, and KindRecord rows hold the completed records. Rows of both kinds are
+	// large, and are written in the order of their keys. Their keys begin with a number, which a Disk may use to decide
+	// where to split its files. For a payload, the number is the event's Seq. For a record, it is the end, in milliseconds,
+	// of the time bucket in which the record expires.
 	KindPayload byte = 'p'
 	KindRecord  byte = 'v'
-	// KindKey rows lead from the id of a record to its KindRecord row. The first of them have the hashes of these ids.
+	// KindKey rows map the id of a record to its KindRecord row. The same kind has a second type of row, the hash rows,
+	// which sort before the others. Hash rows hold hashes of the records' keys, from which a starting node builds its filter
+	// of existing keys.
 	KindKey byte = 'k'
-	// KindSummary rows have what a start would otherwise have to count. The second byte names the owner.
+	// KindSummary rows hold totals that a node would otherwise have to count when it starts. The second byte of the key says
+	// which totals the row holds.
 	KindSummary byte = 's'
 )
 
-// Reader reads rows. If it cannot, it panics with a [Failure]: a failed read must never pass for an absent row.
+// Reader reads rows. If a read fails, it panics with a [Failure], so that the failure is never mistaken for an absent row.
 type Reader interface {
-	// Get returns the value of a row. Nobody changes its bytes, so they may be kept.
+	// Get returns the value of a row. The bytes never change, so the caller may retain them, but must not modify them.
 	Get(key []byte) (value []byte, ok bool)
-	// Scan calls yield for the rows with from ≤ key < to, in order or backwards, until it returns false. The bytes are valid only
-	// during that call, which may read but must not write.
+	// Scan calls yield for the rows with from ≤ key < to, in order or backwards, until yield returns false. The bytes are
+	// valid only during that call of yield. yield may read rows, but must not write any.
 	Scan(from, to []byte, backwards bool, yield func(key, value []byte) bool)
-	// Walk is a forward Scan with bounded work. A disk keeps a deleted row until a compaction, and a Scan may pass millions of them.
-	// Walk stops after most keys of rows and deleted rows together; most must be positive. rest is the key at which to go on: that
-	// of the row that yield refused, if any. It is nil if the walk has reached to.
+	// Walk is a forward Scan with bounded work. A disk keeps deleted rows until a compaction, so a Scan may step over
+	// millions of them. Walk stops once it has visited `most` keys, including those of deleted rows. The parameter `most`
+	// must be positive.
+	//
+	// The result `rest` is the key at which to continue. If yield returned false for a row, `rest` is that row's key. If the
+	// walk has reached the end of the range, `rest` is nil.
 	Walk(from, to []byte, most int, yield func(key, value []byte) bool) (rest []byte)
 }
 
-// Disk keeps the committed rows. Any number of reads may run at once, but none beside Commit.
+// Disk keeps the committed rows. Reads may run concurrently with each other, but not with Commit.
 type Disk interface {
 	Reader
-	// Ready reports whether Commit may be called. It may wait instead of letting that many bytes stay in memory.
+	// Ready reports whether Commit may be called. If the pending writes, whose size is pendingBytes, are too large to stay
+	// in memory, Ready may block until the disk is ready.
 	Ready(pendingBytes int) bool
-	// Commit applies writes, which are ordered by key, and then removes the ranges. It may keep keys and values. If it fails, it
-	// panics with a [Failure].
+	// Commit applies the writes, which are ordered by key, and then removes the ranges in `dropped`. It may retain keys and
+	// values. If it fails, it panics with a [Failure].
 	Commit(writes []Write, dropped []Range)
-	// Freeze returns the rows as they are now. They may be read beside everything, until release is called.
+	// Freeze returns an immutable view of the current rows. It is safe for concurrent use, also with Commit, until release
+	// is called.
 	Freeze() (rows Reader, release func())
 }
 
@@ -54,14 +65,14 @@ type Write struct {
 // Range is the rows with From ≤ key < To.
 type Range struct{ From, To []byte }
 
-// Failure is the panic of a [Disk] that has failed. The state on top of it must not be used any more.
+// Failure is the value with which a failed [Disk] panics. The state on top of that disk must not be used any more.
 type Failure struct{ Err error }
 
 func (f Failure) Error() string { return "the store of results and events failed: " + f.Err.Error() }
 
 func (f Failure) Unwrap() error { return f.Err }
 
-// Catch turns a [Failure] into an error. Defer it.
+// Catch recovers from a panic with a [Failure], and stores it in *err. Other panics continue. It must be called with defer.
 func Catch(err *error) {
 	switch p := recover().(type) {
 	case nil:
@@ -72,7 +83,7 @@ func Catch(err *error) {
 	}
 }
 
-// layers reads writes that are not committed, and below them the committed rows.
+// layers is a Reader that overlays the committed rows with the pending writes.
 type layers struct {
 	pending   tree.Handle[Write]
 	committed Reader // nil if there are none
@@ -88,67 +99,92 @@ func (l *layers) Get(key []byte) (value []byte, ok bool) {
 
 // Scan implements Reader.
 func (l *layers) Scan(from, to []byte, backwards bool, yield func(key, value []byte) bool) {
-	order, start := 1, from
+	order := 1
+	start := from
 	if backwards {
-		order, start = -1, to
+		order = -1
+		start = to
 	}
-	w, some := l.nextWrite(start, !backwards, from, to, backwards)
-	more := true
-	// through yields the writes up to a key, or all for nil, and reports whether one of them replaces its row.
-	through := func(key []byte) (replaced bool) {
-		for more && some && (key == nil || order*bytes.Compare(w.Key, key) <= 0) {
-			replaced, more = bytes.Equal(w.Key, key), w.Deleted || yield(w.Key, w.Value)
-			w, some = l.nextWrite(w.Key, false, from, to, backwards)
+	w, hasWrite := l.nextWrite(start, !backwards, from, to, backwards)
+	more := true // false once yield has ended the scan
+
+	// yieldThrough yields the pending writes up to and including key, or all of them if key is nil. It reports whether one
+	// of them replaces or deletes the committed row with that key.
+	yieldThrough := func(key []byte) (replaced bool) {
+		for more && hasWrite {
+			if key != nil && order*bytes.Compare(w.Key, key) > 0 {
+				break
+			}
+			replaced = bytes.Equal(w.Key, key)
+			if !w.Deleted {
+				more = yield(w.Key, w.Value)
+			}
+			w, hasWrite = l.nextWrite(w.Key, false, from, to, backwards)
 		}
 		return replaced
 	}
 	if l.committed != nil {
 		l.committed.Scan(from, to, backwards, func(key, value []byte) bool {
-			if !through(key) && more {
+			if replaced := yieldThrough(key); !replaced && more {
 				more = yield(key, value)
 			}
 			return more
 		})
 	}
-	through(nil)
+	yieldThrough(nil)
 }
 
-// Walk implements Reader. The writes and the committed rows may each have most keys.
+// Walk implements Reader. The limit applies to the pending writes and to the committed rows separately.
 func (l *layers) Walk(from, to []byte, most int, yield func(key, value []byte) bool) (rest []byte) {
-	w, some := l.nextWrite(from, true, from, to, false)
+	w, hasWrite := l.nextWrite(from, true, from, to, false)
 	left := most
-	// before yields the writes before a key, and reports whether the walk goes on.
-	before := func(key []byte) bool {
-		for ; some && bytes.Compare(w.Key, key) < 0; w, some = l.nextWrite(w.Key, false, from, to, false) {
-			if left--; left < 0 || !w.Deleted && !yield(w.Key, w.Value) {
+
+	// yieldBefore yields the pending writes before key. If the walk must stop among them, it sets rest and returns false.
+	yieldBefore := func(key []byte) bool {
+		for hasWrite && bytes.Compare(w.Key, key) < 0 {
+			left--
+			if left < 0 || !w.offerTo(yield) {
 				rest = w.Key
 				return false
 			}
+			w, hasWrite = l.nextWrite(w.Key, false, from, to, false)
 		}
 		return true
 	}
-	var stop []byte
+
+	var stop []byte // where the walk over the committed rows has stopped
 	if l.committed != nil {
 		stop = l.committed.Walk(from, to, most, func(key, value []byte) bool {
-			return before(key) && (some && bytes.Equal(w.Key, key) || yield(key, value))
+			if !yieldBefore(key) {
+				return false
+			}
+			replaced := hasWrite && bytes.Equal(w.Key, key) // the next yieldBefore handles that write
+			return replaced || yield(key, value)
 		})
 	}
 	if stop != nil {
 		to = stop
 	}
-	if rest == nil && before(to) {
+	if rest == nil && yieldBefore(to) {
 		return stop
 	}
 	return rest
 }
 
-// nextWrite returns the write that follows a key, or is at it, within from and to.
+// offerTo calls yield for w, unless w is a deletion. It returns false if yield does.
+func (w *Write) offerTo(yield func(key, value []byte) bool) bool {
+	return w.Deleted || yield(w.Key, w.Value)
+}
+
+// nextWrite returns the first pending write after `key` in the direction of the scan. If orAt is true, a write at `key`
+// itself also counts. ok is false if there is no such write, or if that write is outside [from, to).
 func (l *layers) nextWrite(key []byte, orAt bool, from, to []byte, backwards bool) (next Write, ok bool) {
 	visit := func(w Write) bool {
 		if !orAt && bytes.Equal(w.Key, key) {
 			return true
 		}
-		next, ok = w, bytes.Compare(from, w.Key) <= 0 && bytes.Compare(w.Key, to) < 0
+		next = w
+		ok = bytes.Compare(from, w.Key) <= 0 && bytes.Compare(w.Key, to) < 0
 		return false
 	}
 	if backwards {
@@ -163,12 +199,13 @@ func (l *layers) nextWrite(key []byte, orAt bool, from, to []byte, backwards boo
 type Rows struct {
 	layers
 	disk    Disk
-	dropped []Range
-	bytes   int // of the pending writes
-	batch   []Write
+	dropped []Range // the ranges that the next commit removes
+	bytes   int     // the size of the pending writes
+	batch   []Write // a buffer that Commit reuses
 }
 
-// rowTreeDegree is small, because an insertion moves half a node, and the tree is empty again after each entry.
+// rowTreeDegree is the degree of the B-tree of pending writes. It is small, because an insertion moves half of a tree node's
+// items. The tree does not grow deep, because it is emptied after each log entry.
 const rowTreeDegree = 8
 
 // NewRows returns the rows of a disk, which may be nil.
@@ -177,10 +214,10 @@ func NewRows(disk Disk) *Rows {
 	return &Rows{layers: layers{pending, disk}, disk: disk}
 }
 
-// Set keeps key and value, which nobody may change afterwards.
+// Set writes a row. It retains key and value, so the caller must not modify them.
 func (r *Rows) Set(key, value []byte) { r.write(Write{Key: key, Value: value}) }
 
-// Delete keeps key, too.
+// Delete removes a row. It retains key, so the caller must not modify it.
 func (r *Rows) Delete(key []byte) {
 	if r.disk == nil {
 		tree.Of(r.pending).Delete(Write{Key: key})
@@ -189,7 +226,7 @@ func (r *Rows) Delete(key []byte) {
 	r.write(Write{Key: key, Deleted: true})
 }
 
-// writeBytes is about what a pending write takes without its key and value.
+// writeBytes is roughly the memory that a pending write needs in addition to its key and value.
 const writeBytes = 96
 
 func (r *Rows) write(w Write) {
@@ -197,13 +234,18 @@ func (r *Rows) write(w Write) {
 	r.bytes += writeBytes + len(w.Key) + len(w.Value)
 }
 
-// Drop removes a range of rows that nobody will read or write again. Until the next commit they may still be there.
+// Drop removes a range of rows, which must never be read or written again. The rows may remain visible until the next
+// commit.
 func (r *Rows) Drop(from, to []byte) {
 	if r.disk != nil {
 		r.dropped = append(r.dropped, Range{from, to})
 		return
 	}
-	for w, ok := r.nextWrite(from, true, from, to, false); ok; w, ok = r.nextWrite(from, true, from, to, false) {
+	for {
+		w, ok := r.nextWrite(from, true, from, to, false)
+		if !ok {
+			return
+		}
 		tree.Of(r.pending).Delete(w)
 	}
 }
@@ -216,7 +258,7 @@ func (r *Rows) PendingBytes() int {
 	return r.bytes + writeBytes*len(r.dropped)
 }
 
-// Commit hands the writes to the disk, unless that is not ready. It reports whether none are left.
+// Commit passes the pending writes to the disk. If the disk is not ready, they stay pending, and Commit returns false.
 func (r *Rows) Commit() (done bool) {
 	if r.PendingBytes() == 0 {
 		return true
@@ -231,17 +273,19 @@ func (r *Rows) Commit() (done bool) {
 	r.disk.Commit(r.batch, r.dropped)
 	clear(r.batch)
 	tree.Of(r.pending).Clear(true)
-	r.batch, r.dropped, r.bytes = r.batch[:0], nil, 0
+	r.batch = r.batch[:0]
+	r.dropped = nil
+	r.bytes = 0
 	return true
 }
 
-// View is the rows at one moment. It may be read beside everything.
+// View holds the rows as they were at one moment. It is immutable, so it may be read concurrently with any use of the Rows.
 type View struct {
 	layers
 	release func()
 }
 
-// Freeze captures the rows. It must not run beside anything else.
+// Freeze returns a View of the current rows. It must not run concurrently with any other method of r.
 func (r *Rows) Freeze() *View {
 	v := &View{layers: layers{pending: tree.Clone(r.pending)}}
 	if r.disk != nil {
@@ -250,7 +294,7 @@ func (r *Rows) Freeze() *View {
 	return v
 }
 
-// Close lets the disk forget the view. It may be called again, and on nil.
+// Close releases the view on the disk. It is safe to call more than once, and on nil.
 func (v *View) Close() {
 	if v != nil && v.release != nil {
 		v.release()

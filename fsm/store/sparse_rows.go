@@ -8,27 +8,32 @@ import (
 	"github.com/syllecta/syllecta/fsm/internal/tree"
 )
 
-// SparseRows is a range of rows whose scans jump over long runs of deleted rows. A disk keeps those until a compaction, and a full disk
-// has no compactions. All writes to the range must go through Set and Delete.
+// SparseRows is a range of rows whose scans jump over long runs of deleted rows. The store on disk keeps deleted rows until a
+// compaction, and an ordinary scan has to step over each of them. They can pile up, because the store cannot compact while
+// the disk is full. All writes to the range must go through Set and Delete.
 //
-// A gap is a range that is known to have no row. Gaps are only in memory, and change the result of no scan. Delete finds the gaps of
-// rows that leave in either order of their keys, as they grow. Survey finds all others, and those from before a start.
+// A gap is a range that is known to contain no row. Gaps exist only in memory, and never change the result of a scan. When
+// rows are deleted in ascending or descending order of their keys, Delete finds the gap as it grows. All other gaps, including
+// those from before a restart, are found by a survey: a pass over the whole range, which Survey performs in small steps.
 type SparseRows struct {
 	rows *Rows
 	all  Range
-	gaps tree.Handle[Range] // no two of them touch
+	gaps tree.Handle[Range] // no two gaps overlap or touch
 
-	surveyAt []byte // nil between two surveys
-	surveyed int    // rows that this survey, or else the last one, has seen
-	deleted  int    // since that survey began
+	surveyAt []byte // the key at which the survey continues; nil between two surveys
+	// surveyed is how many rows the current survey has seen. Between two surveys, it keeps the count of the last one.
+	surveyed int
+	deleted  int // the deletions since that survey began
 }
 
 const (
-	// minGapKeys is from how many deleted rows on a jump is worth its seek and its memory.
+	// minGapKeys is how many deleted rows a gap must cover at least. A shorter gap is not worth its memory, or the seek that
+	// jumps over it.
 	minGapKeys = 128
-	// One in deletedPerProbe deletions looks for a gap, among at most maxSwept keys.
+	// On average, one deletion out of deletedPerProbe searches for a gap. Each such probe visits at most maxSwept keys.
 	deletedPerProbe = 256
-	// The next survey is due after minSurveyDeleted deletions, and one for each surveyedPerDeleted rows that the last survey saw.
+	// The next survey is due after minSurveyDeleted deletions, but not before the deletions amount to 1/surveyedPerDeleted
+	// of the rows that the last survey saw.
 	minSurveyDeleted, surveyedPerDeleted = 1_024, 4
 )
 
@@ -38,7 +43,7 @@ func NewSparseRows(rows *Rows, all Range) *SparseRows {
 	return &SparseRows{rows: rows, all: all, gaps: gaps, surveyAt: all.From}
 }
 
-// Set is [Rows.Set].
+// Set is like [Rows.Set]. If key lies in a gap, it splits the gap.
 func (s *SparseRows) Set(key, value []byte) {
 	s.rows.Set(key, value)
 	gap, ok := s.gapAt(key)
@@ -53,10 +58,14 @@ func (s *SparseRows) Set(key, value []byte) {
 	}
 }
 
-// Delete is [Rows.Delete]. The hash of the key selects the probes: a count would select the same queue each time if a few took turns.
+// Delete is like [Rows.Delete], and sometimes probes for a gap. The hash of the key decides which deletions probe.
+//
+// Probing at every n-th deletion would not work. The range may hold a few queues whose rows are deleted in rotation, and
+// every n-th deletion could then belong to the same queue. The gaps in the other queues would be missed.
 func (s *SparseRows) Delete(key []byte) {
 	s.rows.Delete(key)
-	if s.deleted++; xxhash.Sum64(key)%deletedPerProbe != 0 {
+	s.deleted++
+	if xxhash.Sum64(key)%deletedPerProbe != 0 {
 		return
 	}
 	if gap, ok := s.gapFromOrBefore(key); ok {
@@ -65,7 +74,7 @@ func (s *SparseRows) Delete(key []byte) {
 	s.probe(key)
 }
 
-// probe notes the gap that begins at a key.
+// probe records the gap that begins at the key `from`, if there is one.
 func (s *SparseRows) probe(from []byte) {
 	unknown := s.unknown(from, s.all.To)
 	if rest := s.rows.Walk(unknown.From, unknown.To, maxSwept, func(_, _ []byte) bool { return false }); rest != nil {
@@ -74,7 +83,7 @@ func (s *SparseRows) probe(from []byte) {
 	s.addGap(unknown)
 }
 
-// Scan is a forward [Rows.Scan]. Several calls may run at once.
+// Scan is like a forward [Rows.Scan]. Several scans may run concurrently.
 func (s *SparseRows) Scan(from, to []byte, yield func(key, value []byte) bool) {
 	for more := true; more && bytes.Compare(from, to) < 0; {
 		unknown := s.unknown(from, to)
@@ -86,17 +95,20 @@ func (s *SparseRows) Scan(from, to []byte, yield func(key, value []byte) bool) {
 	}
 }
 
-// Survey takes a step of about maxSwept keys, if one is of use, and reports whether another one is. It notes long gaps, and forgets
-// short ones, such as those whose deleted rows a compaction has removed.
+// Survey advances the search for gaps by about maxSwept keys, if a step is due, and reports whether another step is due. It
+// records long gaps, and forgets short ones, such as those whose deleted rows a compaction has removed.
 func (s *SparseRows) Survey() (more bool) {
 	if !s.surveyDue() {
 		return false
 	}
 	if s.surveyAt == nil {
-		s.surveyAt, s.surveyed, s.deleted = s.all.From, 0, 0
+		s.surveyAt = s.all.From
+		s.surveyed = 0
+		s.deleted = 0
 	}
 	for range maxSwept / minGapKeys {
-		if s.surveyAt = s.surveyPart(s.surveyAt); bytes.Compare(s.surveyAt, s.all.To) >= 0 {
+		s.surveyAt = s.surveyPart(s.surveyAt)
+		if bytes.Compare(s.surveyAt, s.all.To) >= 0 {
 			s.surveyAt = nil
 			break
 		}
@@ -108,7 +120,7 @@ func (s *SparseRows) surveyDue() bool {
 	return s.surveyAt != nil || s.deleted >= max(minSurveyDeleted, s.surveyed/surveyedPerDeleted)
 }
 
-// surveyPart looks at one gap or at minGapKeys keys, and returns where they end.
+// surveyPart examines one gap or minGapKeys keys, starting at the key `from`. It returns the key at which to continue.
 func (s *SparseRows) surveyPart(from []byte) (end []byte) {
 	if gap, ok := s.gapAt(from); ok {
 		if !s.worthKeeping(gap) {
@@ -116,7 +128,8 @@ func (s *SparseRows) surveyPart(from []byte) (end []byte) {
 		}
 		return gap.To
 	}
-	part, before := s.unknown(from, s.all.To), s.surveyed
+	part := s.unknown(from, s.all.To)
+	before := s.surveyed
 	rest := s.rows.Walk(part.From, part.To, minGapKeys, func(_, _ []byte) bool {
 		s.surveyed++
 		return true
@@ -130,11 +143,12 @@ func (s *SparseRows) surveyPart(from []byte) (end []byte) {
 	return part.To
 }
 
+// worthKeeping reports whether a gap still covers enough deleted rows, see minGapKeys.
 func (s *SparseRows) worthKeeping(gap Range) bool {
 	return s.rows.Walk(gap.From, gap.To, minGapKeys-1, func(_, _ []byte) bool { return false }) != nil
 }
 
-// unknown returns the first part of a range that is in no gap. It is empty if there is none.
+// unknown returns the first part of [from, to) that lies in no gap. The result is empty if there is no such part.
 func (s *SparseRows) unknown(from, to []byte) Range {
 	if gap, ok := s.gapAt(from); ok {
 		from = gap.To
@@ -149,7 +163,7 @@ func (s *SparseRows) unknown(from, to []byte) Range {
 	return Range{from, to}
 }
 
-// addGap notes a gap that overlaps no other, and joins it with those that it touches.
+// addGap records a gap, which must not overlap another, and merges it with the gaps that it touches.
 func (s *SparseRows) addGap(gap Range) {
 	if bytes.Compare(gap.From, gap.To) >= 0 {
 		return
@@ -172,7 +186,8 @@ func (s *SparseRows) gapAt(key []byte) (gap Range, ok bool) {
 // gapFromOrBefore returns the last gap that begins at a key or before it.
 func (s *SparseRows) gapFromOrBefore(key []byte) (gap Range, ok bool) {
 	tree.Of(s.gaps).DescendLessOrEqual(Range{From: key}, func(found Range) bool {
-		gap, ok = found, true
+		gap = found
+		ok = true
 		return false
 	})
 	return gap, ok
