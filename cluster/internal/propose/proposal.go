@@ -12,49 +12,54 @@ import (
 // Call is one command to propose.
 type Call struct {
 	Command fsm.Command
-	// Wait lets a Claim that meets a live lock wait on the leader, first come first served: until it is granted, the
-	// record completes, leadership moves or this time is over. At most MaxWait; 0 answers at once.
+	// Wait is how long a Claim may wait on the leader if it finds a live lock. Waiting claims are served in order of
+	// arrival. The wait ends when the claim is granted, the record is completed, the leader changes, or this time has
+	// passed. Wait is capped at MaxWait; 0 means no wait.
 	Wait time.Duration
 }
 
-// Receipt is the log entry that applied a call.
+// Receipt identifies the log entry that applied a call.
 type Receipt struct{ Index, Term uint64 }
 
-// proposal holds the calls of one Propose, which share an entry. The proposer's lock guards its fields until done is
-// closed.
+// proposal holds the calls that were passed to Propose together. They all go into the same log entry.
+//
+// Proposer.mu guards the fields until the channel `done` is closed. That channel is closed exactly once: when the last call has
+// its result, or when err is set. If a proposal has no calls, the channel is closed when its entry is applied.
 type proposal struct {
-	calls   []*pendingCall
-	bytes   int
-	work    int   // see Config.ExtraWork
-	turn    int64 // see proposalQueue
-	open    int   // calls without a result
-	results []fsm.Result
-	receipt Receipt
-	err     error
-	done    chan struct{}
-	gone    bool   // nobody waits for the results any more
-	waits   bool   // some of the calls may wait for a lock; never changes
-	level   uint32 // the feature level that the cluster needs; never changes
+	calls     []*pendingCall
+	bytes     int   // the size of the encoded calls
+	work      int   // see Config.ExtraWork
+	turn      int64 // its virtual finish time, by which proposalQueue sorts
+	open      int   // the number of calls without a result
+	results   []fsm.Result
+	receipt   Receipt
+	err       error
+	done      chan struct{}
+	abandoned bool   // the caller has stopped waiting for the results
+	waits     bool   // some of the calls may wait for a lock; never changes
+	level     uint32 // the feature level that the calls require; never changes
 
-	one       [1]*pendingCall // memory for calls, results and the call if there is only one
+	// A proposal with a single call uses these fields, which saves three allocations.
+	one       [1]*pendingCall
 	oneCall   pendingCall
 	oneResult [1]fsm.Result
 }
 
-// pendingCall is a call without a result yet.
+// pendingCall is one call of a proposal. Proposer.mu guards waitUntil and the fields below it. The fields above it never
+// change.
 type pendingCall struct {
 	proposal *proposal
-	at       int // its place in the proposal
+	at       int // the index in proposal.calls and proposal.results
 	command  fsm.Command
-	id       fsm.RecordID
-	frame    []byte
+	id       fsm.RecordID // see RecordOf
+	frame    []byte       // the encoded command
 
-	waitUntil time.Time   // of a claim that may wait; zero otherwise
-	last      *fsm.Result // the last result, if that was InProgress
-	claims    int         // number of times the call is in batches without an outcome
+	waitUntil time.Time   // when a claim stops waiting for the lock; zero if it may not wait
+	last      *fsm.Result // the InProgress result that made the claim wait most recently
+	inFlight  int         // how many batches contain the call and have no known outcome yet
 	waiting   bool        // the last result was InProgress, and the call waits for the lock
-	queued    bool        // the call is in its key's queue
-	settled   bool
+	queued    bool        // the call is in the waitQueue of its key
+	settled   bool        // the call has its final result
 }
 
 // newProposal encodes the calls. It rejects a command that cannot be decoded again, because such a command in the log
@@ -63,18 +68,23 @@ func newProposal(calls []Call, now time.Time) (*proposal, error) {
 	p := &proposal{open: len(calls), done: make(chan struct{})}
 	var pending []pendingCall
 	if len(calls) == 1 {
-		p.calls, p.results = p.one[:], p.oneResult[:]
+		p.calls = p.one[:]
+		p.results = p.oneResult[:]
 	} else {
-		p.calls, p.results = make([]*pendingCall, len(calls)), make([]fsm.Result, len(calls))
+		p.calls = make([]*pendingCall, len(calls))
+		p.results = make([]fsm.Result, len(calls))
 		pending = make([]pendingCall, len(calls))
 	}
-	room := len(calls) * fsm.UsualCommandBytes
+
+	// The encoded commands share one buffer, provided that this estimate of their total size is large enough.
+	capacity := len(calls) * fsm.UsualCommandBytes
 	for _, c := range calls {
 		if save, ok := c.Command.(fsm.Complete); ok {
-			room += len(save.Headers) + len(save.Body)
+			capacity += len(save.Headers) + len(save.Body)
 		}
 	}
-	frames := make([]byte, 0, room)
+	frames := make([]byte, 0, capacity)
+
 	for i, c := range calls {
 		call := &p.oneCall
 		if pending != nil {
@@ -134,7 +144,8 @@ func (c *pendingCall) owner() string {
 	return claim.Owner
 }
 
-// settle gives a call its result. The proposal is done when every call has one.
+// settle gives a call its final result, unless the call already has one or its proposal has failed. The proposal is done
+// when every call has a result.
 func (c *pendingCall) settle(r fsm.Result, at Receipt) {
 	if c.settled || c.proposal.err != nil {
 		return
@@ -156,7 +167,8 @@ func (p *proposal) finishIfSettled() {
 
 // fail ends a proposal with an error, unless it has its results already.
 func (p *proposal) fail(err error) {
-	if p.err != nil || p.open == 0 && p.isDone() {
+	succeeded := p.open == 0 && p.isDone()
+	if succeeded || p.err != nil {
 		return
 	}
 	p.err = err
@@ -175,59 +187,66 @@ func (p *proposal) isDone() bool {
 // nextWait returns the earliest instant at which a call stops waiting; zero if none waits.
 func (p *proposal) nextWait() (next time.Time) {
 	for _, c := range p.calls {
-		if !c.settled && !c.waitUntil.IsZero() && (next.IsZero() || c.waitUntil.Before(next)) {
+		if c.settled || c.waitUntil.IsZero() {
+			continue
+		}
+		if next.IsZero() || c.waitUntil.Before(next) {
 			next = c.waitUntil
 		}
 	}
 	return next
 }
 
-// Records are those that the calls of an entry concern.
+// Records represents the records that the calls of one log entry refer to.
 type Records []*pendingCall
 
-// EndAt reports whether a lease or TTL of one of them ends in this millisecond.
+// EndAt reports whether the lease or the TTL of one of the records ends exactly at nowMs.
 func (r Records) EndAt(m *fsm.Machine, nowMs int64) bool {
 	return slices.ContainsFunc(r, func(c *pendingCall) bool { return m.EndsAt(c.id, nowMs) })
 }
 
-// batch is the content of one log entry.
+// batch is the content of one log entry. nextBatch fills it. Afterwards only the fields index and suspectAt change, and
+// Proposer.mu guards them. In the state machine's list of results, element i belongs to calls[i].
 type batch struct {
 	id        fsm.BatchID
 	proposals []*proposal
-	slots     []*pendingCall // one per command: the calls of the proposals, and waiting claims of others
+	calls     []*pendingCall // in the entry's order: the calls of proposals, and waiting claims of earlier proposals
 	bytes     int
-	usage     *fsm.RecordUsage // usage counts, after the slots; nil without any
-	// first is, for each key, the first call of the batch that may wait for its lock.
+	usage     *fsm.RecordUsage // the last command of the entry; nil if there are no usage counts
+	// first maps each record to the first call in the batch that is allowed to wait for the record's lock.
 	first map[fsm.RecordID]*pendingCall
 
-	index     uint64    // in the log; set when raft gave up on the batch with an unknown outcome
-	suspectAt time.Time // when that was
+	// Proposer.suspect sets these fields when raft gives up on the entry without knowing its outcome.
+	index     uint64    // the entry's index in the log; 0 until then
+	suspectAt time.Time // when raft gave up
 }
 
 func (b *batch) add(c *pendingCall) {
-	b.slots = append(b.slots, c)
+	b.calls = append(b.calls, c)
 	b.bytes += len(c.frame)
-	c.claims++
+	c.inFlight++
 }
 
-// addBefore adds a call before another one, unless that would change the order of a proposal's own calls.
+// addBefore inserts the call c before the call `next`. In two cases it appends c instead: if `next` is not in the batch, and
+// if c's proposal has other calls, because the order of a proposal's calls must not change.
 func (b *batch) addBefore(next, c *pendingCall) {
 	b.add(c)
-	if i := slices.Index(b.slots, next); i >= 0 && len(c.proposal.calls) == 1 {
-		copy(b.slots[i+1:], b.slots[i:])
-		b.slots[i] = c
+	if i := slices.Index(b.calls, next); i >= 0 && len(c.proposal.calls) == 1 {
+		copy(b.calls[i+1:], b.calls[i:])
+		b.calls[i] = c
 	}
 }
 
-// sharesGrant reports whether another call also got the lock that was granted to c. Then c repeated its owner's claim,
-// or the owner claimed twice.
+// sharesGrant reports whether another call also got the lock that was granted to c. Claims with the same owner get the same
+// lock, so that happens in two cases: c repeated an earlier claim of its owner, or the batch has a second claim of that
+// owner whose caller still waits.
 func (b *batch) sharesGrant(c *pendingCall, results []fsm.Result) bool {
-	for i, other := range b.slots {
+	for i, other := range b.calls {
 		if other == c && results[i].Reentered {
 			return true
 		}
 		sameOwner := other != c && other.id == c.id && other.owner() == c.owner()
-		if sameOwner && results[i].Outcome == fsm.Granted && !other.proposal.gone {
+		if sameOwner && results[i].Outcome == fsm.Granted && !other.proposal.abandoned {
 			return true
 		}
 	}
@@ -244,8 +263,8 @@ func (b *batch) noteFirst(c *pendingCall) {
 }
 
 func (b *batch) frames() [][]byte {
-	frames := make([][]byte, len(b.slots), len(b.slots)+1)
-	for i, c := range b.slots {
+	frames := make([][]byte, len(b.calls), len(b.calls)+1)
+	for i, c := range b.calls {
 		frames[i] = c.frame
 	}
 	if b.usage != nil {
@@ -254,15 +273,22 @@ func (b *batch) frames() [][]byte {
 	return frames
 }
 
-// callCost is a fixed cost in bytes for each call, besides its size. It lets maxBatchCalls small calls weigh as much as
-// a full entry.
+// callCost is a fixed cost in bytes that the queue adds to the size of each call. With this cost, maxBatchCalls small calls
+// count as much as an entry of maxBatchBytes.
 const callCost = maxBatchBytes / maxBatchCalls
 
-// proposalQueue holds the proposals that wait for an entry. Tenants take turns (self-clocked fair queueing), so a claim
-// does not wait for the megabytes of another tenant. Each tenant's proposals keep their order.
+// proposalQueue holds the proposals that wait to be put into a log entry. It serves the tenants fairly (self-clocked fair
+// queueing), so that one tenant's claim does not wait behind megabytes of another tenant's proposals. Each tenant's proposals
+// keep their order.
+//
+// The queue is sorted by each proposal's virtual finish time, which is in the field `turn`. That time is the proposal's virtual
+// start time plus its cost in bytes. The start time is the later of two finish times: that of the proposal that was last
+// taken from the queue, and that of the tenant's previous proposal.
+//
+// Proposer.mu guards the queue. The field `shares` always counts exactly the queued proposals.
 type proposalQueue struct {
-	proposals []*proposal // in the order of their turns
-	turn      int64       // of the one that was taken last
+	proposals []*proposal // sorted by turn
+	turn      int64       // the turn of the proposal that was taken last
 	shares    shares
 }
 
@@ -270,13 +296,15 @@ func newProposalQueue() proposalQueue {
 	return proposalQueue{shares: newShares(load{MaxQueuedCalls, maxQueuedBytes})}
 }
 
-// room reports whether the proposal fits into the queue.
-func (q *proposalQueue) room(pr *proposal) bool { return q.shares.room(pr.tenant(), pr.load()) }
+// fits reports whether the proposal fits into its tenant's quota of the queue.
+func (q *proposalQueue) fits(pr *proposal) bool { return q.shares.allows(pr.tenant(), pr.load()) }
 
 // add queues a proposal.
 func (q *proposalQueue) add(pr *proposal) {
-	tenant, l := pr.tenant(), pr.load()
-	pr.turn = max(q.turn, q.shares.byTenant[tenant].turn) + int64(l.bytes+(l.calls+pr.work)*callCost)
+	tenant := pr.tenant()
+	l := pr.load()
+	cost := int64(l.bytes + (l.calls+pr.work)*callCost)
+	pr.turn = max(q.turn, q.shares.byTenant[tenant].turn) + cost
 	q.shares.add(tenant, l, pr.turn)
 	at := len(q.proposals)
 	if at > 0 && q.proposals[at-1].turn > pr.turn {
@@ -313,9 +341,10 @@ func (q *proposalQueue) take(n int) {
 	q.proposals = slices.Delete(q.proposals, 0, n)
 }
 
-// clear empties the queue.
+// clear empties the queue, and returns the proposals that it held.
 func (q *proposalQueue) clear() (all []*proposal) {
-	all, q.proposals = q.proposals, nil
+	all = q.proposals
+	q.proposals = nil
 	q.shares.clear()
 	return all
 }

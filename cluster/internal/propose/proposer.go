@@ -1,13 +1,13 @@
 // Package propose turns the calls that a leader receives into log entries, and gives each call its result.
 //
 // The leader has one proposer. It collects the calls that arrive while an entry is in flight and proposes them together as
-// the next entry (group commit). Tenants take turns in the queue and share its capacity (proposal.go). Each call
-// gets the result that this node's own state machine computed when it applied the entry.
+// the next entry (group commit). The queue serves the tenants in rotation, and divides its capacity among them (proposal.go).
+// Each call gets the fsm.Result that this node's own state machine computed when it applied the entry.
 //
-// If leadership is lost while an entry is in flight, raft cannot say whether the entry was committed, but the log can. The
-// node waits until its state machine has applied the entry's index. If it finds its own entry there, it returns the results
-// as usual. If it finds another entry, nothing was applied, and the call may go to the new leader. If neither shows in time,
-// the outcome is reported as unknown.
+// If leadership is lost while an entry is in flight, raft cannot say whether the entry was committed. The node finds out by
+// waiting until its state machine has applied the entry's log index. If the node finds its own entry there, it returns the
+// results as usual. If it finds another entry, none of the calls was applied, and they may be sent to the new leader. If the
+// index is not applied in time, the outcome is reported as unknown.
 package propose
 
 import (
@@ -25,20 +25,21 @@ import (
 	"github.com/syllecta/syllecta/internal/ctxtime"
 )
 
-// Bounds of the proposer.
+// Limits of the proposer.
 const (
-	// MaxQueuedCalls and maxQueuedBytes bound the calls that wait to be proposed. Further calls get ErrBusy. See
-	// shares.
+	// MaxQueuedCalls and maxQueuedBytes limit the calls that wait to be proposed. Further calls get ErrBusy. Both limits are
+	// divided among the tenants; see the type `shares`.
 	MaxQueuedCalls = 16_384
 	maxQueuedBytes = 64 << 20
-	// maxWaiters bounds the claims that wait for a lock. Further claims are answered at once. See shares.
+	// maxWaiters limits the claims that wait for a lock, and is also divided among the tenants. A claim beyond the limit
+	// does not wait, and gets its InProgress result at once.
 	maxWaiters = 16_384
-	// maxBatchCalls and maxBatchBytes bound a log entry. A larger proposal gets an entry of its own. A follower that is
-	// behind receives many entries in one request. Leader and follower hold that request in memory, and it
-	// must arrive within the transport's timeout.
+	// maxBatchCalls and maxBatchBytes limit the size of a log entry. A proposal that exceeds them gets an entry of its own.
+	// Entries must be small because a follower that is behind receives many of them in one request. Leader and follower hold
+	// that request in memory, and it must arrive within the transport's timeout.
 	maxBatchCalls = 512
 	maxBatchBytes = 256 << 10
-	// MaxCallsPerProposal bounds one Propose.
+	// MaxCallsPerProposal is the most calls that one Propose may have.
 	MaxCallsPerProposal = 256
 	// MaxWait bounds Call.Wait.
 	MaxWait = 30 * time.Second
@@ -59,46 +60,58 @@ var (
 	ErrOutcomeUnknown = errors.New("the outcome is unknown")
 )
 
-// Config is what a Proposer needs of its node.
+// Config holds the dependencies of a Proposer. NowMs, Machine and CheckLevel are called with the proposer's mutex held, so
+// they must not call the Proposer.
 type Config struct {
 	NowMs      func() int64             // the cluster clock
 	Machine    func() *fsm.Machine      // only called by OnApply, on the goroutine that applies
-	CheckLevel func(level uint32) error // refuses a feature level that the cluster has not reached
-	ExtraWork  func(fsm.Command) int    // see fsm.Directory.ExtraWork; nil counts none
+	CheckLevel func(level uint32) error // returns an error if the cluster has not reached the feature level
+	// ExtraWork estimates how much longer a command takes to apply than a usual one; see fsm.Directory.ExtraWork. nil means
+	// that no command has extra work.
+	ExtraWork func(fsm.Command) int
 
 	BatchCalls, CommitSeconds prometheus.Observer
 	Rejected, Unknown         prometheus.Counter
 }
 
-// Apply is raft.Raft.Apply.
+// Apply has the signature of raft.Raft.Apply.
 type Apply func(entry []byte, timeout time.Duration) raft.ApplyFuture
 
 // Proposer turns concurrent calls into log entries. Only one entry is in flight at a time, and the next one fills
-// meanwhile. So the slower a commit is, the more calls share it.
+// meanwhile. So the slower a commit is, the more calls share it. A Proposer is safe for concurrent use.
+//
+// mu guards the fields below it, and the changing fields of all proposals, calls and batches. It is not held while raft
+// commits an entry. The lock order is mu, then Usage's mutex.
+//
+// A batch is the set of calls in one entry. Each batch is removed from the map `batches` exactly once: either OnApply delivers
+// its results, or failBatch fails it.
 type Proposer struct {
-	cfg   Config
-	Usage *UsageBuffer // goes into the next entry
+	cfg Config
+	// Usage collects the tenants' usage counts, which are added to the next entry.
+	Usage       *UsageBuffer
+	wake        chan struct{} // holds at most one signal for Run
+	batchPrefix [8]byte       // the random first half of this proposer's batch ids
 
-	mu      sync.Mutex
-	leading bool
-	paused  bool // while the state is replaced
-	held    bool // while leadership is transferred
-	queue   proposalQueue
-	wake    chan struct{}
-	batches map[fsm.BatchID]*batch // in flight, or with an unknown outcome
-	applied uint64                 // last log index applied
-	jumped  uint64                 // index of the last snapshot that replaced the state
-	waits   waitQueues
-
-	batchPrefix [8]byte
-	batchCount  uint64
+	mu         sync.Mutex
+	leading    bool // between Open and Revoke
+	paused     bool // while the state is replaced
+	held       bool // while leadership is transferred
+	queue      proposalQueue
+	batches    map[fsm.BatchID]*batch // in flight, or with an unknown outcome
+	batchCount uint64                 // the second half of the last batch id
+	applied    uint64                 // the last log index that was applied
+	restored   uint64                 // the index of the last snapshot that replaced the state
+	waits      waitQueues
 }
 
 // New returns a Proposer that rejects calls until Open.
 func New(cfg Config) *Proposer {
 	p := &Proposer{
-		cfg: cfg, Usage: newUsageBuffer(), queue: newProposalQueue(),
-		wake: make(chan struct{}, 1), batches: make(map[fsm.BatchID]*batch),
+		cfg:     cfg,
+		Usage:   newUsageBuffer(),
+		wake:    make(chan struct{}, 1),
+		queue:   newProposalQueue(),
+		batches: make(map[fsm.BatchID]*batch),
 	}
 	_, _ = rand.Read(p.batchPrefix[:]) // never fails (crypto/rand)
 	p.waits = newWaitQueues(p.signal, &p.mu, cfg.NowMs)
@@ -137,7 +150,7 @@ func (p *Proposer) enqueue(pr *proposal) error {
 	if err := p.cfg.CheckLevel(pr.level); err != nil {
 		return err
 	}
-	if !p.queue.room(pr) {
+	if !p.queue.fits(pr) {
 		p.cfg.Rejected.Inc()
 		return ErrBusy
 	}
@@ -167,7 +180,8 @@ func (p *Proposer) await(ctx context.Context, pr *proposal) error {
 	}
 }
 
-// awaitWaiters waits as long as calls of the proposal may wait for a lock, and reports whether it got done.
+// awaitWaiters blocks while calls of the proposal may wait for a lock, and ends each wait at its deadline. It reports
+// whether the proposal is done.
 func (p *Proposer) awaitWaiters(ctx context.Context, pr *proposal) bool {
 	for {
 		p.mu.Lock()
@@ -190,8 +204,8 @@ func (p *Proposer) awaitWaiters(ctx context.Context, pr *proposal) bool {
 	}
 }
 
-// stopWaiting ends the waits whose time is over. If the call's claim is in an entry in flight, the call gets the result
-// of that claim.
+// stopWaiting ends the waits whose deadline has passed. A claim that is part of an entry in flight gets its result from that
+// entry.
 func (p *Proposer) stopWaiting(pr *proposal, now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -200,28 +214,30 @@ func (p *Proposer) stopWaiting(pr *proposal, now time.Time) {
 			continue
 		}
 		c.waitUntil = time.Time{}
-		if c.waiting && c.claims == 0 {
+		if c.waiting && c.inFlight == 0 {
 			p.waits.remove(c)
 			p.settleInProgress(c)
 		}
 	}
 }
 
-// abandon gives up on a proposal whose caller has left. The error says what is known now: nothing was proposed, all
-// open calls only waited for a lock, or the outcome is unknown.
+// abandon gives up on a proposal whose context has ended. Unless the proposal is done already, abandon returns:
+//   - ErrUnavailable if the proposal was still queued, so that nothing was proposed;
+//   - nil if all unfinished calls were only waiting for a lock. Each of them then gets its latest InProgress result;
+//   - ErrOutcomeUnknown if a call is in flight.
 func (p *Proposer) abandon(pr *proposal) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if pr.isDone() {
 		return pr.err
 	}
-	pr.gone = true
+	pr.abandoned = true
 	if p.queue.remove(pr) {
 		pr.fail(ErrUnavailable)
 		return pr.err
 	}
 	for _, c := range pr.calls {
-		if c.waiting && c.claims == 0 {
+		if c.waiting && c.inFlight == 0 {
 			p.waits.remove(c)
 			p.settleInProgress(c)
 		}
@@ -233,12 +249,13 @@ func (p *Proposer) abandon(pr *proposal) error {
 	return pr.err
 }
 
-// settleInProgress answers a waiting call with its last result from the log, with the remaining times updated.
+// settleInProgress ends the wait of a call with its last InProgress result. The caller holds p.mu.
 func (p *Proposer) settleInProgress(c *pendingCall) {
 	c.waiting = false
 	c.settle(progressAt(*c.last, p.cfg.NowMs()), Receipt{})
 }
 
+// progressAt updates the remaining times of an InProgress result to nowMs.
 func progressAt(r fsm.Result, nowMs int64) fsm.Result {
 	if r.LeaseEndMs != fsm.NeverMs {
 		r.LeaseRemainingMs = max(1, r.LeaseEndMs-nowMs)
@@ -264,7 +281,8 @@ func (p *Proposer) Revoke() {
 	p.dismiss(ErrNotLeader)
 }
 
-// Hold keeps calls in the queue until release is called. They fail only if this node steps down meanwhile.
+// Hold stops proposing entries, so that calls stay in the queue until the returned function is called. The queued calls fail
+// only if this node steps down meanwhile.
 func (p *Proposer) Hold() (release func()) {
 	set := func(held bool) {
 		p.mu.Lock()
@@ -276,7 +294,7 @@ func (p *Proposer) Hold() (release func()) {
 	return func() { set(false) }
 }
 
-// Pause rejects new calls and answers those that wait. Entries in flight continue.
+// Pause rejects new calls, fails the queued ones, and ends the waits for locks. Entries in flight continue.
 func (p *Proposer) Pause() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -298,29 +316,30 @@ func (p *Proposer) Idle() bool {
 	return len(p.batches) == 0
 }
 
-// dismiss fails all queued proposals with err and answers the claims that wait for a lock.
+// dismiss fails all queued proposals with err, and ends the waits for locks. The caller holds p.mu.
 func (p *Proposer) dismiss(err error) {
 	for _, pr := range p.queue.clear() {
 		pr.fail(err)
 	}
 	for _, c := range p.waits.clear() {
-		if c.claims == 0 {
+		if c.inFlight == 0 {
 			p.settleInProgress(c)
 		}
 	}
 }
 
-// Run proposes until ctx ends. stamp gives each entry its time.
+// Run proposes entries until ctx ends. stamp returns the timestamp for each entry.
 func (p *Proposer) Run(ctx context.Context, apply Apply, stamp func(Records) int64) {
 	for ctx.Err() == nil {
 		b := p.nextBatch()
-		switch {
-		case b == nil:
+		if b == nil {
 			select {
 			case <-p.wake:
 			case <-ctx.Done():
 			}
-		case !p.commit(apply, b, stamp(b.slots)):
+			continue
+		}
+		if accepted := p.commit(apply, b, stamp(b.calls)); !accepted {
 			ctxtime.Sleep(ctx, refusedPause)
 		}
 	}
@@ -334,11 +353,12 @@ func (p *Proposer) nextBatch() *batch {
 		return nil
 	}
 	b := &batch{id: p.nextBatchID()}
-	taken, work := 0, 0
+	taken := 0
+	work := 0
 	for _, pr := range p.queue.proposals {
 		work += pr.work
-		full := len(b.slots)+len(pr.calls) > maxBatchCalls || b.bytes+pr.bytes > maxBatchBytes || work > fsm.MaxEntryWork
-		if full && len(b.slots) > 0 {
+		full := len(b.calls)+len(pr.calls) > maxBatchCalls || b.bytes+pr.bytes > maxBatchBytes || work > fsm.MaxEntryWork
+		if full && len(b.calls) > 0 {
 			break
 		}
 		taken++
@@ -351,7 +371,7 @@ func (p *Proposer) nextBatch() *batch {
 	for _, id := range p.waits.takeDue(maxBatchCalls) {
 		p.addHead(b, id)
 	}
-	if len(b.slots) == 0 && len(b.proposals) == 0 {
+	if len(b.calls) == 0 && len(b.proposals) == 0 {
 		return nil
 	}
 	if c, ok := p.Usage.take(); ok {
@@ -368,10 +388,12 @@ func (p *Proposer) nextBatchID() (id fsm.BatchID) {
 	return id
 }
 
-// addCall adds a call to the batch so that claims get a lock in order of arrival. The first waiting claim goes before a
-// new claim of the same key, and after a release or delete that may free the lock. All calls of a batch are concurrent,
-// so a release may go first. No claim may stand in a batch twice: both could get the lock, and the caller would learn
-// of one only.
+// addCall adds a call to the batch. It orders the calls so that claims get a lock in their order of arrival:
+//   - If claims are already waiting for a key, the first of them is placed before a new claim of that key.
+//   - A release or delete may free the lock, so it is placed before the first waiting claim. This reordering is allowed,
+//     because all calls of a batch are concurrent.
+//
+// No claim may appear in a batch twice: both copies could get the lock, and the caller would learn of only one grant.
 func (p *Proposer) addCall(b *batch, c *pendingCall) {
 	switch c.command.(type) {
 	case fsm.Claim:
@@ -388,7 +410,8 @@ func (p *Proposer) addCall(b *batch, c *pendingCall) {
 	}
 }
 
-// addHead adds the first waiting claim of a key, unless there is none or the batch has it already.
+// addHead adds to the batch the first claim that waits for a key. It does nothing if no claim waits, or if the batch already
+// has that claim.
 func (p *Proposer) addHead(b *batch, id fsm.RecordID) {
 	if head := p.waits.head(id); head != nil && b.first[id] == nil {
 		b.add(head)
@@ -398,13 +421,13 @@ func (p *Proposer) addHead(b *batch, id fsm.RecordID) {
 
 // commit proposes a batch and waits for raft's result. It returns false if raft rejected the entry.
 func (p *Proposer) commit(apply Apply, b *batch, stampMs int64) bool {
-	p.cfg.BatchCalls.Observe(float64(len(b.slots)))
+	p.cfg.BatchCalls.Observe(float64(len(b.calls)))
 	start := time.Now()
 	future := apply(fsm.EncodeEntry(stampMs, b.id, b.frames()...), enqueueTimeout)
 	err := future.Error()
 	p.cfg.CommitSeconds.Observe(time.Since(start).Seconds())
 	switch {
-	case err == nil: // delivered when it was applied
+	case err == nil: // OnApply has delivered the results
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		p.discard(b, ErrNotLeader)
 		return false
@@ -424,24 +447,30 @@ func (p *Proposer) discard(b *batch, err error) {
 	p.failBatch(b, err)
 }
 
-// suspect keeps a batch that raft gave up on until the log shows its outcome.
+// suspect handles a batch that raft gave up on, and that may or may not have been committed at the given log index. Unless
+// the outcome is already decided, the batch stays in p.batches until that index is applied, or until Expire gives up on the
+// batch.
 func (p *Proposer) suspect(b *batch, index uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
-	case p.batches[b.id] == nil: // delivered
+	case p.batches[b.id] == nil: // the batch was delivered or failed meanwhile
 	case index == 0: // raft shut down before it assigned an index
 		p.failBatch(b, ErrOutcomeUnknown)
-	case index <= p.jumped: // it may be part of the snapshot
+	case index <= p.restored: // the entry may be part of the snapshot
 		p.failBatch(b, ErrOutcomeUnknown)
-	case index <= p.applied:
+	case index <= p.applied: // another entry has taken the index
 		p.failBatch(b, ErrNotLeader)
 	default:
-		b.index, b.suspectAt = index, time.Now()
+		b.index = index
+		b.suspectAt = time.Now()
 	}
 }
 
-// failBatch ends a batch without results. Its waiting claims still have an answer: that they wait.
+// failBatch ends a batch without results, and fails its proposals with err. The caller holds p.mu.
+//
+// Claims that were already waiting for a lock fail only if the outcome is unknown. With any other error the batch was
+// certainly not applied. Such claims then continue to wait, or get their latest InProgress result if their wait has ended.
 func (p *Proposer) failBatch(b *batch, err error) {
 	if p.batches[b.id] == nil {
 		return
@@ -452,8 +481,8 @@ func (p *Proposer) failBatch(b *batch, err error) {
 	} else if b.usage != nil && p.leading {
 		p.Usage.putBack(*b.usage)
 	}
-	for _, c := range b.slots {
-		c.claims--
+	for _, c := range b.calls {
+		c.inFlight--
 		switch {
 		case !c.waiting:
 			c.proposal.fail(err)
@@ -462,7 +491,7 @@ func (p *Proposer) failBatch(b *batch, err error) {
 			c.proposal.fail(err)
 		case c.queued:
 			p.waits.retryLater(c.id)
-		case c.claims == 0:
+		case c.inFlight == 0:
 			p.settleInProgress(c)
 		}
 	}
@@ -486,16 +515,17 @@ func (p *Proposer) OnApply(index, term uint64, e fsm.Entry, results []fsm.Result
 	p.failUpTo(index, ErrNotLeader)
 }
 
-// OnRestore notes that a snapshot replaced the state up to index. The outcome of earlier entries cannot be seen any
-// more.
+// OnRestore notes that a snapshot replaced the state up to index. The outcome of the entries up to index is then unknown.
 func (p *Proposer) OnRestore(index uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.applied, p.jumped = max(p.applied, index), index
-	p.Usage.Clear() // the tenants may be others now
+	p.applied = max(p.applied, index)
+	p.restored = index
+	p.Usage.Clear() // the snapshot may have different tenants
 	p.failUpTo(index, ErrOutcomeUnknown)
 }
 
+// failUpTo fails the batches that raft gave up on and whose log index is at most the given one. The caller holds p.mu.
 func (p *Proposer) failUpTo(index uint64, err error) {
 	for _, b := range p.batches {
 		if b.index != 0 && b.index <= index {
@@ -524,6 +554,7 @@ func (p *Proposer) Close() {
 	}
 }
 
+// deliver passes the results of an applied batch to its calls. The caller holds p.mu.
 func (p *Proposer) deliver(b *batch, at Receipt, results []fsm.Result) {
 	for _, pr := range b.proposals {
 		pr.receipt = at
@@ -532,24 +563,35 @@ func (p *Proposer) deliver(b *batch, at Receipt, results []fsm.Result) {
 		}
 	}
 	now := time.Now()
-	for i, c := range b.slots {
-		c.claims--
-		left := c.waiting && c.proposal.gone
+	for i, c := range b.calls {
+		c.inFlight--
+		waiterLeft := c.waiting && c.proposal.abandoned
 		p.deliverCall(c, results[i], at, now)
-		if left && results[i].Outcome == fsm.Granted && !b.sharesGrant(c, results) {
+		if waiterLeft && results[i].Outcome == fsm.Granted && !b.sharesGrant(c, results) {
 			p.giveBack(c.id, &results[i])
 		}
 	}
 }
 
+// mayWait reports whether a claim that has met a live lock may start or continue to wait.
+func (p *Proposer) mayWait(c *pendingCall, now time.Time) bool {
+	if !p.leading || p.paused {
+		return false
+	}
+	if c.settled || c.proposal.abandoned || !now.Before(c.waitUntil) {
+		return false
+	}
+	return c.waiting || p.waits.hasFreeSlot(c.id.Tenant)
+}
+
+// deliverCall finishes a call with its result, or makes the call wait for the lock.
 func (p *Proposer) deliverCall(c *pendingCall, r fsm.Result, at Receipt, now time.Time) {
-	mayWait := p.leading && !p.paused && now.Before(c.waitUntil) && !c.proposal.gone && !c.settled && (c.waiting || p.waits.room(c.id.Tenant))
 	switch {
-	case r.Outcome == fsm.InProgress && mayWait:
+	case r.Outcome == fsm.InProgress && p.mayWait(c, now):
 		c.last = new(r)
 		p.waits.add(c)
-	case r.Outcome == fsm.InProgress && c.claims > 0 && !c.settled:
-		// The call claims again further down the log; that answer is the later one.
+	case r.Outcome == fsm.InProgress && c.inFlight > 0 && !c.settled:
+		// The claim is also part of another entry in flight, and gets its result from that entry.
 	case c.waiting:
 		p.leaveQueue(c, r, at)
 	default:
@@ -568,12 +610,13 @@ func (p *Proposer) leaveQueue(c *pendingCall, r fsm.Result, at Receipt) {
 	c.settle(r, at)
 }
 
-// giveBack releases a lock that was granted to a waiting claim whose caller has left. The release goes before
-// everything in the queue: the caller was told that the outcome is unknown, so it may claim again with the same owner,
-// and the release must not take that lock away.
+// giveBack releases a lock that was granted to a waiting claim whose caller has given up. The caller was told that the
+// outcome is unknown, so it may claim again with the same owner, and would then get this same lock. A release that came
+// after that claim would take the lock away from the caller. The release therefore goes to the front of the proposal queue.
 //
-// A lock that was taken over gets the shortest lease instead, and lapses again. A release would hide from the next holder that
-// the work may be done.
+// The claim may have taken the lock over from an earlier holder whose lease had expired. The next holder must learn that this
+// earlier holder may have done the work, and a release would erase that fact. So in this case giveBack does not release the
+// lock. It sets the shortest lease instead, which soon expires too.
 func (p *Proposer) giveBack(id fsm.RecordID, grant *fsm.Result) {
 	if !p.leading || p.paused {
 		return // the lease expires by itself
@@ -590,7 +633,7 @@ func (p *Proposer) giveBack(id fsm.RecordID, grant *fsm.Result) {
 	p.signal()
 }
 
-// noteLock tells the claims that wait for a key how a command changed its lock.
+// noteLock tells the claims that wait for the key of call c how that call has changed the key's lock.
 func (p *Proposer) noteLock(c *pendingCall, r fsm.Result, at Receipt) {
 	if !p.waits.any(c.id) {
 		return
@@ -601,13 +644,14 @@ func (p *Proposer) noteLock(c *pendingCall, r fsm.Result, at Receipt) {
 	case fsm.OK, fsm.Deleted:
 		p.waits.retryLater(c.id)
 	case fsm.Stored:
-		if p.cfg.Machine().Peek(c.id, 0).State != fsm.StateCompleted { // deleted again by the same entry
+		// The call has saved a result, but a later call in the same entry may have deleted the record.
+		if p.cfg.Machine().Peek(c.id, 0).State != fsm.StateCompleted {
 			p.waits.retryLater(c.id)
 			return
 		}
 		for _, w := range p.waits.take(c.id) {
 			w.waiting = false
-			answer, _ := p.cfg.Machine().Replay(w.command.(fsm.Claim), 0) // its fingerprint may be another
+			answer, _ := p.cfg.Machine().Replay(w.command.(fsm.Claim), 0) // checks the waiter's own fingerprint
 			w.settle(answer, at)
 		}
 	}

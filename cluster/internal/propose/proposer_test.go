@@ -66,7 +66,7 @@ func (b *bench) commit() bool {
 func (b *bench) apply(next *batch) {
 	b.t.Helper()
 	b.index++
-	b.sizes = append(b.sizes, len(next.slots))
+	b.sizes = append(b.sizes, len(next.calls))
 	e, results, err := b.m.Apply(b.index, 1, fsm.EncodeEntry(b.p.cfg.NowMs(), next.id, next.frames()...))
 	if err != nil {
 		b.t.Fatal(err)
@@ -96,10 +96,39 @@ func (b *bench) call(cmd fsm.Command) fsm.Result {
 // result returns the result of a proposal of one call, which must be done.
 func (b *bench) result(pr *proposal) fsm.Result {
 	b.t.Helper()
-	if !pr.isDone() || pr.err != nil {
-		b.t.Fatalf("not done, or failed: %v", pr.err)
+	if !pr.isDone() {
+		b.t.Fatal("the proposal is still open, want it done")
+	}
+	if pr.err != nil {
+		b.t.Fatalf("the proposal failed: %v", pr.err)
 	}
 	return pr.results[0]
+}
+
+// wantOutcome returns the result of a proposal of one call, and ends the test unless it has that outcome.
+func (b *bench) wantOutcome(what string, pr *proposal, want fsm.Outcome) fsm.Result {
+	b.t.Helper()
+	got := b.result(pr)
+	if got.Outcome != want {
+		b.t.Fatalf("outcome of %s = %v, want %v; result %+v", what, got.Outcome, want, got)
+	}
+	return got
+}
+
+// wantOpen ends the test if a proposal is done.
+func (b *bench) wantOpen(what string, pr *proposal) {
+	b.t.Helper()
+	if pr.isDone() {
+		b.t.Fatalf("%s is done with results %+v and error %v, want it still open", what, pr.results, pr.err)
+	}
+}
+
+// check reports an error unless got equals want.
+func check[T comparable](t testing.TB, what string, got, want T) {
+	t.Helper()
+	if got != want {
+		t.Errorf("%s = %+v, want %+v", what, got, want)
+	}
 }
 
 // leave lets the caller of a proposal give up.
@@ -114,9 +143,10 @@ func (b *bench) leave(pr *proposal, want error) {
 
 func (b *bench) wantEmptyQueue() {
 	b.t.Helper()
-	if calls, bytes := b.p.Queued(); calls != 0 || bytes != 0 || len(b.p.queue.shares.byTenant) != 0 {
-		b.t.Errorf("%d calls of %d bytes are still counted, and %d tenants", calls, bytes, len(b.p.queue.shares.byTenant))
-	}
+	calls, bytes := b.p.Queued()
+	check(b.t, "queued calls", calls, 0)
+	check(b.t, "queued bytes", bytes, 0)
+	check(b.t, "tenants with a share of the queue", len(b.p.queue.shares.byTenant), 0)
 }
 
 func (b *bench) state(id fsm.RecordID) fsm.State { return b.m.View(id).State }
@@ -154,8 +184,9 @@ func TestBatching(t *testing.T) {
 	}
 	for i, pr := range proposals {
 		want := []fsm.Outcome{fsm.Granted, fsm.InProgress}[i%2]
-		if got := b.result(pr); got.Outcome != want || want == fsm.Granted && got.Token != tokenOf(fmt.Sprint("owner", i)) {
-			t.Fatalf("call %d: %+v", i, got)
+		got := b.wantOutcome(fmt.Sprint("call ", i), pr, want)
+		if token := tokenOf(fmt.Sprint("owner", i)); want == fsm.Granted && got.Token != token {
+			t.Fatalf("token of call %d = %v, want %v", i, got.Token, token)
 		}
 		if wantIndex := uint64(i/maxBatchCalls) + 2; pr.receipt != (Receipt{wantIndex, 1}) {
 			t.Fatalf("call %d: receipt %+v, want index %d", i, pr.receipt, wantIndex)
@@ -182,9 +213,7 @@ func TestBatchBytes(t *testing.T) {
 	if want := []int{2, 2, 1, 2, 1}; !slices.Equal(b.sizes, want) {
 		t.Errorf("entries of %v calls, want %v", b.sizes, want)
 	}
-	if got := b.result(large); got.Outcome != fsm.Stored {
-		t.Errorf("%+v", got)
-	}
+	b.wantOutcome("the large proposal", large, fsm.Stored)
 }
 
 // TestBatchWork: small commands that take long to apply share an entry with few others, and wait behind those of other tenants.
@@ -232,7 +261,7 @@ func TestOneProposalOneEntry(t *testing.T) {
 	for _, pr := range proposals {
 		for _, r := range pr.results {
 			if r.Outcome != fsm.Granted {
-				t.Fatalf("%+v", r)
+				t.Fatalf("result = %+v, want the outcome %v", r, fsm.Granted)
 			}
 		}
 	}
@@ -262,14 +291,14 @@ func TestQueueBounds(t *testing.T) {
 			}
 			_, _, err := b.p.Propose(t.Context(), tc.calls)
 			if !errors.Is(err, ErrBusy) {
-				t.Fatalf("one more: %v", err)
+				t.Fatalf("error of one more proposal = %v, want %v", err, ErrBusy)
 			}
 			var got dto.Metric
 			if err := b.p.cfg.Rejected.Write(&got); err != nil || got.GetCounter().GetValue() != 1 {
 				t.Errorf("rejections are counted as %v, %v", &got, err)
 			}
 			b.commitAll()
-			b.enqueue(tc.calls...) // there is room again
+			b.enqueue(tc.calls...) // the queue has free capacity again
 		})
 	}
 }
@@ -299,7 +328,7 @@ func TestRequiredLevel(t *testing.T) {
 	} {
 		level = fsm.FeatureLevel
 		if _, _, err := b.p.Propose(t.Context(), calls); !errors.Is(err, tooHigh) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: error = %v, want %v", name, err, tooHigh)
 		}
 		if b.commit() {
 			t.Errorf("%s: it was proposed", name)
@@ -417,9 +446,10 @@ func TestQueueTurns(t *testing.T) {
 	for range 20 {
 		b.commit()
 	}
-	if first := done(); first < 9 || first > 11 || !other[8].isDone() {
-		t.Errorf("%d of the first tenant's 20 calls were done", first)
+	if first := done(); first < 9 || first > 11 {
+		t.Errorf("the first tenant got %d of 20 entries, want 9 to 11", first)
 	}
+	check(t, "the other tenant's ninth call is done", other[8].isDone(), true)
 }
 
 func TestEmptyProposal(t *testing.T) {
@@ -430,9 +460,10 @@ func TestEmptyProposal(t *testing.T) {
 		t.Fatal("done before it was committed")
 	}
 	b.commitAll()
-	if !pr.isDone() || pr.err != nil || pr.receipt != (Receipt{2, 1}) {
-		t.Fatalf("%v, receipt %+v", pr.err, pr.receipt)
+	if !pr.isDone() || pr.err != nil {
+		t.Fatalf("after the commit: done = %v, error = %v; want done without an error", pr.isDone(), pr.err)
 	}
+	check(t, "receipt", pr.receipt, Receipt{2, 1})
 	if b.commit() {
 		t.Fatal("another entry")
 	}
@@ -440,12 +471,12 @@ func TestEmptyProposal(t *testing.T) {
 	refused := b.enqueue()
 	b.p.discard(b.p.nextBatch(), ErrBusy)
 	if !errors.Is(refused.err, ErrBusy) {
-		t.Errorf("discarded: %v", refused.err)
+		t.Errorf("error after discard = %v, want %v", refused.err, ErrBusy)
 	}
 	refused = b.enqueue()
 	b.p.Revoke()
 	if !errors.Is(refused.err, ErrNotLeader) {
-		t.Errorf("revoked: %v", refused.err)
+		t.Errorf("error after Revoke = %v, want %v", refused.err, ErrNotLeader)
 	}
 }
 
@@ -457,7 +488,7 @@ func TestCancelledWhileQueued(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, _, err := b.p.Propose(ctx, []Call{{Command: claim(record("1"), "owner")}}); !errors.Is(err, ErrUnavailable) {
-			t.Errorf("got %v", err)
+			t.Errorf("error = %v, want %v", err, ErrUnavailable)
 		}
 		if b.commit() || b.state(record("1")) != fsm.StateAbsent {
 			t.Error("it was applied")
@@ -466,7 +497,7 @@ func TestCancelledWhileQueued(t *testing.T) {
 	})
 }
 
-// TestCancelledInFlight: whether a call that was proposed is applied cannot be known to who does not wait for it.
+// TestCancelledInFlight: a caller that leaves while its call is in flight learns that the outcome is unknown.
 func TestCancelledInFlight(t *testing.T) {
 	t.Parallel()
 	b := newBench(t)
@@ -474,8 +505,9 @@ func TestCancelledInFlight(t *testing.T) {
 	next := b.p.nextBatch()
 	b.leave(pr, ErrOutcomeUnknown)
 	b.apply(next)
-	if pr.receipt != (Receipt{b.index, 1}) || !errors.Is(pr.err, ErrOutcomeUnknown) {
-		t.Errorf("after all: %v", pr.err)
+	check(t, "receipt", pr.receipt, Receipt{b.index, 1})
+	if !errors.Is(pr.err, ErrOutcomeUnknown) {
+		t.Errorf("error after the entry was applied = %v, want %v", pr.err, ErrOutcomeUnknown)
 	}
 }
 
@@ -535,13 +567,16 @@ func TestSuspects(t *testing.T) {
 			}
 			for _, pr := range []*proposal{pr, empty} {
 				if pr.isDone() == tc.open {
-					t.Fatalf("done: %v", pr.isDone())
+					t.Fatalf("done = %v, want %v", pr.isDone(), !tc.open)
 				}
 				if tc.open {
 					continue
 				}
-				if !errors.Is(pr.err, tc.want) || tc.want == nil && pr.receipt.Index != at {
-					t.Fatalf("got %v, receipt %+v", pr.err, pr.receipt)
+				if !errors.Is(pr.err, tc.want) {
+					t.Fatalf("error = %v, want %v", pr.err, tc.want)
+				}
+				if tc.want == nil && pr.receipt.Index != at {
+					t.Fatalf("index of the receipt = %d, want %d", pr.receipt.Index, at)
 				}
 			}
 			if len(b.p.batches) != 0 && !tc.open {
@@ -557,7 +592,7 @@ func TestRevokeAndLeadAgain(t *testing.T) {
 	queued := b.enqueue(Call{Command: claim(record("1"), "owner")})
 	b.p.Revoke()
 	if !errors.Is(queued.err, ErrNotLeader) {
-		t.Errorf("queued: %v", queued.err)
+		t.Errorf("error of the queued proposal = %v, want %v", queued.err, ErrNotLeader)
 	}
 	if _, _, err := b.p.Propose(t.Context(), nil); !errors.Is(err, ErrNotLeader) {
 		t.Errorf("proposed while not leading: %v", err)
@@ -567,9 +602,7 @@ func TestRevokeAndLeadAgain(t *testing.T) {
 		t.Error("something is left")
 	}
 	b.p.Open()
-	if got := b.call(claim(record("1"), "owner")); got.Outcome != fsm.Granted {
-		t.Errorf("%+v", got)
-	}
+	check(t, "outcome of a claim after Open", b.call(claim(record("1"), "owner")).Outcome, fsm.Granted)
 }
 
 // BenchmarkPropose is what the proposer does for claims that share an entry, from the call to its result, without raft;

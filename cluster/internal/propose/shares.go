@@ -15,22 +15,32 @@ func (l load) minus(other load) load { return load{l.calls - other.calls, l.byte
 // share is a tenant's part of a queue.
 type share struct {
 	load
-	turn int64 // of its last proposal, see proposalQueue
+	// turn is the virtual finish time of the tenant's last proposal. The queue serves tenants fairly by sorting their
+	// proposals by such times. See proposalQueue.
+	turn int64
 }
 
-// shares divide a queue among tenants by the rule of fairshare, both in calls and in bytes. Every claim passes here, so one map has
-// both counts and the turn, where fairshare.Held would need three lookups.
+// shares divides the capacity of a queue among tenants, both in calls and in bytes. It uses the rule of package fairshare: a
+// tenant may hold at most the amount that remains free.
+//
+// Every claim passes through shares, so shares must be fast. It therefore keeps each tenant's calls, bytes and turn in a
+// single map. If it used the type fairshare.Held instead, a claim would need three map lookups.
+//
+// Proposer.mu guards it. total is the sum of the loads in byTenant.
 type shares struct {
-	most     load // what the queue holds
+	capacity load
 	total    load
-	byTenant map[fsm.TenantID]share // of those that have something in it
+	byTenant map[fsm.TenantID]share // has no entry for a tenant whose load has dropped to zero
 }
 
-func newShares(most load) shares { return shares{most: most, byTenant: make(map[fsm.TenantID]share)} }
+func newShares(capacity load) shares {
+	return shares{capacity: capacity, byTenant: make(map[fsm.TenantID]share)}
+}
 
-// room reports whether a tenant may add this load.
-func (s *shares) room(tenant fsm.TenantID, l load) bool {
-	held, free := s.byTenant[tenant], s.most.minus(s.total)
+// allows reports whether a tenant may add this load.
+func (s *shares) allows(tenant fsm.TenantID, l load) bool {
+	held := s.byTenant[tenant]
+	free := s.capacity.minus(s.total)
 	return fairshare.Allows(held.calls, l.calls, free.calls) && fairshare.Allows(held.bytes, l.bytes, free.bytes)
 }
 
@@ -42,7 +52,8 @@ func (s *shares) add(tenant fsm.TenantID, l load, turn int64) {
 func (s *shares) remove(tenant fsm.TenantID, l load) {
 	s.total = s.total.minus(l)
 	left := s.byTenant[tenant]
-	if left.load = left.minus(l); left.load == (load{}) {
+	left.load = left.minus(l)
+	if left.load == (load{}) {
 		delete(s.byTenant, tenant)
 	} else {
 		s.byTenant[tenant] = left

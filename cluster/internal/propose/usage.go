@@ -7,22 +7,26 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// UsageDelay is how long usage counts wait for an entry before they get one of their own.
+// UsageDelay is how long usage counts wait for a log entry that can carry them along. After that time, an entry is proposed
+// just for the counts.
 const UsageDelay = time.Second
 
-// UsageBuffer counts the calls that a leader answers without the log. The next log entry takes the counts along. If the
-// leader fails before that, they are lost: replays, conflicts and key uses of about one second. Granted locks are
-// counted by the entry that grants them.
+// UsageBuffer counts the calls that a leader serves without a log entry. The counts are replicated with the next log entry. If
+// the leader fails before that, the counts of about one second are lost: replays, conflicts, and uses of API keys. Granted
+// locks are not counted here, because the state machine counts them when it applies the entry that grants them.
+//
+// A UsageBuffer is safe for concurrent use. mu guards all fields.
 type UsageBuffer struct {
-	mu     sync.Mutex
-	counts map[usageKey]int64
-	uses   map[usedKey]int64 // when, in Unix milliseconds
-	// When the first of them was counted.
-	countedSince, usedSince time.Time
-	hurried                 bool // key uses do not wait for UsageDelay
+	mu           sync.Mutex
+	counts       map[usageKey]int64
+	uses         map[usedKey]int64 // the last use of each API key, in Unix milliseconds
+	countedSince time.Time         // when the first item was added to the empty map `counts`
+	usedSince    time.Time         // when the first item was added to the empty map `uses`
+	hurried      bool              // uses of API keys go into the next entry without waiting for UsageDelay
 }
 
-// usageKey and usedKey identify a count and the last use of an API key. The directory bounds their number.
+// usageKey identifies a count, and usedKey identifies an API key. They index the maps `counts` and `uses` of UsageBuffer.
+// These maps cannot grow without limit, because fsm.Directory limits the number of tenants and API keys.
 type (
 	usageKey struct {
 		tenant fsm.TenantID
@@ -59,26 +63,30 @@ func (b *UsageBuffer) Use(tenant fsm.TenantID, publicID string, atMs int64) {
 	b.uses[key] = max(b.uses[key], atMs)
 }
 
-// Due reports whether counts have waited for an entry for longer than delay.
+// Due reports whether counts or uses of API keys have waited for an entry for at least delay.
 func (b *UsageBuffer) Due(delay time.Duration) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return len(b.counts) > 0 && time.Since(b.countedSince) >= delay || b.usesDue(delay)
+	countsDue := len(b.counts) > 0 && time.Since(b.countedSince) >= delay
+	return countsDue || b.usesDue(delay)
 }
 
 func (b *UsageBuffer) usesDue(delay time.Duration) bool {
 	return len(b.uses) > 0 && time.Since(b.usedSince) >= delay
 }
 
-// Hurry makes key uses go into the next entry, too.
+// Hurry sets whether uses of API keys go into the next entry without waiting for UsageDelay.
 func (b *UsageBuffer) Hurry(on bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.hurried = on
 }
 
-// take removes as many counts as one command holds. ok is false if there are none. Key uses wait for UsageDelay: an
-// entry with a key use copies the directory, and at each full hour all keys are used anew.
+// take removes and returns as many counts and uses as one command holds. ok is false if it took nothing.
+//
+// Applying an entry that records the use of an API key copies the whole fsm.Directory. Uses also come in bursts: the use of a
+// key is noted only once in each hour, so all active keys report a use right after an hour begins. Therefore take leaves the
+// uses in the buffer until they have waited for UsageDelay, so that many of them share one entry.
 func (b *UsageBuffer) take() (c fsm.RecordUsage, ok bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -90,7 +98,10 @@ func (b *UsageBuffer) take() (c fsm.RecordUsage, ok bool) {
 		delete(b.counts, key)
 	}
 	for key, at := range b.uses {
-		if len(c.Uses) == fsm.MaxKeyUses || !b.hurried && !b.usesDue(UsageDelay) {
+		if len(c.Uses) == fsm.MaxKeyUses {
+			break
+		}
+		if !b.hurried && !b.usesDue(UsageDelay) {
 			break
 		}
 		c.Uses = append(c.Uses, fsm.KeyUse{Tenant: key.tenant, PublicID: key.publicID, AtMs: at})
@@ -99,7 +110,7 @@ func (b *UsageBuffer) take() (c fsm.RecordUsage, ok bool) {
 	return c, len(c.Counts)+len(c.Uses) > 0
 }
 
-// putBack returns the counts of an entry that was not applied.
+// putBack returns the counts and uses in c to the buffer, after the entry that carried them was not applied.
 func (b *UsageBuffer) putBack(c fsm.RecordUsage) {
 	for _, n := range c.Counts {
 		b.Count(n.Tenant, n.Meter, n.Count)

@@ -83,9 +83,10 @@ func TestUsesOfKeysWait(t *testing.T) {
 		t.Errorf("took %+v at once", c)
 	}
 	tl.Count(1, fsm.MeterReplays, 1)
-	if c, ok := tl.take(); !ok || len(c.Counts) != 1 || len(c.Uses) != 0 {
-		t.Errorf("took %+v, want the count alone", c)
-	}
+	taken, ok := tl.take()
+	check(t, "take found something after a count", ok, true)
+	check(t, "counts taken", len(taken.Counts), 1)
+	check(t, "uses taken before the delay", len(taken.Uses), 0)
 	tl.usedSince = tl.usedSince.Add(-UsageDelay)
 	if c, ok := tl.take(); !ok || len(c.Uses) != 1 {
 		t.Errorf("took %+v, want the use", c)

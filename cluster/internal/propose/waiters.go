@@ -8,31 +8,44 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// waitQueues hold the claims that wait for a lock, in order of arrival for each key. They exist in the leader's memory
-// only, and the proposer's lock guards them. The log decides which claim is granted.
+// waitQueues holds the claims that wait for a lock, in order of arrival for each key. The queues exist only in the leader's
+// memory. They decide which claim is proposed next, but the log decides which claim is granted.
+//
+// Proposer.mu guards all queues. Callers hold it, except for the timer's callback leaseOver, which takes it. No queue in
+// byKey is empty, and a call is in its key's queue exactly while pendingCall.queued is true.
 type waitQueues struct {
-	mu     *sync.Mutex
+	mu     *sync.Mutex // Proposer.mu
 	nowMs  func() int64
-	signal func()
+	signal func() // wakes Proposer.Run
 	byKey  map[fsm.RecordID]*waitQueue
-	due    []fsm.RecordID // keys whose first waiting claim must claim again
-	shares shares         // of all keys
+	due    []fsm.RecordID // keys whose first waiting claim must be proposed again
+	shares shares         // counts the waiting claims of all keys
 }
 
+// waitQueue holds the claims that wait for the lock of one key.
 type waitQueue struct {
 	calls      []*pendingCall
-	leaseEndMs int64
+	leaseEndMs int64       // when the current holder's lease expires
 	timer      *time.Timer // fires when the lease expires
 }
 
 func newWaitQueues(signal func(), mu *sync.Mutex, nowMs func() int64) waitQueues {
-	return waitQueues{mu: mu, nowMs: nowMs, signal: signal, byKey: make(map[fsm.RecordID]*waitQueue), shares: newShares(load{calls: maxWaiters})}
+	return waitQueues{
+		mu:     mu,
+		nowMs:  nowMs,
+		signal: signal,
+		byKey:  make(map[fsm.RecordID]*waitQueue),
+		shares: newShares(load{calls: maxWaiters}),
+	}
 }
 
+// any reports whether at least one claim is waiting for the lock of a key.
 func (w *waitQueues) any(id fsm.RecordID) bool { return w.byKey[id] != nil }
 
-// room reports whether one more claim of a tenant may wait.
-func (w *waitQueues) room(tenant fsm.TenantID) bool { return w.shares.room(tenant, load{calls: 1}) }
+// hasFreeSlot reports whether one more claim of a tenant may wait.
+func (w *waitQueues) hasFreeSlot(tenant fsm.TenantID) bool {
+	return w.shares.allows(tenant, load{calls: 1})
+}
 
 // head returns the claim that has waited longest for a key, or nil.
 func (w *waitQueues) head(id fsm.RecordID) *pendingCall {
@@ -73,7 +86,7 @@ func (w *waitQueues) remove(c *pendingCall) {
 	}
 }
 
-// take empties a key's queue.
+// take removes the queue of a key, and returns its calls.
 func (w *waitQueues) take(id fsm.RecordID) []*pendingCall {
 	q := w.byKey[id]
 	if q == nil {
@@ -90,7 +103,7 @@ func (w *waitQueues) take(id fsm.RecordID) []*pendingCall {
 	return q.calls
 }
 
-// clear empties all queues.
+// clear removes all queues, and returns their calls.
 func (w *waitQueues) clear() (all []*pendingCall) {
 	for id := range w.byKey {
 		all = append(all, w.take(id)...)
@@ -99,7 +112,7 @@ func (w *waitQueues) clear() (all []*pendingCall) {
 	return all
 }
 
-// retryLater makes the first waiting claim of a key claim again in the next entry.
+// retryLater schedules the first waiting claim of a key to be proposed again in the next log entry.
 func (w *waitQueues) retryLater(id fsm.RecordID) {
 	if w.any(id) && !slices.Contains(w.due, id) {
 		w.due = append(w.due, id)
@@ -107,7 +120,7 @@ func (w *waitQueues) retryLater(id fsm.RecordID) {
 	}
 }
 
-// takeDue returns at most limit keys whose first waiting claim is due to claim again.
+// takeDue removes up to `limit` keys from w.due and returns them. The first waiting claim of each must be proposed again.
 func (w *waitQueues) takeDue(limit int) []fsm.RecordID {
 	n := min(limit, len(w.due))
 	due := w.due[:n:n]
@@ -118,16 +131,20 @@ func (w *waitQueues) takeDue(limit int) []fsm.RecordID {
 	return due
 }
 
-// watchLease makes the first waiting claim of a key claim again when the lock's lease expires.
+// watchLease sets a timer, so that the first waiting claim of a key is proposed again when the lock's lease expires.
 func (w *waitQueues) watchLease(id fsm.RecordID, leaseEndMs int64) {
 	q := w.byKey[id]
-	if q == nil || q.leaseEndMs == leaseEndMs && q.timer != nil {
+	if q == nil {
 		return
+	}
+	if q.timer != nil && q.leaseEndMs == leaseEndMs {
+		return // the timer is set already
 	}
 	if q.timer != nil {
 		q.timer.Stop()
 	}
-	q.leaseEndMs, q.timer = leaseEndMs, nil
+	q.leaseEndMs = leaseEndMs
+	q.timer = nil
 	if leaseEndMs == fsm.NeverMs {
 		return
 	}

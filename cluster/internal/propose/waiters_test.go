@@ -10,12 +10,12 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// held returns a bench on which "holder" holds the lock of record("1"), and n callers wait for it.
+// heldBench returns a bench on which "holder" holds the lock of record("1"), and n callers wait for it.
 func heldBench(t testing.TB, n int) (b *bench, waiters []*proposal) {
 	t.Helper()
 	b = newBench(t)
 	if got := b.call(claim(record("1"), "holder")); got.Outcome != fsm.Granted {
-		t.Fatalf("%+v", got)
+		t.Fatalf("the holder's claim got %+v, want the outcome %v", got, fsm.Granted)
 	}
 	for i := range n {
 		waiters = append(waiters, b.enqueue(waiting(claim(record("1"), fmt.Sprint("w", i)))))
@@ -73,15 +73,21 @@ func TestFirstComeFirstServed(t *testing.T) {
 					freed := b.enqueue(Call{Command: free(owner)})
 					arrive("late")
 					b.commitAll()
-					if got := b.result(freed); got.Outcome != fsm.OK && got.Outcome != fsm.Deleted || !got.Existed {
-						t.Fatalf("step %d: %+v", i, got)
+					got := b.result(freed)
+					if got.Outcome != fsm.OK && got.Outcome != fsm.Deleted {
+						t.Fatalf("step %d: outcome = %v, want %v or %v", i, got.Outcome, fsm.OK, fsm.Deleted)
+					}
+					if !got.Existed {
+						t.Fatalf("step %d: Existed = false, want true", i)
 					}
 					onlyGranted(t, b, waiters, i)
 					owner = fmt.Sprint("w", i)
 				}
 				for _, pr := range late {
-					if newcomers == 1 && b.result(pr).Outcome != fsm.InProgress || newcomers == 2 && pr.isDone() {
-						t.Fatalf("a newcomer got %+v, %v", pr.results, pr.err)
+					if newcomers == 1 {
+						b.wantOutcome("a newcomer that does not wait", pr, fsm.InProgress)
+					} else {
+						b.wantOpen("a newcomer that waits", pr)
 					}
 				}
 			})
@@ -97,11 +103,11 @@ func TestCompletionWakesAll(t *testing.T) {
 	done.Headers, done.Status = []byte(`{"X-A": "b"}`), 201
 	b.call(done)
 	for i, pr := range waiters {
-		got := b.result(pr)
-		if got.Outcome != fsm.Cached || string(got.Record.Body) != string(done.Body) ||
-			string(got.Record.Headers) != string(done.Headers) || got.Record.Status != 201 {
-			t.Fatalf("waiter %d: %+v", i, got)
-		}
+		who := fmt.Sprint("waiter ", i)
+		got := b.wantOutcome(who, pr, fsm.Cached)
+		check(t, "body of "+who, string(got.Record.Body), string(done.Body))
+		check(t, "headers of "+who, string(got.Record.Headers), string(done.Headers))
+		check(t, "status of "+who, got.Record.Status, 201)
 		if pr.receipt.Index != b.index {
 			t.Errorf("waiter %d was told index %d, decided at %d", i, pr.receipt.Index, b.index)
 		}
@@ -111,8 +117,8 @@ func TestCompletionWakesAll(t *testing.T) {
 	}
 }
 
-// TestCompletionChecksFingerprints: who waits with another fingerprint than the record got meanwhile is no caller of that
-// record, and is told so instead of the result.
+// TestCompletionChecksFingerprints: a waiter whose fingerprint differs from that of the completed record gets a mismatch
+// instead of the result.
 func TestCompletionChecksFingerprints(t *testing.T) {
 	t.Parallel()
 	b, _ := heldBench(t, 0)
@@ -126,13 +132,14 @@ func TestCompletionChecksFingerprints(t *testing.T) {
 	b.call(fsm.Release{ID: record("1"), Token: tokenOf("holder")})
 	onlyGranted(t, b, []*proposal{first, same, without, other}, 0)
 	b.call(complete(record("1"), "1"))
-	if got := b.result(other); got.Outcome != fsm.FingerprintMismatch || got.Fingerprint != "f" || got.Record.Body != nil {
-		t.Errorf("with another fingerprint: %+v", got)
+	mismatch := b.wantOutcome("the waiter with another fingerprint", other, fsm.FingerprintMismatch)
+	check(t, "reported fingerprint", mismatch.Fingerprint, "f")
+	if mismatch.Record.Body != nil {
+		t.Errorf("body with the mismatch = %q, want nil", mismatch.Record.Body)
 	}
 	for _, pr := range []*proposal{same, without} {
-		if got := b.result(pr); got.Outcome != fsm.Cached || string(got.Record.Body) != "1" {
-			t.Errorf("%+v", got)
-		}
+		got := b.wantOutcome("a waiter with the same or no fingerprint", pr, fsm.Cached)
+		check(t, "replayed body", string(got.Record.Body), "1")
 	}
 }
 
@@ -155,9 +162,7 @@ func TestNoHiddenGrant(t *testing.T) {
 		claimed := b.enqueue(waiting(claim(record("1"), "a")))
 		deleted := b.enqueue(Call{Command: fsm.Delete{ID: record("1")}})
 		b.commitAll()
-		if b.result(claimed).Outcome != fsm.Granted {
-			t.Fatalf("%+v", claimed.results)
-		}
+		b.wantOutcome("the claim", claimed, fsm.Granted)
 		existed, state := b.result(deleted).Existed, b.state(record("1"))
 		if existed != (state == fsm.StateAbsent) {
 			t.Errorf("deleted %v, then %v", existed, state)
@@ -216,9 +221,7 @@ func TestLapse(t *testing.T) {
 				synctest.Wait()
 				b.commitAll()
 				onlyGranted(t, b, waiters, 0)
-				if got := b.result(waiters[0]); got.Token != tokenOf("w0") {
-					t.Errorf("%+v", got)
-				}
+				check(t, "token of the first waiter", b.result(waiters[0]).Token, tokenOf("w0"))
 				// The next one's turn is when the lease of the first is over.
 				time.Sleep(time.Minute + time.Millisecond)
 				synctest.Wait()
@@ -229,7 +232,7 @@ func TestLapse(t *testing.T) {
 	}
 }
 
-// TestWaitEnds: whose time is over learns that the lock is still held, and for how long.
+// TestWaitEnds: a claim whose wait has ended learns that the lock is still held, and for how long.
 func TestWaitEnds(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -239,12 +242,11 @@ func TestWaitEnds(t *testing.T) {
 		b.commitAll()
 		start := time.Now()
 		if err := b.p.await(t.Context(), pr); err != nil || time.Since(start) != 10*time.Second {
-			t.Fatalf("%v after %v", err, time.Since(start))
+			t.Fatalf("await returned %v after %v, want nil after 10s", err, time.Since(start))
 		}
-		got := b.result(pr)
-		if got.Outcome != fsm.InProgress || got.LeaseRemainingMs != 50_000 || got.RetryAfterMs != fsm.RetryDelayMs {
-			t.Errorf("%+v", got)
-		}
+		got := b.wantOutcome("the claim after its wait", pr, fsm.InProgress)
+		check(t, "LeaseRemainingMs", got.LeaseRemainingMs, 50_000)
+		check(t, "RetryAfterMs", got.RetryAfterMs, fsm.RetryDelayMs)
 		if b.p.waits.any(record("1")) {
 			t.Error("still in the queue")
 		}
@@ -253,7 +255,7 @@ func TestWaitEnds(t *testing.T) {
 		b.commitAll()
 		start = time.Now()
 		if err := b.p.await(t.Context(), pr); err != nil || time.Since(start) != MaxWait {
-			t.Fatalf("%v after %v", err, time.Since(start))
+			t.Fatalf("await returned %v after %v, want nil after %v", err, time.Since(start), MaxWait)
 		}
 		time.Sleep(19 * time.Second)
 		pr = b.enqueue(Call{Command: claim(record("1"), "w"), Wait: 500 * time.Millisecond})
@@ -261,13 +263,13 @@ func TestWaitEnds(t *testing.T) {
 		if err := b.p.await(t.Context(), pr); err != nil {
 			t.Fatal(err)
 		}
-		if got := b.result(pr); got.LeaseRemainingMs != 500 || got.RetryAfterMs != 500 {
-			t.Errorf("%+v", got)
-		}
+		got = b.result(pr)
+		check(t, "LeaseRemainingMs near the end of the lease", got.LeaseRemainingMs, 500)
+		check(t, "RetryAfterMs near the end of the lease", got.RetryAfterMs, 500)
 	})
 }
 
-// TestWaitEndsInFlight: a wait that is over while its claim is in the log's hands ends with what the log says.
+// TestWaitEndsInFlight: a claim whose wait ends while it is in flight gets the result of that entry.
 func TestWaitEndsInFlight(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
@@ -288,9 +290,7 @@ func TestWaitEndsInFlight(t *testing.T) {
 				t.Fatal("answered without the log")
 			}
 			b.apply(next)
-			if got := b.result(waiters[0]); got.Outcome != tc.want {
-				t.Errorf("%+v", got)
-			}
+			b.wantOutcome("the first waiter", waiters[0], tc.want)
 			if waiters[1].isDone() {
 				t.Error("the second is done as well")
 			}
@@ -298,19 +298,17 @@ func TestWaitEndsInFlight(t *testing.T) {
 	}
 }
 
-// TestCancelledWaiter: who has left is passed over.
+// TestCancelledWaiter: a waiter whose caller has left is skipped.
 func TestCancelledWaiter(t *testing.T) {
 	t.Parallel()
 	b, waiters := heldBench(t, 3)
 	b.leave(waiters[0], nil)
-	if got := b.result(waiters[0]); got.Outcome != fsm.InProgress {
-		t.Fatalf("%+v", got)
-	}
+	b.wantOutcome("the waiter that left", waiters[0], fsm.InProgress)
 	b.call(fsm.Release{ID: record("1"), Token: tokenOf("holder")})
 	onlyGranted(t, b, waiters[1:], 0)
 }
 
-// TestCancelledWaiterInFlight: who left while the log had the claim must not keep the lock.
+// TestCancelledWaiterInFlight: a waiter whose caller leaves while the claim is in flight must not keep the lock.
 func TestCancelledWaiterInFlight(t *testing.T) {
 	t.Parallel()
 	b, waiters := heldBench(t, 2)
@@ -371,10 +369,7 @@ func TestCancelledWaiterComesBack(t *testing.T) {
 				b.leave(waiters[0], ErrOutcomeUnknown)
 			})
 			b.commitAll()
-			got := b.result(second)
-			if got.Outcome != fsm.Granted {
-				t.Fatalf("%+v", got)
-			}
+			got := b.wantOutcome("the repeated claim", second, fsm.Granted)
 			if renewed := b.call(fsm.Renew{ID: record("1"), Token: got.Token, KeepLease: true}); renewed.Outcome != fsm.Renewed {
 				t.Errorf("the lock that was granted is lost: %+v", renewed)
 			}
@@ -401,11 +396,9 @@ func TestRefusedHead(t *testing.T) {
 		b.enqueue(Call{Command: fsm.Delete{ID: record("1")}}, Call{Command: taken})
 		b.commitAll()
 		if got := b.result(first); got.Outcome != fsm.FingerprintMismatch && got.Outcome != fsm.Granted {
-			t.Fatalf("%+v", got)
+			t.Fatalf("outcome of the first waiter = %v, want %v or %v", got.Outcome, fsm.FingerprintMismatch, fsm.Granted)
 		}
-		if second.isDone() {
-			t.Errorf("%+v", second.results)
-		}
+		b.wantOpen("the second waiter", second)
 	})
 	t.Run("usage limit", func(t *testing.T) {
 		t.Parallel()
@@ -420,9 +413,7 @@ func TestRefusedHead(t *testing.T) {
 		b.call(fsm.UpdateTenant{Tenant: 2, SetMonthlyClaims: true, MonthlyClaims: 1})
 		b.call(fsm.Release{ID: id, Token: tokenOf("holder")})
 		for i, pr := range waiters {
-			if got := b.result(pr); got.Outcome != fsm.UsageLimitExceeded {
-				t.Errorf("waiter %d: %+v", i, got)
-			}
+			b.wantOutcome(fmt.Sprint("waiter ", i), pr, fsm.UsageLimitExceeded)
 		}
 	})
 }
@@ -446,25 +437,22 @@ func TestSeveralClaimsSomeWait(t *testing.T) {
 	b.call(complete(record("2"), "2"))
 	b.result(pr)
 	for i, want := range []fsm.Outcome{fsm.Granted, fsm.Granted, fsm.InProgress, fsm.Cached} {
-		if pr.results[i].Outcome != want {
-			t.Errorf("call %d: %+v", i, pr.results[i])
-		}
+		check(t, fmt.Sprint("outcome of call ", i), pr.results[i].Outcome, want)
 	}
 	if pr.receipt.Index == 0 {
 		t.Error("no receipt")
 	}
 }
 
-// TestSeveralClaimsAbandoned: what is known when a caller leaves is not all it was told.
+// TestSeveralClaimsAbandoned: a caller that leaves while its only open call waits for a lock still gets all results.
 func TestSeveralClaimsAbandoned(t *testing.T) {
 	t.Parallel()
 	b, _ := heldBench(t, 0)
 	pr := b.enqueue(Call{Command: claim(record("free"), "w")}, waiting(claim(record("1"), "w")))
 	b.commitAll()
 	b.leave(pr, nil) // everything was known
-	if pr.results[0].Outcome != fsm.Granted || pr.results[1].Outcome != fsm.InProgress {
-		t.Errorf("%+v", pr.results)
-	}
+	check(t, "outcome of the claim of a free key", pr.results[0].Outcome, fsm.Granted)
+	check(t, "outcome of the waiting claim", pr.results[1].Outcome, fsm.InProgress)
 }
 
 // TestRevokeAnswersWaiters: when leadership moves, waiters return at once.
@@ -473,18 +461,16 @@ func TestRevokeAnswersWaiters(t *testing.T) {
 	b, waiters := heldBench(t, 20)
 	b.p.Revoke()
 	for _, pr := range waiters {
-		if got := b.result(pr); got.Outcome != fsm.InProgress || got.LeaseRemainingMs <= 0 {
-			t.Fatalf("%+v", got)
+		if got := b.wantOutcome("a waiter after Revoke", pr, fsm.InProgress); got.LeaseRemainingMs <= 0 {
+			t.Fatalf("LeaseRemainingMs = %d, want more than 0", got.LeaseRemainingMs)
 		}
 	}
 	b.p.Open()
-	if got := b.call(fsm.Release{ID: record("1"), Token: tokenOf("holder")}); got.Outcome != fsm.OK {
-		t.Errorf("%+v", got)
-	}
+	check(t, "outcome of the release", b.call(fsm.Release{ID: record("1"), Token: tokenOf("holder")}).Outcome, fsm.OK)
 }
 
-// TestWaiterInFlightOutlivesItsTerm: a claim that the log has when leadership is lost, and answers when it is regained,
-// waits on.
+// TestWaiterInFlightOutlivesItsTerm: a claim that is in flight when leadership is lost, and is applied after leadership is
+// regained, continues to wait.
 func TestWaiterInFlightOutlivesItsTerm(t *testing.T) {
 	t.Parallel()
 	b, waiters := heldBench(t, 1)
@@ -493,34 +479,30 @@ func TestWaiterInFlightOutlivesItsTerm(t *testing.T) {
 	b.p.Revoke()
 	b.p.Open()
 	b.apply(next)
-	if waiters[0].isDone() {
-		t.Fatalf("%+v", waiters[0].results)
-	}
+	b.wantOpen("the waiter", waiters[0])
 	b.call(fsm.Release{ID: record("1"), Token: tokenOf("holder")})
 	onlyGranted(t, b, waiters, 0)
 }
 
-// TestWaitersOutliveARefusedEntry: who waits goes on waiting if raft does not take the entry that claims for it, and is
-// answered if that shows after the term.
+// TestWaitersOutliveARefusedEntry: a waiter continues to wait if raft rejects the entry with its claim. If the node has
+// stepped down by then, the waiter gets its last result.
 func TestWaitersOutliveARefusedEntry(t *testing.T) {
 	t.Parallel()
 	b, waiters := heldBench(t, 2)
 	released := b.enqueue(Call{Command: fsm.Release{ID: record("1"), Token: tokenOf("holder")}})
 	b.p.discard(b.p.nextBatch(), ErrBusy)
-	if !errors.Is(released.err, ErrBusy) || waiters[0].isDone() {
-		t.Fatalf("%v, %v", released.err, waiters[0].results)
+	if !errors.Is(released.err, ErrBusy) {
+		t.Fatalf("error of the release = %v, want %v", released.err, ErrBusy)
 	}
+	b.wantOpen("the first waiter after the rejection", waiters[0])
 	b.commitAll()
 	b.enqueue(Call{Command: fsm.Release{ID: record("1"), Token: tokenOf("holder")}})
 	next := b.p.nextBatch()
 	b.p.Revoke()
-	if waiters[0].isDone() || b.result(waiters[1]).Outcome != fsm.InProgress {
-		t.Errorf("%+v, %+v", waiters[0].results, waiters[1].results)
-	}
+	b.wantOpen("the waiter in flight after Revoke", waiters[0])
+	b.wantOutcome("the other waiter after Revoke", waiters[1], fsm.InProgress)
 	b.p.discard(next, ErrNotLeader)
-	if got := b.result(waiters[0]); got.Outcome != fsm.InProgress {
-		t.Errorf("%+v", got)
-	}
+	b.wantOutcome("the waiter of the discarded entry", waiters[0], fsm.InProgress)
 }
 
 // TestWaitersOfUnknownOutcome: a claim that may or may not be in the log is not answered as if it were not.
@@ -529,9 +511,10 @@ func TestWaitersOfUnknownOutcome(t *testing.T) {
 	b, waiters := heldBench(t, 2)
 	b.p.waits.retryLater(record("1"))
 	b.p.suspect(b.p.nextBatch(), 0)
-	if !errors.Is(waiters[0].err, ErrOutcomeUnknown) || waiters[1].isDone() {
-		t.Errorf("%v, %+v", waiters[0].err, waiters[1].results)
+	if !errors.Is(waiters[0].err, ErrOutcomeUnknown) {
+		t.Errorf("error of the first waiter = %v, want %v", waiters[0].err, ErrOutcomeUnknown)
 	}
+	b.wantOpen("the second waiter", waiters[1])
 	b.call(fsm.Release{ID: record("1"), Token: tokenOf("holder")})
 	onlyGranted(t, b, waiters[1:], 0)
 }
@@ -550,17 +533,15 @@ func TestWaitersAreBounded(t *testing.T) {
 	}
 	one := b.enqueue(waiting(claim(record("1"), "one too many")))
 	b.commitAll()
-	if got := b.result(one); got.Outcome != fsm.InProgress {
-		t.Errorf("%+v", got)
-	}
+	b.wantOutcome("the claim above the quota", one, fsm.InProgress)
 	b.call(complete(record("1"), "1"))
 	for _, pr := range waiters {
 		b.result(pr)
 	}
 	b.call(claim(record("2"), "holder"))
-	if pr := b.enqueue(waiting(claim(record("2"), "w"))); func() bool { b.commitAll(); return pr.isDone() }() {
-		t.Error("there is no room though nobody waits")
-	}
+	later := b.enqueue(waiting(claim(record("2"), "w")))
+	b.commitAll()
+	b.wantOpen("a claim after all waiters have left", later)
 }
 
 // TestTakeoverOfNobodyLapsesAgain: a waiter leaves while it takes over. The next holder must still learn of the first attempt.
