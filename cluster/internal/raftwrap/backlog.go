@@ -7,29 +7,36 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// maxBacklogBytes is the size of the backlog from which raft gets no further entry for the state machine.
+// maxBacklogBytes is the size at which the backlog is full. Raft must then wait before it can queue another entry for the
+// state machine.
 const maxBacklogBytes = 16 << 20
 
-// Backlog bounds the committed entries that wait in memory for the state machine. Raft (1.8.0) reads each of them from the log
-// before it queues the entry, and GetLog delays that read while the backlog is full. Raft's main goroutine then stands still, as it
-// does when its own queue is full. So a follower that catches up accepts entries only as fast as it applies them.
+// Backlog limits the bytes of the committed entries that wait in memory for the state machine. Raft (1.8.0) reads each of them
+// from the log before it queues the entry, and GetLog delays that read while the backlog is full. Raft's main goroutine then
+// blocks, as it does when its own queue is full. So a follower that catches up accepts entries only as fast as it applies them.
 //
-// A read waits only for entries before its own, so the wait always ends: raft queues each entry before it reads the next one (see
-// RaftBatchEntries), and the state machine applies them in that order. A leader's replication may read a committed entry first, and
-// then counts it in raft's place. The entries that a leader has proposed itself are not read, and only one of those is in flight.
+// The wait always ends, because a read waits only for entries with a lower index. Raft has already queued those entries, since
+// it queues each entry before it reads the next one (see RaftBatchEntries), and the state machine applies them in that order.
+//
+// Two cases are special on a leader. First, replication may read a committed entry before the main goroutine does, and then that
+// earlier read adds the entry to the backlog. Second, raft does not read the entries that the leader has proposed itself, so the
+// backlog misses them. That is harmless, because only one such entry is in flight at a time.
+//
+// mu guards the fields below it. It is not held while the log is read or an entry is applied.
 type Backlog struct {
 	raft.LogStore
-	// progress returns the last entry that raft has reported as queued, and the last committed entry.
+	// progress returns the index of the last entry that raft has queued for the state machine, and the index of the last
+	// committed entry.
 	progress func() (queued, committed uint64)
 
 	mu          sync.Mutex
-	shrunk      *sync.Cond
+	shrunk      *sync.Cond       // broadcast after each applied entry, and by Close
 	waiting     map[uint64]int64 // the bytes of each entry that was read, by its index; all indexes are above lastApplied
 	lastApplied uint64
 	closed      bool
 }
 
-// NewBacklog returns a view of a log that only raft may use. running returns nil until raft has started.
+// NewBacklog wraps a log. Only raft may use the wrapper. The function running must return nil until raft has started.
 func NewBacklog(log raft.LogStore, running func() *raft.Raft) *Backlog {
 	return newBacklog(log, func() (queued, committed uint64) {
 		r := running()
@@ -59,7 +66,7 @@ func (b *Backlog) GetLog(index uint64, log *raft.Log) error {
 	return nil
 }
 
-// admit waits until the backlog has room for an entry, and counts the entry.
+// admit waits until the entries before index no longer fill the backlog, and then adds the entry at index to the backlog.
 func (b *Backlog) admit(index uint64, bytes int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -91,7 +98,8 @@ func (b *Backlog) applied(index uint64) {
 	b.shrunk.Broadcast()
 }
 
-// Close ends all waits. A raft that shuts down stops its state machine, and then waits for its main goroutine.
+// Close ends all waits. Without it, a shutdown could hang: raft stops its state machine first, and then waits for its main
+// goroutine.
 func (b *Backlog) Close() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -99,7 +107,7 @@ func (b *Backlog) Close() {
 	b.shrunk.Broadcast()
 }
 
-// Watch returns the state machine for raft, which reports each applied entry to the backlog.
+// Watch wraps the state machine for raft, so that it reports each applied entry to the backlog.
 func (b *Backlog) Watch(machine raft.FSM) raft.FSM { return watchedMachine{machine, b} }
 
 type watchedMachine struct {

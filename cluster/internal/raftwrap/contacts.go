@@ -7,27 +7,34 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// maxUnanswered is how many heartbeats a patient leader sends to one follower before an answer comes. With one, a
-// follower that answers later than its own timeout would hear from the leader too rarely, and call an election.
+// maxUnanswered is how many heartbeats may be in flight to one follower in the background. With only one, a follower whose
+// responses take longer than its election timeout would hear from the leader too rarely, and call an election.
 const maxUnanswered = 4
 
-// contacts makes raft treat followers as alive for longer than the leader's lease. Raft (1.8.0) cannot change the lease
-// while it runs. A leader that got no processor time for as long as the lease finds it expired before it reads the
-// replies that have arrived. It would step down, and probably win the next election. Reads stay correct, since they do
-// not rely on the lease (see confirmTerm in package cluster).
+// contacts makes raft treat followers as alive for longer than the leader's lease, which is the time that a leader may go
+// without responses from a majority. That longer time is called the patience. It is needed because raft (1.8.0) cannot change
+// the lease at run time.
+//
+// Suppose that a leader gets no CPU time for the length of the lease. It then finds the lease expired before it reads the
+// responses that have arrived. Without the patience it would step down needlessly, and probably win the next election. The
+// patience does not endanger reads, since they do not rely on the lease (see confirmTerm in package cluster).
+//
+// mu guards byID and the fields of each contact. It is not held while a heartbeat is sent.
 type contacts struct {
 	mu     sync.Mutex
 	byID   map[raft.ServerID]*contact
-	asking sync.WaitGroup
+	asking sync.WaitGroup // counts the heartbeats in the background
 }
 
-// contact is when a follower last answered a heartbeat, and how many heartbeats are in flight that nobody waits for.
+// contact is the state of the heartbeats to one follower.
 type contact struct {
-	answered time.Time
-	inFlight int
+	answered time.Time // when the follower last accepted a heartbeat
+	inFlight int       // the heartbeats in the background; at most maxUnanswered
 }
 
-// heartbeat sends a heartbeat. It does not wait for the reply if the last one came within the patience.
+// heartbeat sends a heartbeat to a follower by calling the function ask. If the follower has accepted an earlier heartbeat
+// within the patience, this method reports success immediately, and calls ask in the background. It skips that call if
+// maxUnanswered heartbeats are already in flight.
 func (c *contacts) heartbeat(id raft.ServerID, patience time.Duration, ask func() (ok bool, err error)) (ok bool, err error) {
 	c.mu.Lock()
 	to := c.byID[id]
@@ -46,7 +53,7 @@ func (c *contacts) heartbeat(id raft.ServerID, patience time.Duration, ask func(
 	}
 	if begin {
 		c.asking.Go(func() {
-			_, _ = c.ask(to, ask) // the next heartbeat finds out
+			_, _ = c.ask(to, ask) // after a failure, to.answered stays old and the patience runs out
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			to.inFlight--

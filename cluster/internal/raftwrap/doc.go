@@ -1,36 +1,42 @@
-// Package raftwrap stands between hashicorp/raft and its log store and transport. [Log] and [Transport] together keep a
-// commit hidden until a majority has it on disk.
+// Package raftwrap stands between hashicorp/raft and its log store and transport. [Log] and [Transport] together make sure that
+// no commit becomes visible until a majority of the voters has the entry on disk.
 //
-// The lists below name each defect of raft 1.8.0 that a node works around, in this package or in package cluster. The
-// last line of an item names the file, the name in it that explains the workaround, and the tests. Package snaplog has its
-// own list, of the defects in what a snapshot means for the log.
+// The lists below name each defect of raft 1.8.0 that a node works around, in this package or in package cluster. Each item
+// ends with a reference of the form (file, declaration: tests). The comment of that declaration explains the workaround.
+// Package snaplog lists the defects that concern snapshots and the log together.
 //
 // # Elections and replication
 //
-//   - Heartbeats change the term beside the main goroutine. A candidate then counts old votes, and a term has two leaders.
+//   - Raft's handler for heartbeats changes the term concurrently with raft's main goroutine. A candidate can then count the
+//     votes of an old term, so that a term has two leaders.
 //     (transport.go, Transport: TestLateVoteAfterHeartbeat, TestSimLateVotes, TestSimSlowDisks)
 //   - VerifyLeader counts responses to heartbeats that were sent before the call, so a read may be stale.
 //     (cluster/read_confirm.go, confirmTerm: TestSimReadsAreNeverStale, TestSimReplaysAreNeverStale)
-//   - The leader's lease cannot change at run time, so a starved leader steps down although its followers respond.
+//   - The leader's lease cannot change at run time, so a leader that gets too little CPU time steps down although its
+//     followers respond.
 //     (contacts.go, contacts: TestSimStrainedLeader)
-//   - A transfer refuses writes while the successor catches up, and a second one can block for ever (hashicorp/raft #696).
+//   - During a transfer of leadership, raft refuses writes while the successor catches up. A second transfer can block for
+//     ever (hashicorp/raft #696).
 //     (cluster/leader_transfer.go, askToLead: TestSimTransferCostsOneTimeout, TestSimTransferLeavesNothingBehind)
-//   - Replication outlives its term, and may join the entries of two leaders in one request.
+//   - A leader's replication keeps running after its term has ended, and may mix the entries of two leaders in one request.
 //     (transport.go, AppendEntries: TestNoEntriesAreSentForAnEndedTerm)
-//   - A follower limits the commit index by its log instead of the request, and applies overruled entries.
+//   - A follower caps the commit index at the end of its own log, instead of at the last entry of the leader's request. So it
+//     can apply uncommitted entries that a later leader has replaced.
 //     (transport.go, limitCommit: TestSimOverruledEntryIsNeverApplied)
-//   - The pipeline may stop for good after a follower has rejected entries (hashicorp/raft #612).
+//   - Pipelined replication may stop permanently after a follower has rejected entries (hashicorp/raft #612).
 //     (cluster/open.go, maxRaftInFlight: TestReplicationAfterRefusals)
-//   - Heartbeats do not end the pause after failures, so a follower that is back gets no entries for up to 10 s.
+//   - Successful heartbeats do not end the backoff after failed replication, so a follower that has come back gets no entries
+//     for up to 10 s.
 //     (transport.go, awaitReturn: TestSimReturnedNodeTakesOver)
-//   - A leader stays as long as its heartbeats arrive, even if none of its entries do.
+//   - A leader keeps its leadership as long as its heartbeats arrive, even if none of its entries do.
 //     (cluster/raft_replication.go, restartReplication: TestSimStuckReplication, TestSimLeaderThatCannotStart)
-//   - A follower's id is read without its lock. The id never changes, so the race detector is told to ignore that.
+//   - Raft reads a follower's id without holding the mutex that guards it. The id never changes, so the race detector is told
+//     to ignore that.
 //     (.ci/race.suppressions, updateLastAppended: no test)
 //
 // # The log
 //
-//   - A leader replicates an entry only after its own flush, so a commit waits for two disks in a row.
+//   - A leader replicates an entry only after flushing it to its own disk, so a commit waits for two flushes, one after the other.
 //     (log.go, Log: TestSimFlushesInARow, TestCallsBehindAFlush, TestSimPowerFailsBeforeTheFlush)
 //   - LogCache has no limit in bytes, and each compaction empties it.
 //     (log_cache.go, logCache: TestLogCache)
@@ -38,18 +44,18 @@
 //     (filling.go, FillingTransport: TestRequestIsFilled, TestSimCatchingUpOverASlowLink)
 //   - The queue of the state machine has no limit in bytes, so a follower that catches up runs out of memory.
 //     (backlog.go, Backlog: TestBacklogIsBoundedInBytes, TestSimLargeEntriesWaitOnDisk)
-//   - A leader whose disk hangs stays the leader (hashicorp/raft #503), and a node goes on after a failed write.
+//   - A leader whose disk hangs stays the leader (hashicorp/raft #503), and a node keeps running after a write to its disk has failed.
 //     (cluster/logstore/guard.go, Guard: TestStoreHangIsFatal, TestStoreErrorIsFatal)
 //   - NewRaft panics at an entry that it cannot read.
 //     (cluster/node.go, startRaft: TestDamagedEntryIsRefused)
 //
 // # Snapshots
 //
-//   - While a leader is silent in the middle of a snapshot, its follower neither votes nor shuts down.
+//   - If a leader stops sending in the middle of a snapshot, its follower keeps waiting, and can neither vote nor shut down.
 //     (cluster/node.go, endSilence: TestSilentSnapshot, TestShutdownAmidSnapshot)
-//   - A start falls back from a damaged snapshot to an older one, and the metadata of a snapshot has no checksum.
+//   - If the newest snapshot is damaged, a starting node falls back to an older one. The metadata of a snapshot has no checksum.
 //     (cluster/snapshot.go, openSnapshots: TestOlderSnapshotIsNeverOffered, TestEveryByteOfTheMetadata)
-//   - The files of an unfinished snapshot stay after a crash, and after a failed write (orRemove in cluster/disk_ballast.go).
+//   - The files of an unfinished snapshot stay after a crash, and after a failed write (orDiscard in cluster/internal/snapstore/store.go).
 //     (cluster/snapshot.go, openSnapshots: TestUnfinishedSnapshotsAreRemoved, TestSnapshotWithoutSpace)
 //   - NewRaft does not return why the state machine rejected a snapshot.
 //     (cluster/raft_apply.go, restoreErr: no test)

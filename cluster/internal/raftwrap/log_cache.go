@@ -10,22 +10,26 @@ const (
 	// logCacheBytes and logCacheEntries bound the recent entries that stay in memory for replication.
 	logCacheBytes   = 32 << 20
 	logCacheEntries = 1_024
-	// entryOverhead is about what an entry takes besides its data, in memory and on disk.
+	// entryOverhead is roughly the size of an entry without its data, in memory and on disk.
 	entryOverhead = 128
 )
 
-// logCache keeps the latest log entries in memory, which followers are about to need. Unlike raft.LogCache it also has
-// a limit in bytes, and a compaction removes from it only what it removes from the log.
+// logCache keeps the latest log entries in memory, because followers are about to need them. It differs from raft.LogCache
+// in two ways: it also has a limit in bytes, and a log compaction evicts only the entries that it removes from the log.
+//
+// mu guards the fields below it, and is not held while the embedded LogStore is used. The cached entries are consecutive,
+// and the LogStore has all of them. The cache holds at most logCacheEntries entries, with at most logCacheBytes bytes in
+// total.
 type logCache struct {
 	raft.LogStore
 
 	mu          sync.RWMutex
-	ring        [logCacheEntries]*raft.Log // the entry's index determines its place
+	ring        [logCacheEntries]*raft.Log // an entry is at its index modulo logCacheEntries
 	first, next uint64                     // ring holds the entries first ≤ index < next
-	bytes       int64                      // of them
+	bytes       int64                      // the sum of their EntryBytes
 }
 
-// EntryBytes returns about how much room an entry takes.
+// EntryBytes estimates the size of an entry, in memory and on disk.
 func EntryBytes(log *raft.Log) int64 {
 	return int64(len(log.Data)) + int64(len(log.Extensions)) + entryOverhead
 }
@@ -57,14 +61,16 @@ func (c *logCache) StoreLogs(logs []*raft.Log) error {
 	for _, log := range logs {
 		if log.Index != c.next {
 			c.dropBefore(c.next)
-			c.first, c.next = log.Index, log.Index
+			c.first = log.Index
+			c.next = log.Index
 		}
 		if c.next-c.first == logCacheEntries {
 			c.dropBefore(c.first + 1)
 		}
 		c.ring[log.Index%logCacheEntries] = log
 		c.next++
-		for c.bytes += EntryBytes(log); c.bytes > logCacheBytes; {
+		c.bytes += EntryBytes(log)
+		for c.bytes > logCacheBytes {
 			c.dropBefore(c.first + 1)
 		}
 	}
@@ -75,7 +81,7 @@ func (c *logCache) StoreLogs(logs []*raft.Log) error {
 // entry that the log has lost.
 func (c *logCache) DeleteRange(lo, hi uint64) error {
 	c.mu.Lock()
-	if lo > c.first { // the last entries, or some in between
+	if lo > c.first { // the range does not start at the front, so drop all entries from lo on
 		c.dropFrom(lo)
 	} else {
 		c.dropBefore(hi + 1)

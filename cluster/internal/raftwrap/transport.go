@@ -24,31 +24,38 @@ type closableTransport interface {
 // Transport sees the messages of other nodes before raft does, and makes raft handle all of them on its main
 // goroutine.
 //
-// Raft (1.8.0) would handle heartbeats on the transport's goroutine. There they change the term and the state under a
-// candidate that waits for votes. The candidate then counts a vote of the old term for the new one, and leads a term
-// that already has a leader. So raft's own handler is never installed.
+// Raft (1.8.0) would handle heartbeats on the transport's goroutine. A heartbeat could then change the node's term and state
+// while the main goroutine is a candidate that waits for votes. That candidate would count a vote from the old term for the new
+// term, and lead a term that already has a leader. So raft's own heartbeat handler is never installed.
 //
-// But heartbeats must not wait either. While followers write to slow disks or install a snapshot, their leader would
-// lose its lease and step down. So Transport answers a heartbeat at once if it tells this node nothing new, and
-// passes it to raft later.
+// But heartbeats must not wait for the main goroutine either. If they did, a leader would lose its lease and step down while
+// its followers write to slow disks or install a snapshot. So if a heartbeat comes from the leader that this node already
+// follows, in the same term, Transport answers the heartbeat at once and passes it to raft later.
+//
+// Transport is safe for concurrent use. The fields that change after NewTransport are atomic, or synchronize themselves.
+// Only Run sends to the channel `passed`, and only Run receives from the channels `heartbeats` and `waiting`.
 type Transport struct {
 	closableTransport
 	logs   *Log
-	passed chan raft.RPC
-	// heartbeats holds the newest heartbeat that was answered but not yet passed to raft. One is enough.
+	passed chan raft.RPC // the messages that raft consumes
+	// heartbeats holds a heartbeat that was answered, but not yet passed to raft. One is enough, so others are dropped.
 	heartbeats chan raft.RPC
-	waiting    chan raft.RPC // heartbeats that only raft can answer
-	done       chan struct{} // closed when Run ends
-	raft       atomic.Pointer[raft.Raft]
+	waiting    chan raft.RPC             // heartbeats that only raft can answer
+	done       chan struct{}             // closed when Run ends
+	raft       atomic.Pointer[raft.Raft] // nil until Attach
 
-	// awaited is since when raft has waited for the next part of a snapshot, in nanoseconds since made; 0 if it does
-	// not wait.
+	// The field `awaited` is the time at which raft began to wait for the next bytes of an incoming snapshot. It counts
+	// nanoseconds since the time in the field `made`, and is 0 while raft is not waiting.
 	awaited atomic.Int64
 	made    time.Time
 
-	patience func() time.Duration // how long silent followers count as alive; 0 leaves it to raft
+	// patience returns how long a follower that does not respond still counts as alive. If it returns 0, raft's leader lease
+	// decides that.
+	patience func() time.Duration
 	contacts contacts
-	// away has a channel for each follower whose replication waits in awaitReturn. An answered heartbeat closes it.
+	// The map `away` has an entry for each follower whose replication waits in awaitReturn. The key is the follower's id,
+	// and the value is a channel. When the follower next answers a heartbeat, the entry is removed and the channel is
+	// closed.
 	away sync.Map
 
 	plannedTerm atomic.Uint64 // see Planned
@@ -69,17 +76,20 @@ func NewTransport(t raft.Transport, logs *Log, patience func() time.Duration) *T
 	}
 }
 
-// Attach receives the raft that uses this transport, once it has started.
+// Attach tells the transport which raft uses it. Call it once that raft has started.
 func (t *Transport) Attach(r *raft.Raft) { t.raft.Store(r) }
 
 // Wait waits for the heartbeats that are still in flight. Raft must have shut down, so that it sends no more.
 func (t *Transport) Wait() { t.contacts.asking.Wait() }
 
-// AppendEntries implements raft.Transport. The heartbeats of a patient leader do not wait for replies, see contacts.
+// AppendEntries implements raft.Transport. While t.patience returns more than 0, the call for a heartbeat may return before
+// the follower has responded. The type contacts explains why.
 func (t *Transport) AppendEntries(id raft.ServerID, to raft.ServerAddress,
 	request *raft.AppendEntriesRequest, reply *raft.AppendEntriesResponse) error {
-	// Raft's (1.8.0) replication outlives its term, and reads the log while the next leader overrules it. Such a request may
-	// join entries of both leaders. The term changes before the log does, so a request that passes here is of one piece.
+	// In raft (1.8.0), a leader's replication keeps running after its term has ended, and reads the log while the next
+	// leader overwrites it. A request that is built then may mix entries of both leaders, and must not be sent. This node
+	// adopts the new term before the next leader can change its log. So if the request's term is still the current one, the
+	// request has no such mix.
 	if r := t.raft.Load(); r != nil && r.CurrentTerm() != request.Term {
 		return raft.ErrLeadershipLost
 	}
@@ -93,7 +103,8 @@ func (t *Transport) AppendEntries(id raft.ServerID, to raft.ServerAddress,
 		err := t.send(id, to, request, &r)
 		return r.Success, err
 	})
-	reply.Term, reply.Success = request.Term, ok
+	reply.Term = request.Term
+	reply.Success = ok
 	return err
 }
 
@@ -125,13 +136,14 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress,
 	return err
 }
 
-// awaitReturn holds a failure back from raft until the follower answers a heartbeat, is removed, or the term ends. Raft
-// (1.8.0) doubles its pause with each failure, up to 10 s, and heartbeats do not end it. A follower that is back would
-// look healthy for that long, and get no entries.
+// awaitReturn blocks after a failed request, so that raft learns of the failure only when the follower answers a heartbeat,
+// the follower is removed, or the term ends. Otherwise raft (1.8.0) would double its backoff with each failure, up to 10 s,
+// and answered heartbeats do not end the backoff. A follower that has come back would then look healthy, but get no entries
+// for that long.
 func (t *Transport) awaitReturn(id raft.ServerID, term uint64) {
 	back, _ := t.away.LoadOrStore(id, make(chan struct{}))
 	for r := t.raft.Load(); r != nil && r.State() == raft.Leader && r.CurrentTerm() == term; {
-		if !slices.ContainsFunc(r.GetConfiguration().Configuration().Servers, func(s raft.Server) bool { return s.ID == id }) {
+		if !isMember(r, id) {
 			t.away.Delete(id)
 			return
 		}
@@ -145,13 +157,20 @@ func (t *Transport) awaitReturn(id raft.ServerID, term uint64) {
 	}
 }
 
-// limitCommit lowers the commit index of a request to what the follower may apply:
-//   - Only entries that this node has flushed, see Log.
-//   - Only entries up to the last one of the request. Behind it the follower may have entries of a failed leader, and raft
-//     (1.8.0) would apply those: it limits the index by the end of the follower's log, not by the end of the request.
+func isMember(r *raft.Raft, id raft.ServerID) bool {
+	servers := r.GetConfiguration().Configuration().Servers
+	return slices.ContainsFunc(servers, func(s raft.Server) bool { return s.ID == id })
+}
+
+// limitCommit lowers the commit index of a request, so that the follower applies only entries that meet both conditions:
+//   - This node has flushed the entry to its disk; see [Log].
+//   - The entry does not come after the request's last entry. Beyond that point, the follower may still have entries from a
+//     failed leader. Raft (1.8.0) would apply them, because it limits the commit index by the end of the follower's log,
+//     and not by the end of the request.
 func (t *Transport) limitCommit(request *raft.AppendEntriesRequest) {
-	if limit := t.logs.Flushed(request.PrevLogEntry + uint64(len(request.Entries))); request.LeaderCommitIndex > limit {
-		request.LeaderCommitIndex = limit // raft sets it anew for each request
+	lastSent := request.PrevLogEntry + uint64(len(request.Entries))
+	if limit := t.logs.Flushed(lastSent); request.LeaderCommitIndex > limit {
+		request.LeaderCommitIndex = limit // raft sets the field again for each request
 	}
 }
 
@@ -161,6 +180,7 @@ func (t *Transport) SetHeartbeatHandler(func(raft.RPC)) {
 	t.closableTransport.SetHeartbeatHandler(t.heartbeat)
 }
 
+// heartbeat handles an incoming heartbeat. It answers one from the current leader itself, and leaves any other to raft.
 func (t *Transport) heartbeat(rpc raft.RPC) {
 	request, ok := rpc.Command.(*raft.AppendEntriesRequest)
 	if r := t.raft.Load(); ok && r != nil && follows(r, request) {
@@ -192,8 +212,9 @@ func follows(r *raft.Raft, heartbeat *raft.AppendEntriesRequest) bool {
 // Consumer implements raft.Transport.
 func (t *Transport) Consumer() <-chan raft.RPC { return t.passed }
 
-// Run passes messages to raft, after see has checked them, until ctx ends or see returns an error. answer reports whether
-// it has answered a message in raft's place.
+// Run passes incoming messages to raft until ctx ends. For each message, it first calls the function `see`. If `see` returns
+// an error, Run rejects the message and ends. Otherwise Run calls the function `answer`. If `answer` returns true, it has
+// answered the message itself, and raft does not get the message.
 func (t *Transport) Run(ctx context.Context, see func(*raft.RPC) error, answer func(*raft.RPC) bool) {
 	defer close(t.done)
 	for {
@@ -215,11 +236,7 @@ func (t *Transport) Run(ctx context.Context, see func(*raft.RPC) error, answer f
 		if answer(&rpc) {
 			continue
 		}
-		if request, ok := rpc.Command.(*raft.TimeoutNowRequest); ok && len(request.ID) > 0 {
-			if r := t.raft.Load(); r != nil {
-				t.plannedTerm.Store(r.CurrentTerm() + 1)
-			}
-		}
+		t.notePlannedElection(rpc.Command)
 		select {
 		case t.passed <- rpc:
 		case <-ctx.Done():
@@ -228,13 +245,27 @@ func (t *Transport) Run(ctx context.Context, see func(*raft.RPC) error, answer f
 	}
 }
 
-// MarkPlanned marks a request for an election as a planned transfer of leadership, by naming its sender. Raft (1.8.0) ignores that field.
+// notePlannedElection checks whether command is a leader's request that this node start an election, marked by MarkPlanned.
+// If so, it remembers the term of that election for Planned.
+func (t *Transport) notePlannedElection(command any) {
+	request, ok := command.(*raft.TimeoutNowRequest)
+	if !ok || len(request.ID) == 0 {
+		return
+	}
+	if r := t.raft.Load(); r != nil {
+		t.plannedTerm.Store(r.CurrentTerm() + 1)
+	}
+}
+
+// MarkPlanned marks a request for an election as a planned transfer of leadership. The mark is the sender's id, in a field
+// that raft (1.8.0) ignores.
 func MarkPlanned(request *raft.TimeoutNowRequest, from raft.ServerID) { request.ID = []byte(from) }
 
-// Planned reports whether this node called the election of a term because the leader transferred its leadership.
+// Planned reports whether this node started the election for the given term because the leader was transferring its
+// leadership to this node.
 func (t *Transport) Planned(term uint64) bool { return t.plannedTerm.Load() == term }
 
-// awaitedReader notes while raft waits for data.
+// awaitedReader reads an incoming snapshot, and sets Transport.awaited for the duration of each Read.
 type awaitedReader struct {
 	io.Reader
 	transport *Transport
@@ -247,7 +278,7 @@ func (r awaitedReader) Read(p []byte) (int, error) {
 	return r.Reader.Read(p)
 }
 
-// Awaits returns how long raft has waited for the next part of a snapshot.
+// Awaits returns how long raft has been waiting for the next bytes of an incoming snapshot, or 0 if it is not waiting.
 func (t *Transport) Awaits() time.Duration {
 	since := t.awaited.Load()
 	if since == 0 {

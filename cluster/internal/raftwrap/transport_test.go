@@ -52,7 +52,7 @@ func (v *votersByHand) RequestVote(_ raft.ServerID, _ raft.ServerAddress,
 
 // TestLateVoteAfterHeartbeat has a candidate of one term hear from the leader of the next, and only then get the votes
 // that it asked for: it must not count them for the new term, which has its leader. With the path that raft 1.8.0 has for
-// heartbeats beside its main goroutine, it does. Once it does no longer, Transport need not keep raft from it.
+// heartbeats concurrently with its main goroutine, it does. Once it no longer does, Transport need not prevent that.
 func TestLateVoteAfterHeartbeat(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
