@@ -15,7 +15,8 @@ import (
 	"github.com/syllecta/syllecta/fsm/store"
 )
 
-// Checksum describes the bytes that Pebble has written to a file. It is computed from memory, so it certifies no damage of the disk.
+// Checksum describes the bytes that Pebble has written to a file. It is computed from the bytes in memory, so damage on the
+// disk cannot become part of it.
 type Checksum struct {
 	Size int64
 	CRC  uint32 // CRC-32C
@@ -23,24 +24,30 @@ type Checksum struct {
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// inventory is a file system that knows which files the store's directory must have, and their checksums.
+// inventory is a file system that tracks which files the store's directory must contain, and their checksums.
+//
+// mu guards the fields below it, and the Checksum of each knownFile. It is never held during a file operation. The map `removed`
+// is empty while the counter `keepers` is 0.
 type inventory struct {
 	vfs.FS
 	dir string
 
 	mu      sync.Mutex
 	files   map[string]*knownFile // by name
-	keepers int                   // see KeepChecksums
-	removed map[string]*knownFile // since there are keepers
+	keepers int                   // the calls of KeepChecksums that are not released yet
+	removed map[string]*knownFile // the files that were removed while keepers was above 0, by name
 }
 
-// knownFile is a file of an inventory, whose mutex guards it.
+// knownFile is one file of an inventory.
 type knownFile struct {
 	Checksum
-	inherited bool // it comes from a checkpoint, whose listing has its CRC
+	// inherited is true if the file comes from the checkpoint that the store was opened from. The field CRC is then not set:
+	// the file's CRC is only in that checkpoint's listing.
+	inherited bool
 }
 
-// newInventory notes the tables that dir has already. Pebble replaces the other files when it opens the store.
+// newInventory returns an inventory with the tables that dir already contains. Pebble replaces all other files when it opens
+// the store.
 func newInventory(disk vfs.FS, dir string) (*inventory, error) {
 	v := &inventory{FS: disk, dir: filepath.Clean(dir), files: make(map[string]*knownFile), removed: make(map[string]*knownFile)}
 	names, err := disk.List(dir)
@@ -84,7 +91,7 @@ func (v *inventory) Rename(from, to string) error {
 
 // Remove implements vfs.FS.
 func (v *inventory) Remove(path string) error {
-	v.forget(path) // first, so that no check misses the file
+	v.forget(path) // first, so that a concurrent check does not report the file as missing
 	return v.FS.Remove(path)
 }
 
@@ -136,23 +143,26 @@ func (v *inventory) has(name string, known *knownFile) bool {
 	return v.files[name] == known
 }
 
-// verifySize accepts a longer file, because Pebble may be writing it.
+// verifySize returns an error if a file is missing, or shorter than what was written. It accepts a longer file, because
+// Pebble may still be writing it.
 func (v *inventory) verifySize(path string, written Checksum) error {
 	info, err := v.Stat(path)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && info.Size() < written.Size {
+	truncated := err == nil && info.Size() < written.Size
+	if truncated || errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%s was deleted or cut short while the node ran", path)
 	}
-	return nil // a disk that fails shows when it is read
+	return nil // any other disk error is reported when the file is read
 }
 
-// verifyMetadata reads the files that are no tables. Pebble copies those into a checkpoint, and would miss most damage to them.
+// verifyMetadata is like verifySize, but also verifies the checksum of each file that is not a table. Pebble copies these
+// files into a checkpoint, and would not notice most damage to them.
 func (v *inventory) verifyMetadata(path string, written Checksum) error {
 	if err := v.verifySize(path, written); err != nil || Immutable(path) {
 		return err
 	}
 	f, err := v.Open(path)
 	if err != nil {
-		return nil // Pebble's copy fails for the same reason, such as a lack of descriptors
+		return nil // Pebble's own copying will fail for the same reason, such as a lack of descriptors
 	}
 	defer f.Close()
 	crc := crc32.New(castagnoli)
@@ -165,7 +175,7 @@ func (v *inventory) verifyMetadata(path string, written Checksum) error {
 	return nil
 }
 
-// summedFile adds what is written to a file to its checksum.
+// summedFile is a file that updates its checksum with each write.
 type summedFile struct {
 	vfs.File
 	inventory *inventory
@@ -186,7 +196,8 @@ func (f *summedFile) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// KeepChecksums makes Checksum remember the tables that compactions remove, until release, which may be called again.
+// KeepChecksums makes [DB.Checksum] keep returning the checksums of tables that compactions remove, until release is called.
+// Calling release more than once is safe.
 func (d *DB) KeepChecksums() (release func()) {
 	v := d.inventory
 	v.mu.Lock()
@@ -195,7 +206,8 @@ func (d *DB) KeepChecksums() (release func()) {
 	return sync.OnceFunc(func() {
 		v.mu.Lock()
 		defer v.mu.Unlock()
-		if v.keepers--; v.keepers == 0 {
+		v.keepers--
+		if v.keepers == 0 {
 			clear(v.removed)
 		}
 	})
@@ -214,9 +226,10 @@ func (d *DB) Checksum(name string) (_ Checksum, ok bool) {
 	return Checksum{}, false
 }
 
-// CheckFiles makes the store fail if one of its files was deleted or cut short. Pebble would go on with the files that it has open.
+// CheckFiles makes the store fail if one of its files was deleted or cut short. Without this check, Pebble would not notice,
+// and would go on with the files that it has open.
 func (d *DB) CheckFiles() {
-	defer store.Catch(new(error)) // a failure has been reported
+	defer store.Catch(new(error)) // the method fail has already reported the failure
 	d.enter(d.life)
 	defer d.leave()
 	d.must("check the files of results and events", d.inventory.check(d.inventory.verifySize))

@@ -7,15 +7,16 @@ import (
 	"github.com/syllecta/syllecta/fsm/store"
 )
 
-// compact compacts a piece, and reports whether there was room for that.
+// compact compacts the key range p. It returns false if there is too little free space for the compaction.
 func (r *round) compact(p *piece) bool {
 	waiting, giveUp := context.WithCancel(r.life)
 	defer giveUp()
 	r.shortage.mu.Lock()
 	r.shortage.interrupt = giveUp
 	r.shortage.mu.Unlock()
+
 	// An earlier request may still be in Pebble's queue, and requests must not pile up there.
-	if r.compactions.paused() || !r.awaitRequest(waiting) || float64(r.room()) < p.bytes-p.dead {
+	if r.compactions.paused() || !r.awaitRequest(waiting) || !r.hasSpaceFor(p) {
 		return false
 	}
 	r.writeAgain(p.rewrite)
@@ -23,8 +24,12 @@ func (r *round) compact(p *piece) bool {
 	return r.awaitRequest(waiting)
 }
 
-// requestCompaction asks Pebble for a compaction, which lasts at most as long as the store. Pebble (2.1.7) panics if it schedules a
-// request that was cancelled while it waited for its turn. So a request is cancelled only after the scheduler has stopped for good.
+// hasSpaceFor reports whether a compaction has the free space to write the live bytes of a piece.
+func (d *DB) hasSpaceFor(p *piece) bool { return float64(d.compactionSpace()) >= p.bytes-p.dead }
+
+// requestCompaction asks Pebble to compact a range in the background. The request is cancelled when the store closes or
+// fails. But Pebble (2.1.7) panics if it schedules a request that was cancelled while it waited in Pebble's queue. So the
+// compaction scheduler is stopped first, and only then is the request cancelled.
 func (d *DB) requestCompaction(keys store.Range) {
 	d.enter(d.life)
 	ctx, cancel := context.WithCancel(context.Background())
@@ -41,18 +46,20 @@ func (d *DB) requestCompaction(keys store.Range) {
 	}()
 }
 
-// awaitRequest waits for the requested compaction, if there is one. It returns false if that finds no room, or if ctx ends first.
+// awaitRequest waits for the requested compaction, if there is one. It returns false if the compaction lacks free space, or
+// if ctx ends first.
 func (d *DB) awaitRequest(ctx context.Context) bool {
 	if d.requested == nil {
 		return true
 	}
-	err := errNoRoom
+	err := errNoSpace
 	select {
 	case err = <-d.requested:
 		d.requested = nil
 	case <-ctx.Done():
 	}
-	if mustLive(d.life); errors.Is(err, errNoRoom) {
+	mustLive(d.life)
+	if errors.Is(err, errNoSpace) {
 		return false
 	}
 	d.must("compact deleted rows", err)

@@ -33,7 +33,7 @@ func TestGivingUpOnACompactionDoesNotPanic(t *testing.T) {
 			if closes {
 				want, _ = ErrClosed, s.Close()
 			} else {
-				s.compactionEnded(pebble.CompactionInfo{Err: errNoRoom})
+				s.compactionEnded(pebble.CompactionInfo{Err: errNoSpace})
 			}
 			if err := <-scrubbed; !errors.Is(err, want) {
 				t.Errorf("the scrub ends with %v, want %v", err, want)

@@ -6,17 +6,22 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// compactions is Pebble's scheduler. It lets one compaction run at a time, and none while it is paused. It begins paused, because
-// Pebble's Open would wait for the end of a compaction that is due, which takes seconds in a large store.
+// compactions is the scheduler for Pebble's compactions. It has a single slot, so one compaction runs at a time. While the
+// scheduler is paused, it starts no compaction. It begins paused, because Pebble's Open would otherwise wait for a
+// compaction that is due, which takes seconds in a large store.
+//
+// The mutex `granting` guards db after Register, and mu guards the fields below mu. The lock order is `granting`, then mu.
 type compactions struct {
 	db pebble.DBForCompaction
 
 	// granting is read-locked around the calls of db, so that Unregister can wait for them.
 	granting sync.RWMutex
 
-	mu                     sync.Mutex
-	resumed, running, gone bool
-	asked                  bool // whether Pebble was refused since the turn was last offered
+	mu      sync.Mutex
+	resumed bool // compactions may start
+	running bool // the slot is taken
+	gone    bool // Unregister was called
+	asked   bool // the last attempt to take the slot was refused
 }
 
 // Register implements pebble.CompactionScheduler.
@@ -32,7 +37,8 @@ func (c *compactions) Unregister() {
 	c.db = nil
 }
 
-// TrySchedule implements pebble.CompactionScheduler. After a refusal, Pebble waits for an offer.
+// TrySchedule implements pebble.CompactionScheduler. After a refusal, Pebble waits until the method offer calls Pebble's
+// Schedule.
 func (c *compactions) TrySchedule() (bool, pebble.CompactionGrantHandle) {
 	if !c.take() {
 		return false, nil
@@ -40,16 +46,17 @@ func (c *compactions) TrySchedule() (bool, pebble.CompactionGrantHandle) {
 	return true, c
 }
 
-// take takes the turn, or notes that somebody has asked for it.
+// take tries to take the slot, and reports whether that succeeded. It records a refusal in the field `asked`.
 func (c *compactions) take() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	free := c.resumed && !c.running && !c.gone
-	c.running, c.asked = c.running || free, !free
+	c.running = c.running || free
+	c.asked = !free
 	return free
 }
 
-// giveBack ends a turn, and reports whether somebody has asked for it meanwhile.
+// giveBack frees the slot, and reports whether another attempt to take it was refused meanwhile.
 func (c *compactions) giveBack() (asked bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -57,15 +64,22 @@ func (c *compactions) giveBack() (asked bool) {
 	return c.asked
 }
 
-// offer gives the turn to a compaction that waits for it.
+// offer gives the slot to a waiting compaction, if there is one.
 func (c *compactions) offer() {
 	c.granting.RLock()
 	defer c.granting.RUnlock()
-	for c.take() && !c.db.Schedule(c) && c.giveBack() {
+	for c.take() {
+		if c.db.Schedule(c) {
+			return // Done frees the slot
+		}
+		// No compaction was waiting. Try again only if Pebble was refused while this loop held the slot.
+		if !c.giveBack() {
+			return
+		}
 	}
 }
 
-// pause lets a running compaction end, and starts no other.
+// pause keeps further compactions from starting. A running one continues.
 func (c *compactions) pause() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -8,7 +8,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// files is the file system as Pebble sees it. It watches the writes of flushes and compactions, and makes room for them.
+// files is the file system that Pebble uses. It applies Options.Deadline to the writes of flushes and compactions, and frees
+// space when a write finds the disk full.
 type files struct {
 	vfs.FS
 	db *DB
@@ -16,9 +17,13 @@ type files struct {
 
 // Create implements vfs.FS.
 func (f files) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
-	d, table := f.db, Immutable(name) && category != vfs.WriteCategoryUnspecified // not the copy in a checkpoint
+	d := f.db
+	// Only flushes and compactions count as writing a table. When Pebble copies a table into a checkpoint, it names no
+	// category.
+	table := Immutable(name) && category != vfs.WriteCategoryUnspecified
 	if table && d.health.Err() != nil {
-		// Pebble repeats a failed flush at once, and for ever.
+		// The store has failed or is closing. Block until its files begin to close: if Create returned an error earlier,
+		// Pebble would retry the flush immediately and for ever.
 		<-d.shut
 		return nil, ErrClosed
 	}
@@ -45,7 +50,8 @@ func (f files) OpenDir(name string) (vfs.File, error) {
 // Unwrap implements vfs.FS.
 func (f files) Unwrap() vfs.FS { return f.FS }
 
-// write watches do. If that finds no space, write frees some and repeats it once.
+// write runs the function `do` within Options.Deadline. If that function finds the disk full, write calls Options.FreeSpace
+// and tries once more.
 func (d *DB) write(what string, do func() error) error {
 	call := d.watch.begin(what)
 	defer call.end()
@@ -83,7 +89,8 @@ func (f *file) Write(p []byte) (written int, err error) {
 	return written, err
 }
 
-// Sync implements vfs.File. It is never repeated: after a failure, the kernel may have dropped the pages.
+// Sync implements vfs.File. Unlike a write, a failed sync is never retried. The kernel may have dropped the unwritten pages,
+// so a second sync could succeed although the data is lost.
 func (f *file) Sync() error {
 	defer f.db.watch.begin("sync a file").end()
 	return f.File.Sync()

@@ -5,13 +5,14 @@ import (
 	"github.com/cockroachdb/pebble/v2/bloom"
 )
 
-// maxFilteredKeys keeps a table's Bloom filter below 330 KB. Pebble reads a filter whole, and one that does not stay in the cache
-// costs far more than the block that it saves.
+// maxFilteredKeys keeps a table's Bloom filter below 330 KB. Pebble always reads a whole filter. If a filter is too large to
+// stay in the cache, reading it costs far more than reading the data block that the filter would let Pebble skip.
 const maxFilteredKeys = 1 << 18
 
 const bloomFilter = bloom.FilterPolicy(10)
 
-// smallFilters gives Bloom filters only to tables with few and small rows. The others get a filter of one byte, which passes all.
+// smallFilters gives Bloom filters only to tables with few and small rows. Other tables get a filter of one byte, which
+// matches every key.
 type smallFilters struct{}
 
 // Name implements pebble.FilterPolicy. It is part of the format of checkpoints.

@@ -10,31 +10,33 @@ import (
 )
 
 const (
-	// maxMarks bounds the marks between two rounds of reclaim. Beyond that, neighbours are merged.
+	// maxMarks limits how many marks (notes that rows were deleted; see the type mark) accumulate between two runs of the
+	// method reclaim. Above this limit, neighbouring marks are merged.
 	maxMarks = 4096
-	// maxRun is how many deletions of one commit share a mark.
+	// Consecutive deletions in one commit share a mark. maxRun limits how many deletions share the same mark.
 	maxRun = 64
-	// droppedRows is how many deletions a dropped range counts for.
+	// droppedRows is the number of deleted rows that a mark assumes when a whole range of keys is deleted (dropped) at once.
 	droppedRows = 1 << 30
 )
 
-// mark says that rows were deleted in a range, of which both ends are included. It only tells reclaim where to look.
+// mark records that rows were deleted in a range of keys. Both ends of the range are included. A mark is only a hint: it
+// tells reclaim, which frees the disk space of deleted rows, where to measure how much space it could free.
 type mark struct {
 	store.Range
-	rows float64 // deleted since the range was measured
-	dead float64 // the bytes on disk that were dead then
+	rows float64 // the number of rows deleted since the range was last measured
+	dead float64 // the bytes on disk that held no live data at that last measurement
 }
 
-// garbage collects marks.
+// garbage collects marks for the next round of reclaim. mu guards marks.
 type garbage struct {
-	changed atomic.Bool // whether marks or tables have, since the last round of reclaim
-	dropped atomic.Bool // whether a range was dropped since reclaim has flushed
+	changed atomic.Bool // the marks or the tables have changed since the last round
+	dropped atomic.Bool // a range was dropped since reclaim last flushed
 
 	mu    sync.Mutex
 	marks []mark
 }
 
-// note marks the deletions of a commit.
+// note adds marks for the deletions of a commit.
 func (g *garbage) note(writes []store.Write, dropped []store.Range) {
 	var marks []mark
 	inRun := false
@@ -63,7 +65,8 @@ func (g *garbage) note(writes []store.Write, dropped []store.Range) {
 func (g *garbage) add(marks ...mark) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.marks = append(g.marks, marks...); len(g.marks) > maxMarks {
+	g.marks = append(g.marks, marks...)
+	if len(g.marks) > maxMarks {
 		g.marks = mergePairs(g.marks)
 	}
 }
@@ -75,7 +78,8 @@ func (g *garbage) take() (marks []mark) {
 	return marks
 }
 
-// mergePairs about halves the number of marks.
+// mergePairs merges neighbouring marks in pairs, which roughly halves their number. It merges two marks only if they cover
+// the same kind of rows (see kindOf).
 func mergePairs(marks []mark) []mark {
 	slices.SortFunc(marks, func(a, b mark) int { return bytes.Compare(a.From, b.From) })
 	merged := marks[:0]
@@ -90,7 +94,7 @@ func mergePairs(marks []mark) []mark {
 	return merged
 }
 
-// hull returns the least range that has both. The first may be the zero value.
+// hull returns the smallest range that contains a and b. a may be the zero value.
 func hull(a, b store.Range) store.Range {
 	if a.To == nil || bytes.Compare(b.From, a.From) < 0 {
 		a.From = b.From

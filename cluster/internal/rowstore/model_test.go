@@ -16,7 +16,7 @@ import (
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-// model drives a store.Rows beside a plain map. The second byte of a key is its age: those below oldest have been dropped.
+// model drives a store.Rows and a plain map in the same way. The second byte of a key is its age: those below oldest have been dropped.
 type model struct {
 	t      *testing.T
 	rng    *rand.Rand

@@ -5,14 +5,15 @@ import (
 	"syscall"
 )
 
-// A store keeps at most one part in openFilesShare of the process's descriptors open as tables. A node has a second store while it
-// installs a snapshot, and a third while it checks a backup.
+// A store uses at most 1/openFilesShare of the process's file descriptors for tables. A node can have up to three stores
+// open: its own, a second while it installs a snapshot, and a third while it checks a backup.
 const (
 	openFilesShare                   = 16
 	fewestOpenTables, mostOpenTables = 4, 990
 )
 
-// OpenFileLimit returns how many files the process may have open. Go has raised that to the hard limit.
+// OpenFileLimit returns how many files the process may have open. Go's runtime has already raised the soft limit to the hard
+// limit.
 func OpenFileLimit() int {
 	var limit syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) != nil {

@@ -8,28 +8,32 @@ import (
 )
 
 const (
-	// rowOverhead is about what a memtable adds to a row.
+	// rowOverhead is about how many bytes a memtable needs for each row, beyond the row's own size.
 	rowOverhead = 32
-	// A flush is due after at most two memtables. After overdueMemtables, its goroutine has not been given a processor.
+	// Normally a flush begins before more than two memtables' worth of bytes have been committed. If no flush has begun
+	// after overdueMemtables memtables' worth, the goroutine that flushes is starved of CPU time.
 	overdueMemtables = 3
-	// Commits pause after each of pausesPerMemtable parts of a memtable: a paceStep for each sublevel of level 0 above
-	// calmSublevels, up to longestPause.
+	// Commits may pause pausesPerMemtable times while one memtable fills. They pause only if Pebble's level 0 has more than
+	// calmSublevels sublevels. A pause lasts one paceStep for each sublevel beyond that number, and at most longestPause.
 	pausesPerMemtable      = 32
 	calmSublevels          = 16
 	paceStep, longestPause = 5 * time.Millisecond, 500 * time.Millisecond
 )
 
-// backlog follows the work that Pebble has left to do.
+// backlog tracks the flushes and compactions that Pebble has yet to do. Pebble's goroutines share the atomic fields with
+// Commit.
 type backlog struct {
 	flushing  atomic.Bool
-	unflushed atomic.Int64     // bytes committed since the last flush began
-	flushed   atomic.Bool      // whether a flush has ended since sublevels was read
-	worked    chan struct{}    // signals the end of a flush or compaction
-	flushAsks [256]atomic.Bool // by kind: whether the running flush has yet to call span
+	unflushed atomic.Int64  // bytes committed since the last flush began
+	flushed   atomic.Bool   // whether a flush has ended since the field `sublevels` was updated
+	worked    chan struct{} // signals the end of a flush or compaction
+	// flushAsks has a flag for each kind of row. The flag is true if the running flush has not yet called DB.span for that
+	// kind. DB.span uses the flags to tell a flush from a compaction.
+	flushAsks [256]atomic.Bool
 
-	// Only Commit uses these.
-	sublevels int32
-	unpaused  int64 // bytes
+	// Only Commit uses these fields, while it holds DB.writing.
+	sublevels int32 // the number of sublevels in level 0, as last read from Pebble
+	unpaused  int64 // bytes committed since pace last considered a pause
 }
 
 func (b *backlog) flushBegun(pebble.FlushInfo) {
@@ -57,27 +61,32 @@ func (b *backlog) signal() {
 	}
 }
 
-// pace slows commits down to the speed of the disk. Pebble's own stalls are turned off: they last as long as a compaction, and
-// for ever after a failure.
+// pace slows commits down to the speed of the disk. Pebble's own write stalls are turned off, because such a stall lasts as
+// long as a compaction, and never ends after a failure.
 func (d *DB) pace(batch *pebble.Batch) {
-	b, memtable := &d.backlog, int64(d.sizes.memtable)
+	b := &d.backlog
+	memtable := int64(d.sizes.memtable)
 	for b.unflushed.Load() > memtable && b.flushing.Load() {
 		d.awaitWork(longestPause)
 	}
 	if b.unflushed.Load() > overdueMemtables*memtable {
 		d.flush()
 	}
+
 	size := int64(batch.Len() + rowOverhead*int(batch.Count()))
 	b.unflushed.Add(size)
-	if b.unpaused += size; b.unpaused < memtable/pausesPerMemtable {
+	b.unpaused += size
+	if b.unpaused < memtable/pausesPerMemtable {
 		return
 	}
 	b.unpaused = 0
-	// Metrics waits for a write of the manifest, so it is asked seldom.
+
+	// Metrics blocks while Pebble writes the manifest, so call it rarely.
 	if b.flushed.Swap(false) || b.sublevels > calmSublevels {
 		b.sublevels = d.pebble.Metrics().Levels[0].Sublevels
 	}
-	// Waiting does not help compactions that have no room, and the commits that still come may be those that make room.
+	// Do not wait if compactions are paused for lack of disk space. Waiting would not help them, and the next commits may be
+	// the ones that free some space.
 	if b.sublevels > calmSublevels && !d.compactions.paused() {
 		d.awaitWork(min(time.Duration(b.sublevels-calmSublevels)*paceStep, longestPause))
 	}

@@ -13,33 +13,47 @@ import (
 )
 
 const (
-	// largeRowBytes is what a deleted row of a large kind may have taken. The mean says nothing about such rows.
+	// largeRowBytes is the assumed size of a deleted row of a large kind, such as a record or a payload (see cellBits). For
+	// other kinds, the estimate uses the mean size of the rows. For a large kind, that mean says nothing about the size of a
+	// single row.
 	largeRowBytes = 1 << 20
-	// A table is small below one part in smallShare of a memtable. A piece is crowded with more than maxSmallTables of them.
+	// A table is small if it has less than 1/smallShare of a memtable's size. A piece is fragmented if it has more than
+	// maxSmallTables small tables.
 	smallShare, maxSmallTables = 8, 12
 )
 
-// gap makes a key that lies just behind another, and that no row has had or will have.
+// gap is a random suffix. Appending it to a key gives a boundary that sorts just after that key. Because the suffix is
+// random, no row has such a boundary as its key.
 var gap = []byte("\x00" + rand.Text())
 
-// piece is a range of keys with about a memtable's size of tables, or with one larger table. It ends at a gap or with its span.
+// piece is a range of keys. The methods reclaim and Scrub work on one piece at a time. A piece has either tables (Pebble's SST
+// files) that add up to about the size of a memtable, or one larger table.
+//
+// Each piece lies within a span, which is a range of keys that may share a table (see spanOf). A piece ends at a key that has
+// the suffix `gap`, or at the end of its span.
+//
+// The sizes and counts are estimates. If a table or a mark (a note that rows were deleted in a range) overlaps several
+// pieces, it is divided equally among them.
 type piece struct {
 	store.Range
-	tables []*table // that overlap it
-	bytes  float64  // about its part of them
-	rows   float64  // the same
-	hidden float64  // its part of the bytes that were cut out of tables, and are still in their files
-	small  int      // its small tables that a compaction would merge
+	tables []*table // the tables that overlap the piece
+	bytes  float64  // the size on disk
+	rows   float64  // the number of entries in the tables
+	hidden float64  // bytes that were excised from the tables, but are still in their files
+	small  int      // the number of small tables that a compaction would merge
 
-	deleted, dead float64 // its part of the marks
+	deleted float64 // rows deleted since the last measurement
+	dead    float64 // bytes on disk that the last measurement found to belong to no live row
 
-	rewrite [][]byte // the keys to write again before its compaction
+	// rewrite has the keys whose rows are written again before the compaction, to make Pebble rewrite their tables (see
+	// writeAgain).
+	rewrite [][]byte
 }
 
-// table is a table of Pebble. A virtual one is a part of a file.
+// table is one of Pebble's tables. A virtual table uses only a part of its file.
 type table struct {
 	pebble.SSTableInfo
-	hidden float64
+	hidden float64 // this table's share of the bytes in its file that no table uses
 }
 
 func (p *piece) large() bool {
@@ -47,7 +61,10 @@ func (p *piece) large() bool {
 	return large
 }
 
-// suspected returns how many bytes the deletions since the last measurement may have left dead.
+// fragmented reports whether the piece has so many small tables that merging them is worth a compaction.
+func (p *piece) fragmented() bool { return p.small > maxSmallTables }
+
+// suspected estimates how many bytes on disk may be dead because of the rows that were deleted since the last measurement.
 func (p *piece) suspected() float64 {
 	if p.large() {
 		return p.deleted * largeRowBytes
@@ -55,9 +72,10 @@ func (p *piece) suspected() float64 {
 	return 2 * p.deleted * p.bytes / max(1, p.rows) // the row and its tombstone
 }
 
-// mark returns what the next round must know of the piece.
+// mark returns a mark that carries the piece's counts of deleted rows and dead bytes over to the next round of reclaim.
 func (p *piece) mark() mark {
-	// Only the keys of its tables, so that the mark stays with them when the pieces shift.
+	// The mark covers only the keys of the piece's tables, so that it stays with these tables when the next round divides
+	// the store differently.
 	var keys store.Range
 	for _, t := range p.tables {
 		keys = hull(keys, store.Range{From: t.Smallest.UserKey, To: t.Largest.UserKey})
@@ -71,7 +89,7 @@ func (p *piece) mark() mark {
 	return mark{keys, p.deleted, p.dead}
 }
 
-// straddled reports whether a table goes on across a key at which a piece begins or ends.
+// straddled reports whether a table crosses key, which is the start or the end of the piece.
 func (p *piece) straddled(key []byte) bool {
 	return bytes.HasSuffix(key, gap) && slices.ContainsFunc(p.tables, func(t *table) bool {
 		return bytes.Compare(t.Smallest.UserKey, key) < 0 && bytes.Compare(key, t.Largest.UserKey) < 0
@@ -82,7 +100,7 @@ func (p *piece) straddled(key []byte) bool {
 func (d *DB) tables() (all []*table) {
 	levels, err := d.pebble.SSTables()
 	d.must("list the tables", err)
-	used := make(map[uint64]float64) // by file
+	used := make(map[uint64]float64) // the bytes that tables use, by file
 	for _, level := range levels {
 		for _, t := range level {
 			all = append(all, &table{SSTableInfo: t})
@@ -101,72 +119,127 @@ func (d *DB) tables() (all []*table) {
 	return all
 }
 
-// divide returns the pieces of the spans that have tables, in the order of their keys.
-func divide(tables []*table, marks []mark, memtable uint64) (all []*piece) {
+// divide splits each span that has tables into pieces, and returns the pieces in the order of their keys. As a side effect,
+// it sorts the slice `tables`.
+func divide(tables []*table, marks []mark, memtable uint64) []*piece {
 	slices.SortFunc(tables, func(a, b *table) int { return bytes.Compare(a.Largest.UserKey, b.Largest.UserKey) })
-	// Going backwards finds the clusters: the runs of tables that overlap each other.
-	apart, separable := make([]bool, len(tables)), make([]bool, len(tables))
-	var lowest, highest []byte // of the first keys of the later tables in the cluster
+	pieces := emptyPieces(tables, memtable)
+	assignTables(pieces, tables, memtable)
+	assignMarks(pieces, marks)
+	return pieces
+}
+
+// tableEnd describes the position after the last key of a table. Here a "cluster" is a sequence of tables that overlap each
+// other.
+type tableEnd struct {
+	endsCluster bool // no later table overlaps this one
+	separable   bool // a later table of the same cluster lies entirely after this one
+}
+
+// allowsCut reports whether a piece that has reached the given size should end at this position.
+//
+// Within a cluster, a piece may end only where at least one whole table lies on each side of the boundary. Both sides then
+// overlap fewer tables than the whole cluster, so a cluster cannot be split again and again without end.
+func (e tableEnd) allowsCut(size, memtable uint64) bool {
+	if e.endsCluster && size >= memtable/2 {
+		return true
+	}
+	return e.separable && size >= memtable
+}
+
+// tableEnds returns a tableEnd for each table. The tables must be sorted by their last keys.
+func tableEnds(tables []*table) []tableEnd {
+	ends := make([]tableEnd, len(tables))
+	var lowest, highest []byte // the lowest and the highest first key of the later tables in the cluster
 	for i, t := range slices.Backward(tables) {
-		if apart[i] = lowest == nil || bytes.Compare(t.Largest.UserKey, lowest) < 0; apart[i] {
-			lowest, highest = t.Smallest.UserKey, nil
+		if lowest == nil || bytes.Compare(t.Largest.UserKey, lowest) < 0 {
+			ends[i].endsCluster = true
+			lowest = t.Smallest.UserKey
+			highest = nil
 		}
-		separable[i] = bytes.Compare(t.Largest.UserKey, highest) < 0
+		ends[i].separable = bytes.Compare(t.Largest.UserKey, highest) < 0
 		lowest = slices.MinFunc([][]byte{lowest, t.Smallest.UserKey}, bytes.Compare)
 		highest = slices.MaxFunc([][]byte{highest, t.Smallest.UserKey}, bytes.Compare)
 	}
-	// A piece ends within a cluster only between whole tables. So each cut separates some, and the cutting comes to an end.
-	var size uint64
+	return ends
+}
+
+// emptyPieces returns pieces in which only the range is set. The tables must be sorted by their last keys.
+func emptyPieces(tables []*table, memtable uint64) (pieces []*piece) {
+	ends := tableEnds(tables)
+	var size uint64 // of the tables that begin in the last piece
 	for i, t := range tables {
-		if whole := spanOf(kindOf(t.Smallest.UserKey)); len(all) == 0 || bytes.Compare(all[len(all)-1].To, whole.From) <= 0 {
-			all, size = append(all, &piece{Range: whole}), 0
+		span := spanOf(kindOf(t.Smallest.UserKey))
+		startsSpan := len(pieces) == 0 || bytes.Compare(pieces[len(pieces)-1].To, span.From) <= 0
+		if startsSpan {
+			pieces = append(pieces, &piece{Range: span})
+			size = 0
 		}
-		p := all[len(all)-1]
+
+		p := pieces[len(pieces)-1]
 		if bytes.Compare(p.From, t.Smallest.UserKey) <= 0 {
 			size += t.Size
 		}
-		if fence := slices.Concat(t.Largest.UserKey, gap); (apart[i] && size >= memtable/2 || separable[i] && size >= memtable) &&
-			i+1 < len(tables) && bytes.Compare(tables[i+1].Smallest.UserKey, p.To) < 0 && bytes.Compare(fence, p.To) < 0 {
-			all, size = append(all, &piece{Range: store.Range{From: fence, To: p.To}}), 0
-			p.To = fence
+
+		boundary := slices.Concat(t.Largest.UserKey, gap)
+		moreInSpan := i+1 < len(tables) && bytes.Compare(tables[i+1].Smallest.UserKey, p.To) < 0
+		if ends[i].allowsCut(size, memtable) && moreInSpan && bytes.Compare(boundary, p.To) < 0 {
+			pieces = append(pieces, &piece{Range: store.Range{From: boundary, To: p.To}})
+			p.To = boundary
+			size = 0
 		}
 	}
+	return pieces
+}
+
+// assignTables adds each table to the pieces that it overlaps, and counts the small tables of each piece.
+func assignTables(pieces []*piece, tables []*table, memtable uint64) {
 	type cell struct {
 		p      *piece
 		number uint64
 	}
-	cells := make(map[cell]bool)
+	hasSmallTable := make(map[cell]bool)
 	for _, t := range tables {
-		some := overlapping(all, store.Range{From: t.Smallest.UserKey, To: t.Largest.UserKey})
-		for _, p := range some {
-			n := float64(len(some))
+		overlapped := overlapping(pieces, store.Range{From: t.Smallest.UserKey, To: t.Largest.UserKey})
+		n := float64(len(overlapped))
+		for _, p := range overlapped {
 			p.tables = append(p.tables, t)
-			p.bytes, p.rows, p.hidden = p.bytes+float64(t.Size)/n, p.rows+float64(t.TableStats.NumEntries)/n, p.hidden+t.hidden/n
+			p.bytes += float64(t.Size) / n
+			p.rows += float64(t.TableStats.NumEntries) / n
+			p.hidden += t.hidden / n
 		}
-		if len(some) == 1 && t.Size < memtable/smallShare {
-			c := cell{some[0], cellOf(t.Smallest.UserKey)}
-			if cells[c] { // each cell keeps a table of its own
+
+		if len(overlapped) == 1 && t.Size < memtable/smallShare {
+			// Even a compaction leaves one table in each cell (a group of rows, see cellBits). So the first small table of a
+			// cell does not count.
+			c := cell{overlapped[0], cellOf(t.Smallest.UserKey)}
+			if hasSmallTable[c] {
 				c.p.small++
 			}
-			cells[c] = true
+			hasSmallTable[c] = true
 		}
 	}
-	for _, m := range marks {
-		some := overlapping(all, m.Range)
-		for _, p := range some {
-			p.deleted, p.dead = p.deleted+m.rows/float64(len(some)), p.dead+m.dead/float64(len(some))
-		}
-	}
-	return all
 }
 
-// overlapping returns the pieces that have a part of a range, of which both ends are included.
+// assignMarks divides each mark equally among the pieces that it overlaps.
+func assignMarks(pieces []*piece, marks []mark) {
+	for _, m := range marks {
+		overlapped := overlapping(pieces, m.Range)
+		n := float64(len(overlapped))
+		for _, p := range overlapped {
+			p.deleted += m.rows / n
+			p.dead += m.dead / n
+		}
+	}
+}
+
+// overlapping returns the pieces that overlap a range. Both ends of the range are included.
 func overlapping(all []*piece, r store.Range) []*piece {
 	all = all[sort.Search(len(all), func(i int) bool { return bytes.Compare(all[i].To, r.From) > 0 }):]
 	return all[:sort.Search(len(all), func(i int) bool { return bytes.Compare(all[i].From, r.To) > 0 })]
 }
 
-// cellOf returns the number of a key's cell, or 0 if its kind has none.
+// cellOf returns the number of a key's cell (see cellBits), or 0 if keys of that kind are not grouped into cells.
 func cellOf(key []byte) uint64 {
 	if shift, large := cellBits[kindOf(key)]; large && len(key) >= cellKeyBytes {
 		return binary.BigEndian.Uint64(key[1:]) >> shift
@@ -177,22 +250,29 @@ func cellOf(key []byte) uint64 {
 // measure reads the rows of a piece to learn how many of its bytes are dead. It returns the keys of its first and its last row,
 // which are nil if it has none.
 func (d *DB) measure(p *piece) (first, last []byte) {
-	levels, err := d.pebble.SSTables(pebble.WithKeyRangeFilter(p.From, p.To), pebble.WithApproximateSpanBytes(), pebble.WithProperties())
+	levels, err := d.pebble.SSTables(
+		pebble.WithKeyRangeFilter(p.From, p.To), pebble.WithApproximateSpanBytes(), pebble.WithProperties())
 	d.must("list the tables", err)
-	var stored, raw, live float64 // on disk; the same without compression; the part of that which is alive
+	var stored, raw float64 // the size of the piece on disk, and before compression
 	for _, t := range slices.Concat(levels...) {
+		rawTable := float64(t.Properties.RawKeySize + t.Properties.RawValueSize)
 		stored += float64(t.ApproximateSpanBytes)
-		raw += float64(t.Properties.RawKeySize+t.Properties.RawValueSize) * float64(t.ApproximateSpanBytes) / float64(max(1, t.Size))
+		raw += rawTable * float64(t.ApproximateSpanBytes) / float64(max(1, t.Size))
 	}
-	const trailerBytes = 8 // that Pebble adds to a key
+
+	const trailerBytes = 8 // Pebble adds these to each key
+	var live float64       // the bytes of live rows, before compression
 	d.Scan(p.From, p.To, false, func(key, value []byte) bool {
 		if first == nil {
 			first = bytes.Clone(key)
 		}
-		last, live = append(last[:0], key...), live+float64(len(key)+trailerBytes+len(value))
+		last = append(last[:0], key...)
+		live += float64(len(key) + trailerBytes + len(value))
 		return d.life.Err() == nil
 	})
 	mustLive(d.life)
-	p.bytes, p.dead, p.deleted = stored, stored*max(0, 1-live/max(1, raw)), 0
+	p.bytes = stored
+	p.dead = stored * max(0, 1-live/max(1, raw))
+	p.deleted = 0
 	return first, last
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/syllecta/syllecta/fsm/store"
 )
 
-// Get implements [store.Reader]. It may also run beside Commit, but then the row may be outdated.
+// Get implements [store.Reader]. It may also run concurrently with Commit, but may then return an outdated row.
 func (d *DB) Get(key []byte) (value []byte, ok bool) {
 	mustLive(d.life)
 	if row, known := d.recent.get(key); known && !row.partial {
@@ -24,10 +24,10 @@ func (d *DB) Get(key []byte) (value []byte, ok bool) {
 	return value, ok
 }
 
-// WholeRowBytes is the size up to which Peek keeps a whole row, so that a Get after it needs no second read.
+// WholeRowBytes is the size up to which Peek caches a whole row, so that a later Get of that row need not read it again.
 const WholeRowBytes = 16 << 10
 
-// Peek implements [store.Peeker]. Like Get, it may run beside Commit.
+// Peek implements [store.Peeker]. Like Get, it may run concurrently with Commit.
 func (d *DB) Peek(key []byte, n int) (value []byte, ok bool) {
 	mustLive(d.life)
 	if value, ok, known := d.PeekRecent(key, n); known {
@@ -36,7 +36,8 @@ func (d *DB) Peek(key []byte, n int) (value []byte, ok bool) {
 	version := d.recent.version.Load()
 	var row recentRow
 	row.ok = reader{d, d.pebble, d.life}.visit(key, func(value []byte) {
-		if row.partial = len(value) > max(n, min(WholeRowBytes, d.recent.largest()/2)); row.partial {
+		row.partial = len(value) > max(n, min(WholeRowBytes, d.recent.largest()/2))
+		if row.partial {
 			value = value[:n]
 		}
 		row.value = bytes.Clone(value)
@@ -45,7 +46,7 @@ func (d *DB) Peek(key []byte, n int) (value []byte, ok bool) {
 	return row.value, row.ok
 }
 
-// PeekRecent is Peek without the disk. known is false if Peek would need it.
+// PeekRecent is like Peek, but consults only the cache of recent rows. known is false if Peek would have to ask Pebble.
 func (d *DB) PeekRecent(key []byte, n int) (value []byte, ok, known bool) {
 	row, known := d.recent.get(key)
 	return row.value, row.ok, known && (!row.partial || len(row.value) >= n)
@@ -61,13 +62,19 @@ func (d *DB) Walk(from, to []byte, most int, yield func(key, value []byte) bool)
 	return reader{d, d.pebble, d.life}.Walk(from, to, most, yield)
 }
 
-// Freeze implements [store.Disk]. The view of a store that has failed or is closed fails when it is read.
+// Freeze implements [store.Disk]. If the store has failed or is closed, Freeze still returns a view, but reading that view
+// fails.
 func (d *DB) Freeze() (rows store.Reader, release func()) {
-	rows, release = reader{d, nil, d.life}, func() {}
+	// Freeze returns these values if d.enter panics, which it does if the store has failed or is closed.
+	rows = reader{d, nil, d.life}
+	release = func() {}
 	defer store.Catch(new(error))
 	d.enter(d.life)
 	defer d.leave()
-	view := d.addView() // first, so that reclaim knows of each view that is older than what it has read
+	// The method reclaim frees the disk space of deleted rows, which an older view may still need. So it first measures the
+	// deleted rows, and then waits for the registered views to close. Register this view before taking its snapshot, so that
+	// reclaim cannot miss a view whose snapshot is older than the measurement.
+	view := d.addView()
 	snapshot := d.pebble.NewSnapshot()
 	life, end := context.WithCancelCause(d.health)
 	return reader{d, snapshot, life}, sync.OnceFunc(func() {
@@ -92,13 +99,14 @@ func (d *DB) removeView(number uint64) {
 	d.closeIfUnused()
 }
 
+// hasViewUpTo reports whether the view with that number, or an older one, is still open.
 func (d *DB) hasViewUpTo(number uint64) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return len(d.views) > 0 && d.views[0] <= number
 }
 
-// reader reads the store or a view of it, until life ends.
+// reader reads the store or a view of it, until the context in the field life ends.
 type reader struct {
 	*DB
 	rows pebble.Reader
@@ -111,11 +119,11 @@ func (r reader) Get(key []byte) (value []byte, ok bool) {
 	return value, ok
 }
 
-// visit calls use with the value of a row, if there is one. The bytes are valid only during that call.
+// visit calls the function `use` with the value of a row, if the row exists. The bytes are valid only during that call.
 func (r reader) visit(key []byte, use func(value []byte)) (ok bool) {
 	r.enter(r.life)
 	defer r.leave()
-	// Pebble's own Get ignores the Bloom filters of the last level.
+	// Use an iterator, because Pebble's own Get ignores the Bloom filters of the last level of tables.
 	it, err := r.rows.NewIter(&pebble.IterOptions{UseL6Filters: true})
 	if err == nil {
 		if ok = it.SeekPrefixGE(key); ok {
@@ -144,9 +152,11 @@ func (r reader) scan(from, to []byte, backwards bool, yield func(key, value []by
 		return err
 	}
 	defer func() { err = errors.Join(err, it.Close()) }()
-	first, next := it.First, it.Next
+	first := it.First
+	next := it.Next
 	if backwards {
-		first, next = it.Last, it.Prev
+		first = it.Last
+		next = it.Prev
 	}
 	for ok := first(); ok; ok = next() {
 		value, err := it.ValueAndErr()
@@ -173,15 +183,20 @@ func (r reader) Walk(from, to []byte, most int, yield func(key, value []byte) bo
 	return rest
 }
 
-// walk counts the keys in SkipPoint, because Pebble has no limit for their number. It does have a limit that is a key, and compares
-// each key with it before SkipPoint. So walk lowers that limit in place once the count is reached.
+// walk visits no more than `most` keys, including deleted ones. Pebble cannot stop after a number of keys, so walk counts
+// the keys itself, in the callback SkipPoint.
+//
+// Pebble can only stop at a given key, which walk passes in the variable `limit`. Pebble compares each key with `limit`
+// before it calls SkipPoint. So when the count is reached, the callback overwrites `limit` with zeros, and the iterator
+// stops at the next key.
 func (r reader) walk(from, to []byte, most int, yield func(key, value []byte) bool) (rest []byte, err error) {
 	if len(from) == 0 {
 		from = nil // under the race detector, Pebble's seek panics on an empty key that is not nil
 	}
 	limit := bytes.Clone(to)
 	it, err := r.rows.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to, SkipPoint: func(key []byte) bool {
-		if most--; most <= 0 {
+		most--
+		if most <= 0 {
 			rest = append(append(rest[:0], key...), 0)
 			clear(limit)
 		}

@@ -8,30 +8,43 @@ import (
 
 const (
 	recentShards = 16
-	// recentStripes is into how many groups the keys are divided, to tell whether a commit may have written one.
+	// recentStripes is the number of groups into which keys are hashed, to track which keys a commit may have written.
 	recentStripes = 1 << 14
-	// recentRowBytes is about what a row takes in a map, without its key and value.
+	// recentRowBytes estimates the memory that a row takes in a map, not counting its key and value.
 	recentRowBytes = 96
 )
 
-// recentRows remembers what Get has found lately, and what it has not. A row that is cached in Pebble still costs microseconds.
+// recentRows caches the results of recent reads, including the result that a row is absent. It exists because even a read
+// from Pebble's own cache takes microseconds.
+//
+// Reads may run concurrently with a commit, but the cache must not keep a value that the commit has replaced. The field
+// `version`, a counter that rises with each commit, prevents that:
+//
+//   - A reader loads the version before it asks Pebble for a row, and passes that number to the method `add` with the row.
+//   - A commit first records the current version in writtenAt or droppedAt, and then invalidates the cached row.
+//
+// If `add` runs after the commit has recorded its version, `add` sees that the row may be outdated, and does not cache it.
+// If `add` runs earlier, it caches the row, and the commit then invalidates it.
 type recentRows struct {
 	seed       maphash.Seed
-	generation int                // the bytes of one map
-	drops      [256]atomic.Uint32 // by kind; a drop outdates the rows of its kinds
-	version    atomic.Uint64      // rises when a commit begins and when it ends, so it is odd during one
-	shards     [recentShards]recentShard
+	generation int // the capacity of one generation of a shard, in bytes
+	// drops counts the range deletions for each kind of row. A row's kind is the first byte of its key. A cached row is invalid
+	// if the count of its kind has changed since the row was cached.
+	drops   [256]atomic.Uint32
+	version atomic.Uint64 // rises when a commit begins and when it ends, so it is odd during a commit
+	shards  [recentShards]recentShard
 
-	// These have the version during the last commit that wrote a key of the stripe, or dropped rows of the kind.
+	// writtenAt has, for each stripe (group of keys), the version during the last commit that wrote a key of that stripe.
 	writtenAt [recentStripes]atomic.Uint64
+	// droppedAt has, for each kind of row, the version during the last commit that deleted a range of such rows.
 	droppedAt [256]atomic.Uint64
 }
 
-// recentShard has two generations. When the young one is full, the old one is forgotten.
+// recentShard has two generations of rows. When the young one is full, it replaces the old one. mu guards all fields.
 type recentShard struct {
 	mu         sync.Mutex
 	young, old map[string]recentRow
-	bytes      int // added to young
+	bytes      int // the total size of the rows that were added to young
 }
 
 type recentRow struct {
@@ -46,7 +59,7 @@ func newRecentRows(bytes int) *recentRows {
 	return &recentRows{seed: maphash.MakeSeed(), generation: bytes / recentShards / 2}
 }
 
-// lock returns the locked shard of a key.
+// lock locks the shard of a key, and returns it. The caller must unlock it.
 func (c *recentRows) lock(key []byte) *recentShard {
 	s := &c.shards[maphash.Bytes(c.seed, key)%recentShards]
 	s.mu.Lock()
@@ -60,7 +73,8 @@ func (c *recentRows) get(key []byte) (row recentRow, known bool) {
 	defer s.mu.Unlock()
 	row, known = s.young[string(key)]
 	if !known {
-		if row, known = s.old[string(key)]; known {
+		row, known = s.old[string(key)]
+		if known {
 			c.put(s, key, row)
 		}
 	}
@@ -70,24 +84,30 @@ func (c *recentRows) get(key []byte) (row recentRow, known bool) {
 // largest is the size of the largest row that is remembered.
 func (c *recentRows) largest() int { return c.generation / 4 }
 
-// add remembers a row whose reading began at a version, unless a commit that had not ended by then may have changed it.
+// add caches a row. The parameter version is the value that c.version had when the read of the row began. add ignores the
+// row if it may have been changed by a commit that was running at that time, or that began later.
 func (c *recentRows) add(key []byte, row recentRow, version uint64) {
 	if len(key)+cap(row.value) > c.largest() {
 		return
 	}
 	s := c.lock(key)
 	defer s.mu.Unlock()
-	// A commit that reaches the row after this comparison forgets it.
+	// If a commit changes the row after this check, that commit invalidates the cached row.
 	row.drops = c.drops[kindOf(key)].Load()
-	if changedAt := max(c.writtenAt[c.stripeOf(key)].Load(), c.droppedAt[kindOf(key)].Load()); changedAt == 0 || changedAt < version {
+	changedAt := max(c.writtenAt[c.stripeOf(key)].Load(), c.droppedAt[kindOf(key)].Load())
+	if changedAt == 0 || changedAt < version {
 		c.put(s, key, row)
 	}
 }
 
+// put adds a row to the young generation. The caller holds s.mu.
 func (c *recentRows) put(s *recentShard, key []byte, row recentRow) {
 	size := recentRowBytes + len(key) + cap(row.value)
-	if s.bytes += size; s.young == nil || s.bytes > c.generation {
-		s.old, s.young, s.bytes = s.young, map[string]recentRow{}, size
+	s.bytes += size
+	if s.young == nil || s.bytes > c.generation {
+		s.old = s.young
+		s.young = map[string]recentRow{}
+		s.bytes = size
 	}
 	s.young[string(key)] = row
 }
@@ -111,7 +131,8 @@ func (c *recentRows) clear() {
 	for i := range c.shards {
 		s := &c.shards[i]
 		s.mu.Lock()
-		s.young, s.old = nil, nil
+		s.young = nil
+		s.old = nil
 		s.mu.Unlock()
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/syllecta/syllecta/fsm/store"
 )
 
-// A row that a request has read beside a commit must be remembered, or the request reads it again under the state's lock.
+// A row that a request has read concurrently with a commit must be remembered, or the request reads it again under the state's lock.
 func TestOnlyItsOwnChangeKeepsARowFromBeingRemembered(t *testing.T) {
 	t.Parallel()
 	d := open(t, vfs.NewMem(), "rows")

@@ -51,10 +51,10 @@ func (s *smallDisk) space() Space {
 }
 
 // leave shrinks the disk, so that compactions may write that many bytes.
-func (s *smallDisk) leave(room int64) {
+func (s *smallDisk) leave(freeSpace int64) {
 	synctest.Wait()
 	used, _ := s.used()
-	s.size.Store(used + flushMemtables*testMemtable + room)
+	s.size.Store(used + flushMemtables*testMemtable + freeSpace)
 	s.full.Store(true)
 }
 
@@ -111,10 +111,10 @@ func TestDeletedRowsGiveTheirDiskBack(t *testing.T) {
 	const n = 6000
 	all, half := func(int) bool { return true }, func(i int) bool { return i%2 == 0 }
 	for name, c := range map[string]struct {
-		kind    byte
-		dead    func(int) bool
-		room    int64 // 0 is plenty
-		restart bool
+		kind      byte
+		dead      func(int) bool
+		freeSpace int64 // 0 is plenty
+		restart   bool
 	}{
 		"all payloads":                     {store.KindPayload, all, 0, false},
 		"all payloads, without room":       {store.KindPayload, all, -testMemtable, false},
@@ -129,8 +129,8 @@ func TestDeletedRowsGiveTheirDiskBack(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := newSmallDisk(t).open()
 				fill(s.DB, c.kind, 0, n)
-				if s.flush(); c.room != 0 {
-					s.leave(c.room)
+				if s.flush(); c.freeSpace != 0 {
+					s.leave(c.freeSpace)
 				}
 				if s.remove(c.kind, n, c.dead); c.restart {
 					s.reopen()

@@ -1,7 +1,7 @@
 // Package rowstore keeps the rows of the state machine in Pebble.
 //
-// The store has no log of its own. After a crash its directory is worthless: the owner starts from a checkpoint, and replays
-// raft's log. A store that has failed once refuses all further calls.
+// The store has no write-ahead log. After a crash its directory is therefore worthless: the node starts from a checkpoint, and
+// replays raft's log. A store that has failed once refuses all further calls.
 package rowstore
 
 import (
@@ -19,21 +19,22 @@ import (
 	"github.com/syllecta/syllecta/fsm/store"
 )
 
-// ErrClosed is the cause of the failure of a call after [DB.Close]. It is not fatal.
+// ErrClosed is the error with which a method fails if it is called after [DB.Close]. It is not reported to Options.Fatal.
 var ErrClosed = errors.New("the store is closed")
 
-// Options configure a store. Each may be left out.
+// Options configure a store. All fields are optional.
 type Options struct {
 	Logger *slog.Logger
-	// Deadline is how long the disk may take for one operation on a file; 0 is for ever.
+	// Deadline is how long the disk may take for one operation on a file. 0 means no limit.
 	Deadline time.Duration
-	// Fatal receives the first failure of an open store, on any goroutine. It must not wait for a call of the store.
+	// Fatal is called with the first failure of an open store, on any goroutine. It must not wait for a method of the store
+	// to return.
 	Fatal func(error)
-	// FreeSpace is called when a write finds no space, which is then repeated once.
+	// FreeSpace is called when a write finds the disk full. The write is then repeated once.
 	FreeSpace func()
 	// Space measures the disk. It is called often, on any goroutine. Without it, compactions write until the disk is full.
 	Space func() Space
-	// MemoryBudget is the memory of the whole process in bytes; 0 is plenty.
+	// MemoryBudget is the memory of the whole process in bytes. 0 means that memory is plentiful.
 	MemoryBudget int64
 	// FS replaces the file system in tests.
 	FS vfs.FS
@@ -41,7 +42,21 @@ type Options struct {
 	memtable uint64 // replaces the size of a memtable in tests
 }
 
-// DB is a [store.Disk].
+// DB is a [store.Disk] in Pebble. Its methods panic with a [store.Failure] after a failure or Close, unless they say
+// otherwise.
+//
+// It has three locks, which are taken in this order:
+//   - The lock `reshaping` keeps the methods reclaim and Scrub from working at the same time. Both deal with rows that were
+//     deleted or replaced: reclaim frees their space, and Scrub erases them from the files. The lock guards the field `requested`.
+//   - The lock `writing` blocks commits while reclaim or Scrub rewrites rows or cuts key ranges out of tables. It guards the
+//     fields `watched` and `written`.
+//   - mu guards the fields below it. It is never held across disk I/O.
+//
+// The first two locks are channels with one slot; see the method lock. The fields recent, watch, backlog, inventory,
+// compactions, shortage and garbage do their own synchronization. The other fields do not change after Open.
+//
+// Pebble is closed only while no call is in progress, that is, while the field `calls` is 0. Unless the store has failed, Pebble
+// also stays open until the last view is released.
 type DB struct {
 	options Options
 	dir     string
@@ -56,28 +71,31 @@ type DB struct {
 	compactions compactions
 	shortage    shortage
 	garbage     garbage
-	reshaping   chan struct{} // held by a round of reclaim, and by Scrub
-	requested   chan error    // gets the result of their last compaction; nil once that was received
-	writing     chan struct{} // see lockWrites, which guards the next two
-	watched     store.Range
-	written     bool // whether a row in watched was set
 
-	// life ends with the first failure, or with Close. Its cause says which.
+	reshaping chan struct{}
+	requested chan error // receives the result of the last requestCompaction; nil once that result was read
+
+	writing chan struct{}
+	watched store.Range // see watchRange
+	written bool        // whether a commit has set a row in the range `watched`
+
+	// The context `life` ends with the first failure, or with Close. Its cause says which of the two happened.
 	life context.Context
 	end  context.CancelCauseFunc
-	// health ends with the first failure, or when the files begin to close. Views and checkpoints go on until then.
+	// The context `health` ends with the first failure, or when the files begin to close, which may be long after Close.
+	// Open views and running checkpoints keep working until then.
 	health context.Context
 	stop   context.CancelCauseFunc
 	shut   chan struct{} // closed when the files begin to close
-	closed chan struct{} // closed when the files are
+	closed chan struct{} // closed when all files are closed
 
 	mu       sync.Mutex
-	calls    int      // that are running
-	views    []uint64 // the numbers of those that are open, ascending
-	lastView uint64
-	opened   bool // whether Pebble is open, and has not begun to close
-	closing  bool
-	holds    int
+	calls    int           // the calls between enter and leave
+	views    []uint64      // the numbers of the open views, ascending
+	lastView uint64        // the number of the newest view
+	opened   bool          // whether Pebble is open, and has not begun to close
+	closing  bool          // whether Close was called
+	holds    int           // the calls of Hold that are not released yet
 	released chan struct{} // closed when the last hold ends
 }
 
@@ -92,12 +110,19 @@ func Open(dir string, o Options) (*DB, error) {
 		o.FS = vfs.Default
 	}
 	d := &DB{
-		options: o, dir: dir, sizes: o.sizes(), writing: make(chan struct{}, 1), reshaping: make(chan struct{}, 1),
-		shut: make(chan struct{}), closed: make(chan struct{}), backlog: backlog{worked: make(chan struct{}, 1)},
+		options:   o,
+		dir:       dir,
+		sizes:     o.sizes(),
+		backlog:   backlog{worked: make(chan struct{}, 1)},
+		reshaping: make(chan struct{}, 1),
+		writing:   make(chan struct{}, 1),
+		shut:      make(chan struct{}),
+		closed:    make(chan struct{}),
 	}
 	d.health, d.stop = context.WithCancelCause(context.Background())
 	d.life, d.end = context.WithCancelCause(d.health)
-	d.watch.deadline, d.watch.hung = o.Deadline, d.fail
+	d.watch.deadline = o.Deadline
+	d.watch.hung = d.fail
 	var err error
 	if d.inventory, err = newInventory(watchedFS{o.FS, &d.watch}, dir); err != nil {
 		return nil, fmt.Errorf("open the store of results and events in %s: %w", dir, err)
@@ -116,7 +141,8 @@ func Open(dir string, o Options) (*DB, error) {
 	if err != nil {
 		d.stop(err)
 	}
-	d.pebble, d.opened = db, err == nil
+	d.pebble = db
+	d.opened = err == nil
 	if d.health.Err() != nil {
 		d.closeIfUnused()
 		return nil, fmt.Errorf("open the store of results and events in %s: %w", dir, context.Cause(d.health))
@@ -125,10 +151,11 @@ func Open(dir string, o Options) (*DB, error) {
 	return d, nil
 }
 
-// fail ends the store. It closes Pebble, which would repeat the failed work at once and for ever.
+// fail ends the store with an error. It closes Pebble, which would otherwise retry the failed work immediately and for ever.
 func (d *DB) fail(err error) {
 	d.mu.Lock()
-	// A closed store has been replaced, and its files may be gone. That concerns only those who still read it.
+	// A failure after Close is not fatal for the node. By then the node has replaced this store, and may have deleted its
+	// files. Only the readers that still use this store are affected.
 	report := d.opened && d.life.Err() == nil && d.options.Fatal != nil
 	d.stop(err)
 	d.closeIfUnused()
@@ -138,7 +165,8 @@ func (d *DB) fail(err error) {
 	}
 }
 
-// must panics if a call has failed, or the store has meanwhile.
+// must marks the store as failed if err is not nil. It then panics if the store has failed, whether through err or for
+// another reason.
 func (d *DB) must(what string, err error) {
 	if err != nil {
 		d.fail(fmt.Errorf("%s: %w", what, err))
@@ -146,13 +174,14 @@ func (d *DB) must(what string, err error) {
 	mustLive(d.health)
 }
 
+// mustLive panics with a [store.Failure] if ctx has ended.
 func mustLive(ctx context.Context) {
 	if ctx.Err() != nil {
 		panic(store.Failure{Err: context.Cause(ctx)})
 	}
 }
 
-// enter keeps the files open until leave. It panics once ctx has ended.
+// enter registers a call, which keeps the files open until the matching call of leave. It panics if ctx has ended.
 func (d *DB) enter(ctx context.Context) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -167,7 +196,8 @@ func (d *DB) leave() {
 	d.closeIfUnused()
 }
 
-// closeIfUnused needs d.mu.
+// closeIfUnused begins to close Pebble in the background if the store has failed or was closed, and is no longer in use. The
+// caller holds d.mu.
 func (d *DB) closeIfUnused() (begun bool) {
 	wanted := d.health.Err() == nil && (!d.closing || len(d.views) > 0)
 	if !d.opened || wanted || d.calls > 0 {
@@ -188,8 +218,8 @@ func (d *DB) closeIfUnused() (begun bool) {
 // closeWait is how long Close waits for a disk that may hang.
 const closeWait = time.Second
 
-// Close makes later calls fail, and forgets what no checkpoint has. Open views and running checkpoints go on, and the files close
-// after the last of them. Close does not wait for those. It may be called again.
+// Close makes later calls fail. Rows that are in no checkpoint are lost. Open views and running checkpoints continue, and
+// the files close after the last of them has ended. Close does not wait for that. Calling it more than once is safe.
 func (d *DB) Close() error {
 	d.mu.Lock()
 	if d.closing {
@@ -210,16 +240,17 @@ func (d *DB) Close() error {
 	return nil
 }
 
-// Closed is closed when the files are. A view fails if the directory is removed before that.
+// Closed returns a channel that is closed when all files are closed. If the directory is removed earlier, open views fail.
 func (d *DB) Closed() <-chan struct{} { return d.closed }
 
 // Stats describe a store.
 type Stats struct {
 	// DiskBytes is the size of the files. Checkpoints share most of them.
 	DiskBytes int64
-	// HeadroomBytes is the free space that compactions need. It rises while a large one waits for room.
+	// HeadroomBytes is the free space that compactions need. It is higher while a large compaction waits for free space.
 	HeadroomBytes int64
-	// MemoryBytes is the memory outside Go's heap, and GrowthBytes how much more the cache will take there when it is full.
+	// MemoryBytes is the memory that the store uses outside Go's heap. GrowthBytes is how much more of that memory it will
+	// use once its cache is full.
 	MemoryBytes, GrowthBytes int64
 	// WrittenBytes counts what was written to tables since Open.
 	WrittenBytes int64

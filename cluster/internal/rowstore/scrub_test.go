@@ -173,7 +173,8 @@ func TestScrubEndsWhereNoRowIsLeft(t *testing.T) {
 		for i := range 100 {
 			s.Commit([]store.Write{{Key: row(store.KindKey, i), Deleted: true}}, nil)
 			settle := func() int64 { synctest.Wait(); return ample() }
-			if err := s.scrubPiece(t.Context(), &piece{Range: spanOf(store.KindKey)}, s.flushAll(), settle, nil); err != nil {
+			scrub := scrubber{DB: s.DB, budget: settle, newest: s.flushAll()}
+			if err := scrub.scrubPiece(t.Context(), &piece{Range: spanOf(store.KindKey)}); err != nil {
 				t.Fatal(err)
 			}
 			if left := s.tables(); len(left) > 0 {

@@ -10,11 +10,14 @@ import (
 	"github.com/syllecta/syllecta/fsm/store"
 )
 
-// cellBits has the kinds whose rows are large, and are read only if they exist. Their keys begin with a big-endian number that
-// rises with time. A cell is the rows whose numbers differ only in that many last bits.
+// cellBits defines how the rows of the large kinds are grouped into cells.
+//
+// The kind of a row is the first byte of its key. A kind is called large if its rows are large, and are looked up only when
+// they exist. In the keys of such rows, the kind is followed by a big-endian number that rises with time. A cell is a group
+// of rows whose numbers differ only in the last cellBits[kind] bits.
 var cellBits = map[byte]int{
-	store.KindRecord:  21, // 35 minutes of expiry times
-	store.KindPayload: 16, // 65,536 events
+	store.KindRecord:  21, // a cell has the records that expire within the same 35 minutes
+	store.KindPayload: 16, // a cell has the payloads of 65,536 consecutive events
 }
 
 // cellKeyBytes is the size of the key at which a cell begins. Keys of rows are longer.
@@ -27,17 +30,28 @@ func kindOf(key []byte) byte {
 	return key[0]
 }
 
-// span says where a table that begins with a key must end. Pebble moves a table down without rewriting it if no other table
-// overlaps it. So tables end between kinds, and between the places at which large rows change: one for each TTL in use, and one
-// for the oldest rows.
+// span tells Pebble where a table (an SST file) must end, if the table begins at the key `start`.
+//
+// Pebble can move a table to a lower level without rewriting it if no other table overlaps it. To avoid overlaps, tables end
+// between kinds, and between cells. Cells help because large rows change at only a few places in the order of keys: new rows
+// are added at one place for each TTL in use, and the oldest rows are deleted. Ending tables between cells puts these places
+// into different tables.
 func (d *DB) span(start []byte) (policy pebble.SpanPolicy, end []byte, err error) {
 	kind := kindOf(start)
-	// A flush ignores cells, or each rare TTL would leave a tiny table that nothing ever merges. Pebble does not say who asks,
-	// but a flush asks once for each kind. If a compaction is taken for it, that costs only a rewrite.
-	if shift, large := cellBits[kind]; large && !d.backlog.flushAsks[kind].Swap(false) && len(start) >= cellKeyBytes {
+	// Only a compaction ends its tables between cells. If a flush did so, the few records with a rarely used TTL would get a
+	// tiny table of their own, which would never be merged.
+	//
+	// Pebble does not say whether a flush or a compaction is calling. But a flush calls span once for each kind, so the
+	// first call for a kind during a flush is taken to come from the flush. If that guess is wrong, the only cost is that a
+	// table is rewritten.
+	shift, large := cellBits[kind]
+	endsWithCell := large && !d.backlog.flushAsks[kind].Swap(false)
+	if endsWithCell && len(start) >= cellKeyBytes {
 		number := binary.BigEndian.Uint64(start[1:])
 		if len(start) == cellKeyBytes {
-			// A dropped range goes on from the cell before. It may cover millions, so its tables at least double in width.
+			// The table begins at the boundary of a cell and not at a row. That means that a deleted range of keys continues
+			// from the previous cell. Such a range may cover millions of cells. To avoid writing a table for each of them,
+			// make each table of the range at least twice as wide as the one before.
 			shift = max(shift, bits.TrailingZeros64(number))
 		}
 		if last := number | (1<<shift - 1); last < math.MaxUint64 {
@@ -50,7 +64,8 @@ func (d *DB) span(start []byte) (policy pebble.SpanPolicy, end []byte, err error
 	return policy, end, nil
 }
 
-// spanOf returns the keys that may share a table with those of a kind. No row has the last kind.
+// spanOf returns the span of a kind: the range of keys that may share a table with that kind. All kinds of events share one
+// span. No row has the kind 255.
 func spanOf(kind byte) store.Range {
 	if kind < store.KindEventsEnd {
 		return store.Range{From: []byte{0}, To: []byte{store.KindEventsEnd}}

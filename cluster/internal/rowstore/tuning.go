@@ -12,21 +12,23 @@ import (
 // format is the format of checkpoints, which nodes send to each other. Raise it only with a feature level.
 const format = pebble.FormatTableFormatV6
 
-// sizes are the shares of memory, in bytes.
+// sizes says how the store divides its memory. All sizes are in bytes.
 type sizes struct {
-	memtable uint64 // of one; two are usual
+	memtable uint64 // the size of one memtable; usually two exist
 	blocks   int64  // Pebble's cache
-	recent   int
+	recent   int    // the cache of recent rows
 }
 
-// total is what Pebble may take.
+// total is the memory that Pebble may use.
 func (s sizes) total() int64 { return s.blocks + 2*int64(s.memtable) }
 
-// fullBudget is the memory budget from which on the store takes all that it can use.
-// Up to bareBudget it takes the least: such a node needs its margin for Go's heap, whose peaks an rlimit counts for ever.
+// If the node's memory budget is at least fullBudget, the store uses its largest sizes. If the budget is at most bareBudget,
+// it uses its smallest sizes. A node with so little memory needs all remaining memory as a margin for Go's heap. That is
+// because the heap's peak size keeps counting against an rlimit, even after the heap has shrunk.
 const fullBudget, bareBudget = 1 << 30, 256 << 20
 
-// MemoryFor returns the most that a store with that MemoryBudget takes outside Go's heap.
+// MemoryFor returns the maximum number of bytes that a store allocates outside Go's heap, if its Options.MemoryBudget is
+// `budget`.
 func MemoryFor(budget int64) int64 {
 	if !allocatesOutsideHeap {
 		return 0
@@ -42,8 +44,9 @@ func sizesFor(budget int64) sizes {
 	return sizes{memtable: uint64(max(unit, leastMemtable)), blocks: unit, recent: int(unit / 2)}
 }
 
-// Tables are about as large as a memtable, and each checkpoint links them all, so a memtable has at least leastMemtable bytes.
-// Flushes and compactions need some memtables of free space, so it has at most one part in diskShare of the disk.
+// A memtable has at least leastMemtable bytes. A smaller one would lead to too many tables (Pebble's SST files): a table is
+// about as large as a memtable, and each checkpoint must link every table. Apart from that minimum, a memtable is limited to
+// 1/diskShare of the disk's size, because flushes and compactions need free space of several times its size.
 const leastMemtable, diskShare = 2 << 20, 128
 
 func (o Options) sizes() sizes {
@@ -64,11 +67,11 @@ func (d *DB) pebbleOptions() *pebble.Options {
 		FormatMajorVersion: format,
 		DisableWAL:         true,
 		MemTableSize:       d.sizes.memtable,
-		// Pebble takes the memtables out of the cache's size.
+		// Pebble subtracts the memory of the memtables from CacheSize, so CacheSize must include it.
 		CacheSize:                   d.sizes.total(),
-		MemTableStopWritesThreshold: 1 << 16, // see pace
+		MemTableStopWritesThreshold: 1 << 16, // Pebble must not stall writes; see DB.pace
 		L0StopWritesThreshold:       1 << 16,
-		L0CompactionThreshold:       12, // six flushes
+		L0CompactionThreshold:       12, // level 0 is compacted after six flushes
 		MaxManifestFileSize:         maxManifestBytes,
 		EventListener: &pebble.EventListener{
 			BackgroundError: d.backgroundFailed,
@@ -84,17 +87,25 @@ func (d *DB) pebbleOptions() *pebble.Options {
 		},
 	}
 	o.Experimental.SpanPolicyFunc = d.span
-	o.Experimental.MultiLevelCompactionHeuristic = pebble.NoMultiLevel{} // it rewrites tables that could be moved
+	// Turn off compactions across several levels, because they rewrite tables that Pebble could simply move to a lower
+	// level.
+	o.Experimental.MultiLevelCompactionHeuristic = pebble.NoMultiLevel{}
 	o.Experimental.FileCacheShards = 2
-	// Scans of the queues of events must not wade through deletions, so Pebble compacts blocks that are full of them. Only keys as
-	// short as theirs fit that often into a block. For key rows, such compactions would more than double the bytes written.
-	o.Experimental.NumDeletionsThreshold, o.Experimental.DeletionSizeRatioThreshold = 600, math.MaxInt16
-	// A compaction rewrites a table and about ten below it. Pebble would double their size with each level.
+	// Deletion markers slow down scans of the event queues. So Pebble is told to compact blocks that hold more than a
+	// threshold of these markers. The threshold is high: only the queues have keys short enough to fit that many markers
+	// into one block. The rows that index the records' keys must stay below the threshold, because for them such compactions
+	// would more than double the bytes written.
+	o.Experimental.NumDeletionsThreshold = 600
+	o.Experimental.DeletionSizeRatioThreshold = math.MaxInt16
+	// A compaction rewrites one table and about ten tables in the level below. By default, Pebble would double the size of
+	// the tables with each level. These settings keep the tables, and so the compactions, small.
 	o.TargetFileSizes[0] = int64(d.sizes.memtable)
 	for i := 1; i < len(o.TargetFileSizes); i++ {
 		o.TargetFileSizes[i] = int64(max(d.sizes.memtable/2, min(d.sizes.memtable, leastMemtable)))
 	}
-	o.Experimental.DisableIngestAsFlushable = func() bool { return true } // an excise must not wait in memory
+	// An excise (the removal of a range of keys from all tables) must take effect at once, and not wait in memory for a
+	// flush.
+	o.Experimental.DisableIngestAsFlushable = func() bool { return true }
 	o.LBaseMaxBytes = 2 * int64(d.sizes.memtable)
 	// Blocks that do not compress, such as those of encrypted payloads, are stored as they are.
 	o.Levels[0] = pebble.LevelOptions{
@@ -120,5 +131,6 @@ func (l logger) Errorf(format string, args ...any) {
 	}
 }
 
-// Fatalf implements pebble.Logger. It returns, because nothing that Pebble does afterwards reaches a caller.
+// Fatalf implements pebble.Logger. It marks the store as failed, and returns instead of ending the process. That is safe,
+// because a failed store refuses all calls, so nothing that Pebble does afterwards reaches a caller.
 func (l logger) Fatalf(format string, args ...any) { l.db.fail(fmt.Errorf(format, args...)) }

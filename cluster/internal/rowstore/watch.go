@@ -7,26 +7,31 @@ import (
 	"time"
 )
 
-// deadlineSlices is into how many timers a deadline is divided. While the process is frozen, at most one slice passes, however
-// long that takes. So only time in which the process ran counts against the disk.
+// deadlineSlices is the number of slices into which the deadline of a file operation is divided. With a single timer, a
+// process that was frozen for a while would wrongly conclude that its disk hangs. So each slice has its own timer, which
+// starts when the previous slice ends. A freeze then uses up at most one slice, however long it lasts, and the disk is
+// blamed only for time in which the process ran.
 const deadlineSlices = 10
 
-// watch reports operations on files that hang, up to a tenth of the deadline late.
+// watch reports file operations that exceed the deadline. The report may be late by a tenth of the deadline.
+//
+// mu guards the fields below it, and the field `what` of each call. Each call is either running or in the list `free`. The
+// function `hung` is called without mu.
 type watch struct {
-	deadline time.Duration // 0 is none
+	deadline time.Duration // 0 means no limit
 	hung     func(error)
 
 	mu    sync.Mutex
-	calls []*call // running or free
-	free  []*call
-	armed bool
+	calls []*call // all calls, running or free
+	free  []*call // calls to reuse
+	armed bool    // a timer for tick is pending
 }
 
-// call is a running call.
+// call is one watched operation.
 type call struct {
 	watch  *watch
-	what   string       // "" while it is free
-	slices atomic.Int64 // that have ended during this step
+	what   string       // names the operation; "" while the call is free
+	slices atomic.Int64 // how many slices of the deadline have ended since watch.begin or call.resume
 }
 
 func (w *watch) begin(what string) *call {
@@ -34,7 +39,8 @@ func (w *watch) begin(what string) *call {
 	defer w.mu.Unlock()
 	if len(w.free) == 0 {
 		c := &call{watch: w}
-		w.calls, w.free = append(w.calls, c), append(w.free, c)
+		w.calls = append(w.calls, c)
+		w.free = append(w.free, c)
 	}
 	c := w.free[len(w.free)-1]
 	w.free = w.free[:len(w.free)-1]
@@ -44,7 +50,7 @@ func (w *watch) begin(what string) *call {
 	return c
 }
 
-// arm needs w.mu.
+// arm starts the timer of the next slice, unless one is pending. The caller holds w.mu.
 func (w *watch) arm() {
 	if !w.armed && w.deadline > 0 {
 		w.armed = true
@@ -52,7 +58,7 @@ func (w *watch) arm() {
 	}
 }
 
-// resume gives the next step the whole deadline.
+// resume restarts the deadline, so that the next step of the operation gets the full time.
 func (c *call) resume() { c.slices.Store(0) }
 
 func (c *call) end() {
@@ -66,12 +72,13 @@ func (w *watch) tick() {
 	w.mu.Lock()
 	var hung string
 	for _, c := range w.calls {
-		// The first slice had begun before the call, and does not count.
+		// The first slice does not count, because it may have begun before the operation did.
 		if c.what != "" && c.slices.Add(1) > deadlineSlices {
 			hung = c.what
 		}
 	}
-	if w.armed = false; hung == "" && len(w.free) < len(w.calls) {
+	w.armed = false
+	if hung == "" && len(w.free) < len(w.calls) {
 		w.arm()
 	}
 	w.mu.Unlock()

@@ -6,8 +6,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// watchedFS gives each read, and each operation on a name, the whole deadline. A checkpoint, or the read of a row, consists of
-// many of them, and has no deadline of its own. The type files watches the writes.
+// watchedFS is a file system that reports operations which exceed Options.Deadline. The deadline applies separately to each
+// read and to each operation on a path. Making a checkpoint or reading a row takes many such operations, and has no overall
+// deadline. Writes are not watched here, but by the type `files`.
 type watchedFS struct {
 	vfs.FS
 	watch *watch

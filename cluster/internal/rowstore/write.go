@@ -11,7 +11,7 @@ import (
 	"github.com/syllecta/syllecta/fsm/store"
 )
 
-// maxPendingBytes limits the writes that wait in memory while the store is held.
+// maxPendingBytes limits the writes that wait in memory while [DB.Hold] keeps them from being committed.
 const maxPendingBytes = 64 << 20
 
 // Ready implements [store.Disk].
@@ -19,7 +19,8 @@ func (d *DB) Ready(pendingBytes int) bool {
 	for {
 		mustLive(d.life)
 		d.mu.Lock()
-		held, released := d.holds > 0, d.released
+		held := d.holds > 0
+		released := d.released
 		d.mu.Unlock()
 		if !held || pendingBytes < maxPendingBytes {
 			return !held
@@ -31,37 +32,43 @@ func (d *DB) Ready(pendingBytes int) bool {
 	}
 }
 
-// Hold makes Ready return false until release, which may be called again. Once 64 MiB are pending, Ready waits instead.
-// Hold must not run between a Ready and its Commit.
+// Hold suspends commits: it makes Ready return false until release is called. Once 64 MiB of writes are pending, Ready
+// blocks instead of returning false. Calling release more than once is safe. Do not call Hold between a call of Ready and
+// the Commit that it has allowed.
 func (d *DB) Hold() (release func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.holds++; d.holds == 1 {
+	d.holds++
+	if d.holds == 1 {
 		d.released = make(chan struct{})
 	}
 	return sync.OnceFunc(func() {
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		if d.holds--; d.holds == 0 {
+		d.holds--
+		if d.holds == 0 {
 			close(d.released)
 		}
 	})
 }
 
-// Checkpoint saves the rows of a held store durably in dir, which must not exist. If only dir cannot be written, the store goes on.
-// If a file of the store itself is damaged or missing, the store fails.
+// Checkpoint saves the rows durably in dir, which must not exist. The caller must have called Hold. An error in writing dir
+// leaves the store usable. If a file of the store itself is damaged or missing, the store fails.
 func (d *DB) Checkpoint(dir string) (err error) {
 	defer store.Catch(&err)
 	d.enter(d.life)
 	defer d.leave()
 	if !d.canFlush(d.space()) && d.options.FreeSpace != nil {
-		d.options.FreeSpace() // a checkpoint frees the log, which is worth the reserve
+		// Release the disk space that the node has reserved for emergencies. A checkpoint is worth that, because it frees
+		// space in turn: raft's log can be truncated afterwards.
+		d.options.FreeSpace()
 	}
 	if !d.canFlush(d.space()) {
 		return fmt.Errorf("write a checkpoint of results and events: %w", syscall.ENOSPC)
 	}
 	d.flush()
-	// The first check sees a manifest that Pebble replaces during the copy, and the second one damage that comes meanwhile.
+	// Check the store's files both before and after the copy. Pebble may replace its manifest during the copy, so only the
+	// first check can find damage in the old manifest. The second check finds damage that happens during the copy.
 	d.must("write a checkpoint", d.inventory.check(d.inventory.verifyMetadata))
 	err = d.pebble.Checkpoint(dir)
 	d.must("write a checkpoint", d.inventory.check(d.inventory.verifyMetadata))
@@ -71,7 +78,8 @@ func (d *DB) Checkpoint(dir string) (err error) {
 	return nil
 }
 
-// flush writes the memtables to tables. The deadline is for each operation on a file.
+// flush writes the memtables to tables. The flush as a whole has no time limit, because Options.Deadline applies to each
+// single operation on a file.
 func (d *DB) flush() {
 	flushed, err := d.pebble.AsyncFlush()
 	d.must("flush", err)
@@ -82,8 +90,9 @@ func (d *DB) flush() {
 	mustLive(d.health)
 }
 
-// pieceBytes is the size at which a batch is cut. No reader and no checkpoint can see the moment between two pieces.
-const pieceBytes = 256 << 10
+// maxBatchBytes is the size at which Commit starts another batch. No reader and no checkpoint can see the state between two
+// batches.
+const maxBatchBytes = 256 << 10
 
 // Commit implements [store.Disk].
 func (d *DB) Commit(writes []store.Write, dropped []store.Range) {
@@ -99,10 +108,12 @@ func (d *DB) Commit(writes []store.Write, dropped []store.Range) {
 		if w.Deleted {
 			d.must("delete a row", batch.Delete(w.Key, nil))
 		} else {
-			d.written = d.written || string(d.watched.From) <= string(w.Key) && string(w.Key) < string(d.watched.To)
+			if !d.written {
+				d.written = string(d.watched.From) <= string(w.Key) && string(w.Key) < string(d.watched.To)
+			}
 			d.must("write a row", batch.Set(w.Key, w.Value, nil))
 		}
-		if batch.Len() >= pieceBytes {
+		if batch.Len() >= maxBatchBytes {
 			d.apply(batch)
 			batch = d.pebble.NewBatch()
 		}
