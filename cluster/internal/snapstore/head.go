@@ -18,10 +18,13 @@ import (
 )
 
 const (
-	// SectionRaft comes first, and repeats raft's metadata inside the snapshot. Raft stores it beside the snapshot without a
-	// checksum, where a damaged index or configuration would go unnoticed.
+	// SectionRaft is the first section of a snapshot's state.bin, and holds a copy of raft's metadata. The copy is needed
+	// because raft stores the metadata in meta.json without a checksum, so a damaged index or configuration would go
+	// unnoticed.
 	SectionRaft = fsm.SectionForeign
-	// sectionFiles follows it in a checkpoint, with the JSON of a file in each record. The number between them is a backup's.
+	// sectionFiles follows SectionRaft in a checkpoint, which is a snapshot that keeps results and events in separate files.
+	// Each record of the section describes one of those files in JSON. Its number skips SectionForeign + 1, which backups
+	// use.
 	sectionFiles   = fsm.SectionForeign + 2
 	sectionVersion = 1
 )
@@ -35,10 +38,10 @@ type Meta struct {
 	Restored bool `json:",omitempty"`
 }
 
-// head is what a state.bin has before the state.
+// head holds the sections of a state.bin that come before the state.
 type head struct {
 	Meta
-	files listing // nil in a portable snapshot
+	files listing // nil in a portable snapshot, which has the whole state in state.bin
 }
 
 func (h head) write(dst io.Writer) (*snapshot.Writer, error) {
@@ -78,7 +81,8 @@ func readHead(src io.Reader) (h head, r *snapshot.Reader, err error) {
 		return h, nil, err
 	}
 	if section.ID != SectionRaft || section.Version != sectionVersion {
-		return h, nil, fmt.Errorf("%w: section %d version %d where raft's own should be", snapshot.ErrCorrupt, section.ID, section.Version)
+		return h, nil, fmt.Errorf("%w: section %d version %d where raft's own should be",
+			snapshot.ErrCorrupt, section.ID, section.Version)
 	}
 	b, err := r.Record()
 	if err != nil {
@@ -87,7 +91,8 @@ func readHead(src io.Reader) (h head, r *snapshot.Reader, err error) {
 	if err := json.Unmarshal(b, &h.Meta); err != nil {
 		return h, nil, fmt.Errorf("raft section: %w", err)
 	}
-	switch section, err = r.Next(); {
+	section, err = r.Next()
+	switch {
 	case errors.Is(err, io.EOF), err == nil && section.ID != sectionFiles:
 		return h, r, nil
 	case err != nil:
@@ -146,7 +151,8 @@ func readOuterMeta(path string) (m outerMeta, err error) {
 	return m, nil
 }
 
-// check verifies a snapshot, except the content of its tables, and compares its metadata with raft's metadata file.
+// check verifies a snapshot, and compares the metadata in its state.bin with raft's meta.json. It does not verify the
+// content of the table files of a checkpoint.
 func (s *Store) check(path string) (inside head, err error) {
 	outside, err := readOuterMeta(path)
 	if err != nil {
@@ -161,7 +167,8 @@ func (s *Store) check(path string) (inside head, err error) {
 	if err != nil {
 		return inside, err
 	}
-	crc := crc64.New(crc64.MakeTable(crc64.ECMA)) // as raft.FileSnapshotStore has it
+
+	crc := crc64.New(crc64.MakeTable(crc64.ECMA)) // the checksum that raft.FileSnapshotStore uses
 	ahead := readAhead(io.TeeReader(f, crc))
 	metered := s.meter("verifying a snapshot", ahead, info.Size())
 	defer metered.end()
@@ -169,9 +176,11 @@ func (s *Store) check(path string) (inside head, err error) {
 	if err := errors.Join(err, ahead.Close()); err != nil {
 		return inside, err
 	}
+
 	want := Meta{outside.Index, outside.Term, outside.Configuration, outside.ConfigurationIndex, inside.Restored}
-	if !reflect.DeepEqual(inside.Meta, want) || outside.ID != filepath.Base(path) || outside.Version != 1 ||
-		outside.Size != info.Size() || !bytes.Equal(outside.CRC, crc.Sum(nil)) {
+	sameMeta := reflect.DeepEqual(inside.Meta, want) && outside.ID == filepath.Base(path) && outside.Version == 1
+	sameBytes := outside.Size == info.Size() && bytes.Equal(outside.CRC, crc.Sum(nil))
+	if !sameMeta || !sameBytes {
 		return inside, errors.New("meta.json does not describe state.bin")
 	}
 	return inside, inside.files.check(filepath.Join(path, rowsDir))

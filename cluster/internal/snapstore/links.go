@@ -7,19 +7,21 @@ import (
 	"github.com/syllecta/syllecta/cluster/logstore"
 )
 
-// linkProbe is the name of the file by which a start tries a hard link.
+// linkProbe is the name of the file with which a starting node tests for hard links.
 const linkProbe = "link" + unfinished
 
 // link is os.Link. Tests replace it.
 var link = os.Link
 
-// probeLinks returns why a file of the data directory cannot be linked among the snapshots, or nil. A full disk is no such reason.
+// probeLinks tries to hard-link a file from dataDir into dir. It returns an error if that fails, unless the reason is that
+// the disk is full or that the link exists already.
 func probeLinks(dataDir, dir string) error {
-	from, to := filepath.Join(dataDir, linkProbe), filepath.Join(dir, linkProbe)
+	from := filepath.Join(dataDir, linkProbe)
+	to := filepath.Join(dir, linkProbe)
 	defer os.Remove(from)
-	defer os.Remove(to) // or else the next start does
+	defer os.Remove(to) // if this fails, the next start removes the file
 	if os.WriteFile(from, nil, 0o600) != nil {
-		return nil // the start meets that fault again, and reports it
+		return nil // a later step of the node's start runs into the same error, and reports it
 	}
 	if err := link(from, to); err != nil && !logstore.OutOfSpace(err) && !os.IsExist(err) {
 		return err
@@ -27,6 +29,7 @@ func probeLinks(dataDir, dir string) error {
 	return nil
 }
 
-// CanLink reports whether the file system has the hard links that checkpoints need. Without them a node writes portable snapshots.
-// A checkpoint would have to copy all tables while commits wait.
+// CanLink reports whether the file system supports hard links. A checkpoint needs them, because it is a snapshot that links
+// to the table files of the live store. Without links it would have to copy all tables while commits wait. So the node then
+// writes portable snapshots instead, which have the whole state in one file.
 func (s *Store) CanLink() bool { return !s.linkless }

@@ -14,7 +14,8 @@ import (
 	"github.com/syllecta/syllecta/snapshot"
 )
 
-// file describes a file of a checkpoint. Pebble itself would miss most damage to its MANIFEST, and lose records in silence.
+// file describes a file of a checkpoint, which is a snapshot that includes the files of the storage engine Pebble. The
+// checksum is needed because Pebble would not notice most damage to its MANIFEST file, and would silently lose records.
 type file struct {
 	Name string
 	Size int64
@@ -24,7 +25,8 @@ type file struct {
 // listing is the files of a checkpoint, ordered by name.
 type listing []file
 
-// maxFiles bounds a listing. Tables of some megabytes each would fill terabytes.
+// maxFiles limits the number of files in a listing. That many of Pebble's tables, at a few megabytes each, would fill
+// terabytes.
 const maxFiles = 1 << 20
 
 var (
@@ -42,14 +44,20 @@ func readListing(r *snapshot.Reader) (l listing, err error) {
 			return nil, err
 		}
 		var f file
-		if json.Unmarshal(b, &f) != nil || !fileName.MatchString(f.Name) || f.Size < 0 || len(l) == maxFiles ||
-			len(l) > 0 && l[len(l)-1].Name >= f.Name {
+		if json.Unmarshal(b, &f) != nil || !l.accepts(f) {
 			return nil, fmt.Errorf("%w: entry %d in the list of its files", snapshot.ErrCorrupt, len(l)+1)
 		}
 		l = append(l, f)
 	}
 }
 
+// accepts reports whether f is valid as the next file of the listing.
+func (l listing) accepts(f file) bool {
+	if !fileName.MatchString(f.Name) || f.Size < 0 || len(l) == maxFiles {
+		return false
+	}
+	return len(l) == 0 || l[len(l)-1].Name < f.Name
+}
 func (l listing) bytes() (sum int64) {
 	for _, f := range l {
 		sum += f.Size
@@ -57,7 +65,8 @@ func (l listing) bytes() (sum int64) {
 	return sum
 }
 
-// check verifies the sizes of all files in dir, and the checksums of all but tables. Their blocks have checksums of their own.
+// check verifies the sizes of the listed files in dir, and the checksums of all files except tables. The blocks of a table
+// have checksums of their own.
 func (l listing) check(dir string) error {
 	for _, f := range l {
 		info, err := os.Stat(filepath.Join(dir, f.Name))
@@ -95,13 +104,13 @@ func (f file) create(dir string, fill func(*os.File) error) error {
 	return errors.Join(fill(dst), dst.Close())
 }
 
-// copyBlocks is io.Copy with fewer calls of the system.
+// copyBlocks is like io.Copy, but uses a larger buffer to make fewer system calls.
 func copyBlocks(dst io.Writer, src io.Reader) error {
 	_, err := io.CopyBuffer(struct{ io.Writer }{dst}, struct{ io.Reader }{src}, make([]byte, 128<<10))
 	return err
 }
 
-// verified returns the next bytes of src as this file. The last of them are returned only if the checksum is right.
+// verified returns a reader of the next f.Size bytes of src. Its last Read returns data only if the checksum matches.
 func (f file) verified(src io.Reader) io.Reader { return &fileReader{file: f, src: src, left: f.Size} }
 
 type fileReader struct {
@@ -116,10 +125,11 @@ func (r *fileReader) Read(p []byte) (int, error) {
 		return 0, io.EOF
 	}
 	n, err := r.src.Read(p[:min(int64(len(p)), r.left)])
-	r.crc, r.left = crc32.Update(r.crc, castagnoli, p[:n]), r.left-int64(n)
+	r.crc = crc32.Update(r.crc, castagnoli, p[:n])
+	r.left -= int64(n)
 	switch {
 	case r.left == 0 && r.crc != r.CRC:
-		r.left = int64(n)
+		r.left = int64(n) // so that the next Read does not report a clean end
 		return 0, fmt.Errorf("%w: wrong checksum of %s", snapshot.ErrCorrupt, r.Name)
 	case r.left > 0 && errors.Is(err, io.EOF):
 		return n, fmt.Errorf("%w: %s lacks %d bytes", snapshot.ErrTruncated, r.Name, r.left)

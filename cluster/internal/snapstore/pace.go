@@ -16,29 +16,34 @@ const (
 	pacedRestMost = 100 * time.Millisecond
 )
 
-// pacedWriter writes a snapshot slowly in the background. A node with millions of records writes gigabytes. At full
-// speed that would occupy a processor and fill the page cache, and the kernel would write those pages before the next
-// fsync of the log (ext4 in its ordered mode does). So the writer sends each piece to the disk at once, and then rests.
+// pacedWriter writes a snapshot slowly in the background. A node with millions of records writes gigabytes. At full speed,
+// that would occupy a CPU and fill the page cache. The next fsync of the Raft log could then have to wait until the kernel
+// has written all those pages, as it does on ext4 in ordered mode. So the writer sends each piece to the disk at once, and
+// then pauses.
 type pacedWriter struct {
 	dst   io.Writer
-	file  *os.File // what dst writes to; nil if that is no file
+	file  *os.File // the file behind dst; may be nil
 	ctx   context.Context
-	hurry func() bool // reports whether others wait for the snapshot; nil if never
-	begun time.Time   // when the piece at hand was begun
-	piece int64       // bytes of it
-	done  int64       // bytes before it
+	hurry func() bool // reports whether to skip the pause, because the snapshot is awaited; may be nil
+	begun time.Time   // when the current piece began
+	piece int64       // the bytes of the current piece
+	done  int64       // the bytes of all earlier pieces
 }
 
-// Pace slows down the writing of a snapshot. The writer does not rest while Hurry returns true, and fails after Ctx has ended.
+// Pace slows down the writing of a snapshot by pausing after each piece. The writer skips the pauses while Hurry returns
+// true, and fails after Ctx has ended.
 type Pace struct {
 	Ctx   context.Context
 	Hurry func() bool
 }
 
-// writer returns a paced writer into dst, which writes to the file at path.
+// writer returns a pacedWriter that writes to dst. The parameter path names the file in which the bytes written to dst end
+// up.
 func (p *Pace) writer(dst io.Writer, path string) *pacedWriter {
 	w := &pacedWriter{dst: dst, ctx: p.Ctx, hurry: p.Hurry, begun: time.Now()}
-	w.file, _ = os.Open(path) // without the file the kernel chooses when to write out, which is slower for others, and as right
+	// Ignore the error. Without the open file, the writer cannot send each piece to the disk, and the kernel chooses when to
+	// write the pages. The snapshot is still correct, but writes to the Raft log may be delayed.
+	w.file, _ = os.Open(path)
 	return w
 }
 
@@ -57,7 +62,8 @@ func (w *pacedWriter) rest() error {
 	if w.file != nil {
 		writeOut(w.file, w.done, w.piece)
 	}
-	w.done, w.piece = w.done+w.piece, 0
+	w.done += w.piece
+	w.piece = 0
 	if w.hurry != nil && w.hurry() {
 		w.begun = time.Now()
 		return w.ctx.Err()

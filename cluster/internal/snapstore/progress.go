@@ -10,16 +10,17 @@ import (
 // reportEvery is how often a long task logs its progress.
 const reportEvery = 5 * time.Second
 
-// meter counts what a task reads, and logs it.
+// meter is a reader that counts the bytes of a long task, and logs its progress. Other goroutines read the fields `done` and
+// `total` through Store.Task. Only the goroutine that calls Read uses the fields `reported` and `broken`.
 type meter struct {
 	store    *Store
 	what     string
 	src      io.Reader
 	done     atomic.Int64
 	total    atomic.Int64 // 0 while it is unknown
-	reported time.Time
-	incoming bool  // it counts for Moved
-	broken   error // the error of src, unless that is its end
+	reported time.Time    // when progress was last logged
+	incoming bool         // the bytes count towards Store.Moved
+	broken   error        // the last error of src other than io.EOF
 }
 
 // Logged returns a reader that logs the progress of a long task.
@@ -27,7 +28,8 @@ func (s *Store) Logged(what string, src io.Reader, total int64) io.Reader {
 	return s.newMeter(what, src, total)
 }
 
-// Step is like Logged, and Task describes it until the caller ends it.
+// Step is like Logged, but also registers the task, so that [Store.Task] describes it. The registration lasts until the
+// returned function is called.
 func (s *Store) Step(what string, src io.Reader, total int64) (_ io.Reader, end func()) {
 	m := s.newMeter(what, src, total)
 	s.task.Store(m)
@@ -40,7 +42,8 @@ func (s *Store) newMeter(what string, src io.Reader, total int64) *meter {
 	return m
 }
 
-// meter is like Step, for a task that brings this node's state up to date. The caller must end it.
+// meter is like Step, but is for a task that brings this node's state up to date. The bytes of such a task count towards
+// [Store.Moved]. The caller must call the returned meter's method end.
 func (s *Store) meter(what string, src io.Reader, total int64) *meter {
 	m := s.newMeter(what, src, total)
 	m.incoming = true

@@ -16,8 +16,8 @@ import (
 	"github.com/syllecta/syllecta/snapshot"
 )
 
-// DB is a [rowstore.DB]. The interface hides Pebble's types, whose generic code Go would otherwise compile again in every package
-// that reaches a node.
+// DB has the methods of [rowstore.DB]. It is an interface in order to hide Pebble's types. Otherwise Go would compile
+// Pebble's generic code again in every package that uses a node.
 type DB interface {
 	store.Disk
 	store.Peeker
@@ -30,19 +30,19 @@ type DB interface {
 
 	CheckFiles()
 	Cramped() bool
-	Scrub(ctx context.Context, spare func() int64) error
+	Scrub(ctx context.Context, budget func() int64) error
 	Stats() rowstore.Stats
 
 	Close() error
 	Closed() <-chan struct{}
 }
 
-// Rows is a rowstore in a directory that lasts only as long as the store is open.
+// Rows is an open rowstore whose directory is removed when the store has closed.
 type Rows struct {
 	DB
 	dir     string
-	listed  atomic.Pointer[listing] // of the last checkpoint that became a snapshot
-	written atomic.Bool
+	listed  atomic.Pointer[listing] // the files of the last checkpoint that became a snapshot; never nil
+	written atomic.Bool             // whether Commit was called
 }
 
 // OpenRows opens the store in dir, which may be empty.
@@ -65,8 +65,8 @@ func (r *Rows) Commit(writes []store.Write, dropped []store.Range) {
 // Written reports whether anything was committed.
 func (r *Rows) Written() bool { return r.written.Load() }
 
-// Close closes the store, and removes its directory when the last view has ended. It may be called on nil. What cannot be removed
-// is left to the next start.
+// Close closes the store, and removes its directory once the last open read view of the store has ended. If the removal
+// fails, the node's next start completes it. Close may be called on nil.
 func (r *Rows) Close() {
 	if r == nil {
 		return
@@ -84,7 +84,8 @@ func (r *Rows) Close() {
 	}
 }
 
-// Outdated returns the size of the tables that only the last checkpoint still has.
+// Outdated returns the size of the table files that the live store has deleted, but that are still part of the last
+// checkpoint.
 func (r *Rows) Outdated() (bytes int64) {
 	for _, f := range *r.listed.Load() {
 		if _, err := os.Stat(filepath.Join(r.dir, f.Name)); rowstore.Immutable(f.Name) && errors.Is(err, os.ErrNotExist) {
@@ -94,19 +95,23 @@ func (r *Rows) Outdated() (bytes int64) {
 	return bytes
 }
 
-// Checkpoint is a copy of a store that is on its way into a snapshot.
+// Checkpoint is a copy of a store that is about to become part of a snapshot. A background goroutine makes the copy. That
+// goroutine owns the fields scratch and err until it closes the channel `done`.
 type Checkpoint struct {
 	store   *Store
 	rows    *Rows
-	forget  func() // lets rows forget the checksums of the copy's tables
-	scratch string
-	files   listing // once they are in a snapshot
+	forget  func()  // lets rows forget the checksums of the copy's tables
+	scratch string  // the temporary directory that holds the copy
+	files   listing // set by moveTo
 	done    chan struct{}
-	err     error // to be read after done
+	err     error
 }
 
-// Checkpoint begins to copy the rows as they are now. Commits wait for the copy, so it must not wait for raft to provide a sink:
-// raft may itself be waiting for an entry to be applied. The caller must call Discard.
+// Checkpoint begins to copy the rows as they are now. The caller must call Discard.
+//
+// The copy goes to a temporary directory, so that it need not wait until raft provides a snapshot sink. Waiting could deadlock.
+// Commits to the row store are held back until the copy is done, which can block the applying of log entries. And raft may be
+// waiting for an entry to be applied before it provides the sink.
 func (s *Store) Checkpoint(rows *Rows) *Checkpoint {
 	c := &Checkpoint{store: s, rows: rows, forget: rows.KeepChecksums(), done: make(chan struct{})}
 	release := rows.Hold()
@@ -114,7 +119,8 @@ func (s *Store) Checkpoint(rows *Rows) *Checkpoint {
 		defer close(c.done)
 		defer release()
 		defer store.Catch(&c.err)
-		if c.scratch, c.err = Scratch(s.dir); c.err == nil {
+		c.scratch, c.err = Scratch(s.dir)
+		if c.err == nil {
 			c.err = rows.DB.Checkpoint(filepath.Join(c.scratch, rowsDir))
 		}
 	}()
@@ -129,19 +135,21 @@ func (c *Checkpoint) Saved() {
 	}
 }
 
-// Discard removes what has not become part of a snapshot. It may be called on nil.
+// Discard waits for the copy, and removes it unless it has become part of a snapshot. It may be called on nil.
 func (c *Checkpoint) Discard() {
 	if c != nil {
 		<-c.done
 		c.forget()
-		_ = os.RemoveAll(c.scratch) // or else the next start does
+		_ = os.RemoveAll(c.scratch) // if this fails, the next start removes the directory
 	}
 }
 
-// moveTo moves the files to dir, and lists them. It verifies the tables that it does not share with the newest snapshot.
-// After a mismatch the node starts again from that snapshot, and its log rebuilds the table.
+// moveTo moves the copy's files to dir, and returns their listing. It verifies the checksums of the tables that the copy
+// does not share with the newest snapshot. If a table is damaged, the node restarts from the newest snapshot, and rebuilds
+// the table from the Raft log.
 func (c *Checkpoint) moveTo(ctx context.Context, dir string) (l listing, err error) {
-	if <-c.done; c.err != nil {
+	<-c.done
+	if c.err != nil {
 		return nil, fmt.Errorf("take a checkpoint: %w", c.err)
 	}
 	if err := os.Rename(filepath.Join(c.scratch, rowsDir), dir); err != nil {
@@ -151,6 +159,7 @@ func (c *Checkpoint) moveTo(ctx context.Context, dir string) (l listing, err err
 	if err != nil {
 		return nil, err
 	}
+
 	known := make(map[string]file)
 	for _, f := range *c.rows.listed.Load() {
 		known[f.Name] = f
@@ -165,10 +174,11 @@ func (c *Checkpoint) moveTo(ctx context.Context, dir string) (l listing, err err
 		}
 		f, ok := known[e.Name()]
 		if sum, written := c.rows.Checksum(e.Name()); written {
-			f, ok = file{e.Name(), sum.Size, sum.CRC}, true
+			f = file{e.Name(), sum.Size, sum.CRC}
+			ok = true
 		}
 		switch {
-		case !rowstore.Immutable(e.Name()): // rows has just copied it from a file that it has verified
+		case !rowstore.Immutable(e.Name()): // the store has just copied this file, and has verified the original
 			f, err = describe(dir, e.Name())
 		case !ok:
 			err = fmt.Errorf("the checksum of table %s is unknown", e.Name())
@@ -184,7 +194,8 @@ func (c *Checkpoint) moveTo(ctx context.Context, dir string) (l listing, err err
 	return l, nil
 }
 
-// verify compares a table in dir with what was written, and reports damage to the store's owner.
+// verify compares a table in dir with the size and checksum that it had when it was written. It reports damage to
+// Store.Damage.
 func (c *Checkpoint) verify(dir string, want file) error {
 	got, err := describe(dir, want.Name)
 	if err == nil && got != want {
@@ -203,6 +214,7 @@ func sameFile(a, b string) bool {
 	return errA == nil && errB == nil && os.SameFile(x, y)
 }
 
+// describe reads a file, and returns its size and checksum.
 func describe(dir, name string) (file, error) {
 	src, err := os.Open(filepath.Join(dir, name))
 	if err != nil {

@@ -11,8 +11,9 @@ import (
 	"github.com/syllecta/syllecta/cluster/internal/rowstore"
 )
 
-// Scan verifies the files of the newest snapshot slowly, and tells Damage of a bad one. When another snapshot replaces that one,
-// it goes on with the files that both have, so that it keeps no snapshot from being removed.
+// Scan slowly verifies the files of the newest snapshot, and calls Store.Damage for a damaged file. If a newer snapshot
+// appears meanwhile, Scan switches to it, so that the old snapshot can be removed. After the switch, Scan verifies only the
+// remaining files that both snapshots share.
 func (s *Store) Scan(ctx context.Context) error {
 	paced := &pacedWriter{dst: io.Discard, ctx: ctx, begun: time.Now()}
 	var left map[file]bool
@@ -31,7 +32,9 @@ func (s *Store) Scan(ctx context.Context) error {
 	return nil
 }
 
-// VerifyTables verifies the tables of a checkpoint at full speed. If a node has removed the checkpoint, rows still has them.
+// VerifyTables verifies the table files of a checkpoint at full speed. The parameter `rows` is the store that OpenRows has
+// created from the checkpoint, so its directory has hard links to the same tables. If a running node removes the checkpoint
+// meanwhile, VerifyTables reads the tables through those links.
 func (s *Snapshot) VerifyTables(ctx context.Context, rows *Rows) error {
 	for _, f := range s.files {
 		if err := ctx.Err(); err != nil {
@@ -44,14 +47,17 @@ func (s *Snapshot) VerifyTables(ctx context.Context, rows *Rows) error {
 		if errors.Is(err, os.ErrNotExist) {
 			err = f.copyFrom(rows.dir, io.Discard)
 		}
-		if err != nil && !errors.Is(err, os.ErrNotExist) { // OpenRows has seen it; a compaction has read it since
+		// A table may be missing from both directories, which is not an error. The table existed when OpenRows ran, so a
+		// compaction of the store `rows` must have read and removed it since.
+		if err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err
 		}
 	}
 	return nil
 }
 
-// scan verifies those of its files that are wanted, or all for nil, until there is a newer snapshot. It returns the rest.
+// scan verifies those files of the snapshot that are in the set `wanted`, or all files if `wanted` is nil. It stops when a
+// newer snapshot exists, and returns the files that it has not verified yet.
 func (s *Snapshot) scan(wanted map[file]bool, dst io.Writer) (left map[file]bool, err error) {
 	left = make(map[file]bool)
 	replaced := false

@@ -23,13 +23,14 @@ type Snapshot struct {
 	store     *Store
 	path      string
 	stateSize int64
-	transfer  io.Reader
-	stalled   *time.Timer // of the transfer
+	transfer  io.Reader   // created by the first Read
+	stalled   *time.Timer // closes the snapshot if the transfer stalls
 	closers   []func()    // run in reverse order
 	close     sync.Once
 }
 
-// Open implements raft.SnapshotStore. It returns a *Snapshot, and the size of its transfer. Whoever reads it verifies it.
+// Open implements raft.SnapshotStore. The reader is a *Snapshot. The size in the metadata is the size of the transfer, which
+// is the stream that a leader sends to a follower. Open does not verify the content: that happens while it is read.
 func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	opened, err := s.pin(id)
 	if err != nil {
@@ -46,17 +47,21 @@ func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	return &outside.SnapshotMeta, opened, nil
 }
 
+// pin opens a snapshot, and keeps Reap from removing it until it is closed.
 func (s *Store) pin(id string) (_ *Snapshot, err error) {
 	s.mu.Lock()
 	s.open[id]++
 	s.mu.Unlock()
-	opened := &Snapshot{store: s, path: filepath.Join(s.dir, id), closers: []func(){func() {
+	unpin := func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if s.open[id]--; s.open[id] == 0 {
+		s.open[id]--
+		if s.open[id] == 0 {
 			delete(s.open, id)
 		}
-	}}}
+	}
+
+	opened := &Snapshot{store: s, path: filepath.Join(s.dir, id), closers: []func(){unpin}}
 	if opened.head, opened.stateSize, err = peek(opened.path); err != nil {
 		return nil, errors.Join(err, opened.Close())
 	}
@@ -71,16 +76,19 @@ func (s *Store) pinNewest() (*Snapshot, error) {
 			return nil, err
 		}
 		opened, err := s.pin(all[0])
-		if err == nil || all[0] == tried { // otherwise a newer one may just have replaced it
+		if err == nil || all[0] == tried {
 			return opened, err
 		}
+		// The snapshot may just have been replaced by a newer one, so list the snapshots again.
 		tried = all[0]
 	}
 }
 
-// PortableSize returns the size of the newest snapshot, if that is a portable one.
+// PortableSize returns the size of the newest snapshot, if that snapshot is portable, which means that it has the whole
+// state in one file.
 func (s *Store) PortableSize() (size int64, ok bool) {
-	path, _ := Newest(s.dir) // an error shows when the next snapshot is written
+	// The error can be ignored here, because it is reported when the next snapshot is written.
+	path, _ := Newest(s.dir)
 	info, err := os.Stat(filepath.Join(path, StateFile))
 	if path == "" || err != nil || IsCheckpoint(path) {
 		return 0, false
@@ -106,13 +114,14 @@ func OpenPath(path string) (*Snapshot, error) {
 	return s.pin(filepath.Base(path))
 }
 
-// Verify does what a start does to the newest snapshot.
+// Verify checks the snapshot in the same way as a starting node checks its newest snapshot. That covers everything except
+// the content of Pebble's table files.
 func (s *Snapshot) Verify() error {
 	_, err := s.store.check(s.path)
 	return err
 }
 
-// Close may be called again.
+// Close releases the snapshot. Calling it more than once is safe.
 func (s *Snapshot) Close() error {
 	s.close.Do(func() {
 		for i := len(s.closers) - 1; i >= 0; i-- {
@@ -122,7 +131,7 @@ func (s *Snapshot) Close() error {
 	return nil
 }
 
-// IsCheckpoint reports whether the rows are apart from State.
+// IsCheckpoint reports whether the snapshot keeps its rows in separate files, outside of State.
 func (s *Snapshot) IsCheckpoint() bool { return s.files != nil }
 
 // State returns the content of state.bin.
@@ -135,29 +144,18 @@ func (s *Snapshot) State() (io.Reader, error) {
 	s.closers = append(s.closers, func() { _ = f.Close() }) // it was only read from
 	if s.stateSize > readAheadBytes {
 		ahead := readAhead(f)
-		src, s.closers = ahead, append(s.closers, func() { _ = ahead.Close() }) // it has no error
+		src = ahead
+		s.closers = append(s.closers, func() { _ = ahead.Close() }) // it always returns nil
 	}
 	metered := s.store.meter("loading a snapshot", src, s.stateSize)
 	s.closers = append(s.closers, metered.end)
 	return metered, nil
 }
 
-// OpenRows makes a store in the empty directory dir: with the rows of a checkpoint, or without any for a portable snapshot.
-// It copies tables only if it cannot link them.
+// OpenRows creates a row store in the empty directory dir. If the snapshot is a checkpoint, the new store has the
+// checkpoint's rows. If the snapshot is portable, the new store is empty.
 func (s *Snapshot) OpenRows(dir string, o rowstore.Options) (*Rows, error) {
-	from := filepath.Join(s.path, rowsDir)
-	err := s.files.check(from)
-	for _, f := range s.files {
-		if err == nil && (!rowstore.Immutable(f.Name) || os.Link(filepath.Join(from, f.Name), filepath.Join(dir, f.Name)) != nil) {
-			err = f.create(dir, func(dst *os.File) error {
-				if err := f.copyFrom(from, dst); err != nil || !rowstore.Immutable(f.Name) {
-					return err
-				}
-				return dst.Sync() // the next checkpoint may link it
-			})
-		}
-	}
-	if err != nil {
+	if err := s.linkRows(dir); err != nil {
 		return nil, errors.Join(fmt.Errorf("the rows of snapshot %s: %w", s.path, err), os.RemoveAll(dir))
 	}
 	rows, err := OpenRows(dir, o)
@@ -167,11 +165,38 @@ func (s *Snapshot) OpenRows(dir string, o rowstore.Options) (*Rows, error) {
 	return rows, err
 }
 
-// longestStall is how long a transfer may stand still. Raft's own limit grows with the size, to weeks. All that time a frozen
-// follower would keep the tables of expired records on the sender's disk.
+// linkRows checks the files of a checkpoint, and puts them into dir. It hard-links the tables if it can, and copies all other
+// files.
+func (s *Snapshot) linkRows(dir string) error {
+	from := filepath.Join(s.path, rowsDir)
+	if err := s.files.check(from); err != nil {
+		return err
+	}
+	for _, f := range s.files {
+		isTable := rowstore.Immutable(f.Name)
+		if isTable && os.Link(filepath.Join(from, f.Name), filepath.Join(dir, f.Name)) == nil {
+			continue
+		}
+		err := f.create(dir, func(dst *os.File) error {
+			if err := f.copyFrom(from, dst); err != nil || !isTable {
+				return err
+			}
+			// The next checkpoint may hard-link this table instead of copying it, so the table must be durable.
+			return dst.Sync()
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// longestStall is how long a transfer may make no progress. Raft's own timeout is too long, because it grows with the
+// snapshot's size, up to weeks. For all that time, a frozen follower would hold the snapshot open, and the sender could not
+// free the table files of expired records.
 const longestStall = 5 * time.Minute
 
-// Read reads the snapshot in the form in which it travels. If the next call does not come within longestStall, the snapshot closes.
+// Read reads the snapshot in the format of a transfer. If the next call does not come within longestStall, the snapshot closes.
 func (s *Snapshot) Read(p []byte) (int, error) {
 	if s.transfer == nil {
 		r, w := io.Pipe()
@@ -189,13 +214,15 @@ func (s *Snapshot) Read(p []byte) (int, error) {
 	}
 	s.stalled.Stop()
 	n, err := s.transfer.Read(p)
-	if err == nil { // after the end, the follower loads it for as long as that takes
+	// Do not restart the timer after the last byte, because the follower may then take any time to load the snapshot.
+	if err == nil {
 		s.stalled.Reset(longestStall)
 	}
 	return n, err
 }
 
-// send writes the transfer. It reports damage, because a leader would send the same snapshot again and again.
+// send writes the transfer to dst. If the snapshot turns out to be damaged, send calls Store.Damage, because a leader would
+// otherwise send the same damaged snapshot again and again.
 func (s *Snapshot) send(dst io.Writer) (err error) {
 	defer func() { s.noteDamage(err) }()
 	state, err := os.Open(filepath.Join(s.path, StateFile))
@@ -219,14 +246,15 @@ func (s *Snapshot) send(dst io.Writer) (err error) {
 	return nil
 }
 
-// noteDamage tells the store's owner if an error of reading the snapshot says that it is damaged.
+// noteDamage calls Store.Damage if err, from reading the snapshot, shows that the snapshot is damaged.
 func (s *Snapshot) noteDamage(err error) {
-	if _, gone := os.Stat(s.path); gone != nil { // it was given up
+	if _, gone := os.Stat(s.path); gone != nil { // GiveUp has withdrawn the snapshot
 		return
 	}
 	if errors.Is(err, snapshot.ErrCorrupt) || errors.Is(err, snapshot.ErrTruncated) || errors.Is(err, os.ErrNotExist) ||
 		errors.Is(err, syscall.EIO) {
 		s.store.Damage(fmt.Errorf("snapshot %s is damaged: %w; check the disk. While a majority of the other nodes is healthy, "+
-			"empty this node's data directory and let it join again under a new node id. A cluster of one node needs its latest backup", s.path, err))
+			"empty this node's data directory and let it join again under a new node id. "+
+			"A cluster of one node needs its latest backup", s.path, err))
 	}
 }

@@ -1,11 +1,15 @@
 // Package snapstore owns the directory of a node's snapshots.
 //
-// A snapshot is a directory named term-index-time, with raft's meta.json and with state.bin, a file of package snapshot. A
-// portable snapshot has the whole state in state.bin. A checkpoint has results and events apart, in rows/, as the files of a
-// rowstore, and state.bin lists those with their sizes and checksums. Tables are hard links to those of the live store.
+// A snapshot is a directory named term-index-time. It contains raft's meta.json, and the file state.bin, whose format is defined
+// by package snapshot. There are two kinds of snapshot:
 //
-// A portable snapshot travels to a follower as its state.bin. A checkpoint travels as transferMagic, the size of state.bin in
-// eight bytes (little-endian), state.bin, and the files in the order of its listing.
+//   - A portable snapshot has the whole state in state.bin.
+//   - A checkpoint keeps results and events separately in rows/, as the files of a rowstore. Its state.bin lists these files with
+//     their sizes and checksums. The table files in rows/ are hard links to the table files of the running node's rowstore.
+//
+// A transfer is the stream in which a leader sends a snapshot to a follower. For a portable snapshot, the stream is just state.bin.
+// For a checkpoint, it consists of transferMagic, the size of state.bin in eight bytes (little-endian), state.bin itself, and then
+// the files in the order in which state.bin lists them.
 package snapstore
 
 import (
@@ -27,42 +31,55 @@ import (
 // ErrNoRoom means that a snapshot was not written, because the disk is full.
 var ErrNoRoom = errors.New("the remaining disk space is reserved for the log")
 
-// Store is a raft.SnapshotStore. It offers only the newest snapshot: after damage, an older one might need log entries that
-// were removed.
+// Store is a raft.SnapshotStore. It offers only the newest snapshot. Raft would otherwise fall back from a damaged snapshot to
+// an older one, which might need log entries that were removed.
+//
+// Set the fields Full, Room and Damage before the store is used. Afterwards the store is safe for concurrent use. mu guards the
+// field `open`. It is also held to change the field `needed`, which may be read without mu. Reap holds mu while it chooses and
+// renames snapshots, so it never removes a snapshot that is open or that the next start needs.
 type Store struct {
-	// Full reports whether the last free space belongs to the log. A snapshot that does not fit must neither use that up nor
-	// leave parts behind. Set it before the store is used.
+	// Full reports whether the remaining free space is reserved for the log. A snapshot that does not fit must neither use
+	// that space nor leave partial files behind.
 	Full func() bool
-	// Room returns an error if a transfer of that size does not fit on the disk. Set it before the store is used.
+	// Room returns an error if a transfer of that size does not fit on the disk.
 	Room func(bytes int64) error
-	// Damage is told of a file that does not have its checksum. Set it before the store is used.
+	// Damage is called when a file turns out to be damaged, for example by its checksum.
 	Damage func(error)
 
-	files *raft.FileSnapshotStore
-	dir   string
-	log   *slog.Logger
-	moved atomic.Uint64
-	task  atomic.Pointer[meter]
+	files    *raft.FileSnapshotStore
+	dir      string
+	log      *slog.Logger
+	linkless bool                  // the file system has no hard links
+	moved    atomic.Uint64         // see Moved
+	task     atomic.Pointer[meter] // see Task
 
-	linkless bool
-	needed   atomic.Pointer[neededSnapshot] // nil without a snapshot; changes under mu
-
-	mu   sync.Mutex
-	open map[string]int // by name, how often a snapshot is open
+	mu     sync.Mutex
+	needed atomic.Pointer[neededSnapshot] // the snapshot that the next start will load; nil if there is none
+	open   map[string]int                 // how many times each snapshot is open, by name
 }
 
-// Open opens the snapshots of a data directory and removes unfinished ones. It returns those that are there, the newest last,
-// or an error if the newest one is damaged; raft would only report that there is none.
+// Open opens the snapshots of a data directory and removes unfinished snapshots. It returns the metadata of the complete
+// snapshots, the newest last. It returns an error if the newest snapshot is damaged, whereas raft would only report that
+// there is no snapshot.
 func Open(dataDir string, log *slog.Logger, raftLog hclog.Logger) (*Store, []Meta, error) {
-	files, err := raft.NewFileSnapshotStoreWithLogger(dataDir, math.MaxInt, raftLog) // see Reap
+	// Raft's store would remove the snapshots above a given number. math.MaxInt makes it keep them all, so that only Reap
+	// removes old snapshots.
+	files, err := raft.NewFileSnapshotStoreWithLogger(dataDir, math.MaxInt, raftLog)
 	if err != nil {
 		return nil, nil, fmt.Errorf("open snapshots: %w", err)
 	}
 	s := &Store{
-		Full: func() bool { return false }, Room: func(int64) error { return nil }, Damage: func(error) {},
-		files: files, dir: filepath.Join(dataDir, Dir), log: log, open: make(map[string]int),
+		Full:   func() bool { return false },
+		Room:   func(int64) error { return nil },
+		Damage: func(error) {},
+		files:  files,
+		dir:    filepath.Join(dataDir, Dir),
+		log:    log,
+		open:   make(map[string]int),
 	}
-	leftovers, _ := filepath.Glob(filepath.Join(s.dir, "*"+unfinished)) // nothing reads them, so they only take room
+
+	// Leftovers are never read, and only take disk space, so an error does not stop the start.
+	leftovers, _ := filepath.Glob(filepath.Join(s.dir, "*"+unfinished))
 	for _, path := range leftovers {
 		if err := os.RemoveAll(path); err != nil {
 			log.Warn("cannot remove a temporary directory; delete it to free its disk space", "path", path, "error", err)
@@ -86,7 +103,7 @@ func Open(dataDir string, log *slog.Logger, raftLog hclog.Logger) (*Store, []Met
 	s.need(all[0])
 	var found []Meta
 	for _, name := range slices.Backward(all) {
-		// Damage to an older one matters only if the node has to return to it, and is reported then.
+		// Damage to an older snapshot matters only if the node has to return to that snapshot, and is reported then.
 		if h, _, err := peek(filepath.Join(s.dir, name)); err == nil && h.Index < newest.Index {
 			found = append(found, h.Meta)
 		}
@@ -97,13 +114,13 @@ func Open(dataDir string, log *slog.Logger, raftLog hclog.Logger) (*Store, []Met
 // Dir returns the directory of the snapshots.
 func (s *Store) Dir() string { return s.dir }
 
-// List implements raft.SnapshotStore: the newest snapshot alone.
+// List implements raft.SnapshotStore. It returns only the newest snapshot.
 func (s *Store) List() ([]*raft.SnapshotMeta, error) {
 	all, err := s.files.List()
 	return all[:min(1, len(all))], err
 }
 
-// Create implements raft.SnapshotStore. Write or Receive fills the sink.
+// Create implements raft.SnapshotStore. The caller fills the returned sink with the method Write or Receive.
 func (s *Store) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration,
 	configurationIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
 	if s.Full() {
@@ -135,11 +152,15 @@ func (s *Store) pathOf(sink raft.SnapshotSink) string {
 type sink struct {
 	raft.SnapshotSink
 	store *Store
-	ended bool // raft's sink accepts a Close after the end, and does nothing
+	// ended says that Close or Cancel was called. Raft's sink accepts a further Close and does nothing, so the success of
+	// such a Close does not mean that a snapshot was completed.
+	ended bool
 }
 
 // Write implements raft.SnapshotSink.
-func (s *sink) Write(p []byte) (int, error) { return roomWriter{s.SnapshotSink, s.store}.Write(p) }
+func (s *sink) Write(p []byte) (int, error) {
+	return spaceCheckWriter{s.SnapshotSink, s.store}.Write(p)
+}
 
 // Close implements raft.SnapshotSink.
 func (s *sink) Close() error {
@@ -157,7 +178,8 @@ func (s *sink) Cancel() error {
 	return s.orDiscard(s.SnapshotSink.Cancel())
 }
 
-// orDiscard removes the unfinished snapshot that raft's sink leaves behind when its last bytes cannot be written.
+// orDiscard removes the unfinished snapshot if err is not nil. Raft's sink leaves that snapshot behind when it cannot write
+// the last bytes.
 func (s *sink) orDiscard(err error) error {
 	if err == nil {
 		return nil
@@ -165,13 +187,13 @@ func (s *sink) orDiscard(err error) error {
 	return errors.Join(err, s.store.discard(s.ID()))
 }
 
-// roomWriter fails while the disk is full.
-type roomWriter struct {
+// spaceCheckWriter is a writer that returns ErrNoRoom while the disk is full.
+type spaceCheckWriter struct {
 	dst   io.Writer
 	store *Store
 }
 
-func (w roomWriter) Write(p []byte) (int, error) {
+func (w spaceCheckWriter) Write(p []byte) (int, error) {
 	if w.store.Full() {
 		return 0, ErrNoRoom
 	}

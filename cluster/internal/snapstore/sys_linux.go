@@ -8,13 +8,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// writeOut sends a part of a file to the disk. It makes nothing durable, so an error does not matter.
+// writeOut sends a part of a file to the disk. No caller relies on it for durability, so an error does not matter.
 func writeOut(f *os.File, from, bytes int64) {
 	_ = unix.SyncFileRange(int(f.Fd()), from, bytes,
 		unix.SYNC_FILE_RANGE_WAIT_BEFORE|unix.SYNC_FILE_RANGE_WRITE|unix.SYNC_FILE_RANGE_WAIT_AFTER)
 }
 
-// giveToOwner gives path to the owner of dir, which only root can. If that fails, a start warns of what it cannot remove.
+// giveToOwner changes the owner of path to the owner of dir, if the process runs as root. A node that runs as the owner of
+// dir can then remove a directory that root has left behind. giveToOwner ignores errors, because a starting node warns about
+// a directory that it cannot remove.
 func giveToOwner(path, dir string) {
 	var info unix.Stat_t
 	if os.Geteuid() == 0 && unix.Stat(dir, &info) == nil {

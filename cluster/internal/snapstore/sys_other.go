@@ -4,8 +4,10 @@ package snapstore
 
 import "os"
 
-// writeOut leaves it to the kernel when to write.
+// writeOut does nothing on this platform, so the kernel decides when to write.
 func writeOut(*os.File, int64, int64) {}
 
-// giveToOwner leaves path to its maker. A start warns of what it cannot remove.
+// giveToOwner does nothing on this platform. So a temporary directory that root has created among the snapshots still
+// belongs to root. If that directory is left behind, the node tries to remove it at its next start, and logs a warning if it
+// cannot.
 func giveToOwner(_, _ string) {}

@@ -17,7 +17,9 @@ import (
 	"github.com/syllecta/syllecta/snapshot"
 )
 
-// transferMagic begins the transfer of a checkpoint. It differs from the magic of package snapshot in more than one bit.
+// transferMagic is the first bytes in the transfer of a checkpoint, which is a snapshot whose rows are in separate files.
+// The transfer of any other snapshot begins with the magic bytes of package snapshot. The two differ in more than one bit,
+// so a single flipped bit cannot make one kind of transfer look like the other.
 const (
 	transferMagic      = "\x89SYLROW1"
 	transferHeaderSize = len(transferMagic) + 8
@@ -37,7 +39,8 @@ func (h head) transferSize(stateSize int64) int64 {
 	return int64(transferHeaderSize) + stateSize + h.files.bytes()
 }
 
-// Receive verifies a transfer while it writes it into a sink of this store. It returns how many bytes it has read.
+// Receive reads a transferred snapshot from src, and verifies it while writing it to the sink `into`. That sink must belong
+// to this store. Receive also returns how many bytes it has read.
 func (s *Store) Receive(into raft.SnapshotSink, src io.Reader) (Meta, int64, error) {
 	metered := s.meter("receiving a snapshot", src, 0)
 	defer metered.end()
@@ -56,7 +59,7 @@ func (s *Store) Receive(into raft.SnapshotSink, src io.Reader) (Meta, int64, err
 func (s *Store) receive(into raft.SnapshotSink, metered *meter) (head, error) {
 	src := bufio.NewReader(metered)
 	header, err := src.Peek(transferHeaderSize)
-	if errors.Is(err, io.EOF) { // every snapshot is longer
+	if errors.Is(err, io.EOF) { // every snapshot is longer than this header
 		err = snapshot.ErrTruncated
 	}
 	if err != nil {
@@ -68,7 +71,7 @@ func (s *Store) receive(into raft.SnapshotSink, metered *meter) (head, error) {
 	if checkpoint {
 		stateSize = int64(binary.LittleEndian.Uint64(header[len(transferMagic):]))
 		state = io.LimitReader(src, stateSize)
-		_, _ = src.Discard(transferHeaderSize) // they are in the buffer
+		_, _ = src.Discard(transferHeaderSize) // cannot fail, because Peek has buffered these bytes
 	}
 	h, err := verifyState(io.TeeReader(state, into))
 	if err == nil && checkpoint != (h.files != nil) {
@@ -96,9 +99,10 @@ func (s *Store) receive(into raft.SnapshotSink, metered *meter) (head, error) {
 	return h, errors.Join(logstore.SyncDir(dir), logstore.SyncDir(s.pathOf(into)))
 }
 
-// receiveFile sends each piece to the disk at once, for the reason that pacedWriter has, but does not rest.
+// receiveFile writes one file of a transfer. It uses a pacedWriter, which sends each piece to the disk at once, so that
+// dirty pages do not delay the Raft log. But it turns off the pauses that a pacedWriter normally makes between the pieces.
 func (s *Store) receiveFile(dst *os.File, src io.Reader) error {
-	w := &pacedWriter{dst: roomWriter{dst, s}, file: dst, ctx: context.Background(), hurry: func() bool { return true }}
+	w := &pacedWriter{dst: spaceCheckWriter{dst, s}, file: dst, ctx: context.Background(), hurry: func() bool { return true }}
 	if err := copyBlocks(w, src); err != nil {
 		return err
 	}

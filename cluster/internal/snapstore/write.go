@@ -11,16 +11,18 @@ import (
 	"github.com/syllecta/syllecta/snapshot"
 )
 
-// Content is what a snapshot of this node is made of.
+// Content holds the parts of a snapshot that this node takes of its own state.
 type Content struct {
 	Meta  Meta
 	State func(*snapshot.Writer) error // writes the sections of the state
-	Rows  *Checkpoint                  // nil for a portable snapshot
+	Rows  *Checkpoint                  // nil for a portable snapshot, which has the whole state in state.bin
 }
 
-// Write writes a snapshot into a sink of this store, at full speed if pace is nil. It returns the size of state.bin.
+// Write writes a snapshot into a sink that this store has created. The parameter pace limits the speed, and nil means full
+// speed. Write returns the size of state.bin.
 func (s *Store) Write(into raft.SnapshotSink, c Content, pace *Pace) (size int64, err error) {
-	h, path := head{Meta: c.Meta}, s.pathOf(into)
+	h := head{Meta: c.Meta}
+	path := s.pathOf(into)
 	if pace == nil {
 		pace = &Pace{context.Background(), func() bool { return true }}
 	}
@@ -37,7 +39,7 @@ func (s *Store) Write(into raft.SnapshotSink, c Content, pace *Pace) (size int64
 	return paced.close(), err
 }
 
-// WritePortable writes a portable state.bin.
+// WritePortable writes the state.bin of a portable snapshot to dst. That one file holds the whole state.
 func WritePortable(dst io.Writer, meta Meta, state func(*snapshot.Writer) error) error {
 	return head{Meta: meta}.writeWith(dst, state)
 }
