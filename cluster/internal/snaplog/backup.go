@@ -12,16 +12,18 @@ import (
 	"github.com/syllecta/syllecta/snapshot"
 )
 
-// Backup passes a verified backup through raft.Restore to our own snapshotSink.
+// Backup is the reader to give to raft.Restore for a verified backup. Raft passes it on to snapshotSink.ReadFrom, which
+// recognises the type, and converts the backup into a snapshot.
 type Backup struct {
 	r         io.Reader
 	to        fsm.Identity
-	term      uint64 // in which the state was settled
-	read      int64
+	term      uint64 // the term in which the leader prepared the restore
+	read      int64  // the bytes read from r
 	installed atomic.Bool
 }
 
-// NewBackup returns the backup in r, which becomes a snapshot of the cluster to. The store refuses it in any other term.
+// NewBackup returns a Backup that reads from r. The snapshot that is made from it gets the cluster identity in the parameter
+// `to`. The snapshot store accepts the backup only during the given Raft term.
 func NewBackup(r io.Reader, to fsm.Identity, term uint64) *Backup {
 	return &Backup{r: r, to: to, term: term}
 }
@@ -37,10 +39,13 @@ func (b *Backup) Read(p []byte) (int, error) {
 
 // rebase converts a backup into a snapshot of this cluster.
 func (s *snapshotSink) rebase(b *Backup) error {
-	if s.meta.Term != b.term { // another leader may have raised the epoch or revoked keys
+	// If the term has changed since the restore was prepared, the identity in b.to may be outdated. Another leader may have
+	// revoked API keys meanwhile, or raised the epoch (the upper bits of every fence).
+	if s.meta.Term != b.term {
 		return raft.ErrLeadershipLost
 	}
-	s.backup, s.meta.Restored = b, true
+	s.backup = b
+	s.meta.Restored = true
 	r, err := snapshot.NewReader(b)
 	if err != nil {
 		return err

@@ -8,38 +8,50 @@ import (
 	"github.com/syllecta/syllecta/cluster/internal/raftwrap"
 )
 
-// A leader walks back in its log while a follower rejects entries, and may end before the follower's snapshot. Raft
-// (1.8.0) then rejects entries that the follower has compacted, and admit rejects the leader's older snapshot. Nothing
-// would move the leader forward again. So a follower acknowledges what its committed snapshot covers: every leader
-// has the same there.
-
-// SkipCovered answers a snapshot that is older than this node's own, and reports whether it did. From a request with
-// entries it removes those that the snapshot covers.
+// SkipCovered acknowledges the part of a leader's request that this node's committed snapshot already contains. If the
+// request brings a snapshot that is older than the node's own, SkipCovered responds itself and returns true. If the request
+// brings entries, SkipCovered removes those that the snapshot contains, and leaves the response to raft.
+//
+// This is needed because a leader walks back in its log as long as a follower rejects entries, and may reach a position that
+// is older than the follower's snapshot. Raft (1.8.0) on the follower then rejects the entries, because it has compacted
+// that part of its log. restoredState.admit rejects the leader's older snapshot too. So nothing would move the leader
+// forward again. Acknowledging is safe, because every leader has the same committed entries.
 func (w *Watch) SkipCovered(rpc *raft.RPC) (answered bool) {
 	own := w.snapshots.restored.committed.Load()
 	if own == nil || leaderTerm(rpc.Command) < max(own.Term, w.raftTerm()) {
 		return false
 	}
-	covered := func(index, term uint64) bool { return index < own.Index && term <= own.Term }
 	switch r := rpc.Command.(type) {
 	case *raft.InstallSnapshotRequest:
-		if covered(r.LastLogIndex, r.LastLogTerm) {
+		if own.covers(r.LastLogIndex, r.LastLogTerm) {
 			_, err := io.Copy(io.Discard, rpc.Reader)
 			rpc.Respond(&raft.InstallSnapshotResponse{Term: r.Term, Success: err == nil}, err)
 			return true
 		}
 	case *raft.AppendEntriesRequest:
-		if raftwrap.IsHeartbeat(r) || !covered(r.PrevLogEntry, r.PrevLogTerm) {
-			return false
-		}
-		rest := *r
-		for ; len(rest.Entries) > 0 && rest.Entries[0].Index <= own.Index; rest.Entries = rest.Entries[1:] {
-			if e := rest.Entries[0]; !covered(e.Index, e.Term) && e.Term != own.Term {
-				return false // the leader's log has gone another way, as after a recovery
-			}
-		}
-		rest.PrevLogEntry, rest.PrevLogTerm = 0, 0
-		rpc.Command = &rest
+		rpc.Command = own.withoutCovered(r)
 	}
 	return false
+}
+
+// covers reports whether a log entry with that index and term could precede the snapshot's last entry.
+func (m *Meta) covers(index, term uint64) bool { return index < m.Index && term <= m.Term }
+
+// withoutCovered returns a copy of a request without the entries that the snapshot contains. The copy names no previous
+// entry, so raft does not compare one with its log. If the request does not begin before the snapshot, or contradicts the
+// snapshot, withoutCovered returns the request unchanged.
+func (m *Meta) withoutCovered(request *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
+	if raftwrap.IsHeartbeat(request) || !m.covers(request.PrevLogEntry, request.PrevLogTerm) {
+		return request
+	}
+	rest := *request
+	for len(rest.Entries) > 0 && rest.Entries[0].Index <= m.Index {
+		if e := rest.Entries[0]; !m.covers(e.Index, e.Term) && e.Term != m.Term {
+			return request // the leader's log has diverged from the snapshot, as after a recovery
+		}
+		rest.Entries = rest.Entries[1:]
+	}
+	rest.PrevLogEntry = 0
+	rest.PrevLogTerm = 0
+	return &rest
 }

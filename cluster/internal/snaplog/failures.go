@@ -6,11 +6,12 @@ import (
 	"time"
 )
 
-// MaxErrorBytes bounds the text that each reply to a ping carries.
+// MaxErrorBytes limits the length of the error message of a failed snapshot, because each response to a ping carries that
+// message.
 const MaxErrorBytes = 300
 
-// snapshotFailures counts the snapshots that a node could not write or receive since its last complete one. Without snapshots its
-// log grows until the disk is full.
+// snapshotFailures counts the snapshots that a node could not write or receive since its last complete one. Without
+// snapshots, the node's log grows until the disk is full. mu guards all fields.
 type snapshotFailures struct {
 	mu    sync.Mutex
 	count int64
@@ -26,7 +27,10 @@ func (f *snapshotFailures) note(err error) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	cause, _, _ := strings.Cut(err.Error(), "\n")
-	f.count, f.last, f.cause = f.count+1, time.Now(), strings.ToValidUTF8(cause[:min(len(cause), MaxErrorBytes)], "")
+	cause = cause[:min(len(cause), MaxErrorBytes)]
+	f.count++
+	f.last = time.Now()
+	f.cause = strings.ToValidUTF8(cause, "")
 	return err
 }
 
@@ -36,8 +40,9 @@ func (f *snapshotFailures) reset() {
 	f.count = 0
 }
 
-// Failures returns how many snapshots have failed since the last complete one, and the last cause. It returns 0 if no snapshot has
-// failed within the window: the node needs none then.
+// Failures returns how many snapshots have failed since the last complete one, and the cause of the last failure. It returns
+// 0 if that failure is longer ago than the duration `window`. A node that still needed a snapshot would have tried again in
+// that time.
 func (s *Store) Failures(window time.Duration) (count int64, cause string) {
 	f := &s.failures
 	f.mu.Lock()

@@ -7,8 +7,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// openGap removes the entry that an earlier leader wrote at the index of a restored snapshot. An error ends the
-// process; the next start tries again.
+// openGap makes sure that the log has a gap at the index of a restored snapshot, which is a snapshot that was made from an
+// operator's backup. If an earlier leader has written an entry at that index, openGap removes it. An error ends the process,
+// and the next start tries again.
 func (w *Watch) openGap(restored Meta) error {
 	var stale raft.Log
 	err := w.logs.GetLog(restored.Index, &stale)
@@ -21,9 +22,13 @@ func (w *Watch) openGap(restored Meta) error {
 	return w.logs.DeleteRange(restored.Index, restored.Index)
 }
 
-// dropDetached removes the log up to a snapshot, unless it leads to that snapshot (Raft paper, figure 13). Such a log may end
-// with overruled entries. Raft (1.8.0) keeps it when it receives a snapshot, and as leader it would send them as committed.
-// The log before a gap leads nowhere.
+// dropDetached removes the log entries up to a snapshot's index, unless the log contains the snapshot's last entry (Raft
+// paper, figure 13). A log without that entry may end with overruled entries: entries that were never committed, and that a
+// later leader has replaced. Raft (1.8.0) keeps such a log when it receives a snapshot. If the node later became leader, it
+// would send those entries as if they were committed.
+//
+// If the log does contain the snapshot's last entry, dropDetached removes only the entries up to the gap that an earlier
+// restore has left (see openGap).
 func (w *Watch) dropDetached(snapshot Meta) error {
 	var entry raft.Log
 	err := w.logs.GetLog(snapshot.Index, &entry)
@@ -42,7 +47,9 @@ func (w *Watch) dropDetached(snapshot Meta) error {
 	if err != nil {
 		return err
 	}
-	w.snapshots.sent.forget() // no follower can continue with this log
+	// Stop keeping log entries for the followers that were sent a snapshot. No follower can catch up from this log, whose
+	// entries are about to be removed.
+	w.snapshots.sent.forget()
 	w.snapshots.detaching.Store(true)
 	defer w.snapshots.detaching.Store(false)
 	return w.logs.DeleteRange(first, min(last, end))
@@ -53,14 +60,16 @@ func (w *Watch) fitLog(snapshot Meta) error {
 	switch {
 	case snapshot.Restored:
 		return w.openGap(snapshot)
-	case w.snapshots.restored.newest.Load() != nil: // the restore may still fail, see sealedLog
+	case w.snapshots.restored.newest.Load() != nil:
+		// A backup has been restored, and that restore may still fail. The node would then need its log (see sealedLog).
 		return nil
 	default:
 		return w.dropDetached(snapshot)
 	}
 }
 
-// Start fits the log to the newest snapshot, and from then on to each later one. It must be called before raft starts.
+// Start calls fitLog for the newest snapshot, and arranges for fitLog to be called for each later snapshot. Start must be
+// called before raft starts.
 func (w *Watch) Start() error {
 	r := &w.snapshots.restored
 	r.installed = func(meta Meta) {

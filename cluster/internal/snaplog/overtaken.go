@@ -12,38 +12,52 @@ import (
 	"github.com/syllecta/syllecta/cluster/internal/diskmutex"
 )
 
-// What raft (1.8.0) leaves open about restored states, and what is done about it here.
+// This file handles the cases that raft (1.8.0) gets wrong when a backup is restored. A restored snapshot is a snapshot that
+// was made from such a backup.
 //
 // Raft first replaces the state of the leader, and then that of the followers. The restored state is committed only when a
-// majority has it. If the leader fails before, the others may elect a node without it and continue from the old state. Raft
-// does not notice that some nodes still have the restored state: it would skip the new leader's entry at the snapshot's
-// index as old.
+// majority has it. If the leader fails earlier, the other nodes may elect a leader that lacks the restored state, and continue
+// from the old state. The restore has then been overtaken. Raft does not notice that some nodes still have the restored state.
+// The new leader writes an ordinary entry at the index of the restored snapshot. Those nodes would skip that entry, because
+// their snapshot seems to cover it.
 //
-// So a node remembers that its newest snapshot is a restored one. If a leader of a later term has an entry at its index, the
-// restored state was never committed. The node then removes the snapshot, and its process ends. After the restart it
-// continues from the snapshot before, with the log.
+// So a node remembers that its newest snapshot is a restored one. If a leader of a later term has an entry at that snapshot's
+// index, the restored state was never committed. The node then removes the snapshot, and its process ends. After the restart
+// it continues from the previous snapshot and the log.
 //
-// No log has an entry at the index of a restored snapshot. This gap makes a leader send the snapshot. Two cases need help:
-//   - A follower may have entries of a failed leader behind the gap. Raft would compare the next entries with its log only,
-//     reject them, and receive the snapshot for ever (adjoin).
-//   - A node may have an old entry in the gap. As leader it would send that entry instead of the snapshot (Watch.openGap).
+// A restore writes no log entry at the index of its snapshot. This gap in the log forces a leader to send the snapshot to its
+// followers. Two cases need help:
+//   - A follower may have entries of a failed leader after the gap. Raft would check the new leader's entries only against the
+//     follower's log, and not against its snapshot. The follower would reject them, and receive the snapshot again and again.
+//     The method adjoin prevents that.
+//   - A node may have an old entry in the gap. As leader it would send that entry instead of the snapshot. Watch.openGap
+//     prevents that.
 //
-// Raft takes every snapshot for committed. A restored one must neither pass for that nor displace one that is:
-//   - No snapshot and no backup is made of it (State.uncommitted in package cluster). They would lack the mark.
-//   - The last committed snapshot stays (Store.reap), and so does the log behind that (sealedLog).
+// Raft treats every snapshot as committed. But until a majority has a restored snapshot, it must not count as committed, or
+// displace a committed snapshot. So during that time:
+//   - No further snapshot and no backup is made of the restored state (State.uncommitted in package cluster). Such a copy
+//     would lack the mark Meta.Restored, and so would count as committed.
+//   - The last committed snapshot stays (Store.reap), and so does the log after it (sealedLog).
 
-// restoredState is what a node knows of its snapshots.
+// restoredState tracks the snapshots of a node, and whether the last one is a restored one.
+//
+// The method `note` changes the fields `newest`, `last`, `committed` and `gap`. Watch.stop sets the field givenUp. Once raft
+// runs, both methods make their changes with the mutex `ending` held. Store.Committed, Store.Recovered and Store.Loaded each
+// change one field without the mutex. Readers need no mutex, but they may see only some of the changes that one call of
+// `note` makes.
 type restoredState struct {
-	newest    atomic.Pointer[Meta] // the last snapshot if that is a restored one
+	newest    atomic.Pointer[Meta] // the last snapshot if that is a restored one, and otherwise nil
 	last      atomic.Pointer[Meta] // the last snapshot, restored or not
 	committed atomic.Pointer[Meta] // the last snapshot that is known to be committed
-	gap       atomic.Uint64        // the index of the last restored snapshot
-	// loading says that raft is about to load the backup that this node restores. It panics if the snapshot is gone.
+	gap       atomic.Uint64        // the index of the last restored snapshot; 0 if there was none
+	// loading is true while raft is about to load the backup that this node restores. The restored snapshot must not be
+	// removed meanwhile, because raft would panic.
 	loading atomic.Bool
-	givenUp atomic.Bool // newest was removed, and nothing may be stored until the restart
-	// ending is held to change which snapshot is the last.
+	givenUp atomic.Bool // the restored snapshot was removed, and nothing may be stored until the restart
+	// The mutex `ending` must be held in order to change which snapshot is the last, or to compact the log. Take it before
+	// Watch.storing.
 	ending diskmutex.Mutex
-	// installed receives each new snapshot; nil until the log is open.
+	// installed is called for each new snapshot. It is nil until Watch.Start.
 	installed func(Meta)
 }
 
@@ -53,16 +67,18 @@ func (s *Store) Last() *Meta { return s.restored.last.Load() }
 // Restored returns the last snapshot if that is a restored one, and otherwise nil.
 func (s *Store) Restored() *Meta { return s.restored.newest.Load() }
 
-// Loaded notes that the state machine has loaded a snapshot. From then on, a restored one may be given up.
+// Loaded notes that the state machine has loaded a snapshot. From then on, a restored snapshot may be removed if the restore
+// is overtaken.
 func (s *Store) Loaded() { s.restored.loading.Store(false) }
 
-// Committed notes that a committed entry follows a restored snapshot. Older snapshots are no longer needed as a way back.
+// Committed notes that a committed entry follows a restored snapshot. The node no longer needs older snapshots to fall back
+// to.
 func (s *Store) Committed(restored *Meta) { s.restored.committed.Store(restored) }
 
-// Recovered notes that the state of a recovery has replaced a restored one.
+// Recovered notes that a recovery of the cluster has replaced the state, so the node no longer has a restored state.
 func (s *Store) Recovered() { s.restored.newest.Store(nil) }
 
-// note receives each complete snapshot.
+// note records a complete snapshot as the last one.
 func (s *restoredState) note(meta Meta) {
 	s.last.Store(&meta)
 	switch newest := s.newest.Load(); {
@@ -79,32 +95,47 @@ func (s *restoredState) note(meta Meta) {
 	}
 }
 
-// admit refuses a snapshot that is older than the last one. Raft takes the one that ends last for its newest.
+// admit refuses a snapshot that is older than the last one. Otherwise raft would treat the older snapshot as its newest,
+// just because it was completed later.
 func (s *restoredState) admit(meta Meta) error {
 	if s.givenUp.Load() {
 		return ErrOvertaken
 	}
-	// A later term at a lower index comes from the other one of two nodes that were recovered together.
 	last := s.last.Load()
-	if last == nil || last.leadsTo(meta.Index, meta.Term) || meta.Term > last.Term && s.newest.Load() == nil {
+	if last == nil || last.leadsTo(meta.Index, meta.Term) {
+		return nil
+	}
+	// An exception is a snapshot with a later term at a lower index. If this node and another node were recovered together,
+	// the other node may send such a snapshot.
+	if meta.Term > last.Term && s.newest.Load() == nil {
 		return nil
 	}
 	return fmt.Errorf("the snapshot at index %d is not needed: this node has one at index %d", meta.Index, last.Index)
 }
 
-// leadsTo reports whether a position is that of the snapshot, or may follow it in one log.
+// leadsTo reports whether a log entry with that index and term is at the snapshot's own position, or could follow the
+// snapshot in the same log.
 func (m *Meta) leadsTo(index, term uint64) bool {
-	return index == m.Index && term == m.Term || index > m.Index && term >= m.Term
+	if index == m.Index {
+		return term == m.Term
+	}
+	return index > m.Index && term >= m.Term
 }
 
-// excludes reports whether a log with that position has gone another way than the snapshot. An earlier term counts only
-// against a restored snapshot: leaders of older releases send overruled entries from before a gap.
+// excludes reports whether a log that has an entry with that index and term has diverged from the snapshot.
 func (m *Meta) excludes(index, term uint64) bool {
-	return index <= m.Index && term > m.Term || m.Restored && index >= m.Index && term < m.Term
+	if term > m.Term {
+		return index <= m.Index
+	}
+	// A failed leader may leave an uncommitted entry, at whose index a later leader writes another entry. The first entry is
+	// then overruled. A leader of an older release sends such overruled entries if they lie before a gap in its log,
+	// although it has not diverged from an ordinary snapshot. So an entry of an earlier term proves a divergence only if the
+	// snapshot is a restored one.
+	return m.Restored && term < m.Term && index >= m.Index
 }
 
-// overtaken reports whether a leader's request shows that it lacks the last snapshot. A leader has everything that was
-// committed before its term.
+// overtaken reports whether a request shows that the leader's log has diverged from this node's last snapshot. In that case
+// the snapshot was never committed, because a leader has everything that was committed before its term.
 func (s *restoredState) overtaken(command any) bool {
 	own := cmp.Or(s.newest.Load(), s.last.Load())
 	if own == nil || leaderTerm(command) <= own.Term {
@@ -114,7 +145,7 @@ func (s *restoredState) overtaken(command any) bool {
 	case *raft.AppendEntriesRequest:
 		return own.excludes(r.PrevLogEntry, r.PrevLogTerm) ||
 			slices.ContainsFunc(r.Entries, func(e *raft.Log) bool { return own.excludes(e.Index, e.Term) })
-	case *raft.InstallSnapshotRequest: // a leader sends its newest
+	case *raft.InstallSnapshotRequest: // a leader always sends its newest snapshot
 		return own.Restored && !own.leadsTo(r.LastLogIndex, r.LastLogTerm)
 	}
 	return false
@@ -131,9 +162,11 @@ func leaderTerm(command any) uint64 {
 	return 0
 }
 
-// adjoin changes a leader's entries so that raft accepts them directly after a snapshot. Raft would compare the entry
-// before them with its log. But a restored snapshot has no entry there, and behind a snapshot from the leader, the log
-// may hold only entries that another leader has overruled.
+// adjoin makes raft accept entries that directly follow a snapshot. A request names the entry that precedes its entries, and
+// raft looks that entry up in its log. Directly after a snapshot, the lookup can fail: the log has no entry at the index of
+// a restored snapshot, and after the leader has sent a snapshot, the log may hold only overruled entries (see
+// Meta.excludes). In those cases adjoin returns a copy of the request that names no previous entry, so that raft skips the
+// lookup. Any other request is returned unchanged.
 func (s *restoredState) adjoin(request *raft.AppendEntriesRequest, missing func(index uint64) bool) *raft.AppendEntriesRequest {
 	for _, snapshot := range []*Meta{s.newest.Load(), s.last.Load()} {
 		if snapshot == nil || request.PrevLogEntry != snapshot.Index || request.PrevLogTerm != snapshot.Term {
@@ -141,7 +174,8 @@ func (s *restoredState) adjoin(request *raft.AppendEntriesRequest, missing func(
 		}
 		if snapshot.Restored || missing(snapshot.Index) {
 			following := *request
-			following.PrevLogEntry, following.PrevLogTerm = 0, 0
+			following.PrevLogEntry = 0
+			following.PrevLogTerm = 0
 			return &following
 		}
 	}
@@ -152,20 +186,23 @@ func (s *restoredState) adjoin(request *raft.AppendEntriesRequest, missing func(
 var ErrOvertaken = errors.New("leadership moved during a restore, and the cluster continued without the backup; this node has " +
 	"removed the restored state and follows the others after a restart")
 
-// Watch keeps the gap in the log at a restored snapshot, and stops this node if its state is a restored one
-// that was never committed.
+// Watch makes sure that the log has no entry at the index of a restored snapshot. It also stops this node if the node has a
+// restored state that was never committed.
+//
+// The mutex `storing` keeps raft from storing entries while the method stop removes a restored state. Take
+// restoredState.ending before `storing`. Only the goroutine that calls Check may use the field term.
 type Watch struct {
 	logs      raft.LogStore
 	snapshots *Store
 	fatal     func(error)
-	raft      func() *raft.Raft
+	raft      func() *raft.Raft // returns nil until raft has started
 
-	storing diskmutex.Mutex // held while raft stores entries
-	term    uint64          // the highest of a leader that Check has seen; raft may not have seen it yet
+	storing diskmutex.Mutex
+	term    uint64 // the highest term in a leader's request so far; raft may not have seen it yet
 }
 
-// NewWatch returns the watch over a node's snapshots and its log, which must be built on snapshots.KeepLog. fatal ends the
-// process. started returns nil until raft has started.
+// NewWatch returns the Watch for a node's snapshots and its log. The parameter logs must be built on snapshots.KeepLog. The
+// function fatal must end the process. The function started must return nil until raft has started.
 func NewWatch(snapshots *Store, logs raft.LogStore, fatal func(error), started func() *raft.Raft) *Watch {
 	return &Watch{logs: logs, snapshots: snapshots, fatal: fatal, raft: started}
 }
@@ -181,8 +218,11 @@ func (w *Watch) raftTerm() uint64 {
 	return 0
 }
 
-// Check stops this node if its state is a restored one that was never committed. Raft may still be installing that state
-// while a request passes here. Then sealedLog or admit refuses the request, and the leader repeats it.
+// Check inspects an incoming request, and stops this node if the request shows that its restored state was never committed.
+// Otherwise it passes an AppendEntries request through adjoin, which may replace it.
+//
+// Raft may still be installing the restored state while a request passes this check. Then sealedLog or admit refuses the
+// request, and the leader repeats it.
 func (w *Watch) Check(rpc *raft.RPC) error {
 	w.term = max(w.term, leaderTerm(rpc.Command))
 	if w.overtaken(rpc.Command) {
@@ -197,23 +237,28 @@ func (w *Watch) Check(rpc *raft.RPC) error {
 	return nil
 }
 
+// missing reports whether the log has no entry at index.
 func (w *Watch) missing(index uint64) bool {
 	return errors.Is(w.logs.GetLog(index, new(raft.Log)), raft.ErrLogNotFound)
 }
 
-// overtaken believes only the latest leader. The successor of a deposed one may have committed the restored state.
+// overtaken reports whether a request proves that this node must give up its last snapshot. Only a request of the latest
+// leader counts. A request of a deposed leader proves nothing, because a later leader may have committed the restored state.
 func (w *Watch) overtaken(command any) bool {
 	s := &w.snapshots.restored
 	if !s.overtaken(command) || s.loading.Load() {
 		return false
 	}
-	if r, ok := command.(*raft.AppendEntriesRequest); ok && s.newest.Load() == nil && r.PrevLogEntry > 0 && w.missing(r.PrevLogEntry) {
-		return false // there is no way back, but raft rejects this request, and the leader's snapshot may still replace the state
+	r, isAppend := command.(*raft.AppendEntriesRequest)
+	canFallBack := s.newest.Load() != nil
+	if isAppend && !canFallBack && r.PrevLogEntry > 0 && w.missing(r.PrevLogEntry) {
+		return false // raft rejects this request, and the leader's snapshot may still replace the state
 	}
 	return leaderTerm(command) >= max(w.term, w.raft().CurrentTerm())
 }
 
-// stop gives the restored state up and returns why the process must end. It returns nil if raft has moved on meanwhile.
+// stop removes the restored state, and returns an error that says why the process must end. It returns nil if, once it holds
+// the mutexes, the request no longer proves that the restore was overtaken.
 func (w *Watch) stop(command any) error {
 	defer w.snapshots.restored.ending.Take()()
 	defer w.storing.Take()()
@@ -247,14 +292,16 @@ func (w *Watch) giveUp() error {
 	return w.snapshots.files.GiveUp(newest.Term, newest.Index)
 }
 
-// sealedLog is raft's view of the log. Raft can neither read nor change the part up to a restored snapshot. The node
-// needs that part if the restore fails. And it may end with overruled entries, which a leader would send as committed.
+// sealedLog is raft's view of the log. Raft can neither read nor change the entries up to the index of a restored snapshot,
+// for two reasons. First, the node needs those entries if the restore fails. Second, the last of them may be overruled
+// entries, which were never committed, and a leader would send them as if they were.
 type sealedLog struct {
 	raft.LogStore
 	watch *Watch
 }
 
-// GetLog implements raft.LogStore. While raft starts, it must read the last entry wherever that is.
+// GetLog implements raft.LogStore. It hides nothing while raft starts, because raft must then read the last entry, even in
+// the sealed part.
 func (l sealedLog) GetLog(index uint64, log *raft.Log) error {
 	if index <= l.watch.snapshots.restored.gap.Load() && l.watch.raft() != nil {
 		return raft.ErrLogNotFound

@@ -16,19 +16,28 @@ import (
 // Persister writes a captured state into a sink; it implements raft.FSMSnapshot.
 type Persister struct {
 	captured *fsm.Snapshot
-	rows     *snapstore.Checkpoint // nil if captured has the rows
-	// The rest is nil where nobody else needs the processor or the disk, and nobody asks. See Attach.
+	// rows is a copy of the on-disk store of saved results and events. It is nil for a portable snapshot, which has the
+	// whole state in one file. The field `captured` then includes the saved results and events.
+	rows *snapstore.Checkpoint
+
+	// Attach sets the next four fields for a running node. Without them, the snapshot is written at full speed, and neither
+	// its duration nor its size is reported.
 	pace      *snapstore.Pace
-	seconds   prometheus.Observer // of the writing
-	persisted func(bytes int64)   // told the size of state.bin when the snapshot is safe
-	// ending is held from the end of the writing until Release, when raft has noted the snapshot and compacted the log.
-	// So no snapshot is installed in between.
-	ending  *diskmutex.Mutex
-	release func()
+	seconds   prometheus.Observer // observes how long the writing takes
+	persisted func(bytes int64)   // receives the size of state.bin when the snapshot is durable
+	// After Persist has written a snapshot, raft records the new snapshot, compacts the log, and then calls Release. The
+	// mutex `ending` is locked from the end of the writing until Release, so that no other snapshot can be installed between
+	// these steps.
+	ending *diskmutex.Mutex
+
+	release func() // unlocks the mutex `ending`; nil unless Persist has locked it
 }
 
-// Capture captures a machine that nothing else uses: as a checkpoint, or as a portable snapshot while older releases may need
-// to read it, and on a file system without hard links.
+// Capture captures the state of m. Nothing else may use m during the call.
+//
+// The snapshot is normally a checkpoint, which keeps results and events in separate files. Capture makes a portable snapshot
+// instead, with the whole state in one file, in three cases: the parameter rows is nil, older releases may need to read the
+// snapshot, or the file system has no hard links.
 func (s *Store) Capture(m *fsm.Machine, rows *snapstore.Rows) (*Persister, error) {
 	if rows == nil || !m.Directory().HasLevel(fsm.Level5) || !s.files.CanLink() {
 		return &Persister{captured: m.Snapshot()}, nil
@@ -43,15 +52,20 @@ func (s *Store) Capture(m *fsm.Machine, rows *snapstore.Rows) (*Persister, error
 	return &Persister{captured: captured, rows: s.files.Checkpoint(rows)}, nil
 }
 
-// Attach makes p a snapshot of a running node with the store s. Its writing follows pace, seconds observes how long the writing
-// takes, and persisted is told the size of state.bin when the snapshot is safe.
+// Attach prepares p for use in a running node whose snapshot store is s. The parameter pace slows down the writing, and the
+// observer `seconds` gets the time that the writing took. The function `persisted` is called with the size of state.bin once
+// the snapshot is durable.
 func (p *Persister) Attach(s *Store, pace *snapstore.Pace, seconds prometheus.Observer, persisted func(bytes int64)) {
-	p.pace, p.seconds, p.persisted, p.ending = pace, seconds, persisted, &s.restored.ending
+	p.pace = pace
+	p.seconds = seconds
+	p.persisted = persisted
+	p.ending = &s.restored.ending
 }
 
-// Persist runs beside Apply.
+// Persist implements raft.FSMSnapshot. It runs concurrently with the state machine's Apply.
 func (p *Persister) Persist(into raft.SnapshotSink) error {
-	start, sink := time.Now(), into.(*snapshotSink)
+	start := time.Now()
+	sink := into.(*snapshotSink)
 	content := snapstore.Content{Meta: snapstore.Meta(sink.meta), State: p.captured.Write, Rows: p.rows}
 	bytes, err := sink.store.files.Write(sink.SnapshotSink, content, p.pace)
 	p.discard()
@@ -60,7 +74,8 @@ func (p *Persister) Persist(into raft.SnapshotSink) error {
 	}
 	end := sink.Close
 	if p.ending != nil {
-		p.release, end = p.ending.Take(), sink.end
+		p.release = p.ending.Take()
+		end = sink.end
 	}
 	if err := end(); err != nil {
 		return err
