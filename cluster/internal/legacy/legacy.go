@@ -1,9 +1,10 @@
 // Package legacy recognises what release 581cd29 stored, and converts its backups to feature level 1.
 //
-// Both formats are released, so this package has its own copy of their numbers and follows no change of fsm. It only
-// moves fields: fsm checks the values when it reads the result.
+// The old format and that of level 1 are both released, so they cannot change. This package therefore has its own copy of
+// their constants, and does not follow changes in fsm. It only rearranges fields. Package fsm checks their values when it
+// reads the converted backup.
 //
-// Log entries are not converted. Today's rules would refuse some writes that the release has acknowledged.
+// Log entries are not converted, because the current rules would refuse some writes that the old release has acknowledged.
 package legacy
 
 import (
@@ -37,11 +38,16 @@ func IsSnapshot(r io.Reader) bool {
 	}
 }
 
-// StartsTerm reports whether a log entry is one with which a leader of the release starts its term, as the first entry
-// of every log does. Its command has two numbers, and that of later releases has one. Other entries look alike in all
-// releases.
+// StartsTerm reports whether a log entry is one with which a leader of the old release starts its term. The first entry of
+// every log starts a term. The command in such an entry holds two numbers in the old release, but only one number in later
+// releases. Other entries look alike in all releases.
 func StartsTerm(entry []byte) bool {
-	const entryHeadBytes, commandHeadBytes, checksumBytes, typeStartTerm = 34, 6, 4, 2
+	const (
+		entryHeadBytes   = 34
+		commandHeadBytes = 6
+		checksumBytes    = 4
+		typeStartTerm    = 2
+	)
 	if fsm.VerifyEntry(entry) != nil {
 		return false
 	}

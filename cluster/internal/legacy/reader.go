@@ -10,18 +10,19 @@ import (
 	"github.com/syllecta/syllecta/snapshot"
 )
 
-// Reader converts a snapshot or a backup of the release while it is read, one block at a time. Any other input passes
-// unchanged. A converted file gets its end marker only after the whole input was verified.
+// Reader converts a snapshot or a backup that the old release (see Release) has written. It converts while it reads, one
+// block at a time. Any other input passes unchanged. A converted file gets its end marker only after the whole input was
+// verified.
 type Reader struct {
 	input   io.Reader
 	started bool
-	err     error // follows the bytes in pending
+	err     error // Read returns it when the buffer `pending` is empty
 
 	from    *snapshot.Reader // nil unless the input is converted
-	to      *snapshot.Writer // writes to pending
+	to      *snapshot.Writer // writes to the buffer `pending`
 	pending bytes.Buffer
-	section snapshot.SectionID // that is being read; 0 between sections
-	last    snapshot.SectionID // of the state machine's sections so far
+	section snapshot.SectionID // the section that is being read; 0 between sections
+	last    snapshot.SectionID // the latest section begun, among those that belong to the state machine
 	record  record
 	state   converter
 }
@@ -29,13 +30,14 @@ type Reader struct {
 // NewReader returns a Reader of r. Its errors are those of r and of the package snapshot, or wrap fsm.ErrMalformed.
 func NewReader(r io.Reader) *Reader { return &Reader{input: &stickyReader{r: r}} }
 
-// Converted reports, after the first Read, whether the release wrote the input.
+// Converted reports whether the input comes from the old release. It is valid after the first Read.
 func (r *Reader) Converted() bool { return r.from != nil }
 
 // Read implements io.Reader.
 func (r *Reader) Read(p []byte) (int, error) {
 	if !r.started {
-		r.started, r.err = true, r.start()
+		r.started = true
+		r.err = r.start()
 	}
 	if !r.Converted() && r.err == nil {
 		return r.input.Read(p)
@@ -95,13 +97,16 @@ func (r *Reader) nextSection() error {
 	if err != nil {
 		return err
 	}
-	if r.section = s.ID; s.ID >= fsm.SectionForeign {
+	r.section = s.ID
+	if s.ID >= fsm.SectionForeign {
 		return r.to.Begin(s.ID, s.Version)
 	}
 	if s.ID == sectionState {
 		r.state.form = s.Version
 	}
-	if versions := forms[r.state.form]; s.ID != r.last+1 || int(s.ID) > len(versions) || s.Version != versions[r.last] {
+	versions := forms[r.state.form]
+	isNext := s.ID == r.last+1 && int(s.ID) <= len(versions)
+	if !isNext || s.Version != versions[r.last] {
 		return malformed("version %d of section %d after section %d", s.Version, s.ID, r.last)
 	}
 	r.last = s.ID
@@ -118,7 +123,7 @@ func (r *Reader) endSection() error {
 	return nil
 }
 
-// finish adds the sections that the old form does not have.
+// finish adds the sections that the old format does not have.
 func (r *Reader) finish() error {
 	if int(r.last) != len(forms[r.state.form]) {
 		return malformed("it ends after section %d", r.last)
@@ -139,7 +144,8 @@ func malformed(format string, args ...any) error {
 	return fmt.Errorf("%w: snapshot of release %s: %s", fsm.ErrMalformed, Release, fmt.Sprintf(format, args...))
 }
 
-// stickyReader repeats its first error, so that one which IsSnapshot met still reaches the caller.
+// stickyReader returns its first error again on every later Read. Reader first passes its input to IsSnapshot, which ignores
+// read errors. Without stickyReader, the caller of Reader.Read could miss an error that occurred during IsSnapshot.
 type stickyReader struct {
 	r   io.Reader
 	err error

@@ -9,7 +9,8 @@ import (
 	"github.com/syllecta/syllecta/snapshot"
 )
 
-// The sections that differ. Results (6), members (7) and the usage by day (9) keep their bytes.
+// These are the sections that the conversion changes or adds. The sections for results (6), members (7) and daily usage (9)
+// are copied unchanged.
 const (
 	sectionState   = 1
 	sectionTenants = 2
@@ -24,8 +25,11 @@ const (
 	sectionLinks   = 14
 )
 
-// forms has the versions of all sections, by that of the first. A cluster of the release began at level 2 if a node was
-// late, and wrote the shorter forms until it reached level 4.
+// The old release (581cd29) wrote snapshots in three layouts, called forms. A form is identified by the version of its first
+// section, and `forms` maps that version to the versions of all sections.
+//
+// The form depended on the cluster's feature level, which rose only when the leader had heard from every member. So a new cluster
+// began at level 2 if one of its first nodes started late. It then wrote the shorter forms until it reached level 4.
 var forms = map[uint16][]uint16{
 	2: {2, 1, 1, 1, 1, 1, 1},
 	3: {3, 2, 2, 1, 1, 1, 1, 1, 1, 1},
@@ -60,7 +64,8 @@ func (c *converter) convert(section snapshot.SectionID, r *record) {
 	case sectionTenants:
 		c.tenant(r)
 	case sectionKeys:
-		if r.keepRest(); c.form < 3 {
+		r.keepRest()
+		if c.form < 3 {
 			r.insert(0, 0, 0) // scopes, end, last use
 		}
 	case sectionUsage:
@@ -74,13 +79,17 @@ func (c *converter) convert(section snapshot.SectionID, r *record) {
 		r.numbers(3) // number, index, time
 		r.texts(4)   // actor
 		r.insert(0)  // no tenant
-		r.keepRest() // with the hash, which operators hold for audit verify --expect
+		// The rest includes the entry's hash, which must not change. Operators keep such a hash, and later pass it to
+		// `syllecta audit verify --expect`.
+		r.keepRest()
 	case sectionSources:
 		source(r)
 	case sectionEvents:
 		c.event(r)
 	case sectionStored:
-		r.drop(func() { // added writes them, together with the locks
+		// This section counts each tenant's stored bytes. Only collect the counts here. converter.added writes them later,
+		// combined with the bytes of the locks.
+		r.drop(func() {
 			for tenant := r.unsigned(); len(r.rest) > 0; {
 				c.count(tenant, r.signed(), r.signed())
 			}
@@ -90,7 +99,7 @@ func (c *converter) convert(section snapshot.SectionID, r *record) {
 	}
 }
 
-// added returns the records that follow the converted ones of a section.
+// added returns the new records that the conversion appends to a section, after the converted records.
 func (c *converter) added(section snapshot.SectionID) (records [][]byte) {
 	switch {
 	case section == sectionPlans && c.form < 3: // the plan that every cluster begins with
@@ -99,7 +108,8 @@ func (c *converter) added(section snapshot.SectionID) (records [][]byte) {
 		records = append(records, r.out)
 	case section == sectionStored:
 		for _, tenant := range slices.Sorted(maps.Keys(c.stored)) {
-			r, hours := record{out: binary.AppendUvarint(nil, tenant)}, c.stored[tenant]
+			r := record{out: binary.AppendUvarint(nil, tenant)}
+			hours := c.stored[tenant]
 			r.insert(int64(len(hours)))
 			for _, hour := range slices.Sorted(maps.Keys(hours)) {
 				r.insert(hour, hours[hour])
@@ -127,8 +137,9 @@ func (c *converter) state(r *record) {
 		r.unsigned()
 		r.text()
 	})
-	r.out = append(r.out, 1, 0) // feature level 1, which names no version
-	if r.keepRest(); c.form < 4 {
+	r.out = append(r.out, 1, 0) // feature level 1, and an empty string for that level's version
+	r.keepRest()
+	if c.form < 4 {
 		r.insert(0, 0) // last source and event
 	}
 	r.insert(0) // deliveries are not held
@@ -143,7 +154,8 @@ func (c *converter) tenant(r *record) {
 	} else {
 		c.planOf[id] = string(r.text())
 	}
-	if r.keepRest(); c.form < 4 {
+	r.keepRest()
+	if c.form < 4 {
 		r.insert(0, 0) // payload policy, data key
 	}
 }
@@ -160,20 +172,25 @@ func (c *converter) plan(r *record) {
 	r.keepRest()
 }
 
-// lock adds the date, and counts the lock as stored bytes, which the release did not.
+// lock converts a lock, and adds the wall-clock time at which it was granted. It also counts the lock towards the tenant's
+// stored bytes, which the old release did not do.
 func (c *converter) lock(r *record) {
 	const (
 		keyHeadBytes = 5
 		fixedBytes   = 128
-		lapsedMs     = 600_000 // how long level 1 keeps a lock after its lease, at least
-		neverHour    = 1<<53/hourMs + 1
+		// lapsedMs is the minimum time for which feature level 1 keeps a lock after its lease has expired.
+		lapsedMs  = 600_000
+		neverHour = 1<<53/hourMs + 1
 	)
 	key := r.text()
 	r.fixed(16)  // token
 	r.unsigned() // fence
-	owner, fingerprint := r.text(), r.text()
+	owner := r.text()
+	fingerprint := r.text()
 	r.signed() // lease
-	leaseEndMs, createdMs, ttlMs := r.signed(), r.signed(), r.signed()
+	leaseEndMs := r.signed()
+	createdMs := r.signed()
+	ttlMs := r.signed()
 	r.insert(createdMs)
 	hour := max(leaseEndMs+lapsedMs, createdMs+ttlMs) / hourMs
 	switch {
@@ -183,13 +200,18 @@ func (c *converter) lock(r *record) {
 	case leaseEndMs == 0:
 		hour = neverHour
 	case max(leaseEndMs, createdMs+ttlMs) <= c.clockMs:
-		r.out = r.out[:0] // it has expired, and lapsedMs would revive it
+		// Drop the lock, because it had already expired in the old release. Level 1 keeps a lock for lapsedMs after its
+		// lease, and so could bring this one back.
+		r.out = r.out[:0]
 		return
 	}
-	c.count(uint64(binary.LittleEndian.Uint32(key)), hour, int64(fixedBytes+len(key)-keyHeadBytes+len(owner)+len(fingerprint)))
+	tenant := uint64(binary.LittleEndian.Uint32(key))
+	size := fixedBytes + len(key) - keyHeadBytes + len(owner) + len(fingerprint)
+	c.count(tenant, hour, int64(size))
 }
 
-// source adds when the source was disabled and when its signing secret was made, from the nearest times that are known.
+// source converts a source, and adds two times. The time at which the source was disabled is approximated by its last
+// update. The time at which its signing secret was made is approximated by the source's creation.
 func source(r *record) {
 	r.numbers(2) // id, tenant
 	r.texts(4)   // public id, provider, name, callback
@@ -203,7 +225,8 @@ func source(r *record) {
 	r.numbers(2)                  // raw, window
 	r.list(func() { r.signed() }) // retry delays
 	r.numbers(2)                  // concurrency, rate
-	createdMs, updatedMs := r.signed(), r.signed()
+	createdMs := r.signed()
+	updatedMs := r.signed()
 	r.unsigned() // revision
 	if disabled {
 		r.insert(updatedMs, createdMs)
@@ -213,7 +236,10 @@ func source(r *record) {
 	r.keepRest()
 }
 
-// event adds the new fields. The release kept held and failed events for ever, so their retention begins at the backup.
+// event converts an event, and adds the new fields.
+//
+// The old release kept held and failed events for ever, whereas level 1 removes them after a retention period. For these
+// events, that period is counted from the time of the backup.
 func (c *converter) event(r *record) {
 	const (
 		held, failed            = 2, 3
@@ -225,7 +251,9 @@ func (c *converter) event(r *record) {
 	own := string(r.text()) == "syllecta"
 	r.texts(4)   // source's name, provider's id, raw type, type
 	r.numbers(3) // occurred, received, synthetic
-	detail, status, form := r.text(), r.unsigned(), r.unsigned()
+	detail := r.text()
+	status := r.unsigned()
+	form := r.unsigned()
 	r.text()     // payload
 	r.fixed(16)  // its hash
 	r.unsigned() // mismatch
@@ -249,7 +277,9 @@ func (c *converter) event(r *record) {
 		if form != noPayload {
 			keepMs = min(keepMs, cmp.Or(plan.payloadMs, 30*dayMs))
 		}
-		if !own && (form == wholePayload || len(detail) > 0) { // the first sweep only warns the tenant
+		// If the event can still be delivered, the tenant is warned before it is removed. The first sweep only gives that
+		// warning, and is due after warnPercent of the retention period.
+		if !own && (form == wholePayload || len(detail) > 0) {
 			keepMs = keepMs * warnPercent / 100
 		}
 		r.replace(c.clockMs, c.clockMs+keepMs)

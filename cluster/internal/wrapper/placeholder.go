@@ -9,7 +9,8 @@ import (
 	"github.com/syllecta/syllecta/snapshot"
 )
 
-// The numbers of feature level 1. That format is released, so this file follows no change of fsm.
+// These are the constants of feature level 1. That format has been released and is fixed, so they must stay the same when
+// package fsm changes.
 const (
 	sectionState   = 1
 	sectionTenants = 2
@@ -24,24 +25,35 @@ const (
 	maxMembers       = 64
 )
 
-// A lock and a result of tenant 1, with the scope "s" and the key "k". Only a restore would notice that they repeat.
+// The variables `lock` and `result` are an encoded lock and an encoded completed record. Both belong to tenant 1, and have
+// the scope "s" and the key "k". writePlaceholder writes each of them many times. The duplicates do no harm: only a restore
+// would notice them, and the placeholder state is never restored.
 var (
 	lock = encode("\x01\x00\x00\x00\x01sk", make([]byte, 16), uint64(0), "o", "", int64(0), int64(0), int64(0), int64(1), int64(0))
-	// size, two dates, tenant, status 200, and the lengths of scope, lock, key, fingerprint, headers and body
-	result = encode([]byte{41, 0, 0, 0}, make([]byte, 16), []byte{1, 0, 0, 0, 200, 0, 1, 0, 1, 0, 0, 0, 0, 0, 1, 0, 0, 0}, []byte("sk0"))
+
+	result = encode(
+		[]byte{41, 0, 0, 0},                        // size
+		make([]byte, 16),                           // the times of creation and expiry
+		[]byte{1, 0, 0, 0, 200, 0},                 // tenant 1, status 200
+		[]byte{1, 0, 1, 0, 0, 0, 0, 0, 1, 0, 0, 0}, // the lengths of scope, lock, key, fingerprint, headers and body
+		[]byte("sk0"),                              // scope, key, body
+	)
 )
 
-// writePlaceholder writes a state with as many tenants, API keys, members, locks and results as s counts. It has none of their data.
+// writePlaceholder writes a dummy state that has as many tenants, API keys, members, locks and completed records as the
+// summary s counts. The state contains none of their real data.
 func writePlaceholder(w *snapshot.Writer, s fsm.Summary) error {
-	const zero, no = int64(0), uint64(0) // a number, and false
+	const zero, no = int64(0), uint64(0) // `zero` encodes a signed 0, and `no` encodes false
 	tenants := min(s.Tenants, maxTenants)
 	parts := map[snapshot.SectionID]struct {
 		count  int
 		record func(i int) []byte
 	}{
 		sectionState: {1, func(int) []byte {
-			const digest, clusterID, level, version, sources, events = uint64(0), "", uint64(1), "", uint64(0), uint64(0)
-			return encode(s.ClockMs, zero, s.Index, s.Term, s.Epoch, s.Grants, digest, clusterID, make([]byte, 32), level, version, sources, events, no)
+			const digest, level, sources, events = uint64(0), uint64(1), uint64(0), uint64(0)
+			const clusterID, version = "", ""
+			return encode(s.ClockMs, zero, s.Index, s.Term, s.Epoch, s.Grants, digest, clusterID, make([]byte, 32),
+				level, version, sources, events, no)
 		}},
 		sectionTenants: {tenants, func(i int) []byte {
 			return encode(uint64(i+1), "ten_"+strconv.Itoa(i), "t"+strconv.Itoa(i), "", zero, zero, "", no, []byte{0}, "")

@@ -1,11 +1,14 @@
-// Package wrapper packs a backup so that `snapshot save` of releases 55f02ef and 0.5.0 keeps it.
+// Package wrapper packs a backup so that the command-line tools of the old releases 55f02ef and 0.5.0 can download it from a
+// newer cluster.
 //
-// Those commands decode each record of a backup, and discard a backup of a later feature level. They only verify the checksums of
-// a section that does not belong to the state machine. So a wrapper is a snapshot file with these sections:
+// In those releases, the command `snapshot save` decodes each record of the download. It discards the backup if the backup's
+// feature level (the version of the state's format) is newer than the command knows. But the command does not decode sections
+// that do not belong to the state machine; it only verifies their checksums. So the backup is hidden in such a section of an
+// outer snapshot file, the wrapper. A wrapper has these sections:
 //
 //   - the description of the backup;
 //   - the whole backup, cut into records;
-//   - a placeholder state of feature level 1, from which the commands take the figures that they print.
+//   - a placeholder state of feature level 1, from which the old command takes the figures that it prints.
 //
 // The placeholder has no cluster id, so nodes of those releases refuse to restore it.
 package wrapper
@@ -20,18 +23,19 @@ import (
 	"github.com/syllecta/syllecta/snapshot"
 )
 
-// section has the backup. It is the second section of a wrapper.
+// section is the section that contains the backup. It is the second section of a wrapper.
 var section = snapshot.Section{ID: fsm.SectionForeign + 3, Version: 1}
 
 const (
 	// chunkBytes bounds a record of that section.
 	chunkBytes = 256 << 10
-	// maxHeadBytes bounds what Open reads to recognise a wrapper. Only a short description comes first.
+	// maxHeadBytes limits how much Open reads in order to recognise a wrapper. The limit is high enough, because only a
+	// short description precedes the backup's section.
 	maxHeadBytes = 1 << 20
 )
 
-// Write adds a backup and its placeholder to w, which has the description. backup writes the backup, and returns its summary.
-// Write does not close w.
+// Write adds a backup and its placeholder state to w, which must already contain the description. The parameter backup is a
+// function that writes the backup and returns its summary. Write does not close w.
 func Write(w *snapshot.Writer, backup func(io.Writer) (fsm.Summary, error)) error {
 	if err := w.Begin(section.ID, section.Version); err != nil {
 		return err
@@ -56,8 +60,9 @@ func (c chunkWriter) Write(p []byte) (n int, err error) {
 	return n, nil
 }
 
-// Open returns the backup in a wrapper. Any other input passes unchanged. The backup ends with io.EOF only after the whole wrapper
-// was verified. Errors are those of r and of the package snapshot.
+// Open returns a reader for the backup that the wrapper in r contains. If r is not a wrapper, the reader returns the input
+// unchanged. For a wrapper, the reader returns io.EOF only after it has verified the whole wrapper. Errors come from r or
+// from the package snapshot.
 func Open(r io.Reader) (io.Reader, error) {
 	head := &recorder{r: r}
 	wrapped := seekBackup(io.LimitReader(head, maxHeadBytes)) != nil
@@ -68,10 +73,10 @@ func Open(r io.Reader) (io.Reader, error) {
 	if !wrapped {
 		return r, nil
 	}
-	return &reader{from: seekBackup(r)}, nil // the same bytes give the same result
+	return &reader{from: seekBackup(r)}, nil // seekBackup succeeds again, because it reads the same bytes
 }
 
-// seekBackup returns a reader that stands at the backup, or nil if r does not begin like a wrapper.
+// seekBackup returns a reader that is positioned at the backup, or nil if r does not begin like a wrapper.
 func seekBackup(r io.Reader) *snapshot.Reader {
 	sr, err := snapshot.NewReader(r)
 	if err != nil {
@@ -86,7 +91,7 @@ func seekBackup(r io.Reader) *snapshot.Reader {
 	return sr
 }
 
-// recorder keeps what was read from r, and the error of r.
+// recorder is a reader that keeps a copy of the bytes that it has read from r, and any error other than io.EOF.
 type recorder struct {
 	r    io.Reader
 	read bytes.Buffer
@@ -102,10 +107,11 @@ func (h *recorder) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// reader joins the records of the backup's section.
 type reader struct {
 	from    *snapshot.Reader
 	pending []byte
-	err     error // follows the bytes in pending
+	err     error // returned once pending is empty
 }
 
 func (r *reader) Read(p []byte) (int, error) {
@@ -113,8 +119,11 @@ func (r *reader) Read(p []byte) (int, error) {
 		if r.err != nil {
 			return 0, r.err
 		}
-		if r.pending, r.err = r.from.Record(); errors.Is(r.err, io.EOF) {
-			for r.err = nil; r.err == nil; {
+		r.pending, r.err = r.from.Record()
+		if errors.Is(r.err, io.EOF) {
+			// The backup has ended. Verify the rest of the wrapper before returning io.EOF.
+			r.err = nil
+			for r.err == nil {
 				_, r.err = r.from.Next()
 			}
 		}
