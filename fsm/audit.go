@@ -13,22 +13,22 @@ import (
 	"github.com/syllecta/syllecta/snapshot"
 )
 
-// Actor is who requested a change.
+// Actor identifies who requested a change.
 type Actor struct {
-	Name      string // an admin's or a key's, 1…MaxNameBytes
+	Name      string // the name of an admin or of an API key; 1…MaxNameBytes
 	Role      string // 1…MaxNameBytes
-	RequestID string // the HTTP request's; 0…MaxNameBytes
-	Address   string // the client's; 0…MaxNameBytes
+	RequestID string // the id of the HTTP request; 0…MaxNameBytes
+	Address   string // the client's address; 0…MaxNameBytes
 }
 
 // clusterActor is the actor of changes that the nodes make themselves.
 var clusterActor = Actor{Name: "cluster", Role: "cluster"}
 
-// AuditEntry records a change of the control plane. Only the deletion of a tenant changes entries, see cleanAudit. Each
-// contains a hash over the one before, so the last hash shows whether any of them was changed or left out.
+// AuditEntry records a change of the control plane. Entries never change, except when a tenant is deleted; see cleanAudit.
+// The hash of each entry covers that of the previous one, so the last hash shows whether any entry was changed or left out.
 type AuditEntry struct {
 	Seq    uint64 // 1, 2, 3…
-	Index  uint64 // of the Raft log entry with the change
+	Index  uint64 // the index of the Raft log entry that made the change
 	AtMs   int64
 	By     Actor
 	Tenant string // the public id of the tenant that the change is about, or ""
@@ -44,7 +44,7 @@ type AuditEntry struct {
 // AuditChange is a changed field with its values before and after, as text; "" if there was none.
 type AuditChange struct{ Member, Before, After string }
 
-// Limits of an entry in a snapshot.
+// These limits apply to an audit entry that is read from a snapshot.
 const (
 	maxAuditChanges    = 32
 	maxAuditValueBytes = 1 << 10
@@ -53,8 +53,8 @@ const (
 // auditLog holds the encoded entries, in order. They never change, so snapshots share them.
 type auditLog struct {
 	entries [][]byte
-	total   uint64            // their number, even if only verified and not kept
-	last    [sha256.Size]byte // hash of the last
+	total   uint64            // the number of entries, including those that were verified but not kept
+	last    [sha256.Size]byte // the hash of the last entry
 }
 
 // append numbers an entry, adds its hash and stores it.
@@ -66,7 +66,7 @@ func (l *auditLog) append(e AuditEntry) {
 	l.entries = append(l.entries, append(b, l.last[:]...))
 }
 
-// verifyNext checks that b is the encoded next entry. It does not store it.
+// verifyNext checks that b encodes the entry that must come next in the log. It does not store the entry.
 func (l *auditLog) verifyNext(b []byte) error {
 	e, err := decodeAuditEntry(b)
 	if err != nil {
@@ -76,16 +76,20 @@ func (l *auditLog) verifyNext(b []byte) error {
 	if e.Seq != l.total+1 || e.Hash != hash {
 		return fmt.Errorf("%w: entry %d of the audit log does not follow from the one before", ErrMalformed, e.Seq)
 	}
-	l.total, l.last = e.Seq, hash
+	l.total = e.Seq
+	l.last = hash
 	return nil
 }
 
 func chainHash(previous [sha256.Size]byte, b []byte) [sha256.Size]byte {
-	return sha256.Sum256(append(append(make([]byte, 0, len(previous)+len(b)), previous[:]...), b...))
+	input := make([]byte, 0, len(previous)+len(b))
+	input = append(input, previous[:]...)
+	input = append(input, b...)
+	return sha256.Sum256(input)
 }
 
-// AuditLog returns at most limit entries with a Seq above after, and the total number of entries. Several calls may run
-// at once.
+// AuditLog returns the entries whose Seq is greater than the parameter `after`, but no more than `limit` of them. It also
+// returns the total number of entries. Several calls may run at once.
 func (m *Machine) AuditLog(after uint64, limit int) (entries []AuditEntry, total uint64) {
 	total = uint64(len(m.audit.entries))
 	for seq := after; seq < total && len(entries) < limit; seq++ {
@@ -105,22 +109,24 @@ const auditPage = 1_000
 func (m *Machine) auditEntries(actions ...string) (found []AuditEntry) {
 	for seen := 0; seen < len(m.audit.entries); seen += auditPage {
 		page, _ := m.AuditLog(uint64(seen), auditPage)
-		found = append(found, slices.DeleteFunc(page, func(e AuditEntry) bool { return !slices.Contains(actions, e.Action) })...)
+		page = slices.DeleteFunc(page, func(e AuditEntry) bool { return !slices.Contains(actions, e.Action) })
+		found = append(found, page...)
 	}
 	return found
 }
 
-// note adds an audit entry for a command that changed the control plane.
-func (m *Machine) note(by Actor, c controlCommand, before *Directory, r *Result) {
+// auditIfChanged adds an audit entry if a command of the control plane has changed something.
+func (m *Machine) auditIfChanged(by Actor, c controlCommand, before *Directory, r *Result) {
 	a, ok := c.(auditedCommand)
-	changed := before != m.directory || r.Outcome == EventsChanged && r.Count > 0 || r.Outcome == Deleted
+	changedEvents := r.Outcome == EventsChanged && r.Count > 0
+	changed := before != m.directory || changedEvents || r.Outcome == Deleted
 	if ok && changed {
-		m.enter(by, a, before, r)
+		m.addAuditEntry(by, a, before, r)
 	}
 }
 
-// enter adds an audit entry for a command that changed something.
-func (m *Machine) enter(by Actor, c auditedCommand, before *Directory, r *Result) {
+// addAuditEntry adds the audit entry of a command that changed something, unless the command lists no changes.
+func (m *Machine) addAuditEntry(by Actor, c auditedCommand, before *Directory, r *Result) {
 	subject := c.audit(before, m.directory, r)
 	if len(subject.changes) == 0 {
 		return
@@ -209,9 +215,11 @@ func (d *decoder) actor() Actor {
 	}
 }
 
-// ChainHash returns the hash that the entry must have if previous is the hash of the entry before; zeros for the first
-// entry. It verifies exported entries; one of release 581cd29 is recognised by its Hash.
-// The error wraps ErrMalformed if a field is out of bounds.
+// ChainHash returns the hash that the entry must have if `previous` is the hash of the entry before it. For the first entry,
+// `previous` is all zeros. Callers use ChainHash to verify exported entries. If a field of the entry is out of bounds,
+// ChainHash returns an error that wraps ErrMalformed.
+//
+// The early release 581cd29 hashed entries in another format. If e.Hash is correct in that format, ChainHash returns e.Hash.
 func (e *AuditEntry) ChainHash(previous [32]byte) (hash [32]byte, err error) {
 	b := appendAuditEntry(nil, e)
 	whole := append(b[:len(b):len(b)], e.Hash[:]...)
@@ -221,15 +229,23 @@ func (e *AuditEntry) ChainHash(previous [32]byte) (hash [32]byte, err error) {
 	return e.hashOf(previous, b), nil
 }
 
-// hashOf returns the hash of the entry, which b encodes. Release 581cd29 hashed entries without the field Tenant. An
-// entry that has such a hash keeps it, unless it names a tenant, which that hash would not cover.
+// hashOf returns the hash that the entry must have. b is the encoded entry.
+//
+// The early release 581cd29 hashed entries without the field Tenant. If e.Hash is correct in that old format, hashOf returns
+// it. This does not apply to an entry that names a tenant, because the old hash would not protect that field.
 func (e *AuditEntry) hashOf(previous [32]byte, b []byte) [32]byte {
 	hash := chainHash(previous, b)
 	if hash == e.Hash || e.Tenant != "" {
 		return hash
 	}
+
+	// Find the position of Tenant by skipping the fields before it. Tenant is empty, so it consists only of its length byte.
+	// Leaving out that byte gives the old format.
 	d := decoder{b: b}
-	_, _, _, _ = d.uvarint("sequence number"), d.uvarint("index"), d.uvarint("instant"), d.actor()
+	d.uvarint("sequence number")
+	d.uvarint("index")
+	d.uvarint("instant")
+	d.actor()
 	tenantAt := len(b) - len(d.b)
 	if chainHash(previous, append(b[:tenantAt:tenantAt], b[tenantAt+1:]...)) == e.Hash {
 		return e.Hash
@@ -240,12 +256,14 @@ func (e *AuditEntry) hashOf(previous [32]byte, b []byte) [32]byte {
 // TenantRole is the role of a tenant's own API keys.
 const TenantRole = "tenant"
 
-// MaxOwnAuditBytesPerDay limits what a tenant's own keys add to the audit log on a UTC day; the last entry may exceed
-// it. There must be a limit, because entries are never removed and every node keeps them in memory. Replayed and
-// ignored events may use half of it, so that a program that uses up its half does not stop changes of keys and sources.
+// MaxOwnAuditBytesPerDay limits how many bytes a tenant's own API keys may add to the audit log on a UTC day. The day's last
+// entry may exceed the limit. A limit is needed because entries are never removed, and every node keeps them in memory.
+//
+// Commands that replay or ignore events are already refused when half of the limit is used. So a program that sends many
+// such commands cannot block changes to API keys and sources.
 const MaxOwnAuditBytesPerDay = 512 << 10
 
-// mayAudit reports whether a command may add to the audit log. If not, r is its result.
+// mayAudit reports whether a command may add to the audit log. If it may not, r is the command's result.
 func (m *Machine) mayAudit(by Actor, c Command) (r Result, ok bool) {
 	tenant, limit := m.ownAudit(by, c)
 	if tenant == 0 {
@@ -266,20 +284,22 @@ func (m *Machine) countAudited(by Actor, c Command, bytes int) {
 	}
 	u := m.usage.of(tenant)
 	if day := DayOf(m.wallMs()); u.auditDay != day {
-		u.auditDay, u.auditBytes = day, 0
+		u.auditDay = day
+		u.auditBytes = 0
 	}
 	u.auditBytes += int64(bytes)
 }
 
-// ownAudit returns the tenant whose own key requested a command, and the command's limit for such keys. The tenant is 0
-// if an administrator requested it.
+// ownAudit returns the tenant whose own API key requested a command. It also returns the daily limit of audit bytes that
+// applies when such a key sends this command. The tenant is 0 if an administrator requested the command.
 func (m *Machine) ownAudit(by Actor, c Command) (tenant TenantID, limitBytes int64) {
 	switch own := c.(type) {
 	case tenantCommand:
 		tenant, limitBytes = own.ownAudit()
 	case recordCommand:
 		if m.directory.HasLevel(Level5) {
-			tenant, limitBytes = own.record().Tenant, MaxOwnAuditBytesPerDay
+			tenant = own.record().Tenant
+			limitBytes = MaxOwnAuditBytesPerDay
 		}
 	}
 	if by.Role != TenantRole || m.directory.Tenant(tenant) == nil {
@@ -288,7 +308,7 @@ func (m *Machine) ownAudit(by Actor, c Command) (tenant TenantID, limitBytes int
 	return tenant, limitBytes
 }
 
-// subject is what a command of the control plane changed.
+// subject describes what a command of the control plane changed.
 type subject struct {
 	action, target string
 	changes        []AuditChange
@@ -297,8 +317,8 @@ type subject struct {
 // field is a named value as text.
 type field struct{ name, value string }
 
-// compare returns the fields that differ. nil stands for something that did not exist. Otherwise both lists have the
-// same fields.
+// compare returns the fields whose values differ before and after a change. `before` is nil if the change created the
+// object, and `after` is nil if it deleted the object. Otherwise both lists must have the same fields in the same order.
 func compare(before, after []field) (changes []AuditChange) {
 	if before == nil {
 		before = make([]field, len(after))
@@ -308,7 +328,8 @@ func compare(before, after []field) (changes []AuditChange) {
 	}
 	for i, was := range before {
 		if is := after[i]; was.value != is.value {
-			changes = append(changes, AuditChange{max(was.name, is.name), was.value, is.value})
+			name := max(was.name, is.name) // one name is "" if its list was nil
+			changes = append(changes, AuditChange{name, was.value, is.value})
 		}
 	}
 	return changes

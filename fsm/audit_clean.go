@@ -6,24 +6,30 @@ import (
 	"slices"
 )
 
-// The end of a tenant's deletion replaces the audit log by a copy in which the entries of deleted tenants are blank. The copy has the
-// same sequence numbers, and new hashes from the first blank entry on. Keeping the old hashes would be no proof: a hash that cannot be
-// recomputed ties none of the earlier entries to the later ones.
+// As the last step of deleting a tenant, the state machine replaces the audit log by a copy in which the entries about
+// deleted tenants are blanked out.
+//
+// The audit log is a hash chain: each entry's hash covers the entry's content and the previous hash. The copy has the same
+// sequence numbers, but new hashes for the first blank entry and all later entries. Keeping the old hashes would prove
+// nothing. Without its content, the old hash of a blanked entry could not be verified, so the chain would be broken at that
+// entry.
 
-// ActionEraseAudit is the action of the entry that follows a replacement of the audit log. It has the last hash before and after.
+// ActionEraseAudit is the action of the entry that follows a replacement of the audit log. That entry records the last hash
+// of the old log and of the new one.
 const ActionEraseAudit = "audit.erase"
 
 // auditEntriesPerStep is how many entries a DeletionStep adds to the copy.
 const auditEntriesPerStep = 512
 
-// cleanAudit is the beginning of that copy. It follows from the log and the deleted tenants, so it is in no snapshot. A node that has
-// started meanwhile copies more entries in the last step.
+// cleanAudit is the part of the audit log's copy that has been made so far. Snapshots do not contain it, because it can be
+// derived from the audit log and the deleted tenants. A node that restarts during a deletion therefore begins the copy
+// again, and catches up in the deletion's last step.
 type cleanAudit struct {
 	auditLog
 	rehashed bool // an entry differs from the original
 }
 
-// cleanAuditLog adds at most that many entries to the copy.
+// cleanAuditLog adds the next entries of the audit log to the copy. The parameter `most` limits their number.
 func (m *Machine) cleanAuditLog(most int) {
 	clean := &m.cleanAudit
 	rest := m.audit.entries[len(clean.entries):]
@@ -33,17 +39,21 @@ func (m *Machine) cleanAuditLog(most int) {
 			panic(fmt.Sprintf("fsm: entry %d of the audit log cannot be read: %v", clean.total+1, err)) // memory is damaged
 		}
 		if m.directory.erases(&e) {
-			e, clean.rehashed = blank(e), true
+			e = blank(e)
+			clean.rehashed = true
 		}
 		if clean.rehashed {
 			clean.append(e)
 		} else {
-			clean.entries, clean.total, clean.last = append(clean.entries, b), e.Seq, e.Hash
+			clean.entries = append(clean.entries, b)
+			clean.total = e.Seq
+			clean.last = e.Hash
 		}
 	}
 }
 
-// erases reports whether an entry is about a deleted tenant. The entries of release 581cd29 lack the field Tenant.
+// erases reports whether an audit entry is about a deleted tenant. Entries that release 581cd29 wrote lack the field Tenant,
+// so for entries without that field it looks at the target and the changes.
 func (d *Directory) erases(e *AuditEntry) bool {
 	deleted := func(id string) bool {
 		t := d.DeletedTenant(id)
@@ -57,11 +67,16 @@ func (d *Directory) erases(e *AuditEntry) bool {
 	})
 }
 
-// blank returns what is left of an erased entry. A revocation keeps the key's id, so that the key stays revoked in a restored backup.
+// blank returns the entry that replaces an erased entry. An entry about the revocation of an API key keeps the key's id, so
+// that the key stays revoked when a backup is restored.
 func blank(e AuditEntry) AuditEntry {
-	left := AuditEntry{Index: e.Index, AtMs: e.AtMs, By: clusterActor, Action: "erased", Changes: []AuditChange{{Member: "erased", After: "true"}}}
+	left := AuditEntry{
+		Index: e.Index, AtMs: e.AtMs, By: clusterActor, Action: "erased",
+		Changes: []AuditChange{{Member: "erased", After: "true"}},
+	}
 	if e.Action == ActionRevokeKey {
-		left.Action, left.Target = e.Action, e.Target
+		left.Action = e.Action
+		left.Target = e.Target
 	}
 	return left
 }
@@ -70,7 +85,8 @@ func blank(e AuditEntry) AuditEntry {
 func (m *Machine) replaceAuditLog(tenant string) {
 	m.cleanAuditLog(math.MaxInt)
 	before := m.audit.last
-	m.audit, m.cleanAudit = m.cleanAudit.auditLog, cleanAudit{}
+	m.audit = m.cleanAudit.auditLog
+	m.cleanAudit = cleanAudit{}
 	if m.audit.last != before {
 		m.audit.append(AuditEntry{Index: m.index, AtMs: m.wallMs(), By: clusterActor, Action: ActionEraseAudit, Target: tenant,
 			Changes: []AuditChange{{"lastHash", fmt.Sprintf("%x", before), fmt.Sprintf("%x", m.audit.last)}}})

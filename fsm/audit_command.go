@@ -2,14 +2,14 @@ package fsm
 
 import "fmt"
 
-// Audited wraps a command with the actor who requested it, for the audit log. Its result is the command's. A change of a record is
-// audited only if an admin, or a person in the Backoffice, requests it.
+// Audited wraps a command together with the actor who requested it, for the audit log. Applying it gives the Result of the
+// inner command. A command that changes a record is audited only if an admin, or a person in the Backoffice, requests it.
 type Audited struct {
 	By      Actor
-	Command Command // of a type that the table of commands allows with byActor
+	Command Command // must have the flag byActor in the table `commands`
 }
 
-// Bare returns the command that an Audited carries, and any other command as it is.
+// Bare returns the inner command if cmd is an Audited. Otherwise it returns cmd.
 func Bare(cmd Command) Command {
 	if a, ok := cmd.(Audited); ok {
 		return a.Command
@@ -22,7 +22,8 @@ func (Audited) commandType() CommandType { return TypeAudited }
 func (c Audited) appendPayload(b []byte) []byte {
 	b = appendActor(b, c.By)
 	if c.Command == nil || !commands[c.Command.commandType()].byActor {
-		return b // cannot be decoded
+		// This inner command is not allowed, so leave it out. The payload then cannot be decoded, and Validate refuses it.
+		return b
 	}
 	b = append(b, byte(c.Command.commandType()), byte(versionOf(c.Command)))
 	return c.Command.appendPayload(b)

@@ -1,6 +1,6 @@
 package fsm
 
-// Init gives a new cluster its identity. Only the first one in a log has an effect.
+// Init gives a new cluster its identity. Only the first Init in a log has an effect.
 type Init struct {
 	ClusterID string
 	// KeyHashSecret is the HMAC-SHA-256 key with which API keys are hashed.
@@ -23,7 +23,8 @@ func (c Init) apply(m *Machine) Result {
 		return Result{Outcome: Conflict}
 	}
 	d := m.directory.clone()
-	d.ClusterID, d.KeyHashSecret = c.ClusterID, c.KeyHashSecret
+	d.ClusterID = c.ClusterID
+	d.KeyHashSecret = c.KeyHashSecret
 	m.directory = d
 	return Result{Outcome: OK}
 }

@@ -5,12 +5,14 @@ import (
 	"slices"
 )
 
-// FeatureLevel is the highest level that this build supports. The cluster's own level, in its [Directory], says what
-// its log and snapshots may contain. [RaiseFeatureLevel] raises it when all nodes support the next one. A release that
-// changes a command, a stored form or a rule adds a level. .github/CONTRIBUTING.md has the steps.
+// FeatureLevel is the highest feature level that this build supports. The cluster has its own level, which is stored in its
+// [Directory] and says what its log and snapshots may contain. [RaiseFeatureLevel] raises the cluster's level when all nodes
+// support the next level. A release that changes a command, a stored format or a rule adds a level. .github/CONTRIBUTING.md
+// has the steps.
 const FeatureLevel = Level8
 
-// Level5 is the feature level of version 0.5.0. It follows level 1: release 581cd29 used 2 to 4 for older formats.
+// Level5 is the feature level of version 0.5.0. It comes directly after level 1, because release 581cd29 used the numbers 2
+// to 4 for older formats.
 const Level5 = 5
 
 // Level6 is the feature level of version 0.6.0.
@@ -30,12 +32,13 @@ func UsableLevel(limit uint32) uint32 {
 	return limit
 }
 
-// HasLevel reports whether the cluster has reached a feature level. Every changed rule asks it, so that all releases
-// decide an entry alike, however late they apply it.
+// HasLevel reports whether the cluster has reached a feature level. Every rule that has changed between releases checks it,
+// so that all releases get the same result for an entry, however late they apply it.
 func (d *Directory) HasLevel(level uint32) bool { return d.FeatureLevel >= level }
 
-// versions lists the forms of a command or a section, oldest first. A form's version is the feature level that
-// introduced it, so a writer's level and a reader's version are compared with the same constant.
+// versions lists the formats of a command or a snapshot section, oldest first. A format's version number is the feature
+// level that introduced the format. So one constant, such as Level5, serves both sides: the encoder compares it with the
+// feature level, and the decoder compares it with the version of the data.
 type versions []uint16
 
 // at returns the newest version that a level allows, or 0 if it allows none.
@@ -51,8 +54,9 @@ func (vs versions) at(level uint32) uint16 {
 // MaxFeatureLevel bounds the levels that a command may ask for.
 const MaxFeatureLevel = 1 << 20
 
-// checkApplicable reports whether this machine can apply a command. It must be able to decode it, and support the feature
-// level that the command raises. Apply checks all commands of an entry before it applies the first.
+// checkApplicable returns an error if this machine cannot apply a command. The machine must be able to decode the command,
+// and must support any feature level that the command raises. Apply checks all commands of an entry before it applies the
+// first.
 func (m *Machine) checkApplicable(frame []byte) error {
 	if CommandType(frame[0]) != TypeRaiseFeatureLevel {
 		return checkFrame(frame)
@@ -65,9 +69,9 @@ func (m *Machine) checkApplicable(frame []byte) error {
 	return m.checkFeatureLevel(c.Level, c.Version)
 }
 
-// RequiredLevel returns the feature level that the cluster must have before cmd may be proposed: nodes below it cannot
-// apply the command. The commands of the first release need level 1. A later one, or one with a later field, returns its
-// own level from a method of this name.
+// RequiredLevel returns the feature level that the cluster must have before cmd may be proposed, because older nodes cannot
+// apply the command. The commands of the first release need level 1. A command or field that was added later needs a higher
+// level, which the command's own RequiredLevel method returns.
 func RequiredLevel(cmd Command) uint32 {
 	if c, ok := Bare(cmd).(interface{ RequiredLevel() uint32 }); ok {
 		return c.RequiredLevel()

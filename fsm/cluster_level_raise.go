@@ -5,9 +5,9 @@ import (
 	"strconv"
 )
 
-// RaiseFeatureLevel allows the cluster to use the features of a level, see FeatureLevel. The leader proposes it when
-// every node knows the level; a node that does not know it stops there. A level that is not above the cluster's changes
-// nothing.
+// RaiseFeatureLevel allows the cluster to use the features of a level, see FeatureLevel. The leader proposes this command
+// when every node supports the level. A node that does not support the level stops when it reaches the command. The command
+// changes nothing if the cluster is already at that level or a higher one.
 type RaiseFeatureLevel struct {
 	Level   uint32 // 1…MaxFeatureLevel
 	Version string // the oldest release that knows the level; 1…MaxNameBytes
@@ -27,7 +27,8 @@ func decodeRaiseFeatureLevel(d *decoder) Command {
 func (c RaiseFeatureLevel) apply(m *Machine) Result {
 	if c.Level > m.directory.FeatureLevel {
 		d := m.directory.clone()
-		d.FeatureLevel, d.FeatureVersion = c.Level, c.Version
+		d.FeatureLevel = c.Level
+		d.FeatureVersion = c.Version
 		m.directory = d
 	}
 	return Result{Outcome: OK}
@@ -35,7 +36,7 @@ func (c RaiseFeatureLevel) apply(m *Machine) Result {
 
 func (c RaiseFeatureLevel) audit(before, after *Directory, _ *Result) subject {
 	if before.ClusterID == "" && len(before.tenants) == 0 && after.HasLevel(Level5) {
-		return subject{} // the level with which an empty cluster begins is no change
+		return subject{} // Setting the first level of an empty cluster is not worth an audit entry.
 	}
 	return subject{"cluster.raise-feature-level", after.ClusterID, compare(levelFields(before), levelFields(after))}
 }

@@ -44,8 +44,8 @@ func (d *Directory) Member(id string) *Member {
 	return nil
 }
 
-// Members returns at most MaxMembers members in the order in which they joined, then at most MaxRemovedMembers removed
-// ones in the order of removal. The caller owns the slice.
+// Members returns the current members in the order in which they joined, followed by the removed members in the order of
+// their removal. There are at most MaxMembers current and MaxRemovedMembers removed members. The caller owns the slice.
 func (d *Directory) Members() []*Member { return slices.Concat(d.members, d.removed) }
 
 // setMember adds or replaces a member. The directory must not be visible to readers yet.
@@ -111,7 +111,7 @@ func (s *sectionReader) readMember(d *decoder) error {
 	return s.m.directory.load(x)
 }
 
-// load adds a member from a snapshot, which has them in the order of Members.
+// load adds a member that was read from a snapshot. A snapshot lists the members in the order of Members.
 func (d *Directory) load(x *Member) error {
 	switch {
 	case d.Member(x.NodeID) != nil:

@@ -3,8 +3,8 @@ package fsm
 // AddMember adds a node to the cluster's members, or updates the member with that id.
 type AddMember struct {
 	NodeID string // 1…MaxNodeIDBytes
-	// DiskID identifies the node's data directory, 0…MaxDiskIDBytes. Once it is known it never changes; "" leaves it as
-	// it is.
+	// DiskID identifies the node's data directory, and has at most MaxDiskIDBytes bytes. Once the cluster knows a member's
+	// disk id, that id never changes. An empty DiskID keeps the stored id.
 	DiskID string
 	// NonVoter is true for a node that never votes.
 	NonVoter bool

@@ -16,8 +16,12 @@ func decodeStartTerm(d *decoder) Command {
 	return StartTerm{GraceMs: d.integer(0, MaxLeaseMs, "grace")}
 }
 
-// apply extends every live lease, so that holders have time to reach the new leader. Its work grows with the live locks: each
-// may move to another hour of its tenant's stored bytes, and those decide results.
+// apply extends every live lease, so that holders have time to reach the new leader. Its cost grows with the number of live
+// locks.
+//
+// The extension cannot be put off until a lock is next used. A tenant's stored bytes are counted by the hour in which they
+// expire, and the extension may move a lock's expiry into another hour. Those counts affect the results of later commands,
+// so apply updates every live lock at once.
 func (c StartTerm) apply(m *Machine) Result {
 	m.locks.Extend(c.GraceMs, m.clockMs, m.recountLock)
 	return Result{Outcome: OK}

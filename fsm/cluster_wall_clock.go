@@ -8,14 +8,15 @@ import (
 	"github.com/syllecta/syllecta/snapshot"
 )
 
-// The cluster clock only moves forward, and only while a leader proposes entries. Leases, TTLs, retentions and attempts end
-// by it. It is no calendar, because it stands still while the cluster is down.
+// The cluster clock only moves forward, and only while a leader proposes entries. It measures leases, TTLs, retentions and
+// the delays between attempts. It does not tell the date, because it stands still while the cluster is down.
 //
-// Dates are the cluster clock plus an offset, which follows the leaders' wall clocks and may move either way. The date of
-// a past event is stored. A future time is stored on the cluster clock, and converted to a date when it is shown.
-// Once it has passed, it is converted by the offset of its time.
+// In this package, a "date" is a wall-clock time in Unix milliseconds. It is the cluster clock plus an offset. The offset
+// follows the leaders' wall clocks, and may grow or shrink. For something that has already happened, the machine stores the
+// date. For a future time, it stores the value of the cluster clock, and converts that value to a date whenever it is shown.
+// Once that time has passed, the conversion uses the offset that was valid at that time.
 
-// WallMs converts a time on the cluster clock, now or later, to a date in Unix milliseconds. NeverMs stays NeverMs.
+// WallMs converts a present or future time on the cluster clock to a date in Unix milliseconds. NeverMs stays NeverMs.
 func (d *Directory) WallMs(clockMs int64) int64 {
 	if clockMs == NeverMs {
 		return NeverMs
@@ -26,28 +27,36 @@ func (d *Directory) WallMs(clockMs int64) int64 {
 // wallMs is the date of the last entry applied.
 func (m *Machine) wallMs() int64 { return m.directory.WallMs(m.clockMs) }
 
-// pastOffset is an offset of the wall clocks that held up to and including a time on the cluster clock.
+// pastOffset is an earlier offset of the wall clocks. It was valid up to and including untilMs on the cluster clock.
 type pastOffset struct{ untilMs, offsetMs int64 }
 
-// maxPastOffsets is how many replaced offsets are kept, the newest. Each full outage and each step of the clocks adds one.
+// maxPastOffsets is how many earlier offsets are kept; the oldest are dropped. Each outage of the whole cluster adds one,
+// and so does each jump of the wall clocks.
 const maxPastOffsets = 1_024
 
-// DateMs is like WallMs for a time that may have passed. From Level5 on, a later outage does not move its date.
+// DateMs is like WallMs, but also accepts a time in the past. From Level5 on, it converts such a time with the offset that
+// was valid then, so a later outage of the cluster does not change the date.
 func (d *Directory) DateMs(clockMs int64) int64 {
-	i, _ := slices.BinarySearchFunc(d.pastOffsets, clockMs, func(p pastOffset, ms int64) int { return cmp.Compare(p.untilMs, ms) })
+	i, _ := slices.BinarySearchFunc(d.pastOffsets, clockMs, func(p pastOffset, ms int64) int {
+		return cmp.Compare(p.untilMs, ms)
+	})
 	if clockMs == NeverMs || i == len(d.pastOffsets) {
 		return d.WallMs(clockMs)
 	}
 	return min(max(clockMs+d.pastOffsets[i].offsetMs, 0), maxInstantMs)
 }
 
-// EndedDateMs returns the date of an ended event's EndedAtMs.
+// EndedDateMs converts e.EndedAtMs to a date. The event must have ended, which means that no further attempt is scheduled
+// for it.
 func (d *Directory) EndedDateMs(e *Event) int64 {
-	// The millisecond in which the offset changes has two dates, and the event may be of the later one.
+	// The event must not appear to end before it was received. That could happen if the offset changed in the millisecond of
+	// the cluster clock in which the event ended, because that millisecond then has two dates. DateMs uses the old offset,
+	// but the event's ReceivedAtMs may have been computed with the new one.
 	return max(d.DateMs(e.EndedAtMs), e.ReceivedAtMs)
 }
 
-// setWallOffset replaces the offset of a cloned directory at a time on the cluster clock.
+// setWallOffset replaces the offset. clockMs is the time of the change on the cluster clock. d must be a clone that readers
+// cannot see yet.
 func (d *Directory) setWallOffset(offsetMs, clockMs int64) {
 	if d.HasLevel(Level5) && offsetMs != d.WallOffsetMs && d.afterPastOffsets(clockMs) {
 		d.pastOffsets = appendNewest(d.pastOffsets, pastOffset{clockMs, d.WallOffsetMs}, maxPastOffsets)
@@ -61,7 +70,9 @@ func (d *Directory) afterPastOffsets(clockMs int64) bool {
 
 func (s *Snapshot) writePastOffsets(w *snapshot.Writer) error {
 	for _, p := range s.directory.pastOffsets {
-		if err := w.Append(binary.AppendVarint(binary.AppendVarint(nil, p.untilMs), p.offsetMs)); err != nil {
+		b := binary.AppendVarint(nil, p.untilMs)
+		b = binary.AppendVarint(b, p.offsetMs)
+		if err := w.Append(b); err != nil {
 			return err
 		}
 	}
@@ -70,7 +81,10 @@ func (s *Snapshot) writePastOffsets(w *snapshot.Writer) error {
 
 func (s *sectionReader) readPastOffset(d *decoder) error {
 	dir := s.m.directory
-	p := pastOffset{d.integer(0, s.m.clockMs, "end of an offset"), d.integer(-MaxTimestampMs, MaxTimestampMs, "past offset")}
+	p := pastOffset{
+		untilMs:  d.integer(0, s.m.clockMs, "end of an offset"),
+		offsetMs: d.integer(-MaxTimestampMs, MaxTimestampMs, "past offset"),
+	}
 	if len(dir.pastOffsets) == maxPastOffsets || !dir.afterPastOffsets(p.untilMs) {
 		d.fail("number or order of past offsets")
 	}

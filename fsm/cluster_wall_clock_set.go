@@ -2,8 +2,8 @@ package fsm
 
 import "encoding/binary"
 
-// SetWallOffset sets how far wall clocks are ahead of the cluster clock; a negative offset means that they are behind.
-// It changes the dates that the cluster records and shows from now on. It changes no lease, TTL or retention.
+// SetWallOffset sets how far wall clocks are ahead of the cluster clock; a negative offset means that they are behind. It
+// changes the wall-clock times that the cluster records and shows from then on. It changes no lease, TTL or retention.
 type SetWallOffset struct {
 	OffsetMs int64 // -MaxTimestampMs…MaxTimestampMs
 }

@@ -65,7 +65,7 @@ type Command interface {
 	appendPayload([]byte) []byte
 }
 
-// controlCommand is a command of the control plane: any that is not about a record.
+// controlCommand is a command of the control plane, which means any command that is not about a single record.
 type controlCommand interface {
 	Command
 	apply(*Machine) Result
@@ -74,37 +74,45 @@ type controlCommand interface {
 // auditedCommand is a command whose changes the audit log records.
 type auditedCommand interface {
 	Command
-	// audit compares what the command is about before and after. It is called only after the command changed something.
+	// audit describes how the command has changed its target. It is called only after the command changed something.
 	audit(before, after *Directory, r *Result) subject
 }
 
-// recordCommand is a command about a record that the audit log records if an Audited carries it.
+// recordCommand is a command about a single record. It gets an entry in the audit log only if it is wrapped in an [Audited].
 type recordCommand interface {
 	auditedCommand
 	record() RecordID
 }
 
-// tenantCommand is an auditedCommand that a tenant's own keys may request.
+// tenantCommand is an auditedCommand that may be requested with a tenant's own API keys.
 type tenantCommand interface {
-	// ownAudit returns the tenant, and how many bytes its keys may add to the audit log on a day before the command is
-	// refused.
+	// ownAudit returns the command's tenant, and a daily limit in bytes. Once requests with the tenant's own API keys have
+	// added that many bytes to the audit log in one day, the command is refused.
 	ownAudit() (tenant TenantID, limitBytes int64)
 }
 
-// row says how commands of one type are read and applied.
+// row is an element of the table `commands`. It says how commands of one type are decoded and applied.
 type row struct {
 	// decode reads a command and checks the limits of its fields.
 	decode func(*decoder) Command
-	// byActor allows an Audited to carry the command.
+	// byActor says that the command may be wrapped in an [Audited], which names who requested it.
 	byActor bool
-	// erases says that the command deletes data that a person asked to delete. Each node then rewrites its files, see [Machine.ErasedIndex].
+	// erases says that the command deletes data at a person's request. Each node then rewrites its files, because they may
+	// still contain the deleted data; see [Machine.ErasedIndex].
 	erases bool
-	// later lists the versions after the first. A command is written in the one that its RequiredLevel allows.
+	// later lists the command's format versions after the first one. Each version is numbered by the feature level that
+	// introduced it. A command is encoded in the newest version that does not exceed the command's RequiredLevel.
 	later versions
 
-	// Commands about records are most of the log, so reading them must not allocate. check returns the error that decode
-	// would leave in the decoder. apply decodes the payload, which check accepted, and fills in r, which must be zero: a
-	// Result is large. Both get a copy of the decoder: a pointer that is passed to a function value moves it to the heap.
+	// check and apply are set only for commands about records. These commands make up most of the log, so decoding them must
+	// not allocate.
+	//
+	// check only validates a payload: it returns the error that decode would leave in the decoder. apply decodes and executes a
+	// payload that check has accepted. It writes its result to r, which must point to a zero Result. r is a pointer because a
+	// Result is large.
+	//
+	// Both functions take the decoder by value. If they took a pointer, Go would allocate the decoder on the heap, because the
+	// compiler cannot see what a function in a struct field does with a pointer.
 	check func(d decoder) error
 	apply func(m *Machine, d decoder, r *Result)
 }
@@ -112,7 +120,7 @@ type row struct {
 // commands has a row for each type. The rows of unknown types are empty.
 var commands [256]row
 
-// init fills in the table. An initial value could not refer to decodeAudited, which reads the table.
+// init fills in the table. An initializer would form a cycle, because decodeAudited reads the table.
 func init() {
 	commands = [256]row{
 		TypeInit:              {decode: decodeInit},
@@ -126,7 +134,8 @@ func init() {
 		TypeComplete: {decode: decodeComplete, check: checkComplete, apply: (*Machine).complete, byActor: true},
 		TypeRenew:    {decode: decodeRenew, check: checkRenew, apply: (*Machine).renew, later: versions{Level6, Level7}},
 		TypeRelease:  {decode: decodeRelease, check: checkRelease, apply: (*Machine).release},
-		TypeDelete:   {decode: decodeDelete, check: checkDelete, apply: (*Machine).delete, byActor: true}, // notes an erasure itself
+		// Only some Delete commands erase data. So this row lacks `erases`, and Machine.delete updates ErasedIndex itself.
+		TypeDelete: {decode: decodeDelete, check: checkDelete, apply: (*Machine).delete, byActor: true},
 
 		TypeCreateTenant: {decode: decodeCreateTenant, byActor: true, later: versions{Level6}},
 		TypeUpdateTenant: {decode: decodeUpdateTenant, byActor: true, later: versions{Level6}},

@@ -17,7 +17,7 @@ var ErrMalformed = errors.New("malformed encoding")
 // skipped the entry, its state would differ from the others'.
 var ErrUnsupported = errors.New("written by a newer version")
 
-// Limits of the texts that name something.
+// Limits of names and slugs.
 const (
 	MaxNameBytes = 128
 	MaxSlugBytes = 64
@@ -35,11 +35,13 @@ func appendBool(b []byte, v bool) []byte {
 	return append(b, 0)
 }
 
-// decoder reads the primitives from a byte slice. It remembers the first error, which finish returns.
+// decoder reads the primitives from a byte slice. Each call consumes input, so the order of the calls defines the format. If
+// the calls are in a composite literal, the order of its fields therefore matters, too. The decoder remembers the first
+// error, and the method `finish` returns it. The parameter `what` of each method is the field name to use in that error.
 type decoder struct {
 	b   []byte
 	err error
-	// version is that of the command or section that is read.
+	// version is the format version of the command or section that is being read.
 	version uint16
 }
 
@@ -69,7 +71,7 @@ func (d *decoder) take(n int, what string) []byte {
 }
 
 func (d *decoder) uvarint(what string) uint64 {
-	if len(d.b) > 0 && d.b[0] < 0x80 { // most are lengths and small numbers
+	if len(d.b) > 0 && d.b[0] < 0x80 { // Fast path: most values are lengths and small numbers.
 		v := d.b[0]
 		d.b = d.b[1:]
 		return uint64(v)
@@ -141,7 +143,7 @@ func (d *decoder) tenant() TenantID {
 	return TenantID(v)
 }
 
-// length reads the length of a list, which must be at most most.
+// length reads the length of a list, and fails if it exceeds the parameter `most`.
 func (d *decoder) length(most uint64, what string) int {
 	n := d.uvarint(what)
 	if n > most {
@@ -161,7 +163,7 @@ func (d *decoder) small(lo, end byte, what string) byte {
 	return b[0]
 }
 
-// kept returns a copy of a byte string, which outlives the input; nil if it is empty.
+// kept is like bytes, but returns a copy, which stays valid when the input is reused. It returns nil for an empty string.
 func (d *decoder) kept(lo, hi int, what string) []byte {
 	return append([]byte(nil), d.bytes(lo, hi, what)...)
 }

@@ -11,12 +11,12 @@ import (
 //
 //	type u8 · version u8 · payload length u32 · payload · CRC-32C of all before u32
 //
-// so that every reader finds a damaged command without decoding it.
+// The checksum covers all preceding bytes of the frame, so a reader can detect a damaged command without decoding it.
 const (
-	commandVersion     = 1 // the first of every command
+	commandVersion     = 1 // the first version of every command
 	commandHeaderBytes = 6
 	commandCRCBytes    = 4
-	// MaxCommandBytes bounds a framed command. It has room for the largest body and all other fields.
+	// MaxCommandBytes limits a framed command. It is enough for the largest body and all other fields.
 	MaxCommandBytes = MaxBodyBytes + 64<<10
 )
 
@@ -37,8 +37,8 @@ func AppendEncoded(b []byte, cmd Command) []byte {
 	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b[start:], castagnoli))
 }
 
-// versionOf returns the version in which cmd is written. A command that uses no later field keeps its first form, which
-// every release reads.
+// versionOf returns the format version in which cmd is written. A command that uses none of the fields that later versions
+// have added is written in the first version, which every release reads.
 func versionOf(cmd Command) uint16 {
 	later := commands[cmd.commandType()].later
 	if later == nil {
@@ -64,18 +64,19 @@ func Decode(b []byte) (Command, error) {
 	return decodeFrame(frame)
 }
 
-// Validate checks that Decode accepts b, which Encode returned: that all fields of the command are within their limits.
-// Otherwise it returns an error that wraps ErrMalformed. An invalid command must never be proposed, because it would stop
-// every node.
+// Validate checks that Decode would accept b, which must be the output of Encode. That means that all fields of the command
+// are within their limits. If they are not, Validate returns an error that wraps ErrMalformed. An invalid command must never
+// be proposed, because it would stop every node.
 func Validate(b []byte) error {
 	if len(b) > MaxCommandBytes {
 		return fmt.Errorf("%w: command of %d bytes", ErrMalformed, len(b))
 	}
-	frame, _ := splitFrame(b) // its checksum matches
+	frame, _ := splitFrame(b) // Encode has just computed the checksum, so it needs no check.
 	return checkFrame(frame)
 }
 
-// cutFrame returns the first framed command of b, without its checksum, which it verifies.
+// cutFrame verifies the checksum of the first framed command in b. It returns that command without the checksum, and the
+// bytes that follow the checksum.
 func cutFrame(b []byte) (frame, rest []byte, err error) {
 	if len(b) < commandHeaderBytes+commandCRCBytes {
 		return nil, nil, fmt.Errorf("%w: truncated command", ErrMalformed)
@@ -98,10 +99,12 @@ func splitFrame(b []byte) (frame, rest []byte) {
 	return b[:end:end], b[end+commandCRCBytes:]
 }
 
-// rowOf returns the row for the type and version with which a command begins.
+// rowOf returns the element of the table `commands` for the encoded command that begins with head. It returns an error if
+// the command's type or version is unknown.
 func rowOf(head []byte) (*row, error) {
 	row := &commands[head[0]]
-	if row.decode == nil || head[1] != commandVersion && !slices.Contains(row.later, uint16(head[1])) {
+	knownVersion := head[1] == commandVersion || slices.Contains(row.later, uint16(head[1]))
+	if row.decode == nil || !knownVersion {
 		return nil, fmt.Errorf("%w: version %d of command type %d", ErrUnsupported, head[1], head[0])
 	}
 	return row, nil

@@ -23,8 +23,8 @@ const (
 	MaxTimestampMs = 253_402_300_799_999
 )
 
-// BatchID identifies an entry to the node that proposed it. The node recognises its entry when it is applied, even if
-// it stepped down in between.
+// BatchID lets the node that proposed an entry recognise that entry when it is applied. This works even if the node has
+// stepped down in the meantime.
 type BatchID [16]byte
 
 // Entry is a decoded log entry.
@@ -34,7 +34,7 @@ type Entry struct {
 	Commands    []Command // nil after Machine.Apply; Decode sets them
 
 	count  int
-	frames []byte // of the commands, one after another
+	frames []byte // the framed commands, one after another
 }
 
 // EncodeEntry joins framed commands into an entry.
@@ -83,8 +83,8 @@ func (e *Entry) Decode() error {
 	})
 }
 
-// readEntry reads an entry to its end and verifies its checksums. It calls check, unless that is nil, for every
-// command.
+// readEntry reads an entry to its end and verifies its checksums. If the function `check` is not nil, readEntry calls it for
+// every command.
 func readEntry(b []byte, check func(frame []byte) error) (Entry, error) {
 	e, err := decodeEntryHeader(b)
 	if err != nil {
@@ -93,7 +93,8 @@ func readEntry(b []byte, check func(frame []byte) error) (Entry, error) {
 	rest := e.frames
 	for i := range e.count {
 		var frame []byte
-		if frame, rest, err = cutFrame(rest); err == nil && check != nil {
+		frame, rest, err = cutFrame(rest)
+		if err == nil && check != nil {
 			err = check(frame)
 		}
 		if err != nil {
@@ -142,6 +143,7 @@ func decodeEntryHeader(b []byte) (e Entry, err error) {
 		return e, fmt.Errorf("%w: timestamp %d", ErrMalformed, e.TimestampMs)
 	}
 	e.BatchID = BatchID(b[14:30])
-	e.count, e.frames = int(n), b[entryPrefixBytes:]
+	e.count = int(n)
+	e.frames = b[entryPrefixBytes:]
 	return e, nil
 }

@@ -10,37 +10,41 @@ import (
 	"github.com/syllecta/syllecta/snapshot"
 )
 
-// A deletion is too large for one command. DeleteTenant and DeleteRecords only add it to the state. The leader then searches its own
-// locks and rows, see DeletionSearch, and names what it finds in a DeletionStep. The machine cannot search by itself: expired rows
-// and the order of locks differ between nodes.
+// Deleting a tenant, or many records, is too much work for one command. So the commands DeleteTenant and DeleteRecords only
+// add a Deletion to the state. The leader then searches its own locks and rows with a DeletionSearch, and proposes a
+// DeletionStep, which deletes the items that it has found. The search cannot be part of a command, because it would give
+// different results on different nodes: nodes differ in which expired rows they still have, and in the order of their locks.
 
 const (
-	// MaxDeletions bounds the deletions that run at once, because every saved result is compared with them.
+	// MaxDeletions limits the deletions that run at once, because each time a result is saved, its key is compared with all
+	// running deletions.
 	MaxDeletions = 256
-	// MaxDeletionsOfTenant keeps one tenant from using them all.
+	// MaxDeletionsOfTenant limits the running deletions of one tenant, so that it cannot use up MaxDeletions.
 	MaxDeletionsOfTenant = 8
 	// maxEndedDeletions is how many ended deletions are remembered, so that clients can read their counts.
 	maxEndedDeletions = 1_024
 )
 
-// Deletion is the deletion of a tenant, or of its records with a scope and prefix. It needs Level6.
+// Deletion describes the deletion of a whole tenant, or of the tenant's records that are in one scope and whose keys have a
+// given prefix. It needs feature level 6.
 type Deletion struct {
 	Number int64 // 1, 2, 3…
 	Tenant TenantID
-	Whole  bool // of the tenant
+	Whole  bool // the whole tenant is deleted
 	// Scope and Prefix are removed when the deletion ends, because they may be personal data.
 	Scope, Prefix string
-	// StartedAtMs and EndedAtMs are dates. EndedAtMs is 0 while the deletion runs.
+	// StartedAtMs and EndedAtMs are wall-clock times in Unix milliseconds. EndedAtMs is 0 while the deletion runs.
 	StartedAtMs, EndedAtMs int64
 	// Records, Locks and Events count what is deleted so far.
 	Records, Locks, Events int64
-	// KeptLocks counts the live locks that an ended deletion of records has left.
+	// KeptLocks counts the locks that a deletion of records has left in place because their leases were still running. It is
+	// set when the deletion ends.
 	KeptLocks int64
 
 	startedMs int64 // on the cluster clock
 }
 
-// deletions holds the running deletions by their numbers, and the ended ones in the order of their ends.
+// deletions holds the running deletions in the order of their numbers, and the ended ones in the order in which they ended.
 type deletions struct{ running, ended []Deletion }
 
 func (s *deletions) all() []Deletion { return slices.Concat(s.running, s.ended) }
@@ -60,25 +64,35 @@ func (m *Machine) RunningDeletions() (numbers []int64) {
 	return numbers
 }
 
-// newDeletion numbers and dates a deletion.
+// newDeletion returns x with the next number and the current time.
 func (m *Machine) newDeletion(x Deletion) Deletion {
-	x.Number, x.StartedAtMs, x.startedMs = 1, m.wallMs(), m.clockMs
+	x.Number = 1
+	x.StartedAtMs = m.wallMs()
+	x.startedMs = m.clockMs
 	for _, earlier := range m.deletions.all() {
 		x.Number = max(x.Number, earlier.Number+1)
 	}
 	return x
 }
 
-// covers reports whether a record of the deletion's tenant has its scope and prefix.
+// covers reports whether the deletion applies to a record of its tenant with that scope and key.
 func (x *Deletion) covers(scope, key string) bool {
-	return x.Whole || scope == x.Scope && strings.HasPrefix(key, x.Prefix)
+	if x.Whole {
+		return true
+	}
+	return scope == x.Scope && strings.HasPrefix(key, x.Prefix)
 }
 
-// takes reports whether the deletion removes a lock that it covers. Without a live lock, a second caller could do the work, too.
+// takes reports whether the deletion removes the lock l, whose key it covers. A deletion of records keeps a lock whose lease
+// was still running when the deletion began. Otherwise a second caller could get the lock and do the same work as the
+// holder.
 func (x *Deletion) takes(l *store.Lock) bool { return x.Whole || !l.Live(x.startedMs) }
 
-// coveringDeletion returns the number of the newest running deletion that covers a record, or 0. A result keeps that number, so that
-// this deletion and older ones spare the result. Its date could not tell, because a clock may have been set back.
+// coveringDeletion returns the number of the newest running deletion that covers a record, or 0.
+//
+// A deletion must keep the records that were completed after it began. So when a record is completed, it stores the number
+// that coveringDeletion returns. The deletion with that number, and all older ones, then keep the record. Comparing
+// wall-clock times instead would not work, because a wall clock may have been set back.
 func (m *Machine) coveringDeletion(id idView) (number int64) {
 	for i := range m.deletions.running {
 		if x := &m.deletions.running[i]; x.Tenant == id.tenant && x.covers(string(id.scope), string(id.key)) {
@@ -90,8 +104,10 @@ func (m *Machine) coveringDeletion(id idView) (number int64) {
 
 func (s *Snapshot) writeDeletions(w *snapshot.Writer) error {
 	for _, x := range s.deletions {
-		b := appendBool(binary.AppendUvarint(nil, uint64(x.Tenant)), x.Whole)
-		b = appendString(appendString(b, x.Scope), x.Prefix)
+		b := binary.AppendUvarint(nil, uint64(x.Tenant))
+		b = appendBool(b, x.Whole)
+		b = appendString(b, x.Scope)
+		b = appendString(b, x.Prefix)
 		for _, v := range x.numbers() {
 			b = binary.AppendVarint(b, *v)
 		}
@@ -102,24 +118,32 @@ func (s *Snapshot) writeDeletions(w *snapshot.Writer) error {
 	return nil
 }
 
-// numbers lists the numbers of a deletion in the order of a snapshot.
+// numbers returns pointers to the deletion's numeric fields, in the order in which a snapshot stores them.
 func (x *Deletion) numbers() []*int64 {
 	return []*int64{&x.Number, &x.StartedAtMs, &x.EndedAtMs, &x.Records, &x.Locks, &x.Events, &x.KeptLocks, &x.startedMs}
 }
 
 func (s *sectionReader) readDeletion(d *decoder) error {
-	x := Deletion{Tenant: d.tenant(), Whole: d.bool("whole"), Scope: d.string(0, MaxScopeBytes, "scope"), Prefix: d.string(0, MaxKeyBytes, "prefix")}
+	x := Deletion{
+		Tenant: d.tenant(),
+		Whole:  d.bool("whole"),
+		Scope:  d.string(0, MaxScopeBytes, "scope"),
+		Prefix: d.string(0, MaxKeyBytes, "prefix"),
+	}
 	for _, v := range x.numbers() {
 		*v = d.integer(0, math.MaxInt64/2, "number of a deletion")
 	}
-	list, most := &s.m.deletions.running, MaxDeletions
+
+	list := &s.m.deletions.running
+	most := MaxDeletions
 	if x.EndedAtMs != 0 {
-		list, most = &s.m.deletions.ended, maxEndedDeletions
+		list = &s.m.deletions.ended
+		most = maxEndedDeletions
 	}
 	switch dir := s.m.directory; {
 	case dir.Tenant(x.Tenant) == nil || x.Whole != dir.IsDeleted(x.Tenant):
 		d.fail("tenant of a deletion")
-	case (x.Scope == "") != (x.Whole || x.EndedAtMs != 0):
+	case (x.Scope == "") != (x.Whole || x.EndedAtMs != 0): // Only a running deletion of records has a scope, and it must have one.
 		d.fail("scope of a deletion")
 	case len(*list) == most || s.m.deletions.runningAt(x.Number) >= 0:
 		d.fail("deletion twice or too many")

@@ -5,7 +5,9 @@ import "github.com/syllecta/syllecta/fsm/store"
 // maxPreviewExamples is how many keys a DeletionPreview shows.
 const maxPreviewExamples = 10
 
-// DeletionPreview counts what a DeleteRecords would delete and keep, a bounded part with each call.
+// DeletionPreview counts the items that a DeleteRecords command would delete, and the locks that it would keep. Each call of
+// PreviewLocks or Preview counts a limited number of items. The fields `lock` and `records` are the cursors at which the
+// next call continues.
 type DeletionPreview struct {
 	Of                        DeleteRecords
 	Records, Locks, KeptLocks int64
@@ -16,12 +18,13 @@ type DeletionPreview struct {
 }
 
 func (p *DeletionPreview) note(count *int64, key string) {
-	if *count++; len(p.Examples) < maxPreviewExamples {
+	*count++
+	if len(p.Examples) < maxPreviewExamples {
 		p.Examples = append(p.Examples, key)
 	}
 }
 
-// PreviewLocks counts the next locks, as they are at nowMs. Several calls may run at once.
+// PreviewLocks adds the next group of locks to the counts in p, as those locks are at nowMs. Several calls may run at once.
 func (m *Machine) PreviewLocks(p *DeletionPreview, nowMs int64) (more bool) {
 	x := Deletion{Scope: p.Of.Scope, Prefix: p.Of.Prefix, startedMs: max(nowMs, m.clockMs)}
 	p.lock, more = m.locks.Scan(p.Of.Tenant, p.lock, func(l *store.Lock) bool {
@@ -37,7 +40,7 @@ func (m *Machine) PreviewLocks(p *DeletionPreview, nowMs int64) (more bool) {
 	return more
 }
 
-// Preview counts the next results. A disk that fails panics with a store.Failure.
+// Preview adds the next group of completed records to the counts in p. If the disk fails, it panics with a store.Failure.
 func (l RecordLog) Preview(p *DeletionPreview, nowMs int64) (more bool) {
 	if p.records == nil {
 		p.records = new(store.NewNameWalk(l.rows, p.Of.Tenant, p.Of.Scope, p.Of.Prefix))

@@ -2,9 +2,12 @@ package fsm
 
 import "encoding/binary"
 
-// DeleteRecords begins the deletion of the results and lapsed locks that a scope has now, if their keys have a prefix. Live locks stay,
-// and so does all that is saved later. The outcome is Deleted, or OK if the same deletion runs already. Count is the deletion's number.
-// It needs Level6.
+// DeleteRecords begins a deletion in one scope. The deletion removes the completed records and the lapsed locks (those whose
+// lease has expired) whose keys begin with Prefix. It removes neither live locks nor records that are completed after this
+// command.
+//
+// The outcome is Deleted, or OK if the same deletion is already running. Result.Count is the number that identifies the
+// deletion. The command needs Level6.
 type DeleteRecords struct {
 	Tenant TenantID
 	Scope  string // 1…MaxScopeBytes
@@ -17,7 +20,9 @@ func (DeleteRecords) commandType() CommandType { return TypeDeleteRecords }
 func (DeleteRecords) RequiredLevel() uint32 { return Level6 }
 
 func (c DeleteRecords) appendPayload(b []byte) []byte {
-	return appendString(appendString(binary.AppendUvarint(b, uint64(c.Tenant)), c.Scope), c.Prefix)
+	b = binary.AppendUvarint(b, uint64(c.Tenant))
+	b = appendString(b, c.Scope)
+	return appendString(b, c.Prefix)
 }
 
 func decodeDeleteRecords(d *decoder) Command {
@@ -28,12 +33,14 @@ func (c DeleteRecords) apply(m *Machine) Result {
 	if m.directory.Tenant(c.Tenant) == nil || !m.directory.HasLevel(Level6) {
 		return Result{Outcome: NotFound}
 	}
+
 	own := 0
 	for _, x := range m.deletions.running {
 		if x.Tenant != c.Tenant {
 			continue
 		}
-		if own++; x.Scope == c.Scope && x.Prefix == c.Prefix {
+		own++
+		if x.Scope == c.Scope && x.Prefix == c.Prefix {
 			return Result{Outcome: OK, Count: x.Number}
 		}
 	}
@@ -43,6 +50,7 @@ func (c DeleteRecords) apply(m *Machine) Result {
 	case len(m.deletions.running) >= MaxDeletions:
 		return Result{Outcome: LimitReached, Limit: MaxDeletions}
 	}
+
 	x := m.newDeletion(Deletion{Tenant: c.Tenant, Scope: c.Scope, Prefix: c.Prefix})
 	m.deletions.running = append(m.deletions.running, x)
 	return Result{Outcome: Deleted, Count: x.Number}

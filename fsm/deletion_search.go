@@ -6,10 +6,11 @@ import (
 	"github.com/syllecta/syllecta/fsm/store"
 )
 
-// maxSearchedRows bounds the rows, including deleted ones, that a search passes for one step.
+// maxSearchedRows limits how many rows, including deleted ones, the leader visits to find the items for one DeletionStep.
 const maxSearchedRows = 16_384
 
-// The stages of a search. Locks come first: afterwards no holder can save another result for a deleted tenant.
+// The stages of a search. Locks come first, because the holder of a lock can still save a result. Once a deleted tenant's
+// locks are gone, no new result can appear behind the search.
 const (
 	searchLocks = iota
 	searchFirstRecord
@@ -18,15 +19,16 @@ const (
 	searchEnded
 )
 
-// DeletionSearch is how far a leader has searched for the items of a deletion. The zero value is the beginning, where each new leader
-// begins: what earlier leaders have found is gone.
+// DeletionSearch is the leader's cursor in the search for the locks, records and events that a deletion removes. Every item
+// before the cursor has either been proposed in a DeletionStep, or is not to be deleted. The zero value is the beginning. A
+// new leader can start there, because the items that earlier leaders found are already deleted.
 type DeletionSearch struct {
 	epoch     uint64
 	stage     int
 	lock      LockCursor
 	keptLocks int64
 	records   store.NameWalk
-	event     []byte // the row at which to go on
+	event     []byte // the key of the next event row to read
 }
 
 // PendingStep is the next step of a deletion, before the rows are read for it.
@@ -34,11 +36,12 @@ type PendingStep struct {
 	deletion Deletion
 	search   DeletionSearch
 	step     DeletionStep
-	rows     *store.View // nil if the step needs none
+	rows     *store.View // nil if the step reads no rows
 }
 
-// NextStep continues the search for a running deletion; ok is false if the deletion has ended. Like Snapshot, it must not run beside
-// anything else. The caller must call Find.
+// NextStep continues the search for the items of a running deletion; ok is false if the deletion has ended. Like Snapshot,
+// it must not run concurrently with any other call. The caller must call Find on the returned step, because Find releases
+// the step's view of the rows.
 func (m *Machine) NextStep(number int64, from DeletionSearch) (p PendingStep, ok bool) {
 	at := m.deletions.runningAt(number)
 	if at < 0 {
@@ -52,7 +55,10 @@ func (m *Machine) NextStep(number int64, from DeletionSearch) (p PendingStep, ok
 	case searchLocks:
 		p.findLocks(m)
 	case searchEnded:
-		p.step.Last = !p.deletion.Whole || len(m.audit.entries)-len(m.cleanAudit.entries) <= auditEntriesPerStep
+		// The deletion of a tenant also replaces the audit log by a cleaned copy (see cleanAudit), and each step copies some
+		// entries. So a step can be the last one only if it can copy all the remaining entries.
+		uncopiedEntries := len(m.audit.entries) - len(m.cleanAudit.entries)
+		p.step.Last = !p.deletion.Whole || uncopiedEntries <= auditEntriesPerStep
 		p.step.KeptLocks = from.keptLocks
 	default:
 		p.rows = m.rows.Freeze()
@@ -61,7 +67,8 @@ func (m *Machine) NextStep(number int64, from DeletionSearch) (p PendingStep, ok
 }
 
 func (p *PendingStep) findLocks(m *Machine) {
-	x, more := &p.deletion, false
+	x := &p.deletion
+	more := false
 	p.search.lock, more = m.locks.Scan(x.Tenant, p.search.lock, func(l *store.Lock) bool {
 		switch id, _ := l.ID(); {
 		case !x.covers(id.Scope, id.Key):
@@ -81,8 +88,8 @@ func (p *PendingStep) findLocks(m *Machine) {
 	}
 }
 
-// Find returns the step, and where the search goes on once the step is applied. The step is nil if this part of the search has found
-// nothing. Find may run beside Apply. A disk that fails panics with a store.Failure.
+// Find returns the step, and the cursor at which the search continues once the step is applied. The step is nil if this part
+// of the search has found nothing. Find may run concurrently with Apply. If the disk fails, it panics with a store.Failure.
 func (p *PendingStep) Find() (step *DeletionStep, next DeletionSearch) {
 	defer p.rows.Close()
 	ended := p.rows == nil && p.search.stage == searchEnded
@@ -100,9 +107,11 @@ func (p *PendingStep) Find() (step *DeletionStep, next DeletionSearch) {
 }
 
 func (p *PendingStep) findRecords() {
-	x, s := &p.deletion, &p.search
+	x := &p.deletion
+	s := &p.search
 	if s.stage == searchFirstRecord {
-		s.stage, s.records = searchRecords, store.NewNameWalk(p.rows, x.Tenant, x.Scope, x.Prefix)
+		s.stage = searchRecords
+		s.records = store.NewNameWalk(p.rows, x.Tenant, x.Scope, x.Prefix)
 	}
 	s.records.Next(p.rows, maxSearchedRows, func(scope, key []byte, _ int64) bool {
 		if len(p.step.Records) == MaxStepItems {
@@ -114,7 +123,8 @@ func (p *PendingStep) findRecords() {
 	switch {
 	case !s.records.Ended():
 	case x.Whole:
-		s.stage, s.event = searchEvents, eventKey(x.Tenant, 0)
+		s.stage = searchEvents
+		s.event = eventKey(x.Tenant, 0)
 	default:
 		s.stage = searchEnded
 	}
@@ -122,13 +132,15 @@ func (p *PendingStep) findRecords() {
 
 func (p *PendingStep) findEvents() {
 	s := &p.search
-	s.event = bytes.Clone(p.rows.Walk(s.event, eventKey(p.deletion.Tenant+1, 0), maxSearchedRows, func(row, _ []byte) bool {
+	end := eventKey(p.deletion.Tenant+1, 0)
+	next := p.rows.Walk(s.event, end, maxSearchedRows, func(row, _ []byte) bool {
 		if len(p.step.Events) == MaxStepItems {
 			return false
 		}
 		p.step.Events = append(p.step.Events, numberIn(row))
 		return true
-	}))
+	})
+	s.event = bytes.Clone(next)
 	if s.event == nil {
 		s.stage = searchEnded
 	}

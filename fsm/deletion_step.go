@@ -7,19 +7,23 @@ import (
 	"strconv"
 )
 
-// MaxStepItems bounds the records, and the events, of a DeletionStep.
+// MaxStepItems limits the number of records in one DeletionStep. The same limit applies separately to its events.
 const MaxStepItems = 256
 
-// DeletionStep removes what the leader has found for a running deletion. The machine checks each item against the deletion, so a step
-// can be repeated. The outcome is OK, and Count is the number of removed items. After a Conflict the leader must search from the
-// beginning. It needs Level6.
+// DeletionStep is one step of a running [Deletion]. It removes a batch of records and events that the leader has found by
+// searching its state. The machine checks that the deletion covers each item, so it is safe to repeat a step.
+//
+// The outcome is normally OK, and Result.Count is the number of removed items. If the outcome is Conflict, the leader must
+// search again from the beginning. The command needs Level6.
 type DeletionStep struct {
 	Deletion int64
-	// Epoch is that of the state in which the leader began its search. A restored backup may have the same deletion, with more items.
+	// Epoch is the machine's epoch when the leader began its search. The epoch rises with each restore or recovery. A restored
+	// backup may contain the same deletion at an earlier stage, and so bring back items that the search has already passed.
+	// A step from another epoch therefore has the outcome Conflict.
 	Epoch   uint64
 	Records []RecordPosition // results or locks
 	Events  []uint64         // by their Seq
-	// Last ends the deletion, and sets its KeptLocks.
+	// Last marks the final step, which ends the deletion and copies KeptLocks to Deletion.KeptLocks.
 	Last      bool
 	KeptLocks int64
 }
@@ -33,7 +37,8 @@ func (DeletionStep) commandType() CommandType { return TypeDeletionStep }
 func (DeletionStep) RequiredLevel() uint32 { return Level6 }
 
 func (c DeletionStep) appendPayload(b []byte) []byte {
-	b = binary.AppendUvarint(binary.AppendVarint(b, c.Deletion), c.Epoch)
+	b = binary.AppendVarint(b, c.Deletion)
+	b = binary.AppendUvarint(b, c.Epoch)
 	b = binary.AppendUvarint(b, uint64(len(c.Records)))
 	for _, r := range c.Records {
 		b = appendString(appendString(b, r.Scope), r.Key)
@@ -53,7 +58,8 @@ func decodeDeletionStep(d *decoder) Command {
 	for range d.length(MaxStepItems, "events") {
 		c.Events = append(c.Events, d.uvarint("event"))
 	}
-	c.Last, c.KeptLocks = d.bool("last"), d.integer(0, maxCount, "kept locks")
+	c.Last = d.bool("last")
+	c.KeptLocks = d.integer(0, maxCount, "kept locks")
 	return c
 }
 
@@ -65,6 +71,7 @@ func (c DeletionStep) apply(m *Machine) Result {
 	if c.Epoch != m.epoch {
 		return Result{Outcome: Conflict}
 	}
+
 	x := &m.deletions.running[at]
 	before := x.Records + x.Locks + x.Events
 	for _, r := range c.Records {
@@ -81,6 +88,7 @@ func (c DeletionStep) apply(m *Machine) Result {
 		}
 		m.cleanAuditLog(auditEntriesPerStep)
 	}
+
 	r := Result{Outcome: OK, Count: x.Records + x.Locks + x.Events - before}
 	switch {
 	case !c.Last:
@@ -93,8 +101,9 @@ func (c DeletionStep) apply(m *Machine) Result {
 	return r
 }
 
-// deleteNamed removes the lock and the result of a record, unless they are newer than the deletion. Expired ones go as well, but do not
-// count: other nodes may have removed them already.
+// deleteNamed removes the lock and the saved result of a record, unless they are newer than the deletion. It also removes an
+// expired lock or result, but does not count it as deleted. Each node drops expired items at its own pace, so counting them
+// would give the nodes different counts.
 func (m *Machine) deleteNamed(x *Deletion, id RecordID) {
 	key := m.hasher.Key(appendStoreKey(nil, id))
 	if l, ok := m.locks.Get(key); ok && x.takes(&l) {
@@ -103,6 +112,7 @@ func (m *Machine) deleteNamed(x *Deletion, id RecordID) {
 		}
 		m.removeLock(&l)
 	}
+
 	var rec Record
 	if m.records.Peek(key, m.clockMs, &rec) {
 		if !x.Whole && rec.DuringDeletion >= x.Number {
@@ -116,27 +126,39 @@ func (m *Machine) deleteNamed(x *Deletion, id RecordID) {
 	m.records.Purge(key)
 }
 
-// endDeletion ends the running deletion at that place.
+// endDeletion ends the deletion with that index in the list of running ones.
 func (m *Machine) endDeletion(at int) {
 	x := m.deletions.running[at]
-	x.Scope, x.Prefix, x.EndedAtMs = "", "", max(1, m.wallMs())
-	m.deletions = deletions{slices.Delete(m.deletions.running, at, at+1), appendNewest(m.deletions.ended, x, maxEndedDeletions)}
+	x.Scope = ""
+	x.Prefix = ""
+	x.EndedAtMs = max(1, m.wallMs()) // 0 means running
+	m.deletions.running = slices.Delete(m.deletions.running, at, at+1)
+	m.deletions.ended = appendNewest(m.deletions.ended, x, maxEndedDeletions)
+
 	t := *m.directory.Tenant(x.Tenant)
 	if !x.Whole {
-		m.audit.append(AuditEntry{Index: m.index, AtMs: m.wallMs(), By: clusterActor, Tenant: t.PublicID, Action: "records.deleted",
-			Target: DeletionID(x.Number), Changes: compare(nil, []field{
-				{"records", strconv.FormatInt(x.Records, 10)}, {"locks", strconv.FormatInt(x.Locks, 10)}})})
+		counts := []field{{"records", strconv.FormatInt(x.Records, 10)}, {"locks", strconv.FormatInt(x.Locks, 10)}}
+		m.audit.append(AuditEntry{
+			Index: m.index, AtMs: m.wallMs(), By: clusterActor, Tenant: t.PublicID, Action: "records.deleted",
+			Target: DeletionID(x.Number), Changes: compare(nil, counts),
+		})
 		return
 	}
+
 	m.records.DropTenant(t.ID)
-	if int(t.ID) <= len(m.stored.byTenant) { // what has expired in this hour still counts
+	// Reset the tenant's count of stored bytes. An expired record stays in that count until the end of the hour in which it
+	// expired, and deleteNamed does not subtract it.
+	if int(t.ID) <= len(m.stored.byTenant) {
 		m.stored.byTenant[t.ID-1] = tenantBytes{}
 	}
 	delete(m.events.openBlocks, t.ID)
 	m.replaceAuditLog(t.PublicID)
+
+	// Free the slug for reuse. A snapshot needs a unique slug for each tenant, so the deleted tenant gets a placeholder. No
+	// client can choose the placeholder, because it contains "#".
 	d := m.directory.clone()
 	delete(d.byName, t.Slug)
-	t.Slug = "#" + strconv.FormatUint(uint64(t.ID), 10) // a snapshot wants a unique one, and no client can choose this
+	t.Slug = "#" + strconv.FormatUint(uint64(t.ID), 10)
 	d.setTenant(&t)
 	m.directory = d
 }

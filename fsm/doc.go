@@ -6,10 +6,30 @@
 // order of a map reach a result. Time comes from the timestamp that the leader writes into each entry. The proposer draws
 // tokens and ids, and sends them in the command. TestPurity refuses imports and calls that would break this.
 //
-// Each command has a file, <subject>_<verb>.go, with its fields, limits, encoding, rule and audit entry. command.go has a
-// row for each. Each kind of state has a file with its type, its limits and its part of a snapshot; snapshot.go has a row
-// for each. What several commands need stands with the state, so no command calls another. There are two exceptions:
-// [Audited] carries one, and [ReportAttempt] disables the source of a destination that is gone.
+// Each command has a file, <subject>_<verb>.go, with its fields, limits, encoding, rule and audit entry. The table in
+// command.go lists all commands. Each kind of state has a file with its type, its limits and its section of a snapshot. The
+// table in snapshot.go lists all sections.
+//
+// Commands do not call each other. Code that several commands need is in the file for the state that it works on. Three
+// commands are exceptions:
+//
+//   - [Audited] carries another command.
+//   - [ReportAttempt] uses a [PutSource] to disable a destination that is gone.
+//   - [ReplayTo] replays a webhook to a chosen destination. If that destination already has an event for the webhook, ReplayTo
+//     uses a [ReplayEvents] to replay that event.
+//
+// # Terms
+//
+//   - The proposer is the node that creates a command and proposes it to Raft.
+//   - The cluster clock measures leases, TTLs and retentions. A date is a wall-clock time in Unix milliseconds, which is what
+//     people are shown. [Directory.WallMs] converts a time of the cluster clock to a date.
+//   - A feature level selects the formats and rules that all nodes know; see [FeatureLevel]. The rules of older levels stay in the
+//     code, because an entry that was written at an older level must have the same result whenever it is applied again.
+//   - A webhook is one request of a provider. Each destination that takes it gets its own [Event].
+//   - A dedupe record is a completed record in an internal scope. It remembers a provider's event id for one destination, so that
+//     the event is recognised as a duplicate if the provider sends it again.
+//   - An event is settled if it was delivered or ignored. It is parked if it is a dead letter, or if it is held because it
+//     exceeded the limit of the tenant's plan. It has ended if it is settled or parked, which means that no attempt is scheduled.
 //
 // # States of a record
 //
@@ -19,26 +39,32 @@
 // result, until another claim takes the lock over or somebody releases or deletes it. A lapsed lock is kept for at least
 // ten minutes, however short its TTL.
 //
-// Apply checks for expiry whenever it looks something up. Each entry also removes expired records and a bounded number of
-// locks, which only frees space: it never changes a result. Package [store] tells the whole way of an expired result.
+// Apply checks for expiry whenever it looks something up. Applying an entry also removes expired records and a bounded number
+// of expired locks. That removal only frees space, and never changes the outcome of a command. Package [store] describes all
+// steps that remove an expired record.
 //
 // # Sources and destinations
 //
-// There is no type for a destination. A [Source] holds its first destination in its own fields, and each further destination is
-// another Source, whose Parent names the first. The stored formats fix this. So code that visits all sources also meets the
-// further destinations.
+// There is no type for a destination. A [Source] holds its first destination in its own fields. Each further destination is
+// stored as another Source, whose Parent is the original Source. This design cannot change, because the stored formats depend
+// on it. So code that visits all sources also meets the further destinations.
 //
 // # Memory and disk
 //
-// Locks are in memory. Completed records and events are in the rows of package [store], on the disk that the owner
-// supplies. A read that the disk fails panics with a [store.Failure]. Functions that return an error return that instead.
+// Locks are in memory. Completed records and events are on disk, in the rows of package [store]. The code that creates the
+// [Machine], called its owner, supplies the disk. If a read from the disk fails, the machine panics with a [store.Failure].
+// Functions that return an error return the failure instead.
 //
-// Most entries take a bounded amount of work, and a snapshot captures a list of pages and a view of the rows. A few steps grow with
-// the state, such as [StartTerm], which visits every lock. docs/ARCHITECTURE.md lists them all.
+// Most entries take a bounded amount of work. Taking a snapshot captures only a list of the memory pages that hold the locks,
+// and a view of the rows. A few steps take longer as the state grows, such as [StartTerm], which visits every lock.
+// docs/ARCHITECTURE.md lists all those steps.
 //
 // # Concurrency
 //
-// A Machine is not safe for concurrent use. Its owner never runs [Machine.Apply] beside a read, nor [Machine.Snapshot]
-// beside anything. Three things may be used while Apply runs: the [Directory], which is immutable and replaced as a whole;
-// the bytes of a [Record], which are never overwritten; and a captured [Snapshot], [EventLog], [DueLog] or [RecordLog].
+// A Machine has no lock, and is not safe for concurrent use. Its owner never runs [Machine.Apply] concurrently with a read, nor
+// [Machine.Snapshot] concurrently with any other call. Where a method says that several calls may run at once, it only reads, and
+// may run concurrently with other reads, but not with Apply.
+//
+// Three things may be used while Apply runs: the [Directory], which is immutable and replaced as a whole; the bytes of a
+// [Record], which are never overwritten; and a captured [Snapshot], [EventLog], [DueLog], [RecordLog] or [PendingStep].
 package fsm

@@ -17,17 +17,18 @@ const (
 	MaxEventPayloadBytes  = 1 << 20 // of an encrypted payload
 	MaxEventDetailBytes   = 1 << 10
 	MaxAttemptErrorBytes  = 256
-	MaxAttemptAnswerBytes = 1 << 10 // of an encrypted answer
+	MaxAttemptAnswerBytes = 1 << 10 // of Attempt.Answer, which is encrypted
 
 	// MaxLargeEventPayloadBytes limits a new event's payload from Level5 on: a body of 1 MiB with its headers.
 	MaxLargeEventPayloadBytes = MaxEventPayloadBytes + 56<<10
-	// MaxKeptAttempts and MaxKeptDuplicates are how many attempts and duplicates of an event are stored, the newest.
-	// All are counted.
+	// MaxKeptAttempts and MaxKeptDuplicates limit how many of an event's newest attempts and duplicates are stored. Older
+	// ones are still counted.
 	MaxKeptAttempts   = 20
 	MaxKeptDuplicates = 16
-	// MaxEventsPerTenant and MaxEventBytesPerTenant bound a tenant's stored events below Level5. To make room, the oldest
-	// settled events are removed first, then the oldest failed and held ones. A new event is refused only if queued events
-	// take all the room. For later levels, see event_limits.go and event_quota.go.
+	// MaxEventsPerTenant and MaxEventBytesPerTenant limit a tenant's stored events below Level5. When a limit is reached, a
+	// new event first evicts the oldest delivered and ignored events, and then the oldest failed and held events. Queued
+	// events are never evicted, so the new event is refused if they alone use up the limit. For later levels, see
+	// event_limits.go and event_quota.go.
 	MaxEventsPerTenant     = 200_000
 	MaxEventBytesPerTenant = 256 << 20
 	// MaxEventsPerCommand bounds the events that one command replays or ignores.
@@ -43,8 +44,8 @@ const (
 // OwnProvider is the provider of events that the cluster creates itself, such as warnings about limits.
 const OwnProvider = "syllecta"
 
-// EventID identifies an event. Seq rises with every event of the cluster. The proposer draws Nonce, so that no id is
-// used twice even after a restore from backup.
+// EventID identifies an event. Seq rises with every event of the cluster. The node that proposes the event chooses Nonce, so
+// that no id is used twice even after a restore from backup has set Seq back.
 type EventID struct{ Seq, Nonce uint64 }
 
 const eventIDPrefix = "evt_"
@@ -76,7 +77,7 @@ func ParseEventID(s string) (id EventID, ok bool) {
 // EventStatus is the status of an event. Values are part of the log and snapshot formats.
 type EventStatus uint8
 
-// The statuses of an event. EventProcessed and EventIgnored are settled.
+// The statuses of an event. An event with the status EventProcessed or EventIgnored is called settled.
 const (
 	// EventQueued waits for its next attempt. While its source is disabled, the API shows it as held: see
 	// [Event.StatusIn].
@@ -112,8 +113,8 @@ func EventStatusNamed(name string) (s EventStatus, ok bool) {
 	return 0, false
 }
 
-// Settled reports whether an event is done with: it was delivered or ignored. Failed and held events are not settled,
-// and the tenant is warned before they are removed.
+// Settled reports whether an event was delivered or ignored. Failed and held events are not settled, and the tenant is
+// warned before they are removed.
 func (s EventStatus) Settled() bool { return s >= EventProcessed }
 
 // PayloadForm says how much of an event's payload is stored. Values are part of the log and snapshot formats.
@@ -141,10 +142,13 @@ type Event struct {
 	ID     EventID
 	Tenant TenantID
 	Source SourceID // 0 for an event of OwnProvider without a source
-	// Provider and SourceName are the source's.
+	// Provider and SourceName are copied from the source.
 	Provider   string
 	SourceName string
-	// Destination is the name of the destination that Source is, or "" if the source had only one. See also Unmatched.
+	// Destination is the name of the event's destination. It is "" if the source had only one destination. If no destination
+	// took the event, it has a special value; see Unmatched.
+	//
+	// Destinations have ids of the type SourceID, too. The field Source holds the id of the event's destination.
 	Destination string
 	// ProviderID is the provider's own id of the event. Duplicates have the same one.
 	ProviderID   string
@@ -163,48 +167,64 @@ type Event struct {
 	// leave it out.
 	Payload []byte
 	Form    PayloadForm
-	// BodyHash is the beginning of the SHA-256 of the provider's request body. Mismatch is true if a duplicate had
-	// another one.
+	// BodyHash is the beginning of the SHA-256 of the provider's request body. Mismatch is true if a duplicate had a
+	// different hash.
 	BodyHash [16]byte
 	Mismatch bool
 
 	// NextAtMs is when a queued event's next attempt is due, on the cluster clock.
 	NextAtMs int64
-	// Attempts counts all attempts. ScheduleAttempts counts those since the event was accepted or last replayed; the
-	// delay before the next attempt depends on it.
+	// Attempts counts all attempts. ScheduleAttempts counts the attempts since the event was accepted or last replayed. The
+	// delay before the next attempt depends on ScheduleAttempts.
 	Attempts, ScheduleAttempts uint32
-	Kept                       []Attempt // the newest
-	// Replay is the nonce of the last replay, "" if there was none. Replays counts them.
+	Kept                       []Attempt // the newest attempts, at most MaxKeptAttempts
+	// Replay is the nonce of the last replay, or "" if there was none. The field Replays counts the replays.
 	Replay  string
 	Replays uint32
 	// Duplicates counts how often the provider sent the event again.
 	Duplicates     uint64
-	KeptDuplicates []int64 // the dates of the newest
-	// duplicateNonces are the nonces of the newest duplicates. They identify a proposal that was retried.
+	KeptDuplicates []int64 // when the newest duplicates arrived, in Unix milliseconds
+	// duplicateNonces are the nonces of the commands that reported the newest duplicates. If a node proposes such a command
+	// again, the known nonce keeps the duplicate from being counted twice.
 	duplicateNonces []uint64
-	// EndedAtMs is since when no attempt is scheduled, on the cluster clock; 0 for a queued event.
+	// EndedAtMs is when the event stopped being queued, on the cluster clock; 0 for a queued event.
 	EndedAtMs int64
-	// SweepAtMs is when an ended event next changes. First the tenant of an undelivered event is warned, which sets
-	// Expiring; then the payload is removed, and at last the event.
+	// SweepAtMs is when the next step in the removal of the event is due. It applies only to an event that is no longer
+	// queued.
+	//
+	// If the event is failed or held and could still be delivered (see the method undelivered), the first step warns the
+	// tenant and sets Expiring. The next step removes the payload, and the last step removes the event.
 	SweepAtMs int64
 	Expiring  bool
 	past      eventPast
-	// Forgotten says that a person has let the provider's next resend through, and Resent that this event is such a resend. See
-	// ForgetEvent. For keptOnArrival, see Awaiting.
-	Forgotten, Resent, keptOnArrival bool
-	// byAge puts a settled event into the queues by age instead of kindSettled. It is set from Level7 on.
+	// Forgotten says that a person has asked for the provider's next resend of this event to be delivered, instead of
+	// counting as a duplicate; see ForgetEvent.
+	Forgotten bool
+	// Resent says that this event is the resend of an event that was marked Forgotten.
+	Resent bool
+	// keptOnArrival says that the event was ignored on arrival, but kept its payload; see Awaiting.
+	keptOnArrival bool
+	// byAge selects the index in the store that lists the event once it is delivered or ignored. If byAge is set, that is
+	// one of the indexes that are ordered by ReceivedAtMs. Otherwise it is the index kindSettled. byAge is set from Level7
+	// on.
 	byAge bool
-	// sharesDuplicates says that another destination's event counts the same duplicates. It is set from Level8 on.
+	// sharesDuplicates says that the same webhook also has an event at another destination, and that this other event counts
+	// the same duplicates. A total over all destinations can then count each duplicate only once. The field is set from
+	// Level8 on.
 	sharesDuplicates bool
 
-	// allTypesGrouped says that the event's group has every name of its type. Like blocks, it may differ between nodes.
+	// To make queries fast, events are counted in groups, whose members agree in the fields that groupOf encodes.
+	// allTypesGrouped says that for this event these fields include RawType and FineType, and not only Type. Like the field
+	// `blocks`, allTypesGrouped may differ between nodes.
 	allTypesGrouped bool
 
-	unreadBytes int                     // the size of the payload, if that was left out
-	blocks      [len(blockTiers)]uint64 // the first Seq of each eventBlock that it is in
+	unreadBytes int // the size of the payload, if that is stored but was not read
+	// An event belongs to one eventBlock of each size that blockTiers lists. blocks holds the Seq at which each of these
+	// blocks begins.
+	blocks [len(blockTiers)]uint64
 }
 
-// PayloadBytes is the size of the stored payload, even if that was left out.
+// PayloadBytes returns the size of the stored payload, even if Payload was not read.
 func (e *Event) PayloadBytes() int { return max(len(e.Payload), e.unreadBytes) }
 
 // Attempt is one attempt to deliver an event.
@@ -218,10 +238,13 @@ type Attempt struct {
 	Answer string
 }
 
-// dropPayload removes the payload, and the answers, which may quote it.
+// dropPayload removes the payload. It also removes the Answer of each attempt, because a destination's response may quote
+// the payload.
 func (e *Event) dropPayload() {
-	e.Payload, e.unreadBytes, e.Form = nil, 0, PayloadNone
-	e.Kept = slices.Clone(e.Kept) // snapshots and readers share the old ones
+	e.Payload = nil
+	e.unreadBytes = 0
+	e.Form = PayloadNone
+	e.Kept = slices.Clone(e.Kept) // snapshots and readers share the old slice
 	for i := range e.Kept {
 		e.Kept[i].Answer = ""
 	}
@@ -242,7 +265,8 @@ func (d *Directory) delivers(id SourceID) bool {
 	return s != nil && !d.DeliveriesHeld && !s.Disabled && !d.Tenant(s.Tenant).Suspended
 }
 
-// undelivered reports whether removing the event, or its payload, would lose something that can still be delivered.
+// undelivered reports whether the event is a provider's dead letter or held event with a complete payload. Removing such an
+// event, or its payload, loses something that can still be delivered.
 func (e *Event) undelivered() bool {
 	return e.Status != EventQueued && !e.Status.Settled() && e.hasFullPayload() && e.Provider != OwnProvider
 }
@@ -375,7 +399,8 @@ func (s *Snapshot) writeEvents(w *snapshot.Writer) (err error) {
 	eachEvent(s.rows, func(e *Event) bool {
 		b = appendEvent(b[:0], e)
 		if s.directory.HasLevel(Level5) {
-			b = appendString(append(b, e.pastAndMarks()), e.Destination)
+			b = append(b, e.pastAndMarks())
+			b = appendString(b, e.Destination)
 		}
 		if s.directory.HasLevel(Level6) {
 			b = appendRouting(b, e.Routing)
@@ -386,6 +411,14 @@ func (s *Snapshot) writeEvents(w *snapshot.Writer) (err error) {
 	return err
 }
 
+// storedBefore reports whether e precedes other in a snapshot, which sorts events by tenant and then by Seq.
+func (e *Event) storedBefore(other *Event) bool {
+	if e.Tenant != other.Tenant {
+		return e.Tenant < other.Tenant
+	}
+	return e.ID.Seq < other.ID.Seq
+}
+
 // readEvent reads an event. Events must be in order.
 func (s *sectionReader) readEvent(d *decoder) error {
 	e := d.event()
@@ -394,11 +427,13 @@ func (s *sectionReader) readEvent(d *decoder) error {
 		e.Destination = d.string(0, MaxSlugBytes, "destination")
 	}
 	if d.version >= Level6 {
-		e.Routing, e.allTypesGrouped = d.routing(), true
+		e.Routing = d.routing()
+		e.allTypesGrouped = true
 	}
 	if err := d.finish(); err != nil {
 		return err
 	}
+
 	switch last := s.lastEvent; {
 	case s.checkpoint:
 		return fmt.Errorf("%w: an event in a checkpoint", ErrMalformed)
@@ -406,13 +441,14 @@ func (s *sectionReader) readEvent(d *decoder) error {
 		return fmt.Errorf("%w: event without a tenant", ErrMalformed)
 	case e.ID.Seq == 0 || e.ID.Seq > s.m.acceptedEvents:
 		return fmt.Errorf("%w: event number above the last one", ErrMalformed)
-	case last != nil && (last.Tenant > e.Tenant || last.Tenant == e.Tenant && last.ID.Seq >= e.ID.Seq):
+	case last != nil && !last.storedBefore(e):
 		return fmt.Errorf("%w: event out of order", ErrMalformed)
 	case e.byAge && d.version < Level7, e.sharesDuplicates && d.version < Level8:
 		return fmt.Errorf("%w: event with a mark of a later level", ErrMalformed)
 	case e.Status == EventQueued && e.Source == 0:
 		return fmt.Errorf("%w: queued event without a source", ErrMalformed)
 	}
+
 	s.lastEvent = e
 	if !s.verifyOnly {
 		s.m.events.put(e, nil)

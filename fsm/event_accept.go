@@ -7,9 +7,11 @@ import (
 
 // AcceptEvent accepts a verified event, unless it was accepted before.
 type AcceptEvent struct {
-	Tenant       TenantID
-	Source       SourceID
-	Nonce        uint64 // drawn by the proposer, not 0, the same in a retry; becomes a part of the event's id
+	Tenant TenantID
+	Source SourceID
+	// Nonce is a random number other than 0, and becomes part of the event's id. A node that retries its proposal of the
+	// command uses the same nonce again.
+	Nonce        uint64
 	ProviderID   string // 1…MaxKeyBytes
 	RawType      string // 0…MaxEventTypeBytes
 	Type         string // 0…MaxEventTypeBytes
@@ -22,11 +24,13 @@ type AcceptEvent struct {
 	Routing
 	Repeats Repeats
 	Former  FormerID
-	// Refused are the filters that refuse the payload, at most MaxDestinations; needs Level6.
+	// Refused lists the destinations' filters that reject the payload. It has at most MaxDestinations elements, and needs
+	// Level6.
 	Refused []FilterID
-	// Filters is the FilterVersion of the source's destinations. If it is outdated, the result is Conflict, and nothing changes.
+	// Filters is the FilterVersion that the source's destinations had when Refused was computed. If the filters have changed
+	// since, the outcome is Conflict, and nothing changes.
 	Filters uint64
-	// APIVersion is the provider's version of the payload, for which ValidAPIVersion holds; "" for none. It needs Level8.
+	// APIVersion is the provider's version of the payload, or "". It must satisfy ValidAPIVersion, and needs Level8.
 	APIVersion string
 }
 
@@ -47,8 +51,10 @@ func (c AcceptEvent) appendPayload(b []byte) []byte {
 		b = appendString(b, c.Distinction)
 	}
 	if c.RequiredLevel() >= Level6 {
-		b = append(appendRouting(b, c.Routing), byte(c.Repeats))
-		b = appendString(appendString(b, c.Former.ID), c.Former.Distinction)
+		b = appendRouting(b, c.Routing)
+		b = append(b, byte(c.Repeats))
+		b = appendString(b, c.Former.ID)
+		b = appendString(b, c.Former.Distinction)
 		b = appendRefused(b, c.Refused)
 	}
 	if c.RequiredLevel() >= Level8 {
@@ -88,7 +94,12 @@ func decodeAcceptEvent(d *decoder) Command {
 	} else {
 		c.Filters = d.filterVersion()
 	}
-	if level := c.RequiredLevel(); (d.version >= Level5) != (level >= Level5) || (d.version >= Level6) != (level >= Level6) {
+
+	// The command's format version must match the feature level that its fields need.
+	level := c.RequiredLevel()
+	wrongForLevel5 := (d.version >= Level5) != (level >= Level5)
+	wrongForLevel6 := (d.version >= Level6) != (level >= Level6)
+	if wrongForLevel5 || wrongForLevel6 {
 		d.fail("payload, distinction or routing for this version")
 	}
 	if c.Nonce == 0 || c.Source == 0 {
@@ -97,20 +108,28 @@ func decodeAcceptEvent(d *decoder) Command {
 	return c
 }
 
-// apply gives each destination that takes a webhook an event, unless it has one. A completed record for each remembers the event's
-// id for the source's dedupe window. If one destination refuses, the others keep their events, and the result is the refusal.
+// apply creates an event for each destination that should get the webhook and does not have it yet. Each event gets a dedupe
+// record, which remembers the event's id so that duplicates are recognised during the source's dedupe window. If the event
+// for one destination is refused, the events for the other destinations are still stored, but the Result reports the
+// refusal.
 func (c AcceptEvent) apply(m *Machine) Result {
 	d := m.directory
-	t, source := d.Tenant(c.Tenant), d.SourceByID(c.Source)
+	t := d.Tenant(c.Tenant)
+	source := d.SourceByID(c.Source)
 	if t == nil || source == nil || source.Tenant != c.Tenant || source.Parent != "" {
 		return Result{Outcome: NotFound}
 	}
 	if c.Filters != d.FilterVersion(d.Destinations(source)...) {
 		return Result{Outcome: Conflict}
 	}
+
 	f := m.findMissing(&c, source)
 	limit := d.PlanOf(t).MonthlyEvents
-	beyondPlan := limit > 0 && (f.held || !f.known) && m.monthlyEvents(t.ID) >= limit
+	// If a destination got this webhook before, the plan's monthly limit has already allowed it, and does not apply again.
+	// The exception is a webhook that was held because it exceeded the limit.
+	planApplies := f.held || !f.known
+	beyondPlan := limit > 0 && planApplies && m.monthlyEvents(t.ID) >= limit
+
 	var served []*Source
 	for _, missing := range f.missing {
 		e := missing.event
@@ -118,19 +137,7 @@ func (c AcceptEvent) apply(m *Machine) Result {
 			f.note(d, r)
 			continue
 		}
-		if missing.superseded != nil {
-			m.supersede(missing.superseded)
-			e.Resent = e.Resent || missing.superseded.Resent
-		}
-		if e.Resent {
-			m.dropForgotten(e)
-		}
-		m.keepEvent(e)
-		m.inflows.note(e, m.clockMs)
-		id := dedupeID(c.Tenant, e.Source, e.ProviderID)
-		remembered := m.recordOf(statusRemembered, e, missing.distinction, c.windowMs(source))
-		remembered.Headers = versionHeaders(c.APIVersion)
-		m.keepRecord(id, m.dedupeKey(id), remembered)
+		m.storeAccepted(&c, source, missing)
 		f.note(d, Result{Outcome: EventAccepted, Event: e})
 		served = append(served, d.SourceByID(e.Source))
 	}
@@ -140,16 +147,36 @@ func (c AcceptEvent) apply(m *Machine) Result {
 	if len(served) == 0 {
 		return f.result
 	}
+
 	if !f.known {
 		m.count(c.Tenant, MeterEvents, 1)
 		m.warnOfEvents(t)
 	}
 	for _, s := range served {
-		m.warnOfShare(t, s)
+		m.warnOfQuota(t, s)
 	}
 	m.warnOfStorage(t, served[0])
 	m.fitPlan(c.Tenant)
 	return f.result
+}
+
+// storeAccepted stores an event that queueEvent has admitted, and its dedupe record.
+func (m *Machine) storeAccepted(c *AcceptEvent, source *Source, missing missingEvent) {
+	e := missing.event
+	if missing.superseded != nil {
+		m.supersede(missing.superseded)
+		e.Resent = e.Resent || missing.superseded.Resent
+	}
+	if e.Resent {
+		m.dropForgotten(e)
+	}
+	m.keepEvent(e)
+	m.inflows.note(e, m.clockMs)
+
+	id := dedupeID(c.Tenant, e.Source, e.ProviderID)
+	remembered := m.recordOf(statusRemembered, e, missing.distinction, c.windowMs(source))
+	remembered.Headers = versionHeaders(c.APIVersion)
+	m.keepRecord(id, m.dedupeKey(id), remembered)
 }
 
 // newEvent returns the event that a command describes. Its Seq is not set yet.
@@ -173,8 +200,9 @@ func payloadForm(payload []byte) PayloadForm {
 	return PayloadWhole
 }
 
-// queueEvent decides whether a new event is queued, held or ignored. If it is refused instead, the Outcome says why;
-// otherwise that is 0.
+// queueEvent decides whether a new event is queued for delivery, held because it exceeds the plan's monthly limit, or
+// ignored. It evicts older events if the new event needs their space. If the event cannot be stored, queueEvent returns a
+// Result that gives the reason. Otherwise it returns a Result whose Outcome is 0.
 func (m *Machine) queueEvent(t *Tenant, e *Event, beyondPlan bool) Result {
 	source := m.directory.SourceByID(e.Source)
 	switch plan := m.directory.PlanOf(t); {
@@ -196,13 +224,16 @@ func (m *Machine) queueEvent(t *Tenant, e *Event, beyondPlan bool) Result {
 	return m.admitEvent(t, e)
 }
 
-// lacksOnlyURL reports whether a source's only destination would take an event if it had a URL. A plan holds such an event at every level.
+// lacksOnlyURL reports whether a source has a single destination, which has no URL but would otherwise get the event. From
+// Level6 on, such an event counts as unmatched, and unmatched events are normally ignored. But if it exceeds the plan's
+// monthly limit, it is held instead, just as at the lower feature levels.
 func (m *Machine) lacksOnlyURL(source *Source, e *Event) bool {
 	return source.CallbackURL == "" && len(m.directory.Destinations(source)) == 1 && source.Takes(e.Kind(), nil)
 }
 
-// noteDuplicate records that the provider sent an event again. If only the proposer retried its command, nothing
-// changes, the result is the same as before, and sentAgain is false. noted says that another destination's event has this duplicate.
+// noteDuplicate records that the provider sent an event again. The command may instead be a retry by the node that proposed
+// it. In that case nothing changes, the Result is the same as the first time, and sentAgain is false. The parameter `noted`
+// says that this duplicate was already counted in the event for another destination.
 func (m *Machine) noteDuplicate(c *AcceptEvent, remembered *Record, noted bool) (r Result, sentAgain bool) {
 	id := rememberedID(remembered)
 	old := m.events.get(c.Tenant, id)

@@ -2,36 +2,42 @@ package fsm
 
 import "cmp"
 
-// Arrivals is what the stored events of a source tell about its provider. It is derived from them, is in no snapshot, and
-// decides no result.
+// Arrivals summarizes the events that a source has received from its provider. It is derived from the stored events, and is
+// not part of a portable snapshot. No command's outcome depends on it.
 type Arrivals struct {
-	// LastAtMs is when the provider last sent an event or a duplicate, as a date. Synthetic events do not count. It stays when the
-	// events are removed, until a snapshot is loaded. It is 0 if none is known.
+	// LastAtMs is when the provider last sent an event or a duplicate, as a wall-clock time in Unix milliseconds. Synthetic
+	// (simulated) events do not count. Removing events does not lower the value, but loading a snapshot recomputes it from
+	// the events that are left. It is 0 if no arrival is known.
 	LastAtMs int64
-	// Mismatched is the number of events of which a duplicate had another payload.
+	// Mismatched is the number of events that had a duplicate with a different payload.
 	Mismatched int64
-	// OldestPayloadAtMs is the date of the oldest delivered or ignored event with a complete payload. It is 0 for none, and below Level7.
+	// OldestPayloadAtMs is the wall-clock time of arrival of the oldest delivered or ignored event that still has its
+	// complete payload. It is 0 if there is no such event, and always 0 below Level7.
 	OldestPayloadAtMs int64
 
-	events     int64
-	sourceGone bool
+	events     int64 // the number of stored events, without synthetic ones
+	sourceGone bool  // the source was deleted
 }
 
-// Arrivals covers all destinations of a source. It takes a time that does not grow with the number of events. Several calls may run
-// at once.
+// Arrivals returns the Arrivals of a source, over all its destinations. Its running time does not grow with the number of
+// events. Several calls may run at once.
 func (m *Machine) Arrivals(id SourceID) Arrivals {
 	all := m.events.arrivals[id]
-	if source := m.directory.SourceByID(id); source != nil {
-		ids := append([]SourceID{id}, source.removed...)
-		for _, s := range m.directory.Destinations(source)[1:] {
-			a := m.events.arrivals[s.ID]
-			all.LastAtMs, all.Mismatched = max(all.LastAtMs, a.LastAtMs), all.Mismatched+a.Mismatched
-			ids = append(ids, s.ID)
-		}
-		for _, id := range ids {
-			if atMs, ok := m.events.firstAtMs(queueOf(kindReplayable, id)); ok {
-				all.OldestPayloadAtMs = min(atMs, cmp.Or(all.OldestPayloadAtMs, atMs))
-			}
+	source := m.directory.SourceByID(id)
+	if source == nil {
+		return all
+	}
+
+	ids := append([]SourceID{id}, source.removed...)
+	for _, s := range m.directory.Destinations(source)[1:] {
+		a := m.events.arrivals[s.ID]
+		all.LastAtMs = max(all.LastAtMs, a.LastAtMs)
+		all.Mismatched += a.Mismatched
+		ids = append(ids, s.ID)
+	}
+	for _, id := range ids {
+		if atMs, ok := m.events.firstAtMs(queueOf(kindReplayable, id)); ok {
+			all.OldestPayloadAtMs = min(atMs, cmp.Or(all.OldestPayloadAtMs, atMs))
 		}
 	}
 	return all
@@ -57,7 +63,8 @@ func (s *eventStore) countArrival(e *Event, sign int64) {
 	}
 }
 
-// pruneArrivals forgets a source once it is deleted and has no events left. gone says that it has just been deleted.
+// pruneArrivals forgets a source once it is deleted and has no events left. The parameter `gone` is true if the source has
+// just been deleted.
 func (s *eventStore) pruneArrivals(id SourceID, gone bool) {
 	switch a := s.arrivals[id]; {
 	case a.events == 0 && (gone || a.sourceGone):

@@ -1,13 +1,17 @@
 package fsm
 
-// From Level6 on, an event that cannot be delivered on arrival keeps its payload: no destination takes it, or its tenant is suspended.
-// Such an event is settled, so it never uses the quota of undelivered events.
+// An event cannot be delivered on arrival if its tenant is suspended, or if no destination takes it (an unmatched event).
+// From Level6 on, such an event keeps its payload, and is said to await a destination.
+//
+// An event that was delivered or ignored is called settled. An event that awaits a destination has the status ignored, so it
+// is settled, and never counts against the quota of undelivered events.
 
-// How long a payload is kept that no attempt needs, unless the plan's retention is shorter.
+// These constants say how long a payload is kept when no delivery attempt needs it. If the tenant's plan has a shorter
+// retention, the plan takes precedence.
 const (
-	// AwaitingRetentionMs is the least time for an event that awaits a destination.
+	// AwaitingRetentionMs applies to an event that awaits a destination, unless the payload policy keeps payloads longer.
 	AwaitingRetentionMs = 3 * dayMs
-	// ReplayWindowMs is the time under PayloadReplayWindow.
+	// ReplayWindowMs applies under the policy PayloadReplayWindow.
 	ReplayWindowMs = 7 * dayMs
 )
 
@@ -16,8 +20,8 @@ func (e *Event) Awaiting() bool {
 	return e.keptOnArrival && e.Status == EventIgnored && e.Form == PayloadWhole && e.Replays == 0
 }
 
-// skip settles a new event that cannot be delivered. Below Level6 it removes the payload, unless the tenant is active and keeps all
-// payloads.
+// skip marks a new event that cannot be delivered as ignored. Below Level6 it removes the payload, unless the tenant is
+// active and keeps all payloads.
 func (m *Machine) skip(t *Tenant, e *Event) {
 	switch {
 	case e.Unmatched() && !m.keepsUnmatched(e):
@@ -34,14 +38,20 @@ func (m *Machine) skip(t *Tenant, e *Event) {
 	m.notePast(e, pastSkipped)
 }
 
-// keepsUnmatched reports whether an event that no destination takes may keep its payload. From Level7 on, PayloadMetadataOnly keeps no
-// payload that patterns or filters have rejected.
+// keepsUnmatched reports whether an event that no destination takes may keep its payload. It usually may. The exception
+// applies from Level7 on, under the policy PayloadMetadataOnly: the payload is then dropped, unless the only obstacle is
+// that the source's single destination has no URL yet. So an event that type patterns or filters have rejected loses its
+// payload.
 func (m *Machine) keepsUnmatched(e *Event) bool {
 	d := m.directory
-	return !d.HasLevel(Level7) || d.Tenant(e.Tenant).PayloadPolicy != PayloadMetadataOnly || m.lacksOnlyURL(d.SourceByID(e.Source), e)
+	if !d.HasLevel(Level7) || d.Tenant(e.Tenant).PayloadPolicy != PayloadMetadataOnly {
+		return true
+	}
+	return m.lacksOnlyURL(d.SourceByID(e.Source), e)
 }
 
-// policyRetentionMs returns the longest time for which a tenant's payload policy keeps the payload of an ended event.
+// policyRetentionMs returns the longest time for which a tenant's payload policy keeps the payload of an event that is no
+// longer queued for delivery.
 func policyRetentionMs(policy PayloadPolicy, e *Event) int64 {
 	switch {
 	case policy == PayloadReplayWindow && (e.Status == EventProcessed || e.Awaiting()):
@@ -53,9 +63,10 @@ func policyRetentionMs(policy PayloadPolicy, e *Event) int64 {
 	}
 }
 
-// nextEvicted is nextEviction without the queues by age. It returns the oldest of the settled events that await a destination, or the
-// oldest of the others, whichever are more. So a flood of either kind cannot evict all of the other.
-func (m *Machine) nextEvicted(tenant TenantID) *Event {
+// nextEvictionBySeq is like nextEviction, but goes by sequence number instead of using the queues that are ordered by
+// arrival time. It divides the settled events into two groups: those that await a destination, and all others. It returns
+// the oldest event of the larger group. So a flood of events in one group cannot evict all events of the other group.
+func (m *Machine) nextEvictionBySeq(tenant TenantID) *Event {
 	if m.events.tenants[tenant].mostlyAwaiting() {
 		return m.events.first(queueOf(kindAwaiting, tenant))
 	}
@@ -64,22 +75,26 @@ func (m *Machine) nextEvicted(tenant TenantID) *Event {
 
 func (t eventTotals) mostlyAwaiting() bool { return 2*t.awaitingCount > t.settledCount }
 
-// endAwaiting notes that a destination has got the webhook of an unmatched event. The payload stays for other destinations.
+// endAwaiting records that an unmatched event no longer awaits a destination, because a replay has given a destination a
+// copy of it. The event keeps its payload for other destinations.
 func (m *Machine) endAwaiting(tenant TenantID, id EventID) {
 	m.changeEvents(tenant, []EventID{id}, func(e *Event) bool {
 		awaited := e.Awaiting() && e.Unmatched()
-		e.keptOnArrival, e.byAge = false, true
+		e.keptOnArrival = false
+		e.byAge = true
 		return awaited
 	})
 }
 
-// countAwaiting adds an event to the counts of those that await a destination, or with sign -1 takes it away.
+// countAwaiting updates the counts of events that await a destination. It adds e if sign is 1, and subtracts e if sign is
+// -1.
 func (s *eventStore) countAwaiting(e *Event, t *eventTotals, sign int) {
 	if !e.Awaiting() {
 		return
 	}
 	t.awaitingCount += sign
-	if s.awaiting[e.Source] += int64(sign); s.awaiting[e.Source] == 0 {
+	s.awaiting[e.Source] += int64(sign)
+	if s.awaiting[e.Source] == 0 {
 		delete(s.awaiting, e.Source)
 	}
 }
@@ -87,16 +102,18 @@ func (s *eventStore) countAwaiting(e *Event, t *eventTotals, sign int) {
 // AwaitingEvents describes the events of a source that await a destination.
 type AwaitingEvents struct {
 	Count int64
-	// Newest lacks its payload. It is nil if Count is 0.
+	// Newest is the newest of these events, without its payload. It is nil if Count is 0.
 	Newest *Event
-	// LastTakenAtMs is the date of the newest event that a destination has taken; 0 if none is known.
+	// LastTakenAtMs is the arrival time, in Unix milliseconds, of the newest event that a destination has taken; 0 if no
+	// such event is known.
 	LastTakenAtMs int64
-	// LastDroppedAtMs is the date of the newest unmatched event whose payload the policy did not keep; 0 if none is known.
+	// LastDroppedAtMs is the arrival time, in Unix milliseconds, of the newest unmatched event whose payload the policy did
+	// not keep; 0 if no such event is known.
 	LastDroppedAtMs int64
 }
 
-// AwaitingEvents covers all destinations of a source. It takes a time that does not grow with the number of events. Several calls may
-// run at once.
+// AwaitingEvents describes the events of a source that await a destination, summed over all destinations of the source. The
+// time that it takes does not grow with the number of events. Several calls may run at once.
 func (m *Machine) AwaitingEvents(id SourceID) (a AwaitingEvents) {
 	source := m.directory.SourceByID(id)
 	if source == nil {
@@ -106,7 +123,8 @@ func (m *Machine) AwaitingEvents(id SourceID) (a AwaitingEvents) {
 	for _, s := range m.directory.Destinations(source) {
 		a.Count += m.events.awaiting[s.ID]
 		a.LastTakenAtMs = max(a.LastTakenAtMs, m.events.lastTaken[s.ID])
-		if e := m.events.first(queueOf(kindLastAwaiting, s.ID)); e != nil && (a.Newest == nil || e.ID.Seq > a.Newest.ID.Seq) {
+		e := m.events.first(queueOf(kindLastAwaiting, s.ID))
+		if e != nil && (a.Newest == nil || e.ID.Seq > a.Newest.ID.Seq) {
 			a.Newest = e
 		}
 	}

@@ -192,7 +192,7 @@ func TestAwaitingEventsAreCountedAfterACheckpoint(t *testing.T) {
 	j.apply(0, typed("a", "other", 1))
 	state := func() string {
 		a := j.m.AwaitingEvents(1)
-		return fmt.Sprint(a.Count, a.LastTakenAtMs, a.Newest.ID, j.m.events.tenants, j.m.nextEvicted(1).ID)
+		return fmt.Sprint(a.Count, a.LastTakenAtMs, a.Newest.ID, j.m.events.tenants, j.m.nextEvictionBySeq(1).ID)
 	}
 	want := state()
 	if reopen(t, j); state() != want {

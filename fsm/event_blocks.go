@@ -7,35 +7,44 @@ import (
 	"math"
 )
 
-// Each event is in one block of each tier, and a block lies within one of the tier above. A block takes no more events once it has had
-// that many, or once its row has that many bytes. Where blocks begin differs between nodes, and decides no result.
+// A block summarizes consecutive events of a tenant (see eventBlock). Blocks come in several sizes, called tiers, and
+// blockTiers lists them, the largest first. Each event is in one block of each tier, and each block lies within one block of
+// the tier above.
+//
+// A block is closed once it has taken its tier's number of events, or once its row in the store has reached its tier's
+// number of bytes. The boundaries of blocks differ between nodes, but no command or query has a different outcome because of
+// that.
 var blockTiers = [...]struct {
 	kind          byte
 	events, bytes int
 }{{kindWideBlock, 4_096, 16 << 10}, {kindBlock, 64, 4 << 10}}
 
-// eventBlock sums up consecutive events of a tenant. A listing passes over the blocks that have nothing for it. A count looks
-// only into those blocks in which its time or one of its buckets begins or ends. That holds for any size of buckets, any rate of
-// events, and dates that are out of order.
+// eventBlock summarizes consecutive events of a tenant, with one tally for each group of events (see groupTally).
+//
+// A query that lists events skips the blocks that have no matching event. A query that counts events adds up the tallies. It
+// has to read a block's events only if the query's time range, or one of its time buckets, begins or ends within that block.
+// This holds for any size of buckets and any rate of events, and even if the events' ReceivedAtMs are out of order.
 type eventBlock struct {
 	lastSeq              uint64
-	earliestMs, latestMs int64  // of ReceivedAtMs; they stay when events are removed
-	tallies              []byte // encoded, none of them empty
+	earliestMs, latestMs int64  // the range of ReceivedAtMs; removing an event does not narrow it
+	tallies              []byte // the encoded groupTally values; each counts at least one event
 }
 
-// openBlocks are the blocks that take a tenant's next event, if they have room.
+// openBlocks has, for each tier, the block that takes a tenant's next event. If that block is full, a new block begins.
 type openBlocks [len(blockTiers)]struct {
-	firstSeq uint64
-	room     int
+	firstSeq  uint64
+	freeSlots int
 }
 
-// groupTally counts the events that are the same in all that a query can select, besides time and name.
+// groupTally counts the events of one group. Two events are in the same group if they agree in all fields that a query can
+// filter by, except for their times and their ids (EventQuery.Name).
 type groupTally struct {
 	group              []byte // see groupOf
 	events, duplicates uint64
 }
 
-// What a group says about the duplicates of its events.
+// One of these values is part of each group. It says whether the group's events have duplicates. The value sharedDuplicates
+// means that the same webhook also has an event at another destination, which counts the same duplicates.
 const (
 	noDuplicates = iota
 	ownDuplicates
@@ -53,12 +62,20 @@ func duplicatesOf(e *Event) byte {
 	}
 }
 
+// groupOf encodes the fields that define an event's group.
 func groupOf(e *Event) []byte {
-	b := binary.AppendUvarint(append(make([]byte, 0, 64), byte(e.Status)), uint64(e.Source))
-	b = appendBool(append(b, duplicatesOf(e)), e.Mismatch)
-	b = appendString(appendString(appendString(b, e.Provider), e.SourceName), e.Type)
+	b := make([]byte, 0, 64)
+	b = append(b, byte(e.Status))
+	b = binary.AppendUvarint(b, uint64(e.Source))
+	b = append(b, duplicatesOf(e))
+	b = appendBool(b, e.Mismatch)
+	b = appendString(b, e.Provider)
+	b = appendString(b, e.SourceName)
+	b = appendString(b, e.Type)
 	if e.allTypesGrouped {
-		return appendString(appendString(appendString(b, e.Destination), e.RawType), e.FineType)
+		b = appendString(b, e.Destination)
+		b = appendString(b, e.RawType)
+		return appendString(b, e.FineType)
 	}
 	return appendLastDestination(b, e)
 }
@@ -66,16 +83,21 @@ func groupOf(e *Event) []byte {
 // sampleOf returns an event that has only the fields of a group.
 func sampleOf(group []byte) (e Event) {
 	d := decoder{b: group}
-	e.Status, e.Source = EventStatus(d.small(byte(EventQueued), byte(eventStatusEnd), "status")), d.sourceID()
-	e.Duplicates, e.Mismatch = d.uvarint("duplicates"), d.bool("mismatch")
+	e.Status = EventStatus(d.small(byte(EventQueued), byte(eventStatusEnd), "status"))
+	e.Source = d.sourceID()
+	e.Duplicates = d.uvarint("duplicates") // a result of duplicatesOf, not a count
+	e.Mismatch = d.bool("mismatch")
 	e.sharesDuplicates = e.Duplicates == sharedDuplicates
-	e.Provider, e.SourceName = d.string(0, MaxSlugBytes, "provider"), d.string(0, MaxSlugBytes, "source name")
+	e.Provider = d.string(0, MaxSlugBytes, "provider")
+	e.SourceName = d.string(0, MaxSlugBytes, "source name")
 	e.Type = d.string(0, MaxEventTypeBytes, "type")
 	if len(d.b) > 0 {
 		e.Destination = d.string(0, MaxSlugBytes, "destination")
 	}
-	if e.allTypesGrouped = len(d.b) > 0; e.allTypesGrouped {
-		e.RawType, e.FineType = d.string(0, MaxEventTypeBytes, "raw type"), d.string(0, MaxEventTypeBytes, "fine type")
+	e.allTypesGrouped = len(d.b) > 0
+	if e.allTypesGrouped {
+		e.RawType = d.string(0, MaxEventTypeBytes, "raw type")
+		e.FineType = d.string(0, MaxEventTypeBytes, "fine type")
 	}
 	failOn(d.finish())
 	return e
@@ -83,13 +105,16 @@ func sampleOf(group []byte) (e Event) {
 
 func decodeBlock(row []byte) (b eventBlock) {
 	d := decoder{b: row}
-	b.lastSeq, b.earliestMs, b.latestMs = d.uvarint("seq"), d.integer(0, maxInstantMs, "date"), d.integer(0, maxInstantMs, "date")
+	b.lastSeq = d.uvarint("seq")
+	b.earliestMs = d.integer(0, maxInstantMs, "date")
+	b.latestMs = d.integer(0, maxInstantMs, "date")
 	failOn(d.err)
 	b.tallies = d.b
 	return b
 }
 
-// cutTally returns the first of the encoded tallies, and the others. It is several times faster than a decoder.
+// cutTally decodes the first tally in b, and returns it with the remaining bytes. It avoids the type `decoder`, which would
+// be several times slower.
 func cutTally(b []byte) (t groupTally, rest []byte) {
 	size, b := cutUvarint(b)
 	if size > uint64(len(b)) {
@@ -115,7 +140,9 @@ func appendTally(b []byte, t groupTally) []byte {
 	if t.events == 0 {
 		return b
 	}
-	return binary.AppendUvarint(binary.AppendUvarint(appendString(b, t.group), t.events), t.duplicates)
+	b = appendString(b, t.group)
+	b = binary.AppendUvarint(b, t.events)
+	return binary.AppendUvarint(b, t.duplicates)
 }
 
 // tallyOf returns the tally of one event, or an empty one for nil.
@@ -126,21 +153,24 @@ func tallyOf(e *Event) groupTally {
 	return groupTally{groupOf(e), 1, e.Duplicates}
 }
 
-// chooseBlocks gives a tenant's newest event its blocks.
+// chooseBlocks assigns a tenant's newest event to one block in each tier.
 func (s *eventStore) chooseBlocks(e *Event) {
-	open, begin := s.openBlocks[e.Tenant], false
+	open := s.openBlocks[e.Tenant]
+	begin := false
 	for tier := range open {
 		b := &open[tier]
-		if begin = begin || b.room == 0; begin {
-			b.firstSeq, b.room = e.ID.Seq, blockTiers[tier].events
+		begin = begin || b.freeSlots == 0 // a new block also begins new blocks in all lower tiers
+		if begin {
+			b.firstSeq = e.ID.Seq
+			b.freeSlots = blockTiers[tier].events
 		}
-		b.room--
+		b.freeSlots--
 		e.blocks[tier] = b.firstSeq
 	}
 	s.openBlocks[e.Tenant] = open
 }
 
-// retally changes the blocks of an event: the event leaves the group of out, and joins that of in. Either may be empty.
+// retally updates the blocks of an event: it subtracts the tally `out`, and adds the tally `in`. Either tally may be empty.
 func (s *eventStore) retally(e *Event, in, out groupTally) {
 	if !bytes.Equal(in.group, out.group) || in.duplicates != out.duplicates {
 		for tier := range blockTiers {
@@ -149,38 +179,67 @@ func (s *eventStore) retally(e *Event, in, out groupTally) {
 	}
 }
 
+// retallyTier rewrites the row of the event's block in one tier. It deletes the row if no tally is left.
 func (s *eventStore) retallyTier(tier int, e *Event, in, out groupTally) {
 	firstSeq := e.blocks[tier]
-	key, b := rowKey(blockTiers[tier].kind, uint32(e.Tenant), firstSeq), eventBlock{earliestMs: math.MaxInt64}
-	if firstSeq != e.ID.Seq || out.events > 0 { // a new block has no row
+	key := rowKey(blockTiers[tier].kind, uint32(e.Tenant), firstSeq)
+	b := eventBlock{earliestMs: math.MaxInt64}
+	isNewBlock := firstSeq == e.ID.Seq && out.events == 0
+	if !isNewBlock {
 		if row, ok := s.rows.Get(key); ok {
 			b = decodeBlock(row)
 		}
 	}
-	row := binary.AppendUvarint(make([]byte, 0, len(b.tallies)+len(in.group)+48), max(b.lastSeq, e.ID.Seq))
-	row = binary.AppendVarint(binary.AppendVarint(row, min(b.earliestMs, e.ReceivedAtMs)), max(b.latestMs, e.ReceivedAtMs))
-	empty, uncopied := len(row), b.tallies
-	for rest := b.tallies; len(rest) > 0 && in.events+out.events > 0; {
-		t, after := cutTally(rest)
-		joins, leaves := bytes.Equal(t.group, in.group), bytes.Equal(t.group, out.group)
-		if joins {
-			t.events, t.duplicates, in = t.events+1, t.duplicates+in.duplicates, groupTally{}
-		}
-		if leaves {
-			t.events, t.duplicates, out = t.events-1, t.duplicates-out.duplicates, groupTally{}
-		}
-		if joins || leaves {
-			row, uncopied = appendTally(append(row, uncopied[:len(uncopied)-len(rest)]...), t), after
-		}
-		rest = after
-	}
-	if row = appendTally(append(row, uncopied...), in); len(row) == empty {
+
+	row := make([]byte, 0, len(b.tallies)+len(in.group)+48)
+	row = binary.AppendUvarint(row, max(b.lastSeq, e.ID.Seq))
+	row = binary.AppendVarint(row, min(b.earliestMs, e.ReceivedAtMs))
+	row = binary.AppendVarint(row, max(b.latestMs, e.ReceivedAtMs))
+	headerBytes := len(row)
+	row = appendChangedTallies(row, b.tallies, in, out)
+	if len(row) == headerBytes {
 		s.rows.Delete(key)
 		return
 	}
 	s.rows.Set(key, row)
-	if open := s.openBlocks[e.Tenant]; len(row) >= blockTiers[tier].bytes && open[tier].firstSeq == firstSeq {
-		open[tier].room = 0
+
+	// Close the block if its row has become too large.
+	open := s.openBlocks[e.Tenant]
+	if len(row) >= blockTiers[tier].bytes && open[tier].firstSeq == firstSeq {
+		open[tier].freeSlots = 0
 		s.openBlocks[e.Tenant] = open
 	}
+}
+
+// appendChangedTallies appends the encoded tallies to row. On the way, it adds one event to the group of the tally `in`, and
+// subtracts one event from the group of the tally `out`. Either tally may be empty. A new group goes to the end, and a group
+// without events is left out.
+func appendChangedTallies(row, tallies []byte, in, out groupTally) []byte {
+	// Consecutive unchanged tallies are copied together. `in` and `out` are emptied once they have been applied, which ends
+	// the loop early.
+	uncopied := tallies
+	for rest := tallies; len(rest) > 0 && in.events+out.events > 0; {
+		t, after := cutTally(rest)
+		joins := bytes.Equal(t.group, in.group)
+		leaves := bytes.Equal(t.group, out.group)
+		if joins {
+			t.events++
+			t.duplicates += in.duplicates
+			in = groupTally{}
+		}
+		if leaves {
+			t.events--
+			t.duplicates -= out.duplicates
+			out = groupTally{}
+		}
+		if joins || leaves {
+			unchanged := uncopied[:len(uncopied)-len(rest)]
+			row = append(row, unchanged...)
+			row = appendTally(row, t)
+			uncopied = after
+		}
+		rest = after
+	}
+	row = append(row, uncopied...)
+	return appendTally(row, in)
 }

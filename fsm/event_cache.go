@@ -2,16 +2,27 @@ package fsm
 
 import "cmp"
 
-// From Level7 on, the payloads of settled events are a cache. A tenant at a limit of bytes loses, in this order: the events without a
-// payload that are older than ReplayWindowMs, the oldest payloads, and the other events. A copy is as old as its webhook, so a replay
-// that begins with the oldest webhook never evicts a payload that it still needs. event_history.go has the order from Level8 on.
+// From Level7 on, the payloads of settled events (those that were delivered or ignored) are treated as a cache. When a tenant
+// reaches a limit of bytes, the state machine evicts in this order:
+//
+//   - events without a payload that are older than ReplayWindowMs,
+//   - the oldest payloads,
+//   - the other settled events.
+//
+// A replay can queue a copy of an event for another destination, and storing the copy may cause an eviction. For eviction,
+// the copy counts as being as old as the original webhook. A replay that begins with the oldest webhook still needs only the
+// payloads of webhooks that are newer than its copies. The oldest payloads are evicted first, so such a replay never evicts
+// a payload that it still needs.
+//
+// event_history.go describes the order from Level8 on.
 
 // newerThan orders events by the arrival of their webhooks.
 func (e *Event) newerThan(other *Event) bool {
 	return cmp.Or(cmp.Compare(e.ReceivedAtMs, other.ReceivedAtMs), cmp.Compare(e.ID.Seq, other.ID.Seq)) > 0
 }
 
-// oldestIn returns the oldest event at the front of a tenant's queues, or nil.
+// oldestIn looks at the first event in each of a tenant's queues of the given kinds, and returns the oldest of these events.
+// It returns nil if all these queues are empty.
 func (s *eventStore) oldestIn(tenant TenantID, kinds ...byte) (oldest *Event) {
 	for _, kind := range kinds {
 		if e := s.first(queueOf(kind, tenant)); e != nil && (oldest == nil || oldest.newerThan(e)) {
@@ -21,25 +32,38 @@ func (s *eventStore) oldestIn(tenant TenantID, kinds ...byte) (oldest *Event) {
 	return oldest
 }
 
-// nextEviction returns the settled event that a tenant, which has one, gives up next, and whether more than its payload must go.
-// more counts the events that are about to be stored.
+// nextEviction returns the settled event to evict next. The tenant must have at least one settled event. If `whole` is true,
+// the entire event must be removed, and otherwise only its payload. The parameter `more` counts the events that are about to
+// be stored.
 func (m *Machine) nextEviction(tenant TenantID, more eventTotals) (e *Event, whole bool) {
 	if m.directory.HasLevel(Level8) {
 		return m.nextOfHistory(tenant, more, false)
 	}
-	s, t := m.events, m.events.tenants[tenant]
+	s := m.events
+	t := m.events.tenants[tenant]
 	if !m.directory.HasLevel(Level7) || t.mostlyAwaiting() {
-		return m.nextEvicted(tenant), true
+		return m.nextEvictionBySeq(tenant), true
 	}
-	tooMany := m.directory.EventLimits(m.directory.Tenant(tenant)).exceededBy(
-		eventTotals{count: t.count + more.count, settledCount: t.settledCount + more.settledCount})
-	if atMs, ok := s.firstAtMs(queueOf(kindBare, tenant)); !tooMany && (!ok || m.wallMs()-atMs < ReplayWindowMs) {
+
+	// This is the order of Level7.
+	tooMany := m.hasTooManyEvents(tenant, more)
+	bareSinceMs, hasBare := s.firstAtMs(queueOf(kindBare, tenant))
+	outlivedPayloads := hasBare && m.wallMs()-bareSinceMs >= ReplayWindowMs
+	if !tooMany && !outlivedPayloads {
 		e = s.oldestIn(tenant, kindSettled, kindCached)
 	}
 	if e == nil {
 		e = s.oldestIn(tenant, kindSettled, kindCached, kindBare)
 	}
 	return e, tooMany || e.Form == PayloadNone
+}
+
+// hasTooManyEvents reports whether a tenant would exceed its limit on the number of events if the events that `more` counts
+// were added.
+func (m *Machine) hasTooManyEvents(tenant TenantID, more eventTotals) bool {
+	t := m.events.tenants[tenant]
+	limits := m.directory.EventLimits(m.directory.Tenant(tenant))
+	return limits.exceededBy(eventTotals{count: t.count + more.count, settledCount: t.settledCount + more.settledCount})
 }
 
 // evict removes a settled event, or only its payload.
@@ -51,7 +75,8 @@ func (m *Machine) evict(e *Event, whole bool) {
 	}
 }
 
-// evictUntil evicts what nextEviction names until enough returns true. It returns the number of steps, at most maxEvictedPerEvent.
+// evictUntil evicts in the order of nextEviction until the function `enough` returns true, or no settled event is left. It
+// returns the number of evictions, which is at most maxEvictedPerEvent.
 func (m *Machine) evictUntil(tenant TenantID, more eventTotals, enough func() bool) (steps int) {
 	for ; steps < maxEvictedPerEvent && m.events.tenants[tenant].settledCount > 0 && !enough(); steps++ {
 		m.evict(m.nextEviction(tenant, more))
@@ -59,7 +84,7 @@ func (m *Machine) evictUntil(tenant TenantID, more eventTotals, enough func() bo
 	return steps
 }
 
-// removePayload removes the payload of an ended event.
+// removePayload removes the payload of an event that is no longer queued for delivery.
 func (m *Machine) removePayload(old *Event) {
 	e := *old
 	e.dropPayload()
@@ -67,12 +92,17 @@ func (m *Machine) removePayload(old *Event) {
 	m.events.put(&e, old)
 }
 
-// needsSorting reports whether a tenant has events that were settled below Level7, and are not yet in the queues by age.
+// needsSorting reports whether a tenant has events that were settled before the cluster reached Level7, and that are not yet
+// in the queues that are ordered by arrival time.
 func (m *Machine) needsSorting(t *Tenant) bool {
-	return m.events.tenants[t.ID].settledCount > 0 && m.directory.HasLevel(Level7) && m.events.queues.first(queueOf(kindSettled, t.ID)) != nil
+	if m.events.tenants[t.ID].settledCount <= 0 || !m.directory.HasLevel(Level7) {
+		return false
+	}
+	return m.events.queues.first(queueOf(kindSettled, t.ID)) != nil
 }
 
-// sortOldest moves the first of those events into the queues by age.
+// sortOldest takes the oldest event that was settled before the cluster reached Level7, and moves it into the queues that
+// are ordered by arrival time. Call it only if needsSorting is true.
 func (m *Machine) sortOldest(t *Tenant) {
 	old := m.events.first(queueOf(kindSettled, t.ID))
 	e := *old

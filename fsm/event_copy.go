@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// Origin returns the source that received an event, or nil if that was deleted. A newer source of the same name is another one.
+// Origin returns the source that received an event, or nil if that was deleted. A newer source with the same name does not
+// count.
 func (d *Directory) Origin(e *Event) *Source {
 	if s := d.SourceNamed(e.Tenant, e.Provider, e.SourceName); s != nil && s.ID <= e.Source {
 		return s
@@ -13,27 +14,31 @@ func (d *Directory) Origin(e *Event) *Source {
 	return nil
 }
 
-// sharesSource reports whether an event came through the source of a destination. Only then can that destination open the payload.
+// sharesSource reports whether an event was received by the source to which the destination `to` belongs. Only then can the
+// payload be decrypted for that destination.
 func (d *Directory) sharesSource(e *Event, to *Source) bool {
 	origin := d.Origin(e)
 	return origin != nil && origin.PublicID == to.OriginID()
 }
 
-// unknownDistinction is remembered with the copy of an event whose own record has expired. It equals no real distinction, so a
-// webhook that has one is never dropped for the copy.
+// unknownDistinction stands in for an event's distinction, which is the text that tells events with the same provider id
+// apart. It is stored in the dedupe record of a copy if the original's dedupe record has expired. It differs from every real
+// distinction, so a webhook with a distinction never counts as a duplicate of the copy.
 const unknownDistinction = "?"
 
-// knownWebhook is what a destination knows of a webhook.
+// knownWebhook describes the traces that a webhook has left at one destination.
 type knownWebhook struct {
-	event *Event // its own, or nil
-	// remembered says that a record of the destination stands for the webhook, even if the event is gone.
+	event *Event // the destination's own event of the webhook, or nil
+	// remembered says that the destination has a dedupe record of the webhook that is not marked as forgotten. The event may
+	// be gone.
 	remembered bool
-	// providerID and distinction are those of a copy.
+	// providerID and distinction are the values that a copy for this destination would get.
 	providerID, distinction string
 }
 
-// webhookAt finds the webhook of an event at a destination of the same source: by the records within the dedupe window, as a
-// provider's resend would, and afterwards among the events with the provider's id.
+// webhookAt finds out whether the destination `to` already knows the webhook from which the event e was made. The
+// destination must belong to the same source as e. Within the dedupe window, webhookAt looks up the dedupe records in the
+// same way as for a provider's resend. If those show nothing, it searches the events with the same provider id.
 func (m *Machine) webhookAt(e *Event, to *Source) knownWebhook {
 	if e.Source == to.ID {
 		return knownWebhook{event: e}
@@ -43,9 +48,11 @@ func (m *Machine) webhookAt(e *Event, to *Source) knownWebhook {
 	if v.State == StateCompleted && rememberedID(&v.Record) == e.ID && v.Fingerprint != unknownDistinction {
 		resent := AcceptEvent{Tenant: e.Tenant, Source: to.ID, ProviderID: shortestID(e.ProviderID, v.Fingerprint),
 			Distinction: v.Fingerprint, Repeats: RepeatsBody, BodyHash: e.BodyHash}
-		known.providerID, known.distinction = m.distinctID(&resent), resent.Distinction
+		known.providerID = m.distinctID(&resent)
+		known.distinction = resent.Distinction
 		if v := m.View(dedupeID(e.Tenant, to.ID, known.providerID)); v.State == StateCompleted {
-			known.event, known.remembered = m.events.find(e.Tenant, rememberedID(&v.Record)), v.Record.Status != statusForgotten
+			known.event = m.events.find(e.Tenant, rememberedID(&v.Record))
+			known.remembered = v.Record.Status != statusForgotten
 			if known.event != nil || known.remembered {
 				return known
 			}
@@ -55,11 +62,13 @@ func (m *Machine) webhookAt(e *Event, to *Source) knownWebhook {
 	return known
 }
 
-// EventAt returns a destination's event of the same webhook as e, or nil. has reports whether the destination was ever given that
-// webhook, as far as events and remembered ids tell. Several calls may run at once.
+// EventAt returns the event that the destination `to` has for the same webhook as e, or nil. The return value `has` reports
+// whether the destination was ever given that webhook, as far as the stored events and dedupe records show. Several calls
+// may run at once.
 func (m *Machine) EventAt(e *Event, to *Source) (own *Event, has bool) {
 	known := m.webhookAt(e, to)
-	if own = known.event; own == nil {
+	own = known.event
+	if own == nil {
 		return nil, known.remembered
 	}
 	return own, !own.Unmatched() && (own.past != pastSkipped || own.Replays > 0)
@@ -68,12 +77,16 @@ func (m *Machine) EventAt(e *Event, to *Source) (own *Event, has bool) {
 // maxRuneBytes is the length of the longest character in UTF-8.
 const maxRuneBytes = 4
 
-// shortestID returns an event's id without the parts of its distinction that distinctID has added. An id that may have been cut for
-// them stays as it is.
+// shortestID returns an event's id without the parts of its distinction that distinctID has appended. If the id is so long
+// that longerID may have truncated it, shortestID returns it unchanged.
 func shortestID(id, distinction string) string {
 	slash := strings.LastIndexByte(id, '/')
-	if slash > 0 && distinction != "" && len(id) <= MaxKeyBytes-maxRuneBytes &&
-		strings.HasPrefix(distinction+DistinctionSeparator, id[slash+1:]+DistinctionSeparator) {
+	mayBeTruncated := len(id) > MaxKeyBytes-maxRuneBytes
+	if slash <= 0 || distinction == "" || mayBeTruncated {
+		return id
+	}
+	suffix := id[slash+1:]
+	if strings.HasPrefix(distinction+DistinctionSeparator, suffix+DistinctionSeparator) {
 		return id[:slash]
 	}
 	return id
@@ -82,14 +95,15 @@ func shortestID(id, distinction string) string {
 // maxSiblingsRead bounds each of the two searches of siblingAt, because a provider may use one id again after each dedupe window.
 const maxSiblingsRead = 3 * MaxDestinations
 
-// siblingAt returns the destination's event of the same webhook as e, or nil. Copies, and events that were accepted together, share
-// their nonce.
+// siblingAt returns the event that the destination `to` has for the same webhook as e, or nil. It recognises that event by
+// the nonce in its id. A copy has the same nonce as its original, and so do events that were accepted together.
 func (m *Machine) siblingAt(e *Event, to *Source) *Event {
 	first := append(providerIDsFrom(e.Tenant, e.ProviderID), 0)
-	// Copies are among the newest events, and those of the same request are next to e.
+	// Search twice: among the newest events, where copies are, and around e, where the events from the same request are.
 	for _, beforeSeq := range []uint64{m.acceptedEvents + 1, e.ID.Seq + MaxDestinations} {
 		var seqs []uint64
-		m.rows.Scan(first, binary.BigEndian.AppendUint64(first[:len(first):len(first)], beforeSeq), true, func(key, _ []byte) bool {
+		end := binary.BigEndian.AppendUint64(first[:len(first):len(first)], beforeSeq)
+		m.rows.Scan(first, end, true, func(key, _ []byte) bool {
 			seqs = append(seqs, binary.BigEndian.Uint64(key[len(key)-8:]))
 			return len(seqs) < maxSiblingsRead
 		})
@@ -105,17 +119,20 @@ func (m *Machine) siblingAt(e *Event, to *Source) *Event {
 	return nil
 }
 
-// withinQuota reports whether a destination can take another undelivered event of that size. Unlike a provider's new event, a copy
-// must not evict dead letters: the copy can be made later.
+// withinQuota reports whether a destination can take another undelivered event of that size. Unlike a provider's new event,
+// a copy must not evict dead letters: the copy can be made later.
 func (m *Machine) withinQuota(to *Source, size int64) bool {
 	t := m.directory.Tenant(to.Tenant)
-	r, shared := m.roomOf(t, to.ID)
-	count, bytes := r.count, min(r.bytes, r.stored)
+	r, shared := m.capacityOf(t, to.ID)
+	count := r.count
+	bytes := min(r.bytes, r.stored)
 	if shared {
-		count, bytes = r.share()
+		count, bytes = r.quota()
 	}
-	if r.own.queued > 0 && m.directory.HasLevel(Level7) { // the rest is for the provider's new events
-		count, bytes = count-count/4, bytes-bytes/4
+	// While the destination has a queue, copies leave a quarter of its quota for the provider's new events.
+	if r.own.queued > 0 && m.directory.HasLevel(Level7) {
+		count -= count / 4
+		bytes -= bytes / 4
 	}
 	return r.own.count() < count && r.own.bytes+size <= bytes
 }
@@ -123,53 +140,71 @@ func (m *Machine) withinQuota(to *Source, size int64) bool {
 // admitCopy reports whether the tenant's limits allow a copy. Below Level7, a copy evicts no event with a complete payload.
 func (m *Machine) admitCopy(copied *Event) bool {
 	if m.directory.HasLevel(Level7) {
-		return true // payForCopy makes the room
+		return true // evictForCopy evicts afterwards.
 	}
-	t, size := m.directory.Tenant(copied.Tenant), copied.size()
-	limits, stored := m.directory.EventLimits(t), m.directory.PlanOf(t).MaxStoredBytes
+
+	t := m.directory.Tenant(copied.Tenant)
+	size := copied.size()
+	limits := m.directory.EventLimits(t)
+	stored := m.directory.PlanOf(t).MaxStoredBytes
 	fits := func() bool {
 		totals := m.events.tenants[t.ID]
-		totals.count, totals.bytes = totals.count+1, totals.bytes+size
-		return totals.settledCount == 0 || !limits.exceededBy(totals) && (stored == 0 || m.StoredBytes(t.ID)+size <= stored)
+		totals.count++
+		totals.bytes += size
+		if totals.settledCount == 0 { // nothing is left to evict, so admitEvent decides
+			return true
+		}
+		return !limits.exceededBy(totals) && (stored == 0 || m.StoredBytes(t.ID)+size <= stored)
 	}
-	m.evictUntil(t.ID, eventTotals{}, func() bool { return fits() || m.nextEvicted(t.ID).hasFullPayload() })
+	m.evictUntil(t.ID, eventTotals{}, func() bool { return fits() || m.nextEvictionBySeq(t.ID).hasFullPayload() })
 	return fits() && m.admitEvent(t, copied).Outcome == 0
 }
 
-// payForCopy makes room for the copy of an event within the limits of a plan. The same replay may still need every other payload, so
-// the copy costs the original its payload, and then the tenant's oldest events without a payload.
-func (m *Machine) payForCopy(tenant TenantID, original EventID) {
+// evictForCopy frees storage if a new copy has taken the tenant beyond the limits of its plan. It evicts only the payload of
+// the copy's original, and then the tenant's oldest events that have no payload. It keeps all other payloads, because the
+// replay that made this copy may still need them.
+func (m *Machine) evictForCopy(tenant TenantID, original EventID) {
 	t := m.directory.Tenant(tenant)
 	plan := m.directory.PlanOf(t)
 	exceeds := func() bool {
-		return plan.limitsEvents() && m.needsTrim(t) || plan.MaxStoredBytes > 0 && m.StoredBytes(tenant) > plan.MaxStoredBytes
+		if plan.limitsEvents() && m.needsTrim(t) {
+			return true
+		}
+		return plan.MaxStoredBytes > 0 && m.StoredBytes(tenant) > plan.MaxStoredBytes
 	}
 	if !exceeds() {
 		return
 	}
+
 	if e := m.events.find(tenant, original); e.Status.Settled() && !e.Awaiting() {
 		m.removePayload(e)
 	}
-	for range 2 { // for the copy and its remembered id
+	for range 2 { // one for the copy, and one for its dedupe record
 		if bare := m.events.first(queueOf(kindBare, tenant)); bare != nil && exceeds() {
 			m.removeEvent(bare)
 		}
 	}
 }
 
-// copyEvent queues a new event for a destination with the payload of e, and remembers it, so that a provider's resend is a
-// duplicate. The webhook was counted in usage when it arrived. copyEvent returns false if the tenant's limits refuse the event.
+// copyEvent queues a new event for the destination `to`. The new event has the payload of e. copyEvent also adds a dedupe
+// record, so that a provider's resend is a duplicate. It counts no usage, because the webhook was counted when it arrived.
+// It returns false if the tenant's limits refuse the event.
 func (m *Machine) copyEvent(e *Event, to *Source, known *knownWebhook, replay string) bool {
 	copied := m.newEvent(&AcceptEvent{
 		Tenant: e.Tenant, Source: to.ID, Nonce: e.ID.Nonce, ProviderID: known.providerID, RawType: e.RawType, Type: e.Type,
 		OccurredAtMs: e.OccurredAtMs, Synthetic: e.Synthetic, BodyHash: e.BodyHash, Payload: e.Payload, Routing: e.Routing,
 	}, to, m.directory.nameInEvents(to))
-	copied.ReceivedAtMs, copied.Replay, copied.Replays = e.ReceivedAtMs, replay, 1
+	copied.ReceivedAtMs = e.ReceivedAtMs
+	copied.Replay = replay
+	copied.Replays = 1
+
 	if !m.admitCopy(copied) {
 		return false
 	}
 	m.keepEvent(copied)
-	if id := dedupeID(e.Tenant, to.ID, copied.ProviderID); m.View(id).State != StateCompleted { // a later webhook may have that id
+
+	id := dedupeID(e.Tenant, to.ID, copied.ProviderID)
+	if m.View(id).State != StateCompleted { // an existing record may belong to a later webhook with that id
 		m.remember(id, m.dedupeKey(id), copied, known.distinction, to.DedupeWindowMs)
 	}
 	return true

@@ -5,11 +5,18 @@ import (
 	"strings"
 )
 
+// Some providers use one id for different events. The API then derives a distinction, a short text that tells such events
+// apart, from the webhook's content, and sends it with the id. The machine stores the distinction in the dedupe record,
+// which is the record that remembers an event's id. If an event has the id of an earlier event but another distinction, it
+// is accepted under a longer id. That id consists of the provider's id, a slash, and the distinction or its first parts.
+
 // MaxDistinctionBytes limits AcceptEvent.Distinction.
 const MaxDistinctionBytes = 64
 
-// DistinctionSeparator joins the parts of a distinction from Level6 on. A stricter setting of a source appends parts, so two
-// distinctions tell events apart only by the parts that both have.
+// DistinctionSeparator joins the parts of a distinction from Level6 on. When a source gets a stricter Dedupe setting, its
+// distinctions get additional parts at the end. So the same event may have a short distinction before that change, and a
+// longer one after it. Two distinctions therefore prove that their events differ only if they differ in a part that both
+// have.
 const DistinctionSeparator = "."
 
 // Repeats says how a provider repeats an event. Values other than RepeatsID need Level6, and are part of the log's format.
@@ -18,19 +25,23 @@ type Repeats uint8
 const (
 	// RepeatsID means that a retry has the same id and distinction.
 	RepeatsID Repeats = iota
-	// RepeatsBody means that a retry also has the same BodyHash. That decides if the id is remembered with fewer parts.
+	// RepeatsBody means that a retry also has the same BodyHash. If the dedupe record's distinction has fewer parts than the
+	// webhook's distinction, the hash decides whether the webhook is a duplicate.
 	RepeatsBody
-	// RepeatsNever means that each request is a new event, and only the proposer retries it.
+	// RepeatsNever means that each request of the provider is a new event. The only duplicates come from the node that
+	// proposes the event, when it retries the proposal.
 	RepeatsNever
 )
 
-// FormerID is what an event was known by before its source had a Dedupe setting, if that differs. It needs Level6.
+// FormerID is the id and distinction that an event would have had under earlier rules: before its source got a Dedupe
+// setting, or at a lower feature level. It is set only if they differ from the present ones, and needs Level6.
 type FormerID struct {
 	ID          string // 0…MaxKeyBytes; "" for none
 	Distinction string // 0…MaxDistinctionBytes
 }
 
-// proposerRetryMs is how long an event with RepeatsNever is remembered. Nodes give up a request much sooner.
+// proposerRetryMs is how long an event with RepeatsNever is remembered. That is enough, because a node stops retrying a
+// request much sooner.
 const proposerRetryMs = 10 * 60_000
 
 // RequiredLevel is the feature level that the command needs.
@@ -64,33 +75,55 @@ func (c *AcceptEvent) longerID(suffix string) string {
 	return strings.ToValidUTF8(c.ProviderID[:fits], "") + "/" + suffix
 }
 
-// identity returns the id under which an event is looked up and accepted, and the distinction to remember with that id. A former id
-// that is still remembered wins, together with its own distinction, because a distinction is hashed with its id. From Level7 on, a
-// remembered present id comes first, because a part of an older event may have arrived on its own since.
+// identity returns the id under which an event is looked up and accepted, and the distinction to store with that id.
+//
+// If the event's former id (see FormerID) still has a dedupe record, identity returns the former id. It then returns the
+// former distinction too, because the API hashes a distinction together with its id.
+//
+// There is one exception. From Level7 on, some webhooks that are one event at lower levels are split into several events.
+// One of those events may have arrived on its own after the unsplit event. Both its former id and its present id then have
+// a dedupe record. So from Level7 on, a dedupe record of the present id takes precedence.
 func (m *Machine) identity(c *AcceptEvent) (id, distinction string) {
 	present := m.distinctID(c)
-	if c.Former.ID != "" && c.Repeats != RepeatsNever &&
-		(!m.directory.HasLevel(Level7) || m.View(dedupeID(c.Tenant, c.Source, present)).State != StateCompleted) {
-		id = m.distinctID(&AcceptEvent{Tenant: c.Tenant, Source: c.Source, ProviderID: c.Former.ID, Distinction: c.Former.Distinction})
-		if m.View(dedupeID(c.Tenant, c.Source, id)).State == StateCompleted {
-			return id, c.Former.Distinction
-		}
+	if c.Former.ID == "" || c.Repeats == RepeatsNever {
+		return present, c.Distinction
+	}
+	if m.directory.HasLevel(Level7) && m.isRemembered(c, present) {
+		return present, c.Distinction
+	}
+
+	former := m.distinctID(&AcceptEvent{
+		Tenant: c.Tenant, Source: c.Source, ProviderID: c.Former.ID, Distinction: c.Former.Distinction,
+	})
+	if m.isRemembered(c, former) {
+		return former, c.Former.Distinction
 	}
 	return present, c.Distinction
 }
 
-// leaveFormerID gives own, which is c for one destination, its present id before it becomes a new event. From Level7 on, the parts of an
-// older event share its id as their former id. If the first part took that id over, the other parts would be its duplicates.
+// isRemembered reports whether the command's destination has a dedupe record with that id.
+func (m *Machine) isRemembered(c *AcceptEvent, id string) bool {
+	return m.View(dedupeID(c.Tenant, c.Source, id)).State == StateCompleted
+}
+
+// leaveFormerID restores the present id in the command `own`, before that command creates a new event. `own` is the copy of
+// c for one destination, and may have the former id that the method identity has returned.
+//
+// From Level7 on, some webhooks are split into several events, which all have the id of the unsplit event as their former
+// id. If the first of these events were stored under that id, the others would count as its duplicates.
 func (m *Machine) leaveFormerID(own, c *AcceptEvent) {
 	if c.Former.ID != "" && m.directory.HasLevel(Level7) {
-		own.ProviderID, own.Distinction = c.ProviderID, c.Distinction
+		own.ProviderID = c.ProviderID
+		own.Distinction = c.Distinction
 		own.ProviderID = m.distinctID(own)
 	}
 }
 
-// distinctID returns the id that tells an event from others of its ProviderID. The candidates are the provider's id, and that id
-// with one part of the distinction more each. A candidate that remembers the same event wins, and otherwise the shortest free one.
-// Longer ids are looked up first, because their records may outlast those of shorter ones.
+// distinctID returns the id that tells an event apart from others with the same ProviderID. The candidates are the
+// provider's id alone, then that id with the first part of the distinction, then with the first two parts, and so on. If a
+// candidate has a dedupe record that is about the same event, distinctID returns that candidate. Otherwise it returns the
+// shortest candidate without a dedupe record. It looks up longer ids first, because their records may outlast those of
+// shorter ids.
 func (m *Machine) distinctID(c *AcceptEvent) string {
 	if c.Repeats == RepeatsNever {
 		return c.longerID(fmt.Sprintf("%016x", c.Nonce))
@@ -99,11 +132,13 @@ func (m *Machine) distinctID(c *AcceptEvent) string {
 		return c.ProviderID
 	}
 	free := c.longerID(c.Distinction)
-	if m.View(dedupeID(c.Tenant, c.Source, free)).State == StateCompleted {
+	if m.isRemembered(c, free) {
 		return free
 	}
 	for parts := c.Distinction; parts != ""; {
-		id, end := c.ProviderID, strings.LastIndex(parts, DistinctionSeparator)
+		// Drop the last part. Below Level6, the whole distinction is one part.
+		id := c.ProviderID
+		end := strings.LastIndex(parts, DistinctionSeparator)
 		if end > 0 && m.directory.HasLevel(Level6) {
 			parts = parts[:end]
 			id = c.longerID(parts)
@@ -120,19 +155,22 @@ func (m *Machine) distinctID(c *AcceptEvent) string {
 	return free
 }
 
-// remembersSame reports whether a record of the event's id is about that event.
+// remembersSame reports whether a dedupe record with one of the event's candidate ids is about that same event.
 func (m *Machine) remembersSame(c *AcceptEvent, remembered *Record) bool {
-	own, other := c.Distinction, remembered.Fingerprint
+	own := c.Distinction
+	other := remembered.Fingerprint
 	switch {
 	case !m.directory.HasLevel(Level6):
 		return other == "" || other == own
-	case own == other || strings.HasPrefix(other, own+DistinctionSeparator):
+	case own == other || strings.HasPrefix(other, own+DistinctionSeparator): // the record's distinction has all parts of the event's
 		return true
-	case other != "" && !strings.HasPrefix(own, other+DistinctionSeparator):
+	case other != "" && !strings.HasPrefix(own, other+DistinctionSeparator): // a part differs
 		return false
 	case c.Repeats != RepeatsBody:
 		return true
 	}
+
+	// The record's distinction has fewer parts than the event's, so the hash of the body decides.
 	old := m.events.find(c.Tenant, rememberedID(remembered))
 	return old == nil || old.BodyHash == c.BodyHash
 }

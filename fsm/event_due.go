@@ -7,7 +7,7 @@ import (
 	"github.com/syllecta/syllecta/fsm/store"
 )
 
-// DuePosition is a place in the queue of a source, which is ordered by NextAtMs and then by Seq.
+// DuePosition is a position in the queue of a source, which is ordered by NextAtMs and then by Seq.
 type DuePosition struct {
 	AtMs int64
 	Seq  uint64
@@ -15,15 +15,19 @@ type DuePosition struct {
 
 // Before reports whether p comes earlier in a queue than q.
 func (p DuePosition) Before(q DuePosition) bool {
-	return p.AtMs < q.AtMs || p.AtMs == q.AtMs && p.Seq < q.Seq
+	if p.AtMs != q.AtMs {
+		return p.AtMs < q.AtMs
+	}
+	return p.Seq < q.Seq
 }
 
-// DuePosition returns the place of a queued event.
+// DuePosition returns the position of a queued event.
 func (e *Event) DuePosition() DuePosition { return DuePosition{e.NextAtMs, e.ID.Seq} }
 
 // DueLog holds the queued events of one source as of one log index. It may be read while Apply runs.
 type DueLog struct {
-	// ClockMs is the machine's clock. No later entry queues an event for an earlier time.
+	// ClockMs is the state machine's clock at that log index. If a later log entry queues an event, that event is not due
+	// before ClockMs.
 	ClockMs int64
 
 	rows  *store.View // nil if the queue is empty
@@ -31,42 +35,51 @@ type DueLog struct {
 	first []byte
 }
 
-// DueLog captures the queue of a source. Like Snapshot, it must not run beside anything else, and the caller must close it.
+// DueLog captures the queue of a source. Like Snapshot, it must not run concurrently with any other call. The caller must
+// close the log.
 func (m *Machine) DueLog(id SourceID) DueLog {
 	l := DueLog{ClockMs: m.clockMs, queue: queueOf(kindDue, id)}
-	if l.first = m.events.queues.first(l.queue); l.first != nil {
+	l.first = m.events.queues.first(l.queue)
+	if l.first != nil {
 		l.rows = m.rows.Freeze()
 	}
 	return l
 }
 
-// Close lets the disk forget what only the log needs. The zero DueLog may be closed, too.
+// Close releases the log's view of the rows. The zero DueLog may be closed, too.
 func (l DueLog) Close() { l.rows.Close() }
 
-// Scan calls visit for the events at from and behind it, also those that are not due yet, until it returns false. The events
-// are like those of DueEvents.
+// Scan calls visit for each event at or after the given position, until visit returns false. That includes events that are
+// not due yet. As with [Machine.DueEvents], the events have no payload. Of their delivery attempts they have only the last
+// one, without the response body.
 func (l DueLog) Scan(from DuePosition, visit func(*Event) bool) {
 	if l.rows == nil {
 		return
 	}
 	start := l.queue.key(uint64(from.AtMs), from.Seq)
-	if bytes.Compare(start, l.first) < 0 { // a disk is slow to pass the deleted rows before the first
+	// Start no earlier than the first live row, because the disk is slow to skip the deleted rows before it.
+	if bytes.Compare(start, l.first) < 0 {
 		start = l.first
 	}
 	l.rows.Scan(start, (l.queue + 1).key(), false, func(_, value []byte) bool { return visit(storedEvent(value)) })
 }
 
-// TakeGrownQueues returns the sources for which an event was queued since the last call, or with all every source that has queued
-// events. It changes nothing that is replicated. One call at a time may run beside other reads.
+// TakeGrownQueues returns the sources for which an event was queued since the last call. If the parameter `all` is true, it
+// returns every source that has queued events. It changes no replicated state. It may run concurrently with reads, but two
+// calls of it must not overlap.
 func (m *Machine) TakeGrownQueues(all bool) (ids []SourceID) {
 	if all {
 		m.events.queues.eachOfKind(kindDue, func(q *rowQueue) { ids = append(ids, SourceID(q.id)) })
 	} else {
-		tree.Of(m.events.grown).Ascend(func(id SourceID) bool { ids = append(ids, id); return true })
+		tree.Of(m.events.grown).Ascend(func(id SourceID) bool {
+			ids = append(ids, id)
+			return true
+		})
 	}
 	tree.Of(m.events.grown).Clear(true)
 	return ids
 }
 
-// Delivers reports whether a source's events are being delivered: it exists and is enabled, and nothing holds its events.
+// Delivers reports whether a source's events are being delivered. That is so if the source exists and is enabled, its tenant
+// is not suspended, and deliveries are not held for the whole cluster.
 func (d *Directory) Delivers(id SourceID) bool { return d.delivers(id) }

@@ -2,11 +2,13 @@ package fsm
 
 import "encoding/binary"
 
-// MaxEventsPerErasure bounds the events that one EraseEvents names. Each costs a search for its copies.
+// MaxEventsPerErasure limits the number of events in one EraseEvents. For each event, the command has to search for the
+// other events that were made from the same webhook.
 const MaxEventsPerErasure = 200
 
-// EraseEvents removes the contents of events and of their copies, and ends their delivery. The provider's resends stay duplicates.
-// It needs Level6.
+// EraseEvents removes the contents of events and of their copies, and ends their delivery. The copies of an event are the
+// other events that were made from the same webhook. If the provider sends an erased event again, it still counts as a
+// duplicate. The command needs Level6.
 type EraseEvents struct {
 	Tenant TenantID
 	Events []EventID // 1…MaxEventsPerErasure
@@ -29,8 +31,8 @@ func decodeEraseEvents(d *decoder) Command {
 	return c
 }
 
-// apply counts the events that it erases, copies included. It finds the copies itself, because a replay may make one after the
-// proposer has looked.
+// apply erases the events and their copies, and counts both. The command does not list the copies, because replaying an
+// event may create another copy between proposing the command and applying it. So apply searches for them.
 func (c EraseEvents) apply(m *Machine) Result {
 	if !m.directory.HasLevel(Level6) {
 		return Result{Outcome: NotFound}

@@ -2,10 +2,11 @@ package fsm
 
 import "encoding/binary"
 
-// EvictPayloads takes one step to give disk space back. The leader proposes it, because the machine knows no disk.
+// EvictPayloads frees disk space in one bounded step. The leader decides when to propose it, because the state machine does
+// not know how full the disks are.
 type EvictPayloads struct {
 	Tenant TenantID
-	Bytes  int64 // that are wanted, 1 or more
+	Bytes  int64 // how many bytes to free, 1 or more
 }
 
 func (EvictPayloads) commandType() CommandType { return TypeEvictPayloads }
@@ -21,14 +22,16 @@ func decodeEvictPayloads(d *decoder) Command {
 	return EvictPayloads{Tenant: d.tenant(), Bytes: d.integer(1, maxCount, "bytes")}
 }
 
-// apply evicts what exceeds the tenant's limits, and then the oldest payloads of delivered and ignored events. It changes at most
-// MaxStepItems events. The result's Count is the number of bytes that it has freed.
+// apply first evicts settled (delivered or ignored) events while the tenant exceeds its limits. Then it removes the oldest
+// payloads of the remaining settled events. It changes at most MaxStepItems events. Result.Count is the number of bytes that
+// it has freed.
 func (c EvictPayloads) apply(m *Machine) Result {
 	t := m.directory.Tenant(c.Tenant)
 	if t == nil {
 		return Result{Outcome: NotFound}
 	}
-	r, before := Result{Outcome: OK}, m.events.tenants[t.ID].bytes
+	r := Result{Outcome: OK}
+	before := m.events.tenants[t.ID].bytes
 	for steps := 0; steps < MaxStepItems && r.Count < c.Bytes && m.hasCache(t); steps++ {
 		switch {
 		case !m.trimsForDisk(t):
@@ -43,8 +46,10 @@ func (c EvictPayloads) apply(m *Machine) Result {
 	return r
 }
 
-// trimsForDisk reports whether a tenant is beyond its limits with events that a low disk may evict. From Level8 on, those that await
-// a destination are spared.
+// trimsForDisk reports whether a tenant exceeds its limits and has events that EvictPayloads may evict.
+//
+// Some events were ignored on arrival, but still have their payload so that they can be replayed for the first time (see
+// [Event.Awaiting]). From Level8 on, EvictPayloads does not evict those events.
 func (m *Machine) trimsForDisk(t *Tenant) bool {
 	if !m.needsTrim(t) {
 		return false
@@ -54,10 +59,15 @@ func (m *Machine) trimsForDisk(t *Tenant) bool {
 
 // hasCache reports whether an EvictPayloads would change an event of the tenant.
 func (m *Machine) hasCache(t *Tenant) bool {
-	return m.directory.HasLevel(Level7) && (m.trimsForDisk(t) || m.needsSorting(t) || m.events.queues.first(queueOf(kindCached, t.ID)) != nil)
+	if !m.directory.HasLevel(Level7) {
+		return false
+	}
+	return m.trimsForDisk(t) || m.needsSorting(t) || m.events.queues.first(queueOf(kindCached, t.ID)) != nil
 }
 
-// LargestCache returns the tenant for the next EvictPayloads, or 0 if no tenant has anything to evict. Several calls may run at once.
+// LargestCache returns the tenant for the next EvictPayloads. Among the tenants that have something to evict, it chooses the
+// one whose settled events take the most bytes. It returns 0 if no tenant has anything to evict. Several calls may run at
+// once.
 func (m *Machine) LargestCache() (largest TenantID) {
 	for _, t := range m.directory.tenants {
 		if m.events.tenants[t.ID].settledBytes > m.events.tenants[largest].settledBytes && m.hasCache(t) {

@@ -2,8 +2,9 @@ package fsm
 
 import "encoding/binary"
 
-// ForgetEvent lets the provider's next resend of an event through to the event's destination, once. The source's other destinations
-// still take the resend for a duplicate. It needs Level6.
+// ForgetEvent makes the cluster forget that it has seen an event. The next time that the provider resends the event, it is
+// delivered to the event's destination instead of being dropped as a duplicate. That happens only once. For the source's
+// other destinations, the resend is still a duplicate. The command needs Level6.
 type ForgetEvent struct {
 	Tenant TenantID
 	Event  EventID
@@ -22,12 +23,14 @@ func decodeForgetEvent(d *decoder) Command {
 	return ForgetEvent{Tenant: d.tenant(), Event: d.eventID()}
 }
 
-// Forgettable reports whether an event is the provider's and not erased, and no attempt or replay is expected to deliver it.
+// Forgettable reports whether ForgetEvent accepts an event. The event must come from a provider, must not be erased, and
+// must not be waiting for an attempt or a replay.
 func (e *Event) Forgettable() bool {
 	return e.Provider != OwnProvider && e.Status != EventQueued && !e.undelivered() && !e.Erased()
 }
 
-// apply changes nothing if the event is not Forgettable, if its destination was deleted, or if a later event has its id.
+// apply changes nothing if the event is not Forgettable, if its destination was deleted, or if the provider has sent a later
+// event with the same id.
 func (c ForgetEvent) apply(m *Machine) Result {
 	if !m.directory.HasLevel(Level6) {
 		return Result{Outcome: NotFound}
@@ -44,19 +47,24 @@ func (c ForgetEvent) audit(before, _ *Directory, r *Result) subject {
 
 func (c ForgetEvent) ownAudit() (TenantID, int64) { return c.Tenant, MaxOwnAuditBytesPerDay / 2 }
 
-// The statuses of a record that remembers an event's id.
+// The values of Record.Status in a dedupe record, which is the record by which duplicates of an event are recognised.
 const (
 	statusRemembered = 200
-	statusForgotten  = 410 // the next resend is a new event, and Resent
+	statusForgotten  = 410 // the next resend becomes a new event with Resent set
 	statusErased     = 451 // a resend is a duplicate for every destination, even for one that never had the event
 )
 
-// awaitResend marks the record of an event's id as forgotten, for a new dedupe window. Removing the record would not do: the resend
-// would get the Idempotency-Key that the destination has seen. It returns false if the destination is gone, or a later event has the id.
+// awaitResend marks an event's dedupe record as forgotten, and keeps the record for a new dedupe window (the time in which
+// duplicates are recognised). The mark makes the provider's resend get a new Idempotency-Key. If the record were simply
+// removed, the resend would be delivered with the old key, which the destination has already seen.
+//
+// awaitResend returns false if the destination is gone, or if the record belongs to a later event.
 func (m *Machine) awaitResend(e *Event) bool {
-	id, source := dedupeID(e.Tenant, e.Source, e.ProviderID), m.directory.SourceByID(e.Source)
+	id := dedupeID(e.Tenant, e.Source, e.ProviderID)
+	source := m.directory.SourceByID(e.Source)
 	old := m.View(id)
-	if source == nil || old.State == StateCompleted && rememberedID(&old.Record) != e.ID {
+	ofLaterEvent := old.State == StateCompleted && rememberedID(&old.Record) != e.ID
+	if source == nil || ofLaterEvent {
 		return false
 	}
 	distinction := old.Fingerprint
@@ -65,7 +73,8 @@ func (m *Machine) awaitResend(e *Event) bool {
 	return true
 }
 
-// resendOf returns the new event for a resend that a person has let through. old is the forgotten event, or nil if it was removed.
+// resendOf returns the new event for a provider's resend that a person has allowed with ForgetEvent. The parameter old is
+// the forgotten event, or nil if that event was removed.
 func (m *Machine) resendOf(c *AcceptEvent, s *Source, old *Event) missingEvent {
 	missing := missingEvent{event: m.newEvent(c, s, m.directory.nameInEvents(s)), distinction: c.Distinction}
 	missing.event.Resent = true
@@ -75,7 +84,8 @@ func (m *Machine) resendOf(c *AcceptEvent, s *Source, old *Event) missingEvent {
 	return missing
 }
 
-// dropForgotten removes the record that has let a resend through, so that it no longer counts as stored.
+// dropForgotten removes the dedupe record that was marked as forgotten, once the resend e has arrived. The record then no
+// longer counts towards the tenant's stored data.
 func (m *Machine) dropForgotten(e *Event) {
 	if old := m.View(dedupeID(e.Tenant, e.Source, e.ProviderID)); old.State == StateCompleted {
 		m.forget(&Event{ID: rememberedID(&old.Record), Tenant: e.Tenant, Source: e.Source, ProviderID: e.ProviderID})

@@ -2,7 +2,8 @@ package fsm
 
 import "encoding/binary"
 
-// IgnoreEvents settles queued, held and failed events without delivering them. They can still be replayed.
+// IgnoreEvents marks queued, held and failed events as ignored, so that they are not delivered. The events can still be
+// replayed.
 type IgnoreEvents struct {
 	Tenant TenantID
 	Events []EventID // 1…MaxEventsPerCommand

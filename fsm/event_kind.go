@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// EventKind is what patterns can know about an event.
+// EventKind holds the names of an event's type. A destination selects events by patterns, which are compared with these
+// names.
 type EventKind struct {
 	Type, RawType, FineType string
 	Synthetic               bool
@@ -16,25 +17,36 @@ func (e *Event) Kind() EventKind { return EventKind{e.Type, e.RawType, e.FineTyp
 
 func (c *AcceptEvent) kind() EventKind { return EventKind{c.Type, c.RawType, c.FineType, c.Synthetic} }
 
-// Matches reports whether a pattern matches one of the type's names. A fine type is a name, a colon and a detail. It counts only
-// for a pattern that spells out that name and the colon, so that patterns such as *.failed match what they matched without it.
+// Matches reports whether a pattern matches Type, RawType or FineType.
+//
+// A fine type has the form "name:detail". It is compared only with a pattern that begins with the same "name:", so that a
+// pattern such as *.failed does not match a detail by accident.
 func (k EventKind) Matches(pattern string) bool {
-	if MatchesPattern(pattern, k.Type) || k.RawType != k.Type && MatchesPattern(pattern, k.RawType) {
+	if MatchesPattern(pattern, k.Type) {
+		return true
+	}
+	if k.RawType != k.Type && MatchesPattern(pattern, k.RawType) {
 		return true
 	}
 	colon := strings.IndexByte(k.FineType, ':')
 	return colon >= 0 && strings.HasPrefix(pattern, k.FineType[:colon+1]) && MatchesPattern(pattern, k.FineType)
 }
 
-// testEventType ends the type of a test event.
+// testEventType is the suffix of a test event's type.
 const testEventType = "syllecta.test"
 
 func (k EventKind) isTest() bool {
 	return k.Synthetic && (strings.HasSuffix(k.Type, testEventType) || strings.HasSuffix(k.RawType, testEventType))
 }
 
-// Takes reports whether the destination's patterns and filter let an event through. refused are the filters that refuse the event.
-// Every destination takes a test event, or one with patterns could not be tested.
+// Takes reports whether the destination's patterns and filter let an event through. refused lists the filters that refuse the
+// event. Every destination takes a test event, because a destination with patterns could not be tested otherwise.
 func (s *Source) Takes(k EventKind, refused []FilterID) bool {
-	return k.isTest() || !s.refuses(refused) && (len(s.EventTypes) == 0 || slices.ContainsFunc(s.EventTypes, k.Matches))
+	if k.isTest() {
+		return true
+	}
+	if s.refuses(refused) {
+		return false
+	}
+	return len(s.EventTypes) == 0 || slices.ContainsFunc(s.EventTypes, k.Matches)
 }

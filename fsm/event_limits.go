@@ -5,24 +5,27 @@ import (
 	"slices"
 )
 
-// From Level5 on, these limit the events of a tenant whose plan sets no limit of its own. They hold a weekend's events of a
-// source that gets a million a day, also when it has only its share of them.
+// From Level5 on, these limits apply to a tenant whose plan sets no limits for stored events. They are large enough to store
+// a whole weekend of events from a source that gets a million events a day. That holds even if the source may use only its
+// quota, which is its share of the tenant's limits.
 const (
 	DefaultMaxEvents     = 5_000_000
 	DefaultMaxEventBytes = 32 << 30
 )
 
-// EventLimits is a tenant's room for events.
+// EventLimits limits the number and the bytes of a tenant's stored events.
 type EventLimits struct {
 	Events, Bytes int64
-	// settledApart says that only unsettled events count. The settled ones then have a room of their own, MaxEventsPerTenant
-	// and MaxEventBytesPerTenant: a tenant whose destinations work needs little disk.
+	// settledApart says that settled events, which are those that were delivered or ignored, do not count against Events and
+	// Bytes. They then have their own, lower limits, MaxEventsPerTenant and MaxEventBytesPerTenant. If a tenant's deliveries
+	// succeed, nearly all of its events are settled, so that tenant needs little disk space.
 	settledApart bool
-	// onlyBytes says that the number of settled events has no limit. That holds from Level8 on, unless the plan has MaxEvents.
+	// onlyBytes says that settled events are limited only by their bytes, and not by their number. That holds from Level8
+	// on, unless the plan sets MaxEvents.
 	onlyBytes bool
 }
 
-// EventLimits returns a tenant's room for events.
+// EventLimits returns the limits of a tenant's stored events.
 func (d *Directory) EventLimits(t *Tenant) EventLimits {
 	if !d.HasLevel(Level5) {
 		return EventLimits{Events: MaxEventsPerTenant, Bytes: MaxEventBytesPerTenant}
@@ -40,7 +43,7 @@ func (t eventTotals) unsettled() (count, bytes int64) {
 	return int64(t.count - t.settledCount), t.bytes - t.settledBytes
 }
 
-// exceededBy reports whether settled events have to go for that many events to be within the limits.
+// exceededBy reports whether a tenant with these totals must evict settled events to stay within the limits.
 func (l EventLimits) exceededBy(t eventTotals) bool {
 	if l.settledApart {
 		tooMany := !l.onlyBytes && t.settledCount > MaxEventsPerTenant
@@ -50,68 +53,89 @@ func (l EventLimits) exceededBy(t eventTotals) bool {
 	return t.settledCount > 0 && (tooMany || t.bytes > l.Bytes)
 }
 
-// makeRoom removes events of a tenant until a new one fits. If that is impossible, it removes none and returns false.
-func (m *Machine) makeRoom(e *Event) bool {
+// evictToFit evicts events of a tenant until the new event e fits. If e cannot be made to fit, evictToFit returns false.
+// From Level5 on, nothing is evicted in that case.
+func (m *Machine) evictToFit(e *Event) bool {
 	if !m.directory.HasLevel(Level5) {
-		return m.makeRoomAtLevel1(e)
+		return m.evictToFitAtLevel1(e)
 	}
+
 	t := m.directory.Tenant(e.Tenant)
 	limits := m.directory.EventLimits(t)
-	switch r, shared := m.roomOf(t, e.Source); {
-	case e.Status.Settled() && (limits.settledApart || m.directory.HasLevel(Level6)): // it evicts no undelivered event
+	r, shared := m.capacityOf(t, e.Source)
+	var fits bool
+	switch {
+	case e.Status.Settled() && (limits.settledApart || m.directory.HasLevel(Level6)):
+		fits = true // A settled event evicts only other settled events.
 	case e.Provider == OwnProvider && m.directory.HasLevel(Level6):
-		if !m.admitsWarning(e, limits) {
-			return false
-		}
-	case shared && !m.makeSharedRoom(e, &r), !shared && !m.makeUnsharedRoom(e, limits):
+		fits = m.admitsWarning(e, limits)
+	case shared:
+		fits = m.evictToFitQuota(e, &r)
+	default:
+		fits = m.evictToFitLimits(e, limits)
+	}
+	if !fits {
 		return false
 	}
-	m.replaceSettled(e, limits)
+
+	m.evictSettled(e, limits)
 	return true
 }
 
-// makeUnsharedRoom replaces dead letters and held events if the unsettled events leave no room for a new one. It frees no
-// more than the event takes, so a limit that is lowered below the backlog stops its growth and does not remove it.
-func (m *Machine) makeUnsharedRoom(e *Event, limits EventLimits) bool {
+// evictToFitLimits evicts dead letters and held events if a new event would take the tenant's unsettled events beyond the
+// limits. It reports whether the event fits.
+//
+// It frees only as much as the new event needs. So if a limit is lowered below what the tenant already stores, the backlog
+// of unsettled events stops growing, but is not cut down to the new limit.
+func (m *Machine) evictToFitLimits(e *Event, limits EventLimits) bool {
 	count, bytes := m.events.tenants[e.Tenant].unsettled()
 	excess := bytes + e.size() - limits.Bytes
 	if count < limits.Events && excess <= 0 {
 		return true
 	}
 	return slices.ContainsFunc(m.directory.Sources(e.Tenant), func(s *Source) bool {
-		return m.replaceParked(s.ID, max(1, min(excess, e.size())))
+		return m.evictParked(s.ID, max(1, min(excess, e.size())))
 	})
 }
 
-// replaceSettled removes settled events that are beyond the limits with a new event. It stops when it has freed what the
-// event will take after an attempt: the tenant does not grow, and trimSettled removes a drained backlog at its own pace.
-func (m *Machine) replaceSettled(e *Event, limits EventLimits) {
-	paidAt := m.events.tenants[e.Tenant].bytes - e.size() - maxAttemptBytes
+// evictSettled evicts settled events if the new event e would exceed the limits. It stops once it has freed enough bytes for
+// e and for the data of one delivery attempt. That keeps the tenant's stored bytes from growing. The tenant may still be far
+// above its limits, for example after a backlog was delivered, but trimSettled takes care of that.
+func (m *Machine) evictSettled(e *Event, limits EventLimits) {
+	targetBytes := m.events.tenants[e.Tenant].bytes - e.size() - maxAttemptBytes
 	more := eventTotals{count: 1, bytes: e.size()}
 	if e.Status.Settled() {
-		more.settledCount, more.settledBytes = 1, e.size()
+		more.settledCount = 1
+		more.settledBytes = e.size()
 	}
+
 	m.evictUntil(e.Tenant, more, func() bool {
 		t := m.events.tenants[e.Tenant]
-		paid := t.bytes <= paidAt
-		t.count, t.bytes = t.count+more.count, t.bytes+more.bytes
-		t.settledCount, t.settledBytes = t.settledCount+more.settledCount, t.settledBytes+more.settledBytes
-		return paid || !limits.exceededBy(t)
+		freedEnough := t.bytes <= targetBytes
+		t.count += more.count
+		t.bytes += more.bytes
+		t.settledCount += more.settledCount
+		t.settledBytes += more.settledBytes
+		return freedEnough || !limits.exceededBy(t)
 	})
 }
 
-// maxAttemptBytes is the size of the largest attempt.
+// maxAttemptBytes is the most bytes that one stored attempt can add to an event.
 const maxAttemptBytes = 64 + MaxAttemptErrorBytes + MaxAttemptAnswerBytes
 
 // The pace of trimSettled.
 const (
 	trimEveryMs = 1_000
-	maxTrimmed  = 256    // in one step, of all tenants
-	trimAfterMs = hourMs // after an event was settled, so that a person can look at it
+	maxTrimmed  = 256    // events in one step, over all tenants
+	trimAfterMs = hourMs // trimSettled keeps an ended event this long, so that a person can look at it
 )
 
-// trimSettled removes the oldest settled events of tenants that are beyond their limits: a backlog was delivered, or the
-// plan has changed. It also sorts older events by age. It takes one step if the clock has passed a full second since beforeMs.
+// trimSettled evicts the oldest settled events of tenants that exceed their limits, which happens when a backlog was
+// delivered or the plan has changed. It also migrates events that were settled before the cluster reached Level7: it moves
+// them into the queues that are ordered by arrival time (see sortOldest).
+//
+// Each call takes one step, of at most maxTrimmed events. It does nothing unless the cluster clock has entered a new second
+// since beforeMs.
 func (m *Machine) trimSettled(beforeMs int64) {
 	if beforeMs/trimEveryMs == m.clockMs/trimEveryMs {
 		return
@@ -138,6 +162,7 @@ func (m *Machine) needsTrim(t *Tenant) bool {
 
 // trimDueMs returns when trimSettled takes its next step; ok is false if it has nothing to do.
 func (m *Machine) trimDueMs() (dueMs int64, ok bool) {
-	return (m.clockMs/trimEveryMs + 1) * trimEveryMs,
-		slices.ContainsFunc(m.directory.tenants, func(t *Tenant) bool { return m.needsTrim(t) || m.needsSorting(t) })
+	dueMs = (m.clockMs/trimEveryMs + 1) * trimEveryMs
+	ok = slices.ContainsFunc(m.directory.tenants, func(t *Tenant) bool { return m.needsTrim(t) || m.needsSorting(t) })
+	return dueMs, ok
 }

@@ -14,7 +14,7 @@ func (j *journal) pretend(more eventTotals) {
 	j.m.events.tenants[1] = eventTotals{count: t.count + more.count, bytes: t.bytes + more.bytes,
 		settledCount: t.settledCount + more.settledCount, settledBytes: t.settledBytes + more.settledBytes}
 	count, bytes := more.unsettled()
-	j.m.events.ofSource(1, sourceTotals{queued: count, bytes: bytes, queuedBytes: bytes})
+	j.m.events.addToSource(1, sourceTotals{queued: count, bytes: bytes, queuedBytes: bytes})
 }
 
 func (j *journal) deliver(n int) (delivered []*Event) {

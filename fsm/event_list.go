@@ -7,33 +7,39 @@ import (
 // EventQuery selects events.
 type EventQuery struct {
 	Tenant   TenantID
-	Provider string      // "" is all providers
-	Source   string      // by name; "" is all sources
-	Type     string      // a pattern for any name of the type, in which * stands for any characters; "" is all
-	Status   EventStatus // as StatusIn returns it; 0 is all
-	// Destination selects events by the name of their destination; "" is all. Unmatched selects only those that none took.
+	Provider string // "" is all providers
+	Source   string // by name; "" is all sources
+	// Type is a pattern in which * stands for any characters. An event's type has several names (see EventKind), and the
+	// pattern must match one of them. "" is all.
+	Type   string
+	Status EventStatus // as StatusIn returns it; 0 is all
+	// Destination selects events by the name of their destination; "" is all. Unmatched selects only events that matched no
+	// destination.
 	Destination string
 	Unmatched   bool
-	// Name selects events by their ID, by the provider's, or by the part of the provider's before the first slash. "" is all.
+	// Name selects events by an id. It must equal the event's ID, its ProviderID, or the part of its ProviderID before the
+	// first slash. "" is all.
 	Name string
-	// NamePrefix selects events whose ID, or the provider's, begins with it: at most maxNamedEvents of each. "" is all.
+	// NamePrefix selects events whose ID or ProviderID begins with this prefix. It selects at most maxNamedEvents events by
+	// their ID, and as many by their ProviderID. "" is all.
 	NamePrefix string
 	// Unsettled selects only events that are queued, held or dead letters.
 	Unsettled bool
 	// HasDuplicates selects only events that have duplicates.
 	HasDuplicates bool
-	// Mismatch selects only events of which a duplicate had another payload.
+	// Mismatch selects only events that had a duplicate with a different payload.
 	Mismatch bool
-	// FromMs ≤ ReceivedAtMs < ToMs; 0 is no bound.
+	// FromMs and ToMs select events with FromMs ≤ ReceivedAtMs < ToMs. A bound of 0 is ignored.
 	FromMs, ToMs int64
-	// Buckets is into how many parts of BucketMs Count divides the time since FromMs; 0 does not divide it.
+	// Buckets makes Count return separate counts for that many time intervals. The first interval begins at FromMs, and each
+	// is BucketMs long. With 0, Count does not divide the time.
 	Buckets  int
 	BucketMs int64
-	// BySource makes Count tell the sources of a provider apart.
+	// BySource makes Count return separate counts for each source of a provider.
 	BySource bool
 	// Before selects events with a smaller Seq; 0 starts with the newest.
 	Before uint64
-	// OldestFirst reverses a listing, which then begins behind the Seq After.
+	// OldestFirst reverses a listing. It then selects events with a Seq above After.
 	OldestFirst bool
 	After       uint64
 	Limit       int
@@ -42,14 +48,15 @@ type EventQuery struct {
 // EventPage is a page of events without their payloads, newest first.
 type EventPage struct {
 	Events []*Event
-	// Next is the Before of the next page, or with OldestFirst its After; 0 if there is none.
+	// Next continues the listing: pass it as Before, or with OldestFirst as After. It is 0 on the last page.
 	Next uint64
-	// Partial says that too many events have the NamePrefix, so that some were not searched.
+	// Partial says that the ids of too many events begin with the query's NamePrefix, so some of these events were not
+	// searched.
 	Partial bool
 }
 
-// EventCount is the number of a provider's events with one status, and of their duplicates. Bucket is the part of the time in which
-// the events were received, see EventQuery.
+// EventCount counts the events of one provider that have one status, and the duplicates of these events. Bucket is the
+// number of the interval in which the events were received; see EventQuery.Buckets.
 type EventCount struct {
 	Provider   string
 	Source     SourceID // 0 without BySource
@@ -57,11 +64,13 @@ type EventCount struct {
 	Bucket     int
 	Events     int64
 	Duplicates int64
-	// DuplicateWebhooks counts each duplicate once, however many destinations have the event. Below Level8 it equals Duplicates.
+	// DuplicateWebhooks is like Duplicates, but counts a duplicate only once even if several destinations have a copy of the
+	// event. Below feature level 8 it equals Duplicates.
 	DuplicateWebhooks int64
 }
 
-// EventVersion changes whenever events or sources do. Values of different machines cannot be compared.
+// EventVersion returns a number that changes whenever an event or a source changes. The numbers of different state machines
+// cannot be compared.
 func (m *Machine) EventVersion() uint64 { return m.events.changes }
 
 // Events returns the number of events with a status. Queued events count as queued even if their source is disabled.
@@ -78,9 +87,11 @@ func (m *Machine) EventPayload(tenant TenantID, id EventID) []byte {
 	return nil
 }
 
-// DueEvents returns queued events that are due at nowMs, each source's in order of their time. For each source that
-// delivers it returns at most as many as most returns. They lack their payloads, and of their attempts they have only the
-// last, without its answer. Several calls may run at once.
+// DueEvents returns the queued events that are due at nowMs, from the sources whose events are currently being delivered.
+// For each source it returns the events in the order of their due times, and the function `most` says how many at most.
+//
+// The returned events have no payload. Of their attempts they have only the last one, without the response body (Answer).
+// Several calls may run at once.
 func (m *Machine) DueEvents(nowMs int64, most func(SourceID) int) []*Event {
 	return m.events.due(m.directory, nowMs, most)
 }
@@ -89,8 +100,8 @@ func (m *Machine) DueEvents(nowMs int64, most func(SourceID) int) []*Event {
 // if none is queued. Several calls may run at once.
 func (m *Machine) NextEventDueMs() (dueMs int64, ok bool) { return m.events.nextDueMs(m.directory) }
 
-// SourceQueue returns how many events of a source are queued, and when the first of them is due on the cluster clock.
-// dueMs is 0 if there is none, or if the source does not deliver now. Several calls may run at once.
+// SourceQueue returns how many events of a source are queued, and when the first of them is due on the cluster clock. dueMs
+// is 0 if no event is queued, or if the source's events are currently not being delivered. Several calls may run at once.
 func (m *Machine) SourceQueue(id SourceID) (queued, dueMs int64) {
 	if m.directory.delivers(id) {
 		dueMs, _ = m.events.firstAtMs(queueOf(kindDue, id))
@@ -98,16 +109,19 @@ func (m *Machine) SourceQueue(id SourceID) (queued, dueMs int64) {
 	return m.events.sources[id].queued, dueMs
 }
 
-// Undelivered counts a tenant's events that wait for a person, by the status that StatusIn returns.
+// Undelivered holds the numbers of a tenant's events that wait for a person to act: dead letters (Failed) and held events.
+// An event is counted under the status that [Event.StatusIn] returns.
 type Undelivered struct {
 	Failed, Held int64
-	// FirstFailed is the oldest dead letter, without its payload. It is nil if there is none, or if maxSkippedEvents held events are older.
+	// FirstFailed is the oldest dead letter, without its payload. It is nil if there is no dead letter. It is also nil if
+	// the search gave up, which it does after skipping maxSkippedEvents older held events.
 	FirstFailed *Event
 }
 
 const maxSkippedEvents = 1_000
 
-// Undelivered takes a time that does not grow with the number of events. Several calls may run at once.
+// Undelivered counts a tenant's dead letters and held events. Its running time does not grow with the number of events.
+// Several calls may run at once.
 func (m *Machine) Undelivered(tenant TenantID) (u Undelivered) {
 	for _, s := range m.directory.Sources(tenant) {
 		t := m.events.sources[s.ID]

@@ -16,10 +16,11 @@ type EventLog struct {
 	directory *Directory
 }
 
-// EventLog captures the events. Like Snapshot, it must not run beside anything else, and the caller must close it.
+// EventLog captures the events. Like Snapshot, it must not run concurrently with any other call. The caller must close the
+// log.
 func (m *Machine) EventLog() EventLog { return EventLog{m.rows.Freeze(), m.directory} }
 
-// Close lets the disk forget what only the log needs. The zero EventLog may be closed, too.
+// Close releases the log's view of the rows. The zero EventLog may be closed, too.
 func (l EventLog) Close() { l.rows.Close() }
 
 // Event returns a tenant's event with its payload, or nil.
@@ -47,25 +48,38 @@ func (l EventLog) List(q EventQuery) (page EventPage) {
 	return page
 }
 
-// Count counts events by provider, source, status and bucket, in that order. It ignores the query's Status, HasDuplicates, Mismatch,
-// Unmatched, Unsettled, Before and Limit.
+// Count counts events by provider, source, status and time bucket, and sorts the counts by these fields in that order. It
+// ignores the query's Status, HasDuplicates, Mismatch, Unmatched, Unsettled, Before and Limit.
 func (l EventLog) Count(q EventQuery) (counts []EventCount) {
-	q.Status, q.HasDuplicates, q.Mismatch, q.Unmatched, q.Unsettled, q.Before = 0, false, false, false, false, 0
+	q.Status = 0
+	q.HasDuplicates = false
+	q.Mismatch = false
+	q.Unmatched = false
+	q.Unsettled = false
+	q.Before = 0
 	s := eventSearch{EventLog: l, EventQuery: q, counting: true}
-	places := make(map[EventCount]int)
+	// positions maps each count to its index in the slice counts. In the map's keys, the numbers of events and duplicates
+	// are 0.
+	positions := make(map[EventCount]int)
 	s.run(func(t groupTally, atMs int64, _ []byte) bool {
 		g := s.group(t.group)
-		if bucket := q.bucket(atMs); !g.placed || g.count.Bucket != bucket {
+		if bucket := q.bucket(atMs); !g.hasPosition || g.count.Bucket != bucket {
 			g.count.Bucket = bucket
-			if g.place, g.placed = places[g.count]; !g.placed {
-				g.place, g.placed = len(counts), true
-				places[g.count], counts = g.place, append(counts, g.count)
+			position, ok := positions[g.count]
+			if !ok {
+				position = len(counts)
+				positions[g.count] = position
+				counts = append(counts, g.count)
 			}
+			g.position = position
+			g.hasPosition = true
 		}
-		counts[g.place].Events += int64(t.events)
-		counts[g.place].Duplicates += int64(t.duplicates)
+
+		count := &counts[g.position]
+		count.Events += int64(t.events)
+		count.Duplicates += int64(t.duplicates)
 		if !g.sharesDuplicates || q.Destination != "" {
-			counts[g.place].DuplicateWebhooks += int64(t.duplicates)
+			count.DuplicateWebhooks += int64(t.duplicates)
 		}
 		return true
 	})
@@ -74,7 +88,12 @@ func (l EventLog) Count(q EventQuery) (counts []EventCount) {
 }
 
 func compareCounts(a, b EventCount) int {
-	return cmp.Or(strings.Compare(a.Provider, b.Provider), cmp.Compare(a.Source, b.Source), cmp.Compare(a.Status, b.Status), cmp.Compare(a.Bucket, b.Bucket))
+	return cmp.Or(
+		strings.Compare(a.Provider, b.Provider),
+		cmp.Compare(a.Source, b.Source),
+		cmp.Compare(a.Status, b.Status),
+		cmp.Compare(a.Bucket, b.Bucket),
+	)
 }
 
 func (q *EventQuery) bucket(atMs int64) int {
@@ -89,31 +108,49 @@ func (q *EventQuery) matchesTime(atMs int64) bool {
 }
 
 // eventSearch is one run of a query.
+//
+// A search uses summaries to avoid reading every event. A block (eventBlock) summarizes consecutive events of a tenant.
+// Blocks come in several sizes, called tiers.
+//
+// Within a block, the events are divided into groups. Events are in the same group if they are equal in every field that a
+// query can select, apart from time and name. The block has one tally for each group, which counts the group's events and
+// duplicates.
 type eventSearch struct {
 	EventLog
 	EventQuery
-	counting bool // the tally of a block may stand for its events
+	counting bool // the search only counts, so it may use a block's tallies instead of reading its events
 	partial  bool // see EventPage
+	stopped  bool // the visitor or mayRead has ended the search
 	groups   map[string]*searchedGroup
-	tallies  []groupTally // a buffer for pass
-	// mayRead, unless it is nil, can end the search before each event's row. The query then has no Name or NamePrefix.
+	tallies  []groupTally // a buffer for skipBlock
+	// mayRead is optional. It is called before each event's row is read, and ends the search by returning false. A search
+	// that sets mayRead must have no Name or NamePrefix.
 	mayRead func(seq uint64) bool
 }
 
-// searchedGroup is what a search knows of a group.
+// searchVisitor receives a selected event, or the tally of a group in a block, and returns whether the search goes on. stored
+// is the encoded event, which storedEvent decodes. It is nil for a block's tally.
+type searchVisitor func(t groupTally, atMs int64, stored []byte) bool
+
+// searchedGroup caches whether a group of events matches the query, and where the group is counted.
 type searchedGroup struct {
-	matches   bool
-	byRawType bool       // the group lacks the RawType, and only those of its events match whose RawType does
-	count     EventCount // without numbers
-	place     int        // of count in the result, if placed
-	placed    bool
+	matches bool
+	// byRawType says that the encoded group leaves out the RawType of its events. The query's Type must then be compared
+	// with the RawType of each event.
+	byRawType bool
+
+	count       EventCount // identifies the group's count in the result; its numbers of events and duplicates stay 0
+	position    int        // the index of that count in the result; valid if hasPosition
+	hasPosition bool
 
 	sharesDuplicates bool
 }
 
-// maxSearchedGroups bounds what a search remembers: each event may have a type of its own.
+// maxSearchedGroups limits the cache of groups. Events of different types can be in different groups, so there may be as
+// many groups as events.
 const maxSearchedGroups = 4_096
 
+// group compares an encoded group with the query, and caches the result.
 func (s *eventSearch) group(group []byte) *searchedGroup {
 	if g := s.groups[string(group)]; g != nil {
 		return g
@@ -121,81 +158,136 @@ func (s *eventSearch) group(group []byte) *searchedGroup {
 	if s.groups == nil || len(s.groups) == maxSearchedGroups {
 		s.groups = make(map[string]*searchedGroup)
 	}
+
 	e := sampleOf(group)
-	g := &searchedGroup{count: EventCount{Provider: e.Provider, Status: e.StatusIn(s.directory)}, sharesDuplicates: e.sharesDuplicates}
+	status := e.StatusIn(s.directory)
+	g := &searchedGroup{count: EventCount{Provider: e.Provider, Status: status}, sharesDuplicates: e.sharesDuplicates}
 	if s.BySource {
 		g.count.Source = e.Source
 	}
 	typeMatches := s.matchesType(&e)
 	g.byRawType = !typeMatches && !e.allTypesGrouped
-	g.matches = (s.Provider == "" || s.Provider == e.Provider) && (s.Source == "" || s.Source == e.SourceName) &&
-		(typeMatches || g.byRawType) && (!s.Unsettled || !e.Status.Settled()) &&
-		(s.Status == 0 || s.Status == g.count.Status) && (!s.HasDuplicates || e.Duplicates > 0) && (!s.Mismatch || e.Mismatch) &&
-		(s.Destination == "" || s.Destination == cmp.Or(e.Destination, DefaultDestination)) && (!s.Unmatched || e.Unmatched())
+	typeMayMatch := typeMatches || g.byRawType
+	g.matches = typeMayMatch && s.matchesRoute(&e) && s.matchesState(&e, status)
+
 	s.groups[string(group)] = g
 	return g
 }
 
-// matchesGroup reports whether an event matches in all but time and name.
+// matchesRoute reports whether the query selects an event's provider, source and destination.
+func (q *EventQuery) matchesRoute(e *Event) bool {
+	switch {
+	case q.Provider != "" && q.Provider != e.Provider:
+		return false
+	case q.Source != "" && q.Source != e.SourceName:
+		return false
+	case q.Destination != "" && q.Destination != cmp.Or(e.Destination, DefaultDestination):
+		return false
+	case q.Unmatched && !e.Unmatched():
+		return false
+	}
+	return true
+}
+
+// matchesState reports whether the query selects an event's status and duplicates. status is the result of StatusIn.
+func (q *EventQuery) matchesState(e *Event, status EventStatus) bool {
+	switch {
+	case q.Status != 0 && q.Status != status:
+		return false
+	case q.Unsettled && e.Status.Settled():
+		return false
+	case q.HasDuplicates && e.Duplicates == 0:
+		return false
+	case q.Mismatch && !e.Mismatch:
+		return false
+	}
+	return true
+}
+
+// matchesGroup reports whether an event matches the query, apart from its time and name.
 func (s *eventSearch) matchesGroup(group, stored []byte) bool {
 	g := s.group(group)
 	return g.matches && (!g.byRawType || MatchesPattern(s.Type, storedRawType(stored)))
 }
 
-// run calls visit for the selected events until it returns false, newest first unless it is counting or OldestFirst. stored is for storedEvent, and
-// nil for the tally of a block.
-func (s *eventSearch) run(visit func(t groupTally, atMs int64, stored []byte) bool) {
-	before, more := cmp.Or(s.Before, math.MaxUint64), true
-	visitRow := func(key, row []byte) bool {
-		if more = s.mayRead == nil || s.mayRead(numberIn(key)); !more {
-			return false
-		}
-		t, atMs, stored := splitEventRow(row)
-		if s.matchesTime(atMs) && s.matchesGroup(t.group, stored) && (s.Name == "" && s.NamePrefix == "" || s.matchesName(storedEvent(stored))) {
-			more = visit(t, atMs, stored)
-		}
-		return more
-	}
-	if seqs, ok := s.named(); ok && !s.OldestFirst {
-		for _, seq := range slices.Backward(seqs) {
-			if row, ok := s.rows.Get(eventKey(s.Tenant, seq)); ok && seq < before && !visitRow(nil, row) {
-				return
-			}
-		}
+// run calls visit for the selected events until it returns false. The order is newest first, unless the search counts or the
+// query has OldestFirst. An eventSearch runs only once.
+func (s *eventSearch) run(visit searchVisitor) {
+	before := cmp.Or(s.Before, math.MaxUint64)
+	seqs, ok := s.named()
+	if !ok || s.OldestFirst {
+		s.scan(0, 0, before, visit)
 		return
 	}
-	backwards := !s.counting && !s.OldestFirst
-	// scan reads the blocks of a tier that begin at from ≤ Seq < to, and below the last tier the events.
-	var scan func(tier int, from, to uint64)
-	scan = func(tier int, from, to uint64) {
-		if tier == len(blockTiers) {
-			s.rows.Scan(eventKey(s.Tenant, min(max(from, s.After+1), to)), eventKey(s.Tenant, to), backwards, visitRow)
+
+	for _, seq := range slices.Backward(seqs) {
+		row, found := s.rows.Get(eventKey(s.Tenant, seq))
+		if found && seq < before && !s.visitRow(nil, row, visit) {
 			return
 		}
-		kind := blockTiers[tier].kind
-		s.rows.Scan(rowKey(kind, uint32(s.Tenant), from), rowKey(kind, uint32(s.Tenant), to), backwards, func(key, row []byte) bool {
-			if b := decodeBlock(row); !s.pass(&b, visit) {
-				scan(tier+1, numberIn(key), min(b.lastSeq+1, to))
-			}
-			return more
-		})
 	}
-	scan(0, 0, before)
 }
 
-// pass reports whether the search need not look into a block: it has nothing selected, or visit has counted its tallies.
-func (s *eventSearch) pass(b *eventBlock, visit func(t groupTally, atMs int64, stored []byte) bool) bool {
-	if b.lastSeq <= s.After || b.latestMs < s.FromMs || s.ToMs != 0 && b.earliestMs >= s.ToMs {
+// scan searches those blocks of a tier whose first Seq is in the range from ≤ Seq < to. If it cannot skip a block, it
+// searches that range again in the next tier, which has smaller blocks. After the last tier, it reads the events themselves.
+func (s *eventSearch) scan(tier int, from, to uint64, visit searchVisitor) {
+	backwards := !s.counting && !s.OldestFirst
+	if tier == len(blockTiers) {
+		first := min(max(from, s.After+1), to)
+		s.rows.Scan(eventKey(s.Tenant, first), eventKey(s.Tenant, to), backwards, func(key, row []byte) bool {
+			return s.visitRow(key, row, visit)
+		})
+		return
+	}
+
+	kind := blockTiers[tier].kind
+	fromKey := rowKey(kind, uint32(s.Tenant), from)
+	toKey := rowKey(kind, uint32(s.Tenant), to)
+	s.rows.Scan(fromKey, toKey, backwards, func(key, row []byte) bool {
+		if b := decodeBlock(row); !s.skipBlock(&b, visit) {
+			s.scan(tier+1, numberIn(key), min(b.lastSeq+1, to), visit)
+		}
+		return !s.stopped
+	})
+}
+
+// visitRow calls visit if the query selects the event in a row, and reports whether the search goes on. key may be nil if
+// mayRead is nil.
+func (s *eventSearch) visitRow(key, row []byte, visit searchVisitor) bool {
+	s.stopped = s.mayRead != nil && !s.mayRead(numberIn(key))
+	if s.stopped {
+		return false
+	}
+
+	t, atMs, stored := splitEventRow(row)
+	if !s.matchesTime(atMs) || !s.matchesGroup(t.group, stored) {
 		return true
 	}
-	whole := s.counting && s.Name == "" && s.matchesTime(b.earliestMs) && s.matchesTime(b.latestMs) &&
-		s.bucket(b.earliestMs) == s.bucket(b.latestMs)
+	byName := s.Name != "" || s.NamePrefix != ""
+	if byName && !s.matchesName(storedEvent(stored)) {
+		return true
+	}
+	s.stopped = !visit(t, atMs, stored)
+	return !s.stopped
+}
+
+// skipBlock reports whether the search can skip the contents of a block. It can if the block has no selected event, or if
+// the block's tallies give the exact counts. In the second case, skipBlock passes the tallies to visit.
+func (s *eventSearch) skipBlock(b *eventBlock, visit searchVisitor) bool {
+	tooOld := b.lastSeq <= s.After || b.latestMs < s.FromMs
+	tooNew := s.ToMs != 0 && b.earliestMs >= s.ToMs
+	if tooOld || tooNew {
+		return true
+	}
+
+	withinTime := s.matchesTime(b.earliestMs) && s.matchesTime(b.latestMs)
+	talliesSuffice := s.counting && s.Name == "" && withinTime && s.bucket(b.earliestMs) == s.bucket(b.latestMs)
 	s.tallies = s.tallies[:0]
 	for rest := b.tallies; len(rest) > 0; {
 		var t groupTally
 		t, rest = cutTally(rest)
 		if g := s.group(t.group); g.matches {
-			if !whole || g.byRawType {
+			if !talliesSuffice || g.byRawType {
 				return false
 			}
 			s.tallies = append(s.tallies, t)
@@ -207,11 +299,13 @@ func (s *eventSearch) pass(b *eventBlock, visit func(t groupTally, atMs int64, s
 	return true
 }
 
-// maxNamedEvents is how many events of one name are looked up. For more, the search reads the blocks.
+// maxNamedEvents limits how many events with one name a search looks up individually. If more events have that name, the
+// search scans the blocks instead.
 const maxNamedEvents = 20_000
 
-// named returns, in order, the Seq of every event that may have the query's Name or NamePrefix. ok is false without either, or if too
-// many have the Name.
+// named returns, in ascending order, the Seq of every event that may match the query's Name or NamePrefix. A name is an
+// EventID, or the id that the provider has given to an event. ok is false if the query has neither field, or if too many
+// events match the Name.
 func (s *eventSearch) named() (seqs []uint64, ok bool) {
 	if s.Name == "" && s.NamePrefix != "" {
 		return s.prefixed(), true
@@ -222,12 +316,16 @@ func (s *eventSearch) named() (seqs []uint64, ok bool) {
 	if id, ok := ParseEventID(s.Name); ok {
 		seqs = append(seqs, id.Seq)
 	}
+
+	// In a row's key, a zero byte follows the name if the name is the provider's whole id. A slash follows it if the name is
+	// the first part of a longer id.
 	followers := []byte{0, '/'}
 	if strings.Contains(s.Name, "/") {
 		followers = followers[:1]
 	}
 	for _, next := range followers {
-		from, to := append(providerIDsFrom(s.Tenant, s.Name), next), append(providerIDsFrom(s.Tenant, s.Name), next+1)
+		from := append(providerIDsFrom(s.Tenant, s.Name), next)
+		to := append(providerIDsFrom(s.Tenant, s.Name), next+1)
 		s.rows.Scan(from, to, false, func(key, _ []byte) bool {
 			seqs = append(seqs, binary.BigEndian.Uint64(key[len(key)-8:]))
 			return len(seqs) <= maxNamedEvents
@@ -240,8 +338,12 @@ func (s *eventSearch) named() (seqs []uint64, ok bool) {
 	return slices.Compact(seqs), true
 }
 
-// prefixed returns, in order, the Seq of the events that may have the query's NamePrefix. If too many have it, these are the first
-// of the provider's ids, and so any that equal it, and the newest of our own.
+// prefixed returns, in ascending order, the Seq of the events that may match the query's NamePrefix. An event can match by
+// the id that its provider gave it, or by its EventID.
+//
+// If too many events match, prefixed sets s.partial and returns only some of them. Among the matches by provider's id, it
+// keeps the ids that sort first, so an id that equals the prefix comes before any longer id. Among the matches by EventID,
+// it keeps the newest events.
 func (s *eventSearch) prefixed() (seqs []uint64) {
 	collect := func(from, to []byte, backwards bool) {
 		most := len(seqs) + maxNamedEvents
@@ -265,7 +367,8 @@ func (s *eventSearch) prefixed() (seqs []uint64) {
 
 // seqsWithPrefix returns the Seq of the first and the last EventID that begins with prefix; ok is false if none does.
 func seqsWithPrefix(prefix string) (first, last uint64, ok bool) {
-	lowest, highest := EventID{}.String(), EventID{math.MaxUint64, math.MaxUint64}.String()
+	lowest := EventID{}.String()
+	highest := EventID{math.MaxUint64, math.MaxUint64}.String()
 	if len(prefix) < len(eventIDPrefix) || len(prefix) > len(lowest) {
 		return 0, 0, false
 	}

@@ -9,7 +9,8 @@ import (
 	"github.com/syllecta/syllecta/fsm/store"
 )
 
-// queueID is the kind of an index and its owner, a source or tenant. The keys of its rows begin with it.
+// queueID identifies a queue by its kind and by its owner, which is a source or a tenant. The key of each row in the queue
+// begins with that kind and that owner.
 type queueID uint64
 
 func queueOf[T SourceID | TenantID](kind byte, owner T) queueID {
@@ -20,21 +21,30 @@ func queueOfKey(key []byte) queueID {
 	return queueOf(key[0], SourceID(binary.BigEndian.Uint32(key[1:])))
 }
 
-// key returns the prefix of the queue's rows, followed by numbers.
+// key returns a row key that consists of the queue's prefix and the given numbers.
 func (id queueID) key(numbers ...uint64) []byte { return rowKey(byte(id>>32), uint32(id), numbers...) }
 
-// A queue keeps at most maxHeadRows in memory. When fewer than minHeadRows are left, it reads up to filledHeadRows.
-const minHeadRows, filledHeadRows, maxHeadRows = 8, 24, 32
+// A queue keeps at most maxHeadRows rows in memory. When fewer than minHeadRows are left, it reads from the disk until it
+// has filledHeadRows.
+const (
+	minHeadRows    = 8
+	filledHeadRows = 24
+	maxHeadRows    = 32
+)
 
-// rowQueue is an index whose rows mostly leave at its front. A disk is slow to pass the rows that were deleted there. So the first
-// rows are in memory too, and the disk is read only behind them. Rows that leave elsewhere become gaps of store.SparseRows.
+// rowQueue is an index on disk whose rows are mostly deleted from the front. Skipping deleted rows on disk is slow, so the
+// queue also keeps its first rows in memory, and uses the disk only for the rows that follow them. Rows that are deleted
+// elsewhere in the queue leave gaps, which store.SparseRows remembers.
+//
+// The field `head` is sorted, and holds exactly those rows of the queue whose keys sort before the field `rest`. `head` is
+// empty only after a checkpoint was loaded. A checkpoint is a snapshot whose rows are in separate files on disk.
 type rowQueue struct {
 	id   queueID
-	head []store.Write // the rows before rest
-	rest []byte        // nil if head has all rows
+	head []store.Write
+	rest []byte // the key at which reading from disk continues; nil if head has all rows
 }
 
-// rowQueues has the queues that are not empty. Only set, delete and fill change anything.
+// rowQueues holds the queues that are not empty. Only the methods `set`, `delete` and `fill` change anything.
 type rowQueues struct {
 	rows *store.SparseRows
 	byID tree.Handle[*rowQueue]
@@ -64,8 +74,10 @@ func (s rowQueues) set(w store.Write) {
 	case found:
 		q.head[at] = w
 	case q.rest == nil || bytes.Compare(w.Key, q.rest) < 0:
-		if q.head = slices.Insert(q.head, at, w); len(q.head) > maxHeadRows {
-			q.rest, q.head = q.head[maxHeadRows].Key, q.head[:maxHeadRows]
+		q.head = slices.Insert(q.head, at, w)
+		if len(q.head) > maxHeadRows {
+			q.rest = q.head[maxHeadRows].Key
+			q.head = q.head[:maxHeadRows]
 		}
 	}
 }
@@ -80,7 +92,7 @@ func (s rowQueues) delete(key []byte) {
 	s.fill(q)
 }
 
-// fill reads more rows into a short head, and forgets an empty queue.
+// fill reads more rows from the disk if q.head has fewer than minHeadRows. If the queue is empty, fill removes it from s.
 func (s rowQueues) fill(q *rowQueue) {
 	if from := q.rest; from != nil && len(q.head) < minHeadRows {
 		q.rest = nil
@@ -98,13 +110,13 @@ func (s rowQueues) fill(q *rowQueue) {
 	}
 }
 
-// each calls visit for the rows of a queue, until it returns false. It reports whether it never did.
+// each calls visit for the rows of a queue. It stops when visit returns false, and then returns false, too.
 func (s rowQueues) each(id queueID, visit func(key, value []byte) bool) (more bool) {
 	q, ok := tree.Of(s.byID).Get(&rowQueue{id: id})
 	return !ok || s.eachBefore(q, (id+1).key(), visit)
 }
 
-// eachBefore is each for the keys before to.
+// eachBefore is like the method `each`, but visits only the keys that sort before the parameter `to`.
 func (s rowQueues) eachBefore(q *rowQueue, to []byte, visit func(key, value []byte) bool) (more bool) {
 	for _, w := range q.head {
 		if bytes.Compare(w.Key, to) >= 0 {
@@ -132,7 +144,8 @@ func (s rowQueues) first(id queueID) []byte {
 	return nil
 }
 
-// first relies on fill: a head is empty only after a start, and rest is then the first key.
+// first returns the key of the queue's first row. That row is normally in q.head, which the method `fill` keeps from
+// becoming empty. Only after a checkpoint was loaded is q.head empty, and then q.rest is the first key.
 func (q *rowQueue) first() []byte {
 	if len(q.head) == 0 {
 		return q.rest
@@ -140,9 +153,11 @@ func (q *rowQueue) first() []byte {
 	return q.head[0].Key
 }
 
-// eachOfKind calls visit for the queues of a kind, by owner.
+// eachOfKind calls visit for each queue of the given kind, in the order of their owners' ids.
 func (s rowQueues) eachOfKind(kind byte, visit func(*rowQueue)) {
-	tree.Of(s.byID).AscendRange(&rowQueue{id: queueOf(kind, SourceID(0))}, &rowQueue{id: queueOf(kind+1, SourceID(0))}, func(q *rowQueue) bool {
+	from := &rowQueue{id: queueOf(kind, SourceID(0))}
+	to := &rowQueue{id: queueOf(kind+1, SourceID(0))}
+	tree.Of(s.byID).AscendRange(from, to, func(q *rowQueue) bool {
 		visit(q)
 		return true
 	})

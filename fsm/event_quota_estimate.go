@@ -1,52 +1,73 @@
 package fsm
 
-// SourceRoom is how much more a source can keep of undelivered events before it replaces dead letters or refuses events.
+// SourceRoom says how many more undelivered events a source can keep, and how many more bytes of such events. Beyond that,
+// the source evicts dead letters or refuses events. The API shows these figures in the field `room`.
 type SourceRoom struct {
 	Events, Bytes int64
-	// UsedPercent is the used part of the tenant's EventLimits, or of the source's share of them.
+	// UsedPercent says how much of the tenant's EventLimits is used. If the tenant has several sources, it says how much of
+	// this source's quota is used.
 	UsedPercent int64
-	// Failed is the number of the source's dead letters, which use a part of its room.
+	// Failed is the number of the source's dead letters, which count as used.
 	Failed int64
-	// EventRate and ByteRate are how much of the room goes per day if events arrive as in the last hour, and none is delivered.
-	// ClusterByteRate is what the events of all tenants then take. All are 0 if the rate is not known.
+	// EventRate and ByteRate say by how much the fields Events and Bytes shrink per day, assuming that events keep arriving
+	// as in the last hour and that no event is delivered. ClusterByteRate is how many bytes per day the events of all
+	// tenants take under the same assumption. All three are 0 if the rate of arrivals is not known.
 	EventRate, ByteRate, ClusterByteRate int64
 }
 
-// SourceRoom returns the room of a source at a time on the cluster clock. ok is false below Level5, and for an unknown source.
-// Several calls may run at once.
+// SourceRoom returns the SourceRoom of a source at a time on the cluster clock. ok is false below Level5, and for an unknown
+// source. Several calls may run at once.
 func (m *Machine) SourceRoom(id SourceID, nowMs int64) (room SourceRoom, ok bool) {
 	s := m.directory.SourceByID(id)
 	if s == nil || !m.directory.HasLevel(Level5) {
 		return room, false
 	}
-	r, shared := m.roomBeside(m.directory.Tenant(s.Tenant), id, m.events.sumOthers(m.directory.Sources(s.Tenant), id))
+
+	others := m.events.sumOthers(m.directory.Sources(s.Tenant), id)
+	r, shared := m.capacityGiven(m.directory.Tenant(s.Tenant), id, others)
 	count, bytes := m.events.tenants[s.Tenant].unsettled()
-	mostCount, mostBytes, stored := r.limits.Events, r.limits.Bytes, r.stored-r.own.bytes
+	mostCount := r.limits.Events
+	mostBytes := r.limits.Bytes
+	stored := r.stored - r.own.bytes
 	if shared {
-		count, bytes = r.own.count(), r.own.bytes
-		mostCount, mostBytes, stored = shareOf(r.count), shareOf(r.bytes), shareOf(r.stored)-bytes
+		count = r.own.count()
+		bytes = r.own.bytes
+		mostCount = quotaOf(r.count)
+		mostBytes = quotaOf(r.bytes)
+		stored = quotaOf(r.stored) - bytes
 	}
-	room.Events, room.Bytes = max(0, mostCount-count), max(0, min(mostBytes-bytes, stored))
+	room.Events = max(0, mostCount-count)
+	room.Bytes = max(0, min(mostBytes-bytes, stored))
 	room.Failed = m.events.sources[id].failed
 	room.UsedPercent = min(100, max(100*count/max(1, mostCount), 100*bytes/max(1, mostBytes)))
-	if room.EventRate, room.ByteRate = m.inflows.bySource[id].perDay(nowMs); room.EventRate == 0 {
+
+	room.EventRate, room.ByteRate = m.inflows.bySource[id].perDay(nowMs)
+	if room.EventRate == 0 {
 		return room, true
 	}
 	for _, other := range m.directory.Sources(s.Tenant) {
-		if other.ID != id {
-			events, bytes := m.inflows.bySource[other.ID].perDay(nowMs)
-			if shared { // they shrink the room of which the source has a share
-				events, bytes = shareOf(events), shareOf(bytes)
-			}
-			room.EventRate, room.ByteRate = room.EventRate+events, room.ByteRate+bytes
+		if other.ID == id {
+			continue
 		}
+		events, bytes := m.inflows.bySource[other.ID].perDay(nowMs)
+		// The other source's events reduce the capacity that is left for this source. This source's quota is two thirds of that
+		// capacity, so the quota shrinks by two thirds of what the other source adds.
+		if shared {
+			events = quotaOf(events)
+			bytes = quotaOf(bytes)
+		}
+		room.EventRate += events
+		room.ByteRate += bytes
 	}
 	_, all := m.inflows.all.perDay(nowMs)
-	room.ClusterByteRate = max(all, room.ByteRate) // all is averaged over a longer time if the source is new
+	// The rate of the whole cluster cannot really be lower than this source's. But `all` can come out lower if the source is
+	// new, because `all` is then averaged over a longer time.
+	room.ClusterByteRate = max(all, room.ByteRate)
 	return room, true
 }
 
-// inflows measures how fast the providers' events arrive. It is in no snapshot, and decides no result.
+// inflows measures how fast the providers' events arrive. It is not part of a snapshot, and does not affect the outcome of
+// any command.
 type inflows struct {
 	all      inflow
 	bySource map[SourceID]*inflow
@@ -70,14 +91,14 @@ func (f *inflows) note(e *Event, nowMs int64) {
 const (
 	inflowSlots  = 12
 	inflowSlotMs = hourMs / inflowSlots
-	// Fewer events, or a shorter time, tell nothing of a rate.
+	// A rate counts as known only after this many events and this much time.
 	minInflowEvents = 10
 	minInflowMs     = 60_000
 )
 
 // inflow counts the events of about the last hour.
 type inflow struct {
-	sinceMs int64 // when this machine saw the first
+	sinceMs int64 // when this machine saw the first event
 	slots   [inflowSlots]inflowSlot
 }
 
@@ -96,7 +117,7 @@ func (f *inflow) add(bytes, nowMs int64) {
 	s.bytes += bytes
 }
 
-// perDay returns zeros if the rate is not known. f may be nil.
+// perDay extrapolates the counts to a day. It returns zeros if the rate is not known. f may be nil.
 func (f *inflow) perDay(nowMs int64) (events, bytes int64) {
 	if f == nil {
 		return 0, 0
@@ -104,7 +125,8 @@ func (f *inflow) perDay(nowMs int64) (events, bytes int64) {
 	first := nowMs/inflowSlotMs - inflowSlots + 1
 	for _, s := range f.slots {
 		if s.number >= first {
-			events, bytes = events+s.events, bytes+s.bytes
+			events += s.events
+			bytes += s.bytes
 		}
 	}
 	spanMs := nowMs - max(f.sinceMs, first*inflowSlotMs)

@@ -5,15 +5,17 @@ import (
 	"slices"
 )
 
-// ReplayEvents delivers events again that still have their payload. For queued events it brings the next attempt
-// forward.
+// ReplayEvents queues events for another delivery, if they still have their payload. For events that are already queued, it
+// brings the next attempt forward.
 type ReplayEvents struct {
 	Tenant TenantID
 	Events []EventID // 1…MaxEventsPerCommand
-	Nonce  string    // drawn by the proposer, 1…MaxNameBytes
-	// Refused has the filters that refuse the payload of an unmatched event; needs Level6.
+	Nonce  string    // chosen at random by the proposer, 1…MaxNameBytes
+	// Refused lists, for each unmatched event, the filters that refuse its payload. An event is unmatched if no destination
+	// took it. The field needs Level6.
 	Refused map[EventID][]FilterID
-	// Filters is the FilterVersion of all the tenant's destinations. If it is outdated, unmatched events stay unmatched.
+	// Filters is the [Directory.FilterVersion] of all the tenant's destinations at the time when the proposer computed
+	// Refused. If a filter has changed since then, Refused may be outdated, so unmatched events stay unmatched.
 	Filters uint64
 }
 
@@ -53,7 +55,8 @@ func decodeReplayEvents(d *decoder) Command {
 			}
 			c.Refused[id] = refused
 		}
-		if c.Filters = d.filterVersion(); c.RequiredLevel() < Level6 {
+		c.Filters = d.filterVersion()
+		if c.RequiredLevel() < Level6 {
 			d.fail("no field for this version")
 		}
 	}
@@ -67,20 +70,34 @@ func (c ReplayEvents) apply(m *Machine) Result {
 		if e.Status == EventQueued {
 			early := e.NextAtMs > m.clockMs && m.directory.delivers(e.Source)
 			if early {
-				e.NextAtMs, e.ScheduleAttempts = m.clockMs, 0 // an attempt that is under way still counts
+				// An attempt to deliver e may be running. Its outcome is accepted only if e.Replay still has the value with
+				// which the attempt began, so leave e.Replay unchanged.
+				e.NextAtMs = m.clockMs
+				e.ScheduleAttempts = 0
 			}
 			return early
 		}
 		if !e.hasFullPayload() || m.directory.SourceByID(e.Source) == nil {
 			return false
 		}
+
 		if e.Status == EventProcessed {
 			m.notePast(e, pastDelivered)
 		}
-		e.Status, e.NextAtMs, e.EndedAtMs, e.SweepAtMs, e.Expiring = EventQueued, m.clockMs, 0, 0, false
-		e.ScheduleAttempts, e.Replay = 0, c.Nonce
+		e.Status = EventQueued
+		e.NextAtMs = m.clockMs
+		e.EndedAtMs = 0
+		e.SweepAtMs = 0
+		e.Expiring = false
+		e.ScheduleAttempts = 0
+		e.Replay = c.Nonce
 		e.Replays++
-		return !e.Unmatched() || c.Filters == m.directory.FilterVersion(m.directory.Sources(c.Tenant)...) && m.reroute(e, c.Refused[e.ID])
+		if !e.Unmatched() {
+			return true
+		}
+
+		filtersAreCurrent := c.Filters == m.directory.FilterVersion(m.directory.Sources(c.Tenant)...)
+		return filtersAreCurrent && m.reroute(e, c.Refused[e.ID])
 	})
 }
 

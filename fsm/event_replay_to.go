@@ -8,17 +8,20 @@ const (
 	MaxReplayToBytes     = 1792 << 10 // of payloads; more than the largest one
 )
 
-// ReplayTo delivers the webhooks of events to one destination of their source, whichever destination the events are of. It does not
-// ask the destination's filters: some of them need the decrypted payload, so the proposer asks all of them.
+// ReplayTo delivers stored webhooks to one destination of their source. Each webhook is named by one of its events, and that
+// event may belong to any destination of the source. The machine does not check the destination's filters, because some
+// filters need the decrypted payload. The node that proposes the command checks all filters instead.
 type ReplayTo struct {
 	Tenant      TenantID
 	Destination SourceID
 	Events      []EventID // 1…MaxEventsPerReplayTo
-	// PayloadBytes is how many bytes of payloads the command may copy, 0…MaxReplayToBytes. It tells ExtraWork what the ids do not.
+	// PayloadBytes is how many bytes of payloads the command may copy, 0…MaxReplayToBytes. ExtraWork needs it, because the
+	// ids do not show the sizes.
 	PayloadBytes int64
-	// Nonce is drawn by the proposer, 1…MaxNameBytes. Commands with the same nonce deliver a webhook once.
+	// Nonce is chosen by the proposing node, 1…MaxNameBytes. Several commands with the same nonce deliver a webhook only
+	// once.
 	Nonce string
-	// Filters is the FilterVersion of the destination that the proposer has asked.
+	// Filters is the destination's FilterVersion at the time when the proposer checked its filters.
 	Filters uint64
 }
 
@@ -39,17 +42,24 @@ func (c ReplayTo) appendPayload(b []byte) []byte {
 }
 
 func decodeReplayTo(d *decoder) Command {
-	c := ReplayTo{Tenant: d.tenant(), Destination: d.sourceID(), Events: d.eventIDs(),
-		PayloadBytes: d.integer(0, MaxReplayToBytes, "payload bytes"), Nonce: d.string(1, MaxNameBytes, "nonce"), Filters: d.filterVersion()}
+	c := ReplayTo{
+		Tenant:       d.tenant(),
+		Destination:  d.sourceID(),
+		Events:       d.eventIDs(),
+		PayloadBytes: d.integer(0, MaxReplayToBytes, "payload bytes"),
+		Nonce:        d.string(1, MaxNameBytes, "nonce"),
+		Filters:      d.filterVersion(),
+	}
 	if len(c.Events) > MaxEventsPerReplayTo {
 		d.fail("events")
 	}
 	return c
 }
 
-// apply replays the destination's own event of each webhook, or gives the destination a copy if it has none. It skips events of
-// other sources and events without a complete payload. At the first payload that exceeds the destination's quota, or
-// if the destination's filter has changed, it stops, and sets the result's Source.
+// apply handles each webhook in one of two ways. If the destination has its own event for the webhook, apply replays that
+// event. Otherwise it gives the destination a copy of the named event. It skips events of other sources and events without a
+// complete payload. It stops early at the first payload that exceeds the destination's quota, or if the destination's filter
+// has changed. In both cases it sets Result.Source.
 func (c ReplayTo) apply(m *Machine) Result {
 	to := m.directory.SourceByID(c.Destination)
 	if to == nil || to.Tenant != c.Tenant || to.CallbackURL == "" {
@@ -58,7 +68,27 @@ func (c ReplayTo) apply(m *Machine) Result {
 	if c.Filters != m.directory.FilterVersion(to) {
 		return Result{Outcome: EventsChanged, Source: to}
 	}
-	r, level7 := Result{Outcome: EventsChanged}, m.directory.HasLevel(Level7)
+
+	// Copies can take the tenant beyond the limits of its plan. From Level7 on, the machine evicts after each copy. Below
+	// that level, it evicts once, after all copies.
+	evictPerCopy := m.directory.HasLevel(Level7)
+	r := c.queueAll(m, to, evictPerCopy)
+	if r.Count == 0 {
+		return r
+	}
+
+	t := m.directory.Tenant(c.Tenant)
+	m.warnOfQuota(t, to)
+	m.warnOfStorage(t, to)
+	if !evictPerCopy {
+		m.fitPlan(c.Tenant)
+	}
+	return r
+}
+
+// queueAll queues the webhooks of the command's events for a destination, until the destination is full.
+func (c *ReplayTo) queueAll(m *Machine, to *Source, evictPerCopy bool) Result {
+	r := Result{Outcome: EventsChanged}
 	for _, id := range c.Events {
 		e := m.events.find(c.Tenant, id)
 		if e == nil || !e.hasFullPayload() {
@@ -68,63 +98,89 @@ func (c ReplayTo) apply(m *Machine) Result {
 		if !m.directory.sharesSource(e, to) {
 			continue
 		}
-		queued, full := c.deliver(m, e, to)
-		if full {
+
+		switch c.queue(m, e, to) {
+		case replayFull:
 			r.Source = to
-			break
-		}
-		if queued {
+			return r
+		case replayQueued:
 			r.Count++
-		}
-		if queued && level7 {
-			m.endAwaiting(c.Tenant, id)
-			m.payForCopy(c.Tenant, id)
-		}
-	}
-	if r.Count > 0 {
-		m.warnOfShare(m.directory.Tenant(c.Tenant), to)
-		m.warnOfStorage(m.directory.Tenant(c.Tenant), to)
-		if !level7 {
-			m.fitPlan(c.Tenant)
+			if evictPerCopy {
+				m.endAwaiting(c.Tenant, id)
+				m.evictForCopy(c.Tenant, id)
+			}
 		}
 	}
 	return r
 }
 
-// deliver queues the webhook of e for a destination. It takes the payloads that it copies off c.PayloadBytes.
-func (c *ReplayTo) deliver(m *Machine, e *Event, to *Source) (queued, full bool) {
+// replayOutcome says what a ReplayTo did with one event.
+type replayOutcome uint8
+
+const (
+	replaySkipped replayOutcome = iota
+	replayQueued
+	replayFull // the destination's quota or the tenant's limits refuse the payload
+)
+
+// queue queues the webhook of e for a destination. If that needs a copy of the payload, it subtracts the size from
+// c.PayloadBytes.
+func (c *ReplayTo) queue(m *Machine, e *Event, to *Source) replayOutcome {
 	known := m.webhookAt(e, to)
 	own := known.event
-	if own == nil && known.remembered || own != nil && (own.Replay == c.Nonce || own.Erased()) {
-		return false, false // an event that was removed while its id is remembered was delivered or ignored
+	if own == nil && known.remembered {
+		return replaySkipped // A dedupe record outlasts its event only if the event was delivered or ignored.
 	}
+	if own != nil && (own.Replay == c.Nonce || own.Erased()) {
+		return replaySkipped
+	}
+
 	if own == nil || !own.hasFullPayload() {
-		if c.PayloadBytes -= int64(e.PayloadBytes()); c.PayloadBytes < 0 {
-			return false, false
+		c.PayloadBytes -= int64(e.PayloadBytes())
+		if c.PayloadBytes < 0 {
+			return replaySkipped
 		}
 		if !m.withinQuota(to, e.size()) {
-			return false, true
+			return replayFull
 		}
 		readPayload(m.rows, e)
 	}
-	if own == nil {
-		queued = m.copyEvent(e, to, &known, c.Nonce)
-		return queued, !queued
+
+	if own != nil {
+		return c.replayOwn(m, own, e, to)
 	}
+	if !m.copyEvent(e, to, &known, c.Nonce) {
+		return replayFull
+	}
+	return replayQueued
+}
+
+// replayOwn replays the event `own`, which is the destination's event for the same webhook as e. If `own` is unmatched (no
+// destination took it), replayOwn first assigns it to the destination. If `own` has lost its payload, it gets the payload of
+// e.
+func (c *ReplayTo) replayOwn(m *Machine, own, e *Event, to *Source) replayOutcome {
 	if own.Unmatched() || !own.hasFullPayload() {
 		ready := *own
 		ready.Destination = m.directory.nameInEvents(to)
 		if !own.hasFullPayload() {
-			ready.Payload, ready.unreadBytes, ready.Form = e.Payload, 0, PayloadWhole
+			ready.Payload = e.Payload
+			ready.unreadBytes = 0
+			ready.Form = PayloadWhole
 		}
 		m.events.put(&ready, own)
 	}
-	return ReplayEvents{Tenant: c.Tenant, Events: []EventID{own.ID}, Nonce: c.Nonce}.apply(m).Count > 0, false
+
+	replay := ReplayEvents{Tenant: c.Tenant, Events: []EventID{own.ID}, Nonce: c.Nonce}
+	if replay.apply(m).Count == 0 {
+		return replaySkipped
+	}
+	return replayQueued
 }
 
 func (c ReplayTo) audit(before, _ *Directory, r *Result) subject {
 	s := eventsSubject("event.replay", before.Tenant(c.Tenant), c.Events, r)
-	s.changes = append(s.changes, AuditChange{Member: "destination", After: before.SourceByID(c.Destination).DestinationName()})
+	name := before.SourceByID(c.Destination).DestinationName()
+	s.changes = append(s.changes, AuditChange{Member: "destination", After: name})
 	return s
 }
 

@@ -27,13 +27,15 @@ type ReportAttempt struct {
 	Number  uint32
 	Attempt Attempt
 	Result  DeliveryResult
-	// NextAtMs is when the next attempt is due; for DeliveryRetry.
+	// NextAtMs is when the next attempt is due. It is used only with DeliveryRetry.
 	NextAtMs int64
-	// SetPayload replaces the payload of a delivered event, as the tenant's payload policy demands.
+	// If SetPayload is true and the event was delivered, Form and Payload replace the stored payload. The tenant's payload
+	// policy decides what is kept after delivery.
 	SetPayload bool
 	Form       PayloadForm
 	Payload    []byte
-	// Excused blames the destination for a DeliveryRetry: the event keeps its place in the queue and in its schedule.
+	// Excused is used with DeliveryRetry. It says that the attempt failed because of the destination, and not because of
+	// this event. The event then keeps its position in the queue and in its retry schedule.
 	Excused bool
 }
 
@@ -70,15 +72,21 @@ func decodeReportAttempt(d *decoder) Command {
 		SetPayload: d.bool("set payload"),
 		Form:       PayloadForm(d.small(0, byte(payloadFormsEnd), "form")),
 		Payload:    d.kept(0, MaxEventPayloadBytes, "payload"),
-		Excused:    d.version >= Level7, // only an excused attempt has that version
+		// Excused is not in the payload. It follows from the command's version, because only an excused attempt is written
+		// with the version Level7 (see RequiredLevel).
+		Excused: d.version >= Level7,
 	}
 }
 
 // goneReason is why a source is disabled when its destination responds with 410.
 const goneReason = "the destination answered 410 Gone"
 
-// apply records an attempt. Its number ensures that no report counts twice, and that a former leader's late report
-// changes nothing. Its nonce ensures that an attempt from before a replay does not count as one of the replay's.
+// apply records an attempt. Checking c.Number ensures that no report counts twice, and that a former leader's late report
+// changes nothing.
+//
+// A replay delivers the event again, and each replay is identified by a nonce. c.Attempt.Replay is the nonce of the replay
+// to which the attempt belongs. Checking it ensures that an attempt that began before a replay does not count as an attempt
+// of that replay.
 func (c ReportAttempt) apply(m *Machine) Result {
 	old := m.events.get(c.Tenant, c.Event)
 	switch {
@@ -87,31 +95,29 @@ func (c ReportAttempt) apply(m *Machine) Result {
 	case old.Status != EventQueued || c.Number != old.Attempts+1 || c.Attempt.Replay != old.Replay:
 		return Result{Outcome: Conflict, Event: old}
 	}
-	keep := MaxKeptAttempts
-	if c.Result != DeliverySucceeded && m.beyondShare(old, c.Attempt.size()) {
-		// Attempts would let the events of a failing source grow into the room of the others.
-		keep, c.Attempt.Answer = max(1, len(old.Kept)), ""
-	}
-	if c.Attempt.Answer != "" && !m.hasRoomForAnswers(c.Tenant) {
-		c.Attempt.Answer = ""
-	}
+
+	keep := c.trimAttempt(m, old)
 	e := *old
 	e.Attempts++
 	e.ScheduleAttempts++
 	e.Kept = appendNewest(old.Kept, c.Attempt, keep)
+
 	warning := ""
 	switch c.Result {
 	case DeliverySucceeded:
 		if c.SetPayload {
-			e.Payload, e.Form = c.Payload, c.Form
+			e.Payload = c.Payload
+			e.Form = c.Form
 		}
 		m.end(&e, EventProcessed)
 	case DeliveryFailed:
 		m.end(&e, EventFailed)
 		warning = "events.delivery_failed"
 	case DeliveryRetry:
-		if e.NextAtMs = max(c.NextAtMs, m.clockMs); c.Excused {
-			e.NextAtMs, e.ScheduleAttempts = old.NextAtMs, old.ScheduleAttempts
+		e.NextAtMs = max(c.NextAtMs, m.clockMs)
+		if c.Excused {
+			e.NextAtMs = old.NextAtMs
+			e.ScheduleAttempts = old.ScheduleAttempts
 		}
 	case DeliveryDisable:
 		e.NextAtMs = m.clockMs
@@ -123,6 +129,7 @@ func (c ReportAttempt) apply(m *Machine) Result {
 		e.dropPayload()
 	}
 	m.events.put(&e, old)
+
 	if c.Result == DeliverySucceeded {
 		m.count(c.Tenant, MeterDeliveries, 1)
 	} else {
@@ -135,14 +142,32 @@ func (c ReportAttempt) apply(m *Machine) Result {
 	return Result{Outcome: AttemptNoted, Event: &e}
 }
 
-// maxAnswerExcessBytes is by how much answers may exceed a tenant's EventLimits. A busy tenant is always at that bound, and
-// its next event makes room again.
+// trimAttempt clears c.Attempt.Answer, the beginning of the destination's response body, if storing it would exceed the
+// tenant's limits or the source's quota. It returns how many attempts the event may store.
+func (c *ReportAttempt) trimAttempt(m *Machine, e *Event) (keep int) {
+	// The stored attempts of a failing source must not use up the capacity that belongs to the tenant's other sources.
+	if c.Result != DeliverySucceeded && m.exceedsQuota(e, c.Attempt.size()) {
+		c.Attempt.Answer = ""
+		return max(1, len(e.Kept))
+	}
+	if c.Attempt.Answer != "" && !m.mayStoreAnswers(c.Tenant) {
+		c.Attempt.Answer = ""
+	}
+	return MaxKeptAttempts
+}
+
+// maxAnswerExcessBytes is how many bytes a tenant may exceed its EventLimits by, in order to store answers (response bodies
+// of failed attempts). Old events are evicted only as far as needed, so a busy tenant is always at its limit. Without some
+// excess, it could never store an answer. The excess is temporary: the tenant's next event evicts old events again.
 const maxAnswerExcessBytes = MaxEventPayloadBytes / 2
 
-// hasRoomForAnswers bounds what answers add to accepted events: twenty of them are many times as large as a small event.
-func (m *Machine) hasRoomForAnswers(id TenantID) bool {
-	t, kept := m.directory.Tenant(id), m.events.tenants[id]
-	limits, bytes := m.directory.EventLimits(t), kept.bytes
+// mayStoreAnswers reports whether a tenant's limits allow storing the response body of another attempt. These bodies need a
+// limit, because an event may keep twenty of them, which together are many times as large as a small event.
+func (m *Machine) mayStoreAnswers(id TenantID) bool {
+	t := m.directory.Tenant(id)
+	kept := m.events.tenants[id]
+	limits := m.directory.EventLimits(t)
+	bytes := kept.bytes
 	if limits.settledApart {
 		bytes -= kept.settledBytes
 	}
@@ -157,7 +182,8 @@ func (m *Machine) disableSource(id SourceID, reason string) bool {
 		return false
 	}
 	s := *old
-	s.Disabled, s.DisabledReason = true, reason
+	s.Disabled = true
+	s.DisabledReason = reason
 	m.control(PutSource{Source: s, IfRevision: old.Revision})
 	return true
 }

@@ -5,8 +5,9 @@ import (
 	"slices"
 )
 
-// eventPast tells what an event's status cannot: whether its destination is still owed it. It is set from Level5 on.
-// Values are part of the snapshot format.
+// eventPast records what happened to an event earlier. It is needed because the event's status alone does not show whether
+// the destination should still get the event (see the method `owed`). It is set from Level5 on. Values are part of the
+// snapshot format.
 type eventPast uint8
 
 const (
@@ -18,71 +19,84 @@ const (
 	eventPastEnd
 )
 
-// notePast sets an event's past. Nothing undoes a delivery.
+// notePast sets e.past. Once that field is pastDelivered, it is never changed again.
 func (m *Machine) notePast(e *Event, past eventPast) {
 	if m.directory.HasLevel(Level5) && e.past != pastDelivered {
 		e.past = past
 	}
 }
 
-// owed reports whether an event was neither delivered, nor ignored or erased by a person.
+// owed reports whether the destination should still get an event: it was not delivered, and no person ignored or erased it.
 func (e *Event) owed() bool {
 	switch {
 	case e.Status == EventProcessed || e.past == pastDelivered || e.Erased():
 		return false
-	case slices.ContainsFunc(e.Kept, func(a Attempt) bool { return a.StatusCode/100 == 2 }): // delivered and replayed below Level5
+	case slices.ContainsFunc(e.Kept, func(a Attempt) bool { return a.StatusCode/100 == 2 }):
+		// The event was delivered and then replayed. Below Level5, e.past did not record that, but the attempts show it.
 		return false
 	case e.Status != EventIgnored:
 		return true
-	case e.past == pastUnknown: // an event that a person has ignored keeps its payload
+	case e.past == pastUnknown:
+		// It was not recorded why the event was ignored. An event that a person has ignored keeps its payload. So an event
+		// without a payload, attempts or replays counts as ignored on arrival.
 		return e.Attempts == 0 && e.Replays == 0 && e.Form == PayloadNone
 	default:
 		return e.past == pastSkipped
 	}
 }
 
-// supersededBy returns old, the remembered event, if c is its only way to the destination, so that c is no duplicate. Otherwise,
-// and if only the proposer retried its command, it returns nil.
-func (m *Machine) supersededBy(c *AcceptEvent, old *Event) *Event {
-	if !m.directory.HasLevel(Level5) || old == nil || old.ID.Nonce == c.Nonce || old.Status == EventQueued || !old.owed() {
-		return nil
+// needsResend reports whether a duplicate must be accepted, because it is the only way for the webhook to reach its
+// destination. The command c carries the duplicate that the provider has resent, and `old` is the event that was stored for
+// the webhook before.
+//
+// needsResend is true only if `old` is still owed to the destination. In addition, `old` must have lost its payload, or it
+// must have been ignored on arrival and be deliverable now. needsResend is false if `old` is nil, or if the proposer has
+// only retried the command that created `old`.
+func (m *Machine) needsResend(old *Event, c *AcceptEvent) bool {
+	if old == nil || old.ID.Nonce == c.Nonce {
+		return false
+	}
+	if old.Status == EventQueued || !old.owed() {
+		return false
 	}
 	deliverable := m.directory.SourceByID(c.Source).CallbackURL != "" && !m.directory.Tenant(c.Tenant).Suspended
-	if !old.hasFullPayload() || old.Status == EventIgnored && deliverable {
-		return old
+	if !old.hasFullPayload() {
+		return true
 	}
-	return nil
+	return old.Status == EventIgnored && deliverable
 }
 
-// bringsPayloadBack reports whether c, which no destination takes, has the payload that old has lost before any destination got it.
-func (m *Machine) bringsPayloadBack(c *AcceptEvent, old *Event) bool {
-	return m.directory.HasLevel(Level6) && m.supersededBy(c, old) != nil && !old.hasFullPayload()
-}
-
-// supersede forgets an event that a new one stands for, and removes its payload: a replay would deliver it twice.
+// supersede removes the dedupe record and the payload of an event that a new event replaces. The dedupe record is the record
+// by which duplicates are recognised. If the old event kept its payload, replaying it could deliver the webhook twice.
 func (m *Machine) supersede(old *Event) {
 	m.forget(old)
-	if e := m.events.find(old.Tenant, old.ID); e != nil && e.Form != PayloadNone { // it may have made room
+	// Look the event up again, because it may have been evicted for the new one.
+	if e := m.events.find(old.Tenant, old.ID); e != nil && e.Form != PayloadNone {
 		m.removePayload(old)
 	}
 }
 
-// removeEvent removes an event. If it is owed, its id is forgotten, because supersededBy cannot judge an event that is gone.
+// removeEvent removes an event. From Level5 on, if the event is still owed to its destination, removeEvent also makes sure
+// that the provider's next resend is not dropped as a duplicate. That must happen here, because needsResend cannot check an
+// event that is gone.
 func (m *Machine) removeEvent(e *Event) {
 	m.events.remove(e)
 	switch {
 	case !m.directory.HasLevel(Level5) || !e.owed():
-	case e.Resent: // the destination has still seen the key of the first event
+	case e.Resent:
+		// This event is itself a resend, which a person has allowed with ForgetEvent. The destination has seen the
+		// Idempotency-Key of the original event, so the next resend needs a different Idempotency-Key.
 		m.awaitResend(e)
 	default:
 		m.forget(e)
 	}
 }
 
-// forget removes the record that remembers an event, unless a later event has that id.
+// forget removes an event's dedupe record, unless the record belongs to a later event with the same provider id.
 func (m *Machine) forget(e *Event) {
 	id := dedupeID(e.Tenant, e.Source, e.ProviderID)
-	key := m.hasher.Key(appendStoreKey(nil, id)) // m.keyBuf holds the key of the running command
+	// Build the key in a new buffer, because m.keyBuf still holds the key of the running command.
+	key := m.hasher.Key(appendStoreKey(nil, id))
 	var rec Record
 	if m.records.Get(key, m.clockMs, &rec) && bytes.Equal(rec.Body, quoted(e.ID.String())) {
 		m.countStored(e.Tenant, &rec, len(id.Scope)+len(id.Key), -1)

@@ -2,11 +2,13 @@ package fsm
 
 import "encoding/binary"
 
-// Routing is what the API has read from an event's payload for its delivery, because the machine cannot decrypt that. It needs Level6.
+// Routing has the values from an event's payload that are needed to deliver the event. The API extracts them, because the
+// state machine cannot decrypt the payload. Routing needs Level6.
 type Routing struct {
-	// FineType is a finer name beside Type and RawType, 0…MaxEventTypeBytes; "" if the provider has none.
+	// FineType names the event's type more specifically than the event's Type and RawType do. It has at most
+	// MaxEventTypeBytes, and is "" if the provider has no such name.
 	FineType string
-	// OrderKey is equal for events whose first attempts keep their order; 0 for none.
+	// OrderKey groups events whose first delivery attempts must happen in order. It is 0 for an event in no such group.
 	OrderKey uint64
 }
 

@@ -8,42 +8,71 @@ import (
 	"github.com/syllecta/syllecta/fsm/store"
 )
 
-// The kinds of the rows about events, and what follows the kind in their keys. Kinds and forms are part of the format of checkpoints.
-// Numbers in keys are big-endian. A ref is an event's seq and tenant, and also the key of its store.KindPayload row.
+// These are the kinds of the store's rows about events. The kind is the first byte of a row's key. The comment on each kind
+// lists the remaining parts of the key. Kinds and encodings are part of the format of checkpoints.
+//
+// Numbers in keys are big-endian. A seq is an event's sequence number, and ^seq is its complement, which sorts in reverse. A
+// ref is an event's seq followed by its tenant. The ref is also the key of the event's store.KindPayload row.
+//
+// An event is "settled" if it was delivered or ignored. It is "Awaiting" if it was ignored on arrival, and keeps its payload
+// for a first replay.
 const (
-	kindEvent      = store.KindEvents + iota // tenant, seq: the event without its payload
-	kindBlock                                // tenant, first seq: see eventBlock
-	kindWideBlock                            // the same, for many blocks
-	kindProviderID                           // tenant, the provider's id, a zero byte, seq
+	// A kindEvent row holds an event without its payload. Key: tenant, seq.
+	kindEvent = store.KindEvents + iota
+	// A kindBlock row holds an eventBlock, which summarizes consecutive events. Key: tenant, seq of the first event.
+	kindBlock
+	// A kindWideBlock row is like a kindBlock row, but summarizes many more events. See blockTiers.
+	kindWideBlock
+	// The kindProviderID rows find an event by the id that its provider gave it. Key: tenant, that id, a zero byte, seq.
+	kindProviderID
 
-	// The other kinds are queues.
-	kindDue        // source, NextAtMs, ref: a queued event, as DueEvents returns it
-	kindSweep      // 0, SweepAtMs, ref: an ended event
-	kindSettled    // tenant, ref: a settled event that is neither Awaiting nor byAge
-	kindUnsettled  // tenant, ref: the status of a dead letter or held event
-	kindParked     // source, ref: a dead letter or held event
-	kindLastParked // source, ^seq, ref: the same, the newest first
+	// The other kinds are queues. A queue is a sorted index with one row for each event that it lists.
 
-	kindAwaiting     // tenant, ref: an event that is Awaiting
-	kindLastAwaiting // source, ^seq, ref: the same, the newest first
+	// kindDue lists the events that wait for a delivery attempt. A row holds the event as DueEvents returns it.
+	// Key: source, NextAtMs, ref.
+	kindDue
+	// kindSweep lists all events that are not in kindDue, by the time at which the next step of their removal is due. All
+	// tenants share this queue, so its keys have 0 in place of a tenant. Key: 0, SweepAtMs, ref.
+	kindSweep
+	// kindSettled lists the settled events, except those that are Awaiting or have Event.byAge set. Key: tenant, ref.
+	kindSettled
+	// kindUnsettled lists a tenant's dead letters and held events. A row holds the event's status. Key: tenant, ref.
+	kindUnsettled
+	// kindParked lists a source's dead letters and held events. Key: source, ref.
+	kindParked
+	// kindLastParked lists the same events as kindParked, the newest first. Key: source, ^seq, ref.
+	kindLastParked
 
-	// These are the queues by age.
-	kindBare       // tenant, ReceivedAtMs, ref: a settled event without a payload
-	kindCached     // tenant, ReceivedAtMs, ref: a settled event with a payload, unless it is Awaiting
-	kindReplayable // source, ReceivedAtMs, ref: the same, if the payload is complete
+	// kindAwaiting lists a tenant's events that are Awaiting. Key: tenant, ref.
+	kindAwaiting
+	// kindLastAwaiting lists a source's events that are Awaiting, the newest first. Key: source, ^seq, ref.
+	kindLastAwaiting
+
+	// The remaining queues are ordered by age. They list the settled events that have Event.byAge set and are not Awaiting.
+
+	// kindBare lists those events that have no payload. Key: tenant, ReceivedAtMs, ref.
+	kindBare
+	// kindCached lists those events that have a payload, complete or partial. Key: tenant, ReceivedAtMs, ref.
+	kindCached
+	// kindReplayable lists those events that have a complete payload. Key: source, ReceivedAtMs, ref.
+	kindReplayable
 
 	queueKindsEnd
 )
 
 const (
-	ownerEnd = 1 + 4 // in a key
+	// ownerEnd is the length of the prefix with which each key begins: the kind, and the owner, which is a tenant or a
+	// source.
+	ownerEnd = 1 + 4
 	refBytes = 8 + 4
 
 	sweepQueue = queueID(kindSweep) << 32
 )
 
 func rowKey(kind byte, owner uint32, numbers ...uint64) []byte {
-	key := binary.BigEndian.AppendUint32(append(make([]byte, 0, ownerEnd+8*len(numbers)+refBytes), kind), owner)
+	key := make([]byte, 0, ownerEnd+8*len(numbers)+refBytes)
+	key = append(key, kind)
+	key = binary.BigEndian.AppendUint32(key, owner)
 	for _, n := range numbers {
 		key = binary.BigEndian.AppendUint64(key, n)
 	}
@@ -56,14 +85,16 @@ func numberIn(key []byte) uint64 { return binary.BigEndian.Uint64(key[ownerEnd:]
 func eventKey(tenant TenantID, seq uint64) []byte { return rowKey(kindEvent, uint32(tenant), seq) }
 
 func appendRef(key []byte, e *Event) []byte {
-	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(key, e.ID.Seq), uint32(e.Tenant))
+	key = binary.BigEndian.AppendUint64(key, e.ID.Seq)
+	return binary.BigEndian.AppendUint32(key, uint32(e.Tenant))
 }
 
 func payloadKey(e *Event) []byte {
 	return appendRef(append(make([]byte, 0, 1+refBytes), store.KindPayload), e)
 }
 
-// providerIDsFrom returns the first key of the provider's ids that begin with start.
+// providerIDsFrom returns a key prefix. It selects those kindProviderID rows of a tenant in which the provider's id begins
+// with the string `start`.
 func providerIDsFrom(tenant TenantID, start string) []byte {
 	return append(rowKey(kindProviderID, uint32(tenant)), start...)
 }
@@ -103,7 +134,8 @@ func queueKeys(e *Event) [][]byte {
 // queueValue returns the value of an event's row in a queue.
 func queueValue(kind byte, e *Event) []byte {
 	switch kind {
-	case kindDue: // deliveries choose among thousands, which they then need not look up one by one
+	case kindDue:
+		// The row holds the event itself, so that delivery can choose among thousands without looking each one up.
 		due := *e
 		if n := len(e.Kept); n > 0 {
 			due.Kept = []Attempt{e.Kept[n-1]}
@@ -119,17 +151,19 @@ func queueValue(kind byte, e *Event) []byte {
 
 const usualEventBytes = 256
 
-// eventRow returns the value of a kindEvent row. It begins with what listings and counts need, so that they decode no more.
+// eventRow returns the value of a kindEvent row. It begins with the fields that listings and counts filter by, so that they
+// need not decode the rest.
 func eventRow(e *Event, group []byte) []byte {
 	b := appendString(make([]byte, 0, len(group)+usualEventBytes), group)
 	b = binary.AppendVarint(b, e.ReceivedAtMs)
 	return appendStoredEvent(binary.AppendUvarint(b, e.Duplicates), e)
 }
 
-// splitEventRow returns the parts of a kindEvent row. stored is for storedEvent.
+// splitEventRow returns the parts of a kindEvent row. The result `stored` is the encoded event, which storedEvent decodes.
 func splitEventRow(row []byte) (t groupTally, receivedAtMs int64, stored []byte) {
 	d := decoder{b: row}
-	t.group, t.events = d.bytes(1, len(row), "group"), 1
+	t.group = d.bytes(1, len(row), "group")
+	t.events = 1
 	receivedAtMs = d.integer(0, maxInstantMs, "received")
 	t.duplicates = d.uvarint("duplicates")
 	failOn(d.err)
@@ -139,17 +173,22 @@ func splitEventRow(row []byte) (t groupTally, receivedAtMs int64, stored []byte)
 func appendStoredEvent(b []byte, e *Event) []byte {
 	bare := *e
 	bare.Payload = nil
-	b = binary.AppendUvarint(append(appendEvent(b, &bare), e.pastAndMarks()), uint64(e.PayloadBytes()))
+	b = appendEvent(b, &bare)
+	b = append(b, e.pastAndMarks())
+	b = binary.AppendUvarint(b, uint64(e.PayloadBytes()))
 	for _, firstSeq := range e.blocks {
 		b = binary.AppendUvarint(b, firstSeq)
 	}
-	if e.allTypesGrouped || e.Routing != (Routing{}) { // only from Level6 on, so the rows of Level5 stay as they were released
+	// Rows that are written at feature level 5 must keep the format of earlier releases, which has no routing. They do,
+	// because the following condition can be true only at level 6 or higher.
+	if e.allTypesGrouped || e.Routing != (Routing{}) {
 		return appendRouting(appendString(b, e.Destination), e.Routing)
 	}
 	return appendLastDestination(b, e)
 }
 
-// appendLastDestination ends a row or a group. Most events have no Destination, and it takes no room then.
+// appendLastDestination appends e.Destination as the last field of a row or of a group (see groupOf). In most events that
+// field is empty, and then nothing is appended.
 func appendLastDestination(b []byte, e *Event) []byte {
 	if e.Destination == "" {
 		return b
@@ -157,7 +196,7 @@ func appendLastDestination(b []byte, e *Event) []byte {
 	return appendString(b, e.Destination)
 }
 
-// storedEvent decodes an event without its payload. It keeps none of the bytes.
+// storedEvent decodes an event without its payload. The event does not alias b.
 func storedEvent(b []byte) *Event {
 	d := decoder{b: b}
 	e := d.event()
@@ -170,18 +209,20 @@ func storedEvent(b []byte) *Event {
 		e.Destination = d.string(0, MaxSlugBytes, "destination")
 	}
 	if len(d.b) > 0 {
-		e.Routing, e.allTypesGrouped = d.routing(), true
+		e.Routing = d.routing()
+		e.allTypesGrouped = true
 	}
 	failOn(d.finish())
 	return e
 }
 
-// readPayload completes an event that storedEvent has returned.
+// readPayload loads the payload of an event that storedEvent has returned.
 func readPayload(rows store.Reader, e *Event) {
 	if e.unreadBytes == 0 {
 		return
 	}
-	if e.Payload, _ = rows.Get(payloadKey(e)); len(e.Payload) != e.unreadBytes {
+	e.Payload, _ = rows.Get(payloadKey(e))
+	if len(e.Payload) != e.unreadBytes {
 		failOn(fmt.Errorf("the payload of %s has %d bytes instead of %d", e.ID, len(e.Payload), e.unreadBytes))
 	}
 	e.unreadBytes = 0
@@ -189,7 +230,8 @@ func readPayload(rows store.Reader, e *Event) {
 
 var errRowMissing = errors.New("a row is missing")
 
-// failOn treats rows that make no sense like a disk that cannot be read.
+// failOn panics with a store.Failure if err is not nil, so that damaged rows have the same effect as a disk that cannot be
+// read.
 func failOn(err error) {
 	if err != nil {
 		panic(store.Failure{Err: fmt.Errorf("the rows of events are damaged: %w", err)})

@@ -1,18 +1,26 @@
 package fsm
 
-// One Scan reads the rows of at most maxScannedEvents events, and ends once their payloads have cost maxScannedBytes.
-const maxScannedEvents, maxScannedBytes = 128, 256 << 10
+// One Scan reads the rows of at most maxScannedEvents events, and ends once it has read or decoded maxScannedBytes of payloads.
+const (
+	maxScannedEvents = 128
+	maxScannedBytes  = 256 << 10
+)
 
 // EventVisitor gets an event with its payload. It returns how many bytes it has decoded, and whether it wants another event.
 type EventVisitor func(e *Event) (decodedBytes int, more bool)
 
-// Scan calls visit for the selected events, newest first. It ignores the query's Name, NamePrefix and Limit. Each call does bounded
-// work, so it may visit none. next is the Before at which to go on, or 0 at the end.
+// Scan calls visit for the selected events, newest first. It ignores the query's Name, NamePrefix and Limit. Each call does
+// bounded work, so it may return without visiting any event even though more events follow. To continue, pass the return
+// value `next` as the query's Before. `next` is 0 when the scan is complete.
 func (l EventLog) Scan(q EventQuery, visit EventVisitor) (next uint64) {
-	q.Name, q.NamePrefix = "", ""
-	rows, bytes, more := 0, 0, true
+	q.Name = ""
+	q.NamePrefix = ""
+	rows := 0
+	bytes := 0
+	more := true
 	s := eventSearch{EventLog: l, EventQuery: q, mayRead: func(seq uint64) bool {
-		if rows++; !more || rows > maxScannedEvents || bytes >= maxScannedBytes {
+		rows++
+		if !more || rows > maxScannedEvents || bytes >= maxScannedBytes {
 			next = seq + 1
 		}
 		return next == 0

@@ -10,26 +10,32 @@ import (
 	"github.com/syllecta/syllecta/fsm/store"
 )
 
-// eventStore holds the events in rows, which event_rows.go describes. Its memory grows only with tenants and sources. Its methods
-// return events without their payloads, except for get.
+// eventStore holds the events in rows, which event_rows.go describes. Its memory use grows with the number of tenants and
+// sources, not with the number of events. Its methods return events without their payloads, except for the method `get`.
 type eventStore struct {
 	rows       *store.Rows
 	queues     rowQueues
 	openBlocks map[TenantID]openBlocks
-	// sources counts the events that are not settled.
+	// sources counts each source's unsettled events. An event is settled once it was delivered or ignored.
 	sources map[SourceID]sourceTotals
 	tenants map[TenantID]eventTotals
-	// arrivals has the sources that have had events of their provider.
+	// arrivals has an entry for each source that has received events from its provider.
 	arrivals map[SourceID]Arrivals
-	// awaiting counts the events that are Awaiting. lastTaken has the date of each destination's newest event, and decides no result.
-	awaiting, lastTaken map[SourceID]int64
-	// lastDropped has the date of each source's newest event that keepsUnmatched refused. It is not saved, and decides no result.
+	// awaiting counts, for each source, the events that were ignored on arrival but keep their payloads, so that they can be
+	// replayed later (see [Event.Awaiting]).
+	awaiting map[SourceID]int64
+	// lastTaken has, for each destination, the wall-clock time at which its newest matching event arrived. It affects no
+	// command's Result.
+	lastTaken map[SourceID]int64
+	// lastDropped has, for each source, the wall-clock arrival time of the newest event that matched no destination and
+	// therefore lost its payload (see keepsUnmatched). It is not saved, and affects no command's Result.
 	lastDropped map[SourceID]int64
 	// byStatus counts the events of all tenants.
 	byStatus [eventStatusEnd]int
 	changes  uint64 // rises with every change
 	ranked   rankedTenants
-	// grown has the sources whose due queues got a row since TakeGrownQueues, and are not empty.
+	// grown has the sources for which an event was queued since the last call of TakeGrownQueues. A source is removed again
+	// when its queue becomes empty.
 	grown tree.Handle[SourceID]
 }
 
@@ -37,17 +43,18 @@ type eventStore struct {
 type eventTotals struct {
 	count int
 	bytes int64
-	// settledCount and settledBytes are the settled part.
+	// settledCount and settledBytes count only the settled events, which are those that were delivered or ignored.
 	settledCount int
 	settledBytes int64
-	// awaitingCount is the part of settledCount that is Awaiting.
+	// awaitingCount is the number of settled events for which [Event.Awaiting] is true.
 	awaitingCount int
 }
 
-// sourceTotals counts a source's queued events, its dead letters, and those that its plan holds.
+// sourceTotals counts a source's unsettled events: queued events, dead letters (all attempts have failed), and events that
+// are held because they exceed the plan's monthly limit.
 type sourceTotals struct {
 	queued, failed, held int64
-	bytes                int64 // of all three
+	bytes                int64 // the total size of the queued, failed and held events
 	queuedBytes          int64
 }
 
@@ -61,20 +68,21 @@ func newEventStore(rows *store.Rows) *eventStore {
 		sources:    make(map[SourceID]sourceTotals),
 		tenants:    make(map[TenantID]eventTotals),
 
-		arrivals:  make(map[SourceID]Arrivals),
-		awaiting:  make(map[SourceID]int64),
-		lastTaken: make(map[SourceID]int64), lastDropped: make(map[SourceID]int64),
-		grown: tree.New(treeDegree, cmp.Less[SourceID]),
+		arrivals:    make(map[SourceID]Arrivals),
+		awaiting:    make(map[SourceID]int64),
+		lastTaken:   make(map[SourceID]int64),
+		lastDropped: make(map[SourceID]int64),
+		grown:       tree.New(treeDegree, cmp.Less[SourceID]),
 	}
 }
 
-// eventFixedBytes is about what an event takes without its texts and payload.
+// eventFixedBytes is the approximate size of an event without its texts and payload.
 const eventFixedBytes = 512
 
-// size is how many bytes an event counts for.
+// size returns the number of bytes with which an event counts against limits.
 func (e *Event) size() int64 {
-	n := int64(eventFixedBytes + len(e.ProviderID) + len(e.RawType) + len(e.Type) + len(e.Detail) + e.PayloadBytes() + 16*len(e.KeptDuplicates))
-	n += int64(len(e.FineType))
+	texts := len(e.ProviderID) + len(e.RawType) + len(e.Type) + len(e.FineType) + len(e.Detail)
+	n := int64(eventFixedBytes + texts + e.PayloadBytes() + 16*len(e.KeptDuplicates))
 	for i := range e.Kept {
 		n += e.Kept[i].size()
 	}
@@ -102,7 +110,8 @@ func (s *eventStore) find(tenant TenantID, id EventID) *Event {
 	return nil
 }
 
-// get is find with the payload. The digest needs that of an event in a result.
+// get is like find, but also reads the payload. Use it for an event that goes into a Result. The payload of such an event is
+// added to the digest, the hash with which nodes compare their states.
 func (s *eventStore) get(tenant TenantID, id EventID) *Event {
 	e := s.find(tenant, id)
 	if e != nil {
@@ -111,7 +120,7 @@ func (s *eventStore) get(tenant TenantID, id EventID) *Event {
 	return e
 }
 
-// referred returns the event that a key of a queue refers to, or nil for nil.
+// referred takes the key of a row in a queue, and returns the event that this key refers to. It returns nil if key is nil.
 func (s *eventStore) referred(key []byte) *Event {
 	if key == nil {
 		return nil
@@ -124,30 +133,33 @@ func (s *eventStore) referred(key []byte) *Event {
 	return e
 }
 
-// put stores an event in place of old. If that is nil, the event must be its tenant's newest.
+// put stores e in place of old. If old is nil, e must be its tenant's newest event.
 func (s *eventStore) put(e, old *Event) {
 	s.changes++
 	if old == nil {
 		s.chooseBlocks(e)
 		s.rows.Set(providerIDKey(e), nil)
 	} else {
-		s.total(old, -1)
-		if old.ProviderID != e.ProviderID { // see reroute
+		s.addToTotals(old, -1)
+		// The id can change when an event is replayed to another destination (see reroute).
+		if old.ProviderID != e.ProviderID {
 			s.rows.Delete(providerIDKey(old))
 			s.rows.Set(providerIDKey(e), nil)
 		}
 	}
+
 	switch {
 	case len(e.Payload) > 0 && (old == nil || !bytes.Equal(e.Payload, old.Payload)):
 		s.rows.Set(payloadKey(e), e.Payload)
 	case e.PayloadBytes() == 0 && old != nil && old.PayloadBytes() > 0:
 		s.rows.Delete(payloadKey(e))
 	}
+
 	tally := tallyOf(e)
 	s.rows.Set(eventKey(e.Tenant, e.ID.Seq), eventRow(e, tally.group))
 	s.retally(e, tally, tallyOf(old))
 	s.requeue(e, old)
-	s.total(e, 1)
+	s.addToTotals(e, 1)
 	if e.Status == EventQueued {
 		tree.Of(s.grown).ReplaceOrInsert(e.Source)
 	}
@@ -162,11 +174,12 @@ func (s *eventStore) remove(e *Event) {
 	}
 	s.retally(e, groupTally{}, tallyOf(e))
 	s.requeue(nil, e)
-	s.total(e, -1)
+	s.addToTotals(e, -1)
 	s.pruneArrivals(e.Source, false)
 }
 
-// requeue replaces the rows that old has in queues by those of e. Either may be nil.
+// requeue updates the queues when the event e replaces the event `old`: it deletes the queue rows of `old`, and writes those
+// of e. Either event may be nil.
 func (s *eventStore) requeue(e, old *Event) {
 	keys := queueKeys(e)
 	for _, key := range queueKeys(old) {
@@ -179,7 +192,8 @@ func (s *eventStore) requeue(e, old *Event) {
 	}
 }
 
-func (s *eventStore) total(e *Event, sign int) {
+// addToTotals adds an event to all counts in memory, or with sign -1 subtracts it.
+func (s *eventStore) addToTotals(e *Event, sign int) {
 	s.countArrival(e, int64(sign))
 	s.byStatus[e.Status] += sign
 	t := s.tenants[e.Tenant]
@@ -192,11 +206,11 @@ func (s *eventStore) total(e *Event, sign int) {
 		t.settledCount += sign
 		t.settledBytes += bytes
 	case e.Status == EventQueued:
-		s.ofSource(e.Source, sourceTotals{queued: int64(sign), bytes: bytes, queuedBytes: bytes})
+		s.addToSource(e.Source, sourceTotals{queued: int64(sign), bytes: bytes, queuedBytes: bytes})
 	case e.Status == EventFailed:
-		s.ofSource(e.Source, sourceTotals{failed: int64(sign), bytes: bytes})
+		s.addToSource(e.Source, sourceTotals{failed: int64(sign), bytes: bytes})
 	default:
-		s.ofSource(e.Source, sourceTotals{held: int64(sign), bytes: bytes})
+		s.addToSource(e.Source, sourceTotals{held: int64(sign), bytes: bytes})
 	}
 	s.rerank(e)
 	if t == (eventTotals{}) {
@@ -206,8 +220,8 @@ func (s *eventStore) total(e *Event, sign int) {
 	s.tenants[e.Tenant] = t
 }
 
-// ofSource adds to a source's totals.
-func (s *eventStore) ofSource(id SourceID, more sourceTotals) {
+// addToSource adds to a source's totals.
+func (s *eventStore) addToSource(id SourceID, more sourceTotals) {
 	t := s.sources[id]
 	t.queued += more.queued
 	t.failed += more.failed
@@ -227,7 +241,8 @@ func (s *eventStore) ofSource(id SourceID, more sourceTotals) {
 // waiting returns how many events of a source are not settled.
 func (s *eventStore) waiting(id SourceID) int64 { return s.sources[id].count() }
 
-// firstWaiting returns at most that many of those events.
+// firstWaiting returns the ids of a source's first unsettled events, beginning with the queued events. The parameter `most`
+// limits their number.
 func (s *eventStore) firstWaiting(id SourceID, most int) (ids []EventID) {
 	collect := func(e *Event) bool {
 		ids = append(ids, e.ID)
@@ -256,7 +271,8 @@ func (s *eventStore) firstAtMs(id queueID) (atMs int64, ok bool) {
 	return int64(numberIn(key)), true
 }
 
-// due returns the events that are due, at most most(id) for each source that delivers.
+// due returns the queued events that are due for a delivery attempt. It skips the sources whose deliveries are stopped. The
+// function `most` gives the maximum number of events to return for each source.
 func (s *eventStore) due(d *Directory, nowMs int64, most func(SourceID) int) (found []*Event) {
 	s.queues.eachOfKind(kindDue, func(q *rowQueue) {
 		if !d.delivers(SourceID(q.id)) {
@@ -273,11 +289,12 @@ func (s *eventStore) due(d *Directory, nowMs int64, most func(SourceID) int) (fo
 	return found
 }
 
-// nextDueMs returns when the first queued event of a source that delivers is due.
+// nextDueMs returns the earliest time at which a queued event is due. It skips the sources whose deliveries are stopped.
 func (s *eventStore) nextDueMs(d *Directory) (dueMs int64, ok bool) {
 	s.queues.eachOfKind(kindDue, func(q *rowQueue) {
 		if atMs := int64(numberIn(q.first())); d.delivers(SourceID(q.id)) && (!ok || atMs < dueMs) {
-			dueMs, ok = atMs, true
+			dueMs = atMs
+			ok = true
 		}
 	})
 	return dueMs, ok

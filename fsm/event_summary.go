@@ -8,18 +8,25 @@ import (
 	"github.com/syllecta/syllecta/fsm/store"
 )
 
-// eventSummaryRow has what the eventStore keeps in memory, so that a start reads no event.
+// eventSummaryRow is the key of the summary row. That row is a saved copy of the state that the eventStore keeps in memory,
+// so that a starting node need not read all events to rebuild this state.
 var eventSummaryRow = []byte{store.KindSummary, 'e'}
 
-// summarize passes each number of the totals through number, in the order of the row. So one function serves for both directions.
+// summarize visits each number of the totals, in the order in which the summary row stores them. It passes each to the
+// function `number`, and replaces it by the returned value.
+//
+// So summarize defines the format for both writing and reading. The method save passes a function that encodes its argument
+// and returns it unchanged. The method load passes a function that returns the next decoded value.
 func (s *eventStore) summarize(d *Directory, number func(int64) int64) {
 	for status := range s.byStatus {
 		s.byStatus[status] = int(number(int64(s.byStatus[status])))
 	}
 	for _, tenant := range d.tenants {
 		summarizeOf(s.tenants, tenant.ID, number, func(t eventTotals) eventTotals {
-			t.count, t.bytes = int(number(int64(t.count))), number(t.bytes)
-			t.settledCount, t.settledBytes = int(number(int64(t.settledCount))), number(t.settledBytes)
+			t.count = int(number(int64(t.count)))
+			t.bytes = number(t.bytes)
+			t.settledCount = int(number(int64(t.settledCount)))
+			t.settledBytes = number(t.settledBytes)
 			if d.HasLevel(Level6) {
 				t.awaitingCount = int(number(int64(t.awaitingCount)))
 			}
@@ -42,7 +49,8 @@ func (s *eventStore) summarize(d *Directory, number func(int64) int64) {
 	}
 }
 
-// summarizeOf passes on whether a map has a key, and then its value.
+// summarizeOf handles one entry of a map for summarize. It first visits a flag that says whether the key is present. If so,
+// it calls the function `pass`, which visits the numbers in the entry's value.
 func summarizeOf[K comparable, V any](m map[K]V, key K, number func(int64) int64, pass func(V) V) {
 	if v, ok := m[key]; summarizeBool(ok, number) {
 		m[key] = pass(v)
@@ -70,13 +78,14 @@ func (s *eventStore) save(d *Directory) {
 	s.rows.Set(eventSummaryRow, b)
 }
 
-// load reads what save has written with the same directory.
+// load reads the summary. dir must equal the directory that save was given.
 func (s *eventStore) load(dir *Directory) {
 	row, _ := s.rows.Get(eventSummaryRow)
 	d := decoder{b: row}
 	s.summarize(dir, func(int64) int64 { return d.integer(math.MinInt64, math.MaxInt64, "total") })
 	for len(d.b) > 0 {
-		if first := d.kept(ownerEnd+refBytes, len(row), "queue"); d.err == nil {
+		first := d.kept(ownerEnd+refBytes, len(row), "queue")
+		if d.err == nil {
 			tree.Of(s.queues.byID).ReplaceOrInsert(&rowQueue{id: queueOfKey(first), rest: first})
 		}
 	}

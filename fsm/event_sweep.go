@@ -1,15 +1,15 @@
 package fsm
 
-// maxSweptPerEntry limits what one entry removes after its retention: events and payloads together, and as many
-// previous signing secrets.
+// maxSweptPerEntry limits the cleanup that happens while one log entry is applied: at most that many events and payloads are
+// removed because their retention has ended. The same limit applies separately to the removal of previous signing secrets.
 const maxSweptPerEntry = 64
 
-// maxEvictedPerEvent limits how many events a new event removes to make room. It is enough for the largest event to
-// replace the smallest ones.
+// maxEvictedPerEvent limits how many events a new event evicts. It is high enough that an event of the largest size fits
+// even if all evicted events have the smallest size.
 const maxEvictedPerEvent = 2 * MaxEventPayloadBytes / eventFixedBytes
 
-// retentionMs is how long an ended event stays unchanged: until its payload is removed or, without one, until it is
-// removed itself.
+// retentionMs returns how long an event stays unchanged, counted from the time at which it stopped being queued. After that
+// period its payload is removed. If it has no payload, the event itself is removed.
 func (d *Directory) retentionMs(e *Event) int64 {
 	plan := d.PlanOf(d.Tenant(e.Tenant))
 	keep := plan.EventRetentionMs
@@ -26,13 +26,13 @@ func (d *Directory) retentionMs(e *Event) int64 {
 	return min(keep, payload, policyRetentionMs(d.Tenant(e.Tenant).PayloadPolicy, e))
 }
 
-// afterWarningMs is how long the payload of an undelivered event is kept after the warning.
+// afterWarningMs is how long the payload of an undelivered event is still kept after the tenant was warned of its removal.
 func (d *Directory) afterWarningMs(e *Event) int64 {
 	return max(1, d.retentionMs(e)*(100-WarnPercent)/100)
 }
 
-// PayloadEndsAtMs returns when the payload of an event is removed, on the cluster clock. It returns 0 for a queued event, and if no
-// payload is stored.
+// PayloadEndsAtMs returns when the payload of an event is removed, on the cluster clock. It returns 0 for a queued event,
+// and if no payload is stored.
 func (d *Directory) PayloadEndsAtMs(e *Event) int64 {
 	switch {
 	case e.Status == EventQueued || e.Form == PayloadNone:
@@ -44,13 +44,14 @@ func (d *Directory) PayloadEndsAtMs(e *Event) int64 {
 	}
 }
 
-// scheduleSweep sets when an ended event next changes.
+// scheduleSweep sets the time at which sweepEvents next handles an event that is not queued any more.
 func (m *Machine) scheduleSweep(e *Event) {
 	keep := m.directory.retentionMs(e)
 	if e.undelivered() {
 		keep = keep * WarnPercent / 100
 	}
-	e.SweepAtMs, e.byAge = e.EndedAtMs+keep, m.directory.HasLevel(Level7)
+	e.SweepAtMs = e.EndedAtMs + keep
+	e.byAge = m.directory.HasLevel(Level7)
 }
 
 // sweepEvents removes payloads and events after their retention, earliest first. If an event was never delivered, it
@@ -63,10 +64,11 @@ func (m *Machine) sweepEvents(limit int) {
 		e := m.events.first(sweepQueue)
 		next := *e
 		switch {
-		case m.directory.IsDeleted(e.Tenant): // a warning would be a new event
+		case m.directory.IsDeleted(e.Tenant): // Send no warning, which would be a new event of the deleted tenant.
 			m.events.remove(e)
 		case e.undelivered() && !e.Expiring:
-			next.Expiring, next.SweepAtMs = true, m.clockMs+m.directory.afterWarningMs(e)
+			next.Expiring = true
+			next.SweepAtMs = m.clockMs + m.directory.afterWarningMs(e)
 			m.events.put(&next, e)
 			m.warnOfExpiry(&next)
 		case e.Form == PayloadNone:
@@ -77,20 +79,26 @@ func (m *Machine) sweepEvents(limit int) {
 	}
 }
 
-// makeRoomAtLevel1 is makeRoom below Level5.
-func (m *Machine) makeRoomAtLevel1(e *Event) bool {
+// evictToFitAtLevel1 implements evictToFit below Level5.
+func (m *Machine) evictToFitAtLevel1(e *Event) bool {
 	t := m.events.tenants[e.Tenant]
-	count, bytes := t.count+1-MaxEventsPerTenant, t.bytes+e.size()-MaxEventBytesPerTenant
+	excessCount := t.count + 1 - MaxEventsPerTenant
+	excessBytes := t.bytes + e.size() - MaxEventBytesPerTenant
+	fits := func() bool { return excessCount <= 0 && excessBytes <= 0 }
+
 	var dropped []*Event
 	for old := range m.expendable(e) {
-		if count <= 0 && bytes <= 0 || len(dropped) == maxEvictedPerEvent {
+		if fits() || len(dropped) == maxEvictedPerEvent {
 			break
 		}
 		dropped = append(dropped, old)
-		count--
-		bytes -= old.size()
+		excessCount--
+		excessBytes -= old.size()
 	}
-	enough := count <= 0 && bytes <= 0
+
+	// The search may have stopped at maxEvictedPerEvent before it has freed enough space. In that case the events that it
+	// found are still evicted, although the new event is refused.
+	enough := fits()
 	if !enough && len(dropped) < maxEvictedPerEvent {
 		return false
 	}
@@ -100,9 +108,9 @@ func (m *Machine) makeRoomAtLevel1(e *Event) bool {
 	return enough
 }
 
-// expendable yields the events that a new one may replace, in that order: first ended events, then queued events of
-// disabled sources. A new event of a disabled source replaces only ended ones; if it is refused, its provider sends it
-// again.
+// expendable yields the events that the new event e may evict, in this order: first the events that are not queued any more,
+// then the queued events of disabled sources. If the source of e is disabled too, e may evict no queued events. e may then
+// be refused, but it is not lost, because its provider sends it again.
 func (m *Machine) expendable(e *Event) func(yield func(*Event) bool) {
 	return func(yield func(*Event) bool) {
 		more := m.events.each(queueOf(kindSettled, e.Tenant), yield) && m.events.each(queueOf(kindUnsettled, e.Tenant), yield)

@@ -7,7 +7,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// WarnPercent is the part of a limit at which a tenant gets its first warning. The second comes at the limit.
+// WarnPercent is the percentage of a limit at which a tenant gets its first warning. The second warning comes at 100
+// percent.
 const WarnPercent = 80
 
 // warnOfEvents warns a tenant that approaches its plan's monthlyEvents.
@@ -17,8 +18,9 @@ func (m *Machine) warnOfEvents(t *Tenant) {
 	}
 }
 
-// warn creates an event of OwnProvider when a monthly count reaches WarnPercent of its limit, and when it reaches the
-// limit. The count rises by one, so each happens once a month.
+// warn warns a tenant when a monthly count reaches WarnPercent of its limit, and again when it reaches the limit. The
+// warning is an event that the cluster creates itself, with the provider OwnProvider. The count rises in steps of one, so it
+// equals each of these thresholds only once a month.
 func (m *Machine) warn(t *Tenant, x Meter, count, limit int64) {
 	percent := 0
 	switch count {
@@ -30,18 +32,22 @@ func (m *Machine) warn(t *Tenant, x Meter, count, limit int64) {
 	if percent == 0 {
 		return
 	}
+
 	m.usage.at(m.wallMs())
 	month := m.usage.month
-	m.notify(t, fmt.Sprintf("usage.%s.%d_percent", x, percent), fmt.Sprintf("usage/%s/%d/%d", x, month, percent),
-		fmt.Sprintf(`{"meter":%q,"month":"%04d-%02d","count":%d,"limit":%d,"percent":%d}`,
-			x, month/100, month%100, count, limit, percent))
+	kind := fmt.Sprintf("usage.%s.%d_percent", x, percent)
+	id := fmt.Sprintf("usage/%s/%d/%d", x, month, percent)
+	detail := fmt.Sprintf(`{"meter":%q,"month":"%04d-%02d","count":%d,"limit":%d,"percent":%d}`,
+		x, month/100, month%100, count, limit, percent)
+	m.notify(t, kind, id, detail)
 }
 
 // rewarnMs is the least time between two warnings of the same kind about undelivered events.
 const rewarnMs = 7 * dayMs
 
-// warnOfStorage warns a tenant whose unsettled events have almost used up their room. After that, old events are
-// removed or new ones are refused. s is the destination of the latest event.
+// warnOfStorage warns a tenant whose unsettled events (those that are queued, held or failed) have reached WarnPercent of
+// the tenant's limits. At the limits, old events are evicted or new ones are refused. s is the destination of the latest
+// event.
 func (m *Machine) warnOfStorage(t *Tenant, s *Source) {
 	limits := m.directory.EventLimits(t)
 	count, bytes := m.events.tenants[t.ID].unsettled()
@@ -49,7 +55,8 @@ func (m *Machine) warnOfStorage(t *Tenant, s *Source) {
 		return
 	}
 	fields := waitingFields(count, limits.Events, bytes, limits.Bytes)
-	if _, shared := m.roomOf(t, s.ID); !shared && m.directory.HasLevel(Level6) { // the tenant's limits are the quota of s
+	_, shared := m.capacityOf(t, s.ID)
+	if !shared && m.directory.HasLevel(Level6) { // s is the only source, so the tenant's limits are its quota
 		m.notifyOfDestination(s, waitingKind, rewarnMs, fields)
 		return
 	}
@@ -63,11 +70,12 @@ func waitingFields(count, limit, bytes, byteLimit int64) string {
 	return fmt.Sprintf(`"count":%d,"limit":%d,"bytes":%d,"byteLimit":%d,"percent":%d`, count, limit, bytes, byteLimit, WarnPercent)
 }
 
-// warnOfShare is warnOfStorage for a source that shares the room with others.
-func (m *Machine) warnOfShare(t *Tenant, s *Source) {
-	r, shared := m.roomOf(t, s.ID)
-	count, bytes := r.share()
-	if !shared || r.own.count() <= 1 || r.own.count() < count*WarnPercent/100 && r.own.bytes < bytes*WarnPercent/100 {
+// warnOfQuota is like warnOfStorage, for the quota of a source that shares the tenant's limits with others.
+func (m *Machine) warnOfQuota(t *Tenant, s *Source) {
+	r, shared := m.capacityOf(t, s.ID)
+	count, bytes := r.quota()
+	belowWarning := r.own.count() < count*WarnPercent/100 && r.own.bytes < bytes*WarnPercent/100
+	if !shared || r.own.count() <= 1 || belowWarning {
 		return
 	}
 	fields := waitingFields(r.own.count(), count, r.own.bytes, bytes)
@@ -75,6 +83,7 @@ func (m *Machine) warnOfShare(t *Tenant, s *Source) {
 		m.notifyOfDestination(s, waitingKind, rewarnMs, fields)
 		return
 	}
+
 	destination := m.directory.nameInEvents(s)
 	if destination != "" {
 		destination = fmt.Sprintf(`,"destination":%q`, destination)
@@ -85,7 +94,8 @@ func (m *Machine) warnOfShare(t *Tenant, s *Source) {
 // warnOfExpiry warns a tenant before the payload of an undelivered event is removed.
 func (m *Machine) warnOfExpiry(e *Event) {
 	const kind = "events.undelivered.expiring"
-	fields := fmt.Sprintf(`"eventId":%q,"status":%q,"payloadExpiresAt":%q`, e.ID, e.Status, instantText(m.directory.WallMs(e.SweepAtMs)))
+	expiresAt := instantText(m.directory.WallMs(e.SweepAtMs))
+	fields := fmt.Sprintf(`"eventId":%q,"status":%q,"payloadExpiresAt":%q`, e.ID, e.Status, expiresAt)
 	if s := m.directory.SourceByID(e.Source); s != nil && m.directory.HasLevel(Level6) {
 		m.notifyOfDestination(s, kind, rewarnMs, fields)
 		return
@@ -110,8 +120,8 @@ func (m *Machine) notifyEvery(t *Tenant, kind, topic string, everyMs int64, deta
 	}
 }
 
-// notify creates an event of OwnProvider. It is delivered if the tenant has a source for such events. notify returns
-// nil if there is no room.
+// notify creates an event of OwnProvider. The event is delivered if the tenant has a source for such events. notify returns
+// nil if the tenant's limits refuse the event.
 func (m *Machine) notify(t *Tenant, kind, id, detail string) *Event {
 	e := &Event{
 		ID: EventID{Nonce: m.ownNonce(t.ID, kind)}, Tenant: t.ID, Provider: OwnProvider, SourceName: DefaultSourceName,
@@ -123,15 +133,16 @@ func (m *Machine) notify(t *Tenant, kind, id, detail string) *Event {
 	} else {
 		m.end(e, EventIgnored)
 	}
-	if !m.makeRoom(e) {
+	if !m.evictToFit(e) {
 		return nil
 	}
 	m.keepEvent(e)
 	return e
 }
 
-// ownNonce computes the nonce for an event that no proposer created. It depends on the whole history, so that a cluster
-// restored from a backup does not repeat ids.
+// ownNonce computes the nonce in the id of an event that the state machine creates itself. For other events, the node that
+// proposes the event chooses the nonce. This nonce depends on the digest, a hash of everything that was applied so far. So a
+// cluster that was restored from a backup does not repeat event ids.
 func (m *Machine) ownNonce(tenant TenantID, kind string) uint64 {
 	var b []byte
 	for _, v := range []uint64{m.digest, m.index, m.term, m.epoch, uint64(tenant)} {

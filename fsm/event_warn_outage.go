@@ -2,11 +2,12 @@ package fsm
 
 import "encoding/binary"
 
-// WarnOfOutage sends the warning destination.failing if it is due. The leader proposes it while a Retry-After pauses a destination,
-// because otherwise only the next attempt would send the warning.
+// WarnOfOutage is the command that sends the warning "destination.failing" to a tenant, if that warning is due. Normally, a
+// failed delivery attempt sends the warning. But no attempts are made while a destination is paused by its Retry-After
+// header, so the leader proposes this command during such a pause.
 type WarnOfOutage struct {
 	Tenant TenantID
-	Event  EventID // of the destination's last attempt, which has failed
+	Event  EventID // the event of the destination's last attempt, which has failed
 }
 
 func (WarnOfOutage) commandType() CommandType { return TypeWarnOfOutage }
@@ -33,7 +34,9 @@ func (c WarnOfOutage) apply(m *Machine) Result {
 		return Result{Outcome: Conflict}
 	}
 	last := &e.Kept[len(e.Kept)-1]
-	// An attempt that was in flight as the pause began may have succeeded, and so has removed the record of the outage.
+	// An internal record tracks the outage, and any successful attempt removes that record. Another attempt may have been in
+	// flight when the pause began, and may have succeeded since. The record is then missing although the destination is
+	// still paused. In that case, create the record again, as if the outage had begun with this event's failed attempt.
 	if s, id := m.outageOf(e); s != nil && !m.records.Has(m.dedupeKey(id), m.clockMs) {
 		failingForMs := min(max(m.wallMs()-last.StartedAtMs, 0), OutageMs)
 		outage := m.recordOf(statusRemembered, e, "", rewarnMs-failingForMs)

@@ -1,17 +1,19 @@
 package fsm
 
-// MaxEntryWork is the most ExtraWork that a proposer puts into an entry, because all claims wait while an entry is applied. No single
-// command has more.
+// MaxEntryWork limits the total [Directory.ExtraWork] of the commands that a proposer puts into one log entry. The limit
+// exists because all claims wait while an entry is applied. The ExtraWork of a single command never exceeds MaxEntryWork.
 const MaxEntryWork = 512
 
-// patternBytesPerWork is how many bytes of patterns take, at worst, about as long to match as an event takes to store.
+// patternBytesPerWork is how many bytes of event type patterns count as one unit of ExtraWork. In the worst case, matching
+// that many bytes takes about as long as storing one event.
 const patternBytesPerWork = 1_024
 
-// copiedBytesPerWork is how many bytes of a payload count as one event when they are copied.
+// copiedBytesPerWork is how many copied bytes of a payload count as one unit of ExtraWork.
 const copiedBytesPerWork = 16 << 10
 
-// ExtraWork estimates how much longer a command takes to apply than a usual one. Its unit is the change of one event. The size of a
-// command does not show that work, so a proposer needs the estimate to keep its entries short. It decides no result.
+// ExtraWork estimates how much longer a command takes to apply than a usual command. One unit is the time that it takes to
+// change one event. The size of a command does not reveal this cost, so a proposer needs the estimate to keep its log
+// entries quick to apply. The estimate never affects the outcome of a command.
 func (d *Directory) ExtraWork(cmd Command) int {
 	switch c := Bare(cmd).(type) {
 	case AcceptEvent:
@@ -25,11 +27,13 @@ func (d *Directory) ExtraWork(cmd Command) int {
 			bytes += s.patternBytes()
 		}
 		return len(further) + bytes/patternBytesPerWork
-	case ReplayEvents: // each destination may get a copy of an unmatched event
+	// If an event matched no destination when it arrived, its replay may write a copy for each destination.
+	case ReplayEvents:
 		return min(len(c.Events)*d.mostDestinations(c.Tenant), MaxEntryWork)
-	case EraseEvents: // it searches each event's copies, and changes those, too
+	// An event may have a copy for each destination. The command first finds each copy, and then changes it.
+	case EraseEvents:
 		return min(2*len(c.Events)*d.mostDestinations(c.Tenant), MaxEntryWork)
-	case ReplayTo: // it reads an event and writes another
+	case ReplayTo: // for each event, the command reads that event and writes another
 		return 2*len(c.Events) + int(c.PayloadBytes/copiedBytesPerWork)
 	case IgnoreEvents:
 		return len(c.Events)
@@ -49,7 +53,8 @@ func (d *Directory) mostDestinations(tenant TenantID) int {
 	return 1 + further
 }
 
-// EventsPerErasure returns how many events an EraseEvents of the tenant should name, so that their copies do not make its entry long.
+// EventsPerErasure returns how many of a tenant's events one EraseEvents command should name. An event can have a copy for
+// each destination, and erasing all the copies must not make the log entry too slow to apply.
 func (d *Directory) EventsPerErasure(tenant TenantID) int {
 	return MaxEventsPerErasure / d.mostDestinations(tenant)
 }

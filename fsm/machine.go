@@ -9,8 +9,8 @@ import (
 	"github.com/syllecta/syllecta/fsm/store"
 )
 
-// MaxReapPerEntry is how many expired locks one entry removes at most, plus two for each of its commands. So
-// commands never add them faster than entries remove them.
+// MaxReapPerEntry limits how many expired locks are removed when one log entry is applied. The limit rises by two for each
+// command in the entry, so that commands never add locks faster than expired locks can be removed.
 const MaxReapPerEntry = 64
 
 // Config configures a Machine.
@@ -19,13 +19,14 @@ type Config struct {
 	// has no effect on any result.
 	HashSeed maphash.Seed
 	// FeatureLevel is the highest level that the machine supports; 0 means the constant [FeatureLevel]. Tests of upgrades
-	// set it to stand in for a later release.
+	// set it to imitate another release.
 	FeatureLevel uint32
-	// Disk keeps the completed records and the events. It must be empty, except for Open. If it is nil, they stay in memory.
+	// Disk stores the completed records and the events. It must be empty, unless the Config is passed to Open. If Disk is
+	// nil, the records and events stay in memory.
 	Disk store.Disk
 }
 
-// Machine is the replicated state. The package comment says what may be used concurrently.
+// Machine is the replicated state. It has no lock of its own; the package comment says which calls may run concurrently.
 type Machine struct {
 	progress
 	supports  uint32 // the highest feature level
@@ -41,9 +42,9 @@ type Machine struct {
 	stored    storedBytes
 	inflows   inflows
 	matched   matchedTypes
-	fitted    int    // events that fitPlan has removed in this entry
+	fitted    int    // how many events fitPlan has evicted during the current log entry
 	erased    uint64 // see ErasedIndex
-	keyBuf    []byte
+	keyBuf    []byte // the store key that the running command uses; reads must not touch it
 
 	deletions  deletions
 	cleanAudit cleanAudit
@@ -55,15 +56,17 @@ type progress struct {
 	index   uint64
 	term    uint64
 	epoch   uint64 // see RaiseEpoch
-	grants  uint64 // in this epoch
+	grants  uint64 // the number of locks granted in this epoch
 	digest  uint64
-	// acceptedEvents counts the events since the cluster was bootstrapped. It is the Seq of the newest event's id.
+	// acceptedEvents counts the events accepted since the cluster was bootstrapped. It equals EventID.Seq of the newest
+	// event.
 	acceptedEvents uint64
 }
 
 // New returns the empty state of a new cluster.
 func New(cfg Config) *Machine {
-	h, rows := store.NewHasher(cfg.HashSeed), store.NewRows(cfg.Disk)
+	h := store.NewHasher(cfg.HashSeed)
+	rows := store.NewRows(cfg.Disk)
 	return &Machine{
 		progress:  progress{epoch: 1},
 		supports:  cmp.Or(cfg.FeatureLevel, FeatureLevel),
@@ -77,29 +80,38 @@ func New(cfg Config) *Machine {
 	}
 }
 
-// Apply applies one log entry and returns a result for each of its commands. An error means that nothing was applied,
-// and that the caller must not apply later entries. It wraps ErrMalformed if the entry is damaged, and ErrUnsupported
-// if the entry, or the feature level that it raises, is too new for this build. After a [store.Failure], a part of the entry may be
-// applied, and the machine must not be read either.
+// Apply applies one log entry and returns a Result for each of its commands.
 //
-// The returned Entry has no Commands; Entry.Decode reads them. They alias data, but nothing else that is returned or
-// kept does. The results omit the contents of large records (see [Machine.Load]), and large payloads that the entry does not
-// contain. So an entry needs little memory, whatever it replays.
+// If Apply returns an error, the caller must not apply later entries. The error wraps ErrMalformed if the entry is damaged.
+// It wraps ErrUnsupported if the entry is too new for this build, or raises the feature level beyond what this build
+// supports. An error means that nothing was applied, with one exception: after a [store.Failure], a part of the entry may
+// have been applied, and the caller must not even read the machine.
+//
+// The field Commands of the returned Entry is empty; Entry.Decode reads the commands. The decoded commands share memory with
+// the parameter `data`, but the Results and the machine's state do not.
+//
+// The Results omit the contents of large records (see [Machine.Load]). They also omit a large event payload, unless the
+// entry itself contains that payload. So applying an entry needs little memory, even if its commands ask for large saved
+// responses.
 func (m *Machine) Apply(index, term uint64, data []byte) (Entry, []Result, error) {
 	return m.ApplyInto(nil, index, term, data)
 }
 
-// ApplyInto is like Apply, but puts the results into the memory of earlier ones if they fit.
+// ApplyInto is like Apply, but reuses the memory of results if it is large enough.
 func (m *Machine) ApplyInto(results []Result, index, term uint64, data []byte) (_ Entry, _ []Result, err error) {
 	defer store.Catch(&err)
 	e, err := readEntry(data, m.checkApplicable)
 	if err != nil {
 		return Entry{}, nil, fmt.Errorf("log entry %d of term %d: %w", index, term, err)
 	}
-	m.index, m.term, m.fitted = index, term, 0
+
+	m.index = index
+	m.term = term
+	m.fitted = 0
 	beforeMs := m.clockMs
 	m.clockMs = max(m.clockMs, e.TimestampMs)
-	clear(results) // they may refer to records and events
+
+	clear(results) // so that old results do not keep records and events in memory
 	results = append(results[:0], make([]Result, e.count)...)
 	rest := e.frames
 	for i := range results {
@@ -111,14 +123,17 @@ func (m *Machine) ApplyInto(results []Result, index, term uint64, data []byte) (
 		m.apply(frame, &results[i])
 		m.chain(frame, &results[i])
 	}
+
 	m.reap(MaxReapPerEntry + 2*len(results))
 	m.trimSettled(beforeMs)
 	m.rows.Commit()
 	return e, results, nil
 }
 
-// chain adds a command and its result to the digest. The digest covers a replayed content and an event's payload. Large ones are
-// held only for this moment, because a small command can name them.
+// chain adds a command and its Result to the digest, the rolling hash that nodes compare (see [Machine.Digest]). The digest
+// also covers the content of a completed record that the Result returns, and the payload of an event. An entry can have many
+// small commands that each refer to a large record or payload. To save memory, chain holds such large data only while it
+// hashes the data, and leaves it out of the Result.
 func (m *Machine) chain(frame []byte, r *Result) {
 	if r.Record.Omitted != nil {
 		whole := *r
@@ -129,7 +144,8 @@ func (m *Machine) chain(frame []byte, r *Result) {
 	m.digest = chainDigest(m.digest, m.clockMs, frame, r)
 	if r.Event != nil && len(r.Event.Payload) > max(store.SmallContentBytes, len(frame)) {
 		bare := *r.Event
-		bare.Payload, bare.unreadBytes = nil, len(bare.Payload)
+		bare.unreadBytes = len(bare.Payload)
+		bare.Payload = nil
 		r.Event = &bare
 	}
 }
@@ -137,12 +153,14 @@ func (m *Machine) chain(frame []byte, r *Result) {
 // prefetchedCommands is how many commands one prefetch covers.
 const prefetchedCommands = 32
 
-// prefetch prepares the lookups of the claims among the next count commands. It changes no result.
+// prefetch speeds up the claims among the next `count` commands: it loads the index slots that they will look up into the
+// CPU's cache. It does not affect what the commands do.
 func (m *Machine) prefetch(frames []byte, count int) {
 	hashes := make([]store.Hashes, 0, prefetchedCommands)
 	for range count {
 		var frame []byte
-		if frame, frames = splitFrame(frames); CommandType(frame[0]) == TypeClaim {
+		frame, frames = splitFrame(frames)
+		if CommandType(frame[0]) == TypeClaim {
 			d := payloadOf(frame)
 			hashes = append(hashes, m.storeKey(d.recordID()).Hash())
 		}
@@ -158,15 +176,17 @@ func (m *Machine) apply(frame []byte, r *Result) {
 		row.apply(m, payloadOf(frame), r)
 		return
 	}
-	*r = m.control(row.decode(new(payloadOf(frame))))
+	cmd := row.decode(new(payloadOf(frame)))
+	*r = m.control(cmd)
 }
 
-// control applies a command of the control plane, or one about a record that a person requested, and records its changes in the
-// audit log.
+// control applies a command and records its changes in the audit log. It handles two kinds of commands: those of the control
+// plane, which are not about a single record, and those that change a record at a person's request.
 func (m *Machine) control(cmd Command) Result {
 	by := clusterActor
 	if a, ok := cmd.(Audited); ok {
-		by, cmd = a.By, a.Command
+		by = a.By
+		cmd = a.Command
 	}
 	if m.aboutDeletedTenant(cmd) {
 		return Result{Outcome: NotFound}
@@ -174,6 +194,7 @@ func (m *Machine) control(cmd Command) Result {
 	if r, ok := m.mayAudit(by, cmd); !ok {
 		return r
 	}
+
 	m.noteErasure(&commands[cmd.commandType()])
 	if c, ok := cmd.(recordCommand); ok {
 		return m.changeRecord(by, c)
@@ -181,23 +202,25 @@ func (m *Machine) control(cmd Command) Result {
 	c := cmd.(controlCommand)
 	before := m.directory
 	r := c.apply(m)
-	m.note(by, c, before, &r)
+	m.auditIfChanged(by, c, before, &r)
 	return r
 }
 
-// changeRecord applies a command about a record. It changes something only if the record's state is another one afterwards.
+// changeRecord applies a command about a record, and adds an audit entry if the command has changed the record's state.
 func (m *Machine) changeRecord(by Actor, c recordCommand) (r Result) {
 	was := m.Peek(c.record(), 0).State
-	commands[c.commandType()].apply(m, decoder{b: c.appendPayload(nil), version: versionOf(c)}, &r)
+	payload := decoder{b: c.appendPayload(nil), version: versionOf(c)}
+	commands[c.commandType()].apply(m, payload, &r)
 	if m.Peek(c.record(), 0).State != was {
-		m.enter(by, c, m.directory, &r)
+		m.addAuditEntry(by, c, m.directory, &r)
 	}
 	return r
 }
 
-// reap removes what has expired. Which locks and records it removes may differ between nodes, because every lookup
-// checks for expiry itself. Events and previous signing secrets are visible until they are removed, so their number
-// must depend on nothing else that is removed here.
+// reap removes expired locks, records, events and previous signing secrets. Nodes need not remove the same locks and
+// records, because every lookup checks whether a lock or record has expired. Events and previous signing secrets stay
+// visible until they are removed, so all nodes must remove the same ones. For that reason, the number of events and secrets
+// that one call may remove is fixed, and does not depend on how many locks and records it has removed.
 func (m *Machine) reap(limit int) {
 	m.locks.Reap(m.clockMs, limit)
 	m.records.Reap(m.clockMs)
@@ -205,19 +228,21 @@ func (m *Machine) reap(limit int) {
 	m.sweepPreviousSecrets(maxSweptPerEntry)
 }
 
-// ReapDueMs returns the time on the cluster clock from which even an empty entry would remove something; ok is false if
-// nothing is going to expire. There may be less to remove than expected, because locks were completed or released.
+// ReapDueMs returns the earliest time on the cluster clock at which applying an entry, even an empty one, would remove
+// expired data. ok is false if nothing is going to expire. At that time there may be less to remove than expected, because
+// locks were completed or released before they expired.
 func (m *Machine) ReapDueMs() (dueMs int64, ok bool) {
-	note := func(atMs int64, any bool) {
-		if any && (!ok || atMs < dueMs) {
-			dueMs, ok = atMs, true
+	note := func(atMs int64, exists bool) {
+		if exists && (!ok || atMs < dueMs) {
+			dueMs = atMs
+			ok = true
 		}
 	}
 	note(m.locks.ReapDueMs())
 	note(m.records.ReapDueMs())
 	note(m.trimDueMs())
 	note(m.events.firstAtMs(sweepQueue))
-	if s, any := tree.Of(m.overlaps).Min(); any {
+	if s, exists := tree.Of(m.overlaps).Min(); exists {
 		note(s.Previous.EndsAtMs, true)
 	}
 	return dueMs, ok
@@ -226,8 +251,9 @@ func (m *Machine) ReapDueMs() (dueMs int64, ok bool) {
 // Index is the log index of the last entry applied.
 func (m *Machine) Index() uint64 { return m.index }
 
-// ErasedIndex is the last entry that this machine has applied with a command that erases data, or 0. Such a command counts even if it
-// finds nothing, because the log may still have the data. The index is no part of the replicated state.
+// ErasedIndex is the index of the last entry in which this machine applied a command that erases data, or 0 if there was
+// none. Such a command counts even if it finds nothing to erase, because the Raft log may still contain the data. The index
+// is not part of the replicated state.
 func (m *Machine) ErasedIndex() uint64 { return m.erased }
 
 func (m *Machine) noteErasure(r *row) {
@@ -240,7 +266,7 @@ func (m *Machine) noteErasure(r *row) {
 func (m *Machine) Term() uint64 { return m.term }
 
 // ClockMs is the cluster clock in milliseconds. It started as Unix time, but stands still while the cluster is down.
-// See [Directory.WallMs] for dates.
+// [Directory.WallMs] converts it to wall-clock time.
 func (m *Machine) ClockMs() int64 { return m.clockMs }
 
 // Digest is a rolling hash over all commands since the cluster was bootstrapped, and their results. Machines that
@@ -256,5 +282,5 @@ func (m *Machine) Locks() int { return m.locks.Len() }
 // Records is the number of completed records, including expired ones that are not removed yet.
 func (m *Machine) Records() int { return m.records.Len() }
 
-// RecordBytes is their size before compression.
+// RecordBytes is the size of the completed records before compression.
 func (m *Machine) RecordBytes() int { return m.records.Bytes() }

@@ -6,10 +6,11 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// chainDigest adds a command and its result to the rolling digest. It does not depend on how commands are grouped into
-// entries.
+// chainDigest adds a command and its Result to the digest, which is a rolling hash of all applied commands. The digest does not
+// depend on how commands are grouped into entries.
 //
-// The encoding in this file is frozen. Nodes of different releases compare their digests, and one that differs stops.
+// The encoding in this file must never change. Nodes of different releases compare their digests, and a node whose digest
+// differs stops.
 func chainDigest(previous uint64, clockMs int64, frame []byte, r *Result) uint64 {
 	le := binary.LittleEndian
 	b := make([]byte, 0, 160)
@@ -26,7 +27,8 @@ func chainDigest(previous uint64, clockMs int64, frame []byte, r *Result) uint64
 	b = le.AppendUint64(b, uint64(r.Record.CreatedAtMs))
 	b = le.AppendUint64(b, uint64(r.Record.ExpiresAtMs))
 	if r.Outcome == Cached {
-		// The saved result was written long ago, so damage in memory shows here.
+		// The claim returns a saved response, which may have been written long ago. If this node's copy was damaged since
+		// then, hashing it makes the digest differ from that of the other nodes.
 		b = le.AppendUint16(b, r.Record.Status)
 		b = le.AppendUint64(b, xxhash.Sum64(r.Record.Headers))
 		b = le.AppendUint64(b, xxhash.Sum64(r.Record.Body))
@@ -41,7 +43,8 @@ func chainDigest(previous uint64, clockMs int64, frame []byte, r *Result) uint64
 	return xxhash.Sum64(b)
 }
 
-// digestEvent appends the fields that events have at feature level 1. It shares no code with snapshots, whose form changes.
+// digestEvent appends the fields that events have at feature level 1. It shares no code with appendEvent, which encodes
+// events for snapshots, because that format may change and this one must not.
 func digestEvent(b []byte, e *Event) []byte {
 	b = binary.AppendUvarint(b, uint64(e.Tenant))
 	b = binary.AppendUvarint(b, e.ID.Seq)

@@ -11,32 +11,35 @@ import (
 type Directory struct {
 	ClusterID     string
 	KeyHashSecret [32]byte
-	// FeatureLevel is 1 in an empty state, see the constant FeatureLevel. FeatureVersion is the oldest release that supports the
-	// level; "" for level 1.
+	// FeatureLevel selects the formats and rules that all members know; see the constant FeatureLevel. It is 1 in an empty
+	// state. FeatureVersion is the oldest release that supports this level, or "" for level 1.
 	FeatureLevel   uint32
 	FeatureVersion string
 	// WallOffsetMs is how far wall clocks are ahead of the cluster clock, see WallMs.
 	WallOffsetMs int64
 	pastOffsets  []pastOffset // oldest first
 	// DeliveriesHeld stops all deliveries until an operator releases them. It is set after a backup was restored or a
-	// cluster was recovered: some queued events may have been delivered, or another cluster may deliver them.
+	// cluster was recovered, because some of the queued events may have been delivered already, or another cluster may still
+	// deliver them.
 	DeliveriesHeld bool
 
-	tenants []*Tenant          // in order of creation; tenants[i].ID == i+1
-	deleted []TenantID         // ascending, see IsDeleted
-	byName  map[string]*Tenant // by slug and by public id
-	keys    map[[32]byte]*APIKey
-	byTen   map[TenantID][]*APIKey // in order of creation
-	plans   []*Plan                // sorted by name, without UnlimitedPlan
-	members []*Member              // in the order in which they joined
-	removed []*Member              // in the order of removal
+	tenants      []*Tenant          // in order of creation; tenants[i].ID == i+1
+	deleted      []TenantID         // the deleted tenants, ascending; see IsDeleted
+	byName       map[string]*Tenant // by slug and by public id
+	keys         map[[32]byte]*APIKey
+	keysByTenant map[TenantID][]*APIKey // in order of creation
+	plans        []*Plan                // sorted by name, without UnlimitedPlan
+	members      []*Member              // in the order in which they joined
+	removed      []*Member              // in the order of removal
 
 	usedLinks       []usedLink
 	sessions        sessionTable
-	lastSource      SourceID // the newest id
+	lastSource      SourceID // the id of the newest source
 	sources         map[SourceID]*Source
 	sourcesByTenant map[TenantID][]*Source // in order of creation
-	further         map[SourceID][]*Source // the further destinations of the sources that have any, in that order
+	// further maps a source to its destinations other than the first, in order of creation. A source with only one
+	// destination has no entry.
+	further map[SourceID][]*Source
 }
 
 func newDirectory() *Directory {
@@ -44,7 +47,7 @@ func newDirectory() *Directory {
 		FeatureLevel: 1,
 		byName:       make(map[string]*Tenant),
 		keys:         make(map[[32]byte]*APIKey),
-		byTen:        make(map[TenantID][]*APIKey),
+		keysByTenant: make(map[TenantID][]*APIKey),
 		plans:        []*Plan{starterPlan()},
 
 		sources:         make(map[SourceID]*Source),
@@ -53,8 +56,8 @@ func newDirectory() *Directory {
 	}
 }
 
-// clone returns a copy to change. Changes of the control plane are rare, so copying everything is cheap enough, and
-// readers need no lock.
+// clone returns a copy that the caller may change. Changes of the control plane are rare, so copying everything is cheap
+// enough, and readers need no lock.
 func (d *Directory) clone() *Directory {
 	return &Directory{
 		ClusterID:      d.ClusterID,
@@ -66,15 +69,17 @@ func (d *Directory) clone() *Directory {
 		tenants:        slices.Clone(d.tenants),
 		byName:         maps.Clone(d.byName),
 		keys:           maps.Clone(d.keys),
-		byTen:          maps.Clone(d.byTen),
+		keysByTenant:   maps.Clone(d.keysByTenant),
 		plans:          slices.Clone(d.plans),
 		members:        slices.Clone(d.members),
 		removed:        slices.Clone(d.removed),
 
-		deleted:         d.deleted,     // replaced as a whole
-		pastOffsets:     d.pastOffsets, // replaced as a whole
-		usedLinks:       d.usedLinks,   // replaced as a whole
-		sessions:        d.sessions,    // replaced as a whole
+		// These four are shared with d, because a change replaces them as a whole.
+		deleted:     d.deleted,
+		pastOffsets: d.pastOffsets,
+		usedLinks:   d.usedLinks,
+		sessions:    d.sessions,
+
 		lastSource:      d.lastSource,
 		sources:         maps.Clone(d.sources),
 		sourcesByTenant: maps.Clone(d.sourcesByTenant),

@@ -26,14 +26,14 @@ const (
 	MaxMonthlyClaims     = 1<<53 - 1 // the largest number that every JSON reader reads exactly
 )
 
-// Plan limits what a tenant may use. 0 means that the plan sets no limit; the node's settings then limit TTL and body
-// size. A Plan is immutable; a change replaces it in the Directory.
+// Plan limits what a tenant may use. A limit of 0 means that the plan sets no limit. Even then, the node's settings limit
+// the TTL and the body size. A Plan is immutable; a change replaces it in the Directory.
 type Plan struct {
 	Name string // [a-z0-9-], 1…MaxSlugBytes
 	// MonthlyClaims is the number of locks granted per calendar month (UTC), 0…MaxMonthlyClaims. A result that is saved
 	// without a lock counts, too.
 	MonthlyClaims int64
-	// RequestsPerSecond limits the claims of one API key, and its results without a lock, 0…MaxRequestsPerSecond.
+	// RequestsPerSecond limits how often one API key may claim, or save a result without a lock, 0…MaxRequestsPerSecond.
 	RequestsPerSecond int64
 	// MaxTTLMs is the longest TTL of a record, 0…MaxTTLMs.
 	MaxTTLMs int64
@@ -44,17 +44,18 @@ type Plan struct {
 	// events above it are kept as EventHeld instead of being refused.
 	MonthlyEvents int64
 	HoldEvents    bool
-	// EventRetentionMs and PayloadRetentionMs are how long ended events and their payloads are kept, 0…MaxRetentionMs;
-	// 0 is the default.
+	// EventRetentionMs and PayloadRetentionMs are how long an event and its payload are kept once the event is no longer
+	// queued, 0…MaxRetentionMs. 0 selects the default.
 	EventRetentionMs   int64
 	PayloadRetentionMs int64
 
-	// MaxStoredBytes limits the size of a tenant's locks, results and events, 0…MaxMonthlyClaims. Above it the tenant gets no
-	// new locks, records or events. From Level5 on, settled events make room first. See [Machine.StoredBytes].
+	// MaxStoredBytes limits the size of a tenant's locks, results and events, 0…MaxMonthlyClaims. Above this limit, the
+	// tenant gets no new locks, records or events. From Level5 on, delivered and ignored events are evicted before anything
+	// is refused. See [Machine.StoredBytes].
 	MaxStoredBytes int64
 
-	// MaxEvents and MaxEventBytes limit a tenant's stored events, 0…MaxMonthlyClaims; 0 is the default. They need Level5. See
-	// [Directory.EventLimits].
+	// MaxEvents and MaxEventBytes limit the number and the size of a tenant's stored events, 0…MaxMonthlyClaims. 0 selects
+	// the default. Both fields need Level5. See [Directory.EventLimits].
 	MaxEvents     int64
 	MaxEventBytes int64
 }
@@ -71,7 +72,7 @@ func appendPlan(b []byte, p *Plan) []byte {
 	return appendBool(b, p.HoldEvents)
 }
 
-// appendEventLimits encodes what follows a plan in the versions of Level5.
+// appendEventLimits encodes the fields that Level5 adds to a plan.
 func appendEventLimits(b []byte, p *Plan) []byte {
 	return binary.AppendVarint(binary.AppendVarint(b, p.MaxEvents), p.MaxEventBytes)
 }
@@ -91,27 +92,35 @@ func (d *decoder) plan() Plan {
 		HoldEvents:         d.bool("hold events"),
 	}
 	if d.version >= Level5 {
-		p.MaxEvents, p.MaxEventBytes = d.integer(0, MaxMonthlyClaims, "events"), d.integer(0, MaxMonthlyClaims, "bytes of events")
+		p.MaxEvents = d.integer(0, MaxMonthlyClaims, "events")
+		p.MaxEventBytes = d.integer(0, MaxMonthlyClaims, "bytes of events")
 	}
 	return p
 }
 
-// planFields returns a plan as the audit log has it.
+// planFields returns the fields of a plan for the audit log.
 func planFields(p *Plan) []field {
 	if p == nil {
 		return nil
 	}
-	return []field{{"name", p.Name}, {"monthlyClaims", strconv.FormatInt(p.MonthlyClaims, 10)},
+	return []field{
+		{"name", p.Name},
+		{"monthlyClaims", strconv.FormatInt(p.MonthlyClaims, 10)},
 		{"requestsPerSecond", strconv.FormatInt(p.RequestsPerSecond, 10)},
-		{"maxTtlSeconds", strconv.FormatInt(p.MaxTTLMs/1000, 10)}, {"maxBodyBytes", strconv.FormatInt(p.MaxBodyBytes, 10)},
-		{"monthlyEvents", strconv.FormatInt(p.MonthlyEvents, 10)}, {"holdEvents", strconv.FormatBool(p.HoldEvents)},
+		{"maxTtlSeconds", strconv.FormatInt(p.MaxTTLMs/1000, 10)},
+		{"maxBodyBytes", strconv.FormatInt(p.MaxBodyBytes, 10)},
+		{"monthlyEvents", strconv.FormatInt(p.MonthlyEvents, 10)},
+		{"holdEvents", strconv.FormatBool(p.HoldEvents)},
 		{"eventRetentionMs", strconv.FormatInt(p.EventRetentionMs, 10)},
 		{"payloadRetentionMs", strconv.FormatInt(p.PayloadRetentionMs, 10)},
 		{"maxStoredBytes", strconv.FormatInt(p.MaxStoredBytes, 10)},
-		{"maxEvents", textIfSet(p.MaxEvents)}, {"maxEventBytes", textIfSet(p.MaxEventBytes)}}
+		{"maxEvents", textIfSet(p.MaxEvents)},
+		{"maxEventBytes", textIfSet(p.MaxEventBytes)},
+	}
 }
 
-// textIfSet keeps a limit of Level5 out of the audit entries of lower levels.
+// textIfSet formats a limit for the audit log, or returns "" for 0. It is used for the limits that need Level5. Below that
+// level those limits are always 0, so they stay out of the audit entries.
 func textIfSet(limit int64) string {
 	if limit == 0 {
 		return ""
@@ -136,7 +145,8 @@ func (d *Directory) Plan(name string) *Plan {
 	return d.keptPlan(name)
 }
 
-// keptPlan returns the plan with that name, or nil. It does not know UnlimitedPlan.
+// keptPlan returns the stored plan with that name, or nil. UnlimitedPlan is not stored, so keptPlan returns nil for its
+// name.
 func (d *Directory) keptPlan(name string) *Plan {
 	if at, found := d.planAt(name); found {
 		return d.plans[at]
@@ -172,7 +182,8 @@ func (d *Directory) Plans() []*Plan {
 	return slices.Concat([]*Plan{d.Plan(UnlimitedPlan)}, d.plans)
 }
 
-// MonthlyClaims returns how many claims per month a tenant is granted: its own limit or its plan's. 0 is any number.
+// MonthlyClaims returns how many claims per month a tenant is granted: its own limit, or else that of its plan. 0 means no
+// limit.
 func (d *Directory) MonthlyClaims(t *Tenant) int64 {
 	if t.MonthlyClaims > 0 || t.Plan == "" {
 		return t.MonthlyClaims

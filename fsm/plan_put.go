@@ -40,8 +40,11 @@ func (c PutPlan) apply(m *Machine) Result {
 		return Result{Outcome: LimitReached, Limit: MaxPlans}
 	default:
 		p := c.Plan
-		if !d.HasLevel(Level5) { // no leader proposes them, and a snapshot would lose them
-			p.MaxEvents, p.MaxEventBytes = 0, 0
+		// If the cluster's feature level is below Level5, drop MaxEvents and MaxEventBytes. No leader proposes these limits
+		// at such a level, and a snapshot of such a level would lose them.
+		if !d.HasLevel(Level5) {
+			p.MaxEvents = 0
+			p.MaxEventBytes = 0
 		}
 		d = d.clone()
 		d.setPlan(&p)

@@ -16,13 +16,15 @@ const (
 	MaxTTLMs   = 10 * 366 * 86_400_000 // hard cap of the configurable TTL maximum
 )
 
-// LeaseOnlyTTLMs is the TTL of a lock that is absent as soon as its lease ends. A result does not inherit it.
+// LeaseOnlyTTLMs is the TTL of a lock that expires as soon as its lease ends. A result that is saved under such a lock does
+// not inherit this TTL.
 const LeaseOnlyTTLMs = store.LeaseOnlyTTLMs
 
-// Holder says who had a lock that was taken over. Locks and records keep one from Level6 on.
+// Holder identifies the earlier holder of a lock that was taken over. Locks and records store it from Level6 on.
 type Holder = store.Holder
 
-// held returns the lock of a key, live or lapsed, unless it has expired.
+// held returns the lock of a key, even if its lease has ended (a lapsed lock). It returns false if there is no lock, or if
+// the lock itself has expired.
 func (m *Machine) held(key store.Key) (store.Lock, bool) {
 	l, ok := m.locks.Get(key)
 	if !ok || l.Expired(m.clockMs) {
@@ -31,7 +33,7 @@ func (m *Machine) held(key store.Key) (store.Lock, bool) {
 	return l, true
 }
 
-// storeKey encodes id in the machine's buffer. The next call overwrites it.
+// storeKey encodes id as a key of the store. The key uses the machine's buffer, so the next call overwrites it.
 func (m *Machine) storeKey(id idView) store.Key {
 	m.keyBuf = store.AppendKey(m.keyBuf[:0], id.tenant, id.scope, id.key)
 	return m.hasher.Key(m.keyBuf)
@@ -59,7 +61,8 @@ func (m *Machine) Peek(id RecordID, nowMs int64) View {
 	return later.peek(id)
 }
 
-// Load fills in the content that a result or a view omits. It returns false if the record is gone. Several calls may run at once.
+// Load reads the content of a large record, which was omitted from the [Result] or [View] that contains rec. It returns
+// false if the record is gone. Several calls may run at once.
 func (m *Machine) Load(rec *Record) bool { return rec.Load(m.rows) }
 
 func (m *Machine) peek(id RecordID) View {
@@ -69,9 +72,11 @@ func (m *Machine) peek(id RecordID) View {
 		changesAtMs := rec.ExpiresAtMs
 		rec.ExpiresAtMs = m.directory.WallMs(rec.ExpiresAtMs)
 		return View{
-			State: StateCompleted, Record: rec, Fingerprint: rec.Fingerprint, ExpiresAtMs: rec.ExpiresAtMs, ChangesAtMs: changesAtMs,
+			State: StateCompleted, Record: rec, Fingerprint: rec.Fingerprint,
+			ExpiresAtMs: rec.ExpiresAtMs, ChangesAtMs: changesAtMs,
 		}
 	}
+
 	held, ok := m.held(key)
 	if !ok {
 		return View{}
@@ -154,11 +159,13 @@ func (s *Snapshot) writeLocks(w *snapshot.Writer) error {
 			b = binary.AppendUvarint(b, uint64(l.Attempt))
 		}
 		if s.directory.HasLevel(Level6) {
-			b = appendBool(binary.AppendVarint(b, l.BegunMs), l.SoleOwner)
+			b = binary.AppendVarint(b, l.BegunMs)
+			b = appendBool(b, l.SoleOwner)
 			b = appendString(b, string(l.Earlier))
 		}
 		if s.directory.HasLevel(Level7) {
-			b = appendBool(appendBool(b, l.Declined), l.WasDeclined)
+			b = appendBool(b, l.Declined)
+			b = appendBool(b, l.WasDeclined)
 		}
 		if err := w.Append(b); err != nil {
 			return err
@@ -190,13 +197,16 @@ func (s *sectionReader) readLock(d *decoder) error {
 	if d.version >= Level6 {
 		l.BegunMs = d.integer(0, maxInstantMs, "begin of the work")
 		l.SoleOwner = d.bool("sole owner")
-		if l.Earlier = Holder(d.string(0, store.MaxHolderBytes, "earlier holder")); l.Earlier != "" && !l.Earlier.Valid() {
+		l.Earlier = Holder(d.string(0, store.MaxHolderBytes, "earlier holder"))
+		if l.Earlier != "" && !l.Earlier.Valid() {
 			d.fail("earlier holder")
 		}
 	}
 	if d.version >= Level7 {
-		l.Declined, l.WasDeclined = d.bool("declined"), d.bool("was declined")
+		l.Declined = d.bool("declined")
+		l.WasDeclined = d.bool("was declined")
 	}
+
 	if _, ok := l.ID(); !ok {
 		d.fail("lock key")
 	}
@@ -232,8 +242,19 @@ func (s *Snapshot) writeRecords(w *snapshot.Writer) error {
 	return nil
 }
 
+// validRecord reports whether b is an encoded record that is allowed in a snapshot section of the given version.
+func validRecord(b []byte, version uint16) bool {
+	if !store.ValidRecord(b, version >= Level5) {
+		return false
+	}
+	if version >= Level6 {
+		return true
+	}
+	return !store.HasEarlierHolder(b) && !store.HasDeletion(b)
+}
+
 func (s *sectionReader) readRecord(d *decoder) error {
-	if !store.ValidRecord(d.b, d.version >= Level5) || d.version < Level6 && (store.HasEarlierHolder(d.b) || store.HasDeletion(d.b)) {
+	if !validRecord(d.b, d.version) {
 		return fmt.Errorf("%w: record", ErrMalformed)
 	}
 	return s.takeRecord(d.b)

@@ -11,17 +11,19 @@ import (
 // Claim requests the lock of a record (POST /v1/record).
 type Claim struct {
 	ID RecordID
-	// Owner names one attempt to claim. A client that lost the response repeats the claim with the same owner and gets
-	// the same lock. If the client names none, the API uses the request's id, so it is never empty.
+	// Owner names one attempt to claim. A client that lost the response repeats the claim with the same owner and gets the
+	// same lock. If the client names no owner, the API uses the request's id, so Owner is never empty.
 	Owner string
 	// Token becomes the holder's token if this claim is granted.
 	Token Token
-	// LeaseMs is how long the lock protects its holder: MinLeaseMs…MaxLeaseMs, or 0 for a lock that never
-	// lapses.
+	// LeaseMs is how long the lock protects its holder: MinLeaseMs…MaxLeaseMs, or 0 for a lease that never ends. Once its
+	// lease has ended, a lock is called lapsed, and another claim can take it over.
 	LeaseMs int64
-	// TTLMs is how long the lock is kept, and the record if Complete sets no TTL: 1000…MaxTTLMs, or LeaseOnlyTTLMs.
+	// TTLMs is how long the lock is kept: 1000…MaxTTLMs, or LeaseOnlyTTLMs. The saved result gets the same TTL if the
+	// command Complete sets none.
 	TTLMs int64
-	// Fingerprint identifies the client's request. A claim that reuses the key for another request is refused; "" checks nothing.
+	// Fingerprint identifies the client's request. A claim that reuses the key with another fingerprint is refused. If
+	// Fingerprint is "", that check is skipped.
 	Fingerprint string
 }
 
@@ -70,7 +72,7 @@ func checkClaim(d decoder) error {
 	return d.finish()
 }
 
-// claim applies a POST. It is the only way to get a lock.
+// claim applies a Claim. It is the only way to get a lock.
 func (m *Machine) claim(d decoder, r *Result) {
 	c := d.claim()
 	key := m.storeKey(c.id)
@@ -79,15 +81,18 @@ func (m *Machine) claim(d decoder, r *Result) {
 		m.count(c.id.tenant, ReplayMeter(r.Outcome), 1)
 		return
 	}
+
 	held, found := m.locks.Get(key)
 	if !found || held.Expired(m.clockMs) {
 		m.grant(&c, key, &held, r)
 		return
 	}
+
 	r.Fingerprint = string(held.Fingerprint)
 	switch {
 	case mismatch(r.Fingerprint, c.fingerprint):
-		r.Outcome, r.State = FingerprintMismatch, StateLapsed
+		r.Outcome = FingerprintMismatch
+		r.State = StateLapsed
 		if held.Live(m.clockMs) {
 			r.State = StateLocked
 		}
@@ -97,9 +102,11 @@ func (m *Machine) claim(d decoder, r *Result) {
 			c.fingerprint = []byte(r.Fingerprint)
 		}
 		m.grant(&c, key, &held, r)
-	case bytes.Equal(held.Owner, c.owner):
+	case bytes.Equal(held.Owner, c.owner): // the holder has repeated its claim
 		r.Reentered = true
-		m.locks.SetDeclined(&held, false, held.WasDeclined) // its owner may now work again
+		// The lock's flag Declined means that the holder has reported that its work failed with a plain error, such as a
+		// declined card. After this claim the holder may run the work again, so clear that flag.
+		m.locks.SetDeclined(&held, false, held.WasDeclined)
 		m.granted(&held, r)
 	default:
 		heldByAnother(&held, m.clockMs, r)
@@ -107,17 +114,20 @@ func (m *Machine) claim(d decoder, r *Result) {
 	}
 }
 
-// mismatch reports whether a client's fingerprint contradicts the recorded one. Either may be absent.
+// mismatch reports whether a client's fingerprint differs from the recorded one. An empty fingerprint matches every other
+// fingerprint.
 func mismatch[T string | []byte](recorded string, given T) bool {
 	return recorded != "" && len(given) != 0 && recorded != string(given)
 }
 
-// grant gives the lock to the claim's owner. It replaces old, the key's lapsed or expired lock; zero if there is none.
+// grant gives the lock to the claim's owner, unless the tenant's limits refuse it. The new lock replaces the parameter
+// `old`, which points to the key's lapsed or expired lock, or to a zero Lock if the key has no lock.
 func (m *Machine) grant(c *claimView, key store.Key, old *store.Lock, r *Result) {
 	if refused, ok := m.countGrant(c.id.tenant); !ok {
 		*r = refused
 		return
 	}
+
 	l := store.Lock{
 		Token:       c.token,
 		Fence:       m.nextFence(),
@@ -129,11 +139,16 @@ func (m *Machine) grant(c *claimView, key store.Key, old *store.Lock, r *Result)
 		TTLMs:       c.ttlMs,
 		DateMs:      m.wallMs(),
 	}
+
 	attempt := uint16(1)
-	if old.Key != nil && !old.Expired(m.clockMs) {
-		attempt = min(max(old.Attempt, 1), math.MaxUint16-1) + 1
+	isTakeover := old.Key != nil && !old.Expired(m.clockMs)
+	if isTakeover {
+		// Attempt is 0 in a lock that was granted below feature level 5. Such a lock counts as the first attempt.
+		earlier := max(old.Attempt, 1)
+		attempt = min(earlier, math.MaxUint16-1) + 1
 		if m.directory.HasLevel(Level6) {
-			l.BegunMs, l.Earlier = old.WorkBegunMs(), old.Holder()
+			l.BegunMs = old.WorkBegunMs()
+			l.Earlier = old.Holder()
 			l.SoleOwner = (old.Attempt == 1 || old.SoleOwner) && bytes.Equal(old.Owner, c.owner)
 		}
 		l.WasDeclined = old.Declined
@@ -141,9 +156,11 @@ func (m *Machine) grant(c *claimView, key store.Key, old *store.Lock, r *Result)
 	if m.directory.HasLevel(Level5) {
 		l.Attempt = attempt
 	}
+
 	m.removeLock(old)
 	m.putLock(key, &l)
 	m.fitPlan(c.id.tenant)
+
 	r.Fingerprint = string(l.Fingerprint)
 	m.granted(&l, r)
 	r.Attempt = attempt
@@ -155,7 +172,9 @@ func (m *Machine) granted(l *store.Lock, r *Result) {
 	r.Fence = l.Fence
 	r.Attempt = l.Attempt
 	if l.Attempt > 1 {
-		r.EarlierAttemptMs, r.SoleOwner, r.EarlierDeclined = l.BegunMs, l.SoleOwner, l.WasDeclined
+		r.EarlierAttemptMs = l.BegunMs
+		r.SoleOwner = l.SoleOwner
+		r.EarlierDeclined = l.WasDeclined
 	}
 	r.LeaseMs = l.RemainingMs(m.clockMs)
 	r.LeaseEndMs = l.LeaseEndMs

@@ -11,7 +11,7 @@ import (
 // Complete saves a record's result (PUT /v1/record).
 type Complete struct {
 	ID RecordID
-	// Token is the holder's. With the zero Token the result is saved even if another caller holds the lock, or nobody.
+	// Token is the holder's token. With the zero Token, the result is saved whether or not any caller holds the lock.
 	Token   Token
 	Status  uint16 // MinStatus…MaxStatus
 	Headers []byte // JSON object, verbatim; at most MaxHeadersBytes
@@ -19,7 +19,8 @@ type Complete struct {
 	// TTLMs is how long the record is kept from now on. With InheritTTL the lock's TTL is used instead, if there is a lock.
 	TTLMs      int64
 	InheritTTL bool
-	// IfState, unless it is nil, is the state that the record must have: absent, locked or lapsed. Another of these gives Conflict.
+	// IfState, unless it is nil, is the state that the record must be in: absent, locked or lapsed (locked, but the lease
+	// has expired). If the record is in another of these three states, the outcome is Conflict.
 	IfState *State
 }
 
@@ -33,7 +34,7 @@ func (c Complete) appendPayload(b []byte) []byte {
 	b = appendString(b, c.Body)
 	b = binary.AppendVarint(b, c.TTLMs)
 	b = appendBool(b, c.InheritTTL)
-	if c.IfState != nil { // it is rare, so it shares the byte of InheritTTL
+	if c.IfState != nil { // IfState is rare, so it shares a byte with InheritTTL.
 		b[len(b)-1] |= byte(*c.IfState+1) << 1
 	}
 	return b
@@ -47,9 +48,10 @@ func (c Complete) audit(_, after *Directory, _ *Result) subject {
 	})}
 }
 
-// complete reads the record's id, which aliases the log entry, and the other fields.
+// complete decodes a Complete. It returns the record's id separately, as a view that shares memory with the log entry.
 func (d *decoder) complete() (idView, Complete) {
-	id, c := d.recordID(), Complete{
+	id := d.recordID()
+	c := Complete{
 		Token:   d.token(),
 		Status:  d.status(),
 		Headers: d.bytes(2, MaxHeadersBytes, "headers"),
@@ -83,8 +85,11 @@ func checkComplete(d decoder) error {
 	return d.finish()
 }
 
-// complete applies a PUT. A late result is better than a lost one, so a token is refused only after its lock is gone. A
-// result without a lock creates a record, so it counts as a granted claim and meets the same limits.
+// complete applies a Complete. It accepts a token even after the lease has expired, as long as the token's lock still
+// exists, because saving a result late is better than losing it.
+//
+// A Complete without a token may save a result for a key that has no lock. That creates a record, as a granted claim does.
+// So such a command counts as a granted claim, and is subject to the same limits as a claim.
 func (m *Machine) complete(d decoder, r *Result) {
 	id, c := d.complete()
 	key := m.storeKey(id)
@@ -102,6 +107,7 @@ func (m *Machine) complete(d decoder, r *Result) {
 			return
 		}
 	}
+
 	rec := Record{
 		Status:      c.Status,
 		Headers:     c.Headers,
@@ -114,28 +120,37 @@ func (m *Machine) complete(d decoder, r *Result) {
 	if locked {
 		rec.Fingerprint = string(held.Fingerprint)
 		if m.directory.HasLevel(Level5) {
-			rec.Fence, rec.Attempt, rec.Owner = held.Fence, held.Attempt, bytes.Clone(held.Owner)
-			rec.Earlier = held.Earlier // which is "" below Level6
+			rec.Fence = held.Fence
+			rec.Attempt = held.Attempt
+			rec.Owner = bytes.Clone(held.Owner)
+			rec.Earlier = held.Earlier // "" below Level6
 		}
 		if c.InheritTTL && held.TTLMs != LeaseOnlyTTLMs {
 			rec.ExpiresAtMs = m.clockMs + held.TTLMs
 		}
 		m.removeLock(&held)
 	}
+
 	m.records.Put(key, &rec, m.clockMs)
 	m.countStored(id.tenant, &rec, len(id.scope)+len(id.key), 1)
 	m.fitPlan(id.tenant)
-	r.Outcome, r.ExpiresAtMs, r.Fingerprint = Stored, m.directory.WallMs(rec.ExpiresAtMs), rec.Fingerprint
+
+	r.Outcome = Stored
+	r.ExpiresAtMs = m.directory.WallMs(rec.ExpiresAtMs)
+	r.Fingerprint = rec.Fingerprint
 }
 
-// lockFor finds the lock that a result completes, if there is one. If the record is already completed, or the token
-// holds no lock, then nothing changes and r is the response.
+// lockFor finds the lock that the command c ends. `locked` is false if the record has no lock. `changes` is false if the
+// command must change nothing, because the record is already completed or because c's token holds no lock. In that case,
+// lockFor has stored the command's outcome in r.
 func (m *Machine) lockFor(key store.Key, c *Complete, r *Result) (held store.Lock, locked, changes bool) {
 	var rec Record
 	if m.records.Peek(key, m.clockMs, &rec) {
-		r.Outcome, r.Fingerprint = AlreadyCompleted, rec.Fingerprint
+		r.Outcome = AlreadyCompleted
+		r.Fingerprint = rec.Fingerprint
 		if m.sameValue(rec, c) {
-			r.Outcome, r.ExpiresAtMs = Stored, m.directory.WallMs(rec.ExpiresAtMs)
+			r.Outcome = Stored
+			r.ExpiresAtMs = m.directory.WallMs(rec.ExpiresAtMs)
 		}
 		return store.Lock{}, false, false
 	}
@@ -147,8 +162,9 @@ func (m *Machine) lockFor(key store.Key, c *Complete, r *Result) (held store.Loc
 	return held, locked, true
 }
 
-// sameValue reports whether the record already has c's result, which means that c is a retry. Values are compared as
-// bytes. A large content is read only if c is as large, so a small command costs little.
+// sameValue reports whether the record already holds the status, headers and body that c wants to save, which means that c
+// is a retry. Headers and bodies are compared as bytes. sameValue loads the content of a large record only if the sizes
+// match, so a small command cannot cause a large read.
 func (m *Machine) sameValue(rec Record, c *Complete) bool {
 	if headers, body := rec.Sizes(); rec.Status != c.Status || headers != len(c.Headers) || body != len(c.Body) {
 		return false

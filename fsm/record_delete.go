@@ -2,7 +2,7 @@ package fsm
 
 import "bytes"
 
-// LockScopePrefix and a number name a scope of the lock listener.
+// LockScopePrefix, followed by a number, names a scope of the Redis-compatible endpoint.
 const LockScopePrefix = "redis-"
 
 func isLockScope(scope []byte) bool {
@@ -13,7 +13,8 @@ func isLockScope(scope []byte) bool {
 // Delete removes a record, or a lock of any holder (DELETE /v1/record).
 type Delete struct {
 	ID RecordID
-	// IfState, unless it is StateAbsent, is the state that the record must have. Any other gives Conflict.
+	// IfState is the state that the record must have. If the record has another state, the outcome is Conflict. StateAbsent
+	// means that there is no such condition.
 	IfState State
 }
 
@@ -26,10 +27,11 @@ func (c Delete) appendPayload(b []byte) []byte {
 func (c Delete) record() RecordID { return c.ID }
 
 func (c Delete) audit(_, after *Directory, _ *Result) subject {
-	return subject{"record.delete", after.Tenant(c.ID.Tenant).PublicID, compare([]field{{"scope", c.ID.Scope}, {"key", c.ID.Key}}, nil)}
+	before := []field{{"scope", c.ID.Scope}, {"key", c.ID.Key}}
+	return subject{"record.delete", after.Tenant(c.ID.Tenant).PublicID, compare(before, nil)}
 }
 
-// delete reads the record's id, which aliases the log entry, and the state.
+// delete decodes a Delete command: the record's id, and IfState. The id shares its bytes with the log entry.
 func (d *decoder) delete() (idView, State) {
 	return d.recordID(), State(d.small(0, byte(StateCompleted)+1, "state"))
 }
@@ -46,20 +48,24 @@ func checkDelete(d decoder) error {
 
 func (m *Machine) delete(d decoder, r *Result) {
 	id, state := d.delete()
-	if !isLockScope(id.scope) { // there a deletion is the usual end of a lock, and no request to erase
+	// Setting m.erased tells the node that data was erased, so that it later removes the data from its files (see
+	// ErasedIndex). But in a scope of the Redis-compatible endpoint, a deletion is the usual way to end a lock, and not a
+	// request to erase data.
+	if !isLockScope(id.scope) {
 		m.erased = m.index
 	}
 	if state != StateAbsent && m.Peek(id.id(), 0).State != state {
 		r.Outcome = Conflict
 		return
 	}
+
 	key := m.storeKey(id)
 	r.Outcome = Deleted
 	var rec Record
 	if m.records.Get(key, m.clockMs, &rec) {
 		m.countStored(id.tenant, &rec, len(id.scope)+len(id.key), -1)
 		m.records.Remove(key)
-		m.erased = m.index // a saved result counts in every scope
+		m.erased = m.index // Deleting a saved result is an erasure in every scope.
 		r.Existed = true
 	} else if held, ok := m.held(key); ok {
 		m.removeLock(&held)

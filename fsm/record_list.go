@@ -14,18 +14,20 @@ type LockQuery struct {
 	RecordFilter
 	// State is StateLocked or StateLapsed; 0 is both.
 	State State
-	// After continues a listing; 0 starts one. It is valid for this machine only, not after a restart or restore.
+	// After is the cursor at which to continue a listing; 0 starts a new listing. A cursor is valid only for the Machine
+	// that returned it, and not after a restart or restore.
 	After LockCursor
 	Limit int
 }
 
-// HeldLock is a listed lock. Its times are dates.
+// HeldLock is a lock in a listing. Its times are wall-clock times in Unix milliseconds, not times of the cluster clock.
 type HeldLock struct {
-	Scope, Key  string
-	Owner       string // with its prefix, see OwnerPrefixBytes
+	Scope, Key string
+	// Owner includes a prefix, which says whether the client chose the owner or whether the owner is a request id.
+	Owner       string
 	Fingerprint string
 	Fence       uint64
-	Attempt     uint16 // see Result
+	Attempt     uint16 // see Result.Attempt
 	Earlier     Holder
 	State       State
 	CreatedAtMs int64
@@ -33,9 +35,12 @@ type HeldLock struct {
 	ExpiresAtMs int64 // NeverMs if never
 }
 
-// ListLocks lists locks as they are at nowMs, or at the cluster clock if that is ahead. The order means nothing. Each
-// call reads a bounded part of memory, so it may find none although more is true; next continues the listing. A lock
-// that exists from the first call to the last is listed once. Several calls may run at once.
+// ListLocks lists locks in arbitrary order. It shows their state at nowMs, or at the time of the cluster clock if that is
+// later.
+//
+// Each call reads a bounded part of memory, so it may find no lock and still set `more` to true. To continue the listing,
+// pass `next` as q.After. A lock that exists from the first call to the last is listed exactly once. Several calls may run
+// at once.
 func (m *Machine) ListLocks(q LockQuery, nowMs int64) (found []HeldLock, next LockCursor, more bool) {
 	nowMs = max(nowMs, m.clockMs)
 	next, more = m.locks.Scan(q.Tenant, q.After, func(l *store.Lock) bool {
@@ -57,25 +62,37 @@ func (m *Machine) listed(l *store.Lock, q LockQuery, nowMs int64) (h HeldLock, o
 	if l.Live(nowMs) {
 		state = StateLocked
 	}
-	if q.State != 0 && state != q.State || l.Expired(nowMs) {
+	stateMatches := q.State == 0 || q.State == state
+	if !stateMatches || l.Expired(nowMs) {
 		return h, false
 	}
 	id, ok := l.ID()
-	if !ok || q.Scope != "" && id.Scope != q.Scope || !q.matches(id.Key) {
+	scopeMatches := q.Scope == "" || q.Scope == id.Scope
+	if !ok || !scopeMatches || !q.matches(id.Key) {
 		return h, false
 	}
-	d := m.directory
+
 	return HeldLock{
-		Scope: id.Scope, Key: id.Key, Owner: string(l.Owner), Fingerprint: string(l.Fingerprint), Fence: l.Fence, State: state,
-		Earlier: l.Earlier,
-		Attempt: l.Attempt, CreatedAtMs: l.DateMs, LeaseEndMs: d.DateMs(l.LeaseEndMs), ExpiresAtMs: d.WallMs(l.ExpiresAtMs()),
+		Scope:       id.Scope,
+		Key:         id.Key,
+		Owner:       string(l.Owner),
+		Fingerprint: string(l.Fingerprint),
+		Fence:       l.Fence,
+		Attempt:     l.Attempt,
+		Earlier:     l.Earlier,
+		State:       state,
+		CreatedAtMs: l.DateMs,
+		LeaseEndMs:  m.directory.DateMs(l.LeaseEndMs),
+		ExpiresAtMs: m.directory.WallMs(l.ExpiresAtMs()),
 	}, true
 }
 
-// LapsedLocks counts a tenant's lapsed locks. SinceMs is the date at which the first of their leases expired.
+// LapsedLocks counts a tenant's lapsed locks, which are locks whose lease expired before a result was saved. SinceMs is the
+// wall-clock time at which the first of those leases expired.
 type LapsedLocks struct{ Count, SinceMs int64 }
 
-// CountLapsed adds the lapsed locks of all tenants to counts. It reads as much, and continues in the same way, as ListLocks.
+// CountLapsed adds the lapsed locks of all tenants to the map `counts`. As with ListLocks, each call reads a bounded part of
+// memory. To continue counting, pass `next` as the parameter `after`.
 func (m *Machine) CountLapsed(counts map[TenantID]LapsedLocks, after LockCursor, nowMs int64) (next LockCursor, more bool) {
 	nowMs = max(nowMs, m.clockMs)
 	return m.locks.Scan(store.AllTenants, after, func(l *store.Lock) bool {
@@ -94,12 +111,12 @@ func (m *Machine) CountLapsed(counts map[TenantID]LapsedLocks, after LockCursor,
 	})
 }
 
-// afterInternalScopes sorts behind the scopes in which the machine keeps its own records, such as dedupeScope, and before those
-// of clients, which have no control characters.
+// afterInternalScopes sorts after the scopes in which the machine keeps its own records, such as dedupeScope. It sorts
+// before the scopes of clients, which have no control characters.
 const afterInternalScopes = "\x02"
 
-// LockScopes returns the first q.Limit scopes in which a tenant has locks, from q.After.Scope on. A scope counts until its expired
-// locks are reaped. Several calls may run at once.
+// LockScopes returns the first q.Limit scopes in which a tenant has locks, starting at q.After.Scope. A scope whose locks
+// have all expired is still listed until those locks are removed. Several calls may run at once.
 func (m *Machine) LockScopes(q RecordQuery) (scopes []string) {
 	m.locks.Scopes(q.Tenant, max(q.After.Scope, afterInternalScopes), func(scope string) bool {
 		scopes = append(scopes, scope)
@@ -108,7 +125,8 @@ func (m *Machine) LockScopes(q RecordQuery) (scopes []string) {
 	return scopes
 }
 
-// RecordPosition is where a listing goes on: in Scope, behind Key. The zero value is the beginning. It is valid for every machine.
+// RecordPosition is a cursor in a listing of records: the listing continues in Scope, after Key. The zero value is the
+// beginning. Unlike a LockCursor, a RecordPosition is valid for every Machine.
 type RecordPosition struct{ Scope, Key string }
 
 // RecordQuery selects completed records.
@@ -123,35 +141,43 @@ type RecordQuery struct {
 	Limit       int
 }
 
-// ListedRecord is a completed record without its headers and body. Its times are dates.
+// ListedRecord is a completed record without its headers and body. Its times are wall-clock times in Unix milliseconds.
 type ListedRecord struct {
 	Scope, Key string
 	Record
 }
 
-// RecordLog holds the completed records as of one log index. It may be read while Apply runs, which a listing must not hold up:
-// a disk may have to pass millions of deleted rows to find the next key.
+// RecordLog is a frozen view of the completed records at one index of the Raft log. It may be read while Apply runs, so
+// Apply never has to wait for a listing. A listing can be slow, because the store on disk may have to skip millions of
+// deleted rows to find the next key.
 type RecordLog struct {
 	rows      *store.View
 	directory *Directory
 	clockMs   int64
 }
 
-// RecordLog captures the completed records. Like Snapshot, it must not run beside anything else, and the caller must close it.
+// RecordLog captures the completed records. Like Snapshot, it must not run concurrently with any other call. The caller must
+// close the returned RecordLog.
 func (m *Machine) RecordLog() RecordLog { return RecordLog{m.rows.Freeze(), m.directory, m.clockMs} }
 
-// Close lets the disk forget what only the log needs. The zero RecordLog may be closed, too.
+// Close releases the log's view of the rows. The zero RecordLog may be closed, too.
 func (l RecordLog) Close() { l.rows.Close() }
 
-// One List does at most maxListWork. The key of an expired record counts 1, and what may need the disk counts seekWork.
-const maxListWork, seekWork = 512, 16
+// One call of List does at most maxListWork units of work. Skipping a key, such as that of an expired record, costs 1.
+const (
+	maxListWork = 512
+	// seekWork is the cost of a step that may read from the disk.
+	seekWork = 16
+	// A record that a RecordFilter rejects costs passWork, plus 1 for every passedBytes bytes of its saved headers and body.
+	passWork    = 4
+	passedBytes = 1 << 10
+)
 
-// A record that a RecordFilter leaves out counts passWork, and 1 more for each passedBytes of its result.
-const passWork, passedBytes = 4, 1 << 10
-
-// List lists the records that are completed at nowMs, or at the cluster clock if that is ahead, in the order of the bytes of
-// scope and key. Each call reads a bounded number of rows, so it may find none although more is true; next continues the listing.
-// A disk that fails panics with a store.Failure.
+// List lists the records that are in the completed state at nowMs, or at the time of the cluster clock if that is later.
+// They are sorted bytewise by scope and then by key.
+//
+// Each call reads a bounded number of rows, so it may find no record and still set `more` to true. To continue the listing,
+// pass `next` as q.After. If the disk fails, List panics with a store.Failure.
 func (l RecordLog) List(q RecordQuery, nowMs int64) (found []ListedRecord, next RecordPosition, more bool) {
 	s := recordSearch{RecordLog: l, RecordQuery: q, nowMs: max(nowMs, l.clockMs), next: q.After}
 	if q.Scope != "" {
@@ -173,7 +199,8 @@ func (l RecordLog) List(q RecordQuery, nowMs int64) (found []ListedRecord, next 
 		if q.Scope != "" {
 			return s.found, RecordPosition{}, false
 		}
-		if s.next = (RecordPosition{Scope: l.scopeAfter(q.Tenant, s.next.Scope)}); s.next.Scope == "" {
+		s.next = RecordPosition{Scope: l.scopeAfter(q.Tenant, s.next.Scope)}
+		if s.next.Scope == "" {
 			return s.found, s.next, false
 		}
 	}
@@ -187,16 +214,20 @@ type recordSearch struct {
 	nowMs int64
 	work  int
 	found []ListedRecord
-	next  RecordPosition
-	more  bool // the run has stopped at next
+	next  RecordPosition // the cursor: every selected record up to it is in found, or in an earlier page
+	more  bool           // the search has stopped at the cursor, because it reached maxListWork or the page is full
 }
 
-// visit lists a record of the current scope, or passes its key if rec is nil. It returns false if the scope needs no further visit.
+// visit lists a record of the current scope, or skips its key if rec is nil. It returns false if the search of this scope
+// must stop.
 func (s *recordSearch) visit(key string, rec *Record) bool {
-	if s.more = s.work >= maxListWork || rec != nil && len(s.found) == s.Limit; s.more {
+	pageIsFull := rec != nil && len(s.found) == s.Limit
+	s.more = s.work >= maxListWork || pageIsFull
+	if s.more {
 		return false
 	}
-	if s.next.Key = key; rec == nil {
+	s.next.Key = key
+	if rec == nil {
 		s.work++
 		return true
 	}
@@ -206,13 +237,18 @@ func (s *recordSearch) visit(key string, rec *Record) bool {
 	}
 	s.work += seekWork
 	listed := ListedRecord{s.next.Scope, key, *rec}
-	listed.Headers, listed.Body, listed.Owner = nil, nil, slices.Clone(rec.Owner) // which would keep the whole row in memory
+	// Headers, Body and Owner point into the row, and would keep the whole row in memory. So drop the first two, and copy
+	// Owner.
+	listed.Headers = nil
+	listed.Body = nil
+	listed.Owner = slices.Clone(rec.Owner)
 	listed.ExpiresAtMs = s.directory.WallMs(rec.ExpiresAtMs)
 	s.found = append(s.found, listed)
 	return !s.OnePerScope
 }
 
-// scopeAfter returns a client's next scope with records, which may have expired. It is "" at the end.
+// scopeAfter returns the next client scope in which there are records, even if those records have expired. It returns "" if
+// there is no further scope.
 func (l RecordLog) scopeAfter(tenant TenantID, scope string) (next string) {
 	store.Scopes(l.rows, tenant, max(scope, afterInternalScopes), func(s string) bool {
 		next = s

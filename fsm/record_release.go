@@ -13,7 +13,7 @@ func (c Release) appendPayload(b []byte) []byte {
 	return append(b, c.Token[:]...)
 }
 
-// release reads the record's id, which aliases the log entry, and the token.
+// release decodes the record id and the token of a Release. The id shares memory with the log entry.
 func (d *decoder) release() (idView, Token) { return d.recordID(), d.token() }
 
 func decodeRelease(d *decoder) Command {
@@ -26,8 +26,8 @@ func checkRelease(d decoder) error {
 	return d.finish()
 }
 
-// release gives a lock back. It succeeds if there is no lock any more: a holder that completed the record may still
-// release the lock on its way out.
+// release applies a Release. It also succeeds if the lock is already gone. Completing a record ends its lock, and the holder
+// may still send a release afterwards.
 func (m *Machine) release(d decoder, r *Result) {
 	id, token := d.release()
 	key := m.storeKey(id)
@@ -39,6 +39,7 @@ func (m *Machine) release(d decoder, r *Result) {
 		r.Outcome = LockLost
 	default:
 		m.removeLock(&held)
-		r.Outcome, r.Existed = OK, true
+		r.Outcome = OK
+		r.Existed = true
 	}
 }

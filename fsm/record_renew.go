@@ -6,13 +6,16 @@ import "encoding/binary"
 type Renew struct {
 	ID    RecordID
 	Token Token
-	// LeaseMs is the new lease, from the renewal on. With KeepLease the lock keeps the length of its last lease.
+	// LeaseMs is the length of the new lease, counted from the renewal. If KeepLease is set, LeaseMs is ignored, and the new
+	// lease is as long as the lock's last one.
 	LeaseMs   int64
 	KeepLease bool
-	// NewAttempt says that the holder begins the work now. The next takeover gets this date. It needs Level6.
+	// NewAttempt says that the holder begins the work now. The next claim that takes the lock over gets the wall-clock time
+	// of this renewal in Result.EarlierAttemptMs. NewAttempt needs Level6.
 	NewAttempt bool
-	// Declined says that the work has ended with a plain error. The next takeover learns that, unless a new attempt begins first.
-	// It needs Level7.
+	// Declined says that the work has ended with an ordinary error, such as a declined card, rather than with an unknown
+	// outcome. The next claim that takes the lock over learns that from Result.EarlierDeclined, unless the holder begins a
+	// new attempt first. Declined needs Level7.
 	Declined bool
 }
 
@@ -43,9 +46,10 @@ func (c Renew) appendPayload(b []byte) []byte {
 	return b
 }
 
-// renew reads the record's id, which aliases the log entry, and the other fields.
+// renew decodes a Renew. It returns the record's id separately, as a view that shares memory with the log entry.
 func (d *decoder) renew() (idView, Renew) {
-	id, c := d.recordID(), Renew{Token: d.token(), LeaseMs: d.lease(), KeepLease: d.bool("keep lease")}
+	id := d.recordID()
+	c := Renew{Token: d.token(), LeaseMs: d.lease(), KeepLease: d.bool("keep lease")}
 	if d.version >= Level6 {
 		c.NewAttempt = d.bool("new attempt")
 		c.Declined = d.version >= Level7 && d.bool("declined")
@@ -74,16 +78,22 @@ func (m *Machine) renew(d decoder, r *Result) {
 		r.Outcome = LockLost
 		return
 	}
+
 	if c.NewAttempt && m.directory.HasLevel(Level6) {
 		m.locks.SetBegun(&held, m.wallMs())
 		m.locks.SetDeclined(&held, false, false)
 	} else if c.Declined && m.directory.HasLevel(Level7) {
 		m.locks.SetDeclined(&held, true, held.WasDeclined)
 	}
+
 	lease := held.LeaseMs
 	if !c.KeepLease {
 		lease = c.LeaseMs
 	}
-	r.Outcome, r.LeaseMs, r.LeaseEndMs = Renewed, lease, leaseEnd(m.clockMs, lease)
-	m.recountLock(m.locks.SetLease(&held, lease, r.LeaseEndMs, m.clockMs))
+	r.Outcome = Renewed
+	r.LeaseMs = lease
+	r.LeaseEndMs = leaseEnd(m.clockMs, lease)
+
+	change := m.locks.SetLease(&held, lease, r.LeaseEndMs, m.clockMs)
+	m.recountLock(change)
 }

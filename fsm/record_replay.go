@@ -1,11 +1,13 @@
 package fsm
 
-// Replay returns the result of a claim that changes nothing: the record is completed, or another owner holds a live
-// lock. The result is what [Machine.Apply] would return for an entry with the timestamp nowMs.
+// Replay returns the Result of a claim that changes nothing, because the record is completed or another owner holds a live
+// lock. The Result is what [Machine.Apply] would return for an entry with the timestamp nowMs.
 //
-// ok is false if only the log may decide: the claim would be granted, or the owner already holds the lock, or the
-// result depends on the timestamp. No entry carries this timestamp, so a later leader may use a smaller one. Several
-// calls may run at once.
+// ok is false if the claim must go through the log. That is the case if the claim would be granted, or if the owner already
+// holds the lock. It is also the case if the record or the lease expires between the last applied entry and nowMs. No entry
+// records that the clock has reached nowMs, so a later leader may use an earlier timestamp, at which nothing has expired yet.
+//
+// Several calls may run at once.
 func (m *Machine) Replay(c Claim, nowMs int64) (r Result, ok bool) {
 	nowMs = max(nowMs, m.clockMs)
 	key := m.hasher.Key(appendStoreKey(make([]byte, 0, 128), c.ID))
@@ -14,42 +16,52 @@ func (m *Machine) Replay(c Claim, nowMs int64) (r Result, ok bool) {
 		replayRecord(m, c.Fingerprint, &r)
 		return r, stays
 	}
+
 	held, found := m.held(key)
 	if !found || !held.Live(nowMs) {
 		return Result{}, false
 	}
 	r.Fingerprint = string(held.Fingerprint)
 	if mismatch(r.Fingerprint, c.Fingerprint) {
-		r.Outcome, r.State = FingerprintMismatch, StateLocked
+		r.Outcome = FingerprintMismatch
+		r.State = StateLocked
 		return r, true
 	}
 	heldByAnother(&held, nowMs, &r)
 	return r, string(held.Owner) != c.Owner
 }
 
-// ReplayResult is Replay for a PUT. A PUT changes nothing if the record is completed, if its token holds no lock, or if
-// it has no lock and its tenant gets no new records.
+// ReplayResult is like Replay, but for a Complete. A Complete changes nothing in three cases: the record is already
+// completed; the command's token holds no lock; or the record has no lock and the tenant may not create new records.
 func (m *Machine) ReplayResult(c Complete, nowMs int64) (r Result, ok bool) {
 	key := m.hasher.Key(appendStoreKey(make([]byte, 0, 128), c.ID))
-	if _, locked, changes := m.lockFor(key, &c, &r); !changes {
+	_, locked, changes := m.lockFor(key, &c, &r)
+	if !changes {
+		// r is valid unless the record expires between the machine's current time and nowMs.
 		return r, m.records.Has(key, nowMs) == m.records.Has(key, m.clockMs)
-	} else if locked || c.IfState != nil {
+	}
+	if locked || c.IfState != nil {
 		return Result{}, false
 	}
+
 	later := *m
 	later.clockMs = max(m.clockMs, nowMs)
 	r = later.refuseRecord(c.ID.Tenant)
 	return r, r.Outcome != 0
 }
 
-// ReplayRelease is Replay for a release of a live lock that another token holds. Some libraries send one after each refused claim.
+// ReplayRelease is like Replay, for the release of a live lock that another token holds. Some libraries send such a release
+// after each refused claim.
 func (m *Machine) ReplayRelease(c Release, nowMs int64) (r Result, ok bool) {
-	held, found := m.held(m.hasher.Key(appendStoreKey(make([]byte, 0, 128), c.ID)))
-	return Result{Outcome: LockLost}, found && held.Token != c.Token && held.Live(max(nowMs, m.clockMs))
+	key := m.hasher.Key(appendStoreKey(make([]byte, 0, 128), c.ID))
+	held, found := m.held(key)
+	heldByOther := found && held.Token != c.Token && held.Live(max(nowMs, m.clockMs))
+	return Result{Outcome: LockLost}, heldByOther
 }
 
-// MayGrant reports whether a claim would get a new lock in an entry with the timestamp nowMs. waits says that the
-// caller waits for the lock; it may then get one that another owner holds now. Several calls may run at once.
+// MayGrant reports whether a claim would get a new lock in an entry with the timestamp nowMs. The parameter `waits` says
+// that the caller is willing to wait for the lock. Such a claim may also get a lock that another owner holds now. Several
+// calls may run at once.
 func (m *Machine) MayGrant(c Claim, waits bool, nowMs int64) bool {
 	nowMs = max(nowMs, m.clockMs)
 	key := m.hasher.Key(appendStoreKey(make([]byte, 0, 128), c.ID))
@@ -63,7 +75,8 @@ func (m *Machine) MayGrant(c Claim, waits bool, nowMs int64) bool {
 	return waits && string(held.Owner) != c.Owner
 }
 
-// ReplayMeter returns the meter that counts a result which changed nothing; 0 for none.
+// ReplayMeter returns the usage meter for a command that changed nothing and had the outcome o. It returns 0 if no meter
+// counts that outcome.
 func ReplayMeter(o Outcome) Meter {
 	switch o {
 	case Cached:
@@ -77,7 +90,7 @@ func ReplayMeter(o Outcome) Meter {
 	}
 }
 
-// replayRecord completes the result of a claim for a completed record, which is in r.Record.
+// replayRecord fills in the result of a claim that has found a completed record. The record must already be in r.Record.
 func replayRecord[T string | []byte](m *Machine, fingerprint T, r *Result) {
 	r.Record.ExpiresAtMs = m.directory.WallMs(r.Record.ExpiresAtMs)
 	r.Outcome = Cached

@@ -2,10 +2,11 @@ package fsm
 
 import "github.com/syllecta/syllecta/fsm/store"
 
-// Types and limits of the store that other packages use, too. Decoding a command checks the limits, so that no entry in
-// the log can exceed them. The HTTP API checks them first and names the wrong field.
+// These types, and the limits below, come from package store, and are repeated here for other packages. The limits are
+// checked when a command is decoded, so that no entry in the log can exceed them. The HTTP API checks them earlier, and its
+// error names the invalid field.
 type (
-	// TenantID is the machine's own small number for a tenant. 0 is no tenant.
+	// TenantID is the small number by which the state machine identifies a tenant internally. 0 is no tenant.
 	TenantID = store.TenantID
 	// RecordID identifies a record within one tenant.
 	RecordID = store.RecordID
@@ -13,7 +14,7 @@ type (
 	Token = store.Token
 	// Record is a completed record.
 	Record = store.Record
-	// LockCursor is a place in a listing of locks.
+	// LockCursor is a position in a listing of locks.
 	LockCursor = store.LockCursor
 )
 

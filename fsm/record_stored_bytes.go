@@ -10,19 +10,23 @@ import (
 	"github.com/syllecta/syllecta/snapshot"
 )
 
-// storedBytes counts the size of locks and completed records, by tenant and by the hour in which they expire. Each counts
-// until the end of that hour, even if it was removed from memory before. So the count depends on the commands alone,
-// and takes one number for each hour in which records of a tenant expire.
+// storedBytes counts the size of locks and completed records, by tenant and by the hour in which they expire. It needs just
+// one number for each hour in which some of a tenant's records expire.
+//
+// Nodes remove expired locks and records at different times, but the counts must be the same on all nodes. So an expired
+// lock or record counts until the end of the hour in which it expired, even if this node has already removed it. The counts
+// then depend only on the commands.
 type storedBytes struct {
 	byTenant []tenantBytes // byTenant[i] is tenant i+1's
-	captures uint64        // the number of snapshots
+	captures uint64        // the number of snapshots captured so far
 }
 
-// tenantBytes counts one tenant's bytes. Until the hours are copied, they are shared with the newest snapshot.
+// tenantBytes counts one tenant's bytes. The slice `hours` is copied on write. If the field `copied` differs from
+// storedBytes.captures, a snapshot may share that slice, and it must be copied before it is changed.
 type tenantBytes struct {
 	hours  []hourBytes // ascending
-	total  int64       // of hours, so that a claim need not add them up
-	copied uint64      // the number of snapshots when the hours were copied
+	total  int64       // the sum of the bytes in `hours`, so that a claim need not add them up
+	copied uint64      // the value of storedBytes.captures when hours was last copied
 }
 
 type hourBytes struct {
@@ -33,10 +37,10 @@ type hourBytes struct {
 // hourOf returns the hour of a time in milliseconds.
 func hourOf(ms int64) int64 { return ms / hourMs }
 
-// neverHour counts the locks that never expire. The cluster clock cannot reach it.
+// neverHour is the hour under which the locks that never expire are counted. The cluster clock cannot reach that hour.
 const neverHour = maxInstantMs/hourMs + 1
 
-// lastHour returns the last hour in which a record counts.
+// lastHour returns the last hour in which a lock or record with that expiry time is counted as stored.
 func lastHour(expiresAtMs int64) int64 {
 	if expiresAtMs == NeverMs {
 		return neverHour
@@ -44,7 +48,8 @@ func lastHour(expiresAtMs int64) int64 {
 	return hourOf(expiresAtMs)
 }
 
-// dropPast drops the hours before that of nowMs. It writes nothing that a copy of t shares.
+// dropPast drops the hours that had ended by nowMs. It only reslices t.hours and changes no element, so it is safe to call
+// on a copy of t.
 func (t *tenantBytes) dropPast(nowMs int64) {
 	for len(t.hours) > 0 && t.hours[0].hour < hourOf(nowMs) {
 		t.total -= t.hours[0].bytes
@@ -60,9 +65,11 @@ func (s *storedBytes) add(tenant TenantID, expiresAtMs, bytes, nowMs int64) {
 	}
 	t := &s.byTenant[tenant-1]
 	if t.copied != s.captures {
-		t.hours, t.copied = slices.Clone(t.hours), s.captures
+		t.hours = slices.Clone(t.hours)
+		t.copied = s.captures
 	}
 	t.dropPast(nowMs)
+
 	hour := lastHour(expiresAtMs)
 	at, found := slices.BinarySearchFunc(t.hours, hour, func(h hourBytes, hour int64) int { return cmp.Compare(h.hour, hour) })
 	if !found {
@@ -70,7 +77,8 @@ func (s *storedBytes) add(tenant TenantID, expiresAtMs, bytes, nowMs int64) {
 	}
 	bytes = max(bytes, -t.hours[at].bytes)
 	t.total += bytes
-	if t.hours[at].bytes += bytes; t.hours[at].bytes == 0 {
+	t.hours[at].bytes += bytes
+	if t.hours[at].bytes == 0 {
 		t.hours = slices.Delete(t.hours, at, at+1)
 	}
 }
@@ -85,7 +93,8 @@ func (s *storedBytes) of(tenant TenantID, nowMs int64) int64 {
 	return t.total
 }
 
-// capture returns the counts for a snapshot. A later change copies the tenant's hours first.
+// capture returns the counts for a snapshot. The result shares each tenant's slice of hours with s, so a later change copies
+// that slice first.
 func (s *storedBytes) capture() []tenantBytes {
 	s.captures++
 	return slices.Clone(s.byTenant)
@@ -98,14 +107,15 @@ func (m *Machine) countStored(tenant TenantID, rec *Record, nameBytes int, sign 
 	m.stored.add(tenant, rec.ExpiresAtMs, sign*int64(bytes), m.clockMs)
 }
 
-// putLock saves and counts the lock of a key that has none.
+// putLock stores a lock, and adds its size to the stored bytes. The key must not have a lock yet.
 func (m *Machine) putLock(key store.Key, l *store.Lock) {
 	m.locks.Put(key, l, m.clockMs)
 	m.stored.add(l.Tenant(), l.ExpiresAtMs(), l.Size(), m.clockMs)
 }
 
-// removeLock removes a lock, unless l is zero. An expired lock counts on: another node may have reaped it already, and
-// could not subtract it.
+// removeLock removes a lock, unless l is the zero Lock. If the lock has expired, removeLock does not subtract its size from
+// the stored bytes. Nodes drop expired locks at different times, so another node may no longer have this lock. That node
+// could not subtract the size, and the counts of the two nodes would differ.
 func (m *Machine) removeLock(l *store.Lock) {
 	if l.Key != nil && !l.Expired(m.clockMs) {
 		m.stored.add(l.Tenant(), l.ExpiresAtMs(), -l.Size(), m.clockMs)
@@ -113,7 +123,8 @@ func (m *Machine) removeLock(l *store.Lock) {
 	m.locks.Remove(l)
 }
 
-// recountLock moves a lock to the hour in which it expires with its new lease.
+// recountLock updates the counts after a lock got a new lease. It moves the lock's size from the hour of its old expiry to
+// the hour of its new one.
 func (m *Machine) recountLock(c store.ExpiryChange) {
 	if lastHour(c.FromMs) != lastHour(c.ToMs) {
 		m.stored.add(c.Tenant, c.FromMs, -c.Size, m.clockMs)
@@ -127,8 +138,9 @@ func (m *Machine) StoredBytes(tenant TenantID) int64 {
 	return m.stored.of(tenant, m.clockMs) + m.events.tenants[tenant].bytes
 }
 
-// ReclaimableBytes returns the part of StoredBytes that makes room for new locks, records and events: from Level5 on, the
-// settled events. Several calls may run at once.
+// ReclaimableBytes returns the part of StoredBytes that can be evicted to make space for new locks, records and events. From
+// feature level 5 on, that is the size of the settled events, which are those that were delivered or ignored. Below that
+// level, it is 0. Several calls may run at once.
 func (m *Machine) ReclaimableBytes(tenant TenantID) int64 {
 	if !m.directory.HasLevel(Level5) {
 		return 0
@@ -136,11 +148,17 @@ func (m *Machine) ReclaimableBytes(tenant TenantID) int64 {
 	return m.events.tenants[tenant].settledBytes
 }
 
-// fitPlan removes settled events until a tenant is within its plan's MaxStoredBytes. If there are too many for one
-// command, the next goes on. From Level6 on, the rest of an entry removes none once it has removed maxEvictedPerEvent: after a plan
-// was lowered, each of its commands would remove that many.
+// fitPlan evicts settled events until a tenant is within its plan's MaxStoredBytes. If there are too many events to evict in
+// one command, the next command continues.
+//
+// From feature level 6 on, there is also a limit for each log entry: once the commands of an entry have evicted
+// maxEvictedPerEvent events, its remaining commands evict nothing. Without that limit, every command of an entry could evict
+// that many events after a plan's limit was lowered.
 func (m *Machine) fitPlan(tenant TenantID) {
-	if m.ReclaimableBytes(tenant) == 0 || m.fitted >= maxEvictedPerEvent && m.directory.HasLevel(Level6) {
+	if m.ReclaimableBytes(tenant) == 0 {
+		return
+	}
+	if m.fitted >= maxEvictedPerEvent && m.directory.HasLevel(Level6) {
 		return
 	}
 	if limit := m.directory.PlanOf(m.directory.Tenant(tenant)).MaxStoredBytes; limit > 0 {
@@ -148,7 +166,7 @@ func (m *Machine) fitPlan(tenant TenantID) {
 	}
 }
 
-// full reports whether a tenant stores as many bytes as its plan allows, without those that make room.
+// full reports whether a tenant stores as many bytes as its plan allows, not counting ReclaimableBytes.
 func (m *Machine) full(t *Tenant) (limit int64, full bool) {
 	limit = m.directory.PlanOf(t).MaxStoredBytes
 	return limit, limit > 0 && m.StoredBytes(t.ID)-m.ReclaimableBytes(t.ID) >= limit
@@ -156,7 +174,8 @@ func (m *Machine) full(t *Tenant) (limit int64, full bool) {
 
 // encodeStored encodes a tenant's hours, without past ones.
 func encodeStored(tenant TenantID, t tenantBytes, nowMs int64) []byte {
-	if t.dropPast(nowMs); len(t.hours) == 0 {
+	t.dropPast(nowMs)
+	if len(t.hours) == 0 {
 		return nil
 	}
 	b := binary.AppendUvarint(nil, uint64(tenant))
@@ -186,12 +205,14 @@ func (s *sectionReader) readStored(d *decoder) error {
 	last := hourOf(s.m.clockMs) - 1
 	for n := d.integer(1, neverHour, "hours"); n > 0 && d.err == nil; n-- {
 		h := hourBytes{d.integer(last+1, neverHour, "hour"), d.integer(1, maxCount, "bytes")}
-		t.hours, last = append(t.hours, h), h.hour
+		t.hours = append(t.hours, h)
+		last = h.hour
 		t.total += h.bytes
 	}
 	if err := d.finish(); err != nil {
 		return err
 	}
+
 	stored := &s.m.stored
 	if int(tenant) <= len(stored.byTenant) || s.m.directory.Tenant(tenant) == nil {
 		return fmt.Errorf("%w: stored bytes without a tenant, or twice", ErrMalformed)

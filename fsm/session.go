@@ -10,14 +10,15 @@ import (
 )
 
 const (
-	// MaxSessionsOfTenant bounds the sessions that are remembered for one tenant, and for the admin. They share no room.
+	// MaxSessionsOfTenant limits the stored sessions. It applies separately to each tenant and to the admin.
 	MaxSessionsOfTenant = 2_000
-	// sessionKeptMs is how long a session is remembered after its last change: the longest life of a link, which is longer than
-	// that of a session, and an hour for clocks that differ.
+	// sessionKeptMs is how long a session is stored after its last change. It is the longest lifetime of a sign-in link,
+	// plus an hour to allow for differences between clocks. That also covers sessions, whose lifetime is shorter.
 	sessionKeptMs = 25 * 60 * 60 * 1_000
 )
 
-// SessionState only ever rises. Its values are part of the log format.
+// SessionState is the state of a session or of its sign-in link. A session's state only moves to higher values. The values
+// are part of the log format.
 type SessionState uint8
 
 // The states of a session.
@@ -28,27 +29,31 @@ const (
 	SignedOut
 )
 
-// Session is a session of the Backoffice, or the sign-in link that begins it. Links and cookies are signed, so they work unless a
-// Session says otherwise.
+// Session is a session of the Backoffice, or the sign-in link that starts such a session. Links and session cookies are
+// signed, so they need no stored Session to be valid. They are valid unless a stored Session says that they were used,
+// revoked or signed out.
 type Session struct {
-	Tenant TenantID // whose pages it opens; 0 for those of the admin
-	// ID is that of the link, if there is one. A stored Session without an ID ends all that were made up to its MadeAtMs.
+	Tenant TenantID // the tenant whose pages it opens; 0 for the admin's pages
+	// ID identifies the session. If a link began the session, it is the link's id. A stored Session without an ID is a
+	// cutoff: it ends all sessions and links that were made up to its MadeAtMs.
 	ID     string
 	State  SessionState
 	Name   string // who the link is for; 0…MaxNameBytes
 	Scopes Scopes
-	// MadeAtMs is the date in the link or cookie, or a later one. EndsAtMs is when the unused link, or the session, ends by itself.
+	// MadeAtMs is the creation time that is written in the link or cookie, or a later time. EndsAtMs is when the unused link
+	// or the session expires. Both are in Unix milliseconds.
 	MadeAtMs, EndsAtMs int64
 }
 
-// keptSession is a Session with the date of its last change.
+// keptSession is a Session with the wall-clock time of its last change.
 type keptSession struct {
 	Session
 	changedAtMs int64
 }
 
-// sessionTable has a list for each tenant that has sessions, sorted by tenant. Each list is in the order of its changes. Directories
-// share the table and its lists, so a change replaces them.
+// sessionTable has one list for each tenant that has sessions, and is sorted by tenant. Within a list, the sessions are
+// ordered by the time of their last change. Several versions of the Directory share the table and its lists, so a change
+// must replace them with copies.
 type sessionTable [][]keptSession
 
 func (t sessionTable) search(tenant TenantID) (int, bool) {
@@ -62,7 +67,8 @@ func (t sessionTable) of(tenant TenantID) []keptSession {
 	return nil
 }
 
-// at returns a copy without the sessions that are forgotten by a date.
+// at returns a copy of the table as of the wall-clock time nowMs. The copy omits the sessions that have not changed for
+// sessionKeptMs.
 func (t sessionTable) at(nowMs int64) (kept sessionTable) {
 	for _, list := range t {
 		if i := slices.IndexFunc(list, func(s keptSession) bool { return nowMs < s.changedAtMs+sessionKeptMs }); i >= 0 {
@@ -72,21 +78,27 @@ func (t sessionTable) at(nowMs int64) (kept sessionTable) {
 	return kept
 }
 
-// ended reports whether a session was revoked or signed out, or may have been. The admin's list counts for the links of all tenants,
-// because the admin can revoke a link without knowing whose it is.
+// ended reports whether a session was revoked or signed out, or falls under a cutoff (see Session.ID). For a link, it also
+// checks the admin's list, because the admin can revoke a link without knowing the link's tenant.
 func (t sessionTable) ended(tenant TenantID, id string, isLink bool, madeAtMs int64) bool {
 	ends := func(s keptSession) bool {
-		return s.State >= LinkRevoked && (s.ID == id || s.ID == "" && madeAtMs <= s.MadeAtMs)
+		cutsOff := s.ID == "" && madeAtMs <= s.MadeAtMs
+		return s.State >= LinkRevoked && (s.ID == id || cutsOff)
 	}
-	return slices.ContainsFunc(t.of(tenant), ends) || isLink && slices.ContainsFunc(t.of(0), ends)
+	if slices.ContainsFunc(t.of(tenant), ends) {
+		return true
+	}
+	return isLink && slices.ContainsFunc(t.of(0), ends)
 }
 
-// SessionEnded reports whether a session, or a link, must be refused. tenant is 0 for the admin's.
+// SessionEnded reports whether a session or a link must be refused. The parameter tenant is 0 for the admin's sessions and
+// links.
 func (d *Directory) SessionEnded(tenant TenantID, id string, isLink bool, madeAtMs int64) bool {
 	return d.sessions.ended(tenant, id, isLink, madeAtMs)
 }
 
-// Link finds a link that is known to have been made or used. A revocation alone has no end, and does not count: any tenant can name any id.
+// Link finds a link whose creation or use was recorded. It ignores an entry that records only a revocation, because any
+// tenant can revoke any id, even one that no link has. Such an entry has no EndsAtMs.
 func (d *Directory) Link(id string) (s Session, known bool) {
 	for _, list := range d.sessions {
 		if i := slices.IndexFunc(list, func(s keptSession) bool { return s.ID == id && s.EndsAtMs != 0 }); i >= 0 {
@@ -96,7 +108,8 @@ func (d *Directory) Link(id string) (s Session, known bool) {
 	return Session{}, false
 }
 
-// OpenLinks returns the known links that work at a date, or whose sessions do: those of a tenant, or all for 0.
+// OpenLinks returns the known links that are still valid at the wall-clock time nowMs, and the used links whose sessions are
+// still valid then. The parameter `of` selects a tenant; 0 selects all tenants.
 func (d *Directory) OpenLinks(of TenantID, nowMs int64) (open []Session) {
 	for _, list := range d.sessions {
 		if of != 0 && list[0].Tenant != of {
@@ -111,24 +124,30 @@ func (d *Directory) OpenLinks(of TenantID, nowMs int64) (open []Session) {
 	return open
 }
 
-// withRoom returns a tenant's list, which it may change, with room for one more. An unused link works without its entry. Any other
-// entry leaves its date behind, which ends all that is as old: a full list signs people out, and never lets one back in.
-func withRoom(list []keptSession, nowMs int64) []keptSession {
+// withFreeSlot returns a tenant's list with space for one more session. It may modify the slice that it is given.
+//
+// If the list is full, withFreeSlot evicts the entry of an unused link, because such a link stays valid without its entry. If
+// there is no unused link, it replaces the oldest entries with a cutoff (see Session.ID). The cutoff ends all sessions and
+// links that are at least as old as those entries. So a full list may sign people out, but never revives a session that has
+// ended.
+func withFreeSlot(list []keptSession, nowMs int64) []keptSession {
 	if len(list) < MaxSessionsOfTenant {
 		return list
 	}
 	if i := slices.IndexFunc(list, func(s keptSession) bool { return s.State == LinkMade }); i >= 0 {
 		return slices.Delete(list, i, i+1)
 	}
-	all := keptSession{Session{Tenant: list[0].Tenant, State: SignedOut}, nowMs}
+
+	cutoff := keptSession{Session{Tenant: list[0].Tenant, State: SignedOut}, nowMs}
 	if i := slices.IndexFunc(list, func(s keptSession) bool { return s.ID == "" }); i >= 0 {
-		all.MadeAtMs = list[i].MadeAtMs
+		cutoff.MadeAtMs = list[i].MadeAtMs
 		list = slices.Delete(list, i, i+1)
 	}
-	for ; len(list) > MaxSessionsOfTenant-2; list = list[1:] {
-		all.MadeAtMs = max(all.MadeAtMs, list[0].MadeAtMs)
+	for len(list) > MaxSessionsOfTenant-2 { // one slot for the cutoff, and one for the caller
+		cutoff.MadeAtMs = max(cutoff.MadeAtMs, list[0].MadeAtMs)
+		list = list[1:]
 	}
-	return append(list, all)
+	return append(list, cutoff)
 }
 
 func appendSession(b []byte, s *Session) []byte {
@@ -156,7 +175,9 @@ func (d *decoder) session() Session {
 func (s *Snapshot) writeSessions(w *snapshot.Writer) error {
 	for _, list := range s.directory.sessions {
 		for i := range list {
-			if err := w.Append(binary.AppendVarint(appendSession(nil, &list[i].Session), list[i].changedAtMs)); err != nil {
+			b := appendSession(nil, &list[i].Session)
+			b = binary.AppendVarint(b, list[i].changedAtMs)
+			if err := w.Append(b); err != nil {
 				return err
 			}
 		}

@@ -7,11 +7,12 @@ import (
 	"strings"
 )
 
-// ActionUseLink is the action of entries about a person who signed in by a link.
+// ActionUseLink is the action that the audit log shows when a person has signed in with a link.
 const ActionUseLink = "link.use"
 
-// PutSession moves a session of the Backoffice, or its link, to a later state. It is a Conflict if the session has that state, or has
-// ended. It never lacks room, see withRoom. From Level5 on, it takes the place of UseLink.
+// PutSession advances a Backoffice session, or the sign-in link that begins it, to a later SessionState. The outcome is
+// Conflict if the session has already reached that state, or has ended. The command succeeds even if the tenant's list of
+// sessions is full; see withFreeSlot. From Level5 on, PutSession replaces UseLink.
 type PutSession struct{ Session Session }
 
 func (PutSession) commandType() CommandType { return TypePutSession }
@@ -30,28 +31,36 @@ func decodePutSession(d *decoder) Command {
 }
 
 func (c PutSession) apply(m *Machine) Result {
-	if !m.directory.HasLevel(Level5) { // a snapshot would lose it
+	if !m.directory.HasLevel(Level5) { // A snapshot of a lower level would lose the session.
 		return Result{Outcome: NotFound}
 	}
-	s, now := c.Session, m.wallMs()
+	s := c.Session
+	now := m.wallMs()
 	table := m.directory.sessions.at(now)
-	if table.ended(s.Tenant, s.ID, s.State != SignedOut, s.MadeAtMs) || s.State == LinkUsed && m.directory.usedBeforeLevel5(s.ID, now) {
+	isLink := s.State != SignedOut
+	if table.ended(s.Tenant, s.ID, isLink, s.MadeAtMs) {
 		return Result{Outcome: Conflict}
 	}
+	if s.State == LinkUsed && m.directory.usedBeforeLevel5(s.ID, now) {
+		return Result{Outcome: Conflict}
+	}
+
 	list := slices.Clone(table.of(s.Tenant))
 	if i := slices.IndexFunc(list, func(old keptSession) bool { return old.ID == s.ID }); i >= 0 {
 		if list[i].State >= s.State {
 			return Result{Outcome: Conflict}
 		}
-		s.MadeAtMs, s.EndsAtMs = cmp.Or(list[i].MadeAtMs, s.MadeAtMs), cmp.Or(s.EndsAtMs, list[i].EndsAtMs)
+		s.MadeAtMs = cmp.Or(list[i].MadeAtMs, s.MadeAtMs)
+		s.EndsAtMs = cmp.Or(s.EndsAtMs, list[i].EndsAtMs)
 		list = slices.Delete(list, i, i+1)
 	}
-	list = append(withRoom(list, now), keptSession{s, now})
+	list = append(withFreeSlot(list, now), keptSession{s, now})
 	if i, found := table.search(s.Tenant); found {
 		table[i] = list
 	} else {
 		table = slices.Insert(table, i, list)
 	}
+
 	d := m.directory.clone()
 	d.sessions = table
 	m.directory = d
@@ -62,7 +71,8 @@ func (d *Directory) usedBeforeLevel5(id string, nowMs int64) bool {
 	return slices.ContainsFunc(d.usedLinks, func(l usedLink) bool { return l.id == id && nowMs < l.endsAtMs })
 }
 
-// audit leaves out signing out, as it does signing in with a key: every key could fill the log otherwise.
+// audit records what happens to sign-in links. It does not record sign-outs, and sign-ins with an API key are not recorded
+// either. Otherwise the holder of any API key could fill the audit log by signing in and out.
 func (c PutSession) audit(_, after *Directory, _ *Result) subject {
 	s := &c.Session
 	fields := []field{{"name", s.Name}}
@@ -72,7 +82,8 @@ func (c PutSession) audit(_, after *Directory, _ *Result) subject {
 	ends := field{"endsAt", instantText(s.EndsAtMs)}
 	switch s.State {
 	case LinkMade:
-		return subject{"link.create", s.ID, compare(nil, append(fields, field{"scopes", strings.Join(s.Scopes.Names(), " ")}, ends))}
+		scopes := field{"scopes", strings.Join(s.Scopes.Names(), " ")}
+		return subject{"link.create", s.ID, compare(nil, append(fields, scopes, ends))}
 	case LinkUsed:
 		return subject{ActionUseLink, s.ID, compare(nil, append(fields, ends))}
 	case LinkRevoked:
@@ -82,7 +93,9 @@ func (c PutSession) audit(_, after *Directory, _ *Result) subject {
 	}
 }
 
-// ownAudit lets a tenant revoke links after its other changes are refused. That has a limit, too, because a key can make ids up.
+// ownAudit returns how many bytes a day the tenant's own API keys may add to the audit log before this command is refused.
+// Revocations get a higher limit, so that a tenant can still revoke links when its other changes are refused. But they do
+// need a limit, because an API key can revoke made-up link ids, and each revocation adds an audit entry.
 func (c PutSession) ownAudit() (TenantID, int64) {
 	switch c.Session.State {
 	case SignedOut:

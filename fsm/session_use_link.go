@@ -8,19 +8,21 @@ import (
 	"github.com/syllecta/syllecta/snapshot"
 )
 
-// MaxUsedLinks bounds the sign-in links that are remembered as used. Each is forgotten when it would have ended.
+// MaxUsedLinks limits how many sign-in links are remembered as used. A used link is forgotten once it has expired.
 const MaxUsedLinks = 10_000
 
-// MaxUsedLinksOfTenant bounds those of one tenant, so that its API keys cannot keep others from signing in.
+// MaxUsedLinksOfTenant limits the used links of one tenant, so that one tenant cannot use up MaxUsedLinks and keep other
+// tenants from signing in.
 const MaxUsedLinksOfTenant = 1_000
 
-// UseLink uses up a sign-in link of the Backoffice, so that it works once in the whole cluster. A link that was used before is a
-// Conflict. Nodes propose it below Level5, and PutSession from then on.
+// UseLink marks a sign-in link of the Backoffice as used, so that the link works only once in the whole cluster. If the link
+// was used before, the outcome is Conflict. Nodes propose UseLink only below Level5. From Level5 on, they propose PutSession
+// instead.
 type UseLink struct {
 	ID     string   // 1…MaxNameBytes
-	Tenant TenantID // whose pages the link opens; 0 for those of the admin
+	Tenant TenantID // the tenant whose pages the link opens; 0 for the admin's pages
 	Name   string   // who the link is for; 0…MaxNameBytes
-	// EndsAtMs is when the link ends, as a date.
+	// EndsAtMs is when the link expires, as a wall-clock time in Unix milliseconds.
 	EndsAtMs int64
 }
 
@@ -68,6 +70,7 @@ func (c UseLink) apply(m *Machine) Result {
 	case c.Tenant != 0 && ofTenant >= MaxUsedLinksOfTenant:
 		return Result{Outcome: LimitReached, Limit: MaxUsedLinksOfTenant}
 	}
+
 	d := m.directory.clone()
 	d.usedLinks = append(links, usedLink{c.ID, c.Tenant, c.EndsAtMs})
 	m.directory = d

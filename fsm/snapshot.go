@@ -10,8 +10,8 @@ import (
 	"github.com/syllecta/syllecta/snapshot"
 )
 
-// Snapshot is the state at one log index. It shares the machine's memory, so capturing it only copies a list of
-// pages. Write may run while Apply does.
+// Snapshot is the state at one log index. It shares the machine's memory, so capturing it only copies a list of pages. Its
+// method Write may run concurrently with the machine's Apply.
 type Snapshot struct {
 	progress
 	directory *Directory
@@ -28,14 +28,14 @@ type Snapshot struct {
 	recordsWritten int
 }
 
-// Snapshot captures the whole state. It must not run beside any other call. The caller must close it.
+// Snapshot captures the whole state. It must not run concurrently with any other call. The caller must close the snapshot.
 func (m *Machine) Snapshot() *Snapshot {
 	s := m.capture()
 	s.rows = m.rows.Freeze()
 	return s
 }
 
-// Close lets the disk forget what only the snapshot needs.
+// Close releases the snapshot's view of the rows.
 func (s *Snapshot) Close() { s.rows.Close() }
 
 // capture captures all but the rows.
@@ -57,7 +57,7 @@ func (m *Machine) capture() *Snapshot {
 // Index is the log index of the last entry in the snapshot.
 func (s *Snapshot) Index() uint64 { return s.index }
 
-// Summary describes the snapshot. Records and RecordBytes are 0, because nothing counts them here.
+// Summary describes the snapshot. Records and RecordBytes are 0, because it does not read the rows.
 func (s *Snapshot) Summary() Summary {
 	sum := summarize(s.progress, s.directory)
 	sum.Locks = s.lockCount
@@ -67,8 +67,8 @@ func (s *Snapshot) Summary() Summary {
 // RecordsWritten is the number of completed records that the latest Write wrote.
 func (s *Snapshot) RecordsWritten() int { return s.recordsWritten }
 
-// Write writes the snapshot's sections to w, in the forms of the cluster's feature level: every release that supports
-// the level reads them. It does not close w.
+// Write writes the snapshot's sections to w. It uses the formats of the cluster's feature level, so every release that
+// supports the level can read them. It does not close w.
 func (s *Snapshot) Write(w *snapshot.Writer) (err error) {
 	defer store.Catch(&err)
 	for i, section := range sections[sectionState:] {
@@ -87,8 +87,8 @@ func (s *Snapshot) Write(w *snapshot.Writer) (err error) {
 	return nil
 }
 
-// The sections of a snapshot, in their order. Numbers are never reused. Those from SectionForeign on belong to the
-// machine's owner.
+// The sections of a snapshot, in their order. Section numbers are never reused. The numbers from SectionForeign on are
+// reserved for the code that uses the machine.
 const (
 	sectionState snapshot.SectionID = iota + 1
 	sectionTenants
@@ -115,12 +115,14 @@ const (
 	SectionForeign snapshot.SectionID = 64
 )
 
-// sections has the functions that write and read each section. They stand with the type that the section is about. What a
-// section refers to is in one before it. Only tenants name their plans before those are read; complete checks them.
+// sections has the functions that write and read each section. They are defined in the file of the type that the section
+// stores. A section refers only to earlier sections. The exception is that tenants name their plans before those are read,
+// so sectionReader.complete checks these names.
 var sections = [...]struct {
 	write func(*Snapshot, *snapshot.Writer) error
-	read  func(*sectionReader, *decoder) error // one record
-	// A section without version 1 may be missing at any level, because Rebase adds none to an older backup.
+	read  func(*sectionReader, *decoder) error // reads one record of the section
+	// versions lists the section's formats. A section that was added after level 1 may be missing from a snapshot of any
+	// level, because Rebase does not add such sections to an older backup.
 	versions versions
 }{
 	sectionState:     {(*Snapshot).writeState, (*sectionReader).readState, versions{1}},
@@ -149,7 +151,7 @@ var sections = [...]struct {
 
 const lastSection = snapshot.SectionID(len(sections) - 1)
 
-// lastRequiredSection is the last one of feature level 1.
+// lastRequiredSection is the last section of feature level 1. Every snapshot must have all sections up to it.
 const lastRequiredSection = sectionLinks
 
 func encodeState(p progress, d *Directory) []byte {
@@ -173,7 +175,8 @@ func (s *Snapshot) writeState(w *snapshot.Writer) error {
 
 func (s *sectionReader) readState(d *decoder) error {
 	m := s.m
-	if s.states++; s.states > 1 {
+	s.states++
+	if s.states > 1 {
 		return fmt.Errorf("%w: state twice", ErrMalformed)
 	}
 	m.clockMs = d.integer(0, MaxTimestampMs, "clock")
@@ -188,7 +191,8 @@ func (s *sectionReader) readState(d *decoder) error {
 	m.directory.KeyHashSecret = d.hash()
 	m.directory.FeatureLevel = d.featureLevel()
 	m.directory.FeatureVersion = d.string(0, MaxNameBytes, "feature version")
-	m.directory.lastSource, m.acceptedEvents = d.sourceID(), d.uvarint("events")
+	m.directory.lastSource = d.sourceID()
+	m.acceptedEvents = d.uvarint("events")
 	m.directory.DeliveriesHeld = d.bool("deliveries held")
 	if m.directory.FeatureLevel == 1 && m.directory.FeatureVersion != "" {
 		d.fail("feature version")

@@ -11,22 +11,22 @@ import (
 type Summary struct {
 	ClusterID   string
 	Index, Term uint64 // of the last entry applied
-	// Epoch is the upper part of fences. Grants counts the locks granted in this epoch.
+	// Epoch is the number in the upper bits of every new fence. Grants counts the locks that were granted in this epoch.
 	Epoch, Grants  uint64
-	ClockMs        int64 // the last entry's date, in Unix milliseconds
+	ClockMs        int64 // the wall-clock time of the last entry, in Unix milliseconds
 	FeatureLevel   uint32
 	FeatureVersion string // the oldest release that knows the level; "" for level 1
 	Tenants        int
-	Keys           int // including revoked ones
+	Keys           int // API keys, including revoked ones
 	Members        int // without removed ones
-	Locks          int // including lapsed ones
+	Locks          int // including locks whose lease has expired
 	Records        int // completed records
 	RecordBytes    int64
 }
 
-// Inspect reads a snapshot to its end, verifies every record, and returns a summary and the directory. Its memory is
-// bounded by the directory and one block. Its errors are those of Restore. Inspect does not notice if a lock or a
-// record occurs twice; Restore does.
+// Inspect reads a snapshot to its end, verifies every record, and returns a summary and the snapshot's [Directory]. It needs
+// memory only for the Directory and for one block of the snapshot. It returns the same errors as Restore, except that
+// Inspect does not notice if a lock or a record occurs twice.
 func Inspect(r *snapshot.Reader) (Summary, *Directory, error) {
 	c := newCounter()
 	if err := c.readAll(r); err != nil {
@@ -60,7 +60,9 @@ func newCounter() *counter {
 
 func (c *counter) summary() Summary {
 	s := summarize(c.m.progress, c.m.directory)
-	s.Locks, s.Records, s.RecordBytes = c.locks, c.records, c.recordBytes
+	s.Locks = c.locks
+	s.Records = c.records
+	s.RecordBytes = c.recordBytes
 	return s
 }
 

@@ -19,13 +19,14 @@ type Identity struct {
 	FeatureVersion string
 	DeliveriesHeld bool
 	Members        []*Member // as returned by Directory.Members
-	// RevokedKeys maps the public ids of revoked API keys to the dates of revocation. They stay revoked.
+	// RevokedKeys maps the public ids of revoked API keys to the times of revocation. These keys stay revoked after the
+	// restore.
 	RevokedKeys map[string]int64
-	revocations []AuditEntry // their entries in the audit log, in order
-	deletions   []AuditEntry // the entries about deleted data, in order
-	lostTenants []AuditEntry // those about tenants that were deleted since the backup, see UndoDeletions
-	// RestoredBy is who restores the backup, and RestoredAtMs the date, for the audit log. Without a name there is no
-	// entry.
+	revocations []AuditEntry // the audit entries about revoked keys, in order
+	deletions   []AuditEntry // the audit entries about deleted data, in order
+	lostTenants []AuditEntry // the audit entries about tenants that were deleted since the backup, see UndoDeletions
+	// RestoredBy and RestoredAtMs are the actor and the date of the restore's audit entry. If the actor has no name, Rebase
+	// writes no such entry.
 	RestoredBy   Actor
 	RestoredAtMs int64
 }
@@ -34,7 +35,8 @@ type Identity struct {
 func (m *Machine) Identity() Identity {
 	d := m.directory
 	// The audit log has all revocations and deletions. The rest of the state forgets old ones.
-	revoked, revocations := make(map[string]int64), m.auditEntries(ActionRevokeKey)
+	revoked := make(map[string]int64)
+	revocations := m.auditEntries(ActionRevokeKey)
 	for _, e := range revocations {
 		revoked[e.Target] = e.AtMs
 	}
@@ -47,29 +49,36 @@ func (m *Machine) Identity() Identity {
 		Members:        d.Members(),
 		RevokedKeys:    revoked,
 		revocations:    revocations,
-		deletions:      m.auditEntries(ActionDeleteTenant, "records.delete", "record.delete", "event.erase", "source.delete", "destination.delete"),
+		deletions: m.auditEntries(
+			ActionDeleteTenant, "records.delete", "record.delete", "event.erase", "source.delete", "destination.delete"),
 	}
 }
 
-// UndoDeletions returns the audit entries of the deletions that a backup with the directory held undoes, those of tenants first. It
-// adds the API keys of those tenants to RevokedKeys, and makes Rebase end their sessions.
+// UndoDeletions returns the audit entries of the deletions that restoring a backup would undo, with deleted tenants first.
+// The parameter `held` is the backup's Directory. UndoDeletions also adds the API keys of the deleted tenants to RevokedKeys,
+// and makes Rebase end the sessions of those tenants.
 //
-// A deletion is newer than the backup if the backup's audit log lacks it. Dates and indexes could not tell that after another restore.
+// A deletion counts as newer than the backup if the backup's audit log lacks it. Comparing times or log indexes would not
+// work, because another restore may have happened since the backup, and the two states then have different histories.
 func (id *Identity) UndoDeletions(backup Identity, held *Directory) []AuditEntry {
 	name := func(e AuditEntry) string {
-		e.Seq, e.Index = 0, 0 // writeRestored changes them
+		// writeRestored changes these two fields, so they do not identify an entry.
+		e.Seq = 0
+		e.Index = 0
 		return string(appendAuditEntry(nil, &e))
 	}
 	known := make(map[string]bool)
 	for _, e := range backup.deletions {
 		known[name(e)] = true
 	}
+
 	var tenants, others []AuditEntry
 	for _, e := range id.deletions {
 		switch t := held.TenantByName(cmp.Or(e.Tenant, e.Target)); {
 		case known[name(e)]:
 		case e.Action == ActionDeleteTenant:
-			if id.lostTenants = append(id.lostTenants, e); t == nil {
+			id.lostTenants = append(id.lostTenants, e)
+			if t == nil {
 				continue
 			}
 			tenants = append(tenants, e)
@@ -83,17 +92,20 @@ func (id *Identity) UndoDeletions(backup Identity, held *Directory) []AuditEntry
 	return append(tenants, others...)
 }
 
-// Rebase copies a backup from r to w, as the state of the cluster to at (index, term). It returns a summary of what it
-// wrote.
+// Rebase copies a backup from r to w, and adapts it to the cluster that restores it. The parameter `to` is that cluster's
+// identity. The copy becomes the cluster's state at the given log index and term. Rebase returns a summary of what it wrote.
 //
 // The cluster keeps its id and members, and API keys that it revoked stay revoked. Everything else comes from the
 // backup: tenants, keys and their hash secret, plans, usage, the audit log, locks, records, clock and digest. Rebase
-// adds entries about the restore and the revoked keys to the audit log. The new epoch is above both old ones, so that
-// no fence is used twice. The feature level is the higher of both, because the records may need it. Foreign sections
-// are dropped.
+// adds entries about the restore, the revoked keys and the deleted tenants to the audit log. It does not copy sections
+// whose number is SectionForeign or higher, which do not belong to the state machine.
 //
-// If there ever was a source, deliveries are held: the queued events were delivered after the backup, or another
-// cluster delivers them.
+// The epoch, which forms the upper bits of every fence, is raised above that of both the cluster and the backup, so that no
+// fence is used twice. The feature level becomes the higher of their two levels, because the records may need it.
+//
+// If the backup's cluster ever had a webhook source, deliveries are put on hold. Otherwise the events that are queued in the
+// backup could be delivered twice: they may have been delivered since the backup was made, or another cluster may be
+// delivering them.
 //
 // Rebase needs as little memory as Inspect, and returns the same errors. It also refuses a cluster or backup without a
 // cluster id, and an epoch above the maximum. It never closes w. After an error the caller must not close w either, so
@@ -102,8 +114,8 @@ func Rebase(w *snapshot.Writer, r *snapshot.Reader, to Identity, index, term uin
 	return newRebase(w, to, index, term).run(r)
 }
 
-// rebase is one run of Rebase. out decodes every changed record that is written, so that Rebase writes nothing that
-// Restore would refuse.
+// rebase is one run of Rebase. The field `in` decodes the backup. The field `out` decodes the new state and members before
+// they are written, so that Rebase writes nothing that Restore would refuse.
 type rebase struct {
 	w           *snapshot.Writer
 	in, out     *counter
@@ -124,51 +136,81 @@ func (x *rebase) run(r *snapshot.Reader) (Summary, error) {
 	return x.summary(), nil
 }
 
+// copySections verifies each section of the backup, and writes its replacement.
 func (x *rebase) copySections(r *snapshot.Reader) error {
 	return x.in.eachSection(r, func(section snapshot.Section) error {
 		switch section.ID {
 		case sectionState:
-			return eachRecord(r, func(b []byte) error {
-				if err := x.in.read(section, b); err != nil {
-					return err
-				}
-				return x.writeState()
-			})
+			return x.readSection(r, section, func([]byte) error { return x.writeState() })
 		case sectionMembers:
-			if err := eachRecord(r, func(b []byte) error { return x.in.read(section, b) }); err != nil {
-				return err
-			}
-			return x.writeMembers()
+			return x.replaceMembers(r, section)
+		case sectionKeys:
+			return x.copySection(r, section, func(b []byte) error { return x.w.Append(x.revoke(b, section.Version)) })
+		case sectionAudit:
+			return x.copyAudit(r, section)
+		case sectionSessions:
+			return x.copySessions(r, section)
+		default:
+			return x.copySection(r, section, x.w.Append)
 		}
-		if err := x.w.Begin(section.ID, section.Version); err != nil {
-			return err
-		}
-		err := eachRecord(r, func(b []byte) error {
-			if err := x.in.read(section, b); err != nil {
-				return err
-			}
-			switch section.ID {
-			case sectionSessions:
-				return nil // writeSessions needs all of them
-			case sectionKeys:
-				b = x.revoke(b, section.Version)
-			case sectionAudit:
-				if e, err := decodeAuditEntry(b); err == nil && e.Action == ActionRevokeKey {
-					delete(x.unlogged, e.Target)
-				}
-			}
-			return x.w.Append(b)
-		})
-		if err == nil && section.ID == sectionAudit {
-			err = x.writeRestored()
-		} else if err == nil && section.ID == sectionSessions {
-			err = x.writeSessions()
-		}
-		return err
 	})
 }
 
-// revoke returns an encoded key, revoked if the cluster has revoked it since the backup.
+// readSection reads the records of a section into x.in. After each record, it calls the function `then`.
+func (x *rebase) readSection(r *snapshot.Reader, section snapshot.Section, then func(b []byte) error) error {
+	return eachRecord(r, func(b []byte) error {
+		if err := x.in.read(section, b); err != nil {
+			return err
+		}
+		return then(b)
+	})
+}
+
+// copySection begins a section in the backup's version, and passes each verified record to write.
+func (x *rebase) copySection(r *snapshot.Reader, section snapshot.Section, write func(b []byte) error) error {
+	if err := x.w.Begin(section.ID, section.Version); err != nil {
+		return err
+	}
+	return x.readSection(r, section, write)
+}
+
+// writeNothing is a callback for readSection that ignores each record. It is for sections that are written only after they
+// have been read completely.
+func writeNothing([]byte) error { return nil }
+
+// replaceMembers verifies the backup's members, and writes those of the cluster.
+func (x *rebase) replaceMembers(r *snapshot.Reader, section snapshot.Section) error {
+	if err := x.readSection(r, section, writeNothing); err != nil {
+		return err
+	}
+	return x.writeMembers()
+}
+
+// copyAudit copies the backup's audit log, and appends the entries of the restore.
+func (x *rebase) copyAudit(r *snapshot.Reader, section snapshot.Section) error {
+	err := x.copySection(r, section, func(b []byte) error {
+		if e, err := decodeAuditEntry(b); err == nil && e.Action == ActionRevokeKey {
+			delete(x.unlogged, e.Target)
+		}
+		return x.w.Append(b)
+	})
+	if err != nil {
+		return err
+	}
+	return x.writeRestored()
+}
+
+// copySessions reads all sessions of the backup before it writes any, because writeSessions may replace a tenant's whole
+// list of sessions.
+func (x *rebase) copySessions(r *snapshot.Reader, section snapshot.Section) error {
+	if err := x.copySection(r, section, writeNothing); err != nil {
+		return err
+	}
+	return x.writeSessions()
+}
+
+// revoke takes an encoded API key and returns it. If the cluster has revoked the key since the backup, the returned key is
+// marked as revoked.
 func (x *rebase) revoke(b []byte, version uint16) []byte {
 	d := decoder{b: b, version: version}
 	k := d.apiKey()
@@ -180,7 +222,8 @@ func (x *rebase) revoke(b []byte, version uint16) []byte {
 	return encodeKey(k)
 }
 
-// writeSessions writes the backup's sessions, but ends all sessions and links of the tenants that were deleted since.
+// writeSessions writes the backup's sessions. If a tenant was deleted after the backup, writeSessions ends all its sessions
+// and sign-in links.
 func (x *rebase) writeSessions() error {
 	d := x.in.m.directory
 	for _, e := range x.to.lostTenants {
@@ -189,15 +232,18 @@ func (x *rebase) writeSessions() error {
 			if !found {
 				d.sessions = slices.Insert(d.sessions, i, nil)
 			}
-			d.sessions[i] = []keptSession{{Session{Tenant: t.ID, State: SignedOut, MadeAtMs: x.to.RestoredAtMs}, x.to.RestoredAtMs}}
+			endAll := Session{Tenant: t.ID, State: SignedOut, MadeAtMs: x.to.RestoredAtMs}
+			d.sessions[i] = []keptSession{{endAll, x.to.RestoredAtMs}}
 		}
 	}
 	return (&Snapshot{directory: d}).writeSessions(x.w)
 }
 
-// writeRestored adds entries to the backup's audit log: one about the restore, and one for each key that the cluster revoked, and
-// each tenant that it deleted, since. Those that the backup does not have are included, because a backup that is restored later may
-// have them.
+// writeRestored adds entries to the backup's audit log: one about the restore, one for each key that the cluster has revoked
+// since the backup, and one for each tenant that the cluster has deleted since the backup.
+//
+// A key or tenant gets its entry even if this backup does not contain it. A later restore may use another backup that does
+// contain it, and that restore learns from the audit log which keys were revoked and which tenants were deleted.
 func (x *rebase) writeRestored() error {
 	in := x.in.m
 	log := auditLog{total: in.audit.total, last: in.audit.last}
@@ -221,6 +267,7 @@ func (x *rebase) writeRestored() error {
 		e.Index = x.index
 		log.append(e)
 	}
+
 	for _, e := range log.entries {
 		if _, err := decodeAuditEntry(e); err != nil { // no node could load the result
 			return fmt.Errorf("audit entry of the restore: %w", err)
@@ -232,26 +279,32 @@ func (x *rebase) writeRestored() error {
 	return nil
 }
 
-// writeState writes the cluster's state, with what it takes from the backup's.
+// writeState writes the state section: that of the backup, with the cluster's id, log position and a new epoch.
 func (x *rebase) writeState() error {
-	p, d := x.in.m.progress, x.in.m.directory.clone()
+	p := x.in.m.progress
+	d := x.in.m.directory.clone()
 	switch {
 	case d.ClusterID == "":
 		return fmt.Errorf("%w: the backup has no cluster id", ErrMalformed)
 	case x.to.ClusterID == "":
 		return errors.New("the cluster has no id yet")
 	}
-	p.index, p.term = x.index, x.term
-	p.epoch, p.grants = max(p.epoch, x.to.Epoch)+1, 0
+
+	p.index = x.index
+	p.term = x.term
+	p.epoch = max(p.epoch, x.to.Epoch) + 1
+	p.grants = 0
 	if p.epoch > maxEpoch {
 		return fmt.Errorf("epoch %d is above the maximum of %d", p.epoch, maxEpoch)
 	}
 	d.ClusterID = x.to.ClusterID
 	if x.to.FeatureLevel >= d.FeatureLevel {
-		d.FeatureLevel, d.FeatureVersion = x.to.FeatureLevel, x.to.FeatureVersion
+		d.FeatureLevel = x.to.FeatureLevel
+		d.FeatureVersion = x.to.FeatureVersion
 	}
 	d.DeliveriesHeld = d.DeliveriesHeld || x.to.DeliveriesHeld || d.lastSource > 0
 	d.members = x.to.Members
+
 	section, err := x.begin(sectionState, d.FeatureLevel)
 	if err != nil {
 		return err
@@ -263,7 +316,8 @@ func (x *rebase) writeState() error {
 	return x.w.Append(b)
 }
 
-// begin begins a section that is encoded anew, in the form of a level. Copied sections keep the backup's form.
+// begin starts a section that Rebase encodes anew, in the format of the given feature level. Sections that are only copied
+// keep the backup's format.
 func (x *rebase) begin(id snapshot.SectionID, level uint32) (snapshot.Section, error) {
 	section := snapshot.Section{ID: id, Version: sections[id].versions.at(level)}
 	return section, x.w.Begin(id, section.Version)
@@ -289,8 +343,12 @@ func (x *rebase) writeMembers() error {
 
 // summary describes the result: the cluster's identity with the backup's contents.
 func (x *rebase) summary() Summary {
-	s, in := x.out.summary(), x.in.summary()
-	s.Tenants, s.Keys = in.Tenants, in.Keys
-	s.Locks, s.Records, s.RecordBytes = in.Locks, in.Records, in.RecordBytes
+	s := x.out.summary()
+	in := x.in.summary()
+	s.Tenants = in.Tenants
+	s.Keys = in.Keys
+	s.Locks = in.Locks
+	s.Records = in.Records
+	s.RecordBytes = in.RecordBytes
 	return s
 }

@@ -10,9 +10,11 @@ import (
 	"github.com/syllecta/syllecta/snapshot"
 )
 
-// Restore reads a machine from a portable snapshot. It returns the machine only after the whole snapshot is verified, so a bad
-// snapshot never replaces anything. Errors wrap ErrMalformed, ErrUnsupported (for a feature level above this build's,
-// too) or those of package snapshot.
+// Restore reads a machine from a portable snapshot, which is one file with the whole state. It returns the machine only
+// after the whole snapshot is verified, so a bad snapshot never replaces anything.
+//
+// If Restore fails, its error wraps ErrMalformed, ErrUnsupported, or an error of package snapshot. One cause of
+// ErrUnsupported is a snapshot whose feature level is higher than this build supports.
 func Restore(cfg Config, r *snapshot.Reader) (_ *Machine, err error) {
 	defer store.Catch(&err)
 	m := New(cfg)
@@ -34,21 +36,24 @@ const importedBytes = 256 << 10
 
 var errRecordTwice = fmt.Errorf("%w: record twice", ErrMalformed)
 
-// sectionReader decodes the sections of a snapshot. State, tenants, keys, usage and members are bounded and go into m.
-// There may be any number of locks and records, so they go to takeLock and takeRecord.
+// sectionReader decodes the sections of a snapshot. The sections for the state, tenants, keys, usage and members have a
+// limited size, and are stored in the field m. There may be any number of locks and records, so they are passed to takeLock
+// and takeRecord.
 type sectionReader struct {
 	m          *Machine
 	takeLock   func(*store.Lock) error
 	takeRecord func(b []byte) error
-	verifyOnly bool // keep no past days, audit log or events
-	// checkpoint accepts a snapshot without rows, and rowsApart says that it was one.
-	checkpoint, rowsApart bool
+	verifyOnly bool // do not keep the usage of past days, the audit log or the events
+
+	// A checkpoint is a snapshot that does not contain the rows of the store, because they are in separate files.
+	checkpoint bool // the reader accepts a checkpoint
+	rowsApart  bool // the snapshot that is being read is marked as a checkpoint
 
 	lastEvent *Event
 
-	states int                // records in the state section
+	states int                // the number of records read in the state section
 	last   snapshot.SectionID // the current section
-	record decoder            // the current record; a field, because a new one for each would be on the heap
+	record decoder            // the current record; reused, because a new decoder for each record would be allocated on the heap
 }
 
 // readAll reads a snapshot to its verified end.
@@ -58,7 +63,8 @@ func (s *sectionReader) readAll(r *snapshot.Reader) error {
 	})
 }
 
-// eachSection calls visit for every section except foreign ones. It returns nil if all sections were there, in order.
+// eachSection calls visit for every section of the state machine, and skips the sections numbered SectionForeign or higher.
+// It returns an error if a required section is missing, or if the sections are out of order.
 func (s *sectionReader) eachSection(r *snapshot.Reader, visit func(snapshot.Section) error) error {
 	for {
 		section, err := r.Next()
@@ -107,7 +113,8 @@ func (s *sectionReader) begin(section snapshot.Section) error {
 		return fmt.Errorf("%w: version %d of section %d is above the feature level", ErrMalformed, section.Version, section.ID)
 	}
 	if section.ID == sectionPlans {
-		s.m.directory.plans = nil // the snapshot includes the built-in ones
+		// Drop the built-in plans of the new machine, because the snapshot includes them too.
+		s.m.directory.plans = nil
 	}
 	s.last = section.ID
 	return nil

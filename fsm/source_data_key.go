@@ -2,9 +2,11 @@ package fsm
 
 import "encoding/binary"
 
-// PutDataKey sets the data key under which a tenant's secrets and payloads are encrypted. The data key is itself
-// encrypted under a key-encryption key. A tenant's first data key stays. With Replace, the same key can be encrypted
-// under another key-encryption key; Old must be the stored value.
+// PutDataKey sets the data key under which a tenant's secrets and payloads are encrypted. The data key is itself encrypted
+// under a key-encryption key.
+//
+// A tenant keeps its first data key. Replace is for storing that same key again, encrypted under another key-encryption key.
+// Old must then equal the value that is currently stored.
 type PutDataKey struct {
 	Tenant  TenantID
 	Wrapped []byte // 1…MaxDataKeyBytes
@@ -30,7 +32,7 @@ func decodePutDataKey(d *decoder) Command {
 	}
 }
 
-// apply sets a tenant's data key. The first one stays, because other values are encrypted under it.
+// apply sets a tenant's data key. The tenant keeps its first key, because other values are encrypted under that key.
 func (c PutDataKey) apply(m *Machine) Result {
 	old := m.directory.Tenant(c.Tenant)
 	if old == nil {

@@ -1,17 +1,17 @@
 package fsm
 
-// Dedupe says what makes a duplicate for a source. The machine only stores it, and the API's adapters apply it. Values other than
-// DedupeUnset need Level6, and are part of the formats.
+// Dedupe selects how a source recognises duplicates. The state machine only stores the setting; the API's adapters for the
+// providers apply it. Values other than DedupeUnset need Level6, and are part of the log and snapshot formats.
 type Dedupe uint8
 
 const (
 	// DedupeUnset is the setting of sources that were created below Level6.
 	DedupeUnset Dedupe = iota
-	// DedupeAuto trusts an id only as far as its provider promises that it is unique.
+	// DedupeAuto relies on an event's id only to the extent that the provider promises unique ids.
 	DedupeAuto
-	// DedupeID trusts every id.
+	// DedupeID treats every id as unique, so a webhook with a known id is a duplicate.
 	DedupeID
-	// DedupeContent wants equal content beside every id.
+	// DedupeContent counts a webhook as a duplicate only if both its id and its content are equal.
 	DedupeContent
 	// DedupeOff makes an event of every request.
 	DedupeOff

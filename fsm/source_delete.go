@@ -2,8 +2,9 @@ package fsm
 
 import "encoding/binary"
 
-// DeleteSource removes a source with all its destinations, or one further destination, unless they have unsettled events. Their
-// events stay.
+// DeleteSource removes a source with all its destinations. If PublicID names one of a source's additional destinations, it
+// removes only that destination. The outcome is Conflict if a destination to be removed still has events that were neither
+// delivered nor ignored. Delivered and ignored events stay after the removal.
 type DeleteSource struct {
 	Tenant   TenantID
 	PublicID string
@@ -38,7 +39,8 @@ func (c DeleteSource) apply(m *Machine) Result {
 }
 
 func (c DeleteSource) audit(before, _ *Directory, r *Result) subject {
-	return subject{r.Source.auditKind() + ".delete", c.PublicID, compare(sourceFields(before, before.Source(c.Tenant, c.PublicID)), nil)}
+	deleted := sourceFields(before, before.Source(c.Tenant, c.PublicID))
+	return subject{r.Source.auditKind() + ".delete", c.PublicID, compare(deleted, nil)}
 }
 
 func (c DeleteSource) ownAudit() (TenantID, int64) { return c.Tenant, MaxOwnAuditBytesPerDay }

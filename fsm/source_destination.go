@@ -7,12 +7,13 @@ import (
 	"strings"
 )
 
-// A further destination is a Source with a Parent. So it has its own queue, share of the room and signing secret. The source itself
-// is its first destination. All of this needs Level5.
+// The first destination of a source is stored in the Source itself. Each further destination is a separate Source value
+// whose Parent names the source, so it has its own queue, quota and signing secret. Further destinations need feature level
+// 5.
 
 // Limits of destinations.
 const (
-	MaxDestinations       = 10 // of a source, with the first
+	MaxDestinations       = 10 // per source, including the first
 	MaxEventTypePatterns  = 50
 	MaxHeaders            = 20
 	MaxHeaderNameBytes    = 128
@@ -26,16 +27,20 @@ const DefaultDestination = "default"
 // DestinationName returns the name that s has among the destinations of its source.
 func (s *Source) DestinationName() string { return cmp.Or(s.Destination, DefaultDestination) }
 
-// OriginID returns the public id of the source that receives the webhooks of s. Payloads are encrypted for that source.
+// OriginID returns the public id of the source that s belongs to: its Parent if s is a further destination, and otherwise s
+// itself. Payloads are encrypted for that source.
 func (s *Source) OriginID() string { return cmp.Or(s.Parent, s.PublicID) }
 
 // Destinations returns the destinations of a source in order of creation, so the source itself comes first.
 func (d *Directory) Destinations(source *Source) []*Source {
 	further := d.further[source.ID]
-	return append(append(make([]*Source, 0, 1+len(further)), source), further...)
+	all := make([]*Source, 0, 1+len(further))
+	all = append(all, source)
+	return append(all, further...)
 }
 
-// indexDestinations follows a change of s, which may have been removed. The directory must not be visible to readers yet.
+// indexDestinations updates d.further after s was added, changed or removed. The directory must not be visible to readers
+// yet.
 func (d *Directory) indexDestinations(s *Source) {
 	parent := d.Source(s.Tenant, s.OriginID())
 	if parent == nil {
@@ -48,9 +53,11 @@ func (d *Directory) indexDestinations(s *Source) {
 			further = append(further, other)
 		}
 	}
-	if delete(d.further, parent.ID); len(further) > 0 {
-		d.further[parent.ID] = further
+	if len(further) == 0 {
+		delete(d.further, parent.ID)
+		return
 	}
+	d.further[parent.ID] = further
 }
 
 // Destination returns the destination of a source with that name, or nil.
@@ -63,7 +70,7 @@ func (d *Directory) Destination(source *Source, name string) *Source {
 	return nil
 }
 
-// refuseDestination is refuseSource for a further destination.
+// refuseDestination returns the reason why the further destination s cannot be added. The Outcome is 0 if s can be added.
 func (d *Directory) refuseDestination(s *Source) Result {
 	switch parent := d.Source(s.Tenant, s.Parent); {
 	case parent == nil || parent.Parent != "":
@@ -78,16 +85,21 @@ func (d *Directory) refuseDestination(s *Source) Result {
 
 // inherit sets the fields that a further destination shares with its source.
 func (s *Source) inherit(parent *Source) {
-	s.Provider, s.Name, s.Raw, s.DedupeWindowMs = parent.Provider, parent.Name, parent.Raw, parent.DedupeWindowMs
+	s.Provider = parent.Provider
+	s.Name = parent.Name
+	s.Raw = parent.Raw
+	s.DedupeWindowMs = parent.DedupeWindowMs
 }
 
-// passOn updates the further destinations of a source that was changed. With all, they are disabled or enabled with it.
+// passOn copies the inherited fields of a changed source to its further destinations. If the parameter `all` is true, it
+// also disables or enables these destinations together with the source.
 func (m *Machine) passOn(d *Directory, source *Source, all bool) {
 	for _, old := range d.Destinations(source)[1:] {
 		s := *old
 		s.inherit(source)
 		if all && s.Disabled != source.Disabled {
-			s.Disabled, s.DisabledReason = source.Disabled, ""
+			s.Disabled = source.Disabled
+			s.DisabledReason = ""
 		}
 		if s.Raw != old.Raw || s.DedupeWindowMs != old.DedupeWindowMs || s.Disabled != old.Disabled {
 			m.assignSource(d, &s, old)
@@ -97,7 +109,7 @@ func (m *Machine) passOn(d *Directory, source *Source, all bool) {
 	}
 }
 
-// auditKind begins the actions about s in the audit log.
+// auditKind returns the first word of the audit actions about s.
 func (s *Source) auditKind() string {
 	if s.Parent != "" {
 		return "destination"
@@ -113,7 +125,8 @@ func MatchesPattern(pattern, text string) bool {
 	}
 	text, ok := strings.CutPrefix(text, part)
 	for ok {
-		if part, pattern, star = strings.Cut(pattern, "*"); !star {
+		part, pattern, star = strings.Cut(pattern, "*")
+		if !star {
 			return strings.HasSuffix(text, part)
 		}
 		_, text, ok = strings.Cut(text, part)
@@ -123,7 +136,9 @@ func MatchesPattern(pattern, text string) bool {
 
 // needsLevel5 reports whether a source has any of the fields that appendDestination encodes.
 func (s *Source) needsLevel5() bool {
-	return s.Parent != "" || s.Destination != "" || len(s.EventTypes) > 0 || len(s.HeaderNames) > 0 || len(s.Headers) > 0 || s.TimeoutMs != 0
+	isFurther := s.Parent != "" || s.Destination != ""
+	hasHeaders := len(s.HeaderNames) > 0 || len(s.Headers) > 0
+	return isFurther || hasHeaders || len(s.EventTypes) > 0 || s.TimeoutMs != 0
 }
 
 // appendDestination encodes the fields that Level5 adds to a source.
@@ -149,17 +164,28 @@ func (d *decoder) destination(s *Source) {
 	}
 	s.Headers = d.kept(0, MaxSealedHeadersBytes, "headers")
 	s.TimeoutMs = d.integer(0, MaxTimeoutMs, "timeout")
-	if (s.Parent == "") != (s.Destination == "") || s.Parent != "" && len(s.Secrets) > 0 {
+	hasParent := s.Parent != ""
+	hasName := s.Destination != ""
+	hasOwnSecrets := hasParent && len(s.Secrets) > 0
+	if hasParent != hasName || hasOwnSecrets {
 		d.fail("destination")
 	}
 }
 
-// destinationFields are empty for a source without the fields of Level5, so that its audit entries are those of every release.
+// destinationFields returns, for the audit log, the fields that Level5 adds to a source. If a source does not use these
+// fields, their values are empty. The audit entries of that source are then the same as in older releases, which lack the
+// fields.
 func destinationFields(s *Source) []field {
 	timeout := ""
 	if s.TimeoutMs != 0 {
 		timeout = strconv.FormatInt(s.TimeoutMs, 10)
 	}
-	return []field{{"source", s.Parent}, {"destination", s.Destination}, {"eventTypes", shortText(strings.Join(s.EventTypes, " "))},
-		{"headerNames", shortText(strings.Join(s.HeaderNames, " "))}, {"headers", sealedText(s.Headers)}, {"timeoutMs", timeout}}
+	return []field{
+		{"source", s.Parent},
+		{"destination", s.Destination},
+		{"eventTypes", shortText(strings.Join(s.EventTypes, " "))},
+		{"headerNames", shortText(strings.Join(s.HeaderNames, " "))},
+		{"headers", sealedText(s.Headers)},
+		{"timeoutMs", timeout},
+	}
 }

@@ -7,9 +7,13 @@ import (
 	"strings"
 )
 
-// The machine cannot decrypt a payload. So the proposer evaluates the filters, and its command names those that refuse the event.
-// All of this needs Level6. A filter that has changed or was added since then is not named. So from Level7 on, the command also has
-// the FilterVersion that the proposer saw, and the machine routes no event by an outdated one.
+// A filter selects events by their payload, but the state machine cannot decrypt a payload. So the node that proposes a
+// command (the proposer) evaluates the filters, and lists in the command the filters that refuse the event. Filters need
+// feature level 6.
+//
+// A filter may be added or changed after the command is proposed and before it is applied. The proposer has not evaluated
+// that filter, so the list may be wrong. So from level 7 on, the command also carries the FilterVersion that the proposer saw.
+// If that version is outdated when the command is applied, the state machine passes the command's events to no destination.
 
 // Limits of filters.
 const (
@@ -19,7 +23,8 @@ const (
 	MaxPointerBytes     = 256
 )
 
-// FilterID is equal for equal filters, and differs for others. The proposer computes it. It is 0 for no filter.
+// FilterID identifies the content of a filter: equal filters have the same id, and different filters have different ids. The
+// proposer computes it. It is 0 for no filter.
 type FilterID uint64
 
 // Filter selects the events of a destination by their payloads. All fields must match.
@@ -34,23 +39,25 @@ type FieldFilter struct {
 	Values  []string // at most MaxFilterValues patterns of 0…MaxFilterValueBytes
 }
 
-// refuses reports whether the proposer has found that the destination's present filter refuses an event.
+// refuses reports whether the destination's current filter is in the list `refused`, in which the proposer names the filters
+// that refuse an event.
 func (s *Source) refuses(refused []FilterID) bool {
 	return s.Filter.ID != 0 && slices.Contains(refused, s.Filter.ID)
 }
 
-// FilterVersion changes whenever a filter of the destinations is added, changed or removed. It is 0 if they have no filter, and below
-// Level7.
+// FilterVersion returns a number that changes whenever a filter of the given destinations is added, changed or removed. It
+// is 0 if they have no filter, and always 0 below feature level 7.
 func (d *Directory) FilterVersion(destinations ...*Source) (version uint64) {
 	if d.HasLevel(Level7) {
 		for _, s := range destinations {
-			version += uint64(s.Filter.ID) * (2*s.Revision + 1) // an odd factor loses no bit
+			version += uint64(s.Filter.ID) * (2*s.Revision + 1) // multiplying by an odd number loses no bit of the id
 		}
 	}
 	return version
 }
 
-// appendFilterVersion ends a command, which needs Level7 exactly if it has a version.
+// appendFilterVersion appends a FilterVersion as the last field of a command. It appends nothing for 0, so that only a
+// command with a FilterVersion needs Level7.
 func appendFilterVersion(b []byte, version uint64) []byte {
 	if version == 0 {
 		return b
@@ -60,7 +67,8 @@ func appendFilterVersion(b []byte, version uint64) []byte {
 
 func (d *decoder) filterVersion() (version uint64) {
 	if d.version >= Level7 {
-		if version = d.uvarint("filters"); version == 0 {
+		version = d.uvarint("filters")
+		if version == 0 {
 			d.fail("no field for this version")
 		}
 	}
@@ -114,8 +122,11 @@ func (d *decoder) refused() (refused []FilterID) {
 	return refused
 }
 
-// routingFields are empty for a source without these settings, so that its audit entries are those of every release.
-// A filter's id stands for its values, which may be personal data.
+// routingFields returns the filter and the order key as fields for the audit log. An audit entry lists only the fields that
+// have changed. Both fields are empty for a source without these settings, so such a source gets the same audit entries as
+// in releases that lack the settings.
+//
+// The log gets the filter's id instead of the values that the filter matches, because those values may be personal data.
 func routingFields(s *Source) []field {
 	var words []string
 	if s.Filter.ID != 0 {

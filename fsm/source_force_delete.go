@@ -2,8 +2,11 @@ package fsm
 
 import "strconv"
 
-// ForceDelete ignores up to MaxEventsPerCommand unsettled events of a further destination, and removes the destination if those were
-// all. Otherwise the result is EventsChanged, and the proposer repeats the command.
+// ForceDelete deletes a destination even if it has undelivered events (queued, held or failed ones). It does not apply to a
+// source's first destination.
+//
+// One command marks up to MaxEventsPerCommand of these events as ignored, and removes the destination if no undelivered
+// events remain. If some remain, the outcome is EventsChanged, and the caller proposes the command again.
 type ForceDelete DeleteSource
 
 func (ForceDelete) commandType() CommandType { return TypeForceDelete }
@@ -33,7 +36,8 @@ func (c ForceDelete) audit(before, _ *Directory, r *Result) subject {
 	if r.Outcome == EventsChanged {
 		return subject{"event.ignore", c.PublicID, []AuditChange{ignored}}
 	}
-	return subject{"destination.delete", c.PublicID, append(compare(sourceFields(before, before.Source(c.Tenant, c.PublicID)), nil), ignored)}
+	deleted := sourceFields(before, before.Source(c.Tenant, c.PublicID))
+	return subject{"destination.delete", c.PublicID, append(compare(deleted, nil), ignored)}
 }
 
 func (c ForceDelete) ownAudit() (TenantID, int64) { return c.Tenant, MaxOwnAuditBytesPerDay }

@@ -2,7 +2,7 @@ package fsm
 
 import "strconv"
 
-// HoldDeliveries stops all deliveries, or lets them go on. Its result counts the queued events.
+// HoldDeliveries stops all deliveries, or lets them go on. Result.Count is the number of queued events.
 type HoldDeliveries struct {
 	Held bool
 }

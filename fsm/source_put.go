@@ -7,16 +7,20 @@ import (
 	"strconv"
 )
 
-// PutSource adds a source or a further destination, or changes the one with its public id.
+// PutSource adds a source, or changes the existing source that has the same public id. It does the same for a further
+// destination, that is, any destination of a source after the first. Such a destination is stored as a Source with a Parent.
 type PutSource struct {
-	// Source holds all fields. ID, Previous, Revision and all dates are ignored: the machine assigns them.
+	// Source holds all fields of the source. ID, Previous, Revision and all timestamps are ignored, because the state
+	// machine assigns them.
 	Source Source
-	// IfRevision is the revision that the change was made from; 0 adds a new source.
+	// IfRevision is the revision of the source on which the change is based. The change is refused if the source has another
+	// revision by now. 0 adds a new source.
 	IfRevision uint64
 	// OverlapMs is how long the replaced signing secret stays valid: 0…MaxSigningOverlapMs. With 0, all previous
 	// secrets end at once. Otherwise the change is refused with LimitReached while a previous secret is still valid.
 	OverlapMs int64
-	// AllDestinations disables or enables the source's further destinations with it. It needs Level5.
+	// AllDestinations makes the command also disable or enable the source's further destinations, to match the source. It
+	// needs Level5.
 	AllDestinations bool
 }
 
@@ -47,7 +51,11 @@ func (c PutSource) appendPayload(b []byte) []byte {
 }
 
 func decodePutSource(d *decoder) Command {
-	c := PutSource{Source: d.givenSource(), IfRevision: d.uvarint("revision"), OverlapMs: d.integer(0, MaxSigningOverlapMs, "overlap")}
+	c := PutSource{
+		Source:     d.givenSource(),
+		IfRevision: d.uvarint("revision"),
+		OverlapMs:  d.integer(0, MaxSigningOverlapMs, "overlap"),
+	}
 	if d.version >= Level5 {
 		d.destination(&c.Source)
 		c.AllDestinations = d.bool("all destinations")
@@ -55,7 +63,12 @@ func decodePutSource(d *decoder) Command {
 	if d.version >= Level6 {
 		d.level6Source(&c.Source)
 	}
-	if level := c.RequiredLevel(); d.version >= Level5 && level < Level5 || d.version >= Level6 && level < Level6 {
+
+	// A command must not be written in a later version than its fields need.
+	level := c.RequiredLevel()
+	needlessLevel5 := d.version >= Level5 && level < Level5
+	needlessLevel6 := d.version >= Level6 && level < Level6
+	if needlessLevel5 || needlessLevel6 {
 		d.fail("no field for this version")
 	}
 	return c
@@ -64,13 +77,16 @@ func decodePutSource(d *decoder) Command {
 func (c PutSource) apply(m *Machine) Result {
 	d := m.directory
 	s := c.Source
-	// A snapshot of a lower level could not hold the source's fields.
-	if d.Tenant(s.Tenant) == nil || c.RequiredLevel() >= Level5 && !d.HasLevel(c.RequiredLevel()) {
+	// The source's fields may need a higher feature level than the cluster has. Refuse the command in that case, because a
+	// snapshot at the cluster's level could not hold those fields.
+	levelTooLow := c.RequiredLevel() >= Level5 && !d.HasLevel(c.RequiredLevel())
+	if d.Tenant(s.Tenant) == nil || levelTooLow {
 		return Result{Outcome: NotFound}
 	}
 	if parent := d.Source(s.Tenant, s.Parent); parent != nil {
 		s.inherit(parent)
 	}
+
 	old := d.Source(s.Tenant, s.PublicID)
 	switch {
 	case c.IfRevision == 0:
@@ -79,12 +95,12 @@ func (c PutSource) apply(m *Machine) Result {
 		}
 	case old == nil:
 		return Result{Outcome: NotFound}
-	case old.Revision != c.IfRevision || old.Provider != s.Provider || old.Name != s.Name || old.Parent != s.Parent ||
-		old.Destination != s.Destination:
+	case old.Revision != c.IfRevision || !sameNames(old, &s):
 		return Result{Outcome: Conflict, Source: old}
 	case m.overlapsTwice(&c, old):
 		return Result{Outcome: LimitReached, Source: old, Limit: 1, ResetAtMs: d.WallMs(old.Previous.EndsAtMs)}
 	}
+
 	m.events.changes++
 	d = d.clone()
 	m.assignSource(d, &s, old)
@@ -96,7 +112,13 @@ func (c PutSource) apply(m *Machine) Result {
 	return Result{Outcome: OK, Source: &s, Existed: old != nil}
 }
 
-// refuseSource says why a source or a further destination cannot be added. If it can, the Outcome is 0.
+// sameNames reports whether two sources agree in the names that an update must not change.
+func sameNames(a, b *Source) bool {
+	return a.Provider == b.Provider && a.Name == b.Name && a.Parent == b.Parent && a.Destination == b.Destination
+}
+
+// refuseSource returns the reason why a source or a further destination cannot be added. If it can be added, the Outcome of
+// the returned Result is 0.
 func (d *Directory) refuseSource(s *Source) Result {
 	if old := d.Source(s.Tenant, s.PublicID); old != nil {
 		return Result{Outcome: Conflict, Source: old}
@@ -121,13 +143,18 @@ func (d *Directory) refuseSource(s *Source) Result {
 
 // assignSource sets the fields that the machine assigns.
 func (m *Machine) assignSource(d *Directory, s, old *Source) {
-	s.UpdatedAtMs, s.Revision = m.wallMs(), m.index
+	s.UpdatedAtMs = m.wallMs()
+	s.Revision = m.index
 	if old == nil {
 		d.lastSource++
-		s.ID, s.CreatedAtMs = d.lastSource, m.wallMs()
+		s.ID = d.lastSource
+		s.CreatedAtMs = m.wallMs()
 	} else {
-		s.ID, s.CreatedAtMs, s.removed = old.ID, old.CreatedAtMs, old.removed
+		s.ID = old.ID
+		s.CreatedAtMs = old.CreatedAtMs
+		s.removed = old.removed
 	}
+
 	switch {
 	case !s.Disabled:
 		s.DisabledAtMs = 0
@@ -136,10 +163,12 @@ func (m *Machine) assignSource(d *Directory, s, old *Source) {
 	default:
 		s.DisabledAtMs = m.wallMs()
 	}
+
 	s.SigningSecretCreatedAtMs = m.wallMs()
 	if old != nil && bytes.Equal(old.SigningSecret, s.SigningSecret) {
 		s.SigningSecretCreatedAtMs = old.SigningSecretCreatedAtMs
 	}
+
 	s.Secrets = slices.Clone(s.Secrets)
 	for i := range s.Secrets {
 		s.Secrets[i].CreatedAtMs = m.wallMs()
@@ -159,8 +188,12 @@ func (c *PutSource) rolls(old *Source) bool {
 	return old != nil && !bytes.Equal(old.SigningSecret, c.Source.SigningSecret)
 }
 
-// overlapsTwice reports whether the command needs room for a second previous secret. It must be refused: receivers that
-// know only the older one would reject deliveries. An operator who wants that sets no overlap.
+// overlapsTwice reports whether the command would start a second overlap while the first one still lasts. An overlap is the
+// period in which a replaced signing secret stays valid.
+//
+// With two overlaps, the source would need two previous secrets, but it stores only one. Dropping the older secret would
+// make destinations that know only that secret reject deliveries. So the command is refused. An operator who accepts those
+// rejections can replace the secret without an overlap.
 func (m *Machine) overlapsTwice(c *PutSource, old *Source) bool {
 	return c.OverlapMs > 0 && c.rolls(old) && old.Previous.Good(m.clockMs)
 }
@@ -182,7 +215,8 @@ func (c PutSource) audit(before, after *Directory, r *Result) subject {
 	if !r.Existed {
 		action = ".create"
 	}
-	changes := compare(sourceFields(before, before.Source(c.Source.Tenant, c.Source.PublicID)), sourceFields(after, r.Source))
+	old := before.Source(c.Source.Tenant, c.Source.PublicID)
+	changes := compare(sourceFields(before, old), sourceFields(after, r.Source))
 	if c.AllDestinations {
 		changes = append(changes, AuditChange{Member: "allDestinationsDisabled", After: strconv.FormatBool(r.Source.Disabled)})
 	}

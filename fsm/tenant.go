@@ -19,7 +19,7 @@ type Tenant struct {
 	PublicID      string
 	Slug          string
 	Name          string
-	MonthlyClaims int64 // granted claims per calendar month (UTC); 0 means that the plan's limit counts
+	MonthlyClaims int64 // limit on granted claims per calendar month (UTC); with 0, the plan's limit applies
 	CreatedAtMs   int64
 	// Plan names the plan; "" is UnlimitedPlan.
 	Plan string
@@ -29,7 +29,8 @@ type Tenant struct {
 	PayloadPolicy PayloadPolicy
 	// DataKey is the tenant's data key, encrypted under a key-encryption key; "" until one is needed.
 	DataKey string
-	// HashAuditKeys makes new audit entries hold a keyed hash instead of a record's key. It needs Level6, where new tenants have it.
+	// HashAuditKeys makes new audit entries hold a keyed hash of a record's key instead of the key itself. It needs Level6.
+	// From that level on, it is set for new tenants.
 	HashAuditKeys bool
 }
 
@@ -73,7 +74,9 @@ func tenantFields(t *Tenant) []field {
 	if t.Suspended {
 		status = "suspended"
 	}
-	auditKeys := "" // so that the entries of a tenant with plain keys stay as they were released
+	// The value of auditKeys stays empty if the tenant does not hash keys, so that audit entries omit this field. Older
+	// releases do not know the field, and all releases must write the same audit entries for such a tenant.
+	auditKeys := ""
 	if t.HashAuditKeys {
 		auditKeys = "hashed"
 	}
@@ -89,7 +92,8 @@ func (d *Directory) setTenant(t *Tenant) {
 	} else {
 		d.tenants[t.ID-1] = t
 	}
-	d.byName[t.Slug], d.byName[t.PublicID] = t, t
+	d.byName[t.Slug] = t
+	d.byName[t.PublicID] = t
 }
 
 // PayloadPolicy says how much of an event's payload is kept after its delivery. Values are part of the log format.
@@ -111,7 +115,7 @@ const (
 
 var payloadPolicyNames = [...]string{"metadata_only", "redacted_payload", "raw_debug_window", "replay_window"}
 
-// KeepsWhole reports whether a delivered event can be replayed under the policy.
+// KeepsWhole reports whether the policy keeps the complete payload of a delivered event, so that the event can be replayed.
 func (p PayloadPolicy) KeepsWhole() bool {
 	return p == PayloadRawDebugWindow || p == PayloadReplayWindow
 }
@@ -184,7 +188,8 @@ func (s *sectionReader) readTenant(d *decoder) error {
 		t.HashAuditKeys = d.bool("hash audit keys")
 	}
 	if t.Plan == UnlimitedPlan {
-		d.fail("plan") // it is written as ""
+		// UnlimitedPlan is always stored as "", so its name in a snapshot is an error.
+		d.fail("plan")
 	}
 	if err := d.finish(); err != nil {
 		return err

@@ -7,14 +7,15 @@ import (
 
 // CreateTenant adds a tenant.
 type CreateTenant struct {
-	PublicID string // drawn by the proposer, "ten_…"
+	PublicID string // chosen at random by the proposer, "ten_…"
 	Slug     string // [a-z0-9-], 1…MaxSlugBytes, unique until the tenant is deleted
 	Name     string // 0…MaxNameBytes
 	// MonthlyClaims limits the locks granted per calendar month (UTC); 0 means that the plan's limit counts.
 	MonthlyClaims int64
 	// Plan names the tenant's plan; "" is UnlimitedPlan.
 	Plan string
-	// SetPayloadPolicy gives the tenant PayloadPolicy instead of the default. It needs Level6.
+	// If SetPayloadPolicy is true, the tenant gets the policy in the field PayloadPolicy instead of the default policy. That
+	// needs Level6.
 	SetPayloadPolicy bool
 	PayloadPolicy    PayloadPolicy
 }
@@ -50,7 +51,8 @@ func decodeCreateTenant(d *decoder) Command {
 		Plan:          d.string(0, MaxSlugBytes, "plan"),
 	}
 	if d.version >= Level6 {
-		c.SetPayloadPolicy, c.PayloadPolicy = true, d.payloadPolicy()
+		c.SetPayloadPolicy = true
+		c.PayloadPolicy = d.payloadPolicy()
 	}
 	return c
 }
@@ -66,6 +68,7 @@ func (c CreateTenant) apply(m *Machine) Result {
 	if len(d.tenants) >= MaxTenants {
 		return Result{Outcome: LimitReached, Limit: MaxTenants}
 	}
+
 	t := &Tenant{
 		ID:            TenantID(len(d.tenants) + 1),
 		PublicID:      c.PublicID,
@@ -76,11 +79,13 @@ func (c CreateTenant) apply(m *Machine) Result {
 		Plan:          planReference(c.Plan),
 	}
 	if d.HasLevel(Level6) {
-		t.PayloadPolicy, t.HashAuditKeys = PayloadReplayWindow, true
+		t.PayloadPolicy = PayloadReplayWindow
+		t.HashAuditKeys = true
 		if c.SetPayloadPolicy {
 			t.PayloadPolicy = c.PayloadPolicy
 		}
 	}
+
 	d = d.clone()
 	d.setTenant(t)
 	m.directory = d

@@ -5,12 +5,12 @@ import (
 	"slices"
 )
 
-// ActionDeleteTenant is the action of the entry that says that a tenant was deleted.
+// ActionDeleteTenant is the action with which the audit log records the deletion of a tenant.
 const ActionDeleteTenant = "tenant.delete"
 
-// DeleteTenant begins the deletion of a suspended tenant; any other is a Conflict. The tenant loses its API keys, sessions, sources,
-// data key and usage at once. Each DeletionStep then removes some of the rest. The outcome is Deleted, with the deletion's number in
-// Count. It needs Level6.
+// DeleteTenant begins the deletion of a tenant. The tenant must be suspended, or the outcome is Conflict. The tenant loses
+// its API keys, sessions, sources, data key and usage at once. Each DeletionStep then removes some of its remaining data.
+// The outcome is Deleted, and Result.Count is the number that identifies the deletion. The command needs Level6.
 type DeleteTenant struct{ Tenant TenantID }
 
 func (DeleteTenant) commandType() CommandType { return TypeDeleteTenant }
@@ -34,17 +34,21 @@ func (c DeleteTenant) apply(m *Machine) Result {
 	case len(m.deletions.running) >= MaxDeletions:
 		return Result{Outcome: LimitReached, Limit: MaxDeletions}
 	}
+
+	// Deleting the whole tenant supersedes its deletions of records, whether they are running or have ended.
 	x := m.newDeletion(Deletion{Tenant: t.ID, Whole: true})
 	own := func(other Deletion) bool { return other.Tenant == t.ID }
-	m.deletions = deletions{append(slices.DeleteFunc(m.deletions.running, own), x), slices.DeleteFunc(m.deletions.ended, own)}
+	m.deletions.running = append(slices.DeleteFunc(m.deletions.running, own), x)
+	m.deletions.ended = slices.DeleteFunc(m.deletions.ended, own)
 
 	d := m.directory.clone()
 	d.setTenant(&Tenant{ID: t.ID, PublicID: t.PublicID, Slug: t.Slug, Suspended: true})
-	d.deleted = slices.Sorted(slices.Values(append(slices.Clip(d.deleted), t.ID)))
-	for _, k := range d.byTen[t.ID] {
+	d.deleted = append(slices.Clone(d.deleted), t.ID)
+	slices.Sort(d.deleted)
+	for _, k := range d.keysByTenant[t.ID] {
 		delete(d.keys, k.Hash)
 	}
-	delete(d.byTen, t.ID)
+	delete(d.keysByTenant, t.ID)
 	for _, s := range d.sourcesByTenant[t.ID] {
 		delete(d.further, s.ID)
 		m.dropSource(d, s)
@@ -54,9 +58,14 @@ func (c DeleteTenant) apply(m *Machine) Result {
 	d.sessions = slices.DeleteFunc(slices.Clone(d.sessions), func(list []keptSession) bool { return list[0].Tenant == t.ID })
 	m.directory = d
 
-	*m.usage.of(t.ID), *m.usage.tenant(t.ID), *m.usage.hoursOf(t.ID) = usage{}, dayCounter{}, hourCounter{}
+	*m.usage.of(t.ID) = usage{}
+	*m.usage.tenant(t.ID) = dayCounter{}
+	*m.usage.hoursOf(t.ID) = hourCounter{}
 	m.events.changes++
-	m.cleanAudit = cleanAudit{} // it may have entries of this tenant
+	// Deleting a tenant also builds, step by step, a copy of the audit log in which the entries of deleted tenants are
+	// blank. The deletion of another tenant may have begun such a copy, and may have copied this tenant's entries without
+	// blanking them. So start the copy again.
+	m.cleanAudit = cleanAudit{}
 	return Result{Outcome: Deleted, Count: x.Number}
 }
 

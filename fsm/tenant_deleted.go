@@ -7,8 +7,9 @@ import (
 	"github.com/syllecta/syllecta/snapshot"
 )
 
-// A deleted tenant keeps its place in the Directory, with nothing but its ids, so that neither id is used again. Directory.Tenant still
-// returns it, because its events outlast the beginning of the deletion. It stays suspended, and no command changes it.
+// A deleted tenant stays in the Directory with only its ID and PublicID, so that neither is used again. Directory.Tenant
+// still returns such a tenant, because its events exist until the deletion has removed them. The tenant stays suspended, and
+// no command changes it.
 
 // IsDeleted reports whether the deletion of a tenant has begun.
 func (d *Directory) IsDeleted(id TenantID) bool {
@@ -16,7 +17,8 @@ func (d *Directory) IsDeleted(id TenantID) bool {
 	return found
 }
 
-// DeletedTenant returns the deleted tenant with that public id, or nil. While the deletion runs, the slug finds the tenant, too.
+// DeletedTenant returns the deleted tenant with that public id, or nil. While the deletion is still running, name may also
+// be the tenant's slug.
 func (d *Directory) DeletedTenant(name string) *Tenant {
 	if t := d.byName[name]; t != nil && d.IsDeleted(t.ID) {
 		return t
@@ -24,10 +26,11 @@ func (d *Directory) DeletedTenant(name string) *Tenant {
 	return nil
 }
 
-// FollowsDeleted reports whether an older tenant is deleted, whose slug t may have.
+// FollowsDeleted reports whether any tenant older than t is deleted. If so, t may have reused that tenant's slug.
 func (d *Directory) FollowsDeleted(t *Tenant) bool { return len(d.deleted) > 0 && d.deleted[0] < t.ID }
 
-// aboutDeletedTenant reports whether a command is about a deleted tenant. Such a command was on its way when the deletion began.
+// aboutDeletedTenant reports whether a command is about a deleted tenant. That happens if the command was in flight when the
+// deletion began.
 func (m *Machine) aboutDeletedTenant(cmd Command) bool {
 	var id TenantID
 	switch c := cmd.(type) {
@@ -51,8 +54,11 @@ func (s *Snapshot) writeDeletedTenants(w *snapshot.Writer) error {
 }
 
 func (s *sectionReader) readDeletedTenant(d *decoder) error {
-	dir, id := s.m.directory, d.tenant()
-	if n := len(dir.deleted); dir.Tenant(id) == nil || n > 0 && dir.deleted[n-1] >= id {
+	dir := s.m.directory
+	id := d.tenant()
+	n := len(dir.deleted)
+	outOfOrder := n > 0 && dir.deleted[n-1] >= id
+	if dir.Tenant(id) == nil || outOfOrder {
 		d.fail("deleted tenant unknown or out of order")
 	}
 	dir.deleted = append(dir.deleted, id)

@@ -10,8 +10,8 @@ import (
 	"github.com/syllecta/syllecta/snapshot"
 )
 
-// MaxKeysPerTenant bounds a tenant's keys, which every node keeps in memory. Revoked keys are listed until new keys need
-// their places.
+// MaxKeysPerTenant limits a tenant's API keys, because every node keeps them in memory. A revoked key stays listed until it
+// is evicted to make space for a new key.
 const MaxKeysPerTenant = 100
 
 // APIKey authenticates requests for a tenant. Only its hash is stored.
@@ -23,15 +23,15 @@ type APIKey struct {
 	Hint        string
 	CreatedAtMs int64
 	RevokedAtMs int64 // 0 if it was not revoked
-	// Scopes is what the key allows; 0 is everything.
+	// Scopes are the key's permissions. 0 allows everything.
 	Scopes Scopes
-	// ExpiresAtMs is a date; 0 is never.
+	// ExpiresAtMs is a wall-clock time in Unix milliseconds, or 0 if the key never expires.
 	ExpiresAtMs int64
-	// LastUsedMs is the beginning of the hour in which the key was last used; 0 is never.
+	// LastUsedMs is the beginning of the hour in which the key was last used, or 0 if it was never used.
 	LastUsedMs int64
 }
 
-// Good reports whether the key is valid at a date: neither revoked nor expired.
+// Good reports whether the key is valid at the wall-clock time nowMs, that is, neither revoked nor expired.
 func (k *APIKey) Good(nowMs int64) bool {
 	return k.RevokedAtMs == 0 && (k.ExpiresAtMs == 0 || nowMs < k.ExpiresAtMs)
 }
@@ -62,7 +62,7 @@ func (s Scopes) Allows(wanted Scopes) bool { return s == 0 || s&wanted == wanted
 // scopeNames are the names of the scopes, by their bits.
 var scopeNames = [...]string{"records:read", "records:write", "usage:read", "events:read", "webhooks:write", "admin:tenant"}
 
-// String returns the names of the scopes, separated by spaces; "all" for the set that is good for everything.
+// String returns the names of the scopes, separated by spaces. It returns "all" for 0, which allows everything.
 func (s Scopes) String() string {
 	if s == 0 {
 		return "all"
@@ -70,7 +70,7 @@ func (s Scopes) String() string {
 	return strings.Join(s.Names(), " ")
 }
 
-// Names returns the names of the scopes in their order, of which 0 has none.
+// Names returns the names of the scopes in the order of their bits. It returns nil for 0.
 func (s Scopes) Names() (names []string) {
 	for i, name := range scopeNames {
 		if s&(1<<i) != 0 {
@@ -94,13 +94,16 @@ func ScopeNamed(name string) (s Scopes, ok bool) {
 func (d *Directory) KeyByHash(hash [32]byte) *APIKey { return d.keys[hash] }
 
 // Keys returns a tenant's keys in order of creation, including revoked ones. The caller must not change the slice.
-func (d *Directory) Keys(id TenantID) []*APIKey { return d.byTen[id] }
+func (d *Directory) Keys(id TenantID) []*APIKey { return d.keysByTenant[id] }
 
-// GoodKeys returns the keys that are not revoked here although revoked contains them, by tenant and in order of
-// creation. revoked is Identity.RevokedKeys.
+// GoodKeys returns the keys that are not revoked in this directory, although the parameter `revoked` lists them. For the
+// directory of a backup, these are the keys that were revoked after the backup was made. The keys are sorted by tenant and
+// then in order of creation.
+//
+// Like Identity.RevokedKeys, `revoked` maps the public ids of keys to the times of their revocation.
 func (d *Directory) GoodKeys(revoked map[string]int64) (good []*APIKey) {
 	for _, t := range d.tenants {
-		for _, k := range d.byTen[t.ID] {
+		for _, k := range d.keysByTenant[t.ID] {
 			if revoked[k.PublicID] != 0 && k.RevokedAtMs == 0 {
 				good = append(good, k)
 			}
@@ -110,7 +113,7 @@ func (d *Directory) GoodKeys(revoked map[string]int64) (good []*APIKey) {
 }
 
 func (d *Directory) key(tenant TenantID, publicID string) *APIKey {
-	for _, k := range d.byTen[tenant] {
+	for _, k := range d.keysByTenant[tenant] {
 		if k.PublicID == publicID {
 			return k
 		}
@@ -121,21 +124,22 @@ func (d *Directory) key(tenant TenantID, publicID string) *APIKey {
 // setKey adds or replaces a key. The directory must not be visible to readers yet.
 func (d *Directory) setKey(k *APIKey) {
 	d.keys[k.Hash] = k
-	keys := slices.Clone(d.byTen[k.Tenant])
+	keys := slices.Clone(d.keysByTenant[k.Tenant])
 	for i, old := range keys {
 		if old.PublicID == k.PublicID {
 			keys[i] = k
-			d.byTen[k.Tenant] = keys
+			d.keysByTenant[k.Tenant] = keys
 			return
 		}
 	}
-	d.byTen[k.Tenant] = append(keys, k)
+	d.keysByTenant[k.Tenant] = append(keys, k)
 }
 
 // removeKey removes a key. The directory must not be visible to readers yet.
 func (d *Directory) removeKey(k *APIKey) {
 	delete(d.keys, k.Hash)
-	d.byTen[k.Tenant] = slices.DeleteFunc(slices.Clone(d.byTen[k.Tenant]), func(other *APIKey) bool { return other == k })
+	keys := slices.Clone(d.keysByTenant[k.Tenant])
+	d.keysByTenant[k.Tenant] = slices.DeleteFunc(keys, func(other *APIKey) bool { return other == k })
 }
 
 func keyFields(d *Directory, k *APIKey) []field {
@@ -185,7 +189,7 @@ func (d *decoder) apiKey() *APIKey {
 
 func (s *Snapshot) writeKeys(w *snapshot.Writer) error {
 	for _, t := range s.directory.tenants {
-		for _, k := range s.directory.byTen[t.ID] {
+		for _, k := range s.directory.keysByTenant[t.ID] {
 			if err := w.Append(encodeKey(k)); err != nil {
 				return err
 			}

@@ -5,12 +5,12 @@ import "encoding/binary"
 // CreateKey adds an API key to a tenant. The key itself is never in the log.
 type CreateKey struct {
 	Tenant      TenantID
-	PublicID    string // drawn by the proposer, "key_…"
+	PublicID    string // "key_…", chosen by the node that proposes the command
 	Name        string
 	Hash        [32]byte // HMAC-SHA-256 of the key under Init.KeyHashSecret
 	Hint        string   // the key's last characters, so that people recognise it
 	Scopes      Scopes   // what the key allows; 0 is everything
-	ExpiresAtMs int64    // a date in Unix milliseconds; 0 is never
+	ExpiresAtMs int64    // wall-clock time in Unix milliseconds; 0 means that the key never expires
 }
 
 func (CreateKey) commandType() CommandType { return TypeCreateKey }
@@ -45,10 +45,11 @@ func (c CreateKey) apply(m *Machine) Result {
 	if d.keys[c.Hash] != nil || d.key(c.Tenant, c.PublicID) != nil {
 		return Result{Outcome: Conflict}
 	}
-	full := len(d.byTen[c.Tenant]) >= MaxKeysPerTenant
+	full := len(d.keysByTenant[c.Tenant]) >= MaxKeysPerTenant
 	if full && d.oldestEnded(c.Tenant, m.wallMs()) == nil {
 		return Result{Outcome: LimitReached, Limit: MaxKeysPerTenant}
 	}
+
 	k := &APIKey{
 		Tenant:      c.Tenant,
 		PublicID:    c.PublicID,
@@ -59,6 +60,7 @@ func (c CreateKey) apply(m *Machine) Result {
 		Scopes:      c.Scopes,
 		ExpiresAtMs: c.ExpiresAtMs,
 	}
+
 	d = d.clone()
 	if full {
 		d.removeKey(d.oldestEnded(c.Tenant, m.wallMs()))
@@ -71,12 +73,12 @@ func (c CreateKey) apply(m *Machine) Result {
 // oldestEnded returns the key that a new one may replace: the oldest revoked key, or else the oldest expired one, or
 // nil.
 func (d *Directory) oldestEnded(tenant TenantID, nowMs int64) *APIKey {
-	for _, k := range d.byTen[tenant] {
+	for _, k := range d.keysByTenant[tenant] {
 		if k.RevokedAtMs != 0 {
 			return k
 		}
 	}
-	for _, k := range d.byTen[tenant] {
+	for _, k := range d.keysByTenant[tenant] {
 		if !k.Good(nowMs) {
 			return k
 		}
@@ -89,9 +91,9 @@ func (c CreateKey) audit(before, after *Directory, r *Result) subject {
 		append(compare(nil, keyFields(after, r.Key)), evictions(before, after, c.Tenant)...)}
 }
 
-// evictions names the key that was removed to make room for a new one.
+// evictions returns the audit change for the key that a new one has evicted, if there is one.
 func evictions(before, after *Directory, tenant TenantID) (changes []AuditChange) {
-	for _, k := range before.byTen[tenant] {
+	for _, k := range before.keysByTenant[tenant] {
 		if after.keys[k.Hash] == nil {
 			changes = append(changes, AuditChange{Member: "evictedKey", Before: k.PublicID})
 		}

@@ -5,10 +5,10 @@ import (
 	"math"
 )
 
-// ActionRevokeKey is the action of entries about revoked API keys.
+// ActionRevokeKey is the action that the audit log records when an API key is revoked.
 const ActionRevokeKey = "key.revoke"
 
-// RevokeKey ends an API key. The tenant's records stay.
+// RevokeKey revokes an API key. The tenant's records stay.
 type RevokeKey struct {
 	Tenant   TenantID
 	PublicID string
@@ -47,5 +47,6 @@ func (c RevokeKey) audit(before, after *Directory, r *Result) subject {
 		compare(keyFields(before, before.key(c.Tenant, c.PublicID)), keyFields(after, r.Key))}
 }
 
-// ownAudit sets no limit: revoking must always work, and happens once for each key.
+// ownAudit exempts this command from the daily limit on the bytes that a tenant may add to the audit log. Revoking must
+// always work, and it happens only once for each key.
 func (c RevokeKey) ownAudit() (TenantID, int64) { return c.Tenant, math.MaxInt64 }

@@ -65,7 +65,8 @@ func decodeUpdateTenant(d *decoder) Command {
 		PayloadPolicy:    d.payloadPolicy(),
 	}
 	if d.version >= Level6 {
-		c.SetHashAuditKeys, c.HashAuditKeys = d.bool("set hash audit keys"), d.bool("hash audit keys")
+		c.SetHashAuditKeys = d.bool("set hash audit keys")
+		c.HashAuditKeys = d.bool("hash audit keys")
 	}
 	if d.version >= Level6 && c.RequiredLevel() < Level6 {
 		d.fail("no field for this version")
@@ -75,9 +76,11 @@ func decodeUpdateTenant(d *decoder) Command {
 
 func (c UpdateTenant) apply(m *Machine) Result {
 	old := m.directory.Tenant(c.Tenant)
-	if old == nil || c.SetPlan && !m.directory.hasPlan(c.Plan) || !m.directory.HasLevel(c.RequiredLevel()) {
+	unknownPlan := c.SetPlan && !m.directory.hasPlan(c.Plan)
+	if old == nil || unknownPlan || !m.directory.HasLevel(c.RequiredLevel()) {
 		return Result{Outcome: NotFound}
 	}
+
 	t := *old
 	if c.SetName {
 		t.Name = c.Name
@@ -90,7 +93,7 @@ func (c UpdateTenant) apply(m *Machine) Result {
 	}
 	if c.SetSuspended {
 		t.Suspended = c.Suspended
-		m.events.changes++ // held events may be due now
+		m.events.changes++ // resuming the tenant may make its waiting events due
 	}
 	if c.SetPayloadPolicy {
 		t.PayloadPolicy = c.PayloadPolicy
@@ -98,6 +101,7 @@ func (c UpdateTenant) apply(m *Machine) Result {
 	if c.SetHashAuditKeys {
 		t.HashAuditKeys = c.HashAuditKeys
 	}
+
 	d := m.directory.clone()
 	d.setTenant(&t)
 	m.directory = d

@@ -14,8 +14,9 @@ import (
 // Month is a calendar month (UTC) as year·100 + month: 202611 is November 2026.
 type Month int32
 
-// usage counts a tenant's granted claims in the month of its last one, and the bytes that its own keys added to the
-// audit log on the last such day.
+// usage holds two counters of a tenant. One counts the granted claims in a month. The other counts the bytes that the
+// tenant's own API keys added to the audit log on a day. Each counter covers only the latest month or day in which it
+// changed.
 type usage struct {
 	month      Month
 	claims     int64
@@ -25,19 +26,20 @@ type usage struct {
 
 // usageTable counts usage by tenant.
 type usageTable struct {
-	byTenant []usage       // byTenant[i] is tenant i+1's
-	days     []dayCounter  // days[i] is tenant i+1's
-	hours    []hourCounter // hours[i] is tenant i+1's
+	byTenant []usage       // indexed by the tenant's id minus 1
+	days     []dayCounter  // indexed by the tenant's id minus 1
+	hours    []hourCounter // indexed by the tenant's id minus 1
 	calendarMonth
 }
 
-// calendarMonth caches the month with startMs ≤ date < endMs, because calendar arithmetic is slower than a comparison.
+// calendarMonth caches a month and its bounds, because calendar arithmetic is slower than a comparison. The month covers the
+// wall-clock times from startMs up to, but not including, endMs. Both are in Unix milliseconds.
 type calendarMonth struct {
 	month          Month
 	startMs, endMs int64
 }
 
-// at sets the month to that of a date.
+// The method `at` sets u to the month that contains the wall-clock time dateMs.
 func (u *calendarMonth) at(dateMs int64) {
 	if dateMs >= u.startMs && dateMs < u.endMs {
 		return
@@ -45,11 +47,13 @@ func (u *calendarMonth) at(dateMs int64) {
 	t := time.UnixMilli(dateMs).UTC()
 	start := time.Date(t.Year(), t.Month(), 1, 0, 0, 0, 0, time.UTC)
 	u.month = Month(t.Year()*100 + int(t.Month()))
-	u.startMs, u.endMs = start.UnixMilli(), start.AddDate(0, 1, 0).UnixMilli()
+	u.startMs = start.UnixMilli()
+	u.endMs = start.AddDate(0, 1, 0).UnixMilli()
 }
 
-// claims returns a tenant's granted claims in a month. If it is not the month of the last claim, the daily counts have
-// the number: the month is new, or a wall clock was wrong and was corrected.
+// claims returns the number of claims that were granted to a tenant in a month. The tenant's monthly counter covers only the
+// month of its last claim, so for any other month the method adds up the daily counts. Callers ask for another month when a
+// new month has just begun, or when a wrong wall clock was corrected.
 func (u *usageTable) claims(tenant TenantID, in *calendarMonth) int64 {
 	if int(tenant) <= len(u.byTenant) && u.byTenant[tenant-1].month == in.month {
 		return u.byTenant[tenant-1].claims
@@ -62,7 +66,8 @@ func (u *usageTable) claims(tenant TenantID, in *calendarMonth) int64 {
 
 func (u *usageTable) set(tenant TenantID, month Month, claims int64) {
 	of := u.of(tenant)
-	of.month, of.claims = month, claims
+	of.month = month
+	of.claims = claims
 }
 
 // of returns a tenant's counts, which the caller may change.
@@ -81,8 +86,8 @@ func (u *usageTable) tenant(tenant TenantID) *dayCounter {
 	return &u.days[tenant-1]
 }
 
-// countGrant counts one new record: a granted claim, or a result without a lock. If the tenant gets no new records, it
-// returns false and the result to return.
+// countGrant counts one new record, which comes from a granted claim or from a result that is saved without a lock. If the
+// tenant may not create a record, countGrant returns false and the Result that refuses the command.
 func (m *Machine) countGrant(tenant TenantID) (Result, bool) {
 	if r := m.refuseRecord(tenant); r.Outcome != 0 {
 		m.count(tenant, MeterRejected, 1)
@@ -98,9 +103,11 @@ func (m *Machine) countGrant(tenant TenantID) (Result, bool) {
 	return Result{}, true
 }
 
-// refuseRecord returns why a tenant gets no new records: it is suspended, or has reached a limit. Outcome is 0 if it
-// gets them. The API authenticates against the directory, and deleted tenants keep their place, so an unknown tenant is
-// exceptional.
+// refuseRecord returns a Result that says why a tenant may not create a record: the tenant is suspended, or has reached a
+// limit. If the tenant may create one, the Outcome is 0.
+//
+// The Outcome NotFound, for an unknown tenant, should hardly ever occur: the API authenticates requests against the
+// directory, and even deleted tenants stay in the directory.
 func (m *Machine) refuseRecord(tenant TenantID) Result {
 	t := m.directory.Tenant(tenant)
 	if t == nil {
@@ -189,16 +196,17 @@ const (
 	dayMs  = 24 * hourMs
 )
 
-// DayOf returns the day of a date in Unix milliseconds, which must not be negative.
+// DayOf returns the day that contains a wall-clock time in Unix milliseconds. The time must not be negative.
 func DayOf(ms int64) Day { return Day(ms / dayMs) }
 
 // StartMs is the day's first instant in Unix milliseconds.
 func (d Day) StartMs() int64 { return int64(d) * dayMs }
 
-// MaxUsageDays is how many days of usage are kept, including today. It covers the same month of the year before.
+// MaxUsageDays is how many days of usage are kept, including today. That is enough to include the same month of the previous
+// year.
 const MaxUsageDays = 400
 
-// maxCount is where counts stop: the largest number that every JSON reader reads exactly.
+// maxCount is the value at which counts saturate: the largest number that every JSON reader reads exactly.
 const maxCount = 1<<53 - 1
 
 // DayUsage holds a tenant's counts for one day.
@@ -212,9 +220,12 @@ func (u *DayUsage) Count(x Meter) int64 { return u.counts[x-1] }
 
 func (u *DayUsage) any() bool { return u.counts != [meterEnd - 1]int64{} }
 
-// dayCounter counts a tenant's usage by day. Snapshots share the past days, which are never changed in place.
+// dayCounter counts a tenant's usage by day. Snapshots share the slice `others` with the live state, so its elements are
+// never changed in place.
 type dayCounter struct {
-	others []DayUsage // in order, without empty days, fewer than MaxUsageDays; some are in the future if a wall clock was ahead
+	// others has the counts of the days other than today, in order, and without empty days. It has fewer than MaxUsageDays
+	// elements. Some of the days are in the future if a wall clock was ahead.
+	others []DayUsage
 	today  DayUsage
 }
 
@@ -227,7 +238,8 @@ func (c *dayCounter) add(day Day, x Meter, n int64) {
 	*count = min(*count+n, maxCount)
 }
 
-// turn makes another day today. It is an earlier one if a wall clock was ahead and was corrected.
+// turn makes the parameter `day` the current day. The new day can be earlier than the previous one, if a wall clock was
+// ahead and has been corrected.
 func (c *dayCounter) turn(day Day) {
 	if c.today.any() {
 		if at, _ := c.find(c.today.Day); at == len(c.others) {
@@ -244,12 +256,12 @@ func (c *dayCounter) turn(day Day) {
 	c.others = c.others[max(0, len(c.others)-MaxUsageDays+1):]
 }
 
-// find returns the index of a day in others, or where to insert it.
+// find returns the index of a day in c.others. If the day is missing, it returns the index at which to insert the day.
 func (c *dayCounter) find(day Day) (at int, found bool) {
 	return slices.BinarySearchFunc(c.others, day, func(u DayUsage, day Day) int { return cmp.Compare(u.Day, day) })
 }
 
-// total returns a meter's sum over the days from … to.
+// total returns the sum of a meter over the days in the inclusive range [from, to].
 func (c *dayCounter) total(from, to Day, x Meter) (n int64) {
 	for i := len(c.others) - 1; i >= 0 && c.others[i].Day >= from; i-- {
 		if c.others[i].Day <= to {
@@ -262,7 +274,8 @@ func (c *dayCounter) total(from, to Day, x Meter) (n int64) {
 	return n
 }
 
-// between returns the days from … to that have counts, in order. It leaves out days that are too old on today.
+// between returns the usage of each day in the inclusive range [from, to], in order, and without empty days. It leaves out
+// days that are MaxUsageDays or more before today.
 func (c *dayCounter) between(from, to, today Day) (days []DayUsage) {
 	from = max(from, today-MaxUsageDays+1)
 	for _, u := range c.others {
@@ -287,14 +300,15 @@ func (m *Machine) count(tenant TenantID, x Meter, n int64) {
 	}
 }
 
-// TotalUsage adds up the usage of all tenants: that of today and of one other day together, and that of today alone. Several
-// calls may run at once.
+// TotalUsage adds up the usage of all tenants. It returns two sums: `today` covers only the current day, and `both` covers
+// the current day and the day `other`. Several calls may run at once.
 func (m *Machine) TotalUsage(other Day) (both, today DayUsage) {
 	today.Day = DayOf(m.wallMs())
 	for i := range m.usage.days {
 		m.usage.days[i].addTo(&today, today.Day)
 	}
-	if both = today; other != today.Day {
+	both = today
+	if other != today.Day {
 		for i := range m.usage.days {
 			m.usage.days[i].addTo(&both, other)
 		}
@@ -317,7 +331,8 @@ func (c *dayCounter) addTo(sum *DayUsage, day Day) {
 	}
 }
 
-// UsageDays returns a tenant's usage on the days from … to, without empty days. Several calls may run at once.
+// UsageDays returns a tenant's usage on each day in the inclusive range [from, to], without empty days. Several calls may
+// run at once.
 func (m *Machine) UsageDays(tenant TenantID, from, to Day) []DayUsage {
 	if int(tenant) > len(m.usage.days) || tenant == 0 {
 		return nil
@@ -365,7 +380,8 @@ func (s *sectionReader) readUsage(d *decoder) error {
 	tenant := d.tenant()
 	month := Month(d.integer(0, math.MaxInt32, "month"))
 	claims := d.integer(0, maxCount, "claims")
-	auditDay, auditBytes := Day(d.integer(0, math.MaxInt32, "audited day")), d.integer(0, maxCount, "audited bytes")
+	auditDay := Day(d.integer(0, math.MaxInt32, "audited day"))
+	auditBytes := d.integer(0, maxCount, "audited bytes")
 	if d.err == nil && (int(tenant) != len(s.m.usage.byTenant)+1 || s.m.directory.Tenant(tenant) == nil) {
 		d.fail("usage out of order or without a tenant")
 	}
@@ -407,7 +423,8 @@ func (s *sectionReader) readDay(d *decoder) error {
 	u := DayUsage{Day: day}
 	for d.err == nil && len(d.b) > 0 {
 		x := Meter(d.small(1, byte(meterEnd), "meter"))
-		if n := d.integer(1, maxCount, "count"); u.counts[x-1] == 0 {
+		n := d.integer(1, maxCount, "count")
+		if u.counts[x-1] == 0 {
 			u.counts[x-1] = n
 		} else {
 			d.fail("meter twice")

@@ -20,30 +20,41 @@ type HourUsage struct {
 // Count returns the count of a meter.
 func (u *HourUsage) Count(x Meter) int64 { return u.counts[x-1] }
 
-// hourCounter counts a tenant's usage by hour, from Level5 on. Snapshots share others, which is never changed in place.
+// hourCounter counts a tenant's usage by hour, from feature level 5 on. The slice in the field `others` is shared with
+// snapshots, so it is never changed in place.
 type hourCounter struct {
-	// others are in order, and less than usageHours from the hour of the last count. Some are later if a wall clock was set back.
+	// others holds the hours that have counts, except the one in the field `current`, in chronological order. Each is less
+	// than usageHours hours away from the hour in which usage was last counted. Some lie in the future if a wall clock was
+	// set back.
 	others  []HourUsage
 	current HourUsage // empty after a restore
 }
 
 func (c *hourCounter) counting() bool { return c.current.counts != [meterEnd - 1]int64{} }
 
-// add adds n, which is at most maxUsageCount, to the hour of a date.
+// add adds n to the meter x in the hour that contains dateMs, a wall-clock time in Unix milliseconds. n is at most
+// maxUsageCount.
 func (c *hourCounter) add(dateMs int64, x Meter, n int64) {
-	if startMs := dateMs - dateMs%hourMs; startMs != c.current.StartMs || !c.counting() {
-		all := c.all()
-		*c = hourCounter{others: all[:0], current: HourUsage{StartMs: startMs}}
-		for _, u := range all {
-			if u.StartMs == startMs {
-				c.current = u
-			} else if max(u.StartMs-startMs, startMs-u.StartMs) < usageHours*hourMs {
-				c.others = append(c.others, u)
-			}
-		}
+	startMs := dateMs - dateMs%hourMs
+	if startMs != c.current.StartMs || !c.counting() {
+		c.turn(startMs)
 	}
 	count := &c.current.counts[x-1]
 	*count = min(*count+n, maxCount)
+}
+
+// turn makes the hour that begins at startMs the current one, and drops the hours that are too far from it.
+func (c *hourCounter) turn(startMs int64) {
+	all := c.all()
+	*c = hourCounter{others: all[:0], current: HourUsage{StartMs: startMs}}
+	for _, u := range all {
+		distanceMs := max(u.StartMs-startMs, startMs-u.StartMs)
+		if distanceMs == 0 {
+			c.current = u
+		} else if distanceMs < usageHours*hourMs {
+			c.others = append(c.others, u)
+		}
+	}
 }
 
 // all returns a copy of the hours that have counts, in order.
@@ -64,8 +75,9 @@ func (u *usageTable) hoursOf(tenant TenantID) *hourCounter {
 	return &u.hours[tenant-1]
 }
 
-// UsageHours returns a tenant's usage in the 24 hours that end with the hour of a date, also the empty ones. Below Level5 it
-// returns nil. Several calls may run at once.
+// UsageHours returns a tenant's usage for each of 24 consecutive hours, including the hours without usage. The last hour is
+// the one that contains the wall-clock time dateMs. Below feature level 5, UsageHours returns nil. Several calls may run at
+// once.
 func (m *Machine) UsageHours(tenant TenantID, dateMs int64) []HourUsage {
 	if !m.directory.HasLevel(Level5) {
 		return nil
@@ -113,7 +125,9 @@ func (s *sectionReader) readHour(d *decoder) error {
 		return d.finish()
 	}
 	c := s.m.usage.hoursOf(tenant)
-	if n := len(c.others); n >= 2*usageHours || n > 0 && c.others[n-1].StartMs >= u.StartMs {
+	n := len(c.others)
+	outOfOrder := n > 0 && c.others[n-1].StartMs >= u.StartMs
+	if n >= 2*usageHours || outOfOrder {
 		d.fail("number or order of hours")
 	}
 	c.others = append(c.others, u)

@@ -8,13 +8,14 @@ const (
 	MaxKeyUses     = 1_024
 )
 
-// RecordUsage adds what a leader counted while it responded without writing to the log.
+// RecordUsage is the command that adds to the tenants' usage. The leader answers some requests without writing to the log.
+// It counts their usage itself, and proposes those counts later with this command.
 type RecordUsage struct {
 	Counts []TenantCount // at most MaxUsageCounts
 	Uses   []KeyUse      // at most MaxKeyUses
 }
 
-// TenantCount is how often something happened to a tenant.
+// TenantCount is an amount to add to one meter of a tenant.
 type TenantCount struct {
 	Tenant TenantID
 	Meter  Meter
@@ -52,10 +53,18 @@ const maxUsageCount = 1 << 32
 func decodeRecordUsage(d *decoder) Command {
 	var c RecordUsage
 	for range d.length(MaxUsageCounts, "counts") {
-		c.Counts = append(c.Counts, TenantCount{d.tenant(), Meter(d.small(1, byte(meterEnd), "meter")), d.integer(1, maxUsageCount, "count")})
+		c.Counts = append(c.Counts, TenantCount{
+			Tenant: d.tenant(),
+			Meter:  Meter(d.small(1, byte(meterEnd), "meter")),
+			Count:  d.integer(1, maxUsageCount, "count"),
+		})
 	}
 	for range d.length(MaxKeyUses, "uses") {
-		c.Uses = append(c.Uses, KeyUse{d.tenant(), d.string(1, MaxNameBytes, "key id"), d.integer(0, MaxTimestampMs, "used")})
+		c.Uses = append(c.Uses, KeyUse{
+			Tenant:   d.tenant(),
+			PublicID: d.string(1, MaxNameBytes, "key id"),
+			AtMs:     d.integer(0, MaxTimestampMs, "used"),
+		})
 	}
 	return c
 }
@@ -64,13 +73,20 @@ func (c RecordUsage) apply(m *Machine) Result {
 	for _, n := range c.Counts {
 		m.count(n.Tenant, n.Meter, n.Count)
 	}
+
 	d := m.directory
 	for _, u := range c.Uses {
 		hour := u.AtMs - u.AtMs%hourMs
 		old := d.key(u.Tenant, u.PublicID)
-		if old == nil || old.LastUsedMs >= hour && old.LastUsedMs <= m.wallMs() {
+		if old == nil {
 			continue
 		}
+		// A stored time that lies in the future came from a wrong wall clock, so an earlier time may replace it.
+		upToDate := old.LastUsedMs >= hour && old.LastUsedMs <= m.wallMs()
+		if upToDate {
+			continue
+		}
+
 		if d == m.directory {
 			d = d.clone()
 		}

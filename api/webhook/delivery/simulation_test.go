@@ -37,7 +37,7 @@ type world struct {
 
 func pick[T any](random *rand.Rand, among ...T) T { return among[random.IntN(len(among))] }
 
-// newWorld has no limit below four requests a second. The probes can use such a limit up, and UPGRADING.md names that exception.
+// newWorld has no limit below four requests a second. The probes can use such a limit up, and WEBHOOKS.md names that exception.
 func newWorld(seed uint64) world {
 	random := rand.New(rand.NewPCG(seed, 65))
 	w := world{
@@ -205,7 +205,7 @@ func checkOrder(t *testing.T, seed uint64, h *handler) (overtaken bool) {
 }
 
 // checkWorlds checks both promises of the model in random worlds. Outages with hanging requests are counted apart, because the
-// first promise forces a successor after each timeout. UPGRADING.md names that exception.
+// first promise forces a successor after each timeout. WEBHOOKS.md names that exception.
 func checkWorlds(t *testing.T, from, to uint64) {
 	outages, reordered := make(map[bool]int), make(map[bool]int)
 	for seed := from; seed < to; seed++ {

@@ -2,8 +2,9 @@ package fsm
 
 import "strings"
 
-// A provider may send one event in two API versions, to two endpoints with the same URL. The later webhook is a duplicate, although
-// the destination may understand only that one. From Level8 on, the machine notices this, so that the source can warn of it.
+// A provider may send one event in two API versions, if two webhook endpoints with the same URL are configured there. The
+// second webhook is then dropped as a duplicate, although its version may be the only one that the destination understands.
+// From Level8 on, the machine records this, so that the API can show a warning for the source.
 
 // MaxAPIVersionBytes limits AcceptEvent.APIVersion.
 const MaxAPIVersionBytes = 32
@@ -11,13 +12,15 @@ const MaxAPIVersionBytes = 32
 // mixedVersionsMs is how long a source remembers that a duplicate had another API version.
 const mixedVersionsMs = dayMs
 
-// ValidAPIVersion reports whether a text can be an AcceptEvent.APIVersion. Such a text needs no escaping in JSON or in a terminal.
+// ValidAPIVersion reports whether a text can be an AcceptEvent.APIVersion. Such a text needs no escaping in JSON or in a
+// terminal.
 func ValidAPIVersion(version string) bool {
 	const allowed = "0123456789abcdefghijklmnopqrstuvwxyz.-_"
 	return version != "" && len(version) <= MaxAPIVersionBytes && strings.Trim(version, allowed) == ""
 }
 
-// versionHeaders returns the Headers of the record that remembers an event of that API version.
+// versionHeaders encodes an event's API version as JSON. The JSON is stored in the field Headers of the event's dedupe
+// record, which is the record by which the machine recognizes duplicates of the event.
 func versionHeaders(version string) []byte {
 	if version == "" {
 		return []byte("{}")
@@ -38,7 +41,8 @@ func mixedVersionsID(source *Source) RecordID {
 	return dedupeID(source.Tenant, 0, "versions/"+source.OriginID())
 }
 
-// noteVersions remembers it if a duplicate has another API version than the first webhook had.
+// noteVersions compares the API version of a duplicate with that of the original event. If they differ, it stores both
+// versions, so that MixedVersions can return them.
 func (m *Machine) noteVersions(duplicate *AcceptEvent, remembered *Record) {
 	first := rememberedVersion(remembered)
 	source := m.directory.SourceByID(duplicate.Source)
@@ -58,8 +62,9 @@ func (m *Machine) noteVersions(duplicate *AcceptEvent, remembered *Record) {
 	})
 }
 
-// MixedVersions returns the API versions of a source's latest duplicate that had another version than its event, the event's first.
-// It returns nil if there was none for a day. Several calls may run at once.
+// MixedVersions describes a source's latest duplicate whose API version differed from that of the original event. It returns
+// the original's version and then the duplicate's. It returns nil if there was no such duplicate within the last day.
+// Several calls may run at once.
 func (m *Machine) MixedVersions(source *Source) []string {
 	v := m.View(mixedVersionsID(source))
 	if v.State != StateCompleted {
