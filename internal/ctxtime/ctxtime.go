@@ -1,4 +1,5 @@
-// Package ctxtime sleeps unless a context ends. The Go client imports it, so it needs only the standard library.
+// Package ctxtime has a sleep that a context can interrupt. The Go client imports it, so it must use only the standard
+// library.
 package ctxtime
 
 import (

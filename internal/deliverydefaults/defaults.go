@@ -1,5 +1,6 @@
-// Package deliverydefaults has the settings of a destination that names none of its own. They lie outside api/webhook/delivery, so that
-// the commands which print them, and their tests, need not link a node.
+// Package deliverydefaults has the default settings of a destination. Some CLI commands print these defaults. If the
+// defaults were in api/webhook/delivery, those commands and their tests would have to import that package, and would link
+// the code of a whole node.
 package deliverydefaults
 
 import "time"

@@ -7,7 +7,8 @@ import (
 	"path/filepath"
 )
 
-// Replace creates or replaces the file at path with the content that write produces. The file has mode 0600, unless write changes that.
+// Replace creates or replaces the file at path. The function `write` produces the content. The file has mode 0600, unless
+// that function changes the mode.
 func Replace(path string, write func(*os.File) error) error {
 	temporary, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*.tmp")
 	if err != nil {
@@ -16,14 +17,16 @@ func Replace(path string, write func(*os.File) error) error {
 	return ReplaceWith(temporary, path, write)
 }
 
-// ReplaceWith is [Replace] for a caller that chooses the temporary file, which must be in the directory of path. ReplaceWith closes that
-// file, and renames or removes it. After an error path is unchanged, unless only the last step has failed, the sync of the directory.
+// ReplaceWith is [Replace] for a caller that chooses the temporary file, which must be in the directory of path. ReplaceWith
+// closes that file, and renames or removes it. After an error, path is unchanged, with one exception: if the final sync of
+// the directory fails, path already has the new content.
 func ReplaceWith(temporary *os.File, path string, write func(*os.File) error) error {
 	err := write(temporary)
 	if err == nil {
 		err = temporary.Sync()
 	}
-	if err = errors.Join(err, temporary.Close()); err == nil {
+	err = errors.Join(err, temporary.Close())
+	if err == nil {
 		err = os.Rename(temporary.Name(), path)
 	}
 	if err != nil {
@@ -32,7 +35,7 @@ func ReplaceWith(temporary *os.File, path string, write func(*os.File) error) er
 	return SyncDir(filepath.Dir(path))
 }
 
-// SyncDir makes created, renamed and removed files of a directory durable.
+// SyncDir flushes a directory, so that the creation, renaming and removal of its files survive a crash.
 func SyncDir(path string) error {
 	dir, err := os.Open(path)
 	if err != nil {

@@ -1,4 +1,5 @@
-// Package inprocess passes requests to a handler without a connection. A node may be unable to reach or to trust its own address.
+// Package inprocess passes HTTP requests to a handler without a connection. A node calls its own API that way, because it
+// may be unable to reach its own address, or unable to trust the server that responds there.
 package inprocess
 
 import (
@@ -9,23 +10,27 @@ import (
 	"net/http"
 )
 
-// errCut is a response that broke off.
-var errCut = errors.New("the response broke off")
+// errAborted is the error for a handler that has aborted its response with http.ErrAbortHandler.
+var errAborted = errors.New("the response broke off")
 
-// Serve has a handler respond to a client's request, which it may change. It closes the request's body.
+// Serve calls a handler with a client's request, and returns the buffered response. It may modify the request, and closes
+// its body.
 func Serve(h http.Handler, r *http.Request) (resp *http.Response, err error) {
-	r.RequestURI, r.Body = r.URL.RequestURI(), cmp.Or[io.ReadCloser](r.Body, http.NoBody)
+	r.RequestURI = r.URL.RequestURI()
+	r.Body = cmp.Or[io.ReadCloser](r.Body, http.NoBody)
 	defer r.Body.Close()
+
 	w := &recorder{header: make(http.Header)}
 	defer func() {
 		if v := recover(); v == http.ErrAbortHandler {
-			resp, err = nil, errCut
+			resp = nil
+			err = errAborted
 		} else if v != nil {
 			panic(v)
 		}
 	}()
 	h.ServeHTTP(w, r)
-	w.WriteHeader(http.StatusOK)
+	w.WriteHeader(http.StatusOK) // takes effect only if the handler has written nothing
 	return &http.Response{
 		Status: http.StatusText(w.status), StatusCode: w.status, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1,
 		Header: w.header, Body: io.NopCloser(&w.body), ContentLength: int64(w.body.Len()), Request: r,
@@ -44,7 +49,7 @@ func (t loopback) RoundTrip(r *http.Request) (*http.Response, error) {
 	return Serve(t.handler, r)
 }
 
-// recorder keeps a response.
+// recorder is an http.ResponseWriter that buffers the response.
 type recorder struct {
 	header http.Header
 	status int

@@ -17,7 +17,8 @@ func Headers(text string) (map[string]string, error) {
 			continue
 		}
 		name, value, found := strings.Cut(Value(line), ":")
-		if name = Trim(name); !found || name == "" {
+		name = Trim(name)
+		if !found || name == "" {
 			return nil, fmt.Errorf("line %d must be a name, a colon and a value, such as X-Api-Key: abc", i+1)
 		}
 		if _, twice := headers[name]; twice {

@@ -8,7 +8,7 @@ import (
 	"unicode"
 )
 
-// maxValueBytes bounds the work of the parsers.
+// maxValueBytes limits the length of a text, so that parsing it cannot take long.
 const maxValueBytes = 100
 
 var (
@@ -24,9 +24,11 @@ var (
 	groupMarks     = strings.NewReplacer("_", "", ",", "", " ", "", "'", "")
 )
 
-// words returns the Value with single plain spaces inside, or "" for one that is too long to be a number or a time.
-func words(text string) string {
-	if text = Value(text); len(text) > maxValueBytes {
+// normalize trims and unquotes text with [Value], and replaces each run of white space by one space. It returns "" for a
+// text that is too long to be a number or a time.
+func normalize(text string) string {
+	text = Value(text)
+	if len(text) > maxValueBytes {
 		return ""
 	}
 	return strings.Join(strings.Fields(text), " ")
@@ -48,10 +50,11 @@ func number(text string) (*big.Rat, error) {
 	return nil, errNoNumber
 }
 
-// times returns a number of units, without the fraction of the result.
+// times multiplies n by unit, and truncates the product to a whole number.
 func times(n *big.Rat, unit int64) (int64, error) {
 	product := new(big.Int).Mul(n.Num(), big.NewInt(unit))
-	if product.Quo(product, n.Denom()); !product.IsInt64() {
+	product.Quo(product, n.Denom())
+	if !product.IsInt64() {
 		return 0, errTooLarge
 	}
 	return product.Int64(), nil
@@ -59,7 +62,7 @@ func times(n *big.Rat, unit int64) (int64, error) {
 
 // Whole parses a whole number: 1000, 1_000, 1,000, 1000.0 or 1e3.
 func Whole(text string) (int64, error) {
-	n, err := number(words(text))
+	n, err := number(normalize(text))
 	if err != nil {
 		return 0, err
 	}
@@ -78,7 +81,7 @@ var sizeUnits = map[string]int64{
 
 // Size parses a number of bytes: 4096, 1GB (powers of 1000), 1.5 GiB or 512Mi (powers of 1024).
 func Size(text string) (int64, error) {
-	text = words(text)
+	text = normalize(text)
 	digits := strings.TrimRightFunc(text, unicode.IsLetter)
 	name := strings.ToLower(text[len(digits):])
 	digits = strings.TrimSpace(digits)
@@ -89,7 +92,7 @@ func Size(text string) (int64, error) {
 		return 0, errNoSize
 	case err != nil:
 		return 0, err
-	case !known && sizeUnits[name+"ib"] > 0: // Kubernetes means the one, Docker and systemd the other
+	case !known && sizeUnits[name+"ib"] > 0: // for M or G, Kubernetes counts in 1000s, and Docker and systemd in 1024s
 		prefix := strings.ToUpper(name)
 		return 0, errors.New(prefix + " may count in 1000s or in 1024s; write " + prefix + "B or " + prefix + "iB")
 	case !known:

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Plain returns a value of a unit in its one plain spelling: 1000 for 1 kB, true for Yes. A value of a unit that it does not know
-// only loses the spaces and quotes around it.
+// Plain returns the canonical spelling of a value: 1000 for 1 kB, true for Yes. unit names the kind of value, such as
+// "bytes". For an unknown unit, Plain only removes the spaces and quotes around the value.
 func Plain(unit, text string) (string, error) {
 	switch unit {
 	case "file", "directory":
@@ -32,7 +32,7 @@ func Plain(unit, text string) (string, error) {
 
 func printed[T any](value T, err error) (string, error) { return fmt.Sprint(value), err }
 
-// countOf takes a number of units, or a length of time that has a whole number of them.
+// countOf parses a count of units. It accepts a plain number, or a duration that is a whole multiple of unit.
 func countOf(unit time.Duration, units, text string) (string, error) {
 	n, err := Whole(text)
 	if err == nil || !hasUnit.MatchString(text) {

@@ -1,7 +1,8 @@
-// Package input reads what people type and save: one reader for text, and one parser for each kind of value.
+// Package input reads text that people have typed or saved in a file. It has one reader for text, and one parser for each kind
+// of value.
 //
-// It takes every spelling that has one meaning. For a spelling with two, the error names the cause and what to write instead.
-// Errors repeat neither the value nor where it came from: the caller knows the place, and whether the value is a secret.
+// It accepts every unambiguous spelling. For an ambiguous one, the error names the cause and says what to write instead.
+// Errors contain neither the value nor its origin: the caller knows where the value came from, and whether it is a secret.
 package input
 
 import (
@@ -22,8 +23,8 @@ const byteOrderMark = "\ufeff"
 // ErrTooLong is wrapped by the error for a text over its limit.
 var ErrTooLong = errors.New("it is too long")
 
-// Decode returns a text in UTF-8 without a byte order mark. It recognises UTF-16 in both byte orders, with or without the mark.
-// All other bytes are returned as they are, without a copy.
+// Decode converts a text to UTF-8 without a byte order mark. It recognises UTF-16 in both byte orders, with or without the
+// mark. Text in any other encoding is not converted, and not copied.
 func Decode(raw []byte) ([]byte, error) {
 	if bytes.HasPrefix(raw, []byte("\xff\xfe\x00\x00")) || bytes.HasPrefix(raw, []byte("\x00\x00\xfe\xff")) {
 		return nil, errors.New("it is in UTF-32; save it as UTF-8")
@@ -34,13 +35,15 @@ func Decode(raw []byte) ([]byte, error) {
 			return nil, err
 		}
 	}
-	for bytes.HasPrefix(raw, []byte(byteOrderMark)) { // a tool that keeps the mark as text adds a second one
+	// There may be several marks: a tool that reads the mark as ordinary text adds another one when it saves the file.
+	for bytes.HasPrefix(raw, []byte(byteOrderMark)) {
 		raw = raw[len(byteOrderMark):]
 	}
 	return raw, nil
 }
 
-// utf16Order returns nil unless raw is UTF-16. Without a mark, the sign of it is a first character of ASCII, which has a zero byte.
+// utf16Order returns the byte order of a UTF-16 text, or nil for any other text. A text without a byte order mark is
+// recognised only if it begins with an ASCII character, because in UTF-16 one of the two bytes of such a character is zero.
 func utf16Order(raw []byte) binary.ByteOrder {
 	switch {
 	case len(raw) < 2:
@@ -56,16 +59,19 @@ func utf16Order(raw []byte) binary.ByteOrder {
 func fromUTF16(raw []byte, order binary.ByteOrder) ([]byte, error) {
 	text := make([]byte, 0, len(raw)/2)
 	for len(raw) >= 2 {
-		r, size := rune(order.Uint16(raw)), 2
+		r := rune(order.Uint16(raw))
+		size := 2
 		if utf16.IsSurrogate(r) && len(raw) >= 4 {
 			if pair := utf16.DecodeRune(r, rune(order.Uint16(raw[2:]))); pair != utf8.RuneError {
-				r, size = pair, 4
+				r = pair
+				size = 4
 			}
 		}
 		if r == 0 || utf16.IsSurrogate(r) {
 			break
 		}
-		text, raw = utf8.AppendRune(text, r), raw[size:]
+		text = utf8.AppendRune(text, r)
+		raw = raw[size:]
 	}
 	if len(raw) > 0 {
 		return nil, fmt.Errorf("it begins as UTF-16, but line %d is not; save it as UTF-8", 1+bytes.Count(text, []byte("\n")))
@@ -73,20 +79,21 @@ func fromUTF16(raw []byte, order binary.ByteOrder) ([]byte, error) {
 	return text, nil
 }
 
-// CheckUTF8 names the first line that is not UTF-8, for formats that allow nothing else.
+// CheckUTF8 returns an error that names the first line that is not UTF-8. It is for formats that allow no other encoding.
 func CheckUTF8(text []byte) error {
 	number := 0
 	for line := range bytes.Lines(text) {
-		if number++; !utf8.Valid(line) {
+		number++
+		if !utf8.Valid(line) {
 			return fmt.Errorf("line %d is not UTF-8, perhaps Windows-1252; save it as UTF-8", number)
 		}
 	}
 	return nil
 }
 
-// Read decodes all that r has. The limit is on the decoded bytes, so that it is the same in each encoding.
+// Read reads all of r and decodes it. The limit applies to the decoded bytes, so that it is the same for each encoding.
 func Read(r io.Reader, limit int) ([]byte, error) {
-	longest := 2*int64(limit) + 8 // in UTF-16, with marks
+	longest := 2*int64(limit) + 8 // the size of such a text in UTF-16, with byte order marks
 	raw, err := io.ReadAll(io.LimitReader(r, longest+1))
 	if err != nil {
 		return nil, err
@@ -99,7 +106,7 @@ func Read(r io.Reader, limit int) ([]byte, error) {
 	return nil, fmt.Errorf("%w: more than %d bytes", ErrTooLong, limit)
 }
 
-// ReadFile returns the Lines of a file of at most limit bytes. Its errors name the file.
+// ReadFile reads a file of at most limit bytes, and returns its text as cleaned up by [Lines]. Its errors name the file.
 func ReadFile(path string, limit int) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -113,7 +120,7 @@ func ReadFile(path string, limit int) ([]byte, error) {
 	return Lines(text), err
 }
 
-// Lines returns a text in which each line is trimmed, and whose line ends are \n. Empty lines stay, so that lines keep their numbers.
+// Lines trims each line of a text, and converts all line endings to \n. Empty lines stay, so that lines keep their numbers.
 func Lines(text []byte) []byte {
 	lines := strings.Split(lineEnds.Replace(string(text)), "\n")
 	for i, line := range lines {
@@ -124,12 +131,12 @@ func Lines(text []byte) []byte {
 
 var lineEnds = strings.NewReplacer("\r\r\n", "\n", "\r\n", "\n", "\r", "\n")
 
-// Trim removes what cannot be seen around a value: spaces of any kind, ends of lines and byte order marks.
+// Trim removes invisible characters around a value: spaces of any kind, line endings and byte order marks.
 func Trim(text string) string {
 	return strings.TrimFunc(text, func(r rune) bool { return unicode.IsSpace(r) || r == '\ufeff' || r == '\u200b' })
 }
 
-// LineOf returns the line of a text that has a value, with the spaces around the value. The value is Trim(text).
+// LineOf returns the line of text that contains value, including the spaces around value. value must be Trim(text).
 func LineOf(text, value string) string {
 	before, after, _ := strings.Cut(text, value)
 	if end := strings.IndexAny(after, "\r\n"); end >= 0 {
@@ -149,12 +156,14 @@ func Value(text string) string {
 	return text
 }
 
-// ErrQuoted is the error of Secret for quotes.
+// ErrQuoted is the error that Secret returns for a secret in quotes.
 var ErrQuoted = errors.New("it has quotes around it, which would count as part of the secret; remove them")
 
-// Secret trims a secret. Any character may be part of one, so quotes are not removed: it returns them, with ErrQuoted.
+// Secret trims a secret. It keeps quotes, because any character may be part of a secret. For a secret in quotes, it returns
+// both the trimmed text and ErrQuoted.
 func Secret(text string) (string, error) {
-	if text = Trim(text); Value(text) != text {
+	text = Trim(text)
+	if Value(text) != text {
 		return text, ErrQuoted
 	}
 	return text, nil

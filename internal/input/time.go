@@ -20,44 +20,60 @@ var (
 	durationPart = regexp.MustCompile(`^([\d.][\d.,_]*) ?(\pL*)(?:,? (?:and )?)?`)
 )
 
-// Duration parses a length of time: what time.ParseDuration takes, and 7d, 1d12h, 2w or "1 hour 30 min". A day has 24 hours,
-// a year 365 days.
+// Duration parses a length of time. It accepts the syntax of time.ParseDuration, and also 7d, 1d12h, 2w or
+// "1 hour 30 min". A day has 24 hours, and a year 365 days.
 func Duration(text string) (time.Duration, error) {
-	text = words(text)
+	text = normalize(text)
 	if d, err := time.ParseDuration(text); err == nil {
 		return d, nil
 	}
+
 	rest, negative := strings.CutPrefix(text, "-")
-	var sum, before time.Duration
-	for more := true; more; more = rest != "" {
+	if rest == "" {
+		return 0, errNoDuration
+	}
+	var sum, previousUnit time.Duration
+	for rest != "" {
 		part := durationPart.FindStringSubmatch(rest)
 		if part == nil {
 			return 0, errNoDuration
 		}
-		if strings.Contains(part[1], ",") {
-			return 0, errComma
-		}
-		n, ok := new(big.Rat).SetString(groupMarks.Replace(part[1]))
-		if !ok {
-			return 0, errNoDuration
-		}
-		unit, err := durationUnit(part[2])
+		d, unit, err := durationOf(part[1], part[2])
 		if err != nil {
 			return 0, err
 		}
-		d, err := times(n, int64(unit))
-		if sum += time.Duration(d); err != nil || sum < 0 {
+
+		sum += d
+		if sum < 0 {
 			return 0, errTooLarge
 		}
-		if before != 0 && unit >= before { // "5 s 10 min" is a list without its commas
+		if previousUnit != 0 && unit >= previousUnit { // "5 s 10 min" is a list without its commas
 			return 0, errors.New("it may be one length of time or several; write the largest unit first, or commas in a list")
 		}
-		rest, before = rest[len(part[0]):], unit
+		previousUnit = unit
+		rest = rest[len(part[0]):]
 	}
+
 	if negative {
 		sum = -sum
 	}
 	return sum, nil
+}
+
+// durationOf parses one part of a duration, such as "1.5" and "h". It also returns the length of the unit.
+func durationOf(digits, unitName string) (d, unit time.Duration, err error) {
+	if strings.Contains(digits, ",") {
+		return 0, 0, errComma
+	}
+	n, ok := new(big.Rat).SetString(groupMarks.Replace(digits))
+	if !ok {
+		return 0, 0, errNoDuration
+	}
+	if unit, err = durationUnit(unitName); err != nil {
+		return 0, 0, err
+	}
+	nanoseconds, err := times(n, int64(unit))
+	return time.Duration(nanoseconds), unit, err
 }
 
 func durationUnit(name string) (time.Duration, error) {
@@ -89,7 +105,7 @@ func durationUnit(name string) (time.Duration, error) {
 
 var (
 	dayFirstOrSecond = regexp.MustCompile(`^\d{1,2}[/.-]\d{1,2}[/.-](\d{2}|\d{4})\b`)
-	// The groups are the day, the clock, the offset and the name of the zone.
+	// The groups of dayAndClock are the date, the time of day, the UTC offset and the abbreviation of the zone.
 	dayAndClock = regexp.MustCompile(`^(\d{4}[/.-]\d\d?[/.-]\d\d?|\d\d? [A-Z]{3,9} \d{4}|[A-Z]{3,9} \d\d?, \d{4})` +
 		`(?:(?:T|,? )(\d\d?:\d\d(?::\d\d(?:\.\d+)?)?(?: ?[AP]M)?) ?(?:(?:UTC|GMT)?([+-](?:[01]\d|2[0-3])(?::?[0-5]\d)?))? ?([A-Z]{1,5})?)?$`)
 
@@ -99,11 +115,13 @@ var (
 
 // Day parses a day without a time, such as 2026-12-25, 25 Dec 2026, today or yesterday, and returns its start in zone.
 func Day(text string, zone *time.Location, now time.Time) (time.Time, error) {
-	text = words(text)
+	text = normalize(text)
 	date, ok := parseAny(dayLayouts, text)
-	if offset, named := map[string]int{"yesterday": -1, "today": 0, "tomorrow": 1}[strings.ToLower(text)]; named {
+	namedDays := map[string]int{"yesterday": -1, "today": 0, "tomorrow": 1}
+	if offset, named := namedDays[strings.ToLower(text)]; named {
 		year, month, today := now.In(zone).Date()
-		date, ok = time.Date(year, month, today+offset, 0, 0, 0, 0, time.UTC), true
+		date = time.Date(year, month, today+offset, 0, 0, 0, 0, time.UTC)
+		ok = true
 	}
 	switch {
 	case dayFirstOrSecond.MatchString(text):
@@ -112,16 +130,16 @@ func Day(text string, zone *time.Location, now time.Time) (time.Time, error) {
 		return time.Time{}, errors.New("it is not a day of the calendar such as 2026-12-25")
 	}
 	start := inZone(date, zone)
-	if start.Day() != date.Day() { // the clocks skip this midnight
+	if start.Day() != date.Day() { // a change of the clocks skips this midnight
 		_, start = start.ZoneBounds()
 	}
 	return start, nil
 }
 
-// Time parses an instant: a Day, one with a clock (2026-12-25 10:00, or with T), or RFC 3339. It is in zone unless it names its own.
-// It also takes now, "in 1h", and "1h ago", for which 1h and -1h are short.
+// Time parses an instant: a [Day], a day with a time (2026-12-25 10:00, or with T), or RFC 3339. A text without its own zone
+// is read in zone. Time also accepts "now", "in 1h" and "1h ago". Both 1h and -1h are short for "1h ago".
 func Time(text string, zone *time.Location, now time.Time) (time.Time, error) {
-	text = words(text)
+	text = normalize(text)
 	if start, err := Day(text, zone, now); err == nil || dayFirstOrSecond.MatchString(text) {
 		return start, err
 	}
@@ -140,18 +158,20 @@ func Time(text string, zone *time.Location, now time.Time) (time.Time, error) {
 	wall := clock.AddDate(date.Year(), int(date.Month())-1, date.Day()-1)
 	switch offset, name := parts[3], parts[4]; {
 	case offset != "":
-		at, _ := parseAny([]string{"-07:00", "-0700", "-07"}, offset) // dayAndClock allows no other
+		at, _ := parseAny([]string{"-07:00", "-0700", "-07"}, offset) // cannot fail, because dayAndClock matches only these forms
 		_, seconds := at.Zone()
 		return inZone(wall, time.FixedZone("", seconds)), nil
 	case name == "Z" || name == "UTC" || name == "GMT":
 		return wall, nil
 	default:
-		return onTheClocksOf(zone, wall, name)
+		return resolveWallTime(zone, wall, name)
 	}
 }
 
-// onTheClocksOf returns the one instant at which the clocks of a zone show wall, and the abbreviation if there is one.
-func onTheClocksOf(zone *time.Location, wall time.Time, abbreviation string) (time.Time, error) {
+// resolveWallTime returns the instant at which the clocks of a zone show the date and time in the parameter wall. Unless
+// abbreviation is "", the zone must have that abbreviation at the instant. It is an error if there is no such instant, or if
+// there are two.
+func resolveWallTime(zone *time.Location, wall time.Time, abbreviation string) (time.Time, error) {
 	var found time.Time
 	for _, near := range []time.Time{wall.Add(-day), wall.Add(day)} { // the offsets before and after a change of the clocks
 		name, offset := near.In(zone).Zone()
@@ -173,6 +193,7 @@ func onTheClocksOf(zone *time.Location, wall time.Time, abbreviation string) (ti
 	return time.Time{}, fmt.Errorf("the clocks of %s skip that time; add an offset such as +01:00", zone)
 }
 
+// relative parses "now", or a duration before or after now.
 func relative(text string, now time.Time) (time.Time, error) {
 	if strings.EqualFold(text, "now") {
 		return now, nil

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Choice returns the choice that text names in any case. If there is none, it returns text and false.
+// Choice returns the choice that text names, ignoring case. If there is none, it returns text and false.
 func Choice[T ~string](text string, choices ...T) (T, bool) {
 	word := Value(text)
 	for _, choice := range choices {
@@ -18,7 +18,7 @@ func Choice[T ~string](text string, choices ...T) (T, bool) {
 	return T(text), false
 }
 
-// Bool parses true, yes, on or 1 and their opposites, in any case.
+// Bool parses true, yes, on or 1 and their opposites, ignoring case.
 func Bool(text string) (bool, error) {
 	switch strings.ToLower(Value(text)) {
 	case "true", "t", "yes", "y", "on", "1":
@@ -29,8 +29,8 @@ func Bool(text string) (bool, error) {
 	return false, errors.New("it is neither true nor false")
 }
 
-// Path returns the Value of a path, with the home directory for a ~ that no shell has replaced. A path that exists as it is
-// written stays so, however odd: it may hold data.
+// Path cleans up a path with [Value], and expands a leading ~ to the home directory. But if a file exists whose path is
+// exactly the given text, Path returns the text unchanged, however odd it looks, because that path may already hold data.
 func Path(text string) (string, error) {
 	if _, err := os.Lstat(text); err == nil {
 		return text, nil

@@ -18,21 +18,24 @@ import (
 const (
 	// MaxBytes bounds a file with certificates or keys; a bundle of a dozen certificates has about 20 KiB.
 	MaxBytes = 256 << 10
-	// othersMask is the permission bits of all but the owner.
+	// othersMask has the permission bits for the group and for other users.
 	othersMask = 0o077
 	groupRead  = 0o040
 )
 
-// Reloaded is a value that is read from files, and read again once they have changed. It never loses a good value to
-// files that cannot be read or make no sense.
+// Reloaded is a value that is loaded from files, and loaded again when they change. If the files become unreadable or
+// invalid, it keeps the last good value. It is safe for concurrent use.
+//
+// mu guards the fields stamps and failed, and serialises the calls of the function load. The field current is never nil.
+// It is written under mu, and read without mu. The fields load and paths never change.
 type Reloaded[T any] struct {
 	load    func() (T, error)
 	paths   []string
 	current atomic.Pointer[T]
 
-	mu     sync.Mutex // of Reload
-	stamps []fileStamp
-	failed string // what the last attempt failed with; "" if it did not
+	mu     sync.Mutex
+	stamps []fileStamp // taken just before current was loaded; nil after Invalidate
+	failed string      // the error of the last attempt, or "" if it succeeded
 }
 
 // NewReloaded calls load for the first value. The files at paths are those that load reads.
@@ -49,12 +52,14 @@ func NewReloaded[T any](load func() (T, error), paths ...string) (*Reloaded[T], 
 // Current returns the newest good value.
 func (r *Reloaded[T]) Current() T { return *r.current.Load() }
 
-// Reload looks at the files, and reports whether Current is another value than before. An attempt that fails is
-// repeated on the next call; each failure is returned once, until another one or a success follows it.
+// Reload loads the files again if they have changed, and reports whether it has replaced the value. After a failure, the
+// next call tries again. If that call fails with the same error, it returns nil, so that the caller sees the error only
+// once.
 func (r *Reloaded[T]) Reload() (changed bool, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	// Taken before the files are read: a change after this moment is seen next time.
+
+	// Take the stamps before reading, so that the next call notices a change during the read.
 	stamps := stampsOf(r.paths)
 	if r.failed == "" && slices.Equal(stamps, r.stamps) {
 		return false, nil
@@ -67,9 +72,11 @@ func (r *Reloaded[T]) Reload() (changed bool, err error) {
 		r.failed = err.Error()
 		return false, err
 	}
-	// Files that were repaired to what they had been before are loaded once more, which does no harm.
+
+	// If broken files were restored to their earlier content, this stores an equal value, which is harmless.
 	r.current.Store(&v)
-	r.stamps, r.failed = stamps, ""
+	r.stamps = stamps
+	r.failed = ""
 	return true, nil
 }
 
@@ -81,22 +88,24 @@ func (r *Reloaded[T]) Check() error {
 	return err
 }
 
-// Invalidate makes the next Reload read the files even if they seem unchanged, and return a failure that it has returned before.
+// Invalidate makes the next Reload read the files even if they seem unchanged, and report an error even if it has reported
+// the same one before.
 func (r *Reloaded[T]) Invalidate() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.stamps, r.failed = nil, ""
+	r.stamps = nil
+	r.failed = ""
 }
 
-// fileStamp changes when a file does.
+// fileStamp is the metadata by which Reload detects that a file has changed.
 type fileStamp struct {
 	modified time.Time
 	size     int64
 	mode     os.FileMode
 }
 
-// stampsOf follows symbolic links: those that swap a whole directory of certificates at once are common. A file that
-// is not there has the zero stamp.
+// stampsOf returns the stamps of the files. It follows symbolic links, because certificates are often replaced by swapping a
+// link to their directory. A missing file has the zero stamp.
 func stampsOf(paths []string) []fileStamp {
 	stamps := make([]fileStamp, len(paths))
 	for i, path := range paths {
@@ -107,18 +116,21 @@ func stampsOf(paths []string) []fileStamp {
 	return stamps
 }
 
-// Read reads a file of at most 256 KiB that nobody but its owner may read or write; others are refused. If the
-// owner is root, the group may read it too: Kubernetes mounts secrets that way. PostgreSQL has the same rule.
+// Read reads a secret of at most 256 KiB, and trims its lines. It refuses a file to which anybody but the owner has access.
+// If the owner is root, the group may read the file, too, because Kubernetes mounts secrets that way. PostgreSQL has the
+// same rule.
 func Read(path string) ([]byte, error) { return trimmed(ReadText(path)) }
 
-// ReadText is Read for a secret of which outer spaces may be a part: it does not trim the lines.
+// ReadText is like Read, but does not trim the lines. It is for a secret that may begin or end with spaces.
 func ReadText(path string) ([]byte, error) {
 	return readLimited(path, func(info os.FileInfo) error {
-		return checkSecretMode(path, info.Mode().Perm(), int(info.Sys().(*syscall.Stat_t).Uid), os.Geteuid())
+		owner := int(info.Sys().(*syscall.Stat_t).Uid)
+		return checkSecretMode(path, info.Mode().Perm(), owner, os.Geteuid())
 	})
 }
 
-// checkSecretMode refuses a mode that is too open. The mode that it suggests lets the user go on reading the file.
+// checkSecretMode refuses permissions that are too open. The parameter `user` is the uid of this process. The error suggests
+// a mode that still lets that user read the file.
 func checkSecretMode(path string, mode os.FileMode, owner, user int) error {
 	switch others := mode & othersMask; {
 	case others == 0, others == groupRead && owner == 0:
@@ -159,7 +171,8 @@ func readLimited(path string, allowed func(os.FileInfo) error) (content []byte, 
 	if err := allowed(info); err != nil {
 		return nil, err
 	}
-	switch content, err = input.Read(f, MaxBytes); {
+	content, err = input.Read(f, MaxBytes)
+	switch {
 	case errors.Is(err, input.ErrTooLong):
 		return nil, fmt.Errorf("%s is larger than %d bytes", path, MaxBytes)
 	case err != nil:

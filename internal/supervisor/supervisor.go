@@ -1,6 +1,8 @@
-// Package supervisor knows the programs that run nodes, and the commands with which an operator brings a node back under each.
+// Package supervisor detects which program runs a node: systemd, Kubernetes or Docker Compose. For each of them, it knows
+// the commands with which an operator brings a stopped node back.
 //
-// A node that is down cannot say how it runs. So the advice for it assumes that it runs as the responding node does.
+// These commands are called advice, and a running node gives them for a node that is down. The node that is down cannot report
+// its supervisor, so the running node assumes that both have the same supervisor.
 package supervisor
 
 import (
@@ -57,7 +59,8 @@ func (k Kind) AdviceFor(raftAddr, httpURL string) Advice {
 	if err != nil {
 		return Advice{}
 	}
-	// The nodes of `syllecta dev` have no supervisor, even if the developer's shell runs in a pod.
+	// A loopback address indicates a node of `syllecta dev`. Such a node has no supervisor, even if k is Kubernetes because
+	// the developer's shell runs in a pod.
 	if host == "localhost" || net.ParseIP(host).IsLoopback() {
 		return Advice{}
 	}
@@ -79,10 +82,12 @@ func (k Kind) AdviceFor(raftAddr, httpURL string) Advice {
 	}
 }
 
-// podName matches an address or a URL with the name of a pod of `syllecta generate kubernetes`.
+// podName matches an address or a URL that contains a pod's name, in the form that the manifests of `syllecta generate
+// kubernetes` use.
 var podName = regexp.MustCompile(`^(?:https?://)?(syllecta-\d+)\.syllecta[.:]`)
 
-// inspectPod lists all pods with their IP addresses if none of the addresses names the pod.
+// inspectPod returns the commands that inspect the pod that one of the addresses names. If none names a pod, it returns a
+// command that lists all pods with their IP addresses.
 func inspectPod(addresses ...string) []string {
 	for _, address := range addresses {
 		if match := podName.FindStringSubmatch(address); match != nil {

@@ -39,9 +39,11 @@ func Size(bytes int64) string {
 	if bytes < 1000 {
 		return fmt.Sprintf("%d B", bytes)
 	}
-	v, unit := float64(bytes)/1000, 0
+	v := float64(bytes) / 1000
+	unit := 0
 	for v >= 999.5 && unit < len(units)-1 {
-		v, unit = v/1000, unit+1
+		v /= 1000
+		unit++
 	}
 	if v < 9.95 {
 		return fmt.Sprintf("%.1f %cB", v, units[unit])
@@ -49,7 +51,7 @@ func Size(bytes int64) string {
 	return fmt.Sprintf("%.0f %cB", v, units[unit])
 }
 
-// OneOf lists words that are allowed: "a, b or c".
+// OneOf lists alternatives: "a, b or c". It needs at least two.
 func OneOf(words []string) string {
 	last := len(words) - 1
 	return strings.Join(words[:last], ", ") + " or " + words[last]
