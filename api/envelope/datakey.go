@@ -9,15 +9,16 @@ import (
 )
 
 const (
-	// SealOverhead is how much longer a ciphertext is than its plaintext: a version, the salt of its key, a nonce and a
-	// tag.
+	// SealOverhead is how much longer a ciphertext is than its plaintext. The extra bytes are a version, the salt from which
+	// the message's key is derived, a nonce and a tag.
 	SealOverhead = 1 + saltBytes + gcmOverhead
 
 	dataKeyBytes = 32
 	saltBytes    = 16
 	gcmOverhead  = 12 + 16 // nonce and tag
 
-	// The versions of the two formats. The first byte holds the version.
+	// The versions of the two formats: that of a wrapped data key, and that of a sealed value. In both formats, the first
+	// byte holds the version.
 	wrappedVersion = 1
 	sealedVersion  = 1
 
@@ -32,8 +33,8 @@ type DataKey struct {
 	binding string
 }
 
-// NewDataKey creates a random data key for a binding, and wraps it under the current KEK. The only possible error is
-// ErrNoKEK.
+// NewDataKey creates a random data key, and wraps (encrypts) it with the current key-encryption key (KEK). The parameter
+// binding names the owner of the data key, and Unwrap needs the same binding. The only possible error is ErrNoKEK.
 func (k *KEKs) NewDataKey(binding string) (wrapped []byte, key *DataKey, err error) {
 	key = &DataKey{binding: binding}
 	_, _ = rand.Read(key.secret[:]) // never fails (crypto/rand)
@@ -44,7 +45,8 @@ func (k *KEKs) NewDataKey(binding string) (wrapped []byte, key *DataKey, err err
 	return wrapped, key, nil
 }
 
-// wrap returns a version, the length and the id of the KEK, and the encrypted data key.
+// wrap encrypts a data key under the current KEK. The result has the version, the length of the KEK's id, that id, and the
+// ciphertext.
 func (k *KEKs) wrap(key *DataKey) ([]byte, error) {
 	under, err := k.current()
 	if err != nil {
@@ -53,11 +55,12 @@ func (k *KEKs) wrap(key *DataKey) ([]byte, error) {
 	b := make([]byte, 0, 2+len(under.id)+dataKeyBytes+gcmOverhead)
 	b = append(b, wrappedVersion, byte(len(under.id)))
 	b = append(b, under.id...)
-	return under.aead.Seal(b, nil, key.secret[:], associated(wrapLabel, wrappedVersion, under.id, key.binding)), nil
+	additional := associated(wrapLabel, wrappedVersion, under.id, key.binding)
+	return under.aead.Seal(b, nil, key.secret[:], additional), nil
 }
 
-// Unwrap decrypts a data key that was wrapped for the same binding. It returns ErrNoKEK if the needed KEK is missing,
-// and ErrDamaged if this is not such a key.
+// Unwrap decrypts a data key that was wrapped for the same binding. It returns ErrNoKEK if the needed KEK is missing, and
+// ErrDamaged if wrapped is malformed, was changed, or has another binding.
 func (k *KEKs) Unwrap(binding string, wrapped []byte) (*DataKey, error) {
 	id, sealed, err := splitWrapped(wrapped)
 	if err != nil {
@@ -75,7 +78,8 @@ func (k *KEKs) Unwrap(binding string, wrapped []byte) (*DataKey, error) {
 	return &DataKey{secret: [dataKeyBytes]byte(secret), binding: binding}, nil
 }
 
-// Rewrap wraps a data key under the current KEK. changed is false if it already was. The errors are those of Unwrap.
+// Rewrap wraps a data key under the current KEK. If the key was already wrapped under that KEK, `changed` is false. Rewrap
+// returns the same errors as Unwrap.
 func (k *KEKs) Rewrap(binding string, wrapped []byte) (again []byte, changed bool, err error) {
 	key, err := k.Unwrap(binding, wrapped)
 	if err != nil {
@@ -106,7 +110,8 @@ func splitWrapped(wrapped []byte) (id string, sealed []byte, err error) {
 		return "", nil, fmt.Errorf("%w: the data key has version %d, this release reads version %d",
 			ErrDamaged, wrapped[0], wrappedVersion)
 	}
-	rest, n := wrapped[2:], int(wrapped[1])
+	rest := wrapped[2:]
+	n := int(wrapped[1])
 	if len(rest) != n+dataKeyBytes+gcmOverhead || !kekIDPattern.Match(rest[:n]) {
 		return "", nil, fmt.Errorf("%w: the data key is truncated, or names no key-encryption key", ErrDamaged)
 	}
@@ -132,7 +137,8 @@ func (d *DataKey) Open(purpose string, sealed []byte) ([]byte, error) {
 			ErrDamaged, purpose, sealed[0], sealedVersion)
 	}
 	about := associated(sealLabel, sealedVersion, d.binding, purpose)
-	salt, text := sealed[1:1+saltBytes], sealed[1+saltBytes:]
+	salt := sealed[1 : 1+saltBytes]
+	text := sealed[1+saltBytes:]
 	plain, err := gcm(d.messageKey(salt, about)).Open(nil, nil, text, about)
 	if err != nil {
 		return nil, fmt.Errorf("%w: it was changed, or encrypted for another purpose than %s or by another key", ErrDamaged, purpose)
@@ -149,10 +155,12 @@ func (d *DataKey) messageKey(salt, about []byte) []byte {
 	return key
 }
 
-// Format keeps the key out of printed text, with any verb.
+// Format implements fmt.Formatter. It prints a placeholder for every format verb, so that the key never appears in printed
+// text.
 func (DataKey) Format(f fmt.State, _ rune) { fmt.Fprint(f, "data key") }
 
-// associated returns the authenticated data for a ciphertext. Lengths make sure that different parts never look equal.
+// associated returns the additional authenticated data for a ciphertext. Each part has a length prefix, so that different
+// lists of parts never encode to the same bytes.
 func associated(label string, version byte, parts ...string) []byte {
 	b := append([]byte(label), 0, version)
 	for _, part := range parts {

@@ -12,7 +12,7 @@ var (
 
 // MissingKEKError is the ErrNoKEK for a ciphertext that needs a certain key-encryption key.
 type MissingKEKError struct {
-	ID        string // the needed key's
+	ID        string // the id of the missing key
 	HasOthers bool   // the node has other keys
 }
 

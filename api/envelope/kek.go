@@ -20,7 +20,7 @@ import (
 const (
 	// KEKBytes is the length of a key-encryption key: AES-256.
 	KEKBytes = 32
-	// MaxKEKs limits the keys of a file. There are two during a rotation.
+	// MaxKEKs limits the number of keys in one file. During a key rotation, a file has two keys.
 	MaxKEKs = 8
 	// MaxKEKIDBytes bounds the id of a key-encryption key.
 	MaxKEKIDBytes = 64
@@ -41,7 +41,7 @@ type kek struct {
 	digest [sha256.Size]byte
 }
 
-// LoadKEKs reads a file of key-encryption keys, in the format of ParseKEKs. Only its owner may have access to it.
+// LoadKEKs reads a file of key-encryption keys, in the format of ParseKEKs. The file must be accessible only to its owner.
 func LoadKEKs(path string) (*KEKs, error) {
 	content, err := secretfile.Read(path)
 	if err != nil {
@@ -54,9 +54,10 @@ func LoadKEKs(path string) (*KEKs, error) {
 	return keks, nil
 }
 
-// ParseKEKs parses 1 to MaxKEKs lines of the form id:key. The id has 1 to MaxKEKIDBytes letters, digits, dots, dashes
-// or underscores, and begins with a letter or digit. The key is KEKBytes in base64. Ids and keys must be unique. Empty
-// lines and lines that begin with # are skipped. Errors name the line, and contain nothing of it except the id.
+// ParseKEKs parses 1 to MaxKEKs lines of the form id:key. The id has 1 to MaxKEKIDBytes letters, digits, dots, dashes or
+// underscores, and begins with a letter or digit. The key has KEKBytes bytes, encoded in base64. Ids and keys must be
+// unique. Empty lines and lines that begin with # are skipped. An error gives the line's number, and quotes nothing from the
+// line except the id.
 func ParseKEKs(content []byte) (*KEKs, error) {
 	var lines kekLines
 	number := 0
@@ -76,7 +77,7 @@ func ParseKEKs(content []byte) (*KEKs, error) {
 	return &lines.keks, nil
 }
 
-// kekLines holds the lines read so far. secrets and numbers have the same indexes as keks.keys.
+// kekLines holds the lines parsed so far. secrets[i] and numbers[i] are the raw key and the line number of keks.keys[i].
 type kekLines struct {
 	keks    KEKs
 	secrets [][]byte
@@ -100,7 +101,8 @@ func (l *kekLines) add(number int, line string) error {
 		return fmt.Errorf("there are more than %d key-encryption keys", MaxKEKs)
 	}
 	l.keks.keys = append(l.keks.keys, kek{id: id, aead: gcm(secret), digest: sha256.Sum256(secret)})
-	l.secrets, l.numbers = append(l.secrets, secret), append(l.numbers, number)
+	l.secrets = append(l.secrets, secret)
+	l.numbers = append(l.numbers, number)
 	return nil
 }
 
@@ -110,7 +112,8 @@ func parseKEKLine(line string) (id string, secret []byte, err error) {
 	if !found {
 		return "", nil, errors.New("want id:key")
 	}
-	if id = strings.TrimSpace(id); !kekIDPattern.MatchString(id) {
+	id = strings.TrimSpace(id)
+	if !kekIDPattern.MatchString(id) {
 		return "", nil, fmt.Errorf("the id before the colon must be 1 to %d letters, digits, dots, dashes or underscores, a "+
 			"letter or digit first", MaxKEKIDBytes)
 	}
@@ -124,7 +127,8 @@ func parseKEKLine(line string) (id string, secret []byte, err error) {
 	return id, secret, nil
 }
 
-// NewKEK creates a random key-encryption key. It returns its id, and its line in a file, without a newline.
+// NewKEK creates a random key-encryption key. It returns the key's id, and the line to put into a key file, without a
+// newline.
 func NewKEK() (id, line string) {
 	var random [kekIDRandomBytes + KEKBytes]byte
 	_, _ = rand.Read(random[:]) // never fails (crypto/rand)
@@ -164,7 +168,7 @@ func (k *KEKs) named(id string) (kek, error) {
 	return k.keys[i], nil
 }
 
-// Format keeps the keys out of printed text, with any verb.
+// Format implements fmt.Formatter. It prints only the ids, whatever the verb, so that the keys never appear in printed text.
 func (k KEKs) Format(f fmt.State, _ rune) {
 	fmt.Fprintf(f, "key-encryption keys %s", strings.Join(k.IDs(), " "))
 }
@@ -172,11 +176,12 @@ func (k KEKs) Format(f fmt.State, _ rune) {
 // gcm returns AES-256-GCM that creates random nonces and prepends them.
 func gcm(key []byte) cipher.AEAD {
 	block, err := aes.NewCipher(key)
-	if err == nil {
-		var aead cipher.AEAD
-		if aead, err = cipher.NewGCMWithRandomNonce(block); err == nil {
-			return aead
-		}
+	if err != nil {
+		panic("a key of 32 bytes is always good: " + err.Error())
 	}
-	panic("a key of 32 bytes is always good: " + err.Error())
+	aead, err := cipher.NewGCMWithRandomNonce(block)
+	if err != nil {
+		panic("a key of 32 bytes is always good: " + err.Error())
+	}
+	return aead
 }
