@@ -10,7 +10,7 @@ import (
 func (v *clusterView) settingsDiffer() (found []types.Warning) {
 	for _, s := range cluster.UnequalSettings(v.Nodes) {
 		found = append(found, types.Warning{
-			Target: s.Name, Text: s.Name + " must be equal on all nodes, but is " + whoHasWhat(s),
+			Target: s.Name, Text: s.Name + " must be equal on all nodes, but is " + valuesByNode(s),
 			Action: "give all nodes the same --" + s.Name + ", and restart the changed nodes one at a time",
 		})
 	}
@@ -20,14 +20,15 @@ func (v *clusterView) settingsDiffer() (found []types.Warning) {
 func (v *clusterView) secretsDiffer() (found []types.Warning) {
 	for _, s := range cluster.UnequalSecrets(v.Nodes) {
 		found = append(found, types.Warning{
-			Target: s.Name, Text: "The nodes differ in the " + s.Name + ": " + whoHasWhat(s),
+			Target: s.Name, Text: "The nodes differ in the " + s.Name + ": " + valuesByNode(s),
 			Action: "give all nodes the same file; " + runbook("tasks/keys.md"),
 		})
 	}
 	return found
 }
 
-func whoHasWhat(s cluster.UnequalSetting) string {
+// valuesByNode lists each value of a setting with the nodes that have it.
+func valuesByNode(s cluster.UnequalSetting) string {
 	var values []string
 	for _, one := range s.Values {
 		values = append(values, one.Value+" on "+listed(one.Nodes))
@@ -52,8 +53,10 @@ func (v *clusterView) nodeCloned() (found []types.Warning) {
 	return found
 }
 
+// chooseCluster is the advice in the warnings which say that two clusters exist after a recovery.
 var chooseCluster = "decide which cluster stays; " + runbook("emergencies/two-clusters.md")
 
+// twoClusters warns of rivals, which are running nodes of a second cluster that a recovery has split from this one.
 func (v *clusterView) twoClusters() []types.Warning {
 	rivals := cluster.Rivals(v.Nodes)
 	return warnIf(len(rivals) > 0, types.Warning{

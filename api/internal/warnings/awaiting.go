@@ -10,11 +10,14 @@ import (
 	"github.com/syllecta/syllecta/internal/words"
 )
 
-// recentMatch is for how long an event that a destination took shows that the source's patterns work.
+// recentMatch is how long an event that matched a destination counts as evidence that the source's event types and filters
+// work.
 const recentMatch = 24 * time.Hour
 
-// sourceUnmatched finds the sources whose events reach no destination, and those whose kept events could be replayed by now. A source
-// that takes some types and leaves others gets no warning.
+// sourceUnmatched warns of sources whose events reach no destination. A source may keep the events that it could not
+// deliver, for a later replay. sourceUnmatched also warns of such a source as soon as those events can be replayed.
+//
+// A source gets no warning just because its destinations take some event types and skip others.
 func (v *tenantView) sourceUnmatched() (found []types.Warning) {
 	if v.tenant.Suspended {
 		return nil
@@ -33,39 +36,53 @@ func (v *tenantView) sourceUnmatched() (found []types.Warning) {
 	return found
 }
 
-// whyUnmatched returns "" if the source needs no warning.
+// whyUnmatched returns the text and the action of a source's warning, or "" if the source needs none.
 func (v *tenantView) whyUnmatched(s *fsm.Source, a fsm.AwaitingEvents) (text, action string) {
-	e, destinations := a.Newest, v.dir.Destinations(s)
-	var changedAtMs int64
+	name := s.Provider + "/" + s.Name
+	destinations := v.dir.Destinations(s)
+	var changedAtMs int64 // the last change of any destination
 	for _, d := range destinations {
 		changedAtMs = max(changedAtMs, d.UpdatedAtMs)
 	}
-	name, kept := s.Provider+"/"+s.Name, "keeps "+words.Count(a.Count, "event", "events")+" for a replay"
+
+	recentMs := max(changedAtMs, v.now.Add(-recentMatch).UnixMilli())
+	if a.LastDroppedAtMs > recentMs && a.LastTakenAtMs < recentMs {
+		return "drops every recent payload under metadata_only: no destination takes the events; correct the event types or filters",
+			v.command("events list --status unmatched") + "\n" + v.command("source destination list "+name)
+	}
+
+	newest := a.Newest
+	if newest == nil {
+		return "", ""
+	}
+	kept := "keeps " + words.Count(a.Count, "event", "events") + " for a replay"
 	replay := func(status string) string {
 		return v.command(fmt.Sprintf("events replay --status %s --provider %s --source %s", status, s.Provider, s.Name))
 	}
-	changedSince := e != nil && changedAtMs >= e.ReceivedAtMs
-	recentMs := max(changedAtMs, v.now.Add(-recentMatch).UnixMilli())
+	changedSinceNewest := changedAtMs >= newest.ReceivedAtMs
+	noRecentMatch := v.now.Sub(time.UnixMilli(a.LastTakenAtMs)) > recentMatch
+	onlyUnmatchedSinceChange := a.LastTakenAtMs < changedAtMs && !changedSinceNewest
+
 	switch {
-	case a.LastDroppedAtMs > recentMs && a.LastTakenAtMs < recentMs:
-		return "drops every recent payload under metadata_only: no destination takes the events; correct the event types or filters",
-			v.command("events list --status unmatched") + "\n" + v.command("source destination list "+name)
-	case e == nil:
-		return "", ""
 	case !slices.ContainsFunc(destinations, func(d *fsm.Source) bool { return d.CallbackURL != "" }):
 		return "has no URL, and " + kept, v.command("source update "+name+" --callback-url URL") + "\n" + replay("unmatched")
-	case !e.Unmatched():
+	case !newest.Unmatched():
 		return kept + ": the tenant was suspended", replay("ignored")
-	case changedSince && slices.ContainsFunc(v.dir.Takers(s, e.Kind(), nil), unfiltered):
-		return fmt.Sprintf("%s: a destination takes %q by now", kept, e.Type), replay("unmatched")
-	case v.now.Sub(time.UnixMilli(a.LastTakenAtMs)) > recentMatch || a.LastTakenAtMs < changedAtMs && !changedSince:
-		return fmt.Sprintf("%s: no destination takes any recent event, such as %q; correct the event types or filters", kept, e.Type),
-			v.command("source destination list "+name) + "\n" + v.command("source destination update "+name+" NAME --event-types PATTERN") +
-				"\n" + replay("unmatched")
+	case changedSinceNewest && slices.ContainsFunc(v.dir.Takers(s, newest.Kind(), nil), unfiltered):
+		return fmt.Sprintf("%s: a destination takes %q by now", kept, newest.Type), replay("unmatched")
+	case noRecentMatch || onlyUnmatchedSinceChange:
+		text = fmt.Sprintf("%s: no destination takes any recent event, such as %q; correct the event types or filters",
+			kept, newest.Type)
+		action = v.command("source destination list "+name) + "\n" +
+			v.command("source destination update "+name+" NAME --event-types PATTERN") + "\n" +
+			replay("unmatched")
+		return text, action
 	default:
 		return "", ""
 	}
 }
 
-// unfiltered reports whether a destination takes every payload of its types. A check cannot open a payload to apply a filter.
+// unfiltered reports whether a destination has no payload filter. Only for such a destination does an event's type show for
+// certain that the destination takes the event. The checks for warnings cannot apply a filter, because they cannot decrypt
+// the payload.
 func unfiltered(d *fsm.Source) bool { return d.Filter.ID == 0 }

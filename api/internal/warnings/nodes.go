@@ -14,19 +14,24 @@ import (
 	"github.com/syllecta/syllecta/internal/words"
 )
 
-// The limits beyond which a node needs a look.
+// A node gets a warning beyond these limits.
 const (
 	maxClockOffset      = 500 * time.Millisecond
 	maxStoreLatency     = 100 * time.Millisecond
 	maxCommitLatency    = 250 * time.Millisecond
 	certificateNotice   = 14 * 24 * time.Hour
-	maxSnapshotFailures = 2             // in a row
-	maxScrubTime        = 6 * time.Hour // a scrub of a large store rewrites many tables
-	// These count within cluster.FactsWindow.
-	maxElections, maxInvalidSignatures, maxLockFailures = 3, 60, 60
+	maxSnapshotFailures = 2 // in a row
+	// maxScrubTime is how long a scrub may be overdue. A scrub removes erased data from a node's files. In a large store
+	// that takes a long time, because the scrub rewrites many tables.
+	maxScrubTime = 6 * time.Hour
+
+	// These limits apply to the number of occurrences within the period cluster.FactsWindow.
+	maxElections         = 3
+	maxInvalidSignatures = 60
+	maxLockFailures      = 60
 )
 
-// nodeChecks are in the order of their weight.
+// nodeChecks are the checks of the cluster, the most important first.
 var nodeChecks = []struct {
 	code string
 	find func(*clusterView) []types.Warning
@@ -40,7 +45,7 @@ var nodeChecks = []struct {
 	{"no_failure_tolerance", (*clusterView).noFailureTolerance},
 	{"disk_low", eachNode("emergencies/disk-full.md", (*clusterView).diskLow)},
 	{"memory_low", eachNode("emergencies/memory-full.md", (*clusterView).memoryLow)},
-	{"no_room_for_copy", eachNode("tasks/sizing.md", (*clusterView).noRoomForCopy)},
+	{"no_room_for_copy", eachNode("tasks/sizing.md", (*clusterView).noSpaceForCopy)},
 	{"snapshots_failing", eachNode("emergencies/snapshots-fail.md", (*clusterView).snapshotsFailing)},
 	{"kek_missing", eachNode("emergencies/kek-missing.md", (*clusterView).kekMissing)},
 	{"certificate_ends", eachNode("tasks/keys.md", (*clusterView).certificateEnds)},
@@ -60,7 +65,7 @@ var nodeChecks = []struct {
 	{"clock_off", eachNode("emergencies/wrong-clocks.md", (*clusterView).clockOff)},
 }
 
-// clusterView is what the checks of the nodes look at.
+// clusterView is the input for the functions in nodeChecks.
 type clusterView struct {
 	cluster.Status
 	node       Node
@@ -69,7 +74,7 @@ type clusterView struct {
 	keks       map[string]int64 // see tenantsByKEK
 }
 
-// OfCluster makes the checks of the nodes, as one of them sees them.
+// OfCluster checks all nodes of the cluster. It uses their status as the given node sees it.
 func (c *Checkup) OfCluster(node Node, now time.Time) {
 	v := &clusterView{Status: node.Status(), node: node, supervisor: c.Supervisor, now: now}
 	for _, check := range nodeChecks {
@@ -77,10 +82,12 @@ func (c *Checkup) OfCluster(node Node, now time.Time) {
 	}
 }
 
-// runbook names the command that prints a page below docs/.
+// runbook returns the advice to read a page of the manual. page is its path below docs/.
 func runbook(page string) string { return "read the runbook with: syllecta manual " + page }
 
-// eachNode makes a check of all nodes that respond from the check of one, whose text is "" if the node is fine.
+// eachNode turns a check of one node into a check of all reachable nodes. The function `check` returns an empty text if the
+// node is fine. It sets `fails` to true if its warning has the severity of an error. The parameter `page` is the runbook for
+// the warning.
 func eachNode(page string, check func(*clusterView, *cluster.NodeStatus) (text string, fails bool)) func(*clusterView) []types.Warning {
 	return func(v *clusterView) (found []types.Warning) {
 		for i := range v.Nodes {
@@ -128,13 +135,15 @@ func (v *clusterView) noLeader() []types.Warning {
 func (v *clusterView) stateDiffers() []types.Warning {
 	return warnIf(v.StateDiffersFrom != "", types.Warning{
 		Severity: failsNow, Target: v.StateDiffersFrom,
-		Text: v.StateDiffersFrom + " has another state than " + v.NodeID + ": one is damaged", Action: runbook("emergencies/damaged-data.md"),
+		Text:   v.StateDiffersFrom + " has another state than " + v.NodeID + ": one is damaged",
+		Action: runbook("emergencies/damaged-data.md"),
 	})
 }
 
 func (v *clusterView) deliveriesHeld() []types.Warning {
 	return warnIf(v.DeliveriesHeld, types.Warning{
-		Severity: failsNow, Count: int64(v.QueuedEvents), Text: "All deliveries are held", Action: "syllecta cluster release-deliveries",
+		Severity: failsNow, Count: int64(v.QueuedEvents), Text: "All deliveries are held",
+		Action: "syllecta cluster release-deliveries",
 	})
 }
 
@@ -153,9 +162,12 @@ func (v *clusterView) nodeDown() (found []types.Warning) {
 		case n.LastSeen < 0:
 			w.Text = n.ID + " has not responded yet"
 		case !n.Reachable:
-			w.Text, w.Since = n.ID+" has been down for "+types.Roughly(n.LastSeen), types.Time{Time: v.now.Add(-n.LastSeen)}
+			w.Text = n.ID + " has been down for " + types.Roughly(n.LastSeen)
+			w.Since = types.Time{Time: v.now.Add(-n.LastSeen)}
 		case !n.Healthy && n.Voter && v.LeaderID != "":
-			w.Severity, w.Text, w.Action = failsSoon, n.ID+" does not keep up with the leader", "syllecta cluster status --watch"
+			w.Severity = failsSoon
+			w.Text = n.ID + " does not keep up with the leader"
+			w.Action = "syllecta cluster status --watch"
 		default:
 			continue
 		}
@@ -164,7 +176,7 @@ func (v *clusterView) nodeDown() (found []types.Warning) {
 	return found
 }
 
-// restartCommands returns what shows why a node has stopped, and starts it again.
+// restartCommands returns the commands that show why a node has stopped, and that start it again.
 func (v *clusterView) restartCommands(n *cluster.NodeStatus) string {
 	commands := v.supervisor.AdviceFor(n.RaftAddr, n.HTTPURL).Commands()
 	if len(commands) == 0 {
@@ -183,7 +195,8 @@ func (v *clusterView) clockOff(n *cluster.NodeStatus) (text string, fails bool) 
 func (v *clusterView) elections() []types.Warning {
 	count := cluster.RecentElections(v.node.Rates(), v.now)
 	return warnIf(count > maxElections, types.Warning{
-		Count: count, Text: fmt.Sprintf("%d elections in %s: are processors or disks starved?", count, types.Roughly(cluster.FactsWindow)),
+		Count:  count,
+		Text:   fmt.Sprintf("%d elections in %s: are processors or disks starved?", count, types.Roughly(cluster.FactsWindow)),
 		Action: runbook("emergencies/slow-cluster.md"),
 	})
 }
@@ -200,6 +213,7 @@ func (*clusterView) memoryLow(n *cluster.NodeStatus) (text string, fails bool) {
 	return text, n.Room.MemoryFull
 }
 
+// diskLow compares a node's free disk space with its floor, below which the node refuses new work.
 func (*clusterView) diskLow(n *cluster.NodeStatus) (text string, fails bool) {
 	if n.Room.DiskFull && n.DiskFree >= n.DiskFloor {
 		return "has run out of disk space, and refuses claims until it has its reserve back", true
@@ -210,9 +224,11 @@ func (*clusterView) diskLow(n *cluster.NodeStatus) (text string, fails bool) {
 	return text, n.DiskFree < n.DiskFloor
 }
 
-func (v *clusterView) noRoomForCopy(n *cluster.NodeStatus) (text string, fails bool) {
-	if lacks := n.StoreBytes + n.DiskFloor - n.DiskFree; lacks > 0 && n.StoreBytes > 0 && len(v.Nodes) > 1 {
-		text = fmt.Sprintf("lacks %d MiB of disk space for a second copy of its data, which it needs after a long absence", (lacks-1)>>20+1)
+func (v *clusterView) noSpaceForCopy(n *cluster.NodeStatus) (text string, fails bool) {
+	lacks := n.StoreBytes + n.DiskFloor - n.DiskFree
+	if lacks > 0 && n.StoreBytes > 0 && len(v.Nodes) > 1 {
+		lacksMiB := (lacks-1)>>20 + 1 // rounded up
+		text = fmt.Sprintf("lacks %d MiB of disk space for a second copy of its data, which it needs after a long absence", lacksMiB)
 	}
 	return text, false
 }
@@ -231,25 +247,30 @@ func (*clusterView) filesUnusable(n *cluster.NodeStatus) (text string, fails boo
 	return text, false
 }
 
-// kekMissing compares the node's keys with the present state, because the node's own count is seconds old after a restore.
+// kekMissing warns if a node lacks a key-encryption key that a tenant needs. Each node reports in LockedTenants for how many
+// tenants it lacks the key, but after a restore that count lags by seconds. So kekMissing also compares the node's keys with
+// the keys that the tenants currently need.
 func (v *clusterView) kekMissing(n *cluster.NodeStatus) (text string, fails bool) {
 	var locked int64
 	var lacks []string
 	for id, tenants := range v.tenantsByKEK() {
 		if n.KEKs.Reported && !slices.Contains(n.KEKs.IDs, id) {
-			locked, lacks = locked+tenants, append(lacks, id)
+			locked += tenants
+			lacks = append(lacks, id)
 		}
 	}
-	if locked = max(locked, n.LockedTenants); locked > 0 {
+	locked = max(locked, n.LockedTenants)
+	if locked > 0 {
 		text = "lacks the key-encryption key for the webhooks of " + words.Count(locked, "tenant", "tenants")
 	}
-	if slices.Sort(lacks); len(lacks) > 0 {
+	slices.Sort(lacks)
+	if len(lacks) > 0 {
 		text += ": it needs " + strings.Join(lacks, " and ") + ", and has " + cmp.Or(strings.Join(n.KEKs.IDs, " and "), "none")
 	}
 	return text, true
 }
 
-// tenantsByKEK counts the tenants that need each key-encryption key, once for all nodes.
+// tenantsByKEK counts the tenants that need each key-encryption key. It caches the result, which is the same for all nodes.
 func (v *clusterView) tenantsByKEK() map[string]int64 {
 	if v.keks == nil {
 		v.keks = map[string]int64{}
@@ -291,25 +312,29 @@ func (v *clusterView) certificateEnds(n *cluster.NodeStatus) (text string, fails
 	}
 }
 
-// FirstCertificate returns the certificate of a node that ends first. end is zero if the node has none.
+// FirstCertificate returns the certificate of a node that expires first. end is zero if the node has none.
 func FirstCertificate(n *cluster.NodeStatus) (which string, end types.Time) {
-	if n.CertificateEndMs == 0 || n.APICertificateEndMs != 0 && n.APICertificateEndMs < n.CertificateEndMs {
+	httpEndsFirst := n.APICertificateEndMs != 0 && n.APICertificateEndMs < n.CertificateEndMs
+	if n.CertificateEndMs == 0 || httpEndsFirst {
 		return "an HTTP certificate", types.TimeOf(n.APICertificateEndMs)
 	}
 	return "a node certificate", types.TimeOf(n.CertificateEndMs)
 }
 
 func (v *clusterView) backupOld(n *cluster.NodeStatus) (text string, fails bool) {
-	if age := v.now.Sub(time.UnixMilli(cmp.Or(n.BackupAtMs, n.StartedAtMs))); n.BackupEvery > 0 && age > 2*n.BackupEvery {
-		text = "has made no backup for " + types.Roughly(age) + "; its log says why"
-		if n.Backups.Bucket != "" {
-			text = "has uploaded no backup to " + n.Backups.Bucket + " for " + types.Roughly(age) + "; its log says why"
-		}
+	age := v.now.Sub(time.UnixMilli(cmp.Or(n.BackupAtMs, n.StartedAtMs)))
+	switch {
+	case n.BackupEvery <= 0 || age <= 2*n.BackupEvery:
+		return "", false
+	case n.Backups.Bucket != "":
+		return "has uploaded no backup to " + n.Backups.Bucket + " for " + types.Roughly(age) + "; its log says why", false
+	default:
+		return "has made no backup for " + types.Roughly(age) + "; its log says why", false
 	}
-	return text, false
 }
 
-// uploadFailing also covers the directory, so that one code says that a place for backups is unusable.
+// uploadFailing warns if a node cannot write backups to its bucket or to its directory. Both cases have the same warning
+// code, which means that a location for backups is unusable.
 func (*clusterView) uploadFailing(n *cluster.NodeStatus) (text string, fails bool) {
 	switch b := n.Backups; {
 	case b.UploadError != "" && b.DirectoryError != "":
@@ -327,14 +352,17 @@ func (*clusterView) otherBackups(n *cluster.NodeStatus) (text string, fails bool
 	if o.Count == 0 {
 		return "", false
 	}
-	cause, advice := "is in a new cluster", "If data was lost, restore it. "
+	cause := "is in a new cluster"
+	advice := "If data was lost, restore it. "
 	if o.Recovered {
-		cause, advice = "is in a recovered cluster", ""
+		cause = "is in a recovered cluster"
+		advice = ""
 	}
 	return fmt.Sprintf("%s, and never deletes the backups of cluster %s in %s. It finds %d, of which the newest is %s. %s"+
 		"This warning ends when they are moved or deleted", cause, o.ClusterID, o.Place, o.Count, o.Newest, advice), false
 }
 
+// erasureOverdue warns if a node's scrub is late. A scrub rewrites the node's files to remove the bytes of erased data.
 func (v *clusterView) erasureOverdue(n *cluster.NodeStatus) (text string, fails bool) {
 	if n.ScrubDueMs == 0 {
 		return "", false

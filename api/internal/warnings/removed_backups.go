@@ -7,7 +7,8 @@ import (
 	"github.com/syllecta/syllecta/cluster"
 )
 
-// removedBackups warns once of the backups that several nodes find in a shared place.
+// removedBackups warns of backups that removed nodes have left. If several nodes find the same backups in a shared location,
+// it warns only once.
 func (v *clusterView) removedBackups() []types.Warning {
 	seen := map[cluster.RemovedBackups]bool{}
 	return eachNode("tasks/backup.md", func(_ *clusterView, n *cluster.NodeStatus) (text string, fails bool) {
@@ -15,6 +16,7 @@ func (v *clusterView) removedBackups() []types.Warning {
 		if r.Count == 0 || seen[r] {
 			return "", false
 		}
+		// eachNode drops the warning of an unreachable node, so only a reachable node marks the backups as reported.
 		seen[r] = n.Reachable
 		return fmt.Sprintf("finds backups of removed nodes (%s) in %s, which no node deletes. It finds %d, of which the newest is %s. "+
 			"This warning ends when they are moved or deleted", r.Nodes, r.Place, r.Count, r.Newest), false

@@ -13,11 +13,11 @@ import (
 // maxDeliveryDelay is how long a destination may fail, or an attempt may be overdue, without a warning.
 const maxDeliveryDelay = time.Minute
 
-// tenantChecks are in the order of their weight.
+// tenantChecks are the checks of a tenant, the most important first.
 var tenantChecks = []struct {
 	code     string
 	scope    fsm.Scopes
-	ofLeader bool // only the leader knows
+	ofLeader bool // set if only the leader has the data for the check
 	find     func(*tenantView) []types.Warning
 }{
 	{"source_failing", fsm.ScopeWebhooksWrite, true, (*tenantView).sourceFailing},
@@ -32,34 +32,37 @@ var tenantChecks = []struct {
 	{"key_expires", 0, false, (*tenantView).keyExpires},
 }
 
-// View says who asks about tenants, and where the checks read.
+// View describes the client that asks for the warnings of tenants, and gives the checks access to their data.
 type View struct {
 	Node     Node
 	Admin    bool
-	Scopes   fsm.Scopes // of the API key; 0 allows all checks
-	KeyID    string     // of the API key, or ""
+	Scopes   fsm.Scopes // the scopes of the API key; 0 allows all checks
+	KeyID    string     // the id of the API key, or ""
 	Leads    bool       // the node has confirmed that it leads
 	Delivery func(*fsm.Source) types.SourceDelivery
 	Intake   func(*fsm.Source) types.SourceIntake
 	Month    func(fsm.TenantID) *types.MonthUsage
 }
 
-// tenantView is what the checks of a tenant look at.
+// tenantView is the input of the checks of a tenant.
 type tenantView struct {
 	View
 	dir    *fsm.Directory
-	now    time.Time // the cluster's date
+	now    time.Time // the wall-clock time, derived from the cluster clock
 	lapsed map[fsm.TenantID]fsm.LapsedLocks
 	tenant *fsm.Tenant
 }
 
-// OfTenants makes the checks of tenants that the view allows.
+// OfTenants runs the checks that the view allows, on each of the tenants.
 func (c *Checkup) OfTenants(view View, tenants ...*fsm.Tenant) {
 	v := &tenantView{View: view, dir: view.Node.Directory(), lapsed: view.Node.LapsedLocks()}
-	clock, _ := view.Node.Clock() // a node that has never heard from a leader finds nothing that depends on it
+	// A node that has never heard from a leader lacks the cluster clock. It then finds none of the warnings that depend on
+	// the time.
+	clock, _ := view.Node.Clock()
 	v.now = time.UnixMilli(v.dir.WallMs(clock.UnixMilli()))
 	for _, check := range tenantChecks {
-		if !v.Scopes.Allows(check.scope) || check.ofLeader && !v.Leads {
+		lacksData := check.ofLeader && !v.Leads
+		if lacksData || !v.Scopes.Allows(check.scope) {
 			continue
 		}
 		var found []types.Warning
@@ -73,7 +76,8 @@ func (c *Checkup) OfTenants(view View, tenants ...*fsm.Tenant) {
 	}
 }
 
-// command returns a command that works with the client's credentials: only the admin may name a tenant.
+// command returns a command line that works with the client's credentials. It adds --tenant only for the admin, because only
+// the admin may name a tenant.
 func (v *tenantView) command(words string) string {
 	if v.Admin {
 		words += " --tenant " + v.tenant.Slug
@@ -83,10 +87,18 @@ func (v *tenantView) command(words string) string {
 
 func (v *tenantView) ofSource(s *fsm.Source, since types.Time, queued int64, text string) types.Warning {
 	name := s.Provider + "/" + s.Name
-	return types.Warning{Target: name, SourceID: s.OriginID(), Since: since, Count: queued, Text: name + " " + text, Action: v.command("source show " + name)}
+	return types.Warning{
+		Target:   name,
+		SourceID: s.OriginID(),
+		Since:    since,
+		Count:    queued,
+		Text:     name + " " + text,
+		Action:   v.command("source show " + name),
+	}
 }
 
-// ofDestination is ofSource for a warning about deliveries. It names the destination if the source has several.
+// ofDestination is like ofSource, but builds a warning about deliveries. The warning names the destination if the source has
+// several destinations.
 func (v *tenantView) ofDestination(s *fsm.Source, since types.Time, queued int64, text string) types.Warning {
 	if s.Parent == "" && len(v.dir.Destinations(s)) == 1 {
 		return v.ofSource(s, since, queued, text)
@@ -100,7 +112,8 @@ func (v *tenantView) sourceFailing() (found []types.Warning) {
 	for _, s := range v.dir.Sources(v.tenant.ID) {
 		d := v.Delivery(s)
 		failing := v.now.Sub(d.FailingSince.Time)
-		if d.LastFailure == nil || d.NextAttemptAt.IsZero() || d.Breaker == "closed" && failing < maxDeliveryDelay {
+		onlyBriefly := d.Breaker == "closed" && failing < maxDeliveryDelay
+		if d.LastFailure == nil || d.NextAttemptAt.IsZero() || onlyBriefly {
 			continue
 		}
 		why := whyFailed(d.LastFailure.Error, int64(d.LastFailure.StatusCode))
@@ -111,7 +124,8 @@ func (v *tenantView) sourceFailing() (found []types.Warning) {
 	return found
 }
 
-// whyFailed says why an attempt failed: by its error, or else by the status of the response.
+// whyFailed says why a delivery attempt failed. It returns the attempt's error message or, if there is none, a text with the
+// status of the response.
 func whyFailed(err string, status int64) string {
 	return cmp.Or(err, fmt.Sprint("the destination responded with status ", status))
 }
@@ -191,7 +205,10 @@ func (v *tenantView) eventsHeld() []types.Warning {
 	if held == 0 {
 		return nil
 	}
-	return []types.Warning{{Count: held, Text: words.Count(held, "event is", "events are") + " held back", Action: v.command("events list --status held")}}
+	return []types.Warning{{
+		Count: held, Text: words.Count(held, "event is", "events are") + " held back",
+		Action: v.command("events list --status held"),
+	}}
 }
 
 func (v *tenantView) locksLapsed() []types.Warning {
@@ -207,10 +224,12 @@ func (v *tenantView) locksLapsed() []types.Warning {
 
 func (v *tenantView) planNearlyUsed() (found []types.Warning) {
 	m := v.Month(v.tenant.ID)
-	var backlogPercent int64 // of the fullest source
+	// Each source has a quota for undelivered events. backlogPercent is the highest percentage of that quota that any source
+	// uses.
+	var backlogPercent int64
 	for _, s := range v.dir.Sources(v.tenant.ID) {
-		room, _ := v.Node.SourceRoom(s.ID, 0) // only its rates depend on the time
-		backlogPercent = max(backlogPercent, room.UsedPercent)
+		quota, _ := v.Node.SourceRoom(s.ID, 0) // UsedPercent does not depend on the time, so any time will do
+		backlogPercent = max(backlogPercent, quota.UsedPercent)
 	}
 	for _, l := range []struct {
 		target, of  string
@@ -237,16 +256,21 @@ func (v *tenantView) planNearlyUsed() (found []types.Warning) {
 	return found
 }
 
-// keyExpires tells each API key about itself, and about the others if it may list them.
+// keyExpires warns of API keys that expire soon. A client that may not list keys learns only about its own key.
 func (v *tenantView) keyExpires() (found []types.Warning) {
 	manages := v.Scopes.Allows(fsm.ScopeAdminTenant)
 	for _, k := range v.dir.Keys(v.tenant.ID) {
 		end := time.UnixMilli(k.ExpiresAtMs)
-		if k.ExpiresAtMs == 0 || !k.Good(v.now.UnixMilli()) || end.Sub(v.now) >= types.KeyNotice || !manages && k.PublicID != v.KeyID {
+		left := end.Sub(v.now)
+		expiresSoon := k.ExpiresAtMs != 0 && k.Good(v.now.UnixMilli()) && left < types.KeyNotice
+		visible := manages || k.PublicID == v.KeyID
+		if !expiresSoon || !visible {
 			continue
 		}
+
 		w := types.Warning{Target: k.PublicID, Action: "ask for a new API key"}
-		w.Text = fmt.Sprintf("API key %s expires in %s, on %s", types.KeyLabel(k.PublicID, k.Name, k.Hint), types.Roughly(end.Sub(v.now)), types.Date(end))
+		label := types.KeyLabel(k.PublicID, k.Name, k.Hint)
+		w.Text = fmt.Sprintf("API key %s expires in %s, on %s", label, types.Roughly(left), types.Date(end))
 		if manages {
 			w.Action = v.command("key create") + "\n" + v.command("key revoke "+k.PublicID)
 		}

@@ -1,4 +1,4 @@
-// Package warnings has the rules that say what needs a look, at the nodes and at tenants. They only read.
+// Package warnings checks the nodes and the tenants for problems that need a person's attention. The checks change nothing.
 package warnings
 
 import (
@@ -16,8 +16,9 @@ const (
 	// maxWarnings bounds the warnings in a response.
 	maxWarnings = 1_000
 
-	// The severities. The worse one sorts first.
-	failsNow, failsSoon = "error", "warning"
+	// These are the severities. List sorts them alphabetically, so the worse severity must come first in the alphabet.
+	failsNow  = "error"
+	failsSoon = "warning"
 )
 
 // Node has the methods of cluster.Node that the checks use.
@@ -33,8 +34,8 @@ type Node interface {
 	LapsedLocks() map[fsm.TenantID]fsm.LapsedLocks
 }
 
-// Checkup collects the warnings for one request. Each page of the Backoffice asks for them, so checks read counters, and search no
-// events.
+// Checkup collects the warnings for one request. Every page of the Backoffice asks for warnings, so the checks must be
+// cheap: they read counters, and never search events.
 type Checkup struct {
 	// Supervisor is the program that runs the responding node.
 	Supervisor supervisor.Kind
@@ -43,18 +44,19 @@ type Checkup struct {
 	passed []string
 }
 
-// note keeps what the check with a code has found.
+// note records the result of the check with the given code.
 func (c *Checkup) note(code string, found []types.Warning) {
 	if len(found) == 0 {
 		c.passed = append(c.passed, code)
 	}
 	for _, w := range found {
-		w.Code, w.Severity = code, cmp.Or(w.Severity, failsSoon)
+		w.Code = code
+		w.Severity = cmp.Or(w.Severity, failsSoon)
 		c.found = append(c.found, w)
 	}
 }
 
-// List returns what was found, the worst first.
+// List returns the warnings, the worst first.
 func (c *Checkup) List() *types.WarningList {
 	slices.SortStableFunc(c.found, func(a, b types.Warning) int { return cmp.Compare(a.Severity, b.Severity) })
 	shown := min(len(c.found), maxWarnings)
