@@ -18,21 +18,23 @@ const (
 	auditPath = root + "/audit"
 	// listedChanges is how many changes a page shows.
 	listedChanges = 50
-	// savedChanges is how many changes are read at a time for a file.
+	// savedChanges is how many changes the CSV export reads with one request.
 	savedChanges = 1_000
 )
 
-// auditPage says who changed what, the newest first.
+// auditPage shows who changed what, the newest change first.
 type auditPage struct {
 	Says, Zone  string
 	Who, Tenant pick
 	Days        []auditDay
-	// File is the address of the same list as CSV, and Older that of the next page, or "".
+	// File is the URL that downloads the same list as CSV. Older is the URL of the next page, or "" on the last page.
 	File, Older string
-	// Actor is the value of the filter Who, Slug that of the filter Tenant, and Key the record's key that was searched for.
+	// Actor and Slug are the values of the filters Who and Tenant. Key is the record key that the visitor searched for.
 	Actor, Slug, Key string
-	// Found is a search that has not found just one tenant, or nil. Matches filter by those that it has found.
-	Found   *tenantMenu
+	// Found has the results of a search for a tenant. It is nil if the visitor has not searched. A search with an exact
+	// match or only one result redirects instead of showing this page.
+	Found *tenantMenu
+	// Matches has a link for each tenant in Found. The link filters the list by that tenant.
 	Matches []choice
 }
 
@@ -47,83 +49,141 @@ type auditRow struct {
 	Time, Who, From, Entry string
 }
 
-// change is a sentence about an entry of the audit log. Name is the part that stands out.
+// change is a sentence about an entry of the audit log. The page emphasises Name.
 type change struct{ Text, Name, Rest, Details string }
 
 // audit shows GET /v1/admin/audit.
 func audit(ctx context.Context, v *visit) (page, error) {
 	query := v.r.URL.Query()
-	q := types.AuditQuery{Order: "desc", Limit: listedChanges, Tenant: query.Get("tenant"), Actor: query.Get("who"), Key: query.Get("key")}
-	q.Before, _ = strconv.ParseInt(query.Get("before"), 10, 64) // a number that is none begins with the newest
+	q := auditQueryOf(query, listedChanges)
+	q.Before, _ = strconv.ParseInt(query.Get("before"), 10, 64) // without a number, the list begins with the newest entry
 	log, err := v.api.AuditLog(ctx, q)
 	if err != nil {
 		return nil, err
 	}
-	p := auditPage{Says: sayAudit(log), Zone: v.b.cfg.Now().In(v.Zone).Format("MST"), File: auditPath + ".csv" + auditFilter(q.Tenant, q.Actor, q.Key, 0)}
-	p.Slug, p.Key = q.Tenant, q.Key
-	if log.Next != 0 {
-		p.Older = auditPath + auditFilter(q.Tenant, q.Actor, q.Key, log.Next)
-	}
-	slugs := make(map[string]string) // by the ids of the tenants
-	p.Tenant = pick{Chosen: cmp.Or(q.Tenant, "any"), Choices: []choice{{Name: "any", Path: auditPath + auditFilter("", q.Actor, q.Key, 0), Current: q.Tenant == ""}}}
-	all, err := v.api.Tenants(ctx, types.TenantQuery{})
+	slugs, err := v.slugsByTenantID(ctx)
 	if err != nil {
 		return nil, err
 	}
-	for i := range all.Tenants {
-		slugs[all.Tenants[i].ID] = all.Tenants[i].Slug
+
+	p := auditPage{
+		Says:   sayAudit(log),
+		Zone:   v.b.cfg.Now().In(v.Zone).Format("MST"),
+		Who:    actorFilter(&q, log.Entries),
+		Tenant: v.tenantFilter(&q),
+		Days:   v.auditDays(log.Entries, slugs),
+		File:   auditPath + ".csv" + auditFilter(q.Tenant, q.Actor, q.Key, 0),
+		Actor:  q.Actor,
+		Slug:   q.Tenant,
+		Key:    q.Key,
 	}
-	filters := func(m *tenantMenu) (choices []choice) {
-		for _, slug := range m.Slugs {
-			choices = append(choices, choice{Name: slug, Path: auditPath + auditFilter(slug, q.Actor, q.Key, 0), Current: q.Tenant == slug})
-		}
-		return choices
+	if log.Next != 0 {
+		p.Older = auditPath + auditFilter(q.Tenant, q.Actor, q.Key, log.Next)
 	}
-	if p.Actor = q.Actor; v.TenantMenu != nil {
-		p.Tenant.Choices = append(p.Tenant.Choices, filters(v.TenantMenu)...)
+
+	text := strings.TrimSpace(query.Get("find"))
+	if text == "" {
+		return p, nil
 	}
-	if text := strings.TrimSpace(query.Get("find")); text != "" {
-		if p.Found, err = v.findTenants(ctx, text); err != nil {
-			return nil, err
-		}
-		if p.Matches = filters(p.Found); len(p.Matches) == 1 || len(p.Matches) > 1 && strings.EqualFold(p.Matches[0].Name, text) {
-			return redirect(p.Matches[0].Path), nil
-		}
+	if p.Found, err = v.findTenants(ctx, text); err != nil {
+		return nil, err
 	}
-	p.Who = pick{Chosen: "anyone"}
-	seen := make(map[string]bool)
-	addActor := func(actor, name string) {
-		if !seen[actor] {
-			seen[actor] = true
-			p.Who.Choices = append(p.Who.Choices, choice{Name: name, Path: auditPath + auditFilter(q.Tenant, actor, q.Key, 0), Current: q.Actor == actor})
-		}
-	}
-	addActor("", "anyone")
-	addActor("admin", actorName("admin"))
-	addActor("cluster", actorName("cluster"))
-	if q.Actor != "" {
-		p.Who.Chosen = actorName(q.Actor)
-		if len(log.Entries) > 0 {
-			p.Who.Chosen = whoMade(&log.Entries[0])
-		}
-		addActor(q.Actor, p.Who.Chosen)
-	}
-	for i := range log.Entries {
-		e := &log.Entries[i]
-		addActor(e.Actor, whoMade(e))
-		at := e.At.In(v.Zone)
-		if day := v.dayName(at); len(p.Days) == 0 || p.Days[len(p.Days)-1].Name != day {
-			p.Days = append(p.Days, auditDay{Name: day})
-		}
-		day := &p.Days[len(p.Days)-1]
-		day.Changes = append(day.Changes, auditRow{
-			change: sayChange(e, slugs[e.Tenant]), Time: at.Format("15:04"), Who: whoMade(e), From: e.Address, Entry: words.Number(int64(e.Seq)),
-		})
+	p.Matches = tenantChoices(&q, p.Found)
+	exactMatch := len(p.Matches) > 0 && strings.EqualFold(p.Matches[0].Name, text)
+	if exactMatch || len(p.Matches) == 1 {
+		return redirect(p.Matches[0].Path), nil
 	}
 	return p, nil
 }
 
-// sayAudit is the sentence of the audit log.
+// auditQueryOf returns the API query for the filters in a page's URL.
+func auditQueryOf(query url.Values, limit int64) types.AuditQuery {
+	return types.AuditQuery{Order: "desc", Limit: limit, Tenant: query.Get("tenant"), Actor: query.Get("who"), Key: query.Get("key")}
+}
+
+func (v *visit) slugsByTenantID(ctx context.Context) (map[string]string, error) {
+	all, err := v.api.Tenants(ctx, types.TenantQuery{})
+	if err != nil {
+		return nil, err
+	}
+	slugs := make(map[string]string)
+	for i := range all.Tenants {
+		slugs[all.Tenants[i].ID] = all.Tenants[i].Slug
+	}
+	return slugs, nil
+}
+
+// tenantFilter returns the menu that filters the audit log by tenant. It offers the same tenants as the navigation.
+func (v *visit) tenantFilter(q *types.AuditQuery) pick {
+	anyTenant := choice{Name: "any", Path: auditPath + auditFilter("", q.Actor, q.Key, 0), Current: q.Tenant == ""}
+	menu := pick{Chosen: cmp.Or(q.Tenant, "any"), Choices: []choice{anyTenant}}
+	if v.TenantMenu != nil {
+		menu.Choices = append(menu.Choices, tenantChoices(q, v.TenantMenu)...)
+	}
+	return menu
+}
+
+// tenantChoices returns a link to the audit log of each tenant in m. The links keep the other filters of q.
+func tenantChoices(q *types.AuditQuery, m *tenantMenu) (choices []choice) {
+	for _, slug := range m.Slugs {
+		path := auditPath + auditFilter(slug, q.Actor, q.Key, 0)
+		choices = append(choices, choice{Name: slug, Path: path, Current: q.Tenant == slug})
+	}
+	return choices
+}
+
+// actorFilter returns the menu that filters the audit log by actor. It offers the admin, the cluster, the selected actor,
+// and the actors of the entries on the page.
+func actorFilter(q *types.AuditQuery, entries []types.AuditEntry) pick {
+	menu := pick{Chosen: "anyone"}
+	seen := make(map[string]bool)
+	add := func(actor, name string) {
+		if seen[actor] {
+			return
+		}
+		seen[actor] = true
+		path := auditPath + auditFilter(q.Tenant, actor, q.Key, 0)
+		menu.Choices = append(menu.Choices, choice{Name: name, Path: path, Current: q.Actor == actor})
+	}
+
+	add("", "anyone")
+	add("admin", actorName("admin"))
+	add("cluster", actorName("cluster"))
+	if q.Actor != "" {
+		menu.Chosen = actorName(q.Actor)
+		if len(entries) > 0 {
+			menu.Chosen = whoMade(&entries[0])
+		}
+		add(q.Actor, menu.Chosen)
+	}
+	for i := range entries {
+		add(entries[i].Actor, whoMade(&entries[i]))
+	}
+	return menu
+}
+
+// auditDays groups entries by their day in the visitor's time zone. slugs maps the ids of tenants to their slugs.
+func (v *visit) auditDays(entries []types.AuditEntry, slugs map[string]string) (days []auditDay) {
+	for i := range entries {
+		e := &entries[i]
+		at := e.At.In(v.Zone)
+		if name := v.dayName(at); len(days) == 0 || days[len(days)-1].Name != name {
+			days = append(days, auditDay{Name: name})
+		}
+
+		day := &days[len(days)-1]
+		day.Changes = append(day.Changes, auditRow{
+			change: sayChange(e, slugs[e.Tenant]),
+			Time:   at.Format("15:04"),
+			Who:    whoMade(e),
+			From:   e.Address,
+			Entry:  words.Number(int64(e.Seq)),
+		})
+	}
+	return days
+}
+
+// sayAudit returns the headline of the audit page.
 func sayAudit(log *types.AuditPage) string {
 	all := count(int64(log.Total), "change", "changes") + " in all."
 	switch {
@@ -136,7 +196,8 @@ func sayAudit(log *types.AuditPage) string {
 	}
 }
 
-// auditFilter returns the query of a list. before is the entry after it, or 0.
+// auditFilter returns the query string for a filtered list of audit entries. The parameter `before` is the number of an
+// entry: unless it is 0, the list has only older entries.
 func auditFilter(tenant, actor, key string, before uint64) string {
 	q := make(url.Values)
 	if tenant != "" {
@@ -174,16 +235,19 @@ func (v *visit) dayName(at time.Time) string {
 
 // auditFile sends all entries that the filters select as CSV, the newest first.
 func auditFile(ctx context.Context, v *visit) (page, error) {
-	query := v.r.URL.Query()
-	q := types.AuditQuery{Order: "desc", Limit: savedChanges, Tenant: query.Get("tenant"), Actor: query.Get("who"), Key: query.Get("key")}
+	q := auditQueryOf(v.r.URL.Query(), savedChanges)
 	log, err := v.api.AuditLog(ctx, q)
 	if err != nil {
 		return nil, err
 	}
+
 	v.w.Header().Set("Content-Type", "text/csv; charset=utf-8")
 	v.w.Header().Set("Content-Disposition", `attachment; filename="syllecta-audit.csv"`)
 	w := csv.NewWriter(v.w)
-	w.Write([]string{"entry", "at", "actor", "role", "address", "requestId", "tenant", "action", "target", "targetName", "changes", "hash", "actorName"})
+	w.Write([]string{
+		"entry", "at", "actor", "role", "address", "requestId", "tenant", "action",
+		"target", "targetName", "changes", "hash", "actorName",
+	})
 	for {
 		for i := range log.Entries {
 			e := &log.Entries[i]
@@ -192,17 +256,18 @@ func auditFile(ctx context.Context, v *visit) (page, error) {
 				cell(e.Target), cell(e.TargetName), cell(detailsOf(e.Changes)), e.Hash, cell(e.ActorName),
 			})
 		}
-		if w.Flush(); w.Error() != nil || log.Next == 0 {
-			return sent{}, nil // or nobody reads any more
+		w.Flush()
+		if w.Error() != nil || log.Next == 0 {
+			return sent{}, nil // the client has left, or the file is complete
 		}
 		q.Before = int64(log.Next)
 		if log, err = v.api.AuditLog(ctx, q); err != nil {
-			panic(http.ErrAbortHandler) // the browser must not take the part for the whole
+			panic(http.ErrAbortHandler) // break the connection, so that the browser sees that the file is incomplete
 		}
 	}
 }
 
-// cell keeps a spreadsheet from taking text for a formula.
+// cell escapes text that a spreadsheet would run as a formula.
 func cell(text string) string {
 	if text != "" && strings.ContainsRune("=+-@\t\r", rune(text[0])) {
 		return "'" + text
@@ -226,7 +291,8 @@ func detailsOf(changes []types.AuditChange) string {
 	return strings.Join(list, ", ")
 }
 
-// whoMade names who made a change. Anybody can choose the name in a link, so it never stands alone.
+// whoMade names the actor of an entry. If the actor is a sign-in link, the link's id always follows its name, because the
+// creator of a link can give it any name.
 func whoMade(e *types.AuditEntry) string {
 	switch {
 	case e.ActorName == "":
@@ -238,7 +304,7 @@ func whoMade(e *types.AuditEntry) string {
 	}
 }
 
-// actorName names an actor of whom only the id is known.
+// actorName returns a display name for an actor's id.
 func actorName(actor string) string {
 	switch {
 	case actor == "admin":
@@ -250,49 +316,68 @@ func actorName(actor string) string {
 	}
 }
 
-// sayChange tells what an entry of the audit log is about. tenant is the slug of its tenant, or "".
-func sayChange(e *types.AuditEntry, tenant string) change {
-	before, after := make(map[string]string), make(map[string]string)
+// auditFields has the values of an audit entry's changed fields, by the names of the fields.
+type auditFields struct{ before, after map[string]string }
+
+func auditFieldsOf(e *types.AuditEntry) auditFields {
+	f := auditFields{before: make(map[string]string), after: make(map[string]string)}
 	for _, c := range e.Changes {
-		before[c.Member], after[c.Member] = c.Before, c.After
+		f.before[c.Member] = c.Before
+		f.after[c.Member] = c.After
 	}
-	// Of what is gone, only its own entries tell the name.
-	name := cmp.Or(e.TargetName, after["slug"], after["name"], before["name"], e.Target)
-	action := strings.Replace(e.Action, "destination.", "source.", 1)
-	kind, destination := "source", cmp.Or(after["destination"], before["destination"])
-	if provider := cmp.Or(after["provider"], before["provider"]); provider != "" {
-		name = sourceName(provider, cmp.Or(after["name"], before["name"]))
+	return f
+}
+
+// latest returns the new value of a field, or the old value if the new one is empty.
+func (f auditFields) latest(name string) string { return cmp.Or(f.after[name], f.before[name]) }
+
+// auditTarget returns the display name of the object that an entry has changed. If that object is a source or a destination,
+// kind is "source" or "destination".
+func auditTarget(e *types.AuditEntry, action string, f auditFields) (kind, name string) {
+	// A deleted object has no TargetName, so its name is known only if the entry itself has it.
+	name = cmp.Or(e.TargetName, f.after["slug"], f.latest("name"), e.Target)
+	destination := f.latest("destination")
+
+	if provider := f.latest("provider"); provider != "" {
+		name = sourceName(provider, f.latest("name"))
 	} else if provider, source, found := strings.Cut(e.TargetName, "/"); found && strings.HasPrefix(action, "source.") {
 		source, destination, _ = strings.Cut(source, "/")
 		name = sourceName(provider, source)
 	}
+
 	if destination != "" {
-		kind, name = "destination", destinationName(name, destination)
+		return "destination", destinationName(name, destination)
 	}
+	return "source", name
+}
+
+// sayChange describes an entry of the audit log. tenant is the slug of the entry's tenant, or "".
+func sayChange(e *types.AuditEntry, tenant string) change {
+	fields := auditFieldsOf(e)
+	before := fields.before
+	after := fields.after
+	// Actions on destinations are described by the same sentences as actions on sources. Only the noun in `kind` differs.
+	action := strings.Replace(e.Action, "destination.", "source.", 1)
+	kind, name := auditTarget(e, action, fields)
+	details := detailsOf(e.Changes)
 	of := ""
 	if tenant != "" {
 		of = "of " + tenant
 	}
-	details := detailsOf(e.Changes)
+
 	switch action {
 	case "tenant.create":
 		return change{Text: "Created tenant", Name: name}
 	case "tenant.update":
-		switch {
-		case len(e.Changes) == 1 && after["status"] == "suspended":
-			return change{Text: "Suspended tenant", Name: name}
-		case len(e.Changes) == 1 && after["status"] == "active":
-			return change{Text: "Activated tenant", Name: name}
-		case len(e.Changes) == 1 && after["plan"] != "":
-			return change{Text: "Moved tenant", Name: name, Rest: "from " + before["plan"] + " to " + after["plan"]}
-		}
-		return change{Text: "Changed tenant", Name: name, Details: details}
+		return sayTenantUpdate(e, name, fields)
 	case "tenant.data-key":
 		return change{Text: "Changed the data key of tenant", Name: name}
+
 	case "key.create":
 		return change{Text: "Created key", Name: name, Rest: strings.TrimSpace("…" + after["hint"] + " " + of)}
 	case "key.revoke":
 		return change{Text: "Revoked key", Name: name, Rest: of}
+
 	case "source.create":
 		return change{Text: "Created " + kind, Name: name, Rest: of}
 	case "source.delete":
@@ -305,22 +390,26 @@ func sayChange(e *types.AuditEntry, tenant string) change {
 			return change{Text: "Turned on " + kind, Name: name, Rest: of}
 		}
 		return change{Text: "Changed " + kind, Name: name, Rest: of, Details: details}
+
 	case "event.replay", "event.ignore", "event.erase":
-		text := map[string]string{"event.replay": "Replayed", "event.ignore": "Ignored", "event.erase": "Erased"}[action]
+		verbs := map[string]string{"event.replay": "Replayed", "event.ignore": "Ignored", "event.erase": "Erased"}
 		n, _ := strconv.ParseInt(after["events"], 10, 64)
-		return change{Text: text, Name: count(n, "event", "events"), Rest: of}
+		return change{Text: verbs[action], Name: count(n, "event", "events"), Rest: of}
 	case "event.forget":
 		return change{Text: "Allowed a resend of event", Name: e.Target, Rest: of}
+
 	case "record.complete":
 		return change{Text: "Saved the result of record", Name: after["scope"] + " / " + after["key"], Rest: of}
 	case "record.delete":
 		return change{Text: "Deleted record", Name: before["scope"] + " / " + before["key"], Rest: of}
+
 	case "link.create":
 		return change{Text: "Made the link", Name: name, Rest: of}
 	case "link.revoke":
 		return change{Text: "Revoked the link", Name: name, Rest: of}
 	case "link.use":
 		return change{Text: "Signed in by the link", Name: cmp.Or(after["name"], e.Target), Rest: of}
+
 	case "plan.put":
 		if after["name"] != "" {
 			return change{Text: "Created plan", Name: name}
@@ -328,13 +417,17 @@ func sayChange(e *types.AuditEntry, tenant string) change {
 		return change{Text: "Changed plan", Name: name, Details: details}
 	case "plan.delete":
 		return change{Text: "Deleted plan", Name: name}
-	case "member.add", "member.admit": // entries of release 581cd29 keep its names
+
+	// Release 581cd29 wrote other names into its entries: member.admit for member.add, admittedAt for joinedAt, and
+	// member.retire for member.remove.
+	case "member.add", "member.admit":
 		if after["joinedAt"] != "" || after["admittedAt"] != "" {
 			return change{Text: "Added node", Name: e.Target}
 		}
 		return change{Text: "Changed node", Name: e.Target, Details: details}
 	case "member.remove", "member.retire":
 		return change{Text: "Removed node", Name: e.Target}
+
 	case "cluster.restore":
 		return change{Text: "Restored", Name: "a backup", Details: details}
 	case "cluster.recover":
@@ -345,7 +438,23 @@ func sayChange(e *types.AuditEntry, tenant string) change {
 		return change{Text: "Released", Name: "all deliveries"}
 	case "cluster.raise-feature-level":
 		return change{Text: "Raised", Name: "the feature level", Rest: "to " + after["featureLevel"]}
+
 	default:
 		return change{Text: e.Action, Name: name, Details: details}
 	}
+}
+
+// sayTenantUpdate describes a change of a tenant. A change of only the status, or only the plan, has its own sentence.
+func sayTenantUpdate(e *types.AuditEntry, name string, f auditFields) change {
+	if len(e.Changes) == 1 {
+		switch {
+		case f.after["status"] == "suspended":
+			return change{Text: "Suspended tenant", Name: name}
+		case f.after["status"] == "active":
+			return change{Text: "Activated tenant", Name: name}
+		case f.after["plan"] != "":
+			return change{Text: "Moved tenant", Name: name, Rest: "from " + f.before["plan"] + " to " + f.after["plan"]}
+		}
+	}
+	return change{Text: "Changed tenant", Name: name, Details: detailsOf(e.Changes)}
 }

@@ -16,7 +16,7 @@ import (
 // root is the path of the Backoffice.
 const root = "/backoffice"
 
-// Config is what the Backoffice needs of the node that serves it.
+// Config has the settings and functions that the node gives to its Backoffice.
 type Config struct {
 	// API serves /v1. It accepts the Caller in a request's context in place of credentials, see CallerOf.
 	API http.Handler
@@ -24,20 +24,21 @@ type Config struct {
 	OpenAPI []byte
 	// ClusterID returns the id of the cluster, or "" while the node does not know it.
 	ClusterID func() string
-	// Key returns the secret for a purpose. Every node of the cluster derives the same, and nobody else can. It returns nil while
-	// the node does not know it.
+	// Key returns the secret for a purpose, or nil while the node does not know it yet. All nodes of the cluster derive the
+	// same secret, and only they can.
 	Key func(purpose string) []byte
-	// OperatorID returns the Key of a Caller who has signed in with the operator token.
+	// OperatorID returns the value of Caller.Key for a person who has signed in with the operator token.
 	OperatorID func() string
-	// Closed is set if nobody can sign in at this node. Then it serves only the pages that need no session.
+	// Closed turns off signing in at this node. The node then serves only the pages that need no session.
 	Closed bool
 	// NoToken is set if the node is Closed only because it has no admin token.
 	NoToken bool
-	// PublicURL is the address that people use, without a path. nil means that of each request.
+	// PublicURL is the URL at which people reach the Backoffice, without a path. If it is nil, each request's own scheme and
+	// host are used.
 	PublicURL *url.URL
 	// SessionIdle is how long a session lasts after the last click.
 	SessionIdle time.Duration
-	// Supervisor is the program that runs the node. It decides the advice for a node that is down.
+	// Supervisor is the program that runs the node. The advice that pages give about a node that is down depends on it.
 	Supervisor supervisor.Kind
 	Now        func() time.Time
 }
@@ -45,11 +46,12 @@ type Config struct {
 // Backoffice serves the web pages of a node.
 type Backoffice struct {
 	cfg     Config
-	api     *client.Client // calls as the visitor in the context
+	api     *client.Client // calls the API as the visitor whom each call's context names
 	pages   []pageRow
 	mux     *http.ServeMux
 	origins *http.CrossOriginProtection
-	large   formPlaces
+
+	largeFormSlots formSlots
 }
 
 // New returns the Backoffice.
@@ -64,16 +66,21 @@ func New(cfg Config) (*Backoffice, error) {
 	if b.api, err = newClient(cfg.API); err != nil {
 		return nil, err
 	}
+
 	b.mux.HandleFunc("GET "+staticPath+"{file}", serveStatic)
 	site := docs.New(cfg.OpenAPI, frame, !cfg.Closed)
 	for _, path := range docs.Paths() {
 		b.mux.Handle("GET "+path, serveDocs(site))
 	}
 	for i := range pages {
-		if cfg.Closed && (!pages[i].open || strings.Contains(pages[i].pattern, root)) { // other nodes would accept a session from here
+		row := &pages[i]
+		// A node with Config.Closed also omits the sign-in pages, because other nodes would accept a session that began
+		// here.
+		involvesSession := !row.open || strings.Contains(row.pattern, root)
+		if cfg.Closed && involvesSession {
 			continue
 		}
-		b.mux.Handle(pages[i].pattern, b.handler(&pages[i]))
+		b.mux.Handle(row.pattern, b.handler(row))
 	}
 	if cfg.NoToken {
 		b.mux.Handle(root, b.handler(&noTokenRow))
@@ -82,21 +89,21 @@ func New(cfg Config) (*Backoffice, error) {
 	return b, nil
 }
 
-// noTokenRow stands in for all pages of a node without an admin token, and says how to turn them on.
+// noTokenRow replaces all pages on a node without an admin token. Its page explains how to turn the Backoffice on.
 var noTokenRow = pageRow{template: "no-token.html", open: true, show: func(_ context.Context, v *visit) (page, error) {
 	v.send(http.StatusNotFound, v.row.template, nil)
 	return sent{}, nil
 }}
 
-// policy lets a page use nothing but files of this node, and lets no site frame it.
+// policy is the Content-Security-Policy. A page may load only files of this node, and no site may embed it in a frame.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self'; " +
 	"form-action 'self'; frame-ancestors 'none'; base-uri 'none'"
 
-// ServeHTTP serves a page. The API's server has refused paths that are not in their plain form.
+// ServeHTTP serves a page. It relies on the API's server to refuse paths that are not canonical.
 func (b *Backoffice) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
 	h.Set("Content-Security-Policy", policy)
-	if b.secure(r) { // browsers complain about it on plain HTTP
+	if b.secure(r) { // browsers warn about this header on plain HTTP
 		h.Set("Cross-Origin-Opener-Policy", "same-origin")
 	}
 	h.Set("Referrer-Policy", "same-origin")

@@ -16,26 +16,27 @@ import (
 	"github.com/syllecta/syllecta/internal/words"
 )
 
-// clusterPath is the page of the cluster. Its actions are below it.
+// clusterPath is the path of the cluster page. The paths of its actions begin with it.
 const clusterPath = root + "/cluster"
 
-// clusterPage says whether another node may fail, and what to do now.
+// clusterPage shows whether the cluster can tolerate another failure, and what the operator should do now.
 type clusterPage struct {
 	Says, Note string
 	Nodes      []nodeRow
 	// Away are the nodes that do not respond.
 	Away []awayNode
-	// Join is the address of a node that responds. A new node finds the others there. It may be "".
+	// Join is the address of a responding node, through which a new node can join. It is "" if no node responds.
 	Join string
-	// NewID is an id for a new node.
+	// NewID is a suggested id for a new node.
 	NewID string
-	// Leader is "" if there is none. Then nothing can be changed, and no backup can be made.
+	// Leader is the leader's id, or "". Changes and backups need a leader.
 	Leader string
-	// Stopped is the node that responds, if too few others do to choose a leader. Otherwise it is "".
+	// Stopped is the id of this node if too few voters respond to elect a leader, and otherwise "".
 	Stopped string
-	// Held says that no events are delivered, and how many wait. It may be "".
+	// Held is set while all webhook deliveries are on hold after a restore, and says how many events wait. Otherwise it is
+	// "".
 	Held string
-	// Damaged names two nodes whose states differ. It may be "".
+	// Damaged names two nodes whose states differ, or is "".
 	Damaged string
 	// Backup describes the newest scheduled backup.
 	Backup string
@@ -46,10 +47,11 @@ type nodeRow struct {
 	ID, Host, Behind, DiskFree, Clock string
 	State                             state
 	Leads                             bool
-	// Restart says whether the node may be restarted, and Because why not, or what happens then.
+	// Restart is set if the node can be restarted safely. The field Because is a short note beside that answer: why a
+	// restart is unsafe, or what a safe restart involves.
 	Restart bool
 	Because string
-	// What can be done with the node.
+	// These fields select the actions that the page offers for the node.
 	MayLead, MayHandOver, MayPromote, MayRemove bool
 }
 
@@ -57,11 +59,12 @@ type nodeRow struct {
 type awayNode struct {
 	ID string
 	supervisor.Advice
-	// Removable says that it can be removed now.
+	// Removable is set if there is a leader, which a removal needs.
 	Removable bool
 }
 
-// cluster shows GET /v1/admin/cluster and /v1/admin/rates. They are the node's own view, so it needs no leader.
+// cluster shows the responses of GET /v1/admin/cluster and /v1/admin/rates. Both routes return this node's own view, so the
+// page needs no leader.
 func cluster(ctx context.Context, v *visit) (page, error) {
 	c, err := v.api.Cluster(ctx)
 	if err != nil {
@@ -71,14 +74,22 @@ func cluster(ctx context.Context, v *visit) (page, error) {
 	if err != nil {
 		return nil, err
 	}
-	p, now := v.pageOf(c), v.b.cfg.Now().In(v.Zone)
-	p.Hour, p.Backup = lastHourOf(c, rates, now), sayBackup(c, now)
+
+	p := v.pageOf(c)
+	now := v.b.cfg.Now().In(v.Zone)
+	p.Hour = lastHourOf(c, rates, now)
+	p.Backup = sayBackup(c, now)
 	return p, nil
 }
 
 // pageOf returns the page for a node's view of the cluster.
 func (v *visit) pageOf(c *types.Cluster) *clusterPage {
-	p := &clusterPage{Says: sayCluster(c), Note: noteCluster(c, v.b.cfg.Now().In(v.Zone)), Leader: c.LeaderID, NewID: newNodeID(c.Nodes, c.RemovedNodeIDs...)}
+	p := &clusterPage{
+		Says:   sayCluster(c),
+		Note:   noteCluster(c, v.b.cfg.Now().In(v.Zone)),
+		Leader: c.LeaderID,
+		NewID:  newNodeID(c.Nodes, c.RemovedNodeIDs...),
+	}
 	for i := range c.Nodes {
 		n := &c.Nodes[i]
 		p.Nodes = append(p.Nodes, rowOf(c, n))
@@ -102,7 +113,10 @@ func (v *visit) pageOf(c *types.Cluster) *clusterPage {
 
 // rowOf returns the row of a node.
 func rowOf(c *types.Cluster, n *types.Node) nodeRow {
-	r := nodeRow{ID: n.ID, Host: hostOf(n.RaftAddr), State: nodeState(n), Leads: n.ID == c.LeaderID, Behind: "–", DiskFree: "–", Clock: "–"}
+	r := nodeRow{
+		ID: n.ID, Host: hostOf(n.RaftAddr), State: nodeState(n), Leads: n.ID == c.LeaderID,
+		Behind: "–", DiskFree: "–", Clock: "–",
+	}
 	if n.NodeReport != nil {
 		r.Behind = words.Number(int64(n.Lag))
 	}
@@ -112,16 +126,18 @@ func rowOf(c *types.Cluster, n *types.Node) nodeRow {
 			r.DiskFree = share(*n.DiskFreeBytes, *n.DiskTotalBytes)
 		}
 	}
-	spare := c.LeaderID != "" && c.FailureTolerance > 0
+
+	toleratesFailure := c.LeaderID != "" && c.FailureTolerance > 0
 	r.Restart, r.Because = sayRestart(c, n)
-	r.MayHandOver = r.Leads && spare
-	r.MayLead = !r.Leads && spare && n.Voter && n.Healthy
+	r.MayHandOver = r.Leads && toleratesFailure
+	r.MayLead = !r.Leads && toleratesFailure && n.Voter && n.Healthy
 	r.MayPromote = c.LeaderID != "" && n.NonVoter && n.Healthy
 	r.MayRemove = c.LeaderID != "" && !n.Reachable
 	return r
 }
 
-// lateContact is the age of the last contact with the leader from which on a node counts as without a leader, not as behind.
+// lateContact decides how the page labels an unhealthy node. If the node has heard from the leader within this time, it is
+// shown as catching up. Otherwise it is shown as having no leader.
 const lateContact = 2 * time.Second
 
 func nodeState(n *types.Node) state {
@@ -157,13 +173,16 @@ func (v *visit) adviceFor(n *types.Node) supervisor.Advice {
 	return v.b.cfg.Supervisor.AdviceFor(n.RaftAddr, httpURL)
 }
 
-// newNodeID returns an id that continues those of the nodes: node4 after node1 to node3. The id of a removed node cannot be used again.
+// newNodeID suggests the next id in the nodes' numbering: node4 after node1 to node3. It skips the ids of removed nodes,
+// which cannot be used again.
 func newNodeID(nodes []types.Node, removed ...string) string {
-	prefix, last := "node", 0
+	prefix := "node"
+	last := 0
 	for i := range nodes {
 		name := strings.TrimRight(nodes[i].ID, "0123456789")
 		if n, err := strconv.Atoi(nodes[i].ID[len(name):]); err == nil && n > last {
-			prefix, last = name, n
+			prefix = name
+			last = n
 		}
 	}
 	next := max(last, len(nodes)) + 1
@@ -173,13 +192,13 @@ func newNodeID(nodes []types.Node, removed ...string) string {
 	return prefix + strconv.Itoa(next)
 }
 
-// moveLeader makes the node of the form the leader. Without one, the cluster chooses.
+// moveLeader transfers the leadership to the node that the form names. If the form names none, the cluster chooses.
 func moveLeader(ctx context.Context, v *visit) (page, error) {
 	_, err := v.api.TransferLeadership(ctx, types.LeaderTransfer{NodeID: v.r.PostFormValue("node")})
 	return redirect(clusterPath), err
 }
 
-// promoteNode gives the node of the form a vote.
+// promoteNode makes the node that the form names a voter.
 func promoteNode(ctx context.Context, v *visit) (page, error) {
 	_, err := v.api.PromoteNode(ctx, v.r.PostFormValue("node"))
 	return redirect(clusterPath), err
@@ -189,11 +208,11 @@ func promoteNode(ctx context.Context, v *visit) (page, error) {
 type removalPage struct {
 	*types.RemovedNode
 	Says string
-	// Pattern matches only the name of the node.
+	// Pattern is a regular expression that matches only the node's id.
 	Pattern string
-	// Typed is what was typed in place of the name. It may be "".
+	// Typed is the wrong text that the visitor has typed instead of the node's id. It is "" before the first try.
 	Typed string
-	// Over says that the question lies over the page of the cluster.
+	// Over is set if the question opens as a dialog over the cluster page.
 	Over bool
 }
 
@@ -206,9 +225,10 @@ func askRemoval(ctx context.Context, v *visit) (page, error) {
 	return removalPage{RemovedNode: plan, Says: sayRemoval(plan), Pattern: regexp.QuoteMeta(plan.NodeID), Over: v.fromScript()}, nil
 }
 
-// removeNode removes a node, if its name was typed.
+// removeNode removes a node if the visitor has typed its id. Otherwise it asks again.
 func removeNode(ctx context.Context, v *visit) (page, error) {
-	id, typed := v.r.PathValue("node"), strings.TrimSpace(v.r.PostFormValue("name"))
+	id := v.r.PathValue("node")
+	typed := strings.TrimSpace(v.r.PostFormValue("name"))
 	if typed != id {
 		asked, err := askRemoval(ctx, v)
 		if p, ok := asked.(removalPage); ok {
@@ -221,7 +241,8 @@ func removeNode(ctx context.Context, v *visit) (page, error) {
 	return redirect(clusterPath), err
 }
 
-// backup has the API send a backup. It may have any length, so no client keeps it on the way.
+// backup lets the API write a backup directly to the response. A backup can have any size, so it bypasses the API client,
+// which would buffer it.
 func backup(ctx context.Context, v *visit) (page, error) {
 	r := v.r.Clone(ctx)
 	r.Header.Del("Authorization")

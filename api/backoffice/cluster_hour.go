@@ -15,20 +15,23 @@ const (
 	hourBarHeight = 48
 )
 
-// lastHour shows who led, who was there, and how many claims came how fast, on one time axis.
+// lastHour is the chart of the last hour. On one time axis it shows the leader, the reachable nodes, the rate of claims
+// and the latency of commits.
 type lastHour struct {
 	Lanes []hourLane
-	// From and Middle name the axis. Changes are the places on it at which the leader changed.
+	// From and Middle are the labels of the axis.
 	From, Middle string
-	Changes      []string
-	// Rows are the same as a table, newest first.
+	// Changes are the positions on the axis at which the leader changed.
+	Changes []string
+	// Rows have the same data for a table, newest first.
 	Rows []hourRow
 
-	first   time.Time
+	first   time.Time // the start of the axis
 	buckets []types.RateBucket
 }
 
-// hourLane is a node, or a measure if it has a Total.
+// hourLane is one horizontal band of the chart. If its Total is set, it shows a quantity, such as the rate of claims.
+// Otherwise it shows the state of a node.
 type hourLane struct {
 	measure
 	Bars []chartBar
@@ -36,16 +39,22 @@ type hourLane struct {
 
 type hourRow struct{ At, Leader, Away, Claims, P99 string }
 
-// lastHourOf draws GET /v1/admin/rates. now is in the visitor's zone. It returns nil if there is nothing to draw.
+// lastHourOf builds the chart from the response of GET /v1/admin/rates. The parameter `now` is in the visitor's time zone.
+// The result is nil if there is nothing to draw.
 func lastHourOf(c *types.Cluster, rates *types.Rates, now time.Time) *lastHour {
 	if len(rates.Buckets) == 0 {
 		return nil
 	}
 	h := &lastHour{first: now.Truncate(time.Minute).Add(time.Minute - time.Hour), buckets: rates.Buckets}
-	h.From, h.Middle = h.first.Format("15:04"), h.first.Add(time.Hour/2).Format("15:04")
-	claims, latency := measure{"Claims", "0", "a second"}, measure{"Latency, p99", "–", "99 % of commits are faster"}
-	var recent int64 // claims since the last full minute began, because this one may be a second old
-	var within time.Duration
+	h.From = h.first.Format("15:04")
+	h.Middle = h.first.Add(time.Hour / 2).Format("15:04")
+
+	claims := measure{"Claims", "0", "a second"}
+	latency := measure{"Latency, p99", "–", "99 % of commits are faster"}
+	// The rate of claims is averaged over the current minute and the minute before it, because the current minute may have
+	// only just begun.
+	var recentClaims int64
+	var recentTime time.Duration
 	for i, b := range h.buckets {
 		if i > 0 && b.Leader != h.buckets[i-1].Leader {
 			h.Changes = append(h.Changes, acrossHour(h.minuteOf(&b)))
@@ -54,56 +63,75 @@ func lastHourOf(c *types.Cluster, rates *types.Rates, now time.Time) *lastHour {
 			}
 		}
 		if age := now.Sub(b.At.Time); age < 2*time.Minute {
-			recent, within = recent+b.Claims, max(within, age, time.Second)
-			claims.Total = decimal(float64(recent) / within.Seconds())
+			recentClaims += b.Claims
+			recentTime = max(recentTime, age, time.Second)
+			claims.Total = decimal(float64(recentClaims) / recentTime.Seconds())
 			if b.P99Ms > 0 {
 				latency.Total = sayLatency(b.P99Ms)
 			}
 		}
-		h.Rows = append(h.Rows, hourRow{b.At.In(now.Location()).Format("15:04"), b.Leader, strings.Join(b.Away, ", "), words.Number(b.Claims), sayLatency(b.P99Ms)})
+		h.Rows = append(h.Rows, hourRow{
+			At:     b.At.In(now.Location()).Format("15:04"),
+			Leader: b.Leader,
+			Away:   strings.Join(b.Away, ", "),
+			Claims: words.Number(b.Claims),
+			P99:    sayLatency(b.P99Ms),
+		})
 	}
 	slices.Reverse(h.Rows)
+
 	for i := range c.Nodes {
-		h.Lanes = append(h.Lanes, hourLane{measure{Name: c.Nodes[i].ID, Note: h.sayPart(c, &c.Nodes[i], now)}, h.presence(c.Nodes[i].ID)})
+		n := &c.Nodes[i]
+		h.Lanes = append(h.Lanes, hourLane{measure{Name: n.ID, Note: h.sayPart(c, n, now)}, h.presence(n.ID)})
 	}
-	h.Lanes = append(h.Lanes,
-		hourLane{claims, h.bars(func(b *types.RateBucket) float64 { return float64(b.Claims) })},
-		hourLane{latency, h.bars(func(b *types.RateBucket) float64 { return b.P99Ms })})
+	claimBars := h.bars(func(b *types.RateBucket) float64 { return float64(b.Claims) })
+	latencyBars := h.bars(func(b *types.RateBucket) float64 { return b.P99Ms })
+	h.Lanes = append(h.Lanes, hourLane{claims, claimBars}, hourLane{latency, latencyBars})
 	return h
 }
 
-// minuteOf returns the place of a bucket. It stays on the axis even if the leader's clock is ahead of this node's.
+// minuteOf returns a bucket's position on the axis, in minutes. It clamps the position, because the leader's clock may be
+// ahead of this node's.
 func (h *lastHour) minuteOf(b *types.RateBucket) float64 {
 	return max(0, min(b.At.Sub(h.first).Minutes(), hourMinutes-1))
 }
 
-// acrossHour writes minutes as a part of the axis.
+// acrossHour formats minutes as a percentage of the axis.
 func acrossHour(minutes float64) string { return fmt.Sprintf("%.2f%%", 100*minutes/hourMinutes) }
 
-// presence draws a line for a node: thick while it led, thin while it followed, and dotted while it was away.
+// presence draws a line for a node: thick while it was the leader, thin while it was a follower, and dotted while it did not
+// respond.
 func (h *lastHour) presence(id string) (bars []chartBar) {
-	var from, to float64 // of the last bar
+	var from, to float64 // the minutes at which the last bar begins and ends
 	for _, b := range h.buckets {
 		at := h.minuteOf(&b)
 		bar := chartBar{"bar", acrossHour(at), acrossHour(1), 15, 2}
 		switch {
 		case b.Leader == id:
-			bar.Class, bar.Y, bar.Height = "good", 13, 6
+			bar.Class = "good"
+			bar.Y = 13
+			bar.Height = 6
 		case slices.Contains(b.Away, id):
-			bar.Class, bar.Width = "fail", acrossHour(0.62)
+			bar.Class = "fail"
+			bar.Width = acrossHour(0.62)
 		case !slices.Contains(b.Nodes, id):
 			continue
 		}
-		if last := len(bars) - 1; last >= 0 && at == to && bars[last].Class == bar.Class && bar.Class != "fail" {
+
+		last := len(bars) - 1
+		continuesLast := last >= 0 && at == to && bars[last].Class == bar.Class
+		if continuesLast && bar.Class != "fail" { // the bars of an unreachable node are not merged, so that they appear as dots
 			bars[last].Width = acrossHour(at + 1 - from)
 		} else {
-			bars, from = append(bars, bar), at
+			bars = append(bars, bar)
+			from = at
 		}
 		to = at + 1
 	}
 	return bars
 }
 
+// bars draws a bar for each minute whose value is above 0, scaled to the largest value.
 func (h *lastHour) bars(value func(*types.RateBucket) float64) (bars []chartBar) {
 	var most float64
 	for _, b := range h.buckets {
@@ -140,7 +168,7 @@ func (h *lastHour) sayPart(c *types.Cluster, n *types.Node, now time.Time) strin
 	}
 }
 
-// decimal writes a measured value, with a digit after the point below 10.
+// decimal formats a measured value. A value below 10 gets one decimal place.
 func decimal(v float64) string {
 	if v > 0 && v < 9.95 {
 		return fmt.Sprintf("%.1f", v)

@@ -15,63 +15,76 @@ import (
 )
 
 const (
-	// firstDestination is the name of the destination that stays with its source.
+	// firstDestination is the name of a source's first destination, which cannot be removed.
 	firstDestination = "default"
-	// ownProvider is that of the cluster's own events. Its one destination gets them all.
+	// ownProvider is the provider of the events that the cluster creates itself. This provider's source has one destination,
+	// which gets all of those events.
 	ownProvider = "syllecta"
 )
 
-// openDestination returns a destination as a source of its own, so that it has the states, forms and actions of one.
-func (v *visit) openDestination(of *openSource, d *types.Destination) *openSource {
-	o := v.openSource(d.AsSource(), of.providers)
-	o.Destination, o.Title = d.Name, destinationName(of.Title, d.Name)
-	o.Path, o.Home, o.HomeTitle = of.Path+destinationPath(d.Name), of.Path, of.Title
-	o.linkEvents(v, url.Values{"provider": {of.Provider}, "source": {of.Name}, "destination": {d.Name}})
+// openDestination presents a destination as an openSource, so that it shares the states, forms and actions of a source.
+func (v *visit) openDestination(source *openSource, d *types.Destination) *openSource {
+	o := v.openSource(d.AsSource(), source.providers)
+	o.Destination = d.Name
+	o.Title = destinationName(source.Title, d.Name)
+	o.Path = source.Path + destinationPath(d.Name)
+	o.Home = source.Path
+	o.HomeTitle = source.Title
+	o.linkEvents(v, url.Values{"provider": {source.Provider}, "source": {source.Name}, "destination": {d.Name}})
 	return o
 }
 
 // linkEvents adds the links to the events that a filter selects, if the visitor may read them.
 func (s *openSource) linkEvents(v *visit, filter url.Values) {
-	if s.filter = filter; v.allows("events:read") {
+	s.filter = filter
+	if v.allows("events:read") {
 		query := "?" + filter.Encode()
-		s.Events, s.Ignore = v.Path("events")+query, v.Path("ignores")+query+"&last=month&older"
+		s.Events = v.Path("events") + query
+		s.Ignore = v.Path("ignores") + query + "&last=month&older"
 		s.Replay = v.Path("replays") + query + "&status=delivery_failed&last=month&older"
 	}
 }
 
-// offerLastWeek offers a destination the webhooks that it lacks. The dry run reads a week of events, and counts against the tenant's
-// rate of replays. So the page's polls carry the result along, and the question counts again.
+// offerLastWeek offers to replay those webhooks of the last week that a destination has not received.
+//
+// A dry run of the replay counts those webhooks. The dry run reads a week of events, and counts against the tenant's rate
+// limit for replays. So the page's automatic refreshes (polls) do not repeat the dry run. Instead, the URL that they request
+// carries its result. The confirmation page counts again.
 func (s *openSource) offerLastWeek(ctx context.Context, v *visit) {
-	query := url.Values{"provider": s.filter["provider"], "source": s.filter["source"], "toDestination": {s.Destination}, "last": {"week"}}
-	live := v.r.URL.Query()
-	limited := false
-	if !v.poll() || !live.Has("lacks") {
+	query := url.Values{
+		"provider": s.filter["provider"], "source": s.filter["source"], "toDestination": {s.Destination}, "last": {"week"},
+	}
+	pollQuery := v.r.URL.Query()
+	rateLimited := false
+	if !v.poll() || !pollQuery.Has("lacks") {
 		filter, _ := v.eventFilter(query)
 		dryRun := types.EventReplay{EventFilter: filter, ToDestination: s.Destination, MissingOnly: true, DryRun: true}
 		found, err := v.api.ReplayEvents(ctx, dryRun)
-		live.Del("all")
-		if client.CodeOf(err) == "upgrade_pending" { // below feature level 7
+		pollQuery.Del("all")
+		if client.CodeOf(err) == "upgrade_pending" { // MissingOnly needs feature level 7
 			dryRun.MissingOnly = false
-			live.Set("all", "")
+			pollQuery.Set("all", "")
 			found, err = v.api.ReplayEvents(ctx, dryRun)
 		}
-		limited = client.CodeOf(err) == "rate_limited"
-		live.Set("lacks", sayMatched(found, err))
+		rateLimited = client.CodeOf(err) == "rate_limited"
+		pollQuery.Set("lacks", sayMatched(found, err))
 	}
-	if s.ReplaysAll = live.Has("all"); !s.ReplaysAll {
+
+	s.ReplaysAll = pollQuery.Has("all")
+	if !s.ReplaysAll {
 		query.Set("missing", "")
 	}
-	if !limited {
-		s.Lacks = live.Get("lacks")
-		v.LiveURL = s.Path + "?" + live.Encode()
+	if !rateLimited {
+		s.Lacks = pollQuery.Get("lacks")
+		v.LiveURL = s.Path + "?" + pollQuery.Encode()
 	}
-	if limited || s.Lacks != "" {
+	if rateLimited || s.Lacks != "" {
 		s.ReplayTo = v.Path("replays") + "?" + query.Encode()
 	}
 }
 
-// sayMatched says how many events a dry run has found. It returns "" for none, and after an error: a destination without a URL takes no
-// replay, and still has a page.
+// sayMatched says how many events a dry run has found, or returns "" if it found none. It also returns "" after an error,
+// because the API refuses a replay to a destination that has no URL, and the page of such a destination must still work.
 func sayMatched(found *types.ReplayedEvents, err error) string {
 	switch {
 	case err != nil || (found.Matched == 0 && !found.More):
@@ -85,8 +98,8 @@ func sayMatched(found *types.ReplayedEvents, err error) string {
 	}
 }
 
-// otherDestinations returns the events that other destinations have of the same webhook. An error leaves them out, because the page
-// is of use without them.
+// otherDestinations returns the events of the same webhook at other destinations. After an error it returns nil, because the
+// page is useful without them.
 func (v *visit) otherDestinations(ctx context.Context, e *types.Event) (rows []eventRow) {
 	filter := types.EventFilter{Provider: e.Provider, Source: e.Source}
 	found, err := v.api.Events(ctx, types.EventQuery{EventFilter: filter, ID: e.ID, Counts: new(false)})
@@ -95,20 +108,31 @@ func (v *visit) otherDestinations(ctx context.Context, e *types.Event) (rows []e
 	}
 	for _, other := range slices.Backward(found.Events) {
 		row := v.eventRow(&other)
-		row.Destination, row.Path = cmp.Or(row.Destination, firstDestination), v.Path("events", row.ID)
-		// A provider may use an id again. A replay keeps the time of arrival, and a resend keeps the provider's time.
-		same := other.ID == e.ID && (other.ReceivedAt.Equal(e.ReceivedAt.Time) || !e.OccurredAt.IsZero() && other.OccurredAt.Equal(e.OccurredAt.Time))
-		if same && !other.Unmatched && (e.Unmatched || row.Destination != cmp.Or(e.Destination, firstDestination)) {
+		row.Destination = cmp.Or(row.Destination, firstDestination)
+		row.Path = v.Path("events", row.ID)
+
+		elsewhere := e.Unmatched || row.Destination != cmp.Or(e.Destination, firstDestination)
+		if sameWebhook(e, &other) && !other.Unmatched && elsewhere {
 			rows = append(rows, row)
 		}
 	}
 	return rows
 }
 
-// destinationName names a destination with its source.
+// sameWebhook reports whether two events stem from one webhook. Equal ids are not enough, because a provider may reuse an
+// id. So the events must also agree in ReceivedAt or in OccurredAt. ReceivedAt stays the same when an event is replayed, and
+// OccurredAt stays the same when the provider resends the webhook.
+func sameWebhook(a, b *types.Event) bool {
+	sameArrival := b.ReceivedAt.Equal(a.ReceivedAt.Time)
+	sameOccurrence := !a.OccurredAt.IsZero() && b.OccurredAt.Equal(a.OccurredAt.Time)
+	return a.ID == b.ID && (sameArrival || sameOccurrence)
+}
+
+// destinationName returns a label that consists of the names of a source and of its destination.
 func destinationName(source, destination string) string { return source + " → " + destination }
 
-// destinationPath leads from the page of a source to that of a destination. It is "" without a name.
+// destinationPath returns the suffix that turns a source's path into that of its destination. It returns "" for an empty
+// name.
 func destinationPath(name string) string {
 	if name == "" {
 		return ""
@@ -116,7 +140,7 @@ func destinationPath(name string) string {
 	return "/destinations/" + name
 }
 
-// Removable reports whether it is a further destination.
+// Removable reports whether s is a destination other than its source's first one.
 func (s *openSource) Removable() bool {
 	return s.Destination != "" && s.Destination != firstDestination
 }
@@ -124,12 +148,15 @@ func (s *openSource) Removable() bool {
 // Patterns returns the event types as people type them.
 func (s *openSource) Patterns() string { return strings.Join(s.EventTypes, ", ") }
 
-// failingDestinations returns those of a source's several destinations whose last attempt has failed.
+// failingDestinations returns the enabled destinations whose last attempt has failed. A source lists its destinations
+// only if it has several.
 func failingDestinations(s *types.Source) []types.Destination {
-	return slices.DeleteFunc(slices.Clone(s.Destinations), func(d types.Destination) bool { return !d.Enabled || d.Delivery.LastFailure == nil })
+	return slices.DeleteFunc(slices.Clone(s.Destinations), func(d types.Destination) bool {
+		return !d.Enabled || d.Delivery.LastFailure == nil
+	})
 }
 
-// nameSome names one destination, and counts several.
+// nameSome returns the name of a single destination, or a count such as "3 destinations".
 func nameSome(first string, n int) string {
 	if n == 1 {
 		return first
@@ -137,20 +164,24 @@ func nameSome(first string, n int) string {
 	return words.Number(int64(n)) + " destinations"
 }
 
-// typedPatterns reads a list of event types. An empty one takes all.
+// typedPatterns reads the form's list of event types. An empty list matches all types.
 func (v *visit) typedPatterns() []string {
 	patterns := []string{}
 	for pattern := range strings.SplitSeq(v.typed("eventTypes"), ",") {
-		if pattern = parse.Value(pattern); pattern != "" {
+		pattern = parse.Value(pattern)
+		if pattern != "" {
 			patterns = append(patterns, pattern)
 		}
 	}
 	return patterns
 }
 
-// addDestination shows the new destination's signing secret. A form that is sent again adds nothing, because its name is taken.
+// addDestination adds a destination and shows its signing secret. Resubmitting the form adds nothing, because the name is
+// then taken.
 func addDestination(v *visit, s *openSource) *sourceAction {
-	if s.IngressPath == "" { // a destination, or the source of ownProvider
+	// Only a source that receives webhooks has an IngressPath. Without one, s is itself a destination, or is the source of
+	// ownProvider, and cannot get a further destination.
+	if s.IngressPath == "" {
 		return nil
 	}
 	blank := &openSource{sourceRow: sourceRow{Source: new(types.Source)}}
@@ -163,7 +194,8 @@ func addDestination(v *visit, s *openSource) *sourceAction {
 		if err != nil {
 			return nil, err
 		}
-		made, err := v.api.CreateDestination(ctx, s.ID, types.NewDestination{Name: v.typed("name"), DestinationSettings: settings.OfDestination()})
+		in := types.NewDestination{Name: v.typed("name"), DestinationSettings: settings.OfDestination()}
+		made, err := v.api.CreateDestination(ctx, s.ID, in)
 		if err != nil {
 			return nil, err
 		}
@@ -171,15 +203,16 @@ func addDestination(v *visit, s *openSource) *sourceAction {
 	}}
 }
 
-// showSigningSecret responds to a question with the page that has a new signing secret.
+// showSigningSecret responds with the page of s, which shows its new signing secret.
 func (v *visit) showSigningSecret(s *openSource) (page, error) {
 	v.send(http.StatusOK, "sources.html", sourcesPage{Source: s})
 	return sent{}, nil
 }
 
-// roll makes a new signing secret for the source or destination in the path, and returns that with the secret.
+// roll creates a new signing secret for the source or destination in the request's path. The result includes the secret.
 func (v *visit) roll(ctx context.Context, how types.SigningSecretRoll) (*types.Source, error) {
-	source, name := v.r.PathValue("source"), v.r.PathValue("destination")
+	source := v.r.PathValue("source")
+	name := v.r.PathValue("destination")
 	if name == "" {
 		return v.api.RollSigningSecret(ctx, source, how)
 	}
@@ -190,34 +223,41 @@ func (v *visit) roll(ctx context.Context, how types.SigningSecretRoll) (*types.S
 	return d.AsSource(), nil
 }
 
-// ownSettings keeps those fields of the form for settings that belong to s: with several destinations, each has its own attempts,
-// and the source has the rest.
+// ownSettings returns those fields of the settings form that apply to s. If a source has several destinations, the settings
+// for delivery attempts belong to each destination, and the remaining settings belong to the source.
 func (s *openSource) ownSettings(inputs []input) []input {
 	return slices.DeleteFunc(inputs, func(in input) bool {
-		if in.Name == "dedupe" || in.Name == "dedupeWindow" || in.Name == "format" || in.Name == "options" || in.Name == "orderBy" {
+		switch in.Name {
+		case "dedupe", "dedupeWindow", "format", "options", "orderBy":
 			return s.Destination != ""
+		default:
+			return s.Several != nil
 		}
-		return s.Several != nil
 	})
 }
 
-// addDestinationFilter adds the menu of destinations, if the selected sources have several or some events may match none.
+// addDestinationFilter adds the menu of destinations to the list of events, if the menu is useful. It is useful in these
+// cases:
+//
+//   - The list is already filtered by destination.
+//   - A selected source has several destinations.
+//   - A selected source has event types or a filter, so some of its events may match no destination.
 func (l *eventList) addDestinationFilter(sources []types.Source) {
-	chosen, unmatched := l.query.Get("destination"), l.query.Get("status") == statusUnmatched
+	chosen := l.query.Get("destination")
+	unmatched := l.query.Get("status") == statusUnmatched
 	l.destinations = l.destinationsOf(sources)
-	needed := chosen != "" || unmatched
-	for i := range sources {
-		if s := &sources[i]; l.sourceName() == "" || l.sourceName() == sourceName(s.Provider, s.Name) {
-			needed = needed || len(s.Destinations) > 0 || len(s.EventTypes) > 0 || len(s.Filter) > 0
-		}
+	routesEvents := func(s types.Source) bool {
+		return l.selects(&s) && (len(s.Destinations) > 0 || len(s.EventTypes) > 0 || len(s.Filter) > 0)
 	}
+	needed := chosen != "" || unmatched || slices.ContainsFunc(sources, routesEvents)
 	if !needed {
 		return
 	}
 	status := l.query.Get("status")
 	l.Destination = pick{Name: "Destination", Chosen: chosen}
 	if unmatched {
-		status, l.Destination.Chosen = "", "matched nothing"
+		status = ""
+		l.Destination.Chosen = "matched nothing"
 	}
 	add := func(name, path string, current bool) {
 		l.Destination.Choices = append(l.Destination.Choices, choice{Name: name, Path: path, Current: current})

@@ -9,23 +9,25 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 )
 
-// replayEvent delivers an event again, and leads to the end of its story.
+// replayEvent delivers an event again. It redirects to the end of the event's timeline, which shows the outcome.
 func replayEvent(ctx context.Context, v *visit) (page, error) {
 	id := v.r.PathValue("event")
 	if _, err := v.api.ReplayEvent(ctx, id); err != nil {
 		return nil, err
 	}
-	return redirect(localPath(cmp.Or(v.r.PostFormValue("next"), v.Path("events", id))) + "#outcome"), nil
+	next := cmp.Or(v.r.PostFormValue("next"), v.Path("events", id))
+	return redirect(localPath(next) + "#outcome"), nil
 }
 
-// whyNotReplayed returns "" if an event can be delivered again, or earlier.
+// whyNotReplayed says why the visitor cannot replay an event, or bring its next attempt forward. It returns "" if they can.
 func (v *visit) whyNotReplayed(e *types.Event) string {
+	hasFullPayload := e.PayloadForm == "raw" || (e.Provider == ownProvider && e.Payload != nil)
 	switch {
 	case !v.allows("webhooks:write"):
 		return "This needs a key with the scope webhooks:write."
 	case e.Status == "queued" && e.PausedBy == "" && !e.NextAttemptAt.After(v.b.cfg.Now()):
 		return "The next attempt is due."
-	case e.Status == "queued" || e.PayloadForm == "raw" || e.Provider == "syllecta" && e.Payload != nil:
+	case e.Status == "queued" || hasFullPayload:
 		return ""
 	case e.Erased:
 		return "The event was erased."
@@ -36,7 +38,8 @@ func (v *visit) whyNotReplayed(e *types.Event) string {
 	}
 }
 
-// askToIgnore says what is lost with an ignored event.
+// askToIgnore returns the page on which the visitor confirms that an event is to be ignored. The page says whether the event
+// can be replayed afterwards.
 func askToIgnore(ctx context.Context, v *visit) (page, error) {
 	e, err := v.api.Event(ctx, v.r.PathValue("event"), types.PayloadQuery{})
 	if err != nil {
@@ -59,23 +62,30 @@ func ignoreEvent(ctx context.Context, v *visit) (page, error) {
 	return redirect(v.backTo(id)), nil
 }
 
-// backTo returns the page from which the visitor came to a question about an event.
+// backTo returns the path of the page that the visitor was on before being asked to confirm an action on an event.
 func (v *visit) backTo(event string) string {
 	return localPath(cmp.Or(v.r.URL.Query().Get("next"), v.Path("events", event)))
 }
 
-// replayOf returns the replay of all events that the query selects.
+// replayOf returns the request to replay all events that the page's query selects.
 func (v *visit) replayOf() types.EventReplay {
 	query := v.r.URL.Query()
 	filter, _ := v.eventFilter(query)
-	if query.Has("older") { // a dead letter can be older than the longest time range
+	// The parameter "older" removes the start of the time range. It is needed because a dead letter can be older than the
+	// longest time range that the page offers.
+	if query.Has("older") {
 		filter.From = ""
 	}
-	return types.EventReplay{EventFilter: filter, Status: query.Get("status"), ToDestination: query.Get("toDestination"),
-		MissingOnly: query.Has("missing"), Cursor: query.Get("rest")}
+	return types.EventReplay{
+		EventFilter:   filter,
+		Status:        query.Get("status"),
+		ToDestination: query.Get("toDestination"),
+		MissingOnly:   query.Has("missing"),
+		Cursor:        query.Get("rest"),
+	}
 }
 
-// askToReplay says how many events would be replayed.
+// askToReplay returns the page on which the visitor confirms a replay. The page says how many events would be replayed.
 func askToReplay(ctx context.Context, v *visit) (page, error) {
 	replay := v.replayOf()
 	replay.DryRun = true
@@ -93,14 +103,16 @@ func askToReplay(ctx context.Context, v *visit) (page, error) {
 	if replay.Status == statusUnmatched {
 		kind = statusUnmatched
 	}
-	q.Title, q.Text, q.Verb = askReplay(found, kind, l.way())
+	q.Title, q.Text, q.Verb = askReplay(found, kind, l.routeName())
 	if replay.Cursor != "" && q.Verb != "" {
-		q.Title, q.Verb = "Replay the remaining events?", "Replay the remaining events"
+		q.Title = "Replay the remaining events?"
+		q.Verb = "Replay the remaining events"
 	}
 	return q, nil
 }
 
-// replayEvents delivers all events again that the query selects. The list then says how many.
+// replayEvents replays all events that the query selects, and redirects to the list of events, which shows how many were
+// replayed. If replayEvents runs out of time, it asks the visitor whether to replay the remaining events.
 func replayEvents(ctx context.Context, v *visit) (page, error) {
 	done, err := v.replayPages(ctx, v.replayOf())
 	if err != nil {
@@ -115,5 +127,6 @@ func replayEvents(ctx context.Context, v *visit) (page, error) {
 	if done.QuotaFull {
 		stopped = "quota"
 	}
-	return redirect(v.Path("events") + l.with("replayed", strconv.FormatInt(done.Replayed, 10), "stopped", stopped)), nil
+	replayed := strconv.FormatInt(done.Replayed, 10)
+	return redirect(v.Path("events") + l.with("replayed", replayed, "stopped", stopped)), nil
 }

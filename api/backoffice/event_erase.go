@@ -6,7 +6,7 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 )
 
-// askToErase says what is lost with an erased event.
+// askToErase shows the page that asks for confirmation before an event is erased. The page says which data will be lost.
 func askToErase(ctx context.Context, v *visit) (page, error) {
 	e, err := v.api.Event(ctx, v.r.PathValue("event"), types.PayloadQuery{})
 	if err != nil {

@@ -6,20 +6,29 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 )
 
-// mayForget reports whether the page of an event offers to let its resend through. The resend of an unmatched event needs no permission.
+// mayForget reports whether an event's page offers the action "Allow resend". Normally, an event that the provider sends
+// again counts as a duplicate, and is not delivered. The action lets the next resend through.
+//
+// An unmatched event, which no destination took, does not need the action: its resend is delivered anyway if a destination
+// matches by then.
 func (v *visit) mayForget(e *types.Event) bool {
-	ended := e.Status == "processed" || e.Status == "ignored" || e.Status == "delivery_failed" && e.PayloadForm != "raw"
-	return ended && v.allows("webhooks:write") && !e.Unmatched && !e.Erased && e.Provider != "syllecta"
+	if !v.allows("webhooks:write") || e.Unmatched || e.Erased || e.Provider == ownProvider {
+		return false
+	}
+	failedWithoutPayload := e.Status == "delivery_failed" && e.PayloadForm != "raw"
+	return e.Status == "processed" || e.Status == "ignored" || failedWithoutPayload
 }
 
-// askToForget says what the provider's next resend will do.
+// askToForget returns the confirmation page for forgetEvent. The page explains what will happen when the provider next
+// resends the event.
 func askToForget(ctx context.Context, v *visit) (page, error) {
 	e, err := v.api.Event(ctx, v.r.PathValue("event"), types.PayloadQuery{})
 	if err != nil {
 		return nil, err
 	}
 	q := question{Title: "Let the next resend through?", Verb: "Allow resend", Back: v.backTo(e.EventID)}
-	q.Text = "When the provider sends this event again, it is delivered once more with a new Idempotency-Key, so your service does the work again."
+	q.Text = "When the provider sends this event again, it is delivered once more with a new Idempotency-Key, " +
+		"so your service does the work again."
 	if e.Destination != "" {
 		q.Text += " Only the destination " + e.Destination + " gets it."
 	}

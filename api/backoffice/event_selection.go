@@ -14,14 +14,19 @@ import (
 	"github.com/syllecta/syllecta/internal/words"
 )
 
-// addChanges offers to ignore the events of the tab that is open, and to replay them to one destination. It says what was ignored
-// before. It needs the rows and the menus.
+// addChanges adds the links with which the visitor can ignore the events in the current tab, or replay them to one
+// destination. If the visitor has just ignored events, it also adds a notice that says how many. Call it after addRows and
+// addFilters.
 func (l *eventList) addChanges(v *visit) {
 	if n, err := strconv.ParseInt(l.query.Get("ignored"), 10, 64); err == nil {
 		l.Ignored = "Ignored " + count(n, "event", "events") + "."
 	}
+
+	if l.ID != "" || l.Rows == nil || !v.allows("webhooks:write") {
+		return
+	}
 	status := l.query.Get("status")
-	if l.ID != "" || l.Rows == nil || !v.allows("webhooks:write") || status == "cached" || status == statusMismatch {
+	if status == "cached" || status == statusMismatch {
 		return
 	}
 	if status == "delivery_failed" || status == "queued" || status == "held" {
@@ -32,10 +37,11 @@ func (l *eventList) addChanges(v *visit) {
 	}
 }
 
-// destinationsOf returns the names of the destinations that the selected sources have beside others.
+// destinationsOf returns destination names, sorted. It considers only the sources that the list's filter selects and that
+// have several destinations.
 func (l *eventList) destinationsOf(sources []types.Source) (names []string) {
 	for i := range sources {
-		if s := &sources[i]; l.sourceName() == "" || l.sourceName() == sourceName(s.Provider, s.Name) {
+		if s := &sources[i]; l.selects(s) {
 			for j := range s.Destinations {
 				names = append(names, s.Destinations[j].Name)
 			}
@@ -45,7 +51,8 @@ func (l *eventList) destinationsOf(sources []types.Source) (names []string) {
 	return slices.Compact(names)
 }
 
-// askReplayTo asks whether to replay the webhooks that a dry run has found to a destination.
+// askReplayTo returns the texts that ask the visitor to confirm a replay to one destination. The parameter found is the
+// outcome of a dry run of that replay.
 func askReplayTo(found *types.ReplayedEvents, replay *types.EventReplay) (title, text, verb string) {
 	switch {
 	case replay.Cursor != "":
@@ -55,16 +62,21 @@ func askReplayTo(found *types.ReplayedEvents, replay *types.EventReplay) (title,
 	case found.Matched > 0:
 		verb = "Replay " + count(found.Matched, "event", "events")
 	}
-	title, text = verb+" to "+replay.ToDestination+"?", "The destination gets each webhook once, oldest first."
+	title = verb + " to " + replay.ToDestination + "?"
+	text = "The destination gets each webhook once, oldest first."
 	if verb == "" {
-		title, text = "Nothing to replay to "+replay.ToDestination, "No such event can go there."
+		title = "Nothing to replay to " + replay.ToDestination
+		text = "No such event can go there."
 	} else if !replay.MissingOnly {
 		text += " If it had one before, that keeps its webhook-id."
 	}
+
 	if found.More {
 		return title, text + " There are too many to count here; syllecta events replay --dry-run counts all.", verb
 	}
-	if found.WithoutPayload > 0 && !replay.MissingOnly { // that number includes the webhooks that the destination has
+	// With MissingOnly, the visitor asks only for the webhooks that the destination lacks. WithoutPayload also counts
+	// webhooks that the destination already has, so that number would mislead.
+	if found.WithoutPayload > 0 && !replay.MissingOnly {
 		text += " Left out because the payload is not stored any more: " + words.Number(found.WithoutPayload) + "."
 	}
 	if found.Filtered > 0 {
@@ -73,36 +85,54 @@ func askReplayTo(found *types.ReplayedEvents, replay *types.EventReplay) (title,
 	return title, text, verb
 }
 
-// replayPatience is how long one click goes on with a replay. The visitor is then asked about the rest.
-const replayPatience = 20 * time.Second
+// replayTimeLimit is how long one request keeps replaying. The visitor is then asked about the remaining events.
+const replayTimeLimit = 20 * time.Second
 
-// replayPages replays page by page, oldest first. It returns the last page, with the sum of Replayed.
-func (v *visit) replayPages(ctx context.Context, replay types.EventReplay) (last *types.ReplayedEvents, err error) {
+// replayPages replays events page by page, oldest first if the cluster supports that. It stops after the last page, after
+// replayTimeLimit, or when a full quota lets no event through. It returns the last page, with its field Replayed set to the
+// total of all pages.
+func (v *visit) replayPages(ctx context.Context, replay types.EventReplay) (*types.ReplayedEvents, error) {
 	replay.OldestFirst = true
-	for began, replayed := time.Now(), int64(0); last == nil || last.More && time.Since(began) < replayPatience; {
+	began := time.Now()
+	var last *types.ReplayedEvents
+	var total int64
+
+	for last == nil || (last.More && time.Since(began) < replayTimeLimit) {
 		page, err := v.api.ReplayEvents(ctx, replay)
-		switch code := client.CodeOf(err); {
-		case code == "upgrade_pending" && replay.OldestFirst:
+		code := client.CodeOf(err)
+		if code == "upgrade_pending" && replay.OldestFirst {
 			replay.OldestFirst = false
-		case code == "rate_limited" && last != nil && ctxtime.Sleep(ctx, time.Second):
-		case err != nil:
+			continue
+		}
+		if code == "rate_limited" && last != nil && ctxtime.Sleep(ctx, time.Second) {
+			continue
+		}
+		if err != nil {
 			return nil, err
-		default:
-			stuck := page.QuotaFull && (page.Replayed == 0 || !ctxtime.Sleep(ctx, time.Second))
-			replayed += page.Replayed
-			if last, page.Replayed, replay.Cursor = page, replayed, page.NextCursor; stuck {
-				return last, nil
-			}
+		}
+
+		// If the quota is full but some events got in, wait a second for deliveries to free more of it.
+		stuck := page.QuotaFull && (page.Replayed == 0 || !ctxtime.Sleep(ctx, time.Second))
+		total += page.Replayed
+		page.Replayed = total
+		last = page
+		replay.Cursor = page.NextCursor
+		if stuck {
+			return last, nil
 		}
 	}
+
 	if last.More {
-		ctxtime.Sleep(ctx, time.Second) // the question about the rest needs a turn of the tenant's rate of replays, too
+		// The next page asks the visitor about the remaining events, and makes a dry run to count them. Wait, because the
+		// rate limit for replays applies to that dry run too.
+		ctxtime.Sleep(ctx, time.Second)
 	}
 	return last, nil
 }
 
-// ignoreOf returns the request to ignore all events that the query selects. The page's own time range is no filter that the visitor
-// has chosen, so alone it selects nothing.
+// ignoreOf returns the request to ignore all events that the page's query selects. Every page has a time range by default,
+// so a time range alone does not show that the visitor has chosen these events. If the query has no other filter, ignoreOf
+// therefore returns a request that selects nothing.
 func (v *visit) ignoreOf() types.EventIgnore {
 	r := v.replayOf()
 	if r.Status == "" && r.EventFilter == (types.EventFilter{From: r.From}) {
@@ -121,11 +151,13 @@ func askToIgnoreAll(ctx context.Context, v *visit) (page, error) {
 	}
 	l := eventList{query: v.r.URL.Query()}
 	kind := strings.ToLower(cmp.Or(eventStates[ignore.Status].Word, "undelivered"))
-	q := question{Title: "Nothing to ignore", Text: "There is no such " + kind + " event.", Back: v.Path("events") + l.with(), Bad: true}
+	back := v.Path("events") + l.with()
+	q := question{Title: "Nothing to ignore", Text: "There is no such " + kind + " event.", Back: back, Bad: true}
 	if found.Matched > 0 {
 		q.Title = "Ignore " + count(found.Matched, kind+" event", kind+" events") + "?"
 		q.Verb = "Ignore " + count(found.Matched, "event", "events")
-		q.Text = "Events of " + cmp.Or(l.way(), "all sources") + " will not be delivered. You can replay them for as long as their payloads are kept."
+		q.Text = "Events of " + cmp.Or(l.routeName(), "all sources") + " will not be delivered. " +
+			"You can replay them for as long as their payloads are kept."
 	}
 	if found.More {
 		q.Text += " There are more: these are the newest. The command syllecta events ignore takes all."
@@ -133,7 +165,7 @@ func askToIgnoreAll(ctx context.Context, v *visit) (page, error) {
 	return q, nil
 }
 
-// ignoreEvents ends the delivery of all events that the query selects. The list then says how many.
+// ignoreEvents ends the delivery of all events that the query selects, and redirects to the list, which shows their number.
 func ignoreEvents(ctx context.Context, v *visit) (page, error) {
 	done, err := v.api.IgnoreEvents(ctx, v.ignoreOf())
 	if err != nil {

@@ -18,11 +18,12 @@ import (
 )
 
 const (
-	// listedEvents is how many events a page shows. A poll asks for twice as many, to count the new ones.
+	// listedEvents is how many events a page shows. When the browser polls for updates, twice as many are fetched, in order
+	// to count the new events.
 	listedEvents = 50
 	// maxShownPayload is how many bytes of a payload a page shows.
 	maxShownPayload = 64 << 10
-	// statusMismatch selects the events of which a duplicate had another payload.
+	// statusMismatch selects the events that have a duplicate with a different payload.
 	statusMismatch = "payload_mismatch"
 	// statusUnmatched selects the events that no destination took.
 	statusUnmatched = "unmatched"
@@ -38,35 +39,42 @@ type eventsPage struct {
 	Event *openEvent
 }
 
-// eventList is the list with its filters. All of them are in the query of its address.
+// eventList is the list of events with its filters. The query of the page's URL holds all filters.
 type eventList struct {
-	query                     url.Values
-	Says                      string
-	Range, Source, Type       pick
-	Destination               pick // without choices unless a source has patterns or several destinations
-	Tabs                      []choice
-	Fresh, Newest, Zone, Next string // Fresh announces events that Newest would show
-	Rows                      []eventRow
-	Empty                     *noEvents
-	// ID is what the visitor searches for, and Kept are the filters that the search keeps.
-	ID   string
+	query               url.Values
+	Says                string
+	Range, Source, Type pick
+	Destination         pick // has no choices unless addDestinationFilter finds the menu useful
+	Tabs                []choice
+	// Fresh is the notice that there are events newer than the rows shown. Newest links to the list that includes those
+	// events.
+	Fresh, Newest string
+	Zone, Next    string
+	Rows          []eventRow
+	Empty         *noEvents
+	// ID is the start of an event id that the visitor searches for.
+	ID string
+	// Kept are the active filters, which the search forms send along as hidden fields. In these choices, Path holds the
+	// filter's value instead of a link.
 	Kept []choice
-	// Replay leads to the question whether to replay all events of the tab. Its Path is "" if that is not possible.
+	// Replay links to the confirmation page for replaying all events of the tab. Its Path is "" if they cannot be replayed.
 	Replay choice
-	// Replayed is what was just done.
-	Replayed string
-	// Ignore leads to the question whether to ignore all events of the tab, and Ignored says that this was just done.
-	Ignore, Ignored string
-	// ReplayTo has a question for each of the destinations, which are those of the selected sources that have several.
+	// Ignore links to the confirmation page for ignoring all events of the tab.
+	Ignore string
+	// Replayed and Ignored are the notices that say how many events the last action has changed.
+	Replayed, Ignored string
+	// ReplayTo has a link for each name in the field `destinations`. The link leads to the confirmation page for replaying
+	// the events to that destination.
 	ReplayTo     []choice
-	destinations []string
-	// Stopped is set if a replay has ended at its destination's quota.
+	destinations []string // see destinationsOf
+	// Stopped is set if a replay has stopped because its destination's quota was full.
 	Stopped bool
-	// Chart has a bar for each part of the time. It is nil without events.
+	// Chart shows the events over time. It is nil without events.
 	Chart *eventChart
 	// History is the date of the oldest delivered or ignored event, or "".
 	History string
-	// Same is set if all rows have the same status.
+	// Same is set if the list is filtered by status, so that its rows have the same state. The page then does not highlight
+	// the failed rows, because they need not stand out from others.
 	Same bool
 }
 
@@ -89,19 +97,20 @@ type eventRow struct {
 	Open                                                  bool
 	// Last is the last response, and Next says when the next attempt is.
 	Last, Next string
-	// Found is set in a search. Its parts may show an event twice, so its rows have no id.
+	// Found is set for a search result. Such a row has no HTML id attribute, because a search may show an event twice, and
+	// HTML ids must be unique.
 	Found bool
 }
 
-// noEvents says why the list is empty, and what leads on.
+// noEvents explains an empty list. Ways are links to next steps, such as a wider filter.
 type noEvents struct {
 	Text string
-	// Sources are those that could have sent events.
+	// Sources are the selected sources that accept webhooks.
 	Sources []*openSource
 	Ways    []choice
 }
 
-// state is how a page shows the status of something: by a sign and a word. Class is ok, idle, warn or bad.
+// state is a status as a page shows it, with an icon and a word. Class is ok, idle, warn or bad.
 type state struct{ Class, Icon, Word string }
 
 var eventStates = map[string]state{
@@ -125,7 +134,8 @@ func stateOf(e *types.Event) state {
 // eventRange is a time range of the list.
 type eventRange struct {
 	value, Label string
-	// bucket is how long each bar of the chart lasts, and layout how its time is written.
+	// The field `lasts` is the length of the range, and `bucket` is the time that one bar in the chart covers. `layout` is
+	// the format for a bar's time.
 	lasts, bucket time.Duration
 	layout        string
 }
@@ -140,7 +150,7 @@ var eventRanges = []eventRange{
 // eventTypes are the families of types that all providers share.
 var eventTypes = []string{"payment.*", "order.*", "refund.*", "chargeback.*"}
 
-// events shows GET /v1/events, and beside it the event that the query names.
+// events shows GET /v1/events. If the query names an event, the page shows its details next to the list.
 func events(ctx context.Context, v *visit) (page, error) {
 	var p eventsPage
 	var err error
@@ -164,68 +174,35 @@ func event(ctx context.Context, v *visit) (page, error) {
 
 // eventList returns the list that a query selects.
 func (v *visit) eventList(ctx context.Context, query url.Values) (*eventList, error) {
-	filter, within := v.eventFilter(query)
-	counted := v.part() != "rows" // counting reads more than a page does
-	q := types.EventQuery{
-		EventFilter: filter, Status: query.Get("status"), IDPrefix: trimKey(query.Get("id")), Cursor: query.Get("cursor"), Counts: &counted,
-	}
-	if counted {
-		q.To = v.b.cfg.Now().Truncate(within.bucket).Add(within.bucket).UTC().Format(time.RFC3339)
-		q.Buckets = int64(within.lasts/within.bucket) + 1
-	}
-	if q.IDPrefix != "" || q.Status == statusMismatch { // a source counts the latter among all its events
-		q.To, q.Buckets = "", 0
-		q.From, within.Label = "", anyTime // whoever has the id of an event looks for it, however old it is
-	}
+	rowsOnly := v.part() == "rows" // a poll for the rows skips the counts, which cost more reads than the rows
+	q, within := v.eventQuery(query, !rowsOnly)
 	l := &eventList{query: query, Zone: v.b.cfg.Now().In(v.Zone).Format("MST")}
 	found, fresh, err := v.findEvents(ctx, q, query.Get("first"))
 	if err != nil {
 		return nil, err
 	}
 	if fresh > 0 {
-		l.Fresh, l.Newest = sayNewEvents(fresh), l.with("event", query.Get("event"))
+		l.Fresh = sayNewEvents(fresh)
+		l.Newest = l.with("event", query.Get("event"))
 	}
 	l.addRows(v, found)
-	if !counted {
+	if rowsOnly {
 		return l, nil
 	}
-	var total types.EventCounts
-	for _, c := range found.Counts {
-		total.Queued += c.Queued
-		total.Processed += c.Processed
-		total.DeliveryFailed += c.DeliveryFailed
-		total.Held += c.Held
-		total.Ignored += c.Ignored
-		total.Cached += cmp.Or(c.CachedWebhooks, c.Cached)
-	}
+
 	l.ID = q.IDPrefix
-	if since := found.HistorySince; !since.IsZero() {
-		l.History = since.In(v.Zone).Format("2 Jan 2006 15:04")
-	}
-	if found.Histogram != nil && allOf(&total.StatusCounts) > 0 {
-		l.Chart = v.chartOf(found.Histogram, within, chartHeight)
-	}
-	l.addTabs(&total)
+	l.addSummary(v, found, within)
 	l.addReplay(v)
-	l.Says = sayEvents(total.DeliveryFailed, allOf(&total.StatusCounts), within.Label)
-	if q.Status == statusMismatch {
-		l.Says = "These came again with another payload. The first one counts."
-	}
-	if q.Status == statusUnmatched {
-		l.Says = "No destination takes these events."
-	}
-	if q.IDPrefix != "" && found.Note != "" {
-		l.Says += " Note: " + found.Note + "."
-	}
+
 	sources, err := v.api.Sources(ctx, types.SourceQuery{})
 	if client.CodeOf(err) == "forbidden" {
-		sources, err = nil, nil // the list works without the menu of sources
-	}
-	if err != nil {
+		sources = nil // the list works without the menu of sources
+	} else if err != nil {
 		return nil, err
 	}
 	l.addFilters(within, sources)
 	l.addChanges(v)
+
 	if len(l.Rows) == 0 {
 		providers, err := v.api.Providers(ctx)
 		if err != nil {
@@ -236,34 +213,101 @@ func (v *visit) eventList(ctx context.Context, query url.Values) (*eventList, er
 	return l, nil
 }
 
-// eventFilter returns the events that a query selects, whatever their status.
+// eventQuery returns the API query for a page's query, and the time range that the list covers.
+func (v *visit) eventQuery(query url.Values, withCounts bool) (types.EventQuery, eventRange) {
+	filter, within := v.eventFilter(query)
+	q := types.EventQuery{
+		EventFilter: filter,
+		Status:      query.Get("status"),
+		IDPrefix:    trimKey(query.Get("id")),
+		Cursor:      query.Get("cursor"),
+		Counts:      &withCounts,
+	}
+	switch {
+	case q.IDPrefix != "" || q.Status == statusMismatch:
+		// These two lists have no time range. A search by id must find an event of any age. The list of mismatches must
+		// agree with the count of mismatches that a source shows, and that count covers events of any age.
+		q.From = ""
+		within.Label = anyTime
+	case withCounts:
+		end := v.b.cfg.Now().Truncate(within.bucket).Add(within.bucket)
+		q.To = end.UTC().Format(time.RFC3339)
+		q.Buckets = int64(within.lasts/within.bucket) + 1
+	}
+	return q, within
+}
+
+// addSummary adds the headline, the tabs, the chart and the age of the history. It needs l.ID.
+func (l *eventList) addSummary(v *visit, found *types.EventPage, within eventRange) {
+	var total types.EventCounts
+	for _, c := range found.Counts {
+		total.Queued += c.Queued
+		total.Processed += c.Processed
+		total.DeliveryFailed += c.DeliveryFailed
+		total.Held += c.Held
+		total.Ignored += c.Ignored
+		total.Cached += cmp.Or(c.CachedWebhooks, c.Cached)
+	}
+	all := allOf(&total.StatusCounts)
+
+	if since := found.HistorySince; !since.IsZero() {
+		l.History = since.In(v.Zone).Format("2 Jan 2006 15:04")
+	}
+	if found.Histogram != nil && all > 0 {
+		l.Chart = v.chartOf(found.Histogram, within, chartHeight)
+	}
+	l.addTabs(&total)
+
+	switch l.query.Get("status") {
+	case statusMismatch:
+		l.Says = "These came again with another payload. The first one counts."
+	case statusUnmatched:
+		l.Says = "No destination takes these events."
+	default:
+		l.Says = sayEvents(total.DeliveryFailed, all, within.Label)
+	}
+	if l.ID != "" && found.Note != "" {
+		l.Says += " Note: " + found.Note + "."
+	}
+}
+
+// eventFilter returns the API filter for a page's query, and the selected time range. The filter does not include the
+// status.
 func (v *visit) eventFilter(query url.Values) (types.EventFilter, eventRange) {
 	within := eventRanges[1]
 	if i := slices.IndexFunc(eventRanges, func(r eventRange) bool { return r.value == query.Get("last") }); i >= 0 {
 		within = eventRanges[i]
 	}
-	return types.EventFilter{
-		Provider: query.Get("provider"), Source: query.Get("source"), Destination: query.Get("destination"), Type: query.Get("type"),
-		From: v.b.cfg.Now().Truncate(within.bucket).Add(-within.lasts).UTC().Format(time.RFC3339), // where a bar begins
-	}, within
+	from := v.b.cfg.Now().Truncate(within.bucket).Add(-within.lasts) // aligned with the start of a bar
+	filter := types.EventFilter{
+		Provider:    query.Get("provider"),
+		Source:      query.Get("source"),
+		Destination: query.Get("destination"),
+		Type:        query.Get("type"),
+		From:        from.UTC().Format(time.RFC3339),
+	}
+	return filter, within
 }
 
-// findEvents returns a page of events. After the first visit, first is the newest event that the visitor sees: the page begins with
-// it, and fresh is the number of newer ones.
+// findEvents returns a page of events. For a poll, the parameter `first` is the id of the newest event that the visitor
+// sees. The page then begins with that event, so that the rows stay in place. The return value `fresh` is the number of
+// newer events.
 func (v *visit) findEvents(ctx context.Context, q types.EventQuery, first string) (found *types.EventPage, fresh int, err error) {
 	q.Limit = listedEvents
 	if first == "" || q.Cursor != "" {
 		found, err = v.api.Events(ctx, q)
 		return found, 0, err
 	}
+
 	q.Limit *= 2
 	if found, err = v.api.Events(ctx, q); err != nil {
 		return nil, 0, err
 	}
-	for fresh < len(found.Events) && found.Events[fresh].EventID > first { // ids rise
+	for fresh < len(found.Events) && found.Events[fresh].EventID > first { // newer events have larger ids
 		fresh++
 	}
-	if found.Events = found.Events[fresh:]; len(found.Events) >= listedEvents {
+	found.Events = found.Events[fresh:]
+	if len(found.Events) >= listedEvents {
 		found.Events = found.Events[:listedEvents]
 		found.NextCursor = found.Events[listedEvents-1].EventID
 		return found, fresh, nil
@@ -271,36 +315,45 @@ func (v *visit) findEvents(ctx context.Context, q types.EventQuery, first string
 	if found.NextCursor == "" {
 		return found, fresh, nil
 	}
-	// So many are new that the rows which are shown are not among these.
+
+	// The new events have pushed some of the visible rows out of the response, so fetch those rows separately.
 	shown, err := v.api.Event(ctx, first, types.PayloadQuery{})
 	if err != nil {
 		return nil, 0, err
 	}
-	none := false
-	q.Cursor, q.Limit, q.Counts, q.Buckets = first, listedEvents-1, &none, 0
+	q.Cursor = first
+	q.Limit = listedEvents - 1
+	q.Counts = new(false)
+	q.Buckets = 0
 	older, err := v.api.Events(ctx, q)
 	if err != nil {
 		return nil, 0, err
 	}
-	found.Events, found.NextCursor = append([]types.Event{*shown}, older.Events...), older.NextCursor
+	found.Events = append([]types.Event{*shown}, older.Events...)
+	found.NextCursor = older.NextCursor
 	return found, fresh, nil
 }
 
-// addRows adds the events. From now on, polls ask for these.
+// addRows adds a row for each event. It also sets the URL that the browser polls, so that each poll returns these same rows.
 func (l *eventList) addRows(v *visit, found *types.EventPage) {
 	open := l.query.Get("event")
+	cursor := l.query.Get("cursor")
 	for i := range found.Events {
 		row := v.eventRow(&found.Events[i])
-		row.Open, row.Path = row.ID == open, l.with("cursor", l.query.Get("cursor"), "event", row.ID)+"#"+row.ID
+		row.Open = row.ID == open
+		row.Path = l.with("cursor", cursor, "event", row.ID) + "#" + row.ID
 		l.Rows = append(l.Rows, row)
 	}
+
 	l.Same = l.query.Get("status") != ""
 	if found.NextCursor != "" {
 		l.Next = l.with("cursor", found.NextCursor)
 	}
 	if len(l.Rows) > 0 {
-		v.LiveURL = v.r.URL.Path + l.with("cursor", l.query.Get("cursor"), "event", open, "first", l.Rows[0].ID, "replayed", l.query.Get("replayed"),
-			"ignored", l.query.Get("ignored"), "stopped", l.query.Get("stopped"))
+		v.LiveURL = v.r.URL.Path + l.with(
+			"cursor", cursor, "event", open, "first", l.Rows[0].ID,
+			"replayed", l.query.Get("replayed"), "ignored", l.query.Get("ignored"), "stopped", l.query.Get("stopped"),
+		)
 	}
 }
 
@@ -312,7 +365,9 @@ func (v *visit) eventRow(e *types.Event) eventRow {
 	}
 }
 
-// with returns the address of the list with other filters: names, each with its value. It begins with the newest events.
+// with returns the list's query string with some parameters changed. The argument `changes` alternates names and values, and
+// an empty value removes its parameter. Of the present query, only the filters are kept. The cursor is dropped, so the list
+// begins with the newest events again.
 func (l *eventList) with(changes ...string) string {
 	q := make(url.Values)
 	for _, name := range []string{"last", "status", "provider", "source", "destination", "type", "id"} {
@@ -331,6 +386,7 @@ func (l *eventList) with(changes ...string) string {
 
 // addTabs adds a tab for each status.
 func (l *eventList) addTabs(n *types.EventCounts) {
+	status := l.query.Get("status")
 	for _, tab := range []struct {
 		status, name string
 		events       int64
@@ -343,21 +399,21 @@ func (l *eventList) addTabs(n *types.EventCounts) {
 		{"ignored", "Ignored", n.Ignored},
 		{"cached", "Duplicates", n.Cached},
 	} {
-		l.Tabs = append(l.Tabs, choice{tab.name, words.Number(tab.events), l.with("status", tab.status), l.query.Get("status") == tab.status})
+		l.Tabs = append(l.Tabs, choice{tab.name, words.Number(tab.events), l.with("status", tab.status), status == tab.status})
 	}
-	if l.query.Get("status") == statusMismatch {
+
+	switch status {
+	case statusMismatch:
 		l.Tabs = append(l.Tabs, choice{Name: "Another payload", Path: l.with(), Current: true})
-	}
-	if l.query.Get("status") == statusUnmatched {
+	case statusUnmatched:
 		l.Tabs = append(l.Tabs, choice{Name: "Matched nothing", Path: l.with(), Current: true})
 	}
 }
 
-// addReplay offers to replay all events of the tab that is open, and says what was replayed before.
+// addReplay adds the link that replays all events of the open tab. After a replay, it also adds a notice with the number
+// of events. Call it after addRows and addTabs.
 func (l *eventList) addReplay(v *visit) {
-	status := l.query.Get("status")
-	if (status == "delivery_failed" || status == "held" || status == "ignored" || status == statusUnmatched && l.Rows != nil) &&
-		l.ID == "" && v.allows("webhooks:write") {
+	if l.hasReplayableTab() && l.ID == "" && v.allows("webhooks:write") {
 		for _, tab := range l.Tabs {
 			if tab.Current && tab.Count != "0" {
 				l.Replay = choice{Name: strings.TrimSpace("Replay all " + tab.Count), Path: v.Path("replays") + l.with()}
@@ -365,7 +421,20 @@ func (l *eventList) addReplay(v *visit) {
 		}
 	}
 	if n, err := strconv.ParseInt(l.query.Get("replayed"), 10, 64); err == nil {
-		l.Replayed, l.Stopped = sayReplayed(n), l.query.Has("stopped")
+		l.Replayed = sayReplayed(n)
+		l.Stopped = l.query.Has("stopped")
+	}
+}
+
+// hasReplayableTab reports whether the open tab is one whose events can be replayed all at once.
+func (l *eventList) hasReplayableTab() bool {
+	switch l.query.Get("status") {
+	case "delivery_failed", "held", "ignored":
+		return true
+	case statusUnmatched:
+		return l.Rows != nil // this tab has no count that would show whether it is empty
+	default:
+		return false
 	}
 }
 
@@ -380,18 +449,23 @@ func (l *eventList) addFilters(within eventRange, sources *types.SourceList) {
 			l.Kept = append(l.Kept, choice{Name: name, Path: value})
 		}
 	}
+
 	kind := l.query.Get("type")
-	l.Type = pick{Name: "Type", Chosen: cmp.Or(kind, "any"), Choices: []choice{{Name: "any", Path: l.with("type", ""), Current: kind == ""}}}
+	l.Type = pick{Name: "Type", Chosen: cmp.Or(kind, "any")}
+	l.Type.Choices = []choice{{Name: "any", Path: l.with("type", ""), Current: kind == ""}}
 	for _, t := range eventTypes {
 		l.Type.Choices = append(l.Type.Choices, choice{Name: t, Path: l.with("type", t), Current: kind == t})
 	}
+
 	if sources == nil {
 		l.addDestinationFilter(nil)
 		return
 	}
 	l.addDestinationFilter(sources.Sources)
+
 	l.Source = pick{Name: "Source", Chosen: cmp.Or(l.sourceName(), "any")}
-	l.Source.Choices = []choice{{Name: "any", Path: l.with("provider", "", "source", "", "destination", ""), Current: l.sourceName() == ""}}
+	anySource := l.with("provider", "", "source", "", "destination", "")
+	l.Source.Choices = []choice{{Name: "any", Path: anySource, Current: l.sourceName() == ""}}
 	for _, s := range sources.Sources {
 		name := sourceName(s.Provider, s.Name)
 		l.Source.Choices = append(l.Source.Choices, choice{
@@ -400,7 +474,7 @@ func (l *eventList) addFilters(within eventRange, sources *types.SourceList) {
 	}
 }
 
-// typeOf returns the type that all providers share, or that of the provider.
+// typeOf returns an event's normalised type, or else the provider's own name for the type.
 func typeOf(e *types.Event) string { return cmp.Or(e.Type, e.ProviderRawType, "without a type") }
 
 // sourceName returns the source that the filter names, or "".
@@ -408,15 +482,20 @@ func (l *eventList) sourceName() string {
 	return sourceName(l.query.Get("provider"), l.query.Get("source"))
 }
 
-// way returns the source and the destination that the filter names, or "".
-func (l *eventList) way() string {
+// selects reports whether the list's filter includes a source.
+func (l *eventList) selects(s *types.Source) bool {
+	return l.sourceName() == "" || l.sourceName() == sourceName(s.Provider, s.Name)
+}
+
+// routeName names the source and the destination that the filter selects. It returns "" if the filter has neither.
+func (l *eventList) routeName() string {
 	if name := l.query.Get("destination"); name != "" {
 		return destinationName(cmp.Or(l.sourceName(), "any source"), name)
 	}
 	return l.sourceName()
 }
 
-// sourceName names a source as people do: stripe, or adyen / eu if it has a name of its own.
+// sourceName returns a source's display name, such as "stripe", or "adyen / eu" for a source with its own name.
 func sourceName(provider, name string) string {
 	switch {
 	case name == "" || name == "default":
@@ -437,61 +516,77 @@ func (l *eventList) whyEmpty(v *visit, within eventRange, sources *types.SourceL
 		}
 	}
 	if l.ID != "" {
-		return &noEvents{Text: "No event has an id that begins with " + l.ID + ", or the filters leave it out.", Ways: []choice{
-			{Name: "All events", Path: "?"}, {Name: "Search the payloads", Path: v.Path("search") + queryOf("q", l.ID, "in", "payloads")},
-		}}
-	}
-	status := eventStates[l.query.Get("status")].Word
-	e := &noEvents{Text: sayNoEvents(status, l.way(), l.query.Get("type"), within.Label)}
-	for _, filter := range []struct{ name, text string }{{"status", "Any status"}, {"type", "Any type"}, {"destination", "Any destination"}} {
-		if l.query.Get(filter.name) != "" {
-			e.Ways = append(e.Ways, choice{Name: filter.text, Path: l.with(filter.name, "")})
+		return &noEvents{
+			Text: "No event has an id that begins with " + l.ID + ", or the filters leave it out.",
+			Ways: []choice{
+				{Name: "All events", Path: "?"},
+				{Name: "Search the payloads", Path: v.Path("search") + queryOf("q", l.ID, "in", "payloads")},
+			},
 		}
 	}
-	if l.sourceName() != "" {
-		e.Ways = append(e.Ways, choice{Name: "Any source", Path: l.with("provider", "", "source", "")})
+
+	status := eventStates[l.query.Get("status")].Word
+	kind := l.query.Get("type")
+	e := &noEvents{Text: sayNoEvents(status, l.routeName(), kind, within.Label), Ways: l.widerLists(within)}
+	if sources == nil || status != "" || kind != "" {
+		return e
 	}
-	if longest := eventRanges[len(eventRanges)-1]; within != longest && within.Label != anyTime {
-		e.Ways = append(e.Ways, choice{Name: longest.Label, Path: l.with("last", longest.value)})
-	}
-	if sources != nil && status == "" && l.query.Get("type") == "" {
-		for i := range sources.Sources {
-			if s := v.openSource(&sources.Sources[i], providers); s.IngressPath != "" && (l.sourceName() == "" || l.sourceName() == s.Title) {
-				e.Sources = append(e.Sources, s)
-			}
+	for i := range sources.Sources {
+		if s := &sources.Sources[i]; s.IngressPath != "" && l.selects(s) {
+			e.Sources = append(e.Sources, v.openSource(s, providers))
 		}
 	}
 	return e
 }
 
-// openEvent is an event with its story.
+// widerLists returns links that each remove one active filter, or widen the time range.
+func (l *eventList) widerLists(within eventRange) (links []choice) {
+	for _, filter := range []struct{ name, text string }{
+		{"status", "Any status"},
+		{"type", "Any type"},
+		{"destination", "Any destination"},
+	} {
+		if l.query.Get(filter.name) != "" {
+			links = append(links, choice{Name: filter.text, Path: l.with(filter.name, "")})
+		}
+	}
+	if l.sourceName() != "" {
+		links = append(links, choice{Name: "Any source", Path: l.with("provider", "", "source", "")})
+	}
+	if longest := eventRanges[len(eventRanges)-1]; within != longest && within.Label != anyTime {
+		links = append(links, choice{Name: longest.Label, Path: l.with("last", longest.value)})
+	}
+	return links
+}
+
+// openEvent is an event with its details. Story is its timeline.
 type openEvent struct {
 	*types.Event
-	// Path is the page of the event, and Close the list without it.
+	// Path is the event's own page. Close links to the list without the event's details.
 	Path, Close   string
 	Name, From    string
 	State         state
 	Story         []step
-	Others        []eventRow // of the same webhook, at other destinations
-	Lines         []jsonLine // of the payload
-	Cut           bool       // the payload is longer
+	Others        []eventRow // the same webhook at other destinations
+	Lines         []jsonLine // the formatted payload
+	Cut           bool       // set if Lines has only the start of the payload
 	Occurred      string
 	KeptUntil     string
 	HeaderNames   []string
 	PayloadAbsent string
-	// Here is the page that shows the event now. Actions lead back to it.
+	// Here is the URL of the page that shows the event now. Actions redirect back to it.
 	Here string
-	// Verb is what the button for a replay says. NoReplay says why there can be none.
+	// Verb is the label of the replay button. NoReplay says why a replay is impossible, or is "".
 	Verb, NoReplay string
 	// Pause says why the event's destination is paused, or is "".
 	Pause string
-	// Ignore leads to the question whether to ignore the event. It is "" if that is not possible.
-	Ignore string
-	// Forget does the same for the question whether to let the provider's next resend through, and Erase for erasing the event.
-	Forget, Erase string
+	// These link to the confirmation pages for three actions: ignoring the event, accepting the provider's next resend, and
+	// erasing the event. Each is "" if its action is not possible.
+	Ignore, Forget, Erase string
 }
 
-// step is a line of an event's story. Class is no, yes, re, end or "".
+// step is a line of an event's timeline. Class is "no" for a failed attempt, "yes" for a successful one, "re" for a
+// duplicate or an allowed resend, "end" for the outcome, and "" for the arrival.
 type step struct {
 	at                            time.Time
 	Class, ID, Time, Day          string
@@ -503,9 +598,18 @@ func (v *visit) openEvent(ctx context.Context, id string) (*openEvent, error) {
 	if err != nil {
 		return nil, err
 	}
+
+	list := eventList{query: v.r.URL.Query()}
+	cursor := list.query.Get("cursor")
 	o := &openEvent{
-		Event: e, Path: v.Path("events", e.EventID), Close: (&eventList{query: v.r.URL.Query()}).with("cursor", v.r.URL.Query().Get("cursor")),
-		Name: typeOf(e), From: sourceName(e.Provider, e.Source), State: stateOf(e), Story: v.storyOf(e), Others: v.otherDestinations(ctx, e),
+		Event:  e,
+		Path:   v.Path("events", e.EventID),
+		Close:  list.with("cursor", cursor),
+		Name:   typeOf(e),
+		From:   sourceName(e.Provider, e.Source),
+		State:  stateOf(e),
+		Story:  v.storyOf(e),
+		Others: v.otherDestinations(ctx, e),
 	}
 	if !e.OccurredAt.IsZero() {
 		o.Occurred = e.OccurredAt.In(v.Zone).Format("2 Jan 2006 15:04:05")
@@ -517,27 +621,13 @@ func (v *visit) openEvent(ctx context.Context, id string) (*openEvent, error) {
 		o.HeaderNames = append(o.HeaderNames, name)
 	}
 	slices.Sort(o.HeaderNames)
-	if o.Here = o.Path; v.r.URL.Query().Get("event") != "" {
-		l := eventList{query: v.r.URL.Query()}
-		o.Here = v.r.URL.Path + l.with("cursor", l.query.Get("cursor"), "event", e.EventID)
+
+	o.Here = o.Path
+	if list.query.Get("event") != "" {
+		o.Here = v.r.URL.Path + list.with("cursor", cursor, "event", e.EventID)
 	}
-	o.Verb, o.NoReplay = "Replay", v.whyNotReplayed(e)
-	if e.Status == "queued" {
-		o.Verb = "Deliver now"
-	}
-	if e.PausedBy != "" {
-		o.Verb = "Retry now"
-		o.Pause = "The destination is paused, because " + sayPauseCause(e.PausedBy) + "."
-	}
-	if v.allows("webhooks:write") && e.Status != "processed" && e.Status != "ignored" {
-		o.Ignore = o.Path + "/ignore?" + url.Values{"next": {o.Here}}.Encode()
-	}
-	if v.mayForget(e) {
-		o.Forget = o.Path + "/forget?" + url.Values{"next": {o.Here}}.Encode()
-	}
-	if v.allows("webhooks:write") && !e.Erased {
-		o.Erase = o.Path + "/erase?" + url.Values{"next": {o.Here}}.Encode()
-	}
+	o.addActions(v)
+
 	if e.Erased {
 		o.PayloadAbsent = "It was erased."
 	} else if e.Payload == nil {
@@ -547,74 +637,130 @@ func (v *visit) openEvent(ctx context.Context, id string) (*openEvent, error) {
 	return o, nil
 }
 
+// addActions adds the buttons that the event's status and the visitor's scopes allow. It needs o.Here.
+func (o *openEvent) addActions(v *visit) {
+	e := o.Event
+	switch {
+	case e.PausedBy != "":
+		o.Verb = "Retry now"
+		o.Pause = "The destination is paused, because " + sayPauseCause(e.PausedBy) + "."
+	case e.Status == "queued":
+		o.Verb = "Deliver now"
+	default:
+		o.Verb = "Replay"
+	}
+	o.NoReplay = v.whyNotReplayed(e)
+
+	back := url.Values{"next": {o.Here}}.Encode()
+	if v.allows("webhooks:write") && e.Status != "processed" && e.Status != "ignored" {
+		o.Ignore = o.Path + "/ignore?" + back
+	}
+	if v.mayForget(e) {
+		o.Forget = o.Path + "/forget?" + back
+	}
+	if v.allows("webhooks:write") && !e.Erased {
+		o.Erase = o.Path + "/erase?" + back
+	}
+}
+
 // Header returns the values of a header.
 func (o *openEvent) Header(name string) string { return strings.Join(o.Headers[name], ", ") }
 
-// storyOf tells what happened to an event, the oldest first.
+// storyOf returns the timeline of an event, the oldest step first.
 func (v *visit) storyOf(e *types.Event) []step {
 	story := []step{{at: e.ReceivedAt.Time, Text: "Received from", Bold: sourceName(e.Provider, e.Source)}}
+	story = append(story, attemptSteps(e)...)
+	story = append(story, duplicateSteps(e)...)
+	slices.SortStableFunc(story, func(a, b step) int { return a.at.Compare(b.at) })
+
+	switch {
+	case e.Resent:
+		story[0].Note = "a resend that was let through"
+	case e.Synthetic:
+		story[0].Note = "simulated by Syllecta"
+	}
+
+	if text := sayOutcome(e); text != "" {
+		outcome := step{at: e.SettledAt.Time, Class: "end", ID: "outcome", Text: text}
+		if e.Status == "queued" {
+			outcome.at = e.NextAttemptAt.Time
+		}
+		story = append(story, outcome)
+	}
+	if e.Forgotten {
+		story = append(story, step{Class: "re", Text: "One resend by the provider was allowed"})
+	}
+
+	v.addTimes(story)
+	return story
+}
+
+func attemptSteps(e *types.Event) (steps []step) {
 	for _, a := range e.AttemptLog {
-		s := step{at: a.At.Time, Class: "no", ID: "attempt-" + words.Number(a.Number), Text: "Attempt " + words.Number(a.Number), Bold: sayResponse(&a.Attempt),
-			Note: words.Number(a.LatencyMs) + " ms", Explanation: cmp.Or(a.Error, a.Answer)}
+		s := step{
+			at:          a.At.Time,
+			Class:       "no",
+			ID:          "attempt-" + words.Number(a.Number),
+			Text:        "Attempt " + words.Number(a.Number),
+			Bold:        sayResponse(&a.Attempt),
+			Note:        words.Number(a.LatencyMs) + " ms",
+			Explanation: cmp.Or(a.Error, a.Answer),
+		}
 		if a.StatusCode/100 == 2 {
 			s.Class = "yes"
 		}
 		if a.Replay != "" {
 			s.Note += ", replayed"
 		}
-		story = append(story, s)
+		steps = append(steps, s)
 	}
+	return steps
+}
+
+func duplicateSteps(e *types.Event) (steps []step) {
 	for _, d := range e.Duplicates {
-		story = append(story, step{at: d.At.Time, Class: "re", Text: "Duplicate, not delivered again"})
+		steps = append(steps, step{at: d.At.Time, Class: "re", Text: "Duplicate, not delivered again"})
 	}
-	if n := len(e.Duplicates); n > 0 && e.PayloadMismatch {
-		story[len(story)-1].Note = "a duplicate had another payload"
+	if len(steps) > 0 && e.PayloadMismatch {
+		steps[len(steps)-1].Note = "a duplicate had another payload"
 	}
-	slices.SortStableFunc(story, func(a, b step) int { return a.at.Compare(b.at) })
-	if last := (step{at: e.SettledAt.Time, Class: "end", ID: "outcome", Text: sayOutcome(e)}); last.Text != "" {
-		if e.Status == "queued" {
-			last.at = e.NextAttemptAt.Time
-		}
-		story = append(story, last)
-	}
-	if e.Synthetic {
-		story[0].Note = "simulated by Syllecta"
-	}
-	if e.Resent {
-		story[0].Note = "a resend that was let through"
-	}
-	if e.Forgotten {
-		story = append(story, step{Class: "re", Text: "One resend by the provider was allowed"})
-	}
-	day := v.b.cfg.Now().In(v.Zone).Format("2 Jan")
+	return steps
+}
+
+// addTimes formats the time of each step that has one. A step also shows its day if that differs from the day of the
+// previous step. The first step shows its day unless that is today.
+func (v *visit) addTimes(story []step) {
+	previousDay := v.b.cfg.Now().In(v.Zone).Format("2 Jan")
 	for i := range story {
 		s := &story[i]
 		if s.at.IsZero() {
 			continue
 		}
-		s.Time = s.at.In(v.Zone).Format(time.TimeOnly)
-		if of := s.at.In(v.Zone).Format("2 Jan"); of != day {
-			s.Day, day = of, of
+		at := s.at.In(v.Zone)
+		s.Time = at.Format(time.TimeOnly)
+		if day := at.Format("2 Jan"); day != previousDay {
+			s.Day = day
+			previousDay = day
 		}
 	}
-	return story
 }
 
-// clock returns a time of today, or the day and the minute.
+// clock formats a time in the visitor's zone: as 15:04:05 if it is today, and otherwise as 2 Jan 15:04.
 func (v *visit) clock(t types.Time) string {
-	at, now := t.In(v.Zone), v.b.cfg.Now().In(v.Zone)
+	at := t.In(v.Zone)
+	now := v.b.cfg.Now().In(v.Zone)
 	if at.Format(time.DateOnly) == now.Format(time.DateOnly) {
 		return at.Format(time.TimeOnly)
 	}
 	return at.Format("2 Jan 15:04")
 }
 
-// jsonLine is a line of formatted JSON. Name is that of a field, with its colon.
+// jsonLine is a line of formatted JSON. Name is the field's name with its colon, or "".
 type jsonLine struct{ Indent, Name, Value string }
 
 var jsonField = regexp.MustCompile(`^( *)("(?:[^"\\]|\\.)*":)?(.*)$`)
 
-// linesOf formats a payload. cut says that it is longer than a page shows.
+// linesOf formats a payload. cut is set if the text was truncated to maxShownPayload.
 func linesOf(payload json.RawMessage) (lines []jsonLine, cut bool) {
 	if payload == nil {
 		return nil, false
@@ -624,7 +770,8 @@ func linesOf(payload json.RawMessage) (lines []jsonLine, cut bool) {
 		return []jsonLine{{Value: string(payload)}}, false
 	}
 	text := out.String()
-	if cut = len(text) > maxShownPayload; cut {
+	cut = len(text) > maxShownPayload
+	if cut {
 		text = strings.ToValidUTF8(text[:maxShownPayload], "")
 	}
 	for line := range strings.Lines(text) {
@@ -640,31 +787,33 @@ func allOf(n *types.StatusCounts) int64 {
 	return n.Queued + n.Processed + n.DeliveryFailed + n.Held + n.Ignored
 }
 
-// eventChart has the events over time. Failed ones stand on top of the others.
+// eventChart is a bar chart of events over time. Failed events are stacked on top of the others.
 type eventChart struct {
 	Label string
 	Bars  []chartBar
 	Times []chartText
 }
 
-// The height of the bars in pixels: of a chart, and of one in the row of a table.
+// These are the heights in pixels of a full chart, and of the small chart in a table row.
 const chartHeight, sparkHeight = 32, 20
 
-// chartOf draws a histogram. Its bars stand on base.
+// chartOf draws a histogram. base is the y coordinate of the baseline, and so the height of the chart.
 func (v *visit) chartOf(h *types.EventHistogram, within eventRange, base int) *eventChart {
-	tallest := int64(base - 3) // a failed event is at least 2 pixels high, with one between it and the others
+	tallest := int64(base - 3) // leaves 2 pixels for the smallest bar of failures, and 1 for the gap below it
 	var most, failed int64
 	for i := range h.Buckets {
 		most = max(most, allOf(&h.Buckets[i]))
 		failed += h.Buckets[i].DeliveryFailed
 	}
+
 	n := float64(len(h.Buckets))
 	width := 66 / n
 	step := (100 - width) / (n - 1)
 	percent := func(x float64) string { return strconv.FormatFloat(x, 'f', 2, 64) + "%" }
 	c := &eventChart{Label: sayChart(failed, within.Label)}
 	for i := range h.Buckets {
-		x, y := float64(i)*step, base
+		x := float64(i) * step
+		y := base
 		bad := h.Buckets[i].DeliveryFailed
 		if others := allOf(&h.Buckets[i]) - bad; others > 0 {
 			height := max(1, int(others*tallest/most))
@@ -676,6 +825,8 @@ func (v *visit) chartOf(h *types.EventHistogram, within eventRange, base int) *e
 			height := max(2, int(bad*tallest/most))
 			c.Bars = append(c.Bars, chartBar{"fail", percent(x), percent(width), y - height, height})
 		}
+
+		// Label every quarter of the axis, except near its end, where "now" stands.
 		if i%(len(h.Buckets)/4) == 0 && i < len(h.Buckets)*9/10 {
 			at := h.From.Add(time.Duration(int64(i)*h.BucketSeconds) * time.Second).In(v.Zone)
 			c.Times = append(c.Times, chartText{percent(x), "start", at.Format(within.layout), 47})

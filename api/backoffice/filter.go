@@ -13,11 +13,12 @@ func (s *openSource) FilterJSON() string {
 	var text strings.Builder
 	encoder := json.NewEncoder(&text)
 	encoder.SetEscapeHTML(false) // the template escapes it
-	_ = encoder.Encode(s.Filter) // strings only
+	_ = encoder.Encode(s.Filter) // cannot fail, because the filter has only strings
 	return strings.TrimSpace(text.String())
 }
 
-// typedFilter reads the filter of a form. An empty field removes the filter.
+// typedFilter parses the JSON that the user has typed into the form field "filter". An empty field gives an empty filter,
+// which removes the destination's filter.
 func (v *visit) typedFilter() (map[string][]string, error) {
 	filter := map[string][]string{}
 	if text := v.typed("filter"); text != "" && json.Unmarshal([]byte(text), &filter) != nil {

@@ -19,70 +19,81 @@ import (
 const (
 	// maxFormBytes bounds the body of a form.
 	maxFormBytes = 64 << 10
-	// maxResultFormBytes bounds a form with a result, which has up to 1 MiB. A browser sends a line break as %0D%0A.
+	// maxResultFormBytes limits a form that holds a record's result. A result has up to 1 MiB, and each byte can grow to
+	// six, because a browser sends a line break as %0D%0A.
 	maxResultFormBytes = 6<<20 + maxFormBytes
-	// largeForms is how many forms above maxFormBytes a node holds at a time.
-	largeForms = 8
+	// maxLargeForms is how many forms above maxFormBytes a node holds in memory at a time.
+	maxLargeForms = 8
 
 	formType = "application/x-www-form-urlencoded"
 )
 
-// formPlaces are the places for large forms. Tenants take them by the rule of fairshare, which always leaves one free. The admin may
-// take any free place.
-type formPlaces struct {
+// formSlots is a semaphore with maxLargeForms slots. Tenants acquire slots by the rule of package fairshare: a tenant may
+// hold at most as many slots as remain free. So tenants always leave one slot free. The admin may acquire any free slot.
+//
+// mu guards all fields. The field `taken` is the sum of the counts in byTenant, and is at most maxLargeForms.
+type formSlots struct {
 	mu       sync.Mutex
 	taken    int64
 	byTenant fairshare.Held[string] // by Caller.Tenant, which is empty for the admin
 }
 
-func (p *formPlaces) take(tenant string) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if free := largeForms - p.taken; tenant == "" && free > 0 {
-		p.byTenant.Add(tenant, 1)
-	} else if !p.byTenant.Take(tenant, 1, free) {
+// acquire takes a slot without waiting, and reports whether it got one.
+func (s *formSlots) acquire(tenant string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if free := maxLargeForms - s.taken; tenant == "" && free > 0 {
+		s.byTenant.Add(tenant, 1)
+	} else if !s.byTenant.Take(tenant, 1, free) {
 		return false
 	}
-	p.taken++
+	s.taken++
 	return true
 }
 
-func (p *formPlaces) free(tenant string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.taken--
-	p.byTenant.Add(tenant, -1)
+func (s *formSlots) release(tenant string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.taken--
+	s.byTenant.Add(tenant, -1)
 }
 
-// badForm refuses a form as a whole.
+// badForm returns the error for a form that is refused as a whole.
 func badForm(status int, why string) error {
 	return &client.Error{Problem: types.Problem{
 		Status: status, Code: "invalid_form", Title: "This form was not accepted.", Detail: why + " Nothing was changed.",
 	}}
 }
 
-// readForm reads a posted form. After an error the request has no fields, so a page must not act on it. Call done when the page
-// has acted.
+// readForm reads a posted form. After an error, the request has no form fields, so the page's handler must not act on the
+// request. The returned function releases the slot that a large form holds. Call it when the handler has finished, even
+// after an error.
 func (v *visit) readForm() (done func(), err error) {
-	r, done := v.r, func() {}
+	r := v.r
+	done = func() {}
 	if r.Method != http.MethodPost {
-		r.Body = http.NoBody // FormValue would read a multipart body of any size
+		r.Body = http.NoBody // otherwise FormValue would read a multipart body of any size
 		return done, nil
 	}
-	r.PostForm = url.Values{} // keeps net/http from reading the body, which drops errors
+	r.PostForm = url.Values{} // keeps net/http from parsing the body, because its FormValue ignores errors
+
 	limit := int64(maxFormBytes)
-	if v.row.result && v.session != nil && (r.ContentLength < 0 || r.ContentLength > limit) {
-		if _, err := v.api.Whoami(v.as(v.session)); err != nil { // a session that has ended gets no place
+	mayBeLarge := r.ContentLength < 0 || r.ContentLength > limit
+	if mayBeLarge && v.row.result && v.session != nil {
+		if _, err := v.api.Whoami(v.as(v.session)); err != nil { // a session that has ended gets no slot
 			return done, err
 		}
-		if !v.b.large.take(v.session.Tenant) {
+		if !v.b.largeFormSlots.acquire(v.session.Tenant) {
 			return done, badForm(http.StatusServiceUnavailable, "This node is reading too many large forms. Send it again.")
 		}
-		limit, done = maxResultFormBytes, func() { v.b.large.free(v.session.Tenant) }
+		limit = maxResultFormBytes
+		done = func() { v.b.largeFormSlots.release(v.session.Tenant) }
 	}
+
 	body, err := io.ReadAll(http.MaxBytesReader(v.w, r.Body, limit))
 	if _, tooLarge := errors.AsType[*http.MaxBytesError](err); tooLarge {
-		return done, badForm(http.StatusRequestEntityTooLarge, "It is larger than "+words.Number(limit)+" bytes. Go back and shorten it.")
+		why := "It is larger than " + words.Number(limit) + " bytes. Go back and shorten it."
+		return done, badForm(http.StatusRequestEntityTooLarge, why)
 	}
 	if err != nil || int64(len(body)) < r.ContentLength {
 		return done, badForm(http.StatusBadRequest, "It broke off before its end. Send it again.")
@@ -90,7 +101,9 @@ func (v *visit) readForm() (done func(), err error) {
 	if !sentAsForm(r.Header, len(body) == 0) {
 		return done, badForm(http.StatusUnsupportedMediaType, "It must be sent as "+formType+", in UTF-8 and not compressed.")
 	}
-	if _, err := url.ParseQuery(r.URL.RawQuery); err != nil { // a filter that is dropped would select more
+	// The query may hold a filter for the action. Without this check, a malformed filter would be ignored, and the action
+	// would apply to too many items.
+	if _, err := url.ParseQuery(r.URL.RawQuery); err != nil {
 		return done, badForm(http.StatusBadRequest, "Its address is malformed: "+err.Error()+".")
 	}
 	form, err := parseForm(string(body))
@@ -107,11 +120,15 @@ func sentAsForm(h http.Header, empty bool) bool {
 		return empty
 	}
 	mediaType, params, err := mime.ParseMediaType(h.Get("Content-Type"))
+	if err != nil || mediaType != formType {
+		return false
+	}
 	absentOr := func(value, want string) bool { return value == "" || strings.EqualFold(value, want) }
-	return err == nil && mediaType == formType && absentOr(params["charset"], "utf-8") && absentOr(h.Get("Content-Encoding"), "identity")
+	return absentOr(params["charset"], "utf-8") && absentOr(h.Get("Content-Encoding"), "identity")
 }
 
-// parseForm is stricter than url.ParseQuery, which takes nearly any text for the name of an empty field.
+// parseForm parses a form's body. It is stricter than url.ParseQuery, which accepts nearly any text as the name of an empty
+// field.
 func parseForm(body string) (url.Values, error) {
 	for field := range strings.SplitSeq(body, "&") {
 		if field != "" && !strings.Contains(field, "=") {
@@ -124,7 +141,8 @@ func parseForm(body string) (url.Values, error) {
 	return url.ParseQuery(body)
 }
 
-// need refuses a form that lacks one of the fields. A browser sends empty fields, too, so an absent one was lost and is not empty.
+// need returns an error if the form lacks one of the named fields. Browsers send a field even if it is empty. So an absent
+// field was lost on the way, and must not be treated as an empty one.
 func (v *visit) need(names ...string) error {
 	for _, name := range names {
 		if !v.r.PostForm.Has(name) {

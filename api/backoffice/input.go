@@ -11,22 +11,24 @@ import (
 	parse "github.com/syllecta/syllecta/internal/input"
 )
 
-// input is a field of a question. With Choices it is a menu.
+// input is a form field in a confirmation dialog (see the type question). If it has Choices, it is shown as a menu.
 type input struct {
 	Name, Label, Hint, Type, Value string
 	Choices                        []string
 	Required                       bool
-	// Kept says that the value stays as it is if the form lacks the field.
+	// Kept is set if the stored value stays unchanged when the form lacks the field.
 	Kept bool
 }
 
 // typed returns a field of the posted form, without the spaces that pasting adds.
 func (v *visit) typed(name string) string { return parse.Trim(v.r.PostFormValue(name)) }
 
-// answered refuses a form that has lost what its question asked for or showed. An absent field would erase the value.
-func (v *visit) answered(inputs []input) error {
+// checkInputs validates a posted form against the fields that its dialog has shown. The form must contain every required
+// field. It must also contain every field that showed a value, because leaving such a field out would erase the value.
+func (v *visit) checkInputs(inputs []input) error {
 	for _, in := range inputs {
-		if in.Required || in.Value != "" && !in.Kept {
+		absenceErases := in.Value != "" && !in.Kept
+		if in.Required || absenceErases {
 			if err := v.need(in.Name); err != nil {
 				return err
 			}
@@ -50,9 +52,12 @@ func (v *visit) typedNumber(name string) (*int64, error) {
 	return &n, nil
 }
 
-// parseSeconds reads a length of time as types.Exactly writes it, or as the command line takes it.
+// parseSeconds parses a duration, and returns it in seconds. It accepts the format that types.Exactly writes, and the
+// formats of the command line.
 func parseSeconds(text string) (int64, error) {
-	if parse.Value(text) == "0" { // in a list, 0,5 h would be two times
+	// Refuse a bare "0". A visitor may write a decimal comma, as in "0,5 h". Lists of durations are split at commas, so that
+	// would otherwise be read as the two durations 0 and 5 h.
+	if parse.Value(text) == "0" {
 		return 0, errors.New("a number needs a unit, and decimals need a point")
 	}
 	d, err := parse.Duration(text)
@@ -62,10 +67,12 @@ func parseSeconds(text string) (int64, error) {
 	return int64(d / time.Second), err
 }
 
-// inPlace reports whether a script has sent a form that stays on the page. Its target is the place for an error.
+// inPlace reports whether htmx has posted the form without leaving the page. Such forms name the element #refusal, which
+// shows errors, as the target for the response. htmx sends that target in the header HX-Target.
 func (v *visit) inPlace() bool { return strings.HasSuffix(v.r.Header.Get("HX-Target"), "#refusal") }
 
-// replace makes the response to such a form a part of its template, which takes the place of an element.
+// replace changes the response to a form for which inPlace is true. The response renders the template that the parameter
+// `layout` names, and replaces the element that `selector` matches.
 func (v *visit) replace(selector, layout string) {
 	v.layout = layout
 	v.w.Header().Set("HX-Retarget", selector)

@@ -18,7 +18,8 @@ type keysPage struct {
 
 type keyList struct {
 	Says string
-	// Made is the key that a form had created before it was sent again.
+	// Made is set when the visitor has submitted the form for a new key a second time. It is the name of the key that the
+	// first submission created.
 	Made  string
 	Rows  []keyRow
 	Links []linkRow
@@ -26,14 +27,15 @@ type keyList struct {
 
 type keyRow struct {
 	ID, Name, Hint, May, Used, Ends string
-	// State is set if the key ends soon, or has ended.
+	// State is set if the key expires soon, has expired, or was revoked.
 	State *state
 	Ended bool
-	// Revoke is the address of the question. It is "" for the key of the visitor, which cannot revoke itself.
+	// Revoke is the URL of the page that asks whether to revoke the key. It is "" for a key that has expired or was revoked.
+	// It is also "" for the visitor's own key, because a key cannot revoke itself.
 	Revoke string
 }
 
-// keyScopes are the boxes of the form.
+// keyScopes are the checkboxes of the form.
 var keyScopes = []keyScope{
 	{Name: "records:write", Label: "Use records", Note: "Claim, save, renew, forget"},
 	{Name: "records:read", Label: "Read records", Note: "Look, and change nothing"},
@@ -48,7 +50,7 @@ type keyScope struct {
 	Ticked            bool
 }
 
-// keyPresets are the buttons that tick boxes.
+// keyPresets are buttons that each tick a common set of scopes.
 var keyPresets = []keyPreset{
 	{"Service", []string{"records:write", "records:read"}},
 	{"Webhooks", []string{"events:read", "webhooks:write"}},
@@ -60,10 +62,13 @@ type keyPreset struct {
 	Scopes []string
 }
 
-// keyForm is the form for a new key, with what was typed. It offers no more than the visitor's own key has.
+// keyForm is the form for a new key, with the visitor's input. It offers only the scopes that the visitor's own key has, and
+// no expiry later than that key's.
 type keyForm struct {
 	Says, Name string
-	// Newest is the id of the tenant's newest key. If the form is sent again, the key that it has created is newer.
+	// Newest serves to detect a form that is submitted twice. It is the id of the key that was the tenant's newest when the
+	// form was first shown. If a key was created after that one, and has the name given in the form, createKey concludes
+	// that the form was already submitted.
 	Newest string
 	// First is set if the tenant has no key, so there is no list to go back to.
 	First   bool
@@ -74,20 +79,21 @@ type keyForm struct {
 	Ends    []keyEnd
 }
 
-// keyEnd is a choice of when the key ends. at is zero if it never does.
+// keyEnd is one of the form's choices for when the key expires. The field `at` is zero for a key that never expires.
 type keyEnd struct {
 	Value, Label, Note string
 	Chosen             bool
 	at                 time.Time
 }
 
-// createdKey has the secret. No other page does.
+// createdKey is a new key with its secret, which is shown only this once.
 type createdKey struct {
 	*types.Key
 	Server, May, Until string
 }
 
-// listKeys shows GET /v1/keys: first those that work, in the order of their last use.
+// listKeys shows the keys that GET /v1/keys returns. Active keys come before expired and revoked ones, and each group begins
+// with the most recently used key.
 func listKeys(ctx context.Context, v *visit) (page, error) {
 	keys, err := v.api.Keys(ctx)
 	if err != nil {
@@ -96,55 +102,70 @@ func listKeys(ctx context.Context, v *visit) (page, error) {
 	if len(keys.Keys) == 0 {
 		return redirect(v.Path("keys", "new")), nil
 	}
+	slices.SortStableFunc(keys.Keys, func(a, b types.Key) int {
+		return cmp.Or(lastActivity(&b).Compare(lastActivity(&a)), cmp.Compare(b.ID, a.ID))
+	})
+
 	now := v.b.cfg.Now().In(v.Zone)
 	l := new(keyList)
-	work, soon := 0, 0
-	slices.SortStableFunc(keys.Keys, func(a, b types.Key) int {
-		return cmp.Or(lastSign(&b).Compare(lastSign(&a)), cmp.Compare(b.ID, a.ID))
-	})
+	var active, ended []keyRow
+	expiring := 0
 	for i := range keys.Keys {
-		k := &keys.Keys[i]
-		row := keyRow{ID: k.ID, Name: cmp.Or(k.Name, k.ID), Hint: k.Hint, May: sayScopes(k.Scopes), Used: sayLastUse(k.LastUsedAt.In(v.Zone), now), Ends: "no end"}
-		if !k.ExpiresAt.IsZero() {
-			row.Ends = k.ExpiresAt.In(v.Zone).Format("2 Jan 2006")
-		}
-		switch {
-		case !k.RevokedAt.IsZero():
-			row.Ended, row.State = true, &state{"idle", "skip", "Revoked"}
-		case !k.ExpiresAt.IsZero() && !now.Before(k.ExpiresAt.Time):
-			row.Ended, row.State = true, &state{"idle", "skip", "Expired"}
-		default:
-			work++
-			if !k.ExpiresAt.IsZero() && k.ExpiresAt.Sub(now) < types.KeyNotice {
-				soon++
-				row.State = &state{"warn", "warn", row.Ends}
-			}
-			if v.Who.Key == nil || v.Who.Key.ID != k.ID {
-				row.Revoke = v.Path("keys", k.ID, "revoke")
-			}
-		}
-		if k.ID == v.r.URL.Query().Get("made") {
+		row := v.keyRow(&keys.Keys[i], now)
+		if row.ID == v.r.URL.Query().Get("made") {
 			l.Made = row.Name
 		}
-		l.Rows = append(l.Rows, row)
-	}
-	slices.SortStableFunc(l.Rows, func(a, b keyRow) int {
-		switch {
-		case a.Ended == b.Ended:
-			return 0
-		case a.Ended:
-			return 1
-		default:
-			return -1
+		if row.Ended {
+			ended = append(ended, row)
+			continue
 		}
-	})
-	l.Says = sayKeys(work, soon)
+		active = append(active, row)
+		if row.State != nil { // an active key has a State only if it expires soon
+			expiring++
+		}
+	}
+
+	l.Rows = slices.Concat(active, ended)
+	l.Says = sayKeys(len(active), expiring)
 	l.Links, err = v.openLinks(ctx, v.Path("keys"))
 	return keysPage{List: l}, err
 }
 
-// lastSign returns when a key was last used, or else created.
-func lastSign(k *types.Key) time.Time {
+// keyRow returns the row of a key. The parameter `now` must be in the visitor's time zone.
+func (v *visit) keyRow(k *types.Key, now time.Time) keyRow {
+	row := keyRow{
+		ID:   k.ID,
+		Name: cmp.Or(k.Name, k.ID),
+		Hint: k.Hint,
+		May:  sayScopes(k.Scopes),
+		Used: sayLastUse(k.LastUsedAt.In(v.Zone), now),
+		Ends: "no end",
+	}
+	expires := !k.ExpiresAt.IsZero()
+	if expires {
+		row.Ends = k.ExpiresAt.In(v.Zone).Format("2 Jan 2006")
+	}
+
+	switch {
+	case !k.RevokedAt.IsZero():
+		row.Ended = true
+		row.State = &state{"idle", "skip", "Revoked"}
+	case expires && !now.Before(k.ExpiresAt.Time):
+		row.Ended = true
+		row.State = &state{"idle", "skip", "Expired"}
+	case expires && k.ExpiresAt.Sub(now) < types.KeyNotice:
+		row.State = &state{"warn", "warn", row.Ends}
+	}
+
+	isOwn := v.Who.Key != nil && v.Who.Key.ID == k.ID
+	if !row.Ended && !isOwn {
+		row.Revoke = v.Path("keys", k.ID, "revoke")
+	}
+	return row
+}
+
+// lastActivity returns when a key was last used, or when it was created if that is later.
+func lastActivity(k *types.Key) time.Time {
 	if k.LastUsedAt.After(k.CreatedAt.Time) {
 		return k.LastUsedAt.Time
 	}
@@ -158,17 +179,19 @@ func newKey(ctx context.Context, v *visit) (page, error) {
 		return nil, err
 	}
 	f := v.keyForm("", []string{"records:write", "records:read"}, "")
-	if f.First = len(keys.Keys) == 0; !f.First {
+	f.First = len(keys.Keys) == 0
+	if !f.First {
 		f.Newest = keys.Keys[len(keys.Keys)-1].ID
 	}
 	return keysPage{Form: f}, nil
 }
 
-// keyForm returns the form with these values. A key ends after a year if nothing else is chosen, or with the visitor's own.
+// keyForm returns the form, filled in with these values.
 func (v *visit) keyForm(name string, scopes []string, end string) *keyForm {
-	f := &keyForm{Says: "Most services need records only.", Name: name}
+	f := &keyForm{Says: "Most services need records only.", Name: name, Ends: v.keyEnds(end)}
 	for _, s := range keyScopes {
-		if s.Ticked = slices.Contains(scopes, s.Name); v.allows(s.Name) {
+		s.Ticked = slices.Contains(scopes, s.Name)
+		if v.allows(s.Name) {
 			f.Scopes = append(f.Scopes, s)
 		}
 	}
@@ -177,58 +200,71 @@ func (v *visit) keyForm(name string, scopes []string, end string) *keyForm {
 			f.Presets = append(f.Presets, p)
 		}
 	}
-	now := v.b.cfg.Now()
-	var last time.Time
-	if v.Who.Key != nil {
-		last = v.Who.Key.ExpiresAt.Time
-	}
-	for _, e := range []keyEnd{
-		{Value: "90-days", Note: "In 90 days", at: now.AddDate(0, 0, 90)},
-		{Value: "year", Note: "In a year", at: now.AddDate(1, 0, 0)},
-		{Value: "never", Label: "No end", Note: "Until you revoke it"},
-		{Value: "mine", Note: "With your own key", at: last},
-	} {
-		if last.IsZero() && e.Value == "mine" || !last.IsZero() && (e.at.IsZero() || e.at.After(last)) {
-			continue
-		}
-		if !e.at.IsZero() {
-			e.Label = e.at.In(v.Zone).Format("2 January 2006")
-		}
-		f.Ends = append(f.Ends, e)
-	}
-	chosen := slices.IndexFunc(f.Ends, func(e keyEnd) bool { return e.Value == end })
-	if chosen < 0 {
-		chosen = slices.IndexFunc(f.Ends, func(e keyEnd) bool { return e.Value == "year" })
-	}
-	if chosen < 0 {
-		chosen = len(f.Ends) - 1
-	}
-	f.Ends[chosen].Chosen = true
 	return f
 }
 
-// createKey creates a key and shows its secret. A form that is sent again creates nothing, as when the page is loaded again.
+// keyEnds returns the choices for when a new key expires, and marks the choice whose Value equals the parameter `selected`.
+// By default, the new key expires in a year, or together with the visitor's own key if that key expires earlier.
+func (v *visit) keyEnds(selected string) (ends []keyEnd) {
+	now := v.b.cfg.Now()
+	ends = []keyEnd{
+		{Value: "90-days", Note: "In 90 days", at: now.AddDate(0, 0, 90)},
+		{Value: "year", Note: "In a year", at: now.AddDate(1, 0, 0)},
+	}
+	if own := v.Who.Key; own != nil && !own.ExpiresAt.IsZero() {
+		// The new key must not outlive the visitor's own.
+		ends = slices.DeleteFunc(ends, func(e keyEnd) bool { return e.at.After(own.ExpiresAt.Time) })
+		ends = append(ends, keyEnd{Value: "mine", Note: "With your own key", at: own.ExpiresAt.Time})
+	} else {
+		ends = append(ends, keyEnd{Value: "never", Label: "No end", Note: "Until you revoke it"})
+	}
+	for i := range ends {
+		if e := &ends[i]; !e.at.IsZero() {
+			e.Label = e.at.In(v.Zone).Format("2 January 2006")
+		}
+	}
+
+	chosen := slices.IndexFunc(ends, func(e keyEnd) bool { return e.Value == selected })
+	if chosen < 0 {
+		chosen = slices.IndexFunc(ends, func(e keyEnd) bool { return e.Value == "year" })
+	}
+	if chosen < 0 {
+		chosen = len(ends) - 1
+	}
+	ends[chosen].Chosen = true
+	return ends
+}
+
+// createKey creates a key and shows its secret. Resubmitting the form, as a reload of the page does, creates no second key.
 func createKey(ctx context.Context, v *visit) (page, error) {
 	keys, err := v.api.Keys(ctx)
 	if err != nil {
 		return nil, err
 	}
-	name, newest, scopes := v.r.PostFormValue("name"), v.r.PostFormValue("newest"), v.r.PostForm["may"]
+	name := v.r.PostFormValue("name")
+	newest := v.r.PostFormValue("newest")
+	scopes := v.r.PostForm["may"]
 	f := v.keyForm(name, scopes, v.r.PostFormValue("end"))
+
 	since := slices.IndexFunc(keys.Keys, func(k types.Key) bool { return k.ID == newest }) + 1
 	for _, k := range keys.Keys[since:] {
 		if k.Name == name {
 			return redirect(v.Path("keys") + "?made=" + k.ID), nil
 		}
 	}
-	if len(scopes) == 0 { // which the API takes for everything
-		f.Newest, f.First, f.NoScope = newest, len(keys.Keys) == 0, true
+	if len(scopes) == 0 { // the API would grant all scopes for an empty list
+		f.Newest = newest
+		f.First = len(keys.Keys) == 0
+		f.NoScope = true
 		return keysPage{Form: f}, nil
 	}
+
 	in := types.NewKey{Name: name, Scopes: scopes}
 	until := "until you revoke it"
-	if end := f.Ends[slices.IndexFunc(f.Ends, func(e keyEnd) bool { return e.Chosen })]; !end.at.IsZero() {
-		in.ExpiresAt, until = &types.Time{Time: end.at}, "until "+end.Label
+	chosen := slices.IndexFunc(f.Ends, func(e keyEnd) bool { return e.Chosen })
+	if end := f.Ends[chosen]; !end.at.IsZero() {
+		in.ExpiresAt = &types.Time{Time: end.at}
+		until = "until " + end.Label
 	}
 	k, err := v.api.CreateKey(ctx, in)
 	if err != nil {
@@ -237,7 +273,7 @@ func createKey(ctx context.Context, v *visit) (page, error) {
 	return keysPage{New: &createdKey{Key: k, Server: v.b.origin(v.r), May: sayScopes(k.Scopes), Until: until}}, nil
 }
 
-// askToRevoke says who may still use a key.
+// askToRevoke asks before a key is revoked, and says when the key was last used.
 func askToRevoke(ctx context.Context, v *visit) (page, error) {
 	keys, err := v.api.Keys(ctx)
 	if err != nil {

@@ -10,15 +10,17 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 )
 
-// linkRow is a sign-in link that works, or whose session does.
+// linkRow is a sign-in link that is still valid, or whose session is still active.
 type linkRow struct {
 	Name, Hint, May, Until string
 	State                  state
-	// Revoke is the address of the question. It is "" for the visitor's own link.
+	// Revoke is the URL of the page that asks whether to revoke the sign-in link. It is "" for the link with which the
+	// visitor has signed in.
 	Revoke string
 }
 
-// openLinks returns the links of the tenant. back is the page that shows them.
+// openLinks returns the tenant's sign-in links. The parameter `back` is the path of the page that shows them. The visitor
+// returns to that page after revoking a link.
 func (v *visit) openLinks(ctx context.Context, back string) (rows []linkRow, err error) {
 	list, err := v.api.SignInLinks(ctx, types.SignInLinkQuery{})
 	if err != nil {
@@ -40,29 +42,36 @@ func (v *visit) openLinks(ctx context.Context, back string) (rows []linkRow, err
 	return rows, nil
 }
 
-// askToRevokeLink says what ends with a link.
+// askToRevokeLink shows the page that asks for confirmation before a link is revoked. The page says what revoking the link
+// does.
 func askToRevokeLink(ctx context.Context, v *visit) (page, error) {
 	list, err := v.api.SignInLinks(ctx, types.SignInLinkQuery{})
 	if err != nil {
 		return nil, err
 	}
-	q := question{Title: "This link has ended", Text: "It signs nobody in, and has no session.", Back: localPath(v.r.URL.Query().Get("back"))}
-	if i := slices.IndexFunc(list.Links, func(l types.OpenSignInLink) bool { return l.ID == v.r.PathValue("link") }); i >= 0 {
-		l := &list.Links[i]
-		q.Title, q.Text, q.Verb, q.Bad = "Revoke this link?", "Nobody can sign in by it from now on.", "Revoke link", true
-		if l.Name != "" {
-			q.Title = "Revoke the link for " + l.Name + "?"
-		}
-		if l.Used {
-			q.Text = "Its session ends at once. API keys that were created in it stay."
-		}
+
+	back := localPath(v.r.URL.Query().Get("back"))
+	i := slices.IndexFunc(list.Links, func(l types.OpenSignInLink) bool { return l.ID == v.r.PathValue("link") })
+	if i < 0 {
+		return question{Title: "This link has ended", Text: "It signs nobody in, and has no session.", Back: back}, nil
+	}
+
+	l := &list.Links[i]
+	q := question{Title: "Revoke this link?", Text: "Nobody can sign in by it from now on.", Verb: "Revoke link", Bad: true, Back: back}
+	if l.Name != "" {
+		q.Title = "Revoke the link for " + l.Name + "?"
+	}
+	if l.Used {
+		q.Text = "Its session ends at once. API keys that were created in it stay."
 	}
 	return q, nil
 }
 
-// revokeLink revokes a link. A conflict says that it has ended before.
+// revokeLink revokes a link. The error code "conflict" means that the link was already no longer valid, which counts as
+// success.
 func revokeLink(ctx context.Context, v *visit) (page, error) {
-	if _, err := v.api.EndSignInLink(ctx, v.r.PathValue("link"), types.SignInLinkUse{}); err != nil && client.CodeOf(err) != "conflict" {
+	_, err := v.api.EndSignInLink(ctx, v.r.PathValue("link"), types.SignInLinkUse{})
+	if err != nil && client.CodeOf(err) != "conflict" {
 		return nil, err
 	}
 	return redirect(localPath(v.r.URL.Query().Get("back"))), nil

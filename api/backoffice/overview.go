@@ -10,15 +10,16 @@ import (
 	"github.com/syllecta/syllecta/internal/words"
 )
 
-// overviewDays is how many days the Overview shows at least for the month.
+// overviewDays is the minimum number of days in the Overview's chart of the month.
 const overviewDays = 30
 
 // overviewPage shows whether a tenant's calls work, and how much of its plan is used.
 type overviewPage struct {
 	Says string
-	// First is set until the tenant has used the API in earnest. It shows how.
+	// First is set while the tenant has hardly used the API: no replays, no events, and fewer than ten claims. The page then
+	// shows a tutorial instead of the chart.
 	First *firstSteps
-	// Period is the chosen one of Periods. Unit heads the first column of the table.
+	// Period is the name of the selected period. Unit is the heading of the table's first column.
 	Period, Unit string
 	Periods      []choice
 	Measures     []measure
@@ -29,7 +30,7 @@ type overviewPage struct {
 	ResetsAt     time.Time
 }
 
-// firstSteps are what a newcomer has done.
+// firstSteps is the tutorial for a new tenant. Claimed is set once the tenant has made a claim.
 type firstSteps struct {
 	Server  string
 	Claimed bool
@@ -39,51 +40,70 @@ type firstSteps struct {
 func overview(ctx context.Context, v *visit) (page, error) {
 	now := v.b.cfg.Now().UTC()
 	today := now.Truncate(24 * time.Hour)
-	span := max(overviewDays, today.Day()) // the month may have a day more
+	span := max(overviewDays, today.Day()) // a month can have 31 days
 	from := today.AddDate(0, 0, 1-span)
 	u, err := v.api.Usage(ctx, types.UsageQuery{From: from.Format(time.DateOnly), To: today.Format(time.DateOnly), Hours: true})
 	if err != nil {
 		return nil, err
 	}
+
 	if u.Total.Replays == 0 && u.Total.Events == 0 && u.Total.Claims < 10 {
 		v.Live = time.Second
-		return overviewPage{Says: "Two calls make a retry harmless.", First: &firstSteps{Server: v.b.origin(v.r), Claimed: u.Total.Claims > 0}}, nil
+		first := &firstSteps{Server: v.b.origin(v.r), Claimed: u.Total.Claims > 0}
+		return overviewPage{Says: "Two calls make a retry harmless.", First: first}, nil
 	}
+
 	days := daysOf(u, from, span)
 	periods := periodsOf(u, days, v.Zone)
 	chosen := choosePeriod(periods, v.r.URL.Query().Get("period"), &u.Total)
-	p := ledgerOf(chosen)
+	p := overviewOf(chosen)
 	for _, other := range periods {
 		p.Periods = append(p.Periods, choice{Name: other.name, Path: "?period=" + other.key, Current: other == chosen})
 	}
-	p.Plan, p.Limits, p.ResetsAt = v.Tenant.Plan, limitsOf(&u.Month), u.Month.ResetsAt.Time
+
+	p.Plan = v.Tenant.Plan
+	p.Limits = limitsOf(&u.Month)
+	p.ResetsAt = u.Month.ResetsAt.Time
 	var claims, events []int64
 	for _, d := range days {
-		claims, events = append(claims, d.Claims), append(events, d.Events)
+		claims = append(claims, d.Claims)
+		events = append(events, d.Events)
 	}
 	p.Limits[0].Full = sayFull(u.Month.Claims, u.Month.Limit, claims, now, p.ResetsAt)
 	p.Limits[1].Full = sayFull(u.Month.Events, u.Month.EventLimit, events, now, p.ResetsAt)
 	return p, nil
 }
 
-// Newest returns the days for the table.
+// Newest returns the days for the table, newest first.
 func (p overviewPage) Newest() []chartDay {
 	days := slices.Clone(p.Days)
 	slices.Reverse(days)
 	return days
 }
 
-// measure is a row of the ledger.
+// measure is the caption of one band of the chart. A band is a horizontal strip with the bars of one quantity. The caption
+// has the quantity's name, its total and a note.
 type measure struct{ Name, Total, Note string }
 
 // The chart has a band for each measure. Widths are in per cent, heights in pixels.
 const (
-	bandHeight, barHeight = 92, 50
-	firstBase             = 80 // where the bars of the first band stand
-	axisY                 = 383
+	bandHeight = 92
+	barHeight  = 50
+	firstBase  = 80 // the baseline of the first band
+	axisY      = 383
 )
 
-// chartDay is a day or an hour of the chart: a bar for each measure, and what they say when the pointer is there.
+// These are the indexes of the bands in overviewPage.Measures and chartDay.Counts.
+const (
+	claimsBand = iota
+	duplicatesBand
+	eventsBand
+	failuresBand
+	bandCount
+)
+
+// chartDay is a column of the chart, for a day or an hour. It has a bar in each band. Its Texts appear while the pointer
+// is over the area that HitX and HitWidth describe.
 type chartDay struct {
 	HitX, HitWidth string
 	Bars           []chartBar
@@ -102,79 +122,134 @@ type chartText struct {
 	Y               int
 }
 
-// ledgerOf returns the page for a period.
-func ledgerOf(of *period) overviewPage {
+// overviewOf returns the page with the totals and the chart of a period.
+func overviewOf(of *period) overviewPage {
 	sum := of.total()
 	stopped := sum.Replays + sum.Duplicates
+	requests := stopped + sum.Claims + sum.Conflicts + sum.Events
+	attempts := sum.Deliveries + sum.DeliveryFailures
 	p := overviewPage{
 		Says: sayDuplicates(stopped, of.words), Period: of.name, Unit: of.unit,
 		Measures: []measure{
 			{"Claims", words.Number(sum.Claims), "since " + of.steps[of.past].at.Format(of.sinceLayout)},
-			{"Duplicates stopped", words.Number(stopped), share(stopped, stopped+sum.Claims+sum.Conflicts+sum.Events) + " of all requests"},
+			{"Duplicates stopped", words.Number(stopped), share(stopped, requests) + " of all requests"},
 			{"Webhook events", words.Number(sum.Events), "and " + count(sum.Duplicates, "duplicate", "duplicates")},
-			{"Failed attempts", words.Number(sum.DeliveryFailures), share(sum.DeliveryFailures, sum.Deliveries+sum.DeliveryFailures) + " of deliveries"},
+			{"Failed attempts", words.Number(sum.DeliveryFailures), share(sum.DeliveryFailures, attempts) + " of deliveries"},
 		},
 	}
 	p.draw(of)
 	return p
 }
 
-// draw makes the chart.
+// draw fills in p.Days with the chart's columns. It fills in p.Peaks with the labels that are always visible: the largest
+// value of each band, and the labels of the axis.
 func (p *overviewPage) draw(of *period) {
-	valuesOf := func(c *usageStep) []int64 {
-		return []int64{c.Claims, c.Replays + c.Duplicates, c.Events, c.DeliveryFailures}
-	}
-	most, at := make([]int64, len(p.Measures)), make([]int, len(p.Measures))
+	peaks := of.peaks()
+	axis := newColumnAxis(len(of.steps))
+
 	for i := range of.steps {
-		for m, n := range valuesOf(&of.steps[i]) {
-			if n > most[m] {
-				most[m], at[m] = n, i
-			}
-		}
-	}
-	bars := len(of.steps)
-	width := 62 / float64(bars)
-	pitch := (100 - width) / float64(bars-1)
-	percent := func(x float64) string { return fmt.Sprintf("%.2f%%", x) }
-	label := func(i, y int, text string) chartText {
-		switch x := float64(i) * pitch; {
-		case x+width/2 < 5:
-			return chartText{percent(x), "start", text, y}
-		case x+width/2 > 95:
-			return chartText{percent(x + width), "end", text, y}
-		default:
-			return chartText{percent(x + width/2), "middle", text, y}
-		}
-	}
-	for i := range of.steps {
-		c, x := &of.steps[i], float64(i)*pitch
-		left, right := max(x-(pitch-width)/2, 0), min(x+(pitch+width)/2, 100)
-		d := chartDay{HitX: percent(left), HitWidth: percent(right - left), Label: c.at.Format(of.layout), Counts: valuesOf(c)}
-		d.Texts = []chartText{label(i, axisY, c.at.Format("Mon "+of.layout))}
-		for m, n := range d.Counts {
-			base := firstBase + m*bandHeight
+		usage := &of.steps[i]
+		d := chartDay{Label: usage.at.Format(of.layout), Counts: usage.counts()}
+		d.HitX, d.HitWidth = axis.hoverArea(i)
+		d.Texts = []chartText{axis.label(i, axisY, usage.at.Format("Mon "+of.layout))}
+
+		for band, n := range d.Counts {
 			height := 0
 			if n > 0 {
-				height = max(2, int(n*barHeight/most[m]))
+				height = max(2, int(n*barHeight/peaks[band].value))
 			}
-			class := "bar"
-			switch {
-			case m == 3 && c.DeliveryFailures*100 > c.Deliveries+c.DeliveryFailures: // a bad day
-				class = "fail"
-			case i < of.past:
-				class = "past"
-			case m == 1:
-				class = "good"
-			}
-			d.Bars = append(d.Bars, chartBar{class, percent(x), percent(width), base - height, height})
-			d.Texts = append(d.Texts, label(i, base-height-6, words.Number(n)))
-			if n > 0 && at[m] == i {
-				p.Peaks = append(p.Peaks, label(i, base-height-6, words.Number(n)))
+			top := firstBase + band*bandHeight - height
+			d.Bars = append(d.Bars, chartBar{of.barClass(i, band), svgPercent(axis.left(i)), svgPercent(axis.barWidth), top, height})
+
+			value := axis.label(i, top-6, words.Number(n))
+			d.Texts = append(d.Texts, value)
+			if n > 0 && peaks[band].step == i {
+				p.Peaks = append(p.Peaks, value)
 			}
 		}
+
 		p.Days = append(p.Days, d)
 		if (i-of.past)%of.nameEvery == 0 {
-			p.Peaks = append(p.Peaks, label(i, axisY, d.Label))
+			p.Peaks = append(p.Peaks, axis.label(i, axisY, d.Label))
 		}
 	}
 }
+
+// counts returns the value in each band for one step, which is a day or an hour.
+func (s *usageStep) counts() []int64 {
+	return []int64{
+		claimsBand:     s.Claims,
+		duplicatesBand: s.Replays + s.Duplicates,
+		eventsBand:     s.Events,
+		failuresBand:   s.DeliveryFailures,
+	}
+}
+
+// peak is the largest value of a band, and the index of the first step that has it.
+type peak struct {
+	value int64
+	step  int
+}
+
+func (p *period) peaks() (peaks [bandCount]peak) {
+	for i := range p.steps {
+		for band, n := range p.steps[i].counts() {
+			if n > peaks[band].value {
+				peaks[band] = peak{value: n, step: i}
+			}
+		}
+	}
+	return peaks
+}
+
+// barClass returns the CSS class for the bar of step i in a band.
+func (p *period) barClass(i, band int) string {
+	s := &p.steps[i]
+	manyFailed := s.DeliveryFailures*100 > s.Deliveries+s.DeliveryFailures // more than 1 % of the attempts
+	switch {
+	case band == failuresBand && manyFailed:
+		return "fail"
+	case i < p.past:
+		return "past"
+	case band == duplicatesBand:
+		return "good"
+	default:
+		return "bar"
+	}
+}
+
+// columnAxis spreads columns evenly over the chart. All lengths are in per cent of the chart's width.
+type columnAxis struct {
+	barWidth float64
+	pitch    float64 // from the left edge of one bar to that of the next
+}
+
+func newColumnAxis(columns int) columnAxis {
+	barWidth := 62 / float64(columns)
+	return columnAxis{barWidth: barWidth, pitch: (100 - barWidth) / float64(columns-1)}
+}
+
+// left returns the left edge of the bars in column i.
+func (a columnAxis) left(i int) float64 { return float64(i) * a.pitch }
+
+// hoverArea returns the extent of column i, which includes half of the gap on each side.
+func (a columnAxis) hoverArea(i int) (x, width string) {
+	left := max(a.left(i)-(a.pitch-a.barWidth)/2, 0)
+	right := min(a.left(i)+(a.pitch+a.barWidth)/2, 100)
+	return svgPercent(left), svgPercent(right - left)
+}
+
+// label centres a text on column i. Near an edge of the chart, it aligns the text with the bar's outer side instead.
+func (a columnAxis) label(i, y int, text string) chartText {
+	left := a.left(i)
+	switch middle := left + a.barWidth/2; {
+	case middle < 5:
+		return chartText{svgPercent(left), "start", text, y}
+	case middle > 95:
+		return chartText{svgPercent(left + a.barWidth), "end", text, y}
+	default:
+		return chartText{svgPercent(middle), "middle", text, y}
+	}
+}
+
+func svgPercent(x float64) string { return fmt.Sprintf("%.2f%%", x) }

@@ -7,17 +7,19 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 )
 
-// period is a time that the Overview can show.
+// period is a time range that the Overview can show.
 type period struct {
-	key, name string // in the URL, and in the menu
-	words     string // in a sentence
-	steps     []usageStep
-	// past is how many steps lie before the period. They are drawn for comparison, and not counted.
+	key   string // its value in the URL
+	name  string // its name in the menu
+	words string // its name within a sentence
+	steps []usageStep
+	// past is how many elements at the start of steps lie before the period. They are drawn for comparison, but are left out
+	// of the totals.
 	past int
 
 	unit                string
-	layout, sinceLayout string // of a step's time
-	nameEvery           int    // steps between two names on the axis
+	layout, sinceLayout string // time layouts for a step's label, and for the start of the period
+	nameEvery           int    // the number of steps between two labels on the axis
 }
 
 // usageStep is the usage of a day or an hour.
@@ -26,7 +28,7 @@ type usageStep struct {
 	types.UsageCounts
 }
 
-// daysOf returns the usage of n days, also the empty ones.
+// daysOf returns the usage of n consecutive days, including days without usage.
 func daysOf(u *types.Usage, from time.Time, n int) []usageStep {
 	counts := make(map[string]types.UsageCounts)
 	for _, d := range u.Days {
@@ -40,9 +42,9 @@ func daysOf(u *types.Usage, from time.Time, n int) []usageStep {
 	return days
 }
 
-// periodsOf returns the periods, the shortest first and the month last. days end with today.
+// periodsOf returns the periods, the shortest first and the month last. The last element of days must be today.
 func periodsOf(u *types.Usage, days []usageStep, zone *time.Location) (all []*period) {
-	if len(u.Hours) > 0 { // a cluster below feature level 5 counts none
+	if len(u.Hours) > 0 { // a cluster below feature level 5 has no hourly counts
 		p := &period{
 			key: "24h", name: "Last 24 hours", words: "the last 24 hours", layout: "15:04", sinceLayout: "2 Jan, 15:04", nameEvery: 4,
 			unit: "Hour (" + u.Hours[len(u.Hours)-1].At.In(zone).Format("MST") + ")",
@@ -53,7 +55,10 @@ func periodsOf(u *types.Usage, days []usageStep, zone *time.Location) (all []*pe
 		all = append(all, p)
 	}
 	daily := func(key, name, words string, shown, counted, nameEvery int) *period {
-		return &period{key, name, words, days[len(days)-shown:], shown - counted, "Day (UTC)", "2 Jan", "2 January", nameEvery}
+		return &period{
+			key: key, name: name, words: words, steps: days[len(days)-shown:], past: shown - counted,
+			unit: "Day (UTC)", layout: "2 Jan", sinceLayout: "2 January", nameEvery: nameEvery,
+		}
 	}
 	today := days[len(days)-1].at
 	return append(all,
@@ -62,14 +67,16 @@ func periodsOf(u *types.Usage, days []usageStep, zone *time.Location) (all []*pe
 		daily("month", "This month", today.Month().String(), len(days), today.Day(), 7))
 }
 
-// choosePeriod returns the period with a key. Without one it returns the month, unless a day or a week has all the usage: a new
-// tenant's month would be nearly empty.
+// choosePeriod returns the period with the given key. The default is the month. But if the last day or week contains all
+// usage, the default is that period, because a new tenant's month would be nearly empty.
 func choosePeriod(all []*period, key string, total *types.UsageCounts) *period {
 	if i := slices.IndexFunc(all, func(p *period) bool { return p.key == key }); i >= 0 {
 		return all[i]
 	}
 	for _, p := range all {
-		if sum := p.total(); len(p.steps) < overviewDays && sum.Claims >= total.Claims && sum.Replays >= total.Replays && sum.Events >= total.Events {
+		sum := p.total()
+		hasAllUsage := sum.Claims >= total.Claims && sum.Replays >= total.Replays && sum.Events >= total.Events
+		if len(p.steps) < overviewDays && hasAllUsage {
 			return p
 		}
 	}

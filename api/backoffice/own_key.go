@@ -4,15 +4,15 @@ import "context"
 
 // ownKeyPage says what the key of the visitor may do.
 type ownKeyPage struct {
-	// Until is "" if the key does not expire, and Claim, a command, if it may not claim.
+	// Until is "" if the key does not expire. Claim is a sample command, or "" if the key may not claim.
 	May, Until, Claim string
 	Closed            []closedPage
 }
 
-// closedPage is a page of the navigation, and the scope that the key lacks for it.
+// closedPage names a page that the visitor's API key cannot open, and the scope that the key would need for it.
 type closedPage struct{ Page, Scope string }
 
-// ownKey is the first page of a key that may read nothing, such as that of a service.
+// ownKey is the start page for a key whose scopes open no other page, such as a service's key.
 func ownKey(_ context.Context, v *visit) (page, error) {
 	key := v.Who.Key
 	if key == nil {

@@ -21,56 +21,67 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 )
 
-// page is what a page's template shows as .Page. A redirect or noContent is sent instead of a page, and nothing after sent.
+// page is the data that a page shows. Each page has a function (pageRow.show) that returns this value, and the page's
+// template sees it as .Page. No template is rendered if the value has one of the types `redirect`, `noContent` or `sent`.
 type page any
 
 // redirect is the path of the page to show next, as after an action.
 type redirect string
 
-// noContent leaves the page as it is.
+// noContent responds with status 204, so the browser keeps the current page.
 type noContent struct{}
 
-// sent says that the API has sent the response itself.
+// sent means that the response has already been written.
 type sent struct{}
 
 // pageRow is a row of the table of pages.
 type pageRow struct {
-	// pattern is that of http.ServeMux. Pages of a tenant begin with ofTenant; all other pages are for the admin.
+	// pattern is a pattern of http.ServeMux. The patterns of a tenant's pages begin with ofTenant. All other pages are only
+	// for the admin, unless one of the fields `shared`, `open` or `operator` is set.
 	pattern string
 	// template is a file in templates. It defines "title" and "main".
 	template string
-	// menu is the page's name in the navigation, and in lower case its icon. "" leaves it out.
+	// menu is the page's name in the navigation, or "" if it has no link there. In lower case, it also names the icon.
 	menu string
-	// under is the menu that the page belongs to, if it has another template.
+	// under names the navigation link to highlight on this page. It can be empty if the page uses the same template as the
+	// page behind that link.
 	under string
-	// needs is the scope without which the API refuses the page. The navigation leaves it out for such keys.
+	// needs is the scope that the API requires for the page. The navigation hides the page from keys without it.
 	needs string
-	// live is how often the page asks for changes. 0 is never.
+	// live is how often the page polls for changes. 0 means never.
 	live time.Duration
 	show func(ctx context.Context, v *visit) (page, error)
-	// fields are the names, between spaces, without which a posted form is refused.
+	// fields lists the fields that a posted form must have, separated by spaces.
 	fields string
-	// result is set if the form may have the result of a record, and so be large.
+	// result is set if the posted form may contain a result to save in a record. Such a form may be large.
 	result bool
-	// shared pages are for everybody who has signed in, and open ones for everybody else, too.
+	// shared is set for a page that any session may see, and open for a page that needs no session.
 	shared, open bool
-	// operator pages are for the operator token, too.
+	// operator is set if the operator token opens the page, too.
 	operator bool
-	// ownView pages show what this node knows, so they need no leader.
+	// ownView is set if the page shows only this node's own view, and so works without a leader.
 	ownView bool
 }
 
-// ofTenant is where the pages of a tenant begin.
+// ofTenant is the prefix of the patterns of a tenant's pages.
 const ofTenant = root + "/t/{tenant}"
+
+// ofDestination is the prefix of the patterns of a destination's pages.
+const ofDestination = ofTenant + "/sources/{source}/destinations/{destination}"
 
 // pages is the table of all pages. Its order is that of the navigation.
 var pages = []pageRow{
-	{pattern: "GET " + ofTenant, template: "overview.html", menu: "Overview", needs: "usage:read", live: 10 * time.Second, show: overview},
-	{pattern: "GET " + ofTenant + "/records", template: "records.html", menu: "Records", needs: "records:read", live: 10 * time.Second, show: records},
+	{pattern: "GET " + ofTenant, template: "overview.html", show: overview,
+		menu: "Overview", needs: "usage:read", live: 10 * time.Second},
+	{pattern: "GET " + ofTenant + "/records", template: "records.html", show: records,
+		menu: "Records", needs: "records:read", live: 10 * time.Second},
 	{pattern: "GET " + ofTenant + "/record", template: "record.html", under: "Records", live: 10 * time.Second, show: record},
-	{pattern: "POST " + ofTenant + "/records", template: "record.html", under: "Records", live: 10 * time.Second, show: changeRecord, fields: "do scope key state", result: true},
+	{pattern: "POST " + ofTenant + "/records", template: "record.html", show: changeRecord,
+		under: "Records", live: 10 * time.Second, fields: "do scope key state", result: true},
 	{pattern: "GET " + ofTenant + "/search", template: "search.html", show: search},
-	{pattern: "GET " + ofTenant + "/events", template: "events.html", menu: "Events", needs: "events:read", live: 10 * time.Second, show: events},
+
+	{pattern: "GET " + ofTenant + "/events", template: "events.html", show: events,
+		menu: "Events", needs: "events:read", live: 10 * time.Second},
 	{pattern: "GET " + ofTenant + "/events/{event}", template: "events.html", live: 2 * time.Second, show: event},
 	{pattern: "POST " + ofTenant + "/events/{event}/replay", show: replayEvent},
 	{pattern: "GET " + ofTenant + "/events/{event}/ignore", template: "question.html", show: askToIgnore},
@@ -84,7 +95,8 @@ var pages = []pageRow{
 	{pattern: "GET " + ofTenant + "/ignores", template: "question.html", show: askToIgnoreAll},
 	{pattern: "POST " + ofTenant + "/ignores", show: ignoreEvents},
 
-	{pattern: "GET " + ofTenant + "/sources", template: "sources.html", menu: "Sources", needs: "webhooks:write", live: 10 * time.Second, show: listSources},
+	{pattern: "GET " + ofTenant + "/sources", template: "sources.html", show: listSources,
+		menu: "Sources", needs: "webhooks:write", live: 10 * time.Second},
 	{pattern: "POST " + ofTenant + "/sources", show: keepPayloads, fields: "policy"},
 	{pattern: "GET " + ofTenant + "/sources/new", template: "sources.html", show: newSource},
 	{pattern: "POST " + ofTenant + "/sources/new", template: "sources.html", show: createSource, fields: "secret"},
@@ -94,11 +106,11 @@ var pages = []pageRow{
 	{pattern: "POST " + ofTenant + "/sources/{source}/retry", show: retryNow},
 	{pattern: "GET " + ofTenant + "/sources/{source}/{action}", template: "question.html", under: "Sources", show: actOnSource},
 	{pattern: "POST " + ofTenant + "/sources/{source}/{action}", template: "question.html", under: "Sources", show: actOnSource},
-	{pattern: "GET " + ofTenant + "/sources/{source}/destinations/{destination}", template: "sources.html", live: 10 * time.Second, show: showSource},
-	{pattern: "POST " + ofTenant + "/sources/{source}/destinations/{destination}/on", show: enableSource},
-	{pattern: "POST " + ofTenant + "/sources/{source}/destinations/{destination}/retry", show: retryNow},
-	{pattern: "GET " + ofTenant + "/sources/{source}/destinations/{destination}/{action}", template: "question.html", under: "Sources", show: actOnSource},
-	{pattern: "POST " + ofTenant + "/sources/{source}/destinations/{destination}/{action}", template: "question.html", under: "Sources", show: actOnSource},
+	{pattern: "GET " + ofDestination, template: "sources.html", live: 10 * time.Second, show: showSource},
+	{pattern: "POST " + ofDestination + "/on", show: enableSource},
+	{pattern: "POST " + ofDestination + "/retry", show: retryNow},
+	{pattern: "GET " + ofDestination + "/{action}", template: "question.html", under: "Sources", show: actOnSource},
+	{pattern: "POST " + ofDestination + "/{action}", template: "question.html", under: "Sources", show: actOnSource},
 
 	{pattern: "GET " + ofTenant + "/keys", template: "keys.html", menu: "Keys", needs: "admin:tenant", show: listKeys},
 	{pattern: "GET " + ofTenant + "/keys/new", template: "keys.html", show: newKey},
@@ -128,7 +140,8 @@ var pages = []pageRow{
 	{pattern: "GET " + planPath + "{plan}/delete", template: "question.html", under: "Tenants", show: askToDeletePlan},
 	{pattern: "POST " + planPath + "{plan}/delete", show: deletePlan},
 
-	{pattern: "GET " + clusterPath, template: "cluster.html", menu: "Cluster", live: 2 * time.Second, show: cluster, ownView: true, operator: true},
+	{pattern: "GET " + clusterPath, template: "cluster.html", show: cluster,
+		menu: "Cluster", live: 2 * time.Second, ownView: true, operator: true},
 	{pattern: "POST " + clusterPath + "/leader", template: "cluster.html", show: moveLeader, fields: "node"},
 	{pattern: "POST " + clusterPath + "/promote", template: "cluster.html", show: promoteNode, fields: "node"},
 	{pattern: "GET " + clusterPath + "/remove/{node}", template: "remove-node.html", show: askRemoval},
@@ -152,7 +165,8 @@ var (
 	errSignedOut = errors.New("nobody is signed in")
 )
 
-// visit is one request for a page, and what the templates know.
+// visit is one request for a page. It is also the data of the templates, which read its exported fields and methods.
+// Only the request's goroutine uses it.
 type visit struct {
 	// api calls /v1 as the person who is signed in. On a tenant's page, its calls are about that tenant.
 	api     *client.Client
@@ -161,28 +175,29 @@ type visit struct {
 	r       *http.Request
 	row     *pageRow
 	session *session
-	// layout is the part of the template that a script gets, see replace.
+	// layout names the template to render instead of the whole page, or is "". See [visit.replace].
 	layout string
-	// warnings are nil until Warnings has asked for them.
+	// warnings caches the result of Warnings. It is nil before the first call.
 	warnings []warningRow
 	// failingSources is set by Warnings.
 	failingSources int64
 
-	// Page is what the page's function has returned.
+	// Page is the result of the page's function.
 	Page page
-	// NotSaved is why the form on the page was refused. It may be nil.
+	// NotSaved says why the form on the page was refused, or is nil.
 	NotSaved *types.Problem
-	// Who is signed in. It is nil on a page without a session.
+	// Who describes the person who is signed in. It is nil on a page without a session.
 	Who *types.Whoami
-	// Tenant is the one that the page is about. On a page about the cluster, the navigation leads to it. It may be nil.
+	// Tenant is the tenant that the page is about, or nil. On a page about the cluster, it is the tenant that the
+	// navigation links to.
 	Tenant *types.Tenant
 	// TenantMenu is nil unless the admin is signed in.
 	TenantMenu *tenantMenu
-	// Zone is that of the visitor. Show times by Time.
+	// Zone is the visitor's time zone, in which pages show times.
 	Zone *time.Location
-	// Live is how often the page asks for changes. A page may change it.
+	// Live is how often the page polls for changes. A page's function may change it.
 	Live time.Duration
-	// LiveURL is where it asks. The default is the address of the page, with its filters.
+	// LiveURL is the URL that the page polls. The default is the page's own URL, with its filters.
 	LiveURL string
 }
 
@@ -204,11 +219,14 @@ func (v *visit) show() (page, error) {
 	if s, ok := v.b.session(v.r); ok && !v.row.open {
 		v.session = s
 	}
-	done, formErr := v.readForm() // told after enter, on a page that has the navigation
+
+	// An error from reading the form is returned only after v.enter has run, so that the error page has the navigation.
+	done, formErr := v.readForm()
 	defer done()
 	if err := v.b.origins.Check(v.r); err != nil {
 		return nil, errOtherSite
 	}
+
 	ctx := v.r.Context()
 	if !v.row.open {
 		if v.session == nil {
@@ -219,7 +237,9 @@ func (v *visit) show() (page, error) {
 			return nil, err
 		}
 	}
-	if err := cmp.Or(formErr, v.need(strings.Fields(v.row.fields)...)); err != nil {
+
+	required := strings.Fields(v.row.fields)
+	if err := cmp.Or(formErr, v.need(required...)); err != nil {
 		return nil, err
 	}
 	return v.row.show(ctx, v)
@@ -230,17 +250,19 @@ func (v *visit) as(s *session) context.Context {
 	return withVisitor(v.r.Context(), &visitor{request: v.r, caller: &s.Caller})
 }
 
-// errOtherSite refuses a form of another site.
+// errOtherSite is the error for a cross-origin form.
 var errOtherSite = errors.New("another site has sent this form")
 
-// enter finds out what the session may see. A page that it may not see is not found.
+// enter checks that the session may see the page, and fills in Who and Tenant. If a tenant's session asks for a page of
+// another tenant or of the admin, enter returns errNotFound.
 func (v *visit) enter(ctx context.Context) (err error) {
 	if v.Who, err = v.api.Whoami(ctx); err != nil {
 		return err
 	}
 	if !v.poll() {
-		defer v.b.keep(v.w, v.r, v.session) // with the recent tenants
+		defer v.b.saveSession(v.w, v.r, v.session) // deferred, because enterAsAdmin updates the session's recent tenants
 	}
+
 	slug := v.r.PathValue("tenant")
 	if v.Who.Role == "admin" {
 		return v.enterAsAdmin(ctx, cmp.Or(slug, v.r.PathValue("slug")))
@@ -252,8 +274,11 @@ func (v *visit) enter(ctx context.Context) (err error) {
 		}
 		return nil
 	}
+
 	v.Tenant = v.Who.Tenant
-	if slug != v.Tenant.Slug && (slug != "" || !v.row.shared) {
+	ownPage := slug == v.Tenant.Slug
+	sharedPage := slug == "" && v.row.shared
+	if !ownPage && !sharedPage {
 		return errNotFound
 	}
 	return nil
@@ -262,35 +287,42 @@ func (v *visit) enter(ctx context.Context) (err error) {
 // ReadOnly reports whether the visitor has signed in with the operator token.
 func (v *visit) ReadOnly() bool { return v.Who.Role == "operator" }
 
-// enterAsAdmin finds the tenant of the navigation. slug is that in the path, or "".
-func (v *visit) enterAsAdmin(ctx context.Context, slug string) (err error) {
+// enterAsAdmin finds the tenant for the page and its navigation. slug is the tenant in the path, or "". If that tenant
+// is unknown, enterAsAdmin still fills in the navigation for the error page.
+func (v *visit) enterAsAdmin(ctx context.Context, slug string) error {
+	var unknownTenant error
 	if slug != "" {
 		v.api = v.api.ForTenant(slug)
-		var t *types.Tenant
-		if t, err = v.api.Tenant(ctx); err == nil {
+		switch t, err := v.api.Tenant(ctx); {
+		case err == nil:
 			v.Tenant = t
-		} else if client.CodeOf(err) != "unknown_tenant" {
+		case client.CodeOf(err) == "unknown_tenant":
+			unknownTenant = err
+		default:
 			return err
 		}
 	}
-	if v.poll() { // which has no menu of tenants
-		return err
+
+	if v.poll() { // the response to a poll has no menu of tenants
+		return unknownTenant
 	}
 	if err := v.fillTenantMenu(ctx); err != nil && !v.row.ownView {
 		return err
 	}
 	v.noteTenant()
-	return err
+	return unknownTenant
 }
 
-// patience is how long a page that needs no leader waits for what its navigation shows.
-const patience = time.Second
+// navigationTimeout is how long a page that works without a leader waits for the data of its navigation.
+const navigationTimeout = time.Second
 
-// poll reports whether the page asks for changes by itself. That is no click, and gets only the content of the page.
+// poll reports whether the request is a live page's automatic refresh. A poll does not count as activity of the session, and
+// gets only the content of the page.
 func (v *visit) poll() bool { return v.r.Header.Get("Syllecta-Poll") != "" }
 
-// part returns the id of the element that a poll is for, if its template defines it as live-ID. Such a part can ask more often than
-// the page. For the page itself, part returns "".
+// part returns the id of the HTML element that a poll refreshes. Such an element can poll more often than its page. The
+// page's template file must define a template for the element, named "live-" plus the id. If there is no such template, or
+// if the request is for the whole page, part returns "".
 func (v *visit) part() string {
 	id := v.r.Header.Get("Syllecta-Poll")
 	if set := templates()[v.row.template]; id == "" || set == nil || set.Lookup("live-"+id) == nil {
@@ -299,7 +331,7 @@ func (v *visit) part() string {
 	return id
 }
 
-// fromScript reports whether htmx has sent the request, and puts the response into the page that is there.
+// fromScript reports whether htmx has sent the request. htmx inserts the response into the current page.
 func (v *visit) fromScript() bool { return v.r.Header.Get("HX-Request") != "" }
 
 // send renders a page.
@@ -314,33 +346,18 @@ func (v *visit) send(status int, template string, shown page) {
 	case sent:
 		return
 	}
+
 	v.Page = shown
-	layout := "page"
-	switch {
-	case v.Who == nil && v.fromScript():
-		layout = "dialog"
-		if v.row.template != "sign-in.html" { // over the page that is there, so that its forms keep what was typed
-			v.w.Header().Set("HX-Retarget", "body")
-			v.w.Header().Set("HX-Reswap", "beforeend")
-		}
-	case v.Who == nil:
-		layout = "door"
-	case v.layout != "":
-		layout = v.layout
-	case v.inPlace():
-		layout = "not-saved"
-	case template == "question.html" && v.fromScript():
-		layout = "question" // a dialog over the page that has the button
-	case v.part() != "":
-		layout = "live-" + v.part()
-	case v.poll():
-		layout = "poll"
+	h := v.w.Header()
+	if v.Who == nil && v.fromScript() && v.row.template != "sign-in.html" {
+		// Open the sign-in dialog over the current page, so that its forms keep their input.
+		h.Set("HX-Retarget", "body")
+		h.Set("HX-Reswap", "beforeend")
 	}
 	var out bytes.Buffer
-	if err := templates()[template].ExecuteTemplate(&out, layout, v); err != nil {
+	if err := templates()[template].ExecuteTemplate(&out, v.layoutFor(template), v); err != nil {
 		panic(err) // the server logs it, with the request's id
 	}
-	h := v.w.Header()
 	if v.poll() && status == http.StatusOK {
 		sum := sha256.Sum256(out.Bytes())
 		tag := `"` + hex.EncodeToString(sum[:8]) + `"`
@@ -350,9 +367,11 @@ func (v *visit) send(status int, template string, shown page) {
 			return
 		}
 	}
+
 	h.Set("Content-Type", "text/html; charset=utf-8")
 	body := withControlsShown(out.Bytes())
-	// Only responses to POST show secrets. They stay uncompressed, because their size could give the secret away (BREACH).
+	// The size of a compressed response can give away a secret in it (the BREACH attack). Secrets appear only in responses
+	// to POST, so only responses to GET are compressed.
 	if v.r.Method == http.MethodGet && negotiateGzip(h, v.r) {
 		body = compress(body)
 	}
@@ -361,54 +380,92 @@ func (v *visit) send(status int, template string, shown page) {
 	v.w.Write(body)
 }
 
+// layoutFor returns the name of the outermost template, which decides how much of the page the response has.
+func (v *visit) layoutFor(template string) string {
+	switch {
+	case v.Who == nil && v.fromScript():
+		return "dialog"
+	case v.Who == nil:
+		return "door" // a page without the navigation
+	case v.layout != "":
+		return v.layout
+	case v.inPlace():
+		return "not-saved"
+	case template == "question.html" && v.fromScript():
+		return "question" // a dialog over the page that has the button
+	case v.part() != "":
+		return "live-" + v.part()
+	case v.poll():
+		return "poll"
+	default:
+		return "page"
+	}
+}
+
 // problem is an error as a page shows it.
 type problem struct {
 	types.Problem
 	// Next is where the visitor wanted to go.
 	Next string
-	// Cluster says which nodes are away, if there is no leader. Only the admin sees it.
+	// Cluster shows which nodes are missing. It is set only if the cluster has no leader, and only the admin sees it.
 	Cluster *clusterPage
 }
 
-// fail shows why there is no page. It is the one place that renders errors.
+// fail responds with the error page for err. No other function renders error pages.
 func (v *visit) fail(err error) {
-	if v.part() != "" { // the page asks, too, and then says why
+	// The poll of a single element shows no error. The whole page polls, too, and that poll will show it.
+	if v.part() != "" {
 		v.w.WriteHeader(http.StatusNoContent)
 		return
 	}
-	p := problem{Next: localPath(cmp.Or(v.r.PostFormValue("next"), v.r.URL.RequestURI()))}
+
+	next := cmp.Or(v.r.PostFormValue("next"), v.r.URL.RequestURI())
+	p := problem{Next: localPath(next)}
 	var refusal *client.Error
 	if errors.As(err, &refusal) {
 		p.Problem = refusal.Problem
 	}
-	status, template := p.Status, "problem.html"
+
+	status := p.Status // 0 unless err is a client.Error
+	template := "problem.html"
 	switch {
 	case errors.Is(err, errSignedOut), p.Code == "invalid_api_key":
-		v.Who, status, template = nil, http.StatusForbidden, "sign-in.html"
+		v.Who = nil
+		status = http.StatusForbidden
+		template = "sign-in.html"
 		if v.session != nil {
-			v.b.end(v.w, v.r)
+			v.b.deleteCookie(v.w, v.r)
 		}
 	case v.row.template == "sign-in.html" && status != 0:
 		template = "sign-in.html"
 	case errors.Is(err, errLinkEnded):
-		status, template = http.StatusGone, "link-ended.html"
+		status = http.StatusGone
+		template = "link-ended.html"
 	case errors.Is(err, errOtherSite):
-		status, p.Title = http.StatusForbidden, "Another site has sent this form."
-	case errors.Is(err, errNotFound), status == http.StatusNotFound, errors.Is(err, fs.ErrInvalid): // the client refuses an id such as ".."
-		status, template = http.StatusNotFound, "not-found.html"
+		status = http.StatusForbidden
+		p.Title = "Another site has sent this form."
+	case errors.Is(err, errNotFound), status == http.StatusNotFound,
+		errors.Is(err, fs.ErrInvalid): // the API client returns this for an id such as ".."
+		status = http.StatusNotFound
+		template = "not-found.html"
 	case p.Code == "forbidden":
 		p.Title = "Your key does not allow this."
 	case p.Code == "no_leader":
-		v.Live, template = 2*time.Second, "no-leader.html"
+		v.Live = 2 * time.Second
+		template = "no-leader.html"
 		if v.session != nil {
 			if c, err := v.b.api.Cluster(v.as(v.session)); err == nil {
 				p.Cluster = v.pageOf(c)
 			}
 		}
-	case status == 0 && !utf8.ValidString(fmt.Sprint(v.r.URL.Query())): // no request to the API can be made of it
-		status, p.Title, p.Detail = http.StatusBadRequest, "This address is malformed.", "Its query is not UTF-8."
+	case status == 0 && !utf8.ValidString(fmt.Sprint(v.r.URL.Query())): // such text cannot be encoded in an API request
+		status = http.StatusBadRequest
+		p.Title = "This address is malformed."
+		p.Detail = "Its query is not UTF-8."
 	case status == 0:
-		status, p.Title, p.Detail = http.StatusInternalServerError, "This page could not be made.", err.Error()
+		status = http.StatusInternalServerError
+		p.Title = "This page could not be made."
+		p.Detail = err.Error()
 	}
 	if v.inPlace() {
 		v.NotSaved = &types.Problem{Detail: cmp.Or(p.Detail, err.Error()), RequestID: p.RequestID}
@@ -416,7 +473,8 @@ func (v *visit) fail(err error) {
 	v.send(status, template, p)
 }
 
-// formAgain shows a form with what was typed, and why it was refused.
+// formAgain shows a refused form again, with the visitor's input and the reason. If err is not a client.Error, formAgain
+// only returns err.
 func (v *visit) formAgain(form page, err error) (page, error) {
 	var refusal *client.Error
 	if !errors.As(err, &refusal) {
@@ -427,20 +485,21 @@ func (v *visit) formAgain(form page, err error) (page, error) {
 	return sent{}, nil
 }
 
-// badInput refuses a form of which no request to the API can be made.
+// badInput returns the error for input that cannot be turned into an API request.
 func badInput(detail string) error {
 	return &client.Error{Problem: types.Problem{Status: http.StatusBadRequest, Detail: detail}}
 }
 
-// question is asked before an action that has consequences. The form posts to the address of the question.
+// question is a page or dialog that asks the visitor to confirm an action that has consequences. Its form posts to the URL
+// of the question itself.
 type question struct {
 	Title, Text string
-	// Verb names the action on its button. "" means that nothing can be done. Bad is set if the action takes something away.
+	// Verb is the label of the button, or "" if the action is impossible. Bad marks a destructive action.
 	Verb string
 	Bad  bool
 	// Back is the page from which the visitor came.
 	Back string
-	// Inputs are what the action needs to know.
+	// Inputs are the fields of the form.
 	Inputs []input
 }
 
@@ -453,13 +512,14 @@ func (v *visit) Path(parts ...string) string {
 type menuItem struct {
 	Name, Icon, Path string
 	Current          bool
-	// Count is how many things need a look there, and Kind says what is wrong with them. Only the link to the cluster has Nodes.
+	// Count is how many items on the linked page need attention, and Kind says why, such as "failed". Nodes is set only in
+	// the link to the Cluster page.
 	Count int64
 	Kind  string
 	Nodes *nodeSquares
 }
 
-// Menu returns the pages of the tenant. A key that opens none of them has a page about itself.
+// Menu returns the links to the tenant's pages. A key that opens none of them gets a link to a page about that key.
 func (v *visit) Menu() []menuItem {
 	items := v.menu(true)
 	if len(items) == 0 && v.Tenant != nil {
@@ -468,7 +528,7 @@ func (v *visit) Menu() []menuItem {
 	return items
 }
 
-// AdminMenu returns the pages that are about no tenant.
+// AdminMenu returns the links to the pages that belong to no tenant.
 func (v *visit) AdminMenu() []menuItem {
 	if v.Who.Role != "admin" && !v.ReadOnly() {
 		return nil
@@ -476,30 +536,43 @@ func (v *visit) AdminMenu() []menuItem {
 	return v.menu(false)
 }
 
-func (v *visit) menu(ofATenant bool) (items []menuItem) {
+// menu returns the links that the visitor may follow, either to the tenant's pages or to all other pages.
+func (v *visit) menu(tenantPages bool) (items []menuItem) {
+	if tenantPages && v.Tenant == nil {
+		return nil
+	}
 	for i := range v.b.pages {
 		row := &v.b.pages[i]
 		path := strings.TrimPrefix(row.pattern, "GET ")
-		if row.menu == "" || !v.allows(row.needs) || strings.HasPrefix(path, ofTenant) != ofATenant || ofATenant && v.Tenant == nil {
+		if row.menu == "" || strings.HasPrefix(path, ofTenant) != tenantPages {
 			continue
 		}
-		if v.ReadOnly() && !row.operator {
+		allowed := v.allows(row.needs) && (row.operator || !v.ReadOnly())
+		if !allowed {
 			continue
 		}
-		if ofATenant {
+
+		if tenantPages {
 			path = strings.Replace(path, "{tenant}", v.Tenant.Slug, 1)
 		}
-		items = append(items, v.marked(menuItem{Name: row.menu, Icon: strings.ToLower(row.menu), Path: path, Current: row.template == v.row.template || row.menu == v.row.under}))
+		item := menuItem{
+			Name:    row.menu,
+			Icon:    strings.ToLower(row.menu),
+			Path:    path,
+			Current: row.template == v.row.template || row.menu == v.row.under,
+		}
+		items = append(items, v.withBadge(item))
 	}
 	return items
 }
 
-// allows reports whether the key or link of the visitor has a scope. The admin may do everything. The API checks it again.
+// allows reports whether the API key or sign-in link with which the visitor signed in has the given scope. The admin may do
+// everything. The API checks the scope again.
 func (v *visit) allows(scope string) bool {
 	return scope == "" || v.Who.Key == nil || slices.Contains(v.Who.Key.Scopes, scope) || slices.Contains(v.Who.Key.Scopes, "*")
 }
 
-// Theme returns what the visitor has chosen: light, dark, or "" for that of the system.
+// Theme returns the visitor's colour theme: "light", "dark", or "" for the system's theme.
 func (v *visit) Theme() string {
 	if c, err := v.r.Cookie("syllecta-theme"); err == nil && (c.Value == "light" || c.Value == "dark") {
 		return c.Value
@@ -507,7 +580,7 @@ func (v *visit) Theme() string {
 	return ""
 }
 
-// zoneOf returns the zone that app.js has found out, or UTC.
+// zoneOf returns the time zone that app.js has stored in a cookie, or UTC.
 func zoneOf(r *http.Request) *time.Location {
 	if c, err := r.Cookie("syllecta-zone"); err == nil && len(c.Value) < 64 && c.Value != "Local" {
 		if zone, err := time.LoadLocation(c.Value); err == nil {

@@ -10,14 +10,14 @@ import (
 // recentDeliveries is how many events the page of a destination shows.
 const recentDeliveries = 10
 
-// pauseCauses completes "The destination is paused, because".
+// pauseCauses holds, for each cause of a pause, the end of the sentence "The destination is paused, because …".
 var pauseCauses = map[string]string{
 	"failures":    "its last attempt has failed",
 	"retry_after": "it has asked for that with Retry-After",
 	"missing_key": "the leader lacks the key that decrypts the payloads",
 }
 
-// sayPauseCause also has words for a cause of a later release.
+// sayPauseCause returns the text for the cause of a pause. It has a fallback for causes that a later release adds.
 func sayPauseCause(by string) string {
 	if cause, ok := pauseCauses[by]; ok {
 		return cause
@@ -25,7 +25,8 @@ func sayPauseCause(by string) string {
 	return "of " + by
 }
 
-// sayProgress returns an event's last response and its next attempt, for a row of a list.
+// sayProgress returns two texts for an event's row in a list: the response to the last delivery attempt, and when the next
+// attempt is due.
 func (v *visit) sayProgress(e *types.Event) (last, next string) {
 	if e.LastAttempt != nil {
 		last = sayResponse(e.LastAttempt)
@@ -40,7 +41,8 @@ func (v *visit) sayProgress(e *types.Event) (last, next string) {
 	return last, next
 }
 
-// addRecent adds a destination's latest events. An error leaves them out, because the page is of use without them.
+// addRecent adds the destination's latest events to s.Recent. It ignores an error in fetching them, because the page is
+// useful without these events.
 func (s *openSource) addRecent(ctx context.Context, v *visit) {
 	found, err := v.api.Events(ctx, types.EventQuery{EventFilter: s.eventFilter(), Limit: recentDeliveries, Counts: new(false)})
 	if err != nil {
@@ -53,9 +55,14 @@ func (s *openSource) addRecent(ctx context.Context, v *visit) {
 	}
 }
 
-// eventFilter selects the events of a destination. Those that no destination took belong to none.
+// eventFilter returns the filter that selects the events of a destination. The filter always names the destination, even the
+// default one. Without that name, it would also select the source's events that matched no destination.
 func (s *openSource) eventFilter() types.EventFilter {
-	return types.EventFilter{Provider: s.filter.Get("provider"), Source: s.filter.Get("source"), Destination: cmp.Or(s.Destination, firstDestination)}
+	return types.EventFilter{
+		Provider:    s.filter.Get("provider"),
+		Source:      s.filter.Get("source"),
+		Destination: cmp.Or(s.Destination, firstDestination),
+	}
 }
 
 // retryNow starts the next attempts of a destination's queued events, and so ends its pause.

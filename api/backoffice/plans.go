@@ -19,8 +19,9 @@ const (
 	plansPath = root + "/plans"
 	planPath  = root + "/plan/"
 	// The built-in plans cannot be deleted, and unlimitedPlan cannot be changed.
-	unlimitedPlan, starterPlan = "unlimited", "starter"
-	// namedTenants is how many of a plan's tenants a page names: those that use the most.
+	unlimitedPlan = "unlimited"
+	starterPlan   = "starter"
+	// namedTenants is how many of a plan's tenants a page lists by name. The page picks the tenants with the highest usage.
 	namedTenants = 3
 )
 
@@ -34,10 +35,10 @@ type planRow struct {
 	// Path is "" if the plan cannot be changed.
 	Path, Stored string
 	Users        []planUser
-	More         int64 // than Users
+	More         int64 // the number of tenants that Users leaves out
 }
 
-// planUser is a tenant with the limit that it is nearest to.
+// planUser is a tenant of a plan, together with the limit that this tenant is closest to reaching.
 type planUser struct {
 	Slug string
 	limitUse
@@ -76,20 +77,22 @@ func listPlans(ctx context.Context, v *visit) (page, error) {
 		for _, t := range tenants[plan.Name] {
 			nearest := slices.MaxFunc(limitsOf(t.Usage), func(a, b limitUse) int { return cmp.Compare(a.part, b.part) })
 			row.Users = append(row.Users, planUser{t.Slug, nearest})
-			if all++; nearest.Much {
+			all++
+			if nearest.Much {
 				near++
 			}
 		}
 		slices.SortStableFunc(row.Users, func(a, b planUser) int { return cmp.Compare(b.part, a.part) })
 		if more := len(row.Users) - namedTenants; more > 0 {
-			row.Users, row.More = row.Users[:namedTenants], int64(more)
+			row.Users = row.Users[:namedTenants]
+			row.More = int64(more)
 		}
 		rows = append(rows, row)
 	}
 	return plansPage{Says: sayNearLimit(near, all), Rows: rows}, nil
 }
 
-// planForm is the form for a plan, with what was typed.
+// planForm is the form for a plan, with the visitor's input.
 type planForm struct {
 	types.Plan
 	New    bool
@@ -99,7 +102,8 @@ type planForm struct {
 	Stays string
 }
 
-// limitField is a limit of a plan in the form. Its Name is that of the API, whose errors use it.
+// limitField is the form's field for one limit of a plan. Name is the API's name for the limit, which the API's errors
+// mention.
 type limitField struct {
 	Name, Label, Hint  string
 	Value, Unit, Error string
@@ -118,7 +122,7 @@ var (
 	sizeUnits = []limitUnit{{"GiB", 1 << 30}, {"MiB", 1 << 20}, {"MB", 1e6}, {"KiB", 1 << 10}, {"kB", 1e3}, {"bytes", 1}}
 )
 
-// formOfPlan returns the form for a plan that these tenants have.
+// formOfPlan returns the form for a plan. The parameter tenants lists the tenants that have this plan.
 func formOfPlan(plan types.Plan, tenants []types.Tenant) *planForm {
 	f := &planForm{Plan: plan, New: plan.Name == "", Says: sayPlanUsers(int64(len(tenants)))}
 	if plan.Name == starterPlan {
@@ -126,18 +130,22 @@ func formOfPlan(plan types.Plan, tenants []types.Tenant) *planForm {
 	} else if len(tenants) > 0 {
 		f.Stays = f.Says
 	}
+
+	claimsHint := mostUsed(tenants, words.Number, func(t types.Tenant) int64 { return t.Usage.Claims })
+	eventsHint := mostUsed(tenants, words.Number, func(t types.Tenant) int64 { return t.Usage.Events })
+	storedHint := mostUsed(tenants, words.Size, func(t types.Tenant) int64 { return t.Usage.StoredBytes })
 	f.Fields = []*limitField{
-		{Name: "monthlyClaims", Label: "A month", limit: &f.MonthlyClaims, Hint: mostUsed(tenants, words.Number, func(t types.Tenant) int64 { return t.Usage.Claims })},
+		{Name: "monthlyClaims", Label: "A month", limit: &f.MonthlyClaims, Hint: claimsHint},
 		{Name: "requestsPerSecond", Label: "A second", limit: &f.RequestsPerSecond, Hint: "for each API key"},
-		{Name: "monthlyEvents", Label: "A month", limit: &f.MonthlyEvents, Hint: mostUsed(tenants, words.Number, func(t types.Tenant) int64 { return t.Usage.Events })},
+		{Name: "monthlyEvents", Label: "A month", limit: &f.MonthlyEvents, Hint: eventsHint},
 		{Name: "maxTtlSeconds", Label: "Kept", limit: &f.MaxTTLSeconds, Units: timeUnits, Unit: "days", Hint: "at most"},
 		{Name: "maxBodyBytes", Label: "Size", limit: &f.MaxBodyBytes, Units: sizeUnits[3:], Unit: "kB", Hint: "at most"},
-		{Name: "maxStoredBytes", Label: "In all", limit: &f.MaxStoredBytes, Units: sizeUnits, Unit: "MB",
-			Hint: mostUsed(tenants, words.Size, func(t types.Tenant) int64 { return t.Usage.StoredBytes })},
+		{Name: "maxStoredBytes", Label: "In all", limit: &f.MaxStoredBytes, Units: sizeUnits, Unit: "MB", Hint: storedHint},
 		{Name: "maxEvents", Label: "Events", limit: &f.MaxEvents, Hint: "5,000,000 if empty"},
 		{Name: "maxEventBytes", Label: "Their size", limit: &f.MaxEventBytes, Units: sizeUnits, Unit: "GiB", Hint: "32 GiB if empty"},
 		{Name: "eventRetentionDays", Label: "Events kept", limit: &f.EventRetentionDays, Hint: "days; 180 if empty"},
-		{Name: "payloadRetentionDays", Label: "Payloads kept", limit: &f.PayloadRetentionDays, Hint: "days after the last attempt; 30 if empty"},
+		{Name: "payloadRetentionDays", Label: "Payloads kept", limit: &f.PayloadRetentionDays,
+			Hint: "days after the last attempt; 30 if empty"},
 	}
 	for _, field := range f.Fields {
 		field.write()
@@ -150,52 +158,39 @@ func (f *planForm) Field(name string) *limitField {
 	return f.Fields[slices.IndexFunc(f.Fields, func(field *limitField) bool { return field.Name == name })]
 }
 
-// write shows the limit in a unit that divides it, so that saving the form rounds nothing.
+// write sets Value and Unit from the limit. It picks the largest unit that divides the limit, so that saving the form rounds
+// nothing.
 func (f *limitField) write() {
 	n := *f.limit
 	if n == 0 {
 		return
 	}
 	if i := slices.IndexFunc(f.Units, func(u limitUnit) bool { return n%u.factor == 0 }); i >= 0 {
-		n, f.Unit = n/f.Units[i].factor, f.Units[i].Name
+		n /= f.Units[i].factor
+		f.Unit = f.Units[i].Name
 	}
 	f.Value = words.Number(n)
 }
 
-// read sets the limit to what was typed, or else Error.
+// read sets the limit from the visitor's input. If the input is invalid, it sets Error instead.
 func (f *limitField) read(value, unit string) {
-	f.Value, f.Unit = parse.Trim(value), unit
-	// A unit that is typed counts instead of the one that is chosen.
-	hasUnit, isSize := strings.TrimRightFunc(f.Value, unicode.IsLetter) != f.Value, strings.HasSuffix(f.Name, "Bytes")
+	f.Value = parse.Trim(value)
+	f.Unit = unit
+
 	factor := int64(1)
 	if i := slices.IndexFunc(f.Units, func(u limitUnit) bool { return strings.EqualFold(u.Name, unit) }); i >= 0 {
 		factor = f.Units[i].factor
-	} else if f.Units != nil && f.Value != "" && !hasUnit {
+	} else if f.Units != nil && f.Value != "" && !f.hasTypedUnit() {
 		f.Error = "Choose a unit."
 		return
 	}
-	n, err := parse.Whole(cmp.Or(f.Value, "0"))
-	switch {
-	case err == nil:
-	case isSize && hasUnit:
-		n, err = parse.Size(f.Value)
-		factor = 1
-	case isSize:
-		n, err = parse.Size(f.Value + " " + unit)
-		factor = 1
-	case hasUnit && strings.HasSuffix(f.Name, "Seconds"):
-		n, err = parseSeconds(f.Value)
-		factor = 1
-	case hasUnit && strings.HasSuffix(f.Name, "Days"):
-		if n, err = parseSeconds(f.Value); err == nil && n%86_400 != 0 {
-			err = errors.New("it is not a whole number of days")
-		}
-		n /= 86_400
-	}
+
+	n, factor, err := f.parseValue(factor)
+	roundedToZero := n == 0 && strings.ContainsAny(f.Value, "123456789") // saving 0 would remove the limit
 	switch {
 	case err != nil:
 		f.Error = "Type a whole number, such as 1,000, or nothing: " + err.Error() + "."
-	case n < 0 || n == 0 && strings.ContainsAny(f.Value, "123456789"): // 0 would lift the limit
+	case n < 0 || roundedToZero:
 		f.Error = "This is too small. Type a whole number above 0, or nothing."
 	case n > math.MaxInt64/factor:
 		f.Error = "This is too large. Type nothing for no limit."
@@ -204,9 +199,42 @@ func (f *limitField) read(value, unit string) {
 	}
 }
 
-// mostUsed names the tenants that would feel a lower limit first: "shop has used 812, tickets 402".
+// hasTypedUnit reports whether Value ends in a unit, as "5 MB" does.
+func (f *limitField) hasTypedUnit() bool {
+	return strings.TrimRightFunc(f.Value, unicode.IsLetter) != f.Value
+}
+
+// parseValue parses f.Value. The resulting limit is n * factor. menuFactor is the factor of the unit that is selected in the
+// menu. A unit that was typed into f.Value overrides the menu.
+func (f *limitField) parseValue(menuFactor int64) (n, factor int64, err error) {
+	n, err = parse.Whole(cmp.Or(f.Value, "0"))
+	if err == nil {
+		return n, menuFactor, nil
+	}
+
+	hasUnit := f.hasTypedUnit()
+	isSize := strings.HasSuffix(f.Name, "Bytes")
+	switch {
+	case isSize && hasUnit:
+		n, err = parse.Size(f.Value)
+	case isSize: // a fraction of the selected unit, such as 1.5
+		n, err = parse.Size(f.Value + " " + f.Unit)
+	case hasUnit && strings.HasSuffix(f.Name, "Seconds"):
+		n, err = parseSeconds(f.Value)
+	case hasUnit && strings.HasSuffix(f.Name, "Days"):
+		n, err = parseSeconds(f.Value)
+		if err == nil && n%86_400 != 0 {
+			err = errors.New("it is not a whole number of days")
+		}
+		n /= 86_400
+	}
+	return n, 1, err
+}
+
+// mostUsed names the tenants with the highest usage, which a lower limit would hit first: "shop has used 812, tickets 402".
 func mostUsed(tenants []types.Tenant, write func(int64) string, used func(types.Tenant) int64) string {
-	sorted := slices.SortedStableFunc(slices.Values(tenants), func(a, b types.Tenant) int { return cmp.Compare(used(b), used(a)) })
+	highestFirst := func(a, b types.Tenant) int { return cmp.Compare(used(b), used(a)) }
+	sorted := slices.SortedStableFunc(slices.Values(tenants), highestFirst)
 	var parts []string
 	for _, t := range sorted[:min(len(sorted), namedTenants)] {
 		if used(t) > 0 {
@@ -241,11 +269,14 @@ func savePlan(ctx context.Context, v *visit) (page, error) {
 	if err != nil {
 		return nil, err
 	}
-	f.Name, f.OnExceed = cmp.Or(f.Name, strings.TrimSpace(v.r.PostFormValue("name"))), v.r.PostFormValue("onExceed")
+
+	f.Name = cmp.Or(f.Name, strings.TrimSpace(v.r.PostFormValue("name")))
+	f.OnExceed = v.r.PostFormValue("onExceed")
 	var names []string
 	for _, field := range f.Fields {
 		names = append(names, field.Name)
-		if field.read(v.r.PostFormValue(field.Name), v.r.PostFormValue(field.Name+"Unit")); field.Error != "" {
+		field.read(v.r.PostFormValue(field.Name), v.r.PostFormValue(field.Name+"Unit"))
+		if field.Error != "" {
 			err = badInput("Correct the marked fields.")
 		}
 	}
@@ -261,6 +292,8 @@ func savePlan(ctx context.Context, v *visit) (page, error) {
 	if err == nil {
 		return redirect(plansPath), nil
 	}
+
+	// Mark each field that the error names.
 	for _, field := range f.Fields {
 		if strings.Contains(err.Error(), field.Name) && client.CodeOf(err) != "upgrade_pending" {
 			field.Error = "This is too large."
@@ -269,7 +302,7 @@ func savePlan(ctx context.Context, v *visit) (page, error) {
 	return v.formAgain(f, err)
 }
 
-// checkPlanIsNew refuses a name that is taken: the API would replace that plan's limits.
+// checkPlanIsNew refuses a name that is taken, because the API would replace the limits of the existing plan.
 func (v *visit) checkPlanIsNew(ctx context.Context, name string) error {
 	switch _, err := v.api.Plan(ctx, name); {
 	case name == "":

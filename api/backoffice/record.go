@@ -20,7 +20,7 @@ import (
 type recordPage struct {
 	Scope, Key string
 	Record     *openRecord
-	// MayChange is whether the visitor sees buttons.
+	// MayChange is set if the visitor may change records. The page then shows buttons.
 	MayChange bool
 	Ask       *recordQuestion
 }
@@ -28,30 +28,40 @@ type recordPage struct {
 // openRecord is the record that the visitor has looked up.
 type openRecord struct {
 	*types.RecordState
-	State                       state
-	Saved, Until                string
-	Number                      string     // the fence
-	Twice, Runs                 string     // whether the work may have run more than once, and why
-	Earlier                     string     // names the holder from whom the lock was taken over
-	Unmask, Mask                string     // lead to the result with and without its sensitive values. Both are "" if it has none
-	Trimmed                     choice     // see searchPage
-	Lines                       []jsonLine // of the body
-	Cut                         bool
-	Curl                        string
-	LeaseEnd                    string // of a lock that is held; "" if it has none
-	Done, Retry, Forget, Unlock string // lead to the questions. "" if there is nothing to ask
+	State  state
+	Saved  string
+	Until  string
+	Number string // the fence
+	// Twice is a warning that the work may have run more than once, or "". Runs is a text that explains whether the record's
+	// lock was ever taken over from an earlier holder, and what that means.
+	Twice, Runs string
+	// Earlier names the holder from whom the lock was taken over.
+	Earlier string
+	// Unmask links to the page that shows the sensitive values in the saved result, and Mask to the page that hides them.
+	// Both are "" if the saved result has no such values.
+	Unmask, Mask string
+	Trimmed      choice     // see searchPage.Trimmed
+	Lines        []jsonLine // the formatted body
+	Cut          bool       // set if Lines has only the start of the body
+	Curl         string
+	// LeaseEnd is when the lease of a held lock expires. It is "" for a lock without a lease.
+	LeaseEnd string
+	// These fields link to the confirmations of the four actions. A field is "" if the record's state does not allow its
+	// action.
+	Done, Retry, Forget, Unlock string
 }
 
-// recordQuestion is asked before a record changes. Its form has what was typed if the API refused it.
+// recordQuestion is the confirmation before a change of a record. After a refusal, it holds the visitor's input.
 type recordQuestion struct {
-	// Do is done, retry, forget or unlock.
+	// Do names the action: "done", "retry", "forget" or "unlock".
 	Do                       string
 	Scope, Key, State, Close string
 	Status, Body, Fault      string
-	Fingerprint              string // tells the holders of a lock of the lock listener apart
+	Fingerprint              string // identifies the holder of a lock that was taken at the Redis-compatible endpoint
 }
 
-// record shows GET /v1/record. Scope and key are in the query, because a path cannot carry every key: browsers resolve "..".
+// record is the page that shows the response of GET /v1/record. The scope and the key are in the URL's query, because a path
+// cannot carry every key: a browser would resolve a key such as "..".
 func record(ctx context.Context, v *visit) (page, error) {
 	q := v.r.URL.Query()
 	if q.Get("scope") == "" || q.Get("key") == "" {
@@ -62,60 +72,78 @@ func record(ctx context.Context, v *visit) (page, error) {
 		return nil, err
 	}
 	if do := q.Get("ask"); p.MayChange && slices.Contains([]string{"done", "retry", "forget", "unlock"}, do) {
-		p.Ask = &recordQuestion{Do: do, Scope: p.Scope, Key: p.Key, State: p.Record.RecordState.State, Close: v.recordPath(p.Scope, p.Key, ""), Status: "200"}
-		p.Ask.Fingerprint = p.Record.Fingerprint
+		p.Ask = &recordQuestion{
+			Do: do, Scope: p.Scope, Key: p.Key, State: p.Record.RecordState.State, Fingerprint: p.Record.Fingerprint,
+			Close: v.recordPath(p.Scope, p.Key, ""), Status: "200",
+		}
 	}
-	q.Del("ask") // the answer to a poll has no question
+
+	// The page refreshes itself by polling LiveURL. The response to such a poll must not include the confirmation.
+	q.Del("ask")
 	v.LiveURL = (&url.URL{Path: v.r.URL.Path, RawQuery: q.Encode()}).String()
 	return p, nil
 }
 
-// recordPage reads a record. Its result is masked as a payload is, unless the visitor has asked to see it.
+// recordPage reads a record. Sensitive values in its saved result are masked, in the same way as in a webhook's payload,
+// unless the visitor has asked to see them.
 func (v *visit) recordPage(ctx context.Context, scope, key string, unmasked bool) (*recordPage, error) {
 	found, err := v.api.Record(ctx, types.RecordQuery{Scope: scope, Key: key})
 	if err != nil {
 		return nil, err
 	}
-	o := &openRecord{RecordState: found, State: recordStates[found.State], Number: fenceText(found.Fence)}
-	o.Twice, o.Runs = sayTwice(found.Takeovers), sayTakeovers(found.Takeovers)
+
+	o := &openRecord{
+		RecordState: found,
+		State:       recordStates[found.State],
+		Number:      fenceText(found.Fence),
+		Twice:       sayTwice(found.Takeovers),
+		Runs:        sayTakeovers(found.Takeovers),
+	}
 	if o.Twice != "" {
 		o.Earlier = v.sayEarlier(*found.Takeovers, found.EarlierHolder)
 	}
-	o.Curl = `curl -L "` + v.b.origin(v.r) + "/v1/record?" + url.Values{"scope": {scope}, "key": {key}}.Encode() + `" -H "Authorization: Bearer $SYLLECTA_API_KEY"`
+	apiURL := v.b.origin(v.r) + "/v1/record?" + url.Values{"scope": {scope}, "key": {key}}.Encode()
+	o.Curl = `curl -L "` + apiURL + `" -H "Authorization: Bearer $SYLLECTA_API_KEY"`
 	if !found.ExpiresAt.IsZero() {
 		o.Until = v.clock(found.ExpiresAt)
 	}
+
 	switch found.State {
 	case "absent":
 		o.Trimmed = v.trimmedSearch(key)
 	case "completed":
-		o.Saved, o.Forget = v.clock(found.Record.CreatedAt), v.recordPath(scope, key, "forget")
+		o.Saved = v.clock(found.Record.CreatedAt)
+		o.Forget = v.recordPath(scope, key, "forget")
 		body := found.Record.Body
 		switch masked := redact.JSON(body); {
-		case bytes.Equal(masked, body):
+		case bytes.Equal(masked, body): // the result has no sensitive values
 		case unmasked:
 			o.Mask = v.recordPath(scope, key, "")
 		default:
-			body, o.Unmask = masked, v.recordPath(scope, key, "")+"&unmasked=true"
+			body = masked
+			o.Unmask = v.recordPath(scope, key, "") + "&unmasked=true"
 		}
 		o.Lines, o.Cut = linesOf(body)
 	case "locked":
 		o.Unlock = v.recordPath(scope, key, "unlock")
 		if found.LeaseRemainingMs > 0 {
-			o.LeaseEnd = v.clock(types.Time{Time: v.b.cfg.Now().Add(time.Duration(found.LeaseRemainingMs) * time.Millisecond)})
+			remaining := time.Duration(found.LeaseRemainingMs) * time.Millisecond
+			o.LeaseEnd = v.clock(types.Time{Time: v.b.cfg.Now().Add(remaining)})
 		}
 	case "lapsed":
-		o.Done, o.Retry = v.recordPath(scope, key, "done"), v.recordPath(scope, key, "retry")
+		o.Done = v.recordPath(scope, key, "done")
+		o.Retry = v.recordPath(scope, key, "retry")
 	}
 	return &recordPage{Scope: scope, Key: key, Record: o, MayChange: v.allows("records:write")}, nil
 }
 
-// recordPath returns the address of a record's page, with a question about it unless that is "".
+// recordPath returns the URL of a record's page. If the parameter ask names an action, the page opens with the confirmation
+// of that action.
 func (v *visit) recordPath(scope, key, ask string) string {
 	return v.Path("record") + recordPath(scope, key, ask)
 }
 
-// recordPath returns the query of that address.
+// recordPath returns the query string for [visit.recordPath].
 func recordPath(scope, key, ask string) string {
 	q := url.Values{"scope": {scope}, "key": {key}}
 	if ask != "" {
@@ -124,7 +152,8 @@ func recordPath(scope, key, ask string) string {
 	return "?" + q.Encode()
 }
 
-// changeRecord does what the visitor has answered, and then shows the record. What the API refuses can be corrected in the form.
+// changeRecord performs the action that the visitor has confirmed, and then shows the record. If the input is refused, it
+// shows the form again, so that the visitor can correct it.
 func changeRecord(ctx context.Context, v *visit) (page, error) {
 	form := v.r.PostFormValue
 	ask := &recordQuestion{
@@ -141,20 +170,16 @@ func changeRecord(ctx context.Context, v *visit) (page, error) {
 		return nil, badForm(http.StatusBadRequest, "The field do must be done, retry, forget or unlock.")
 	}
 	ask.Close = v.recordPath(ask.Scope, ask.Key, "")
-	err := v.answer(ctx, ask)
-	var refusal *client.Error
-	switch {
-	case err == nil:
+
+	err := v.applyRecordChange(ctx, ask)
+	if err == nil {
 		return redirect(ask.Close), nil
-	case errors.As(err, &refusal) && (refusal.Problem.Status < 400 || refusal.Problem.Status >= 500 || refusal.Problem.Status == http.StatusForbidden):
-		return nil, err
-	case refusal != nil:
-		ask.Fault = refusal.Problem.Detail
-	case errors.As(err, new(fault)):
-		ask.Fault = err.Error()
-	default:
+	}
+	var correctable bool
+	if ask.Fault, correctable = correctableFault(err); !correctable {
 		return nil, err
 	}
+
 	p, err := v.recordPage(ctx, ask.Scope, ask.Key, false)
 	if err != nil {
 		return nil, err
@@ -164,13 +189,23 @@ func changeRecord(ctx context.Context, v *visit) (page, error) {
 	return p, nil
 }
 
-// fault is what the visitor can correct.
+// fault is an error that the form shows, so that the visitor can try again.
 type fault string
 
 func (f fault) Error() string { return string(f) }
 
-// answer changes the record, unless it has another state than the visitor has seen.
-func (v *visit) answer(ctx context.Context, ask *recordQuestion) error {
+// correctableFault returns the text of an error, and whether the form should show it. The form shows errors of the type
+// fault, and 4xx responses other than 403.
+func correctableFault(err error) (text string, ok bool) {
+	if refusal, ok := errors.AsType[*client.Error](err); ok {
+		status := refusal.Problem.Status
+		return refusal.Problem.Detail, status >= 400 && status < 500 && status != http.StatusForbidden
+	}
+	return err.Error(), errors.As(err, new(fault))
+}
+
+// applyRecordChange changes the record, unless its state has changed since the visitor saw it.
+func (v *visit) applyRecordChange(ctx context.Context, ask *recordQuestion) error {
 	found, err := v.api.Record(ctx, types.RecordQuery{Scope: ask.Scope, Key: ask.Key})
 	if err != nil {
 		return err

@@ -9,10 +9,11 @@ import (
 	"github.com/syllecta/syllecta/internal/words"
 )
 
-// localMinute is how a field of the type datetime-local writes a time.
+// localMinute is the time layout of an HTML input of the type datetime-local.
 const localMinute = "2006-01-02T15:04"
 
-// recordFilter selects records by time, saved status and takeover, as the form has it. Times are in the visitor's zone.
+// recordFilter selects records by time, by the status of the saved response, and by whether a claim took over an expired
+// lease. Its fields hold the text of the HTML form. Times are in the visitor's time zone.
 type recordFilter struct{ Since, Until, Status, TakenOver string }
 
 func recordFilterOf(q url.Values) recordFilter {
@@ -22,12 +23,12 @@ func recordFilterOf(q url.Values) recordFilter {
 // Set reports whether the filter leaves any record out.
 func (f recordFilter) Set() bool { return f != recordFilter{} }
 
-// path returns the address of a list with this filter, and with names that are each followed by their value.
+// path returns the query string of a list with this filter. pairs adds parameters, as alternating names and values.
 func (f recordFilter) path(pairs ...string) string {
 	return queryOf(append(pairs, "since", f.Since, "until", f.Until, "status", f.Status, "takenOver", f.TakenOver)...)
 }
 
-// query returns the filter in the terms of the API, which also says what is wrong with it.
+// query converts the filter to an API query. It passes invalid values on, so that the API reports the error.
 func (f recordFilter) query(zone *time.Location) types.LockQuery {
 	instant := func(text string) string {
 		if at, err := time.ParseInLocation(localMinute, text, zone); err == nil {
@@ -38,16 +39,19 @@ func (f recordFilter) query(zone *time.Location) types.LockQuery {
 	return types.LockQuery{Since: instant(f.Since), Until: instant(f.Until), Status: f.Status, TakenOver: f.TakenOver != ""}
 }
 
-// todaysQuestions lead to the filters that people need most.
-func (v *visit) todaysQuestions(scope, prefix string) []choice {
+// quickFilters returns links to the filters that people need most.
+func (v *visit) quickFilters(scope, prefix string) []choice {
 	today := v.b.cfg.Now().In(v.Zone).Format(time.DateOnly) + "T00:00"
+	failed := recordFilter{Since: today, Status: "400+"}
+	takenOver := recordFilter{Since: today, TakenOver: "true"}
 	return []choice{
-		{Name: "Failed today", Path: recordFilter{Since: today, Status: "400+"}.path("state", "completed", "scope", scope, "prefix", prefix)},
-		{Name: "May have run twice today", Path: recordFilter{Since: today, TakenOver: "true"}.path("state", "any", "scope", scope, "prefix", prefix)},
+		{Name: "Failed today", Path: failed.path("state", "completed", "scope", scope, "prefix", prefix)},
+		{Name: "May have run twice today", Path: takenOver.path("state", "any", "scope", scope, "prefix", prefix)},
 	}
 }
 
-// sayFiltered says how far a filtered list has looked. again is set if it continues another one, and more if it has not ended.
+// sayFiltered says how many records were searched for a filtered list, and how many were found. The parameter `again` is set
+// on every page after the first, and `more` is set if another page follows.
 func sayFiltered(found int, searched int64, again, more bool) string {
 	noun := "record"
 	if again {

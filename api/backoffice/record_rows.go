@@ -12,27 +12,27 @@ import (
 	"github.com/syllecta/syllecta/internal/words"
 )
 
-// maxRounds is how many pages of the API fill one list. Each searches a bounded part of the records, and may find none.
+// maxRounds limits the API requests for one list. Each request searches a limited number of records, and may find no match.
 const maxRounds = 16
 
-// filterPatience is after how long a filtered list asks for no further page, and offers to go on.
-const filterPatience = 2 * time.Second
+// filterTimeLimit is how long a filtered list keeps requesting pages. It then offers a link to continue.
+const filterTimeLimit = 2 * time.Second
 
 // recordRow is a lock or a completed record in a list.
 type recordRow struct {
 	Scope, Key, Owner, Fence string
 	State                    state
-	Twice                    string // "" unless the work may have run more than once
+	Twice                    string // a warning that the work may have run more than once, or ""
 	Earlier                  string // the owner from whom the lock was taken over, if known
-	Status                   int64  // of a result
-	When                     string // the lock was granted, or the result saved
-	Ended                    string // the lease
-	Path                     string // of the record
-	Done, Retry              string // lead to the questions
+	Status                   int64  // the status of the saved result
+	When                     string // when the lock was granted, or the result was saved
+	Ended                    string // when the lease ends or has ended
+	Path                     string // the record's page
+	Done, Retry              string // links to the confirmations of the actions "done" and "retry"
 }
 
-// recordRows returns the locks that a query selects, the newest first, and then the completed records. next continues the list.
-// searched is how many records were compared with the query's filter.
+// recordRows returns the locks that a query selects, the newest first, and then the completed records. next is the cursor of
+// the following page. searched is how many records were compared with the query's filter.
 func (v *visit) recordRows(ctx context.Context, q types.LockQuery) (rows []recordRow, next string, searched int64, err error) {
 	var locks []types.Lock
 	var completed []types.CompletedRecord
@@ -48,39 +48,63 @@ func (v *visit) recordRows(ctx context.Context, q types.LockQuery) (rows []recor
 		if page.Searched != nil {
 			searched += *page.Searched
 		}
-		locks, completed, q.Cursor = append(locks, page.Records...), append(completed, page.Completed...), page.Cursor
-		if q.Cursor == "" || int64(len(locks)+len(completed)) >= q.Limit || q.Filtered() && time.Since(start) > filterPatience {
+		locks = append(locks, page.Records...)
+		completed = append(completed, page.Completed...)
+		q.Cursor = page.Cursor
+
+		full := int64(len(locks)+len(completed)) >= q.Limit
+		outOfTime := q.Filtered() && time.Since(start) > filterTimeLimit
+		if q.Cursor == "" || full || outOfTime {
 			break
 		}
 	}
+
 	slices.SortStableFunc(locks, func(a, b types.Lock) int { return b.LockedAt.Compare(a.LockedAt.Time) })
 	now := v.b.cfg.Now()
-	for _, l := range locks {
-		row := recordRow{
-			Scope: l.Scope, Key: l.Key, Owner: l.Owner, Fence: fenceText(l.Fence), State: recordStates[l.State], Twice: sayTwice(l.Takeovers),
-			When: ago(now.Sub(l.LockedAt.Time)), Path: v.recordPath(l.Scope, l.Key, ""), Earlier: ownerOf(l.EarlierHolder),
-			Done: v.recordPath(l.Scope, l.Key, "done"), Retry: v.recordPath(l.Scope, l.Key, "retry"),
-		}
-		switch {
-		case l.LeaseEndsAt.IsZero():
-			row.Ended = "never"
-		case l.State == "locked":
-			row.Ended = v.clock(l.LeaseEndsAt)
-		default:
-			row.Ended = ago(now.Sub(l.LeaseEndsAt.Time))
-		}
-		rows = append(rows, row)
+	for i := range locks {
+		rows = append(rows, v.lockRow(&locks[i], now))
 	}
-	for _, r := range completed {
-		rows = append(rows, recordRow{
-			Scope: r.Scope, Key: r.Key, Owner: r.Owner, Fence: fenceText(r.Fence), State: recordStates["completed"], Twice: sayTwice(r.Takeovers),
-			When: ago(now.Sub(r.CreatedAt.Time)), Path: v.recordPath(r.Scope, r.Key, ""), Earlier: ownerOf(r.EarlierHolder), Status: r.Status,
-		})
+	for i := range completed {
+		rows = append(rows, v.completedRow(&completed[i], now))
 	}
 	return rows, q.Cursor, searched, nil
 }
 
-// scopeRows returns links to the records of each scope. next continues the list.
+func (v *visit) lockRow(l *types.Lock, now time.Time) recordRow {
+	row := recordRow{
+		Scope: l.Scope, Key: l.Key, Owner: l.Owner, Fence: fenceText(l.Fence),
+		State:   recordStates[l.State],
+		Twice:   sayTwice(l.Takeovers),
+		Earlier: ownerOf(l.EarlierHolder),
+		When:    ago(now.Sub(l.LockedAt.Time)),
+		Path:    v.recordPath(l.Scope, l.Key, ""),
+		Done:    v.recordPath(l.Scope, l.Key, "done"),
+		Retry:   v.recordPath(l.Scope, l.Key, "retry"),
+	}
+	switch {
+	case l.LeaseEndsAt.IsZero():
+		row.Ended = "never"
+	case l.State == "locked":
+		row.Ended = v.clock(l.LeaseEndsAt)
+	default:
+		row.Ended = ago(now.Sub(l.LeaseEndsAt.Time))
+	}
+	return row
+}
+
+func (v *visit) completedRow(r *types.CompletedRecord, now time.Time) recordRow {
+	return recordRow{
+		Scope: r.Scope, Key: r.Key, Owner: r.Owner, Fence: fenceText(r.Fence),
+		State:   recordStates["completed"],
+		Twice:   sayTwice(r.Takeovers),
+		Earlier: ownerOf(r.EarlierHolder),
+		Status:  r.Status,
+		When:    ago(now.Sub(r.CreatedAt.Time)),
+		Path:    v.recordPath(r.Scope, r.Key, ""),
+	}
+}
+
+// scopeRows returns links to the records of each scope. next is the cursor of the following page.
 func (v *visit) scopeRows(ctx context.Context, cursor string) (rows []choice, next string, err error) {
 	for range maxRounds {
 		page, err := v.api.Scopes(ctx, types.ScopeQuery{Limit: listedRecords, Cursor: cursor})
@@ -90,14 +114,16 @@ func (v *visit) scopeRows(ctx context.Context, cursor string) (rows []choice, ne
 		for _, s := range page.Scopes {
 			rows = append(rows, choice{Name: s.Name, Path: queryOf("state", "any", "scope", s.Name)})
 		}
-		if cursor = page.Cursor; cursor == "" || len(rows) > 0 {
+		cursor = page.Cursor
+		if cursor == "" || len(rows) > 0 {
 			break
 		}
 	}
 	return rows, cursor, nil
 }
 
-// fenceText has no separators, because people look for a fence in logs. It is "" if the fence is unknown.
+// fenceText formats a fence without thousands separators, because people search logs for it. It returns "" for an unknown
+// fence.
 func fenceText(fence uint64) string {
 	if fence == 0 {
 		return ""
@@ -105,7 +131,8 @@ func fenceText(fence uint64) string {
 	return strconv.FormatUint(fence, 10)
 }
 
-// ownerOf is "" for a holder that is unknown, or named no owner.
+// ownerOf returns the owner that a lock's holder named in its claim. It returns "" if the holder is unknown or named no
+// owner.
 func ownerOf(h *types.Holder) string {
 	if h == nil {
 		return ""
@@ -113,7 +140,7 @@ func ownerOf(h *types.Holder) string {
 	return h.Owner
 }
 
-// sayEarlier names the holder from whom a lock was taken over last.
+// sayEarlier returns a sentence that names the holder who lost the lock in the most recent takeover.
 func (v *visit) sayEarlier(takeovers int64, h *types.Holder) string {
 	which := "The earlier holder was "
 	if takeovers > 1 {
@@ -122,10 +149,11 @@ func (v *visit) sayEarlier(takeovers int64, h *types.Holder) string {
 	if h == nil {
 		return "Who that was is not known, because the takeover was before all nodes had version 0.6.0."
 	}
-	return which + cmp.Or(h.Owner, "a client that named no owner") + ", with the fence " + fenceText(h.Fence) + ", locked " + v.clock(h.LockedAt) + "."
+	owner := cmp.Or(h.Owner, "a client that named no owner")
+	return which + owner + ", with the fence " + fenceText(h.Fence) + ", locked " + v.clock(h.LockedAt) + "."
 }
 
-// sayTwice is "" unless a lock was taken over.
+// sayTwice says how often the work may have run. It returns "" unless a lock was taken over.
 func sayTwice(takeovers *int64) string {
 	switch {
 	case takeovers == nil || *takeovers == 0:
@@ -137,7 +165,8 @@ func sayTwice(takeovers *int64) string {
 	}
 }
 
-// sayTakeovers says what a record's takeovers mean for its work.
+// sayTakeovers returns a text that explains whether the work that a record protects may have run more than once. takeovers
+// is how often a claim took over the record's lock after the lease had expired.
 func sayTakeovers(takeovers *int64) string {
 	switch {
 	case takeovers == nil:

@@ -17,19 +17,20 @@ const listedRecords = 100
 // recordsPage shows a list of records or of their scopes.
 type recordsPage struct {
 	Says          string
-	Scope, Prefix string // select the rows
+	Scope, Prefix string // filters for the rows
 	Filter        recordFilter
-	// Fault is why the API has refused the filter. Reach says how far a filtered list has looked.
+	// Fault is the error message if the API has refused the filter. Reach is shown with a filtered list: it is a sentence
+	// that says how many records were searched.
 	Fault, Reach string
 	Zone         string
 	Questions    []choice
 	Tabs         []choice
-	// Tab is a state of GET /v1/records, or "scopes". Browse is the one to which the form leads.
+	// Tab is the open tab: a state of GET /v1/records, or "scopes". Browse is the tab that the filter form opens.
 	Tab, Browse string
 	Rows        []recordRow
 	Scopes      []choice
-	Next        string // leads to the next rows; "" at the end
-	// MayChange is whether the visitor sees buttons.
+	Next        string // links to the next page; "" on the last page
+	// MayChange is set if the visitor may change records. The page then shows buttons.
 	MayChange bool
 }
 
@@ -40,7 +41,8 @@ var recordStates = map[string]state{
 	"completed": {"ok", "ok", "Completed"},
 }
 
-// records shows GET /v1/records. An address that names a key leads to the page of that record, or to the search.
+// records shows GET /v1/records. If the URL names a key and a scope, it redirects to that record's page. If the URL names a
+// key but no scope, it redirects to the search.
 func records(ctx context.Context, v *visit) (page, error) {
 	q := v.r.URL.Query()
 	if q.Get("key") != "" {
@@ -57,11 +59,17 @@ func records(ctx context.Context, v *visit) (page, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	p := &recordsPage{
-		Says: sayLapsed(len(lapsed.Records), lapsed.Cursor != ""), Scope: q.Get("scope"), Prefix: q.Get("prefix"), Filter: recordFilterOf(q),
-		Zone: v.b.cfg.Now().In(v.Zone).Format("MST"), Browse: "any", MayChange: v.allows("records:write"),
+		Says:      sayLapsed(len(lapsed.Records), lapsed.Cursor != ""),
+		Scope:     q.Get("scope"),
+		Prefix:    q.Get("prefix"),
+		Filter:    recordFilterOf(q),
+		Zone:      v.b.cfg.Now().In(v.Zone).Format("MST"),
+		Browse:    "any",
+		MayChange: v.allows("records:write"),
 	}
-	p.Questions = v.todaysQuestions(p.Scope, p.Prefix)
+	p.Questions = v.quickFilters(p.Scope, p.Prefix)
 	p.addTabs(q.Get("state"), countOf(lapsed), countOf(locked))
 	var next string
 	if p.Tab == "scopes" {
@@ -75,7 +83,8 @@ func records(ctx context.Context, v *visit) (page, error) {
 	return p, err
 }
 
-// addTabs adds the tabs, and opens the one of a state. lapsed and locked are the tenant's numbers of such locks.
+// addTabs adds the tabs, and opens the tab that the parameter `state` names. The parameters `lapsed` and `locked` say how
+// many locks the tenant has in those two states. The tabs show these counts only on an unfiltered list.
 func (p *recordsPage) addTabs(state, lapsed, locked string) {
 	known := slices.Contains([]string{"lapsed", "locked", "completed", "any"}, state)
 	switch {
@@ -84,14 +93,16 @@ func (p *recordsPage) addTabs(state, lapsed, locked string) {
 	case p.Filter.Status != "" && state != "any": // a lock has no status
 		p.Tab = "completed"
 	case known:
-		p.Tab, p.Browse = state, state
+		p.Tab = state
+		p.Browse = state
 	case p.Filter.Set():
 		p.Tab = "any"
 	default:
 		p.Tab = "lapsed"
 	}
 	if p.Scope != "" || p.Prefix != "" || p.Filter.Set() {
-		lapsed, locked = "", ""
+		lapsed = ""
+		locked = ""
 	}
 	ofLocks := p.Filter
 	ofLocks.Status = ""
@@ -99,22 +110,32 @@ func (p *recordsPage) addTabs(state, lapsed, locked string) {
 		state, name, count string
 		filter             recordFilter
 	}{
-		{"lapsed", "Lapsed", lapsed, ofLocks}, {"locked", "Held now", locked, ofLocks}, {"completed", "Completed", "", p.Filter}, {"any", "All", "", p.Filter},
+		{"lapsed", "Lapsed", lapsed, ofLocks},
+		{"locked", "Held now", locked, ofLocks},
+		{"completed", "Completed", "", p.Filter},
+		{"any", "All", "", p.Filter},
 	} {
-		p.Tabs = append(p.Tabs, choice{tab.name, tab.count, tab.filter.path("state", tab.state, "scope", p.Scope, "prefix", p.Prefix), p.Tab == tab.state})
+		path := tab.filter.path("state", tab.state, "scope", p.Scope, "prefix", p.Prefix)
+		p.Tabs = append(p.Tabs, choice{Name: tab.name, Count: tab.count, Path: path, Current: p.Tab == tab.state})
 	}
 	p.Tabs = append(p.Tabs, choice{Name: "Scopes", Path: "?state=scopes", Current: p.Tab == "scopes"})
 }
 
-// addRows adds the records of the open tab. next continues the list.
+// addRows adds the records of the open tab. next is the cursor of the following page.
 func (p *recordsPage) addRows(ctx context.Context, v *visit, cursor string) (next string, err error) {
 	q := p.Filter.query(v.Zone)
-	q.State, q.Scope, q.Prefix, q.Cursor, q.Limit = p.Tab, p.Scope, p.Prefix, cursor, listedRecords
+	q.State = p.Tab
+	q.Scope = p.Scope
+	q.Prefix = p.Prefix
+	q.Cursor = cursor
+	q.Limit = listedRecords
 	var searched int64
-	if p.Rows, next, searched, err = v.recordRows(ctx, q); !q.Filtered() {
+	p.Rows, next, searched, err = v.recordRows(ctx, q)
+	if !q.Filtered() {
 		return next, err
 	}
-	v.Live = 0 // each poll would search again
+	// Turn off the page's automatic refresh, because each refresh would repeat the search.
+	v.Live = 0
 	if refusal, ok := errors.AsType[*client.Error](err); ok && refusal.Problem.Status == http.StatusBadRequest {
 		p.Fault = refusal.Problem.Detail
 		return "", nil
@@ -123,7 +144,7 @@ func (p *recordsPage) addRows(ctx context.Context, v *visit, cursor string) (nex
 	return next, err
 }
 
-// countOf is the number of locks, as far as they are listed.
+// countOf formats the number of listed locks, with a plus sign if the list has further pages.
 func countOf(l *types.LockList) string {
 	if l.Cursor != "" {
 		return words.Number(int64(len(l.Records))) + "+"
@@ -131,7 +152,7 @@ func countOf(l *types.LockList) string {
 	return words.Number(int64(len(l.Records)))
 }
 
-// sayLapsed is the sentence of the records.
+// sayLapsed returns the headline of the records page.
 func sayLapsed(n int, more bool) string {
 	switch {
 	case more && n == 0:

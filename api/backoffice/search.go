@@ -14,37 +14,38 @@ import (
 )
 
 const (
-	// listedMatches is how many rows a part of the search asks for.
+	// listedMatches is how many matches the search requests for each section of the results (a searchPart).
 	listedMatches = 20
-	// maxKeyBytes is the size of the longest key, and of the longest id of an event.
+	// maxKeyBytes is the maximum size of a key, and of an event's id.
 	maxKeyBytes = 512
 )
 
-// searchPage has the records and events that a text names.
+// searchPage has the records and events that match a text.
 type searchPage struct {
-	// Query is the text, and Scope limits the records that are searched.
+	// Query is the text to search for. Scope limits the search for records to one scope. Says is the page's headline.
 	Query, Scope, Says string
-	// Trimmed leads to the search for the text without its outer spaces. Its Path is "" if the text has none.
+	// Trimmed links to the search for the text without its leading and trailing spaces. Its Path is "" if the text has none.
 	Trimmed choice
 	Parts   []searchPart
 	// Nothing is set if the search has ended without a match.
 	Nothing bool
-	// Lacks are the scopes for the parts that the visitor may not search.
+	// Lacks are the permissions, such as records:read, that the visitor would need in order to search everything.
 	Lacks []string
 }
 
-// searchPart has the records or the events that match in one way.
+// searchPart is a section of the results: the records or events that match in one way, such as by prefix.
 type searchPart struct {
 	Title   string
 	Records []recordRow
 	Events  []eventRow
-	// More leads to the rest. It is "" if the search of this part has ended.
+	// More links to further results of this part. It is "" if the part is complete.
 	More string
-	// Reach says how far a search in payloads has looked.
+	// Reach says how many payloads were searched, and how far back.
 	Reach string
 }
 
-// search shows GET /v1/records, GET /v1/events and GET /v1/event-search for one text. With "in" and "cursor", it goes on with one part.
+// search shows the results of GET /v1/records, GET /v1/events and GET /v1/event-search for one text. To get further results
+// for a single section of the page, a link names that section in the query parameter "in", and adds the parameter "cursor".
 func search(ctx context.Context, v *visit) (page, error) {
 	q := v.r.URL.Query()
 	p := &searchPage{Query: q.Get("q"), Scope: q.Get("scope"), Trimmed: v.trimmedSearch(q.Get("q"))}
@@ -66,22 +67,26 @@ func search(ctx context.Context, v *visit) (page, error) {
 	} else if err := p.addEvents(ctx, v, q.Get("in"), q.Get("cursor")); err != nil {
 		return nil, err
 	}
+
 	var records int
 	events := make(map[string]bool) // an event may match by its id and by its payload
 	var more bool
 	for _, part := range p.Parts {
-		records, more = records+len(part.Records), more || part.More != ""
+		records += len(part.Records)
+		more = more || part.More != ""
 		for _, e := range part.Events {
 			events[e.ID] = true
 		}
 	}
-	p.Says, p.Nothing = sayFound(records, len(events), more), records+len(events) == 0 && !more
+	p.Says = sayFound(records, len(events), more)
+	p.Nothing = records+len(events) == 0 && !more
 	return p, nil
 }
 
-// addRecords adds the parts with records, or only the one that is named.
+// addRecords adds the sections that list records. If the parameter `only` is not "", it adds just the section with that
+// name.
 func (p *searchPage) addRecords(ctx context.Context, v *visit, only, cursor string) error {
-	if strings.ContainsFunc(p.Query, unicode.IsControl) { // such as a pasted tab, which no key has and the API refuses
+	if strings.ContainsFunc(p.Query, unicode.IsControl) { // no key has such a character, and the API would refuse it
 		return nil
 	}
 	for _, way := range []struct {
@@ -97,7 +102,9 @@ func (p *searchPage) addRecords(ctx context.Context, v *visit, only, cursor stri
 		} else if only != "" {
 			continue
 		}
-		way.query.Scope, way.query.State, way.query.Limit = p.Scope, "any", listedMatches
+		way.query.Scope = p.Scope
+		way.query.State = "any"
+		way.query.Limit = listedMatches
 		rows, next, _, err := v.recordRows(ctx, way.query)
 		if err != nil {
 			return err
@@ -116,7 +123,7 @@ func (p *searchPage) addRecords(ctx context.Context, v *visit, only, cursor stri
 	return nil
 }
 
-// addEvents adds the parts with events, or only the one that is named.
+// addEvents adds the sections that list events. If the parameter `only` is not "", it adds just the section with that name.
 func (p *searchPage) addEvents(ctx context.Context, v *visit, only, cursor string) error {
 	switch only {
 	case "":
@@ -130,11 +137,12 @@ func (p *searchPage) addEvents(ctx context.Context, v *visit, only, cursor strin
 	return nil
 }
 
-// foundEvents returns rows that lead to the pages of the events.
+// foundEvents returns a table row for each event, with a link to the event's page.
 func (v *visit) foundEvents(events []types.Event) (rows []eventRow) {
 	for i := range events {
 		row := v.eventRow(&events[i])
-		row.Path, row.Found = v.Path("events", row.ID), true
+		row.Path = v.Path("events", row.ID)
+		row.Found = true
 		rows = append(rows, row)
 	}
 	return rows
@@ -157,12 +165,13 @@ func (p *searchPage) addEventsByID(ctx context.Context, v *visit) error {
 	return nil
 }
 
-// MaySearch reports whether the search field has anything to find for the visitor.
+// MaySearch reports whether the visitor may search records or events.
 func (v *visit) MaySearch() bool {
 	return v.Tenant != nil && (v.allows("records:read") || v.allows("events:read"))
 }
 
-// trimmedSearch offers a key without the spaces that were pasted with it. Its Path is "" for any other key.
+// trimmedSearch returns a link that searches for a key without the invisible characters at its ends, which pasting often
+// adds. The Path is "" if trimming changes nothing or leaves nothing.
 func (v *visit) trimmedSearch(key string) choice {
 	trimmed := trimKey(key)
 	if trimmed == key || trimmed == "" {
@@ -171,7 +180,7 @@ func (v *visit) trimmedSearch(key string) choice {
 	return choice{Name: trimmed, Path: v.Path("search") + queryOf("q", trimmed)}
 }
 
-// queryOf returns the query of an address from names, each with its value. It leaves out those whose value is "".
+// queryOf builds a query string from alternating names and values. It omits parameters whose value is "".
 func queryOf(pairs ...string) string {
 	q := make(url.Values)
 	for i := 0; i < len(pairs); i += 2 {
@@ -187,7 +196,7 @@ func unseen(c rune) bool { return unicode.IsSpace(c) || unicode.In(c, unicode.Cc
 
 func trimKey(key string) string { return strings.TrimFunc(key, unseen) }
 
-// spelled returns a key with signs for the unseen characters at its ends, because they make it another key.
+// spelled replaces the invisible characters at the ends of a key by visible signs, because they make it a different key.
 func spelled(key string) string {
 	signs := func(text string) string {
 		var b strings.Builder
@@ -205,7 +214,7 @@ func spelled(key string) string {
 	return signs(key[:len(key)-len(rest)]) + seen + signs(rest[len(seen):])
 }
 
-// sayFound is the sentence of a search. more says that it has not ended.
+// sayFound returns the headline of the search page. The parameter `more` is true if the search is incomplete.
 func sayFound(records, events int, more bool) string {
 	var found []string
 	if records > 0 {

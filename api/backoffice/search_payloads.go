@@ -9,7 +9,7 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 )
 
-// addPayloads adds one page of GET /v1/event-search.
+// addPayloads searches the payloads of events through GET /v1/event-search, and adds one page of matches to p.
 func (p *searchPage) addPayloads(ctx context.Context, v *visit, cursor string) error {
 	text := trimKey(p.Query)
 	if text == "" || strings.ContainsFunc(text, unicode.IsControl) {
@@ -19,10 +19,12 @@ func (p *searchPage) addPayloads(ctx context.Context, v *visit, cursor string) e
 	from := func(cursor string) string {
 		return queryOf("q", p.Query, "scope", p.Scope, "in", "payloads", "cursor", cursor)
 	}
-	found, err := v.api.SearchEvents(ctx, types.EventSearch{PayloadContains: text, Limit: listedMatches, Cursor: cursor, Raw: v.Who.Role == "admin"})
+	query := types.EventSearch{PayloadContains: text, Limit: listedMatches, Cursor: cursor, Raw: v.Who.Role == "admin"}
+	found, err := v.api.SearchEvents(ctx, query)
 	switch code := client.CodeOf(err); {
-	case code == "rate_limited": // the other parts are of use without this one
-		part.Reach, part.More = "Payloads were not searched, because this tenant has too many searches just now.", from(cursor)
+	case code == "rate_limited": // the other sections of the page are still useful
+		part.Reach = "Payloads were not searched, because this tenant has too many searches just now."
+		part.More = from(cursor)
 	case code == "not_found":
 		part.Reach = "Payloads were not searched, because the leader has an older version."
 	case err != nil:
@@ -30,7 +32,8 @@ func (p *searchPage) addPayloads(ctx context.Context, v *visit, cursor string) e
 	case found.SearchedBackTo.IsZero() && found.NextCursor == "": // there are no events
 		return nil
 	default:
-		part.Events, part.Reach = v.foundEvents(found.Events), v.sayReach(found, cursor != "")
+		part.Events = v.foundEvents(found.Events)
+		part.Reach = v.sayReach(found, cursor != "")
 		if found.NextCursor != "" {
 			part.More = from(found.NextCursor)
 		}
@@ -39,7 +42,8 @@ func (p *searchPage) addPayloads(ctx context.Context, v *visit, cursor string) e
 	return nil
 }
 
-// sayReach says how far a page of the search has looked, and what it has left out. again is set if it continues another page.
+// sayReach says how many payloads one page of the search has covered, and which it has skipped. The parameter `again` is
+// true on every page after the first.
 func (v *visit) sayReach(found *types.FoundEvents, again bool) string {
 	noun := "payload"
 	if again {
@@ -52,7 +56,8 @@ func (v *visit) sayReach(found *types.FoundEvents, again bool) string {
 	case !found.SearchedBackTo.IsZero():
 		text += ", back to " + v.clock(found.SearchedBackTo)
 	}
-	if text += "."; found.Masked {
+	text += "."
+	if found.Masked {
 		text += " Masked values are not searched."
 	}
 	if found.WithoutPayload > 0 {

@@ -15,31 +15,35 @@ import (
 const (
 	// maxSession is how long a session lasts at most.
 	maxSession = 12 * time.Hour
-	// maxSealedBytes bounds the text of a cookie or a link.
+	// maxSealedBytes limits the signed text in a cookie or a sign-in link.
 	maxSealedBytes = 3 << 10
 	// maxUnended bounds session.Unended, so that the cookie stays within maxSealedBytes.
 	maxUnended = 4
 )
 
-// The purposes for which a text is sealed. Each has its own key, so that none can stand in for another.
+// These are the purposes of a signed text. Each purpose has its own signing key, so that a sign-in link cannot be used as a
+// cookie, nor a cookie as a link.
 const (
 	forSession = "session"
 	forLink    = "link"
 )
 
-// session is what the cookie holds. The cluster only remembers which sessions have ended.
+// session is the content of the session cookie. The cluster stores only which sessions have ended.
 type session struct {
 	Caller
-	// UsedAt is the last click, and EndsAt when the session ends in any case, in Unix seconds.
+	// UsedAt is the time of the user's last click. EndsAt is the time at which the session ends even if the user stays
+	// active. Both are in Unix seconds.
 	UsedAt int64 `json:"u"`
 	EndsAt int64 `json:"e"`
-	// Recent are the slugs of the tenants that the admin has visited, the last one first.
+	// Recent are the slugs of the tenants that the admin has visited, the most recent first.
 	Recent []string `json:"recent,omitzero"`
-	// Unended are earlier sessions of this browser that the sign-in could not end. They end with this one.
+	// Unended lists earlier sessions of this browser that could not be ended when the user signed in again. They are ended
+	// together with this session.
 	Unended []Caller `json:"unended,omitzero"`
 }
 
-// seal returns v as text that only the nodes of this cluster can write. Everybody can read it.
+// seal encodes v as JSON and signs it with an HMAC. Anybody can read the result, but only the nodes of this cluster can
+// create it. seal returns false if the node has no key yet, if v cannot be encoded, or if the result exceeds maxSealedBytes.
 func (b *Backoffice) seal(purpose string, v any) (string, bool) {
 	key := b.cfg.Key(purpose)
 	if len(key) == 0 {
@@ -47,7 +51,8 @@ func (b *Backoffice) seal(purpose string, v any) (string, bool) {
 	}
 	var plain bytes.Buffer
 	encoder := json.NewEncoder(&plain)
-	encoder.SetEscapeHTML(false) // at six bytes for each < and &, the longest name and path would not fit
+	// An escaped < or & takes six bytes. With such escapes, the longest allowed name and path could exceed maxSealedBytes.
+	encoder.SetEscapeHTML(false)
 	if err := encoder.Encode(v); err != nil {
 		return "", false
 	}
@@ -56,7 +61,7 @@ func (b *Backoffice) seal(purpose string, v any) (string, bool) {
 	return sealed, len(sealed) <= maxSealedBytes
 }
 
-// unseal reads what seal has written for the same purpose.
+// unseal verifies a text that seal has returned for the same purpose, and decodes it into v.
 func (b *Backoffice) unseal(purpose, sealed string, v any) bool {
 	key := b.cfg.Key(purpose)
 	text, mac, ok := strings.Cut(sealed, ".")
@@ -91,12 +96,13 @@ func (b *Backoffice) cookie(r *http.Request) *http.Cookie {
 
 // session returns the session of a request, if there is one that has not ended.
 func (b *Backoffice) session(r *http.Request) (*session, bool) {
-	s, ok := b.lastingSession(r)
+	s, ok := b.sessionEvenIfIdle(r)
 	return s, ok && b.cfg.Now().Before(time.Unix(s.UsedAt, 0).Add(b.cfg.SessionIdle))
 }
 
-// lastingSession is like session, but also takes a cookie whose last click is too long ago: a copy of it may have been renewed.
-func (b *Backoffice) lastingSession(r *http.Request) (*session, bool) {
+// sessionEvenIfIdle is like the method session, but ignores the idle timeout. It exists because even a session that has
+// timed out must be marked as ended in the cluster: somebody may have kept a copy of its cookie alive by using it.
+func (b *Backoffice) sessionEvenIfIdle(r *http.Request) (*session, bool) {
 	given, err := r.Cookie(b.cookie(r).Name)
 	if err != nil {
 		return nil, false
@@ -105,8 +111,8 @@ func (b *Backoffice) lastingSession(r *http.Request) (*session, bool) {
 	return s, b.unseal(forSession, given.Value, s) && b.cfg.Now().Before(time.Unix(s.EndsAt, 0))
 }
 
-// keep notes a click in the session.
-func (b *Backoffice) keep(w http.ResponseWriter, r *http.Request, s *session) bool {
+// saveSession records a click in the session, and sets the cookie. It reports whether the session could be sealed.
+func (b *Backoffice) saveSession(w http.ResponseWriter, r *http.Request, s *session) bool {
 	s.UsedAt = b.cfg.Now().Unix()
 	c := b.cookie(r)
 	var ok bool
@@ -116,18 +122,20 @@ func (b *Backoffice) keep(w http.ResponseWriter, r *http.Request, s *session) bo
 	return ok
 }
 
-// end makes the browser forget the session.
-func (b *Backoffice) end(w http.ResponseWriter, r *http.Request) {
+// deleteCookie makes the browser forget the session.
+func (b *Backoffice) deleteCookie(w http.ResponseWriter, r *http.Request) {
 	c := b.cookie(r)
 	c.MaxAge = -1
 	http.SetCookie(w, c)
 }
 
-// localPath returns where to go after signing in: a path of the Backoffice, or its root. It never leads to another site.
+// localPath makes a redirect target safe. It returns the parameter `next` if that is a clean path within the Backoffice, and
+// otherwise the Backoffice's root path. So the returned path never leads to another site.
 func localPath(next string) string {
 	p, _, _ := strings.Cut(next, "?")
 	inside := p == root || strings.HasPrefix(p, root+"/")
-	if !inside || p != path.Clean(p) || strings.ContainsFunc(next, func(r rune) bool { return r <= ' ' || r == '\\' || r == '#' || r == 0x7f }) {
+	forbidden := func(r rune) bool { return r <= ' ' || r == '\\' || r == '#' || r == 0x7f }
+	if !inside || p != path.Clean(p) || strings.ContainsFunc(next, forbidden) {
 		return root
 	}
 	return next

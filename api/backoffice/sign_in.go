@@ -12,7 +12,8 @@ import (
 	"github.com/syllecta/syllecta/api/client"
 )
 
-// home leads to the first page that the visitor may see. Without a tenant, that is the form for the first one.
+// home redirects to the first page that the visitor may see. If the cluster has no tenant, that is the form for a new
+// tenant.
 func home(_ context.Context, v *visit) (page, error) {
 	if v.ReadOnly() {
 		return redirect(clusterPath), nil
@@ -23,7 +24,8 @@ func home(_ context.Context, v *visit) (page, error) {
 	return redirect(v.Menu()[0].Path), nil
 }
 
-// signIn begins a session with an API key or the admin token. The API checks it, and throttles wrong ones.
+// signIn begins a session with an API key or the admin token. The API checks the key or token, and throttles attempts with
+// wrong credentials.
 func signIn(ctx context.Context, v *visit) (page, error) {
 	who, err := v.api.Whoami(withVisitor(ctx, &visitor{request: v.r, secret: v.typed("key")}))
 	if err != nil {
@@ -33,9 +35,11 @@ func signIn(ctx context.Context, v *visit) (page, error) {
 	switch who.Role {
 	case "admin":
 	case "operator":
-		c.Tenant, c.Key = Operator, v.b.cfg.OperatorID()
+		c.Tenant = Operator
+		c.Key = v.b.cfg.OperatorID()
 	default:
-		c.Tenant, c.Key = who.Tenant.Slug, who.Key.ID
+		c.Tenant = who.Tenant.Slug
+		c.Key = who.Key.ID
 	}
 	v.begin(c, maxSession)
 	if v.fromScript() {
@@ -45,7 +49,7 @@ func signIn(ctx context.Context, v *visit) (page, error) {
 	return redirect(localPath(v.r.PostFormValue("next"))), nil
 }
 
-// Expired returns "expired on" and the date if the API has refused a key for that reason, and otherwise "".
+// Expired returns "expired on" and the date if the API has refused an expired key. Otherwise it returns "".
 func (p problem) Expired() string {
 	if at := strings.Index(p.Detail, "expired on "); at >= 0 && p.Code == "invalid_api_key" {
 		when, _, _ := strings.Cut(p.Detail[at:], ";")
@@ -54,26 +58,30 @@ func (p problem) Expired() string {
 	return ""
 }
 
-// SignOutPath is where the API ends the session of the Caller, by DELETE.
+// SignOutPath is a route of the API. A DELETE request to it ends the Caller's session.
 const SignOutPath = "/v1/internal/session"
 
-// signInPatience is how long a sign-in waits for the end of all earlier sessions.
-const signInPatience = 5 * time.Second
+// endSessionsTimeout is how long a sign-in waits for the browser's earlier sessions to end.
+const endSessionsTimeout = 5 * time.Second
 
-// begin signs the caller in, and ends the session that the browser had. The admin must get in without a leader, too, so what cannot
-// be ended goes into the new cookie.
-func (v *visit) begin(c Caller, life time.Duration) {
-	ctx, cancel := context.WithTimeout(v.r.Context(), signInPatience)
+// begin signs the caller in, and ends the browser's earlier sessions. Ending a session fails if the cluster has no leader,
+// but the admin must be able to sign in even then. So begin ignores such failures. It lists the remaining sessions in the
+// new cookie, so that they are ended later, together with the new session.
+func (v *visit) begin(c Caller, lifetime time.Duration) {
+	ctx, cancel := context.WithTimeout(v.r.Context(), endSessionsTimeout)
 	defer cancel()
 	unended, _ := v.endSessions(ctx)
-	v.b.keep(v.w, v.r, &session{
-		Caller: c, EndsAt: v.b.cfg.Now().Add(min(life, maxSession)).Unix(), Unended: unended[:min(len(unended), maxUnended)],
+	v.b.saveSession(v.w, v.r, &session{
+		Caller:  c,
+		EndsAt:  v.b.cfg.Now().Add(min(lifetime, maxSession)).Unix(),
+		Unended: unended[:min(len(unended), maxUnended)],
 	})
 }
 
-// signOut ends the session on all nodes. The browser loses its cookie in any case, because the next person may be waiting for it.
+// signOut ends the session on all nodes. It deletes the cookie even if that fails, because another person may use the
+// browser next.
 func signOut(ctx context.Context, v *visit) (page, error) {
-	v.b.end(v.w, v.r)
+	v.b.deleteCookie(v.w, v.r)
 	_, err := v.endSessions(ctx)
 	if refusal, ok := errors.AsType[*client.Error](err); ok {
 		v.send(refusal.Status, v.row.template, refusal.Problem)
@@ -82,16 +90,20 @@ func signOut(ctx context.Context, v *visit) (page, error) {
 	return redirect(root), err
 }
 
-// endSessions ends the sessions of the request's cookie. It returns those that go on, oldest first, and the last error.
+// endSessions ends the sessions in the request's cookie. It returns the sessions that it could not end, oldest first, and
+// the last error.
 func (v *visit) endSessions(ctx context.Context) (unended []Caller, err error) {
-	s, ok := v.b.lastingSession(v.r)
+	s, ok := v.b.sessionEvenIfIdle(v.r)
 	if !ok {
 		return nil, nil
 	}
 	for _, c := range append(s.Unended, s.Caller) {
 		if failure := v.endSession(ctx, &c); failure != nil {
-			c.Name, c.Scopes = "", nil // the cookie has little room
-			unended, err = append(unended, c), failure
+			// Drop the fields that ending a session does not need, because the cookie's size is limited.
+			c.Name = ""
+			c.Scopes = nil
+			unended = append(unended, c)
+			err = failure
 		}
 	}
 	return unended, err
@@ -108,10 +120,12 @@ func (v *visit) endSession(ctx context.Context, c *Caller) error {
 		return err
 	}
 	defer resp.Body.Close()
-	if err := ctx.Err(); err != nil { // the API need not respond to a caller that has left
+	// After a cancellation the API may write no response, which would look like status 200.
+	if err := ctx.Err(); err != nil {
 		return err
 	}
-	if resp.StatusCode == http.StatusOK || resp.StatusCode == http.StatusForbidden { // the session or its key has ended before
+	// Status 403 means that the session or its key had already ended.
+	if resp.StatusCode == http.StatusOK || resp.StatusCode == http.StatusForbidden {
 		return nil
 	}
 	refusal := new(client.Error)
@@ -128,9 +142,10 @@ type nodePage struct {
 	Closed bool
 }
 
-// showNode shows what /readyz says, and links to the rest. Whoever has not signed in learns nothing else.
+// showNode shows the result of /readyz, and links to the other pages. It needs no session, so it reveals nothing else.
 func showNode(ctx context.Context, v *visit) (page, error) {
-	r, err := http.NewRequestWithContext(withVisitor(ctx, &visitor{request: v.r, caller: new(Caller)}), http.MethodGet, "http://in-process/readyz", http.NoBody)
+	ctx = withVisitor(ctx, &visitor{request: v.r, caller: new(Caller)})
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://in-process/readyz", http.NoBody)
 	if err != nil {
 		return nil, err
 	}

@@ -10,20 +10,22 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 )
 
-// linkPath is where the links lead that sign a person in.
+// linkPath is the path prefix of sign-in links.
 const linkPath = root + "/in/"
 
-// Link signs a person in as its Caller, once. The URL holds all of it, so no node stores it.
+// Link is a sign-in link that works once. It signs a person in with the identity in the embedded Caller. The signed URL
+// holds all fields of the Link, so no node needs to store them.
 type Link struct {
 	Caller
-	Path string `json:"p,omitempty"` // the page that it opens; "" is the first that the person may see
-	// SessionSeconds is how long the session lasts. 0 is the longest.
+	Path string `json:"p,omitempty"` // the page that the link opens; "" means the first page that the person may see
+	// SessionSeconds is how long the session lasts. 0 means maxSession.
 	SessionSeconds int64 `json:"d,omitempty"`
 	// EndsAt is when the link stops working, in Unix seconds.
 	EndsAt int64 `json:"e"`
 }
 
-// LinkURL returns the URL of a link, for the client of r. ok is false if Path is no page of the Backoffice.
+// LinkURL returns the URL of a link. The URL has the same origin (scheme and host) that the client used for the request r.
+// ok is false if l.Path is not a page of the Backoffice, or if the link cannot be signed.
 func (b *Backoffice) LinkURL(r *http.Request, l *Link) (url string, ok bool) {
 	if l.Path != "" && localPath(l.Path) != l.Path {
 		return "", false
@@ -32,10 +34,10 @@ func (b *Backoffice) LinkURL(r *http.Request, l *Link) (url string, ok bool) {
 	return b.origin(r) + linkPath + sealed, ok
 }
 
-// errLinkEnded refuses a link that was used, has ended, or was never made here.
+// errLinkEnded is the error for a link that is used up, expired, revoked or not from this cluster.
 var errLinkEnded = errors.New("the link does not work")
 
-// linkPage says as whom the link signs in.
+// linkPage shows whom the link signs in.
 type linkPage struct {
 	Who          *types.Whoami
 	Made, Expire time.Time
@@ -50,11 +52,14 @@ func (v *visit) link() (*Link, error) {
 	return l, nil
 }
 
-// showLink asks whether to sign in. It changes nothing, because mail scanners open links, too.
+// showLink shows a page that asks the visitor whether to sign in. It does not use up the link, because mail scanners open
+// links, too.
 func showLink(ctx context.Context, v *visit) (page, error) {
 	l, err := v.link()
-	if s, ok := v.b.session(v.r); ok && l != nil && s.may(&l.Caller) {
-		if _, err := v.api.Whoami(v.as(s)); client.CodeOf(err) != "invalid_api_key" { // a revoked session leaves its cookie behind
+	if s, ok := v.b.session(v.r); ok && l != nil && s.covers(&l.Caller) {
+		// The visitor already has a session that makes the link unnecessary, unless that session was revoked. Ask the API,
+		// because the cookie alone does not show a revocation.
+		if _, err := v.api.Whoami(v.as(s)); client.CodeOf(err) != "invalid_api_key" {
 			return redirect(localPath(l.Path)), nil
 		}
 	}
@@ -62,18 +67,29 @@ func showLink(ctx context.Context, v *visit) (page, error) {
 		return nil, err
 	}
 	who, err := v.api.Whoami(withVisitor(ctx, &visitor{request: v.r, caller: &l.Caller}))
-	if client.CodeOf(err) == "invalid_api_key" { // it was revoked, or the key that made it
+	if client.CodeOf(err) == "invalid_api_key" { // the link, or the API key that created it, was revoked
 		return nil, errLinkEnded
 	}
 	return linkPage{Who: who, Made: time.Unix(l.MadeAt, 0).In(v.Zone), Expire: time.Unix(l.EndsAt, 0).In(v.Zone)}, err
 }
 
-// may reports whether the session is that of the link, of the key that made it, or of the admin for an admin's link.
-func (s *session) may(c *Caller) bool {
-	return s.Link == c.Link || s.Tenant == c.Tenant && (s.Tenant == "" || s.Key == c.Key && s.Link == "")
+// covers reports whether a visitor who has this session need not sign in with the link. That is so in three cases: the
+// session began with that link, the session and the link both belong to the admin, or the session began with the API key
+// that created the link.
+func (s *session) covers(link *Caller) bool {
+	switch {
+	case s.Link == link.Link:
+		return true
+	case s.Tenant != link.Tenant:
+		return false
+	case s.Tenant == "": // the admin
+		return true
+	default:
+		return s.Key == link.Key && s.Link == ""
+	}
 }
 
-// useLink signs in. The API lets one node of the cluster use the link.
+// useLink signs the visitor in. The API ensures that the link is used only once in the whole cluster.
 func useLink(ctx context.Context, v *visit) (page, error) {
 	l, err := v.link()
 	if err != nil {
@@ -84,7 +100,9 @@ func useLink(ctx context.Context, v *visit) (page, error) {
 		life = time.Duration(l.SessionSeconds) * time.Second
 	}
 	l.Until = v.b.cfg.Now().Add(life).Unix()
-	_, err = v.api.EndSignInLink(withVisitor(ctx, &visitor{request: v.r, caller: &l.Caller}), l.Link, types.SignInLinkUse{Name: l.Name})
+
+	ctx = withVisitor(ctx, &visitor{request: v.r, caller: &l.Caller})
+	_, err = v.api.EndSignInLink(ctx, l.Link, types.SignInLinkUse{Name: l.Name})
 	if code := client.CodeOf(err); code == "conflict" || code == "invalid_api_key" {
 		return nil, errLinkEnded
 	}

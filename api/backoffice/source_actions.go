@@ -14,21 +14,29 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 )
 
-// sourceAction is a question about a source, and what its button does.
+// sourceAction is a confirmation dialog (a question) about a source, and the function that the dialog's button runs.
 type sourceAction struct {
 	question
 	do func(context.Context) (page, error)
 }
 
-// sourceActions are the actions that ask first, by the end of their path. Each returns nil if the source or destination has no
-// such action.
+// sourceActions are the actions that need a confirmation, by the last segment of their path. Each function returns nil
+// if its action does not apply to the source or destination.
 var sourceActions = map[string]func(*visit, *openSource) *sourceAction{
-	"off": disableSource, "delete": deleteSource, "destination": changeDestination, "settings": changeSettings,
-	"add-secret": addSecret, "remove-secret": removeSecret, "signing-secret": rollSigningSecret, "chargeback": simulateChargeback,
-	"add-destination": addDestination, "remove-headers": removeHeaders,
+	"off":             disableSource,
+	"delete":          deleteSource,
+	"destination":     changeDestination,
+	"settings":        changeSettings,
+	"add-secret":      addSecret,
+	"remove-secret":   removeSecret,
+	"signing-secret":  rollSigningSecret,
+	"chargeback":      simulateChargeback,
+	"add-destination": addDestination,
+	"remove-headers":  removeHeaders,
 }
 
-// actOnSource asks a question, and acts when its form is posted. If the API refuses, it asks again with what was typed.
+// actOnSource shows an action's question on GET, and performs the action on POST. If the API refuses, it shows the
+// question again with the visitor's input.
 func actOnSource(ctx context.Context, v *visit) (page, error) {
 	s, err := v.sourceInPath(ctx, types.SourceQuery{})
 	if err != nil {
@@ -41,10 +49,12 @@ func actOnSource(ctx context.Context, v *visit) (page, error) {
 	if a == nil {
 		return nil, errNotFound
 	}
-	if a.Back = s.Path; v.r.Method != http.MethodPost {
+	a.Back = s.Path
+	if v.r.Method != http.MethodPost {
 		return a.question, nil
 	}
-	if err := v.answered(a.Inputs); err != nil {
+
+	if err := v.checkInputs(a.Inputs); err != nil {
 		return nil, err
 	}
 	next, err := a.do(ctx)
@@ -68,35 +78,55 @@ func disableSource(v *visit, s *openSource) *sourceAction {
 	}
 }
 
+// deleteSource deletes a source, or removes a destination other than the first.
 func deleteSource(v *visit, s *openSource) *sourceAction {
-	q := question{
-		Title: "Delete " + s.Title + "?", Verb: "Delete source", Bad: true, Inputs: []input{s.confirmation()},
-		Text: "Its webhooks are refused from now on. Its events stay in the list, but can no longer be replayed, and their payloads are lost.",
-	}
 	if s.Removable() {
-		q.Title, q.Verb = "Remove "+s.Title+"?", "Remove destination"
-		q.Text = "It gets no more events, and its undelivered events are ignored. Its events stay in the list, but can no longer be replayed."
-	} else if s.Destination != "" {
+		return removeDestination(v, s)
+	}
+	if s.Destination != "" {
 		return nil
 	}
-	if n := s.Queued(); n > 0 && s.Removable() {
-		q.Text += " " + count(n, "event waits", "events wait") + " for it, and will not be delivered."
-	} else if n > 0 {
-		q = question{Title: s.Title + " cannot be deleted yet", Text: count(n, "event waits", "events wait") + " for delivery. Deliver or ignore what waits first."}
+
+	q := question{
+		Title: "Delete " + s.Title + "?", Verb: "Delete source", Bad: true, Inputs: []input{s.confirmation()},
+		Text: "Its webhooks are refused from now on. " +
+			"Its events stay in the list, but can no longer be replayed, and their payloads are lost.",
+	}
+	if n := s.Queued(); n > 0 {
+		q = question{
+			Title: s.Title + " cannot be deleted yet",
+			Text:  count(n, "event waits", "events wait") + " for delivery. Deliver or ignore what waits first.",
+		}
 	}
 	return &sourceAction{q, func(ctx context.Context) (page, error) {
 		if err := s.confirmed(v); err != nil {
 			return nil, err
 		}
-		if s.Removable() {
-			_, err := v.api.ForceDeleteDestination(ctx, v.r.PathValue("source"), s.Destination)
-			if code := client.CodeOf(err); code == "upgrade_pending" || code == "unknown_field" {
-				_, err = v.api.DeleteDestination(ctx, v.r.PathValue("source"), s.Destination)
-			}
-			return redirect(s.Home), err
-		}
 		_, err := v.api.DeleteSource(ctx, s.ID)
 		return redirect(v.Path("sources")), err
+	}}
+}
+
+func removeDestination(v *visit, s *openSource) *sourceAction {
+	q := question{
+		Title: "Remove " + s.Title + "?", Verb: "Remove destination", Bad: true, Inputs: []input{s.confirmation()},
+		Text: "It gets no more events, and its undelivered events are ignored. " +
+			"Its events stay in the list, but can no longer be replayed.",
+	}
+	if n := s.Queued(); n > 0 {
+		q.Text += " " + count(n, "event waits", "events wait") + " for it, and will not be delivered."
+	}
+	return &sourceAction{q, func(ctx context.Context) (page, error) {
+		if err := s.confirmed(v); err != nil {
+			return nil, err
+		}
+		source := v.r.PathValue("source")
+		_, err := v.api.ForceDeleteDestination(ctx, source, s.Destination)
+		// A cluster that is not fully upgraded does not support forced deletion. Fall back to the ordinary deletion.
+		if code := client.CodeOf(err); code == "upgrade_pending" || code == "unknown_field" {
+			_, err = v.api.DeleteDestination(ctx, source, s.Destination)
+		}
+		return redirect(s.Home), err
 	}}
 }
 
@@ -130,26 +160,37 @@ func changeDestination(v *visit, s *openSource) *sourceAction {
 func (s *openSource) destinationInputs() []input {
 	inputs := []input{{Name: "callbackUrl", Label: "Destination", Type: "url", Value: s.CallbackURL, Required: true}}
 	if s.Provider != ownProvider {
-		inputs = append(inputs, input{Name: "eventTypes", Label: "Event types", Hint: "such as invoice.*, refund.created; empty is all", Value: s.Patterns()},
-			input{Name: "filter", Label: "Filter", Hint: `such as {"/data/currency":["eur","usd"]}; empty is all`, Value: s.FilterJSON()})
+		inputs = append(inputs,
+			input{Name: "eventTypes", Label: "Event types", Value: s.Patterns(),
+				Hint: "such as invoice.*, refund.created; empty is all"},
+			input{Name: "filter", Label: "Filter", Value: s.FilterJSON(),
+				Hint: `such as {"/data/currency":["eur","usd"]}; empty is all`},
+		)
 	}
 	return append(inputs, headersInput(s.HeaderNames))
 }
 
-// typedDestination reads the destinationInputs.
+// typedDestination reads the fields of destinationInputs from the posted form.
 func (v *visit) typedDestination() (types.SourceSettings, error) {
 	filter, err := v.typedFilter()
 	if err != nil {
 		return types.SourceSettings{}, err
 	}
 	headers, err := v.typedHeaders()
-	return types.SourceSettings{CallbackURL: new(v.typed("callbackUrl")), EventTypes: v.typedPatterns(), Filter: filter, Headers: headers}, err
+	settings := types.SourceSettings{
+		CallbackURL: new(v.typed("callbackUrl")),
+		EventTypes:  v.typedPatterns(),
+		Filter:      filter,
+		Headers:     headers,
+	}
+	return settings, err
 }
 
 func changeSettings(v *visit, s *openSource) *sourceAction {
 	orEmpty := func(n int64) string { return strings.TrimPrefix(strconv.FormatInt(n, 10), "0") }
 	q := question{Title: "Settings of " + s.Title, Text: "They take effect at once.", Verb: "Save", Inputs: []input{
-		{Name: "retryDelays", Label: "Schedule", Hint: "such as 5 s, 10 min, 2 h; empty is the default", Value: types.Exactly(s.RetryDelaysSeconds...)},
+		{Name: "retryDelays", Label: "Schedule", Hint: "such as 5 s, 10 min, 2 h; empty is the default",
+			Value: types.Exactly(s.RetryDelaysSeconds...)},
 		{Name: "maxPerSecond", Label: "Attempts a second", Hint: "empty is no limit", Value: orEmpty(s.MaxPerSecond)},
 		{Name: "maxConcurrency", Label: "Attempts at a time", Hint: "empty is the default", Value: orEmpty(s.MaxConcurrency)},
 		timeoutInput(s.TimeoutSeconds),
@@ -157,9 +198,11 @@ func changeSettings(v *visit, s *openSource) *sourceAction {
 		{Name: "format", Label: "Format", Choices: []string{"Normalised", "Raw"}, Value: s.Format()},
 	}}
 	if s.IngressPath != "" {
-		q.Inputs = append(q.Inputs, dedupeInput(s.Dedupe))
-		q.Inputs = append(q.Inputs, input{Name: "options", Label: "Options", Hint: `JSON, such as {"toleranceSeconds":60}`, Value: s.OptionsJSON()})
-		q.Inputs = append(q.Inputs, input{Name: "orderBy", Label: "Keep the order by", Hint: "a JSON pointer, such as /customer/id", Value: s.OrderBy})
+		q.Inputs = append(q.Inputs,
+			dedupeInput(s.Dedupe),
+			input{Name: "options", Label: "Options", Hint: `JSON, such as {"toleranceSeconds":60}`, Value: s.OptionsJSON()},
+			input{Name: "orderBy", Label: "Keep the order by", Hint: "a JSON pointer, such as /customer/id", Value: s.OrderBy},
+		)
 	}
 	q.Inputs = s.ownSettings(q.Inputs)
 	return &sourceAction{q, func(ctx context.Context) (page, error) {
@@ -167,9 +210,12 @@ func changeSettings(v *visit, s *openSource) *sourceAction {
 		if err != nil {
 			return nil, err
 		}
-		if s.Several != nil { // the fields that the form lacks would reset the first destination
+		// For a source with several destinations, send only the settings of the source itself. The settings of destinations
+		// are absent from this form, and sending their empty values would reset the first destination's settings.
+		if s.Several != nil {
 			settings = types.SourceSettings{
-				Raw: settings.Raw, Options: settings.Options, Dedupe: settings.Dedupe, DedupeWindowSeconds: settings.DedupeWindowSeconds,
+				Raw: settings.Raw, Options: settings.Options,
+				Dedupe: settings.Dedupe, DedupeWindowSeconds: settings.DedupeWindowSeconds,
 			}
 		}
 		if v.r.PostForm.Has("orderBy") {
@@ -179,7 +225,8 @@ func changeSettings(v *visit, s *openSource) *sourceAction {
 	}}
 }
 
-// dedupeNotSet is offered only while a source has no setting, because a setting cannot be removed.
+// dedupeNotSet is a choice in the menu "Dedupe". It is offered only while a source has no dedupe setting, because that
+// setting cannot be removed once it is made.
 const dedupeNotSet = "not set"
 
 func dedupeInput(setting string) input {
@@ -193,7 +240,7 @@ func dedupeInput(setting string) input {
 	return in
 }
 
-// Format names what the destination gets.
+// Format names the format in which the destination gets events.
 func (s *openSource) Format() string {
 	if s.Raw {
 		return "Raw"
@@ -203,7 +250,7 @@ func (s *openSource) Format() string {
 
 // OptionsJSON returns the options as the API takes them, or "" if there are none.
 func (s *openSource) OptionsJSON() string {
-	text, _ := json.Marshal(s.Options) // strings and numbers
+	text, _ := json.Marshal(s.Options) // cannot fail, because the options have only strings and numbers
 	return strings.TrimPrefix(string(text), "{}")
 }
 
@@ -222,25 +269,14 @@ func (v *visit) typedSettings() (s types.SourceSettings, err error) {
 	if s.TimeoutSeconds, err = v.typedTimeout(); err != nil {
 		return s, err
 	}
-	s.RetryDelaysSeconds = []int64{} // which restores the default
-	for _, text := range strings.FieldsFunc(v.typed("retryDelays"), func(r rune) bool { return r == ',' }) {
-		seconds, err := parseSeconds(text)
-		if err != nil {
-			return s, badInput("the schedule must be a list such as 5 s, 10 min, 2 h: " + err.Error())
-		}
-		s.RetryDelaysSeconds = append(s.RetryDelaysSeconds, seconds)
+	if s.RetryDelaysSeconds, err = v.typedRetryDelays(); err != nil {
+		return s, err
 	}
 	if text := v.typed("dedupe"); text != dedupeNotSet {
 		s.Dedupe = text
 	}
-	if text := v.typed("dedupeWindow"); text != "" {
-		const must = "the time to recognise duplicates must be such as 12 h or 7 days"
-		if s.DedupeWindowSeconds, err = parseSeconds(text); err != nil {
-			return s, badInput(must + ": " + err.Error())
-		}
-		if s.DedupeWindowSeconds == 0 {
-			return s, badInput(must)
-		}
+	if s.DedupeWindowSeconds, err = v.typedDedupeWindow(); err != nil {
+		return s, err
 	}
 	if v.r.PostForm.Has("options") {
 		options := json.NewDecoder(strings.NewReader(cmp.Or(v.typed("options"), "{}")))
@@ -250,6 +286,36 @@ func (v *visit) typedSettings() (s types.SourceSettings, err error) {
 		}
 	}
 	return s, nil
+}
+
+// typedRetryDelays reads the retry schedule, in seconds. An empty field gives an empty list, which restores the default.
+func (v *visit) typedRetryDelays() ([]int64, error) {
+	delays := []int64{}
+	for _, text := range strings.FieldsFunc(v.typed("retryDelays"), func(r rune) bool { return r == ',' }) {
+		seconds, err := parseSeconds(text)
+		if err != nil {
+			return nil, badInput("the schedule must be a list such as 5 s, 10 min, 2 h: " + err.Error())
+		}
+		delays = append(delays, seconds)
+	}
+	return delays, nil
+}
+
+// typedDedupeWindow reads for how many seconds duplicates are recognised. It returns 0 if the field is empty.
+func (v *visit) typedDedupeWindow() (int64, error) {
+	text := v.typed("dedupeWindow")
+	if text == "" {
+		return 0, nil
+	}
+	const must = "the time to recognise duplicates must be such as 12 h or 7 days"
+	seconds, err := parseSeconds(text)
+	if err != nil {
+		return 0, badInput(must + ": " + err.Error())
+	}
+	if seconds == 0 {
+		return 0, badInput(must)
+	}
+	return seconds, nil
 }
 
 func addSecret(v *visit, s *openSource) *sourceAction {
@@ -271,7 +337,10 @@ func removeSecret(v *visit, s *openSource) *sourceAction {
 	if i < 0 {
 		return nil
 	}
-	q := question{Title: "Remove this secret?", Text: "Webhooks that are signed with it are refused from now on.", Verb: "Remove secret", Bad: true}
+	q := question{
+		Title: "Remove this secret?", Verb: "Remove secret", Bad: true,
+		Text: "Webhooks that are signed with it are refused from now on.",
+	}
 	if hint := s.Secrets[i].Hint; hint != "" {
 		q.Title = "Remove the secret …" + hint + "?"
 	}
@@ -284,28 +353,38 @@ func removeSecret(v *visit, s *openSource) *sourceAction {
 	}}
 }
 
-// rollSigningSecret makes a new signing secret. The form names the one that it replaces, so that a reload makes no third.
+// rollSigningSecret creates a new signing secret. If the visitor reloads the resulting page, the browser posts the form
+// again, which must not replace the new secret. So a hidden field identifies the secret to replace, and the form has no
+// effect once that secret has been replaced.
 func rollSigningSecret(v *visit, s *openSource) *sourceAction {
 	present := s.SigningSecretCreatedAt.UTC().Format(time.RFC3339Nano)
 	q := question{
-		Title: "Make a new signing secret?", Verb: "Make a new one", Inputs: []input{{Name: "replaces", Type: "hidden", Value: present}},
-		Text: "For a day, deliveries are signed with both. Give the new one to your destination in that time.",
+		Title: "Make a new signing secret?", Verb: "Make a new one",
+		Inputs: []input{{Name: "replaces", Type: "hidden", Value: present}},
+		Text:   "For a day, deliveries are signed with both. Give the new one to your destination in that time.",
 	}
 	var how types.SigningSecretRoll
-	if v.r.URL.Query().Has("now") {
+	immediately := v.r.URL.Query().Has("now")
+	if immediately {
 		how.OverlapSeconds = new(int64(0))
-		q.Title, q.Verb, q.Bad, q.Inputs = "Replace the signing secret at once?", "Replace it", true, append(q.Inputs, s.confirmation())
+		q.Title = "Replace the signing secret at once?"
 		q.Text = "All earlier ones end now. Your destination will refuse deliveries until it has the new one."
+		q.Verb = "Replace it"
+		q.Bad = true
+		q.Inputs = append(q.Inputs, s.confirmation())
 	}
 	if s.Destination != "" {
 		q.Text = "It is that of " + s.Title + " alone. " + q.Text
 	}
+
 	return &sourceAction{q, func(ctx context.Context) (page, error) {
 		if v.typed("replaces") != present {
 			return redirect(s.Path + "?rolled"), nil
 		}
-		if err := s.confirmed(v); err != nil && how.OverlapSeconds != nil {
-			return nil, err
+		if immediately {
+			if err := s.confirmed(v); err != nil {
+				return nil, err
+			}
 		}
 		var err error
 		if s.Source, err = v.roll(ctx, how); err != nil {

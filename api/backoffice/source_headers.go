@@ -9,7 +9,8 @@ import (
 	parse "github.com/syllecta/syllecta/internal/input"
 )
 
-// headersInput asks for the headers of a destination that has those with the names. No page fills it in.
+// headersInput returns the form field for a destination's headers. The parameter `names` lists the headers that the
+// destination has. No page shows their values, so the field is always empty.
 func headersInput(names []string) input {
 	in := input{Name: "headers", Label: "Headers", Type: "secret-lines", Hint: "one a line, such as X-Api-Key: abc"}
 	if len(names) > 0 {
@@ -51,7 +52,9 @@ func (v *visit) typedTimeout() (*int64, error) {
 	return &seconds, nil
 }
 
-// clearedQuery makes the next page say that a new URL has cleared the headers of a destination.
+// clearedQuery returns the query string for the page that follows a change of a destination. That query string makes the
+// page say that the destination's headers were cleared because its URL has changed. The parameter `names` lists the cleared
+// headers. If it is empty, so is the query string.
 func clearedQuery(names []string) string {
 	if len(names) == 0 {
 		return ""

@@ -12,7 +12,7 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 )
 
-// providerChoice is the first step to a new source.
+// providerChoice is the list of providers, the first step in adding a source.
 type providerChoice struct {
 	Search string
 	Rows   []providerRow
@@ -23,11 +23,12 @@ type providerRow struct {
 	Used, Found bool
 }
 
-// sourceForm is the form for a new source, with what was typed. It never has the provider's secret.
+// sourceForm is the form for a new source, with the visitor's input. It never holds the provider's secret.
 type sourceForm struct {
 	From                                      types.Provider
 	Address, Name, Destination, Rate, Options string
-	// These are for the provider generic. Proof is header, query, basic, or "" for a signature.
+	// These fields are for the generic provider. Proof says how a webhook is authenticated: by a token ("header", "query" or
+	// "basic"), or by a signature ("").
 	Proof, TokenName, TokenPrefix, Challenge string
 }
 
@@ -70,15 +71,16 @@ func (v *visit) sourceForm(providers *types.ProviderList, name string) (*sourceF
 	if f.From.Name == "" {
 		return nil, errNotFound
 	}
-	// Some providers want the address before the source can exist.
-	if f.Address = v.b.origin(v.r) + "/v1/t/" + v.Tenant.Slug + "/webhooks/" + f.From.Name; name != "default" {
+	// The form shows the webhook URL in advance, because some providers ask for it before the source can be created.
+	f.Address = v.b.origin(v.r) + "/v1/t/" + v.Tenant.Slug + "/webhooks/" + f.From.Name
+	if name != "default" {
 		f.Address += "?source=" + name
 	}
 	return f, nil
 }
 
-// createSource creates a source, shows its signing secret and sends a test event. A form that is sent again creates nothing,
-// because its name is taken.
+// createSource creates a source, shows its signing secret and sends a test event. Resubmitting the form creates nothing,
+// because the name is then taken.
 func createSource(ctx context.Context, v *visit) (page, error) {
 	providers, err := v.api.Providers(ctx)
 	if err != nil {
@@ -92,13 +94,16 @@ func createSource(ctx context.Context, v *visit) (page, error) {
 	if err != nil {
 		return v.formAgain(sourcesPage{Form: f}, err)
 	}
+
 	s := v.openSource(made, providers)
-	if s.Added = true; f.From.CanTest {
+	s.Added = true
+	if f.From.CanTest {
 		test, err := v.api.TestSource(ctx, s.ID)
 		if err == nil {
-			err = s.watch(ctx, v, test.EventID)
+			err = s.addTestEvent(ctx, v, test.EventID)
 		}
-		if refusal, ok := errors.AsType[*client.Error](err); ok { // no error may take the place of the secret
+		// Show an error within the page, because an error page would lose the new secret.
+		if refusal, ok := errors.AsType[*client.Error](err); ok {
 			v.NotSaved = &refusal.Problem
 		}
 	}
@@ -115,7 +120,8 @@ func (f *sourceForm) create(ctx context.Context, v *visit) (*types.Source, error
 		return nil, err
 	}
 	in := types.NewSource{Provider: f.From.Name, Name: f.Name, SourceSettings: settings}
-	in.CallbackURL, in.Options = &f.Destination, cmp.Or(in.Options, new(types.SourceOptions))
+	in.CallbackURL = &f.Destination
+	in.Options = cmp.Or(in.Options, new(types.SourceOptions))
 	if err := f.addProof(in.Options); err != nil {
 		return nil, err
 	}
@@ -124,13 +130,13 @@ func (f *sourceForm) create(ctx context.Context, v *visit) (*types.Source, error
 	} else {
 		in.Options.WebhookID = v.typed("secret")
 	}
-	if f.From.SignsAddress { // behind a proxy, a node sees another address than the provider signs
+	if f.From.SignsAddress { // behind a proxy, a node sees a different URL from the one that the provider signs
 		in.Options.NotificationURL = f.Address
 	}
 	return v.api.CreateSource(ctx, in)
 }
 
-// addProof adds the token and the challenge of the form to the options that were typed as JSON.
+// addProof adds the form's token and challenge settings to o, which holds the options that the visitor typed as JSON.
 func (f *sourceForm) addProof(o *types.SourceOptions) error {
 	if strings.HasPrefix(f.Challenge, "/") {
 		o.Challenge = &types.Challenge{Pointer: f.Challenge}
@@ -147,7 +153,8 @@ func (f *sourceForm) addProof(o *types.SourceOptions) error {
 		return nil
 	}
 	o.Token = cmp.Or(o.Token, new(types.Token))
-	switch o.Token.Prefix = f.TokenPrefix; f.Proof {
+	o.Token.Prefix = f.TokenPrefix
+	switch f.Proof {
 	case "header":
 		o.Token.Header = f.TokenName
 	case "query":

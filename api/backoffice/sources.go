@@ -5,7 +5,6 @@ import (
 	"context"
 	"net/url"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/syllecta/syllecta/api/client"
@@ -13,7 +12,9 @@ import (
 	"github.com/syllecta/syllecta/internal/words"
 )
 
-// A quota is near, however little of it is used, if one large event or an outage of a day would reach it.
+// A source's page shows the remaining quota for undelivered events when that quota may run out soon. That is the case if
+// less than nearQuotaBytes (one large event) is left, or if an outage of nearQuotaSeconds (a day) would use up the rest. The
+// page then shows the quota even if only a small percentage of it is used.
 const nearQuotaBytes, nearQuotaSeconds = 1 << 20, 24 * 60 * 60
 
 // sourcesPage shows the list of sources, the providers, the form for a new source, or one source.
@@ -27,38 +28,44 @@ type sourcesPage struct {
 type sourceList struct {
 	Says string
 	Rows []sourceRow
-	// MayKeep is set if the visitor may change the payload policy, and Saved if that has just happened.
+	// MayKeep is set if the visitor may change the payload policy. Saved is set right after such a change.
 	MayKeep, Saved bool
 }
 
-// sourceRow is a source, and how its deliveries go.
+// sourceRow is a source with the state of its deliveries.
 type sourceRow struct {
 	*types.Source
 	Title, Path string
 	State       state
-	// Says is the sentence of the source's page, and Note its short form in the list.
+	// Says is the headline of the source's page, and Note its short form in the list.
 	Says, Note string
-	// To is the destination without the parts that may have a secret.
+	// The field To is the host and path of the destination's URL. The other parts of the URL are left out, because they may
+	// hold a secret.
 	To        string
 	Delivered string
-	Processed int64       // in the last 24 hours
+	Processed int64       // the number of events delivered in the last 24 hours
 	Chart     *eventChart // nil without events
 }
 
-// openSource is a source, or one of its several destinations. The page of a source with one destination is that destination's, too.
+// openSource has the data for the page of one source, or of one destination. A destination has a page of its own only if its
+// source has several. In the comments on the fields, "it" is the source or destination that the page shows.
 type openSource struct {
 	sourceRow
 	providers *types.ProviderList
 	Zone      *time.Location
-	// Home is the source's page, and HomeTitle its name. Path is where the paths of the actions begin.
+	// Home is the path of the source's page, and HomeTitle is the source's name. On a destination's page they differ from
+	// Path and Title, which belong to the destination. The URLs of the page's actions begin with Path.
 	Home, HomeTitle string
 	// Destination is the name of a destination. It is "" for a source.
 	Destination string
-	// Replay leads to the question whether to replay its dead letters, and Ignore to that about its backlog.
+	// Replay links to the confirmation page for replaying its dead letters. Ignore links to the confirmation page for
+	// ignoring its undelivered events.
 	Replay, Ignore string
-	// ReplayTo leads to the question whether to send it the last week's webhooks. Lacks says how many, or is "" if that is unknown.
+	// ReplayTo links to the confirmation page for sending the last week's webhooks to this destination. Lacks says how many
+	// webhooks that would send, or is "" if that is unknown.
 	ReplayTo, Lacks string
-	// ReplaysAll says that ReplayTo also sends the webhooks that the destination has, because the cluster cannot leave them out yet.
+	// ReplaysAll is set if ReplayTo also sends webhooks that the destination already has, because the cluster's feature
+	// level is too low to skip them.
 	ReplaysAll bool
 	// PausedUntil and PauseCause are "" unless the destination is paused.
 	PausedUntil, PauseCause string
@@ -68,27 +75,28 @@ type openSource struct {
 	filter url.Values
 	// Several are the destinations of a source that has more than one.
 	Several []*openSource
-	// From is the provider. It is zero for the source of the cluster's own events.
+	// The field From is the source's provider. It is zero for the source that carries the cluster's own events.
 	From    types.Provider
 	Address string
-	// Events is the list of its events, or "" if the visitor may not read them.
+	// Events links to the list of its events. It is "" if the visitor may not read them.
 	Events                          string
 	Since, LastFailure, NextAttempt string
 	Schedule, GivenUp, DedupeWindow string
 	// Accepted is when the provider's latest webhook was accepted, or "".
 	Accepted string
-	// PayloadAge is how far back the payloads of delivered events reach, or "".
+	// PayloadAge is the age of the oldest payload that is still kept for a delivered event, or "".
 	PayloadAge string
 	Refusals   []refusalRow
-	// RoomBytes is what is left for undelivered events, or "" while the quota is far. RoomLasts is for how long, or "".
+	// RoomBytes is the remaining quota for undelivered events, which the API calls room. RoomLasts is how long it would last
+	// without deliveries, if that is known. Both are "" while plenty of the quota is left.
 	RoomBytes, RoomLasts string
-	// Added is set on the page that has created the source.
+	// Added is set if the request for this page has just created the source.
 	Added bool
-	// Rolled is set if a form asked for a new signing secret, and there was a newer one already.
+	// Rolled is set if a form asked to replace a signing secret that had already been replaced.
 	Rolled bool
-	// Cleared is set if a new URL has just cleared the headers.
+	// Cleared is set if the destination's URL has just been changed, and that change has removed its custom headers.
 	Cleared bool
-	// TestID is the test event that was just sent. Test is nil if the visitor may not read it.
+	// TestID is the id of the test event that was just sent. Test is that event, or nil if the visitor may not read it.
 	TestID string
 	Test   *openEvent
 }
@@ -99,7 +107,7 @@ type refusalRow struct {
 	Last string
 }
 
-// listSources shows GET /v1/sources. Without any, it offers the providers.
+// listSources shows GET /v1/sources. If there is no source yet, it shows the choice of providers for a new one.
 func listSources(ctx context.Context, v *visit) (page, error) {
 	list, err := v.api.Sources(ctx, types.SourceQuery{Buckets: 24})
 	if err != nil {
@@ -122,7 +130,8 @@ func listSources(ctx context.Context, v *visit) (page, error) {
 		l.Rows = append(l.Rows, row)
 	}
 	slices.SortFunc(l.Rows, func(a, b sourceRow) int { return cmp.Compare(a.Title, b.Title) })
-	l.Says, v.LiveURL = saySources(failing, stopped, len(l.Rows)), v.Path("sources")
+	l.Says = saySources(failing, stopped, len(l.Rows))
+	v.LiveURL = v.Path("sources")
 	return sourcesPage{List: l}, nil
 }
 
@@ -132,77 +141,122 @@ func keepPayloads(ctx context.Context, v *visit) (page, error) {
 	return redirect(v.Path("sources") + "?saved#payloads"), err
 }
 
-// sourceRow judges a source. height is that of its bars.
+// sourceRow returns the row of a source. height is the height of its chart in pixels.
 func (v *visit) sourceRow(s *types.Source, height int) sourceRow {
 	row := sourceRow{Source: s, Title: sourceName(s.Provider, s.Name), Path: v.Path("sources", s.ID), Delivered: "–"}
-	if to, err := url.Parse(s.CallbackURL); err == nil {
-		row.To = to.Host + to.Path
-	}
 	if n := len(s.Destinations); n > 0 {
 		row.To = words.Number(int64(n)) + " destinations"
+	} else if to, err := url.Parse(s.CallbackURL); err == nil {
+		row.To = to.Host + to.Path
 	}
-	failing, off := failingDestinations(s), s.DisabledDestinations()
-	var all, delivered, failed int64
-	if s.Histogram != nil {
-		for _, b := range s.Histogram.Buckets {
-			all, delivered, failed = all+allOf(&b), delivered+b.Processed, failed+b.DeliveryFailed
-		}
+
+	total := totalsOf(s.Histogram)
+	row.Processed = total.delivered
+	if total.all > 0 {
+		row.Delivered = sayDelivered(total.delivered, total.all)
+		row.Chart = v.chartOf(histogramToDraw(s), eventRanges[1], height)
+		row.Chart.Label = count(total.all, "event", "events") + " in 24 hours, " + words.Number(total.delivered) + " delivered"
 	}
-	if row.Processed = delivered; all > 0 {
-		bars := *s.Histogram
-		if s.Enabled && s.Delivery.LastFailure != nil || len(failing) > 0 { // it takes days until an event is given up, so mark those that wait, too
-			bars.Buckets = slices.Clone(bars.Buckets)
-			for i := range bars.Buckets {
-				b := &bars.Buckets[i]
-				b.DeliveryFailed, b.Queued = b.DeliveryFailed+b.Queued, 0
-			}
-		}
-		row.Chart, row.Delivered = v.chartOf(&bars, eventRanges[1], height), sayDelivered(delivered, all)
-		row.Chart.Label = count(all, "event", "events") + " in 24 hours, " + words.Number(delivered) + " delivered"
-	}
-	switch d := &s.Delivery; {
-	case v.Tenant.Status == "suspended":
-		row.State, row.Says = state{"warn", "hold", "Suspended"}, "The tenant is suspended, so nothing is delivered."
-	case s.Intake.Refusing != nil:
-		r := s.Intake.Refusing
-		row.State, row.Note = state{"bad", "no", "Refusing"}, words.Number(r.Count)+" refused: "+r.Text
-		row.Says = count(r.Count, "webhook", "webhooks") + " refused, and none accepted since."
-	case len(failing) > 0:
-		first, who := v.sourceRow(failing[0].AsSource(), height), nameSome(failing[0].Name, len(failing))
-		row.State, row.Says, row.Note = first.State, "Deliveries to "+who+" fail.", failing[0].Name+": "+first.Note
-		if len(failing) > 1 {
-			row.Note += ", and " + count(int64(len(failing)-1), "more fails", "more fail")
-		}
-	case len(off) > 0 && len(off) < len(s.Destinations):
-		who := nameSome(off[0], len(off))
-		row.State, row.Says, row.Note = state{"warn", "hold", "Partly off"}, "Events for "+who+" are held.", "off: "+who
-	case !s.Enabled:
-		row.State, row.Note = state{"warn", "hold", "Off"}, "since "+v.clock(s.DisabledAt)
-		row.Says = "Off " + row.Note + ". Its events are held."
-	case len(s.Secrets) == 0 && s.Options.WebhookID == "" && s.IngressPath != "":
-		row.State, row.Says = state{"warn", "warn", "No secret"}, "It refuses all webhooks until it has a secret."
-	case s.CallbackURL == "" && len(s.Destinations) == 0:
-		row.State, row.Says = state{"warn", "skip", "No destination"}, "Its events are kept, and not delivered."
-	case d.LastFailure != nil:
-		lasts := strings.TrimSuffix(ago(max(0, v.b.cfg.Now().Sub(d.FailingSince.Time))), " ago")
-		row.State, row.Says = state{"bad", "no", "Failing"}, "Nothing delivered for "+lasts+"."
-		row.Note = sayResponse(d.LastFailure) + " for " + lasts
-	case all == 0:
-		row.State, row.Says = state{"idle", "wait", "Ready"}, "No event in the last 24 hours."
-	default:
-		row.State, row.Says = state{"ok", "ok", "Delivering"}, words.Number(delivered)+" of "+words.Number(all)+" delivered in 24 hours."
-		if failed > 0 {
-			row.Note = words.Number(failed) + " given up"
-		}
-	}
+
+	row.State, row.Says, row.Note = v.sourceState(s)
 	return row
 }
 
-// showSource shows GET /v1/sources/:source or one of its destinations, and the story of the test event that the query names.
+// eventTotals are the sums over all buckets of a histogram.
+type eventTotals struct{ all, delivered, failed int64 }
+
+// totalsOf sums up a histogram, which may be nil.
+func totalsOf(h *types.EventHistogram) (total eventTotals) {
+	if h == nil {
+		return total
+	}
+	for _, b := range h.Buckets {
+		total.all += allOf(&b)
+		total.delivered += b.Processed
+		total.failed += b.DeliveryFailed
+	}
+	return total
+}
+
+// histogramToDraw returns a source's histogram for its chart. While a destination is failing, its events stay queued for
+// days before they become dead letters. To show the failure sooner, the chart draws queued events as failed during that
+// time.
+func histogramToDraw(s *types.Source) *types.EventHistogram {
+	lastAttemptFailed := s.Enabled && s.Delivery.LastFailure != nil
+	if !lastAttemptFailed && len(failingDestinations(s)) == 0 {
+		return s.Histogram
+	}
+	h := *s.Histogram
+	h.Buckets = slices.Clone(h.Buckets)
+	for i := range h.Buckets {
+		b := &h.Buckets[i]
+		b.DeliveryFailed += b.Queued
+		b.Queued = 0
+	}
+	return &h
+}
+
+// sourceState returns the fields State, Says and Note of a sourceRow. If a source has several problems, the first matching
+// case of the switch wins.
+func (v *visit) sourceState(s *types.Source) (_ state, says, note string) {
+	failing := failingDestinations(s)
+	off := s.DisabledDestinations()
+	total := totalsOf(s.Histogram)
+
+	switch {
+	case v.Tenant.Status == "suspended":
+		return state{"warn", "hold", "Suspended"}, "The tenant is suspended, so nothing is delivered.", ""
+
+	case s.Intake.Refusing != nil:
+		r := s.Intake.Refusing
+		says = count(r.Count, "webhook", "webhooks") + " refused, and none accepted since."
+		return state{"bad", "no", "Refusing"}, says, words.Number(r.Count) + " refused: " + r.Text
+
+	case len(failing) > 0:
+		first := &failing[0]
+		firstState, _, firstNote := v.sourceState(first.AsSource())
+		note = first.Name + ": " + firstNote
+		if len(failing) > 1 {
+			note += ", and " + count(int64(len(failing)-1), "more fails", "more fail")
+		}
+		return firstState, "Deliveries to " + nameSome(first.Name, len(failing)) + " fail.", note
+
+	case len(off) > 0 && len(off) < len(s.Destinations):
+		which := nameSome(off[0], len(off))
+		return state{"warn", "hold", "Partly off"}, "Events for " + which + " are held.", "off: " + which
+
+	case !s.Enabled:
+		since := "since " + v.clock(s.DisabledAt)
+		return state{"warn", "hold", "Off"}, "Off " + since + ". Its events are held.", since
+
+	case len(s.Secrets) == 0 && s.Options.WebhookID == "" && s.IngressPath != "":
+		return state{"warn", "warn", "No secret"}, "It refuses all webhooks until it has a secret.", ""
+
+	case s.CallbackURL == "" && len(s.Destinations) == 0:
+		return state{"warn", "skip", "No destination"}, "Its events are kept, and not delivered.", ""
+
+	case s.Delivery.LastFailure != nil:
+		failingFor := types.Roughly(max(0, v.b.cfg.Now().Sub(s.Delivery.FailingSince.Time)))
+		note = sayResponse(s.Delivery.LastFailure) + " for " + failingFor
+		return state{"bad", "no", "Failing"}, "Nothing delivered for " + failingFor + ".", note
+
+	case total.all == 0:
+		return state{"idle", "wait", "Ready"}, "No event in the last 24 hours.", ""
+
+	default:
+		says = words.Number(total.delivered) + " of " + words.Number(total.all) + " delivered in 24 hours."
+		if total.failed > 0 {
+			note = words.Number(total.failed) + " given up"
+		}
+		return state{"ok", "ok", "Delivering"}, says, note
+	}
+}
+
+// showSource shows GET /v1/sources/:source or one of its destinations, and the timeline of the test event that the query names.
 func showSource(ctx context.Context, v *visit) (page, error) {
 	q := types.SourceQuery{Buckets: 48}
 	if v.part() != "" {
-		q.Buckets = 0 // counting reads all events
+		q.Buckets = 0 // a poll for a part of the page skips the chart, whose counts are costly to read
 	}
 	s, err := v.sourceInPath(ctx, q)
 	if err != nil {
@@ -216,7 +270,7 @@ func showSource(ctx context.Context, v *visit) (page, error) {
 	if s.Several == nil && s.Events != "" && v.part() == "" {
 		s.addRecent(ctx, v)
 	}
-	return sourcesPage{Source: s}, s.watch(ctx, v, v.r.URL.Query().Get("event"))
+	return sourcesPage{Source: s}, s.addTestEvent(ctx, v, v.r.URL.Query().Get("event"))
 }
 
 // sourceInPath returns the source in the path, or its destination if the path names one.
@@ -230,8 +284,11 @@ func (v *visit) sourceInPath(ctx context.Context, q types.SourceQuery) (*openSou
 		return nil, err
 	}
 	o := v.openSource(s, providers)
+
+	// The page of a source's only destination is the source's own page.
 	name := v.r.PathValue("destination")
-	if name == "" || name == firstDestination && o.Several == nil && v.r.PathValue("action") == "" {
+	onlyDestination := name == firstDestination && o.Several == nil && v.r.PathValue("action") == ""
+	if name == "" || onlyDestination {
 		return o, nil
 	}
 	if i := slices.IndexFunc(o.Several, func(d *openSource) bool { return d.Destination == name }); i >= 0 {
@@ -242,50 +299,78 @@ func (v *visit) sourceInPath(ctx context.Context, q types.SourceQuery) (*openSou
 
 func (v *visit) openSource(s *types.Source, providers *types.ProviderList) *openSource {
 	o := &openSource{
-		sourceRow: v.sourceRow(s, chartHeight), From: providerNamed(providers, s.Provider), Address: v.b.origin(v.r) + s.IngressPath,
-		DedupeWindow: types.Exactly(s.DedupeWindowSeconds), providers: providers, Zone: v.Zone, Home: v.Path("sources", s.ID),
+		sourceRow:    v.sourceRow(s, chartHeight),
+		providers:    providers,
+		Zone:         v.Zone,
+		Home:         v.Path("sources", s.ID),
+		From:         providerNamed(providers, s.Provider),
+		Address:      v.b.origin(v.r) + s.IngressPath,
+		DedupeWindow: types.Exactly(s.DedupeWindowSeconds),
 	}
 	o.linkEvents(v, url.Values{"provider": {s.Provider}, "source": {s.Name}})
-	if a := s.Delivery.LastFailure; a != nil {
-		o.Since, o.LastFailure = v.clock(s.Delivery.FailingSince), sayResponse(a)+" in "+words.Number(a.LatencyMs)+" ms, at "+v.clock(a.At)
-	}
-	if !s.Enabled {
+	o.addIntake(v)
+	o.addDelivery(v)
+
+	switch {
+	case s.Intake.Refusing != nil:
+		o.Since = v.clock(s.Intake.Refusing.FirstAt)
+	case !s.Enabled:
 		o.Since = v.clock(s.DisabledAt)
+	case s.Delivery.LastFailure != nil:
+		o.Since = v.clock(s.Delivery.FailingSince)
 	}
-	if r := s.Intake.Refusing; r != nil {
-		o.Since = v.clock(r.FirstAt)
-	}
-	if at := s.Intake.OldestPayloadAt; !at.IsZero() {
-		o.PayloadAge = types.Roughly(v.b.cfg.Now().Sub(at.Time))
-	}
-	if at := s.Intake.LastAcceptedAt; !at.IsZero() {
-		o.Accepted = v.clock(at)
-	}
-	for _, r := range s.Intake.Refusals {
-		o.Refusals = append(o.Refusals, refusalRow{r, v.clock(r.LastAt)})
-	}
-	if next := s.Delivery.NextAttemptAt; next.After(v.b.cfg.Now()) {
-		o.NextAttempt = v.clock(next)
-	}
-	if until := s.Delivery.PausedUntil; !until.IsZero() {
-		o.PausedUntil = v.clock(until)
-		o.PauseCause = sayPauseCause(s.Delivery.PausedBy)
-	}
-	if r := s.Room; r != nil && (r.NearlyFull || r.Bytes < nearQuotaBytes || r.LastsSeconds != nil && *r.LastsSeconds < nearQuotaSeconds) {
-		o.RoomBytes = words.Size(r.Bytes)
-		if r.LastsSeconds != nil {
-			o.RoomLasts = types.Roughly(time.Duration(*r.LastsSeconds) * time.Second)
-		}
-	}
-	delays := s.RetryDelaysSeconds
-	if len(delays) == 0 {
-		delays = providers.DefaultRetryDelaysSeconds
-	}
-	o.Schedule, o.GivenUp = types.Exactly(delays...), sayGivenUp(delays)
+
 	for i := range s.Destinations {
 		o.Several = append(o.Several, v.openDestination(o, &s.Destinations[i]))
 	}
 	return o
+}
+
+// addIntake fills in the fields about incoming webhooks. It also fills in the remaining quota, if little is left.
+func (s *openSource) addIntake(v *visit) {
+	if at := s.Intake.OldestPayloadAt; !at.IsZero() {
+		s.PayloadAge = types.Roughly(v.b.cfg.Now().Sub(at.Time))
+	}
+	if at := s.Intake.LastAcceptedAt; !at.IsZero() {
+		s.Accepted = v.clock(at)
+	}
+	for _, r := range s.Intake.Refusals {
+		s.Refusals = append(s.Refusals, refusalRow{r, v.clock(r.LastAt)})
+	}
+
+	left := s.Room
+	if left == nil {
+		return
+	}
+	endsSoon := left.LastsSeconds != nil && *left.LastsSeconds < nearQuotaSeconds
+	if left.NearlyFull || left.Bytes < nearQuotaBytes || endsSoon {
+		s.RoomBytes = words.Size(left.Bytes)
+		if left.LastsSeconds != nil {
+			s.RoomLasts = types.Roughly(time.Duration(*left.LastsSeconds) * time.Second)
+		}
+	}
+}
+
+// addDelivery adds the last failure, the next attempt, the pause and the retry schedule.
+func (s *openSource) addDelivery(v *visit) {
+	d := &s.Delivery
+	if a := d.LastFailure; a != nil {
+		s.LastFailure = sayResponse(a) + " in " + words.Number(a.LatencyMs) + " ms, at " + v.clock(a.At)
+	}
+	if d.NextAttemptAt.After(v.b.cfg.Now()) {
+		s.NextAttempt = v.clock(d.NextAttemptAt)
+	}
+	if !d.PausedUntil.IsZero() {
+		s.PausedUntil = v.clock(d.PausedUntil)
+		s.PauseCause = sayPauseCause(d.PausedBy)
+	}
+
+	delays := s.RetryDelaysSeconds
+	if len(delays) == 0 {
+		delays = s.providers.DefaultRetryDelaysSeconds
+	}
+	s.Schedule = types.Exactly(delays...)
+	s.GivenUp = sayGivenUp(delays)
 }
 
 // barRow is a bar of the chart, as a row of a table.
@@ -298,7 +383,8 @@ type barRow struct {
 func (s *openSource) Bars() (rows []barRow) {
 	for i, b := range s.Histogram.Buckets {
 		if allOf(&b) > 0 {
-			rows = append(rows, barRow{s.Histogram.From.Add(time.Duration(int64(i)*s.Histogram.BucketSeconds) * time.Second), b})
+			offset := time.Duration(int64(i)*s.Histogram.BucketSeconds) * time.Second
+			rows = append(rows, barRow{s.Histogram.From.Add(offset), b})
 		}
 	}
 	return rows
@@ -312,18 +398,22 @@ func providerNamed(list *types.ProviderList, name string) types.Provider {
 	return types.Provider{}
 }
 
-// watch adds the story of a test event, unless id is "".
-func (s *openSource) watch(ctx context.Context, v *visit, id string) (err error) {
-	if s.TestID = id; id == "" {
+// addTestEvent adds the timeline of a test event, unless id is "".
+func (s *openSource) addTestEvent(ctx context.Context, v *visit, id string) (err error) {
+	s.TestID = id
+	if id == "" {
 		return nil
 	}
 	if s.Test, err = v.openEvent(ctx, id); client.CodeOf(err) == "forbidden" {
-		return nil // the page names the scope
+		return nil // the page then names the missing scope
 	}
 	return err
 }
 
-// testSource sends a test event. A page that must stay, because it shows a signing secret, gets only the story.
+// testSource sends a test event, and normally redirects to the event's timeline.
+//
+// A page that shows a signing secret must stay open, because the secret is shown only once. The form on such a page has the
+// field "stay". In that case testSource responds with only the timeline, which is inserted into the open page.
 func testSource(ctx context.Context, v *visit) (page, error) {
 	s, err := v.sourceInPath(ctx, types.SourceQuery{})
 	if err != nil {
@@ -333,14 +423,16 @@ func testSource(ctx context.Context, v *visit) (page, error) {
 	if err != nil {
 		return nil, err
 	}
-	switch next := s.Path + "?event=" + test.EventID + "#test"; {
-	case !v.inPlace():
+
+	next := s.Path + "?event=" + test.EventID + "#test"
+	if !v.inPlace() {
 		return redirect(next), nil
-	case v.typed("stay") == "":
+	}
+	if v.typed("stay") == "" {
 		v.w.Header().Set("HX-Redirect", next)
 		return noContent{}, nil
 	}
-	if err := s.watch(ctx, v, test.EventID); err != nil {
+	if err := s.addTestEvent(ctx, v, test.EventID); err != nil {
 		return nil, err
 	}
 	v.replace("#test", "live-test")
@@ -352,9 +444,10 @@ func enableSource(ctx context.Context, v *visit) (page, error) {
 	return v.updateSource(ctx, types.SourceSettings{Enabled: new(true)})
 }
 
-// updateSource changes the source or destination in the path, and leads to its page.
+// updateSource changes the source or destination in the path, and redirects to its page.
 func (v *visit) updateSource(ctx context.Context, settings types.SourceSettings) (page, error) {
-	source, name := v.r.PathValue("source"), v.r.PathValue("destination")
+	source := v.r.PathValue("source")
+	name := v.r.PathValue("destination")
 	if name == "" {
 		s, err := v.api.UpdateSource(ctx, source, types.SourceChange{SourceSettings: settings})
 		if err != nil {

@@ -18,7 +18,8 @@ import (
 	"github.com/syllecta/syllecta/internal/words"
 )
 
-// staticPath is where the files are that pages need. Their names have a hash of the content, so browsers keep them for a year.
+// staticPath is the path prefix of the static files. Each file's name includes a hash of its content, so browsers may cache
+// it for a year.
 const staticPath = root + "/static/"
 
 //go:embed static/app.css static/app.js static/icons.svg static/favicon.svg static/vendor/htmx.min.js
@@ -27,19 +28,20 @@ var staticSources embed.FS
 //go:embed templates/*.html
 var templateSources embed.FS
 
-// staticFile is a file as browsers get it.
+// staticFile is a static file, ready to be served.
 type staticFile struct {
 	contentType   string
 	plain, zipped []byte
 }
 
+// loadStatic fills these maps once. Afterwards they are only read.
 var (
-	staticFiles = make(map[string]*staticFile) // by their names with a hash
-	staticNames = make(map[string]string)      // the same names, by those without one
+	staticFiles = make(map[string]*staticFile) // by the name with the hash
+	staticNames = make(map[string]string)      // maps a plain name to the name with the hash
 )
 
-// loadStatic fills both. The script is one file, because each file costs a request: htmx, and then our own. Pages without a session
-// need no htmx.
+// loadStatic prepares the static files. The served app.js contains both htmx and our own script, which saves a request.
+// open.js contains only our script. It is for the pages that are shown without a session, because they need no htmx.
 var loadStatic = sync.OnceFunc(func() {
 	addStatic("app.css", "text/css; charset=utf-8", "static/app.css")
 	addStatic("app.js", "text/javascript; charset=utf-8", "static/vendor/htmx.min.js", "static/app.js")
@@ -48,8 +50,8 @@ var loadStatic = sync.OnceFunc(func() {
 	addStatic("favicon.svg", "image/svg+xml", "static/favicon.svg")
 })
 
-// forReaders matches the indentation and the comments of our style sheet and script. Browsers get them without.
-var forReaders = regexp.MustCompile(`(?m)^ *(// .*\n)?|/\* .*? \*/`)
+// indentsAndComments matches the parts of our style sheet and script that are removed before browsers get them.
+var indentsAndComments = regexp.MustCompile(`(?m)^ *(// .*\n)?|/\* .*? \*/`)
 
 func addStatic(name, contentType string, sources ...string) {
 	f := &staticFile{contentType: contentType}
@@ -59,7 +61,7 @@ func addStatic(name, contentType string, sources ...string) {
 			panic(err)
 		}
 		if strings.HasPrefix(source, "static/app.") {
-			part = forReaders.ReplaceAll(part, nil)
+			part = indentsAndComments.ReplaceAll(part, nil)
 		}
 		f.plain = append(append(f.plain, part...), '\n')
 	}
@@ -70,7 +72,7 @@ func addStatic(name, contentType string, sources ...string) {
 	staticFiles[staticNames[name]] = f
 }
 
-// compressors are kept, because each has about a megabyte of tables.
+// compressors pools gzip writers, because each has about a megabyte of tables.
 var compressors = sync.Pool{New: func() any { return gzip.NewWriter(nil) }}
 
 func compress(plain []byte) []byte {
@@ -93,7 +95,7 @@ func negotiateGzip(h http.Header, r *http.Request) bool {
 	return accepted
 }
 
-// serveStatic serves a file. It never changes under its name.
+// serveStatic serves a static file. The content behind a name never changes.
 func serveStatic(w http.ResponseWriter, r *http.Request) {
 	loadStatic()
 	f := staticFiles[r.PathValue("file")]
@@ -101,7 +103,8 @@ func serveStatic(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "there is no such file", http.StatusNotFound)
 		return
 	}
-	h, content := w.Header(), f.plain
+	h := w.Header()
+	content := f.plain
 	if negotiateGzip(h, r) {
 		content = f.zipped
 	}
@@ -111,7 +114,8 @@ func serveStatic(w http.ResponseWriter, r *http.Request) {
 	w.Write(content)
 }
 
-// frame has the layout and the parts, which the pages of the documentation use, too. Only its clones are executed.
+// frame returns the templates of the page layout and of the parts that pages share. The documentation pages use them, too.
+// The returned template is never executed itself: callers clone it first.
 var frame = sync.OnceValue(func() *template.Template {
 	loadStatic()
 	return template.Must(template.New("").Funcs(template.FuncMap{
@@ -122,7 +126,8 @@ var frame = sync.OnceValue(func() *template.Template {
 	}).ParseFS(templateSources, "templates/layout.html", "templates/parts.html"))
 })
 
-// templates has a set for each page: its own file, the layout and the parts. The verbs that serve no page need not parse them.
+// templates has a template set for each page: its own file, the layout and the parts. They are parsed on first use, so that
+// commands which serve no page skip that work.
 var templates = sync.OnceValue(parseTemplates)
 
 func parseTemplates() map[string]*template.Template {
@@ -133,7 +138,8 @@ func parseTemplates() map[string]*template.Template {
 	}
 	for _, f := range files {
 		if f.Name() != "layout.html" && f.Name() != "parts.html" {
-			sets[f.Name()] = template.Must(template.Must(frame().Clone()).ParseFS(templateSources, "templates/"+f.Name()))
+			set := template.Must(frame().Clone())
+			sets[f.Name()] = template.Must(set.ParseFS(templateSources, "templates/"+f.Name()))
 		}
 	}
 	return sets

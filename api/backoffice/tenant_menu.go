@@ -16,7 +16,7 @@ const menuTenants = 8
 // tenantMenu has a few tenants that the admin can go to. A search finds the others.
 type tenantMenu struct {
 	Slugs []string
-	// Q is what was searched for, and Total how many tenants there are of that kind.
+	// Q is the search text, and Total the number of tenants that match it.
 	Q     string
 	Total int64
 }
@@ -24,7 +24,7 @@ type tenantMenu struct {
 // More reports whether the menu leaves tenants out.
 func (m *tenantMenu) More() bool { return m.Total > int64(len(m.Slugs)) }
 
-// findTenants returns the first tenants whose slug or name contains q. The one with exactly that slug leads.
+// findTenants returns the first tenants whose slug or name contains q. A tenant with exactly that slug comes first.
 func (v *visit) findTenants(ctx context.Context, q string) (*tenantMenu, error) {
 	m := &tenantMenu{Q: strings.TrimSpace(q)}
 	list, err := v.b.api.Tenants(ctx, types.TenantQuery{Q: m.Q, Limit: menuTenants})
@@ -43,7 +43,7 @@ func (v *visit) findTenants(ctx context.Context, q string) (*tenantMenu, error) 
 	return m, nil
 }
 
-// inFront returns first and then the others, each once, as far as a menu has room.
+// inFront joins two lists of slugs without duplicates, up to menuTenants entries.
 func inFront(first, others []string) (all []string) {
 	for _, slug := range slices.Concat(first, others) {
 		if len(all) < menuTenants && !slices.Contains(all, slug) {
@@ -53,31 +53,40 @@ func inFront(first, others []string) (all []string) {
 	return all
 }
 
-// fillTenantMenu lists the recent tenants, and then the oldest. A page that is about no tenant stays with the one from whose page
-// the admin came, so that each tab keeps its own, or else with the most recent.
+// fillTenantMenu fills the menu with the oldest tenants. noteTenant later puts the recently visited tenants in front.
+//
+// If the page belongs to no tenant, fillTenantMenu also picks a tenant for the navigation. It prefers the tenant of the page
+// that the admin came from, so that each browser tab keeps its own tenant. Its second choice is the most recently visited
+// tenant.
 func (v *visit) fillTenantMenu(ctx context.Context) (err error) {
 	if v.row.ownView {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, patience)
+		ctx, cancel = context.WithTimeout(ctx, navigationTimeout)
 		defer cancel()
 	}
 	if v.TenantMenu, err = v.findTenants(ctx, ""); err != nil {
 		return err
 	}
-	for _, slug := range inFront(v.cameFrom(), slices.Concat(v.session.Recent, v.TenantMenu.Slugs)) {
-		if v.Tenant != nil {
-			break
-		}
-		if t, err := v.b.api.ForTenant(slug).Tenant(ctx); err == nil {
+	if v.Tenant != nil {
+		return nil
+	}
+
+	candidates := inFront(v.cameFrom(), slices.Concat(v.session.Recent, v.TenantMenu.Slugs))
+	for _, slug := range candidates {
+		t, err := v.b.api.ForTenant(slug).Tenant(ctx)
+		if err == nil {
 			v.Tenant = t
-		} else if client.CodeOf(err) != "unknown_tenant" { // a restore may have taken a tenant away
+			return nil
+		}
+		if client.CodeOf(err) != "unknown_tenant" { // a recent tenant may be gone, for example after a restore
 			return err
 		}
 	}
 	return nil
 }
 
-// cameFrom returns the slug of the tenant whose page has linked here, if there is one.
+// cameFrom returns the slug of the tenant whose page is the request's Referer, if the session has visited that tenant
+// recently. The slice has at most one element.
 func (v *visit) cameFrom() []string {
 	from, err := url.Parse(v.r.Referer())
 	if err != nil {
@@ -90,7 +99,7 @@ func (v *visit) cameFrom() []string {
 	return nil
 }
 
-// noteTenant makes the tenant of the navigation the most recent one. Call keep afterwards.
+// noteTenant records the tenant that the navigation shows as the most recently visited one. Call saveSession afterwards.
 func (v *visit) noteTenant() {
 	if v.TenantMenu != nil && v.Tenant != nil {
 		v.session.Recent = inFront([]string{v.Tenant.Slug}, v.session.Recent)
@@ -98,7 +107,7 @@ func (v *visit) noteTenant() {
 	}
 }
 
-// searchTenantMenu shows the tenants of the menu while the admin types.
+// searchTenantMenu shows the matching tenants in the menu while the admin types a search text.
 func searchTenantMenu(ctx context.Context, v *visit) (page, error) {
 	q := strings.TrimSpace(v.r.FormValue("q"))
 	if !v.fromScript() || v.poll() {

@@ -14,16 +14,20 @@ import (
 
 const (
 	tenantsPath = root + "/tenants"
-	// tenantPath is where the admin changes a tenant. It is not below tenantsPath, because a tenant may be called new. Its patterns
-	// say {slug}, because a page with {tenant} is open to that tenant's keys.
+	// tenantPath is the prefix of the pages on which the admin changes a tenant. It is not below tenantsPath, because a
+	// tenant with the slug "new" would collide with the page /tenants/new.
+	//
+	// A page whose URL pattern has the wildcard {tenant} can also be opened with that tenant's API keys. These pages are
+	// only for the admin, so their patterns call the wildcard {slug} instead.
 	tenantPath = root + "/tenant/"
-	// listedTenants is how many tenants a page has.
+	// listedTenants is how many tenants one page of the list shows.
 	listedTenants = 50
 )
 
 type tenantsPage struct {
 	Says, Q string
-	// First and Next lead to other pages. Each may be "".
+	// First and Next link to the first and the next page of the list. First is "" on the first page, and Next is "" on the
+	// last.
 	First, Next string
 	Total       int64
 	Rows        []tenantRow
@@ -32,13 +36,16 @@ type tenantsPage struct {
 type tenantRow struct {
 	types.Tenant
 	Claims, Events, Stored limitUse
-	// Look is what needs a look, or nil.
+	// Look sums up the tenant's warnings. It is nil if the tenant needs no attention.
 	Look *state
 }
 
 // listTenants shows the tenants, those with the most claims first.
 func listTenants(ctx context.Context, v *visit) (page, error) {
-	q := types.TenantQuery{Usage: true, Sort: "claims", Limit: listedTenants, Q: strings.TrimSpace(v.r.FormValue("q")), Cursor: v.r.FormValue("cursor")}
+	q := types.TenantQuery{
+		Usage: true, Sort: "claims", Limit: listedTenants,
+		Q: strings.TrimSpace(v.r.FormValue("q")), Cursor: v.r.FormValue("cursor"),
+	}
 	list, err := v.api.Tenants(ctx, q)
 	if err != nil {
 		return nil, err
@@ -46,6 +53,7 @@ func listTenants(ctx context.Context, v *visit) (page, error) {
 	if list.Total == 0 && q.Q == "" && !v.poll() {
 		return redirect(tenantsPath + "/new"), nil
 	}
+
 	all, err := v.api.AllWarnings(ctx, types.WarningQuery{})
 	if err != nil {
 		return nil, err
@@ -56,6 +64,7 @@ func listTenants(ctx context.Context, v *visit) (page, error) {
 			warnings[w.Tenant] = append(warnings[w.Tenant], w)
 		}
 	}
+
 	p := tenantsPage{Says: sayTenants(int64(len(warnings)), list.Total), Q: q.Q, Total: list.Total}
 	if q.Cursor != "" {
 		p.First = tenantsPath + "?" + url.Values{"q": {q.Q}}.Encode()
@@ -68,13 +77,14 @@ func listTenants(ctx context.Context, v *visit) (page, error) {
 	}
 	for _, t := range list.Tenants {
 		use := limitsOf(t.Usage)
-		p.Rows = append(p.Rows, tenantRow{Tenant: t, Claims: use[0], Events: use[1], Stored: use[2], Look: lookAt(&t, warnings[t.Slug])})
+		look := tenantState(&t, warnings[t.Slug])
+		p.Rows = append(p.Rows, tenantRow{Tenant: t, Claims: use[0], Events: use[1], Stored: use[2], Look: look})
 	}
 	return p, nil
 }
 
-// lookAt sums a tenant's warnings up.
-func lookAt(t *types.Tenant, warnings []types.Warning) *state {
+// tenantState sums up a tenant's status and warnings. It returns nil if all is well.
+func tenantState(t *types.Tenant, warnings []types.Warning) *state {
 	var failing int64
 	for _, w := range warnings {
 		if w.Severity == "error" {
@@ -93,7 +103,7 @@ func lookAt(t *types.Tenant, warnings []types.Warning) *state {
 	}
 }
 
-// tenantForm is the form for a new tenant, or its first key.
+// tenantForm is the form for a new tenant. Once the tenant exists, it shows the tenant's first key.
 type tenantForm struct {
 	Slug  string
 	Plans []planChoice
@@ -122,7 +132,8 @@ func newTenant(ctx context.Context, v *visit) (page, error) {
 	return tenantForm{Plans: plans}, err
 }
 
-// createTenant creates a tenant and shows its first key. A form that is sent again creates nothing, because the slug is taken.
+// createTenant creates a tenant and shows its first key. Resubmitting the form creates nothing, because the slug is then
+// taken.
 func createTenant(ctx context.Context, v *visit) (page, error) {
 	in := types.NewTenant{Slug: strings.TrimSpace(v.r.PostFormValue("slug")), Plan: v.r.PostFormValue("plan")}
 	plans, err := v.planChoices(ctx, in.Plan)
@@ -135,19 +146,19 @@ func createTenant(ctx context.Context, v *visit) (page, error) {
 	}
 	v.Tenant = t
 	v.noteTenant()
-	v.b.keep(v.w, v.r, v.session)
+	v.b.saveSession(v.w, v.r, v.session)
 	key, err := v.api.ForTenant(t.Slug).CreateKey(ctx, types.NewKey{Name: "First key"})
-	if err != nil { // the tenant exists, so only this step is left to repeat
+	if err != nil { // the tenant exists, so the visitor only has to create the key again
 		return redirect(v.Path("keys", "new")), nil
 	}
 	return tenantForm{Slug: t.Slug, Key: &createdKey{Key: key, Server: v.b.origin(v.r)}}, nil
 }
 
-// tenantPage has what the admin can do with a tenant, or a new sign-in link.
+// tenantPage offers the admin's actions for a tenant, or shows a new sign-in link.
 type tenantPage struct {
 	Path  string
 	Plans []planChoice
-	// Name, Scopes and Seconds are the form for a link.
+	// Name, Seconds and Scopes are the fields of the form for a sign-in link.
 	Name, Seconds string
 	Scopes        []keyScope
 	Link          *createdLink
@@ -156,12 +167,13 @@ type tenantPage struct {
 
 type createdLink struct{ URL, May, Until string }
 
-// tenantPage returns the page with these scopes ticked.
+// tenantPage returns the tenant's page, with the given scopes ticked in the form for a sign-in link.
 func (v *visit) tenantPage(ctx context.Context, scopes []string) (*tenantPage, error) {
 	t := v.Tenant
 	p := &tenantPage{Path: tenantPath + t.Slug, Name: v.r.PostFormValue("name"), Seconds: v.r.PostFormValue("seconds")}
 	for _, s := range keyScopes {
-		if s.Ticked = slices.Contains(scopes, s.Name); s.Name == "admin:tenant" {
+		s.Ticked = slices.Contains(scopes, s.Name)
+		if s.Name == "admin:tenant" {
 			s.Note = "Creates keys, which outlive the session"
 		}
 		p.Scopes = append(p.Scopes, s)
@@ -174,7 +186,7 @@ func (v *visit) tenantPage(ctx context.Context, scopes []string) (*tenantPage, e
 	return p, err
 }
 
-// showTenant offers the actions. A link may only read unless more is ticked.
+// showTenant shows a tenant's page. In the form for a sign-in link, only the read scopes are ticked by default.
 func showTenant(ctx context.Context, v *visit) (page, error) {
 	return v.tenantPage(ctx, []string{"records:read", "events:read", "usage:read"})
 }
@@ -187,37 +199,45 @@ func createLink(ctx context.Context, v *visit) (page, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(scopes) == 0 { // which the API takes for nearly everything
+	if len(scopes) == 0 { // the API would grant nearly all scopes for an empty list
 		return v.formAgain(p, badInput("Tick what the person may do."))
 	}
 	link, err := v.api.CreateSignInLink(ctx, types.NewSignInLink{Name: p.Name, Scopes: scopes, LinkSeconds: seconds})
 	if err != nil {
 		return v.formAgain(p, err)
 	}
-	_, secret, _ := strings.Cut(link.URL, linkPath) // the leader does not know at which address a follower was visited
-	p.Link = &createdLink{v.b.origin(v.r) + linkPath + secret, sayScopes(scopes), link.ExpiresAt.In(v.Zone).Format("2 January, 15:04 MST")}
+
+	// Build the URL from this request's origin instead of using link.URL. The leader has created the link, but the admin may
+	// be connected to a follower, and the leader does not know which address the admin uses for that.
+	_, secret, _ := strings.Cut(link.URL, linkPath)
+	p.Link = &createdLink{
+		URL:   v.b.origin(v.r) + linkPath + secret,
+		May:   sayScopes(scopes),
+		Until: link.ExpiresAt.In(v.Zone).Format("2 January, 15:04 MST"),
+	}
 	return p, nil
 }
 
-// askToChangePlan says whether the tenant fits into a plan.
+// askToChangePlan asks the admin to confirm a change of plan, and says whether the tenant's usage fits the new plan.
 func askToChangePlan(ctx context.Context, v *visit) (page, error) {
 	t := v.Tenant
+	back := tenantPath + t.Slug
 	if v.r.FormValue("plan") == "" {
-		return redirect(tenantPath + t.Slug), nil // where the plans are offered
+		return redirect(back), nil // that page offers the plans
 	}
 	plan, err := v.api.Plan(ctx, v.r.FormValue("plan"))
 	if err != nil {
 		return nil, err
 	}
 	if plan.Name == t.Plan {
-		return question{Title: t.Slug + " has " + plan.Name + " already", Text: "Choose another plan first.", Back: tenantPath + t.Slug}, nil
+		return question{Title: t.Slug + " has " + plan.Name + " already", Text: "Choose another plan first.", Back: back}, nil
 	}
-	q := question{Title: fmt.Sprintf("Move %s from %s to %s?", t.Slug, t.Plan, plan.Name), Verb: "Change plan", Back: tenantPath + t.Slug}
+	q := question{Title: fmt.Sprintf("Move %s from %s to %s?", t.Slug, t.Plan, plan.Name), Verb: "Change plan", Back: back}
 	q.Text, q.Bad = sayPlanChange(t, plan)
 	return q, nil
 }
 
-// askToSuspend says what a suspension stops.
+// askToSuspend asks the admin to confirm a tenant's suspension, and says what the suspension would stop.
 func askToSuspend(ctx context.Context, v *visit) (page, error) {
 	t := v.Tenant
 	found, err := v.api.Events(ctx, types.EventQuery{Limit: 1})
@@ -228,7 +248,9 @@ func askToSuspend(ctx context.Context, v *visit) (page, error) {
 	for _, counts := range found.Counts {
 		queued += counts.Queued
 	}
-	return question{Title: "Suspend " + t.Slug + "?", Text: saySuspension(queued), Verb: "Suspend tenant", Bad: true, Back: tenantPath + t.Slug}, nil
+	return question{
+		Title: "Suspend " + t.Slug + "?", Text: saySuspension(queued), Verb: "Suspend tenant", Bad: true, Back: tenantPath + t.Slug,
+	}, nil
 }
 
 func changePlan(ctx context.Context, v *visit) (page, error) {

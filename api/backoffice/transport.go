@@ -10,16 +10,17 @@ import (
 	"github.com/syllecta/syllecta/internal/inprocess"
 )
 
-// Caller is the person who is signed in. The API looks it up again for each request, so it never says more than the API allows.
+// Caller identifies the person who is signed in. The API looks up that person's rights for each request, so a Caller grants
+// none by itself.
 type Caller = signin.Caller
 
-// Operator stands in Caller.Tenant for a person who signed in with the operator token.
+// Operator is the Caller.Tenant of a person who has signed in with the operator token.
 const Operator = signin.Operator
 
-// visitor is on whose behalf a page calls the API.
+// visitor is the person on whose behalf a page calls the API.
 type visitor struct {
-	request *http.Request // for the page
-	caller  *Caller       // nil if secret says who it is
+	request *http.Request // the browser's request for the page
+	caller  *Caller       // nil during a sign-in; the field `secret` then identifies the person
 	secret  string        // an API key or the admin token, as typed into the form
 }
 
@@ -29,8 +30,8 @@ func withVisitor(ctx context.Context, v *visitor) context.Context {
 	return context.WithValue(ctx, visitorKey{}, v)
 }
 
-// CallerOf returns who is signed in, if a page makes the request that has this context, and nil for every other request. Nothing
-// that comes over the network can set it.
+// CallerOf returns the person who is signed in, if ctx belongs to an API request that a page has made. For every other
+// request it returns nil. A request from the network cannot set the value.
 func CallerOf(ctx context.Context) *Caller {
 	if v, _ := ctx.Value(visitorKey{}).(*visitor); v != nil {
 		return v.caller
@@ -41,15 +42,18 @@ func CallerOf(ctx context.Context) *Caller {
 // transport passes the requests of a client to a handler in this process.
 type transport struct{ api http.Handler }
 
-// newClient returns a client that calls the API in process, as the visitor in the context of each call. It tries once, so that a
-// page says at once that there is no leader.
+// newClient returns a client that calls the API within this process. Each call acts on behalf of the visitor that its
+// context holds. The client never retries, so that a page reports a missing leader at once.
 func newClient(api http.Handler) (*client.Client, error) {
-	return client.New(client.WithServers("http://in-process"), client.WithHTTPClient(&http.Client{Transport: transport{api}}),
-		client.WithAPIKey("none"), // RoundTrip drops it
-		client.WithoutRetries())
+	return client.New(
+		client.WithServers("http://in-process"),
+		client.WithHTTPClient(&http.Client{Transport: transport{api}}),
+		client.WithAPIKey("none"), // a placeholder, which RoundTrip removes
+		client.WithoutRetries(),
+	)
 }
 
-// RoundTrip has the API serve a request.
+// RoundTrip passes a request to the API, with the visitor's identity and network address.
 func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	from, _ := r.Context().Value(visitorKey{}).(*visitor)
 	if from == nil {
@@ -60,7 +64,9 @@ func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if from.caller == nil {
 		r.Header.Set("Authorization", "Bearer "+from.secret)
 	}
-	r.RemoteAddr, r.Host, r.TLS = from.request.RemoteAddr, from.request.Host, from.request.TLS
+	r.RemoteAddr = from.request.RemoteAddr
+	r.Host = from.request.Host
+	r.TLS = from.request.TLS
 	r.Header["X-Forwarded-For"] = from.request.Header["X-Forwarded-For"]
 	return inprocess.Serve(t.api, r)
 }

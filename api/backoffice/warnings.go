@@ -13,19 +13,27 @@ import (
 	"github.com/syllecta/syllecta/internal/words"
 )
 
-// warningRow is a warning as a line of "Needs a look", or as the strip.
+// warningRow is a warning as a page shows it, either in the list "Needs a look" or in the page's banner (see the type
+// strip).
 type warningRow struct {
 	types.Warning
 	State state
-	// Subject and Rest are the text. Aside is a short fact beside it.
+	// Subject is the beginning of the warning's text, which names what the warning is about. Rest is the remaining text.
+	// Aside is a short note that is shown next to the text, such as "3 events wait".
 	Subject, Rest, Aside string
-	// Path is the page that tells more. menu is its name in the navigation, where the warning counts as so many things of a kind.
-	Path, menu, kind string
-	things           int64
+	// Path is the page with the details, and menu is that page's name in the navigation.
+	Path, menu string
+	// The navigation's link to that page has a badge with a number. badgeCount is what this warning adds to the number, and
+	// badgeKind is a word for the counted items, such as "failed".
+	badgeCount int64
+	badgeKind  string
 }
 
-// Warnings returns what needs a look at the tenant of the navigation, and for the admin at the nodes, the worst first. It asks the
-// API once, and only if a template shows them. A page is still of use without them, so an error leaves them out.
+// Warnings returns the warnings about the tenant that is selected in the navigation, the worst first. The admin and the
+// operator also get the warnings about the nodes.
+//
+// Templates call this method, so the API is asked only if a page shows warnings. The list is cached for the rest of the
+// request. If an API call fails, its warnings are left out, because the page is useful without them.
 func (v *visit) Warnings() []warningRow {
 	if v.warnings != nil || v.session == nil {
 		return v.warnings
@@ -39,19 +47,22 @@ func (v *visit) Warnings() []warningRow {
 			v.warnings = append(v.warnings, v.warningRow(w))
 		}
 	}
-	ctx, api := v.as(v.session), v.b.api
+
+	ctx := v.as(v.session)
+	api := v.b.api
 	if v.Who.Role == "admin" || v.ReadOnly() {
 		add(api.AllWarnings(ctx, types.WarningQuery{NodesOnly: true}))
 	}
 	if p, _ := v.Page.(problem); v.Tenant == nil || p.Status >= http.StatusInternalServerError {
 		return v.warnings
 	}
+
 	if v.Who.Role == "admin" {
 		api = api.ForTenant(v.Tenant.Slug)
 	}
 	if v.row.ownView {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, patience)
+		ctx, cancel = context.WithTimeout(ctx, navigationTimeout)
 		defer cancel()
 	}
 	add(api.Warnings(ctx))
@@ -60,8 +71,8 @@ func (v *visit) Warnings() []warningRow {
 	return v.warnings
 }
 
-// countFailingSources judges the sources as their page does. The warnings would give another number: they come some time after a
-// source begins to fail, and one source may have several.
+// countFailingSources counts the sources that the page of sources shows as failing. Counting warnings would give a different
+// number: a warning appears only some time after a source begins to fail, and one source may have several.
 func (v *visit) countFailingSources(ctx context.Context, api *client.Client) {
 	if !v.allows("webhooks:write") {
 		return
@@ -71,70 +82,110 @@ func (v *visit) countFailingSources(ctx context.Context, api *client.Client) {
 		return
 	}
 	for i := range list.Sources {
-		if v.sourceRow(&list.Sources[i], sparkHeight).State.Class == "bad" {
+		if state, _, _ := v.sourceState(&list.Sources[i]); state.Class == "bad" {
 			v.failingSources++
 		}
 	}
 }
 
+// warningRow returns the row of a warning. By default it links to the warning's source, or else to the cluster page.
 func (v *visit) warningRow(w types.Warning) warningRow {
-	r := warningRow{Warning: w, State: state{"warn", "warn", "Warning"}, Path: clusterPath, menu: "Cluster"}
+	r := warningRow{Warning: w, State: state{"warn", "warn", "Warning"}}
 	if w.Severity == "error" {
 		r.State = state{"bad", "no", "Failing"}
 	}
 	r.Subject, r.Rest = subjectOf(&w)
-	if !w.Since.IsZero() && w.Tenant != "" {
-		r.Aside = "oldest " + types.Roughly(v.b.cfg.Now().Sub(w.Since.Time))
-	}
+	age := types.Roughly(v.b.cfg.Now().Sub(w.Since.Time))
+
+	r.linkTo("Cluster", clusterPath)
 	if w.SourceID != "" {
-		r.Path, r.menu, r.Aside = v.Path("sources", w.SourceID)+destinationPath(w.Destination), "Sources", count(w.Count, "event waits", "events wait")
+		r.linkTo("Sources", v.Path("sources", w.SourceID)+destinationPath(w.Destination))
+		r.Aside = count(w.Count, "event waits", "events wait")
+	} else if !w.Since.IsZero() && w.Tenant != "" {
+		r.Aside = "oldest " + age
 	}
+
 	switch w.Code {
 	case "source_refusing":
-		r.State.Word, r.Aside = "Refusing", "for "+types.Roughly(v.b.cfg.Now().Sub(w.Since.Time))
+		r.State.Word = "Refusing"
+		r.Aside = "for " + age
 	case "source_unmatched":
-		r.State.Word, r.Aside = "Unmatched", ""
+		r.State.Word = "Unmatched"
+		r.Aside = ""
 	case "source_dropping":
-		r.State.Word, r.Aside = "Dropping", ""
+		r.State.Word = "Dropping"
+		r.Aside = ""
 		if w.Count > 0 {
 			r.Aside = count(w.Count, "id", "ids")
 		}
 	case "deliveries_late":
 		r.State = state{"warn", "wait", "Late"}
 	case "events_failed":
-		r.State.Word, r.Path, r.menu, r.things = "Failed", v.Path("events")+"?last=month&status=delivery_failed", "Events", w.Count
-		r.kind = "failed"
+		r.State.Word = "Failed"
+		r.linkTo("Events", v.Path("events")+"?last=month&status=delivery_failed")
+		r.setBadge(w.Count, "failed")
 	case "events_held":
-		r.State, r.Path, r.menu, r.things = state{"warn", "hold", "Held"}, v.Path("events")+"?last=month&status=held", "Events", w.Count
-		r.kind = "held"
+		r.State = state{"warn", "hold", "Held"}
+		r.linkTo("Events", v.Path("events")+"?last=month&status=held")
+		r.setBadge(w.Count, "held")
 	case "locks_lapsed":
-		r.State, r.Path, r.menu, r.things = state{"warn", "hold", "Lapsed"}, v.Path("records"), "Records", w.Count
-		r.kind = "lapsed"
+		r.State = state{"warn", "hold", "Lapsed"}
+		r.linkTo("Records", v.Path("records"))
+		r.setBadge(w.Count, "lapsed")
 	case "key_expires":
-		r.State.Word, r.Path, r.menu, r.things = "Expires", v.Path("keys")+"#"+w.Target, "Keys", 1
-		r.kind = "expiring"
-		if at := strings.LastIndex(w.Text, " expires in "); at >= 0 {
-			r.Subject, r.Rest = w.Text[:at], w.Text[at+1:]
-		}
-		if !v.allows("admin:tenant") {
-			r.Path = root
-		}
+		r.describeKeyExpiry(v)
 	case "plan_nearly_used":
-		r.State.Word, r.Path, r.menu = "Plan", v.Path()+"#plan", "Overview"
-		if w.Target == "backlog" {
-			r.Path, r.menu = v.Path("sources"), "Sources"
-		}
-		overview, _ := v.Page.(overviewPage)
-		for _, l := range overview.Limits {
-			if l.target == w.Target && l.Share != "" { // the page has read the usage a moment before the warning
-				r.Subject, r.Aside = l.Share, l.Full
-			}
-		}
+		r.describePlanUsage(v)
 	}
 	return r
 }
 
-// subjectOf splits the text of a warning after its target, or after its count and the word that follows.
+func (r *warningRow) linkTo(menu, path string) {
+	r.menu = menu
+	r.Path = path
+}
+
+func (r *warningRow) setBadge(count int64, kind string) {
+	r.badgeCount = count
+	r.badgeKind = kind
+}
+
+// describeKeyExpiry completes the row of the warning key_expires.
+func (r *warningRow) describeKeyExpiry(v *visit) {
+	r.State.Word = "Expires"
+	r.linkTo("Keys", v.Path("keys")+"#"+r.Target)
+	if !v.allows("admin:tenant") { // the visitor may not open the list of keys
+		r.Path = root
+	}
+	r.setBadge(1, "expiring")
+	if at := strings.LastIndex(r.Text, " expires in "); at >= 0 {
+		r.Subject = r.Text[:at]
+		r.Rest = r.Text[at+1:]
+	}
+}
+
+// describePlanUsage completes the row of the warning plan_nearly_used.
+func (r *warningRow) describePlanUsage(v *visit) {
+	r.State.Word = "Plan"
+	if r.Target == "backlog" {
+		r.linkTo("Sources", v.Path("sources"))
+	} else {
+		r.linkTo("Overview", v.Path()+"#plan")
+	}
+
+	// The Overview page shows the plan's usage too. It has read the usage a moment before the API computed this warning, so
+	// the two percentages may differ. On that page, the warning therefore shows the page's own percentage.
+	overview, _ := v.Page.(overviewPage)
+	for _, l := range overview.Limits {
+		if l.target == r.Target && l.Share != "" {
+			r.Subject = l.Share
+			r.Aside = l.Full
+		}
+	}
+}
+
+// subjectOf splits the text of a warning in two. If the text begins with w.Target, the target is the subject. If the text
+// begins with w.Count, the subject is that number and the next word. Otherwise the subject is empty.
 func subjectOf(w *types.Warning) (subject, rest string) {
 	if rest, ok := strings.CutPrefix(w.Text, w.Target+" "); ok {
 		return strings.Replace(w.Target, "/", " / ", 1), rest
@@ -146,20 +197,22 @@ func subjectOf(w *types.Warning) (subject, rest string) {
 	return "", w.Text
 }
 
-// strip is the worst warning, and says how many others there are.
+// strip is a page's banner with the worst warning. More says how many others there are.
 type strip struct {
 	warningRow
 	More string
 }
 
-// Strip returns the worst warning that the page does not show anyway, or nil. Forms and questions have none, so that nothing
-// distracts from them.
+// Strip returns the banner with the worst warning that the page does not show anyway, or nil. Only pages that are listed in
+// the navigation have a banner, so that nothing distracts from forms and questions.
 func (v *visit) Strip() *strip {
 	if v.row.menu == "" {
 		return nil
 	}
 	others := slices.DeleteFunc(slices.Clone(v.Warnings()), func(w warningRow) bool {
-		return w.menu == v.row.menu || w.Tenant != "" && v.r.PathValue("tenant") == ""
+		aboutThisPage := w.menu == v.row.menu
+		tenantWarningOnAdminPage := w.Tenant != "" && v.r.PathValue("tenant") == ""
+		return aboutThisPage || tenantWarningOnAdminPage
 	})
 	if len(others) == 0 {
 		return nil
@@ -171,50 +224,66 @@ func (v *visit) Strip() *strip {
 	return s
 }
 
-// NodeWarnings returns the warnings for which the page of the cluster has no words of its own.
+// NodeWarnings returns the warnings about nodes. It leaves out warnings that only repeat what the cluster page already
+// shows.
 func (v *visit) NodeWarnings() []warningRow {
-	told := []string{"no_leader", "no_failure_tolerance", "node_down", "state_differs", "deliveries_held"}
-	return slices.DeleteFunc(slices.Clone(v.Warnings()), func(w warningRow) bool { return w.Tenant != "" || slices.Contains(told, w.Code) })
+	shown := []string{"no_leader", "no_failure_tolerance", "node_down", "state_differs", "deliveries_held"}
+	return slices.DeleteFunc(slices.Clone(v.Warnings()), func(w warningRow) bool {
+		return w.Tenant != "" || slices.Contains(shown, w.Code)
+	})
 }
 
-// nodeSquares is the cluster in the navigation: a square for each node.
+// nodeSquares shows the cluster's health in the navigation, with a square for each node.
 type nodeSquares struct {
 	Label   string
 	Width   int
 	Squares []chartBar
 }
 
-// marked adds to a link of the navigation what needs a look behind it.
-func (v *visit) marked(item menuItem) menuItem {
+// withBadge adds a badge to a link of the navigation. The badge says how many items on the linked page need attention. The
+// link to the cluster page shows the health of the nodes.
+func (v *visit) withBadge(item menuItem) menuItem {
 	for _, w := range v.Warnings() {
-		if w.menu == item.Name && w.things > 0 {
-			item.Count += w.things
-			if item.Kind = cmp.Or(item.Kind, w.kind); item.Kind != w.kind {
-				item.Kind = "to check"
-			}
+		if w.menu != item.Name || w.badgeCount <= 0 {
+			continue
+		}
+		item.Count += w.badgeCount
+		item.Kind = cmp.Or(item.Kind, w.badgeKind)
+		if item.Kind != w.badgeKind { // the badge counts several kinds
+			item.Kind = "to check"
 		}
 	}
 	if item.Name == "Sources" {
-		item.Count, item.Kind = v.failingSources, "failing"
+		item.Count = v.failingSources
+		item.Kind = "failing"
 	}
-	if item.Path != clusterPath || v.session == nil {
-		return item
+	if item.Path == clusterPath && v.session != nil {
+		item.Nodes = v.nodeSquares()
 	}
+	return item
+}
+
+// nodeSquares draws the health of the nodes. It returns nil if the API fails, or knows no node.
+func (v *visit) nodeSquares() *nodeSquares {
 	c, err := v.b.api.Cluster(v.as(v.session))
 	if err != nil || len(c.Nodes) == 0 {
-		return item
+		return nil
 	}
+
 	const step, gap = 8, 2
-	item.Nodes = &nodeSquares{Width: step*len(c.Nodes) - gap}
+	nodes := &nodeSquares{Width: step*len(c.Nodes) - gap}
 	var healthy int64
 	for i := range c.Nodes {
-		square := chartBar{Class: "fail", X: strconv.Itoa(step * i), Y: 2, Height: 2} // a dash, for those who see no colours
+		// An unhealthy node is a dash, so that it stands out without colour, too.
+		square := chartBar{Class: "fail", X: strconv.Itoa(step * i), Y: 2, Height: 2}
 		if c.Nodes[i].Healthy {
-			square.Class, square.Y, square.Height = "good", 0, step-gap
+			square.Class = "good"
+			square.Y = 0
+			square.Height = step - gap
 			healthy++
 		}
-		item.Nodes.Squares = append(item.Nodes.Squares, square)
+		nodes.Squares = append(nodes.Squares, square)
 	}
-	item.Nodes.Label = words.Number(healthy) + " of " + count(int64(len(c.Nodes)), "node", "nodes") + " healthy"
-	return item
+	nodes.Label = words.Number(healthy) + " of " + count(int64(len(c.Nodes)), "node", "nodes") + " healthy"
+	return nodes
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/syllecta/syllecta/internal/words"
 )
 
-// This file has the sentences that pages begin with, and how they write numbers.
+// This file has the headlines of the pages, other sentences, and the formats of numbers.
 
 // count writes a number with its noun: no event, 1 event, 2 events.
 func count(n int64, one, many string) string {
@@ -21,7 +21,7 @@ func count(n int64, one, many string) string {
 	return words.Number(n) + " " + words.Form(n, one, many)
 }
 
-// share writes part of whole in per cent, with a digit after the point below 10.
+// share formats the ratio part/whole as a percentage. A percentage below 10 % gets one decimal place.
 func share(part, whole int64) string {
 	if whole <= 0 || part <= 0 {
 		return "0 %"
@@ -37,7 +37,7 @@ func share(part, whole int64) string {
 	}
 }
 
-// sayDuplicates is the sentence of the Overview.
+// sayDuplicates returns the headline of the Overview.
 func sayDuplicates(stopped int64, period string) string {
 	if stopped == 0 {
 		return "No duplicate in " + period + "."
@@ -57,10 +57,10 @@ func signed(n int64) string {
 	}
 }
 
-// ago writes how long something is ago, in one unit.
+// ago formats an age in a single unit, followed by "ago".
 func ago(d time.Duration) string { return types.Roughly(d) + " ago" }
 
-// sayCluster is the verdict of the cluster: does it work, and may another node fail?
+// sayCluster returns the headline of the cluster page: whether the cluster works, and whether another node may fail.
 func sayCluster(c *types.Cluster) string {
 	away := c.Voters - responding(c)
 	switch {
@@ -69,15 +69,17 @@ func sayCluster(c *types.Cluster) string {
 	case c.LeaderID == "" && away <= (c.Voters-1)/2:
 		return "Choosing a leader."
 	case c.LeaderID == "":
-		return "Stopped: " + some(away, c.Voters) + " away."
+		return "Stopped: " + someNodes(away, c.Voters) + " away."
 	case c.FailureTolerance < 0:
-		return "Stopped: " + some(c.HealthyVoters, c.Voters) + " healthy."
+		return "Stopped: " + someNodes(c.HealthyVoters, c.Voters) + " healthy."
 	case c.Voters == 1:
 		return "Healthy, but the only node."
 	}
-	verdict, other := "Healthy", ""
+	verdict := "Healthy"
+	other := ""
 	if c.HealthyVoters < c.Voters {
-		verdict, other = "Working", "other "
+		verdict = "Working"
+		other = "other "
 	}
 	switch c.FailureTolerance {
 	case 0:
@@ -89,12 +91,12 @@ func sayCluster(c *types.Cluster) string {
 	}
 }
 
-// some writes how many nodes of all are in a state that follows: 1 of 3 nodes is, 2 of 3 nodes are.
-func some(nodes, all int) string {
+// someNodes returns the start of a sentence, such as "1 of 3 nodes is" or "2 of 3 nodes are".
+func someNodes(nodes, all int) string {
 	return words.Number(int64(nodes)) + " of " + count(int64(all), "node", "nodes") + words.Form(nodes, " is", " are")
 }
 
-// responding returns how many nodes with a vote respond.
+// responding returns how many voters respond.
 func responding(c *types.Cluster) (n int) {
 	for i := range c.Nodes {
 		if c.Nodes[i].Voter && c.Nodes[i].Reachable {
@@ -104,7 +106,7 @@ func responding(c *types.Cluster) (n int) {
 	return n
 }
 
-// noteCluster names the nodes that are away, or else who leads.
+// noteCluster returns the text below the cluster's headline. It names the nodes that are away, and the leader.
 func noteCluster(c *types.Cluster, now time.Time) string {
 	var away, versions []string
 	for i := range c.Nodes {
@@ -126,30 +128,37 @@ func noteCluster(c *types.Cluster, now time.Time) string {
 	case c.Voters == 0:
 		return "/readyz says why."
 	default:
-		return words.Number(int64(c.Voters)) + " of " + count(int64(len(c.Nodes)), "node votes", "nodes vote") + ". " + sayLeader(c, now) + " Version " +
-			strings.Join(versions, " and ") + "."
+		voters := words.Number(int64(c.Voters)) + " of " + count(int64(len(c.Nodes)), "node votes", "nodes vote")
+		return voters + ". " + sayLeader(c, now) + " Version " + strings.Join(versions, " and ") + "."
 	}
 }
 
-// sayLeader says since when the leader leads. If it began when a node went away, it says how long the change took.
+// sayLeader says since when the leader has led. If it was elected because a node went away, it says how long the
+// failover took.
 func sayLeader(c *types.Cluster, now time.Time) string {
 	gap := time.Duration(c.LeaderGapMs) * time.Millisecond
-	wentThen := func(n types.Node) bool {
-		return !n.Reachable && n.NodeReport != nil && (now.Sub(c.LeaderSince.Time)+gap-time.Duration(n.LastSeenMs)*time.Millisecond).Abs() < lateContact
+	leftWhenGapBegan := func(n types.Node) bool {
+		if n.Reachable || n.NodeReport == nil {
+			return false
+		}
+		sinceGapBegan := now.Sub(c.LeaderSince.Time) + gap
+		sinceLastSeen := time.Duration(n.LastSeenMs) * time.Millisecond
+		return (sinceGapBegan - sinceLastSeen).Abs() < lateContact
 	}
 	switch {
 	case c.LeaderSince.IsZero():
 		return c.LeaderID + " leads."
-	case gap > 0 && slices.ContainsFunc(c.Nodes, wentThen):
+	case gap > 0 && slices.ContainsFunc(c.Nodes, leftWhenGapBegan):
 		return c.LeaderID + " took over after " + decimal(max(gap.Seconds(), 0.1)) + " s."
 	default:
 		return c.LeaderID + " has led since " + sayWhen(c.LeaderSince.Time, now) + "."
 	}
 }
 
-// sayWhen writes the time of what happened within 24 hours, and else the day, in the zone of now.
+// sayWhen formats t in the zone of now: as a time of day if t is less than 24 hours ago, and otherwise as a date.
 func sayWhen(t, now time.Time) string {
-	if t = t.In(now.Location()); now.Sub(t) < 24*time.Hour {
+	t = t.In(now.Location())
+	if now.Sub(t) < 24*time.Hour {
 		return t.Format("15:04")
 	}
 	return t.Format("2 January")
@@ -157,7 +166,8 @@ func sayWhen(t, now time.Time) string {
 
 // sayBackup describes the newest scheduled backup of all nodes.
 func sayBackup(c *types.Cluster, now time.Time) string {
-	text, newest := "No scheduled one so far. A node with --backup-dir or --backup-url makes them.", time.Time{}
+	text := "No scheduled one so far. A node with --backup-dir or --backup-url makes them."
+	newest := time.Time{}
 	for _, n := range c.Nodes {
 		if n.NodeReport != nil && n.LastBackupAt.After(newest) {
 			newest = n.LastBackupAt.Time
@@ -167,7 +177,8 @@ func sayBackup(c *types.Cluster, now time.Time) string {
 	return text
 }
 
-// sayRestart says whether a node may be restarted, and why not, or what happens then.
+// sayRestart reports whether a node can be restarted safely. The result `because` is a short remark: the reason against a
+// restart, or what a restart would do.
 func sayRestart(c *types.Cluster, n *types.Node) (yes bool, because string) {
 	switch {
 	case !n.Reachable:
@@ -192,7 +203,7 @@ func sayRestart(c *types.Cluster, n *types.Node) (yes bool, because string) {
 // sayRemoval says what the removal of a node does to the others.
 func sayRemoval(r *types.RemovedNode) string {
 	left := count(int64(r.Voters), "node", "nodes")
-	switch spare := r.HealthyVoters - r.Quorum; {
+	switch tolerance := r.HealthyVoters - r.Quorum; {
 	case !r.Voter:
 		return "It has no vote, so the others go on as before."
 	case r.Voters == 0:
@@ -200,14 +211,14 @@ func sayRemoval(r *types.RemovedNode) string {
 	case !r.Safe:
 		return "Then " + left + " would be left, of which " + words.Number(int64(r.HealthyVoters)) + " would be healthy. " +
 			words.Number(int64(r.Quorum)) + " are needed, so writes would stop. Start the others first."
-	case spare == 0:
+	case tolerance == 0:
 		return "The cluster goes on with " + left + ". None may fail until another has joined."
 	default:
-		return "The cluster goes on with " + left + ", and " + words.Number(int64(spare)) + " more may fail."
+		return "The cluster goes on with " + left + ", and " + words.Number(int64(tolerance)) + " more may fail."
 	}
 }
 
-// sayTenants is the sentence of the tenants: how many have a warning.
+// sayTenants returns the headline of the list of tenants: how many have a warning.
 func sayTenants(warned, all int64) string {
 	switch {
 	case warned == 0 && all == 1:
@@ -221,7 +232,7 @@ func sayTenants(warned, all int64) string {
 	}
 }
 
-// sayNearLimit is the sentence of the plans.
+// sayNearLimit returns the headline of the list of plans.
 func sayNearLimit(near, all int64) string {
 	switch near {
 	case 0:
@@ -233,7 +244,7 @@ func sayNearLimit(near, all int64) string {
 	}
 }
 
-// sayPlanUsers is the sentence of a plan.
+// sayPlanUsers returns the headline of a plan's page.
 func sayPlanUsers(tenants int64) string {
 	if tenants == 0 {
 		return "No tenant has it."
@@ -256,32 +267,38 @@ func sayPlan(p *types.Plan) string {
 	return strings.Join(limits, " and ") + " a month"
 }
 
-// sayPlanChange says what another plan does to a tenant. stops is set if the tenant has reached one of its limits.
+// sayPlanChange describes what happens if a tenant is moved to plan p. The result `stops` is true if the tenant has already
+// reached one of the limits that would then apply.
 func sayPlanChange(t *types.Tenant, p *types.Plan) (text string, stops bool) {
 	text = sayPlan(p) + ", from now on."
 	check := func(used, limit int64, has, then string) {
 		if limit > 0 && used >= limit {
-			text, stops = text+" "+t.Slug+" has "+has+", so "+then+".", true
+			text += " " + t.Slug + " has " + has + ", so " + then + "."
+			stops = true
 		}
 	}
-	u, beyond := t.Usage, "refused"
+	u := t.Usage
+	beyond := "refused"
 	if p.OnExceed == "hold" {
 		beyond = "held"
 	}
 	if t.MonthlyClaims > 0 {
 		text += " Its own limit of " + count(t.MonthlyClaims, "claim", "claims") + " stays."
 	}
-	check(u.Claims, cmp.Or(t.MonthlyClaims, p.MonthlyClaims), "used "+count(u.Claims, "claim", "claims"), "new claims are refused")
+
+	claimLimit := cmp.Or(t.MonthlyClaims, p.MonthlyClaims)
+	check(u.Claims, claimLimit, "used "+count(u.Claims, "claim", "claims"), "new claims are refused")
 	check(u.Events, p.MonthlyEvents, "used "+count(u.Events, "event", "events"), "new events are "+beyond)
 	stored := u.StoredBytes - u.ReclaimableBytes
-	check(stored, p.MaxStoredBytes, "stored "+words.Size(stored)+" of "+words.Size(p.MaxStoredBytes), "new records and events are refused")
+	storage := words.Size(stored) + " of " + words.Size(p.MaxStoredBytes)
+	check(stored, p.MaxStoredBytes, "stored "+storage, "new records and events are refused")
 	if !stops {
 		text += " What " + t.Slug + " has used this month fits."
 	}
 	return text, stops
 }
 
-// saySuspension says what happens to a suspended tenant with so many queued events.
+// saySuspension describes the effects of suspending a tenant that has this many queued events.
 func saySuspension(queued int64) string {
 	text := "It gets no new locks, but still gets saved results. "
 	if queued > 0 {
@@ -290,11 +307,14 @@ func saySuspension(queued int64) string {
 	return text + "Events that arrive meanwhile are ignored and lose their payload, so they cannot be replayed."
 }
 
-// saySources is the sentence of the sources. stopped are those that cannot deliver as they are set up.
+// saySources returns the headline of the list of sources. The parameter `stopped` is the number of sources whose settings
+// keep them from delivering.
 func saySources(failing, stopped, all int) string {
-	n, what := failing, "failing."
+	n := failing
+	what := "failing."
 	if failing == 0 {
-		n, what = stopped, "not delivering."
+		n = stopped
+		what = "not delivering."
 	}
 	switch {
 	case n == 0:
@@ -313,7 +333,7 @@ func sayDelivered(delivered, all int64) string {
 	return strconv.FormatFloat(float64(delivered*1_000/all)/10, 'f', -1, 64) + " %"
 }
 
-// sayResponse writes the status that an attempt got.
+// sayResponse returns the HTTP status of an attempt, or "no response".
 func sayResponse(a *types.Attempt) string {
 	if a.StatusCode == 0 {
 		return "no response"
@@ -330,19 +350,19 @@ func sayHeld(waiting int64) string {
 	return "New events are still accepted. They are held" + with + " until you turn it on again."
 }
 
-// sayGivenUp is the end of a schedule.
+// sayGivenUp returns the text that follows a retry schedule, with the sum of its delays.
 func sayGivenUp(seconds []int64) string {
 	var all time.Duration
 	for _, n := range seconds {
 		all += time.Duration(n) * time.Second
 	}
-	return "then the event is given up, after about " + strings.TrimSuffix(ago(all), " ago")
+	return "then the event is given up, after about " + types.Roughly(all)
 }
 
-// sayKeys is the sentence of the keys: how many work, and how many of these end soon.
-func sayKeys(work, soon int) string {
-	text := words.Number(int64(work)) + " keys are active"
-	switch work {
+// sayKeys returns the headline of the list of keys: how many are active, and how many of those expire soon.
+func sayKeys(active, soon int) string {
+	text := words.Number(int64(active)) + " keys are active"
+	switch active {
 	case 0:
 		return "No key is active."
 	case 1:
@@ -391,11 +411,15 @@ func sayScopes(scopes []string) string {
 	if len(read) > 0 {
 		may = append(may, "read "+read[0])
 	}
+
 	text := strings.Join(may, ", ")
-	return strings.ToUpper(text[:min(1, len(text))]) + text[min(1, len(text)):]
+	if text == "" {
+		return ""
+	}
+	return strings.ToUpper(text[:1]) + text[1:]
 }
 
-// sayLastUse writes the hour in which a key was last used. The zero time is never.
+// sayLastUse says when a key was last used. That time is only accurate to an hour. The zero time means never.
 func sayLastUse(used, now time.Time) string {
 	days := func(t time.Time) string { return t.Format(time.DateOnly) }
 	switch {
@@ -414,7 +438,7 @@ func sayLastUse(used, now time.Time) string {
 	}
 }
 
-// sayEvents is the sentence of the events. within is a time range, such as "Last hour".
+// sayEvents returns the headline of the list of events. The parameter `within` is a time range, such as "Last hour".
 func sayEvents(failed, all int64, within string) string {
 	switch {
 	case all == 0 && within == anyTime:
@@ -436,7 +460,7 @@ func sayNewEvents(n int) string {
 	return count(int64(n), "new event", "new events")
 }
 
-// sayNoEvents names the filters that no event matches. Those that are "" match all.
+// sayNoEvents says that no event matches the filters. It leaves out a filter that is "".
 func sayNoEvents(status, source, kind, within string) string {
 	text := "No event"
 	if source != "" {
@@ -454,7 +478,7 @@ func sayNoEvents(status, source, kind, within string) string {
 	return text + "."
 }
 
-// sayOutcome is the end of an event's story.
+// sayOutcome returns the text of the last step in an event's timeline.
 func sayOutcome(e *types.Event) string {
 	switch e.Status {
 	case "processed":
@@ -482,7 +506,8 @@ func sayOutcome(e *types.Event) string {
 	}
 }
 
-// askReplay asks whether to replay the events that a dry run has found. status is their status, and source may be "".
+// askReplay returns the texts of the dialog that asks whether to replay the events that a dry run has found. status is the
+// status of these events, and source may be "".
 func askReplay(found *types.ReplayedEvents, status, source string) (title, text, verb string) {
 	const why = "the payload is not stored any more, or the source does not deliver now"
 	if found.Matched == 0 && found.PassedOver == 0 {
@@ -499,7 +524,8 @@ func askReplay(found *types.ReplayedEvents, status, source string) (title, text,
 	}
 	text = "Delivered to " + to + ", oldest first. Each keeps its webhook-id, by which a destination recognises what it has seen."
 	if found.More {
-		title, events = "Replay all these "+status+" events?", "all these events"
+		title = "Replay all these " + status + " events?"
+		events = "all these events"
 		text += " There are too many to count here."
 	}
 	if found.PassedOver > 0 {
@@ -513,7 +539,7 @@ func sayReplayed(n int64) string {
 	return words.Number(n) + words.Form(n, " event is", " events are") + " queued again."
 }
 
-// sayChart describes the bars of the events to those who cannot see them.
+// sayChart returns the text alternative of the chart of events, for screen readers.
 func sayChart(failed int64, within string) string {
 	return "Events over the " + strings.ToLower(within) + ", " + words.Number(failed) + " failed"
 }
