@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/syllecta/syllecta/cluster/internal/autobackup"
 	"github.com/syllecta/syllecta/cluster/internal/legacy"
 	"github.com/syllecta/syllecta/cluster/internal/propose"
 	"github.com/syllecta/syllecta/cluster/internal/snapstore"
@@ -20,25 +20,8 @@ import (
 	"github.com/syllecta/syllecta/snapshot"
 )
 
-const (
-	// sectionBackup is the first section of a backup. Its one record is the JSON of a BackupInfo.
-	sectionBackup        = fsm.SectionForeign + 1
-	sectionBackupVersion = 1
-)
-
 // BackupInfo describes a backup. The node that makes the backup writes it.
-type BackupInfo struct {
-	ClusterID    string    `json:"clusterId"`
-	ClusterName  string    `json:"clusterName"`
-	NodeID       string    `json:"nodeId"`  // of the node that made it
-	Version      string    `json:"version"` // of the program that made it
-	Index        uint64    `json:"index"`   // of the last log entry in it
-	Term         uint64    `json:"term"`
-	Epoch        uint64    `json:"epoch"`
-	ClockMs      int64     `json:"clockMs"` // the cluster clock at the last entry
-	FeatureLevel uint32    `json:"featureLevel"`
-	TakenAt      time.Time `json:"takenAt"` // wall clock of the node
-}
+type BackupInfo = autobackup.BackupInfo
 
 // backups makes backups, on request and by schedule, and restores them.
 type backups struct {
@@ -56,7 +39,7 @@ type backups struct {
 	files      *snapstore.Store
 	scratch    loader
 
-	schedule  *backupSchedule
+	schedule  *autobackup.Schedule
 	restoring atomic.Bool // a restore is in progress, and may not have changed anything yet
 }
 
@@ -75,7 +58,7 @@ func (b *backups) WrappedBackup(ctx context.Context, w io.Writer) (BackupInfo, e
 
 func (b *backups) backup(ctx context.Context, w io.Writer, write func(io.Writer, BackupInfo, *fsm.Snapshot) error) (BackupInfo, error) {
 	return b.captured(ctx, func(info BackupInfo, captured *fsm.Snapshot) error {
-		if err := write(&boundWriter{ctx, w}, info, captured); err != nil {
+		if err := write(autobackup.ContextWriter(ctx, w), info, captured); err != nil {
 			return fmt.Errorf("write a backup: %w", err)
 		}
 		return nil
@@ -125,14 +108,14 @@ func (b *backups) capture() (_ *fsm.Snapshot, _ BackupInfo, err error) {
 }
 
 func writeBackup(dst io.Writer, info BackupInfo, captured *fsm.Snapshot) error {
-	return writeDescribed(dst, info, captured.Write)
+	return autobackup.WriteFile(dst, info, captured.Write)
 }
 
 func writeWrappedBackup(dst io.Writer, info BackupInfo, captured *fsm.Snapshot) error {
 	if info.FeatureLevel < fsm.Level6 { // the cluster can still go back, so the earlier release must be able to restore it
 		return writeBackup(dst, info, captured)
 	}
-	return writeDescribed(dst, info, func(w *snapshot.Writer) error {
+	return autobackup.WriteFile(dst, info, func(w *snapshot.Writer) error {
 		return wrapper.Write(w, func(inner io.Writer) (fsm.Summary, error) {
 			err := writeBackup(inner, info, captured)
 			summary := captured.Summary()
@@ -140,41 +123,6 @@ func writeWrappedBackup(dst io.Writer, info BackupInfo, captured *fsm.Snapshot) 
 			return summary, err
 		})
 	})
-}
-
-// writeDescribed writes a file with the description of a backup, and then the sections of rest.
-func writeDescribed(dst io.Writer, info BackupInfo, rest func(*snapshot.Writer) error) error {
-	w, err := snapshot.NewWriter(dst)
-	if err != nil {
-		return err
-	}
-	b, err := json.Marshal(info)
-	if err != nil {
-		return err
-	}
-	if err := w.Begin(sectionBackup, sectionBackupVersion); err != nil {
-		return err
-	}
-	if err := w.Append(b); err != nil {
-		return err
-	}
-	if err := rest(w); err != nil {
-		return err
-	}
-	return w.Close()
-}
-
-// boundWriter fails after its context has ended.
-type boundWriter struct {
-	ctx context.Context
-	w   io.Writer
-}
-
-func (b *boundWriter) Write(p []byte) (int, error) {
-	if err := b.ctx.Err(); err != nil {
-		return 0, err
-	}
-	return b.w.Write(p)
 }
 
 // Inspection describes the content of a snapshot file.
@@ -205,7 +153,7 @@ func Inspect(r io.Reader) (Inspection, error) {
 	if current.Converted() {
 		i.ConvertedFrom = legacy.Release
 	}
-	if i.Backup, err = readBackupInfo(sr); err == nil {
+	if i.Backup, err = autobackup.ReadInfo(sr); err == nil {
 		i.State, i.Directory, err = fsm.Inspect(sr)
 	}
 	if errors.Is(err, fsm.ErrUnsupported) {
@@ -225,28 +173,4 @@ func verifyRest(r *snapshot.Reader) error {
 			return err
 		}
 	}
-}
-
-// readBackupInfo reads the first section. It returns nil for a snapshot from a data directory.
-func readBackupInfo(r *snapshot.Reader) (*BackupInfo, error) {
-	section, err := r.Next()
-	switch {
-	case err != nil && !errors.Is(err, io.EOF):
-		return nil, err
-	case err != nil || section.ID != sectionBackup && section.ID != snapstore.SectionRaft:
-		return nil, fmt.Errorf("%w: its origin is missing", fsm.ErrMalformed)
-	case section.ID == snapstore.SectionRaft:
-		return nil, nil
-	case section.Version != sectionBackupVersion:
-		return nil, fmt.Errorf("%w: version %d of section %d", fsm.ErrUnsupported, section.Version, section.ID)
-	}
-	b, err := r.Record()
-	if err != nil && !errors.Is(err, io.EOF) {
-		return nil, err
-	}
-	var info BackupInfo
-	if err := json.Unmarshal(b, &info); err != nil {
-		return nil, fmt.Errorf("%w: section %d: %v", fsm.ErrMalformed, section.ID, err)
-	}
-	return &info, nil
 }

@@ -71,7 +71,8 @@ func (e *Export) Read(p []byte) (int, error) {
 		}
 	}
 	n, err := e.stream.Read(p)
-	if e.read += int64(n); errors.Is(err, io.EOF) {
+	e.read += int64(n)
+	if errors.Is(err, io.EOF) {
 		e.size = e.read
 	}
 	return n, err
@@ -85,7 +86,8 @@ func (e *Export) Seek(offset int64, whence int) (int64, error) {
 		return 0, nil
 	case offset == 0 && whence == io.SeekEnd && e.size > 0:
 		e.rewind()
-		e.stream, e.read = io.MultiReader(), e.size
+		e.stream = io.MultiReader()
+		e.read = e.size
 		return e.size, nil
 	case offset == 0 && whence == io.SeekEnd:
 		_, err := io.Copy(io.Discard, e)
@@ -98,7 +100,9 @@ func (e *Export) rewind() {
 	if e.stop != nil {
 		e.stop()
 	}
-	e.stream, e.stop, e.read = nil, nil, 0
+	e.stream = nil
+	e.stop = nil
+	e.read = 0
 }
 
 // Close removes the temporary files.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,7 +14,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/cluster/internal/autobackup"
 )
 
 // TestBackupHasWhatWasAcknowledged: a backup taken from any node holds what was acknowledged before it began.
@@ -130,7 +129,7 @@ func TestScheduledBackups(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	left := strings.Replace(unfinishedBackup("blue", "n1"), "*", "77", 1)
+	left := strings.Replace(autobackup.UnfinishedPattern("blue", "n1"), "*", "77", 1)
 	if err := os.WriteFile(filepath.Join(dir, left), []byte("half"), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -158,6 +157,13 @@ func TestScheduledBackups(t *testing.T) {
 		own, err := ownBackups(t, n)
 		return err == nil && len(own) == cfg.BackupKeep
 	})
+	waitFor(t, "the node's facts to have the time and the size of a stored backup", func() bool {
+		facts := n.ownFacts.get()
+		own, _ := ownBackups(t, n)
+		return slices.ContainsFunc(own, func(b StoredBackup) bool {
+			return b.TakenAt.UnixMilli() == facts.BackupAtMs && b.Bytes == facts.BackupBytes
+		})
+	})
 	closeNode(t, n)
 	names := snapshotsIn(t, dir)
 	for name := range foreign {
@@ -172,8 +178,11 @@ func TestScheduledBackups(t *testing.T) {
 	for _, b := range own {
 		checkBackupFile(t, filepath.Join(dir, b.Name))
 	}
-	if testutil.ToFloat64(n.schedule.lastSuccess) == 0 || testutil.ToFloat64(n.schedule.failures) != 0 {
-		t.Errorf("metrics: %v, %v", testutil.ToFloat64(n.schedule.lastSuccess), testutil.ToFloat64(n.schedule.failures))
+	if got := n.ownFacts.get().BackupEvery; got != cfg.BackupEvery {
+		t.Errorf("published interval = %s, want %s", got, cfg.BackupEvery)
+	}
+	if testutil.ToFloat64(n.schedule.Metrics.LastSuccess) == 0 || testutil.ToFloat64(n.schedule.Metrics.Failures) != 0 {
+		t.Errorf("metrics: %v, %v", testutil.ToFloat64(n.schedule.Metrics.LastSuccess), testutil.ToFloat64(n.schedule.Metrics.Failures))
 	}
 }
 
@@ -181,7 +190,7 @@ func TestScheduledBackups(t *testing.T) {
 func ownBackups(t *testing.T, n *Node) ([]StoredBackup, error) {
 	t.Helper()
 	all, err := ListBackupDir(n.cfg.BackupDir, "")
-	return slices.DeleteFunc(all, func(b StoredBackup) bool { return b.ClusterID != n.schedule.clusterID() }), err
+	return slices.DeleteFunc(all, func(b StoredBackup) bool { return b.ClusterID != n.Directory().ClusterID }), err
 }
 
 func checkBackupFile(t *testing.T, path string) {
@@ -197,62 +206,6 @@ func checkBackupFile(t *testing.T, path string) {
 	}
 	if _, err := Inspect(f); err != nil {
 		t.Errorf("%s: %v", path, err)
-	}
-}
-
-// TestBackupIsDue: the first one is due at once unless there is a young one, and one of the future is no excuse.
-func TestBackupIsDue(t *testing.T) {
-	t.Parallel()
-	made := time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)
-	for _, c := range []struct{ age, want time.Duration }{
-		{0, time.Hour}, {time.Minute, 59 * time.Minute}, {time.Hour, 0}, {2 * time.Hour, 0}, {-time.Minute, 0},
-	} {
-		cfg := Config{ClusterName: "blue", BackupDir: t.TempDir(), BackupEvery: time.Hour}.withDefaults()
-		b := &backups{roster: &roster{self: "n1"}, cfg: cfg, wall: func() time.Time { return made.Add(c.age) }}
-		b.schedule = newBackupSchedule(cfg, cfg.Logger, func() string { return "c1" })
-		b.peers = &peers{facts: newOwnFacts(cfg, made)}
-		if due := b.untilBackup(t.Context(), b.schedule.series[0]); due != 0 {
-			t.Errorf("there is none, and the first is due in %s", due)
-		}
-		var file bytes.Buffer
-		info := BackupInfo{ClusterID: "c1", ClusterName: "blue", NodeID: "n1"}
-		if err := writeBackup(&file, info, fsm.New(fsmConfig()).Snapshot()); err != nil {
-			t.Fatal(err)
-		}
-		path := filepath.Join(cfg.BackupDir, "blue-n1-"+made.Format(backupTimeFormat)+"-7"+backupSuffix)
-		if err := os.WriteFile(path, file.Bytes(), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if due := b.untilBackup(t.Context(), b.schedule.series[0]); due != c.want {
-			t.Errorf("%s after the newest, the next one is due in %s, not %s", c.age, due, c.want)
-		}
-		if f := b.peers.facts.get(); f.BackupAtMs != made.UnixMilli() || f.BackupBytes != int64(file.Len()) || f.BackupEvery != time.Hour {
-			t.Errorf("the other nodes learn %+v", f)
-		}
-		if got := testutil.ToFloat64(b.schedule.lastSuccess); got != float64(made.Unix()) {
-			t.Errorf("last success %v", got)
-		}
-	}
-}
-
-// TestBackupFailureIsSaidOnce counts every failure and logs the first of a row.
-func TestBackupFailureIsSaidOnce(t *testing.T) {
-	t.Parallel()
-	var log bytes.Buffer
-	logger := slog.New(slog.NewTextHandler(&log, nil))
-	b := &backups{log: logger, schedule: newBackupSchedule(Config{}, logger, nil)}
-	s := &backupSeries{place: &backupDirectory{}}
-	for range 3 {
-		b.reportBackup(s, ErrUnavailable)
-	}
-	b.reportBackup(s, nil)
-	b.reportBackup(s, nil)
-	b.reportBackup(s, ErrUnavailable)
-	if got := testutil.ToFloat64(b.schedule.failures); got != 4 {
-		t.Errorf("%v failures", got)
-	}
-	if said := strings.Count(log.String(), "\n"); said != 3 {
-		t.Errorf("said %d times:\n%s", said, log.String())
 	}
 }
 
@@ -304,25 +257,6 @@ func TestVanishedBackupDirectoryIsReported(t *testing.T) {
 // TestBackupNeedsRoom stops before the disk is full.
 func TestBackupNeedsRoom(t *testing.T) {
 	t.Parallel()
-	var file bytes.Buffer
-	left := int64(3 * spaceCheckBytes)
-	f := &spaceCheckedWriter{w: &file, room: func(bytes int64) error {
-		if left -= spaceCheckBytes; left < 0 {
-			return ErrStorageFull
-		}
-		return nil
-	}}
-	piece := make([]byte, 1<<20)
-	for {
-		if _, err := f.Write(piece); errors.Is(err, ErrStorageFull) {
-			break
-		} else if err != nil {
-			t.Fatal(err)
-		}
-	}
-	if file.Len() < 3*spaceCheckBytes || file.Len() > 4*spaceCheckBytes {
-		t.Errorf("stopped after %d bytes", file.Len())
-	}
 	dir := t.TempDir()
 	if err := roomIn(dir, 1, 1); err != nil {
 		t.Errorf("no room for a byte: %v", err)

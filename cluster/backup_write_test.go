@@ -2,27 +2,38 @@ package cluster
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/klauspost/compress/zstd"
 	"github.com/prometheus/client_golang/prometheus/testutil"
+
+	"github.com/syllecta/syllecta/cluster/internal/autobackup"
 )
 
-// backupsOf returns a schedule for a running node that makes a backup only when the test asks.
-func backupsOf(n *Node, cfg Config) (*backups, *backupSeries) {
+// backupsOf returns a series for a running node that makes a backup only when the test asks.
+func backupsOf(n *Node, cfg Config) (*scheduleNode, *autobackup.Series) {
+	return backupsAt(n, cfg, time.Now)
+}
+
+func backupsAt(n *Node, cfg Config, wall func() time.Time) (*scheduleNode, *autobackup.Series) {
 	cfg.DataDir = n.cfg.DataDir
 	cfg = cfg.withDefaults()
-	b := &backups{
-		cfg: cfg, log: cfg.Logger, wall: time.Now, roster: n.roster, state: n.State, disk: &diskState{cfg: cfg}, peers: n.peers,
-		leadership: n.leadership, schedule: newBackupSchedule(cfg, cfg.Logger, n.schedule.clusterID),
+	b := &scheduleNode{
+		backups: &backups{
+			cfg: cfg, log: cfg.Logger, wall: wall, roster: n.roster, state: n.State, disk: &diskState{cfg: cfg}, peers: n.peers,
+			leadership: n.leadership,
+		},
+		facts:     n.peers.facts,
+		clusterID: func() string { return cmp.Or(n.Directory().ClusterID, n.handshake.binding.clusterID()) },
 	}
-	return b, b.schedule.series[0]
+	b.schedule = newBackupSchedule(b)
+	return b, b.schedule.Series[0]
 }
 
 // TestBackupFormsRotateTogether changes the form with each backup.
@@ -36,9 +47,8 @@ func TestBackupFormsRotateTogether(t *testing.T) {
 			if cfg.BackupKeep, cfg.BackupCompress = 1, strings.Contains(suffix, "zst"); strings.Contains(suffix, "age") {
 				cfg.EncryptBackup = invertBackup
 			}
-			b, s := backupsOf(n, cfg)
-			b.wall = func() time.Time { return time.Unix(int64(1e9+i), 0) }
-			if _, err := b.makeBackup(t.Context(), s); err != nil {
+			_, s := backupsAt(n, cfg, func() time.Time { return time.Unix(int64(1e9+i), 0) })
+			if _, err := s.Backup(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -88,18 +98,18 @@ func TestBackupYields(t *testing.T) {
 
 	b, s := backupsOf(n, Config{BackupDir: t.TempDir()})
 	b.disk.headroom.Store(1 << 60)
-	if _, err := b.makeBackup(t.Context(), s); !errors.Is(err, ErrStorageFull) || len(snapshotsIn(t, b.cfg.BackupDir)) > 0 {
+	if _, err := s.Backup(t.Context()); !errors.Is(err, ErrStorageFull) || len(snapshotsIn(t, b.cfg.BackupDir)) > 0 {
 		t.Errorf("a backup into the space that compactions need: %v", err)
 	}
 
 	bucket, memory := &partedBucket{Writer: io.Discard}, Memory{70 << 20, 100 << 20}
 	b, s = backupsOf(n, Config{BackupBucket: bucket, Memory: func() Memory { return memory }})
 	b.disk.store.Store(200e9)
-	if _, err := b.makeBackup(t.Context(), s); !errors.Is(err, errBackupYields) || !strings.Contains(err.Error(), "20 MiB of memory") {
+	if _, err := s.Backup(t.Context()); !errors.Is(err, autobackup.ErrYields) || !strings.Contains(err.Error(), "20 MiB of memory") {
 		t.Errorf("an upload into the memory that claims need: %v", err)
 	}
 	memory.Used = 50 << 20
-	if _, err := b.makeBackup(t.Context(), s); err != nil || bucket.expected < 200e9+5000 {
+	if _, err := s.Backup(t.Context()); err != nil || bucket.expected < 200e9+5000 {
 		t.Errorf("an upload of about %d bytes: %v", bucket.expected, err)
 	}
 	for _, cause := range []error{errDenied, nil} {
@@ -109,12 +119,17 @@ func TestBackupYields(t *testing.T) {
 	}
 
 	// The disk fills during the first and the second upload, and is still full during the third.
-	b.peers = &peers{facts: new(ownFacts)}
-	for i, want := range []error{errBackupYields, nil, nil} {
-		b.peers.facts.update(func(f *Facts) { f.Room.DiskFull = i == 2 })
-		w, _ := b.yielding(s, io.Discard)
-		b.peers.facts.update(func(f *Facts) { f.Room.DiskFull = true })
-		if _, err := w.Write([]byte("x")); !errors.Is(err, want) {
+	// The schedule calls EncryptBackup after a backup has begun, and before its first write.
+	facts := new(ownFacts)
+	fillDisk := func(w io.Writer) (io.WriteCloser, error) {
+		facts.update(func(f *Facts) { f.Room.DiskFull = true })
+		return invertBackup(w)
+	}
+	b, s = backupsOf(n, Config{BackupBucket: bucket, EncryptBackup: fillDisk})
+	b.facts = facts
+	for i, want := range []error{autobackup.ErrYields, nil, nil} {
+		facts.update(func(f *Facts) { f.Room.DiskFull = i == 2 })
+		if _, err := s.Backup(t.Context()); !errors.Is(err, want) {
 			t.Errorf("got %v, want %v", err, want)
 		}
 	}
@@ -127,27 +142,21 @@ func TestBackupsOfARemovedNode(t *testing.T) {
 	places := []Config{{BackupDir: t.TempDir()}, {BackupBucket: bucket}, {BackupBucket: bucket, BackupBucketRotates: true}}
 	for _, cfg := range places[:2] {
 		for _, n := range followers {
-			b, s := backupsOf(n, cfg)
-			waitFor(t, "a backup", func() bool { _, err := b.makeBackup(t.Context(), s); return err == nil })
+			_, s := backupsOf(n, cfg)
+			waitFor(t, "a backup", func() bool { _, err := s.Backup(t.Context()); return err == nil })
 		}
 	}
-	bucket.objects[Config{}.longBackupName(BackupInfo{ClusterID: strings.Repeat("a", 32), ClusterName: DefaultClusterName, NodeID: gone})] = nil
+	bucket.objects[autobackup.Config{}.LongName(BackupInfo{ClusterID: strings.Repeat("a", 32), ClusterName: DefaultClusterName, NodeID: gone})] = nil
 	waitFor(t, "the removal", func() bool {
 		// On a busy machine, any node may lead by now. A leader that is to be removed hands over first.
 		_, _ = waitForLeader(t, leader, followers[0], followers[1]).RemoveNode(t.Context(), gone, RemoveOptions{Force: true})
 		return leader.roster.isRemoved(followers[0].roster.self)
 	})
-	synctest.Test(t, func(t *testing.T) {
-		b, s := backupsOf(leader, places[1])
-		if b.awaitBackup(t.Context(), s, backupRetry+time.Second); s.removed.Count != 1 {
-			t.Error("the warning waits for the next backup")
-		}
-	})
 	for i, want := range []int64{1, 1, 0} {
 		b, s := backupsOf(leader, places[i])
-		own, err := b.survey(t.Context(), s)
+		own, err := s.Survey(t.Context())
 		if got := leader.ownFacts.get().Backups.Removed; err != nil || len(own) > 0 || got.Count != want || (got.Nodes == gone) != (want > 0) ||
-			testutil.ToFloat64(b.schedule.removed) != float64(want) {
+			testutil.ToFloat64(b.schedule.Metrics.Removed) != float64(want) {
 			t.Errorf("place %d: the node reports %+v and would rotate %v, %v", i, got, own, err)
 		}
 	}

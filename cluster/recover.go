@@ -18,6 +18,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/syllecta/syllecta/cluster/internal/autobackup"
 	"github.com/syllecta/syllecta/cluster/internal/snaplog"
 	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 	"github.com/syllecta/syllecta/cluster/logstore"
@@ -79,7 +80,8 @@ func validatePeers(nodeID string, peers []RecoveryPeer) error {
 		return fmt.Errorf("%d peers: want this node and at most one more: three could continue without the one that has the longest log; "+
 			"let the others join with empty data directories, under new ids", len(peers))
 	}
-	ids, addresses := make(map[string]bool), make(map[string]bool)
+	ids := make(map[string]bool)
+	addresses := make(map[string]bool)
 	for _, p := range peers {
 		if !namePattern.MatchString(p.ID) {
 			return fmt.Errorf("peer id %q: want 1 to 63 letters, digits, '.', '_' or '-'", p.ID)
@@ -90,7 +92,8 @@ func validatePeers(nodeID string, peers []RecoveryPeer) error {
 		if ids[p.ID] || addresses[p.Address] {
 			return fmt.Errorf("peer %s at %s: duplicate id or address", p.ID, p.Address)
 		}
-		ids[p.ID], addresses[p.Address] = true, true
+		ids[p.ID] = true
+		addresses[p.Address] = true
 	}
 	if !ids[nodeID] {
 		return fmt.Errorf("this node, %s, must be one of the peers", nodeID)
@@ -108,19 +111,12 @@ func recoveredID(clusterID string, voters []RecoveryPeer) string {
 	}
 	slices.Sort(ids)
 	sum := sha256.Sum256([]byte(clusterID + "\n" + strings.Join(ids, "\n")))
-	return originOf(clusterID) + "." + hex.EncodeToString(sum[:8])
-}
-
-// originOf returns the part of a cluster's id that all clusters share that were recovered from it. They do not talk to
-// each other, but a backup of one contains data of the same origin.
-func originOf(clusterID string) string {
-	origin, _, _ := strings.Cut(clusterID, ".")
-	return origin
+	return autobackup.Origin(clusterID) + "." + hex.EncodeToString(sum[:8])
 }
 
 // recoveredApart returns advice about two clusters of one origin; "" for others.
 func recoveredApart(a, b string) string {
-	if originOf(a) != originOf(b) {
+	if autobackup.Origin(a) != autobackup.Origin(b) {
 		return ""
 	}
 	return ": this cluster or that one was recovered without the other; empty the data directory of the nodes that are to give " +
@@ -330,7 +326,8 @@ func (s *replay) Restore(rc io.ReadCloser) error {
 	m, rows, err := s.loader.load(rc, nil)
 	if err == nil {
 		s.close()
-		s.machine, s.rows = m, rows
+		s.machine = m
+		s.rows = rows
 	}
 	s.err = err
 	return err

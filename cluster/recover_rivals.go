@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/syllecta/syllecta/cluster/internal/autobackup"
 )
 
 // rivalGone is how long a rival must be silent to count as gone. It is probed several times in between.
@@ -24,7 +26,7 @@ func Rivals(nodes []NodeStatus) (all []string) {
 
 // isRival reports whether only a recovery separates the node's cluster from the one with the id own.
 func (h hello) isRival(own string) bool {
-	return h.HasState && own != "" && h.ClusterID != own && originOf(h.ClusterID) == originOf(own)
+	return h.HasState && own != "" && h.ClusterID != own && autobackup.Origin(h.ClusterID) == autobackup.Origin(own)
 }
 
 // rivals notes when each rival said hello, on a connection in either direction. That raises an alarm, and never stops a node.

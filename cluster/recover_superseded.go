@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/syllecta/syllecta/cluster/internal/autobackup"
 	"github.com/syllecta/syllecta/internal/ctxtime"
 )
 
@@ -67,7 +68,8 @@ func openRecoveryWatch(dir, clusterID string) (*recoveryWatch, error) {
 		return nil, err
 	}
 	if mark.By != "" && mark.ClusterID == clusterID {
-		w.by, w.saved = mark.By, true
+		w.by = mark.By
+		w.saved = true
 	}
 	return w, nil
 }
@@ -142,7 +144,10 @@ func (w *recoveryWatch) look(ctx context.Context) {
 	for _, r := range l.handshake.rivals.running() {
 		names = append(names, r.ID+" at "+r.Address)
 	}
-	l.peers.facts.update(func(f *Facts) { f.Standing, f.Rivals = standing, names })
+	l.peers.facts.update(func(f *Facts) {
+		f.Standing = standing
+		f.Rivals = names
+	})
 }
 
 // serving needs mu, as servedBeside, mark and unmark do.
@@ -200,8 +205,8 @@ func (w *recoveryWatch) probe(ctx context.Context) raft.ServerID {
 // supersedes reports whether the node at a member's address is in a later cluster than own. All rivals of a cluster that was never
 // recovered are later. Otherwise the ids have no order, but a member can only have left by a recovery, unless its own is still to come.
 func (w *recoveryWatch) supersedes(who hello, member raft.ServerID, own string) bool {
-	return who.isRival(own) && who.ClusterID != w.predecessor && who.ClusterID != originOf(own) &&
-		(own == originOf(own) || who.NodeID == member)
+	return who.isRival(own) && who.ClusterID != w.predecessor && who.ClusterID != autobackup.Origin(own) &&
+		(own == autobackup.Origin(own) || who.NodeID == member)
 }
 
 // stillMarked reports whether this node is superseded. It notices that an operator has deleted the file.
@@ -228,7 +233,9 @@ func (w *recoveryWatch) mark(by raft.ServerID) {
 			l.log.Error("cannot mark the data directory as superseded", "error", err)
 		}
 	}
-	w.by, w.saved, w.beside = by, err == nil, ""
+	w.by = by
+	w.saved = err == nil
+	w.beside = ""
 }
 
 func (w *recoveryWatch) unmark() {
@@ -239,5 +246,6 @@ func (w *recoveryWatch) unmark() {
 		w.leadership.log.Error("cannot delete the mark of a superseded node", "error", err)
 	}
 	w.leadership.log.Info("this node is no longer superseded", "peer", w.by)
-	w.by, w.saved = "", false
+	w.by = ""
+	w.saved = false
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/syllecta/syllecta/cluster/internal/autobackup"
 	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 	"github.com/syllecta/syllecta/cluster/logstore"
 )
@@ -238,8 +239,10 @@ func (s *Survey) readSnapshot(dir string, state *replay) error {
 		return snapstore.Damaged(newest, err)
 	}
 	meta := stored.Meta
-	s.SnapshotIndex, s.SnapshotTerm = meta.Index, meta.Term
-	s.LastIndex, s.LastTerm = meta.Index, meta.Term
+	s.SnapshotIndex = meta.Index
+	s.SnapshotTerm = meta.Term
+	s.LastIndex = meta.Index
+	s.LastTerm = meta.Term
 	s.learn(meta.Configuration, meta.ConfigurationIndex)
 	return nil
 }
@@ -255,11 +258,13 @@ func (s *Survey) readLog(logs raft.LogStore, state *replay) error {
 		if err := logs.GetLog(index, &entry); err != nil {
 			return err
 		}
-		s.LastIndex, s.LastTerm = index, entry.Term
+		s.LastIndex = index
+		s.LastTerm = entry.Term
 		if entry.Type == raft.LogConfiguration {
 			s.learn(raft.DecodeConfiguration(entry.Data), index)
 		}
-		if state.Apply(&entry); state.err != nil {
+		state.Apply(&entry)
+		if state.err != nil {
 			return state.err
 		}
 	}
@@ -267,7 +272,8 @@ func (s *Survey) readLog(logs raft.LogStore, state *replay) error {
 }
 
 func (s *Survey) learn(c raft.Configuration, index uint64) {
-	s.Members, s.ConfigurationIndex = nil, index
+	s.Members = nil
+	s.ConfigurationIndex = index
 	for _, server := range c.Servers {
 		s.Members = append(s.Members, SurveyMember{
 			RecoveryPeer{string(server.ID), string(server.Address)}, server.Suffrage == raft.Voter,
@@ -341,7 +347,7 @@ func (hs *handshake) checkLeftOut(who hello, err error) (living bool, answer str
 			"--node-ca-file, --node-cert-file and --node-key-file"
 	case who.NodeID == "":
 		return true, fmt.Sprintf("answers, and may be a member: %v", err)
-	case !who.HasState || originOf(who.ClusterID) != originOf(own):
+	case !who.HasState || autobackup.Origin(who.ClusterID) != autobackup.Origin(own):
 		return false, fmt.Sprintf("does not answer: %s is there now, which is no member of this cluster", who.NodeID)
 	case who.ClusterID != own:
 		return true, fmt.Sprintf("answers as %s of cluster %s, which was recovered from this one", who.NodeID, who.ClusterID)

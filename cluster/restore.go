@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/syllecta/syllecta/cluster/internal/autobackup"
 	"github.com/syllecta/syllecta/cluster/internal/legacy"
 	"github.com/syllecta/syllecta/cluster/internal/snaplog"
 	"github.com/syllecta/syllecta/cluster/internal/wrapper"
@@ -142,14 +143,17 @@ func (b *backups) replaceState(ctx context.Context, spooled *spool, held *fsm.Di
 	metered, end := b.files.Step("making a snapshot of a backup", content, spooled.size)
 	defer end()
 	backup := snaplog.NewBackup(metered, to, term)
-	date, offset, began := b.state.date(), b.state.wallOffset(), time.Now()
+	date := b.state.date()
+	offset := b.state.wallOffset()
+	began := time.Now()
 	// From here on it runs to its end: what raft has begun, it does not break off.
 	meta := &raft.SnapshotMeta{Version: snapshotVersion, Size: spooled.size}
 	if err := b.raft.Restore(meta, backup, 0); err != nil {
 		return Restored{}, restoreError(err, backup.Installed())
 	}
 	done := b.adopt(date.Add(time.Since(began)), offset)
-	done.RevokedKeys, done.UndoneDeletions = revoked, undone
+	done.RevokedKeys = revoked
+	done.UndoneDeletions = undone
 	return done, nil
 }
 
@@ -217,7 +221,7 @@ func (b *backups) checkBackup(ctx context.Context, s *spool, options RestoreOpti
 	if err != nil {
 		return Inspection{}, err
 	}
-	r, end := b.files.Step("verifying a backup", &boundReader{ctx, r}, s.size)
+	r, end := b.files.Step("verifying a backup", autobackup.ContextReader(ctx, r), s.size)
 	defer end()
 	held, err := Inspect(r)
 	if err != nil {
@@ -235,7 +239,7 @@ func (b *backups) checkBackup(ctx context.Context, s *spool, options RestoreOpti
 	if r, err = s.rewound(); err != nil {
 		return Inspection{}, err
 	}
-	r, end = b.files.Step("loading a backup on trial", &boundReader{ctx, r}, s.size)
+	r, end = b.files.Step("loading a backup on trial", autobackup.ContextReader(ctx, r), s.size)
 	defer end()
 	if s.identity, err = b.rehearse(r); err != nil {
 		return Inspection{}, b.refuseBackup(ctx, err)
@@ -284,25 +288,12 @@ func (b *backups) refuseForeign(held Inspection, options RestoreOptions) error {
 			from.FeatureLevel, from.FeatureVersion, d.FeatureLevel)
 	case from.ClusterID == "":
 		return refuse(ReasonBadSnapshot, "the backup is empty: its node belonged to no cluster yet")
-	case originOf(from.ClusterID) != originOf(d.ClusterID) && len(d.Tenants()) > 0 && !options.OtherCluster:
+	case autobackup.Origin(from.ClusterID) != autobackup.Origin(d.ClusterID) && len(d.Tenants()) > 0 && !options.OtherCluster:
 		return refuse(ReasonOtherCluster, "the backup is of cluster %s, this is cluster %s, whose %d tenants would be lost "+
 			"with all their data; to restore it all the same, set otherCluster (--other-cluster)",
 			from.ClusterID, d.ClusterID, len(d.Tenants()))
 	}
 	return nil
-}
-
-// boundReader fails after its context has ended.
-type boundReader struct {
-	ctx context.Context
-	r   io.Reader
-}
-
-func (b *boundReader) Read(p []byte) (int, error) {
-	if err := b.ctx.Err(); err != nil {
-		return 0, err
-	}
-	return b.r.Read(p)
 }
 
 const (

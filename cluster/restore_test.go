@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/syllecta/syllecta/cluster/internal/autobackup"
 	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/snapshot"
@@ -403,8 +404,8 @@ func TestRestoreRefusesNewer(t *testing.T) {
 		wantReason(t, err, ReasonNewerSnapshot, words...)
 	}
 	refused("format", newerFormat(), "1.2.3")
-	refused("section", sections(t, backupSection(sectionBackupVersion+1)), "1.2.3")
-	refused("state", sections(t, backupSection(sectionBackupVersion), 50), "1.2.3")
+	refused("section", sections(t, backupSection(autobackup.SectionVersion+1)), "1.2.3")
+	refused("state", sections(t, backupSection(autobackup.SectionVersion), 50), "1.2.3")
 	_, err := n.Restore(t.Context(), bytes.NewReader(sections(t)), RestoreOptions{})
 	wantReason(t, err, ReasonBadSnapshot, "its origin is missing")
 }
@@ -587,7 +588,7 @@ func fileHeader(version uint16) []byte {
 	return binary.LittleEndian.AppendUint32(b, crc32c(b))
 }
 
-// backupSection stands for sectionBackup of that version among the sections of a hand-made file.
+// backupSection stands for autobackup.Section of that version among the sections of a hand-made file.
 func backupSection(version uint16) int { return -int(version) }
 
 // sections is an intact file of these sections, each with an empty JSON object.
@@ -601,7 +602,7 @@ func sections(t *testing.T, ids ...int) []byte {
 	for _, id := range ids {
 		section, version := snapshot.SectionID(id), uint16(1)
 		if id < 0 {
-			section, version = sectionBackup, uint16(-id)
+			section, version = autobackup.Section, uint16(-id)
 		}
 		if err := errors.Join(w.Begin(section, version), w.Append([]byte("{}"))); err != nil {
 			t.Fatal(err)

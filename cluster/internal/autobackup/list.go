@@ -1,4 +1,4 @@
-package cluster
+package autobackup
 
 import (
 	"cmp"
@@ -21,19 +21,21 @@ const (
 	backupTimeFormat = "20060102T150405Z"
 )
 
-// backupName matches CLUSTER-NODE-TIME-INDEX[-CLUSTERID].snapshot[.zst][.age]. A plain backup in a directory has the short name that all
-// releases gave it, and its content says whose it is. Any other has the cluster's id in its name, so that a listing needs
-// neither a key nor the permission to read.
+// backupName matches CLUSTER-NODE-TIME-INDEX[-CLUSTERID].snapshot[.zst][.age].
+//
+// A plain backup in a directory has the short name, without CLUSTERID, as in all releases. Only its content tells which
+// cluster it belongs to. Every other backup has the long name, so that a listing needs neither a key nor read permission.
 var backupName = regexp.MustCompile(`^(.+)-([0-9]{8}T[0-9]{6}Z)-([0-9]+)(?:\.snapshot|-([0-9a-f]{32}(?:\.[0-9a-f]{16})?)\.snapshot(?:\.zst)?(\.age)?)$`)
 
-func shortBackupName(info BackupInfo) string { return backupStem(info) + backupSuffix }
+func shortName(info BackupInfo) string { return backupStem(info) + backupSuffix }
 
-func (cfg Config) longBackupName(info BackupInfo) string {
+// LongName returns the name of a backup with the id of its cluster, and with the suffixes for compression and encryption.
+func (cfg Config) LongName(info BackupInfo) string {
 	name := backupStem(info) + "-" + info.ClusterID + backupSuffix
-	if cfg.BackupCompress {
+	if cfg.Compress {
 		name += compressedSuffix
 	}
-	if cfg.EncryptBackup != nil {
+	if cfg.Encrypt != nil {
 		name += encryptedSuffix
 	}
 	return name
@@ -52,7 +54,7 @@ type StoredBackup struct {
 	Encrypted bool
 
 	maker  string // CLUSTER-NODE, which is ambiguous: "a-b" and "c", or "a" and "b-c"
-	nodeID string // if the content was read
+	nodeID string // is set only if the content was read
 	index  string
 }
 
@@ -68,18 +70,27 @@ func ListBackups(sizes map[string]int64, open func(name string) (io.ReadCloser, 
 		if err != nil {
 			continue
 		}
-		b := StoredBackup{Name: name, ClusterID: parts[4], TakenAt: at, Bytes: size, Encrypted: parts[5] != "", maker: parts[1], index: parts[3]}
+		b := StoredBackup{
+			Name: name, ClusterID: parts[4], TakenAt: at, Bytes: size, Encrypted: parts[5] != "",
+			maker: parts[1], index: parts[3],
+		}
 		if b.ClusterID == "" {
 			info := describedIn(name, open)
 			if info == nil {
 				continue
 			}
-			b.ClusterID, b.nodeID = info.ClusterID, info.NodeID
+			b.ClusterID = info.ClusterID
+			b.nodeID = info.NodeID
 		}
 		found = append(found, b)
 	}
 	slices.SortFunc(found, func(x, y StoredBackup) int {
-		return cmp.Or(x.TakenAt.Compare(y.TakenAt), len(x.index)-len(y.index), strings.Compare(x.index, y.index), strings.Compare(x.Name, y.Name))
+		return cmp.Or(
+			x.TakenAt.Compare(y.TakenAt),
+			len(x.index)-len(y.index), // the index is a decimal number
+			strings.Compare(x.index, y.index),
+			strings.Compare(x.Name, y.Name),
+		)
 	})
 	return found
 }
@@ -95,7 +106,7 @@ func describedIn(name string, open func(string) (io.ReadCloser, error)) *BackupI
 	if err != nil {
 		return nil
 	}
-	info, _ := readBackupInfo(r) // nil with any error
+	info, _ := ReadInfo(r) // nil with any error
 	return info
 }
 

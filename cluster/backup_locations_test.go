@@ -14,12 +14,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/cluster/internal/autobackup"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -180,7 +179,7 @@ func TestNewNodeKeepsTheBackupsOfTheLostCluster(t *testing.T) {
 			}
 			others := n.ownFacts.get().Backups.Others
 			if others.Count != int64(len(good)) || good[others.Newest] == nil || others.ClusterID != lostID || others.Place != place ||
-				others.Recovered || testutil.ToFloat64(n.schedule.others) != float64(len(good)) || !log.has(others.Newest) {
+				others.Recovered || testutil.ToFloat64(n.schedule.Metrics.Others) != float64(len(good)) || !log.has(others.Newest) {
 				t.Errorf("the node reports %+v, and logs %v", others, log.all())
 			}
 			for name := range good {
@@ -193,67 +192,6 @@ func TestNewNodeKeepsTheBackupsOfTheLostCluster(t *testing.T) {
 	}
 }
 
-// TestWhoseBackupItIs sorts the objects of a bucket, and notices within a minute that those of other clusters are gone.
-func TestWhoseBackupItIs(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		origin, stranger := strings.Repeat("a", 32), strings.Repeat("b", 32)
-		id := recoveredID(origin, nil)
-		own := []string{"blue-n1-20260101T000000Z-9-" + id + ".snapshot", "blue-n1-20260101T000000Z-10-" + id + ".snapshot.age"}
-		others := []string{"blue-n1-20240101T000000Z-1-" + stranger + ".snapshot.age", "blue-n1-20250101T000000Z-1-" + origin + ".snapshot"}
-		bucket := &memoryBucket{objects: map[string][]byte{}}
-		for _, name := range slices.Concat(own, others, []string{
-			"blue-n2-20260101T000000Z-9-" + id + ".snapshot", "blue-n1-x-20260101T000000Z-9-" + id + ".snapshot",
-			"red-n1-20260101T000000Z-9-" + stranger + ".snapshot", "blue-n1-20260101T000000Z-9.snapshot", "blue-n1-20260101T000000Z-9.snapshot.age",
-			"blue-n1-20260101T000000Z-9-keep.snapshot", own[0] + ".copy",
-		}) {
-			bucket.objects[name] = nil
-		}
-		cfg := Config{ClusterName: "blue", BackupBucket: bucket}.withDefaults()
-		b := &backups{roster: &roster{self: "n1"}, cfg: cfg, log: cfg.Logger, peers: &peers{facts: newOwnFacts(cfg, time.Now())}}
-		b.schedule = newBackupSchedule(cfg, cfg.Logger, func() string { return id })
-		found, err := b.survey(t.Context(), b.schedule.series[0])
-		if err != nil || !slices.EqualFunc(found, own, func(b StoredBackup, name string) bool { return b.Name == name }) {
-			t.Errorf("its own are %v, %v", found, err)
-		}
-		if got, want := b.peers.facts.get().Backups.Others, (OtherBackups{2, "s3://b/p", others[1], origin, true}); got != want {
-			t.Errorf("the others are %+v, want %+v", got, want)
-		}
-		clear(bucket.objects)
-		if b.awaitBackup(t.Context(), b.schedule.series[0], backupRetry+time.Second); b.peers.facts.get().Backups.Others.Count != 0 {
-			t.Error("the warning lasts until the next backup")
-		}
-	})
-}
-
-// TestBackupReplacesNoneOfAnotherCluster has two clusters make a backup in the same second and at the same index.
-func TestBackupReplacesNoneOfAnotherCluster(t *testing.T) {
-	t.Parallel()
-	d := &backupDirectory{cfg: Config{BackupDir: t.TempDir(), DiskFreeFloor: 1}}
-	for _, id := range []string{"a", "b"} {
-		info := BackupInfo{ClusterID: strings.Repeat(id, 32), ClusterName: "blue", NodeID: "n1"}
-		write := func(w io.Writer) error { return writeBackup(w, info, fsm.New(fsmConfig()).Snapshot()) }
-		if _, err := d.save(t.Context(), info, write); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if all, err := ListBackupDir(d.cfg.BackupDir, ""); err != nil || len(all) != 2 {
-		t.Errorf("there are %v, %v", all, err)
-	}
-}
-
-func TestBackupReplacesNoUnreadableFile(t *testing.T) {
-	t.Parallel()
-	d, info := &backupDirectory{cfg: Config{BackupDir: t.TempDir()}}, BackupInfo{ClusterID: "a", ClusterName: "blue", NodeID: "n1"}
-	name := d.nameOf(info)
-	if err := os.WriteFile(filepath.Join(d.cfg.BackupDir, name), []byte("unknown"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if d.nameOf(info) == name {
-		t.Errorf("%s would be replaced", name)
-	}
-}
-
 func TestFailingBucket(t *testing.T) {
 	t.Parallel()
 	log, bucket := newRecorder(), &memoryBucket{objects: map[string][]byte{}}
@@ -263,25 +201,25 @@ func TestFailingBucket(t *testing.T) {
 	awaitBackupsIn(t, n, log, bucket.String(), 1)
 	for _, method := range []string{"Put", "List", "Delete"} {
 		// Rotation would delete this backup at once.
-		old := Config{}.longBackupName(BackupInfo{ClusterID: n.Directory().ClusterID, ClusterName: DefaultClusterName, NodeID: "n1"})
+		old := autobackup.Config{}.LongName(BackupInfo{ClusterID: n.Directory().ClusterID, ClusterName: DefaultClusterName, NodeID: "n1"})
 		bucket.with(func() { bucket.refused = method })
 		if method != "Delete" {
 			waitFor(t, "a failure of "+method, func() bool { return n.ownFacts.get().Backups.UploadError != "" })
 		}
 		bucket.with(func() { bucket.objects[old] = []byte("old") })
-		failures := testutil.ToFloat64(n.schedule.failures)
+		failures := testutil.ToFloat64(n.schedule.Metrics.Failures)
 		waitFor(t, "more failures of "+method, func() bool {
-			return testutil.ToFloat64(n.schedule.failures) > failures+1 && n.ownFacts.get().Backups.UploadError == errDenied.Error()
+			return testutil.ToFloat64(n.schedule.Metrics.Failures) > failures+1 && n.ownFacts.get().Backups.UploadError == errDenied.Error()
 		})
 		_, before := bucket.copy()
 		waitFor(t, "an upload while "+method+" fails", func() bool { _, puts := bucket.copy(); return puts > before })
-		if objects, _ := bucket.copy(); objects[old] == nil || testutil.ToFloat64(n.schedule.uploadFailing) != 1 {
+		if objects, _ := bucket.copy(); objects[old] == nil || testutil.ToFloat64(n.schedule.Metrics.UploadFailing) != 1 {
 			t.Errorf("while %s fails, an older backup was deleted, or the metric is not set", method)
 		}
 		bucket.with(func() { bucket.refused = "" })
 		waitFor(t, "an upload and a rotation", func() bool {
 			objects, _ := bucket.copy()
-			return objects[old] == nil && n.ownFacts.get().Backups.UploadError == "" && testutil.ToFloat64(n.schedule.uploadFailing) == 0
+			return objects[old] == nil && n.ownFacts.get().Backups.UploadError == "" && testutil.ToFloat64(n.schedule.Metrics.UploadFailing) == 0
 		})
 	}
 }
@@ -295,7 +233,7 @@ func TestHangingBucket(t *testing.T) {
 	}))
 	waitFor(t, "an upload", func() bool { _, puts := bucket.copy(); return puts > 0 })
 	awaitBackupsIn(t, n, log, dir, 1)
-	if f := n.ownFacts.get(); f.BackupAtMs != 0 || f.Backups.Bucket != bucket.String() || testutil.ToFloat64(n.schedule.lastSuccess) != 0 {
+	if f := n.ownFacts.get(); f.BackupAtMs != 0 || f.Backups.Bucket != bucket.String() || testutil.ToFloat64(n.schedule.Metrics.LastSuccess) != 0 {
 		t.Errorf("the node reports a backup at %d in %q", f.BackupAtMs, f.Backups.Bucket)
 	}
 	closeNode(t, n)
