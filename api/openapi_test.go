@@ -41,8 +41,8 @@ var describedOrder = []string{
 	"/v1/webhooks/:provider", "/v1/tenant", "/v1/sources",
 }
 
-func inDescribedOrder(routes []pipeline.Route) []pipeline.Route {
-	parts, at := make([][]pipeline.Route, len(describedOrder)), 0
+func inDescribedOrder(routes []pipeline.RouteInfo) []pipeline.RouteInfo {
+	parts, at := make([][]pipeline.RouteInfo, len(describedOrder)), 0
 	for _, rt := range routes {
 		if i := slices.Index(describedOrder, rt.Path); i >= 0 {
 			at = i
@@ -92,7 +92,7 @@ func TestOpenAPIIsServed(t *testing.T) {
 }
 
 // describedLimit is the size of a route's largest body at the newest feature level.
-func describedLimit(rt *pipeline.Route) int64 {
+func describedLimit(rt *pipeline.RouteInfo) int64 {
 	if rt.Ingress && rt.Limit > 0 {
 		return webhook.MaxBodyBytes
 	}

@@ -8,12 +8,12 @@ import (
 )
 
 // pageRoutes are where the Backoffice serves pages. Its own tables say which there are.
-func pageRoutes(b *backoffice.Backoffice) (all []pipeline.Route) {
+func pageRoutes(b *backoffice.Backoffice) (all []pipeline.Route[*pipeline.Request]) {
 	for _, at := range [][2]string{
 		{"GET", "/"}, {"GET", "/docs"}, {"GET", "/docs/concepts"}, {"GET", "/docs/admin"}, {"GET", "/docs/errors"},
 		{"GET", "/backoffice"}, {"GET", "/backoffice/*page"}, {"POST", "/backoffice/*page"},
 	} {
-		all = append(all, pipeline.Route{Method: at[0], Path: at[1], Role: pipeline.RolePublic, Internal: true, Endpoint: pipeline.Page(b)})
+		all = append(all, pipeline.Route[*pipeline.Request]{Method: at[0], Path: at[1], Role: pipeline.RolePublic, Internal: true, Endpoint: pipeline.Page(b)})
 	}
 	return all
 }

@@ -1,7 +1,6 @@
 package api_test
 
 import (
-	"reflect"
 	"strings"
 	"testing"
 
@@ -13,6 +12,7 @@ import (
 )
 
 // TestEveryRoute walks the table: a route without a role, a label or a limit that fits its method is a mistake.
+// A route without an endpoint fails earlier, in pipeline.Register.
 func TestEveryRoute(t *testing.T) {
 	t.Parallel()
 	n, _ := fakenode.New(t, "n1")
@@ -30,9 +30,6 @@ func TestEveryRoute(t *testing.T) {
 		filters := rt.Path == "/v1/warnings" // it leaves out what the key may not read
 		if known := rt.Scope&fsm.AllScopes == rt.Scope && rt.Scope != 0; known != (rt.Role == pipeline.RoleTenant && !filters) {
 			t.Errorf("%s asks for the scope %q as %s", name, rt.Scope, rt.Role)
-		}
-		if reflect.ValueOf(rt.Endpoint).IsZero() {
-			t.Errorf("%s has no endpoint", name)
 		}
 		if takesBody := rt.Method == "POST" || rt.Method == "PUT" || rt.Method == "PATCH"; takesBody && rt.Limit <= 0 && !rt.Stream {
 			t.Errorf("%s has no body limit", name)

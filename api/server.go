@@ -24,13 +24,15 @@ type Server struct {
 	pipeline *pipeline.Server
 	records  *recordapi.API
 	gateway  *gatewayapi.API
+	tenants  *tenantapi.API
+	admin    *adminapi.API
 }
 
 func init() {
 	testhook.OpenAPI = openAPI
-	testhook.PartsOf = func(server any) (any, any, any) {
+	testhook.PartsOf = func(server any) (any, any, any, any) {
 		s := server.(*Server)
-		return s.pipeline, s.records, s.gateway
+		return s.pipeline, s.records, s.gateway, s.admin
 	}
 }
 
@@ -55,25 +57,25 @@ func New(cfg Config) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("configuring the Backoffice: %w", err)
 	}
-	tenants := tenantapi.New(pages)
-	admin := &adminapi.API{
-		Tenants: tenants, Gateway: s.gateway, Version: cfg.Version, Forwards: cfg.Followers == FollowersForward, Supervisor: cfg.Supervisor,
+	s.tenants = tenantapi.New(pages)
+	s.admin = &adminapi.API{
+		Tenants: s.tenants, Gateway: s.gateway, Version: cfg.Version, Forwards: cfg.Followers == FollowersForward, Supervisor: cfg.Supervisor,
 	}
 
-	p.Register(s.records.Wrap, s.records.Routes()...)
-	p.Register(s.gateway.Wrap, s.gateway.Routes()...)
-	p.Register(tenants.Wrap, tenants.Routes()...)
-	p.Register(admin.Wrap, admin.Routes()...)
-	p.Register(nil, pageRoutes(pages)...)
-	p.Register(nil,
-		pipeline.Route{Method: "GET", Path: "/openapi.json", Role: pipeline.RolePublic, Endpoint: pipeline.Raw(showOpenAPI, "description")},
-		pipeline.Route{Method: "GET", Path: "/metrics", Role: pipeline.RolePublic, Endpoint: metricsPage(cfg.Gatherer)},
-	)
+	pipeline.Register(p, s.records.Wrap, s.records.Routes()...)
+	pipeline.Register(p, s.gateway.Wrap, s.gateway.Routes()...)
+	pipeline.Register(p, s.tenants.Wrap, s.tenants.Routes()...)
+	pipeline.Register(p, s.admin.Wrap, s.admin.Routes()...)
+	pipeline.Register(p, pipeline.Unwrapped, pageRoutes(pages)...)
+	pipeline.Register(p, pipeline.Unwrapped, []pipeline.Route[*pipeline.Request]{
+		{Method: "GET", Path: "/openapi.json", Role: pipeline.RolePublic, Endpoint: pipeline.Raw(showOpenAPI, "description")},
+		{Method: "GET", Path: "/metrics", Role: pipeline.RolePublic, Endpoint: metricsPage(cfg.Gatherer)},
+	}...)
 	return s, nil
 }
 
 // metricsPage serves the metrics to Prometheus.
-func metricsPage(g prometheus.Gatherer) pipeline.Endpoint {
+func metricsPage(g prometheus.Gatherer) pipeline.Endpoint[*pipeline.Request] {
 	page := promhttp.HandlerFor(g, promhttp.HandlerOpts{})
 	return pipeline.Raw(func(w http.ResponseWriter, req *pipeline.Request) error {
 		page.ServeHTTP(w, req.HTTP())
@@ -83,7 +85,11 @@ func metricsPage(g prometheus.Gatherer) pipeline.Endpoint {
 
 // Attach gives the server its node. Until then, requests to the API get 503.
 func (s *Server) Attach(n *cluster.Node) {
-	s.pipeline.Attach(n)
+	s.records.Attach(n)
+	s.gateway.Attach(n)
+	s.tenants.Attach(n)
+	s.admin.Attach(n)
+	s.pipeline.Attach(n) // last, because it lets requests through to the subjects
 	n.ReportFacts(s.facts)
 }
 

@@ -1,10 +1,12 @@
-// Package adminapi serves the administration of a cluster: its nodes, backups and profiles. It also has the two calls that span the
-// other subjects, warnings and the declarative setup. routes.go lists all routes.
+// Package adminapi serves the administration of a cluster: its nodes, backups and profiles. It also serves the list of
+// warnings and the declarative setup. These two endpoints are here because each of them covers resources of several other
+// API packages. routes.go lists all routes.
 package adminapi
 
 import (
 	"context"
 	"io"
+	"sync/atomic"
 
 	"github.com/syllecta/syllecta/api/internal/gatewayapi"
 	"github.com/syllecta/syllecta/api/internal/pipeline"
@@ -44,15 +46,20 @@ type API struct {
 	Forwards bool
 	// Supervisor is the program that runs this node.
 	Supervisor supervisor.Kind
+
+	node atomic.Pointer[Node] // nil until Attach
 }
+
+// Attach gives the API its node. It must be called before the pipeline gets the node.
+func (a *API) Attach(n Node) { a.node.Store(&n) }
 
 type request struct {
 	*pipeline.Request
 	api *API
 }
 
-// Wrap returns a request as the handlers of Routes take it.
-func (a *API) Wrap(req *pipeline.Request) any { return &request{req, a} }
+// Wrap converts a request to the type that the handlers in Routes take.
+func (a *API) Wrap(req *pipeline.Request) *request { return &request{req, a} }
 
-// Node returns the node with the methods of this package.
-func (req *request) Node() Node { return req.Request.Node().(Node) }
+// Node returns the node as this package's interface Node.
+func (req *request) Node() Node { return *req.api.node.Load() }

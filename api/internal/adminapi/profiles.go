@@ -31,9 +31,9 @@ const profileType, textType = "application/octet-stream", "text/plain; charset=u
 
 // profileRoutes serve Go's profiles of the node that is asked. Their formats are Go's, so they are no part of the API's description.
 // Package net/http/pprof would serve more than profileNames, and for any number of seconds.
-func profileRoutes() []pipeline.Route {
+func profileRoutes() []pipeline.Route[*request] {
 	serve, query := pipeline.Raw(showProfile, "profile"), []string{"seconds", "debug", "gc"}
-	return []pipeline.Route{
+	return []pipeline.Route[*request]{
 		{Method: "GET", Path: profilesPath, Role: pipeline.RoleAdmin, Query: query, Internal: true, Endpoint: serve},
 		{Method: "GET", Path: profilesPath + "/*profile", Role: pipeline.RoleAdmin, Query: query, Internal: true, Endpoint: serve},
 	}

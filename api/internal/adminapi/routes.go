@@ -7,14 +7,14 @@ import (
 )
 
 // Routes returns the routes for administration.
-func (*API) Routes() []pipeline.Route {
+func (*API) Routes() []pipeline.Route[*request] {
 	const (
 		small     = pipeline.SmallBodyBytes
 		oneTenant = "/v1/admin/tenants/:tenant"
 		nodes     = "/v1/admin/nodes"
 		oneNode   = nodes + "/:node"
 	)
-	return append([]pipeline.Route{
+	return append([]pipeline.Route[*request]{
 		{Method: "POST", Path: "/v1/admin/setup", Role: pipeline.RoleAdmin, Limit: gatewayapi.SourceBodyBytes,
 			Endpoint: pipeline.Handle(setUp, pipeline.OK("set_up")).Or(problem.MissingField, problem.UnknownTenant, problem.NotFound, problem.Conflict, problem.LimitReached, problem.NoKEK, problem.UpgradePending)},
 

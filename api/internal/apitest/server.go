@@ -35,14 +35,22 @@ type Server struct {
 	Gateway  *gatewayapi.API
 	Config   *pipeline.Config
 	Gatherer prometheus.Gatherer
+
+	admin *adminapi.API
 }
 
 // Attach gives the server a node, which may be a fake one.
-func (s *Server) Attach(n Node) { s.Pipeline.Attach(n) }
+func (s *Server) Attach(n Node) {
+	s.Records.Attach(n)
+	s.Gateway.Attach(n)
+	s.admin.Tenants.Attach(n)
+	s.admin.Attach(n)
+	s.Pipeline.Attach(n)
+}
 
 // Routes returns the routes that are not internal.
-func (s *Server) Routes() []pipeline.Route {
-	return slices.DeleteFunc(s.Pipeline.Routes(), func(rt pipeline.Route) bool { return rt.Internal })
+func (s *Server) Routes() []pipeline.RouteInfo {
+	return slices.DeleteFunc(s.Pipeline.Routes(), func(rt pipeline.RouteInfo) bool { return rt.Internal })
 }
 
 // Facts returns what the other nodes would learn about the gateway.
@@ -66,8 +74,9 @@ func NewServer(t testing.TB, n Node, change func(*api.Config)) *Server {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p, records, gateway := testhook.PartsOf(whole)
+	p, records, gateway, admin := testhook.PartsOf(whole)
 	s := &Server{Server: whole, Pipeline: p.(*pipeline.Server), Records: records.(*recordapi.API), Gateway: gateway.(*gatewayapi.API)}
+	s.admin = admin.(*adminapi.API)
 	s.Config, s.Gatherer = s.Pipeline.Config(), cfg.Metrics.(prometheus.Gatherer)
 	if f, ok := n.(*fakenode.Node); ok {
 		s.Config.Now = func() time.Time { return time.UnixMilli(f.NowMs) }

@@ -31,7 +31,7 @@ func FuzzSources(f *testing.F) {
 	n, _ := fakenode.New(f, "n1")
 	s := apitest.NewServer(f, n, nil)
 	var req *pipeline.Request
-	s.Pipeline.Register(nil, pipeline.Route{Method: "GET", Path: "/probe", Role: pipeline.RolePublic,
+	pipeline.Register(s.Pipeline, pipeline.Unwrapped, pipeline.Route[*pipeline.Request]{Method: "GET", Path: "/probe", Role: pipeline.RolePublic,
 		Endpoint: pipeline.Raw(func(_ http.ResponseWriter, r *pipeline.Request) error { req = r; return nil }, "probed")})
 	s.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("GET", "/probe", nil))
 	propose := func(t *testing.T, src *fsm.Source, in *types.SourceSettings) {

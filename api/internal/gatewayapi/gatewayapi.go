@@ -70,7 +70,12 @@ type API struct {
 	perReplayer       *limiter.Buckets[fsm.TenantID]
 	invalidSignatures atomic.Int64 // of all providers
 	refusals          refusals
+
+	node atomic.Pointer[Node] // nil until Attach
 }
+
+// Attach gives the API its node. It must be called before the pipeline gets the node.
+func (a *API) Attach(n Node) { a.node.Store(&n) }
 
 // New returns the API, and registers its metrics.
 func New(p *pipeline.Server, cfg Config) (*API, error) {
@@ -118,9 +123,9 @@ type request struct {
 var _ pipeline.IngressRequest = (*request)(nil)
 
 // Wrap returns a request as the handlers of Routes take it.
-func (a *API) Wrap(req *pipeline.Request) any { return a.request(req) }
+func (a *API) Wrap(req *pipeline.Request) *request { return a.request(req) }
 
 func (a *API) request(req *pipeline.Request) *request { return &request{Request: req, api: a} }
 
 // Node returns the node with the methods of this package.
-func (req *request) Node() Node { return req.Request.Node().(Node) }
+func (req *request) Node() Node { return *req.api.node.Load() }

@@ -24,7 +24,7 @@ const (
 )
 
 // Routes returns the routes of the gateway.
-func (*API) Routes() []pipeline.Route {
+func (*API) Routes() []pipeline.Route[*request] {
 	const oneTenant = "/v1/admin/tenants/:tenant"
 	return slices.Concat(
 		webhookRoutes(),
@@ -41,8 +41,8 @@ var webhookProblems = []*problem.Kind{
 }
 
 // webhookRoutes are those on which events come in, and that of the keys under which they are kept.
-func webhookRoutes() []pipeline.Route {
-	return []pipeline.Route{
+func webhookRoutes() []pipeline.Route[*request] {
+	return []pipeline.Route[*request]{
 		{Method: "POST", Path: tenantsProviderPath, Role: pipeline.RoleTenant, Scope: fsm.ScopeWebhooksWrite,
 			Limit: webhookBodyBytes, Resend: pipeline.ResendSame, Ingress: true, Endpoint: webhookEndpoint().Or(webhookProblems...)},
 		{Method: "POST", Path: providerPath, Role: pipeline.RoleProvider,
@@ -56,10 +56,10 @@ func webhookRoutes() []pipeline.Route {
 }
 
 // eventRoutes are the calls about the events of one tenant.
-func eventRoutes(under string, as pipeline.Role, read, write fsm.Scopes) []pipeline.Route {
+func eventRoutes(under string, as pipeline.Role, read, write fsm.Scopes) []pipeline.Route[*request] {
 	const small = pipeline.SmallBodyBytes
 	events, oneEvent := under+"/events", under+"/events/:event"
-	return []pipeline.Route{
+	return []pipeline.Route[*request]{
 		{Method: "GET", Path: events, Role: as, Scope: read, Reserves: pipeline.ListingBytes, Endpoint: pipeline.Handle(listEvents, pipeline.OK("events"))},
 		{Method: "GET", Path: under + "/event-search", Role: as, Scope: read, Reserves: pipeline.ListingBytes, Endpoint: pipeline.Handle(searchEvents, pipeline.OK("events_searched")).Or(problem.MissingField)},
 		{Method: "GET", Path: oneEvent, Role: as, Scope: read, Reserves: eventBytes, Endpoint: pipeline.HandleAs(appendEvent, showEvent, pipeline.OK("event"))},
@@ -73,7 +73,7 @@ func eventRoutes(under string, as pipeline.Role, read, write fsm.Scopes) []pipel
 }
 
 // sourceRoutes are the calls about the sources of one tenant.
-func sourceRoutes(under string, as pipeline.Role, scope fsm.Scopes) []pipeline.Route {
+func sourceRoutes(under string, as pipeline.Role, scope fsm.Scopes) []pipeline.Route[*request] {
 	const small = pipeline.SmallBodyBytes
 	var (
 		sources   = under + "/sources"
@@ -83,7 +83,7 @@ func sourceRoutes(under string, as pipeline.Role, scope fsm.Scopes) []pipeline.R
 		destinations   = oneSource + "/destinations"
 		oneDestination = destinations + "/:destination"
 	)
-	return []pipeline.Route{
+	return []pipeline.Route[*request]{
 		{Method: "GET", Path: sources, Role: as, Scope: scope, Reserves: pipeline.ListingBytes, Endpoint: pipeline.Handle(listSources, pipeline.OK("sources"))},
 		{Method: "POST", Path: sources, Role: as, Scope: scope, Limit: SourceBodyBytes, Endpoint: pipeline.Handle(createSource, pipeline.Created("source_created")).Or(problem.Conflict, problem.LimitReached, problem.NoKEK, problem.UpgradePending)},
 		{Method: "GET", Path: oneSource, Role: as, Scope: scope, Endpoint: pipeline.Handle(showSource, pipeline.OK("source"))},

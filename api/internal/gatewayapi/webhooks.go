@@ -52,7 +52,7 @@ func outOfTime(work string) *problem.Problem {
 }
 
 // webhookEndpoint receives webhooks, of the API key's tenant or of the one in the path.
-func webhookEndpoint() pipeline.Endpoint {
+func webhookEndpoint() pipeline.Endpoint[*request] {
 	return pipeline.Coded(readSourceName, appendReceipt, receiveWebhook,
 		pipeline.OK("accepted"), pipeline.OK("cached"), pipeline.OK("handshake"), pipeline.Success{Status: http.StatusAccepted, Outcome: "queued"})
 }

@@ -34,7 +34,9 @@
 //
 //	Server.ServeHTTP   gives the request its id, and refuses unusual paths
 //	httprouter         finds the route among the registered ones
-//	exchange.serve     makes the checks below, runs the route's endpoint, and sends the response or the problem
+//	exchange.check     makes the checks below
+//	Endpoint.serve     decodes the request, calls the handler, and encodes its response
+//	exchange.respond   sends the response or the problem
 //
 // Each check refuses a request by a problem:
 //
@@ -55,8 +57,11 @@
 //	Request    what a handler reads of HTTP
 //	exchange   the checks and the response
 //
-// A subject wraps the Request in a type of its own, which adds the subject's state. Its handlers must take that type, or they
-// panic at their first request. The lock listener has only a Caller, in a [Conn].
+// A subject wraps the Request in a type of its own, which adds the subject's state. [Route] and [Endpoint] have that type as a
+// parameter, so a handler of another subject does not compile. Each subject also declares the methods that it needs of the node, and
+// its own Attach takes that interface, so a node that lacks a method does not compile either.
+//
+// The lock listener has only a Caller, in a [Conn].
 //
 // The pages of the Backoffice call the API in this process. Their requests have no credentials: the context says who is signed in, and
 // authenticate looks that up. A follower forwards them in every mode.

@@ -14,11 +14,16 @@ import (
 // writes either. A *problem is an error whose text the client gets. R is the subject's type of request.
 type handlerOf[R, In, Out any] func(ctx context.Context, req R, in In) (*Out, error)
 
-// Endpoint serves a route.
-type Endpoint struct {
+// Endpoint serves a route. R is the subject's type of request.
+type Endpoint[R any] struct {
 	// serve puts the body of the response into x.out, and returns the rest of the response or an error. If it has written to x
 	// itself, as it does to stream a body of any length, nothing more is sent, and an error cuts the connection.
-	serve     func(x *exchange) (Success, error)
+	serve func(x *exchange, req R) (Success, error)
+	description
+}
+
+// description is the part of an Endpoint that does not depend on the subject's type.
+type description struct {
 	fields    []string // of the request, if its type names them
 	successes []Success
 	// do is the handler, and problems are those that only few routes have: both are for the description of the API.
@@ -27,13 +32,13 @@ type Endpoint struct {
 }
 
 // Or names problems that the handler returns, and that most routes do not have.
-func (e Endpoint) Or(problems ...*problem.Kind) Endpoint {
+func (e Endpoint[R]) Or(problems ...*problem.Kind) Endpoint[R] {
 	e.problems = problems
 	return e
 }
 
 // Description returns what the description of the API needs. handler is nil unless the endpoint has typed requests and responses.
-func (e Endpoint) Description() (handler any, successes []Success, problems []*problem.Kind) {
+func (e Endpoint[R]) Description() (handler any, successes []Success, problems []*problem.Kind) {
 	return e.do, e.successes, e.problems
 }
 
@@ -53,14 +58,14 @@ func Created(outcome string) Success { return Success{http.StatusCreated, outcom
 // request are those of the body, or the parameters of the URL if the route takes no body.
 //
 // A handler that can succeed in several ways calls SetOutcome with one of those listed. The first is the default.
-func Handle[R, In, Out any](do handlerOf[R, In, Out], successes ...Success) Endpoint {
+func Handle[R, In, Out any](do handlerOf[R, In, Out], successes ...Success) Endpoint[R] {
 	return HandleAs(codec.AppendJSON[Out], do, successes...)
 }
 
 // HandleAs is Handle with an encoder that was written by hand, for responses with raw JSON.
-func HandleAs[R, In, Out any](encode func([]byte, *Out) []byte, do handlerOf[R, In, Out], successes ...Success) Endpoint {
+func HandleAs[R, In, Out any](encode func([]byte, *Out) []byte, do handlerOf[R, In, Out], successes ...Success) Endpoint[R] {
 	b := codec.NewBinding(reflect.TypeFor[In]())
-	decode := func(x *exchange, in *In) *problem.Problem {
+	decode := func(x *exchange, _ R, in *In) *problem.Problem {
 		if x.route.Limit == 0 {
 			return b.ReadQuery(x.r.URL.RawQuery, reflect.ValueOf(in).Elem())
 		}
@@ -74,21 +79,21 @@ func HandleAs[R, In, Out any](encode func([]byte, *Out) []byte, do handlerOf[R, 
 // Coded makes an endpoint with a decoder and an encoder that were written by hand, for routes where speed counts.
 func Coded[R, In, Out any](decode func(R, *In) *problem.Problem, encode func([]byte, *Out) []byte,
 	do handlerOf[R, In, Out], successes ...Success,
-) Endpoint {
-	return typed(func(x *exchange, in *In) *problem.Problem { return decode(x.subject.(R), in) }, encode, do, successes)
+) Endpoint[R] {
+	return typed(func(_ *exchange, req R, in *In) *problem.Problem { return decode(req, in) }, encode, do, successes)
 }
 
 // typed is compiled once for each type of request, so it leaves all that does not depend on the type to the methods below.
-func typed[R, In, Out any](decode func(*exchange, *In) *problem.Problem, encode func([]byte, *Out) []byte,
+func typed[R, In, Out any](decode func(*exchange, R, *In) *problem.Problem, encode func([]byte, *Out) []byte,
 	do handlerOf[R, In, Out], successes []Success,
-) Endpoint {
-	serve := func(x *exchange) (Success, error) {
+) Endpoint[R] {
+	serve := func(x *exchange, req R) (Success, error) {
 		var in In
-		ctx, p := x.beginWork(&in, func() *problem.Problem { return decode(x, &in) })
+		ctx, p := x.beginWork(&in, func() *problem.Problem { return decode(x, req, &in) })
 		if p != nil {
 			return Success{}, p
 		}
-		out, err := do(ctx, x.subject.(R), in)
+		out, err := do(ctx, req, in)
 		if err != nil {
 			return Success{}, err
 		}
@@ -97,7 +102,7 @@ func typed[R, In, Out any](decode func(*exchange, *In) *problem.Problem, encode 
 		}
 		return x.chosen(successes), nil
 	}
-	return Endpoint{serve: serve, do: do, successes: successes}
+	return Endpoint[R]{serve: serve, description: description{do: do, successes: successes}}
 }
 
 // beginWork decodes the request into in, checks it, and waits for the route's memory. It returns the context of the handler.
@@ -141,10 +146,10 @@ func (x *exchange) chosen(successes []Success) Success {
 
 // Raw makes an endpoint whose response is not one of package types. do calls Respond, or writes a body of any length to w. An error
 // after the first write cuts the connection.
-func Raw[R any](do func(w http.ResponseWriter, req R) error, outcome string) Endpoint {
-	return Endpoint{serve: func(x *exchange) (Success, error) {
+func Raw[R any](do func(w http.ResponseWriter, req R) error, outcome string) Endpoint[R] {
+	return Endpoint[R]{serve: func(x *exchange, req R) (Success, error) {
 		x.nameIgnored()
-		return OK(outcome), do(x, x.subject.(R))
+		return OK(outcome), do(x, req)
 	}}
 }
 
@@ -153,17 +158,21 @@ var checks = [...]func(*exchange) *problem.Problem{
 	(*exchange).requirePlace, limitAddress, requireNode, checkContent, authenticate, authorize, checkQuery, (*exchange).readBody,
 }
 
-// serve has the route do its work, and sends the response.
-func (x *exchange) serve() {
-	if x.route.Role != RolePublic {
-		for _, check := range checks {
-			if p := check(x); p != nil {
-				x.refuse(p)
-				return
-			}
+// check runs the checks, and returns the problem of the first that fails.
+func (x *exchange) check() *problem.Problem {
+	if x.route.Role == RolePublic {
+		return nil
+	}
+	for _, check := range checks {
+		if p := check(x); p != nil {
+			return p
 		}
 	}
-	how, err := x.route.Endpoint.serve(x)
+	return nil
+}
+
+// respond sends the response or the error that the route's endpoint has returned.
+func (x *exchange) respond(how Success, err error) {
 	x.writeNotes()
 	switch {
 	case err != nil:

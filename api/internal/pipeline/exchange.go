@@ -22,7 +22,8 @@ type exchange struct {
 	http.ResponseWriter
 	Request
 
-	// subject is the request as the route's handler takes it. It is nil until the route is found.
+	// subject is the request as the route's handler takes it, for the optional interfaces Finisher and IngressRequest. It is nil until
+	// the route is found.
 	subject any
 	// signedIn is who is signed in to the Backoffice, if one of its pages makes this request. Otherwise it is nil.
 	signedIn *signin.Caller

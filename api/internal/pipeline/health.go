@@ -8,16 +8,16 @@ import (
 
 const textType = "text/plain; charset=utf-8"
 
-func healthRoutes() []Route {
-	return []Route{
-		{Method: "GET", Path: "/livez", Role: RolePublic, Endpoint: Endpoint{serve: showLive}},
-		{Method: "GET", Path: "/healthz", Role: RolePublic, Endpoint: Endpoint{serve: showLive}},
-		{Method: "GET", Path: "/readyz", Role: RolePublic, Endpoint: Endpoint{serve: showReady}},
+func healthRoutes() []Route[*Request] {
+	return []Route[*Request]{
+		{Method: "GET", Path: "/livez", Role: RolePublic, Endpoint: Endpoint[*Request]{serve: showLive}},
+		{Method: "GET", Path: "/healthz", Role: RolePublic, Endpoint: Endpoint[*Request]{serve: showLive}},
+		{Method: "GET", Path: "/readyz", Role: RolePublic, Endpoint: Endpoint[*Request]{serve: showReady}},
 	}
 }
 
 // showLive responds as long as the process does.
-func showLive(x *exchange) (Success, error) {
+func showLive(x *exchange, _ *Request) (Success, error) {
 	x.Respond(http.StatusOK, textType, []byte("ok\n"))
 	return OK("live"), nil
 }
@@ -26,7 +26,7 @@ func showLive(x *exchange) (Success, error) {
 const outcomeNotReady = "not_ready"
 
 // showReady says whether to send clients to this node, with one line per check.
-func showReady(x *exchange) (Success, error) {
+func showReady(x *exchange, _ *Request) (Success, error) {
 	how := OK("ready")
 	var b []byte
 	for _, c := range x.readiness() {

@@ -31,7 +31,8 @@ var _ Node = (*cluster.Node)(nil)
 // requireNode waits a short time for a node that is starting, and then refuses the request.
 func requireNode(x *exchange) *problem.Problem { return x.awaitNode(x.r.Context()) }
 
-// Attach gives the server its node, which must implement the Node of every subject. Until then, requests to the API get 503.
+// Attach gives the server its node. Until then, requests to the API get 503. Every subject must have its node before this call, which
+// lets requests through to the handlers.
 func (s *Server) Attach(n Node) {
 	s.node.Store(&n)
 	s.attachOne.Do(func() { close(s.opened) })

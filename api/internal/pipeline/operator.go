@@ -10,7 +10,7 @@ import (
 
 // The operator token opens the routes that are marked with Route.Operator, and no others.
 
-func refuseOperator(rt *Route) *problem.Problem {
+func refuseOperator(rt *RouteInfo) *problem.Problem {
 	needed := "the admin token"
 	if rt.Role == RoleTenant {
 		needed = "an API key"

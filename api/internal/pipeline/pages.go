@@ -27,8 +27,8 @@ func (s *Server) BackofficeKey(purpose string) []byte {
 }
 
 // Page makes an endpoint that has the Backoffice respond.
-func Page(pages http.Handler) Endpoint {
-	return Endpoint{serve: func(x *exchange) (Success, error) { return x.showPage(pages) }}
+func Page(pages http.Handler) Endpoint[*Request] {
+	return Endpoint[*Request]{serve: func(x *exchange, _ *Request) (Success, error) { return x.showPage(pages) }}
 }
 
 // showPage serves a page. The limits of connections and addresses count the page, and not its calls of the API. No node

@@ -20,7 +20,7 @@ import (
 type Request struct {
 	Caller
 	r      *http.Request
-	route  *Route
+	route  *RouteInfo
 	params httprouter.Params
 	body   []byte // after readBody
 	text   []byte // the body in UTF-8, for decoders of JSON. Tickets and providers sign body.

@@ -57,7 +57,7 @@ func TestWhichRequestsAreSentAgain(t *testing.T) {
 		n, key := fakenode.New(t, "n1")
 		s := apitest.NewServer(t, n, func(c *api.Config) { c.LeaderWait = time.Minute })
 		// Only a request with a body gets credentials. The others are refused before their handlers.
-		check := func(rt pipeline.Route, suffix, body string) {
+		check := func(rt pipeline.RouteInfo, suffix, body string) {
 			name := rt.Method + " " + rt.Path + suffix
 			want := cmp.Or(rows[name], map[string]row{"GET": otherGet}[rt.Method], other)
 			delete(rows, name)

@@ -15,8 +15,8 @@ import (
 // SmallBodyBytes is the Limit of most routes that take a body.
 const SmallBodyBytes = 16 << 10
 
-// Route is a row of the table of routes.
-type Route struct {
+// Route is a row of the table of routes. R is the subject's type of request, which the route's handler takes.
+type Route[R any] struct {
 	Method, Path string
 	Role         Role
 	// Operator marks the routes that the operator token opens, too. They change nothing, and show no result, payload, backup,
@@ -39,9 +39,21 @@ type Route struct {
 	Ingress bool
 	// Internal marks routes that the description of the API leaves out.
 	Internal bool
-	Endpoint Endpoint
+	Endpoint Endpoint[R]
 
 	meter *Meter
+}
+
+// RouteInfo is a registered route without its subject's type, so that the routes of all subjects fit into one list. Its Endpoint has
+// only the description, and cannot serve a request.
+type RouteInfo = Route[any]
+
+// info returns the route's settings and description. The literal has no keys, so that the compiler reports a forgotten field.
+func (rt *Route[R]) info() RouteInfo {
+	return RouteInfo{
+		rt.Method, rt.Path, rt.Role, rt.Operator, rt.Scope, rt.Limit, rt.Query, rt.Timeout, rt.Reserves, rt.Resend,
+		rt.Stream, rt.Ingress, rt.Internal, Endpoint[any]{description: rt.Endpoint.description}, rt.meter,
+	}
 }
 
 // newRouter turns off the router's own redirects and responses to OPTIONS.
@@ -56,34 +68,63 @@ func newRouter() *httprouter.Router {
 	return r
 }
 
-// Register adds the routes of a subject, before the server gets its first request. For each request, wrap returns the subject's own type
-// of request, which the handlers take. With nil, they take the *Request itself.
-func (s *Server) Register(wrap func(*Request) any, routes ...Route) {
-	s.routes = append(s.routes, routes...)
+// Register adds the routes of a subject to s, before s gets its first request. For each request, wrap returns the subject's own type of
+// request, which the handlers take. Register panics if a route has no endpoint, or if it is for providers and R is no IngressRequest.
+func Register[R any](s *Server, wrap func(*Request) R, routes ...Route[R]) {
+	var zero R
+	_, servesProviders := any(zero).(IngressRequest)
+
 	for _, rt := range routes {
-		rt.meter = s.Meter(rt.Method, rt.Path)
-		if rt.Limit == 0 && rt.Endpoint.fields != nil {
-			rt.Query = rt.Endpoint.fields
+		serve := rt.Endpoint.serve
+		if serve == nil {
+			panic("pipeline: " + rt.Method + " " + rt.Path + " has no endpoint")
 		}
-		if rt.Method == http.MethodGet && rt.Resend == ResendNever {
-			rt.Resend = resendRead
+		if rt.Ingress && !servesProviders {
+			panic("pipeline: the request of " + rt.Method + " " + rt.Path + " is no IngressRequest")
 		}
-		if before, _, _ := strings.Cut(rt.Path, ":"); rt.Ingress {
-			s.ingressPrefixes = append(s.ingressPrefixes, before)
-		}
-		s.router.Handle(rt.Method, rt.Path, func(w http.ResponseWriter, _ *http.Request, params httprouter.Params) {
-			x := w.(*exchange)
-			x.route, x.params, x.resend, x.subject = &rt, params, rt.Resend, &x.Request
-			if wrap != nil {
-				x.subject = wrap(&x.Request)
+
+		s.addRoute(rt.info(), func(x *exchange) {
+			req := wrap(&x.Request)
+			x.subject = req
+			if p := x.check(); p != nil {
+				x.refuse(p)
+				return
 			}
-			x.serve()
+			x.respond(serve(x, req))
 		})
 	}
 }
 
+// Unwrapped is the wrap function of Register for handlers that take the *Request itself.
+func Unwrapped(req *Request) *Request { return req }
+
+// addRoute fills in the defaults of a route, and makes the router call serve for its requests.
+func (s *Server) addRoute(rt RouteInfo, serve func(*exchange)) {
+	s.routes = append(s.routes, rt)
+
+	rt.meter = s.Meter(rt.Method, rt.Path)
+	if rt.Limit == 0 && rt.Endpoint.fields != nil {
+		rt.Query = rt.Endpoint.fields
+	}
+	if rt.Method == http.MethodGet && rt.Resend == ResendNever {
+		rt.Resend = resendRead
+	}
+	if rt.Ingress {
+		prefix, _, _ := strings.Cut(rt.Path, ":")
+		s.ingressPrefixes = append(s.ingressPrefixes, prefix)
+	}
+
+	s.router.Handle(rt.Method, rt.Path, func(w http.ResponseWriter, _ *http.Request, params httprouter.Params) {
+		x := w.(*exchange)
+		x.route = &rt
+		x.params = params
+		x.resend = rt.Resend
+		serve(x)
+	})
+}
+
 // Routes returns the routes in the order in which they were registered.
-func (s *Server) Routes() []Route { return slices.Clone(s.routes) }
+func (s *Server) Routes() []RouteInfo { return slices.Clone(s.routes) }
 
 // underIngress reports whether a path begins like that of a route for providers. The rest may be wrong.
 func (s *Server) underIngress(path string) bool {

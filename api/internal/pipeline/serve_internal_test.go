@@ -41,7 +41,7 @@ func TestLongWaitsOutliveTheReadDeadline(t *testing.T) {
 	for wait, want := range map[time.Duration]int{0: 0, time.Second: 0, 20 * time.Second: 1} {
 		w := &deadlineWriter{}
 		r := httptest.NewRequest("POST", "/v1/record", nil)
-		x := &exchange{Request: Request{Caller: Caller{s: s, start: time.Now()}, route: new(Route), conn: *http.NewResponseController(w), r: r}}
+		x := &exchange{Request: Request{Caller: Caller{s: s, start: time.Now()}, route: new(RouteInfo), conn: *http.NewResponseController(w), r: r}}
 		ctx, cancel := x.deadline(wait)
 		if len(w.deadlines) != want || want == 1 && !w.deadlines[0].IsZero() {
 			t.Errorf("wait %s: read deadlines %v", wait, w.deadlines)

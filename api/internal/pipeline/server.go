@@ -47,9 +47,9 @@ type Server struct {
 	cfg             Config
 	tokens          atomic.Pointer[tokens]
 	metrics         *metrics
-	routes          []Route
+	routes          []RouteInfo
 	ingressPrefixes []string // the paths of the routes for providers, up to the first parameter
-	unmatched       *Route
+	unmatched       *RouteInfo
 	router          *httprouter.Router
 	forwarder       *http.Transport
 	fallback        fallback
@@ -118,9 +118,9 @@ func New(cfg Config) (*Server, error) {
 	s.cfg = cfg
 	s.draining, s.startDraining = context.WithCancel(context.Background())
 	s.base, s.cancelBase = context.WithCancel(context.Background())
-	s.unmatched = &Route{Path: "unmatched", meter: s.Meter("other", "unmatched")}
+	s.unmatched = &RouteInfo{Path: "unmatched", meter: s.Meter("other", "unmatched")}
 	s.router = newRouter()
-	s.Register(nil, healthRoutes()...)
+	Register(s, Unwrapped, healthRoutes()...)
 	return s, nil
 }
 

@@ -200,7 +200,7 @@ func (x *exchange) admitTicket(text, query string) *problem.Problem {
 }
 
 // admits reports whether the route is for a client with that role.
-func (rt *Route) admits(r Role) bool {
+func (rt *Route[R]) admits(r Role) bool {
 	if r == RoleOperator {
 		return rt.Operator
 	}

@@ -261,8 +261,8 @@ const (
 
 // locksRoute takes the batches that followers forward for their lock listeners. It is no part of the public API. The follower
 // decides whether it sends a batch again.
-func locksRoute() pipeline.Route {
-	return pipeline.Route{
+func locksRoute() pipeline.Route[*request] {
+	return pipeline.Route[*request]{
 		Method: "POST", Path: locksPath, Role: pipeline.RoleTenant, Scope: locksScope, Limit: batchBodyBytes, Internal: true,
 		Endpoint: pipeline.Coded(decodeLockOps, codec.AppendJSON, applyForwardedLocks, pipeline.OK("batch")),
 	}

@@ -55,7 +55,12 @@ type API struct {
 	lockAuthMetrics *pipeline.Meter
 	lockFailures    atomic.Int64
 	lockGroups      lockGroups
+
+	node atomic.Pointer[Node] // nil until Attach
 }
+
+// Attach gives the API its node. It must be called before the pipeline gets the node.
+func (a *API) Attach(n Node) { a.node.Store(&n) }
 
 // New returns the API, and registers its metrics.
 func New(p *pipeline.Server, cfg Config) (*API, error) {
@@ -94,7 +99,7 @@ type caller struct {
 }
 
 // Node returns the node with the methods of this package.
-func (c *caller) Node() Node { return c.Caller.Node().(Node) }
+func (c *caller) Node() Node { return *c.api.node.Load() }
 
 // request is a caller that has come by HTTP.
 type request struct {
@@ -106,6 +111,6 @@ type request struct {
 var _ pipeline.Finisher = (*request)(nil)
 
 // Wrap returns a request as the handlers of Routes take it.
-func (a *API) Wrap(req *pipeline.Request) any {
+func (a *API) Wrap(req *pipeline.Request) *request {
 	return &request{caller: caller{&req.Caller, a}, http: req}
 }

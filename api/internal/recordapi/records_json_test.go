@@ -37,8 +37,9 @@ func decoded(t *testing.T, n *fakenode.Node, apiKey string, r *http.Request, dec
 		t.Fatal(err)
 	}
 	a := &API{pipeline: p, limits: limits{maxBodyBytes: 1000, maxTTLSeconds: 3600, defaultTTLMs: 60_000, defaultLeaseMs: 30_000}}
+	a.Attach(n)
 	p.Attach(n)
-	p.Register(a.Wrap, pipeline.Route{
+	pipeline.Register(p, a.Wrap, pipeline.Route[*request]{
 		Method: "POST", Path: "/", Role: pipeline.RoleTenant, Limit: batchBodyBytes, Query: []string{"scope", "key"},
 		Endpoint: pipeline.Coded(func(got *request, _ *struct{}) *problem.Problem {
 			req = got

@@ -16,9 +16,9 @@ const (
 )
 
 // Routes returns the routes for records.
-func (a *API) Routes() []pipeline.Route {
+func (a *API) Routes() []pipeline.Route[*request] {
 	const record, small, write = "/v1/record", pipeline.SmallBodyBytes, fsm.ScopeRecordsWrite
-	return slices.Concat(claimRoutes(), a.recordRoutes("/v1", pipeline.RoleTenant, fsm.ScopeRecordsRead, write), []pipeline.Route{
+	return slices.Concat(claimRoutes(), a.recordRoutes("/v1", pipeline.RoleTenant, fsm.ScopeRecordsRead, write), []pipeline.Route[*request]{
 		{Method: "POST", Path: record + "/renew", Role: pipeline.RoleTenant, Scope: write, Limit: small, Resend: pipeline.ResendRefusable, Endpoint: pipeline.Handle(renewLock, pipeline.OK("renewed")).Or(problem.LockLost)},
 		{Method: "POST", Path: record + "/release", Role: pipeline.RoleTenant, Scope: write, Limit: small, Resend: pipeline.ResendRefusable, Endpoint: pipeline.Handle(releaseLock, pipeline.OK("released")).Or(problem.LockLost)},
 		{Method: "POST", Path: "/v1/batch", Role: pipeline.RoleTenant, Scope: write, Limit: batchBodyBytes, Resend: pipeline.ResendBatch,
@@ -28,8 +28,8 @@ func (a *API) Routes() []pipeline.Route {
 }
 
 // claimRoutes are those that only claim.
-func claimRoutes() []pipeline.Route {
-	return []pipeline.Route{
+func claimRoutes() []pipeline.Route[*request] {
+	return []pipeline.Route[*request]{
 		{Method: "POST", Path: "/v1/record", Role: pipeline.RoleTenant, Scope: fsm.ScopeRecordsWrite, Limit: pipeline.SmallBodyBytes, Resend: pipeline.ResendClaim,
 			Endpoint: pipeline.Coded(decodeClaim, codec.AppendClaimResult, claimRecord, pipeline.OK("granted"), pipeline.OK("cached"), pipeline.OK("in_progress")).
 				Or(problem.FingerprintMismatch, problem.InProgress, problem.UsageLimitExceeded, problem.TenantSuspended)},
@@ -39,13 +39,13 @@ func claimRoutes() []pipeline.Route {
 }
 
 // recordRoutes are the calls about the records of one tenant that also help an admin.
-func (a *API) recordRoutes(under string, as pipeline.Role, read, write fsm.Scopes) []pipeline.Route {
+func (a *API) recordRoutes(under string, as pipeline.Role, read, write fsm.Scopes) []pipeline.Route[*request] {
 	record, put := under+"/record", int64(codec.LongestBody(a.limits.maxBodyBytes)+putOverheadBytes)
 	saves := pipeline.ResendNever
 	if as == pipeline.RoleTenant {
 		saves = pipeline.ResendRefusable // if the request has a token, see caller.save
 	}
-	return []pipeline.Route{
+	return []pipeline.Route[*request]{
 		{Method: "PUT", Path: record, Role: as, Scope: write, Limit: put, Resend: saves,
 			Endpoint: pipeline.Coded(decodeCompletion, codec.AppendCompleted, completeRecord, pipeline.OK("stored")).
 				Or(problem.LockLost, problem.AlreadyCompleted, problem.Conflict, problem.UsageLimitExceeded, problem.TenantSuspended)},

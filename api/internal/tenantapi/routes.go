@@ -7,7 +7,7 @@ import (
 )
 
 // Routes returns the routes for tenants.
-func (*API) Routes() []pipeline.Route {
+func (*API) Routes() []pipeline.Route[*request] {
 	const (
 		small     = pipeline.SmallBodyBytes
 		tenants   = "/v1/admin/tenants"
@@ -17,7 +17,7 @@ func (*API) Routes() []pipeline.Route {
 		plans     = "/v1/admin/plans"
 		onePlan   = plans + "/:plan"
 	)
-	return append([]pipeline.Route{
+	return append([]pipeline.Route[*request]{
 		{Method: "GET", Path: "/v1/usage", Role: pipeline.RoleTenant, Scope: fsm.ScopeUsageRead, Endpoint: pipeline.Handle(showUsage, pipeline.OK("usage"))},
 
 		{Method: "POST", Path: tenants, Role: pipeline.RoleAdmin, Limit: small, Endpoint: pipeline.Handle(createTenant, pipeline.Created("tenant_created")).Or(problem.Conflict, problem.LimitReached)},
@@ -54,9 +54,9 @@ func (*API) Routes() []pipeline.Route {
 }
 
 // ownRoutes are the calls of a tenant's keys about the tenant and its keys.
-func ownRoutes() []pipeline.Route {
+func ownRoutes() []pipeline.Route[*request] {
 	const small = pipeline.SmallBodyBytes
-	return []pipeline.Route{
+	return []pipeline.Route[*request]{
 		{Method: "GET", Path: "/v1/tenant", Role: pipeline.RoleTenant, Scope: fsm.ScopeAdminTenant, Endpoint: pipeline.Handle(showTenant, pipeline.OK("tenant"))},
 		{Method: "PATCH", Path: "/v1/tenant", Role: pipeline.RoleTenant, Scope: fsm.ScopeAdminTenant, Limit: small, Endpoint: pipeline.Handle(updateOwnTenant, pipeline.OK("tenant_updated"))},
 		{Method: "GET", Path: "/v1/audit", Role: pipeline.RoleTenant, Scope: fsm.ScopeAdminTenant, Reserves: pipeline.ListingBytes, Endpoint: pipeline.Handle(showTenantAudit, pipeline.OK("audit"))},

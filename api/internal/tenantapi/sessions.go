@@ -12,8 +12,8 @@ import (
 )
 
 // signOutRoute is for the Backoffice alone, so the description of the API leaves it out.
-func signOutRoute() pipeline.Route {
-	return pipeline.Route{Method: "DELETE", Path: backoffice.SignOutPath, Role: pipeline.RoleClient, Resend: pipeline.ResendRefusable, Internal: true,
+func signOutRoute() pipeline.Route[*request] {
+	return pipeline.Route[*request]{Method: "DELETE", Path: backoffice.SignOutPath, Role: pipeline.RoleClient, Resend: pipeline.ResendRefusable, Internal: true,
 		Endpoint: pipeline.Handle(signOut, pipeline.OK("signed_out"))}
 }
 

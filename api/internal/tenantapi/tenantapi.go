@@ -4,6 +4,7 @@ package tenantapi
 
 import (
 	"context"
+	"sync/atomic"
 
 	"github.com/syllecta/syllecta/api/backoffice"
 	"github.com/syllecta/syllecta/api/internal/pipeline"
@@ -29,7 +30,12 @@ var _ Node = (*cluster.Node)(nil)
 // API serves the tenants of one node.
 type API struct {
 	backoffice *backoffice.Backoffice
+
+	node atomic.Pointer[Node] // nil until Attach
 }
+
+// Attach gives the API its node. It must be called before the pipeline gets the node.
+func (a *API) Attach(n Node) { a.node.Store(&n) }
 
 // New returns the API, whose sign-in links lead to that Backoffice.
 func New(b *backoffice.Backoffice) *API { return &API{backoffice: b} }
@@ -40,7 +46,7 @@ type request struct {
 }
 
 // Wrap returns a request as the handlers of Routes take it.
-func (a *API) Wrap(req *pipeline.Request) any { return &request{req, a} }
+func (a *API) Wrap(req *pipeline.Request) *request { return &request{req, a} }
 
 // Node returns the node with the methods of this package.
-func (req *request) Node() Node { return req.Request.Node().(Node) }
+func (req *request) Node() Node { return *req.api.node.Load() }

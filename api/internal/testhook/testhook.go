@@ -3,8 +3,8 @@ package testhook
 
 import "time"
 
-// PartsOf returns the pipeline, the records and the gateway of an *api.Server. Package api sets it.
-var PartsOf func(server any) (pipeline, records, gateway any)
+// PartsOf returns the pipeline, the records, the gateway and the administration of an *api.Server. Package api sets it.
+var PartsOf func(server any) (pipeline, records, gateway, admin any)
 
 // OpenAPI is the description of the API. Package api sets it.
 var OpenAPI []byte
