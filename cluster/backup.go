@@ -25,38 +25,42 @@ type BackupInfo = autobackup.BackupInfo
 
 // backups makes backups, on request and by schedule, and restores them.
 type backups struct {
-	cfg        Config
-	log        *slog.Logger
-	wall       func() time.Time
-	ctx        context.Context // of the loops
-	raft       *raft.Raft
-	roster     *roster
-	state      *State
-	disk       *diskState
-	proposer   *propose.Proposer
-	peers      *peers
-	leadership *leadership
-	files      *snapstore.Store
-	scratch    loader
+	cfg         Config
+	log         *slog.Logger
+	wall        func() time.Time
+	ctx         context.Context // ends when the node stops
+	raft        *raft.Raft
+	clusterView *clusterView
+	state       *State
+	disk        *diskState
+	proposer    *propose.Proposer
+	peers       *peers
+	leadership  *leadership
+	files       *snapstore.Store
+	scratch     loader
 
 	schedule  *autobackup.Schedule
 	restoring atomic.Bool // a restore is in progress, and may not have changed anything yet
 }
 
-// Backup writes a backup for Restore to w. It contains everything that was acknowledged before the call. Any node can
-// make one while it serves; only changes made meanwhile take memory. Backup returns ErrUnavailable if no majority
-// responds. After an error, the written part is incomplete, and Restore rejects it.
+// Backup writes a backup to w, in the format that Restore reads. The backup contains everything that was acknowledged before
+// the call. Any node can make a backup while it serves requests. The backup needs memory only for the changes that are made
+// while it is written. Backup returns ErrUnavailable if no majority responds. After an error, the output is incomplete, and
+// Restore rejects it.
 func (b *backups) Backup(ctx context.Context, w io.Writer) (BackupInfo, error) {
 	return b.backup(ctx, w, writeBackup)
 }
 
-// WrappedBackup is Backup for the command lines of 55f02ef and 0.5.0, which discard a backup above their feature level. Inspect and
-// Restore read both forms.
+// WrappedBackup is like Backup, but for the command-line tools of the old releases 55f02ef and 0.5.0. When such a tool
+// downloads a backup from a newer node, it discards the backup if its feature level is higher than the tool supports. So
+// WrappedBackup puts the backup into a wrapper that those tools accept. Inspect and Restore read both wrapped and plain
+// backups.
 func (b *backups) WrappedBackup(ctx context.Context, w io.Writer) (BackupInfo, error) {
 	return b.backup(ctx, w, writeWrappedBackup)
 }
 
-func (b *backups) backup(ctx context.Context, w io.Writer, write func(io.Writer, BackupInfo, *fsm.Snapshot) error) (BackupInfo, error) {
+func (b *backups) backup(ctx context.Context, w io.Writer,
+	write func(io.Writer, BackupInfo, *fsm.Snapshot) error) (BackupInfo, error) {
 	return b.captured(ctx, func(info BackupInfo, captured *fsm.Snapshot) error {
 		if err := write(autobackup.ContextWriter(ctx, w), info, captured); err != nil {
 			return fmt.Errorf("write a backup: %w", err)
@@ -65,7 +69,7 @@ func (b *backups) backup(ctx context.Context, w io.Writer, write func(io.Writer,
 	})
 }
 
-// captured calls use with a state that has everything that was acknowledged before.
+// captured captures a state that contains all writes acknowledged before the call, and calls the function `use` with it.
 func (b *backups) captured(ctx context.Context, use func(BackupInfo, *fsm.Snapshot) error) (BackupInfo, error) {
 	if err := b.leadership.CatchUp(ctx); err != nil {
 		return BackupInfo{}, err
@@ -81,7 +85,7 @@ func (b *backups) captured(ctx context.Context, use func(BackupInfo, *fsm.Snapsh
 	return info, nil
 }
 
-// capture captures the current state, if that is committed.
+// capture captures the current state. It fails if the store has failed, or if a restored state is not committed yet.
 func (b *backups) capture() (_ *fsm.Snapshot, _ BackupInfo, err error) {
 	defer store.Catch(&err)
 	b.state.mu.Lock()
@@ -96,7 +100,7 @@ func (b *backups) capture() (_ *fsm.Snapshot, _ BackupInfo, err error) {
 	return m.Snapshot(), BackupInfo{
 		ClusterID:    m.Directory().ClusterID,
 		ClusterName:  b.cfg.ClusterName,
-		NodeID:       string(b.roster.self),
+		NodeID:       string(b.clusterView.self),
 		Version:      b.cfg.Version,
 		Index:        m.Index(),
 		Term:         m.Term(),
@@ -112,7 +116,9 @@ func writeBackup(dst io.Writer, info BackupInfo, captured *fsm.Snapshot) error {
 }
 
 func writeWrappedBackup(dst io.Writer, info BackupInfo, captured *fsm.Snapshot) error {
-	if info.FeatureLevel < fsm.Level6 { // the cluster can still go back, so the earlier release must be able to restore it
+	// Below feature level 6, the cluster can still be downgraded to the earlier release. That release must then be able to
+	// restore the backup, so the backup is not wrapped.
+	if info.FeatureLevel < fsm.Level6 {
 		return writeBackup(dst, info, captured)
 	}
 	return autobackup.WriteFile(dst, info, func(w *snapshot.Writer) error {
@@ -132,13 +138,15 @@ type Inspection struct {
 	State  fsm.Summary
 	// Directory has the tenants and their API keys.
 	Directory *fsm.Directory
-	// ConvertedFrom is the release that wrote the file, if its format must be converted. State describes the result.
+	// ConvertedFrom names the release that wrote the file, if the file has an old format that must be converted. The field
+	// State then describes the state after the conversion.
 	ConvertedFrom string
 }
 
 // Inspect reads and verifies a backup, or a snapshot from a data directory, and describes its content. It needs little
-// memory, whatever the size. Its errors are those of the packages snapshot and fsm. With fsm.ErrUnsupported, all checksums of
-// the file are right, and Backup is set if this release can read the description.
+// memory, whatever the size of the file. It returns the errors of the packages snapshot and fsm. If the error is
+// fsm.ErrUnsupported, the file is too new for this release, but all its checksums are right. Inspection.Backup is then still
+// set, provided that this release can read the backup's description.
 func Inspect(r io.Reader) (Inspection, error) {
 	r, err := wrapper.Open(r)
 	if err != nil {
@@ -164,7 +172,7 @@ func Inspect(r io.Reader) (Inspection, error) {
 	return i, err
 }
 
-// verifyRest verifies the checksums of what r has not read yet.
+// verifyRest reads r to its end, and so verifies the remaining checksums.
 func verifyRest(r *snapshot.Reader) error {
 	for {
 		if _, err := r.Next(); errors.Is(err, io.EOF) {

@@ -12,21 +12,22 @@ import (
 	"github.com/syllecta/syllecta/fsm/store"
 )
 
-// Export is a checkpoint of a data directory in the portable form, which Inspect and Restore read. It is made while it is read,
-// and lasts even if the node removes the checkpoint meanwhile.
+// Export is a reader that converts a checkpoint from a node's data directory into a portable snapshot, which is the form
+// that Inspect and Restore accept. The conversion happens while the Export is read. An Export stays readable even if the
+// node removes the checkpoint meanwhile.
 type Export struct {
 	meta     snapstore.Meta
 	rows     *snapstore.Rows
 	captured *fsm.Snapshot
-	size     int64 // 0 until it was read to its end
+	size     int64 // in bytes; 0 until the Export has been read to its end
 
 	stream io.Reader // nil at the beginning
-	stop   func()    // ends the making of stream; nil if there is none
-	read   int64
+	stop   func()    // stops the goroutine that writes stream; nil if there is none
+	read   int64     // the position, in bytes
 }
 
-// ExportCheckpoint verifies and opens the checkpoint that path names, by its directory or its state.bin. It returns nil and no error
-// if path is something else. The caller must close it.
+// ExportCheckpoint verifies and opens a checkpoint. path is the checkpoint's directory or its state.bin. For any other path,
+// ExportCheckpoint returns nil and no error. The caller must close the Export.
 func ExportCheckpoint(ctx context.Context, path string) (_ *Export, err error) {
 	if path, err = filepath.Abs(path); err != nil {
 		return nil, err
@@ -65,7 +66,8 @@ func (e *Export) Read(p []byte) (int, error) {
 		r, w := io.Pipe()
 		var writing tasks
 		writing.start(func() { w.CloseWithError(snapstore.WritePortable(w, e.meta, e.captured.Write)) })
-		e.stream, e.stop = r, func() {
+		e.stream = r
+		e.stop = func() {
 			r.Close()
 			writing.close()
 		}

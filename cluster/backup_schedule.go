@@ -27,8 +27,9 @@ type (
 	StoredBackup = autobackup.StoredBackup
 )
 
-// ListBackups returns the scheduled backups among the files with these sizes, oldest first. It reads the start of each
-// file whose name lacks the cluster's id, and leaves the file out if that fails.
+// ListBackups returns the scheduled backups among a set of files, oldest first. The parameter `sizes` maps the name of each
+// file to its size. If a file's name lacks the cluster's id, ListBackups reads the start of the file, and leaves the file
+// out if that read fails.
 func ListBackups(sizes map[string]int64, open func(name string) (io.ReadCloser, error)) []StoredBackup {
 	return autobackup.ListBackups(sizes, open)
 }
@@ -43,7 +44,7 @@ func (cfg Config) schedulesBackups() bool { return cfg.BackupDir != "" || cfg.Ba
 func newBackupSchedule(n *scheduleNode) *autobackup.Schedule {
 	return autobackup.New(autobackup.Config{
 		ClusterName:   n.cfg.ClusterName,
-		NodeID:        string(n.roster.self),
+		NodeID:        string(n.clusterView.self),
 		Dir:           n.cfg.BackupDir,
 		Every:         n.cfg.BackupEvery,
 		Keep:          n.cfg.BackupKeep,
@@ -59,7 +60,8 @@ func newBackupSchedule(n *scheduleNode) *autobackup.Schedule {
 	}, n)
 }
 
-// scheduleNode implements autobackup.Node. It is a type of its own, because Node would export the methods of backups.
+// scheduleNode implements autobackup.Node. It is a separate type because [Node] embeds the type `backups`. If `backups`
+// implemented the interface itself, the interface's methods would become exported methods of [Node].
 type scheduleNode struct {
 	*backups
 	facts     *ownFacts
@@ -69,7 +71,7 @@ type scheduleNode struct {
 func (n *scheduleNode) ClusterID() string { return n.clusterID() }
 
 func (n *scheduleNode) RemovedNodes() (ids []string) {
-	d := n.roster.directory()
+	d := n.clusterView.directory()
 	if d == nil {
 		return nil
 	}
@@ -108,26 +110,28 @@ func (n *scheduleNode) FreeBytes(dir string) (int64, error) {
 }
 
 func (n *scheduleNode) CheckDisk(dir string, bytes int64) error {
-	return roomIn(dir, bytes, n.cfg.DiskFreeFloor)
+	return checkSpaceIn(dir, bytes, n.cfg.DiskFreeFloor)
 }
 
-func (n *scheduleNode) CheckDataDisk(bytes int64) error { return n.disk.room(bytes) }
+func (n *scheduleNode) CheckDataDisk(bytes int64) error { return n.disk.checkSpace(bytes) }
 
 func (n *scheduleNode) IsDiskFull(err error) bool {
 	return errors.Is(err, ErrStorageFull) && !errors.Is(err, ErrMemoryFull)
 }
 
-// EstimateBackupBytes counts results at their full size, because the store compresses them. The size of the store stands
-// in for their keys and for the events.
+// EstimateBackupBytes estimates the size of a backup as the sum of two sizes. The first is the size of the store on disk,
+// which serves as an estimate for the records' keys and for the events. That store compresses the saved results, so its size
+// understates them. The second size is therefore the uncompressed size of the saved results.
 func (n *scheduleNode) EstimateBackupBytes() int64 {
 	var results int64
-	n.state.glance(func(m *fsm.Machine) { results = int64(m.RecordBytes()) })
+	n.state.readUnlessDropped(func(m *fsm.Machine) { results = int64(m.RecordBytes()) })
 	return results + n.disk.store.Load()
 }
 
 func (n *scheduleNode) CheckMemory(bytes int64) error {
 	if n.cfg.memory().plus(bytes).Reaches(memorySpentPercent) {
-		runtime.GC() // the measurement may still include the last upload
+		// The measured memory may still include garbage from the last upload of a backup.
+		runtime.GC()
 	}
 	if m := n.cfg.memory(); m.plus(bytes).Reaches(memorySpentPercent) {
 		return fmt.Errorf("it needs %d MiB of memory, and the node uses %d of its %d MiB", bytes>>20, m.Used>>20, m.Budget>>20)

@@ -258,10 +258,10 @@ func TestVanishedBackupDirectoryIsReported(t *testing.T) {
 func TestBackupNeedsRoom(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	if err := roomIn(dir, 1, 1); err != nil {
+	if err := checkSpaceIn(dir, 1, 1); err != nil {
 		t.Errorf("no room for a byte: %v", err)
 	}
-	if err := roomIn(dir, 1<<62, 1); !errors.Is(err, ErrStorageFull) {
+	if err := checkSpaceIn(dir, 1<<62, 1); !errors.Is(err, ErrStorageFull) {
 		t.Errorf("room for everything: %v", err)
 	}
 }

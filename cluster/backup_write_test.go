@@ -26,7 +26,7 @@ func backupsAt(n *Node, cfg Config, wall func() time.Time) (*scheduleNode, *auto
 	cfg = cfg.withDefaults()
 	b := &scheduleNode{
 		backups: &backups{
-			cfg: cfg, log: cfg.Logger, wall: wall, roster: n.roster, state: n.State, disk: &diskState{cfg: cfg}, peers: n.peers,
+			cfg: cfg, log: cfg.Logger, wall: wall, clusterView: n.clusterView, state: n.State, disk: &diskState{cfg: cfg}, peers: n.peers,
 			leadership: n.leadership,
 		},
 		facts:     n.peers.facts,
@@ -97,7 +97,7 @@ func TestBackupYields(t *testing.T) {
 	mustPropose(t, n, complete(id, strings.Repeat("1", 5000)))
 
 	b, s := backupsOf(n, Config{BackupDir: t.TempDir()})
-	b.disk.headroom.Store(1 << 60)
+	b.disk.compactionSpace.Store(1 << 60)
 	if _, err := s.Backup(t.Context()); !errors.Is(err, ErrStorageFull) || len(snapshotsIn(t, b.cfg.BackupDir)) > 0 {
 		t.Errorf("a backup into the space that compactions need: %v", err)
 	}
@@ -138,7 +138,7 @@ func TestBackupYields(t *testing.T) {
 func TestBackupsOfARemovedNode(t *testing.T) {
 	t.Parallel()
 	leader, followers := newCluster(t)
-	bucket, gone := &memoryBucket{objects: map[string][]byte{}}, string(followers[0].roster.self)
+	bucket, gone := &memoryBucket{objects: map[string][]byte{}}, string(followers[0].clusterView.self)
 	places := []Config{{BackupDir: t.TempDir()}, {BackupBucket: bucket}, {BackupBucket: bucket, BackupBucketRotates: true}}
 	for _, cfg := range places[:2] {
 		for _, n := range followers {
@@ -150,7 +150,7 @@ func TestBackupsOfARemovedNode(t *testing.T) {
 	waitFor(t, "the removal", func() bool {
 		// On a busy machine, any node may lead by now. A leader that is to be removed hands over first.
 		_, _ = waitForLeader(t, leader, followers[0], followers[1]).RemoveNode(t.Context(), gone, RemoveOptions{Force: true})
-		return leader.roster.isRemoved(followers[0].roster.self)
+		return leader.clusterView.isRemoved(followers[0].clusterView.self)
 	})
 	for i, want := range []int64{1, 1, 0} {
 		b, s := backupsOf(leader, places[i])

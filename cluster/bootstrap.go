@@ -19,7 +19,7 @@ const (
 	agreementTimeout = 2 * time.Second
 )
 
-// bootstrapState is what a node knows while it bootstraps or joins a cluster.
+// bootstrapState holds a node's progress while it bootstraps or joins a cluster. mu guards the fields below it.
 type bootstrapState struct {
 	// wake starts the next search for other nodes at once.
 	wake chan struct{}
@@ -27,18 +27,20 @@ type bootstrapState struct {
 	mu            sync.Mutex
 	bootstrapping string          // why no cluster was bootstrapped yet
 	joining       string          // why this node could not join one yet
-	refusals      map[string]bool // the values of joining that were logged
-	// seeds are addresses of nodes besides the configured ones. rejectedPeers holds, by address, why a node is no peer.
+	refusals      map[string]bool // the values of the field `joining` that were already logged
+	// seeds are addresses of nodes in addition to the configured ones. rejectedPeers holds, by address, why this node
+	// rejected another one.
 	seeds         []string
 	rejectedPeers map[string]string
-	surveyed      bool // each known address was contacted once
-	// inCluster holds, by address, the nodes of this cluster name that belong to an existing cluster. While there is one,
-	// this node bootstraps no other. A node that stops responding stays in it, since its cluster may only be
+	surveyed      bool // each known address has been contacted at least once
+	// inCluster holds, by address, the nodes with this cluster name that belong to an existing cluster. While the map has an
+	// entry, this node bootstraps no cluster. A node that stops responding stays in the map, because its cluster may only be
 	// unreachable.
 	inCluster map[string]hello
 }
 
-// wait notes why no cluster was bootstrapped yet.
+// wait records the reason why no cluster was bootstrapped yet, and reports whether that reason has changed. It does not
+// block.
 func (b *bootstrapState) wait(reason string) (changed bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -47,12 +49,13 @@ func (b *bootstrapState) wait(reason string) (changed bool) {
 	return changed
 }
 
-// waitToJoin notes why this node could not join a cluster yet. Peers take turns to give their reasons, so isNew compares with all
-// earlier ones.
+// waitToJoin notes why this node could not join a cluster yet. Different peers give different reasons in turn, so isNew
+// compares the reason with all earlier ones, and not only with the last.
 func (b *bootstrapState) waitToJoin(reason string) (isNew bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.joining = reason; reason == "" || b.refusals == nil || len(b.refusals) >= maxRejectedPeers {
+	b.joining = reason
+	if reason == "" || b.refusals == nil || len(b.refusals) >= maxRejectedPeers {
 		b.refusals = make(map[string]bool)
 	}
 	isNew = !b.refusals[reason]
@@ -66,12 +69,12 @@ func (b *bootstrapState) reason() string {
 	return cmp.Or(b.joining, b.bootstrapping)
 }
 
-// bootstrapCluster creates a new cluster as soon as exactly the expected number of nodes see each other and agree. Only
-// the node with the lowest id acts. The others learn the configuration from it.
+// bootstrapCluster creates a new cluster as soon as exactly the expected number of nodes see each other and agree on the
+// voters. Only the node with the lowest id creates the cluster. The other nodes learn the Raft configuration from that node.
 func (m *membership) bootstrapCluster(ctx context.Context) {
 	ticker := time.NewTicker(bootstrapEvery)
 	defer ticker.Stop()
-	for !m.roster.hasState() && !m.handshake.binding.joined() {
+	for !m.clusterView.hasState() && !m.handshake.binding.joined() {
 		if reason := m.tryBootstrap(ctx); m.bootstrap.wait(reason) && reason != "" {
 			m.log.Info("waiting to bootstrap a cluster", "reason", reason)
 		}
@@ -91,7 +94,7 @@ func (m *membership) tryBootstrap(ctx context.Context) (reason string) {
 	if reason != "" {
 		return reason
 	}
-	if voters[0].ID != m.roster.self {
+	if voters[0].ID != m.clusterView.self {
 		return fmt.Sprintf("waiting for %s, which has the lowest id, to bootstrap the cluster", voters[0].ID)
 	}
 	if reason := m.agree(ctx, voters); reason != "" {
@@ -108,19 +111,20 @@ func (m *membership) tryBootstrap(ctx context.Context) (reason string) {
 func (m *membership) initialVoters() (voters []raft.Server, reason string) {
 	expect := m.cfg.BootstrapExpect
 	if expect == 1 {
-		return []raft.Server{{ID: m.roster.self, Address: raft.ServerAddress(m.cfg.RaftAdvertise)}}, ""
+		return []raft.Server{{ID: m.clusterView.self, Address: raft.ServerAddress(m.cfg.RaftAdvertise)}}, ""
 	}
 	for id, meta := range m.gossip.members() {
 		switch {
 		case meta.HasState:
 			return nil, fmt.Sprintf("%s is a member of a cluster already; waiting to join it", id)
 		case meta.Expect == 0 || meta.NonVoter:
-			continue // it waits until it can join
+			continue // that node only joins an existing cluster
 		case meta.Expect != expect:
 			return nil, fmt.Sprintf("%s expects %d nodes, this one %d: set the same number on all", id, meta.Expect, expect)
 		}
 		voters = append(voters, raft.Server{ID: id, Address: raft.ServerAddress(meta.RaftAddr)})
 	}
+
 	if len(voters) != expect {
 		reason := fmt.Sprintf("%d of %d expected nodes are here", len(voters), expect)
 		if len(voters) > expect {
@@ -142,7 +146,8 @@ func (m *membership) initialVoters() (voters []raft.Server, reason string) {
 	return voters, ""
 }
 
-// agree asks all initial voters whether they see the same nodes, and then makes them save their agreement.
+// agree asks all initial voters whether they see the same nodes. If they all do, it asks them a second time, to save their
+// agreement. It returns "" on success, and otherwise the reason for the failure.
 func (m *membership) agree(ctx context.Context, voters []raft.Server) (reason string) {
 	ctx, cancel := context.WithTimeout(ctx, agreementTimeout)
 	defer cancel()
@@ -159,7 +164,7 @@ func (m *membership) agree(ctx context.Context, voters []raft.Server) (reason st
 func (m *membership) askInitialVoters(ctx context.Context, voters []raft.Server, request BootstrapRequest) (reason string) {
 	for _, v := range voters {
 		var reply BootstrapReply
-		if v.ID == m.roster.self {
+		if v.ID == m.clusterView.self {
 			reply = m.answerBootstrap(request)
 		} else if err := m.handshake.ask(ctx, located(v.ID, v.Address), methodBootstrap, request, &reply); err != nil {
 			return fmt.Sprintf("%s does not answer: %v", v.ID, err)
@@ -182,7 +187,7 @@ func (m *membership) clusterToBootstrap() string {
 // answerBootstrap answers whether this node agrees to bootstrap a cluster with exactly these voters. With request.Bind
 // it saves its agreement.
 func (m *membership) answerBootstrap(request BootstrapRequest) BootstrapReply {
-	if m.roster.hasState() {
+	if m.clusterView.hasState() {
 		return BootstrapReply{Reason: "it is a member of a cluster already"}
 	}
 	own, reason := m.initialVoters()
@@ -195,6 +200,7 @@ func (m *membership) answerBootstrap(request BootstrapRequest) BootstrapReply {
 	if len(request.ClusterID) == 0 || len(request.ClusterID) > fsm.MaxNameBytes {
 		return BootstrapReply{Reason: "the request names no valid cluster id"}
 	}
+
 	binding := m.handshake.binding
 	err := binding.canBind(request.ClusterID, request.Voters)
 	if err == nil && request.Bind {

@@ -25,9 +25,10 @@ type bindingFile struct {
 	InitialVoters []raft.ServerID `json:"initialVoters,omitempty"`
 }
 
-// clusterBinding is the cluster to which this node belongs, or which it has agreed to bootstrap.
+// clusterBinding records the cluster to which this node belongs, or which it has agreed to bootstrap. mu guards the field
+// kept, which changes only after the file was written.
 type clusterBinding struct {
-	path string // "" keeps it in memory
+	path string // "" keeps the binding in memory only
 
 	mu   sync.Mutex
 	kept bindingFile
@@ -73,7 +74,8 @@ func (b *clusterBinding) initialVoters() (clusterID string, voters []raft.Server
 	return b.kept.ClusterID, b.kept.InitialVoters
 }
 
-// bind saves this node's agreement to bootstrap one cluster with these voters. It fails if the node is bound otherwise.
+// bind saves this node's agreement to bootstrap one cluster with these voters. It fails if the node has agreed to another
+// cluster or to other voters, or has joined a cluster.
 func (b *clusterBinding) bind(clusterName, clusterID string, voters []raft.ServerID) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -127,6 +129,7 @@ func (b *clusterBinding) recover(clusterName, clusterID string) error {
 	return b.keep(bindingFile{documentHead{documentVersion}, clusterName, clusterID, nil})
 }
 
+// keep saves the binding. The caller holds mu.
 func (b *clusterBinding) keep(next bindingFile) error {
 	if b.path != "" {
 		if err := writeDocument(b.path, next); err != nil {

@@ -20,7 +20,7 @@ func TestNoBindingWithoutAgreement(t *testing.T) {
 	var voters []raft.Server
 	for _, n := range nodes {
 		n.gossip.view.Load().NotifyJoin(ghostOf("n9"))
-		voters = append(voters, raft.Server{ID: n.roster.self, Address: raft.ServerAddress(n.cfg.RaftAddr)})
+		voters = append(voters, raft.Server{ID: n.clusterView.self, Address: raft.ServerAddress(n.cfg.RaftAddr)})
 	}
 	voters = append(voters, raft.Server{ID: "n9", Address: "127.0.0.1:1"})
 	if reason := nodes[0].agree(t.Context(), voters); reason == "" {

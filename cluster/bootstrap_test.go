@@ -122,7 +122,7 @@ func TestBootstrapAndRestart(t *testing.T) {
 	newTenant(t, leader)
 	for _, n := range nodes {
 		waitFor(t, "one cluster id", func() bool { return n.Status().ClusterID == clusterID && clusterID != "" })
-		if got := len(n.roster.voters()); got != 3 {
+		if got := len(n.clusterView.voters()); got != 3 {
 			t.Errorf("%s: %d voters", n.ID(), got)
 		}
 	}
@@ -156,8 +156,8 @@ func TestDifferentExpectations(t *testing.T) {
 func noCluster(t *testing.T, nodes ...*Node) {
 	t.Helper()
 	for _, n := range nodes {
-		if n.roster.hasState() || n.IsLeader() {
-			t.Errorf("%s is a member of a cluster: %+v", n.ID(), n.roster.servers())
+		if n.clusterView.hasState() || n.IsLeader() {
+			t.Errorf("%s is a member of a cluster: %+v", n.ID(), n.clusterView.servers())
 		}
 	}
 }
@@ -231,7 +231,7 @@ func TestNewcomerJoins(t *testing.T) {
 	hosts := newHosts(t, 3, 2)
 	leader, _ := formed(t, startAll(t, hosts[:2]))
 	newcomer := hosts[2].start(t)
-	waitFor(t, "the newcomer to vote", func() bool { return ready(newcomer) && len(newcomer.roster.voters()) == 3 })
+	waitFor(t, "the newcomer to vote", func() bool { return ready(newcomer) && len(newcomer.clusterView.voters()) == 3 })
 	if got, want := newcomer.Status().ClusterID, leader.Status().ClusterID; got != want {
 		t.Errorf("it is in cluster %s, the others in %s", got, want)
 	}

@@ -6,45 +6,52 @@ import (
 	"time"
 )
 
-// maxDrift is how much slower than this node's monotonic clock a leader's clock may run. Machines differ, and a leader
-// of an older release slows its clock by this much while the wall clocks are behind.
+// maxDrift is the fraction by which a leader's clock may run slower than this node's monotonic clock. There are two causes:
+// the clocks of machines run at different speeds, and a leader of an older release slows its clock by this fraction while
+// the wall clocks are behind.
 const maxDrift = 0.001
 
-// maxCarryDelay is how old a leader's reply may be to set a carried clock back. A later reply, from a paused process or
-// over a slow network, may only move the clock forward.
+// maxCarryDelay limits which replies of the leader may set a follower's clock back. If the round trip took longer, as with a
+// paused process or a slow network, the time in the reply may be stale. Such a reply may only move the clock forward.
 const maxCarryDelay = 100 * time.Millisecond
 
-// clusterClock is the time that the leader writes into log entries. Leaders carry it on from each other instead of
-// reading a wall clock. So no lease ends early when a wall clock jumps, on any node, by any amount:
+// clusterClock is the time that the leader writes into log entries. Each leader continues the clock of its predecessor
+// instead of reading a wall clock. So no lease ends early when a wall clock jumps, on any node, by any amount.
+//
+// A node "carries" the clock if it has learned the time from a leader, or has been the leader itself. The rules are:
 //
 //   - The leader advances the clock by its own monotonic clock, and by nothing else.
-//   - A follower notes the leader's clock with each reply, and continues from there if it becomes leader. The noted time
-//     is late by the network delay, never ahead. To keep it so, a follower's clock runs slow by maxDrift.
-//   - After a cold start of the whole cluster, no node carries the clock. The leader then continues from the last applied
-//     timestamp. The time during which the cluster was down does not count.
-//   - A new leader continues only the clock of the last term in its log. A node that was cut off during a cold start of the
-//     others still carries an earlier clock, which is ahead by the outage. If a leader fails before any node has noted
-//     its clock, the next term begins like a cold start.
+//   - A follower notes the leader's clock from each reply of the leader, and continues from there if it becomes leader. The
+//     noted time is behind the leader's clock by the network delay, and never ahead of it. To keep it that way, a follower's
+//     clock runs slow by maxDrift.
+//   - After a cold start, which is a restart of all nodes, no node carries the clock. The leader then continues from the
+//     timestamp of the last applied entry. The time during which the cluster was down does not count.
+//   - A node may have been cut off, and kept running, while all others had a cold start. Its clock has then counted the
+//     outage, and is ahead of their clock by that time. So a new leader continues the clock that it carries only if it got
+//     that clock in the last term that appears in its log. If a leader fails before any node has noted its clock, the next
+//     term therefore begins like a cold start.
 //
 // So no lease and no TTL ends because of a wall clock, and an operator need not check the clocks before a restart. The
-// price is that a record may outlive its TTL by each outage, and by up to stampEvery for each cold start. Jumping to
-// the wall clock at a cold start would not be safe: nothing distinguishes an outage of 40 days from clocks that are 40
-// days ahead until NTP has corrected them.
+// price is that a record may outlive its TTL by the length of each outage. Each cold start adds up to stampEvery to that,
+// because an idle leader commits a timestamp only that often. Jumping to the wall clock at a cold start would not be safe:
+// until NTP has corrected the wall clocks, an outage of 40 days looks the same as wall clocks that are 40 days ahead.
 //
-// Dates in usage, in the audit log and in responses must be right again soon. So the state contains an offset between
-// the cluster clock and the wall clocks. A cold start sets it by the median wall clock. The leader corrects it, in
-// either direction, when a majority has differed by wallStep for wallPatience. Wrong wall clocks cause wrong dates
-// while they are wrong, and nothing else.
+// The cluster clock can thus fall behind real time, but the dates in usage, in the audit log and in responses must soon be
+// right again. So the state contains an offset between the cluster clock and the wall clocks. A cold start sets the offset
+// from the median of the wall clocks. The leader corrects the offset, in either direction, when the wall clocks of a majority
+// have been off by wallStep for as long as wallPatience. The only effect of wrong wall clocks is that dates are wrong until
+// those clocks are corrected.
 //
-// The scheme avoids etcd's lease bugs (#2660, #9888, #12291): max(previous, wall) ends all leases early when leadership
-// moves to a node whose wall clock is ahead.
+// The scheme avoids etcd's lease bugs (#2660, #9888, #12291). A simpler clock, computed as max(previous time, wall clock),
+// would end all leases early when leadership moves to a node whose wall clock is ahead.
 type clusterClock struct {
-	mu sync.Mutex
-	// The clock showed base at the monotonic instant at, and has run at 1-slow times real time since.
+	mu sync.Mutex // guards all fields
+	// The clock showed the time `base` at the monotonic instant `at`. Since then, it has run at (1 - slow) times the speed
+	// of real time.
 	base time.Time
 	at   time.Time
 	slow float64
-	term uint64 // of the leader whose clock this one carries on; 0 if there is none
+	term uint64 // the term of the leader from which the clock comes; 0 if there is none
 }
 
 // now returns the cluster's time.
@@ -68,53 +75,70 @@ func (c *clusterClock) reading() (now time.Time, term uint64) {
 	return c.nowLocked(time.Now()), c.term
 }
 
-// set makes the clock show t, at real-time speed. This node leads the term.
+// set makes the clock show t, and run at full speed. This node must be the leader of the term.
 func (c *clusterClock) set(t time.Time, term uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.base, c.at, c.slow, c.term = t, time.Now(), 0, term
+	c.base = t
+	c.at = time.Now()
+	c.slow = 0
+	c.term = term
 }
 
-// carry continues from the leader's clock, as its reply showed it. asked and arrived are when the request was sent and
-// the reply arrived.
+// carry makes this clock continue from the time `leader`, which a reply of the leader contained. The parameter `asked` is
+// when the request was sent, and `arrived` is when the reply arrived.
 func (c *clusterClock) carry(leader time.Time, term uint64, asked, arrived time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if term < c.term || term == c.term && arrived.Sub(asked) > maxCarryDelay && !leader.After(c.nowLocked(arrived)) {
+	if term < c.term {
 		return
 	}
-	c.base, c.at, c.slow, c.term = leader, arrived, maxDrift, term
+	slowReply := arrived.Sub(asked) > maxCarryDelay
+	if term == c.term && slowReply && !leader.After(c.nowLocked(arrived)) {
+		return
+	}
+	c.base = leader
+	c.at = arrived
+	c.slow = maxDrift
+	c.term = term
 }
 
-// runSlow makes the clock run as slowly as a leader's may. A node that stops leading uses it: a clock ahead of the new
-// leader's would end leases early if this node were elected again.
+// runSlow slows the clock down by maxDrift, to the lowest speed that a leader's clock may have. A node calls it when it
+// stops leading. Otherwise its clock could get ahead of the new leader's clock, and would end leases early if this node were
+// elected again.
 func (c *clusterClock) runSlow() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	mono := time.Now()
-	c.base, c.at, c.slow = c.nowLocked(mono), mono, maxDrift
+	c.base = c.nowLocked(mono)
+	c.at = mono
+	c.slow = maxDrift
 }
 
-// restart continues from the timestamp of a state of another epoch, which has its own clock. No node has carried that
-// clock on yet.
+// restart sets the clock to the timestamp of a state from another epoch, such as a restored backup. Such a state has its own
+// clock, which no node carries yet.
 func (c *clusterClock) restart(stampMs int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.base, c.at, c.slow, c.term = time.UnixMilli(stampMs), time.Now(), 0, 0
+	c.base = time.UnixMilli(stampMs)
+	c.at = time.Now()
+	c.slow = 0
+	c.term = 0
 }
 
-// raise makes the clock show at least the timestamp of an applied entry. The entry may be old, so the clock does not
-// count as carried.
+// raise moves the clock forward to the timestamp of an applied entry, if the clock is behind that timestamp. The entry may
+// be old, so its timestamp does not tell the leader's present time. Therefore raise does not make this node carry the clock.
 func (c *clusterClock) raise(stampMs int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	mono := time.Now()
 	if stamp := time.UnixMilli(stampMs); stamp.After(c.nowLocked(mono)) {
-		c.base, c.at = stamp, mono
+		c.base = stamp
+		c.at = mono
 	}
 }
 
-// medianTime returns the median. Of an even number it takes the lower one.
+// medianTime returns the median. For an even number of times, it returns the earlier of the two in the middle.
 func medianTime(ts []time.Time) time.Time {
 	sorted := slices.Clone(ts)
 	slices.SortFunc(sorted, time.Time.Compare)

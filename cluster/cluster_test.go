@@ -72,7 +72,7 @@ func TestStaleReadsOfADeposedLeader(t *testing.T) {
 	for _, f := range followers {
 		closeNode(t, f)
 	}
-	waitFor(t, "the leader to step down", func() bool { return leader.roster.readyTerm.Load() == 0 })
+	waitFor(t, "the leader to step down", func() bool { return leader.clusterView.readyTerm.Load() == 0 })
 	_, _, before := leader.ReadStale(record("1"))
 	waitFor(t, "the bound to grow", func() bool {
 		_, _, age := leader.ReadStale(record("1"))
@@ -127,13 +127,13 @@ func TestSuccession(t *testing.T) {
 	first, followers := newCluster(t)
 	id := fsm.RecordID{Tenant: newTenant(t, first), Scope: "orders", Key: "1"}
 	granted := mustPropose(t, first, claim(id, "owner"))
-	terms := []uint64{first.roster.readyTerm.Load()}
+	terms := []uint64{first.clusterView.readyTerm.Load()}
 	check := func(leader *Node) {
 		t.Helper()
-		if got, want := leader.roster.readyTerm.Load(), leader.raft.CurrentTerm(); got != want || want <= terms[len(terms)-1] {
+		if got, want := leader.clusterView.readyTerm.Load(), leader.raft.CurrentTerm(); got != want || want <= terms[len(terms)-1] {
 			t.Errorf("ready in term %d of %d, after %v", got, want, terms)
 		}
-		terms = append(terms, leader.roster.readyTerm.Load())
+		terms = append(terms, leader.clusterView.readyTerm.Load())
 		v, _, err := leader.Read(t.Context(), id)
 		if err != nil || v.State != fsm.StateLocked || v.LeaseEndMs < granted.LeaseEndMs {
 			t.Errorf("%+v, %v", v, err)
@@ -169,8 +169,8 @@ func TestSuccession(t *testing.T) {
 	second.Drain()
 	next := waitForLeader(t, third, again)
 	check(next)
-	if second.roster.readyTerm.Load() != 0 {
-		waitFor(t, "the old leader to step back", func() bool { return second.roster.readyTerm.Load() == 0 })
+	if second.clusterView.readyTerm.Load() != 0 {
+		waitFor(t, "the old leader to step back", func() bool { return second.clusterView.readyTerm.Load() == 0 })
 	}
 }
 
@@ -235,10 +235,10 @@ func TestStatusAfterAKill(t *testing.T) {
 	leader, followers := newCluster(t)
 	n := followers[0]
 	waitFor(t, "all to be healthy", func() bool { return n.Status().HealthyVoters == 3 })
-	server, _ := n.roster.serverOf(leader.roster.self)
+	server, _ := n.clusterView.serverOf(leader.clusterView.self)
 	closeNode(t, leader)
 	n.peers.ping(t.Context(), server)
-	if got := n.memberStatus(leader.roster.self); got.Reachable || got.Healthy || got.Role != "" || got.LastSeen < 0 {
+	if got := n.memberStatus(leader.clusterView.self); got.Reachable || got.Healthy || got.Role != "" || got.LastSeen < 0 {
 		t.Errorf("a node that has just ended: %+v", got)
 	}
 }

@@ -27,25 +27,28 @@ const (
 
 	DefaultClusterName       = "syllecta"
 	DefaultSnapshotThreshold = 16_384
-	DefaultStoreDeadline     = 4 * time.Second // when a leader's disk hangs, the cluster acknowledges again within 6 s
+	DefaultStoreDeadline     = 4 * time.Second // so that writes resume within 6 s when the leader's disk hangs
 	DefaultDiskFreeFloor     = 256 << 20
 	DefaultPromoteAfter      = 5 * time.Second
 	DefaultBackupEvery       = time.Hour
 	DefaultBackupKeep        = 24
 	DefaultScrubAfter        = 24 * time.Hour
 
-	// MaxWait bounds Call.Wait.
+	// MaxWait limits Call.Wait.
 	MaxWait = propose.MaxWait
-	// MaxCallsPerProposal bounds one Propose.
+	// MaxCallsPerProposal limits one Propose.
 	MaxCallsPerProposal = propose.MaxCallsPerProposal
 )
 
-// RaftMultiplier scales these timeouts. Below 300 ms, two loaded cores cause elections without a reason.
+// These are raft's timeouts, before Config.RaftMultiplier scales them. The election timeout is 300 ms because a shorter one
+// leads to needless elections on a machine with two busy cores.
 //
-// A follower calls an election after one to two heartbeat timeouts without the leader. The others agree (pre-vote) after one.
-// So a short heartbeat timeout replaces a failed leader soon, and a single impatient follower disturbs nobody. The lease, after
-// which a leader without a majority steps down, is as long as raft allows: a short one would depose a leader that only
-// lacked processor time.
+// A follower calls an election when it has not heard from the leader for one to two heartbeat timeouts. So a short heartbeat
+// timeout replaces a failed leader soon. A single follower that times out still disturbs no other node: the other nodes agree
+// to the election (pre-vote) only if they have not heard from the leader for one heartbeat timeout either.
+//
+// A leader steps down when it has been out of contact with a majority for the length of the leader lease. The lease has the
+// largest value that raft allows, because a short lease would depose a leader that only lacked CPU time.
 const (
 	baseElectionTimeout  = 300 * time.Millisecond
 	baseHeartbeatTimeout = 250 * time.Millisecond
@@ -69,67 +72,84 @@ type Config struct {
 	NonVoter bool
 	// PromoteAfter is how long a node that has joined must be healthy before it becomes a voter.
 	PromoteAfter time.Duration
-	// MaxFeatureLevel caps the feature level that this node offers, so that the cluster can go back to an older release.
-	// It lowers no level that the cluster has reached. 0 is no cap.
+	// MaxFeatureLevel caps the feature level that this node offers, so that the cluster can go back to an older release. The
+	// feature level selects the formats and rules that the cluster uses. The cap does not lower a level that the cluster has
+	// already reached. 0 means no cap.
 	MaxFeatureLevel int
 
-	// The PEM files of the CA of all nodes, of this node's certificate, and of its key: all or none. Without them,
-	// connections between nodes are neither encrypted nor authenticated.
+	// These are three PEM files: the CA that all nodes share, this node's certificate, and that certificate's key. Set all
+	// three or none. Without them, connections between nodes are neither encrypted nor authenticated.
 	NodeCAFile, NodeCertFile, NodeKeyFile string
-	// GossipKeyFile holds base64 keys of 32 bytes, one per line. The first encrypts; all of them decrypt. Without it,
-	// gossip is plain text.
+	// GossipKeyFile holds base64 keys of 32 bytes, one per line. The first key is used to encrypt, and any of the keys can
+	// decrypt. Without this file, gossip is plain text.
 	GossipKeyFile string
 
-	// BackupDir receives a backup of this node's state every BackupEvery. The newest BackupKeep are kept. "" makes
-	// none.
+	// BackupDir is the directory to which the node writes a backup of its state, at intervals of BackupEvery. The node keeps
+	// the newest BackupKeep backups. If BackupDir is "", no backups are written to a directory.
 	BackupDir   string
 	BackupEvery time.Duration
 	BackupKeep  int
-	// BackupKeepBytes limits the kept backups together; the newest stays even if it is larger. 0 lets them take as much as
-	// they leave free on the disk of the data, and nearly all of another.
+	// BackupKeepBytes limits the total size of the kept backups. The newest backup is kept even if it alone exceeds the
+	// limit.
+	//
+	// With 0, the limit depends on the disk. On the disk that holds DataDir, the backups may take half of the space that
+	// would be free without them. On another disk, they may take nearly all of that space.
 	BackupKeepBytes int64
-	// BackupBucket receives backups like BackupDir, with or without it. BackupKeepBytes does not apply to it.
+	// BackupBucket is a bucket that receives backups in the same way as BackupDir. It works whether or not BackupDir is set.
+	// BackupKeepBytes does not apply to the bucket.
 	BackupBucket BackupBucket
-	// BackupBucketRotates leaves the deletion of old backups in the bucket to its lifecycle rule.
+	// BackupBucketRotates says that the bucket's lifecycle rule deletes old backups, so the node does not delete them.
 	BackupBucketRotates bool
 	// BackupCompress compresses scheduled backups with zstd, before any encryption.
 	BackupCompress bool
-	// EncryptBackup returns a writer that encrypts a scheduled backup into w, in the format of age. With nil, backups are plain.
+	// EncryptBackup returns a writer that encrypts a scheduled backup into w, in the file format of the encryption tool age.
+	// If EncryptBackup is nil, backups are not encrypted.
 	EncryptBackup func(w io.Writer) (io.WriteCloser, error)
 
 	LogStore string // one of logstore.Kinds; it must match an existing DataDir
-	// FlushFirst makes a leader flush each entry before it replicates it. By default it does both at once, which is as
-	// durable and faster.
+	// FlushFirst makes a leader flush each entry to its disk before replicating the entry. By default the leader does both
+	// in parallel, which is just as durable, and faster.
 	FlushFirst bool
 
-	RaftMultiplier    int           // 1…MaxRaftMultiplier, scales all of raft's timeouts
-	SnapshotThreshold uint64        // log entries after which a snapshot is due
-	segmentBytes      int           // logstore.DefaultSegmentBytes; tests use less
-	logBytes          int64         // snaplog.DefaultLogBytes; tests use less
-	rowsInMemory      bool          // for simulations, which Pebble would slow down
-	featureLevel      uint32        // fsm.FeatureLevel; tests of upgrades raise it to stand in for a later release
-	StoreDeadline     time.Duration // a store call that takes longer ends the process
-	DiskFreeFloor     int64         // free bytes below which claims and events are rejected; a twentieth of a small disk
+	RaftMultiplier    int    // 1…MaxRaftMultiplier, scales all of raft's timeouts
+	SnapshotThreshold uint64 // log entries after which a snapshot is due
+	// The next four fields are only for tests. segmentBytes defaults to logstore.DefaultSegmentBytes, and logBytes to
+	// snaplog.DefaultLogBytes; tests use smaller values.
+	segmentBytes int
+	logBytes     int64
+	rowsInMemory bool // for simulations, which Pebble would slow down
+	// featureLevel defaults to fsm.FeatureLevel. Tests of upgrades raise it, so that the node acts like a later release.
+	featureLevel  uint32
+	StoreDeadline time.Duration // a store call that takes longer ends the process
+	// DiskFreeFloor is the number of free bytes on the disk below which the node rejects claims and events. The value is
+	// capped at 1/20 of the disk's size. If the store needs more free space than that for its own work, the node rejects
+	// them earlier.
+	DiskFreeFloor int64
 
-	// ScrubAfter is how long after an erasure the node rewrites the files that held the data.
+	// ScrubAfter is the delay between an erasure of data and the scrub, in which the node rewrites the files that held that
+	// data.
 	ScrubAfter time.Duration
 
-	// Memory measures the process, many times a second. With nil, the node never lacks memory.
+	// Memory measures the memory of the process. The node calls it many times a second. If it is nil, the node assumes that
+	// it always has enough memory.
 	Memory func() Memory
 
-	// HoldDeliveries makes this node hold webhook deliveries whenever it becomes leader, and refuse to release them. It
-	// is for drills.
+	// HoldDeliveries makes this node hold back all webhook deliveries whenever it becomes leader, and refuse requests to
+	// resume the deliveries. It is meant for drills, such as a trial restore of a backup.
 	HoldDeliveries bool
 
-	// Settings are those that must be equal on all nodes. The node only reports them, see UnequalSettings.
+	// Settings lists the settings that must be equal on all nodes. The node only reports them: see UnequalSettings.
 	Settings []Setting
-	// Secrets returns a new map of the secrets that must be equal on all nodes, by their names for people. See UnequalSecrets.
+	// Secrets returns a new map of the secrets that must be equal on all nodes. Its keys are the names that an operator
+	// sees. See UnequalSecrets.
 	Secrets func() map[string][]byte
-	// FileChecks load further files that the next start needs. The node reports their errors, which must name the file and hold no secret.
+	// FileChecks are functions that test whether the files that the node needs at its next start can still be loaded. They
+	// cover files that this package does not read itself, such as the admin token's file. The node reports their errors, so
+	// each error must name the file and must not contain a secret.
 	FileChecks []func() error
 
-	// OnLeader runs while this node leads; nil does nothing. It must return soon after ctx ends: until then, the node
-	// cannot lead again.
+	// OnLeader, if not nil, runs while this node is the leader. It must return soon after ctx ends, because the node cannot
+	// become leader again until OnLeader has returned.
 	OnLeader func(ctx context.Context, n *Node)
 
 	Version string

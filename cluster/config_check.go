@@ -24,13 +24,15 @@ func IdentityIn(dir string) (nodeID, clusterID string, err error) {
 	return nodeID, binding.ClusterID, nil
 }
 
-// CheckConfig returns an error if [Open] would refuse the configuration, its certificates or its keys, or if they do not fit the data
-// directory. It writes nothing, so the node may be running. nodeID is "" if the node would draw one.
+// CheckConfig returns an error if [Open] would refuse the configuration, its certificates or its keys, or if they do not
+// match the data directory. It writes nothing, so it is safe to call while the node runs. The returned nodeID is "" if the
+// node would generate a random id.
 func CheckConfig(cfg Config) (nodeID string, err error) {
 	cfg = cfg.withDefaults()
 	if err := errors.Join(cfg.validate(), refuseRemoved(cfg.DataDir)); err != nil {
 		return "", err
 	}
+
 	certificates, err := loadNodeCertificates(cfg, raft.ServerID(cfg.NodeID))
 	if err != nil {
 		return "", err
@@ -45,9 +47,14 @@ func CheckConfig(cfg Config) (nodeID string, err error) {
 	if _, err := openClusterBinding(cfg.DataDir, cfg.ClusterName); err != nil {
 		return "", err
 	}
-	if kind, err := logstore.KindIn(cfg.DataDir); err == nil && kind != "" && cfg.LogStore != logstore.Auto && cfg.LogStore != kind {
-		return "", fmt.Errorf("%s has its log in the store %s, not %s: see syllecta log-store convert", cfg.DataDir, kind, cfg.LogStore)
+
+	kind, kindErr := logstore.KindIn(cfg.DataDir)
+	hasLog := kindErr == nil && kind != ""
+	if hasLog && cfg.LogStore != logstore.Auto && cfg.LogStore != kind {
+		return "", fmt.Errorf("%s has its log in the store %s, not %s: see syllecta log-store convert",
+			cfg.DataDir, kind, cfg.LogStore)
 	}
+
 	if cfg.GossipAddr != "" {
 		if _, _, err = splitAddr(cfg.GossipAdvertise); err == nil && cfg.GossipKeyFile != "" {
 			_, err = loadGossipKeys(cfg.GossipKeyFile)

@@ -17,8 +17,8 @@ type SettingValue struct {
 	Nodes []string
 }
 
-// UnequalSettings compares the settings of the nodes that respond. A node of a release that does not report a setting is left out
-// of that setting's comparison.
+// UnequalSettings compares the settings of the nodes that respond. If a node's release does not report a setting, the
+// comparison of that setting leaves the node out.
 func UnequalSettings(nodes []NodeStatus) []UnequalSetting {
 	var all []UnequalSetting
 	for i := range nodes {
@@ -29,7 +29,8 @@ func UnequalSettings(nodes []NodeStatus) []UnequalSetting {
 		for _, s := range n.Settings {
 			at := slices.IndexFunc(all, func(u UnequalSetting) bool { return u.Name == s.Name })
 			if at < 0 {
-				at, all = len(all), append(all, UnequalSetting{Name: s.Name})
+				at = len(all)
+				all = append(all, UnequalSetting{Name: s.Name})
 			}
 			all[at].add(s.Value, n.ID)
 		}
@@ -40,7 +41,8 @@ func UnequalSettings(nodes []NodeStatus) []UnequalSetting {
 func (u *UnequalSetting) add(value, node string) {
 	at := slices.IndexFunc(u.Values, func(v SettingValue) bool { return v.Value == value })
 	if at < 0 {
-		at, u.Values = len(u.Values), append(u.Values, SettingValue{Value: value})
+		at = len(u.Values)
+		u.Values = append(u.Values, SettingValue{Value: value})
 	}
 	u.Values[at].Nodes = append(u.Values[at].Nodes, node)
 }

@@ -19,20 +19,22 @@ import (
 
 const (
 	ballastFile = "ballast"
-	// maxBallastBytes and ballastShare, a part of the file system, bound the size of a ballast.
+	// The ballast takes 1/ballastShare of the file system, but at most maxBallastBytes.
 	maxBallastBytes = 64 << 20
 	ballastShare    = 50
-	// ballastReleaseShare: the ballast is released when the free space is less than this part of the ballast's size.
+	// The node releases the ballast when the free space falls below 1/ballastReleaseShare of the ballast's size.
 	ballastReleaseShare = 4
-	// startShare is the size of the reserve for the next start, as a part of the ballast's size.
+	// A second, smaller file reserves space for the node's next start (see reserveNextStart). It takes 1/startShare of the
+	// ballast's size.
 	startShare = 8
 	// ballastPause is how long the node waits before it reserves the ballast again, after releasing it or after a
 	// failure.
 	ballastPause = 10 * time.Second
 )
 
-// ballast is disk space reserved for emergencies. When claims are already rejected, results, votes and terms must still
-// be written. The node releases the ballast when the disk is full, and reserves it again later.
+// ballast is disk space that a file reserves for emergencies. A node with little free space rejects claims, but it must
+// still write the results of running work, and Raft's votes and terms. So the node releases the ballast when the disk is
+// full, and reserves it again later.
 type ballast struct {
 	path string
 	log  *slog.Logger
@@ -40,14 +42,18 @@ type ballast struct {
 	held  atomic.Int64 // bytes reserved
 	short atomic.Bool  // a write found no space, and the ballast is not reserved again yet
 
-	mu      sync.Mutex // held while the file is made or removed
-	notYet  time.Time  // no attempt to reserve before this
+	mu      sync.Mutex // guards the next two fields; is held while the file is created or removed
+	notYet  time.Time  // the earliest time for the next attempt to reserve the ballast
 	refused string     // why it could not be reserved the last time
 
-	freedAtStart, forStart int64 // bytes; see reserveNextStart, which only housekeep calls
+	// These fields describe the space that is reserved for starting the node. After openBallast has returned, only
+	// reserveNextStart uses them, and it runs on the goroutine of housekeep.
+	freedAtStart int64 // the bytes that this process released when it started
+	forStart     int64 // the bytes that are reserved for the next start
 }
 
-// openBallast finds the ballast of an earlier process. It keeps a complete one and removes an incomplete one.
+// openBallast looks for a ballast file that an earlier process has left. It keeps the file if all its space is allocated,
+// and removes it otherwise.
 func openBallast(dir string, log *slog.Logger) (*ballast, error) {
 	b := &ballast{path: filepath.Join(dir, ballastFile), log: log}
 	if info, err := os.Stat(b.startPath()); err == nil && os.Remove(b.startPath()) == nil {
@@ -75,8 +81,11 @@ func openBallast(dir string, log *slog.Logger) (*ballast, error) {
 // ballastSize returns the size of the ballast for a file system of that size.
 func ballastSize(total int64) int64 { return min(maxBallastBytes, total/ballastShare) }
 
-// adjust releases or reserves the ballast, depending on the free space. The two thresholds are so far apart that
-// neither action causes the other, and that reserving never brings the free space near the floor.
+// adjust releases or reserves the ballast, depending on the free space. The parameter `floor` is the free space below which
+// the node rejects claims.
+//
+// adjust reserves the ballast only when much space is free, and releases it only when almost none is. So neither action
+// triggers the other, and reserving does not bring the free space near the floor.
 func (b *ballast) adjust(now time.Time, free, total, floor int64) {
 	size := ballastSize(total)
 	switch held := b.held.Load(); {
@@ -89,11 +98,11 @@ func (b *ballast) adjust(now time.Time, free, total, floor int64) {
 	case held == 0:
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		b.cannot(fmt.Sprintf("only %d bytes are free", free))
+		b.noteRefusal(fmt.Sprintf("only %d bytes are free", free))
 	}
 }
 
-// reserve creates the file, unless that failed within ballastPause.
+// reserve creates the file, unless a failure or a release happened less than ballastPause ago.
 func (b *ballast) reserve(now time.Time, size int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -102,7 +111,7 @@ func (b *ballast) reserve(now time.Time, size int64) {
 	}
 	if err := b.make(size); err != nil {
 		b.notYet = now.Add(ballastPause)
-		b.cannot(err.Error())
+		b.noteRefusal(err.Error())
 		if !logstore.OutOfSpace(err) { // there is space, but it cannot be reserved
 			b.short.Store(false)
 		}
@@ -114,8 +123,8 @@ func (b *ballast) reserve(now time.Time, size int64) {
 	b.log.Info("reserved emergency disk space", "bytes", size)
 }
 
-// cannot notes why there is no ballast, and logs the first reason.
-func (b *ballast) cannot(reason string) {
+// noteRefusal notes why there is no ballast, and logs the first reason. The caller holds mu.
+func (b *ballast) noteRefusal(reason string) {
 	if b.refused == "" {
 		b.log.Warn("cannot reserve emergency disk space", "reason", reason)
 	}
@@ -143,35 +152,42 @@ func (b *ballast) release(reason string) {
 	}
 	err := os.Remove(b.path)
 	if err == nil {
-		err = logstore.SyncDir(filepath.Dir(b.path)) // journalling file systems free the blocks only then
+		// A journalling file system frees the file's blocks only after the directory is synced.
+		err = logstore.SyncDir(filepath.Dir(b.path))
 	}
 	if err != nil {
 		b.log.Error("cannot release the reserved disk space", "error", err)
 		return
 	}
 	b.held.Store(0)
-	b.notYet, b.refused = time.Now().Add(ballastPause), reason
-	b.log.Warn("released the reserved disk space: new claims are rejected, results are still saved", "bytes", size, "reason", reason)
+	b.notYet = time.Now().Add(ballastPause)
+	b.refused = reason
+	b.log.Warn("released the reserved disk space: new claims are rejected, results are still saved",
+		"bytes", size, "reason", reason)
 }
 
-// freeSpace releases the ballast for a write that found no space.
-func (b *ballast) freeSpace() {
+// releaseForWrite releases the ballast for a write that found no space.
+func (b *ballast) releaseForWrite() {
 	b.short.Store(true)
 	b.release("a write found no space")
 }
 
-// spent reports whether the ballast was released for a write and is not reserved again yet. All free space then belongs
-// to the log.
+// spent reports whether the ballast was released because a write found no space, and has not been reserved again. During
+// that time, all free space is kept for the Raft log.
 func (b *ballast) spent() bool { return b.short.Load() }
 
-// reserveNextStart keeps the space that the next start needs to open its store, because the ballast may be spent by then. Without
-// the ballast, the log needs the free space, so the node takes back only what its own start has freed. It may be called on nil.
+// reserveNextStart reserves the space that the node will need to open its store when it next starts. This is separate from
+// the ballast, because the ballast may have been released by then.
+//
+// While there is no ballast, the Raft log needs the free space. In that case, reserveNextStart takes at most as much space
+// as this process released when it started. The receiver may be nil.
 func (b *ballast) reserveNextStart(free int64) {
 	if b == nil {
 		return
 	}
 	size := cmp.Or(b.held.Load()/startShare, min(b.freedAtStart, free-free/4))
-	if b.freedAtStart = 0; size <= b.forStart {
+	b.freedAtStart = 0
+	if size <= b.forStart {
 		return
 	}
 	b.forStart = size
@@ -180,5 +196,5 @@ func (b *ballast) reserveNextStart(free int64) {
 	}
 }
 
-// startPath is the file of reserveNextStart, which openBallast removes.
+// startPath returns the path of the file that reserveNextStart creates and openBallast removes.
 func (b *ballast) startPath() string { return b.path + "-start" }

@@ -158,7 +158,7 @@ func TestBallastAfterAFailedWrite(t *testing.T) {
 	b := newBallast(t, t.TempDir())
 	now := time.Now()
 	b.adjust(now, 1<<40, 100*mib, 5*mib)
-	b.freeSpace()
+	b.releaseForWrite()
 	if !b.spent() || b.held.Load() != 0 {
 		t.Fatal("it was not given up")
 	}
@@ -178,7 +178,7 @@ func TestBallastThatCannotBeReserved(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b.freeSpace()
+	b.releaseForWrite()
 	for i := range 3 {
 		b.adjust(time.Now().Add(time.Duration(i)*ballastPause), 1<<40, 100*mib, 5*mib)
 	}
@@ -235,7 +235,7 @@ func testStoreOnAFullDisk(t *testing.T, kind, dir string) {
 	rooms := 0
 	guard := logstore.Guard{Deadline: time.Hour, Fatal: f.report, FreeSpace: func() {
 		rooms++
-		b.freeSpace()
+		b.releaseForWrite()
 	}}
 	logs, stable := guard.Watch(store, store)
 	written := func(index uint64) *raft.Log {
@@ -338,7 +338,7 @@ func TestSnapshotWithoutSpace(t *testing.T) {
 	if sink, err = create(); err != nil {
 		t.Fatal(err)
 	}
-	b.freeSpace()
+	b.releaseForWrite()
 	if _, err := sink.Write([]byte("more")); !errors.Is(err, snapstore.ErrNoRoom) {
 		t.Errorf("it goes on: %v", err)
 	}

@@ -15,32 +15,34 @@ import (
 )
 
 const (
-	// measureEvery is how often a node measures its memory. Large results fill some megabytes in that time.
+	// measureEvery is how often a node measures its memory. The interval is short, because clients that save large results
+	// can fill several megabytes even between two such measurements.
 	measureEvery = 50 * time.Millisecond
-	// A full node collects its garbage to learn whether room has come back. In between, it pauses for collectEvery, and for
-	// collectPauses times as long as the collection took.
+	// A node with full memory runs the garbage collector to learn whether memory has become free. The pause between two runs
+	// is collectEvery + collectPauses × the duration of the last run.
 	collectEvery  = time.Second
 	collectPauses = 10
-	// handOverAfter is how long a leader must lack room that a majority has, before it hands over. handOverEvery is the
-	// least time between two attempts of one node.
-	handOverAfter = time.Second
-	handOverEvery = 30 * time.Second
+	// A leader transfers leadership once it has lacked disk space or memory for the duration transferAfter, provided that a
+	// majority has enough. transferEvery is the shortest time between two such attempts by one node.
+	transferAfter = time.Second
+	transferEvery = 30 * time.Second
 )
 
-// Room says whether a node can store more. The zero value, which is all that an older release reports, means that it can.
+// Room says whether a node has the disk space and the memory to store more. The zero value means that the node has both. So
+// a node of an older release, which reports no Room, counts as having both.
 type Room struct {
 	Memory               Memory
 	MemoryFull, DiskFull bool
 }
 
-// shortage is what a node lacks. A higher one is worse.
+// shortage names the resource that a node lacks. A higher value is worse.
 type shortage int32
 
 const (
 	noShortage shortage = iota
 	shortOfDisk
 	shortOfMemory
-	outOfMemory // not even results for held locks fit
+	outOfMemory // even a holder of a lock cannot save its result
 )
 
 func (r Room) shortage() shortage {
@@ -60,45 +62,47 @@ func (s shortage) err() error {
 	return [...]error{nil, ErrStorageFull, ErrMemoryFull, errMemorySpent}[s]
 }
 
-// roomWatch knows whether this node and a majority of the voters have disk and memory for new work.
-type roomWatch struct {
-	cfg        Config
-	log        *slog.Logger
-	roster     *roster
-	disk       *diskState
-	peers      *peers
-	leadership *leadership
+// capacityWatch knows whether this node and a majority of the voters have disk and memory for new work.
+type capacityWatch struct {
+	cfg         Config
+	log         *slog.Logger
+	clusterView *clusterView
+	disk        *diskState
+	peers       *peers
+	leadership  *leadership
 
-	short      atomic.Int32 // a shortage: the worse of this node's and the majority's
-	lastSpace  lastSpace
-	warned     bool      // of low memory; only run uses it
-	handedOver time.Time // only handOver uses it
+	// short holds a shortage: that of this node or that of the majority, whichever is worse. Only the method run writes it.
+	short           atomic.Int32
+	lastSpace       lastSpace
+	warned          bool      // low memory was logged; only the goroutine of capacityWatch.run uses this field
+	transferTriedAt time.Time // the last attempt to transfer leadership; only transferOnShortage uses this field
 }
 
-func newRoomWatch(l *leadership, disk *diskState) *roomWatch {
-	w := &roomWatch{cfg: l.cfg, log: l.log, roster: l.roster, disk: disk, peers: l.peers, leadership: l}
+func newCapacityWatch(l *leadership, disk *diskState) *capacityWatch {
+	w := &capacityWatch{cfg: l.cfg, log: l.log, clusterView: l.clusterView, disk: disk, peers: l.peers, leadership: l}
 	gauge := func(name, help string, value func(Room) float64) {
 		w.cfg.Metrics.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help},
 			func() float64 { return value(w.own()) }))
 	}
 	gauge("syllecta_memory_used_bytes", "Memory that this node needs, without garbage.",
 		func(r Room) float64 { return float64(r.Memory.Used) })
-	gauge("syllecta_memory_budget_bytes", "The lowest of --memory-limit-bytes and the limits of the cgroup, rlimit and machine; 0 if none is known.",
+	gauge("syllecta_memory_budget_bytes",
+		"The lowest of --memory-limit-bytes and the limits of the cgroup, rlimit and machine; 0 if none is known.",
 		func(r Room) float64 { return float64(r.Memory.Budget) })
 	gauge("syllecta_memory_full", "1 while this node has no memory for new claims and events.",
 		func(r Room) float64 { return truth(r.MemoryFull) })
 	return w
 }
 
-func (w *roomWatch) own() Room { return w.peers.facts.get().Room }
+func (w *capacityWatch) own() Room { return w.peers.facts.get().Room }
 
 // shortage returns why this node, as leader, refuses new work.
-func (w *roomWatch) shortage() shortage {
+func (w *capacityWatch) shortage() shortage {
 	return max(shortage(w.short.Load()), Room{DiskFull: w.disk.full.Load()}.shortage())
 }
 
 // run keeps the shortage up to date until ctx ends.
-func (w *roomWatch) run(ctx context.Context) {
+func (w *capacityWatch) run(ctx context.Context) {
 	ticker := time.NewTicker(pingEvery)
 	defer ticker.Stop()
 	var collecting tasks
@@ -121,9 +125,11 @@ func (w *roomWatch) run(ctx context.Context) {
 	}
 }
 
-// collect runs the garbage collector while memory is full. A node that refuses work makes too little garbage to start it.
-func (w *roomWatch) collect(ctx context.Context) {
-	for took := time.Duration(0); ; {
+// collect runs the garbage collector while memory is full. A node that refuses work produces too little garbage to trigger a
+// collection.
+func (w *capacityWatch) collect(ctx context.Context) {
+	var took time.Duration
+	for {
 		if !ctxtime.Sleep(ctx, collectEvery+collectPauses*took) {
 			return
 		}
@@ -135,12 +141,16 @@ func (w *roomWatch) collect(ctx context.Context) {
 	}
 }
 
-// measure notes this node's room for its peers, and logs what has changed.
-func (w *roomWatch) measure() Room {
-	m, wasFull := w.cfg.memory(), w.own().MemoryFull
-	r := Room{m, m.Reaches(MemoryFullPercent) || wasFull && m.Reaches(memoryFreedPercent), w.disk.full.Load()}
+// measure measures this node's memory, publishes its Room for the peers, and logs the changes.
+func (w *capacityWatch) measure() Room {
+	m := w.cfg.memory()
+	wasFull := w.own().MemoryFull
+	staysFull := wasFull && m.Reaches(memoryFreedPercent)
+	r := Room{Memory: m, MemoryFull: m.Reaches(MemoryFullPercent) || staysFull, DiskFull: w.disk.full.Load()}
 	w.peers.facts.update(func(f *Facts) { f.Room = r })
-	low := m.Reaches(MemoryLowPercent) || w.warned && m.Reaches(MemoryLowPercent-10)
+
+	staysLow := w.warned && m.Reaches(MemoryLowPercent-10)
+	low := m.Reaches(MemoryLowPercent) || staysLow
 	if low && !w.warned {
 		w.log.Warn("memory is getting low", "usedBytes", m.Used, "budgetBytes", m.Budget, "fullAtPercent", MemoryFullPercent)
 	}
@@ -153,10 +163,12 @@ func (w *roomWatch) measure() Room {
 	return r
 }
 
-// ofMajority returns the shortage of the followers in the best majority. A silent voter cannot stand in for a full one, so
-// it counts as the worst.
-func (w *roomWatch) ofMajority() shortage {
-	voters := w.roster.voters()
+// ofMajority returns the shortage that keeps a majority of the voters from storing more. A commit needs only a majority, so
+// ofMajority picks the followers with the mildest shortages, as many as form a majority together with this node. It returns
+// the worst shortage among those followers. A voter that does not respond cannot help to form a majority, so it counts as
+// having the worst shortage of any voter.
+func (w *capacityWatch) ofMajority() shortage {
+	voters := w.clusterView.voters()
 	var responding [outOfMemory + 1]int
 	worst := noShortage
 	for _, s := range voters {
@@ -170,31 +182,34 @@ func (w *roomWatch) ofMajority() shortage {
 	}
 	needed := len(voters) / 2
 	for short := range worst {
-		if needed -= responding[short]; needed <= 0 {
+		needed -= responding[short]
+		if needed <= 0 {
 			return short
 		}
 	}
 	return worst
 }
 
-// handOver is a duty of the leader. A leader without room refuses work that a majority with room could do, so it gives way.
-func (w *roomWatch) handOver(ctx context.Context) {
+// transferOnShortage runs on the leader until ctx ends. A leader that lacks disk space or memory refuses work that the other
+// voters could do, so it transfers leadership to one of them.
+func (w *capacityWatch) transferOnShortage(ctx context.Context) {
 	ticker := time.NewTicker(pingEvery)
 	defer ticker.Stop()
-	for since := time.Now(); ; {
+	since := time.Now()
+	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-ticker.C:
 		}
-		to, ok := w.relief()
+		to, ok := w.reliefCandidates()
 		if !ok {
 			since = time.Now()
 		}
-		if !ok || time.Since(since) < handOverAfter || time.Since(w.handedOver) < handOverEvery {
+		if !ok || time.Since(since) < transferAfter || time.Since(w.transferTriedAt) < transferEvery {
 			continue
 		}
-		w.handedOver = time.Now()
+		w.transferTriedAt = time.Now()
 		w.log.Warn("transferring leadership to a node with room", "shortOf", choose(w.own().MemoryFull, "memory", "disk"))
 		if err := w.leadership.askToLead(ctx, to...); err != nil && ctx.Err() == nil {
 			w.log.Warn("cannot transfer leadership", "error", err)
@@ -202,26 +217,34 @@ func (w *roomWatch) handOver(ctx context.Context) {
 	}
 }
 
-// relief returns the voters that should lead instead. ok says that this node lacks room and a healthy majority has ample.
-func (w *roomWatch) relief() (ample []raft.Server, ok bool) {
-	if w.own().shortage() == noShortage || w.roster.suspended.Load() || w.roster.draining.Load() {
+// reliefCandidates returns the voters that should lead instead of this node. ok is true if this node has a shortage, and a
+// majority of the voters is healthy and has ample disk space and memory.
+func (w *capacityWatch) reliefCandidates() (ample []raft.Server, ok bool) {
+	if w.own().shortage() == noShortage || w.clusterView.suspended.Load() || w.clusterView.draining.Load() {
 		return nil, false
 	}
-	voters := w.roster.voters()
+	voters := w.clusterView.voters()
 	for _, s := range voters {
-		if h, known := w.peers.get(s.ID); known && !h.reply.Draining && hasAmpleRoom(&h.reply) && w.peers.nodeStatus(s).Healthy {
+		h, known := w.peers.get(s.ID)
+		if !known || h.reply.Draining {
+			continue
+		}
+		if hasAmpleCapacity(&h.reply) && w.peers.nodeStatus(s).Healthy {
 			ample = append(ample, s)
 		}
 	}
 	majority := len(ample) > len(voters)/2
-	if w.own().MemoryFull { // a leader that knows no budget, as of an older release, would fill all nodes until they die
+	// Some nodes have no memory budget, such as those of an older release. As leader, such a node would keep accepting work
+	// although memory is full, until all nodes crash. So it must not become the leader.
+	if w.own().MemoryFull {
 		ample = slices.DeleteFunc(ample, func(s raft.Server) bool { return w.peers.nodeStatus(s).Room.Memory.Budget == 0 })
 	}
 	return ample, majority && len(ample) > 0
 }
 
-// hasAmpleRoom reports whether a node is not about to be short itself.
-func hasAmpleRoom(r *PingReply) bool {
-	room, floor := r.Facts.Room, r.Facts.DiskFloor
-	return room.shortage() == noShortage && !room.Memory.Reaches(memoryAmplePercent) && r.DiskFree >= floor+floor/4
+// hasAmpleCapacity reports whether a node has no shortage, and is also well away from one.
+func hasAmpleCapacity(r *PingReply) bool {
+	capacity := r.Facts.Room
+	floor := r.Facts.DiskFloor
+	return capacity.shortage() == noShortage && !capacity.Memory.Reaches(memoryAmplePercent) && r.DiskFree >= floor+floor/4
 }

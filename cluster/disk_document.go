@@ -69,7 +69,8 @@ func readDocument(path string, v any) error {
 	return nil
 }
 
-// writeDurably writes a file that is complete or does not exist, even after a power failure. The log may depend on it.
+// writeDurably writes a file atomically and durably: even after a power failure, the file is never partly written. That
+// matters because losing such a file can make the Raft log unusable. An example is the file that holds the node's id.
 func writeDurably(path, content string) error {
 	return durable.Replace(path, func(f *os.File) error {
 		_, err := f.WriteString(content)

@@ -9,17 +9,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// allocateFile gives an empty file that size, and the space for it.
+// allocateFile extends an empty file to that size, and allocates the disk space.
 func allocateFile(f *os.File, size int64) error { return unix.Fallocate(int(f.Fd()), 0, 0, size) }
 
-// nameWatch learns from inotify that a name was removed or replaced. It is polled: a goroutine, as in fsnotify, could learn of a loss
-// after the next write was acknowledged.
+// nameWatch learns from inotify that a file was removed or replaced. The caller polls the watch. A background goroutine,
+// such as fsnotify uses, would not do: it might learn of a lost file only after the next write had been acknowledged.
 type nameWatch struct {
 	fd     int
 	events [4096]byte
 }
 
-// newNameWatch returns nil if the kernel refuses, such as at its limit for one user.
+// newNameWatch returns nil if the kernel refuses, for example because the user has reached the limit of inotify instances.
 func newNameWatch() *nameWatch {
 	fd, err := unix.InotifyInit1(unix.IN_NONBLOCK | unix.IN_CLOEXEC)
 	if err != nil {
@@ -28,13 +28,13 @@ func newNameWatch() *nameWatch {
 	return &nameWatch{fd: fd}
 }
 
-// add reports whether dir is watched now, or does not exist. The kernel ends the watch when dir is deleted.
+// add watches dir. It returns true if that worked, or if dir does not exist. The kernel ends the watch when dir is deleted.
 func (w *nameWatch) add(dir string) bool {
 	_, err := unix.InotifyAddWatch(w.fd, dir, unix.IN_DELETE|unix.IN_MOVE|unix.IN_DELETE_SELF|unix.IN_MOVE_SELF)
 	return err == nil || errors.Is(err, unix.ENOENT)
 }
 
-// quiet reports whether nothing has changed since its last call.
+// quiet reports whether the watched directories have had no inotify event since the last call of quiet.
 func (w *nameWatch) quiet() bool {
 	_, err := unix.Read(w.fd, w.events[:])
 	return errors.Is(err, unix.EAGAIN)

@@ -19,7 +19,8 @@ import (
 const (
 	// checkFilesEvery is the shortest pause between two thorough checks of a node's files.
 	checkFilesEvery = time.Second
-	// checkFilesRest lengthens that pause on a node with very many files, as a multiple of the time that a check took.
+	// A thorough check is slow on a node with very many files. So the pause is at least checkFilesRest times as long as the
+	// last check took, but at most a minute.
 	checkFilesRest = 100
 )
 
@@ -30,13 +31,16 @@ type neededFiles struct {
 	log, snapshots logstore.FileChecker
 	names          logstore.DirCheck
 
-	mu      sync.Mutex // held during a quick check, so that no write overtakes the one that has learnt of a change
-	watch   *nameWatch // nil if the system has none to give
-	watched bool       // the last quick check passed, and watch covers all its directories
+	// mu guards the fields below. Each write to the log waits for a quick check, and mu is held during that whole check.
+	// Otherwise one write could pass its check while another write's check is still examining a change to the files.
+	mu      sync.Mutex
+	watch   *nameWatch // nil if the system provides none
+	watched bool       // the last quick check passed, and `watch` covers all directories with needed files
 }
 
-// check returns a logstore.ErrLost, or nil. It may be called on nil. Each commit waits for a quick check, so that check looks at
-// the files only after the kernel has reported a change.
+// check returns a logstore.ErrLost if a needed file is lost, and otherwise nil. The receiver may be nil. If thorough is
+// false, the check is a quick one. A quick check must be cheap, because each commit waits for it. So it reads the files only
+// after the kernel has reported a change.
 func (f *neededFiles) check(thorough bool) error {
 	if f == nil {
 		return nil
@@ -49,14 +53,15 @@ func (f *neededFiles) check(thorough bool) error {
 	if f.watched && f.watch.quiet() {
 		return nil
 	}
-	watched := f.watch != nil && f.watchDirs() // first, so that no change falls between the look and the watch
+	// Watch before looking, so that no change between the two goes unnoticed.
+	watched := f.watch != nil && f.watchDirs()
 	err := f.look(false)
 	f.watched = watched && err == nil
 	return err
 }
 
-// watchDirs reports whether it could watch all directories with needed files. A new snapshot gets its name by a rename, which counts
-// as a change.
+// watchDirs asks the kernel to report changes in all directories with needed files, and returns whether that succeeded. A
+// new snapshot is noticed too: it gets its final name by a rename, which counts as a change.
 func (f *neededFiles) watchDirs() bool {
 	snapshots := filepath.Join(f.dir, snapstore.Dir)
 	if !f.watch.add(f.dir) || !f.watch.add(filepath.Join(f.dir, logstore.WALDir)) || !f.watch.add(snapshots) {
@@ -65,7 +70,10 @@ func (f *neededFiles) watchDirs() bool {
 	entries, err := os.ReadDir(snapshots)
 	for _, e := range entries {
 		dir := filepath.Join(snapshots, e.Name())
-		if _, complete := snapstore.Order(e.Name()); complete && (!f.watch.add(dir) || !f.watch.add(filepath.Join(dir, liveRowsDir))) {
+		if _, complete := snapstore.Order(e.Name()); !complete {
+			continue
+		}
+		if !f.watch.add(dir) || !f.watch.add(filepath.Join(dir, liveRowsDir)) {
 			return false
 		}
 	}
@@ -76,7 +84,8 @@ func (f *neededFiles) close() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.watch.close()
-	f.watch, f.watched = nil, false
+	f.watch = nil
+	f.watched = false
 }
 
 func (f *neededFiles) look(thorough bool) error {
@@ -85,21 +94,27 @@ func (f *neededFiles) look(thorough bool) error {
 
 func (f *neededFiles) checkIdentity() error {
 	wanted := map[string]string{
-		nodeIDFile: string(f.handshake.roster.self), diskIDFile: f.handshake.diskID, clusterFile: f.handshake.binding.clusterID(),
+		nodeIDFile: string(f.handshake.clusterView.self), diskIDFile: f.handshake.diskID,
+		clusterFile: f.handshake.binding.clusterID(),
 	}
 	for name, id := range wanted {
 		path := filepath.Join(f.dir, name)
 		// Other errors, such as a lack of descriptors, say nothing about the file.
 		content, err := os.ReadFile(path)
-		if id != "" && (errors.Is(err, fs.ErrNotExist) || err == nil && !strings.Contains(string(content), id)) {
+		missing := errors.Is(err, fs.ErrNotExist)
+		replaced := err == nil && !strings.Contains(string(content), id)
+		if id != "" && (missing || replaced) {
 			return logstore.Lost(path, nil)
 		}
 	}
 	return nil
 }
 
-// watchFiles stops the node when it has lost a file, until ctx ends. Each write of the log makes a quick check. This one also finds
-// files that were cut short, and looks at the live rows, which a start discards.
+// watchFiles stops the node if the node has lost a file. It runs until ctx ends, and makes a thorough check at intervals.
+//
+// Each write to the log already makes a quick check, but the thorough check finds more. It finds truncated files. It also
+// covers the working files of the store of results and events. The quick check leaves those out, because the node's next
+// start discards them anyway.
 func (n *Node) watchFiles(ctx context.Context) {
 	for pause := checkFilesEvery; n.files != nil; {
 		if !ctxtime.Sleep(ctx, pause) {

@@ -27,7 +27,7 @@ func TestNodeWithLostFilesStops(t *testing.T) {
 				select {
 				case err := <-n.Fatal():
 					n.raft.Shutdown()
-					n.roster.halted.Store(true)
+					n.clusterView.halted.Store(true)
 					stopped <- err
 				case <-t.Context().Done():
 				}
@@ -58,7 +58,7 @@ func TestFailingSnapshotsAreReported(t *testing.T) {
 	b := n.disk.ballast
 	waitFor(t, "the ballast", func() bool { return b.held.Load() > 0 })
 	for failures := int64(0); failures < 3; failures, _ = n.snapshots.Failures(FactsWindow) {
-		b.freeSpace()
+		b.releaseForWrite()
 		if n.raft.Snapshot().Error() == nil {
 			t.Fatal("a snapshot took the last space")
 		}

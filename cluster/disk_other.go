@@ -4,8 +4,9 @@ package cluster
 
 import "os"
 
-// allocateFile writes zeros, because a file that is only made longer takes no space. It does not wait for the disk,
-// which would hold up a shutdown: openBallast removes what a crash has left unfinished.
+// allocateFile allocates disk space for the ballast file, which reserves that space for emergencies. It writes zeros,
+// because merely extending a file allocates nothing. It does not flush the file, because flushing would delay a shutdown. If
+// a crash leaves the file incomplete, openBallast removes it.
 func allocateFile(f *os.File, size int64) error {
 	for zeros := make([]byte, 1<<20); size > 0; size -= int64(len(zeros)) {
 		if _, err := f.Write(zeros[:min(size, int64(len(zeros)))]); err != nil {
@@ -15,7 +16,8 @@ func allocateFile(f *os.File, size int64) error {
 	return nil
 }
 
-// nameWatch needs Linux. Without one, each write looks at the directories.
+// nameWatch is a stub, because watching for removed or replaced files needs Linux's inotify. Without a watch, the node
+// checks its directories for such changes on each write.
 type nameWatch struct{}
 
 func newNameWatch() *nameWatch     { return nil }

@@ -8,11 +8,14 @@ import (
 	"github.com/syllecta/syllecta/internal/ctxtime"
 )
 
-// checkStartFilesEvery is how often a node loads its certificates, keys and tokens on trial.
+// checkStartFilesEvery is how often a node checks that it can load its certificates, keys and tokens.
 const checkStartFilesEvery = 3 * time.Second
 
-// watchStartFiles reports the files at which the next start would fail, until ctx ends. It loads them even if they seem unchanged,
-// because a new owner, a directory's mode and a certificate's expiry leave no trace in a file's time or size.
+// watchStartFiles regularly loads the files that the node needs at its next start, and publishes the errors in
+// Facts.UnusableFiles. It runs until ctx ends.
+//
+// It loads the files even if they seem unchanged, because a file can become unusable while its modification time and size
+// stay the same. For example, its owner or the mode of its directory can change, and a certificate can expire.
 func (n *Node) watchStartFiles(ctx context.Context) {
 	checks := slices.Clone(n.cfg.FileChecks)
 	if c := n.handshake.certificates; c != nil {

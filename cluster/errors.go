@@ -9,32 +9,38 @@ import (
 	"github.com/syllecta/syllecta/cluster/internal/propose"
 )
 
-// What a call on a Node can fail with. The first group means that nothing was applied and the call may be repeated
-// anywhere; ErrOutcomeUnknown alone means that it may have been.
+// These are the errors of a Node's methods. The errors from ErrNotLeader to ErrUnavailable mean that nothing was applied, so
+// the caller may repeat the call on any node. ErrOutcomeUnknown is the only error after which the call may have been
+// applied.
 var (
-	// ErrNotLeader: this node does not lead. See Node.Leader for who does.
+	// ErrNotLeader means that this node does not lead. Node.Leader returns the node that does.
 	ErrNotLeader = propose.ErrNotLeader
-	// ErrBusy: the proposal queue is full, or the tenant has used its share of it.
+	// ErrBusy means that the proposal queue is full, or that the tenant has used its share of the queue.
 	ErrBusy = propose.ErrBusy
-	// ErrStorageFull: free disk space is below the floor. Claims, new events and results without a lock are rejected;
-	// other results are still saved while they fit.
+	// ErrStorageFull means that the free disk space is below its configured minimum, the floor. The cluster then rejects
+	// claims and new events, and refuses to save a result for a key that is not locked. The holder of a lock can still save
+	// its result, as long as the result fits on the disk.
 	ErrStorageFull = errors.New("free disk space is below the floor")
-	// ErrDiskSpent is an ErrStorageFull for the result of a held lock.
-	ErrDiskSpent = fmt.Errorf("%w, and too little is left for this result; the lock stays, so save the result again later", ErrStorageFull)
-	// ErrMemoryFull: the leader, or every majority, lacks memory. It has the effects of ErrStorageFull, and errors.Is takes
-	// it for that, too.
+	// ErrDiskSpent means that the disk is too full even for a result that the holder of a lock wants to save. It wraps
+	// ErrStorageFull.
+	ErrDiskSpent = fmt.Errorf("%w, and too little is left for this result; the lock stays, so save the result again later",
+		ErrStorageFull)
+	// ErrMemoryFull means that the leader lacks memory, or that the nodes with enough memory do not form a majority. The
+	// cluster then rejects the same requests as for ErrStorageFull, and errors.Is(ErrMemoryFull, ErrStorageFull) is true.
 	ErrMemoryFull error = memoryFull("memory is nearly full: no locks are granted and no records created until there is room; " +
 		"results for locks are still saved")
 	errMemorySpent error = memoryFull("memory is full: no locks are granted and no results saved until there is room")
-	// ErrClosed: the node is shutting down and did not accept the call.
+	// ErrClosed means that the node is shutting down and did not accept the call.
 	ErrClosed = errors.New("the node is closed")
-	// ErrUnavailable: the time ran out before anything was proposed, or no quorum confirmed a read.
+	// ErrUnavailable means that the time ran out before anything was proposed, or that no majority confirmed a read.
 	ErrUnavailable = propose.ErrUnavailable
 
-	// ErrRemoved: this node was removed from the cluster. Fatal delivers it once; later, Open returns it.
+	// ErrRemoved means that this node was removed from the cluster. The running node sends this error once on the channel
+	// that Fatal returns. At later starts, Open returns the error.
 	ErrRemoved = errors.New("this node was removed from its cluster")
 
-	// ErrOutcomeUnknown: the command may have been applied or not. Repeating a claim with the same owner is safe.
+	// ErrOutcomeUnknown means that the command may or may not have been applied. Repeating a claim with the same owner is
+	// safe.
 	ErrOutcomeUnknown = propose.ErrOutcomeUnknown
 )
 
@@ -70,7 +76,7 @@ const (
 	ReasonNewerSnapshot  Reason = "newer_snapshot" // written by a newer release
 	ReasonOldRelease     Reason = "old_release"    // the node cannot read the cluster's log
 	ReasonTooManyMembers Reason = "too_many_members"
-	ReasonDeliveriesHeld Reason = "deliveries_held" // by a setting of the leader
+	ReasonDeliveriesHeld Reason = "deliveries_held" // the leader was started with --hold-deliveries
 	ReasonUpgradePending Reason = "upgrade_pending" // some members run a release that cannot apply the command
 	ReasonLivingMembers  Reason = "living_members"  // a recovery would leave out members that respond
 )
@@ -78,7 +84,7 @@ const (
 // Refusal is why a request was rejected. Nothing was changed.
 type Refusal struct {
 	Reason Reason
-	Detail string // what, why, and the next step
+	Detail string // for a person: what was rejected, why, and the next step
 }
 
 func (r *Refusal) Error() string { return r.Detail }
@@ -89,15 +95,14 @@ func refuse(reason Reason, format string, args ...any) error {
 
 // refusalOf returns the refusal in err, if there is one.
 func refusalOf(err error) (*Refusal, bool) {
-	var r *Refusal
-	return r, errors.As(err, &r)
+	return errors.AsType[*Refusal](err)
 }
 
 // failure receives the error after which this process must end.
 type failure struct {
 	log    *slog.Logger
 	once   sync.Once
-	errors chan error // delivers the first one
+	errors chan error // delivers the first error only
 }
 
 func newFailure(log *slog.Logger) *failure { return &failure{log: log, errors: make(chan error, 1)} }

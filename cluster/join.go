@@ -19,27 +19,27 @@ import (
 )
 
 const (
-	// discoverRetry is the pause between two searches for other nodes while none has responded or this node is in no
-	// cluster. Afterwards it is discoverEvery: gossip forgets dead nodes and does not find them again by itself after a
-	// long partition (memberlist #222).
+	// discoverRetry is the pause between two searches for other nodes. It applies until a peer has responded and this node
+	// belongs to a cluster. Afterwards the pause is discoverEvery. The search never ends, because gossip forgets dead nodes,
+	// and would not find them again after a long partition (memberlist #222).
 	discoverRetry = 200 * time.Millisecond
 	discoverEvery = 10 * time.Second
-	// discoverLeaderless is the pause while a member knows no leader: its own address or those of others may have
-	// changed.
+	// discoverLeaderless is the pause while this node is a member but knows no leader. It is short because the cause may be
+	// that this node's address, or the addresses of other nodes, have changed.
 	discoverLeaderless = time.Second
-	// probeTimeout bounds one probe; maxProbes is how many run at the same time.
+	// probeTimeout limits one probe; maxProbes is how many run at the same time.
 	probeTimeout = 2 * time.Second
 	maxProbes    = 8
-	// maxRejectedPeers and maxSeeds bound what this node remembers of other nodes.
+	// maxRejectedPeers and maxSeeds limit how many other nodes this node remembers.
 	maxRejectedPeers = 64
 	maxSeeds         = 64
-	// joinTimeout bounds adding a node to the cluster.
+	// joinTimeout limits adding a node to the cluster.
 	joinTimeout = 10 * time.Second
 )
 
 // join starts gossip, if it is configured, and then joins or bootstraps a cluster.
 func (m *membership) join(ctx context.Context) error {
-	if m.handshake.binding.clusterID() == "" && m.roster.hasState() {
+	if m.handshake.binding.clusterID() == "" && m.clusterView.hasState() {
 		return fmt.Errorf("%s is missing beside an existing log: restore the file, or empty the data directory and let the "+
 			"node join again", clusterFile)
 	}
@@ -52,7 +52,7 @@ func (m *membership) join(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	if m.cfg.BootstrapExpect > 0 && !m.roster.hasState() {
+	if m.cfg.BootstrapExpect > 0 && !m.clusterView.hasState() {
 		m.bootstrap.wait("looking for the other nodes")
 		m.loops.start(func() { m.bootstrapCluster(m.ctx) })
 	}
@@ -91,9 +91,10 @@ func (m *membership) wakeDiscovery() {
 }
 
 // belongs reports whether this node is a member of a cluster, or is about to join an existing one.
-func (m *membership) belongs() bool { return m.roster.hasState() || m.handshake.binding.joined() }
+func (m *membership) belongs() bool { return m.clusterView.hasState() || m.handshake.binding.joined() }
 
-// gossipLabel separates the gossip of different clusters, and of nodes without a cluster.
+// gossipLabel returns the label of this node's gossip messages. The label keeps different clusters apart, and also separates
+// them from nodes that belong to no cluster yet.
 func (m *membership) gossipLabel() string {
 	label := "syllecta/" + m.cfg.ClusterName
 	if m.belongs() {
@@ -124,13 +125,14 @@ func (m *membership) contactPeers(ctx context.Context) (met bool) {
 	return len(addresses) == 0 || slices.Contains(found, true)
 }
 
-// addressesToTry returns the configured addresses and those of members that gossip does not see.
+// addressesToTry returns the configured addresses, those that addSeed has remembered, and the addresses of the members that
+// gossip does not see.
 func (m *membership) addressesToTry() []string {
 	m.bootstrap.mu.Lock()
 	all := slices.Concat(m.cfg.Join, m.bootstrap.seeds)
 	m.bootstrap.mu.Unlock()
 	alive := m.gossip.members()
-	for _, s := range m.roster.servers() {
+	for _, s := range m.clusterView.servers() {
 		if _, ok := alive[s.ID]; !ok {
 			all = append(all, string(s.Address))
 		}
@@ -140,8 +142,8 @@ func (m *membership) addressesToTry() []string {
 	return slices.DeleteFunc(all, func(at string) bool { return at == m.cfg.RaftAdvertise })
 }
 
-// contactPeer probes the node at an address. It then gossips with it or asks to join its cluster. It returns true if
-// the node is a peer.
+// contactPeer probes the node at an address. This node then gossips with that node, or asks to join its cluster. contactPeer
+// returns true if that node is a peer.
 func (m *membership) contactPeer(ctx context.Context, at string) (met bool) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout+joinTimeout)
 	defer cancel()
@@ -152,12 +154,13 @@ func (m *membership) contactPeer(ctx context.Context, at string) (met bool) {
 		m.noteRejected(at, who, err)
 		return false
 	}
+
 	m.bootstrap.noteInCluster(at, who)
 	own := m.handshake.binding.clusterID()
 	switch {
-	case who.NodeID == m.roster.self && who.DiskID == m.handshake.diskID:
+	case who.NodeID == m.clusterView.self && who.DiskID == m.handshake.diskID:
 		return false
-	case who.NodeID == m.roster.self:
+	case who.NodeID == m.clusterView.self:
 		m.noteRejected(at, who, fmt.Errorf("it has the same id as this node, %s: ids must differ", who.NodeID))
 		return false
 	case m.belongs() && (!who.HasState || who.ClusterID != own):
@@ -166,23 +169,26 @@ func (m *membership) contactPeer(ctx context.Context, at string) (met bool) {
 				recoveredApart(own, who.ClusterID)))
 		}
 		return false
-	case !m.roster.hasState() && who.HasState && (own == "" || own == who.ClusterID):
-		// Also if this node is bound to that cluster already: the leader that bound it may not have added it, and an
-		// initial voter that was down may have been removed.
+	case !m.clusterView.hasState() && who.HasState && (own == "" || own == who.ClusterID):
+		// This node may have recorded on disk that it belongs to that cluster, and still not be a member. For example, a
+		// leader accepted this node, but then did not add it. Or this node was an initial voter, and was removed while it
+		// was down. So the node asks to join in any case.
 		m.askToJoin(ctx, at, who)
 		if own == "" {
-			return false // the next round gossips with that cluster, under its label
+			return false // the next search gossips with that cluster, using the cluster's label
 		}
 	case !m.belongs() && who.HasState && who.ClusterID != own:
-		m.askToJoin(ctx, at, who) // which logs why not
+		// This node has agreed to bootstrap another cluster, so askToJoin sends no request, and only logs why the node
+		// cannot join.
+		m.askToJoin(ctx, at, who)
 		return false
 	}
 	m.noteAccepted(at)
 	return m.gossip.contact(who.GossipAddr)
 }
 
-// noteRejected remembers why the node at an address is no peer. An address without any node is only logged at debug
-// level.
+// noteRejected remembers and logs why this node rejected the node at an address. If nothing responds at the address,
+// noteRejected remembers nothing, and logs at debug level.
 func (m *membership) noteRejected(at string, who hello, err error) {
 	if who.NodeID == "" && !isDenial(err) {
 		m.log.Debug("no node answers at an address", "address", at, "error", err)
@@ -206,8 +212,8 @@ func (m *membership) noteRejected(at string, who hello, err error) {
 	m.log.Warn("rejected peer", "peer", who.NodeID, "address", at, "reason", err)
 }
 
-// isDenial reports whether err shows that a process responds at the address but rejects the connection: because of TLS,
-// its absence, or another protocol.
+// isDenial reports whether err shows that a process listens at the address but rejects the connection. The cause is a failed
+// TLS handshake, TLS at only one end, or another protocol.
 func isDenial(err error) bool {
 	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded) {
 		return false // it may just be slow
@@ -309,7 +315,7 @@ func (m *membership) refusedToJoin(who hello, reason string) {
 func (m *membership) requestMembership(ctx context.Context, at raft.ServerAddress, clusterID string) (JoinReply, error) {
 	request := JoinRequest{
 		ClusterID: clusterID,
-		NodeID:    m.roster.self,
+		NodeID:    m.clusterView.self,
 		DiskID:    m.handshake.diskID,
 		RaftAddr:  m.cfg.RaftAdvertise,
 		NonVoter:  m.cfg.NonVoter,
@@ -325,8 +331,8 @@ func (m *membership) requestMembership(ctx context.Context, at raft.ServerAddres
 	return reply, err
 }
 
-// requestMembership asks one node. After an error it returns an empty reply, because a late response may still be
-// written to the original.
+// requestMembership sends the request to one node. After an error it returns a new, empty reply instead of the variable
+// reply, because the RPC client may still write a late response into that variable.
 func (hs *handshake) requestMembership(ctx context.Context, at raft.ServerAddress, request JoinRequest) (JoinReply, error) {
 	var reply JoinReply
 	if err := hs.ask(ctx, at, methodJoin, request, &reply); err != nil {
@@ -337,23 +343,26 @@ func (hs *handshake) requestMembership(ctx context.Context, at raft.ServerAddres
 
 var errHasCluster = errors.New("it is a member of a cluster already")
 
-// acceptCluster binds this node to the cluster that adds it.
+// acceptCluster records on disk that this node belongs to the cluster that is adding it.
 func (m *membership) acceptCluster(clusterID string) error {
 	if len(clusterID) == 0 || len(clusterID) > fsm.MaxNameBytes {
 		return errors.New("the request names no valid cluster id")
 	}
 	binding := m.handshake.binding
-	if m.roster.hasState() && binding.clusterID() != clusterID {
+	if m.clusterView.hasState() && binding.clusterID() != clusterID {
 		return errHasCluster
 	}
-	if bound, voters := binding.initialVoters(); voters != nil && bound != clusterID && !m.roster.hasState() {
+	if bound, voters := binding.initialVoters(); voters != nil && bound != clusterID && !m.clusterView.hasState() {
 		return fmt.Errorf("it has agreed to bootstrap a cluster with %v; empty its data directory to have it join another", voters)
 	}
+
 	known := binding.joined() && binding.clusterID() == clusterID
 	if err := binding.join(m.cfg.ClusterName, clusterID); err != nil {
 		return err
 	}
-	if !known { // discovery asks again until the first snapshot has arrived, and must not wake itself
+	// The loop in discoverPeers calls this function on every search until the first snapshot has arrived. Wake that loop
+	// only the first time, or it would search without a pause.
+	if !known {
 		m.wakeDiscovery()
 	}
 	return nil

@@ -9,8 +9,9 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// findMoved returns the nodes that respond at the addresses of the setting join, except at the known addresses. A name in that
-// setting still leads to a member that has a new IP address, as a pod has after each restart.
+// findMoved looks for members whose IP address has changed, as a pod's address does with each restart. A host name in
+// Config.Join still leads to such a member. So findMoved probes the addresses in Config.Join, except those in the list
+// `known`, and returns the nodes that respond.
 func (hs *handshake) findMoved(ctx context.Context, known []string) map[raft.ServerID]hello {
 	var mu sync.Mutex
 	found := make(map[raft.ServerID]hello)
@@ -23,7 +24,7 @@ func (hs *handshake) findMoved(ctx context.Context, known []string) map[raft.Ser
 		probes.Go(func() error {
 			who, err := hs.probe(ctx, at)
 			if err != nil {
-				return nil // no member is there
+				return nil // no member responds at this address
 			}
 			mu.Lock()
 			defer mu.Unlock()

@@ -24,8 +24,8 @@ const (
 type BootstrapRequest struct {
 	ClusterID string
 	Voters    []raft.ServerID
-	// Bind makes the node save its agreement on disk. The first round goes without Bind, so that no node commits itself
-	// while another disagrees.
+	// Bind makes the node save its agreement on disk. The nodes are asked in two rounds. Bind is false in the first round,
+	// so that no node commits itself while another disagrees.
 	Bind bool
 }
 
@@ -46,7 +46,8 @@ type JoinRequest struct {
 	Feature   uint32
 }
 
-// JoinReply says whether the node is a member now. If not, it names the leader to ask, or the reason.
+// JoinReply says whether the node is a member now. If it is not, the reply names the leader that the node should ask
+// instead, or gives the reason for the refusal.
 type JoinReply struct {
 	Joined  bool
 	Leader  string // raft address of the leader, if that is another node
@@ -57,7 +58,8 @@ type JoinReply struct {
 // BindRequest tells a node without a cluster that the leader is about to add it.
 type BindRequest struct {
 	ClusterID string
-	Leader    string // raft address of the leader, which the node asks again if it is not added
+	// Leader is the leader's raft address. If the node is not added after all, it sends another JoinRequest there.
+	Leader string
 }
 
 // BindReply accepts, or says why not.
@@ -66,8 +68,8 @@ type BindReply struct {
 	Reason   string
 }
 
-// Any node may use the join service; without TLS it needs no certificate. So its connections are few, short and limited in
-// size, and take no slots from members.
+// Any node may use the join service, and without TLS it needs no certificate. So the service's connections are limited in
+// number, size and duration, and do not use the slots of the members' connections.
 const (
 	maxJoinConns = 64
 	maxJoinBytes = 64 << 10
@@ -102,7 +104,8 @@ func (s *joinService) Bootstrap(request BootstrapRequest, reply *BootstrapReply)
 
 // Join answers a node that wants to become a member.
 func (s *joinService) Join(request JoinRequest, reply *JoinReply) error {
-	// The wire waits for the answer when it is closed.
+	// A stopping node closes its transport (the type wire), and that waits for this method to return. So the context must
+	// end when the node stops.
 	ctx, cancel := context.WithTimeout(s.membership.ctx, joinTimeout)
 	defer cancel()
 	*reply = s.membership.answerJoin(ctx, request)
@@ -139,7 +142,7 @@ func (hs *handshake) ask(ctx context.Context, to raft.ServerAddress, method stri
 	}
 }
 
-// probe returns the hello of the node at an address.
+// probe connects to the node at an address and returns its hello, the message with which a node identifies itself.
 func (hs *handshake) probe(ctx context.Context, at string) (hello, error) {
 	conn, answer, err := hs.dial(ctx, raft.ServerAddress(at), streamJoin)
 	if err != nil {
@@ -150,9 +153,9 @@ func (hs *handshake) probe(ctx context.Context, at string) (hello, error) {
 
 // answerJoin adds the node that wants to join, or names the leader.
 func (m *membership) answerJoin(ctx context.Context, request JoinRequest) JoinReply {
-	if !m.roster.IsLeader() {
+	if !m.clusterView.IsLeader() {
 		at, id := m.raft.LeaderWithID()
-		if id == "" || id == m.roster.self {
+		if id == "" || id == m.clusterView.self {
 			return JoinReply{}
 		}
 		_, bare := locate(at)
@@ -178,7 +181,7 @@ func (m *membership) answerJoin(ctx context.Context, request JoinRequest) JoinRe
 
 // checkJoin returns why a node cannot become a member, or nil.
 func (m *membership) checkJoin(request JoinRequest) error {
-	d := m.roster.directory()
+	d := m.clusterView.directory()
 	switch {
 	case request.ClusterID != m.handshake.binding.clusterID():
 		return refuse(ReasonOtherCluster, "this is cluster %s", m.handshake.binding.clusterID())
@@ -197,7 +200,7 @@ func (m *membership) checkJoin(request JoinRequest) error {
 			return refuse(ReasonDifferentDisk, "%s", differentDisk(request.NodeID))
 		}
 	}
-	for _, s := range m.roster.servers() {
+	for _, s := range m.clusterView.servers() {
 		if s.ID != request.NodeID && string(s.Address) == request.RaftAddr {
 			return refuse(ReasonUnreachable, "%s is the address of %s: remove that member, or give the new node another address",
 				request.RaftAddr, s.ID)
@@ -206,10 +209,10 @@ func (m *membership) checkJoin(request JoinRequest) error {
 	return nil
 }
 
-// probeJoining connects to a node that wants to join, at the address that it claims. This proves its identity and that
-// members can reach it. A JoinRequest alone proves neither.
+// probeJoining connects to a node that wants to join, at the address in its request. That proves the node's identity, and
+// that members can reach it. A JoinRequest alone proves neither.
 func (m *membership) probeJoining(ctx context.Context, request JoinRequest) error {
-	if _, member := m.roster.serverOf(request.NodeID); member {
+	if _, member := m.clusterView.serverOf(request.NodeID); member {
 		return nil
 	}
 	ctx, done := context.WithTimeout(ctx, probeTimeout)
@@ -217,7 +220,8 @@ func (m *membership) probeJoining(ctx context.Context, request JoinRequest) erro
 	who, err := m.handshake.probe(ctx, string(located(request.NodeID, raft.ServerAddress(request.RaftAddr))))
 	switch {
 	case err != nil:
-		return refuse(ReasonUnreachable, "the leader, %s, cannot reach %s at its address: %v", m.roster.self, request.NodeID, err)
+		return refuse(ReasonUnreachable, "the leader, %s, cannot reach %s at its address: %v",
+			m.clusterView.self, request.NodeID, err)
 	case who.DiskID != request.DiskID:
 		return refuse(ReasonDifferentDisk, "another node with the id %s responds at %s", request.NodeID, request.RaftAddr)
 	}
@@ -226,7 +230,7 @@ func (m *membership) probeJoining(ctx context.Context, request JoinRequest) erro
 
 // addMember adds a node to the cluster as a non-voter. It does nothing if the node is a member already.
 func (m *membership) addMember(ctx context.Context, request JoinRequest) error {
-	if _, member := m.roster.serverOf(request.NodeID); member {
+	if _, member := m.clusterView.serverOf(request.NodeID); member {
 		return nil
 	}
 	release, err := m.begin(ctx)

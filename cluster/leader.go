@@ -20,56 +20,62 @@ import (
 )
 
 const (
-	// startTermTimeout bounds a step of starting a term. startTermRetry is the pause before the next try.
+	// startTermTimeout limits a step of starting a term. startTermRetry is the pause before the next try.
 	startTermTimeout = 5 * time.Second
 	startTermRetry   = 50 * time.Millisecond
-	// tickEvery is how often an idle leader checks whether an entry should remove something that has expired.
+	// tickEvery is how often an idle leader checks whether it must commit an entry to remove expired data.
 	tickEvery = time.Second
-	// stampEvery is how often an idle leader commits the time while some data still has an expiry date. After a cold
-	// start the cluster clock continues from the last committed timestamp, so stampEvery limits how much a restart can
-	// lengthen a record's TTL.
+	// stampEvery is how often an idle leader commits an entry only to record the current time. It does so as long as the
+	// state has data that will expire. After a cold start (a restart of all nodes), the cluster clock continues from the
+	// last committed timestamp. The idle time after that timestamp is lost, so records expire that much later. stampEvery
+	// limits this loss.
 	stampEvery = time.Hour
-	// wallStep is the least difference between the cluster's date and the wall clocks that is corrected. It is below the
-	// threshold of the alert. It must last for wallPatience, so that a clock that jumps back and forth changes nothing.
+	// The cluster's date is the time of the cluster clock plus a stored offset, and should match the nodes' wall clocks.
+	// wallStep is the smallest mismatch that the leader corrects. It is below the threshold of the alert about clock
+	// offsets. The mismatch must last for wallPatience, so that a clock that jumps back and forth changes nothing.
 	wallStep     = 250 * time.Millisecond
 	wallPatience = 10 * time.Second
 )
 
-// leadership serves as leader while raft says that this node leads, and proves to others that it still does.
+// leadership does the leader's work while raft says that this node leads. It also confirms, for linearizable reads, that the
+// node still leads.
 type leadership struct {
-	cfg       Config
-	log       *slog.Logger
-	wall      func() time.Time
-	metrics   *metrics
-	raft      *raft.Raft
-	notify    <-chan bool // raft's news of whether this node leads
-	transport *raftwrap.Transport
-	failure   *failure
-	roster    *roster
-	handshake *handshake
-	state     *State
-	strain    *strain
-	proposer  *propose.Proposer
-	peers     *peers
-	tasks     *tasks
+	cfg         Config
+	log         *slog.Logger
+	wall        func() time.Time
+	metrics     *metrics
+	raft        *raft.Raft
+	notify      <-chan bool // raft sends whether this node leads, at each change
+	transport   *raftwrap.Transport
+	failure     *failure
+	clusterView *clusterView
+	handshake   *handshake
+	state       *State
+	starvation  *starvation
+	proposer    *propose.Proposer
+	peers       *peers
+	tasks       *tasks
 
 	recoveries *recoveryWatch // nil without a disk
 
-	confirmer coalescer // quorum confirms on the leader
-	catchUp   coalescer // questions to the leader on a follower
-	// lastMajority confirmed the term in the last round of confirmer. Only these rounds use it.
+	confirmer coalescer // on the leader: asks a majority to confirm the term
+	catchUp   coalescer // on a follower: asks the leader for its applied index
+	// lastMajority lists the voters that confirmed the term the last time that the confirmer asked. Only the code that the
+	// confirmer runs uses this field.
 	lastMajority []raft.Server
 	// transferredTerm is the latest term that this node ended on purpose.
 	transferredTerm atomic.Uint64
-	transferring    atomic.Bool // a successor is told to call its election
-	// lastQuorum is what quorumTime returned last on the leader. Only the leader loop uses it.
+	// transferring is set once a leadership transfer has chosen the next leader, so that only one transfer proceeds.
+	transferring atomic.Bool
+	// lastQuorum is the last result of peers.quorumTime on the leader. Only the leader loop uses it.
 	lastQuorum time.Time
-	// wallsOff is since when the wall clocks have differed from the cluster's date; zero if they do not. Only the
-	// leader loop uses it.
+	// wallsOff is when the wall clocks began to differ from the cluster's date. It is zero while they agree. Only the leader
+	// loop uses it.
 	wallsOff time.Time
 }
 
-// monitor runs one leader loop while raft says that this node leads. The loop runs the duties until it ends.
+// monitor starts a leader loop whenever raft says that this node has become leader, and stops the loop when the node steps
+// down. The duties are background tasks that run as long as the loop does.
 func (l *leadership) monitor(ctx context.Context, duties ...func(context.Context)) {
 	end := func() {}
 	defer func() { end() }()
@@ -78,7 +84,8 @@ func (l *leadership) monitor(ctx context.Context, duties ...func(context.Context
 		case <-ctx.Done():
 			return
 		case leads := <-l.notify:
-			end() // also before a second true: this node stepped down and won again in between
+			// End the old loop even if leads is true again: this node has then stepped down and won another election.
+			end()
 			end = func() {}
 			if leads {
 				end = l.startLeaderLoop(ctx, duties)
@@ -102,11 +109,12 @@ func (l *leadership) startLeaderLoop(ctx context.Context, duties []func(context.
 // leaderLoop does the leader's work until ctx ends.
 func (l *leadership) leaderLoop(ctx context.Context, duties []func(context.Context)) {
 	defer l.state.clock.runSlow()
-	if !l.recoveries.admit(ctx) || !l.establishLeadership(ctx) {
+	if !l.recoveries.awaitPermission(ctx) || !l.establishLeadership(ctx) {
 		return
 	}
 	defer l.revokeLeadership()
 	l.warnOfHold()
+
 	var work tasks
 	defer work.close()
 	work.start(func() { l.proposer.Run(ctx, l.raft.Apply, l.state.stamp) })
@@ -116,8 +124,9 @@ func (l *leadership) leaderLoop(ctx context.Context, duties []func(context.Conte
 	l.leaderTicks(ctx)
 }
 
-// establishLeadership starts the term. If that fails, it transfers leadership and tries again in case no other node
-// takes it. It returns false when ctx ends first, or when this node cannot apply its log.
+// establishLeadership starts the term. If that fails, it tries to transfer the leadership to another node. It also keeps
+// trying to start the term, because the transfer may fail. It returns false if ctx ends first, or if this node cannot apply
+// its log.
 func (l *leadership) establishLeadership(ctx context.Context) bool {
 	var watching tasks
 	defer watching.close()
@@ -142,14 +151,18 @@ func (l *leadership) establishLeadership(ctx context.Context) bool {
 // startTerm makes this node ready to serve as leader. It applies all earlier entries, continues the cluster clock, and
 // commits the first entry of the term.
 func (l *leadership) startTerm(ctx context.Context, term uint64) error {
-	// Raft accepts the barrier only after it has queued the earlier entries, which may take as long as a replay of the log. So the
-	// barrier has no timeout, and watchStart notices a stall.
+	// The barrier waits until all earlier entries are applied. Raft accepts it only after it has queued those entries for
+	// the state machine, and that may take as long as replaying the whole log. So the barrier has no timeout. Instead,
+	// watchStart notices if this node makes no progress.
 	if err := l.raft.Barrier(0).Error(); err != nil {
 		return fmt.Errorf("barrier: %w", err)
 	}
-	if l.roster.halted.Load() { // the barrier passes all the same, and the state may look like that of a new cluster
+	// A halted node has stopped applying entries, but the barrier succeeds there, too. Such a node must not go on, because
+	// its incomplete state could be mistaken for that of a new cluster.
+	if l.clusterView.halted.Load() {
 		return errHalted
 	}
+
 	start, err := l.startClock(ctx)
 	if err != nil {
 		return err
@@ -161,9 +174,10 @@ func (l *leadership) startTerm(ctx context.Context, term uint64) error {
 	if l.raft.CurrentTerm() != term {
 		return errors.New("another term has begun")
 	}
+
 	l.noteTerm()
 	l.proposer.Open()
-	l.roster.readyTerm.Store(term)
+	l.clusterView.readyTerm.Store(term)
 	l.peers.notify()
 	l.log.Info("became leader", "term", term)
 	return nil
@@ -171,11 +185,12 @@ func (l *leadership) startTerm(ctx context.Context, term uint64) error {
 
 func (l *leadership) proposeFirstEntry(ctx context.Context, start clockStart) error {
 	var frames [][]byte
-	d := l.roster.directory()
-	// A new cluster, or one that was stopped for its upgrade, gets its level before it serves. A failover does not wait
-	// for the pings.
-	if cold := d.ClusterID == "" || start.wallOffset != l.state.wallOffset(); cold && !d.HasLevel(l.cfg.offeredLevel()) {
-		if raise, due := levelRaise(l.cfg, l.roster, l.pingAll(ctx, l.roster.servers())); due {
+	d := l.clusterView.directory()
+	// If the cluster is new, or all its nodes were stopped for an upgrade, raise the feature level before serving requests.
+	// That requires a ping to every member. An ordinary failover skips this step, so that it need not wait for the pings.
+	coldStart := d.ClusterID == "" || start.wallOffset != l.state.wallOffset()
+	if coldStart && !d.HasLevel(l.cfg.offeredLevel()) {
+		if raise, due := levelRaise(l.cfg, l.clusterView, l.pingAll(ctx, l.clusterView.servers())); due {
 			l.log.Info("raising the feature level", "featureLevel", raise.Level)
 			frames = append(frames, fsm.Encode(raise))
 		}
@@ -183,13 +198,14 @@ func (l *leadership) proposeFirstEntry(ctx context.Context, start clockStart) er
 	if d.ClusterID == "" {
 		frames = append(frames, fsm.Encode(newClusterIdentity(l.handshake.binding.clusterID())))
 	}
-	frames = append(frames, fsm.Encode(fsm.StartTerm{GraceMs: l.strain.electionTimeout().Milliseconds()}))
+	frames = append(frames, fsm.Encode(fsm.StartTerm{GraceMs: l.starvation.electionTimeout().Milliseconds()}))
 	if start.wallOffset != l.state.wallOffset() {
 		frames = append(frames, fsm.Encode(fsm.SetWallOffset{OffsetMs: start.wallOffset.Milliseconds()}))
 	}
 	if l.cfg.HoldDeliveries {
 		frames = append(frames, fsm.Encode(fsm.HoldDeliveries{Held: true})) // before the first delivery
 	}
+
 	entry := fsm.EncodeEntry(start.now.UnixMilli(), fsm.BatchID{}, frames...)
 	if err := l.raft.Apply(entry, startTermTimeout).Error(); err != nil {
 		return fmt.Errorf("first entry of the term: %w", err)
@@ -208,25 +224,30 @@ func newClusterIdentity(agreed string) fsm.Init {
 // clockStart is the time at which a leader's clock starts.
 type clockStart struct {
 	now        time.Time
-	at         time.Time     // the monotonic instant at which it was now
-	wallOffset time.Duration // how far the wall clocks are ahead of now
+	at         time.Time     // the monotonic instant at which the cluster clock had the value `now`
+	wallOffset time.Duration // how far the wall clocks are ahead of the field `now`
 }
 
-// startClock determines the cluster's time. Nothing depends on the time until it is committed.
+// startClock determines the time from which this leader continues the cluster clock. It has no effect until the first entry
+// of the term commits that time.
 func (l *leadership) startClock(ctx context.Context) (start clockStart, err error) {
 	var epoch, lastTerm uint64
 	var applied time.Time
 	l.state.read(func(m *fsm.Machine) {
-		epoch, lastTerm, applied = m.Epoch(), max(m.Term(), 1), time.UnixMilli(m.ClockMs())
+		epoch = m.Epoch()
+		lastTerm = max(m.Term(), 1)
+		applied = time.UnixMilli(m.ClockMs())
 	})
 	start.wallOffset = l.state.wallOffset()
+
 	now, clockTerm := l.state.clock.reading()
 	if carried := clockTerm >= lastTerm; !carried {
 		replies, err := l.askMajority(ctx)
 		if err != nil {
 			return clockStart{}, err
 		}
-		if now, carried = carriedClock(replies, epoch, lastTerm); !carried {
+		now, carried = carriedClock(replies, epoch, lastTerm)
+		if !carried {
 			now = applied
 			wall := medianWall(l.wall(), replies)
 			if applied.UnixMilli() == 0 { // a new cluster
@@ -235,7 +256,9 @@ func (l *leadership) startClock(ctx context.Context) (start clockStart, err erro
 			start.wallOffset = wall.Sub(now).Truncate(time.Millisecond)
 		}
 	}
-	start.now, start.at = now, time.Now()
+
+	start.now = now
+	start.at = time.Now()
 	if applied.After(now) {
 		start.now = applied
 	}
@@ -248,7 +271,7 @@ func (l *leadership) startClock(ctx context.Context) (start clockStart, err erro
 // askMajority pings the other voters until a majority, this node included, has responded.
 func (l *leadership) askMajority(ctx context.Context) ([]PingReply, error) {
 	for {
-		voters := l.roster.voters()
+		voters := l.clusterView.voters()
 		replies := l.pingAll(ctx, voters)
 		if len(replies)+1 > len(voters)/2 {
 			return replies, nil
@@ -259,12 +282,17 @@ func (l *leadership) askMajority(ctx context.Context) ([]PingReply, error) {
 	}
 }
 
-// carriedClock returns the latest clock that other nodes carry for this epoch and its last term. A restored state has
-// another epoch, and a clock of its own. A carried clock can only be late, so the latest one is the most accurate.
+// carriedClock returns the latest value of the cluster clock in the replies of the other nodes. A node "carries" the clock
+// if it has learned the time from a leader, or has been leader. A carried clock may be behind but is never ahead, so the
+// latest value is the most accurate.
+//
+// A reply counts only if its clock is from lastTerm or a later term, and if it has the given epoch. The epoch matters
+// because restoring a backup raises it, and the restored state has a clock of its own.
 func carriedClock(replies []PingReply, epoch, lastTerm uint64) (latest time.Time, ok bool) {
 	for _, r := range replies {
 		if r.ClockTerm >= lastTerm && r.Epoch == epoch && (!ok || r.Clock.After(latest)) {
-			latest, ok = r.Clock, true
+			latest = r.Clock
+			ok = true
 		}
 	}
 	return latest, ok
@@ -280,17 +308,18 @@ func medianWall(own time.Time, replies []PingReply) time.Time {
 
 // pingAll pings the other voters at the same time and returns their replies.
 func (l *leadership) pingAll(ctx context.Context, voters []raft.Server) []PingReply {
-	ctx, cancel := context.WithTimeout(ctx, l.strain.electionTimeout())
+	ctx, cancel := context.WithTimeout(ctx, l.starvation.electionTimeout())
 	defer cancel()
 	replies := make([]*PingReply, len(voters))
 	var asking tasks
 	for i, s := range voters {
-		if s.ID == l.roster.self {
+		if s.ID == l.clusterView.self {
 			continue
 		}
 		asking.start(func() {
 			var reply PingReply
-			if l.peers.ask.call(ctx, l.handshake.addresses.at(s), methodPing, PingRequest{From: l.roster.self}, &reply) == nil {
+			request := PingRequest{From: l.clusterView.self}
+			if l.peers.ask.call(ctx, l.handshake.addresses.at(s), methodPing, request, &reply) == nil {
 				replies[i] = &reply
 			}
 		})
@@ -303,8 +332,9 @@ func (l *leadership) pingAll(ctx context.Context, voters []raft.Server) []PingRe
 	return answered
 }
 
-// leaderTicks does the leader's periodic work until ctx ends. It checks the date. In an idle cluster it commits an
-// empty entry when something has expired, usage was counted or a scrub needs one; otherwise it writes nothing.
+// leaderTicks does the leader's periodic work until ctx ends. It compares the cluster's date with the wall clocks. In an
+// idle cluster, it also commits an empty entry if data has expired, if usage counts wait to be committed, or if a node needs
+// an entry for its scrub (the removal of erased data from its files). Otherwise it writes nothing.
 func (l *leadership) leaderTicks(ctx context.Context) {
 	l.wallsOff = time.Time{}
 	check := time.NewTicker(pingEvery)
@@ -326,8 +356,8 @@ func (l *leadership) leaderTicks(ctx context.Context) {
 	}
 }
 
-// checkDate corrects the cluster's date if it has been too far for too long from the median wall clock of a majority of
-// the voters.
+// checkDate compares the cluster's date with the median wall clock of a majority of the voters. It corrects the date once
+// the difference has been at least wallStep for the duration wallPatience.
 func (l *leadership) checkDate(ctx context.Context) {
 	walls := []time.Time{l.wall()}
 	for _, h := range l.peers.fresh() {
@@ -335,7 +365,7 @@ func (l *leadership) checkDate(ctx context.Context) {
 	}
 	offset := l.state.wallOffset()
 	var off time.Duration
-	if len(walls) > len(l.roster.voters())/2 {
+	if len(walls) > len(l.clusterView.voters())/2 {
 		off = medianTime(walls).Sub(l.state.clock.now().Add(offset))
 	}
 	l.metrics.clockOffset.Set(off.Seconds())
@@ -349,7 +379,8 @@ func (l *leadership) checkDate(ctx context.Context) {
 	}
 }
 
-// correctDate commits a wall offset that moves the cluster's date by off.
+// correctDate moves the cluster's date by the duration `off`. It does so by committing a new offset between the cluster
+// clock and the wall clocks. The parameter `offset` is the current one.
 func (l *leadership) correctDate(ctx context.Context, offset, off time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, startTermTimeout)
 	defer cancel()
@@ -362,8 +393,8 @@ func (l *leadership) correctDate(ctx context.Context, offset, off time.Duration)
 	l.log.Warn("corrected the cluster's date by the wall clocks of a majority", "offMs", off.Milliseconds())
 }
 
-// reapWhenIdle commits empty entries until no expired data and no usage counts are left, or until calls bring entries
-// of their own.
+// reapWhenIdle commits empty entries, because each entry removes some expired data and carries pending usage counts. It
+// stops when nothing is left to do, or when requests are queued, because their entries have the same effect.
 func (l *leadership) reapWhenIdle(ctx context.Context) {
 	for ctx.Err() == nil && (l.state.reapDue() || l.proposer.Usage.Due(propose.UsageDelay) || l.peers.entryWanted()) {
 		if calls, _ := l.proposer.Queued(); calls > 0 {
@@ -379,9 +410,9 @@ func (l *leadership) reapWhenIdle(ctx context.Context) {
 	}
 }
 
-// revokeLeadership undoes what startTerm set up.
+// revokeLeadership undoes the effects of startTerm.
 func (l *leadership) revokeLeadership() {
-	term := l.roster.readyTerm.Swap(0)
+	term := l.clusterView.readyTerm.Swap(0)
 	l.state.staleness.led(l.lastQuorum, l.state.applied.get())
 	l.metrics.clockOffset.Set(0) // only a leader measures it, and an old value would keep an alert firing
 	l.proposer.Revoke()
@@ -391,7 +422,7 @@ func (l *leadership) revokeLeadership() {
 
 func (l *leadership) whySteppedDown(term uint64) string {
 	switch {
-	case l.roster.draining.Load():
+	case l.clusterView.draining.Load():
 		return "this node is shutting down"
 	case l.transferredTerm.Load() == term:
 		return "leadership was transferred"
@@ -404,13 +435,13 @@ func (l *leadership) whySteppedDown(term uint64) string {
 
 // warnOfHold logs that webhook deliveries are held.
 func (l *leadership) warnOfHold() {
-	if l.roster.directory().DeliveriesHeld {
+	if l.clusterView.directory().DeliveriesHeld {
 		l.log.Warn("webhook deliveries are held; run: syllecta cluster release-deliveries",
 			"queuedEvents", l.state.queuedEvents())
 	}
 }
 
-// maxLastUsage bounds the entries that a leader commits for its usage counts before it transfers leadership.
+// maxLastUsage limits the entries that a leader commits for its usage counts before it transfers leadership.
 const maxLastUsage = 64
 
 // flushUsage commits the usage counts before this node stops leading.

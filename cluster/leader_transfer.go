@@ -13,11 +13,12 @@ import (
 	"github.com/syllecta/syllecta/internal/ctxtime"
 )
 
-// Raft's (1.8.0) own transfer is never used. It refuses writes while the successor catches up. And a second one can block
-// for ever, which leaves a leader that sends heartbeats and commits nothing (hashicorp/raft #696). Here the successor
-// catches up while writes go on. Then writes wait once, for one election timeout at most (Raft thesis, 3.10).
+// The node never uses the transfer of leadership that is built into raft (1.8.0), because that transfer refuses writes while
+// the successor catches up. Also, a second such transfer can block for ever, and leave a leader that sends heartbeats but
+// commits nothing (hashicorp/raft #696). This file implements its own transfer, in which writes continue while the successor
+// catches up. Writes then wait once, for at most one election timeout (Raft thesis, 3.10).
 const (
-	// transferPatience is how long a successor may take to catch up. It has as long again to call its election.
+	// transferPatience is how long a successor may take to catch up. It then gets the same time again to call its election.
 	transferPatience = 5 * time.Second
 	// pollEvery is how often pollUntil checks its condition.
 	pollEvery = 5 * time.Millisecond
@@ -35,20 +36,22 @@ func (l *leadership) transferLeadership() {
 
 // successors returns the other voters, except those that are being removed.
 func (l *leadership) successors() []raft.Server {
-	return slices.DeleteFunc(l.roster.voters(), func(s raft.Server) bool {
-		known := l.roster.directory().Member(string(s.ID))
-		return s.ID == l.roster.self || known != nil && known.Removed()
+	return slices.DeleteFunc(l.clusterView.voters(), func(s raft.Server) bool {
+		known := l.clusterView.directory().Member(string(s.ID))
+		removed := known != nil && known.Removed()
+		return s.ID == l.clusterView.self || removed
 	})
 }
 
-// askToLead transfers leadership to the first of the candidates that catches up. It returns nil once this node has
-// stepped down for it; the election may still have another winner.
+// askToLead transfers leadership to the first of the candidates that catches up. It returns nil once this node has stepped
+// down in favour of that candidate. Another node may still win the election.
 func (l *leadership) askToLead(ctx context.Context, candidates ...raft.Server) error {
 	term := l.raft.CurrentTerm()
 	ended := func() bool { return l.raft.State() != raft.Leader || l.raft.CurrentTerm() != term }
 	if ended() {
 		return ErrNotLeader
 	}
+
 	var watching tasks
 	defer watching.close()
 	caller := ctx
@@ -58,6 +61,7 @@ func (l *leadership) askToLead(ctx context.Context, candidates ...raft.Server) e
 		pollUntil(ctx, ended)
 		cancel()
 	})
+
 	to, err := l.awaitSuccessor(ctx, candidates)
 	if ended() {
 		return ErrNotLeader
@@ -65,8 +69,9 @@ func (l *leadership) askToLead(ctx context.Context, candidates ...raft.Server) e
 	if err != nil {
 		return err
 	}
+
 	l.flushUsage(ctx)
-	// Two successors would split the vote.
+	// Only one transfer may go on from here. If two successors called elections, they would split the vote.
 	if !pollUntil(ctx, func() bool { return l.transferring.CompareAndSwap(false, true) }) {
 		return errors.New("another transfer is in progress")
 	}
@@ -74,6 +79,7 @@ func (l *leadership) askToLead(ctx context.Context, candidates ...raft.Server) e
 	if err := l.yieldTo(to, term, ended); err != nil {
 		return err
 	}
+
 	electing, stop := context.WithTimeout(caller, transferPatience)
 	defer stop()
 	if !pollUntil(electing, ended) {
@@ -87,22 +93,25 @@ func (l *leadership) askToLead(ctx context.Context, candidates ...raft.Server) e
 // connection, its disk and its state machine keep up.
 func (l *leadership) awaitSuccessor(ctx context.Context, candidates []raft.Server) (raft.Server, error) {
 	for len(candidates) > 0 {
-		if !l.roster.IsLeader() || l.roster.draining.Load() { // no write goes on meanwhile, so there is no time to lose
-			ctx, cancel := context.WithTimeout(ctx, l.strain.electionTimeout())
+		// A node that does not serve as leader, or is shutting down, accepts no writes and so cannot add a new entry. It
+		// picks the first candidate that has the whole log instead.
+		if !l.clusterView.IsLeader() || l.clusterView.draining.Load() {
+			ctx, cancel := context.WithTimeout(ctx, l.starvation.electionTimeout())
 			defer cancel()
 			return l.firstVoter(ctx, candidates, l.hasWholeLog)
 		}
 		_, at, err := l.proposer.Propose(ctx, nil)
-		if errors.Is(err, ErrBusy) { // the queue brings new entries enough
+		if errors.Is(err, ErrBusy) { // the full queue will produce a new entry anyway
 			at.Index = l.state.applied.get() + 1
 		} else if err != nil {
 			return raft.Server{}, err
 		}
-		// Followers learn of a commit with the next entry. An idle cluster would wait up to 100 ms for raft's own message.
+		// Followers learn of a commit with the next entry, so propose a second one. In a cluster without writes, they would
+		// otherwise wait up to 100 ms for raft's own message.
 		_, _, _ = l.proposer.Propose(ctx, nil)
 		began := time.Now()
 		to, err := l.firstVoter(ctx, candidates, func(r *PingReply) bool { return r.Applied >= at.Index })
-		if err != nil || time.Since(began) < l.strain.electionTimeout() {
+		if err != nil || time.Since(began) < l.starvation.electionTimeout() {
 			return to, err
 		}
 	}
@@ -111,14 +120,15 @@ func (l *leadership) awaitSuccessor(ctx context.Context, candidates []raft.Serve
 
 func (l *leadership) hasWholeLog(r *PingReply) bool { return r.Last >= l.raft.LastIndex() }
 
-// yieldTo holds new entries back, so that the successor's log is complete and it wins the election that it is told to
-// call. It takes no context: a caller that leaves in the middle must not make the successor lose.
+// yieldTo stops proposing new entries, waits until the successor has the whole log, and tells the successor to call an
+// election. With a complete log, the successor can win. yieldTo takes no context, because a caller that gives up halfway
+// must not make the successor lose.
 func (l *leadership) yieldTo(to raft.Server, term uint64, ended func() bool) error {
-	ctx, cancel := context.WithTimeout(context.Background(), l.strain.electionTimeout())
+	ctx, cancel := context.WithTimeout(context.Background(), l.starvation.electionTimeout())
 	defer cancel()
 	defer l.proposer.Hold()()
-	// The election needs the rest of the time.
-	catchingUp, cancel := context.WithTimeout(ctx, l.strain.electionTimeout()*2/3)
+	// Catching up may use only two thirds of the time, because the election needs the rest.
+	catchingUp, cancel := context.WithTimeout(ctx, l.starvation.electionTimeout()*2/3)
 	defer cancel()
 	if !pollUntil(catchingUp, l.proposer.Idle) {
 		return errors.New("the entry in flight was not committed in time")
@@ -129,14 +139,17 @@ func (l *leadership) yieldTo(to raft.Server, term uint64, ended func() bool) err
 	if ended() {
 		return ErrNotLeader
 	}
+
 	l.transferredTerm.Store(term)
-	l.timeoutNow(to, l.roster.readyTerm.Load() == term) // a leader that could not start its term has failed
+	// The second argument tells the successor to record the change of leader as planned. That is so only if this node has
+	// begun to serve as leader in this term. Otherwise the change counts as a failure of the leader.
+	l.timeoutNow(to, l.clusterView.readyTerm.Load() == term)
 	pollUntil(ctx, ended)
 	return nil
 }
 
-// firstVoter pings the candidates until the status of one is ready. It gives up on those that do not respond or are
-// shutting down.
+// firstVoter pings the candidates until the function `ready` returns true for a reply, and returns the candidate that sent
+// that reply. It gives up on candidates that do not respond or are shutting down.
 func (l *leadership) firstVoter(ctx context.Context, candidates []raft.Server, ready func(*PingReply) bool) (raft.Server, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -148,7 +161,8 @@ func (l *leadership) firstVoter(ctx context.Context, candidates []raft.Server, r
 				pinging, done := context.WithTimeout(ctx, pingTimeout)
 				defer done()
 				var reply PingReply
-				err := l.peers.ask.call(pinging, l.handshake.addresses.at(s), methodPing, PingRequest{From: l.roster.self}, &reply)
+				request := PingRequest{From: l.clusterView.self}
+				err := l.peers.ask.call(pinging, l.handshake.addresses.at(s), methodPing, request, &reply)
 				if err != nil || reply.Draining {
 					return true
 				}
@@ -161,6 +175,7 @@ func (l *leadership) firstVoter(ctx context.Context, candidates []raft.Server, r
 			})
 		})
 	}
+
 	asking.close()
 	switch {
 	case len(found) > 0:
@@ -172,13 +187,14 @@ func (l *leadership) firstVoter(ctx context.Context, candidates []raft.Server, r
 }
 
 // callElection asks the voter with the longest log to call an election. Unlike a transfer of leadership, this needs no
-// replication. This node's term ends, whoever wins.
+// replication. This node's term ends, whichever node wins.
 func (l *leadership) callElection() error {
 	var candidate raft.Server
 	var longest uint64
 	for _, s := range l.successors() {
 		if h, ok := l.peers.get(s.ID); ok && h.fresh() && h.reply.Last >= longest {
-			candidate, longest = s, h.reply.Last
+			candidate = s
+			longest = h.reply.Last
 		}
 	}
 	if candidate.ID == "" {
@@ -195,10 +211,12 @@ func (l *leadership) timeoutNow(to raft.Server, planned bool) {
 	l.tasks.start(func() {
 		request := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
 		if planned {
-			raftwrap.MarkPlanned(request, l.roster.self)
+			raftwrap.MarkPlanned(request, l.clusterView.self)
 		}
-		// Idle connections from before a restart of the voter fail at once, each of them one time.
-		for began, tries := time.Now(), 0; tries <= maxRaftConns; tries++ {
+		// After a restart of the voter, each idle connection in raft's pool fails once, without delay. So try often enough
+		// to get past all of those connections.
+		began := time.Now()
+		for range maxRaftConns + 1 {
 			err := l.transport.TimeoutNow(to.ID, to.Address, request, &raft.TimeoutNowResponse{})
 			if err == nil || l.raft.CurrentTerm() != term || time.Since(began) > l.cfg.electionTimeout()/3 {
 				return
@@ -208,7 +226,7 @@ func (l *leadership) timeoutNow(to raft.Server, planned bool) {
 	})
 }
 
-// pollUntil reports whether a condition comes to hold before ctx ends.
+// pollUntil polls a condition, and reports whether it became true before ctx ended.
 func pollUntil(ctx context.Context, holds func() bool) bool {
 	for !holds() {
 		if ctx.Err() != nil {

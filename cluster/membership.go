@@ -17,33 +17,35 @@ import (
 const (
 	// reconcileEvery is how often the leader reconciles the members.
 	reconcileEvery = 500 * time.Millisecond
-	// changeTimeout bounds one change of raft's configuration.
+	// changeTimeout limits one change of raft's configuration.
 	changeTimeout = 5 * time.Second
 )
 
 // membership bootstraps a cluster or joins one, and changes the members. Nothing else changes raft's configuration.
 type membership struct {
-	cfg        Config
-	log        *slog.Logger
-	metrics    *metrics
-	ctx        context.Context // of the loops
-	loops      *tasks
-	raft       *raft.Raft
-	roster     *roster
-	handshake  *handshake
-	gossip     *gossip
-	proposer   *propose.Proposer
-	peers      *peers
-	leadership *leadership
+	cfg         Config
+	log         *slog.Logger
+	metrics     *metrics
+	ctx         context.Context // ends when the node stops
+	loops       *tasks
+	raft        *raft.Raft
+	clusterView *clusterView
+	handshake   *handshake
+	gossip      *gossip
+	proposer    *propose.Proposer
+	peers       *peers
+	leadership  *leadership
 
 	bootstrap   bootstrapState
 	replication replicationWatch
-	changing    chan struct{} // holds a value while members are changed
-	// healthySince is since when a non-voter has been healthy enough to vote. Only reconcileMembers uses it.
+	changing    chan struct{} // a semaphore with one slot, which is held while the members are changed
+	// healthySince holds the time since which each non-voter has been healthy enough to vote. Only the goroutine that runs
+	// reconcileMembers uses the fields healthySince and replication.
 	healthySince map[raft.ServerID]time.Time
 }
 
-// begin waits until no other change of the members is in progress. The caller ends its own change with release.
+// begin waits until no other change of the members is in progress. The caller must call the returned function when its own
+// change is done.
 func (m *membership) begin(ctx context.Context) (release func(), err error) {
 	select {
 	case m.changing <- struct{}{}:
@@ -96,8 +98,8 @@ func (m *membership) commit(ctx context.Context, cmd fsm.Command) error {
 	}
 }
 
-// settled waits until raft has made a change, or ctx ends.
-func settled(ctx context.Context, f raft.Future) error {
+// awaitChange waits until raft has made a change, or ctx ends.
+func awaitChange(ctx context.Context, f raft.Future) error {
 	done := make(chan error, 1)
 	go func() { done <- f.Error() }() // ends at the latest when raft shuts down
 	select {
@@ -110,11 +112,11 @@ func settled(ctx context.Context, f raft.Future) error {
 
 // raiseFeatureLevel raises the cluster's feature level to the highest that all members offer.
 func (m *membership) raiseFeatureLevel(ctx context.Context) error {
-	if _, due := levelRaise(m.cfg, m.roster, m.freshReplies()); !due {
+	if _, due := levelRaise(m.cfg, m.clusterView, m.freshReplies()); !due {
 		return nil
 	}
 	return m.change(ctx, func() error {
-		raise, due := levelRaise(m.cfg, m.roster, m.freshReplies()) // an older node may have joined meanwhile
+		raise, due := levelRaise(m.cfg, m.clusterView, m.freshReplies()) // an older node may have joined meanwhile
 		if !due {
 			return nil
 		}
@@ -124,7 +126,7 @@ func (m *membership) raiseFeatureLevel(ctx context.Context) error {
 }
 
 func (m *membership) freshReplies() (replies []PingReply) {
-	for _, s := range m.roster.servers() {
+	for _, s := range m.clusterView.servers() {
 		if h, ok := m.peers.get(s.ID); ok && h.fresh() {
 			replies = append(replies, h.reply)
 		}
@@ -132,9 +134,10 @@ func (m *membership) freshReplies() (replies []PingReply) {
 	return replies
 }
 
-// levelRaise returns the command for the highest level that all members offer; due is false if the cluster has it. All
-// other members must have replied: one that is down may return with an older release.
-func levelRaise(cfg Config, r *roster, replies []PingReply) (raise fsm.RaiseFeatureLevel, due bool) {
+// levelRaise returns the command that raises the feature level to the highest level that all members offer. The result `due`
+// is false if the cluster has that level already. It is also false if a member has not replied, because a member that is
+// down may return with an older release.
+func levelRaise(cfg Config, r *clusterView, replies []PingReply) (raise fsm.RaiseFeatureLevel, due bool) {
 	level := cfg.offeredLevel()
 	for _, s := range r.servers() {
 		if s.ID == r.self {
@@ -152,17 +155,18 @@ func levelRaise(cfg Config, r *roster, replies []PingReply) (raise fsm.RaiseFeat
 // featureVersion returns the oldest release that supports a feature level.
 func featureVersion(level uint32) string { return fmt.Sprintf("0.%d.0", level) }
 
-// recordMembers records each member and its data directory in the state machine. The initial voters never joined, so
-// nothing else records them.
+// recordMembers records each member, and the id of its data directory, in the state machine. A node is normally recorded
+// when it joins. But the initial voters never go through a join, so nothing else records them.
 func (m *membership) recordMembers(ctx context.Context) error {
-	for _, s := range m.roster.servers() {
+	for _, s := range m.clusterView.servers() {
 		disk := m.handshake.diskID
-		if s.ID != m.roster.self {
+		if s.ID != m.clusterView.self {
 			h, _ := m.peers.get(s.ID)
 			disk = h.reply.DiskID
 		}
-		known := m.roster.directory().Member(string(s.ID))
-		if disk == "" || known != nil && (known.Removed() || known.DiskID != "") {
+		known := m.clusterView.directory().Member(string(s.ID))
+		recorded := known != nil && (known.Removed() || known.DiskID != "")
+		if disk == "" || recorded {
 			continue
 		}
 		add := fsm.AddMember{NodeID: string(s.ID), DiskID: disk, NonVoter: known != nil && known.NonVoter}
@@ -176,12 +180,12 @@ func (m *membership) recordMembers(ctx context.Context) error {
 // finishRemovals removes nodes from raft's configuration that the state machine has recorded as removed.
 func (m *membership) finishRemovals(ctx context.Context) error {
 	var errs []error
-	for _, s := range m.roster.servers() {
-		if known := m.roster.directory().Member(string(s.ID)); known == nil || !known.Removed() {
+	for _, s := range m.clusterView.servers() {
+		if known := m.clusterView.directory().Member(string(s.ID)); known == nil || !known.Removed() {
 			continue
 		}
-		if s.ID == m.roster.self {
-			m.leadership.transferLeadership() // the next leader finishes it
+		if s.ID == m.clusterView.self {
+			m.leadership.transferLeadership() // the next leader finishes the removal
 			return nil
 		}
 		errs = append(errs, m.change(ctx, func() error { return m.removeServer(ctx, s.ID) }))
@@ -199,13 +203,15 @@ func (m *membership) change(ctx context.Context, apply func() error) error {
 	return apply()
 }
 
-// followAddresses writes the members' new addresses into raft's configuration. Gossip finds them without it, but a node
-// that has only its log needs it.
+// followAddresses writes the members' new addresses into raft's configuration. Nodes normally find each other through
+// gossip, even at new addresses. But a node may know the members only from the configuration in its own Raft log, so the
+// addresses in that configuration must be current.
 func (m *membership) followAddresses(ctx context.Context) error {
 	var errs []error
-	for _, s := range m.roster.servers() {
+	for _, s := range m.clusterView.servers() {
 		if _, moved := m.movedTo(s.ID); moved {
-			// Should one be where another was, that one has to be followed first.
+			// If member A has taken the old address of member B, then A's update fails until B has been updated. So continue
+			// with the other members after an error.
 			errs = append(errs, m.follow(ctx, s.ID))
 		}
 	}
@@ -214,7 +220,7 @@ func (m *membership) followAddresses(ctx context.Context) error {
 
 func (m *membership) follow(ctx context.Context, id raft.ServerID) error {
 	return m.change(ctx, func() error {
-		s, moved := m.movedTo(id) // it may have been removed while others changed the members
+		s, moved := m.movedTo(id) // the member may have been removed during the wait for another change
 		if !moved {
 			return nil
 		}
@@ -225,14 +231,15 @@ func (m *membership) follow(ctx context.Context, id raft.ServerID) error {
 
 // movedTo returns a member with its current address. moved is false if raft's configuration has that address already.
 func (m *membership) movedTo(id raft.ServerID) (s raft.Server, moved bool) {
-	s, known := m.roster.serverOf(id)
+	s, known := m.clusterView.serverOf(id)
 	if !known {
 		return s, false
 	}
 	_, at := locate(m.handshake.addresses.at(s))
 	h, heard := m.peers.get(id)
-	answers := id == m.roster.self || heard && h.fresh()
-	moved = answers && raft.ServerAddress(at) != s.Address
+	peerResponds := heard && h.fresh()
+	responds := id == m.clusterView.self || peerResponds
+	moved = responds && raft.ServerAddress(at) != s.Address
 	s.Address = raft.ServerAddress(at)
 	return s, moved
 }
@@ -243,7 +250,7 @@ func (m *membership) configure(ctx context.Context, s raft.Server) error {
 	if s.Suffrage == raft.Voter {
 		add = m.raft.AddVoter
 	}
-	if err := settled(ctx, add(s.ID, s.Address, 0, changeTimeout)); err != nil {
+	if err := awaitChange(ctx, add(s.ID, s.Address, 0, changeTimeout)); err != nil {
 		return m.changeError("saved in raft's configuration", s.ID, err)
 	}
 	return nil
@@ -260,13 +267,15 @@ func (m *membership) changeError(what string, id raft.ServerID, err error) error
 	}
 }
 
-// promoteHealthy makes members voters that joined to become one and have been healthy for Config.PromoteAfter.
+// promoteHealthy turns non-voters into voters after they have been healthy for Config.PromoteAfter. It skips the members
+// that are meant to stay non-voters.
 func (m *membership) promoteHealthy(ctx context.Context) error {
 	var errs []error
 	for _, s := range m.peers.members() {
-		known := m.roster.directory().Member(s.ID)
+		known := m.clusterView.directory().Member(s.ID)
 		id := raft.ServerID(s.ID)
-		if s.Voter || !s.Healthy || known == nil || known.NonVoter || known.Removed() {
+		wantsVote := known != nil && !known.NonVoter && !known.Removed()
+		if s.Voter || !s.Healthy || !wantsVote {
 			delete(m.healthySince, id)
 			continue
 		}
@@ -283,7 +292,7 @@ func (m *membership) promoteHealthy(ctx context.Context) error {
 
 // makeVoter makes a member a voter.
 func (m *membership) makeVoter(ctx context.Context, id raft.ServerID) error {
-	s, ok := m.roster.serverOf(id)
+	s, ok := m.clusterView.serverOf(id)
 	if !ok {
 		return m.unknownNode(string(id))
 	}

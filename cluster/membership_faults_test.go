@@ -49,7 +49,7 @@ func TestRemovalInterrupted(t *testing.T) {
 	waitFor(t, "the node to know", func() bool { return gone.Directory().Member(gone.ID()).Removed() })
 	crash(t, leader)
 	back := homeOf(hosts, leader).start(t)
-	waitFor(t, "the rest to be a cluster of one", func() bool { return back.IsLeader() && len(back.roster.voters()) == 1 })
+	waitFor(t, "the rest to be a cluster of one", func() bool { return back.IsLeader() && len(back.clusterView.voters()) == 1 })
 	<-gone.Fatal()
 }
 
@@ -80,7 +80,7 @@ func TestConcurrentRemovals(t *testing.T) {
 		refused = errs[1]
 	}
 	wantRefused(t, refused, ReasonQuorumAtRisk)
-	if got := len(leader.roster.voters()); got != 3 {
+	if got := len(leader.clusterView.voters()); got != 3 {
 		t.Errorf("%d voters are left", got)
 	}
 	newTenant(t, leader)
@@ -168,7 +168,7 @@ func TestChainOfMoves(t *testing.T) {
 	leader, _ := formed(t, startAll(t, hosts))
 	waitFor(t, "the configuration to follow", func() bool {
 		for i, h := range hosts {
-			if s, _ := leader.roster.serverOf(raft.ServerID(h.cfg.NodeID)); string(s.Address) != seeds[i] {
+			if s, _ := leader.clusterView.serverOf(raft.ServerID(h.cfg.NodeID)); string(s.Address) != seeds[i] {
 				return false
 			}
 		}
@@ -219,18 +219,18 @@ func TestMovedWhileRemoved(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	leader.handshake.addresses.learn(hello{NodeID: gone.roster.self, RaftAddr: "127.0.0.1:1"})
+	leader.handshake.addresses.learn(hello{NodeID: gone.clusterView.self, RaftAddr: "127.0.0.1:1"})
 	time.Sleep(2 * reconcileEvery) // reconcileMembers reaches it and waits
 	if err := leader.commit(t.Context(), fsm.RemoveMember{NodeID: gone.ID()}); err != nil {
 		t.Fatal(err)
 	}
-	if err := leader.removeServer(t.Context(), gone.roster.self); err != nil {
+	if err := leader.removeServer(t.Context(), gone.clusterView.self); err != nil {
 		t.Fatal(err)
 	}
 	before := leader.raft.GetConfiguration().Index()
 	release()
 	time.Sleep(2 * reconcileEvery)
-	if _, there := leader.roster.serverOf(gone.roster.self); there || leader.raft.GetConfiguration().Index() != before {
+	if _, there := leader.clusterView.serverOf(gone.clusterView.self); there || leader.raft.GetConfiguration().Index() != before {
 		t.Error("it was put back")
 	}
 }

@@ -20,19 +20,20 @@ type Removal struct {
 	// many of them are healthy, and how many must be healthy for the cluster to work.
 	Voter                   bool
 	Voters, Healthy, Quorum int
-	// Safe removals leave a majority of healthy voters. Others are rejected unless forced.
+	// Safe says that the removal leaves a majority of healthy voters. An unsafe removal is rejected unless it is forced.
 	Safe bool
 	// Consequence describes the result for an operator.
 	Consequence string
 }
 
-// AddNode adds the node at raftAddr to the cluster as a non-voter. Unless nonVoter is set, it becomes a voter after it
-// has been healthy for Config.PromoteAfter. Only the leader can do it. It changes nothing if the node is a member
+// AddNode adds the node at raftAddr to the cluster as a non-voter. Unless nonVoter is set, the node becomes a voter after it
+// has been healthy for Config.PromoteAfter. Only the leader can add a node. AddNode changes nothing if the node is a member
 // already.
 func (m *membership) AddNode(ctx context.Context, raftAddr string, nonVoter bool) (NodeStatus, error) {
-	if !m.roster.IsLeader() {
+	if !m.clusterView.IsLeader() {
 		return NodeStatus{}, ErrNotLeader
 	}
+
 	probing, done := context.WithTimeout(ctx, probeTimeout)
 	who, err := m.handshake.probe(probing, raftAddr)
 	done()
@@ -42,9 +43,11 @@ func (m *membership) AddNode(ctx context.Context, raftAddr string, nonVoter bool
 	if err != nil {
 		return NodeStatus{}, refuse(ReasonUnreachable, "no node that can join responds at %s: %v", raftAddr, err)
 	}
+
 	own := m.handshake.binding.clusterID()
 	if who.ClusterID != "" && who.ClusterID != own {
-		return NodeStatus{}, refuse(ReasonOtherCluster, "%s at %s belongs to cluster %s already", who.NodeID, raftAddr, who.ClusterID)
+		return NodeStatus{}, refuse(ReasonOtherCluster, "%s at %s belongs to cluster %s already",
+			who.NodeID, raftAddr, who.ClusterID)
 	}
 	request := JoinRequest{
 		ClusterID: own, NodeID: who.NodeID, DiskID: who.DiskID, RaftAddr: who.RaftAddr,
@@ -53,6 +56,7 @@ func (m *membership) AddNode(ctx context.Context, raftAddr string, nonVoter bool
 	if err := m.checkJoin(request); err != nil {
 		return NodeStatus{}, err
 	}
+
 	var reply BindReply
 	err = m.handshake.ask(ctx, located(who.NodeID, raft.ServerAddress(raftAddr)), methodBind,
 		BindRequest{own, m.cfg.RaftAdvertise}, &reply)
@@ -62,6 +66,7 @@ func (m *membership) AddNode(ctx context.Context, raftAddr string, nonVoter bool
 	if err != nil {
 		return NodeStatus{}, refuse(ReasonUnreachable, "%s does not answer the request to join: %v", who.NodeID, err)
 	}
+
 	if err := m.addMember(ctx, request); err != nil {
 		return NodeStatus{}, err
 	}
@@ -70,14 +75,16 @@ func (m *membership) AddNode(ctx context.Context, raftAddr string, nonVoter bool
 
 // PlanRemoval returns what removing the node would mean. It changes nothing.
 func (m *membership) PlanRemoval(id string) (Removal, error) {
-	if !m.roster.IsLeader() {
+	if !m.clusterView.IsLeader() {
 		return Removal{}, ErrNotLeader
 	}
 	status, ok := m.peers.statusOf(id)
-	// A node that was added may not have reached raft's configuration, and never will if it is gone.
-	if known := m.roster.directory().Member(id); !ok && (known == nil || known.Removed()) {
+	// The state machine may list a node that is not in raft's configuration yet. If that node is gone, it will never enter
+	// the configuration, so it must be possible to remove it in this state.
+	if known := m.clusterView.directory().Member(id); !ok && (known == nil || known.Removed()) {
 		return Removal{}, m.unknownNode(id)
 	}
+
 	r := Removal{NodeID: id, Voter: status.Voter}
 	for _, s := range m.peers.members() {
 		if s.Voter && s.ID != id {
@@ -108,7 +115,7 @@ func (r Removal) describe() string {
 }
 
 func (m *membership) unknownNode(id string) error {
-	if known := m.roster.directory().Member(id); known != nil && known.Removed() {
+	if known := m.clusterView.directory().Member(id); known != nil && known.Removed() {
 		return refuse(ReasonRemovedNode, "%s was removed already", shortened(id))
 	}
 	return refuse(ReasonUnknownNode, "this cluster has no member %q", shortened(id))
@@ -121,39 +128,40 @@ func shortened(id string) string { return id[:min(len(id), fsm.MaxNodeIDBytes)] 
 type RemoveOptions struct {
 	// Force removes the node even if too few healthy voters are left.
 	Force bool
-	// By is the operator, for the audit log. Without a name, it is the cluster itself.
+	// By is the operator who asks for the removal, for the audit log. If By has no name, the audit log shows the cluster
+	// itself as the actor.
 	By fsm.Actor
 }
 
-// RemoveNode removes a node from the cluster for good; its id is never used again. It rejects an unsafe removal with
-// ReasonQuorumAtRisk unless it is forced, and always refuses to remove the only voter. A leader that shall remove
-// itself transfers leadership and returns ErrNotLeader; the caller then asks the next leader.
+// RemoveNode removes a node from the cluster for good, and its id is never used again. It rejects an unsafe removal with
+// ReasonQuorumAtRisk unless that is forced, and always refuses to remove the only voter. A leader that is asked to remove
+// itself transfers leadership and returns ErrNotLeader. The caller then asks the next leader.
 func (m *membership) RemoveNode(ctx context.Context, id string, options RemoveOptions) (Removal, error) {
 	release, err := m.begin(ctx)
 	if err != nil {
 		return Removal{}, err
 	}
 	defer release()
-	plan, err := m.PlanRemoval(id) // now: it holds until the next change
+	plan, err := m.PlanRemoval(id) // after begin, so that no other change can invalidate the plan
 	if err != nil {
 		return Removal{}, err
 	}
 	if !plan.Safe && (!options.Force || plan.Voters == 0) {
 		return plan, refuse(ReasonQuorumAtRisk, "%s was not removed: %s", id, plan.Consequence)
 	}
-	if raft.ServerID(id) == m.roster.self {
+	if raft.ServerID(id) == m.clusterView.self {
 		if _, err := m.TransferLeadership(ctx, ""); err != nil {
 			return plan, err
 		}
 		return plan, ErrNotLeader
 	}
-	// The state machine comes first: from then on the id cannot be used again, and reconcileMembers completes the removal if
-	// it is interrupted here.
+	// Remove the node from the state machine first, and only then from raft's configuration. After the first step, the id
+	// cannot be used again. If the removal is interrupted between the two steps, reconcileMembers completes it.
 	if err := m.commit(ctx, m.attributed(options.By, fsm.RemoveMember{NodeID: id})); err != nil {
 		return plan, err
 	}
 	if err := m.removeServer(ctx, raft.ServerID(id)); err != nil {
-		// The removal is committed all the same.
+		// The removal is committed despite this error.
 		m.log.Warn("removed a node; it is still in raft's configuration", "peer", id, "error", err)
 		return plan, nil
 	}
@@ -169,9 +177,10 @@ func (m *membership) attributed(by fsm.Actor, cmd fsm.Command) fsm.Command {
 	return fsm.Audited{By: by, Command: cmd}
 }
 
-// PromoteNode makes a member a voter if it has caught up, even one that joined as a permanent non-voter.
+// PromoteNode makes a member a voter if the member has caught up. This also works for a member that joined as a permanent
+// non-voter.
 func (m *membership) PromoteNode(ctx context.Context, id string) (NodeStatus, error) {
-	if !m.roster.IsLeader() {
+	if !m.clusterView.IsLeader() {
 		return NodeStatus{}, ErrNotLeader
 	}
 	status, ok := m.awaitHealthy(ctx, id)
@@ -189,7 +198,7 @@ func (m *membership) PromoteNode(ctx context.Context, id string) (NodeStatus, er
 		return NodeStatus{}, err
 	}
 	defer release()
-	if known := m.roster.directory().Member(id); known != nil && known.NonVoter {
+	if known := m.clusterView.directory().Member(id); known != nil && known.NonVoter {
 		if err := m.commit(ctx, fsm.AddMember{NodeID: id, DiskID: known.DiskID}); err != nil {
 			return NodeStatus{}, err
 		}
@@ -200,8 +209,8 @@ func (m *membership) PromoteNode(ctx context.Context, id string) (NodeStatus, er
 	return m.peers.memberStatus(raft.ServerID(id)), nil
 }
 
-// newcomerPatience is how long a promotion waits for a node to become healthy. A node that has just started may report
-// itself ready before the leader knows.
+// newcomerPatience is how long a promotion waits for a node to become healthy. The wait is needed because a node that has
+// just started may report itself ready before the leader sees it as healthy.
 const newcomerPatience = 3 * time.Second
 
 // awaitHealthy waits up to newcomerPatience for a node to become healthy, and returns its status.
@@ -209,7 +218,8 @@ func (m *membership) awaitHealthy(ctx context.Context, id string) (status NodeSt
 	ctx, cancel := context.WithTimeout(ctx, newcomerPatience)
 	defer cancel()
 	for {
-		if status, known = m.peers.statusOf(id); !known || status.Healthy || status.Voter {
+		status, known = m.peers.statusOf(id)
+		if !known || status.Healthy || status.Voter {
 			return status, known
 		}
 		if !ctxtime.Sleep(ctx, pingEvery) {
@@ -221,17 +231,18 @@ func (m *membership) awaitHealthy(ctx context.Context, id string) (status NodeSt
 // TransferLeadership transfers leadership to the voter with this id, or to the best candidate if id is "". It returns
 // the new leader.
 func (m *membership) TransferLeadership(ctx context.Context, id string) (leader string, err error) {
-	if !m.roster.IsLeader() {
+	if !m.clusterView.IsLeader() {
 		return "", ErrNotLeader
 	}
 	candidates := m.leadership.successors()
 	if id != "" {
 		to, err := m.candidate(id)
-		if err != nil || to.ID == m.roster.self {
+		if err != nil || to.ID == m.clusterView.self {
 			return string(to.ID), err
 		}
 		candidates = []raft.Server{to}
 	}
+
 	if err = m.leadership.askToLead(ctx, candidates...); err == nil {
 		leader, err = m.awaitOtherLeader(ctx)
 	}
@@ -256,18 +267,18 @@ func (m *membership) awaitOtherLeader(ctx context.Context) (leader string, err e
 	ctx, cancel := context.WithTimeout(ctx, otherLeaderPatience)
 	defer cancel()
 	var id raft.ServerID
-	other := func() bool { return id != "" && id != m.roster.self }
+	other := func() bool { return id != "" && id != m.clusterView.self }
 	pollUntil(ctx, func() bool {
 		_, id = m.raft.LeaderWithID()
-		return other() || m.roster.IsLeader()
+		return other() || m.clusterView.IsLeader()
 	})
 	switch {
 	case other():
 		return string(id), nil
 	case ctx.Err() == nil:
-		return "", fmt.Errorf("%s was elected again", m.roster.self)
+		return "", fmt.Errorf("%s was elected again", m.clusterView.self)
 	}
-	return "", fmt.Errorf("%s has stepped down, but has heard from no other leader", m.roster.self)
+	return "", fmt.Errorf("%s has stepped down, but has heard from no other leader", m.clusterView.self)
 }
 
 // candidate returns the voter with this id if it can lead now.
@@ -284,15 +295,15 @@ func (m *membership) candidate(id string) (raft.Server, error) {
 	return raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(status.RaftAddr)}, nil
 }
 
-// ReleaseDeliveries resumes the deliveries that a restored backup or a setting holds. It returns the number of queued
-// events. Only the leader can do it. It is no error if nothing was held.
+// ReleaseDeliveries resumes the deliveries that were held because of a restored backup or a setting. It returns the number
+// of queued events. Only the leader can release deliveries. The call also succeeds if none were held.
 func (m *membership) ReleaseDeliveries(ctx context.Context, by fsm.Actor) (queued int64, err error) {
-	if !m.roster.IsLeader() {
+	if !m.clusterView.IsLeader() {
 		return 0, ErrNotLeader
 	}
 	if m.cfg.HoldDeliveries {
 		return 0, refuse(ReasonDeliveriesHeld, "%s leads and was started with --hold-deliveries; nothing was released. "+
-			"Start the nodes without it, then release again", m.roster.self)
+			"Start the nodes without it, then release again", m.clusterView.self)
 	}
 	results, _, err := m.proposer.Propose(ctx, []Call{{Command: m.attributed(by, fsm.HoldDeliveries{})}})
 	if err != nil {

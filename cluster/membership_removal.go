@@ -17,34 +17,39 @@ const removedGrace = 2 * time.Second
 // removeServer removes a node from raft's configuration. The node learns of its removal from its log, or when it next
 // pings or connects to a member.
 func (m *membership) removeServer(ctx context.Context, id raft.ServerID) error {
-	if _, known := m.roster.serverOf(id); !known {
+	if _, known := m.clusterView.serverOf(id); !known {
 		return nil
 	}
-	if err := settled(ctx, m.raft.RemoveServer(id, 0, changeTimeout)); err != nil {
+	if err := awaitChange(ctx, m.raft.RemoveServer(id, 0, changeTimeout)); err != nil {
 		return m.changeError("removed from raft's configuration", id, err)
 	}
 	m.peers.forget(id)
 	return nil
 }
 
-// noteRemoval handles a peer's claim that this node was removed. This node believes the leader of its own
-// configuration, in the current term or a later one, unless a majority still treats it as a member. It also believes a
-// majority of its voters: the leader may have joined while this node was down.
+// noteRemoval handles a peer's report that this node was removed. This node believes the report in two cases:
+//
+//   - The report comes from a member that is leader in the current term or a later one, and no majority still treats this node
+//     as a member.
+//   - A majority of the voters reports the removal. This case is needed because the leader may have joined while this node was
+//     down, so that this node does not know the leader as a member.
 func (p *peers) noteRemoval(by raft.ServerID, term uint64, leading bool) {
-	_, member := p.roster.serverOf(by)
+	_, member := p.clusterView.serverOf(by)
 	own := p.raft.CurrentTerm()
-	if believed := member && leading && term >= own && !p.hearsQuorum(); !believed && len(p.saidRemoved()) <= len(p.roster.voters())/2 {
+	byLeader := member && leading && term >= own && !p.hearsQuorum()
+	if !byLeader && len(p.saidRemoved()) <= len(p.clusterView.voters())/2 {
 		p.log.Debug("ignored a peer that says this node was removed", "peer", by, "member", member,
 			"leading", leading, "term", term, "ownTerm", own)
 		return
 	}
-	p.roster.toldRemoved.Store(true)
+	p.clusterView.toldRemoved.Store(true)
 }
 
-// saidRemoved returns the voters that said recently that this node was removed. They tell it nothing else, so they
-// count as gone otherwise.
+// saidRemoved returns the voters that said recently that this node was removed. Such voters refuse to tell this node
+// anything else, so their status is marked as gone, and peerStatus.fresh is false for them. That is why saidRemoved checks
+// the age of the status directly.
 func (p *peers) saidRemoved() (by []string) {
-	for _, s := range p.roster.voters() {
+	for _, s := range p.clusterView.voters() {
 		if h, ok := p.get(s.ID); ok && h.reply.Removed && time.Since(h.at) < peerFresh {
 			by = append(by, string(s.ID))
 		}
@@ -52,14 +57,15 @@ func (p *peers) saidRemoved() (by []string) {
 	return by
 }
 
-// hearsQuorum reports whether a majority of the voters, this node included, responded recently and treats it as a
-// member.
+// hearsQuorum reports whether a majority of the voters has responded recently and still treats this node as a member. This
+// node counts towards that majority.
 func (p *peers) hearsQuorum() bool {
-	voters := p.roster.voters()
+	voters := p.clusterView.voters()
 	heard := 0
 	for _, s := range voters {
 		h, ok := p.get(s.ID)
-		if s.ID == p.roster.self || ok && h.fresh() && !h.reply.Removed {
+		accepts := ok && h.fresh() && !h.reply.Removed
+		if s.ID == p.clusterView.self || accepts {
 			heard++
 		}
 	}

@@ -59,7 +59,7 @@ func TestGrowToFive(t *testing.T) {
 	for _, h := range more {
 		nodes = append(nodes, h.start(t))
 	}
-	waitFor(t, "five healthy voters", func() bool { return len(leader.roster.voters()) == 5 && healthy(leader) })
+	waitFor(t, "five healthy voters", func() bool { return len(leader.clusterView.voters()) == 5 && healthy(leader) })
 	if got := leader.Status().FailureTolerance; got != 2 {
 		t.Errorf("tolerance %d", got)
 	}
@@ -80,11 +80,11 @@ func TestNonVoter(t *testing.T) {
 	leader, _, more := grown(t)
 	more[0].cfg.NonVoter = true
 	n := more[0].start(t)
-	status := func() NodeStatus { return leader.memberStatus(n.roster.self) }
+	status := func() NodeStatus { return leader.memberStatus(n.clusterView.self) }
 	waitFor(t, "it to follow", func() bool { return status().Healthy && ready(n) })
 	// One that came later and is to vote has its vote by now, so this one was looked at as well.
 	later := more[1].start(t)
-	waitFor(t, "the later one to vote", func() bool { return leader.memberStatus(later.roster.self).Voter })
+	waitFor(t, "the later one to vote", func() bool { return leader.memberStatus(later.clusterView.self).Voter })
 	if s := status(); s.Voter || !s.NonVoter {
 		t.Errorf("%+v", s)
 	}
@@ -114,7 +114,7 @@ func TestAddNode(t *testing.T) {
 	if got, err := leader.AddNode(t.Context(), n.cfg.RaftAddr, false); err != nil || got.ID != n.ID() || got.Voter {
 		t.Fatalf("%+v, %v", got, err)
 	}
-	waitFor(t, "it to vote", func() bool { return ready(n) && leader.memberStatus(n.roster.self).Voter })
+	waitFor(t, "it to vote", func() bool { return ready(n) && leader.memberStatus(n.clusterView.self).Voter })
 	if got, err := leader.AddNode(t.Context(), n.cfg.RaftAddr, false); err != nil || !got.Voter {
 		t.Errorf("again: %+v, %v", got, err)
 	}
@@ -203,7 +203,7 @@ func TestRemoveReplaced(t *testing.T) {
 	}
 	replacement := hosts[3].start(t)
 	waitFor(t, "the new node to lead", func() bool {
-		if s, ok := leader.roster.serverOf(replacement.roster.self); ok && s.Suffrage == raft.Voter && leader.IsLeader() {
+		if s, ok := leader.clusterView.serverOf(replacement.clusterView.self); ok && s.Suffrage == raft.Voter && leader.IsLeader() {
 			_ = leader.raft.LeadershipTransferToServer(s.ID, s.Address).Error()
 		}
 		return replacement.IsLeader()
@@ -227,13 +227,13 @@ func TestWhoIsBelievedARemoval(t *testing.T) {
 	told, other := followers[0], followers[1]
 	waitFor(t, "the node to hear from a majority", told.hearsQuorum)
 	term := leader.raft.CurrentTerm()
-	told.peers.noteRemoval(leader.roster.self, term, true)
-	if told.roster.toldRemoved.Load() {
+	told.peers.noteRemoval(leader.clusterView.self, term, true)
+	if told.clusterView.toldRemoved.Load() {
 		t.Fatal("it believes the leader although the others take it for a member")
 	}
 	closeNode(t, other)
 	waitFor(t, "the other follower to be missed", func() bool {
-		h, ok := told.peers.get(other.roster.self)
+		h, ok := told.peers.get(other.clusterView.self)
 		return !ok || time.Since(h.at) > peerFresh
 	})
 	closeNode(t, leader)
@@ -244,14 +244,14 @@ func TestWhoIsBelievedARemoval(t *testing.T) {
 		leading bool
 	}{
 		"a node that is not in its configuration": {"n9", term, true},
-		"a follower":                  {leader.roster.self, term, false},
-		"the leader of an older term": {leader.roster.self, term - 1, true},
+		"a follower":                  {leader.clusterView.self, term, false},
+		"the leader of an older term": {leader.clusterView.self, term - 1, true},
 	} {
-		if told.peers.noteRemoval(by.id, by.term, by.leading); told.roster.toldRemoved.Load() {
+		if told.peers.noteRemoval(by.id, by.term, by.leading); told.clusterView.toldRemoved.Load() {
 			t.Fatalf("it believes %s", name)
 		}
 	}
-	told.peers.noteRemoval(leader.roster.self, told.raft.CurrentTerm(), true)
+	told.peers.noteRemoval(leader.clusterView.self, told.raft.CurrentTerm(), true)
 	if err := <-told.Fatal(); !errors.Is(err, ErrRemoved) {
 		t.Errorf("it ended with %v", err)
 	}
@@ -313,8 +313,8 @@ func TestEmptiedDisk(t *testing.T) {
 	back := hosts[at].start(t)
 	waitForReason(t, back, "another data directory", "remove "+back.ID(), "new id")
 	noCluster(t, back)
-	if leader.memberStatus(back.roster.self).Reachable {
-		waitFor(t, "the leader not to take it for the member", func() bool { return !leader.memberStatus(back.roster.self).Reachable })
+	if leader.memberStatus(back.clusterView.self).Reachable {
+		waitFor(t, "the leader not to take it for the member", func() bool { return !leader.memberStatus(back.clusterView.self).Reachable })
 	}
 	newTenant(t, leader)
 	if back.raft.LastIndex() != 0 {
@@ -343,11 +343,11 @@ func TestAddressesChange(t *testing.T) {
 		h.cfg.Join = seeds
 	}
 	leader, _ = formed(t, startAll(t, hosts))
-	if leader.Status().ClusterID != clusterID || leader.Directory().Tenant(1) == nil || len(leader.roster.voters()) != 3 {
+	if leader.Status().ClusterID != clusterID || leader.Directory().Tenant(1) == nil || len(leader.clusterView.voters()) != 3 {
 		t.Errorf("%+v", leader.Status())
 	}
 	waitFor(t, "the configuration to follow", func() bool {
-		for _, s := range leader.roster.servers() {
+		for _, s := range leader.clusterView.servers() {
 			if !slices.Contains(seeds, string(s.Address)) {
 				return false
 			}
@@ -376,7 +376,7 @@ func TestTwoClustersNeverMerge(t *testing.T) {
 	waitFor(t, "it to say so", func() bool {
 		return logs.has("WARN", "rejected peer", "peer=n0", "another cluster of the same name")
 	})
-	if n.Status().ClusterID == a[0].node.Status().ClusterID || len(n.roster.voters()) != 2 || len(a[0].node.roster.voters()) != 2 {
+	if n.Status().ClusterID == a[0].node.Status().ClusterID || len(n.clusterView.voters()) != 2 || len(a[0].node.clusterView.voters()) != 2 {
 		t.Errorf("%+v and %+v", n.Status(), a[0].node.Status())
 	}
 }

@@ -14,12 +14,13 @@ import (
 	"github.com/syllecta/syllecta/cluster/logstore"
 )
 
-// The files in which a data directory says whose it is.
+// These files say to which node a data directory belongs.
 const (
 	nodeIDFile  = "node-id"
 	diskIDFile  = "disk-id"
 	removedFile = "removed.json"
-	// ticketKeyFile is no part of the identity, but lives as long.
+	// ticketKeyFile holds the key of keptTicketKey. That key is not part of the node's identity, but is kept for as long as
+	// the identity is.
 	ticketKeyFile = "ticket-key"
 )
 
@@ -39,7 +40,8 @@ func identity(dir, configured string) (string, error) {
 func keptIdentity(dir, configured string) (string, error) {
 	kept, err := readIdentity(dir, nodeIDFile, namePattern, logstore.BoltFile, logstore.WALDir)
 	if kept != "" && configured != "" && kept != configured {
-		return "", fmt.Errorf("this data directory belongs to node %q, not %q: use its own id, or another directory", kept, configured)
+		return "", fmt.Errorf("this data directory belongs to node %q, not %q: use its own id, or another directory",
+			kept, configured)
 	}
 	return kept, err
 }
@@ -52,8 +54,8 @@ func HasNode(dir string) bool {
 
 var diskIDPattern = regexp.MustCompile(`^[0-9a-f]{16}$`)
 
-// diskIdentity returns the random id of this data directory. A node that returns with another directory has lost its
-// log and its votes, and the cluster must not rely on it.
+// diskIdentity returns the random id of this data directory. The id lets the cluster notice that a node has come back with
+// another directory. Such a node has lost its log and its votes, so the cluster must not rely on it.
 func diskIdentity(dir string) (string, error) {
 	kept, err := readIdentity(dir, diskIDFile, diskIDPattern, logstore.BoltFile, logstore.WALDir)
 	if err != nil || kept != "" {
@@ -63,8 +65,8 @@ func diskIdentity(dir string) (string, error) {
 	return id, keepIdentity(dir, diskIDFile, id)
 }
 
-// readIdentity returns an id that the directory stores, or "" if the directory is new. It fails if the id is missing
-// beside files that are created after it.
+// readIdentity returns an id that the directory stores, or "" if the directory is new. The parameter `later` lists the files
+// that a node creates after it has saved the id. readIdentity fails if one of them exists but the id is missing.
 func readIdentity(dir, name string, pattern *regexp.Regexp, later ...string) (string, error) {
 	path := filepath.Join(dir, name)
 	raw, err := os.ReadFile(path)
@@ -94,9 +96,12 @@ func keepIdentity(dir, name, id string) error {
 
 const ticketKeyBytes = 32
 
-// keptTicketKey returns the key that peers use to sign requests that they redirect to this node. The data directory
-// stores it, so that the node accepts such requests immediately after a restart, before its peers learn a new key. It
-// is not part of the replicated state: a backup would then give access to the running cluster.
+// keptTicketKey returns this node's ticket key. When a peer redirects a request to this node, it adds a ticket, which
+// authenticates the request. The peer signs the ticket with this key.
+//
+// The key is stored in the data directory, so that the node accepts such requests immediately after a restart. With a new
+// key, it would refuse them until its peers had learned that key. The key is not part of the replicated state, because
+// backups contain that state. Anyone with a backup could then sign tickets, and so get access to the running cluster.
 func keptTicketKey(dir string) ([]byte, error) {
 	path := filepath.Join(dir, ticketKeyFile)
 	key, err := os.ReadFile(path)
@@ -106,8 +111,9 @@ func keptTicketKey(dir string) ([]byte, error) {
 	if len(key) == ticketKeyBytes {
 		return key, nil
 	}
-	key = make([]byte, ticketKeyBytes) // also replaces a damaged key: it matters for a moment only
-	_, _ = rand.Read(key)              // never fails (crypto/rand)
+	// A new key also replaces a damaged one. That is harmless, because a ticket is valid only briefly.
+	key = make([]byte, ticketKeyBytes)
+	_, _ = rand.Read(key) // never fails (crypto/rand)
 	if err := writeDurably(path, string(key)); err != nil {
 		return nil, fmt.Errorf("save the ticket key: %w", err)
 	}

@@ -73,10 +73,10 @@ func TestSnapshotDisplacesTheOldState(t *testing.T) {
 	waitForLeader(t, n)
 	furnish(t, n)
 	file := backupOf(t, n)
-	for _, c := range []struct{ crowded, broken bool }{{false, false}, {false, true}, {true, false}, {true, true}} {
+	for _, c := range []struct{ exceedsMemory, broken bool }{{false, false}, {false, true}, {true, false}, {true, true}} {
 		a, f := newTestApplier()
 		a.Apply(commandLog(1, fsm.EncodeEntry(1, fsm.BatchID{})))
-		a.memory = func() Memory { return Memory{int64(truth(c.crowded)) * (MemoryFullPercent<<20 - 1), 100 << 20} }
+		a.memory = func() Memory { return Memory{int64(truth(c.exceedsMemory)) * (MemoryFullPercent<<20 - 1), 100 << 20} }
 		old, dropped := a.machine, false
 		var rest io.Reader = bytes.NewReader(file[1:])
 		if c.broken {
@@ -84,11 +84,11 @@ func TestSnapshotDisplacesTheOldState(t *testing.T) {
 		}
 		err := a.Restore(io.NopCloser(io.MultiReader(bytes.NewReader(file[:1]), peek(func() { dropped = a.machine != old }), rest)))
 		a.read(func(m *fsm.Machine) {
-			if dropped != c.crowded || (err != nil) != c.broken || (m.Records() == 0) != c.broken {
+			if dropped != c.exceedsMemory || (err != nil) != c.broken || (m.Records() == 0) != c.broken {
 				t.Errorf("%+v: dropped %v, %d records, %v", c, dropped, m.Records(), err)
 			}
 		})
-		if c.crowded && c.broken {
+		if c.exceedsMemory && c.broken {
 			f.only(t, "dropped the state")
 		} else {
 			f.none(t)

@@ -2,14 +2,15 @@ package cluster
 
 import "sync"
 
-// tasks are goroutines with one owner. The owner stops accepting new ones and waits for those that run.
+// tasks is a group of goroutines that its owner can close and wait for. mu guards the field `closed`. No goroutine starts
+// after that field is set.
 type tasks struct {
 	mu     sync.Mutex
 	closed bool
 	wg     sync.WaitGroup
 }
 
-// start runs f in a goroutine, unless the tasks are closed.
+// start runs f in a goroutine and returns true, unless the tasks are closed.
 func (t *tasks) start(f func()) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -20,7 +21,7 @@ func (t *tasks) start(f func()) bool {
 	return true
 }
 
-// close rejects new tasks and waits for the others. They must end by themselves.
+// close rejects new tasks, and waits for the running tasks to end. It does not stop them.
 func (t *tasks) close() {
 	t.mu.Lock()
 	t.closed = true

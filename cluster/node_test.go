@@ -21,7 +21,7 @@ func TestPartsPointOneWay(t *testing.T) {
 		}
 	}
 	for _, part := range []reflect.Type{
-		reflect.TypeFor[roster](), reflect.TypeFor[handshake](), reflect.TypeFor[State](), reflect.TypeFor[propose.Proposer](),
+		reflect.TypeFor[clusterView](), reflect.TypeFor[handshake](), reflect.TypeFor[State](), reflect.TypeFor[propose.Proposer](),
 		reflect.TypeFor[peers](), reflect.TypeFor[leadership](), reflect.TypeFor[membership](), reflect.TypeFor[requests](),
 		reflect.TypeFor[backups](),
 	} {

@@ -18,9 +18,10 @@ type Conversion = logstore.Conversion
 
 // ConvertOptions are the options of ConvertLogStore.
 type ConvertOptions struct {
-	DryRun   bool              // verifies the log, and changes nothing
-	Progress func(bytes int64) // receives how many more bytes were copied or verified; may be nil
-	Logger   *slog.Logger      // receives what was repaired; may be nil
+	DryRun bool // verifies the log, and changes nothing
+	// Progress is called with the number of bytes that were copied or verified since its last call. It may be nil.
+	Progress func(bytes int64)
+	Logger   *slog.Logger // logs repairs; may be nil
 }
 
 // ConvertLogStore moves the log in the data directory of a stopped node into another store, see [logstore.Convert].

@@ -13,8 +13,9 @@ import (
 	"github.com/syllecta/syllecta/cluster/logstore"
 )
 
-// CheckRelease refuses a data directory whose release migrates by a backup, and names the steps. It only reads, so that
-// release still opens the directory afterwards. It accepts a directory that it cannot read, because Open reports the cause.
+// CheckRelease returns an error if a data directory was written by an old release whose data must be migrated with a backup.
+// The error lists the steps of the migration. CheckRelease only reads, so the old release can still open the directory
+// afterwards. It returns nil for an unreadable directory, because Open reports why the directory cannot be read.
 func CheckRelease(dir string) error {
 	if !isLegacy(dir) {
 		return nil
@@ -40,7 +41,8 @@ func isLegacy(dir string) bool {
 	return legacy.IsSnapshot(f)
 }
 
-// hasLegacyLog looks at the first command. Without a snapshot, that is the one that bootstrapped the cluster.
+// hasLegacyLog reports whether the log's first command is in the legacy format. It is meant for a node that has no snapshot.
+// Such a node has never shortened its log, so the first command is the one that bootstrapped the cluster.
 func hasLegacyLog(dir string) bool {
 	kind, err := logstore.KindIn(dir)
 	if err != nil || kind == "" {

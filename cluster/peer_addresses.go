@@ -10,16 +10,20 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// addressBook holds the members' current addresses. A member's own hello counts more than gossip, which learns of a new
-// address late, and gossip counts more than raft's configuration. So a node may return at another address without an
-// operator's help (consul #1580). addressBook is a raft.ServerAddressProvider.
+// addressBook holds the members' current addresses, and is a raft.ServerAddressProvider. It prefers the address from a
+// member's hello, the message with which a node identifies itself on a new connection. The second choice is the address from
+// gossip, which learns of changes late. The last choice is the address in raft's configuration. So a node may return at
+// another address without an operator's help (consul #1580).
+//
+// mu guards the maps.
 type addressBook struct {
 	self    raft.ServerID
 	address raft.ServerAddress // this node's own
 
 	mu                            sync.Mutex
 	learned, gossiped, configured map[raft.ServerID]raft.ServerAddress
-	// shown is what gossip said last, also of members that it shows no more.
+	// shown holds the last address that gossip reported for each node. It keeps a member's address even after gossip has
+	// stopped reporting that member.
 	shown map[raft.ServerID]raft.ServerAddress
 }
 
@@ -27,7 +31,7 @@ func newAddressBook(self raft.ServerID, address string) *addressBook {
 	return &addressBook{self: self, address: raft.ServerAddress(address), learned: make(map[raft.ServerID]raft.ServerAddress)}
 }
 
-// maxLearned bounds the addresses that are remembered from hellos. There are fewer members than that.
+// maxLearned limits the addresses that are remembered from hellos. There are fewer members than that.
 const maxLearned = 2 * fsm.MaxMembers
 
 // learn notes the address in a member's hello.
@@ -39,7 +43,8 @@ func (b *addressBook) learn(h hello) {
 	}
 }
 
-// update replaces what raft's configuration and gossip say. A change in gossip is newer than an address from a hello.
+// update replaces the addresses from raft's configuration and from gossip. If a node's address has changed in gossip, the
+// book forgets the address from that node's hello, which is older.
 func (b *addressBook) update(servers []raft.Server, alive map[raft.ServerID]gossipMeta) {
 	configured := make(map[raft.ServerID]raft.ServerAddress, len(servers))
 	gossiped := make(map[raft.ServerID]raft.ServerAddress, len(alive))
@@ -63,10 +68,12 @@ func (b *addressBook) update(servers []raft.Server, alive map[raft.ServerID]goss
 			delete(b.learned, id)
 		}
 	}
-	b.configured, b.gossiped, b.shown = configured, gossiped, shown
+	b.configured = configured
+	b.gossiped = gossiped
+	b.shown = shown
 }
 
-// at returns a member's address, joined with its id (see located).
+// at returns a member's id and address as "id@address"; see the function located.
 func (b *addressBook) at(s raft.Server) raft.ServerAddress {
 	if to, err := b.ServerAddr(s.ID); err == nil {
 		return to

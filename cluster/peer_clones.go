@@ -9,15 +9,18 @@ import (
 	"time"
 )
 
-// cloneOverlap is how long two addresses must call under one id at the same time to be two nodes. A longer silence ends the run
-// of an address, so a member that moves, or moves back, never overlaps with itself for that long.
+// cloneOverlap is how long two addresses must both send requests under the same node id before they count as two nodes.
+//
+// A silence of more than cloneOverlap also ends an address's period of activity (a callRun). That prevents a false alarm
+// when a single member moves to a new address and back again. If the member stays at the new address for longer than
+// cloneOverlap, the period of its old address has ended by the time it returns, so the two periods do not overlap.
 const cloneOverlap = 3 * time.Second
 
-// Clone is one of several addresses at which a member's id runs at the same time.
+// Clone is one of several nodes that run with the same member id at the same time. Their addresses tell them apart.
 type Clone struct{ ID, RaftAddr string }
 
-// Clones returns what the nodes that respond know of clones, by id and address. A cloned node never hears from its copy, so
-// only the other members can tell.
+// Clones returns the clones that the responding nodes have seen, sorted by id and address. A cloned node never hears from
+// its copy, so only the other members can detect it.
 func Clones(nodes []NodeStatus) (all []Clone) {
 	for i := range nodes {
 		if nodes[i].Reachable {
@@ -32,19 +35,20 @@ func sortedClones(all []Clone) []Clone {
 	return slices.Compact(all)
 }
 
-// callers notes when members ping this node, and under which address. A copy of a machine has the member's id, disk id and
-// certificate, so only the address tells the two apart.
+// callers notes when members ping this node, and under which address. A copy of a member's machine has the same id, disk id
+// and certificate as the original, so only the address distinguishes the two. mu guards the map `runs`, which has at most
+// maxLearned entries.
 type callers struct {
 	mu   sync.Mutex
 	runs map[Clone]callRun
 }
 
-// callRun is a time in which an address has called without a long silence.
+// callRun is a period in which an address has sent requests without a silence of more than cloneOverlap.
 type callRun struct{ first, last time.Time }
 
 func (r callRun) endedBy(now time.Time) bool { return now.Sub(r.last) > cloneOverlap }
 
-// overlap returns the time from the later beginning to the earlier end.
+// overlap returns how long two periods overlap: the time from the later of their starts to the earlier of their ends.
 func (r callRun) overlap(o callRun) time.Duration {
 	return min(r.last.Sub(r.first), r.last.Sub(o.first), o.last.Sub(r.first), o.last.Sub(o.first))
 }
@@ -66,7 +70,8 @@ func (c *callers) heard(from Clone, now time.Time) {
 	c.runs[from] = run
 }
 
-// clones returns the addresses that call under the same id as another one, and forgets those that have fallen silent.
+// clones returns the addresses that send requests under the same id as another address. It forgets the addresses that have
+// fallen silent.
 func (c *callers) clones(now time.Time) (found []Clone) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

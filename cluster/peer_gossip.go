@@ -18,13 +18,14 @@ import (
 )
 
 const (
-	// gossipTimeout bounds one exchange with another node.
+	// gossipTimeout limits one exchange with another node.
 	gossipTimeout = 2 * time.Second
-	// leaveTimeout bounds telling the other nodes that this one stops gossiping.
+	// leaveTimeout limits how long this node tries to tell the other nodes that it stops gossiping.
 	leaveTimeout = 300 * time.Millisecond
-	// reclaimAfter is when a node may return under its name from another address (memberlist #157).
+	// reclaimAfter is how long a node must be dead before it may return under its name from another address (memberlist
+	// #157).
 	reclaimAfter = 2 * time.Second
-	// maxGossipStreams bounds the inbound connections of gossip.
+	// maxGossipStreams limits the inbound connections of gossip.
 	maxGossipStreams = 64
 )
 
@@ -36,33 +37,36 @@ type gossipMeta struct {
 	HasState bool   `json:"s"` // is, or has been, a member of a cluster
 }
 
-// gossip finds other nodes and their addresses. It never decides who votes. Each packet carries a label, which keeps
-// out nodes of other clusters and nodes without one.
+// gossip finds other nodes and their addresses. It never decides who votes. Each packet carries a label that identifies the
+// cluster, and a node accepts only packets with its own label. That keeps out the nodes of other clusters, and nodes that
+// belong to no cluster yet.
 type gossip struct {
-	cfg     Config
-	log     *slog.Logger
-	roster  *roster
-	failure *failure
-	keys    *gossipKeys // nil for gossip in plain text
+	cfg         Config
+	log         *slog.Logger
+	clusterView *clusterView
+	failure     *failure
+	keys        *gossipKeys // nil for gossip in plain text
 
-	running sync.RWMutex           // held while list is used; locked while it is replaced
-	list    *memberlist.Memberlist // nil before start, and if it could not be replaced
+	running sync.RWMutex           // guards the fields list and label; read-lock it to use the list, lock it to replace the list
+	list    *memberlist.Memberlist // nil before gossip.start, and after a failed restart
 	label   string
 
-	view atomic.Pointer[gossipView] // of the latest list
+	view atomic.Pointer[gossipView] // belongs to the most recently created memberlist
 }
 
-// gossipView holds the nodes that one memberlist shows. memberlist's own list cannot be read without a race: it changes the
-// metadata of the nodes it has handed out. Each memberlist gets a new view, because the timers of a stopped one still
-// declare nodes dead.
+// gossipView holds the live nodes of one memberlist instance. Reading memberlist's own list of nodes would be a data race,
+// because memberlist changes the metadata of nodes that it has already returned.
+//
+// A restart of gossip creates a new instance. That instance gets a new view, because the timers of the stopped instance keep
+// running, and still declare nodes dead. mu guards the field alive.
 type gossipView struct {
 	mu    sync.Mutex
 	alive map[raft.ServerID]gossipMeta
 }
 
-// newGossip loads the keys. Gossip begins with start.
-func newGossip(cfg Config, log *slog.Logger, r *roster, f *failure) (*gossip, error) {
-	g := &gossip{cfg: cfg, log: log, roster: r, failure: f}
+// newGossip loads the gossip keys. Gossip begins only when [gossip.start] is called.
+func newGossip(cfg Config, log *slog.Logger, r *clusterView, f *failure) (*gossip, error) {
+	g := &gossip{cfg: cfg, log: log, clusterView: r, failure: f}
 	g.view.Store(&gossipView{})
 	if cfg.GossipAddr == "" || cfg.GossipKeyFile == "" {
 		return g, nil
@@ -80,7 +84,8 @@ func (g *gossip) key() string {
 	return g.keys.primary()
 }
 
-// start starts gossip under a label. The caller holds running, unless nobody uses list yet.
+// start starts gossip with the given label. The caller must hold the mutex g.running, unless no other goroutine uses g.list
+// yet.
 func (g *gossip) start(label string) error {
 	c, err := g.config(label)
 	if err != nil {
@@ -90,13 +95,14 @@ func (g *gossip) start(label string) error {
 	if err != nil {
 		return errors.Join(fmt.Errorf("start gossip: %w", err), c.Transport.Shutdown())
 	}
-	g.list, g.label = list, label
+	g.list = list
+	g.label = label
 	return nil
 }
 
 func (g *gossip) config(label string) (*memberlist.Config, error) {
 	c := memberlist.DefaultLANConfig()
-	c.Name = string(g.roster.self)
+	c.Name = string(g.clusterView.self)
 	c.Label = label
 	c.Logger = gossipLogger(g.log)
 	c.Delegate = g
@@ -123,15 +129,18 @@ func (g *gossip) config(label string) (*memberlist.Config, error) {
 	return c, err
 }
 
-// debianOwnAddress is what a machine's own name resolves to on Debian and Ubuntu. Other nodes would reach themselves there.
+// debianOwnAddress is the address to which a machine's own name resolves on Debian and Ubuntu. Other nodes that dialled it
+// would reach themselves.
 const debianOwnAddress = "127.0.1.1"
 
-// addressTowards returns the address from which this machine reaches one of the peers, or else its first address in a network, or "".
+// addressTowards returns the address from which this machine reaches one of the peers. Failing that, it returns the
+// machine's first global unicast address, or "".
 func addressTowards(peers []string) string {
 	for _, peer := range peers {
 		if conn, err := net.DialTimeout("udp", peer, gossipTimeout); err == nil { // this only looks up the route
 			ip := conn.LocalAddr().(*net.UDPAddr).IP
-			if conn.Close(); ip.IsGlobalUnicast() {
+			conn.Close()
+			if ip.IsGlobalUnicast() {
 				return ip.String()
 			}
 		}
@@ -202,14 +211,15 @@ func (g *gossip) close() {
 	if g.list == nil {
 		return
 	}
-	// Said in gossip alone: the node stays a member. The others then take it back at once, even at another address.
+	// The node leaves only the gossip, and stays a member of the cluster. Because it has announced that it leaves, the other
+	// nodes accept its return at once, even at another address.
 	if err := g.list.Leave(leaveTimeout); err != nil {
 		g.log.Debug("cannot announce in gossip that this node leaves", "error", err)
 	}
 	_ = g.list.Shutdown()
 }
 
-// members returns what the live nodes, including this one, publish.
+// members returns the metadata of the live nodes, including this one.
 func (g *gossip) members() map[raft.ServerID]gossipMeta {
 	v := g.view.Load()
 	v.mu.Lock()
@@ -231,7 +241,7 @@ func (v *gossipView) NotifyJoin(peer *memberlist.Node) {
 // NotifyUpdate implements memberlist.EventDelegate.
 func (v *gossipView) NotifyUpdate(peer *memberlist.Node) { v.NotifyJoin(peer) }
 
-// NotifyLeave implements memberlist.EventDelegate. It is told of nodes that died, too.
+// NotifyLeave implements memberlist.EventDelegate. memberlist also calls it for nodes that have died.
 func (v *gossipView) NotifyLeave(peer *memberlist.Node) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -253,7 +263,7 @@ func (g *gossip) NodeMeta(limit int) []byte {
 		RaftAddr: g.cfg.RaftAdvertise,
 		Expect:   g.cfg.BootstrapExpect,
 		NonVoter: g.cfg.NonVoter,
-		HasState: g.roster.hasState(),
+		HasState: g.clusterView.hasState(),
 	})
 	if err != nil || len(meta) > limit {
 		g.log.Error("cannot describe this node in gossip", "bytes", len(meta), "error", err)
@@ -262,19 +272,19 @@ func (g *gossip) NodeMeta(limit int) []byte {
 	return meta
 }
 
-// NotifyMsg, GetBroadcasts, LocalState and MergeRemoteState implement memberlist.Delegate: nothing but metadata
-// travels.
+// NotifyMsg, GetBroadcasts, LocalState and MergeRemoteState implement memberlist.Delegate. They do nothing, because gossip
+// carries only metadata.
 func (g *gossip) NotifyMsg([]byte)                {}
 func (g *gossip) GetBroadcasts(int, int) [][]byte { return nil }
 func (g *gossip) LocalState(bool) []byte          { return nil }
 func (g *gossip) MergeRemoteState([]byte, bool)   {}
 
-// cappedTransport is memberlist's own transport with a limit on inbound connections. memberlist reads from each one in
-// its own goroutine before it knows the sender.
+// cappedTransport is memberlist's own transport with a limit on inbound connections. The limit is needed because memberlist
+// starts a goroutine to read from each connection before it knows the sender.
 type cappedTransport struct {
 	*memberlist.NetTransport
 	streams chan net.Conn
-	slots   chan struct{}
+	slots   chan struct{} // a semaphore; each open inbound connection holds one slot
 	done    chan struct{}
 	wg      sync.WaitGroup
 	stop    sync.Once
@@ -297,7 +307,7 @@ func newCappedTransport(c *memberlist.Config) (*cappedTransport, error) {
 	return t, nil
 }
 
-// pass forwards connections while the limit allows it.
+// pass hands inbound connections on to memberlist. It closes a connection that would exceed maxGossipStreams.
 func (t *cappedTransport) pass() {
 	for {
 		select {
@@ -324,8 +334,8 @@ func (t *cappedTransport) pass() {
 // StreamCh implements memberlist.Transport.
 func (t *cappedTransport) StreamCh() <-chan net.Conn { return t.streams }
 
-// Shutdown implements memberlist.Transport. Connections are passed on until the listener is down: it waits for a taker
-// of each.
+// Shutdown implements memberlist.Transport. It stops the goroutine that runs t.pass only after the listener has stopped,
+// because the listener blocks until that goroutine has received each accepted connection.
 func (t *cappedTransport) Shutdown() error {
 	err := t.NetTransport.Shutdown()
 	t.stop.Do(func() { close(t.done) })

@@ -16,7 +16,7 @@ import (
 const (
 	// GossipKeyBytes is the length of a gossip key: AES-256.
 	GossipKeyBytes = 32
-	// MaxGossipKeys bounds a file of gossip keys. During a rotation it holds two.
+	// MaxGossipKeys is the largest number of keys in a file of gossip keys. During a key rotation, the file holds two.
 	MaxGossipKeys = 8
 )
 
@@ -57,8 +57,8 @@ func (g *gossipKeys) keyring() *memberlist.Keyring { return g.ring }
 // primary returns the fingerprint of the key that encrypts.
 func (g *gossipKeys) primary() string { return GossipKeyFingerprint(g.file.Current()[0]) }
 
-// reload reads the file again and updates the keyring in use. If the file is not usable, the old keys stay in use, and
-// reload returns the reason once.
+// reload reads the file again and updates the keyring in use. If the file is not usable, the old keys stay in use. reload
+// then returns an error, but does not repeat that error in later calls.
 func (g *gossipKeys) reload() (changed bool, err error) {
 	changed, err = g.file.Reload()
 	if err != nil {
@@ -67,19 +67,20 @@ func (g *gossipKeys) reload() (changed bool, err error) {
 	if !changed {
 		return false, nil
 	}
-	if err := turn(g.ring, g.file.Current()); err != nil {
+	if err := replaceKeys(g.ring, g.file.Current()); err != nil {
 		return false, fmt.Errorf("change the gossip keys: %w", err)
 	}
 	return true, nil
 }
 
-// turn replaces the keys of a keyring that is in use. The keys were checked before, so only a bug can make a step fail.
-func turn(ring *memberlist.Keyring, keys [][]byte) error {
+// replaceKeys replaces the keys of a keyring that is in use. The keys were checked before, so only a bug can make a step fail.
+func replaceKeys(ring *memberlist.Keyring, keys [][]byte) error {
 	if err := errors.Join(ring.AddKey(keys[0]), ring.UseKey(keys[0])); err != nil {
 		return err
 	}
-	// memberlist's RemoveKey shifts the keys behind the removed one within an array that readers hold without a lock
-	// (GetKeys hands out its own). The last key has none behind it, so keys go from the end, and come back below.
+	// memberlist's GetKeys returns the keyring's own slice, so readers use that slice without a lock. RemoveKey shifts the
+	// keys that follow the removed key within the same slice, which would race with those readers. Removing the last key
+	// shifts nothing. So remove keys from the end, and then add back any removed keys that must stay.
 	old := ring.GetKeys()
 	gone := slices.IndexFunc(old, func(k []byte) bool { return !containsKey(keys, k) })
 	if gone >= 0 {
@@ -107,8 +108,8 @@ func GossipKeyFingerprint(key []byte) string {
 	return hex.EncodeToString(sum[:4])
 }
 
-// ReadGossipKeys reads a file of 1 to MaxGossipKeys keys, one per line, each GossipKeyBytes long and in base64. It
-// skips empty lines and lines that begin with #. Only the owner may be able to read the file.
+// ReadGossipKeys reads a file of 1 to MaxGossipKeys keys, one per line, each GossipKeyBytes long and in base64. It skips
+// empty lines and lines that begin with #. The file must be readable only by its owner.
 func ReadGossipKeys(path string) ([][]byte, error) {
 	content, err := ReadSecretFile(path)
 	if err != nil {
@@ -122,7 +123,7 @@ func ReadGossipKeys(path string) ([][]byte, error) {
 		if line == "" || line[0] == '#' {
 			continue
 		}
-		// What the line holds stays out of the error: it may be a key with a slip of the pen.
+		// The error must not quote the line, which may be a key with a typing mistake.
 		key, err := base64.StdEncoding.DecodeString(line)
 		if err != nil || len(key) != GossipKeyBytes {
 			return nil, fmt.Errorf("%s, line %d: want %d bytes in base64", path, number, GossipKeyBytes)

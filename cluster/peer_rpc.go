@@ -35,7 +35,7 @@ type PingRequest struct {
 	From raft.ServerID
 	// Confirm makes a leader prove first, by asking a majority, that it still leads.
 	Confirm bool
-	// WantRates asks for the minutes that have changed after KnownRates.
+	// WantRates asks for the per-minute statistics that have changed since the revision KnownRates.
 	WantRates  bool
 	KnownRates RatesRevision
 }
@@ -50,16 +50,18 @@ type PingReply struct {
 	Term    uint64
 	Leading bool // leads and is ready to serve
 	Quorum  bool
-	// QuorumAge is set with Quorum, by a leader only: how long ago it was certainly the only leader. See
-	// peers.quorumTime.
+	// QuorumAge is the time since the node last confirmed that it is the only leader; see peers.quorumTime. Only a leader
+	// sets it, together with Quorum.
 	QuorumAge time.Duration
 	// Applied is the last log index the state machine applied.
 	Applied uint64
 
-	Clock     time.Time // the cluster clock
-	ClockTerm uint64    // of the leader that the clock comes from; 0 if there is none
-	Epoch     uint64    // of the state that the clock is for
-	Wall      time.Time
+	Clock time.Time // the cluster clock
+	// ClockTerm is the term of the leader from which the node has taken Clock. It is 0 if there is no such leader.
+	ClockTerm uint64
+	// Epoch is the epoch of the state that Clock belongs to. The epoch is a number that each restore or recovery raises.
+	Epoch uint64
+	Wall  time.Time
 
 	Digests []digestCheckpoint
 
@@ -67,11 +69,11 @@ type PingReply struct {
 	RaftApplied uint64 // the last log index that raft applied, including entries that the state machine never sees
 	Last        uint64 // the last index of its log
 	Received    uint64 // bytes of snapshots that it has received and read since it started
-	// Behind is how long the node has lacked entries that the leader had applied.
+	// Behind is how long the node has been missing entries that the leader has already applied.
 	Behind   time.Duration
-	Strained bool // it gets too little processor time
+	Strained bool // the node gets too little CPU time
 	Draining bool
-	// Contact is how long ago the node heard from the leader; negative if it never did.
+	// Contact is the time since the node last heard from the leader. It is negative if the node never did.
 	Contact             time.Duration
 	DiskID              string
 	DiskFree, DiskTotal int64
@@ -105,13 +107,14 @@ func (s *peerService) Ping(request PingRequest, reply *PingReply) error {
 	if request.WantRates {
 		reply.Rates = s.leadership.peers.rates.since(request.KnownRates)
 	}
-	if s.leadership.roster.isRemoved(request.From) {
-		*reply = PingReply{ID: reply.ID, Term: reply.Term, Leading: reply.Leading, Removed: true} // a removed node learns no more
+	if s.leadership.clusterView.isRemoved(request.From) {
+		// A removed node gets only the fields that it needs in order to trust the news of its removal.
+		*reply = PingReply{ID: reply.ID, Term: reply.Term, Leading: reply.Leading, Removed: true}
 	}
 	return nil
 }
 
-// rpcClient keeps one connection to each peer.
+// rpcClient keeps one connection to each peer. mu guards clients, and is never held during a dial or a request.
 type rpcClient struct {
 	handshake *handshake
 
@@ -148,7 +151,7 @@ func (c *rpcClient) ask(ctx context.Context, to raft.ServerAddress, client *rpc.
 			c.drop(to, client) // the peer may be frozen or gone; a new connection will tell
 		}
 	}
-	// Sending may block, too, once the buffers on the way to a frozen peer are full. Without the connection it ends.
+	// Sending can block, too, when the buffers on the way to a frozen peer are full. Closing the connection unblocks it.
 	defer context.AfterFunc(ctx, giveUp)()
 	call := client.Go(method, request, reply, make(chan *rpc.Call, 1))
 	select {
@@ -170,7 +173,8 @@ func (c *rpcClient) ask(ctx context.Context, to raft.ServerAddress, client *rpc.
 // client returns the connection to a peer. fresh is true if it is new.
 func (c *rpcClient) client(ctx context.Context, to raft.ServerAddress) (client *rpc.Client, fresh bool, err error) {
 	c.mu.Lock()
-	client, open := c.clients[to], c.clients != nil
+	client = c.clients[to]
+	open := c.clients != nil
 	c.mu.Unlock()
 	if client != nil {
 		return client, false, nil
@@ -188,7 +192,8 @@ func (c *rpcClient) client(ctx context.Context, to raft.ServerAddress) (client *
 	return client, true, err
 }
 
-// keep stores client as the connection to that address, unless another goroutine was faster.
+// keep stores client as the connection to the address `to`. If another goroutine has stored a connection first, keep closes
+// client and returns that other connection.
 func (c *rpcClient) keep(to raft.ServerAddress, client *rpc.Client) (*rpc.Client, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	// pingEvery is how often nodes ask each other for their status; pingTimeout bounds one request.
+	// pingEvery is how often nodes ask each other for their status; pingTimeout limits one request.
 	pingEvery = 200 * time.Millisecond
-	// pingSoon is the pace while an elected leader is not ready to serve yet.
+	// pingSoon replaces pingEvery while an elected leader is not ready to serve yet.
 	pingSoon    = 20 * time.Millisecond
 	pingTimeout = time.Second
 	// peerFresh is how long a peer's status counts as current.
@@ -43,35 +43,38 @@ type peerStatus struct {
 // fresh reports whether the status is current.
 func (h peerStatus) fresh() bool { return !h.gone && time.Since(h.at) < peerFresh }
 
-// peers pings the other members and holds their status. It also knows what follows from that: who leads, how each
-// member is, and whether this node's state or membership is in doubt.
+// peers pings the other members and holds their status. From their status, it derives which node leads and how healthy each
+// member is. It also detects when this node's state differs from that of other members, and when this node was removed from
+// the cluster.
+//
+// mu guards the fields byID, silent and changed. The other fields are atomic, or never change.
 type peers struct {
-	cfg       Config
-	log       *slog.Logger
-	wall      func() time.Time
-	self      Peer
-	raft      *raft.Raft
-	failure   *failure
-	roster    *roster
-	handshake *handshake
-	gossip    *gossip
-	state     *State
-	snapshots *snapshotStore
-	strain    *strain
-	disk      *diskState
-	facts     *ownFacts
-	rates     *rates
-	ask       peerClient
+	cfg         Config
+	log         *slog.Logger
+	wall        func() time.Time
+	self        Peer
+	raft        *raft.Raft
+	failure     *failure
+	clusterView *clusterView
+	handshake   *handshake
+	gossip      *gossip
+	state       *State
+	snapshots   *snapshotStore
+	starvation  *starvation
+	disk        *diskState
+	facts       *ownFacts
+	rates       *rates
+	ask         peerClient
 
 	mu      sync.Mutex
 	byID    map[raft.ServerID]peerStatus
-	silent  map[raft.ServerID]bool // the log says that they do not respond
-	changed chan struct{}          // closed and replaced when something worth waiting for changes
+	silent  map[raft.ServerID]bool // the peers whose silence was logged
+	changed chan struct{}          // is closed and replaced when the leader may have changed
 
-	kick        chan struct{} // asks for a round now
+	kick        chan struct{} // starts the next round of pings at once
 	opened      time.Time
-	leaderSeen  atomic.Int64 // when this node last knew a leader, in nanoseconds since opened
-	differsFrom atomic.Value // the voter that checkState reported last, a string
+	leaderSeen  atomic.Int64 // when this node last knew a leader, in nanoseconds since p.opened
+	differsFrom atomic.Value // a string: the voter that checkState last reported as having a different state
 }
 
 // run pings all peers until ctx ends. A peer that hangs delays no other.
@@ -95,11 +98,12 @@ func (p *peers) run(ctx context.Context) {
 		case <-timer.C:
 		case <-p.kick:
 		}
+
 		timer.Reset(p.pause())
-		servers := p.roster.servers()
+		servers := p.clusterView.servers()
 		p.handshake.addresses.update(servers, p.gossip.members())
 		for _, s := range servers {
-			if s.ID != p.roster.self && !busy[s.ID] {
+			if s.ID != p.clusterView.self && !busy[s.ID] {
 				busy[s.ID] = true
 				wg.Go(func() {
 					p.ping(ctx, s)
@@ -110,7 +114,7 @@ func (p *peers) run(ctx context.Context) {
 	}
 }
 
-// pause returns how long to wait until the next round.
+// pause returns how long to wait until the next round of pings.
 func (p *peers) pause() time.Duration {
 	_, elected := p.raft.LeaderWithID()
 	if _, ready := p.Leader(); elected != "" && !ready && !p.facts.get().Standing.Superseded {
@@ -123,7 +127,7 @@ func (p *peers) ping(ctx context.Context, s raft.Server) {
 	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
 	var reply PingReply
-	request := PingRequest{From: p.roster.self, WantRates: true, KnownRates: p.rates.newest().Revision}
+	request := PingRequest{From: p.clusterView.self, WantRates: true, KnownRates: p.rates.newest().Revision}
 	asked := time.Now()
 	if err := p.ask.call(ctx, p.handshake.addresses.at(s), methodPing, request, &reply); err != nil {
 		p.log.Debug("cannot ping a peer", "peer", s.ID, "error", err)
@@ -142,8 +146,11 @@ func (p *peers) ping(ctx context.Context, s raft.Server) {
 		p.log.Warn("another node answers at a peer's address", "peer", s.ID, "address", s.Address, "answers", reply.ID)
 		return
 	}
+
 	h := peerStatus{reply: reply, asked: asked, at: time.Now()}
-	p.carryClock(h) // before note wakes those who wait for a leader and need its clock
+	// Update the clock before calling p.note. That call wakes the goroutines that wait for a leader, and they need the
+	// leader's clock.
+	p.carryClock(h)
 	p.note(h)
 	p.rates.merge(reply.Rates...)
 }
@@ -166,7 +173,8 @@ func (p *peers) note(h peerStatus) {
 	p.heardFrom(h)
 }
 
-// logSilence logs once that a peer does not respond. A quick restart ends before that.
+// logSilence logs once that a peer does not respond. It logs nothing until the peer has been silent for peerFresh, so that a
+// quick restart is not logged.
 func (p *peers) logSilence(id raft.ServerID, err error) {
 	p.mu.Lock()
 	silence := min(time.Since(p.byID[id].at), time.Since(p.opened))
@@ -199,7 +207,7 @@ func (p *peers) forget(id raft.ServerID) {
 	delete(p.silent, id)
 }
 
-// notify wakes those who wait for a leader, and pings the peers now.
+// notify wakes the goroutines that wait for a leader, and pings the peers at once.
 func (p *peers) notify() {
 	p.mu.Lock()
 	p.broadcast()
@@ -210,6 +218,7 @@ func (p *peers) notify() {
 	}
 }
 
+// broadcast wakes the goroutines that wait for a leader. The caller holds mu.
 func (p *peers) broadcast() {
 	close(p.changed)
 	p.changed = make(chan struct{})
@@ -230,7 +239,7 @@ func (p *peers) get(id raft.ServerID) (peerStatus, bool) {
 
 // fresh returns the current status of the voters that have one.
 func (p *peers) fresh() []peerStatus {
-	voters := p.roster.voters()
+	voters := p.clusterView.voters()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var all []peerStatus
@@ -245,15 +254,17 @@ func (p *peers) fresh() []peerStatus {
 // introduce returns this node's status for its peers.
 func (p *peers) introduce() PingReply {
 	clock, clockTerm := p.state.clock.reading()
-	asOf, quorum := p.quorumTime() // before reading Applied, which then includes everything acknowledged until asOf
+	// Read the quorum time before the applied index, so that reply.Applied includes everything that was acknowledged to
+	// clients until asOf.
+	asOf, quorum := p.quorumTime()
 	reply := PingReply{
 		Digests:     p.state.checkpoints(),
-		ID:          p.roster.self,
+		ID:          p.clusterView.self,
 		HTTPURL:     p.cfg.HTTPURL,
 		Version:     p.cfg.Version,
 		TicketKey:   p.self.TicketKey,
 		Term:        p.raft.CurrentTerm(),
-		Leading:     p.roster.IsLeader(),
+		Leading:     p.clusterView.IsLeader(),
 		Applied:     p.state.applied.get(),
 		Clock:       clock,
 		ClockTerm:   clockTerm,
@@ -264,8 +275,8 @@ func (p *peers) introduce() PingReply {
 		Last:        p.raft.LastIndex(),
 		Received:    p.snapshots.files.Moved(),
 		Behind:      p.state.behind(),
-		Strained:    p.strain.lately(),
-		Draining:    p.roster.draining.Load(),
+		Strained:    p.starvation.isStarved(),
+		Draining:    p.clusterView.draining.Load(),
 		Contact:     -1,
 		DiskID:      p.handshake.diskID,
 		Feature:     p.cfg.offeredLevel(),
@@ -275,25 +286,27 @@ func (p *peers) introduce() PingReply {
 	reply.Facts.Task = p.snapshots.files.Task()
 	reply.Facts.ScrubDueMs = p.snapshots.erasures.dueMs(p.cfg.ScrubAfter)
 	reply.DiskFree, reply.DiskTotal = p.disk.now()
-	if ago, ok := p.roster.lastContact(); ok {
+	if ago, ok := p.clusterView.lastContact(); ok {
 		reply.Contact = ago
 	}
 	if quorum {
-		reply.Quorum, reply.QuorumAge = true, time.Since(asOf)
+		reply.Quorum = true
+		reply.QuorumAge = time.Since(asOf)
 	}
 	return reply
 }
 
-// quorumTime returns the latest instant at which this node was certainly the only leader: a majority of the voters,
-// itself included, was asked then or later and was in its term. So its state contains everything that any leader
-// acknowledged before. ok is false if this node does not lead, or has not heard from a majority in this term.
+// quorumTime returns the latest instant at which this node is known to have been the only leader. A majority of the voters,
+// counting this node, confirmed this node's term in reply to pings that were sent at that instant or later. So this node's
+// state contains everything that any leader had acknowledged before that instant. ok is false if this node does not lead, or
+// has not heard from a majority in this term.
 func (p *peers) quorumTime() (at time.Time, ok bool) {
-	term := p.roster.readyTerm.Load()
-	if term == 0 || !p.roster.IsLeader() {
+	term := p.clusterView.readyTerm.Load()
+	if term == 0 || !p.clusterView.IsLeader() {
 		return time.Time{}, false
 	}
 	asked := []time.Time{time.Now()}
-	voters := p.roster.voters()
+	voters := p.clusterView.voters()
 	for _, s := range voters {
 		if h, known := p.get(s.ID); known && h.reply.Term == term {
 			asked = append(asked, h.asked)
@@ -307,9 +320,10 @@ func (p *peers) quorumTime() (at time.Time, ok bool) {
 	return asked[majority-1], true
 }
 
-// carryClock notes the leader's clock if both nodes have a state of the same epoch.
+// carryClock makes this node's cluster clock continue from the clock in h, if h is the status of the current leader. It does
+// so only if the states of both nodes have the same epoch, which is a number that rises with each restore or recovery.
 func (p *peers) carryClock(h peerStatus) {
-	if h.reply.Leading && h.reply.Term == p.raft.CurrentTerm() && !p.roster.IsLeader() && h.reply.Epoch == p.state.epoch() {
+	if h.reply.Leading && h.reply.Term == p.raft.CurrentTerm() && !p.clusterView.IsLeader() && h.reply.Epoch == p.state.epoch() {
 		p.state.clock.carry(h.reply.Clock, h.reply.ClockTerm, h.asked, h.at)
 	}
 }
@@ -336,22 +350,22 @@ func (p *peers) Leader() (leader Peer, ok bool) {
 }
 
 func (p *peers) knownLeader() (Peer, bool) {
-	if p.roster.IsLeader() {
+	if p.clusterView.IsLeader() {
 		return p.self, true
 	}
 	at, id := p.raft.LeaderWithID()
 	h, ok := p.get(id)
-	// What it said in an earlier term may be from before it was restarted.
+	// A status from an earlier term does not count, because the peer may have restarted since.
 	current := ok && h.reply.Leading && h.reply.Term == p.raft.CurrentTerm() && h.fresh()
-	if id == p.roster.self || !current || h.reply.HTTPURL == "" {
+	if id == p.clusterView.self || !current || h.reply.HTTPURL == "" {
 		return Peer{}, false
 	}
 	_, raftAddr := locate(at)
 	return Peer{ID: string(id), HTTPURL: h.reply.HTTPURL, RaftAddr: raftAddr, TicketKey: h.reply.TicketKey}, true
 }
 
-// LeaderlessFor returns how long this node has known no leader, counted from when it was opened if it never knew one.
-// It returns 0 while it knows one.
+// LeaderlessFor returns how long this node has been without a known leader, or 0 while it knows one. If the node never knew
+// a leader, the time counts from its start.
 func (p *peers) LeaderlessFor() time.Duration {
 	if _, ok := p.Leader(); ok {
 		return 0
@@ -370,7 +384,7 @@ func (p *peers) WaitLeader(ctx context.Context) (Peer, bool) {
 		case <-ctx.Done():
 			return Peer{}, false
 		case <-changed:
-		case <-time.After(pingEvery): // a peer's status expires without an event
+		case <-time.After(pingEvery): // poll, because nothing signals that a peer's status has expired
 		}
 	}
 }

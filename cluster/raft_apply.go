@@ -18,7 +18,8 @@ import (
 	"github.com/syllecta/syllecta/fsm/store"
 )
 
-// applier is raft's view of the state machine (raft.FSM). Raft calls it from one goroutine; reads come from any.
+// applier is raft's view of the state machine (raft.FSM). Raft calls it from one goroutine, which owns eventVersion,
+// results, halted and restoreErr. Any goroutine may read the embedded State.
 type applier struct {
 	*State
 	loader    loader
@@ -30,7 +31,8 @@ type applier struct {
 	pace *snapstore.Pace
 	// interrupted returns an error if the loading of a snapshot should end.
 	interrupted func() error
-	// changing is held to change the machine, and while onApply reads it. Those who wait for it take turns.
+	// The mutex `changing` is held while a log entry or a step of the method tidy changes the state machine, and while
+	// onApply reads the state machine. Waiting goroutines get the mutex in order of arrival. Take it before State.mu.
 	changing     diskmutex.Mutex
 	compaction   snaplog.Compaction
 	eventVersion uint64       // the machine's event version when eventsChanged was checked last
@@ -42,23 +44,30 @@ type applier struct {
 	onRestore func(index uint64)
 	fatal     func(error)
 	halted    bool
-	// restoreErr is why a snapshot was rejected. Raft does not return that error when it starts.
+	// restoreErr is the reason why Restore rejected a snapshot. It is kept here because raft does not pass that error on if
+	// it occurs while raft starts.
 	restoreErr error
 }
 
 var errHalted = errors.New("this node has stopped applying")
 
-func newApplier(r *roster, clock *clusterClock, logs *raftwrap.Log, snapshots *snapshotStore, m *metrics, config fsm.Config) *applier {
-	state := &State{roster: r, clock: clock, machine: fsm.New(config), eventsChanged: make(chan struct{}, 1), slots: newReadSlots(0)}
+func newApplier(r *clusterView, clock *clusterClock, logs *raftwrap.Log, snapshots *snapshotStore, m *metrics,
+	config fsm.Config) *applier {
+	state := &State{
+		clusterView: r, clock: clock, machine: fsm.New(config), eventsChanged: make(chan struct{}, 1), slots: newReadSlots(0),
+	}
 	state.applied.init()
 	r.latest.Store(state.machine.Directory())
-	a := &applier{State: state, loader: loader{config: config}, interrupted: func() error { return nil }, logs: logs, snapshots: snapshots, metrics: m}
+	a := &applier{
+		State: state, loader: loader{config: config}, interrupted: func() error { return nil },
+		logs: logs, snapshots: snapshots, metrics: m,
+	}
 	a.resetListing()
 	return a
 }
 
-// verifyCommand verifies the data of a log entry without applying it. It accepts an entry of a later release, which the
-// state machine refuses later.
+// verifyCommand verifies the data of a log entry without applying it. It returns no error for an entry from a newer release.
+// Refusing such an entry is left to the state machine, which does so when the entry is applied.
 func verifyCommand(data []byte) error {
 	if err := fsm.VerifyEntry(data); !errors.Is(err, fsm.ErrUnsupported) {
 		return err
@@ -68,13 +77,14 @@ func verifyCommand(data []byte) error {
 
 func fsmConfig() fsm.Config { return fsm.Config{HashSeed: maphash.MakeSeed()} }
 
-// Apply implements raft.FSM. The results go to onApply instead of the return value, because they must arrive even if
-// raft has given up on the call.
+// Apply implements raft.FSM. It passes the fsm.Result of each command to onApply instead of returning it, because these
+// results must reach the proposer even if raft has given up on the proposer's call.
 func (a *applier) Apply(log *raft.Log) any {
 	if log.Type != raft.LogCommand {
 		return nil
 	}
-	if a.halted || a.logs.Await(log.Index) != nil { // the store's guard reports the error
+	// An error of Await is not reported here, because logstore.Guard reports it.
+	if a.halted || a.logs.Await(log.Index) != nil {
 		a.halted = true
 		return errHalted
 	}
@@ -88,7 +98,7 @@ func (a *applier) Apply(log *raft.Log) any {
 	return nil
 }
 
-// halt ends the applying.
+// halt stops applying entries for good, and reports err as fatal.
 func (a *applier) halt(err error) {
 	a.halted = true
 	a.fatal(err)
@@ -100,6 +110,7 @@ func (a *applier) apply(log *raft.Log) (err error) {
 	if err := a.read(func(m *fsm.Machine) { a.warm(m, log.Data) }); err != nil {
 		return err
 	}
+
 	a.mu.Lock()
 	start := time.Now()
 	a.digests.before(log.Index, a.machine.Digest())
@@ -108,7 +119,9 @@ func (a *applier) apply(log *raft.Log) (err error) {
 	if errors.As(err, new(store.Failure)) { // the entry is half applied
 		a.fail(err)
 	}
-	if a.uncommitted != nil { // a committed entry follows it
+	// A snapshot that was restored from a backup does not count as committed at first. The entry just applied is committed
+	// and follows that snapshot, so the snapshot is committed too.
+	if a.uncommitted != nil {
 		a.snapshots.Committed(a.uncommitted)
 		a.uncommitted = nil
 	}
@@ -118,13 +131,16 @@ func (a *applier) apply(log *raft.Log) (err error) {
 	if err != nil {
 		return err
 	}
-	a.roster.latest.Store(a.machine.Directory())
+
+	a.clusterView.latest.Store(a.machine.Directory())
 	a.noteEvents()
 	if a.machine.ErasedIndex() == log.Index {
 		a.snapshots.erasures.Note()
 	}
 	a.compaction.Applied(log)
-	a.applied.advance(log.Index) // before the results are delivered: a follower that catches up after a response must not miss the entry
+	// Advance the applied index before the results are delivered. A follower may catch up to that index right after a client
+	// got its response, and the index must then include this entry.
+	a.applied.advance(log.Index)
 	a.clock.raise(e.TimestampMs)
 	a.onApply(log.Index, log.Term, e, results)
 	return nil
@@ -135,12 +151,16 @@ func (a *applier) Snapshot() (raft.FSMSnapshot, error) {
 	if a.halted {
 		return nil, errHalted
 	}
-	if a.uncommitted != nil { // raft (1.8.0) asks whatever its threshold, if the log ends just before the snapshot
+	// The state was restored from a backup, and no entry follows the restored snapshot yet. So the log ends just before that
+	// snapshot. In this situation raft (1.8.0) asks for a new snapshot regardless of its threshold, although there is
+	// nothing new to save.
+	if a.uncommitted != nil {
 		return nil, raft.ErrNothingNewToSnapshot
 	}
 	var p *snaplog.Persister
 	var err error
-	failure := a.capture(func(m *fsm.Machine) { // a backup may be captured at the same time
+	// The method capture locks the state exclusively, because another goroutine may be capturing the state for a backup.
+	failure := a.capture(func(m *fsm.Machine) {
 		start := time.Now()
 		p, err = a.snapshots.Capture(m, a.rows.Load())
 		a.metrics.captureSeconds.Observe(time.Since(start).Seconds())
@@ -175,21 +195,25 @@ func (a *applier) installSnapshot(rc io.ReadCloser) error {
 		return err
 	}
 	a.compaction.Restored(size)
-	if a.snapshots.Serving() { // a scrub may have begun with the old state while this one arrived
+	// A scrub rewrites the node's files in order to remove erased data. One may have begun with the old state while the new
+	// state was arriving, so ask for another.
+	if a.snapshots.Serving() {
 		a.snapshots.erasures.Note()
 	}
-	a.roster.latest.Store(m.Directory())
+	a.clusterView.latest.Store(m.Directory())
 	a.noteEvents()
 	a.resetListing()
 	a.onRestore(m.Index())
 	a.applied.advance(m.Index())
 	if size > snaplog.CheapSnapshot {
-		debug.FreeOSMemory() // of the old state and of reading the new one
+		debug.FreeOSMemory() // returns the memory of the old state, and the garbage from reading the new one
 	}
 	return nil
 }
 
-// replace puts m in the place of the old state, which had that epoch. The caller holds the lock.
+// replace makes m the current machine. The parameter epoch is the epoch of the old state. An epoch is a number that is
+// raised by a restore or a recovery. If m has another epoch, the cluster clock restarts at the time of m. Otherwise the
+// clock only moves forward. The caller holds State.mu.
 func (a *applier) replace(m *fsm.Machine, epoch uint64) {
 	if m.Epoch() == epoch {
 		a.clock.raise(m.ClockMs())
@@ -206,7 +230,7 @@ func (a *applier) replace(m *fsm.Machine, epoch uint64) {
 	a.digests = digestLog{from: m.Index()}
 }
 
-// noteEvents tells the delivery of events that events or sources have changed.
+// noteEvents notifies the code that delivers events, if events or sources have changed since the last call.
 func (a *applier) noteEvents() {
 	version := a.machine.EventVersion()
 	if version == a.eventVersion {

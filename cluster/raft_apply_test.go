@@ -29,7 +29,7 @@ func newerEntry(t *testing.T) []byte {
 
 // newTestApplier is an applier that nobody listens to.
 func newTestApplier() (*applier, *fatals) {
-	a, f := newApplier(&roster{}, &clusterClock{}, &raftwrap.Log{}, &snapshotStore{Store: &snaplog.Store{}}, newMetrics(prometheus.NewRegistry()), fsmConfig()), &fatals{}
+	a, f := newApplier(&clusterView{}, &clusterClock{}, &raftwrap.Log{}, &snapshotStore{Store: &snaplog.Store{}}, newMetrics(prometheus.NewRegistry()), fsmConfig()), &fatals{}
 	a.onApply = func(uint64, uint64, fsm.Entry, []fsm.Result) {}
 	a.onRestore = func(uint64) {}
 	a.fatal = f.report

@@ -15,14 +15,15 @@ import (
 	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 )
 
-// Raft and memberlist log much that needs nobody. This file says in our words what matters, and makes the rest DEBUG. An error
-// that it does not know stays an error, so that a new version of a library hides nothing.
+// Raft and memberlist log many messages that need no attention. This file rewords the messages that matter, and logs the
+// rest at DEBUG. An unknown error stays an error, so that a new version of a library cannot hide a problem.
 
-// goneCause matches why a connection fails when the node at either end has gone.
+// goneCause matches the errors that a connection returns when the node at one of its ends has stopped.
 const goneCause = `.*(EOF|connection refused|connection reset|broken pipe|closed network connection|i/o timeout|timed out|` +
 	`no route to host|network is unreachable|transport shutdown|raft is already shutdown|context canceled)`
 
-// harmless matches the errors, as "message: cause", that restarts and elections bring about. peers logs once that a node has gone.
+// harmless matches the errors that restarts and elections cause, in the form "message: cause". They are logged only at
+// DEBUG, because the code that watches the other nodes (the type `peers`) already logs once that a node does not respond.
 var harmless = regexp.MustCompile(`^(` + strings.Join([]string{
 	`failed to (decode incoming command|heartbeat to|appendEntries to|make requestVote RPC|flush response|receive whole snapshot)`,
 	`failed to (send|install|copy) snapshot` + goneCause,
@@ -32,14 +33,16 @@ var harmless = regexp.MustCompile(`^(` + strings.Join([]string{
 	`failed to get log: log not found`, // the follower gets a snapshot instead
 	`peer has newer term`,
 	`memberlist: ((?i)failed to (send|receive|read|push|forward)|failed fallback TCP ping|push/pull with)` + goneCause,
-	// Packets of another cluster, or of a node that had no cluster yet a moment ago. contactPeer logs rejected peers.
+	// Gossip packets with the wrong label come from another cluster, or from a node that has only just joined this one.
+	// contactPeer already logs the peers that it rejects.
 	`memberlist: .*label`,
 }, "|") + `)`)
 
 // raftLogger makes raft, which logs through hclog, log through slog.
 func raftLogger(logger *slog.Logger) hclog.Logger { return (&slogSink{logger: logger}).hclog() }
 
-// storeLogger is raftLogger for the stores of the log and of snapshots. Their warnings are about the disk, and stay warnings.
+// storeLogger is like raftLogger, but for the log store and the snapshot store. Their warnings are about the disk, so they
+// are logged at WARN instead of DEBUG.
 func storeLogger(logger *slog.Logger) hclog.Logger {
 	return (&slogSink{logger: logger, keepWarnings: true}).hclog()
 }
@@ -48,7 +51,8 @@ func storeLogger(logger *slog.Logger) hclog.Logger {
 type slogSink struct {
 	logger       *slog.Logger
 	keepWarnings bool
-	lastContact  func() (ago time.Duration, ok bool) // with the leader; nil where raft holds no elections
+	// lastContact returns the time since the last contact with the leader. It is nil for a logger that sees no elections.
+	lastContact func() (ago time.Duration, ok bool)
 }
 
 func (s *slogSink) hclog() hclog.Logger {
@@ -57,7 +61,8 @@ func (s *slogSink) hclog() hclog.Logger {
 	return l
 }
 
-// Accept implements hclog.SinkAdapter. Raft's attributes go into a group, because some have the names of ours: time, node.
+// Accept implements hclog.SinkAdapter. It puts raft's attributes into a group, because some of them, such as time and node,
+// have the same names as the node's own.
 func (s *slogSink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 	var attrs, group []slog.Attr
 	var cause, leader string
@@ -75,18 +80,21 @@ func (s *slogSink) Accept(_ string, level hclog.Level, msg string, args ...any) 
 	ours := slog.LevelDebug
 	switch {
 	case msg == "heartbeat timeout reached, starting election" && leader != "" && s.lastContact != nil:
-		ours, msg = slog.LevelWarn, "the leader is silent; starting an election"
+		ours = slog.LevelWarn
+		msg = "the leader is silent; starting an election"
 		attrs = append(attrs, slog.String("peer", leader))
 		if ago, ok := s.lastContact(); ok {
 			attrs = append(attrs, slog.Int64("silenceMs", ago.Milliseconds()))
 		}
 	case msg == "failed to contact quorum of nodes, stepping down":
-		ours, msg = slog.LevelWarn, "no majority responds; stepping down"
+		ours = slog.LevelWarn
+		msg = "no majority responds; stepping down"
 	case msg == "Installed remote snapshot":
-		ours, msg = slog.LevelInfo, "installed a snapshot from the leader"
+		ours = slog.LevelInfo
+		msg = "installed a snapshot from the leader"
 	case level >= hclog.Error && !harmless.MatchString(msg+": "+cause):
 		ours = slog.LevelError
-	case level == hclog.Warn && s.keepWarnings && msg != "found temporary snapshot": // one that is being written
+	case level == hclog.Warn && s.keepWarnings && msg != "found temporary snapshot": // that snapshot is still being written
 		ours = slog.LevelWarn
 	}
 	s.logger.LogAttrs(context.Background(), ours, msg, append(attrs, slog.GroupAttrs("raft", group...))...)
@@ -119,7 +127,8 @@ var (
 func (w *lineLogger) Write(line []byte) (int, error) {
 	level := string(gossipLevel.Find(line))
 	msg := strings.TrimSpace(string(line[len(level):]))
-	conflict, noUDP := gossipConflict.FindStringSubmatch(msg), gossipNoUDP.FindStringSubmatch(msg)
+	conflict := gossipConflict.FindStringSubmatch(msg)
+	noUDP := gossipNoUDP.FindStringSubmatch(msg)
 	switch {
 	case conflict != nil:
 		w.logger.Error("two nodes have the same id", "peer", conflict[1], "address", conflict[2], "otherAddress", conflict[3])

@@ -9,24 +9,28 @@ import (
 )
 
 const (
-	// maxReadyBehind is how long a ready node may lack entries that the leader had applied.
+	// maxReadyBehind is how long a node may lack entries that the leader has already applied, and still count as ready.
 	maxReadyBehind = 10 * time.Second
-	// stallAfter is how long a responding member may receive nothing that it lacks before the leader calls an election.
-	// It is longer than a slow disk needs to verify a large snapshot. stallPause is the shortest time between two such
-	// elections: a member that they do not help must not cost the cluster its leader all the time.
+	// A member is stalled if it responds and lacks entries, but makes no progress. stallAfter is how long a stall may last
+	// before the leader calls an election. It is longer than a slow disk needs to verify a large snapshot.
+	//
+	// stallPause is the shortest time between two such elections. It keeps the cluster from losing its leader again and
+	// again if elections do not help the member.
 	stallAfter = 30 * time.Second
 	stallPause = 5 * time.Minute
 )
 
 // progress is how far a member has come, according to its status.
 type progress struct {
-	last     uint64 // the end of its log
-	queued   uint64 // the last entry that raft has passed on; it stands still while a node replays its log
+	last uint64 // the end of its log
+	// queued is the last entry that raft has passed to the state machine. While a node replays its log, queued stays
+	// constant, and the field `applied` shows the progress.
+	queued   uint64
 	applied  uint64 // the last entry of its state machine
 	received uint64 // bytes of snapshots
 }
 
-// standstill is since when a member that lacks entries has made no progress.
+// standstill records the progress of a member, and since when that progress is unchanged.
 type standstill struct {
 	at    progress
 	since time.Time
@@ -38,7 +42,8 @@ type replicationWatch struct {
 	electionAt time.Time // when this node last called an election
 }
 
-// note returns how long a member that lacks entries has made no progress.
+// note records a member's progress, and returns for how long it has been unchanged. The parameter `lacks` says that the
+// member is behind the leader. For a member that is up to date, note returns 0.
 func (w *replicationWatch) note(id raft.ServerID, at progress, lacks bool, now time.Time) time.Duration {
 	before, ok := w.members[id]
 	if !lacks || !ok || before.at != at {
@@ -48,19 +53,23 @@ func (w *replicationWatch) note(id raft.ServerID, at progress, lacks bool, now t
 	return now.Sub(before.since)
 }
 
-// restartReplication calls an election when a member responds but receives no entries. Raft replicates to each member
-// in goroutines that run for one term. If they hang, heartbeats still go out, so no election starts by itself.
+// restartReplication calls an election when a member responds but receives no entries. Raft replicates to each member in
+// goroutines that it starts anew for each term, so an election replaces goroutines that hang. Heartbeats still go out while
+// replication hangs, so no election would start by itself.
 func (m *membership) restartReplication(context.Context) error {
-	last, commit, now := m.raft.LastIndex(), m.raft.CommitIndex(), time.Now()
-	for _, s := range m.roster.servers() {
+	last := m.raft.LastIndex()
+	commit := m.raft.CommitIndex()
+	now := time.Now()
+	for _, s := range m.clusterView.servers() {
 		h, ok := m.peers.get(s.ID)
-		if s.ID == m.roster.self || !ok || !h.fresh() {
+		if s.ID == m.clusterView.self || !ok || !h.fresh() {
 			delete(m.replication.members, s.ID)
 			continue
 		}
 		at := progress{last: h.reply.Last, queued: h.reply.RaftApplied, applied: h.reply.Applied, received: h.reply.Received}
 		still := m.replication.note(s.ID, at, at.last < last || at.queued < commit, now)
-		if still < stallAfter || !m.replication.electionAt.IsZero() && now.Sub(m.replication.electionAt) < stallPause {
+		calledRecently := !m.replication.electionAt.IsZero() && now.Sub(m.replication.electionAt) < stallPause
+		if still < stallAfter || calledRecently {
 			continue
 		}
 		m.replication.electionAt = now
@@ -72,10 +81,12 @@ func (m *membership) restartReplication(context.Context) error {
 	return nil
 }
 
-// watchStart ends a term whose start makes no progress, until ctx ends. Raft keeps a leader as long as its heartbeats
-// arrive, even one that never serves. This node calls an election, and exits if that does not end its term.
+// watchStart watches this node between winning an election and being ready to serve, until ctx ends. Raft keeps a leader as
+// long as its heartbeats arrive, even a leader that never serves. So if the node makes no progress, it calls an election. If
+// that does not end its term, the node exits.
 func (l *leadership) watchStart(ctx context.Context) {
-	last, patience := l.raft.LastIndex(), time.Duration(l.cfg.RaftMultiplier)*startTermTimeout
+	last := l.raft.LastIndex()
+	patience := time.Duration(l.cfg.RaftMultiplier) * startTermTimeout
 	watch := replicationWatch{members: make(map[raft.ServerID]standstill)}
 	ticker := time.NewTicker(reconcileEvery)
 	defer ticker.Stop()
@@ -86,15 +97,17 @@ func (l *leadership) watchStart(ctx context.Context) {
 		case <-ticker.C:
 		}
 		sum := progress{applied: l.state.applied.get()}
-		for _, s := range l.roster.voters() {
+		for _, s := range l.clusterView.voters() {
 			h, _ := l.peers.get(s.ID)
-			sum.last += min(h.reply.Last, last) // the barriers of failed starts are no progress
+			// Each failed attempt to start the term appends a barrier entry to the log. These entries must not count as
+			// progress, so count only up to `last`, which is where the log ended when the watch began.
+			sum.last += min(h.reply.Last, last)
 			sum.received += h.reply.Received
 		}
-		switch still := watch.note(l.roster.self, sum, true, time.Now()); {
+		switch still := watch.note(l.clusterView.self, sum, true, time.Now()); {
 		case still >= max(stallAfter, 2*patience):
-			l.failure.report(fmt.Errorf("this node was elected, but has made no progress in starting its term for %s; it exits so that another can lead",
-				still.Round(time.Second)))
+			l.failure.report(fmt.Errorf("this node was elected, but has made no progress in starting its term for %s; "+
+				"it exits so that another can lead", still.Round(time.Second)))
 			return
 		case still >= patience && time.Since(watch.electionAt) >= patience:
 			watch.electionAt = time.Now()

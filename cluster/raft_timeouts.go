@@ -10,47 +10,49 @@ import (
 )
 
 const (
-	// strainProbeEvery is how often a node checks that it gets processor time when it needs it.
-	strainProbeEvery = 100 * time.Millisecond
-	// strainCalm is how long a node keeps its longer timeouts after it was starved.
-	strainCalm = 30 * time.Second
-	// strainBackoff multiplies raft's timeouts on a starved node. strainPatience is how many heartbeat timeouts a
-	// starved leader waits for silent followers. Larger values would cost more time without a leader than they save in
-	// elections.
-	strainBackoff  = 2
-	strainPatience = 4
+	// starvationProbeEvery is how often a node checks that it gets CPU time when it needs it.
+	starvationProbeEvery = 100 * time.Millisecond
+	// starvationHold is how long a node keeps its longer timeouts after it was starved.
+	starvationHold = 30 * time.Second
+	// starvedBackoff multiplies raft's timeouts on a starved node. starvedPatience is how many heartbeat timeouts a starved
+	// leader waits for silent followers. Larger values would avoid more needless elections, but would delay the necessary
+	// ones, so the cluster would spend more time without a leader overall.
+	starvedBackoff  = 2
+	starvedPatience = 4
 )
 
-// strain notes that this process gets too little processor time. Such a process misses heartbeats that were sent and
-// answered in time. With the usual timeouts it would call elections, or step down, again and again.
-type strain struct {
+// starvation detects that this process gets too little CPU time. The API and the metrics call that "strained". A starved
+// process notices heartbeats and their responses too late, even if the other nodes sent them in time. With the usual
+// timeouts, it would call elections, or step down, again and again.
+type starvation struct {
 	cfg     Config
 	log     *slog.Logger
 	metrics *metrics
 	raft    *raft.Raft // set before watch
 
-	mu   sync.Mutex
-	last time.Time // when the process was late by half an election timeout
+	mu   sync.Mutex // guards last
+	last time.Time  // when the process was last late by more than half an election timeout
 }
 
-func (s *strain) note(now time.Time) {
+func (s *starvation) note(now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.last = now
 }
 
-// lately reports whether the process was starved during the last strainCalm.
-func (s *strain) lately() bool {
+// isStarved reports whether the process was starved during the last starvationHold.
+func (s *starvation) isStarved() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return !s.last.IsZero() && time.Since(s.last) < strainCalm
+	return !s.last.IsZero() && time.Since(s.last) < starvationHold
 }
 
-// watch checks until ctx ends whether this process runs when it should, and adapts raft's timeouts.
-func (s *strain) watch(ctx context.Context) {
-	ticker := time.NewTicker(strainProbeEvery)
+// watch measures how late its ticker fires, and adapts raft's timeouts. It runs until ctx ends.
+func (s *starvation) watch(ctx context.Context) {
+	ticker := time.NewTicker(starvationProbeEvery)
 	defer ticker.Stop()
-	patient, before := false, time.Now()
+	patient := false
+	before := time.Now()
 	for {
 		select {
 		case <-ctx.Done():
@@ -58,14 +60,14 @@ func (s *strain) watch(ctx context.Context) {
 		case <-ticker.C:
 		}
 		now := time.Now()
-		late := now.Sub(before) - strainProbeEvery
+		late := now.Sub(before) - starvationProbeEvery
 		before = now
 		if late > s.cfg.electionTimeout()/2 {
-			s.metrics.strains.Inc()
+			s.metrics.starvations.Inc()
 			s.note(now)
 		}
-		if lately := s.lately(); lately != patient {
-			patient = lately
+		if starved := s.isStarved(); starved != patient {
+			patient = starved
 			if patient {
 				s.log.Warn("this process gets too little processor time; raft's timeouts are longer until it gets enough",
 					"lateMs", late.Milliseconds(), "electionTimeoutMs", s.electionTimeout().Milliseconds())
@@ -78,34 +80,38 @@ func (s *strain) watch(ctx context.Context) {
 }
 
 // electionTimeout returns the current election timeout.
-func (s *strain) electionTimeout() time.Duration {
-	if s.lately() {
-		return strainBackoff * s.cfg.electionTimeout()
+func (s *starvation) electionTimeout() time.Duration {
+	if s.isStarved() {
+		return starvedBackoff * s.cfg.electionTimeout()
 	}
 	return s.cfg.electionTimeout()
 }
 
-// adaptTimeouts sets raft's timeouts. A leader always uses the normal ones, because they determine how often it sends
-// heartbeats.
-func (s *strain) adaptTimeouts() {
-	heartbeat, election := s.cfg.heartbeatTimeout(), s.cfg.electionTimeout()
-	if s.lately() && s.raft.State() != raft.Leader {
-		heartbeat, election = strainBackoff*heartbeat, strainBackoff*election
+// adaptTimeouts sets raft's timeouts: longer ones while the process is starved, and otherwise the normal ones. A leader
+// always uses the normal timeouts, because longer ones would make it send heartbeats less often.
+func (s *starvation) adaptTimeouts() {
+	heartbeat := s.cfg.heartbeatTimeout()
+	election := s.cfg.electionTimeout()
+	if s.isStarved() && s.raft.State() != raft.Leader {
+		heartbeat *= starvedBackoff
+		election *= starvedBackoff
 	}
 	c := s.raft.ReloadableConfig()
 	if c.HeartbeatTimeout == heartbeat {
 		return
 	}
-	c.HeartbeatTimeout, c.ElectionTimeout = heartbeat, election
+	c.HeartbeatTimeout = heartbeat
+	c.ElectionTimeout = election
 	if err := s.raft.ReloadConfig(c); err != nil {
 		s.log.Error("cannot change raft's timeouts", "error", err)
 	}
 }
 
-// patience returns how long a leader treats silent followers as alive; 0 leaves that to raft's lease.
-func (s *strain) patience() time.Duration {
-	if s.lately() {
-		return strainPatience * s.cfg.heartbeatTimeout()
+// patience returns how long a leader treats silent followers as alive. It returns 0 if the process is not starved, and then
+// only raft's own leader lease timeout applies.
+func (s *starvation) patience() time.Duration {
+	if s.isStarved() {
+		return starvedPatience * s.cfg.heartbeatTimeout()
 	}
 	return 0
 }

@@ -10,30 +10,33 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// confirmPatience is how long a leader waits for the majority that confirmed its term last, before it asks all voters. So
-// it bounds what a silent or distant voter adds to a read.
+// To confirm that it still leads, a leader first asks only the voters that formed the majority last time. confirmPatience is
+// how long it waits for them before it asks all voters. So it limits the delay that a silent or distant voter adds to a
+// read.
 const confirmPatience = 2 * time.Millisecond
 
-// CatchUp waits until this node has applied everything that the leader had applied when it was asked. Then this node
-// shows everything that was acknowledged before the call. It returns ErrUnavailable if there is no leader or ctx ends.
+// CatchUp asks the leader for its applied index, and waits until this node has applied that entry. This node's state then
+// contains everything that was acknowledged before the call. CatchUp returns ErrUnavailable if there is no leader or ctx
+// ends.
 func (l *leadership) CatchUp(ctx context.Context) error {
-	if l.roster.IsLeader() {
+	if l.clusterView.IsLeader() {
 		return l.confirmer.confirm(ctx)
 	}
 	return l.catchUp.confirm(ctx)
 }
 
-// askLeader is one round of CatchUp on a follower.
+// askLeader does the work of CatchUp on a follower. One call serves all callers that wait for the same round (see
+// coalescer).
 func (l *leadership) askLeader(ctx context.Context) error {
 	at, id := l.raft.LeaderWithID()
-	if id == "" || id == l.roster.self {
+	if id == "" || id == l.clusterView.self {
 		return ErrUnavailable
 	}
 	var reply PingReply
 	_, bare := locate(at)
 	to := l.handshake.addresses.at(raft.Server{ID: id, Address: raft.ServerAddress(bare)})
 	asked := time.Now()
-	if err := l.peers.ask.call(ctx, to, methodPing, PingRequest{From: l.roster.self, Confirm: true}, &reply); err != nil {
+	if err := l.peers.ask.call(ctx, to, methodPing, PingRequest{From: l.clusterView.self, Confirm: true}, &reply); err != nil {
 		return fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
 	if !reply.Leading {
@@ -43,24 +46,29 @@ func (l *leadership) askLeader(ctx context.Context) error {
 	return l.state.waitApplied(ctx, reply.Applied)
 }
 
-// confirmTerm is one round of coalescer on the leader. It proves that this node still led after the round began.
+// confirmTerm runs one round of l.confirmer (see coalescer) on the leader. If it succeeds, this node was still the leader at
+// some moment after the round began.
 func (l *leadership) confirmTerm(ctx context.Context) error {
-	term := l.roster.readyTerm.Load()
+	term := l.clusterView.readyTerm.Load()
 	if term == 0 || l.raft.CurrentTerm() != term {
 		return ErrNotLeader
 	}
-	var err error
-	l.lastMajority, err = askMajority(ctx, term, l.roster.voters(), l.lastMajority, func(s raft.Server, answers chan<- voterTerm) {
-		if s.ID == l.roster.self {
+	ask := func(s raft.Server, answers chan<- voterTerm) {
+		if s.ID == l.clusterView.self {
 			answers <- voterTerm{s, term}
-		} else if !l.tasks.start(func() { answers <- voterTerm{s, l.askTerm(ctx, s)} }) {
+			return
+		}
+		started := l.tasks.start(func() { answers <- voterTerm{s, l.askTerm(ctx, s)} })
+		if !started {
 			answers <- voterTerm{s, 0}
 		}
-	})
+	}
+	var err error
+	l.lastMajority, err = askMajority(ctx, term, l.clusterView.voters(), l.lastMajority, ask)
 	if err != nil {
 		return err
 	}
-	if l.raft.CurrentTerm() != term || l.roster.readyTerm.Load() != term {
+	if l.raft.CurrentTerm() != term || l.clusterView.readyTerm.Load() != term {
 		return ErrNotLeader
 	}
 	return nil
@@ -81,61 +89,75 @@ type voterTerm struct {
 	term  uint64
 }
 
-// askMajority returns a majority of the voters that confirms the term. It begins with the voters that are in first. It asks
-// the others, too, when one of these does not confirm within confirmPatience. ask must send one answer, without blocking.
+// askMajority returns a majority of the voters that confirms the term. It begins by asking only the voters in the parameter
+// `first`. It asks the remaining voters when the voters in `first` cannot form a majority, or have not confirmed within
+// confirmPatience. Each call of the function `ask` must lead to exactly one answer, and must not block.
 func askMajority(ctx context.Context, term uint64, voters, first []raft.Server,
 	ask func(raft.Server, chan<- voterTerm)) (agreed []raft.Server, err error) {
+	majority := len(voters)/2 + 1
 	answers := make(chan voterTerm, len(voters))
-	var others []raft.Server
-	for _, s := range voters {
-		if slices.Contains(first, s) {
-			ask(s, answers)
-		} else {
-			others = append(others, s)
-		}
-	}
+	unasked := askAmong(voters, first, ask, answers)
 	patience := time.NewTimer(confirmPatience)
 	defer patience.Stop()
-	for open, late := len(voters), false; open > 0; {
-		if late || len(agreed)+open-len(others) <= len(voters)/2 { // too few were asked to make a majority
-			for _, s := range others {
+
+	late := false
+	for unanswered := len(voters); unanswered > 0; {
+		inFlight := unanswered - len(unasked)
+		if late || len(agreed)+inFlight < majority {
+			for _, s := range unasked {
 				ask(s, answers)
 			}
-			others = nil
+			unasked = nil
 		}
+
 		select {
-		case a := <-answers:
-			open--
-			if a.term > term {
-				return nil, ErrNotLeader
-			}
-			if a.term == term {
-				agreed = append(agreed, a.voter)
-			}
-			if len(agreed) > len(voters)/2 {
-				return agreed, nil
-			}
-		case <-patience.C:
-			late = true
 		case <-ctx.Done():
 			return nil, ErrUnavailable
+		case <-patience.C:
+			late = true
+		case a := <-answers:
+			unanswered--
+			switch {
+			case a.term > term:
+				return nil, ErrNotLeader
+			case a.term == term:
+				agreed = append(agreed, a.voter)
+			}
+		}
+		if len(agreed) >= majority {
+			return agreed, nil
 		}
 	}
 	return nil, ErrUnavailable
 }
 
-// servedBy reports whether this node has led since that term began. If so, what it read meanwhile was committed, not a
-// restored state that never will be.
-func (l *leadership) servedBy(term uint64) bool {
-	return l.roster.IsLeader() && l.roster.readyTerm.Load() == term
+// askAmong asks the voters that are in the parameter `chosen`, and returns the other voters.
+func askAmong(voters, chosen []raft.Server, ask func(raft.Server, chan<- voterTerm),
+	answers chan<- voterTerm) (unasked []raft.Server) {
+	for _, s := range voters {
+		if slices.Contains(chosen, s) {
+			ask(s, answers)
+		} else {
+			unasked = append(unasked, s)
+		}
+	}
+	return unasked
 }
 
-// readLeading calls read while this node's state is certainly the leader's.
+// servedBy reports whether this node still serves as the leader of the given term. Callers check this after a read, because
+// a restore may have replaced the state with a backup meanwhile, and that restore may never be committed. If servedBy
+// returns true, the caller has read committed state.
+func (l *leadership) servedBy(term uint64) bool {
+	return l.clusterView.IsLeader() && l.clusterView.readyTerm.Load() == term
+}
+
+// readLeading confirms that this node leads, calls the function `read`, and checks that the node still leads. After an
+// error, the caller must discard the data that `read` has collected.
 func (l *leadership) readLeading(ctx context.Context, read func()) error {
-	if !l.roster.IsLeader() {
+	if !l.clusterView.IsLeader() {
 		return ErrNotLeader
 	}
-	term := l.roster.readyTerm.Load()
+	term := l.clusterView.readyTerm.Load()
 	if err := l.confirmer.confirm(ctx); err != nil {
 		return err
 	}
@@ -146,23 +168,26 @@ func (l *leadership) readLeading(ctx context.Context, read func()) error {
 	return nil
 }
 
-// coalescer answers many concurrent callers with one round of requests. A caller joins the next round, never the
-// running one, so its answer is always newer than its question.
+// coalescer answers many concurrent callers with one round of requests. A caller joins the next round, never the running
+// one, so its answer always comes from a round that began after its call.
+//
+// mu guards the fields `next` and `running`. At most one round runs at a time.
 type coalescer struct {
 	round   func(context.Context) error
 	timeout time.Duration
 	tasks   *tasks
 
 	mu      sync.Mutex
-	next    *round
-	running bool
+	next    *round // the round that callers join; nil if no caller waits for one
+	running bool   // a goroutine is executing the method `run`
 }
 
 type round struct {
 	done chan struct{}
-	err  error
+	err  error // valid once done is closed
 }
 
+// confirm waits for the next round, and returns its error.
 func (c *coalescer) confirm(ctx context.Context) error {
 	c.mu.Lock()
 	r := c.next

@@ -152,7 +152,7 @@ func TestLead(t *testing.T) {
 			running.Add(1)
 			defer running.Add(-1)
 			if !n.IsLeader() {
-				t.Errorf("it runs on %s, which does not lead", n.roster.self)
+				t.Errorf("it runs on %s, which does not lead", n.clusterView.self)
 			}
 			<-ctx.Done()
 		}

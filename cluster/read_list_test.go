@@ -25,7 +25,7 @@ func TestListLocks(t *testing.T) {
 	for more := true; more; more = cursor != "" {
 		found, next, err := leader.ListLocks(t.Context(), query, cursor)
 		if err != nil || len(found) > limit {
-			t.Fatalf("%d locks, %v", len(found), err)
+			t.Fatalf("page = %d locks, %v; want at most %d and no error", len(found), err, limit)
 		}
 		for _, h := range found {
 			seen[h.Key] = true
@@ -38,7 +38,7 @@ func TestListLocks(t *testing.T) {
 	}
 	_, cursor, err := leader.ListLocks(t.Context(), query, "")
 	if err != nil || cursor == "" {
-		t.Fatalf("cursor %q, %v", cursor, err)
+		t.Fatalf("first page: cursor = %q, %v; want a cursor and no error", cursor, err)
 	}
 	for _, bad := range []string{"x", "!", cursor[:len(cursor)-2], cursor + "AA", "A" + cursor[1:] + "A"} {
 		if _, _, err := leader.ListLocks(t.Context(), query, bad); !errors.Is(err, ErrCursor) {
@@ -72,34 +72,43 @@ func TestBrowse(t *testing.T) {
 		var all []string
 		for cursor, more := "", true; more; more = cursor != "" {
 			scopes, next, err := leader.ListScopes(t.Context(), tenant, limit, cursor)
-			if err != nil || len(scopes) > limit || len(scopes) == 0 {
-				t.Fatalf("%d at a time: %q, %v", limit, scopes, err)
+			if err != nil {
+				t.Fatalf("list %d scopes at a time: %v", limit, err)
 			}
-			all, cursor = append(all, scopes...), next
+			if len(scopes) == 0 || len(scopes) > limit {
+				t.Fatalf("page of scopes = %q, want 1 to %d scopes", scopes, limit)
+			}
+			all = append(all, scopes...)
+			cursor = next
 		}
 		if !slices.Equal(all, want) {
-			t.Errorf("%d at a time: %q", limit, all)
+			t.Errorf("scopes, %d at a time = %q, want %q", limit, all, want)
 		}
 	}
 	var held []string
 	for cursor, more := "", true; more; more = cursor != "" {
 		found, next, err := leader.ListLocks(t.Context(), fsm.LockQuery{Tenant: tenant, KeyFilter: fsm.KeyFilter{Key: "held"}, Limit: 2}, cursor)
-		if err != nil || len(found) > 2 {
-			t.Fatalf("%+v, %v", found, err)
+		if err != nil {
+			t.Fatalf("list the locks of a key: %v", err)
+		}
+		if len(found) > 2 {
+			t.Fatalf("page of locks = %+v, want at most 2", found)
 		}
 		for _, h := range found {
 			held = append(held, h.Scope)
 		}
 		cursor = next
 	}
-	if !slices.Equal(held, []string{"a", "b", "c", "e", "z"}) {
-		t.Errorf("the key is held in %q", held)
+	if want := []string{"a", "b", "c", "e", "z"}; !slices.Equal(held, want) {
+		t.Errorf("scopes in which the key is held = %q, want %q", held, want)
 	}
 	query := fsm.RecordQuery{Tenant: tenant, Limit: 3}
 	found, cursor, err := leader.ListRecords(t.Context(), query, "")
-	if err != nil || len(found) != 3 || found[0].Scope != "b" {
-		t.Fatalf("%+v, %v", found, err)
+	if err != nil {
+		t.Fatalf("list the first page of records: %v", err)
 	}
+	mustEqual(t, "records on the first page", len(found), 3)
+	mustEqual(t, "scope of the first record", found[0].Scope, "b")
 	for _, bad := range []string{"x", "r.", "r.!", "r.AA", "r.BWE", "r._w" + strings.Repeat("A", 400), cursor[2:]} {
 		if _, _, err := leader.ListRecords(t.Context(), query, bad); !errors.Is(err, ErrCursor) {
 			t.Errorf("cursor %q: %v, want ErrCursor", bad, err)
@@ -116,7 +125,11 @@ func TestBrowse(t *testing.T) {
 	}
 	waitFor(t, "a transfer", func() bool { leader.Drain(); return !leader.IsLeader() })
 	found, cursor, err = waitForLeader(t, followers...).ListRecords(t.Context(), query, cursor)
-	if err != nil || len(found) != 2 || found[0].Scope != longScope || found[1].Scope != "y" || cursor != "" {
-		t.Errorf("under the next leader: %+v, cursor %q, %v", found, cursor, err)
+	if err != nil {
+		t.Fatalf("list records under the next leader: %v", err)
 	}
+	mustEqual(t, "records on the last page", len(found), 2)
+	wantEqual(t, "scope of the fourth record", found[0].Scope, longScope)
+	wantEqual(t, "scope of the fifth record", found[1].Scope, "y")
+	wantEqual(t, "cursor after the last page", cursor, "")
 }

@@ -11,16 +11,25 @@ import (
 	"github.com/syllecta/syllecta/fsm/store"
 )
 
-// An entry reads its records in advance from minWarmed records on. Up to maxWarmers goroutines read those of an entry or a request.
-// A disk answers that many reads in about the time of one.
-const minWarmed, maxWarmers = 4, 16
+const (
+	// minWarmed is how many records a log entry must look up before the method `warm` reads them in advance.
+	minWarmed = 4
+	// maxWarmers is how many goroutines read the records of one entry or request. A disk serves that many reads in about
+	// the time of one.
+	maxWarmers = 16
+)
 
-// readSlots bounds the records that requests read from the disk at once. The store holds a record about twice while it reads it,
-// and nobody knows the size before.
+// readSlots is a semaphore that limits how many records are read from the disk at once on behalf of requests. The limit
+// protects memory: while the store reads a record, it needs about twice the record's size, and that size is unknown in
+// advance.
 type readSlots chan struct{}
 
-// A node has one slot for each budgetPerSlot of its memory budget.
-const budgetPerSlot, minReadSlots, maxReadSlots = 32 * fsm.MaxBodyBytes, 4, 64
+// A node has one slot for each budgetPerSlot bytes of its memory budget, but at least minReadSlots and at most maxReadSlots.
+const (
+	budgetPerSlot = 32 * fsm.MaxBodyBytes
+	minReadSlots  = 4
+	maxReadSlots  = 64
+)
 
 func newReadSlots(budget int64) readSlots {
 	if budget <= 0 {
@@ -34,16 +43,18 @@ func (r readSlots) take() { r <- struct{}{} }
 
 func (r readSlots) free() { <-r }
 
-// warm reads the rows that an entry needs, so that it holds the write lock without waiting for the disk. It takes no slots,
-// because an entry must not wait for requests.
+// warm reads the rows that a log entry needs before the entry is applied, so that the node does not wait for the disk while
+// it holds the state's write lock. warm takes no slots, because applying an entry must not wait for requests.
 func (s *State) warm(m *fsm.Machine, entry []byte) {
 	if ids := m.Lookups(entry); len(ids) >= minWarmed {
-		readAll(ids, min(cap(s.slots), len(ids)/2), m.Warm) // the leader has most of them in memory
+		// Start at most one goroutine for every two records. On the leader, most of these records are in memory already.
+		readAll(ids, min(cap(s.slots), len(ids)/2), m.Warm)
 	}
 }
 
-// preread reads the records that calls ask for without the lock. Under it, each entry would wait for the disk, too. It returns
-// the size of the large results among them.
+// preread loads the records of the calls from disk without holding the state's lock. If they were read under that lock, log
+// entries could not be applied until the disk has responded. preread returns the total size of the large saved results in
+// these records.
 func (s *State) preread(calls []Call) (largeBytes int) {
 	var keyRows [][]byte
 	s.read(func(m *fsm.Machine) {
@@ -62,7 +73,8 @@ func (s *State) preread(calls []Call) (largeBytes int) {
 // prereadRecord is preread for one record.
 func (s *State) prereadRecord(id fsm.RecordID) {
 	var row []byte
-	if s.read(func(m *fsm.Machine) { row = m.FirstRow(id) }); row != nil {
+	s.read(func(m *fsm.Machine) { row = m.FirstRow(id) })
+	if row != nil {
 		s.prereadRows([][]byte{row})
 	}
 }
@@ -72,18 +84,22 @@ func (s *State) prereadRows(keyRows [][]byte) (largeBytes int) {
 	if rows == nil || len(keyRows) == 0 {
 		return 0
 	}
-	nowMs, cold, recent := s.clock.nowMs(), keyRows[:0], &recentOnly{db: rows.DB}
+	nowMs := s.clock.nowMs()
+	cold := keyRows[:0]
+	recent := &recentOnly{db: rows.DB}
 	defer store.Catch(new(error)) // see readAll
 	for _, row := range keyRows {
 		recent.missed = false
-		if largeBytes += store.Preread(recent, row, nowMs); recent.missed {
+		largeBytes += store.Preread(recent, row, nowMs)
+		if recent.missed {
 			cold = append(cold, row)
 		}
 	}
 	if len(cold) == 0 {
 		return largeBytes
 	}
-	// Each record gets its own goroutine, because the other operations of a batch wait for the last read.
+	// Read the records concurrently, because no operation of a batch can proceed until all of the batch's records have been
+	// read.
 	var coldBytes atomic.Int64
 	readAll(cold, cap(s.slots)-len(s.slots), func(row []byte) (err error) {
 		defer store.Catch(&err)
@@ -95,7 +111,7 @@ func (s *State) prereadRows(keyRows [][]byte) (largeBytes int) {
 	return largeBytes + int(coldBytes.Load())
 }
 
-// recentOnly reads the rows that a store has in memory, and notes if another one was wanted.
+// recentOnly reads only the rows that a store has in memory. It sets the field `missed` if a read would need the disk.
 type recentOnly struct {
 	db     snapstore.DB
 	missed bool
@@ -111,13 +127,15 @@ func (r *recentOnly) Peek(key []byte, n int) (value []byte, ok bool) {
 	return value, ok
 }
 
-// Load fills in the content that Claim, Propose, Read and ReadStale omit from a large record. No entry waits for it. It returns
-// false if this node no longer has the record, or cannot read it. The caller must then ask for the record again.
+// Load fills in the content that Claim, Propose, Read and ReadStale omit from a large record. The node keeps applying log
+// entries while Load reads from the disk. Load returns false if this node no longer has the record, or cannot read it. The
+// caller must then ask for the record again.
 func (s *State) Load(rec *fsm.Record) (ok bool) {
 	if rec.Omitted == nil || s.loadCommitted(rec) {
 		return true
 	}
-	// While a checkpoint is written, new rows stay in the machine.
+	// The record may not be in the store yet, because the state machine keeps new rows in memory while a checkpoint is
+	// written.
 	return s.read(func(m *fsm.Machine) { ok = m.Load(rec) }) == nil && ok
 }
 
@@ -134,11 +152,17 @@ func (s *State) loadCommitted(rec *fsm.Record) bool {
 	return rec.Load(rows.DB)
 }
 
-// readAll reads on up to most goroutines. It drops the errors of read: a store that has failed fails again when its answer counts.
+// readAll calls the function `read` for each of the given items. The parameter `most` limits the number of goroutines. A
+// goroutine stops at its first error. readAll discards the errors, because it only reads in advance: a store that has failed
+// will fail again when the record is really needed.
 func readAll[T any](all []T, most int, read func(T) error) {
 	var next atomic.Int64
 	work := func() {
-		for i := next.Add(1); i <= int64(len(all)) && read(all[i-1]) == nil; i = next.Add(1) {
+		for {
+			i := next.Add(1) - 1
+			if i >= int64(len(all)) || read(all[i]) != nil {
+				return
+			}
 		}
 	}
 	var others sync.WaitGroup

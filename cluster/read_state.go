@@ -17,30 +17,41 @@ import (
 	"github.com/syllecta/syllecta/fsm/store"
 )
 
-// State is this node's copy of the cluster's state. Its methods read what this node has applied; they do not ask the
-// leader.
+// State is this node's copy of the cluster's state. Its methods read the entries that this node has applied, and do not ask
+// the leader. It is safe for concurrent use.
+//
+// mu guards the fields machine, digests and uncommitted. Only raft's goroutine assigns machine and uncommitted, so it may
+// read those two fields without the lock. The mutex `dropping` guards the field `dropped`, and is locked before mu. The other
+// fields are atomic, have their own locks, or do not change after the start.
 type State struct {
-	roster *roster // receives the directory after each entry
-	clock  *clusterClock
+	clusterView *clusterView // receives the directory after each entry
+	clock       *clusterClock
 
 	mu      sync.RWMutex
 	machine *fsm.Machine
-	rows    atomic.Pointer[snapstore.Rows] // of the machine; nil if it keeps them in memory
-	slots   readSlots
-	// failed says that the rows cannot be read, or are closed. Nothing that is read from the machine is an answer then.
+	// rows is the store on disk that holds the machine's completed records and events. It is nil if the machine keeps them
+	// in memory.
+	rows  atomic.Pointer[snapstore.Rows]
+	slots readSlots
+	// failed is true if the store in the field rows cannot be read, or is closed. Nothing that is read from the machine is
+	// valid then.
 	failed    atomic.Bool
-	onFailure func(error) // must not wait; nil if nobody asks
+	onFailure func(error) // must not block; may be nil
 	digests   digestLog
-	// uncommitted is the restored snapshot that the machine was loaded from, until an entry follows it.
+	// uncommitted is set if the machine was loaded from a restored snapshot, which is a snapshot made from an operator's
+	// backup. Such a snapshot does not count as committed until a later entry is applied. Applying that entry resets the
+	// field to nil.
 	uncommitted *snaplog.Meta
 
-	// dropped describes the last machine while mu stays locked for the loading of the next one. Take dropping before mu.
+	// A node may drop its machine in order to free memory for loading a snapshot. Until that snapshot is loaded, mu stays
+	// locked, and the field dropped summarizes the old machine. At all other times, the field is nil.
 	dropped  *outline
 	dropping sync.RWMutex
 
 	applied   broadcastIndex
 	staleness staleness
-	listing   atomic.Pointer[listing] // of the machine
+	// listing is the prefix of the cursors that ListLocks returns. It changes when the machine is replaced.
+	listing atomic.Pointer[listing]
 	// eventsChanged holds a value when events or sources have changed.
 	eventsChanged chan struct{}
 
@@ -48,15 +59,16 @@ type State struct {
 }
 
 // Directory returns the tenants and API keys that this node has applied.
-func (s *State) Directory() *fsm.Directory { return s.roster.directory() }
+func (s *State) Directory() *fsm.Directory { return s.clusterView.directory() }
 
 func (s *State) extraWork(cmd fsm.Command) int { return s.Directory().ExtraWork(cmd) }
 
-// errStoreFailed is returned by a node that is about to exit. Another one can answer.
+// errStoreFailed is returned by a node that is about to exit. Another node can serve the request.
 var errStoreFailed = fmt.Errorf("%w: this node cannot read its results and events", ErrUnavailable)
 
-// read calls f with the machine while no entry is applied. If the store fails, f ends in the middle, and the node halts. A caller
-// that reads no rows, or asks afterwards whether this node still leads, may ignore the error.
+// read calls f with the machine, under the read lock. If the store on disk fails, a panic aborts f, the node halts, and read
+// returns an error. A caller may ignore that error if f reads nothing from that store, or if the caller checks afterwards
+// that this node still leads.
 func (s *State) read(f func(*fsm.Machine)) (err error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -65,7 +77,7 @@ func (s *State) read(f func(*fsm.Machine)) (err error) {
 	return nil
 }
 
-// outline is what a node's status says of its machine.
+// outline holds the figures of a machine that the node's status reports.
 type outline struct {
 	index, digest, epoch   uint64
 	clockMs                int64
@@ -76,9 +88,10 @@ func outlineOf(m *fsm.Machine) outline {
 	return outline{m.Index(), m.Digest(), m.Epoch(), m.ClockMs(), m.Records(), m.Locks(), m.Events(fsm.EventQueued)}
 }
 
-// glance is read for the callers that show that this node is alive. They must not wait while a snapshot replaces a dropped machine,
-// which can take half an hour. It then returns the outline of that machine, and does not call f.
-func (s *State) glance(f func(*fsm.Machine)) (dropped *outline) {
+// readUnlessDropped is like [State.read], but for callers such as pings and metrics, which show that this node is alive.
+// These callers must not block while the node has dropped its machine and is loading a snapshot, which can take half an
+// hour. During that time, readUnlessDropped returns the outline of the dropped machine, and does not call f.
+func (s *State) readUnlessDropped(f func(*fsm.Machine)) (dropped *outline) {
 	s.dropping.RLock()
 	defer s.dropping.RUnlock()
 	if s.dropped == nil {
@@ -100,13 +113,13 @@ func (s *State) isDropped() bool {
 }
 
 func (s *State) outline() (o outline) {
-	if dropped := s.glance(func(m *fsm.Machine) { o = outlineOf(m) }); dropped != nil {
+	if dropped := s.readUnlessDropped(func(m *fsm.Machine) { o = outlineOf(m) }); dropped != nil {
 		return *dropped
 	}
 	return o
 }
 
-// capture is like read, while nothing else uses the machine.
+// capture is like read, but holds the write lock.
 func (s *State) capture(f func(*fsm.Machine)) (err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -115,13 +128,16 @@ func (s *State) capture(f func(*fsm.Machine)) (err error) {
 	return nil
 }
 
-// catch ends the panic of a store, and sets err if the store has failed at any time. Defer it.
+// catch recovers from the panic of a failed store. It also sets err if the store has failed at any earlier time. The caller
+// must defer it.
 func (s *State) catch(err *error) {
 	switch p := recover().(type) {
 	case nil:
 	case store.Failure:
 		*err = fmt.Errorf("%w: %w", ErrUnavailable, p)
-		if !errors.Is(p, rowstore.ErrClosed) { // a view may outlast its store
+		// A view of the rows may still be in use after its store was closed. The resulting ErrClosed is no reason to halt
+		// the node.
+		if !errors.Is(p, rowstore.ErrClosed) {
 			s.fail(p)
 		}
 	default:
@@ -134,13 +150,14 @@ func (s *State) catch(err *error) {
 
 // fail halts the node because its store has failed.
 func (s *State) fail(err error) {
-	s.roster.halted.Store(true)
+	s.clusterView.halted.Store(true)
 	if !s.failed.Swap(true) && s.onFailure != nil {
 		s.onFailure(fmt.Errorf("%w; %s", err, adviceFor(err)))
 	}
 }
 
-// adviceFor says what to do about a failure of the store. All nodes may print it at once, so it must be safe if all follow it.
+// adviceFor returns the operator's next step after a failure of the store. The stores of all nodes may fail at the same
+// time, so the advice must be safe even if the operator follows it on every node.
 func adviceFor(err error) string {
 	if logstore.OutOfSpace(err) {
 		return "nothing is lost: keep the data directory, free or add disk space, and start the node again"
@@ -150,7 +167,7 @@ func adviceFor(err error) string {
 		"A cluster of one node with damaged files needs its latest backup"
 }
 
-// closeRows ends all reads of rows.
+// closeRows closes the store on disk. All reads from it fail afterwards.
 func (s *State) closeRows() {
 	s.failed.Store(true)
 	s.rows.Load().Close()
@@ -158,13 +175,16 @@ func (s *State) closeRows() {
 
 func (s *State) view(id fsm.RecordID) (v fsm.View, at Receipt, err error) {
 	s.prereadRecord(id)
-	err = s.read(func(m *fsm.Machine) { v, at = m.Peek(id, 0), Receipt{Index: m.Index(), Term: m.Term()} })
+	err = s.read(func(m *fsm.Machine) {
+		v = m.Peek(id, 0)
+		at = Receipt{Index: m.Index(), Term: m.Term()}
+	})
 	return v, at, err
 }
 
-// checkpoints returns the digests to compare with other nodes.
+// checkpoints returns the digests (hashes of the state) to compare with those of other nodes.
 func (s *State) checkpoints() (all []digestCheckpoint) {
-	s.glance(func(*fsm.Machine) { all = slices.Clone(s.digests.checkpoints) })
+	s.readUnlessDropped(func(*fsm.Machine) { all = slices.Clone(s.digests.checkpoints) })
 	return all
 }
 
@@ -179,27 +199,31 @@ func (s *State) ClusterNowMs() int64 { return s.clock.nowMs() }
 
 // wallOffset returns how far the wall clocks are ahead of the cluster clock.
 func (s *State) wallOffset() time.Duration {
-	return time.Duration(s.roster.directory().WallOffsetMs) * time.Millisecond
+	return time.Duration(s.clusterView.directory().WallOffsetMs) * time.Millisecond
 }
 
-// date returns the cluster's date: the cluster clock plus the wall offset.
+// date returns the cluster's date, which is its estimate of the wall-clock time: the cluster clock plus wallOffset.
 func (s *State) date() time.Time { return s.clock.now().Add(s.wallOffset()) }
 
-// reapDue reports whether an entry with the current time would remove something, or whether the time itself is due to
-// be committed.
+// reapDue reports whether an idle leader should commit a log entry. It should in two cases:
+//
+//   - An entry with the current time as its timestamp would remove expired data.
+//   - Some data is going to expire later, and the last committed timestamp is at least stampEvery old. The entry then only
+//     records the current time.
 func (s *State) reapDue() bool {
 	var due, stamped int64
-	var any bool
+	var expires bool
 	s.read(func(m *fsm.Machine) {
-		due, any = m.ReapDueMs()
+		due, expires = m.ReapDueMs()
 		stamped = m.ClockMs()
 	})
-	return any && min(due, stamped+stampEvery.Milliseconds()) <= s.clock.nowMs()
+	return expires && min(due, stamped+stampEvery.Milliseconds()) <= s.clock.nowMs()
 }
 
-// epoch returns the epoch of this node's state.
+// epoch returns the epoch of this node's state. The epoch is the upper bits of every fence, and a restore or a recovery
+// raises it.
 func (s *State) epoch() (epoch uint64) {
-	if dropped := s.glance(func(m *fsm.Machine) { epoch = m.Epoch() }); dropped != nil {
+	if dropped := s.readUnlessDropped(func(m *fsm.Machine) { epoch = m.Epoch() }); dropped != nil {
 		return dropped.epoch
 	}
 	return epoch
@@ -226,18 +250,19 @@ func (s *State) waitApplied(ctx context.Context, index uint64) error {
 
 // behind returns how long this node has lacked entries that the leader had applied; 0 on the leader.
 func (s *State) behind() time.Duration {
-	if s.roster.IsLeader() {
+	if s.clusterView.IsLeader() {
 		return 0
 	}
 	return s.staleness.behind(s.applied.get())
 }
 
-// Usage is what counts against a tenant's limits. Claims and Events are those of one month (UTC) of the cluster's date.
+// Usage is a tenant's usage of its limits. Claims and Events are the counts for one calendar month (UTC), by the cluster's
+// wall-clock time.
 type Usage struct {
 	Month          string // "2026-11"
 	Claims, Events int64
 	StoredBytes    int64
-	// ReclaimableBytes is the part of StoredBytes that makes room when the plan is full.
+	// ReclaimableBytes is the part of StoredBytes that is evicted when the tenant reaches its plan's limit.
 	ReclaimableBytes int64
 }
 
@@ -252,20 +277,21 @@ func (s *State) Usage(t fsm.TenantID) Usage {
 	return u
 }
 
-// UsageDays returns a tenant's usage on the days (UTC) from … to.
+// UsageDays returns a tenant's daily usage, from the day `from` to the day `to`. Days are in UTC.
 func (s *State) UsageDays(t fsm.TenantID, from, to fsm.Day) (days []fsm.DayUsage) {
 	s.read(func(m *fsm.Machine) { days = m.UsageDays(t, from, to) })
 	return days
 }
 
-// UsageHours returns a tenant's usage in the 24 hours up to a date, or nil below feature level 5.
+// UsageHours returns a tenant's usage in the 24 hours up to the wall-clock time dateMs. It returns nil below feature level
+// 5.
 func (s *State) UsageHours(t fsm.TenantID, dateMs int64) (hours []fsm.HourUsage) {
 	s.read(func(m *fsm.Machine) { hours = m.UsageHours(t, dateMs) })
 	return hours
 }
 
-// AuditLog returns at most limit entries that follow the entry with the given number, and the total number of entries.
-// after is 0 for the first page.
+// AuditLog returns one page of the audit log, and the total number of entries. The page has at most `limit` entries, and
+// begins behind the entry whose number is `after`. For the first page, pass 0 as `after`.
 func (s *State) AuditLog(after uint64, limit int) (entries []fsm.AuditEntry, total uint64) {
 	s.read(func(m *fsm.Machine) { entries, total = m.AuditLog(after, limit) })
 	return entries, total
@@ -277,7 +303,8 @@ func (s *State) TakeGrownQueues(all bool) (ids []fsm.SourceID) {
 	return ids
 }
 
-// ReadDue calls read with the queue of a source, while entries are applied. If the store fails, read ends in the middle.
+// ReadDue calls the function read with the queue of a source. The node keeps applying log entries meanwhile. If the store
+// fails, a panic aborts that function, and ReadDue returns an error.
 func (s *State) ReadDue(id fsm.SourceID, read func(fsm.DueLog)) (err error) {
 	var log fsm.DueLog
 	err = s.capture(func(m *fsm.Machine) { log = m.DueLog(id) })
@@ -290,7 +317,8 @@ func (s *State) ReadDue(id fsm.SourceID, read func(fsm.DueLog)) (err error) {
 	return nil
 }
 
-// EventToDeliver returns an event with its payload, or nil if it was removed. It reads while entries are applied.
+// EventToDeliver returns an event with its payload, or nil if the event was removed. The node keeps applying log entries
+// while the event is read.
 func (s *State) EventToDeliver(tenant fsm.TenantID, id fsm.EventID) (_ *fsm.Event, err error) {
 	var events fsm.EventLog
 	err = s.capture(func(m *fsm.Machine) { events = m.EventLog() })
@@ -321,37 +349,41 @@ func (s *State) AwaitingEvents(id fsm.SourceID) (a fsm.AwaitingEvents) {
 	return a
 }
 
-// EventAt returns a destination's event of the same webhook as e. See [fsm.Machine.EventAt].
+// EventAt returns the event that the destination `to` has for the webhook from which e was made. Each destination has its
+// own event for a webhook. See [fsm.Machine.EventAt].
 func (s *State) EventAt(e *fsm.Event, to *fsm.Source) (own *fsm.Event, has bool) {
 	s.read(func(m *fsm.Machine) { own, has = m.EventAt(e, to) })
 	return own, has
 }
 
-// Arrivals returns what the stored events of a source tell about its provider.
+// Arrivals summarizes the events that a source has received from its provider. The summary is derived from the stored
+// events.
 func (s *State) Arrivals(id fsm.SourceID) (a fsm.Arrivals) {
 	s.read(func(m *fsm.Machine) { a = m.Arrivals(id) })
 	return a
 }
 
-// MixedVersions returns the API versions in which a source has recently got one event. See [fsm.Machine.MixedVersions].
+// MixedVersions returns the API versions in which a source has recently received the same event. See
+// [fsm.Machine.MixedVersions].
 func (s *State) MixedVersions(source *fsm.Source) (versions []string) {
 	s.read(func(m *fsm.Machine) { versions = m.MixedVersions(source) })
 	return versions
 }
 
-// HistorySinceMs returns the date of a tenant's oldest delivered, ignored or unmatched event, or 0.
+// HistorySinceMs returns the wall-clock time of a tenant's oldest delivered, ignored or unmatched event, or 0 if there is
+// none.
 func (s *State) HistorySinceMs(tenant fsm.TenantID) (atMs int64) {
 	s.read(func(m *fsm.Machine) { atMs = m.HistorySinceMs(tenant) })
 	return atMs
 }
 
-// SourceRoom returns how much more a source can keep of undelivered events. See [fsm.Machine.SourceRoom].
-func (s *State) SourceRoom(id fsm.SourceID, nowMs int64) (room fsm.SourceRoom, ok bool) {
-	s.read(func(m *fsm.Machine) { room, ok = m.SourceRoom(id, nowMs) })
-	return room, ok
+// SourceRoom returns the remaining quota of a source for undelivered events. See [fsm.Machine.SourceRoom].
+func (s *State) SourceRoom(id fsm.SourceID, nowMs int64) (quota fsm.SourceRoom, ok bool) {
+	s.read(func(m *fsm.Machine) { quota, ok = m.SourceRoom(id, nowMs) })
+	return quota, ok
 }
 
-// Undelivered counts a tenant's events that wait for a person.
+// Undelivered counts a tenant's dead letters and held events, which wait for a person to replay or ignore them.
 func (s *State) Undelivered(t fsm.TenantID) (u fsm.Undelivered) {
 	s.read(func(m *fsm.Machine) { u = m.Undelivered(t) })
 	return u
@@ -366,7 +398,8 @@ func (s *State) queuedEvents() (queued int) {
 	return queued
 }
 
-// broadcastIndex is a number that only grows and that others can wait for.
+// broadcastIndex is a number that only grows, and for which goroutines can wait. mu guards the fields. Call init before any
+// other method.
 type broadcastIndex struct {
 	mu    sync.Mutex
 	value uint64
@@ -391,7 +424,7 @@ func (b *broadcastIndex) advance(to uint64) {
 	}
 }
 
-// wait returns a channel that is closed when the value may have reached target; nil if it has.
+// wait returns nil if the value has reached target. Otherwise it returns a channel that is closed when the value next grows.
 func (b *broadcastIndex) wait(target uint64) <-chan struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -401,40 +434,51 @@ func (b *broadcastIndex) wait(target uint64) <-chan struct{} {
 	return b.grown
 }
 
-// Staleness is how old a state may be that was read without asking the leader.
+// Staleness describes a read that did not ask the leader. It says how far out of date the state may have been.
 type Staleness struct {
-	Known bool          // false before contact with a leader, and while the state may never be committed
-	Max   time.Duration // the state includes everything that was acknowledged longer ago
+	// Known is false before the node's first contact with a leader. It is also false while the node has a state that was
+	// restored from a backup and may never be committed.
+	Known bool
+	// Max bounds the staleness: the state includes every write that was acknowledged more than Max ago.
+	Max time.Duration
 	// Failed says that Known is false because the node cannot read its store, and is about to exit.
 	Failed bool
 }
 
-// staleness remembers what the leader had applied, and when, to tell how old this node's state may be.
+// staleness tracks how out of date this node's state may be. This node regularly asks the leader for its status, and each
+// reply contains the leader's applied index. staleness keeps one such reply in the field `pending`. Once this node has
+// applied that index too, staleness advances the field asOf.
+//
+// mu guards all fields.
 type staleness struct {
 	mu      sync.Mutex
-	asOf    time.Time  // this node has applied everything acknowledged before
+	asOf    time.Time  // this node has applied everything that was acknowledged before this time; zero if unknown
 	pending peerStatus // the leader's status with which this node has not caught up yet
 	waiting bool       // pending is set
 	reached bool       // asOf was set at least once
-	// restored is the index of a restored state until a later entry shows that the cluster continues from it. That
-	// never happens if the leader that restored it was cut off.
+	// restored is the log index of a state that was restored from a backup. It is reset to 0 when a later entry shows that
+	// the cluster continues from that state. No such entry arrives if the leader that restored the state was cut off from
+	// the other nodes.
 	restored uint64
 }
 
-// replaced notes that a restored state has replaced this node's.
+// replaced notes that this node's state was replaced by a state that was restored from a backup.
 func (s *staleness) replaced(index uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.asOf, s.waiting, s.restored = time.Time{}, false, index
+	s.asOf = time.Time{}
+	s.waiting = false
+	s.restored = index
 }
 
-// heard notes a reply of the leader. applied is what this node had applied then.
+// heard notes a reply of the leader. applied is this node's applied index.
 func (s *staleness) heard(h peerStatus, applied uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.settle(applied)
 	if !s.waiting {
-		s.pending, s.waiting = h, true
+		s.pending = h
+		s.waiting = true
 		s.settle(applied)
 	}
 }
@@ -445,12 +489,13 @@ func (s *staleness) led(at time.Time, applied uint64) {
 	defer s.mu.Unlock()
 	s.settle(applied)
 	if s.restored == 0 && at.After(s.asOf) {
-		s.asOf, s.reached = at, true
+		s.asOf = at
+		s.reached = true
 	}
 }
 
-// caughtUp reports whether this node has, at any time since its start, applied everything that the leader had applied
-// when it was asked.
+// caughtUp reports whether this node has caught up with the leader at least once since its start. To catch up is to apply
+// everything that the leader had applied when this node asked for its status.
 func (s *staleness) caughtUp(applied uint64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -479,13 +524,15 @@ func (s *staleness) behind(applied uint64) time.Duration {
 	return time.Since(s.pending.at)
 }
 
+// settle advances asOf if this node has caught up with the pending status. The caller holds mu.
 func (s *staleness) settle(applied uint64) {
 	if s.restored != 0 && applied <= s.restored {
 		return
 	}
 	s.restored = 0
 	if s.waiting && applied >= s.pending.reply.Applied {
-		s.asOf, s.reached = s.pending.asked.Add(-s.pending.reply.QuorumAge), true
+		s.asOf = s.pending.asked.Add(-s.pending.reply.QuorumAge)
+		s.reached = true
 		s.waiting = false
 	}
 }

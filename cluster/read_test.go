@@ -187,14 +187,14 @@ func TestIsLeader(t *testing.T) {
 	n := openNode(t, Config{BootstrapExpect: 1})
 	waitForLeader(t, n)
 	term := n.raft.CurrentTerm()
-	if got := n.roster.readyTerm.Load(); got != term {
+	if got := n.clusterView.readyTerm.Load(); got != term {
 		t.Errorf("ready in term %d of %d", got, term)
 	}
-	n.roster.readyTerm.Store(term - 1)
+	n.clusterView.readyTerm.Store(term - 1)
 	if n.IsLeader() {
 		t.Error("ready in an earlier term, and it passes for the leader")
 	}
-	n.roster.readyTerm.Store(term)
+	n.clusterView.readyTerm.Store(term)
 	if !n.IsLeader() {
 		t.Error("not the leader")
 	}

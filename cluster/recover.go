@@ -26,21 +26,26 @@ import (
 	"github.com/syllecta/syllecta/fsm/store"
 )
 
-// The files by which a cluster without a majority is recovered: what is to be done at the next start, and what was.
+// These files are used to recover a cluster that has lost its majority. recoveryFile holds the recovery plan, which the node
+// applies when it next starts. The file is then renamed to recoveredFile.
 const (
 	recoveryFile  = "peers.json"
 	recoveredFile = "peers.applied.json"
 )
 
-// maxRecoveryPeers is 2, because a cluster of two commits nothing without both, so the one with the longer log leads
-// it. Of three, two could continue before the third is started, and entries that only the third has would be lost. Its
-// snapshot could even survive: it counts as newer if its log was longer, and the next restart would continue from it.
+// maxRecoveryPeers limits the voters of a recovered cluster. The voters' logs may differ in length, and the longest must
+// win. With two voters it does: they can commit nothing unless both are running, so the node with the longer log becomes the
+// leader.
+//
+// With three voters, two could continue before the third is started, and the entries that only the third node has would be
+// lost. Worse, the recovery turns each node's log into a snapshot. If the third node's log was longer, its snapshot counts
+// as newer than the leader's. That node would keep its own snapshot, and would continue from it at its next restart.
 const maxRecoveryPeers = 2
 
 // RecoveryPeer is a voter of a recovered cluster.
 type RecoveryPeer struct {
 	ID      string `json:"id"`
-	Address string `json:"address"` // of its raft, host:port
+	Address string `json:"address"` // the raft address, host:port
 }
 
 // recoveryPlan is the content of recoveryFile.
@@ -53,22 +58,25 @@ type recoveryPlan struct {
 	Voters       []RecoveryPeer `json:"voters"`
 	// LeftOut are the members that do not become voters. Their ids are never used again.
 	LeftOut []RecoveryPeer `json:"leftOut,omitempty"`
-	// AbandonLiving applies the plan even if some of them respond.
-	AbandonLiving bool   `json:"abandonLiving,omitempty"`
-	Epoch         uint64 `json:"epoch"` // in which the fences continue
-	// LastIndex and LastTerm are the end of the log when the plan was made. The plan does not fit a log that has grown
-	// since.
+	// AbandonLiving says to apply the plan even if some of the members in LeftOut still respond.
+	AbandonLiving bool `json:"abandonLiving,omitempty"`
+	// Epoch becomes the upper bits of all fences after the recovery, so that new fences exceed those of lost locks.
+	Epoch uint64 `json:"epoch"`
+	// LastIndex and LastTerm identify the last entry of the log at the time when the plan was made. The plan cannot be
+	// applied if the log has grown since.
 	LastIndex uint64    `json:"lastIndex"`
 	LastTerm  uint64    `json:"lastTerm"`
 	At        time.Time `json:"at"`
-	Release   string    `json:"release"` // that wrote it
+	Release   string    `json:"release"` // the release that wrote the plan
 }
 
 func (p *recoveryPlan) validate() error {
 	if err := validatePeers(p.NodeID, p.Voters); err != nil {
 		return err
 	}
-	if p.Epoch < 2 || p.LastIndex == 0 || p.LastTerm == 0 || p.NewClusterID == "" || p.NewClusterID == p.ClusterID {
+	hasLogEnd := p.LastIndex != 0 && p.LastTerm != 0
+	hasNewID := p.NewClusterID != "" && p.NewClusterID != p.ClusterID
+	if p.Epoch < 2 || !hasLogEnd || !hasNewID {
 		return errors.New("it is incomplete")
 	}
 	return nil
@@ -101,9 +109,9 @@ func validatePeers(nodeID string, peers []RecoveryPeer) error {
 	return nil
 }
 
-// recoveredID returns the id of the recovered cluster. It depends on the voters and on the old id only, not on the
-// logs. So all nodes that are recovered with the same voters get the same id, and two recoveries in a row get different
-// ones.
+// recoveredID returns the id of the recovered cluster. The id depends only on the voters and on the old id, not on the logs.
+// So all nodes that are recovered with the same voters get the same id. A second recovery starts from the id that the first
+// has produced, and so gets another id.
 func recoveredID(clusterID string, voters []RecoveryPeer) string {
 	var ids []string
 	for _, v := range voters {
@@ -114,7 +122,7 @@ func recoveredID(clusterID string, voters []RecoveryPeer) string {
 	return autobackup.Origin(clusterID) + "." + hex.EncodeToString(sum[:8])
 }
 
-// recoveredApart returns advice about two clusters of one origin; "" for others.
+// recoveredApart returns advice for the operator if a recovery has split the two clusters, and "" otherwise.
 func recoveredApart(a, b string) string {
 	if autobackup.Origin(a) != autobackup.Origin(b) {
 		return ""
@@ -156,13 +164,14 @@ func applyRecovery(cfg Config, hs *handshake, store logstore.Store, snapshots *s
 	if err == nil {
 		err = r.plan.validate()
 	}
-	if err == nil && r.plan.NodeID != string(hs.roster.self) {
-		err = fmt.Errorf("it was made for node %s, this is %s", r.plan.NodeID, hs.roster.self)
+	if err == nil && r.plan.NodeID != string(hs.clusterView.self) {
+		err = fmt.Errorf("it was made for node %s, this is %s", r.plan.NodeID, hs.clusterView.self)
 	}
 	if err != nil {
 		return fmt.Errorf("%s has a plan to recover this node that cannot be applied: %w; run syllecta recover "+
 			"again, or remove the file to start the node as it is", path, err)
 	}
+
 	r.log.Warn("recovering this node with a new cluster id, new voters and a new epoch",
 		"cluster", r.plan.NewClusterID, "voters", r.plan.Voters, "epoch", r.plan.Epoch,
 		"lastIndex", r.plan.LastIndex, "lastTerm", r.plan.LastTerm)
@@ -202,11 +211,12 @@ func (r *recovery) check() error {
 	return nil
 }
 
-// leave gives this node its new cluster id before it changes anything else. From then on, the old members and this node
-// do not talk to each other, whatever happens. It fails if some of them respond.
+// leave gives this node its new cluster id. It runs before any other step changes something. From then on, the old members
+// and this node do not talk to each other, whatever happens. leave fails if one of the members in the plan's LeftOut
+// responds, unless AbandonLiving is set.
 func (r *recovery) leave() error {
 	if r.handshake.binding.clusterID() == r.plan.NewClusterID {
-		return nil // done before, and cut short later
+		return nil // an earlier run did this step, and was interrupted later
 	}
 	if !r.plan.AbandonLiving {
 		leftOut, err := r.handshake.contact(context.Background(), r.plan.LeftOut)
@@ -236,7 +246,7 @@ func (r *recovery) rewrite() error {
 	return errors.Join(err, state.err)
 }
 
-// verify reads what raft will start with.
+// verify reads the log and the snapshot back, and checks that raft will start as the recovered cluster.
 func (r *recovery) verify() error {
 	files, err := openSnapshots(r.dir, r.log)
 	if err != nil {
@@ -255,6 +265,7 @@ func (r *recovery) verify() error {
 	if err != nil {
 		return err
 	}
+
 	if want := r.plan.configuration(); !slices.Equal(got.Servers, want.Servers) {
 		return fmt.Errorf("raft would start with the voters %v: the newest snapshot is not the one just written; check that "+
 			"the clock of this machine is right", got.Servers)
@@ -292,9 +303,9 @@ type replay struct {
 	loader    loader
 	machine   *fsm.Machine
 	rows      *snapstore.Rows
-	snapshots *snapshotStore // that the snapshot goes to
+	snapshots *snapshotStore // receives the new snapshot
 	captured  *snaplog.Persister
-	recovery  *fsm.Recovery // that the snapshot is of
+	recovery  *fsm.Recovery // is applied to the state before the snapshot is taken
 	err       error         // the first error of Apply or Restore, which raft does not return
 }
 
@@ -348,14 +359,16 @@ func (s *replay) Snapshot() (_ raft.FSMSnapshot, err error) {
 	return s.captured, nil
 }
 
-// endOfLog returns the last entry, which may be in a snapshot only.
+// endOfLog returns the index and term of the last entry. If the log has no entry after the newest snapshot, they come from
+// that snapshot.
 func endOfLog(logs raft.LogStore, snapshots raft.SnapshotStore) (index, term uint64, err error) {
 	kept, err := snapshots.List()
 	if err != nil {
 		return 0, 0, fmt.Errorf("list snapshots: %w", err)
 	}
 	if len(kept) > 0 {
-		index, term = kept[0].Index, kept[0].Term
+		index = kept[0].Index
+		term = kept[0].Term
 	}
 	last, err := logs.LastIndex()
 	if err != nil || last <= index {

@@ -9,11 +9,14 @@ import (
 	"github.com/syllecta/syllecta/cluster/internal/autobackup"
 )
 
-// rivalGone is how long a rival must be silent to count as gone. It is probed several times in between.
+// rivalGone is how long a rival (see Rivals) must be silent to count as gone. The node probes the rival several times during
+// that time.
 const rivalGone = 4 * time.Second
 
-// Rivals returns the running nodes of other clusters from which only a recovery separates this one, each as "id at address". It
-// combines what the nodes that respond have seen.
+// Rivals returns the rivals that the responding nodes have seen, each as "id at address".
+//
+// A recovery creates a new cluster from an old one, and nodes of both clusters may be running afterwards. A rival is a
+// running node of the other of these two clusters.
 func Rivals(nodes []NodeStatus) (all []string) {
 	for i := range nodes {
 		if nodes[i].Reachable {
@@ -24,12 +27,13 @@ func Rivals(nodes []NodeStatus) (all []string) {
 	return slices.Compact(all)
 }
 
-// isRival reports whether only a recovery separates the node's cluster from the one with the id own.
+// isRival reports whether the sender of h is a rival. The parameter `own` is the id of this node's cluster.
 func (h hello) isRival(own string) bool {
 	return h.HasState && own != "" && h.ClusterID != own && autobackup.Origin(h.ClusterID) == autobackup.Origin(own)
 }
 
-// rivals notes when each rival said hello, on a connection in either direction. That raises an alarm, and never stops a node.
+// rivals records when each rival last sent a hello, no matter which side opened the connection. This list only raises an
+// alarm, and never makes a node stop. mu guards the field `seen`, which has at most maxProbes entries.
 type rivals struct {
 	mu   sync.Mutex
 	seen map[RecoveryPeer]time.Time

@@ -19,9 +19,10 @@ import (
 )
 
 const (
-	// supersededFile keeps a node superseded until an operator deletes the file.
+	// supersededFile marks a node as superseded, see recoveryWatch. The node stays superseded until an operator deletes the
+	// file.
 	supersededFile = "superseded.json"
-	// lookEvery is the pause between two looks for a recovered member.
+	// lookEvery is the pause between two searches for a member that an operator has recovered as a new cluster.
 	lookEvery = time.Second
 	// servingGap is how long a cluster may lack a leader and still count as serving. RaftMultiplier scales it.
 	servingGap = 10 * time.Second
@@ -30,38 +31,49 @@ const (
 // supersededMark is the content of supersededFile.
 type supersededMark struct {
 	documentHead
-	ClusterID string        `json:"clusterId"` // the mark ends when this node is recovered itself
+	// ClusterID is this node's cluster. A recovery of this node changes its cluster id, and the mark then no longer applies.
+	ClusterID string        `json:"clusterId"`
 	By        raft.ServerID `json:"by"`
 }
 
-// Standing says whether a node's cluster may go on beside one that was recovered from it. Releases up to 0.6.0 report none.
+// Standing says whether a node's cluster may keep running although another cluster was recovered from it: see recoveryWatch.
+// Releases up to 0.6.0 send no Standing, so Reported is false for their nodes.
 type Standing struct{ Reported, Serving, Superseded bool }
 
-// recoveryWatch keeps the members that a recovery has left out from becoming a second cluster.
+// recoveryWatch prevents two clusters from running after a recovery. In a recovery, an operator makes a new cluster from some
+// members of the old one. The members that were left out must not continue as a second cluster.
 //
-// It probes the addresses of silent members. If it finds the recovered cluster there while neither this node nor a peer is serving,
-// this node is superseded: it neither votes nor starts a term, so it grants and delivers nothing. Only a response at a member's
-// address counts, or the member's own response at an address of the setting join. A caller could be a copy of a disk that somebody
-// has recovered for practice.
+// The watch probes the addresses of members that have stopped responding, in order to find the recovered cluster. Only two
+// things count as finding it: a response at a member's address, and a response from that same member at an address in
+// Config.Join. An inbound connection does not count, because it could come from a copy of a disk that an operator has
+// recovered for practice.
 //
-// A cluster that is serving at that moment has writes that the recovered one lacks, so it goes on. A node that has known a leader
-// since that moment counts as serving until the recovered member is removed, and tells that to each peer that restarts.
+// What happens next depends on whether this node or a peer is serving, which means that it has known a leader within
+// servingGap:
+//
+//   - If none is serving, this node becomes superseded. A superseded node neither votes nor starts a term as leader, so it
+//     grants no locks and delivers no events.
+//   - Otherwise the old cluster keeps running, because it has writes that the recovered cluster lacks. If this node knows a
+//     leader at any time after it has found the recovered member, it counts as serving until that member is removed, even
+//     during a later outage. A peer that restarts learns this from the node.
+//
+// mu guards the fields below it.
 type recoveryWatch struct {
 	path        string
 	predecessor string // the id of the cluster from which this node was recovered, or ""
 	leadership  *leadership
-	mayLead     atomic.Bool // and vote; false until the first look has ended
+	mayLead     atomic.Bool // the node may lead and vote; false until the first call of look has ended
 
-	mu     sync.Mutex
-	by     raft.ServerID // the member that has superseded this node, or ""
-	saved  bool          // the file says so
-	beside raft.ServerID // the recovered member that this node met while the cluster counted as serving
-	metAt  time.Duration // when that was, counted like peers.leaderSeen
+	mu        sync.Mutex
+	by        raft.ServerID // the member that has superseded this node, or ""
+	saved     bool          // supersededFile was written
+	metMember raft.ServerID // the recovered member that this node met while the cluster counted as serving
+	metAt     time.Duration // the time of that meeting, as the time since peers.opened
 }
 
 func openRecoveryWatch(dir, clusterID string) (*recoveryWatch, error) {
 	var applied recoveryPlan
-	_ = readDocument(filepath.Join(dir, recoveredFile), &applied) // most nodes have none, and no start depends on it
+	_ = readDocument(filepath.Join(dir, recoveredFile), &applied) // most nodes lack this file, and a start never depends on it
 	w := &recoveryWatch{path: filepath.Join(dir, supersededFile), predecessor: applied.ClusterID}
 	var mark supersededMark
 	if err := readDocument(w.path, &mark); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -74,16 +86,27 @@ func openRecoveryWatch(dir, clusterID string) (*recoveryWatch, error) {
 	return w, nil
 }
 
-// run looks until ctx ends. Like admit and refuseVote, it may be called on nil.
+// run calls w.look at intervals of lookEvery, until ctx ends. It may be called on a nil watch, as may awaitPermission and
+// refuseVote.
 func (w *recoveryWatch) run(ctx context.Context) {
-	for more := w != nil; more; more = ctxtime.Sleep(ctx, lookEvery) {
+	if w == nil {
+		return
+	}
+	for {
 		w.look(ctx)
+		if !ctxtime.Sleep(ctx, lookEvery) {
+			return
+		}
 	}
 }
 
-// admit waits until this elected node may start its term, and returns false if ctx ends first. After an outage it looks once more,
-// because the network that has just allowed an election may also lead to the recovered member. A failover waits for no probe.
-func (w *recoveryWatch) admit(ctx context.Context) bool {
+// awaitPermission waits until this node, which has won an election, may start its term as leader. It returns false if ctx
+// ends first.
+//
+// In an ordinary failover, where the node has known a leader recently, it returns at once. After an outage, it first probes
+// the members that do not respond. The election shows that at least a part of the network is back, so a recovered member may
+// have become reachable, too.
+func (w *recoveryWatch) awaitPermission(ctx context.Context) bool {
 	if w == nil || w.knewLeader() {
 		return true
 	}
@@ -94,8 +117,9 @@ func (w *recoveryWatch) admit(ctx context.Context) bool {
 	return ctx.Err() == nil
 }
 
-// refuseVote denies a request for a vote in raft's place, and reports whether it did. The candidate may never have met the
-// recovered member, or may run a release that does not look for one.
+// refuseVote denies a request for a vote before raft sees it, if this node may not vote. It reports whether it has denied
+// the request. Voters must check this themselves, because the candidate may never have met the recovered member, or may run
+// a release that does not search for recovered members.
 func (w *recoveryWatch) refuseVote(rpc *raft.RPC) bool {
 	if w == nil || w.mayLead.Load() || w.knewLeader() {
 		return false
@@ -117,28 +141,32 @@ func (w *recoveryWatch) knewLeader() bool {
 	return p.LeaderlessFor() < time.Duration(p.cfg.RaftMultiplier)*servingGap && p.leaderSeen.Load() != 0
 }
 
-// look probes, decides, and publishes the result in the node's facts.
+// look probes the silent members, and decides whether this node is superseded. It publishes the decision in the [Facts] that
+// this node sends to its peers.
 func (w *recoveryWatch) look(ctx context.Context) {
 	l := w.leadership
-	marked := w.stillMarked() // before the probes, so that deleting the file has no effect while the recovered member responds
+	// An operator may have deleted supersededFile. Check that before the probes, so that this same call marks the node again
+	// if the recovered member still responds.
+	marked := w.stillMarked()
 	met := w.probe(ctx)
-	peerServes := (marked || met != "") && slices.ContainsFunc(l.pingAll(ctx, l.roster.voters()), func(r PingReply) bool {
-		return r.Facts.Standing.Serving || !r.Facts.Standing.Reported && r.ClockTerm != 0 // only a leader sets that clock
-	})
+	peerServes := (marked || met != "") && slices.ContainsFunc(l.pingAll(ctx, l.clusterView.voters()), isServing)
 	if ctx.Err() != nil {
 		return
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.serving() || peerServes {
-		if met != "" && !w.servedBeside() {
-			w.beside, w.metAt = met, time.Since(l.peers.opened)
+		if met != "" && !w.servedSinceMeeting() {
+			w.metMember = met
+			w.metAt = time.Since(l.peers.opened)
 		}
 		w.unmark()
 	} else if by := cmp.Or(met, w.by); by != "" && !w.saved {
 		w.mark(by)
 	}
+
 	w.mayLead.Store(w.by == "")
+
 	standing := Standing{Reported: true, Serving: w.serving(), Superseded: w.by != ""}
 	var names []string
 	for _, r := range l.handshake.rivals.running() {
@@ -150,27 +178,41 @@ func (w *recoveryWatch) look(ctx context.Context) {
 	})
 }
 
-// serving needs mu, as servedBeside, mark and unmark do.
-func (w *recoveryWatch) serving() bool { return w.knewLeader() || w.servedBeside() }
+// isServing reports whether a peer counts as serving. A peer of an older release reports no Standing. Such a peer counts as
+// serving if its reply has the cluster clock, because it can have got that clock only from a leader.
+func isServing(r PingReply) bool {
+	standing := r.Facts.Standing
+	if standing.Serving {
+		return true
+	}
+	return !standing.Reported && r.ClockTerm != 0
+}
 
-// servedBeside reports whether the cluster has had a leader beside a recovered member. A minority only remembers one from before.
-func (w *recoveryWatch) servedBeside() bool {
-	_, member := w.leadership.roster.serverOf(w.beside)
+// serving reports whether this node counts as serving. The caller holds mu. So do the callers of servedSinceMeeting, mark
+// and unmark.
+func (w *recoveryWatch) serving() bool { return w.knewLeader() || w.servedSinceMeeting() }
+
+// servedSinceMeeting reports whether this node has met a recovered member that is not removed yet, and has known a leader at
+// some time after that meeting. The result is false for a node in a minority, because that node last knew a leader before
+// the meeting.
+func (w *recoveryWatch) servedSinceMeeting() bool {
+	_, member := w.leadership.clusterView.serverOf(w.metMember)
 	return member && time.Duration(w.leadership.peers.leaderSeen.Load()) > w.metAt
 }
 
-// probe returns a silent member in whose place a cluster responds that was recovered from this one, or "". It also probes the known
-// rivals, so that the alarm lasts for as long as they run.
+// probe returns the id of a silent member that now responds as part of a cluster that was recovered from this one, or "". It
+// also probes the known rivals, which are the nodes of a cluster that a recovery has split from this one. That keeps the
+// alarm about rivals raised for as long as they run.
 func (w *recoveryWatch) probe(ctx context.Context) raft.ServerID {
 	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
 	hs := w.leadership.handshake
 	var addresses []string
 	var silent []raft.Server
-	for _, s := range hs.roster.servers() {
+	for _, s := range hs.clusterView.servers() {
 		_, at := locate(hs.addresses.at(s))
 		addresses = append(addresses, at)
-		if h, _ := w.leadership.peers.get(s.ID); s.ID != hs.roster.self && !h.fresh() {
+		if h, _ := w.leadership.peers.get(s.ID); s.ID != hs.clusterView.self && !h.fresh() {
 			silent = append(silent, raft.Server{ID: s.ID, Address: raft.ServerAddress(at)})
 		}
 	}
@@ -202,11 +244,22 @@ func (w *recoveryWatch) probe(ctx context.Context) raft.ServerID {
 	return ""
 }
 
-// supersedes reports whether the node at a member's address is in a later cluster than own. All rivals of a cluster that was never
-// recovered are later. Otherwise the ids have no order, but a member can only have left by a recovery, unless its own is still to come.
+// supersedes reports whether the node that has responded for a member belongs to a newer cluster than this node does. The
+// parameter who is that node's response, and the parameter own is the id of this node's cluster.
 func (w *recoveryWatch) supersedes(who hello, member raft.ServerID, own string) bool {
-	return who.isRival(own) && who.ClusterID != w.predecessor && who.ClusterID != autobackup.Origin(own) &&
-		(own == autobackup.Origin(own) || who.NodeID == member)
+	origin := autobackup.Origin(own)
+	older := who.ClusterID == w.predecessor || who.ClusterID == origin
+	if !who.isRival(own) || older {
+		return false
+	}
+	// A rival is a node of a cluster that a recovery has split from this one. If this cluster does not come from a recovery,
+	// all its rivals are newer.
+	//
+	// Otherwise the cluster ids do not show which cluster is newer. Then only a response from the member itself counts,
+	// because a member can have left this cluster only through a later recovery. A member could also still be in the
+	// previous cluster, if it has not applied the recovery that created this one. But the check above has excluded that
+	// case.
+	return own == origin || who.NodeID == member
 }
 
 // stillMarked reports whether this node is superseded. It notices that an operator has deleted the file.
@@ -221,7 +274,7 @@ func (w *recoveryWatch) stillMarked() bool {
 	return w.by != ""
 }
 
-// mark supersedes this node. If the file cannot be written, the next look tries again.
+// mark marks this node as superseded. If it cannot write the file, the next call of look tries again.
 func (w *recoveryWatch) mark(by raft.ServerID) {
 	l := w.leadership
 	err := writeDocument(w.path, supersededMark{documentHead{documentVersion}, l.handshake.binding.clusterID(), by})
@@ -235,7 +288,7 @@ func (w *recoveryWatch) mark(by raft.ServerID) {
 	}
 	w.by = by
 	w.saved = err == nil
-	w.beside = ""
+	w.metMember = ""
 }
 
 func (w *recoveryWatch) unmark() {

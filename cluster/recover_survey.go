@@ -25,22 +25,24 @@ import (
 type Survey struct {
 	NodeID    string
 	ClusterID string
-	// LastTerm and LastIndex are the end of the log. The survivor with the highest term, and among those with the
-	// highest index, has everything that any of them acknowledged.
+	// LastTerm and LastIndex describe the last entry of the log. Compare the surviving nodes by term, and then by index. The
+	// node with the highest values has every write that any of these nodes acknowledged.
 	LastTerm, LastIndex uint64
 	// SnapshotTerm and SnapshotIndex describe the newest snapshot; 0 without one.
 	SnapshotTerm, SnapshotIndex uint64
-	// Members is the latest configuration in snapshot and log. ConfigurationIndex is its log index.
+	// Members is the latest raft configuration that the snapshot or the log contains. ConfigurationIndex is its log index.
 	Members            []SurveyMember
 	ConfigurationIndex uint64
-	Epoch              uint64 // of the fences
+	Epoch              uint64 // the upper bits of every fence; a recovery raises it
 	// Tenants, Records and Locks are counted as if all entries of the log were committed.
 	Tenants, Records, Locks int
 	// Planned says that a recovery is prepared and not applied yet.
 	Planned bool
 
-	bound    bindingFile // the directory's binding, without that of an interrupted recovery
-	minEpoch uint64      // of the recovery that the survey is for
+	// bound says to which cluster the directory belongs. If a recovery was interrupted, it names the cluster from before
+	// that recovery.
+	bound    bindingFile
+	minEpoch uint64 // RecoveryOptions.MinEpoch of the recovery that is being prepared
 }
 
 // SurveyMember is a member of the surveyed cluster.
@@ -59,7 +61,7 @@ func (s Survey) Alone() []RecoveryPeer {
 	return nil
 }
 
-// voters returns peers, or this node only if there are none.
+// voters returns the given peers. If that list is empty, it returns only this node.
 func (s Survey) voters(peers []RecoveryPeer) []RecoveryPeer {
 	if len(peers) == 0 {
 		return s.Alone()
@@ -72,7 +74,8 @@ func (s Survey) voters(peers []RecoveryPeer) []RecoveryPeer {
 func (s Survey) RecoveredID(peers []RecoveryPeer) string {
 	from := s.ClusterID
 	if s.minEpoch > 0 {
-		// Nodes that were given different minimums may grant different fences, so they must not form one cluster.
+		// Nodes with different values of minEpoch may grant different fences, so they must not form one cluster. Including
+		// the value gives them different cluster ids.
 		from = fmt.Sprintf("%s.%d", from, s.minEpoch)
 	}
 	return recoveredID(from, s.voters(peers))
@@ -101,18 +104,20 @@ func SurveyDirectory(dir string) (Survey, error) {
 type RecoveryOptions struct {
 	// Peers are the voters of the recovered cluster; without any, it is this node only.
 	Peers []RecoveryPeer
-	// AbandonLiving leaves out members even if they respond. What only they have acknowledged is lost.
+	// AbandonLiving leaves out members even if they respond. Writes that only those members have acknowledged are lost.
 	AbandonLiving bool
-	// MinEpoch is the lowest epoch of new fences, up to MaxMinEpoch. The node cannot know of a restore or a recovery that
-	// it has missed. All peers need the same value.
+	// MinEpoch is the lowest epoch that new fences may have, and must not exceed MaxMinEpoch. The epoch is the upper bits of
+	// every fence, and each restore or recovery raises it. A node that has missed a restore or a recovery does not know the
+	// current epoch, and so needs MinEpoch. All peers must be given the same value.
 	MinEpoch uint64
-	// LookOnly changes nothing.
+	// LookOnly makes PrepareRecovery survey the directory and probe the members, but change nothing.
 	LookOnly bool
-	At       time.Time // noted down
+	At       time.Time // the time that is recorded in the recovery plan
 }
 
 // PrepareRecovery prepares the next start of a stopped node. The node then starts as a member of a new cluster with the
-// given voters only. It keeps everything in its own log, and its fences go on in a higher epoch.
+// given voters only. It keeps everything that is in its own log. New fences have a higher epoch, so they exceed all fences
+// of the old epoch.
 //
 // PrepareRecovery probes the members that are left out, and returns ReasonLivingMembers if one responds. It fails while
 // a node runs in the directory. From cfg it uses the data directory, the node's certificate files, and the version.
@@ -129,6 +134,7 @@ func PrepareRecovery(ctx context.Context, cfg Config, options RecoveryOptions) (
 			Voters: voters, LeftOut: s.leftOut(voters), AbandonLiving: options.AbandonLiving, Epoch: s.RecoveredEpoch(),
 			LastIndex: s.LastIndex, LastTerm: s.LastTerm, At: options.At.UTC(), Release: cfg.Version,
 		}
+
 		hs, err := s.handshake(cfg)
 		if err != nil {
 			return err
@@ -149,7 +155,7 @@ func PrepareRecovery(ctx context.Context, cfg Config, options RecoveryOptions) (
 	return s, leftOut, err
 }
 
-// survey reads the directory and calls then. No node can start there meanwhile.
+// survey reads the directory, and passes the Survey to the callback `then`. No node can start in the directory meanwhile.
 func survey(dir string, then func(*Survey) error) (s Survey, err error) {
 	if err := CheckRelease(dir); err != nil {
 		return s, err
@@ -167,6 +173,7 @@ func survey(dir string, then func(*Survey) error) (s Survey, err error) {
 	if s.NodeID == "" || kind == "" {
 		return s, fmt.Errorf("%s is not the data directory of a node that has run", dir)
 	}
+
 	store, err := logstore.Open(dir, logstore.Options{Kind: kind, Logger: hclog.NewNullLogger(), ReadOnly: true})
 	if err != nil {
 		return s, err
@@ -196,13 +203,17 @@ func (s *Survey) read(dir string, store logstore.Store) error {
 	if s.LastIndex == 0 || len(s.Members) == 0 {
 		return fmt.Errorf("the node of %s has never been a member of a cluster: there is nothing to recover", dir)
 	}
+
 	m := state.machine
 	s.Epoch = m.Epoch()
-	s.Tenants, s.Records, s.Locks = len(m.Directory().Tenants()), m.Records(), m.Locks()
+	s.Tenants = len(m.Directory().Tenants())
+	s.Records = m.Records()
+	s.Locks = m.Locks()
 	return s.readBinding(dir, m.Directory().ClusterID)
 }
 
-// readBinding finds the cluster of the directory. While a recovery is being applied, that is still the old cluster.
+// readBinding finds out to which cluster the directory belongs. While a recovery is being applied, the answer is still the
+// old cluster.
 func (s *Survey) readBinding(dir, inState string) error {
 	s.bound = bindingFile{ClusterName: DefaultClusterName, ClusterID: inState}
 	if err := readDocument(filepath.Join(dir, clusterFile), &s.bound); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -210,7 +221,9 @@ func (s *Survey) readBinding(dir, inState string) error {
 	}
 	var plan recoveryPlan
 	err := readDocument(filepath.Join(dir, recoveryFile), &plan)
-	s.Planned = !errors.Is(err, fs.ErrNotExist) // a damaged plan counts: it can be replaced
+	// A damaged plan also counts as a plan. The damage is not reported as an error, because a new plan can replace the
+	// damaged one.
+	s.Planned = !errors.Is(err, fs.ErrNotExist)
 	if err == nil && s.bound.ClusterID == plan.NewClusterID {
 		s.bound.ClusterID = plan.ClusterID
 	}
@@ -218,7 +231,7 @@ func (s *Survey) readBinding(dir, inState string) error {
 	return nil
 }
 
-// surveyDeadline bounds one read of the store.
+// surveyDeadline limits one read of the store.
 const surveyDeadline = time.Minute
 
 // readSnapshot reads the newest snapshot, if there is one.
@@ -284,9 +297,9 @@ func (s *Survey) learn(c raft.Configuration, index uint64) {
 // LeftOut is a member that a recovery leaves out, and whether it responds.
 type LeftOut struct {
 	RecoveryPeer
-	// Living says that the member responds, or that another process there cannot be told from it.
+	// Living says that the member responds, or that a process responds at its address and might be the member.
 	Living bool   `json:"living"`
-	Answer string `json:"answer"` // in words
+	Answer string `json:"answer"` // the result of the probe, for a person
 }
 
 // contact probes the members that a recovery leaves out. It fails if ctx ends first.
@@ -304,7 +317,7 @@ func (hs *handshake) contact(ctx context.Context, members []RecoveryPeer) ([]Lef
 			return nil
 		})
 	}
-	_ = group.Wait() // no contact fails
+	_ = group.Wait() // the goroutines always return nil
 	hs.contactMoved(ctx, all)
 	if err := ctx.Err(); err != nil {
 		return nil, fmt.Errorf("not all members were contacted, and nothing was changed: %w", err)
@@ -335,7 +348,7 @@ func (hs *handshake) contactMoved(ctx context.Context, all []LeftOut) {
 	}
 }
 
-// checkLeftOut tells whether a probe's result means that the member lives.
+// checkLeftOut reports whether the result of a probe means that the member is running, and describes that result.
 func (hs *handshake) checkLeftOut(who hello, err error) (living bool, answer string) {
 	var failed *net.OpError
 	own := hs.binding.clusterID()
@@ -366,7 +379,8 @@ func refuseLiving(nodeID string, leftOut []LeftOut) error {
 	if len(living) == 0 {
 		return nil
 	}
-	return refuse(ReasonLivingMembers, "some members are alive: %s. Nothing was changed. Start %s as it is, and it follows the others again. If they "+
+	return refuse(ReasonLivingMembers, "some members are alive: %s. Nothing was changed. "+
+		"Start %s as it is, and it follows the others again. If they "+
 		"are too few for a majority, stop them all before you recover one. --abandon-living-members makes a second "+
 		"cluster of %s all the same, without what the others have acknowledged since",
 		strings.Join(living, "; "), nodeID, nodeID)

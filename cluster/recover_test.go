@@ -123,7 +123,7 @@ func checkRecovered(t *testing.T, dir string, before Status, ids []fsm.RecordID,
 	if got := mustPropose(t, n, claim(id, "owner")); got.Outcome != fsm.Granted || got.Fence>>40 != epoch {
 		t.Errorf("%v, fence %d of epoch %d, want epoch %d", got.Outcome, got.Fence, got.Fence>>40, epoch)
 	}
-	servers := n.roster.servers()
+	servers := n.clusterView.servers()
 	if len(servers) != 1 || servers[0].ID != "n0" {
 		t.Errorf("the cluster is %v", servers)
 	}

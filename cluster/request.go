@@ -11,7 +11,8 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// Call is one Command to propose. Its Wait lets a Claim wait for a live lock, for at most MaxWait.
+// Call is one command to propose. If the command is a Claim and another caller holds the lock, the field Wait says how long
+// the claim may wait for that lock. The wait is limited to MaxWait.
 type Call = propose.Call
 
 // Receipt is the Index and Term of the log entry that applied a call.
@@ -19,13 +20,13 @@ type Receipt = propose.Receipt
 
 // requests serves the calls of clients.
 type requests struct {
-	roster     *roster
-	state      *State
-	room       *roomWatch
-	proposer   *propose.Proposer
-	peers      *peers
-	leadership *leadership
-	searches   searchTurns
+	clusterView *clusterView
+	state       *State
+	capacity    *capacityWatch
+	proposer    *propose.Proposer
+	peers       *peers
+	leadership  *leadership
+	searches    searchTurns
 }
 
 // Propose commits at most MaxCallsPerProposal calls in one log entry. It returns their results in order when the entry
@@ -34,17 +35,19 @@ func (q *requests) Propose(ctx context.Context, calls ...Call) ([]fsm.Result, Re
 	if len(calls) > MaxCallsPerProposal {
 		return nil, Receipt{}, fmt.Errorf("%d calls in one proposal: at most %d", len(calls), MaxCallsPerProposal)
 	}
-	if q.roster.draining.Load() {
+	if q.clusterView.draining.Load() {
 		return nil, Receipt{}, ErrNotLeader // it is transferring leadership, or has done so
 	}
-	if q.roster.suspended.Load() {
+	if q.clusterView.suspended.Load() {
 		return nil, Receipt{}, ErrUnavailable
 	}
-	if short := q.room.shortage(); short != noShortage {
+	if short := q.capacity.shortage(); short != noShortage {
 		if err := q.refuseNew(ctx, calls, short); err != nil {
 			return nil, Receipt{}, err
 		}
-		if short == outOfMemory { // a waiter could take the lock over, and then could not save its result
+		// A claim that waits could take the lock over. But a node that is out of memory refuses to save new results, so the
+		// caller would do its work and then be unable to save the result. So no claim may wait.
+		if short == outOfMemory {
 			calls = slices.Clone(calls)
 			for i := range calls {
 				calls[i].Wait = 0
@@ -54,46 +57,78 @@ func (q *requests) Propose(ctx context.Context, calls ...Call) ([]fsm.Result, Re
 	return q.proposer.Propose(ctx, calls)
 }
 
-// refuseNew returns the shortage's error if a call would create something: a new lock, an event, or a result without
-// a lock. Only a linearizable read can tell whether a record exists. A result for a lock is accepted until the node would
-// die of it.
+// refuseNew decides whether the calls may go to the log while disk space or memory is short. It returns an error if a call
+// would create a lock or an event, or would save a result without holding a lock. The holder of a lock may still save its
+// result, unless that would use up the last disk space or memory.
 func (q *requests) refuseNew(ctx context.Context, calls []Call, short shortage) error {
-	if !q.roster.IsLeader() {
-		return ErrNotLeader // the leader may have room
+	if !q.clusterView.IsLeader() {
+		return ErrNotLeader // the leader may have no shortage
 	}
 	var saved int64
 	for _, c := range calls {
+		var err error
 		switch cmd := fsm.Bare(c.Command).(type) {
 		case fsm.AcceptEvent, fsm.ReplayTo:
-			return short.err()
-		case fsm.EraseEvents: // its caller takes the steps, so its caller must wait
-			if deletionRoom(q.room.freeOfMajority(), q.room.disk.total.Load(), q.peers.facts.get()) <= 0 {
-				return diskSpent("too little disk space is free to erase events; free some, and repeat the erasure")
-			}
+			err = short.err()
+		case fsm.EraseEvents:
+			err = q.refuseErasure()
 		case fsm.Claim:
-			if q.state.MayGrant(Call{Command: cmd}) > 0 { // without Wait: a waiter gets a result, or takes a holder's place
-				return short.err()
-			}
+			err = q.refuseClaim(cmd, short)
 		case fsm.Complete:
-			if saved += savedBytes(&cmd); !cmd.Token.IsZero() && short != outOfMemory {
-				continue
-			}
-			switch v, _, err := q.Read(ctx, cmd.ID); {
-			case err != nil:
-				return err
-			case v.State == fsm.StateAbsent, short == outOfMemory && v.State != fsm.StateCompleted:
-				return short.err()
-			}
+			saved += savedBytes(&cmd)
+			err = q.refuseResult(ctx, &cmd, short)
+		}
+		if err != nil {
+			return err
 		}
 	}
-	if saved == 0 || q.room.lastSpace.take(saved, q.room.freeOfMajority()) {
+
+	if saved == 0 || q.capacity.lastSpace.take(saved, q.capacity.freeOfMajority()) {
 		return nil
 	}
 	return q.refuseSaves(ctx, calls)
 }
 
-// refuseSaves returns ErrDiskSpent unless every result among the calls is for a completed record. The repetition of a save that has
-// succeeded must not be refused.
+// refuseErasure returns an error if the disks have no space left for deletions. Events are erased in steps, and the client
+// sends a request for each step. So the node does not wait for free space itself: the client must wait, and then try again.
+func (q *requests) refuseErasure() error {
+	if deletionBudget(q.capacity.freeOfMajority(), q.capacity.disk.total.Load(), q.peers.facts.get()) <= 0 {
+		return diskSpent("too little disk space is free to erase events; free some, and repeat the erasure")
+	}
+	return nil
+}
+
+// refuseClaim returns the shortage's error if the claim would get a lock now. It ignores the call's Wait, because a claim
+// that waits does not increase the number of locks: it either gets the saved result, or takes the place of the lock's
+// holder.
+func (q *requests) refuseClaim(claim fsm.Claim, short shortage) error {
+	if q.state.MayGrant(Call{Command: claim}) > 0 {
+		return short.err()
+	}
+	return nil
+}
+
+// refuseResult checks a command that saves a result. It returns the shortage's error if the command has no lock token and
+// would create a record. When the node is out of memory, it refuses the command even with a token, unless the record is
+// already completed.
+func (q *requests) refuseResult(ctx context.Context, save *fsm.Complete, short shortage) error {
+	if !save.Token.IsZero() && short != outOfMemory {
+		return nil
+	}
+	v, _, err := q.Read(ctx, save.ID) // only a linearizable read can tell whether the record exists
+	switch {
+	case err != nil:
+		return err
+	case v.State == fsm.StateAbsent:
+		return short.err()
+	case short == outOfMemory && v.State != fsm.StateCompleted:
+		return short.err()
+	}
+	return nil
+}
+
+// refuseSaves returns ErrDiskSpent if any of the calls saves a result for a record that is not completed yet. Saves for
+// completed records are allowed, so that a client can still retry a save that has succeeded.
 func (q *requests) refuseSaves(ctx context.Context, calls []Call) error {
 	for _, c := range calls {
 		if save, ok := fsm.Bare(c.Command).(fsm.Complete); ok {
@@ -105,23 +140,26 @@ func (q *requests) refuseSaves(ctx context.Context, calls []Call) error {
 	return nil
 }
 
-// Read is a linearizable read of one record. Only the leader serves it. It returns ErrUnavailable if no majority
-// responds before ctx ends, ErrNotLeader, or an error of Propose. The content of a large record is omitted: see [State.Load].
+// Read is a linearizable read of one record. Only the leader serves it; other nodes return ErrNotLeader. If no majority
+// responds before ctx ends, Read returns ErrUnavailable. It can also fail with the errors of Propose. The content of a large
+// record is omitted: see [State.Load].
 func (q *requests) Read(ctx context.Context, id fsm.RecordID) (fsm.View, Receipt, error) {
-	if !q.roster.IsLeader() {
+	if !q.clusterView.IsLeader() {
 		return fsm.View{}, Receipt{}, ErrNotLeader
 	}
-	term := q.roster.readyTerm.Load()
+	term := q.clusterView.readyTerm.Load()
 	if err := q.leadership.confirmer.confirm(ctx); err != nil {
 		return fsm.View{}, Receipt{}, err
 	}
+
 	v, at, err := q.state.view(id)
 	if err != nil {
 		return fsm.View{}, Receipt{}, err
 	}
 	if due := v.ChangesAtMs; due != fsm.NeverMs && due <= q.state.clock.nowMs() {
-		// The record changes at a time that no entry has reached yet. Commit the time first, or a later leader could
-		// disagree.
+		// By this node's clock, the record's lease or TTL has ended, but no log entry has such a late timestamp yet. A later
+		// leader could therefore still regard the lease or TTL as running. To prevent that, commit an empty entry with the
+		// current time before responding.
 		if _, _, err := q.proposer.Propose(ctx, nil); err != nil {
 			return fsm.View{}, Receipt{}, err
 		}
@@ -132,6 +170,7 @@ func (q *requests) Read(ctx context.Context, id fsm.RecordID) (fsm.View, Receipt
 	if v.State == fsm.StateLapsed || v.State == fsm.StateAbsent {
 		q.state.waitOut(func(m *fsm.Machine, nowMs int64) bool { return m.EndsAt(id, nowMs) })
 	}
+
 	if !q.leadership.servedBy(term) {
 		return fsm.View{}, Receipt{}, ErrUnavailable
 	}
@@ -141,13 +180,15 @@ func (q *requests) Read(ctx context.Context, id fsm.RecordID) (fsm.View, Receipt
 	return v, at, nil
 }
 
-// ReadStale reads this node's current state. It treats leases and TTLs as ended when this node's own clock says so,
-// which is never ahead of the leader's, even if no log entry has ended them yet. The view is no answer unless
-// its age is known.
+// ReadStale reads a record from this node's current state. It treats a lease or TTL as ended when this node's cluster clock
+// says so, even if no log entry has ended it yet. That clock is never ahead of the leader's. The caller must not use the
+// view unless age.Known is true.
 func (q *requests) ReadStale(id fsm.RecordID) (v fsm.View, at Receipt, age Staleness) {
 	q.state.prereadRecord(id)
-	err := q.state.read(func(m *fsm.Machine) { // the age is that of the state that is read, which cannot be replaced meanwhile
-		v, at = m.Peek(id, q.state.clock.nowMs()), Receipt{Index: m.Index(), Term: m.Term()}
+	// Determine the age under the lock, so that it belongs to the state that is read.
+	err := q.state.read(func(m *fsm.Machine) {
+		v = m.Peek(id, q.state.clock.nowMs())
+		at = Receipt{Index: m.Index(), Term: m.Term()}
 		age = q.state.staleness.bound(q.state.applied.get())
 		if asOf, ok := q.peers.quorumTime(); ok {
 			age = Staleness{Known: true, Max: time.Since(asOf)}
@@ -183,8 +224,8 @@ func (q *requests) CountEvents(ctx context.Context, query fsm.EventQuery) (_ []f
 	return events.Count(query), nil
 }
 
-// eventLog captures the events after a majority has confirmed that this node leads. Searching them may take long, and
-// blocks nothing. The caller must close them.
+// eventLog returns a view of the events, after a majority has confirmed that this node is the leader. A search in the view
+// may take long, but blocks no other work. The caller must close the view.
 func (q *requests) eventLog(ctx context.Context) (events fsm.EventLog, err error) {
 	err = q.leadership.readLeading(ctx, func() { q.state.capture(func(m *fsm.Machine) { events = m.EventLog() }) })
 	if err != nil {
@@ -204,19 +245,21 @@ func (q *requests) Event(ctx context.Context, tenant fsm.TenantID, id fsm.EventI
 	return events.Event(tenant, id), nil
 }
 
-// usageHour is the precision of an API key's last use (fsm.APIKey).
+// usageHour is the precision, in milliseconds, with which fsm.APIKey records when a key was last used.
 const usageHour = int64(time.Hour / time.Millisecond)
 
 // NoteKeyUse notes that an API key was used now. Only the leader notes it, and only once per hour.
 func (q *requests) NoteKeyUse(k *fsm.APIKey) {
 	nowMs := q.state.date().UnixMilli()
-	if k.LastUsedMs >= nowMs-nowMs%usageHour && k.LastUsedMs <= nowMs || !q.roster.IsLeader() {
+	notedThisHour := k.LastUsedMs >= nowMs-nowMs%usageHour && k.LastUsedMs <= nowMs
+	if notedThisHour || !q.clusterView.IsLeader() {
 		return
 	}
 	q.proposer.Usage.Use(k.Tenant, k.PublicID, nowMs)
 }
 
-// countReplays counts claims and results that were answered without the log.
+// countReplays adds to the tenants' usage the calls that the leader has answered from its state, without a log entry. The
+// state machine never sees these calls, so it cannot count them.
 func (q *requests) countReplays(calls []Call, results []fsm.Result) {
 	for i := range results {
 		if meter := fsm.ReplayMeter(results[i].Outcome); meter != 0 {

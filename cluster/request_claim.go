@@ -7,31 +7,43 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// Claim is like Propose, but saves the log write if no call can change anything. Such calls are claims of a completed
-// record, claims of a live lock that do not wait for it, releases of another holder's lock, and results that cannot be saved: the
-// record is completed, the token holds no lock, or the tenant may not create a record.
+// Claim is like Propose, but skips the write to the log if no call can change anything. These calls change nothing:
 //
-// The leader answers them from its state, after a majority has confirmed that it still leads. If one call may change
-// something, they go to the log in one entry. Large results that are rejected stay out of it, so that they do not fill the log.
-// So do replays of large results, which each node would have to read for its digest.
+//   - a claim of a completed record;
+//   - a claim that finds a live lock, unless the caller wants to wait for that lock;
+//   - a release of another holder's lock;
+//   - a request to save a result (fsm.Complete) that cannot succeed, because the record is completed, the token holds no
+//     lock, or the tenant may not create a record.
 //
-// The contents of large records are omitted: see [State.Load].
+// The leader answers such calls from its state, after a majority has confirmed that it still leads. If at least one call may
+// change something, the calls go to the log together, in one entry. But a call that changes nothing stays out of that entry if
+// it involves a large result (the response that a record saves):
+//
+//   - A Complete that will be rejected would only fill the log with its large result.
+//   - A claim of a completed record would make every node read the large result from disk, because each node needs it to
+//     update its digest (the hash of its state).
+//
+// The returned values lack the headers and body of a large record. [State.Load] fills them in.
 func (q *requests) Claim(ctx context.Context, calls ...Call) ([]fsm.Result, Receipt, error) {
 	largeBytes := q.state.preread(calls)
-	// Most claims are of new keys, and are not to wait for a confirmation that they have no use for.
-	if _, _, ok := q.state.replay(calls); !ok && (len(calls) == 1 || largeBytes+q.state.idleBytes(calls) <= maxIdleBytes) {
-		return q.Propose(ctx, calls...)
+	// Most claims are for new keys. They go to the log anyway, so they need not wait for a confirmation.
+	if _, _, allIdle := q.state.replay(calls); !allIdle {
+		worthSplitting := len(calls) != 1 && largeBytes+q.state.idleBytes(calls) > maxIdleBytes
+		if !worthSplitting {
+			return q.Propose(ctx, calls...)
+		}
 	}
-	if !q.roster.IsLeader() || q.roster.draining.Load() {
+	if !q.clusterView.IsLeader() || q.clusterView.draining.Load() {
 		return nil, Receipt{}, ErrNotLeader
 	}
-	term := q.roster.readyTerm.Load()
+	term := q.clusterView.readyTerm.Load()
 	switch err := q.leadership.confirmer.confirm(ctx); {
 	case errors.Is(err, ErrUnavailable) && ctx.Err() == nil:
 		return q.Propose(ctx, calls...) // the log may still answer in time
 	case err != nil:
 		return nil, Receipt{}, err
 	}
+
 	results, at, ok := q.state.replay(calls)
 	if !q.leadership.servedBy(term) {
 		return nil, Receipt{}, ErrUnavailable
@@ -43,11 +55,14 @@ func (q *requests) Claim(ctx context.Context, calls ...Call) ([]fsm.Result, Rece
 	return results, at, nil
 }
 
-// maxIdleBytes bounds the results, sent or replayed, in one Claim that go to the log although they change nothing. To leave them out takes a
-// confirmation, which is not worth it for fewer.
+// maxIdleBytes decides what Claim does with a mix of idle calls, which change nothing, and other calls. To keep the idle
+// calls out of the log, Claim needs an extra confirmation by a majority, which pays off only for large results. So Claim
+// adds up the sizes of the results that the idle calls try to save or would replay. If the sum is at most maxIdleBytes, the
+// idle calls go to the log with the other calls.
 const maxIdleBytes = 16 << 10
 
-// idleBytes is the size of the results among the calls that change nothing in this node's current state.
+// idleBytes finds the fsm.Complete calls that would change nothing in this node's current state, and returns the total size
+// of their headers and bodies.
 func (s *State) idleBytes(calls []Call) (bytes int) {
 	nowMs := s.clock.nowMs()
 	s.read(func(m *fsm.Machine) {
@@ -62,40 +77,49 @@ func (s *State) idleBytes(calls []Call) (bytes int) {
 	return bytes
 }
 
-// proposeWithoutIdle answers the replays, and the results that change nothing, from the state, and proposes the other calls. A majority has just
-// confirmed that this node leads in term.
+// proposeWithoutIdle answers two kinds of calls from the state: claims of completed records, and fsm.Complete calls that
+// would change nothing. It proposes the other calls. A majority must have just confirmed that this node is the leader in the
+// given term.
 func (q *requests) proposeWithoutIdle(ctx context.Context, term uint64, calls []Call) ([]fsm.Result, Receipt, error) {
 	results := make([]fsm.Result, len(calls))
 	var rest []Call
-	var places []int
-	deletes := false // only a deletion changes what a later claim of a completed record gets
+	var restIndexes []int // the index in calls of each call in rest
+	// deletes is true once the loop has passed a Delete. That command may remove a completed record, so the claims after it
+	// must go to the log. No other command can change what a claim of a completed record returns.
+	deletes := false
 	for i, c := range calls {
 		switch cmd := fsm.Bare(c.Command).(type) {
 		case fsm.Delete:
 			deletes = true
 		case fsm.Claim:
-			if replayed, _, idle := q.state.replay(calls[i : i+1]); idle && !deletes && replayed[0].Outcome == fsm.Cached {
+			replayed, _, idle := q.state.replay(calls[i : i+1])
+			if idle && !deletes && replayed[0].Outcome == fsm.Cached {
 				results[i] = replayed[0]
 				continue
 			}
 		case fsm.Complete:
-			if replayed, _, idle := q.state.replay(calls[i : i+1]); idle && !cmd.Token.IsZero() { // the log counts the usage of one without a token
+			// A Complete without a token always goes to the log. Saving a result without a lock counts as a claim in the
+			// tenant's usage, and the state machine checks and counts that usage when it applies the entry.
+			replayed, _, idle := q.state.replay(calls[i : i+1])
+			if idle && !cmd.Token.IsZero() {
 				results[i] = replayed[0]
 				continue
 			}
 		}
-		rest, places = append(rest, c), append(places, i)
+		rest = append(rest, c)
+		restIndexes = append(restIndexes, i)
 	}
 	if !q.leadership.servedBy(term) {
 		return nil, Receipt{}, ErrUnavailable
 	}
+
 	proposed, at, err := q.Propose(ctx, rest...)
 	if err != nil {
 		return nil, Receipt{}, err
 	}
 	q.countReplays(calls, results)
-	for i, place := range places {
-		results[place] = proposed[i]
+	for i, index := range restIndexes {
+		results[index] = proposed[i]
 	}
 	return results, at, nil
 }
@@ -131,7 +155,8 @@ func (s *State) replay(calls []Call) (results []fsm.Result, at Receipt, ok bool)
 			case fsm.Complete:
 				r, settled = m.ReplayResult(cmd, nowMs)
 			}
-			if !settled || r.Outcome == fsm.InProgress && c.Wait > 0 {
+			mustWait := r.Outcome == fsm.InProgress && c.Wait > 0
+			if !settled || mustWait {
 				return
 			}
 			results = append(results, r)

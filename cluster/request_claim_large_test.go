@@ -16,20 +16,27 @@ func TestLargeReplaysStayOutOfTheLog(t *testing.T) {
 	large := saveRandom(t, n, tenant, "", 1)[0]
 	fresh := Call{Command: claim(fsm.RecordID{Tenant: tenant, Scope: "orders", Key: "new"}, "a")}
 	results, at, err := n.Claim(t.Context(), append(slices.Repeat([]Call{{Command: claim(large, "a")}}, 255), fresh)...)
-	if err != nil || results[0].Outcome != fsm.Cached || results[255].Outcome != fsm.Granted {
-		t.Fatalf("the batch got %v", err)
+	if err != nil {
+		t.Fatalf("claim the batch: %v", err)
 	}
+	mustEqual(t, "outcome of the first replay", results[0].Outcome, fsm.Cached)
+	mustEqual(t, "outcome of the new claim", results[255].Outcome, fsm.Granted)
 	var entry raft.Log
 	if err := n.logs.GetLog(at.Index, &entry); err != nil {
 		t.Fatal(err)
 	}
-	if e, err := fsm.DecodeEntry(entry.Data); err != nil || len(e.Commands) > 2 { // the second one may count usage
-		t.Errorf("the entry has %d commands: %v", len(e.Commands), err)
+	e, err := fsm.DecodeEntry(entry.Data)
+	if err != nil {
+		t.Fatalf("decode the entry: %v", err)
+	}
+	if len(e.Commands) > 2 { // the second one may count usage
+		t.Errorf("commands in the entry = %d, want at most 2", len(e.Commands))
 	}
 	waitForUsage(t, n, tenant, fsm.MeterReplays, 255)
 
 	results, _, err = n.Claim(t.Context(), Call{Command: fsm.Delete{ID: large}}, Call{Command: claim(large, "a")})
-	if err != nil || results[1].Outcome != fsm.Granted {
-		t.Errorf("a claim behind a deletion got %+v, %v", results, err)
+	if err != nil {
+		t.Fatalf("claim after a deletion: %v", err)
 	}
+	wantEqual(t, "outcome of a claim after a deletion", results[1].Outcome, fsm.Granted)
 }

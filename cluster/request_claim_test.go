@@ -62,7 +62,7 @@ func TestClaimWritesNoMoreThanItMust(t *testing.T) {
 			t.Errorf("%s: %d entries, want %d", tc.name, wrote, tc.entries)
 		}
 		if at.Index == 0 || at.Term == 0 {
-			t.Errorf("%s: receipt %+v", tc.name, at)
+			t.Errorf("%s: receipt = %+v, want an index and a term", tc.name, at)
 		}
 		for i, want := range tc.want {
 			if results[i].Outcome != want {

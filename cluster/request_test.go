@@ -28,6 +28,22 @@ func complete(id fsm.RecordID, body string) fsm.Complete {
 
 var waitFor = testcluster.Eventually
 
+// wantEqual reports an error unless got equals want.
+func wantEqual[T comparable](t *testing.T, what string, got, want T) {
+	t.Helper()
+	if got != want {
+		t.Errorf("%s = %v, want %v", what, got, want)
+	}
+}
+
+// mustEqual is wantEqual, but ends the test.
+func mustEqual[T comparable](t *testing.T, what string, got, want T) {
+	t.Helper()
+	if got != want {
+		t.Fatalf("%s = %v, want %v", what, got, want)
+	}
+}
+
 // TestConcurrentProposals proposes from many goroutines through raft: calls share entries, and no result is mixed up.
 // How many share one depends on the machine's load; that whatever is queued goes together is tested without raft.
 func TestConcurrentProposals(t *testing.T) {
@@ -44,9 +60,12 @@ func TestConcurrentProposals(t *testing.T) {
 				owner := fmt.Sprint("owner", i, "-", j)
 				id := fsm.RecordID{Tenant: tenant, Scope: "s", Key: fmt.Sprint(i, ".", j)}
 				results, _, err := n.Propose(t.Context(), Call{Command: claim(id, owner)})
-				if err != nil || results[0].Outcome != fsm.Granted || results[0].Token != tokenOf(owner) {
-					t.Errorf("%v, %+v", err, results)
+				if err != nil {
+					t.Errorf("claim of %s: %v", owner, err)
+					continue
 				}
+				wantEqual(t, "outcome for "+owner, results[0].Outcome, fsm.Granted)
+				wantEqual(t, "token for "+owner, results[0].Token, tokenOf(owner))
 			}
 		})
 	}
@@ -84,14 +103,14 @@ func TestUnfitProposals(t *testing.T) {
 		_, _, err := n.Propose(ctx, calls...)
 		cancel()
 		if err == nil || errors.Is(err, ErrOutcomeUnknown) {
-			t.Fatalf("%s: %v", name, err)
+			t.Fatalf("%s: error = %v, want a definite rejection", name, err)
 		}
 	}
 	if v, _, err := n.Read(t.Context(), id); err != nil || v.State != fsm.StateAbsent {
-		t.Errorf("%+v, %v: a part of an unfit proposal was applied", v, err)
+		t.Errorf("record after the unfit proposals = %+v, %v; want it absent", v, err)
 	}
 	if results, _, err := n.Propose(t.Context(), Call{Command: good}); err != nil || results[0].Outcome != fsm.Granted {
-		t.Errorf("afterwards: %+v, %v", results, err)
+		t.Errorf("claim after the unfit proposals = %+v, %v; want it granted", results, err)
 	}
 	select {
 	case err := <-n.Fatal():
@@ -127,15 +146,14 @@ func TestWaitOnANode(t *testing.T) {
 	for i := range 5 {
 		mustPropose(t, n, fsm.Release{ID: id, Token: token})
 		got := <-answers
-		if got.i != i || got.r.Outcome != fsm.Granted {
-			t.Fatalf("turn %d: waiter %d got %+v", i, got.i, got.r)
-		}
+		mustEqual(t, "waiter that is served next", got.i, i)
+		mustEqual(t, fmt.Sprint("outcome for waiter ", i), got.r.Outcome, fsm.Granted)
 		token = got.r.Token
 	}
 	go closeNode(t, n)
 	for range 15 {
 		if got := <-answers; got.r.Outcome != fsm.InProgress || got.r.LeaseRemainingMs <= 0 {
-			t.Errorf("waiter %d got %+v", got.i, got.r)
+			t.Errorf("result of waiter %d = %+v, want InProgress with a remaining lease", got.i, got.r)
 		}
 	}
 	wg.Wait()

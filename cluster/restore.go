@@ -24,19 +24,20 @@ const snapshotVersion = raft.SnapshotVersionMax
 
 // RestoreOptions are decisions that an operator must state explicitly.
 type RestoreOptions struct {
-	// OtherCluster accepts a backup of another cluster although this one has tenants of its own. They are lost.
+	// OtherCluster accepts a backup of another cluster even if this cluster has tenants of its own. Those tenants are lost.
 	OtherCluster bool
-	// ReviveKeys makes API keys valid again that are valid in the backup and were revoked later.
+	// ReviveKeys applies to API keys that are valid in the backup but were revoked later. It makes those keys valid again.
 	ReviveKeys bool
-	// MinEpoch is the lowest epoch of new fences, up to MaxMinEpoch. Only the operator knows which epochs other clusters
-	// have reached since the backup.
+	// MinEpoch is the lowest epoch that new fences (fencing tokens) may have, and is at most MaxMinEpoch. The epoch is the
+	// upper bits of every fence. Another cluster may have issued fences for the same data since the backup, and new fences
+	// must be greater than those. Only the operator knows which epoch that cluster has reached.
 	MinEpoch uint64
 	// By is the operator, for the audit log.
 	By fsm.Actor
 }
 
-// MaxMinEpoch is the highest minimum epoch that an operator can name. It is half of all epochs: an epoch never falls, and
-// a cluster in the last one could not be restored or recovered again.
+// MaxMinEpoch is the highest minimum epoch that an operator can name. It leaves half of all epochs unused, because the epoch
+// never falls, and a cluster that has reached the last epoch could not be restored or recovered again.
 const MaxMinEpoch = 4096
 
 func checkMinEpoch(epoch uint64) error {
@@ -48,23 +49,24 @@ func checkMinEpoch(epoch uint64) error {
 
 // Restored describes the result of Restore.
 type Restored struct {
-	Backup       *BackupInfo // nil if it was a snapshot out of a data directory
+	Backup       *BackupInfo // nil if the file was a snapshot from a data directory
 	Index, Epoch uint64      // of the restored state
 	Records      int
 	// DeliveriesHeld says that no event is delivered until an operator releases the deliveries, see
 	// Node.ReleaseDeliveries. QueuedEvents is how many wait.
 	DeliveriesHeld bool
 	QueuedEvents   int
-	// RevokedKeys are valid in the backup and were revoked later. They stay revoked without RestoreOptions.ReviveKeys.
-	// The deletion of a tenant revokes its keys.
+	// RevokedKeys lists the API keys that are valid in the backup but were revoked later. Deleting a tenant also revokes its
+	// keys. The keys stay revoked unless RestoreOptions.ReviveKeys is set.
 	RevokedKeys []*fsm.APIKey
-	// UndoneDeletions are the audit entries of the deletions since the backup, those of tenants first.
+	// UndoneDeletions holds the audit entries of the deletions that happened after the backup, and that the restore has
+	// therefore undone. Deletions of tenants come first.
 	UndoneDeletions []fsm.AuditEntry
 }
 
 // Restore replaces the state of the whole cluster by that of a backup: tenants, keys, usage, locks and records. The
-// cluster keeps its id and its members, and revoked API keys stay revoked. The epoch rises, so its fences never repeat.
-// Events are delivered only after ReleaseDeliveries.
+// cluster keeps its id and its members, and revoked API keys stay revoked. The restore raises the epoch (the upper bits of
+// every fence), so that fences never repeat. Events are delivered only after ReleaseDeliveries.
 //
 // Only the leader can restore, and it serves nothing else meanwhile. It verifies the whole backup before it changes
 // anything. A *Refusal, ErrStorageFull, ErrNotLeader or ErrUnavailable means that nothing was changed. After
@@ -73,7 +75,7 @@ func (b *backups) Restore(ctx context.Context, r io.Reader, options RestoreOptio
 	if err := checkMinEpoch(options.MinEpoch); err != nil {
 		return Restored{}, err
 	}
-	if !b.roster.IsLeader() {
+	if !b.clusterView.IsLeader() {
 		return Restored{}, ErrNotLeader
 	}
 	if !b.restoring.CompareAndSwap(false, true) {
@@ -89,17 +91,19 @@ func (b *backups) Restore(ctx context.Context, r io.Reader, options RestoreOptio
 		return Restored{}, err
 	}
 	spooled, err := b.spoolBackup(ctx, legacy.NewReader(r))
-	if isDamage(err) { // found in a wrapper, or by the conversion
+	if isDamage(err) { // the wrapper or the conversion has found damage
 		err = b.refuseBackup(ctx, err)
 	}
 	if err != nil {
 		return Restored{}, err
 	}
 	defer spooled.remove()
+
 	held, err := b.checkBackup(ctx, spooled, options)
 	if err != nil {
 		return Restored{}, err
 	}
+
 	b.log.Warn("restoring a backup: the state of the whole cluster is being replaced", "backupCluster",
 		held.State.ClusterID, "backupIndex", held.State.Index, "bytes", spooled.size, "records", held.State.Records)
 	done, err := b.replaceState(ctx, spooled, held.Directory, options)
@@ -118,17 +122,20 @@ func (b *backups) Restore(ctx context.Context, r io.Reader, options RestoreOptio
 // failed.
 func (b *backups) replaceState(ctx context.Context, spooled *spool, held *fsm.Directory, options RestoreOptions) (
 	Restored, error) {
-	b.roster.suspended.Store(true)
-	defer b.roster.suspended.Store(false)
+	b.clusterView.suspended.Store(true)
+	defer b.clusterView.suspended.Store(false)
 	b.proposer.Pause()
 	defer b.proposer.Resume()
 	term := b.raft.CurrentTerm()
 	if err := b.settle(ctx); err != nil {
 		return Restored{}, err
 	}
+
 	to := b.state.identity()
-	to.Epoch = max(to.Epoch+1, options.MinEpoch) - 1 // the restored state gets a higher one
-	to.RestoredBy, to.RestoredAtMs = options.By, b.state.date().UnixMilli()
+	// The restore raises the epoch to at least to.Epoch+1. So a value of MinEpoch-1 is enough to reach MinEpoch.
+	to.Epoch = max(to.Epoch+1, options.MinEpoch) - 1
+	to.RestoredBy = options.By
+	to.RestoredAtMs = b.state.date().UnixMilli()
 	undone := to.UndoDeletions(spooled.identity, held)
 	revoked := held.GoodKeys(to.RevokedKeys)
 	if options.ReviveKeys {
@@ -136,6 +143,7 @@ func (b *backups) replaceState(ctx context.Context, spooled *spool, held *fsm.Di
 			delete(to.RevokedKeys, k.PublicID)
 		}
 	}
+
 	content, err := spooled.rewound()
 	if err != nil {
 		return Restored{}, err
@@ -146,11 +154,12 @@ func (b *backups) replaceState(ctx context.Context, spooled *spool, held *fsm.Di
 	date := b.state.date()
 	offset := b.state.wallOffset()
 	began := time.Now()
-	// From here on it runs to its end: what raft has begun, it does not break off.
+	// From here on, the restore ignores ctx, because raft cannot abort a restore that it has begun.
 	meta := &raft.SnapshotMeta{Version: snapshotVersion, Size: spooled.size}
 	if err := b.raft.Restore(meta, backup, 0); err != nil {
 		return Restored{}, restoreError(err, backup.Installed())
 	}
+
 	done := b.adopt(date.Add(time.Since(began)), offset)
 	done.RevokedKeys = revoked
 	done.UndoneDeletions = undone
@@ -173,8 +182,9 @@ func (b *backups) settle(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// restoreError translates raft's error. Raft does not say whether it failed before or after it replaced this node's
-// state. But once the restored snapshot is the newest one, the state will follow.
+// restoreError translates the error of raft's Restore. Raft does not say whether it failed before or after it replaced this
+// node's state. The parameter `installed` says whether the restored snapshot has become the node's newest snapshot. If so,
+// the node will load that snapshot, so the error must not say that nothing was restored.
 func restoreError(err error, installed bool) error {
 	switch {
 	case installed:
@@ -186,12 +196,18 @@ func restoreError(err error, installed bool) error {
 	}
 }
 
-// adopt continues from the restored state after it was committed. The state has its own clock and its own offset to the
-// wall clocks, so the cluster's date shows how much time has passed since the backup. If leadership moves at this
-// moment, the next leader treats it as a cold start.
+// adopt sets the cluster clock after the restored state was committed, and returns a summary of that state.
 //
-// offset is that of the replaced state. If the backup has another, the date was corrected in between. Both dates may be
-// wallStep off, so that much does not count as time that has passed: it would end leases early.
+// A state stores a time of the cluster clock, and a wall offset. Their sum is the cluster's estimate of the wall-clock time.
+// For the restored state, that sum is the time of the backup. The parameter `date` is the estimate of the current wall-clock
+// time. The difference between the two is the time that has passed since the backup, and adopt advances the clock by that
+// much. If leadership moves at this moment, the next leader behaves as after a restart of all nodes: it continues the clock
+// from the last applied timestamp.
+//
+// The parameter `offset` is the wall offset of the state that was replaced. If the backup has another offset, the cluster
+// has corrected its estimate since the backup. The estimates before and after that correction may each be wrong by wallStep.
+// So adopt subtracts up to 2*wallStep from the time that has passed. Otherwise the clock could advance too far, and leases
+// would end early.
 func (b *backups) adopt(date time.Time, offset time.Duration) (done Restored) {
 	var frames [][]byte
 	b.state.read(func(m *fsm.Machine) {
@@ -214,8 +230,8 @@ func (b *backups) adopt(date time.Time, offset time.Duration) (done Restored) {
 	return done
 }
 
-// checkBackup verifies an uploaded backup completely. It finds every fault that would make the restore fail later, when
-// raft would end the process. It changes nothing.
+// checkBackup verifies an uploaded backup completely, and changes nothing. Raft ends the process if it cannot load a backup
+// that it is restoring. So checkBackup must find every such defect beforehand.
 func (b *backups) checkBackup(ctx context.Context, s *spool, options RestoreOptions) (Inspection, error) {
 	r, err := s.rewound()
 	if err != nil {
@@ -227,15 +243,17 @@ func (b *backups) checkBackup(ctx context.Context, s *spool, options RestoreOpti
 	if err != nil {
 		return Inspection{}, b.refuseBackup(ctx, err)
 	}
+
 	if err := b.refuseForeign(held, options); err != nil {
 		return Inspection{}, err
 	}
 	if err := b.cfg.memoryForBackup(s.size, held.State, b.peers.members()); err != nil {
 		return Inspection{}, err
 	}
-	if err := b.disk.roomForBackup(s.size, held.State, b.peers.members()); err != nil {
+	if err := b.disk.checkSpaceForBackup(s.size, held.State, b.peers.members()); err != nil {
 		return Inspection{}, err
 	}
+
 	if r, err = s.rewound(); err != nil {
 		return Inspection{}, err
 	}
@@ -247,7 +265,8 @@ func (b *backups) checkBackup(ctx context.Context, s *spool, options RestoreOpti
 	return held, nil
 }
 
-// rehearse restores a backup into a temporary state machine, and releases its disk and memory.
+// rehearse restores a backup into a temporary state machine, and then frees the disk space and memory that this machine
+// used.
 func (b *backups) rehearse(r io.Reader) (id fsm.Identity, err error) {
 	m, rows, err := b.scratch.load(r, nil)
 	if err == nil {
@@ -279,7 +298,7 @@ func isDamage(err error) bool {
 
 // refuseForeign rejects an intact backup that does not belong to this cluster.
 func (b *backups) refuseForeign(held Inspection, options RestoreOptions) error {
-	d := b.roster.directory()
+	d := b.clusterView.directory()
 	from := held.State
 	switch {
 	case from.FeatureLevel > d.FeatureLevel:
@@ -297,8 +316,8 @@ func (b *backups) refuseForeign(held Inspection, options RestoreOptions) error {
 }
 
 const (
-	// spoolPattern is the name pattern of the files that hold uploads until they are verified. At its start, a node
-	// removes those that a crash left behind.
+	// spoolPattern is the name pattern of the files that hold uploads until they are verified. When a node starts, it
+	// removes any such files that a crash left behind.
 	spoolPattern = "restore-*.tmp"
 	// spoolChunk is how much is written between two checks of the free space.
 	spoolChunk = 4 << 20
@@ -311,27 +330,28 @@ type spool struct {
 	identity fsm.Identity // set by checkBackup
 }
 
-// spoolBackup saves an upload to disk. There must be space for it twice, because a snapshot is made from it.
+// spoolBackup saves an upload to disk. The disk needs space for twice the size of the upload, because the restore also makes
+// a snapshot from it.
 func (b *backups) spoolBackup(ctx context.Context, r io.Reader) (*spool, error) {
 	f, err := os.CreateTemp(b.cfg.DataDir, spoolPattern) // mode 0600
 	if err != nil {
 		return nil, fmt.Errorf("keep a backup until it is verified: %w", err)
 	}
 	s := &spool{file: f}
-	if err := s.fill(ctx, r, b.disk.room); err != nil {
+	if err := s.fill(ctx, r, b.disk.checkSpace); err != nil {
 		s.remove()
 		return nil, err
 	}
 	return s, nil
 }
 
-// fill writes r to the file while room allows it.
-func (s *spool) fill(ctx context.Context, r io.Reader, room func(int64) error) error {
+// fill copies r to the file. It calls checkSpace before each chunk, and stops at its first error.
+func (s *spool) fill(ctx context.Context, r io.Reader, checkSpace func(int64) error) error {
 	for {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if err := room(spoolChunk + s.size); err != nil {
+		if err := checkSpace(spoolChunk + s.size); err != nil {
 			return fmt.Errorf("no space for a backup of more than %d bytes and the state made from it: %w", s.size, err)
 		}
 		written, err := io.CopyN(s.file, r, spoolChunk)

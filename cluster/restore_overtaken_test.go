@@ -56,7 +56,7 @@ func halfRestored(t *testing.T) (leader *host, followers []*host, late fsm.Recor
 	if !errors.Is(err, ErrOutcomeUnknown) {
 		t.Fatalf("restored without a majority: %v", err)
 	}
-	waitFor(t, "the leader to step down", func() bool { return first.roster.readyTerm.Load() == 0 })
+	waitFor(t, "the leader to step down", func() bool { return first.clusterView.readyTerm.Load() == 0 })
 	if v, _, age := first.ReadStale(late); v.State != fsm.StateAbsent {
 		t.Fatalf("the leader's own state was not replaced: %+v", v)
 	} else if age.Known {

@@ -26,7 +26,7 @@ func withMemory(t *testing.T, f func(t *testing.T, c *simCluster, use func(perce
 			for i, p := range percent {
 				nodes[i].memory.Store(&Memory{Used: p, Budget: 100 * min(p, 1)})
 			}
-			time.Sleep(3 * handOverAfter)
+			time.Sleep(3 * transferAfter)
 		})
 	})
 }
@@ -87,7 +87,7 @@ func TestSimFullLeaderHandsOverOnce(t *testing.T) {
 			t.Errorf("%s leads after %s: %v", leader.id, old.id, o.err)
 		}
 		use(10, 80, 80)
-		time.Sleep(handOverEvery)
+		time.Sleep(transferEvery)
 		if now := c.waitLeader().process.Load().raft.CurrentTerm(); now != term+1 {
 			t.Errorf("the term went from %d to %d", term, now)
 		}

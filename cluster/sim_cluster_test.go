@@ -371,7 +371,7 @@ func (c *simCluster) leader(among ...*simNode) (leader *simNode) {
 		if n == nil || !n.IsLeader() {
 			continue
 		}
-		if term := n.roster.readyTerm.Load(); term > highest {
+		if term := n.clusterView.readyTerm.Load(); term > highest {
 			leader, highest = s, term
 		}
 	}

@@ -43,7 +43,7 @@ func TestSimLateVotes(t *testing.T) {
 	})
 }
 
-// TestSimStrainedLeader has followers answer later than a leader's lease lasts. A leader that gets too little processor time
+// TestSimStrainedLeader has followers answer later than a leader's lease lasts. A leader that gets too little CPU time
 // must not take that for their silence, and steps down all the same when they are gone.
 func TestSimStrainedLeader(t *testing.T) {
 	t.Parallel()
@@ -51,21 +51,21 @@ func TestSimStrainedLeader(t *testing.T) {
 		leader := c.waitLeader()
 		n := leader.process.Load()
 		term := n.raft.CurrentTerm()
-		n.strain.note(time.Now())
+		n.starvation.note(time.Now())
 		time.Sleep(baseHeartbeatTimeout) // until no heartbeat is in flight that raft waits for
 		for _, s := range c.others(leader) {
 			c.net.delay(s.addr, leader.addr, baseLeaderLease+100*time.Millisecond)
 		}
-		time.Sleep(strainCalm / 2)
+		time.Sleep(starvationHold / 2)
 		if now := n.raft.CurrentTerm(); now != term || !n.IsLeader() {
 			t.Errorf("%d terms have begun while the followers answered late", now-term)
 		}
 		c.isolate(leader)
-		c.eventually(2*strainPatience*baseHeartbeatTimeout, "end of the leadership", func() bool { return !n.IsLeader() })
+		c.eventually(2*starvedPatience*baseHeartbeatTimeout, "end of the leadership", func() bool { return !n.IsLeader() })
 	})
 }
 
-// TestSimStrainedFollower wants longer timeouts on a node that gets too little processor time, until it gets enough.
+// TestSimStrainedFollower wants longer timeouts on a node that gets too little CPU time, until it gets enough.
 func TestSimStrainedFollower(t *testing.T) {
 	t.Parallel()
 	inSimulation(t, 3, 15, func(t *testing.T, c *simCluster) {
@@ -75,12 +75,12 @@ func TestSimStrainedFollower(t *testing.T) {
 			return [2]time.Duration{c.HeartbeatTimeout, c.ElectionTimeout}
 		}
 		usual := timeouts()
-		n.strain.note(time.Now())
-		time.Sleep(2 * strainProbeEvery)
-		if got := timeouts(); got != [2]time.Duration{strainBackoff * usual[0], strainBackoff * usual[1]} {
+		n.starvation.note(time.Now())
+		time.Sleep(2 * starvationProbeEvery)
+		if got := timeouts(); got != [2]time.Duration{starvedBackoff * usual[0], starvedBackoff * usual[1]} {
 			t.Errorf("timeouts %v, usually %v", got, usual)
 		}
-		time.Sleep(strainCalm)
+		time.Sleep(starvationHold)
 		if got := timeouts(); got != usual {
 			t.Errorf("timeouts %v after a calm time, usually %v", got, usual)
 		}

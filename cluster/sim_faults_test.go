@@ -108,10 +108,10 @@ func readOnEveryNewLeader(ctx context.Context, c *simCluster, history *simHistor
 			continue
 		}
 		n := s.process.Load()
-		if n == nil || n.roster.readyTerm.Load() == seen {
+		if n == nil || n.clusterView.readyTerm.Load() == seen {
 			continue
 		}
-		seen = n.roster.readyTerm.Load()
+		seen = n.clusterView.readyTerm.Load()
 		for i := range simKeys * (1 + int(time.Since(start)/simGeneration)) {
 			o := c.read(s, time.Second, simRecordID(fmt.Sprintf("key %d.%d", i%simKeys, i/simKeys)))
 			o.client = simClients

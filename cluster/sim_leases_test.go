@@ -281,7 +281,7 @@ func TestSimDeposedLeaderOfSlewedClock(t *testing.T) {
 		time.Sleep(20 * time.Minute)
 		held := c.propose(leader, time.Second, simClaim("lock", "holder", simLongLease), 0)
 		if held.result.Outcome != fsm.Granted {
-			t.Fatal(held)
+			t.Fatalf("claim at the new leader = %v, want it granted", held)
 		}
 		c.net.heal()
 		c.net.deafen(deposed.addr)

@@ -102,7 +102,7 @@ func (f *simFaults) interruptedReplacement() {
 	f.remove(old)
 	f.eventually(time.Minute, "configuration without "+string(old.id), func() bool {
 		return !slices.ContainsFunc(f.nodes, func(s *simNode) bool {
-			_, member := s.process.Load().roster.serverOf(old.id)
+			_, member := s.process.Load().clusterView.serverOf(old.id)
 			return member
 		})
 	})

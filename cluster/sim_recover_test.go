@@ -116,7 +116,7 @@ func TestSimRecoverByMistake(t *testing.T) {
 			c.restart(old)
 			stored = append(stored, c.fill("beside it "+string(old.id)+time.Now().String(), 5)...)
 		}
-		if got := astray.process.Load(); !got.IsLeader() || got.Directory().ClusterID == simClusterID || len(got.roster.voters()) != 1 {
+		if got := astray.process.Load(); !got.IsLeader() || got.Directory().ClusterID == simClusterID || len(got.clusterView.voters()) != 1 {
 			t.Errorf("the recovered node is %+v", got.Status())
 		}
 		if o := c.propose(astray, time.Second, simClaim("alone", "owner", time.Minute), 0); o.result.Outcome != fsm.Granted || o.result.Fence>>40 != 2 {

@@ -238,7 +238,7 @@ func TestSimRefusedCallsAreNotInTheLog(t *testing.T) {
 			return []*simOp{c.propose(leader, time.Second, simClaim("lock", "owner", time.Minute), 0)}
 		}},
 		"shutting down": {ErrNotLeader, func(c *simCluster, leader *simNode) []*simOp {
-			leader.process.Load().roster.draining.Store(true)
+			leader.process.Load().clusterView.draining.Store(true)
 			return []*simOp{c.propose(leader, time.Second, simClaim("lock", "owner", time.Minute), 0)}
 		}},
 		"storage full": {ErrStorageFull, func(c *simCluster, leader *simNode) []*simOp {
@@ -279,7 +279,7 @@ func TestSimRefusedCallsAreNotInTheLog(t *testing.T) {
 					}
 				}
 				if n := leader.process.Load(); n != nil {
-					n.roster.draining.Store(false)
+					n.clusterView.draining.Store(false)
 				}
 				c.checkAgreement()
 				(&simHistory{ops: refused}).checkRefused(t, c.journal.places())

@@ -163,9 +163,13 @@ func TestSimWaitersReturnWhenTheLeaderChanges(t *testing.T) {
 				deposed := time.Now()
 				depose.do(c, leader)
 				for _, o := range waiters.answers() {
-					r := o.result
-					if o.err != nil || r.Outcome != fsm.InProgress || r.LeaseRemainingMs <= 0 || r.RetryAfterMs <= 0 {
-						t.Errorf("not told that the lock is held: %v", o)
+					wantEqual(t, "error of a waiter", o.err, nil)
+					wantEqual(t, "outcome for a waiter", o.result.Outcome, fsm.InProgress)
+					if got := o.result.LeaseRemainingMs; got <= 0 {
+						t.Errorf("remaining lease = %d ms, want more than 0", got)
+					}
+					if got := o.result.RetryAfterMs; got <= 0 {
+						t.Errorf("retry after = %d ms, want more than 0", got)
 					}
 					if took := o.ret.Sub(deposed); took > depose.within {
 						t.Errorf("waited %v for a leader that is deposed", took)
@@ -188,9 +192,10 @@ func TestSimWaiterWhoLeftHoldsNothing(t *testing.T) {
 		left.propose(leader, time.Minute, simClaim("lock", "waits less", time.Minute), time.Second)
 		stays.propose(leader, time.Minute, simClaim("lock", "stays", time.Minute), MaxWait)
 		for _, o := range left.answers() {
-			if took := o.ret.Sub(o.call); o.err != nil || o.result.Outcome != fsm.InProgress || took != time.Second {
-				t.Errorf("left after %v: %v", took, o)
-			}
+			owner := o.command.(fsm.Claim).Owner
+			wantEqual(t, "error of "+owner, o.err, nil)
+			wantEqual(t, "outcome for "+owner, o.result.Outcome, fsm.InProgress)
+			wantEqual(t, "wait of "+owner, o.ret.Sub(o.call), time.Second)
 		}
 		c.propose(leader, time.Second, fsm.Release{ID: held.id, Token: held.result.Token}, 0)
 		if o := stays.answers()[0]; o.result.Outcome != fsm.Granted {
@@ -324,12 +329,12 @@ func TestSimShutdownAnswersEveryone(t *testing.T) {
 			case key == "in flight" && o.err == ErrOutcomeUnknown:
 			case key == "queued" && o.unapplied():
 			default:
-				t.Errorf("%v", o)
+				t.Errorf("call during the crash = %v; want InProgress for the waiter, ErrOutcomeUnknown in flight, or unapplied if queued", o)
 			}
 		}
 		late := Call{Command: simClaim("late", "owner", time.Minute)}
 		if _, _, err := n.Propose(context.Background(), late); err != ErrNotLeader {
-			t.Errorf("a closed node answers %v", err)
+			t.Errorf("error of a closed node = %v, want ErrNotLeader", err)
 		}
 		(&simHistory{ops: append(ops, held)}).check(t, c.journal)
 	})

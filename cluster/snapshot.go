@@ -11,17 +11,19 @@ import (
 	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 )
 
-// snapshotStore is the snapshots of a node: what they mean for the log, their files, and the erasures that a scrub must remove
-// from them. Raft uses the methods of the embedded store.
+// snapshotStore manages a node's snapshots. Raft calls the methods of the embedded Store, which handles the snapshots'
+// effect on the log. The field `files` handles the snapshots' files. Those files may still contain data that a person has
+// erased. The field `erasures` tracks such data until the node has rewritten the files, which is called a scrub.
 type snapshotStore struct {
 	*snaplog.Store
 	files    *snapstore.Store
 	erasures *erasures
-	freeing  atomic.Bool // the coming checkpoint gives disk back, so it may take the last free space
+	// freeing is set while the node takes a snapshot in order to free disk space. That snapshot may use the last free space.
+	freeing atomic.Bool
 }
 
-// openSnapshots opens the snapshots of a data directory, and removes what a crash has left unfinished. It returns an error if the
-// newest one is damaged.
+// openSnapshots opens the snapshots of a data directory, and removes the unfinished files that a crash has left. It returns
+// an error if the newest snapshot is damaged.
 func openSnapshots(dir string, log *slog.Logger) (*snapshotStore, error) {
 	if err := snapstore.RemoveUnfinished(filepath.Join(dir, spoolPattern)); err != nil {
 		return nil, err

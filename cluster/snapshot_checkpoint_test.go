@@ -179,7 +179,7 @@ func untilHalted(t *testing.T, n *Node) context.Context {
 	ctx, cancel := context.WithCancel(t.Context())
 	go func() {
 		defer cancel()
-		pollUntil(ctx, n.roster.halted.Load)
+		pollUntil(ctx, n.clusterView.halted.Load)
 	}()
 	return ctx
 }
@@ -316,7 +316,7 @@ func TestOutdatedCheckpointIsReplacedOnAFullDisk(t *testing.T) {
 	old := newestIn(t, n.cfg.DataDir)
 	b := n.disk.ballast
 	waitFor(t, "the ballast", func() bool { return b.held.Load() > 0 })
-	b.freeSpace()
+	b.releaseForWrite()
 	b.mu.Lock()
 	b.notYet = time.Now().Add(time.Hour)
 	b.mu.Unlock()
@@ -348,21 +348,21 @@ func TestDiskFollowsTheStore(t *testing.T) {
 		{0, 0, 90 * gib, DefaultDiskFreeFloor, 0}, {40 * gib, gib, 50 * gib, floor, 4 * gib},
 		{40 * gib, gib, floor + 2*gib, floor, gib}, {40 * gib, gib, gib, floor, 0},
 	} {
-		d.headroom.Store(c.headroom)
+		d.compactionSpace.Store(c.headroom)
 		d.store.Store(c.store)
 		d.free.Store(c.free)
-		if d.floor() != c.floor || d.logRoom() != c.log {
-			t.Errorf("%+v: floor %d, log %d", c, d.floor(), d.logRoom())
+		if d.floor() != c.floor || d.logBudget() != c.log {
+			t.Errorf("%+v: floor %d, log %d", c, d.floor(), d.logBudget())
 		}
 	}
 	d.store.Store(0)
-	d.headroom.Store(0)
+	d.compactionSpace.Store(0)
 	d.cfg.DiskFreeFloor = 1
 	follower := []NodeStatus{{ID: "n1", DiskFree: 3 * mib, DiskTotal: gib}}
-	if err := d.roomForBackup(mib, fsm.Summary{}, follower); err != nil {
+	if err := d.checkSpaceForBackup(mib, fsm.Summary{}, follower); err != nil {
 		t.Error(err)
 	}
-	if err := d.roomForBackup(2*mib, fsm.Summary{}, follower); !errors.Is(err, ErrStorageFull) || !strings.Contains(err.Error(), "n1") {
+	if err := d.checkSpaceForBackup(2*mib, fsm.Summary{}, follower); !errors.Is(err, ErrStorageFull) || !strings.Contains(err.Error(), "n1") {
 		t.Errorf("a backup that a follower cannot hold: %v", err)
 	}
 	if err := new(Config).memoryForBackup(40*gib, fsm.Summary{Records: 1e7, RecordBytes: 20 * gib},

@@ -17,18 +17,22 @@ import (
 	"github.com/syllecta/syllecta/snapshot"
 )
 
-// liveRowsDir has the stores of a running node. A start removes it: only a checkpoint has rows and locks at the same index.
+// liveRowsDir holds the row stores of a running node, which are the on-disk stores of its results and events.
+//
+// The node removes the directory when it starts. Rows are useful only together with the locks of the same log index, and the
+// locks were in memory and are lost. Only a checkpoint, which is a snapshot with a copy of the row store, has both.
 const liveRowsDir = "rows"
 
-// loader makes state machines. Without mkdir, they keep their rows in memory.
+// loader creates state machines. If mkdir is nil, they keep their rows in memory.
 type loader struct {
 	config  fsm.Config
 	options rowstore.Options
 	mkdir   func() (string, error) // makes the directory of a store
 }
 
-// scratchLoader makes machines that last for one task. Their stores lie among the snapshots in dir, or in the system's temporary
-// directory if that cannot be written. Their failures reach the caller as errors.
+// scratchLoader returns a loader for temporary state machines. It puts their row stores beside the snapshots in dir, or into
+// the system's temporary directory if dir is not writable. If such a store fails, the caller gets an error, and the process
+// keeps running.
 func scratchLoader(dir string, memory Memory) loader {
 	return loader{config: fsmConfig(), options: rowstore.Options{MemoryBudget: memory.Budget}, mkdir: func() (string, error) {
 		path, err := snapstore.Scratch(dir)
@@ -39,7 +43,7 @@ func scratchLoader(dir string, memory Memory) loader {
 	}}
 }
 
-// openRows makes a store, with the rows of a snapshot if there is one.
+// openRows creates a row store. If the parameter from is not nil, the store begins with the rows of that snapshot.
 func (l loader) openRows(from *snapstore.Snapshot) (fsm.Config, *snapstore.Rows, error) {
 	if l.mkdir == nil {
 		return l.config, nil, nil
@@ -66,8 +70,9 @@ func (l loader) empty() (*fsm.Machine, *snapstore.Rows, error) {
 	return fsm.New(config), rows, nil
 }
 
-// load reads a snapshot that raft has opened, or the content of a portable one. It reads the state through watch, unless that
-// is nil. The caller must close the rows.
+// load reads a state machine from r, which is either a snapshot that raft has opened or the content of a portable snapshot.
+// If the function watch is not nil, it wraps the reader of the state, and load reads through that wrapper. The caller must
+// close the rows.
 func (l loader) load(r io.Reader, watch func(io.Reader, *snapstore.Rows) io.Reader) (m *fsm.Machine, _ *snapstore.Rows, err error) {
 	if wrapper, ok := r.(raft.ReadCloserWrapper); ok {
 		r = wrapper.WrappedReadCloser()
@@ -82,6 +87,7 @@ func (l loader) load(r io.Reader, watch func(io.Reader, *snapstore.Rows) io.Read
 			read = fsm.Open
 		}
 	}
+
 	config, rows, err := l.openRows(stored)
 	if err != nil {
 		return nil, nil, err
@@ -100,64 +106,72 @@ func (l loader) load(r io.Reader, watch func(io.Reader, *snapstore.Rows) io.Read
 	return m, rows, nil
 }
 
-// crowdedReader reads a snapshot that is being installed. When the new state stops fitting beside the old one, it drops the old
-// one, and keeps the state locked from then on. Nothing is lost by that, because the snapshot is on disk.
-type crowdedReader struct {
-	r       io.Reader
-	a       *applier
-	rows    *snapstore.Rows // of the new state
-	read    int64
-	memory  Memory // an estimate, because a measurement lags by one garbage collection
+// memoryGuardReader reads a snapshot that is being installed. When the old and the new state together no longer fit into
+// memory, it drops the old state. That loses nothing, because the snapshot that replaces the old state is on disk. Before it
+// drops the state, it locks State.mu, and leaves it to applier.load to unlock that mutex.
+type memoryGuardReader struct {
+	r    io.Reader
+	a    *applier
+	rows *snapstore.Rows // of the new state
+	read int64
+	// memory is estimated from the bytes read, because a measurement would lag by one garbage collection.
+	memory  Memory
 	dropped bool
 }
 
-// maxStateGrowth is about how many times larger than its snapshot a state is at most: one of nothing but locks.
+// maxStateGrowth is roughly the highest ratio between the memory that a state needs and the size of its snapshot. The ratio
+// is highest for a state that contains only locks.
 const maxStateGrowth = 2
 
-func (c *crowdedReader) Read(p []byte) (int, error) {
+func (c *memoryGuardReader) Read(p []byte) (int, error) {
 	if err := c.a.interrupted(); err != nil {
 		return 0, err
 	}
 	n, err := c.r.Read(p)
 	c.read += int64(n)
-	if c.rows == nil || !c.rows.Written() { // the locks come first; what follows them goes to the disk
+	// A snapshot has the locks first, and then the rows. Locks take memory, but rows go to the disk. So stop counting once
+	// the first rows have been written.
+	if c.rows == nil || !c.rows.Written() {
 		c.memory.Used += maxStateGrowth * int64(n)
 	}
 	if !c.dropped && c.memory.Reaches(MemoryFullPercent) && c.a.machine.Index() > 0 {
 		c.a.setDropped(new(c.a.outline()))
 		c.a.mu.Lock()
-		c.a.machine, c.dropped = fsm.New(c.a.loader.config), true
+		c.a.machine = fsm.New(c.a.loader.config)
+		c.dropped = true
 		c.a.rows.Swap(nil).Close()
 		runtime.GC()
 	}
 	return n, err
 }
 
-// load replaces the state by the one in a snapshot, and returns the size of its state.bin. If that fails, the old state stays, or
-// the node stops.
+// load replaces the state by the one in a snapshot, and returns the size of the snapshot's state.bin. If loading fails, the
+// old state stays. But if the old state was already dropped to free memory, the node stops.
 func (a *applier) load(r io.Reader) (*fsm.Machine, int64, error) {
 	epoch := a.machine.Epoch()
-	crowded := &crowdedReader{a: a}
+	guard := &memoryGuardReader{a: a}
 	if a.memory != nil {
-		crowded.memory = a.memory()
+		guard.memory = a.memory()
 	}
 	m, rows, err := a.loader.load(r, func(state io.Reader, rows *snapstore.Rows) io.Reader {
-		crowded.r, crowded.rows = state, rows
-		return crowded
+		guard.r = state
+		guard.rows = rows
+		return guard
 	})
-	if !crowded.dropped {
+
+	if !guard.dropped { // otherwise the guard has taken the lock
 		a.mu.Lock()
 	}
 	switch {
 	case err == nil:
 		a.replace(m, epoch)
 		defer a.rows.Swap(rows).Close()
-	case crowded.dropped:
-		a.failed.Store(true) // no read may take the empty state for the cluster's
+	case guard.dropped:
+		a.failed.Store(true) // no read may mistake the empty state for the cluster's
 		a.staleness.replaced(math.MaxUint64)
 		a.halt(fmt.Errorf("dropped the state to make room for a snapshot that cannot be read: %w", err))
 	}
 	a.mu.Unlock()
 	a.setDropped(nil)
-	return m, crowded.read, err
+	return m, guard.read, err
 }

@@ -57,7 +57,7 @@ func TestAdviceIsSafeIfAllNodesFollowIt(t *testing.T) {
 		errors.New("a table is damaged"):        "Only while a majority of the other nodes is healthy",
 	} {
 		var got error
-		s := &State{roster: new(roster), onFailure: func(err error) { got = err }}
+		s := &State{clusterView: new(clusterView), onFailure: func(err error) { got = err }}
 		if s.fail(cause); !strings.Contains(got.Error(), want) || strings.Contains(got.Error(), "empty") {
 			t.Errorf("%v, want %q", got, want)
 		}

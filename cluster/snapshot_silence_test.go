@@ -13,11 +13,11 @@ import (
 // fallSilent has a leader send the beginning of a snapshot, and nothing more while the test runs.
 func fallSilent(t *testing.T, leader, to *Node) {
 	t.Helper()
-	s, _ := leader.roster.serverOf(to.roster.self)
+	s, _ := leader.clusterView.serverOf(to.clusterView.self)
 	content, sent := io.Pipe()
 	t.Cleanup(func() { _ = sent.Close() })
 	request := &raft.InstallSnapshotRequest{
-		RPCHeader:       raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader.roster.self), Addr: []byte(leader.cfg.RaftAdvertise)},
+		RPCHeader:       raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader.clusterView.self), Addr: []byte(leader.cfg.RaftAdvertise)},
 		SnapshotVersion: raft.SnapshotVersionMax, Term: leader.raft.CurrentTerm(), LastLogIndex: 1 << 20, LastLogTerm: 1, Size: 1 << 30,
 		Configuration: raft.EncodeConfiguration(leader.raft.GetConfiguration().Configuration()), ConfigurationIndex: 1,
 	}

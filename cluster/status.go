@@ -21,7 +21,7 @@ const CheckApplied = "applied"
 type Check struct {
 	Name   string
 	OK     bool
-	Detail string // why not, or a short fact
+	Detail string // why the check fails, or a short note
 }
 
 // Readiness returns the readiness report; the node is ready if every check is OK.
@@ -31,27 +31,30 @@ func (n *Node) Readiness() []Check {
 		applied.Detail = task
 	}
 	return []Check{
-		{Name: "running", OK: !n.roster.draining.Load(), Detail: choose(n.roster.draining.Load(), "shutting down", "node "+n.ID())},
+		{Name: "running", OK: !n.clusterView.draining.Load(),
+			Detail: choose(n.clusterView.draining.Load(), "shutting down", "node "+n.ID())},
 		n.checkMembership(),
 		n.checkLeader(),
 		applied,
-		{Name: "processor", OK: true, Detail: choose(n.strain.lately(), "this process gets too little time", "")},
+		{Name: "processor", OK: true, Detail: choose(n.starvation.isStarved(), "this process gets too little time", "")},
 		n.checkDisk(),
 	}
 }
 
-// checkDisk fails only while a majority has ample room. If all nodes are full, a load balancer must still send them replays.
+// checkDisk fails only if this node's disk is full while a majority of the nodes has ample capacity. If the disks of all
+// nodes are full, the nodes stay ready, so that a load balancer keeps sending them requests. Even a node with a full disk
+// can still return saved results.
 func (n *Node) checkDisk() Check {
 	if !n.disk.full.Load() {
 		return Check{Name: "disk", OK: true}
 	}
 	ample := 0
 	for _, h := range n.peers.fresh() {
-		if hasAmpleRoom(&h.reply) {
+		if hasAmpleCapacity(&h.reply) {
 			ample++
 		}
 	}
-	return Check{Name: "disk", OK: ample <= len(n.roster.voters())/2, Detail: "free space is below the floor"}
+	return Check{Name: "disk", OK: ample <= len(n.clusterView.voters())/2, Detail: "free space is below the floor"}
 }
 
 func choose(condition bool, yes, no string) string {
@@ -67,24 +70,16 @@ func (n *Node) checkMembership() Check {
 		c.Detail = "this node was removed from the cluster"
 		return c
 	}
-	for _, s := range n.roster.servers() {
-		if s.ID == n.roster.self {
+	for _, s := range n.clusterView.servers() {
+		if s.ID == n.clusterView.self {
 			return Check{Name: "member", OK: true, Detail: s.Suffrage.String()}
 		}
 	}
-	c.Detail = cmp.Or(n.snapshots.files.Task(), n.membership.bootstrap.reason()) // the snapshot has the configuration
-	if rejected := n.membership.bootstrap.describeRejected(); c.Detail == "" && !n.membership.belongs() && rejected != "" {
-		c.Detail = "this node is in no cluster yet; rejected peers: " + rejected
-	}
-	if c.Detail == "" && !n.membership.belongs() && len(n.cfg.Join) > 0 {
-		c.Detail = "this node is in no cluster yet: no node that --join names responds and is in one"
-	}
-	if c.Detail == "" && !n.membership.belongs() {
-		c.Detail = "this node is in no cluster: start it with --bootstrap, --bootstrap-expect or --join, or add it with " +
-			"`syllecta cluster join`"
-	}
+	// A node that is receiving a snapshot learns the list of members from that snapshot. So a snapshot in progress explains
+	// why the node is not listed yet.
+	c.Detail = cmp.Or(n.snapshots.files.Task(), n.membership.bootstrap.reason())
 	if c.Detail == "" {
-		c.Detail = "this node is not in the cluster's configuration yet"
+		c.Detail = n.whyNoMember()
 	}
 	if !n.membership.belongs() && n.cfg.BootstrapExpect == 0 {
 		c.Detail += "; " + n.cfg.DataDir + " has no cluster's data, so check that its disk is mounted"
@@ -93,7 +88,23 @@ func (n *Node) checkMembership() Check {
 	return c
 }
 
-// maxReasonBytes bounds what messages of other nodes may add to the readiness report.
+// whyNoMember explains why this node is missing from raft's configuration, if neither a bootstrap nor a join gave a reason.
+func (n *Node) whyNoMember() string {
+	rejected := n.membership.bootstrap.describeRejected()
+	switch {
+	case n.membership.belongs():
+		return "this node is not in the cluster's configuration yet"
+	case rejected != "":
+		return "this node is in no cluster yet; rejected peers: " + rejected
+	case len(n.cfg.Join) > 0:
+		return "this node is in no cluster yet: no node that --join names responds and is in one"
+	default:
+		return "this node is in no cluster: start it with --bootstrap, --bootstrap-expect or --join, or add it with " +
+			"`syllecta cluster join`"
+	}
+}
+
+// maxReasonBytes limits how much text from other nodes the readiness report includes.
 const maxReasonBytes = 2 << 10
 
 // oneLine makes text from other nodes printable, so that it cannot fake further lines of the report.
@@ -107,7 +118,7 @@ func oneLine(s string) string {
 }
 
 func (n *Node) checkLeader() Check {
-	if n.roster.suspended.Load() {
+	if n.clusterView.suspended.Load() {
 		return Check{Name: "leader", Detail: "a backup is being restored"}
 	}
 	p, ok := n.Leader()
@@ -118,7 +129,9 @@ func (n *Node) checkLeader() Check {
 	if n.ownFacts.get().Standing.Superseded {
 		c.Detail += "; this node is superseded by a recovered cluster; read the runbook with: syllecta manual emergencies/two-clusters.md"
 	}
-	if rejected := n.membership.bootstrap.describeRejected(); rejected != "" { // the others may have been recovered as another cluster
+	// Name the peers that this node has rejected, because they may explain why there is no leader. For example, a recovery
+	// may have turned those peers into a separate cluster.
+	if rejected := n.membership.bootstrap.describeRejected(); rejected != "" {
 		c.Detail = oneLine(c.Detail + "; rejected peers: " + rejected)
 	}
 	if by := n.peers.saidRemoved(); len(by) > 0 {
@@ -127,8 +140,8 @@ func (n *Node) checkLeader() Check {
 	return c
 }
 
-// checkApplied checks that this node has caught up with the leader since it started, and that it applies what is
-// committed. A node that has just started does not know what is committed; only the leader can tell it.
+// checkApplied checks that this node has caught up with the leader since it started, and that it keeps up with the committed
+// entries. A node that has just started can learn only from the leader which entries are committed.
 func (n *Node) checkApplied() Check {
 	if n.State.isDropped() {
 		return Check{Name: CheckApplied, Detail: "this node has dropped its state to make room for a snapshot"}
@@ -140,7 +153,8 @@ func (n *Node) checkApplied() Check {
 		return Check{Name: CheckApplied, Detail: fmt.Sprintf("this node lacks entries that the leader had applied %s ago",
 			behind.Round(time.Second))}
 	}
-	committed, applied := n.raft.CommitIndex(), n.raft.AppliedIndex()
+	committed := n.raft.CommitIndex()
+	applied := n.raft.AppliedIndex()
 	if committed > applied+maxReadyLag {
 		return Check{Name: CheckApplied, Detail: fmt.Sprintf("%d committed entries are not applied yet", committed-applied)}
 	}
@@ -157,21 +171,23 @@ type Status struct {
 	AppliedIndex                   uint64 // last entry the state machine applied
 	CommitIndex                    uint64
 	Digest                         uint64
-	ClockMs                        int64 // committed clock
+	ClockMs                        int64 // the cluster clock as of the last applied entry
 	Records, Locks                 int
-	FeatureLevel                   uint32 // of the cluster: what every member understands
-	// StateDiffersFrom is a voter whose state differs from this node's; "" for none. StateBlind says that too few
-	// voters respond to find a damaged node.
+	FeatureLevel                   uint32 // the cluster's level, which every member supports
+	// StateDiffersFrom is the id of a voter whose state differs from this node's, or "" if there is no such voter.
+	// StateBlind says that the voters that respond are too few to form a majority. If their states differ, there is then no
+	// majority to decide which node is damaged.
 	StateDiffersFrom string
 	StateBlind       bool
 	// DeliveriesHeld says that no event is delivered until an operator releases the deliveries. QueuedEvents is how
 	// many wait for an attempt.
 	DeliveriesHeld bool
 	QueuedEvents   int
-	// Voters counts the voting members, and HealthyVoters those of them that are healthy. FailureTolerance is how many
-	// more may fail before the cluster stops accepting writes; negative if it has stopped.
+	// Voters is the number of voting members, and HealthyVoters is how many of them are healthy. FailureTolerance is how
+	// many more voters may fail before the cluster stops accepting writes. It is negative if the cluster has already
+	// stopped.
 	Voters, HealthyVoters, FailureTolerance int
-	Nodes                                   []NodeStatus // this one included, by id
+	Nodes                                   []NodeStatus // all members including this node, sorted by id
 }
 
 // NodeStatus is what this node knows of a member, or of itself.
@@ -180,17 +196,17 @@ type NodeStatus struct {
 	Self                  bool
 	Role                  string // leader, follower, candidate; "" while unknown
 	Voter                 bool
-	NonVoter              bool // permanently
+	NonVoter              bool // the node is meant to stay a non-voter
 	// Reachable members responded to this node recently. Healthy ones are also in contact with the leader and have
 	// caught up.
 	Reachable, Healthy bool
-	Strained           bool // it gets too little processor time
+	Strained           bool // the node gets too little CPU time
 	Term               uint64
 	AppliedIndex       uint64
 	Lag                uint64        // committed entries that it has not applied, as far as this node knows
-	LastSeen           time.Duration // since it answered this node; -1 if it never did
-	LastContact        time.Duration // since it heard from the leader, by its own account; -1 if it never did
-	ClockOffset        time.Duration // its wall clock against this node's
+	LastSeen           time.Duration // time since it last answered this node; -1 if it never did
+	LastContact        time.Duration // time since it last heard from the leader, as it reports; -1 if it never did
+	ClockOffset        time.Duration // how far its wall clock is ahead of this node's
 	DiskFree           int64         // bytes
 	DiskTotal          int64
 	Version            string
@@ -199,7 +215,8 @@ type NodeStatus struct {
 	Facts
 }
 
-// maxSilence is how long a member may be silent and still be shown as healthy. Changes of the membership are more patient, see peerFresh.
+// maxSilence is how long a member may be silent and still be shown as healthy. The code that adds and removes members judges
+// health by a longer limit, peerFresh.
 const maxSilence = time.Second
 
 // Status returns the node's view of itself and the cluster.
@@ -219,11 +236,19 @@ func (n *Node) Status() Status {
 
 		DeliveriesHeld: n.Directory().DeliveriesHeld,
 	}
+
 	compared := n.peers.compareStates()
-	s.StateDiffersFrom, s.StateBlind = string(compared.differsFrom), compared.blind
+	s.StateDiffersFrom = string(compared.differsFrom)
+	s.StateBlind = compared.blind
+
 	o := n.State.outline()
-	s.AppliedIndex, s.Digest, s.ClockMs = o.index, o.digest, o.clockMs
-	s.Records, s.Locks, s.QueuedEvents = o.records, o.locks, o.queued
+	s.AppliedIndex = o.index
+	s.Digest = o.digest
+	s.ClockMs = o.clockMs
+	s.Records = o.records
+	s.Locks = o.locks
+	s.QueuedEvents = o.queued
+
 	s.Nodes = n.peers.members()
 	for i := range s.Nodes {
 		node := &s.Nodes[i]
@@ -245,7 +270,7 @@ func (n *Node) Status() Status {
 
 // members returns the status of all members, by id.
 func (p *peers) members() (all []NodeStatus) {
-	servers := p.roster.servers()
+	servers := p.clusterView.servers()
 	slices.SortFunc(servers, func(a, b raft.Server) int { return cmp.Compare(a.ID, b.ID) })
 	for _, s := range servers {
 		all = append(all, p.nodeStatus(s))
@@ -254,8 +279,8 @@ func (p *peers) members() (all []NodeStatus) {
 	return all
 }
 
-// keepOneLeader clears the role of all leaders but the one of the latest term. The others have stepped down, or will
-// when they learn of it.
+// keepOneLeader handles the case that several nodes are listed as leader. The one with the latest term keeps its role, and
+// the role of the others is cleared. They have stepped down, or will do so when they learn of the later term.
 func keepOneLeader(nodes []NodeStatus) {
 	var latest uint64
 	for _, m := range nodes {
@@ -275,43 +300,56 @@ func (p *peers) nodeStatus(server raft.Server) NodeStatus {
 	s := NodeStatus{
 		ID:          string(server.ID),
 		RaftAddr:    string(server.Address),
-		Self:        server.ID == p.roster.self,
+		Self:        server.ID == p.clusterView.self,
 		Voter:       server.Suffrage == raft.Voter,
 		LastSeen:    -1,
 		LastContact: -1,
 	}
-	if m := p.roster.directory().Member(s.ID); m != nil {
+	if m := p.clusterView.directory().Member(s.ID); m != nil {
 		s.NonVoter = m.NonVoter
 	}
 	now := time.Now()
 	h, ok := p.get(server.ID)
 	if s.Self {
-		h, ok = peerStatus{reply: p.introduce(), asked: now, at: now}, true
+		h = peerStatus{reply: p.introduce(), asked: now, at: now}
+		ok = true
 	}
 	if !ok {
 		return s
 	}
+
 	r := &h.reply
-	s.HTTPURL, s.Version, s.FeatureLevel, s.Role = r.HTTPURL, r.Version, r.Feature, r.Role
-	s.Term, s.AppliedIndex, s.LastContact = r.Term, r.Applied, r.Contact
-	s.Strained, s.Facts = r.Strained, r.Facts
-	s.DiskFree, s.DiskTotal, s.GossipKey = r.DiskFree, r.DiskTotal, r.GossipKey
+	s.HTTPURL = r.HTTPURL
+	s.Version = r.Version
+	s.FeatureLevel = r.Feature
+	s.Role = r.Role
+	s.Term = r.Term
+	s.AppliedIndex = r.Applied
+	s.LastContact = r.Contact
+	s.Strained = r.Strained
+	s.Facts = r.Facts
+	s.DiskFree = r.DiskFree
+	s.DiskTotal = r.DiskTotal
+	s.GossipKey = r.GossipKey
 	s.LastSeen = now.Sub(h.at)
 	s.ClockOffset = r.Wall.Sub(p.wall().Add(-s.LastSeen))
-	if s.Reachable = h.fresh(); !s.Reachable {
-		s.Role = "" // another one may lead by now
+	s.Reachable = h.fresh()
+	if !s.Reachable {
+		s.Role = "" // another node may lead by now
 	}
+
 	if commit := p.raft.CommitIndex(); commit > r.RaftApplied {
 		s.Lag = commit - r.RaftApplied
 	}
-	s.Healthy = s.Reachable && r.Contact >= 0 && r.Contact < peerFresh && s.Lag <= maxReadyLag &&
-		r.Behind <= maxReadyBehind
+	hearsLeader := r.Contact >= 0 && r.Contact < peerFresh
+	caughtUp := s.Lag <= maxReadyLag && r.Behind <= maxReadyBehind
+	s.Healthy = s.Reachable && hearsLeader && caughtUp
 	return s
 }
 
 // statusOf returns the status of a member.
 func (p *peers) statusOf(id string) (NodeStatus, bool) {
-	server, ok := p.roster.serverOf(raft.ServerID(id))
+	server, ok := p.clusterView.serverOf(raft.ServerID(id))
 	if !ok {
 		return NodeStatus{}, false
 	}

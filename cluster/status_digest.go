@@ -7,8 +7,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Nodes compare digests at these log indexes: far enough apart to cost nothing, close enough to catch a node that
-// differs soon. maxCheckpoints are remembered, so that nodes that are a little behind each other still meet.
+// A digest is a hash of the state. Nodes compare the digests that they had at each checkpoint, which is a log index that is
+// a multiple of checkpointEvery. That is rare enough to cost nothing, and frequent enough to soon detect a node whose state
+// differs. A node remembers the digests of its last maxCheckpoints checkpoints, so that it can still compare with a node
+// that is a little behind.
 const (
 	checkpointEvery = 256
 	maxCheckpoints  = 16
@@ -23,10 +25,13 @@ type digestLog struct {
 	from        uint64 // index of the snapshot; digests before it are unknown
 }
 
-// before records the digest if the next entry is the first after a checkpoint.
+// The method `before` must be called with the current digest just before the log entry at `index` is applied. It records the
+// digest if that entry is the first one after a checkpoint.
 func (l *digestLog) before(index, digest uint64) {
 	at := (index - 1) / checkpointEvery * checkpointEvery
-	if n := len(l.checkpoints); at == 0 || at < l.from || n > 0 && l.checkpoints[n-1].Index >= at {
+	n := len(l.checkpoints)
+	recorded := n > 0 && l.checkpoints[n-1].Index >= at
+	if at == 0 || at < l.from || recorded {
 		return
 	}
 	if len(l.checkpoints) == maxCheckpoints {
@@ -69,7 +74,8 @@ func differing(own, other []digestCheckpoint) (index uint64, ok bool) {
 
 // comparison is the result of comparing this node's state with those of the other voters.
 type comparison struct {
-	// differsFrom is a voter whose state differed at index; "" if there is none.
+	// differsFrom is a voter whose state differed from this node's at the log index in the field `index`. It is "" if there
+	// is no such voter.
 	differsFrom raft.ServerID
 	index       uint64
 	outvoted    bool // at index, a majority of the voters had another state than this node
@@ -77,23 +83,26 @@ type comparison struct {
 }
 
 func (p *peers) compareStates() (c comparison) {
-	own, voters := p.state.checkpoints(), len(p.roster.voters())
+	own := p.state.checkpoints()
+	voters := len(p.clusterView.voters())
 	var others [][]digestCheckpoint
 	for _, h := range p.fresh() {
 		others = append(others, h.reply.Digests)
 		if index, ok := differing(own, h.reply.Digests); ok && c.differsFrom == "" {
-			c.differsFrom, c.index = h.reply.ID, index
+			c.differsFrom = h.reply.ID
+			c.index = index
 		}
 	}
 	if index, ok := outvoted(own, others, voters); ok {
-		c.outvoted, c.index = true, index
+		c.outvoted = true
+		c.index = index
 	}
 	c.blind = voters > 1 && len(others) <= voters/2
 	return c
 }
 
-// checkState stops this node if a majority of the voters agrees on a different state. If two states differ and there is
-// no such majority, it only logs that.
+// checkState stops this node if a majority of the voters agrees on a state that differs from this node's. If another voter's
+// state differs but there is no such majority, checkState only logs an error.
 func (p *peers) checkState() {
 	c := p.compareStates()
 	if c.outvoted {

@@ -11,64 +11,74 @@ import (
 )
 
 const (
-	// sampleEvery is how often a node reads its counters. Requests do nothing for facts and rates but what they do for
-	// metrics and usage.
+	// sampleEvery is how often a node reads its metrics and usage counters, to derive its Facts and its rates from them.
+	// Those counters exist anyway, so the Facts and rates add no work to a request.
 	sampleEvery = time.Second
 	// FactsWindow is how far the latencies and counts of Facts look back.
 	FactsWindow = 10 * time.Minute
-	// minObservations is how many durations a 99th percentile needs, so that it is more than one outlier.
+	// minObservations is how many durations a 99th percentile needs, so that a single outlier does not determine it.
 	minObservations = 100
 )
 
-// Facts are what a node tells the others for an operator's sake. The cluster acts only on Room, DiskFloor, WantedIndex and
-// Standing. Times are Unix milliseconds by the node's wall clock, and 0 if there is none.
+// Facts are the status data that a node sends to its peers. Most fields are only shown to operators: the cluster's behaviour
+// depends only on Room, DiskFloor, WantedIndex and Standing. Times are Unix milliseconds by the node's wall clock, and 0
+// means that there is no such time.
 type Facts struct {
 	StartedAtMs int64
-	// LeaderSinceMs is when the node last became leader. LeaderGap is how long it had not heard from a leader by then.
+	// LeaderSinceMs is when the node last became leader. LeaderGap is the time between its last contact with a leader and
+	// that moment.
 	LeaderSinceMs    int64
 	LeaderGap        time.Duration
-	CertificateEndMs int64 // of the certificate for other nodes
-	DiskFloor        int64 // the free bytes below which it rejects claims
-	// BackupEvery is 0 if the node makes no scheduled backups. The others describe the newest.
+	CertificateEndMs int64 // when the certificate that the node shows to other nodes expires
+	DiskFloor        int64 // with fewer free bytes on its disk, the node rejects claims
+	// BackupEvery is 0 if the node makes no scheduled backups. BackupAtMs and BackupBytes describe the newest backup.
 	BackupEvery             time.Duration
 	BackupAtMs, BackupBytes int64
-	// StoreP99 is the latency of writes to the log, and CommitP99 that of its entries as leader. 0 if there were few.
+	// StoreP99 is the latency of writes to the log, and CommitP99 that of the node's commits as leader. Each is 0 with fewer
+	// than minObservations samples.
 	StoreP99, CommitP99 time.Duration
 	APIFacts
 	Room Room
-	// Task says how far the node is with a snapshot or a backup that it receives, verifies or loads; "" for none.
+	// Task describes the node's progress in receiving, verifying or loading a snapshot or a backup. It is "" if the node is
+	// doing none of that.
 	Task string
 	// SnapshotFailures counts the snapshots that have failed in a row, and SnapshotError says why the last one did.
 	SnapshotFailures int64
 	SnapshotError    string
-	// Settings are those that must be equal on all nodes, and Clones what this node has seen of members that run twice. Nobody
-	// changes the slices.
+	// Settings lists the settings that must be equal on all nodes. Clones lists the members that this node has seen running
+	// twice. Both slices are read-only.
 	Settings []Setting
 	Clones   []Clone
 	Backups  BackupFacts
-	// ScrubDueMs is when the node begins, or began, to remove erased data from its files. It is 0 when that is done.
+	// ScrubDueMs is when the node begins, or began, a scrub, which removes erased data from its files. It is 0 when the
+	// scrub is done.
 	ScrubDueMs int64
-	// WantedIndex is the entry that such a scrub waits for, or 0.
+	// WantedIndex is the index of the log entry that the scrub is waiting for, or 0. The scrub has to drop old entries from
+	// the log, which is possible only once a newer entry exists. If a quiet cluster produces no such entry, the leader sees
+	// this field and commits an empty one.
 	WantedIndex uint64
 	Standing    Standing
-	Rivals      []string // see Rivals; nobody changes the slice
-	Secrets     SecretPrints
-	// UnusableFiles are the errors at which the next start would fail. Nobody changes the slice.
+	// Rivals lists the running nodes that this node has seen on the other side of a recovery: in the cluster from which its
+	// own was recovered, or the reverse (see the function Rivals). The slice is read-only.
+	Rivals  []string
+	Secrets SecretPrints
+	// UnusableFiles lists the errors that would make the next start fail. The slice is read-only.
 	UnusableFiles []string
-	StoreBytes    int64  // of results and events
-	DeletionsWait string // why this leader takes no step of the running deletions; "" if it does
+	StoreBytes    int64  // the size of the store of results and events
+	DeletionsWait string // why this leader has paused the running deletions; "" if they proceed
 }
 
-// APIFacts are the facts that only the node's API knows.
+// APIFacts is the part of Facts that only the node's API knows.
 type APIFacts struct {
 	APICertificateEndMs int64
 	// LockedTenants is the number of tenants whose key-encryption key the node lacks.
 	LockedTenants int64
-	// InvalidSignatures counts refused webhooks: since the start in what the API reports, within FactsWindow in Facts.
+	// InvalidSignatures counts refused webhooks. The API's callback (see ReportFacts) returns the count since the node
+	// started. The node converts that number, so that Facts has the count within the last FactsWindow.
 	InvalidSignatures int64
-	// LockFailures counts, in the same way, the commands that the lock listener could not serve.
+	// LockFailures counts, in the same way, the commands that the Redis-compatible endpoint could not serve.
 	LockFailures int64
-	// Refusals are the latest. Nobody changes the slice.
+	// Refusals lists the latest refusals of webhooks. The slice is read-only.
 	Refusals []WebhookRefusals
 	KEKs     KEKFacts
 }
@@ -76,18 +86,22 @@ type APIFacts struct {
 // KEKFacts name the key-encryption keys of a node. Reported is false for releases before 0.6.0.
 type KEKFacts struct {
 	Reported bool
-	IDs      []string // nobody changes the slice
+	IDs      []string // read-only
 }
 
-// WebhookRefusals counts the webhooks of one source that a node has refused for one reason. Its times are dates of the cluster.
+// WebhookRefusals counts the webhooks of one source that a node has refused for one reason. Its times are Unix milliseconds.
+// They come from the cluster clock, converted to wall-clock time, and not from the node's own wall clock.
 type WebhookRefusals struct {
-	Source, Reason             string // the source's PublicID
+	Source, Reason             string // Source is the source's PublicID
 	Count, FirstAtMs, LastAtMs int64
-	// Run counts those since RunSinceMs that may be the provider's. It has ended if the source has accepted a webhook since.
+	// Run counts the refusals in the current series, which began at RunSinceMs. A series ends when the source accepts a
+	// webhook, so Run is outdated if the source has accepted one after RunSinceMs. Requests that probably did not come from
+	// the provider are included in Count, but not in Run.
 	Run, RunSinceMs int64
 }
 
-// ownFacts holds this node's facts.
+// ownFacts holds this node's facts. mu guards both fields. get returns a shallow copy, so an update must replace slices and
+// maps, and never modify them.
 type ownFacts struct {
 	mu    sync.Mutex
 	facts Facts
@@ -121,7 +135,7 @@ func (o *ownFacts) ReportFacts(ofAPI func() APIFacts) {
 	o.ofAPI = ofAPI
 }
 
-// askAPI holds no lock while the API works: it may read files, and replies to pings must not wait for that.
+// askAPI calls ofAPI without holding the lock, because the API may read files, and replies to pings must not wait for that.
 func (o *ownFacts) askAPI() APIFacts {
 	o.mu.Lock()
 	ask := o.ofAPI
@@ -132,17 +146,20 @@ func (o *ownFacts) askAPI() APIFacts {
 	return ask()
 }
 
-// noteTerm notes that this node leads from now on.
+// noteTerm records in the node's Facts that the node has just become leader.
 func (l *leadership) noteTerm() {
 	var gap time.Duration
 	if heard := l.raft.LastContact(); !heard.IsZero() {
 		gap = time.Since(heard)
 	}
-	l.peers.facts.update(func(f *Facts) { f.LeaderSinceMs, f.LeaderGap = l.wall().UnixMilli(), gap })
+	l.peers.facts.update(func(f *Facts) {
+		f.LeaderSinceMs = l.wall().UnixMilli()
+		f.LeaderGap = gap
+	})
 	l.peers.rates.begin(latenciesOf(l.metrics.commitSeconds))
 }
 
-// sample keeps the facts, and on the leader the rates, up to date until ctx ends.
+// sample keeps the node's Facts up to date until ctx ends. On the leader, it also updates the rates.
 func (n *Node) sample(ctx context.Context) {
 	type reading struct {
 		store, commit latencies
@@ -152,22 +169,29 @@ func (n *Node) sample(ctx context.Context) {
 	ticker := time.NewTicker(sampleEvery)
 	defer ticker.Stop()
 	for i := 0; ; i = (i + 1) % len(window) {
-		api, secrets := n.askAPI(), n.secretPrints()
-		old, now := window[i], reading{latenciesOf(n.metrics.storeSeconds), latenciesOf(n.metrics.commitSeconds), api}
+		api := n.askAPI()
+		secrets := n.secretPrints()
+		old := window[i]
+		now := reading{latenciesOf(n.metrics.storeSeconds), latenciesOf(n.metrics.commitSeconds), api}
 		window[i] = now
 		api.InvalidSignatures -= old.api.InvalidSignatures
 		api.LockFailures -= old.api.LockFailures
 		n.ownFacts.update(func(f *Facts) {
-			f.APIFacts, f.Secrets, f.DiskFloor, f.StoreBytes = api, secrets, n.disk.floor(), n.disk.store.Load()
-			f.StoreP99, f.CommitP99 = now.store.since(old.store).steadyP99(), now.commit.since(old.commit).steadyP99()
+			f.APIFacts = api
+			f.Secrets = secrets
+			f.DiskFloor = n.disk.floor()
+			f.StoreBytes = n.disk.store.Load()
+			f.StoreP99 = now.store.since(old.store).steadyP99()
+			f.CommitP99 = now.commit.since(old.commit).steadyP99()
 			f.SnapshotFailures, f.SnapshotError = n.snapshots.Failures(FactsWindow)
 			f.Clones = n.handshake.callers.clones(time.Now())
 			if c := n.handshake.certificates; c != nil {
 				f.CertificateEndMs = c.expires().UnixMilli()
 			}
 		})
-		if term := n.roster.readyTerm.Load(); term != 0 {
-			n.rates.record(term, n.leadership.transport.Planned(term), n.peers.wall(), n.peers.members(), latenciesOf(n.metrics.commitSeconds))
+		if term := n.clusterView.readyTerm.Load(); term != 0 {
+			planned := n.leadership.transport.Planned(term)
+			n.rates.record(term, planned, n.peers.wall(), n.peers.members(), latenciesOf(n.metrics.commitSeconds))
 		}
 		select {
 		case <-ctx.Done():
@@ -177,8 +201,8 @@ func (n *Node) sample(ctx context.Context) {
 	}
 }
 
-// The buckets of the histograms of writes and commits: the first ends at firstLatency, each other at twice the one
-// before.
+// These constants define the buckets of the histograms of writes and commits. The first bucket ends at firstLatency, and
+// each further one at twice the end of the previous.
 const (
 	firstLatency   = 250 * time.Microsecond
 	latencyBuckets = 16
@@ -211,9 +235,12 @@ func (l latencies) quantile(q float64) time.Duration {
 		return 0
 	}
 	i := slices.IndexFunc(l[:], func(n uint64) bool { return float64(n) >= rank })
-	low, high, below := time.Duration(0), firstLatency<<i, uint64(0)
+	low := time.Duration(0)
+	high := firstLatency << i
+	below := uint64(0)
 	if i > 0 {
-		low, below = high/2, l[i-1]
+		low = high / 2
+		below = l[i-1]
 	}
 	return low + time.Duration(float64(high-low)*(rank-float64(below))/float64(l[i]-below))
 }

@@ -6,19 +6,20 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// metrics are counted while the node works. stateCollector reports everything that can be read on demand.
+// metrics holds the metrics that the node updates while it works. Values that can be read at the time of a scrape come from
+// stateCollector instead.
 type metrics struct {
 	batchCalls    prometheus.Histogram
 	commitSeconds prometheus.Histogram
 	storeSeconds  prometheus.Histogram
 	applySeconds  prometheus.Histogram
-	// captureSeconds and persistSeconds are the two parts of a snapshot.
+	// captureSeconds and persistSeconds time the two phases of taking a snapshot: capturing the state, and writing it.
 	captureSeconds prometheus.Histogram
 	persistSeconds prometheus.Histogram
 	rejected       prometheus.Counter
 	unknown        prometheus.Counter
 	stalls         prometheus.Counter
-	strains        prometheus.Counter
+	starvations    prometheus.Counter
 	clockOffset    prometheus.Gauge
 	diskFree       prometheus.Gauge
 	diskFloor      prometheus.Gauge
@@ -69,7 +70,7 @@ func newMetrics(registry prometheus.Registerer) *metrics {
 			Name: "syllecta_raft_replication_stalls_total",
 			Help: "Elections that this node called as leader because a responding member received no log entries.",
 		}),
-		strains: prometheus.NewCounter(prometheus.CounterOpts{
+		starvations: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "syllecta_process_strains_total",
 			Help: "Times this process waited so long for CPU time that it could have missed an election timeout.",
 		}),
@@ -87,7 +88,7 @@ func newMetrics(registry prometheus.Registerer) *metrics {
 		}),
 	}
 	registry.MustRegister(m.batchCalls, m.commitSeconds, m.storeSeconds, m.applySeconds, m.captureSeconds, m.persistSeconds,
-		m.rejected, m.unknown, m.stalls, m.strains, m.clockOffset, m.diskFree, m.diskFloor)
+		m.rejected, m.unknown, m.stalls, m.starvations, m.clockOffset, m.diskFree, m.diskFloor)
 	return m
 }
 
@@ -158,7 +159,7 @@ func (c *stateCollector) Collect(out chan<- prometheus.Metric) {
 	gauge := func(name string, v float64) {
 		out <- prometheus.MustNewConstMetric(c.descs[name], prometheus.GaugeValue, v)
 	}
-	n.State.glance(func(m *fsm.Machine) {
+	n.State.readUnlessDropped(func(m *fsm.Machine) {
 		gauge("syllecta_fsm_applied_index", float64(m.Index()))
 		gauge("syllecta_fsm_clock_seconds", float64(m.ClockMs())/1000)
 		gauge("syllecta_fsm_records", float64(m.Records()))
@@ -170,12 +171,14 @@ func (c *stateCollector) Collect(out chan<- prometheus.Metric) {
 		gauge("syllecta_fsm_events_held", float64(m.Events(fsm.EventHeld)))
 		gauge("syllecta_fsm_events_settled", float64(m.Events(fsm.EventProcessed)+m.Events(fsm.EventIgnored)))
 	})
+
 	gauge("syllecta_store_bytes", float64(n.disk.store.Load()))
 	gauge("syllecta_store_memory_bytes", float64(n.disk.storeMemory.Load()))
 	gauge("syllecta_scrub_due_timestamp_seconds", float64(n.snapshots.erasures.dueMs(n.cfg.ScrubAfter))/1000)
 	calls, bytes := n.proposer.Queued()
 	gauge("syllecta_proposer_queue_calls", float64(calls))
 	gauge("syllecta_proposer_queue_bytes", float64(bytes))
+
 	_, known := n.Leader()
 	gauge("syllecta_raft_leader", truth(n.IsLeader()))
 	gauge("syllecta_raft_has_leader", truth(known))
@@ -183,6 +186,7 @@ func (c *stateCollector) Collect(out chan<- prometheus.Metric) {
 	gauge("syllecta_raft_recent_elections", float64(RecentElections(n.Rates(), n.peers.wall())))
 	gauge("syllecta_raft_commit_index", float64(n.logs.Flushed(n.raft.CommitIndex())))
 	gauge("syllecta_raft_last_index", float64(n.raft.LastIndex()))
+
 	status := n.Status()
 	gauge("syllecta_raft_voters", float64(status.Voters))
 	gauge("syllecta_raft_healthy_voters", float64(status.HealthyVoters))
@@ -201,7 +205,7 @@ func (c *stateCollector) Collect(out chan<- prometheus.Metric) {
 		gauge("syllecta_certificate_expiry_timestamp_seconds", float64(c.expires().Unix()))
 	}
 	gauge("syllecta_raft_behind_seconds", n.State.behind().Seconds())
-	if ago, ok := n.roster.lastContact(); ok {
+	if ago, ok := n.clusterView.lastContact(); ok {
 		gauge("syllecta_raft_last_contact_seconds", ago.Seconds())
 	}
 }

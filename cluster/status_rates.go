@@ -9,48 +9,56 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// keptMinutes is how many minutes the rates look back.
+// keptMinutes is the number of minutes for which the per-minute statistics are kept.
 const keptMinutes = 60
 
-// Minute is what the cluster did in one minute, by the leader's wall clock. Its slices never change.
+// Minute describes the cluster's activity in one minute of the leader's wall clock. Its slices are read-only.
 type Minute struct {
 	AtMs     int64
 	Revision RatesRevision
-	// Leader led last in this minute. Elections counts the leaders that took the place of another, except by a planned transfer.
+	// Leader is the last node that was the leader in this minute. Elections counts the changes of leader, except planned
+	// transfers.
 	Leader    string
 	Elections int64
-	// Members are all nodes at the end of the minute. Away are those that did not respond at some time in it.
+	// Members lists all nodes at the end of the minute. Away lists the nodes that did not respond at some time during the
+	// minute.
 	Members, Away            []string
 	Claims, Replays, Refused int64
-	P50, P99                 time.Duration // of Leader's commits
+	P50, P99                 time.Duration // latencies of the commits at Leader
 }
 
-// RatesRevision orders the changes of the rates. A term has one leader, so no two changes have the same.
+// RatesRevision orders the updates of the per-minute statistics. Only the leader makes updates, and a term has only one
+// leader, so each update has a unique revision.
 type RatesRevision struct{ Term, Change uint64 }
 
 func (r RatesRevision) after(other RatesRevision) bool {
 	return cmp.Or(cmp.Compare(r.Term, other.Term), cmp.Compare(r.Change, other.Change)) > 0
 }
 
-// rates holds the last hour. The leader writes it. The reply to a ping carries the minutes that the asking node lacks, so
-// the hour lasts as long as one node runs, and takes no room in the log. A change of leader loses the counts of
-// about a second.
+// rates holds the statistics of the last hour, as one Minute for each minute. The leader records them. Nodes ping each other,
+// and the reply to a ping carries the Minute values that the asking node lacks. So every node has a copy, the statistics survive
+// as long as at least one node runs, and they take no space in the log. A change of leader loses the counts of about a second.
+//
+// mu guards the field `minutes`, in which both the times and the revisions ascend. Lock the mutex `recording` before mu, and
+// before State.mu.
 type rates struct {
 	state *State
 
 	mu      sync.Mutex
 	minutes []Minute // oldest first
 
-	// recording guards what the leader saw when it last recorded.
+	// The mutex `recording` guards the fields below. They hold the values that the leader read in its last call of the
+	// method record.
 	recording   sync.Mutex
 	epoch       uint64
 	usage       fsm.DayUsage
 	silent      []string
 	commits     latencies
-	minuteBegan latencies // commits, when the newest minute began
+	minuteBegan latencies // the value of the field commits when the newest minute began
 }
 
-// Rates returns the minutes in which the cluster had a leader, oldest first, up to an hour before the newest.
+// Rates returns the statistics for each minute in which the cluster had a leader, oldest first. They go back at most an hour
+// from the newest minute.
 func (r *rates) Rates() []Minute { return r.since(RatesRevision{}) }
 
 // RecentElections counts the elections of the minutes that began less than FactsWindow before now.
@@ -83,7 +91,9 @@ func (r *rates) newest() Minute {
 	return r.minutes[len(r.minutes)-1]
 }
 
-// merge keeps the minutes that are news. Each replaces those with a later date, too: a wall clock was set back.
+// merge adds each of the given Minute values whose revision is newer than the last known revision. Such a value replaces the
+// stored value for the same minute. It also replaces the values for later minutes, which exist after a wall clock was set
+// back.
 func (r *rates) merge(changed ...Minute) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -98,37 +108,44 @@ func (r *rates) merge(changed ...Minute) {
 	}
 }
 
-// begin makes a new leader count from now on, and not what it has applied as a follower.
+// begin makes a new leader start counting at this moment. The leader's counts thus leave out the entries that it applied
+// while it was a follower.
 func (r *rates) begin(commits latencies) {
 	r.recording.Lock()
 	defer r.recording.Unlock()
 	r.addUsage(&Minute{})
-	r.commits, r.minuteBegan, r.silent = commits, commits, nil
+	r.commits = commits
+	r.minuteBegan = commits
+	r.silent = nil
 }
 
-// record adds what has happened since the last call to the current minute. planned says that the term began with a transfer.
+// record adds the activity since its last call to the current minute. The parameter planned is true if the term began with a
+// transfer of leadership.
 func (r *rates) record(term uint64, planned bool, now time.Time, members []NodeStatus, commits latencies) {
 	r.recording.Lock()
 	defer r.recording.Unlock()
 	m := r.newest()
 	before := m.Revision
 	if atMs := now.Truncate(time.Minute).UnixMilli(); atMs != m.AtMs {
-		m, r.minuteBegan = Minute{AtMs: atMs}, r.commits
+		m = Minute{AtMs: atMs}
+		r.minuteBegan = r.commits
 	}
 	if before.Term != 0 && before.Term != term && !planned {
 		m.Elections++
 	}
-	m.Revision, r.commits = RatesRevision{term, before.Change + 1}, commits
+	m.Revision = RatesRevision{term, before.Change + 1}
+	r.commits = commits
 	if l := commits.since(r.minuteBegan); l != (latencies{}) {
-		m.P50, m.P99 = l.quantile(0.5), l.quantile(0.99)
+		m.P50 = l.quantile(0.5)
+		m.P99 = l.quantile(0.99)
 	}
 	r.addUsage(&m)
 	r.addMembers(&m, members)
 	r.merge(m)
 }
 
-// addUsage adds by how much the usage of all tenants has grown. The state of another epoch is a restored one, whose usage
-// did not happen now.
+// addUsage adds to m how much the usage of all tenants has grown since the last call. It adds nothing if the state's epoch
+// has changed. A new epoch means that the state was restored, so its usage counters are from another time.
 func (r *rates) addUsage(m *Minute) {
 	r.state.read(func(machine *fsm.Machine) {
 		total, today := machine.TotalUsage(r.usage.Day)
@@ -138,14 +155,17 @@ func (r *rates) addUsage(m *Minute) {
 			m.Replays += grown(fsm.MeterReplays)
 			m.Refused += grown(fsm.MeterRejected)
 		}
-		r.epoch, r.usage = machine.Epoch(), today
+		r.epoch = machine.Epoch()
+		r.usage = today
 	})
 }
 
-// addMembers notes a node as away if it is silent twice in a row. One that has just joined may not have been asked yet.
+// addMembers records the members in m. A member counts as away only if it is unreachable in two consecutive calls, because a
+// member that has just joined may not have been pinged yet.
 func (r *rates) addMembers(m *Minute, members []NodeStatus) {
 	silentBefore := r.silent
-	m.Members, r.silent = nil, nil
+	m.Members = nil
+	r.silent = nil
 	for i := range members {
 		n := &members[i]
 		m.Members = append(m.Members, n.ID)

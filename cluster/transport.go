@@ -15,27 +15,32 @@ import (
 )
 
 const (
-	// preambleDeadline bounds how long a new connection may take for its TLS handshake and hello.
+	// preambleDeadline limits how long a new connection may take for its TLS handshake and its hello. The hello is the first
+	// message, in which a node identifies itself.
 	preambleDeadline = 5 * time.Second
-	// maxUnknownConns bounds the connections whose hello has not arrived yet. maxInboundConns bounds the others,
+	// maxUnknownConns limits the connections whose hello has not arrived yet. maxInboundConns limits the others,
 	// including raft's. Each node normally has a handful.
 	maxUnknownConns = 64
 	maxInboundConns = 256
-	// maxUnknownFromHost bounds the part of maxUnknownConns that one host may take, so that it cannot keep the others
-	// out.
+	// maxUnknownFromHost limits how many of maxUnknownConns one host may take, so that it cannot keep other hosts out.
 	maxUnknownFromHost = 16
-	// dialTimeout bounds connecting to another node. It is short because a member that changed its address leaves a
-	// dead one behind, and because a member that was cut off is found again only by the next attempt.
+	// dialTimeout limits the time to connect to another node. It is short, because an attempt that gets no answer delays the
+	// next attempt. That happens in two cases: a member has moved and the attempt goes to its old address, or a member was
+	// cut off from the network when the attempt began.
 	dialTimeout = time.Second
 )
 
-// errHandshake means that TLS failed on a connection to another node: the two accept no certificate of each other.
+// errHandshake means that the TLS handshake with another node failed, as when one node rejects the other's certificate.
 var errHandshake = errors.New("TLS")
 
 var errWireClosed = errors.New("the connections between nodes are closed")
 
-// wire is the listener for other nodes. It passes raft's connections on as a raft.StreamLayer and serves the others
-// itself.
+// wire is the listener for other nodes. It passes raft's connections on as a raft.StreamLayer, and serves the other
+// connections itself.
+//
+// Until a connection's hello is accepted, the limiter preauth counts the connection. From then until it is closed, the
+// connection holds one slot in a semaphore: the field joinSlots for the join service, and otherwise the field slots. mu guards
+// conns, which is nil after Close.
 type wire struct {
 	listener  net.Listener
 	handshake *handshake
@@ -52,7 +57,7 @@ type wire struct {
 	refused   refusalLog
 
 	mu    sync.Mutex
-	conns map[net.Conn]stream // inbound connections, closed on shutdown; 0 until the hello has arrived
+	conns map[net.Conn]stream // the kind of each inbound connection; 0 until its hello has arrived
 }
 
 // addr is a configured address. It may contain a host name where net.TCPAddr wants an IP.
@@ -81,7 +86,8 @@ func listenWire(p *handshake, log *slog.Logger) (*wire, error) {
 	}, nil
 }
 
-// serve accepts connections until the wire is closed. peers answers the other members, join any node.
+// serve starts accepting connections, until the wire is closed. The parameter `peers` is the RPC service that only members
+// may call. The parameter `join` is the RPC service that any node may call.
 func (w *wire) serve(peers, join any) error {
 	err := errors.Join(w.services[streamPeer].RegisterName("Peer", peers),
 		w.services[streamJoin].RegisterName("Join", join))
@@ -99,7 +105,7 @@ func (w *wire) acceptLoop() {
 			return
 		}
 		if err != nil {
-			// Out of file descriptors, say: wait for some to come back instead of spinning.
+			// The process may be out of file descriptors. Wait for some to be freed instead of spinning.
 			select {
 			case <-w.done:
 				return
@@ -130,12 +136,13 @@ func (w *wire) route(conn net.Conn) {
 		conn.Close()
 		return
 	}
+
 	in := &inboundConn{Conn: secured, release: sync.OnceFunc(func() {
 		w.untrack(conn)
 		<-w.slotsOf(kind)
 	})}
 	known()
-	w.sort(conn, kind)
+	w.setKind(conn, kind)
 	if kind == streamJoin {
 		in.Conn = &limitedConn{Conn: secured, left: maxJoinBytes}
 	}
@@ -150,7 +157,8 @@ func (w *wire) route(conn net.Conn) {
 	}
 }
 
-// receive does the handshake of an inbound connection. On success it takes one of the slots.
+// receive does the handshake of an inbound connection. On success, it has taken a slot in the semaphore for that kind of
+// connection (see slotsOf).
 func (w *wire) receive(conn net.Conn) (net.Conn, stream, error) {
 	_ = conn.SetDeadline(time.Now().Add(w.preamble))
 	var certified raft.ServerID
@@ -163,8 +171,10 @@ func (w *wire) receive(conn net.Conn) (net.Conn, stream, error) {
 		if err != nil {
 			return nil, 0, fmt.Errorf("TLS: %w", err)
 		}
-		conn, certified = secured, id
+		conn = secured
+		certified = id
 	}
+
 	kind, caller, err := readHello(conn)
 	if err != nil {
 		return nil, 0, err
@@ -178,8 +188,10 @@ func (w *wire) receive(conn net.Conn) (net.Conn, stream, error) {
 		}
 	}
 	if refusal != nil {
-		return nil, 0, errors.Join(fmt.Errorf("%s: %w", caller.NodeID, refusal), writeHello(conn, kind, w.handshake.refuse(refusal)))
+		return nil, 0, errors.Join(fmt.Errorf("%s: %w", caller.NodeID, refusal),
+			writeHello(conn, kind, w.handshake.refuse(refusal)))
 	}
+
 	if err := writeHello(conn, kind, w.handshake.introduce(streamJoin, "")); err != nil {
 		<-w.slotsOf(kind)
 		return nil, 0, err
@@ -189,6 +201,7 @@ func (w *wire) receive(conn net.Conn) (net.Conn, stream, error) {
 	} else {
 		_ = conn.SetDeadline(time.Time{})
 	}
+
 	w.handshake.noteMember(caller)
 	if kind == streamPeer {
 		conn = &callerConn{Conn: conn, callers: &w.handshake.callers, from: Clone{string(caller.NodeID), caller.RaftAddr}}
@@ -225,8 +238,8 @@ func (w *wire) track(conn net.Conn) bool {
 	return true
 }
 
-// sort notes the purpose of a connection.
-func (w *wire) sort(conn net.Conn, kind stream) {
+// setKind notes the purpose of a connection.
+func (w *wire) setKind(conn net.Conn, kind stream) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if _, ok := w.conns[conn]; ok {
@@ -261,7 +274,8 @@ func (w *wire) Accept() (net.Conn, error) {
 	}
 }
 
-// Close implements net.Listener. It ends every connection, and waits for the goroutines of those that are not raft's.
+// Close implements net.Listener. It closes every inbound connection, and waits for the wire's own goroutines, but not for
+// raft's.
 func (w *wire) Close() error {
 	w.mu.Lock()
 	conns := w.conns

@@ -17,7 +17,7 @@ import (
 const (
 	nodeURIScheme = "syllecta"
 	nodeURIPath   = "/node/"
-	// maxCACertificates bounds a bundle of CA certificates. During a rotation it holds two.
+	// maxCACertificates limits a bundle of CA certificates. During a rotation it holds two.
 	maxCACertificates = 16
 )
 
@@ -38,7 +38,7 @@ func NodeURI(clusterName, nodeID string) *url.URL {
 //
 // To replace the CA while all nodes keep accepting each other, finish each step on all nodes before the next one:
 //
-//  1. Add the new CA's certificate to the CA file, beside the old one. Now all nodes trust both.
+//  1. Add the new CA's certificate to the CA file, and keep the old one. Now all nodes trust both.
 //  2. Give each node a certificate and key signed by the new CA.
 //  3. Remove the old CA's certificate from the CA file.
 type nodeCertificates struct {
@@ -50,13 +50,14 @@ type nodeCertificates struct {
 // nodeFiles is the content of the certificate files.
 type nodeFiles struct {
 	own     tls.Certificate
-	id      raft.ServerID // the node that own names
+	id      raft.ServerID // the id of the node that the certificate `own` names
 	ca      *x509.CertPool
 	expires time.Time
 }
 
-// loadNodeCertificates reads the files that cfg names, or returns nil if it names none. Other nodes must accept this
-// node's own certificate, and it must name the node want. If want is "", the certificate determines the node's id.
+// loadNodeCertificates reads the files that cfg names, or returns nil if it names none. This node's certificate must pass
+// the checks that other nodes will make, and its node id must equal the parameter `want`. If `want` is "", the certificate
+// determines the node's id.
 func loadNodeCertificates(cfg Config, want raft.ServerID) (*nodeCertificates, error) {
 	if cfg.NodeCAFile == "" && cfg.NodeCertFile == "" && cfg.NodeKeyFile == "" {
 		return nil, nil
@@ -133,19 +134,20 @@ func (c *nodeCertificates) server() *tls.Config {
 			own := c.files.Current().own
 			return &own, nil
 		},
-		// VerifyConnection does all of the verifying, for its words and for the CA of this moment.
+		// VerifyConnection does all the verification, because it gives clearer errors and uses the current CA.
 		ClientAuth: tls.RequireAnyClientCert,
 		VerifyConnection: func(s tls.ConnectionState) error {
 			_, err := c.verify(s, x509.ExtKeyUsageClientAuth)
 			return err
 		},
-		// Without tickets nobody resumes a session from before the CA changed. Connections last: there is nothing to
-		// save by resuming.
+		// Session tickets are disabled, so that a peer cannot resume a session that began before the CA changed. Resuming
+		// would save nothing anyway, because connections are long-lived.
 		SessionTicketsDisabled: true,
 	}
 }
 
-// client returns the TLS configuration for connecting to the node expect; "" means any node of this cluster.
+// client returns the TLS configuration for connecting to the node whose id is `expect`. If `expect` is "", any node of this
+// cluster is accepted.
 func (c *nodeCertificates) client(expect raft.ServerID) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13,
@@ -153,7 +155,7 @@ func (c *nodeCertificates) client(expect raft.ServerID) *tls.Config {
 			own := c.files.Current().own
 			return &own, nil
 		},
-		// Host names are not what is verified: VerifyConnection runs in any case, and looks for the node.
+		// This skips the check of host names. VerifyConnection still runs, and verifies the chain and the node's id.
 		InsecureSkipVerify: true,
 		VerifyConnection: func(s tls.ConnectionState) error {
 			id, err := c.verify(s, x509.ExtKeyUsageServerAuth)
@@ -200,7 +202,7 @@ func (c *nodeCertificates) verifyChain(ca *x509.CertPool, chain []*x509.Certific
 			expires = end
 		}
 	}
-	id, err = c.role(leaf)
+	id, err = c.nodeOf(leaf)
 	return id, expires, err
 }
 
@@ -230,8 +232,8 @@ func pathEnd(path []*x509.Certificate) time.Time {
 	return end
 }
 
-// role returns the node that a certificate names. It fails if the certificate names another cluster or anything else.
-func (c *nodeCertificates) role(leaf *x509.Certificate) (raft.ServerID, error) {
+// nodeOf returns the node that a certificate names. It fails unless the certificate names a node of this cluster.
+func (c *nodeCertificates) nodeOf(leaf *x509.Certificate) (raft.ServerID, error) {
 	clusterName, id, err := ParseNodeURI(leaf)
 	if err != nil {
 		return "", fmt.Errorf("%s is not that of a node: %w", describe(leaf), err)
@@ -243,14 +245,15 @@ func (c *nodeCertificates) role(leaf *x509.Certificate) (raft.ServerID, error) {
 	return raft.ServerID(id), nil
 }
 
-// ParseNodeURI returns the cluster and the node that a certificate names. It fails if the certificate does not have
-// exactly one URI as NodeURI returns it.
+// ParseNodeURI returns the cluster and the node that a certificate names. The certificate must have exactly one URI, in the
+// form that NodeURI returns.
 func ParseNodeURI(cert *x509.Certificate) (clusterName, nodeID string, err error) {
 	if len(cert.URIs) != 1 {
 		return "", "", fmt.Errorf("it names %d URIs, not one such as %s", len(cert.URIs), NodeURI("cluster", "node"))
 	}
 	u := cert.URIs[0]
-	clusterName, nodeID = u.Host, strings.TrimPrefix(u.Path, nodeURIPath)
+	clusterName = u.Host
+	nodeID = strings.TrimPrefix(u.Path, nodeURIPath)
 	if !namePattern.MatchString(clusterName) || !namePattern.MatchString(nodeID) ||
 		u.String() != NodeURI(clusterName, nodeID).String() {
 		return "", "", fmt.Errorf("its URI %q is not one such as %s", u, NodeURI("cluster", "node"))
@@ -303,7 +306,7 @@ func readCA(path string) (*x509.CertPool, error) {
 	pool := x509.NewCertPool()
 	for _, cert := range certs {
 		if !cert.IsCA {
-			// As a root it would be trusted as it is, with no CA having a say.
+			// Every certificate in the pool is trusted as it is. So this one would be accepted although no CA has signed it.
 			return nil, fmt.Errorf("%s: %s is not that of a CA", path, describe(cert))
 		}
 		pool.AddCert(cert)

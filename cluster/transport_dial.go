@@ -14,12 +14,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// located joins a node's id and address, so that dial checks which node responds there.
+// located joins a node's id and address as "id@address". Given such a value, dial checks that the node at the address has
+// that id.
 func located(id raft.ServerID, at raft.ServerAddress) raft.ServerAddress {
 	return raft.ServerAddress(id) + "@" + at
 }
 
-// locate splits what located has joined. Without an id, any node may respond.
+// locate splits a value of the form "id@address" into id and address. id is "" for a bare address, at which any node may
+// respond.
 func locate(to raft.ServerAddress) (id raft.ServerID, at string) {
 	if id, at, ok := strings.Cut(string(to), "@"); ok {
 		return raft.ServerID(id), at
@@ -27,14 +29,14 @@ func locate(to raft.ServerAddress) (id raft.ServerID, at string) {
 	return "", string(to)
 }
 
-// dial opens a stream to another node. to is its address, with or without its id (see located).
+// dial opens a stream to another node. The parameter `to` is the node's address, either bare or in the form "id@address".
 func (hs *handshake) dial(ctx context.Context, to raft.ServerAddress, kind stream) (net.Conn, hello, error) {
 	id, at := locate(to)
 	conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", at)
 	if err != nil {
 		return nil, hello{}, err
 	}
-	// The handshake ends with ctx, whichever end it waits for.
+	// A deadline in the past aborts the handshake when ctx ends, whether it is reading or writing.
 	defer context.AfterFunc(ctx, func() { conn.SetDeadline(time.Unix(1, 0)) })()
 	secured, answer, err := hs.shakeHands(ctx, conn, id, kind)
 	if err != nil {
@@ -66,7 +68,7 @@ func (hs *handshake) shakeHands(ctx context.Context, conn net.Conn, id raft.Serv
 	}
 	_, answer, err := readHello(conn)
 	if hs.certificates == nil && (errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)) {
-		err = errors.Join(errNotOurs, err) // as a node does that expects TLS
+		err = errors.Join(errNotOurs, err) // a node that expects TLS closes the connection in this way
 	}
 	if err != nil {
 		return nil, hello{}, fmt.Errorf("its hello: %w", err)

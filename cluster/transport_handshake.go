@@ -10,23 +10,24 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// handshake creates this node's hello for each connection and checks the hellos of other nodes.
+// handshake creates this node's hello for each connection, and checks the hellos of other nodes. A hello is the first
+// message on a connection, in which a node identifies itself.
 type handshake struct {
 	cfg          Config
 	diskID       string
 	binding      *clusterBinding
-	certificates *nodeCertificates // nil for a wire in plain text
+	certificates *nodeCertificates // nil if connections between nodes do not use TLS
 
-	roster    *roster
-	addresses *addressBook // learns the current address of each member that connects
-	callers   callers
-	rivals    rivals
+	clusterView *clusterView
+	addresses   *addressBook // learns the current address of each member that connects
+	callers     callers
+	rivals      rivals
 }
 
 func newHandshake(cfg Config, nodeID raft.ServerID, diskID string, binding *clusterBinding) *handshake {
 	return &handshake{
 		cfg: cfg, diskID: diskID, binding: binding,
-		roster: &roster{self: nodeID}, addresses: newAddressBook(nodeID, cfg.RaftAdvertise),
+		clusterView: &clusterView{self: nodeID}, addresses: newAddressBook(nodeID, cfg.RaftAdvertise),
 	}
 }
 
@@ -35,7 +36,7 @@ func (hs *handshake) introduce(kind stream, to raft.ServerID) hello {
 	h := hello{
 		ClusterName: hs.cfg.ClusterName,
 		ClusterID:   hs.binding.clusterID(),
-		NodeID:      hs.roster.self,
+		NodeID:      hs.clusterView.self,
 		DiskID:      hs.diskID,
 		Version:     hs.cfg.Version,
 		Feature:     hs.cfg.featureLevel,
@@ -43,9 +44,11 @@ func (hs *handshake) introduce(kind stream, to raft.ServerID) hello {
 		RaftAddr:    hs.cfg.RaftAdvertise,
 	}
 	if kind == streamJoin {
-		h.GossipAddr, h.HTTPURL = hs.cfg.GossipAdvertise, hs.cfg.HTTPURL
-		h.Expect, h.NonVoter = hs.cfg.BootstrapExpect, hs.cfg.NonVoter
-		h.HasState = hs.roster.hasState()
+		h.GossipAddr = hs.cfg.GossipAdvertise
+		h.HTTPURL = hs.cfg.HTTPURL
+		h.Expect = hs.cfg.BootstrapExpect
+		h.NonVoter = hs.cfg.NonVoter
+		h.HasState = hs.clusterView.hasState()
 	}
 	return h
 }
@@ -53,29 +56,31 @@ func (hs *handshake) introduce(kind stream, to raft.ServerID) hello {
 // refuse returns the hello that rejects a connection.
 func (hs *handshake) refuse(because *Refusal) hello {
 	h := hs.introduce(streamJoin, "")
-	h.Refused, h.Detail = because.Reason, because.Detail
-	h.Term, h.Leading = hs.roster.term(), hs.roster.IsLeader()
+	h.Refused = because.Reason
+	h.Detail = because.Detail
+	h.Term = hs.clusterView.term()
+	h.Leading = hs.clusterView.IsLeader()
 	return h
 }
 
-// checkHello returns why a node may not connect, or nil. certified is the node that its certificate names; "" without
-// TLS.
+// checkHello returns the reason why the node that sent h may not connect, or nil if it may. The parameter `certified` is the
+// node id in the sender's certificate, or "" without TLS.
 func (hs *handshake) checkHello(kind stream, h hello, certified raft.ServerID) *Refusal {
 	switch {
 	case kind != streamRaft && kind != streamPeer && kind != streamJoin:
 		return &Refusal{ReasonOtherCluster, fmt.Sprintf("this node does not serve streams of kind %q", byte(kind))}
-	case h.To != "" && h.To != hs.roster.self:
-		return &Refusal{ReasonUnknownNode, fmt.Sprintf("this is %s, not %s", hs.roster.self, h.To)}
+	case h.To != "" && h.To != hs.clusterView.self:
+		return &Refusal{ReasonUnknownNode, fmt.Sprintf("this is %s, not %s", hs.clusterView.self, h.To)}
 	case hs.certificates != nil && certified != h.NodeID:
 		return &Refusal{ReasonOtherCluster, fmt.Sprintf("the certificate is that of %s, not of %s", certified, h.NodeID)}
 	}
 	return hs.checkPeer(kind, h)
 }
 
-// noteMember notes the current address in the hello of a member.
+// noteMember records the address in h as the sender's current address, if the sender is a member of this cluster.
 func (hs *handshake) noteMember(h hello) {
 	own := hs.binding.clusterID()
-	if own != "" && h.ClusterID == own && hs.roster.check(h.NodeID, h.DiskID) == nil {
+	if own != "" && h.ClusterID == own && hs.clusterView.check(h.NodeID, h.DiskID) == nil {
 		hs.addresses.learn(h)
 	}
 }
@@ -85,7 +90,9 @@ func (hs *handshake) checkPeer(kind stream, h hello) *Refusal {
 	own := hs.binding.clusterID()
 	switch {
 	case h.ClusterName != hs.cfg.ClusterName:
-		return &Refusal{ReasonOtherCluster, fmt.Sprintf("it belongs to cluster %q, this node to %q", h.ClusterName, hs.cfg.ClusterName)}
+		return &Refusal{
+			ReasonOtherCluster, fmt.Sprintf("it belongs to cluster %q, this node to %q", h.ClusterName, hs.cfg.ClusterName),
+		}
 	case kind == streamJoin:
 		if h.isRival(own) {
 			hs.rivals.heard(h)
@@ -95,7 +102,7 @@ func (hs *handshake) checkPeer(kind stream, h hello) *Refusal {
 		return &Refusal{ReasonOtherCluster, fmt.Sprintf("it belongs to cluster %s, this node to %s",
 			orNone(h.ClusterID), orNone(own))}
 	}
-	return hs.roster.check(h.NodeID, h.DiskID)
+	return hs.clusterView.check(h.NodeID, h.DiskID)
 }
 
 func differentDisk(id raft.ServerID) string {
@@ -111,7 +118,7 @@ func orNone(clusterID string) string {
 	return clusterID
 }
 
-// rejection is the hello of a node that rejects a connection of this one.
+// rejection is the error for a connection that another node has rejected. It holds that node's hello.
 type rejection struct{ by hello }
 
 func (r *rejection) Error() string {
@@ -120,7 +127,8 @@ func (r *rejection) Error() string {
 
 func (r *rejection) Unwrap() error { return &Refusal{r.by.Refused, r.by.Detail} }
 
-// saysRemoved returns the hello in err of a member of this cluster which says that this node was removed.
+// saysRemoved reports whether err is a rejection in which a member of this cluster says that this node was removed. It also
+// returns that member's hello.
 func (hs *handshake) saysRemoved(err error) (by hello, ok bool) {
 	var r *rejection
 	if !errors.As(err, &r) || r.by.Refused != ReasonRemovedNode {
@@ -148,12 +156,12 @@ func (hs *handshake) checkResponse(kind stream, to raft.ServerID, answer hello) 
 //
 //	magic "SYLW" · version u8 · kind u8 · length u16 · JSON
 //
-// Every version keeps the first eight bytes.
+// The layout of the first eight bytes is the same in every version of the protocol.
 const (
 	helloMagic   = "SYLW"
 	helloVersion = 1
 	helloBytes   = 8
-	// maxHelloBytes bounds the JSON of a hello, which may come from any host.
+	// maxHelloBytes limits the JSON of a hello, which may come from any host.
 	maxHelloBytes = 4 << 10
 )
 
@@ -163,7 +171,8 @@ type stream byte
 const (
 	streamRaft stream = 'R' // raft's own messages, between members of one cluster
 	streamPeer stream = 'P' // the service between members of one cluster
-	// streamJoin is also for nodes outside of this cluster: to probe each other, to bootstrap a cluster, to join one.
+	// streamJoin is also open to nodes outside this cluster. Nodes use it to probe each other, to bootstrap a cluster, and
+	// to join a cluster.
 	streamJoin stream = 'L'
 )
 
@@ -186,7 +195,8 @@ type hello struct {
 	NonVoter   bool   `json:"nonVoter,omitempty"`
 	HasState   bool   `json:"hasState,omitempty"` // is, or has been, a member of a cluster
 
-	// Term and Leading are set by a node that rejects another one. They show whether its word on a removal counts.
+	// Term and Leading are set by a node that rejects another node. If the rejection says that the other node was removed
+	// from the cluster, that node uses these fields to decide whether to believe it.
 	Term    uint64 `json:"term,omitempty"`
 	Leading bool   `json:"leading,omitempty"`
 	// Refused is why the connection was rejected; "" if it was not.
@@ -214,7 +224,7 @@ func readHello(r io.Reader) (kind stream, h hello, err error) {
 	var head [helloBytes]byte
 	n, err := io.ReadFull(r, head[:])
 	if said := min(n, len(helloMagic)); string(head[:said]) != helloMagic[:said] {
-		return 0, h, errNotOurs // before err: a TLS alert is shorter than a hello
+		return 0, h, errNotOurs // checked before err, because a TLS alert is shorter than a hello's header
 	}
 	if err != nil {
 		return 0, h, err

@@ -120,12 +120,12 @@ func TestCheckHello(t *testing.T) {
 		}
 	}
 	hs := newTestHandshake("n0", "127.0.0.1:1")
-	hs.roster.latest.Store(machine.Directory())
+	hs.clusterView.latest.Store(machine.Directory())
 	if r := hs.checkHello(streamPeer, hello{ClusterName: "syllecta", ClusterID: testCluster, NodeID: "n2"}, ""); r != nil {
 		t.Errorf("before raft has started: %+v", r)
 	}
 	_, transport := raft.NewInmemTransport("n0")
-	hs.roster.raft.Store(startPlainRaft(t, transport, raft.Server{ID: "n0", Address: "n0"}, raft.Server{ID: "n1", Address: "n1"}))
+	hs.clusterView.raft.Store(startPlainRaft(t, transport, raft.Server{ID: "n0", Address: "n0"}, raft.Server{ID: "n1", Address: "n1"}))
 	secured := newTestHandshake("n0", "127.0.0.1:1")
 	secured.certificates = &nodeCertificates{}
 	member := func(id raft.ServerID, disk string) hello {

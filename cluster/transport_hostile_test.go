@@ -127,7 +127,7 @@ func TestJoinFromNowhere(t *testing.T) {
 			t.Errorf("%s: %+v", what, reply)
 		}
 	}
-	if got := n.roster.servers(); len(got) != 1 {
+	if got := n.clusterView.servers(); len(got) != 1 {
 		t.Errorf("%+v", got)
 	}
 }

@@ -11,7 +11,8 @@ import (
 	"syscall"
 )
 
-// preauthLimiter counts the connections whose hello has not arrived yet.
+// preauthLimiter counts the connections whose other end has not yet sent its hello, the message with which a node identifies
+// itself. mu guards the counts, and total is always the sum of byHost.
 type preauthLimiter struct {
 	mu     sync.Mutex
 	total  int
@@ -39,7 +40,8 @@ func (r *preauthLimiter) leave(from net.Addr) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.total--
-	if r.byHost[host]--; r.byHost[host] == 0 {
+	r.byHost[host]--
+	if r.byHost[host] == 0 {
 		delete(r.byHost, host)
 	}
 }
@@ -49,22 +51,25 @@ func hostOf(a net.Addr) string {
 	return host
 }
 
-// refusalLog logs once, not each time, why a host is rejected.
+// refusalLog logs why connections were rejected, but only once for each host and reason. mu guards the field told.
 type refusalLog struct {
 	mu   sync.Mutex
 	told map[string]bool
 }
 
-// maxRefusalsTold bounds what a refusalLog remembers. When it is full, it starts over.
+// maxRefusalsTold limits how many reasons a refusalLog remembers. When it is full, it starts over.
 const maxRefusalsTold = 64
 
 func (l *refusalLog) note(log *slog.Logger, from net.Addr, err error) {
-	host, level := hostOf(from), slog.LevelWarn
+	host := hostOf(from)
+	level := slog.LevelWarn
 	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, os.ErrDeadlineExceeded) {
 		level = slog.LevelDebug // probably a port check
 	}
 	if broken, ok := errors.AsType[*net.OpError](err); ok {
-		err = broken.Err // without the ports, which differ each time
+		// The text of a net.OpError includes port numbers, which differ for each connection. Keep only the cause, so that a
+		// repeated reason is recognised.
+		err = broken.Err
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

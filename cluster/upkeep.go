@@ -9,23 +9,27 @@ import (
 )
 
 const (
-	// tidyEvery is how often a node looks for work that entries have left over.
+	// tidyEvery is how often a node looks for cleanup work that applied entries have left.
 	tidyEvery = time.Second
-	// tidyRest is how long it rests after a step while entries arrive, as a multiple of the time that the step took.
+	// tidyRest sets the pause after a cleanup step while new log entries are being applied. The pause is tidyRest times as
+	// long as the step took.
 	tidyRest = 4
 )
 
-// tidy does the machine's local work in short steps, until ctx ends or the store fails.
+// tidy runs the state machine's cleanup (see fsm.Machine.Tidy) in short steps, until ctx ends or the store fails.
 func (a *applier) tidy(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	for applied := uint64(0); ; {
+	var applied uint64
+	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-timer.C:
 		}
-		// The deletions of a mass expiry could take the last space before the expired results have given theirs back.
+		// Wait while the store lacks disk space. A deletion takes additional space at first, and frees space only when it is
+		// compacted. After many records have expired at once, their deletions could otherwise fill the disk before any space
+		// has been freed.
 		if rows := a.rows.Load(); rows != nil && rows.Cramped() {
 			timer.Reset(tidyEvery)
 			continue
@@ -55,8 +59,8 @@ func (a *applier) tidyStep() (more bool, took time.Duration, err error) {
 	return more, time.Since(start), err
 }
 
-// verifyTables reads the tables of the newest checkpoint once a day, until ctx ends. Damage that nobody reads would otherwise
-// wait for the day on which this node is the only one left.
+// verifyTables reads the table files of the store's newest checkpoint (its snapshot on disk) once a day, until ctx ends.
+// Without this scan, damage in data that is never read could stay unnoticed until no other node has a copy of that data.
 func (n *Node) verifyTables(ctx context.Context) {
 	for pause := firstScanAfter; ; pause = scanEvery {
 		if !ctxtime.Sleep(ctx, pause) {
@@ -68,5 +72,8 @@ func (n *Node) verifyTables(ctx context.Context) {
 	}
 }
 
-// The first scan comes early, because some nodes never run for a day.
-const firstScanAfter, scanEvery = time.Hour, 24 * time.Hour
+// The first scan comes early, because some nodes are restarted before they have run for a whole day.
+const (
+	firstScanAfter = time.Hour
+	scanEvery      = 24 * time.Hour
+)

@@ -11,14 +11,22 @@ import (
 const (
 	// deletionPoll is how often an idle leader looks for a new deletion.
 	deletionPoll = 100 * time.Millisecond
-	// diskReportLag is the time within which a member measures its disk, and the leader learns the result.
+	// diskReportLag is how long it can take until a member has measured its free disk space, and the leader has learned the
+	// result.
 	diskReportLag = housekeepEvery + 2*pingEvery
-	// A step writes a record's key to the log, and to two tombstones. An event has several rows with short keys.
-	deletedKeyCopies, deletedEventBytes = 3, 512
+	// deletedKeyCopies is how many times a step of a deletion writes the key of each deleted record. It writes the key once
+	// to the Raft log, and twice to the store, where each of the record's two rows gets a tombstone.
+	deletedKeyCopies = 3
+	// deletedEventBytes estimates how many bytes a step writes to delete one event. An event has several rows in the store,
+	// with short keys.
+	deletedEventBytes = 512
 )
 
-// advanceDeletions takes the steps of the running deletions in turn, until ctx ends. It rests after each step for as long as the step
-// took, so that the entries of other tenants get at least half of the time.
+// advanceDeletions carries out the running deletions until ctx ends. A deletion removes its data in steps, and each step is
+// one log entry. The deletions take turns, with one step each.
+//
+// After each step, advanceDeletions pauses for as long as the step took. That leaves at least half of the time for the log
+// entries of other tenants.
 func (n *Node) advanceDeletions(ctx context.Context) {
 	searches := make(map[int64]fsm.DeletionSearch)
 	var debts stepDebts
@@ -33,16 +41,18 @@ func (n *Node) advanceDeletions(ctx context.Context) {
 			start := time.Now()
 			step, search, err := n.findStep(number, searches[number])
 			if err == nil && step != nil {
-				start = start.Add(n.awaitRoom(ctx, step, &debts))
+				start = start.Add(n.awaitSpace(ctx, step, &debts)) // the wait does not count towards the pause
 				search, err = n.commitStep(ctx, step, search)
-				debts.last, debts.lastAt = n.applied.get(), time.Now()
+				debts.noteStep(n.applied.get())
 			}
 			pause := time.Since(start)
 			if err != nil {
 				n.log.Debug("cannot commit a step of a deletion", "deletion", fsm.DeletionID(number), "error", err)
-				search, pause = searches[number], deletionPoll
+				search = searches[number]
+				pause = deletionPoll
 			}
-			if next[number] = search; !ctxtime.Sleep(ctx, pause) {
+			next[number] = search
+			if !ctxtime.Sleep(ctx, pause) {
 				return
 			}
 		}
@@ -50,16 +60,18 @@ func (n *Node) advanceDeletions(ctx context.Context) {
 	}
 }
 
-// awaitRoom waits until every member has room for a step, or ctx ends. It returns how long that took.
-func (n *Node) awaitRoom(ctx context.Context, step *fsm.DeletionStep, debts *stepDebts) time.Duration {
+// awaitSpace waits until every member has the disk space for a step, or ctx ends. It returns how long it waited.
+func (n *Node) awaitSpace(ctx context.Context, step *fsm.DeletionStep, debts *stepDebts) time.Duration {
 	bytes := deletedEventBytes * len(step.Events)
 	for _, r := range step.Records {
 		bytes += deletedKeyCopies*(len(r.Scope)+len(r.Key)) + keyRowBytes
 	}
 	defer n.ownFacts.update(func(f *Facts) { f.DeletionsWait = "" })
-	for start := time.Now(); ; {
+	start := time.Now()
+	for {
 		why := debts.take(int64(bytes), n.awaitedMembers())
-		// The first pause only waits for new reports.
+		// Warn only after having waited for diskReportLag, because the members' next measurements of their free space may
+		// end the wait.
 		if why != "" && why != n.ownFacts.get().DeletionsWait && time.Since(start) >= diskReportLag {
 			n.log.Warn("deletions wait", "reason", why)
 			n.ownFacts.update(func(f *Facts) { f.DeletionsWait = why })
@@ -70,7 +82,7 @@ func (n *Node) awaitRoom(ctx context.Context, step *fsm.DeletionStep, debts *ste
 	}
 }
 
-// commitStep commits a step of a deletion, and returns where the search goes on.
+// commitStep commits a step of a deletion, and returns the position from which the search continues.
 func (n *Node) commitStep(ctx context.Context, step *fsm.DeletionStep, next fsm.DeletionSearch) (fsm.DeletionSearch, error) {
 	if err := ctx.Err(); err != nil {
 		return next, err
@@ -87,7 +99,8 @@ func (n *Node) commitStep(ctx context.Context, step *fsm.DeletionStep, next fsm.
 	return next, nil
 }
 
-// findStep reads the rows for a step while entries are applied.
+// findStep searches the store for the data that the next step of a deletion removes. The node keeps applying log entries
+// during the search.
 func (s *State) findStep(number int64, from fsm.DeletionSearch) (step *fsm.DeletionStep, next fsm.DeletionSearch, err error) {
 	var pending fsm.PendingStep
 	var running bool
@@ -99,18 +112,21 @@ func (s *State) findStep(number int64, from fsm.DeletionSearch) (step *fsm.Delet
 	return step, next, err
 }
 
-// Deletions returns the running deletions that this node has applied, and the latest ended ones.
+// Deletions returns the running deletions and the most recently finished ones, according to the entries that this node has
+// applied.
 func (s *State) Deletions() (all []fsm.Deletion) {
 	s.read(func(m *fsm.Machine) { all = m.Deletions() })
 	return all
 }
 
-// PreviewDeletion counts what a deletion would remove. It takes turns with the listings of records, and more says that it has stopped
-// at their limit. It returns ErrNotLeader, or an error of CatchUp.
+// PreviewDeletion counts the locks and records that a deletion would remove. Like a request that lists records, it takes
+// turns with other searches, and has a time limit. If it stops at that limit, `more` is true and the counts are incomplete.
+// An error is ErrNotLeader, or an error of CatchUp.
 func (q *requests) PreviewDeletion(ctx context.Context, of fsm.DeleteRecords) (p fsm.DeletionPreview, more bool, err error) {
 	p.Of = of
 	err = q.browse(ctx, func() (err error) {
-		nowMs, moreLocks := q.state.clock.nowMs(), false
+		nowMs := q.state.clock.nowMs()
+		moreLocks := false
 		err = q.searches.run(ctx, of.Tenant, func() bool {
 			q.state.read(func(m *fsm.Machine) { moreLocks = m.PreviewLocks(&p, nowMs) })
 			return moreLocks

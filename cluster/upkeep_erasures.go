@@ -11,7 +11,8 @@ import (
 	"github.com/syllecta/syllecta/cluster/internal/diskmutex"
 )
 
-// erasedFile is in the data directory while a scrub is due.
+// erasedFile exists in the data directory while a scrub is pending. A scrub rewrites the node's files in order to remove the
+// bytes of erased data.
 const erasedFile = "scrub-due"
 
 // erasedDocument is the content of erasedFile.
@@ -20,19 +21,22 @@ type erasedDocument struct {
 	ErasedAt time.Time `json:"erasedAt"`
 }
 
-// erasures remembers since when this node's files may hold erased data. A start finds the erasures after the newest snapshot in the
-// log. The others are known only from the file, so it is saved before each snapshot.
+// erasures remembers since when this node's files may hold erased data, which a scrub must remove. When a node starts, it
+// learns of the erasures after its newest snapshot by replaying the log. It learns of earlier erasures only from erasedFile,
+// so it saves that file before each snapshot.
+//
+// mu guards the fields `oldest` and `later`. The mutex `saving` guards the field `saved`. Lock `saving` before mu.
 type erasures struct {
 	path  string
 	log   *slog.Logger
-	noted chan struct{} // holds a value when oldest was set
+	noted chan struct{} // is signalled when Note sets the field `oldest`
 
 	mu     sync.Mutex
-	oldest time.Time // of those that no scrub has covered; zero if there is none
-	later  time.Time // the first since the last scrub began
+	oldest time.Time // the oldest erasure that no finished scrub has covered; zero if there is none
+	later  time.Time // the first erasure since the last scrub began
 
 	saving diskmutex.Mutex
-	saved  time.Time // what the file says
+	saved  time.Time // the time in the file
 }
 
 func openErasures(path string, log *slog.Logger) *erasures {
@@ -46,7 +50,8 @@ func openErasures(path string, log *slog.Logger) *erasures {
 	case d.ErasedAt.After(time.Now()): // the clock was set back
 		e.oldest = time.Now()
 	default:
-		e.oldest, e.saved = d.ErasedAt, d.ErasedAt
+		e.oldest = d.ErasedAt
+		e.saved = d.ErasedAt
 	}
 	return e
 }
@@ -67,7 +72,8 @@ func (e *erasures) Note() {
 	}
 }
 
-// due returns when the next scrub begins, or began; zero if none is needed.
+// due returns the time at which the next scrub should begin, which may be in the past. That is the time of the oldest
+// unscrubbed erasure plus the delay `after`. due returns the zero time if no scrub is needed.
 func (e *erasures) due(after time.Duration) time.Time {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -77,7 +83,7 @@ func (e *erasures) due(after time.Duration) time.Time {
 	return e.oldest.Add(after)
 }
 
-// dueMs is due in Unix milliseconds, or 0.
+// dueMs is like the method `due`, but returns Unix milliseconds. It returns 0 if no scrub is needed.
 func (e *erasures) dueMs(after time.Duration) int64 {
 	if due := e.due(after); !due.IsZero() {
 		return due.UnixMilli()
@@ -85,7 +91,8 @@ func (e *erasures) dueMs(after time.Duration) int64 {
 	return 0
 }
 
-// begin notes that a scrub begins. done forgets the erasures from before that.
+// begin notes that a scrub begins. If the scrub succeeds, the caller must call the returned function, which forgets the
+// erasures that happened before the scrub began.
 func (e *erasures) begin() (done func()) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -97,7 +104,7 @@ func (e *erasures) begin() (done func()) {
 	}
 }
 
-// Save brings the file up to date. A snapshot must go on whether that works or not, so an error is only logged.
+// Save brings the file up to date. It only logs an error, because the snapshot must proceed in any case.
 func (e *erasures) Save() {
 	defer e.saving.Take()()
 	e.mu.Lock()

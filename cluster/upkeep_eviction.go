@@ -10,15 +10,22 @@ import (
 	"github.com/syllecta/syllecta/internal/ctxtime"
 )
 
-// DiskLowFloors is the multiple of its floor below which a node's free disk space is low, and diskTightFloors the one below which
-// the node nears its floor.
-const DiskLowFloors, diskTightFloors = 4, 2
+const (
+	// A node refuses claims and events when its free disk space falls below a threshold, which is called the floor. The disk
+	// counts as low if its free space is less than DiskLowFloors times the floor.
+	DiskLowFloors = 4
+	// A disk counts as close to its floor if its free space is less than lowHeadroomFloors times the floor.
+	lowHeadroomFloors = 2
 
-// Evicted payloads need some seconds to leave the disk. So their bytes count as free, and that credit shrinks by one part in
-// creditShare with each round.
-const evictEvery, creditShare = time.Second, 8
+	// evictEvery is the pause between two rounds of evictions.
+	evictEvery = time.Second
+	// It takes some seconds until evicted payloads are removed from the disk. To avoid evicting too much meanwhile, the
+	// leader keeps a credit of evicted bytes, which it counts as free space. That credit shrinks by 1/creditShare with each
+	// round.
+	creditShare = 8
+)
 
-// evictPayloads is a duty of the leader. While disk space is lacking, it evicts the payloads of delivered events.
+// evictPayloads runs on the leader until ctx ends. While disk space is lacking, it evicts the payloads of delivered events.
 func (n *Node) evictPayloads(ctx context.Context) {
 	var debts stepDebts
 	var warnedAt time.Time
@@ -35,18 +42,21 @@ func (n *Node) evictPayloads(ctx context.Context) {
 	}
 }
 
-// evictRound takes steps until it has freed enough, or until the members have new reports. Like a deletion, it rests after each step.
+// evictRound evicts payloads in steps of one command each. It stops when it has freed the wanted bytes, or when new
+// measurements of the members' free disk space are due. Like a running deletion, it pauses after each step.
 func (n *Node) evictRound(ctx context.Context, wanted int64, debts *stepDebts) (freed int64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, startTermTimeout)
 	defer cancel()
 	for began := time.Now(); freed < wanted && time.Since(began) < diskReportLag; {
-		start, step := time.Now(), fsm.EvictPayloads{Bytes: wanted - freed}
+		start := time.Now()
+		step := fsm.EvictPayloads{Bytes: wanted - freed}
 		n.read(func(m *fsm.Machine) { step.Tenant = m.LargestCache() })
 		if step.Tenant == 0 || debts.take(fsm.MaxStepItems*deletedEventBytes, n.awaitedMembers()) != "" {
 			break
 		}
 		results, _, err := n.proposer.Propose(ctx, []Call{{Command: step}})
-		if debts.last, debts.lastAt = n.applied.get(), time.Now(); err != nil {
+		debts.noteStep(n.applied.get())
+		if err != nil {
 			return freed, fmt.Errorf("commit a step: %w", err)
 		}
 		freed += results[0].Count
@@ -55,12 +65,13 @@ func (n *Node) evictRound(ctx context.Context, wanted int64, debts *stepDebts) (
 	return freed, nil
 }
 
-// lackingDisk returns by how many bytes the store must shrink.
+// lackingDisk returns by how many bytes the store of results and events must shrink, so that the members have enough free
+// disk space.
 func (n *Node) lackingDisk() int64 {
 	var disks []memberDisk
 	for _, m := range n.awaitedMembers() {
-		// The report of an absent member would never show the gain.
-		if r := &m.reply; r.DiskTotal > 0 && (m.fresh() || r.ID == n.roster.self) {
+		// Skip absent members. They send no new measurements, so the leader would never see the space that it has freed.
+		if r := &m.reply; r.DiskTotal > 0 && (m.fresh() || r.ID == n.clusterView.self) {
 			disks = append(disks, memberDisk{free: r.DiskFree, floor: r.Facts.DiskFloor})
 		}
 	}
@@ -69,20 +80,25 @@ func (n *Node) lackingDisk() int64 {
 
 type memberDisk struct{ free, floor int64 }
 
-// lack returns by how many bytes the store must shrink, so that the free space is that multiple of the floor.
+// lack returns by how many bytes the store must shrink, so that the disk's free space is `floors` times its floor.
 func (d memberDisk) lack(floors int64) int64 {
-	return max(floors*d.floor-d.free, 0) * storeShare / (storeShare + floors) // the floor sinks with the size of the store
+	// The floor includes 1/storeShare of the store's size. So shrinking the store both frees space and lowers the floor, and
+	// the store must shrink by less than the missing space.
+	return max(floors*d.floor-d.free, 0) * storeShare / (storeShare + floors)
 }
 
-// lackOf returns what the store must shrink by, so that no disk nears its floor and no majority is low. An eviction costs the
-// payloads on every node, so a single low disk, which some other program may fill for a moment, is no reason for one.
+// lackOf returns by how many bytes the store must shrink to meet two conditions: no disk is close to its floor (see
+// lowHeadroomFloors), and at most half of the disks are low (see DiskLowFloors).
+//
+// The second condition tolerates a single low disk, because another program may have filled that disk only for a moment. An
+// eviction would be too high a price for that, since it removes the payloads from every node.
 func lackOf(disks []memberDisk) (bytes int64) {
 	if len(disks) == 0 {
 		return 0
 	}
 	var low []int64
 	for _, d := range disks {
-		bytes = max(bytes, d.lack(diskTightFloors))
+		bytes = max(bytes, d.lack(lowHeadroomFloors))
 		low = append(low, d.lack(DiskLowFloors))
 	}
 	slices.Sort(low)

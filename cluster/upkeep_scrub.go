@@ -13,20 +13,23 @@ import (
 	"github.com/syllecta/syllecta/internal/ctxtime"
 )
 
-// Deleted data stays in the log, in tables and in snapshots until later writes replace them, which on a quiet cluster is never.
-// So Config.ScrubAfter after an erasure, a node scrubs its files. A scrub covers all erasures before it.
+// Deleted data stays in the Raft log, in the store's table files and in snapshots until later writes replace those files. On
+// a quiet cluster, that never happens. So when data is erased, a node waits for Config.ScrubAfter and then scrubs its files,
+// which means that it rewrites them without the erased data. A scrub covers all erasures that happened before it began.
 const (
-	// scrubPatience is how long a scrub waits for a new entry, and for the removal of files.
+	// scrubPatience limits how long a scrub waits for a new log entry to be applied, or for old files to be removed.
 	scrubPatience = time.Minute
 	scrubPoll     = 50 * time.Millisecond
 	// The pause after a failed scrub doubles from firstScrubRetry to lastScrubRetry.
-	firstScrubRetry, lastScrubRetry = time.Second, 15 * time.Minute
+	firstScrubRetry = time.Second
+	lastScrubRetry  = 15 * time.Minute
 )
 
 // scrubWhenDue runs the scrubs until ctx ends.
 func (n *Node) scrubWhenDue(ctx context.Context) {
 	e := n.snapshots.erasures
-	for retry := time.Duration(0); ; {
+	var retry time.Duration
+	for {
 		e.Save()
 		var timer <-chan time.Time
 		if due := e.due(n.cfg.ScrubAfter); !due.IsZero() {
@@ -39,7 +42,8 @@ func (n *Node) scrubWhenDue(ctx context.Context) {
 			continue
 		case <-timer:
 		}
-		start, done := time.Now(), e.begin()
+		start := time.Now()
+		done := e.begin()
 		if err := n.scrub(ctx); err != nil {
 			retry = min(max(2*retry, firstScrubRetry), lastScrubRetry)
 			if ctx.Err() == nil {
@@ -47,6 +51,7 @@ func (n *Node) scrubWhenDue(ctx context.Context) {
 			}
 			continue
 		}
+
 		done()
 		retry = 0
 		n.log.Info("removed erased data from the files", "elapsedMs", time.Since(start).Milliseconds())
@@ -56,9 +61,9 @@ func (n *Node) scrubWhenDue(ctx context.Context) {
 	}
 }
 
-// scrub removes from the files what was erased by the entries that this node has applied.
+// scrub removes from the files all data that the applied entries have erased.
 func (n *Node) scrub(ctx context.Context) error {
-	if err := n.checkScrubRoom(); err != nil {
+	if err := n.checkScrubSpace(); err != nil {
 		return err
 	}
 	var index uint64
@@ -69,15 +74,18 @@ func (n *Node) scrub(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// Snapshots shorten the log, too.
+	// Wait for the members before taking the snapshots, because taking a snapshot also shortens the log.
 	if err := n.awaitMembers(ctx, next); err != nil {
 		return err
 	}
-	n.snapshots.NoteSent(next) // for a member that stops during the scrub
+	// A member may stop during the scrub, and then needs the log to catch up. NoteSent keeps the entries at and after the
+	// index `next`.
+	n.snapshots.NoteSent(next)
 	if err := n.scrubSnapshots(ctx); err != nil {
 		return err
 	}
-	if err := n.awaitMembers(ctx, next); err != nil { // one may have joined or returned
+
+	if err := n.awaitMembers(ctx, next); err != nil { // a member may have joined or returned
 		return err
 	}
 	if err := n.logWatch.DropLogBefore(next); err != nil {
@@ -89,11 +97,13 @@ func (n *Node) scrub(ctx context.Context) error {
 	return awaitScrub(ctx, func() error { return n.sealer.CheckGone(index) })
 }
 
-// awaitMembers waits until the members have applied an entry. Without the log before that entry, a member would need a second copy
-// of the store, for which it may have no room.
+// awaitMembers waits until the members have applied the entry with the given index. If the log before that entry were
+// dropped earlier, a member that is behind would have to install a snapshot. That takes a second copy of the store, which
+// may not fit on the member's disk.
 func (n *Node) awaitMembers(ctx context.Context, index uint64) error {
 	var logged raft.ServerID
-	for start := time.Now(); ; {
+	start := time.Now()
+	for {
 		members := n.awaitedMembers()
 		at := slices.IndexFunc(members, func(h peerStatus) bool { return h.reply.Applied < index })
 		if at < 0 {
@@ -101,7 +111,8 @@ func (n *Node) awaitMembers(ctx context.Context, index uint64) error {
 		}
 		if id := members[at].reply.ID; id != logged && time.Since(start) > peerFresh {
 			logged = id
-			n.log.Warn("the scrub waits for a member that needs the log; start that member, or remove it from the cluster", "member", id)
+			n.log.Warn("the scrub waits for a member that needs the log; start that member, or remove it from the cluster",
+				"member", id)
 		}
 		if !ctxtime.Sleep(ctx, pingEvery) {
 			return ctx.Err()
@@ -109,8 +120,9 @@ func (n *Node) awaitMembers(ctx context.Context, index uint64) error {
 	}
 }
 
-// checkScrubRoom returns an error unless the disk has room for a snapshot. A checkpoint needs little, and a portable one is a full copy.
-func (n *Node) checkScrubRoom() error {
+// checkScrubSpace returns an error unless the disk has space for a snapshot. There are two kinds of snapshot. A checkpoint
+// links to the store's files, so it needs little space. A portable snapshot is a full copy of the state.
+func (n *Node) checkScrubSpace() error {
 	if n.disk.full.Load() {
 		return ErrStorageFull
 	}
@@ -126,7 +138,8 @@ func (n *Node) checkScrubRoom() error {
 
 // awaitScrub calls check until it returns nil, and returns its last error after scrubPatience.
 func awaitScrub(ctx context.Context, check func() error) error {
-	for start := time.Now(); ; {
+	start := time.Now()
+	for {
 		if err := check(); err == nil || time.Since(start) > scrubPatience {
 			return err
 		}
@@ -136,33 +149,42 @@ func awaitScrub(ctx context.Context, check func() error) error {
 	}
 }
 
-// scrubSnapshots rewrites the tables, and replaces all snapshots. The first new one commits all rows, and writes the summaries among
-// them anew. The second one has the new tables. Of portable snapshots two stay, so those need both, too.
+// scrubSnapshots rewrites the store's table files, and replaces all snapshots. It takes one snapshot before it rewrites the
+// tables, and one afterwards. Taking the first snapshot commits all rows to the store, and rewrites the rows that summarise
+// the state (such as eventSummaryRow in package fsm). The second snapshot contains the rewritten tables.
+//
+// There is another reason for two snapshots. A node that uses portable snapshots (full copies of the state) keeps its two
+// newest ones, so it takes two new snapshots to replace both.
 func (n *Node) scrubSnapshots(ctx context.Context) error {
 	if err := n.snapshotNow(ctx); err != nil {
 		return err
 	}
 	if rows := n.State.rows.Load(); rows != nil {
-		if err := rows.Scrub(ctx, n.disk.spare); err != nil {
+		if err := rows.Scrub(ctx, n.disk.headroom); err != nil {
 			return fmt.Errorf("rewrite tables: %w", err)
 		}
 	}
 	if err := n.snapshotNow(ctx); err != nil {
 		return err
 	}
-	// A member may be receiving an old snapshot. The log behind that stays meanwhile, or the member would never catch up.
+	// Wait until the old snapshots are removed, because a member may still be receiving one of them. The scrub must not drop
+	// the log entries after that snapshot meanwhile, or the member would never catch up.
 	return awaitScrub(ctx, func() error {
 		n.snapshots.Reap()
 		return n.snapshots.files.CheckReaped()
 	})
 }
 
-// sealLog returns an applied entry behind index, before which the log can be dropped with its files. A snapshot's last entry stays
-// in the log, so there must be a new one. On a quiet cluster the leader commits empty entries for that, see entryWanted.
+// sealLog prepares the removal of the log entries up to and including the given index. The last entry that a snapshot covers
+// always stays in the log, so these entries can be removed only once a newer entry exists. sealLog waits until such a newer
+// entry is applied, and returns its index as `next`. The log before `next` can be dropped together with its files.
+//
+// On a quiet cluster, the leader commits empty entries so that the wait ends: see entryWanted.
 func (n *Node) sealLog(ctx context.Context, index uint64) (next uint64, err error) {
 	defer n.ownFacts.update(func(f *Facts) { f.WantedIndex = 0 })
 	err = awaitScrub(ctx, func() error {
-		if next = index + 1; n.sealer != nil {
+		next = index + 1
+		if n.sealer != nil {
 			next = n.sealer.Seal(index)
 		}
 		applied := n.applied.get()
@@ -182,9 +204,10 @@ func (p *peers) entryWanted() bool {
 		p.anyMember(func(h peerStatus) bool { return h.reply.Facts.WantedIndex == applied+1 })
 }
 
-// anyMember reports whether the current status of a member matches. Non-voters count: they scrub and need the log, too.
+// anyMember reports whether any member has a recent status for which the function `matches` returns true. It includes
+// non-voters, because they also scrub their files and need the log.
 func (p *peers) anyMember(matches func(peerStatus) bool) bool {
-	return slices.ContainsFunc(p.roster.servers(), func(s raft.Server) bool {
+	return slices.ContainsFunc(p.clusterView.servers(), func(s raft.Server) bool {
 		h, ok := p.get(s.ID)
 		return ok && h.fresh() && matches(h)
 	})
@@ -194,13 +217,13 @@ func (n *Node) snapshotNow(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	if n.roster.suspended.Load() {
+	if n.clusterView.suspended.Load() {
 		return errors.New("a backup is being restored")
 	}
-	if err := n.checkScrubRoom(); err != nil { // the scrub's first snapshot may have taken the room of the second
+	if err := n.checkScrubSpace(); err != nil { // the scrub's first snapshot may have used the space for the second
 		return err
 	}
-	n.tellRaft(false, true)
+	n.configureSnapshots(false, true)
 	if err := n.raft.Snapshot().Error(); err != nil {
 		return fmt.Errorf("take a snapshot: %w", err)
 	}

@@ -26,8 +26,8 @@ func TestScrubHearsNonVoters(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer r.Shutdown()
-	p := &peers{roster: &roster{self: "n1"}, state: &State{}, facts: newOwnFacts(Config{}.withDefaults(), time.Now())}
-	p.roster.raft.Store(r)
+	p := &peers{clusterView: &clusterView{self: "n1"}, state: &State{}, facts: newOwnFacts(Config{}.withDefaults(), time.Now())}
+	p.clusterView.raft.Store(r)
 	for _, gone := range []bool{false, true} {
 		h := peerStatus{at: time.Now().Add(time.Hour), gone: gone}
 		h.reply.Facts.WantedIndex = 1

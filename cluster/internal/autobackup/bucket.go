@@ -19,8 +19,9 @@ type BackupBucket interface {
 
 // BackupUpload may be implemented by the writer that BackupBucket.Put provides.
 type BackupUpload interface {
-	// Expect gets the estimated size before the first write, and returns the memory that the upload will take. The upload calls waiting
-	// with each error after which it tries again, and with nil when it goes on.
+	// Expect is called before the first write, with the estimated size of the backup. It returns how much memory the upload
+	// will use. The upload calls the function `waiting` with each error that it is going to retry, and with nil when it
+	// continues.
 	Expect(bytes int64, waiting func(error)) (memoryBytes int64)
 }
 
@@ -32,12 +33,14 @@ type bucket struct {
 
 func (b *bucket) list(ctx context.Context, _ string) ([]StoredBackup, error) {
 	sizes, err := b.List(ctx)
-	// Objects with short names are left out, so the node never deletes them. A node uploads only under long names, so a
-	// person must have copied them here.
+	// ListBackups opens an object only if its name lacks the cluster id, and leaves the object out if opening fails. Here
+	// opening always fails, so the node never lists or deletes such objects. That is intended: a node uploads only under
+	// names with the cluster id (see Config.LongName), so a person must have copied those objects here.
 	return ListBackups(sizes, func(string) (io.ReadCloser, error) { return nil, errors.ErrUnsupported }), err
 }
 
-// evict deletes nothing: an upload that fails must leave all older backups.
+// evict is called before an upload. It deletes nothing, because the upload may fail, and all older backups must then still
+// exist.
 func (b *bucket) evict(context.Context, []StoredBackup) {}
 
 func (b *bucket) save(ctx context.Context, info BackupInfo, write func(io.Writer) error) (string, error) {

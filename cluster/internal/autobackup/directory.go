@@ -40,7 +40,8 @@ func (d *directory) prepare(nodeID string) error {
 }
 
 func (d *directory) tryWriting(pattern string) error {
-	// A directory that vanishes later has probably lost its disk. A new one would put the backups on another disk, unnoticed.
+	// Create the directory only once. If it vanishes later, its disk has probably been lost. Creating it again would put the
+	// backups on another disk, unnoticed.
 	if !d.existed {
 		if err := os.MkdirAll(d.cfg.Dir, 0o700); err != nil {
 			return err
@@ -52,14 +53,14 @@ func (d *directory) tryWriting(pattern string) error {
 	}
 	f, err := os.CreateTemp(d.cfg.Dir, pattern)
 	if err != nil {
-		// The file's name is random, and would make each attempt look like a new cause.
+		// Leave the file's name out of the error. The name is random, so each attempt would seem to fail for a new reason.
 		return fmt.Errorf("cannot create a file: %w", cmp.Or(errors.Unwrap(err), err))
 	}
 	return errors.Join(f.Close(), os.Remove(f.Name()))
 }
 
-// UnfinishedPattern returns the name pattern of this node's unfinished backups. The pattern contains '+',
-// which no other name does.
+// UnfinishedPattern returns the name pattern of this node's unfinished backups. Its parts are separated by '+', which cannot
+// occur in a cluster's name or a node's id. So the pattern matches no file of another node.
 func UnfinishedPattern(clusterName, nodeID string) string {
 	return "." + clusterName + "+" + nodeID + "+*.tmp"
 }
@@ -70,11 +71,12 @@ func (d *directory) list(_ context.Context, prefix string) ([]StoredBackup, erro
 	return ListBackupDir(d.cfg.Dir, prefix)
 }
 
-// evict applies the limits, because the disk may have filled since the last backup. It ignores an error, which must not
-// prevent the new backup. The call of expire after that backup reports the error.
+// evict runs before a backup, and removes the old backups that exceed the limits, because the disk may have filled since the
+// last backup. It ignores an error, which must not prevent the new backup. expire is called again after that backup, and
+// reports the error then.
 func (d *directory) evict(ctx context.Context, own []StoredBackup) { _ = d.expire(ctx, own) }
 
-// save writes a file, verifies it, and then gives it its name.
+// save writes the backup to a temporary file, verifies that file, and then gives it its final name.
 func (d *directory) save(ctx context.Context, info BackupInfo, write func(io.Writer) error) (string, error) {
 	f, err := os.CreateTemp(d.cfg.Dir, UnfinishedPattern(info.ClusterName, info.NodeID)) // mode 0600
 	if err != nil {
@@ -85,7 +87,8 @@ func (d *directory) save(ctx context.Context, info BackupInfo, write func(io.Wri
 	return name, durable.ReplaceWith(f, path, func(f *os.File) error { return d.writeFile(ctx, f, write) })
 }
 
-// nameOf returns the short name, unless the backup is compressed or encrypted, or would replace a file that may be of another cluster.
+// nameOf returns the backup's file name. That is usually the short name, which lacks the cluster's id. It is the long name
+// if the backup is compressed or encrypted, or if a file with the short name exists and may belong to another cluster.
 func (d *directory) nameOf(info BackupInfo) string {
 	short := shortName(info)
 	path := filepath.Join(d.cfg.Dir, short)
@@ -183,7 +186,8 @@ func (d *directory) expire(_ context.Context, own []StoredBackup) error {
 	}
 	expired, limit := d.cfg.expired(own, free, d.disks.OnDataDisk(d.cfg.Dir))
 	if kept := len(own) - len(expired); len(expired) > 0 && kept < d.cfg.Keep {
-		d.cfg.Log.Info("removing old backups to stay within --backup-keep-bytes", "removed", len(expired), "kept", kept, "limitBytes", limit)
+		d.cfg.Log.Info("removing old backups to stay within --backup-keep-bytes",
+			"removed", len(expired), "kept", kept, "limitBytes", limit)
 	}
 	for _, old := range expired {
 		if err := os.Remove(filepath.Join(d.cfg.Dir, old.Name)); err != nil {
@@ -200,11 +204,12 @@ func (d *directory) expire(_ context.Context, own []StoredBackup) error {
 	return nil
 }
 
-// expired returns the oldest backups of own that exceed Keep or the limit in bytes, but never the newest.
+// expired returns the oldest backups in the list `own` that exceed Keep or the limit in bytes. It never returns the newest
+// backup.
 //
-// Without KeepBytes, the limit depends on the space that is free or taken by the backups. On the disk of the data, it is
-// half of that space, so it falls as the data grows. On another disk, it only leaves space for the next backup, which may
-// be larger.
+// If KeepBytes is not set, the limit depends on the available space, which is the free space plus the size of the backups.
+// On the disk that also holds the node's data, the limit is half of the available space, so it falls as the data grows. On
+// another disk, the backups may use all of it, except for headroom for the next backup, which may be larger.
 func (cfg Config) expired(own []StoredBackup, freeBytes int64, onDataDisk bool) (expired []StoredBackup, limitBytes int64) {
 	var kept int64
 	for _, b := range own {

@@ -23,8 +23,10 @@ const (
 
 // backupName matches CLUSTER-NODE-TIME-INDEX[-CLUSTERID].snapshot[.zst][.age].
 //
-// A plain backup in a directory has the short name, without CLUSTERID, as in all releases. Only its content tells which
-// cluster it belongs to. Every other backup has the long name, so that a listing needs neither a key nor read permission.
+// A backup has the short name, without CLUSTERID, if it is stored in a directory and is neither compressed nor encrypted.
+// All releases name such a backup in this way, and only its content tells which cluster it belongs to. Every other backup
+// has the long name, with CLUSTERID. A listing can then tell the backup's cluster from the name alone, and needs neither a
+// decryption key nor the permission to read the backup.
 var backupName = regexp.MustCompile(`^(.+)-([0-9]{8}T[0-9]{6}Z)-([0-9]+)(?:\.snapshot|-([0-9a-f]{32}(?:\.[0-9a-f]{16})?)\.snapshot(?:\.zst)?(\.age)?)$`)
 
 func shortName(info BackupInfo) string { return backupStem(info) + backupSuffix }
@@ -53,13 +55,16 @@ type StoredBackup struct {
 	Bytes     int64
 	Encrypted bool
 
-	maker  string // CLUSTER-NODE, which is ambiguous: "a-b" and "c", or "a" and "b-c"
+	// maker is the CLUSTER-NODE part of the name. It cannot be split reliably: "a-b-c" may be the node "c" of the cluster
+	// "a-b", or the node "b-c" of the cluster "a".
+	maker  string
 	nodeID string // is set only if the content was read
 	index  string
 }
 
-// ListBackups returns the scheduled backups among the files with these sizes, oldest first. It reads the start of each file whose
-// name does not have the cluster's id, and leaves the file out if that fails.
+// ListBackups returns the scheduled backups among some files, oldest first. The parameter sizes maps the name of each file
+// to its size. If a backup's name lacks the cluster id, ListBackups reads the id from the start of the file. It skips the
+// file if that read fails.
 func ListBackups(sizes map[string]int64, open func(name string) (io.ReadCloser, error)) (found []StoredBackup) {
 	for name, size := range sizes {
 		parts := backupName.FindStringSubmatch(name)
@@ -87,7 +92,7 @@ func ListBackups(sizes map[string]int64, open func(name string) (io.ReadCloser, 
 	slices.SortFunc(found, func(x, y StoredBackup) int {
 		return cmp.Or(
 			x.TakenAt.Compare(y.TakenAt),
-			len(x.index)-len(y.index), // the index is a decimal number
+			len(x.index)-len(y.index), // the indexes are decimal numbers, so the shorter one is smaller
 			strings.Compare(x.index, y.index),
 			strings.Compare(x.Name, y.Name),
 		)

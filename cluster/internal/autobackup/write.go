@@ -9,14 +9,15 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// smallUploadBytes is the memory that an upload may always take, so that a node with full memory still makes backups.
+// smallUploadBytes is the amount of memory that an upload may always use, so that a node that is short of memory still makes
+// backups.
 const smallUploadBytes = 16 << 20
 
 // ErrYields means that a backup was aborted, because the node needs the memory or the disk space for claims.
 var ErrYields = errors.New("the backup gave way to the node's work")
 
-// write sends the output of writePlain to w. It compresses and encrypts on the way, so that no plain byte reaches the
-// location.
+// write sends the output of writePlain to w. If so configured, it compresses and encrypts on the way, so that no unencrypted
+// byte reaches the directory or bucket.
 func (s *Series) write(ctx context.Context, w io.Writer, writePlain func(io.Writer) error) error {
 	w, err := s.yielding(w)
 	if err != nil {
@@ -30,7 +31,8 @@ func (s *Series) write(ctx context.Context, w io.Writer, writePlain func(io.Writ
 	})
 }
 
-// writeThrough calls write with w wrapped in layer, and then closes the layer. With a nil layer, write gets w itself.
+// writeThrough wraps w with the function `layer`, passes the wrapper to the function `write`, and then closes the wrapper.
+// If `layer` is nil, `write` gets w itself.
 func writeThrough(w io.Writer, layer func(io.Writer) (io.WriteCloser, error), write func(io.Writer) error) error {
 	if layer == nil {
 		return write(w)
@@ -45,8 +47,9 @@ func writeThrough(w io.Writer, layer func(io.Writer) (io.WriteCloser, error), wr
 	return inner.Close()
 }
 
-// compressBackup starts no goroutine and has a small window, which leaves the other cores and the memory to requests. The last option
-// shrinks text without repetitions, such as base64.
+// compressBackup returns a zstd writer that starts no goroutine and has a small window. That leaves the other cores and the
+// memory free for requests. The option WithAllLitEntropyCompression also shrinks text that has no repetitions, such as
+// base64.
 func compressBackup(w io.Writer) (io.WriteCloser, error) {
 	return zstd.NewWriter(w, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(1<<20), zstd.WithAllLitEntropyCompression(true))
 }
@@ -64,13 +67,16 @@ func (s *Series) yielding(w io.Writer) (io.Writer, error) {
 
 	onDataDisk := !s.uploads && s.node.OnDataDisk(s.cfg.Dir)
 	before, _ := s.node.Shortage()
-	// After a backup has yielded, the next one may finish. Otherwise a cluster near its floor would never get a backup.
+	// A backup is normally aborted when the node runs short of memory or disk space. But if the last backup was aborted for
+	// that reason, this one may finish despite a shortage. Otherwise a cluster whose free disk space is near the minimum
+	// would never get a backup.
 	mayYield := !s.yielded
 	s.yielded = false
 
 	checkSpace := func(bytes int64) error {
-		// The captured state retains everything that was deleted since, so the backup may have caused a new shortage.
-		// A shortage that is older than the backup has another cause.
+		// A backup reads a view of the state from the moment when it began. As long as that view is open, the node cannot
+		// free the data that was deleted since then. So a shortage that began or got worse during the backup may be the
+		// backup's fault, and aborts it. A shortage that existed before has another cause.
 		if now, cause := s.node.Shortage(); now > before && mayYield {
 			s.yielded = true
 			return fmt.Errorf("%w: %w", ErrYields, cause)

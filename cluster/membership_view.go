@@ -10,12 +10,15 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// roster knows who belongs to this node's cluster, and whether this node leads it. It exists before raft does: raft
-// needs the transport, and the transport asks the roster who may connect.
-type roster struct {
+// clusterView is a node's view of which nodes belong to its cluster, and of whether the node is the leader. The view is
+// created before raft starts, because raft needs the transport, and the transport asks the view which nodes may connect.
+//
+// It is safe for concurrent use: the field `self` never changes, and the other fields are atomic. If readyTerm is nonzero,
+// the field `raft` is already set.
+type clusterView struct {
 	self raft.ServerID
 	raft atomic.Pointer[raft.Raft] // set once, when raft has started
-	// latest is the directory after the last entry that this node has applied.
+	// The field `latest` is the directory (tenants, API keys and members) as of the last entry that this node has applied.
 	latest atomic.Pointer[fsm.Directory]
 
 	readyTerm atomic.Uint64 // the term in which this node serves as leader; 0 otherwise
@@ -24,15 +27,15 @@ type roster struct {
 	suspended atomic.Bool
 	draining  atomic.Bool // this node rejects new calls, because it is shutting down
 	halted    atomic.Bool // this node has met an entry that it cannot apply
-	// toldRemoved says that this node believes other members that it was removed.
+	// toldRemoved says that other members have reported that this node was removed, and that this node believes them.
 	toldRemoved atomic.Bool
 }
 
 // directory returns the tenants, API keys and members that this node has applied.
-func (r *roster) directory() *fsm.Directory { return r.latest.Load() }
+func (r *clusterView) directory() *fsm.Directory { return r.latest.Load() }
 
 // checkLevel refuses a feature level that the cluster has not reached.
-func (r *roster) checkLevel(needed uint32) error {
+func (r *clusterView) checkLevel(needed uint32) error {
 	if level := r.directory().FeatureLevel; level < needed {
 		return refuse(ReasonUpgradePending, "this needs feature level %d and the cluster is at %d, which rises by itself when "+
 			"all nodes run this release without --max-feature-level; nothing was changed", needed, level)
@@ -41,7 +44,7 @@ func (r *roster) checkLevel(needed uint32) error {
 }
 
 // servers returns the members of the latest raft configuration.
-func (r *roster) servers() []raft.Server {
+func (r *clusterView) servers() []raft.Server {
 	started := r.raft.Load()
 	if started == nil {
 		return nil
@@ -54,7 +57,7 @@ func (r *roster) servers() []raft.Server {
 }
 
 // voters returns the voters of the latest raft configuration.
-func (r *roster) voters() (voters []raft.Server) {
+func (r *clusterView) voters() (voters []raft.Server) {
 	for _, s := range r.servers() {
 		if s.Suffrage == raft.Voter {
 			voters = append(voters, s)
@@ -63,7 +66,7 @@ func (r *roster) voters() (voters []raft.Server) {
 	return voters
 }
 
-func (r *roster) serverOf(id raft.ServerID) (raft.Server, bool) {
+func (r *clusterView) serverOf(id raft.ServerID) (raft.Server, bool) {
 	for _, s := range r.servers() {
 		if s.ID == id {
 			return s, true
@@ -73,14 +76,14 @@ func (r *roster) serverOf(id raft.ServerID) (raft.Server, bool) {
 }
 
 // hasState reports whether this node is, or has been, a member of a cluster.
-func (r *roster) hasState() bool {
+func (r *clusterView) hasState() bool {
 	started := r.raft.Load()
 	return started != nil && (started.LastIndex() > 0 || len(r.servers()) > 0)
 }
 
-// isRemoved reports whether a node was removed and is in raft's configuration no more. Until then the others may need
-// its vote, if only to remove it.
-func (r *roster) isRemoved(id raft.ServerID) bool {
+// isRemoved reports whether a node is marked as removed, and has also left raft's configuration. The mark alone is not
+// enough: while the node is in the configuration, the others may need its vote, even to complete its removal.
+func (r *clusterView) isRemoved(id raft.ServerID) bool {
 	m := r.directory().Member(string(id))
 	if m == nil || !m.Removed() {
 		return false
@@ -89,9 +92,9 @@ func (r *roster) isRemoved(id raft.ServerID) bool {
 	return !there
 }
 
-// check rejects removed nodes, and members whose data directory is another one than when they joined. Until raft has
-// started, it rejects nobody.
-func (r *roster) check(id raft.ServerID, diskID string) *Refusal {
+// check rejects removed nodes, and members that come with another data directory than the one they joined with. Until raft
+// has started, it accepts every node.
+func (r *clusterView) check(id raft.ServerID, diskID string) *Refusal {
 	if r.raft.Load() == nil {
 		return nil
 	}
@@ -108,7 +111,7 @@ func (r *roster) check(id raft.ServerID, diskID string) *Refusal {
 }
 
 // term returns raft's current term.
-func (r *roster) term() uint64 {
+func (r *clusterView) term() uint64 {
 	if started := r.raft.Load(); started != nil {
 		return started.CurrentTerm()
 	}
@@ -116,7 +119,7 @@ func (r *roster) term() uint64 {
 }
 
 // IsLeader reports whether this node leads and is ready to serve in the current term.
-func (r *roster) IsLeader() bool {
+func (r *clusterView) IsLeader() bool {
 	term := r.readyTerm.Load()
 	if term == 0 || r.suspended.Load() || r.halted.Load() {
 		return false
@@ -127,7 +130,7 @@ func (r *roster) IsLeader() bool {
 
 // lastContact returns how long ago this node heard from the leader; 0 on the leader. ok is false before the first
 // contact.
-func (r *roster) lastContact() (ago time.Duration, ok bool) {
+func (r *clusterView) lastContact() (ago time.Duration, ok bool) {
 	started := r.raft.Load()
 	if started.State() == raft.Leader {
 		return 0, true
