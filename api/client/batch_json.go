@@ -11,17 +11,20 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 )
 
-// All callers wait while the client writes and reads their batch. With reflection, that took a seventh of a round trip. Reading
-// alone by reflection costs 64 callers about 5 % of their claims per second, and the client a fifth more processor time.
+// This file encodes and decodes batches by hand, because all callers in a batch wait for that work. With reflection, the
+// work would take 1/7 of a round trip. Measured with 64 callers, reflection for decoding alone lowers the claims per second
+// by about 5 %, and raises the client's CPU time by 20 %.
 
 const (
-	// usualClaimBytes is the size of a claim with a UUID as its key, or of a save without its result.
+	// usualClaimBytes is the size of an encoded claim with a UUID as its key. It is also the size of a request to save a
+	// result, not counting the result's headers and body.
 	usualClaimBytes = 160
 	// framingBytes is the most that a batch adds for each operation.
 	framingBytes = len(`{"operations":[{"release":}]}`)
 )
 
-// encoder writes the same as marshal, but keeps every byte of a saved result.
+// encoder writes the same JSON as the function marshal, except that it copies the headers and the body of a saved result
+// byte for byte. In its methods, the parameter `before` is the JSON that precedes the value, such as `,"key":`.
 type encoder struct {
 	b   []byte
 	err error
@@ -31,7 +34,8 @@ func (e *encoder) raw(text string) { e.b = append(e.b, text...) }
 
 func (e *encoder) text(before, value string) {
 	var invalid error
-	if e.b, invalid = jsontext.AppendQuote(append(e.b, before...), value); invalid != nil {
+	e.b, invalid = jsontext.AppendQuote(append(e.b, before...), value)
+	if invalid != nil {
 		e.err = fmt.Errorf("%s is not UTF-8", strings.Trim(before, `{,":`))
 	}
 }
@@ -72,7 +76,8 @@ func encodeClaims(claims []types.Claim) ([]byte, error) {
 	return append(e.b, "]}"...), e.err
 }
 
-// checkJSON keeps the headers or the body of a result from becoming other fields of the request.
+// checkJSON checks that the headers and the body of a result are valid JSON. The encoder copies them unchanged, so invalid
+// JSON could add other fields to the request.
 func checkJSON(headers, body []byte) error {
 	switch {
 	case headers != nil && !isJSON(headers):
@@ -89,7 +94,7 @@ func isJSON(b []byte) bool {
 	return jsontext.Value(b).IsValid(jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 }
 
-// encodeCompletion needs a result that passes checkJSON.
+// encodeCompletion encodes a request that saves a result. The result must have passed checkJSON.
 func encodeCompletion(c *types.Completion) ([]byte, error) {
 	e := encoder{b: make([]byte, 0, usualClaimBytes+len(c.Key)+len(c.Headers)+len(c.Body))}
 	e.text(`{"scope":`, c.Scope)
@@ -107,7 +112,7 @@ func encodeCompletion(c *types.Completion) ([]byte, error) {
 	return append(e.b, '}'), e.err
 }
 
-// encodeBatch keeps every byte of the saved results.
+// encodeBatch encodes the operations of [Client.Batch]. It copies the results to be saved byte for byte.
 func encodeBatch(operations []types.Operation) ([]byte, error) {
 	b := []byte(`{"operations":[`)
 	for i, op := range operations {
@@ -128,19 +133,22 @@ func encodeBatch(operations []types.Operation) ([]byte, error) {
 	return append(b, "]}"...), nil
 }
 
-// withSave adds a field to an object. If that has one already, the server refuses the operation.
+// withSave adds the field "save" to an encoded operation. An operation may have only one field, but withSave does not check
+// that, because the server refuses an operation with several.
 func withSave(object []byte, save *types.Completion) ([]byte, error) {
 	if err := checkJSON(save.Headers, save.Body); err != nil {
 		return nil, err
 	}
-	if object = object[:len(object)-1]; len(object) > 1 {
+	object = object[:len(object)-1]
+	if len(object) > 1 {
 		object = append(object, ',')
 	}
 	body, err := encodeCompletion(save)
 	return fmt.Appendf(object, `"save":%s}`, body), err
 }
 
-// joinOperations returns the body for batchPath, or that for claimsPath.
+// joinOperations returns the request body for a batch. The body has the format of the endpoint claimsPath if onlyClaims is
+// set, and otherwise that of batchPath.
 func joinOperations(batch []*queued, onlyClaims bool) []byte {
 	size := 0
 	for _, q := range batch {
@@ -155,66 +163,116 @@ func joinOperations(batch []*queued, onlyClaims bool) []byte {
 	} else {
 		b = append(b, `{"operations":[`...)
 		for _, q := range batch {
-			b = append(append(append(b, `{"`...), q.kind.field...), `":`...)
-			b = append(append(b, q.body...), "},"...)
+			b = append(b, `{"`...)
+			b = append(b, q.kind.field...)
+			b = append(b, `":`...)
+			b = append(b, q.body...)
+			b = append(b, "},"...)
 		}
 	}
 	return append(b[:len(b)-1], "]}"...)
 }
 
-// decodeGranted reads a response in which all claims got their locks and all results were saved, spelled as the server does. It
-// returns nil for any other.
+// decodeGranted is the fast path for the usual response to a batch, in which every claim got its lock and every result was saved.
+// It expects the server's exact spelling and order of fields, and returns nil for any other response.
 func decodeGranted(body []byte) []types.BatchResult {
-	rest, ok := string(body), true
-	// hexAfter reads a fixed text, and returns the hexadecimal digits that follow it.
-	hexAfter := func(before string) string {
-		if ok {
-			rest, ok = strings.CutPrefix(rest, before)
-		}
-		n := 0
-		for n < len(rest) && isHex[rest[n]] {
-			n++
-		}
-		digits := rest[:n]
-		rest = rest[n:]
-		return digits
+	r := resultReader{rest: string(body)}
+	if !r.skip(`{"results":[`) {
+		return nil
 	}
-	numberAfter := func(before string) int64 {
-		n, err := strconv.ParseInt(hexAfter(before), 10, 64)
-		ok = ok && err == nil
-		return n
-	}
-	const granted, fingerprint, saved = `{"cached":false,"locked":true,"token":"`, `,"fingerprint":"`, `{"ok":true,"expiresAt":"`
-	results := make([]types.BatchResult, 0, min(strings.Count(rest, "{"), maxBatchOperations))
-	for rest, ok = strings.CutPrefix(rest, `{"results":[`); ok; rest, ok = strings.CutPrefix(rest, "},") {
+
+	results := make([]types.BatchResult, 0, min(strings.Count(r.rest, "{"), maxBatchOperations))
+	for {
 		var result types.ClaimResult
-		if after, isSave := strings.CutPrefix(rest, saved); isSave {
-			var expiresAt string
-			expiresAt, rest, ok = strings.Cut(after, `"`)
-			ok = ok && !strings.Contains(expiresAt, `\`)
+		if r.skip(`{"ok":true,"expiresAt":"`) { // the response to a save, whose fields the client does not need
+			r.skipRestOfString()
 		} else {
-			result.Locked, result.Token = true, strings.Clone(hexAfter(granted))
-			result.Fence, result.LeaseMs = uint64(numberAfter(`","fence":`)), numberAfter(`,"leaseMs":`)
-			if after, first := strings.CutPrefix(rest, `,"takeover":false`); first {
-				rest, result.Takeover = after, new(false)
-			}
-			if after, first := strings.CutPrefix(rest, `,"earlierDeclined":false`); first {
-				rest, result.EarlierDeclined = after, new(false)
-			}
-			if ok && strings.HasPrefix(rest, fingerprint) { // the middleware's is a hash
-				result.Fingerprint = strings.Clone(hexAfter(fingerprint))
-				rest, ok = strings.CutPrefix(rest, `"`)
-			}
+			r.readGrant(&result)
 		}
-		if !ok {
+		if r.failed {
 			return nil
 		}
 		results = append(results, types.BatchResult{ClaimResult: result})
-		if rest == "}]}" {
+
+		if r.rest == "}]}" {
 			return results
 		}
+		if !r.skip("},") {
+			return nil
+		}
 	}
-	return nil
+}
+
+// resultReader is the cursor of decodeGranted.
+type resultReader struct {
+	rest   string // the part of the response that is still unread
+	failed bool   // the response differs from the expected text; once set, it stays set
+}
+
+// readGrant reads the response to one granted claim, and stops before its closing brace.
+func (r *resultReader) readGrant(result *types.ClaimResult) {
+	result.Locked = true
+	result.Token = strings.Clone(r.hexAfter(`{"cached":false,"locked":true,"token":"`))
+	result.Fence = uint64(r.numberAfter(`","fence":`))
+	result.LeaseMs = r.numberAfter(`,"leaseMs":`)
+
+	if r.skip(`,"takeover":false`) {
+		result.Takeover = new(false)
+	}
+	if r.skip(`,"earlierDeclined":false`) {
+		result.EarlierDeclined = new(false)
+	}
+	if r.skip(`,"fingerprint":"`) { // the middleware's fingerprints are hexadecimal hashes
+		result.Fingerprint = strings.Clone(r.hexDigits())
+		r.expect(`"`)
+	}
+}
+
+// skip reads text if it comes next, and reports whether it did.
+func (r *resultReader) skip(text string) (found bool) {
+	r.rest, found = strings.CutPrefix(r.rest, text)
+	return found
+}
+
+// expect reads text, and fails if something else comes next.
+func (r *resultReader) expect(text string) {
+	if !r.skip(text) {
+		r.failed = true
+	}
+}
+
+// skipRestOfString reads through the closing quote of a JSON string. It fails if the string has an escape.
+func (r *resultReader) skipRestOfString() {
+	content, rest, closed := strings.Cut(r.rest, `"`)
+	r.rest = rest
+	if !closed || strings.Contains(content, `\`) {
+		r.failed = true
+	}
+}
+
+func (r *resultReader) hexDigits() string {
+	n := 0
+	for n < len(r.rest) && isHex[r.rest[n]] {
+		n++
+	}
+	digits := r.rest[:n]
+	r.rest = r.rest[n:]
+	return digits
+}
+
+// hexAfter reads a fixed text, and returns the hexadecimal digits that follow it.
+func (r *resultReader) hexAfter(before string) string {
+	r.expect(before)
+	return r.hexDigits()
+}
+
+// numberAfter reads a fixed text, and returns the decimal number that follows it.
+func (r *resultReader) numberAfter(before string) int64 {
+	n, err := strconv.ParseInt(r.hexAfter(before), 10, 64)
+	if err != nil {
+		r.failed = true
+	}
+	return n
 }
 
 var isHex = func() (is [256]bool) {

@@ -32,8 +32,15 @@ func TestEncodeCompletion(t *testing.T) {
 		want := rapid.Make[types.Completion]().Draw(t, "save")
 		want.Headers, want.Body = []byte(`{ "a": "<" }`), []byte(`[1.50,  "\u0041"]`)
 		var got types.Completion
-		if body, err := encodeCompletion(&want); err != nil || json.Unmarshal(body, &got) != nil || !reflect.DeepEqual(got, want) {
-			t.Fatalf("got %s, %v; want %+v", body, err, want)
+		body, err := encodeCompletion(&want)
+		if err != nil {
+			t.Fatalf("encodeCompletion(%+v): %v", want, err)
+		}
+		if err := json.Unmarshal(body, &got); err != nil {
+			t.Fatalf("encodeCompletion = %s, want valid JSON: %v", body, err)
+		}
+		if !reflect.DeepEqual(got, want) {
+			t.Fatalf("decoded completion = %+v, want %+v", got, want)
 		}
 	})
 }

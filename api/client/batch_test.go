@@ -50,7 +50,7 @@ func forEach(body []byte, result string) (claims int, response string) {
 	return claims, `{"results":[` + strings.Repeat(result+",", claims-1) + result + `]}`
 }
 
-// TestBatches has one claim under way while the others arrive.
+// TestBatches has one claim in flight while the others arrive.
 func TestBatches(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -83,7 +83,7 @@ func TestBatches(t *testing.T) {
 			for i := range 1 + c.others {
 				callers.Go(func() {
 					if got, err := shared.Claim(t.Context(), "s", strconv.Itoa(i)); got.Lock == nil {
-						t.Errorf("%s: got %+v, %v", name, got, err)
+						t.Errorf("%s: Claim = %+v, %v; want a lock", name, got, err)
 					}
 				})
 				synctest.Wait()
@@ -110,8 +110,11 @@ func TestBatchOutlivesServerAndCallers(t *testing.T) {
 			json.Unmarshal(body, &in)
 			for _, op := range append(in.Operations, types.Operation{Claim: &in.Claim}) {
 				c := op.Claim
-				if before, again := owners[c.Key]; again && before != c.Owner || c.Key == "leaves" {
-					t.Errorf("got %+v after the owner %q", c, before)
+				if before, again := owners[c.Key]; again && before != c.Owner {
+					t.Errorf("owner of the repeated claim of %q = %q, want %q", c.Key, c.Owner, before)
+				}
+				if c.Key == "leaves" {
+					t.Errorf("the server got %+v, want no claim from the caller that has left", c)
 				}
 				owners[c.Key] = c.Owner
 			}
@@ -125,7 +128,7 @@ func TestBatchOutlivesServerAndCallers(t *testing.T) {
 		for _, key := range []string{"first", "second"} {
 			callers.Go(func() {
 				if got, err := shared.Claim(t.Context(), "s", key); got.Lock == nil {
-					t.Errorf("got %+v, %v", got, err)
+					t.Errorf("Claim of %q = %+v, %v; want a lock", key, got, err)
 				}
 			})
 			synctest.Wait()
@@ -134,7 +137,7 @@ func TestBatchOutlivesServerAndCallers(t *testing.T) {
 		defer cancel()
 		began := time.Now()
 		if _, err := shared.Claim(ctx, "s", "leaves"); !errors.Is(err, context.DeadlineExceeded) || time.Since(began) != patience/2 {
-			t.Errorf("got %v after %s", err, time.Since(began))
+			t.Errorf("Claim = %v after %s, want DeadlineExceeded after %s", err, time.Since(began), patience/2)
 		}
 		callers.Wait()
 	})
@@ -171,7 +174,7 @@ func TestCancelledClaimLeavesNoLock(t *testing.T) {
 			time.AfterFunc(3*time.Second, cancel)
 			began := time.Now()
 			if _, err := shared.Lock(ctx, "s", "k"); !errors.Is(err, context.Canceled) || time.Since(began) != 3*time.Second {
-				t.Errorf("%s: got %v after %s", name, err, time.Since(began))
+				t.Errorf("%s: Lock = %v after %s, want Canceled after 3s", name, err, time.Since(began))
 			}
 			time.Sleep(time.Minute)
 			if got := releases.Load(); got != c.releases {

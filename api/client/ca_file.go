@@ -10,10 +10,11 @@ import (
 	"github.com/syllecta/syllecta/internal/input"
 )
 
-// maxCAFileBytes is far more than the bundle of a system has.
+// maxCAFileBytes limits the size of a CA file. An operating system's whole CA bundle is far smaller.
 const maxCAFileBytes = 16 << 20
 
-// caPools lets all clients with the same CAs share their connections, because a client has no Close.
+// caPools lets all clients that trust the same CAs share one pool of connections. A client has no Close method, so it could
+// not close a pool of its own. The mutex guards byContent, whose key is the hash of the CA file.
 var caPools = struct {
 	sync.Mutex
 	byContent map[[sha256.Size]byte]*pool
@@ -21,7 +22,8 @@ var caPools = struct {
 
 const maxCAPools = 64
 
-// transportFor returns a transport that trusts only the CAs in a file, if one is named.
+// transportFor returns a transport that trusts only the CAs in caFile. If caFile is empty, the transport trusts the system's
+// CAs.
 func transportFor(caFile string) (*pool, error) {
 	caFile, err := input.Path(caFile)
 	if err != nil {
@@ -45,7 +47,7 @@ func transportFor(caFile string) (*pool, error) {
 		return nil, fmt.Errorf("CA file %s: it has no certificate in PEM", caFile)
 	}
 	if len(caPools.byContent) == maxCAPools {
-		clear(caPools.byContent) // their clients keep them
+		clear(caPools.byContent) // existing clients keep their pools
 	}
 	caPools.byContent[sum] = newPool(&tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12})
 	return caPools.byContent[sum], nil

@@ -14,48 +14,59 @@ import (
 )
 
 const (
-	// maxServerWait is how long the server holds back the response to one claim at most.
+	// maxServerWait is the longest time for which the server lets one claim wait.
 	maxServerWait = 30 * time.Second
-	// minPoll and maxPoll bound the time from one claim to the next where the server does not wait.
+	// minPoll and maxPoll limit the interval between two claims of a waiting caller. They matter when the server responds at
+	// once.
 	minPoll = 25 * time.Millisecond
 	maxPoll = time.Second
 )
 
-// Claim is what came of asking for a lock. One of its fields is set.
+// Claim is the outcome of asking for a lock. Exactly one of its fields is set.
 type Claim struct {
-	// Lock says that the work is yours.
+	// Lock is set if the caller got the lock, and may do the work.
 	Lock *Lock
-	// Record says that the work is done, with this result.
+	// Record is set if the work is already done. It has the saved result.
 	Record *types.Record
-	// RetryAfter says that another caller holds the lock.
+	// RetryAfter is set if another caller holds the lock. It says when to claim again.
 	RetryAfter time.Duration
 }
 
 // ClaimOption changes how [Once], [Client.Claim] and [Client.Lock] ask for a lock.
 type ClaimOption func(*claimRequest)
 
+// claimRequest is a claim with its options. It also holds the state that poll keeps between its rounds. In each round, poll
+// sends the claim once.
 type claimRequest struct {
 	types.Claim
 	wait       time.Duration
 	atMostOnce bool
-	usersOwner bool // the user may claim again with this owner, so the client never withdraws the claim
-	reconciles bool // the caller settles a doubt
-	// settlesOthers says that the caller also takes over the lapsed lock of another request, to see whether it can end that lock.
-	settlesOthers    bool
-	reconcilesOthers bool
-	ambiguousLease   time.Duration // 0 is the whole lease
-	// unanswered is this claim, or the one for a takeover in its place, if it may have been granted without a response.
+	usersOwner bool // set by Owner: the user may claim again with this owner, so the client never withdraws the claim
+	reconciles bool // set by Reconcile: the caller finds out whether an earlier attempt took effect
+	// takesOverOthers lets the claim take over a lapsed lock (one whose lease has expired) even if that lock belongs to a
+	// request with another fingerprint. After such a takeover, the function [Once] checks whether it may decide the outcome
+	// of that other request.
+	takesOverOthers  bool
+	reconcilesOthers bool          // set by ReconcileOthers
+	ambiguousLease   time.Duration // set by AmbiguousLease; 0 means the whole lease
+	// unanswered is set if the cluster may have granted a lock, but the response never arrived. The client must then
+	// withdraw the claim, which means to free any lock that the claim got. The field points to the claim to withdraw: either
+	// this claimRequest, or the copy of it that takeOver has sent.
 	unanswered *claimRequest
 	// unused is a lock that an earlier round got, but could not renew.
-	unused    *Lock
-	failsOpen *func(error) bool // a pointer keeps the type comparable, as it was released
+	unused *Lock
+
+	// The functions of FailOpen and SafeErrors. They are pointers so that this type stays comparable, as in earlier releases.
+	failsOpen *func(error) bool
 	safe      *func(error) bool
 
-	reconcile, encode, decode any // the functions for Once, whose types depend on its value
+	// These are the functions that were passed to Reconcile, Encoder and Decoder. Their types depend on the type of the
+	// value that [Once] returns.
+	reconcile, encode, decode any
 }
 
-// Lease is how long the lock outlives a holder that stops renewing it: a second to a day. The default is the server's, a minute.
-// A lock with Lease(0) is never taken over.
+// Lease sets how long the lock lasts after its holder stops renewing it, from a second to a day. By default the server
+// chooses a minute. A lock with Lease(0) is never taken over.
 func Lease(d time.Duration) ClaimOption {
 	ms := roundUp(d, time.Millisecond)
 	return func(r *claimRequest) { r.LockMs = &ms }
@@ -70,58 +81,77 @@ func TTL(d time.Duration) ClaimOption {
 	return func(r *claimRequest) { r.TTLSeconds = roundUp(d, time.Second) }
 }
 
-// Fingerprint identifies the request, for example by a hash. A claim of the same key with another one gets
-// [ErrFingerprintMismatch], but see [Reconcile]. It has at most 256 bytes, or 239 with [AtMostOnce].
+// Fingerprint identifies the content of the request, for example by a hash. A claim of the same key with another fingerprint
+// gets [ErrFingerprintMismatch]; [Reconcile] describes an exception. A fingerprint has at most 256 bytes, or 239 with
+// [AtMostOnce].
 func Fingerprint(s string) ClaimOption { return func(r *claimRequest) { r.Fingerprint = s } }
 
-// Owner names this attempt in the record, in at most 128 bytes. Claims with the same owner share one lock, so give it a random part.
-// The default is random. Since you may claim again with your owner, the client never withdraws its claim or repeats its release in
-// the background; [OwnerPrefix] allows both.
+// Owner names this attempt in the record, in at most 128 bytes. Claims with the same owner share one lock, so include a
+// random part. The default is a random name.
+//
+// If a caller stops waiting for a claim, the client normally withdraws the claim: it frees any lock that the claim got. It also
+// retries a failed release in the background. With Owner the client does neither, because you may claim again with the same
+// owner. Use [OwnerPrefix] if you want the client to do both.
 func Owner(s string) ClaimOption {
 	return func(r *claimRequest) {
 		if s != "" {
-			r.Owner, r.usersOwner = s, true
+			r.Owner = s
+			r.usersOwner = true
 		}
 	}
 }
 
-// OwnerPrefix names this attempt by s, of at most 102 bytes, and a random part that the client adds. Unlike with [Owner], the client
-// withdraws a claim whose caller has gone, because nobody can repeat it.
+// OwnerPrefix names this attempt with s, followed by a random part. s may have at most 102 bytes. Because of the random
+// part, you cannot claim again with the same owner. So, unlike with [Owner], the client withdraws the claim if its caller
+// has stopped waiting: it frees any lock that the claim got.
 func OwnerPrefix(s string) ClaimOption {
-	return func(r *claimRequest) { r.Owner, r.usersOwner = s+rand.Text(), false }
+	return func(r *claimRequest) {
+		r.Owner = s + rand.Text()
+		r.usersOwner = false
+	}
 }
 
-// AtMostOnce never takes over a lapsed lock, since its holder may have done the work. The claim gets [ErrOutcomeUnknown] until
-// somebody completes or deletes the record, or its TTL ends. All callers of the key must use it.
+// AtMostOnce keeps the claim from taking over a lapsed lock, whose holder may have done the work. The claim gets
+// [ErrOutcomeUnknown] until somebody completes or deletes the record, or its TTL ends. All callers of the key must use this
+// option.
 //
-// [Once] then also lets the lock lapse after an ambiguous failure of the work: see [SafeErrors].
+// With this option, [Once] also lets the lock lapse after an ambiguous failure of the work: see [SafeErrors].
 func AtMostOnce() ClaimOption { return func(r *claimRequest) { r.atMostOnce = true } }
 
-// FailOpen is for a caller of [Client.Claim] that does the work without a lock after the errors for which proceeds returns true.
-// The client then leaves a lock that it may have got, because a free key would tell the next caller that nothing was done.
+// FailOpen tells [Client.Claim] that its caller will do the work without a lock if the claim fails with certain errors. The
+// function `proceeds` returns true for those errors. After such an error, the client leaves in place any lock that the
+// failed claim may have got. Releasing that lock would tell the next caller that nothing was done.
 func FailOpen(proceeds func(error) bool) ClaimOption {
 	return func(r *claimRequest) {
-		if r.failsOpen = nil; proceeds != nil {
+		r.failsOpen = nil
+		if proceeds != nil {
 			r.failsOpen = &proceeds
 		}
 	}
 }
 
-// AmbiguousLease shortens the time for which [Once] keeps the lock after an ambiguous failure, to no less than a second. It has no
-// effect with [AtMostOnce] alone. The default is the whole [Lease], or a minute if that is for ever. A request of the work
-// that arrives after this time may take effect although reconcile has found nothing.
+// AmbiguousLease shortens the time for which [Once] keeps the lock after an ambiguous failure, that is, a failure after
+// which nobody knows whether the work took effect. The minimum is a second. The default is the whole [Lease], or a minute
+// with Lease(0). The option has no effect if you use [AtMostOnce] without [Reconcile].
+//
+// Choose a time in which all requests that the work has sent will have arrived. A request that arrives later may take effect
+// after [Reconcile] has found nothing.
 func AmbiguousLease(d time.Duration) ClaimOption {
 	return func(r *claimRequest) { r.ambiguousLease = max(d, minLease) }
 }
 
-// roundUp rounds away from 0, which means "for ever" or "the default" to the server.
+// roundUp converts d to a number of units, and rounds away from 0. A short duration must not become 0, which the server
+// reads as "for ever" or "the default".
 func roundUp(d, unit time.Duration) int64 { return int64(d/unit) + int64(cmp.Compare(d%unit, 0)) }
 
-// Claim asks for the lock of a record, once unless [Wait] says otherwise. The caller renews the lease of the lock that it gets,
-// with [Lock.Renew] or [Lock.KeepAlive], and calls [Lock.Confirm] before the work.
+// Claim asks for the lock of a record. If another caller holds the lock, Claim returns at once, unless you pass [Wait].
+//
+// If you get the lock, call [Lock.Confirm] before the work, and renew the lease with [Lock.Renew] or [Lock.KeepAlive].
 func (c *Client) Claim(ctx context.Context, scope, key string, options ...ClaimOption) (Claim, error) {
 	r := newClaim(scope, key, 0, options)
-	if r.wait <= 0 { // RetryAfter says it at once
+	// claimUnlessHeld keeps the holder of a lock from waiting for its own lock. A claim that does not wait needs no such
+	// check.
+	if r.wait <= 0 {
 		return c.claim(ctx, r)
 	}
 	return c.claimUnlessHeld(ctx, r)
@@ -132,7 +162,9 @@ func newClaim(scope, key string, defaultWait time.Duration, options []ClaimOptio
 	for _, set := range options {
 		set(r)
 	}
-	if r.atMostOnce { // the server refuses a fingerprint that nobody else has, unless the record is absent
+	if r.atMostOnce {
+		// The server lets a claim take over a lapsed lock only if their fingerprints match. So make the fingerprint unique,
+		// in order to prevent a takeover.
 		var unique [8]byte
 		rand.Read(unique[:]) // never fails
 		r.Fingerprint += fmt.Sprintf("#%x", unique)
@@ -140,13 +172,19 @@ func newClaim(scope, key string, defaultWait time.Duration, options []ClaimOptio
 	return r
 }
 
-// claim asks until it has the lock or the result, or has waited long enough.
+// claim sends the claim until it has the lock or the saved result, or has waited long enough. If it gets neither the lock
+// nor the result, it gives back any lock that the cluster may have granted in the meantime.
 func (c *Client) claim(ctx context.Context, r *claimRequest) (Claim, error) {
 	claim, err := c.poll(ctx, r)
-	if claim.Lock != nil || claim.Record != nil || err != nil && r.failsOpen != nil && (*r.failsOpen)(err) {
+	if claim.Lock != nil || claim.Record != nil {
 		return claim, err
 	}
-	// Only now, because all rounds have one owner, and a later one could get the very lock that is being ended.
+	if r.failsOpenAfter(err) {
+		return claim, err
+	}
+
+	// Clean up only after the last round of poll. All rounds use the same owner, so a later round could get the very lock
+	// that the cleanup is ending.
 	if r.unused != nil {
 		r.unused.startGiveBack(ctx)
 	}
@@ -156,46 +194,82 @@ func (c *Client) claim(ctx context.Context, r *claimRequest) (Claim, error) {
 	return claim, err
 }
 
+// failsOpenAfter reports whether the caller will do the work without a lock after err.
+func (r *claimRequest) failsOpenAfter(err error) bool {
+	return err != nil && r.failsOpen != nil && (*r.failsOpen)(err)
+}
+
+// poll repeats a claim while another caller holds the lock, for up to r.wait. The first claim does not ask the server to
+// wait (it has no WaitMs), because only such a claim can be sent in a batch with others. Later claims ask the server to
+// wait, except with AtMostOnce.
 func (c *Client) poll(ctx context.Context, r *claimRequest) (Claim, error) {
-	// The first claim does not wait, so that it can join a batch.
 	began := time.Now()
-	for sent, poll := began, time.Duration(0); ; sent, poll = time.Now(), min(max(2*poll, minPoll), maxPoll) {
+	waitLeft := func() time.Duration { return r.wait - time.Since(began) }
+	waitIsOver := func() bool { return time.Since(began) >= r.wait }
+
+	sent := began
+	for interval := time.Duration(0); ; interval = nextPollInterval(interval) {
 		claim, err := c.ask(ctx, r, sent)
-		if e, ok := errors.AsType[*Error](err); ok && e.Is(ErrRateLimited) && !c.once { // a burst is no failure yet
-			if pause := e.RetryAfter + poll; time.Since(began)+pause < max(r.wait, c.timeout) && sleep(ctx, pause) {
-				r.WaitMs = 0
-				continue
-			}
+		if c.pauseForRateLimit(ctx, r, err, began, interval) {
+			r.WaitMs = 0
+			sent = time.Now()
+			continue
 		}
-		if other, ok := err.(otherRequestsLock); ok {
-			if claim, err = (Claim{RetryAfter: maxPoll}), nil; time.Since(began) >= r.wait {
+
+		other, heldByOtherRequest := err.(otherRequestsLock)
+		switch {
+		case heldByOtherRequest:
+			if waitIsOver() {
 				return Claim{}, r.explainMismatch(other.error)
 			}
-		}
-		if err != nil || claim.RetryAfter == 0 || time.Since(began) >= r.wait {
+		case err != nil, claim.RetryAfter == 0, waitIsOver():
 			return claim, err
 		}
+
 		if fake, ok := c.http.Transport.(waitSkipper); ok {
-			began = began.Add(-fake.SkipWait(ctx, r.Owner, r.Scope, r.Key, r.wait-time.Since(began)))
+			skipped := fake.SkipWait(ctx, r.Owner, r.Scope, r.Key, waitLeft())
+			began = began.Add(-skipped)
 		}
-		if !sleep(ctx, min(poll-time.Since(sent), r.wait-time.Since(began))) {
+		if !sleep(ctx, min(interval-time.Since(sent), waitLeft())) {
 			return Claim{}, context.Cause(ctx)
 		}
 		if !r.atMostOnce {
-			wait := min(r.wait-time.Since(began), maxServerWait)
-			if deadline, bounded := ctx.Deadline(); bounded { // or the server could grant a lock that nobody takes
-				wait = min(wait, time.Until(deadline))
-			}
-			r.WaitMs = roundUp(max(wait, 0), time.Millisecond)
+			r.WaitMs = serverWaitMs(ctx, waitLeft())
 		}
+		sent = time.Now()
 	}
 }
 
-// ask makes one claim. A lease counts from sent, so the holder gives up before the server lets another caller in.
+func nextPollInterval(last time.Duration) time.Duration { return min(max(2*last, minPoll), maxPoll) }
+
+// pauseForRateLimit sleeps if err is a rate limit error and there is still time for another claim. That way, a short burst
+// of requests does not make calls fail. It reports whether the caller should claim again.
+func (c *Client) pauseForRateLimit(ctx context.Context, r *claimRequest, err error, began time.Time, interval time.Duration) bool {
+	e, ok := errors.AsType[*Error](err)
+	if !ok || !e.Is(ErrRateLimited) || c.once {
+		return false
+	}
+	pause := e.RetryAfter + interval
+	hasTime := time.Since(began)+pause < max(r.wait, c.timeout)
+	return hasTime && sleep(ctx, pause)
+}
+
+// serverWaitMs returns how long the server may let the next claim wait. That wait ends no later than the context's deadline,
+// because the server could otherwise grant a lock to a caller that has left.
+func serverWaitMs(ctx context.Context, waitLeft time.Duration) int64 {
+	wait := min(waitLeft, maxServerWait)
+	if deadline, bounded := ctx.Deadline(); bounded {
+		wait = min(wait, time.Until(deadline))
+	}
+	return roundUp(max(wait, 0), time.Millisecond)
+}
+
+// ask sends one claim. If the lock is granted, the client counts the lease from the time `sent`, which is before the server
+// starts the lease. So the holder gives up before the server grants the lock to another caller.
 func (c *Client) ask(ctx context.Context, r *claimRequest, sent time.Time) (Claim, error) {
 	result, err := c.sendClaim(ctx, r)
 	switch {
-	case (r.atMostOnce || r.settlesOthers) && errors.Is(err, ErrFingerprintMismatch):
+	case (r.atMostOnce || r.takesOverOthers) && errors.Is(err, ErrFingerprintMismatch):
 		return c.readRefused(ctx, r, err)
 	case err != nil:
 		if mayBeGranted(err) {
@@ -207,16 +281,23 @@ func (c *Client) ask(ctx context.Context, r *claimRequest, sent time.Time) (Clai
 	case !result.Locked:
 		return Claim{RetryAfter: time.Duration(max(result.RetryAfterMs, 1)) * time.Millisecond}, nil
 	}
+
 	l := c.newLock(r, result, sent)
 	if fake, ok := c.http.Transport.(waitSkipper); ok {
-		fake.Holds(l.fence)() // the lock is idle until KeepAlive
+		ended := fake.Holds(l.fence)
+		// Tell clienttest that no goroutine keeps this lock alive. That changes when KeepAlive is called.
+		ended()
 	}
-	// After a long wait the client cannot tell how much of the lease is left.
+
+	// The client counts the lease from the time at which it sent the claim. If the server has kept the claim waiting for
+	// long, little or nothing is left of the lease by that count, so the client renews the lease.
 	if due, expires := l.renewalDue(); expires && due <= 0 {
-		if err := l.Renew(ctx); errors.Is(err, ErrLockLost) {
-			r.unanswered = r // a repetition of this very claim may have taken over
+		err := l.Renew(ctx)
+		if errors.Is(err, ErrLockLost) {
+			r.unanswered = r // a delayed copy of this same claim may have taken the lock over
 			return Claim{RetryAfter: minPoll}, nil
-		} else if err != nil {
+		}
+		if err != nil {
 			r.unused = l
 			return Claim{}, err
 		}
@@ -224,10 +305,12 @@ func (c *Client) ask(ctx context.Context, r *claimRequest, sent time.Time) (Clai
 	return Claim{Lock: l}, nil
 }
 
-// otherRequestsLock is the mismatch with the live lock of another request, which may yet lapse or be released.
+// otherRequestsLock wraps the error for a fingerprint mismatch if the other request still holds a live lock. poll keeps
+// waiting after this error, because that lock may still lapse or be released.
 type otherRequestsLock struct{ error }
 
-// readRefused finds out why the server has refused the fingerprint of a claim.
+// readRefused handles a fingerprint mismatch. It looks at the existing record, and decides whether to return its result,
+// take over its lock, wait or fail.
 func (c *Client) readRefused(ctx context.Context, r *claimRequest, mismatch error) (Claim, error) {
 	found, err := c.refusingRecord(ctx, r, mismatch)
 	if err != nil {
@@ -236,8 +319,11 @@ func (c *Client) readRefused(ctx context.Context, r *claimRequest, mismatch erro
 	if found.Record != nil {
 		found.Fingerprint = found.Record.Fingerprint
 	}
-	switch other := r.differsFrom(found.Fingerprint); {
-	case other && (!r.settlesOthers || found.Record != nil || found.State == "completed"):
+
+	other := r.differsFrom(found.Fingerprint)
+	completed := found.Record != nil || found.State == "completed"
+	switch {
+	case other && (completed || !r.takesOverOthers):
 		return Claim{}, mismatch
 	case other && found.State == "lapsed":
 		return c.takeOverOther(ctx, r, found.Fingerprint, mismatch)
@@ -255,12 +341,14 @@ func (c *Client) readRefused(ctx context.Context, r *claimRequest, mismatch erro
 	}
 }
 
-// refusingRecord returns the record whose fingerprint is not that of the claim.
+// refusingRecord returns the existing record that caused a fingerprint mismatch.
 func (c *Client) refusingRecord(ctx context.Context, r *claimRequest, mismatch error) (*types.RecordState, error) {
 	if problem, ok := errors.AsType[*Error](mismatch); ok && problem.State != "" && !r.atMostOnce {
 		return &types.RecordState{State: problem.State, Fingerprint: problem.Fingerprint}, nil
 	}
-	switch found, err := c.Record(ctx, types.RecordQuery{Scope: r.Scope, Key: r.Key}); {
+
+	found, err := c.Record(ctx, types.RecordQuery{Scope: r.Scope, Key: r.Key})
+	switch {
 	case err != nil && !r.atMostOnce:
 		return nil, mismatch
 	case CodeOf(err) == codeForbidden:
@@ -273,16 +361,21 @@ func (c *Client) refusingRecord(ctx context.Context, r *claimRequest, mismatch e
 // takeOver claims a lapsed lock with that lock's own fingerprint.
 func (c *Client) takeOver(ctx context.Context, r *claimRequest, fingerprint string) (Claim, error) {
 	same := *r
-	same.Fingerprint, same.WaitMs, same.atMostOnce, same.settlesOthers = fingerprint, 0, false, false
+	same.Fingerprint = fingerprint
+	same.WaitMs = 0
+	same.atMostOnce = false
+	same.takesOverOthers = false
 	claim, err := c.ask(ctx, &same, time.Now())
-	r.unanswered, r.unused = same.unanswered, same.unused
+	r.unanswered = same.unanswered
+	r.unused = same.unused
 	if errors.Is(err, ErrFingerprintMismatch) { // the record was replaced a moment ago
 		return Claim{RetryAfter: minPoll}, nil
 	}
 	return claim, err
 }
 
-// takeOverOther claims the lapsed lock of another request. That lock allows reconcile, and no work.
+// takeOverOther claims the lapsed lock of a request with another fingerprint. The new holder may use that lock to reconcile,
+// that is, to find out whether the other request took effect. It must not do its own work under that lock.
 func (c *Client) takeOverOther(ctx context.Context, r *claimRequest, fingerprint string, mismatch error) (Claim, error) {
 	switch claim, err := c.takeOver(ctx, r, fingerprint); {
 	case err != nil:
@@ -297,7 +390,9 @@ func (c *Client) takeOverOther(ctx context.Context, r *claimRequest, fingerprint
 	}
 }
 
-// readFromProblem replaces the read for an API key that lacks records:read. An older server's problem has no state.
+// readFromProblem takes the record's state from the error response about the fingerprint mismatch. It is for an API key that
+// lacks records:read, and so cannot read the record. If the server is too old to include the state, readFromProblem returns
+// the error in the parameter `forbidden`.
 func (c *Client) readFromProblem(ctx context.Context, r *claimRequest, mismatch, forbidden error) (*types.RecordState, error) {
 	switch problem, ok := errors.AsType[*Error](mismatch); {
 	case !ok || problem.State == "":
@@ -309,9 +404,13 @@ func (c *Client) readFromProblem(ctx context.Context, r *claimRequest, mismatch,
 	}
 }
 
-// readByClaim fetches the result of a completed record by a claim without a fingerprint, which matches every record. If a lapsed lock
-// has replaced the record since, the claim takes it over for a second. The lock keeps its fingerprint, so the outcome stays unknown.
-// Any failure returns forbidden: the key is in use, so the caller must not take a usage limit for an outage and run the work.
+// readByClaim fetches the saved result of a completed record. It does so with a claim that has no fingerprint, because such
+// a claim matches every record. If a lapsed lock has replaced the record meanwhile, the claim takes that lock over for a
+// second. The lock keeps its fingerprint, so the outcome of its work still counts as unknown.
+//
+// If the claim fails, the returned error wraps only the parameter `forbidden`, and not the claim's own error. A caller could
+// mistake the claim's error, such as a usage limit, for an outage, and run the work without a lock. That must not happen here,
+// because the record is known to be completed.
 func (c *Client) readByClaim(ctx context.Context, r *claimRequest, forbidden error) (*types.RecordState, error) {
 	found, err := c.ClaimRecord(ctx, types.Claim{
 		Scope: r.Scope, Key: r.Key, Owner: rand.Text(), LockMs: new(minLease.Milliseconds()), TTLSeconds: r.TTLSeconds,
@@ -324,21 +423,24 @@ func (c *Client) readByClaim(ctx context.Context, r *claimRequest, forbidden err
 	case found.Fingerprint != "":
 		return &types.RecordState{State: "lapsed", Fingerprint: found.Fingerprint}, nil
 	}
-	// The record expired or was deleted a moment ago. If this release fails, the next claim takes over, because the lock has no fingerprint.
+	// The record expired or was deleted a moment ago, and this claim has locked the key. A failed release is harmless: the
+	// lock has no fingerprint, so the next claim can take it over.
 	_, _ = c.ReleaseLock(ctx, types.HeldLock{Scope: r.Scope, Key: r.Key, Token: found.Token})
 	return &types.RecordState{State: "absent"}, nil
 }
 
 // differsFrom reports whether a record with this fingerprint belongs to another request.
 func (r *claimRequest) differsFrom(fingerprint string) bool {
-	ours, theirs := r.Fingerprint, fingerprint
+	ours := r.Fingerprint
+	theirs := fingerprint
 	if r.atMostOnce {
-		ours, theirs = callersPart(ours), callersPart(theirs)
+		ours = callersPart(ours)
+		theirs = callersPart(theirs)
 	}
 	return ours != "" && theirs != "" && ours != theirs
 }
 
-// callersPart returns a fingerprint without what AtMostOnce has added.
+// callersPart returns a fingerprint without the random suffix of AtMostOnce.
 func callersPart(fingerprint string) string {
 	if i := strings.LastIndexByte(fingerprint, '#'); i >= 0 {
 		return fingerprint[:i]
@@ -346,14 +448,14 @@ func callersPart(fingerprint string) string {
 	return fingerprint
 }
 
-// waitSkipper is the transport of clienttest, in which a wait can pass without sleeping.
+// waitSkipper is implemented by the transport of clienttest, which lets a wait pass without sleeping.
 type waitSkipper interface {
 	SkipWait(ctx context.Context, owner, scope, key string, left time.Duration) time.Duration
 	Holds(fence uint64) (ended func())
 }
 
-// sleep reports whether the context has lasted for d.
-// The tests of released clients call it by this name, and they must compile with today's package.
+// sleep sleeps for d. It returns false if the context ends first. The function must keep its name: the tests of earlier
+// releases of the client call it, and they must compile against this package.
 func sleep(ctx context.Context, d time.Duration) bool {
 	return ctxtime.Sleep(ctx, d)
 }

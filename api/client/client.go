@@ -3,12 +3,15 @@
 //	c, err := client.New() // with SYLLECTA_SERVER and SYLLECTA_API_KEY in the environment
 //	receipt, err := client.Once(ctx, c, "charge-order", order.ID, charge, client.Reconcile(findCharge), client.SafeErrors(isDeclined))
 //
-// Most programs need only [Once]. [Client.Lock] is a lock without a result, and [Client.Claim] leaves each step to the caller.
-// Share one Client: its concurrent claims, saves, renewals and releases travel together. Package clienttest has a client for tests.
-// What a call could not tell the cluster goes on in the background, so call [Client.Flush] before the program exits.
+// Most programs need only [Once]. [Client.Lock] takes a lock without saving a result, and [Client.Claim] leaves each step to the
+// caller. Package clienttest has a client for tests.
 //
-// A Client also has a method for each request. It finds the leader, asks the next server when one fails or is silent for a second,
-// and repeats a request if that cannot do anything twice. All errors of the API are of type *Error.
+// Share one Client in a program, because it batches concurrent claims, saves, renewals and releases. If a save or a release does
+// not reach the cluster, the client retries it in the background. So call [Client.Flush] before the program exits.
+//
+// A Client also has a method for each request of the API. The client finds the leader, and tries the next server when a server
+// fails or is silent for a second. It retries a request only if the request cannot take effect twice. All errors of the API are
+// of type *Error.
 package client
 
 import (
@@ -38,33 +41,38 @@ type Client struct {
 	servers  []*url.URL
 	token    string // an API key, or the admin token
 	isAdmin  bool
-	tenant   string // the slug for which an admin calls; "" if there is none
+	tenant   string // the slug that ForTenant has set, or ""
 	http     *http.Client
 	caFile   string
 	timeout  time.Duration
 	failFast bool
-	once     bool
-	// preferred is the server that served the last request: the leader, if the servers redirect to it.
+	once     bool // each call makes a single attempt
+	// preferred is the index of the server at which the next call begins. That is usually the server that served the last
+	// request, and so the leader if the servers redirect to it.
 	preferred *atomic.Int32
-	batcher   *batcher      // nil if each operation travels alone
-	batchAll  bool          // the program has asked for batches, whatever hooks it has
-	silence   *silence      // nil if each request is sent once
-	losses    *sync.Map     // the warnings of warnOfLoss that were given
-	guessed   *warnedScopes // in which an unknown error has freed a protected key
-	reports   *reportQueue
+	batcher   *batcher // nil if batching is off
+	batchAll  bool     // set by WithBatching: batch even with the program's own HTTP client or trace hooks
+	silence   *silence // tracks the nodes that do not respond; nil if WithoutRetries is set
+	// losses remembers the warnings that warnOfLoss has logged. Each of them names a part of a value that is lost when the
+	// value is encoded as JSON.
+	losses *sync.Map
+	// guessed has the scopes for which failWork has logged a warning, because it had to guess whether failed work had taken
+	// effect.
+	guessed *warnedScopes
+	reports *reportQueue
 }
 
-// Option changes what New takes from the environment, or by default.
+// Option configures a client in [New]. It takes precedence over the environment and the defaults.
 type Option func(*Client) error
 
-// WithServers names the servers: the URLs of any nodes, or of a load balancer. Each may be a list that is separated by commas.
-// The default is SYLLECTA_SERVER, or else http://127.0.0.1:4000.
+// WithServers names the servers: the URLs of any nodes, or the URL of a load balancer. Each argument may be a
+// comma-separated list of URLs. The default is SYLLECTA_SERVER, or else http://127.0.0.1:4000.
 func WithServers(urls ...string) Option {
 	return func(c *Client) error {
 		c.servers = nil
 		for _, text := range strings.Split(strings.Join(urls, ","), ",") {
 			u, err := url.Parse(input.Trim(text))
-			if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
+			if err != nil || !isHTTP(u) || u.Host == "" {
 				return fmt.Errorf("server: %q is not allowed; it must be a URL such as %s", text, defaultServer)
 			}
 			c.servers = append(c.servers, u)
@@ -73,10 +81,13 @@ func WithServers(urls ...string) Option {
 	}
 }
 
+func isHTTP(u *url.URL) bool { return u.Scheme == "http" || u.Scheme == "https" }
+
 // WithAPIKey makes the client act for the tenant of that key. The default is SYLLECTA_API_KEY.
 func WithAPIKey(key string) Option {
 	return func(c *Client) error {
-		c.token, c.isAdmin = key, false
+		c.token = key
+		c.isAdmin = false
 		return nil
 	}
 }
@@ -87,12 +98,13 @@ func WithAdminToken(token string) Option {
 		if input.Trim(token) == "" {
 			return errors.New("the admin token is empty")
 		}
-		c.token, c.isAdmin = token, true
+		c.token = token
+		c.isAdmin = true
 		return nil
 	}
 }
 
-// WithCAFile names a PEM file. Only the CAs in it may have signed the certificates of the servers. The default is
+// WithCAFile names a PEM file with the only CAs that the client trusts to sign the servers' certificates. The default is
 // SYLLECTA_CA_FILE, or else the CAs that the system trusts.
 func WithCAFile(path string) Option {
 	return func(c *Client) error {
@@ -101,9 +113,11 @@ func WithCAFile(path string) Option {
 	}
 }
 
-// WithHTTPClient makes the client send its requests through h, which then decides which certificates it trusts. Each request then
-// has the values of its caller's context, so nothing is batched without [WithBatching]. The client leaves the connections of h
-// alone, so h has to notice dead ones itself: under HTTP/2, by the pings of [http.HTTP2Config].
+// WithHTTPClient makes the client send its requests through h, so h decides which certificates to trust. It also turns
+// batching off, so that each request carries the values of its caller's context. [WithBatching] turns batching on again.
+//
+// The client does not manage the connections of h, so h must detect dead connections itself. For HTTP/2, enable the pings of
+// [http.HTTP2Config].
 func WithHTTPClient(h *http.Client) Option {
 	return func(c *Client) error {
 		c.http = h
@@ -111,9 +125,9 @@ func WithHTTPClient(h *http.Client) Option {
 	}
 }
 
-// WithFailFast is for programs that have a person in front of them. Calls return an error as soon as no server can be reached,
-// and repeat requests for 5 seconds. By default they wait for the servers to come back, for 15 seconds or until the context's
-// deadline.
+// WithFailFast is for interactive programs. A call returns an error as soon as it has tried all servers and could reach none
+// of them. It retries other failures for 5 seconds. Without this option, a call waits for the servers to come back, for 15
+// seconds or until the context's deadline.
 func WithFailFast() Option {
 	return func(c *Client) error {
 		c.failFast = true
@@ -121,8 +135,9 @@ func WithFailFast() Option {
 	}
 }
 
-// WithTimeout is how long a call repeats its request, and how long it lasts if its context has no deadline. The default is 15
-// seconds. A shorter one also shortens the wait for one server, and the time in which a holder reports the end of its work.
+// WithTimeout sets how long a call retries its request. It also limits the whole call if the context has no deadline. The
+// default is 15 seconds. A shorter timeout also shortens the wait for a single server, and the time that is allowed for
+// saving a result or releasing a lock.
 func WithTimeout(d time.Duration) Option {
 	return func(c *Client) error {
 		if d <= 0 {
@@ -133,50 +148,67 @@ func WithTimeout(d time.Duration) Option {
 	}
 }
 
-// WithoutRetries makes each call send its request once, and return what came of it. Nothing goes on in the background.
+// WithoutRetries makes each call send its request once, and return the outcome. The client retries nothing in the
+// background.
 func WithoutRetries() Option {
 	return func(c *Client) error {
-		c.once, c.silence = true, nil
+		c.once = true
+		c.silence = nil
 		return nil
 	}
 }
 
 // WithoutBatching gives each claim, save, renewal and release a request of its own, which carries the values of the caller's
-// context, such as a trace. By default, they travel together when many are under way, or when the cluster slows down.
+// context, such as a trace. By default, the client batches these operations when many are in flight, or when the cluster
+// slows down.
 func WithoutBatching() Option {
 	return func(c *Client) error {
-		c.batcher, c.batchAll = nil, false
+		c.batcher = nil
+		c.batchAll = false
 		return nil
 	}
 }
 
-// WithBatching batches also with [WithHTTPClient], and for a context that has an httptrace.ClientTrace. A batch has the values of
-// no caller's context, so the transport must not take a tenant or a credential from there.
+// WithBatching turns batching on in two cases in which it is off by default: if the client uses [WithHTTPClient], and if a
+// call's context has an httptrace.ClientTrace. A batch does not carry the values of its callers' contexts, so the transport
+// must not take a tenant or a credential from the context.
 func WithBatching() Option {
 	return func(c *Client) error {
-		c.batcher, c.batchAll = new(batcher), true
+		c.batcher = new(batcher)
+		c.batchAll = true
 		return nil
 	}
 }
 
-// New returns a client. It reads the environment for what no option sets.
+// New returns a client. A setting that has no option comes from the environment.
 func New(options ...Option) (*Client, error) {
-	c := &Client{preferred: new(atomic.Int32), batcher: new(batcher), silence: &silence{probes: map[string]*probe{}}, losses: new(sync.Map)}
-	c.timeout, c.reports, c.guessed = callTimeout, new(reportQueue), new(warnedScopes)
+	c := &Client{
+		timeout:   callTimeout,
+		preferred: new(atomic.Int32),
+		batcher:   new(batcher),
+		silence:   &silence{probes: map[string]*probe{}},
+		losses:    new(sync.Map),
+		guessed:   new(warnedScopes),
+		reports:   new(reportQueue),
+	}
 	for _, set := range options {
 		if err := set(c); err != nil {
 			return nil, err
 		}
 	}
+
 	if c.servers == nil {
-		if err := WithServers(cmp.Or(input.Value(os.Getenv("SYLLECTA_SERVER")), defaultServer))(c); err != nil {
+		servers := cmp.Or(input.Value(os.Getenv("SYLLECTA_SERVER")), defaultServer)
+		if err := WithServers(servers)(c); err != nil {
 			return nil, err
 		}
 	}
+
 	if c.token == "" {
 		c.token = os.Getenv("SYLLECTA_API_KEY")
 	}
-	if c.token = input.Trim(c.token); !c.isAdmin { // an admin token may have quotes of its own
+	c.token = input.Trim(c.token)
+	if !c.isAdmin { // input.Value strips quotes, but quotes may be part of an admin token
 		c.token = input.Value(c.token)
 	}
 	if c.token == "" {
@@ -199,8 +231,8 @@ func New(options ...Option) (*Client, error) {
 	return c, nil
 }
 
-// ForTenant returns a client whose calls are about the tenant with that slug. It needs the admin token: an API key is always
-// about its own tenant.
+// ForTenant returns a client that acts for the tenant with that slug. It needs the admin token, because an API key always
+// acts for its own tenant.
 func (c *Client) ForTenant(slug string) *Client {
 	of := *c
 	of.tenant = slug

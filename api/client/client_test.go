@@ -143,7 +143,7 @@ func TestFailover(t *testing.T) {
 	c := newTestClient(t, WithServers(downURL+","+up.URL), WithFailFast())
 	for range 2 {
 		if list, err := c.Plans(t.Context()); err != nil || list.Plans[0].Name != "gold" {
-			t.Fatalf("got %v, %v", list, err)
+			t.Fatalf("Plans = %v, %v; want the plan gold", list, err)
 		}
 	}
 	if c.preferred.Load() != 1 {
@@ -241,8 +241,11 @@ func TestRedirectLimits(t *testing.T) {
 		http.Redirect(w, r, "/again", http.StatusTemporaryRedirect)
 	})
 	_, err := newTestClient(t, WithServers(loop.URL)).attempt(t.Context(), &request{method: http.MethodGet}, new(int))
-	if err == nil || !strings.Contains(err.Error(), "more than 3 redirects (not_leader)") || hops.Load() != maxRedirects+1 {
-		t.Errorf("got %v after %d requests", err, hops.Load())
+	if want := "more than 3 redirects (not_leader)"; err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("error = %v, want one with %q", err, want)
+	}
+	if got := hops.Load(); got != maxRedirects+1 {
+		t.Errorf("requests = %d, want %d", got, maxRedirects+1)
 	}
 }
 
@@ -276,8 +279,14 @@ func TestRetries(t *testing.T) {
 			})
 			done, err := call[types.Done](t.Context(), newTestClient(t, WithServers(s.URL)),
 				request{method: http.MethodPost, path: "/x", repeatable: c.repeatable})
-			if requests.Load() != c.wantRequests || (err == nil) != (c.wantCode == "") || err == nil && !done.OK {
-				t.Errorf("got %v, %v after %d requests, want %d", done, err, requests.Load(), c.wantRequests)
+			if got := requests.Load(); got != c.wantRequests {
+				t.Errorf("requests = %d, want %d", got, c.wantRequests)
+			}
+			if (err == nil) != (c.wantCode == "") {
+				t.Errorf("error = %v, want the code %q", err, c.wantCode)
+			}
+			if err == nil && !done.OK {
+				t.Errorf("response = %+v, want OK", done)
 			}
 			if err != nil && !strings.Contains(err.Error(), c.wantCode) {
 				t.Errorf("got %v, want %q", err, c.wantCode)
@@ -293,7 +302,7 @@ func TestLostClaim(t *testing.T) {
 	claim := func(w http.ResponseWriter, r *http.Request) {
 		var in types.Claim
 		if err := json.NewDecoder(r.Body).Decode(&in); err != nil || in.Owner == "" {
-			t.Errorf("got the owner %q, %v", in.Owner, err)
+			t.Errorf("owner of the claim = %q, %v; want a random one", in.Owner, err)
 		}
 		if holder.CompareAndSwap(nil, &in.Owner) {
 			panic(http.ErrAbortHandler)
@@ -305,7 +314,7 @@ func TestLostClaim(t *testing.T) {
 	defer second.Close()
 	got, err := newTestClient(t, WithServers(first.URL, second.URL)).ClaimRecord(t.Context(), types.Claim{Scope: "s", Key: "k"})
 	if err != nil || !got.Locked {
-		t.Errorf("got %+v, %v", got, err)
+		t.Errorf("ClaimRecord = %+v, %v; want the lock", got, err)
 	}
 }
 
@@ -352,8 +361,11 @@ func TestDoubtIsKept(t *testing.T) {
 		io.WriteString(w, `{"title":"T","status":409,"code":"lock_lost"}`)
 	})
 	_, err := call[types.Done](t.Context(), newTestClient(t, WithServers(s.URL)), request{method: http.MethodPost, path: "/x", repeatable: true})
-	if e := new(Error); !errors.As(err, &e) || e.Code != codeOutcomeUnknown || requests.Load() != 2 {
-		t.Errorf("got %v after %d requests", err, requests.Load())
+	if got := CodeOf(err); got != codeOutcomeUnknown {
+		t.Errorf("code of the error %v = %q, want %q", err, got, codeOutcomeUnknown)
+	}
+	if got := requests.Load(); got != 2 {
+		t.Errorf("requests = %d, want 2", got)
 	}
 }
 
@@ -386,7 +398,7 @@ func TestCallEndsWithItsContext(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		s := newServer(t, func(w http.ResponseWriter, r *http.Request) { handle(w, r, cancel) })
 		if _, err := newTestClient(t, WithServers(s.URL)).Keys(ctx); !errors.Is(err, context.Canceled) {
-			t.Errorf("%s: got %v", name, err)
+			t.Errorf("%s: error = %v, want context.Canceled", name, err)
 		}
 	}
 }
@@ -394,8 +406,15 @@ func TestCallEndsWithItsContext(t *testing.T) {
 func TestUnreachable(t *testing.T) {
 	t.Parallel()
 	_, err := newTestClient(t, WithServers(downURL), WithFailFast()).Keys(t.Context())
-	if e := new(Error); !errors.As(err, &e) || e.Status != 0 || !strings.HasPrefix(err.Error(), "cannot reach 127.0.0.1:") {
-		t.Errorf("got %v", err)
+	e, ok := errors.AsType[*Error](err)
+	if !ok {
+		t.Fatalf("error = %v, want an *Error", err)
+	}
+	if e.Status != 0 {
+		t.Errorf("status = %d, want 0", e.Status)
+	}
+	if want := "cannot reach 127.0.0.1:"; !strings.HasPrefix(err.Error(), want) {
+		t.Errorf("error = %q, want the prefix %q", err, want)
 	}
 }
 
@@ -406,7 +425,7 @@ func TestNoWaitBeyondTheDeadline(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 13*time.Second)
 	defer cancel()
 	if _, err := newTestClient(t, WithServers(s.URL)).Keys(ctx); CodeOf(err) != "no_leader" || ctx.Err() != nil {
-		t.Errorf("got %v", err)
+		t.Errorf("error = %v, and the context's = %v; want no_leader before the deadline", err, ctx.Err())
 	}
 }
 
@@ -528,11 +547,11 @@ func TestBytesThatAreNoText(t *testing.T) {
 	_, read := c.Record(t.Context(), types.RecordQuery{Scope: "s", Key: key})
 	for _, err := range []error{claimed, completed, read} {
 		if err == nil || !strings.Contains(err.Error(), "UTF-8") {
-			t.Errorf("got %v", err)
+			t.Errorf("error = %v, want one that mentions UTF-8", err)
 		}
 	}
 	if got := s.got(); len(got) > 0 {
-		t.Errorf("the server got %q", got)
+		t.Errorf("requests at the server = %q, want none", got)
 	}
 }
 
@@ -582,7 +601,7 @@ func TestLargeResultsHaveTimeToArrive(t *testing.T) {
 		c := newTestClient(t, WithServers("http://node.example"), WithHTTPClient(&http.Client{Transport: slowLink{}}))
 		result := types.Completion{Scope: "orders", Key: "order-1", Token: "t", Body: []byte(`"` + strings.Repeat("x", 200<<10) + `"`)}
 		if _, err := c.CompleteRecord(t.Context(), result); err != nil {
-			t.Errorf("a result of 200 KiB: %v", err)
+			t.Errorf("saving a result of 200 KiB = %v, want nil", err)
 		}
 		result.Body = []byte("1")
 		if _, err := c.CompleteRecord(t.Context(), result); err == nil {

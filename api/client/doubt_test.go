@@ -85,7 +85,7 @@ func TestFailuresThatKeepTheKey(t *testing.T) {
 			c, _ := clienttest.New(t)
 			_, err := client.Once(t.Context(), c, "s", "k", returning(0, failure), client.AtMostOnce())
 			if found, _ := c.Record(t.Context(), types.RecordQuery{Scope: "s", Key: "k"}); err != failure || found.State != want {
-				t.Errorf("%v: got %v, and the record is %s", failure, err, found.State)
+				t.Errorf("Once = %v, and the record is %s; want %v and %s", err, found.State, failure, want)
 			}
 		}
 	}
@@ -153,9 +153,17 @@ func TestReconcile(t *testing.T) {
 				return "charged", step.workErr
 			}, options...)
 			found, _ := c.Record(t.Context(), types.RecordQuery{Scope: "s", Key: "k"})
-			if got := strings.Join(calls, " ") + ": " + value; got != step.want || !errors.Is(err, step.wantErr) ||
-				found.State == "absent" || found.LeaseRemainingMs != step.wantLeaseLeft {
-				t.Errorf("%s, caller %d: got %q, %v, and %+v", name, i, got, err, found)
+			if got := strings.Join(calls, " ") + ": " + value; got != step.want {
+				t.Errorf("%s, caller %d: calls and value = %q, want %q", name, i, got, step.want)
+			}
+			if !errors.Is(err, step.wantErr) {
+				t.Errorf("%s, caller %d: error = %v, want %v", name, i, err, step.wantErr)
+			}
+			if found.State == "absent" {
+				t.Errorf("%s, caller %d: state = absent, want a lock or a result", name, i)
+			}
+			if found.LeaseRemainingMs != step.wantLeaseLeft {
+				t.Errorf("%s, caller %d: remaining lease = %d ms, want %d ms", name, i, found.LeaseRemainingMs, step.wantLeaseLeft)
 			}
 			clock.Advance(time.Minute)
 		}
@@ -169,7 +177,7 @@ func TestClaimWithReconcileTakesOverFromAtMostOnce(t *testing.T) {
 	clock.Advance(time.Hour)
 	reconcile := client.Reconcile(func(context.Context, *client.Lock) (int, bool, error) { panic("Claim has called it") })
 	if claim, err := c.Claim(t.Context(), "s", "k", client.AtMostOnce(), reconcile); claim.Lock == nil || !claim.Lock.Takeover() {
-		t.Errorf("got %+v, %v", claim, err)
+		t.Errorf("Claim = %+v, %v; want a lock with a takeover", claim, err)
 	}
 }
 
@@ -181,21 +189,21 @@ func TestOwnKey(t *testing.T) {
 	client.Once(t.Context(), c, "s", "k", func(ctx context.Context, _ *client.Lock) (int, error) {
 		kept = context.WithoutCancel(ctx)
 		if _, err := c.Lock(ctx, "s", "k"); !errors.Is(err, client.ErrReentrant) || !errors.Is(err, client.ErrInProgress) {
-			t.Errorf("Lock: got %v", err)
+			t.Errorf("error of a nested Lock = %v, want ErrReentrant and ErrInProgress", err)
 		}
 		if _, err := client.Once(t.Context(), c, "s", "k", neverRuns[int], client.Wait(0)); err != client.ErrInProgress {
-			t.Errorf("a concurrent caller got %v", err)
+			t.Errorf("error of a concurrent caller = %v, want exactly ErrInProgress", err)
 		}
 		return client.Once(ctx, other, "s", "k", func(ctx context.Context, _ *client.Lock) (int, error) {
 			return client.Once(ctx, c, "inner", "k", func(ctx context.Context, _ *client.Lock) (int, error) {
 				if _, err := client.Once(ctx, c, "s", "k", neverRuns[int]); !errors.Is(err, client.ErrReentrant) {
-					t.Errorf("Once: got %v", err)
+					t.Errorf("error of a nested Once = %v, want ErrReentrant", err)
 				}
 				return 7, nil
 			})
 		})
 	})
 	if got, err := client.Once(kept, c, "s", "k", neverRuns[int]); got != 7 {
-		t.Errorf("after the work: got %d, %v", got, err)
+		t.Errorf("Once after the work = %d, %v; want 7", got, err)
 	}
 }

@@ -12,18 +12,21 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 )
 
-// The errors that callers of [Once], [Client.Claim] and [Client.Lock] tell apart, with errors.Is.
+// [Once], [Client.Claim] and [Client.Lock] return these errors. Test for them with errors.Is.
 var (
 	// ErrInProgress says that another caller still holds the lock.
 	ErrInProgress = errors.New("another caller holds the lock")
 	// ErrLockLost says that the lease has expired, or that another caller has taken over.
 	ErrLockLost = errors.New("the lock is lost")
-	// ErrOutcomeUnknown says that work was begun, and that the cluster may not have its result.
+	// ErrOutcomeUnknown says that the work that the lock protects was begun, and that its result may not have been saved in
+	// the cluster.
 	ErrOutcomeUnknown = errors.New("the outcome is unknown")
-	// ErrValueNotKept says that the work is done, and that its value could not be encoded or was too large.
+	// ErrValueNotKept says that the work is done, but that the value that it returned could not be encoded or was too large
+	// to save.
 	ErrValueNotKept = errors.New("the work is done, but its value was not kept")
-	// ErrReentrant says that the work asks for the lock that it holds: at once in the goroutine of the work of [Once], and
-	// otherwise when the wait ends. Such an error is an [ErrInProgress], too.
+	// ErrReentrant says that code which runs under a lock has asked for that same lock. If the call comes from the goroutine
+	// that runs the function passed to [Once], it gets this error immediately. Any other call gets the error only after it
+	// has waited for the lock. The error also matches [ErrInProgress].
 	ErrReentrant = errors.New("the work would wait for itself")
 	// ErrFingerprintMismatch says that the key belongs to a request with another [Fingerprint].
 	ErrFingerprintMismatch = errors.New("the key belongs to another request")
@@ -37,7 +40,8 @@ var (
 	ErrUnavailable = errors.New("the cluster is unavailable")
 )
 
-// errorOfCode lacks outcome_unknown, which is about a request. ErrOutcomeUnknown is about the work.
+// errorOfCode maps the codes of the API to the errors above. It omits outcome_unknown on purpose: that code is about one
+// request, whereas ErrOutcomeUnknown is about the caller's work.
 var errorOfCode = map[string]error{
 	"in_progress":          ErrInProgress,
 	"lock_lost":            ErrLockLost,
@@ -47,21 +51,23 @@ var errorOfCode = map[string]error{
 	"rate_limited":         ErrRateLimited,
 }
 
-// Error says why a request has no result. Status, Code, Detail, RequestID and Limit are those of the API's response.
+// Error describes a failed request. Status, Code, Detail, RequestID and Limit come from the API's response.
 type Error struct {
-	// Problem is the response. Its Status is 0 if there is none.
+	// Problem is the error response. Its Status is 0 if no response arrived.
 	types.Problem
-	// RetryAfter is how long to wait before the request is repeated. It is 0 if that would not help.
+	// RetryAfter is how long to wait before a retry. It is 0 if waiting would not help.
 	RetryAfter time.Duration
-	// Err is why there is no response.
+	// Err is the reason why no response arrived.
 	Err error
 
-	sent bool // with Status 0: the server may have got the request
-	// repeated says that another attempt of the call may have reached a node.
+	// sent is set only with Status 0. It says that the server may have received the request.
+	sent bool
+	// repeated says that the client sent the same call more than once, and that one of the other requests may have reached a
+	// node.
 	repeated bool
 }
 
-// Error returns the detail, with the code that programs can rely on.
+// Error returns the detail of the error response, followed by its code. Programs can rely on the code.
 func (e *Error) Error() string {
 	text := e.Title
 	if e.Detail != "" {
@@ -78,9 +84,12 @@ func (e *Error) Error() string {
 
 func (e *Error) Unwrap() error { return e.Err }
 
-// Is lets errors.Is find [ErrLockLost] and the others.
+// Is lets errors.Is match the errors of this package, such as [ErrLockLost].
 func (e *Error) Is(target error) bool {
-	return target == errorOfCode[e.Code] || target == ErrUnavailable && e.unavailable()
+	if target == ErrUnavailable {
+		return e.unavailable()
+	}
+	return target == errorOfCode[e.Code]
 }
 
 // codeForbidden says that the API key lacks a scope.
@@ -92,7 +101,7 @@ const (
 	codeNotLeader      = "not_leader"
 )
 
-// unavailable reports whether another attempt may succeed.
+// unavailable reports whether the request has failed to reach a working leader, so that another attempt may succeed.
 func (e *Error) unavailable() bool {
 	switch e.Status {
 	case 0:
@@ -105,22 +114,33 @@ func (e *Error) unavailable() bool {
 	}
 }
 
-// maybeDone reports whether the request may have been carried out although it failed. A response without a code comes from a
-// proxy, which does not know.
+// maybeDone reports whether the request may have taken effect although it failed.
 func (e *Error) maybeDone() bool {
-	return e.unavailable() && (e.sent || e.Status != 0 && (e.Code == "" || e.Code == codeOutcomeUnknown))
+	if !e.unavailable() {
+		return false
+	}
+	if e.sent {
+		return true
+	}
+	// A response without a code comes from a proxy, which cannot know the outcome.
+	return e.Status != 0 && (e.Code == "" || e.Code == codeOutcomeUnknown)
 }
 
-// transient reports whether the status says "not now", whoever has sent it.
+// transient reports whether the HTTP status means a temporary failure. The response may come from a node, or from a gateway
+// (a proxy or load balancer) in front of the nodes.
 func (e *Error) transient() bool {
-	return e.Status == http.StatusRequestTimeout || e.Status == http.StatusTooEarly || e.Status == http.StatusTooManyRequests ||
-		e.Status >= http.StatusInternalServerError
+	switch e.Status {
+	case http.StatusRequestTimeout, http.StatusTooEarly, http.StatusTooManyRequests:
+		return true
+	default:
+		return e.Status >= http.StatusInternalServerError
+	}
 }
 
-// gatewayFailed reports whether something between the client and the cluster has said "not now".
+// gatewayFailed reports whether a gateway between the client and the cluster has responded with a temporary failure.
 func (e *Error) gatewayFailed() bool { return e.Code == "" && e.transient() }
 
-// mayHaveArrived reports whether any attempt of the call may have been carried out.
+// mayHaveArrived reports whether any attempt of the call may have taken effect.
 func (e *Error) mayHaveArrived() bool {
 	return e.repeated || e.maybeDone() || e.gatewayFailed() || e.Status == http.StatusInternalServerError
 }
@@ -128,23 +148,29 @@ func (e *Error) mayHaveArrived() bool {
 // errNotSent says that a request cannot be encoded.
 var errNotSent = errors.New("the request was not sent")
 
-// lacksVerdict reports whether a request has failed without the cluster's word on it. A gateway's refusal of the body counts as
-// that word, because the same body would never pass.
-func lacksVerdict(err error) bool {
+// isInconclusive reports whether a request has failed without a definite response from the cluster, so that a retry may
+// succeed. A response from a gateway is normally inconclusive. The exceptions are 400 and 413, with which the gateway
+// refuses the request's body: it would refuse the same body again.
+func isInconclusive(err error) bool {
 	e, ok := errors.AsType[*Error](err)
 	if !ok {
 		return err != nil && !errors.Is(err, errNotSent)
 	}
-	return e.unavailable() || e.transient() || e.Code == "" && !refusesBody(e)
+	if e.unavailable() || e.transient() {
+		return true
+	}
+	return e.Code == "" && !refusesBody(e)
 }
 
 // errorOf reads an error response.
 func errorOf(resp *http.Response, body []byte) *Error {
 	e := new(Error)
-	if err := json.Unmarshal(body, &e.Problem); err != nil || e.Title == "" && e.Detail == "" {
+	err := json.Unmarshal(body, &e.Problem)
+	isProblem := err == nil && (e.Title != "" || e.Detail != "")
+	if !isProblem {
 		host := resp.Request.URL.Host
 		e.Problem = types.Problem{Title: host + " responded with " + resp.Status, Detail: failedChecks(string(body))}
-		if strings.Contains(string(body), "HTTP request to an HTTPS server") { // so says net/http
+		if strings.Contains(string(body), "HTTP request to an HTTPS server") { // the text with which a TLS server of net/http responds
 			e.Title = host + " speaks TLS: name it with https://"
 		}
 	}

@@ -15,8 +15,8 @@ func (c *Client) Events(ctx context.Context, query types.EventQuery) (*types.Eve
 	return get[types.EventPage](ctx, c, c.tenantPath("/events"), query)
 }
 
-// SearchEvents returns a page of the events whose kept payload contains a text. A page may be empty and still have a NextCursor. A
-// server without this search refuses it with not_found.
+// SearchEvents returns a page of the events whose stored payload contains a text. A page may be empty and still have a
+// NextCursor. A server that is too old for this search responds with not_found.
 func (c *Client) SearchEvents(ctx context.Context, search types.EventSearch) (*types.FoundEvents, error) {
 	return get[types.FoundEvents](ctx, c, c.tenantPath("/event-search"), search)
 }
@@ -36,22 +36,24 @@ func (c *Client) IgnoreEvent(ctx context.Context, id string) (*types.ChangedEven
 	return change[types.ChangedEvents](ctx, c, http.MethodPost, c.eventPath(id)+"/ignore", nil)
 }
 
-// ForgetEvent lets the provider's next resend of an event through to the event's destination, with a new Idempotency-Key.
+// ForgetEvent makes the cluster forget that it has seen an event, so that the provider's next resend of the event does not
+// count as a duplicate. That resend is delivered to the event's destination, with a new Idempotency-Key.
 func (c *Client) ForgetEvent(ctx context.Context, id string) (*types.ChangedEvents, error) {
 	return change[types.ChangedEvents](ctx, c, http.MethodPost, c.eventPath(id)+"/forget", nil)
 }
 
-// ReplayEvents delivers all events again that it selects.
+// ReplayEvents delivers the selected events again.
 func (c *Client) ReplayEvents(ctx context.Context, replay types.EventReplay) (*types.ReplayedEvents, error) {
 	return change[types.ReplayedEvents](ctx, c, http.MethodPost, c.tenantPath("/replays"), replay)
 }
 
-// IgnoreEvents ends the delivery of the events that it selects. If the response has a NextCursor, call it again with that Cursor.
+// IgnoreEvents ends the delivery of the selected events. If the response has a NextCursor, call IgnoreEvents again with that
+// value as Cursor.
 func (c *Client) IgnoreEvents(ctx context.Context, ignore types.EventIgnore) (*types.IgnoredEvents, error) {
 	return change[types.IgnoredEvents](ctx, c, http.MethodPost, c.tenantPath("/ignores"), ignore)
 }
 
-// SimulateChargeback sends signed events about a chargeback that never happened.
+// SimulateChargeback sends signed test events about a fictitious chargeback.
 func (c *Client) SimulateChargeback(ctx context.Context, s types.Simulation) (*types.SimulatedEvents, error) {
 	return change[types.SimulatedEvents](ctx, c, http.MethodPost, c.tenantPath("/simulate/chargeback"), s)
 }

@@ -10,28 +10,33 @@ import (
 	"time"
 )
 
-// SafeErrors names the errors of the work that prove that nothing happened, such as a declined card. After one for which safe returns
-// true, [Once] releases the lock. Every other error is ambiguous: the key stays locked until a lease has passed, as after a crash.
-// A [Final] error is saved all the same, and a panic of safe is one of the work.
+// SafeErrors tells [Once] which errors of the work prove that nothing happened, such as a declined card. If the function
+// `safe` returns true for an error, Once releases the lock. Every other error is ambiguous, which means that the work may
+// have taken effect. The key then stays locked for the length of a lease, as after a crash. Once still saves a [Final]
+// error, and treats a panic in `safe` like a panic in the work.
 //
-// Without this option, only the failures of network, I/O, time, cancellation and parsers are ambiguous.
+// Without this option, only network errors, I/O errors, timeouts, cancellations and parse errors are ambiguous.
 func SafeErrors(safe func(error) bool) ClaimOption {
 	return func(r *claimRequest) {
-		if r.safe = nil; safe != nil {
+		r.safe = nil
+		if safe != nil {
 			r.safe = &safe
 		}
 	}
 }
 
-// failureKind is what an error says about the effect of the work.
+// failureKind classifies an error of the work, which is the function that Once runs, by whether the work may still take
+// effect.
 type failureKind int
 
 const (
-	plainFailure     failureKind = iota // no request seems to be on its way
-	ambiguousFailure                    // a request may still take effect
-	safeFailure                         // the program knows that nothing happened
+	plainFailure     failureKind = iota // the client guesses that the work has no request in flight
+	ambiguousFailure                    // a request of the work may still take effect
+	safeFailure                         // SafeErrors says that nothing happened
 )
 
+// guessKind classifies an error without the help of SafeErrors. The parameter `working` is the context in which the work
+// ran.
 func guessKind(working context.Context, failure error) failureKind {
 	if working.Err() != nil || interrupts(failure) {
 		return ambiguousFailure
@@ -39,9 +44,14 @@ func guessKind(working context.Context, failure error) failureKind {
 	return plainFailure
 }
 
-// failWork is fail for an error of the work itself, about which the program has the last word.
+// failWork classifies an error of the work, and then calls [Lock.fail]. If the caller passed a function to SafeErrors, that
+// function classifies the error. Otherwise the client guesses.
+//
+// If the client guesses that the error is not ambiguous, the work may run again. That is a risk for a caller that uses
+// Reconcile or AtMostOnce to keep the work from taking effect twice, so the client then logs a warning.
 func (l *Lock) failWork(ctx, working context.Context, failure error) error {
-	r, kind := l.claim, ambiguousFailure
+	r := l.claim
+	kind := ambiguousFailure
 	switch {
 	case isFinal(failure):
 	case r.safe == nil:
@@ -49,7 +59,9 @@ func (l *Lock) failWork(ctx, working context.Context, failure error) error {
 	case (*r.safe)(failure):
 		kind = safeFailure
 	}
-	if kind == plainFailure && (r.reconciles || r.atMostOnce) && !l.isLost() {
+
+	isProtected := r.reconciles || r.atMostOnce
+	if kind == plainFailure && isProtected && !l.isLost() {
 		l.declined.Store(l.earlierDeclined != nil)
 		if l.client.guessed.add(r.Scope) {
 			l.warn("syllecta: an unknown error has freed a protected key, so the work may take effect twice; "+
@@ -59,7 +71,8 @@ func (l *Lock) failWork(ctx, working context.Context, failure error) error {
 	return l.fail(ctx, failure, kind)
 }
 
-// warnedScopes are the scopes about which a client has warned.
+// warnedScopes is the set of scopes about which a client has warned. mu guards scopes, which has at most maxWarnedScopes
+// entries.
 type warnedScopes struct {
 	mu     sync.Mutex
 	scopes []string
@@ -67,7 +80,8 @@ type warnedScopes struct {
 
 const maxWarnedScopes = 100
 
-// add reports whether a warning is due.
+// add adds a scope to the set, and reports whether the caller should warn. It returns false if the scope is known or the set
+// is full.
 func (w *warnedScopes) add(scope string) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -78,13 +92,15 @@ func (w *warnedScopes) add(scope string) bool {
 	return due
 }
 
-// ambiguousLease is how long a lock outlasts an ambiguous failure, whose request may still arrive.
+// ambiguousLease returns how long the key stays locked after an ambiguous failure. During that time, a request that the work
+// has sent may still reach its server.
 func (l *Lock) ambiguousLease() time.Duration {
 	whole := l.wholeLease()
 	return min(cmp.Or(l.claim.ambiguousLease, whole), whole)
 }
 
-// fail reports the error of the work or of reconcile to the cluster, and returns that of Once.
+// fail ends the lock after the work or the Reconcile function has returned an error. It either saves the error, lets the
+// lock's lease expire, or releases the lock. It returns the error for the caller of Once.
 func (l *Lock) fail(ctx context.Context, failure error, kind failureKind) error {
 	r := l.claim
 	ctx, cancel := l.client.reportContext(ctx)
@@ -93,17 +109,23 @@ func (l *Lock) fail(ctx context.Context, failure error, kind failureKind) error 
 	switch {
 	case isFinal(failure):
 		err = l.saveFailure(ctx, failure)
-	case l.isLost(): // the work may have been cut off halfway, which a lapsed lock shows
-		if r.reconciles { // unless another caller has taken over, the lock can still outlast a request that is on its way
+	case l.isLost():
+		// The work may have been interrupted halfway. Let the lease expire instead of releasing the lock, because a lapsed
+		// lock tells the next caller that the work may be incomplete.
+		if r.reconciles {
+			// A request that the work has sent may still be in flight, so the key should stay locked for a while. Although
+			// this client has lost the lock, the cluster still accepts a renewal unless another caller has taken the lock
+			// over.
 			held := l.held
 			held.LockMs = new(l.ambiguousLease().Milliseconds())
-			l.tellLater(ctx, renewKind, held, l.ambiguousLease())
+			l.queueReport(ctx, renewKind, held, l.ambiguousLease())
 		}
 		if slices.Contains(causes(failure), ErrLockLost) {
 			return failure
 		}
 		err = ErrLockLost
 	case kind == ambiguousFailure && r.atMostOnce && !r.reconciles:
+		// Leave the lock alone. It lapses, and AtMostOnce then keeps the work from running again.
 	case kind != safeFailure && (r.reconciles || r.safe != nil):
 		lease := minLease
 		if kind == ambiguousFailure {
@@ -124,14 +146,17 @@ func (l *Lock) fail(ctx context.Context, failure error, kind failureKind) error 
 }
 
 func isFinal(err error) bool {
-	if all := causes(err); len(all) == maxCauses { // errors.As may never return
-		return slices.ContainsFunc(all, func(e error) bool { _, final := e.(*FinalError); return final })
+	if all := causes(err); len(all) == maxCauses { // the causes may form a cycle, in which errors.As would never return
+		return slices.ContainsFunc(all, func(e error) bool {
+			_, final := e.(*FinalError)
+			return final
+		})
 	}
 	_, final := errors.AsType[*FinalError](err)
 	return final
 }
 
-// FinalError is a failure that [Once] saves. Later callers get its message, but not its type.
+// FinalError is a failure that [Once] saves as the record's result. Later callers get the message of Err, but not its type.
 type FinalError struct{ Err error }
 
 func (e *FinalError) Error() string { return e.Err.Error() }

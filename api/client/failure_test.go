@@ -69,13 +69,16 @@ func TestWhatAFailureLeavesOfTheLock(t *testing.T) {
 			}
 			failure := failWith(t, c, r.failure, options...)
 			found, err := c.Record(t.Context(), types.RecordQuery{Scope: t.Name(), Key: "1"})
-			if err != nil || !errors.Is(failure, r.failure) {
-				t.Fatal(failure, err)
+			if err != nil {
+				t.Fatalf("reading the record: %v", err)
+			}
+			if !errors.Is(failure, r.failure) {
+				t.Fatalf("error of Once = %v, want %v", failure, r.failure)
 			}
 			got = append(got, strings.Replace(found.State, "locked", fmt.Sprint(found.LeaseRemainingMs/1000), 1))
 		}
 		if strings.Join(got, " ") != r.want {
-			t.Errorf("%+v (%v): got %s", r, r.failure, got)
+			t.Errorf("%+v (%v): got %s, want %s", r, r.failure, got, r.want)
 		}
 	}
 }
@@ -123,7 +126,7 @@ func TestAnotherCardNeedsADecline(t *testing.T) {
 		}
 		for _, failure := range c.failures {
 			if err := pay("visa", failure, nil); !errors.Is(err, failure) {
-				t.Errorf("%s: the first card got %v", name, err)
+				t.Errorf("%s: error for the first card = %v, want %v", name, err, failure)
 			}
 		}
 		_ = pay("amex", nil, errDeclinedCard) // a failed search changes nothing, whatever its error is
@@ -173,7 +176,7 @@ func TestALockThatIsGivenBackKeepsTheDecline(t *testing.T) {
 	}
 	claim.Lock.GiveBack(t.Context())
 	if err := failWith(t, fake.Client, nil, client.Fingerprint("amex"), findsNothing(nil)); err != nil {
-		t.Errorf("the other card got %v", err)
+		t.Errorf("error for the other card = %v, want nil", err)
 	}
 }
 
@@ -190,8 +193,14 @@ func TestARefusalOfAnotherCardNamesTheRemedy(t *testing.T) {
 	for _, state := range []string{"locked", "lapsed"} {
 		err := pay("amex", nil)
 		problem, ok := err.(*client.Error)
-		if !ok || problem.Code != "fingerprint_mismatch" || !strings.Contains(err.Error(), "add ReconcileOthers") {
-			t.Errorf("%s: got %v", state, err)
+		if !ok {
+			t.Fatalf("%s: error = %v (%T), want a *client.Error", state, err, err)
+		}
+		if problem.Code != "fingerprint_mismatch" {
+			t.Errorf("%s: code = %q, want fingerprint_mismatch", state, problem.Code)
+		}
+		if want := "add ReconcileOthers"; !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: error = %q, want the advice %q", state, err, want)
 		}
 		fake.Advance(time.Minute)
 	}
@@ -203,7 +212,10 @@ func TestAKeyThatAParseErrorHasBlockedNamesTheRemedy(t *testing.T) {
 	_ = failWith(t, fake.Client, json.Unmarshal([]byte("{x"), new(any)), client.AtMostOnce())
 	fake.Advance(time.Minute)
 	err := failWith(t, fake.Client, nil, client.AtMostOnce())
-	if !errors.Is(err, client.ErrOutcomeUnknown) || !strings.Contains(err.Error(), "parse before Once, or name that error with SafeErrors") {
-		t.Errorf("got %v", err)
+	if !errors.Is(err, client.ErrOutcomeUnknown) {
+		t.Fatalf("error of Once = %v, want ErrOutcomeUnknown", err)
+	}
+	if want := "parse before Once, or name that error with SafeErrors"; !strings.Contains(err.Error(), want) {
+		t.Errorf("error of Once = %q, want the advice %q", err, want)
 	}
 }

@@ -14,10 +14,10 @@ import (
 	"strings"
 )
 
-// maxCauses bounds the search in an error, whose causes may form a cycle.
+// maxCauses limits how many wrapped errors the client examines, because they may form a cycle.
 const maxCauses = 256
 
-// causes returns an error and those that it wraps, the outer ones first.
+// causes returns err and the errors that it wraps, the outer ones first.
 func causes(err error) []error {
 	all := []error{err}
 	for i := 0; i < len(all); i++ {
@@ -43,13 +43,15 @@ func causes(err error) []error {
 	return all
 }
 
-// interrupts reports whether an error is a failure of network, I/O, time, cancellation or a parser. That says nothing about the effect:
-// the bank may have charged. An error with too many causes to look at counts as one.
+// interrupts reports whether err is or wraps a network error, an I/O error, a timeout, a cancellation or a parse error. Such
+// an error leaves open whether the work took effect. For example, a bank may have charged a card although its response was
+// lost. An error with too many causes to examine counts as an interruption, too.
 func interrupts(err error) bool {
 	all := causes(err)
 	return len(all) == maxCauses || slices.ContainsFunc(all, isInterruption)
 }
 
+// isInterruption examines one error, without unwrapping it.
 func isInterruption(err error) bool {
 	switch e := err.(type) {
 	case *url.Error:
@@ -65,36 +67,59 @@ func isInterruption(err error) bool {
 			return true
 		}
 	}
-	is, hasIs := err.(interface{ Is(error) bool })
-	return slices.ContainsFunc(interruptions, func(known error) bool { return err == known || hasIs && is.Is(known) }) ||
-		soundsInterrupted(err.Error()) || hasDoubtfulStatus(err) || parserType.MatchString(reflect.TypeOf(err).String())
+	return isKnownInterruption(err) ||
+		soundsInterrupted(err.Error()) ||
+		hasAmbiguousStatus(err) ||
+		parserType.MatchString(reflect.TypeOf(err).String())
 }
 
-// parserType matches the errors of the parsers of JSON and XML, and of the libraries that imitate them. A parser fails on a gateway's page.
+// isKnownInterruption reports whether err matches an error in the list interruptions. Unlike errors.Is, it does not unwrap
+// err.
+func isKnownInterruption(err error) bool {
+	matcher, hasIs := err.(interface{ Is(error) bool })
+	return slices.ContainsFunc(interruptions, func(known error) bool {
+		return err == known || (hasIs && matcher.Is(known))
+	})
+}
+
+// parserType matches the names of the error types of the JSON and XML parsers, and of libraries that imitate them. A parse
+// error counts as an interruption because a gateway may have sent its error page in place of the expected response.
 var parserType = regexp.MustCompile(`\.(Syntax|Syntactic|Semantic|Unmarshal|UnmarshalType|MismatchType|Deserialization)Error$`)
 
-// hasDoubtfulStatus reports whether an SDK has made the error of a 408 or 5xx, which says nothing about the effect. The program's own
-// errors often have a StatusCode of 500, so there only a gateway's statuses count.
-func hasDoubtfulStatus(err error) bool {
-	field := func(name string) any {
-		if v := reflect.Indirect(reflect.ValueOf(err)); v.Kind() == reflect.Struct {
-			if f, ok := v.Type().FieldByName(name); ok {
-				if v, err := v.FieldByIndexErr(f.Index); err == nil && v.CanInterface() {
-					return v.Interface()
-				}
-			}
-		}
-		return nil
-	}
-	status, _ := field("HTTPStatusCode").(int) // Stripe
-	if response, _ := field("Response").(*http.Response); response != nil {
+// hasAmbiguousStatus reports whether err is an SDK's error for an HTTP status of 408 or 5xx. Such a status leaves open whether the
+// request took effect.
+func hasAmbiguousStatus(err error) bool {
+	status, _ := exportedField(err, "HTTPStatusCode").(int) // Stripe
+	if response, _ := exportedField(err, "Response").(*http.Response); response != nil {
 		status = response.StatusCode
 	} else if e, ok := err.(interface{ HTTPStatusCode() int }); ok { // AWS
 		status = e.HTTPStatusCode()
 	}
-	own, _ := field("StatusCode").(int)
-	return status == http.StatusRequestTimeout || status >= http.StatusInternalServerError ||
-		own == http.StatusBadGateway || own == http.StatusGatewayTimeout
+	if status == http.StatusRequestTimeout || status >= http.StatusInternalServerError {
+		return true
+	}
+
+	// A field named StatusCode is not specific to SDKs: the calling program's own errors often have one, with the value 500.
+	// So in that field, only the gateway statuses 502 and 504 count as ambiguous.
+	own, _ := exportedField(err, "StatusCode").(int)
+	return own == http.StatusBadGateway || own == http.StatusGatewayTimeout
+}
+
+// exportedField returns the value of a field of err, or nil if err has no such field.
+func exportedField(err error, name string) any {
+	v := reflect.Indirect(reflect.ValueOf(err))
+	if v.Kind() != reflect.Struct {
+		return nil
+	}
+	field, ok := v.Type().FieldByName(name)
+	if !ok {
+		return nil
+	}
+	value, unreachable := v.FieldByIndexErr(field.Index)
+	if unreachable != nil || !value.CanInterface() {
+		return nil
+	}
+	return value.Interface()
 }
 
 var interruptions = []error{
@@ -102,11 +127,15 @@ var interruptions = []error{
 	ErrUnavailable, ErrOutcomeUnknown, ErrLockLost,
 }
 
-// soundsInterrupted finds the errors that %v has turned into text, and those whose types this package cannot import.
+// soundsInterrupted recognises an interruption by its message. That covers errors that %v has turned into text, and errors whose
+// types this package cannot import.
 func soundsInterrupted(message string) bool {
-	last := message[strings.LastIndexByte(message, ':')+1:]
-	return slices.Contains([]string{"EOF", "invalid connection", "conn closed"}, strings.TrimSpace(last)) || // with MySQL's and pgx's
-		slices.ContainsFunc(interruptionPhrases, func(phrase string) bool { return strings.Contains(message, phrase) })
+	lastPart := message[strings.LastIndexByte(message, ':')+1:]
+	switch strings.TrimSpace(lastPart) {
+	case "EOF", "invalid connection", "conn closed": // the last two come from the MySQL driver and from pgx
+		return true
+	}
+	return slices.ContainsFunc(interruptionPhrases, func(phrase string) bool { return strings.Contains(message, phrase) })
 }
 
 var interruptionPhrases = []string{
@@ -115,7 +144,8 @@ var interruptionPhrases = []string{
 	"connection reset", "connection refused", "connection timed out", "connection abort", "dial tcp", "read tcp", "write tcp",
 	"net/http: ", "http2: ", "http: server closed", "stream error: stream ID", "tls: ",
 	"code = Canceled", "code = DeadlineExceeded", "code = Unavailable", "code = Internal", // gRPC
-	"looking for beginning of", "after top-level value", " in literal ", "unexpected end of JSON", "json: cannot unmarshal", "error found in #",
+	"looking for beginning of", "after top-level value", " in literal ", "unexpected end of JSON",
+	"json: cannot unmarshal", "error found in #",
 	"XML syntax error", "expected element type", "invalid wire-format", "gzip: invalid", "zlib: invalid", "flate: corrupt",
 	"driver: bad connection", "sql: connection is already closed",
 }

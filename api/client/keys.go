@@ -8,12 +8,12 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 )
 
-// Keys returns the API keys of the tenant, with those that were revoked or have expired.
+// Keys returns the API keys of the tenant, including revoked and expired keys.
 func (c *Client) Keys(ctx context.Context) (*types.KeyList, error) {
 	return get[types.KeyList](ctx, c, c.tenantPath("/keys"), nil)
 }
 
-// CreateKey creates an API key. Only its response has the secret.
+// CreateKey creates an API key. The key's secret appears only in this response.
 func (c *Client) CreateKey(ctx context.Context, key types.NewKey) (*types.Key, error) {
 	return change[types.Key](ctx, c, http.MethodPost, c.tenantPath("/keys"), key)
 }

@@ -16,44 +16,72 @@ import (
 
 // Lock is the right to do the work of a record. It is safe for concurrent use.
 type Lock struct {
-	client           *Client
-	held             types.HeldLock
-	fence            uint64
-	claim            *claimRequest
-	takeover         *bool // nil if the cluster cannot tell
-	soleOwner        bool  // all earlier holders were this claim, and began no work
+	// These fields are set before the caller gets the lock, and never change afterwards.
+	client   *Client
+	held     types.HeldLock
+	fence    uint64
+	claim    *claimRequest
+	takeover *bool // nil if the cluster cannot tell
+	// soleOwner says that the client has repeated its claim, and has taken the lock over only from earlier copies of that same
+	// claim. So no earlier holder has begun the work.
+	soleOwner        bool
 	earlierAttemptAt time.Time
-	earlierDeclined  *bool        // nil if the cluster cannot tell
-	declined         atomic.Bool  // the last attempt has ended with a plain error
-	mismatch         *error       // set if the lock is that of another request
-	kept             atomic.Bool  // Complete or Abandon was called, even in vain
-	saves            atomic.Int64 // counts them, so that one in the background gives way to a later one
+	// earlierDeclined is the earlier holder's value of the field `declined`. It is nil if the cluster cannot tell.
+	earlierDeclined *bool
+	// mismatch is the error for differing fingerprints. It is set if the lock was taken over from another request.
+	mismatch *error
 
+	// declined says that the last attempt at the work ended with a plainFailure: an error after which the work seems to have
+	// no request in flight. lapseIn sends this flag to the cluster, and the next holder sees it as earlierDeclined.
+	declined atomic.Bool
+	// kept makes Release do nothing. It is set as soon as the holder tries to save a result or to let the lock lapse, and
+	// stays set even if that attempt fails.
+	kept atomic.Bool
+	// saves counts how often the holder has begun to save a result. A save that is retried in the background stops when a
+	// later save has begun.
+	saves atomic.Int64
+
+	// mu guards the fields below. The field `since` only moves forward, and the field `ended` never becomes false again. If
+	// the channel `lost` exists, it is closed exactly when `ended` is true.
 	mu     sync.Mutex
-	since  time.Time     // just before the request that began the lease
-	date   time.Time     // since, by the wall clock
-	lease  time.Duration // 0 is for ever
+	since  time.Time     // the start of the lease: the time just before the claim or the renewal was sent
+	date   time.Time     // the same moment without its monotonic reading, for comparisons by the wall clock
+	lease  time.Duration // 0 means that the lease never expires
 	ended  bool
 	lost   chan struct{} // nil until Lost is called
-	expiry *time.Timer   // closes lost
-	atEnd  *[]func()     // run with mu; a pointer keeps Lock comparable, as it was released
+	expiry *time.Timer   // ends the lock shortly before the lease expires; Lost starts it
+	// atEnd has the functions that run, with mu held, when the lock ends. It is a pointer so that Lock stays comparable, as in
+	// earlier releases.
+	atEnd *[]func()
 }
 
 func (c *Client) newLock(r *claimRequest, grant *types.ClaimResult, sent time.Time) *Lock {
 	return &Lock{
-		client: c, held: types.HeldLock{Scope: r.Scope, Key: r.Key, Token: grant.Token}, fence: grant.Fence, takeover: grant.Takeover,
-		claim: r, soleOwner: grant.SoleOwner && !r.usersOwner, earlierAttemptAt: grant.EarlierAttemptAt.Time, earlierDeclined: grant.EarlierDeclined,
-		since: sent, date: sent.Round(0), lease: time.Duration(grant.LeaseMs) * time.Millisecond, atEnd: new([]func()),
+		client:           c,
+		held:             types.HeldLock{Scope: r.Scope, Key: r.Key, Token: grant.Token},
+		fence:            grant.Fence,
+		claim:            r,
+		takeover:         grant.Takeover,
+		soleOwner:        grant.SoleOwner && !r.usersOwner,
+		earlierAttemptAt: grant.EarlierAttemptAt.Time,
+		earlierDeclined:  grant.EarlierDeclined,
+		since:            sent,
+		date:             sent.Round(0),
+		lease:            time.Duration(grant.LeaseMs) * time.Millisecond,
+		atEnd:            new([]func()),
 	}
 }
 
 // noLimit is the default wait of Client.Lock.
 const noLimit time.Duration = math.MaxInt64
 
-// Lock waits until it holds the lock of a record, and renews the lease until [Lock.Release] or [Lock.Complete]. The context bounds
-// only the waiting, and at least half of the lease is left when Lock returns.
-// Lock returns [ErrInProgress] after [Wait], and [ErrCompleted] if the record has a result.
-// With the context of the work that holds this very lock, the default wait is [DefaultWait], and ends with [ErrReentrant].
+// Lock waits until it holds the lock of a record, and renews the lease until [Lock.Release] or [Lock.Complete]. The context
+// limits only the waiting. At least half of the lease is left when Lock returns.
+//
+// Lock returns [ErrInProgress] when the time set with [Wait] has passed, and [ErrCompleted] if the record has a result.
+//
+// Work that already holds this lock would wait for itself if it called Lock again. Lock recognises such a call by its ctx. By
+// default it then waits only for [DefaultWait], and returns [ErrReentrant].
 func (c *Client) Lock(ctx context.Context, scope, key string, options ...ClaimOption) (*Lock, error) {
 	for range maxClaims {
 		claim, err := c.claimUnlessHeld(ctx, newClaim(scope, key, noLimit, options))
@@ -76,7 +104,7 @@ func (c *Client) Lock(ctx context.Context, scope, key string, options ...ClaimOp
 	return nil, errNeverBegun
 }
 
-// maxClaims bounds how often one call begins anew.
+// maxClaims limits how often one call claims, if it keeps losing the lock before the work begins.
 const maxClaims = 8
 
 var (
@@ -90,30 +118,34 @@ func (l *Lock) notBegun(ctx context.Context, cause error) error {
 		l.startGiveBack(ctx)
 		return cause
 	}
-	if CodeOf(cause) == "" { // only the client has given the lock up, and the next claim would meet it
+	if CodeOf(cause) == "" {
+		// Only the client considers the lock lost. The cluster may still have it, which would block the next claim.
 		l.giveBack(ctx)
-	} else { // a repetition of this very claim may have taken over
+	} else {
+		// The cluster has reported the loss. The new holder may be a delayed copy of this same claim, which no caller waits
+		// for. In that case, withdraw frees the key.
 		l.client.withdraw(ctx, l.claim)
 	}
 	return errClaimAgain
 }
 
-// Owner is the name of this attempt in the record.
+// Owner returns the name that identifies this lock's claim in the record.
 func (l *Lock) Owner() string { return l.claim.Owner }
 
-// EarlierAttemptAt is when the attempt began that may have done the work, by the clock of the cluster. It is zero without a
-// takeover, and if the cluster cannot tell.
+// EarlierAttemptAt returns the start of the earlier attempt that may have done the work, by the cluster clock. It returns
+// the zero time if there was no takeover, or if the cluster cannot tell.
 func (l *Lock) EarlierAttemptAt() time.Time { return l.earlierAttemptAt }
 
-// Fence rises with each lock. Give it to the systems to which you write, and let them refuse smaller ones.
+// Fence returns the lock's fencing token, a number that rises with each granted lock. Pass it to the systems that you write
+// to. They should refuse a write whose fence is smaller than one that they have seen.
 func (l *Lock) Fence() uint64 { return l.fence }
 
 // Takeover reports whether an earlier holder may have begun the work: the claim took over a lapsed lock, or the cluster is too old
 // to tell.
 func (l *Lock) Takeover() bool { return l.takeover == nil || *l.takeover }
 
-// Lost is closed when the lease can no longer be relied on: only 5 % of it are left, another caller has taken over, or the holder has
-// called Release, Abandon or Complete.
+// Lost returns a channel that is closed when the holder can no longer rely on the lease. That happens when only 5 % of the
+// lease is left, when another caller has taken over, or when the holder calls Release, Abandon or Complete.
 func (l *Lock) Lost() <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -131,20 +163,26 @@ func (l *Lock) Lost() <-chan struct{} {
 	return l.lost
 }
 
-// left returns how long the holder may rely on the lease. The margin lets it stop before another begins. It needs l.mu.
+// left returns how long the holder may still rely on the lease. It subtracts a margin of 5 %, which gives the holder time to
+// stop before another holder begins. The caller holds l.mu.
 func (l *Lock) left() time.Duration { return l.lease - l.lease/20 - time.Since(l.since) }
 
-// isLost reads the clock, because the timer of Lost may not have fired yet in a process that was paused.
+// isLost reports whether the lock has ended or its lease has run out. It reads the clock, because the timer of Lost may not have
+// fired yet in a process that was paused.
 func (l *Lock) isLost() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.ended || l.lease > 0 && l.left() <= 0
+	if l.ended {
+		return true
+	}
+	return l.lease > 0 && l.left() <= 0
 }
 
-// defaultLease is the server's. It also stands in for a lease that is for ever.
+// defaultLease is the server's default lease. wholeLease also uses it in place of a lease that never expires.
 const defaultLease = time.Minute
 
-// wholeLease returns the length of the lease. The grant of a repeated claim has only what was left of it.
+// wholeLease returns the full length of the lease. l.lease can be shorter, because the response to a repeated claim has only
+// the remaining time.
 func (l *Lock) wholeLease() time.Duration {
 	if ms := l.claim.LockMs; ms != nil {
 		return cmp.Or(time.Duration(*ms)*time.Millisecond, defaultLease)
@@ -154,6 +192,7 @@ func (l *Lock) wholeLease() time.Duration {
 	return max(l.lease, defaultLease)
 }
 
+// end stops the renewals and closes the channel of Lost. It sends nothing to the cluster.
 func (l *Lock) end() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -170,21 +209,27 @@ func (l *Lock) endLocked() {
 	for _, f := range *l.atEnd {
 		f()
 	}
-	l.ended, *l.atEnd = true, nil
+	l.ended = true
+	*l.atEnd = nil
 }
 
-// whenEnded calls f when the lock ends, or at once. f must not use the lock.
+// whenEnded calls f when the lock ends, or at once if it has ended. f runs with l.mu held, so it must not call the lock's
+// methods.
 func (l *Lock) whenEnded(f func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if *l.atEnd = append(*l.atEnd, f); l.ended {
+	*l.atEnd = append(*l.atEnd, f)
+	if l.ended {
 		l.endLocked()
 	}
 }
 
-// Complete saves the result and ends the lock. It succeeds after the lease has expired, too, unless another caller has taken over:
-// then it returns [ErrLockLost]. After any other error it may be called again, but the lease is no longer renewed. If the cluster
-// has given no verdict, the save goes on in the background for a lease, and for at least a minute: see [Client.Flush].
+// Complete saves the result and ends the lock. It succeeds even after the lease has expired, unless another caller has taken
+// over. In that case it returns [ErrLockLost]. After any other error you may call Complete again, but the lease is no longer
+// renewed.
+//
+// If the cluster gives no definite response, the client retries the save in the background for one lease, and for at least a
+// minute. See [Client.Flush].
 func (l *Lock) Complete(ctx context.Context, r types.Result) error {
 	defer l.end()
 	l.kept.Store(true)
@@ -194,22 +239,28 @@ func (l *Lock) Complete(ctx context.Context, r types.Result) error {
 	return l.save(ctx, r)
 }
 
-// CompleteFirst is [Lock.Complete] with the first of several results whose body the cluster does not refuse with 400 or 413. It asks
-// for a result only when it needs it. If the save has to go on in the background, it takes all that are left, so they must be few.
+// CompleteFirst is like [Lock.Complete], but takes alternative results. It tries them in order, and moves on to the next one
+// if the cluster refuses a body with 400 or 413.
+//
+// It takes each result from the sequence only when it needs it. If the save must continue in the background, it takes all
+// remaining results at once, so keep the sequence short.
 func (l *Lock) CompleteFirst(ctx context.Context, results iter.Seq[types.Result]) error {
 	defer l.end()
 	l.kept.Store(true)
 	l.saves.Add(1)
+
 	err := errors.New("there is no result; nothing was saved")
-	var left []types.Result
+	var left []types.Result // the results for the background, once a save has got no definite response
 	for r := range results {
 		if invalid := checkJSON(r.Headers, r.Body); invalid != nil {
 			return invalid
 		}
 		if left == nil {
-			if err = l.put(ctx, l.client, r); refusesBody(err) {
+			err = l.put(ctx, l.client, r)
+			if refusesBody(err) {
 				continue
-			} else if !lacksVerdict(err) {
+			}
+			if !isInconclusive(err) {
 				return err
 			}
 		}
@@ -221,12 +272,15 @@ func (l *Lock) CompleteFirst(ctx context.Context, results iter.Seq[types.Result]
 	return err
 }
 
-// reportTimeout bounds the time in which a holder whose context may have ended saves its result or releases its lock.
+// reportTimeout limits how long a holder waits to save its result or release its lock. It applies instead of the deadline of
+// the holder's context, because that context may have ended.
 const reportTimeout = 10 * time.Second
 
-// Release gives the lock back without a result, so that the next caller can do the work. It can be deferred: it changes nothing
-// after Complete or Abandon, even if they have failed, and tries for 10 seconds if the context has ended already.
-// If the cluster gives no verdict, the release goes on in the background.
+// Release gives the lock back without a result, so that the next caller can do the work. It is safe to defer, because it
+// does nothing after Complete or Abandon, even if those have failed. If the context has already ended, Release still tries
+// for 10 seconds.
+//
+// If the cluster gives no definite response, the client retries the release in the background.
 func (l *Lock) Release(ctx context.Context) error {
 	l.end()
 	if l.kept.Load() {
@@ -237,56 +291,72 @@ func (l *Lock) Release(ctx context.Context) error {
 		ctx, cancel = l.client.reportContext(ctx)
 		defer cancel()
 	}
-	return l.tell(ctx, releaseKind, l.held, l.claim.lifetime())
+	return l.sendOrQueue(ctx, releaseKind, l.held, l.claim.lifetime())
 }
 
-// tell ends or shortens the lock. Without a verdict, it goes on in the background for the given time.
-func (l *Lock) tell(ctx context.Context, k *kind, held types.HeldLock, lasts time.Duration) error {
+// sendOrQueue sends a release, or a renewal that shortens the lease. If the cluster gives no definite response, the client
+// retries the request in the background. The parameter `lasts` says for how long.
+func (l *Lock) sendOrQueue(ctx context.Context, k *kind, held types.HeldLock, lasts time.Duration) error {
 	_, err := l.client.sendHeld(ctx, k, held)
-	if lacksVerdict(err) {
-		l.tellLater(ctx, k, held, lasts)
+	if isInconclusive(err) {
+		l.queueReport(ctx, k, held, lasts)
 	}
 	return err
 }
 
-func (l *Lock) tellLater(ctx context.Context, k *kind, held types.HeldLock, lasts time.Duration) {
-	if l.claim.usersOwner { // the next claim of this owner gets the same token, and would lose its lock
+// queueReport retries a release or a renewal in the background. The parameter `lasts` says for how long.
+func (l *Lock) queueReport(ctx context.Context, k *kind, held types.HeldLock, lasts time.Duration) {
+	if l.claim.usersOwner {
+		// The user has chosen the owner. The user's next claim with that owner gets the same token, so a late retry would
+		// end the lock of that next claim.
 		return
 	}
+
 	ctx = context.WithoutCancel(ctx)
-	l.client.later(&report{scope: held.Scope, key: held.Key, until: time.Now().Add(lasts), attempt: func() progress {
+	attempt := func() progress {
 		if k == releaseKind && l.kept.Load() {
 			return reportDone
 		}
 		_, err := l.client.withoutRetries().sendHeld(ctx, k, held)
 		return progressOf(err)
-	}})
+	}
+	l.client.later(&report{scope: held.Scope, key: held.Key, until: time.Now().Add(lasts), attempt: attempt})
 }
 
-// Abandon gives the lock up, but keeps the doubt whether the work was done: it ends the renewals, and the lock lapses in a second.
-// It tries for 10 seconds, even if the context has ended. If the cluster gives no verdict, it goes on in the background.
+// Abandon gives up the lock when you do not know whether the work was done. It stops the renewals and lets the lock lapse in
+// a second, so the next holder sees a [Lock.Takeover].
+//
+// It tries for 10 seconds, even if the context has ended. If the cluster gives no definite response, the client retries in
+// the background.
 func (l *Lock) Abandon(ctx context.Context) error { return l.lapseIn(ctx, minLease) }
 
 // minLease is the shortest lease that the server grants.
 const minLease = time.Second
 
+// lapseIn stops the renewals, and sets a last lease after which the lock lapses.
 func (l *Lock) lapseIn(ctx context.Context, lease time.Duration) error {
 	l.kept.Store(true)
 	l.end()
 	ctx, cancel := l.client.reportContext(ctx)
 	defer cancel()
+
 	held := l.held
-	held.LockMs, held.Declined = new(lease.Milliseconds()), l.declined.Load()
-	lasts := l.wholeLease() // a later renewal would only bring a lapsed lock back
+	held.LockMs = new(lease.Milliseconds())
+	held.Declined = l.declined.Load()
+
+	// Retry for one lease at most. By then the lock has lapsed by itself, and a renewal would only revive it.
+	lasts := l.wholeLease()
 	if l.claim.lease() == 0 {
 		lasts = l.claim.lifetime()
 	}
-	return l.tell(ctx, renewKind, held, lasts)
+	return l.sendOrQueue(ctx, renewKind, held, lasts)
 }
 
-// GiveBack ends a lock whose work has not begun, for example after [Lock.Confirm] has failed. It releases the lock, or lets it lapse
-// if an earlier holder may have done the work. It goes on in the background when ctx ends, unless the claim has your own [Owner]:
-// then GiveBack waits for up to 10 seconds.
+// GiveBack ends a lock whose work has not begun, for example after [Lock.Confirm] has failed. It releases the lock, or lets
+// it lapse if an earlier holder may have done the work.
+//
+// If ctx ends first, GiveBack returns, and the client continues in the background. But if you chose the claim's [Owner],
+// GiveBack ignores the end of ctx, and waits for up to 10 seconds.
 func (l *Lock) GiveBack(ctx context.Context) {
 	select {
 	case <-l.startGiveBack(ctx):
@@ -294,10 +364,17 @@ func (l *Lock) GiveBack(ctx context.Context) {
 	}
 }
 
-// startGiveBack does not wait, because the caller may have no time left. But the next claim of the user's owner gets the same token.
+// startGiveBack runs giveBack in the background, because the caller may have no time left. It returns a channel that is
+// closed when giveBack has returned.
+//
+// If the user chose the claim's owner, startGiveBack waits for giveBack instead. The user's next claim with that owner would get
+// the same token, so a late request from giveBack could end the lock of that next claim.
 func (l *Lock) startGiveBack(ctx context.Context) <-chan struct{} {
 	done := make(chan struct{})
-	run := func() { l.giveBack(ctx); close(done) }
+	run := func() {
+		l.giveBack(ctx)
+		close(done)
+	}
 	if l.claim.usersOwner {
 		run()
 	} else {
@@ -310,29 +387,52 @@ func (l *Lock) giveBack(ctx context.Context) {
 	ctx, cancel := l.client.reportContext(ctx)
 	defer cancel()
 	l.declined.Store(l.followsDecline())
+
 	end := l.Release
-	if l.Takeover() && (l.takeover != nil || l.claim.reconciles) && !l.soleOwner {
+	if l.mustKeepTakeover() {
 		end = l.Abandon
 	}
-	if err := end(ctx); err != nil { // a repetition of this very claim may have taken over
+	// If ending the lock fails, a delayed copy of this same claim may have taken the lock over. In that case, withdraw frees
+	// the key.
+	if err := end(ctx); err != nil {
 		l.client.withdraw(ctx, l.claim)
 	}
 }
 
+// mustKeepTakeover reports whether the next holder must learn that an earlier holder may have done the work. A release would
+// erase that fact.
+func (l *Lock) mustKeepTakeover() bool {
+	switch {
+	case l.soleOwner:
+		return false
+	case l.takeover == nil: // the cluster is too old to tell
+		return l.claim.reconciles
+	default:
+		return *l.takeover
+	}
+}
+
+// reportContext returns a context for ending a lock. It has the values of ctx, but its own timeout.
 func (c *Client) reportContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.WithoutCancel(ctx), min(reportTimeout, c.timeout))
 }
 
-// Renew begins the lease anew. It returns [ErrLockLost] if another caller has taken over.
+// Renew restarts the lease. It returns [ErrLockLost] if another caller has taken over.
 func (l *Lock) Renew(ctx context.Context) error { return l.renew(ctx, l.held) }
 
-// BeginAttempt is for a caller of [Client.Claim] or [Client.Lock] that has reconciled and found that nothing happened. It renews the
-// lease, and makes this moment the [Lock.EarlierAttemptAt] of the next holder. The work may begin if it returns nil, as after
+// BeginAttempt tells the cluster that a new attempt at the work begins. Call it on a lock from [Client.Claim] or
+// [Client.Lock] after you have reconciled, that is, checked that the earlier attempt had no effect. It renews the lease, and
+// makes this moment the [Lock.EarlierAttemptAt] of the next holder. The work may begin if it returns nil, as after
 // [Lock.Confirm].
 func (l *Lock) BeginAttempt(ctx context.Context) error {
 	held := l.held
-	held.NewAttempt = !l.earlierAttemptAt.IsZero() // an older server refuses the field
-	// If the cluster does not say whether another caller has taken over, the lease decides. But an old time would mislead the next holder.
+	// An older server refuses the field NewAttempt. So send it only if the server has shown, by sending EarlierAttemptAt,
+	// that it tracks attempts.
+	held.NewAttempt = !l.earlierAttemptAt.IsZero()
+
+	// A renewal with NewAttempt must succeed, or the next holder would get an outdated EarlierAttemptAt. The failure of a
+	// plain renewal is ignored, unless the lock was lost. Confirm then decides from the remaining lease whether the work may
+	// begin.
 	if err := l.renew(ctx, held); err != nil && (held.NewAttempt || errors.Is(err, ErrLockLost)) {
 		return err
 	}
@@ -351,7 +451,9 @@ func (l *Lock) renew(ctx context.Context, held types.HeldLock) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if sent.After(l.since) {
-		l.since, l.date, l.lease = sent, sent.Round(0), time.Duration(renewed.LeaseMs)*time.Millisecond
+		l.since = sent
+		l.date = sent.Round(0)
+		l.lease = time.Duration(renewed.LeaseMs) * time.Millisecond
 		if l.expiry != nil && !l.ended {
 			l.expiry.Reset(l.left())
 		}
@@ -359,8 +461,9 @@ func (l *Lock) renew(ctx context.Context, held types.HeldLock) error {
 	return nil
 }
 
-// Confirm returns nil if work may begin: at least half of the lease is left, if need be after a renewal. Call it immediately before
-// the work. After [ErrLockLost], claim again. After any other error the lock is still yours to give back.
+// Confirm checks that at least half of the lease is left, and renews the lease if necessary. Call it immediately before the
+// work, and begin only if it returns nil. After [ErrLockLost], claim again. After any other error you still hold the lock,
+// and should give it back with [Lock.GiveBack].
 func (l *Lock) Confirm(ctx context.Context) error {
 	for renewals := 0; ; renewals++ {
 		switch ended, halfUsed := l.state(); {
@@ -378,7 +481,8 @@ func (l *Lock) Confirm(ctx context.Context) error {
 // maxConfirmations bounds the renewals of Confirm, each of which may itself take half of the lease.
 const maxConfirmations = 3
 
-// state also reads the wall clock, because the monotonic one stands still while a machine sleeps or a function is frozen.
+// state reports whether the lock has ended, and whether more than half of its lease has passed. It reads the wall clock as
+// well, because the monotonic clock stops while a machine sleeps or a serverless function is frozen.
 func (l *Lock) state() (ended, halfUsed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -393,17 +497,20 @@ func (l *Lock) renewalDue() (due time.Duration, expires bool) {
 	return l.lease/3 - time.Since(l.since), l.lease > 0
 }
 
-// KeepAlive renews the lease of a lock from [Client.Claim] until [Lock.Lost] is closed. It goes on after ctx has ended, because the
-// work may go on, too. The returned context ends with ctx, or with the lock: then its cause is [ErrLockLost]. With it, a call
-// that waits for this lock in vain gets [ErrReentrant].
+// KeepAlive renews the lease of a lock from [Client.Claim] until [Lock.Lost] is closed. The renewals continue after ctx has
+// ended, because the work may continue, too.
 //
-// Defer stop, which closes Lost and tells the cluster nothing: after a panic, the lease expires.
+// Use the returned context for the work. It ends when ctx ends, or with the cause [ErrLockLost] when the lock ends. If the work
+// claims the same lock again with this context, it waits for itself. That call gets [ErrReentrant] when its wait ends.
+//
+// Defer a call of the returned function stop. That function closes the channel of [Lock.Lost], and sends nothing to the cluster.
+// So after a panic the lock is not released, and its lease expires.
 func (l *Lock) KeepAlive(ctx context.Context) (work context.Context, stop func()) {
 	work, cancelWork := context.WithCancelCause(l.heldBy(ctx))
 	if fake, ok := l.client.http.Transport.(waitSkipper); ok {
 		l.whenEnded(fake.Holds(l.fence))
 	}
-	// Most work ends before its first renewal, and so costs one timer and no goroutine.
+	// Start a timer instead of a goroutine, because most work ends before its first renewal.
 	var first *time.Timer
 	if due, expires := l.renewalDue(); expires {
 		first = time.AfterFunc(due, func() { l.renewUntilLost(ctx, due) })
@@ -417,16 +524,25 @@ func (l *Lock) KeepAlive(ctx context.Context) (work context.Context, stop func()
 	return work, l.end
 }
 
-// renewUntilLost begins with a renewal, for which the holder has waited for due.
+// renewUntilLost renews the lease at once, and then whenever a renewal is due, until the lock ends. due is how long the holder
+// has waited for this first renewal.
 func (l *Lock) renewUntilLost(ctx context.Context, due time.Duration) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	l.whenEnded(cancel)
 	l.Lost() // starts the timer that ends the lock
-	for expires, lasts := true, ctx.Err() == nil; lasts; lasts = expires && sleep(ctx, due) {
+	if ctx.Err() != nil {
+		return
+	}
+
+	for {
+		expires := true
 		if l.Renew(ctx) == nil {
 			due, expires = l.renewalDue()
 		} else {
-			due = min(max(due/2, minBackoff), maxBackoff) // more often as the end of the lease comes nearer
+			due = min(max(due/2, minBackoff), maxBackoff) // retry more often as the end of the lease comes nearer
+		}
+		if !expires || !sleep(ctx, due) {
+			return
 		}
 	}
 }

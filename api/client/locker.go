@@ -9,17 +9,19 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 )
 
-// Locker lets one of several schedulers run each job of gocron v2. L is gocron.Lock, so this module need not import gocron:
+// Locker makes sure that only one of several gocron v2 schedulers runs each job. Pass gocron.Lock as the type parameter L, which
+// exists so that this module need not import gocron:
 //
 //	gocron.WithDistributedLocker(client.Locker[gocron.Lock]{Client: c, Scope: "cron", AtLeast: 30 * time.Second})
 //
 // Call [Client.Flush] after the scheduler has shut down.
 type Locker[L interface{ Unlock(context.Context) error }] struct {
 	Client *Client
-	// Scope is that of the records. Their keys are the names of the jobs.
+	// Scope is the scope of the jobs' records. The name of a job is its key.
 	Scope string
-	// AtLeast is how long after its start a job cannot start again, so that a scheduler whose clock is late does not repeat a short
-	// job. It can last a second longer. Choose more than the clocks differ, and well below the time between two runs.
+	// AtLeast is the minimum time between two starts of a job, so that a scheduler whose clock is late does not repeat a
+	// short job. The job may stay blocked for up to a second longer. Choose a time above the difference between the
+	// schedulers' clocks, and well below the time between two runs.
 	AtLeast time.Duration
 }
 
@@ -35,7 +37,8 @@ func (k Locker[L]) Lock(ctx context.Context, key string) (L, error) {
 	if err != nil {
 		return none, err
 	}
-	job.lock, job.until = lock, time.Now().Add(k.AtLeast)
+	job.lock = lock
+	job.until = time.Now().Add(k.AtLeast)
 	return asL, nil
 }
 
@@ -44,8 +47,10 @@ type jobLock struct {
 	until time.Time
 }
 
-// Unlock also works for a scheduler that shuts down, whose context has ended. If the cluster gives no verdict, the report goes on
-// in the background.
+// Unlock ends the lock. If AtLeast has not passed yet, it saves a result that blocks the job for the remaining time.
+//
+// It works even if ctx has ended, as when the scheduler shuts down. If the cluster gives no definite response, the client
+// retries in the background.
 func (j *jobLock) Unlock(ctx context.Context) error {
 	ctx, cancel := j.lock.client.reportContext(ctx)
 	defer cancel()

@@ -8,13 +8,13 @@ import (
 	"unicode/utf8"
 )
 
-// maxLossDepth bounds the search for a loss.
+// maxLossDepth limits how deep lossIn looks into a value.
 const maxLossDepth = 64
 
 const lostBytes = "the bytes of a string that are not UTF-8"
 
-// lossIn names the first part of a value that json.Marshal drops or changes without an error, or returns "". The name has types and
-// fields, and none of the user's data.
+// lossIn describes the first loss in v, or returns "". A loss is a part of a value that json.Marshal drops or changes
+// without an error. The description names only types and fields, never the user's data.
 func lossIn(v reflect.Value, depth int) string {
 	if !v.IsValid() || depth > maxLossDepth || v.Kind() <= reflect.Complex128 { // numbers and bool
 		return ""
@@ -26,34 +26,60 @@ func lossIn(v reflect.Value, depth int) string {
 		return lossInObject(v.Interface().(map[string]any), depth)
 	}
 	t := encodingOf(v.Type())
-	if t.byValue || t.byAddress && v.CanAddr() { // as in json.Marshal
+	if t.hasEncoderFor(v) {
 		return ""
 	}
-	var loss string
+
 	switch v.Kind() {
 	case reflect.String:
-		loss = lostBytes
+		return lostBytes
 	case reflect.Pointer, reflect.Interface:
-		loss = lossIn(v.Elem(), depth+1)
+		return lossIn(v.Elem(), depth+1)
 	case reflect.Slice, reflect.Array:
-		for i := 0; i < v.Len() && loss == "" && v.Type().Elem().Kind() != reflect.Uint8; i++ {
-			loss = lossIn(v.Index(i), depth+1)
-		}
+		return lossInElements(v, depth)
 	case reflect.Map:
-		for entry := v.MapRange(); loss == "" && entry.Next(); {
-			if loss = lossIn(entry.Key(), depth+1); loss == "" {
-				loss = lossIn(entry.Value(), depth+1)
-			}
-		}
+		return lossInMap(v, depth)
 	case reflect.Struct:
-		for i := 0; i < len(t.fields) && loss == ""; i++ {
-			loss = lossInField(v, &t.fields[i], depth)
-		}
+		return lossInStruct(v, t.fields, depth)
+	default:
+		return ""
 	}
-	return loss
 }
 
-// lossInObject spares the copy that reflection makes of each key and value.
+func lossInElements(v reflect.Value, depth int) string {
+	if v.Type().Elem().Kind() == reflect.Uint8 {
+		return ""
+	}
+	for i := range v.Len() {
+		if loss := lossIn(v.Index(i), depth+1); loss != "" {
+			return loss
+		}
+	}
+	return ""
+}
+
+func lossInMap(v reflect.Value, depth int) string {
+	for entry := v.MapRange(); entry.Next(); {
+		if loss := lossIn(entry.Key(), depth+1); loss != "" {
+			return loss
+		}
+		if loss := lossIn(entry.Value(), depth+1); loss != "" {
+			return loss
+		}
+	}
+	return ""
+}
+
+func lossInStruct(v reflect.Value, fields []reflect.StructField, depth int) string {
+	for i := range fields {
+		if loss := lossInField(v, &fields[i], depth); loss != "" {
+			return loss
+		}
+	}
+	return ""
+}
+
+// lossInObject is a faster lossInMap for map[string]any. It avoids the copy that reflection makes of each key and value.
 func lossInObject(object map[string]any, depth int) string {
 	for key, value := range object {
 		if !utf8.ValidString(key) {
@@ -80,7 +106,12 @@ func lossInField(of reflect.Value, field *reflect.StructField, depth int) string
 // typeEncoding says how json.Marshal treats a type.
 type typeEncoding struct {
 	byValue, byAddress bool                  // the type, or its pointer, has a method that encodes it
-	fields             []reflect.StructField // those whose data a caller would miss
+	fields             []reflect.StructField // the fields of a struct that hold data and lack the tag `json:"-"`
+}
+
+// hasEncoderFor reports whether json.Marshal would encode v with a method of its type.
+func (t *typeEncoding) hasEncoderFor(v reflect.Value) bool {
+	return t.byValue || (t.byAddress && v.CanAddr())
 }
 
 var encodingOf = perType(func(t reflect.Type) *typeEncoding {
@@ -109,7 +140,9 @@ func encodesItself(t reflect.Type) bool {
 	return t.Implements(reflect.TypeFor[json.Marshaler]()) || t.Implements(reflect.TypeFor[encoding.TextMarshaler]())
 }
 
-// warnOfLoss warns once of each loss. The types of the program bound their number.
+// warnOfLoss logs a warning if encoding the value as JSON loses a part of it. A client warns only once about each loss, so
+// it remembers the losses that it has warned about. That set cannot grow without limit, because a loss names only types and
+// fields of the program.
 func (l *Lock) warnOfLoss(value any) {
 	if loss := lossIn(reflect.ValueOf(value), 0); loss != "" {
 		if _, warned := l.client.losses.LoadOrStore(loss, nil); !warned {

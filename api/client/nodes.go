@@ -12,22 +12,22 @@ import (
 
 func nodePath(id string) string { return "/v1/admin/nodes/" + url.PathEscape(id) }
 
-// Cluster returns the cluster as the server that responds sees it, also while there is no leader.
+// Cluster returns the responding server's view of the cluster. It works even while there is no leader.
 func (c *Client) Cluster(ctx context.Context) (*types.Cluster, error) {
 	return get[types.Cluster](ctx, c, "/v1/admin/cluster", nil)
 }
 
-// Status returns the same as Cluster, and the size of the server's state.
+// Status returns the same information as [Client.Cluster], plus the number of records and locks in the server's state.
 func (c *Client) Status(ctx context.Context) (*types.Status, error) {
 	return get[types.Status](ctx, c, "/v1/admin/status", nil)
 }
 
-// Rates returns what the cluster did in the last hour, also while there is no leader.
+// Rates returns statistics about the cluster's activity in the last hour. It works even while there is no leader.
 func (c *Client) Rates(ctx context.Context) (*types.Rates, error) {
 	return get[types.Rates](ctx, c, "/v1/admin/rates", nil)
 }
 
-// Ready returns nil if a server is ready to serve, and otherwise why it is not. Any credentials will do.
+// Ready returns nil if a server is ready to serve, and otherwise an error with the reason. It works with any credentials.
 func (c *Client) Ready(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -55,7 +55,7 @@ func (c *Client) TransferLeadership(ctx context.Context, to types.LeaderTransfer
 	return change[types.Leader](ctx, c, http.MethodPost, "/v1/admin/leader", to)
 }
 
-// ReleaseDeliveries has the events delivered that a restored backup holds back.
+// ReleaseDeliveries starts the delivery of the events that are held back after a backup was restored.
 func (c *Client) ReleaseDeliveries(ctx context.Context) (*types.ReleasedDeliveries, error) {
 	return change[types.ReleasedDeliveries](ctx, c, http.MethodPost, "/v1/admin/deliveries/release", nil)
 }

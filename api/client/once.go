@@ -13,34 +13,40 @@ import (
 // DefaultWait is how long [Once] waits for the result of another caller, unless [Wait] says otherwise.
 const DefaultWait = 30 * time.Second
 
-// parseAdvice is for a key that AtMostOnce has blocked. The record does not say which error did that.
+// parseAdvice is added to the error for a key that AtMostOnce has blocked. It is only a hint, because the record does not
+// say which error blocked the key.
 const parseAdvice = "if the work only failed to parse its own input, parse before Once, or name that error with SafeErrors"
 
-// Once calls work unless the record has a result, saves its value as JSON, and returns that value to every caller with this scope
-// and key. Name the scope after the action, such as "charge-order". The first caller gets the value decoded, too, so a type that
-// does not survive JSON fails in the first test. Inside an any, a number is a float64, or a json.Number if that would change it.
+// Once calls the function work, unless a result is already saved for this scope and key. It saves the value that work returns
+// as JSON, and returns that value to every caller with the same scope and key. Name the scope after the action, such as
+// "charge-order".
+//
+// Even the first caller gets the value after it was encoded as JSON and decoded again. So if JSON cannot represent the type T,
+// your first test reveals that. Where T has an `any`, a number is decoded as a float64, or as a json.Number if a float64 would
+// change the number.
 //
 //   - While another caller holds the lock, Once waits for its result. After [Wait] it returns [ErrInProgress].
-//   - Work begins only with at least half of the lease left. If the lock is lost before, Once claims again.
+//   - Work begins only with at least half of the lease left. If the lock is lost before the work begins, Once claims again.
 //   - If work fails, Once releases the lock and the next caller tries again. [SafeErrors] and [Final] change that.
 //   - If work panics or the process dies, the lease expires and the next caller does the work again. See [Reconcile] and [AtMostOnce].
-//   - If the lease is lost, the context of work ends. Once still tries to save a value. It returns [ErrLockLost] if another caller has
-//     taken over, or if work fails.
+//   - If the lease is lost, the context that was passed to work is cancelled. If work returns a value anyway, Once still tries
+//     to save it. Once returns [ErrLockLost] if another caller has taken over the lock, or if work fails.
 //   - If the value cannot be encoded or is too large, Once returns it and logs a warning. Later callers get [ErrValueNotKept].
-//   - If the value cannot be saved within 10 seconds, Once returns it together with [ErrOutcomeUnknown]. The save goes on in the
-//     background, as does the withdrawal of a claim that got no response: see [Client.Flush].
+//   - If the value cannot be saved within 10 seconds, Once returns it together with [ErrOutcomeUnknown], and the client retries
+//     the save in the background. If a claim got no response, the client withdraws it, also in the background. See [Client.Flush].
 //
-// Once renews, completes and releases the lock. Work gets it for its fence.
+// Once itself renews, completes and releases the lock. It passes the lock to work so that work can read [Lock.Fence].
 func Once[T any](ctx context.Context, c *Client, scope, key string, work func(context.Context, *Lock) (T, error),
 	options ...ClaimOption,
 ) (T, error) {
 	var none T
 	for range maxClaims {
-		j, r := job[T]{work: work}, newClaim(scope, key, DefaultWait, options)
-		if err := errors.Join(typed(r.reconcile, &j.reconcile), typed(r.encode, &j.encode), typed(r.decode, &j.decode)); err != nil {
+		r := newClaim(scope, key, DefaultWait, options)
+		r.takesOverOthers = r.reconciles
+		j := job[T]{work: work}
+		if err := j.takeOptions(r); err != nil {
 			return none, err
 		}
-		r.settlesOthers = r.reconciles
 		switch claim, err := c.claimUnlessHeld(ctx, r); {
 		case errors.Is(err, ErrOutcomeUnknown):
 			return none, fmt.Errorf("%w; %s", err, parseAdvice)
@@ -61,7 +67,7 @@ func Once[T any](ctx context.Context, c *Client, scope, key string, work func(co
 	return none, errNeverBegun
 }
 
-// job has the functions of one call of Once. All but work may be nil.
+// job holds the functions that were passed to one call of Once. Every field except work may be nil.
 type job[T any] struct {
 	work      func(context.Context, *Lock) (T, error)
 	reconcile func(context.Context, *Lock) (T, bool, error)
@@ -69,10 +75,20 @@ type job[T any] struct {
 	decode    func([]byte) (T, error)
 }
 
-// hold reconciles and works under a lock, and tells the cluster what came of it. It returns errClaimAgain only before the work.
+// takeOptions sets the functions that Reconcile, Encoder and Decoder have put into r.
+func (j *job[T]) takeOptions(r *claimRequest) error {
+	return errors.Join(
+		typed(r.reconcile, &j.reconcile),
+		typed(r.encode, &j.encode),
+		typed(r.decode, &j.decode),
+	)
+}
+
+// hold runs the job under a granted lock. If the lock was taken over from an earlier holder, hold first calls reconcile. It
+// then does the work, and reports the outcome to the cluster. It returns errClaimAgain only if the work has not begun.
 func (j *job[T]) hold(ctx context.Context, l *Lock) (none T, err error) {
 	l.declined.Store(l.followsDecline())
-	if l.mismatch != nil && !l.maySettle() {
+	if l.mismatch != nil && !l.mayReconcileOther() {
 		l.giveBack(ctx)
 		return none, l.claim.explainMismatch(*l.mismatch)
 	}
@@ -81,78 +97,111 @@ func (j *job[T]) hold(ctx context.Context, l *Lock) (none T, err error) {
 	}
 	working, stop := l.KeepAlive(ctx)
 	defer stop()
+
 	var value T
-	happened, doubts := false, j.reconcile != nil && l.Takeover()
-	if doubts {
+	mustReconcile := j.reconcile != nil && l.Takeover()
+	if mustReconcile {
+		var happened bool
 		l.callWork(func() { value, happened, err = j.reconcile(working, l) })
-	}
-	if !happened && err == nil {
-		if l.mismatch != nil {
-			return none, l.makeWay(ctx)
+		if err != nil {
+			return none, l.failReconcile(ctx, working, err)
 		}
-		if doubts {
-			if err := cmp.Or(l.BeginAttempt(ctx), context.Cause(ctx)); err != nil {
-				return none, l.notBegun(ctx, err)
-			}
-		}
-		l.declined.Store(false)
-		if l.callWork(func() { value, err = j.work(working, l) }); err != nil {
-			return none, l.failWork(ctx, working, err)
+		if happened {
+			return j.complete(ctx, l, value)
 		}
 	}
+
+	// No earlier attempt has taken effect, so the work may run. But if the lock has the fingerprint of another request, this
+	// call must release it and claim the key with its own fingerprint.
+	if l.mismatch != nil {
+		return none, l.releaseOthersLock(ctx)
+	}
+	if mustReconcile {
+		if err := cmp.Or(l.BeginAttempt(ctx), context.Cause(ctx)); err != nil {
+			return none, l.notBegun(ctx, err)
+		}
+	}
+
+	l.declined.Store(false)
+	l.callWork(func() { value, err = j.work(working, l) })
 	if err != nil {
-		if failure := l.fail(ctx, err, guessKind(working, err)); l.mismatch == nil || !isFinal(err) {
-			return none, failure
-		}
+		return none, l.failWork(ctx, working, err)
+	}
+	return j.complete(ctx, l, value)
+}
+
+// complete saves the value that work or reconcile has returned. It returns the value and the error for the caller of Once.
+func (j *job[T]) complete(ctx context.Context, l *Lock, value T) (none T, err error) {
+	body, encodeErr := encodeValue(value, j.encode)
+	kept, err := l.saveValue(ctx, body, encodeErr)
+	if l.mismatch != nil { // the value belongs to the other request
 		return none, *l.mismatch
 	}
-	body, err := encodeValue(value, j.encode)
-	switch kept, err := l.saveValue(ctx, body, err); {
-	case l.mismatch != nil: // the value is the other request's
-		return none, *l.mismatch
-	case !kept:
+	if !kept {
 		return value, err
-	case j.encode == nil:
+	}
+
+	if j.encode == nil {
 		l.warnOfLoss(value)
 	}
 	return decodeValue(body, j.decode)
 }
 
+// failReconcile ends the lock after an error of reconcile, and returns the error for the caller of Once.
+func (l *Lock) failReconcile(ctx, working context.Context, failure error) error {
+	err := l.fail(ctx, failure, guessKind(working, failure))
+	if l.mismatch != nil && isFinal(failure) { // the final error is the result of the other request
+		return *l.mismatch
+	}
+	return err
+}
+
+// followsDecline reports whether the cluster says that the earlier holder's attempt was declined. That means that its work
+// ended with an error that is not ambiguous, such as a declined card.
 func (l *Lock) followsDecline() bool { return l.earlierDeclined != nil && *l.earlierDeclined }
 
-// maySettle reports whether this call's reconcile may speak for the request whose lock it has. If that request's charge is in doubt,
-// a reconcile that searches by the new request's card would miss it.
-func (l *Lock) maySettle() bool {
+// mayReconcileOther is for a call that has got the lock of an earlier request with a different fingerprint, such as a
+// payment with another card. It reports whether this call's reconcile may decide the outcome of that earlier request. That
+// is unsafe if the earlier request failed ambiguously: a reconcile that searches by the new request's card would miss a
+// charge to the old card.
+func (l *Lock) mayReconcileOther() bool {
 	switch {
 	case l.claim.reconcilesOthers || !l.Takeover():
 		return true
-	case l.earlierDeclined == nil: // an older cluster cannot tell, but with SafeErrors a decline leaves no lock
+	case l.earlierDeclined == nil:
+		// An older cluster does not say whether the earlier attempt was declined. If the callers use SafeErrors, a decline
+		// releases the lock. This lock was taken over, not released, so with SafeErrors the earlier attempt cannot have been
+		// declined.
 		return l.claim.safe == nil
 	default:
 		return *l.earlierDeclined
 	}
 }
 
-// explainMismatch adds the remedies to the mismatch with another request that has no result yet.
+// explainMismatch adds advice to the error for a fingerprint mismatch, for the case that the other request has no result
+// yet.
 func (r *claimRequest) explainMismatch(mismatch error) error {
 	problem, ok := mismatch.(*Error)
 	if !ok || r.reconcilesOthers {
 		return mismatch
 	}
 	explained := *problem
-	explained.Detail += "; that request may have had its effect, so retry it first, or add ReconcileOthers if reconcile searches by the key alone"
+	explained.Detail += "; that request may have had its effect, so retry it first, " +
+		"or add ReconcileOthers if reconcile searches by the key alone"
 	return &explained
 }
 
-// makeWay releases the lock of another request, which has had no effect.
-func (l *Lock) makeWay(ctx context.Context) error {
+// releaseOthersLock releases the lock of another request that has had no effect. It returns errClaimAgain if this call can
+// go on to claim the key for itself.
+func (l *Lock) releaseOthersLock(ctx context.Context) error {
 	if err := l.Release(ctx); err != nil && !errors.Is(err, ErrLockLost) {
 		return fmt.Errorf("cannot release the lock of an earlier request: %w", err)
 	}
 	return errClaimAgain
 }
 
-// typed takes the function of an option, if there is one. The compiler cannot check that it fits the value of Once.
+// typed stores the function of an option in `*into`, or stores nil if the option was not given. It checks the function's
+// type at run time, because the compiler cannot check that the function fits the type parameter of Once.
 func typed[F any](option any, into *F) error {
 	f, fits := option.(F)
 	if option != nil && !fits {
@@ -162,27 +211,35 @@ func typed[F any](option any, into *F) error {
 	return nil
 }
 
-// Reconcile settles the doubt that a crash or an error of an earlier attempt leaves. [Once] calls reconcile before the work, under
-// the lock, if [Lock.Takeover] is true. It finds out what happened, for example by asking the bank, and returns
+// Reconcile gives [Once] a function that finds out whether an earlier attempt, which crashed or failed, has taken effect. Once
+// calls reconcile under the lock and before the work, if [Lock.Takeover] is true. The function may ask the bank, for example, and
+// can search from [Lock.EarlierAttemptAt] on. It returns one of these:
 //
-//   - the value and true: Once saves it, and the work does not run;
-//   - false: it is certain that nothing happened, and the work runs;
-//   - an error: the doubt stays for the next caller, unless it is [Final].
+//   - The value and true. Once saves the value, and the work does not run.
+//   - False, if it is certain that nothing happened. The work runs.
+//   - An error. The outcome stays unknown and the next caller reconciles again, unless the error is [Final].
 //
-// [Lock.EarlierAttemptAt] says from when on to search. Unless an error is among the [SafeErrors], the lock lapses after it:
-// in a second, or after a whole lease if the failure is ambiguous, see [AmbiguousLease]. The doubt ends with the [TTL]. All callers of
-// the key must use Reconcile or [AtMostOnce]; with both, Once takes over the lapsed locks of callers that have only AtMostOnce.
+// With Reconcile, an error of the work does not release the lock, unless the error is among the [SafeErrors]. Instead the lock
+// lapses: its lease expires, so the next caller takes it over and reconciles. The lock lapses after a second, or after a whole
+// lease if the failure is ambiguous; see [AmbiguousLease]. The cluster remembers the lapsed lock until its [TTL] ends.
 //
-// Once also waits for the lock of a request with another [Fingerprint]. The new request runs if the earlier one was declined. After a
-// crash or an ambiguous failure, Once returns [ErrFingerprintMismatch], but see [ReconcileOthers].
+// All callers of the key must use Reconcile or [AtMostOnce]. With both options, Once also takes over the lapsed locks of callers
+// that use only AtMostOnce.
 //
-// [Client.Claim] and [Client.Lock] take over the locks of the same request, and leave it to their caller to reconcile and to call
-// [Lock.BeginAttempt].
+// With Reconcile, Once also waits for the lock of a request with another [Fingerprint]. The new request runs if the earlier one
+// was declined, that is, if it failed with an error that is not ambiguous. If the earlier one crashed or had an ambiguous
+// failure, Once returns [ErrFingerprintMismatch], unless you add [ReconcileOthers].
+//
+// [Client.Claim] and [Client.Lock] never call reconcile. With this option they take over the lapsed locks of the same request,
+// and their caller must reconcile and call [Lock.BeginAttempt].
 func Reconcile[T any](reconcile func(context.Context, *Lock) (value T, happened bool, err error)) ClaimOption {
-	return func(r *claimRequest) { r.reconcile, r.reconciles = reconcile, reconcile != nil }
+	return func(r *claimRequest) {
+		r.reconcile = reconcile
+		r.reconciles = reconcile != nil
+	}
 }
 
-// ReconcileOthers lets [Reconcile] also settle the doubt of a request with another [Fingerprint]. Use it only if reconcile searches by
-// the key alone. If nothing happened, the work of the new request runs. A value is saved for the other request, and [Once] returns
-// [ErrFingerprintMismatch].
+// ReconcileOthers lets [Reconcile] also decide the outcome of an earlier request with another [Fingerprint]. Use it only if
+// reconcile searches by the key alone. If nothing happened, the work of the new request runs. If reconcile finds a value,
+// [Once] saves it for the earlier request, and returns [ErrFingerprintMismatch].
 func ReconcileOthers() ClaimOption { return func(r *claimRequest) { r.reconcilesOthers = true } }

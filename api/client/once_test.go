@@ -118,7 +118,7 @@ func TestWaitOutlivesTheLeader(t *testing.T) {
 				return 200, `{"retryAfterMs":1500}`
 			}).client(t).Claim(t.Context(), "s", "k", Wait(time.Minute))
 			if claim.RetryAfter == 0 {
-				t.Errorf("%s: got %+v, %v", name, claim, err)
+				t.Errorf("%s: Claim = %+v, %v; want a RetryAfter", name, claim, err)
 			}
 		})
 	}
@@ -166,8 +166,14 @@ func TestUsageLimitIsNotAwaited(t *testing.T) {
 	_, err := script(func(*http.Request, []byte) (int, string) {
 		return 429, `{"title":"used up","code":"usage_limit_exceeded","retryAfterMs":864000000}`
 	}).client(t).Lock(t.Context(), "s", "k")
-	if e, _ := errors.AsType[*Error](err); !errors.Is(err, ErrUsageLimit) || errors.Is(err, ErrUnavailable) || e.RetryAfter != 240*time.Hour {
-		t.Errorf("got %v", err)
+	if !errors.Is(err, ErrUsageLimit) {
+		t.Fatalf("error of Lock = %v, want ErrUsageLimit", err)
+	}
+	if errors.Is(err, ErrUnavailable) {
+		t.Errorf("error of Lock = %v, want one that does not match ErrUnavailable", err)
+	}
+	if e, _ := errors.AsType[*Error](err); e.RetryAfter != 240*time.Hour {
+		t.Errorf("RetryAfter = %s, want %s", e.RetryAfter, 240*time.Hour)
 	}
 }
 
@@ -179,7 +185,7 @@ func TestLostClaimIsNoUnknownOutcome(t *testing.T) {
 			return 503, `{"title":"lost","code":"outcome_unknown"}`
 		}).client(t).Claim(t.Context(), "s", "k")
 		if !errors.Is(err, ErrUnavailable) || errors.Is(err, ErrOutcomeUnknown) {
-			t.Errorf("got %v", err)
+			t.Errorf("error of Claim = %v, want ErrUnavailable and not ErrOutcomeUnknown", err)
 		}
 	})
 }
@@ -221,7 +227,7 @@ func TestReconcileRunsIfTheClusterCannotTell(t *testing.T) {
 		func(context.Context, *Lock) (string, error) { return "charged", nil },
 		Reconcile(func(context.Context, *Lock) (string, bool, error) { return "found", true, nil }))
 	if got != "found" {
-		t.Errorf("got %q, %v", got, err)
+		t.Errorf("Once = %q, %v; want %q from reconcile", got, err, "found")
 	}
 }
 
@@ -236,7 +242,11 @@ func TestRecordWithoutRoom(t *testing.T) {
 		json.Unmarshal(body, &saved)
 		return 200, granted
 	}).client(t), "s", "k", func(context.Context, *Lock) (int, error) { return 7, nil })
-	if later := savedFailure(&types.Record{Status: saved.Status, Body: []byte("null")}); got != 7 || err != nil || !errors.Is(later, ErrValueNotKept) {
-		t.Errorf("got %d, %v, and later %v", got, err, later)
+	if got != 7 || err != nil {
+		t.Errorf("Once = %d, %v; want 7, nil", got, err)
+	}
+	later := savedFailure(&types.Record{Status: saved.Status, Body: []byte("null")})
+	if !errors.Is(later, ErrValueNotKept) {
+		t.Errorf("error of a later caller = %v, want ErrValueNotKept", later)
 	}
 }

@@ -10,10 +10,12 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 )
 
-// abandonedClaimTimeout is how long a claim that travels alone goes on after its caller has left.
+// abandonedClaimTimeout applies to a claim that is sent outside a batch. It is how long the claim's request continues after
+// the caller's context has ended.
 const abandonedClaimTimeout = 5 * time.Second
 
-// kind is the field of an operation in a batch, and its own route.
+// kind is a type of operation. It holds the name of the JSON field that carries the operation in a batch, and the method and
+// path for sending the operation alone.
 type kind struct{ field, method, path string }
 
 var (
@@ -23,23 +25,26 @@ var (
 	releaseKind = &kind{"release", http.MethodPost, recordPath + "/release"}
 )
 
-// operation is a request that can be repeated, and can travel in a batch. Its response is read as that of a claim, which has the one
-// field that a holder needs of the others: LeaseMs.
+// operation is a claim, a save, a renewal or a release. It is safe to retry, and can join a batch.
+//
+// The client decodes the response to every kind of operation as a types.ClaimResult. That works because a holder needs only
+// the field LeaseMs from the responses to the other kinds, and ClaimResult has that field, too.
 type operation struct {
 	kind  *kind
 	body  []byte
-	claim *claimRequest // of claimKind
+	claim *claimRequest // nil unless kind is claimKind
 }
 
 func (c *Client) sendClaim(ctx context.Context, claim *claimRequest) (*types.ClaimResult, error) {
 	e := encoder{b: make([]byte, 0, usualClaimBytes)}
-	if e.claim(&claim.Claim); e.err != nil {
+	e.claim(&claim.Claim)
+	if e.err != nil {
 		return nil, fmt.Errorf("%w: %w", errNotSent, e.err)
 	}
 	return c.operate(ctx, &operation{claimKind, e.b, claim})
 }
 
-// sendSave needs headers and a body that are valid JSON.
+// sendSave saves a result. Its headers and its body must be valid JSON.
 func (c *Client) sendSave(ctx context.Context, result *types.Completion) error {
 	if c.tenant != "" || result.Token == "" {
 		_, err := c.CompleteRecord(ctx, *result)
@@ -62,24 +67,35 @@ func (c *Client) sendHeld(ctx context.Context, k *kind, held types.HeldLock) (*t
 	return c.operate(ctx, &operation{kind: k, body: body})
 }
 
-// batches reports whether the operations of this caller may travel in a batch, which would not call the hooks in its context.
-func (c *Client) batches(ctx context.Context) bool {
-	return c.batcher != nil && (c.batchAll || httptrace.ContextClientTrace(ctx) == nil)
+// mayBatch reports whether an operation may join a batch.
+func (c *Client) mayBatch(ctx context.Context, op *operation) bool {
+	switch {
+	case c.batcher == nil:
+		return false
+	case !c.batchAll && httptrace.ContextClientTrace(ctx) != nil: // a batch would not call the caller's trace hooks
+		return false
+	case len(op.body) > maxBatchedBytes:
+		return false
+	case op.kind == claimKind: // a claim that waits would delay the response to the whole batch
+		return op.claim.WaitMs == 0
+	default:
+		return !c.batcher.serverIsOld()
+	}
 }
 
-// operate sends an operation, in a batch if it can. A claim that waits would hold back the response to all.
+// operate sends an operation with retries, in a batch if possible.
 func (c *Client) operate(ctx context.Context, op *operation) (result *types.ClaimResult, err error) {
-	if !c.batches(ctx) || len(op.body) > maxBatchedBytes || op.kind == claimKind && op.claim.WaitMs != 0 ||
-		op.kind != claimKind && c.batcher.serverIsOld() {
+	if !c.mayBatch(ctx, op) {
 		return c.sendAlone(ctx, c, op)
 	}
+
 	alone := false
 	err = c.retry(ctx, &request{method: op.kind.method, path: op.kind.path, repeatable: true}, func() (err error) {
 		if !alone {
 			result, err = c.joinBatch(ctx, op)
 			alone = err == errSendAlone
 		}
-		if alone { // within the same retries, which know whether an earlier attempt is in doubt
+		if alone { // stay in this retry loop, which remembers whether an earlier attempt may have taken effect
 			result, err = c.sendAlone(ctx, c.withoutRetries(), op)
 		}
 		return err
@@ -87,7 +103,8 @@ func (c *Client) operate(ctx context.Context, op *operation) (result *types.Clai
 	return result, err
 }
 
-// canEndWith reports whether the request may end with the context. Only the response to a claim can give its lock back.
+// canEndWith reports whether the request may be cancelled when ctx ends. The request of a claim must continue even then,
+// because the claim may be granted, and the client needs the response in order to release that lock.
 func (op *operation) canEndWith(ctx context.Context) bool {
 	return op.kind != claimKind || ctx.Done() == nil
 }
@@ -100,7 +117,9 @@ func (op *operation) sendTo(ctx context.Context, c *Client) (*types.ClaimResult,
 	return call[types.ClaimResult](ctx, c, request{method: op.kind.method, path: op.kind.path, body: op.body, repeatable: true})
 }
 
-// sendAlone sends through via, which is c with or without retries. It returns when the context ends, but a claim goes on for a while.
+// sendAlone sends an operation in a request of its own. The parameter `via` is the client that sends it: either c, or a copy
+// of c that does not retry. sendAlone returns when ctx ends, but the request of a claim then continues for up to
+// abandonedClaimTimeout.
 func (c *Client) sendAlone(ctx context.Context, via *Client, op *operation) (*types.ClaimResult, error) {
 	if op.canEndWith(ctx) || ctx.Err() != nil {
 		return op.sendTo(ctx, via)
@@ -122,10 +141,13 @@ func (c *Client) sendAlone(ctx context.Context, via *Client, op *operation) (*ty
 	}
 }
 
-// releaseAbandoned gives back the lock that a claim gets after its caller has left, and withdraws the claim if no response comes.
+// releaseAbandoned cleans up after a claim whose caller has stopped waiting. If the response grants the lock, it releases
+// the lock. If no response comes, the claim may still have been granted, so it withdraws the claim (see the type
+// withdrawal).
 func (c *Client) releaseAbandoned(ctx context.Context, q *queued) {
 	c.reports.track(func() {
-		if <-q.done; mayBeGranted(q.err) {
+		<-q.done
+		if mayBeGranted(q.err) {
 			c.withdraw(ctx, q.claim)
 		} else if q.err == nil && q.result.Locked {
 			c.newLock(q.claim, q.result, time.Now()).giveBack(ctx)
@@ -133,6 +155,7 @@ func (c *Client) releaseAbandoned(ctx context.Context, q *queued) {
 	})
 }
 
+// callerLeft returns the error for a caller whose context has ended before the response.
 func (op *operation) callerLeft(ctx context.Context) error {
 	title := "the request has no response"
 	if op.kind == claimKind {

@@ -132,7 +132,7 @@ func TestBadOperationFailsAlone(t *testing.T) {
 func TestSavesKeepTheirDeadlines(t *testing.T) {
 	onStage(t, func(s *stage) {
 		s.start(nil, s.claim)
-		for _, limit := range []time.Duration{requestTime / 2, requestTime * 3 / 2} { // in the queue, and under way
+		for _, limit := range []time.Duration{requestTime / 2, requestTime * 3 / 2} { // in the queue, and in flight
 			s.start(context.DeadlineExceeded, func(ctx context.Context) error {
 				ctx, cancel := context.WithTimeout(ctx, limit)
 				defer cancel()
@@ -176,7 +176,7 @@ func TestLargeSaveAndWaitingClaimHoldNothingBack(t *testing.T) {
 		s.start(nil, s.save("k", maxBatchedBytes))
 		began := time.Now()
 		if err := errors.Join(s.lock("k").Renew(s.Context()), s.claim(s.Context())); err != nil || time.Since(began) != 2*requestTime {
-			s.Errorf("got %v after %s", err, time.Since(began))
+			s.Errorf("a renewal and a claim = %v after %s, want nil after %s", err, time.Since(began), 2*requestTime)
 		}
 		s.wantRequests("POST record", "POST record", "PUT record", "POST record/renew", "POST record")
 	})
@@ -239,8 +239,9 @@ func TestLargeBatchLeavesAFrozenServerInTime(t *testing.T) {
 		for range 200 {
 			s.start(nil, s.save("k", 1000))
 		}
-		if s.callers.Wait(); time.Since(began) > patience+askAgain {
-			s.Errorf("the saves took %s", time.Since(began))
+		s.callers.Wait()
+		if took := time.Since(began); took > patience+askAgain {
+			s.Errorf("the saves took %s, want at most %s", took, patience+askAgain)
 		}
 	})
 }

@@ -57,7 +57,7 @@ func TestPace(t *testing.T) {
 				for range claims {
 					callers.Go(func() {
 						if _, err := shared.Claim(t.Context(), "s", key); (err != nil) != (key == "b") {
-							t.Errorf("%s: got %v for %s", name, err, key)
+							t.Errorf("%s: error for the key %s = %v, want an error for b and for no other key", name, key, err)
 						}
 					})
 					synctest.Wait()
@@ -105,7 +105,7 @@ func TestRenewalPassesRequestsThatLeftAtOnce(t *testing.T) {
 		}
 		began := time.Now()
 		if err := lock.Renew(t.Context()); err != nil || time.Since(began) != 0 {
-			t.Errorf("got %v after %s", err, time.Since(began))
+			t.Errorf("Renew = %v after %s, want nil at once", err, time.Since(began))
 		}
 		callers.Wait()
 	})

@@ -12,24 +12,35 @@ import (
 
 const (
 	dialTimeout = 3 * time.Second
-	// nextAddressDelay is the longest head start of one address of a name before the next.
+	// nextAddressDelay is the longest time that dial waits for one address of a host before it also tries the next.
 	nextAddressDelay = 250 * time.Millisecond
 	// idleConnections is the number of connections to one server that are kept for later requests.
 	idleConnections = 64
-	// continueTimeout is how long a backup waits for the server to say that it wants it: a follower redirects instead.
+	// continueTimeout is how long the upload of a backup waits for "100 Continue" before it sends the body. The wait lets a
+	// follower respond with a redirect to the leader first.
 	continueTimeout = 15 * time.Second
-	// pingAfter and pingTimeout end a dead HTTP/2 connection on which no request notices the silence, such as that of a backup.
+	// pingAfter and pingTimeout configure the pings that detect a dead HTTP/2 connection. The pings are needed for requests
+	// that have no timer of their own to detect a silent server, such as the transfer of a backup.
 	pingAfter   = 10 * time.Second
 	pingTimeout = 10 * time.Second
-	// condemnAfter is a little less than patience, so that the request beside a silent one dials.
-	condemnAfter = patience * 9 / 10
-	// minGenerationAge bounds the dials of callers whose deadlines are too short for any response.
+	// replaceAfter is how long a request may go without a response before the pool replaces its connections. It is a little
+	// less than the constant patience, after which the client sends a second (hedged) request. So that second request gets a
+	// new connection.
+	replaceAfter = patience * 9 / 10
+	// minGenerationAge limits how often the pool replaces its connections. Without it, callers whose deadlines are too short
+	// for any response would dial for each request.
 	minGenerationAge = patience / 2
 )
 
-// pool has the connections of a client. A balancer that forgets one connection has usually forgotten all, and net/http would go on
-// using them: one after the other under HTTP/1, and the same one under HTTP/2. So a silent request condemns them all. Later requests
-// use a new transport, while those under way, which may only be slow, end on the old one.
+// pool is the HTTP transport of a client. It replaces all its connections when one request gets no response for too long.
+//
+// A load balancer that has dropped one connection has usually dropped all of them. net/http would go on using the dead
+// connections: under HTTP/1 it would try one after the other, and under HTTP/2 it would keep using the same one. So after a
+// replacement, new requests use a new http.Transport, called a generation. Requests in flight finish on the old transport,
+// because they may merely be slow.
+//
+// Only the field current changes after newPool. The method replace sets it with a compare-and-swap, so each generation has
+// one successor.
 type pool struct {
 	tls     *tls.Config // nil for the CAs of the system
 	lookup  func(ctx context.Context, host string) ([]net.IPAddr, error)
@@ -37,10 +48,11 @@ type pool struct {
 	current atomic.Pointer[generation]
 }
 
+// generation is one transport of a pool, with its connections.
 type generation struct {
 	*http.Transport
 	number int
-	born   time.Time // zero for the first
+	born   time.Time // zero for the first generation
 }
 
 // defaultPool serves all clients that trust the CAs of the system.
@@ -75,63 +87,93 @@ func (p *pool) RoundTrip(r *http.Request) (*http.Response, error) {
 	return p.current.Load().RoundTrip(r)
 }
 
-// condemn makes later requests dial, unless that has happened since g was the current generation.
-func (p *pool) condemn(g *generation) {
-	if p.current.Load() == g && time.Since(g.born) >= minGenerationAge && p.current.CompareAndSwap(g, p.newGeneration(g.number+1, time.Now())) {
+// replace starts a new generation, so that later requests dial again. It does nothing if g is too young, or already replaced.
+func (p *pool) replace(g *generation) {
+	if p.current.Load() != g || time.Since(g.born) < minGenerationAge {
+		return
+	}
+	next := p.newGeneration(g.number+1, time.Now())
+	if p.current.CompareAndSwap(g, next) {
 		g.CloseIdleConnections()
 	}
 }
 
-// leave follows each request. net/http frees a connection a moment after its request has returned.
+// leave is called after each request on g. If g has been replaced, leave closes its idle connections. It does so after a delay,
+// because net/http frees a connection a moment after the request has returned.
 func (p *pool) leave(g *generation) {
 	if p.current.Load() != g {
 		time.AfterFunc(askAgain, g.CloseIdleConnections)
 	}
 }
 
-// dial tries the addresses of a name side by side, each a little after the one before. net.Dialer would spend its time on the first
-// that swallows packets. Each generation begins at another address, because one may also accept connections and then be silent.
+// dial connects to one of the addresses of a host. The parameter `first` selects the address to begin with. It is the number
+// of the generation, so each generation begins with a different address. That way the client gets past an address that
+// accepts connections and then stays silent.
 func (p *pool) dial(ctx context.Context, network, address string, first int) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
+
 	host, port, err := net.SplitHostPort(address)
 	if err != nil || host == "" || net.ParseIP(host) != nil {
 		return p.connect(ctx, network, address)
 	}
 	ips, err := p.lookup(ctx, host)
-	if err != nil || len(ips) == 0 {
-		return nil, &net.OpError{Op: "dial", Net: network, Err: cmp.Or[error](err, &net.DNSError{Err: "no address", Name: host})}
+	if err == nil && len(ips) == 0 {
+		err = &net.DNSError{Err: "no address", Name: host}
 	}
+	if err != nil {
+		return nil, &net.OpError{Op: "dial", Net: network, Err: err}
+	}
+
+	addresses := make([]string, len(ips))
+	for i := range addresses {
+		ip := ips[(first+i)%len(ips)]
+		addresses[i] = net.JoinHostPort(ip.String(), port)
+	}
+	return p.connectToAny(ctx, network, addresses)
+}
+
+// connectToAny returns the first connection that succeeds, or the first error if all fail. It tries the addresses concurrently,
+// and starts the next one after a short delay or a failure. net.Dialer would spend its time on a first address that drops packets.
+func (p *pool) connectToAny(ctx context.Context, network string, addresses []string) (net.Conn, error) {
 	type dialed struct {
 		conn net.Conn
 		err  error
 	}
-	results, returned := make(chan dialed), make(chan struct{})
+	results := make(chan dialed)
+	returned := make(chan struct{})
 	defer close(returned)
-	for begun, failed := 0, 0; failed < len(ips); {
-		var next <-chan time.Time
-		if begun < len(ips) {
-			to := net.JoinHostPort(ips[(first+begun)%len(ips)].String(), port)
-			begun, next = begun+1, time.After(min(nextAddressDelay, patience/time.Duration(len(ips))))
-			go func() {
-				conn, err := p.connect(ctx, network, to)
-				select {
-				case results <- dialed{conn, err}:
-				case <-returned:
-					if err == nil {
-						conn.Close()
-					}
-				}
-			}()
+
+	try := func(address string) {
+		conn, err := p.connect(ctx, network, address)
+		select {
+		case results <- dialed{conn, err}:
+		case <-returned: // another address has won
+			if err == nil {
+				conn.Close()
+			}
+		}
+	}
+
+	delay := min(nextAddressDelay, patience/time.Duration(len(addresses)))
+	var begun, failed int
+	var firstErr error
+	for failed < len(addresses) {
+		var nextIsDue <-chan time.Time
+		if begun < len(addresses) {
+			nextIsDue = time.After(delay)
+			go try(addresses[begun])
+			begun++
 		}
 		select {
-		case <-next:
+		case <-nextIsDue:
 		case d := <-results:
 			if d.err == nil {
 				return d.conn, nil
 			}
-			failed, err = failed+1, cmp.Or(err, d.err)
+			failed++
+			firstErr = cmp.Or(firstErr, d.err)
 		}
 	}
-	return nil, err
+	return nil, firstErr
 }

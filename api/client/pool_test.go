@@ -78,7 +78,7 @@ func behindBalancer(t *testing.T, http2 bool, addresses []byte, play func(*testi
 		b := &balancer{accepted: make(chan net.Conn)}
 		server := &httptest.Server{Listener: b, EnableHTTP2: http2, Config: &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if (r.ProtoMajor == 2) != http2 {
-				t.Errorf("got %s", r.Proto)
+				t.Errorf("protocol = %s, want HTTP/2: %t", r.Proto, http2)
 			}
 			io.Copy(io.Discard, r.Body)
 			time.Sleep(time.Millisecond)
@@ -125,10 +125,14 @@ func TestBalancerForgetsItsConnections(t *testing.T) {
 					err = renew()
 				}
 				if err != nil || time.Since(began) > 2*patience {
-					t.Errorf("HTTP/2 %v, timeout %s: got %v after %s", http2, timeout, err, time.Since(began))
+					t.Errorf("HTTP/2 %v, timeout %s: got %v after %s, want nil within %s", http2, timeout, err, time.Since(began), 2*patience)
 				}
-				if time.Sleep(patience); b.dials.Load() != b.forgotten.Load()+1 || b.open.Load() != 1 {
-					t.Errorf("HTTP/2 %v, timeout %s: %d dials, and %d open connections", http2, timeout, b.dials.Load(), b.open.Load())
+				time.Sleep(patience)
+				if got, want := b.dials.Load(), b.forgotten.Load()+1; got != want {
+					t.Errorf("HTTP/2 %v, timeout %s: dials = %d, want %d", http2, timeout, got, want)
+				}
+				if got := b.open.Load(); got != 1 {
+					t.Errorf("HTTP/2 %v, timeout %s: open connections = %d, want 1", http2, timeout, got)
 				}
 			})
 		}
@@ -141,7 +145,7 @@ func TestAnAddressHidesNoOther(t *testing.T) {
 		behindBalancer(t, true, addresses, func(t *testing.T, c *Client, _ *balancer) {
 			began := time.Now()
 			if _, err := c.RenewLock(t.Context(), types.HeldLock{}); err != nil || time.Since(began) > 2*patience {
-				t.Errorf("%v: got %v after %s", addresses, err, time.Since(began))
+				t.Errorf("%v: RenewLock = %v after %s, want nil within %s", addresses, err, time.Since(began), 2*patience)
 			}
 		})
 	}

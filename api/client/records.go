@@ -20,20 +20,24 @@ const (
 	claimsPath = "/v1/records"
 )
 
-// ClaimRecord asks for the lock of a record. A claim without an owner gets a random one: if the response is lost, the client
-// repeats the claim and gets the same lock.
+// ClaimRecord asks for the lock of a record. If claim.Owner is empty, the client chooses a random owner. That makes the
+// claim safe to repeat: if the response is lost, the client sends the claim again and gets the same lock.
 func (c *Client) ClaimRecord(ctx context.Context, claim types.Claim) (*types.ClaimResult, error) {
 	if claim.Owner == "" {
 		claim.Owner = rand.Text()
 	}
 	return call[types.ClaimResult](ctx, c, request{
 		method: http.MethodPost, path: recordPath, in: claim, repeatable: true,
-		wait: time.Duration(claim.WaitMs) * time.Millisecond, withWait: func(leftMs int64) any { claim.WaitMs = leftMs; return claim },
+		wait: time.Duration(claim.WaitMs) * time.Millisecond,
+		withWait: func(leftMs int64) any {
+			claim.WaitMs = leftMs
+			return claim
+		},
 	})
 }
 
-// ClaimRecords sends 1 to 256 claims as one request. Each gets the result, or the problem, that it would get by itself. The server
-// refuses all of them if one is not valid.
+// ClaimRecords sends 1 to 256 claims as one request. Each claim gets the same result or problem as if it were sent alone.
+// But if one claim is invalid, the server refuses all of them.
 func (c *Client) ClaimRecords(ctx context.Context, claims []types.Claim) (*types.ClaimBatchResult, error) {
 	var wait int64
 	if slices.ContainsFunc(claims, func(c types.Claim) bool { return c.Owner == "" }) {
@@ -62,8 +66,9 @@ func (c *Client) ClaimRecords(ctx context.Context, claims []types.Claim) (*types
 	})
 }
 
-// Batch sends 1 to 256 claims, saves, renewals and releases as one request. Each gets the result, or the problem, that it would get by
-// itself. A claim without an owner gets a random one. [Once] and the methods of [Lock] form batches by themselves.
+// Batch sends 1 to 256 claims, saves, renewals and releases as one request. Each operation gets the same result or problem
+// as if it were sent alone. A claim without an owner gets a random one. [Once] and the methods of [Lock] batch their
+// operations automatically.
 func (c *Client) Batch(ctx context.Context, batch types.Batch) (*types.BatchResults, error) {
 	operations := slices.Clone(batch.Operations)
 	var wait int64
@@ -71,7 +76,8 @@ func (c *Client) Batch(ctx context.Context, batch types.Batch) (*types.BatchResu
 		if op.Claim != nil {
 			claim := *op.Claim
 			claim.Owner = cmp.Or(claim.Owner, rand.Text())
-			operations[i].Claim, wait = &claim, max(wait, claim.WaitMs)
+			operations[i].Claim = &claim
+			wait = max(wait, claim.WaitMs)
 		}
 	}
 	withWait := func(leftMs int64) any {
@@ -90,8 +96,9 @@ func (c *Client) Batch(ctx context.Context, batch types.Batch) (*types.BatchResu
 	})
 }
 
-// CompleteRecord saves the result of the work and ends the lock. Without a token, the client does not repeat a request whose
-// response is lost, because that could complete the lock of the next client.
+// CompleteRecord saves the result of the work and ends the lock. If result.Token is empty, the client does not repeat a
+// request whose response is lost. Another client may hold the lock by then, and the repeated request would complete that
+// client's lock.
 func (c *Client) CompleteRecord(ctx context.Context, result types.Completion) (*types.Completed, error) {
 	if err := checkJSON(result.Headers, result.Body); err != nil {
 		return nil, err
@@ -110,13 +117,13 @@ func (c *Client) Record(ctx context.Context, query types.RecordQuery) (*types.Re
 	return get[types.RecordState](ctx, c, c.tenantPath("/record"), query)
 }
 
-// DeleteRecord deletes a result or a lock. If the response is lost, the client does not repeat the request, because that could
-// delete the lock of the next client.
+// DeleteRecord deletes a saved result or a lock. If the response is lost, the client does not repeat the request, because
+// that could delete a lock that another client has got meanwhile.
 func (c *Client) DeleteRecord(ctx context.Context, record types.RecordName) (*types.Deleted, error) {
 	return change[types.Deleted](ctx, c, http.MethodDelete, c.tenantPath("/record"), record)
 }
 
-// RenewLock begins the lease of a lock anew.
+// RenewLock restarts the lease of a lock.
 func (c *Client) RenewLock(ctx context.Context, lock types.HeldLock) (*types.RenewedLock, error) {
 	return call[types.RenewedLock](ctx, c, request{method: http.MethodPost, path: recordPath + "/renew", in: lock, repeatable: true})
 }
@@ -136,8 +143,8 @@ func (c *Client) Locks(ctx context.Context, query types.LockQuery) (*types.LockL
 	return list, err
 }
 
-// CompletedRecords returns a page whose Completed has the tenant's completed records by scope and key. It ignores
-// query.State. The cursor stays valid when another node leads.
+// CompletedRecords returns a page of the tenant's completed records in the field Completed, ordered by scope and key. It
+// ignores query.State. The cursor stays valid after a change of leader.
 func (c *Client) CompletedRecords(ctx context.Context, query types.LockQuery) (*types.LockList, error) {
 	query.State = "completed"
 	return c.Locks(ctx, query)

@@ -11,27 +11,36 @@ import (
 	"time"
 )
 
-// holding is the key of a context's value: the locks that its work holds with this scope and key, one for each tenant.
+// holding is a context key that names a scope and a record's key. Its value is a []*Lock: the locks on that scope and key
+// under which the context's code runs. There can be several such locks, one for each tenant.
 type holding struct{ scope, key string }
 
-// heldBy returns a context that knows that its work holds the lock.
+// heldBy returns a context for the work, which is the caller's function that runs under the lock. ownLock can find the lock
+// in that context.
 func (l *Lock) heldBy(ctx context.Context) context.Context {
 	name := holding{l.held.Scope, l.held.Key}
 	outer, _ := ctx.Value(name).([]*Lock)
 	return context.WithValue(ctx, name, append(slices.Clip(outer), l))
 }
 
-// ownLock returns the lock of this record if the context belongs to its work, and otherwise nil.
+// ownLock returns the lock on the record that r claims, if ctx belongs to work that already holds that lock. Otherwise it
+// returns nil.
 func (c *Client) ownLock(ctx context.Context, r *claimRequest) *Lock {
 	held, _ := ctx.Value(holding{r.Scope, r.Key}).([]*Lock)
-	if i := slices.IndexFunc(held, func(l *Lock) bool { return c.sameTenant(l.client) && !l.isLost() }); i >= 0 {
-		return held[i]
+	for _, l := range held {
+		if c.sameTenant(l.client) && !l.isLost() {
+			return l
+		}
 	}
 	return nil
 }
 
-// claimUnlessHeld is claim for a caller that may be the work of this very record. The context alone does not show that the work
-// waits for the caller, because a goroutine that the work leaves behind has that context, too.
+// claimUnlessHeld is like the method `claim`, but detects a deadlock: the work that runs under a lock claims the same lock
+// again, and would wait for itself. claimUnlessHeld then returns ErrReentrant.
+//
+// It fails at once only in the goroutine that runs the work. In another goroutine that has the work's context, it first
+// waits for the lock. The reason is that the work may have started that goroutine without waiting for it, and may therefore
+// still end and free the lock.
 func (c *Client) claimUnlessHeld(ctx context.Context, r *claimRequest) (Claim, error) {
 	own := c.ownLock(ctx, r)
 	switch {
@@ -59,7 +68,8 @@ func pastDeadline(ctx context.Context) bool {
 	return bounded && time.Until(deadline) <= 0
 }
 
-// callWork calls the work of Once in a frame that has the address of the lock as its first argument.
+// callWork calls the function that was passed to Once. It exists for its stack frame, whose first argument is the address of
+// the lock. workIsOnTheStack looks for that address in a stack trace.
 //
 //go:noinline
 func (l *Lock) callWork(work func()) {
@@ -67,12 +77,16 @@ func (l *Lock) callWork(work func()) {
 	runtime.KeepAlive(l) // a stack trace shows only live arguments reliably
 }
 
-// workIsOnTheStack reports whether the calling goroutine is the one that runs the work. Comparing the ids of goroutines would cost
-// every Once a stack trace; this costs one only to a call for its own key. If the trace lacks the frame, the caller waits.
+// workIsOnTheStack reports whether the calling goroutine is the one that runs the work. If the stack trace lacks the frame
+// of callWork, it returns false, and the caller waits.
+//
+// The alternative, comparing goroutine ids, would need a stack trace in every call of Once. Looking for the frame needs a
+// stack trace only in a nested call for the same key.
 func (l *Lock) workIsOnTheStack() bool {
 	return bytes.Contains(debug.Stack(), fmt.Appendf(nil, ".(*Lock).callWork(%p,", l))
 }
 
+// sameTenant reports whether two clients have the same credential and share a server.
 func (c *Client) sameTenant(other *Client) bool {
 	return c.token == other.token && slices.ContainsFunc(c.servers, func(a *url.URL) bool {
 		return slices.ContainsFunc(other.servers, func(b *url.URL) bool { return sameServer(a, b) })

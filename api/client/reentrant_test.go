@@ -50,8 +50,14 @@ func TestAGoroutineOfTheWorkAsksForItsKey(t *testing.T) {
 				go func() {
 					defer close(done)
 					got, err := test.call(context.WithoutCancel(ctx), c)
-					if took := time.Since(began).Round(time.Second); !errors.Is(err, test.want) || err == nil && got != 7 || took != test.after {
-						t.Errorf("%s: got %d, %v after %s; want %v after %s", name, got, err, took, test.want, test.after)
+					if took := time.Since(began).Round(time.Second); took != test.after {
+						t.Errorf("%s: the call took %s, want %s", name, took, test.after)
+					}
+					if !errors.Is(err, test.want) {
+						t.Errorf("%s: error = %v, want %v", name, err, test.want)
+					}
+					if err == nil && got != 7 {
+						t.Errorf("%s: value = %d, want 7", name, got)
 					}
 				}()
 				time.Sleep(time.Minute)
@@ -74,7 +80,7 @@ func TestTheWorkItselfIsRefusedAtOnce(t *testing.T) {
 			})
 		})
 		if !errors.Is(err, client.ErrReentrant) || time.Since(began) != 0 {
-			t.Errorf("got %v after %s", err, time.Since(began))
+			t.Errorf("got %v after %s, want ErrReentrant at once", err, time.Since(began))
 		}
 	})
 }

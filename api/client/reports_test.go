@@ -37,13 +37,29 @@ func TestReportQueueIsBounded(t *testing.T) {
 		}
 		hurried, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if c.Flush(hurried) == nil || c.Flush(t.Context()) != nil || time.Since(recovers) > maxReportBackoff {
-			t.Errorf("Flush has ended %s after the outage", time.Since(recovers))
+		if c.Flush(hurried) == nil {
+			t.Error("Flush during the outage = nil, want an error")
 		}
+		if err := c.Flush(t.Context()); err != nil {
+			t.Errorf("Flush without a deadline = %v, want nil", err)
+		}
+		if late := time.Since(recovers); late > maxReportBackoff {
+			t.Errorf("Flush ended %s after the outage, want at most %s", late, maxReportBackoff)
+		}
+
 		time.Sleep(maxReportBackoff)
 		synctest.Wait()
-		if attempts.Load() > 2*60*maxLanes || done.Load() != maxReports || warnings != 1 || c.reports.lanes != 0 {
-			t.Errorf("got %d failures, %d reports, %d warnings and %d lanes", attempts.Load(), done.Load(), warnings, c.reports.lanes)
+		if got := attempts.Load(); got > 2*60*maxLanes {
+			t.Errorf("failed attempts = %d, want at most %d", got, 2*60*maxLanes)
+		}
+		if got := done.Load(); got != maxReports {
+			t.Errorf("finished reports = %d, want %d", got, maxReports)
+		}
+		if warnings != 1 {
+			t.Errorf("warnings = %d, want 1", warnings)
+		}
+		if c.reports.lanes != 0 {
+			t.Errorf("lanes of the empty queue = %d, want 0", c.reports.lanes)
 		}
 	})
 }
@@ -64,11 +80,13 @@ func TestSavesGoFirstAndStarveNoOtherReport(t *testing.T) {
 		add(1000, false, func() progress { others.Add(1); return reportDone })
 		add(1, true, func() progress { saved.Add(1); return reportDone })
 		add(2*maxLanes, true, func() progress { return reportFailed })
-		if time.Sleep(time.Second); saved.Load() != 1 {
-			t.Errorf("the save waits behind %d other reports", others.Load())
+		time.Sleep(time.Second)
+		if got := saved.Load(); got != 1 {
+			t.Errorf("attempts of the save = %d after %d other reports, want 1", got, others.Load())
 		}
-		if time.Sleep(10 * time.Second); others.Load() < 10 {
-			t.Errorf("failing saves have let %d other reports pass", others.Load())
+		time.Sleep(10 * time.Second)
+		if got := others.Load(); got < 10 {
+			t.Errorf("other reports while the saves fail = %d, want at least 10", got)
 		}
 		c.Flush(t.Context())
 		time.Sleep(maxReportBackoff)

@@ -26,52 +26,56 @@ import (
 )
 
 const (
-	// callTimeout is the default of WithTimeout. maxTimeout keeps the sums with it from overflowing.
+	// callTimeout is the default of WithTimeout. maxTimeout caps that option, so that adding other durations to the timeout
+	// cannot overflow.
 	callTimeout = 15 * time.Second
 	maxTimeout  = 365 * 24 * time.Hour
 	// failFastTimeout bounds the time in which a client with WithFailFast repeats a request.
 	failFastTimeout = 5 * time.Second
-	// attemptTimeout is how long a request that can be repeated waits for a server that does not respond, beside the time in
-	// which a link of minUploadRate carries its body.
+	// attemptTimeout is how long one attempt of a repeatable request waits for a response. The time to upload the body at
+	// minUploadRate is added to it.
 	attemptTimeout   = 5 * time.Second
 	minUploadRate    = 32 << 10 // bytes per second
 	minBackoff       = 100 * time.Millisecond
 	maxBackoff       = 2 * time.Second
 	maxRedirects     = 3
 	maxResponseBytes = 16 << 20
-	// maxLargeEventBytes has room for an event's largest payload, and for its body in Base64.
+	// maxLargeEventBytes is enough for an event's largest payload, and for its body in Base64.
 	maxLargeEventBytes = 80 << 20
 )
 
-// request is a request, which may be sent several times.
+// request is the request of one call. The client may send it several times.
 type request struct {
 	method, path string
-	// in has the fields: the parameters of the URL for a GET, a DELETE and a file, and the JSON body of others. It may be nil.
+	// The field `in` holds the request's parameters, and may be nil. For a GET, a DELETE or an upload, they become the URL's
+	// query. Otherwise they become the JSON body.
 	in any
-	// repeatable says that a request that is sent twice does nothing twice. Others are repeated only if they had no effect.
+	// repeatable says that the request is idempotent. Other requests are retried only if they certainly had no effect.
 	repeatable bool
 	// wait is how long the server may hold the response back.
 	wait time.Duration
-	// withWait returns the fields for a retry, which waits only for what is left. A request with a wait needs it.
+	// withWait returns the value of the field `in` for a retry, which must wait only for the remaining time leftMs. withWait
+	// is required if the field `wait` is set.
 	withWait func(leftMs int64) any
 
 	// largestPart is the size of the largest operation, if the body is a batch.
 	largestPart int
 
-	// avoid is the silent node beside which this request is sent. It follows no redirect there.
+	// avoid is set only in a hedged request, which the client sends to another server while the first node stays silent. It
+	// is the URL of that silent node. The hedged request follows no redirect to that node.
 	avoid *url.URL
 	// progress is called while the body of the response arrives. It may be nil.
 	progress func()
 
 	query string
 	body  []byte
-	// file is the body if it is not nil.
+	// file, unless it is nil, is sent as the request's body.
 	file io.ReadSeeker
-	// stream leaves the body of the response to the caller.
+	// stream says that the client leaves the response's body unread, for the caller to read.
 	stream bool
 }
 
-// response is a response that is no error. Its body was read, unless the request says stream.
+// response is a successful response or a redirect. Its body has been read, unless the request has stream set.
 type response struct {
 	*http.Response
 	body []byte
@@ -108,8 +112,8 @@ func call[Out any](ctx context.Context, c *Client, r request) (*Out, error) {
 	return out, nil
 }
 
-// encode makes the query or the body from the fields, unless there is a body already. It refuses an id that would change the
-// path: the secret ".." of a source would be the source itself.
+// encode makes the query or the body from r.in, if that is set. It refuses a path with an id that would select another
+// resource. For example, the path of a source's secret with the id ".." would lead to the source itself.
 func (r *request) encode() error {
 	if path.Clean(r.path) != r.path {
 		return fmt.Errorf("an id in %s is empty or consists of dots: %w", r.path, fs.ErrInvalid)
@@ -146,30 +150,36 @@ func (r *request) setWait(d time.Duration) error {
 	return r.encode()
 }
 
-// worthRepeating reports whether another attempt may succeed. The requests about records also outlast a gateway's trouble, and a
-// save outlasts all but a verdict.
+// worthRepeating reports whether another attempt may succeed. Any request is worth repeating while the cluster is
+// unavailable. A repeatable request about records is also repeated after a temporary failure of a gateway, that is, of a
+// proxy between the client and the cluster. A request that saves a result is repeated until it gets a definite response.
 func (r *request) worthRepeating(e *Error) bool {
 	switch {
 	case e.Status == 0 || e.unavailable():
 		return e.unavailable()
-	case !r.repeatable || !strings.HasPrefix(r.path, recordPath) && r.path != batchPath:
+	case !r.repeatable || !r.isAboutRecords():
 		return false
 	case r.method == saveKind.method:
-		return lacksVerdict(e)
+		return isInconclusive(e)
 	default:
 		return e.gatewayFailed()
 	}
 }
 
-// attemptTime leaves a call the time for more than one attempt.
+func (r *request) isAboutRecords() bool {
+	return strings.HasPrefix(r.path, recordPath) || r.path == batchPath
+}
+
+// attemptTime returns the timeout of one attempt. It is short enough for a call to make several attempts.
 func (c *Client) attemptTime() time.Duration { return min(attemptTimeout, c.timeout/3) }
 
 func (r *request) uploadTime() time.Duration {
 	return time.Duration(len(r.body)) * time.Second / minUploadRate
 }
 
-// quietTime is how long an upload excuses a node's silence. A batch gets no more than its operations would get side by side, or a
-// frozen leader would cost their locks.
+// quietTime returns the extra time that a node gets for receiving the body before the client counts it as silent. For a
+// batch, only the size of the largest operation counts, as if the operations were sent concurrently. If the whole batch
+// counted, the leases of its operations could expire while the batch waits for a frozen leader.
 func (r *request) quietTime() time.Duration {
 	return time.Duration(cmp.Or(r.largestPart, len(r.body))) * time.Second / minUploadRate
 }
@@ -183,11 +193,12 @@ func marshal(in any) ([]byte, error) {
 	return strictjson.Marshal(in)
 }
 
-// unmarshal reads the usual response to a batch, which has no problem, in one pass. types.BatchResult needs several, and they would be
-// more than half of what a claim costs the client.
+// unmarshal decodes a response. If all operations of a batch have succeeded, it decodes their results in one pass. The
+// decoder of types.BatchResult needs several passes, which would be more than half of the client's cost for a claim.
 func unmarshal(body []byte, out any) error {
 	if batch, ok := out.(*types.ClaimBatchResult); ok {
-		if batch.Results = decodeGranted(body); batch.Results != nil {
+		batch.Results = decodeGranted(body)
+		if batch.Results != nil {
 			return nil
 		}
 		var usual struct {
@@ -208,80 +219,91 @@ func unmarshal(body []byte, out any) error {
 	return json.Unmarshal(body, out)
 }
 
-// do sends a request to one server after the other.
+// do sends a request with retries. It begins at the preferred server, and moves on to the next one while servers are unavailable.
 func (c *Client) do(ctx context.Context, r *request) (resp *response, err error) {
-	at, waitEnds, again := int(c.preferred.Load()), time.Now().Add(r.wait), false
-	err = c.retry(ctx, r, func() (err error) {
-		for {
-			if again && r.wait > 0 {
-				if err := r.setWait(time.Until(waitEnds)); err != nil {
-					return err
-				}
-			}
-			asked := at
-			resp, err = c.attempt(ctx, r, &at)
-			again = true
-			if e, ok := errors.AsType[*Error](err); ok && (e.unavailable() || e.Code == "" && r.worthRepeating(e)) {
-				// this call may have no time left to find a better server for the next
-				at = (at + 1) % len(c.servers)
-				c.preferred.CompareAndSwap(int32(asked), int32(at))
-				return err
-			}
-			if _, refused := errors.AsType[*Error](err); err == nil || err == errMoved || refused && at != asked {
-				c.preferred.Store(int32(at))
-			}
-			if err != errMoved {
+	at := int(c.preferred.Load())
+	waitEnds := time.Now().Add(r.wait)
+	isRetry := false
+
+	sendOnce := func() (err error) {
+		if isRetry && r.wait > 0 {
+			if err := r.setWait(time.Until(waitEnds)); err != nil {
 				return err
 			}
 		}
+		isRetry = true
+
+		asked := at
+		resp, err = c.attempt(ctx, r, &at)
+		at = c.chooseServer(r, asked, at, err)
+		return err
+	}
+
+	err = c.retry(ctx, r, func() error {
+		err := sendOnce()
+		// errMoved is not a failure. It means that a claim was waiting at a silent node, and that another server has
+		// responded. Send the claim to that server at once.
+		for err == errMoved {
+			err = sendOnce()
+		}
+		return err
 	})
 	return resp, err
 }
 
-// retry calls attempt, which sends r, until it succeeds or another attempt is no use.
+// chooseServer returns the index of the server for the next attempt, and updates the preferred server. The parameters
+// describe the last attempt: `asked` is the index of the server where it began, `reached` is the index of the server where
+// it ended, and err is its error.
+func (c *Client) chooseServer(r *request, asked, reached int, err error) int {
+	e, failed := errors.AsType[*Error](err)
+	if failed && r.needsOtherServer(e) {
+		// Update the preferred server right away, because this call may run out of time before it finds a working one.
+		next := (reached + 1) % len(c.servers)
+		c.preferred.CompareAndSwap(int32(asked), int32(next))
+		return next
+	}
+
+	served := err == nil || err == errMoved
+	refusedElsewhere := failed && reached != asked
+	if served || refusedElsewhere {
+		c.preferred.Store(int32(reached))
+	}
+	return reached
+}
+
+// needsOtherServer reports whether e is a failure of the server or of its gateway, which another server might not have.
+func (r *request) needsOtherServer(e *Error) bool {
+	if e.unavailable() {
+		return true
+	}
+	return e.Code == "" && r.worthRepeating(e)
+}
+
+// retry calls attempt, which sends r, until it succeeds, fails for good, or runs out of time.
 func (c *Client) retry(ctx context.Context, r *request, attempt func() error) error {
-	until := time.Now().Add(c.timeout + r.wait)
-	if c.failFast {
-		until = time.Now().Add(min(failFastTimeout, c.timeout) + r.wait)
-	}
-	if deadline, bounded := ctx.Deadline(); bounded && deadline.Before(until) {
-		until = deadline
-	}
-	backoff, unreached, arrived := minBackoff, 0, false
-	var doubt *Error // why it is not known whether the request was carried out
+	until := c.retryDeadline(ctx, r)
+	backoff := minBackoff
+	var history failureHistory
+
 	for attempts := 1; ; attempts++ {
 		err := attempt()
-		if err == nil {
-			return nil
+		e, ok := errors.AsType[*Error](err)
+		if !ok {
+			return err // success, or an error that no retry can help
 		}
-		var e *Error
-		if !errors.As(err, &e) {
-			return err
+
+		e = history.add(r, e)
+		if ctx.Err() != nil && e.Status == 0 {
+			return e // this error already says that the context has ended
 		}
-		if arrived { // in a copy, because the callers of a batch share its error
-			e = new(*e)
-			e.repeated = true
-		}
-		arrived = e.mayHaveArrived()
-		if e.maybeDone() && r.method != http.MethodGet {
-			doubt = e
-		}
-		failure := e
-		if doubt != nil && (e.unavailable() || e.Status == http.StatusConflict) {
-			failure = doubt // an earlier attempt may have succeeded, and be why this one was refused
-		}
-		unreached++
-		if e.Status != 0 || e.sent {
-			unreached = 0
-		}
-		switch {
-		case ctx.Err() != nil && e.Status == 0:
-			return e // which says that the context has ended
-		case c.once, !r.worthRepeating(e), e.maybeDone() && !r.repeatable, c.failFast && unreached >= len(c.servers):
+		failure := history.errorToReturn(e)
+		if !c.mayRetry(r, e, history.unreached) {
 			return failure
 		}
+
+		// Back off if the server asks for a pause, or after a round through all servers. Otherwise try the next server at once.
 		wait := e.RetryAfter
-		if wait > 0 || attempts%len(c.servers) == 0 { // else the next server may serve it at once
+		if wait > 0 || attempts%len(c.servers) == 0 {
 			wait += backoff/2 + rand.N(backoff/2)
 			backoff = min(2*backoff, maxBackoff)
 		}
@@ -294,15 +316,78 @@ func (c *Client) retry(ctx context.Context, r *request, attempt func() error) er
 	}
 }
 
+// retryDeadline returns the time after which a call that begins now starts no further attempt.
+func (c *Client) retryDeadline(ctx context.Context, r *request) time.Time {
+	timeout := c.timeout
+	if c.failFast {
+		timeout = min(failFastTimeout, c.timeout)
+	}
+	until := time.Now().Add(timeout + r.wait)
+	if deadline, bounded := ctx.Deadline(); bounded && deadline.Before(until) {
+		return deadline
+	}
+	return until
+}
+
+// mayRetry reports whether r may be sent again after e. unreached counts the consecutive attempts that reached no server.
+func (c *Client) mayRetry(r *request, e *Error, unreached int) bool {
+	switch {
+	case c.once || !r.worthRepeating(e):
+		return false
+	case e.maybeDone() && !r.repeatable: // the request could take effect twice
+		return false
+	case c.failFast && unreached >= len(c.servers):
+		return false
+	default:
+		return true
+	}
+}
+
+// failureHistory summarises the failed attempts of one call.
+type failureHistory struct {
+	mayHaveArrived bool   // some attempt may have taken effect
+	ambiguous      *Error // the last ambiguous failure of a write, or nil
+	unreached      int    // the number of consecutive attempts, up to the last one, that reached no server
+}
+
+// add records the failure of an attempt. It returns e, marked as repeated if an earlier attempt may have taken effect.
+func (h *failureHistory) add(r *request, e *Error) *Error {
+	if h.mayHaveArrived {
+		e = new(*e) // mark a copy, because the callers of a batch share its error
+		e.repeated = true
+	}
+	h.mayHaveArrived = e.mayHaveArrived()
+
+	if e.maybeDone() && r.method != http.MethodGet {
+		h.ambiguous = e
+	}
+	if e.Status == 0 && !e.sent {
+		h.unreached++
+	} else {
+		h.unreached = 0
+	}
+	return e
+}
+
+// errorToReturn returns the error for a call that gives up. The parameter `last` is the error of its final attempt. If that
+// error is an outage or a conflict, an earlier ambiguous failure is returned instead. The reason is that the earlier attempt
+// may have succeeded, and may itself have caused the conflict.
+func (h *failureHistory) errorToReturn(last *Error) *Error {
+	if h.ambiguous != nil && (last.unavailable() || last.Status == http.StatusConflict) {
+		return h.ambiguous
+	}
+	return last
+}
+
 // target is the address of a request.
 type target struct {
 	url *url.URL
-	// trusted allows sending the token.
+	// trusted says that the client may send its token (the API key or the admin token) to this address.
 	trusted bool
 }
 
-// attempt sends a request to a server and follows the redirects from there. If one leads to another of the servers, at becomes
-// that one.
+// attempt sends a request to the server with the index *at, and follows redirects. If a redirect leads to another of the
+// client's servers, attempt sets *at to that server.
 func (c *Client) attempt(ctx context.Context, r *request, at *int) (*response, error) {
 	to := target{c.servers[*at].JoinPath(r.path), true}
 	to.url.RawQuery = r.query
@@ -324,36 +409,43 @@ func (c *Client) attempt(ctx context.Context, r *request, at *int) (*response, e
 	}}
 }
 
-// redirected returns the target of a redirect. The servers that the user named may see the token. So may the leader that one of
-// them names, but only an admin's: the URL has a ticket for an API key, which opens this one request.
+// redirected returns the target of a redirect, and decides whether that target may see the token.
+//
+// The servers that the user has configured may always see the token. Any other server may see it only if it is the admin
+// token, and a trusted server has named that server as the leader. An API key need not be sent there, because the redirect's URL
+// has a ticket: a signed value that authorises this one request.
 func (c *Client) redirected(from target, h http.Header, at *int) (target, error) {
 	to, err := from.url.Parse(h.Get("Location"))
 	if h.Get("Location") == "" || err != nil || to.Host == "" {
 		return target{}, fmt.Errorf("the redirect from %s has no valid target", from.url.Host)
 	}
-	if to.Scheme != "https" && (to.Scheme != "http" || from.url.Scheme == "https") {
+	staysOnHTTP := to.Scheme == "http" && from.url.Scheme != "https"
+	if to.Scheme != "https" && !staysOnHTTP {
 		return target{}, fmt.Errorf("%s redirects to %s://%s, which is not allowed", from.url.Host, to.Scheme, to.Host)
 	}
+
 	for i, server := range c.servers {
 		if sameServer(to, server) {
 			*at = i
 			return target{to, true}, nil
 		}
 	}
+
 	leader, err := url.Parse(h.Get("Syllecta-Leader"))
-	return target{to, c.isAdmin && from.trusted && err == nil && sameServer(to, leader)}, nil
+	isLeader := err == nil && sameServer(to, leader)
+	return target{url: to, trusted: c.isAdmin && from.trusted && isLeader}, nil
 }
 
 func sameServer(a, b *url.URL) bool { return a.Scheme == b.Scheme && a.Host == b.Host }
 
-// errNoResponse is why the client gives up on a server that holds the connection, but does not respond.
+// errNoResponse cancels an attempt whose server keeps the connection open, but does not respond in time.
 var errNoResponse = errors.New("no response in time")
 
-// send sends a request once. It returns responses that are no errors, and redirects.
+// send sends a request once. It returns a successful response or a redirect, and turns any other response into an error.
 func (c *Client) send(ctx context.Context, r *request, to target) (*response, error) {
 	var sent atomic.Bool
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
-		GetConn: func(string) { sent.Store(false) }, // again, if an idle connection turns out to be closed
+		GetConn: func(string) { sent.Store(false) }, // runs again if an idle connection turns out to be closed
 		GotConn: func(httptrace.GotConnInfo) { sent.Store(true) },
 	})
 	responded := func() {}
@@ -383,11 +475,13 @@ func (c *Client) send(ctx context.Context, r *request, to target) (*response, er
 		return &response{resp, nil}, nil
 	}
 	defer resp.Body.Close()
+
 	limit := int64(maxResponseBytes)
 	if how, ok := r.in.(types.PayloadQuery); ok && how.Large {
 		limit = maxLargeEventBytes
 	}
-	read := bytes.NewBuffer(make([]byte, 0, min(resp.ContentLength, limit)+bytes.MinRead)) // which need not grow
+	capacity := min(resp.ContentLength, limit) + bytes.MinRead // enough for ReadFrom to read a known length without growing
+	read := bytes.NewBuffer(make([]byte, 0, capacity))
 	_, err = read.ReadFrom(io.LimitReader(progressReader{resp.Body, r.progress}, limit+1))
 	if err == nil {
 		heard()
@@ -404,26 +498,43 @@ func (c *Client) send(ctx context.Context, r *request, to target) (*response, er
 	return &response{resp, body}, nil
 }
 
-// watch condemns the connections of a request that stays silent, or that ends by a timeout before its whole response was heard.
+// watch monitors one request for signs of a dead connection. If the request gets no response for too long, or times out
+// before its whole response has arrived, the client's connection pool replaces all its connections. The caller calls the
+// function `heard` when the whole response has arrived, and the function `ended` when the request is over.
 func (c *Client) watch(ctx context.Context, r *request) (heard, ended func()) {
 	p, ours := c.http.Transport.(*pool)
 	if !ours {
 		return func() {}, func() {}
 	}
-	g, whole := p.current.Load(), false
+
+	g := p.current.Load()
 	var timer *time.Timer
-	if r.file == nil && !r.stream { // a backup takes its time
-		timer = time.AfterFunc(condemnAfter+r.wait+r.quietTime(), func() { p.condemn(g) })
+	if r.file == nil && !r.stream { // the transfer of a backup may take any time
+		timer = time.AfterFunc(replaceAfter+r.wait+r.quietTime(), func() { p.replace(g) })
 	}
-	return func() { whole = true }, func() {
+
+	whole := false
+	heard = func() { whole = true }
+	ended = func() {
 		if timer != nil {
 			timer.Stop()
 		}
-		if !whole && (context.Cause(ctx) == errNoResponse || r.wait == 0 && ctx.Err() == context.DeadlineExceeded) {
-			p.condemn(g)
+		if !whole && r.timedOut(ctx) {
+			p.replace(g)
 		}
 		p.leave(g)
 	}
+	return heard, ended
+}
+
+// timedOut reports whether the attempt with this context has ended because the server took too long. If a claim waits for a
+// lock, reaching the caller's deadline does not count, because the server holds back the response to such a claim on
+// purpose.
+func (r *request) timedOut(ctx context.Context) bool {
+	if context.Cause(ctx) == errNoResponse {
+		return true
+	}
+	return r.wait == 0 && ctx.Err() == context.DeadlineExceeded
 }
 
 func (c *Client) newRequest(ctx context.Context, r *request, to target) (*http.Request, error) {
@@ -438,7 +549,10 @@ func (c *Client) newRequest(ctx context.Context, r *request, to target) (*http.R
 	if to.trusted {
 		req.Header.Set("Authorization", "Bearer "+c.token)
 	}
-	if r.stream { // a node wraps the backup for a Go client without this header, which is of an earlier release
+	if r.stream {
+		// The command-line tool of an earlier release may download a backup from a newer node. That tool would discard a
+		// backup whose feature level it does not know, so the node wraps the backup in a form that the tool keeps. The node
+		// recognises such a tool by the lack of this header, which earlier releases of this client do not send.
 		req.Header.Set("Accept", "application/octet-stream, application/problem+json")
 	}
 	if r.file == nil {
@@ -450,13 +564,15 @@ func (c *Client) newRequest(ctx context.Context, r *request, to target) (*http.R
 	if _, err = r.file.Seek(0, io.SeekStart); err != nil {
 		return nil, err
 	}
-	req.Body, req.GetBody = &upload{file: r.file}, nil
+	req.Body = &upload{file: r.file}
+	req.GetBody = nil
 	req.Header.Set("Content-Type", "application/octet-stream")
 	req.Header.Set("Expect", "100-continue")
 	return req, nil
 }
 
-// upload is a file as the body of one request. Once it is closed, it leaves the file to the next request.
+// upload lends a file to one attempt as its body. After Close has returned, the attempt cannot read the file any more, so
+// the next attempt may rewind it. mu guards closed, and is held during each read.
 type upload struct {
 	mu     sync.Mutex
 	file   io.Reader
@@ -479,8 +595,8 @@ func (u *upload) Close() error {
 	return nil
 }
 
-// noResponse is the error of a request without a response. It leaves out the URL that err has, because that of a redirect
-// contains a ticket.
+// noResponse returns the error for a request that got no response. It removes the URL from err, because the URL of a
+// redirect contains a ticket, which is a credential.
 func noResponse(ctx context.Context, host string, sent bool, err error) *Error {
 	title := "cannot reach " + host
 	if sent {

@@ -107,7 +107,7 @@ func (g *gateway) flushesTo(state string) {
 func (g *gateway) crash(options ...client.ClaimOption) {
 	g.catchUp()
 	if claim, err := g.direct.Claim(g.Context(), "s", "k", append(options, client.Lease(time.Second))...); claim.Lock == nil {
-		g.Fatalf("got %+v, %v", claim, err)
+		g.Fatalf("Claim of the holder that will crash = %+v, %v; want a lock", claim, err)
 	}
 }
 
@@ -136,13 +136,13 @@ func TestWorkBeginsUnderALease(t *testing.T) {
 	behindGateway(t, "Once", func(g *gateway) {
 		late(g)
 		if got, err := client.Once(g.Context(), g.c, "s", "k", neverRuns[string], client.Lease(time.Second)); got != "theirs" {
-			g.Errorf("got %q, %v", got, err)
+			g.Errorf("Once = %q, %v; want %q", got, err, "theirs")
 		}
 	})
 	behindGateway(t, "Lock", func(g *gateway) {
 		late(g)
 		if _, err := g.c.Lock(g.Context(), "s", "k", client.Lease(time.Second)); !errors.Is(err, client.ErrCompleted) {
-			g.Errorf("got %v", err)
+			g.Errorf("error of Lock = %v, want ErrCompleted", err)
 		}
 	})
 	behindGateway(t, "a machine that slept", func(g *gateway) {
@@ -170,7 +170,7 @@ func TestAmbiguousFailureKeepsTheLease(t *testing.T) {
 				return "", context.DeadlineExceeded
 			}, append(options, finds("", nil))...)
 			if got := g.record().LeaseRemainingMs; got != want {
-				g.Errorf("%d ms are left", got)
+				g.Errorf("remaining lease = %d ms, want %d ms", got, want)
 			}
 		})
 	}
@@ -190,8 +190,11 @@ func TestReconcileLearnsOfTheEarlierAttempt(t *testing.T) {
 				got = l.EarlierAttemptAt()
 				return "", false, nil
 			}))
-			if !got.Equal(want) || newAttempt == want.IsZero() {
-				g.Errorf("got %v, and newAttempt is %v", got, newAttempt)
+			if !got.Equal(want) {
+				g.Errorf("time of the earlier attempt = %v, want %v", got, want)
+			}
+			if newAttempt == want.IsZero() {
+				g.Errorf("newAttempt = %t, want %t", newAttempt, !want.IsZero())
 			}
 		})
 	}
@@ -212,7 +215,7 @@ func TestSaveOutlastsAGateway(t *testing.T) {
 					want, lasts = client.ErrOutcomeUnknown, min(lasts, 50*time.Second)
 				}
 				if got, err := client.Once(g.Context(), g.c, "s", "k", returning(7, nil)); got != 7 || !errors.Is(err, want) {
-					g.Errorf("got %d, %v", got, err)
+					g.Errorf("Once = %d, %v; want 7, %v", got, err, want)
 				}
 				g.flushesTo("completed")
 			})
@@ -235,7 +238,7 @@ func TestLateSave(t *testing.T) {
 		client.Once(g.Context(), g.c, "s", "k", returning(strings.Repeat("x", 300<<10), nil))
 		g.flushesTo("completed")
 		if _, err := client.Once(g.Context(), g.c, "s", "k", neverRuns[string]); !errors.Is(err, client.ErrValueNotKept) {
-			g.Errorf("got %v", err)
+			g.Errorf("error of a later caller = %v, want ErrValueNotKept", err)
 		}
 	})
 	behindGateway(t, "has the last result, as it was", func(g *gateway) {
@@ -245,8 +248,9 @@ func TestLateSave(t *testing.T) {
 			claim.Lock.Complete(g.Context(), types.Result{Body: body})
 			body[0] = '3'
 		}
-		if g.flushesTo("completed"); !g.Failed() && string(g.record().Record.Body) != "2" {
-			g.Errorf("got %s", g.record().Record.Body)
+		g.flushesTo("completed")
+		if !g.Failed() && string(g.record().Record.Body) != "2" {
+			g.Errorf("saved body = %s, want 2", g.record().Record.Body)
 		}
 	})
 }
@@ -277,8 +281,11 @@ func TestLockerFreesItsJobAfterAnOutage(t *testing.T) {
 			return 0, ""
 		}
 		job, err := client.Locker[interface{ Unlock(context.Context) error }]{Client: g.c, Scope: "s"}.Lock(g.Context(), "k")
-		if err != nil || job.Unlock(g.Context()) == nil {
-			g.Fatalf("got %v, or no error of Unlock", err)
+		if err != nil {
+			g.Fatalf("error of Lock = %v, want nil", err)
+		}
+		if job.Unlock(g.Context()) == nil {
+			g.Fatal("error of Unlock = nil, want an error")
 		}
 		g.flushesTo("absent")
 	})
@@ -329,7 +336,7 @@ func TestWithdrawal(t *testing.T) {
 				return 0, ""
 			}
 			if _, err := client.Once(g.Context(), g.c, "s", "k", neverRuns[string], c.options...); !errors.Is(err, client.ErrUnavailable) {
-				g.Errorf("got %v", err)
+				g.Errorf("error of Once = %v, want ErrUnavailable", err)
 			}
 			time.Sleep(25*time.Second - time.Since(g.began))
 			g.flushesTo(c.want)
@@ -515,8 +522,14 @@ func TestAnotherRequestWithReconcile(t *testing.T) {
 				if found.Record != nil {
 					found.Fingerprint = found.Record.Fingerprint
 				}
-				if got != c.want || !errors.Is(err, c.wantErr) || !strings.HasPrefix(found.State+" "+found.Fingerprint, c.wantState) || g.within(time.Second/2) {
-					g.Errorf("got %q, %v, and %+v after %s", got, err, found, time.Since(g.began))
+				if got != c.want || !errors.Is(err, c.wantErr) {
+					g.Errorf("Once = %q, %v; want %q, %v", got, err, c.want, c.wantErr)
+				}
+				if state := found.State + " " + found.Fingerprint; !strings.HasPrefix(state, c.wantState) {
+					g.Errorf("state and fingerprint = %q, want the prefix %q", state, c.wantState)
+				}
+				if g.within(time.Second / 2) {
+					g.Errorf("Once took %s, want at least %s", time.Since(g.began), time.Second/2)
 				}
 			})
 		}

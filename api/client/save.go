@@ -16,25 +16,27 @@ import (
 
 const (
 	codeValueNotKept = "value_not_kept"
-	// maxReasonBytes bounds the reason why a value was not kept.
+	// maxReasonBytes limits the length of the text that says why a value could not be saved.
 	maxReasonBytes = 200
-	// maxMessageBytes is what remains of a final error that the cluster has refused.
+	// maxMessageBytes is the length to which the client shortens the message of a [Final] error, if the cluster refuses to
+	// save the whole message.
 	maxMessageBytes = 1 << 10
-	// maxValueBytes is the most that any cluster can be set to keep.
+	// maxValueBytes is the size of the largest value that a cluster can be configured to keep.
 	maxValueBytes = 1 << 20
 )
 
-// failureBody is how the clients of all languages save a failure.
+// failureBody is the body of a record that holds a failure. The clients of all languages use this format.
 type failureBody struct {
 	Error string `json:"error"`
 	Code  string `json:"code,omitempty"`
 }
 
 func (b failureBody) encode() []byte {
-	body, _ := json.Marshal(b) // cannot fail, and mends text that is not UTF-8
+	body, _ := json.Marshal(b) // cannot fail, and replaces invalid UTF-8
 	return body
 }
 
+// savedFailure returns the error that a record with a status of 400 or more stands for.
 func savedFailure(r *types.Record) error {
 	var body failureBody
 	err := json.Unmarshal(r.Body, &body)
@@ -48,36 +50,52 @@ func savedFailure(r *types.Record) error {
 	}
 }
 
-// saveValue completes the record with a value, or else says there that it was not kept. unfit is why there is no body.
-func (l *Lock) saveValue(ctx context.Context, body []byte, unfit error) (kept bool, err error) {
+// saveValue completes the record with an encoded value. If the value could not be encoded, is too large, or is refused by
+// the cluster, saveValue saves a note that says so instead. encodeErr is the encoder's error, or nil.
+func (l *Lock) saveValue(ctx context.Context, body []byte, encodeErr error) (kept bool, err error) {
 	ctx, cancel := l.client.reportContext(ctx)
 	defer cancel()
-	bare := types.Result{Status: http.StatusGone}
-	if unfit == nil && len(body) > maxValueBytes {
-		unfit = errTooLarge
-	}
-	if unfit == nil {
+
+	bare := types.Result{Status: http.StatusGone} // the last resort, if the cluster refuses even the note
+	var reason error
+	switch {
+	case encodeErr != nil:
+		reason = encodeErr
+	case len(body) > maxValueBytes:
+		reason = errTooLarge
+	default:
 		l.kept.Store(true)
-		if unfit = l.put(ctx, l.client, types.Result{Body: body}); !refusesBody(unfit) {
-			if lacksVerdict(unfit) {
-				l.saveLater(ctx, []types.Result{{Body: body}, notKept(errors.New("the cluster has refused it")), bare})
+		err := l.put(ctx, l.client, types.Result{Body: body})
+		if !refusesBody(err) {
+			if isInconclusive(err) {
+				note := notKept(errors.New("the cluster has refused it"))
+				l.saveLater(ctx, []types.Result{{Body: body}, note, bare})
 			}
-			return unfit == nil, unsaved(unfit)
+			return err == nil, unsaved(err)
 		}
+		reason = err
 	}
-	err = l.save(ctx, notKept(unfit), bare)
-	l.warn("syllecta: the work is done, but its value was not kept; later callers get ErrValueNotKept", "reason", cut(unfit.Error(), maxReasonBytes))
+
+	err = l.save(ctx, notKept(reason), bare)
+	l.warn("syllecta: the work is done, but its value was not kept; later callers get ErrValueNotKept",
+		"reason", cut(reason.Error(), maxReasonBytes))
 	return false, unsaved(err)
 }
 
+// notKept returns the result that is saved in place of a value that cannot be kept.
 func notKept(reason error) types.Result {
 	note := failureBody{ErrValueNotKept.Error() + ": " + cut(reason.Error(), maxReasonBytes), codeValueNotKept}
 	return types.Result{Status: http.StatusGone, Body: note.encode()}
 }
 
+// saveFailure completes the record with a [Final] error. If the cluster refuses the error's message, saveFailure tries a
+// shortened message, and then no message at all.
 func (l *Lock) saveFailure(ctx context.Context, failure error) error {
+	whole := failureBody{Error: failure.Error()}.encode()
+	shortened := failureBody{Error: cut(failure.Error(), maxMessageBytes)}.encode()
+
 	var results []types.Result
-	for _, body := range [][]byte{failureBody{Error: failure.Error()}.encode(), failureBody{Error: cut(failure.Error(), maxMessageBytes)}.encode(), nil} {
+	for _, body := range [][]byte{whole, shortened, nil} {
 		if len(body) <= maxValueBytes {
 			results = append(results, types.Result{Status: http.StatusInternalServerError, Body: body})
 		}
@@ -85,35 +103,45 @@ func (l *Lock) saveFailure(ctx context.Context, failure error) error {
 	return unsaved(l.save(ctx, results...))
 }
 
-// errTooLarge spares an upload that the server would cut off, which looks like an outage.
+// errTooLarge is the client's own refusal of a value above maxValueBytes. The server would cut off such an upload, and that
+// would look like an outage.
 var errTooLarge = &Error{Problem: types.Problem{Status: http.StatusRequestEntityTooLarge, Title: "it is larger than a record can be"}}
 
-// save completes the record with the first result that the cluster accepts. Each must pass checkJSON.
+// save tries the given results in order, and completes the record with the first one that the cluster accepts. Each result
+// must pass checkJSON.
 func (l *Lock) save(ctx context.Context, results ...types.Result) error {
 	l.kept.Store(true)
 	l.saves.Add(1)
 	left, err := l.putFirst(ctx, l.client, results)
-	if lacksVerdict(err) {
+	if isInconclusive(err) {
 		l.saveLater(ctx, left)
 	}
 	return err
 }
 
-// saveLater goes on with a save in the background. The cluster accepts a result after the lease, too, until another caller takes over.
+// saveLater retries a save in the background. The cluster accepts a result even after the lease has expired, until another caller
+// takes over.
 func (l *Lock) saveLater(ctx context.Context, results []types.Result) {
-	r := &report{scope: l.held.Scope, key: l.held.Key, until: time.Now().Add(max(l.wholeLease(), defaultLease)), isSave: true}
+	until := time.Now().Add(max(l.wholeLease(), defaultLease))
+	r := &report{scope: l.held.Scope, key: l.held.Key, until: until, isSave: true}
+
+	// Copy the results, because the caller may reuse its buffers.
 	results = slices.Clone(results)
-	for i, result := range results { // the caller may use its buffers again
-		results[i].Headers, results[i].Body = slices.Clone(result.Headers), slices.Clone(result.Body)
+	for i, result := range results {
+		results[i].Headers = slices.Clone(result.Headers)
+		results[i].Body = slices.Clone(result.Body)
 		r.bytes += len(result.Headers) + len(result.Body)
 	}
-	ctx, number := context.WithoutCancel(ctx), l.saves.Load()
+
+	ctx = context.WithoutCancel(ctx)
+	number := l.saves.Load()
 	r.attempt = func() progress {
-		if l.saves.Load() != number {
+		if l.saves.Load() != number { // a later save has replaced this one
 			return reportDone
 		}
 		var err error
-		if results, err = l.putFirst(ctx, l.client.withoutRetries(), results); err != nil && !lacksVerdict(err) {
+		results, err = l.putFirst(ctx, l.client.withoutRetries(), results)
+		if err != nil && !isInconclusive(err) {
 			l.warn("syllecta: the work is done, but the cluster has refused its result", "error", err)
 		}
 		return progressOf(err)
@@ -121,7 +149,9 @@ func (l *Lock) saveLater(ctx context.Context, results []types.Result) {
 	l.client.later(r)
 }
 
-// putFirst returns the results from the last one that it has sent.
+// putFirst tries to save the results in order, and moves on to the next result only if the cluster refuses the body of the
+// current one. It returns the error of its last request. It also returns the results that a retry should use: the one that
+// was sent last, and those after it.
 func (l *Lock) putFirst(ctx context.Context, via *Client, results []types.Result) ([]types.Result, error) {
 	for ; ; results = results[1:] {
 		if err := l.put(ctx, via, results[0]); !refusesBody(err) || len(results) == 1 {
@@ -146,7 +176,8 @@ func refusesBody(err error) bool {
 	return ok && (e.Status == http.StatusBadRequest || e.Status == http.StatusRequestEntityTooLarge)
 }
 
-// unsaved explains an error of save. The work is done, so nobody releases the lock after it.
+// unsaved turns an error from saving a result into the error for the caller. The work is done, so the lock must not be
+// released after this error.
 func unsaved(err error) error {
 	if err == nil || errors.Is(err, ErrLockLost) {
 		return err
@@ -154,5 +185,5 @@ func unsaved(err error) error {
 	return fmt.Errorf("%w: the work is done, but its result may not be saved: %w", ErrOutcomeUnknown, err)
 }
 
-// cut returns valid UTF-8 of at most n bytes.
+// cut shortens text to at most n bytes, and removes invalid UTF-8.
 func cut(text string, n int) string { return strings.ToValidUTF8(text[:min(len(text), n)], "") }

@@ -9,7 +9,8 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 )
 
-// CreateSignInLink makes a link to the Backoffice that signs a person in, once. After ForTenant, it opens that tenant's pages.
+// CreateSignInLink makes a single-use link that signs a person in to the Backoffice. If the client comes from ForTenant, the
+// link opens that tenant's pages.
 func (c *Client) CreateSignInLink(ctx context.Context, link types.NewSignInLink) (*types.SignInLink, error) {
 	path := "/v1/sign-in-links"
 	if c.isAdmin || c.tenant != "" {
@@ -19,7 +20,8 @@ func (c *Client) CreateSignInLink(ctx context.Context, link types.NewSignInLink)
 	return change[types.SignInLink](ctx, c, http.MethodPost, path, link)
 }
 
-// SignInLinks lists the links that work, or whose sessions do. After ForTenant, it lists that tenant's.
+// SignInLinks lists the links that are still valid or have an active session. If the client comes from ForTenant, it lists
+// the links of that tenant.
 func (c *Client) SignInLinks(ctx context.Context, query types.SignInLinkQuery) (*types.SignInLinkList, error) {
 	query.Tenant = cmp.Or(query.Tenant, c.tenant)
 	return get[types.SignInLinkList](ctx, c, "/v1/sign-in-links", query)

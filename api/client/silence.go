@@ -12,64 +12,70 @@ import (
 	"time"
 )
 
-// A frozen node accepts connections and never responds. A slow one looks the same for a while. So a request to a silent node goes on,
-// the client asks the other servers beside it, and the first response wins.
+// A frozen node accepts connections and never responds. For a while, a slow node looks the same. So the client hedges: it
+// lets the request to a silent node continue, sends the same request to the other servers concurrently, and uses the first
+// response.
 
 const (
 	// patience is how long a node may be silent before the client asks the others. It is also the time between two probes.
 	patience = time.Second
-	// askAgain is the pause after a server that knows no other leader yet, and the patience with a node that was silent before.
+	// askAgain is the pause after a hedged request has failed, for example because the server knows no new leader yet. If a
+	// node is already known to be silent, the client also waits only this long, instead of `patience`, before it asks the
+	// others.
 	askAgain = 100 * time.Millisecond
 )
 
-// silence is what the calls of one client know about nodes that do not respond.
+// silence tracks silent nodes for all calls of one client. mu guards probes.
 type silence struct {
-	host atomic.Pointer[string] // the last silent node, until it responds
+	host atomic.Pointer[string] // the node that was last found silent; nil once it has responded
 
 	mu     sync.Mutex
-	probes map[string]*probe // by host, those of the last second
+	probes map[string]*probe // the probes of the last second, by host
 }
 
-// probe is one request for /livez, which all claims that wait at a node share.
+// probe is one request for /livez, which shows whether a node is silent.
+//
+// Probes are needed for claims that wait for a lock, because such a claim gets no response for a long time even from a
+// healthy node. All claims that wait at the same node share one probe. The claim that sends the probe sets the fields
+// `silent` and `void`, and then closes the channel `done`.
 type probe struct {
 	began time.Time
-	done  chan struct{} // closed when the other fields are set
-	// silent says that the node did not respond. void says that the claim that sent the probe ended first.
-	silent, void bool
+	done  chan struct{}
+
+	silent bool // the node did not respond
+	void   bool // the probe proves nothing, because the claim that sent it ended first
 }
 
-// errMoved says that another server has responded in place of the one at which a claim waits.
+// errMoved says that a claim waits at a silent node, and that another server has responded. The claim must be sent to that server.
 var errMoved = errors.New("the claim has to wait at another server")
 
-// sendOrAskOthers is send for a node that may be frozen. If another server responds first, at becomes that one.
+// hedge is the state that one attempt shares with the goroutine that asks the other servers. That goroutine writes the atomic
+// fields. The other fields never change.
+type hedge struct {
+	request   request
+	node      *url.URL // where the original request went
+	server    int      // the index in c.servers of the server through which the request reached `node`
+	wasSilent bool     // `node` was already known to be silent
+
+	askedOthers atomic.Bool
+	served      atomic.Pointer[outcome] // the response of another server, if one has served the request
+}
+
+// sendOrAskOthers is like the method `send`, but also asks the other servers if the node stays silent. If another server
+// responds first, it sets *at to the index of that server.
 func (c *Client) sendOrAskOthers(ctx context.Context, r *request, to target, at *int) (*response, error) {
-	if c.silence == nil || !r.repeatable || r.stream || r.avoid != nil {
+	if c.silence == nil || !r.mayHedge() {
 		return c.send(ctx, r, to)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	host, after := to.url.Host, patience
-	wasSilent := c.silence.knows(host)
-	if wasSilent {
-		after = askAgain
+
+	h := &hedge{request: *r, node: to.url, server: *at, wasSilent: c.silence.knows(to.url.Host)}
+	delay := patience
+	if h.wasSilent {
+		delay = askAgain
 	}
-	var served atomic.Pointer[outcome]
-	var askedOthers atomic.Bool
-	beside, asked := *r, *at
-	timer := time.AfterFunc(after+r.quietTime(), func() {
-		for silent := wasSilent || beside.wait == 0; ctx.Err() == nil; silent = beside.wait == 0 {
-			if !silent && !c.awaitSilence(ctx, to.url) {
-				return
-			}
-			c.silence.host.Store(&host)
-			c.passOver(asked)
-			askedOthers.Store(true)
-			if o := c.askOthers(ctx, beside, to.url, asked); o != nil {
-				served.Store(o)
-				cancel()
-			}
-		}
-	})
+	timer := time.AfterFunc(delay+r.quietTime(), func() { c.runHedge(ctx, h, cancel) })
 	defer timer.Stop()
 
 	first := *r
@@ -79,21 +85,50 @@ func (c *Client) sendOrAskOthers(ctx context.Context, r *request, to target, at 
 		}
 	}
 	resp, err := c.send(ctx, &first, to)
-	if o := served.Load(); err != nil && o != nil {
+	if o := h.served.Load(); err != nil && o != nil {
 		*at = o.server
 		if r.wait > 0 && o.err == nil {
 			return nil, errMoved
 		}
-		resp, err = o.resp, o.err
+		resp = o.resp
+		err = o.err
 	}
-	cancel() // so that no request begins after the next line
-	if e, failed := errors.AsType[*Error](err); failed && askedOthers.Load() {
-		e.repeated = true // the error tells of one request, and another may have arrived
+
+	cancel() // cancel first, so that no hedged request begins after askedOthers is read
+	if e, failed := errors.AsType[*Error](err); failed && h.askedOthers.Load() {
+		// Mark the request as sent more than once. The error describes only one of the copies, and another copy may have
+		// reached the cluster.
+		e.repeated = true
 	}
 	return resp, err
 }
 
-// progressReader reports each read, because a node that sends a long response is not silent.
+// mayHedge reports whether r may be sent to several servers at once. A request that is itself a hedge is not hedged again.
+func (r *request) mayHedge() bool { return r.repeatable && !r.stream && r.avoid == nil }
+
+// runHedge asks the other servers until ctx ends. When one of them serves the request, runHedge stores the outcome and calls
+// cancel, which ends both ctx and the original request.
+func (c *Client) runHedge(ctx context.Context, h *hedge, cancel context.CancelFunc) {
+	waits := h.request.wait != 0
+	needsProbe := waits && !h.wasSilent
+	for ctx.Err() == nil {
+		if needsProbe && !c.awaitSilence(ctx, h.node) {
+			return
+		}
+
+		c.silence.host.Store(new(h.node.Host))
+		c.skipServer(h.server)
+		h.askedOthers.Store(true)
+		if o := c.askOthers(ctx, h.request, h.node, h.server); o != nil {
+			h.served.Store(o)
+			cancel()
+		}
+		needsProbe = waits
+	}
+}
+
+// progressReader calls the function `progress` at each read. That tells the client that a node is not silent while it sends
+// a long response.
 type progressReader struct {
 	io.Reader
 	progress func() // may be nil
@@ -106,44 +141,46 @@ func (p progressReader) Read(b []byte) (int, error) {
 	return p.Reader.Read(b)
 }
 
-// heard notes a response of a node.
+// heard records that a node has responded, so that the node no longer counts as silent.
 func (s *silence) heard(host string) {
 	if s != nil && s.knows(host) {
 		s.host.Store(nil)
 	}
 }
 
+// knows reports whether host is the node that was last found silent.
 func (s *silence) knows(host string) bool {
 	silent := s.host.Load()
 	return silent != nil && *silent == host
 }
 
-// passOver makes later calls begin at the next server, unless they do not begin at this one anyway.
-func (c *Client) passOver(server int) {
+// skipServer makes later calls begin at the next server, if the given server is still the preferred one.
+func (c *Client) skipServer(server int) {
 	c.preferred.CompareAndSwap(int32(server), int32((server+1)%len(c.servers)))
 }
 
-// outcome is the response of a server, or its refusal.
+// outcome is the response or the error of a hedged request.
 type outcome struct {
 	resp   *response
 	err    error
 	server int
 }
 
-// askOthers sends r, without its wait, to one server after the other until one serves it. It returns nil if none does
-// in time, or if the node at which r waits has responded to another request.
+// askOthers sends r to one server after the other, until one gives a definite response. If r is a claim that waits for a
+// lock, askOthers sends it without the wait. It returns nil if the time runs out. For a waiting claim, it also returns nil
+// if the silent node has responded to another request meanwhile.
 func (c *Client) askOthers(ctx context.Context, r request, silent *url.URL, server int) *outcome {
 	waits := r.wait > 0
-	if r.avoid = silent; waits {
-		_ = r.setWait(0) // the same fields were encoded before
+	r.avoid = silent
+	if waits {
+		_ = r.setWait(0) // cannot fail, because the same fields were encoded before
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.attemptTime()+r.uploadTime())
 	defer cancel()
-	for limit := patience; ; {
-		server = (server + 1) % len(c.servers)
-		if len(c.servers) > 1 && sameServer(c.servers[server], silent) { // a single one may be a load balancer
-			server = (server + 1) % len(c.servers)
-		}
+
+	limit := patience
+	for {
+		server = c.serverAfter(server, silent)
 		o := &outcome{server: server}
 		asking, cancel := context.WithTimeout(ctx, limit+r.quietTime())
 		o.resp, o.err = c.attempt(asking, &r, &o.server)
@@ -151,38 +188,61 @@ func (c *Client) askOthers(ctx context.Context, r request, silent *url.URL, serv
 			limit *= 2
 		}
 		cancel()
-		if e, refused := errors.AsType[*Error](o.err); o.err == nil || refused && e.settles() {
+
+		if o.isDefinite() {
 			return o
 		}
-		if !sleep(ctx, askAgain) || waits && !c.silence.knows(silent.Host) {
+		if !sleep(ctx, askAgain) {
+			return nil
+		}
+		if waits && !c.silence.knows(silent.Host) {
 			return nil
 		}
 	}
 }
 
-// settles reports whether a refusal is the cluster's last word, so that the silent node would say the same.
-func (e *Error) settles() bool {
-	return e.Status >= http.StatusBadRequest && !e.transient()
+// serverAfter returns the index of the next server, and skips the silent node. A client's only server is never skipped, because
+// it may be a load balancer.
+func (c *Client) serverAfter(server int, silent *url.URL) int {
+	next := (server + 1) % len(c.servers)
+	if len(c.servers) > 1 && sameServer(c.servers[next], silent) {
+		return (next + 1) % len(c.servers)
+	}
+	return next
 }
 
-// awaitSilence probes the node at which a claim waits, until it is silent. It returns false if the context ends first.
+// isDefinite reports whether the outcome is a success, or a permanent refusal that the silent node would give, too.
+func (o *outcome) isDefinite() bool {
+	if o.err == nil {
+		return true
+	}
+	e, refused := errors.AsType[*Error](o.err)
+	return refused && e.Status >= http.StatusBadRequest && !e.transient()
+}
+
+// awaitSilence probes the node at which a claim waits, until that node fails to respond to a probe. It returns false if the
+// context ends first.
 func (c *Client) awaitSilence(ctx context.Context, node *url.URL) bool {
 	for ctx.Err() == nil {
-		p, ours := c.silence.probeOf(node.Host)
-		if ours {
-			p.silent, p.void = !c.responds(ctx, node), ctx.Err() != nil
+		p, isNew := c.silence.probeOf(node.Host)
+		if isNew {
+			p.silent = !c.responds(ctx, node)
+			p.void = ctx.Err() != nil
 			close(p.done)
 		}
+
 		select {
 		case <-ctx.Done():
+			return false
 		case <-p.done:
-			if p.void {
-				c.silence.forget(p)
-			} else if p.silent {
-				return true
-			} else {
-				sleep(ctx, patience-time.Since(p.began))
-			}
+		}
+		switch {
+		case p.void:
+			c.silence.forget(p)
+		case p.silent:
+			return true
+		default:
+			sleep(ctx, patience-time.Since(p.began))
 		}
 	}
 	return false
@@ -193,19 +253,21 @@ func (s *silence) probeOf(host string) (p *probe, isNew bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	maps.DeleteFunc(s.probes, func(_ string, p *probe) bool { return time.Since(p.began) >= patience })
-	if isNew = s.probes[host] == nil; isNew {
+	isNew = s.probes[host] == nil
+	if isNew {
 		s.probes[host] = &probe{began: time.Now(), done: make(chan struct{})}
 	}
 	return s.probes[host], isNew
 }
 
+// forget removes a probe that proves nothing (see probe.void), so that the next waiting claim sends a new probe.
 func (s *silence) forget(void *probe) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	maps.DeleteFunc(s.probes, func(_ string, p *probe) bool { return p == void })
 }
 
-// responds reports whether a node gives any response in time. It sends no token.
+// responds reports whether a node gives any response in time. Its request carries no credentials.
 func (c *Client) responds(ctx context.Context, node *url.URL) bool {
 	base := &url.URL{Scheme: node.Scheme, Host: node.Host, Path: "/"}
 	for _, server := range c.servers {

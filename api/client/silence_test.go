@@ -92,7 +92,7 @@ func TestFrozenLeader(t *testing.T) {
 					sleep(ctx, 10*time.Second)
 					return 0, ctx.Err()
 				}); err != nil {
-					t.Errorf("frozen after %s: the holder got %v", after, err)
+					t.Errorf("frozen after %s: error of the holder = %v, want nil", after, err)
 				}
 			})
 			for _, waits := range []bool{false, true} {
@@ -108,7 +108,7 @@ func TestFrozenLeader(t *testing.T) {
 						}
 						got, err := shared.Claim(t.Context(), "s", strconv.Itoa(i), Wait(time.Minute))
 						if stall := time.Since(nodes.freezesAt); got.Lock == nil || stall > 2500*time.Millisecond {
-							t.Errorf("frozen after %s, waits %t: got %+v, %v after %s", after, waits, got, err, stall)
+							t.Errorf("frozen after %s, waits %t: got %+v, %v after %s; want a lock within 2.5s", after, waits, got, err, stall)
 						}
 					})
 				}
@@ -124,11 +124,14 @@ func TestSlowClusterKeepsItsRequests(t *testing.T) {
 		nodes.takes = 3 * time.Second
 		shared := nodes.client(t)
 		if _, err := shared.RenewLock(t.Context(), types.HeldLock{}); err != nil || time.Since(began) != nodes.takes {
-			t.Errorf("got %v after %s", err, time.Since(began))
+			t.Errorf("RenewLock = %v after %s, want nil after %s", err, time.Since(began), nodes.takes)
 		}
 		nodes.heldUntil = time.Now().Add(20 * time.Second)
-		if got, err := shared.ClaimRecord(t.Context(), types.Claim{WaitMs: 30_000}); err != nil || !got.Locked || nodes.waits.Load() != 1 {
-			t.Errorf("got %+v, %v after %d claims", got, err, nodes.waits.Load())
+		if got, err := shared.ClaimRecord(t.Context(), types.Claim{WaitMs: 30_000}); err != nil || !got.Locked {
+			t.Errorf("ClaimRecord = %+v, %v; want the lock", got, err)
+		}
+		if got := nodes.waits.Load(); got != 1 {
+			t.Errorf("waiting claims = %d, want 1", got)
 		}
 	})
 }
@@ -154,7 +157,7 @@ func TestLongResponseIsNoSilence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		link := &trickle{text: strings.NewReader(`{"keys":[]}`)}
 		if _, err := threeNodes(t, link).Keys(t.Context()); err != nil || link.requests.Load() != 1 {
-			t.Errorf("got %v after %d requests", err, link.requests.Load())
+			t.Errorf("Keys = %v after %d requests, want nil after 1", err, link.requests.Load())
 		}
 	})
 }
@@ -171,8 +174,14 @@ func TestWaitersShareAProbeAndKeepTheirPlaces(t *testing.T) {
 			time.Sleep(33 * time.Millisecond)
 		}
 		callers.Wait()
-		if probes := nodes.probes.Load(); probes < 18 || probes > 20 || nodes.waits.Load() != 50 || nodes.atFollowers.Load() != 0 {
-			t.Errorf("got %d probes, %d claims, and %d requests at followers", probes, nodes.waits.Load(), nodes.atFollowers.Load())
+		if got := nodes.probes.Load(); got < 18 || got > 20 {
+			t.Errorf("probes = %d, want 18 to 20", got)
+		}
+		if got := nodes.waits.Load(); got != 50 {
+			t.Errorf("waiting claims = %d, want 50", got)
+		}
+		if got := nodes.atFollowers.Load(); got != 0 {
+			t.Errorf("requests at followers = %d, want 0", got)
 		}
 	})
 }
@@ -204,8 +213,14 @@ func TestChangesWithoutATokenAreSentOnce(t *testing.T) {
 			}).client(t)
 			_, completed := shared.CompleteRecord(t.Context(), types.Completion{Scope: "s", Key: "k"})
 			_, deleted := shared.DeleteRecord(t.Context(), types.RecordName{Scope: "s", Key: "k"})
-			if completed == nil || deleted == nil || requests.Load() != 2 {
-				t.Errorf("%s: got %v and %v after %d requests", name, completed, deleted, requests.Load())
+			if completed == nil {
+				t.Errorf("%s: error of CompleteRecord = nil, want an error", name)
+			}
+			if deleted == nil {
+				t.Errorf("%s: error of DeleteRecord = nil, want an error", name)
+			}
+			if got := requests.Load(); got != 2 {
+				t.Errorf("%s: requests = %d, want 2, one for each call", name, got)
 			}
 		})
 	}
@@ -229,7 +244,7 @@ func (o *oneConnection) RoundTrip(r *http.Request) (*http.Response, error) {
 	return nil, r.Context().Err()
 }
 
-// TestAnyClaimThatMayHaveArrivedIsWithdrawn includes the claims that are sent beside a silent one.
+// TestAnyClaimThatMayHaveArrivedIsWithdrawn includes hedged claims, which are sent concurrently with a silent one.
 func TestAnyClaimThatMayHaveArrivedIsWithdrawn(t *testing.T) {
 	t.Parallel()
 	for reaches := range int32(4) {
@@ -237,12 +252,12 @@ func TestAnyClaimThatMayHaveArrivedIsWithdrawn(t *testing.T) {
 			nodes := &oneConnection{reaches: reaches + 1}
 			shared := threeNodes(t, nodes)
 			if _, err := shared.Claim(context.Background(), "s", "k"); !errors.Is(err, ErrUnavailable) {
-				t.Fatalf("got %v", err)
+				t.Fatalf("error of Claim = %v, want ErrUnavailable", err)
 			}
 			if err := shared.Flush(t.Context()); err != nil || nodes.reads.Load() == 0 {
 				t.Errorf("claim %d of %d has arrived, and the client did not look for its lock: %v", nodes.reaches, nodes.claims.Load(), err)
 			}
-			time.Sleep(time.Minute) // for the requests beside the last one
+			time.Sleep(time.Minute) // for the hedges of the last request
 		})
 	}
 }

@@ -20,7 +20,7 @@ func (c *Client) Source(ctx context.Context, id string, query types.SourceQuery)
 	return get[types.Source](ctx, c, c.sourcePath(id), query)
 }
 
-// CreateSource creates a source. Only its response has the secret that signs the deliveries.
+// CreateSource creates a source. The secret that signs the deliveries appears only in this response.
 func (c *Client) CreateSource(ctx context.Context, source types.NewSource) (*types.Source, error) {
 	return change[types.Source](ctx, c, http.MethodPost, c.tenantPath("/sources"), source)
 }
@@ -35,22 +35,22 @@ func (c *Client) DeleteSource(ctx context.Context, id string) (*types.Done, erro
 	return change[types.Done](ctx, c, http.MethodDelete, c.sourcePath(id), nil)
 }
 
-// AddSourceSecret adds a secret of the provider to a source.
+// AddSourceSecret adds a secret with which the source verifies its provider's webhooks.
 func (c *Client) AddSourceSecret(ctx context.Context, id string, secret types.NewSourceSecret) (*types.SourceSecret, error) {
 	return change[types.SourceSecret](ctx, c, http.MethodPost, c.sourcePath(id)+"/secrets", secret)
 }
 
-// RemoveSourceSecret removes a secret of the provider from a source.
+// RemoveSourceSecret removes one of the secrets with which the source verifies its provider's webhooks.
 func (c *Client) RemoveSourceSecret(ctx context.Context, id, secretID string) (*types.Done, error) {
 	return change[types.Done](ctx, c, http.MethodDelete, c.sourcePath(id)+"/secrets/"+url.PathEscape(secretID), nil)
 }
 
-// RollSigningSecret replaces the secret that signs the deliveries. Only its response has the new one.
+// RollSigningSecret replaces the secret that signs the deliveries. The new secret appears only in this response.
 func (c *Client) RollSigningSecret(ctx context.Context, id string, how types.SigningSecretRoll) (*types.Source, error) {
 	return change[types.Source](ctx, c, http.MethodPost, c.sourcePath(id)+"/signing-secret", how)
 }
 
-// TestSource sends a test event to a source, signed as its provider signs.
+// TestSource sends a test event to a source. The event is signed in the same way as the webhooks of the source's provider.
 func (c *Client) TestSource(ctx context.Context, id string) (*types.TestEvent, error) {
 	return change[types.TestEvent](ctx, c, http.MethodPost, c.sourcePath(id)+"/test", nil)
 }

@@ -12,17 +12,20 @@ import (
 	strictjson "github.com/go-json-experiment/json"
 )
 
-// Encoder makes [Once] save a value as the JSON that encode returns, in place of that of json.Marshal.
+// Encoder makes [Once] encode its value with the given function instead of json.Marshal. The function must return valid
+// JSON.
 func Encoder[T any](encode func(T) ([]byte, error)) ClaimOption {
 	return func(r *claimRequest) { r.encode = encode }
 }
 
-// Decoder makes [Once] read the saved JSON with decode, for the first caller, too.
+// Decoder makes [Once] decode the saved JSON with the given function. The function is also used for the first caller, which
+// has done the work: that caller gets its value decoded from the JSON, too.
 func Decoder[T any](decode func([]byte) (T, error)) ClaimOption {
 	return func(r *claimRequest) { r.decode = decode }
 }
 
-// encodeValue returns valid JSON. A panic of the encoder is an error, because it must not keep the record from being completed.
+// encodeValue returns the value as valid JSON. The work is already done at this point, so the record must be completed even
+// if the encoder panics. encodeValue therefore turns a panic into an error.
 func encodeValue[T any](value T, encode func(T) ([]byte, error)) (body []byte, err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -50,12 +53,14 @@ func decodeValue[T any](body []byte, decode func([]byte) (T, error)) (value T, e
 	return value, nil
 }
 
-// unmarshalValue gives what package json gives, but keeps the numbers that a float64 would change.
+// unmarshalValue decodes like encoding/json, with one exception. A number that is decoded into a value of type `any` stays a
+// json.Number if converting it to a float64 would change its value.
 func unmarshalValue[T any](body []byte) (value T, err error) {
 	needs := decodingOf(reflect.TypeFor[T]())
 	keepsNumbers := needs.hasAny && hasLongNumber(body)
 	if !needs.unusual && !keepsNumbers {
-		// This takes half the time. It refuses what the two would read differently, such as a name in another case.
+		// The strict decoder takes half the time of encoding/json. It refuses input that encoding/json would read
+		// differently, such as a field name that differs in upper and lower case. The code below then decodes that input.
 		if fast := new(T); strictjson.Unmarshal(body, fast, strictjson.RejectUnknownMembers(true)) == nil {
 			return *fast, nil
 		}
@@ -64,7 +69,8 @@ func unmarshalValue[T any](body []byte) (value T, err error) {
 	if keepsNumbers {
 		d.UseNumber()
 	}
-	if err = d.Decode(&value); keepsNumbers {
+	err = d.Decode(&value)
+	if keepsNumbers {
 		useFloats(reflect.ValueOf(&value).Elem())
 	}
 	return value, err
@@ -75,16 +81,14 @@ const exactDigits = 15
 
 // hasLongNumber reports whether JSON has a number with an exponent, or with more than exactDigits digits.
 func hasLongNumber(body []byte) bool {
-	for i, digits := 0, 0; i < len(body); i++ {
+	digits := 0
+	for i := 0; i < len(body); i++ {
 		switch c := body[i]; {
 		case c == '"':
-			for i++; i < len(body) && body[i] != '"'; i++ {
-				if body[i] == '\\' {
-					i++
-				}
-			}
+			i = closingQuote(body, i)
 		case '0' <= c && c <= '9':
-			if digits++; digits > exactDigits {
+			digits++
+			if digits > exactDigits {
 				return true
 			}
 		case digits > 0 && (c == 'e' || c == 'E'):
@@ -96,31 +100,41 @@ func hasLongNumber(body []byte) bool {
 	return false
 }
 
-// useFloats replaces each json.Number inside an any by the float64 that json.Unmarshal would give, unless that is another number.
+// closingQuote returns the index of the quote that ends the JSON string that opens at body[opening]. If the string has no end,
+// the index is at least len(body).
+func closingQuote(body []byte, opening int) int {
+	i := opening + 1
+	for i < len(body) && body[i] != '"' {
+		if body[i] == '\\' {
+			i++
+		}
+		i++
+	}
+	return i
+}
+
+// useFloats replaces each json.Number that is held in a value of type `any` with the float64 that json.Unmarshal would give.
+// It keeps the json.Number if that float64 would not be exact.
 func useFloats(v reflect.Value) {
 	if decodesItself(v.Type()) {
-		return // it has chosen its numbers itself
+		return // the type's own decoder has chosen how to represent its numbers
 	}
 	switch v.Kind() {
 	case reflect.Interface:
-		if v.IsNil() {
-			return
-		}
-		if number, ok := v.Interface().(json.Number); !ok {
-			useFloats(v.Elem())
-		} else if f, exact := asFloat(string(number)); exact {
-			v.Set(reflect.ValueOf(f))
-		}
+		useFloatsInInterface(v)
 	case reflect.Pointer:
 		if !v.IsNil() {
 			useFloats(v.Elem())
 		}
 	case reflect.Slice, reflect.Array:
-		for i := 0; i < v.Len() && v.Type().Elem().Kind() != reflect.Uint8; i++ {
+		if v.Type().Elem().Kind() == reflect.Uint8 {
+			return
+		}
+		for i := range v.Len() {
 			useFloats(v.Index(i))
 		}
 	case reflect.Map:
-		element := reflect.New(v.Type().Elem()).Elem() // which can be set
+		element := reflect.New(v.Type().Elem()).Elem() // a map's values cannot be set in place, so change a copy
 		for entry := v.MapRange(); entry.Next(); {
 			element.SetIterValue(entry)
 			useFloats(element)
@@ -128,18 +142,40 @@ func useFloats(v reflect.Value) {
 		}
 	case reflect.Struct:
 		for _, field := range v.Fields() {
-			if !field.IsZero() { // the decoder has set it
+			if !field.IsZero() { // visit only the fields that the decoder has set
 				useFloats(field)
 			}
 		}
 	}
 }
 
-// asFloat reports whether the float64 of a JSON number is written with the same digits. An integer must also have exactly its value.
+func useFloatsInInterface(v reflect.Value) {
+	if v.IsNil() {
+		return
+	}
+	number, ok := v.Interface().(json.Number)
+	if !ok {
+		useFloats(v.Elem())
+		return
+	}
+	if f, exact := asFloat(string(number)); exact {
+		v.Set(reflect.ValueOf(f))
+	}
+}
+
+// asFloat converts a JSON number to a float64. `exact` is true if the float64 prints with the same significant digits as the
+// number. If the number is an integer, the float64 must also have precisely that value.
 func asFloat(number string) (f float64, exact bool) {
 	f, err := strconv.ParseFloat(number, 64)
-	exact = err == nil && significantDigits(number) == significantDigits(strconv.FormatFloat(f, 'e', -1, 64))
-	return f, exact && (strings.ContainsAny(number, ".eE") || number == strconv.FormatFloat(f, 'f', 0, 64))
+	if err != nil {
+		return f, false
+	}
+	shortest := strconv.FormatFloat(f, 'e', -1, 64)
+	if significantDigits(number) != significantDigits(shortest) {
+		return f, false
+	}
+	isInteger := !strings.ContainsAny(number, ".eE")
+	return f, !isInteger || number == strconv.FormatFloat(f, 'f', 0, 64)
 }
 
 func significantDigits(number string) string {

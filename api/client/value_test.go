@@ -47,17 +47,32 @@ func TestValueNotKept(t *testing.T) {
 	} {
 		c, clock := clienttest.New(t)
 		if got, err := client.Once(t.Context(), c, "s", "k", returning(value, nil)); got != value || err != nil {
-			t.Errorf("%s: the first caller got a %T, %v", reason, got, err)
+			t.Errorf("%s: the first caller got a %T, %v; want its own value and nil", reason, got, err)
 		}
 		clock.Advance(time.Hour)
 		_, err := client.Once(t.Context(), c, "s", "k", neverRuns[any])
-		if _, final := errors.AsType[*client.FinalError](err); final || !errors.Is(err, client.ErrValueNotKept) ||
-			!strings.Contains(err.Error(), reason) || !strings.Contains(warnings.String(), reason) {
-			t.Errorf("%s: a later caller got %v; the log has %s", reason, err, warnings)
+		if !errors.Is(err, client.ErrValueNotKept) {
+			t.Errorf("%s: error of a later caller = %v, want ErrValueNotKept", reason, err)
+		} else if !strings.Contains(err.Error(), reason) {
+			t.Errorf("error of a later caller = %q, want the reason %q", err, reason)
 		}
+		if _, final := errors.AsType[*client.FinalError](err); final {
+			t.Errorf("%s: error of a later caller = %v, want one that is no FinalError", reason, err)
+		}
+		if !strings.Contains(warnings.String(), reason) {
+			t.Errorf("log = %q, want the reason %q", warnings, reason)
+		}
+
 		found, _ := c.Record(t.Context(), types.RecordQuery{Scope: "s", Key: "k"})
-		if r := found.Record; r.Status != 410 || len(r.Body) > 300 || !bytes.HasSuffix(r.Body, []byte(`","code":"value_not_kept"}`)) {
-			t.Errorf("%s: the record has %d %s", reason, r.Status, r.Body)
+		r := found.Record
+		if r.Status != 410 {
+			t.Errorf("%s: saved status = %d, want 410", reason, r.Status)
+		}
+		if len(r.Body) > 300 {
+			t.Errorf("%s: saved body has %d bytes, want at most 300", reason, len(r.Body))
+		}
+		if want := `","code":"value_not_kept"}`; !bytes.HasSuffix(r.Body, []byte(want)) {
+			t.Errorf("%s: saved body = %s, want the suffix %s", reason, r.Body, want)
 		}
 	}
 }
@@ -70,7 +85,7 @@ func TestFiberResponseNotKept(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := s.GetWithContext(t.Context(), "k"); !errors.Is(err, client.ErrValueNotKept) {
-		t.Errorf("got %v", err)
+		t.Errorf("error of GetWithContext = %v, want ErrValueNotKept", err)
 	}
 }
 
@@ -80,7 +95,7 @@ func TestLongFinalErrorIsSaved(t *testing.T) {
 	client.Once(t.Context(), c, "s", "k", returning(0, client.Final(errors.New("declined\xff"+strings.Repeat("é", 200_000)))))
 	_, err := client.Once(t.Context(), c, "s", "k", neverRuns[int])
 	if _, final := errors.AsType[*client.FinalError](err); !final || !strings.HasPrefix(err.Error(), "declinedéé") {
-		t.Errorf("got %.100v", err)
+		t.Errorf("error of a later caller = %.100v, want a FinalError that begins with %q", err, "declinedéé")
 	}
 }
 
@@ -165,7 +180,7 @@ func TestEncoderAndDecoder(t *testing.T) {
 	})
 	for _, work := range []func(context.Context, *client.Lock) (money, error){returning(money{5}, nil), neverRuns[money]} {
 		if got, err := client.Once(t.Context(), c, "s", "k", work, encoder, decoder); got.cents != -5 || warnings.Len() > 0 {
-			t.Errorf("got %v, %v; the log has %q", got, err, warnings)
+			t.Errorf("Once = %v, %v, with the log %q; want -5 cents and an empty log", got, err, warnings)
 		}
 	}
 	if _, err := client.Once(t.Context(), c, "s", "other type", neverRuns[int], encoder); err == nil {
@@ -173,6 +188,6 @@ func TestEncoderAndDecoder(t *testing.T) {
 	}
 	client.Once(t.Context(), c, "s", "no JSON", returning(1, nil), client.Encoder(func(int) ([]byte, error) { return []byte("{"), nil }))
 	if _, err := client.Once(t.Context(), c, "s", "no JSON", neverRuns[int]); !errors.Is(err, client.ErrValueNotKept) {
-		t.Errorf("got %v", err)
+		t.Errorf("error after an encoder that returned no JSON = %v, want ErrValueNotKept", err)
 	}
 }

@@ -11,7 +11,8 @@ import (
 	strictjson "github.com/go-json-experiment/json"
 )
 
-// perType remembers the answers of f, which would cost more than the rest of a job. The types of the program bound their number.
+// perType caches the result of f for each type, because calling f every time would cost more than everything else in a call
+// of Once. The cache needs no limit, because a program has a limited number of types.
 func perType[V any](f func(reflect.Type) V) func(reflect.Type) V {
 	var known sync.Map
 	return func(t reflect.Type) V {
@@ -23,10 +24,12 @@ func perType[V any](f func(reflect.Type) V) func(reflect.Type) V {
 	}
 }
 
-// decoding says what the parts of a type need from a decoder.
+// decoding has the properties of a type that unmarshalValue needs in order to choose a decoder.
 type decoding struct {
+	// hasAny says that the type is an interface or contains one.
 	hasAny bool
-	// unusual says that a part has methods, options or a kind on which two decoders might disagree.
+	// unusual says that encoding/json and the faster package strictjson might decode the type differently. The cause can be
+	// the methods, tags or kind of the type, or of a type inside it.
 	unusual bool
 }
 
@@ -42,6 +45,7 @@ var decodesItself = perType(func(t reflect.Type) bool {
 
 var usualTag = regexp.MustCompile(`^[\w-]*(,omitempty|,omitzero)*$`)
 
+// add examines t and all types inside it, except those in seen.
 func (d *decoding) add(t reflect.Type, seen map[reflect.Type]bool) {
 	if seen[t] {
 		return

@@ -10,25 +10,32 @@ import (
 )
 
 const (
-	// lateClaimTime is how long after a look or a release a withdrawal looks again, for a claim that was still on its way.
+	// lateClaimTime is how long a withdrawal waits before it checks the record again, after it has found the key free or has
+	// released the lock. A copy of the claim may still be in flight.
 	lateClaimTime = 3 * time.Second
-	// maxEndings is how often a withdrawal ends a lock at most, because a lock that outlives each release would keep it busy for a day.
+	// maxEndings limits how often a withdrawal ends a lock. A withdrawal is retried for as long as the lock can exist, which
+	// is about a day by default. Without this limit, a lock that reappears after each release would keep it busy for all
+	// that time.
 	maxEndings = 5
-	// defaultTTL is the server's.
+	// defaultTTL is the server's default TTL.
 	defaultTTL = 24 * time.Hour
 )
 
-// withdrawal frees the key of a claim that may have been granted, but whose caller has gone. It has no token, so it has to repeat
-// the claim.
+// withdrawal frees the key of a claim that may have been granted, but whose caller has left. The client never got the lock's
+// token, so the withdrawal repeats the claim with the same owner to get it. docs/internals/clients.md lists the steps.
+//
+// A withdrawal is retried in the background by the reportQueue. The queue runs only one of its attempts at a time, and nothing
+// else uses these fields.
 type withdrawal struct {
-	client *Client // without retries
+	client *Client // a client without retries
 	claim  claimRequest
-	looked bool
-	lock   *Lock // once the repeated claim is granted
-	// wasFirst says that the read before that claim showed a lock of ours without a takeover.
+	looked bool  // lookAgain has scheduled its one further check
+	lock   *Lock // nil until the repeated claim is granted
+	// wasFirst describes the record as it was read just before the claim was repeated. It is true if the record showed the
+	// original claim's lock, and that lock had never been taken over.
 	wasFirst  bool
-	takeovers *int64 // of lock, if known
-	endings   int
+	takeovers *int64 // the number of takeovers of the field `lock`; nil if unknown
+	endings   int    // how often the withdrawal has ended a lock
 }
 
 // mayBeGranted reports whether a claim has failed, and may have been granted all the same.
@@ -39,7 +46,8 @@ func mayBeGranted(err error) bool {
 	return err != nil && err != errSendAlone && !errors.Is(err, errNotSent)
 }
 
-// withdraw queues a withdrawal, unless the user may claim again with the same owner.
+// withdraw queues a withdrawal. It does nothing if the user has chosen the claim's owner. The user may then claim again with
+// that owner and get the same lock, which a withdrawal must not end.
 func (c *Client) withdraw(ctx context.Context, r *claimRequest) {
 	if r.usersOwner {
 		return
@@ -47,11 +55,17 @@ func (c *Client) withdraw(ctx context.Context, r *claimRequest) {
 	w := &withdrawal{client: c.withoutRetries()}
 	w.claim = claimRequest{Claim: r.Claim, atMostOnce: r.atMostOnce}
 	w.claim.WaitMs = 0
+
 	ctx = context.WithoutCancel(ctx)
-	c.later(&report{scope: r.Scope, key: r.Key, until: time.Now().Add(r.lifetime()), attempt: func() progress { return w.attempt(ctx) }})
+	c.later(&report{
+		scope:   r.Scope,
+		key:     r.Key,
+		until:   time.Now().Add(r.lifetime()),
+		attempt: func() progress { return w.attempt(ctx) },
+	})
 }
 
-// lease is 0 if it is for ever.
+// lease returns the lease that the claim asks for. 0 means that the lease never expires.
 func (r *claimRequest) lease() time.Duration {
 	if r.LockMs == nil {
 		return defaultLease
@@ -64,6 +78,7 @@ func (r *claimRequest) lifetime() time.Duration {
 	return r.lease() + cmp.Or(time.Duration(r.TTLSeconds)*time.Second, defaultTTL)
 }
 
+// attempt gets the lock if the withdrawal does not have it yet, and then ends the lock.
 func (w *withdrawal) attempt(ctx context.Context) progress {
 	if w.lock == nil {
 		if result, granted := w.claimAgain(ctx); !granted {
@@ -71,38 +86,59 @@ func (w *withdrawal) attempt(ctx context.Context) progress {
 		}
 	}
 	l := w.lock
-	if l.Takeover() && !l.soleOwner && w.wasFirst && w.takeovers == nil { // the grant of an older server does not count them
+
+	// An older server does not return the number of takeovers when it grants a lock, so read that number from the record.
+	mayFollowAnother := l.Takeover() && !l.soleOwner
+	if mayFollowAnother && w.wasFirst && w.takeovers == nil {
 		found, err := w.read(ctx)
 		if isOutage(err) {
 			return reportFailed
-		} else if err == nil && found.Fence == l.fence {
+		}
+		if err == nil && found.Fence == l.fence {
 			w.takeovers = found.Takeovers
 		}
 	}
-	onlyOurs := !l.Takeover() || l.soleOwner || w.wasFirst && w.takeovers != nil && *w.takeovers == 1
-	k, held := releaseKind, l.held
-	if !onlyOurs { // another holder's doubt must stay
-		k, held.LockMs, held.Declined = renewKind, new(minLease.Milliseconds()), l.followsDecline()
+
+	k := releaseKind
+	held := l.held
+	if mayFollowAnother && !w.tookOverOnlyItself() {
+		// Another holder may have done the work. Let the lock lapse, so that the next caller learns of that.
+		k = renewKind
+		held.LockMs = new(minLease.Milliseconds())
+		held.Declined = l.followsDecline()
 	}
 	_, err := w.client.sendHeld(ctx, k, held)
-	if lacksVerdict(err) || k == renewKind && err == nil {
-		return progressOf(err)
+	if isInconclusive(err) {
+		return reportFailed
 	}
-	if w.endings++; w.endings >= maxEndings {
+	if k == renewKind && err == nil {
+		return reportDone
+	}
+
+	w.endings++
+	if w.endings >= maxEndings {
 		return reportDone
 	}
 	w.lock = nil
-	return w.lookAgain() // the claim may have been sent several times, and a late one locks the key anew
+	return w.lookAgain() // the claim may have been sent several times, and a late copy would lock the key again
 }
 
-// claimAgain sets w.lock, or says how the withdrawal goes on.
+// tookOverOnlyItself reports whether the lock's only takeover was the repeated claim taking over the original claim's lock.
+func (w *withdrawal) tookOverOnlyItself() bool {
+	return w.wasFirst && w.takeovers != nil && *w.takeovers == 1
+}
+
+// claimAgain repeats the claim, and sets w.lock if it is granted. Otherwise it returns the outcome of this attempt.
 func (w *withdrawal) claimAgain(ctx context.Context) (_ progress, granted bool) {
 	w.wasFirst = false
 	switch found, err := w.read(ctx); {
 	case isOutage(err):
 		return reportFailed, false
-	case err != nil: // the API key may not read
-		// A blind claim could take over the lapsed lock of a holder that still saves its result. Our own lock lapses by itself.
+	case err != nil:
+		// The API key is not allowed to read the record. Claiming without reading first is risky: the claim could take over
+		// the lapsed lock of another holder that is still saving its result. So give up if the key will become free without
+		// a withdrawal. It will if the original claim's lease has an end, and the claim is not at-most-once. The lock then
+		// lapses, and the next claim may take it over.
 		if !w.claim.atMostOnce && w.claim.lease() != 0 {
 			return reportDone, false
 		}
@@ -111,17 +147,20 @@ func (w *withdrawal) claimAgain(ctx context.Context) (_ progress, granted bool) 
 	case found.Owner != w.claim.Owner:
 		return w.lookAgain(), false
 	default:
-		w.looked, w.wasFirst = false, found.Takeovers != nil && *found.Takeovers == 0
+		w.looked = false
+		w.wasFirst = found.Takeovers != nil && *found.Takeovers == 0
 	}
+
 	switch grant, err := w.client.sendClaim(ctx, &w.claim); {
-	case errors.Is(err, ErrUsageLimit): // which lasts too long to wait for
+	case errors.Is(err, ErrUsageLimit): // a usage limit lasts too long to wait for its end
 		return reportDone, false
-	case lacksVerdict(err):
+	case isInconclusive(err):
 		return reportFailed, false
 	case err != nil || !grant.Locked:
 		return w.lookAgain(), false
 	default:
-		w.lock, w.takeovers = w.client.newLock(&w.claim, grant, time.Now()), grant.Takeovers
+		w.lock = w.client.newLock(&w.claim, grant, time.Now())
+		w.takeovers = grant.Takeovers
 		return reportDone, true
 	}
 }
@@ -130,12 +169,16 @@ func (w *withdrawal) read(ctx context.Context) (*types.RecordState, error) {
 	return w.client.Record(ctx, types.RecordQuery{Scope: w.claim.Scope, Key: w.claim.Key})
 }
 
-// isOutage reports whether a failed read may succeed later. A gateway may also forbid all reads.
+// isOutage reports whether a failed read may succeed later. It differs from isInconclusive if a gateway (a proxy or load
+// balancer in front of the nodes) has refused the request. isOutage treats that refusal as permanent, because a gateway may
+// forbid all reads.
 func isOutage(err error) bool {
 	e, ok := errors.AsType[*Error](err)
 	return ok && (e.unavailable() || e.transient())
 }
 
+// lookAgain schedules one more check of the record. If the current attempt is already that extra check, it ends the
+// withdrawal instead.
 func (w *withdrawal) lookAgain() progress {
 	if w.looked {
 		return reportDone
@@ -145,7 +188,7 @@ func (w *withdrawal) lookAgain() progress {
 }
 
 func progressOf(err error) progress {
-	if lacksVerdict(err) {
+	if isInconclusive(err) {
 		return reportFailed
 	}
 	return reportDone
