@@ -20,7 +20,7 @@ func TestFormOfManyPairsTakesLittleMemory(t *testing.T) {
 		newCanonical(r, body)
 		runtime.ReadMemStats(&after)
 		if took := (after.TotalAlloc - before.TotalAlloc) >> 20; took > 6 {
-			t.Errorf("1 MiB of %q takes %d MiB", pair, took)
+			t.Errorf("1 MiB of %q allocates %d MiB, want at most 6", pair, took)
 		}
 	}
 }

@@ -26,8 +26,14 @@ func TestTheSharedFingerprints(t *testing.T) {
 		BodyBase64                                    []byte
 	}
 	text, err := os.ReadFile("../../../test/clients/fingerprints.json")
-	if err != nil || json.Unmarshal(text, &vectors) != nil || len(vectors) == 0 {
-		t.Fatalf("got %d vectors, %v", len(vectors), err)
+	if err != nil {
+		t.Fatalf("reading the vectors: %v", err)
+	}
+	if err := json.Unmarshal(text, &vectors); err != nil {
+		t.Fatalf("decoding the vectors: %v", err)
+	}
+	if len(vectors) == 0 {
+		t.Fatal("got no vectors, want at least one")
 	}
 	for _, v := range vectors {
 		r := httptest.NewRequest(v.Method, v.Path+"?"+v.Query, nil)
@@ -46,9 +52,13 @@ func FuzzSortJSON(f *testing.F) {
 		if json.Unmarshal(text, &before) != nil {
 			return
 		}
-		// Two spellings of one name may change places.
-		if json.Unmarshal(sorted, &after) != nil || !reflect.DeepEqual(before, after) && !bytes.Contains(text, []byte(`\`)) {
-			t.Errorf("%q became %q", text, sorted)
+		if err := json.Unmarshal(sorted, &after); err != nil {
+			t.Fatalf("sortJSON(%q) = %q, want valid JSON: %v", text, sorted, err)
+		}
+		// With escapes, one name can have two spellings, and sorting may swap their fields.
+		hasEscapes := bytes.Contains(text, []byte(`\`))
+		if !hasEscapes && !reflect.DeepEqual(before, after) {
+			t.Errorf("sortJSON(%q) = %q, want the same value", text, sorted)
 		}
 	})
 }

@@ -12,17 +12,28 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 )
 
-// maxClaims limits the claims of one request whose record changes hands between them.
+// maxClaims limits how many claims one request makes if its record keeps changing between the claims.
 const maxClaims = 3
 
-// claim asks for the key. The fingerprint has the request's raw bytes, as in the records of all releases, so after a mismatch the
-// canonical form decides. The caller compares that form with a record that it gets.
+// claim asks for the lock of the key.
+//
+// A retry may encode the same request differently, but it has the same canonical form (see the type canonical). The default
+// fingerprint is nevertheless a hash of the request's raw bytes, because it must match the records that earlier releases
+// have written. So if the cluster reports a different fingerprint, claim reads the record, and the canonical forms decide
+// whether the two requests are the same:
+//   - A completed record normally has a hash of the whole canonical form. claim returns the record, and the caller must
+//     still compare that hash with the hash of its own request.
+//   - A request that is still running is identified only by its "opening", which is a hash of the beginning of its canonical
+//     form. The opening is stored as a prefix of the lock's owner.
 func (m *middleware) claim(ctx context.Context, r *http.Request, body *upload, key string) (client.Claim, error) {
 	if m.Fingerprint != nil {
-		return m.client.Claim(ctx, m.Scope, key, m.options(ctx, hash(m.Fingerprint(r, body.firstMiB())), "")...)
+		fingerprint := hash(m.Fingerprint(r, body.firstMiB()))
+		return m.client.Claim(ctx, m.Scope, key, m.options(ctx, fingerprint, "")...)
 	}
+
 	body.hashAs(r)
-	ours, opening := hash(describeRequest(r, body.firstMiB())), body.form.opening+":"
+	ours := hash(describeRequest(r, body.firstMiB()))
+	opening := body.form.opening + ":"
 	fingerprint := ours
 	for range maxClaims {
 		claim, mismatch := m.client.Claim(ctx, m.Scope, key, m.options(ctx, fingerprint, opening)...)
@@ -33,28 +44,39 @@ func (m *middleware) claim(ctx context.Context, r *http.Request, body *upload, k
 		if client.CodeOf(err) == "forbidden" { // without records:read, the fingerprint alone decides
 			return client.Claim{}, mismatch
 		}
-		if err != nil { // not wrapped: the key is in use, so FailOpen must not run the handler
+		// The key is in use, so the handler must not run. The option FailOpen runs the handler after certain errors, such as
+		// an unreachable cluster. Do not wrap err, so that it cannot be recognised as one of those errors.
+		if err != nil {
 			return client.Claim{}, fmt.Errorf("reading the record of a key that is in use: %v", err)
 		}
+
 		theirs, _, _ := strings.Cut(found.Fingerprint, "#") // AtMostOnce adds a random part
 		switch {
 		case found.Record != nil && savedRequest(found.Record) != "":
 			return client.Claim{Record: found.Record}, nil
-		case found.Record != nil: // its owner names only the opening, which another request may share
+		case found.Record != nil:
+			// The record lacks the hash of the whole request. Its owner contains only the opening, and a different request
+			// may have the same opening.
 			return client.Claim{}, mismatch
 		case found.State == "absent":
 			fingerprint = ours
 		case strings.HasPrefix(found.Owner, opening) && theirs != fingerprint:
+			// The request that holds the lock has the same opening, so treat it as this request in another encoding.
 			fingerprint = theirs
 		default:
 			return client.Claim{}, mismatch
 		}
 	}
-	return client.Claim{}, nil // busy: the customer retries
+	return client.Claim{}, nil // an empty claim leads to 409, and the customer retries
 }
 
 func (m *middleware) options(ctx context.Context, fingerprint, ownerPrefix string) []client.ClaimOption {
-	options := []client.ClaimOption{client.Fingerprint(fingerprint), client.OwnerPrefix(ownerPrefix), client.Wait(m.Wait), client.TTL(m.TTL)}
+	options := []client.ClaimOption{
+		client.Fingerprint(fingerprint),
+		client.OwnerPrefix(ownerPrefix),
+		client.Wait(m.Wait),
+		client.TTL(m.TTL),
+	}
 	if m.Lease != 0 {
 		options = append(options, client.Lease(m.Lease))
 	}
@@ -67,7 +89,8 @@ func (m *middleware) options(ctx context.Context, fingerprint, ownerPrefix strin
 	return options
 }
 
-// giveBackTimeout is how long a request waits for the release of a lock that it has not used. The client goes on in the background.
+// giveBackTimeout is how long a request waits for the release of an unused lock. After that, the client continues in the
+// background.
 const giveBackTimeout = time.Second
 
 // giveBack ends a lock whose handler has not begun.
@@ -79,8 +102,8 @@ func giveBack(ctx context.Context, lock *client.Lock) {
 
 type lockKey struct{}
 
-// LockFrom takes the context of a request and returns its lock, for [client.Lock.Fence]. It returns nil if the handler runs
-// unprotected. The middleware completes or releases the lock.
+// LockFrom returns the lock of the request with this context, so that a handler can read [client.Lock.Fence]. It returns nil
+// if the handler runs unprotected. The middleware itself completes or releases the lock.
 func LockFrom(ctx context.Context) *client.Lock {
 	lock, _ := ctx.Value(lockKey{}).(*client.Lock)
 	return lock
@@ -93,7 +116,9 @@ func (m *middleware) heldKey(r *http.Request, key string) heldKey {
 	return heldKey{m.Scope, key, r.Method, r.RequestURI}
 }
 
-// heldOutside reports whether the middleware is mounted twice. The inner one would wait for the outer one.
+// heldOutside reports whether an outer instance of the middleware already holds the lock for this request. That happens if
+// the middleware is mounted twice. The inner instance must then skip its claim, because that claim would wait for the outer
+// instance's lock.
 func (m *middleware) heldOutside(r *http.Request, key string) bool {
 	lock, ok := r.Context().Value(m.heldKey(r, key)).(*client.Lock)
 	if !ok {

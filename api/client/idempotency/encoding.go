@@ -11,17 +11,20 @@ import (
 	"strings"
 )
 
-// maxDecodedBytes limits what a compressed body of 256 KiB may become.
+// maxDecodedBytes limits the size of a saved body after decompression. The compressed body has at most 256 KiB.
 const maxDecodedBytes = 16 << 20
 
 // codings returns the elements of the header Content-Encoding or Accept-Encoding, without spaces and in lower case.
 func codings(lines []string) []string {
-	text := strings.ToLower(strings.Join(strings.Fields(strings.Join(lines, ",")), ""))
-	return strings.FieldsFunc(strings.ReplaceAll(text, "x-gzip", "gzip"), func(r rune) bool { return r == ',' })
+	words := strings.Fields(strings.Join(lines, ","))
+	text := strings.ToLower(strings.Join(words, ""))
+	text = strings.ReplaceAll(text, "x-gzip", "gzip")
+	return strings.FieldsFunc(text, func(r rune) bool { return r == ',' })
 }
 
-// accepts reports whether Accept-Encoding allows a coding. RFC 9110 lets a request without that header accept all, but clients
-// such as curl then decode none.
+// accepts reports whether Accept-Encoding allows a coding. If a request lacks that header, only the coding "identity" (no
+// compression) is allowed. RFC 9110 would allow any coding in that case, but clients such as curl do not decompress a
+// response unless they have sent the header.
 func accepts(accepted []string, coding string) bool {
 	if coding == "identity" {
 		return true
@@ -51,8 +54,9 @@ func decode(body []byte, applied []string) (_ []byte, ok bool) {
 		case "gzip":
 			plain, err = gzip.NewReader(bytes.NewReader(body))
 		case "deflate":
-			if plain, err = zlib.NewReader(bytes.NewReader(body)); err != nil { // some servers leave the wrapper out
-				plain, err = flate.NewReader(bytes.NewReader(body)), nil
+			if plain, err = zlib.NewReader(bytes.NewReader(body)); err != nil { // some servers omit the zlib wrapper
+				plain = flate.NewReader(bytes.NewReader(body))
+				err = nil
 			}
 		default:
 			return nil, false

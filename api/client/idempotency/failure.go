@@ -28,7 +28,8 @@ func (config *Config) checkReleaseStatuses() error {
 	return nil
 }
 
-// countsAsCrash reports whether AtMostOnce keeps the key after an attempt whose response is not saved.
+// countsAsCrash reports whether the middleware must treat a response that it does not save like a crash of the handler. That
+// applies only with the option AtMostOnce. The key is then not released, so that the handler does not run again.
 func (m *middleware) countsAsCrash(working context.Context, a attempt, status int) bool {
 	if !m.AtMostOnce || !isFailure(status) {
 		return false
@@ -36,13 +37,16 @@ func (m *middleware) countsAsCrash(working context.Context, a attempt, status in
 	if a.calls.interrupted(working) {
 		return true
 	}
-	if m.ReleaseStatuses == nil { // the guess that programs without a list rely on
+	// Without ReleaseStatuses, the middleware guesses that only 502 and 504 may mean that the work was done. Existing
+	// programs rely on this guess.
+	if m.ReleaseStatuses == nil {
 		return status == http.StatusBadGateway || status == http.StatusGatewayTimeout
 	}
 	return !slices.Contains(m.ReleaseStatuses, status)
 }
 
-// warnOfGuess warns once if a status frees a protected key although the program has not named it.
+// warnOfGuess logs a warning if a failed response releases a key while AtMostOnce is set and ReleaseStatuses is not. The
+// middleware has then only guessed that the work had no effect. It logs the warning only once.
 func (m *middleware) warnOfGuess(ctx context.Context, status int) {
 	isGuess := m.AtMostOnce && m.ReleaseStatuses == nil && isFailure(status)
 	if !isGuess {

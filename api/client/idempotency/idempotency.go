@@ -1,5 +1,5 @@
 // Package idempotency is net/http middleware for the header Idempotency-Key, as draft-ietf-httpapi-idempotency-key-header
-// describes it. Of all requests with the same key, the handler gets one. The others get its response.
+// describes it. Of all requests with the same key, only one reaches the handler. The others get that request's response.
 //
 // docs/CLIENTS.md lists each kind of request with its response.
 package idempotency
@@ -24,60 +24,74 @@ import (
 
 const (
 	draftURL = "https://datatracker.ietf.org/doc/draft-ietf-httpapi-idempotency-key-header/"
-	// The cluster's limits. New checks them, so that a mistake stops the program and not each request.
+	// These are the cluster's limits. New checks them, so that a mistake fails at startup rather than in each request.
 	maxScopeBytes = 128
 	maxLease      = 24 * time.Hour
-	// saveTimeout limits how long a response waits until it is saved.
+	// saveTimeout limits how long the middleware holds a response back while it saves that response.
 	saveTimeout = 10 * time.Second
 )
 
 // Config configures the middleware. Scope and Principal are required.
 type Config struct {
-	// Scope groups the keys, such as "payments". Keep it when you rename a route.
+	// Scope is the namespace of the keys, such as "payments". Do not change it when you rename a route.
 	Scope string
 	// Principal names the authenticated customer. Requests with the same principal can get each other's responses.
 	// If it returns "", the response is 500.
 	Principal func(*http.Request) string
 	// Methods are the methods to protect. The default is POST and PATCH.
 	Methods []string
-	// Required refuses a request without a key. By default the handler runs unprotected.
+	// Required makes the middleware refuse a request without a key. By default, the handler runs unprotected for such a
+	// request.
 	Required bool
-	// Wait is how long a request waits for the handler of an earlier one with its key, before it gets 409.
+	// Wait is how long a request waits while an earlier request with the same key is running. Then it gets 409.
 	Wait time.Duration
-	// KeepServerErrors saves 5xx responses, too. Choose it if a handler that failed may have charged.
+	// KeepServerErrors saves 5xx responses, too. Set it if a handler that has failed may still have had an effect, such as a
+	// charge.
 	KeepServerErrors bool
-	// AtMostOnce does not run the handler again after a panic, the death of its process, or a failure that ReleaseStatuses does not
-	// name. The key then gets 409 until somebody completes or deletes its record, or TTL ends.
+	// AtMostOnce keeps the handler from running again after a panic, a crash of the process, or a failure whose status is
+	// not listed in ReleaseStatuses. Requests with that key then get 409 until somebody completes or deletes the key's
+	// record in the cluster, or until the TTL ends.
 	AtMostOnce bool
 	// FailOpen runs the handler unprotected if the cluster cannot be reached or a limit of the plan is used up.
 	FailOpen bool
-	// Lease is how long a key stays locked after its process has died. The default is the cluster's, a minute.
+	// Lease is how long a key stays locked if the process that handles the request dies. The default is the cluster's, a
+	// minute.
 	Lease time.Duration
 	// TTL is how long a response is kept. The default is the cluster's, a day.
 	TTL time.Duration
-	// Fingerprint returns a text that is equal for equal requests. It gets the first MiB of the body, and must leave r.Body to the
-	// handler. The default has method, path, query, Content-Type and the whole body, but neither the order of fields nor the
-	// boundary of a multipart form.
+	// Fingerprint returns a text that is equal for equal requests. It gets the first MiB of the body, and must not read
+	// r.Body. The default compares the method, the path, the query, Content-Type and the whole body. It ignores the order of
+	// fields and the boundary of a multipart form.
 	Fingerprint func(r *http.Request, body []byte) string
-	// DocsURL is the type of all problems: your page about idempotency keys. The default is the draft.
+	// DocsURL is the URL of your page about idempotency keys. It becomes the field "type" of each problem response. The
+	// default is the URL of the IETF draft.
 	DocsURL string
 	// Logger gets the cluster's errors, which customers never see. The default is slog.Default().
 	Logger *slog.Logger
-	// ReleaseStatuses names the failures, of 408 and 500 to 599, that prove that nothing happened. With AtMostOnce, only these release
-	// the key, and every other failure counts as a crash. Give an empty list if no failure proves that. With nil, the middleware guesses.
+	// ReleaseStatuses lists the HTTP statuses that your handler returns only if it has failed without any effect. It
+	// requires AtMostOnce, and may contain 408 and 500 to 599. After a listed status the key is released, so a retry runs
+	// the handler again. Every other failure counts as a crash.
+	//
+	// If no status guarantees that the handler had no effect, pass an empty list that is not nil. With a nil list, the
+	// middleware guesses: it treats 502 and 504 as crashes, and assumes that the other failure statuses mean no effect.
 	ReleaseStatuses []int
-	// StreamTimeout is how long the handler of a response in parts goes on after its customer has left, without errors from its writes.
-	// A customer whose slow reading has held the handler up for that long in all is cut off, and counts as gone.
-	// By default the handler gets 3 seconds, or none for text/event-stream, and only the server's WriteTimeout cuts a customer off.
+	// StreamTimeout sets two limits for a streamed response. First, it is how long the handler may continue after the
+	// customer has disconnected. The handler's writes return no errors during that time. Second, it is the total time for
+	// which writes may wait for a customer who reads slowly. After that time the middleware disconnects the customer, and
+	// the first limit begins.
+	//
+	// By default the handler gets 3 seconds, or no time for text/event-stream, and only the server's WriteTimeout
+	// disconnects a slow customer.
 	StreamTimeout time.Duration
 }
 
-// New returns a function that protects a handler. Put it inside authentication, compression and timeouts.
+// New returns the middleware. Put it inside your middleware for authentication, compression and timeouts.
 //
-// A protected handler goes on when the customer disconnects, so that the retry finds its response. Its context ends with the
-// request's deadline, when the lock is lost, or when the customer has left a streamed response for [Config.StreamTimeout].
+// A protected handler keeps running when the customer disconnects, so that the retry finds its response. The handler's context
+// ends at the request's deadline, when the lock is lost, or [Config.StreamTimeout] after the customer has left a streamed response.
 //
-// A save that meets an outage goes on in the background, so call [client.Client.Flush] after the server's Shutdown.
+// If the cluster cannot be reached, the client c keeps trying to save responses in the background. So call
+// [client.Client.Flush] after the HTTP server's Shutdown.
 func New(c *client.Client, config Config) (func(http.Handler) http.Handler, error) {
 	switch {
 	case c == nil:
@@ -96,29 +110,39 @@ func New(c *client.Client, config Config) (func(http.Handler) http.Handler, erro
 	if err := config.checkReleaseStatuses(); err != nil {
 		return nil, err
 	}
+
 	config.ReleaseStatuses = slices.Clone(config.ReleaseStatuses)
 	config.DocsURL = cmp.Or(config.DocsURL, draftURL)
 	config.Logger = cmp.Or(config.Logger, slog.Default()).With("scope", config.Scope)
-	config.Methods = strings.Fields(strings.ToUpper(cmp.Or(strings.Join(config.Methods, " "), "POST PATCH")))
-	late, guessed := new(sync.Map), new(sync.Once)
-	return func(next http.Handler) http.Handler { return &middleware{config, c, next, late, guessed} }, nil
+	methods := cmp.Or(strings.Join(config.Methods, " "), "POST PATCH")
+	config.Methods = strings.Fields(strings.ToUpper(methods))
+
+	late := new(sync.Map)
+	guessed := new(sync.Once)
+	return func(next http.Handler) http.Handler {
+		return &middleware{Config: config, client: c, next: next, late: late, guessed: guessed}
+	}, nil
 }
 
+// middleware protects one handler. Its fields never change. All middleware values that stem from one call of New share the
+// fields late and guessed.
 type middleware struct {
 	Config
 	client *client.Client
 	next   http.Handler
-	late   *sync.Map // by key, a channel that is closed when reportLate has ended
 
-	guessed *sync.Once // logs the warning of warnOfGuess
+	late    *sync.Map  // maps a record's key to a channel, which is closed when reportLate has finished with that key
+	guessed *sync.Once // limits warnOfGuess to one warning
 }
 
 func (m *middleware) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	lines := r.Header.Values("Idempotency-Key")
-	if !slices.Contains(m.Methods, r.Method) || len(lines) == 0 && !m.Required {
+	needsProtection := len(lines) > 0 || m.Required
+	if !needsProtection || !slices.Contains(m.Methods, r.Method) {
 		m.next.ServeHTTP(w, r)
 		return
 	}
+
 	key, err := parseKey(lines)
 	if err != nil {
 		m.refuse(w, http.StatusBadRequest, err.Error())
@@ -130,46 +154,58 @@ func (m *middleware) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	principal := m.Principal(r)
-	if principal == "" { // all customers would share their keys
+	if principal == "" { // without a principal, all customers would share their keys
 		m.Logger.ErrorContext(r.Context(), "the principal is empty; authenticate before the idempotency middleware")
 		m.refuse(w, http.StatusInternalServerError, "the Idempotency-Key belongs to no customer; nothing was done")
 		return
 	}
+
 	key = recordKey(principal, key)
 	if m.heldOutside(r, key) {
 		m.next.ServeHTTP(w, r)
 		return
 	}
+	m.serveOnce(w, r, body, key)
+}
 
-	// A claim that ended with the customer's connection could leave a lock without a holder.
+// serveOnce claims the key. Depending on the outcome, it runs the handler, replays the saved response, or sends a problem.
+func (m *middleware) serveOnce(w http.ResponseWriter, r *http.Request, body *upload, key string) {
+	// Ignore a disconnect of the customer. Cancelling the claim could leave a lock without a holder.
 	ctx, cancel := withDeadlineOnly(r.Context())
 	defer cancel()
 	m.awaitLate(ctx, key)
-	for claims := 1; ; claims++ {
-		claim, err := m.claim(ctx, r, body, key)
+
+	var claim client.Claim
+	var err error
+	for range maxClaims {
+		claim, err = m.claim(ctx, r, body, key)
 		if claim.Lock != nil {
-			if err = m.run(ctx, w, r, body, key, claim.Lock); err == nil {
+			err = m.run(ctx, w, r, body, key, claim.Lock)
+			if err == nil {
 				return
 			}
 			if !m.failsOpen(ctx, err) {
 				giveBack(ctx, claim.Lock)
 			}
 		}
-		switch {
-		case errors.Is(err, client.ErrLockLost) && claims < maxClaims:
-			continue
-		case err != nil:
-			m.claimFailed(w, r, key, err)
-		case claim.Record != nil:
-			m.replay(w, r, body, key, claim.Record)
-		default:
-			m.postpone(w, http.StatusConflict, claim.RetryAfter, "a request with this Idempotency-Key is still running; retry later")
+		// Claim again only if the lock was lost before the handler began.
+		if !errors.Is(err, client.ErrLockLost) {
+			break
 		}
-		return
+	}
+
+	switch {
+	case err != nil:
+		m.claimFailed(w, r, key, err)
+	case claim.Record != nil:
+		m.replay(w, r, body, key, claim.Record)
+	default:
+		m.postpone(w, http.StatusConflict, claim.RetryAfter, "a request with this Idempotency-Key is still running; retry later")
 	}
 }
 
-// replay sends the saved response, unless that belongs to a request which only begins like this one.
+// replay sends the saved response. It first compares the hash of this whole request with that of the original request,
+// because the fingerprint in the claim covers at most the first MiB of the body.
 func (m *middleware) replay(w http.ResponseWriter, r *http.Request, body *upload, key string, record *types.Record) {
 	if saved := savedRequest(record); saved != "" && m.Fingerprint == nil {
 		if err := body.skip(func(int) bool { return true }); err != nil {
@@ -187,6 +223,7 @@ func (m *middleware) replay(w http.ResponseWriter, r *http.Request, body *upload
 	}
 }
 
+// withDeadlineOnly returns a context that has the values and the deadline of ctx, but ignores its cancellation.
 func withDeadlineOnly(ctx context.Context) (context.Context, context.CancelFunc) {
 	if deadline, ok := ctx.Deadline(); ok {
 		return context.WithDeadline(context.WithoutCancel(ctx), deadline)
@@ -195,11 +232,17 @@ func withDeadlineOnly(ctx context.Context) (context.Context, context.CancelFunc)
 }
 
 func isOutage(err error) bool {
-	return errors.Is(err, client.ErrUnavailable) || errors.Is(err, client.ErrUsageLimit) || errors.Is(err, client.ErrRateLimited) ||
+	return errors.Is(err, client.ErrUnavailable) ||
+		errors.Is(err, client.ErrUsageLimit) ||
+		errors.Is(err, client.ErrRateLimited) ||
 		client.CodeOf(err) == "storage_full"
 }
 
-// failsOpen reports whether the handler runs unprotected after err. A wrong API key must not turn the protection off.
+// failsOpen reports whether the handler runs unprotected after err. That happens only in an outage, so that a wrong API key
+// cannot turn the protection off.
+//
+// It never happens after the request's deadline. A missed deadline does not prove an outage, because the request may have
+// spent its time waiting for another request with the same key.
 func (m *middleware) failsOpen(ctx context.Context, err error) bool {
 	return m.FailOpen && isOutage(err) && !pastDeadline(ctx)
 }
@@ -223,14 +266,15 @@ func (m *middleware) claimFailed(w http.ResponseWriter, r *http.Request, key str
 	}
 }
 
-// pastDeadline tells a request that ran out of time while it waited for another one from an outage.
+// pastDeadline reports whether ctx has a deadline that has passed.
 func pastDeadline(ctx context.Context) bool {
 	deadline, ok := ctx.Deadline()
 	return ok && time.Until(deadline) <= 0
 }
 
-// run calls the handler, reports its response to the cluster, and sends it. After a panic, the lease expires.
-// An error means that the lease could not be confirmed, and that the handler has not begun.
+// run calls the handler, saves the response in the cluster or gives up the lock (see report), and sends the response. If the
+// handler panics, the lock stays until its lease expires. An error means that the lease could not be confirmed, and that the
+// handler has not begun.
 func (m *middleware) run(ctx context.Context, out http.ResponseWriter, r *http.Request, body *upload, key string, lock *client.Lock) error {
 	w := &recorder{ResponseWriter: out, outer: out.Header().Clone()}
 	if err := lock.Confirm(ctx); err != nil {
@@ -244,21 +288,27 @@ func (m *middleware) run(ctx context.Context, out http.ResponseWriter, r *http.R
 		if w.late == nil {
 			stop()
 		}
-		w.left = w.late != nil || !w.ended // after a panic, Echo writes its 500 here
+		// The web framework Echo may write its response after this function has returned. That includes its 500 for a panic.
+		// So if the response is still to come, make the recorder pass later writes on to the customer.
+		w.left = w.late != nil || !w.ended
 	}()
+
 	var calls callWatch
-	if m.AtMostOnce { // after KeepAlive, because a renewal is no call of the handler
+	// Watch the handler's outgoing HTTP requests. Begin only after KeepAlive, so that the requests that renew the lease are
+	// not mistaken for the handler's.
+	if m.AtMostOnce {
 		working = calls.in(working)
 	}
 	customer, leave := context.WithCancel(r.Context())
 	defer leave()
 	if m.StreamTimeout > 0 {
-		w.ResponseWriter, w.writesOn = &timedWriter{ResponseWriter: out, left: m.StreamTimeout, failed: leave}, true
+		w.ResponseWriter = &timedWriter{ResponseWriter: out, left: m.StreamTimeout, failed: leave}
+		w.hidesWriteErrors = true
 	}
 	w.watch = &timeoutWatch{Context: working}
 	began := time.Now()
 	w.onSend = func() {
-		body.gap.Store(r.ProtoMajor == 1) // its server discards unread bytes when the response begins
+		body.gap.Store(r.ProtoMajor == 1) // an HTTP/1 server discards the unread body when the response begins
 		interruptAfter(customer, ctx, m.grace(w.header), interrupt)
 	}
 	m.next.ServeHTTP(w, r.WithContext(w.watch))
@@ -275,18 +325,21 @@ func (m *middleware) run(ctx context.Context, out http.ResponseWriter, r *http.R
 	if w.status == 0 && underEcho() {
 		body.drain(out)
 		m.reportLate(r.Context(), attempt{key, lock, body.sum(), &calls}, w, stop)
-		w.late.overhear(out)
+		w.late.hookStatus(out)
 		return nil
 	}
+
 	w.WriteHeader(http.StatusOK)
-	// A complaint about half a body must not become the response to the retry, which has the same fingerprint.
-	cutOff := body.broken.Load() && w.status >= http.StatusBadRequest && w.status < http.StatusInternalServerError
+	// Do not save a 4xx response to a request whose body was cut off. The fingerprint may cover only the start of the body.
+	// A retry with the complete body would then match it, and would get the saved 4xx.
+	isClientError := w.status >= http.StatusBadRequest && w.status < http.StatusInternalServerError
+	cutOff := isClientError && body.broken.Load()
 	if w.status < http.StatusBadRequest {
 		body.drain(out)
 	}
 
 	m.report(working, attempt{key, lock, body.sum(), &calls}, w, cutOff)
-	w.onSend = func() {} // nothing is left to interrupt, and watching the customer costs a goroutine
+	w.onSend = func() {} // the handler has returned, so avoid the goroutine that would watch for a disconnect
 	w.send()
 	return nil
 }
@@ -295,21 +348,23 @@ func (m *middleware) run(ctx context.Context, out http.ResponseWriter, r *http.R
 type attempt struct {
 	key     string
 	lock    *client.Lock
-	request string // the hash of its canonical form
+	request string // the hash of the request's canonical form, or "" if it is unknown
 	calls   *callWatch
 }
 
-// report saves the handler's response, or ends the lock as that response asks.
+// report saves the handler's response if it is final. Otherwise it releases the lock, or lets the lease expire if the
+// handler may have had an effect. cutOff says that the response is a 4xx to a request whose body arrived incomplete.
 func (m *middleware) report(working context.Context, a attempt, w *recorder, cutOff bool) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(working), saveTimeout)
 	defer cancel()
 	switch {
 	case m.keeps(w.status, w.header) && !cutOff:
 		if err := w.save(ctx, a.lock, a.request); err != nil {
-			m.Logger.ErrorContext(ctx, "cannot save the response; unless a save in the background succeeds, the handler may run twice", "key", a.key, "error", err)
+			m.Logger.ErrorContext(ctx, "cannot save the response; unless a save in the background succeeds, the handler may run twice",
+				"key", a.key, "error", err)
 		}
-	case errors.Is(context.Cause(working), client.ErrLockLost): // the lapsed lock shows that the work may be half done
-	case m.countsAsCrash(working, a, w.status):
+	case errors.Is(context.Cause(working), client.ErrLockLost), m.countsAsCrash(working, a, w.status):
+		// Let the lease expire instead of releasing the lock. That tells the next request that the work may be half done.
 	case w.watch.mayStillRun(w.status):
 		m.Logger.WarnContext(ctx, "the handler may still run after a timeout, so the key stays locked until the lease expires; "+
 			"put the timeout outside the idempotency middleware", "key", a.key)
@@ -321,7 +376,7 @@ func (m *middleware) report(working context.Context, a attempt, w *recorder, cut
 	}
 }
 
-// keeps reports whether a response is final. The others ask for the request again.
+// keeps reports whether a response is final, and so is saved. Other responses ask the customer to send the request again.
 func (m *middleware) keeps(status int, header http.Header) bool {
 	switch status {
 	case http.StatusTemporaryRedirect, http.StatusPermanentRedirect, http.StatusUnauthorized, http.StatusProxyAuthRequired,
@@ -346,7 +401,8 @@ func (m *middleware) refuseBody(w http.ResponseWriter, err error) {
 
 // postpone sends a problem with Retry-After.
 func (m *middleware) postpone(w http.ResponseWriter, status int, retryAfter time.Duration, detail string) {
-	w.Header().Set("Retry-After", strconv.Itoa(max(1, int((retryAfter+time.Second-1)/time.Second))))
+	seconds := int((retryAfter + time.Second - 1) / time.Second) // rounded up
+	w.Header().Set("Retry-After", strconv.Itoa(max(1, seconds)))
 	m.refuse(w, status, detail)
 }
 

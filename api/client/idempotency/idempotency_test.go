@@ -75,7 +75,7 @@ func TestNewNamesTheWrongField(t *testing.T) {
 		"TTL":       {Scope: "s", Principal: alice, TTL: -1},
 	} {
 		if _, err := New(fake(t), config); err == nil || !strings.Contains(err.Error(), field) {
-			t.Errorf("%s: got %v", field, err)
+			t.Errorf("error of New = %v, want one that names %s", err, field)
 		}
 	}
 }
@@ -150,10 +150,11 @@ func TestOnlyTheHandlersHeadersAreSaved(t *testing.T) {
 		inner.ServeHTTP(w, r)
 	})
 	if first := expect(t, h, post("/", ""), "201 paid"); first.Header.Get("Checksum") != "" || first.Trailer.Get("Checksum") != "7" {
-		t.Errorf("the first response has the headers %v and the trailers %v", first.Header, first.Trailer)
+		t.Errorf("the first response has the headers %v and the trailers %v, want Checksum: 7 only as a trailer", first.Header, first.Trailer)
 	}
-	if got := fmt.Sprint(expect(t, h, post("/", ""), "201 replayed paid").Header); got != "map[Idempotent-Replayed:[true] Request-Id:[2]]" {
-		t.Errorf("the replay has the headers %s", got)
+	const wantHeaders = "map[Idempotent-Replayed:[true] Request-Id:[2]]"
+	if got := fmt.Sprint(expect(t, h, post("/", ""), "201 replayed paid").Header); got != wantHeaders {
+		t.Errorf("headers of the replay = %s, want %s", got, wantHeaders)
 	}
 }
 
@@ -195,8 +196,8 @@ func TestALateResponseIsSentAndLogged(t *testing.T) {
 	})
 	expect(t, h, post("/", ""), "200 late")
 	expect(t, h, post("/", ""), "201 replayed paid")
-	if !strings.Contains(log.String(), "cannot save the response") {
-		t.Errorf("the log is %q", &log)
+	if want := "cannot save the response"; !strings.Contains(log.String(), want) {
+		t.Errorf("log = %q, want a line with %q", &log, want)
 	}
 }
 
@@ -216,7 +217,7 @@ func TestAnOperatorCompletesAfterAPanic(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := expect(t, h, post("/", ""), "200 replayed {}").Header; len(got["Link"]) != 2 || got.Get("Content-Type") != "application/json" {
-		t.Errorf("the headers are %v", got)
+		t.Errorf("headers of the replay = %v, want two values of Link and Content-Type: application/json", got)
 	}
 }
 
@@ -243,7 +244,7 @@ func TestOverAConnection(t *testing.T) {
 		r.RequestURI = ""
 		resp, err := server.Client().Do(r)
 		if err != nil || resp.StatusCode != http.StatusCreated {
-			t.Fatalf("got %v, %v", resp, err)
+			t.Fatalf("response = %v, %v; want status 201", resp, err)
 		}
 		resp.Body.Close()
 		expect(t, h, post("/", ""), replayed)

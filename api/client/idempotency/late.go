@@ -14,27 +14,30 @@ import (
 )
 
 const (
-	// maxUnwinding is how long the framework may take to end a request whose handler has returned.
+	// maxUnwinding is how long the middleware waits for the framework to end a request whose handler has returned.
 	maxUnwinding = 10 * time.Second
-	// lateGrace follows the end of the request's context, which a timeout or the customer can end before the framework has responded.
+	// lateGrace is a further wait after the request's context has ended. A timeout or a disconnect can end that context
+	// before the framework has responded.
 	lateGrace = time.Second
 )
 
-// underEcho reports whether the middleware runs in a chain of the framework Echo. There a handler fails by returning an error, which
-// the middleware cannot see, and Echo responds only after the middleware has returned.
+// underEcho reports whether the middleware runs in a chain of the framework Echo. An Echo handler fails by returning an
+// error, which the middleware cannot see. Echo writes the response for that error only after the middleware has returned.
 func underEcho() bool {
 	var stack [64]uintptr
 	frames := runtime.CallersFrames(stack[:runtime.Callers(2, stack[:])])
 	for more := true; more; {
 		var frame runtime.Frame
-		if frame, more = frames.Next(); strings.Contains(frame.File, "labstack/echo") {
+		frame, more = frames.Next()
+		if strings.Contains(frame.File, "labstack/echo") {
 			return !strings.Contains(frame.Function, "WrapHandler")
 		}
 	}
 	return false
 }
 
-// lateResponse is a copy of what the framework writes after the middleware has returned.
+// lateResponse is a copy of the response that the framework writes after the middleware has returned. The request's
+// goroutine writes it, and the goroutine of reportLate reads it. mu guards copy and timely.
 type lateResponse struct {
 	request context.Context
 
@@ -43,6 +46,7 @@ type lateResponse struct {
 	timely bool // the response began before the request's context had ended
 }
 
+// note records a write of the framework. It does nothing if l is nil.
 func (l *lateResponse) note(status int, header http.Header, body []byte) {
 	if l == nil || status < http.StatusOK {
 		return
@@ -51,39 +55,54 @@ func (l *lateResponse) note(status int, header http.Header, body []byte) {
 	defer l.mu.Unlock()
 	c := &l.copy
 	if c.status == 0 {
-		c.status, c.header, l.timely = status, header.Clone(), l.request.Err() == nil
+		c.status = status
+		c.header = header.Clone()
+		l.timely = l.request.Err() == nil
 	}
-	if c.partial = c.partial || len(c.body)+len(body) > maxBodyBytes; !c.partial {
+	c.partial = c.partial || len(c.body)+len(body) > maxBodyBytes
+	if !c.partial {
 		c.body = append(c.body, body...)
 	}
 }
 
-// overhear learns at least the status if other middleware, such as Gzip in Echo 5, gives Echo its own writer back.
-func (l *lateResponse) overhear(out http.ResponseWriter) {
+// hookStatus registers a hook with every Echo response writer that `out` is or wraps. Through the hook, l learns at least
+// the status of the response.
+//
+// The hook is needed because other middleware, such as Gzip in Echo 5, may put Echo's own writer back in place. Echo then
+// writes the response without passing it through the recorder.
+func (l *lateResponse) hookStatus(out http.ResponseWriter) {
 	if echo, ok := out.(interface{ Before(func()) }); ok {
-		if v := reflect.Indirect(reflect.ValueOf(out)); v.Kind() == reflect.Struct && v.FieldByName("Status").CanInt() {
-			echo.Before(func() {
-				l.mu.Lock()
-				defer l.mu.Unlock()
-				if status := int(v.FieldByName("Status").Int()); l.copy.status == 0 && status > http.StatusOK {
-					l.copy.status, l.copy.header, l.copy.partial = status, out.Header().Clone(), true
-				}
-			})
+		v := reflect.Indirect(reflect.ValueOf(out))
+		if v.Kind() == reflect.Struct && v.FieldByName("Status").CanInt() {
+			echo.Before(func() { l.noteStatus(int(v.FieldByName("Status").Int()), out) })
 		}
 	}
 	if wrapper, ok := out.(interface{ Unwrap() http.ResponseWriter }); ok {
-		l.overhear(wrapper.Unwrap())
+		l.hookStatus(wrapper.Unwrap())
 	}
 }
 
-// wait returns the response when the request has ended. Its status is 0 if the framework has written nothing.
+// noteStatus records the status and the headers of a response whose body the recorder may never see.
+func (l *lateResponse) noteStatus(status int, out http.ResponseWriter) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.copy.status == 0 && status > http.StatusOK {
+		l.copy.status = status
+		l.copy.header = out.Header().Clone()
+		l.copy.partial = true
+	}
+}
+
+// wait waits for the end of the request, and returns the recorded response. The response's status is 0 if the framework has
+// written nothing.
 func (l *lateResponse) wait() recorder {
 	if l.request.Done() != nil {
 		ctxtime.Sleep(l.request, maxUnwinding)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.timely || len(l.copy.body) == 0 || l.request.Err() == nil {
+	seemsComplete := l.timely && len(l.copy.body) > 0 && l.request.Err() != nil
+	if !seemsComplete {
 		l.mu.Unlock()
 		time.Sleep(lateGrace)
 		l.mu.Lock()
@@ -91,7 +110,8 @@ func (l *lateResponse) wait() recorder {
 	return l.copy
 }
 
-// reportLate reports in the background what the framework makes of a handler that has written nothing, and then calls stop.
+// reportLate is called if, under Echo, the handler has returned without writing a response. In the background, it waits for
+// the response that the framework writes, reports that response to the cluster, and then calls the function `stop`.
 func (m *middleware) reportLate(request context.Context, a attempt, w *recorder, stop func()) {
 	w.late = &lateResponse{request: request, copy: recorder{outer: w.outer, watch: w.watch, header: w.Header().Clone()}}
 	done := make(chan struct{})
@@ -106,7 +126,8 @@ func (m *middleware) reportLate(request context.Context, a attempt, w *recorder,
 	})
 }
 
-// awaitLate lets a prompt retry find the response that its customer has already got.
+// awaitLate waits until reportLate has finished with the key. reportLate reports a response to the cluster only after that
+// response was sent to the HTTP client. Without this wait, a client that retries at once could find the key still locked.
 func (m *middleware) awaitLate(ctx context.Context, key string) {
 	if done, pending := m.late.Load(key); pending {
 		select {

@@ -52,7 +52,7 @@ func TestTheHandlerNeverBeginsOnALostLease(t *testing.T) {
 				}
 			})}, post("/", ""))
 			if runs != 1 || w.Code != http.StatusCreated {
-				t.Errorf("overtaken is %t: got %d after %d runs", overtaken, w.Code, runs)
+				t.Errorf("overtaken is %t: got status %d after %d runs, want 201 after 1", overtaken, w.Code, runs)
 			}
 		})
 	}
@@ -137,7 +137,7 @@ func TestNewRefusesOptionsThatCannotWork(t *testing.T) {
 	} {
 		c.config.Scope, c.config.Principal = "s", alice
 		if _, err := New(fake(t), c.config); err == nil || !strings.Contains(err.Error(), c.field) {
-			t.Errorf("%s: got %v", c.field, err)
+			t.Errorf("error of New = %v, want one that names %s", err, c.field)
 		}
 	}
 }

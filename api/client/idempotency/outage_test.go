@@ -49,7 +49,7 @@ func TestSmallerRecordOutlastsAnOutage(t *testing.T) {
 		r.Header.Set("Idempotency-Key", "k")
 		protect(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "receipt") })).ServeHTTP(httptest.NewRecorder(), r)
 		if err := c.Flush(t.Context()); err != nil || !saved.Load() {
-			t.Errorf("got %v, and saved is %v", err, saved.Load())
+			t.Errorf("Flush = %v, and saved = %t; want nil and true", err, saved.Load())
 		}
 	})
 }
@@ -64,7 +64,7 @@ func TestFailOpenKeepsTheKey(t *testing.T) {
 				cluster := transportFunc(func(r *http.Request) (*http.Response, error) {
 					status := http.StatusGatewayTimeout
 					if ran.Load() || strings.HasSuffix(r.URL.Path, "release") {
-						t.Errorf("the client has sent %s %s", r.Method, r.URL.Path)
+						t.Errorf("the client has sent %s %s, want no release, and no request once the handler has run", r.Method, r.URL.Path)
 						return &http.Response{StatusCode: 401, Request: r, Body: io.NopCloser(strings.NewReader(`{"title":"no","code":"invalid_api_key"}`))}, nil
 					} else if r.URL.Path == "/v1/record" && grantTakes > 0 {
 						time.Sleep(grantTakes)
@@ -84,7 +84,7 @@ func TestFailOpenKeepsTheKey(t *testing.T) {
 				r.Header.Set("Idempotency-Key", "k")
 				protect(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { ran.Store(true) })).ServeHTTP(httptest.NewRecorder(), r)
 				if err := c.Flush(t.Context()); err != nil || !ran.Load() {
-					t.Errorf("got %v, and ran is %v", err, ran.Load())
+					t.Errorf("Flush = %v, and ran = %t; want nil and true", err, ran.Load())
 				}
 			})
 		})

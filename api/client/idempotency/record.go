@@ -18,14 +18,17 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 )
 
-// requestHeader is a header of the record. It has the hash of the request's canonical form.
+// requestHeader is a header that the middleware adds to the saved response. It has the hash of the request's canonical form,
+// which stays the same even if a retry is encoded differently.
 const requestHeader = "syllecta-request"
 
-// bytesHeader is a header of the record. It has the exact bytes of the values that are not ASCII, as "name=BASE64, name=BASE64".
-// JSON holds only UTF-8, and each language decodes a header in its own way.
+// bytesHeader is a header that the middleware adds to the saved response. It has the exact bytes of the other headers whose
+// values are not ASCII, as "name=BASE64, name=BASE64". It is needed because JSON holds only UTF-8, and each programming
+// language decodes a header in its own way.
 const bytesHeader = "syllecta-bytes"
 
-// formatHeader is a header of the record. It says how the body is saved, to the middleware of all languages.
+// formatHeader is a header that the middleware adds to the saved response. Its value is one of the formats below, and tells
+// the middleware of any programming language how the body is saved.
 const (
 	formatHeader = "syllecta-body"
 
@@ -36,7 +39,7 @@ const (
 	omitted       = "omitted"
 )
 
-// unsaved are the headers that belong to one response or one connection.
+// unsaved lists the headers that are neither saved nor replayed, because they belong to one response or one connection.
 var unsaved = []string{
 	"set-cookie", "date", "content-length", "connection", "keep-alive", "proxy-connection", "te", "trailer", "transfer-encoding",
 	"upgrade", formatHeader, requestHeader, bytesHeader,
@@ -48,16 +51,21 @@ const (
 	maxHeadersBytes = 8 << 10
 )
 
-// save completes the record. Where the cluster refuses a response, as too large for the plan, it saves less: any result keeps the
-// handler from running again.
+// save completes the record with the response. If the cluster refuses the response, for example because it is too large for
+// the plan, save tries smaller versions of it. Even an incomplete response is worth saving, because it keeps the handler
+// from running again.
 func (r *recorder) save(ctx context.Context, lock *client.Lock, request string) error {
 	return lock.CompleteFirst(ctx, func(yield func(types.Result) bool) { r.records(request, yield) })
 }
 
-// records yields ever smaller records of the response, without those that every cluster refuses.
+// records yields the versions of the response that save tries, each smaller than the one before. It skips a version whose
+// headers exceed maxHeaders or maxHeadersBytes, because no cluster would accept it.
 func (r *recorder) records(request string, yield func(types.Result) bool) {
-	headers, formats := r.ownHeaders(), r.formats()
-	settles := func(format string) bool {
+	headers := r.ownHeaders()
+	formats := r.formats()
+	// offer yields a version of the response that has the current headers, and the body in the given format. It returns true
+	// if yield wants no further version.
+	offer := func(format string) bool {
 		headers[formatHeader] = format
 		if request != "" {
 			headers[requestHeader] = request
@@ -68,26 +76,32 @@ func (r *recorder) records(request string, yield func(types.Result) bool) {
 		}
 		return !yield(types.Result{Status: int64(r.status), Headers: encoded, Body: encodeBody(format, r.body)})
 	}
-	if addBytes(headers); slices.ContainsFunc(formats, settles) {
+
+	addBytes(headers)
+	if slices.ContainsFunc(formats, offer) {
 		return
 	}
-	// So the headers are over the limit, and the body may fit.
+
+	// Even the record without a body has failed, so the headers are over the limit. Try the body again with fewer headers.
 	if headers[bytesHeader] != "" {
-		if delete(headers, bytesHeader); slices.ContainsFunc(formats, settles) {
+		delete(headers, bytesHeader)
+		if slices.ContainsFunc(formats, offer) {
 			return
 		}
 	}
 	maps.DeleteFunc(headers, func(name, _ string) bool {
 		return name != "content-type" && name != "content-encoding" && name != "location"
 	})
-	if addBytes(headers); slices.ContainsFunc(formats, settles) {
+	addBytes(headers)
+	if slices.ContainsFunc(formats, offer) {
 		return
 	}
 	clear(headers)
-	settles(omitted)
+	offer(omitted)
 }
 
-// ownHeaders returns the headers that the handler has set. Other middleware sets its own for a replay, such as a request's id.
+// ownHeaders returns the headers that the handler has set. It omits those of outer middleware, such as a request id, because
+// that middleware sets them again for a replay.
 func (r *recorder) ownHeaders() map[string]string {
 	headers := map[string]string{}
 	for name, values := range r.header {
@@ -101,7 +115,7 @@ func (r *recorder) ownHeaders() map[string]string {
 	return headers
 }
 
-// addBytes adds bytesHeader if a value needs it.
+// addBytes adds bytesHeader if the value of any header is not ASCII.
 func addBytes(headers map[string]string) {
 	var entries []string
 	for name, value := range headers {
@@ -109,12 +123,14 @@ func addBytes(headers map[string]string) {
 			entries = append(entries, name+"="+base64.StdEncoding.EncodeToString([]byte(value)))
 		}
 	}
-	if slices.Sort(entries); entries != nil {
+	slices.Sort(entries)
+	if entries != nil {
 		headers[bytesHeader] = strings.Join(entries, ", ")
 	}
 }
 
-// restoreBytes gives the headers the values of bytesHeader. An entry that cannot be read leaves the saved value as it is.
+// restoreBytes replaces the values of the headers that bytesHeader lists with their exact bytes. It ignores an entry that it
+// cannot decode.
 func restoreBytes(headers map[string]headerValue) {
 	for entry := range strings.SplitSeq(strings.Join(headers[bytesHeader], ","), ",") {
 		name, encoded, found := strings.Cut(strings.TrimSpace(entry), "=")
@@ -133,7 +149,7 @@ func (r *recorder) formats() []string {
 	case !utf8.Valid(r.body):
 		return []string{asBase64, omitted}
 	case !jsontext.Value(value).IsValid(), // the cluster refuses duplicate names and lone surrogates, too
-		len(bytes.TrimSpace(value)) != len(value): // the cluster keeps only inner whitespace
+		len(bytes.TrimSpace(value)) != len(value): // the cluster would drop whitespace around the JSON value
 		return textFormats(r.body)
 	case newline:
 		return append([]string{asJSONNewline}, textFormats(r.body)...)
@@ -142,7 +158,8 @@ func (r *recorder) formats() []string {
 	}
 }
 
-// textFormats leaves out a string that its escapes make too large. The cluster counts base64 with its decoded size.
+// textFormats returns the formats for a UTF-8 body. It omits asText if JSON's escapes would make the string too large. The
+// body may still fit as asBase64, because the cluster applies its limit to the decoded bytes, not to the base64 text.
 func textFormats(body []byte) []string {
 	const longestEscape = len(`\u0000`)
 	if longestEscape*len(body)+len(`""`) > maxBodyBytes && len(marshal(string(body))) > maxBodyBytes {
@@ -164,7 +181,8 @@ func encodeBody(format string, body []byte) json.RawMessage {
 	}
 }
 
-// marshal leaves < and > as they are: escaped, a page of HTML would reach the limit much sooner.
+// marshal encodes a value as JSON without escaping < and >. With those escapes, a page of HTML would reach the size limit
+// much sooner.
 func marshal[T string | []byte | map[string]string](value T) json.RawMessage {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
@@ -193,7 +211,7 @@ func decodeBody(format string, saved json.RawMessage) (body []byte, err error) {
 	}
 }
 
-// headerValue is a string, or the list of strings that the API allows, too.
+// headerValue is the value of a saved header. The API allows a string or a list of strings.
 type headerValue []string
 
 func (v *headerValue) UnmarshalJSON(b []byte) error {
@@ -210,7 +228,8 @@ func savedRequest(record *types.Record) string {
 	return strings.Join(headers[requestHeader], "")
 }
 
-// replay sends a saved response, in an encoding that the request accepts. After an error it has sent nothing.
+// replay sends a saved response, in a content encoding that the request accepts. If it returns an error, it has sent
+// nothing.
 func replay(w http.ResponseWriter, r *http.Request, record *types.Record) error {
 	var headers map[string]headerValue
 	if err := json.Unmarshal(record.Headers, &headers); err != nil {
@@ -222,7 +241,8 @@ func replay(w http.ResponseWriter, r *http.Request, record *types.Record) error 
 	if err != nil {
 		return err
 	}
-	applied, accepted := codings(headers["content-encoding"]), codings(r.Header.Values("Accept-Encoding"))
+	applied := codings(headers["content-encoding"])
+	accepted := codings(r.Header.Values("Accept-Encoding"))
 	if slices.ContainsFunc(applied, func(coding string) bool { return !accepts(accepted, coding) }) {
 		var ok bool
 		if body, ok = decode(body, applied); !ok {

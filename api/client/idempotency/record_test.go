@@ -52,8 +52,11 @@ func TestASaveOutlastsAnOutage(t *testing.T) {
 			expect(t, h, post("/", ""), "200 "+c.body)
 			via.Flush(t.Context())
 			retry := send(protect(t, cluster.behind, Config{}, created), "POST")
-			if retry.Body.String() != c.body || strings.HasPrefix(c.header, "é") && retry.Header().Get("X-0") != c.header {
-				t.Errorf("%s: got %d %.80q", name, retry.Code, retry.Body)
+			if retry.Body.String() != c.body {
+				t.Errorf("%s: body of the retry = %.80q with status %d, want %.80q", name, retry.Body, retry.Code, c.body)
+			}
+			if got := retry.Header().Get("X-0"); strings.HasPrefix(c.header, "é") && got != c.header {
+				t.Errorf("%s: X-0 of the retry = %.80q, want %.80q", name, got, c.header)
 			}
 		})
 	}
@@ -105,16 +108,25 @@ func TestHeadersKeepTheirBytes(t *testing.T) {
 	})
 	expect(t, h, post("/", ""), "200")
 	got := expect(t, h, post("/", ""), "200 replayed").Header
-	if got.Get("Latin") != "caf\xe9, b" || got.Get("Utf") != "é" || got.Get("Plain") != "a" || got["Syllecta-Bytes"] != nil {
-		t.Errorf("the replay has the headers %q", got)
+	for name, want := range map[string]string{"Latin": "caf\xe9, b", "Utf": "é", "Plain": "a"} {
+		if got.Get(name) != want {
+			t.Errorf("header %s of the replay = %q, want %q", name, got.Get(name), want)
+		}
+	}
+	if got["Syllecta-Bytes"] != nil {
+		t.Errorf("header Syllecta-Bytes of the replay = %q, want none", got["Syllecta-Bytes"])
 	}
 	found, err := c.Record(t.Context(), types.RecordQuery{Scope: "payments", Key: recordKey("alice", "k")})
 	if err != nil {
 		t.Fatal(err)
 	}
 	var saved map[string]string
-	if json.Unmarshal(found.Record.Headers, &saved); saved["syllecta-bytes"] != "latin=Y2Fm6SwgYg==, utf=w6k=" || saved["utf"] != "é" {
-		t.Errorf("the record has the headers %q", saved)
+	json.Unmarshal(found.Record.Headers, &saved)
+	if got, want := saved["syllecta-bytes"], "latin=Y2Fm6SwgYg==, utf=w6k="; got != want {
+		t.Errorf("saved header syllecta-bytes = %q, want %q", got, want)
+	}
+	if got, want := saved["utf"], "é"; got != want {
+		t.Errorf("saved header utf = %q, want %q", got, want)
 	}
 }
 
@@ -134,7 +146,7 @@ func TestABodyShorterThanItsLengthIsNotWhole(t *testing.T) {
 		})
 		send(h, c.method)
 		if got := send(h, c.method).Header(); got.Get("Idempotent-Body-Omitted") != c.omitted || got.Get("Idempotent-Replayed") == "" {
-			t.Errorf("%v: the replay has the headers %v", c, got)
+			t.Errorf("%v: headers = %v, want Idempotent-Replayed, and Idempotent-Body-Omitted %q", c, got, c.omitted)
 		}
 	}
 }

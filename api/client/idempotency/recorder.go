@@ -11,25 +11,30 @@ import (
 // maxBodyBytes is the size of the largest body that is held back and saved.
 const maxBodyBytes = 256 << 10
 
-// recorder holds a response back until it is saved. A response that is flushed, hijacked or too large passes through, and the
-// recorder keeps a copy while that fits.
+// recorder holds a response back until it is saved. Then the response goes to the customer, who is the sender of the HTTP
+// request. A response that is flushed, hijacked or too large goes to the customer at once, and the recorder keeps a copy of
+// up to maxBodyBytes. Like any http.ResponseWriter, a recorder is not safe for concurrent use.
 type recorder struct {
 	http.ResponseWriter
-	outer  http.Header // what other middleware had set before the handler ran
+	outer  http.Header // the headers that other middleware had set before the handler ran
 	watch  *timeoutWatch
-	onSend func()
-	// writesOn hides the customer's errors also from a handler whose response is too large to be saved.
-	writesOn bool
+	onSend func() // called just before the response begins to go to the customer
+	// Once the response is too large to be saved, the handler normally sees the errors of writes to the customer's
+	// connection. If hidesWriteErrors is true, those errors stay hidden, as they are for a smaller response (see the method
+	// `stops`).
+	hidesWriteErrors bool
 
 	status  int
-	header  http.Header // at the time of WriteHeader
+	header  http.Header // the headers at the time of WriteHeader
 	body    []byte
-	sent    bool
-	partial bool // body lacks something
+	sent    bool // the response has begun to go to the customer
+	partial bool // body is not the complete response, and cannot be saved
 
-	ended bool          // the handler has returned
-	left  bool          // the middleware has returned without a response, so what the framework writes now passes through
-	late  *lateResponse // keeps a copy of that; nil after a panic
+	ended bool // the handler has returned
+	// left says that the middleware has returned without a response. A web framework such as Echo may write the response
+	// afterwards, and the recorder passes those writes straight to the customer.
+	left bool
+	late *lateResponse // keeps a copy of those writes; nil after a panic
 }
 
 func (r *recorder) WriteHeader(status int) {
@@ -54,7 +59,8 @@ func (r *recorder) Write(b []byte) (int, error) {
 	r.watch.noteWrite(r.status)
 	if r.partial || len(r.body)+len(b) > maxBodyBytes {
 		r.send()
-		r.body, r.partial = nil, true
+		r.body = nil
+		r.partial = true
 	} else {
 		r.body = append(r.body, b...)
 	}
@@ -66,24 +72,39 @@ func (r *recorder) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// stops reports whether the handler should learn of an error. Until its context ends, it writes on for the customer's retry.
+// stops reports whether the handler should see the error of a write. If the customer disconnects, the error is normally
+// hidden until the handler's context ends. The handler then keeps writing, so the whole response can be saved for the
+// customer's retry.
 func (r *recorder) stops(err error) bool {
-	return err != nil && (r.partial && !r.writesOn || r.watch.Err() != nil || isMisuse(err))
+	switch {
+	case err == nil:
+		return false
+	case r.partial && !r.hidesWriteErrors:
+		return true
+	default:
+		return r.watch.Err() != nil || isMisuse(err)
+	}
 }
 
-// adopt takes the status that the handler has written past the recorder, as under an adapter for gin that keeps gin's own writer.
+// adopt records a status that the handler has written directly to the writer `out`, bypassing the recorder. That happens
+// with the framework gin, if the adapter for the middleware leaves gin's own writer in place.
 func (r *recorder) adopt(out http.ResponseWriter) {
 	type statusWriter interface {
 		Status() int
 		Written() bool
 	}
-	if outer, ok := out.(statusWriter); ok && r.status == 0 && (outer.Written() || outer.Status() > http.StatusOK) {
+	outer, ok := out.(statusWriter)
+	if !ok || r.status != 0 {
+		return
+	}
+	if outer.Written() || outer.Status() > http.StatusOK {
 		r.WriteHeader(outer.Status())
-		r.sent, r.partial = true, outer.Written()
+		r.sent = true
+		r.partial = outer.Written()
 	}
 }
 
-// end notes that the handler has returned. One whose context has ended may have left a stream unfinished.
+// end notes that the handler has returned, and marks the body as partial if it may be incomplete.
 func (r *recorder) end(method string) {
 	r.ended = true
 	header := r.header
@@ -94,20 +115,23 @@ func (r *recorder) end(method string) {
 	switch {
 	case method == http.MethodHead || r.status == http.StatusNoContent || r.status == http.StatusNotModified: // these have no body
 	case err == nil:
-		r.partial = r.partial || length > len(r.body) || r.sent && length < len(r.body)
-	case r.sent && r.watch.Err() != nil:
+		tooShort := len(r.body) < length
+		tooLong := r.sent && len(r.body) > length
+		r.partial = r.partial || tooShort || tooLong
+	case r.sent && r.watch.Err() != nil: // the handler's context has ended, so the stream may be unfinished
 		r.partial = true
 	}
 }
 
-// send sends what was held back.
+// send sends the status, the headers and the body that the recorder has held back.
 func (r *recorder) send() {
 	if r.sent {
 		return
 	}
 	r.sent = true
 	r.onSend()
-	// As in net/http, what the handler has set after WriteHeader can only be a trailer.
+	// Send the headers as they were at WriteHeader. As in net/http, a header that the handler has set since can only be a
+	// trailer.
 	h := r.Header()
 	late := maps.Clone(h)
 	clear(h)
@@ -140,7 +164,9 @@ func (r *recorder) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	conn, buffered, err := http.NewResponseController(r.ResponseWriter).Hijack()
 	if err == nil {
 		r.WriteHeader(http.StatusOK)
-		r.sent, r.partial, r.writesOn = true, true, false
+		r.sent = true
+		r.partial = true
+		r.hidesWriteErrors = false
 	}
 	return conn, buffered, err
 }

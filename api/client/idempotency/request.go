@@ -17,7 +17,7 @@ var (
 	unescape = strings.NewReplacer(`\"`, `"`, `\\`, `\`)
 )
 
-// parseKey reads the header Idempotency-Key: a string of RFC 9651, or the bare key.
+// parseKey reads the header Idempotency-Key. Its value is either a quoted string as in RFC 9651, or the key without quotes.
 func parseKey(lines []string) (string, error) {
 	if len(lines) != 1 {
 		return "", errors.New("this request needs exactly one header Idempotency-Key, such as a random UUID")
@@ -35,7 +35,9 @@ func parseKey(lines []string) (string, error) {
 	return key, nil
 }
 
-// recordKey hashes the principal: it may be a secret, and with a fixed length no key can imitate another principal.
+// recordKey returns the key of a request's record. It joins the principal, which names the authenticated customer, and the
+// Idempotency-Key. The principal is hashed, because it may be a secret. The hash also has a fixed length, so a customer
+// cannot choose an Idempotency-Key that gives the record key of another customer.
 func recordKey(principal, key string) string { return hash(principal)[:32] + ":" + key }
 
 func hash(text string) string {
@@ -43,13 +45,14 @@ func hash(text string) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// describeRequest is the default fingerprint.
+// describeRequest returns the text whose hash is the default fingerprint.
 func describeRequest(r *http.Request, body []byte) string {
 	path, query := rawTarget(r)
 	return r.Method + "\n" + path + "\n" + query + "\n" + r.Header.Get("Content-Type") + "\n" + string(body)
 }
 
-// rawTarget takes the path as the customer sent it: behind http.StripPrefix, two routes can have the same URL.
+// rawTarget returns the path and the query as the customer sent them. It avoids r.URL, because http.StripPrefix removes a
+// part of that URL's path, and requests for two different routes can then have the same r.URL.
 func rawTarget(r *http.Request) (path, query string) {
 	target := r.RequestURI
 	if !strings.HasPrefix(target, "/") {

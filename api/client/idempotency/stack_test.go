@@ -68,7 +68,7 @@ func TestCompression(t *testing.T) {
 		expect(t, zipped, post("/", ""), "201 paid")
 		expect(t, zipped, post("/", ""), "201 replayed paid")
 		if got := expect(t, h, post("/", ""), "201 replayed paid").Header; got.Get("Content-Encoding") != "" {
-			t.Errorf("the plain replay has the headers %v", got)
+			t.Errorf("headers of the plain replay = %v, want no Content-Encoding", got)
 		}
 	}
 }
@@ -80,7 +80,7 @@ func TestDecodingIsLimited(t *testing.T) {
 	zip.Write(make([]byte, maxDecodedBytes+1))
 	zip.Close()
 	if body, ok := decode(b.Bytes(), []string{"gzip"}); ok {
-		t.Errorf("got %d bytes", len(body))
+		t.Errorf("decode returned %d bytes, want a refusal", len(body))
 	}
 }
 
@@ -114,7 +114,7 @@ func TestAResponseInPartsOutlivesItsCustomer(t *testing.T) {
 			h.ServeHTTP(hungUp{httptest.NewRecorder()}, post("/", "").WithContext(gone))
 			got := expect(t, h, post("/", ""), want).Header
 			if omitted := got.Get("Idempotent-Body-Omitted") == "true"; omitted != (parts > 2) {
-				t.Errorf("%d parts: the replay has the headers %v", parts, got)
+				t.Errorf("%d parts: headers of the replay = %v, want the body omitted: %t", parts, got, parts > 2)
 			}
 		}
 	})

@@ -8,10 +8,12 @@ import (
 	"time"
 )
 
-// streamGrace is how long a response in parts may go on without its customer by default, so that the retry finds all of it.
+// streamGrace is how long, by default, a streamed response may continue after the customer has disconnected. The customer is
+// the sender of the HTTP request. The extra time lets the handler finish, so that the customer's retry finds the whole
+// response.
 const streamGrace = 3 * time.Second
 
-// grace returns how long the handler of a response with these headers may go on without its customer.
+// grace returns how long the handler of a response with these headers may continue after its customer has left.
 func (m *middleware) grace(header http.Header) time.Duration {
 	switch {
 	case m.StreamTimeout > 0:
@@ -23,7 +25,8 @@ func (m *middleware) grace(header http.Header) time.Duration {
 	}
 }
 
-// interruptAfter calls interrupt when the customer has left a streamed response, since nothing else ends an endless one.
+// interruptAfter waits until the customer has left, then waits for the duration `grace`, and then calls interrupt. It does
+// not call interrupt if the handler's context ends first. Without the interruption, an endless stream would never end.
 func interruptAfter(customer, handler context.Context, grace time.Duration, interrupt func()) {
 	context.AfterFunc(customer, func() {
 		select {
@@ -34,12 +37,12 @@ func interruptAfter(customer, handler context.Context, grace time.Duration, inte
 	})
 }
 
-// timedWriter limits the sum of the times for which writes wait for the customer. A limit for each write would let a customer who
-// reads a little now and then hold the handler up for ever.
+// timedWriter limits the total time for which writes wait for the customer. With a limit for each write, a customer who reads a
+// little now and then could block the handler for ever.
 type timedWriter struct {
 	http.ResponseWriter
-	left   time.Duration
-	failed func() // the customer has gone, or was cut off
+	left   time.Duration // how much longer the writes may wait
+	failed func()        // called when the customer has left, or was disconnected
 }
 
 func (t *timedWriter) Write(b []byte) (n int, err error) {
@@ -57,18 +60,25 @@ func (t *timedWriter) FlushError() error {
 // Unwrap lets http.ResponseController hijack and set deadlines.
 func (t *timedWriter) Unwrap() http.ResponseWriter { return t.ResponseWriter }
 
-// limit sets a deadline only when the time is used up, so that the server's WriteTimeout and the handler's own deadline stay.
+// limit calls write, and interrupts that call when the time in t.left is used up. It sets a write deadline only at that
+// moment, so that until then the server's WriteTimeout and the handler's own deadline stay in force.
 func (t *timedWriter) limit(write func() error) error {
-	began, cut := time.Now(), make(chan struct{})
+	began := time.Now()
+	cut := make(chan struct{})
 	timer := time.AfterFunc(t.left, func() {
 		defer close(cut)
-		_ = http.NewResponseController(t.ResponseWriter).SetWriteDeadline(began) // a writer without deadlines cannot be cut off
+		// A deadline in the past interrupts the write. The error is ignored: if the writer supports no deadlines, there is
+		// no way to interrupt it.
+		_ = http.NewResponseController(t.ResponseWriter).SetWriteDeadline(began)
 	})
 	err := write()
 	if !timer.Stop() {
-		<-cut // the writer must not be used after the handler has returned
+		// The timer's function is running or has run. Wait until it ends, because it uses the ResponseWriter, which is not
+		// allowed after the handler has returned.
+		<-cut
 	}
-	if t.left -= time.Since(began); err != nil && !isMisuse(err) {
+	t.left -= time.Since(began)
+	if err != nil && !isMisuse(err) {
 		t.failed()
 	}
 	return err

@@ -13,34 +13,41 @@ import (
 const (
 	// fingerprintBytes is how much of a request's body is held in memory for its fingerprint.
 	fingerprintBytes = 1 << 20
-	// drainBytes and drainTimeout limit the reading of what a handler has left of the body.
+	// drainBytes and drainTimeout limit how much of a body the middleware reads after the handler has returned.
 	drainBytes   = 64 << 20
 	drainTimeout = 5 * time.Second
 )
 
-// upload is the body of a request, whose beginning was read for the fingerprint. The handler still gets all of it.
+// upload is the body of a request whose beginning was already read to compute the request's fingerprint. The handler still
+// gets the whole body.
+//
+// mu guards the fields `rest` and `err`, and the hash state in `form`, because a reverse proxy may still read the body after
+// the handler has returned. hashAs sets `form` without holding mu, which is safe because no other goroutine reads the body
+// yet. The field `head` never changes, and only the handler uses the field `unread`.
 type upload struct {
-	head   []byte // one byte more than fingerprintBytes shows that the body is longer
-	unread *bytes.Reader
+	head   []byte        // the beginning; it has one byte more than fingerprintBytes if the body is longer than that
+	unread *bytes.Reader // the part of head that the handler has not read yet
 	closed atomic.Bool
-	broken atomic.Bool // the rest has not arrived
-	gap    atomic.Bool // the server may have thrown a part of the rest away
+	broken atomic.Bool // one of the handler's reads after `head` has failed
+	gap    atomic.Bool // the server may have discarded some of the body after `head`
 
-	mu    sync.Mutex // a proxy may still read after the handler has returned
-	rest  io.Reader
-	err   error                  // io.EOF at the end of rest
-	form  *canonical             // nil with the user's own fingerprint
-	whole atomic.Pointer[string] // the hash of form, from the end of rest on
+	mu    sync.Mutex
+	rest  io.Reader              // the body after head
+	err   error                  // the error from reading `rest`; io.EOF at its regular end
+	form  *canonical             // hashes the request; nil if Config.Fingerprint is set
+	whole atomic.Pointer[string] // the final hash; nil until the whole body was read without a gap
 }
 
-// peekBody returns a copy of the request, and its body.
+// peekBody reads the beginning of the body. It returns a copy of the request, whose body is u.
 func peekBody(r *http.Request) (_ *http.Request, u *upload, err error) {
 	copied := *r
-	if u = (&upload{rest: r.Body}); r.Body != nil {
+	u = &upload{rest: r.Body}
+	if r.Body != nil {
 		u.head, err = io.ReadAll(io.LimitReader(r.Body, fingerprintBytes+1))
 		copied.Body = u
 	}
-	if u.unread = bytes.NewReader(u.head); len(u.head) <= fingerprintBytes {
+	u.unread = bytes.NewReader(u.head)
+	if len(u.head) <= fingerprintBytes {
 		u.err = io.EOF
 	}
 	return &copied, u, err
@@ -48,12 +55,14 @@ func peekBody(r *http.Request) (_ *http.Request, u *upload, err error) {
 
 func (u *upload) firstMiB() []byte { return u.head[:min(len(u.head), fingerprintBytes)] }
 
-// hashAs begins the hash of the canonical form. The rest of the body joins it while it is read.
+// hashAs begins to hash the request's canonical form, which stays the same even if a retry is encoded differently. It hashes
+// the field `head`. The method readRest later adds the remaining bytes of the body as they are read.
 func (u *upload) hashAs(r *http.Request) {
-	if u.form != nil { // the request claims again
+	if u.form != nil { // the hash was begun for an earlier claim of this request
 		return
 	}
-	if u.form = newCanonical(r, u.head); u.err == io.EOF {
+	u.form = newCanonical(r, u.head)
+	if u.err == io.EOF {
 		u.whole.Store(new(u.form.sum()))
 	}
 }
@@ -72,7 +81,7 @@ func (u *upload) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// Close leaves the real body to the server, since the hash needs its end.
+// Close does not close the real body, because the hash still needs the rest of it. The server closes it later.
 func (u *upload) Close() error {
 	u.closed.Store(true)
 	return nil
@@ -84,8 +93,10 @@ func (u *upload) readRest(b []byte) (n int, _ error) {
 	if u.err != nil {
 		return 0, u.err
 	}
-	if n, u.err = u.rest.Read(b); u.form != nil {
-		if u.form.write(b[:n]); u.err == io.EOF && !u.gap.Load() {
+	n, u.err = u.rest.Read(b)
+	if u.form != nil {
+		u.form.write(b[:n])
+		if u.err == io.EOF && !u.gap.Load() {
 			u.whole.Store(new(u.form.sum()))
 		}
 	}
@@ -100,28 +111,35 @@ func (u *upload) sum() string {
 	return ""
 }
 
-// skip reads the rest of the body while more agrees to the count of bytes so far.
+// skip reads the rest of the body, only in order to hash it. Before each read, it calls the function `more` with the number
+// of bytes read so far, and stops if that returns false.
 func (u *upload) skip(more func(read int) bool) error {
 	if u.sum() != "" {
 		return nil
 	}
-	for read, buffer := 0, make([]byte, 32<<10); more(read); {
+
+	buffer := make([]byte, 32<<10)
+	read := 0
+	for more(read) {
 		n, err := u.readRest(buffer)
-		if read += n; err == io.EOF {
-			break
-		} else if err != nil {
+		read += n
+		if err == io.EOF {
+			return nil
+		}
+		if err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// drain reads what the handler has left, within limits.
+// drain completes the hash by reading the part of the body that the handler has left, within drainBytes and drainTimeout.
 func (u *upload) drain(w http.ResponseWriter) {
 	if u.form == nil || u.sum() != "" || u.gap.Load() {
 		return
 	}
-	deadline, done := time.Now().Add(drainTimeout), make(chan struct{})
+	deadline := time.Now().Add(drainTimeout)
+	done := make(chan struct{})
 	go func() { // a stalled read ends with the deadline below, or with the connection
 		defer close(done)
 		u.skip(func(read int) bool { return read <= drainBytes && time.Now().Before(deadline) })
