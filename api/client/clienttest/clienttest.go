@@ -24,8 +24,13 @@ import (
 func New(t testing.TB) (*client.Client, *Clock) {
 	t.Helper()
 	s := &server{
-		machine: fsm.New(fsm.Config{HashSeed: maphash.MakeSeed()}), now: time.Now(), changed: make(chan struct{}),
-		dead: map[fsm.Token]bool{}, gone: map[uint64]bool{}, holders: map[uint64]string{}, skipping: map[string]bool{},
+		machine:  fsm.New(fsm.Config{HashSeed: maphash.MakeSeed()}),
+		now:      time.Now(),
+		changed:  make(chan struct{}),
+		dead:     map[fsm.Token]bool{},
+		gone:     map[uint64]bool{},
+		holders:  map[uint64]string{},
+		skipping: map[string]bool{},
 	}
 	s.logf = t.Logf
 	t.Cleanup(s.stopLogging)
@@ -43,13 +48,15 @@ func New(t testing.TB) (*client.Client, *Clock) {
 	return c, &Clock{s}
 }
 
-// Clock is the cluster clock, by which leases and results expire. It stands still until Advance moves it. The client renews by
-// the time of the process, and that of [New] also waits by it. But a wait ends after two seconds if no other goroutine
-// works under the lock, unless the test has called [Clock.UseRealWaits].
+// Clock is the cluster clock, by which leases and results expire. It stands still until Advance moves it.
+//
+// The client renews its leases in real time, not by this clock. A client from [New] also waits for locks in real time. To keep
+// tests fast, such a wait ends after two seconds if the lock's holder seems idle, for example because it is blocked on
+// another goroutine. [Clock.UseRealWaits] turns that shortcut off.
 type Clock struct{ server *server }
 
-// UseRealWaits lets a caller wait for a live holder as long as it would on a cluster. Call it if the holder's work waits for
-// another goroutine, or for an HTTP response, for more than two seconds.
+// UseRealWaits makes a wait for a lock last as long as it would on a real cluster, even if the lock's holder seems idle.
+// Call it if the holder's work waits for another goroutine, or for an HTTP response, for more than two seconds.
 func (c *Clock) UseRealWaits() {
 	c.server.mu.Lock()
 	defer c.server.mu.Unlock()

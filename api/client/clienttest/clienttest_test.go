@@ -32,6 +32,6 @@ func TestOtherRequestsAreRefused(t *testing.T) {
 	t.Parallel()
 	c, _ := clienttest.New(t)
 	if _, err := c.Plans(t.Context()); client.CodeOf(err) != "not_found" {
-		t.Errorf("got %v", err)
+		t.Errorf("error of Plans = %v, want the code not_found", err)
 	}
 }

@@ -11,8 +11,9 @@ import (
 
 // Cluster is an empty cluster in memory, in which a test can also simulate crashes.
 //
-// Unlike with [New], the waits of its client go by the clock, too. Advance ends them. A caller does not sleep for a holder that has
-// crashed or has given up: the clock moves to the end of the lease, or to the end of the wait if that comes first.
+// When its client waits for a lock, the wait is measured on the cluster clock as well as in real time, so Advance can end it.
+// (With [New], only real time ends a wait.) A caller does not sleep while it waits for a holder that has crashed or given up.
+// Instead, the clock jumps to the end of the lease, or to the end of the wait if that comes first.
 type Cluster struct {
 	*Clock
 	Client *client.Client
@@ -27,8 +28,8 @@ func NewCluster(t testing.TB) *Cluster {
 	return &Cluster{clock, c, t}
 }
 
-// Transport leads to the cluster, whatever the URL's host and the API key are. Give it to [client.WithHTTPClient] for a client with
-// options of your own.
+// Transport returns a transport that sends every request to this cluster, and ignores the URL's host and the API key. Pass
+// it to [client.WithHTTPClient] to make a client with options of your own.
 func (c *Cluster) Transport() http.RoundTripper { return c.server }
 
 // CrashPoint says when a holder dies.
@@ -41,9 +42,9 @@ const (
 	BeforeSave
 )
 
-// Crash calls action, and kills the first holder that reaches the point. The holder's call returns an error, and its lock stays
-// until the lease expires. The test fails if no holder came that far. Unlike a real crash, that error still runs the
-// program's error handlers and deferred calls.
+// Crash calls action, and simulates a crash of the first lock holder that reaches the given point. The holder's call returns
+// an error, and its lock stays until the lease expires. The test fails if no holder came that far. Unlike after a real
+// crash, the program's error handlers and deferred calls still run.
 func (c *Cluster) Crash(point CrashPoint, action func()) {
 	c.t.Helper()
 	if point != BeforeWork && point != BeforeSave {
@@ -61,21 +62,25 @@ func (c *Cluster) Crash(point CrashPoint, action func()) {
 func (s *server) swapCrash(point CrashPoint) (old CrashPoint) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	old, s.crash = s.crash, point
+	old = s.crash
+	s.crash = point
 	return old
 }
 
-// crashes reports whether the holder of the token is dead, by now or before.
+// crashes reports whether the holder of the token has crashed. If a crash is scheduled for this point, it makes the holder
+// crash, and returns true.
 func (s *server) crashes(point CrashPoint, id fsm.RecordID, token fsm.Token) bool {
 	if s.crash == point && !token.IsZero() {
-		s.crash, s.dead[token] = 0, true
+		s.crash = 0
+		s.dead[token] = true
 		s.noteGone(id)
 	}
 	return s.dead[token]
 }
 
-// noteGone remembers that the present holder of a record will not save a result.
+// noteGone remembers that the current holder of a record will never save a result.
 func (s *server) noteGone(id fsm.RecordID) {
-	s.gone[s.machine.Peek(id, s.now.UnixMilli()).Fence] = true
+	fence := s.machine.Peek(id, s.now.UnixMilli()).Fence
+	s.gone[fence] = true
 	s.wake()
 }

@@ -31,7 +31,7 @@ func withoutSleeping(t *testing.T, test func(*testing.T, *shop)) {
 		began := time.Now()
 		test(t, &shop{Cluster: clienttest.NewCluster(t)})
 		if slept := time.Since(began); slept > 500*time.Millisecond {
-			t.Errorf("the test slept for %s", slept)
+			t.Errorf("the test slept for %s, want at most 500ms", slept)
 		}
 	})
 }
@@ -66,7 +66,7 @@ func TestCrash(t *testing.T) {
 				}
 				s.Crash(c.point, func() { _ = pay() })
 				if err := pay(); !errors.Is(err, client.ErrInProgress) {
-					t.Errorf("during the lease: got %v", err)
+					t.Errorf("error during the lease = %v, want ErrInProgress", err)
 				}
 				s.Advance(time.Minute)
 				if err := pay(); !errors.Is(err, c.want) || s.charges != c.charges {
@@ -110,7 +110,7 @@ func TestTheClockEndsAWait(t *testing.T) {
 			s.Advance(d)
 		}
 		if err := <-ended; !errors.Is(err, client.ErrInProgress) {
-			t.Errorf("got %v", err)
+			t.Errorf("error at the end of the wait = %v, want ErrInProgress", err)
 		}
 	})
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// The default limits of a node. That of the TTL is the highest that an operator can set.
+// These are the default limits of a node, except that maxTTLSeconds is the highest limit that an operator can set.
 const (
 	maxTTLSeconds = fsm.MaxTTLMs / 1_000
 	maxWaitMs     = 30_000
@@ -20,7 +20,7 @@ const (
 	maxHeaders    = 64
 )
 
-// check checks the limits that the state machine leaves to the API.
+// check enforces the limits that a real node checks in its API, because the state machine does not check them.
 func (in *fields) check() error {
 	var headers map[string]any
 	switch {
@@ -28,7 +28,9 @@ func (in *fields) check() error {
 		return problem(http.StatusBadRequest, "missing_field", "scope or key is missing")
 	case strings.ContainsFunc(in.Scope+in.Key+in.Owner+in.Fingerprint, unicode.IsControl):
 		return invalid("scope, key, owner or fingerprint contains a control character")
-	case in.Scope == "" || in.Key == "", len(in.Scope) > fsm.MaxScopeBytes || len(in.Key) > fsm.MaxKeyBytes || len(in.Owner) > fsm.MaxOwnerBytes:
+	case in.Scope == "" || len(in.Scope) > fsm.MaxScopeBytes,
+		in.Key == "" || len(in.Key) > fsm.MaxKeyBytes,
+		len(in.Owner) > fsm.MaxOwnerBytes:
 		return invalid("scope or key is empty, or scope, key or owner is too long")
 	case in.TTLSeconds > maxTTLSeconds:
 		return invalid(fmt.Sprintf("ttlSeconds is not between 1 and %d", maxTTLSeconds))
@@ -37,22 +39,33 @@ func (in *fields) check() error {
 	case json.Unmarshal(in.Headers, &headers) != nil || len(headers) > maxHeaders:
 		return invalid(fmt.Sprintf("headers is not an object with at most %d fields", maxHeaders))
 	case bodySize(in.Body, headers) > maxBodyBytes:
-		return problem(http.StatusRequestEntityTooLarge, "body_too_large", fmt.Sprintf("body is larger than the limit of %d bytes", maxBodyBytes))
+		detail := fmt.Sprintf("body is larger than the limit of %d bytes", maxBodyBytes)
+		return problem(http.StatusRequestEntityTooLarge, "body_too_large", detail)
 	}
+
 	for name, value := range headers {
-		if list, ok := value.([]any); ok && slices.ContainsFunc(list, isNoString) || !ok && isNoString(value) {
+		if !isHeaderValue(value) {
 			return invalid("headers." + name + " is neither a string nor an array of strings")
 		}
 	}
 	return nil
 }
 
-func isNoString(value any) bool {
-	_, ok := value.(string)
-	return !ok
+// isHeaderValue reports whether value is a string or an array of strings.
+func isHeaderValue(value any) bool {
+	if list, ok := value.([]any); ok {
+		return !slices.ContainsFunc(list, func(element any) bool { return !isString(element) })
+	}
+	return isString(value)
 }
 
-// bodySize is the decoded size of a body that the middleware has saved in base64, and the size of the JSON for all others.
+func isString(value any) bool {
+	_, ok := value.(string)
+	return ok
+}
+
+// bodySize returns the size that counts towards the limit. That is the decoded size for a body that the middleware has saved
+// in base64, and otherwise the size of the JSON.
 func bodySize(body []byte, headers map[string]any) int {
 	if headers["syllecta-body"] == "base64" && body[0] == '"' {
 		if decoded, err := base64.StdEncoding.AppendDecode(nil, body[1:len(body)-1]); err == nil {

@@ -26,33 +26,41 @@ const (
 )
 
 const (
-	// unnamed begins the owner of a claim that names none. No client can name it, because it is a control character.
+	// unnamed is the prefix of the owner name that the server makes up for a claim that names no owner. A client cannot send
+	// this prefix, because it is a control character.
 	unnamed = "\x00"
-	// absent stands for a scope or key that the request leaves out. An empty one is another problem.
+	// absent stands for a scope or key that the request omits. An empty scope or key gets a different error code.
 	absent  = "\x00absent"
 	crashed = "the test has simulated a crash of this holder"
 )
 
-// server turns requests into commands of the state machine. Package api does that for a node, but would bring Raft into the
-// user's tests.
+// server turns requests into commands of the state machine. In a node, package api does that, but importing it would bring Raft
+// into the user's tests.
+//
+// mu guards all fields. RoundTrip holds mu for a whole request, and only the method await releases it in between. The
+// unexported methods expect mu to be held, except swapCrash and stopLogging. The field now never moves backwards.
 type server struct {
 	mu      sync.Mutex
 	machine *fsm.Machine
-	now     time.Time
-	changed chan struct{} // closed when a claim that waits should ask again
+	now     time.Time     // the cluster clock
+	changed chan struct{} // closed and replaced when the waiting claims should check their records again
 
-	crash    CrashPoint           // the one that has yet to happen
-	dead     map[fsm.Token]bool   // the holders that have crashed
-	gone     map[uint64]bool      // the fences of those, and of the holders that have given up
-	holders  map[uint64]string    // the goroutine of each fence, until its holder stops
-	skipping map[string]bool      // the owners that have called SkipWait
-	waiters  map[string]time.Time // the time that each owner has last seen; nil if waits go by the time of the process
+	crash CrashPoint         // the scheduled crash, or 0
+	dead  map[fsm.Token]bool // the tokens of the holders that have crashed
+	gone  map[uint64]bool    // the fences of the holders that have crashed or given up
+	// holders maps the fence of each lock to the name of the goroutine that keeps the lock alive. The entry is deleted when
+	// the holder stops.
+	holders  map[uint64]string
+	skipping map[string]bool // the owners that have called SkipWait
+	// waiters maps each owner of a claim to the time of the cluster clock that the owner saw last. It is nil if waits are
+	// measured only in real time, and not on the cluster clock.
+	waiters map[string]time.Time
 
-	realWaits bool                             // no wait for a live holder ends early
+	realWaits bool                             // set by UseRealWaits
 	logf      func(format string, args ...any) // nil once the test has ended
 }
 
-// fields are those of all requests.
+// fields is the union of the fields of all kinds of request.
 type fields struct {
 	types.Claim
 	Token         string
@@ -72,7 +80,8 @@ func (s *server) RoundTrip(r *http.Request) (*http.Response, error) {
 	w := httptest.NewRecorder()
 	out, err := s.serve(r)
 	if refusal, ok := errors.AsType[*client.Error](err); ok {
-		w.Code, out = refusal.Status, refusal.Problem
+		w.Code = refusal.Status
+		out = refusal.Problem
 	} else if err != nil {
 		return nil, err
 	}
@@ -88,6 +97,7 @@ func (s *server) RoundTrip(r *http.Request) (*http.Response, error) {
 	return resp, nil
 }
 
+// serve returns the response to a request. An error of type *client.Error becomes a problem response.
 func (s *server) serve(r *http.Request) (any, error) {
 	if err := r.Context().Err(); err != nil {
 		return nil, err
@@ -96,67 +106,129 @@ func (s *server) serve(r *http.Request) (any, error) {
 	if !found || action == "s" {
 		return nil, problem(http.StatusNotFound, "not_found", "clienttest serves only the requests about one record")
 	}
+
 	in, err := readFields(r)
 	if err != nil {
 		return nil, err
 	}
 	id := fsm.RecordID{Tenant: 1, Scope: in.Scope, Key: in.Key}
-	var token fsm.Token
-	decoded, err := hex.DecodeString(in.Token)
-	if copy(token[:], decoded); err != nil {
-		return nil, invalid("token is not one that a claim has returned")
+	token, err := parseToken(in.Token, action != "")
+	if err != nil {
+		return nil, err
 	}
-	if action != "" && in.Token == "" {
-		return nil, problem(http.StatusBadRequest, "missing_field", "token is missing")
-	}
-	leaseMs, ttlMs := *cmp.Or(in.LockMs, new(int64(defaultLeaseMs))), cmp.Or(in.TTLSeconds, defaultTTLSeconds)*1_000
 
-	if s.dead[token] || r.Method == http.MethodPut && s.crashes(BeforeSave, id, token) {
+	hasCrashed := s.dead[token]
+	if !hasCrashed && r.Method == http.MethodPut {
+		hasCrashed = s.crashes(BeforeSave, id, token)
+	}
+	if hasCrashed {
 		return nil, problem(http.StatusConflict, "lock_lost", crashed)
 	}
 
 	switch r.Method + action {
 	case http.MethodPost:
-		rand.Read(token[:]) // never fails
-		claim := fsm.Claim{ID: id, Owner: cmp.Or(in.Owner, unnamed+rand.Text()), Token: token, LeaseMs: leaseMs, TTLMs: ttlMs, Fingerprint: in.Fingerprint}
-		if _, known := s.waiters[claim.Owner]; !known && s.waiters != nil {
-			s.waiters[claim.Owner] = s.now
-		}
-		return s.claim(r.Context(), claim, time.Duration(in.WaitMs)*time.Millisecond)
+		return s.beginClaim(r.Context(), id, &in)
 	case http.MethodPut:
-		complete := fsm.Complete{
-			ID: id, Token: token, Status: uint16(in.Status), Headers: in.Headers, Body: in.Body, TTLMs: ttlMs, InheritTTL: in.TTLSeconds == 0,
-		}
-		if state, ok := fsm.ParseState(in.IfState); ok {
-			complete.IfState = &state
-		}
-		result, err := s.apply(complete)
-		return types.Completed{OK: true, ExpiresAt: types.TimeOf(result.ExpiresAtMs)}, err
+		return s.complete(id, token, &in)
 	case http.MethodPost + "/renew":
-		result, err := s.apply(fsm.Renew{ID: id, Token: token, LeaseMs: leaseMs, KeepLease: in.LockMs == nil, NewAttempt: in.NewAttempt, Declined: in.Declined})
-		if err == nil && in.LockMs != nil { // the client names a lease in a renewal only when it gives up
-			s.noteGone(id)
-		}
-		return types.RenewedLock{OK: true, LeaseMs: result.LeaseMs}, err
+		return s.renew(id, token, &in)
 	case http.MethodPost + "/release":
 		_, err := s.apply(fsm.Release{ID: id, Token: token})
 		return types.Done{OK: true}, err
 	case http.MethodDelete:
-		state, _ := fsm.ParseState(in.IfState)
-		if in.IfState != "" && state == fsm.StateAbsent {
-			return nil, invalid("ifState is none of locked, lapsed, completed")
-		}
-		result, err := s.apply(fsm.Delete{ID: id, IfState: state})
-		return types.Deleted{OK: true, Existed: result.Existed}, err
+		return s.delete(id, &in)
 	default:
 		return s.read(id)
 	}
 }
 
-// readFields fills in the defaults of a result, and checks the limits.
+// parseToken returns the zero token for an empty text, unless a token is required.
+func parseToken(text string, required bool) (token fsm.Token, err error) {
+	decoded, err := hex.DecodeString(text)
+	if err != nil {
+		return token, invalid("token is not one that a claim has returned")
+	}
+	if required && text == "" {
+		return token, problem(http.StatusBadRequest, "missing_field", "token is missing")
+	}
+	copy(token[:], decoded)
+	return token, nil
+}
+
+func (in *fields) leaseMs() int64 {
+	if in.LockMs == nil {
+		return defaultLeaseMs
+	}
+	return *in.LockMs
+}
+
+func (in *fields) ttlMs() int64 { return cmp.Or(in.TTLSeconds, defaultTTLSeconds) * 1_000 }
+
+// beginClaim makes the command for a claim, and registers its owner as a waiter.
+func (s *server) beginClaim(ctx context.Context, id fsm.RecordID, in *fields) (any, error) {
+	claim := fsm.Claim{
+		ID:          id,
+		Owner:       cmp.Or(in.Owner, unnamed+rand.Text()),
+		LeaseMs:     in.leaseMs(),
+		TTLMs:       in.ttlMs(),
+		Fingerprint: in.Fingerprint,
+	}
+	rand.Read(claim.Token[:]) // never fails
+
+	if _, known := s.waiters[claim.Owner]; !known && s.waiters != nil {
+		s.waiters[claim.Owner] = s.now
+	}
+	return s.claim(ctx, claim, time.Duration(in.WaitMs)*time.Millisecond)
+}
+
+func (s *server) complete(id fsm.RecordID, token fsm.Token, in *fields) (any, error) {
+	complete := fsm.Complete{
+		ID:         id,
+		Token:      token,
+		Status:     uint16(in.Status),
+		Headers:    in.Headers,
+		Body:       in.Body,
+		TTLMs:      in.ttlMs(),
+		InheritTTL: in.TTLSeconds == 0,
+	}
+	if state, ok := fsm.ParseState(in.IfState); ok {
+		complete.IfState = &state
+	}
+	result, err := s.apply(complete)
+	return types.Completed{OK: true, ExpiresAt: types.TimeOf(result.ExpiresAtMs)}, err
+}
+
+func (s *server) renew(id fsm.RecordID, token fsm.Token, in *fields) (any, error) {
+	result, err := s.apply(fsm.Renew{
+		ID:         id,
+		Token:      token,
+		LeaseMs:    in.leaseMs(),
+		KeepLease:  in.LockMs == nil,
+		NewAttempt: in.NewAttempt,
+		Declined:   in.Declined,
+	})
+	// The client's regular renewals keep the lease as it is. It sets a new lease only when the holder gives up.
+	if err == nil && in.LockMs != nil {
+		s.noteGone(id)
+	}
+	return types.RenewedLock{OK: true, LeaseMs: result.LeaseMs}, err
+}
+
+func (s *server) delete(id fsm.RecordID, in *fields) (any, error) {
+	state, _ := fsm.ParseState(in.IfState)
+	if in.IfState != "" && state == fsm.StateAbsent {
+		return nil, invalid("ifState is none of locked, lapsed, completed")
+	}
+	result, err := s.apply(fsm.Delete{ID: id, IfState: state})
+	return types.Deleted{OK: true, Existed: result.Existed}, err
+}
+
+// readFields reads the fields from the query and the body, and checks the limits. It fills in the default status, headers
+// and body of a response that is to be saved.
 func readFields(r *http.Request) (in fields, err error) {
 	in = fields{Status: http.StatusOK, Headers: []byte("{}"), Body: []byte("null")}
-	in.Scope, in.Key = absent, absent
+	in.Scope = absent
+	in.Key = absent
 	for name, field := range map[string]*string{"scope": &in.Scope, "key": &in.Key, "ifState": &in.IfState} {
 		if query := r.URL.Query(); query.Has(name) {
 			*field = query.Get(name)
@@ -171,17 +243,19 @@ func readFields(r *http.Request) (in fields, err error) {
 	return in, in.check()
 }
 
-// claimResult has the zero values that a node writes, too.
+// claimResult is a types.ClaimResult that includes "locked": false and "leaseMs": 0 in its JSON, as a node does.
 type claimResult struct {
 	types.ClaimResult
 	Locked  bool   `json:"locked"`
 	LeaseMs *int64 `json:"leaseMs,omitzero"`
 }
 
-// claim gives up s.mu while it waits.
+// claim applies a claim. While another caller holds the lock, it repeats the claim, at most for the duration `wait`. It
+// releases s.mu while it waits.
 func (s *server) claim(ctx context.Context, claim fsm.Claim, wait time.Duration) (any, error) {
 	if _, inBubble := goroutine(); !inBubble && s.skipping[claim.Owner] {
-		wait = min(wait, grace) // so that the client calls SkipWait again
+		// The client calls SkipWait only between two claims. So end this claim early, to let the client call it again.
+		wait = min(wait, grace)
 	}
 	waiting, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
@@ -190,14 +264,21 @@ func (s *server) claim(ctx context.Context, claim fsm.Claim, wait time.Duration)
 		out := types.ClaimResult{RetryAfterMs: r.RetryAfterMs, LeaseRemainingMs: r.LeaseRemainingMs, Fingerprint: r.Fingerprint}
 		switch {
 		case r.Outcome == fsm.Cached:
-			s.machine.Load(&r.Record) // a result omits a large content; the record stays while s.mu is held
+			// fsm.Result omits the large content of a saved response, so load that content. The record cannot change while
+			// s.mu is held.
+			s.machine.Load(&r.Record)
 			return withRecord(types.ClaimResult{Cached: true}, &r.Record)
 		case r.Outcome == fsm.Granted && s.crashes(BeforeWork, claim.ID, r.Token):
 			return nil, problem(http.StatusConflict, "crashed", crashed)
 		case r.Outcome == fsm.Granted:
-			s.holders[r.Fence] = "" // a client behind another transport never calls Holds
-			out.Token, out.Fence = hex.EncodeToString(r.Token[:]), r.Fence
-			out.Takeover, out.EarlierAttemptAt, out.SoleOwner = r.Takeover(), types.TimeOf(r.EarlierAttemptMs), r.SoleOwner
+			// The client normally calls Holds to say which goroutine keeps the lock alive. But it cannot do so if another
+			// transport wraps this one. So assume that the holder is alive until Holds says otherwise.
+			s.holders[r.Fence] = ""
+			out.Token = hex.EncodeToString(r.Token[:])
+			out.Fence = r.Fence
+			out.Takeover = r.Takeover()
+			out.EarlierAttemptAt = types.TimeOf(r.EarlierAttemptMs)
+			out.SoleOwner = r.SoleOwner
 			if r.Attempt > 1 {
 				out.Takeovers = new(int64(r.Attempt) - 1)
 			}
@@ -220,10 +301,14 @@ func (s *server) read(id fsm.RecordID) (any, error) {
 		Fingerprint: v.Fingerprint, LeaseRemainingMs: v.LeaseRemainingMs,
 	}
 	if out.Cached {
-		v.Owner, v.Fence, v.Attempt, v.Earlier = string(v.Record.Owner), v.Record.Fence, v.Record.Attempt, v.Record.Earlier
+		v.Owner = string(v.Record.Owner)
+		v.Fence = v.Record.Fence
+		v.Attempt = v.Record.Attempt
+		v.Earlier = v.Record.Earlier
 	}
 	if v.Attempt > 0 {
-		out.Fence, out.Takeovers = v.Fence, new(int64(v.Attempt)-1)
+		out.Fence = v.Fence
+		out.Takeovers = new(int64(v.Attempt) - 1)
 	}
 	out.Owner = namedOwner(v.Owner)
 	if v.Earlier != "" {
@@ -244,9 +329,10 @@ func namedOwner(stored string) string {
 	return stored
 }
 
-// apply returns a problem if the state machine refuses the command.
+// apply applies a command as a log entry of its own. It returns a problem if the state machine refuses the command.
 func (s *server) apply(cmd fsm.Command) (fsm.Result, error) {
-	_, results, err := s.machine.Apply(s.machine.Index()+1, 1, fsm.EncodeEntry(s.now.UnixMilli(), fsm.BatchID{}, fsm.Encode(cmd)))
+	entry := fsm.EncodeEntry(s.now.UnixMilli(), fsm.BatchID{}, fsm.Encode(cmd))
+	_, results, err := s.machine.Apply(s.machine.Index()+1, 1, entry)
 	if err != nil {
 		return fsm.Result{}, invalid("a field is outside its limits: " + err.Error())
 	}
@@ -259,8 +345,11 @@ func (s *server) apply(cmd fsm.Command) (fsm.Result, error) {
 		err = problem(http.StatusConflict, "conflict", "the record is in another state")
 	case fsm.FingerprintMismatch:
 		err = &client.Error{Problem: types.Problem{
-			Status: http.StatusUnprocessableEntity, Code: "fingerprint_mismatch", Detail: "the record belongs to a request with another fingerprint",
-			State: results[0].State.String(), Fingerprint: results[0].Fingerprint,
+			Status:      http.StatusUnprocessableEntity,
+			Code:        "fingerprint_mismatch",
+			Detail:      "the record belongs to a request with another fingerprint",
+			State:       results[0].State.String(),
+			Fingerprint: results[0].Fingerprint,
 		}}
 	case fsm.Stored, fsm.OK, fsm.Deleted:
 		s.wake()

@@ -44,7 +44,7 @@ func TestAWaitForAnIdleHolderEndsEarly(t *testing.T) {
 				defer cancel()
 				hold(ctx, c)
 				if _, err := client.Once(ctx, c, "pay", "1", new(shop).charge); !errors.Is(err, client.ErrInProgress) {
-					t.Errorf("%s: got %v", name, err)
+					t.Errorf("%s: error of Once = %v, want ErrInProgress", name, err)
 				}
 			})
 		}
@@ -62,7 +62,7 @@ func TestASlowHolderIsWaitedFor(t *testing.T) {
 				return 7, nil
 			}
 			if got, err := client.Once(t.Context(), c, "pay", "1", slow); got != 7 {
-				t.Errorf("got %d, %v", got, err)
+				t.Errorf("Once = %d, %v; want 7", got, err)
 			}
 		})
 	}
@@ -95,7 +95,7 @@ func TestRealWaitsOutlastAHolderThatSeemsIdle(t *testing.T) {
 	fake := clienttest.NewCluster(t)
 	fake.UseRealWaits()
 	if got, err := waitForWorkerPool(t.Context(), fake.Client); got != 7 {
-		t.Errorf("got %d, %v", got, err)
+		t.Errorf("result of the waiting caller = %d, %v; want 7", got, err)
 	}
 }
 
@@ -105,10 +105,10 @@ func TestAnEarlyEndOfAWaitNamesRealWaits(t *testing.T) {
 	c, _ := clienttest.New(logging)
 	_, _ = c.Claim(t.Context(), "pay", "1")
 	if _, err := client.Once(t.Context(), c, "pay", "1", new(shop).charge); err != client.ErrInProgress {
-		t.Errorf("got %v", err)
+		t.Errorf("error of Once = %v, want exactly ErrInProgress", err)
 	}
 	if !strings.Contains(logging.log, "call UseRealWaits") {
-		t.Errorf("the log has %q", logging.log)
+		t.Errorf("log = %q, want the advice to call UseRealWaits", logging.log)
 	}
 }
 
