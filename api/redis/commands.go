@@ -10,12 +10,12 @@ import (
 
 // command is a row of the table of commands.
 type command struct {
-	least, most int  // arguments after the name
-	anonymous   bool // it is served before AUTH
+	least, most int  // the minimum and maximum number of arguments after the name
+	anonymous   bool // the command is allowed before AUTH
 	run         func(c *conn, args [][]byte) reply
 }
 
-// commands are all that are served.
+// commands has every command that the endpoint serves.
 var commands = map[string]command{
 	"SET":    {least: 2, most: maxArguments, run: (*conn).set},
 	"SETNX":  {least: 2, most: 2, run: (*conn).setNX},
@@ -42,17 +42,19 @@ var commands = map[string]command{
 	"COMMAND": {most: maxArguments, run: describeCommands},
 }
 
-// redisVersion is the version of Redis whose protocol the listener follows. Clients choose their commands by it.
+// redisVersion is the version of Redis whose protocol the endpoint follows. Clients choose their commands by this version.
 const redisVersion = "7.2.0"
 
-// info has the fields that clients wait for. Every node takes writes, so each is a master to them.
+// info is the reply to INFO, with the fields that clients check before they use a server. Every node accepts writes, so each
+// calls itself a master.
 const info = "# Server\r\nserver_name:syllecta\r\nredis_version:" + redisVersion + "\r\nredis_mode:standalone\r\n\r\n" +
 	"# Persistence\r\nloading:0\r\n\r\n# Replication\r\nrole:master\r\n\r\n# Cluster\r\ncluster_enabled:0\r\n"
 
 var noAuth = failure("NOAUTH Authentication required.")
 
 func (c *conn) execute(args [][]byte) reply {
-	name, args := upper(args[0]), args[1:]
+	name := upper(args[0])
+	args = args[1:]
 	cmd, known := commands[string(name)]
 	switch {
 	case !c.authenticated && !cmd.anonymous:
@@ -64,13 +66,16 @@ func (c *conn) execute(args [][]byte) reply {
 	case len(args) < cmd.least || len(args) > cmd.most:
 		return refusal("wrong number of arguments for '%s'", name)
 	case cmd.anonymous:
-		c.applyQueued() // with the API key and the protocol that they were sent under
+		c.applyQueued() // this command may change the API key or the protocol, so finish the earlier ones first
 	}
 	return cmd.run(c, args)
 }
 
-// refuseTransaction refuses MULTI and what follows it. Clients send a whole transaction before they read a reply, and a SETNX
-// without its EXPIRE would be a lock for ever. Closing the connection is not enough: a client may send the rest on a new one.
+// refuseTransaction refuses MULTI and the commands that follow it, up to EXEC or DISCARD.
+//
+// Refusing only MULTI would not be enough, because clients send a whole transaction before they read a reply. The supported
+// commands in it would still run, and a SETNX without the unsupported EXPIRE would make a lock that never expires. Closing
+// the connection would not be enough either, because a client may send the rest of the transaction on a new connection.
 func (c *conn) refuseTransaction(name string) reply {
 	c.inTransaction = name != "EXEC" && name != "DISCARD"
 	switch name {
@@ -102,7 +107,8 @@ func upper(word []byte) []byte {
 // auth serves AUTH [user] password.
 func (c *conn) auth(args [][]byte) reply {
 	if p := c.session.Authenticate(string(args[len(args)-1])); p != nil {
-		// Some clients go on after a failed AUTH, and would get NOAUTH for a good key. They authenticate again on a new connection.
+		// AUTH can also fail for a reason other than an invalid API key. In that case, close the connection. Some clients
+		// continue after a failed AUTH, and would then only get NOAUTH errors. On a new connection, they authenticate again.
 		c.closing = c.closing || !p.InvalidKey()
 		return c.problem(p)
 	}
@@ -114,7 +120,8 @@ func (c *conn) auth(args [][]byte) reply {
 func (c *conn) hello(args [][]byte) reply {
 	resp3 := c.resp3
 	if len(args) > 0 {
-		if resp3 = string(args[0]) == "3"; !resp3 && string(args[0]) != "2" {
+		resp3 = string(args[0]) == "3"
+		if !resp3 && string(args[0]) != "2" {
 			return failure("NOPROTO unsupported protocol version")
 		}
 		args = args[1:]
@@ -135,16 +142,25 @@ func (c *conn) hello(args [][]byte) reply {
 	if !c.authenticated {
 		return noAuth
 	}
+
 	c.resp3 = resp3
 	protocol := integer(2)
 	if resp3 {
 		protocol = integer(3)
 	}
-	return c.pairs(bulk("server"), bulk("syllecta"), bulk("version"), bulk(redisVersion), bulk("proto"), protocol, bulk("id"), integer(c.id),
-		bulk("mode"), bulk("standalone"), bulk("role"), bulk("master"), bulk("modules"), array())
+	return c.pairs(
+		bulk("server"), bulk("syllecta"),
+		bulk("version"), bulk(redisVersion),
+		bulk("proto"), protocol,
+		bulk("id"), integer(c.id),
+		bulk("mode"), bulk("standalone"),
+		bulk("role"), bulk("master"),
+		bulk("modules"), array(),
+	)
 }
 
-// pairs is a map, which RESP2 writes as an array.
+// pairs returns a map reply, made from items that are alternating keys and values. RESP2 has no maps, so a RESP2 client gets
+// an array.
 func (c *conn) pairs(items ...reply) reply {
 	if c.resp3 {
 		return line("%", int64(len(items)/2)) + joined(items)
@@ -157,7 +173,10 @@ func (c *conn) reset([][]byte) reply {
 		c.anonymousBytes = 0
 		c.wire.SetReadDeadline(time.Now().Add(authTimeout))
 	}
-	c.authenticated, c.resp3, c.inTransaction, c.database = false, false, false, 0
+	c.authenticated = false
+	c.resp3 = false
+	c.inTransaction = false
+	c.database = 0
 	return "+RESET\r\n"
 }
 
@@ -198,7 +217,8 @@ func echo(_ *conn, args [][]byte) reply {
 	return bulk(string(args[0]))
 }
 
-// describeCommands describes none. Clients need the descriptions only to find the shard of a key, or to show help.
+// describeCommands serves COMMAND and COMMAND DOCS with an empty list. Clients need the descriptions only to find the shard
+// of a key, or to show help.
 func describeCommands(c *conn, args [][]byte) reply {
 	switch {
 	case len(args) == 0:

@@ -62,7 +62,7 @@ func play(table []script, in io.Reader) (*recording, *fakeSession) {
 	closed, _ := net.Pipe()
 	closed.Close()
 	r, s := &recording{Conn: closed, in: in}, new(fakeSession)
-	(&conn{wire: r, session: s, scripts: newScripts(table, discard), id: 7, in: input{places: make(largePlaces, 1)}}).serve(context.Background())
+	(&conn{wire: r, session: s, scripts: newScripts(table, discard), id: 7, in: input{slots: make(largeBufferSlots, 1)}}).serve(context.Background())
 	return r, s
 }
 
@@ -118,8 +118,9 @@ func TestRefusalsNameThePage(t *testing.T) {
 	} {
 		for _, command := range commands {
 			r, s := play(testTable(), strings.NewReader(signIn+encode(command+"; PING")))
-			if wantMatch(t, command, r.out.String(), "+OK\r\n-ERR …"+words+"…"+page+"\r\n+PONG\r\n"); len(s.batches) > 0 {
-				t.Errorf("%s was applied", command)
+			wantMatch(t, command, r.out.String(), "+OK\r\n-ERR …"+words+"…"+page+"\r\n+PONG\r\n")
+			if len(s.batches) > 0 {
+				t.Errorf("%s: sizes of the applied batches = %v, want none", command, s.batches)
 			}
 		}
 	}
@@ -129,11 +130,11 @@ func TestPipelineSharesEntriesAndOneWrite(t *testing.T) {
 	t.Parallel()
 	r, s := play(testTable(), strings.NewReader(signIn+encode("SETNX a v; SETNX b v; EVAL release 1 a v; GET a; DEL a; DEL b")))
 	if r.writes != 1 || !slices.Equal(s.batches, []int{3, 1, 2}) {
-		t.Errorf("%d writes, batches of %v", r.writes, s.batches)
+		t.Errorf("got %d writes and batches of %v, want 1 write and [3 1 2]", r.writes, s.batches)
 	}
 	r, s = play(nil, strings.NewReader(signIn+strings.Repeat(encode("DEL k"), 5_000)))
 	if r.out.String() != string(okay)+strings.Repeat(string(one), 5_000) || slices.Max(s.batches) != maxPipeline {
-		t.Errorf("%d bytes of replies, batches of %v", r.out.Len(), s.batches)
+		t.Errorf("got %d bytes of replies and batches of %v, want 5,001 replies and a largest batch of %d", r.out.Len(), s.batches, maxPipeline)
 	}
 }
 
@@ -187,12 +188,15 @@ func TestScriptsAreBounded(t *testing.T) {
 	var log bytes.Buffer
 	s := newScripts(testTable(), slog.New(slog.NewTextHandler(&log, nil)))
 	for i := range 2 * maxSpellings {
-		if s.byText(fmt.Appendf(nil, "release -- %d", i), "") == nil || s.byText(fmt.Appendf(nil, "other%d", i/2), "a-library") != nil {
-			t.Fatalf("script %d is mistaken", i)
+		if s.byText(fmt.Appendf(nil, "release -- %d", i), "") == nil {
+			t.Fatalf("spelling %d of a known script was refused, want it recognised", i)
+		}
+		if s.byText(fmt.Appendf(nil, "other%d", i/2), "a-library") != nil {
+			t.Fatalf("unknown script %d was recognised, want it refused", i/2)
 		}
 	}
 	if lines := strings.Count(log.String(), "a-library"); lines != maxLoggedScripts || len(s.spellings) > maxSpellings {
-		t.Errorf("%d lines in the log, %d spellings", lines, len(s.spellings))
+		t.Errorf("got %d lines in the log and %d spellings, want %d and at most %d", lines, len(s.spellings), maxLoggedScripts, maxSpellings)
 	}
 }
 
@@ -206,7 +210,7 @@ func FuzzReader(f *testing.F) {
 		if _, rest, err := parseCommand(b, nil); err == nil {
 			for end := range len(b) - len(rest) {
 				if _, _, err := parseCommand(b[:end], nil); err != errIncomplete {
-					t.Fatalf("the first %d bytes: %v", end, err)
+					t.Fatalf("error for the first %d bytes = %v, want errIncomplete", end, err)
 				}
 			}
 		}
@@ -215,7 +219,7 @@ func FuzzReader(f *testing.F) {
 		// The cuts decide what a pipeline is, and which of two limits an anonymous client meets first.
 		alike := !strings.Contains(in, "lost") && !strings.Contains(whole.out.String(), "+RESET")
 		if alike && whole.out.String() != cut.out.String() {
-			t.Errorf("at once %q, byte by byte %q", &whole.out, &cut.out)
+			t.Errorf("replies to input byte by byte = %q, want %q as for input at once", &cut.out, &whole.out)
 		}
 	})
 }
@@ -226,14 +230,18 @@ func FuzzScriptTable(f *testing.F) {
 	f.Add("--[[", "1 k")
 	f.Fuzz(func(t *testing.T, text, args string) {
 		hash := plainHash([]byte(text))
-		if plainHash([]byte("-- a\n\t--[[ b\nc ]] "+strings.ReplaceAll(text, `"`, "'")+"\r\n")) != hash || plainHash([]byte("x "+text)) == hash {
-			t.Errorf("%q is mistaken", text)
+		respelled := "-- a\n\t--[[ b\nc ]] " + strings.ReplaceAll(text, `"`, "'") + "\r\n"
+		if got := plainHash([]byte(respelled)); got != hash {
+			t.Errorf("plainHash(%q) = %s, want %s", respelled, got, hash)
+		}
+		if plainHash([]byte("x "+text)) == hash {
+			t.Errorf("plainHash(%q) = %s, want another hash than that of %q", "x "+text, hash, text)
 		}
 		for _, row := range slices.Concat(scriptTable, testTable()) {
 			row.exact = []string{"0"}
 			r, _ := play([]script{row}, strings.NewReader(signIn+encode("EVALSHA 0 "+args)))
 			if got := strings.TrimPrefix(r.out.String(), string(okay)); !strings.HasSuffix(got, "\r\n") {
-				t.Errorf("%s replies %q", row.libraries, got)
+				t.Errorf("%s: reply = %q, want a complete reply", row.libraries, got)
 			}
 		}
 	})

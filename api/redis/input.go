@@ -6,33 +6,39 @@ import (
 )
 
 const (
-	// The buffer for reading grows from readBytes to pipelineBytes while reads fill it, and beyond that only for one large command.
+	// A connection's buffer starts at readBytes, and doubles up to pipelineBytes whenever a read fills it. It grows to largeBytes
+	// only for a single command that does not fit.
 	readBytes     = 2 << 10
 	pipelineBytes = 16 << 10
-	// largeBytes has room for any command. Lock libraries send none above pipelineBytes, so few such buffers are enough.
+	// largeBytes is enough for any command. The commands of lock libraries fit in pipelineBytes, so few large buffers are needed.
 	largeBytes      = (maxArguments + 1) * maxArgumentBytes
 	maxLargeBuffers = 128
 )
 
-// largePlaces has an element for each large buffer of a listener.
-type largePlaces chan struct{}
+// largeBufferSlots is a semaphore that limits how many large buffers the connections of one listener have in total. A
+// connection takes a slot by sending to the channel.
+type largeBufferSlots chan struct{}
 
-// input is what a connection has read and not served yet.
+// input holds the bytes that a connection has read and not served yet. Only the connection's goroutine uses it. An input
+// holds a slot for a large buffer if and only if cap(b) is largeBytes.
 type input struct {
-	b      []byte
-	places largePlaces
+	b     []byte
+	slots largeBufferSlots
 }
 
 func (in *input) large() bool { return cap(in.b) == largeBytes }
 
+// resize moves the bytes to a new buffer, and frees the slot if the old buffer was large. Before resizing to largeBytes, the
+// caller must take a slot.
 func (in *input) resize(size int) {
 	if in.large() {
-		<-in.places
+		<-in.slots
 	}
 	in.b = append(make([]byte, 0, size), in.b...)
 }
 
-// keep drops all but rest, and makes room for the next read. It reports false if no large buffer was free in time.
+// keep drops all bytes except those in the parameter `rest`, and sizes the buffer for the next read. It returns false if it
+// needs a large buffer but gets no slot before the deadline passes or ctx ends.
 func (in *input) keep(ctx context.Context, rest []byte, deadline time.Time) bool {
 	filled := len(in.b) == cap(in.b)
 	in.b = in.b[:copy(in.b, rest)]
@@ -43,7 +49,7 @@ func (in *input) keep(ctx context.Context, rest []byte, deadline time.Time) bool
 		}
 	case len(in.b) == pipelineBytes:
 		select {
-		case in.places <- struct{}{}:
+		case in.slots <- struct{}{}:
 			in.resize(largeBytes)
 		case <-time.After(time.Until(deadline)):
 			return false
@@ -56,7 +62,7 @@ func (in *input) keep(ctx context.Context, rest []byte, deadline time.Time) bool
 	return true
 }
 
-// close frees the place of a large buffer.
+// close drops the buffer, and frees its slot if it has one.
 func (in *input) close() {
 	in.b = in.b[:0]
 	in.resize(0)

@@ -21,7 +21,7 @@ func TestTransactionIsRefusedWhole(t *testing.T) {
 			r, s := play(testTable(), in)
 			wantMatch(t, end, strings.ReplaceAll(r.out.String(), "\r\n", "|"), "+OK|"+strings.Repeat("-ERR …|", 5)+want+"|:1|")
 			if len(s.batches) != 1 || s.batches[0] != 1 {
-				t.Errorf("%s: batches of %v were applied", end, s.batches)
+				t.Errorf("%s: sizes of the applied batches = %v, want [1]", end, s.batches)
 			}
 		}
 	}
@@ -40,7 +40,7 @@ func TestUnfinishedInputHasADeadline(t *testing.T) {
 				time.Sleep(7 * time.Second)
 			}
 			if took := time.Since(began); took != 35*time.Second {
-				t.Errorf("%q: the first write failed after %v", begin, took)
+				t.Errorf("%q: the first write failed after %v, want 35s", begin, took)
 			}
 		})
 	}
@@ -70,11 +70,11 @@ func TestEndlessPipelineHasNoDeadline(t *testing.T) {
 // roomReader notes the size of the latest buffer that it was given.
 type roomReader struct {
 	io.Reader
-	room int
+	capacity int
 }
 
 func (r *roomReader) Read(b []byte) (int, error) {
-	r.room = len(b)
+	r.capacity = len(b)
 	return r.Reader.Read(b)
 }
 
@@ -82,8 +82,11 @@ func TestBufferShrinksAfterALargeCommand(t *testing.T) {
 	t.Parallel()
 	in := &roomReader{Reader: strings.NewReader(signIn + strings.Repeat(largestCommand, 3) + encode("PING"))}
 	r, _ := play(testTable(), in)
-	if want := okay + bulk(info) + bulk(info) + bulk(info) + "+PONG\r\n"; reply(r.out.String()) != want || in.room > pipelineBytes {
-		t.Errorf("a buffer of %d bytes after %.40q", in.room, r.out.String())
+	if want := okay + bulk(info) + bulk(info) + bulk(info) + "+PONG\r\n"; reply(r.out.String()) != want {
+		t.Errorf("replies = %q, want %q", r.out.String(), want)
+	}
+	if in.capacity > pipelineBytes {
+		t.Errorf("read buffer = %d bytes, want at most %d", in.capacity, pipelineBytes)
 	}
 }
 
@@ -91,10 +94,10 @@ func TestBufferShrinksAfterALargeCommand(t *testing.T) {
 func TestLargeCommandsTakeTurns(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		places := make(largePlaces, 1)
+		slots := make(largeBufferSlots, 1)
 		connect := func() (*client, *conn) {
 			near, far := net.Pipe()
-			served := &conn{wire: far, session: new(fakeSession), in: input{places: places}}
+			served := &conn{wire: far, session: new(fakeSession), in: input{slots: slots}}
 			go served.serve(t.Context())
 			c := newClient(t, near)
 			c.want("AUTH key", "OK")
@@ -111,12 +114,15 @@ func TestLargeCommandsTakeTurns(t *testing.T) {
 		io.WriteString(c, largestCommand)
 		must(c.in.Discard(len(bulk(info))))
 		if took := time.Since(began); took != finishTimeout {
-			t.Errorf("the second large command was served after %v", took)
+			t.Errorf("the second large command was served after %v, want %v", took, finishTimeout)
 		}
 		time.Sleep(keyCheckEvery)
 		synctest.Wait()
-		if len(places) != 0 || cap(served.in.b) != readBytes {
-			t.Errorf("an idle connection has %d places and %d bytes", len(places), cap(served.in.b))
+		if len(slots) != 0 {
+			t.Errorf("slots of an idle connection = %d, want 0", len(slots))
+		}
+		if got := cap(served.in.b); got != readBytes {
+			t.Errorf("buffer of an idle connection = %d bytes, want %d", got, readBytes)
 		}
 	})
 }

@@ -239,7 +239,7 @@ func TestServe(t *testing.T) {
 		second.want(auth, "-ERR busy: there are too many connections…")
 		second.wantClosed()
 		first.Close()
-		waitFor(t, "a place", func() bool { return dial(t, addr).do(auth) == "OK" })
+		waitFor(t, "a free slot", func() bool { return dial(t, addr).do(auth) == "OK" })
 	})
 	t.Run("stop", func(t *testing.T) {
 		_, addr, stop := listen(t, n, api.Config{})

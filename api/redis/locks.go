@@ -8,10 +8,11 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// form makes the reply to a result without a problem.
+// form turns the result of an operation into its reply. It is called only for a result without a problem.
 type form func(api.LockResult) reply
 
-// replies is the form with one reply if the operation was done, one if another client holds the lock, and one for all else.
+// replies returns a form that chooses among three replies: `done` if the operation has changed the lock, `held` if another
+// client holds the lock, and `otherwise` in all other cases.
 func replies(done, held, otherwise reply) form {
 	return func(r api.LockResult) reply {
 		switch {
@@ -38,7 +39,8 @@ func valueOrNull(r api.LockResult) reply {
 	return bulk(r.Value)
 }
 
-// restOfLease is the form of TTL and PTTL, which round to the nearest unit.
+// restOfLease returns the form for the commands TTL and PTTL. They reply with the remaining lease, rounded to the nearest
+// multiple of unitMs.
 func restOfLease(unitMs int64) form {
 	return func(r api.LockResult) reply {
 		switch {
@@ -58,42 +60,45 @@ var (
 	invalidLease = refusal("invalid expire time: a lease is a whole number above 0")
 )
 
-// set serves SET key value NX [PX ms | EX seconds]. In place of NX, ShedLock sends XX and Spring sends IFEQ value, to extend a
-// lease. Neither can change the value: unlike in Redis, XX leaves the lock of another holder alone.
+// set serves SET key value NX [PX ms | EX seconds]. To extend a lease, the library ShedLock sends XX in place of NX, and
+// Spring sends "IFEQ value". Both options extend the lease only if the lock already has the given value, and they never
+// change that value. So, unlike in Redis, XX does not overwrite the lock of another holder.
 func (c *conn) set(args [][]byte) reply {
 	op := api.LockOp{Action: api.LockAcquire, Key: string(args[0]), Value: string(args[1]), LeaseMs: fsm.NeverMs}
-	conditions := 0
-	for i := 2; i < len(args); i++ {
-		var unitMs int64
-		switch string(upper(args[i])) {
-		case "NX":
+	conditions := 0 // the number of NX, XX and IFEQ
+	for options := args[2:]; len(options) > 0; {
+		name := string(upper(options[0]))
+		hasArgument := len(options) >= 2
+		isFirstLease := (name == "PX" || name == "EX") && op.LeaseMs == fsm.NeverMs
+		switch {
+		case name == "NX":
 			conditions++
-			continue
-		case "XX":
+			options = options[1:]
+		case name == "XX":
 			conditions++
 			op.Action = api.LockExtend
-			continue
-		case "IFEQ":
-			if i++; i == len(args) || string(args[i]) != op.Value {
-				return onlyLocks
+			options = options[1:]
+		case name == "IFEQ" && hasArgument && string(options[1]) == op.Value:
+			conditions++
+			op.Action = api.LockExtend
+			options = options[2:]
+		case isFirstLease && hasArgument:
+			unitMs := int64(1)
+			if name == "EX" {
+				unitMs = 1_000
 			}
-			conditions++
-			op.Action = api.LockExtend
-			continue
-		case "PX":
-			unitMs = 1
-		case "EX":
-			unitMs = 1_000
-		}
-		if i++; unitMs == 0 || i == len(args) || op.LeaseMs != fsm.NeverMs {
+			var ok bool
+			if op.LeaseMs, ok = parseLease(options[1], unitMs); !ok {
+				return invalidLease
+			}
+			options = options[2:]
+		default:
 			return onlyLocks
 		}
-		var ok bool
-		if op.LeaseMs, ok = parseLease(args[i], unitMs); !ok {
-			return invalidLease
-		}
 	}
-	if conditions != 1 || op.Action == api.LockExtend && op.LeaseMs == fsm.NeverMs {
+
+	extendsWithoutLease := op.Action == api.LockExtend && op.LeaseMs == fsm.NeverMs
+	if conditions != 1 || extendsWithoutLease {
 		return onlyLocks
 	}
 	return c.queue(op, okayOrNull)
@@ -103,7 +108,8 @@ func (c *conn) setNX(args [][]byte) reply {
 	return c.queue(api.LockOp{Action: api.LockAcquire, Key: string(args[0]), Value: string(args[1]), LeaseMs: fsm.NeverMs}, oneOrZero)
 }
 
-// parseLease reads a number above 0. A lease that is too long stays so, and does not overflow.
+// parseLease reads a positive number of units, and returns it in milliseconds. It caps a huge number so that the product
+// cannot overflow, but still exceeds the longest lease.
 func parseLease(text []byte, unitMs int64) (ms int64, ok bool) {
 	n, err := strconv.ParseInt(string(text), 10, 64)
 	return min(n, fsm.MaxLeaseMs+1) * unitMs, err == nil && n > 0
@@ -119,36 +125,42 @@ func onKey(action api.LockAction, f form) command {
 	}}
 }
 
-// queue keeps an operation until the commands that have arrived with it are read, so that they can share a log entry.
+// queue holds an operation back until all commands that arrived with it have been parsed, so that they can share a log
+// entry.
 func (c *conn) queue(op api.LockOp, f form) reply {
 	if fault := op.Fault(); fault != "" {
 		return refusal("%s", fault)
 	}
 	op.Database = c.database
-	c.ops, c.forms = append(c.ops, op), append(c.forms, f)
+	c.ops = append(c.ops, op)
+	c.forms = append(c.forms, f)
 	return queued
 }
 
 // applyQueued applies the queued operations, and adds their replies.
 func (c *conn) applyQueued() {
 	for at := 0; at < len(c.ops); {
-		for _, r := range c.apply(c.ops[at : at+api.LockBatch(c.ops[at:])]) {
+		size := api.LockBatch(c.ops[at:])
+		for _, r := range c.apply(c.ops[at : at+size]) {
 			c.add(c.replyTo(r, c.forms[at]))
 			at++
 		}
 	}
-	c.ops, c.forms = c.ops[:0], c.forms[:0]
+	c.ops = c.ops[:0]
+	c.forms = c.forms[:0]
 }
 
-// pipeline is what happened to the commands that have arrived together. A client may repeat all of them after TRYAGAIN, so it
-// gets that reply only if none was applied, and none is applied afterwards.
+// pipeline is the state of the commands that have arrived together. The reply TRYAGAIN says that there is no leader. A
+// client that gets it for one command may repeat all commands of the pipeline, so none of them may have taken effect.
+// Therefore the client gets TRYAGAIN only if no earlier command of the pipeline was applied, and the remaining commands are
+// then refused, too.
 type pipeline struct {
 	commands int
 	applied  bool             // a command may have changed something
-	noLeader *api.LockProblem // with which the remaining commands are refused
+	noLeader *api.LockProblem // if set, the remaining commands are refused with this problem
 }
 
-// apply applies a batch. The next call overwrites the results.
+// apply applies a batch. The returned slice is valid only until the next call, which overwrites it.
 func (c *conn) apply(batch []api.LockOp) []api.LockResult {
 	c.results = slices.Grow(c.results[:0], len(batch))[:len(batch)]
 	if c.pipeline.noLeader != nil {

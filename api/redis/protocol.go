@@ -10,7 +10,7 @@ import (
 
 // Limits of a command.
 const (
-	maxArguments     = 16 // with the command's name
+	maxArguments     = 16 // including the command's name
 	maxArgumentBytes = 8 << 10
 	maxLengthDigits  = 10
 )
@@ -21,9 +21,11 @@ var (
 	errTooLarge   = fmt.Errorf("a command has at most %d arguments of %d bytes", maxArguments, maxArgumentBytes)
 )
 
-// parseCommand appends the arguments of the first command in b to args. They alias b. There is at least one.
+// parseCommand appends the arguments of the first command in b to args. There is at least one argument, and all of them
+// point into b.
 //
-// Inline commands are refused: with them, a web page could hide commands in an HTTP request to this port.
+// It refuses Redis's inline commands, which are plain lines of text. Otherwise a web page could hide commands in an HTTP
+// request to this port.
 func parseCommand(b []byte, args [][]byte) (_ [][]byte, rest []byte, err error) {
 	count, b, err := parseLength(b, '*', maxArguments)
 	if err != nil {
@@ -58,7 +60,8 @@ func parseLength(b []byte, mark byte, most int) (n int, rest []byte, err error) 
 		if b[i] < '0' || b[i] > '9' || i > maxLengthDigits {
 			return 0, nil, errNotRESP
 		}
-		if n = 10*n + int(b[i]-'0'); n > most {
+		n = 10*n + int(b[i]-'0')
+		if n > most {
 			return 0, nil, errTooLarge
 		}
 	}
@@ -80,7 +83,7 @@ func skipLineEnd(b []byte, at int) (rest []byte, err error) {
 type reply string
 
 const (
-	// queued is what a command returns whose reply comes from applyQueued.
+	// queued is a placeholder. A command returns it if the real reply will be added later, by applyQueued.
 	queued reply = ""
 
 	okay        reply = "+OK\r\n"
@@ -105,7 +108,8 @@ func joined(items []reply) (all reply) {
 	return all
 }
 
-// failure is an error reply. It may repeat text of the client, in which a line end would begin another reply.
+// failure returns an error reply. It replaces control characters, because the text may quote the client, and a line end
+// would begin another reply.
 func failure(text string) reply {
 	return reply("-" + strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) {
@@ -115,10 +119,10 @@ func failure(text string) reply {
 	}, text) + "\r\n")
 }
 
-// page says what works.
+// page is the URL of the documentation, to which refusals point.
 const page = "https://github.com/syllecta/syllecta/blob/main/docs/REDIS-LOCKS.md"
 
-// refusal is the reply to something that is not served.
+// refusal returns the error reply to a command or an argument that the endpoint does not support.
 func refusal(format string, args ...any) reply {
 	return failure("ERR " + fmt.Sprintf(format, args...) + "; see " + page)
 }

@@ -1,7 +1,8 @@
 package redis
 
-// scriptTable has the scripts that the listener recognises. It holds only their hashes: the texts belong to the libraries.
-// The module test/redis compares the rows with what their scripts do in Redis, and prints missing ones with -write-scripts.
+// scriptTable lists the Lua scripts of lock libraries that the endpoint recognises. It holds only the hashes of the scripts,
+// because their texts belong to the libraries. The module test/redis checks that each row behaves as its script does in
+// Redis. With the flag -write-scripts, that module prints the rows that are missing here.
 var scriptTable = []script{
 	{"Laravel 8.83, redislock 0.9, ShedLock 7.10, redlock-rb, RedLock.net", "436c6eb9061c0fd6bb5eb9f0ccd80873a070bd03",
 		[]string{"647c65a442733a1aa440f99908d249d13b4d6c4a", "cf0e94b2e9ffc7e04395cf88f7583fc309985910",
