@@ -11,7 +11,8 @@ import (
 
 const hidden = "(hidden)"
 
-// shownIf shows a value only if it is valid. Any part of an invalid one may be a password or a secret key.
+// shownIf returns a function that hides a value unless parse accepts it. Any part of an invalid value may be a password or a
+// secret key.
 func shownIf[T any](parse func(string) (T, error)) func(string) string {
 	return func(value string) string {
 		if _, err := parse(value); err != nil {
@@ -21,6 +22,7 @@ func shownIf[T any](parse func(string) (T, error)) func(string) string {
 	}
 }
 
+// shownUnlessIdentity hides a value that is an "identity", which is what the encryption tool age calls a secret key.
 func shownUnlessIdentity(value string) string {
 	if backupfile.IsIdentity(value) {
 		return hidden

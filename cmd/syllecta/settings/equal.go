@@ -10,12 +10,15 @@ import (
 	"github.com/syllecta/syllecta/cluster"
 )
 
-// maxEqualBytes bounds a value that nodes compare, because each reply to a ping carries the value.
+// maxEqualBytes limits the length of a setting's value when nodes compare it, because each reply to a ping carries the
+// value.
 const maxEqualBytes = 200
 
-// equal marks a setting that must be equal on all nodes: otherwise the cluster's behaviour would depend on which node leads.
-// value returns the setting as the node uses it, in one spelling and without a secret. Nodes of different releases compare
-// that text, so a released spelling must stay.
+// equal marks a setting that must be equal on all nodes, because the cluster's behaviour would otherwise depend on which
+// node leads.
+//
+// The function `value` returns the setting as the node uses it, in a canonical spelling and without secrets. Nodes of
+// different releases compare that text, so a spelling must not change once it has been released.
 func equal(value func() string, s setting) setting {
 	s.equal = value
 	return s
@@ -41,13 +44,14 @@ func valueOf[T bool | int](field *T) func() string {
 	return func() string { return fmt.Sprint(*field) }
 }
 
-// timeOf spells a length of time in its largest whole unit.
+// timeOf returns a function that formats a duration in the largest unit that divides it evenly.
 func timeOf(field *time.Duration) func() string {
 	return func() string {
-		for _, unit := range []struct {
+		units := []struct {
 			length time.Duration
 			name   string
-		}{{24 * time.Hour, "d"}, {time.Hour, "h"}, {time.Minute, "m"}} {
+		}{{24 * time.Hour, "d"}, {time.Hour, "h"}, {time.Minute, "m"}}
+		for _, unit := range units {
 			if *field%unit.length == 0 {
 				return fmt.Sprint(int64(*field/unit.length), unit.name)
 			}
@@ -56,7 +60,7 @@ func timeOf(field *time.Duration) func() string {
 	}
 }
 
-// setOf spells a list in which order and repetition mean nothing.
+// setOf returns a function that formats a list as a set: sorted, and without duplicates.
 func setOf[T any](field *[]T) func() string {
 	return func() string {
 		if len(*field) == 0 {
@@ -78,7 +82,8 @@ func (n *Node) publicURL() string {
 	return n.API.PublicURL.String()
 }
 
-// hasCallbackProxy leaves out the URL: each zone may have its own proxy, and the URL may have a password.
+// hasCallbackProxy returns only whether a proxy is set. Nodes do not compare its URL, because each zone may have its own
+// proxy, and the URL may have a password.
 func (n *Node) hasCallbackProxy() string {
 	if n.CallbackProxy == nil {
 		return "none"

@@ -10,7 +10,7 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/tomlfile"
 )
 
-// maxKeyBytes is far longer than the name of any setting. An error shows no more of a key.
+// maxKeyBytes limits how much of a key an error shows. It is far longer than the name of any setting.
 const maxKeyBytes = 200
 
 // readFile returns the values of a configuration file by their keys.
@@ -22,13 +22,16 @@ func readFile(path string) (map[string]any, error) {
 	return flatten(file.Values), nil
 }
 
-// flatten replaces a table by its first key, such as http.addr. No setting is nested, so that key is then refused.
+// flatten prepares nested TOML tables for an error message. No setting is nested, so such a table is always a mistake.
+// flatten replaces the table by its alphabetically first entry, under a dotted key such as http.addr. [refuseUnknown] then
+// refuses that key.
 func flatten(parsed map[string]any) map[string]any {
 	flat := make(map[string]any, len(parsed))
 	for key, value := range parsed {
 		for table, _ := value.(map[string]any); len(table) > 0; table, _ = value.(map[string]any) {
 			first := slices.Min(slices.Collect(maps.Keys(table)))
-			if value = table[first]; len(key) < maxKeyBytes {
+			value = table[first]
+			if len(key) < maxKeyBytes {
 				key += "." + first
 			}
 		}
@@ -37,7 +40,7 @@ func flatten(parsed map[string]any) map[string]any {
 	return flat
 }
 
-// valueText returns a value of the file as the text that its flag takes.
+// valueText converts a value of the configuration file to the text that the setting's flag would take.
 func valueText(value any, list bool) string {
 	items, ok := value.([]any)
 	if !ok || !list {

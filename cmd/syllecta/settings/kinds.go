@@ -32,13 +32,16 @@ var namePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
 // IsName reports whether text can name a node or a cluster.
 func IsName(text string) bool { return namePattern.MatchString(text) }
 
-// identifier is a setting with the name of a node or a cluster. It may be empty if there is no default.
+// identifier returns a setting whose value names a node or a cluster. The value may be empty if there is no default.
 func identifier(flag, def, usage string, to *string) setting {
 	return setting{name: flag, unit: "name", def: def, usage: usage,
 		allowed: "1 to 63 letters, digits, dots, dashes or underscores, a letter or digit first",
 		set: func(value string) bool {
 			*to = value
-			return IsName(value) || value == "" && def == ""
+			if value == "" {
+				return def == ""
+			}
+			return IsName(value)
 		}}
 }
 
@@ -53,11 +56,12 @@ func choice(name, def string, choices []string, usage string, to *string) settin
 // OneOf lists words that are allowed: "a, b or c".
 func OneOf(allowed []string) string { return words.OneOf(allowed) }
 
-// whole are the types of whole numbers in settings.
+// whole is the constraint for the integer types of settings.
 type whole interface{ ~int | ~int64 | ~uint64 }
 
 func integer[T whole](name, unit string, def, low, high int64, usage string, to *T) setting {
-	return setting{name: name, unit: unit, def: strconv.FormatInt(def, 10), usage: usage, allowed: wholeNumber(unit, low, high), number: true,
+	return setting{name: name, unit: unit, def: strconv.FormatInt(def, 10), usage: usage,
+		allowed: wholeNumber(unit, low, high), number: true,
 		set: func(value string) bool {
 			n, ok := parseWhole(value, low, high)
 			*to = T(n)
@@ -65,9 +69,11 @@ func integer[T whole](name, unit string, def, low, high int64, usage string, to 
 		}}
 }
 
-// span is a duration, given as a whole number of units from low to high.
+// span returns a setting for a duration that is given as a whole number of units, such as seconds. The parameters low and
+// high bound that number.
 func span(name, units string, def, unit time.Duration, low, high int64, usage string, to *time.Duration) setting {
-	return setting{name: name, unit: units, def: strconv.FormatInt(int64(def/unit), 10), usage: usage, allowed: wholeNumber(units, low, high),
+	return setting{name: name, unit: units, def: strconv.FormatInt(int64(def/unit), 10), usage: usage,
+		allowed: wholeNumber(units, low, high),
 		set: func(value string) bool {
 			n, ok := parseWhole(value, low, high)
 			*to = time.Duration(n) * unit
@@ -75,9 +81,14 @@ func span(name, units string, def, unit time.Duration, low, high int64, usage st
 		}}
 }
 
+// wholeNumber describes the allowed values of an integer setting, for the help and for errors.
 func wholeNumber(unit string, low, high int64) string {
-	or := map[string]string{"bytes": ", or a size such as 1MB", "seconds": ", or a time such as 7d", "milliseconds": ", or a time such as 90s"}
-	return fmt.Sprintf("a whole number from %d to %d%s", low, high, or[unit])
+	alternatives := map[string]string{
+		"bytes":        ", or a size such as 1MB",
+		"seconds":      ", or a time such as 7d",
+		"milliseconds": ", or a time such as 90s",
+	}
+	return fmt.Sprintf("a whole number from %d to %d%s", low, high, alternatives[unit])
 }
 
 func parseWhole(value string, low, high int64) (int64, bool) {
@@ -85,7 +96,7 @@ func parseWhole(value string, low, high int64) (int64, bool) {
 	return n, err == nil && low <= n && n <= high
 }
 
-// duration is a length of time, such as 1m30s or 7d.
+// duration returns a setting for a duration that is given with its unit, such as 1m30s or 7d.
 func duration(name string, def, low, high time.Duration, usage string, to *time.Duration) setting {
 	return setting{name: name, unit: "duration", def: def.String(), usage: usage,
 		allowed: fmt.Sprintf("a time from %v to %v, with a unit such as ms, s, m, h or d", low, high),
@@ -96,7 +107,7 @@ func duration(name string, def, low, high time.Duration, usage string, to *time.
 		}}
 }
 
-// toggle is a boolean setting that is off by default.
+// toggle returns a boolean setting that is off by default.
 func toggle(name, usage string, to *bool) setting {
 	return setting{name: name, unit: "bool", def: "false", usage: usage, allowed: "true or false",
 		choices: []string{"true", "false"}, boolean: true,
@@ -106,13 +117,16 @@ func toggle(name, usage string, to *bool) setting {
 		}}
 }
 
-// address is a host:port. It may be empty if it is optional.
+// address returns a setting for a host:port. The value of an optional setting may be empty.
 func address(name, def string, optional bool, usage string, to *string) setting {
 	return setting{name: name, unit: "host:port", def: def, usage: usage,
 		allowed: "a host or IP address, a colon and a port from 1 to 65535",
 		set: func(value string) bool {
 			*to = value
-			return isHostPort(value) || value == "" && optional
+			if value == "" {
+				return optional
+			}
+			return isHostPort(value)
 		}}
 }
 
@@ -130,11 +144,13 @@ func (n *Node) setJoin(value string) bool {
 	})
 }
 
-// parseList sets a list whose elements are separated by commas. It reports whether all of them are allowed, and not more than most.
-func parseList[T any](value string, most int, to *[]T, parse func(string) (T, bool)) bool {
+// parseList parses a comma-separated list into *to, and skips empty elements. It reports whether every element is valid and
+// the list has no more than limit elements.
+func parseList[T any](value string, limit int, to *[]T, parse func(string) (T, bool)) bool {
 	*to = nil
 	for part := range strings.SplitSeq(value, ",") {
-		if part = input.Value(part); part == "" {
+		part = input.Value(part)
+		if part == "" {
 			continue
 		}
 		element, ok := parse(part)
@@ -143,10 +159,10 @@ func parseList[T any](value string, most int, to *[]T, parse func(string) (T, bo
 		}
 		*to = append(*to, element)
 	}
-	return len(*to) <= most
+	return len(*to) <= limit
 }
 
-// setHTTPAdvertise sets a base URL, or a host:port to which reconcile adds the scheme.
+// setHTTPAdvertise accepts a base URL or a host:port. [Node.reconcile] later adds the scheme to a host:port.
 func (n *Node) setHTTPAdvertise(value string) bool {
 	if value == "" || isHostPort(value) {
 		n.Cluster.HTTPURL = value
@@ -160,13 +176,19 @@ func (n *Node) setHTTPAdvertise(value string) bool {
 	return true
 }
 
-// parseBaseURL returns a URL that has only a scheme and a host, or nil.
+// parseBaseURL parses an http or https URL that has only a scheme and a host. It returns nil for any other value, and for a
+// wildcard host.
 func parseBaseURL(value string) *url.URL {
 	u, err := url.Parse(value)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || isWildcardHost(u.Hostname()) {
+	if err != nil {
 		return nil
 	}
-	if u.User != nil || u.RawQuery != "" || u.Fragment != "" || u.Path != "" && u.Path != "/" {
+	isHTTP := u.Scheme == "http" || u.Scheme == "https"
+	if !isHTTP || isWildcardHost(u.Hostname()) {
+		return nil
+	}
+	hasPath := u.Path != "" && u.Path != "/"
+	if hasPath || u.User != nil || u.RawQuery != "" || u.Fragment != "" {
 		return nil
 	}
 	return &url.URL{Scheme: u.Scheme, Host: u.Host}
@@ -182,7 +204,8 @@ func (n *Node) setPublicURL(value string) bool {
 
 const maxTrustedProxies = 256
 
-// setTrustedProxies refuses a range of all addresses, with which every client could choose its own.
+// setTrustedProxies sets addresses and ranges of addresses. It refuses the range of all addresses, because every client
+// could then forge its address in X-Forwarded-For.
 func (n *Node) setTrustedProxies(value string) bool {
 	return parseList(value, maxTrustedProxies, &n.API.TrustedProxies, func(text string) (netip.Prefix, bool) {
 		if addr, err := netip.ParseAddr(text); err == nil {
@@ -232,8 +255,8 @@ func isLoopback(hostPort string) bool {
 	return err == nil && ip.Unmap().IsLoopback()
 }
 
-// setCallbackAllowCIDR sets ranges of addresses. It refuses a range with bits after its prefix, such as 10.1.2.3/8: a smaller
-// one may have been meant.
+// setCallbackAllowCIDR sets ranges of addresses. It refuses a range whose host bits are set, such as 10.1.2.3/8, because the
+// operator may have meant a smaller range.
 func (n *Node) setCallbackAllowCIDR(value string) bool {
 	return parseList(value, delivery.MaxAllowedPrefixes, &n.CallbackAllowCIDR, func(text string) (netip.Prefix, bool) {
 		prefix, err := netip.ParsePrefix(text)
@@ -241,10 +264,11 @@ func (n *Node) setCallbackAllowCIDR(value string) bool {
 	})
 }
 
-// setCallbackPorts sets at least one port.
+// setCallbackPorts sets a list of ports, which must not be empty.
 func (n *Node) setCallbackPorts(value string) bool {
-	return parseList(value, delivery.MaxPorts, &n.CallbackPorts, func(text string) (uint16, bool) {
+	valid := parseList(value, delivery.MaxPorts, &n.CallbackPorts, func(text string) (uint16, bool) {
 		port, err := strconv.ParseUint(text, 10, 16)
 		return uint16(port), err == nil && port > 0
-	}) && len(n.CallbackPorts) > 0
+	})
+	return valid && len(n.CallbackPorts) > 0
 }

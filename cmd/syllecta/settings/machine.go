@@ -13,17 +13,21 @@ import (
 )
 
 const (
-	// serviceVariable is set by the systemd unit. It turns on the defaults of a machine.
+	// serviceVariable is set by the systemd unit. It turns on the defaults that [machine.fillIn] adds.
 	serviceVariable = "SYLLECTA_SYSTEMD"
-	// hostNameFile is the file of the data directory that has the host name from which the defaults were derived.
+	// hostNameFile, in the data directory, records the host name from which the defaults were derived.
 	hostNameFile = "host-name"
 )
 
-// machine has what the defaults of the systemd service depend on.
+// machine holds the inputs for the defaults of the systemd service.
 type machine struct {
 	hostName func() (string, error)
 	dataDir  string
-	// upgraded is a file that the package creates when it replaces a unit whose variables won over the settings file.
+	// upgraded is the path of a marker file.
+	//
+	// An older version of the systemd unit set the node's id, directory and addresses in environment variables, which
+	// overrode the settings file. The installation package creates the marker when it replaces such a unit. While the marker
+	// exists, the defaults of fillIn override the settings file in the same way, so that the node keeps those values.
 	upgraded string
 }
 
@@ -36,23 +40,27 @@ func (m machine) fillIn(values map[string]given) (host string, err error) {
 	}
 	_, err = os.Lstat(m.upgraded)
 	upgraded := err == nil
+
 	set := func(key, value string) {
-		switch had, isGiven := values[key]; {
-		case !isGiven:
+		had, isGiven := values[key]
+		if !isGiven {
 			values[key] = given{value: value, name: "the default of " + key}
-		case had.inFile && upgraded:
+		} else if had.inFile && upgraded {
 			values[key] = given{value: value, name: m.upgraded}
 		}
 	}
 	set("data_dir", m.dataDir)
 
-	// The node itself reports a path that is wrong, or a directory that it cannot read.
+	// Ignore errors here: the node itself reports a wrong path, or a directory that it cannot read.
 	dir, _ := input.Path(values["data_dir"].value)
 	id, _, _ := cluster.IdentityIn(dir)
 	kept, _ := os.ReadFile(filepath.Join(dir, hostNameFile))
+
+	// Keep the former host name if only its domain or its case has changed.
 	former := strings.TrimSpace(string(kept))
-	if had, isGiven := values["node_id"]; upgraded && (!isGiven || had.inFile) {
-		former = cmp.Or(former, id) // the earlier unit took the host name as the id
+	givenID, isGiven := values["node_id"]
+	if upgraded && (!isGiven || givenID.inFile) {
+		former = cmp.Or(former, id) // the older unit used the host name as the id
 	}
 	if former != "" && strings.EqualFold(withoutDomain(former), withoutDomain(host)) {
 		host = former
@@ -73,8 +81,8 @@ func withoutDomain(host string) string {
 	return name
 }
 
-// KeepHostName saves the host name from which the systemd service has derived its addresses, so that a new domain does not change them.
-// For any other node it does nothing.
+// KeepHostName saves the host name from which the systemd service has derived its addresses, so that a change of the
+// machine's domain does not change those addresses. It does nothing for a node that is not run by that service.
 func (n *Node) KeepHostName() error {
 	path := filepath.Join(n.Cluster.DataDir, hostNameFile)
 	if kept, _ := os.ReadFile(path); n.hostName == "" || string(kept) == n.hostName+"\n" {

@@ -2,8 +2,8 @@ package settings
 
 import "github.com/syllecta/syllecta/internal/input"
 
-// Plain returns a value of a unit in its one plain spelling: 1000 for 1 kB, true for Yes. It is for settings and all other flags.
-// A value of a unit that it does not know only loses the spaces and quotes around it.
+// Plain returns the canonical spelling of a value of the given unit: "1 kB" becomes "1000", and "Yes" becomes "true". It is
+// used for settings and for all other flags. For an unknown unit, Plain only removes the spaces and quotes around the value.
 func Plain(unit, text string) (string, error) { return input.Plain(unit, text) }
 
 func (s setting) plain(text string) (string, error) {

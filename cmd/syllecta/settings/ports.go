@@ -7,7 +7,8 @@ import (
 	"syscall"
 )
 
-// Listen opens the port of the HTTP API, and tries the others that the node needs. If one is in use, the error names its setting.
+// Listen opens the port of the HTTP API, after checking that the ports for Raft and gossip are free, too. If a port is in
+// use, the error names its setting.
 func (n *Node) Listen() (net.Listener, error) {
 	for _, port := range []struct{ network, address, setting string }{
 		{"tcp", n.HTTPAddr, "http-addr"},
@@ -29,7 +30,7 @@ func (n *Node) Listen() (net.Listener, error) {
 	return listener, nil
 }
 
-// ListenForLocks opens the port of the lock listener. It returns nil if that is off.
+// ListenForLocks opens the port of the Redis-compatible endpoint. It returns nil if the endpoint is off.
 func (n *Node) ListenForLocks() (net.Listener, error) {
 	if n.RedisAddr == "" {
 		return nil, nil
@@ -53,7 +54,8 @@ func portError(err error, address, setting string) error {
 	return fmt.Errorf("--%s: %w", setting, err)
 }
 
-// TryPort listens at an address for a moment, and returns an error if it is in use. The network is tcp or udp.
+// TryPort listens at an address for a moment, and returns an error if the address is in use. The parameter network is "tcp"
+// or "udp".
 func TryPort(network, address string) error {
 	if network == "udp" {
 		conn, err := net.ListenPacket(network, address)

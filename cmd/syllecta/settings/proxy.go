@@ -6,7 +6,7 @@ import (
 	"github.com/syllecta/syllecta/api/webhook/delivery"
 )
 
-// setCallbackProxy sets the outgoing proxy; "" is none.
+// setCallbackProxy sets the outgoing proxy. An empty value means no proxy.
 func (n *Node) setCallbackProxy(value string) bool {
 	var err error
 	if value != "" {
@@ -15,7 +15,8 @@ func (n *Node) setCallbackProxy(value string) bool {
 	return err == nil
 }
 
-// shownProxy returns a proxy's URL without its credentials. It shows nothing of an invalid one, any part of which may be a password.
+// shownProxy returns a proxy's URL without its credentials. It hides an invalid URL completely, because any part of that may
+// be a password.
 func shownProxy(value string) string {
 	u, err := delivery.ParseProxyURL(value)
 	if err != nil {
@@ -27,7 +28,8 @@ func shownProxy(value string) string {
 
 // reconcileProxy refuses settings of the outgoing proxy that would have no effect.
 func (n *Node) reconcileProxy(named func(string) string) error {
-	proxy, file := n.CallbackProxy, n.CallbackProxyPasswordFile
+	proxy := n.CallbackProxy
+	file := n.CallbackProxyPasswordFile
 	if proxy == nil && n.CallbackProxyResolves {
 		return fmt.Errorf("%s: also needs --callback-proxy", named("callback-proxy-resolves"))
 	}
@@ -35,10 +37,12 @@ func (n *Node) reconcileProxy(named func(string) string) error {
 		return nil
 	}
 	if proxy == nil || proxy.User.Username() == "" {
-		return fmt.Errorf("%s: also needs --callback-proxy with a user, as http://user@host:3128", named("callback-proxy-password-file"))
+		return fmt.Errorf("%s: also needs --callback-proxy with a user, as http://user@host:3128",
+			named("callback-proxy-password-file"))
 	}
 	if _, given := proxy.User.Password(); given {
-		return fmt.Errorf("%s: %s has a password already; leave out one of the two", named("callback-proxy-password-file"), named("callback-proxy"))
+		return fmt.Errorf("%s: %s has a password already; leave out one of the two",
+			named("callback-proxy-password-file"), named("callback-proxy"))
 	}
 	return nil
 }

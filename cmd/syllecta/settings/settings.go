@@ -1,7 +1,7 @@
 // Package settings has the settings of a node: `syllecta server` takes them from flags, the environment and a file.
 //
-// The table is the one place that knows them. Flags, environment names, keys of the file, help and the check of each value are
-// all made from its rows.
+// One table, in table.go, defines all settings. A setting's flag, environment variable, key in the file, help text and
+// validation are all derived from its row in that table.
 package settings
 
 import (
@@ -24,13 +24,13 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/bucket"
 )
 
-// Node has the checked settings of a node, with defaults filled in. Cluster and API have those that configure these packages.
+// Node has the checked settings of a node, with defaults filled in. Cluster and API configure the packages cluster and api.
 type Node struct {
 	Cluster cluster.Config
 	API     api.Config
 
 	HTTPAddr                  string
-	RedisAddr                 string // of the lock listener; "" if it is off
+	RedisAddr                 string // of the Redis-compatible endpoint; "" if it is off
 	HTTPCertFile, HTTPKeyFile string // both or none
 	AdminTokenFile            string
 	OperatorTokenFile         string
@@ -39,32 +39,37 @@ type Node struct {
 	KeepLoopbackAnswers       bool
 	CallbackAllowCIDR         []netip.Prefix
 	CallbackPorts             []uint16
-	CallbackProxy             *url.URL // nil is none; it may have a password
+	CallbackProxy             *url.URL // nil without a proxy; the URL may have a password
 	CallbackProxyPasswordFile string
 	CallbackProxyResolves     bool
 	AllowPublicPlaintext      bool
-	Bootstrap                 bool // BootstrapExpect is then 1
+	Bootstrap                 bool // if it is set, Cluster.BootstrapExpect is 1
 
-	BackupURL            string // "" is no bucket
+	BackupURL            string // "" if backups go to no bucket
 	BackupRecipients     []string
 	BackupRecipientsFile string
 	S3                   bucket.Options
 
-	MemoryLimit int64 // bytes; 0 leaves it to the environment
+	MemoryLimit int64 // in bytes; with 0, the limits of the system apply
 	LogLevel    string
 	LogFormat   string
 
-	// Changed are the settings that differ from their defaults, as they were understood.
+	// Changed lists the settings that differ from their defaults, in their canonical spelling and without secrets.
 	Changed []slog.Attr
-	// Unknown are the variables of the environment that look like settings and are none, each with the nearest name.
+	// Unknown lists the environment variables that begin with SYLLECTA_ but name no setting. It maps each of them to the
+	// most similar valid name.
 	Unknown map[string]string
-	// Overridden are the keys of the file whose values do not apply, each with the flag, variable or file that wins.
+	// Overridden lists the keys in the configuration file whose values are overridden. It maps each key to the flag,
+	// environment variable or other file that overrides it.
 	Overridden map[string]string
 
-	hostName string // see machine.fillIn
+	// hostName is set only if the node runs as the systemd service. That service derives some defaults, such as the
+	// advertised addresses, from the machine's host name (see machine.fillIn). hostName is the name that was used.
+	hostName string
 }
 
-// flagValue is a setting on the command line. It stays text until all sources have been read.
+// flagValue is the value of a setting's flag. It is not parsed until the flags, the environment and the file have all been
+// read.
 type flagValue struct {
 	setting setting
 	value   string
@@ -74,7 +79,8 @@ func (f *flagValue) String() string   { return f.value }
 func (f *flagValue) Type() string     { return f.setting.unit }
 func (f *flagValue) IsBoolFlag() bool { return f.setting.boolean }
 
-// ReadsAllSpellings tells the command line to pass the value on as it was typed.
+// ReadsAllSpellings is a marker method. Package cli normally converts a flag's value to a plain spelling before it sets the
+// flag. The marker makes it pass the value on as it was typed, because the settings do that conversion themselves.
 func (*flagValue) ReadsAllSpellings() {}
 
 func (f *flagValue) Set(value string) error {
@@ -99,23 +105,24 @@ func AddFlags(cmd *cobra.Command, names ...string) {
 			continue
 		}
 		flag := cmd.Flags().VarPF(&flagValue{setting: s}, s.name, "", s.help())
-		if subject = cmp.Or(subjects[s.name], subject); len(names) == 0 { // a few flags need no headings
+		subject = cmp.Or(subjects[s.name], subject)
+		if len(names) == 0 { // a few flags need no headings
 			flag.Annotations = map[string][]string{"subject": {subject}}
 		}
 		if s.boolean {
 			flag.NoOptDefVal = "true"
 		}
 		if len(s.choices) > 0 {
-			// It fails only for a flag that does not exist or was registered twice, which a test would show.
+			// The registration fails only for a flag that does not exist or was registered twice, which a test would show.
 			_ = cmd.RegisterFlagCompletionFunc(s.name, cobra.FixedCompletions(s.choices, cobra.ShellCompDirectiveNoFileComp))
 		}
 	}
 }
 
-// CommandLine writes settings, by their names, as flags. It leaves out those that have their default.
+// CommandLine formats settings as flags. The keys of values are flag names. Settings at their default are left out.
 func CommandLine(values map[string]string) string {
 	var flags []string
-	for _, s := range table { // for its order
+	for _, s := range table { // the table gives the order
 		if value, ok := values[s.name]; ok && value != s.def {
 			flags = append(flags, "--"+s.name+" "+value)
 		}
@@ -123,56 +130,45 @@ func CommandLine(values map[string]string) string {
 	return strings.Join(flags, " ")
 }
 
-// given is the value of a setting, with the setting's name as its source spells it.
+// given is a value that the operator has given for a setting. The field `name` is the setting's name as it is spelled where
+// the value came from: on the command line, in the environment or in the file.
 type given struct {
 	value, name string
 	inFile      bool
 }
 
-// Load reads all sources and checks every value. A flag wins over the environment, the environment over the file, the file over
-// the default. An error names the setting as it was spelled.
+// Load reads the settings from the flags, the environment and the file, and checks every value. A flag wins over the
+// environment, the environment wins over the file, and the file wins over the default. An error names the setting as the
+// operator has spelled it.
 func Load(flags *pflag.FlagSet, environ []string, configFile string) (Node, error) {
 	return thisMachine.load(flags, environ, configFile)
 }
 
 func (m machine) load(flags *pflag.FlagSet, environ []string, configFile string) (Node, error) {
-	values := map[string]given{} // by the setting's key
-	if configFile != "" {
-		inFile, err := readFile(configFile)
-		if err != nil {
-			return Node{}, fmt.Errorf("cannot read the configuration file %s: %w", configFile, err)
-		}
-		if err := refuseUnknown(slices.Sorted(maps.Keys(inFile)), configFile); err != nil {
-			return Node{}, err
-		}
-		for _, s := range table {
-			if value, ok := inFile[s.key()]; ok {
-				values[s.key()] = given{valueText(value, s.list), s.key() + " in " + configFile, true}
-			}
-		}
+	ofFile, err := givenInFile(configFile)
+	if err != nil {
+		return Node{}, err
 	}
-	ofFile := maps.Clone(values)
+
+	values := maps.Clone(ofFile)
 	variables := variablesOf(environ)
-	for _, s := range table {
-		for _, name := range []string{s.alias, s.env()} {
-			if value, ok := variables[name]; ok {
-				values[s.key()] = given{value: value, name: name}
-			}
-		}
-		if flag := flags.Lookup(s.name); flag != nil && flag.Changed {
-			values[s.key()] = given{value: flag.Value.String(), name: "--" + s.name}
-		}
-	}
+	applyVariables(values, variables)
+	applyFlags(values, flags)
+
 	var host string
 	if variables[serviceVariable] != "" {
-		var err error
 		if host, err = m.fillIn(values); err != nil {
 			return Node{}, err
 		}
 	}
+
 	n, err := checked(values)
-	n.Unknown, n.Overridden, n.hostName = unknownVariables(environ), overridden(ofFile, values), host
-	if err != nil { // a misspelt name may be the reason, and there will be no log to say so
+	n.Unknown = unknownVariables(environ)
+	n.Overridden = overridden(ofFile, values)
+	n.hostName = host
+	if err != nil {
+		// A misspelt variable may be the cause of the error. A node logs unknown variables when it starts, but this node
+		// will not start, so the error must name them.
 		for _, name := range slices.Sorted(maps.Keys(n.Unknown)) {
 			err = fmt.Errorf("%w; %s is unknown, did you mean %s?", err, name, n.Unknown[name])
 		}
@@ -180,7 +176,51 @@ func (m machine) load(flags *pflag.FlagSet, environ []string, configFile string)
 	return n, err
 }
 
-// overridden returns the keys of the file that have another value in the end, each with the source of that value.
+// givenInFile returns the settings of a configuration file, by their keys. If configFile is "", the map is empty but not nil.
+func givenInFile(configFile string) (map[string]given, error) {
+	values := map[string]given{}
+	if configFile == "" {
+		return values, nil
+	}
+
+	inFile, err := readFile(configFile)
+	if err != nil {
+		return nil, fmt.Errorf("cannot read the configuration file %s: %w", configFile, err)
+	}
+	if err := refuseUnknown(slices.Sorted(maps.Keys(inFile)), configFile); err != nil {
+		return nil, err
+	}
+
+	for _, s := range table {
+		if value, ok := inFile[s.key()]; ok {
+			values[s.key()] = given{value: valueText(value, s.list), name: s.key() + " in " + configFile, inFile: true}
+		}
+	}
+	return values, nil
+}
+
+// applyVariables overrides values with the settings in the environment. A setting's own variable wins over its alias.
+func applyVariables(values map[string]given, variables map[string]string) {
+	for _, s := range table {
+		for _, name := range []string{s.alias, s.env()} {
+			if value, ok := variables[name]; ok {
+				values[s.key()] = given{value: value, name: name}
+			}
+		}
+	}
+}
+
+// applyFlags overrides values with the settings on the command line.
+func applyFlags(values map[string]given, flags *pflag.FlagSet) {
+	for _, s := range table {
+		if flag := flags.Lookup(s.name); flag != nil && flag.Changed {
+			values[s.key()] = given{value: flag.Value.String(), name: "--" + s.name}
+		}
+	}
+}
+
+// overridden returns the value of [Node.Overridden]. It finds the settings whose final value differs from the value in the
+// configuration file, and maps the key of each to the origin of its final value.
 func overridden(ofFile, values map[string]given) map[string]string {
 	winners := map[string]string{}
 	for key, lost := range ofFile {
@@ -194,16 +234,21 @@ func overridden(ofFile, values map[string]given) map[string]string {
 	return winners
 }
 
-// otherVariables are those of the unit and the other verbs, and those that Kubernetes makes for a Service whose name begins with syllecta.
-var otherVariables = regexp.MustCompile(`^SYLLECTA_(SERVER|API_KEY|ADMIN_TOKEN|CA_FILE|IDENTITY_FILE|FENCE|SYSTEMD)$|_SERVICE_(HOST|PORT)|_PORT_\d`)
+// otherVariables matches variables that have the prefix of a setting, but another purpose. The systemd unit and the other commands
+// use some of them, and Kubernetes creates the rest for each Service whose name begins with syllecta.
+var otherVariables = regexp.MustCompile(
+	`^SYLLECTA_(SERVER|API_KEY|ADMIN_TOKEN|CA_FILE|IDENTITY_FILE|FENCE|SYSTEMD)$|_SERVICE_(HOST|PORT)|_PORT_\d`)
 
+// unknownVariables returns the value of [Node.Unknown] for an environment.
 func unknownVariables(environ []string) (nearest map[string]string) {
 	var known []string
 	for _, s := range table {
 		known = append(known, s.env())
 	}
+
 	for _, variable := range environ {
 		name, value, _ := strings.Cut(variable, "=")
+		// Kubernetes also creates a variable such as NAME_PORT=tcp://… for each Service.
 		ofService := strings.HasSuffix(name, "_PORT") && strings.Contains(value, "://")
 		if !strings.HasPrefix(name, envPrefix) || slices.Contains(known, name) || otherVariables.MatchString(name) || ofService {
 			continue
@@ -216,7 +261,8 @@ func unknownVariables(environ []string) (nearest map[string]string) {
 	return nearest
 }
 
-// variablesOf returns the variables of an environment by their names. None has the name "", which stands for no alias.
+// variablesOf returns the variables of an environment by their names. It drops a variable with an empty name, which would
+// match every setting that has no alias.
 func variablesOf(environ []string) map[string]string {
 	variables := map[string]string{}
 	for _, variable := range environ {
@@ -247,22 +293,27 @@ func checked(values map[string]given) (Node, error) {
 			n.Changed = append(n.Changed, slog.String(s.key(), s.show(plain)))
 		}
 	}
+
 	if _, ok := values["default_ttl_seconds"]; !ok {
-		n.API.DefaultTTL = min(n.API.DefaultTTL, n.API.MaxRecordTTL) // a maximum below the default TTL lowers that, too
+		n.API.DefaultTTL = min(n.API.DefaultTTL, n.API.MaxRecordTTL) // a low maximum also lowers the default
 	}
 	if _, ok := values["followers"]; !ok && n.API.PublicURL != nil {
-		n.API.Followers = api.FollowersForward // behind a proxy, a redirect leads to an address that clients cannot reach
+		// A public URL means that the nodes are behind a proxy or a load balancer. A redirect would send clients to the
+		// leader's own address, which they cannot reach, so followers forward requests instead.
+		n.API.Followers = api.FollowersForward
 		n.API.RedirectIfUnreachable = true
 	}
 	n.Cluster.Settings = n.equalSettings()
 	return n, n.reconcile(spell)
 }
 
-// reconcile fills in defaults that depend on other settings, and checks the settings against each other.
+// reconcile fills in defaults that depend on other settings, and checks the settings against each other. spell returns a
+// setting's name as the operator has spelled it.
 func (n *Node) reconcile(spell func(setting) string) error {
 	if n.API.FailedAuthPerSecond == 0 {
-		n.API.FailedAuthPerSecond = api.NoLimit // where 0 is the default
+		n.API.FailedAuthPerSecond = api.NoLimit // in api.Config, 0 would mean the default
 	}
+
 	named := func(name string) string {
 		row, _ := settingNamed(name)
 		return spell(row)
@@ -274,9 +325,16 @@ func (n *Node) reconcile(spell func(setting) string) error {
 		return fmt.Errorf("%s: %d is not allowed; it must not exceed %s, which is %d", named("default-ttl-seconds"),
 			int64(n.API.DefaultTTL.Seconds()), named("max-record-ttl-seconds"), int64(n.API.MaxRecordTTL.Seconds()))
 	}
-	for _, step := range []func(func(string) string) error{
-		n.reconcileFiles, n.reconcileHTTP, n.reconcileNodeAddresses, n.refusePublicPlaintext, n.reconcileForming, n.reconcileProxy,
-	} {
+
+	steps := []func(named func(string) string) error{
+		n.reconcileFiles,
+		n.reconcileHTTP,
+		n.reconcileNodeAddresses,
+		n.refusePublicPlaintext,
+		n.reconcileBootstrap,
+		n.reconcileProxy,
+	}
+	for _, step := range steps {
 		if err := step(named); err != nil {
 			return err
 		}
@@ -284,13 +342,14 @@ func (n *Node) reconcile(spell func(setting) string) error {
 	return nil
 }
 
-// reconcileFiles refuses a certificate without its key, and the like.
+// reconcileFiles refuses an incomplete group of TLS files, such as a certificate without its key.
 func (n *Node) reconcileFiles(named func(string) string) error {
 	for _, group := range [][]struct{ name, value string }{
 		{{"node-ca-file", n.Cluster.NodeCAFile}, {"node-cert-file", n.Cluster.NodeCertFile}, {"node-key-file", n.Cluster.NodeKeyFile}},
 		{{"http-cert-file", n.HTTPCertFile}, {"http-key-file", n.HTTPKeyFile}},
 	} {
-		given, missing := "", ""
+		given := ""
+		missing := ""
 		for _, file := range group {
 			if file.value == "" {
 				missing = file.name
@@ -359,7 +418,8 @@ func (n *Node) refusePublicPlaintext(named func(string) string) error {
 		{"http", n.HTTPAddr, n.HTTPCertFile, "others on the network could read keys and records", "http-cert-file"},
 		{"redis", n.RedisAddr, n.HTTPCertFile, "others on the network could read API keys and locks", "http-cert-file"},
 		{"raft", n.Cluster.RaftAddr, n.Cluster.NodeCertFile, "anybody who reaches the port could change the data", "node-cert-file"},
-		{"gossip", n.Cluster.GossipAddr, n.Cluster.GossipKeyFile, "anybody who reaches the port could mislead nodes", "gossip-key-file"},
+		{"gossip", n.Cluster.GossipAddr, n.Cluster.GossipKeyFile, "anybody who reaches the port could mislead nodes",
+			"gossip-key-file"},
 	} {
 		if wire.listen == "" || wire.protection != "" || isLoopback(wire.listen) {
 			continue
@@ -371,16 +431,19 @@ func (n *Node) refusePublicPlaintext(named func(string) string) error {
 	return nil
 }
 
-// reconcileForming refuses combinations that could create several clusters instead of one.
-func (n *Node) reconcileForming(named func(string) string) error {
+// reconcileBootstrap refuses combinations that could create several clusters instead of one.
+func (n *Node) reconcileBootstrap(named func(string) string) error {
 	if n.Bootstrap && n.Cluster.BootstrapExpect != 0 {
 		return fmt.Errorf("%s: create a cluster either with one node (%s) or with several (%s)",
 			named("bootstrap"), named("bootstrap"), named("bootstrap-expect"))
 	}
+
 	forming := "bootstrap-expect"
 	if n.Bootstrap {
-		forming, n.Cluster.BootstrapExpect = "bootstrap", 1
+		forming = "bootstrap"
+		n.Cluster.BootstrapExpect = 1
 	}
+
 	switch {
 	case n.Cluster.GossipAddr == "" && (n.Cluster.BootstrapExpect != 1 || len(n.Cluster.Join) > 0):
 		return fmt.Errorf("%s: a node without gossip is a cluster of its own; it needs %s and no %s",

@@ -11,10 +11,11 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// setting is a row of table. It defines the flag, the environment name, the file key, the help and the check.
+// setting describes one setting of a node, and is a row of the variable `table`. It defines the setting's flag, its
+// environment variable, its key in the configuration file, its help text, and the check of its value.
 type setting struct {
 	name    string   // as a flag, without the dashes
-	unit    string   // what the value is, in one word; Plain knows the spellings of each
+	unit    string   // the kind of value, in one word; it selects the spellings that Plain accepts
 	def     string   // the default, spelled as a user would
 	allowed string   // the values that are allowed, for the help and for errors
 	usage   string   // one sentence, in lower case and without the full stop
@@ -22,17 +23,18 @@ type setting struct {
 	choices []string // the values for shell completion, if there are few
 	list    bool     // may be repeated, or given as a comma list
 	boolean bool     // as a flag it needs no value
-	number  bool     // is a whole number of its unit
+	number  bool     // the value is an integer
 
-	// set takes a value, as plain spells it, into the node's settings and reports whether it is allowed.
+	// set stores a value in the node's settings, and reports whether the value is allowed. It expects the canonical
+	// spelling, which [setting.plain] returns.
 	set func(value string) bool
-	// shown removes the secrets from a value. It is nil if values have none.
+	// shown removes the secrets from a value. It is nil if the setting's values never contain secrets.
 	shown func(value string) string
-	// equal returns the value that all nodes must share. It is nil if nodes may differ.
+	// equal returns the value that must be the same on all nodes. It is nil if nodes may differ in this setting.
 	equal func() string
 }
 
-// show returns a value as errors and the log may have it.
+// show returns a value without its secrets, for errors and the log.
 func (s setting) show(value string) string {
 	if s.shown == nil {
 		return value
@@ -87,7 +89,7 @@ const (
 	maxRequestRate = 1_000_000
 )
 
-// subjects are the headings of the help, by the row of table with which each begins.
+// subjects has the headings of the help. Each key names the first setting under its heading.
 var subjects = map[string]string{
 	"data-dir":              "This node",
 	"http-addr":             "Addresses",
@@ -102,13 +104,14 @@ var subjects = map[string]string{
 	"log-level":             "Logging",
 }
 
-// table is for all that needs no values, such as the help.
+// table lists all settings, for code that only reads their descriptions and sets no values, such as the help.
 var table = new(Node).table()
 
-// table returns every setting of `syllecta server`, in the order of its help. Each sets its field of n.
+// table returns every setting of `syllecta server`, in the order of its help. The set function of each row writes to n.
 func (n *Node) table() []setting {
 	return []setting{
-		freeText("data-dir", "directory", "", "a path, which is required", "directory for this node's identity, log and snapshots", &n.Cluster.DataDir),
+		freeText("data-dir", "directory", "", "a path, which is required",
+			"directory for this node's identity, log and snapshots", &n.Cluster.DataDir),
 		identifier("node-id", "",
 			"id of this node; by default the id in its certificate or data directory, or a new random id", &n.Cluster.NodeID),
 		identifier("cluster-name", cluster.DefaultClusterName, "name of the cluster; nodes of other clusters are rejected",
@@ -120,9 +123,11 @@ func (n *Node) table() []setting {
 			usage: "where clients and other nodes reach this node's API; by default http-addr",
 			set:   n.setHTTPAdvertise,
 		},
-		address("redis-addr", "", true, "address of the lock listener, which serves the lock libraries of Redis; off by default", &n.RedisAddr),
+		address("redis-addr", "", true,
+			"address of the Redis-compatible endpoint, which serves the lock libraries of Redis; off by default", &n.RedisAddr),
 		address("raft-addr", "127.0.0.1:4100", false, "address on which Raft listens for the other nodes", &n.Cluster.RaftAddr),
-		address("raft-advertise", "", true, "where other nodes reach this node's Raft port; by default raft-addr", &n.Cluster.RaftAdvertise),
+		address("raft-advertise", "", true, "where other nodes reach this node's Raft port; by default raft-addr",
+			&n.Cluster.RaftAdvertise),
 		address("gossip-addr", "127.0.0.1:4200", true,
 			"address on which gossip listens, TCP and UDP; empty for a single node without gossip", &n.Cluster.GossipAddr),
 		address("gossip-advertise", "", true, "where other nodes reach this node's gossip port; by default gossip-addr",
@@ -141,11 +146,14 @@ func (n *Node) table() []setting {
 		freeText("gossip-key-file", "file", "", "a file that only its owner can read, with one key of 32 bytes in base64 per line",
 			"encryption keys for gossip: the first encrypts, all of them decrypt", &n.Cluster.GossipKeyFile),
 		toggle("allow-public-plaintext",
-			"let HTTP, the lock listener, Raft and gossip listen outside loopback without encryption", &n.AllowPublicPlaintext),
+			"let HTTP, the Redis-compatible endpoint, Raft and gossip listen outside loopback without encryption",
+			&n.AllowPublicPlaintext),
 
-		toggle("bootstrap", "create a new cluster with this node alone, unless the data directory has one; others may join it", &n.Bootstrap),
+		toggle("bootstrap",
+			"create a new cluster with this node alone, unless the data directory has one; others may join it", &n.Bootstrap),
 		integer("bootstrap-expect", "nodes", 0, 0, cluster.MaxBootstrapExpect,
-			"number of nodes that create a new cluster together, the same on all of them; 0 only joins one", &n.Cluster.BootstrapExpect),
+			"number of nodes that create a new cluster together, the same on all of them; 0 only joins one",
+			&n.Cluster.BootstrapExpect),
 		{
 			name: "join", unit: "host:port", list: true, set: n.setJoin,
 			allowed: "a host or IP address, a colon and a port; several are repeated or separated by commas",
@@ -155,23 +163,26 @@ func (n *Node) table() []setting {
 		equal(timeOf(&n.Cluster.PromoteAfter), duration("promote-after", cluster.DefaultPromoteAfter, 100*time.Millisecond, time.Hour,
 			"how long a new member must be healthy and caught up before it becomes a voter", &n.Cluster.PromoteAfter)),
 		integer("max-feature-level", "level", 0, 0, fsm.MaxFeatureLevel,
-			"highest feature level to which the cluster may rise, so that an upgrade can be undone; 0 is no limit", &n.Cluster.MaxFeatureLevel),
+			"highest feature level to which the cluster may rise, so that an upgrade can be undone; 0 is no limit",
+			&n.Cluster.MaxFeatureLevel),
 
-		freeText("backup-dir", "directory", "", "a path", "directory for scheduled backups; the node makes backups only with this setting or backup-url",
-			&n.Cluster.BackupDir),
+		freeText("backup-dir", "directory", "", "a path",
+			"directory for scheduled backups; the node makes backups only with this setting or backup-url", &n.Cluster.BackupDir),
 		{
 			name: "backup-url", unit: "url", set: n.setBackupURL, shown: shownIf(bucket.Parse),
 			allowed: "s3://bucket/prefix, without a host or credentials",
 			usage:   "bucket for scheduled backups, in S3 or a compatible store; credentials come from the usual AWS variables and files",
 		},
-		duration("backup-every", cluster.DefaultBackupEvery, time.Second, 720*time.Hour, "time between two backups", &n.Cluster.BackupEvery),
+		duration("backup-every", cluster.DefaultBackupEvery, time.Second, 720*time.Hour, "time between two backups",
+			&n.Cluster.BackupEvery),
 		integer("backup-keep", "backups", cluster.DefaultBackupKeep, 1, 10_000, "number of backups to keep; the oldest are deleted",
 			&n.Cluster.BackupKeep),
 		integer("backup-keep-bytes", "bytes", 0, 0, 1<<50,
 			"largest total size of the backups in backup-dir, but the newest always stays; "+
 				"with 0, backups on the data's disk use at most half of the space that the data leaves",
 			&n.Cluster.BackupKeepBytes),
-		toggle("backup-bucket-rotates", "delete no backup in the bucket, because a lifecycle rule does that", &n.Cluster.BackupBucketRotates),
+		toggle("backup-bucket-rotates", "delete no backup in the bucket, because a lifecycle rule does that",
+			&n.Cluster.BackupBucketRotates),
 		toggle("backup-compress", "compress scheduled backups with zstd", &n.Cluster.BackupCompress),
 		{
 			name: "backup-encrypt-to", unit: "key", list: true, set: n.setBackupRecipients, shown: shownIf(parseRecipients),
@@ -191,10 +202,12 @@ func (n *Node) table() []setting {
 		freeText("s3-region", "region", "", "a name, such as eu-central-1",
 			"region of the bucket; by default AWS_REGION or AWS_DEFAULT_REGION, or else the node asks the store", &n.S3.Region),
 		toggle("s3-instance-role",
-			"if no variable or file has credentials for the bucket, use the IAM role of this machine, container or pod", &n.S3.InstanceRole),
+			"if no variable or file has credentials for the bucket, use the IAM role of this machine, container or pod",
+			&n.S3.InstanceRole),
 
 		freeText("secrets-dir", "directory", "", "a path, which admin-token-file and kek-file override",
-			"directory with the files admin-token and kek; with bootstrap the node creates them, and api-key for a first tenant", &n.SecretsDir),
+			"directory with the files admin-token and kek; with bootstrap the node creates them, and api-key for a first tenant",
+			&n.SecretsDir),
 		freeText("admin-token-file", "file", "", "a file of at least 16 bytes that only its owner can read",
 			"file with the token of the admin API; without one that API is off", &n.AdminTokenFile),
 		freeText("operator-token-file", "file", "", "a file of at least 16 bytes that only its owner can read",
@@ -229,17 +242,19 @@ func (n *Node) table() []setting {
 		equal(valueOf(&n.Cluster.HoldDeliveries), toggle("hold-deliveries",
 			"hold all deliveries of events while this node leads, such as in a restore drill", &n.Cluster.HoldDeliveries)),
 		equal(valueOf(&n.API.MaxRecordBodyBytes), withAlias("IDEMPOTENCY_MAX_RECORD_BODY_BYTES",
-			integer("max-record-body-bytes", "bytes", api.DefaultMaxRecordBodyBytes, 1, fsm.MaxBodyBytes, "largest body that a record may have",
-				&n.API.MaxRecordBodyBytes))),
+			integer("max-record-body-bytes", "bytes", api.DefaultMaxRecordBodyBytes, 1, fsm.MaxBodyBytes,
+				"largest body that a record may have", &n.API.MaxRecordBodyBytes))),
 		equal(timeOf(&n.API.MaxRecordTTL), withAlias("IDEMPOTENCY_MAX_RECORD_TTL_SECONDS",
 			span("max-record-ttl-seconds", "seconds", api.DefaultMaxRecordTTL, time.Second, 1, maxTTLSeconds,
 				"longest TTL that a request may set", &n.API.MaxRecordTTL))),
 		equal(timeOf(&n.API.DefaultTTL), span("default-ttl-seconds", "seconds", api.DefaultTTL, time.Second, 1, maxTTLSeconds,
 			"TTL of a record whose request sets none", &n.API.DefaultTTL)),
-		equal(timeOf(&n.API.DefaultLease), span("default-lock-ms", "milliseconds", api.DefaultLease, time.Millisecond, fsm.MinLeaseMs, fsm.MaxLeaseMs,
-			"lease of a lock whose request sets none", &n.API.DefaultLease)),
+		equal(timeOf(&n.API.DefaultLease),
+			span("default-lock-ms", "milliseconds", api.DefaultLease, time.Millisecond, fsm.MinLeaseMs, fsm.MaxLeaseMs,
+				"lease of a lock whose request sets none", &n.API.DefaultLease)),
 		choice("followers", string(api.FollowersRedirect), []string{string(api.FollowersRedirect), string(api.FollowersForward)},
-			"what a follower does with a request for the leader; with --public-url the default is forward", (*string)(&n.API.Followers)),
+			"what a follower does with a request for the leader; with --public-url the default is forward",
+			(*string)(&n.API.Followers)),
 		equal(timeOf(&n.API.RequestTimeout), duration("request-timeout", api.DefaultRequestTimeout, 100*time.Millisecond, 5*time.Minute,
 			"longest time that a request may take, without the time that it asks to wait", &n.API.RequestTimeout)),
 		integer("max-connections", "connections", api.DefaultMaxConnections, 1, 1_000_000,
@@ -248,7 +263,8 @@ func (n *Node) table() []setting {
 			"requests with wrong credentials that one address may send per second, and five times as many in a burst; 0 sets no limit",
 			&n.API.FailedAuthPerSecond),
 		integer("requests-per-address", "requests", 0, 0, maxRequestRate,
-			"rate limit of one client address, in requests per second, and twice as many in a burst; 0 sets no limit", &n.API.RequestsPerAddress),
+			"rate limit of one client address, in requests per second, and twice as many in a burst; 0 sets no limit",
+			&n.API.RequestsPerAddress),
 		{
 			name: "backoffice", unit: "bool", def: "true", allowed: "true or false", choices: []string{"true", "false"}, boolean: true,
 			usage: "serve the Backoffice, the web pages of this node; it needs an admin token", set: n.setBackoffice,
@@ -276,13 +292,15 @@ func (n *Node) table() []setting {
 			"store for this node's log; auto keeps that of the data directory, and takes "+logstore.Default+" in a new one",
 			&n.Cluster.LogStore),
 		toggle("flush-first",
-			"as leader, flush each log entry before replicating it instead of meanwhile; slower, and equally durable", &n.Cluster.FlushFirst),
+			"as leader, flush each log entry before replicating it instead of meanwhile; slower, and equally durable",
+			&n.Cluster.FlushFirst),
 		duration("store-deadline", cluster.DefaultStoreDeadline, 100*time.Millisecond, 5*time.Minute,
 			"longest time of a disk operation; after that the process exits, so that another node can lead", &n.Cluster.StoreDeadline),
 		integer("disk-free-floor-bytes", "bytes", cluster.DefaultDiskFreeFloor, minDiskFloor, maxDiskFloor,
 			"free disk space below which the node refuses claims and webhooks", &n.Cluster.DiskFreeFloor),
 		integer("memory-limit-bytes", "bytes", 0, 0, maxMemoryLimit,
-			"memory budget, at 80 % of which the node refuses claims and webhooks; 0 uses the limit of the cgroup, rlimit or machine", &n.MemoryLimit),
+			"memory budget, at 80 % of which the node refuses claims and webhooks; 0 uses the limit of the cgroup, rlimit or machine",
+			&n.MemoryLimit),
 
 		choice("log-level", "info", []string{"debug", "info", "warn", "error"}, "least severe message that is logged", &n.LogLevel),
 		choice("log-format", "auto", []string{"auto", "text", "json"},

@@ -9,11 +9,14 @@ import (
 	"github.com/syllecta/syllecta/internal/input"
 )
 
-// Values are the settings that somebody has given, by their keys in the file. Each is spelled as its flag takes it. `cluster up` uses
-// them for the nodes of other machines, so nothing here looks at this machine. A key that is no setting has plain text, and no default.
+// Values are the settings that an operator has given, indexed by their keys in the configuration file. Each value is written as
+// it would be in the setting's flag. No method inspects the local machine, because `cluster up` uses Values to describe nodes
+// on other machines.
+//
+// A key that is not a setting is allowed. Its value is plain text, and has no default.
 type Values map[string]string
 
-// ValuesOf returns the settings in a decoded table of TOML. An error calls the table by its name.
+// ValuesOf returns the settings in a decoded TOML table. Error messages use the parameter `name` to refer to the table.
 func ValuesOf(table map[string]any, name string) (Values, error) {
 	flat := flatten(table)
 	if err := refuseUnknown(slices.Sorted(maps.Keys(flat)), name); err != nil {
@@ -40,7 +43,7 @@ func ValuesIn(environ []string) Values {
 	return values
 }
 
-// VariablesFor returns the names of a setting in the environment. The last one wins.
+// VariablesFor returns the names of a setting's environment variables. If several are set, the last one wins.
 func VariablesFor(key string) []string {
 	s := settingWithKey(key)
 	if s.alias != "" {
@@ -49,7 +52,8 @@ func VariablesFor(key string) []string {
 	return []string{s.env()}
 }
 
-// settingWithKey returns the zero value for an unknown key.
+// settingWithKey returns the definition of the setting that has this key in the configuration file. It returns the zero
+// value for an unknown key.
 func settingWithKey(key string) setting {
 	s, _ := settingNamed(strings.ReplaceAll(key, "_", "-"))
 	return s
@@ -58,7 +62,8 @@ func settingWithKey(key string) setting {
 // NamesFile reports whether a setting is the path of a file.
 func NamesFile(key string) bool { return settingWithKey(key).unit == "file" }
 
-// Get returns a value, or else the default of the systemd service.
+// Get returns the value of a key. If the key is not given, it returns the default that applies to a node that runs as a
+// systemd service.
 func (v Values) Get(key string) string {
 	if value, ok := v[key]; ok {
 		return input.Value(value)
@@ -69,14 +74,15 @@ func (v Values) Get(key string) string {
 	return settingWithKey(key).def
 }
 
-// Plain returns what Get does, in the one spelling that equal values share.
+// Plain is like Get, but returns the canonical spelling, so that equal values can be compared as text.
 func (v Values) Plain(key string) string {
 	s := settingWithKey(key)
 	value := v.Get(key)
 	if s.list {
 		return strings.Join(elementsOf(value), ",")
 	}
-	if key == "http_advertise" { // a node with a certificate adds the scheme itself
+	// A node with a certificate adds "https://" itself, so the value means the same with and without that prefix.
+	if key == "http_advertise" {
 		return strings.TrimPrefix(value, "https://")
 	}
 	if plain, err := s.plain(value); err == nil {
@@ -88,16 +94,19 @@ func (v Values) Plain(key string) string {
 func elementsOf(list string) []string {
 	elements := []string{}
 	for element := range strings.SplitSeq(list, ",") {
-		if element = input.Value(element); element != "" {
+		element = input.Value(element)
+		if element != "" {
 			elements = append(elements, element)
 		}
 	}
 	return elements
 }
 
-// Agrees reports whether a setting means the same in both.
+// Agrees reports whether a setting has the same effect in v and in other.
 func (v Values) Agrees(other Values, key string) bool {
-	if key == "followers" { // its default depends on public_url
+	// The default of this setting depends on public_url. So leaving it out may have another effect than giving its usual
+	// default.
+	if key == "followers" {
 		_, given := v[key]
 		_, otherGiven := other[key]
 		if given != otherGiven {
@@ -107,25 +116,26 @@ func (v Values) Agrees(other Values, key string) bool {
 	return v.Plain(key) == other.Plain(key)
 }
 
-// Differing returns the keys that do not agree, in sorted order.
+// Differing returns the keys on which v and other disagree, in sorted order.
 func (v Values) Differing(other Values) []string {
 	keys := slices.AppendSeq(slices.Collect(maps.Keys(v)), maps.Keys(other))
 	slices.Sort(keys)
 	return slices.DeleteFunc(slices.Compact(keys), func(key string) bool { return v.Agrees(other, key) })
 }
 
-// Shown returns a value for people, without its secrets.
+// Shown returns a value in the form for display, which leaves out any secrets.
 func (v Values) Shown(key string) string {
-	switch _, given := v[key]; {
-	case !given:
+	if _, given := v[key]; !given {
 		return "(not set)"
-	case v.Get(key) == "":
+	}
+	if v.Get(key) == "" {
 		return `""`
 	}
 	return settingWithKey(key).show(v.Get(key))
 }
 
-// Typed returns a value as a file has it: a list of strings, a whole number, a bool or a string. It returns nil if the key is not given.
+// Typed returns a value with the type that it has in a TOML file: a list of strings, an integer, a bool or a string. It
+// returns nil if the key is not given.
 func (v Values) Typed(key string) any {
 	if _, given := v[key]; !given {
 		return nil
@@ -144,7 +154,8 @@ func (v Values) Typed(key string) any {
 	return value
 }
 
-// Check checks each value, and the values against each other. An error names a setting as "KEY of" and the owner.
+// Check checks that each value is valid, and that the values are consistent with each other. Errors name a setting as "KEY
+// of OWNER", where OWNER is the parameter `owner`.
 func (v Values) Check(owner string) (Node, error) {
 	values := map[string]given{"data_dir": {value: v.Get("data_dir")}}
 	for key, value := range v {
