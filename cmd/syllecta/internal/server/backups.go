@@ -9,7 +9,7 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
 )
 
-// encryptBackups gives the node its recipients.
+// encryptBackups configures the node to encrypt its scheduled backups, if the settings name any recipients.
 func encryptBackups(s *settings.Node) error {
 	recipients, err := backupfile.ParseRecipients(s.BackupRecipients)
 	if err != nil {
@@ -31,7 +31,8 @@ func encryptBackups(s *settings.Node) error {
 	return nil
 }
 
-// uploadBackups gives the node its bucket. It sends no request, because a store that is down must not keep a node from starting.
+// uploadBackups configures the bucket for scheduled backups. It sends no request, because an object store that is down must
+// not keep a node from starting.
 func uploadBackups(s *settings.Node) error {
 	if s.BackupURL == "" {
 		return nil

@@ -8,7 +8,8 @@ import (
 	"github.com/syllecta/syllecta/cluster"
 )
 
-// forgetDataKeys drops the unwrapped data keys of deleted tenants from the vault once a second, until ctx ends.
+// forgetDataKeys runs until ctx ends. The vault keeps the tenants' data keys in memory after it has decrypted them. Once a
+// second, forgetDataKeys makes the vault drop the keys of deleted tenants.
 func forgetDataKeys(ctx context.Context, vault *envelope.Vault, node *cluster.Node) {
 	ticker := time.NewTicker(time.Second)
 	defer ticker.Stop()

@@ -11,7 +11,8 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
 )
 
-// fileChecks returns functions that load the files which a start loads. They work on a copy of the settings, so they change nothing.
+// fileChecks returns functions that test whether the node's files could be loaded at its next start. They work on a copy of
+// the settings, so they change nothing.
 func fileChecks(s settings.Node) []func() error {
 	quiet := slog.New(slog.DiscardHandler)
 	checks := []func() error{
@@ -20,7 +21,8 @@ func fileChecks(s settings.Node) []func() error {
 		func() error { return checkTokenPair(s.AdminTokenFile, s.OperatorTokenFile) },
 		func() error { return errorOf(outgoingProxy(&s)) },
 	}
-	if info, err := os.Stat(s.BackupRecipientsFile); err == nil && info.Mode().IsRegular() { // a pipe can be read only once
+	// Check the recipients file only if it is a regular file. It could be a pipe, which can be read only once.
+	if info, err := os.Stat(s.BackupRecipientsFile); err == nil && info.Mode().IsRegular() {
 		checks = append(checks, func() error { return encryptBackups(&s) })
 	}
 	if s.HTTPCertFile != "" {
@@ -32,7 +34,7 @@ func fileChecks(s settings.Node) []func() error {
 	return checks
 }
 
-// checkTokenPair returns an error if the two files can be loaded, but their tokens do not go together.
+// checkTokenPair returns an error if both files can be loaded, but [api.CheckTokens] refuses their tokens as a pair.
 func checkTokenPair(adminFile, operatorFile string) error {
 	s := settings.Node{AdminTokenFile: adminFile, OperatorTokenFile: operatorFile}
 	loaded := ReadTokens(&s, slog.New(slog.DiscardHandler)) == nil

@@ -22,7 +22,8 @@ const (
 	leaderPoll = 10 * time.Millisecond
 )
 
-// welcome gives the cluster of a node with --secrets-dir and --bootstrap its first tenant and API key, and logs how to go on.
+// welcome creates the first tenant and API key of a node that has --secrets-dir and --bootstrap. It then logs the operator's
+// next steps.
 func welcome(ctx context.Context, s *settings.Node, tokens *reloadedTokens, server *api.Server, node *cluster.Node, log *slog.Logger) {
 	if s.SecretsDir == "" || s.Cluster.BootstrapExpect != 1 {
 		return
@@ -32,6 +33,7 @@ func welcome(ctx context.Context, s *settings.Node, tokens *reloadedTokens, serv
 			return
 		}
 	}
+
 	keyFile := filepath.Join(s.SecretsDir, "api-key")
 	asAdmin := " --server " + shellWord(s.Cluster.HTTPURL) + " --admin-token-file " + shellWord(s.AdminTokenFile)
 	next := []any{"url", s.Cluster.HTTPURL}
@@ -52,17 +54,24 @@ func welcome(ctx context.Context, s *settings.Node, tokens *reloadedTokens, serv
 	log.Info("ready to use; keep a copy of the key for webhooks", append(next, "kekFile", s.KEKFile)...)
 }
 
-// createFirstKey creates the tenant and its key, as far as an earlier start has not. It leaves a cluster alone that has another
-// tenant or has ever had a key, so a revoked key stays without a successor.
+// createFirstKey creates the first tenant and its API key, unless an earlier start has done so. It changes nothing in a cluster that
+// has another tenant or has ever had a key, so a revoked key is not replaced.
 func createFirstKey(ctx context.Context, adminToken, file string, server *api.Server, node *cluster.Node, log *slog.Logger) error {
 	dir := node.Directory()
 	tenants := dir.Tenants()
-	if !node.IsLeader() || len(tenants) > 1 || len(tenants) == 1 && (tenants[0].Slug != firstTenant || len(dir.Keys(tenants[0].ID)) > 0) {
+	if !node.IsLeader() || len(tenants) > 1 {
 		return nil
+	}
+	if len(tenants) == 1 {
+		inUse := tenants[0].Slug != firstTenant || len(dir.Keys(tenants[0].ID)) > 0
+		if inUse {
+			return nil
+		}
 	}
 	if !isMissing(file) {
 		return fmt.Errorf("%s has the key of another cluster: restore that cluster's backup, or delete the file and start again", file)
 	}
+
 	admin, err := client.New(client.WithServers("http://in-process"), client.WithAdminToken(adminToken),
 		client.WithHTTPClient(inprocess.NewClient(server)))
 	if err != nil {

@@ -13,21 +13,26 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 )
 
-// These constants set how often the garbage collector runs. It only scans the part of the heap that may hold pointers. Results
-// and events are on disk; what grows on the heap is the pages of locks and the filter of keys, and those hold no pointers. GOGC is
-// a percentage of the whole heap: with a fixed value of 400, a node with 1 GB of locks would grow to 5 GB before it collects its
-// garbage. So the pacer adjusts GOGC to the heap: between two collections the node may allocate gcFactor times the bytes that a
-// collection scans.
+// These constants set how often the garbage collector runs.
+//
+// The cost of a collection depends only on the part of the heap that may hold pointers, because the collector scans nothing
+// else. In a node, that part stays small. Saved results and events are on disk. The heap grows mainly with the pages that
+// store locks and with the Bloom filter of keys, and neither holds pointers.
+//
+// But GOGC is a percentage of the whole heap. With a fixed value of 400, a node with 1 GB of locks would grow to 5 GB before
+// it collects its garbage. So the pacer keeps adjusting GOGC, such that between two collections the node may allocate gcFactor
+// times the bytes that a collection scans.
 const (
 	gcFactor = 4 // the same as GOGC=400 for a heap full of pointers
-	// minGCRoom is the least allocation between two collections. It saves a small heap from many collections a second.
-	minGCRoom = 64 << 20
-	// minLiveBytes is the size assumed before the first collection. It is Go's own least heap.
+	// minGCHeadroom is how much the node may always allocate between two collections. Without it, a small heap would be collected
+	// many times a second.
+	minGCHeadroom = 64 << 20
+	// minLiveBytes is the size assumed before the first collection. It equals Go's own minimum heap size.
 	minLiveBytes = 4 << 20
-	// gcInterval is how often the pacer checks the heap. The live heap can grow tenfold within a second, as when a node replays its
-	// log, and the percentage for the small heap would then allow ten times the garbage.
+	// gcInterval is how often the pacer checks the heap. It is short because the live heap can grow tenfold within a second,
+	// as when a node replays its log. A GOGC that was chosen for the small heap would then allow ten times as much garbage.
 	gcInterval = 50 * time.Millisecond
-	// gcStep is the least change of GOGC, in percent, that the pacer applies.
+	// gcStep is a percentage of the current GOGC. The pacer changes GOGC only if the new value differs by more than that.
 	gcStep = 10
 	// budgetInterval is how often the pacer reads the limits of the process.
 	budgetInterval = time.Second
@@ -36,15 +41,17 @@ const (
 // gcMetrics selects Go's metrics of CPU time: the total, and that of garbage collection.
 var gcMetrics = collectors.GoRuntimeMetricsRule{Matcher: regexp.MustCompile("^/cpu/classes/(gc/)?total:cpu-seconds$")}
 
-// startGCPacer keeps the budget up to date until stop is called. It also paces the garbage collector, unless the environment
-// sets GOGC.
+// startGCPacer keeps the memory budget up to date until stop is called. It also paces the garbage collector, unless the
+// environment sets GOGC.
 func startGCPacer(budget *memoryBudget, log *slog.Logger) (stop func()) {
-	limit, gogc := debug.SetMemoryLimit(-1), os.Getenv("GOGC") // -1 changes nothing
+	limit := debug.SetMemoryLimit(-1) // -1 only reads the limit
+	gogc := os.Getenv("GOGC")
 	if gogc != "" {
 		log.Debug("garbage collection", "memoryLimitBytes", limit, "gogc", gogc)
 	} else {
-		log.Debug("garbage collection", "memoryLimitBytes", limit, "factor", gcFactor, "leastRoomBytes", minGCRoom)
+		log.Debug("garbage collection", "memoryLimitBytes", limit, "factor", gcFactor, "leastRoomBytes", minGCHeadroom)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	var pacing sync.WaitGroup
 	pacing.Go(func() { paceGC(ctx, budget, time.Tick(budgetInterval), gogc == "") })
@@ -55,7 +62,8 @@ func startGCPacer(budget *memoryBudget, log *slog.Logger) (stop func()) {
 }
 
 func paceGC(ctx context.Context, budget *memoryBudget, budgetTicks <-chan time.Time, setsGOGC bool) {
-	pacer, heapTicks := gcPacer{}, time.Tick(gcInterval)
+	pacer := gcPacer{}
+	heapTicks := time.Tick(gcInterval)
 	for {
 		if setsGOGC && pacer.follow(heapSizes()) {
 			debug.SetGCPercent(pacer.percent)
@@ -70,37 +78,39 @@ func paceGC(ctx context.Context, budget *memoryBudget, budgetTicks <-chan time.T
 	}
 }
 
-// gcPacer is the GOGC in force, and the live heap of the last collection that was seen.
+// gcPacer chooses GOGC. It is not safe for concurrent use.
 type gcPacer struct {
-	percent int
-	live    uint64
+	percent int    // the current GOGC; 0 before the first decision
+	live    uint64 // the live heap after the last collection that the pacer has seen
 }
 
-// follow reports whether it has changed the percentage. It decides once for each collection, because the scannable bytes include all
-// garbage since then. That garbage would otherwise postpone its own collection.
+// follow adjusts p.percent to the size of the heap, and reports whether p.percent has changed. It decides only once after
+// each collection, because the scannable bytes include all garbage that was allocated since that collection. If follow
+// decided on every call, more garbage would raise GOGC, and the next collection would be postponed again and again.
 func (p *gcPacer) follow(live, scannable uint64) bool {
 	if p.percent > 0 && live == p.live {
 		return false
 	}
 	p.live = live
 	percent := gcPercent(live, scannable)
-	if !changed(p.percent, percent) {
+	if !differsEnough(p.percent, percent) {
 		return false
 	}
 	p.percent = percent
 	return true
 }
 
-// changed reports whether the new percentage differs enough. Setting it stops the process for a moment.
-func changed(current, percent int) bool {
-	return max(current, percent)-min(current, percent) > current*gcStep/100
+// differsEnough reports whether the GOGC values `next` and `current` differ by more than gcStep percent of `current`.
+// Smaller changes are not worth applying, because setting GOGC stops the process for a moment.
+func differsEnough(current, next int) bool {
+	return max(current, next)-min(current, next) > current*gcStep/100
 }
 
-// gcPercent returns GOGC for a heap with that many live bytes, of which the collector scans scannable.
+// gcPercent returns GOGC for a heap, given its live bytes and the bytes that the collector must scan.
 func gcPercent(live, scannable uint64) int {
 	live = max(live, minLiveBytes)
-	room := max(minGCRoom, gcFactor*min(live, scannable))
-	return int(max(1, room*100/live))
+	headroom := max(minGCHeadroom, gcFactor*min(live, scannable))
+	return int(max(1, headroom*100/live))
 }
 
 // heapSizes returns the live heap as of the last collection, and the bytes of the present heap that may hold pointers.

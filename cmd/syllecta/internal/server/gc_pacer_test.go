@@ -36,7 +36,7 @@ func TestGCPercentSettles(t *testing.T) {
 		current, percent int
 		want             bool
 	}{{0, 400, true}, {400, 400, false}, {400, 430, false}, {400, 450, true}, {400, 350, true}, {4, 5, true}, {4, 4, false}} {
-		if got := changed(tc.current, tc.percent); got != tc.want {
+		if got := differsEnough(tc.current, tc.percent); got != tc.want {
 			t.Errorf("from %d %% to %d %%: %t, want %t", tc.current, tc.percent, got, tc.want)
 		}
 	}
@@ -79,7 +79,7 @@ func TestGCPercentFollowsAGrowingHeapBetweenBudgetTicks(t *testing.T) {
 		if percent := percentSoonAfterCollection(); percent <= 100 {
 			t.Fatalf("GOGC is %d for a small heap", percent)
 		}
-		replayed := make([]byte, 2*minGCRoom)
+		replayed := make([]byte, 2*minGCHeadroom)
 		if percent := percentSoonAfterCollection(); percent >= 100 {
 			t.Errorf("GOGC is still %d for a large heap", percent)
 		}

@@ -16,45 +16,50 @@ import (
 )
 
 const (
-	// readyPoll is how often a starting node is checked, statusEvery how often one that has been ready.
+	// readyPoll is the interval at which the notifier checks a starting node. Once the node has been ready, the interval is
+	// statusEvery.
 	readyPoll   = 200 * time.Millisecond
 	statusEvery = 3 * time.Second
 	// answerWithin is how soon a node must respond to count as alive.
 	answerWithin = 5 * time.Second
-	// closeWithin bounds the wait for the last report when the process ends.
+	// closeWithin is how long an ending process waits for its last report to the service manager.
 	closeWithin = time.Second
-	// A starting node may wait for the others for as long as it takes. While it responds, the notifier extends the start by
-	// startGrace, again and again. If it hangs, the service manager's own limit ends it.
+	// A starting node may wait for its peers without a time limit. As long as the node responds, the notifier asks the
+	// service manager to extend the start timeout by startGrace, and repeats that request at intervals of extendEvery. If
+	// the node hangs, the timeout runs out, and the service manager ends the process.
 	startGrace  = 60 * time.Second
 	extendEvery = 10 * time.Second
-	// bootWait is how long a machine's boot waits for a node that is open but not ready, as when the cluster has no majority.
+	// bootWait limits how long a node delays its machine's boot. The boot waits until the node is reported as ready, but a
+	// node may stay unready after it has opened its data, for example while the cluster has no majority. So when bootWait
+	// has passed since the node opened its data, the notifier reports it as ready anyway.
 	bootWait = 20 * time.Second
 )
 
-// observed is what a notifier needs of a cluster.Node. Tests replace it.
+// observed has the methods of a cluster.Node that a notifier needs. Tests replace the node.
 type observed interface {
 	Readiness() []cluster.Check
 	Status() cluster.Status
 }
 
-// notifier reports to the service manager (systemd, or one with its protocol) when the node is ready for the first time, its
-// status, and that it still responds. A nil notifier does nothing: the process has no service manager.
+// notifier sends reports to the service manager, which is systemd or speaks its protocol. The reports say when the node is
+// ready for the first time, what its status is, and that it still responds. A nil notifier does nothing: the process has no
+// service manager.
 type notifier struct {
 	log     *slog.Logger
-	period  time.Duration // between two looks at a node that has been ready
-	guarded bool          // the manager ends a process that gives no sign of life
+	period  time.Duration // between two checks of a node that has been ready
+	guarded bool          // the manager has a watchdog, which ends a process that stops reporting
 	booting bool          // the machine's boot waits for this start
 
-	attached chan observed
+	attached chan observed // passes the node to the method run; only one value is sent, and it is buffered
 	quit     context.CancelFunc
-	done     chan struct{}
+	done     chan struct{} // is closed when run returns
 
-	// The rest belongs to run.
-	ready    bool
-	opened   time.Time // when the node was attached
-	said     string    // the status text sent last
-	extended time.Time // when the last extension of the start was asked for
-	deaf     bool      // the manager's socket failed, and the log says so
+	// The fields above do not change once run has started. Only the goroutine of run uses those below.
+	ready      bool
+	opened     time.Time // when the node was attached
+	lastStatus string    // the status text that was sent last
+	extended   time.Time // when the notifier last asked to extend the start timeout
+	sendFailed bool      // the last report could not be sent, and the failure has been logged
 }
 
 // startNotifier starts to report to the service manager. It returns nil if the environment names none.
@@ -68,7 +73,7 @@ func startNotifier(log *slog.Logger) *notifier {
 	}
 	n := newNotifier(log, watchdog)
 	if dir := os.Getenv("RUNTIME_DIRECTORY"); dir != "" {
-		n.booting = !isMissing(filepath.Join(dir, "booting")) // see the unit
+		n.booting = !isMissing(filepath.Join(dir, "booting")) // the systemd unit creates this file
 	}
 	ctx, quit := context.WithCancel(context.Background())
 	n.quit = quit
@@ -99,12 +104,12 @@ func (n *notifier) attach(node observed) {
 func (n *notifier) stopping() {
 	if n != nil {
 		n.close()
-		// If it cannot be said, the manager sees it all the same.
+		// Ignore a failure: the manager notices the end of the process anyway.
 		_, _ = daemon.SdNotify(false, daemon.SdNotifyStopping+"\nSTATUS=stopping")
 	}
 }
 
-// close ends the reports. It waits for the present one at most for closeWithin, because the node may hang.
+// close ends the reports. It waits for a report in progress, but only for closeWithin, because the node may hang.
 func (n *notifier) close() {
 	if n == nil {
 		return
@@ -142,28 +147,35 @@ func (n *notifier) run(ctx context.Context) {
 // reports stop, and the service manager notices.
 func (n *notifier) report(node observed) {
 	asked := time.Now()
-	ready, text := false, "opening: the log is being replayed"
+	ready := false
+	text := "opening: the log is being replayed"
 	if node != nil {
 		checks := node.Readiness()
-		ready, text = allOK(checks), statusText(checks, node.Status())
+		ready = allOK(checks)
+		text = statusText(checks, node.Status())
 	}
 	now := time.Now()
-	n.send(n.due(now, now.Sub(asked) <= answerWithin, ready, text)...)
+	alive := now.Sub(asked) <= answerWithin
+	n.send(n.due(now, alive, ready, text)...)
 }
 
 // due returns the lines to send, and notes them as sent.
 func (n *notifier) due(now time.Time, alive, ready bool, text string) (lines []string) {
-	if text != n.said {
-		n.said = text
+	if text != n.lastStatus {
+		n.lastStatus = text
 		lines = append(lines, "STATUS="+text)
 	}
+
 	holdsUpBoot := n.booting && !n.opened.IsZero() && now.Sub(n.opened) >= bootWait
 	if (ready || holdsUpBoot) && !n.ready {
 		n.ready = true
 		lines = append(lines, daemon.SdNotifyReady)
 	}
+
+	if !alive {
+		return lines
+	}
 	switch {
-	case !alive:
 	case n.ready && n.guarded:
 		lines = append(lines, daemon.SdNotifyWatchdog)
 	case !n.ready && now.Sub(n.extended) >= extendEvery:
@@ -178,10 +190,10 @@ func (n *notifier) send(lines ...string) {
 		return
 	}
 	_, err := daemon.SdNotify(false, strings.Join(lines, "\n"))
-	if err != nil && !n.deaf {
+	if err != nil && !n.sendFailed {
 		n.log.Warn("cannot report this node's status to the service manager", "error", err)
 	}
-	n.deaf = err != nil
+	n.sendFailed = err != nil
 }
 
 func allOK(checks []cluster.Check) bool {
@@ -193,7 +205,8 @@ func allOK(checks []cluster.Check) bool {
 	return true
 }
 
-// controls would let a text begin a line of its own in a report. U+FFFD matches each byte that is not UTF-8.
+// controls matches control characters, with which a status text could inject a line into a report. It also matches bytes
+// that are not valid UTF-8, because package regexp reads each such byte as U+FFFD.
 var controls = regexp.MustCompile(`[\p{Cc}\x{FFFD}]`)
 
 func printable(s string) string { return controls.ReplaceAllString(s, "\uFFFD") }

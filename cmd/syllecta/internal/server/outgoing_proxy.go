@@ -10,8 +10,8 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
 )
 
-// outgoingProxy returns the proxy for deliveries, or nil. It makes the API fetch providers' certificates through it, too: a node that
-// needs a proxy seldom has another way out.
+// outgoingProxy returns the proxy for deliveries, or nil. It also makes the API fetch the providers' certificates through
+// that proxy, because a node that needs a proxy seldom has another route to the internet.
 func outgoingProxy(s *settings.Node) (*delivery.Proxy, error) {
 	if s.CallbackProxy == nil {
 		return nil, nil
@@ -22,11 +22,13 @@ func outgoingProxy(s *settings.Node) (*delivery.Proxy, error) {
 		if err != nil {
 			return nil, fmt.Errorf("the proxy's password: %w", err)
 		}
-		if password = bytes.TrimSpace(password); len(password) == 0 || bytes.ContainsRune(password, '\n') {
+		password = bytes.TrimSpace(password)
+		if len(password) == 0 || bytes.ContainsRune(password, '\n') {
 			return nil, fmt.Errorf("the proxy's password: %s must have one line, with the password", file)
 		}
 		u.User = url.UserPassword(u.User.Username(), string(password))
 	}
+
 	proxy := delivery.NewProxy(&u, s.CallbackProxyResolves, s.API.Logger)
 	public, err := delivery.NewGuard(nil, nil)
 	if err != nil {

@@ -5,7 +5,10 @@ import (
 	"sync"
 )
 
-// reloads read a node's certificates, keys and tokens again, whether or not their files seem changed. Each logs its own result.
+// reloads has the functions that SIGHUP calls. They read a node's certificates, keys and tokens again, even if the files
+// seem unchanged. Each function logs its own result.
+//
+// mu guards the field all. It is held while the functions run, so they must not call the method add.
 type reloads struct {
 	mu  sync.Mutex
 	all []func()

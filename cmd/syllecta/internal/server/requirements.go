@@ -8,15 +8,18 @@ import (
 )
 
 const (
-	// fewestOpenFiles is what a node needs to start, and to serve one client.
+	// fewestOpenFiles is the number of open files that a node needs to start and to serve one client.
 	fewestOpenFiles = 32
-	// A quarter of the open files, within these limits, is kept from clients: for tables, the log, peers and deliveries. A node that
-	// cannot open a table must stop, and its clients would then do the same to the next leader.
-	fewestReservedFiles, mostReservedFiles = 128, 4_096
+	// A node must stop if it cannot open a table file of its store. If connections could use up the process's limit of open
+	// files, clients could stop the leader by opening many connections, and then stop each new leader in the same way. So a
+	// quarter of that limit is reserved for the store's tables, the Raft log, peers and deliveries. The reserve is at least
+	// fewestReservedFiles and at most mostReservedFiles.
+	fewestReservedFiles = 128
+	mostReservedFiles   = 4_096
 )
 
-// fitConnections returns how many connections the listeners may have together under a limit of open files. It warns if
-// those are fewer than wanted.
+// fitConnections returns how many connections all listeners together may have under a limit of open files. It logs a warning
+// if that number is less than wanted.
 func fitConnections(wanted, limit int, log *slog.Logger) (int, error) {
 	if limit < fewestOpenFiles {
 		return 0, fmt.Errorf("the limit of open files is %d, and a node needs at least %d; raise it to 65536 with `ulimit -n` or "+
@@ -31,7 +34,8 @@ func fitConnections(wanted, limit int, log *slog.Logger) (int, error) {
 	return fit, nil
 }
 
-// checkMemory logs if a node is full before it has any locks. It starts all the same, so that its results stay reachable.
+// checkMemory logs an error if a node's memory budget is used up before the node has any locks. The node starts anyway, so
+// that clients can still read the saved results.
 func checkMemory(m cluster.Memory, log *slog.Logger) {
 	if m.Reaches(cluster.MemoryFullPercent) {
 		log.Error("the memory budget is too small even for an empty node; it refuses new claims, and may run out of memory. Give it 256 MiB or more",

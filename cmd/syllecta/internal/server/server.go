@@ -1,5 +1,5 @@
-// Package server wires a node: the cluster, its API and lock listener, deliveries, the memory budget and the reports to
-// the service manager. Flags, the terminal and exit codes belong to the command.
+// Package server wires the parts of a node together: the cluster, the HTTP API, the Redis-compatible endpoint, deliveries,
+// the memory budget and the reports to the service manager. Flags, the terminal and exit codes belong to the command.
 package server
 
 import (
@@ -33,17 +33,20 @@ import (
 const (
 	// shutdownTimeout bounds everything between the first signal and the end of the process.
 	shutdownTimeout = 10 * time.Second
-	// closingTimeout is the part of shutdownTimeout in which the node closes. Before that, requests may finish.
+	// closingTimeout is the last part of shutdownTimeout, which is reserved for closing the node. The time before it is for
+	// requests to finish.
 	closingTimeout = 3 * time.Second
-	// lingerTime is how long a node that stops still takes requests, and ends each connection with its response. To close a busy
-	// connection between two requests would drop the one that is on its way.
+	// lingerTime is how long a stopping node still accepts requests. During that time it closes each connection right after
+	// a response, which is the only safe moment. At any later moment, the client may already have sent its next request, and
+	// closing the connection would drop that request.
 	lingerTime = 500 * time.Millisecond
 )
 
 // Build says which binary runs.
 type Build struct{ Version, Commit string }
 
-// FatalError is the failure of a running node. The log has it. The node is still open, so the process must exit.
+// FatalError is the failure of a running node. Run logs the failure, and returns it without closing the node. So the caller
+// must end the process.
 type FatalError struct{ error }
 
 // Run runs a node until ctx ends or the node fails. The error of a node that was removed is [cluster.ErrRemoved].
@@ -51,6 +54,7 @@ type FatalError struct{ error }
 func Run(ctx context.Context, s settings.Node, log *slog.Logger, build Build) error {
 	files := new(reloads)
 	defer hangup.Handle(func() { files.run(log) })()
+
 	listener, err := s.Listen()
 	if err != nil {
 		return err
@@ -63,23 +67,31 @@ func Run(ctx context.Context, s settings.Node, log *slog.Logger, build Build) er
 	if locks != nil {
 		defer locks.Close()
 	}
+
 	logStart(log, s, build.Version)
 	if s.API.MaxAllConnections, err = fitConnections(s.API.MaxConnections, cluster.OpenFileLimit(), log); err != nil {
 		return err
 	}
+
 	budget := newMemoryBudget(s.MemoryLimit, memory.OfSystem, log)
 	budget.planned = cluster.StoreMemoryFor
 	budget.refresh()
 	checkMemory(budget.measure(), log)
 	defer startGCPacer(budget, log)()
-	s.Cluster.Memory, s.API.Memory = budget.measure, budget.latest
+	s.Cluster.Memory = budget.measure
+	s.API.Memory = budget.latest
 
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collectors.NewGoCollector(collectors.WithGoCollectorRuntimeMetrics(gcMetrics)),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), buildGauge(build))
-	s.Cluster.Logger, s.Cluster.Metrics, s.Cluster.Version = log, registry, build.Version
-	s.API.Logger, s.API.Metrics, s.API.Version = log, registry, build.Version
+	s.Cluster.Logger = log
+	s.Cluster.Metrics = registry
+	s.Cluster.Version = build.Version
+	s.API.Logger = log
+	s.API.Metrics = registry
+	s.API.Version = build.Version
 	s.API.Supervisor = supervisor.Of(os.Getenv)
+
 	server, err := prepare(&s, files)
 	if err != nil {
 		return err
@@ -89,6 +101,7 @@ func Run(ctx context.Context, s settings.Node, log *slog.Logger, build Build) er
 			node.ReloadSecrets()
 		}
 	})
+
 	tokens := newReloadedTokens(s, server.SetTokens, log)
 	files.add(tokens.reloadNow)
 	defer tokens.watch()()
@@ -124,7 +137,8 @@ func prepare(s *settings.Node, files *reloads) (_ *api.Server, err error) {
 	return server, nil
 }
 
-// serveClients serves HTTP, and the lock listener unless locks is nil, until ctx ends or HTTP fails.
+// serveClients serves HTTP until ctx ends or the server fails. If the listener `locks` is not nil, it also serves the
+// Redis-compatible endpoint on that listener.
 func serveClients(ctx context.Context, server *api.Server, listener, locks net.Listener, log *slog.Logger) error {
 	var others sync.WaitGroup
 	defer others.Wait()
@@ -136,9 +150,11 @@ func serveClients(ctx context.Context, server *api.Server, listener, locks net.L
 	return server.Serve(ctx, listener)
 }
 
-// runNode serves HTTP from the start, so that /readyz responds while the node still replays its log.
+// runNode opens the node, and runs it until ctx ends or it fails. It serves HTTP from the start, so that /readyz responds
+// while the node still replays its log.
 func runNode(
-	ctx context.Context, server *api.Server, listener, locks net.Listener, s *settings.Node, budget *memoryBudget, tokens *reloadedTokens,
+	ctx context.Context, server *api.Server, listener, locks net.Listener,
+	s *settings.Node, budget *memoryBudget, tokens *reloadedTokens,
 ) error {
 	config := s.Cluster
 	serving, stopServing := context.WithCancel(context.WithoutCancel(ctx))
@@ -167,33 +183,35 @@ func runNode(
 	server.Attach(node)
 	manager.attach(node)
 	config.Logger.Info("node is open", "node", node.ID())
-	var welcoming sync.WaitGroup
-	defer welcoming.Wait()
+
+	var background sync.WaitGroup
+	defer background.Wait()
 	running, cancel := context.WithCancel(ctx)
 	defer cancel()
-	welcoming.Go(func() { forgetDataKeys(running, s.API.Vault, node) })
-	welcoming.Go(func() { welcome(running, s, tokens, server, node, config.Logger) })
+	background.Go(func() { forgetDataKeys(running, s.API.Vault, node) })
+	background.Go(func() { welcome(running, s, tokens, server, node, config.Logger) })
 
 	select {
 	case err := <-node.Fatal():
 		if errors.Is(err, cluster.ErrRemoved) {
 			return errors.Join(err, stop(server, node, stopServing, served))
 		}
-		// The process exits without closing the node: the failure, most likely of a disk, could make that hang, too.
+		// The process exits without closing the node. The failure is most likely that of a disk, so closing could hang, too.
 		config.Logger.Error("the node cannot go on", "error", err)
 		return FatalError{err}
 	case err := <-served:
 		return errors.Join(fmt.Errorf("serving HTTP: %w", err), stopNode(node))
 	case <-ctx.Done():
 	}
+
 	config.Logger.Info("stopping")
 	manager.stopping()
 	exitAfter(shutdownTimeout, config.Logger)
 	return stop(server, node, stopServing, served)
 }
 
-// stop shuts a node down. The node transfers its leadership first. It then still knows the new leader, and redirects clients
-// there until the last connection is closed.
+// stop shuts a node down. If the node is the leader, it first transfers its leadership. That way it knows the new leader,
+// and can redirect clients there until the last connection is closed.
 func stop(server *api.Server, node *cluster.Node, stopServing func(), served <-chan error) error {
 	server.Drain()
 	lingered := time.After(lingerTime)
@@ -245,7 +263,8 @@ func openVault(path string, log *slog.Logger, onHangUp *reloads) (*envelope.Vaul
 	return envelope.FollowingVault(kept.current), nil
 }
 
-// deliverEvents makes the node deliver events while it leads, and the API refuse destinations that are not allowed.
+// deliverEvents configures the node to deliver events while it is the leader. It also configures the API to refuse
+// destinations that are not allowed.
 func deliverEvents(s *settings.Node) error {
 	guard, err := delivery.NewGuard(s.CallbackAllowCIDR, s.CallbackPorts)
 	if err != nil {
@@ -269,7 +288,7 @@ func deliverEvents(s *settings.Node) error {
 	return nil
 }
 
-// filesCheckedEvery is the least time between two checks of the files for TLS.
+// filesCheckedEvery is the minimum time between two checks of the files of an [onDemand].
 const filesCheckedEvery = time.Second
 
 // secureHTTP gives the API its certificate, and the CAs for requests to the leader. Both are reloaded when their files change.
@@ -287,8 +306,10 @@ func secureHTTP(s *settings.Node, onHangUp *reloads) error {
 		s.API.Metrics.MustRegister(expiryGauge(kept))
 		warnIfExpired(kept)
 	}
+
 	if s.Cluster.NodeCAFile != "" {
-		roots, err := cluster.NewReloaded(func() (*x509.CertPool, error) { return forwardRoots(s.Cluster.NodeCAFile) }, s.Cluster.NodeCAFile)
+		loadRoots := func() (*x509.CertPool, error) { return forwardRoots(s.Cluster.NodeCAFile) }
+		roots, err := cluster.NewReloaded(loadRoots, s.Cluster.NodeCAFile)
 		if err != nil {
 			return fmt.Errorf("the CA of the nodes: %w", err)
 		}
@@ -314,7 +335,7 @@ func httpTLS(certificate *onDemand[tls.Certificate]) *tls.Config {
 func forwardRoots(caFile string) (*x509.CertPool, error) {
 	roots, err := x509.SystemCertPool()
 	if err != nil {
-		roots = x509.NewCertPool() // a machine without any
+		roots = x509.NewCertPool() // the machine has no CAs of its own
 	}
 	certs, err := cluster.ReadCertificates(caFile)
 	for _, cert := range certs {
@@ -323,20 +344,24 @@ func forwardRoots(caFile string) (*x509.CertPool, error) {
 	return roots, err
 }
 
-// onDemand reloads files when their value is needed, at most once in filesCheckedEvery. So it needs no goroutine.
+// onDemand holds a value that is loaded from files. It needs no goroutine, because it checks the files for changes only when
+// a caller asks for the value, at most once per filesCheckedEvery. If several callers find a check due at the same time, the
+// caller that updates the field `checked` reloads the files. The other callers use the present value.
 type onDemand[T any] struct {
 	files *cluster.Reloaded[T]
-	what  string
+	what  string // names the files in the log
 	log   *slog.Logger
 
-	checked atomic.Int64 // Unix nanoseconds
+	checked atomic.Int64 // when the files were last checked, in Unix nanoseconds
 }
 
 // current returns the latest valid value. It is safe for concurrent use.
 func (o *onDemand[T]) current() T {
-	last, now := o.checked.Load(), time.Now().UnixNano()
+	last := o.checked.Load()
+	now := time.Now().UnixNano()
 	// A wall clock that was set back must not delay the next check.
-	if due := now-last >= int64(filesCheckedEvery) || now < last; due && o.checked.CompareAndSwap(last, now) {
+	due := now-last >= int64(filesCheckedEvery) || now < last
+	if due && o.checked.CompareAndSwap(last, now) {
 		o.reload()
 	}
 	return o.files.Current()
@@ -349,7 +374,8 @@ func (o *onDemand[T]) reloadNow() {
 }
 
 func (o *onDemand[T]) reload() {
-	switch changed, err := o.files.Reload(); {
+	changed, err := o.files.Reload()
+	switch {
 	case err != nil:
 		o.log.Error("cannot reload the "+o.what+"; the old one stays in use", "error", err)
 	case changed:
@@ -372,7 +398,8 @@ func expiryGauge(certificate *onDemand[tls.Certificate]) prometheus.Collector {
 	}, func() float64 { return float64(certificate.current().Leaf.NotAfter.Unix()) })
 }
 
-// warnIfExpired logs that clients will reject the certificate. The node starts all the same, because the cluster needs it.
+// warnIfExpired logs a warning if the certificate has expired, because clients will reject it. The node starts anyway,
+// because the cluster needs the node.
 func warnIfExpired(certificate *onDemand[tls.Certificate]) {
 	if end := certificate.current().Leaf.NotAfter; time.Now().After(end) {
 		certificate.log.Warn("the certificate of the HTTP API has expired", "expired", end)

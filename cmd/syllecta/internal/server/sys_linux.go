@@ -12,13 +12,17 @@ import (
 )
 
 // serverTimerSlack is how late the kernel may wake a sleeping thread of a node. A node needs no timer finer than tens of
-// milliseconds. But Go's monitor thread asks to wake every 20 µs while some thread is in a system call, and one that flushes
-// the log always is. With the kernel's default slack of 50 µs this costs a tenth of the CPU time of a cluster under load.
+// milliseconds. But Go's monitor thread asks to wake every 20 µs while any thread is in a system call, and the thread that
+// flushes the log is always in a system call. With the kernel's default slack of 50 µs, these wake-ups cost a tenth of the
+// CPU time of a cluster under load.
 const serverTimerSlack = 2 * time.Millisecond
 
-// RelaxTimers gives this process a timer slack of at least serverTimerSlack. For that it executes the program once more:
-// threads inherit the slack from the thread that starts them, and Go's monitor starts before any of our code (prctl(2),
-// PR_SET_TIMERSLACK). It does nothing if the process has the slack already. If the kernel refuses it, the process is slower.
+// RelaxTimers gives this process a timer slack of at least serverTimerSlack. Each thread has its own slack, which it inherits
+// from the thread that starts it; see PR_SET_TIMERSLACK in prctl(2). Go's monitor thread starts before any of our code, so it
+// would keep the default slack. RelaxTimers therefore sets the slack and then executes the program again.
+//
+// RelaxTimers does nothing if the process has the slack already. If the kernel refuses the slack, the process only runs
+// slower.
 func RelaxTimers() {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -28,7 +32,8 @@ func RelaxTimers() {
 	if err := unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(serverTimerSlack), 0, 0, 0); err != nil {
 		return
 	}
-	// Real-time threads never have a slack. Without this check the process would execute itself for ever.
+	// Check that the slack has taken effect, because the kernel gives a real-time thread no slack. Without this check, such
+	// a process would execute itself again and again.
 	if slack, err := timerSlack(); err != nil || slack < serverTimerSlack {
 		return
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/syllecta/syllecta/internal/input"
 )
 
-// ReadTokens gives the API the admin token and the operator token from their files.
+// ReadTokens reads the admin token and the operator token from their files into s.API.
 func ReadTokens(s *settings.Node, log *slog.Logger) (err error) {
 	if s.AdminTokenFile != "" {
 		if s.API.AdminToken, err = cli.ReadAdminToken(s.AdminTokenFile); err != nil {
@@ -34,19 +34,24 @@ func warnOfQuotes(adminToken, file string, log *slog.Logger) {
 	}
 }
 
-// tokensReadEvery lets a new token take effect within a second, also on a busy machine.
+// tokensReadEvery is the interval at which the token files are read. It is short enough for a new token to take effect
+// within a second, even on a busy machine.
 const tokensReadEvery = filesCheckedEvery / 2
 
 type tokenPair struct{ admin, operator string }
 
-// reloadedTokens keeps the API's tokens equal to their files. Unlike onDemand it has a goroutine, because every claim is compared with
-// the tokens, and no claim may wait for a file. It reads both files each time, because one token is valid only beside the other.
+// reloadedTokens keeps the API's tokens equal to the contents of their files. Every claim's credentials are compared with the
+// tokens, and a claim must never wait for a file. So reloadedTokens reads the files in a goroutine, unlike [onDemand], which
+// reads files when a value is needed. It reads both files each time, because the API validates the two tokens as a pair.
+//
+// mu serializes reloads, and guards the fields admin and operator. inUse holds the last pair of tokens that the API has
+// accepted. A reload writes inUse under mu, and readers need no lock.
 type reloadedTokens struct {
-	set   func(admin, operator string) error // of the API
+	set   func(admin, operator string) error // gives the API new tokens, unless the API refuses them
 	log   *slog.Logger
 	inUse atomic.Pointer[tokenPair]
 
-	mu              sync.Mutex // of reload
+	mu              sync.Mutex
 	admin, operator tokenFile
 }
 
@@ -57,7 +62,7 @@ type tokenFile struct {
 	failed string // the error that was logged last; "" after a success
 }
 
-// newReloadedTokens begins with the tokens that ReadTokens has put into s.
+// newReloadedTokens returns a reloadedTokens that starts with the tokens that ReadTokens has put into s.
 func newReloadedTokens(s settings.Node, set func(admin, operator string) error, log *slog.Logger) *reloadedTokens {
 	r := &reloadedTokens{
 		set:      set,
@@ -72,7 +77,8 @@ func newReloadedTokens(s settings.Node, set func(admin, operator string) error, 
 // current returns the tokens that the API accepts. It is safe for concurrent use.
 func (r *reloadedTokens) current() tokenPair { return *r.inUse.Load() }
 
-// watch reloads the tokens until stop is called. stop does not wait, so that a file that hangs cannot delay the end of the process.
+// watch reloads the tokens periodically until stop is called. stop does not wait for the goroutine, so that a hanging read
+// cannot delay the end of the process.
 func (r *reloadedTokens) watch() (stop func()) {
 	ctx, stop := context.WithCancel(context.Background())
 	go func() {
@@ -83,18 +89,20 @@ func (r *reloadedTokens) watch() (stop func()) {
 	return stop
 }
 
-// reloadNow logs its result even if nothing has changed.
+// reloadNow reloads the tokens, and logs the result even if nothing has changed.
 func (r *reloadedTokens) reloadNow() { r.reload(true) }
 
-// reload takes each token that is valid, so that a broken file does not keep the other token from being replaced.
+// reload reads both files. A token whose file is broken keeps its old value, so that the other token can still be replaced.
 func (r *reloadedTokens) reload(alwaysLog bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	old := r.current()
 	admin, adminErr := r.admin.readOr(old.admin)
 	operator, operatorErr := r.operator.readOr(old.operator)
 	adminChanged := admin != old.admin
 	operatorChanged := operator != old.operator
+
 	var refused error
 	if adminChanged || operatorChanged {
 		refused = r.use(tokenPair{admin: admin, operator: operator})
@@ -105,6 +113,7 @@ func (r *reloadedTokens) reload(alwaysLog bool) {
 	if operatorChanged {
 		operatorErr = refused
 	}
+
 	r.admin.report(r.log, adminErr, adminChanged, alwaysLog)
 	r.operator.report(r.log, operatorErr, operatorChanged, alwaysLog)
 	if adminChanged && refused == nil {
@@ -120,7 +129,8 @@ func (r *reloadedTokens) use(next tokenPair) error {
 	return nil
 }
 
-// readOr returns the token in the file. Without a file, and with an error, it returns old.
+// readOr returns the token in the file. It returns the parameter `old` if the token has no file. If the file cannot be read,
+// it returns `old` and the error.
 func (f *tokenFile) readOr(old string) (string, error) {
 	if f.path == "" {
 		return old, nil
@@ -132,7 +142,8 @@ func (f *tokenFile) readOr(old string) (string, error) {
 	return token, nil
 }
 
-// report logs a new token, a repaired file, and a failure that differs from the last one.
+// report logs the outcome of a reload if it is news: the token has changed, a broken file works again, or the error differs
+// from the last one. If `always` is true, it logs any outcome.
 func (f *tokenFile) report(log *slog.Logger, err error, changed, always bool) {
 	if f.path == "" {
 		return
