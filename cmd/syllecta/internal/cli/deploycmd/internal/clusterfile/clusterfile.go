@@ -1,8 +1,9 @@
 // Package clusterfile reads and edits cluster.toml, the file that names a cluster's machines and settings. It touches no machine.
 //
-// A node's settings have three layers: those that follow from its address, the table [settings], and the exceptions in its own table.
-// A key in capitals is a variable of the node's environment. A relative path names a file beside cluster.toml, which the node gets as a
-// copy in /etc/syllecta.
+// A node's settings come from three layers, and a later layer overrides an earlier one: the settings that are derived from the
+// node's address, the table [settings], and the exceptions in the node's own table. A key in capitals is a variable of the node's
+// environment. A relative path starts at the directory of cluster.toml, and names a file that is copied to /etc/syllecta on the
+// node.
 package clusterfile
 
 import (
@@ -20,18 +21,19 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
 )
 
-// Name is the file's name on the nodes, and beside the directory tls.
+// Name is the name of the file, both on the nodes and on the operator's machine, where it lies next to the directory tls.
 const Name = "cluster.toml"
 
 const (
-	// MaxNodes bounds the machines of a file or a command line.
+	// MaxNodes is the largest number of machines that a file or a command line may name.
 	MaxNodes    = 64
 	maxRevision = 1 << 30
 )
 
 // File is a valid cluster.toml. It is immutable.
 type File struct {
-	// Revision rises with each change that reaches the nodes, so a file with a lower one than theirs has missed a change.
+	// Revision rises with each change that is applied to the nodes. A file with a lower revision than the nodes' copy has
+	// missed a change.
 	Revision int
 	Nodes    []Node
 	Shared   settings.Values
@@ -43,13 +45,15 @@ type File struct {
 type Node struct {
 	ID         string
 	Login      string // the destination for ssh
-	Address    string // under which clients and the other nodes reach the machine
+	Address    string // the host name or IP address at which clients and the other nodes reach the machine
 	Exceptions settings.Values
 }
 
 // Parse reads a file, and checks the settings of each node.
 func Parse(text []byte) (*File, error) { return fromDocument(tomlfile.ParseSettings(text)) }
 
+// fromDocument checks a document and returns it as a File. It passes err on, so that it can wrap a call that returns a
+// document.
 func fromDocument(document *tomlfile.Document, err error) (*File, error) {
 	if err != nil {
 		return nil, err
@@ -58,6 +62,7 @@ func fromDocument(document *tomlfile.Document, err error) (*File, error) {
 	if err := f.readTop(); err != nil {
 		return nil, err
 	}
+
 	tables, _ := document.Values["nodes"].([]any)
 	if len(tables) != len(f.nodeSections()) {
 		return nil, errors.New("begin the table of each node with the line [[nodes]]")
@@ -68,6 +73,7 @@ func fromDocument(document *tomlfile.Document, err error) (*File, error) {
 	if len(tables) > MaxNodes {
 		return nil, fmt.Errorf("%d nodes are more than %d", len(tables), MaxNodes)
 	}
+
 	for i, table := range tables {
 		if err := f.readNode(table.(map[string]any)); err != nil {
 			return nil, fmt.Errorf("the node in line %d: %w", f.nodeSections()[i].From+1, err)
@@ -76,6 +82,7 @@ func fromDocument(document *tomlfile.Document, err error) (*File, error) {
 	return f, nil
 }
 
+// readTop reads the revision and the shared settings.
 func (f *File) readTop() (err error) {
 	top := f.document.Values
 	for _, key := range slices.Sorted(maps.Keys(top)) {
@@ -83,6 +90,7 @@ func (f *File) readTop() (err error) {
 			return fmt.Errorf("%q is not allowed at the top; the file has revision, [[nodes]] and [settings]", cli.Shorten(key))
 		}
 	}
+
 	if given, ok := top["revision"]; ok {
 		revision, isNumber := given.(int64)
 		if !isNumber || revision < 0 || revision > maxRevision {
@@ -90,6 +98,7 @@ func (f *File) readTop() (err error) {
 		}
 		f.Revision = int(revision)
 	}
+
 	shared, isTable := top["settings"].(map[string]any)
 	if !isTable && top["settings"] != nil {
 		return errors.New("begin the settings with the line [settings]")
@@ -98,6 +107,7 @@ func (f *File) readTop() (err error) {
 	return err
 }
 
+// readNode checks one table [[nodes]], and appends it to f.Nodes.
 func (f *File) readNode(table map[string]any) (err error) {
 	table = maps.Clone(table)
 	var n Node
@@ -110,6 +120,7 @@ func (f *File) readNode(table map[string]any) (err error) {
 	if !settings.IsName(n.ID) {
 		return errors.New(`id must have 1 to 63 letters, digits, dots, dashes or underscores, as in id = "node1"`)
 	}
+
 	named, valid := ParseMachine(n.Login)
 	if !valid || named.ID != "" {
 		return errors.New(`ssh must be [USER@]HOST, as in ssh = "admin@node1"; a port of ssh belongs in ~/.ssh/config`)
@@ -121,6 +132,7 @@ func (f *File) readNode(table map[string]any) (err error) {
 	if !IsHost(n.Address) {
 		return errors.New("address must be a host name or an IP address, without a port")
 	}
+
 	if n.Exceptions, err = readValues(table, "its table"); err != nil {
 		return err
 	}
@@ -131,7 +143,7 @@ func (f *File) readNode(table map[string]any) (err error) {
 	return nil
 }
 
-// checkNode checks a node's settings, and compares the node with those before it.
+// checkNode checks a node's settings, and refuses an id or an address that an earlier node has.
 func (f *File) checkNode(n Node) error {
 	for _, other := range f.Nodes {
 		if strings.EqualFold(other.ID, n.ID) {
@@ -144,6 +156,7 @@ func (f *File) checkNode(n Node) error {
 	if _, err := f.SettingsOf(n).Check(n.ID); err != nil {
 		return err
 	}
+
 	localPaths := map[string]string{} // by the path on the node
 	for _, local := range f.FilesOf(n) {
 		if other, taken := localPaths[PathOnNode(local)]; taken && other != local {
@@ -154,13 +167,14 @@ func (f *File) checkNode(n Node) error {
 	return nil
 }
 
-// Variables are those of a node's environment that the file may set. None of them is a secret.
+// Variables lists the environment variables that the file may set for a node. None of them is a secret.
 var Variables = []string{
 	"AWS_CONFIG_FILE", "AWS_DEFAULT_REGION", "AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3", "AWS_PROFILE", "AWS_REGION",
 	"AWS_SHARED_CREDENTIALS_FILE", "SSL_CERT_DIR", "SSL_CERT_FILE",
 }
 
-// Owned are the settings that `cluster up` decides. A node that has its data does not need them.
+// Owned lists the settings that `cluster up` sets itself, and that the file must not have. A node needs them only until it
+// has the cluster's data.
 var Owned = []string{"bootstrap", "bootstrap_expect", "join", "node_id"}
 
 // readValues reads the settings and variables of a table.
@@ -178,11 +192,13 @@ func readValues(table map[string]any, name string) (settings.Values, error) {
 		variables[key] = fmt.Sprint(table[key])
 		delete(table, key)
 	}
+
 	values, err := settings.ValuesOf(table, name)
 	if err != nil {
 		return nil, err
 	}
 	maps.Copy(values, variables)
+
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		if err := checkValue(key, values.Get(key)); err != nil {
 			return nil, fmt.Errorf("%s in %s: %w", key, name, err)
@@ -191,7 +207,7 @@ func readValues(table map[string]any, name string) (settings.Values, error) {
 	return values, nil
 }
 
-// checkValue refuses what a node would take, but this file must not have.
+// checkValue refuses values that a node would accept, but that are not allowed in this file.
 func checkValue(key, value string) error {
 	needsEscapes := strings.ContainsFunc(value, func(r rune) bool { return r < ' ' || strings.ContainsRune("\"\\$`", r) })
 	isRelative := value != "" && !path.IsAbs(value)
@@ -214,13 +230,13 @@ func checkValue(key, value string) error {
 func hasPassword(proxy string) bool {
 	u, err := url.Parse(proxy)
 	if err != nil {
-		return false // the check of the settings refuses it
+		return false // the check of the settings refuses an invalid URL
 	}
 	_, has := u.User.Password()
 	return has
 }
 
-// checkCopied checks the path of a file that the nodes are to get.
+// checkCopied checks the path of a local file that is to be copied to the nodes.
 func checkCopied(key, local string) error {
 	if !Copies(key) {
 		return errors.New("cluster up writes this file itself, so the setting can only be an absolute path on the node")
@@ -237,7 +253,8 @@ func checkCopied(key, local string) error {
 // IsReserved reports whether a file's name is taken on the nodes or in the operator's directory.
 func IsReserved(name string) bool {
 	_, inBundle := machine.SettingFor[name]
-	return inBundle || slices.Contains([]string{machine.Settings, machine.Upgraded, Name, "ca.key", "api-key", "cluster-id", "founders"}, name)
+	others := []string{machine.Settings, machine.Upgraded, Name, "ca.key", "api-key", "cluster-id", "founders"}
+	return inBundle || slices.Contains(others, name)
 }
 
 // IsVariable reports whether a key is one of Variables.
@@ -246,7 +263,9 @@ func IsVariable(key string) bool { return slices.Contains(Variables, key) }
 // NamesFile reports whether the value of a key is the path of a file.
 func NamesFile(key string) bool { return settings.NamesFile(key) || strings.HasSuffix(key, "_FILE") }
 
-// Copies reports whether a key may name a file for the nodes. Of the cluster's own files, only the API's certificate can be replaced so.
+// Copies reports whether a key may name a local file that is copied to the nodes. `cluster up` writes some files itself: a
+// node's bundle of certificates and secrets. Of those files, a local file can replace only the API's certificate and its
+// key.
 func Copies(key string) bool {
 	isOwn := slices.Contains(slices.Collect(maps.Values(machine.SettingFor)), key)
 	return NamesFile(key) && (!isOwn || strings.HasPrefix(key, "http_"))
@@ -270,7 +289,8 @@ func (f *File) index(id string) int {
 	return slices.IndexFunc(f.Nodes, func(n Node) bool { return n.ID == id })
 }
 
-// given returns the settings that the file has for a node, with the paths of the operator's machine.
+// given returns the shared settings, overridden by a node's exceptions. Relative paths still refer to the operator's
+// machine.
 func (f *File) given(n Node) settings.Values {
 	values := settings.Values{}
 	maps.Copy(values, f.Shared)
@@ -278,7 +298,8 @@ func (f *File) given(n Node) settings.Values {
 	return values
 }
 
-// FilesOf returns the relative paths of the files that a node gets, by the keys that name them.
+// FilesOf returns the relative paths of the local files that are copied to a node. The map's keys are the settings and
+// variables that name the files.
 func (f *File) FilesOf(n Node) map[string]string {
 	files := map[string]string{}
 	values := f.given(n)
@@ -303,8 +324,14 @@ func (f *File) SettingsOf(n Node) settings.Values {
 
 // Agrees reports whether two files have the same nodes and settings. The logins may differ, because each operator has their own.
 func (f *File) Agrees(other *File) bool {
-	return len(f.Nodes) == len(other.Nodes) && !slices.ContainsFunc(f.Nodes, func(n Node) bool {
+	if len(f.Nodes) != len(other.Nodes) {
+		return false
+	}
+	for _, n := range f.Nodes {
 		twin, found := other.Node(n.ID)
-		return !found || len(f.SettingsOf(n).Differing(other.SettingsOf(twin))) > 0
-	})
+		if !found || len(f.SettingsOf(n).Differing(other.SettingsOf(twin))) > 0 {
+			return false
+		}
+	}
+	return true
 }

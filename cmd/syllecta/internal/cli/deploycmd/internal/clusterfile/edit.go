@@ -32,14 +32,16 @@ const (
 `
 )
 
-// Existing is a node, with all the settings that it has. A relative path among them names a file that the operator has, too.
+// Existing is a node that is already set up, with all its settings. If a setting holds a relative path, that path names the
+// operator's copy of the file, on the operator's machine.
 type Existing struct {
 	Node
 	Settings settings.Values
 }
 
-// Import returns a new file for nodes. The settings on which all nodes agree are shared, and the others are exceptions. The shared
-// settings come last, so that a line which is appended to the file applies to all nodes.
+// Import returns a new cluster file that describes existing nodes. The settings on which all nodes agree go into the shared
+// table. The other settings go into each node's own table, as exceptions. The shared table comes last, so that a line which
+// is appended to the file applies to all nodes.
 func Import(nodes []Existing) (*File, error) {
 	f := new(File)
 	first := f.exceptionsOf(nodes[0])
@@ -54,7 +56,9 @@ func Import(nodes []Existing) (*File, error) {
 	for _, n := range nodes {
 		tables = append(tables, f.tableOf(n))
 	}
-	text := topComment + tomlfile.Statement("revision", 0) + nodesComment + strings.Join(tables, "\n") + settingsComment + statements(f.Shared)
+	text := topComment + tomlfile.Statement("revision", 0) +
+		nodesComment + strings.Join(tables, "\n") +
+		settingsComment + statements(f.Shared)
 	return Parse([]byte(text))
 }
 
@@ -98,10 +102,11 @@ func (f *File) nodeSections() []tomlfile.Section {
 	return slices.DeleteFunc(f.document.Sections(), func(s tomlfile.Section) bool { return s.Name != "nodes" })
 }
 
-// With returns a file that describes a further node. That node takes the place of one with the same id or address.
+// With returns a file that also describes n. If a node has the same id or address, n replaces that node.
 func (f *File) With(n Existing) (*File, error) {
 	sections := f.nodeSections()
-	if at := slices.IndexFunc(f.Nodes, func(other Node) bool { return other.ID == n.ID || strings.EqualFold(other.Address, n.Address) }); at >= 0 {
+	isReplaced := func(other Node) bool { return other.ID == n.ID || strings.EqualFold(other.Address, n.Address) }
+	if at := slices.IndexFunc(f.Nodes, isReplaced); at >= 0 {
 		return fromDocument(f.document.Replace(sections[at].Lines, f.tableOf(n)))
 	}
 	end := sections[len(sections)-1].To
@@ -115,8 +120,9 @@ func (f *File) Without(id string) (*File, error) {
 		return f, nil
 	}
 	table := f.nodeSections()[at].Lines
-	if lines := strings.Split(string(f.document.Strict), "\n"); table.To < len(lines) && lines[table.To] == "" {
-		table.To++
+	lines := strings.Split(string(f.document.Strict), "\n")
+	if table.To < len(lines) && lines[table.To] == "" {
+		table.To++ // remove the empty line after the table, too
 	}
 	return fromDocument(f.document.Replace(table, ""))
 }

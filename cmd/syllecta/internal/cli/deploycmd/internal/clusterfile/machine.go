@@ -21,12 +21,13 @@ var (
 // IsHost reports whether a text is an IP address or a DNS name.
 func IsHost(address string) bool {
 	if _, err := netip.ParseAddr(address); err == nil {
-		return !strings.Contains(address, "%") // a zone is valid on one machine only
+		return !strings.Contains(address, "%") // an IPv6 zone is valid on one machine only
 	}
 	return dnsPattern.MatchString(address) && len(address) <= maxDNSBytes
 }
 
-// ParseMachine reads [ID=][USER@]HOST. The result is safe as an argument of ssh.
+// ParseMachine parses a text of the form [ID=][USER@]HOST. If the text is valid, the node's Login is safe to pass to ssh as
+// an argument.
 func ParseMachine(text string) (n Node, valid bool) {
 	m := machinePattern.FindStringSubmatch(text)
 	if m == nil {
