@@ -1,5 +1,5 @@
-// Package machine does the part of an installation that runs on a node, as root. [Survey] describes the machine and tries its ports,
-// and [Install] makes the machine a node from a [Bundle].
+// Package machine does the part of an installation that runs on a node's machine, as root. [Survey] describes the machine
+// and tests its ports, and [Install] sets the machine up as a node, with the files of a [Bundle].
 package machine
 
 import (
@@ -29,19 +29,29 @@ const (
 	KEK        = "kek"
 )
 
-// names has each key before its certificate. The certificate decides whether the pair is replaced, so it must be written last.
+// names lists the files of a bundle in the order in which they are written. Each key precedes its certificate, because an
+// installation looks only at the certificate to decide whether to replace the pair. If it were interrupted after writing
+// only the certificate, the next installation would keep the old key.
 var names = []string{CA, GossipKey, AdminToken, KEK, NodeKey, NodeCert, HTTPKey, HTTPCert, Settings}
 
-// SettingFor has the key of the setting that names each file of a bundle.
+// SettingFor maps each file of a bundle to the setting that has its path.
 var SettingFor = map[string]string{
-	CA: "node_ca_file", NodeCert: "node_cert_file", NodeKey: "node_key_file", HTTPCert: "http_cert_file", HTTPKey: "http_key_file",
-	GossipKey: "gossip_key_file", AdminToken: "admin_token_file", KEK: "kek_file",
+	CA:         "node_ca_file",
+	NodeCert:   "node_cert_file",
+	NodeKey:    "node_key_file",
+	HTTPCert:   "http_cert_file",
+	HTTPKey:    "http_key_file",
+	GossipKey:  "gossip_key_file",
+	AdminToken: "admin_token_file",
+	KEK:        "kek_file",
 }
 
 const (
 	// ConfigDir has a node's settings and keys.
 	ConfigDir = "/etc/syllecta/"
-	// Upgraded is the file in ConfigDir that makes a node ignore five settings of its file, as the unit of 0.6.0 did.
+	// Upgraded is a marker file in ConfigDir. Up to release 0.6.0, the systemd unit overrode five settings of the settings
+	// file: node_id, data_dir and the three advertised addresses. An upgrade from such a release creates the marker. While
+	// the marker exists, the node still ignores these settings, so that it keeps its id, its directory and its addresses.
 	Upgraded = "upgraded"
 
 	maxBundleBytes = 4 << 20
@@ -68,7 +78,8 @@ func (b Bundle) Tar() ([]byte, error) {
 
 // ReadBundle reads a tar archive that has each file of a bundle once, and no other file.
 func ReadBundle(in io.Reader) (Bundle, error) {
-	b, r := Bundle{}, tar.NewReader(io.LimitReader(in, maxBundleBytes))
+	b := Bundle{}
+	r := tar.NewReader(io.LimitReader(in, maxBundleBytes))
 	for {
 		header, err := r.Next()
 		if errors.Is(err, io.EOF) {
@@ -90,6 +101,7 @@ func ReadBundle(in io.Reader) (Bundle, error) {
 			return nil, fmt.Errorf("its %s: %w", name, err)
 		}
 	}
+
 	for _, name := range names {
 		if len(b[name]) == 0 {
 			return nil, fmt.Errorf("it lacks %s", name)
@@ -98,8 +110,9 @@ func ReadBundle(in io.Reader) (Bundle, error) {
 	return b, nil
 }
 
-// SettingsAt returns the settings of a node that others reach under a name or an IP address. The node advertises the ports on which it
-// listens according to own, which may be nil.
+// SettingsAt returns the default settings of a node that others reach at host, which is a name or an IP address. The
+// parameter `own` holds the node's own settings, and may be nil. If these include listen addresses, the node advertises
+// their ports instead of the default ports.
 func SettingsAt(host string, own settings.Values) settings.Values {
 	values := settings.Values{"http_addr": wildcard.HTTP, "raft_addr": wildcard.Raft, "gossip_addr": wildcard.Gossip}
 	for _, wire := range []string{"http", "raft", "gossip"} {

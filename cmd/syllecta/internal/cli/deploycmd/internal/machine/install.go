@@ -21,29 +21,35 @@ import (
 )
 
 const (
-	// startWait bounds the wait for a node to open. One with a long log goes on opening afterwards.
+	// startWait limits the wait for a node to open its ports and its data. A node with a long log may need more time; it
+	// then continues to start after the wait has ended.
 	startWait = 30 * time.Second
-	// restartWait is longer than the unit's RestartSec. Until then, a failure may be that of an earlier start.
+	// systemd restarts a failed node only after RestartSec, a setting of the unit. Until then it may still report the
+	// failure of an earlier start. So awaitOpen ignores failures during the first restartWait, which is longer than
+	// RestartSec.
 	restartWait = 3 * time.Second
 	startPoll   = 200 * time.Millisecond
 )
 
 // Installed is the result of [Install].
 type Installed struct {
-	NodeID  string   `json:"nodeId"`
-	URL     string   `json:"url"`
-	Changed bool     `json:"changed"`
-	Kept    []string `json:"kept,omitzero"` // the files with secrets that differ from the bundle's
-	Status  string   `json:"status"`        // as systemctl status shows it
+	NodeID  string `json:"nodeId"`
+	URL     string `json:"url"`
+	Changed bool   `json:"changed"`
+	// Kept lists the files with secrets that were left unchanged, although they differ from the bundle's files.
+	Kept   []string `json:"kept,omitzero"`
+	Status string   `json:"status"` // as systemctl status shows it
 }
 
-// Install writes the files of a bundle that the machine lacks or has in an older version, and starts the service. It does not wait for
-// the cluster, whose other nodes may come later. After a failure, another call goes on.
+// Install writes the files of a bundle that the machine lacks or has in an older version, and starts the service. It does
+// not wait for the cluster, whose other nodes may be installed later. After a failure, another call continues the
+// installation.
 func Install(ctx context.Context, b Bundle) (Installed, error) {
 	svc, err := service.Find(ctx)
 	if err != nil {
 		return Installed{}, fmt.Errorf("%w; install the package first", err)
 	}
+
 	stage, err := os.MkdirTemp("/run", "syllecta-bundle-") // in memory, so the secrets reach no other disk
 	if err != nil {
 		return Installed{}, fmt.Errorf("unpacking the bundle: %w", err)
@@ -53,8 +59,10 @@ func Install(ctx context.Context, b Bundle) (Installed, error) {
 	if err != nil {
 		return Installed{}, fmt.Errorf("%s; the bundle was not installed", strings.ReplaceAll(err.Error(), stage+"/", "the bundle's "))
 	}
+
 	if p.first && !svc.Stopped() {
-		if _, err := service.Systemctl(ctx, "stop"); err != nil { // this node has no cluster
+		// Stopping is safe, because a node that is not set up has no cluster.
+		if _, err := service.Systemctl(ctx, "stop"); err != nil {
 			return Installed{}, err
 		}
 		svc.State = "inactive"
@@ -62,42 +70,52 @@ func Install(ctx context.Context, b Bundle) (Installed, error) {
 	if err := p.apply(svc); err != nil {
 		return Installed{}, err
 	}
-	done := Installed{NodeID: p.id, URL: p.node.Cluster.HTTPURL, Kept: p.kept, Changed: len(p.writes) > 0 || svc.Stopped() || !svc.Enabled}
+
+	needsStart := svc.Stopped() || !svc.Enabled
+	done := Installed{NodeID: p.id, URL: p.node.Cluster.HTTPURL, Kept: p.kept, Changed: needsStart || len(p.writes) > 0}
 	switch {
-	case svc.Stopped() || !svc.Enabled:
-		_, err = service.Systemctl(ctx, "enable", "--now", "--no-block")
+	case needsStart:
+		if _, err := service.Systemctl(ctx, "enable", "--now", "--no-block"); err != nil {
+			return done, err
+		}
 	case done.Changed && svc.State == "active":
-		if _, err = service.Systemctl(ctx, "reload"); err != nil {
-			err = fmt.Errorf("the reload has failed: %s", lastError(ctx))
+		if _, err := service.Systemctl(ctx, "reload"); err != nil {
+			return done, fmt.Errorf("the reload has failed: %s", lastError(ctx))
 		}
 	}
-	if err == nil {
-		done.Status, err = awaitOpen(ctx)
-	}
+	done.Status, err = awaitOpen(ctx)
 	return done, err
 }
 
+// apply writes the files of the plan, and gives the service's user access to its files and directories.
 func (p *plan) apply(svc *service.Service) error {
 	uid, gid, _, err := svc.User()
 	if err != nil {
 		return err
 	}
-	if p.first { // later, an empty directory of root is the mount point of a disk that is missing
+
+	// Give the directories to the service's user only at the first installation. If a later installation finds an empty
+	// directory that root owns, that directory is the mount point of a disk that is not mounted, and the node must not write
+	// there.
+	if p.first {
 		if err := claimDirectory(p.node.Cluster.DataDir, uid, gid); err != nil {
 			return fmt.Errorf("%w; mount its disk, or create the directory", err)
 		}
 		_ = claimDirectory(p.node.Cluster.BackupDir, uid, gid) // the node starts without this directory, and warns
 	}
+
 	for _, path := range append(p.present, p.node.OperatorTokenFile, p.node.CallbackProxyPasswordFile, p.node.BackupRecipientsFile) {
 		if err := share(path, gid); err != nil {
 			return err
 		}
 	}
+
 	for _, w := range p.writes {
-		target, _ := filepath.EvalSymlinks(w.path) // a new file has none
+		target, _ := filepath.EvalSymlinks(w.path) // "" if the file is new
 		err := durable.Replace(cmp.Or(target, w.path), func(f *os.File) error {
 			_, err := f.Write(w.content)
-			return errors.Join(err, f.Chown(os.Geteuid(), gid), f.Chmod(0o640)) // the service reads its files, and cannot change them
+			// The service can read its files, but cannot change them.
+			return errors.Join(err, f.Chown(os.Geteuid(), gid), f.Chmod(0o640))
 		})
 		if err != nil {
 			return fmt.Errorf("writing %s: %w", w.path, err)
@@ -106,7 +124,8 @@ func (p *plan) apply(svc *service.Service) error {
 	return nil
 }
 
-// share lets the service read a file that root has copied into the service's own directory.
+// share lets the service read a file that root has copied into ConfigDir. It changes nothing if the file is not owned by
+// root, or if the file is already readable by everybody or by a group other than root's.
 func share(path string, gid int) error {
 	if !strings.HasPrefix(filepath.Clean(path), ConfigDir) {
 		return nil
@@ -115,14 +134,18 @@ func share(path string, gid int) error {
 	if err != nil || !info.Mode().IsRegular() {
 		return err
 	}
-	if owner := info.Sys().(*syscall.Stat_t); owner.Uid != 0 || info.Mode()&0o004 != 0 || owner.Gid != 0 && info.Mode()&0o040 != 0 {
+
+	owner := info.Sys().(*syscall.Stat_t)
+	worldReadable := info.Mode()&0o004 != 0
+	sharedWithGroup := owner.Gid != 0 && info.Mode()&0o040 != 0
+	if owner.Uid != 0 || worldReadable || sharedWithGroup {
 		return nil
 	}
 	return errors.Join(os.Chown(path, 0, gid), os.Chmod(path, 0o640))
 }
 
-// claimDirectory gives the service a directory that is missing or empty, as a new disk is. It creates no parent, because a missing
-// parent means that a disk is not mounted.
+// claimDirectory makes the service's user the owner of a directory that is missing or empty, such as the root of a new disk.
+// It creates no parent, because a missing parent means that a disk is not mounted.
 func claimDirectory(dir string, uid, gid int) error {
 	if dir == "" {
 		return nil
@@ -139,14 +162,21 @@ func claimDirectory(dir string, uid, gid int) error {
 
 // awaitOpen returns the node's status as soon as the node has opened its ports and its data, or the reason why it has exited.
 func awaitOpen(ctx context.Context) (status string, err error) {
-	for deadline := time.Now().Add(startWait); ctxtime.Sleep(ctx, startPoll); {
+	deadline := time.Now().Add(startWait)
+	for ctxtime.Sleep(ctx, startPoll) {
 		svc, err := service.Find(ctx)
-		switch late := time.Now().After(deadline); {
-		case err != nil:
+		if err != nil {
 			return "", err
-		case svc.Runs && (svc.State == "active" || strings.HasPrefix(svc.Status, "not ready") || late):
+		}
+
+		late := time.Now().After(deadline)
+		isOpen := svc.State == "active" || strings.HasPrefix(svc.Status, "not ready")
+		if svc.Runs && (isOpen || late) {
 			return svc.Status, nil
-		case svc.Failed && !svc.Runs && time.Until(deadline) < startWait-restartWait, late:
+		}
+		exited := svc.Failed && !svc.Runs
+		hadTimeToRestart := time.Until(deadline) < startWait-restartWait
+		if late || (exited && hadTimeToRestart) {
 			return "", fmt.Errorf("the node does not start: %s", lastError(ctx))
 		}
 	}
@@ -155,10 +185,12 @@ func awaitOpen(ctx context.Context) (status string, err error) {
 
 var errorLine = regexp.MustCompile(`(?m)^syllecta: (.*)|^(.*"level":"ERROR".*)`)
 
-// lastError returns the error with which the node or its check has just ended, and where to read more.
+// lastError returns the latest error in the journal, with a hint on where to read more. The error comes from the node, or
+// from `syllecta server --check`, which systemd runs on a reload.
 func lastError(ctx context.Context) string {
 	const hint = "see journalctl -u syllecta"
-	out, _ := exec.CommandContext(ctx, "journalctl", "--identifier=syllecta", "--lines=10", "--output=cat").Output() // the hint remains
+	// If journalctl fails, the hint alone is returned.
+	out, _ := exec.CommandContext(ctx, "journalctl", "--identifier=syllecta", "--lines=10", "--output=cat").Output()
 	if found := errorLine.FindAllStringSubmatch(string(out), -1); found != nil {
 		return cmp.Or(found[len(found)-1][1:]...) + "; " + hint
 	}

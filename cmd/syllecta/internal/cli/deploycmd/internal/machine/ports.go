@@ -19,14 +19,14 @@ const (
 	resendAfter = 500 * time.Millisecond
 )
 
-// Addresses are those of one node, each as host:port.
+// Addresses has the three addresses of a node, each as host:port.
 type Addresses struct {
 	HTTP   string `json:"http"`
 	Raft   string `json:"raft"`
 	Gossip string `json:"gossip"`
 }
 
-// wildcard also accepts IPv6.
+// wildcard has the default addresses to listen on. A listener at 0.0.0.0 also accepts IPv6.
 var wildcard = AddressesOf("0.0.0.0")
 
 // AddressesOf returns the addresses of a node with the default ports.
@@ -40,8 +40,12 @@ type Peer struct {
 	Address string `json:"address"`
 }
 
-// hold opens the ports, so that other machines can tell a firewall from a node that does not run yet. The kernel completes a connection
-// that nobody accepts. A datagram of one byte gets an empty reply, which no holder replies to.
+// hold listens on a node's ports until release is called. Other machines can then test these ports before the node runs, and
+// a failed test points to a firewall.
+//
+// For TCP, listening is enough: hold never calls Accept, because the kernel completes the handshake by itself. For UDP, hold
+// answers a datagram of one byte with an empty datagram. It ignores empty datagrams, so two machines cannot keep replying to
+// each other.
 func hold(at Addresses) (release func(), err error) {
 	var held []io.Closer
 	var replying sync.WaitGroup
@@ -51,6 +55,7 @@ func hold(at Addresses) (release func(), err error) {
 		}
 		replying.Wait()
 	}
+
 	for _, address := range []string{at.HTTP, at.Raft, at.Gossip} {
 		listener, err := net.Listen("tcp", address)
 		if err != nil {
@@ -65,6 +70,7 @@ func hold(at Addresses) (release func(), err error) {
 		return nil, err
 	}
 	held = append(held, udp)
+
 	replying.Go(func() {
 		for {
 			size, from, err := udp.ReadFrom(make([]byte, 2))
@@ -72,14 +78,15 @@ func hold(at Addresses) (release func(), err error) {
 				return
 			}
 			if size == 1 {
-				_, _ = udp.WriteTo(nil, from) // the sender reports a reply that does not arrive
+				// The error can be ignored: if no reply arrives, the machine that is testing this port reports the failure.
+				_, _ = udp.WriteTo(nil, from)
 			}
 		}
 	})
 	return release, nil
 }
 
-// Run makes the trial from this machine.
+// Run tries to reach each peer from this machine, and to resolve the host name t.Host.
 func (t Trial) Run(ctx context.Context) Outcome {
 	failures := make([]string, len(t.Peers))
 	var trying sync.WaitGroup
@@ -92,7 +99,8 @@ func (t Trial) Run(ctx context.Context) Outcome {
 			failures = append(failures, "cannot resolve the name "+t.Host)
 		}
 	}
-	return Outcome{slices.Compact(slices.DeleteFunc(failures, func(f string) bool { return f == "" }))}
+	failures = slices.DeleteFunc(failures, func(f string) bool { return f == "" })
+	return Outcome{Failures: slices.Compact(failures)}
 }
 
 // try returns why the port cannot be reached, or "".
@@ -117,7 +125,8 @@ func (p Peer) try(ctx context.Context) string {
 	return ""
 }
 
-// ping takes a reply from any address, because a machine with several addresses may reply from another one.
+// ping sends datagrams of one byte until it gets a reply, or portWait has passed. It accepts a reply from any address,
+// because a machine with several addresses may reply from another one.
 func ping(to *net.UDPAddr) error {
 	if to.IP.IsLoopback() {
 		return fmt.Errorf("the name leads to %s, which is not another machine", to.IP)

@@ -19,21 +19,30 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// Facts describe a machine before `cluster up` changes it. The package's preremove.sh reads them, too.
+// Facts describe a machine before `cluster up` changes it. The script preremove.sh of the installation package reads them,
+// too.
 type Facts struct {
-	SetUp     bool      `json:"setUp"` // its settings name certificates
-	Serving   bool      `json:"serving"`
-	Rejected  bool      `json:"rejected"` // its HTTP certificate from the cluster's CA has expired, or lacks its name
-	URL       string    `json:"url"`
-	Listens   bool      `json:"listens"` // the survey holds the ports of a node that is yet to start
-	Alone     bool      `json:"alone"`   // without its data, it would create a cluster of its own
+	// SetUp means that the node's settings name a node certificate.
+	SetUp   bool `json:"setUp"`
+	Serving bool `json:"serving"`
+	// Rejected means that the node's HTTP certificate is from the cluster's CA, but has expired or is not valid for the host
+	// in URL.
+	Rejected bool   `json:"rejected"`
+	URL      string `json:"url"`
+	// Listens means that the node has yet to start, so [Survey] listens on the node's ports in its place.
+	Listens bool `json:"listens"`
+	// Alone means that the node would create a cluster of its own if it started without its data.
+	Alone     bool      `json:"alone"`
 	NodeID    string    `json:"nodeId"`
 	ClusterID string    `json:"clusterId"`
 	DataDir   string    `json:"dataDir"`
 	At        Addresses `json:"at"`
-	CAs       [][]byte  `json:"cas"`   // in DER
-	Names     []string  `json:"names"` // of its HTTP certificate, if the cluster's CA has signed that
-	// FeatureLevel is the highest level of the binary that has made the survey. 0.7.0 does not report it.
+	CAs       [][]byte  `json:"cas"` // in DER
+	// Names are the host names and IP addresses in the node's HTTP certificate, if the cluster's CA has signed that
+	// certificate.
+	Names []string `json:"names"`
+	// FeatureLevel is the highest feature level of the binary that has made the survey. It is 0 for release 0.7.0, which
+	// does not report it.
 	FeatureLevel uint32 `json:"featureLevel"`
 }
 
@@ -43,13 +52,14 @@ type Trial struct {
 	Peers []Peer `json:"peers"`
 }
 
-// Outcome has a sentence for each part of a [Trial] that has failed.
+// Outcome is the response to a [Trial]. It has one error message for each check that has failed.
 type Outcome struct {
 	Failures []string `json:"failures"`
 }
 
-// Survey writes the machine's [Facts] as a line of JSON, reads a [Trial], and writes its [Outcome]. Until the input ends, it holds the ports
-// of a new node for the trials of the other machines. It changes no file.
+// Survey writes the machine's [Facts] as a line of JSON. It then answers each [Trial] in the input with an [Outcome]. If the
+// machine's node is new and has not started yet, Survey listens on the node's ports until the input ends, so that the other
+// machines can test whether they reach these ports. Survey changes no file.
 func Survey(ctx context.Context, in io.Reader, out io.Writer) error {
 	svc, err := service.Find(ctx)
 	if errors.Is(err, service.ErrNone) {
@@ -66,7 +76,9 @@ func Survey(ctx context.Context, in io.Reader, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if facts.Listens = svc.Stopped() && facts.ClusterID == ""; facts.Listens {
+
+	facts.Listens = svc.Stopped() && facts.ClusterID == ""
+	if facts.Listens {
 		ports := wildcard
 		if facts.SetUp {
 			ports = Addresses{n.HTTPAddr, n.Cluster.RaftAddr, n.Cluster.GossipAddr}
@@ -78,22 +90,39 @@ func Survey(ctx context.Context, in io.Reader, out io.Writer) error {
 		defer release()
 	}
 
-	requests, replies := json.NewDecoder(io.LimitReader(in, maxBundleBytes)), json.NewEncoder(out)
-	for err = replies.Encode(facts); err == nil; {
+	replies := json.NewEncoder(out)
+	if err := replies.Encode(facts); err != nil {
+		return err
+	}
+	return runTrials(ctx, in, replies)
+}
+
+// runTrials answers each [Trial] in the input with an [Outcome], until the input ends.
+func runTrials(ctx context.Context, in io.Reader, replies *json.Encoder) error {
+	requests := json.NewDecoder(io.LimitReader(in, maxBundleBytes))
+	for {
 		var trial Trial
-		if err = requests.Decode(&trial); errors.Is(err, io.EOF) {
+		err := requests.Decode(&trial)
+		if errors.Is(err, io.EOF) {
 			return nil
 		}
-		if err == nil {
-			err = replies.Encode(trial.Run(ctx))
+		if err != nil {
+			return err
+		}
+		if err := replies.Encode(trial.Run(ctx)); err != nil {
+			return err
 		}
 	}
-	return err
 }
 
 func factsOf(n settings.Node, active bool) (f Facts, err error) {
-	f = Facts{SetUp: n.Cluster.NodeCertFile != "", Alone: n.Cluster.BootstrapExpect == 1, DataDir: n.Cluster.DataDir, URL: n.Cluster.HTTPURL}
-	f.FeatureLevel = fsm.FeatureLevel
+	f = Facts{
+		SetUp:        n.Cluster.NodeCertFile != "",
+		Alone:        n.Cluster.BootstrapExpect == 1,
+		DataDir:      n.Cluster.DataDir,
+		URL:          n.Cluster.HTTPURL,
+		FeatureLevel: fsm.FeatureLevel,
+	}
 	if f.NodeID, f.ClusterID, err = cluster.IdentityIn(f.DataDir); err != nil {
 		return f, err
 	}
@@ -102,11 +131,13 @@ func factsOf(n settings.Node, active bool) (f Facts, err error) {
 	}
 	if u, err := url.Parse(n.Cluster.HTTPURL); err == nil {
 		f.At = Addresses{
-			HTTPAddress(u),
-			cmp.Or(n.Cluster.RaftAdvertise, n.Cluster.RaftAddr), cmp.Or(n.Cluster.GossipAdvertise, n.Cluster.GossipAddr),
+			HTTP:   HTTPAddress(u),
+			Raft:   cmp.Or(n.Cluster.RaftAdvertise, n.Cluster.RaftAddr),
+			Gossip: cmp.Or(n.Cluster.GossipAdvertise, n.Cluster.GossipAddr),
 		}
 	}
-	// Install reports the files that are damaged.
+
+	// Ignore damaged certificates here, because Install reports them.
 	cas, _ := cluster.ReadCertificates(cmp.Or(n.Cluster.NodeCAFile, ConfigDir+CA))
 	for _, ca := range cas {
 		f.CAs = append(f.CAs, ca.Raw)
@@ -114,7 +145,8 @@ func factsOf(n settings.Node, active bool) (f Facts, err error) {
 	f.Serving = active && f.ClusterID != ""
 	if chain, err := cluster.ReadCertificates(n.HTTPCertFile); err == nil && service.SignedBy(chain[0], cas) {
 		host, _, _ := net.SplitHostPort(f.At.HTTP)
-		f.Rejected, f.Names = time.Now().After(chain[0].NotAfter) || chain[0].VerifyHostname(host) != nil, NamesOf(chain[0])
+		f.Rejected = time.Now().After(chain[0].NotAfter) || chain[0].VerifyHostname(host) != nil
+		f.Names = NamesOf(chain[0])
 	}
 	return f, nil
 }
