@@ -18,22 +18,24 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
 )
 
-// change is what a machine needs to have the settings and files that the run wants. Making one changes nothing.
+// change describes the edits that give a machine the settings and files that it should have after this run of the command.
+// Computing a change does not touch the machine.
 type change struct {
-	host   *Host
-	want   settings.Values
-	keys   []string          // the settings that change
-	files  map[string][]byte // the new content, by path; nil deletes a file
-	copies []string          // the paths in files that the settings name
+	host  *Host
+	want  settings.Values
+	keys  []string          // the settings that change
+	files map[string][]byte // the new content, by path; nil deletes a file
+	// copies lists those paths in the map `files` that a setting refers to, such as the paths of secrets.
+	copies []string
 
 	restart   bool     // a running node must restart
 	lines     []string // the differences, for people
-	conflicts []string // what somebody else has changed, and this change would undo
+	conflicts []string // other people's edits that this change would undo
 }
 
 func (c *change) isEmpty() bool { return len(c.files) == 0 && !c.restart }
 
-// changeFor compares a machine, as it was last read, with what the run wants.
+// changeFor compares a machine, as it was last read, with the settings and files that the run wants.
 func (r *Rollout) changeFor(ctx context.Context, h *Host) (*change, error) {
 	c := &change{host: h, want: r.wanted(h), files: map[string][]byte{}}
 	c.keys = h.settings.Differing(c.want)
@@ -42,9 +44,11 @@ func (r *Rollout) changeFor(ctx context.Context, h *Host) (*change, error) {
 	}
 	c.restart = len(withoutOwned(c.keys)) > 0
 	if h.hasData && h.DataDir != c.want.Plain("data_dir") && slices.Contains(c.keys, "data_dir") {
-		return nil, cli.Fail(cli.ExitConflict, fmt.Errorf("%s has its data in %s, and would start empty in %s; give it that data_dir, or "+
-			"move it to the new directory with --replace %[1]s", h.ID, h.settings.Get("data_dir"), c.want.Get("data_dir")))
+		return nil, cli.Fail(cli.ExitConflict,
+			fmt.Errorf("%s has its data in %s, and would start empty in %s; give it that data_dir, or "+
+				"move it to the new directory with --replace %[1]s", h.ID, h.settings.Get("data_dir"), c.want.Get("data_dir")))
 	}
+
 	if r.applies {
 		c.compareWithCopy()
 		if err := r.addSecrets(ctx, c); err != nil {
@@ -68,10 +72,12 @@ func (r *Rollout) wanted(h *Host) settings.Values {
 		for _, n := range r.file.Nodes {
 			peers = append(peers, r.file.SettingsOf(n).Get("raft_advertise"))
 		}
-		r.setForming(h, want, peers)
+		r.setBootstrapAndJoin(h, want, peers)
 		return want
 	}
-	// A command line changes only how a node finds its cluster, and gives a new node its variables. The bundle has its other settings.
+	// This run works on the machines that the command line names, and does not apply cluster.toml. It changes only the
+	// settings with which a node finds its cluster, and gives a new node its environment variables. A new node gets its other
+	// settings from its bundle, which is its set of certificates, secrets and settings.
 	want := maps.Clone(h.settings)
 	switch {
 	case h.hasData && r.bootstrapping() && want.Get("gossip_addr") != "":
@@ -81,7 +87,7 @@ func (r *Rollout) wanted(h *Host) settings.Values {
 		for _, peer := range r.Hosts {
 			peers = append(peers, peer.At.Raft)
 		}
-		r.setForming(h, want, peers)
+		r.setBootstrapAndJoin(h, want, peers)
 	case !h.SetUp && r.file != nil:
 		for key, value := range r.file.SettingsOf(r.nodeOf(h)) {
 			if _, own := want[key]; !own && clusterfile.IsVariable(key) {
@@ -92,44 +98,53 @@ func (r *Rollout) wanted(h *Host) settings.Values {
 	return want
 }
 
-// setForming sets how a node without data finds or creates its cluster.
-func (r *Rollout) setForming(h *Host, want settings.Values, peers []string) {
+// setBootstrapAndJoin sets bootstrap_expect and join in want. With these settings, a node without data creates its cluster or finds
+// it.
+func (r *Rollout) setBootstrapAndJoin(h *Host, want settings.Values, peers []string) {
 	maps.DeleteFunc(want, func(key, _ string) bool { return slices.Contains(clusterfile.Owned, key) })
-	founds := slices.Contains(r.founders, h.ID)
-	if founds {
+	isFounder := slices.Contains(r.founders, h.ID)
+	if isFounder {
 		want["bootstrap_expect"] = strconv.Itoa(len(r.founders))
 	}
-	foundsAlone := founds && len(r.founders) == 1
-	if len(peers) > 1 && !foundsAlone {
+	isOnlyFounder := isFounder && len(r.founders) == 1
+	if len(peers) > 1 && !isOnlyFounder {
 		want["join"] = strings.Join(peers, ",")
 	}
 }
 
-// compareWithCopy finds what has happened on the machine since the file was last applied to it. Without a copy, each setting that is
-// not at its default counts as somebody else's.
+// compareWithCopy finds the edits that other people have made on the machine since cluster.toml was last applied to it. For
+// that, it compares the settings with the machine's copy of cluster.toml. If the machine has no copy, each setting that
+// differs from its default counts as such an edit.
 func (c *change) compareWithCopy() {
 	h := c.host
 	applied := settings.Values{}
 	if h.copy != nil {
 		applied = h.copy.SettingsOf(nodeIn(h.copy, h))
 		at := slices.IndexFunc(h.copy.Nodes, func(n clusterfile.Node) bool { return n.Address == h.Address })
-		if at >= 0 && !h.hasData { // the machine has had another node
+		// The copy may list this machine under the id of a node that ran on it earlier. So for a machine without data, use
+		// the node that has the machine's address.
+		if at >= 0 && !h.hasData {
 			applied = h.copy.SettingsOf(h.copy.Nodes[at])
 		}
 	}
+
 	for _, key := range withoutOwned(c.keys) {
 		if !asImported(h.settings).Agrees(applied, key) {
 			c.conflicts = append(c.conflicts, fmt.Sprintf("%s has %s = %s", h.ID, key, h.settings.Shown(key)))
 		}
 	}
-	// A node may not have restarted since somebody edited its settings, although the file agrees with them now.
-	if pending := withoutOwned(applied.Differing(c.want)); h.copy != nil && !c.restart && len(pending) > 0 {
+
+	// Somebody may have made the same edit in the machine's settings and in cluster.toml. Then no setting has to change. But
+	// the node may not have restarted since that edit, so it must restart.
+	pending := withoutOwned(applied.Differing(c.want))
+	if h.copy != nil && !c.restart && len(pending) > 0 {
 		c.restart = true
 		c.lines = append(c.lines, "restarts for "+strings.Join(pending, ", "))
 	}
 }
 
-// addCopies adds the files that cluster.toml names. A command line only gives a new node those that it lacks.
+// addCopies extends the change by the local files that cluster.toml names. If the run works on machines that the command
+// line names, it copies files only to a new node, and only the files that this node lacks.
 func (r *Rollout) addCopies(ctx context.Context, c *change) error {
 	h := c.host
 	if r.file == nil || (!r.applies && h.SetUp) {
@@ -137,38 +152,53 @@ func (r *Rollout) addCopies(ctx context.Context, c *change) error {
 	}
 	named := r.file.FilesOf(r.nodeOf(h))
 	for _, key := range sortedKeys(named) {
-		path := clusterfile.PathOnNode(named[key])
-		present, err := h.file(ctx, path)
-		if err != nil {
+		if err := r.addLocalFile(ctx, c, key, named[key]); err != nil {
 			return err
 		}
-		inUse := present != nil && h.hasData && h.settings.Get(key) == path
-		content, err := readLocal(r.localPath(named[key]))
-		if errors.Is(err, fs.ErrNotExist) && inUse {
-			continue // the member is the truth
-		}
-		if err != nil {
-			return cli.UsageErrorf("%s in %s: %w", key, r.FilePath, err)
-		}
-		if present != nil && (!r.applies || bytes.Equal(present, content)) {
-			continue
-		}
-		if inUse { // nothing tells whether the operator's file is the newer or the older one
-			c.conflicts = append(c.conflicts, fmt.Sprintf("%s has another %s than %s", h.ID, path, named[key]))
-		}
-		c.addCopy(path, content, "gets "+named[key])
-		c.restart = true
 	}
 	return nil
 }
 
+// addLocalFile adds one file to the change, if the machine needs it. local is the path that cluster.toml has under key.
+func (r *Rollout) addLocalFile(ctx context.Context, c *change, key, local string) error {
+	h := c.host
+	path := clusterfile.PathOnNode(local)
+	present, err := h.file(ctx, path)
+	if err != nil {
+		return err
+	}
+	inUse := present != nil && h.hasData && h.settings.Get(key) == path
+
+	content, err := readLocal(r.localPath(local))
+	if errors.Is(err, fs.ErrNotExist) && inUse {
+		// The file is missing on the operator's computer, so the member keeps the file that it has.
+		return nil
+	}
+	if err != nil {
+		return cli.UsageErrorf("%s in %s: %w", key, r.FilePath, err)
+	}
+	if present != nil && (!r.applies || bytes.Equal(present, content)) {
+		return nil
+	}
+
+	// The node uses a file that differs from the local one. That is a conflict, because this run cannot tell which of the
+	// two files is newer.
+	if inUse {
+		c.conflicts = append(c.conflicts, fmt.Sprintf("%s has another %s than %s", h.ID, path, local))
+	}
+	c.addCopy(path, content, "gets "+local)
+	c.restart = true
+	return nil
+}
+
 func (c *change) addCopy(path string, content []byte, line string) {
-	c.files[path] = append([]byte{}, content...) // an empty file is not a deleted one
+	c.files[path] = append([]byte{}, content...) // never nil, which would delete the file
 	c.copies = append(c.copies, path)
 	c.lines = append(c.lines, line)
 }
 
-// addSecrets adds the shared secrets that a member lacks, and replaces those that an empty machine has kept from earlier times.
+// addSecrets adds the shared secrets that a member lacks. On a machine without data, it also replaces secrets that are left
+// from an earlier installation.
 func (r *Rollout) addSecrets(ctx context.Context, c *change) error {
 	h := c.host
 	for _, name := range sharedSecrets {
@@ -186,11 +216,14 @@ func (r *Rollout) addSecrets(ctx context.Context, c *change) error {
 		if want.equal(present) {
 			continue
 		}
+
 		if _, err := envelope.ParseKEKs(want.text()); name == machine.KEK && err != nil {
-			return cli.UsageErrorf("the keys in %s and those of %s do not fit into one file: %w; move the lines of retired keys to another file",
-				r.Dir.Path(name), h.ID, err)
+			return cli.UsageErrorf("the keys in %s and those of %s do not fit into one file: %w; "+
+				"move the lines of retired keys to another file", r.Dir.Path(name), h.ID, err)
 		}
-		if len(r.members()) == 0 && len(present) > 0 && name != machine.KEK { // without members, the directory may be the stale one
+		// If no machine is a member of a cluster, it is unknown which secret is outdated: the one on the machine, or the one
+		// in the operator's directory.
+		if len(r.members()) == 0 && len(present) > 0 && name != machine.KEK {
 			c.conflicts = append(c.conflicts, fmt.Sprintf("%s has another %s than %s", h.ID, path, r.Dir.Path(name)))
 		}
 		c.addCopy(path, want.text(), "gets "+r.Dir.Path(name))
@@ -198,7 +231,9 @@ func (r *Rollout) addSecrets(ctx context.Context, c *change) error {
 	return nil
 }
 
-// secretFor returns what a machine's shared file is to have. No key of a kek is ever dropped, and a member keeps the key that it uses.
+// secretFor returns the keys that a machine must have in the file of one shared secret. The parameter `present` holds the
+// machine's keys, and `ours` holds the cluster's keys. No key-encryption key is ever dropped, and a member keeps the key
+// that it uses.
 func secretFor(name string, present, ours keyList, isMember bool) keyList {
 	switch {
 	case name == machine.KEK && isMember:

@@ -15,8 +15,9 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
 )
 
-// configure gives a machine its settings and the files that they name. If the node does not serve yet, or has to restart, configure then
-// calls bringUp. If bringUp fails, a member gets its old settings back.
+// configure gives a machine its settings and the files that the settings name. If the node does not serve yet, or has to
+// restart, configure then calls bringUp. If the change or bringUp fails on a node that is already a member of the cluster,
+// configure restores the node's old settings.
 func (r *Rollout) configure(ctx context.Context, h *Host, bringUp func() error) error {
 	c, err := r.freshChange(ctx, h)
 	if err != nil {
@@ -28,32 +29,39 @@ func (r *Rollout) configure(ctx context.Context, h *Host, bringUp func() error) 
 	if c.isEmpty() {
 		return bringUp()
 	}
-	restart := []step{stopStep} // bringUp starts the node, after it has installed the package
+
+	// A node that was not serving is only stopped here. bringUp installs the package, and then starts the node.
+	restart := []step{stopStep}
 	if h.wasServing {
 		if err := r.awaitVoters(ctx, h); err != nil {
 			return err
 		}
 		restart = []step{stopStep, startStep}
 	}
+
 	undo := c.undo()
 	h.edited = true
 	r.changed = true
-	if err = h.take(ctx, slices.Concat(c.steps(), restart)...); err == nil {
+	err = h.take(ctx, slices.Concat(c.steps(), restart)...)
+	if err == nil {
 		err = bringUp()
 	}
-	if !h.hasData || ctx.Err() != nil { // a new node has no old settings, and an interrupted run cannot wait for them
+
+	switch {
+	case !h.hasData || ctx.Err() != nil:
+		// Do not restore the old settings. A new node has none, and an interrupted run cannot wait for them to be restored.
 		return err
-	}
-	if err != nil && len(undo) > 0 {
-		return r.putBack(ctx, h, undo, err)
-	}
-	if err == nil {
+	case err == nil:
 		r.done("%s runs with its new settings", h.ID)
+		return nil
+	case len(undo) > 0:
+		return r.putBack(ctx, h, undo, err)
 	}
 	return err
 }
 
-// configureQuietly gives a running node the settings that only say how to find the cluster.
+// configureQuietly updates the settings that [clusterfile.Owned] lists on a running node. That needs no restart, because
+// these settings only say how to find the cluster. If any other setting differs, configureQuietly returns a conflict.
 func (r *Rollout) configureQuietly(ctx context.Context, h *Host) error {
 	c, err := r.freshChange(ctx, h)
 	if err != nil {
@@ -65,13 +73,18 @@ func (r *Rollout) configureQuietly(ctx context.Context, h *Host) error {
 	return r.applyQuietly(ctx, c)
 }
 
-// freshChange reads a machine again, because a run can take long, and somebody may have changed the machine meanwhile.
+// freshChange reads a machine's state again, and returns the change that the machine needs. A rollout can take long, and
+// somebody may have changed the machine meanwhile.
 func (r *Rollout) freshChange(ctx context.Context, h *Host) (*change, error) {
 	if err := h.read(ctx); err != nil {
 		return nil, err
 	}
-	if r.applies && h.copy != nil && h.copy.Revision >= r.file.Revision && !h.copy.Agrees(r.file) {
-		return nil, cli.Fail(cli.ExitConflict, fmt.Errorf("somebody has applied revision %d to %s during this run", h.copy.Revision, h.ID))
+	if r.applies && h.copy != nil {
+		overtaken := h.copy.Revision >= r.file.Revision && !h.copy.Agrees(r.file)
+		if overtaken {
+			return nil, cli.Fail(cli.ExitConflict,
+				fmt.Errorf("somebody has applied revision %d to %s during this run", h.copy.Revision, h.ID))
+		}
 	}
 	c, err := r.changeFor(ctx, h)
 	if err != nil {
@@ -84,11 +97,12 @@ func (r *Rollout) refuseConflicts(conflicts []string) error {
 	if len(conflicts) == 0 || r.Overwrite {
 		return nil
 	}
-	return cli.Fail(cli.ExitConflict, fmt.Errorf("somebody else may have made these changes: %s; to keep them, put the settings into %s, "+
-		"and delete your version of a file; to replace them, add --overwrite", strings.Join(conflicts, ", "), r.FilePath))
+	return cli.Fail(cli.ExitConflict,
+		fmt.Errorf("somebody else may have made these changes: %s; to keep them, put the settings into %s, "+
+			"and delete your version of a file; to replace them, add --overwrite", strings.Join(conflicts, ", "), r.FilePath))
 }
 
-// applyQuietly makes a change that a running node needs no restart for.
+// applyQuietly writes a change that needs no restart, and reads the machine again.
 func (r *Rollout) applyQuietly(ctx context.Context, c *change) error {
 	if len(c.files) == 0 {
 		return nil
@@ -103,7 +117,10 @@ func (r *Rollout) applyQuietly(ctx context.Context, c *change) error {
 // steps returns the steps that write the change. The files that the settings name come before the settings.
 func (c *change) steps() (steps []step) {
 	for _, key := range []string{"data_dir", "backup_dir"} {
-		isNew := !c.host.hasData || slices.Contains(c.keys, key) // later, an empty directory of root is a disk that is not mounted
+		// claimStep makes the service's user the owner of an empty directory. Do that only if the directory is new to this
+		// node. If the node has used the directory before, and it is empty and belongs to root, then it is the mount point
+		// of a missing disk.
+		isNew := !c.host.hasData || slices.Contains(c.keys, key)
 		if dir := c.want.Get(key); isNew && dir != "" {
 			steps = append(steps, claimStep(dir))
 		}
@@ -119,7 +136,8 @@ func (c *change) steps() (steps []step) {
 	return steps
 }
 
-// undo returns the steps that put back what the machine has now. It must be called before the machine is read again.
+// undo returns the steps that restore the files which the change overwrites. It must be called before the machine is read
+// again.
 func (c *change) undo() (steps []step) {
 	for _, path := range sortedKeys(c.files) {
 		steps = append(steps, writeStep(path, c.host.files[path]))
@@ -127,7 +145,8 @@ func (c *change) undo() (steps []step) {
 	return steps
 }
 
-// putBack restarts a node with its old settings, and returns why that was needed.
+// putBack restarts a node with its old settings. It always returns an error. That error wraps cause, and says whether the
+// old settings were restored.
 func (r *Rollout) putBack(ctx context.Context, h *Host, undo []step, cause error) error {
 	h.edited = true
 	err := h.take(ctx, append(undo, stopStep, startStep)...)
@@ -142,7 +161,8 @@ func (r *Rollout) putBack(ctx context.Context, h *Host, undo []step, cause error
 	return fmt.Errorf("%w; %s has its old settings again", cause, h.ID)
 }
 
-// checkChanges lets each member check its new settings with its own release and user, before the first member is changed.
+// checkChanges has each member check its new settings, before any member is changed. The check runs with the release that is
+// installed on that member, and as the user of its service.
 func (r *Rollout) checkChanges(ctx context.Context) error {
 	if !r.applies {
 		return nil
@@ -160,7 +180,7 @@ func (r *Rollout) checkChanges(ctx context.Context) error {
 func (c *change) check(ctx context.Context) error {
 	in := newStage()
 	staged := maps.Clone(c.want)
-	delete(staged, "backup_dir") // it may not exist yet, and a node starts without it
+	delete(staged, "backup_dir") // the directory may not exist yet, and a node starts without it
 	var steps []step
 	for _, key := range sortedKeys(staged) {
 		if onNode := staged.Get(key); clusterfile.NamesFile(key) && slices.Contains(c.copies, onNode) {
@@ -168,12 +188,16 @@ func (c *change) check(ctx context.Context) error {
 			steps = append(steps, writeStep(staged[key], c.files[onNode]))
 		}
 	}
-	// The check reads the service's variables, which the change has yet to delete. Its own variables win over those.
+
+	// The check also reads settings from the environment variables of the service. The change has not been applied yet, so
+	// some of these variables are outdated. Override them in the environment of the check's own process.
 	for _, key := range sortedKeys(settings.ValuesIn(c.host.service.Environ)) {
 		if slices.Contains(c.keys, key) || clusterfile.NamesFile(key) {
-			steps = append(steps, step{"export", settings.VariablesFor(key)[len(settings.VariablesFor(key))-1], []byte(staged.Get(key))})
+			names := settings.VariablesFor(key)
+			steps = append(steps, step{verb: "export", target: names[len(names)-1], content: []byte(staged.Get(key))})
 		}
 	}
+
 	text, err := withSettings(nil, staged, slices.DeleteFunc(sortedKeys(staged), clusterfile.IsVariable))
 	if err != nil {
 		return err

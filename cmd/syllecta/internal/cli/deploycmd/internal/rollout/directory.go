@@ -17,11 +17,11 @@ import (
 )
 
 const (
-	// FoundersFile is the file of the directory that names the nodes that create the cluster.
+	// FoundersFile is the file in the operator's directory that lists the founders: the nodes that bootstrap the cluster.
 	FoundersFile = "founders"
-	// CAKeyFile is the file of the directory that signs certificates.
+	// CAKeyFile is the file in the operator's directory that has the CA's private key.
 	CAKeyFile = "ca.key"
-	// clusterIDFile names the directory's own cluster. It is empty from the start of a bootstrap until its end.
+	// clusterIDFile has the id of the cluster to which the directory belongs. It exists but is empty during a bootstrap.
 	clusterIDFile = "cluster-id"
 )
 
@@ -29,46 +29,51 @@ const (
 type Directory interface {
 	// Path returns the path of one of its files.
 	Path(name string) string
-	// Open creates the directory, and keeps other runs out of it. It may be called again.
+	// Open creates the directory, and locks it against other runs of this program. It may be called more than once.
 	Open() error
 	// Put writes a file durably.
 	Put(name string, content []byte) error
 	// CAs returns the certificates of ca.pem, or nil if the directory is new.
 	CAs() []*x509.Certificate
-	// Others returns the ids of the nodes that have certificates here, and are not among the hosts under an address of that certificate.
+	// Others returns the ids of the nodes that the directory knows, but that run on none of the given hosts. The directory
+	// has an HTTP certificate for each node that it knows. A node is returned if its certificate is valid for none of the
+	// hosts' addresses.
 	Others(hosts []*Host) []string
 	// Founders returns the nodes that were last chosen to create the cluster.
 	Founders() []string
 	// ForNewNodes returns the settings in the directory's syllecta.toml.
 	ForNewNodes() (settings.Values, error)
-	// Prepare notes the founders, if there are any, and creates what a new directory lacks. clusterName may be "".
+	// Prepare records the founders, if there are any, and creates the files that a new directory lacks. clusterName may be
+	// "".
 	Prepare(founders []string, clusterName string) error
-	// CanSign returns why the directory cannot sign certificates, or nil.
+	// CanSign returns an error if the directory cannot sign certificates.
 	CanSign() error
-	// Bundle returns a bundle as a tar archive. It signs the certificates that the order needs.
+	// Bundle returns a node's bundle (its certificates, secrets and settings) as a tar archive. It signs the certificates
+	// that the Order needs.
 	Bundle(Order) ([]byte, error)
-	// NextCA returns the certificate, in PEM, of the CA that is to follow the present one. With create, it makes one if there is none.
+	// NextCA returns the certificate, in PEM, of the CA that will replace the present one. If there is no such CA yet and
+	// create is true, NextCA creates it.
 	NextCA(create bool) ([]byte, error)
-	// SignWithNextCA makes the next CA sign from now on.
+	// SignWithNextCA makes the next CA sign all further certificates.
 	SignWithNextCA() error
 	// ForgetNextCA ends a rotation of the CA.
 	ForgetNextCA() error
 }
 
-// Order describes the bundle of a node.
+// Order says what to put into a node's bundle, which holds the node's certificates, secrets and settings.
 type Order struct {
 	Host      *Host
 	Hosts     []*Host // all machines
 	Founders  []string
-	Followers string // may be ""
+	Followers string // the value of the setting "followers"; may be ""
 
-	Settings  settings.Values // those of cluster.toml; may be nil
-	OnlyFile  bool            // the directory's syllecta.toml does not apply
-	PublicURL string          // the HTTP certificate gets its host, if the directory can sign
+	Settings  settings.Values // the settings from cluster.toml; may be nil
+	OnlyFile  bool            // ignore the directory's syllecta.toml
+	PublicURL string          // its host is added to the HTTP certificate, if the directory can sign
 
 	Renew      bool
-	RenewUntil time.Time      // a certificate that ends earlier is renewed, if the directory can sign
-	OwnHTTP    machine.Bundle // the node's HTTP certificate and key, if they are of another CA
+	RenewUntil time.Time      // a certificate that expires earlier is renewed, if the directory can sign
+	OwnHTTP    machine.Bundle // the node's HTTP certificate and key, if another CA issued the certificate
 }
 
 // HostOf returns the host name of a URL or of host:port, or "".
@@ -82,27 +87,36 @@ func HostOf(address string) string {
 	return ""
 }
 
-// CertificateFiles returns the directory's names for the files that only one node has, by their names in its bundle.
+// CertificateFiles returns the file names of a node's certificates and private keys. It maps the name in the node's bundle
+// to the name in the operator's directory.
 func CertificateFiles(id string) map[string]string {
-	return map[string]string{machine.NodeCert: id + ".pem", machine.NodeKey: id + ".key", machine.HTTPCert: id + "-http.pem", machine.HTTPKey: id + "-http.key"}
+	return map[string]string{
+		machine.NodeCert: id + ".pem",
+		machine.NodeKey:  id + ".key",
+		machine.HTTPCert: id + "-http.pem",
+		machine.HTTPKey:  id + "-http.key",
+	}
 }
 
-// CheckIDs refuses ids whose files would replace each other, also on a file system that ignores case.
+// CheckIDs refuses invalid ids, and ids whose files would overwrite other files of the directory. It ignores case, as some
+// file systems do.
 func CheckIDs(hosts []*Host) error {
 	taken := map[string]bool{"ca": true, "gossip": true}
 	for _, h := range hosts {
 		id := strings.ToLower(h.ID)
 		if !settings.IsName(id) || taken[id] || strings.HasSuffix(id, "-http") {
-			return cli.UsageErrorf("%q is taken, or cannot be a node's id; put another id before the machine, as in n1=%s", cli.Shorten(h.ID), h.Login)
+			return cli.UsageErrorf("%q is taken, or cannot be a node's id; put another id before the machine, as in n1=%s",
+				cli.Shorten(h.ID), h.Login)
 		}
 		taken[id] = true
 	}
 	return nil
 }
 
-// KeyOf has the name of the key that belongs to each certificate of a bundle.
+// KeyOf maps the file name of each certificate in a bundle to the file name of its private key.
 var KeyOf = map[string]string{machine.NodeCert: machine.NodeKey, machine.HTTPCert: machine.HTTPKey}
 
+// has reports whether the operator's directory has a file.
 func (r *Rollout) has(name string) bool {
 	_, err := os.Stat(r.Dir.Path(name))
 	return err == nil
@@ -117,7 +131,7 @@ func (r *Rollout) ownClusterID() string {
 // bootstrapping reports whether this run, or one that was interrupted, has begun to create a cluster.
 func (r *Rollout) bootstrapping() bool { return r.has(clusterIDFile) && r.ownClusterID() == "" }
 
-// chooseFounders decides which nodes create the cluster, if there is none, and which nodes join.
+// chooseFounders decides which nodes bootstrap the cluster, if no cluster exists yet, and which nodes join it.
 func (r *Rollout) chooseFounders() error {
 	r.founders = nil
 	if len(r.members()) == 0 {
@@ -142,13 +156,15 @@ func (r *Rollout) chooseFounders() error {
 // CheckFounders refuses a number of nodes that cannot create a cluster.
 func CheckFounders(ids []string) error {
 	if len(ids) == 0 || len(ids) > cluster.MaxBootstrapExpect {
-		return cli.UsageErrorf("a new cluster has at least one voter, and at most %d nodes; add the others afterwards", cluster.MaxBootstrapExpect)
+		return cli.UsageErrorf("a new cluster has at least one voter, and at most %d nodes; add the others afterwards",
+			cluster.MaxBootstrapExpect)
 	}
 	return nil
 }
 
-// keepEarlierFounders goes on with an interrupted run, whose machines have the number of founders in their settings. With --bootstrap,
-// this run sets that number again.
+// keepEarlierFounders continues an interrupted bootstrap. The number of founders must stay the same, because some machines
+// already have that number in their settings. With --bootstrap the number may change, because the run then rewrites those
+// settings.
 func (r *Rollout) keepEarlierFounders() error {
 	earlier := r.Dir.Founders()
 	begun := slices.ContainsFunc(r.Hosts, func(h *Host) bool { return h.SetUp })
@@ -158,14 +174,18 @@ func (r *Rollout) keepEarlierFounders() error {
 	if len(r.Hosts) < len(earlier) {
 		return cli.UsageErrorf("the machines were set up to create a cluster of %d nodes; name that many", len(earlier))
 	}
-	if !slices.ContainsFunc(earlier, func(id string) bool { return !slices.Contains(r.founders, id) }) {
+
+	// Prefer the same founders as before. If one of them is missing, choose the same number of founders from the current
+	// candidates.
+	isMissing := func(id string) bool { return !slices.Contains(r.founders, id) }
+	if !slices.ContainsFunc(earlier, isMissing) {
 		r.founders = earlier
 	}
 	r.founders = r.founders[:len(earlier)]
 	return nil
 }
 
-// prepareDirectory completes the directory, and makes sure that it can sign what the run needs.
+// prepareDirectory completes the directory, and makes sure that it can sign the certificates that the run needs.
 func (r *Rollout) prepareDirectory(ctx context.Context) error {
 	var clusterName string
 	if r.file != nil {
@@ -174,12 +194,14 @@ func (r *Rollout) prepareDirectory(ctx context.Context) error {
 	if err := r.Dir.Prepare(r.founders, clusterName); err != nil {
 		return err
 	}
+
 	lacksCertificate := func(h *Host) bool { return !r.has(CertificateFiles(h.ID)[machine.NodeCert]) && h.ClusterID == "" }
 	if r.Renew || len(r.lost) > 0 || slices.ContainsFunc(r.Hosts, lacksCertificate) {
 		if err := r.Dir.CanSign(); err != nil {
 			return err
 		}
 	}
+
 	if len(r.founders) > 0 {
 		if err := r.Dir.Put(clusterIDFile, nil); err != nil {
 			return err

@@ -15,17 +15,23 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
 )
 
-// editSettings adds the machine's settings file and its files of variables, in which only the lines of the changed keys differ.
+// editSettings edits the machine's settings file and its files of environment variables, and adds the edited files to c. It
+// touches only the lines of the changed keys. It fails with cli.ExitConflict if the systemd unit would still override a
+// wanted setting.
 func (c *change) editSettings(ctx context.Context) error {
 	h := c.host
 	if len(c.keys) == 0 {
 		return nil
 	}
+
 	keys := c.keys
 	isOverridden := func(key string) bool { return slices.Contains(overriddenKeys, key) }
 	if h.files[upgradedPath] != nil && slices.ContainsFunc(keys, isOverridden) {
+		// The file at upgradedPath is a marker that makes the node ignore all overriddenKeys in its settings file. One of
+		// those keys is being changed, so the marker must be removed. Then the lines of all overriddenKeys take effect, so
+		// all of them must be set to their wanted values.
 		c.files[upgradedPath] = nil
-		keys = slices.Concat(keys, overriddenKeys) // lines that were ignored would begin to apply
+		keys = slices.Concat(keys, overriddenKeys)
 	}
 	if err := c.editSettingsFile(ctx, slices.DeleteFunc(slices.Clone(keys), clusterfile.IsVariable)); err != nil {
 		return err
@@ -33,7 +39,8 @@ func (c *change) editSettings(ctx context.Context) error {
 	if err := c.editVariables(ctx, keys); err != nil {
 		return err
 	}
-	_, result, err := h.settingsWith(func(path string) ([]byte, error) {
+
+	readChanged := func(path string) ([]byte, error) {
 		content, changed := c.files[path]
 		if !changed {
 			return h.reader(ctx)(path)
@@ -42,17 +49,20 @@ func (c *change) editSettings(ctx context.Context) error {
 			return nil, fs.ErrNotExist
 		}
 		return content, nil
-	})
+	}
+	_, result, err := h.settingsWith(readChanged)
 	if err != nil {
 		return err
 	}
 	if stuck := result.Differing(c.want); len(stuck) > 0 {
-		return cli.Fail(cli.ExitConflict, fmt.Errorf("its unit decides %s; see there: systemctl cat syllecta", strings.Join(stuck, ", ")))
+		return cli.Fail(cli.ExitConflict, fmt.Errorf("its unit decides %s; see there: systemctl cat syllecta",
+			strings.Join(stuck, ", ")))
 	}
 	return nil
 }
 
-// settingsPath returns the path of the settings file, also for a machine that has yet to get the package.
+// settingsPath returns the path of the settings file. If the Syllecta package is not installed on the machine yet, it
+// returns the default path.
 func (h *Host) settingsPath() string {
 	if h.service.ConfigFile == "" {
 		return service.ConfigFile
@@ -72,24 +82,25 @@ func (c *change) editSettingsFile(ctx context.Context, keys []string) error {
 	return err
 }
 
-// withSettings returns the text of a settings file in which some keys have their values.
+// withSettings returns the text of a settings file in which each of the given keys is set to its entry in `values`.
 func withSettings(text []byte, values settings.Values, keys []string) ([]byte, error) {
 	file, err := tomlfile.ParseSettings(text)
-	for _, key := range keys {
-		if err != nil {
-			break
-		}
-		top := file.Sections()[0]
-		top.To = tomlfile.End // a new key follows the package's comments
-		file, err = file.Set(top, key, values.Typed(key))
-	}
 	if err != nil {
 		return nil, err
+	}
+	for _, key := range keys {
+		top := file.Sections()[0]
+		top.To = tomlfile.End // append a new key after the comments that the file was installed with
+		if file, err = file.Set(top, key, values.Typed(key)); err != nil {
+			return nil, err
+		}
 	}
 	return append([]byte{}, file.Text()...), nil
 }
 
-// editVariables deletes the variables that would override the changed keys, and sets those that are keys themselves.
+// editVariables edits the files that set the service's environment variables. It deletes the variables that would override a
+// changed setting. If a changed key is the name of a variable, such as AWS_REGION, editVariables writes the variable's new
+// value.
 func (c *change) editVariables(ctx context.Context, keys []string) error {
 	var names []string
 	var assignments string
@@ -100,9 +111,10 @@ func (c *change) editVariables(ctx context.Context, keys []string) error {
 		}
 		names = append(names, key)
 		if value := c.want.Get(key); value != "" {
-			assignments += key + `="` + value + "\"\n" // the file allows no character that needs an escape
+			assignments += key + `="` + value + "\"\n" // cluster.toml allows no character that needs an escape
 		}
 	}
+
 	for _, path := range c.host.service.VariableFiles {
 		before, err := c.host.file(ctx, path)
 		if err != nil {

@@ -18,14 +18,16 @@ import (
 	"github.com/syllecta/syllecta/internal/durable"
 )
 
-// loadFile reads cluster.toml. Without named machines, it takes the machines from that file.
+// loadFile reads cluster.toml. If the command line names no machines, it takes the machines from that file.
 func (r *Rollout) loadFile() error {
 	r.applies = len(r.Hosts) == 0
 	var err error
 	if r.savedFile, err = readLocal(r.FilePath); err == nil {
 		r.file, err = clusterfile.Parse(r.savedFile)
 	}
-	switch missing := errors.Is(err, fs.ErrNotExist); {
+
+	missing := errors.Is(err, fs.ErrNotExist)
+	switch {
 	case r.applies && missing:
 		return cli.UsageErrorf("%s does not exist; name the machines once, and the command writes that file, as in: syllecta cluster up %s",
 			r.FilePath, r.exampleMachines())
@@ -33,7 +35,7 @@ func (r *Rollout) loadFile() error {
 		return cli.UsageErrorf("%s: %w", r.FilePath, err)
 	case r.applies:
 		return r.hostsFromFile()
-	case err != nil && !missing: // a command line must work whatever has that name
+	case err != nil && !missing: // an invalid file must not stop a run on named machines
 		r.ignoreFile(fmt.Sprintf("%s is ignored: %v", r.FilePath, err))
 	}
 	return nil
@@ -53,7 +55,7 @@ func (r *Rollout) exampleMachines() string {
 	return "admin@" + strings.Join(ids, " admin@")
 }
 
-// readLocal reads a file of the operator's machine as it is.
+// readLocal reads a regular file of at most maxFileBytes on the operator's machine, without decoding it.
 func readLocal(path string) ([]byte, error) {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -67,10 +69,13 @@ func readLocal(path string) ([]byte, error) {
 
 // localPath returns the absolute path of a file that cluster.toml names.
 func (r *Rollout) localPath(named string) string {
-	path, _ := filepath.Abs(filepath.Join(filepath.Dir(r.FilePath), named)) // reading the file reports a lost working directory
+	// Abs fails only without a working directory, and reading the file then reports an error.
+	path, _ := filepath.Abs(filepath.Join(filepath.Dir(r.FilePath), named))
 	return path
 }
 
+// hostsFromFile puts the nodes of cluster.toml into r.Hosts. Nodes that are to be replaced go into r.lost instead, and nodes
+// that are to be removed are left out.
 func (r *Rollout) hostsFromFile() error {
 	for _, id := range r.Replace {
 		_, named := r.file.Node(id)
@@ -82,6 +87,7 @@ func (r *Rollout) hostsFromFile() error {
 			return cli.UsageErrorf("--replace: %s has no node %q", r.FilePath, cli.Shorten(id))
 		}
 	}
+
 	for _, n := range r.file.Nodes {
 		h := &Host{ID: n.ID, Login: n.Login, Address: n.Address}
 		switch {
@@ -97,10 +103,13 @@ func (r *Rollout) hostsFromFile() error {
 	return nil
 }
 
-// nodeOf returns the table of a machine's node. A machine that the file lacks has no exceptions.
+// nodeOf returns the [[nodes]] table that cluster.toml has for a machine. For a machine that is not in the file, it returns
+// a table that overrides none of the cluster's settings.
 func (r *Rollout) nodeOf(h *Host) clusterfile.Node {
 	n := nodeIn(r.file, h)
-	if !r.applies && !h.SetUp && n.Address != h.Address { // the command line gives the id to another machine
+	// If the command line gives this id to a new machine at another address, the file's table describes the old machine, and
+	// does not apply.
+	if !r.applies && !h.SetUp && n.Address != h.Address {
 		return clusterfile.Node{ID: h.ID, Login: h.Login, Address: h.Address}
 	}
 	return n
@@ -113,7 +122,8 @@ func nodeIn(file *clusterfile.File, h *Host) clusterfile.Node {
 	return clusterfile.Node{ID: h.ID, Login: h.Login, Address: h.Address}
 }
 
-// compareFile holds the file against the machines' copies, and takes out the nodes that the run removes.
+// compareFile compares cluster.toml with its copies on the machines. If this run applies the file, compareFile also deletes
+// the [[nodes]] tables of the nodes that are to be removed, and sets the file's revision.
 func (r *Rollout) compareFile() (err error) {
 	for _, h := range r.Hosts {
 		if h.copy != nil && (r.newest == nil || h.copy.Revision > r.newest.Revision) {
@@ -127,6 +137,7 @@ func (r *Rollout) compareFile() (err error) {
 	if r.rotates { // a rotation changes no setting
 		return nil
 	}
+
 	if r.isStale() {
 		missed := r.staleness() + ", which has " + strings.Join(r.missedChanges(), ", ")
 		if !r.Overwrite {
@@ -135,6 +146,7 @@ func (r *Rollout) compareFile() (err error) {
 		}
 		r.Term.Note("this run overwrites a change: " + missed)
 	}
+
 	for _, id := range r.Remove {
 		if _, named := r.file.Node(id); named {
 			r.leaving = append(r.leaving, id)
@@ -143,15 +155,19 @@ func (r *Rollout) compareFile() (err error) {
 			return err
 		}
 	}
-	return r.number()
+	return r.assignRevision()
 }
 
-// chooseFile decides which file a run on named machines follows and updates.
+// chooseFile is for a run whose machines are named on the command line. It decides which cluster.toml the run follows and
+// updates: the operator's file, the newest copy on the machines, or neither.
 func (r *Rollout) chooseFile() {
 	rebuilds := len(r.members()) == 0 && len(r.Dir.CAs()) > 0
 	switch {
 	case r.foreign:
-		r.keepsFile = true // new nodes still get its settings, because the cluster may have been recovered
+		// The machines are in a different cluster from the one that the operator's directory was made for, so the run must
+		// not write the file. New nodes still get the file's settings, because this may be the same cluster, with a new id
+		// after a recovery.
+		r.keepsFile = true
 	case r.file == nil:
 		r.file = r.newest
 	case !rebuilds && !slices.ContainsFunc(r.Hosts, r.isInFile):
@@ -175,7 +191,7 @@ func (r *Rollout) staleness() string {
 	return fmt.Sprintf("%s has revision %d, but somebody has applied revision %d", r.FilePath, r.file.Revision, r.newest.Revision)
 }
 
-// missedChanges says what the newest copy has, where the file differs from it.
+// missedChanges describes the nodes and settings in which the newest copy differs from the file.
 func (r *Rollout) missedChanges() []string {
 	changes := map[string]bool{}
 	for _, theirs := range r.newest.Nodes {
@@ -199,8 +215,9 @@ func (r *Rollout) missedChanges() []string {
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
 
-// number gives the file the revision under which the nodes are to get it.
-func (r *Rollout) number() (err error) {
+// assignRevision sets the revision under which the nodes get the file. That revision is at least the newest copy's, and
+// higher if the file differs from that copy.
+func (r *Rollout) assignRevision() (err error) {
 	least := 1
 	if r.newest != nil {
 		least = r.newest.Revision
@@ -212,13 +229,21 @@ func (r *Rollout) number() (err error) {
 	return err
 }
 
-// record gives a node its copy of the file, if the node has the file's settings. The copy is what a later run compares the node's settings
-// with. The operator's file gets its new revision afterwards, so a change that no node has taken uses up no revision.
-func (r *Rollout) record(ctx context.Context, h *Host) error {
+// writeCopy writes a copy of cluster.toml to a node, but only if the node's settings match that file. A later run compares
+// the node's settings with this copy.
+//
+// writeCopy saves the operator's own cluster.toml only after the node has its copy. So a change that reaches no node does
+// not use up a revision number.
+func (r *Rollout) writeCopy(ctx context.Context, h *Host) error {
 	n, named := r.file.Node(h.ID)
-	if !named || len(withoutOwned(asImported(h.settings).Differing(r.file.SettingsOf(n)))) > 0 {
+	if !named {
 		return nil
 	}
+	differing := asImported(h.settings).Differing(r.file.SettingsOf(n))
+	if len(withoutOwned(differing)) > 0 {
+		return nil
+	}
+
 	if h.copy == nil || h.copy.Revision != r.file.Revision || !h.copy.Agrees(r.file) {
 		if err := h.take(ctx, writeStep(copyPath, r.file.Text())); err != nil {
 			return err
@@ -235,7 +260,10 @@ func withoutOwned(keys []string) []string {
 
 // saveFile writes the file, unless the operator has edited it during the run.
 func (r *Rollout) saveFile() error {
-	if saved, err := clusterfile.Parse(r.savedFile); r.keepsFile || (err == nil && bytes.Equal(saved.Text(), r.file.Text())) {
+	if r.keepsFile {
+		return nil
+	}
+	if saved, err := clusterfile.Parse(r.savedFile); err == nil && bytes.Equal(saved.Text(), r.file.Text()) {
 		return nil
 	}
 	if present, _ := readLocal(r.FilePath); !bytes.Equal(present, r.savedFile) {
@@ -243,11 +271,12 @@ func (r *Rollout) saveFile() error {
 		r.Term.Note(r.FilePath + " was edited during this run, and stays as it is; the nodes have what was applied in " + copyPath)
 		return nil
 	}
+
 	mode := fs.FileMode(0o644)
 	if info, err := os.Stat(r.FilePath); err == nil {
 		mode = info.Mode().Perm()
 	}
-	target, _ := filepath.EvalSymlinks(r.FilePath) // a new file has none
+	target, _ := filepath.EvalSymlinks(r.FilePath) // "" if the file is new
 	err := durable.Replace(cmp.Or(target, r.FilePath), func(f *os.File) error {
 		_, err := f.Write(r.file.Text())
 		return errors.Join(err, f.Chmod(mode))
@@ -257,6 +286,7 @@ func (r *Rollout) saveFile() error {
 		r.Term.Note(fmt.Sprintf("cannot write %s: %v; the nodes have that file in %s", r.FilePath, err, copyPath))
 		return nil
 	}
+
 	r.savedFile = r.file.Text()
 	r.done("%s has revision %d", r.FilePath, r.file.Revision)
 	return nil

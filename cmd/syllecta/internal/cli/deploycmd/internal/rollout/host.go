@@ -29,51 +29,52 @@ const (
 	upgradedPath = machine.ConfigDir + machine.Upgraded
 )
 
-// overriddenKeys are the settings that a node does not take from its file while it has the file at upgradedPath.
+// overriddenKeys are the settings that the systemd unit overrode up to release 0.6.0. An upgrade from such a release creates
+// a marker file at upgradedPath. While that file exists, the node still ignores these keys in its settings file.
 var overriddenKeys = []string{"node_id", "data_dir", "http_advertise", "raft_advertise", "gossip_advertise"}
 
-// Host is a machine that the operator or the file has named.
+// Host is a machine that the operator has named, either directly or in cluster.toml.
 type Host struct {
-	ID      string // of its node; "" until the operator or the survey gives one
+	ID      string // the node's id; "" until the operator or the survey of the machine gives one
 	Login   string // the destination for ssh
 	Address string // its name or IP address
 
-	machine.Facts // of the survey at the start of the run
+	machine.Facts // from the survey at the start of the run
 	configuration
 
-	wasServing  bool // its node has served at the start of the run
+	wasServing  bool // its node was serving at the start of the run
 	reinstalled bool // it has the cluster's data, but has lost its settings and keys
 	hasData     bool // its node belongs to the cluster
-	joins       bool // it is to join a cluster that others have created
+	joins       bool // its node will join a cluster that other nodes bootstrap
 
 	packages packageVersions
-	outdated bool // needs the package
+	outdated bool // the software package that the operator supplied has yet to be installed
 
 	loggedIn   bool
 	sshOptions []string
-	sudo       string // what a command needs before it to run as root
-	password   []byte // of sudo, with a line end
+	sudo       string // the prefix that runs a command as root
+	password   []byte // for sudo; ends with a newline
 	api        *client.Client
 }
 
-// packageVersions compares the operator's package with the installed one.
+// packageVersions compares the software package that the operator supplied (Offered) with the installed package.
 type packageVersions struct {
 	Offered, Installed string
 	Outdated           bool
 	GoesBack           bool // the offered package is the older one
 }
 
-// configuration is what a machine had when it was last read.
+// configuration holds a machine's unit, settings and files, as they were last read.
 type configuration struct {
-	unit      string            // as systemctl shows it
-	files     map[string][]byte // those that were fetched, by path; nil is a missing file
-	installed bool              // it has the unit
-	edited    bool              // the run has changed the machine since
+	unit      string            // the output of systemctl show
+	files     map[string][]byte // the contents of the fetched files, by path; nil for a missing file
+	installed bool              // the machine has the systemd unit
+	edited    bool              // the run has changed the machine since it was last read
 
 	service  *service.Service
-	settings settings.Values   // with which its node would start now, from all sources
-	own      machine.Bundle    // its certificates and secrets, wherever its settings have them
-	copy     *clusterfile.File // what was last applied to it, or nil
+	settings settings.Values   // the settings with which its node would start, merged from all sources
+	own      machine.Bundle    // its certificates and secrets, from the paths in its settings
+	copy     *clusterfile.File // the cluster.toml that was last applied to it, or nil
 }
 
 // read fetches a machine's configuration again.
@@ -87,11 +88,13 @@ func (h *Host) read(ctx context.Context) error {
 	if err := h.fetch(ctx, usual...); err != nil {
 		return err
 	}
+
 	h.installed = !strings.Contains(h.unit, "LoadState=not-found")
 	var err error
 	if h.service, h.settings, err = h.settingsWith(h.reader(ctx)); err != nil {
 		return fmt.Errorf("%s: %w", h.Login, err)
 	}
+
 	h.own = machine.Bundle{}
 	for name := range machine.SettingFor {
 		content, err := h.file(ctx, pathOf(h.settings, name))
@@ -102,17 +105,18 @@ func (h *Host) read(ctx context.Context) error {
 			h.own[name] = text
 		}
 	}
-	h.copy, _ = clusterfile.Parse(h.files[copyPath]) // a damaged copy is as good as none
+	h.copy, _ = clusterfile.Parse(h.files[copyPath]) // a damaged copy counts as missing
 	return nil
 }
 
-// textOf reads a file as a node does. The node reports one that is damaged.
+// textOf decodes a file's content as a node does. It ignores errors, because the node itself reports a damaged file.
 func textOf(content []byte) []byte {
 	text, _ := input.Decode(content)
 	return input.Lines(text)
 }
 
-// pathOf returns where a node with these settings has a file of its bundle, or "".
+// pathOf returns the path at which a node with these settings expects a certificate or secret, or "" if the settings give no
+// path. name is the file's name in a machine.Bundle.
 func pathOf(values settings.Values, name string) string {
 	named := values.Get(machine.SettingFor[name])
 	inSecretsDir := name == machine.AdminToken || name == machine.KEK
@@ -122,7 +126,8 @@ func pathOf(values settings.Values, name string) string {
 	return named
 }
 
-// settingsWith returns the service and the settings that the machine would have with certain files.
+// settingsWith returns the service and the settings that the machine would have if its files had the contents that the
+// function read returns.
 func (h *Host) settingsWith(read service.ReadFile) (*service.Service, settings.Values, error) {
 	svc, err := service.Describe(h.unit, read)
 	if errors.Is(err, service.ErrNone) {
@@ -131,6 +136,7 @@ func (h *Host) settingsWith(read service.ReadFile) (*service.Service, settings.V
 	if err != nil {
 		return nil, nil, err
 	}
+
 	text, err := read(svc.ConfigFile)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, nil, err
@@ -143,6 +149,7 @@ func (h *Host) settingsWith(read service.ReadFile) (*service.Service, settings.V
 	if err != nil {
 		return nil, nil, err
 	}
+
 	if _, err := read(upgradedPath); err == nil {
 		maps.DeleteFunc(values, func(key, _ string) bool { return slices.Contains(overriddenKeys, key) })
 	}
@@ -152,13 +159,17 @@ func (h *Host) settingsWith(read service.ReadFile) (*service.Service, settings.V
 			values[name] = value
 		}
 	}
-	// Without these settings, the addresses follow the machine's host name. The survey has found what they are.
-	for key, address := range map[string]string{"http_advertise": h.URL, "raft_advertise": h.At.Raft, "gossip_advertise": h.At.Gossip} {
+
+	// By default, a node derives its advertised addresses from the machine's host name. Take these defaults from the survey
+	// of the machine at the start of the run.
+	surveyed := map[string]string{"http_advertise": h.URL, "raft_advertise": h.At.Raft, "gossip_advertise": h.At.Gossip}
+	for key, address := range surveyed {
 		if _, given := values[key]; !given && h.SetUp {
 			values[key] = address
 		}
 	}
-	if values.Get("node_id") == h.ID { // the node's certificate has its id anyway
+	// Without node_id, a node takes its id from its certificate. So a node_id with that same id has no effect.
+	if values.Get("node_id") == h.ID {
 		delete(values, "node_id")
 	}
 	return svc, values, nil
@@ -175,7 +186,8 @@ func (h *Host) reader(ctx context.Context) service.ReadFile {
 	}
 }
 
-// file returns the content of a file, or nil if the file is missing. It fetches each file once until the next read.
+// file returns the content of a file, or nil if the file is missing. It caches the content until the next call of
+// [Host.read].
 func (h *Host) file(ctx context.Context, path string) ([]byte, error) {
 	if _, fetched := h.files[path]; !fetched && path != "" {
 		if err := h.fetch(ctx, path); err != nil {
@@ -185,20 +197,24 @@ func (h *Host) file(ctx context.Context, path string) ([]byte, error) {
 	return h.files[path], nil
 }
 
+// fetch reads files and the unit from the machine, into h.files and h.unit.
 func (h *Host) fetch(ctx context.Context, paths ...string) error {
 	if at := slices.IndexFunc(paths, func(path string) bool { return strings.Contains(path, "\n") }); at >= 0 {
 		return fmt.Errorf("%s: the path %q has a line break", h.Login, paths[at])
 	}
+
 	var reply struct {
 		Unit  []byte
 		Files [][]byte
 	}
-	if err := h.run(ctx, fmt.Sprintf(readFiles, maxFileBytes+1), []byte(strings.Join(paths, "\n")+"\n"), &reply); err != nil {
+	script := fmt.Sprintf(readFiles, maxFileBytes+1)
+	if err := h.run(ctx, script, []byte(strings.Join(paths, "\n")+"\n"), &reply); err != nil {
 		return err
 	}
 	if len(reply.Files) != len(paths) {
 		return fmt.Errorf("%s has sent %d files instead of %d", h.Login, len(reply.Files), len(paths))
 	}
+
 	h.unit = string(reply.Unit)
 	for i, content := range reply.Files {
 		if len(content) > maxFileBytes {
@@ -209,7 +225,7 @@ func (h *Host) fetch(ctx context.Context, paths ...string) error {
 	return nil
 }
 
-// certificates returns those in one of the machine's files.
+// certificates returns the certificates in one of the machine's files. name is the file's name in a bundle.
 func (h *Host) certificates(name string) []*x509.Certificate { return parseCertificates(h.own[name]) }
 
 func (h *Host) signedByItsCA(cert *x509.Certificate) bool {
@@ -222,7 +238,8 @@ func (h *Host) hasOwnHTTPCertificate() bool {
 	return len(certs) > 0 && !h.signedByItsCA(certs[0])
 }
 
-// parseCertificates skips what is no certificate. The node that has such a file reports it.
+// parseCertificates returns the certificates in a PEM text. It silently skips all other blocks, because the node itself
+// reports them as errors.
 func parseCertificates(text []byte) (certs []*x509.Certificate) {
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		if cert, err := x509.ParseCertificate(block.Bytes); err == nil {

@@ -16,7 +16,9 @@ import (
 // members returns the machines that belonged to a cluster at the start of the run.
 func (r *Rollout) members() []*Host { return r.where(func(h *Host) bool { return h.ClusterID != "" }) }
 
-// checkIdentities refuses machines that do not belong together, or do not belong to the operator's directory.
+// checkIdentities returns an error unless all machines belong to the same cluster. The operator's directory holds the CA and
+// the secrets of one cluster, so checkIdentities also refuses machines that belong to a different cluster than that
+// directory.
 func (r *Rollout) checkIdentities() error {
 	members := r.members()
 	if err := each(r.Hosts, func(h *Host) error { return r.checkIdentity(h, members) }); err != nil {
@@ -36,17 +38,24 @@ func (r *Rollout) checkIdentities() error {
 }
 
 func (r *Rollout) checkIdentity(h *Host, members []*Host) error {
-	switch first := r.where(func(other *Host) bool { return other.ID == h.ID })[0]; {
+	first := r.where(func(other *Host) bool { return other.ID == h.ID })[0]
+	isMember := h.ClusterID != ""
+	lacksCertificates := !h.SetUp || len(h.CAs) == 0
+	keepsBootstrapSetting := !r.applies && !r.Bootstrap // otherwise the run rewrites that setting
+	switch {
 	case first != h:
 		return fmt.Errorf("%s and %s would both be the node %s", first.Login, h.Login, h.ID)
 	case h.NodeID != "" && h.NodeID != h.ID:
-		return fmt.Errorf("%s has the data of the node %s in %s; the new id %s needs an empty directory", h.Login, h.NodeID, h.DataDir, h.ID)
-	case h.ClusterID != "" && h.ClusterID != members[0].ClusterID:
-		return fmt.Errorf("%s and %s belong to different clusters, %s and %s", members[0].Login, h.Login, members[0].ClusterID, h.ClusterID)
-	case h.ClusterID != "" && !h.reinstalled && (!h.SetUp || len(h.CAs) == 0):
+		return fmt.Errorf("%s has the data of the node %s in %s; the new id %s needs an empty directory",
+			h.Login, h.NodeID, h.DataDir, h.ID)
+	case isMember && h.ClusterID != members[0].ClusterID:
+		return fmt.Errorf("%s and %s belong to different clusters, %s and %s",
+			members[0].Login, h.Login, members[0].ClusterID, h.ClusterID)
+	case isMember && lacksCertificates && !h.reinstalled:
 		return fmt.Errorf("%s has the data of a cluster in %s, but no certificates; manage such a cluster by hand", h.Login, h.DataDir)
-	case h.ClusterID == "" && h.Alone && len(r.Hosts) > 1 && !r.applies && !r.Bootstrap:
-		return fmt.Errorf("%s would create a cluster of its own; in its settings, replace the line for bootstrap by one for join", h.Login)
+	case !isMember && h.Alone && len(r.Hosts) > 1 && keepsBootstrapSetting:
+		return fmt.Errorf("%s would create a cluster of its own; in its settings, replace the line for bootstrap by one for join",
+			h.Login)
 	}
 	return r.checkCA(h)
 }
@@ -58,19 +67,25 @@ func (r *Rollout) checkCA(h *Host) error {
 		its = parseCertificates(h.files[machine.ConfigDir+machine.CA])
 	}
 	known := r.knownCAs()
-	if len(its) == 0 || slices.ContainsFunc(its, func(ca *x509.Certificate) bool { return slices.ContainsFunc(known, ca.Equal) }) {
+	isKnown := func(ca *x509.Certificate) bool { return slices.ContainsFunc(known, ca.Equal) }
+	if len(its) == 0 || slices.ContainsFunc(its, isKnown) {
 		return nil
 	}
-	return fmt.Errorf("%s was set up for a cluster whose CA is not in %s; name that cluster's directory with --dir", h.Login, r.Dir.Path(""))
+	return fmt.Errorf("%s was set up for a cluster whose CA is not in %s; name that cluster's directory with --dir",
+		h.Login, r.Dir.Path(""))
 }
 
-// knownCAs returns the CAs of the directory's cluster. The members know them better if the directory is new, or has their cluster's id.
+// knownCAs returns the CAs that a machine of this cluster may have. These are the CAs in the operator's directory. The
+// members' CAs are added if that directory is new, or if it has the id of the members' cluster.
+//
+// If the cluster is being rebuilt because both its data and the directory are lost, knownCAs returns the CAs of the first
+// machine that is set up.
 func (r *Rollout) knownCAs() []*x509.Certificate {
 	known := r.Dir.CAs()
 	own := r.ownClusterID()
 	isNew := len(known) == 0 && own == ""
-	if witnesses := r.witnesses(); r.rebuildsWithoutDirectory() && len(witnesses) > 0 {
-		return witnesses[0].certificates(machine.CA)
+	if holders := r.secretHolders(); r.rebuildsWithoutDirectory() && len(holders) > 0 {
+		return holders[0].certificates(machine.CA)
 	}
 	for _, h := range r.members() {
 		if isNew || h.ClusterID == own {
@@ -80,20 +95,21 @@ func (r *Rollout) knownCAs() []*x509.Certificate {
 	return known
 }
 
-// checkBootstrap decides whether machines without data may create a cluster. A disk that looks empty may only be unmounted.
+// checkBootstrap decides whether machines without data may create a cluster. It is cautious, because a data directory may
+// look empty only because its disk is not mounted.
 func (r *Rollout) checkBootstrap() error {
-	const wayOut = "if the data is lost, read the runbook with: syllecta manual emergencies/all-nodes-lost.md"
+	const runbookHint = "if the data is lost, read the runbook with: syllecta manual emergencies/all-nodes-lost.md"
 	hadCluster := r.ownClusterID() != "" || (len(r.Dir.CAs()) > 0 && !r.has(FoundersFile))
 	setUp := r.where(func(h *Host) bool { return h.SetUp })
 	absent := r.Dir.Others(r.Hosts)
 	switch {
 	case len(r.lost) > 0:
-		return errors.New("no other machine has the cluster's data, so no node can be replaced; " + wayOut)
+		return errors.New("no other machine has the cluster's data, so no node can be replaced; " + runbookHint)
 	case r.Bootstrap:
 		return nil
 	case hadCluster && len(setUp) > 0:
 		return fmt.Errorf("no machine has the cluster's data, although %s is set up to keep it in %s; mount the disks; %s",
-			setUp[0].Login, setUp[0].DataDir, wayOut)
+			setUp[0].Login, setUp[0].DataDir, runbookHint)
 	case r.applies:
 		return errors.New("no machine has a cluster's data; mount the disks, or add --bootstrap to create an empty cluster")
 	case len(absent) > 0:
@@ -114,7 +130,8 @@ func (r *Rollout) checkNew(ctx context.Context, view *types.Cluster) error {
 			return nil
 		}
 		id := view.Nodes[at].ID
-		return fmt.Errorf("%s lacks the data of the member %s in %s; mount its disk, or %s", h.Login, id, h.DataDir, r.howToReplace(h, id))
+		return fmt.Errorf("%s lacks the data of the member %s in %s; mount its disk, or %s",
+			h.Login, id, h.DataDir, r.howToReplace(h, id))
 	})
 	if err != nil {
 		return cli.Fail(cli.ExitConflict, err)
@@ -132,7 +149,8 @@ func (r *Rollout) howToReplace(h *Host, id string) string {
 	return "give it a new id with --replace " + id
 }
 
-// hasJoined reports whether a node that was waiting at the time of the survey has found the cluster since.
+// hasJoined is for a node that was still waiting to join the cluster at the start of the run. It inspects the machine again,
+// and reports whether the node has joined since then.
 func (h *Host) hasJoined(ctx context.Context) bool {
 	var now machine.Facts
 	return h.NodeID != "" && h.run(ctx, surveyAgain, nil, &now) == nil && now.ClusterID != ""

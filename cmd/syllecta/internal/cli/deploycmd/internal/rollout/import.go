@@ -18,12 +18,14 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
 )
 
-// proxyPasswordFile gets a password that a node has in the URL of callback_proxy.
+// proxyPasswordFile is the file that gets the password from a node's callback_proxy URL, when the node's settings are
+// imported into cluster.toml.
 const proxyPasswordFile = "proxy-password"
 
-// settle ends a run in which all nodes are healthy. It takes bootstrap_expect from the founders, and brings the file and its copies up
-// to date.
-func (r *Rollout) settle(ctx context.Context) error {
+// finishRun ends a run in which all nodes are healthy. It removes bootstrap_expect from the settings of the nodes that have
+// bootstrapped the cluster. It also archives the certificates of removed nodes, and updates cluster.toml and its copies on
+// the nodes.
+func (r *Rollout) finishRun(ctx context.Context) error {
 	r.founders = nil
 	if r.applies || r.bootstrapping() {
 		for _, h := range r.Hosts {
@@ -33,31 +35,36 @@ func (r *Rollout) settle(ctx context.Context) error {
 			}
 		}
 	}
+
 	view, err := r.admin.Cluster(ctx)
 	if err != nil {
 		return err
 	}
 	for _, id := range view.RemovedNodeIDs {
-		if err := r.retireCertificates(id); err != nil {
+		if err := r.archiveCertificates(id); err != nil {
 			return err
 		}
 	}
-	if !r.applies && r.keepsFile {
-		return nil
-	}
+
 	if !r.applies {
-		if err := r.describeMachines(ctx, view); err != nil { // the command line has done its job without the file
+		if r.keepsFile {
+			return nil
+		}
+		// This run took its machines from the command line, and not from cluster.toml. It writes that file only to record
+		// them, so the run has succeeded even if it cannot write the file.
+		if err := r.describeMachines(ctx, view); err != nil {
 			r.Term.Note(r.FilePath + " was not written: " + err.Error())
 			return nil
 		}
 	}
-	if err := each(r.Hosts, func(h *Host) error { return r.record(ctx, h) }); err != nil {
+	if err := each(r.Hosts, func(h *Host) error { return r.writeCopy(ctx, h) }); err != nil {
 		return err
 	}
 	return r.saveFile()
 }
 
-// describeMachines adds the named machines to the file, or makes a new file of them.
+// describeMachines adds the machines from the command line to cluster.toml. If there is no such file, it builds one from
+// these machines.
 func (r *Rollout) describeMachines(ctx context.Context, view *types.Cluster) (err error) {
 	var lacking []clusterfile.Existing
 	for _, h := range r.Hosts {
@@ -70,6 +77,7 @@ func (r *Rollout) describeMachines(ctx context.Context, view *types.Cluster) (er
 		}
 		lacking = append(lacking, n)
 	}
+
 	if r.file == nil {
 		r.file, err = clusterfile.Import(lacking)
 	} else {
@@ -78,10 +86,11 @@ func (r *Rollout) describeMachines(ctx context.Context, view *types.Cluster) (er
 	if err != nil {
 		return err
 	}
-	return r.number()
+	return r.assignRevision()
 }
 
-// describes reports whether the file has the table of a node. That of a new node must also have its address.
+// describes reports whether cluster.toml has a TOML table for a machine's node. For a new node, the table must also have the
+// machine's address.
 func (r *Rollout) describes(h *Host) bool {
 	if r.file == nil {
 		return false
@@ -90,7 +99,8 @@ func (r *Rollout) describes(h *Host) bool {
 	return named && (h.SetUp || n.Address == h.Address)
 }
 
-// withMembers returns the file with further nodes, and without those that have left the cluster.
+// withMembers returns a version of cluster.toml to which the nodes in `lacking` are added, and from which the nodes that
+// have left the cluster are removed.
 func (r *Rollout) withMembers(lacking []clusterfile.Existing, view *types.Cluster) (file *clusterfile.File, err error) {
 	file = r.file
 	for _, n := range lacking {
@@ -110,7 +120,8 @@ func (r *Rollout) withMembers(lacking []clusterfile.Existing, view *types.Cluste
 	return file, nil
 }
 
-// importNode describes a node for the file. The files that its settings name go into the directory, so that a new machine gets them, too.
+// importNode describes a node for cluster.toml. If the node's settings refer to files, it copies these files into the
+// operator's directory, so that a new machine can get them, too.
 func (r *Rollout) importNode(ctx context.Context, h *Host) (clusterfile.Existing, error) {
 	values := maps.Clone(h.settings)
 	for _, key := range sortedKeys(values) {
@@ -131,6 +142,7 @@ func (r *Rollout) importNode(ctx context.Context, h *Host) (clusterfile.Existing
 			values[key] = local
 		}
 	}
+
 	if err := r.moveProxyPassword(values); err != nil {
 		return clusterfile.Existing{}, err
 	}
@@ -139,8 +151,8 @@ func (r *Rollout) importNode(ctx context.Context, h *Host) (clusterfile.Existing
 	return clusterfile.Existing{Node: node, Settings: values}, nil
 }
 
-// adopt keeps a node's file in the directory, and returns its path for cluster.toml. It returns "" if the node lacks the file, or if
-// the directory has another file of that name.
+// adopt saves a node's file in the operator's directory, and returns the path by which cluster.toml refers to it. It returns
+// "" if the node lacks the file, or if the directory has a different file of that name.
 func (r *Rollout) adopt(name string, content []byte) (string, error) {
 	present, err := readLocal(r.Dir.Path(name))
 	isFree := errors.Is(err, fs.ErrNotExist)
@@ -153,18 +165,19 @@ func (r *Rollout) adopt(name string, content []byte) (string, error) {
 	return filepath.Rel(r.localPath("."), r.absolute(name))
 }
 
-// splitProxy returns callback_proxy without its password, and the password. That is the one secret which a setting can have.
+// splitProxy returns callback_proxy without its password, and the password. That password is the only secret that a setting
+// can contain.
 func splitProxy(values settings.Values) (proxy, password string, has bool) {
 	u, err := url.Parse(values.Get("callback_proxy"))
 	if err != nil {
-		return "", "", false // the node does not start with it
+		return "", "", false // a node does not start with an invalid URL
 	}
 	password, has = u.User.Password()
 	u.User = url.User(u.User.Username())
 	return u.String(), password, has
 }
 
-// asImported returns a node's settings as a file describes them that was imported from the node.
+// asImported returns a node's settings as an import writes them to cluster.toml: with the proxy's password moved to a file.
 func asImported(values settings.Values) settings.Values {
 	if proxy, _, has := splitProxy(values); has {
 		values = maps.Clone(values)
@@ -191,7 +204,8 @@ func (r *Rollout) moveProxyPassword(values settings.Values) error {
 	return nil
 }
 
-// noteWhatStays names the files and variables of a node that a new machine would lack.
+// noteWhatStays tells the operator which of a node's files and environment variables exist only on its machine. cluster.toml
+// does not cover them, so a new machine would not get them.
 func (r *Rollout) noteWhatStays(h *Host, values settings.Values) {
 	var staying []string
 	for _, key := range sortedKeys(values) {
@@ -203,6 +217,7 @@ func (r *Rollout) noteWhatStays(h *Host, values settings.Values) {
 	if h.hasOwnHTTPCertificate() && values.Get("http_cert_file") == machine.ConfigDir+machine.HTTPCert {
 		staying = append(staying, values.Get("http_cert_file"))
 	}
+
 	for _, variable := range h.service.Environ {
 		name, _, _ := strings.Cut(variable, "=")
 		isSetting := len(settings.ValuesIn([]string{variable})) > 0

@@ -10,10 +10,12 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/deploycmd/internal/machine"
 )
 
-// renewWithin is how long before its end a certificate is renewed. The nodes warn only 14 days before.
+// renewWithin is how long before its expiry a certificate is renewed. That is well before the nodes begin to warn, which
+// they do 14 days before the expiry.
 const renewWithin = 90 * 24 * time.Hour
 
-// installPackage installs the package if the machine lacks it. The package restarts a node that runs.
+// installPackage installs the Syllecta package that the operator has supplied, unless the machine already has that version.
+// The installation restarts a running node.
 func (r *Rollout) installPackage(ctx context.Context, h *Host) error {
 	if !h.outdated {
 		return nil
@@ -35,8 +37,9 @@ func (r *Rollout) installBundle(ctx context.Context, h *Host) (changed bool, err
 	if err != nil {
 		return false, err
 	}
+
 	script := installBundle
-	if h.outdated { // the installed release may lack that command
+	if h.outdated { // the installed release may lack `syllecta install`
 		script = fmt.Sprintf(receivePackage+useUnpacked+installBundle, len(r.Package))
 		bundle = slices.Concat(r.Package, bundle)
 	}
@@ -44,6 +47,7 @@ func (r *Rollout) installBundle(ctx context.Context, h *Host) (changed bool, err
 	if err := h.run(ctx, script, bundle, &node); err != nil {
 		return false, err
 	}
+
 	switch {
 	case node.Changed && h.Serving:
 		r.done("%s has its current certificates", h.ID)
@@ -54,6 +58,7 @@ func (r *Rollout) installBundle(ctx context.Context, h *Host) (changed bool, err
 	if u, err := url.Parse(node.URL); err == nil { // the node's settings may have changed its address
 		h.At.HTTP = machine.HTTPAddress(u)
 	}
+
 	if !node.Changed && !h.edited {
 		return false, nil
 	}
@@ -63,7 +68,8 @@ func (r *Rollout) installBundle(ctx context.Context, h *Host) (changed bool, err
 	return node.Changed, r.connect(ctx)
 }
 
-// orderFor describes the bundle of a machine.
+// orderFor returns the Order from which a machine's bundle is built. A bundle holds the certificates, secrets and settings
+// of one node.
 func (r *Rollout) orderFor(h *Host) Order {
 	o := Order{Host: h, Hosts: r.Hosts, Founders: r.founders, Followers: r.Followers, Renew: r.Renew}
 	o.PublicURL = h.settings.Get("public_url")

@@ -19,15 +19,21 @@ func memberOf(view *types.Cluster, id string) (types.Node, bool) {
 	return types.Node{}, false
 }
 
-// reviewRemovals refuses an id that neither the file nor the cluster knows, and notes the differences.
+// knowsNode reports whether the id belongs to a member of the cluster, or to a node that was removed from it. It does not
+// ask the cluster, but uses the view that lookAtCluster has fetched.
+func (r *Rollout) knowsNode(id string) bool {
+	if r.view == nil {
+		return false
+	}
+	_, isMember := memberOf(r.view, id)
+	return isMember || slices.Contains(r.view.RemovedNodeIDs, id)
+}
+
+// reviewRemovals adds the planned removals and replacements to the list of differences that the operator is shown. It
+// refuses to remove an id that is unknown to both cluster.toml and the cluster.
 func (r *Rollout) reviewRemovals() error {
 	for _, id := range r.Remove {
-		known := slices.Contains(r.leaving, id)
-		if r.view != nil {
-			_, isMember := memberOf(r.view, id)
-			known = known || isMember || slices.Contains(r.view.RemovedNodeIDs, id)
-		}
-		if !known {
+		if !slices.Contains(r.leaving, id) && !r.knowsNode(id) {
 			return cli.UsageErrorf("--remove: neither %s nor the cluster has a node %q", r.FilePath, cli.Shorten(id))
 		}
 		r.addDifference(id, "is removed for good")
@@ -38,12 +44,14 @@ func (r *Rollout) reviewRemovals() error {
 	return nil
 }
 
-// removeUnhealthy comes before any restart, because a voter that is down keeps the others from restarting.
+// removeUnhealthy removes those nodes of r.Remove that are unhealthy. It runs before any restart, because the other nodes
+// may not be restarted while a voter is down.
 func (r *Rollout) removeUnhealthy(ctx context.Context) error {
 	return r.removeWhere(ctx, func(n types.Node) bool { return !n.Healthy })
 }
 
-// removeHealthy comes after the new nodes have joined, so that the cluster keeps its fault tolerance.
+// removeHealthy removes the remaining nodes of r.Remove. It runs after the new nodes have joined, so that the cluster keeps
+// its fault tolerance.
 func (r *Rollout) removeHealthy(ctx context.Context) error {
 	return r.removeWhere(ctx, func(types.Node) bool { return true })
 }
@@ -64,7 +72,8 @@ func (r *Rollout) removeWhere(ctx context.Context, is func(types.Node) bool) err
 	return nil
 }
 
-// removeMember returns when a node is no member. The cluster refuses a removal that would leave too few healthy voters.
+// removeMember removes a node, waits until the cluster no longer lists it, and archives its certificates. The cluster
+// refuses a removal that would leave too few healthy voters.
 func (r *Rollout) removeMember(ctx context.Context, id string) error {
 	removed := false
 	err := r.await(ctx, 0, func() error {
@@ -88,7 +97,7 @@ func (r *Rollout) removeMember(ctx context.Context, id string) error {
 		r.changed = true
 		r.done("%s was removed", id)
 	}
-	return r.retireCertificates(id)
+	return r.archiveCertificates(id)
 }
 
 // lettered matches an id such as node3b.
@@ -103,29 +112,27 @@ func successor(id string) string {
 	return id + "b"
 }
 
-// newID returns the first successor of an id that no node has or has had.
+// newID returns the first successor of id that is unused: no present or removed node has that successor as its id.
 func (r *Rollout) newID(id string) string {
 	for {
 		id = successor(id)
-		_, taken := r.file.Node(id)
-		if r.view != nil {
-			_, isMember := memberOf(r.view, id)
-			taken = taken || isMember || slices.Contains(r.view.RemovedNodeIDs, id)
-		}
-		if !taken {
+		if _, inFile := r.file.Node(id); !inFile && !r.knowsNode(id) {
 			return id
 		}
 	}
 }
 
-// checkLost refuses to empty a machine that has another node than the one to replace. A survey would fail on damaged data.
+// checkLost checks the machines of the nodes that are to be replaced. It refuses to empty a machine that holds the data of a
+// different node. It reads the machine's files directly, because the survey script would fail on damaged data.
 func (r *Rollout) checkLost(ctx context.Context) error {
 	return each(r.lost, func(h *Host) error {
 		if !h.installed && r.Package == nil {
 			return fmt.Errorf("%s: syllecta is not installed; name its package with --package", h.Login)
 		}
 		h.DataDir = h.settings.Get("data_dir")
-		if h.settings.Get("node_cert_file") == "" { // the machine was reinstalled, and may have kept its data disk
+		// A machine without a node certificate in its settings was reinstalled. It may have kept its data disk, so look in
+		// the data directory that cluster.toml names.
+		if h.settings.Get("node_cert_file") == "" {
 			h.DataDir = r.file.SettingsOf(r.nodeOf(h)).Plain("data_dir")
 		}
 		var err error
@@ -139,7 +146,8 @@ func (r *Rollout) checkLost(ctx context.Context) error {
 	})
 }
 
-// replaceLost removes the nodes to replace, empties their machines, and gives them new ids in the file. They then are new nodes like any other.
+// replaceLost removes the nodes that are to be replaced from the cluster, empties their machines, and gives them new ids in
+// cluster.toml. The rest of the rollout treats them as new nodes.
 func (r *Rollout) replaceLost(ctx context.Context) error {
 	if len(r.lost) == 0 {
 		return nil
@@ -158,13 +166,15 @@ func (r *Rollout) replaceLost(ctx context.Context) error {
 			return err
 		}
 	}
+
 	r.Hosts = append(r.Hosts, r.lost...)
 	r.lost = nil
 	r.Replace = nil
 	return r.prepare(ctx)
 }
 
-// moveDataAside keeps a node's data on its own disk, because another disk may not be encrypted. What the settings name stays in place.
+// moveDataAside moves a node's data into a subdirectory of its data directory. The data stays on the same disk, because
+// another disk may not be encrypted. Backups, and the paths that the settings name, stay where they are.
 func (r *Rollout) moveDataAside(ctx context.Context, h *Host) error {
 	staying := []string{"backups"}
 	for key := range h.settings {
@@ -173,8 +183,10 @@ func (r *Rollout) moveDataAside(ctx context.Context, h *Host) error {
 			staying = append(staying, name)
 		}
 	}
+
 	var steps []step
-	if h.installed { // until it has its new settings, the empty node must not start at a boot
+	// Disable the service, so that a reboot does not start the emptied node before it has its new settings.
+	if h.installed {
 		steps = append(steps, step{verb: "systemctl", target: "disable --now --quiet"})
 	}
 	steps = append(steps, step{"aside", h.DataDir, []byte(strings.Join(staying, "\n") + "\n")})
@@ -182,7 +194,8 @@ func (r *Rollout) moveDataAside(ctx context.Context, h *Host) error {
 		return err
 	}
 	if h.NodeID != "" {
-		r.Term.Note(fmt.Sprintf("%s has the old data of %s in %s/replaced.*; delete it when you no longer need it", h.Login, h.ID, h.DataDir))
+		r.Term.Note(fmt.Sprintf("%s has the old data of %s in %s/replaced.*; delete it when you no longer need it",
+			h.Login, h.ID, h.DataDir))
 	}
 	return nil
 }
@@ -193,7 +206,7 @@ func (r *Rollout) rename(h *Host) (err error) {
 		return fmt.Errorf("giving %s the id %s: %w", h.Login, id, err)
 	}
 	h.ID = id
-	if err := r.number(); err != nil {
+	if err := r.assignRevision(); err != nil {
 		return err
 	}
 	return r.saveFile()

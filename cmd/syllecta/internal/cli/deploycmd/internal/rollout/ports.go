@@ -10,10 +10,15 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/deploycmd/internal/machine"
 )
 
-// tryPorts tries the ways to and from each machine that is not yet a member. The members' health shows whether they reach each other.
+// tryPorts tests the connections to and from each machine that is not yet a member. Connections between members need no
+// test, because the members' health shows whether they work.
+//
+// A survey is the command that has inspected a machine over ssh. The surveys are still running on their machines, and
+// tryPorts tells them which tests to run.
 func (r *Rollout) tryPorts(ctx context.Context, surveys map[*Host]*session) error {
 	for _, from := range r.Hosts {
-		_ = json.NewEncoder(surveys[from].in).Encode(r.trialFrom(from)) // receive reports why a survey has ended
+		// If this write fails, the survey has ended, and the call of receive below reports why.
+		_ = json.NewEncoder(surveys[from].in).Encode(r.trialFrom(from))
 	}
 	var failures []string
 	for _, h := range r.Hosts {
@@ -31,6 +36,7 @@ func (r *Rollout) tryPorts(ctx context.Context, surveys map[*Host]*session) erro
 	return ctx.Err()
 }
 
+// trialFrom returns the tests for the machine `from`: the host name that it must resolve, and the ports that it must reach.
 func (r *Rollout) trialFrom(from *Host) machine.Trial {
 	var trial machine.Trial
 	if !from.SetUp {
@@ -56,7 +62,7 @@ func (r *Rollout) trialFrom(from *Host) machine.Trial {
 	return trial
 }
 
-// heldAddresses returns the addresses at which the survey of an empty machine listens.
+// heldAddresses returns the addresses at which the survey listens in place of the machine's node, which has not started yet.
 func (h *Host) heldAddresses() machine.Addresses {
 	if h.SetUp {
 		return addressesIn(h.settings)
@@ -64,7 +70,8 @@ func (h *Host) heldAddresses() machine.Addresses {
 	return machine.AddressesOf(h.Address)
 }
 
-// peerIfHeld leaves out an address that the file has changed, because nothing listens there yet.
+// peerIfHeld returns `address` as a peer to test if it equals `held`, the address at which the survey listens. The two
+// differ if cluster.toml has changed the address. Nothing listens at the new address yet, so it cannot be tested.
 func peerIfHeld(network, address, held string) []machine.Peer {
 	if address != held {
 		return nil

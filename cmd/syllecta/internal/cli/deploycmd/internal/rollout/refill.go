@@ -15,11 +15,11 @@ import (
 	"github.com/syllecta/syllecta/internal/secretfile"
 )
 
-// oldFiles is the folder of the directory that keeps the files which a run has replaced, and the certificates of removed nodes.
+// oldFiles is the subdirectory that keeps the files which a run has replaced, and the certificates of removed nodes.
 const oldFiles = "old"
 
-// refill takes from the members what the directory lacks, or has in an older version. It deletes nothing. In a dry run, it changes
-// only the run's own view.
+// refill copies files from the members to the operator's directory, if the directory lacks them or has an older version. It
+// deletes nothing. In a dry run, it updates only r.secrets, and writes no file.
 func (r *Rollout) refill(ctx context.Context) error {
 	if err := r.readSecrets(); err != nil {
 		return err
@@ -27,36 +27,40 @@ func (r *Rollout) refill(ctx context.Context) error {
 	if err := r.compareFile(); err != nil {
 		return err
 	}
-	witnesses := r.witnesses()
-	if len(witnesses) == 0 {
+
+	holders := r.secretHolders()
+	if len(holders) == 0 {
 		return nil
 	}
+
 	fresh := map[string][]byte{} // by the name in the directory
 	for _, name := range sharedSecrets {
 		present := keysIn(name, r.secrets[name])
-		if current := currentKeys(name, present, witnesses); len(current) > 0 && !current.equal(present) {
+		if current := currentKeys(name, present, holders); len(current) > 0 && !current.equal(present) {
 			r.secrets[name] = current.text()
 			fresh[name] = current.text()
 		}
 	}
-	for _, h := range witnesses {
+	for _, h := range holders {
 		r.addNewerCertificates(h, fresh)
 		if err := r.addNamedFiles(ctx, h, fresh); err != nil {
 			return err
 		}
 	}
 	if !r.has(clusterIDFile) {
-		fresh[clusterIDFile] = []byte(witnesses[0].ClusterID + "\n")
+		fresh[clusterIDFile] = []byte(holders[0].ClusterID + "\n")
 	}
+
 	if r.DryRun {
 		return nil
 	}
 	return r.saveFresh(fresh)
 }
 
-// witnesses returns the machines whose secrets are those of the directory's own cluster: the running members, or else all members.
-// If the data and the directory are both lost, the empty machines still have the secrets.
-func (r *Rollout) witnesses() []*Host {
+// secretHolders returns the machines from which the run may copy the cluster's secrets into the operator's directory. These
+// are the serving members, or all members if none is serving. If the cluster's data and the operator's directory are both
+// lost, it returns the machines on which a node was set up, because those still have the secrets.
+func (r *Rollout) secretHolders() []*Host {
 	serving := r.where(func(h *Host) bool { return h.wasServing })
 	switch {
 	case r.foreign:
@@ -73,14 +77,19 @@ func (r *Rollout) rebuildsWithoutDirectory() bool {
 	return r.Bootstrap && len(r.members()) == 0 && len(r.Dir.CAs()) == 0
 }
 
-// currentKeys returns what a shared file of the directory is to have. The members disagree only after an interrupted rotation.
-func currentKeys(name string, present keyList, witnesses []*Host) keyList {
+// currentKeys returns the keys that the operator's directory must have in the file `name`, which holds a secret that all
+// nodes share. The parameter `present` has the keys that are in that file now.
+//
+// The function collects the keys of all holders. Normally they all have the same keys; they differ only after an interrupted
+// rotation.
+func currentKeys(name string, present keyList, holders []*Host) keyList {
 	var current keyList
-	for _, h := range witnesses {
+	for _, h := range holders {
 		current = current.with(h.keys(name)...)
 	}
 	switch {
-	case name == machine.KEK: // a backup may need a key that no member has
+	// Keep the directory's key-encryption keys, too, because a backup may need a key that no member has any more.
+	case name == machine.KEK:
 		return current.with(present...)
 	case name == machine.AdminToken && len(present) == 1 && current.has(present[0]):
 		return present
@@ -90,7 +99,8 @@ func currentKeys(name string, present keyList, witnesses []*Host) keyList {
 	return current
 }
 
-// addNewerCertificates adds a member's certificates and their keys, if the cluster's CA has signed them after those in the directory.
+// addNewerCertificates adds a member's certificates and their keys to the map `fresh`, if the operator's directory lacks
+// them or has older ones. It takes only certificates that the cluster's CA has signed.
 func (r *Rollout) addNewerCertificates(h *Host, fresh map[string][]byte) {
 	files := CertificateFiles(h.ID)
 	for name, key := range KeyOf {
@@ -106,7 +116,8 @@ func (r *Rollout) addNewerCertificates(h *Host, fresh map[string][]byte) {
 	}
 }
 
-// addNamedFiles adds the files that cluster.toml names in the directory, and that are missing there.
+// addNamedFiles adds a member's file to the map `fresh` if cluster.toml expects that file in the operator's directory, and
+// the file is missing there.
 func (r *Rollout) addNamedFiles(ctx context.Context, h *Host, fresh map[string][]byte) error {
 	if r.file == nil {
 		return nil
@@ -130,7 +141,8 @@ func (r *Rollout) addNamedFiles(ctx context.Context, h *Host, fresh map[string][
 
 // absolute returns the absolute path of a file of the directory.
 func (r *Rollout) absolute(name string) string {
-	path, _ := filepath.Abs(r.Dir.Path(name)) // without a working directory, the relative path cannot be read either
+	// Abs fails only if the working directory is unknown. The file could then not be read by its relative path either.
+	path, _ := filepath.Abs(r.Dir.Path(name))
 	return path
 }
 
@@ -138,7 +150,8 @@ func (r *Rollout) saveFresh(fresh map[string][]byte) error {
 	if err := r.Dir.Open(); err != nil {
 		return err
 	}
-	// Each key sorts before its certificate, which decides whether a later run takes the pair again.
+	// The name of each key file sorts before that of its certificate. The certificate must be written last, because a later
+	// run looks at the certificate to decide whether to copy the pair again.
 	names := sortedKeys(fresh)
 	for _, name := range names {
 		if err := r.keepOld(name); err != nil {
@@ -161,7 +174,8 @@ func (r *Rollout) putFresh(name string, content []byte) error {
 	return r.Dir.Put(name, content)
 }
 
-// keepOld copies a file of the directory into oldFiles, if it exists. A checksum in the copy's name keeps earlier copies from being replaced.
+// keepOld copies a file of the directory into oldFiles, if the file exists. The copy's name has a checksum, so earlier
+// copies are not overwritten.
 func (r *Rollout) keepOld(name string) error {
 	content, err := os.ReadFile(r.Dir.Path(name))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -177,9 +191,10 @@ func (r *Rollout) keepOld(name string) error {
 	return r.Dir.Put(filepath.Join(oldFiles, fmt.Sprintf("%s.%x", name, sum[:4])), content)
 }
 
-// retireCertificates moves the files of a removed node into oldFiles, so that no later run takes it for a member.
-func (r *Rollout) retireCertificates(id string) error {
-	if CheckIDs([]*Host{{ID: id}}) != nil { // files of that name are not the node's
+// archiveCertificates moves the files of a removed node into oldFiles, so that no later run mistakes that node for a member.
+func (r *Rollout) archiveCertificates(id string) error {
+	// Skip an id that no node can have. For the id "ca", for example, the file names would be those of the cluster's CA.
+	if CheckIDs([]*Host{{ID: id}}) != nil {
 		return nil
 	}
 	for _, name := range CertificateFiles(id) {

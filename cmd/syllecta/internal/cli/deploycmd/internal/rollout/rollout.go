@@ -1,11 +1,16 @@
 // Package rollout is the operator's side of `cluster up` and `cluster rotate`. It reaches the machines, and through them the cluster's
 // API, with the system's ssh.
 //
-// A run surveys the machines, and does what is missing, so an interrupted run can simply be repeated. Only two things leave a mark in the
-// operator's directory while they are unfinished: a bootstrap, and a rotation of the CA.
+// A run surveys the machines, and does only the missing steps, so an interrupted run can simply be repeated. Only two operations
+// keep state in the operator's directory while they are unfinished: a bootstrap, and a rotation of the CA.
 //
-// A run either applies cluster.toml, or works on machines that the command line names. Only the first kind changes the settings of a
-// member. Both take the secrets and the membership from the members, and the settings of new nodes from the file.
+// There are two kinds of run. The first kind applies cluster.toml. The second kind works on "named machines", which are the machines
+// that the command line lists. Only the first kind changes the settings of a member. Both kinds read the secrets and the list of
+// members from the existing members. Both take the settings of new nodes from cluster.toml.
+//
+// In this package, "the directory" is the operator's [Directory], and "the file" is cluster.toml. A "copy" is the version of that
+// file on a node. The "founders" are the nodes that bootstrap a cluster together. A "bundle" is the set of certificates, secrets
+// and settings of one node.
 //
 // The settings are read and written by shell scripts, not by the nodes' binary, because that binary may be of an earlier release.
 package rollout
@@ -27,7 +32,8 @@ import (
 )
 
 const (
-	// healthWait is how long a node may take to become healthy, without the time in which it receives or loads a snapshot.
+	// healthWait is how long a node may take to become healthy. The time in which it receives or loads a snapshot does not
+	// count.
 	healthWait = 90 * time.Second
 	// steadyFor is how long a changed node must stay healthy before the next one is changed.
 	steadyFor  = 2 * time.Second
@@ -36,38 +42,42 @@ const (
 	joinWait = 10 * time.Second
 )
 
-// Rollout is one run.
+// Rollout is one run of `cluster up` or `cluster rotate`. It is not safe for concurrent use.
 type Rollout struct {
-	Term      *cli.Terminal
-	Dir       Directory
-	FilePath  string  // of cluster.toml
-	Hosts     []*Host // without any, the run applies the file
-	Package   []byte  // nil keeps the installed version
-	Followers string  // "" is what the cluster does already
+	Term     *cli.Terminal
+	Dir      Directory
+	FilePath string  // of cluster.toml
+	Hosts    []*Host // the named machines; if there are none, the run applies the file
+	Package  []byte  // nil keeps the installed version
+	// Followers is the value of --followers, which says whether new nodes redirect or forward requests to the leader. With
+	// "", they do the same as the present members.
+	Followers string
 
 	Renew, DryRun, Overwrite, Bootstrap bool
 	Remove, Replace                     []string // ids of nodes
 
-	applies   bool // the run takes its machines from the file, and applies it unless it rotates a secret
-	rotates   bool
-	file      *clusterfile.File // as the run wants it; nil if there is none
+	// The field `applies` is true if the run takes its machines from cluster.toml. The run then also applies that file,
+	// unless it is rotating a secret.
+	applies   bool
+	rotates   bool              // the run rotates a secret
+	file      *clusterfile.File // cluster.toml as it should be after the run; nil if there is none
 	savedFile []byte            // the text at FilePath; nil if there is none
 	keepsFile bool              // the run must not write the file or its copies
 	newest    *clusterfile.File // the copy with the highest revision that the survey has found, or nil
 
-	foreign  bool           // the members are not the cluster that the directory has had
+	foreign  bool           // the members are in a different cluster from the one that Dir was made for
 	secrets  machine.Bundle // the files that all nodes share
 	lost     []*Host        // the machines of the nodes to replace; they are not in Hosts
-	leaving  []string       // the nodes in Remove that the file has named
-	founders []string
-	view     *types.Cluster // before the first change; nil if no member has responded
+	leaving  []string       // the nodes in Remove that were in the file
+	founders []string       // the ids of the nodes that bootstrap the cluster; nil if the cluster exists
+	view     *types.Cluster // the cluster before the first change; nil if no member has responded
 
 	differences []difference
-	changed     bool // a node or the cluster
-	recorded    bool // a node has got a copy of the file
+	changed     bool // the run has changed a node or the cluster
+	recorded    bool // the run has written a copy of the file to a node
 
 	ssh       sharedLogins
-	tunnels   sync.WaitGroup
+	tunnels   sync.WaitGroup // counts the ssh processes that dial has started
 	transport *http.Transport
 	admin     *client.Client
 }
@@ -86,12 +96,16 @@ func (r *Rollout) Run(ctx context.Context) error {
 		return r.printDryRun()
 	}
 	if !r.applies {
-		return r.takeSteps(ctx, r.startStopped, r.admitNew, r.updateSoftwareOfAll, r.addNew, r.settle, r.welcome)
+		return r.takeSteps(ctx, r.startStopped, r.prepareForNewNodes, r.updateSoftwareOfAll, r.addNew, r.finishRun, r.welcome)
 	}
-	// New nodes join before any node restarts, and a healthy node leaves last, so each restart has as many voters as possible. All nodes
-	// have their settings before the first one gets a new release, so max_feature_level holds whatever stops the run.
-	return r.takeSteps(ctx, r.replaceLost, r.startStopped, r.removeUnhealthy, r.admitNew, r.addNew,
-		r.updateSettingsOfAll, r.updateSoftwareOfAll, r.removeHealthy, r.settle, r.welcome)
+	// New nodes join before any node restarts, and healthy nodes are removed last. So the cluster has as many voters as
+	// possible during each restart.
+	//
+	// A new release may raise the cluster's feature level, which rules out a downgrade. The setting max_feature_level
+	// prevents that. So all nodes get their settings before the first node gets a new release. The limit is then in force
+	// even if the run stops halfway.
+	return r.takeSteps(ctx, r.replaceLost, r.startStopped, r.removeUnhealthy, r.prepareForNewNodes, r.addNew,
+		r.updateSettingsOfAll, r.updateSoftwareOfAll, r.removeHealthy, r.finishRun, r.welcome)
 }
 
 func (r *Rollout) takeSteps(ctx context.Context, steps ...func(context.Context) error) error {
@@ -113,7 +127,8 @@ func (r *Rollout) close(cancel context.CancelFunc) {
 	r.ssh.close()
 }
 
-// prepare does all that comes before the first change of a machine.
+// prepare checks the machines, shows the planned changes, and adds the missing files to the operator's directory. It changes
+// no machine.
 func (r *Rollout) prepare(ctx context.Context) error {
 	if err := r.inspect(ctx); err != nil {
 		return err
@@ -137,17 +152,19 @@ func (r *Rollout) prepare(ctx context.Context) error {
 	return r.prepareDirectory(ctx)
 }
 
+// where returns the hosts that satisfy a condition.
 func (r *Rollout) where(is func(*Host) bool) []*Host {
 	return slices.DeleteFunc(slices.Clone(r.Hosts), func(h *Host) bool { return !is(h) })
 }
 
-// startStopped starts the founders, or the members that are down, and replaces certificates that clients reject. It waits only after
-// the last of these nodes, because none may be able to become healthy without the others.
+// startStopped starts the founders, or the members that are down, and replaces certificates that clients reject. It starts
+// all of these nodes before it waits for any, because a node may need the others to become healthy.
 func (r *Rollout) startStopped(ctx context.Context) error {
 	for _, h := range r.Hosts {
 		var err error
 		switch {
 		case h.joins:
+			// addNew starts this node later.
 		case !h.wasServing:
 			err = r.start(ctx, h)
 		case h.Rejected:
@@ -165,9 +182,10 @@ func (r *Rollout) startStopped(ctx context.Context) error {
 	return nil
 }
 
-// start gives a node that does not serve its package, settings and bundle, and starts it.
+// start installs the package, the settings and the bundle on a node that is not serving, and starts the node.
 func (r *Rollout) start(ctx context.Context, h *Host) error {
-	if _, err := r.Dir.Bundle(r.orderFor(h)); err != nil { // a certificate that cannot be signed must stop the run before any change
+	// Make the bundle once in advance: if a certificate cannot be signed, the run must stop before it changes the machine.
+	if _, err := r.Dir.Bundle(r.orderFor(h)); err != nil {
 		return err
 	}
 	r.changed = true
@@ -176,7 +194,8 @@ func (r *Rollout) start(ctx context.Context, h *Host) error {
 			return err
 		}
 	}
-	// The package may restart the node, so the settings come first: they may hold the feature level back.
+	// Installing the package may restart the node with a new release, which could raise the cluster's feature level. The
+	// settings may limit that level, so they are written first.
 	return r.configure(ctx, h, func() error {
 		if err := r.installPackage(ctx, h); err != nil {
 			return err
@@ -186,8 +205,10 @@ func (r *Rollout) start(ctx context.Context, h *Host) error {
 	})
 }
 
-// admitNew checks the new nodes against the cluster, which may not have responded before.
-func (r *Rollout) admitNew(ctx context.Context) error {
+// prepareForNewNodes chooses the value of the setting `followers` for the new nodes, and checks their ids and addresses
+// against the cluster. The method prepare makes the same check earlier, but has to skip it if the cluster does not respond
+// at that time.
+func (r *Rollout) prepareForNewNodes(ctx context.Context) error {
 	view, err := r.admin.Cluster(ctx)
 	if err != nil {
 		return err
@@ -230,7 +251,7 @@ func (r *Rollout) updateSettings(ctx context.Context, h *Host) error {
 	if err != nil {
 		return err
 	}
-	return r.record(ctx, h)
+	return r.writeCopy(ctx, h)
 }
 
 func (r *Rollout) updateSoftware(ctx context.Context, h *Host) error {
@@ -253,10 +274,12 @@ func (r *Rollout) updateSoftware(ctx context.Context, h *Host) error {
 	return nil
 }
 
-// adoptFollowers lets the new nodes of a command line treat requests as the others do.
+// adoptFollowers makes new nodes forward requests to the leader if the present members do so. The flag --followers and the
+// setting public_url in cluster.toml take precedence.
 func (r *Rollout) adoptFollowers(view *types.Cluster) {
 	if r.Followers != "" && (r.Followers == "forward") != view.Forwards {
-		r.Term.Note("--followers applies only to new nodes; for the others, set followers in " + r.FilePath + ", and run: syllecta cluster up")
+		r.Term.Note("--followers applies only to new nodes; for the others, set followers in " + r.FilePath +
+			", and run: syllecta cluster up")
 	}
 	fileDecides := r.file != nil && r.file.Shared.Get("public_url") != ""
 	if r.Followers == "" && view.Forwards && !fileDecides {

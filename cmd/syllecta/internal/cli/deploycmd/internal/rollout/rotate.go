@@ -19,13 +19,14 @@ import (
 	"github.com/syllecta/syllecta/internal/ctxtime"
 )
 
-// Secrets has the file of each secret that [Rollout.Rotate] replaces.
+// Secrets maps the name of each secret that [Rollout.Rotate] can replace to its file.
 var Secrets = map[string]string{"ca": machine.CA, "gossip-key": machine.GossipKey, "kek": machine.KEK, "admin-token": machine.AdminToken}
 
-// Rotate replaces a secret on all members, without a restart. With finish, it drops the old CAs or key-encryption keys instead.
+// Rotate replaces a secret on all members, without a restart. If the parameter `finish` is set, it instead completes an earlier
+// rotation by dropping the old CAs or key-encryption keys.
 //
-// After each of its steps, every node can read what any other node writes. So a rotation may stop anywhere, and another one begins from
-// whatever the nodes have.
+// After each of its steps, every node can read what any other node writes. So a rotation may stop at any point, and the next
+// rotation starts from the keys that the nodes have.
 func (r *Rollout) Rotate(ctx context.Context, secret string, finish bool) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer r.close(cancel)
@@ -36,15 +37,18 @@ func (r *Rollout) Rotate(ctx context.Context, secret string, finish bool) error 
 	if err := r.prepareRotation(ctx, name); err != nil {
 		return fmt.Errorf("nothing was changed: %w", cmp.Or(context.Cause(ctx), err))
 	}
+
 	var rotate func(context.Context) error
 	var next string
 	switch {
 	case name == machine.CA && finish:
 		rotate = r.finishCA
-		next = "The nodes trust only the new CA. Give " + r.Dir.Path(name) + " to the clients again, so that they drop the old one, too."
+		next = "The nodes trust only the new CA. Give " + r.Dir.Path(name) +
+			" to the clients again, so that they drop the old one, too."
 	case name == machine.CA:
 		rotate = r.addCA
-		next = "The nodes trust both CAs. Give " + r.Dir.Path(name) + " to every client, and then run: syllecta cluster rotate ca --finish"
+		next = "The nodes trust both CAs. Give " + r.Dir.Path(name) +
+			" to every client, and then run: syllecta cluster rotate ca --finish"
 	case name == machine.KEK && finish:
 		rotate = r.finishKEK
 		next = "The nodes have only the current key. Earlier backups need the keys in " + r.Dir.Path(retiredKEKs) + "."
@@ -58,6 +62,7 @@ func (r *Rollout) Rotate(ctx context.Context, secret string, finish bool) error 
 		rotate = r.rotateAdminToken
 		next = "The nodes accept only the new admin token, which is in " + r.Dir.Path(name) + "."
 	}
+
 	if err := r.takeSteps(ctx, rotate, r.awaitAll); err != nil {
 		return err
 	}
@@ -68,31 +73,19 @@ func (r *Rollout) Rotate(ctx context.Context, secret string, finish bool) error 
 	return r.Term.Print(out, func() error { return r.Term.Say("%s", next) })
 }
 
-// prepareRotation makes sure that the run reaches every member, because one that missed a rotation could not come back.
+// prepareRotation makes sure that this command can reach every member, because a member that has missed a rotation could not
+// reconnect to the cluster.
 func (r *Rollout) prepareRotation(ctx context.Context, name string) error {
 	r.rotates = true
 	if err := r.inspect(ctx); err != nil {
 		return err
 	}
 	r.done("checked %s", cli.Count(len(r.Hosts), "machine"))
-	err := each(r.Hosts, func(h *Host) error {
-		if !h.wasServing {
-			return fmt.Errorf("%s does not serve; first run: syllecta cluster up", h.ID)
-		}
-		if len(h.keys(name)) == 0 {
-			return fmt.Errorf("%s has no %s", h.ID, name)
-		}
-		if name == machine.CA && h.needsIntermediate() {
-			return fmt.Errorf("%s has a certificate of an intermediate CA, which this command would not replace; change that CA by hand", h.ID)
-		}
-		if name == machine.AdminToken && h.FeatureLevel == 0 {
-			return fmt.Errorf("%s has 0.7.0, which cannot reload its token; upgrade first", h.ID)
-		}
-		return nil
-	})
+	err := each(r.Hosts, func(h *Host) error { return h.checkCanRotate(name) })
 	if err != nil {
 		return cli.Fail(cli.ExitConflict, err)
 	}
+
 	if err := r.refill(ctx); err != nil {
 		return err
 	}
@@ -110,7 +103,23 @@ func (r *Rollout) prepareRotation(ctx context.Context, name string) error {
 	return r.Dir.Prepare(nil, r.file.Shared.Get("cluster_name"))
 }
 
-// needsIntermediate reports whether a certificate of the node leads to the cluster's CA only through another one.
+// checkCanRotate returns an error if a secret cannot be rotated on this host. The parameter `name` is the secret's file.
+func (h *Host) checkCanRotate(name string) error {
+	switch {
+	case !h.wasServing:
+		return fmt.Errorf("%s does not serve; first run: syllecta cluster up", h.ID)
+	case len(h.keys(name)) == 0:
+		return fmt.Errorf("%s has no %s", h.ID, name)
+	case name == machine.CA && h.needsIntermediate():
+		return fmt.Errorf("%s has a certificate of an intermediate CA, which this command would not replace; change that CA by hand",
+			h.ID)
+	case name == machine.AdminToken && h.FeatureLevel == 0:
+		return fmt.Errorf("%s has 0.7.0, which cannot reload its token; upgrade first", h.ID)
+	}
+	return nil
+}
+
+// needsIntermediate reports whether a certificate of the node chains to the cluster's CA only through an intermediate CA.
 func (h *Host) needsIntermediate() bool {
 	for name := range KeyOf {
 		chain := h.certificates(name)
@@ -125,8 +134,10 @@ func (r *Rollout) awaitAll(ctx context.Context) error {
 	return each(r.Hosts, func(h *Host) error { return r.awaitHealthy(ctx, h, 0) })
 }
 
-// spread gives each node the keys that a function returns for the node's present ones. It returns when the nodes have loaded them.
-func (r *Rollout) spread(ctx context.Context, name, outcome string, keysFor func(present keyList) keyList) error {
+// distribute rewrites a secret's file on each node, and gives the nodes time to load it. The parameter `name` selects the
+// file. keysFor gets the keys that are in the file, and returns the keys to write. The text `outcome` describes the step to
+// the operator.
+func (r *Rollout) distribute(ctx context.Context, name, outcome string, keysFor func(present keyList) keyList) error {
 	for _, h := range r.Hosts {
 		if err := h.read(ctx); err != nil {
 			return err
@@ -135,7 +146,7 @@ func (r *Rollout) spread(ctx context.Context, name, outcome string, keysFor func
 		if keys.equal(h.keys(name)) {
 			continue
 		}
-		// The reload fails if the node could not start with the file.
+		// The reload fails if the node could not start with the new file. In that case, restore the old file.
 		path := pathOf(h.settings, name)
 		if err := h.take(ctx, writeStep(path, keys.text()), reloadStep); err != nil {
 			return errors.Join(err, h.take(ctx, writeStep(path, h.files[path])))
@@ -143,36 +154,46 @@ func (r *Rollout) spread(ctx context.Context, name, outcome string, keysFor func
 		h.own[name] = keys.text()
 		r.done("%s %s", h.ID, outcome)
 	}
-	// A node reloads at once after the signal, and otherwise within a second. It reports only the key that it encrypts with.
+
+	// A node reloads the file at once when it gets the signal, and within a second even without the signal. This command
+	// cannot ask whether a node has reloaded, because a node reports only the key with which it encrypts. So it just waits.
 	if !ctxtime.Sleep(ctx, steadyFor) {
 		return ctx.Err()
 	}
 	return r.connect(ctx)
 }
 
-// switchTo makes all nodes accept the keys, and then use the first of them. The nodes keep the keys that any of them has used until now.
+// switchTo changes the keys of a secret in two steps. First it makes all nodes accept the given keys. Then it makes all
+// nodes use keys[0]. Any key that some node was using before is accepted by all nodes afterwards, too.
 func (r *Rollout) switchTo(ctx context.Context, name string, keys keyList) error {
 	all := keys
 	for _, h := range r.Hosts {
 		all = all.with(h.keys(name)[0])
 	}
-	// A gossip key that no node uses can go. A key of the kek stays, even if somebody has added it during this run.
+
+	// The function `kept` selects which of the keys in a node's file stay there. Of the gossip keys, only the first one
+	// stays, which is the one that the node uses. All key-encryption keys stay, even one that somebody has added during this
+	// run.
 	kept := func(present keyList) keyList {
 		if name == machine.KEK {
 			return present
 		}
 		return present[:min(1, len(present))]
 	}
-	if err := r.spread(ctx, name, "accepts the new key", func(present keyList) keyList { return kept(present).with(all...) }); err != nil {
+	newKeysLast := func(present keyList) keyList { return kept(present).with(all...) }
+	newKeysFirst := func(present keyList) keyList { return all.with(kept(present)...) }
+
+	if err := r.distribute(ctx, name, "accepts the new key", newKeysLast); err != nil {
 		return err
 	}
-	return r.spread(ctx, name, "uses the new key", func(present keyList) keyList { return all.with(kept(present)...) })
+	return r.distribute(ctx, name, "uses the new key", newKeysFirst)
 }
 
-// dropOld leaves the nodes and the directory only one key.
+// dropOld leaves only the given key in a secret's file, both on all nodes and in the operator's directory. The parameter
+// `name` selects the file.
 func (r *Rollout) dropOld(ctx context.Context, name, key string) error {
 	only := keyList{key}
-	if err := r.spread(ctx, name, "has only the new key", func(keyList) keyList { return only }); err != nil {
+	if err := r.distribute(ctx, name, "has only the new key", func(keyList) keyList { return only }); err != nil {
 		return err
 	}
 	return r.Dir.Put(name, only.text())
@@ -200,12 +221,14 @@ func (r *Rollout) rotateAdminToken(ctx context.Context) error {
 func (r *Rollout) rotateKEK(ctx context.Context) error {
 	old := r.keysForNodes(machine.KEK)
 	if len(old) >= envelope.MaxKEKs {
-		return cli.Fail(cli.ExitConflict, fmt.Errorf("the nodes have %d keys, the most that are allowed; first run: syllecta cluster rotate kek --finish",
-			len(old)))
+		return cli.Fail(cli.ExitConflict,
+			fmt.Errorf("the nodes have %d keys, the most that are allowed; first run: syllecta cluster rotate kek --finish",
+				len(old)))
 	}
+
 	_, key := envelope.NewKEK()
 	keys := keyList{key}.with(old...)
-	// The directory has the key before anything is encrypted with it.
+	// Save the key in the operator's directory before anything is encrypted with it.
 	if err := r.saveKEKs(keys.with(keysIn(machine.KEK, r.secrets[machine.KEK])...)); err != nil {
 		return err
 	}
@@ -215,12 +238,13 @@ func (r *Rollout) rotateKEK(ctx context.Context) error {
 	return r.rewrap(ctx, key)
 }
 
-// rewrap returns when all data keys are encrypted with a key.
+// rewrap makes the cluster encrypt all data keys with the given key-encryption key, and waits until that is done.
 func (r *Rollout) rewrap(ctx context.Context, key string) error {
 	id, _, _ := strings.Cut(key, ":")
 	var result *types.RewrappedKeys
 	err := r.await(ctx, 0, func() (err error) {
-		switch result, err = r.admin.RewrapDataKeys(ctx); {
+		result, err = r.admin.RewrapDataKeys(ctx)
+		switch {
 		case err != nil:
 			return err
 		case result.KEK != strings.TrimSpace(id):
@@ -250,6 +274,7 @@ func (r *Rollout) finishKEK(ctx context.Context) error {
 	if err := r.rewrap(ctx, inUse[0]); err != nil {
 		return err
 	}
+
 	all := inUse.with(keysIn(machine.KEK, r.secrets[machine.KEK])...)
 	for _, h := range r.Hosts {
 		all = all.with(h.keys(machine.KEK)...)
@@ -260,14 +285,14 @@ func (r *Rollout) finishKEK(ctx context.Context) error {
 	return r.dropOld(ctx, machine.KEK, inUse[0])
 }
 
-// addCA makes the nodes trust the next CA. The present one goes on signing, because the clients know only that one.
+// addCA makes the nodes trust the next CA. The present CA continues to sign, because the clients know only that one.
 func (r *Rollout) addCA(ctx context.Context) error {
 	next, err := r.Dir.NextCA(true)
 	if err != nil {
 		return err
 	}
 	all := keysIn(machine.CA, r.secrets[machine.CA]).with(keysIn(machine.CA, next)...)
-	if err := r.spread(ctx, machine.CA, "trusts the new CA", func(keyList) keyList { return all }); err != nil {
+	if err := r.distribute(ctx, machine.CA, "trusts the new CA", func(keyList) keyList { return all }); err != nil {
 		return err
 	}
 	return r.Dir.Put(machine.CA, all.text())
@@ -281,8 +306,10 @@ func (r *Rollout) finishCA(ctx context.Context) error {
 	}
 	next := keysIn(machine.CA, text)[0]
 	if at := slices.IndexFunc(r.Hosts, func(h *Host) bool { return !h.keys(machine.CA).has(next) }); at >= 0 {
-		return cli.Fail(cli.ExitConflict, fmt.Errorf("%s does not trust the new CA yet; first run: syllecta cluster rotate ca", r.Hosts[at].ID))
+		return cli.Fail(cli.ExitConflict, fmt.Errorf("%s does not trust the new CA yet; first run: syllecta cluster rotate ca",
+			r.Hosts[at].ID))
 	}
+
 	if err := r.keepOld(CAKeyFile); err != nil {
 		return err
 	}
@@ -293,6 +320,7 @@ func (r *Rollout) finishCA(ctx context.Context) error {
 	if err := r.updateSoftwareOfAll(ctx); err != nil {
 		return err
 	}
+
 	for _, h := range r.Hosts {
 		for name := range KeyOf {
 			certs := h.certificates(name)
@@ -307,7 +335,8 @@ func (r *Rollout) finishCA(ctx context.Context) error {
 	return r.Dir.ForgetNextCA()
 }
 
-// noteSecrets names the rotations that are not finished, and the secrets of the directory that the nodes do not have.
+// noteSecrets tells the operator about unfinished rotations, and about secrets that differ between the nodes and the
+// operator's directory.
 func (r *Rollout) noteSecrets() {
 	_, err := r.Dir.NextCA(false)
 	hasNextCA := err == nil
@@ -320,7 +349,8 @@ func (r *Rollout) noteSecrets() {
 		case name == machine.CA && hasNextCA:
 			r.Term.Note("a rotation of the CA is not finished; for the next step, run: syllecta cluster rotate ca")
 		case nodesDiffer || keepsOldKey:
-			r.Term.Note("the nodes have several versions of " + name + ", as after an interrupted rotation; run: syllecta cluster rotate " + secret)
+			r.Term.Note("the nodes have several versions of " + name +
+				", as after an interrupted rotation; run: syllecta cluster rotate " + secret)
 		case len(first) > 0 && !keysIn(name, r.secrets[name]).has(first[0]):
 			r.Term.Note("the nodes keep their " + name + ", which differs from " + r.Dir.Path(name))
 		}

@@ -4,6 +4,7 @@ import "github.com/syllecta/syllecta/cmd/syllecta/internal/service"
 
 // These scripts run on the machines, with sh -e. Each prints its result as a line of JSON.
 
+// loginScript reports whether the user is root, may use sudo without a password, or neither.
 const loginScript = `
 if [ "$(id -u)" = 0 ]; then is=root; elif sudo -k -n sh -c true 2>/dev/null; then is=sudoer; else is=user; fi
 echo "{\"is\":\"$is\"}"`
@@ -12,8 +13,9 @@ const preamble = `
 fail() { echo "$*" >&2; exit 1; }
 [ -d /run/systemd/system ] || fail "the machine does not run systemd"`
 
-// receivePackage takes the size of the package at the start of the input. It uses /var/lib, because /tmp may forbid running programs.
-// It deletes what a power failure has left of an earlier run.
+// receivePackage reads a Debian package from the start of its input, and stores it in a temporary directory. The script is a
+// format string, whose argument is the package's size in bytes. It uses /var/lib, because /tmp may forbid running programs.
+// It also deletes packages that an earlier run has left behind after a power failure.
 const receivePackage = preamble + `
 command -v apt-get >/dev/null || fail "the package needs Debian or Ubuntu"
 find /var/lib -maxdepth 1 -name "syllecta-package.??????" -mmin +30 -exec rm -r {} +
@@ -24,7 +26,8 @@ deb=$dir/syllecta.deb size=%d
 head -c $size >"$deb" || fail "cannot store the package in /var/lib"
 [ "$(stat -c %%s "$deb")" = $size ] || fail "the package has not arrived whole"`
 
-// surveyWithPackage lets the package's own binary survey the machine, which may have no binary yet, or one without that command.
+// surveyWithPackage inspects the machine by running `syllecta install --survey`. It uses the binary from the package,
+// because the machine may have no binary yet, or an old binary that lacks `syllecta install`.
 const surveyWithPackage = receivePackage + `
 name=$(dpkg-deb -f "$deb" Package) version=$(dpkg-deb -f "$deb" Version) arch=$(dpkg-deb -f "$deb" Architecture)
 [ "$name" = syllecta ] || fail "the package is $name, not syllecta"
@@ -50,8 +53,8 @@ syllecta install --survey`
 const surveyAgain = `
 syllecta install --survey`
 
-// installPackage sends the output to a file, so that a lost connection does not interrupt dpkg. If something else has interrupted dpkg,
-// apt refuses to work until dpkg has run again.
+// installPackage installs the package. It sends apt's output to a file, so that a lost connection does not interrupt dpkg.
+// It first runs dpkg --configure, because apt refuses to work after an interrupted dpkg.
 const installPackage = receivePackage + `
 export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
 dpkg --configure syllecta >/dev/null 2>&1 || true
@@ -61,7 +64,8 @@ echo "{\"version\":\"$(dpkg-deb -f "$deb" Version)\"}"`
 const installBundle = `
 syllecta install --json -`
 
-// readFiles takes the most bytes to read of a file. Its input has a path in each line.
+// readFiles prints the properties of the service's systemd unit, and the content of some files. Its input names those files,
+// with one path in each line. The script is a format string, whose argument limits how many bytes it reads from each file.
 const readFiles = preamble + `
 printf '{"unit":"%%s","files":[' "$(systemctl show --property=` + service.Properties + ` syllecta.service | base64 -w0)"
 comma=
@@ -72,11 +76,15 @@ while IFS= read -r path; do
 done
 echo "]}"`
 
-// stagePrefix begins the name of the directory in which takeSteps works. /run is in memory, so secrets reach no other disk.
+// stagePrefix begins the name of the directory in which the script takeSteps works. The steps may contain secrets. /run is
+// in memory, so this temporary copy of the secrets is not written to a disk.
 const stagePrefix = "/run/syllecta-change."
 
-// takeSteps takes a number for the name of its directory. Its input has three lines for each [step], and then the line "end". The script
-// begins only when it has all steps, and a lost connection does not stop it. So a node never has new settings without their restart.
+// takeSteps runs the steps in its input. The input has three lines for each [step], and then the line "end". The script is a
+// format string. Its argument is a [stage]: a random number, which goes into the name of the script's working directory.
+//
+// The script begins only when it has received all steps, and a lost connection does not stop it. So a lost connection cannot
+// leave a node with new settings but without the restart that they need.
 const takeSteps = preamble + `
 umask 077
 stage=` + stagePrefix + `%d new=
@@ -133,8 +141,8 @@ echo '{"done":true}'`
 // relayOpen is what relay prints when it has connected.
 const relayOpen = `{"open":true}`
 
-// relay connects its input and output to the host and port in its first line. It runs in bash as the user who logs in, so it works
-// where sshd forbids the forwarding of ports.
+// relay reads a host and a port from the first line of its input. It opens a TCP connection to them, and joins its input and
+// output to that connection. It runs in bash as the user who logs in, so it works even where sshd forbids port forwarding.
 const relay = `
 read -r host port
 exec 3<>"/dev/tcp/$host/$port"

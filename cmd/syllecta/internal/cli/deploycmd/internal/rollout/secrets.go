@@ -15,13 +15,15 @@ import (
 	"github.com/syllecta/syllecta/internal/secretfile"
 )
 
-// sharedSecrets are the files that all nodes have alike, under the same names as in the directory.
+// sharedSecrets are the files that are equal on all nodes. The operator's directory, Rollout.Dir, has these files under the
+// same names.
 var sharedSecrets = []string{machine.CA, machine.GossipKey, machine.AdminToken, machine.KEK}
 
-// keyList has the entries of a shared file: certificates in PEM, or lines. The first entry signs or encrypts.
+// keyList holds the entries of one of the sharedSecrets. An entry is a certificate in PEM, or a line of the file. The first
+// entry is the one that is used to sign or encrypt.
 type keyList []string
 
-// keysIn returns the entries of one of sharedSecrets.
+// keysIn parses the content of one of the sharedSecrets.
 func keysIn(name string, content []byte) keyList {
 	var keys keyList
 	if name == machine.CA {
@@ -50,7 +52,7 @@ func (l keyList) has(key string) bool {
 
 func (l keyList) equal(other keyList) bool { return slices.EqualFunc(l, other, sameSecret) }
 
-// with returns the list, followed by the keys that it lacks.
+// with returns a copy of the list, and appends those of the given keys that the list lacks.
 func (l keyList) with(more ...string) keyList {
 	l = slices.Clone(l)
 	for _, key := range more {
@@ -63,7 +65,7 @@ func (l keyList) with(more ...string) keyList {
 
 func (l keyList) text() []byte { return []byte(strings.Join(l, "\n") + "\n") }
 
-// readSecrets takes the shared secrets from the directory. Those that are missing stay nil.
+// readSecrets reads the shared secrets from the operator's directory into r.secrets. The content of a missing file is nil.
 func (r *Rollout) readSecrets() error {
 	r.secrets = machine.Bundle{}
 	for _, name := range sharedSecrets {
@@ -76,25 +78,31 @@ func (r *Rollout) readSecrets() error {
 	return nil
 }
 
-// keysForNodes returns what the nodes are to have of a shared secret. The directory's kek may have keys that somebody has retired, so the
-// nodes get those only when a cluster is rebuilt, or lacks a key.
+// keysForNodes returns the keys of a shared secret that the nodes must have. For most secrets, these are the keys in the
+// operator's directory.
+//
+// Key-encryption keys are the exception, because the operator's file kek may still contain keys that somebody has removed
+// from the nodes. So the nodes keep the keys that they have. They also get the keys of the operator's file only if they have
+// none, if the cluster is being rebuilt, or if a node reports a missing key.
 func (r *Rollout) keysForNodes(name string) keyList {
 	ours := keysIn(name, r.secrets[name])
 	if name != machine.KEK {
 		return ours
 	}
 	var ofMembers keyList
-	for _, h := range r.witnesses() {
+	for _, h := range r.secretHolders() {
 		ofMembers = ofMembers.with(h.keys(name)...)
 	}
-	lacksKey := r.view != nil && slices.ContainsFunc(r.view.Nodes, func(n types.Node) bool { return n.NodeReport != nil && n.KEKMissing })
+	missesKEK := func(n types.Node) bool { return n.NodeReport != nil && n.KEKMissing }
+	lacksKey := r.view != nil && slices.ContainsFunc(r.view.Nodes, missesKEK)
 	if len(ofMembers) == 0 || lacksKey || len(r.members()) == 0 {
 		return ofMembers.with(ours...)
 	}
 	return ofMembers
 }
 
-// saveKEKs writes the directory's kek. The keys that do not fit go to retiredKEKs first.
+// saveKEKs writes the file kek in the operator's directory. If there are more than [envelope.MaxKEKs] keys, it first moves
+// the surplus keys to the file retiredKEKs.
 func (r *Rollout) saveKEKs(keys keyList) error {
 	fitting := min(len(keys), envelope.MaxKEKs)
 	if err := r.retireKEKs(keys[fitting:]); err != nil {
@@ -103,7 +111,8 @@ func (r *Rollout) saveKEKs(keys keyList) error {
 	return r.Dir.Put(machine.KEK, keys[:fitting].text())
 }
 
-// retiredKEKs is the file of the directory that keeps the keys which the nodes no longer have. Old backups need them.
+// retiredKEKs is a file in the operator's directory. It keeps the key-encryption keys that the nodes no longer have, because
+// old backups need those keys.
 const retiredKEKs = "kek.retired"
 
 func (r *Rollout) retireKEKs(keys keyList) error {

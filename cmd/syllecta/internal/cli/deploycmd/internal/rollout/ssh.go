@@ -25,11 +25,11 @@ import (
 )
 
 const (
-	// commandTimeout bounds one command on a machine, with the upload of the package.
+	// commandTimeout bounds one command on a machine, including the upload of the package to install.
 	commandTimeout = 30 * time.Minute
-	// maxErrorBytes is how much is kept of the end of a command's standard error.
+	// maxErrorBytes is how many of the last bytes of a command's standard error are kept.
 	maxErrorBytes = 1000
-	// maxReplyBytes bounds a line of a command's output, which may have several files.
+	// maxReplyBytes bounds one line of a command's output. A line may contain the contents of several files.
 	maxReplyBytes = 32 * maxFileBytes
 	// sshFailed is the exit code with which ssh reports its own errors.
 	sshFailed = 255
@@ -38,7 +38,7 @@ const (
 // sharedLogins lets all commands of a run use one login for each machine. A login can be slow, ask for a password, or count against a
 // firewall's limit.
 type sharedLogins struct {
-	dir   string // has the sockets
+	dir   string // has the control sockets of ssh
 	hosts []*Host
 }
 
@@ -59,7 +59,7 @@ func (l *sharedLogins) share(ctx context.Context, h *Host) {
 	l.hosts = append(l.hosts, h)
 }
 
-// close ends the logins. One that it cannot end times out by itself.
+// close ends the logins. It ignores failures, because an idle login times out by itself.
 func (l *sharedLogins) close() {
 	for _, h := range l.hosts {
 		_ = exec.Command("ssh", slices.Concat(h.sshOptions, []string{"-O", "exit", "--", h.Login})...).Run()
@@ -71,7 +71,7 @@ func (l *sharedLogins) close() {
 func (h *Host) command(ctx context.Context, line string) *exec.Cmd {
 	options := []string{"-T", "-o", "ConnectTimeout=20", "-o", "ServerAliveInterval=15", "-o", "RemoteCommand=none"}
 	cmd := exec.CommandContext(ctx, "ssh", slices.Concat(options, h.sshOptions, []string{"--", h.Login, line})...)
-	cmd.WaitDelay = time.Second // a shared login may keep the pipe of the errors open
+	cmd.WaitDelay = time.Second // a shared login may keep the pipe of standard error open
 	return cmd
 }
 
@@ -85,7 +85,7 @@ type session struct {
 	errors tail
 }
 
-// tail keeps the end of what is written to it.
+// tail is a writer that keeps the last maxErrorBytes.
 type tail []byte
 
 func (t *tail) Write(p []byte) (int, error) {
@@ -94,13 +94,15 @@ func (t *tail) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// lastLine returns the last line that was written, or else the text of an error.
+// lastLine returns the last line that was written. If there is none, it returns the text of the error in the parameter
+// `otherwise`.
 func (t tail) lastLine(otherwise error) string {
 	text := strings.TrimSpace(string(t))
 	return cmp.Or(text[strings.LastIndex(text, "\n")+1:], otherwise.Error())
 }
 
-// start runs a script as root, and sends it the input. A script is a constant, except for numbers. Names and secrets travel as input.
+// start runs a script as root, and sends it the input. A shell interprets the script, so callers may insert only numbers
+// into its text. They must send names and secrets as input.
 func (h *Host) start(ctx context.Context, script string, input []byte) (*session, error) {
 	s := &session{host: h}
 	ctx, s.cancel = context.WithTimeout(ctx, commandTimeout)
@@ -115,14 +117,17 @@ func (h *Host) start(ctx context.Context, script string, input []byte) (*session
 	s.in = in
 	s.out = bufio.NewScanner(out)
 	s.out.Buffer(nil, maxReplyBytes)
-	_, _ = io.Copy(in, io.MultiReader(bytes.NewReader(h.password), bytes.NewReader(input))) // end reports why a command has stopped reading
+
+	// A write fails if the command has stopped reading, and session.end then reports why.
+	_, _ = io.Copy(in, io.MultiReader(bytes.NewReader(h.password), bytes.NewReader(input)))
 	return s, nil
 }
 
-// receive reads the next line of JSON. It skips what the user's login scripts print.
+// receive decodes the next line of JSON into reply. It skips other output, such as that of the user's login scripts.
 func (s *session) receive(reply any) error {
 	for s.out.Scan() {
-		if at := bytes.Index(s.out.Bytes(), []byte(`{"`)); at >= 0 && json.Unmarshal(s.out.Bytes()[at:], reply) == nil {
+		line := s.out.Bytes()
+		if at := bytes.Index(line, []byte(`{"`)); at >= 0 && json.Unmarshal(line[at:], reply) == nil {
 			return nil
 		}
 	}
@@ -137,11 +142,13 @@ func (s *session) end() error {
 	if err == nil || errors.Is(err, exec.ErrWaitDelay) {
 		return nil
 	}
-	said := cmp.Or(strings.TrimPrefix(strings.TrimSpace(string(s.errors)), "syllecta: "), err.Error())
+
+	stderr := strings.TrimSpace(string(s.errors))
+	reason := cmp.Or(strings.TrimPrefix(stderr, "syllecta: "), err.Error())
 	if s.cmd.ProcessState.ExitCode() == sshFailed {
-		return cli.Fail(cli.ExitUnreachable, fmt.Errorf("%s: ssh has failed: %s", s.host.Login, said))
+		return cli.Fail(cli.ExitUnreachable, fmt.Errorf("%s: ssh has failed: %s", s.host.Login, reason))
 	}
-	return fmt.Errorf("%s: %s", s.host.Login, said)
+	return fmt.Errorf("%s: %s", s.host.Login, reason)
 }
 
 // run runs a script to its end, and reads its reply.
@@ -167,19 +174,25 @@ func (h *Host) logIn(ctx context.Context, t *cli.Terminal) error {
 	if user.Is == "sudoer" {
 		return nil
 	}
+
 	keyboard, isFile := t.In.(*os.File)
 	if !isFile || !cli.IsTerminal(keyboard) {
-		return cli.Fail(cli.ExitNotAuthorised, fmt.Errorf("%s: sudo is not allowed, or needs a password, which can be typed only at a terminal", h.Login))
+		return cli.Fail(cli.ExitNotAuthorised,
+			fmt.Errorf("%s: sudo is not allowed, or needs a password, which can be typed only at a terminal", h.Login))
 	}
 	password, err := askPassword(keyboard, t.Err, "Password for sudo as "+cli.Printable(h.Login)+": ")
 	if err != nil {
 		return fmt.Errorf("reading the password: %w", err)
 	}
-	h.sudo, h.password = "sudo -k -S -p '' ", []byte(password+"\n") // with -k, sudo always consumes that line
+	// The password is sent on standard input, ahead of the script's own input. With -k, sudo reads it every time instead of
+	// using cached credentials, so the password never reaches the script.
+	h.sudo = "sudo -k -S -p '' "
+	h.password = []byte(password + "\n")
 	return h.run(ctx, loginScript, nil, &user)
 }
 
-// askPassword reads in raw mode, in which Ctrl-C ends the input. A signal would not interrupt the read.
+// askPassword reads a password with the terminal in raw mode, in which Ctrl-C ends the input. In normal mode, Ctrl-C would
+// raise a signal, which does not interrupt the read.
 func askPassword(keyboard *os.File, screen io.Writer, prompt string) (password string, err error) {
 	before, err := term.MakeRaw(int(keyboard.Fd()))
 	if err != nil {
@@ -192,9 +205,11 @@ func askPassword(keyboard *os.File, screen io.Writer, prompt string) (password s
 	return password, errors.Join(err, term.Restore(int(keyboard.Fd()), before))
 }
 
-// sshOption returns what the user's configuration of ssh says for the machine, or "". The name is in lower case.
+// sshOption returns the value of an option in the user's ssh configuration for the machine, or "". name must be in lower
+// case.
 func (h *Host) sshOption(ctx context.Context, name string) string {
-	config, _ := exec.CommandContext(ctx, "ssh", "-G", "--", h.Login).Output() // the login reports what is wrong with the configuration
+	// Ignore the error: if the configuration is invalid, the login itself reports that.
+	config, _ := exec.CommandContext(ctx, "ssh", "-G", "--", h.Login).Output()
 	for line := range strings.Lines(string(config)) {
 		if value, found := strings.CutPrefix(line, name+" "); found {
 			return strings.TrimSpace(value)
@@ -203,7 +218,8 @@ func (h *Host) sshOption(ctx context.Context, name string) string {
 	return ""
 }
 
-// resolveAlias replaces a name that only the configuration of ssh knows by its HostName.
+// resolveAlias replaces h.Address by the HostName in the user's ssh configuration, if the address is an alias that does not
+// resolve.
 func (h *Host) resolveAlias(ctx context.Context) {
 	name := h.sshOption(ctx, "hostname")
 	if !clusterfile.IsHost(name) || strings.EqualFold(name, h.Address) {

@@ -9,7 +9,8 @@ import (
 	"strings"
 )
 
-// step is one action of the script takeSteps, which has a function for each verb.
+// step is one action that the shell script takeSteps performs on a machine. The script has a function for each value of the
+// field `verb`.
 type step struct {
 	verb    string
 	target  string // a path, the name of a variable, or the arguments of systemctl
@@ -22,7 +23,8 @@ var (
 	reloadStep = step{verb: "systemctl", target: "reload"}
 )
 
-// writeStep replaces a file durably, so that the service can read it and cannot change it. nil deletes the file.
+// writeStep returns a step that replaces a file durably. The service can read the file, but cannot change it. If content is
+// nil, the step deletes the file.
 func writeStep(path string, content []byte) step {
 	if content == nil {
 		return step{verb: "delete", target: path}
@@ -30,10 +32,11 @@ func writeStep(path string, content []byte) step {
 	return step{"write", path, content}
 }
 
-// claimStep gives the service a directory that is missing or empty. It creates no parent, because that may be a disk that is not mounted.
+// claimStep returns a step that makes the service's user the owner of a directory, if that directory is empty or does not
+// exist yet. The step creates no parent directory, because a missing parent may mean that a disk is not mounted.
 func claimStep(dir string) step { return step{verb: "claim", target: dir} }
 
-// stage is the number of the directory in which one run of takeSteps works.
+// stage is the random number in the name of the working directory that one run of the script takeSteps uses.
 type stage uint64
 
 func newStage() stage { return stage(rand.Uint64()) }

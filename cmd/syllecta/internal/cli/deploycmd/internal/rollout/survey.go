@@ -15,11 +15,13 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
 )
 
-// inspect checks all machines, and changes none. It goes through them one by one, because ssh and sudo may ask questions.
+// inspect checks all machines without changing them. It goes through them one by one, because ssh and sudo may prompt the
+// operator.
 func (r *Rollout) inspect(ctx context.Context) error {
 	if err := each(slices.Concat(r.Hosts, r.lost), func(h *Host) error { return r.logIn(ctx, h) }); err != nil {
-		return r.withWayOut(err)
+		return r.withRemovalHint(err)
 	}
+
 	surveys := map[*Host]*session{}
 	defer func() {
 		for _, s := range surveys {
@@ -39,8 +41,9 @@ func (r *Rollout) inspect(ctx context.Context) error {
 		return r.receiveSurvey(s)
 	})
 	if err != nil {
-		return r.withWayOut(err)
+		return r.withRemovalHint(err)
 	}
+
 	for _, h := range r.Hosts {
 		r.locate(ctx, h)
 	}
@@ -50,6 +53,7 @@ func (r *Rollout) inspect(ctx context.Context) error {
 	if err := each(r.Hosts, func(h *Host) error { return r.findData(ctx, h) }); err != nil {
 		return err
 	}
+
 	if err := r.checkIdentities(); err != nil {
 		return cli.Fail(cli.ExitConflict, err)
 	}
@@ -72,15 +76,16 @@ func (r *Rollout) logIn(ctx context.Context, h *Host) error {
 	return err
 }
 
-// withWayOut adds to the error of a machine how to go on without it. A command line can simply leave the machine out.
-func (r *Rollout) withWayOut(err error) error {
+// withRemovalHint adds a hint to a machine's error, which tells the operator how to continue without that machine. If the
+// machines were named on the command line, no hint is needed, because the operator can simply leave the machine out.
+func (r *Rollout) withRemovalHint(err error) error {
 	if !r.applies || len(r.Hosts) == 1 {
 		return err
 	}
 	return fmt.Errorf("%w; if a node is lost or was removed, run cluster up with --replace or --remove", err)
 }
 
-// receiveSurvey reads what a machine says about its package and its node.
+// receiveSurvey reads the output of the survey script, which describes the package and the node on a machine.
 func (r *Rollout) receiveSurvey(s *session) error {
 	h := s.host
 	if err := s.receive(&h.packages); err != nil {
@@ -112,8 +117,9 @@ func (r *Rollout) locate(ctx context.Context, h *Host) {
 	}
 }
 
-// findData looks into the file's data_dir of a machine that has no settings. The survey has looked only into the default directory, and a
-// reinstalled machine may have kept its data disk.
+// findData looks for a node's data on a machine that is not set up, because a reinstalled machine may have kept its data
+// disk. The survey script, which has inspected the machine before, looks only in the default data directory. findData looks
+// in the data_dir that cluster.toml names.
 func (r *Rollout) findData(ctx context.Context, h *Host) error {
 	if !r.applies || h.SetUp {
 		return nil
@@ -147,16 +153,20 @@ func (h *Host) identity(ctx context.Context) (nodeID, clusterID string, err erro
 	return strings.TrimSpace(string(h.files[nodePath])), binding.ClusterID, nil
 }
 
-// addressesIn returns the addresses that checked settings advertise.
+// addressesIn returns the advertised addresses in settings, which must be valid.
 func addressesIn(values settings.Values) machine.Addresses {
-	at := machine.Addresses{HTTP: values.Get("http_advertise"), Raft: values.Get("raft_advertise"), Gossip: values.Get("gossip_advertise")}
+	at := machine.Addresses{
+		HTTP:   values.Get("http_advertise"),
+		Raft:   values.Get("raft_advertise"),
+		Gossip: values.Get("gossip_advertise"),
+	}
 	if u, err := url.Parse(at.HTTP); err == nil && u.Host != "" {
 		at.HTTP = machine.HTTPAddress(u)
 	}
 	return at
 }
 
-// DefaultID returns the id of a new node whose operator has named only its address.
+// DefaultID returns the id that a new node gets if the operator has given only the node's address.
 func DefaultID(address string) string { return strings.ReplaceAll(address, ":", "-") }
 
 // each calls do for every machine, and returns all errors.

@@ -15,19 +15,21 @@ import (
 )
 
 const (
-	// tunnelWait bounds the login and the connection on the machine.
+	// tunnelWait limits the time to log in to a machine and to connect from there to the tunnel's address.
 	tunnelWait = time.Minute
-	// maxGreetingBytes bounds what the user's login scripts may print before a tunnel opens.
+	// maxGreetingBytes limits the output of the user's login scripts before a tunnel opens.
 	maxGreetingBytes = 64 << 10
 )
 
-// route is the way to a node's API: the machine on which a tunnel ends, and the address to which that machine connects.
+// route describes a tunnel to a node's API: the machine on which the tunnel ends, and the address to which that machine
+// connects.
 type route struct {
 	via     *Host
 	address string
 }
 
-// routeTo reaches a node's API on its own machine, where no firewall is in the way and no name needs to resolve.
+// routeTo returns a route that reaches a node's API from the machine on which the node runs, so that firewalls and DNS do
+// not matter.
 func routeTo(h *Host) route {
 	host, port, _ := net.SplitHostPort(h.settings.Get("http_addr")) // the node has checked its settings
 	if host == "" || net.ParseIP(host).IsUnspecified() {
@@ -46,27 +48,29 @@ func (r *Rollout) dial(ctx context.Context, to route) (net.Conn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("opening a tunnel: %w", err)
 	}
-	var said tail
+
+	var stderr tail
 	cmd := to.via.command(ctx, "bash --norc -ec "+cli.ShellWord(relay))
 	cmd.Stdin = other
 	cmd.Stdout = other
-	cmd.Stderr = &said
+	cmd.Stderr = &stderr
 	if err := errors.Join(cmd.Start(), other.Close()); err != nil {
 		conn.Close()
 		return nil, fmt.Errorf("starting ssh: %w", err)
 	}
+
 	if err := awaitRelay(conn, host, port); err != nil {
 		conn.Close()
-		_ = cmd.Process.Kill() // it has usually ended by itself
-		_ = cmd.Wait()         // what ssh has said tells more than its exit code
-		return nil, fmt.Errorf("%s cannot connect to %s: %s", to.via.Login, to.address, said.lastLine(err))
+		_ = cmd.Process.Kill() // ssh has usually ended by itself
+		_ = cmd.Wait()         // its standard error says more than its exit code
+		return nil, fmt.Errorf("%s cannot connect to %s: %s", to.via.Login, to.address, stderr.lastLine(err))
 	}
-	r.tunnels.Go(func() { _ = cmd.Wait() }) // the user of the connection sees its end
+	r.tunnels.Go(func() { _ = cmd.Wait() }) // if ssh fails, the caller notices that the connection has closed
 	return conn, nil
 }
 
-// awaitRelay tells the relay where to connect, and skips all that precedes its reply. It reads single bytes, so that it takes none of
-// the server's.
+// awaitRelay tells the relay, the script at the far end of the tunnel, where to connect. It then skips all output up to the
+// relay's reply. It reads single bytes, so that it consumes no byte of the server's response.
 func awaitRelay(conn net.Conn, host, port string) error {
 	if err := conn.SetDeadline(time.Now().Add(tunnelWait)); err != nil {
 		return err
@@ -98,6 +102,7 @@ func socketPair() (net.Conn, *os.File, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+
 	own := os.NewFile(uintptr(fds[0]), "tunnel")
 	defer own.Close()
 	other := os.NewFile(uintptr(fds[1]), "tunnel")

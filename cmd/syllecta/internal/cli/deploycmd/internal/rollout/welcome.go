@@ -27,14 +27,43 @@ type result struct {
 	CAFile         string       `json:"caFile"`
 	AdminTokenFile string       `json:"adminTokenFile"`
 	APIKeyFile     string       `json:"apiKeyFile,omitzero"`
-	Backoffice     string       `json:"backoffice,omitzero"` // a link that signs in once
+	Backoffice     string       `json:"backoffice,omitzero"` // a single-use sign-in link
 	Differences    []difference `json:"differences"`
 }
 
-// welcome gives a new cluster its first tenant, and prints what the operator needs next.
+// welcome gives a new cluster its first tenant, and prints the operator's next steps.
 func (r *Rollout) welcome(ctx context.Context) error {
+	view, err := r.awaitHealthyView(ctx)
+	if err != nil {
+		return err
+	}
+	r.done("%d of %s healthy, led by %s", view.HealthyVoters, cli.Count(view.Voters, "voter"), view.LeaderID)
+
+	if r.foreign {
+		r.Term.Note("the cluster has another id than " + r.Dir.Path(clusterIDFile) +
+			"; if you recovered or rebuilt it, delete that file; " +
+			"otherwise read the runbook with: syllecta manual emergencies/started-empty.md")
+	} else if err := r.save(clusterIDFile, view.ClusterID); err != nil {
+		return fmt.Errorf("saving the cluster's id: %w", err)
+	}
+
+	// If the operator's directory has an API key, it has been used for a cluster before. If that cluster was lost, the new
+	// cluster must stay empty, so that a backup can be restored into it.
+	if r.has(FoundersFile) && !r.has(apiKeyFile) {
+		if err := r.setUpFirstTenant(context.WithoutCancel(ctx)); err != nil { // an interruption could lose the key
+			return err
+		}
+	}
+
+	r.warn(ctx, view)
+	return r.printResult(ctx)
+}
+
+// awaitHealthyView returns a view of the cluster in which all hosts are healthy. It waits, because the nodes learn of each other's
+// health with a short delay.
+func (r *Rollout) awaitHealthyView(ctx context.Context) (*types.Cluster, error) {
 	var view *types.Cluster
-	err := r.await(ctx, 0, func() (err error) { // the nodes learn of each other's health a moment later
+	err := r.await(ctx, 0, func() (err error) {
 		if view, err = r.admin.Cluster(ctx); err != nil {
 			return err
 		}
@@ -45,58 +74,74 @@ func (r *Rollout) welcome(ctx context.Context) error {
 			return nil
 		})
 	})
-	if err != nil {
-		return err
-	}
-	r.done("%d of %s healthy, led by %s", view.HealthyVoters, cli.Count(view.Voters, "voter"), view.LeaderID)
-	if r.foreign {
-		r.Term.Note("the cluster has another id than " + r.Dir.Path(clusterIDFile) + "; if you recovered or rebuilt it, delete that file; " +
-			"otherwise read the runbook with: syllecta manual emergencies/started-empty.md")
-	} else if err := r.save(clusterIDFile, view.ClusterID); err != nil {
-		return fmt.Errorf("saving the cluster's id: %w", err)
-	}
-	// A directory that has an API key has had a cluster. If that cluster is lost, the new one stays empty for the restore.
-	if r.has(FoundersFile) && !r.has(apiKeyFile) {
-		if err := r.firstRecord(context.WithoutCancel(ctx)); err != nil { // an interruption could lose the key
-			return err
-		}
-	}
-	r.warn(ctx, view)
+	return view, err
+}
 
+// printResult prints how to reach the cluster.
+func (r *Rollout) printResult(ctx context.Context) error {
 	dir, err := filepath.Abs(r.Dir.Path(""))
 	if err != nil {
 		return err
 	}
-	out := result{Changed: r.changed, Servers: urlsOf(r.Hosts), CAFile: filepath.Join(dir, machine.CA), AdminTokenFile: filepath.Join(dir, machine.AdminToken)}
-	out.Differences = cli.OrEmpty(r.differences)
-	exports := "export SYLLECTA_SERVER=" + cli.ShellWord(strings.Join(out.Servers, ",")) + "\nexport SYLLECTA_CA_FILE=" + cli.ShellWord(out.CAFile) +
-		"\nexport SYLLECTA_ADMIN_TOKEN_FILE=" + cli.ShellWord(out.AdminTokenFile) + "\n"
+
+	out := result{
+		Changed:        r.changed,
+		Servers:        urlsOf(r.Hosts),
+		CAFile:         filepath.Join(dir, machine.CA),
+		AdminTokenFile: filepath.Join(dir, machine.AdminToken),
+		Differences:    cli.OrEmpty(r.differences),
+	}
 	if r.has(apiKeyFile) {
 		out.APIKeyFile = filepath.Join(dir, apiKeyFile)
-		exports += "export SYLLECTA_API_KEY=$(cat " + cli.ShellWord(out.APIKeyFile) + ")\n"
 	}
-	last := "Keep " + cli.Printable(dir) + " safe: it has the cluster's secrets. With it, " + cli.Printable(r.FilePath) + " and a backup, you can rebuild the cluster.\n"
-	if !r.changed { // a link would be a write, too
-		last += "Nothing was changed"
-		if r.recorded {
-			last += " but the nodes' copy of the file"
+	text := out.exports() + "\n" + r.closingText(dir)
+
+	// Creating a sign-in link writes to the cluster, so a run that has changed nothing creates no link.
+	if r.changed {
+		link, err := r.admin.CreateSignInLink(ctx, types.NewSignInLink{Name: "cluster up", LinkSeconds: linkSeconds})
+		if err != nil {
+			r.Term.Note("there is no link to the Backoffice: " + err.Error())
+		} else {
+			out.Backoffice = link.URL
+			text = "Open " + cli.Printable(link.URL) + "\n\n" + text
 		}
-		last += ". With these variables, `syllecta backoffice --open` opens the Backoffice.\n"
-	} else if link, err := r.admin.CreateSignInLink(ctx, types.NewSignInLink{Name: "cluster up", LinkSeconds: linkSeconds}); err != nil {
-		r.Term.Note("there is no link to the Backoffice: " + err.Error())
-	} else {
-		out.Backoffice, exports = link.URL, "Open "+cli.Printable(link.URL)+"\n\n"+exports
 	}
-	return r.Term.Print(out, func() error { return r.Term.PrintText("\n" + exports + "\n" + last) })
+	return r.Term.Print(out, func() error { return r.Term.PrintText("\n" + text) })
+}
+
+// exports returns the shell commands that set the variables with which the CLI reaches the cluster.
+func (out result) exports() string {
+	text := "export SYLLECTA_SERVER=" + cli.ShellWord(strings.Join(out.Servers, ",")) +
+		"\nexport SYLLECTA_CA_FILE=" + cli.ShellWord(out.CAFile) +
+		"\nexport SYLLECTA_ADMIN_TOKEN_FILE=" + cli.ShellWord(out.AdminTokenFile) + "\n"
+	if out.APIKeyFile != "" {
+		text += "export SYLLECTA_API_KEY=$(cat " + cli.ShellWord(out.APIKeyFile) + ")\n"
+	}
+	return text
+}
+
+// closingText returns the last lines of a run's output. dir is the absolute path of the operator's directory.
+func (r *Rollout) closingText(dir string) string {
+	text := "Keep " + cli.Printable(dir) + " safe: it has the cluster's secrets. With it, " + cli.Printable(r.FilePath) +
+		" and a backup, you can rebuild the cluster.\n"
+	if r.changed {
+		return text
+	}
+	text += "Nothing was changed"
+	if r.recorded {
+		text += " but the nodes' copy of the file"
+	}
+	return text + ". With these variables, `syllecta backoffice --open` opens the Backoffice.\n"
 }
 
 func (r *Rollout) save(name, line string) error { return r.Dir.Put(name, []byte(line+"\n")) }
 
-// warn shows what the run has left to the operator.
+// warn shows the problems that remain for the operator to solve.
 func (r *Rollout) warn(ctx context.Context, view *types.Cluster) {
 	var bootstrap []string
 	for _, n := range view.Nodes {
-		switch named := r.where(func(h *Host) bool { return h.ID == n.ID }); {
+		named := r.where(func(h *Host) bool { return h.ID == n.ID })
+		switch {
 		case len(named) == 0 && r.applies:
 			r.Term.Note(n.ID + " is not in " + r.FilePath + ", and stays a member as it is; only --remove " + n.ID + " removes it")
 		case len(named) == 0:
@@ -105,32 +150,39 @@ func (r *Rollout) warn(ctx context.Context, view *types.Cluster) {
 			bootstrap = append(bootstrap, n.ID)
 		}
 	}
+
 	if len(bootstrap) > 0 {
 		r.Term.Note(strings.Join(bootstrap, ", ") + " would bootstrap an empty cluster if the data disks were not mounted; " +
 			"to end that, run cluster up without machines")
 	}
 	if view.LacksBackups() {
-		r.Term.Note("no node makes scheduled backups; set backup_dir or backup_url in " + r.FilePath + ", and see: syllecta manual tasks/backup.md")
+		r.Term.Note("no node makes scheduled backups; set backup_dir or backup_url in " + r.FilePath +
+			", and see: syllecta manual tasks/backup.md")
 	}
 	r.noteSecrets()
-	if list, err := r.admin.AllWarnings(ctx, types.WarningQuery{NodesOnly: true}); err == nil { // doctor reports the error
+	if list, err := r.admin.AllWarnings(ctx, types.WarningQuery{NodesOnly: true}); err == nil { // `syllecta doctor` reports this error
 		for _, w := range list.Warnings {
 			r.Term.Note(w.Text + "; see syllecta doctor")
 		}
 	}
 }
 
-// firstRecord creates a tenant and its API key, and saves and replays a record with that key. It leaves a cluster alone that is in use.
-func (r *Rollout) firstRecord(ctx context.Context) error {
+// setUpFirstTenant creates a tenant and its API key, and tests the cluster with that key. It changes nothing in a cluster that has
+// another tenant or an API key.
+func (r *Rollout) setUpFirstTenant(ctx context.Context) error {
 	list, err := r.admin.Tenants(ctx, types.TenantQuery{})
-	if err == nil && len(list.Tenants) == 0 {
-		_, err = r.admin.CreateTenant(ctx, types.NewTenant{Slug: firstTenant, Name: "Default"})
-	} else if err == nil && (len(list.Tenants) > 1 || list.Tenants[0].Slug != firstTenant) {
-		return nil
-	}
 	if err != nil {
 		return fmt.Errorf("creating the first tenant: %w", err)
 	}
+	switch {
+	case len(list.Tenants) == 0:
+		if _, err := r.admin.CreateTenant(ctx, types.NewTenant{Slug: firstTenant, Name: "Default"}); err != nil {
+			return fmt.Errorf("creating the first tenant: %w", err)
+		}
+	case len(list.Tenants) > 1 || list.Tenants[0].Slug != firstTenant:
+		return nil
+	}
+
 	tenant := r.admin.ForTenant(firstTenant)
 	if keys, err := tenant.Keys(ctx); err != nil || len(keys.Keys) > 0 {
 		return err
@@ -143,11 +195,17 @@ func (r *Rollout) firstRecord(ctx context.Context) error {
 	if err := r.save(apiKeyFile, key.Secret); err != nil {
 		return fmt.Errorf("saving the first API key: %w", err)
 	}
+	return r.tryFirstRecord(ctx, key.Secret)
+}
 
-	first, last := r.Hosts[0], r.Hosts[len(r.Hosts)-1]
+// tryFirstRecord saves a result through the first node, and checks that a retry through the last node replays it.
+func (r *Rollout) tryFirstRecord(ctx context.Context, apiKey string) error {
+	first := r.Hosts[0]
+	last := r.Hosts[len(r.Hosts)-1]
+	messages := []string{"saved the result %q through %s", "a retry got the result %q through %s, without running again"}
 	runs := 0
 	for i, h := range []*Host{first, last} {
-		c, err := r.client([]*Host{h}, client.WithAPIKey(key.Secret))
+		c, err := r.client([]*Host{h}, client.WithAPIKey(apiKey))
 		if err != nil {
 			return err
 		}
@@ -161,7 +219,7 @@ func (r *Rollout) firstRecord(ctx context.Context) error {
 		if runs > 1 {
 			return fmt.Errorf("%s did not replay the record that %s has saved", last.ID, first.ID)
 		}
-		r.done([]string{"saved the result %q through %s", "a retry got the result %q through %s, without running again"}[i], got, h.ID)
+		r.done(messages[i], got, h.ID)
 	}
 	return nil
 }
