@@ -21,17 +21,17 @@ import (
 	"github.com/syllecta/syllecta/internal/secretfile"
 )
 
-// nextCAFile has the certificate and the key of the CA that is to follow the present one. It exists only during a rotation.
+// nextCAFile has the certificate and the key of the CA that will replace the present one. It exists only during a rotation.
 const nextCAFile = "ca.key.next"
 
-// keyPair is one of a node's two certificates in the directory.
+// keyPair describes one of a node's two certificates, and its key, in the cluster's directory (--dir).
 type keyPair struct {
 	certFile, keyFile string
-	needed            []string // the names without which nobody can call the node
-	wished            []string
+	needed            []string // the names that the certificate must have, so that the node can be reached
+	wished            []string // further names, added only if the directory has the CA's private key
 }
 
-// certificatesFor returns a node's certificates and keys, and signs those that are due.
+// certificatesFor returns a node's certificates and keys. It first signs new ones where that is needed.
 func (d *clusterDir) certificatesFor(o rollout.Order) (machine.Bundle, error) {
 	b := machine.Bundle{}
 	files := rollout.CertificateFiles(o.Host.ID)
@@ -42,7 +42,9 @@ func (d *clusterDir) certificatesFor(o rollout.Order) (machine.Bundle, error) {
 			pair.needed, pair.wished = namesFor(o)
 		}
 		err := d.signIfDue(o, name, pair)
-		if err != nil && name == machine.HTTPCert && o.OwnHTTP != nil { // the node keeps its own certificate anyway
+		// The operator may have given the node an HTTP certificate from another CA. The node keeps that certificate anyway, so
+		// an error in signing a new one does not matter.
+		if err != nil && name == machine.HTTPCert && o.OwnHTTP != nil {
 			maps.Copy(b, o.OwnHTTP)
 			continue
 		}
@@ -70,27 +72,31 @@ func namesFor(o rollout.Order) (needed, wished []string) {
 	return needed, wished
 }
 
-// signIfDue leaves a usable certificate alone. One that only could be better is replaced if the directory can sign.
+// signIfDue signs a new certificate if the present one is unusable, or if o.Renew asks for a renewal. It also replaces a
+// usable certificate that expires soon or lacks a name of pair.wished, but only if the directory has the CA's private key.
 func (d *clusterDir) signIfDue(o rollout.Order, name string, pair keyPair) error {
 	present, err := cluster.ReadKeyPair(d.Path(pair.certFile), d.Path(pair.keyFile))
 	usable := err == nil && service.SignedBy(present.Leaf, d.CAs()) && hasNames(present.Leaf, pair.needed)
 	renews := o.Renew && !d.issued[pair.certFile]
 	ca, cannotSign := d.signer()
-	if usable && !renews {
-		endsSoon := cannotSign == nil && present.Leaf.NotAfter.Before(o.RenewUntil) && present.Leaf.NotAfter.Before(ca.cert.NotAfter)
-		lacksName := cannotSign == nil && !hasNames(present.Leaf, pair.wished)
-		if !endsSoon && !lacksName {
-			if time.Now().After(present.Leaf.NotAfter) {
-				return fmt.Errorf("%s has expired; add --renew", d.Path(pair.certFile))
-			}
-			return nil
-		}
+
+	due := !usable || renews
+	if !due && cannotSign == nil {
+		expires := present.Leaf.NotAfter
+		// A new certificate cannot outlast its CA. So a renewal helps only if the present one expires before the CA does.
+		endsSoon := expires.Before(o.RenewUntil) && expires.Before(ca.cert.NotAfter)
+		due = endsSoon || !hasNames(present.Leaf, pair.wished)
 	}
-	old := d.certificate(pair.certFile)
-	for _, file := range []string{pair.certFile, pair.keyFile} {
-		if _, err := os.Lstat(d.Path(file)); err == nil && (old == nil || !service.SignedBy(old, d.CAs())) {
-			return fmt.Errorf("%s is damaged or of another CA; move it away; a node keeps its own certificate of another CA", d.Path(file))
+	if !due {
+		if time.Now().After(present.Leaf.NotAfter) {
+			return fmt.Errorf("%s has expired; add --renew", d.Path(pair.certFile))
 		}
+		return nil
+	}
+
+	old := d.certificate(pair.certFile)
+	if err := d.checkReplaceable(pair, old); err != nil {
+		return err
 	}
 	if cannotSign != nil {
 		return fmt.Errorf("%s needs a new certificate: %w", o.Host.ID, cannotSign)
@@ -98,11 +104,28 @@ func (d *clusterDir) signIfDue(o rollout.Order, name string, pair keyPair) error
 	return d.sign(ca, o.Host.ID, name, pair, old)
 }
 
+// checkReplaceable returns an error if the files of a pair must not be overwritten. Existing files may be overwritten only
+// if the cluster's CA has signed their certificate. The parameter `old` is that certificate, or nil if it is missing or
+// damaged.
+func (d *clusterDir) checkReplaceable(pair keyPair, old *x509.Certificate) error {
+	for _, file := range []string{pair.certFile, pair.keyFile} {
+		if _, err := os.Lstat(d.Path(file)); err != nil {
+			continue
+		}
+		if old == nil || !service.SignedBy(old, d.CAs()) {
+			return fmt.Errorf("%s is damaged or of another CA; move it away; a node keeps its own certificate of another CA",
+				d.Path(file))
+		}
+	}
+	return nil
+}
+
 func hasNames(cert *x509.Certificate, names []string) bool {
 	return !slices.ContainsFunc(names, func(name string) bool { return cert.VerifyHostname(name) != nil })
 }
 
-// sign writes a new certificate and its key. The certificate keeps the names of the old one, which may be nil.
+// sign writes a new certificate and its key. The new certificate keeps the names of the certificate `old`, unless `old` is
+// nil.
 func (d *clusterDir) sign(ca *issuer, id, name string, pair keyPair, old *x509.Certificate) (err error) {
 	names := slices.Concat(pair.needed, pair.wished)
 	if old == nil {
@@ -111,6 +134,7 @@ func (d *clusterDir) sign(ca *issuer, id, name string, pair keyPair, old *x509.C
 		names = append(names, machine.NamesOf(old)...)
 	}
 	slices.Sort(names)
+
 	valid := validity{time.Now(), defaultCertDays}
 	var made issued
 	if name == machine.NodeCert {
@@ -121,6 +145,7 @@ func (d *clusterDir) sign(ca *issuer, id, name string, pair keyPair, old *x509.C
 	if err != nil {
 		return err
 	}
+
 	if d.issued == nil {
 		d.issued = map[string]bool{}
 	}
@@ -133,7 +158,8 @@ func (d *clusterDir) CanSign() error {
 	return err
 }
 
-// signer returns the CA of ca.pem to which ca.key belongs. During a rotation, that need not be the first one.
+// signer returns the CA in ca.pem whose private key is in ca.key. During a rotation, that CA need not be the first in the
+// file.
 func (d *clusterDir) signer() (*issuer, error) {
 	key, err := cluster.ReadSecretFile(d.Path(caKeyFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -143,14 +169,16 @@ func (d *clusterDir) signer() (*issuer, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	for _, ca := range d.CAs() {
 		pair, err := tls.X509KeyPair(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ca.Raw}), key)
 		if private, isOurs := pair.PrivateKey.(*ecdsa.PrivateKey); err == nil && isOurs && ca.IsCA {
 			return &issuer{cert: ca, key: private}, nil
 		}
 	}
-	return nil, cli.Fail(cli.ExitConflict, fmt.Errorf("%s is not the key of a CA in %s; after a rotation, get the new key from whoever made it",
-		d.Path(caKeyFile), d.Path(caCertFile)))
+	return nil, cli.Fail(cli.ExitConflict,
+		fmt.Errorf("%s is not the key of a CA in %s; after a rotation, get the new key from whoever made it",
+			d.Path(caKeyFile), d.Path(caCertFile)))
 }
 
 func (d *clusterDir) NextCA(create bool) ([]byte, error) {

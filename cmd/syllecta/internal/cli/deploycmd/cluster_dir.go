@@ -34,18 +34,21 @@ import (
 // defaultDir is the usual name of the operator's directory.
 const defaultDir = "tls"
 
-// clusterDir is the directory of `tls init`, as the source of bundles. It implements [rollout.Directory].
+// clusterDir is the operator's directory, with the same files that `tls init` creates. It implements [rollout.Directory],
+// and makes a bundle for each node: the node's certificates, secrets and settings.
 type clusterDir struct {
 	tlsOptions
 
 	shared map[string]any  // the operator's settings for all new nodes
 	issued map[string]bool // the certificates that this run has signed, by file name
-	lock   *os.File
+	lock   *os.File        // the directory itself, which Open locks with flock; nil before that
 }
 
 func (d *clusterDir) Path(name string) string { return filepath.Join(d.dir, name) }
 
-// filePath returns the path of the cluster's file. Directories with other names than tls may lie side by side, so each has its own file.
+// filePath returns the path of cluster.toml, which lies next to the operator's directory. One parent directory may hold the
+// directories of several clusters, and their files need different names. So if the operator's directory is not called tls,
+// its name is put in front of the file's name, as in staging.cluster.toml.
 func (d *clusterDir) filePath() (string, error) {
 	absolute, err := filepath.Abs(d.dir)
 	if err != nil {
@@ -74,11 +77,14 @@ func (d *clusterDir) CAs() []*x509.Certificate {
 func (d *clusterDir) Others(hosts []*rollout.Host) (ids []string) {
 	entries, _ := os.ReadDir(d.dir) // Prepare creates the directory, or says why it cannot
 	for _, entry := range entries {
-		if id, isNode := strings.CutSuffix(entry.Name(), "-http.pem"); isNode {
-			cert := d.certificate(entry.Name())
-			if !slices.ContainsFunc(hosts, func(h *rollout.Host) bool { return cert != nil && cert.VerifyHostname(h.Address) == nil }) {
-				ids = append(ids, id)
-			}
+		id, isNode := strings.CutSuffix(entry.Name(), "-http.pem")
+		if !isNode {
+			continue
+		}
+		cert := d.certificate(entry.Name())
+		isItsMachine := func(h *rollout.Host) bool { return cert.VerifyHostname(h.Address) == nil }
+		if cert == nil || !slices.ContainsFunc(hosts, isItsMachine) {
+			ids = append(ids, id)
 		}
 	}
 	return ids
@@ -106,7 +112,8 @@ func (d *clusterDir) Prepare(founders []string, clusterName string) error {
 	return d.checkSecrets()
 }
 
-// nameOfCluster prefers the name in the directory's settings, then that of an existing CA, and then the suggested one.
+// nameOfCluster returns the cluster's name. It prefers the name in the directory's settings, then the name in an existing CA
+// certificate, and then the suggested name.
 func (d *clusterDir) nameOfCluster(suggested string) string {
 	if name, given := d.shared["cluster_name"]; given {
 		return input.Value(fmt.Sprint(name))
@@ -119,7 +126,8 @@ func (d *clusterDir) nameOfCluster(suggested string) string {
 	return cmp.Or(suggested, cluster.DefaultClusterName)
 }
 
-// complete gives a new directory its CA and secrets. An existing one needs ca.key only to sign.
+// complete creates the CA and the secrets of a new directory. In an existing directory it checks only the gossip keys. It
+// does not require ca.key, because that file is needed only to sign certificates.
 func (d *clusterDir) complete() error {
 	if len(d.CAs()) > 0 {
 		_, err := cluster.ReadGossipKeys(d.Path(gossipKeyFile))
@@ -136,7 +144,7 @@ func (d *clusterDir) complete() error {
 	return nil
 }
 
-// checkSecrets refuses secrets with which no node would start, before a bundle has them.
+// checkSecrets refuses secrets with which no node would start, so that they never get into a bundle.
 func (d *clusterDir) checkSecrets() error {
 	kek, err := secretfile.ReadPublic(d.Path(kekFile))
 	if err == nil {
@@ -145,6 +153,7 @@ func (d *clusterDir) checkSecrets() error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) { // Bundle reports a missing file
 		return cli.UsageErrorf("%s: %w; restore it from a node or from your safe copy", d.Path(kekFile), err)
 	}
+
 	token, err := secretfile.ReadPublic(d.Path(adminTokenFile))
 	if err == nil {
 		_, err = cli.CheckSecret("admin token", d.Path(adminTokenFile), token)
@@ -173,7 +182,8 @@ func (d *clusterDir) Open() (err error) {
 
 func (d *clusterDir) close() { d.lock.Close() }
 
-// Founders returns none for a directory of `tls init`, because its cluster may exist.
+// Founders returns the nodes that were chosen to bootstrap the cluster. It returns none for a directory that `tls init` has
+// made, because that directory's cluster may exist already.
 func (d *clusterDir) Founders() []string {
 	ids, _ := os.ReadFile(d.Path(rollout.FoundersFile))
 	return strings.Fields(string(ids))
@@ -188,10 +198,13 @@ func (d *clusterDir) ForNewNodes() (settings.Values, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reading %s: %w", path, err)
 	}
-	if _, err := settings.Load(new(pflag.FlagSet), []string{"SYLLECTA_SYSTEMD=1", "SYLLECTA_ALLOW_PUBLIC_PLAINTEXT=true"}, path); err != nil {
+	environ := []string{"SYLLECTA_SYSTEMD=1", "SYLLECTA_ALLOW_PUBLIC_PLAINTEXT=true"}
+	if _, err := settings.Load(new(pflag.FlagSet), environ, path); err != nil {
 		return nil, err
 	}
-	for _, key := range append(slices.Sorted(maps.Keys(machine.SettingsAt("", nil))), clusterfile.Owned...) {
+
+	ofBundle := slices.Sorted(maps.Keys(machine.SettingsAt("", nil)))
+	for _, key := range slices.Concat(ofBundle, clusterfile.Owned) {
 		if file.Values[key] != nil {
 			return nil, fmt.Errorf("%s must not set %s, which each node gets from its bundle", path, key)
 		}
@@ -209,6 +222,7 @@ func (d *clusterDir) Bundle(o rollout.Order) ([]byte, error) {
 	if public, given := values["public_url"]; given && !o.Host.SetUp {
 		o.PublicURL = input.Value(fmt.Sprint(public))
 	}
+
 	b, err := d.certificatesFor(o)
 	if err != nil {
 		return nil, err
@@ -222,7 +236,8 @@ func (d *clusterDir) Bundle(o rollout.Order) ([]byte, error) {
 	return b.Tar()
 }
 
-// settingsFor returns the settings of a bundle. The command line wins over the directory's settings, and those over the cluster's file.
+// settingsFor returns the settings of a bundle. The command line overrides the directory's syllecta.toml, which overrides
+// cluster.toml.
 func (d *clusterDir) settingsFor(o rollout.Order) map[string]any {
 	values := map[string]any{}
 	ofFile := o.Settings
@@ -243,26 +258,32 @@ func (d *clusterDir) settingsFor(o rollout.Order) map[string]any {
 	if o.Followers != "" {
 		values["followers"] = o.Followers
 	}
-	founds := slices.Contains(o.Founders, o.Host.ID)
-	if founds {
+
+	isFounder := slices.Contains(o.Founders, o.Host.ID)
+	if isFounder {
 		values["bootstrap_expect"] = len(o.Founders)
 	}
 	var join []string
 	for _, peer := range o.Hosts {
 		join = append(join, peer.At.Raft)
 	}
-	if foundsAlone := founds && len(o.Founders) == 1; len(join) > 1 && !foundsAlone {
+	isOnlyFounder := isFounder && len(o.Founders) == 1
+	if len(join) > 1 && !isOnlyFounder {
 		values["join"] = join
 	}
 	return values
 }
 
-// Put leaves a file alone that has this content already.
+// Put writes a file durably, unless the file has this content already.
 func (d *clusterDir) Put(name string, content []byte) error {
 	if present, err := os.ReadFile(d.Path(name)); err == nil && subtle.ConstantTimeCompare(present, content) == 1 {
 		return nil
 	}
-	if err := durable.Replace(d.Path(name), func(f *os.File) error { _, err := f.Write(content); return err }); err != nil {
+	err := durable.Replace(d.Path(name), func(f *os.File) error {
+		_, err := f.Write(content)
+		return err
+	})
+	if err != nil {
 		return fmt.Errorf("writing %s: %w", d.Path(name), err)
 	}
 	return nil

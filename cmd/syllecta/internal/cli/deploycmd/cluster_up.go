@@ -20,7 +20,7 @@ import (
 
 const maxPackageBytes = 256 << 20
 
-// ClusterCommands returns the commands of this group that stand below `cluster`.
+// ClusterCommands returns this group's subcommands of `cluster`.
 func ClusterCommands(t *cli.Terminal) []*cobra.Command {
 	return []*cobra.Command{newClusterUp(t), newClusterRotate(t), newClusterBundle(t)}
 }
@@ -54,7 +54,8 @@ Both forms refill a missing or stale --dir from the members. Only --remove and -
 	flags := cmd.Flags()
 	flags.StringVar(&packageFile, "package", "", "Debian package `file` for the machines that lack it or have another version")
 	flags.BoolVar(&r.DryRun, "dry-run", false, "show the differences, and change nothing")
-	flags.BoolVar(&r.Overwrite, "overwrite", false, "apply cluster.toml although somebody else has changed a node, or has applied a newer file")
+	flags.BoolVar(&r.Overwrite, "overwrite", false,
+		"apply cluster.toml although somebody else has changed a node, or has applied a newer file")
 	flags.BoolVar(&r.Bootstrap, "bootstrap", false, "create an empty cluster if no machine has data")
 	flags.StringSliceVar(&r.Remove, "remove", nil, "remove the node with this `id` for good, from the cluster and from cluster.toml")
 	flags.StringSliceVar(&r.Replace, "replace", nil,
@@ -141,7 +142,8 @@ type bundleFlags struct {
 
 var (
 	followerModes = []string{"redirect", "forward"}
-	// connectionFlags are inherited from `cluster`. Here the machines and the directory take their place.
+	// connectionFlags are inherited from `cluster`. They do not apply here, because these commands find out how to connect
+	// from the named machines and from the directory of --dir.
 	connectionFlags = []string{"server", "ca-file", "admin-token-file"}
 )
 
@@ -157,7 +159,8 @@ func (f *bundleFlags) addTo(cmd *cobra.Command) {
 // addDirFlag adds --dir, and hides connectionFlags.
 func addDirFlag(cmd *cobra.Command, d *clusterDir) {
 	flags := cmd.Flags()
-	flags.StringVar(&d.dir, "dir", defaultDir, "`directory` with the cluster's CA and secrets, as \"tls init\" writes it; the first run creates it")
+	flags.StringVar(&d.dir, "dir", defaultDir,
+		"`directory` with the cluster's CA and secrets, as \"tls init\" writes it; the first run creates it")
 	for _, name := range connectionFlags {
 		flags.String(name, "", "does not apply to this command")
 		flags.Lookup(name).Hidden = true
@@ -180,13 +183,16 @@ func (f *bundleFlags) parse(cmd *cobra.Command, args []string) (hosts []*rollout
 	switch {
 	case f.followers != "" && !slices.Contains(followerModes, f.followers):
 		return nil, cli.UsageErrorf("--followers: %q is not allowed; it must be redirect or forward", cli.Shorten(f.followers))
-	case len(machines) == 0 && len(args) > 0: // an empty variable of a script must not apply the file
+	// Without arguments, `cluster up` applies cluster.toml. A script that passes an empty variable as its list of machines
+	// must not start such a run by accident.
+	case len(machines) == 0 && len(args) > 0:
 		return nil, cli.UsageErrorf("the list of machines is empty")
 	case len(machines) > maxTLSNodes:
 		return nil, cli.UsageErrorf("%d machines are more than %d", len(machines), maxTLSNodes)
 	case f.renew && len(f.dir.CAs()) == 0:
 		return nil, cli.UsageErrorf("--renew: %s has no CA; name the cluster's directory with --dir", f.dir.dir)
 	}
+
 	for _, text := range machines {
 		n, valid := clusterfile.ParseMachine(text)
 		if !valid {
@@ -201,10 +207,12 @@ func (f *bundleFlags) parse(cmd *cobra.Command, args []string) (hosts []*rollout
 	return hosts, nil
 }
 
-// machinesIn returns the words of the arguments. They may come from a file, with its line ends and its byte order mark.
+// machinesIn splits the arguments into words. The arguments may be the content of a file, with line ends and a byte order
+// mark.
 func machinesIn(args []string) (machines []string) {
 	for _, word := range strings.Fields(strings.Join(args, " ")) {
-		if word = input.Value(word); word != "" {
+		word = input.Value(word)
+		if word != "" {
 			machines = append(machines, word)
 		}
 	}
@@ -221,23 +229,31 @@ type writtenBundle struct {
 func (f *bundleFlags) writeBundles(t *cli.Terminal, hosts []*rollout.Host) error {
 	d := &f.dir
 	for _, h := range hosts {
-		h.ID, h.At = cmp.Or(h.ID, rollout.DefaultID(h.Address)), machine.AddressesOf(h.Address)
+		h.ID = cmp.Or(h.ID, rollout.DefaultID(h.Address))
+		h.At = machine.AddressesOf(h.Address)
 	}
 	if others := d.Others(hosts); len(hosts) == 1 && len(others) > 0 {
-		return cli.UsageErrorf("name the other machines, too, so that the node finds them; %s has %s", d.dir, strings.Join(others, ", "))
+		return cli.UsageErrorf("name the other machines, too, so that the node finds them; %s has %s",
+			d.dir, strings.Join(others, ", "))
 	}
 	if err := d.prepareForBundles(hosts); err != nil {
 		return err
 	}
+
 	founders := d.Founders()
 	if len(founders) == 1 && len(hosts) > 1 {
-		founders = nil // a node that has created the cluster alone would do so again, and not join the others
+		// One node has created the cluster alone, and the cluster has grown since. Its bundle must not mark it as a founder
+		// any more. Otherwise, on an empty machine, it would create a new cluster instead of joining the other nodes.
+		founders = nil
 	}
-	if len(founders) == 0 || slices.ContainsFunc(founders, func(id string) bool {
+	isAbsent := func(id string) bool {
 		return !slices.ContainsFunc(hosts, func(h *rollout.Host) bool { return h.ID == id })
-	}) {
-		t.Note("these bundles need an existing cluster, because " + d.dir + " was not made for them; for a new cluster, choose another --dir")
 	}
+	if len(founders) == 0 || slices.ContainsFunc(founders, isAbsent) {
+		t.Note("these bundles need an existing cluster, because " + d.dir +
+			" was not made for them; for a new cluster, choose another --dir")
+	}
+
 	var written []writtenBundle
 	table := t.NewTable("NODE", "BUNDLE", "ON AN EMPTY MACHINE, IT")
 	for _, h := range hosts {
@@ -250,14 +266,19 @@ func (f *bundleFlags) writeBundles(t *cli.Terminal, hosts []*rollout.Host) error
 			return err
 		}
 		written = append(written, w)
-		table.AppendRow(cli.Row(w.Node, w.File, map[bool]string{true: "creates the cluster", false: "joins the existing cluster"}[w.Founder]))
+		role := "joins the existing cluster"
+		if w.Founder {
+			role = "creates the cluster"
+		}
+		table.AppendRow(cli.Row(w.Node, w.File, role))
 	}
 	return t.Print(map[string]any{"bundles": written}, func() error {
 		return errors.Join(t.PrintTable(table), t.PrintText("\nEach bundle has secrets. On its machine, run: sudo syllecta install BUNDLE\n"))
 	})
 }
 
-// prepareForBundles makes the machines the founders of a new directory.
+// prepareForBundles creates the files that the cluster's directory still lacks. If the directory is new, the given machines
+// become the founders, which are the nodes that bootstrap the cluster.
 func (d *clusterDir) prepareForBundles(hosts []*rollout.Host) error {
 	if err := rollout.CheckIDs(hosts); err != nil {
 		return err

@@ -1,6 +1,11 @@
-// Package deploycmd has the commands that deploy a cluster: cluster up with its parts cluster bundle and install, cluster rotate, tls for certificates,
-// kek for the keys that encrypt webhooks, and generate for units, manifests and manual pages.
-// The tests of generate are in cmd/syllecta, which embeds those files.
+// Package deploycmd has the commands that deploy a cluster:
+//   - `cluster up`, and the commands `cluster bundle` and `install`, which each do one half of its work
+//   - `cluster rotate`, which replaces a secret
+//   - `tls`, for certificates
+//   - `kek`, for the keys that encrypt webhooks
+//   - `generate`, for systemd units, manifests and manual pages
+//
+// The tests of `generate` are in cmd/syllecta, because that package embeds the files that `generate` prints.
 package deploycmd
 
 import (
@@ -17,7 +22,7 @@ func Commands(t *cli.Terminal, r Release) []*cobra.Command {
 // Release is what `generate` needs to know about the program.
 type Release struct {
 	Version string
-	// NewRoot returns a new tree of all commands, which the manual may change.
+	// NewRoot returns a new tree of all commands, which `generate man` may modify.
 	NewRoot func(*cli.Terminal) *cobra.Command
 
 	// The other fields have the content of files in cmd/syllecta/packaging.

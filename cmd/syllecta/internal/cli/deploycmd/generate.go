@@ -43,7 +43,7 @@ func newGenerateSystemd(t *cli.Terminal, r Release) *cobra.Command {
 }
 
 const (
-	manSection    = "1" // commands of users
+	manSection    = "1" // the section for user commands
 	worldReadable = 0o644
 )
 
@@ -66,7 +66,9 @@ func newGenerateMan(t *cli.Terminal, r Release) *cobra.Command {
 	}
 }
 
-// sourceDate returns the date of the sources, in UTC. It takes seconds since 1970 or, if that is empty, the date of the commit.
+// sourceDate returns the date of the source code, in UTC. The parameter `seconds` gives that date as a Unix time. If it is
+// empty, sourceDate returns the date of the commit from which the binary was built. If that is unknown too, it returns the
+// Unix epoch.
 func sourceDate(seconds string) (time.Time, error) {
 	if seconds != "" {
 		s, err := strconv.ParseInt(seconds, 10, 64)
@@ -86,7 +88,8 @@ func sourceDate(seconds string) (time.Time, error) {
 	return time.Unix(0, 0).UTC(), nil
 }
 
-// writeManual writes a page for each command. Everybody may read the pages, unlike all other files of this process.
+// writeManual writes a manual page for each command. It makes the pages readable by everybody, unlike all other files that
+// this process writes.
 func writeManual(t *cli.Terminal, r Release, dir string, date time.Time) error {
 	if _, err := os.Stat(dir); errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("the directory %q does not exist; create it first", dir)
@@ -106,14 +109,15 @@ func writeManual(t *cli.Terminal, r Release, dir string, date time.Time) error {
 	return err
 }
 
-// forManual marks what is a table or an example in the descriptions of a command and those below it, so that the
-// manual keeps its lines.
+// forManual indents the tables and examples in the descriptions of a command and its subcommands. The manual pages then show
+// them as literal blocks, which keep their line breaks.
 func forManual(cmd *cobra.Command) {
 	lines := strings.Split(cmd.Long, "\n")
-	literal := true // the first line needs no empty one before it
+	literal := true // a literal block in the first line needs no empty line before it
 	for i, line := range lines {
 		wasLiteral := literal
-		if literal = strings.HasPrefix(line, " "); literal {
+		literal = strings.HasPrefix(line, " ")
+		if literal {
 			lines[i] = "    " + line
 			if !wasLiteral {
 				lines[i] = "\n" + lines[i]

@@ -10,7 +10,8 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 )
 
-// localImage is the name that build.sh gives the image. No public registry serves it, so nobody pulls a stranger's image.
+// localImage is the name that build.sh gives the image. No public registry serves that name, so nobody pulls a third party's
+// image by mistake.
 const localImage = "localhost/syllecta"
 
 var imagePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._/:@-]*$`)
@@ -35,8 +36,8 @@ func newGenerateKubernetes(t *cli.Terminal, r Release) *cobra.Command {
 	cmd.MarkFlagsMutuallyExclusive("replicas", "recover")
 	return printsWithImage(t, r, cmd, func() (string, error) {
 		if !cmd.Flags().Changed("recover") {
-			return strings.Replace(r.Kubernetes, "replicas: 3", "replicas: "+strconv.Itoa(*replicas), 1),
-				cli.InRange("replicas", *replicas, len(kubernetesPods), maxTLSNodes)
+			manifests := strings.Replace(r.Kubernetes, "replicas: 3", "replicas: "+strconv.Itoa(*replicas), 1)
+			return manifests, cli.InRange("replicas", *replicas, len(kubernetesPods), maxTLSNodes)
 		}
 		if !podPattern.MatchString(*survivor) {
 			return "", cli.UsageErrorf("--recover: %q is not allowed; it must be a pod such as syllecta-0", cli.Shorten(*survivor))
@@ -45,12 +46,14 @@ func newGenerateKubernetes(t *cli.Terminal, r Release) *cobra.Command {
 	})
 }
 
-// printsWithImage makes cmd print a file, with the container image that --image names.
+// printsWithImage adds the flag --image to cmd, and makes cmd print the file that the function `text` returns. The value of
+// --image replaces the name of the container image in that file.
 func printsWithImage(t *cli.Terminal, r Release, cmd *cobra.Command, text func() (string, error)) *cobra.Command {
 	image := cmd.Flags().String("image", localImage+":"+r.Version, "`name` of the container image")
 	cmd.RunE = cli.Verb(func(*cobra.Command, []string) error {
 		if !imagePattern.MatchString(*image) {
-			return cli.UsageErrorf("--image: %q is not allowed; it must be a name such as images.example.net/syllecta:0.8.0", cli.Shorten(*image))
+			return cli.UsageErrorf("--image: %q is not allowed; it must be a name such as images.example.net/syllecta:0.8.0",
+				cli.Shorten(*image))
 		}
 		file, err := text()
 		if err != nil {

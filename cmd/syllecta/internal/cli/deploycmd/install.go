@@ -1,6 +1,7 @@
 package deploycmd
 
 import (
+	"context"
 	"errors"
 	"os"
 
@@ -39,32 +40,43 @@ and replaces older certificates, without a restart.`,
 		if survey {
 			return machine.Survey(cmd.Context(), t.In, t.Out)
 		}
-		in := t.In
-		if args[0] != "-" {
-			file, err := os.Open(args[0])
-			if err != nil {
-				return err
-			}
-			defer file.Close()
-			in = file
-		}
-		bundle, err := machine.ReadBundle(in)
-		if err != nil {
-			return cli.UsageErrorf("%s is not a bundle of \"syllecta cluster bundle\": %w", args[0], err)
-		}
-		if os.Geteuid() != 0 {
-			return cli.Fail(cli.ExitNotAuthorised, errors.New("only root can install a node; use sudo"))
-		}
-		node, err := machine.Install(cmd.Context(), bundle)
+		return installBundle(cmd.Context(), t, args[0])
+	})
+	return cmd
+}
+
+// installBundle installs the bundle at path, and prints the result. The path "-" stands for standard input.
+func installBundle(ctx context.Context, t *cli.Terminal, path string) error {
+	in := t.In
+	if path != "-" {
+		file, err := os.Open(path)
 		if err != nil {
 			return err
 		}
-		return t.Print(node, func() error {
-			for _, file := range node.Kept {
-				t.Note(file + " differs from the bundle's file, and stays as it is")
-			}
-			return t.Say("%s %s at %s: %s", map[bool]string{true: "Installed", false: "Nothing was changed for"}[node.Changed], node.NodeID, node.URL, node.Status)
-		})
+		defer file.Close()
+		in = file
+	}
+	bundle, err := machine.ReadBundle(in)
+	if err != nil {
+		return cli.UsageErrorf("%s is not a bundle of \"syllecta cluster bundle\": %w", path, err)
+	}
+
+	if os.Geteuid() != 0 {
+		return cli.Fail(cli.ExitNotAuthorised, errors.New("only root can install a node; use sudo"))
+	}
+	node, err := machine.Install(ctx, bundle)
+	if err != nil {
+		return err
+	}
+
+	return t.Print(node, func() error {
+		for _, file := range node.Kept {
+			t.Note(file + " differs from the bundle's file, and stays as it is")
+		}
+		outcome := "Nothing was changed for"
+		if node.Changed {
+			outcome = "Installed"
+		}
+		return t.Say("%s %s at %s: %s", outcome, node.NodeID, node.URL, node.Status)
 	})
-	return cmd
 }

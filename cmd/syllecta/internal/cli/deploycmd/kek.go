@@ -61,6 +61,7 @@ func newKEKGenerate(t *cli.Terminal) *cobra.Command {
 		if kept {
 			write = envelope.LoadKEKs
 		}
+
 		keks, err := write(out)
 		if err != nil {
 			return err
@@ -82,10 +83,11 @@ type madeKEK struct {
 	Kept    bool     `json:"kept,omitempty"` // tls init had made the key
 }
 
-// initialKEKNote is the line after the key that tls init makes.
+// initialKEKNote is the comment line that `tls init` writes into the key file, after the key.
 const initialKEKNote = "# made by syllecta tls init"
 
-// isInitialKEK reports whether a file is as tls init wrote it. Scripts run kek generate after tls init, and only want a key there.
+// isInitialKEK reports whether a key file is still as `tls init` wrote it. Scripts run `kek generate` after `tls init` only
+// to make sure that a key exists, so `kek generate` does not treat such a file as an error.
 func isInitialKEK(path string) bool {
 	content, err := cluster.ReadSecretFile(path)
 	_, rest, _ := strings.Cut(string(content), "\n")
@@ -142,7 +144,7 @@ func printKeyUses(t *cli.Terminal, ids []string) error {
 	return t.PrintTable(w)
 }
 
-// printKEKs prints the ids of the keys in a file, and what to do with it.
+// printKEKs prints the ids of the keys in a file, and tells the operator what to do with the file.
 func printKEKs(t *cli.Terminal, path string, ids []string) error {
 	if err := printKeyUses(t, ids); err != nil {
 		return err
@@ -175,9 +177,11 @@ func newKEKRewrap(t *cli.Terminal) *cobra.Command {
 	return cmd
 }
 
-// rewrapDataKeys sends requests until all data keys are rewrapped. Each request does a part.
+// rewrapDataKeys sends requests until all data keys are rewrapped, that is, encrypted with the current key-encryption key.
+// Each request rewraps only some of the keys.
 func rewrapDataKeys(ctx context.Context, c *client.Client) (*types.RewrappedKeys, error) {
-	for done := int64(0); ; {
+	var done int64
+	for {
 		part, err := c.RewrapDataKeys(ctx)
 		if err != nil {
 			return nil, err

@@ -203,7 +203,9 @@ func showCertificate(cert *x509.Certificate, now time.Time) shownCertificate {
 	case cert.IsCA:
 		shown.Role = "ca"
 	case err == nil:
-		shown.Role, shown.Cluster, shown.Node = "node", clusterName, node
+		shown.Role = "node"
+		shown.Cluster = clusterName
+		shown.Node = node
 	case len(cert.URIs) == 0 && slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageServerAuth):
 		shown.Role = "http"
 	}
@@ -233,7 +235,8 @@ func printCertificates(t *cli.Terminal, certs []*x509.Certificate) error {
 	return t.PrintTable(w)
 }
 
-// gossipStep is a step of a rotation. It changes the keys of a file; the first one encrypts.
+// gossipStep is one step in the rotation of the gossip key. It takes the keys that are in the key file, and returns the keys
+// that the file should have next. Nodes encrypt with the first key of the list.
 type gossipStep func(keys []string) ([]string, error)
 
 func addGossipKey(keys []string) ([]string, error) {
@@ -265,6 +268,7 @@ func rotateGossip(t *cli.Terminal, path string, step gossipStep) error {
 	if err != nil {
 		return err
 	}
+
 	keys := make([]string, len(raw))
 	for i, key := range raw {
 		keys[i] = base64.StdEncoding.EncodeToString(key)
@@ -275,6 +279,7 @@ func rotateGossip(t *cli.Terminal, path string, step gossipStep) error {
 	if err := replaceSecretFile(path, strings.Join(keys, "\n")+"\n"); err != nil {
 		return err
 	}
+
 	if raw, err = cluster.ReadGossipKeys(path); err != nil {
 		return err
 	}
@@ -290,8 +295,8 @@ func rotateGossip(t *cli.Terminal, path string, step gossipStep) error {
 	return err
 }
 
-// replaceSecretFile replaces a file durably. The new file keeps owner and mode, because a node that runs as its own user
-// must still be able to read it.
+// replaceSecretFile replaces a file durably. The new file gets the owner and mode of the old one, because a node that runs
+// as its own user must still be able to read it.
 func replaceSecretFile(path, content string) (err error) {
 	if path, err = filepath.EvalSymlinks(path); err != nil {
 		return err

@@ -51,14 +51,16 @@ type tlsOptions struct {
 	newIDs      map[string]string // by pod
 	nodes       []tlsNode
 
-	// notForNodes has the key of a new CA. A node's user who could read that key could add nodes.
+	// notForNodes identifies the key file of a newly created CA. If root runs the command, the new files are given to the
+	// owner of the directory, who may be the user that runs the node. The CA's key must be left out, because that user could
+	// add nodes to the cluster with it.
 	notForNodes []fs.FileInfo
 }
 
 // tlsNode is a node and the addresses of its HTTP API: IP addresses and DNS names.
 type tlsNode struct {
 	id        string
-	memberID  string // the id in its certificate; a pod keeps its name when it gets a new one
+	memberID  string // the id in its certificate; it differs from id for a pod that got a new id with --id
 	addresses []string
 }
 
@@ -71,13 +73,14 @@ type madeTLS struct {
 	Nodes       []madeTLSNode `json:"nodes"`
 }
 
-// madeTLSNode lists the files for a node's machine, by setting. The files are in Dir.
+// madeTLSNode lists the files that a node's machine needs, and the settings that refer to those files. The files are in
+// madeTLS.Dir.
 type madeTLSNode struct {
 	Node     string            `json:"node"`
 	Files    []string          `json:"files"`
 	Settings map[string]string `json:"settings"`
 	Expires  time.Time         `json:"expires"`
-	Kept     bool              `json:"kept,omitempty"` // the files were there before
+	Kept     bool              `json:"kept,omitempty"` // the files existed before
 }
 
 // parse parses the nodes and checks all arguments.
@@ -99,11 +102,13 @@ func (o *tlsOptions) parse(args []string) error {
 		return cli.Fail(cli.ExitConflict, fmt.Errorf("%w; nothing was changed, because a new CA would not fit the cluster: "+
 			"name the cluster's directory with --dir", err))
 	}
+
 	for _, arg := range args {
 		id, list, _ := strings.Cut(arg, "=")
 		n := tlsNode{id: id, memberID: id, addresses: strings.Split(list, ",")}
-		if !settings.IsName(id) || list == "" || len(n.addresses) > maxNodeAddresses ||
-			slices.ContainsFunc(n.addresses, func(a string) bool { return !clusterfile.IsHost(a) }) {
+		isInvalid := func(address string) bool { return !clusterfile.IsHost(address) }
+		validAddresses := list != "" && len(n.addresses) <= maxNodeAddresses && !slices.ContainsFunc(n.addresses, isInvalid)
+		if !settings.IsName(id) || !validAddresses {
 			return cli.UsageErrorf("%q is not allowed; it must be a node's id, = and 1 to %d IP addresses or DNS names without "+
 				"ports, such as n1=10.0.0.1,n1.example.net", cli.Shorten(arg), maxNodeAddresses)
 		}
@@ -115,8 +120,8 @@ func (o *tlsOptions) parse(args []string) error {
 	return nil
 }
 
-// makeAll creates the missing files. If a file is in the way, it fails before it writes anything. If it fails later, it
-// removes what it has written.
+// makeAll creates the missing files. If it would have to overwrite a file, it fails before it writes anything. If it fails
+// later, it removes the files that it has written.
 func (o *tlsOptions) makeAll() (made madeTLS, err error) {
 	if err := o.refuseExisting(); err != nil {
 		return made, err
@@ -130,6 +135,7 @@ func (o *tlsOptions) makeAll() (made madeTLS, err error) {
 			err = errors.Join(err, out.remove())
 		}
 	}()
+
 	now := time.Now()
 	made = madeTLS{Dir: o.dir, ClusterName: o.clusterName, CAFile: filepath.Join(o.dir, caCertFile)}
 	var ca *issuer
@@ -151,7 +157,8 @@ func (o *tlsOptions) makeAll() (made madeTLS, err error) {
 	return made, nil
 }
 
-// makeTokenAndKEK creates the admin token and the key-encryption key. It keeps those that the directory has.
+// makeTokenAndKEK creates the files of the admin token and the key-encryption key. If one of these files exists already, it
+// stays unchanged.
 func makeTokenAndKEK(out *newFiles) error {
 	_, kek := envelope.NewKEK()
 	for name, line := range map[string]string{adminTokenFile: rand.Text(), kekFile: kek + "\n" + initialKEKNote} {
@@ -162,7 +169,8 @@ func makeTokenAndKEK(out *newFiles) error {
 	return nil
 }
 
-// keeps reports whether a node has all its files, and --if-missing accepts that.
+// keeps reports whether a node keeps its existing files. It does so if --if-missing is set and all four of its ownFiles
+// exist.
 func (o *tlsOptions) keeps(n tlsNode) bool {
 	return o.ifMissing && !slices.ContainsFunc(n.ownFiles(), func(name string) bool {
 		_, err := os.Stat(filepath.Join(o.dir, name))
@@ -180,13 +188,15 @@ func (o *tlsOptions) refuseExisting() error {
 			}
 			taken[name] = true
 			path := filepath.Join(o.dir, name)
-			if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) && !o.keeps(n) {
-				if err != nil {
-					return err
-				}
-				return cli.Fail(cli.ExitConflict, fmt.Errorf("%s exists and was not changed; "+
-					"move it away to create new certificates for node %q", path, n.id))
+			_, err := os.Lstat(path)
+			if errors.Is(err, fs.ErrNotExist) || o.keeps(n) {
+				continue
 			}
+			if err != nil {
+				return err
+			}
+			return cli.Fail(cli.ExitConflict, fmt.Errorf("%s exists and was not changed; "+
+				"move it away to create new certificates for node %q", path, n.id))
 		}
 	}
 	return nil
@@ -199,7 +209,8 @@ func (n tlsNode) ownFiles() []string {
 
 // authority reads the CA, and checks that there is a gossip key. If the directory has neither, it creates both.
 func (o *tlsOptions) authority(out *newFiles, now time.Time) (ca *issuer, made bool, err error) {
-	certFile, keyFile := filepath.Join(o.dir, caCertFile), filepath.Join(o.dir, caKeyFile)
+	certFile := filepath.Join(o.dir, caCertFile)
+	keyFile := filepath.Join(o.dir, caKeyFile)
 	keysFile := filepath.Join(o.dir, gossipKeyFile)
 	missing := []string{}
 	for _, path := range []string{certFile, keyFile, keysFile} {
@@ -223,14 +234,16 @@ func (o *tlsOptions) authority(out *newFiles, now time.Time) (ca *issuer, made b
 		if key != nil {
 			o.notForNodes = append(o.notForNodes, key)
 		}
-		return ca, true, errors.Join(err, out.write(caCertFile, pair.cert), out.write(gossipKeyFile, []byte(rollout.NewGossipKey()+"\n")))
+		certErr := out.write(caCertFile, pair.cert)
+		gossipErr := out.write(gossipKeyFile, []byte(rollout.NewGossipKey()+"\n"))
+		return ca, true, errors.Join(err, certErr, gossipErr)
 	default:
 		return nil, false, fmt.Errorf("%s has only a part of the CA and gossip key, without %s; restore that, or use "+
 			"another directory", o.dir, strings.Join(missing, " and "))
 	}
 }
 
-// issueNode writes the files of a node, and returns when they expire.
+// issueNode writes the certificates and keys of a node, and returns the time at which the certificates expire.
 func (o *tlsOptions) issueNode(out *newFiles, ca *issuer, n tlsNode, v validity) (time.Time, error) {
 	raft, err := ca.node(o.clusterName, n.memberID, v)
 	if err != nil {
@@ -253,7 +266,8 @@ func (o *tlsOptions) issueNode(out *newFiles, ca *issuer, n tlsNode, v validity)
 	return raft.expires, nil
 }
 
-// checkKept checks that the files of a node are of this CA and have its addresses, and returns when they expire.
+// checkKept checks the existing certificates of a node. Both must be signed by this CA, and the HTTP certificate must cover
+// the node's addresses. It returns the time at which the certificates expire.
 func (o *tlsOptions) checkKept(ca *issuer, n tlsNode) (time.Time, error) {
 	var certs []*x509.Certificate // for raft and for HTTP
 	for files := range slices.Chunk(n.ownFiles(), 2) {
@@ -268,7 +282,8 @@ func (o *tlsOptions) checkKept(ca *issuer, n tlsNode) (time.Time, error) {
 	}
 	for _, address := range n.addresses {
 		if certs[1].VerifyHostname(address) != nil {
-			return time.Time{}, fmt.Errorf("the certificate of node %q lacks %s; move its four files away to create new ones", n.id, address)
+			return time.Time{}, fmt.Errorf("the certificate of node %q lacks %s; move its four files away to create new ones",
+				n.id, address)
 		}
 	}
 	return certs[0].NotAfter, nil
@@ -297,7 +312,8 @@ func (o *tlsOptions) makeNode(out *newFiles, ca *issuer, n tlsNode, v validity) 
 	}, nil
 }
 
-// newFiles creates files in one directory that only their owner can read.
+// newFiles creates files that only their owner can read, in one directory. It remembers their names, so that a failed
+// command can remove them.
 type newFiles struct {
 	dir   string
 	names []string
@@ -308,7 +324,8 @@ func (f *newFiles) write(name string, content []byte) error {
 	return err
 }
 
-// create is write, and describes the file that it wrote, which may have another name by now.
+// create is like write, but also returns the FileInfo of the open file. That identifies the file even if somebody has
+// renamed it since.
 func (f *newFiles) create(name string, content []byte) (fs.FileInfo, error) {
 	file, err := os.OpenFile(filepath.Join(f.dir, name), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
@@ -318,10 +335,13 @@ func (f *newFiles) create(name string, content []byte) (fs.FileInfo, error) {
 	_, err = file.Write(content)
 	err = errors.Join(err, file.Sync())
 	info, statErr := file.Stat()
-	return info, errors.Join(err, statErr, file.Close(), unlessUnlistable(f.dir, durable.SyncDir(f.dir)))
+	closeErr := file.Close()
+	syncErr := unlessUnlistable(f.dir, durable.SyncDir(f.dir))
+	return info, errors.Join(err, statErr, closeErr, syncErr)
 }
 
-// unlessUnlistable drops the error that dir cannot be opened for its sync. A user who may write there, but not list it, still gets the file.
+// unlessUnlistable returns err, unless err says that permission to open dir was denied. Syncing a directory needs that
+// permission. A user who may write to dir, but not list it, should still get the file.
 func unlessUnlistable(dir string, err error) error {
 	if failed, ok := errors.AsType[*fs.PathError](err); ok && failed.Path == dir && errors.Is(err, fs.ErrPermission) {
 		return nil
@@ -342,7 +362,7 @@ const (
 	defaultCertDays = 825 // the longest that Apple's systems accept, also from a private CA
 	maxCertDays     = 3650
 	caYears         = 10
-	// clockSlack is how long before now certificates begin, for machines whose clocks are behind.
+	// clockSlack backdates the start of a certificate, for machines whose clocks are behind.
 	clockSlack = time.Hour
 )
 
@@ -381,7 +401,8 @@ func newIssuer(clusterName string, now time.Time) (*issuer, issued, error) {
 	return ca, made, err
 }
 
-// caName returns the subject of a cluster's CA, by which init recognises it.
+// caName returns the subject name of a cluster's CA certificate. `syllecta tls init` recognises the cluster's CA by that
+// name.
 func caName(clusterName string) string { return clusterName + " CA" }
 
 // readIssuer reads the CA of a cluster.
@@ -412,7 +433,8 @@ func (ca *issuer) node(clusterName, id string, validity validity) (issued, error
 	}, validity)
 }
 
-// http issues the certificate of a node's HTTP API. Without a URI, it cannot pass for the certificate of a node.
+// http issues the certificate of a node's HTTP API. That certificate has no URI, so it cannot be used as a node's
+// certificate.
 func (ca *issuer) http(id string, addresses []string, validity validity) (issued, error) {
 	template := &x509.Certificate{
 		Subject:     pkix.Name{CommonName: id + " HTTP"},
@@ -428,7 +450,7 @@ func (ca *issuer) http(id string, addresses []string, validity validity) (issued
 	return ca.issue(template, validity)
 }
 
-// validity is the time in which a certificate is valid.
+// validity describes a certificate's period of validity: a number of days from now.
 type validity struct {
 	now  time.Time
 	days int
@@ -444,12 +466,12 @@ func (ca *issuer) issue(template *x509.Certificate, v validity) (issued, error) 
 	template.NotBefore = v.now.Add(-clockSlack)
 	template.NotAfter = v.now.AddDate(0, 0, v.days)
 	if template.NotAfter.After(ca.cert.NotAfter) {
-		template.NotAfter = ca.cert.NotAfter // after that the CA itself is not valid
+		template.NotAfter = ca.cert.NotAfter // a certificate cannot outlast its CA
 	}
 	return ca.sign(template, key)
 }
 
-// sign creates the certificate and parses it again, which finds names that a certificate cannot contain.
+// sign creates the certificate and parses it again. The parsing detects names that a certificate cannot contain.
 func (ca *issuer) sign(template *x509.Certificate, key *ecdsa.PrivateKey) (issued, error) {
 	der, err := x509.CreateCertificate(rand.Reader, template, ca.cert, &key.PublicKey, ca.key)
 	if err != nil {
@@ -459,6 +481,7 @@ func (ca *issuer) sign(template *x509.Certificate, key *ecdsa.PrivateKey) (issue
 	if err != nil {
 		return issued{}, fmt.Errorf("a certificate cannot contain the names of %q: %w", template.Subject.CommonName, err)
 	}
+
 	encoded, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
 		return issued{}, err
@@ -472,10 +495,10 @@ func (ca *issuer) sign(template *x509.Certificate, key *ecdsa.PrivateKey) (issue
 	return made, err
 }
 
-// localNames are the addresses of loopback.
+// localNames are the loopback addresses.
 var localNames = []string{"localhost", "127.0.0.1", "::1"}
 
-// withLocal adds those of localNames that addresses lacks.
+// withLocal returns a copy of addresses, followed by the localNames that it lacks.
 func withLocal(addresses []string) []string {
 	all := slices.Clone(addresses)
 	for _, name := range localNames {

@@ -34,10 +34,13 @@ var kubernetesPods = []string{"syllecta-0", "syllecta-1", "syllecta-2"}
 
 var podPattern = regexp.MustCompile(`^` + kubernetesName + `-\d+$`)
 
-// secretState is what a directory remembers of its Secret, also while certificates are moved away to be renewed.
+// secretState describes the Kubernetes Secret that is generated from a directory of certificates and keys. The state is
+// saved in that directory, in secretStateFile. So the pods' ids and addresses are not lost when an operator moves the pods'
+// certificates away in order to renew them.
 type secretState struct {
-	// Type is the Secret's type, which is random for each new CA. Kubernetes refuses to change a type, so the Secret of another
-	// directory cannot replace this one. A directory without a type has an Opaque Secret.
+	// Type is the Secret's type, which is chosen at random for each new CA. Kubernetes refuses to change the type of a
+	// Secret, so a Secret that was generated from another directory cannot replace this one. If Type is empty, the Secret
+	// has the type Opaque.
 	Type string              `json:"type,omitempty"`
 	Pods map[string]podState `json:"pods"`
 }
@@ -47,7 +50,9 @@ type podState struct {
 	Addresses []string `json:"addresses"`
 }
 
-// readSecretState reads the state of a directory. Certificates count more than the file, because people may rename them.
+// readSecretState reads the state of a directory. If a pod has certificates there, the id and the addresses in those
+// certificates override the saved ones. The reason is that an operator may give a pod a new id by hand, by renaming the
+// certificate for that id to the pod's file name.
 func readSecretState(dir string) (secretState, error) {
 	var state secretState
 	path := filepath.Join(dir, secretStateFile)
@@ -61,22 +66,26 @@ func readSecretState(dir string) (secretState, error) {
 	if state.Pods == nil {
 		state.Pods = map[string]podState{}
 	}
+
 	files, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return state, err
 	}
 	for _, file := range files {
 		name, isHTTP := strings.CutSuffix(file.Name(), "-http.pem")
-		if _, known := state.Pods[name]; isHTTP && (known || podPattern.MatchString(name)) {
-			if state.Pods[name], err = readPod(dir, name); err != nil {
-				return state, fmt.Errorf("%w; to get new certificates for %s, move its four files away", err, name)
-			}
+		_, known := state.Pods[name]
+		isPod := known || podPattern.MatchString(name)
+		if !isHTTP || !isPod {
+			continue
+		}
+		if state.Pods[name], err = readPod(dir, name); err != nil {
+			return state, fmt.Errorf("%w; to get new certificates for %s, move its four files away", err, name)
 		}
 	}
 	return state, nil
 }
 
-// readPod returns what the certificates of a pod say.
+// readPod returns the id and the addresses in a pod's certificates.
 func readPod(dir, name string) (pod podState, err error) {
 	raft, err := cluster.ReadCertificates(filepath.Join(dir, name+".pem"))
 	if err != nil {
@@ -95,7 +104,9 @@ func readPod(dir, name string) (pod podState, err error) {
 	return pod, err
 }
 
-// choosePods makes nodes of all pods of the directory and of the arguments: a Secret that left one out would take its keys away.
+// choosePods adds all pods that the directory knows to o.nodes, and sets the id of each node. All pods are needed, because a
+// Secret that left out a pod would take that pod's keys away. If the command line names no nodes, choosePods also adds
+// kubernetesPods.
 func (o *tlsOptions) choosePods(known map[string]podState) error {
 	pods := maps.Clone(known)
 	for _, name := range kubernetesPods {
@@ -108,6 +119,7 @@ func (o *tlsOptions) choosePods(known map[string]podState) error {
 			o.nodes = append(o.nodes, tlsNode{id: name, addresses: pods[name].Addresses})
 		}
 	}
+
 	podOf := map[string]string{}
 	for i := range o.nodes {
 		n := &o.nodes[i]
@@ -131,11 +143,14 @@ func (o *tlsOptions) makeForKubernetes() (made madeTLS, state secretState, err e
 	if state, err = readSecretState(o.dir); err != nil {
 		return made, state, err
 	}
-	// A checkout may have the state without the secrets. With its type, Kubernetes would accept a new CA and kek.
+	// Refuse a directory that has the state file but not the CA, as a checkout from version control may. This command would
+	// generate a new CA and a new key-encryption key for it. The resulting Secret would have the saved type, so Kubernetes
+	// would accept it, and the running cluster would lose its own CA and key.
 	if _, err := os.Stat(filepath.Join(o.dir, caCertFile)); err != nil && state.Type != "" {
 		return made, state, cli.Fail(cli.ExitConflict, fmt.Errorf("%w; nothing was changed, because %s is that of a cluster "+
 			"with a CA: restore its files, or use another directory for a new cluster", err, secretStateFile))
 	}
+
 	if err := o.choosePods(state.Pods); err != nil {
 		return made, state, err
 	}
@@ -148,7 +163,8 @@ func (o *tlsOptions) makeForKubernetes() (made madeTLS, state secretState, err e
 	for _, n := range o.nodes {
 		pod, err := readPod(o.dir, n.id)
 		if err == nil && pod.ID != n.memberID {
-			pod.ID, err = n.memberID, o.replaceID(n)
+			pod.ID = n.memberID
+			err = o.replaceID(n)
 		}
 		if err != nil {
 			return made, state, err
@@ -158,7 +174,7 @@ func (o *tlsOptions) makeForKubernetes() (made madeTLS, state secretState, err e
 	return made, state, nil
 }
 
-// save writes only what has changed, so that a directory may be read-only while the Secret stays the same.
+// save writes the state only if it has changed. So the same Secret can be generated again from a read-only directory.
 func (s secretState) save(dir string) error {
 	content, err := json.MarshalIndent(s, "", "  ")
 	if err != nil {
@@ -166,7 +182,9 @@ func (s secretState) save(dir string) error {
 	}
 	content = append(content, '\n')
 	path := filepath.Join(dir, secretStateFile)
-	switch old, err := os.ReadFile(path); {
+
+	old, err := os.ReadFile(path)
+	switch {
 	case err != nil:
 		return (&newFiles{dir: dir}).write(secretStateFile, content)
 	case slices.Equal(old, content):
@@ -186,8 +204,10 @@ func printKubernetesSecret(t *cli.Terminal, o *tlsOptions) error {
 		names = append(names, n.Files...)
 	}
 	slices.Sort(names)
+
 	var secret strings.Builder
-	fmt.Fprintf(&secret, "apiVersion: v1\nkind: Secret\nmetadata:\n  name: %s\ntype: %q\ndata:\n", kubernetesName, cmp.Or(state.Type, "Opaque"))
+	fmt.Fprintf(&secret, "apiVersion: v1\nkind: Secret\nmetadata:\n  name: %s\ntype: %q\ndata:\n",
+		kubernetesName, cmp.Or(state.Type, "Opaque"))
 	for _, name := range slices.Compact(names) {
 		content, err := cluster.ReadPublicFile(filepath.Join(made.Dir, name))
 		if err != nil {
@@ -195,9 +215,12 @@ func printKubernetesSecret(t *cli.Terminal, o *tlsOptions) error {
 		}
 		fmt.Fprintf(&secret, "  %s: %s\n", name, base64.StdEncoding.EncodeToString(content))
 	}
+
 	if err := state.save(o.dir); err != nil {
 		if made.NewCA {
-			return err // without its type, the directory could not update the Secret
+			// The new CA has come with a new random type for the Secret. If that type is not saved, later runs would print
+			// another type, and Kubernetes would refuse to update the Secret.
+			return err
 		}
 		fmt.Fprintf(t.Err, "The ids and names of the pods are not saved for a renewal: %s\n", cli.Printable(err.Error()))
 	}
