@@ -13,16 +13,16 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/tomlfile"
 )
 
-// MaxFileBytes bounds the text of a file.
+// MaxFileBytes limits the size of a file.
 const MaxFileBytes = 1 << 20
 
-// Fault is a mistake in a file. Its text has no secret.
+// Fault is a mistake in a file. Its text never contains a secret.
 type Fault struct {
 	Line int
 	Text string
 }
 
-// Faults are all mistakes that were found in a file, by line.
+// Faults are all mistakes that were found in a file, sorted by line.
 type Faults []Fault
 
 func (all Faults) Error() string {
@@ -33,35 +33,40 @@ func (all Faults) Error() string {
 	return strings.Join(lines, "\n")
 }
 
-// File is a file that was read, with its secrets.
+// File is a parsed set-up file, including the secrets that it refers to.
 type File struct {
 	secrets Secrets
-	lines   map[string]int // by path
-	things  []*thing       // each after those that it depends on
-	faults  Faults
+	// lines has the line number of each table and key, by its path within the document.
+	lines     map[string]int
+	resources []*resource // in an order in which each resource follows the resources that it depends on
+	faults    Faults
 }
 
 // tableList is a list of tables of one kind, such as [[tenants.keys]].
 type tableList struct {
 	name, kind string
 	fields     reflect.Type
-	// inherited are the fields that the table gets from its parent, and so cannot have.
+	// inherited are the fields that a table takes from its parent, and must not set itself.
 	inherited []string
 	lists     []tableList
 }
 
-// layout has the lists at the top of a file, in the order in which they are applied.
+// layout describes the top-level lists of a file, in the order in which they are applied.
 var layout = []tableList{
 	{name: "plans", kind: "plan", fields: reflect.TypeFor[types.PlanSetup]()},
 	{name: "tenants", kind: "tenant", fields: reflect.TypeFor[tenant](), lists: []tableList{
 		{name: "keys", kind: "key", fields: reflect.TypeFor[types.KeySetup]()},
 		{name: "sources", kind: "source", fields: reflect.TypeFor[types.SourceSetup](), lists: []tableList{
-			{name: "destinations", kind: "destination", fields: reflect.TypeFor[types.DestinationSetup](), inherited: []string{"provider", "source"}},
+			{
+				name: "destinations", kind: "destination", fields: reflect.TypeFor[types.DestinationSetup](),
+				inherited: []string{"provider", "source"},
+			},
 		}},
 	}},
 }
 
-// Parse reads the text of a file, and the secrets that it names. The file keeps its faults.
+// Parse reads the text of a file, and the secrets that the text refers to. It returns no error; call [File.Faults] for the
+// mistakes in the file.
 func Parse(text []byte, secrets Secrets) *File {
 	f := &File{secrets: secrets}
 	document, err := tomlfile.Parse(text, checkKeys)
@@ -71,7 +76,7 @@ func Parse(text []byte, secrets Secrets) *File {
 	}
 	top := maps.Clone(document.Values)
 	f.lines = linesOf(document.Strict)
-	if len(top) == 0 { // a pipe or a mount has gone wrong
+	if len(top) == 0 { // An empty file suggests that a pipe or a mount has gone wrong.
 		f.fault("", "the file is empty; it needs [[plans]] or [[tenants]]")
 	}
 	f.readLists("", top, nil, layout)
@@ -88,7 +93,7 @@ func checkKeys(text []byte) error {
 	return nil
 }
 
-// faultsOf returns the fault of a text that could not be read as TOML.
+// faultsOf converts an error from parsing the TOML text into Faults.
 func faultsOf(err error) Faults {
 	if faults, ok := errors.AsType[Faults](err); ok {
 		return faults
@@ -99,8 +104,8 @@ func faultsOf(err error) Faults {
 	return Faults{{1, "this is not TOML: " + err.Error()}}
 }
 
-// readLists reads the lists that a table has, and takes them out of it.
-func (f *File) readLists(path string, table map[string]any, parent *thing, lists []tableList) {
+// readLists reads the lists that are nested in a table, and deletes them from that table.
+func (f *File) readLists(path string, table map[string]any, parent *resource, lists []tableList) {
 	for _, list := range lists {
 		value, given := table[list.name]
 		delete(table, list.name)
@@ -111,16 +116,18 @@ func (f *File) readLists(path string, table map[string]any, parent *thing, lists
 			continue
 		}
 		for i, element := range elements {
-			f.readThing(index(at, i), element.(map[string]any), parent, &list)
+			f.readResource(index(at, i), element.(map[string]any), parent, &list)
 		}
 	}
 }
 
-func (f *File) readThing(path string, table map[string]any, parent *thing, list *tableList) {
+// readResource adds the resource that a table describes, and then the resources that are nested in it.
+func (f *File) readResource(path string, table map[string]any, parent *resource, list *tableList) {
 	to := reflect.New(list.fields)
-	t := &thing{kind: list.kind, path: path, parent: parent, fields: to.Interface()}
-	f.things = append(f.things, t)
+	t := &resource{kind: list.kind, path: path, parent: parent, fields: to.Interface()}
+	f.resources = append(f.resources, t)
 	f.readLists(path, table, t, list.lists)
+
 	fields := fieldsOf(to.Elem())
 	for _, name := range list.inherited {
 		delete(fields, name)
@@ -141,20 +148,24 @@ func (f *File) Faults() Faults {
 	return all
 }
 
-// duplicates finds things that are there twice. After the dry run, it also knows the other spellings of a provider.
+// duplicates returns a Fault for each resource that appears twice, and for each API key that has the same secret as another
+// key. Once the file has been checked in a dry run, duplicates also recognises two spellings of the same provider as equal.
 func (f *File) duplicates() (all Faults) {
 	type identity struct {
 		siblings
 		name string
 	}
-	names, keys := make(map[identity]int), make(map[string]int)
-	for _, t := range f.things {
-		id, line := identity{siblings{t.parent, t.kind}, t.name()}, f.line(t.path)
+	names := make(map[identity]int)
+	keys := make(map[string]int)
+	for _, t := range f.resources {
+		id := identity{siblings{t.parent, t.kind}, t.name()}
+		line := f.line(t.path)
 		if first, seen := names[id]; seen && t.hasName() {
 			all = append(all, Fault{line, fmt.Sprintf("the %s %s is in line %d already", t.kind, clip(id.name), first)})
 		} else {
 			names[id] = line
 		}
+
 		if key, ok := t.fields.(*types.KeySetup); ok && key.Secret != placeholder {
 			line = f.line(t.path + ".secret")
 			if first, seen := keys[key.Secret]; seen {
@@ -166,7 +177,7 @@ func (f *File) duplicates() (all Faults) {
 	return all
 }
 
-// fault notes a fault at a path of the file.
+// fault records a mistake in the file, at the line of the table or key that path names.
 func (f *File) fault(path, format string, args ...any) {
 	f.faults = append(f.faults, Fault{f.line(path), fmt.Sprintf(format, args...)})
 }

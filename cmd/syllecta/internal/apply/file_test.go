@@ -75,12 +75,12 @@ monthlyClaims = 0`)
 			SourceSettings: types.SourceSettings{Enabled: new(false), EventTypes: []string{}}}},
 		{Tenant: "shop", Destination: &types.DestinationSetup{Provider: "stripe", Name: "crm", DestinationSettings: types.DestinationSettings{Enabled: new(false)}}},
 	}
-	if f.Faults() != nil || len(f.things) != len(want) {
-		t.Fatalf("%d things, and the faults %v", len(f.things), f.Faults())
+	if f.Faults() != nil || len(f.resources) != len(want) {
+		t.Fatalf("%d things, and the faults %v", len(f.resources), f.Faults())
 	}
-	for i, thing := range f.things {
-		if got := thing.request(false); !reflect.DeepEqual(got, want[i]) {
-			t.Errorf("the request for the %s is not as wanted: %+v", thing.kind, got)
+	for i, resource := range f.resources {
+		if got := resource.request(false); !reflect.DeepEqual(got, want[i]) {
+			t.Errorf("the request for the %s is not as wanted: %+v", resource.kind, got)
 		}
 	}
 }

@@ -13,12 +13,12 @@ import (
 
 var indexes = regexp.MustCompile(`\[\d+\]`)
 
-// join clips the name, because the path of each value below it has a copy.
+// join appends a name to a path. It shortens a long name, because the path of every value below it repeats the name.
 func join(path, name string) string { return strings.TrimPrefix(path+"."+clip(name), ".") }
 
 func index(path string, i int) string { return path + "[" + strconv.Itoa(i) + "]" }
 
-// line returns the line of a path, or else that of the nearest value around it.
+// line returns the line of a path. For a path that is not in the file, it returns the line of the nearest enclosing value.
 func (f *File) line(path string) int {
 	for path != "" {
 		if line, ok := f.lines[path]; ok {
@@ -29,10 +29,12 @@ func (f *File) line(path string) int {
 	return 1
 }
 
-// maxPathBytes is longer than any path that the layout allows. It bounds the memory for a file of deeply nested values.
+// maxPathBytes exceeds the length of every path in a valid file. It limits the memory that a file with deeply nested values
+// takes.
 const maxPathBytes = 512
 
-// lineFinder walks the syntax tree, because the TOML library keeps no positions with decoded values.
+// lineFinder finds the line of each path. It walks the syntax tree, because the TOML library keeps no positions with decoded
+// values.
 type lineFinder struct {
 	ends   []int          // the offsets of the ends of lines
 	tables map[string]int // how many tables each list has so far
@@ -49,7 +51,8 @@ func linesOf(text []byte) map[string]int {
 	}
 	var parser unstable.Parser
 	parser.Reset(text)
-	for table := ""; parser.NextExpression(); {
+	table := ""
+	for parser.NextExpression() {
 		switch e := parser.Expression(); e.Kind {
 		case unstable.Table, unstable.ArrayTable:
 			table = l.key("", e)
@@ -67,7 +70,8 @@ func (l *lineFinder) note(path string, n *unstable.Node) {
 	}
 }
 
-// key notes the parts of an expression's key, and returns its path. A part that names a list of tables means the latest table.
+// key records the line of each dot-separated part of an expression's key, and returns the key's path. If a part names a list
+// of tables, it refers to the latest table of that list.
 func (l *lineFinder) key(path string, e *unstable.Node) string {
 	for parts := e.Key(); parts.Next() && len(path) < maxPathBytes; {
 		path = join(path, string(parts.Node().Data))
@@ -85,8 +89,10 @@ func (l *lineFinder) key(path string, e *unstable.Node) string {
 
 func (l *lineFinder) value(path string, v *unstable.Node) {
 	l.note(path, v)
-	for i, children := 0, v.Children(); children.Next() && len(path) < maxPathBytes; i++ {
-		if child := children.Node(); v.Kind == unstable.InlineTable {
+	children := v.Children()
+	for i := 0; children.Next() && len(path) < maxPathBytes; i++ {
+		child := children.Node()
+		if v.Kind == unstable.InlineTable {
 			l.value(l.key(path, child), child.Value())
 		} else {
 			l.value(index(path, i), child)

@@ -10,25 +10,28 @@ import (
 	"github.com/syllecta/syllecta/internal/input"
 )
 
-// maxSecretFileBytes is more than any secret may have.
+// maxSecretFileBytes is larger than any valid secret.
 const maxSecretFileBytes = 16 << 10
 
-// Secrets is where the secrets of a file come from.
+// Secrets says where to look up the secrets that a file refers to.
 type Secrets struct {
-	// Dir is the directory at which relative paths begin.
+	// Dir is the directory against which relative paths are resolved.
 	Dir string
-	// Env returns a variable, or "".
+	// Env returns the value of an environment variable, or "".
 	Env func(name string) string
 }
 
 var (
 	variableName = regexp.MustCompile(`^[A-Za-z_]\w*$`)
-	// likeASecret matches API keys and signing secrets, which a fault must not repeat.
+	// likeASecret matches API keys and signing secrets, which an error message must not echo.
 	likeASecret = regexp.MustCompile(`^(ck|whsec)_\S{20}`)
 )
 
-// read returns the secret that a value of the file names. An error continues a sentence after the field's name. The permissions of
-// a secret's file do not matter, because Docker and Kubernetes mount secrets for all users of a container.
+// read returns the secret that a value in the configuration file refers to. The caller should put the field's name in front of
+// an error's text, as in "secret cannot be read".
+//
+// read does not check the permissions of a secret's file, because Docker and Kubernetes mount secrets readable for all users
+// of a container.
 func (s Secrets) read(value any) (secret string, err error) {
 	table, _ := value.(map[string]any)
 	variable, _ := table["env"].(string)
@@ -41,7 +44,8 @@ func (s Secrets) read(value any) (secret string, err error) {
 	case !variableName.MatchString(variable):
 		return "", errors.New("must name a variable by letters, digits and _ alone, without $")
 	default:
-		if secret = input.Trim(s.Env(variable)); secret == "" {
+		secret = input.Trim(s.Env(variable))
+		if secret == "" {
 			err = fmt.Errorf("needs the variable %s, which is not set or is empty", clip(variable))
 		}
 	}

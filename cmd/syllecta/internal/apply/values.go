@@ -15,15 +15,17 @@ import (
 	"github.com/syllecta/syllecta/internal/input"
 )
 
-// The values of a file go into the types of the API, so a field has the name that it has there. The TOML library could do that, but
-// it stops at the first fault.
+// This file decodes the values of a set-up file into the API's types, so each field has the same name as in the API. The
+// TOML library could do that, too, but it stops at the first mistake. This code records every mistake in the set-up file,
+// and calls each one a fault.
 
 // field is a field of a struct of the API.
 type field struct {
 	name     string
 	value    reflect.Value
 	required bool
-	// secret is set if the file names where each of the field's strings is.
+	// secret says that the set-up file does not contain the field's strings. Instead, for each string, it names another file
+	// or an environment variable that holds the string.
 	secret bool
 }
 
@@ -31,8 +33,15 @@ type field struct {
 func fieldsOf(v reflect.Value) map[string]field {
 	fields := make(map[string]field)
 	for _, f := range reflect.VisibleFields(v.Type()) {
-		if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); name != "" {
-			fields[name] = field{name, v.FieldByIndex(f.Index), f.Tag.Get("required") == "true", f.Tag.Get("secret") == "true" || name == "headers"}
+		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+		if name == "" {
+			continue
+		}
+		fields[name] = field{
+			name:     name,
+			value:    v.FieldByIndex(f.Index),
+			required: f.Tag.Get("required") == "true",
+			secret:   f.Tag.Get("secret") == "true" || name == "headers",
 		}
 	}
 	return fields
@@ -43,20 +52,29 @@ func isTable(value any) bool {
 	return ok
 }
 
-// readTable reads a table into fields, and returns the names of the faulty ones. others are further names to suggest.
+// readTable stores the values of a TOML table in the given fields, and returns the names of the fields that have faults. The
+// parameter `others` lists additional names that may be suggested for a misspelt field.
 func (f *File) readTable(path string, table map[string]any, fields map[string]field, others ...string) (faulty []string) {
 	names := slices.Sorted(maps.Keys(fields))
 	for _, name := range slices.Sorted(maps.Keys(table)) {
-		before := len(f.faults)
-		if to, known := fields[name]; known {
-			f.readValue(join(path, name), table[name], to)
-		} else if name = f.unknown(path, name, slices.Concat(names, others)); table[name] != nil {
-			continue // the field that it resembles is there, too
+		to, known := fields[name]
+		if !known {
+			// The name is probably misspelt. Count the field that was probably meant as faulty, unless the table also has
+			// that field under its correct name.
+			meant := f.unknown(path, name, slices.Concat(names, others))
+			if table[meant] == nil {
+				faulty = append(faulty, meant)
+			}
+			continue
 		}
+
+		before := len(f.faults)
+		f.readValue(join(path, name), table[name], to)
 		if len(f.faults) > before {
 			faulty = append(faulty, name)
 		}
 	}
+
 	for _, name := range names {
 		if to := fields[name]; to.required && to.value.IsZero() && !slices.Contains(faulty, name) {
 			f.fault(join(path, name), "%s is missing", name)
@@ -66,14 +84,14 @@ func (f *File) readTable(path string, table map[string]any, fields map[string]fi
 	return faulty
 }
 
-// unknown refuses a field, and returns the one that may be meant, or "".
+// unknown records a fault for an unknown field. It returns the name of the field that was probably meant, or "".
 func (f *File) unknown(path, name string, known []string) string {
 	meant, hint := suggest(name, known)
 	f.fault(join(path, name), "%q is not a field here; %s", clip(name), hint)
 	return meant
 }
 
-// readValue reads a value of the TOML library into a field, or into an element of it.
+// readValue stores a decoded TOML value in a field, or in an element of a list or map.
 func (f *File) readValue(path string, value any, to field) {
 	if to.value.Kind() == reflect.Pointer {
 		to.value.Set(reflect.New(to.value.Type().Elem()))
@@ -86,7 +104,11 @@ func (f *File) readValue(path string, value any, to field) {
 	}
 	list, isList := value.([]any)
 	table, _ := value.(map[string]any)
-	switch kind := to.value.Kind(); {
+	kind := to.value.Kind()
+	isTime := to.value.Type() == reflect.TypeFor[types.Time]()
+	wantsTable := kind == reflect.Map || (kind == reflect.Struct && !isTime)
+
+	switch {
 	case kind == reflect.Slice && isList:
 		to.value.Set(reflect.MakeSlice(to.value.Type(), 0, len(list)))
 		for i, v := range list {
@@ -99,7 +121,7 @@ func (f *File) readValue(path string, value any, to field) {
 		for _, name := range slices.Sorted(maps.Keys(table)) {
 			to.value.SetMapIndex(reflect.ValueOf(name), element(join(path, name), table[name]))
 		}
-	case kind != reflect.Map && (kind != reflect.Struct || to.value.Type() == reflect.TypeFor[types.Time]()):
+	case !wantsTable:
 		if err := f.readScalar(value, to); err != nil {
 			f.fault(path, "%s %s", to.name, err)
 		}
@@ -110,7 +132,7 @@ func (f *File) readValue(path string, value any, to field) {
 	}
 }
 
-// readScalar returns an error that continues a sentence after the field's name.
+// readScalar stores a single value in a field. The text of an error is meant to follow the field's name.
 func (f *File) readScalar(value any, to field) (err error) {
 	var ok bool
 	switch target := to.value.Addr().Interface().(type) {
@@ -134,15 +156,17 @@ func (f *File) readScalar(value any, to field) (err error) {
 	return err
 }
 
-// number takes an integer, or a string with a unit that fits the field's name, as the flags of the commands do.
+// number accepts an integer, or a string with a unit, as the command line's flags do. The suffix of the field's name (Bytes,
+// Seconds or Days) decides which units are allowed.
 func number(name string, value any) (n int64, err error) {
-	text, isText := value.(string)
-	switch n, isNumber := value.(int64); {
-	case isNumber:
+	if n, isNumber := value.(int64); isNumber {
 		return n, nil
-	case !isText:
+	}
+	text, isText := value.(string)
+	if !isText {
 		return 0, errors.New("must be a whole number")
 	}
+
 	if n, err = input.Whole(text); err == nil {
 		return n, nil
 	}
@@ -168,7 +192,8 @@ func timeIn(text string, unit time.Duration) (int64, error) {
 	return int64(d / unit), err
 }
 
-// instant takes no time such as "30d", which would be another one in each run. A time without an offset is in UTC.
+// instant parses a point in time. A time without an offset is in UTC. It refuses a relative time such as "30d", which would
+// mean a different instant in each run.
 func instant(value any) (time.Time, error) {
 	switch v := value.(type) {
 	case time.Time:
@@ -189,7 +214,8 @@ func instant(value any) (time.Time, error) {
 
 const (
 	maxTypos = 2
-	// maxListed bounds the names in a hint, and maxQuotedBytes what a fault repeats of the file.
+	// maxListed limits the number of names in a hint. maxQuotedBytes limits how much of the set-up file an error message
+	// quotes.
 	maxListed      = 24
 	maxQuotedBytes = 120
 )
