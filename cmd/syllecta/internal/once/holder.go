@@ -19,28 +19,40 @@ import (
 )
 
 var (
-	// errLostBeforeStart makes the call claim again.
+	// errLostBeforeStart makes Call.Run claim the key again.
 	errLostBeforeStart = errors.New("the lock was lost before the command could start")
-	errUnsaved         = errors.New("its result may not be saved")
+	// errUnsaved means that a command has run, but that the cluster has not confirmed the save of its result.
+	errUnsaved = errors.New("its result may not be saved")
 )
 
-// holder is a call of once that has the lock.
+// holder is a call of `syllecta once` that has got the lock. It runs the user's command through the supervisor, a second
+// process that stops the command before the lease expires.
+//
+// The methods keepAlive and hold run in different goroutines. Both renew the lease, so leaseStart is atomic. The other fields
+// do not change after hold has started keepAlive.
 type holder struct {
 	*Call
 	client  *client.Client
 	lock    *client.Lock
-	owners  []string
-	signals chan os.Signal
-	since   atomic.Pointer[time.Time] // the lease began no earlier
+	owners  []string       // the value of ownersVariable for the command; the last element is the owner of lock
+	signals chan os.Signal // the signals to forward to the supervisor
+
+	// leaseStart is the time at which a successful claim or renewal was sent. The current lease cannot have begun before
+	// that time.
+	leaseStart atomic.Pointer[time.Time]
+	// renewed signals a renewal. It holds one element until sendOrders receives it and sends the new deadlines to the
+	// supervisor.
 	renewed chan struct{}
 }
 
-// hold runs the command, and tells the cluster what came of it. The claim began at the given time.
+// hold runs the command, and reports the outcome to the cluster. began is the time at which the claim was sent.
 func (h *holder) hold(ctx context.Context, began time.Time, command []string) (int, error) {
-	h.signals, h.renewed = make(chan os.Signal, len(forwardedSignals())), make(chan struct{}, 1)
+	h.signals = make(chan os.Signal, len(forwardedSignals()))
+	h.renewed = make(chan struct{}, 1)
 	signal.Notify(h.signals, forwardedSignals()...)
 	defer signal.Stop(h.signals)
-	h.since.Store(&began)
+
+	h.leaseStart.Store(&began)
 	if time.Since(began) > h.Lease/3 {
 		if err := h.renew(ctx); err != nil {
 			return h.notBegun(ctx, err)
@@ -51,24 +63,28 @@ func (h *holder) hold(ctx context.Context, began time.Time, command []string) (i
 	go h.keepAlive(renewals)
 
 	if h.Reconcile != "" && h.lock.Takeover() {
-		if settled, code, err := h.settle(ctx); settled {
+		if finished, code, err := h.reconcile(ctx); finished {
 			return code, err
 		}
 	}
 	return h.work(ctx, command)
 }
 
-// keepAlive is Lock.KeepAlive, but knows when the lease ends: the supervisor must stop the command by then, even without us.
+// keepAlive renews the lease whenever a third of it has passed. Unlike Lock.KeepAlive, it keeps track of when the lease ends.
+// The supervisor needs that time, because it must stop the command by then even if this process is killed or frozen.
 func (h *holder) keepAlive(ctx context.Context) {
-	for pause := time.Duration(0); ; pause = min(h.Lease/20, time.Second) {
+	var minWait time.Duration
+	for {
+		untilDue := h.Lease/3 - time.Since(*h.leaseStart.Load())
 		select {
 		case <-ctx.Done():
 			return
 		case <-h.lock.Lost():
 			return
-		case <-time.After(max(pause, h.Lease/3-time.Since(*h.since.Load()))):
-			_ = h.renew(ctx) // the lock is lost if all fail
+		case <-time.After(max(minWait, untilDue)):
+			_ = h.renew(ctx) // A failed renewal is repeated. If all of them fail, the lock is lost.
 		}
+		minWait = min(h.Lease/20, time.Second)
 	}
 }
 
@@ -77,7 +93,7 @@ func (h *holder) renew(ctx context.Context) error {
 	if err := h.lock.Renew(ctx); err != nil {
 		return err
 	}
-	h.since.Store(&sent)
+	h.leaseStart.Store(&sent)
 	select {
 	case h.renewed <- struct{}{}:
 	default:
@@ -85,9 +101,14 @@ func (h *holder) renew(ctx context.Context) error {
 	return nil
 }
 
+// leaseOrder returns the supervisor's deadlines for the current lease.
 func (h *holder) leaseOrder() order {
-	end := onThisClock(h.since.Load().Add(h.Lease))
-	return order{BeginBy: end.Add(-h.Lease / 4), StopAt: end.Add(-h.Lease / 20), KillAt: end.Add(-h.Lease / 50)}
+	end := onThisClock(h.leaseStart.Load().Add(h.Lease))
+	return order{
+		BeginBy: end.Add(-h.Lease / 4),
+		StopAt:  end.Add(-h.Lease / 20),
+		KillAt:  end.Add(-h.Lease / 50),
+	}
 }
 
 func (h *holder) lost() bool {
@@ -101,7 +122,8 @@ func (h *holder) lost() bool {
 
 // confirm returns nil if enough of the lease is left to start a command.
 func (h *holder) confirm(ctx context.Context) error {
-	if time.Since(*h.since.Load()) > h.Lease/2 { // the supervisor would not learn of a renewal by Confirm
+	// Lock.Confirm would renew the lease, too, but the supervisor would not learn of that renewal.
+	if time.Since(*h.leaseStart.Load()) > h.Lease/2 {
 		if err := h.renew(ctx); err != nil {
 			return err
 		}
@@ -109,49 +131,70 @@ func (h *holder) confirm(ctx context.Context) error {
 	return h.lock.Confirm(ctx)
 }
 
-// run runs a command under a supervisor. Unless the report is to be saved, all of its processes have ended when run returns.
-func (h *holder) run(ctx context.Context, cmd *exec.Cmd, saves func(report) bool) (_ report, saving bool, _ error) {
+// run runs a command under a supervisor, and returns the supervisor's report on how the command ended. It passes that report
+// to shouldSave, which decides whether this run is to be saved as the record's result. run returns that decision as
+// `saving`. If `saving` is false, all processes of the command have ended by the time run returns.
+func (h *holder) run(ctx context.Context, cmd *exec.Cmd, shouldSave func(report) bool) (_ report, saving bool, _ error) {
 	if err := cmp.Or(context.Cause(ctx), h.confirm(ctx)); err != nil {
 		return report{NotRun: err.Error(), TooLate: errors.Is(err, client.ErrLockLost)}, false, nil
 	}
-	cmd.Env = append(append(os.Environ(), cmd.Env...), "SYLLECTA_FENCE="+strconv.FormatUint(h.lock.Fence(), 10),
-		ownersVariable+"="+strings.Join(h.owners, " "))
+
+	cmd.Env = append(os.Environ(), cmd.Env...)
+	cmd.Env = append(cmd.Env,
+		"SYLLECTA_FENCE="+strconv.FormatUint(h.lock.Fence(), 10),
+		ownersVariable+"="+strings.Join(h.owners, " "),
+	)
 	p, err := startSupervisor(cmd)
 	if err != nil {
 		return report{NotRun: err.Error()}, false, nil
 	}
+
 	p.send(h.leaseOrder())
 	done := make(chan struct{})
 	defer func() { done <- struct{}{} }()
-	go func() {
-		for lost := h.lock.Lost(); ; {
-			select {
-			case <-done:
-				return
-			case <-h.renewed:
-				p.send(h.leaseOrder())
-			case sig := <-h.signals:
-				p.send(order{Signal: sig.(syscall.Signal)})
-			case <-lost:
-				lost = nil
-				p.send(order{Signal: syscall.SIGTERM})
-			}
-		}
-	}()
+	go h.sendOrders(p, done)
+
 	r, err := p.awaitReport()
-	saving = err == nil && r.NotRun == "" && saves(r)
+	saving = err == nil && r.NotRun == "" && shouldSave(r)
 	p.end(saving && !r.Stopped)
 	return r, saving, err
 }
 
-// settle runs the command of --reconcile. The call is settled unless nothing has happened.
-func (h *holder) settle(ctx context.Context) (settled bool, code int, err error) {
-	// It gets no input, which is the command's. Its output is printed only when it has become the result.
-	cmd := &exec.Cmd{Args: []string{"sh", "-c", h.Reconcile}, Stderr: h.Stderr, Env: []string{"SYLLECTA_EARLIER_ATTEMPT_AT="}}
-	if at := h.lock.EarlierAttemptAt(); !at.IsZero() {
-		cmd.Env[0] += at.UTC().Format(time.RFC3339)
+// sendOrders informs the supervisor of each renewal, each signal and the loss of the lock, until it receives from done.
+func (h *holder) sendOrders(p *process, done <-chan struct{}) {
+	lost := h.lock.Lost()
+	for {
+		select {
+		case <-done:
+			return
+		case <-h.renewed:
+			p.send(h.leaseOrder())
+		case sig := <-h.signals:
+			p.send(order{Signal: sig.(syscall.Signal)})
+		case <-lost:
+			lost = nil
+			p.send(order{Signal: syscall.SIGTERM})
+		}
 	}
-	r, saving, err := h.run(ctx, cmd, func(r report) bool { return r.ExitCode == exitOK && !r.Stopped && ctx.Err() == nil })
+}
+
+// reconcile runs the command of --reconcile, which finds out whether an earlier holder has done the work. If the work was
+// not done and may now begin, `finished` is false. In every other case `finished` is true, and `syllecta once` ends with the
+// returned exit code and error.
+func (h *holder) reconcile(ctx context.Context) (finished bool, code int, err error) {
+	earlierAttempt := ""
+	if at := h.lock.EarlierAttemptAt(); !at.IsZero() {
+		earlierAttempt = at.UTC().Format(time.RFC3339)
+	}
+	// Standard input is left for the main command. Standard output is printed only after it has been saved as the result.
+	cmd := &exec.Cmd{
+		Args:   []string{"sh", "-c", h.Reconcile},
+		Stderr: h.Stderr,
+		Env:    []string{"SYLLECTA_EARLIER_ATTEMPT_AT=" + earlierAttempt},
+	}
+	foundDone := func(r report) bool { return r.ExitCode == exitOK && !r.Stopped && ctx.Err() == nil }
+
+	r, saving, err := h.run(ctx, cmd, foundDone)
 	switch {
 	case saving:
 		if err := h.save(ctx, &r.Output, exitOK); err != nil {
@@ -160,7 +203,7 @@ func (h *holder) settle(ctx context.Context) (settled bool, code int, err error)
 		parts := slices.DeleteFunc(r.Output.Parts, func(p outputPart) bool { return p.Stderr })
 		code, err = h.printRun(savedRun{OmittedBytes: r.Output.Omitted, Output: parts})
 		return true, code, err
-	case err != nil:
+	case err != nil: // The error is returned below.
 	case r.TooLate:
 		code, err = h.notBegun(ctx, client.ErrLockLost)
 		return true, code, err
@@ -177,22 +220,24 @@ func (h *holder) settle(ctx context.Context) (settled bool, code int, err error)
 	default:
 		err = fmt.Errorf("it has exited with %d, which is neither 0 (done) nor %d (nothing happened)", r.ExitCode, exitNothingHappened)
 	}
-	return true, 0, errors.Join(fmt.Errorf("the command was not run, and the doubt stays: --reconcile: %w", err), h.abandon(ctx))
+
+	err = fmt.Errorf("the command was not run, and the doubt stays: --reconcile: %w", err)
+	return true, 0, errors.Join(err, h.abandon(ctx))
 }
 
+// work runs the main command, and then saves its result or gives up the lock.
 func (h *holder) work(ctx context.Context, command []string) (int, error) {
-	interrupted := func(r report) bool { return r.Stopped || ctx.Err() != nil }
 	cmd := &exec.Cmd{Args: command, Stdin: h.Stdin, Stdout: h.Stdout, Stderr: h.Stderr}
-	r, saving, err := h.run(ctx, cmd, func(r report) bool {
-		return r.ExitCode == exitOK && r.WriteError == "" || h.KeepFailures && !interrupted(r) && !(h.Reconcile != "" && r.cutOff())
-	})
-	if err != nil { // as after a crash, the lock lapses
+	r, saving, err := h.run(ctx, cmd, func(r report) bool { return h.shouldSave(ctx, r) })
+	switch {
+	case err != nil: // The lock lapses, as it would after a crash.
 		return 0, fmt.Errorf("the command was stopped: %w", err)
-	} else if r.TooLate {
+	case r.TooLate:
 		return h.notBegun(ctx, client.ErrLockLost)
-	} else if r.NotRun != "" {
+	case r.NotRun != "":
 		return 0, h.notRun(ctx, errors.New(r.NotRun))
 	}
+
 	code, err := r.outcome()
 	switch {
 	case saving:
@@ -202,12 +247,28 @@ func (h *holder) work(ctx context.Context, command []string) (int, error) {
 	case r.LeaseEnded || h.lost():
 		return 0, fmt.Errorf("the command was stopped: %w", client.ErrLockLost)
 	default:
-		err = errors.Join(err, h.fail(ctx, r, interrupted(r)))
+		err = errors.Join(err, h.fail(ctx, r, wasInterrupted(ctx, r)))
 	}
 	return code, err
 }
 
-// fail ends the lock after a run that is not saved.
+// shouldSave reports whether a run of the main command becomes the saved result.
+func (h *holder) shouldSave(ctx context.Context, r report) bool {
+	if r.ExitCode == exitOK && r.WriteError == "" {
+		return true
+	}
+	if !h.KeepFailures || wasInterrupted(ctx, r) {
+		return false
+	}
+	// An ambiguous failure is left for the --reconcile of a later call, which finds out whether the work was done.
+	leftToReconcile := h.Reconcile != "" && r.isAmbiguous()
+	return !leftToReconcile
+}
+
+// wasInterrupted reports whether the supervisor has stopped the command, or the call's context has ended.
+func wasInterrupted(ctx context.Context, r report) bool { return r.Stopped || ctx.Err() != nil }
+
+// fail releases the lock or lets it lapse, after a run whose result is not saved.
 func (h *holder) fail(ctx context.Context, r report, interrupted bool) error {
 	choseItsCode := !interrupted && r.WriteError == ""
 	switch {
@@ -215,16 +276,18 @@ func (h *holder) fail(ctx context.Context, r report, interrupted bool) error {
 		return h.release(ctx)
 	case choseItsCode && slices.Contains(h.ReleaseExitCodes, r.ExitCode):
 		return h.release(ctx)
-	case h.ReleaseExitCodes == nil && !interrupted && !r.cutOff():
-		return h.guessHarmless(ctx, r.ExitCode)
+	case h.ReleaseExitCodes == nil && !interrupted && !r.isAmbiguous():
+		return h.assumeHarmless(ctx, r.ExitCode)
 	default:
 		h.leaveAsAfterCrash(ctx)
 		return nil
 	}
 }
 
-// guessHarmless is what calls without --release-exit-codes rely on.
-func (h *holder) guessHarmless(ctx context.Context, exitCode int) error {
+// assumeHarmless frees a protected key (one with --at-most-once or --reconcile) after a failure, as if the command had had
+// no effect. It warns the user of the risk. This is the behaviour for users who have not given --release-exit-codes, and
+// they rely on it.
+func (h *holder) assumeHarmless(ctx context.Context, exitCode int) error {
 	fmt.Fprintf(h.Stderr, "syllecta: the exit code %d has freed a protected key, so the work may take effect twice; name the codes "+
 		"that prove that nothing happened with --release-exit-codes, or none with --release-exit-codes=\n", exitCode)
 	if h.Reconcile != "" {
@@ -233,23 +296,29 @@ func (h *holder) guessHarmless(ctx context.Context, exitCode int) error {
 	return h.release(ctx)
 }
 
-// leaveAsAfterCrash lets the lock lapse. A request of the command may still arrive, so --reconcile must wait for a whole lease.
+// leaveAsAfterCrash keeps the lock until its lease expires, as a crash would.
+//
+// The failed command may have sent a request that has yet to take effect. With --reconcile, the next call checks whether the
+// work was done, and it must not check too early. So leaveAsAfterCrash then renews the lease one last time, which makes the
+// next call wait for a whole lease.
 func (h *holder) leaveAsAfterCrash(ctx context.Context) {
 	if h.Reconcile == "" {
 		return
 	}
 	renewing, cancel := context.WithTimeout(context.WithoutCancel(ctx), signalledFlushTime)
 	defer cancel()
-	_ = h.renew(renewing) // if that fails, the lock keeps what is left of its lease
+	_ = h.renew(renewing) // If the renewal fails, the lock lapses at the end of its current lease.
 }
 
-// save tries for a lease more if the cluster gives no verdict. A signal ends that wait.
+// save saves the result. If the cluster neither accepts nor refuses it, save waits for up to one more lease while the client
+// retries. SIGINT, SIGTERM or SIGHUP ends that wait.
 func (h *holder) save(ctx context.Context, output *outputTail, exitCode int) error {
 	ctx = context.WithoutCancel(ctx)
 	err := output.save(ctx, h.lock, exitCode)
 	if err == nil || errors.Is(err, client.ErrLockLost) {
 		return err
 	}
+
 	waiting, stop := signal.NotifyContext(ctx, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
 	waiting, cancel := context.WithTimeout(waiting, h.Lease)
@@ -257,27 +326,35 @@ func (h *holder) save(ctx context.Context, output *outputTail, exitCode int) err
 	if h.client.Flush(waiting) != nil {
 		return err
 	}
-	return output.save(ctx, h.lock, exitCode) // learns the verdict, which may be that the output must shrink
+
+	// Flush does not return the cluster's response, so save again to get it. That response may say that the output is too
+	// large, and output.save then shortens the output.
+	return output.save(ctx, h.lock, exitCode)
 }
 
-// cutOff reports whether the command has failed by no decision of its own, so that the work may be done.
-func (r report) cutOff() bool {
-	return r.WriteError != "" || r.ExitCode > exitSignal && r.ExitCode <= exitSignal+maxSignal
+// isAmbiguous reports whether the command has failed by a signal or a write error, and not by its own decision. The work may
+// then have been done.
+func (r report) isAmbiguous() bool {
+	endedBySignal := r.ExitCode > exitSignal && r.ExitCode <= exitSignal+maxSignal
+	return r.WriteError != "" || endedBySignal
 }
 
-// outcome returns the exit code of once, and a write error that this code does not explain.
+// outcome returns the exit code of `syllecta once`. It also returns an error if some output could not be written, unless the
+// command's own exit code already explains that.
 func (r report) outcome() (int, error) {
-	if r.WriteError == "" || r.ExitCode != exitOK && (r.ReaderLeft || r.Stopped) {
+	explainedByCode := r.ExitCode != exitOK && (r.ReaderLeft || r.Stopped)
+	if r.WriteError == "" || explainedByCode {
 		return r.ExitCode, nil
 	}
+
 	code := r.ExitCode
-	if code == exitSignal+int(syscall.SIGPIPE) { // from the supervisor's pipe
+	if code == exitSignal+int(syscall.SIGPIPE) { // The supervisor has caused this SIGPIPE by closing its pipe.
 		code = exitOK
 	}
 	return cmp.Or(code, ExitFailed), errors.New("cannot write the output of the command: " + r.WriteError)
 }
 
-// notBegun is notRun for a lease that could not be confirmed.
+// notBegun gives up a lock whose lease could not be confirmed before the work, and returns exitTryAgain.
 func (h *holder) notBegun(ctx context.Context, cause error) (int, error) {
 	if errors.Is(cause, client.ErrLockLost) {
 		cause = errLostBeforeStart
@@ -285,14 +362,22 @@ func (h *holder) notBegun(ctx context.Context, cause error) (int, error) {
 	return exitTryAgain, h.notRun(ctx, cause)
 }
 
-// notRun gives the lock up before any work. A doubt that came with the lock stays.
+// notRun gives up the lock before any work has begun. If an earlier holder may have done the work, notRun does not release
+// the lock, but lets its lease expire. The next holder then also learns that the work may have been done.
 func (h *holder) notRun(ctx context.Context, cause error) error {
+	// Lock.Takeover also reports true if the server is too old to tell whether there was an earlier holder. So ignore it
+	// where no takeover is possible: with --at-most-once and without --reconcile, a claim never takes over an earlier
+	// holder's lock.
+	mayTakeOver := h.Reconcile != "" || !h.AtMostOnce
 	giveUp := h.release
-	if h.lock.Takeover() && (h.Reconcile != "" || !h.AtMostOnce) { // --at-most-once alone never takes over, whatever an old server says
+	if h.lock.Takeover() && mayTakeOver {
 		giveUp = h.abandon
 	}
+
 	err := giveUp(ctx)
-	if errors.Is(err, client.ErrLockLost) { // perhaps to a repetition of its own claim, which GiveBack withdraws
+	if errors.Is(err, client.ErrLockLost) {
+		// The client may have sent this call's claim more than once, and a delayed copy may have taken the lock over. No
+		// process would use that lock, so let GiveBack free it.
 		h.lock.GiveBack(ctx)
 	}
 	return errors.Join(fmt.Errorf("the command was not run: %w", cause), err)

@@ -4,8 +4,9 @@
 // supervisor is a second process of the same program: it starts the command, passes the output on, and stops the command before
 // the lease expires, even if the holder is killed or frozen. The third process is the command.
 //
-// A program that imports this package becomes the supervisor during its initialisation, if its argv[0] says so.
-// [Call.Run] acts on the whole process: it catches signals, and on Linux it adopts orphans.
+// A program that imports this package becomes the supervisor during its initialisation, if its argv[0] is "once-supervisor".
+// [Call.Run] affects the whole calling process. It catches signals, and on Linux it makes the process adopt those of its
+// descendants whose parents have ended.
 package once
 
 import (
@@ -23,35 +24,41 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// The exit codes of once. All others belong to the command.
+// The exit codes that `syllecta once` produces itself. Any other code comes from the command that it runs.
 const (
 	exitOK       = 0
-	exitFailure  = 1   // of a saved failure that has no exit code
+	exitFailure  = 1   // for a saved failure that has no exit code
 	exitTryAgain = 75  // EX_TEMPFAIL of sysexits.h
-	ExitFailed   = 125 // as with timeout and env
-	exitSignal   = 128 // and the number of the signal that ended the command, as in a shell
+	ExitFailed   = 125 // `syllecta once` itself has failed; the tools timeout and env use the same code
+	exitSignal   = 128 // is added to the number of the signal that ended the command, as in a shell
 )
 
 // maxSignal is the highest number of a signal on Linux.
 const maxSignal = 64
 
-// exitNothingHappened is how the command of --reconcile says so. No shell, no signal and no common tool gives this code to a failure.
+// exitNothingHappened is the exit code with which the shell command given in --reconcile reports that the work was not done.
+// Shells, signals and common tools do not use this code for a failure.
 const exitNothingHappened = 119
 
-// ownersVariable lists the owners of the locks under which a process was started.
+// ownersVariable is the environment variable that tells a command under which locks it runs. It lists the owner of each
+// lock, which is the name of the claim that got the lock. A nested `syllecta once` uses the list to detect that it would
+// wait for its own parent.
 const ownersVariable = "SYLLECTA_OWNERS"
 
 // maxClaims bounds how often a call claims again because it has lost the lock before the command could start.
 const maxClaims = 8
 
-// How long a call waits at its end until the client has freed the key.
+// These constants limit how long a call waits before it exits, while the client tries in the background to free the key.
 const (
-	flushTime           = 15 * time.Second
-	atMostOnceFlushTime = time.Minute // the lock would block the key until its TTL ends
-	signalledFlushTime  = time.Second
+	flushTime = 15 * time.Second
+	// atMostOnceFlushTime applies with --at-most-once. It is longer, because a later call does not simply take over such a
+	// lock when it lapses. If the lock is not freed, it can block the key until its TTL ends.
+	atMostOnceFlushTime = time.Minute
+	// signalledFlushTime applies once the call's context has ended.
+	signalledFlushTime = time.Second
 )
 
-// Call is one call of `syllecta once`. The fields of its first group are the flags.
+// Call is one call of `syllecta once`. The fields from Scope to ReleaseExitCodes are the flags of that command.
 type Call struct {
 	Scope, Key               string
 	Reconcile                string // a shell command; "" for none
@@ -59,13 +66,14 @@ type Call struct {
 	KeepFailures, AtMostOnce bool
 	ReleaseExitCodes         []int // nil if the flag is not given
 
-	// QuotedRecord is the scope and the key as two words of a shell, for the commands that an error suggests.
+	// QuotedRecord is the scope and the key, quoted as two shell arguments. Error messages use it in the commands that they
+	// suggest.
 	QuotedRecord   string
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
 }
 
-// Check refuses a call that Run cannot serve.
+// Check returns an error if the flags are invalid or the command is missing.
 func (call *Call) Check(command []string) error {
 	switch {
 	case call.Scope == "" || call.Key == "":
@@ -87,34 +95,42 @@ func (call *Call) Check(command []string) error {
 // isProtected reports whether the command must not simply run again after a crash.
 func (call *Call) isProtected() bool { return call.AtMostOnce || call.Reconcile != "" }
 
-// Run runs the command unless an earlier call has, and returns the exit code. With an error, 0 stands for ExitFailed.
-// It is client.Once with two differences: a saved failure has output, and a result shrinks to fit.
+// Run runs the command unless an earlier call has saved a result, and returns the exit code. If Run returns an error together
+// with the code 0, the caller should exit with ExitFailed.
+//
+// Run works like client.Once, with two differences: a saved failure includes the output, and a result that is too large is
+// shortened until it fits.
 func (call *Call) Run(ctx context.Context, c *client.Client, command []string) (int, error) {
 	owners := strings.Fields(os.Getenv(ownersVariable))
 	if call.heldBy(ctx, c, owners) {
 		return 0, errors.New("the command was not run: this call is part of the command that holds the lock, and would wait for " +
 			"itself; give it another key")
 	}
+
 	for claims := 1; ; claims++ {
 		code, err := call.claimAndHold(ctx, c, owners, command)
-		if !errors.Is(err, errLostBeforeStart) || claims == maxClaims {
-			if !errors.Is(err, errUnsaved) { // which has had its time
-				call.flush(ctx, c)
-			}
-			return code, err
+		if errors.Is(err, errLostBeforeStart) && claims < maxClaims {
+			continue
 		}
+		if !errors.Is(err, errUnsaved) { // After errUnsaved, holder.save has already waited for the client.
+			call.flush(ctx, c)
+		}
+		return code, err
 	}
 }
 
 // flush gives the client time to free a key whose claim or release got no response.
 func (call *Call) flush(ctx context.Context, c *client.Client) {
-	limit := min(call.Lease, flushTime) // then the lock lapses, and the next call takes it over
+	// Waiting for longer than one lease is useless, because the lock has lapsed by then, and the next call can take it over.
+	limit := min(call.Lease, flushTime)
 	if call.AtMostOnce {
 		limit = atMostOnceFlushTime
 	}
+
 	flushing, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
 	defer cancel()
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(signalledFlushTime, cancel) })()
+	stop := context.AfterFunc(ctx, func() { time.AfterFunc(signalledFlushTime, cancel) })
+	defer stop()
 	if c.Flush(flushing) != nil && ctx.Err() == nil {
 		fmt.Fprintln(call.Stderr, "syllecta: the key may still be locked, because the cluster has not responded")
 	}
@@ -122,7 +138,8 @@ func (call *Call) flush(ctx context.Context, c *client.Client) {
 
 func (call *Call) claimAndHold(ctx context.Context, c *client.Client, owners, command []string) (int, error) {
 	began := time.Now()
-	switch claim, err := call.claim(ctx, c); {
+	claim, err := call.claim(ctx, c)
+	switch {
 	case errors.Is(err, client.ErrUnavailable):
 		return exitTryAgain, fmt.Errorf("the command was not run: %w", err)
 	case errors.Is(err, client.ErrOutcomeUnknown):
@@ -145,13 +162,17 @@ func (call *Call) claim(ctx context.Context, c *client.Client) (client.Claim, er
 	if call.AtMostOnce {
 		options = append(options, client.AtMostOnce())
 	}
-	if call.Reconcile != "" { // Claim does not call the function: the holder reconciles
-		options = append(options, client.Reconcile(func(context.Context, *client.Lock) (any, bool, error) { return nil, false, errors.ErrUnsupported }))
+	if call.Reconcile != "" {
+		// The option Reconcile tells the client that this call checks whether an earlier holder has done the work. The
+		// option needs a function, but Client.Claim never calls it. The holder runs the command of --reconcile itself.
+		unused := func(context.Context, *client.Lock) (any, bool, error) { return nil, false, errors.ErrUnsupported }
+		options = append(options, client.Reconcile(unused))
 	}
 	return c.Claim(ctx, call.Scope, call.Key, options...)
 }
 
-// heldBy reports whether one of the owners holds the lock. If the record cannot be read, the claim says why.
+// heldBy reports whether one of the owners holds the lock. If the record cannot be read, it returns false, and leaves it to
+// the claim to report the error.
 func (call *Call) heldBy(ctx context.Context, c *client.Client, owners []string) bool {
 	if len(owners) == 0 {
 		return false

@@ -115,7 +115,7 @@ func TestOnceSparesOtherProcesses(t *testing.T) {
 type slowReader struct{ got strings.Builder }
 
 func (r *slowReader) Write(b []byte) (int, error) {
-	time.Sleep(2 * outputPatience)
+	time.Sleep(2 * outputGrace)
 	return r.got.Write(b)
 }
 
@@ -144,8 +144,16 @@ func TestOnceKeepsOutputForASlowReader(t *testing.T) {
 		}
 		<-output.drain()
 		var r report
-		if output.addTo(&r); out.got.Len() != 60003 || r.Output.Size != 60003 || r.WriteError != "" {
-			t.Errorf("%s: got %d bytes, kept %d, and %q", name, out.got.Len(), r.Output.Size, r.WriteError)
+		output.addTo(&r)
+		const wantBytes = 60003
+		if got := out.got.Len(); got != wantBytes {
+			t.Errorf("%s: the reader got %d bytes, want %d", name, got, wantBytes)
+		}
+		if r.Output.Size != wantBytes {
+			t.Errorf("%s: the report has %d bytes, want %d", name, r.Output.Size, wantBytes)
+		}
+		if r.WriteError != "" {
+			t.Errorf("%s: write error = %q, want none", name, r.WriteError)
 		}
 		input.Close()
 		output.copying.Wait()
@@ -184,7 +192,7 @@ func TestOnceIsDoneIfItsOutputIsRefused(t *testing.T) {
 		}
 		got := <-saved
 		if code, err := new(Call).replayRun(&types.Record{Status: got.Status, Body: got.Body}); code != exitOK || err != nil {
-			t.Errorf("%d: a later call gets %d, %v", refusal, code, err)
+			t.Errorf("%d: a later call gets the exit code %d and the error %v, want %d and no error", refusal, code, err, exitOK)
 		}
 	}
 }
@@ -244,8 +252,14 @@ func TestOnceInTrouble(t *testing.T) {
 			mu.Lock()
 			defer mu.Unlock()
 			// A busy machine makes the server look silent, and the client then sends a request twice.
-			if !slices.Equal(slices.Compact(got), slices.Compact(c.want)) || string(printed) != c.wantOut || (err == nil) != (c.wantOut != "") {
-				t.Errorf("got the requests %q, the output %q, and %v: %s", got, printed, err, &stderr)
+			if got, want := slices.Compact(got), slices.Compact(c.want); !slices.Equal(got, want) {
+				t.Errorf("requests = %q, want %q; stderr: %s", got, want, &stderr)
+			}
+			if string(printed) != c.wantOut {
+				t.Errorf("output = %q, want %q; stderr: %s", printed, c.wantOut, &stderr)
+			}
+			if wantSuccess := c.wantOut != ""; (err == nil) != wantSuccess {
+				t.Errorf("error = %v, want success: %t; stderr: %s", err, wantSuccess, &stderr)
 			}
 		})
 	}

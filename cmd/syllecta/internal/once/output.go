@@ -12,20 +12,20 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 )
 
-// maxSavedOutputBytes bounds the output that once keeps, of both streams together.
+// maxSavedOutputBytes limits the output that `syllecta once` saves, counting stdout and stderr together.
 const maxSavedOutputBytes = 200_000
 
-// savedRun is the result that once saves.
+// savedRun is the JSON body that `syllecta once` saves in the record.
 type savedRun struct {
 	ExitCode uint8 `json:"exitCode"`
-	// Error is where the clients look for the message of a saved failure.
+	// Error is the message of a saved failure. The client libraries look for the message in this field.
 	Error        string       `json:"error,omitzero"`
 	OmittedBytes int          `json:"omittedBytes,omitzero"`
 	Output       []outputPart `json:"output"`
 }
 
-// outputPart is what a command wrote to one stream before it wrote to the other. It is saved as Text if it is UTF-8, so that people
-// can read the record.
+// outputPart is a stretch of output that a command wrote to one stream, without a write to the other stream in between. It
+// is saved as Text if it is valid UTF-8, so that people can read the record, and as Bytes otherwise.
 type outputPart struct {
 	Stderr bool   `json:"stderr,omitzero"`
 	Text   string `json:"text,omitzero"`
@@ -34,8 +34,9 @@ type outputPart struct {
 
 // outputTail is the end of a command's output.
 type outputTail struct {
-	Parts         []outputPart // with Bytes only
-	Size, Omitted int
+	Parts   []outputPart // these use Bytes, never Text
+	Size    int          // the bytes in Parts
+	Omitted int          // the bytes that were dropped before Parts
 }
 
 func (o *outputTail) add(b []byte, stderr bool) {
@@ -48,61 +49,91 @@ func (o *outputTail) add(b []byte, stderr bool) {
 	o.keep(maxSavedOutputBytes)
 }
 
-// keep drops the oldest output beyond a size, in whole characters.
+// keep drops the oldest output until at most size bytes are left. It does not split a UTF-8 character.
 func (o *outputTail) keep(size int) {
 	for o.Size > size {
 		first := o.Parts[0].Bytes
 		n := min(o.Size-size, len(first))
-		for end := min(n+utf8.UTFMax-1, len(first)); n < end && !utf8.RuneStart(first[n]); {
+		limit := min(n+utf8.UTFMax-1, len(first))
+		for n < limit && !utf8.RuneStart(first[n]) {
 			n++
 		}
-		o.Size, o.Omitted = o.Size-n, o.Omitted+n
-		if o.Parts[0].Bytes = first[n:]; n == len(first) {
+
+		o.Size -= n
+		o.Omitted += n
+		o.Parts[0].Bytes = first[n:]
+		if n == len(first) {
 			o.Parts = o.Parts[1:]
 		}
 	}
 }
 
-// save completes the record. JSON makes output longer and a plan may allow little, so it drops more until the cluster accepts it:
-// in the end all but the status, because the command must not run again.
+// save completes the record with the exit code and the output.
+//
+// The result may be refused as too large, because JSON makes the output longer and the tenant's plan may have a low limit. save
+// then drops output and tries again. As a last resort it saves only the status, because the command must not run again.
 func (o *outputTail) save(ctx context.Context, lock *client.Lock, exitCode int) error {
+	status := int64(http.StatusOK)
+	if exitCode != exitOK {
+		status = http.StatusInternalServerError
+	}
+
 	for {
-		run, status := savedRun{ExitCode: uint8(exitCode), OmittedBytes: o.Omitted, Output: []outputPart{}}, int64(http.StatusOK)
-		if exitCode != exitOK {
-			run.Error, status = fmt.Sprintf("the command has exited with %d", exitCode), http.StatusInternalServerError
-		}
-		for _, part := range o.Parts {
-			if utf8.Valid(part.Bytes) {
-				part.Text, part.Bytes = string(part.Bytes), nil
-			}
-			run.Output = append(run.Output, part)
-		}
-		body, err := json.Marshal(run)
+		body, err := json.Marshal(o.asRun(exitCode))
 		if err != nil {
 			return err
 		}
 		err = lock.Complete(ctx, types.Result{Status: status, Body: body})
 		refusal, ok := errors.AsType[*client.Error](err)
-		if !ok || refusal.Status != http.StatusRequestEntityTooLarge && refusal.Status != http.StatusBadRequest {
+		if !ok || !refusesBody(refusal) {
 			return err
 		}
+
 		if o.Size == 0 {
 			return lock.Complete(ctx, types.Result{Status: status, Body: []byte("null")})
 		}
-		fits := 1.0
-		if refusal.Status == http.StatusBadRequest { // of a proxy that dislikes the text, at any length
-			fits = 0
-		} else if refusal.Limit > 0 { // a proxy names none
-			fits = min(1, float64(refusal.Limit)/float64(len(body)))
+		o.keep(int(0.9 * fractionThatFits(refusal, len(body)) * float64(o.Size)))
+	}
+}
+
+// asRun returns the output and the exit code in the form in which they are saved.
+func (o *outputTail) asRun(exitCode int) savedRun {
+	run := savedRun{ExitCode: uint8(exitCode), OmittedBytes: o.Omitted, Output: []outputPart{}}
+	if exitCode != exitOK {
+		run.Error = fmt.Sprintf("the command has exited with %d", exitCode)
+	}
+	for _, part := range o.Parts {
+		if utf8.Valid(part.Bytes) {
+			part.Text = string(part.Bytes)
+			part.Bytes = nil
 		}
-		o.keep(int(0.9 * fits * float64(o.Size)))
+		run.Output = append(run.Output, part)
+	}
+	return run
+}
+
+// refusesBody reports whether an error response may be caused by the size or the content of the result.
+func refusesBody(refusal *client.Error) bool {
+	return refusal.Status == http.StatusRequestEntityTooLarge || refusal.Status == http.StatusBadRequest
+}
+
+// fractionThatFits estimates which fraction of a refused body would be accepted.
+func fractionThatFits(refusal *client.Error, bodyBytes int) float64 {
+	switch {
+	case refusal.Status == http.StatusBadRequest: // A proxy objects to the text itself, whatever its length.
+		return 0
+	case refusal.Limit > 0:
+		return min(1, float64(refusal.Limit)/float64(bodyBytes))
+	default: // The response of a proxy names no limit.
+		return 1
 	}
 }
 
 // replayRun prints the saved output and returns the saved exit code.
 func (call *Call) replayRun(record *types.Record) (int, error) {
 	var run savedRun
-	if json.Unmarshal(record.Body, &run) != nil { // an operator has completed the record: only its status counts
+	if json.Unmarshal(record.Body, &run) != nil {
+		// `syllecta once` did not write this body: an operator has completed the record. Only the record's status counts.
 		run = savedRun{}
 	}
 	if run.ExitCode == exitOK && record.Status >= http.StatusBadRequest {

@@ -12,7 +12,8 @@ import (
 	"time"
 )
 
-// forwardedSignals are those that once hands to the supervisor. SIGHUP stays ignored under nohup.
+// forwardedSignals returns the signals that the holder (this process, which holds the lock) forwards to the supervisor (the
+// process that runs the command). SIGHUP is left out if it is ignored, as it is under nohup.
 func forwardedSignals() []os.Signal {
 	all := []os.Signal{syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGUSR1, syscall.SIGUSR2}
 	if !signal.Ignored(syscall.SIGHUP) {
@@ -21,29 +22,37 @@ func forwardedSignals() []os.Signal {
 	return all
 }
 
-// process is once's side of a supervisor.
+// process is the holder's handle on a supervisor process.
 type process struct {
 	socket *os.File
 	exited chan error // gets the supervisor's exit status
-	others []int      // our descendants that are not the command's
+	// others are the processes that descended from the holder before the supervisor started. They are not part of the
+	// command.
+	others []int
 }
 
-// startSupervisor starts the supervisor of cmd, which has no path yet. The command starts with the first order.
+// startSupervisor starts a supervisor for the command in cmd.Args, and sets cmd.Path to this program. The supervisor starts
+// the command when it receives the first order, which is a message from the holder.
 func startSupervisor(cmd *exec.Cmd) (_ *process, err error) {
 	if cmd.Path, err = ownProgram(); err != nil {
 		return nil, err
 	}
-	// The supervisor inherits its end under the same number: ExtraFiles would replace a descriptor 3 that is meant for the command.
+
+	// The supervisor inherits its end of the socket under the descriptor number that this end has here. cmd.ExtraFiles is
+	// not used, because it would put the socket at descriptor 3. That could replace a descriptor that the user has opened
+	// for the command.
 	ends, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM, 0)
 	if err != nil {
 		return nil, fmt.Errorf("socketpair: %w", err)
 	}
 	defer syscall.Close(ends[1])
 	syscall.CloseOnExec(ends[0])
+
 	adoptOrphans()
 	p := &process{socket: os.NewFile(uintptr(ends[0]), "supervisor"), exited: make(chan error, 1), others: descendants(nil)}
 	cmd.Args = append([]string{supervisorName, strconv.Itoa(ends[1])}, cmd.Args...)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: !hasTerminal()} // it survives a SIGKILL for our group
+	// In a process group of its own, the supervisor survives a SIGKILL that is sent to the holder's group.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: !hasTerminal()}
 	if err := cmd.Start(); err != nil {
 		p.socket.Close()
 		return nil, err
@@ -52,7 +61,8 @@ func startSupervisor(cmd *exec.Cmd) (_ *process, err error) {
 	return p, nil
 }
 
-// send needs no error, because a supervisor that has ended sends no report.
+// send sends an order to the supervisor. It ignores errors, because awaitReport will fail anyway if the supervisor has
+// ended.
 func (p *process) send(o order) { _ = json.NewEncoder(p.socket).Encode(o) }
 
 func (p *process) awaitReport() (r report, err error) {
@@ -62,7 +72,8 @@ func (p *process) awaitReport() (r report, err error) {
 	return r, nil
 }
 
-// end returns when the supervisor has let go, or has stopped all processes of the command.
+// end sends the last order. If `detach` is true, the command's processes may keep running, and end returns at once.
+// Otherwise end returns when all those processes have ended.
 func (p *process) end(detach bool) {
 	defer p.socket.Close()
 	if detach {
@@ -73,11 +84,14 @@ func (p *process) end(detach bool) {
 	if <-p.exited == nil {
 		return
 	}
-	// The supervisor was killed, and we have adopted its orphans. They cannot be told from orphans of p.others, which die with them.
+
+	// The supervisor was killed, and this process has adopted its orphans, so kill them. The processes in p.others are
+	// spared. But if one of them has left an orphan, that orphan cannot be told apart from the supervisor's, so it is
+	// killed, too.
 	for left := descendants(p.others); len(left) > 0; left = descendants(p.others) {
 		for _, pid := range left {
 			_ = syscall.Kill(pid, syscall.SIGKILL)
 		}
-		time.Sleep(pollEvery)
+		time.Sleep(pollInterval)
 	}
 }

@@ -12,28 +12,35 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// outputPatience is how long output counts as the command's after its end, so that the last words of a tee behind it are saved.
-const outputPatience = 200 * time.Millisecond
+// outputGrace is how long after the command's end further output still counts as the command's output. A child process of
+// the command, such as a tee, may write its last output a little later, and that output should be saved too.
+const outputGrace = 200 * time.Millisecond
 
-// relay passes the output of a command on, and keeps its end.
+// relay copies the output of a command to its destinations. It also keeps the tail of that output for the [report], the message
+// that says how the command has ended.
+//
+// Each pipe is copied by its own goroutine. mu guards the fields `tail`, `reported` and `err`. The other fields do not change
+// after startRelayed returns.
 type relay struct {
-	pipes             []*os.File
-	copying, draining sync.WaitGroup
-	drained           chan struct{}
-	closeDrained      func()
+	pipes        []*os.File
+	copying      sync.WaitGroup // counts the pipes that are still being copied
+	draining     sync.WaitGroup // counts the pipes that may still hold output from before the command's end
+	drained      chan struct{}  // closed when the counter `draining` reaches zero, or by giveUp
+	closeDrained func()         // may be called more than once
 
 	mu       sync.Mutex
 	tail     outputTail
-	reported bool // the tail belongs to the report
-	err      error
+	reported bool  // addTo has handed tail to a report, so tail must not change any more
+	err      error // the first error
 }
 
-// startRelayed starts a command whose output goes through a relay. The relay closes stdout and stderr as the command's processes do.
+// startRelayed starts a command whose output goes through a relay. The relay closes stdout and stderr when the command's
+// processes have closed their ends of the pipes.
 func startRelayed(cmd *exec.Cmd, stdout, stderr io.WriteCloser) (*relay, error) {
 	r := &relay{drained: make(chan struct{})}
 	r.closeDrained = sync.OnceFunc(func() { close(r.drained) })
 	streams := []io.WriteCloser{stdout, stderr}
-	if sameDestination(stdout, stderr) { // only one pipe keeps their order
+	if sameDestination(stdout, stderr) { // Use one pipe for both streams, which preserves the order of the writes.
 		streams = streams[:1]
 		stderr.Close()
 	}
@@ -43,17 +50,22 @@ func startRelayed(cmd *exec.Cmd, stdout, stderr io.WriteCloser) (*relay, error) 
 			return nil, err
 		}
 		defer w.Close()
-		if cmd.Stderr = w; i == 0 {
+		cmd.Stderr = w
+		if i == 0 {
 			cmd.Stdout = w
 		}
 		r.pipes = append(r.pipes, from)
 		r.draining.Add(1)
-		r.copying.Go(func() { r.copy(relayStream{r, to, i == 1}, from) })
+		r.copying.Go(func() { r.copy(relayStream{relay: r, to: to, stderr: i == 1}, from) })
 	}
 	return r, cmd.Start()
 }
 
-// sameDestination reports whether a reader sees both streams as one. Those to /dev/null stay apart for the sake of later calls.
+// sameDestination reports whether two streams lead to the same file, so that a reader sees them as one. The relay then
+// merges the streams, and saves them merged.
+//
+// It returns false if that file is /dev/null. Later runs with the same key replay the saved output, and those runs may need
+// stdout and stderr separately.
 func sameDestination(a, b io.Writer) bool {
 	stat := func(w io.Writer) (info os.FileInfo) {
 		if f, ok := w.(*os.File); ok {
@@ -65,31 +77,49 @@ func sameDestination(a, b io.Writer) bool {
 	return os.SameFile(stat(a), stat(b)) && !os.SameFile(stat(a), null)
 }
 
-// copy copies a pipe to its end. After a write error it closes the pipe, so that the command's next write fails, too.
-func (r *relay) copy(to relayStream, pipe *os.File) {
+// copy copies a pipe until the command's processes have closed it. After a write error it closes the pipe, so that the command's
+// next write fails, too.
+func (r *relay) copy(stream relayStream, pipe *os.File) {
 	defer pipe.Close()
-	_, err := io.Copy(to, pipe)
-	held := errors.Is(err, os.ErrDeadlineExceeded)
-	if held { // by a service, or a slow reader has left the end of the command's output in it
-		_ = pipe.SetReadDeadline(time.Time{})
-		left, _ := unix.IoctlGetInt(int(pipe.Fd()), unreadBytes)
-		_, err = io.CopyN(to, pipe, int64(left))
-		r.fail(err)
-		r.draining.Done()
+	_, err := io.Copy(stream, pipe)
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		r.copyAfterGrace(stream, pipe)
+		return
 	}
-	if held && err == nil {
-		// A service would outlive a full disk or a closed terminal without us. Only a closed pipe would end it.
-		for _, err = io.Copy(to, pipe); err != nil && !errors.Is(err, syscall.EPIPE); {
-			_, err = io.Copy(to, pipe)
+
+	err = errors.Join(err, stream.to.Close()) // NFS reports a full disk only when the file is closed.
+	r.fail(err)
+	r.draining.Done()
+}
+
+// copyAfterGrace continues to copy a pipe that has not reached EOF although the command ended outputGrace ago. That has two
+// possible causes. The command may have left a service running that holds the pipe open. Or the reader of the output is
+// slow, so that the pipe still holds output of the command.
+func (r *relay) copyAfterGrace(stream relayStream, pipe *os.File) {
+	defer stream.to.Close()
+
+	// The bytes that are in the pipe now still count as the command's output.
+	_ = pipe.SetReadDeadline(time.Time{})
+	unread, _ := unix.IoctlGetInt(int(pipe.Fd()), unreadBytes)
+	_, err := io.CopyN(stream, pipe, int64(unread))
+	r.fail(err)
+	r.draining.Done()
+	if err != nil {
+		return
+	}
+
+	// A service that the command has left running must behave as if there were no relay. Without a relay, it would survive a
+	// full disk or a closed terminal, and only a closed pipe would end it. If the relay stopped copying, it would close the
+	// service's pipe. So keep copying after every error except EPIPE.
+	for {
+		_, err := io.Copy(stream, pipe)
+		if err == nil || errors.Is(err, syscall.EPIPE) {
+			return
 		}
-	}
-	err = errors.Join(err, to.to.Close()) // NFS reports a full disk only here
-	if !held {
-		r.fail(err)
-		r.draining.Done()
 	}
 }
 
+// fail records err, unless an earlier error is recorded. err may be nil.
 func (r *relay) fail(err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -98,10 +128,11 @@ func (r *relay) fail(err error) {
 	}
 }
 
-// drain returns a channel that is closed when all that the command has written before its end is passed on.
+// drain is called when the command has ended. It returns a channel that is closed when all output up to that end has been
+// copied.
 func (r *relay) drain() <-chan struct{} {
 	for _, pipe := range r.pipes {
-		_ = pipe.SetReadDeadline(time.Now().Add(outputPatience)) // fails if all is copied
+		_ = pipe.SetReadDeadline(time.Now().Add(outputGrace)) // This fails if the pipe is already copied and closed.
 	}
 	go func() {
 		r.draining.Wait()
@@ -110,22 +141,26 @@ func (r *relay) drain() <-chan struct{} {
 	return r.drained
 }
 
-// giveUp ends the wait for a reader.
+// giveUp stops waiting for a reader that does not take the output. It records an error, and closes the channel that the
+// method drain returns.
 func (r *relay) giveUp() {
 	r.fail(errors.New("its reader does not take it"))
 	r.closeDrained()
 }
 
+// addTo puts the tail and the first error into a report. Later output is still copied, but is not added to the tail.
 func (r *relay) addTo(report *report) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	report.Output, r.reported = r.tail, true
+	report.Output = r.tail
+	r.reported = true
 	if r.err != nil {
-		report.WriteError, report.ReaderLeft = r.err.Error(), errors.Is(r.err, syscall.EPIPE)
+		report.WriteError = r.err.Error()
+		report.ReaderLeft = errors.Is(r.err, syscall.EPIPE)
 	}
 }
 
-// relayStream passes one stream on, and adds it to the tail.
+// relayStream is the writer for one stream. It adds each write to the relay's tail, and forwards it to the destination.
 type relayStream struct {
 	*relay
 	to     io.WriteCloser
