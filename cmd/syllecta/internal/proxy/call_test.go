@@ -25,14 +25,14 @@ func TestHTTPS(t *testing.T) {
 		fmt.Fprintf(w, "%s %s %s", r.Proto, r.Host, get(io.ReadAll(r.Body)))
 	}, nil, overTLS)
 	direct := get(g.service.Client().Get(g.service.URL))
-	if direct.Body.Close(); direct.ProtoMajor != 2 {
-		t.Fatal("the service offers only", direct.Proto)
+	direct.Body.Close()
+	if direct.ProtoMajor != 2 {
+		t.Fatalf("the service offers only %s, want HTTP/2", direct.Proto)
 	}
 	g.runs.Store(0)
 	for range 2 {
-		if _, text := g.want(200, "POST /", "paid", user, key); text != "HTTP/1.1 shop.example paid" {
-			t.Errorf("got %s", text)
-		}
+		_, text := g.want(200, "POST /", "paid", user, key)
+		wantEqual(t, "body", text, "HTTP/1.1 shop.example paid")
 	}
 	g.wantRuns(1)
 	for i, c := range [][]string{{"POST", user, key + "2"}, {"POST", "X-" + key}, {"POST"}} {
@@ -50,9 +50,8 @@ func TestUntrustedCertificateReleases(t *testing.T) {
 	service.StartTLS()
 	defer service.Close()
 	g := newRig(t, ok, func(c *Config) { c.Upstream = get(url.Parse(service.URL)) })
-	if g.want(503, "POST /", "", user, key); g.record().State != "absent" {
-		t.Errorf("the record is %s", g.record().State)
-	}
+	g.want(503, "POST /", "", user, key)
+	wantEqual(t, "state of the record", g.record().State, "absent")
 }
 
 // The caller sends the end of its upload only when the response has begun.
@@ -78,7 +77,7 @@ func TestResponseDuringUpload(t *testing.T) {
 			}
 			io.WriteString(conn, "end")
 			if text, err := io.ReadAll(res.Body); string(text) != "end" || err != nil {
-				t.Errorf("got %q (%v)", text, err)
+				t.Errorf(`body = %q (%v), want "end" and no error`, text, err)
 			}
 			if response(g.send("POST /", "x", user, key+"2")).Close {
 				t.Error("a whole upload ends the caller's connection")
@@ -130,9 +129,7 @@ func TestTimeoutIsForEachSilence(t *testing.T) {
 	for name, res := range map[string]*http.Response{
 		"after an upload": response(upload), "after 102": get(http.ReadResponse(processing, nil)), "without a key": response(keyless),
 	} {
-		if res.StatusCode != 200 {
-			t.Errorf("%s: got %s", name, res.Status)
-		}
+		wantEqual(t, name+": status", res.StatusCode, 200)
 	}
 }
 
@@ -145,7 +142,7 @@ func TestOneContinue(t *testing.T) {
 		first := get(http.ReadResponse(responses, nil))
 		io.WriteString(conn, "paid")
 		if second := get(http.ReadResponse(responses, nil)); first.StatusCode != 100 || second.StatusCode != 200 {
-			t.Errorf("with %q: got %s, then %s", headers, first.Status, second.Status)
+			t.Errorf("with %q: got %s, then %s; want 100, then 200", headers, first.Status, second.Status)
 		}
 	}
 }
@@ -156,9 +153,7 @@ func TestNoEarlyHintsInHTTP10(t *testing.T) {
 	conn := get(net.Dial("tcp", g.address))
 	defer conn.Close()
 	io.WriteString(conn, "GET / HTTP/1.0\r\n\r\n")
-	if res := response(conn); res.StatusCode != 200 {
-		t.Errorf("got %s", res.Status)
-	}
+	wantEqual(t, "status of the first response", response(conn).StatusCode, 200)
 }
 
 func TestBrokenResponseWithoutKeyIsCounted(t *testing.T) {
@@ -180,7 +175,7 @@ func TestUnusableResponse(t *testing.T) {
 	} {
 		g := newRig(t, func(w http.ResponseWriter, _ *http.Request) { hangUp(w, raw) }, nil)
 		if res, err := http.ReadResponse(bufio.NewReader(g.send("POST /", "", user, key)), nil); err != nil || res.StatusCode != 502 {
-			t.Errorf("%.40q: got %v (%v)", raw, res, err)
+			t.Errorf("%.40q: got %v (%v), want the status 502", raw, res, err)
 		}
 		g.want(409, "POST /", "", user, key)
 	}

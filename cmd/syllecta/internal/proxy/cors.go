@@ -15,9 +15,12 @@ const (
 	allowOriginHeader      = "Access-Control-Allow-Origin"
 	allowCredentialsHeader = "Access-Control-Allow-Credentials"
 	anyOrigin              = "*"
-	// exposedHeaders are the proxy's own. A browser hides them from a page unless the response names them.
+	// exposedHeaders are the headers that the proxy adds. A browser hides them from a page unless the response lists them.
 	exposedHeaders = "Retry-After, Idempotent-Replayed, Idempotent-Body-Omitted"
 )
+
+// defaultPorts has the port that a browser leaves out of an origin, by scheme.
+var defaultPorts = map[string]uint64{"http": 80, "https": 443}
 
 // ParseOrigin returns "*", or an origin as a browser sends it: in lower case, and without the default port.
 func ParseOrigin(text string) (string, error) {
@@ -36,29 +39,32 @@ func ParseOrigin(text string) (string, error) {
 	case u.Port() == "":
 		return text, nil
 	}
+
 	port, err := strconv.ParseUint(u.Port(), 10, 16)
 	if err != nil || port == 0 {
 		return "", errors.New("the port of an origin must be 1 to 65535")
 	}
 	text = strings.TrimSuffix(text, ":"+u.Port())
-	if u.Scheme == "http" && port == 80 || u.Scheme == "https" && port == 443 {
+	if port == defaultPorts[u.Scheme] {
 		return text, nil
 	}
 	return text + ":" + strconv.FormatUint(port, 10), nil
 }
 
-// cors decides whether the page that has sent a request may read a problem or a replay. The service decides that for its own
-// responses, and responds to preflight requests.
+// cors decides whether the web page that sent a request may read the response. It covers only the proxy's own error
+// responses and replayed responses. The service behind the proxy makes that decision for its own responses, and also
+// responds to preflight requests.
 type cors struct {
 	allowed []string
-	origin  string // the request's
+	origin  string // the Origin header of the request
 }
 
 func (c cors) apply(h http.Header) {
 	if c.origin == "" && len(c.allowed) == 0 {
 		return
 	}
-	// A replay has the headers that the service gave the first request, which may have come from another origin.
+
+	// A replayed response has the headers of the first response, whose request may have come from another origin.
 	if saved := h.Get(allowOriginHeader); saved != "" && saved != anyOrigin && saved != c.origin {
 		h.Del(allowOriginHeader)
 		h.Del(allowCredentialsHeader)
@@ -66,6 +72,7 @@ func (c cors) apply(h http.Header) {
 	if len(c.allowed) > 0 && !httpguts.HeaderValuesContainsToken(h["Vary"], "Origin") {
 		h.Add("Vary", "Origin")
 	}
+
 	switch {
 	case c.origin == "":
 		return
@@ -74,7 +81,8 @@ func (c cors) apply(h http.Header) {
 		h.Set(allowCredentialsHeader, "true")
 	case !slices.Contains(c.allowed, anyOrigin):
 		return
-	case h.Get(allowOriginHeader) == "": // without credentials: any page could otherwise read with a visitor's cookies
+	case h.Get(allowOriginHeader) == "":
+		// Do not allow credentials here, or any page could read responses with a visitor's cookies.
 		h.Set(allowOriginHeader, anyOrigin)
 	}
 	h.Add("Access-Control-Expose-Headers", exposedHeaders)

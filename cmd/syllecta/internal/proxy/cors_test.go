@@ -36,12 +36,12 @@ func TestOwnResponsesAllowOrigins(t *testing.T) {
 			path, principal string
 		}{{400, "/", "A: b"}, {502, "/close", user}, {409, "/close", user}, {422, "/", user}} {
 			if header, _ := g.want(step.status, "POST "+step.path, "", key, origin, step.principal); corsOf(header) != c.want {
-				t.Errorf("%v, %d: got %s", c, step.status, corsOf(header))
+				t.Errorf("%v, %d: CORS headers = %s, want %s", c, step.status, corsOf(header), c.want)
 			}
 		}
 		for _, headers := range [][]string{{origin}, {origin, user, key + "2"}} {
 			if header, _ := g.want(200, "POST /", "", headers...); corsOf(header) != "[] [] [] []" {
-				t.Errorf("%v: the service's response has %s", c, corsOf(header))
+				t.Errorf("%v: the service's response has the CORS headers %s, want none", c, corsOf(header))
 			}
 		}
 	}

@@ -7,19 +7,22 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"log/slog"
 	"net/http"
 	"net/http/httputil"
 	"os"
 	"sync"
 	"time"
 
+	"github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/api/client/idempotency"
 )
 
 const (
-	// connectTimeout limits the dial with its TLS handshake, and the release of a key.
+	// connectTimeout limits the dial with its TLS handshake. It also limits the confirmation and the release of a lock.
 	connectTimeout = 10 * time.Second
-	// holdBack is how long a response without a length waits for its end, so that it is saved before it is sent. A longer one is a stream.
+	// holdBack is how long the proxy buffers a response of unknown length, so that the response can be saved before it is
+	// sent. A response that takes longer is treated as a stream.
 	holdBack = 100 * time.Millisecond
 	// copyBytes is the size of the buffer that each response in progress holds.
 	copyBytes = 8 << 10
@@ -27,17 +30,17 @@ const (
 
 var errTimeout = errors.New("the service was silent for longer than --timeout")
 
-// unlogged silences ReverseProxy, because forward logs its errors with their outcome.
+// unlogged silences ReverseProxy. Proxy.forward logs the same errors, together with the outcome of the request.
 var unlogged = log.New(io.Discard, "", 0)
 
 // sender sends one request to the service.
 type sender interface {
 	http.RoundTripper
-	// connected reports whether the service may have got a part of the request.
+	// connected reports whether the service may have received a part of the request.
 	connected() bool
 }
 
-// download is the body of the service's response.
+// download is the body of the service's response. It stores a read error in *err.
 type download struct {
 	io.ReadCloser
 	err *error // why the response is incomplete
@@ -51,18 +54,24 @@ func (d download) Read(into []byte) (int, error) {
 	return n, err
 }
 
-// forward is the handler inside the middleware. Without a whole response it aborts: the middleware then neither saves nor releases,
-// whatever its options, and ServeHTTP responds.
+// forward is the handler inside the middleware. It sends the request to the service, and copies the response to w.
+//
+// If it gets no complete response, forward panics with http.ErrAbortHandler. The middleware then neither saves a result nor
+// releases the lock, whatever its options are, and ServeHTTP responds to the caller.
 func (p *Proxy) forward(w http.ResponseWriter, r *http.Request) {
-	x, lock := r.Context().Value(exchangeKey{}).(*exchange), idempotency.LockFrom(r.Context())
+	x := r.Context().Value(exchangeKey{}).(*exchange)
+	lock := idempotency.LockFrom(r.Context())
 	ctx, cancel := context.WithCancelCause(r.Context())
 	defer cancel(nil)
+
 	c := &call{proxy: p, cancel: cancel}
 	switch {
 	case lock != nil:
-		x.outcome, c.timeout = ran, p.config.Timeout
+		x.outcome = ran
+		c.timeout = p.config.Timeout
 	case x.keyed:
-		x.outcome, c.timeout = unprotected, p.config.Timeout
+		x.outcome = unprotected
+		c.timeout = p.config.Timeout
 	default:
 		x.outcome = passed
 	}
@@ -72,9 +81,49 @@ func (p *Proxy) forward(w http.ResponseWriter, r *http.Request) {
 	}
 
 	var failure error
+	aborted := aborts(p.newReverseProxy(x, via, &failure), w, r.WithContext(ctx))
+	if !aborted && failure == nil {
+		return
+	}
+
+	connected := via.connected()
+	// If the service has not failed, ReverseProxy must have aborted because a write to the caller failed.
+	callerLeft := failure == nil || x.endedWithCaller(r.Context())
+	if lock != nil && x.status != 0 && callerLeft {
+		// The caller has left while the service was sending its response. The middleware lets a response continue for a
+		// grace period after that, but this one did not end in time. Return normally, so that the middleware saves the
+		// response without its body.
+		x.cutOff = true
+		return
+	}
+
+	err := cmp.Or(context.Cause(ctx), failure)
+	x.timedOut = errors.Is(failure, os.ErrDeadlineExceeded) && connected
+	if x.timedOut {
+		err = errTimeout
+	}
+	logger := p.failureLogger(r, lock, err)
+
+	// It is normal for a caller to end a stream by leaving. So a caller that has left counts as a failure only if the
+	// request holds a lock.
+	if lock != nil || !callerLeft {
+		x.recordFailure(logger, connected, c.responded)
+	}
+	if lock != nil && x.outcome != unknown {
+		release(ctx, lock, logger)
+	}
+	panic(http.ErrAbortHandler)
+}
+
+// newReverseProxy returns the ReverseProxy for one request. If the service cannot be reached, or its response is invalid or
+// incomplete, the ReverseProxy stores the error in *failure.
+func (p *Proxy) newReverseProxy(x *exchange, via sender, failure *error) *httputil.ReverseProxy {
 	reverse := &httputil.ReverseProxy{
-		Rewrite: p.rewrite, Transport: via, BufferPool: buffers{}, ErrorLog: unlogged,
-		ErrorHandler: func(_ http.ResponseWriter, _ *http.Request, err error) { failure = err },
+		Rewrite:      p.rewrite,
+		Transport:    via,
+		BufferPool:   buffers{},
+		ErrorLog:     unlogged,
+		ErrorHandler: func(_ http.ResponseWriter, _ *http.Request, err error) { *failure = err },
 	}
 	reverse.ModifyResponse = func(res *http.Response) error {
 		switch {
@@ -84,54 +133,60 @@ func (p *Proxy) forward(w http.ResponseWriter, r *http.Request) {
 		case res.StatusCode < http.StatusOK:
 			return fmt.Errorf("the status %d does not fit the request", res.StatusCode)
 		case x.keyed && res.ContentLength < 0:
-			res.ContentLength, reverse.FlushInterval = 0, holdBack // ReverseProxy flushes at once if the length is unknown
+			// For a response of unknown length, ReverseProxy ignores FlushInterval and flushes at once. So hide that the
+			// length is unknown.
+			res.ContentLength = 0
+			reverse.FlushInterval = holdBack
 		}
-		res.Body = download{res.Body, &failure}
+		res.Body = download{res.Body, failure}
 		return nil
 	}
-	if !aborts(reverse, w, r.WithContext(ctx)) && failure == nil {
-		return
-	}
+	return reverse
+}
 
-	connected := via.connected()
-	callerLeft := failure == nil || x.caller.Err() != nil && r.Context().Err() != nil // without a failure, a write to the caller has failed
-	if lock != nil && x.status != 0 && callerLeft {
-		x.cutOff = true
-		return // the service has responded, and has gone on for too long without its caller: the middleware saves it without the body
-	}
-	err := cmp.Or(context.Cause(ctx), failure)
-	if x.timedOut = errors.Is(failure, os.ErrDeadlineExceeded) && connected; x.timedOut {
-		err = errTimeout
-	}
+// endedWithCaller reports whether the caller has left, and the context that the middleware gave the handler has ended, too.
+func (x *exchange) endedWithCaller(handler context.Context) bool {
+	return x.caller.Err() != nil && handler.Err() != nil
+}
+
+// failureLogger returns a logger whose attributes describe a failed request. lock may be nil.
+func (p *Proxy) failureLogger(r *http.Request, lock *client.Lock, err error) *slog.Logger {
 	logger := p.config.Logger.With("method", r.Method, "error", err)
-	if lock != nil {
-		logger = logger.With("scope", p.config.Scope, "idempotencyKey", r.Header.Get(keyHeader), "fence", lock.Fence())
+	if lock == nil {
+		return logger
 	}
+	return logger.With("scope", p.config.Scope, "idempotencyKey", r.Header.Get(keyHeader), "fence", lock.Fence())
+}
+
+// recordFailure sets and logs the outcome of a request that has no complete response. The parameter connected is true if the
+// service may have received a part of the request. The parameter responded is true if the service has begun to send its
+// final response.
+func (x *exchange) recordFailure(logger *slog.Logger, connected, responded bool) {
 	switch {
-	case lock == nil && callerLeft: // the usual end of a stream
-	case connected && x.keyed && x.upload.broken.Load() && !c.responded:
-		x.outcome = incomplete
-		logger.Info("the upload broke off, so the service has no whole request")
-	case connected:
-		x.outcome = unknown
-		logger.Warn("no whole response from the service; the outcome is unknown")
-	default:
+	case !connected:
 		x.outcome = unreached
 		logger.Warn("cannot reach the service")
+	case x.keyed && x.upload.broken.Load() && !responded:
+		x.outcome = incomplete
+		logger.Info("the upload broke off, so the service has no whole request")
+	default:
+		x.outcome = unknown
+		logger.Warn("no whole response from the service; the outcome is unknown")
 	}
-	if lock != nil && x.outcome != unknown {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), connectTimeout)
-		defer cancel()
-		if err := lock.Release(ctx); err != nil {
-			logger.Warn("cannot release the key", "releaseError", err)
-		}
+}
+
+// release releases the lock of a request that the service has not received completely. It does so even if ctx has ended.
+func release(ctx context.Context, lock *client.Lock, logger *slog.Logger) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), connectTimeout)
+	defer cancel()
+	if err := lock.Release(ctx); err != nil {
+		logger.Warn("cannot release the key", "releaseError", err)
 	}
-	panic(http.ErrAbortHandler)
 }
 
 var pool = sync.Pool{New: func() any { return new([copyBytes]byte) }}
 
-// buffers is the httputil.BufferPool.
+// buffers implements httputil.BufferPool with pool.
 type buffers struct{}
 
 func (buffers) Get() []byte  { return pool.Get().(*[copyBytes]byte)[:] }

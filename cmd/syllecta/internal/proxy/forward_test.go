@@ -79,8 +79,12 @@ func TestBrokenUpload(t *testing.T) {
 			}
 			conn.Close()
 			g.until("the end", func() bool { return strings.Contains(g.page("/metrics"), "syllecta_proxy_requests_total{") })
-			if state := g.record().State; (state == "absent") != c.released || state == "completed" {
-				t.Errorf("the record is %s", state)
+			state := g.record().State
+			if released := state == "absent"; released != c.released {
+				t.Errorf("the record is %s, want released: %t", state, c.released)
+			}
+			if state == "completed" {
+				t.Error("the record is completed, want no saved result")
 			}
 		})
 	}
@@ -122,9 +126,8 @@ func TestJobOutlivesItsCaller(t *testing.T) {
 			if _, err := io.Copy(io.Discard, body); err == nil {
 				t.Error("half a response looks whole")
 			}
-			if header, _ := g.want(200, "POST /", "", user, key); header.Get("Idempotent-Body-Omitted") != "true" {
-				t.Errorf("got %v", header)
-			}
+			header, _ := g.want(200, "POST /", "", user, key)
+			wantEqual(t, "Idempotent-Body-Omitted of the replay", header.Get("Idempotent-Body-Omitted"), "true")
 		})
 	}
 }
@@ -144,11 +147,10 @@ func TestEndlessStreamEndsWithTheTimeout(t *testing.T) {
 	body := response(conn).Body
 	conn.(*net.TCPConn).CloseWrite()
 	if _, err := io.ReadAll(body); err != io.ErrUnexpectedEOF {
-		t.Errorf("the stream ended with %v", err)
+		t.Errorf("the stream ended with %v, want %v", err, io.ErrUnexpectedEOF)
 	}
-	if header, _ := g.want(200, "POST /", "", user, key); header.Get("Idempotent-Body-Omitted") != "true" {
-		t.Errorf("got %v", header)
-	}
+	header, _ := g.want(200, "POST /", "", user, key)
+	wantEqual(t, "Idempotent-Body-Omitted of the replay", header.Get("Idempotent-Body-Omitted"), "true")
 }
 
 func TestWhichRequestsShareConnections(t *testing.T) {
@@ -171,7 +173,8 @@ func TestWhichRequestsShareConnections(t *testing.T) {
 			connections[from] = true
 		}
 		if shares := len(connections) <= rounds/2; shares != c.shares {
-			t.Errorf("%s with %q used %d connections", c.method, c.header, len(connections))
+			t.Errorf("%s with %q used %d connections for %d requests, want sharing: %t",
+				c.method, c.header, len(connections), rounds, c.shares)
 		}
 	}
 }
@@ -199,8 +202,9 @@ func TestGETIsRepeatedOnce(t *testing.T) {
 	for _, conn := range callers {
 		response(conn)
 	}
-	if g.want(502, "GET /close", ""); broken.Load() > 2 {
-		t.Errorf("the service got the request %d times", broken.Load())
+	g.want(502, "GET /close", "")
+	if got := broken.Load(); got > 2 {
+		t.Errorf("the service got the request %d times, want at most 2", got)
 	}
 }
 
@@ -212,7 +216,7 @@ func TestFailuresWithoutAKey(t *testing.T) {
 	} {
 		g := newRig(t, func(w http.ResponseWriter, _ *http.Request) { hangUp(w, raw) }, nil)
 		if res, err := http.ReadResponse(bufio.NewReader(g.send("GET /", "")), nil); err != nil || res.StatusCode != 502 {
-			t.Errorf("%q: got %v (%v)", raw, res, err)
+			t.Errorf("%q: got %v (%v), want the status 502", raw, res, err)
 		}
 	}
 	g := newRig(t, ok, func(c *Config) { c.Upstream.Host = "127.0.0.1:0" }) // nothing can listen there
@@ -246,7 +250,8 @@ func TestDrainFinishesSaves(t *testing.T) {
 	case <-time.After(100 * time.Millisecond):
 		draining.Store(true)
 	}
-	if <-g.stopped; !saved.Load() {
+	<-g.stopped
+	if !saved.Load() {
 		t.Error("the proxy has ended before the response was saved")
 	}
 }

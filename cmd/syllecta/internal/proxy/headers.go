@@ -16,13 +16,15 @@ const (
 	fenceHeader = "Syllecta-Fence"
 )
 
-// principal returns "" unless the request has exactly one value: of two, the service may choose the other one.
+// principal returns the value of the cookie or header that identifies the caller. It returns "" unless the request has exactly
+// one such value, because with two values the service might choose a different one than the proxy.
 func (p *Proxy) principal(r *http.Request) string {
 	var values []string
 	if p.config.PrincipalCookie != "" {
-		// Request.Cookies leaves out values that other servers accept.
+		// Parse the cookies here, because Request.Cookies leaves out values that other servers accept.
 		for cookie := range strings.SplitSeq(strings.Join(r.Header["Cookie"], ";"), ";") {
-			if name, value, _ := strings.Cut(cookie, "="); strings.TrimSpace(name) == p.config.PrincipalCookie {
+			name, value, _ := strings.Cut(cookie, "=")
+			if strings.TrimSpace(name) == p.config.PrincipalCookie {
 				values = append(values, strings.Trim(strings.TrimSpace(value), `"`))
 			}
 		}
@@ -33,16 +35,20 @@ func (p *Proxy) principal(r *http.Request) string {
 			}
 		}
 	}
+
 	if len(values) != 1 {
 		return ""
 	}
 	return values[0]
 }
 
-// sameVariable reports whether a server in the style of CGI may take two headers for one, as PHP does with X-User, X_User and X.User.
+// sameVariable reports whether a CGI-style server may map two header names to the same variable, as PHP does with X-User,
+// X_User and X.User.
 func sameVariable(a, b string) bool {
 	variable := func(r rune) rune {
-		if 'a' <= r && r <= 'z' || '0' <= r && r <= '9' {
+		isLetter := 'a' <= r && r <= 'z'
+		isDigit := '0' <= r && r <= '9'
+		if isLetter || isDigit {
 			return r
 		}
 		return '_'
@@ -50,8 +56,8 @@ func sameVariable(a, b string) bool {
 	return len(a) == len(b) && strings.Map(variable, strings.ToLower(a)) == strings.Map(variable, strings.ToLower(b))
 }
 
-// escapeUnsafe escapes the bytes that a path may not have. With one of them, net/url decodes the whole path and encodes it anew,
-// which makes a slash of %2F.
+// escapeUnsafe escapes the bytes that are not allowed in a path. If a path contains such a byte, net/url decodes the whole
+// path and encodes it again, which turns %2F into a slash.
 func escapeUnsafe(path string) string {
 	var b strings.Builder
 	for _, c := range []byte(path) {
@@ -64,13 +70,17 @@ func escapeUnsafe(path string) string {
 	return b.String()
 }
 
-// rewrite runs after ReverseProxy has removed the headers that Connection names, so a caller cannot remove what it sets.
+// rewrite prepares the request to the service. It runs after ReverseProxy has removed the headers that the Connection header
+// lists, so a caller cannot use Connection to remove a header that rewrite sets.
 func (p *Proxy) rewrite(r *httputil.ProxyRequest) {
-	in, out := r.In.Header, r.Out.Header
+	in := r.In.Header
+	out := r.Out.Header
+
 	r.Out.URL.RawPath = escapeUnsafe(r.In.URL.RawPath)
 	r.SetURL(p.config.Upstream)
 	r.Out.Host = r.In.Host
 	r.Out.URL.RawQuery = r.In.URL.RawQuery // ReverseProxy drops parameters that Go cannot parse
+
 	out["X-Forwarded-For"] = in["X-Forwarded-For"]
 	r.SetXForwarded()
 	principal := http.CanonicalHeaderKey(p.config.PrincipalHeader)
@@ -87,7 +97,10 @@ func (p *Proxy) rewrite(r *httputil.ProxyRequest) {
 	if lock != nil {
 		out.Set(fenceHeader, strconv.FormatUint(lock.Fence(), 10))
 	}
-	// After an upgrade to h2c, which Java's client asks for by default, further requests would pass unseen.
+
+	// The only protocol upgrade allowed is to a WebSocket, and only for a request that holds no lock. Java's client asks for
+	// an upgrade to h2c by default. After that upgrade, further requests would reach the service without the proxy seeing
+	// them.
 	if lock != nil || !isWebSocket(out) {
 		out.Del("Upgrade")
 		out.Del("Connection")

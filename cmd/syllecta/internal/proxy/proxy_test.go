@@ -112,6 +112,13 @@ func get[T any](value T, err error) T {
 	return value
 }
 
+func wantEqual[T comparable](t *testing.T, what string, got, want T) {
+	t.Helper()
+	if got != want {
+		t.Errorf("%s = %#v, want %#v", what, got, want)
+	}
+}
+
 // send writes a request as it is given, so that no client tidies or repeats it.
 func (g *rig) send(line, body string, headers ...string) net.Conn {
 	return g.begin(line, body, len(body), headers...)
@@ -196,9 +203,11 @@ func TestReplay(t *testing.T) {
 	first, zipped := g.want(200, "POST /", "paid", user, key, "Accept-Encoding: gzip")
 	again, same := g.want(200, "POST /", "paid", user, key, "Accept-Encoding: gzip")
 	_, plain := g.want(200, "POST /", "paid", user, key)
-	if same != zipped || plain != "paid" || first.Get("Set-Cookie") != "a=b" || again.Get("Set-Cookie") != "" || g.record().State != "completed" {
-		t.Errorf("got %v %q, then %v %q, then %q", first, zipped, again, same, plain)
-	}
+	wantEqual(t, "replayed body with gzip", same, zipped)
+	wantEqual(t, "replayed body without gzip", plain, "paid")
+	wantEqual(t, "Set-Cookie of the first response", first.Get("Set-Cookie"), "a=b")
+	wantEqual(t, "Set-Cookie of the replay", again.Get("Set-Cookie"), "")
+	wantEqual(t, "state of the record", g.record().State, "completed")
 	g.want(422, "POST /", "other", user, key)
 	g.wantRuns(1)
 	g.want(200, "POST /", "paid", "X-User: bob", key)
@@ -215,9 +224,11 @@ func TestLargeBodies(t *testing.T) {
 	large := strings.Repeat("x", 2<<20)
 	_, first := g.want(200, "POST /", large, user, key)
 	header, again := g.want(200, "POST /", large, user, key)
-	if first != large || again != "" || header.Get("Idempotent-Body-Omitted") != "true" {
-		t.Errorf("got %d bytes, then %d with %v", len(first), len(again), header)
+	if first != large {
+		t.Errorf("the first body differs from the upload: got %d bytes, want %d", len(first), len(large))
 	}
+	wantEqual(t, "length of the replayed body", len(again), 0)
+	wantEqual(t, "Idempotent-Body-Omitted of the replay", header.Get("Idempotent-Body-Omitted"), "true")
 	g.want(422, "POST /", large+"y", user, key)
 	g.wantRuns(1)
 }
@@ -227,7 +238,7 @@ func TestOnePrincipal(t *testing.T) {
 	g := newRig(t, ok, nil)
 	for _, headers := range [][]string{{}, {"X-User:"}, {"X_User: bob"}, {user, "x-user: bob"}, {"X-User:", user}, {user, "X_User: bob"}, {user, "X.User: bob"}} {
 		if _, text := g.want(400, "POST /", "", append(headers, key)...); !strings.Contains(text, "one header X-User") {
-			t.Errorf("%q: got %s", headers, text)
+			t.Errorf(`%q: body = %s, want it to contain "one header X-User"`, headers, text)
 		}
 	}
 	g.wantRuns(0)
@@ -239,9 +250,7 @@ func TestOnePrincipal(t *testing.T) {
 	g.want(200, "POST /", "", key, "Cookie: theme=dark; sid=secret-of-ann")
 	g.want(200, "POST /", "", key, `Cookie: sid="secret-of-ann"; theme=light`)
 	g.wantRuns(1)
-	if state := g.record().State; state != "completed" {
-		t.Errorf("the record is %s", state)
-	}
+	wantEqual(t, "state of the record", g.record().State, "completed")
 }
 
 func TestWhatTheServiceSees(t *testing.T) {
@@ -262,8 +271,11 @@ func TestWhatTheServiceSees(t *testing.T) {
 	g.want(200, "POST /", "", append(forged, user, key, "X-Forwarded-For: 192.0.2.1", "X-Forwarded-Proto: https", "X-Forwarded-Host: www.example")...)
 	r := <-seen
 	fence := get(strconv.ParseUint(r.Header.Get(fenceHeader), 10, 64))
-	if next := get(g.client.Claim(t.Context(), "s", "next")).Lock.Fence(); fence == 9 || fence == 0 || fence >= next {
-		t.Errorf("the fence is %d, and the next one %d", fence, next)
+	if fence == 9 || fence == 0 {
+		t.Errorf("fence = %d, want the lock's fence, which is neither 0 nor the forged 9", fence)
+	}
+	if next := get(g.client.Claim(t.Context(), "s", "next")).Lock.Fence(); fence >= next {
+		t.Errorf("fence = %d, want less than the next lock's %d", fence, next)
 	}
 	seen <- r
 	check(fmt.Sprintf("shop.example/ map[Content-Length:[0] Idempotency-Key:[k] Syllecta-Fence:[%d] "+
@@ -291,7 +303,7 @@ func TestNoGuessedTypeAfterEarlyHints(t *testing.T) {
 		responses := bufio.NewReader(g.send("POST /", "", headers...))
 		get(http.ReadResponse(responses, nil))
 		if res := get(http.ReadResponse(responses, nil)); res.StatusCode != 200 || res.Header["Content-Type"] != nil {
-			t.Errorf("with %q: got %d %v", headers, res.StatusCode, res.Header)
+			t.Errorf("with %q: got %d %v, want 200 without Content-Type", headers, res.StatusCode, res.Header)
 		}
 	}
 }
@@ -333,9 +345,11 @@ func TestNeverReachedReleases(t *testing.T) {
 				c.Upstream.Host = "127.0.0.1:0" // nothing can listen there
 			}
 		})
-		if header, _ := g.want(503, "POST /", "body", user, key); header.Get("Retry-After") == "" || g.record().State != "absent" {
-			t.Errorf("%s: got %v, and the record is %s", scheme, header, g.record().State)
+		header, _ := g.want(503, "POST /", "body", user, key)
+		if header.Get("Retry-After") == "" {
+			t.Errorf("%s: headers = %v, want Retry-After", scheme, header)
 		}
+		wantEqual(t, scheme+": state of the record", g.record().State, "absent")
 		g.counted(unreached, 503)
 	}
 }
@@ -365,8 +379,10 @@ func TestUnknownOutcome(t *testing.T) {
 						config.Timeout = 3 * time.Second
 					}
 				})
-				if header, text := g.want(c.status, "POST /", "", user, key); header.Get("Content-Encoding") != "" || !strings.Contains(text, "unknown") {
-					t.Errorf("got %v %s", header, text)
+				header, text := g.want(c.status, "POST /", "", user, key)
+				wantEqual(t, "Content-Encoding", header.Get("Content-Encoding"), "")
+				if !strings.Contains(text, "unknown") {
+					t.Errorf(`body = %s, want it to contain "unknown"`, text)
 				}
 				g.counted(unknown, c.status)
 				g.want(409, "POST /", "", user, key)
@@ -388,9 +404,8 @@ func TestServerErrorReleases(t *testing.T) {
 		time.Sleep(1100 * time.Millisecond) // the middleware suspects a timeout from a second on
 		w.WriteHeader(503)
 	}, nil)
-	if g.want(503, "POST /", "", user, key); g.record().State != "absent" {
-		t.Errorf("the record is %s", g.record().State)
-	}
+	g.want(503, "POST /", "", user, key)
+	wantEqual(t, "state of the record", g.record().State, "absent")
 }
 
 func TestStreams(t *testing.T) {
@@ -425,21 +440,21 @@ func TestStreams(t *testing.T) {
 					g.want(409, "POST /", "", headers...)
 					close(goOn)
 					g.counted(ran, 200)
-					if _, text := g.want(200, "POST /", "", headers...); text != "one\ntwo\n" {
-						t.Errorf("got %q", text)
-					}
+					_, text := g.want(200, "POST /", "", headers...)
+					wantEqual(t, "body of the retry", text, "one\ntwo\n")
 					return
 				}
 				close(goOn)
 				switch rest, err := io.ReadAll(body); {
 				case end == "service breaks" && err != nil:
 					g.want(409, "POST /", "", headers...)
-				case end == "service breaks" || err != nil || string(rest) != "two\n":
-					t.Errorf("got %q (%v)", rest, err)
+				case end == "service breaks":
+					t.Errorf("the stream ended with %q and no error, want an error", rest)
+				case err != nil || string(rest) != "two\n":
+					t.Errorf("rest of the stream = %q (%v), want %q and no error", rest, err, "two\n")
 				default:
-					if _, text := g.want(200, "POST /", "", headers...); text != "one\ntwo\n" {
-						t.Errorf("got %q", text)
-					}
+					_, text := g.want(200, "POST /", "", headers...)
+					wantEqual(t, "body of the retry", text, "one\ntwo\n")
 				}
 			})
 		}
@@ -458,7 +473,7 @@ func TestWebSocket(t *testing.T) {
 	res, echo := response(conn), make([]byte, 4)
 	io.WriteString(conn, "ping")
 	if _, err := io.ReadFull(conn, echo); res.StatusCode != 101 || string(echo) != "ping" {
-		t.Errorf("got %s, %q (%v)", res.Status, echo, err)
+		t.Errorf(`got %s and %q (%v), want 101 and "ping"`, res.Status, echo, err)
 	}
 	conn.Close()
 	g.counted(passed, 101)
@@ -495,14 +510,14 @@ func TestFailOpen(t *testing.T) {
 			if c.status == 503 {
 				g.counted(refused, 503)
 				g.want(200, "POST /", "") // needs no cluster
-				if g.wantRuns(1); header.Get("Retry-After") == "" {
-					t.Errorf("got %v", header)
+				g.wantRuns(1)
+				if header.Get("Retry-After") == "" {
+					t.Errorf("headers = %v, want Retry-After", header)
 				}
 				return
 			}
-			if g.counted(unprotected, 200); text != "paid k []" {
-				t.Errorf("the service got %s", text)
-			}
+			g.counted(unprotected, 200)
+			wantEqual(t, "body, key and fence at the service", text, "paid k []")
 			g.want(400, "POST /", "paid", key)
 			g.want(502, "POST /close", "", user, key)
 			g.wantRuns(2)
@@ -522,12 +537,14 @@ func TestDrain(t *testing.T) {
 		}
 		before := g.page("/readyz")
 		g.stop()
-		if ready, health := g.page("/readyz"), g.page("/healthz"); before[:3] != "200" || ready[:3] != "503" || health[:3] != "200" {
-			t.Errorf("got %q, then %q and %q", before, ready, health)
-		}
+		wantEqual(t, "status of /readyz before the drain", before[:3], "200")
+		wantEqual(t, "status of /readyz during the drain", g.page("/readyz")[:3], "503")
+		wantEqual(t, "status of /healthz during the drain", g.page("/healthz")[:3], "200")
 		close(goOn)
-		if <-g.stopped; g.record().State != "completed" || !callerLeaves && response(conn).StatusCode != 200 {
-			t.Errorf("the request was cut off; its record is %s", g.record().State)
+		<-g.stopped
+		wantEqual(t, "state of the record after the drain", g.record().State, "completed")
+		if !callerLeaves {
+			wantEqual(t, "status of the drained request", response(conn).StatusCode, 200)
 		}
 	}
 }
@@ -541,6 +558,6 @@ func TestDrainEnds(t *testing.T) {
 	body := response(g.send("GET /", "")).Body
 	g.stop()
 	if _, err := io.ReadAll(body); err != io.ErrUnexpectedEOF {
-		t.Errorf("the endless stream ended with %v", err)
+		t.Errorf("the endless stream ended with %v, want %v", err, io.ErrUnexpectedEOF)
 	}
 }

@@ -16,28 +16,35 @@ import (
 
 const (
 	headerTimeout = 30 * time.Second
-	// idleTimeout outlasts that of common load balancers, so that they close an idle connection first.
+	// idleTimeout is longer than the idle timeout of common load balancers, so that the load balancer closes an idle
+	// connection first.
 	idleTimeout = 11 * time.Minute
 )
 
-// Serve serves callers until ctx ends, and then drains: it waits for requests, and for the saves that go on in the background.
-// Unless metrics is nil, it serves health and metrics there.
+// Serve serves requests on the listener `callers` until ctx ends. It then drains: it waits for running requests, and for the
+// Syllecta client, which may still be retrying to save responses in the background. If the listener `metrics` is not nil,
+// Serve serves health checks and metrics on it.
 func (p *Proxy) Serve(ctx context.Context, callers, metrics net.Listener) error {
 	log := p.config.Logger
 	failed := make(chan error, 2)
 	start := func(l net.Listener, h http.Handler) *http.Server {
 		s := &http.Server{
-			Handler: h, ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelWarn),
+			Handler:           h,
+			ReadHeaderTimeout: headerTimeout,
+			IdleTimeout:       idleTimeout,
+			ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelWarn),
 		}
 		go func() { failed <- fmt.Errorf("serving %s: %w", l.Addr(), s.Serve(l)) }()
 		return s
 	}
+
 	defer p.transport.CloseIdleConnections()
 	server := start(callers, p)
 	defer server.Close()
 	log.Info("proxy is listening", "address", callers.Addr().String(), "upstream", p.config.Upstream.String(), "scope", p.config.Scope)
 	if metrics != nil {
-		defer start(metrics, p.health(ctx)).Close()
+		metricsServer := start(metrics, p.health(ctx))
+		defer metricsServer.Close()
 		log.Info("serving health and metrics", "address", metrics.Addr().String())
 	}
 	select {
@@ -60,10 +67,16 @@ func (p *Proxy) Serve(ctx context.Context, callers, metrics net.Listener) error 
 	return err
 }
 
-// health asks neither cluster nor service: their failure would take all proxies out of a load balancer at once.
+// health returns the handler for metrics and health checks. The checks contact neither the cluster nor the upstream service.
+// Otherwise, an outage of either would take all proxies out of a load balancer at once.
 func (p *Proxy) health(serving context.Context) http.Handler {
 	registry := prometheus.NewRegistry()
-	registry.MustRegister(p.requests, p.inFlight, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	registry.MustRegister(
+		p.requests,
+		p.inFlight,
+		collectors.NewGoCollector(),
+		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
+	)
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
