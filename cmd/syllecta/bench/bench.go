@@ -1,8 +1,8 @@
 // Package bench puts load on a cluster and measures its responses. `syllecta bench` is its command line.
 //
-// A run has many connections, each with one request at a time. A script chooses the requests of a connection, a pace says when
-// they are due, and stats count the responses. The requests go to the leader, over an HTTP client of bench's own: the load
-// must not take the CPU time that the nodes on the same machine need.
+// A run has many connections, each with one request at a time. The type script chooses the requests of a connection, the type pace
+// says when they are due, and the type stats counts the responses. The requests go to the leader. bench has a minimal HTTP client
+// of its own, so that generating the load does not take CPU time away from nodes on the same machine.
 package bench
 
 import (
@@ -40,10 +40,10 @@ var Scenarios = []string{
 }
 
 const (
-	// defaultLife is how long the records outlive a run by default. minLife is the least: keys that were completed before the
-	// measurement must outlive it.
-	defaultLife = 5 * time.Minute
-	minLife     = time.Minute
+	// defaultRetention is how long the records outlive a run by default. They must outlive it by at least minRetention,
+	// because keys that were completed before the measurement must still exist at its end.
+	defaultRetention = 5 * time.Minute
+	minRetention     = time.Minute
 
 	defaultKeptKeys = 10_000
 	defaultHotKeys  = 16
@@ -54,22 +54,22 @@ const (
 	maxKeys        = 10_000_000
 	maxBatchSize   = 256
 	maxTimeout     = 5 * time.Minute
-	minBodyBytes   = 2 // a string of JSON
+	minBodyBytes   = 2 // the quotes of an empty JSON string
 )
 
 // Options describe the load. Each is a flag of `syllecta bench`.
 type Options struct {
 	Scenario    string // one of Scenarios
 	Connections int
-	Rate        float64 // requests per second; 0 for a closed loop
+	Rate        float64 // requests per second; with 0, a connection sends again as soon as it has a response
 	Duration    time.Duration
 	WarmUp      time.Duration
 	Timeout     time.Duration // of one request
 	KeyBytes    int
 	BodyBytes   int
-	Keys        int // completed ones, or hot ones; 0 for the scenario's default
+	Keys        int // how many keys the scenario replays or contends for; 0 for its default
 	BatchSize   int
-	TTLSeconds  int64 // 0 for the time of the run and defaultLife
+	TTLSeconds  int64 // 0 for the duration of the run plus defaultRetention
 	Scope       string
 }
 
@@ -78,9 +78,11 @@ func (o *Options) Check() error {
 	if !slices.Contains(Scenarios, o.Scenario) {
 		return fmt.Errorf("scenario %q is not known; it must be one of %s", o.Scenario, strings.Join(Scenarios, ", "))
 	}
+
 	o.Keys = cmp.Or(o.Keys, o.defaultKeys())
 	run := int64(math.Ceil((o.WarmUp + o.Duration).Seconds()))
-	o.TTLSeconds = cmp.Or(o.TTLSeconds, run+int64(defaultLife/time.Second))
+	o.TTLSeconds = cmp.Or(o.TTLSeconds, run+int64(defaultRetention/time.Second))
+
 	return cmp.Or(
 		within("--connections", o.Connections, 1, maxConnections),
 		within("--rate", o.Rate, 0, maxRate),
@@ -91,7 +93,7 @@ func (o *Options) Check() error {
 		within("--body-bytes", o.BodyBytes, minBodyBytes, fsm.MaxBodyBytes),
 		within("--keys", o.Keys, 1, maxKeys),
 		within("--batch-size", o.BatchSize, 1, maxBatchSize),
-		within("--ttl-seconds", o.TTLSeconds, run+int64(minLife/time.Second), fsm.MaxTTLMs/1000),
+		within("--ttl-seconds", o.TTLSeconds, run+int64(minRetention/time.Second), fsm.MaxTTLMs/1000),
 		within("--scope: its length", len(o.Scope), 1, fsm.MaxScopeBytes),
 	)
 }
@@ -104,15 +106,15 @@ func (o *Options) defaultKeys() int {
 }
 
 func within[T cmp.Ordered](name string, v, least, most T) error {
-	if v >= least && v <= most { // NaN is not
+	if v >= least && v <= most { // This is false for NaN.
 		return nil
 	}
 	return fmt.Errorf("%s: %v is not allowed; it must be from %v to %v", name, v, least, most)
 }
 
-// Cluster is where the load goes.
+// Cluster describes the cluster that receives the load.
 type Cluster struct {
-	// Servers are the URLs of members. Only they, and the members that Admin lists, get the API key.
+	// Servers are the URLs of members. The API key is sent only to these, and to the members that Admin lists.
 	Servers []*url.URL
 	// APIKey may be empty if there is an Admin. Run then creates a key, and revokes it at the end.
 	APIKey string
@@ -121,12 +123,13 @@ type Cluster struct {
 	TLS   *tls.Config
 }
 
-// Progress is told that a phase of a run begins, and how long it takes, or 0 if that is unknown. counts returns the requests so
-// far. Run calls finish at the end of the phase.
+// Progress is called when a phase of a run begins. total is the duration of the phase, or 0 if that is unknown. The function
+// `counts` returns the numbers of requests so far. At the end of the phase, [Run] calls the returned function `finish`.
 type Progress func(phase string, total time.Duration, counts func() (answered, failed int64)) (finish func())
 
-// Run puts the load on a cluster and measures it. The options must have passed Check. If ctx ends during the measurement, the
-// result is what was measured until then. There may be both a result and an error: that the API key could not be revoked.
+// Run puts the load on a cluster and measures it. The options must have passed Check. If ctx ends during the measurement,
+// the result covers the time until then. Run returns both a result and an error if it could not revoke the API key that it
+// created.
 func Run(ctx context.Context, c Cluster, o Options, progress Progress) (*Result, error) {
 	if c.APIKey != "" {
 		return measure(ctx, c, o, progress)
@@ -142,15 +145,19 @@ func Run(ctx context.Context, c Cluster, o Options, progress Progress) (*Result,
 
 const (
 	benchTenant = "bench"
-	// maxTenants bounds the search for a tenant that has room for another key: revoked ones count.
+	// maxTenants is how many tenants createKey tries, to find one that has not reached its limit of API keys. Earlier runs
+	// use up that limit, because revoked keys count towards it.
 	maxTenants = 100
-	// revokeTimeout bounds the revoking of the key, also after an interruption.
+	// revokeTimeout limits the request that revokes the key. That request is sent even after an interruption.
 	revokeTimeout = 10 * time.Second
 )
 
-// createKey creates an API key for the tenant bench. If that has reached its limit of keys, it takes bench-2 and so on.
+// createKey creates an API key for the tenant "bench". If that tenant has reached its limit of keys, it tries bench-2, and
+// so on.
 func createKey(ctx context.Context, c *client.Client) (tenant string, key *types.Key, err error) {
-	if _, err = c.Cluster(ctx); err != nil { // it finds a server that responds
+	// The client moves on to the next server if one fails, but it repeats only requests that cannot take effect twice. So
+	// send a read first, which lets it find a server that responds before it sends the writes below.
+	if _, err = c.Cluster(ctx); err != nil {
 		return "", nil, err
 	}
 	for i := 1; i <= maxTenants; i++ {
@@ -179,12 +186,13 @@ func revokeKey(ctx context.Context, tenant *client.Client, id string) error {
 	return nil
 }
 
-// run is one measurement of a cluster, with the connections that stay open from its preparation to its end.
+// run is one measurement of a cluster. Its connections stay open from the preparation of the keys to the end of the
+// measurement.
 type run struct {
 	workload    *workload
 	leadership  *leadership
 	connections []*connection
-	nodes       []*endpoint // whose metrics show the cost of the load
+	nodes       []*endpoint // the nodes whose metrics show the cost of the load
 	progress    Progress
 }
 
@@ -201,6 +209,7 @@ func measure(ctx context.Context, c Cluster, o Options, progress Progress) (*Res
 	if err := r.leadership.start(ctx); err != nil {
 		return nil, err
 	}
+
 	for i := range o.Connections {
 		r.connections = append(r.connections, &connection{
 			leadership: r.leadership, tls: c.TLS, key: c.APIKey, timeout: o.Timeout, script: w.script(i),
@@ -211,6 +220,7 @@ func measure(ctx context.Context, c Cluster, o Options, progress Progress) (*Res
 			c.hangUp()
 		}
 	}()
+
 	if err := r.prepare(ctx); err != nil {
 		return nil, err
 	}
@@ -225,14 +235,18 @@ func measure(ctx context.Context, c Cluster, o Options, progress Progress) (*Res
 	return r.measurePhase(ctx, o)
 }
 
-// measurePhase puts on the load that counts, and finds out what it costs.
+// measurePhase runs the measured phase, and records the CPU time and memory that it costs.
 func (r *run) measurePhase(ctx context.Context, o Options) (*Result, error) {
 	l := r.leadership
-	changes, before, own := l.changes.Load(), l.usage(ctx, r.nodes), ownCPU()
+	changes := l.changes.Load()
+	before := l.usage(ctx, r.nodes)
+	own := ownCPU()
+
 	m, err := r.phase(ctx, "measuring", o.Duration)
 	if err != nil {
 		return nil, err
 	}
+
 	m.generatorCPU = ownCPU() - own
 	m.servers = before.until(l.usage(context.WithoutCancel(ctx), r.nodes))
 	m.servers.asked = len(r.nodes)
@@ -241,13 +255,14 @@ func (r *run) measurePhase(ctx context.Context, o Options) (*Result, error) {
 	return m.result(o), nil
 }
 
-// phase puts the load on the cluster for a while.
+// phase opens all connections, and then puts the load on the cluster for the duration d.
 func (r *run) phase(ctx context.Context, name string, d time.Duration) (*measurement, error) {
 	timer, err := newExactTimer(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer timer.close()
+
 	counts := &shardedStats{}
 	start := make(chan struct{})
 	var p pace
@@ -255,13 +270,15 @@ func (r *run) phase(ctx context.Context, name string, d time.Duration) (*measure
 	connected.Add(len(r.connections))
 	for i, c := range r.connections {
 		done.Go(func() {
-			_ = c.connect(ctx, time.Now()) // it is tried again, and an error then counted
+			// Ignore the error: the first request connects again, and is counted as failed if it cannot connect either.
+			_ = c.connect(ctx, time.Now())
 			connected.Done()
 			<-start
 			c.work(ctx, p, counts.of(i))
 		})
 	}
 	connected.Wait()
+
 	began := time.Now()
 	p = r.pace(ctx, began, d, timer)
 	finish := r.progress(name, d, counts.progress)
@@ -269,8 +286,10 @@ func (r *run) phase(ctx context.Context, name string, d time.Duration) (*measure
 	done.Wait()
 	elapsed := time.Since(began)
 	finish()
+
 	if ctx.Err() == nil {
-		elapsed = max(elapsed, d) // in an open loop the last request may be due before the end
+		// At a fixed rate, the last request may be due before the end of the phase, so the connections may finish early.
+		elapsed = max(elapsed, d)
 	}
 	unsent, err := p.end()
 	return &measurement{stats: counts.total(), elapsed: elapsed, unsent: unsent}, err
@@ -285,7 +304,7 @@ func (r *run) pace(ctx context.Context, start time.Time, d time.Duration, timer 
 	return &closedLoop{ctx: ctx, until: start.Add(d)}
 }
 
-// prepare completes and locks keys, as the scenario needs them.
+// prepare creates the completed keys and the locked keys that the scenario needs before it starts.
 func (r *run) prepare(ctx context.Context) error {
 	w := r.workload
 	if s := w.options.Scenario; s != scenarioReplay && s != scenarioMixed {
@@ -305,19 +324,25 @@ func (r *run) prepare(ctx context.Context) error {
 	return nil
 }
 
-// each sends a request for every key up to a number, on all connections.
+// each sends one request for each key number from 0 to keys-1. The connections share the work.
 func (r *run) each(ctx context.Context, keys int, call callKind, newBody func() *requestBody) error {
 	var next, stored atomic.Int64
-	defer r.progress("preparing", 0, func() (int64, int64) { return stored.Load(), 0 })()
+	finish := r.progress("preparing", 0, func() (int64, int64) { return stored.Load(), 0 })
+	defer finish()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+
 	var done sync.WaitGroup
 	for _, c := range r.connections[:min(len(r.connections), keys)] {
 		done.Go(func() {
 			b := newBody()
-			for n := next.Add(1) - 1; n < int64(keys) && ctx.Err() == nil; n = next.Add(1) - 1 {
+			for {
+				n := next.Add(1) - 1
+				if n >= int64(keys) || ctx.Err() != nil {
+					return
+				}
 				b.setKey(0, uint64(n))
-				if err := c.insist(ctx, call, b.text); err != nil {
+				if err := c.retry(ctx, call, b.text); err != nil {
 					cancel(err)
 					return
 				}
@@ -329,11 +354,11 @@ func (r *run) each(ctx context.Context, keys int, call callKind, newBody func() 
 	return context.Cause(ctx)
 }
 
-// ownCPU is the processor time that this process has used.
+// ownCPU returns the CPU time that this process has used.
 func ownCPU() time.Duration {
 	var usage syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
-		return 0 // the arguments are good, so that this does not happen
+		return 0 // Getrusage does not fail with valid arguments.
 	}
 	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }

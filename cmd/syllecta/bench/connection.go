@@ -18,10 +18,11 @@ import (
 	"github.com/syllecta/syllecta/internal/ctxtime"
 )
 
-// errorRest is how long a connection waits after an error. It protects a cluster without a leader from a flood of requests.
-const errorRest = 20 * time.Millisecond
+// errorBackoff is how long a connection waits after an error. It protects a cluster without a leader from a flood of
+// requests.
+const errorBackoff = 20 * time.Millisecond
 
-// Kinds of errors beside the codes of the API.
+// The kinds of errors that bench counts in addition to the API's problem codes.
 const (
 	kindConnection    = "connection" // refused, reset or closed
 	kindTimeout       = "timeout"
@@ -32,15 +33,16 @@ const (
 	codeNoLeader = "no_leader"
 )
 
-// connection sends the requests of one script to the leader, one at a time.
+// connection sends requests to the leader, one at a time. Its script decides which request comes next. Only one goroutine at
+// a time may use a connection.
 type connection struct {
 	leadership *leadership
 	tls        *tls.Config
 	key        string
 	timeout    time.Duration // of one request
 	script     script
-	wire       *wire // nil until there is one
-	at         *endpoint
+	wire       *wire     // nil while not connected
+	at         *endpoint // the node that was dialled last
 }
 
 func (c *connection) hangUp() {
@@ -50,12 +52,14 @@ func (c *connection) hangUp() {
 	}
 }
 
-// connect opens a wire to the leader, unless there is one that the leader cannot have closed for being idle.
+// connect opens a wire (a keep-alive HTTP connection) to the leader. It keeps the current wire if that wire leads to the
+// leader, and was used so recently that the leader cannot have closed it for being idle.
 func (c *connection) connect(ctx context.Context, now time.Time) error {
 	leader := c.leadership.leader.Load()
 	if c.wire != nil && c.at == leader && now.Sub(c.wire.armed) < maxWireIdle {
 		return nil
 	}
+
 	c.hangUp()
 	c.at = leader
 	w, err := dialWire(ctx, leader, c.tls, c.key, c.timeout)
@@ -102,9 +106,10 @@ func (c *connection) send(ctx context.Context, call callKind, body []byte) (wire
 	return wireReply{}, errRedirectLoop
 }
 
-// work sends the requests of the script for as long as requests are due.
+// work sends the script's requests at the times that p sets, until p has no more requests to schedule.
 func (c *connection) work(ctx context.Context, p pace, s *stats) {
-	for now := time.Now(); ; {
+	now := time.Now()
+	for {
 		due, ok := p.next(now)
 		if !ok {
 			return
@@ -119,41 +124,44 @@ func (c *connection) work(ctx context.Context, p pace, s *stats) {
 		}
 		kind := errorKind(err)
 		s.fail(kind)
-		c.rest(ctx, kind)
+		c.backOff(ctx, kind)
 		now = time.Now()
 	}
 }
 
 const maxPrepareAttempts = 100
 
-// lasting are the kinds of errors that another attempt cannot mend.
-var lasting = []string{"invalid_field", "unknown_field", "body_too_large", "invalid_api_key", "usage_limit_exceeded", kindUnknownLeader}
+// permanentErrors are the kinds of errors that another attempt would get, too.
+var permanentErrors = []string{
+	"invalid_field", "unknown_field", "body_too_large", "invalid_api_key", "usage_limit_exceeded", kindUnknownLeader,
+}
 
-// insist repeats a request until it succeeds, fails for good, or has had maxPrepareAttempts.
-func (c *connection) insist(ctx context.Context, call callKind, body []byte) error {
+// retry repeats a request until it succeeds, fails with a permanent error, or has had maxPrepareAttempts.
+func (c *connection) retry(ctx context.Context, call callKind, body []byte) error {
 	for attempt := 1; ; attempt++ {
 		_, _, err := c.ask(ctx, call, body)
 		if err == nil {
 			return nil
 		}
 		kind := errorKind(err)
-		if attempt == maxPrepareAttempts || slices.Contains(lasting, kind) || ctx.Err() != nil {
+		if attempt == maxPrepareAttempts || slices.Contains(permanentErrors, kind) || ctx.Err() != nil {
 			return err
 		}
-		c.rest(ctx, kind)
+		c.backOff(ctx, kind)
 	}
 }
 
-// rest waits a little after an error. If the leader has probably changed, it looks for the new one.
-func (c *connection) rest(ctx context.Context, kind string) {
-	ctxtime.Sleep(ctx, errorRest)
+// backOff waits briefly after an error. If the error suggests that the leader has changed, it looks for the new one.
+func (c *connection) backOff(ctx context.Context, kind string) {
+	ctxtime.Sleep(ctx, errorBackoff)
 	switch kind {
 	case kindConnection, kindTimeout, codeNoLeader:
 		c.leadership.lost(ctx, c.at)
 	}
 }
 
-// errorKind returns the code of a problem, http_STATUS for other error responses, or why there is no response.
+// errorKind returns the code of a problem, http_STATUS for any other error response, or the reason why no valid response
+// came.
 func errorKind(err error) string {
 	var refused *client.Error
 	var timeout net.Error
@@ -177,7 +185,8 @@ func errorKind(err error) string {
 
 const (
 	wireBufferBytes = 16 << 10
-	// wireRearm is how old a connection's deadline may be before it is set anew. Setting it costs a tenth of a request.
+	// wireRearm is the minimum time between two updates of a connection's deadline. The deadline is not updated for every
+	// request, because an update costs a tenth as much as a request.
 	wireRearm = time.Second
 	// maxWireIdle is how long a connection may be idle and still be used again.
 	maxWireIdle = 30 * time.Second
@@ -195,33 +204,33 @@ var errMalformed = errors.New("the response is malformed")
 type wire struct {
 	conn    net.Conn
 	in      *bufio.Reader
-	heads   [callKinds][]byte // the first lines and headers, for bodies of the length below
-	lengths [callKinds]int
+	heads   [callKinds][]byte // the cached request line and headers for each kind of request
+	lengths [callKinds]int    // the Content-Length in each of heads
 	host    string
 	key     string
 	timeout time.Duration
 	armed   time.Time // when the deadline was set
 	request []byte
-	large   []byte // replies that do not fit the reader's buffer
+	large   []byte // holds response bodies that are too large for the reader `in`
 }
 
 // wireReply is a response. Its bytes are valid until the next request.
 type wireReply struct {
 	status   int
 	location string
-	closing  bool
+	closing  bool // the response has "Connection: close"
 	body     []byte
 }
 
-// dialWire connects to a node; a nil roots is plain HTTP.
-func dialWire(ctx context.Context, to *endpoint, roots *tls.Config, key string, timeout time.Duration) (*wire, error) {
+// dialWire connects to a node. config is used only if the node's URL is https.
+func dialWire(ctx context.Context, to *endpoint, config *tls.Config, key string, timeout time.Duration) (*wire, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	plain := &net.Dialer{}
 	var conn net.Conn
 	var err error
 	if to.url.Scheme == "https" {
-		conn, err = (&tls.Dialer{NetDialer: plain, Config: roots}).DialContext(ctx, "tcp", to.address)
+		conn, err = (&tls.Dialer{NetDialer: plain, Config: config}).DialContext(ctx, "tcp", to.address)
 	} else {
 		conn, err = plain.DialContext(ctx, "tcp", to.address)
 	}
@@ -254,14 +263,16 @@ func (w *wire) do(call callKind, body []byte, now time.Time) (wireReply, error) 
 			return wireReply{}, err
 		}
 	}
-	w.request = append(append(w.request[:0], w.head(call, len(body))...), body...)
+	w.request = append(w.request[:0], w.head(call, len(body))...)
+	w.request = append(w.request, body...)
 	if _, err := w.conn.Write(w.request); err != nil {
 		return wireReply{}, err
 	}
 	return w.read()
 }
 
-// arm sets the deadline for the requests of the next wireRearm.
+// arm sets the connection's deadline. The deadline is late enough that every request which starts within wireRearm from now
+// gets the full timeout.
 func (w *wire) arm(now time.Time) error {
 	w.armed = now
 	return w.conn.SetDeadline(now.Add(w.timeout + wireRearm))
@@ -277,6 +288,7 @@ func (w *wire) read() (r wireReply, err error) {
 	if r.status, err = strconv.Atoi(string(code)); err != nil || string(version) != "HTTP/1.1" {
 		return r, fmt.Errorf("%w: status line %.40q", errMalformed, line)
 	}
+
 	length, err := w.headers(&r)
 	if err != nil {
 		return r, err
@@ -288,7 +300,7 @@ func (w *wire) read() (r wireReply, err error) {
 	return r, err
 }
 
-// headers reads up to the empty line and returns the length of the body, or -1 if there is no Content-Length.
+// headers reads the headers of a response into r. It returns the length of the body, or -1 if there is no Content-Length.
 func (w *wire) headers(r *wireReply) (length int, err error) {
 	length = -1
 	for range maxWireHeaderLines {
@@ -296,25 +308,25 @@ func (w *wire) headers(r *wireReply) (length int, err error) {
 		if err != nil || len(line) == 0 {
 			return length, err
 		}
+
 		name, value, _ := bytes.Cut(line, []byte(":"))
-		switch len(name) {
-		case len("Content-Length"):
-			if bytes.EqualFold(name, []byte("Content-Length")) {
-				if length, err = strconv.Atoi(string(bytes.TrimSpace(value))); err != nil {
-					return -1, fmt.Errorf("%w: length %.40q", errMalformed, value)
-				}
+		switch {
+		case isHeader(name, "Content-Length"):
+			if length, err = strconv.Atoi(string(bytes.TrimSpace(value))); err != nil {
+				return -1, fmt.Errorf("%w: length %.40q", errMalformed, value)
 			}
-		case len("Location"):
-			if bytes.EqualFold(name, []byte("Location")) {
-				r.location = string(bytes.TrimSpace(value))
-			}
-		case len("Connection"):
-			if bytes.EqualFold(name, []byte("Connection")) {
-				r.closing = bytes.EqualFold(bytes.TrimSpace(value), []byte("close"))
-			}
+		case isHeader(name, "Location"):
+			r.location = string(bytes.TrimSpace(value))
+		case isHeader(name, "Connection"):
+			r.closing = bytes.EqualFold(bytes.TrimSpace(value), []byte("close"))
 		}
 	}
 	return -1, fmt.Errorf("%w: more than %d lines of headers", errMalformed, maxWireHeaderLines)
+}
+
+// isHeader reports whether a header has the wanted name, in any case. It compares the lengths first, which is cheap.
+func isHeader(name []byte, want string) bool {
+	return len(name) == len(want) && bytes.EqualFold(name, []byte(want))
 }
 
 func (w *wire) line() ([]byte, error) {
@@ -331,7 +343,7 @@ func (w *wire) body(length int) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		_, err = w.in.Discard(length) // the bytes stay until the next read
+		_, err = w.in.Discard(length) // The bytes stay valid until the next read.
 		return body, err
 	}
 	if cap(w.large) < length {

@@ -19,7 +19,7 @@ const (
 	callPut
 	callRelease
 	callBatch
-	callKinds // how many there are
+	callKinds // the number of kinds
 )
 
 func (c callKind) String() string { return [...]string{"claim", "put", "release", "batch"}[c] }
@@ -33,12 +33,13 @@ func (c callKind) line() string {
 type script interface {
 	// next returns the next request. Its body is valid until the following call.
 	next() (callKind, []byte)
-	// answered receives the outcome of the last request from next; answer is the response's body, nil if the request failed.
+	// answered receives the outcome of the request that the method `next` returned last. The parameter `answer` is the
+	// response's body, or nil if the request failed.
 	answered(o outcome, answer []byte)
 }
 
-// Of 100 claims in mixed, the first mixedNew are of new keys, those up to mixedNewKept of completed ones, the rest of locked
-// ones.
+// These constants define the scenario "mixed". Of every 100 claims, mixedNew are for new keys, mixedNewKept-mixedNew are for
+// completed keys, and the rest are for locked keys. heldKeys is the number of locked keys.
 const (
 	mixedNew     = 70
 	mixedNewKept = 95
@@ -53,14 +54,20 @@ func (w *workload) script(connection int) script {
 	switch w.options.Scenario {
 	case scenarioComplete:
 		return &twoStep{
-			first: w.claimBody(freshKey, ""), then: w.putBody(freshKey, tokenField), thenCall: callPut, number: fresh.take,
+			first:    w.claimBody(freshKey, ""),
+			then:     w.putBody(freshKey, tokenField),
+			thenCall: callPut,
+			number:   fresh.take,
 		}
 	case scenarioContend:
-		// A connection that lost a response gets its own lock again, because the owner is the same, and releases it.
+		// A repeated claim with the same owner gets the same lock, so each connection uses a fixed owner. If the response
+		// that grants a lock is lost, the connection gets that lock again with a later claim, and can then release it.
 		owner := fmt.Sprintf(`,"owner":"%s-%d"`, w.space.run, connection)
 		return &twoStep{
-			first: w.claimBody(hotKey, owner), then: w.releaseBody(hotKey), thenCall: callRelease,
-			number: func() uint64 { return rng.Uint64N(uint64(keys)) },
+			first:    w.claimBody(hotKey, owner),
+			then:     w.releaseBody(hotKey),
+			thenCall: callRelease,
+			number:   func() uint64 { return rng.Uint64N(uint64(keys)) },
 		}
 	case scenarioReplay:
 		return &mixture{rng: rng, kept: w.claimBody(keptKey, ""), keptKeys: keys, upToKept: 100}
@@ -76,7 +83,8 @@ func (w *workload) script(connection int) script {
 	}
 }
 
-// counter numbers the new keys of one connection. Connections share no numbers.
+// counter numbers the new keys of one connection. Each connection starts at its own index and steps by the number of
+// connections, so no two use the same number.
 type counter struct{ next, step uint64 }
 
 func (c *counter) take() uint64 {
@@ -85,7 +93,8 @@ func (c *counter) take() uint64 {
 	return n
 }
 
-// mixture claims keys: of 100, upToFresh are new, those from there to upToKept completed, the others held.
+// mixture claims a random mix of keys. For each claim it draws a number from 0 to 99. A number below upToFresh selects a new
+// key. Any other number below upToKept selects a completed key. The remaining numbers select a locked key.
 type mixture struct {
 	rng       *rand.Rand
 	fresh     *requestBody
@@ -98,13 +107,17 @@ type mixture struct {
 }
 
 func (m *mixture) next() (callKind, []byte) {
-	b, number := m.held, uint64(0)
+	var b *requestBody
+	var number uint64
 	switch n := m.rng.IntN(100); {
 	case n < m.upToFresh:
-		b, number = m.fresh, m.numbers.take()
+		b = m.fresh
+		number = m.numbers.take()
 	case n < m.upToKept:
-		b, number = m.kept, m.rng.Uint64N(uint64(m.keptKeys))
+		b = m.kept
+		number = m.rng.Uint64N(uint64(m.keptKeys))
 	default:
+		b = m.held
 		number = m.rng.Uint64N(heldKeys)
 	}
 	b.setKey(0, number)
@@ -113,7 +126,7 @@ func (m *mixture) next() (callKind, []byte) {
 
 func (m *mixture) answered(outcome, []byte) {}
 
-// twoStep claims a key and, if it gets the lock, goes on with it.
+// twoStep claims a key. If the lock is granted, its next request completes or releases that key.
 type twoStep struct {
 	first, then *requestBody
 	thenCall    callKind
@@ -161,7 +174,7 @@ func (b *batches) next() (callKind, []byte) {
 
 func (b *batches) answered(outcome, []byte) {}
 
-// heldFields are those of a claim whose lock outlives the run.
+// heldFields returns the extra JSON fields of a claim whose lock must outlive the run.
 func (o *Options) heldFields() string {
 	return fmt.Sprintf(`,"lockMs":%d`, min(o.TTLSeconds*1000, fsm.MaxLeaseMs))
 }
@@ -169,14 +182,14 @@ func (o *Options) heldFields() string {
 const (
 	// runNameBytes is the length of a run's random name. All its keys begin with the name, so that runs share no key.
 	runNameBytes = 10
-	// minKeyDigits leave room for 10^13 keys of a kind.
+	// minKeyDigits is enough for 10^13 keys of each kind.
 	minKeyDigits = 13
 	minKeyBytes  = runNameBytes + 1 + minKeyDigits
 
-	tokenBytes = 32 // of a lock's token, as text
+	tokenBytes = 32 // the length of a lock's token in JSON
 )
 
-// The kinds of keys of a run, by the letter after its name.
+// The kinds of keys. In a key, the letter of its kind follows the name of the run.
 const (
 	freshKey  = 'n'
 	keptKey   = 'k' // completed before the measurement
@@ -195,7 +208,7 @@ func newKeySpace(keyBytes int) keySpace {
 	return keySpace{run: strings.ToLower(crand.Text()[:runNameBytes]), bytes: keyBytes}
 }
 
-// zero is the key number 0 of a kind.
+// zero returns key number 0 of the given kind.
 func (s keySpace) zero(kind rune) string {
 	prefix := s.run + string(kind)
 	return prefix + strings.Repeat("0", s.bytes-len(prefix))
@@ -204,16 +217,18 @@ func (s keySpace) zero(kind rune) string {
 // requestBody is the JSON of a request, encoded once. Each request only overwrites the key numbers and the token.
 type requestBody struct {
 	text   []byte
-	keys   []int // where the digits of each key begin
-	digits int
-	token  int // where it begins
+	keys   []int // the offset in text of each key's digits
+	digits int   // the number of digits in a key
+	token  int   // the offset in text of the token
 }
 
-// newBody finds the places to overwrite in a text: each key with the number 0 of that kind, and zeroToken if it is there.
+// newBody returns a body that uses `text` as its template. It finds the parts of the template that requests overwrite: each
+// occurrence of key number 0 of the given kind, and zeroToken if the text contains it.
 func newBody(space keySpace, kind rune, text string) *requestBody {
 	b := &requestBody{
-		text: []byte(text), digits: space.bytes - runNameBytes - 1,
-		token: strings.Index(text, `"`+zeroToken+`"`) + 1,
+		text:   []byte(text),
+		digits: space.bytes - runNameBytes - 1,
+		token:  strings.Index(text, `"`+zeroToken+`"`) + 1,
 	}
 	name := []byte(`"` + space.zero(kind) + `"`)
 	for from := 0; ; {
@@ -221,7 +236,7 @@ func newBody(space keySpace, kind rune, text string) *requestBody {
 		if at < 0 {
 			return b
 		}
-		b.keys = append(b.keys, from+at+1+runNameBytes+1)
+		b.keys = append(b.keys, from+at+1+runNameBytes+1) // Skip the quote, the run's name and the letter of the kind.
 		from += at + len(name)
 	}
 }
@@ -266,7 +281,8 @@ func (w *workload) claimBody(kind rune, extra string) *requestBody {
 	return newBody(w.space, kind, w.claim(kind, extra))
 }
 
-// putBody completes a key; extra is as in claim.
+// putBody returns the body of a request that completes a key. The parameter `extra` holds more fields, with a comma before
+// each.
 func (w *workload) putBody(kind rune, extra string) *requestBody {
 	return newBody(w.space, kind, fmt.Sprintf(`{"scope":%s,"key":"%s","ttlSeconds":%d%s,"body":%s}`,
 		w.scope, w.space.zero(kind), w.options.TTLSeconds, extra, w.result))

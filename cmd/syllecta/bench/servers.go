@@ -24,12 +24,13 @@ import (
 )
 
 const (
-	// leaderSearch bounds the search for a leader before the load; leaderProbe bounds the question to one node.
+	// leaderSearch limits how long bench searches for a leader before the load starts. leaderProbe limits one attempt in a
+	// search, in which bench asks all members at once.
 	leaderSearch = 10 * time.Second
 	leaderProbe  = time.Second
-	// leaderRest is the time between two searches for a leader.
-	leaderRest   = 50 * time.Millisecond
-	maxRedirects = 3
+	// leaderBackoff is the time between two searches for a leader.
+	leaderBackoff = 50 * time.Millisecond
+	maxRedirects  = 3
 	// usageTimeout bounds the reading of the nodes' metrics.
 	usageTimeout = 3 * time.Second
 )
@@ -50,35 +51,43 @@ func newEndpoint(u *url.URL) *endpoint {
 	return &endpoint{url: u, address: net.JoinHostPort(u.Hostname(), port)}
 }
 
-// failure is the error of a request without a valid response.
+// failure returns the error for a request that got no valid response.
 func (e *endpoint) failure(err error) *client.Error {
 	return &client.Error{Problem: types.Problem{Title: e.url.Host}, Err: err}
 }
 
-// problem is the error that a response reports.
+// problem returns the error that an error response describes.
 func (e *endpoint) problem(status int, body []byte) *client.Error {
 	err := new(client.Error)
-	if json.Unmarshal(body, &err.Problem) != nil || err.Title == "" && err.Detail == "" {
+	decoded := json.Unmarshal(body, &err.Problem) == nil
+	hasText := err.Title != "" || err.Detail != ""
+	if !decoded || !hasText {
 		err.Title = fmt.Sprintf("%s responded with status %d", e.url.Host, status)
 	}
 	err.Status = status
 	return err
 }
 
-// leadership knows the members and which of them leads. Requests, and so the API key, go only to members.
+// leadership tracks the members of the cluster, and which of them is the leader. Requests carry the API key, so they go only
+// to members.
+//
+// The field `members` does not change after addMembers. All connections read and replace the field `leader` concurrently, and
+// the field `changes` counts the replacements. The mutex `search` allows one search for a leader at a time, and guards
+// nextSearch.
 type leadership struct {
 	members []*endpoint
 	http    *http.Client
 	key     string
 	scope   string
 
-	leader  atomic.Pointer[endpoint]
-	changes atomic.Int64
-	search  sync.Mutex
-	rested  time.Time // guarded by search: before it, looking again is of no use
+	leader     atomic.Pointer[endpoint]
+	changes    atomic.Int64
+	search     sync.Mutex
+	nextSearch time.Time // no new search starts before this time
 }
 
-// ErrUnknownLeader is the error for a leader that may not get the API key, because Cluster does not name it.
+// ErrUnknownLeader means that the leader is not among the members that bench knows through [Cluster]. Bench must not send
+// the API key to such a leader.
 var ErrUnknownLeader = errors.New("the leader is not a known member")
 
 var errRedirectLoop = fmt.Errorf("more than %d redirects", maxRedirects)
@@ -94,7 +103,8 @@ func newLeadership(c Cluster, scope string) *leadership {
 	return l
 }
 
-// addMembers adds the members that the cluster lists, if there is an admin to ask. It returns the nodes whose metrics to read.
+// addMembers adds the members that the cluster lists, unless admin is nil. It returns the nodes whose metrics bench should
+// read.
 func (l *leadership) addMembers(ctx context.Context, admin *client.Client) (nodes []*endpoint, err error) {
 	if admin == nil {
 		return slices.Clone(l.members), nil
@@ -143,7 +153,7 @@ func (l *leadership) target(from *endpoint, location string) (*endpoint, error) 
 	return l.member(to)
 }
 
-// redirected makes the target of a redirect the leader. It must be a member.
+// redirected records the target of a redirect as the leader. It returns an error if the target is not a member.
 func (l *leadership) redirected(from *endpoint, location string) error {
 	m, err := l.target(from, location)
 	if err != nil {
@@ -153,24 +163,26 @@ func (l *leadership) redirected(from *endpoint, location string) error {
 	return nil
 }
 
-// moved makes a member the leader, unless another connection has found a newer one.
+// moved records that leadership has passed from one node to another. It does nothing if another connection has already
+// replaced the old leader.
 func (l *leadership) moved(from, to *endpoint) {
 	if from != to && l.leader.CompareAndSwap(from, to) {
 		l.changes.Add(1)
 	}
 }
 
-// lost searches for a leader after the last one stopped responding or leading. Concurrent callers share one search.
+// lost searches for a new leader. The parameter last is the previous leader, which has stopped responding or leading.
+// Concurrent callers share one search.
 func (l *leadership) lost(ctx context.Context, last *endpoint) {
 	l.search.Lock()
 	defer l.search.Unlock()
-	if l.leader.Load() != last || time.Now().Before(l.rested) {
+	if l.leader.Load() != last || time.Now().Before(l.nextSearch) {
 		return
 	}
 	if found, err := l.find(ctx); err == nil {
 		l.moved(last, found)
 	}
-	l.rested = time.Now().Add(leaderRest)
+	l.nextSearch = time.Now().Add(leaderBackoff)
 }
 
 // find asks all members at the same time, and returns the first leader that one of them names.
@@ -190,7 +202,7 @@ func (l *leadership) find(ctx context.Context) (*endpoint, error) {
 	}
 	var found *endpoint
 	var errs []error
-	for range l.members { // all are waited for
+	for range l.members { // Wait for every probe, even after a leader is found.
 		switch a := <-answers; {
 		case a.err != nil:
 			errs = append(errs, a.err)
@@ -207,21 +219,22 @@ func (l *leadership) find(ctx context.Context) (*endpoint, error) {
 
 // start finds the leader before the load.
 func (l *leadership) start(ctx context.Context) error {
-	for deadline := time.Now().Add(leaderSearch); ; {
+	deadline := time.Now().Add(leaderSearch)
+	for {
 		found, err := l.find(ctx)
 		if err == nil {
 			l.leader.Store(found)
 			return nil
 		}
-		if isLasting(err) || time.Now().After(deadline) || !ctxtime.Sleep(ctx, leaderRest) {
+		if isPermanent(err) || time.Now().After(deadline) || !ctxtime.Sleep(ctx, leaderBackoff) {
 			return fmt.Errorf("looking for the leader: %w", err)
 		}
 	}
 }
 
-// isLasting reports whether another search would fail, too: a node rejects the key, its certificate is not trusted, or the leader
-// may not get the key.
-func isLasting(err error) bool {
+// isPermanent reports whether another search would fail, too. That is so if a node rejects the API key, if its certificate
+// is not trusted, or if the leader is not a known member.
+func isPermanent(err error) bool {
 	var refused *client.Error
 	if errors.As(err, &refused) && (refused.Status == http.StatusUnauthorized || refused.Status == http.StatusForbidden) {
 		return true
@@ -230,7 +243,7 @@ func isLasting(err error) bool {
 	return errors.Is(err, ErrUnknownLeader) || errors.As(err, &untrusted)
 }
 
-// probe asks a node who leads. It reads a record, which only a leader does.
+// probe asks a node who the leader is. It sends a read of a record, which the leader serves and a follower redirects.
 func (l *leadership) probe(ctx context.Context, e *endpoint) (*endpoint, error) {
 	query := url.Values{"scope": {l.scope}, "key": {"leader"}}.Encode()
 	resp, err := l.get(ctx, e, "/v1/record?"+query)
@@ -251,7 +264,7 @@ func (l *leadership) probe(ctx context.Context, e *endpoint) (*endpoint, error) 
 	return nil, e.problem(resp.StatusCode, body)
 }
 
-// get sends a request outside the load.
+// get sends a GET request that is not part of the measured load.
 func (l *leadership) get(ctx context.Context, e *endpoint, path string) (*http.Response, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, e.String()+path, nil)
 	if err != nil {
@@ -267,15 +280,15 @@ func (l *leadership) get(ctx context.Context, e *endpoint, path string) (*http.R
 
 // processUsage is the usage of a node's process, from its metrics.
 type processUsage struct {
-	started    float64 // Unix time, which tells whether it is still the same process
+	started    float64 // the Unix time of the process's start, which reveals a restart
 	cpuSeconds float64
 	rssBytes   float64
 }
 
-// serverUsage is the usage of the nodes that responded.
+// serverUsage holds the CPU and memory usage of each node that responded.
 type serverUsage map[*endpoint]processUsage
 
-// usage asks all nodes at the same time.
+// usage reads the metrics of all nodes concurrently.
 func (l *leadership) usage(ctx context.Context, nodes []*endpoint) serverUsage {
 	ctx, cancel := context.WithTimeout(ctx, usageTimeout)
 	defer cancel()
@@ -286,7 +299,7 @@ func (l *leadership) usage(ctx context.Context, nodes []*endpoint) serverUsage {
 		asked.Go(func() {
 			u, err := l.usageOf(ctx, node)
 			if err != nil {
-				return // the result says how many nodes it covers
+				return // Leave this node out. The result says how many nodes it covers.
 			}
 			mu.Lock()
 			defer mu.Unlock()
@@ -309,7 +322,7 @@ func (l *leadership) usageOf(ctx context.Context, node *endpoint) (processUsage,
 	return parseUsage(io.LimitReader(resp.Body, maxWireBody))
 }
 
-// parseUsage finds the three metrics of the process in a page of them; they have no labels.
+// parseUsage reads the three process metrics from a page of Prometheus metrics. These metrics have no labels.
 func parseUsage(page io.Reader) (u processUsage, err error) {
 	wanted := map[string]*float64{
 		"process_start_time_seconds":    &u.started,
@@ -334,19 +347,20 @@ func parseUsage(page io.Reader) (u processUsage, err error) {
 	return u, lines.Err()
 }
 
-// serverCost is the cost of a load on the nodes whose process ran from its beginning to its end.
+// serverCost is the cost of a load on the nodes. It covers only nodes that did not restart during the load.
 type serverCost struct {
 	asked       int           // nodes that were asked
-	nodes       int           // nodes that responded
-	cpu         time.Duration // of all of them together
-	maxRSSBytes int64         // of the largest
+	nodes       int           // nodes that are covered
+	cpu         time.Duration // the sum over those nodes
+	maxRSSBytes int64         // the maximum over those nodes
 }
 
+// until returns the cost that arose between two readings of the nodes' usage.
 func (before serverUsage) until(after serverUsage) (cost serverCost) {
 	for node, b := range before {
-		a, there := after[node]
-		if !there || a.started != b.started {
-			continue // it was started again, and its count with it
+		a, responded := after[node]
+		if !responded || a.started != b.started {
+			continue // The second reading is missing, or a restart has reset the node's CPU counter.
 		}
 		cost.nodes++
 		cost.cpu += time.Duration((a.cpuSeconds - b.cpuSeconds) * float64(time.Second))

@@ -21,11 +21,11 @@ const (
 	outcomeInProgress                // another client holds the lock
 	outcomeSaved                     // by a PUT
 	outcomeReleased
-	outcomeBatch // many, see countBatch
+	outcomeBatch // one outcome for each claim; see countBatch
 	outcomeKinds
 )
 
-// The beginnings of responses. Their fields always come in this order.
+// The prefixes by which responses are recognised. A node always writes the fields in this order.
 var (
 	lockedResponse     = []byte(`{"cached":false,"locked":true`)
 	inProgressResponse = []byte(`{"cached":false,"locked":false`)
@@ -57,25 +57,28 @@ func outcomeOf(call callKind, answer []byte) outcome {
 }
 
 const (
-	// maxLatency is the largest latency that the histograms resolve; latencyDigits is their precision.
+	// maxLatency is the largest latency that the histograms can record. latencyDigits is their precision in significant
+	// digits.
 	maxLatency    = time.Hour
 	latencyDigits = 3
-	// maxErrorKinds bounds the kinds of errors that are counted separately, because servers choose their names.
+	// maxErrorKinds limits how many kinds of errors are counted separately. The limit is needed because the names of the
+	// kinds come from the servers.
 	maxErrorKinds = 64
 	otherErrors   = "other"
 )
 
-// stats counts requests and measures their latencies. Several connections share one.
+// stats counts requests and measures their latencies. Several connections share one stats, and mu guards all of its fields.
+// After the last request, the fields are read without mu.
 type stats struct {
 	mu        sync.Mutex
 	latencies [callKinds]*hdrhistogram.Histogram // in microseconds, nil for calls that were not made
 	outcomes  [outcomeKinds]int64
 	answered  int64
-	failed    int64 // requests; those of batches are counted by the claim in errors
+	failed    int64 // whole requests; a refused claim within a batch counts only in errors
 	errors    map[string]int64
 }
 
-// answer counts a request with a successful response, which is answer.
+// answer counts a request that has succeeded. The parameter answer is the body of its response.
 func (s *stats) answer(call callKind, o outcome, answer []byte, latency time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -86,7 +89,8 @@ func (s *stats) answer(call callKind, o outcome, answer []byte, latency time.Dur
 		h = newLatencies()
 		s.latencies[call] = h
 	}
-	_ = h.RecordValue(max(1, min(latency, maxLatency).Microseconds())) // it is within the bounds
+	micros := max(1, min(latency, maxLatency).Microseconds())
+	_ = h.RecordValue(micros) // It fails only for a value outside the histogram's range.
 	if o == outcomeBatch {
 		s.countBatch(answer)
 	}
@@ -121,8 +125,9 @@ var (
 	codeField        = []byte(`"code":"`)
 )
 
-// countBatch counts the outcome of each claim in a batch. The keys are new, so the response contains no saved result that
-// could look like an outcome.
+// countBatch counts the outcome of each claim in a batch, by searching the response's text. A saved result in the response
+// could contain text that looks like an outcome. But the benchmark's batches claim only new keys, so the response contains
+// no saved result.
 func (s *stats) countBatch(answer []byte) {
 	s.outcomes[outcomeLocked] += int64(bytes.Count(answer, lockedResult))
 	s.outcomes[outcomeInProgress] += int64(bytes.Count(answer, inProgressResult))
@@ -145,7 +150,8 @@ func (s *stats) progress() (answered, failed int64) {
 	return s.answered, s.failed
 }
 
-// statsShards is the number of stats that the connections of a run share: few histograms, and little waiting for a lock.
+// statsShards is the number of stats values that the connections of a run share. With this number, there are few histograms,
+// and there is still little contention for their mutexes.
 const statsShards = 8
 
 // shardedStats are the counts of a run.
@@ -156,7 +162,8 @@ func (s *shardedStats) of(connection int) *stats { return &s[connection%statsSha
 func (s *shardedStats) progress() (answered, failed int64) {
 	for i := range s {
 		a, f := s[i].progress()
-		answered, failed = answered+a, failed+f
+		answered += a
+		failed += f
 	}
 	return answered, failed
 }
@@ -166,7 +173,8 @@ func (s *shardedStats) total() *stats {
 	all := &stats{errors: map[string]int64{}}
 	for i := range s {
 		one := &s[i]
-		all.answered, all.failed = all.answered+one.answered, all.failed+one.failed
+		all.answered += one.answered
+		all.failed += one.failed
 		for o, n := range one.outcomes {
 			all.outcomes[o] += n
 		}
@@ -186,12 +194,12 @@ func (s *shardedStats) total() *stats {
 	return all
 }
 
-// operations counts the claims with a response.
+// operations returns the number of claims that got a response other than an error.
 func (s *stats) operations() int64 {
 	return s.outcomes[outcomeLocked] + s.outcomes[outcomeCached] + s.outcomes[outcomeInProgress]
 }
 
-// latency is that of all calls together.
+// latency returns the latencies of all kinds of requests in one histogram.
 func (s *stats) latency() *hdrhistogram.Histogram {
 	all := newLatencies()
 	for _, h := range s.latencies {
@@ -202,7 +210,7 @@ func (s *stats) latency() *hdrhistogram.Histogram {
 	return all
 }
 
-// measurement is what a run has measured.
+// measurement holds the raw numbers of one phase of a run.
 type measurement struct {
 	*stats
 	elapsed       time.Duration
@@ -213,18 +221,20 @@ type measurement struct {
 	leaderChanges int64
 }
 
-// Result is what a run has measured. `syllecta bench --json` prints it, so later versions may add fields, but never change one.
+// Result holds the figures of a run. `syllecta bench --json` prints it, so later versions may add fields, but must never
+// change an existing field.
 type Result struct {
 	Scenario        string  `json:"scenario"`
 	Connections     int     `json:"connections"`
-	Rate            float64 `json:"rate"`            // requests per second that were due; 0 in a closed loop
+	Rate            float64 `json:"rate"`            // the requested rate per second; 0 in a closed loop
 	DurationSeconds float64 `json:"durationSeconds"` // from the first request to the last response
-	Requests        int64   `json:"requests"`        // with a response that is no error
+	Requests        int64   `json:"requests"`        // requests that succeeded
 	Operations      int64   `json:"operations"`      // claims with a response
 	Unsent          int64   `json:"unsent"`          // requests that were due and never sent
 
-	// Errors counts requests, and claims of batches that were refused, by kind: the code of a problem, http_STATUS for
-	// what is none, connection, timeout, malformed, unknown_leader or redirect_loop.
+	// Errors counts failed requests, and refused claims within batches, by kind. If the response is a problem of the API,
+	// the kind is the problem's code. For any other error response, it is "http_" and the HTTP status. The remaining kinds
+	// are "connection", "timeout", "malformed", "unknown_leader" and "redirect_loop".
 	Errors   map[string]int64 `json:"errors"`
 	Outcomes Outcomes         `json:"outcomes"`
 
@@ -235,11 +245,12 @@ type Result struct {
 
 	// CPU time is divided by all requests, the failed ones included.
 	GeneratorCPUMicrosPerRequest float64 `json:"generatorCpuMicrosPerRequest"`
-	ServerCPUMicrosPerRequest    float64 `json:"serverCpuMicrosPerRequest"` // of all serverNodes together
-	ServerNodes                  int     `json:"serverNodes"`               // whose metrics could be read
-	ServerMaxRSSBytes            int64   `json:"serverMaxRssBytes"`         // of the largest, before or after
+	ServerCPUMicrosPerRequest    float64 `json:"serverCpuMicrosPerRequest"` // the sum over the nodes that ServerNodes counts
+	ServerNodes                  int     `json:"serverNodes"`               // the nodes whose metrics could be read
+	// ServerMaxRSSBytes is the largest resident set size of any node. The sizes are read before and after the load.
+	ServerMaxRSSBytes int64 `json:"serverMaxRssBytes"`
 
-	Leader        string `json:"leader"` // its URL, at the end
+	Leader        string `json:"leader"` // the leader's URL at the end of the run
 	LeaderChanges int64  `json:"leaderChanges"`
 
 	// NodesAsked is the number of nodes that were asked for their metrics.
@@ -267,16 +278,28 @@ type Latency struct {
 
 func (m *measurement) result(o Options) *Result {
 	r := &Result{
-		Scenario: o.Scenario, Connections: o.Connections, Rate: o.Rate, DurationSeconds: rounded(m.elapsed.Seconds()),
-		Requests: m.answered, Operations: m.operations(), Unsent: m.unsent, Errors: m.errors,
+		Scenario:        o.Scenario,
+		Connections:     o.Connections,
+		Rate:            o.Rate,
+		DurationSeconds: rounded(m.elapsed.Seconds()),
+		Requests:        m.answered,
+		Operations:      m.operations(),
+		Unsent:          m.unsent,
+		Errors:          m.errors,
 		Outcomes: Outcomes{
-			Locked: m.outcomes[outcomeLocked], Cached: m.outcomes[outcomeCached],
-			InProgress: m.outcomes[outcomeInProgress], Stored: m.outcomes[outcomeSaved],
-			Released: m.outcomes[outcomeReleased],
+			Locked:     m.outcomes[outcomeLocked],
+			Cached:     m.outcomes[outcomeCached],
+			InProgress: m.outcomes[outcomeInProgress],
+			Stored:     m.outcomes[outcomeSaved],
+			Released:   m.outcomes[outcomeReleased],
 		},
-		LatencyMs: latencyOf(m.latency()), LatencyMsByCall: map[string]Latency{},
-		ServerNodes: m.servers.nodes, ServerMaxRSSBytes: m.servers.maxRSSBytes,
-		Leader: m.leader, LeaderChanges: m.leaderChanges, NodesAsked: m.servers.asked,
+		LatencyMs:         latencyOf(m.latency()),
+		LatencyMsByCall:   map[string]Latency{},
+		ServerNodes:       m.servers.nodes,
+		ServerMaxRSSBytes: m.servers.maxRSSBytes,
+		Leader:            m.leader,
+		LeaderChanges:     m.leaderChanges,
+		NodesAsked:        m.servers.asked,
 	}
 	for call, h := range m.latencies {
 		if h != nil {

@@ -11,11 +11,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// exactTimer waits on a timer of the kernel. In an idle process, timers of the Go runtime can be a millisecond late, as much
-// as a fast response takes.
+// exactTimer waits on a kernel timer, because in an idle process the Go runtime's timers can be a millisecond late. That is
+// too much for a benchmark in which a whole request can take a millisecond.
 type exactTimer struct {
 	file *os.File
-	fd   int // file's; its own Fd method would take it from the poller
+	fd   int // the descriptor of file; calling file.Fd would remove the file from Go's poller
 	ctx  context.Context
 	stop func() bool
 }
@@ -37,7 +37,7 @@ func (t *exactTimer) close() {
 	t.file.Close()
 }
 
-// wait waits for d, exact to some ten microseconds, or until ctx ends. Only one goroutine at a time may wait.
+// wait waits for d, with a precision of some tens of microseconds, or until ctx ends. Only one goroutine at a time may wait.
 func (t *exactTimer) wait(d time.Duration) error {
 	if err := t.ctx.Err(); err != nil || d <= 0 {
 		return err

@@ -9,7 +9,7 @@ import (
 	"github.com/syllecta/syllecta/internal/ctxtime"
 )
 
-// exactTimer is only as exact as the Go runtime. What it is late counts as latency.
+// exactTimer is only as exact as the Go runtime's timers. If it fires late, the delay counts as latency.
 type exactTimer struct{ ctx context.Context }
 
 func newExactTimer(ctx context.Context) (*exactTimer, error) { return &exactTimer{ctx}, nil }
