@@ -19,7 +19,8 @@ const (
 	checkTTLSeconds = 600
 )
 
-// checkBody must come back byte for byte, including its spaces, its order and all digits.
+// checkBody is the result that the self-check saves. It must come back byte for byte, including its spaces, the order of its
+// fields, and all digits.
 var checkBody = json.RawMessage(`{"status": "paid", "amount": 12.50, "id": 9007199254740993}`)
 
 // selfCheck is the result of the checks that dev makes before it says that the cluster is ready.
@@ -49,7 +50,8 @@ func newClaim() types.Claim {
 	return types.Claim{Scope: checkScope, Key: "order-" + rand.Text()[:8], TTLSeconds: checkTTLSeconds}
 }
 
-// selfCheck goes through the documented flow over HTTP. Then it kills the leader, and checks that the saved record is left.
+// selfCheck claims a record, saves a result and reads it back over HTTP, as the documentation describes. With three or more
+// nodes, it then kills the leader, and checks that the saved record survives.
 func (d *cluster) selfCheck(ctx context.Context, apiKey string) (selfCheck, error) {
 	record, err := checkRecord(ctx, connectTo(client.WithAPIKey(apiKey), d.nodes[0]))
 	if err != nil {
@@ -100,7 +102,7 @@ func checkRecord(ctx context.Context, c *client.Client) (recordCheck, error) {
 	return recordCheck{Scope: claim.Scope, Key: claim.Key, Fence: first.Fence, RetryAfterMs: second.RetryAfterMs}, nil
 }
 
-// holdsCheckBody fails if there is no saved result, or another one. r is nil if there is none.
+// holdsCheckBody returns an error unless the saved result is checkBody. r is nil if no result is saved.
 func holdsCheckBody(r *types.Record) error {
 	if r == nil || !bytes.Equal(r.Body, checkBody) {
 		return fmt.Errorf("got the result %+v, want the body %s", r, checkBody)
@@ -139,8 +141,13 @@ func (d *cluster) checkFailover(ctx context.Context, apiKey string, saved record
 	}
 	back := time.Since(restarted)
 	d.checked("started %s again → ready after %s", victim.name, shortTime(back))
-	return failoverCheck{Killed: victim.name, Leader: leader.name, GapSeconds: seconds(gap), RecordKept: true,
-		RestartSeconds: seconds(back)}, nil
+	return failoverCheck{
+		Killed:         victim.name,
+		Leader:         leader.name,
+		GapSeconds:     seconds(gap),
+		RecordKept:     true,
+		RestartSeconds: seconds(back),
+	}, nil
 }
 
 // awaitClaim claims a new record until the lock is granted. It may repeat a claim whose response was lost, because the same owner
@@ -152,8 +159,10 @@ func awaitClaim(ctx context.Context, c *client.Client) error {
 	defer tick.Stop()
 	for {
 		got, err := c.ClaimRecord(ctx, claim)
-		if err == nil && got.Locked { // a lock without a result would lapse, and be a warning
-			_, err = c.CompleteRecord(ctx, types.Completion{Scope: claim.Scope, Key: claim.Key, TTLSeconds: checkTTLSeconds, Body: checkBody})
+		if err == nil && got.Locked {
+			// Complete the record, because a lock without a result would lapse and cause a warning.
+			result := types.Completion{Scope: claim.Scope, Key: claim.Key, TTLSeconds: checkTTLSeconds, Body: checkBody}
+			_, err = c.CompleteRecord(ctx, result)
 		}
 		if err == nil && (got.Locked || got.Cached) {
 			return nil

@@ -25,11 +25,12 @@ import (
 
 const (
 	pollInterval = 20 * time.Millisecond
-	probeTimeout = 400 * time.Millisecond // of one request for readiness or status
+	probeTimeout = 400 * time.Millisecond // limits one request for readiness or status
 	stopGrace    = 2500 * time.Millisecond
-	// warningSettle is how long dev holds back a warning. When a process is killed, the other nodes notice as early as dev,
-	// and their warnings tell the user nothing new.
-	warningSettle = 100 * time.Millisecond
+	// warningDelay is how long `syllecta dev` holds back a node's warning. When a node is killed, the other nodes may warn
+	// about that before dev has reported it. The delay gives dev the time to notice the exit and to drop those warnings,
+	// which tell the user nothing new.
+	warningDelay = 100 * time.Millisecond
 )
 
 // cluster is the cluster that dev runs.
@@ -40,17 +41,18 @@ type cluster struct {
 	adminToken string
 	nodes      []*node
 	report     Report
-	quiet      atomic.Bool // hides warnings, because dev itself causes them
+	quiet      atomic.Bool // hides the nodes' warnings while dev itself causes them
 }
 
-// node is a node with its present process.
+// node is one node of the cluster. Its name and addresses are fixed before it starts. The fields `process` and `ready`
+// change with each restart, and are atomic because other goroutines read them.
 type node struct {
 	name               string
-	http, raft, gossip int    // ports
-	bind               string // IP address of HTTP; raft and gossip stay on loopback
-	redis              int    // port of the lock listener, at the same IP address
-	process            atomic.Pointer[child]
-	ready              atomic.Bool // since its process was started
+	http, raft, gossip int                   // ports
+	bind               string                // IP address for HTTP; raft and gossip use loopback
+	redis              int                   // port of the Redis-compatible endpoint, at the address bind
+	process            atomic.Pointer[child] // the latest process; nil before the first start
+	ready              atomic.Bool           // the latest process has become ready
 }
 
 func (n *node) address(port int) string { return net.JoinHostPort(n.bind, strconv.Itoa(port)) }
@@ -69,7 +71,7 @@ func (d *cluster) logFile(n *node) string { return filepath.Join(d.dir, n.name+"
 
 // launch starts a node's process.
 func (d *cluster) launch(n *node) error {
-	notices := &notices{quiet: d.expectsWarnings, settle: warningSettle, show: func(w warning) {
+	notices := &notices{quiet: d.expectsWarnings, delay: warningDelay, show: func(w warning) {
 		d.report.Event(Event{Event: "warning", Node: n.name, Level: w.level, Message: w.message})
 	}}
 	n.ready.Store(false)
@@ -81,8 +83,8 @@ func (d *cluster) launch(n *node) error {
 	return nil
 }
 
-// expectsWarnings reports whether to hide warnings. While a node is down, dev has already said so, and the other nodes warn
-// of nothing else.
+// expectsWarnings reports whether to hide the nodes' warnings. While a node is down, the other nodes warn only about its
+// absence, which dev has already reported.
 func (d *cluster) expectsWarnings() bool {
 	return d.quiet.Load() || slices.ContainsFunc(d.nodes, func(n *node) bool {
 		return !n.ready.Load() || n.process.Load().hasExited()
@@ -91,7 +93,8 @@ func (d *cluster) expectsWarnings() bool {
 
 // serverArgs returns the command line of a node. It names all addresses, so that none comes from the environment.
 func (d *cluster) serverArgs(n *node) []string {
-	gossip, join := "", []string{}
+	gossip := ""
+	join := []string{}
 	if len(d.nodes) > 1 {
 		gossip = loopbackAddress(n.gossip)
 		for _, other := range d.nodes {
@@ -119,7 +122,9 @@ func (d *cluster) serverArgs(n *node) []string {
 		"--log-format=json",
 	}
 	if d.options.Bind != "" {
-		// A client outside a container could not follow a redirect to a port that is not published.
+		// The flag --bind is meant for running dev in a container, which may publish the port of only one node. A client
+		// outside the container could not follow a redirect to another node. So followers forward requests to the leader
+		// instead of redirecting them.
 		args = append(args, "--allow-public-plaintext", "--followers=forward")
 	}
 	return args
@@ -171,7 +176,7 @@ func (d *cluster) adminOf(n *node) *client.Client {
 	return connectTo(client.WithAdminToken(d.adminToken), n)
 }
 
-// connectTo returns a client of some nodes.
+// connectTo returns a client that sends its requests to the given nodes.
 func connectTo(credentials client.Option, nodes ...*node) *client.Client {
 	urls := make([]string, len(nodes))
 	for i, n := range nodes {
@@ -206,14 +211,15 @@ func (d *cluster) statuses(ctx context.Context) map[string]*types.Cluster {
 	return answers
 }
 
-// leaderOf returns the node that calls itself the leader, with its term. Of several it returns the latest; nil if there is
-// none.
+// leaderOf returns the node that calls itself the leader, and its term. If several nodes do, it returns the one with the
+// highest term. If none does, it returns nil.
 func (d *cluster) leaderOf(statuses map[string]*types.Cluster) (*node, uint64) {
 	var leader *node
 	var term uint64
 	for _, n := range d.nodes {
 		if s := statuses[n.name]; s != nil && s.Role == "leader" && s.Term > term {
-			leader, term = n, s.Term
+			leader = n
+			term = s.Term
 		}
 	}
 	return leader, term
@@ -235,13 +241,15 @@ func (d *cluster) awaitLeader(ctx context.Context) (*node, error) {
 	}
 }
 
-// makeFirstLead transfers the leadership to the first node. Its address is the one that dev prints first, and a client that
-// follows no redirect can claim only from the leader.
+// makeFirstLead transfers the leadership to the first node. dev prints that node's address first, so users are likely to
+// send their requests there. That node should lead, because a client that does not follow redirects can claim keys only at
+// the leader.
 func (d *cluster) makeFirstLead(ctx context.Context) error {
 	first := d.nodes[0]
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
-	for transferred := false; ; {
+	transferred := false
+	for {
 		leader, err := d.awaitLeader(ctx)
 		if err != nil {
 			return err
@@ -252,7 +260,7 @@ func (d *cluster) makeFirstLead(ctx context.Context) error {
 			}
 			return nil
 		}
-		// The leader refuses while it does not know yet that a node which was started again is healthy.
+		// The leader refuses the transfer until it knows that a restarted node is healthy.
 		_, err = d.adminOf(leader).TransferLeadership(ctx, types.LeaderTransfer{NodeID: first.name})
 		transferred = transferred || err == nil
 		select {
@@ -293,8 +301,8 @@ func (d *cluster) stop() {
 
 const (
 	leaderPoll = 500 * time.Millisecond
-	// dev restarts a node restartDelay after it ended. If the node did not become ready, the delay doubles each time, up to
-	// maxRestartDelay.
+	// When a node's process has exited, dev waits for restartDelay and then restarts it. After each restart in which the
+	// node does not become ready, the delay doubles, up to maxRestartDelay.
 	restartDelay    = time.Second
 	maxRestartDelay = 16 * time.Second
 )
@@ -332,7 +340,8 @@ func (d *cluster) supervise(ctx context.Context, n *node) {
 }
 
 func (d *cluster) reportExit(n *node, c *child) {
-	running, all := d.running(), len(d.nodes)
+	running := d.running()
+	all := len(d.nodes)
 	consequence := "the cluster goes on with %d of %d"
 	if 2*running <= all {
 		consequence = "%d of %d is no majority, so writes wait"
@@ -376,21 +385,23 @@ func (d *cluster) followLeader(ctx context.Context) {
 		case <-tick.C:
 		}
 		leader, term := d.leaderOf(d.statuses(ctx))
-		if leader == nil || leader == known && term == knownTerm {
+		unchanged := leader == known && term == knownTerm
+		if leader == nil || unchanged {
 			continue
 		}
-		known, knownTerm = leader, term
+		known = leader
+		knownTerm = term
 		d.report.Event(Event{Event: "leader", Node: leader.name, Term: term,
 			Message: fmt.Sprintf("%s leads now (term %d)", leader.name, term)})
 	}
 }
 
 const (
-	// The ports of raft, gossip and the lock listener lie this far above those of HTTP.
+	// The ports of Raft, gossip and the Redis-compatible endpoint are the HTTP port plus these offsets.
 	raftPortOffset   = 100
 	gossipPortOffset = 200
 	redisPortOffset  = 300
-	// redisPorts is how many ports the lock listeners choose from.
+	// redisPorts is the size of the range from which the Redis-compatible endpoints get their ports.
 	redisPorts = 100
 
 	loopback = "127.0.0.1"
@@ -413,7 +424,8 @@ func planNodes(count, port int, bind string) []*node {
 
 func loopbackAddress(port int) string { return net.JoinHostPort(loopback, strconv.Itoa(port)) }
 
-// chooseRedisPorts gives the lock listeners the first free ports. Most users do not need them, so one that is in use stops nothing.
+// chooseRedisPorts gives the Redis-compatible endpoints the first free ports of their range. Most users do not need these
+// endpoints, so a port that is in use is skipped and causes no error.
 func chooseRedisPorts(nodes []*node) error {
 	first := nodes[0].http + redisPortOffset
 	for port := first; port < first+redisPorts; port++ {
@@ -421,7 +433,8 @@ func chooseRedisPorts(nodes []*node) error {
 			continue
 		}
 		nodes[0].redis = port
-		if nodes = nodes[1:]; len(nodes) == 0 {
+		nodes = nodes[1:]
+		if len(nodes) == 0 {
 			return nil
 		}
 	}

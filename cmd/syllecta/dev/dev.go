@@ -1,7 +1,8 @@
 // Package dev runs a throw-away cluster on this machine, for `syllecta dev`.
 //
-// It runs real processes of the same binary, so that what a user kills and watches is what runs in production. No process
-// outlives dev, however it ends: each holds the reading end of a pipe and exits when it is closed.
+// It runs real processes of the same binary, so users watch and kill the same program that runs in production. No node outlives
+// the dev command, no matter how that command ends: each node reads from a pipe that dev holds open, and exits when that pipe
+// closes.
 package dev
 
 import (
@@ -42,12 +43,12 @@ type Options struct {
 	DataDir        string // "" for a temporary one
 	Bind           string // IP address of the HTTP listeners; "" for loopback
 	Nodes          int    // 1, 3 or 5
-	Port           int    // of the first node's HTTP; 0 chooses free ports
+	Port           int    // the first node's HTTP port; 0 chooses free ports
 	RaftMultiplier int
 }
 
-// Check refuses invalid options, and a directory with the data of a cluster of another size: its nodes would wait for a majority
-// that never comes.
+// Check refuses invalid options. It also refuses a directory that holds a cluster of another size, because the nodes would
+// wait forever for a majority.
 func (o *Options) Check() (err error) {
 	if o.Nodes != 1 && o.Nodes != 3 && o.Nodes != 5 {
 		return fmt.Errorf("--nodes: %d is not allowed; it must be 1, 3 or 5", o.Nodes)
@@ -78,11 +79,11 @@ func (o *Options) Check() (err error) {
 	return nil
 }
 
-// Report has the functions that are told what happens. Event may be called by several goroutines at the same time.
+// Report holds the callbacks through which Run reports its progress. Event may be called concurrently.
 type Report struct {
-	// Starting gets the data directory.
+	// Starting is called with the data directory before the nodes start.
 	Starting func(dir string)
-	// Checked gets a step of the start that has succeeded.
+	// Checked is called after each successful step of the startup, with a description of that step.
 	Checked func(step string)
 	Ready   func(Ready)
 	Event   func(Event)
@@ -111,7 +112,7 @@ type Ready struct {
 	AdminToken     string     `json:"-"`
 	Tenant         string     `json:"tenant"`
 	APIKey         string     `json:"apiKey"`
-	Backoffice     string     `json:"backoffice"` // a link that signs in once
+	Backoffice     string     `json:"backoffice"` // a single-use sign-in link
 	URLs           urls       `json:"urls"`
 	Nodes          []NodeInfo `json:"nodes"`
 	SelfCheck      selfCheck  `json:"selfCheck"`
@@ -120,7 +121,7 @@ type Ready struct {
 type urls struct {
 	API     string `json:"api"` // of the first node, which leads when dev is ready
 	Metrics string `json:"metrics"`
-	Redis   string `json:"redis"` // of the first node's lock listener, with the API key
+	Redis   string `json:"redis"` // the URL of the first node's Redis-compatible endpoint; it includes the API key
 }
 
 // NodeInfo describes a node of a cluster that is ready.
@@ -128,7 +129,7 @@ type NodeInfo struct {
 	Name   string `json:"name"`
 	Role   string `json:"role"`
 	URL    string `json:"url"`
-	Redis  string `json:"redis"` // address of the lock listener
+	Redis  string `json:"redis"` // address of the Redis-compatible endpoint
 	Raft   string `json:"raft"`
 	Gossip string `json:"gossip"`
 	PID    int    `json:"pid"`
@@ -146,6 +147,7 @@ func Run(ctx context.Context, o Options, report Report) (err error) {
 		}
 		defer reservation.Close()
 	}
+
 	c := &cluster{options: o, nodes: planNodes(o.Nodes, o.Port, bind), report: report}
 	if err := checkPorts(c.nodes); err != nil {
 		return err
@@ -188,6 +190,7 @@ func (d *cluster) run(ctx context.Context, started time.Time) error {
 	if err != nil {
 		return err
 	}
+
 	ready.Seconds = seconds(time.Since(started))
 	d.report.Ready(ready)
 	d.quiet.Store(false)
@@ -197,7 +200,7 @@ func (d *cluster) run(ctx context.Context, started time.Time) error {
 	return nil
 }
 
-// start starts the cluster, checks it, and prepares what a user needs to try it.
+// start starts the cluster, checks it, and creates the tenant, API key and sign-in link with which a user can try it.
 func (d *cluster) start(ctx context.Context) (Ready, error) {
 	ctx, cancel := context.WithTimeout(ctx, startLimit)
 	defer cancel()
@@ -211,6 +214,7 @@ func (d *cluster) start(ctx context.Context) (Ready, error) {
 		return Ready{}, err
 	}
 	d.checked("%s ready after %s", words.Count(len(d.nodes), "node", "nodes"), shortTime(time.Since(began)))
+
 	key, err := d.makeKey(ctx, tenantSlug, "Demo")
 	if err != nil {
 		return Ready{}, err
@@ -223,6 +227,7 @@ func (d *cluster) start(ctx context.Context) (Ready, error) {
 	if err != nil {
 		return Ready{}, fmt.Errorf("the self-check failed: %w", err)
 	}
+
 	if err := d.makeFirstLead(ctx); err != nil {
 		return Ready{}, err
 	}
@@ -231,7 +236,7 @@ func (d *cluster) start(ctx context.Context) (Ready, error) {
 	return ready, err
 }
 
-// makeKey returns a new API key of a tenant, and revokes those of earlier runs.
+// makeKey creates a tenant unless it exists, and returns a new API key for it. It revokes the keys of earlier runs.
 func (d *cluster) makeKey(ctx context.Context, slug, name string) (string, error) {
 	c := d.adminOf(d.nodes[0])
 	_, err := c.CreateTenant(ctx, types.NewTenant{Slug: slug, Name: name})
@@ -252,7 +257,8 @@ func (d *cluster) makeKey(ctx context.Context, slug, name string) (string, error
 // linkSeconds is how long the link to the Backoffice works.
 const linkSeconds = 24 * 60 * 60
 
-// makeLink returns a link that opens the Overview of the user's tenant, as the admin.
+// makeLink returns a link that signs the user in to the Backoffice as the admin, and opens the Overview page of the demo
+// tenant.
 func (d *cluster) makeLink(ctx context.Context, api string) (string, error) {
 	link, err := d.adminOf(d.nodes[0]).CreateSignInLink(ctx, types.NewSignInLink{
 		Name: keyName, Path: "/backoffice/t/" + tenantSlug, LinkSeconds: linkSeconds,
@@ -291,11 +297,14 @@ func (d *cluster) makeDir() (err error) {
 	if err != nil {
 		return fmt.Errorf("data directory: %w", err)
 	}
-	if d.adminToken = privateToken(d.tokenFile()); d.adminToken != "" {
-		return d.makeKEK() // nodes that still run may use that token
+
+	d.adminToken = privateToken(d.tokenFile())
+	if d.adminToken != "" {
+		return d.makeKEK() // Keep the token, because nodes that are still running may use it.
 	}
+
 	d.adminToken = rand.Text()
-	// A new file replaces one that others may have read.
+	// Remove the old file instead of overwriting it, because other users may be able to read it.
 	if err := os.Remove(d.tokenFile()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("admin token file: %w", err)
 	}
@@ -305,7 +314,7 @@ func (d *cluster) makeDir() (err error) {
 	return d.makeKEK()
 }
 
-// privateToken returns the token in a file that only its owner can read, or "".
+// privateToken returns the token in a file. It returns "" unless the file is a regular one that only its owner can access.
 func privateToken(path string) string {
 	if info, err := os.Lstat(path); err != nil || !info.Mode().IsRegular() || info.Mode().Perm()&0o077 != 0 {
 		return ""
@@ -314,7 +323,7 @@ func privateToken(path string) string {
 	return strings.TrimSpace(string(content))
 }
 
-// makeKEK creates a key-encryption key, unless there is one of an earlier run, which the data needs.
+// makeKEK creates a key-encryption key. It keeps the key of an earlier run, because the stored data needs that key.
 func (d *cluster) makeKEK() error {
 	if _, err := os.Lstat(d.kekFile()); !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -344,13 +353,19 @@ func (d *cluster) tokenFile() string { return filepath.Join(d.dir, "admin-token"
 
 func (d *cluster) kekFile() string { return filepath.Join(d.dir, "kek") }
 
-// describe returns what a user needs to know about the cluster.
+// describe returns the addresses, credentials and nodes of a cluster that is ready.
 func (d *cluster) describe(ctx context.Context, apiKey string, check selfCheck) Ready {
 	api := strings.Replace(d.nodes[0].url(), "//"+loopback+":", "//localhost:", 1)
 	ready := Ready{
-		Event: "ready", DataDir: d.dir, Temporary: d.options.DataDir == "",
-		AdminTokenFile: d.tokenFile(), AdminToken: d.adminToken, Tenant: tenantSlug, APIKey: apiKey,
-		URLs: urls{API: api, Metrics: api + "/metrics"}, SelfCheck: check,
+		Event:          "ready",
+		DataDir:        d.dir,
+		Temporary:      d.options.DataDir == "",
+		AdminTokenFile: d.tokenFile(),
+		AdminToken:     d.adminToken,
+		Tenant:         tenantSlug,
+		APIKey:         apiKey,
+		URLs:           urls{API: api, Metrics: api + "/metrics"},
+		SelfCheck:      check,
 	}
 	statuses := d.statuses(ctx)
 	for _, n := range d.nodes {
@@ -359,8 +374,14 @@ func (d *cluster) describe(ctx context.Context, apiKey string, check selfCheck) 
 			role = s.Role
 		}
 		ready.Nodes = append(ready.Nodes, NodeInfo{
-			Name: n.name, Role: role, URL: n.url(), Redis: n.reachedAt(n.redis), Raft: loopbackAddress(n.raft),
-			Gossip: loopbackAddress(n.gossip), PID: n.process.Load().pid(), Log: d.logFile(n),
+			Name:   n.name,
+			Role:   role,
+			URL:    n.url(),
+			Redis:  n.reachedAt(n.redis),
+			Raft:   loopbackAddress(n.raft),
+			Gossip: loopbackAddress(n.gossip),
+			PID:    n.process.Load().pid(),
+			Log:    d.logFile(n),
 		})
 	}
 	ready.URLs.Redis = "redis://default:" + apiKey + "@" + ready.Nodes[0].Redis
@@ -397,7 +418,7 @@ func awaitOrphaned(ctx context.Context) {
 	}
 }
 
-// shortTime returns a duration for people.
+// shortTime formats a duration for people to read.
 func shortTime(d time.Duration) string {
 	if d < time.Second {
 		return fmt.Sprintf("%d ms", d.Milliseconds())
@@ -405,5 +426,5 @@ func shortTime(d time.Duration) string {
 	return fmt.Sprintf("%.1f s", d.Seconds())
 }
 
-// seconds returns a duration for programs, rounded to milliseconds.
+// seconds converts a duration for JSON output, rounded to milliseconds.
 func seconds(d time.Duration) float64 { return math.Round(d.Seconds()*1000) / 1000 }

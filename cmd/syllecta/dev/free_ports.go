@@ -9,8 +9,12 @@ import (
 	"syscall"
 )
 
-// With --port 0, dev takes a block: blockPorts ports in a row from a base, and as many at each offset above it. No two blocks share a
-// port. They lie below the ports that systems give to outgoing connections, so that a killed node finds its own ports free again.
+// With --port 0, `syllecta dev` chooses a block of ports. The block's first port is called its base. HTTP gets blockPorts
+// consecutive ports, beginning at the base. Raft, gossip and Redis each get the same number of ports, at a fixed offset
+// from the base. No two blocks share a port.
+//
+// All blocks lie below the ephemeral ports, which systems assign to outgoing connections. So a killed node finds its ports
+// still free when it restarts.
 const (
 	firstBlockPort = 10_000
 	blockPorts     = 10
@@ -23,8 +27,8 @@ func blockBase(block int) int {
 	return firstBlockPort + block/blocksInRow*rowPorts + block%blocksInRow*blockPorts
 }
 
-// reserveFreeBlock returns the base of a block with free ports for the nodes. No other dev chooses the block until the reservation
-// is closed, even while no node listens there.
+// reserveFreeBlock finds a block that has free ports for `count` nodes, reserves it, and returns its base. Until the
+// reservation is closed, no other `syllecta dev` process chooses the block, even while no node listens on its ports.
 func reserveFreeBlock(count int, bind string) (base int, reservation io.Closer, err error) {
 	for _, block := range rand.Perm(blockRows * blocksInRow) {
 		base = blockBase(block)
@@ -33,10 +37,13 @@ func reserveFreeBlock(count int, bind string) (base int, reservation io.Closer, 
 			return base, reservation, err
 		}
 	}
-	return 0, nil, fmt.Errorf("too few ports from %d to %d are free; choose a base with --port", firstBlockPort, firstBlockPort+blockRows*rowPorts-1)
+	lastPort := firstBlockPort + blockRows*rowPorts - 1
+	return 0, nil, fmt.Errorf("too few ports from %d to %d are free; choose a base with --port", firstBlockPort, lastPort)
 }
 
-// reserveBlock holds the base as a UDP port, which no node needs.
+// reserveBlock reserves a block by listening for UDP on the block's base port. Only one process can listen there, so the
+// socket works as a lock. It is not in the nodes' way, because no node needs that UDP port. reserveBlock returns
+// errPortInUse if the block is reserved already, or if one of the ports that the nodes need is in use.
 func reserveBlock(base, count int, bind string) (io.Closer, error) {
 	reservation, err := net.ListenPacket("udp", loopbackAddress(base))
 	if errors.Is(err, syscall.EADDRINUSE) {

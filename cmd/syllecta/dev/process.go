@@ -18,10 +18,10 @@ import (
 // child is one process of a node.
 type child struct {
 	cmd     *exec.Cmd
-	stdin   io.Closer // the process exits when this is closed, by us or by our end
+	stdin   io.Closer // the process exits when this pipe closes, as it does when `syllecta dev` ends
 	notices *notices
-	exited  chan struct{} // closed when the process has ended and its last messages are in the log
-	state   *os.ProcessState
+	exited  chan struct{}    // closed when the process has ended and its last messages are in the log
+	state   *os.ProcessState // set before exited is closed
 }
 
 // startChild starts the binary. It appends the messages of the process to logFile, and passes them to notices.
@@ -32,7 +32,8 @@ func startChild(binary string, args []string, logFile string, notices *notices) 
 	}
 	cmd := exec.Command(binary, args...)
 	cmd.Stdout = log
-	// A process group of its own keeps the terminal's Ctrl-C away from it: dev decides in which order things end.
+	// In a process group of its own, the node does not get the terminal's Ctrl-C. So `syllecta dev` decides in which order
+	// the processes end.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	stdin, err := cmd.StdinPipe()
 	if err != nil {
@@ -87,7 +88,7 @@ func (c *child) terminate() { _ = c.cmd.Process.Signal(syscall.SIGTERM) }
 // kill ends the process at once, as kill -9 does. It has no effect on a process that has ended.
 func (c *child) kill() { _ = c.cmd.Process.Kill() }
 
-// awaitExit waits until the process has ended, and kills it when grace ends.
+// awaitExit waits until the process has ended. If the context `grace` ends first, it kills the process.
 func (c *child) awaitExit(grace context.Context) {
 	select {
 	case <-c.exited:
@@ -100,9 +101,10 @@ func (c *child) awaitExit(grace context.Context) {
 const (
 	// maxNoticeBytes bounds how much of a line is examined. The log gets the whole line.
 	maxNoticeBytes = 16 << 10
-	// repeatInterval is the least time between two lines with the same message. Raft, for example, repeats that a peer is down.
+	// repeatInterval is the minimum time before the same message is shown again. Raft, for example, keeps logging that a
+	// peer is down.
 	repeatInterval = 30 * time.Second
-	// maxRemembered bounds the messages that are kept to recognise repetitions.
+	// maxRemembered limits the number of messages that are kept to recognise repetitions.
 	maxRemembered = 256
 	// maxMessageBytes bounds how much of a message is shown.
 	maxMessageBytes = 200
@@ -115,15 +117,21 @@ type warning struct {
 }
 
 // notices shows the user the warnings in a node's log.
+//
+// The field seen is used only by the goroutine that runs notices.copy. mu guards lastSeen, which other goroutines read by
+// calling notices.last.
 type notices struct {
-	quiet  func() bool   // while it is true, nothing is shown
-	settle time.Duration // how long to wait before quiet decides about a warning
-	show   func(warning)
+	quiet func() bool // while it returns true, nothing is shown
+	// delay is how long a warning is held back. If the function quiet returns true after that time, the warning is dropped.
+	delay time.Duration
+	show  func(warning)
 
-	seen map[string]time.Time // by message; of the reading goroutine alone
+	// seen holds, for each message, the last time at which the message did not count as a repetition; see the method
+	// repeats.
+	seen map[string]time.Time
 
 	mu       sync.Mutex
-	lastSeen string
+	lastSeen string // the latest warning, shown or not
 }
 
 // copy appends everything from r to log until r ends. If it cannot write to the log, it goes on reading, because a full pipe
@@ -140,7 +148,7 @@ func (n *notices) copy(log io.Writer, r io.Reader) {
 				n.show(warning{slog.LevelError.String(), "its log cannot be written: " + writeErr.Error()})
 			}
 			if atStart {
-				n.look(part)
+				n.inspect(part)
 			}
 			atStart = part[len(part)-1] == '\n'
 		}
@@ -150,8 +158,8 @@ func (n *notices) copy(log io.Writer, r io.Reader) {
 	}
 }
 
-// look shows a line if it is a warning that the user should see.
-func (n *notices) look(line []byte) {
+// inspect shows a line if it is a warning that the user should see.
+func (n *notices) inspect(line []byte) {
 	w, ok := parseWarning(line)
 	if !ok {
 		return
@@ -162,7 +170,7 @@ func (n *notices) look(line []byte) {
 	if n.quiet() || n.repeats(w.message, time.Now()) {
 		return
 	}
-	time.Sleep(n.settle)
+	time.Sleep(n.delay)
 	if !n.quiet() {
 		n.show(w)
 	}
@@ -180,7 +188,8 @@ func (n *notices) repeats(message string, now time.Time) bool {
 	return false
 }
 
-// last returns the latest warning or error of the node, shown or not. It says why a process has ended.
+// last returns the latest warning or error of the node, whether or not it was shown. After a process has ended, that message
+// usually gives the reason.
 func (n *notices) last() string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -190,8 +199,8 @@ func (n *notices) last() string {
 	return n.lastSeen
 }
 
-// parseWarning reads a line of the log: a JSON record of level WARN or above, or the first line of what the Go runtime
-// or the binary prints when it ends.
+// parseWarning returns the warning in a line of the log, if there is one. That is a JSON record of level WARN or above, or
+// the first line of a fatal error from the Go runtime or the binary.
 func parseWarning(line []byte) (warning, bool) {
 	var record struct {
 		Level string `json:"level"`
@@ -203,7 +212,7 @@ func parseWarning(line []byte) (warning, bool) {
 	if err := json.Unmarshal(line, &record); err != nil && record.Msg == "" {
 		for _, prefix := range []string{"panic: ", "fatal error: ", "syllecta: "} {
 			if strings.HasPrefix(text, prefix) {
-				return warning{slog.LevelError.String(), cut(strings.TrimPrefix(text, "syllecta: "))}, true
+				return warning{slog.LevelError.String(), truncate(strings.TrimPrefix(text, "syllecta: "))}, true
 			}
 		}
 		return warning{}, false
@@ -219,10 +228,10 @@ func parseWarning(line []byte) (warning, bool) {
 	if record.Error != "" {
 		message += ": " + record.Error
 	}
-	return warning{level.String(), cut(message)}, true
+	return warning{level.String(), truncate(message)}, true
 }
 
-func cut(message string) string {
+func truncate(message string) string {
 	if len(message) <= maxMessageBytes {
 		return message
 	}

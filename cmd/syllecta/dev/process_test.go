@@ -75,7 +75,7 @@ func TestNoticesRepeat(t *testing.T) {
 	t.Parallel()
 	n, shown := collect(new(bool))
 	for range 3 {
-		n.look([]byte(warnLine("peer is gone")))
+		n.inspect([]byte(warnLine("peer is gone")))
 	}
 	if len(*shown) != 1 {
 		t.Errorf("shown %d times, want once", len(*shown))
@@ -106,7 +106,7 @@ func TestNoticesSettle(t *testing.T) {
 		asked++
 		return asked > 1
 	}
-	n.look([]byte(warnLine("peer is gone")))
+	n.inspect([]byte(warnLine("peer is gone")))
 	if len(*shown) != 0 || asked != 2 {
 		t.Errorf("got %q after quiet was asked %d times", *shown, asked)
 	}
@@ -119,12 +119,12 @@ func TestNoticesQuiet(t *testing.T) {
 	if n.last() == "" {
 		t.Error("last: got nothing before the first message")
 	}
-	n.look([]byte(warnLine("expected")))
+	n.inspect([]byte(warnLine("expected")))
 	if len(*shown) != 0 || n.last() != "expected" {
 		t.Errorf("got %q shown and %q last", *shown, n.last())
 	}
 	quiet = false
-	n.look([]byte(warnLine("expected")))
+	n.inspect([]byte(warnLine("expected")))
 	if len(*shown) != 1 {
 		t.Error("what was not shown while quiet must be shown later")
 	}
