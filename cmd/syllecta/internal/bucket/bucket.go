@@ -23,21 +23,24 @@ import (
 const (
 	scheme          = "s3://"
 	defaultEndpoint = "https://s3.amazonaws.com"
-	// maxObjects bounds a listing.
+	// maxObjects limits the number of objects in a listing.
 	maxObjects = 200_000
 )
 
 // Options say how to reach a store.
 type Options struct {
-	// Endpoint is the URL of the store. Without it, AWS_ENDPOINT_URL_S3 or AWS_ENDPOINT_URL names the store, and then it is AWS.
+	// Endpoint is the URL of the store. It defaults to AWS_ENDPOINT_URL_S3, then to AWS_ENDPOINT_URL, and then to AWS
+	// itself.
 	Endpoint string
-	// Region defaults to AWS_REGION or AWS_DEFAULT_REGION. Without any, the store is asked.
+	// Region defaults to AWS_REGION, and then to AWS_DEFAULT_REGION. If none is set, the store is asked for the bucket's
+	// region.
 	Region string
-	// InstanceRole allows requests for credentials: to the metadata service of the machine or container, or to AWS.
+	// InstanceRole allows fetching credentials over the network, from the metadata service of the machine or container, or
+	// from AWS.
 	InstanceRole bool
 }
 
-// Location is a bucket, and a prefix or the key of an object in it.
+// Location names a bucket, and a path in that bucket. The path is either a prefix or the key of one object.
 type Location struct {
 	Bucket string
 	Path   string // has no slash at either end
@@ -48,7 +51,7 @@ func IsURL(name string) bool {
 	return len(name) >= len(scheme) && strings.EqualFold(name[:len(scheme)], scheme)
 }
 
-// Parse reads s3://bucket/path. The path is taken literally, as the AWS command line does. An error does not repeat the text,
+// Parse parses s3://bucket/path. It takes the path literally, as the AWS command line does. Its errors never quote the text,
 // because a mistaken URL may contain a password.
 func Parse(text string) (Location, error) {
 	if !IsURL(text) {
@@ -61,7 +64,8 @@ func Parse(text string) (Location, error) {
 	if err := s3utils.CheckValidBucketName(name); err != nil {
 		return Location{}, fmt.Errorf("s3:// is not followed by the name of a bucket: %w", err)
 	}
-	if path = strings.TrimSuffix(path, "/"); path != "" && (path == "." || !fs.ValidPath(path) || strings.Contains(path, "?")) {
+	path = strings.TrimSuffix(path, "/")
+	if path != "" && (path == "." || !fs.ValidPath(path) || strings.Contains(path, "?")) {
 		return Location{}, errors.New(`the path in a bucket must be UTF-8 without "?", and have no part that is empty, "." or ".."`)
 	}
 	return Location{name, path}, nil
@@ -72,43 +76,62 @@ func (l Location) String() string { return strings.TrimSuffix(scheme+l.Bucket+"/
 // key returns the key of an object below the location.
 func (l Location) key(name string) string { return strings.TrimPrefix(l.Path+"/"+name, "/") }
 
-// ParseEndpoint reads the URL of a store. An error does not repeat the text.
+// ParseEndpoint parses the URL of a store. Its error never quotes the text.
 func ParseEndpoint(text string) (*url.URL, error) {
 	u, err := url.Parse(text)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" {
+	if err != nil || !isEndpoint(u) {
 		return nil, errors.New("the endpoint of a store has the form https://host:port or http://host:port, without a user or a path")
 	}
 	return u, nil
 }
 
-// Bucket is a prefix in a bucket. It is safe for concurrent use.
+// isEndpoint reports whether u is an HTTP or HTTPS URL with a host, and without a user, a path or a query.
+func isEndpoint(u *url.URL) bool {
+	isHTTP := u.Scheme == "http" || u.Scheme == "https"
+	hasExtras := u.User != nil || strings.Trim(u.Path, "/") != "" || u.RawQuery != ""
+	return isHTTP && u.Host != "" && !hasExtras
+}
+
+// Bucket gives access to the objects below one prefix in a bucket. It is safe for concurrent use: only the fields `client`
+// and `overflows` change after New, and both are atomic.
 type Bucket struct {
 	at       Location
 	endpoint *url.URL
 	keys     *keys
 	creds    *credentials.Credentials
-	region   string                     // "" if the store is asked
+	region   string                     // "" means that the store is asked for the region
 	client   atomic.Pointer[minio.Core] // replaced when the store names another region
-	// overflows counts the uploads that needed too many parts. Each one doubles the size of later parts.
+	// overflows counts the multipart uploads that needed too many parts. Each such upload doubles the part size for later
+	// uploads.
 	overflows atomic.Int32
-	// patience bounds a request, and a read of an object. partPatience bounds a request that carries partBytes, and the
-	// time in which a transfer is repeated without progress.
-	patience, partPatience time.Duration
-	partBytes              int
-	grace                  time.Duration // see abortGrace
-	pause                  time.Duration // before a step of a transfer is repeated
+	// timeout limits a request, and each read from an object.
+	timeout time.Duration
+	// partTimeout limits a request that uploads one part of partBytes bytes. It is also how long a transfer keeps being
+	// retried while it makes no progress.
+	partTimeout time.Duration
+	partBytes   int
+	grace       time.Duration // see abortGrace
+	pause       time.Duration // the wait before a step of a transfer is retried
 }
 
 // New returns the bucket at a prefix. It sends no request.
 func New(at Location, o Options) (*Bucket, error) {
-	endpoint, err := ParseEndpoint(cmp.Or(o.Endpoint, os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"), defaultEndpoint))
+	address := cmp.Or(o.Endpoint, os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"), defaultEndpoint)
+	endpoint, err := ParseEndpoint(address)
 	if err != nil {
 		return nil, err
 	}
+
 	b := &Bucket{
-		at: at, endpoint: endpoint, keys: &keys{instanceRole: o.InstanceRole},
-		region:   cmp.Or(o.Region, os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION")),
-		patience: time.Minute, partPatience: 5 * time.Minute, partBytes: PartBytes, grace: abortGrace, pause: time.Second,
+		at:          at,
+		endpoint:    endpoint,
+		keys:        &keys{instanceRole: o.InstanceRole},
+		region:      cmp.Or(o.Region, os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION")),
+		timeout:     time.Minute,
+		partTimeout: 5 * time.Minute,
+		partBytes:   PartBytes,
+		grace:       abortGrace,
+		pause:       time.Second,
 	}
 	b.creds = credentials.New(b.keys)
 	return b, b.useRegion(b.region)
@@ -131,9 +154,11 @@ func (b *Bucket) URL(name string) string { return b.String() + "/" + name }
 
 // List returns the size of each object directly below the prefix, by name.
 func (b *Bucket) List(ctx context.Context) (map[string]int64, error) {
-	sizes, prefix := map[string]int64{}, b.at.key("")
-	err := b.request(ctx, b.patience, func(ctx context.Context) error {
-		for o := range b.client.Load().ListObjectsIter(ctx, b.at.Bucket, minio.ListObjectsOptions{Prefix: prefix, FetchOwner: new(false)}) {
+	sizes := map[string]int64{}
+	prefix := b.at.key("")
+	err := b.request(ctx, b.timeout, func(ctx context.Context) error {
+		options := minio.ListObjectsOptions{Prefix: prefix, FetchOwner: new(false)}
+		for o := range b.client.Load().ListObjectsIter(ctx, b.at.Bucket, options) {
 			if o.Err != nil {
 				return o.Err
 			}
@@ -152,15 +177,17 @@ func (b *Bucket) List(ctx context.Context) (map[string]int64, error) {
 	return sizes, nil
 }
 
-// Delete removes an object. It is no error if there is none.
+// Delete removes an object. Deleting an object that does not exist is not an error.
 func (b *Bucket) Delete(ctx context.Context, name string) error {
-	err := b.request(ctx, b.patience, func(ctx context.Context) error {
+	err := b.request(ctx, b.timeout, func(ctx context.Context) error {
 		return b.client.Load().RemoveObject(ctx, b.at.Bucket, b.at.key(name), minio.RemoveObjectOptions{})
 	})
-	if err != nil && lasting(err) {
+	switch {
+	case err == nil:
+		return nil
+	case isPermanent(err):
 		return fmt.Errorf("delete a backup (if the bucket forbids that, set --backup-bucket-rotates): %w: %s", err, b.URL(name))
-	} else if err != nil {
+	default:
 		return fmt.Errorf("delete %s: %w", b.URL(name), err)
 	}
-	return nil
 }

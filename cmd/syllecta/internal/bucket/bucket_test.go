@@ -250,7 +250,7 @@ func TestHangingStore(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer half.Close()
-	b.patience, b.partPatience = 20*time.Millisecond, 20*time.Millisecond
+	b.timeout, b.partTimeout = 20*time.Millisecond, 20*time.Millisecond
 	_, readErr := io.ReadAll(half)
 	_, listErr := b.List(t.Context())
 	_, _, openErr := b.Open(t.Context(), "x")

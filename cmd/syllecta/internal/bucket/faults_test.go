@@ -95,7 +95,7 @@ func TestUploadOutlastsAFault(t *testing.T) {
 		}
 		wantError(t, waits[0], "SlowDown")
 		left.Store(1 << 60)
-		if b.partPatience = 20 * time.Millisecond; b.Put(t.Context(), "y", writing("123456789", nil)) == nil {
+		if b.partTimeout = 20 * time.Millisecond; b.Put(t.Context(), "y", writing("123456789", nil)) == nil {
 			t.Errorf("%s: a lasting fault is no error", request)
 		}
 	}
@@ -135,7 +135,7 @@ func TestDownloadResumes(t *testing.T) {
 			t.Fatal(err)
 		}
 		if then == "stalls" {
-			b.patience = 100 * time.Millisecond
+			b.timeout = 100 * time.Millisecond
 		}
 		if got, err := io.ReadAll(r); string(got) != want || err != wantErr || r.Close() != nil {
 			t.Errorf("the store %s: %q, %v", then, got, err)

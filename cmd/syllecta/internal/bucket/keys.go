@@ -18,23 +18,29 @@ import (
 )
 
 const (
-	// keysLife is how long credentials are used before they are read again, so that a changed file needs no restart.
-	keysLife     = time.Minute
-	keysPatience = 10 * time.Second
+	// keysLifetime is how long credentials are used before they are read again, so that a changed file needs no restart.
+	keysLifetime = time.Minute
+	keysTimeout  = 10 * time.Second
 )
 
 var errNoRole = errors.New("credentials are fetched over the network only with --s3-instance-role")
 
-// syntaxError matches the errors of the library's parser of profiles. They repeat the line, which may be a secret.
+// syntaxError matches the errors of the library's profile parser. Those errors quote the line, which may contain a secret.
 var syntaxError = regexp.MustCompile(`^(key-value delimiter not found|empty key name|missing closing key quote|unclosed section)`)
 
-// keys finds credentials: in the variables, then in the shared files, and then, if that is allowed, from the role of the machine. The
-// library's own chain hides all errors, and goes on without credentials. The library calls the methods under one lock.
+// keys provides the credentials for the S3 library. It looks in the environment variables, then in the shared files, and
+// then, if instanceRole allows it, at the machine's role. The library's own chain is unsuitable, because it hides all errors
+// and goes on without credentials.
+//
+// The library calls the exported methods under one lock, which guards the field `until`. The field `source` is atomic,
+// because it is accessed without that lock: the method `find` writes it from a goroutine of its own, and readers do not hold
+// the lock either.
 type keys struct {
 	instanceRole bool
-	until        time.Time
-	source       atomic.Value // a string that tells errors where the credentials came from
-	// finding lets one search run at most, because the credential_process of a profile cannot be interrupted.
+	until        time.Time    // when the credentials must be read again
+	source       atomic.Value // a string that names the origin of the credentials, for error messages
+	// finding allows at most one search for credentials at a time. A search that has timed out may still be running, because
+	// the credential_process of a profile cannot be interrupted.
 	finding singleflight.Group
 }
 
@@ -44,14 +50,16 @@ func (k *keys) Retrieve() (credentials.Value, error) { return k.RetrieveWithCred
 
 func (k *keys) RetrieveWithCredContext(*credentials.CredContext) (credentials.Value, error) {
 	select {
-	case <-time.After(keysPatience):
-		return credentials.Value{}, fmt.Errorf("no credentials arrived within %s", keysPatience)
+	case <-time.After(keysTimeout):
+		return credentials.Value{}, fmt.Errorf("no credentials arrived within %s", keysTimeout)
 	case found := <-k.finding.DoChan("", func() (any, error) { return k.find() }):
 		if found.Err != nil {
 			return credentials.Value{}, found.Err
 		}
 		v := found.Val.(credentials.Value)
-		if k.until = time.Now().Add(keysLife); !v.Expiration.IsZero() && v.Expiration.Before(k.until.Add(keysLife)) {
+		k.until = time.Now().Add(keysLifetime)
+		// Do not cache credentials that are about to expire.
+		if !v.Expiration.IsZero() && v.Expiration.Before(k.until.Add(keysLifetime)) {
 			k.until = time.Time{}
 		}
 		return v, nil
@@ -67,6 +75,7 @@ func (k *keys) find() (credentials.Value, error) {
 		k.source.Store("AWS_ACCESS_KEY_ID")
 		return v, nil
 	}
+
 	network := &credentials.CredContext{Client: k.client()}
 	v, err := fromProfile(network)
 	switch {
@@ -74,9 +83,11 @@ func (k *keys) find() (credentials.Value, error) {
 		k.source.Store(profileSource())
 		return v, err
 	case !k.instanceRole:
-		return v, fmt.Errorf("there are no credentials for %s: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_SHARED_CREDENTIALS_FILE, "+
+		return v, fmt.Errorf("there are no credentials for %s: "+
+			"set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_SHARED_CREDENTIALS_FILE, "+
 			"or allow the role of the machine with --s3-instance-role", profileSource())
 	}
+
 	k.source.Store("the machine's role")
 	if v, err = (&credentials.IAM{Endpoint: roleEndpoint()}).RetrieveWithCredContext(network); err != nil {
 		return v, fmt.Errorf("get the credentials of the machine's role: %w", err)
@@ -84,7 +95,8 @@ func (k *keys) find() (credentials.Value, error) {
 	return v, nil
 }
 
-// fromProfile reads the shared files. It returns no credentials and no error if they have none, and no profile was asked for.
+// fromProfile reads the credentials from the shared files. Missing credentials are an error only if AWS_PROFILE is set.
+// Otherwise the result is empty.
 func fromProfile(network *credentials.CredContext) (credentials.Value, error) {
 	v, err := new(credentials.FileAWSCredentials).RetrieveWithCredContext(network)
 	profile := os.Getenv("AWS_PROFILE")
@@ -95,33 +107,39 @@ func fromProfile(network *credentials.CredContext) (credentials.Value, error) {
 		return v, nil
 	case syntaxError.MatchString(err.Error()):
 		err = errors.New("a line of its file is not of the form name = value")
-	case profile == "" && (errors.Is(err, fs.ErrNotExist) || os.Getenv("HOME") == "" && os.Getenv("AWS_SHARED_CREDENTIALS_FILE") == "" ||
-		err.Error() == `section "default" does not exist`):
+	case profile == "" && lacksDefaultProfile(err):
 		return credentials.Value{}, nil
 	}
 	return v, fmt.Errorf("%s: %w", profileSource(), err)
 }
 
+// lacksDefaultProfile reports whether an error of the library only means that the default profile is not configured.
+func lacksDefaultProfile(err error) bool {
+	noPath := os.Getenv("HOME") == "" && os.Getenv("AWS_SHARED_CREDENTIALS_FILE") == ""
+	return errors.Is(err, fs.ErrNotExist) || noPath || err.Error() == `section "default" does not exist`
+}
+
 // profileSource names the profile, and the files in which the library looks for it.
 func profileSource() string {
 	dir := cmp.Or(os.Getenv("HOME"), "~") + "/.aws/"
-	files, config := cmp.Or(os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), dir+"credentials"), cmp.Or(os.Getenv("AWS_CONFIG_FILE"), dir+"config")
+	files := cmp.Or(os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), dir+"credentials")
+	config := cmp.Or(os.Getenv("AWS_CONFIG_FILE"), dir+"config")
 	if _, err := os.Stat(config); err == nil {
 		files += " and " + config
 	}
 	return "the AWS profile " + cmp.Or(os.Getenv("AWS_PROFILE"), "default") + " in " + files
 }
 
-// client returns the client for all requests for credentials. Without the setting it sends none: even a profile can ask for one,
-// to single sign-on.
+// client returns the HTTP client for all requests for credentials. Without instanceRole it refuses every request. That is
+// needed because even a profile can cause a request, for single sign-on.
 func (k *keys) client() *http.Client {
-	return &http.Client{Timeout: keysPatience, Transport: &http.Transport{
+	return &http.Client{Timeout: keysTimeout, Transport: &http.Transport{
 		DisableKeepAlives: true,
 		Proxy: func(r *http.Request) (*url.URL, error) {
 			switch {
 			case !k.instanceRole:
 				return nil, errNoRole
-			case r.URL.Scheme == "http": // a metadata service, which a proxy must not answer
+			case r.URL.Scheme == "http": // This is a metadata service, which must be reached without a proxy.
 				return nil, nil
 			}
 			return http.ProxyFromEnvironment(r)
@@ -129,7 +147,8 @@ func (k *keys) client() *http.Client {
 	}}
 }
 
-// roleEndpoint returns the address that the variables give for the kind of role that the library will use; "" is its default.
+// roleEndpoint returns the endpoint that the environment sets for the kind of role that the library will use. It returns ""
+// for the library's default.
 func roleEndpoint() string {
 	switch {
 	case os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE") != "":

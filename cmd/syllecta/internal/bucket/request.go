@@ -16,33 +16,44 @@ import (
 	"github.com/syllecta/syllecta/internal/ctxtime"
 )
 
-// request is call with a deadline.
-func (b *Bucket) request(ctx context.Context, patience time.Duration, send func(context.Context) error) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, patience, silence(patience))
+// request works like [Bucket.call], but with a timeout.
+func (b *Bucket) request(ctx context.Context, timeout time.Duration, send func(context.Context) error) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, timeoutError(timeout))
 	defer cancel()
 	return b.call(ctx, send)
 }
 
-func silence(patience time.Duration) error {
-	return fmt.Errorf("the store did not answer within %s", patience)
+func timeoutError(timeout time.Duration) error {
+	return fmt.Errorf("the store did not answer within %s", timeout)
 }
 
-// call calls send, and does so again if the store names another region. Without the permission for GetBucketLocation, the library
-// assumes us-east-1, and it follows no redirect.
+// call runs the function `send`. If no region is configured and the store responds that the bucket is in another region,
+// call switches to that region and runs `send` again.
+//
+// Normally the library minio-go finds the region by itself, with a GetBucketLocation request. But if the credentials lack
+// the permission for that request, the library assumes us-east-1, and follows no redirect.
 func (b *Bucket) call(ctx context.Context, send func(context.Context) error) error {
 	err := b.explain(ctx, send(ctx))
-	if r, ok := errors.AsType[refusal](err); ok && r.elsewhere() && b.region == "" && b.useRegion(r.Region) == nil {
-		return b.explain(ctx, send(ctx))
+	r, refused := errors.AsType[refusal](err)
+	if !refused || !r.namesOtherRegion() || b.region != "" {
+		return err
 	}
-	return err
+	if b.useRegion(r.Region) != nil {
+		return err
+	}
+	return b.explain(ctx, send(ctx))
 }
 
-// repeat calls step until it succeeds, fails for a lasting reason, or has failed for partPatience. The library's own attempts last
-// only seconds, which is too short for a transfer that has taken hours.
+// repeat calls the function `step` until it succeeds, fails permanently, or has kept failing for partTimeout. Before each
+// retry, repeat passes the error to the callback `waiting`. When a retry has succeeded, it passes nil to that callback.
+//
+// The library's own retries last only seconds, which is too short for a transfer that has already taken hours.
 func (b *Bucket) repeat(ctx context.Context, waiting func(error), step func() error) error {
 	err := step()
-	for end := time.Now().Add(b.partPatience); err != nil && !lasting(err) && ctx.Err() == nil && time.Now().Before(end); {
-		if waiting(err); !ctxtime.Sleep(ctx, b.pause) {
+	end := time.Now().Add(b.partTimeout)
+	for err != nil && !isPermanent(err) && ctx.Err() == nil && time.Now().Before(end) {
+		waiting(err)
+		if !ctxtime.Sleep(ctx, b.pause) {
 			return context.Cause(ctx)
 		}
 		if err = step(); err == nil {
@@ -52,16 +63,18 @@ func (b *Bucket) repeat(ctx context.Context, waiting func(error), step func() er
 	return err
 }
 
-// lasting reports whether another attempt would end in the same way.
-func lasting(err error) bool {
+// isPermanent reports whether another attempt would end in the same way.
+func isPermanent(err error) bool {
 	if r, ok := errors.AsType[refusal](err); ok {
-		return r.StatusCode >= 300 && r.StatusCode < 500 && r.Code != "RequestTimeout" &&
-			r.StatusCode != http.StatusRequestTimeout && r.StatusCode != http.StatusTooManyRequests
+		timedOut := r.Code == "RequestTimeout" || r.StatusCode == http.StatusRequestTimeout
+		throttled := r.StatusCode == http.StatusTooManyRequests
+		return r.StatusCode >= 300 && r.StatusCode < 500 && !timedOut && !throttled
 	}
 	return err == io.EOF || err == errReplaced
 }
 
-// explain adds the cause to an error of the library.
+// explain converts an error of the library. If ctx has ended, it returns the reason why ctx ended. If the store has sent an
+// error response, it returns that response as a value of the type refusal.
 func (b *Bucket) explain(ctx context.Context, err error) error {
 	response, refused := errors.AsType[minio.ErrorResponse](err)
 	switch {
@@ -69,11 +82,15 @@ func (b *Bucket) explain(ctx context.Context, err error) error {
 		return context.Cause(ctx)
 	case !refused:
 		return err
-	case response.StatusCode == http.StatusMovedPermanently && response.Region == "": // the response to HeadBucket names it
+	case response.StatusCode == http.StatusMovedPermanently && response.Region == "":
+		// This response does not name the bucket's region, but the response to HeadBucket does.
 		_, err = b.client.Load().BucketExists(ctx, b.at.Bucket)
 		response.Region = minio.ToErrorResponse(err).Region
 	}
-	asked, _ := b.client.Load().GetBucketLocation(ctx, b.at.Bucket) // cached, unless this request was the refused one
+
+	// Find out which region the failed request used. This call normally sends no request, because the library has cached the
+	// region. The region is missing from the cache only if the store has refused GetBucketLocation itself.
+	asked, _ := b.client.Load().GetBucketLocation(ctx, b.at.Bucket)
 	keys, _ := b.keys.source.Load().(string)
 	return refusal{response, cmp.Or(asked, "us-east-1"), keys}
 }
@@ -84,14 +101,16 @@ type refusal struct {
 	asked, keys string // the region of the request, and the source of its credentials
 }
 
-func (r refusal) elsewhere() bool { return r.Region != "" && r.Region != r.asked }
+// namesOtherRegion reports whether the store says that the bucket is in another region than the request used.
+func (r refusal) namesOtherRegion() bool { return r.Region != "" && r.Region != r.asked }
 
 func (r refusal) Error() string {
 	message := strings.TrimSuffix(r.ErrorResponse.Error(), ".")
-	if r.elsewhere() {
+	if r.namesOtherRegion() {
 		message = "the bucket needs --s3-region " + r.Region
 	}
-	// The store's message comes last, because a warning cuts a long text off.
+	// A node truncates a long error text when it shows the text in a warning. The store's message comes last, so that the
+	// region and the source of the keys are not cut off.
 	return fmt.Sprintf("asked in region %s with the keys of %s: %s (%s)", r.asked, r.keys, message, r.Code)
 }
 

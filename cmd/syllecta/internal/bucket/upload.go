@@ -16,19 +16,22 @@ import (
 )
 
 const (
-	// PartBytes is the least size of a part. An upload holds one part in memory. maxParts is the limit of S3.
+	// PartBytes is the minimum size of a part in a multipart upload. An upload holds one part in memory.
 	PartBytes = 16 << 20
-	maxParts  = 10_000
-	// abortGrace is how long an abort goes on after its context has ended. It is short, because a node that shuts down waits for it.
+	// maxParts is S3's limit for one object.
+	maxParts = 10_000
+	// abortGrace is how long the abort of an upload may go on after the upload's context has ended. It is short, because a node
+	// that shuts down waits for the abort.
 	abortGrace = time.Second
 )
 
 var putOptions = minio.PutObjectOptions{ContentType: "application/octet-stream", DisableContentSha256: true}
 
-// Put stores what write writes as an object. The object appears only after write has returned nil. After an error, Put aborts the
-// upload, also if ctx has ended.
+// Put calls the function `write`, and stores its output as an object. The object appears only after `write` has returned
+// nil. After an error, Put aborts the upload, even if ctx has ended.
 //
-// The library's own PutObject does not suit: it aborts with the context that has ended, which leaves the parts in the store.
+// Put does not let minio's Client.PutObject run the upload. That method would send its abort request with the context that
+// has already ended, so the uploaded parts would stay in the store.
 func (b *Bucket) Put(ctx context.Context, name string, write func(io.Writer) error) error {
 	u := &upload{Bucket: b, ctx: ctx, key: b.at.key(name), size: b.partBytes, waiting: func(error) {}}
 	err := write(u)
@@ -41,7 +44,8 @@ func (b *Bucket) Put(ctx context.Context, name string, write func(io.Writer) err
 	return nil
 }
 
-// upload sends each part when it is full. An object of one part takes a single request.
+// upload is the writer that Put provides. It sends each part when the part is full. An object that fits into one part takes
+// a single request.
 type upload struct {
 	*Bucket
 	ctx  context.Context
@@ -55,16 +59,21 @@ type upload struct {
 	waiting func(error)
 }
 
-// Expect implements cluster.BackupUpload. It plans for four fifths of the parts, because bytes is an estimate.
+// Expect implements cluster.BackupUpload. It chooses the size of the parts so that an object of the expected size needs at
+// most 4/5 of maxParts. The rest is a margin, because the parameter `bytes` is only an estimate.
 func (u *upload) Expect(bytes int64, waiting func(error)) (memoryBytes int64) {
-	u.size, u.waiting = max(u.partBytes, int(bytes/(maxParts*4/5)))<<u.overflows.Load(), waiting
+	const plannedParts = maxParts * 4 / 5
+	u.size = max(u.partBytes, int(bytes/plannedParts)) << u.overflows.Load()
+	u.waiting = waiting
 	return int64(u.size)
 }
 
-// send gives a request time in proportion to the parts. It repeats the request only if there is an upload to lose.
+// send sends a request, with a timeout in proportion to the size of the parts. It retries only after a multipart upload has
+// begun, because only then would a failure lose progress.
 func (u *upload) send(request func(context.Context, *minio.Core) error) error {
 	step := func() error {
-		return u.request(u.ctx, u.partPatience*time.Duration((u.size-1)/u.partBytes+1), func(ctx context.Context) error {
+		scale := (u.size-1)/u.partBytes + 1 // size / partBytes, rounded up
+		return u.request(u.ctx, u.partTimeout*time.Duration(scale), func(ctx context.Context) error {
 			return request(ctx, u.client.Load())
 		})
 	}
@@ -90,9 +99,11 @@ func (u *upload) Write(p []byte) (n int, err error) {
 	return n, u.err
 }
 
-// checksums let the store refuse a part that was damaged on its way. The signature covers SHA-256, and object locks demand MD5.
+// checksums returns the checksums of the current part, with which the store detects damage in transit. Both are needed: the
+// request's signature includes the SHA-256 checksum, and S3 Object Lock requires the MD5 checksum.
 func (u *upload) checksums() (md5Base64, sha256Hex string) {
-	m, s := md5.Sum(u.part), sha256.Sum256(u.part)
+	m := md5.Sum(u.part)
+	s := sha256.Sum256(u.part)
 	return base64.StdEncoding.EncodeToString(m[:]), hex.EncodeToString(s[:])
 }
 
@@ -101,23 +112,28 @@ func (u *upload) sendPart() error {
 		u.overflows.Add(1)
 		return fmt.Errorf("the object needs more than %d parts of %d MiB; the next upload takes larger parts", maxParts, u.size>>20)
 	}
+
 	if u.id == "" {
-		if err := u.send(func(ctx context.Context, client *minio.Core) (err error) {
+		err := u.send(func(ctx context.Context, client *minio.Core) (err error) {
 			u.id, err = client.NewMultipartUpload(ctx, u.at.Bucket, u.key, putOptions)
 			return err
-		}); err != nil {
+		})
+		if err != nil {
 			return err
 		}
 	}
+
 	return u.send(func(ctx context.Context, client *minio.Core) error {
-		options := minio.PutObjectPartOptions{DisableContentSha256: true} // no signature in chunks, which some stores lack
+		// Turn off chunked signatures, which some stores do not support.
+		options := minio.PutObjectPartOptions{DisableContentSha256: true}
 		options.Md5Base64, options.Sha256Hex = u.checksums()
 		number := len(u.sent) + 1
 		part, err := client.PutObjectPart(ctx, u.at.Bucket, u.key, u.id, number, bytes.NewReader(u.part), int64(len(u.part)), options)
 		if err != nil {
 			return err
 		}
-		u.sent, u.part = append(u.sent, minio.CompletePart{PartNumber: number, ETag: part.ETag}), u.part[:0]
+		u.sent = append(u.sent, minio.CompletePart{PartNumber: number, ETag: part.ETag})
+		u.part = u.part[:0]
 		return nil
 	})
 }
@@ -129,7 +145,8 @@ func (u *upload) finish() error {
 	if u.id == "" {
 		return u.send(func(ctx context.Context, client *minio.Core) error {
 			md5Base64, sha256Hex := u.checksums()
-			_, err := client.PutObject(ctx, u.at.Bucket, u.key, bytes.NewReader(u.part), int64(len(u.part)), md5Base64, sha256Hex, putOptions)
+			content := bytes.NewReader(u.part)
+			_, err := client.PutObject(ctx, u.at.Bucket, u.key, content, content.Size(), md5Base64, sha256Hex, putOptions)
 			return err
 		})
 	}
@@ -146,10 +163,12 @@ func (u *upload) abort() error {
 	if u.id == "" {
 		return nil
 	}
+
 	ctx, cancel := context.WithCancel(context.WithoutCancel(u.ctx))
 	defer cancel()
-	defer context.AfterFunc(u.ctx, func() { time.AfterFunc(u.grace, cancel) })()
-	err := u.request(ctx, u.patience, func(ctx context.Context) error {
+	stop := context.AfterFunc(u.ctx, func() { time.AfterFunc(u.grace, cancel) })
+	defer stop()
+	err := u.request(ctx, u.timeout, func(ctx context.Context) error {
 		return u.client.Load().AbortMultipartUpload(ctx, u.at.Bucket, u.key, u.id)
 	})
 	if err != nil {
