@@ -1,7 +1,7 @@
-// Package backupfile is how every command opens a backup: from a file, a node's directory or a stream, and through the
-// compression and encryption that it has. It also encrypts backups to age recipients.
+// Package backupfile opens backups for all commands: from a file, a node's directory, a bucket or a stream. It undoes any
+// compression and encryption. It also encrypts backups for recipients, which are public keys of the encryption tool age.
 //
-// It recognises each form by its content, never by a name. Its memory does not follow the size of a backup.
+// It recognises each format by the content, never by a file name. Its memory use does not grow with the size of a backup.
 package backupfile
 
 import (
@@ -20,19 +20,20 @@ const StandardInput = "-"
 // Options say how a backup is opened.
 type Options struct {
 	Stdin io.Reader
-	// Identities returns the keys that may decrypt the backup. Only an encrypted backup asks for them. It may be nil.
+	// Identities returns the keys that may decrypt the backup. It is called only for an encrypted backup, and may be nil.
 	Identities func() ([]age.Identity, error)
-	// SpoolDir is set by a caller that reads the backup more than once. A stream is kept there meanwhile.
+	// SpoolDir must be set to read a stream more than once. A temporary copy of the stream is kept in that directory.
 	SpoolDir string
 	// SpoolBesideData says that a node keeps its data in SpoolDir, so the stream must not fill that disk.
 	SpoolBesideData bool
-	// Store is for a name that begins with s3://.
+	// Store says how to reach the bucket if the name begins with s3://.
 	Store bucket.Options
 }
 
 // File is the plain content of a backup.
 type File struct {
-	// Name is the one that Open was given, or for a prefix in a bucket the URL of its newest backup.
+	// Name is the name that was passed to Open. If that names a prefix in a bucket, Name is the URL of the newest backup
+	// there.
 	Name string
 	// Layers are the forms in which the content is packed, the outermost first: Armor, Age, Gzip or Zstd.
 	Layers []string
@@ -41,9 +42,9 @@ type File struct {
 	source     io.ReadCloser
 	sourceSize int64
 	identities func() ([]age.Identity, error)
-	content    *unpacked // nil after a Seek
-	read       int64
-	size       int64 // 0 until the content was read to its end
+	content    *unpacked // nil after a Seek to the start, until the next Read
+	read       int64     // the bytes of plain content that were read since the start
+	size       int64     // 0 until the content was read to its end
 }
 
 // Open opens a backup, or a snapshot from a data directory. Reading fails after ctx has ended. The caller closes the file.
@@ -56,13 +57,16 @@ func Open(ctx context.Context, name string, o Options) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if _, seeks := source.(io.Seeker); !seeks && o.SpoolDir != "" {
 		spooled, err := newSpool(source, o.SpoolDir)
 		if err != nil {
 			return nil, errors.Join(err, source.Close())
 		}
-		source, spooled.besideData = spooled, o.SpoolBesideData
+		source = spooled
+		spooled.besideData = o.SpoolBesideData
 	}
+
 	f := &File{Name: name, ctx: ctx, source: source, sourceSize: size, identities: o.Identities}
 	if f.content, err = unpack(source, o.Identities); err != nil {
 		return nil, errors.Join(err, source.Close())
@@ -89,13 +93,15 @@ func (f *File) Read(p []byte) (n int, err error) {
 		}
 	}
 	n, err = f.content.Read(p)
-	if f.read += int64(n); err == io.EOF {
+	f.read += int64(n)
+	if err == io.EOF {
 		f.size = f.read
 	}
 	return n, err
 }
 
-// Seek does what an upload needs of a file that was read to its end: it tells the size, and goes back to the start.
+// Seek supports only the two calls that an upload needs, both with offset 0: io.SeekEnd returns the size, and io.SeekStart
+// rewinds. Both calls work only after the file has been read to its end at least once.
 func (f *File) Seek(offset int64, whence int) (int64, error) {
 	source, seeks := f.source.(io.Seeker)
 	switch {
@@ -105,11 +111,12 @@ func (f *File) Seek(offset int64, whence int) (int64, error) {
 		return f.size, nil
 	}
 	f.content.close()
-	f.content, f.read = nil, 0
+	f.content = nil
+	f.read = 0
 	return source.Seek(0, io.SeekStart)
 }
 
-// Close releases the source and the spool.
+// Close closes the source, and releases the temporary copy of a stream if there is one.
 func (f *File) Close() error {
 	f.content.close()
 	return f.source.Close()

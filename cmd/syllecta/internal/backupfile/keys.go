@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// maxKeyFileBytes has room for hundreds of post-quantum recipients.
+	// maxKeyFileBytes is enough for hundreds of post-quantum recipients.
 	maxKeyFileBytes = 1 << 20
 	identityPrefix  = "AGE-SECRET-KEY-"
 )
@@ -24,10 +24,10 @@ type (
 	Identity = age.Identity
 )
 
-// IsIdentity reports whether a text holds a secret key of age, which no message may repeat.
+// IsIdentity reports whether a text contains an age secret key. Such a text must never appear in a message.
 func IsIdentity(text string) bool { return strings.Contains(strings.ToUpper(text), identityPrefix) }
 
-// ParseRecipients parses public keys of age. Its errors repeat no value, because one may be a secret key by mistake.
+// ParseRecipients parses age public keys. Its errors never quote a value, because the value may be a secret key by mistake.
 func ParseRecipients(values []string) ([]age.Recipient, error) {
 	var all []age.Recipient
 	for i, value := range values {
@@ -40,7 +40,7 @@ func ParseRecipients(values []string) ([]age.Recipient, error) {
 	return all, CheckRecipients(all)
 }
 
-// ReadRecipients reads a file with one public key of age in each line. Empty lines and comments after # are skipped.
+// ReadRecipients reads a file that has one age public key on each line. Empty lines and comments after # are skipped.
 func ReadRecipients(path string) ([]age.Recipient, error) {
 	all, err := readKeys(path, "recipient", parseRecipient)
 	if err != nil {
@@ -94,7 +94,8 @@ func readKeys[Key any](path, kind string, parse func(string) (Key, error)) (keys
 	}
 	for i, line := range strings.Split(string(text), "\n") {
 		line, _, _ = strings.Cut(line, "#")
-		if line = input.Value(line); line == "" {
+		line = input.Value(line)
+		if line == "" {
 			continue
 		}
 		key, err := parse(line)
@@ -110,7 +111,7 @@ func readKeys[Key any](path, kind string, parse func(string) (Key, error)) (keys
 }
 
 func parseRecipient(text string) (age.Recipient, error) {
-	// Bech32 means the same in either case, and age takes only one.
+	// Bech32 is case-insensitive, but age accepts recipients only in lower case.
 	switch lower := strings.ToLower(text); {
 	case IsIdentity(text):
 		return nil, errors.New("it is a secret key; this command prints its recipient: age-keygen -y FILE")

@@ -23,17 +23,21 @@ const (
 )
 
 const (
-	// maxLayers allows for a backup that was compressed, encrypted and armored, and then all of that once more.
+	// maxLayers limits the nested layers of compression and encryption. It is enough for a backup that was compressed,
+	// encrypted and armored, and then went through all three steps again.
 	maxLayers = 6
-	// maxWindowBytes bounds the memory for zstd. The zstd command has the same limit, which --long and --ultra -22 reach.
+	// maxWindowBytes limits the size of a zstd window, and so the memory that the decoder uses. The zstd command has the
+	// same limit when it decompresses. When it compresses with --long or --ultra -22, it produces windows of exactly this
+	// size.
 	maxWindowBytes = 128 << 20
-	// maxLineBytes is more than armor allows: 64 bytes in a line, and 1 KiB of space at each end.
+	// maxLineBytes limits the length of a line in an armored file. It is more than a valid file needs: the armor format
+	// allows 64 bytes in a line, and 1 KiB of white space at each end of the file.
 	maxLineBytes = 4 << 10
 	// headBytes is enough to recognise each form.
 	headBytes = 512
 )
 
-// The reasons why a backup cannot be opened although it may be sound.
+// These errors say why a backup cannot be opened although it may be undamaged.
 var (
 	ErrEmpty         = errors.New("it is empty")
 	ErrNoIdentity    = errors.New("it is encrypted with age, and no identity was given")
@@ -46,7 +50,7 @@ func IsEncrypted(head []byte) bool {
 	return form == Age || form == Armor
 }
 
-// formOf returns "" for anything that is not packed in a form that this package reads.
+// formOf returns the form of the data that begins with head, or "" if it is none of the forms that this package reads.
 func formOf(head []byte) string {
 	switch {
 	case hasAt(head, 0, "age-encryption.org/"):
@@ -55,7 +59,9 @@ func formOf(head []byte) string {
 		return Armor
 	case hasAt(head, 0, "\x1f\x8b"):
 		return Gzip
-	case hasAt(head, 0, "\x28\xb5\x2f\xfd"), hasAt(head, 1, "\x2a\x4d\x18") && head[0]>>4 == 5: // pzstd begins with a skippable frame
+	case hasAt(head, 0, "\x28\xb5\x2f\xfd"):
+		return Zstd
+	case hasAt(head, 1, "\x2a\x4d\x18") && head[0]>>4 == 5: // The output of pzstd begins with a skippable frame.
 		return Zstd
 	}
 	return ""
@@ -65,7 +71,8 @@ func hasAt(head []byte, offset int, magic string) bool {
 	return len(head) >= offset && bytes.HasPrefix(head[offset:], []byte(magic))
 }
 
-// otherForms are recognised only to say what to do, because a sound backup in one of them must not be called corrupt.
+// otherForms are formats that this package does not read. It recognises them only to tell the user how to unpack them,
+// because an undamaged backup in such a format must not be called corrupt.
 var otherForms = []struct {
 	offset               int
 	magic, name, command string
@@ -77,30 +84,35 @@ var otherForms = []struct {
 	{257, "ustar", "tar", "tar -xOf"},
 }
 
-// unpacked reads through all layers. Its error is the first one of any layer, because the layers above only suffer from that one.
+// unpacked reads the plain content of a backup through all layers of compression and encryption. The field err keeps only
+// the first error of any layer. The layers that read from the failed layer then fail, too, but their errors are only
+// consequences.
 type unpacked struct {
-	top      io.Reader
+	top      io.Reader // yields the plain content
 	layers   []string
 	decoders []*zstd.Decoder
 	err      error
 }
 
+// unpack stacks one decoder on another, until the output is no longer compressed or encrypted in a known form.
 func unpack(source io.Reader, identities func() ([]age.Identity, error)) (*unpacked, error) {
 	u := &unpacked{}
 	below := &layer{all: u, r: source}
 	for {
 		buffered := bufio.NewReaderSize(below, 64<<10)
-		head, _ := buffered.Peek(headBytes) // an error is in u.err
+		head, _ := buffered.Peek(headBytes) // The layer stores any error in u.err.
 		form := formOf(head)
-		if u.top = buffered; u.err == nil {
+		u.top = buffered
+		if u.err == nil {
 			u.err = u.refuse(form, head)
 		}
+
 		if u.err == nil && form != "" {
 			u.layers = append(u.layers, form)
-			next := &layer{all: u, form: form, below: below}
 			r, err := u.open(form, buffered, identities)
-			next.r, below = r, next
+			next := &layer{all: u, r: r, form: form, below: below}
 			next.fail(err)
+			below = next
 		}
 		if u.err != nil {
 			u.close()
@@ -112,7 +124,7 @@ func unpack(source io.Reader, identities func() ([]age.Identity, error)) (*unpac
 	}
 }
 
-// refuse returns why nothing can be read from a layer that begins with head.
+// refuse returns an error if the data that begins with head is empty, has too many layers, or is in one of otherForms.
 func (u *unpacked) refuse(form string, head []byte) error {
 	switch {
 	case len(head) == 0 && len(u.layers) > 0:
@@ -121,12 +133,13 @@ func (u *unpacked) refuse(form string, head []byte) error {
 		return ErrEmpty
 	case form != "" && len(u.layers) == maxLayers:
 		return fmt.Errorf("it has more than %d layers of compression and encryption", maxLayers)
-	case form != "" || hasAt(head, 0, "\x89SYL"):
+	case form != "" || hasAt(head, 0, "\x89SYL"): // This is the beginning of a plain backup.
 		return nil
 	}
 	for _, other := range otherForms {
 		if hasAt(head, other.offset, other.magic) {
-			return fmt.Errorf("it is packed with %s, and only gzip, zstd and age are read; unpack it into standard input: %s FILE | syllecta snapshot verify -",
+			return fmt.Errorf("it is packed with %s, and only gzip, zstd and age are read; "+
+				"unpack it into standard input: %s FILE | syllecta snapshot verify -",
 				other.name, other.command)
 		}
 	}
@@ -146,16 +159,20 @@ func (u *unpacked) open(form string, r io.Reader, identities func() ([]age.Ident
 		}
 		return d, err
 	}
+
 	var keys []age.Identity
 	if identities != nil {
-		if keys, u.err = identities(); u.err != nil {
+		keys, u.err = identities()
+		if u.err != nil {
 			return nil, u.err
 		}
 	}
-	return age.Decrypt(r, append(slices.Clone(keys), lastIdentity{u, len(keys) > 0})...)
+	keys = append(slices.Clone(keys), lastIdentity{all: u, given: len(keys) > 0})
+	return age.Decrypt(r, keys...)
 }
 
-// shortLines fails in an endless line, which the reader of armor would hold in memory before it checks the length.
+// shortLines is a reader that fails on a line of more than maxLineBytes. The armor reader would hold a whole line in memory
+// before it checks the length.
 type shortLines struct {
 	r    io.Reader
 	line int // the bytes since the last line break
@@ -173,10 +190,11 @@ func (s *shortLines) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// lastIdentity is asked when no identity has matched. It sees the kinds of the recipients, and so knows what to say.
+// lastIdentity is an age identity that never matches. The age library tries it last, when no real identity has matched. In
+// that call, lastIdentity sees the types of the file's recipients, and uses them to choose the error message.
 type lastIdentity struct {
 	all   *unpacked
-	given bool
+	given bool // the user has given at least one identity
 }
 
 func (l lastIdentity) Unwrap(stanzas []*age.Stanza) ([]byte, error) {
@@ -209,7 +227,7 @@ func (u *unpacked) close() {
 	}
 }
 
-// layer reads the source or one form, and says which of them failed.
+// layer reads the source, or the output of one decoder. It turns a decoder's error into one that names the form.
 type layer struct {
 	all   *unpacked
 	r     io.Reader
@@ -223,24 +241,27 @@ func (l *layer) Read(p []byte) (int, error) {
 		return 0, l.all.err
 	}
 	n, err := l.r.Read(p)
-	if l.ended = err == io.EOF; err == nil || l.ended {
+	l.ended = err == io.EOF
+	if err == nil || l.ended {
 		return n, err
 	}
 	l.fail(err)
 	return n, l.all.err
 }
 
+// fail stores an explanation of err in l.all.err, unless an earlier error is stored. err may be nil.
 func (l *layer) fail(err error) {
 	switch {
 	case err == nil || l.all.err != nil:
 	case l.form == "":
 		l.all.err = err
 	case errors.Is(err, zstd.ErrWindowSizeExceeded), errors.Is(err, zstd.ErrDecoderSizeExceeded):
-		l.all.err = fmt.Errorf("its zstd window is larger than %d MiB; unpack it into standard input: zstd -dc --long=31 FILE | syllecta snapshot verify -",
+		l.all.err = fmt.Errorf("its zstd window is larger than %d MiB; "+
+			"unpack it into standard input: zstd -dc --long=31 FILE | syllecta snapshot verify -",
 			maxWindowBytes>>20)
 	case errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, io.EOF):
 		l.all.err = fmt.Errorf("it is truncated: its %s data ends too early", l.form)
-	case l.below.ended && (l.form == Age || l.form == Armor): // age cannot tell a part of a chunk from a changed one
+	case l.below.ended && (l.form == Age || l.form == Armor): // age cannot tell a truncated chunk from a damaged one.
 		l.all.err = fmt.Errorf("it is truncated, or damaged near its end: %s cannot read the last part", l.form)
 	default:
 		l.all.err = fmt.Errorf("its %s data is damaged: %v", l.form, err)

@@ -16,19 +16,21 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/bucket"
 )
 
-// ErrSeveralClusters is the error for a prefix whose newest backup may be that of a new and empty cluster.
+// ErrSeveralClusters is the error for a prefix in a bucket that holds backups of several clusters. The newest backup is not
+// chosen automatically in that case, because it may be the backup of a new and empty cluster.
 var ErrSeveralClusters = errors.New("it has backups of several clusters")
 
-// List returns the scheduled backups in a directory or below the URL of a prefix, oldest first. Each name is one for Open.
-func List(ctx context.Context, place string, o bucket.Options) ([]cluster.StoredBackup, error) {
-	if !bucket.IsURL(place) {
-		all, err := cluster.ListBackupDir(place, "")
+// List returns the scheduled backups in a directory, or below a prefix in a bucket, oldest first. Each name can be passed to Open.
+func List(ctx context.Context, location string, o bucket.Options) ([]cluster.StoredBackup, error) {
+	if !bucket.IsURL(location) {
+		all, err := cluster.ListBackupDir(location, "")
 		for i := range all {
-			all[i].Name = filepath.Join(place, all[i].Name)
+			all[i].Name = filepath.Join(location, all[i].Name)
 		}
 		return all, err
 	}
-	at, err := bucket.Parse(place)
+
+	at, err := bucket.Parse(location)
 	if err != nil {
 		return nil, err
 	}
@@ -40,7 +42,8 @@ func List(ctx context.Context, place string, o bucket.Options) ([]cluster.Stored
 	if err != nil {
 		return nil, err
 	}
-	// An object that cannot be read must not be left out in silence: it may be the newest.
+
+	// Keep the first error from opening an object, and return it. Skipping that object could hide the newest backup.
 	all := cluster.ListBackups(sizes, func(name string) (r io.ReadCloser, _ error) {
 		if err == nil {
 			r, _, err = b.Open(ctx, name)
@@ -58,14 +61,18 @@ func resolve(ctx context.Context, name string, o bucket.Options) (string, error)
 	if !bucket.IsURL(name) {
 		return name, nil
 	}
-	// Some stores and consoles have an empty object for each prefix.
-	if r, size, err := openObject(ctx, name, o); err == nil {
+
+	r, size, err := openObject(ctx, name, o)
+	switch {
+	case err == nil:
+		// An empty object is no backup: some stores and consoles create one for each prefix.
 		if err := r.Close(); err != nil || size > 0 {
 			return name, err
 		}
-	} else if !errors.Is(err, fs.ErrNotExist) {
+	case !errors.Is(err, fs.ErrNotExist):
 		return "", err
 	}
+
 	all, err := List(ctx, name, o)
 	if err != nil {
 		return "", err
@@ -80,7 +87,8 @@ func resolve(ctx context.Context, name string, o bucket.Options) (string, error)
 	case 1:
 		return all[len(all)-1].Name, nil
 	}
-	return "", fmt.Errorf("%w, so name one backup. The newest of each cluster is:%s", ErrSeveralClusters, strings.Join(slices.Sorted(maps.Values(newest)), ""))
+	choices := strings.Join(slices.Sorted(maps.Values(newest)), "")
+	return "", fmt.Errorf("%w, so name one backup. The newest of each cluster is:%s", ErrSeveralClusters, choices)
 }
 
 func openObject(ctx context.Context, url string, o bucket.Options) (io.ReadCloser, int64, error) {

@@ -13,14 +13,15 @@ import (
 )
 
 var (
-	// ErrNotFound is the error for a name that nothing has.
+	// ErrNotFound is the error for a backup that does not exist.
 	ErrNotFound = errors.New("it does not exist")
-	// ErrNotAFile is the error for a name of something that holds no backup, such as a device.
+	// ErrNotAFile is the error for a path that cannot hold a backup, such as a device.
 	ErrNotAFile = errors.New("it is not a regular file or a pipe")
 )
 
-// openSource opens the bytes of a backup as they are stored. The size is 0 if it is unknown. A source that is an io.Seeker is read
-// again from its start, and any other is spooled for that.
+// openSource opens a backup as it is stored, without unpacking it. The size is 0 if it is unknown. If the returned reader is
+// an io.Seeker, it can be read again from its start. Any other reader can be read again only through a [spool], which copies
+// it into a temporary file.
 func openSource(ctx context.Context, name string, o Options) (_ io.ReadCloser, size int64, err error) {
 	switch {
 	case bucket.IsURL(name):
@@ -35,21 +36,25 @@ func openSource(ctx context.Context, name string, o Options) (_ io.ReadCloser, s
 func openStandardInput(ctx context.Context, in io.Reader) (io.ReadCloser, int64, error) {
 	if f, ok := in.(*os.File); ok {
 		info, err := f.Stat()
-		if at, seekErr := f.Seek(0, io.SeekCurrent); err == nil && seekErr == nil && at == 0 && info.Mode().IsRegular() {
+		at, seekErr := f.Seek(0, io.SeekCurrent)
+		atStart := seekErr == nil && at == 0
+		if err == nil && atStart && info.Mode().IsRegular() {
 			return f, info.Size(), nil
 		}
 	}
 	return stream(ctx, func() (io.ReadCloser, error) { return io.NopCloser(in), nil }), 0, nil
 }
 
-// openPath opens a file, a pipe, or the snapshot in one of the directories where a node keeps them.
+// openPath opens a file or a pipe. If path is a directory in which a node keeps a snapshot, openPath opens that snapshot.
 func openPath(ctx context.Context, path string) (io.ReadCloser, int64, error) {
-	switch checkpoint, err := cluster.ExportCheckpoint(ctx, path); {
-	case err != nil:
+	checkpoint, err := cluster.ExportCheckpoint(ctx, path)
+	if err != nil {
 		return nil, 0, err
-	case checkpoint != nil:
+	}
+	if checkpoint != nil {
 		return checkpoint, 0, nil
 	}
+
 	info, err := os.Stat(path)
 	if err == nil && info.IsDir() {
 		path = filepath.Join(path, "state.bin")
@@ -72,8 +77,8 @@ func openPath(ctx context.Context, path string) (io.ReadCloser, int64, error) {
 	return f, info.Size(), nil
 }
 
-// stream returns a reader that ends with ctx, although nothing can interrupt the opening or the reading of a pipe. Its goroutine
-// ends when the reader is closed and the pipe has returned.
+// stream returns a reader that fails as soon as ctx ends. Opening or reading a pipe cannot be interrupted, so a goroutine
+// does both. After the reader is closed, that goroutine ends when its pending call returns.
 func stream(ctx context.Context, open func() (io.ReadCloser, error)) io.ReadCloser {
 	r, w := io.Pipe()
 	stop := context.AfterFunc(ctx, func() { w.CloseWithError(ctx.Err()) })

@@ -10,18 +10,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// spool keeps a stream while it is read, so that it can be read again. Its file has no name, and is encrypted to a key that only
-// this process has. So even the free blocks of the disk keep nothing readable, however the process ends.
+// spool copies a stream into a temporary file while the stream is read, so that it can be read again. The file is unlinked,
+// and is encrypted to a key that only this process has. So nothing readable stays on the disk, not even in free blocks,
+// however the process ends.
 type spool struct {
-	source  io.ReadCloser
-	dir     string
-	file    *os.File
-	key     *age.X25519Identity
-	keeping io.WriteCloser // nil after the first Seek
-	again   io.Reader
+	source   io.ReadCloser
+	dir      string
+	file     *os.File
+	key      *age.X25519Identity
+	writer   io.WriteCloser // encrypts into file; nil after the first Seek
+	rereader io.Reader      // decrypts file; nil before the first Seek
 
+	// besideData is set if a node keeps its data in dir, so that the spool must not fill that disk.
 	besideData bool
-	kept       uint64 // bytes
+	kept       uint64 // the bytes read from source
 }
 
 func newSpool(source io.ReadCloser, dir string) (_ *spool, err error) {
@@ -33,7 +35,7 @@ func newSpool(source io.ReadCloser, dir string) (_ *spool, err error) {
 		return nil, s.failed(err)
 	}
 	if err = os.Remove(s.file.Name()); err == nil {
-		s.keeping, err = age.Encrypt(s.file, s.key.Recipient())
+		s.writer, err = age.Encrypt(s.file, s.key.Recipient())
 	}
 	if err != nil {
 		return nil, s.failed(errors.Join(err, s.file.Close()))
@@ -46,35 +48,47 @@ func (s *spool) failed(err error) error {
 }
 
 func (s *spool) Read(p []byte) (int, error) {
-	if s.keeping == nil {
-		return s.again.Read(p)
+	if s.writer == nil {
+		return s.rereader.Read(p)
 	}
+
 	n, err := s.source.Read(p)
-	var disk unix.Statfs_t
-	if s.kept += uint64(n); s.besideData && unix.Statfs(s.dir, &disk) == nil && uint64(disk.Bavail)*uint64(disk.Bsize) < 2*s.kept {
+	s.kept += uint64(n)
+	if s.besideData && s.leavesTooLittleSpace() {
 		return 0, s.failed(errors.New("the node needs twice the backup's size free beside it"))
 	}
-	if _, err := s.keeping.Write(p[:n]); err != nil {
+	if _, err := s.writer.Write(p[:n]); err != nil {
 		return 0, s.failed(err)
 	}
 	return n, err
 }
 
+// leavesTooLittleSpace reports whether the disk has less free space than twice the bytes read so far. It returns false if the
+// free space is unknown.
+func (s *spool) leavesTooLittleSpace() bool {
+	var disk unix.Statfs_t
+	if unix.Statfs(s.dir, &disk) != nil {
+		return false
+	}
+	return uint64(disk.Bavail)*uint64(disk.Bsize) < 2*s.kept
+}
+
 // Seek goes back to the start, whatever its arguments are. The stream must have been read to its end.
 func (s *spool) Seek(int64, int) (_ int64, err error) {
-	if s.keeping != nil {
-		if err := s.keeping.Close(); err != nil {
+	if s.writer != nil {
+		if err := s.writer.Close(); err != nil {
 			return 0, s.failed(err)
 		}
 	}
 	if _, err := s.file.Seek(0, io.SeekStart); err != nil {
 		return 0, s.failed(err)
 	}
-	again, err := age.Decrypt(s.file, s.key)
+	rereader, err := age.Decrypt(s.file, s.key)
 	if err != nil {
 		return 0, s.failed(err)
 	}
-	s.keeping, s.again = nil, again
+	s.writer = nil
+	s.rereader = rereader
 	return 0, nil
 }
 
