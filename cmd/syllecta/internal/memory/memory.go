@@ -3,13 +3,14 @@ package memory
 
 import "runtime/metrics"
 
-// Budget is how many bytes Go's runtime may take, and what sets that limit. The zero value is no limit.
+// Budget is the number of bytes that Go's runtime may use, and the source of that limit. The zero value means no limit.
 type Budget struct {
 	Bytes  int64
 	Source string // "setting", "cgroup", "rlimit" or "machine"
 }
 
-// AtMost returns the lesser of b and another limit, which is 0 if there is none.
+// AtMost returns the smaller of two budgets: b, and a budget with the given bytes and source. If bytes is 0, it sets no
+// limit, and AtMost returns b.
 func (b Budget) AtMost(bytes int64, source string) Budget {
 	if bytes > 0 && (b.Bytes == 0 || bytes < b.Bytes) {
 		return Budget{bytes, source}
@@ -17,8 +18,8 @@ func (b Budget) AtMost(bytes int64, source string) Budget {
 	return b
 }
 
-// Used returns the memory that a garbage collection would not free. Objects on the heap count as of the last collection.
-// The resident size would not do: it includes garbage, which may fill any budget.
+// Used returns the memory that a garbage collection would not free. For the heap, it uses the live objects as of the last
+// collection. The resident size is unsuitable because it includes garbage, which may fill any budget.
 func Used() int64 {
 	samples := []metrics.Sample{
 		{Name: "/memory/classes/total:bytes"},
@@ -29,6 +30,10 @@ func Used() int64 {
 	}
 	metrics.Read(samples)
 	value := func(i int) int64 { return int64(samples[i].Value.Uint64()) }
-	total, released, free, objects, live := value(0), value(1), value(2), value(3), value(4)
+	total := value(0)
+	released := value(1)
+	free := value(2)
+	objects := value(3)
+	live := value(4)
 	return total - released - free - objects + live
 }

@@ -2,5 +2,5 @@
 
 package memory
 
-// OfSystem returns no limit: only those of Linux are known.
+// OfSystem returns the zero Budget, which means no limit. This package can read the limits only on Linux.
 func OfSystem() Budget { return Budget{} }
