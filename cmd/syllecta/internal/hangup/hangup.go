@@ -1,4 +1,4 @@
-// Package hangup lets a process that serves requests outlive SIGHUP, and react to it.
+// Package hangup lets a process that serves requests survive SIGHUP, and react to it.
 package hangup
 
 import (
@@ -9,7 +9,8 @@ import (
 	"syscall"
 )
 
-// Handle calls do for each SIGHUP, until stop is called. The signal stays caught after that, so that it cannot end a shutdown.
+// Handle calls do for each SIGHUP, until stop is called. The signal stays caught after that, so that a SIGHUP cannot kill
+// the process during its shutdown.
 func Handle(do func()) (stop func()) {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGHUP)

@@ -1,4 +1,5 @@
-// Package owner keeps a node's files usable by the node's user: what root creates belongs to the owner of the directory.
+// Package owner keeps a node's files usable by the node's user. When a command runs as root and creates files in a
+// directory, this package makes the directory's owner the owner of those files.
 package owner
 
 import (
@@ -12,22 +13,28 @@ import (
 	"syscall"
 )
 
-// serviceGroup is the group through which the packaged service reads /etc/syllecta, which belongs to root. Other groups get
-// nothing, because a directory's group alone does not say that its members may read secrets.
+// serviceGroup is the group through which the packaged service reads /etc/syllecta, which belongs to root. New files in a
+// directory that belongs to root and to this group are made readable by the group.
+//
+// In a directory that belongs to root and to any other group, new files stay as they are. The files may hold secrets, and
+// the directory's group alone does not show that the group's members may read them.
 var serviceGroup = "syllecta"
 
 // Place is a file or a directory tree in which root is about to create files.
 type Place struct {
-	dir      string // exists, and names the owner
-	name     string // of the place within dir; "." for all of dir
-	uid, gid int
-	// before has what belonged to root already. That stays root's: the directory may hold more than a node's files.
+	dir      string // the nearest directory that exists; its owner gets the new files
+	name     string // the place's name within dir; "." for all of dir
+	uid, gid int    // the owner of dir
+	// before lists the files that already belonged to root when Watch ran. It maps each file's name to its inode. Root keeps
+	// these files, because the directory may also hold files that are not the node's.
 	before map[string]uint64
-	// kept has the same files whatever their names, because the owner of the directory can rename them.
+	// kept lists the same files as the field `before`, but by their identity instead of their name. So a file is still
+	// recognized if the owner of the directory renames it. The method Keep adds further files.
 	kept map[identity]bool
 }
 
-// identity recognises a file under any name. The time tells it from a new file that got the inode of a deleted one.
+// identity identifies a file under any name. The modification time distinguishes it from a new file that reuses the inode of
+// a deleted one.
 type identity struct {
 	device, inode uint64
 	modified      int64
@@ -37,28 +44,36 @@ func identityOf(info fs.FileInfo) identity {
 	return identity{uint64(statOf(info).Dev), statOf(info).Ino, info.ModTime().UnixNano()}
 }
 
-// Watch notes what is at a path, which need not exist yet. It returns nil if there will be nothing to hand over: the process is
-// not root's, or the directory is.
+// Watch records which files root already has at a path, so that HandOver can later give away only the new files. The path
+// need not exist yet. Watch returns nil if there will be nothing to give away: the process does not run as root, or the
+// directory belongs to root and its group is not serviceGroup.
 func Watch(path string) *Place {
 	if path == "" || os.Geteuid() != 0 {
 		return nil
 	}
+
 	p := &Place{dir: filepath.Clean(path), name: "."}
 	info, err := os.Stat(p.dir)
 	for err != nil || !info.IsDir() {
-		if filepath.Dir(p.dir) == p.dir {
-			return nil // the command will say why it cannot use the path
+		parent := filepath.Dir(p.dir)
+		if parent == p.dir {
+			return nil // The command will report why it cannot use the path.
 		}
-		p.dir, p.name = filepath.Dir(p.dir), filepath.Base(p.dir)
+		p.name = filepath.Base(p.dir)
+		p.dir = parent
 		info, err = os.Stat(p.dir)
 	}
-	p.uid, p.gid = int(statOf(info).Uid), int(statOf(info).Gid)
+
+	p.uid = int(statOf(info).Uid)
+	p.gid = int(statOf(info).Gid)
 	if p.uid == 0 {
 		if group, err := user.LookupGroup(serviceGroup); err != nil || group.Gid != strconv.Itoa(p.gid) {
 			return nil
 		}
 	}
-	p.before, p.kept = map[string]uint64{}, map[identity]bool{}
+
+	p.before = map[string]uint64{}
+	p.kept = map[identity]bool{}
 	// HandOver meets the same errors, and reports them.
 	_ = p.eachOfRoot(func(_ *os.Root, name string, info fs.FileInfo) error {
 		p.before[name] = statOf(info).Ino
@@ -68,13 +83,15 @@ func Watch(path string) *Place {
 	return p
 }
 
-// Keep exempts a finished file from HandOver.
+// Keep exempts a file from HandOver. The file must not be written afterwards, because its modification time is part of its
+// identity.
 func (p *Place) Keep(file fs.FileInfo) { p.kept[identityOf(file)] = true }
 
-// HandOver gives what root has created since Watch to the owner of the directory. It follows no symbolic link, and leaves a
-// file alone that also has a name elsewhere, so the owner cannot obtain another file of root by a link.
+// HandOver gives the files that root has created since Watch to the owner of the directory. It follows no symbolic link, and
+// skips a file that has a hard link outside the place. So the directory's owner cannot obtain any other file that belongs to
+// root by linking to it.
 func (p *Place) HandOver() error {
-	names := map[uint64]uint64{} // by inode
+	names := map[uint64]uint64{} // how many names of each inode the walk has seen
 	return p.eachOfRoot(func(root *os.Root, name string, info fs.FileInfo) error {
 		stat := statOf(info)
 		if inode, existed := p.before[name]; existed && inode == stat.Ino {
@@ -86,14 +103,18 @@ func (p *Place) HandOver() error {
 			}
 			return nil
 		}
-		if names[stat.Ino]++; !info.IsDir() && names[stat.Ino] < uint64(stat.Nlink) {
-			return nil // snapshots share files by hard links, so the last name decides
+		names[stat.Ino]++
+		if !info.IsDir() && names[stat.Ino] < uint64(stat.Nlink) {
+			// The file has further hard links, as the files that snapshots share do. Hand it over only when the walk reaches
+			// its last link, which shows that all links are inside the place.
+			return nil
 		}
 		return p.give(root, name, info)
 	})
 }
 
-// give changes an open file, because the owner of the directory could replace the name at any moment.
+// give changes the owner of one file. It works on the open file, because the owner of the directory could replace the name
+// at any moment.
 func (p *Place) give(root *os.Root, name string, seen fs.FileInfo) error {
 	f, err := root.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
@@ -107,11 +128,11 @@ func (p *Place) give(root *os.Root, name string, seen fs.FileInfo) error {
 		return err
 	}
 	mode := seen.Mode().Perm()
-	return f.Chmod(mode | mode&0o500>>3) // the group reads what root reads
+	return f.Chmod(mode | mode&0o500>>3) // Give the group the same read and execute permissions as root.
 }
 
-// eachOfRoot visits the files and directories of the place that belong to root. It goes on after an error, and returns the first.
-// For a directory, visit may return fs.SkipDir.
+// eachOfRoot calls visit for each regular file and directory of the place that belongs to root. It goes on after an error,
+// and returns the first error. For a directory, visit may return fs.SkipDir.
 func (p *Place) eachOfRoot(visit func(root *os.Root, name string, info fs.FileInfo) error) (first error) {
 	root, err := os.OpenRoot(p.dir)
 	if err != nil {
@@ -119,7 +140,7 @@ func (p *Place) eachOfRoot(visit func(root *os.Root, name string, info fs.FileIn
 	}
 	defer root.Close()
 	if info, err := root.Lstat(p.name); err == nil && info.Mode()&fs.ModeSymlink != 0 {
-		return nil // WalkDir would follow this one link
+		return nil // WalkDir would follow a link at which it starts.
 	}
 	_ = fs.WalkDir(root.FS(), p.name, func(name string, _ fs.DirEntry, err error) error {
 		var info fs.FileInfo
@@ -132,7 +153,7 @@ func (p *Place) eachOfRoot(visit func(root *os.Root, name string, info fs.FileIn
 		if errors.Is(err, fs.SkipDir) {
 			return fs.SkipDir
 		}
-		if first == nil && err != nil && !errors.Is(err, fs.ErrNotExist) { // a running node deletes files
+		if first == nil && err != nil && !errors.Is(err, fs.ErrNotExist) { // A running node deletes files meanwhile.
 			first = fmt.Errorf("giving %s to user %d and group %d: %w", filepath.Join(p.dir, name), p.uid, p.gid, err)
 		}
 		return nil

@@ -14,12 +14,13 @@ import (
 // Unusable returns the first file at or below dir that belongs to another user, and that this process cannot read and write.
 // It returns "" if there is none.
 func Unusable(dir string) (file string) {
-	// The slash makes the kernel follow dir if that is a link. The text of a link may name another place: below /proc it can be "/".
+	// If dir is a symbolic link, the trailing slash makes the kernel follow it. Reading the link and walking its target
+	// could lead to the wrong directory, because a link below /proc can report "/" as its target.
 	_ = filepath.WalkDir(dir+"/", func(name string, entry fs.DirEntry, err error) error {
 		switch {
 		case err != nil || entry.Type()&fs.ModeSymlink != 0:
 			return nil
-		case entry.Name() == "lost+found" && entry.IsDir(): // root's, on a disk of its own
+		case entry.Name() == "lost+found" && entry.IsDir(): // It belongs to root, and exists if dir is a file system of its own.
 			return fs.SkipDir
 		case Foreign(name) && errors.Is(unix.Access(name, unix.R_OK|unix.W_OK), fs.ErrPermission):
 			file = filepath.Clean(name)
@@ -36,7 +37,7 @@ func Foreign(path string) bool {
 	return err == nil && int(statOf(info).Uid) != os.Geteuid()
 }
 
-// Self returns the user of this process as chown takes it.
+// Self returns the user of this process in a form that chown accepts: the name, or else the numeric id.
 func Self() string {
 	id := strconv.Itoa(os.Geteuid())
 	if u, err := user.LookupId(id); err == nil {

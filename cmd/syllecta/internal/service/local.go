@@ -24,8 +24,10 @@ func LocalNode() (cli.LocalNode, error) {
 		return cli.LocalNode{}, err
 	}
 	n, err := s.Settings()
-	if s.Stopped() && !s.Enabled && (err != nil || !cluster.HasNode(n.Cluster.DataDir)) {
-		return cli.LocalNode{}, nil // the package is installed for its commands
+	unused := s.Stopped() && !s.Enabled
+	if unused && (err != nil || !cluster.HasNode(n.Cluster.DataDir)) {
+		// The service is not in use, so the Syllecta package was installed only for its command line.
+		return cli.LocalNode{}, nil
 	}
 	if err != nil {
 		return cli.LocalNode{}, err
@@ -38,7 +40,8 @@ func localNode(n settings.Node) cli.LocalNode {
 	if n.AdminTokenFile == "" && n.SecretsDir != "" {
 		local.AdminTokenFile = filepath.Join(n.SecretsDir, "admin-token")
 	}
-	host, port, _ := net.SplitHostPort(n.HTTPAddr) // the settings were checked
+
+	host, port, _ := net.SplitHostPort(n.HTTPAddr) // The settings were checked.
 	hosts := []string{host}
 	if host == "" || net.ParseIP(host).IsUnspecified() {
 		hosts = []string{"127.0.0.1"}
@@ -51,10 +54,13 @@ func localNode(n settings.Node) cli.LocalNode {
 		local.URL = "http://" + net.JoinHostPort(hosts[0], port)
 		return local
 	}
+
 	local.CAFile = n.Cluster.NodeCAFile
 	chain, err := cluster.ReadCertificates(n.HTTPCertFile)
 	if err != nil {
-		return local // a running node still has its certificate, and doctor must be able to report the file
+		// Return no error: a running node still has its certificate in memory, and `syllecta doctor` must be able to run and
+		// report the broken file.
+		return local
 	}
 	if at := slices.IndexFunc(hosts, func(h string) bool { return chain[0].VerifyHostname(h) == nil }); at >= 0 {
 		local.URL = "https://" + net.JoinHostPort(hosts[at], port)
@@ -65,7 +71,7 @@ func localNode(n settings.Node) cli.LocalNode {
 	return local
 }
 
-// SignedBy reports whether one of the CAs has signed a certificate, which may have expired.
+// SignedBy reports whether one of the CAs has signed a certificate. It does not check whether the certificate has expired.
 func SignedBy(cert *x509.Certificate, cas []*x509.Certificate) bool {
 	return slices.ContainsFunc(cas, func(ca *x509.Certificate) bool { return cert.CheckSignatureFrom(ca) == nil })
 }

@@ -1,5 +1,6 @@
-// Package service lets a command on a node see what the systemd service sees. It asks systemd for the service's flags and variables,
-// so it also knows /etc/default/syllecta, overrides of the unit, and the units of earlier releases.
+// Package service gives a command on a node the same settings that the systemd service has. It asks systemd for the
+// service's flags and variables, so it takes into account /etc/default/syllecta, overrides of the unit, and the units of
+// earlier releases.
 package service
 
 import (
@@ -26,43 +27,44 @@ import (
 	"github.com/syllecta/syllecta/internal/input"
 )
 
-// The places of the packaged service.
+// The files and the unit name of the packaged service.
 const (
 	ConfigFile    = "/etc/syllecta/syllecta.toml"
 	VariablesFile = "/etc/default/syllecta"
 	unit          = "syllecta.service"
 )
 
-// Properties are those that `systemctl show` must print for [Describe].
+// Properties lists the properties that `systemctl show` must print for [Describe].
 const Properties = "LoadState,ActiveState,MainPID,Result,UnitFileState,StatusText,User,Group,SupplementaryGroups," +
 	"Environment,EnvironmentFiles,ExecStart,ProtectHome,PrivateTmp,BindPaths,BindReadOnlyPaths"
 
 // systemctlTimeout is longer than the unit's TimeoutStopSec.
 const systemctlTimeout = time.Minute
 
-// ErrNone means that systemd has no unit syllecta.
+// ErrNone means that systemd has no unit named syllecta.service.
 var ErrNone = errors.New("this machine has no systemd service syllecta")
 
-// Service is how systemd runs the node of this machine.
+// Service describes how systemd runs the node of this machine.
 type Service struct {
 	ConfigFile string
-	Environ    []string // with a variable for each flag
+	Environ    []string // the service's environment, plus a SYLLECTA_* variable for each setting given as a flag
 	State      string   // such as active, activating, inactive or failed
-	Status     string   // what the node has last reported
+	Status     string   // the status text that the node last reported to systemd
 	Enabled    bool     // starts at boot
-	Reloads    bool     // this process is the service's own ExecReload
+	Reloads    bool     // systemd runs the current process as the service's ExecReload command
 	Runs       bool     // has a process now
 	Failed     bool     // its last process has failed
 
-	// VariableFiles are the files from which Environ has variables, whether or not they exist.
+	// VariableFiles lists the service's environment files, including those that do not exist. Environ contains their
+	// variables.
 	VariableFiles []string
 
 	user   string
 	groups []string
-	hidden []string // directories
+	hidden []string // the directories that the unit hides from the service
 }
 
-// Systemctl runs that program on the service, and returns its output.
+// Systemctl runs systemctl with the given arguments and the service's unit, and returns its output.
 func Systemctl(ctx context.Context, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, systemctlTimeout)
 	defer cancel()
@@ -88,7 +90,7 @@ func Find(ctx context.Context) (*Service, error) {
 // ReadFile reads a file of the machine that has the service.
 type ReadFile func(path string) ([]byte, error)
 
-// Packaged returns the service that the package would install.
+// Packaged returns the service as it would be after installing Syllecta's system package on this machine.
 func Packaged() (*Service, error) { return PackagedOn(os.ReadFile) }
 
 // PackagedOn is [Packaged] for another machine.
@@ -114,23 +116,31 @@ func Describe(shown string, read ReadFile) (*Service, error) {
 	property := map[string]string{}
 	var files []string
 	for _, m := range assignment.FindAllStringSubmatch(shown, -1) {
-		if property[m[1]] = m[2]; m[1] == "EnvironmentFiles" {
+		property[m[1]] = m[2]
+		if m[1] == "EnvironmentFiles" {
 			file, _, _ := strings.Cut(m[2], " (ignore_errors=")
 			files = append(files, file)
 		}
 	}
-	command := arguments.FindStringSubmatch(property["ExecStart"])
-	if property["LoadState"] == "masked" { // as an operator does to keep a node stopped; systemd then knows nothing of the unit
+
+	// An operator masks the unit to keep a node stopped. systemd then knows none of the unit's settings.
+	if property["LoadState"] == "masked" {
 		return PackagedOn(read)
 	}
+	command := arguments.FindStringSubmatch(property["ExecStart"])
 	if command == nil {
 		return nil, ErrNone
 	}
+
 	s := &Service{
-		State: property["ActiveState"], Status: property["StatusText"], Enabled: property["UnitFileState"] == "enabled",
-		Runs: property["MainPID"] != "0", Failed: property["Result"] != "success",
+		State:   property["ActiveState"],
+		Status:  property["StatusText"],
+		Enabled: property["UnitFileState"] == "enabled",
+		Runs:    property["MainPID"] != "0",
+		Failed:  property["Result"] != "success",
 		Reloads: os.Getenv("MAINPID") != "" && os.Getenv("MAINPID") == property["MainPID"],
-		user:    property["User"], groups: strings.Fields(property["Group"] + " " + property["SupplementaryGroups"]),
+		user:    property["User"],
+		groups:  strings.Fields(property["Group"] + " " + property["SupplementaryGroups"]),
 	}
 	if property["ProtectHome"] == "yes" {
 		s.hidden = []string{"/home", "/root"}
@@ -138,6 +148,7 @@ func Describe(shown string, read ReadFile) (*Service, error) {
 	if property["PrivateTmp"] == "yes" && property["BindPaths"]+property["BindReadOnlyPaths"] == "" {
 		s.hidden = append(s.hidden, "/tmp", "/var/tmp")
 	}
+
 	for _, variable := range word.FindAllString(property["Environment"], -1) {
 		if len(variable) > 1 && variable[0] == '"' {
 			variable = escaped.ReplaceAllString(variable[1:len(variable)-1], "$1")
@@ -149,13 +160,16 @@ func Describe(shown string, read ReadFile) (*Service, error) {
 			return nil, err
 		}
 	}
-	return s, s.readFlags(strings.Fields(os.Expand(command[1], s.Variable)))
+	args := strings.Fields(os.Expand(command[1], s.Variable))
+	return s, s.readFlags(args)
 }
 
 func (s *Service) readVariables(file string, read ReadFile) error {
 	s.VariableFiles = append(s.VariableFiles, file)
 	text, err := read(file)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) && !s.Reloads { // systemd has given a reload these variables
+	// If systemd runs this process as the service's ExecReload command, an unreadable file is no error. systemd has then
+	// already put the file's variables into this process's environment.
+	if err != nil && !errors.Is(err, fs.ErrNotExist) && !s.Reloads {
 		return fmt.Errorf("reading the variables of the service: %w", err)
 	}
 	for _, m := range assignment.FindAllStringSubmatch(strings.ReplaceAll(string(text), "\\\n", ""), -1) {
@@ -164,7 +178,7 @@ func (s *Service) readVariables(file string, read ReadFile) error {
 	return nil
 }
 
-// WithoutVariables returns the text of a file of variables without the assignments to some of them.
+// WithoutVariables removes the assignments to the named variables from the text of an environment file.
 func WithoutVariables(text []byte, names []string) []byte {
 	var kept []byte
 	dropping := false
@@ -197,13 +211,14 @@ func (s *Service) readFlags(args []string) error {
 	settings.AddFlags(server)
 	flags := server.Flags()
 	flags.StringVar(&s.ConfigFile, "config", "", "")
-	flags.ParseErrorsAllowlist.UnknownFlags = true // those of a wrapper, such as taskset
+	flags.ParseErrorsAllowlist.UnknownFlags = true // The command line may have the flags of a wrapper, such as taskset.
 	if err := flags.Parse(args); err != nil {
 		return fmt.Errorf("the command line of the service: %w", err)
 	}
 	flags.Visit(func(f *pflag.Flag) {
 		if settings.IsFlag(f) {
-			s.Environ = append(s.Environ, "SYLLECTA_"+strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_"))+"="+f.Value.String())
+			name := "SYLLECTA_" + strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_"))
+			s.Environ = append(s.Environ, name+"="+f.Value.String())
 		}
 	})
 	return nil
@@ -243,7 +258,8 @@ func (s *Service) User() (uid, gid int, groups []int, err error) {
 	return uid, gid, groups, nil
 }
 
-// BecomeUser gives up the rights of root for those of the service, for the rest of the process. Other users stay who they are.
+// BecomeUser permanently switches this process from root to the service's user and groups. It does nothing unless the
+// process runs as root.
 func (s *Service) BecomeUser() error {
 	if os.Geteuid() != 0 {
 		return nil
@@ -258,7 +274,9 @@ func (s *Service) BecomeUser() error {
 	return nil
 }
 
-// Reaches returns an error if the unit hides a path of the settings. A private /tmp would even take the data, and lose it at the next stop.
+// Reaches returns an error if the settings name a path that the service cannot see, because its systemd unit hides the
+// directory. This matters most if the unit gives the service a private /tmp. A node with its data directory there would
+// start normally, but would lose its data at the next stop.
 func (s *Service) Reaches(n settings.Node) error {
 	for _, path := range []string{
 		n.Cluster.DataDir, n.SecretsDir, n.AdminTokenFile, n.OperatorTokenFile, n.KEKFile, n.HTTPCertFile, n.HTTPKeyFile,

@@ -11,13 +11,14 @@ import (
 	"github.com/pelletier/go-toml/v2/unstable"
 )
 
-// Lines are the lines of a document from the index From up to, but without, the index To.
+// Lines is a range of lines in a document. The indexes start at 0; From is inclusive, and To is exclusive.
 type Lines struct{ From, To int }
 
-// End is an index behind the last line of any document.
+// End is an index beyond the last line of any document.
 const End = MaxBytes
 
-// Section is the top of a document, or a table with its header. Its Lines end with its last statement.
+// Section is either a table with its header, or the top of a document, which is the part before the first table. Its Lines
+// end with its last statement.
 type Section struct {
 	Lines
 	Name string // "" for the top
@@ -53,10 +54,13 @@ func (d *Document) Sections() []Section {
 // lineEnd matches what [input.Lines] takes as the end of a line.
 var lineEnd = regexp.MustCompile(`\r\r\n|\r\n|\r|\n`)
 
-// Replace returns a document of settings in which a text stands in the place of some lines. Lines behind the end append the text.
+// Replace returns a new document in which text replaces the lines in the range `old`. If that range lies beyond the end of
+// the document, the text is appended. The result is parsed with [ParseSettings].
 func (d *Document) Replace(old Lines, text string) (*Document, error) {
 	lines := splitLines(string(d.text))
-	lines = slices.Replace(lines, min(old.From, len(lines)), min(old.To, len(lines)), splitLines(text)...)
+	from := min(old.From, len(lines))
+	to := min(old.To, len(lines))
+	lines = slices.Replace(lines, from, to, splitLines(text)...)
 	end := "\n"
 	if bytes.Contains(d.text, []byte("\r\n")) {
 		end = "\r\n"
@@ -72,7 +76,8 @@ func splitLines(text string) []string {
 	return lines
 }
 
-// Set returns a document in which a key of a section has a value. A new key follows the section's last statement, and nil removes the key.
+// Set returns a new document in which a key of a section has the given value. A new key is added after the section's last
+// statement. A nil value removes the key.
 func (d *Document) Set(section Section, key string, value any) (*Document, error) {
 	old, exists := section.Keys[key]
 	if !exists {
@@ -84,7 +89,8 @@ func (d *Document) Set(section Section, key string, value any) (*Document, error
 	return d.Replace(old, Statement(key, value))
 }
 
-// Statement returns the line that gives a bare key a value: a string, a list of strings, a whole number or a bool.
+// Statement returns a line that assigns a value to a bare key. The value is a string, a list of strings, a whole number or a
+// bool.
 func Statement(key string, value any) string {
 	switch value := value.(type) {
 	case string:
@@ -99,7 +105,7 @@ func Statement(key string, value any) string {
 	return fmt.Sprintf("%s = %v\n", key, value)
 }
 
-// quoted returns a basic string of TOML. [strconv.Quote] would write escapes that TOML lacks.
+// quoted returns text as a TOML basic string. [strconv.Quote] would write escapes that TOML lacks.
 func quoted(text string) string {
 	var b strings.Builder
 	for _, r := range text {

@@ -1,5 +1,6 @@
-// Package tomlfile is the one reader of TOML files: a node's settings, the cluster's file and set-up files. It takes a file as an
-// editor or a web page leaves it, and it edits single statements, so that the comments and the layout stay.
+// Package tomlfile reads all of Syllecta's TOML files: a node's settings, cluster.toml and set-up files. It tolerates the
+// encodings, line ends and unusual spaces that editors and web pages leave in a file. It edits single statements, so that
+// comments and layout are preserved.
 package tomlfile
 
 import (
@@ -23,13 +24,13 @@ const MaxBytes = 16 << 20
 type Document struct {
 	// Values are the decoded values. A table is a map[string]any, and a list is a []any.
 	Values map[string]any
-	// Strict is the text as the TOML library has read it. Its lines have the same numbers as in the file.
+	// Strict is the normalised text that the TOML library has parsed. Its lines have the same numbers as in the file.
 	Strict []byte
 
 	text []byte // as the user has written it, in UTF-8
 }
 
-// SyntaxError says where a text stops being TOML.
+// SyntaxError says where and why a text is not valid TOML.
 type SyntaxError struct {
 	Line, Column int // the column counts from the end of the indentation
 	Reason       string
@@ -53,11 +54,12 @@ func ReadSettings(path string) (*Document, error) {
 	return ParseSettings(text)
 }
 
-// ParseSettings is [Parse] with the bound for a file of settings.
+// ParseSettings is [Parse] with the limit on keys and nesting that applies to a file of settings.
 func ParseSettings(text []byte) (*Document, error) { return Parse(text, checkMarks) }
 
-// Parse reads a text in any encoding that [input.Decode] knows. The TOML library has no limits, so bound sees the strict text first,
-// and refuses one that would take too much time or memory.
+// Parse reads a text in any encoding that [input.Decode] knows. The TOML library has no limits, so Parse first passes the
+// normalised text to the function `bound`. That function must refuse a text whose parsing would take too much time or
+// memory.
 func Parse(text []byte, bound func(strict []byte) error) (*Document, error) {
 	text, err := input.Decode(text)
 	if err != nil {
@@ -80,10 +82,11 @@ func Parse(text []byte, bound func(strict []byte) error) (*Document, error) {
 // Text returns the text as the user has written it, in UTF-8.
 func (d *Document) Text() []byte { return d.text }
 
-// commentOrString matches the parts of a text that may have any character. A string that is not closed is the parser's to refuse.
+// commentOrString matches comments and strings, which may contain any character. It also matches a string that is not
+// closed, which the parser refuses later.
 const commentOrString = `#.*|"""(?s:\\.?|[^\\])*?(?:"{3,5}|\z)|'''(?s:.)*?(?:'{3,5}|\z)|"(?:\\.|[^"\\\n])*"?|'[^'\n]*'?`
 
-// unusualSpace matches the spaces that come along from web pages and word processors, and that TOML does not know.
+// unusualSpace matches the spaces that are copied along from web pages and word processors, and that TOML does not allow.
 const unusualSpace = `[^\P{Zs} ]|[\x{200b}\x{feff}]`
 
 var (
@@ -104,7 +107,8 @@ func withPlainSpaces(text []byte) []byte {
 	})
 }
 
-// syntaxError names a character outside of ASCII itself, because the library reports only the character's first byte.
+// syntaxError converts an error of the TOML library. If the error is at a non-ASCII character, syntaxError writes its own
+// reason, because the library would report only the character's first byte.
 func syntaxError(text []byte, err error) error {
 	e := &SyntaxError{Line: 1, Column: 1, Reason: strings.TrimPrefix(err.Error(), "toml: ")}
 	decode, hasPosition := errors.AsType[*toml.DecodeError](err)
@@ -122,17 +126,19 @@ func syntaxError(text []byte, err error) error {
 	return e
 }
 
-// maxMarks bounds the keys, list elements and levels of nesting in a file, by the marks that introduce them. A file with every
-// setting and full lists has about 600. The TOML library recurses for each level, and compares each key with all earlier ones.
+// maxMarks limits the total number of keys, list elements and levels of nesting in a file. checkMarks counts them by
+// counting the punctuation marks that introduce them. A file with every setting and full lists has about 600 marks. The
+// limit is needed because the TOML library recurses for each level, and compares each key with all earlier keys.
 const maxMarks = 4_096
 
 const marks = "=,.[{"
 
 var markOrText = regexp.MustCompile(`[` + marks + `]|` + commentOrString)
 
-// checkMarks refuses a text with more than maxMarks.
+// checkMarks refuses a text that has more than maxMarks marks outside of its comments and strings.
 func checkMarks(text []byte) error {
-	for at, count := 0, 0; ; {
+	var at, count int
+	for {
 		found := markOrText.FindIndex(text[at:])
 		if found == nil {
 			return nil
@@ -148,5 +154,5 @@ func checkMarks(text []byte) error {
 	}
 }
 
-// lineAt returns the index of the line that has an offset.
+// lineAt returns the index of the line that contains the byte at offset.
 func lineAt(text []byte, offset int) int { return bytes.Count(text[:offset], []byte("\n")) }
