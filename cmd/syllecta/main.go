@@ -1,8 +1,9 @@
-// Command syllecta is the whole product in one binary: the production node (server), a throw-away cluster on this
-// machine (dev), a load generator (bench), and the verbs that administer a cluster over HTTP.
+// Command syllecta is the whole product in one binary: the production node (server), a throw-away cluster on this machine
+// (dev), a load generator (bench), and the commands that administer a cluster over HTTP.
 //
-// This package only puts the commands together. Each group of commands has a package below internal/cli, whose own comment shows
-// how to write one. The tests here run the whole program, or commands of several groups.
+// This package only puts the commands together. Each group of commands has a package below internal/cli, and the package
+// comment of internal/cli shows how to write a command. The tests in this package are those that run the whole program, or that
+// combine commands of several groups.
 package main
 
 import (
@@ -28,17 +29,25 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/service"
 )
 
-// privateUmask keeps every file this process creates, logs and raft snapshots included, from other users.
+// privateUmask denies other users access to every file that this process creates, including logs and Raft snapshots.
 const privateUmask = 0o077
 
 func main() {
-	if len(os.Args) < 2 || os.Args[1] != "once" { // its command inherits the user's umask
+	command := ""
+	if len(os.Args) > 1 {
+		command = os.Args[1]
+	}
+
+	if command != "once" { // The program that `syllecta once` starts must inherit the user's umask.
 		syscall.Umask(privateUmask)
 	}
-	if len(os.Args) > 1 && (os.Args[1] == "server" || os.Args[1] == "proxy") {
-		signal.Ignore(syscall.SIGHUP) // until they handle it; unlike a handler, this outlasts the exec of RelaxTimers
+	if command == "server" || command == "proxy" {
+		// Ignore SIGHUP until these commands install their own handler for it. A temporary handler would not do, because
+		// RelaxTimers, below, re-executes the program. An ignored signal stays ignored across that exec, whereas a handler
+		// would be lost.
+		signal.Ignore(syscall.SIGHUP)
 	}
-	if len(os.Args) > 1 && os.Args[1] == "server" {
+	if command == "server" {
 		server.RelaxTimers()
 	}
 	trustPublicRoots(systemBundles)
@@ -51,12 +60,14 @@ func newRoot(t *cli.Terminal) *cobra.Command {
 	b := thisBuild()
 	operate := clustercmd.Commands(t)
 	operate[0].AddCommand(deploycmd.ClusterCommands(t)...)
+	generators := tenantcmd.Generators{APIKey: api.NewAPIKey, SigningSecret: api.NewSigningSecret}
+
 	return cli.NewRoot(t, b.String(), slices.Concat(
 		cli.Group("Install and run nodes",
 			nodecmd.Commands(t, server.Build{Version: b.Version, Commit: b.Commit}),
 			deploycmd.Commands(t, thisRelease())),
 		cli.Group("Operate a cluster", operate, backupcmd.Commands(t)),
-		cli.Group("Tenants and access", tenantcmd.Commands(t, tenantcmd.Generators{APIKey: api.NewAPIKey, SigningSecret: api.NewSigningSecret})),
+		cli.Group("Tenants and access", tenantcmd.Commands(t, generators)),
 		cli.Group("Records", recordcmd.Commands(t)),
 		cli.Group("Webhooks", gatewaycmd.Commands(t)),
 		[]*cobra.Command{newManual(t), newVersion(t)},

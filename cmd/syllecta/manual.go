@@ -11,7 +11,7 @@ import (
 )
 
 func newManual(t *cli.Terminal) *cobra.Command {
-	pages, _ := fs.Glob(docs.Pages, "*.md") // both patterns are valid
+	pages, _ := fs.Glob(docs.Pages, "*.md") // Glob fails only for an invalid pattern
 	below, _ := fs.Glob(docs.Pages, "*/*.md")
 	pages = append(pages, below...)
 	return &cobra.Command{
@@ -36,7 +36,7 @@ func newManual(t *cli.Terminal) *cobra.Command {
 	}
 }
 
-// readPage compares the ends of paths, because the links between pages are relative.
+// readPage returns the page that a link names. Links between pages are relative, so it compares only the ends of the paths.
 func readPage(pages []string, link string) ([]byte, error) {
 	name, _, _ := strings.Cut(link, "#")
 	if _, below, found := strings.Cut(name, "docs/"); found {

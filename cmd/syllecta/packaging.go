@@ -6,7 +6,8 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/deploycmd"
 )
 
-// These are the files that `generate` prints. Only a package above their directory can embed them.
+// These are the files that `syllecta generate` prints. That command is in package deploycmd, but the files are embedded
+// here, because go:embed reaches only files below the package's own directory.
 var (
 	//go:embed packaging/syllecta.service
 	unitFile string
@@ -24,7 +25,13 @@ var (
 
 func thisRelease() deploycmd.Release {
 	return deploycmd.Release{
-		Version: version, NewRoot: newRoot,
-		Unit: unitFile, Compose: composeFile, Kubernetes: kubernetesFile, RecoverPod: recoverPodFile, Alerts: alertsFile, Dashboard: dashboardFile,
+		Version:    version,
+		NewRoot:    newRoot,
+		Unit:       unitFile,
+		Compose:    composeFile,
+		Kubernetes: kubernetesFile,
+		RecoverPod: recoverPodFile,
+		Alerts:     alertsFile,
+		Dashboard:  dashboardFile,
 	}
 }

@@ -10,7 +10,8 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 )
 
-// version is that of the npm and Python packages, too. A build may set another: -ldflags "-X main.version=1.2.3".
+// version is the version of this binary, and also of the npm and Python packages. A build may override it with
+// -ldflags "-X main.version=1.2.3".
 var version = "0.8.0"
 
 // build describes the source of this binary.

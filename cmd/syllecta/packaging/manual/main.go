@@ -1,4 +1,5 @@
-// Command manual copies pages of the repository into a package, and keeps their links alive. build.sh runs it:
+// Command manual copies documentation pages from the repository into a release package, and rewrites their links so that they
+// still work. build.sh runs it:
 //
 //	manual -from CHECKOUT -to DIRECTORY -revision COMMIT SOURCE=COPY…
 //
@@ -21,7 +22,8 @@ import (
 
 const repository = "https://github.com/syllecta/syllecta"
 
-// codeOrLink also matches code, so that brackets in code are never taken for a link. Its group is the target of a link.
+// codeOrLink matches a Markdown link, and captures its target. It also matches code blocks and inline code, so that brackets
+// in code are never mistaken for a link.
 var codeOrLink = regexp.MustCompile("(?ms:^ *```.*?^ *```)|`[^`\n]*`|\\]\\(([^)\\s]+)")
 
 // manual is the set of files that one package holds.
@@ -57,7 +59,8 @@ func newManual(checkout fs.FS, revision string, pairs []string) (manual, error) 
 		if other, taken := sources[name]; taken {
 			return manual{}, fmt.Errorf("%s and %s would both be copied to %s", other, source, name)
 		}
-		m.copies[source], sources[name] = name, source
+		m.copies[source] = name
+		sources[name] = source
 	}
 	return m, nil
 }
@@ -94,7 +97,7 @@ func (m manual) relink(page, text string) string {
 	})
 }
 
-// address says how the copy of a page reaches a file or directory of the checkout.
+// address returns the link that leads from the copy of `page` to `target`, which is a file or directory of the checkout.
 func (m manual) address(page, target string) string {
 	root := strings.Repeat("../", strings.Count(m.copies[page], "/"))
 	// A link to a directory shows the README of the directory.
@@ -103,17 +106,19 @@ func (m manual) address(page, target string) string {
 			return root + name
 		}
 	}
-	// A directory without a README is in the package if one of its files is there, in a directory of the same name.
+
+	// A directory without a README counts as copied if one of its files was copied into a directory of the same name.
 	for _, source := range slices.Sorted(maps.Keys(m.copies)) {
 		rest, inside := strings.CutPrefix(source, target+"/")
-		if dir, kept := strings.CutSuffix(m.copies[source], "/"+rest); inside && kept && path.Base(dir) == path.Base(target) {
+		dir, kept := strings.CutSuffix(m.copies[source], "/"+rest)
+		if inside && kept && path.Base(dir) == path.Base(target) {
 			return root + dir
 		}
 	}
 	view := "blob"
 	switch path.Ext(target) {
 	case ".png", ".jpg", ".gif", ".svg":
-		view = "raw" // the view "blob" is a page around the picture
+		view = "raw" // The view "blob" would return an HTML page instead of the picture.
 	}
 	return repository + "/" + path.Join(view, m.revision, target)
 }

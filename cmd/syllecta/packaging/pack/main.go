@@ -1,5 +1,5 @@
-// Command pack prints a tar file that says nothing of the machine that made it: all entries have one date and belong to root.
-// build.sh uses it because the tar programs of Linux and macOS have no common flags for that.
+// Command pack prints a tar file that does not depend on the machine that made it: all entries have the same date and belong to
+// root. build.sh uses it because the tar programs of Linux and macOS have no common flags for that.
 //
 //	pack -dir DIRECTORY -date UNIX_SECONDS NAME…
 package main
