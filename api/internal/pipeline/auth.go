@@ -17,7 +17,8 @@ import (
 	"github.com/syllecta/syllecta/internal/input"
 )
 
-// catchUpWait bounds how long a follower asks the leader about an API key, or a time, that it does not know.
+// catchUpWait limits how long a follower waits to catch up with the leader when the follower does not know an API key or the
+// time of the cluster clock.
 const catchUpWait = 2 * time.Second
 
 // Role is what a route requires of its clients.
@@ -34,7 +35,8 @@ const (
 	RoleClient
 	// RoleProvider routes are for providers of webhooks. The handler verifies their signatures.
 	RoleProvider
-	// RoleOperator is that of a client with the operator token. No route requires it; see Route.Operator.
+	// RoleOperator is the role of a client with the operator token. No route requires this role. Instead, Route.Operator
+	// marks the routes that such a client may use.
 	RoleOperator
 )
 
@@ -60,8 +62,8 @@ func (r Role) String() string {
 // principal is the authenticated client.
 type principal struct {
 	role    Role
-	tenant  *fsm.Tenant // with RoleTenant; with RoleAdmin only if the request is about records
-	key     *fsm.APIKey // with RoleTenant; that of a link stands for one, see linkKey
+	tenant  *fsm.Tenant // set for RoleTenant, and for RoleAdmin only if the request is about records
+	key     *fsm.APIKey // set for RoleTenant; a sign-in link has a substitute key, see linkKey
 	link    string      // the id of the link by which a person signed in to the Backoffice, or ""
 	session session
 }
@@ -76,11 +78,14 @@ func newAdminToken(secret string) adminToken {
 	return adminToken{sha256.Sum256([]byte(secret)), secret != ""}
 }
 
-// tokens are the admin token and the operator token. A pair is immutable, and SetTokens replaces it as a whole.
+// tokens holds the admin token and the operator token. A value of this type never changes: SetTokens replaces it as a whole.
 type tokens struct{ admin, operator adminToken }
 
-// SetTokens replaces the admin token and the operator token. It is safe for concurrent use. The keys of the Backoffice follow, because
-// they are derived for each use. Tickets stay valid: no client gets one for a token.
+// SetTokens replaces the admin token and the operator token. It is safe for concurrent use. The secret keys of the
+// Backoffice change too, because they are derived from the tokens each time they are used.
+//
+// Tickets stay valid. A ticket is a signed value in a URL that authenticates one redirected or forwarded request. Only
+// tenants' clients are given tickets, so a client that knows an old token has no ticket that would outlast the token.
 func (s *Server) SetTokens(admin, operator string) {
 	s.tokens.Store(&tokens{admin: newAdminToken(admin), operator: newAdminToken(operator)})
 }
@@ -88,13 +93,13 @@ func (s *Server) SetTokens(admin, operator string) {
 // HasAdminToken reports whether the admin API is on.
 func (s *Server) HasAdminToken() bool { return s.tokens.Load().admin.set }
 
-// matches compares in constant time.
+// matches reports whether presented is the token. It compares in constant time.
 func (t adminToken) matches(presented string) bool {
 	hash := sha256.Sum256([]byte(presented))
 	return subtle.ConstantTimeCompare(hash[:], t.hash[:]) == 1 && t.set
 }
 
-// refusedKey is the same for an API key that is missing, malformed, unknown or revoked.
+// refusedKey returns the same problem whether an API key is missing, malformed, unknown or revoked.
 func refusedKey() *problem.Problem {
 	return problem.InvalidAPIKey.New("send a valid key as Authorization: Bearer ck_…")
 }
@@ -104,7 +109,9 @@ func authenticate(x *exchange) *problem.Problem {
 	p := x.identify()
 	if p == nil && x.principal.role == RoleTenant {
 		x.uncountAnonymousBody()
-		if !x.countTenantBytes(int64(x.bodyBytes)) { // a request with a ticket has been read already
+		// The body may have been read already. That happens if the request has a ticket, a signed value in the URL that
+		// replaces the credentials, because the ticket's signature covers the body.
+		if !x.countTenantBytes(int64(x.bodyBytes)) {
 			p = tenantFull()
 		}
 	}
@@ -128,7 +135,7 @@ func (x *exchange) identify() *problem.Problem {
 	return x.checkCredentials(x.identifyByAny)
 }
 
-// checkCredentials runs identify. Credentials that it refuses count against the address of the client.
+// checkCredentials runs identify. If identify refuses the credentials, the failure counts against the client's address.
 func (c *Caller) checkCredentials(identify func(throttled bool) *problem.Problem) *problem.Problem {
 	q, throttled := c.s.failedAuth.throttles(c)
 	p := identify(throttled)
@@ -143,7 +150,8 @@ func (c *Caller) checkCredentials(identify func(throttled bool) *problem.Problem
 	}
 }
 
-// identifyByAny checks the Authorization header, or the ticket if there is no such header.
+// identifyByAny checks the Authorization header. If there is no such header, it checks the ticket, a signed value in the URL
+// that replaces the header after a redirect.
 func (x *exchange) identifyByAny(throttled bool) *problem.Problem {
 	if x.route.Role == RoleProvider {
 		return x.identifyProvider()
@@ -166,7 +174,8 @@ func (x *exchange) identifyByAny(throttled bool) *problem.Problem {
 	return x.identifyTenant(x.r.Context(), secret, throttled)
 }
 
-// identifyProvider accepts every client, but a node that forwards a request must prove that it is a node.
+// identifyProvider requires no credentials from a provider of webhooks. But if the request claims to be forwarded by another
+// node, it must prove that with a ticket.
 func (x *exchange) identifyProvider() *problem.Problem {
 	if x.saysForwarded() {
 		if ticketed, p := x.identifyByTicket(); ticketed || p != nil {
@@ -193,8 +202,9 @@ func (x *exchange) identifyAdmin(secret string, present bool) *problem.Problem {
 		"header when they follow a redirect")
 }
 
-// identifyTenant looks the API key up. It computes one HMAC for any credentials, so that the time reveals nothing. For a
-// throttled address it does not ask the leader.
+// identifyTenant looks the API key up. It computes one HMAC even for malformed credentials, so that the response time
+// reveals nothing. A follower that has no usable key catches up with the leader and looks again, unless the client's address
+// is throttled for too many failed attempts.
 func (c *Caller) identifyTenant(ctx context.Context, secret string, throttled bool) *problem.Problem {
 	wellFormed := apikey.WellFormed(secret)
 	if !wellFormed {
@@ -203,8 +213,11 @@ func (c *Caller) identifyTenant(ctx context.Context, secret string, throttled bo
 	dir := c.node.Directory()
 	hash := c.s.hashKey(dir, secret)
 	key := dir.KeyByHash(hash)
-	if (key == nil || !key.Good(c.ClusterMs())) && wellFormed && !throttled && !c.node.IsLeader() {
-		// Another node may have created the key a moment ago. A revoked key takes as long, so that the time reveals nothing.
+
+	usable := key != nil && key.Good(c.ClusterMs())
+	if !usable && wellFormed && !throttled && !c.node.IsLeader() {
+		// Another node may have created the key a moment ago. A revoked key takes this path too, so that a client cannot
+		// distinguish a revoked key from an unknown key by the response time.
 		if p := c.AskLeader(ctx); p != nil {
 			return p
 		}
@@ -223,14 +236,15 @@ func (c *Caller) admit(dir *fsm.Directory, key *fsm.APIKey) *problem.Problem {
 	if t == nil || key.RevokedAtMs != 0 || dir.IsDeleted(t.ID) {
 		return refusedKey()
 	}
-	if !key.Good(c.ClusterMs()) { // only its holder gets here
+	if !key.Good(c.ClusterMs()) { // only a client that has the key learns that it has expired
 		return problem.InvalidAPIKey.New("the API key expired on %s; create a new one", types.Date(time.UnixMilli(key.ExpiresAtMs)))
 	}
 	c.principal = principal{role: RoleTenant, tenant: t, key: key}
 	return nil
 }
 
-// AskLeader waits until this node has the leader's API keys and time.
+// AskLeader waits until this node has caught up with the leader, so that it knows the current API keys and the cluster
+// clock.
 func (c *Caller) AskLeader(ctx context.Context) *problem.Problem {
 	ctx, cancel := context.WithTimeout(ctx, catchUpWait)
 	defer cancel()
@@ -271,7 +285,7 @@ func bearer(h http.Header) (string, bool) {
 	return token, true
 }
 
-// authorize runs for every request, however its principal was found: by a token, a ticket or a session.
+// authorize refuses a client that may not use the route. It applies alike to clients with a token, a ticket or a session.
 func authorize(x *exchange) *problem.Problem {
 	if x.principal.role == RoleOperator && !x.route.Operator {
 		return refuseOperator(x.route)
@@ -294,7 +308,7 @@ func (c *Caller) RequireScope(wanted fsm.Scopes) *problem.Problem {
 	return nil
 }
 
-// ScopesOf returns the scopes with those names. It returns 0, which is everything, for none.
+// ScopesOf returns the scopes with those names. Without names it returns 0, which allows everything.
 func ScopesOf(names []string) (scopes fsm.Scopes) {
 	for _, name := range names {
 		scope, _ := fsm.ScopeNamed(name)
@@ -303,14 +317,20 @@ func ScopesOf(names []string) (scopes fsm.Scopes) {
 	return scopes
 }
 
-// linkKey stands for an API key while a person who signed in by a tenant's link calls the API. It expires with the key that made the
-// link, if one did.
+// linkKey returns a substitute API key for a person who signed in to the Backoffice with a tenant's sign-in link. The
+// parameter `maker` is the real API key with which the link was created, or nil. The substitute expires when that key does.
 func linkKey(tenant fsm.TenantID, by *signin.Caller, maker *fsm.APIKey) *fsm.APIKey {
 	k := &fsm.APIKey{
-		Tenant: tenant, PublicID: by.Link, Name: by.Name, Hash: sha256.Sum256([]byte(by.Link)), Scopes: ScopesOf(by.Scopes), CreatedAtMs: by.MadeAt * 1_000,
+		Tenant:      tenant,
+		PublicID:    by.Link,
+		Name:        by.Name,
+		Hash:        sha256.Sum256([]byte(by.Link)),
+		Scopes:      ScopesOf(by.Scopes),
+		CreatedAtMs: by.MadeAt * 1_000,
 	}
 	if maker != nil {
-		k.Scopes, k.ExpiresAtMs = cmp.Or(k.Scopes, maker.Scopes), maker.ExpiresAtMs
+		k.Scopes = cmp.Or(k.Scopes, maker.Scopes)
+		k.ExpiresAtMs = maker.ExpiresAtMs
 	}
 	return k
 }

@@ -13,13 +13,18 @@ import (
 	"github.com/syllecta/syllecta/cluster"
 )
 
-// eagerBodyBytes is how much memory a declared length gets before any byte has arrived, if the client is authenticated.
-// When that is full, it gets up to bodyGrowth times as much.
-const eagerBodyBytes, bodyGrowth = 16 << 10, 4
+const (
+	// eagerBodyBytes is the largest buffer that is allocated for an authenticated client's body before any of its bytes have
+	// arrived.
+	eagerBodyBytes = 16 << 10
+	// bodyGrowth is the factor by which the buffer of a body grows when it is full, up to the declared length.
+	bodyGrowth = 4
+)
 
 // checkContent refuses a body by its headers: if it is too large, encoded, or of another media type.
 func checkContent(x *exchange) *problem.Problem {
-	r, limit := x.r, x.bodyLimit()
+	r := x.r
+	limit := x.bodyLimit()
 	if limit == 0 || r.ContentLength == 0 {
 		return nil // the body is not read
 	}
@@ -46,10 +51,11 @@ func checkContent(x *exchange) *problem.Problem {
 	}
 }
 
-// charsets are those that codec.Text tells apart by their bytes.
+// charsets are the encodings that codec.Text recognises from the bytes of a body.
 var charsets = []string{"utf-8", "utf8", "us-ascii", "utf-16", "utf-16le", "utf-16be"}
 
-// acceptableType reports whether a body of that media type may be JSON. curl -d sends the type of an HTML form.
+// acceptableType reports whether a body of that media type may be JSON. It accepts the type of an HTML form, because curl -d
+// sends that.
 func acceptableType(contentType string) bool {
 	mediaType, params, err := mime.ParseMediaType(contentType)
 	if err != nil {
@@ -62,31 +68,40 @@ func acceptableType(contentType string) bool {
 		strings.HasSuffix(mediaType, "+json")
 }
 
-// readBody reads the body once. The bytes are never reused: a command may still refer to them after the response that its
-// outcome is unknown.
+// readBody reads the body, unless it has been read already. Its buffer is never reused, because a command with an unknown
+// outcome may still refer to those bytes after the response was sent.
 func (x *exchange) readBody() *problem.Problem {
 	limit := x.bodyLimit()
 	if x.bodyRead || limit == 0 || x.r.ContentLength == 0 {
 		return nil
 	}
 	x.bodyRead = true
-	own := x.r.Body
+
+	uncounted := x.r.Body
+	declared := x.r.ContentLength // negative if the client has declared no length
 	switch {
-	case !x.known():
+	case !x.authenticated():
 		x.r.Body = &anonymousBody{x.r.Body, x}
-	case x.principal.role == RoleTenant && (x.r.ContentLength < 0 || x.r.ContentLength > eagerBodyBytes):
+	case x.principal.role == RoleTenant && (declared < 0 || declared > eagerBodyBytes):
 		x.r.Body = &tenantBody{x.r.Body, x}
 	}
-	var err error
-	if n := x.r.ContentLength; limit > x.route.Limit && (n < 0 || n > x.route.Limit) {
-		var p *problem.Problem
-		if p, err = x.readLargeBody(x.r.Body, own, limit); p != nil {
+
+	mayBeLarge := limit > x.route.Limit && (declared < 0 || declared > x.route.Limit)
+	if mayBeLarge {
+		p, err := x.readLargeBody(x.r.Body, uncounted, limit)
+		if p != nil {
 			return p
 		}
-	} else {
-		err = x.readSized(limit)
-		x.bodyBytes = len(x.body)
+		return x.readProblem(err, limit)
 	}
+
+	err := x.readSized(limit)
+	x.bodyBytes = len(x.body)
+	return x.readProblem(err, limit)
+}
+
+// readProblem converts the error of reading a body of at most limit bytes. It returns nil if err is nil.
+func (x *exchange) readProblem(err error, limit int64) *problem.Problem {
 	if errors.Is(err, errBodiesFull) {
 		return problem.Busy.New("too many requests of unknown clients are being read; nothing was changed")
 	}
@@ -106,7 +121,7 @@ func (x *exchange) readBody() *problem.Problem {
 // readSized reads a body of the declared length, or up to the limit if none was declared. checkContent has refused larger ones.
 func (x *exchange) readSized(limit int64) error {
 	n := int(x.r.ContentLength)
-	if n < 0 || !x.known() {
+	if n < 0 || !x.authenticated() {
 		b := bytes.NewBuffer(make([]byte, 0, bytes.MinRead))
 		_, err := b.ReadFrom(http.MaxBytesReader(x.ResponseWriter, x.r.Body, limit))
 		x.body = b.Bytes()
@@ -114,18 +129,25 @@ func (x *exchange) readSized(limit int64) error {
 	}
 	for len(x.body) < n {
 		have := len(x.body)
-		x.body = append(make([]byte, 0, min(n, max(eagerBodyBytes, bodyGrowth*have))), x.body...)
+		size := min(n, max(eagerBodyBytes, bodyGrowth*have))
+		x.body = append(make([]byte, 0, size), x.body...)
 		read, err := io.ReadFull(x.r.Body, x.body[have:cap(x.body)])
-		if x.body = x.body[:have+read]; err != nil {
+		x.body = x.body[:have+read]
+		if err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// maxAnonymousBytes bounds the bodies of clients that are not authenticated yet, until the response is sent: webhooks, and
-// requests with a ticket, which covers the body. Bodies above smallAnonymousBytes leave a quarter to the others. So it takes
-// more than a hundred clients that send most of a large body, and then stall, to shut out the others.
+// maxAnonymousBytes limits the total size of the bodies that are read before their clients are authenticated. Two kinds of
+// requests are authenticated by a signature over the body, so their body must be read first: webhooks, and redirected requests
+// with a ticket. A ticket is a signed value that replaces the Authorization header. A body counts against the limit until its
+// response is sent, or until its client turns out to be a tenant.
+//
+// An attacker could use up the limit with requests that send most of their body and then stall. So bodies above
+// smallAnonymousBytes may fill only three quarters of the limit, and the rest is kept for small bodies. The attacker then needs
+// more than a hundred stalled requests to shut out other clients.
 const (
 	maxAnonymousBytes      = 128 << 20
 	maxLargeAnonymousBytes = maxAnonymousBytes / 4 * 3
@@ -134,18 +156,19 @@ const (
 
 var errBodiesFull = errors.New("too many bytes of unknown clients are being read")
 
-// known reports whether the client is authenticated.
-func (x *exchange) known() bool {
+// authenticated reports whether the client is known to be a tenant or the admin.
+func (x *exchange) authenticated() bool {
 	return x.principal.role == RoleTenant || x.principal.role == RoleAdmin
 }
 
 // uncountAnonymousBody stops counting the body, once the client is authenticated.
 func (x *exchange) uncountAnonymousBody() {
-	x.s.anonymousBytes.Add(-x.bufferedBytes)
-	x.bufferedBytes = 0
+	x.s.anonymousBytes.Add(-x.anonymousBytes)
+	x.anonymousBytes = 0
 }
 
-// anonymousBody counts its bytes as they arrive: a declared length alone takes no memory.
+// anonymousBody is the body of a client that is not authenticated yet. It counts the bytes against maxAnonymousBytes as they
+// arrive. It ignores the declared length, because no memory is allocated for bytes that have not arrived.
 type anonymousBody struct {
 	io.ReadCloser
 	x *exchange
@@ -153,9 +176,9 @@ type anonymousBody struct {
 
 func (b *anonymousBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
-	b.x.bufferedBytes += int64(n)
-	limit := b.x.s.bodyRoom(maxAnonymousBytes)
-	if b.x.bufferedBytes > smallAnonymousBytes {
+	b.x.anonymousBytes += int64(n)
+	limit := b.x.s.bodyCapacity(maxAnonymousBytes)
+	if b.x.anonymousBytes > smallAnonymousBytes {
 		limit = limit * maxLargeAnonymousBytes / maxAnonymousBytes
 	}
 	if b.x.s.anonymousBytes.Add(int64(n)) > limit {
@@ -164,8 +187,9 @@ func (b *anonymousBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// maxTenantBytes bounds the bodies of all tenants' requests, until the response is sent. Bodies with a declared length of at
-// most eagerBodyBytes do not count: the number of connections bounds them.
+// maxTenantBytes limits the total size of the bodies of all tenants' requests. A body counts until its response is sent.
+// Bodies with a declared length of at most eagerBodyBytes do not count, because the number of connections limits their
+// total.
 const maxTenantBytes = 256 << 20
 
 var errTenantFull = errors.New("too many bytes of the tenant are being read")
@@ -174,20 +198,21 @@ func tenantFull() *problem.Problem {
 	return problem.Busy.New("too many large requests of this tenant are being read; nothing was changed")
 }
 
-// countTenantBytes counts bytes of the body for its tenant. If ok is false, there are too many, and it counts none.
+// countTenantBytes adds n bytes of the body to the tenant's usage. If they exceed the tenant's quota, it adds nothing and
+// returns false.
 func (x *exchange) countTenantBytes(n int64) (ok bool) {
-	if n > 0 && !x.s.tenantBytes.AddWithin(x.s.bodyRoom(x.s.tenantBytes.Most), x.principal.tenant.ID, n) {
+	if n > 0 && !x.s.tenantBytes.AddWithin(x.s.bodyCapacity(x.s.tenantBytes.Most), x.principal.tenant.ID, n) {
 		return false
 	}
-	x.counted += n
+	x.tenantBytes += n
 	return true
 }
 
 // uncountTenantBody stops counting the body.
 func (x *exchange) uncountTenantBody() {
-	if x.counted > 0 {
-		x.s.tenantBytes.Remove(x.principal.tenant.ID, x.counted)
-		x.counted = 0
+	if x.tenantBytes > 0 {
+		x.s.tenantBytes.Remove(x.principal.tenant.ID, x.tenantBytes)
+		x.tenantBytes = 0
 	}
 }
 
@@ -205,11 +230,15 @@ func (b *tenantBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// A batch takes about operationBytes for each operation, times bodyCopies, however short its body is. Up to freeOperations do not
-// count, as eagerBodyBytes do not.
-const operationBytes, freeOperations = 512, eagerBodyBytes / 512
+const (
+	// operationBytes is how many bytes each operation of a batch counts towards maxTenantBytes, however short the body is.
+	// The memory that an operation really takes is about bodyCopies × operationBytes.
+	operationBytes = 512
+	// freeOperations is the size of the largest batch whose operations do not count. It corresponds to eagerBodyBytes.
+	freeOperations = eagerBodyBytes / operationBytes
+)
 
-// countOperations counts the operations of a batch with the bodies of its tenant.
+// countOperations adds the memory for the operations of a batch to the tenant's usage of maxTenantBytes.
 func (x *exchange) countOperations() *problem.Problem {
 	if x.operations > freeOperations && !x.countTenantBytes(int64(x.operations)*operationBytes) {
 		return tenantFull()
@@ -218,15 +247,17 @@ func (x *exchange) countOperations() *problem.Problem {
 }
 
 const (
-	// bodyCopies is about how many times its size a body takes on its way through buffers and log into the state.
+	// bodyCopies is about how many copies of a body exist while it passes through buffers and the log into the state.
 	bodyCopies = 4
-	// minBodyRoom lets a few of the largest requests through, so that a full node still saves results for locks.
-	minBodyRoom = 8 << 20
+	// minBodyCapacity is the lowest limit that a lack of memory can cause. It lets a few of the largest requests through, so
+	// that the holders of locks can still save their results on a full node.
+	minBodyCapacity = 8 << 20
 )
 
-// bodyRoom lowers a limit of the bytes of bodies in progress to what the memory allows. A body is read before the node can
-// refuse it, so a burst of large ones would end a node that is nearly full.
-func (s *Server) bodyRoom(most int64) int64 {
+// bodyCapacity returns how many bytes of request bodies may be in progress at once. That is the parameter `most`, or less if
+// free memory is short. The node reads a body before it can refuse the request, so a burst of large bodies would otherwise
+// make a nearly full node run out of memory.
+func (s *Server) bodyCapacity(most int64) int64 {
 	if s.cfg.Memory == nil {
 		return most
 	}
@@ -234,5 +265,6 @@ func (s *Server) bodyRoom(most int64) int64 {
 	if m.Budget == 0 {
 		return most
 	}
-	return min(most, max(minBodyRoom, (m.Budget*cluster.MemoryFullPercent/100-m.Used)/bodyCopies))
+	free := m.Budget*cluster.MemoryFullPercent/100 - m.Used
+	return min(most, max(minBodyCapacity, free/bodyCopies))
 }

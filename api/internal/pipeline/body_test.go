@@ -170,7 +170,7 @@ func TestLittleMemoryAdmitsFewBodies(t *testing.T) {
 	s := apitest.NewServer(t, n, nil)
 	memory := cluster.Memory{Used: 800 << 20, Budget: 1000 << 20}
 	s.Config.Memory = func() cluster.Memory { return memory }
-	s.Pipeline.TenantBytes().Add(1, pipeline.MinBodyRoom/2)
+	s.Pipeline.TenantBytes().Add(1, pipeline.MinBodyCapacity/2)
 	body := `{"scope":"s","key":"k","status":200,"body":"` + strings.Repeat("x", pipeline.EagerBodyBytes) + `"}`
 	apitest.WantProblem(t, apitest.Call(t, s, "PUT", "/v1/record", body, apitest.AsTenant(key)), problem.Busy)
 	memory.Used /= 2

@@ -4,7 +4,7 @@ import "sync"
 
 const (
 	bufferBytes    = 1 << 10
-	maxBufferBytes = 64 << 10 // larger ones are not reused
+	maxBufferBytes = 64 << 10 // larger buffers are not reused
 )
 
 // buffer holds the body of a response while it is built.

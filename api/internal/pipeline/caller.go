@@ -10,84 +10,94 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// Caller is one request as the operations see it: who asks, how the request reaches the leader, and what has become of it. It knows no
-// protocol. HTTP has one in each exchange, and the lock listener in each Conn.
+// Caller is the part of a request that is independent of the protocol: who the client is, how to reach the leader, and what
+// has happened to the request so far. Each HTTP request has one Caller, and so does each Conn of the Redis-compatible
+// endpoint. A Caller is not safe for concurrent use.
 type Caller struct {
 	s         *Server
-	node      Node // nil until one is attached
+	node      Node // nil until a node is attached
 	start     time.Time
 	id        string
 	principal principal
 	remote    string // the address of the connection
-	// proxiedFor is the client's address, as a trusted proxy says it. It is zero if the connection is not from one.
+	// proxiedFor is the client's address according to a trusted proxy. It is zero unless the connection comes from such a
+	// proxy.
 	proxiedFor netip.Addr
-	// forwardedFor is the client's address, as the node that has forwarded the request says it.
+	// forwardedFor is the client's address according to the node that has forwarded the request.
 	forwardedFor string
-	// bodyBytes is what the request holds while it waits for a leader, without the part of a large body that has a reservation.
+	// bodyBytes is the size of the body that stays in memory while the request waits for a leader. It excludes the part of a
+	// large body for which memory is reserved.
 	bodyBytes int
 	// reserved is the memory for large results that the request holds until its response is sent.
 	reserved reservation
 
-	// via takes the request to the leader, and resend says whether it may do so again. The creator of a caller sets both.
+	// The field via takes the request to the leader. The field resend says whether the request may be sent again. The code
+	// that creates a Caller sets both.
 	via    relay
 	resend Resend
-	// forwarded says that another node has forwarded this request, and proved it.
+	// forwarded says that another node has forwarded this request, and has proved that with a signed ticket.
 	forwarded bool
-	spare     bool // there are too many connections: this one is closed after the response
-	// doubtful says that an attempt whose response was lost may have changed something.
-	doubtful bool
-	// current says that the leader's state is current for this request.
+	// overflow says that the connection exceeds the connection limit. It is closed after the response.
+	overflow bool
+	// ambiguous says that an earlier attempt has failed ambiguously: its response was lost, and it may have changed something.
+	ambiguous bool
+	// current says that CatchUp has succeeded for this request.
 	current bool
-	// lastResort ends the request if the latest attempt was its last. It may be nil.
+	// lastResort may be set by a failed attempt to reach the leader, and is nil otherwise. If no further attempt follows,
+	// lastResort is called, and the request ends with the error that it returns.
 	lastResort func() error
 
-	// receipt is the entry of the Raft log that has the change, or the last that a read includes. It is zero if there is none.
+	// receipt names the Raft log entry that contains the request's change. For a read, it names the last entry that the read
+	// reflects. It is zero if there is no such entry.
 	receipt cluster.Receipt
-	// quota is what the API key has left. It is zero if the request has taken no token at this node.
+	// quota is the state of the API key's token bucket. It is zero if the request has taken no token at this node.
 	quota problem.Quota
-	err   error // for the log: what failed in this node
+	err   error // the failure inside this node, for the log
 }
 
 // ID returns the id of the request. It stays the same when a node forwards the request, or sends it again.
 func (c *Caller) ID() string { return c.id }
 
-// Node returns the node. It is nil only on a public route, or before the checks.
+// Node returns the node. It is nil only on a public route, or before the pipeline has checked the request.
 func (c *Caller) Node() Node { return c.node }
 
 // Now reads this node's wall clock.
 func (c *Caller) Now() time.Time { return c.s.cfg.Now() }
 
-// ClusterMs is [Server.DateMs].
+// ClusterMs returns the time of the cluster clock in Unix ms; see [Server.DateMs].
 func (c *Caller) ClusterMs() int64 { return c.s.DateMs(c.node) }
 
 // Role returns the role of the authenticated client.
 func (c *Caller) Role() Role { return c.principal.role }
 
-// Key returns the client's API key, or what stands for one after a sign-in by a tenant's link. It is nil for all roles but RoleTenant.
+// Key returns the client's API key. For a person who has signed in with a tenant's sign-in link, it returns a substitute
+// key. It is nil for all roles but RoleTenant.
 func (c *Caller) Key() *fsm.APIKey { return c.principal.key }
 
-// OwnTenant returns the tenant of the API key as this node knew it, or the one that an admin has entered. Otherwise it is nil.
+// OwnTenant returns the API key's tenant as it was during authentication or, for an admin, the tenant that
+// [Request.EnterTenant] has selected. Otherwise it returns nil.
 func (c *Caller) OwnTenant() *fsm.Tenant { return c.principal.tenant }
 
-// TenantID returns the tenant of the API key or link, and 0 for the admin.
+// TenantID returns the tenant of the API key or of the sign-in link, and 0 for the admin.
 func (c *Caller) TenantID() fsm.TenantID { return c.principal.tenantID() }
 
 // Link returns the id of the link by which a person signed in to the Backoffice, or "".
 func (c *Caller) Link() string { return c.principal.link }
 
-// Forwarded reports whether another node has forwarded the request, and proved it.
+// Forwarded reports whether another node has forwarded the request, and has proved that with a signed ticket.
 func (c *Caller) Forwarded() bool { return c.forwarded }
 
 // CaughtUp reports whether CatchUp has succeeded, so that this node leads and its state is current.
 func (c *Caller) CaughtUp() bool { return c.current }
 
-// NoteReceipt notes the log entry that the response names. Commit and Propose do that themselves.
+// NoteReceipt records which log entry the response will name. Callers of Commit and Propose need not call it, because those
+// methods record the entry.
 func (c *Caller) NoteReceipt(r cluster.Receipt) { c.receipt = r }
 
-// NoteQuota notes what the API key has left, for the RateLimit fields of the response.
+// NoteQuota records the state of the API key's token bucket, for the RateLimit fields of the response.
 func (c *Caller) NoteQuota(q problem.Quota) { c.quota = q }
 
-// NoteCause notes what failed in this node, for the log. The client does not get it.
+// NoteCause records a failure inside this node, for the log. The client does not see it.
 func (c *Caller) NoteCause(err error) { c.err = err }
 
 // relay takes a request to a leader that is another node: it redirects the client, or calls Caller.forward.

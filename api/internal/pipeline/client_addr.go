@@ -7,12 +7,15 @@ import (
 	"strings"
 )
 
-// clientNetworkBits is the length of the IPv6 prefix that identifies a client: whoever has one address of a /64 usually has
-// all.
+// clientNetworkBits is the length of the IPv6 prefix that identifies a client. A client with one address of a /64 can
+// usually use all of them.
 const clientNetworkBits = 64
 
-// clientAddr identifies the client for limits per address: it is its IPv4 address, or the /64 of its IPv6 address. All clients
-// behind a proxy that is not trusted have the same, because anybody can write X-Forwarded-For. A Unix socket has the zero Addr.
+// clientAddr returns the address under which the per-address limits count the client: its IPv4 address, or the /64 of its
+// IPv6 address. For a client on a Unix socket, clientAddr returns the zero Addr.
+//
+// Anybody can write the header X-Forwarded-For, so that header is used only if it comes from a trusted proxy. All clients
+// behind any other proxy share that proxy's address.
 func (c *Caller) clientAddr() netip.Addr {
 	if c.proxiedFor.IsValid() {
 		return clientAddrAt(c.proxiedFor)
@@ -33,11 +36,12 @@ func clientAddrAt(addr netip.Addr) netip.Addr {
 	if !addr.IsValid() || addr.Is4() {
 		return addr
 	}
-	network, _ := addr.Prefix(clientNetworkBits) // an IPv6 address has as many bits
+	network, _ := addr.Prefix(clientNetworkBits) // cannot fail: an IPv6 address has enough bits
 	return network.Addr()
 }
 
-// OriginalClientAddr identifies the client for limits per address, also if another node has forwarded the request.
+// OriginalClientAddr returns the address under which the per-address limits count the client. If another node has forwarded
+// the request, that is still the client's address, and not the node's.
 func (c *Caller) OriginalClientAddr() netip.Addr {
 	addr, _ := netip.ParseAddr(c.clientAddress()) // the zero Addr if it is not known
 	return clientAddrAt(addr)
@@ -46,7 +50,8 @@ func (c *Caller) OriginalClientAddr() netip.Addr {
 // clientAddressHeader has the client's address when a node forwards a request.
 const clientAddressHeader = "Syllecta-Caller-Address"
 
-// clientAddress is the client's IP address, or "" if it is unknown. For a forwarded request, the other node says it.
+// clientAddress returns the client's IP address, or "" if it is unknown. The address of a forwarded request comes from the
+// forwarding node.
 func (c *Caller) clientAddress() string {
 	if c.forwarded {
 		addr, err := netip.ParseAddr(c.forwardedFor)
@@ -75,8 +80,8 @@ func (p proxies) has(addr netip.Addr) bool {
 
 // clientOf returns the client of a request from a trusted proxy, and the zero Addr for any other request.
 //
-// Each proxy appends its peer to X-Forwarded-For. So the client is the last address that is no trusted proxy, and it may have
-// made up all before its own. If a proxy names no address, that proxy counts as the client.
+// Each proxy appends the address of its peer to X-Forwarded-For. So the client is the last address that is not a trusted proxy.
+// The client may have made up all earlier addresses. If a proxy names no address, that proxy counts as the client.
 func (p proxies) clientOf(r *http.Request) netip.Addr {
 	if len(p) == 0 {
 		return netip.Addr{}
@@ -91,7 +96,8 @@ func (p proxies) clientOf(r *http.Request) netip.Addr {
 		if !hop.IsValid() {
 			break
 		}
-		client, hops = hop, hops[:max(comma, 0)]
+		client = hop
+		hops = hops[:max(comma, 0)]
 	}
 	return client
 }

@@ -9,9 +9,11 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// Commit changes the state of the cluster by one command, at the leader, and returns the command's result. refusal turns an
-// outcome into a problem, or returns nil if the command did what was asked. Changes of anything but records are limited for
-// a tenant's own keys, and audited. Those of records are audited if an admin or a person makes them.
+// Commit applies one command at the leader, and returns its fsm.Result. The function refusal must turn that result into an
+// error response, or return nil if the command did what was asked.
+//
+// A command that changes a record gets an entry in the audit log only if it comes from an admin, or from a person in the
+// Backoffice. All other commands are always audited, and are also rate-limited if they come from a tenant's own API key.
 func (c *Caller) Commit(ctx context.Context, cmd fsm.Command, refusal func(*fsm.Result) *problem.Problem) (*fsm.Result, error) {
 	ofRecord := changesRecord(cmd)
 	if !ofRecord {
@@ -42,8 +44,9 @@ func (c *Caller) Commit(ctx context.Context, cmd fsm.Command, refusal func(*fsm.
 	return r, nil
 }
 
-// byPerson reports whether a person deletes or completes a record in the Backoffice. Below feature level 5, nothing would limit what
-// a tenant adds to the audit log in this way.
+// byPerson reports whether cmd deletes or completes a record at the request of a person in the Backoffice. Commit adds such
+// a command to the audit log. Below feature level 5, nothing would limit how many audit entries a tenant adds in this way,
+// so byPerson returns false at those levels.
 func (c *Caller) byPerson(cmd fsm.Command) bool {
 	switch cmd.(type) {
 	case fsm.Complete, fsm.Delete:
@@ -68,7 +71,8 @@ func (c *Caller) auditBytesExceeded(r *fsm.Result) *problem.Problem {
 	p := problem.RateLimited.New("the tenant's keys have added %d bytes to the audit log today, which is all they may; nothing was "+
 		"changed. Replay many events by one request, or ask an admin", r.Limit)
 	p.Limit = r.Limit
-	p.RetryAfter = max(time.UnixMilli(r.ResetAtMs).Sub(c.s.cfg.Now()).Truncate(time.Millisecond), time.Second)
+	untilReset := time.UnixMilli(r.ResetAtMs).Sub(c.s.cfg.Now())
+	p.RetryAfter = max(untilReset.Truncate(time.Millisecond), time.Second)
 	return p
 }
 
@@ -77,14 +81,16 @@ func (c *Caller) Propose(ctx context.Context, calls ...cluster.Call) (results []
 	err = c.OnLeader(ctx, func() error {
 		all, receipt, err := c.node.Claim(ctx, calls...)
 		if err == nil {
-			results, c.receipt = all, receipt
+			results = all
+			c.receipt = receipt
 		}
 		return err
 	})
 	return results, err
 }
 
-// CatchUp makes the leader's state current, once per request, so that what the request reads is linearizable.
+// CatchUp waits until this node leads and its state is current, so that the request's later reads are linearizable. After
+// the first success it does nothing.
 func (c *Caller) CatchUp(ctx context.Context) error {
 	if c.current {
 		return nil
@@ -94,7 +100,7 @@ func (c *Caller) CatchUp(ctx context.Context) error {
 	return err
 }
 
-// adminActor is the name and the role of a client with the admin token in the audit log.
+// adminActor is what the audit log shows, as both name and role, for a client that uses the admin token.
 const adminActor = "admin"
 
 // audited adds the actor to a change, for the audit log.
@@ -102,19 +108,21 @@ func (c *Caller) audited(cmd fsm.Command) fsm.Command {
 	return fsm.Audited{By: c.Actor(), Command: cmd}
 }
 
-// Actor is the client as the audit log names it: the admin, or an API key or a link by its public id.
+// Actor returns the client as the audit log names it: as the admin, or by the public id of an API key or a link.
 func (c *Caller) Actor() fsm.Actor {
 	a := fsm.Actor{Name: adminActor, Role: adminActor, RequestID: c.id, Address: c.clientAddress()}
 	if c.principal.link != "" {
 		a.Name = c.principal.link
 	}
 	if c.principal.key != nil {
-		a.Name, a.Role = c.principal.key.PublicID, fsm.TenantRole
+		a.Name = c.principal.key.PublicID
+		a.Role = fsm.TenantRole
 	}
 	return a
 }
 
-// CheckLevelOf refuses a command that the cluster's feature level does not allow. what names the feature.
+// CheckLevelOf refuses a command that the cluster's feature level does not allow. The parameter what names the feature in
+// the problem.
 func (c *Caller) CheckLevelOf(cmd fsm.Command, what string) error {
 	if level := fsm.RequiredLevel(cmd); level > 1 && !c.node.Directory().HasLevel(level) {
 		return problem.UpgradePending.New("%s needs feature level %d: upgrade all nodes first; nothing was changed", what, level)
@@ -122,8 +130,10 @@ func (c *Caller) CheckLevelOf(cmd fsm.Command, what string) error {
 	return nil
 }
 
-// CheckLevelOnFollower refuses a field of level 6 before the request is forwarded: below that level, the leader may run a release that
-// ignores the field and reports success. A leader checks the level itself, once it has caught up.
+// CheckLevelOnFollower is for a request field that needs feature level 6. On a follower, it refuses the field if the cluster
+// is below that level. The follower cannot leave this check to the leader, which may run an older release that ignores the
+// field and reports success. On the leader this method does nothing, because there the handler checks the level after
+// CatchUp.
 func (c *Caller) CheckLevelOnFollower(field string) *problem.Problem {
 	if c.node.IsLeader() {
 		return nil
@@ -131,7 +141,8 @@ func (c *Caller) CheckLevelOnFollower(field string) *problem.Problem {
 	return c.checkLevel(fsm.Level6, field)
 }
 
-// RequireLevel refuses a field below a feature level, at a follower as well as at the leader.
+// RequireLevel refuses a field if the cluster is below the given feature level. It works at a follower as well as at the
+// leader.
 func (c *Caller) RequireLevel(ctx context.Context, level uint32, field string) error {
 	if c.node.IsLeader() {
 		if err := c.CatchUp(ctx); err != nil {
@@ -144,7 +155,8 @@ func (c *Caller) RequireLevel(ctx context.Context, level uint32, field string) e
 	return nil
 }
 
-// checkLevel blames an unfinished upgrade only if this node knows the cluster's level. A node that lacks entries may not.
+// checkLevel refuses a field if the cluster is below the given feature level. A node that has not applied all entries may
+// know an outdated level, so it reports that it is busy instead of blaming an unfinished upgrade.
 func (c *Caller) checkLevel(level uint32, field string) *problem.Problem {
 	if c.node.Directory().HasLevel(level) {
 		return nil

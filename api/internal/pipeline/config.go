@@ -15,7 +15,8 @@ import (
 	"github.com/syllecta/syllecta/cluster"
 )
 
-// Config is the pipeline's part of api.Config, which explains the fields, sets their defaults and checks them.
+// Config holds the fields of api.Config that the pipeline needs. Package api documents these fields, sets their defaults and
+// checks them.
 type Config struct {
 	Logger  *slog.Logger
 	Metrics prometheus.Registerer
@@ -36,7 +37,8 @@ type Config struct {
 	PublicURL      *url.URL
 	TrustedProxies []netip.Prefix
 
-	// SignedIn returns who is signed in if a page of the Backoffice makes the request with that context, and otherwise nil.
+	// SignedIn returns the signed-in person if the context belongs to a request from a page of the Backoffice, and otherwise
+	// nil.
 	SignedIn func(context.Context) *signin.Caller
 	// Now is this node's wall clock.
 	Now func() time.Time

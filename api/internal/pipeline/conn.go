@@ -14,8 +14,8 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// Conn serves one connection of a protocol other than HTTP, on one goroutine. Its requests have the limits, the wait for a leader and
-// the forwarding of the HTTP API.
+// Conn serves one connection of a protocol other than HTTP, on one goroutine. Its requests are treated like requests to the
+// HTTP API: the same limits apply, and they wait for a leader and are forwarded in the same way.
 type Conn struct {
 	Caller // of the latest request
 
@@ -25,22 +25,28 @@ type Conn struct {
 	encode func() []byte
 	key    *fsm.APIKey // nil until Authenticate succeeds
 
-	// work bounds the requests that begin before renewAt. They share it, which saves a timer for each.
+	// The field `work` is the context that is shared by all requests that begin before renewAt. Sharing it avoids creating a
+	// timer for each request.
 	work    context.Context
 	cancel  context.CancelFunc
 	renewAt time.Time
 }
 
-// NewConn returns the Conn for a connection from GuardListener, whose API key needs scope. A follower posts each request to path at the
-// leader, with the body that encode returns. The work is cancelled when ctx ends. The caller closes the Conn.
+// NewConn returns the Conn for a connection from GuardListener. The connection's API key must have the given scope. A
+// follower forwards each request to the leader as a POST to the given path, with the body that the function `encode`
+// returns. Running requests are cancelled when ctx ends. The caller must close the Conn.
 func (s *Server) NewConn(ctx context.Context, c net.Conn, scope fsm.Scopes, path string, encode func() []byte) *Conn {
 	return &Conn{
 		Caller: Caller{s: s, remote: c.RemoteAddr().String()},
-		ctx:    withSpare(ctx, c), path: path, scope: scope, encode: encode, cancel: func() {},
+		ctx:    withOverflow(ctx, c),
+		path:   path,
+		scope:  scope,
+		encode: encode,
+		cancel: func() {},
 	}
 }
 
-// Close frees the timer.
+// Close cancels the context that the requests share, which frees its timer.
 func (c *Conn) Close() { c.cancel() }
 
 // begin starts the next request.
@@ -48,13 +54,13 @@ func (c *Conn) begin() {
 	c.Caller = Caller{s: c.s, node: c.s.Node(), start: time.Now(), id: newRequestID(), remote: c.remote, via: c}
 }
 
-// Authenticate makes an API key that of the connection. If it is refused, the connection keeps its key.
+// Authenticate sets the connection's API key. If the key is refused, the connection keeps its previous one.
 func (c *Conn) Authenticate(apiKey string) *problem.Problem {
 	c.begin()
-	c.spare = onSpare(c.ctx)
+	c.overflow = isOverflow(c.ctx)
 	identify := func(throttled bool) *problem.Problem { return c.identifyTenant(c.ctx, apiKey, throttled) }
 	for _, check := range [...]func() *problem.Problem{
-		c.requirePlace,
+		c.checkConnectionLimit,
 		c.OverAddress,
 		func() *problem.Problem { return c.awaitNode(c.ctx) },
 		func() *problem.Problem { return c.checkCredentials(identify) },
@@ -89,7 +95,8 @@ func (c *Conn) readmit() *problem.Problem {
 	return c.admit(dir, key)
 }
 
-// Do serves the next request. It calls apply if this node leads, and otherwise gives read the leader's response.
+// Do serves the next request. If this node leads, Do calls the function `apply`. Otherwise it forwards the request, and
+// calls the function `read` with the leader's response.
 func (c *Conn) Do(resend Resend, apply func(context.Context) error, read func(status int, body io.Reader)) error {
 	c.begin()
 	for _, check := range [...]func() *problem.Problem{c.OverAddress, c.readmit, c.authorize} {
@@ -116,15 +123,18 @@ func (c *Conn) Do(resend Resend, apply func(context.Context) error, read func(st
 	return err
 }
 
-// toLeader forwards the request, because the client follows no redirect. The request is watched, because the later commands of its
-// connection wait behind it, while their leases run.
+// toLeader forwards the request to the leader. It never redirects, because clients of this protocol cannot follow a
+// redirect.
+//
+// toLeader stops waiting for the response as soon as another node becomes the leader. The connection's later commands are
+// queued behind this request, and the leases that they concern would run out during a longer wait.
 func (c *Conn) toLeader(ctx context.Context, leader cluster.Peer) (attemptResult, error) {
 	m := message{method: http.MethodPost, url: &url.URL{Path: c.path}, body: c.encode()}
 	c.bodyBytes = len(m.body)
 	return c.forward(ctx, leader, forwarding{message: m, watched: true})
 }
 
-// LogFailure logs that the latest request has failed. label stands in place of a route.
+// LogFailure logs that the latest request has failed. The log shows label as the route.
 func (c *Conn) LogFailure(label string, kind *problem.Kind) {
 	c.logFailure(http.MethodPost, label, kind.Status, kind.Code)
 }

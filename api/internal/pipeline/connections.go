@@ -13,25 +13,30 @@ import (
 	"github.com/syllecta/syllecta/api/internal/problem"
 )
 
-// spareConnections is how many connections are accepted beyond the limit. They serve health checks, and get 503 for all else.
-const spareConnections = 64
+// overflowConnections is how many connections are accepted beyond the limit. Health checks work on these overflow
+// connections, but requests to the API get 503.
+const overflowConnections = 64
 
-// connections is a listener that limits how many connections are open, and how many of them one address may have: three
-// quarters. So no single client can take all. A trusted proxy can, because it serves many.
+// connections is a listener that limits how many connections are open. Each connection within the limit holds a slot. One address may
+// hold three quarters of the slots, so that no single client can take all. A trusted proxy is exempt, because it serves many clients.
+//
+// mu guards the fields `count`, `of` and `overflow`, and the fields hasSlot and closed of each connection. The other fields do not
+// change once the listener is in use. `count` is the sum of the values in the map `of`, and never exceeds the field `most`. An open
+// connection that Accept has returned either holds a slot or is in the list `overflow`.
 type connections struct {
 	net.Listener
-	most, mostOfOne int
-	proxies         proxies
-	shared          *semaphore.Weighted // the connections of all listeners; nil is no limit
+	most, mostPerAddress int
+	proxies              proxies
+	shared               *semaphore.Weighted // limits the connections of all listeners together; nil means no limit
 
-	mu    sync.Mutex
-	count int
-	of    map[netip.Addr]int
-	spare []*connection // the oldest first
+	mu       sync.Mutex
+	count    int                // slots in use
+	of       map[netip.Addr]int // slots in use by address; an address without slots has no entry
+	overflow []*connection      // the oldest first
 }
 
 func limitConnections(l net.Listener, most int, trusted ...netip.Prefix) *connections {
-	return &connections{Listener: l, most: most, mostOfOne: max(1, most/4*3), proxies: trusted, of: make(map[netip.Addr]int)}
+	return &connections{Listener: l, most: most, mostPerAddress: max(1, most/4*3), proxies: trusted, of: make(map[netip.Addr]int)}
 }
 
 // limitConnections limits one of the server's listeners.
@@ -41,7 +46,7 @@ func (s *Server) limitConnections(l net.Listener) *connections {
 	return limited
 }
 
-// Accept accepts a connection. It may have to close a spare one for it.
+// Accept accepts a connection. If that results in too many overflow connections, it closes one of them.
 func (l *connections) Accept() (net.Conn, error) {
 	accepted, err := l.Listener.Accept()
 	if err != nil {
@@ -49,32 +54,33 @@ func (l *connections) Accept() (net.Conn, error) {
 	}
 	remote := accepted.RemoteAddr().String()
 	c := &connection{Conn: accepted, from: l, address: clientAddrOf(remote), ofProxy: l.proxies.has(parseHop(remote))}
-	if !c.takePlace() {
-		l.addSpare(c)
+	if !c.takeSlot() {
+		l.addOverflow(c)
 	}
 	return c, nil
 }
 
-func (l *connections) addSpare(c *connection) {
+func (l *connections) addOverflow(c *connection) {
 	l.mu.Lock()
-	l.spare = append(l.spare, c)
-	var last *connection
-	if len(l.spare) > spareConnections {
-		last = l.mostRepeated()
+	l.overflow = append(l.overflow, c)
+	var evicted *connection
+	if len(l.overflow) > overflowConnections {
+		evicted = l.overflowToEvict()
 	}
 	l.mu.Unlock()
-	if last != nil {
-		last.Close()
+
+	if evicted != nil {
+		evicted.Close()
 	}
 }
 
-// mostRepeated returns the oldest spare connection of the address that has most of them. The caller holds mu.
-func (l *connections) mostRepeated() (found *connection) {
+// overflowToEvict finds the address with the most overflow connections, and returns its oldest one. The caller holds mu.
+func (l *connections) overflowToEvict() (found *connection) {
 	of := make(map[netip.Addr]int)
-	for _, c := range l.spare {
+	for _, c := range l.overflow {
 		of[c.address]++
 	}
-	for _, c := range l.spare {
+	for _, c := range l.overflow {
 		if found == nil || of[c.address] > of[found.address] {
 			found = c
 		}
@@ -88,39 +94,45 @@ type connection struct {
 	from    *connections
 	address netip.Addr
 	ofProxy bool
-	// placed and closed are guarded by from.mu.
-	placed, closed bool
+	// hasSlot and closed are guarded by from.mu.
+	hasSlot, closed bool
 }
 
-// takePlace reports whether the connection is within the limit. A spare one may become so when others are closed.
-func (c *connection) takePlace() bool {
+// takeSlot gives the connection a slot if one is free, and reports whether the connection has a slot. An overflow connection
+// may get one later, when other connections are closed.
+func (c *connection) takeSlot() bool {
 	l := c.from
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if c.placed || c.closed || l.count >= l.most || l.of[c.address] >= l.mostOfOne && !c.ofProxy {
-		return c.placed
+
+	if c.hasSlot || c.closed {
+		return c.hasSlot
+	}
+	addressIsFull := l.of[c.address] >= l.mostPerAddress && !c.ofProxy
+	if l.count >= l.most || addressIsFull {
+		return false
 	}
 	if l.shared != nil && !l.shared.TryAcquire(1) {
 		return false
 	}
-	l.forgetSpare(c)
+	l.removeOverflow(c)
 	l.count++
 	l.of[c.address]++
-	c.placed = true
+	c.hasSlot = true
 	return true
 }
 
-// forgetSpare removes a connection from the spare ones. The caller holds mu.
-func (l *connections) forgetSpare(c *connection) {
-	for i, spare := range l.spare {
-		if spare == c {
-			l.spare = append(l.spare[:i], l.spare[i+1:]...)
+// removeOverflow removes a connection from l.overflow. The caller holds mu.
+func (l *connections) removeOverflow(c *connection) {
+	for i, other := range l.overflow {
+		if other == c {
+			l.overflow = append(l.overflow[:i], l.overflow[i+1:]...)
 			return
 		}
 	}
 }
 
-// Close closes the connection and makes room for another. It may be called several times.
+// Close closes the connection and frees its slot. It may be called several times.
 func (c *connection) Close() error {
 	c.from.release(c)
 	return c.Conn.Close()
@@ -133,40 +145,42 @@ func (l *connections) release(c *connection) {
 		return
 	}
 	c.closed = true
-	if !c.placed {
-		l.forgetSpare(c)
+	if !c.hasSlot {
+		l.removeOverflow(c)
 		return
 	}
-	if l.count--; l.shared != nil {
+	l.count--
+	if l.shared != nil {
 		l.shared.Release(1)
 	}
-	if l.of[c.address]--; l.of[c.address] == 0 {
+	l.of[c.address]--
+	if l.of[c.address] == 0 {
 		delete(l.of, c.address)
 	}
 }
 
-// spareKey is the context key of a connection that was a spare one when it was accepted.
-type spareKey struct{}
+// overflowKey is the context key of a connection that had no slot when it was accepted.
+type overflowKey struct{}
 
-func withSpare(ctx context.Context, c net.Conn) context.Context {
+func withOverflow(ctx context.Context, c net.Conn) context.Context {
 	if encrypted, ok := c.(*tls.Conn); ok {
 		c = encrypted.NetConn()
 	}
-	if own, ok := c.(*connection); ok && !own.takePlace() {
-		return context.WithValue(ctx, spareKey{}, own)
+	if own, ok := c.(*connection); ok && !own.takeSlot() {
+		return context.WithValue(ctx, overflowKey{}, own)
 	}
 	return ctx
 }
 
-// onSpare reports whether the connection with that context is a spare one.
-func onSpare(ctx context.Context) bool {
-	c, ok := ctx.Value(spareKey{}).(*connection)
-	return ok && !c.takePlace()
+// isOverflow reports whether the connection with that context is still without a slot, after trying to take one.
+func isOverflow(ctx context.Context) bool {
+	c, ok := ctx.Value(overflowKey{}).(*connection)
+	return ok && !c.takeSlot()
 }
 
-// requirePlace refuses requests on spare connections.
-func (c *Caller) requirePlace() *problem.Problem {
-	if c.spare {
+// checkConnectionLimit refuses a request on an overflow connection.
+func (c *Caller) checkConnectionLimit() *problem.Problem {
+	if c.overflow {
 		return problem.Busy.New("there are too many connections, in all or from this address; nothing was changed")
 	}
 	return nil
@@ -175,10 +189,10 @@ func (c *Caller) requirePlace() *problem.Problem {
 // serve serves l, with TLS if it is configured.
 //
 // net/http makes each handshake in the connection's goroutine, within readHeaderTimeout, and responds to plain HTTP with 400.
-// l counts a connection from its beginning, so unfinished handshakes count as well.
+// The listener counts a connection as soon as it is accepted, so unfinished handshakes count towards the limit as well.
 //
-// HTTP/2 is off, because this server's limits of connections, headers and time assume one request at a time on a connection.
-// So does its protection against smuggled requests.
+// HTTP/2 is off, because this server assumes that a connection carries one request at a time. Its limits on connections, headers
+// and time depend on that, and so does its protection against request smuggling.
 func (s *Server) serve(hs *http.Server, l net.Listener) error {
 	if s.cfg.TLS == nil {
 		return hs.Serve(l)
@@ -193,8 +207,8 @@ func (s *Server) tlsConfig() *tls.Config {
 	return config
 }
 
-// GuardListener gives the lock listener the TLS and the connection limits of the HTTP API. Its connections are counted apart, so that
-// they cannot shut out HTTP clients.
+// GuardListener wraps the listener of the Redis-compatible endpoint in the same TLS and connection limits as the HTTP API
+// has. The endpoint's connections are counted separately, so that they cannot shut out HTTP clients.
 func (s *Server) GuardListener(l net.Listener) net.Listener {
 	l = s.limitConnections(l)
 	if s.cfg.TLS == nil {

@@ -27,18 +27,18 @@ func TestConnectionGetsItsPlaceLater(t *testing.T) {
 		}
 		all[i] = accepted.(*connection)
 	}
-	if !all[0].takePlace() || all[1].takePlace() || all[2].takePlace() {
+	if !all[0].takeSlot() || all[1].takeSlot() || all[2].takeSlot() {
 		t.Error("more than one has a place, or none")
 	}
 	all[0].Close()
 	all[0].Close()
-	if !all[2].takePlace() || all[1].takePlace() {
+	if !all[2].takeSlot() || all[1].takeSlot() {
 		t.Error("the place of the first was not given once")
 	}
 	all[1].Close()
 	all[2].Close()
-	if l.count != 0 || len(l.of) != 0 || len(l.spare) != 0 {
-		t.Errorf("closed, and counted: %d, %v, %d spare", l.count, l.of, len(l.spare))
+	if l.count != 0 || len(l.of) != 0 || len(l.overflow) != 0 {
+		t.Errorf("closed, and counted: %d, %v, %d spare", l.count, l.of, len(l.overflow))
 	}
 }
 
@@ -48,11 +48,11 @@ func TestListenersShareTheirConnections(t *testing.T) {
 	forHTTP, forLocks := s.limitConnections(nil), s.limitConnections(nil)
 	var all []*connection
 	for i, l := range []*connections{forHTTP, forHTTP, forHTTP, forLocks} {
-		if all = append(all, &connection{from: l}); all[i].takePlace() != (i < 3) {
-			t.Errorf("connection %d: within the limit: %t", i+1, all[i].placed)
+		if all = append(all, &connection{from: l}); all[i].takeSlot() != (i < 3) {
+			t.Errorf("connection %d: within the limit: %t", i+1, all[i].hasSlot)
 		}
 	}
-	if forHTTP.release(all[0]); !all[3].takePlace() {
+	if forHTTP.release(all[0]); !all[3].takeSlot() {
 		t.Error("the end of a connection frees nothing for the other listener")
 	}
 }

@@ -94,7 +94,7 @@ func TestSpareConnectionsAreBounded(t *testing.T) {
 	}
 	other := connect(t, v, "127.0.0.2")
 	var flood []*testConnection
-	for range 3 * pipeline.SpareConnections {
+	for range 3 * pipeline.OverflowConnections {
 		flood = append(flood, connect(t, v, "127.0.0.1"))
 	}
 	if status, _, err := connect(t, v, "127.0.0.1").get("/livez", ""); err != nil || status != 200 {
@@ -103,7 +103,7 @@ func TestSpareConnectionsAreBounded(t *testing.T) {
 	if status, _, err := other.get("/livez", ""); err != nil || status != 200 {
 		t.Errorf("another address: %d, %v", status, err)
 	}
-	for i, c := range flood[:2*pipeline.SpareConnections] {
+	for i, c := range flood[:2*pipeline.OverflowConnections] {
 		if _, err := c.answers.ReadByte(); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Fatalf("connection %d is still open: %v", i, err)
 		}

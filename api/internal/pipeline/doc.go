@@ -1,5 +1,6 @@
-// Package pipeline authenticates a request, applies the limits that all subjects share, and gets the request to the leader. The
-// subjects register their routes with it, and it imports none of them.
+// Package pipeline authenticates a request, applies the limits that all routes share, and gets the request to the leader. The
+// API is divided into subjects, each with its own package: records, the gateway, tenants and administration. These packages
+// register their routes with the pipeline, which imports none of them.
 //
 // # Writing an endpoint
 //
@@ -18,19 +19,22 @@
 //		return tenantOf(r.Tenant), nil
 //	}
 //
-// It needs a row in the subject's routes.go, and then `go generate ./api` describes it:
+// The handler needs an entry in the subject's routes.go. `go generate ./api` then adds it to the description of the API:
 //
 //	{Method: "PUT", Path: oneTenant + "/name", Role: pipeline.RoleAdmin, Limit: pipeline.SmallBodyBytes,
 //		Endpoint: pipeline.Handle(renameTenant, pipeline.OK("tenant_renamed"))},
 //
-// A handler changes the state by [Caller.Commit]. Before it reads the Directory, it calls [Caller.CatchUp], as [Request.Tenant] does.
-// It runs other work for the leader in [Caller.OnLeader]. It must return the errors of these calls as they are: at a follower, the
-// error is the redirect or the leader's response. To refuse a request, it returns a problem (RFC 9457) of package problem.
+// A handler changes the state with [Caller.Commit]. Before it reads the fsm.Directory (the tenants and their API keys), it calls
+// [Caller.CatchUp], as [Request.Tenant] does. It wraps other work that needs the leader in [Caller.OnLeader]. At a follower, these
+// calls return an error that carries the response for the client: either a redirect, or the leader's response to the forwarded
+// request. So the handler must return their errors unchanged. To refuse a request, a handler returns an error response (RFC 9457)
+// from package problem.
 //
-// [Handle] reads the request as the type's tags say (package codec). [Coded] takes a decoder and an encoder that were written by hand,
-// where speed counts. [Raw] is for responses that are not of package types.
+// Three functions make an endpoint from a handler. [Handle] decodes the request according to the struct tags of the handler's
+// input type (see package codec). [Coded] takes a handwritten decoder and encoder, for routes where speed counts. [Raw] is for
+// responses that are not objects of package types.
 //
-// # The way of a request
+// # The request path
 //
 //	Server.ServeHTTP   gives the request its id, and refuses unusual paths
 //	httprouter         finds the route among the registered ones
@@ -38,41 +42,49 @@
 //	Endpoint.serve     decodes the request, calls the handler, and encodes its response
 //	exchange.respond   sends the response or the problem
 //
-// Each check refuses a request by a problem:
+// Each check refuses a request with a problem in these cases:
 //
-//	requirePlace    503 if there are too many connections, in all or from one address
-//	limitAddress    429 if the address sends too many requests
-//	requireNode     503 until the node has started
-//	checkContent    the body's encoding, media type and declared length
-//	authenticate    the API key, the admin token, or the ticket of another node
-//	authorize       the API key's scope
-//	checkQuery      parameters that the route does not have
-//	readBody        bodies above the route's limit
+//	checkConnectionLimit   there are too many connections, in total or from one address (503)
+//	limitAddress           the client's address sends too many requests (429)
+//	requireNode            the node has not started yet (503)
+//	checkContent           the body's encoding, media type or declared length is not allowed
+//	authenticate           the API key, the admin token, or another node's ticket (see Followers) is not valid
+//	authorize              the API key lacks the scope that the route needs
+//	checkQuery             the query has a parameter that the route does not know
+//	readBody               the body exceeds the route's limit
 //
 // # Callers
 //
 // Three types hold a request, and each embeds the one before it:
 //
-//	Caller     the client and the way to the leader; no protocol
-//	Request    what a handler reads of HTTP
+//	Caller     the client and the means to reach the leader, independent of the protocol
+//	Request    the parts of the HTTP request that a handler reads
 //	exchange   the checks and the response
 //
-// A subject wraps the Request in a type of its own, which adds the subject's state. [Route] and [Endpoint] have that type as a
-// parameter, so a handler of another subject does not compile. Each subject also declares the methods that it needs of the node, and
-// its own Attach takes that interface, so a node that lacks a method does not compile either.
+// A subject wraps the Request in a type of its own, which adds the subject's state. That type is the type parameter of [Route]
+// and [Endpoint], so a route with the handler of another subject does not compile. Each subject also declares an interface with
+// the node's methods that it needs. The subject's Attach takes that interface, so passing a node that lacks a method does not
+// compile either.
 //
-// The lock listener has only a Caller, in a [Conn].
+// The Redis-compatible endpoint does not use HTTP, so of these three types it has only a Caller, which is inside a [Conn].
 //
-// The pages of the Backoffice call the API in this process. Their requests have no credentials: the context says who is signed in, and
-// authenticate looks that up. A follower forwards them in every mode.
+// The pages of the Backoffice (the web interface) call the API within this process. Their requests have no credentials. Instead,
+// the context names the person who is signed in, and the check `authenticate` looks that person up. A follower never redirects
+// these requests, but forwards them to the leader.
 //
 // # Followers
 //
-// Only the leader applies changes and serves linearizable reads. A follower redirects such a request (307) or forwards it, as
-// configured. Most clients drop the Authorization header when a redirect leads to another host. So the new URL has a ticket:
-// it authenticates this one request, once, within ten seconds. An invalid ticket gets 503, which clients retry, and not 403.
-// The admin's client gets no ticket, so its requests are forwarded. A request is forwarded only once, with a ticket that proves it.
+// Only the leader applies changes and serves linearizable reads. Depending on its settings, a follower either redirects such a
+// request to the leader (307) or forwards it.
 //
-// While there is no leader, a request waits for about as long as an election takes. If it is unknown whether a request was
-// applied, it is sent again under the same id, unless that could change more than the first attempt. [Resend] says which.
+// Most clients drop the Authorization header when a redirect leads to another host. So the redirect's URL has a ticket, a signed
+// value that authenticates this one request, once, within ten seconds. An invalid ticket gets 503 instead of 403, so that the
+// client retries. A follower issues no such ticket for a request with the admin token, so it normally forwards that request.
+//
+// Tickets have a second use. A follower adds one to every request that it forwards, as proof that a node sent the request. A
+// forwarded request is never forwarded a second time.
+//
+// While there is no leader, a request waits for about as long as an election takes. After an ambiguous failure, it is unknown whether
+// the request was applied. The node then sends it again under the same id, unless applying the request twice could change more
+// than applying it once. [Resend] has the rules.
 package pipeline

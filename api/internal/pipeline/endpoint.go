@@ -10,34 +10,38 @@ import (
 	"github.com/syllecta/syllecta/api/internal/problem"
 )
 
-// handlerOf does the work of a route. It gets a request that was checked, and returns the response or an error; the server
-// writes either. A *problem is an error whose text the client gets. R is the subject's type of request.
+// handlerOf does the work of a route. It gets a request that has passed the checks, and returns a response or an error for
+// the server to send. If the error is a *problem.Problem, the client sees its text. R is the request type, as in [Endpoint].
 type handlerOf[R, In, Out any] func(ctx context.Context, req R, in In) (*Out, error)
 
-// Endpoint serves a route. R is the subject's type of request.
+// Endpoint serves a route. The API is divided into subjects, such as records and tenants, and each subject has its own
+// request type. R is that type.
 type Endpoint[R any] struct {
-	// serve puts the body of the response into x.out, and returns the rest of the response or an error. If it has written to x
-	// itself, as it does to stream a body of any length, nothing more is sent, and an error cuts the connection.
+	// serve puts the body of the response into x.out, and returns the status and the outcome, or an error. It may instead
+	// write directly to x, to stream a body of any length. In that case the server adds nothing to the response, and it
+	// aborts the connection if serve returns an error.
 	serve func(x *exchange, req R) (Success, error)
 	description
 }
 
-// description is the part of an Endpoint that does not depend on the subject's type.
+// description is the part of an Endpoint that does not depend on the request type R.
 type description struct {
-	fields    []string // of the request, if its type names them
+	fields    []string // the names of the request's fields, if its type has tags for them
 	successes []Success
-	// do is the handler, and problems are those that only few routes have: both are for the description of the API.
+	// The field `do` is the handler, and `problems` lists the problems that are specific to this route. Both are used only
+	// to generate the API's documentation.
 	do       any
 	problems []*problem.Kind
 }
 
-// Or names problems that the handler returns, and that most routes do not have.
+// Or declares, for the API's documentation, the problems that this handler returns but most routes do not.
 func (e Endpoint[R]) Or(problems ...*problem.Kind) Endpoint[R] {
 	e.problems = problems
 	return e
 }
 
-// Description returns what the description of the API needs. handler is nil unless the endpoint has typed requests and responses.
+// Description returns the information for the API's documentation. The handler is nil unless the endpoint has typed requests
+// and responses.
 func (e Endpoint[R]) Description() (handler any, successes []Success, problems []*problem.Kind) {
 	return e.do, e.successes, e.problems
 }
@@ -54,10 +58,11 @@ func OK(outcome string) Success { return Success{http.StatusOK, outcome} }
 // Created is a success with the status 201.
 func Created(outcome string) Success { return Success{http.StatusCreated, outcome} }
 
-// Handle makes an endpoint that reads the request, and writes the response, as the tags of their types say. The fields of the
-// request are those of the body, or the parameters of the URL if the route takes no body.
+// Handle makes an endpoint that decodes the request, and encodes the response, as the tags of their types say. The fields of
+// the request come from the body, or from the parameters of the URL if the route takes no body.
 //
-// A handler that can succeed in several ways calls SetOutcome with one of those listed. The first is the default.
+// If a handler can succeed in several ways, it selects one of the successes by passing its Outcome to SetOutcome. The first
+// success is the default.
 func Handle[R, In, Out any](do handlerOf[R, In, Out], successes ...Success) Endpoint[R] {
 	return HandleAs(codec.AppendJSON[Out], do, successes...)
 }
@@ -83,7 +88,9 @@ func Coded[R, In, Out any](decode func(R, *In) *problem.Problem, encode func([]b
 	return typed(func(_ *exchange, req R, in *In) *problem.Problem { return decode(req, in) }, encode, do, successes)
 }
 
-// typed is compiled once for each type of request, so it leaves all that does not depend on the type to the methods below.
+// typed makes an endpoint from a decoder, a handler and an encoder. The function is generic, so the compiler emits a copy of
+// its code for each type of request. To keep those copies small, all work that is independent of the type is in the methods
+// below.
 func typed[R, In, Out any](decode func(*exchange, R, *In) *problem.Problem, encode func([]byte, *Out) []byte,
 	do handlerOf[R, In, Out], successes []Success,
 ) Endpoint[R] {
@@ -105,7 +112,8 @@ func typed[R, In, Out any](decode func(*exchange, R, *In) *problem.Problem, enco
 	return Endpoint[R]{serve: serve, description: description{do: do, successes: successes}}
 }
 
-// beginWork decodes the request into in, checks it, and waits for the route's memory. It returns the context of the handler.
+// beginWork decodes the request into the parameter `in`, and checks it. It then waits until it can reserve the memory that
+// the route needs. It returns the context for the handler.
 func (x *exchange) beginWork(in any, decode func() *problem.Problem) (ctx context.Context, p *problem.Problem) {
 	if !x.route.Ingress {
 		x.text, p = codec.Text(x.body)
@@ -124,14 +132,16 @@ func (x *exchange) beginWork(in any, decode func() *problem.Problem) (ctx contex
 	}
 	x.nameIgnored()
 	ctx, x.cancel = x.deadline(x.wait)
-	// A follower passes the response on in pieces.
+	// Only the leader builds the response in memory. A follower that forwards the request streams the leader's response in
+	// pieces, so it reserves nothing.
 	if x.route.Reserves > 0 && x.node.IsLeader() {
 		p = x.Reserve(ctx, x.route.Reserves)
 	}
 	return ctx, p
 }
 
-// emptyOut returns the buffer for the response. One that grew step by step would leave several times its size as garbage.
+// emptyOut returns the empty buffer for the response. If the handler has reserved memory, the buffer gets that size at once,
+// because growing step by step would leave several times the size as garbage.
 func (x *exchange) emptyOut() []byte {
 	if n := int(x.reserved.bytes); n > 0 && x.route.Reserves == 0 {
 		return slices.Grow(x.out.b[:0], n+n/16)
@@ -141,11 +151,12 @@ func (x *exchange) emptyOut() []byte {
 
 // chosen returns the success that the handler has chosen by SetOutcome, or else the first.
 func (x *exchange) chosen(successes []Success) Success {
-	return successes[max(0, slices.IndexFunc(successes, func(s Success) bool { return s.Outcome == x.outcome }))]
+	i := slices.IndexFunc(successes, func(s Success) bool { return s.Outcome == x.outcome })
+	return successes[max(0, i)]
 }
 
-// Raw makes an endpoint whose response is not one of package types. do calls Respond, or writes a body of any length to w. An error
-// after the first write cuts the connection.
+// Raw makes an endpoint whose response is not a type from the package `types`. The function `do` either calls Respond, or
+// writes a body of any length to w. If it returns an error after the first write, the server aborts the connection.
 func Raw[R any](do func(w http.ResponseWriter, req R) error, outcome string) Endpoint[R] {
 	return Endpoint[R]{serve: func(x *exchange, req R) (Success, error) {
 		x.nameIgnored()
@@ -153,9 +164,16 @@ func Raw[R any](do func(w http.ResponseWriter, req R) error, outcome string) End
 	}}
 }
 
-// checks refuse a request before its route does any work, in this order. Public routes have none.
+// checks lists, in order, the checks that can refuse a request before its route does any work. Public routes skip them all.
 var checks = [...]func(*exchange) *problem.Problem{
-	(*exchange).requirePlace, limitAddress, requireNode, checkContent, authenticate, authorize, checkQuery, (*exchange).readBody,
+	(*exchange).checkConnectionLimit,
+	limitAddress,
+	requireNode,
+	checkContent,
+	authenticate,
+	authorize,
+	checkQuery,
+	(*exchange).readBody,
 }
 
 // check runs the checks, and returns the problem of the first that fails.

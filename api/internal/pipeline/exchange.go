@@ -16,27 +16,31 @@ import (
 	"github.com/syllecta/syllecta/cluster"
 )
 
-// exchange is one HTTP request and its response. It is the http.ResponseWriter that the router hands on, so that the request's
-// context needs no value.
+// exchange is one HTTP request and its response. It passes through the router as the http.ResponseWriter, so it need not be
+// stored in the request's context.
 type exchange struct {
 	http.ResponseWriter
 	Request
 
-	// subject is the request as the route's handler takes it, for the optional interfaces Finisher and IngressRequest. It is nil until
-	// the route is found.
+	// subject is the request, in the type that the route's handler takes. The pipeline uses it for the optional interfaces
+	// Finisher and IngressRequest. It is nil until the route is found.
 	subject any
-	// signedIn is who is signed in to the Backoffice, if one of its pages makes this request. Otherwise it is nil.
+	// signedIn is the person who is signed in to the Backoffice, if one of its pages makes this request. Otherwise it is
+	// nil.
 	signedIn *signin.Caller
 	// redirects says that a follower sends the client to the leader, if the route allows it.
 	redirects bool
-	// ticket authenticated the client. It is zero if there was none.
+	// ticket is the ticket that has authenticated the client, or zero. A ticket is a signed value in the URL that replaces
+	// the Authorization header for one request to the leader.
 	ticket ticket
-	// bufferedBytes is the part of the body that counts against maxAnonymousBytes, and counted the part that counts for the
-	// tenant.
-	bufferedBytes, counted int64
-	// unknownParameters are those that the route does not have.
+	// anonymousBytes is how many bytes of this request count against maxAnonymousBytes.
+	anonymousBytes int64
+	// tenantBytes is how many bytes of this request count against the tenant's quota of maxTenantBytes.
+	tenantBytes int64
+	// unknownParameters are the query parameters that the route does not have.
 	unknownParameters []string
-	// cancel ends the context of the work, after the response is sent: the leader's response may still be read until then.
+	// cancel ends the handler's context. It is called only after the response is sent. If the request was forwarded, sending
+	// the response involves reading the leader's response, which still needs that context.
 	cancel context.CancelFunc
 
 	status int // 0 until a part of the response is sent
@@ -81,7 +85,7 @@ func (x *exchange) send(status int, outcome string, contentType []string) {
 	h["Content-Length"] = []string{strconv.Itoa(len(x.out.b))}
 	x.outcome = outcome
 	x.WriteHeader(status)
-	if x.known() && x.large.bytes == 0 {
+	if x.authenticated() && x.large.bytes == 0 {
 		x.hold(len(x.out.b))
 	}
 	if x.reserved.bytes > 0 || x.large.bytes > 0 {
@@ -91,9 +95,12 @@ func (x *exchange) send(status int, outcome string, contentType []string) {
 	x.Write(x.out.b)
 }
 
-// fromProvider reports whether the request may be a provider's, also if its path has no route.
+// fromProvider reports whether the request may come from a provider, even if its path has no route.
 func (x *exchange) fromProvider() bool {
-	return x.route.Ingress || x.route == x.s.unmatched && x.s.underIngress(x.r.URL.Path)
+	if x.route.Ingress {
+		return true
+	}
+	return x.route == x.s.unmatched && x.s.underIngress(x.r.URL.Path)
 }
 
 // refuse sends a problem.
@@ -105,24 +112,31 @@ func (x *exchange) refuse(p *problem.Problem) {
 		x.ingress().Refused(p)
 	}
 	if x.ticket.issuedMs != 0 && p.Kind.Retry == problem.RetrySafe {
-		x.s.tickets.giveBack(x.ticket) // a client that repeats the request sends it to the same address
+		// A ticket is valid only once, but a client that retries uses the same URL, and so the same ticket. Allow that.
+		x.s.tickets.giveBack(x.ticket)
 	}
+
+	// Send the problem even if the client seems to be gone: it may have closed only its sending side.
 	p.SetHeaders(x.Header(), x.s.cfg.Now())
 	x.out.b = codec.AppendJSON(x.out.b[:0], p.Document(x.id))
-	x.send(p.Kind.Status, p.Kind.Code, problemType) // also if the client is gone: it may have closed only its sending side
-	if x.err != nil && x.r.Context().Err() != nil && x.s.base.Err() == nil {
+	x.send(p.Kind.Status, p.Kind.Code, problemType)
+
+	cancelledByClient := x.err != nil && x.r.Context().Err() != nil && x.s.base.Err() == nil
+	if cancelledByClient {
 		x.outcome = outcomeCallerGone
 	}
 }
 
-// fail sends an error to the client: the leader's response as it is, and anything else as a problem. If a part of another
-// response was sent, it cuts the connection, so that the client does not take that part for the whole.
+// fail sends an error to the client. If err holds the leader's response, fail passes that response on unchanged. It sends
+// any other error as a problem. If a part of another response was already sent, fail aborts the connection instead, so that
+// the client does not mistake that part for a complete response.
 func (x *exchange) fail(err error) {
 	var resp *leaderResponse
 	var p *problem.Problem
 	switch {
 	case x.status != 0:
-		x.err, x.outcome = err, outcomeCut
+		x.err = err
+		x.outcome = outcomeCut
 		panic(http.ErrAbortHandler)
 	case errors.As(err, &resp):
 		x.passOn(resp)
@@ -130,8 +144,9 @@ func (x *exchange) fail(err error) {
 		x.refuse(p)
 	default:
 		x.err = err
-		if p = problem.OfError(err); p.Kind == problem.OutcomeUnknown {
-			p = problem.UnknownOutcome(x.adviceInDoubt())
+		p = problem.OfError(err)
+		if p.Kind == problem.OutcomeUnknown {
+			p = problem.UnknownOutcome(x.unknownOutcomeAdvice())
 		}
 		x.refuse(p)
 	}
@@ -144,19 +159,22 @@ const (
 	outcomeCut = "cut"
 )
 
-// writeNotes writes the receipt and the quota into the headers.
+// writeNotes sets the response headers for the receipt (the index and term of the log entry that applied the request) and
+// for the state of the API key's rate limit.
 func (x *exchange) writeNotes() {
 	if r := x.receipt; r != (cluster.Receipt{}) {
 		values := []string{strconv.FormatUint(r.Index, 10), strconv.FormatUint(r.Term, 10)}
-		x.header[indexHeader], x.header[termHeader] = values[:1:1], values[1:]
+		x.header[indexHeader] = values[:1:1]
+		x.header[termHeader] = values[1:]
 	}
 	if x.quota.Policy != "" {
 		x.quota.SetFields(x.header)
 	}
 }
 
-// deadline bounds the work on a request by the configured time, and the time that a claim waits for a lock. A claim also
-// stops waiting when the server drains. For a stream, each part has its own deadline instead.
+// deadline returns the handler's context. The parameter `wait` is how long a claim may wait for a lock. The context ends
+// after the sum of the request timeout and `wait`. If the request may wait, the context also ends when the server drains. A
+// stream has no overall deadline, because each of its parts has its own.
 func (x *exchange) deadline(wait time.Duration) (context.Context, context.CancelFunc) {
 	if x.route.Stream {
 		return context.WithCancel(x.r.Context())
@@ -166,7 +184,10 @@ func (x *exchange) deadline(wait time.Duration) (context.Context, context.Cancel
 		return ctx, cancel
 	}
 	stop := context.AfterFunc(x.s.draining, cancel)
-	return ctx, func() { stop(); cancel() }
+	return ctx, func() {
+		stop()
+		cancel()
+	}
 }
 
 // Header fields of this API, and between nodes.
@@ -176,9 +197,11 @@ const (
 	leaderHeader    = "Syllecta-Leader"
 	indexHeader     = "Syllecta-Index"
 	termHeader      = "Syllecta-Term"
-	// doubtHeader says that a node forwards a request again after a lost response. Only the leader sees the operations of a batch
-	// fail, and must not call that certain.
-	doubtHeader = "Syllecta-Doubt"
+	// ambiguousHeader says that a node is forwarding a request again, and that the outcome of the earlier attempt is
+	// unknown. If an operation then fails, its error must not say that nothing was changed, because the earlier attempt may
+	// have applied it. For the individual operations of a batch, the leader writes those errors, so the leader has to be
+	// told.
+	ambiguousHeader = "Syllecta-Doubt"
 	// calledURLHeader has the URL that a provider has called, when a node forwards the request.
 	calledURLHeader = "Syllecta-Called-Url"
 	// providerAuthHeader has the Authorization header of a provider's request, when a node forwards it.
@@ -194,8 +217,11 @@ func newRequestID() string {
 	return hex.EncodeToString(raw[:])
 }
 
-// forwardID returns the request id of the node that claims to forward this request, or "". If the ticket covers it, it
-// becomes this request's id. So a claim that the node sends twice has the same owner.
+// forwardID returns the request id that a forwarding node has sent, or "". The id is unverified. If the ticket's signature
+// covers the id, the id becomes this request's id.
+//
+// That matters because a claim that names no owner gets one that is derived from the request id. If the node forwards such a
+// claim twice, it has the same owner both times.
 func (x *exchange) forwardID() string {
 	if x.r.Header.Get(hopsHeader) == "" {
 		return ""

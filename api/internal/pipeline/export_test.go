@@ -39,10 +39,10 @@ const (
 	MaxProviderForwards    = maxProviderForwards
 	MaxResultBytes         = maxResultBytes
 	MaxTenantBytes         = maxTenantBytes
-	MinBodyRoom            = minBodyRoom
+	MinBodyCapacity        = minBodyCapacity
 	OutcomeCallerGone      = outcomeCallerGone
 	SmallAnonymousBytes    = smallAnonymousBytes
-	SpareConnections       = spareConnections
+	OverflowConnections    = overflowConnections
 	TicketLife             = ticketLife
 	TicketParameter        = ticketParameter
 )
@@ -146,7 +146,7 @@ func decisionsOf(t *testing.T, c *Caller) (d Decisions) {
 	}
 	d.AfterUnavailable = again(cluster.ErrUnavailable)
 	d.AfterUnknown = again(cluster.ErrOutcomeUnknown)
-	d.Doubts = c.doubtful
+	d.Doubts = c.ambiguous
 	_, err := c.readResponse(&leaderResponse{Response: &http.Response{StatusCode: http.StatusConflict}}, false)
 	d.HidesRefusal = errors.Is(err, cluster.ErrOutcomeUnknown)
 	return d
@@ -159,7 +159,7 @@ func (s *Server) DecisionsAfter(t *testing.T, r *http.Request) (route string, d 
 	s.router = &httprouter.Router{NotFound: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		router.ServeHTTP(w, r)
 		x := w.(*exchange)
-		route, d, advice = x.route.Path, decisionsOf(t, &x.Caller), x.adviceInDoubt()
+		route, d, advice = x.route.Path, decisionsOf(t, &x.Caller), x.unknownOutcomeAdvice()
 	})}
 	s.ServeHTTP(httptest.NewRecorder(), r)
 	return route, d, advice

@@ -12,21 +12,22 @@ import (
 	"github.com/syllecta/syllecta/internal/ctxtime"
 )
 
-// attemptResult is the result of an attempt that failed at this node.
+// attemptResult says what became of an attempt to serve a request, after the attempt has failed at this node.
 type attemptResult uint8
 
 const (
-	// responded: the request ends with the error that is returned beside it.
+	// responded means that the request is finished. It ends with the error that is returned together with this value.
 	responded attemptResult = iota
-	// notApplied: the attempt changed nothing. Another may succeed.
+	// notApplied means that the attempt changed nothing. Another attempt may succeed.
 	notApplied
-	// maybeApplied: the attempt may have changed something. Another follows only if Resend.ifUnknown allows it.
+	// maybeApplied means that the attempt may have changed something. Another attempt follows only if Resend.ifUnknown
+	// allows it.
 	maybeApplied
 )
 
-// OnLeader runs op if this node leads. Otherwise it returns the error that redirects the client to the leader, or that
-// carries the leader's response to the forwarded request. While there is no leader, as during an election, the request waits.
-// A *problem that op returns ends the request.
+// OnLeader runs op if this node is the leader. Otherwise it returns an error that stands for the response: either a redirect
+// to the leader, or the leader's response after this node has forwarded the request. While there is no leader, as during an
+// election, the request waits. If op returns a *problem.Problem, the request ends with that problem.
 func (c *Caller) OnLeader(ctx context.Context, op func() error) error {
 	wait := leaderWait{c: c}
 	for {
@@ -43,7 +44,7 @@ func (c *Caller) OnLeader(ctx context.Context, op func() error) error {
 		case responded:
 			return err
 		case maybeApplied:
-			c.doubtful = c.resend != resendRead
+			c.ambiguous = c.resend != resendRead
 		}
 		if !wait.next(ctx) {
 			if c.lastResort != nil {
@@ -64,7 +65,8 @@ func FromLeader[T any](ctx context.Context, c *Caller, op func() (T, error)) (re
 }
 
 // afterFailure handles the error of an attempt, and forwards the request if another node leads. If an earlier attempt may
-// have changed something, no error may say that nothing was changed.
+// have changed something, the client must not be told that nothing was changed. So afterFailure then adds
+// cluster.ErrOutcomeUnknown to the error that ends the request, unless that error is a problem response.
 func (c *Caller) afterFailure(ctx context.Context, err error) (attemptResult, error) {
 	switch {
 	case errors.Is(err, cluster.ErrNotLeader):
@@ -75,27 +77,28 @@ func (c *Caller) afterFailure(ctx context.Context, err error) (attemptResult, er
 	case errors.Is(err, cluster.ErrOutcomeUnknown) && c.resend.ifUnknown() && ctx.Err() == nil:
 		c.err = err
 		return maybeApplied, nil
-	case c.doubtful && !problem.Is(err): // a problem is true whatever an earlier attempt did
+	case c.ambiguous && !problem.Is(err): // a problem response stays valid whatever an earlier attempt did
 		err = errors.Join(cluster.ErrOutcomeUnknown, err)
 	}
 	return responded, err
 }
 
-// withoutResult is the error of a request for which no leader has a result.
+// withoutResult returns the error for a request to which no leader has given a definite response.
 func (c *Caller) withoutResult() error {
-	if c.doubtful {
+	if c.ambiguous {
 		return cluster.ErrOutcomeUnknown
 	}
 	return cluster.ErrNotLeader
 }
 
-// sendToLeader gives the request to its relay, if a leader is known. A request is forwarded only once: the node that it came from
-// waits for the next leader.
+// sendToLeader redirects the client or forwards the request (c.via decides which), if a leader is known. A request that
+// another node has forwarded is not forwarded again. It fails instead, and the node that it came from waits for the next
+// leader.
 func (c *Caller) sendToLeader(ctx context.Context) (attemptResult, error) {
 	if c.forwarded {
 		return responded, c.withoutResult()
 	}
-	c.quota = problem.Quota{} // the leader has buckets of its own
+	c.quota = problem.Quota{} // the leader applies its own rate limits, and reports those
 	leader, ok := c.node.Leader()
 	if !ok || leader.ID == c.node.ID() { // this node has just become leader, or not noticed yet that it has stepped down
 		return notApplied, nil
@@ -104,34 +107,39 @@ func (c *Caller) sendToLeader(ctx context.Context) (attemptResult, error) {
 }
 
 const (
-	// attemptPause is the time between two attempts while a leader is known but does not respond, and after one that may have
-	// been applied. So a quicker request was applied at most once.
+	// attemptPause is the pause before the next attempt. It applies while the known leader does not respond, and after an
+	// attempt that may have been applied. A request that is applied twice has therefore paused at least once. So if a
+	// request took less than attemptPause in total, it was applied at most once.
 	attemptPause = 50 * time.Millisecond
 	// leaderlessWait is the shortest time that a request waits for a leader.
 	leaderlessWait = 50 * time.Millisecond
 
-	// maxLeaderWaits bounds the requests that wait for a leader at a time. Each takes a place for every leaderWaitBytes of
-	// its body, so they hold at most 64 MiB.
+	// maxLeaderWaits is the number of slots for requests that wait for a leader. A request takes one slot, and one more for
+	// every leaderWaitBytes of its body. So the bodies of all waiting requests take at most 64 MiB together.
 	maxLeaderWaits  = 4_096
 	leaderWaitBytes = 16 << 10
 )
 
-// Ids for the places of clients without a tenant.
+// Some limits are divided among the tenants. In those limits, clients that belong to no tenant are counted under these ids.
 const (
 	unknownShare fsm.TenantID = 0 // all clients that are not authenticated yet
 	adminShare   fsm.TenantID = math.MaxUint32
 )
 
-// takeLeaderWait takes the places for a request that waits. done frees them. If ok is false, there are too few.
+// takeLeaderWait takes the slots for a request that waits for a leader. The returned function `done` frees them. If ok is
+// false, too few slots are free.
 func (c *Caller) takeLeaderWait() (done func(), ok bool) {
-	places, share := int64(1+c.bodyBytes/leaderWaitBytes), unknownShare
+	slots := int64(1 + c.bodyBytes/leaderWaitBytes)
+	share := unknownShare
 	switch c.principal.role {
 	case RoleTenant:
 		share = c.principal.tenant.ID
 	case RoleAdmin, RoleOperator:
 		share = adminShare
 	}
-	return func() { c.s.leaderWaits.Remove(share, places) }, c.s.leaderWaits.Add(share, places)
+
+	ok = c.s.leaderWaits.Add(share, slots)
+	return func() { c.s.leaderWaits.Remove(share, slots) }, ok
 }
 
 // leaderWait bounds how long one request waits for leaders.
@@ -150,14 +158,18 @@ func (w *leaderWait) next(ctx context.Context) bool {
 	}
 	defer done()
 	longest := w.c.s.cfg.LeaderWait
-	if time.Since(w.last) > longest { // the first wait, or the request has made progress since the latest
-		// If there has been no leader for longer than an election takes, one will hardly come soon.
+	if time.Since(w.last) > longest { // this is the first wait, or the request has made progress since the last one
+		// The time for which the node has already been without a leader counts towards the wait. If that time is longer than
+		// an election takes, a leader is unlikely to come soon, so the request waits only for leaderlessWait.
 		w.until = time.Now().Add(max(leaderlessWait, longest-w.c.node.LeaderlessFor()))
 	}
 	defer func() { w.last = time.Now() }()
 	ctx, cancel := context.WithDeadline(ctx, w.until)
 	defer cancel()
-	if _, known := w.c.node.Leader(); (known || w.c.doubtful) && !ctxtime.Sleep(ctx, attemptPause) {
+
+	_, leaderKnown := w.c.node.Leader()
+	needsPause := leaderKnown || w.c.ambiguous
+	if needsPause && !ctxtime.Sleep(ctx, attemptPause) {
 		return false
 	}
 	_, ok = w.c.node.WaitLeader(ctx)
@@ -173,7 +185,8 @@ func (c *Caller) awaitLeader(ctx context.Context) bool {
 	return wait.next(ctx)
 }
 
-// awaitNode waits a short time until the node is attached. Others still send requests to a leader that was restarted a moment ago.
+// awaitNode waits a short time until [Server.Attach] has given the server its node. Requests can arrive before that, because
+// clients and peers still send requests to a leader that was restarted a moment ago.
 func (c *Caller) awaitNode(ctx context.Context) *problem.Problem {
 	if c.node != nil {
 		return nil
@@ -192,8 +205,9 @@ func (c *Caller) awaitNode(ctx context.Context) *problem.Problem {
 	return problem.NoLeader.New("the node is starting")
 }
 
-// leaderURL is the URL of a message at the leader. If ticketed, it has a new ticket: for the client, or for this node if
-// it forwards the request under forwardID.
+// leaderURL returns the URL at which the leader serves the request m. If ticketed is true, the URL contains a new ticket: a
+// signed value that replaces the Authorization header for one request. If forwardID is "", the ticket is for the client.
+// Otherwise it is for this node, which forwards the request under that id.
 func (c *Caller) leaderURL(leader cluster.Peer, m message, forwardID string, ticketed bool) (string, *problem.Problem) {
 	query, _, p := splitTicket(m.url.RawQuery)
 	if p != nil {
@@ -207,7 +221,9 @@ func (c *Caller) leaderURL(leader cluster.Peer, m message, forwardID string, tic
 			query += "&"
 		}
 		t := newTicket(&c.principal, now)
-		if c.principal.session.id != "" && c.KeepsSessions() { // an older leader would refuse the ticket
+		// Put the session into the ticket only if the cluster's feature level supports sessions. Below that level, the
+		// leader may run an older release, which would refuse such a ticket.
+		if c.principal.session.id != "" && c.KeepsSessions() {
 			t.session = c.principal.session
 		}
 		query += ticketParameter + "=" + t.seal(leader.TicketKey, use)

@@ -34,7 +34,7 @@ func TestRedirect(t *testing.T) {
 	} {
 		location := p.Redirected(t, c.method, c.target, c.body, auth)
 		if w := apitest.Call(t, p.LeaderAPI, c.method, location, c.body); w.Code != 200 {
-			t.Errorf("%s %s: %d %s", c.method, c.target, w.Code, w.Body)
+			t.Errorf("%s %s at the leader: got %d %s, want 200", c.method, c.target, w.Code, w.Body)
 		}
 	}
 	location := p.Redirected(t, "POST", "/v1/record", `{"scope":"s"}`, auth, "Idempotency-Key: a")
@@ -82,11 +82,20 @@ func TestTicketIsPassedOn(t *testing.T) {
 	w := apitest.Call(t, p.LeaderAPI, "DELETE", first, body)
 	apitest.WantProblem(t, w, problem.NotLeader)
 	second, err := url.Parse(w.Header().Get("Location"))
-	if err != nil || second.Host != "n3" || second.Query().Get("scope") != "s" || len(second.Query()["ticket"]) != 1 {
-		t.Fatalf("Location: %v, %v", second, err)
+	if err != nil {
+		t.Fatalf("parsing the second Location: %v", err)
+	}
+	if second.Host != "n3" {
+		t.Fatalf("host of %v = %q, want n3", second, second.Host)
+	}
+	if got := second.Query().Get("scope"); got != "s" {
+		t.Fatalf("scope in %v = %q, want s", second, got)
+	}
+	if got := len(second.Query()["ticket"]); got != 1 {
+		t.Fatalf("tickets in %v = %d, want 1", second, got)
 	}
 	if w := apitest.Call(t, thirdAPI, "DELETE", second.RequestURI(), body); w.Code != 200 {
-		t.Errorf("%d %s", w.Code, w.Body)
+		t.Errorf("DELETE with the second ticket: got %d %s, want 200", w.Code, w.Body)
 	}
 }
 
@@ -136,7 +145,7 @@ func TestNoLeader(t *testing.T) {
 			}
 			doc := apitest.WantProblem(t, w, problem.NoLeader)
 			if !strings.Contains(doc, `"retryAfterMs":1000`) {
-				t.Errorf("%s: %s", name, doc)
+				t.Errorf("%s: problem = %s, want retryAfterMs 1000", name, doc)
 			}
 		}
 		if len(n.Proposed()) != 0 {
@@ -152,7 +161,7 @@ func TestNodeThatJustTookOver(t *testing.T) {
 	n.KnownLeader = &cluster.Peer{ID: "n1"}
 	n.Failure = []error{cluster.ErrNotLeader}
 	if w := apitest.Call(t, s, "POST", "/v1/record", `{"scope":"s","key":"k"}`, apitest.AsTenant(key)); w.Code != 200 {
-		t.Errorf("%d %s", w.Code, w.Body)
+		t.Errorf("claim at a new leader: got %d %s, want 200", w.Code, w.Body)
 	}
 }
 
@@ -173,13 +182,17 @@ func TestForward(t *testing.T) {
 	auth := apitest.AsTenant(p.Key)
 	w := apitest.Call(t, p.FollowerAPI, "POST", "/v1/record", `{"scope":"s"}`, auth,
 		"Idempotency-Key: k", "Cookie: secret", "X-Other: 1", "Content-Type: application/json")
-	if w.Code != 200 || !strings.Contains(w.Body.String(), `"locked":true`) || w.Header().Get("Syllecta-Index") == "" {
-		t.Fatalf("%d %s %v", w.Code, w.Body, w.Header())
+	if w.Code != 200 || !strings.Contains(w.Body.String(), `"locked":true`) {
+		t.Fatalf("forwarded claim: got %d %s, want 200 and a lock", w.Code, w.Body)
+	}
+	if w.Header().Get("Syllecta-Index") == "" {
+		t.Fatalf("header of the response = %v, want Syllecta-Index", w.Header())
 	}
 	r := p.Reached()[0]
-	if r.Header.Get("Authorization") != "" || r.Header.Get("Cookie") != "" || r.Header.Get("X-Other") != "" ||
-		r.Header.Get(apitest.HopsHeader) != "1" || r.Header.Get("User-Agent") != "" {
-		t.Errorf("the leader was sent %v", r.Header)
+	for name, want := range map[string]string{"Authorization": "", "Cookie": "", "X-Other": "", "User-Agent": "", apitest.HopsHeader: "1"} {
+		if got := r.Header.Get(name); got != want {
+			t.Errorf("%s at the leader = %q, want %q", name, got, want)
+		}
 	}
 	id := w.Header().Get(apitest.RequestIDHeader)
 	if owner := p.Leader.Proposed()[0].Command.(fsm.Claim).Owner; owner != "r:"+id {
@@ -192,7 +205,7 @@ func TestForward(t *testing.T) {
 	apitest.WantProblem(t, w, problem.InProgress)
 	large := `{"scope":"s","key":"big","body":"` + strings.Repeat("x", 200_000) + `"}`
 	if w := apitest.Call(t, p.FollowerAPI, "PUT", "/v1/record", large, auth); w.Code != 200 {
-		t.Fatalf("%d %s", w.Code, w.Body)
+		t.Fatalf("forwarding a large result: got %d %s, want 200", w.Code, w.Body)
 	}
 	w = apitest.Call(t, p.FollowerAPI, "GET", "/v1/record?scope=s&key=big", "", auth)
 	if w.Code != 200 || w.Body.Len() < 200_000 {
@@ -225,7 +238,7 @@ func TestRequestIDIsHonouredOnlyFromNodes(t *testing.T) {
 	} {
 		w := apitest.Call(t, p.LeaderAPI, "POST", tt.target, body, tt.headers...)
 		if got := w.Header().Get(apitest.RequestIDHeader) == id; got != tt.want || w.Code != tt.status {
-			t.Errorf("%s: %d, %v", name, w.Code, got)
+			t.Errorf("%s: got status %d and id kept = %t, want %d and %t", name, w.Code, got, tt.status, tt.want)
 		}
 	}
 }
@@ -244,8 +257,11 @@ func TestForwardedClaimSurvivesALostAnswer(t *testing.T) {
 	p := apitest.NewPair(t, api.FollowersForward)
 	p.HangUp(1, true)
 	w := apitest.Call(t, p.FollowerAPI, "POST", "/v1/record", `{"scope":"s","key":"k"}`, apitest.AsTenant(p.Key))
-	if w.Code != 200 || !strings.Contains(w.Body.String(), `"locked":true`) || len(p.Leader.Proposed()) != 2 {
-		t.Errorf("%d %s after %d proposals", w.Code, w.Body, len(p.Leader.Proposed()))
+	if w.Code != 200 || !strings.Contains(w.Body.String(), `"locked":true`) {
+		t.Errorf("claim after a lost response: got %d %s, want 200 and a lock", w.Code, w.Body)
+	}
+	if got := len(p.Leader.Proposed()); got != 2 {
+		t.Errorf("proposals = %d, want 2", got)
 	}
 }
 

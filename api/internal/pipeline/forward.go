@@ -20,15 +20,20 @@ import (
 
 // Bounds of forwarding.
 const (
-	forwardDialTimeout = 500 * time.Millisecond // then it asks again who leads
-	forwardTLSTimeout  = 4 * time.Second        // dialling included
+	// forwardDialTimeout limits connecting to the leader. After this timeout, the follower checks again which node leads.
+	forwardDialTimeout = 500 * time.Millisecond
+	forwardTLSTimeout  = 4 * time.Second // includes the time for dialling
 	forwardIdleTimeout = 30 * time.Second
-	// A follower keeps up to an eighth of its own limit of connections open to the leader, which usually has the same limit. With
-	// fewer idle connections than concurrent requests, each commit would close some and the next requests would need handshakes.
-	forwardIdleDivisor, minForwardIdleConns = 8, 64
+	// A follower keeps idle connections to the leader open for reuse. It needs about as many as it has concurrent requests,
+	// because one commit ends many requests at once. With a smaller pool, it would then close some connections, and the next
+	// requests would need new handshakes. The pool is limited to 1/8 of the follower's own connection limit, which is
+	// usually the leader's limit as well.
+	forwardIdleDivisor  = 8
+	minForwardIdleConns = 64
 	// leaderCheckEvery is how often a request that waits for the leader's response checks whether that node still leads.
 	leaderCheckEvery = 200 * time.Millisecond
-	// maxRefusalBytes bounds how much of a problem is read to decide whether the client gets it.
+	// maxRefusalBytes limits how much of an error response from the leader a follower reads in order to decide whether to
+	// pass that response on to the client.
 	maxRefusalBytes = 8 << 10
 )
 
@@ -44,16 +49,17 @@ func newForwarder(roots func() *x509.CertPool, maxConnections int) *http.Transpo
 	}
 }
 
-// leaderResponse is the error with which a forwarded request ends. It carries the leader's response, which the client gets.
+// leaderResponse carries the leader's response to a forwarded request, which this node passes on to the client. It is an
+// error type only so that it can be returned as the error that ends the request.
 type leaderResponse struct {
-	*http.Response           // nil until there is one
-	body           io.Reader // with the part that was read already
+	*http.Response           // nil until the leader has responded
+	body           io.Reader // the whole body, including any part that readResponse has consumed
 	done           func()
 }
 
 func (r *leaderResponse) Error() string { return "the leader has responded: " + r.Status }
 
-// IsResponse reports whether an error is the response to the request: a problem, or what the leader has responded.
+// IsResponse reports whether an error is meant for the client: it is a problem, or the leader's response.
 func IsResponse(err error) bool {
 	_, forwarded := errors.AsType[*leaderResponse](err)
 	return forwarded || problem.Is(err)
@@ -66,25 +72,30 @@ func (r *leaderResponse) close() {
 	r.done()
 }
 
-// forwarding is a request as a relay has it sent to the leader.
+// forwarding describes a request that this node is about to forward to the leader. A [relay] fills it in.
 type forwarding struct {
 	message
-	// watched says that the request waits only until another node leads: a leader that hangs may never respond.
+	// If the field watched is true, the attempt is cancelled as soon as another node becomes the leader, because a leader
+	// that hangs may never respond.
 	watched bool
-	// These are nil if the request has no header fields, no body that arrives in parts, or no client that follows a redirect.
-	fields   func(to http.Header)
-	stream   func(*http.Request) (done func())
+	// The function fields copies the client's header fields into the forwarded request. It is nil if there are no fields to
+	// copy.
+	fields func(to http.Header)
+	// The function stream attaches a streamed body to the forwarded request. It is nil if the body is not streamed.
+	stream func(*http.Request) (done func())
+	// redirect sends the client to the leader if this node cannot connect. It is nil if the client cannot be redirected.
 	redirect func(cluster.Peer) error
-	// unconnected decides about a request for which there was no connection. It may be nil.
+	// unconnected decides the result if this node cannot connect to the leader. It may be nil.
 	unconnected func(cause error) (attemptResult, error)
 }
 
-// forward sends the request to the leader, with a ticket as in a redirect. The leader never forwards it again.
+// forward sends the request to the leader. As in a redirect, the URL has a ticket, which is a short-lived signed value that
+// replaces the Authorization header. The leader never forwards the request again.
 func (c *Caller) forward(ctx context.Context, leader cluster.Peer, f forwarding) (result attemptResult, err error) {
 	done, ok := c.takeForward()
 	if !ok {
 		c.err = cluster.ErrBusy
-		if c.doubtful {
+		if c.ambiguous {
 			return responded, c.withoutResult()
 		}
 		return responded, problem.Busy.New("too many webhooks are on their way to the leader; nothing was accepted")
@@ -131,8 +142,11 @@ func (c *Caller) roundTrip(req *http.Request, leader cluster.Peer, f *forwarding
 	if !f.watched {
 		return c.s.forwarder.RoundTrip(req)
 	}
+
+	// The response and the timer race to set the flag `over`. The timer tries only if it sees that another node leads. If
+	// the timer wins, it cancels the request.
 	ctx, cancel := context.WithCancelCause(req.Context())
-	var over atomic.Bool // there is a response, or the request was ended
+	var over atomic.Bool
 	var watch *time.Timer
 	watch = time.AfterFunc(time.Hour, func() {
 		now, known := c.node.Leader()
@@ -155,7 +169,7 @@ func (c *Caller) roundTrip(req *http.Request, leader cluster.Peer, f *forwarding
 		cancel(nil)
 		return nil, err
 	}
-	return resp, nil // the context ends with that of the request
+	return resp, nil // ctx is released when the request's own context ends
 }
 
 func (c *Caller) forwardedRequest(ctx context.Context, leader cluster.Peer, f *forwarding) (*http.Request, *problem.Problem) {
@@ -177,7 +191,7 @@ func (c *Caller) forwardedRequest(ctx context.Context, leader cluster.Peer, f *f
 	req.Header[hopsHeader] = []string{"1"}
 	req.Header[requestIDHeader] = []string{c.id}
 	if c.distrustsRefusal() {
-		req.Header[doubtHeader] = []string{"1"}
+		req.Header[ambiguousHeader] = []string{"1"}
 	}
 	if address := c.clientAddress(); address != "" {
 		req.Header[clientAddressHeader] = []string{address}
@@ -185,11 +199,13 @@ func (c *Caller) forwardedRequest(ctx context.Context, leader cluster.Peer, f *f
 	return req, nil
 }
 
-// maxProviderForwards bounds the webhooks that a node forwards at a time: each takes a connection at the leader that others may
-// need. A leader responds within milliseconds, so there are fewer unless it is in trouble.
+// maxProviderForwards limits the webhooks that a node forwards at a time, because each takes a connection at the leader that
+// other clients may need. A healthy leader responds within milliseconds, so the limit is reached only if the leader is in
+// trouble.
 const maxProviderForwards = 1_024
 
-// takeForward takes one of the places for webhooks that are forwarded. done frees it. If ok is false, none is free.
+// takeForward takes one of the maxProviderForwards slots if the request is a webhook. The returned function frees the slot.
+// If ok is false, no slot is free.
 func (c *Caller) takeForward() (done func(), ok bool) {
 	if c.principal.role != RoleProvider {
 		return func() {}, true
@@ -202,8 +218,8 @@ func (c *Caller) takeForward() (done func(), ok bool) {
 	return done, true
 }
 
-// readResponse returns the leader's response as an error that sends it to the client, unless the response means that another
-// attempt may succeed.
+// readResponse decides what the leader's response means. It usually returns the response as an error, which sends it to the
+// client. It returns no error if another attempt may succeed.
 func (c *Caller) readResponse(resp *leaderResponse, redirectable bool) (attemptResult, error) {
 	resp.body = resp.Body
 	switch status := resp.StatusCode; {
@@ -211,37 +227,44 @@ func (c *Caller) readResponse(resp *leaderResponse, redirectable bool) (attemptR
 		return responded, c.withoutResult()
 	case status == http.StatusForbidden && !redirectable:
 		refusal, _ := io.ReadAll(io.LimitReader(resp.Body, maxRefusalBytes))
-		if c.doubtful && codec.ProblemCode(refusal) != problem.TenantSuspended.Code {
+		if c.ambiguous && codec.ProblemCode(refusal) != problem.TenantSuspended.Code {
 			return responded, c.withoutResult() // an earlier attempt may have succeeded before the API key was revoked
 		}
-		resp.body = bytes.NewReader(refusal) // true even if doubtful: a claim that was granted before is granted again
+		// The client gets tenant_suspended even if an earlier attempt may have been applied. A repeated claim gets the lock
+		// that it was granted before. So this refusal shows that the earlier attempt was not granted a lock.
+		resp.body = bytes.NewReader(refusal)
 	case status == http.StatusTooManyRequests && throttlesTickets(resp.Header):
 		return responded, c.withoutResult()
-	case status == http.StatusServiceUnavailable, status == http.StatusTooManyRequests && c.doubtful:
+	case status == http.StatusServiceUnavailable, status == http.StatusTooManyRequests && c.ambiguous:
 		refusal, _ := io.ReadAll(io.LimitReader(resp.Body, maxRefusalBytes))
 		if result := c.refusalResult(refusal); result != responded {
 			return result, nil
 		}
 		resp.body = bytes.NewReader(refusal)
-	case status >= http.StatusInternalServerError && c.doubtful:
+	case status >= http.StatusInternalServerError && c.ambiguous:
 		return maybeApplied, nil
 	}
 	return responded, resp
 }
 
-// throttlesTickets reports whether the leader's 429 is about this node's tickets, not about the client.
+// throttlesTickets reports whether the leader's 429 comes from its limit on failed authentications. A forwarded request is
+// authenticated by this node's ticket, not by the client's credentials. So such a response is about this node, and not about
+// the client.
 func throttlesTickets(h http.Header) bool {
 	return strings.HasPrefix(h.Get(problem.RateLimitHeader), `"`+failedAuthPolicy+`";`)
 }
 
-// refusalResult says what a 503 or 429 of the leader means. With responded, the client gets it.
+// refusalResult classifies a 503 or 429 response of the leader. It returns the constant `responded` if the client should get
+// that response.
 func (c *Caller) refusalResult(refusal []byte) attemptResult {
 	switch code := codec.ProblemCode(refusal); {
 	case code == problem.NoLeader.Code, code == problem.RedirectExpired.Code:
 		return notApplied
 	case code == problem.UsageLimitExceeded.Code:
-		return responded // true even if doubtful: a claim that was granted before is granted again
-	case c.doubtful, code == problem.OutcomeUnknown.Code && c.resend.ifUnknown():
+		// The client gets this refusal even if an earlier attempt may have been applied. A repeated claim gets the lock that
+		// it was granted before. So this refusal shows that the earlier attempt was not granted a lock.
+		return responded
+	case c.ambiguous, code == problem.OutcomeUnknown.Code && c.resend.ifUnknown():
 		return maybeApplied
 	default:
 		return responded

@@ -13,8 +13,9 @@ type raftAddrKey struct{}
 
 // dialTLS returns a function that connects to the leader by TLS, and verifies the leader's name.
 //
-// If that fails, the function tries the same port at the host of the leader's Raft address, and still verifies the name. A node
-// announces a new Raft address itself, while DNS caches may keep the old address of its name, as they do for a restarted pod.
+// If that fails, the function takes the host from the leader's Raft address, and tries the same port there. It still verifies the
+// original name. This helps when the leader has a new IP address, as a restarted pod does: the node announces its new Raft address
+// itself, but DNS caches may still resolve its name to the old address.
 func dialTLS(dialer *net.Dialer, roots func() *x509.CertPool) func(ctx context.Context, network, to string) (net.Conn, error) {
 	return func(ctx context.Context, network, to string) (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(ctx, forwardTLSTimeout)

@@ -100,7 +100,10 @@ func TestDefaultForwardingWaitsForAnElection(t *testing.T) {
 	n := &electing{Node: p.Follower}
 	s, log := defaultForwarder(t, n, func(c *api.Config) { c.LeaderWait = time.Minute })
 	n.dead = &cluster.Peer{ID: "n3", HTTPURL: closedURL(t), TicketKey: p.Peer.TicketKey}
-	if w := apitest.Call(t, s, "POST", "/v1/record", someClaim, apitest.AsTenant(p.Key)); w.Code != http.StatusOK || strings.Contains(log.String(), "WARN") {
-		t.Errorf("%d %s\n%s", w.Code, w.Body, log)
+	if w := apitest.Call(t, s, "POST", "/v1/record", someClaim, apitest.AsTenant(p.Key)); w.Code != http.StatusOK {
+		t.Errorf("claim during an election: got %d %s, want 200", w.Code, w.Body)
+	}
+	if strings.Contains(log.String(), "WARN") {
+		t.Errorf("log = %s, want no warning", log)
 	}
 }

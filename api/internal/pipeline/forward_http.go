@@ -13,47 +13,57 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// requestFields are the header fields that the leader gets. The ticket stands in for the credentials.
+// requestFields are the header fields that a follower copies when it forwards a request to the leader. The credentials are
+// not copied. The leader gets a ticket instead, which is a signed value that replaces them for one request.
 var requestFields = []string{
 	"Accept", "Content-Type", "Idempotency-Key", "Prefer", "Traceparent", "Tracestate", "User-Agent",
 }
 
-// copyBuffers spares each forwarded response the allocation of io.Copy's buffer.
+// copyBuffers is a pool of buffers, so that io.Copy need not allocate a buffer for each forwarded response.
 var copyBuffers = sync.Pool{New: func() any { return new(copyBuffer) }}
 
 type copyBuffer [32 << 10]byte
 
-// connectionFields are those of the leader's response that only concern the connection to it.
+// connectionFields are the header fields of the leader's response that concern only the connection between the two nodes.
 var connectionFields = []string{"Connection", "Date", "Keep-Alive", "Transfer-Encoding"}
 
-// nodeFields are header fields that one node sends to another. They are never a provider's.
+// nodeFields are header fields that only nodes send to each other. If a provider's request has such a field, a follower does
+// not copy it into the forwarded request.
 var nodeFields = []string{hopsHeader, requestIDHeader, clientAddressHeader, calledURLHeader, providerAuthHeader}
 
-// unforwardedFields are the header fields of a webhook that the leader does not get: credentials, in whose place the ticket
-// goes, and those of the connection.
+// unforwardedFields are the header fields of a webhook that the leader does not get: the credentials, which the ticket
+// replaces, the fields of the connection, and nodeFields.
 var unforwardedFields = append([]string{
 	"Authorization", "Proxy-Authorization", "Cookie", "Connection", "Keep-Alive", "Proxy-Connection", "Te", "Trailer",
 	"Transfer-Encoding", "Upgrade", "Content-Length", "Expect", "Host",
 }, nodeFields...)
 
-// toLeader redirects or forwards an HTTP request. One that may have been applied is not redirected: the client would send a claim
-// again under another owner.
+// toLeader redirects or forwards an HTTP request. It never redirects a request that may already have been applied. The
+// reason is that a claim without an owner uses the request's id as its owner. After a redirect, the client would send a new
+// request with a new id, so the claim would not get the lock that it may already hold.
 func (x *exchange) toLeader(ctx context.Context, leader cluster.Peer) (attemptResult, error) {
 	stream := x.route.Stream
-	f := forwarding{message: x.message(), fields: x.copyFields, watched: x.resend.ifUnapplied() || stream} // a stream has no deadline
+	f := forwarding{message: x.message(), fields: x.copyFields, watched: x.resend.ifUnapplied()}
 	if stream {
 		f.stream = x.streamBody
+		f.watched = true // a stream has no deadline that would end the attempt
 	}
-	spent := stream && x.bodyRead // only the client can send it again
-	if x.redirects && !x.route.Ingress && !x.doubtful {
-		// The admin and the operator get no ticket, and most clients would drop the token on their way to the leader.
-		if x.principal.role != RoleAdmin && x.principal.role != RoleOperator || spent {
+
+	consumed := stream && x.bodyRead // only the client can send the body again
+	mayRedirect := !x.route.Ingress && !x.ambiguous
+	switch {
+	case x.redirects && mayRedirect:
+		// A redirect for the admin or the operator carries no ticket (see the method redirect), so the client must send its
+		// token again. But most clients drop the token when they follow a redirect. So these requests are forwarded instead,
+		// unless the body has been consumed.
+		usesToken := x.principal.role == RoleAdmin || x.principal.role == RoleOperator
+		if !usesToken || consumed {
 			return responded, x.redirect(leader)
 		}
 		f.redirect = x.redirect
-	} else if spent {
+	case consumed:
 		return responded, x.withoutResult()
-	} else if x.s.cfg.RedirectIfUnreachable && x.signedIn == nil && !x.route.Ingress && !x.doubtful {
+	case x.s.cfg.RedirectIfUnreachable && x.signedIn == nil && mayRedirect:
 		return x.forwardOrRedirect(ctx, leader, f)
 	}
 	return x.forward(ctx, leader, f)
@@ -62,9 +72,10 @@ func (x *exchange) toLeader(ctx context.Context, leader cluster.Peer) (attemptRe
 // forwardAdvice is for clients that follow no redirect, or cannot reach the leader.
 const forwardAdvice = "with --followers=forward, or with --public-url behind a load balancer, nodes forward requests instead"
 
-// redirect returns the problem that sends the client to the leader. A tenant's client gets a ticket in place of its
-// credentials. The admin's client must send its token again, because a ticket for the admin API would be worth too much to
-// anybody who sees the URL. A stream gets no ticket either: its body has not been read.
+// redirect returns the problem that sends the client to the leader. A tenant's client gets a ticket in the new URL, in place
+// of its credentials. The admin's client must send its token again, because anybody who sees the URL could use the ticket,
+// and that is too dangerous for the admin API. A request with a streamed body gets no ticket either: a ticket normally signs
+// the body, and this body has not been read.
 func (x *exchange) redirect(leader cluster.Peer) error {
 	ticketed := x.principal.role == RoleTenant && !x.route.Stream
 	location, p := x.leaderURL(leader, x.message(), "", ticketed)
@@ -85,8 +96,8 @@ func (x *exchange) redirect(leader cluster.Peer) error {
 	return p
 }
 
-// copyFields copies the header fields that the leader gets. Of a webhook, these are all that the provider has sent, since only
-// the provider's adapter knows which are signed.
+// copyFields copies the header fields that the leader gets. For a webhook it copies all fields that the provider has sent,
+// because only the code that verifies this provider's webhooks knows which fields are signed.
 func (x *exchange) copyFields(to http.Header) {
 	if !x.route.Ingress {
 		for _, name := range requestFields {
@@ -105,13 +116,17 @@ func (x *exchange) copyFields(to http.Header) {
 		}
 	}
 	to[calledURLHeader] = []string{x.CalledURL()}
-	// On the other route it is an API key. A leader below level 5 would store the field with the event.
-	if values := x.r.Header["Authorization"]; values != nil && x.route.Role == RoleProvider && x.node.Directory().HasLevel(fsm.Level5) {
+
+	// Pass on the Authorization header only if it comes from a provider. On the route where a tenant posts webhooks itself,
+	// the header holds an API key, which must stay on this node. Below feature level 5, the header is never passed on,
+	// because the leader would store it with the event.
+	values := x.r.Header["Authorization"]
+	if values != nil && x.route.Role == RoleProvider && x.node.Directory().HasLevel(fsm.Level5) {
 		to[providerAuthHeader] = values
 	}
 }
 
-// ofConnection reports whether the Connection header says that a field goes no further.
+// ofConnection reports whether the Connection header names the field as hop-by-hop, so that it must not be forwarded.
 func ofConnection(h http.Header, name string) bool {
 	for _, value := range h["Connection"] {
 		for option := range strings.SplitSeq(value, ",") {
@@ -123,8 +138,8 @@ func ofConnection(h http.Header, name string) bool {
 	return false
 }
 
-// passOn streams the leader's response to the client. If the response breaks off, it cuts the connection, so that the client
-// does not take a part for the whole.
+// passOn streams the leader's response to the client. If the response breaks off, passOn aborts the client's connection, so
+// that the client does not mistake the truncated response for a complete one.
 func (x *exchange) passOn(resp *leaderResponse) {
 	defer resp.close()
 	for _, name := range connectionFields {

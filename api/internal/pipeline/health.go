@@ -16,13 +16,14 @@ func healthRoutes() []Route[*Request] {
 	}
 }
 
-// showLive responds as long as the process does.
+// showLive succeeds as long as the process can respond at all.
 func showLive(x *exchange, _ *Request) (Success, error) {
 	x.Respond(http.StatusOK, textType, []byte("ok\n"))
 	return OK("live"), nil
 }
 
-// outcomeNotReady is a response that probes expect while a node starts or stops: no failure of a request.
+// outcomeNotReady is the outcome that is recorded for a readiness probe while a node starts or stops. Probes expect a node
+// to be unready at those times, so this outcome does not count as a failure.
 const outcomeNotReady = "not_ready"
 
 // showReady says whether to send clients to this node, with one line per check.
@@ -31,12 +32,12 @@ func showReady(x *exchange, _ *Request) (Success, error) {
 	var b []byte
 	for _, c := range x.readiness() {
 		if c.OK {
-			b = append(append(append(b, "[+]"...), c.Name...), " ok\n"...)
+			b = append(b, "[+]"+c.Name+" ok\n"...)
 			continue
 		}
-		how.Status, how.Outcome = http.StatusServiceUnavailable, outcomeNotReady
-		b = append(append(append(b, "[-]"...), c.Name...), " failed: "...)
-		b = append(append(b, c.Detail...), '\n')
+		how.Status = http.StatusServiceUnavailable
+		how.Outcome = outcomeNotReady
+		b = append(b, "[-]"+c.Name+" failed: "+c.Detail+"\n"...)
 	}
 	x.Respond(how.Status, textType, b)
 	return how, nil

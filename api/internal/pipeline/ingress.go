@@ -9,21 +9,29 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// IngressRequest is a subject's request on a route for providers. The pipeline may call it before, or instead of, the handler.
+// IngressRequest is the interface for requests on the routes that receive webhooks from providers. The request type of the
+// package that registers such a route must implement it. The pipeline may call these methods before the handler runs, or
+// without running the handler at all.
 type IngressRequest interface {
-	// MaxBodyBytes is the size of the largest body. A body above the route's Limit waits for memory before it is read.
+	// MaxBodyBytes returns the largest body size that is allowed. If a body is larger than the route's Limit, the request
+	// waits for memory before the body is read.
 	MaxBodyBytes() int64
-	// Addressee returns the tenant whose share of that memory the body takes, or 0 if that is not known yet.
+	// Addressee returns the tenant to which the webhook is addressed, or 0 if that is not known yet. The memory for the body
+	// counts against that tenant's share.
 	Addressee(ctx context.Context) (fsm.TenantID, *problem.Problem)
-	// Refused is called with each problem that this node sends.
+	// Refused is called with each error response that this node sends.
 	Refused(*problem.Problem)
-	// LogAttrs name the addressee in the log of a failure. They are nil if the handler has not found it.
+	// LogAttrs returns the attributes that identify the addressee when a failure is logged. It returns nil if the handler
+	// has not found the addressee.
 	LogAttrs() []slog.Attr
 }
 
+// ingress returns the request as an IngressRequest. Call it only on a route for providers. There the type assertion cannot
+// fail, because Register has checked the type.
 func (x *exchange) ingress() IngressRequest { return x.subject.(IngressRequest) }
 
-// ProviderHeader returns the header of a provider's request, with its Authorization field also if another node has forwarded it.
+// ProviderHeader returns the header of a provider's request. If another node has forwarded the request, the provider's
+// Authorization field is restored.
 func (req *Request) ProviderHeader() http.Header {
 	header := req.r.Header
 	if values := header[providerAuthHeader]; values != nil && req.forwarded {
@@ -34,7 +42,7 @@ func (req *Request) ProviderHeader() http.Header {
 	return header
 }
 
-// DropNodeFields removes the fields that nodes send to each other from a header.
+// DropNodeFields removes from h the header fields that nodes send to each other.
 func DropNodeFields(h http.Header) {
 	for _, name := range nodeFields {
 		delete(h, name)

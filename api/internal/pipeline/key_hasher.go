@@ -13,7 +13,7 @@ import (
 // keyHasher computes apikey.Hash for one secret. It is faster than apikey.Hash, because it prepares the secret once.
 type keyHasher struct {
 	secret [32]byte
-	macs   sync.Pool // of hash.Hash, keyed
+	macs   sync.Pool // holds HMACs (hash.Hash) that are keyed with the secret
 }
 
 func newKeyHasher(secret [32]byte) *keyHasher {
@@ -31,7 +31,8 @@ func (h *keyHasher) hash(apiKey string) (sum [32]byte) {
 	return sum
 }
 
-// hashKey is apikey.Hash with the directory's secret, which changes only if the cluster is bootstrapped or restored.
+// hashKey computes apikey.Hash with the secret dir.KeyHashSecret. That secret changes only if the cluster is bootstrapped or
+// restored.
 func (s *Server) hashKey(dir *fsm.Directory, apiKey string) [32]byte {
 	h := s.keyHasher.Load()
 	if h == nil || h.secret != dir.KeyHashSecret {

@@ -12,22 +12,30 @@ import (
 	"github.com/syllecta/syllecta/internal/ctxtime"
 )
 
-// A payload above its route's Limit is large. A request reserves all the memory for it at once, because requests that each had a part
-// could block each other. That memory is a pool of its own, so small webhooks, claims and results never wait for a large payload.
+// Each route has a Limit on the size of a body, but a webhook's payload may be allowed to exceed it. Such a payload counts
+// as large.
+//
+// A request reserves all the memory for a large payload at once, because requests could deadlock if each held only a part of
+// the memory that it needs. That memory comes from a separate pool, so small webhooks, claims and results never wait for a
+// large payload.
 const (
-	// largeCopies is about how many times its size a payload takes while it is verified, hashed and encoded, or masked and sent.
+	// largeCopies is the memory that a payload needs, as an approximate multiple of its size. The copies are made while the
+	// payload is verified, hashed and encoded, or while it is masked and sent.
 	largeCopies = 4
-	// Reservations may take one budgetPerLargeByte-th of the memory budget. A single one may take more.
-	budgetPerLargeByte, maxLargeBytes = 4, 512 << 20
+	// All reservations together may take 1/budgetPerLargeByte of the node's memory budget, and at most maxLargeBytes. A
+	// reservation may exceed these limits if it is the only one in the pool.
+	budgetPerLargeByte = 4
+	maxLargeBytes      = 512 << 20
 	// maxLargeRequests bounds the requests that have a reservation or wait for one. One tenant gets at most half.
 	maxLargeRequests = 128
-	// maxLargePerAddress bounds those of them whose bodies one address has not sent to their end yet.
+	// maxLargePerAddress limits how many large bodies one address may be sending at a time.
 	maxLargePerAddress = 8
 	// largeReadTimeout limits reading a large body, from the moment at which it has its memory.
 	largeReadTimeout = 30 * time.Second
-	// While other requests wait for memory, a sender must deliver a piece of its body within stalledAfter.
+	// While other requests wait for memory, the sender of a large body must deliver at least largePieceBytes in each period
+	// of stalledAfter.
 	largePieceBytes = 1 << 20
-	// memoryCheckEvery is how often a request looks whether the node has got more free memory.
+	// memoryCheckEvery is how often a waiting request checks the node's free memory.
 	memoryCheckEvery = 100 * time.Millisecond
 )
 
@@ -39,28 +47,40 @@ func (s *Server) largeLimit() int64 {
 			most = min(most, budget/budgetPerLargeByte)
 		}
 	}
-	return s.bodyRoom(most/bodyCopies) * bodyCopies
+	return s.bodyCapacity(most/bodyCopies) * bodyCopies
 }
 
-// reserveLarge waits until the request may hold a payload of that size. It keeps the memory until it ends.
+// reserveLarge waits until it has reserved the memory for a payload of that size. The request keeps the memory until the
+// request ends.
 func (req *Request) reserveLarge(ctx context.Context, share fsm.TenantID, size int) *problem.Problem {
-	s, bytes := req.s, int64(size)*largeCopies
-	if s.largeRequests.Add(share, 1) {
-		if !s.largeMemory.Take(ctx, share, bytes) {
-			s.largeRequests.Remove(share, 1)
-		} else if req.large = (reservation{share, bytes}); s.awaitFreeMemory(ctx, bytes) {
-			return nil
-		}
+	bytes := int64(size) * largeCopies
+	if req.takeLarge(ctx, share, bytes) && req.s.awaitFreeMemory(ctx, bytes) {
+		return nil
 	}
 	req.ReleaseLarge()
-	req.err = ctx.Err() // a client that has left is no fault of the node
+	req.err = ctx.Err() // if the client has left, the request is then counted as caller_gone
 	return problem.Busy.New("a payload of up to %d bytes needs %d bytes of the node's memory, which did not become free in time; "+
 		"nothing was changed", size, bytes)
 }
 
-// ReserveLarge waits until the request may hold a large payload of that size, in place of what it has reserved for its response.
+// takeLarge takes a slot from largeRequests, and then waits until it gets the given number of bytes from largeMemory. If it
+// returns false, it holds neither the slot nor the memory.
+func (req *Request) takeLarge(ctx context.Context, share fsm.TenantID, bytes int64) bool {
+	if !req.s.largeRequests.Add(share, 1) {
+		return false
+	}
+	if !req.s.largeMemory.Take(ctx, share, bytes) {
+		req.s.largeRequests.Remove(share, 1)
+		return false
+	}
+	req.large = reservation{share, bytes}
+	return true
+}
+
+// ReserveLarge waits until the request may hold a large payload of that size. It first frees the memory that is reserved for
+// the response.
 func (req *Request) ReserveLarge(ctx context.Context, size int) *problem.Problem {
-	req.Unreserve() // other responses must not wait while this one does
+	req.Unreserve() // other responses must not wait for that memory meanwhile
 	return req.reserveLarge(ctx, req.memoryShare(), size)
 }
 
@@ -73,8 +93,9 @@ func (req *Request) ReleaseLarge() {
 	}
 }
 
-// awaitFreeMemory reports whether that many bytes fit into the memory budget before ctx ends. The pool alone does not ensure that,
-// because it admits a single reservation of any size.
+// awaitFreeMemory waits until that many more bytes fit into the node's memory budget, and reports whether they did before
+// ctx ended. A reservation in the pool does not ensure that they fit, because an empty pool admits a reservation of any
+// size.
 func (s *Server) awaitFreeMemory(ctx context.Context, bytes int64) bool {
 	for first := true; s.cfg.Memory != nil; first = false {
 		switch m := s.cfg.Memory(); {
@@ -83,7 +104,9 @@ func (s *Server) awaitFreeMemory(ctx context.Context, bytes int64) bool {
 		case bytes > m.Budget:
 			return false
 		case first:
-			runtime.GC() // Used dates from the last collection, and may include the previous large payload
+			// m.Used dates from the last garbage collection, so it may still include the previous large payload. Collect
+			// again.
+			runtime.GC()
 		}
 		if !ctxtime.Sleep(ctx, memoryCheckEvery) {
 			return false
@@ -92,7 +115,7 @@ func (s *Server) awaitFreeMemory(ctx context.Context, bytes int64) bool {
 	return true
 }
 
-// bodyLimit is the size of the largest body of this request.
+// bodyLimit returns the largest body size that this request may have.
 func (x *exchange) bodyLimit() int64 {
 	if x.route.Ingress && x.route.Limit > 0 {
 		return x.ingress().MaxBodyBytes()
@@ -100,31 +123,48 @@ func (x *exchange) bodyLimit() int64 {
 	return x.route.Limit
 }
 
-// readLargeBody reads a body that may be large. Its beginning comes from counted, like any other body, so a client that only
-// declares a length reserves nothing. The rest comes from the connection's own reader, once it has its memory.
-func (x *exchange) readLargeBody(counted, own io.Reader, limit int64) (*problem.Problem, error) {
-	size, start := int(x.r.ContentLength), int64(smallAnonymousBytes)
+// readLargeBody reads a body that may be large, in three steps. First it reads the beginning from the reader `counted`,
+// under the limits that apply to any other body. Then it reserves memory for the whole body. Finally it reads the rest from
+// `uncounted`, which is the connection's own reader.
+//
+// Because the beginning is read first, a client that only declares a large length, and sends nothing, gets no reservation.
+func (x *exchange) readLargeBody(counted, uncounted io.Reader, limit int64) (*problem.Problem, error) {
+	size := int(x.r.ContentLength)
+	start := int64(smallAnonymousBytes)
 	if size < 0 {
-		size, start = int(limit), x.route.Limit+1
+		size = int(limit)
+		start = x.route.Limit + 1
 	}
 	var err error
 	x.body, err = io.ReadAll(io.LimitReader(counted, start))
-	if x.bodyBytes = len(x.body); err != nil || x.r.ContentLength < 0 && int64(len(x.body)) < start {
+	x.bodyBytes = len(x.body)
+	if err != nil {
 		return nil, err
 	}
-	// The time in the queue is not the sender's. Setting a deadline fails only without a connection, where nothing stalls.
+	if x.r.ContentLength < 0 && int64(len(x.body)) < start {
+		return nil, nil // the body has ended within the route's Limit
+	}
+
+	// Extend the read deadline, because the time spent waiting for memory is not the sender's fault. The error can be
+	// ignored: setting a deadline fails only if there is no connection, and then no read can stall.
 	_ = x.conn.SetReadDeadline(time.Now().Add(x.s.cfg.RequestTimeout + readTimeout))
 	ctx, cancel := context.WithTimeout(x.r.Context(), x.s.cfg.RequestTimeout)
 	defer cancel()
 	share, p := x.ingress().Addressee(ctx)
-	if p != nil { // a sender that is still writing would see a broken connection instead of the problem
-		_, err = io.Copy(io.Discard, http.MaxBytesReader(x.ResponseWriter, io.NopCloser(own), int64(size-len(x.body))))
+	if p != nil {
+		// Read and discard the rest of the body. Otherwise a sender that is still writing would see a broken connection
+		// instead of the error response.
+		rest := http.MaxBytesReader(x.ResponseWriter, io.NopCloser(uncounted), int64(size-len(x.body)))
+		_, err = io.Copy(io.Discard, rest)
 		if err != nil {
 			return nil, err
 		}
 		return p, nil
 	}
-	// A forwarded request counts for the node that sends it, because its ticket can be verified only after the body.
+
+	// Limit the number of large bodies from one address. A request that another node has forwarded counts towards the
+	// address of that node, not that of the original sender. The reason is that the proof of forwarding, a signed ticket in
+	// the URL, can be verified only after the body has been read.
 	address := x.clientAddr()
 	if !x.s.largeSenders.Take(address, maxLargePerAddress) {
 		return problem.Busy.New("%d large webhooks from this address are being read; nothing was changed", maxLargePerAddress), nil
@@ -133,7 +173,7 @@ func (x *exchange) readLargeBody(counted, own io.Reader, limit int64) (*problem.
 	if p := x.reserveLarge(ctx, share, size); p != nil {
 		return p, nil
 	}
-	return nil, x.readRest(own, size)
+	return nil, x.readRest(uncounted, size)
 }
 
 // readRest reads to the end of a body of at most size bytes. It ends the connection of a slow sender, but only if another request

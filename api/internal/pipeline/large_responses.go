@@ -10,15 +10,21 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// The node tells the size of a large result without its content. The request reserves that many bytes, loads the content, and
-// keeps the reservation until the client has taken the response. Meanwhile the content is in memory about twice.
+// These constants limit the memory for large saved results that are being sent to clients. When a request asks for such a
+// result, the store at first returns only the result's size, without the content. The request reserves that many bytes,
+// loads the content, and keeps the reservation until the client has received the response. During that time, about two
+// copies of the content are in memory.
 const (
-	// FreeResultBytes need no reservation: the number of connections bounds them.
+	// FreeResultBytes is the size up to which a result needs no reservation. The limit on connections already bounds the
+	// memory that such small results take together.
 	FreeResultBytes = eagerBodyBytes
-	// Reservations may take one budgetPerResultByte-th of the memory budget, and less if the node is nearly full.
-	// minResultBytes lets two of the largest batches through.
-	budgetPerResultByte            = 16
-	minResultBytes, maxResultBytes = 2 * (MaxBatchBodyBytes + cluster.MaxCallsPerProposal*fsm.MaxHeadersBytes), 256 << 20
+	// All reservations together may take 1/budgetPerResultByte of the node's memory budget. They may take less if the node's
+	// memory is nearly full.
+	budgetPerResultByte = 16
+	// minResultBytes is the lowest value for the limit on all reservations. It is enough for two batch responses of the
+	// maximum size.
+	minResultBytes = 2 * (MaxBatchBodyBytes + cluster.MaxCallsPerProposal*fsm.MaxHeadersBytes)
+	maxResultBytes = 256 << 20
 )
 
 // resultLimit is how many bytes all requests may reserve.
@@ -29,19 +35,22 @@ func (s *Server) resultLimit() int64 {
 			most = min(most, budget/budgetPerResultByte)
 		}
 	}
-	return max(minResultBytes, s.bodyRoom(most))
+	return max(minResultBytes, s.bodyCapacity(most))
 }
 
-// ListingBytes is what a route reserves if it learns the size of its list only by building it. A listing of records passes whole rows.
+// ListingBytes is the memory to reserve for a route that does not know the size of its list before it has built the list.
+// The amount depends on the maximum size of a saved body, because listing records reads each record's whole row, including
+// the body.
 const ListingBytes = 2 * fsm.MaxBodyBytes
 
-// reservation is what a request holds of the resultMemory.
+// reservation is the memory that a request holds in Server.resultMemory or Server.largeMemory.
 type reservation struct {
 	share fsm.TenantID
 	bytes int64
 }
 
-// memoryShare is the tenant of the API key. The admin has a share of its own, so that it can look at a tenant that is busy.
+// memoryShare returns the tenant whose quota of memory the request uses. The admin has a separate quota, so that it can
+// inspect a busy tenant.
 func (c *Caller) memoryShare() fsm.TenantID {
 	if c.principal.role == RoleTenant {
 		return c.principal.tenant.ID
@@ -49,8 +58,8 @@ func (c *Caller) memoryShare() fsm.TenantID {
 	return adminShare
 }
 
-// Reserve waits until the request may hold that many bytes. They replace its earlier reservation: requests that held memory while
-// they waited for more could block each other.
+// Reserve waits until the request may hold that many bytes. It first frees the request's earlier reservation, because
+// requests that held memory while they waited for more could deadlock.
 func (c *Caller) Reserve(ctx context.Context, bytes int) *problem.Problem {
 	c.Unreserve()
 	if bytes <= FreeResultBytes {
@@ -64,10 +73,10 @@ func (c *Caller) Reserve(ctx context.Context, bytes int) *problem.Problem {
 	return nil
 }
 
-// Unreserve frees what Reserve, or the route, has reserved.
+// Unreserve frees the memory that Reserve or Route.Reserves has reserved.
 func (c *Caller) Unreserve() { c.hold(0) }
 
-// hold sets the reservation to what the request really holds, without waiting.
+// hold sets the reservation to the number of bytes that the request really uses. It never waits.
 func (c *Caller) hold(bytes int) {
 	if bytes <= FreeResultBytes {
 		bytes = 0
@@ -80,17 +89,21 @@ func (c *Caller) hold(bytes int) {
 	}
 }
 
-// While other requests wait for memory, a client must take a piece of its response within stalledAfter.
-const responsePieceBytes, stalledAfter = 64 << 10, 2 * time.Second
+// A response is written in pieces of responsePieceBytes. While other requests wait for memory, the client must read each
+// piece within stalledAfter, or its connection is closed.
+const (
+	responsePieceBytes = 64 << 10
+	stalledAfter       = 2 * time.Second
+)
 
-// writeReserved sends a body that holds a reservation. It ends the connection of a client that has stopped reading, but only if
-// another request needs the memory.
+// writeReserved sends a response body for which memory is reserved. It ends the connection of a client that has stopped
+// reading, but only if another request needs the memory.
 func (x *exchange) writeReserved(body []byte) {
 	memory := x.s.resultMemory
 	if x.large.bytes > 0 {
 		memory = x.s.largeMemory
 	}
-	// Setting the deadline fails only without a connection, where nothing stalls.
+	// The error is ignored: setting the deadline fails only if there is no connection, and then no write can stall.
 	watch := x.s.watchStall(memory.Wanted, func() { _ = x.conn.SetWriteDeadline(time.Now()) })
 	defer watch.stop()
 	for piece := range slices.Chunk(body, responsePieceBytes) {
@@ -102,6 +115,7 @@ func (x *exchange) writeReserved(body []byte) {
 	}
 }
 
-// MaxBatchBodyBytes bounds the saved bodies in the response to a batch. A saved result that does not fit is refused in its
-// place, so that a few kilobytes of keys cannot make the node build a response of hundreds of megabytes.
+// MaxBatchBodyBytes limits the total size of the saved bodies in the response to a batch. Each saved result that does not
+// fit is replaced by an error (a problem object). Without the limit, a few kilobytes of keys could make the node build a
+// response of hundreds of megabytes.
 const MaxBatchBodyBytes = 8 << 20

@@ -87,8 +87,12 @@ func TestLargeResponsesWaitForMemory(t *testing.T) {
 		}
 		time.AfterFunc(time.Second, func() { s.Pipeline.ResultMemory().Add(2, -pipeline.MaxResultBytes) })
 		for i, r := range requests {
-			if w := apitest.Call(t, s, r[0], r[1], r[2], apitest.AsTenant(key)); w.Code != 200 || i < 3 && w.Body.Len() < 64<<10 {
-				t.Errorf("%s got %d with %d bytes", r[1], w.Code, w.Body.Len())
+			w := apitest.Call(t, s, r[0], r[1], r[2], apitest.AsTenant(key))
+			if w.Code != 200 {
+				t.Errorf("%s: status = %d, want 200", r[1], w.Code)
+			}
+			if i < 3 && w.Body.Len() < 64<<10 {
+				t.Errorf("%s: the body has %d bytes, want at least %d", r[1], w.Body.Len(), 64<<10)
 			}
 		}
 		if left := reservedBytes(s); left != 0 {
@@ -125,7 +129,7 @@ func TestRecordThatIsGoneBeforeItIsLoaded(t *testing.T) {
 		s, n, key := withResults(t, nil, 64<<10)
 		n.before = func() { n.Apply(fsm.Delete{ID: fsm.RecordID{Tenant: 1, Scope: "s", Key: "0"}}) }
 		if w := apitest.Call(t, s, r[0], r[1], r[2], apitest.AsTenant(key)); !strings.Contains(w.Body.String(), r[3]) {
-			t.Errorf("%s %s got %.200s", r[0], r[1], w.Body)
+			t.Errorf("%s %s: got %.200s, want it to contain %s", r[0], r[1], w.Body, r[3])
 		}
 	}
 }

@@ -42,7 +42,7 @@ func TestRequestsWaitForALeader(t *testing.T) {
 			testcluster.Eventually(t, "the request to wait", func() bool { return waitingFor(p.FollowerAPI) == 1 })
 			p.Follower.Follow(&p.Peer)
 			if got := <-answered; got != status {
-				t.Errorf("%s, %s: %d", mode, method, got)
+				t.Errorf("%s, %s: status = %d, want %d", mode, method, got, status)
 			}
 			if left := waitingFor(p.FollowerAPI); left != 0 {
 				t.Errorf("%d places are still taken", left)
@@ -63,7 +63,7 @@ func TestRequestWaitsForItsNode(t *testing.T) {
 	testcluster.Eventually(t, "the request to wait", func() bool { return waitingFor(s) == 1 })
 	s.Attach(n)
 	if got := <-answered; got != 200 {
-		t.Errorf("%d", got)
+		t.Errorf("status after Attach = %d, want 200", got)
 	}
 }
 
@@ -86,8 +86,11 @@ func TestHungLeaderIsGivenUp(t *testing.T) {
 	apitest.HoldLock(p.Follower)
 	for method, body := range map[string]string{"POST": apitest.RecordBody("POST"), "PUT": apitest.HeldResult} {
 		w := apitest.Call(t, p.FollowerAPI, method, "/v1/record", body, apitest.AsTenant(p.Key))
-		if w.Code != 200 || len(p.Follower.Proposed()) == 0 {
-			t.Errorf("%s: %d %s", method, w.Code, w.Body)
+		if w.Code != 200 {
+			t.Errorf("%s: got %d %s, want 200", method, w.Code, w.Body)
+		}
+		if len(p.Follower.Proposed()) == 0 {
+			t.Errorf("%s: the new leader has proposed nothing, want at least one call", method)
 		}
 		p.Follower.Follow(&p.Peer)
 	}

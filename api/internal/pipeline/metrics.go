@@ -9,10 +9,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// requestBuckets cover one commit on a fast disk as well as the longest wait for a lock.
+// requestBuckets are the histogram buckets for the latency of requests, in seconds. They range from one commit on a fast
+// disk to the longest wait for a lock.
 var requestBuckets = []float64{.0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30}
 
-// metrics are those of the API.
+// metrics are the API's Prometheus metrics.
 type metrics struct {
 	requests *prometheus.CounterVec
 	seconds  *prometheus.HistogramVec
@@ -51,10 +52,13 @@ func newMetrics(r prometheus.Registerer) (*metrics, error) {
 	return m, nil
 }
 
-// Meter has the metrics of a route. It keeps the counters, because a look-up by labels for each request would be slow.
+// Meter has the metrics of a route. It caches the counters, because a look-up by labels for each request would be slow.
+//
+// A Meter is safe for concurrent use. The map in byCode is immutable, so readers take no lock. A writer holds the mutex
+// `grow` while it replaces the map with a larger copy.
 type Meter struct {
 	seconds  prometheus.Observer
-	requests *prometheus.CounterVec // with all labels but the code
+	requests *prometheus.CounterVec // all labels except "code" are already set
 
 	grow   sync.Mutex
 	byCode atomic.Pointer[map[string]prometheus.Counter]
@@ -63,7 +67,8 @@ type Meter struct {
 // InFlight returns the gauge of the requests that are being served.
 func (s *Server) InFlight() prometheus.Gauge { return s.metrics.inFlight }
 
-// Meter returns the metrics of a route, for a subject that counts something other than an HTTP request as one.
+// Meter returns the metrics of a route. Packages with handlers also call it in order to count other work, such as the
+// operations of a batch, in the same metrics as HTTP requests.
 func (s *Server) Meter(method, label string) *Meter {
 	m := s.metrics
 	return &Meter{
@@ -75,7 +80,7 @@ func (s *Server) Meter(method, label string) *Meter {
 // Observe notes how long a request took.
 func (m *Meter) Observe(seconds float64) { m.seconds.Observe(seconds) }
 
-// Counter returns the counter of an outcome. The code has a fixed set of outcomes, so the map stops growing.
+// Counter returns the counter of an outcome. The set of outcomes is fixed, so the map stops growing.
 func (m *Meter) Counter(code string) prometheus.Counter {
 	if known := m.byCode.Load(); known != nil {
 		if c, ok := (*known)[code]; ok {

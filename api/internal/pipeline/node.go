@@ -9,8 +9,8 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// Node has the methods of cluster.Node that the pipeline uses. Each subject has an interface that adds its own. Package fakenode has a
-// second implementation, which fails on demand.
+// Node has the methods of cluster.Node that the pipeline uses. Each package of handlers, such as recordapi, declares an
+// interface that adds the methods that it needs. Package fakenode has a second implementation, which tests can make fail.
 type Node interface {
 	ID() string
 	IsLeader() bool
@@ -28,11 +28,11 @@ type Node interface {
 
 var _ Node = (*cluster.Node)(nil)
 
-// requireNode waits a short time for a node that is starting, and then refuses the request.
+// requireNode waits a short time if the node is still starting. It refuses the request if the node is not attached by then.
 func requireNode(x *exchange) *problem.Problem { return x.awaitNode(x.r.Context()) }
 
-// Attach gives the server its node. Until then, requests to the API get 503. Every subject must have its node before this call, which
-// lets requests through to the handlers.
+// Attach gives the server its node. Until then, requests to the API get 503. Attach lets requests through to the handlers,
+// so every package of handlers must have been given the node before this call.
 func (s *Server) Attach(n Node) {
 	s.node.Store(&n)
 	s.attachOne.Do(func() { close(s.opened) })
@@ -46,8 +46,9 @@ func (s *Server) Node() Node {
 	return nil
 }
 
-// DateMs is the time of the cluster clock in Unix ms, by which API keys expire and events are dated: the wall clock of one node may be
-// wrong. A node uses its own until it has heard from a leader.
+// DateMs returns the current time of the cluster clock, converted to Unix milliseconds. That time decides when API keys
+// expire, and gives events their timestamps, because the wall clock of one node may be wrong. Until the node has heard from
+// a leader, DateMs returns the node's wall-clock time.
 func (s *Server) DateMs(n Node) int64 {
 	if clock, known := n.Clock(); known {
 		return n.Directory().WallMs(clock.UnixMilli())

@@ -12,9 +12,11 @@ import (
 	"github.com/syllecta/syllecta/api/internal/problem"
 )
 
-// Finisher is a subject's request that wants to know how it has ended.
+// Finisher can be implemented by the request type of a route (the R of [Endpoint]), in order to learn each request's
+// outcome.
 type Finisher interface {
-	// Finished is called after the response, with the outcome of a success or the code of a problem.
+	// Finished is called after the response. If the request succeeded, outcome is the name of that success. Otherwise it is
+	// the problem's code.
 	Finished(outcome string, seconds float64)
 }
 
@@ -48,13 +50,15 @@ func (x *exchange) finish() {
 	x.out = nil
 }
 
-// expected are outcomes with a status of 500 or more that do not mean a fault of this node. Anybody can cause the last one.
+// expected lists the outcomes that have a status of 500 or more, but do not mean that something is wrong with this node.
+// They are not logged as warnings. redirect_expired is among them because any client can cause it.
 var expected = []string{outcomeCallerGone, outcomeNotReady, problem.RedirectExpired.Code}
 
-// logFailure writes one line. It never contains the query, which may have a ticket, credentials or bodies.
+// logFailure logs a failed request. The line never contains credentials or bodies. It also omits the URL's query, because
+// the query of a redirected request may hold a ticket, which is a signed value that works as a credential.
 func (c *Caller) logFailure(method, route string, status int, code string, about ...slog.Attr) {
 	level := slog.LevelDebug
-	if status >= http.StatusInternalServerError && !slices.Contains(expected, code) && !c.spare {
+	if status >= http.StatusInternalServerError && !slices.Contains(expected, code) && !c.overflow {
 		level = slog.LevelWarn
 	}
 	ctx := context.Background()
@@ -85,7 +89,7 @@ func (c *Caller) logFailure(method, route string, status int, code string, about
 	c.s.cfg.Logger.LogAttrs(ctx, level, "request failed", attrs...)
 }
 
-// maxLoggedBytes bounds text of the client in a log line.
+// maxLoggedBytes limits how much of a client's text is copied into a log line.
 const maxLoggedBytes = 16
 
 // respondPanic logs where a handler panicked, and responds with a problem. If a part of the response was sent, it cuts the

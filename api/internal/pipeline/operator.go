@@ -8,8 +8,8 @@ import (
 	"github.com/syllecta/syllecta/api/internal/signin"
 )
 
-// The operator token opens the routes that are marked with Route.Operator, and no others.
-
+// refuseOperator returns the problem for a request that uses the operator token on a route that is not marked with
+// Route.Operator.
 func refuseOperator(rt *RouteInfo) *problem.Problem {
 	needed := "the admin token"
 	if rt.Role == RoleTenant {
@@ -19,8 +19,8 @@ func refuseOperator(rt *RouteInfo) *problem.Problem {
 		"nothing was changed", needed)
 }
 
-// OperatorID stands for the operator token in a session's cookie, so that a new token ends the sessions of the old one. It is ""
-// if the node has no such token.
+// OperatorID returns the value that represents the operator token in a session's cookie. The value depends on the token, so
+// replacing the token ends the sessions that were opened with it. OperatorID returns "" if the node has no operator token.
 func (s *Server) OperatorID() string {
 	operator := s.tokens.Load().operator
 	if !operator.set {
@@ -29,7 +29,8 @@ func (s *Server) OperatorID() string {
 	return hex.EncodeToString(s.BackofficeKey("operator " + string(operator.hash[:])))
 }
 
-// admitOperator makes a person who signed in with the operator token the principal.
+// admitOperator authenticates the request of a person who signed in with the operator token, and gives the request the
+// operator's role.
 func (x *exchange) admitOperator(by *signin.Caller) *problem.Problem {
 	if id := x.s.OperatorID(); id == "" || subtle.ConstantTimeCompare([]byte(id), []byte(by.Key)) != 1 {
 		return problem.InvalidAPIKey.New("the session has ended; sign in again")

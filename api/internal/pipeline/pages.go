@@ -10,8 +10,10 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// BackofficeKey derives a key of the Backoffice. It depends on the admin token, because every backup has KeyHashSecret: whoever
-// reads a backup could forge sessions otherwise. So a new token ends all sessions.
+// BackofficeKey derives a key that the Backoffice (the web interface) uses for the given purpose. The key depends on both
+// the admin token and the cluster's KeyHashSecret. KeyHashSecret alone would not be enough: every backup contains it, so
+// anybody who can read a backup could forge sessions. Because the key depends on the admin token, changing that token ends
+// all sessions.
 func (s *Server) BackofficeKey(purpose string) []byte {
 	n := s.Node()
 	admin := s.tokens.Load().admin
@@ -21,20 +23,23 @@ func (s *Server) BackofficeKey(purpose string) []byte {
 	salt := n.Directory().KeyHashSecret
 	key, err := hkdf.Key(sha256.New, admin.hash[:], salt[:], "syllecta backoffice 1 "+purpose, sha256.Size)
 	if err != nil {
-		return nil // of a length that HKDF cannot make
+		return nil // HKDF fails only for a length that it cannot produce
 	}
 	return key
 }
 
-// Page makes an endpoint that has the Backoffice respond.
+// Page makes an endpoint that passes the request to the Backoffice.
 func Page(pages http.Handler) Endpoint[*Request] {
 	return Endpoint[*Request]{serve: func(x *exchange, _ *Request) (Success, error) { return x.showPage(pages) }}
 }
 
-// showPage serves a page. The limits of connections and addresses count the page, and not its calls of the API. No node
-// forwards a page, so one that claims to be forwarded counts, too.
+// showPage serves a page of the Backoffice. The request for the page counts against the limit on connections, and against
+// the rate limit of the client's address. The API calls that the page makes do not count.
+//
+// The rate limit normally skips a request that another node has forwarded. But nodes never forward a request for a page, so
+// such a request counts even if it claims to be forwarded.
 func (x *exchange) showPage(pages http.Handler) (Success, error) {
-	for _, check := range [...]func(*exchange) *problem.Problem{(*exchange).requirePlace, limitAddress, (*exchange).limitUnproven} {
+	for _, check := range [...]func(*exchange) *problem.Problem{(*exchange).checkConnectionLimit, limitAddress, (*exchange).limitUnproven} {
 		if p := check(x); p != nil {
 			return Success{}, p
 		}
@@ -46,24 +51,32 @@ func (x *exchange) showPage(pages http.Handler) (Success, error) {
 	return Success{Outcome: "page"}, nil
 }
 
-// admitSignedIn makes the person who is signed in to the Backoffice the principal. It looks the API key up, so that the session
-// ends when the key is revoked or expires.
+// admitSignedIn sets the request's principal (the authenticated caller) to the person who is signed in to the Backoffice. It
+// looks up the session's API key for each request, so that the session ends when the key is revoked or expires.
 func (x *exchange) admitSignedIn(by *signin.Caller) *problem.Problem {
 	switch {
 	case by.Tenant == signin.Operator:
 		return x.admitOperator(by)
 	case by.Tenant == "" && x.route.Role == RoleTenant:
-		return refusedKey() // the admin names the tenant in the path
+		// The admin is signed in. This route takes its tenant from an API key, which the admin does not have. The admin must
+		// use a route that names the tenant in its path.
+		return refusedKey()
 	case by.Tenant == "":
 		x.principal = principal{role: RoleAdmin, link: by.Link}
 		return nil
 	case x.route.Role == RoleAdmin:
 		return problem.Forbidden.New("this needs the admin token; nothing was changed")
 	}
+
 	dir := x.node.Directory()
 	t := dir.TenantByName(by.Tenant)
-	// A link names its tenant by the slug, which a later tenant may have. Its date is in whole seconds.
-	if t == nil || by.Link != "" && dir.FollowsDeleted(t) && by.MadeAt < t.CreatedAtMs/1_000 {
+	if t == nil {
+		return refusedKey()
+	}
+	// A sign-in link names its tenant by the slug. After a tenant is deleted, a new tenant may reuse the slug, and the old
+	// links must not work for it. MadeAt is in whole seconds.
+	linkOfDeletedTenant := by.Link != "" && dir.FollowsDeleted(t) && by.MadeAt < t.CreatedAtMs/1_000
+	if linkOfDeletedTenant {
 		return refusedKey()
 	}
 	if by.Key != "" {
@@ -74,7 +87,7 @@ func (x *exchange) admitSignedIn(by *signin.Caller) *problem.Problem {
 	return x.admitLink(linkKey(t.ID, by, x.principal.key))
 }
 
-// admitLink makes a person who signed in by a tenant's link the principal.
+// admitLink sets the request's principal to a person who signed in with a tenant's sign-in link.
 func (x *exchange) admitLink(key *fsm.APIKey) *problem.Problem {
 	p := x.admit(x.node.Directory(), key)
 	x.principal.link = key.PublicID

@@ -56,8 +56,8 @@ func TestTrustedProxyGetsAllConnections(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer in.Close()
-		if placed := in.(*connection).takePlace(); placed != (i < 4) {
-			t.Errorf("connection %d has a place: %t", i+1, placed)
+		if hasSlot := in.(*connection).takeSlot(); hasSlot != (i < 4) {
+			t.Errorf("connection %d has a place: %t", i+1, hasSlot)
 		}
 	}
 }

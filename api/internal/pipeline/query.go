@@ -11,10 +11,12 @@ import (
 	"github.com/syllecta/syllecta/api/internal/problem"
 )
 
-// ticketParameter carries a ticket in a redirect's Location.
+// ticketParameter is the query parameter that carries a ticket in a redirect's Location. A ticket is a signed value that
+// replaces the Authorization header for one request to the leader.
 const ticketParameter = "ticket"
 
-// checkQuery notes the parameters that the route does not have. Providers may send their own.
+// checkQuery records the query parameters that the route does not know. It skips the routes that receive webhooks, because
+// providers may send parameters of their own.
 func checkQuery(x *exchange) *problem.Problem {
 	if x.route.Ingress {
 		return nil
@@ -29,8 +31,9 @@ func checkQuery(x *exchange) *problem.Problem {
 	})
 }
 
-// splitTicket takes the ticket out of a raw query, and escapes the rest always in the same way. So the MAC of a ticket is
-// right even if the client escapes the URL differently.
+// splitTicket takes the ticket out of a raw query, and returns the rest of the query with canonical escaping. The ticket's
+// signature (a MAC) covers that rest. With canonical escaping, the signature stays valid even if the client escapes the URL
+// differently.
 func splitTicket(raw string) (rest, ticket string, p *problem.Problem) {
 	if raw == "" {
 		return "", "", nil
@@ -55,14 +58,17 @@ func splitTicket(raw string) (rest, ticket string, p *problem.Problem) {
 	return b.String(), ticket, p
 }
 
-// checkUnknownParameters refuses those that would give a wrong result if they were ignored. in is the decoded request.
+// checkUnknownParameters refuses the request if ignoring one of its unknown query parameters would lead to a wrong outcome.
+// The argument `in` is the decoded request.
 func (x *exchange) checkUnknownParameters(in reflect.Value) *problem.Problem {
 	query := x.r.URL.Query()
 	if p := codec.RefuseDryRun(x.unknownParameters, query, x.route.Endpoint.fields); p != nil && x.route.Method != http.MethodGet {
 		return p
 	}
 	return codec.RefuseMisplaced(x.unknownParameters, x.route.Query, in, func(name string) bool {
-		return query.Has(name) && slices.Contains(x.route.Query, name) || name == "key" && x.r.Header[idempotencyKeyHeader] != nil
+		inQuery := query.Has(name) && slices.Contains(x.route.Query, name)
+		inHeader := name == "key" && x.r.Header[idempotencyKeyHeader] != nil
+		return inQuery || inHeader
 	})
 }
 

@@ -11,7 +11,8 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// The number of seconds after which an empty bucket is full again. A burst may have as many times the rate.
+// A window is the number of seconds in which an empty token bucket fills up. So the largest burst is the rate times the
+// window.
 const (
 	addressWindow    = 2
 	failedAuthWindow = 5
@@ -22,7 +23,8 @@ const (
 // limitReason names a limit in the metrics.
 type limitReason string
 
-// The limits that the metrics tell apart. Subjects keep the buckets of the exported ones.
+// These are the limits that the metrics tell apart. For the exported constants, the token buckets are not in this package,
+// but in the packages that register the routes (recordapi and gatewayapi).
 const (
 	LimitedKey        limitReason = "key"
 	limitedAddress    limitReason = "address"
@@ -33,19 +35,25 @@ const (
 	limitedChanges    limitReason = "changes"
 )
 
-var limitReasons = []limitReason{LimitedKey, limitedAddress, limitedFailedAuth, LimitedReplays, limitedListings, limitedSearches, limitedChanges}
+var limitReasons = []limitReason{
+	LimitedKey, limitedAddress, limitedFailedAuth, LimitedReplays, limitedListings, limitedSearches, limitedChanges,
+}
 
-// Limited is the problem of a request for which a bucket has too few tokens.
+// Limited returns the problem (error response) for a request that is refused because a bucket has too few tokens. It also
+// counts the refusal in the metrics.
 func (c *Caller) Limited(reason limitReason, q problem.Quota, format string, args ...any) *problem.Problem {
 	c.s.metrics.limited.WithLabelValues(string(reason)).Inc()
-	q.Wait = max((q.Wait + time.Millisecond - 1).Truncate(time.Millisecond), time.Millisecond)
+	roundedUp := (q.Wait + time.Millisecond - 1).Truncate(time.Millisecond)
+	q.Wait = max(roundedUp, time.Millisecond)
 	p := problem.RateLimited.New(format, args...)
-	p.Quota, p.Limit, p.RetryAfter = &q, int64(q.Rate), q.Wait
+	p.Quota = &q
+	p.Limit = int64(q.Rate)
+	p.RetryAfter = q.Wait
 	return p
 }
 
-// TakeOfTenant takes tokens from a tenant's bucket, or returns a problem if there are too few. Only the leader takes any, so
-// that a tenant has one bucket in the cluster.
+// TakeOfTenant takes tokens from a tenant's bucket, or returns a problem if there are too few. On a follower it does
+// nothing, so the leader's bucket limits the tenant for the whole cluster.
 func (c *Caller) TakeOfTenant(b *limiter.Buckets[fsm.TenantID], t *fsm.Tenant, perSecond, tokens int, reason limitReason,
 	words string,
 ) error {
@@ -59,8 +67,9 @@ func (c *Caller) TakeOfTenant(b *limiter.Buckets[fsm.TenantID], t *fsm.Tenant, p
 	return c.Limited(reason, q, "%s; nothing was changed", words)
 }
 
-// limitAddress refuses a request from an address that sends too many. A request that claims to be forwarded is checked after
-// its ticket, by limitUnproven: the node that forwards it has counted it already.
+// limitAddress refuses a request if its address sends too many requests. It skips a request that claims to be forwarded by
+// another node, because that node has counted it already. A forwarded request proves this claim with a ticket, a signed
+// value in its URL. If the proof fails, limitUnproven counts the request.
 func limitAddress(x *exchange) *problem.Problem {
 	if x.s.cfg.RequestsPerAddress > 0 && x.signedIn == nil && !x.saysForwarded() {
 		return x.OverAddress()
@@ -68,7 +77,7 @@ func limitAddress(x *exchange) *problem.Problem {
 	return nil
 }
 
-// limitUnproven is limitAddress for a request that claimed to be forwarded, and is not.
+// limitUnproven applies the limit of limitAddress to a request that has falsely claimed to be forwarded.
 func (x *exchange) limitUnproven() *problem.Problem {
 	if x.s.cfg.RequestsPerAddress > 0 && x.saysForwarded() && !x.forwarded {
 		return x.OverAddress()
@@ -76,7 +85,7 @@ func (x *exchange) limitUnproven() *problem.Problem {
 	return nil
 }
 
-// OverAddress takes a token from the bucket of the client's address, or returns a problem if there is none.
+// OverAddress takes a token from the bucket of the client's address, or returns a problem if that bucket is empty.
 func (c *Caller) OverAddress() *problem.Problem {
 	perSecond := c.s.cfg.RequestsPerAddress
 	if perSecond <= 0 {
@@ -89,16 +98,18 @@ func (c *Caller) OverAddress() *problem.Problem {
 	return nil
 }
 
-// failedAuth limits how often one address can send credentials that are refused: API keys and admin tokens. Good credentials
-// take no token.
+// failedAuth limits how often one address can send invalid credentials (API keys and admin tokens). Each address has a token
+// bucket. Refused credentials take a token from it, and valid credentials do not.
 //
-// An address without tokens still gets one HMAC and a look-up in this node's state. Good credentials pass, so a client with a
-// wrong key does not shut out others behind the same proxy. All others get 429, and the leader is not asked about them: a key
-// that another node created a moment ago may have to wait until the address has a token.
+// When an address's bucket is empty, the node still checks the credentials against its own state, which costs one HMAC and a
+// look-up. Valid credentials pass, so a client with a wrong key does not shut out others behind the same proxy. All other
+// credentials get 429, and the node does not ask the leader about them. So a key that was created a moment ago, and that
+// this node does not know yet, may be refused until the bucket has a token again.
 type failedAuth struct {
 	rate    int // refusals per second and address; 0 means no limit
 	clients *limiter.Buckets[netip.Addr]
-	// until is when all buckets are full again, in Unix ns. It is 0 if they are: then a check costs one load.
+	// The field `until` is the time at which all buckets are full again, in Unix ns. The method count moves this time
+	// forward. The method quiet resets it to 0 once it has passed, so that a check usually costs one atomic load.
 	until atomic.Int64
 }
 
@@ -122,7 +133,7 @@ func (f *failedAuth) quiet(now func() time.Time) bool {
 	return true
 }
 
-// throttles reports whether the client's address has no tokens.
+// throttles reports whether the bucket of the client's address is empty.
 func (f *failedAuth) throttles(c *Caller) (problem.Quota, bool) {
 	if f.quiet(c.s.cfg.Now) {
 		return problem.Quota{}, false
@@ -130,7 +141,7 @@ func (f *failedAuth) throttles(c *Caller) (problem.Quota, bool) {
 	return f.clients.Empty(c.clientAddr(), c.s.cfg.Now())
 }
 
-// throttled is the problem of refused credentials from an address without tokens.
+// throttled returns the problem for refused credentials from an address whose bucket is empty.
 func (c *Caller) throttled(q problem.Quota) *problem.Problem {
 	return c.Limited(limitedFailedAuth, q, "too many requests with refused credentials came from this address")
 }
@@ -145,31 +156,36 @@ func (f *failedAuth) count(c *Caller) {
 	f.until.Store(now.Add(failedAuthWindow * time.Second).UnixNano())
 }
 
-// changesPerSecond bounds how fast a tenant's own API keys change anything but records. fsm.MaxOwnAuditBytesPerDay bounds
-// what they add to the audit log. The admin has neither limit.
+// changesPerSecond limits how many changes a tenant can make with its own API keys. Changes to records do not count. A
+// second limit, fsm.MaxOwnAuditBytesPerDay, bounds how much these keys add to the audit log. Neither limit applies to the
+// admin.
 const changesPerSecond = 1
 
-// takeChange takes a token for a change by a tenant's own API key, or returns a problem if there is none.
+// takeChange takes a token for a change that a tenant makes with its own API key. It returns a problem if the bucket is
+// empty.
 func (c *Caller) takeChange(cmd fsm.Command) error {
 	if c.principal.role != RoleTenant {
 		return nil
 	}
 	switch cmd := cmd.(type) {
 	case fsm.PutSession:
-		if cmd.Session.State == fsm.SignedOut { // every key can sign out, and must not hold up its own revocation by that
+		// Sign-outs have a separate bucket, because any API key can sign out. With a shared bucket, a key could use up the
+		// tokens for changes, and so delay its own revocation.
+		if cmd.Session.State == fsm.SignedOut {
 			return c.TakeOfTenant(c.s.perSignOut, c.principal.tenant, changesPerSecond, 1, limitedChanges,
 				"a tenant's people sign out at most once per second, 60 times at once")
 		}
-	case fsm.ReplayEvents, fsm.ReplayTo, fsm.IgnoreEvents, fsm.EraseEvents: // limited by their own bucket, and by the events that there are
-		return nil
-	case fsm.PutDataKey: // a part of another change
+	case fsm.ReplayEvents, fsm.ReplayTo, fsm.IgnoreEvents, fsm.EraseEvents:
+		return nil // these are limited by a separate bucket, and by the number of events
+	case fsm.PutDataKey: // this is part of another change
 		return nil
 	}
 	return c.TakeOfTenant(c.s.perChanger, c.principal.tenant, changesPerSecond, 1, limitedChanges,
 		"a tenant's keys change its sources, its keys and itself at most once per second, 60 times at once")
 }
 
-// searchesPerSecond limits the pages of a tenant's searches in payloads and of its filtered lists of records.
+// searchesPerSecond limits how many pages of search results a tenant may request. Both searches in payloads and filtered
+// lists of records count.
 const searchesPerSecond = 20
 
 // TakeSearch takes a token for a page of a search. Records and events share the limit.
@@ -178,7 +194,8 @@ func (c *Caller) TakeSearch(t *fsm.Tenant) error {
 		fmt.Sprintf("a tenant may ask for %d pages of searches per second", searchesPerSecond))
 }
 
-// listingsPerSecond limits the lists of a tenant's events and audit entries: each may read thousands of them.
+// listingsPerSecond limits how often a tenant's events and audit entries are listed, because each listing may read thousands
+// of events or entries.
 const listingsPerSecond = 20
 
 // TakeListing takes a token for a page of events or audit entries.

@@ -16,7 +16,7 @@ func TestRepeatFollowsAPause(t *testing.T) {
 	s := bareServer(t, func(c *Config) { c.LeaderWait = time.Minute })
 	n, _ := fakenode.New(t, "n1")
 	synctest.Test(t, func(t *testing.T) {
-		wait, began := leaderWait{c: &Caller{s: s, node: justElected{n}, doubtful: true}}, time.Now()
+		wait, began := leaderWait{c: &Caller{s: s, node: justElected{n}, ambiguous: true}}, time.Now()
 		if !wait.next(t.Context()) || time.Since(began) < 50*time.Millisecond {
 			t.Errorf("the wait ended after %v", time.Since(began))
 		}

@@ -104,7 +104,7 @@ func TestAdviceAfterAnUnknownOutcome(t *testing.T) {
 		}
 		got := apitest.WantProblem(t, apitest.Call(t, apitest.NewServer(t, n, nil), c.method, c.target, c.body, auth), problem.OutcomeUnknown)
 		if !strings.Contains(got, c.advice) {
-			t.Errorf("%v: %s", c, got)
+			t.Errorf("%s %s %s: problem = %s, want the advice %q", c.method, c.target, c.body, got, c.advice)
 		}
 	}
 }

@@ -9,67 +9,78 @@ import (
 	"github.com/syllecta/syllecta/cluster"
 )
 
-// Resend says whether a node may send a request again after an attempt has failed. Whether a write can run twice depends on it alone.
-// A route has one, and so has each operation of the lock listener.
+// Resend says whether a node may send a request again after an attempt has failed. It alone decides whether a write can run
+// twice. Each route has a Resend, and so has each operation of the Redis-compatible endpoint.
 type Resend uint8
 
 const (
-	// ResendNever is the default. A second DELETE, for example, could delete what another client has saved meanwhile. The request
-	// still goes to the next leader if a node refuses it because it does not lead.
+	// ResendNever is the default: the request is not sent again. A second DELETE, for example, could delete a result that
+	// another client has saved meanwhile. There is one exception: if a node refuses the request because it is not the
+	// leader, the request still goes to the next leader.
 	ResendNever Resend = iota
 	// resendUnapplied is for a request that is sent again only if it is known that the attempt changed nothing.
 	resendUnapplied
-	// resendRead is for a request that changes nothing, so a lost response leaves no doubt.
+	// resendRead is for a request that changes nothing, so a lost response is not an ambiguous failure.
 	resendRead
-	// ResendSame is for a request whose second attempt has the result of the first: a webhook keeps its nonce, and an operation of
-	// the lock listener its value.
+	// ResendSame is for a request whose second attempt has the same outcome as the first. For example, all attempts of a
+	// webhook carry the same nonce, and all attempts of an operation of the Redis-compatible endpoint carry the same value.
 	ResendSame
-	// ResendClaim is ResendSame for claims, which keep their owner.
+	// ResendClaim is like ResendSame, but for claims. All attempts of a claim name the same owner, so they get the same
+	// lock.
 	ResendClaim
-	// ResendRefusable is for a request whose second attempt changes nothing more, but may be refused because the first succeeded.
+	// ResendRefusable is for a request that is harmless to repeat, but whose second attempt may be refused because the first
+	// attempt has succeeded.
 	ResendRefusable
-	// ResendBatch is ResendRefusable for a request that may also have claims.
+	// ResendBatch is like ResendRefusable, but for a request that may also contain claims.
 	ResendBatch
 )
 
-// ifUnapplied reports whether another attempt follows one that changed nothing.
+// ifUnapplied reports whether the request may be sent again after an attempt that changed nothing.
 func (r Resend) ifUnapplied() bool { return r != ResendNever }
 
-// ifUnknown reports whether another attempt follows one that may have been applied.
+// ifUnknown reports whether the request may be sent again after an attempt that may have been applied.
 func (r Resend) ifUnknown() bool { return r != ResendNever && r != resendUnapplied }
 
-// NotRepeatable marks a request that is not safe to repeat, although others of its route may be.
+// NotRepeatable marks this request as unsafe to repeat, even if other requests to the same route are safe to repeat.
 func (c *Caller) NotRepeatable() {
 	if c.resend != ResendNever {
 		c.resend = resendUnapplied
 	}
 }
 
-// Doubtful reports whether an earlier attempt may have changed something. Then no error may say that nothing was changed.
-func (c *Caller) Doubtful() bool { return c.doubtful }
+// Doubtful reports whether an earlier attempt has failed ambiguously, and so may have changed something. Then no error may
+// say that nothing was changed.
+func (c *Caller) Doubtful() bool { return c.ambiguous }
 
-// InheritDoubt makes the request doubtful if the node that forwards it has lost the response to an earlier attempt.
-func (req *Request) InheritDoubt() { req.doubtful = req.forwarded && req.r.Header[doubtHeader] != nil }
+// InheritDoubt marks the request as [Caller.Doubtful] if the forwarding node has lost the response to an earlier attempt.
+func (req *Request) InheritDoubt() {
+	req.ambiguous = req.forwarded && req.r.Header[ambiguousHeader] != nil
+}
 
-// AfterPart is an error of a request that takes several log entries. If the node fails after the first, the client may not be
-// told that nothing was changed. Nor may it be redirected: only under the same id are the first entries recognised.
+// AfterPart converts the error of a request that needs several log entries. The parameter `part` is true if some of those
+// entries have already been applied. In that case the client must not be told that nothing was changed.
+//
+// The client must not be redirected either. A repeated entry is recognised by a nonce that is derived from the request id,
+// and a redirected request would get a new id.
 func (c *Caller) AfterPart(err error, part bool) error {
-	c.doubtful = c.doubtful || part
-	if !part || errors.Is(err, cluster.ErrNotLeader) || problem.Is(err) { // a new leader begins with the first entry again
+	c.ambiguous = c.ambiguous || part
+	// After ErrNotLeader, the next leader gets the request and repeats it from its first entry.
+	if !part || errors.Is(err, cluster.ErrNotLeader) || problem.Is(err) {
 		return err
 	}
 	return errors.Join(cluster.ErrOutcomeUnknown, err)
 }
 
-// distrustsRefusal reports whether an earlier attempt may have succeeded, and so be the reason why this one is refused.
+// distrustsRefusal reports whether a refusal of the current attempt may be caused by an earlier attempt that succeeded
+// unnoticed.
 func (c *Caller) distrustsRefusal() bool {
-	return c.doubtful && (c.resend == ResendRefusable || c.resend == ResendBatch)
+	return c.ambiguous && (c.resend == ResendRefusable || c.resend == ResendBatch)
 }
 
 const repeatClaim = "repeat the request, a claim with the same owner"
 
-// adviceInDoubt says what the client should do if the outcome of its request is unknown.
-func (x *exchange) adviceInDoubt() string {
+// unknownOutcomeAdvice tells the client what to do if the outcome of its request is unknown.
+func (x *exchange) unknownOutcomeAdvice() string {
 	switch {
 	case x.resend == ResendClaim, x.resend == ResendBatch:
 		return repeatClaim
@@ -84,8 +95,10 @@ func (x *exchange) adviceInDoubt() string {
 	}
 }
 
-// hideIdempotencyKeys keeps http.Transport from sending a request again when a used connection breaks. It does that for any
-// method if it finds one of these fields under its canonical name, and does not report it. The leader reads names in any case.
+// hideIdempotencyKeys keeps http.Transport from sending a request again when a reused connection breaks. The transport
+// silently does that, for any method, if it finds the header Idempotency-Key or X-Idempotency-Key under its canonical name.
+// So this function changes those names to lower case. The leader still finds the headers, because header names are
+// case-insensitive.
 func hideIdempotencyKeys(h http.Header) {
 	for _, name := range [...]string{idempotencyKeyHeader, "X-Idempotency-Key"} {
 		if values, ok := h[name]; ok {
@@ -95,9 +108,9 @@ func hideIdempotencyKeys(h http.Header) {
 	}
 }
 
-// InDoubt returns p, unless an earlier attempt may have succeeded, or may yet.
+// InDoubt returns p, or the problem outcome_unknown if an earlier attempt may have been applied or may still be applied.
 func (c *Caller) InDoubt(p *problem.Problem) *problem.Problem {
-	if c.doubtful {
+	if c.ambiguous {
 		return problem.UnknownOutcome(repeatClaim)
 	}
 	return p

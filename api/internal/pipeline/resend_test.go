@@ -65,8 +65,15 @@ func TestWhichRequestsAreSentAgain(t *testing.T) {
 			if body != "" {
 				r.Header.Set("Authorization", "Bearer "+map[pipeline.Role]string{pipeline.RoleTenant: key, pipeline.RoleAdmin: fakenode.AdminToken}[rt.Role])
 			}
-			if route, got, advice := s.Pipeline.DecisionsAfter(t, r); route != rt.Path || got != want.Decisions || !strings.Contains(advice, want.advice) {
-				t.Errorf("%s: got %+v and %q on %s, want %+v", name, got, advice, route, want)
+			route, got, advice := s.Pipeline.DecisionsAfter(t, r)
+			if route != rt.Path {
+				t.Errorf("%s: route = %s, want %s", name, route, rt.Path)
+			}
+			if got != want.Decisions {
+				t.Errorf("%s: decisions = %+v, want %+v", name, got, want.Decisions)
+			}
+			if !strings.Contains(advice, want.advice) {
+				t.Errorf("%s: advice = %q, want it to contain %q", name, advice, want.advice)
 			}
 		}
 		for _, rt := range s.Pipeline.Routes() {

@@ -15,27 +15,33 @@ import (
 // SmallBodyBytes is the Limit of most routes that take a body.
 const SmallBodyBytes = 16 << 10
 
-// Route is a row of the table of routes. R is the subject's type of request, which the route's handler takes.
+// Route describes one route of the API. The API is divided into areas, called subjects: records, the gateway, tenants and
+// administration. Each subject registers its own routes, and has its own request type R, which its handlers take.
 type Route[R any] struct {
 	Method, Path string
 	Role         Role
-	// Operator marks the routes that the operator token opens, too. They change nothing, and show no result, payload, backup,
-	// profile, audit entry or secret.
+	// Operator marks a route that also accepts the operator token. Such a route changes nothing, and shows no saved result,
+	// payload, backup, profile, audit entry or secret.
 	Operator bool
-	// Scope is what a tenant's route requires of the API key.
+	// Scope is the scope that the API key needs on a tenant's route.
 	Scope fsm.Scopes
-	Limit int64    // largest request body in bytes; 0 if none is read
-	Query []string // the parameters beside a body. A route without a body has those of its request type
-	// Timeout bounds the work on a request if it is longer than the configured time.
+	Limit int64 // largest request body in bytes; 0 if none is read
+	// Query lists the query parameters of a route that has a body. For a route without a body, the query parameters are the
+	// fields of the handler's input type.
+	Query []string
+	// Timeout replaces the configured request timeout if it is longer.
 	Timeout time.Duration
-	// Reserves is the memory that a request waits for before its handler runs.
+	// Reserves is how many bytes of memory a request reserves before its handler runs.
 	Reserves int
-	// Resend says whether a request is sent again after a failed attempt. A GET without one gets resendRead.
+	// Resend says whether a node may send the request to the leader again after a failed attempt. If a GET route leaves it
+	// unset, it becomes resendRead, the value for requests that change nothing.
 	Resend Resend
-	// Stream marks routes with a request or response of any length. Their Limit is 0, and no ticket covers their body.
+	// Stream marks a route whose request or response may have any length. Its Limit is 0. When a node redirects or forwards
+	// a request, it authenticates the request with a signed value, called a ticket. On a Stream route, the ticket's
+	// signature does not cover the body.
 	Stream bool
-	// Ingress marks routes for providers, which follow no redirects. They are always forwarded, with all header fields. The
-	// subject's request must be an IngressRequest.
+	// Ingress marks a route on which providers send webhooks. Providers follow no redirects, so a follower always forwards
+	// these requests to the leader, with all header fields. R must implement IngressRequest.
 	Ingress bool
 	// Internal marks routes that the description of the API leaves out.
 	Internal bool
@@ -44,11 +50,12 @@ type Route[R any] struct {
 	meter *Meter
 }
 
-// RouteInfo is a registered route without its subject's type, so that the routes of all subjects fit into one list. Its Endpoint has
-// only the description, and cannot serve a request.
+// RouteInfo is a registered route without its request type R, so that the routes of all subjects fit into one list. Its
+// Endpoint has only the description, and cannot serve a request.
 type RouteInfo = Route[any]
 
-// info returns the route's settings and description. The literal has no keys, so that the compiler reports a forgotten field.
+// info returns the route's settings and description. The struct literal omits the field names on purpose, so that the
+// compiler reports a forgotten field.
 func (rt *Route[R]) info() RouteInfo {
 	return RouteInfo{
 		rt.Method, rt.Path, rt.Role, rt.Operator, rt.Scope, rt.Limit, rt.Query, rt.Timeout, rt.Reserves, rt.Resend,
@@ -68,8 +75,9 @@ func newRouter() *httprouter.Router {
 	return r
 }
 
-// Register adds the routes of a subject to s, before s gets its first request. For each request, wrap returns the subject's own type of
-// request, which the handlers take. Register panics if a route has no endpoint, or if it is for providers and R is no IngressRequest.
+// Register adds the routes of a subject to s. Call it before s gets its first request. The function wrap converts each
+// request to the subject's own request type R, which the handlers take. Register panics if a route has no endpoint, or if a
+// route has Ingress set and R does not implement IngressRequest.
 func Register[R any](s *Server, wrap func(*Request) R, routes ...Route[R]) {
 	var zero R
 	_, servesProviders := any(zero).(IngressRequest)
@@ -126,20 +134,24 @@ func (s *Server) addRoute(rt RouteInfo, serve func(*exchange)) {
 // Routes returns the routes in the order in which they were registered.
 func (s *Server) Routes() []RouteInfo { return slices.Clone(s.routes) }
 
-// underIngress reports whether a path begins like that of a route for providers. The rest may be wrong.
+// underIngress reports whether a path begins with the fixed prefix of an Ingress route. It does not check the rest of the
+// path.
 func (s *Server) underIngress(path string) bool {
 	return slices.ContainsFunc(s.ingressPrefixes, func(prefix string) bool { return strings.HasPrefix(path, prefix) })
 }
 
-// maxSuggestedPathBytes bounds how much of a request its response repeats.
+// maxSuggestedPathBytes limits the length of a path that a 404 response suggests.
 const maxSuggestedPathBytes = 200
 
 func respondNotFound(w http.ResponseWriter, r *http.Request) {
-	x, hint := w.(*exchange), ""
+	x := w.(*exchange)
+	hint := ""
 	if meant, ok := strings.CutSuffix(r.URL.Path, "/"); ok && len(meant) <= maxSuggestedPathBytes {
 		switch handle, params, _ := x.s.router.Lookup(r.Method, meant); {
 		case handle == nil:
-		case x.s.underIngress(meant): // providers follow no redirect, and some sign the URL as they call it
+		case x.s.underIngress(meant):
+			// Serve a provider's webhook despite the trailing slash, instead of redirecting it. Providers follow no
+			// redirects, and some of them sign the exact URL that they call.
 			handle(w, r, params)
 			return
 		case strings.HasPrefix(meant, "/docs"):

@@ -42,13 +42,17 @@ const (
 	cancelGrace = time.Second
 )
 
-// Server takes the requests of one node to the routes that are registered with it.
+// Server passes the requests of one node to the routes that are registered with it.
+//
+// The function Register changes the fields routes, ingressPrefixes and router, but only before the first request. After that,
+// each field is either constant or safe for concurrent use, so the Server needs no mutex of its own. The field `node` is set
+// before the channel `opened` is closed.
 type Server struct {
 	cfg             Config
 	tokens          atomic.Pointer[tokens]
 	metrics         *metrics
 	routes          []RouteInfo
-	ingressPrefixes []string // the paths of the routes for providers, up to the first parameter
+	ingressPrefixes []string // the paths of the routes that receive webhooks, each cut off at its first parameter
 	unmatched       *RouteInfo
 	router          *httprouter.Router
 	forwarder       *http.Transport
@@ -67,19 +71,21 @@ type Server struct {
 	perLister   *limiter.Buckets[fsm.TenantID]
 	failedAuth  *failedAuth
 
-	connections      *semaphore.Weighted // of all listeners; nil is no limit
-	leaderWaits      *limiter.Shares     // of the requests that wait for a leader
+	connections      *semaphore.Weighted // slots for the connections of all listeners; nil means no limit
+	leaderWaits      *limiter.Shares     // slots for the requests that wait for a leader
 	providerForwards atomic.Int64        // the providers' requests that are being forwarded
 
-	anonymousBytes atomic.Int64          // of the bodies of clients that are not authenticated yet
-	tenantBytes    *limiter.Shares       // of the bodies of tenants' requests
-	resultMemory   *limiter.Memory       // of large responses
-	largeMemory    *limiter.Memory       // of large payloads
-	largeRequests  *limiter.Shares       // of the requests that have some of largeMemory, or wait for it
-	largeSenders   limiter.AddressPlaces // of those whose body is not read yet
-	stalledAfter   time.Duration         // tests shorten it
+	anonymousBytes atomic.Int64    // bytes in the bodies of clients that are not authenticated yet
+	tenantBytes    *limiter.Shares // bytes in the bodies of tenants' requests
+	resultMemory   *limiter.Memory // memory for large responses
+	largeMemory    *limiter.Memory // memory for large payloads
+	// largeRequests has one slot for each request that holds memory from largeMemory, or that waits for such memory.
+	largeRequests *limiter.Shares
+	largeSenders  limiter.AddressPlaces // slots, by client address, for the large bodies that are still being read
+	stalledAfter  time.Duration         // the constant stalledAfter, unless a test shortens it
 
-	// draining ends when draining starts, base when requests in flight are cancelled.
+	// The context `draining` ends when Drain is called. The context `base` is the parent of all requests' contexts, and the
+	// server ends it in order to cancel all requests.
 	draining      context.Context
 	startDraining context.CancelFunc
 	base          context.Context
@@ -108,13 +114,16 @@ func New(cfg Config) (*Server, error) {
 		leaderWaits: limiter.NewShares(maxLeaderWaits),
 		tenantBytes: limiter.NewShares(maxTenantBytes),
 	}
-	s.resultMemory, s.stalledAfter = limiter.NewMemory(s.resultLimit), stalledAfter
-	s.largeMemory, s.largeRequests = limiter.NewMemory(s.largeLimit), limiter.NewShares(maxLargeRequests)
+	s.resultMemory = limiter.NewMemory(s.resultLimit)
+	s.stalledAfter = stalledAfter
+	s.largeMemory = limiter.NewMemory(s.largeLimit)
+	s.largeRequests = limiter.NewShares(maxLargeRequests)
 	if cfg.MaxAllConnections > 0 {
 		s.connections = semaphore.NewWeighted(int64(cfg.MaxAllConnections))
 	}
 	s.SetTokens(cfg.AdminToken, cfg.OperatorToken)
-	cfg.AdminToken, cfg.OperatorToken = "", ""
+	cfg.AdminToken = ""
+	cfg.OperatorToken = ""
 	s.cfg = cfg
 	s.draining, s.startDraining = context.WithCancel(context.Background())
 	s.base, s.cancelBase = context.WithCancel(context.Background())
@@ -124,11 +133,13 @@ func New(cfg Config) (*Server, error) {
 	return s, nil
 }
 
-// Config returns the server's settings, without the tokens. They must not change while a request is served.
+// Config returns the server's settings, without the admin and operator tokens. The settings must not be changed while a
+// request is served.
 func (s *Server) Config() *Config { return &s.cfg }
 
-// Drain makes the server report that it is not ready, and ends claims that wait, so that clients use another node. All other requests
-// are still served, each as the last of its connection. Drain may be called several times, and before Serve ends.
+// Drain makes the server report that it is not ready, and ends the claims that are waiting for a lock, so that clients use
+// another node. All other requests are still served, but each connection is closed after its response. Drain may be called
+// several times, and while Serve is running.
 func (s *Server) Drain() { s.startDraining() }
 
 // Serve serves l until ctx ends. Then it accepts no more connections, gives the requests in flight a few seconds to finish, and returns.
@@ -163,12 +174,13 @@ func (s *Server) httpServer() *http.Server {
 		MaxHeaderBytes:               hardHeaderBytes,
 		DisableGeneralOptionsHandler: true,
 		BaseContext:                  func(net.Listener) context.Context { return s.base },
-		ConnContext:                  withSpare,
+		ConnContext:                  withOverflow,
 		ErrorLog:                     slog.NewLogLogger(s.cfg.Logger.Handler(), slog.LevelDebug),
 	}
 }
 
-// shutdown waits for the requests in flight, cancels the rest, waits for these, and closes the connections that are left.
+// shutdown waits up to drainGrace for the requests in flight to finish, and cancels those that are left. It then waits up to
+// cancelGrace, and closes the remaining connections.
 func (s *Server) shutdown(hs *http.Server) error {
 	for _, grace := range []time.Duration{drainGrace, cancelGrace} {
 		ctx, cancel := context.WithTimeout(context.Background(), grace)
@@ -195,16 +207,19 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h["Cache-Control"] = noStore
 	h["X-Content-Type-Options"] = noSniff
 	x.setRequestID(newRequestID())
-	if x.spare = onSpare(r.Context()); x.spare || s.draining.Err() != nil {
+	x.overflow = isOverflow(r.Context())
+	if x.overflow || s.draining.Err() != nil {
 		h["Connection"] = []string{"close"}
 	}
 	if len(r.TransferEncoding) > 0 {
-		// net/http ignores a Content-Length beside it. What follows on the connection could be a smuggled request, and is not read.
+		// net/http ignores a Content-Length if there is a Transfer-Encoding. The bytes that follow on the connection could
+		// be a smuggled request, so they must not be read.
 		h["Connection"] = []string{"close"}
 	}
 	if _, present := r.Header["Authorization"]; !present {
 		x.signedIn = s.cfg.SignedIn(r.Context())
-		x.redirects = x.redirects && x.signedIn == nil // a page cannot follow a redirect
+		// The pages of the Backoffice call the API within this process, so they cannot follow a redirect to another node.
+		x.redirects = x.redirects && x.signedIn == nil
 	}
 	s.metrics.inFlight.Inc()
 	defer x.finish()
@@ -219,8 +234,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.router.ServeHTTP(x, r)
 }
 
-// headerFault refuses a request whose first line and headers are larger than maxHeaderBytes. A forwarded request may have twice as many,
-// because the other node adds the URL that was called.
+// headerFault refuses a request whose first line and headers are larger than maxHeaderBytes. The limit is twice as high for
+// a request that another node has forwarded, because that node adds the original URL to the headers.
 func headerFault(r *http.Request) *problem.Problem {
 	size := len(r.Method) + len(r.RequestURI)
 	for name, values := range r.Header {
@@ -238,13 +253,13 @@ func headerFault(r *http.Request) *problem.Problem {
 	return nil
 }
 
-// pathFault refuses paths with escaped slashes, empty or dotted segments, or control characters. A proxy that checks paths could read
-// them differently than the router does.
+// pathFault returns a problem if the path has an escaped slash, a control character, or a segment that is empty, "." or
+// "..". A proxy that checks paths could interpret such a path differently than the router does.
 func pathFault(u *url.URL) *problem.Problem {
 	p := u.Path
 	plain := u.RawPath == "" && strings.HasPrefix(p, "/") && utf8.ValidString(p) && !strings.ContainsFunc(p, unicode.IsControl)
 	if plain {
-		// A trailing slash, which Clean drops, is harmless: respondNotFound gets such a path.
+		// Allow a trailing slash, which Clean drops. It is harmless, because such a path ends up in respondNotFound.
 		clean := path.Clean(p)
 		plain = p == clean || p == clean+"/"
 	}

@@ -6,11 +6,14 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// session says which session of the Backoffice makes a request. It is zero for a program.
+// session identifies the Backoffice session from which a request comes. It is zero if the request comes from an API client
+// and not from the Backoffice.
 type session struct {
-	id    string // that of the link, if the session began with one
-	maker string // the public id of the API key that made the link, or ""
-	// madeAtMs and endsAtMs are the dates of fsm.Session. Only a request that uses a link up has the end.
+	// id identifies the session. If a sign-in link began the session, id is the id of that link.
+	id    string
+	maker string // the public id of the API key that made the sign-in link, or ""
+	// madeAtMs is when the person signed in or the link was made, and endsAtMs is when the session will end. Both are Unix
+	// milliseconds, as in fsm.Session. endsAtMs is set only in the request that redeems a sign-in link.
 	madeAtMs, endsAtMs int64
 }
 
@@ -30,16 +33,18 @@ func (p *principal) tenantID() fsm.TenantID {
 	return p.tenant.ID
 }
 
-// Session returns the tenant, the id and the dates of the Backoffice's session that makes the request. Its ID is "" for a program.
+// Session describes the Backoffice session from which the request comes: its tenant, its id, and the times of its start and
+// end. The ID is "" if the request does not come from the Backoffice.
 func (c *Caller) Session() fsm.Session {
 	s := &c.principal.session
 	return fsm.Session{Tenant: c.TenantID(), ID: s.id, MadeAtMs: s.madeAtMs, EndsAtMs: s.endsAtMs}
 }
 
-// KeepsSessions reports whether the cluster can end a session before its time.
+// KeepsSessions reports whether the cluster's feature level lets it store sessions. Only then can the cluster end a session
+// before the session expires.
 func (c *Caller) KeepsSessions() bool { return c.node.Directory().HasLevel(fsm.Level5) }
 
-// admitSession makes a session that of the principal, unless it has ended.
+// admitSession sets the principal's session, or returns a problem if that session has ended.
 func (c *Caller) admitSession(s session) *problem.Problem {
 	by := &c.principal
 	if s.id != "" && c.node.Directory().SessionEnded(by.tenantID(), s.id, by.link != "", s.madeAtMs) {

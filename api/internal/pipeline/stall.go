@@ -10,11 +10,14 @@ type stallWatch struct {
 	after time.Duration
 	timer *time.Timer
 
-	mu   sync.Mutex // the connection must not be touched once the handler has gone on
+	// mu guards done, and is held while the timer cuts the connection. So the connection is never touched after stop has returned.
+	mu   sync.Mutex
 	done bool
 }
 
-// watchStall returns a watch that calls cut if wanted is true when the client has stalled. It begins with the first progress.
+// watchStall returns a watch that calls the function cut to end the connection of a stalled client. It does so only if the
+// function wanted reports that another request waits for memory. The watch starts with the first call of its method
+// progress.
 func (s *Server) watchStall(wanted func() bool, cut func()) *stallWatch {
 	w := &stallWatch{after: s.stalledAfter}
 	w.timer = time.AfterFunc(time.Hour, func() {

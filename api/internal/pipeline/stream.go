@@ -14,7 +14,8 @@ import (
 // stallTimeout is how long a stream may stall, in either direction, before the connection is cut.
 const stallTimeout = 30 * time.Second
 
-// ReadStream gives read the body of a route with Stream. It can do so once: after that, only the client can send the body again.
+// ReadStream passes the request body to the function `read`. It is for routes that have Stream set. The body is not
+// buffered, so it can be read only once. After that, ReadStream fails, and the client must send the request again.
 func (req *Request) ReadStream(read func(io.Reader) error) error {
 	if req.bodyRead {
 		return cluster.ErrUnavailable
@@ -22,7 +23,8 @@ func (req *Request) ReadStream(read func(io.Reader) error) error {
 	return errors.Join(read(&streamReader{req}), req.extendWrite(writeSlack))
 }
 
-// WriteStream waits until a leader is known, and returns a writer for a response of any length. w is that of a Raw endpoint.
+// WriteStream waits until a leader is known, and returns a writer for a response of any length. The parameter w must be the
+// writer that an endpoint made with [Raw] was called with.
 func (req *Request) WriteStream(w io.Writer) (io.Writer, error) {
 	req.clearReadDeadline()
 	if !req.awaitLeader(req.r.Context()) {
@@ -31,17 +33,22 @@ func (req *Request) WriteStream(w io.Writer) (io.Writer, error) {
 	return &streamWriter{req, w}, nil
 }
 
-// Linger keeps the connection of a Raw endpoint open for d. The context ends then, or when the client leaves or the server drains.
+// Linger keeps the connection of a [Raw] endpoint open for the duration d. The returned context ends after d. It ends
+// earlier if the client disconnects or the server begins to drain.
 func (req *Request) Linger(d time.Duration) (context.Context, context.CancelFunc, error) {
 	if err := req.extendWrite(d + writeSlack); err != nil {
 		return nil, nil, err
 	}
 	ctx, cancel := req.within(d)
 	stop := context.AfterFunc(req.s.draining, cancel)
-	return ctx, func() { stop(); cancel() }, nil
+	release := func() {
+		stop()
+		cancel()
+	}
+	return ctx, release, nil
 }
 
-// streamWriter gives each part of a response its own deadline.
+// streamWriter writes a response of any length. Each Write gets its own deadline.
 type streamWriter struct {
 	req *Request
 	to  io.Writer
@@ -54,14 +61,14 @@ func (w *streamWriter) Write(b []byte) (int, error) {
 	return w.to.Write(b)
 }
 
-// streamReader reads a body of any length. Each part has its own deadline.
+// streamReader reads a request body of any length. Each Read gets its own deadline.
 type streamReader struct{ req *Request }
 
 func (r *streamReader) Read(b []byte) (int, error) {
 	c := &r.req.conn
 	if !r.req.bodyRead {
 		r.req.bodyRead = true
-		// A restore may take any time.
+		// Remove the deadline for the response. A streamed body is a backup, and restoring it may take any amount of time.
 		if err := supported(c.SetWriteDeadline(time.Time{})); err != nil {
 			return 0, err
 		}
@@ -81,7 +88,7 @@ func (req *Request) extendWrite(d time.Duration) error {
 	return supported(req.conn.SetWriteDeadline(time.Now().Add(d)))
 }
 
-// supported ignores that the ResponseWriter of a test has no deadlines.
+// supported returns err, unless err says that the ResponseWriter has no deadlines, as in a test.
 func supported(err error) error {
 	if errors.Is(err, http.ErrNotSupported) {
 		return nil
@@ -89,8 +96,10 @@ func supported(err error) error {
 	return err
 }
 
-// passedStream is a stream on its way through a follower. http.Transport may still read it after it has returned a response,
-// but the client's body must not be read once the handler has gone on.
+// passedStream is a client's request body that a follower streams to the leader. The body must not be read after the round
+// trip to the leader, but http.Transport may still try to read it after it has returned a response. So the handler closes
+// the passedStream, which makes later reads fail. The mutex mu guards the field `from`, and is held during each Read, so
+// that Close waits for a running Read.
 type passedStream struct {
 	mu   sync.Mutex
 	from *streamReader // nil when closed
@@ -105,7 +114,7 @@ func (b *passedStream) Read(p []byte) (int, error) {
 	return b.from.Read(p)
 }
 
-// Close waits for a running Read, at most stallTimeout.
+// Close waits for a running Read to return, which takes at most stallTimeout.
 func (b *passedStream) Close() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -113,10 +122,13 @@ func (b *passedStream) Close() error {
 	return nil
 }
 
-// streamBody gives a forwarded request the client's body as it arrives. done must follow the round trip.
+// streamBody sets the body of the forwarded request req, so that the client's body is passed on as it arrives. The caller
+// must call the returned function after the round trip.
 func (x *exchange) streamBody(req *http.Request) (done func()) {
 	body := &passedStream{from: &streamReader{&x.Request}}
-	req.Body, req.GetBody, req.ContentLength = body, nil, x.r.ContentLength
+	req.Body = body
+	req.GetBody = nil
+	req.ContentLength = x.r.ContentLength
 	return func() {
 		body.Close()
 		_ = x.extendWrite(writeSlack) // fails only if the client is gone

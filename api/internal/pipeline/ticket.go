@@ -17,16 +17,20 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// A ticket authenticates one request, once, at one node. It stands in for the Authorization header, which clients drop when a
-// redirect leads to another host or port. It names the client, and its MAC under that node's ticket key covers the whole
-// request. A node that forwards a request proves by a ticket that it is a node.
+// A ticket authenticates one request, once, at one node. It replaces the Authorization header, which clients drop when a redirect
+// leads to another host or port. The ticket names the client. It also has a MAC of the whole request. Each node has its own key
+// for these MACs, its ticket key, and a ticket is made with the key of the node that is to accept the request. A node that
+// forwards a request also uses a ticket, to prove that it is a node.
 //
-//	version 1 | issued 8, Unix ms of the cluster clock | nonce 8 | role 1 | tenant 4 | link 1 | scopes 4 |
-//	length of key id 1 | key id | HMAC-SHA-256 32
+// These are the fields of a ticket, each followed by its size in bytes:
 //
-// Version 2 is for a session of the Backoffice, from feature level 5 on. Before the MAC it has:
+//	version 1 | issuedMs 8 | nonce 8 | role 1 | tenant 4 | link 1 | scopes 4 |
+//	length of keyID 1 | keyID | HMAC-SHA-256 32
 //
-//	made 8 | ends 8 | length of session id 1 | session id | id of the link's maker
+// issuedMs is in Unix milliseconds of the cluster clock. From feature level 5 on, a request from a session of the Backoffice gets
+// a ticket of version 2. That version inserts the fields of the type `session` before the MAC:
+//
+//	madeAtMs 8 | endsAtMs 8 | length of id 1 | id | maker
 const (
 	ticketVersion        = 1
 	sessionTicketVersion = 2
@@ -47,8 +51,9 @@ type ticket struct {
 	nonce    uint64
 	role     Role
 	tenant   fsm.TenantID
-	keyID    string // public id of the API key, or of the link; "" for the admin
-	// link says that the client is a person who signed in by a link, which allows scopes.
+	keyID    string // public id of the API key, or of the sign-in link; "" for the admin
+	// link is true if the client is a person who signed in with a sign-in link. The field `scopes` then holds the scopes
+	// that this link allows.
 	link    bool
 	scopes  fsm.Scopes
 	session session
@@ -60,10 +65,13 @@ func newTicket(by *principal, now time.Time) ticket {
 	rand.Read(nonce[:]) // never fails
 	t := ticket{issuedMs: now.UnixMilli(), nonce: binary.BigEndian.Uint64(nonce[:]), role: by.role}
 	if by.role == RoleTenant {
-		t.tenant, t.keyID, t.scopes = by.tenant.ID, by.key.PublicID, by.key.Scopes
+		t.tenant = by.tenant.ID
+		t.keyID = by.key.PublicID
+		t.scopes = by.key.Scopes
 	}
 	if by.link != "" {
-		t.link, t.keyID = true, by.link
+		t.link = true
+		t.keyID = by.link
 	}
 	return t
 }
@@ -72,13 +80,13 @@ func newTicket(by *principal, now time.Time) ticket {
 type ticketUse struct {
 	node         string // id of the node that accepts it
 	method, path string
-	query        string // without the ticket, in the spelling of splitTicket
+	query        string // without the ticket, and escaped as by splitTicket
 	headerKey    string // the Idempotency-Key header as it was sent, because it may name the record
 	forwardID    string // the request id of the node that forwards the request; "" if the client sends it
 	bodyHash     [sha256.Size]byte
 }
 
-// seal returns the ticket as text, under the accepting node's key.
+// seal returns the ticket as text, with its MAC. key is the ticket key of the node that is to accept the ticket.
 func (t ticket) seal(key []byte, use ticketUse) string {
 	b := make([]byte, 0, ticketHead+len(t.keyID)+sha256.Size)
 	b = append(b, ticketVersion)
@@ -98,12 +106,14 @@ func (t ticket) seal(key []byte, use ticketUse) string {
 		b[0] = sessionTicketVersion
 		b = binary.BigEndian.AppendUint64(b, uint64(s.madeAtMs))
 		b = binary.BigEndian.AppendUint64(b, uint64(s.endsAtMs))
-		b = append(append(b, byte(len(s.id))), s.id+s.maker...)
+		b = append(b, byte(len(s.id)))
+		b = append(b, s.id+s.maker...)
 	}
 	return ticketText.EncodeToString(append(b, ticketMAC(key, b, use)...))
 }
 
-// openTicket returns the ticket in text if it was made for that use. usedTickets checks whether it is still valid.
+// openTicket decodes a ticket, and reports whether it was made for the request that the parameter `use` describes. It does
+// not check whether the ticket has expired or was used before: usedTickets does that.
 func openTicket(text string, key []byte, use ticketUse) (ticket, bool) {
 	if len(text) > maxTicketBytes || strings.ContainsAny(text, "\r\n") || len(key) == 0 { // base64 would skip line ends
 		return ticket{}, false
@@ -112,7 +122,8 @@ func openTicket(text string, key []byte, use ticketUse) (ticket, bool) {
 	if err != nil || len(b) < ticketHead+sha256.Size {
 		return ticket{}, false
 	}
-	head, mac := b[:len(b)-sha256.Size], b[len(b)-sha256.Size:]
+	head := b[:len(b)-sha256.Size]
+	mac := b[len(b)-sha256.Size:]
 	if !hmac.Equal(mac, ticketMAC(key, head, use)) {
 		return ticket{}, false
 	}
@@ -121,8 +132,14 @@ func openTicket(text string, key []byte, use ticketUse) (ticket, bool) {
 	switch rest := head[min(keyEnd, len(head)):]; {
 	case b[0] == ticketVersion && keyEnd == len(head):
 	case b[0] == sessionTicketVersion && len(rest) >= sessionHead && len(rest) >= sessionHead+int(rest[sessionHead-1]):
-		ids, idBytes := string(rest[sessionHead:]), rest[sessionHead-1]
-		s = session{ids[:idBytes], ids[idBytes:], int64(binary.BigEndian.Uint64(rest)), int64(binary.BigEndian.Uint64(rest[8:]))}
+		ids := string(rest[sessionHead:])
+		idBytes := rest[sessionHead-1]
+		s = session{
+			id:       ids[:idBytes],
+			maker:    ids[idBytes:],
+			madeAtMs: int64(binary.BigEndian.Uint64(rest)),
+			endsAtMs: int64(binary.BigEndian.Uint64(rest[8:])),
+		}
 	default:
 		return ticket{}, false
 	}
@@ -138,8 +155,8 @@ func openTicket(text string, key []byte, use ticketUse) (ticket, bool) {
 	}, true
 }
 
-// ticketMAC covers the ticket's own fields and the request. The length precedes every part, so that no two requests have the
-// same bytes.
+// ticketMAC computes the MAC over the ticket's own fields and the request. Each part is preceded by its length, so that two
+// different requests never give the same input to the MAC.
 func ticketMAC(key, head []byte, use ticketUse) []byte {
 	mac := hmac.New(sha256.New, key)
 	var size [4]byte
@@ -154,8 +171,8 @@ func ticketMAC(key, head []byte, use ticketUse) []byte {
 	return mac.Sum(nil)
 }
 
-// identifyByTicket makes the client for which another node vouches the principal. The ticket covers the body, so the body is
-// read here.
+// identifyByTicket sets the principal (the authenticated client) from the ticket in the URL, if there is one. It reads the
+// body, because the ticket's MAC covers the body.
 func (x *exchange) identifyByTicket() (ticketed bool, p *problem.Problem) {
 	query, text, p := splitTicket(x.r.URL.RawQuery)
 	if text == "" || p != nil {
@@ -167,8 +184,8 @@ func (x *exchange) identifyByTicket() (ticketed bool, p *problem.Problem) {
 	return true, x.admitTicket(text, query)
 }
 
-// admitTicket makes the client that the ticket names the principal. A ticket that does not fit is not a bad credential: the
-// client has shown another node a good one.
+// admitTicket sets the principal to the client that the ticket names. An invalid ticket is not counted as a failed
+// authentication, because a client gets a ticket only after it has shown valid credentials to another node.
 func (x *exchange) admitTicket(text, query string) *problem.Problem {
 	use := x.message().ticketUse(x.node.ID(), query)
 	use.forwardID = x.forwardID()
@@ -177,11 +194,12 @@ func (x *exchange) admitTicket(text, query string) *problem.Problem {
 		return problem.RedirectExpired.New(redirectAdvice)
 	}
 	now, known := x.node.Clock()
-	if !known { // until it hears from a leader
+	if !known { // a node learns the cluster clock from a leader
 		if p := x.AskLeader(x.r.Context()); p != nil {
 			return p
 		}
-		if now, known = x.node.Clock(); !known {
+		now, known = x.node.Clock()
+		if !known {
 			return problem.WithoutLeader()
 		}
 	}
@@ -190,7 +208,8 @@ func (x *exchange) admitTicket(text, query string) *problem.Problem {
 	}
 	x.ticket = t
 	if use.forwardID != "" {
-		x.forwarded, x.forwardedFor = true, x.r.Header.Get(clientAddressHeader)
+		x.forwarded = true
+		x.forwardedFor = x.r.Header.Get(clientAddressHeader)
 		x.setRequestID(use.forwardID)
 	}
 	if p := x.admitHolder(&t); p != nil {
@@ -204,10 +223,13 @@ func (rt *Route[R]) admits(r Role) bool {
 	if r == RoleOperator {
 		return rt.Operator
 	}
-	return r == rt.Role || rt.Role == RoleClient && r != RoleProvider
+	if rt.Role == RoleClient {
+		return r != RoleProvider
+	}
+	return r == rt.Role
 }
 
-// admitHolder makes the API key, the link or the role of a ticket the principal.
+// admitHolder sets the principal from what the ticket names: an API key, a sign-in link, or only a role.
 func (x *exchange) admitHolder(t *ticket) *problem.Problem {
 	switch {
 	case t.role == RoleTenant && t.link:
@@ -224,8 +246,8 @@ func (x *exchange) admitHolder(t *ticket) *problem.Problem {
 	return x.admitNamed(t.tenant, t.keyID)
 }
 
-// admitNamed makes the tenant of the API key with that public id the principal. A node that has just started may not know the
-// key yet.
+// admitNamed looks up an API key by its public id, and makes the key's tenant the principal. A node that has just started
+// may not know the key yet, so it asks the leader before it refuses.
 func (x *exchange) admitNamed(tenant fsm.TenantID, keyID string) *problem.Problem {
 	key := KeyNamed(x.node.Directory(), tenant, keyID)
 	if key == nil && !x.node.IsLeader() {
@@ -240,7 +262,7 @@ func (x *exchange) admitNamed(tenant fsm.TenantID, keyID string) *problem.Proble
 	return x.admit(x.node.Directory(), key)
 }
 
-// message is what a ticket covers of an HTTP request.
+// message has the parts of an HTTP request that a ticket covers.
 type message struct {
 	method    string
 	url       *url.URL
@@ -252,23 +274,33 @@ func (req *Request) message() message {
 	return message{req.r.Method, req.r.URL, strings.Join(req.r.Header[idempotencyKeyHeader], "\n"), req.body}
 }
 
-// ticketUse is the use of a ticket for this message at the node with that id.
+// ticketUse describes this message as the request that a ticket is good for, at the node nodeID.
 func (m message) ticketUse(nodeID, query string) ticketUse {
-	return ticketUse{node: nodeID, method: m.method, path: m.url.Path, query: query, headerKey: m.headerKey, bodyHash: sha256.Sum256(m.body)}
+	return ticketUse{
+		node:      nodeID,
+		method:    m.method,
+		path:      m.url.Path,
+		query:     query,
+		headerKey: m.headerKey,
+		bodyHash:  sha256.Sum256(m.body),
+	}
 }
 
-// maxUsedTickets bounds how many used tickets a node remembers, in less than 64 MB. It remembers each for at most twice
-// ticketLife, so this is enough for 50,000 requests per second.
+// maxUsedTickets limits how many used tickets a node remembers. That many take less than 64 MB. A node remembers each ticket
+// for at most twice ticketLife, so this is enough for 50,000 requests per second.
 const maxUsedTickets = 1 << 20
 
-// ticketTravel is how much older a ticket may be than the process that accepts it. It allows for the network and for the
-// difference of the clocks. A ticket that was used that shortly before a restart could be used again, so it is less than most
+// A process refuses tickets that were issued before it started, because it cannot know whether they were used. To allow for
+// network delay and clock skew, it still accepts a ticket that was issued up to ticketAgeSlack before its start. The
+// previous process may already have accepted such a ticket. To make that unlikely, ticketAgeSlack is shorter than most
 // restarts take.
-const ticketTravel = 250 * time.Millisecond
+const ticketAgeSlack = 250 * time.Millisecond
 
 // usedTickets remembers the tickets that this node has accepted until they expire, so that it accepts none twice.
+//
+// mu guards nonces and count. count is the number of all nonces, and is at most maxUsedTickets.
 type usedTickets struct {
-	began time.Time // tickets that were used before are unknown
+	began time.Time // when the process started; it does not know the tickets that were used before
 
 	mu sync.Mutex
 	// nonces are grouped by the period in which their tickets were issued.
@@ -287,11 +319,14 @@ func init() {
 	}
 }
 
-// use accepts a ticket that is not older than ticketLife nor than this process, and was not used. now is the time of the
-// cluster clock, which two nodes know with a difference of about one response.
+// use marks a ticket as used. It refuses a ticket that was used before, or is older than ticketLife or than this process.
+//
+// The parameter `now` is this node's reading of the cluster clock, whereas the ticket has the reading of the node that
+// issued it. The clocks of two nodes differ by about the time that one response takes to travel between nodes.
 func (u *usedTickets) use(t ticket, now time.Time) *problem.Problem {
 	issued := time.UnixMilli(t.issuedMs)
-	if now.Sub(issued).Abs() > ticketLife || issued.Before(now.Add(-time.Since(u.began)-ticketTravel)) {
+	expired := now.Sub(issued).Abs() > ticketLife
+	if expired || issued.Before(now.Add(-time.Since(u.began)-ticketAgeSlack)) {
 		return problem.RedirectExpired.New(redirectAdvice)
 	}
 	u.mu.Lock()
@@ -333,7 +368,7 @@ func (u *usedTickets) forgetExpired(now time.Time) {
 	}
 }
 
-// period numbers the spans of ticketLife since 1970.
+// period returns how many whole spans of ticketLife have passed between 1970 and issuedMs.
 func period(issuedMs int64) int64 { return issuedMs / ticketLife.Milliseconds() }
 
 // redirectAdvice tells a client what to do if the address of a redirect is not valid any more.

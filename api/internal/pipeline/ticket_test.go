@@ -51,7 +51,7 @@ func TestTicketIsGivenBack(t *testing.T) {
 	apitest.WantProblem(t, apitest.Call(t, p.LeaderAPI, "POST", location, body), problem.Busy)
 	apitest.WantProblem(t, apitest.Call(t, p.LeaderAPI, "POST", location, body), problem.Busy)
 	if w := apitest.Call(t, p.LeaderAPI, "POST", location, body); w.Code != 200 {
-		t.Errorf("%d %s", w.Code, w.Body)
+		t.Errorf("retry with the same ticket: got %d %s, want 200", w.Code, w.Body)
 	}
 	apitest.WantProblem(t, apitest.Call(t, p.LeaderAPI, "POST", location, body), problem.RedirectExpired)
 }
@@ -91,7 +91,7 @@ func TestBodiesWithTicketsAreBounded(t *testing.T) {
 	apitest.WantProblem(t, apitest.Call(t, p.LeaderAPI, "POST", location, body), problem.Busy)
 	counted.Add(-1)
 	if w := apitest.Call(t, p.LeaderAPI, "POST", location, body); w.Code != 200 {
-		t.Errorf("%d %s", w.Code, w.Body)
+		t.Errorf("body that just fits: got %d %s, want 200", w.Code, w.Body)
 	}
 	if got := counted.Load(); got != pipeline.MaxAnonymousBytes-int64(len(body)) {
 		t.Errorf("%d bytes are still counted", got)
