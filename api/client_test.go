@@ -82,7 +82,7 @@ func useRecords(t *testing.T, c *goclient.Client) {
 	}
 	batch := apitest.Must[types.ClaimBatchResult](t)(c.ClaimRecords(ctx, []types.Claim{{Scope: "s", Key: "k"}, {Scope: "s", Key: "l"}}))
 	if !batch.Results[0].Cached || !batch.Results[1].Locked {
-		t.Errorf("got %+v", batch)
+		t.Errorf("ClaimRecords = %+v, want a saved result and then a lock", batch)
 	}
 	apitest.Must[types.Done](t)(c.ReleaseLock(ctx, types.HeldLock{Scope: "s", Key: "l", Token: batch.Results[1].Token}))
 	useBatch(t, c)
@@ -100,8 +100,17 @@ func useBatch(t *testing.T, c *goclient.Client) {
 	got := apitest.Must[types.BatchResults](t)(c.Batch(t.Context(), types.Batch{Operations: []types.Operation{
 		{Renew: held}, {Save: &types.Completion{Scope: "s", Key: "batched", Token: token, Body: []byte(body)}}, claim, {},
 	}})).Results
-	if got[0].Renewed == nil || got[1].Saved == nil || string(got[2].Claim.Record.Body) != body || got[3].Problem == nil {
-		t.Errorf("got %+v", got)
+	if got[0].Renewed == nil {
+		t.Errorf("result of the renewal = %+v, want Renewed", got[0])
+	}
+	if got[1].Saved == nil {
+		t.Errorf("result of the save = %+v, want Saved", got[1])
+	}
+	if replayed := string(got[2].Claim.Record.Body); replayed != body {
+		t.Errorf("replayed body = %s, want %s", replayed, body)
+	}
+	if got[3].Problem == nil {
+		t.Errorf("result of the empty operation = %+v, want a problem", got[3])
 	}
 }
 
@@ -111,13 +120,13 @@ func useRecordsOfOthers(t *testing.T, c *goclient.Client) {
 	ctx := t.Context()
 	apitest.Must[types.Completed](t)(c.CompleteRecord(ctx, types.Completion{Scope: "s", Key: "other", Body: []byte("1")}))
 	if found := apitest.Must[types.RecordState](t)(c.Record(ctx, types.RecordQuery{Scope: "s", Key: "other"})); !found.Cached {
-		t.Errorf("got %+v", found)
+		t.Errorf("Record = %+v, want a saved result", found)
 	}
 	if page := apitest.Must[types.LockList](t)(c.CompletedRecords(ctx, types.LockQuery{Prefix: "oth"})); len(page.Completed) != 1 {
-		t.Errorf("got %+v", page)
+		t.Errorf("CompletedRecords = %+v, want one record", page)
 	}
 	if page := apitest.Must[types.ScopeList](t)(c.Scopes(ctx, types.ScopeQuery{})); len(page.Scopes) != 1 || page.Scopes[0].Name != "s" {
-		t.Errorf("got %+v", page)
+		t.Errorf("Scopes = %+v, want only the scope s", page)
 	}
 	apitest.Must[types.Deleted](t)(c.DeleteRecord(ctx, types.RecordName{Scope: "s", Key: "other"}))
 	apitest.Must[types.LockList](t)(c.Locks(ctx, types.LockQuery{}))

@@ -28,9 +28,11 @@ import (
 type FollowerMode string
 
 const (
-	// FollowersRedirect sends the client to the leader by 307, with a ticket. The admin's requests are forwarded.
+	// FollowersRedirect redirects the client to the leader with status 307. The new URL carries a ticket, which is a
+	// short-lived signed value that replaces the Authorization header. The admin's requests are forwarded instead.
 	FollowersRedirect FollowerMode = "redirect"
-	// FollowersForward forwards the request, for clients behind a load balancer that follow no redirect.
+	// FollowersForward forwards the request to the leader. This mode is for clients that are behind a load balancer and do
+	// not follow redirects.
 	FollowersForward FollowerMode = "forward"
 )
 
@@ -54,34 +56,38 @@ const MinAdminTokenBytes = 16
 type Config struct {
 	Logger   *slog.Logger          // default slog.Default()
 	Metrics  prometheus.Registerer // default: a new registry
-	Gatherer prometheus.Gatherer   // of the metrics at /metrics; default: Metrics, if it can gather
+	Gatherer prometheus.Gatherer   // serves /metrics; default: Metrics, if that is also a Gatherer
 
-	// Memory measures the process. While little is left, fewer large bodies are read at once. nil sets no such limit.
+	// Memory reports the memory use of the process. While little memory is free, fewer large bodies are read at once. nil
+	// sets no such limit.
 	Memory func() cluster.Memory
 
 	// AdminToken allows clients to use the admin API. It has at least MinAdminTokenBytes. "" turns the admin API off.
 	AdminToken string
-	// OperatorToken allows clients to read the state of the nodes and the warnings. It has the form of AdminToken, and needs one.
-	// Server.SetTokens replaces both tokens.
+	// OperatorToken allows clients to read the state of the nodes and the warnings. It has the same form as AdminToken, and
+	// requires an AdminToken. Server.SetTokens replaces both tokens.
 	OperatorToken string
 
 	MaxRecordBodyBytes int           // size of the largest saved result, at most fsm.MaxBodyBytes; a plan may allow less
 	MaxRecordTTL       time.Duration // largest ttlSeconds, at most fsm.MaxTTLMs
-	DefaultTTL         time.Duration // of a record without ttlSeconds, at most MaxRecordTTL
-	DefaultLease       time.Duration // of a lock without lockMs, within the limits of package fsm
+	DefaultTTL         time.Duration // TTL of a record without ttlSeconds, at most MaxRecordTTL
+	DefaultLease       time.Duration // lease of a lock without lockMs, within the limits of package fsm
 
-	Followers      FollowerMode  // default FollowersRedirect, or FollowersForward with a PublicURL
-	RequestTimeout time.Duration // for the work on a request; a claim's waitMs comes on top
+	// Followers defaults to FollowersForward if PublicURL is set, and to FollowersRedirect otherwise.
+	Followers      FollowerMode
+	RequestTimeout time.Duration // time limit for handling a request; a claim's waitMs is added to it
 	LeaderWait     time.Duration // how long a request waits for a leader
-	MaxConnections int           // at a time; one address can have three quarters of them
-	// MaxAllConnections limits HTTP and the lock listener together, as the open files do; 0 is no limit.
+	MaxConnections int           // limit of open connections; one address may use three quarters of it
+	// MaxAllConnections limits the connections of HTTP and the Redis-compatible endpoint together, because they share the
+	// limit of open files. 0 means no limit.
 	MaxAllConnections int
 
-	// FailedAuthPerSecond is how many requests with refused credentials an address may send, and five times as many at once.
-	// Then it gets 429 for all credentials that this node does not know. NoLimit turns the limit off.
+	// FailedAuthPerSecond is how many requests with refused credentials an address may send per second. A burst may have
+	// five times as many. Once an address exceeds the limit, its requests get 429, unless this node can tell from its own
+	// state that their credentials are valid. NoLimit turns the limit off.
 	FailedAuthPerSecond int
-	// RequestsPerAddress is how many requests per second an address may send to the API, and twice as many at once. 0 means
-	// no limit.
+	// RequestsPerAddress is how many requests per second an address may send to the API. A burst may have twice as many. 0
+	// means no limit.
 	RequestsPerAddress int
 
 	// TLS has a certificate, or GetCertificate, which is called for each handshake. The server requires at least TLS 1.2.
@@ -91,7 +97,7 @@ type Config struct {
 	// by several goroutines at a time. nil means the CAs of the system.
 	ForwardRoots func() *x509.CertPool
 
-	// Vault encrypts the secrets of sources, and payloads. Without it, neither can be stored.
+	// Vault encrypts the secrets of sources and the payloads of events. Without a Vault, neither can be stored.
 	Vault *envelope.Vault
 	// CheckCallback returns an error if the node must not deliver to a callback URL. nil allows all valid URLs. It may be
 	// called by several goroutines at a time.
@@ -99,18 +105,21 @@ type Config struct {
 	// DialProvider opens the connections on which providers' certificates are fetched. nil connects directly.
 	DialProvider delivery.DialFunc
 
-	// Destination returns what this node knows about a source's destination while it leads. It may be called by several
-	// goroutines at a time.
+	// Destination returns the delivery state of a source's destination, which this node knows only while it is the leader.
+	// It may be called by several goroutines at a time.
 	Destination func(*fsm.Source) delivery.DestinationState
-	// Resume ends the pause of a destination while this node leads. It may be called by several goroutines at a time.
+	// Resume ends the pause in the deliveries to a failing destination. It has an effect only while this node is the leader.
+	// It may be called by several goroutines at a time.
 	Resume func(fsm.SourceID)
 
-	// PublicURL is the address that people and providers use: a scheme and a host. nil means that of each request.
+	// PublicURL is the address that people and providers use: a scheme and a host. With nil, each request's own address is
+	// used.
 	PublicURL *url.URL
-	// RedirectIfUnreachable makes a follower that forwards redirect while it cannot connect to the leader. It is set if
-	// forwarding is only the default of a PublicURL.
+	// RedirectIfUnreachable matters in the mode FollowersForward. While a follower cannot connect to the leader, it then
+	// redirects requests instead of forwarding them. New sets the field if there is a PublicURL and Followers is empty.
 	RedirectIfUnreachable bool
-	// TrustedProxies are the addresses whose X-Forwarded-For names the client, for the audit log and the limits per address.
+	// TrustedProxies are the addresses of proxies whose X-Forwarded-For header is believed. The client address from that
+	// header is then used in the audit log, and for the limits per address.
 	TrustedProxies []netip.Prefix
 	// SessionIdle is how long a session of the Backoffice lasts after the last click.
 	SessionIdle time.Duration
@@ -118,7 +127,8 @@ type Config struct {
 	NoBackoffice bool
 
 	Version string // shown by /v1/admin/status
-	// Supervisor is the program that runs this node. It decides the advice for a node that is down, and is systemd by default.
+	// Supervisor is the program that runs this node, by default systemd. A warning about a node that is down gives advice
+	// that suits this program.
 	Supervisor supervisor.Kind
 }
 
@@ -129,7 +139,8 @@ func (c Config) withDefaults() Config {
 	c.DefaultTTL = cmp.Or(c.DefaultTTL, min(DefaultTTL, c.MaxRecordTTL))
 	c.DefaultLease = cmp.Or(c.DefaultLease, DefaultLease)
 	if c.Followers == "" && c.PublicURL != nil {
-		c.Followers, c.RedirectIfUnreachable = FollowersForward, true
+		c.Followers = FollowersForward
+		c.RedirectIfUnreachable = true
 	}
 	c.Followers = cmp.Or(c.Followers, FollowersRedirect)
 	c.RequestTimeout = cmp.Or(c.RequestTimeout, DefaultRequestTimeout)
@@ -186,7 +197,7 @@ func (c Config) validate() error {
 	return errors.Join(errs...)
 }
 
-// NoLimit is a rate without a limit where 0 means the default.
+// NoLimit turns off a rate limit in Config. It is needed for fields in which 0 means the default.
 const NoLimit = -1
 
 // maxRate bounds a rate that is configured, in requests per second.
@@ -217,9 +228,20 @@ func (c Config) ofPipeline() pipeline.Config {
 }
 
 func (c Config) ofRecords() recordapi.Config {
-	return recordapi.Config{MaxBodyBytes: c.MaxRecordBodyBytes, MaxTTL: c.MaxRecordTTL, DefaultTTL: c.DefaultTTL, DefaultLease: c.DefaultLease}
+	return recordapi.Config{
+		MaxBodyBytes: c.MaxRecordBodyBytes,
+		MaxTTL:       c.MaxRecordTTL,
+		DefaultTTL:   c.DefaultTTL,
+		DefaultLease: c.DefaultLease,
+	}
 }
 
 func (c Config) ofGateway() gatewayapi.Config {
-	return gatewayapi.Config{Vault: c.Vault, CheckCallback: c.CheckCallback, DialProvider: c.DialProvider, Destination: c.Destination, Resume: c.Resume}
+	return gatewayapi.Config{
+		Vault:         c.Vault,
+		CheckCallback: c.CheckCallback,
+		DialProvider:  c.DialProvider,
+		Destination:   c.Destination,
+		Resume:        c.Resume,
+	}
 }

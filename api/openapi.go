@@ -15,13 +15,14 @@ import (
 //go:embed openapi.json
 var openAPI []byte
 
-// openAPICaching lets clients keep the description: it changes with a release.
+// openAPICaching lets clients cache the description, which changes only with a release.
 var openAPICaching = []string{"public, max-age=3600"}
 
-// showOpenAPI writes the description itself, so that no request needs a copy.
+// showOpenAPI writes the description directly to w, so that no request needs a copy of it.
 func showOpenAPI(w http.ResponseWriter, _ *pipeline.Request) error {
 	h := w.Header()
-	h["Cache-Control"], h["Content-Type"] = openAPICaching, []string{"application/json"}
+	h["Cache-Control"] = openAPICaching
+	h["Content-Type"] = []string{"application/json"}
 	h["Content-Length"] = []string{strconv.Itoa(len(openAPI))}
 	_, err := w.Write(openAPI)
 	return err

@@ -7,13 +7,16 @@ import (
 	"github.com/syllecta/syllecta/api/internal/pipeline"
 )
 
-// pageRoutes are where the Backoffice serves pages. Its own tables say which there are.
+// pageRoutes returns the routes that lead to the Backoffice, which is the web interface. The individual pages are listed in
+// the route tables of package backoffice.
 func pageRoutes(b *backoffice.Backoffice) (all []pipeline.Route[*pipeline.Request]) {
-	for _, at := range [][2]string{
+	for _, at := range []struct{ method, path string }{
 		{"GET", "/"}, {"GET", "/docs"}, {"GET", "/docs/concepts"}, {"GET", "/docs/admin"}, {"GET", "/docs/errors"},
 		{"GET", "/backoffice"}, {"GET", "/backoffice/*page"}, {"POST", "/backoffice/*page"},
 	} {
-		all = append(all, pipeline.Route[*pipeline.Request]{Method: at[0], Path: at[1], Role: pipeline.RolePublic, Internal: true, Endpoint: pipeline.Page(b)})
+		all = append(all, pipeline.Route[*pipeline.Request]{
+			Method: at.method, Path: at.path, Role: pipeline.RolePublic, Internal: true, Endpoint: pipeline.Page(b),
+		})
 	}
 	return all
 }

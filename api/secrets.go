@@ -7,11 +7,11 @@ import (
 	"github.com/syllecta/syllecta/api/internal/gatewayapi"
 )
 
-// NewAPIKey returns a random API key, and its last characters as a hint for people. It panics if random fails, which
-// crypto/rand.Reader never does.
+// NewAPIKey returns a random API key, and the key's last characters as a hint by which people can recognise it. It panics if
+// reading from `random` fails, which never happens with crypto/rand.Reader.
 func NewAPIKey(random io.Reader) (secret, hint string) { return apikey.New(random) }
 
-// HashKey returns what the cluster stores of an API key: its HMAC-SHA-256 with the cluster's secret.
+// HashKey returns the hash that the cluster stores instead of an API key: the key's HMAC-SHA-256 under the cluster's secret.
 func HashKey(secretKey [32]byte, apiKey string) [32]byte { return apikey.Hash(secretKey, apiKey) }
 
 // NewSigningSecret returns a secret in the form of Standard Webhooks.

@@ -59,7 +59,11 @@ func New(cfg Config) (*Server, error) {
 	}
 	s.tenants = tenantapi.New(pages)
 	s.admin = &adminapi.API{
-		Tenants: s.tenants, Gateway: s.gateway, Version: cfg.Version, Forwards: cfg.Followers == FollowersForward, Supervisor: cfg.Supervisor,
+		Tenants:    s.tenants,
+		Gateway:    s.gateway,
+		Version:    cfg.Version,
+		Forwards:   cfg.Followers == FollowersForward,
+		Supervisor: cfg.Supervisor,
 	}
 
 	pipeline.Register(p, s.records.Wrap, s.records.Routes()...)
@@ -89,11 +93,11 @@ func (s *Server) Attach(n *cluster.Node) {
 	s.gateway.Attach(n)
 	s.tenants.Attach(n)
 	s.admin.Attach(n)
-	s.pipeline.Attach(n) // last, because it lets requests through to the subjects
+	s.pipeline.Attach(n) // last, because from then on requests reach the four APIs above
 	n.ReportFacts(s.facts)
 }
 
-// facts returns what the other nodes learn about this node's API.
+// facts returns the information about this node's API that the node sends to its peers.
 func (s *Server) facts() (f cluster.APIFacts) {
 	s.records.AddFacts(&f)
 	s.gateway.AddFacts(&f)
@@ -115,6 +119,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 // ServeHTTP serves one request.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.pipeline.ServeHTTP(w, r) }
 
-// Drain makes the server report that it is not ready, and ends claims that wait, so that clients use another node. All other requests
-// are still served, each as the last of its connection. Drain may be called several times, and before Serve ends.
+// Drain makes the server report that it is not ready, and ends the claims that are waiting for a lock, so that clients use
+// another node. All other requests are still served, but each connection is closed after its response. Drain may be called
+// several times, and while Serve is running.
 func (s *Server) Drain() { s.pipeline.Drain() }

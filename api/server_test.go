@@ -21,7 +21,7 @@ func TestRealNode(t *testing.T) {
 	c, _ := apitest.NewClient(t, s)
 	id := `{"scope":"s","key":"k"}`
 	if status, body := c.Do("POST", "/v1/record", id, c.Key); status != 200 || !strings.Contains(body, `"locked":true`) {
-		t.Fatalf("%d %s", status, body)
+		t.Fatalf("claim: got %d %s, want 200 and a lock", status, body)
 	}
 	waited := make(chan string, 1)
 	go func() {
@@ -31,22 +31,22 @@ func TestRealNode(t *testing.T) {
 	testcluster.Eventually(t, "the claim to wait", func() bool { return apitest.InFlight(s) == 1 })
 	put := `{"scope":"s","key":"k","body": {"b":1.0,"a":[]} }`
 	if status, body := c.Do("PUT", "/v1/record", put, c.Key); status != 200 {
-		t.Fatalf("%d %s", status, body)
+		t.Fatalf("saving the result: got %d %s, want 200", status, body)
 	}
 	if body := <-waited; !strings.Contains(body, `"cached":true`) || !strings.Contains(body, `"body":{"b":1.0,"a":[]}`) {
 		t.Errorf("whoever waited got %s", body)
 	}
 	if status, body := c.Do("GET", "/v1/record?scope=s&key=k", "", c.Key); !strings.Contains(body, `"state":"completed"`) {
-		t.Errorf("%d %s", status, body)
+		t.Errorf("reading the record: got %d %s, want the state completed", status, body)
 	}
 	if status, body := c.Do("GET", "/v1/admin/tenants/acme", "", fakenode.AdminToken); !strings.Contains(body, `"claims":1,"limit":0,`) {
-		t.Errorf("%d %s", status, body)
+		t.Errorf("reading the tenant: got %d %s, want one claim and no limit", status, body)
 	}
 	if status, body := c.Do("GET", "/v1/admin/status", "", fakenode.AdminToken); !strings.Contains(body, `"role":"leader"`) {
-		t.Errorf("%d %s", status, body)
+		t.Errorf("reading the status: got %d %s, want the role leader", status, body)
 	}
 	if status, body := c.Do("GET", "/readyz", "", ""); status != 200 || !strings.Contains(body, "[+]leader ok\n") {
-		t.Errorf("%d %s", status, body)
+		t.Errorf("/readyz: got %d %s, want 200 and a passed check of the leader", status, body)
 	}
 	var batch bytes.Buffer
 	for i := range codec.MaxBatch {
@@ -54,7 +54,7 @@ func TestRealNode(t *testing.T) {
 	}
 	status, body := c.Do("POST", "/v1/records", `{"records":[`+batch.String()[1:]+`]}`, c.Key)
 	if status != 200 || strings.Count(body, `"locked":true`) != codec.MaxBatch {
-		t.Errorf("%d %.300s", status, body)
+		t.Errorf("largest batch: got %d %.300s, want 200 and %d locks", status, body, codec.MaxBatch)
 	}
 }
 

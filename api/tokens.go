@@ -6,14 +6,15 @@ import (
 	"strings"
 )
 
-// SetTokens replaces Config.AdminToken and Config.OperatorToken while the server runs. After an error, the old tokens stay in use.
-// A new admin token ends all sessions and sign-in links of the Backoffice, and a new operator token the sessions of the old one.
-// SetTokens is safe for concurrent use.
+// SetTokens replaces Config.AdminToken and Config.OperatorToken while the server runs. After an error, the old tokens stay
+// in use. A new admin token ends all sessions and sign-in links of the Backoffice. A new operator token ends the sessions
+// that were opened with the old operator token. SetTokens is safe for concurrent use.
 func (s *Server) SetTokens(admin, operator string) error {
 	if err := CheckTokens(admin, operator); err != nil {
 		return err
 	}
-	// New has opened or closed the Backoffice for good.
+	// The function New has turned the Backoffice on or off, depending on whether there was an admin token. That cannot
+	// change later.
 	if (admin != "") != s.pipeline.HasAdminToken() {
 		return errors.New("only a new server can turn the admin API on or off")
 	}
