@@ -1,5 +1,6 @@
-// Package stored gives tests the data directories and backups that the binaries of releases wrote.
-// The recorders in testdata list them: record.py before 0.5.0, record_release.py for 0.5.0 and 0.6.0, and record_level7.py for 0.7.0.
+// Package stored gives tests the data directories and backups that released binaries wrote. There is one archive for each
+// release. The scripts in testdata that made the archives describe their contents: record.py for the releases before 0.5.0,
+// record_release.py for 0.5.0 and 0.6.0, and record_level7.py for 0.7.0.
 package stored
 
 import (
@@ -21,14 +22,15 @@ import (
 //go:embed testdata/*.tar.gz
 var archives embed.FS
 
-// Releases are the commits that have an archive, oldest first. The first one's data moves only by a backup.
+// Releases are the commits that have an archive, oldest first. The data of the first one can be upgraded only through a
+// backup.
 var Releases = []string{"581cd29", "55f02ef", "50d1910", "9b7e554", "1dc4285"}
 
 // Directories are the names of the data directories of each release.
 var Directories = []string{"wal-log", "wal-snapshot", "boltdb-log", "boltdb-snapshot"}
 
-// Unpack returns a temporary directory with what a release stored. With prefixes, it has only the paths that begin with one of them,
-// which saves writing the large segments of the logs.
+// Unpack returns a temporary directory with the files that a release stored. With prefixes, it unpacks only the paths that
+// begin with one of them, which avoids writing the large segments of the logs.
 func Unpack(t testing.TB, commit string, prefixes ...string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -48,7 +50,8 @@ func unpack(commit, dir string, prefixes []string) error {
 	if err != nil {
 		return err
 	}
-	for r := tar.NewReader(z); ; {
+	r := tar.NewReader(z)
+	for {
 		h, err := r.Next()
 		if errors.Is(err, io.EOF) {
 			return nil
@@ -56,24 +59,34 @@ func unpack(commit, dir string, prefixes []string) error {
 		if err != nil {
 			return err
 		}
-		if len(prefixes) > 0 && !slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(h.Name, "./"+p) }) {
+		wanted := slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(h.Name, "./"+p) })
+		if len(prefixes) > 0 && !wanted {
 			continue
 		}
-		path, b := filepath.Join(dir, h.Name), make([]byte, h.Size)
-		if h.Typeflag == tar.TypeDir {
-			err = os.MkdirAll(path, 0o700)
-		} else if h.Typeflag == tar.TypeLink { // the rows of a killed node share tables with its checkpoint
-			err = os.Link(filepath.Join(dir, h.Linkname), path)
-		} else if _, err = io.ReadFull(r, b); err == nil {
-			err = os.WriteFile(path, b, 0o600)
-		}
-		if err != nil {
+		if err := extract(r, h, dir); err != nil {
 			return err
 		}
 	}
 }
 
-// Listing describes everything under dir, so that any write changes it.
+// extract creates the archive's current entry below dir.
+func extract(r *tar.Reader, h *tar.Header, dir string) error {
+	path := filepath.Join(dir, h.Name)
+	switch h.Typeflag {
+	case tar.TypeDir:
+		return os.MkdirAll(path, 0o700)
+	// The data directory of a killed node has hard links, because its row store shares table files with its snapshot.
+	case tar.TypeLink:
+		return os.Link(filepath.Join(dir, h.Linkname), path)
+	}
+	content := make([]byte, h.Size)
+	if _, err := io.ReadFull(r, content); err != nil {
+		return err
+	}
+	return os.WriteFile(path, content, 0o600)
+}
+
+// Listing returns the path, modification time and checksum of everything under dir. Any write changes the listing.
 func Listing(t testing.TB, dir string) (text string) {
 	t.Helper()
 	err := filepath.Walk(dir, func(path string, info fs.FileInfo, err error) error {

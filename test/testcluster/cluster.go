@@ -18,7 +18,7 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 )
 
-// AdminToken is that of every cluster.
+// AdminToken is the admin token of every Cluster.
 const AdminToken = "clients-admin-token-0123456789"
 
 // Cluster is three nodes. They exit with the process that started them.
@@ -38,8 +38,8 @@ type node struct {
 	*Process
 }
 
-// Start starts the nodes and waits until they are ready. Unless flags is nil, it adds to the flags of each node in turn.
-// Call Stop after an error too.
+// Start starts the nodes and waits until they are ready. If flags is not nil, Start calls it for each node in turn, and adds
+// the result to that node's flags. Call Stop after an error too.
 func (c *Cluster) Start(binary, dir string, flags func(raftAddr string) []string) error {
 	token := filepath.Join(dir, "admin-token")
 	if err := os.WriteFile(token, []byte(AdminToken), 0o600); err != nil {
@@ -49,7 +49,9 @@ func (c *Cluster) Start(binary, dir string, flags func(raftAddr string) []string
 	if err != nil {
 		return err
 	}
-	http, raft, gossip := addresses[:3], addresses[3:6], addresses[6:]
+	http := addresses[:3]
+	raft := addresses[3:6]
+	gossip := addresses[6:]
 	for i := range http {
 		name := fmt.Sprint("node", i+1)
 		n := &node{binary: binary, log: filepath.Join(dir, name+".log"), args: []string{
@@ -104,29 +106,30 @@ func (c *Cluster) WaitReady() error {
 	return nil
 }
 
-// Leader waits for a leader, and returns its place among the nodes and its term.
-func (c *Cluster) Leader() (place int, term uint64, err error) {
+// Leader waits for a leader, and returns its index among the nodes and its term.
+func (c *Cluster) Leader() (index int, term uint64, err error) {
 	err = Poll(func() error {
 		for i, n := range c.nodes {
 			if s, err := n.self.Status(context.Background()); err == nil && s.Role == "leader" {
-				place, term = i, s.Term
+				index = i
+				term = s.Term
 				return nil
 			}
 		}
 		return errors.New("no node is leader")
 	})
-	return place, term, err
+	return index, term, err
 }
 
 // Restart kills a node with SIGKILL and starts it again.
-func (c *Cluster) Restart(place int) error {
-	c.nodes[place].Kill()
-	return c.nodes[place].start()
+func (c *Cluster) Restart(index int) error {
+	c.nodes[index].Kill()
+	return c.nodes[index].start()
 }
 
-// Freeze stops a node with SIGSTOP while during runs. The kernel still accepts its connections.
-func (c *Cluster) Freeze(place int, during func()) error {
-	p := c.nodes[place]
+// Freeze suspends a node with SIGSTOP while the function `during` runs. The kernel still accepts connections for the node.
+func (c *Cluster) Freeze(index int, during func()) error {
+	p := c.nodes[index]
 	if err := p.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 		return err
 	}
@@ -135,39 +138,45 @@ func (c *Cluster) Freeze(place int, during func()) error {
 	return nil
 }
 
-// StopNode stops a node with SIGTERM. It is an error if the node fails to end well, or had failed before.
-func (c *Cluster) StopNode(place int) error {
-	n := c.nodes[place]
+// StopNode stops a node with SIGTERM. It returns an error unless the node has exited with code 0, so it also reports an
+// earlier crash.
+func (c *Cluster) StopNode(index int) error {
+	n := c.nodes[index]
 	n.Signal(syscall.SIGTERM)
 	if !n.AwaitExit() {
 		n.Kill()
 	}
 	if n.ExitCode() != 0 {
-		return fmt.Errorf("stopping node%d: %v", place+1, n.cmd.ProcessState)
+		return fmt.Errorf("stopping node%d: %v", index+1, n.cmd.ProcessState)
 	}
 	return nil
 }
 
-// StartNode starts a stopped node with a binary, and with flags beside those of Start.
-func (c *Cluster) StartNode(place int, binary string, flags ...string) error {
-	n := c.nodes[place]
-	n.binary, n.extra = binary, flags
+// StartNode starts a stopped node with the given binary. The node gets the given flags in addition to those that Start gave
+// it.
+func (c *Cluster) StartNode(index int, binary string, flags ...string) error {
+	n := c.nodes[index]
+	n.binary = binary
+	n.extra = flags
 	return n.start()
 }
 
-// Node returns an admin's client that asks one node, once.
-func (c *Cluster) Node(place int) *syllecta.Client { return c.nodes[place].self }
+// Node returns an admin client that talks to only one node, and does not retry.
+func (c *Cluster) Node(index int) *syllecta.Client { return c.nodes[index].self }
 
 // NewTenant creates a tenant with a new slug, and an API key for it.
 func (c *Cluster) NewTenant(ctx context.Context, settings types.NewTenant) (slug, keyID, apiKey string, err error) {
-	err = Poll(func() error { // an election can lose a response, so each attempt has a new slug
+	// During an election, an attempt may create the tenant and lose the response. Its slug is then taken, so each attempt
+	// uses a new slug.
+	err = Poll(func() error {
 		settings.Slug = fmt.Sprint("tenant-", c.tenants.Add(1))
 		if _, err := c.Admin.CreateTenant(ctx, settings); err != nil {
 			return err
 		}
 		key, err := c.Admin.ForTenant(settings.Slug).CreateKey(ctx, types.NewKey{})
 		if err == nil {
-			keyID, apiKey = key.ID, key.Secret
+			keyID = key.ID
+			apiKey = key.Secret
 		}
 		return err
 	})

@@ -11,10 +11,10 @@ import (
 // Patience limits every wait for a condition. It is far beyond what an idle machine needs.
 const Patience = 90 * time.Second
 
-// PollInterval is the longest pause between two looks at a condition. The first pauses are shorter.
+// PollInterval is the longest pause between two checks of a condition. The first pauses are shorter.
 const PollInterval = 25 * time.Millisecond
 
-// Holds reports whether the condition came to hold within Patience.
+// Holds polls a condition, and reports whether it became true within Patience.
 func Holds(condition func() bool) bool {
 	deadline := time.Now().Add(Patience)
 	for pause := time.Millisecond; !condition(); pause = min(2*pause, PollInterval) {
@@ -28,11 +28,16 @@ func Holds(condition func() bool) bool {
 
 // Poll calls check until it returns nil, and returns its last error if Patience runs out.
 func Poll(check func() error) (err error) {
-	Holds(func() bool { err = check(); return err == nil })
+	Holds(func() bool {
+		err = check()
+		return err == nil
+	})
 	return err
 }
 
-// Eventually waits until the condition holds, or ends the test with what why returns. The test's own goroutine must call it.
+// Eventually waits until the condition holds. If Patience runs out, it ends the test. The failure message consists of the
+// parameter `what`, followed by the text that each function in `why` returns. Only the test's own goroutine may call
+// Eventually.
 func Eventually(t testing.TB, what string, condition func() bool, why ...func() string) {
 	t.Helper()
 	if !Holds(condition) {
@@ -43,10 +48,11 @@ func Eventually(t testing.TB, what string, condition func() bool, why ...func() 
 	}
 }
 
-// RequireTools names the variable that makes a missing tool a failure. .ci/run sets it in CI.
+// RequireTools names an environment variable. If it is set, a test that lacks a tool fails instead of being skipped. .ci/run
+// sets it in CI.
 const RequireTools = "REQUIRE_TOOLS"
 
-// Missing ends a test that lacks a program, a package or a privilege. It is skipped, unless RequireTools is set.
+// Missing ends a test that lacks a program, a package or a privilege. The test is skipped, or fails if RequireTools is set.
 func Missing(t testing.TB, format string, args ...any) {
 	t.Helper()
 	if os.Getenv(RequireTools) != "" {
@@ -65,7 +71,8 @@ func Need(t testing.TB, programs ...string) {
 	}
 }
 
-// NeedRoot skips the test unless root runs it. .ci/user.sh finds such tests by this message, and runs them again as root.
+// NeedRoot skips the test unless root runs it. .ci/user.sh finds such tests by the skip message below, and runs them again
+// as root.
 func NeedRoot(t testing.TB) {
 	t.Helper()
 	if os.Geteuid() != 0 {
@@ -73,7 +80,8 @@ func NeedRoot(t testing.TB) {
 	}
 }
 
-// Long skips a test that takes long, unless -run names tests or LONG_TESTS is set. .ci/run sets it.
+// Long marks a test that takes long. It skips the test unless the flag -run is given or the environment variable LONG_TESTS
+// is set. .ci/run sets that variable.
 func Long(t testing.TB) {
 	t.Helper()
 	if os.Getenv("LONG_TESTS") == "" && flag.Lookup("test.run").Value.String() == "" {

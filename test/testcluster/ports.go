@@ -12,16 +12,20 @@ import (
 	"testing"
 )
 
-// Ports are reserved in the same blocks and in the same way as by `syllecta dev --port 0`: a block belongs to the process that has
-// bound its base as a UDP port. So a reservation holds against all other tests and every dev, whichever user runs them. The blocks
-// lie below the ports of outgoing connections, so that a killed node finds its own free again.
+// Ports are reserved in blocks. The blocks and the method are the same as those of `syllecta dev --port 0`: a process owns a
+// block while it has bound the block's first port, the base, for UDP. So all other tests and every `syllecta dev` respect a
+// reservation, whichever user runs them.
+//
+// The blocks lie below the range of ports that the system uses for outgoing connections, so that a killed node finds its
+// ports still free when it restarts.
 const firstPort, blocks = 10_000, 560
 
-// reserve returns a free block: ten ports in a row from base, and from 100, 200 and 300 above it. The addresses are all of those but
-// the base. They are the caller's until it closes the lock, or ends.
+// reserve reserves a free block. A block has four ranges of ten ports, which start at base, base+100, base+200 and base+300.
+// reserve returns the addresses of all these ports except base. They belong to the caller until it closes `lock`, or exits.
 func reserve() (base int, addresses []string, lock io.Closer, err error) {
 	for _, block := range rand.Perm(blocks) {
-		base, addresses = firstPort+block/10*400+block%10*10, nil
+		base = firstPort + block/10*400 + block%10*10
+		addresses = nil
 		for i := range 40 {
 			addresses = append(addresses, fmt.Sprint("127.0.0.1:", base+i/10*100+i%10))
 		}
@@ -42,7 +46,8 @@ func reserve() (base int, addresses []string, lock io.Closer, err error) {
 
 // allFree reports whether no other program has bound any of the addresses.
 func allFree(tcp, udp []string) bool {
-	// A process that starts meanwhile would hold copies of the sockets until its exec. Other systems take this lock inside Listen.
+	// Prevent forks during this check. A child process would inherit the sockets that the check opens, and would keep their
+	// ports bound until its exec. The lock is needed only on Linux, because on other systems net.Listen takes it itself.
 	if runtime.GOOS == "linux" {
 		syscall.ForkLock.RLock()
 		defer syscall.ForkLock.RUnlock()
@@ -64,8 +69,9 @@ func allFree(tcp, udp []string) bool {
 	return true
 }
 
-// FreeBlock returns a base for `syllecta dev --port`: ten ports in a row from there, and from 100, 200 and 300 above it, are
-// the test's until it ends. The base ends in 0, and is free only for TCP.
+// FreeBlock returns a base port for `syllecta dev --port`. The four ranges of ten ports that start at base, base+100,
+// base+200 and base+300 belong to the test until it ends. The base is a multiple of 10. It is free only for TCP, because the
+// reservation has bound it for UDP.
 func FreeBlock(t testing.TB) int {
 	t.Helper()
 	base, _, lock, err := reserve()
@@ -76,10 +82,11 @@ func FreeBlock(t testing.TB) int {
 	return base
 }
 
+// reserved holds the blocks that FreeAddresses has reserved. Its mutex guards both fields.
 var reserved struct {
 	sync.Mutex
 	unused []string
-	locks  []io.Closer // or the garbage collector would close them
+	locks  []io.Closer // kept so that the garbage collector does not close them
 }
 
 // FreeAddresses returns addresses on loopback, free for TCP and UDP, that no other caller gets while this process runs.
@@ -91,15 +98,16 @@ func FreeAddresses(count int) ([]string, error) {
 		if err != nil {
 			return nil, err
 		}
-		reserved.unused, reserved.locks = append(reserved.unused, addresses...), append(reserved.locks, lock)
+		reserved.unused = append(reserved.unused, addresses...)
+		reserved.locks = append(reserved.locks, lock)
 	}
 	addresses := reserved.unused[:count:count]
 	reserved.unused = reserved.unused[count:]
 	return addresses, nil
 }
 
-// FreeAddress is FreeAddresses for one address. It also serves as a server that is down, whereas the port of a closed
-// httptest.Server may go to another test at once.
+// FreeAddress is FreeAddresses for one address. A test can also use the address to stand for a server that is down. The
+// address of a closed httptest.Server is not safe for that, because another test may get its port at once.
 func FreeAddress(t testing.TB) string {
 	t.Helper()
 	addresses, err := FreeAddresses(1)

@@ -13,23 +13,27 @@ import (
 	"time"
 )
 
-// Build builds the binary into dir, and returns its path. The caller runs in any module of this repository.
+// Build builds the syllecta binary into dir, and returns its path. The working directory may be in any module of this
+// repository.
 func Build(dir string) (string, error) {
 	root, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "github.com/syllecta/syllecta").Output()
 	if err != nil {
 		return "", fmt.Errorf("looking for the source: %w", err)
 	}
-	source, binary := strings.TrimSpace(string(root)), filepath.Join(dir, "syllecta")
+	source := strings.TrimSpace(string(root))
+	binary := filepath.Join(dir, "syllecta")
 	if _, err := exec.LookPath("cp"); err != nil {
 		return build(source, binary)
 	}
-	// Unlike go build, go run keeps the linked program in its cache. So dev and the tests of all packages share one build.
+	// Unlike go build, go run keeps the linked program in its cache. So the tests of all packages share one build with each
+	// other, and with `go run ./cmd/syllecta dev`. With -exec=cp, go run copies the program instead of running it.
 	return binary, runGo(source, "run", "-exec=cp", "./cmd/syllecta", binary)
 }
 
 func build(source, binary string, flags ...string) (string, error) {
 	// Without the tables for a debugger, linking takes half the time. Stack traces and profiles do not need them.
-	return binary, runGo(source, slices.Concat([]string{"build", "-ldflags=-w", "-o", binary}, flags, []string{"./cmd/syllecta"})...)
+	args := slices.Concat([]string{"build", "-ldflags=-w", "-o", binary}, flags, []string{"./cmd/syllecta"})
+	return binary, runGo(source, args...)
 }
 
 func runGo(dir string, args ...string) error {
@@ -41,7 +45,7 @@ func runGo(dir string, args ...string) error {
 	return nil
 }
 
-// Thread runs functions on one thread of the operating system. That ends when the channel is closed.
+// Thread runs functions on one thread of the operating system. The thread ends when the channel is closed.
 type Thread chan func()
 
 // NewThread starts a thread.
@@ -63,8 +67,11 @@ func (t Thread) Do(f func() error) error {
 	return <-err
 }
 
-// launcher starts the processes, and never ends: Linux kills a child whose parent death signal is set when the thread that
-// made it ends. A node that is stopped (SIGSTOP) would not see its standard input end, so this is what ends that one.
+// launcher is the thread that starts all processes. It must never end, because Linux sends a child its parent-death signal
+// as soon as the thread that started the child ends.
+//
+// A node normally exits when its standard input closes. The parent-death signal is still needed, because a node that SIGSTOP
+// has frozen would not notice that.
 var launcher = sync.OnceValue(NewThread)
 
 // Process is one run of a program.
@@ -73,8 +80,11 @@ type Process struct {
 	Exited chan struct{} // closed once the process is gone
 }
 
-// StartProcess starts a command, whose standard input stays open until it or this process ends. Unless logFile is "", all that
-// it prints is appended there. Unless within is nil, that gets the function which starts it, to call it on a host or a disk.
+// StartProcess starts a command, whose standard input stays open until the command or this process ends. If logFile is not
+// empty, the command's output is appended to that file.
+//
+// The parameter `within` may be nil. Otherwise StartProcess passes it the function that starts the command, so that `within`
+// can call that function on a virtual host or disk.
 func StartProcess(cmd *exec.Cmd, logFile string, within func(start func() error) error) (*Process, error) {
 	if logFile != "" {
 		log, err := os.OpenFile(logFile, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
@@ -82,7 +92,8 @@ func StartProcess(cmd *exec.Cmd, logFile string, within func(start func() error)
 			return nil, err
 		}
 		defer log.Close() // the process has its own descriptor
-		cmd.Stdout, cmd.Stderr = log, log
+		cmd.Stdout = log
+		cmd.Stderr = log
 	}
 	if _, err := cmd.StdinPipe(); err != nil {
 		return nil, err
@@ -98,7 +109,7 @@ func StartProcess(cmd *exec.Cmd, logFile string, within func(start func() error)
 	p := &Process{cmd: cmd, Exited: make(chan struct{})}
 	go func() {
 		defer close(p.Exited)
-		_ = cmd.Wait() // how it ended is told by the state
+		_ = cmd.Wait() // ExitCode reports how the process ended
 	}()
 	return p, nil
 }
@@ -129,7 +140,7 @@ func (p *Process) AwaitExit() bool {
 	}
 }
 
-// ExitCode is how the process ended; -1 after a signal. It may be asked for once Exited is closed.
+// ExitCode returns the exit code, or -1 if a signal ended the process. Call it only after Exited is closed.
 func (p *Process) ExitCode() int { return p.cmd.ProcessState.ExitCode() }
 
 // Kill ends the process with SIGKILL, and waits for it to be gone.

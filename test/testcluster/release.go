@@ -21,13 +21,14 @@ const (
 	Release1dc4285 Release = "1dc428589e0625126667f22376216ad11c25edf5" // 0.7.0
 )
 
-// ErrNoHistory means that the source came as an archive or a shallow clone.
+// ErrNoHistory means that git does not have the release's commit, because this source tree came as an archive or a shallow
+// clone.
 var ErrNoHistory = errors.New("this checkout lacks the commit: clone the repository, or run git fetch --unshallow")
 
 func (r Release) String() string { return string(r[:7]) }
 
-// Source unpacks the release from git, and returns its directory. That is in the user's cache and always the same, because Go's
-// build cache goes by path. The caller runs in a directory of test.
+// Source unpacks the release from git, and returns its directory. The directory has a fixed path in the user's cache,
+// because Go's build cache depends on the path. The caller's working directory must be a direct subdirectory of test/.
 func (r Release) Source() (string, error) {
 	if exec.Command("git", "cat-file", "-e", string(r)).Run() != nil {
 		return "", fmt.Errorf("release %s: %w", r, ErrNoHistory)
@@ -46,7 +47,7 @@ func (r Release) Source() (string, error) {
 	return dir, nil
 }
 
-// unpack makes dir appear whole or not at all.
+// unpack creates dir atomically, so that no other test sees a part of it.
 func (r Release) unpack(dir string) error {
 	if err := os.MkdirAll(filepath.Dir(dir), 0o700); err != nil {
 		return err
