@@ -1,4 +1,5 @@
-// Package history records what clients did and were told, and checks that a correct cluster can have told them so.
+// Package history records the requests of clients with their responses, and checks that a correct cluster could have given
+// those responses.
 package history
 
 import (
@@ -14,7 +15,8 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// History is everything that clients did and were told. It may be added to by many goroutines.
+// History holds the operations of all clients. Many goroutines may add to it at once: mu guards byKey, acks and counts.
+// Check and CheckFences read the operations without the lock, so call them only after the clients have stopped.
 type History struct {
 	mu     sync.Mutex
 	began  time.Time
@@ -29,18 +31,20 @@ func New() *History { return &History{began: time.Now()} }
 // Now is the current instant of the history, in nanoseconds of a monotonic clock.
 func (h *History) Now() int64 { return int64(time.Since(h.began)) }
 
-// At is an instant of the history by the wall clock.
+// At converts an instant of the history to the time of the wall clock.
 func (h *History) At(instant int64) time.Time { return h.began.Add(time.Duration(instant)) }
 
-// RepeatedInBatch is the summary's name for the operations of repeated batches that got a result.
+// RepeatedInBatch is the name of a count in [History.Summary]. When a client has sent a batch more than once, this count
+// includes each operation of that batch, unless the operation's Result is Unknown or Refused.
 const RepeatedInBatch = "repeated in a batch"
 
-// Add appends an operation. Reads that were not answered tell nothing and are left out.
+// Add appends an operation. A read without a response proves nothing, so Add only counts it.
 func (h *History) Add(o *Operation) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.byKey == nil {
-		h.byKey, h.counts = make(map[string][]*Operation), make(map[string]int)
+		h.byKey = make(map[string][]*Operation)
+		h.counts = make(map[string]int)
 	}
 	h.counts[o.kind()+" "+resultNames[o.Result]]++
 	if o.Repeated && o.Result != Unknown && o.Result != Refused {
@@ -55,14 +59,15 @@ func (h *History) Add(o *Operation) {
 	}
 }
 
-// Acknowledge notes that a write was acknowledged that is checked elsewhere.
+// Acknowledge records the acknowledgement of a write that is not an operation of this history, because the test checks it
+// elsewhere.
 func (h *History) Acknowledge() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.acks = append(h.acks, time.Since(h.began))
 }
 
-// Acknowledged is how many writes were answered so far.
+// Acknowledged returns the number of writes that were acknowledged so far.
 func (h *History) Acknowledged() int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -76,7 +81,7 @@ func (h *History) Keys() []string {
 	return slices.Sorted(maps.Keys(h.byKey))
 }
 
-// Summary counts the operations by what they were told.
+// Summary counts the operations by verb and result.
 func (h *History) Summary() string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -87,24 +92,27 @@ func (h *History) Summary() string {
 	return strings.Join(parts, ", ")
 }
 
-// Has reports whether the summary counts each of these.
+// Has reports whether each of the names, such as "claim granted", occurs in the summary.
 func (h *History) Has(all ...string) bool { return h.HasAtLeast(1, all...) }
 
-// HasAtLeast reports whether the summary counts each of these so many times.
+// HasAtLeast reports whether the summary counts each of the names at least the given number of times.
 func (h *History) HasAtLeast(times int, all ...string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return !slices.ContainsFunc(all, func(what string) bool { return h.counts[what] < times })
 }
 
-// checkTimeout bounds the search for an order of one key's operations.
+// checkTimeout limits the search for an order of one key's operations.
 const checkTimeout = 2 * time.Minute
 
-// maxShownFaults bounds how many keys a failure tells of.
+// maxShownFaults limits how many keys the error of Check lists.
 const maxShownFaults = 3
 
-// Check looks for an order of each key's operations that the model allows and that agrees with real time. What was
-// refused is left out: had it been done after all, the rest would not make sense.
+// Check verifies linearizability: for each key, it looks for an order of the operations that the model allows and that
+// agrees with real time.
+//
+// A refused operation must have no effect, so Check leaves it out. If it did take effect, Check still fails, because the
+// remaining operations then contradict the model.
 func (h *History) Check() error {
 	var faults []error
 	for _, key := range h.Keys() {
@@ -124,11 +132,13 @@ func (h *History) Check() error {
 	return errors.Join(faults...)
 }
 
-// repeatedAfter is how long a deposed leader waits for the outcome of its entry. Then it repeats a claim at the next
-// leader, as a client would, and responds with the result of that second attempt.
+// repeatedAfter is how long a deposed leader waits to learn whether its log entry was committed. If the entry held a claim,
+// the deposed leader then sends the claim to the new leader, as a client would, and responds with the result of that second
+// attempt.
 const repeatedAfter = int64(3 * time.Second)
 
-// forwardedAgainAfter is the pause before a node repeats a claim that it has forwarded, as the lock listener does.
+// forwardedAgainAfter is the pause before a node repeats a claim that it has forwarded, as the Redis-compatible endpoint
+// does.
 const forwardedAgainAfter = int64(50 * time.Millisecond)
 
 func porcupineOperations(ops []*Operation) []porcupine.Operation {
@@ -139,8 +149,7 @@ func porcupineOperations(ops []*Operation) []porcupine.Operation {
 		}
 		op := porcupine.Operation{ClientId: o.Client, Input: o, Call: o.Call, Return: o.End}
 		all = append(all, op)
-		slow := o.Result != Unknown && o.End-o.Call >= repeatedAfter
-		if o.Verb == Claim && (slow || o.ViaListener && o.End-o.Call >= forwardedAgainAfter) {
+		if mayHaveBeenRepeated(o) {
 			op.Input = lostAttempt(*o)
 			all = append(all, op)
 		}
@@ -148,9 +157,24 @@ func porcupineOperations(ops []*Operation) []porcupine.Operation {
 	return all
 }
 
-// lostAttempt returns the first attempt of a claim that a node has repeated.
+// mayHaveBeenRepeated reports whether o is a claim that took long enough for a node to have attempted it twice.
+func mayHaveBeenRepeated(o *Operation) bool {
+	if o.Verb != Claim {
+		return false
+	}
+	took := o.End - o.Call
+	if o.Result != Unknown && took >= repeatedAfter {
+		return true
+	}
+	return o.ViaListener && took >= forwardedAgainAfter
+}
+
+// lostAttempt takes a claim that a node has repeated, and returns an operation that stands for the first attempt, whose
+// result is unknown.
 func lostAttempt(o Operation) *Operation {
-	o.Result, o.GotToken, o.Fence = Unknown, "", 0
+	o.Result = Unknown
+	o.GotToken = ""
+	o.Fence = 0
 	return &o
 }
 
@@ -168,15 +192,16 @@ func listing(ops []*Operation) string {
 	return b.String()
 }
 
-// grant is a lock that was acknowledged, once or again by re-entry: it was granted after called and before told.
+// grant is a lock that was acknowledged, perhaps several times to the same owner. The cluster granted it at some instant
+// between `called`, when the owner first asked, and `told`, when the first acknowledgement arrived.
 type grant struct {
 	fence        uint64
 	key          string
 	called, told int64
 }
 
-// grants returns the acknowledged locks by token. A lock may have been granted by an earlier claim of the same owner
-// that got no answer, so called is when the owner first asked for the key.
+// grants returns the acknowledged locks by token. A lock may have been granted by an earlier claim of the same owner that
+// got no response. So grant.called is set to the instant at which the owner first asked for the key.
 func (h *History) grants() map[string]*grant {
 	byToken := make(map[string]*grant)
 	for key, ops := range h.byKey {
@@ -200,8 +225,8 @@ func (h *History) grants() map[string]*grant {
 	return byToken
 }
 
-// CheckFences wants every lock to have a fence of its own, above those of all locks that were acknowledged before it
-// was asked for, of whatever key.
+// CheckFences verifies that every lock has a unique fence. That fence must exceed the fence of every lock, on any key, that
+// was acknowledged before this lock was requested.
 func (h *History) CheckFences() error {
 	locks := slices.Collect(maps.Values(h.grants()))
 	byTold := slices.SortedFunc(slices.Values(locks), func(a, b *grant) int { return cmp.Compare(a.told, b.told) })
@@ -224,8 +249,8 @@ func (h *History) CheckFences() error {
 	return nil
 }
 
-// LongestGap is the longest time without an acknowledgement within a part of the history. It begins with the last one
-// before that part.
+// LongestGap returns the longest time without an acknowledged write between the instants `from` and `to`. If a write was
+// acknowledged before `from`, the first gap begins at the last such acknowledgement.
 func (h *History) LongestGap(from, to int64) (longest time.Duration) {
 	h.mu.Lock()
 	acks := slices.Sorted(slices.Values(h.acks))

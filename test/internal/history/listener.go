@@ -1,7 +1,8 @@
 package history
 
-// listenerSteps is stepsFrom for the lock listener. The token is the client's value, there is no fence, and a lock is absent
-// once its lease ends.
+// listenerSteps returns the states that a key in state s can have after the operation o. It is the variant of stepsFrom for
+// the Redis-compatible endpoint. There, the value that the client sets is the lock's token, there is no fence, and a lock is
+// absent once its lease ends.
 func listenerSteps(s keyState, o *Operation) []keyState {
 	if s.locked && o.Call > s.goneBy {
 		return cannot
@@ -16,9 +17,12 @@ func listenerSteps(s keyState, o *Operation) []keyState {
 	return next
 }
 
+// unexpiredSteps is listenerSteps under the assumption that the lease of s has not ended.
 func unexpiredSteps(s keyState, o *Operation) []keyState {
 	mine := s.locked && s.token == o.Token
-	after, want := s, LockLost
+	fromOwnLostAttempt := mine && s.goneBy == o.End
+	after := s
+	want := LockLost
 	switch {
 	case o.Verb == Delete:
 		return deleteSteps(s, o)
@@ -28,15 +32,17 @@ func unexpiredSteps(s keyState, o *Operation) []keyState {
 		return cannot
 	case o.Verb == Get:
 		return getSteps(s, o)
-	case o.Verb == Claim && (!s.locked || mine && s.goneBy == o.End):
-		after, want = keyState{locked: true, token: o.Token, leaseFrom: o.Call, lease: o.Lease, goneBy: EndOfTime}, Granted
+	case o.Verb == Claim && (!s.locked || fromOwnLostAttempt):
+		after = keyState{locked: true, token: o.Token, leaseFrom: o.Call, lease: o.Lease, goneBy: EndOfTime}
+		want = Granted
 		if o.Result == Unknown {
 			after.goneBy = o.End
 		}
 	case o.Verb == Claim:
 		want = InProgress
 	case mine:
-		after, want = keyState{}, Done
+		after = keyState{}
+		want = Done
 	}
 	switch o.Result {
 	case Unknown:

@@ -24,27 +24,29 @@ var verbNames = [...]string{"claim", "put", "get", "delete", "renew", "release"}
 
 func (v Verb) String() string { return verbNames[v] }
 
-// Result is what an operation was told.
+// Result is the response that an operation got. The comment beside each value names the verbs that can get that response,
+// and then any fields of the Operation that the response sets.
 type Result uint8
 
 const (
-	Unknown    Result = iota // nothing: it may have been done, at any time from its call on
+	Unknown    Result = iota // any verb: no response, so the operation may have taken effect at any time after its call
 	Granted                  // claim: GotToken and Fence are set
 	InProgress               // claim
-	Done                     // put, renew, release; delete with Existed
+	Done                     // put, renew, release; delete, for which Existed is set
 	LockLost                 // put, renew, release
-	Completed                // claim and get: GotBody is set; put: another value is there
+	Completed                // claim and get: GotBody is set; put: the record already has a different body
 	Absent                   // get
 	Locked                   // get
 	Lapsed                   // get
-	Refused                  // any: not done, for reasons that are not the record's
+	Refused                  // any verb: not done, for a reason that has nothing to do with the record
 )
 
-var resultNames = [...]string{"?", "granted", "in progress", "done", "lock lost", "completed", "absent", "locked",
-	"lapsed",
-	"refused"}
+var resultNames = [...]string{
+	"?", "granted", "in progress", "done", "lock lost", "completed", "absent", "locked", "lapsed", "refused",
+}
 
-// Operation is one call of a history on one key. Instants are nanoseconds since the history began.
+// Operation is one request about one key in a recorded history, together with its response. Instants are nanoseconds since
+// the history began. Where the comment of a field names verbs, only those verbs use the field.
 type Operation struct {
 	Verb  Verb
 	Owner string // claim
@@ -53,7 +55,7 @@ type Operation struct {
 	Lease int64  // claim, renew: nanoseconds
 	Waits bool   // claim
 
-	ViaListener bool // see listenerSteps
+	ViaListener bool // it went to the Redis-compatible endpoint; see listenerSteps
 	Batched     bool // it was one operation of a batch
 	Repeated    bool // the client had sent that batch before
 
@@ -66,7 +68,7 @@ type Operation struct {
 	Existed  bool
 	Client   int
 	Key      string
-	Note     string // of a refusal or a lost answer, for people
+	Note     string // explains a refusal or a lost response to the reader
 }
 
 // EndOfTime is the End of an operation that is not known to have ended.
@@ -103,34 +105,42 @@ func (o *Operation) String() string {
 	return s
 }
 
-// keyState is the model's state of one key: the life of a record as the API documents it, and not how that is done.
+// keyState is the model's state of one key. It follows the documented behaviour of a record, and ignores the implementation.
 type keyState struct {
 	locked    bool
 	completed bool
-	owner     string // locked
+	owner     string // set if locked is true
 	// token and fence are "" and 0 for a lock that was granted to a claim that was never answered.
 	token string
 	fence uint64
-	// leaseFrom is the latest call that is known to have begun before the lease did: the lease cannot end before
-	// leaseFrom + lease.
+	// leaseFrom is the instant at which the client sent the claim or renewal that started the lease. So the lease cannot end
+	// before leaseFrom + lease.
 	leaseFrom, lease int64
-	// givenBack says that the lock went to a claim whose client may have left while it waited: the node then gives the
-	// lock back by itself.
+	// givenBack says that the lock was granted to a waiting claim whose client may have stopped waiting. In that case the
+	// node releases the lock without a request, so the lock may disappear at any time.
 	givenBack bool
-	body      string // completed
-	// since is the earliest instant at which this state can be: that of the last lease that ran out.
+	body      string // set if completed is true
+	// since is the earliest instant at which the key can have been in this state. If the state could only be reached after a
+	// lease had expired, `since` is the end of the last such lease.
 	since int64
-	// goneBy is the end of the claim whose lostAttempt got this lock; EndOfTime for the other locks of the listener.
+	// goneBy applies only to locks of the Redis-compatible endpoint. It is the instant by which the lock must be gone: calls
+	// that begin later must not find it.
+	//
+	// A node may attempt a client's claim twice, and respond with the result of the second attempt. The model adds the first
+	// attempt as an operation of its own (see lostAttempt). If that attempt got the lock, goneBy is the End of the client's
+	// claim. By then the first attempt's lock is gone: the second attempt has either replaced it with a new lock, or found
+	// that it no longer exists. For all other locks, goneBy is EndOfTime.
 	goneBy int64
 }
 
-// lapse is the earliest instant at which the lease can be over.
+// lapse returns the earliest instant at which the lease can have expired.
 func (s *keyState) lapse() int64 { return s.leaseFrom + s.lease }
 
-// mayHaveLapsed reports whether the lease can be over by the end of o.
+// mayHaveLapsed reports whether the lease can have expired by the end of o.
 func (s *keyState) mayHaveLapsed(o *Operation) bool { return o.End >= s.lapse() }
 
-// steps returns every state that can follow s if o took effect there and was told what it was; none if it cannot be.
+// steps returns every state that can follow s if the operation o takes effect in s and gets its recorded result. It returns
+// an empty list if that result is impossible in s.
 func steps(s keyState, o *Operation) []keyState {
 	if o.End < s.since {
 		return cannot
@@ -165,38 +175,32 @@ func stepsFrom(s keyState, o *Operation) []keyState {
 	}
 }
 
-var (
-	stays  = func(s keyState) []keyState { return []keyState{s} }
-	cannot []keyState
-)
+// stays returns s as the only possible next state.
+func stays(s keyState) []keyState { return []keyState{s} }
 
-func claimSteps(s keyState, o *Operation) []keyState {
+// cannot is the empty list of next states: the operation's result is impossible.
+var cannot []keyState
+
+// mayBeFree reports whether the claim o can get a new lock in this state.
+func (s *keyState) mayBeFree(o *Operation) bool {
+	return !s.completed && (!s.locked || s.mayHaveLapsed(o))
+}
+
+// grantTo returns the state after the claim o has got a new lock.
+func (s *keyState) grantTo(o *Operation) keyState {
 	grant := keyState{locked: true, owner: o.Owner, token: o.GotToken, fence: o.Fence, leaseFrom: o.Call, lease: o.Lease}
-	free := !s.completed && (!s.locked || s.mayHaveLapsed(o))
 	if s.locked {
 		grant.since = s.lapse()
 	}
+	return grant
+}
+
+func claimSteps(s keyState, o *Operation) []keyState {
 	switch o.Result {
 	case Unknown:
-		if free {
-			grant.givenBack = o.Waits && !s.locked
-			if o.Waits && s.locked { // the node gives a takeover back by letting it lapse after a second
-				grant.lease = min(grant.lease, int64(time.Second))
-			}
-			return []keyState{s, grant}
-		}
-		return stays(s)
+		return unknownClaimSteps(s, o)
 	case Granted:
-		var next []keyState
-		if s.locked && s.owner == o.Owner && (s.token == "" || s.token == o.GotToken && s.fence == o.Fence) {
-			reentered := s
-			reentered.token, reentered.fence, reentered.givenBack = o.GotToken, o.Fence, false
-			next = append(next, reentered)
-		}
-		if free && (!s.locked || s.token != o.GotToken && s.fence < o.Fence) {
-			next = append(next, grant)
-		}
-		return next
+		return grantedClaimSteps(s, o)
 	case InProgress:
 		if s.locked && s.owner != o.Owner {
 			return stays(s)
@@ -209,6 +213,41 @@ func claimSteps(s keyState, o *Operation) []keyState {
 	return cannot
 }
 
+// unknownClaimSteps covers a claim without a response, which may or may not have got the lock.
+func unknownClaimSteps(s keyState, o *Operation) []keyState {
+	if !s.mayBeFree(o) {
+		return stays(s)
+	}
+	grant := s.grantTo(o)
+	grant.givenBack = o.Waits && !s.locked
+	// A waiting claim may take over a lapsed lock after its client has stopped waiting. The node then does not release the
+	// lock, but shortens its lease to one second.
+	if o.Waits && s.locked {
+		grant.lease = min(grant.lease, int64(time.Second))
+	}
+	return []keyState{s, grant}
+}
+
+// grantedClaimSteps covers a granted claim, which either got its owner's existing lock again, or got a new lock.
+func grantedClaimSteps(s keyState, o *Operation) []keyState {
+	var next []keyState
+
+	sameOwner := s.locked && s.owner == o.Owner
+	sameLock := s.token == o.GotToken && s.fence == o.Fence
+	if sameOwner && (s.token == "" || sameLock) {
+		reentered := s
+		reentered.token = o.GotToken
+		reentered.fence = o.Fence
+		reentered.givenBack = false
+		next = append(next, reentered)
+	}
+
+	newerLock := s.token != o.GotToken && s.fence < o.Fence
+	if s.mayBeFree(o) && (!s.locked || newerLock) {
+		next = append(next, s.grantTo(o))
+	}
+	return next
+}
 func putSteps(s keyState, o *Operation) []keyState {
 	lost := o.Token != "" && !s.completed && (!s.locked || s.token != o.Token)
 	different := s.completed && s.body != o.Body
@@ -258,7 +297,8 @@ func deleteSteps(s keyState, o *Operation) []keyState {
 func renewSteps(s keyState, o *Operation) []keyState {
 	held := s.locked && s.token == o.Token
 	renewed := s
-	renewed.leaseFrom, renewed.lease = o.Call, o.Lease
+	renewed.leaseFrom = o.Call
+	renewed.lease = o.Lease
 	switch {
 	case o.Result == Unknown && held:
 		return []keyState{s, renewed}
