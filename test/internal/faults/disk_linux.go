@@ -21,35 +21,42 @@ import (
 
 const (
 	volatileDiskBytes = 1 << 30 // only the written part takes memory
-	// searchedBytes is how much of a file a trap searches. The log of a new cluster is far shorter.
+	// searchedBytes limits the search of a [Trap]: it looks for its text only in this many bytes at the start of a file.
+	// That is enough, because the Raft log of a new cluster is far shorter.
 	searchedBytes = 1 << 20
-	// maxLoopTries is how often another program may take the free loop device first.
+	// maxLoopTries limits the attempts to attach a loop device. Another program may take a free device first.
 	maxLoopTries = 100
 )
 
-// Disk is a disk that loses unflushed writes when its power is cut, and whose flushes the test can hold.
+// Disk is a disk that loses unflushed writes when its power is cut. A test can also make its flushes wait.
 //
-// It is ext4 on a loop device over an image in memory. Unflushed writes are in the kernel's cache above that image. A power
-// cut seals the image and mounts a copy of it. The kernel passes each fsync and fdatasync of the disk's processes to this
-// process (seccomp), which flushes in their place or lets them wait. They can be killed while they wait.
+// It is an ext4 file system on a loop device, which is backed by an image file in memory. Unflushed writes are still in the
+// kernel's cache, and not in the image. To simulate a power cut, the disk seals the image against further writes, and then
+// mounts a copy of the image.
 //
-// Image, device and mount have no names. They end with their descriptors, however this process ends.
+// The disk's processes are those that are started within [Disk.Do]. Through seccomp, the kernel passes each of their fsync
+// and fdatasync calls to the test process, which either flushes on their behalf or lets them wait. A process can be killed
+// while it waits.
+//
+// The image, the device and the mount have no names. They vanish when their descriptors are closed, no matter how the test
+// process ends.
 type Disk struct {
 	t       testing.TB
 	dir     string             // a link to the mount
 	thread  testcluster.Thread // starts the disk's processes
-	Slowest atomic.Int64       // each flush takes up to so many nanoseconds longer
+	Slowest atomic.Int64       // each flush is delayed by a random time of up to this many nanoseconds
 
-	mu           sync.Mutex // held during a flush
+	mu           sync.Mutex // guards the fields below, and is held during a flush
 	image, mount *os.File
 	stalled      bool
 	trap         *Trap
 }
 
-// Trap waits for the flush that makes a text durable.
+// Trap watches a disk for the flush that makes a given text durable. At that flush the trap springs: it sets Sprung, and may
+// stall the disk.
 type Trap struct {
 	text    string
-	flushes int // of a file with the text, up to and including that one
+	flushes int // the trap springs after this many more flushes of a file that contains text
 	stall   StallPoint
 	Sprung  atomic.Bool
 }
@@ -60,10 +67,10 @@ type StallPoint int
 const (
 	NoStall     StallPoint = iota
 	BeforeFlush            // the text is written and will be lost
-	AfterFlush             // the text is durable, and the process does not learn that
+	AfterFlush             // the text is durable, but the process's flush never returns
 )
 
-// NewDisk puts a disk in the place of an empty directory. The disk ends with the test.
+// NewDisk replaces an empty directory with a disk. The disk ends with the test.
 func NewDisk(t *testing.T, dir string) *Disk {
 	t.Helper()
 	testcluster.NeedRoot(t)
@@ -80,10 +87,11 @@ func NewDisk(t *testing.T, dir string) *Disk {
 	return d
 }
 
-// Do calls f on the thread whose processes have their flushes served by the disk.
+// Do calls f on the disk's thread. The disk intercepts the flushes of the processes that f starts.
 func (d *Disk) Do(f func() error) error { return d.thread.Do(f) }
 
-// mountImage replaces the image. The command fills the new one, and gets its path as the last argument.
+// mountImage replaces the disk's image with a new one, and mounts it. It runs the given command to fill the new image, and
+// passes the image's path as the last argument.
 func (d *Disk) mountImage(command string, args ...string) error {
 	fd, err := unix.MemfdCreate("disk", unix.MFD_CLOEXEC|unix.MFD_ALLOW_SEALING)
 	if err != nil {
@@ -141,7 +149,8 @@ func attachLoop(image *os.File) (*os.File, error) {
 	}
 }
 
-// mountUnnamed mounts ext4 outside of every directory tree. Its journal commits when a flush asks for it, not by the clock.
+// mountUnnamed mounts an ext4 device without attaching it to any directory tree. By default, ext4 commits its journal every
+// few seconds. With the options here, it does so only when a flush asks for that.
 func mountUnnamed(device string) (*os.File, error) {
 	fs, err := unix.Fsopen("ext4", unix.FSOPEN_CLOEXEC)
 	if err != nil {
@@ -151,7 +160,7 @@ func mountUnnamed(device string) (*os.File, error) {
 	if err := errors.Join(
 		unix.FsconfigSetString(fs, "source", device),
 		unix.FsconfigSetString(fs, "commit", "3600"),
-		unix.FsconfigSetFlag(fs, "noauto_da_alloc"), // or ext4 makes up for a missing flush before a rename
+		unix.FsconfigSetFlag(fs, "noauto_da_alloc"), // otherwise ext4 hides a missing flush before a rename
 		unix.FsconfigCreate(fs),
 	); err != nil {
 		return nil, err
@@ -180,13 +189,13 @@ func (d *Disk) Stall() {
 
 func (d *Disk) stallLocked() {
 	d.stalled = true
-	// The seal also stops what the kernel writes back on its own.
+	// Sealing the image against writes also stops the writeback that the kernel does without a flush.
 	if _, err := unix.FcntlInt(d.image.Fd(), unix.F_ADD_SEALS, unix.F_SEAL_FUTURE_WRITE); err != nil {
 		d.t.Errorf("seal the image of %s: %v", d.dir, err)
 	}
 }
 
-// CutPower loses all unflushed writes. Then the disk works again. Its processes must be gone.
+// CutPower discards all unflushed writes. Then the disk works again. The disk's processes must have exited before the call.
 func (d *Disk) CutPower() {
 	d.t.Helper()
 	d.mu.Lock()
@@ -195,7 +204,8 @@ func (d *Disk) CutPower() {
 	if err := d.mountImage("cp", "--sparse=always", pathOf(d.image)); err != nil {
 		d.t.Fatal(err)
 	}
-	d.stalled, d.trap = false, nil
+	d.stalled = false
+	d.trap = nil
 }
 
 // flushRequest and flushResponse are the kernel's seccomp_notif and seccomp_notif_resp.
@@ -215,7 +225,11 @@ type (
 // interceptFlushes serves the flushes of the disk's processes until the test ends.
 func (d *Disk) interceptFlushes() error {
 	var listener uintptr
-	if err := d.Do(func() (err error) { listener, err = filterFlushes(); return err }); err != nil {
+	err := d.Do(func() (err error) {
+		listener, err = filterFlushes()
+		return err
+	})
+	if err != nil {
 		return fmt.Errorf("intercept flushes: %w", err)
 	}
 	var tasks sync.WaitGroup
@@ -242,13 +256,14 @@ func filterFlushes() (listener uintptr, err error) {
 	return listener, nil
 }
 
-// serveFlushes serves one flush at a time. The listener's calls fail when a signal interrupts them or the waiting process
-// was killed, and neither matters.
+// serveFlushes serves one flush at a time. It ignores failed system calls on the listener, because they fail only for
+// harmless reasons: a signal has interrupted the call, or the waiting process was killed.
 func (d *Disk) serveFlushes(listener uintptr) {
 	defer unix.Close(int(listener))
 	for d.t.Context().Err() == nil {
 		waiting := []unix.PollFd{{Fd: int32(listener), Events: unix.POLLIN}}
-		if _, err := unix.Poll(waiting, int(testcluster.PollInterval.Milliseconds())); err != nil || waiting[0].Revents&unix.POLLIN == 0 {
+		_, err := unix.Poll(waiting, int(testcluster.PollInterval.Milliseconds()))
+		if err != nil || waiting[0].Revents&unix.POLLIN == 0 {
 			continue
 		}
 		var request flushRequest
@@ -269,7 +284,7 @@ func ioctl[T any](fd, request uintptr, argument *T) unix.Errno {
 	return errno
 }
 
-// flush makes the system call that a process waits in. A flush that is held gets no response.
+// flush makes the system call on behalf of the waiting process. If held is true, the process must get no response.
 func (d *Disk) flush(r flushRequest) (errno unix.Errno, held bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -284,7 +299,8 @@ func (d *Disk) flush(r flushRequest) (errno unix.Errno, held bool) {
 	stall := NoStall
 	if d.trap != nil && d.trap.countFlush(f) {
 		defer d.trap.Sprung.Store(true)
-		stall, d.trap = d.trap.stall, nil
+		stall = d.trap.stall
+		d.trap = nil
 	}
 	if stall != BeforeFlush {
 		_, _, errno = unix.Syscall(uintptr(r.call), f.Fd(), 0, 0)
@@ -297,7 +313,7 @@ func (d *Disk) flush(r flushRequest) (errno unix.Errno, held bool) {
 
 // countFlush reports whether this flush is the one that the trap waits for.
 func (p *Trap) countFlush(f *os.File) bool {
-	content, _ := io.ReadAll(io.LimitReader(f, searchedBytes)) // a directory has none
+	content, _ := io.ReadAll(io.LimitReader(f, searchedBytes)) // the read fails for a directory, which has no content
 	if bytes.Contains(content, []byte(p.text)) {
 		p.flushes--
 	}

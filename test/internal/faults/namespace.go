@@ -13,14 +13,14 @@ import (
 	"time"
 )
 
-// namespace is a network namespace without a name: it and everything in it are gone as soon as this process and the
-// ones it started are, however they end. So nothing is ever left over that another run would have to remove.
+// namespace is a network namespace without a name. It vanishes with all its devices as soon as this process and its children
+// have ended, however they end. So a later run never has anything to clean up.
 type namespace struct{ file *os.File }
 
-// ownNamespace is where this process came from.
+// ownNamespace returns the namespace in which this process started.
 var ownNamespace = sync.OnceValues(currentNamespace)
 
-// currentNamespace is that of this thread.
+// currentNamespace returns the namespace of the calling thread.
 func currentNamespace() (*namespace, error) {
 	f, err := os.Open("/proc/thread-self/ns/net")
 	return &namespace{f}, err
@@ -42,15 +42,15 @@ func newNamespace() (ns *namespace, err error) {
 	return ns, err
 }
 
-// pathOf names an open file to other programs.
+// pathOf returns a path by which other programs can reach an open file.
 func pathOf(f *os.File) string { return fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), f.Fd()) }
 
-// path names the namespace to other programs.
+// path returns a path by which other programs can reach the namespace.
 func (ns *namespace) path() string { return pathOf(ns.file) }
 
 func (ns *namespace) close() { ns.file.Close() }
 
-// do calls f on a thread that is inside the namespace. Sockets and processes made there belong to it for good.
+// do calls f on a thread that is inside the namespace. The sockets and processes that f creates stay in the namespace.
 func (ns *namespace) do(f func() error) error {
 	home, err := ownNamespace()
 	if err != nil {
@@ -63,7 +63,8 @@ func (ns *namespace) do(f func() error) error {
 	}
 	err = f()
 	if back := home.enter(); back != nil {
-		return errors.Join(err, back) // the thread stays locked, so it ends with its goroutine
+		// The thread is stuck in the wrong namespace. Leave it locked, so that Go ends it together with this goroutine.
+		return errors.Join(err, back)
 	}
 	runtime.UnlockOSThread()
 	return err
@@ -84,10 +85,11 @@ func (ns *namespace) command(input, name string, args ...string) error {
 	return nil
 }
 
-// DialPatience bounds one attempt to connect.
+// DialPatience is the timeout of one attempt to connect.
 const DialPatience = 2 * time.Second
 
-// Dial connects to an address, in the network that it belongs to: a virtual one, or this machine's own.
+// Dial connects to an address from inside the network that the address belongs to. That is either one of the test's virtual
+// networks, or this machine's own network.
 func Dial(ctx context.Context, kind, address string) (conn net.Conn, err error) {
 	d := &net.Dialer{Timeout: DialPatience}
 	hub := hubOf(address)
@@ -101,7 +103,7 @@ func Dial(ctx context.Context, kind, address string) (conn net.Conn, err error) 
 	return conn, err
 }
 
-// namespacesWork tells, tried once, why this machine cannot make networks; nil if it can.
+// namespacesWork returns the reason why this machine cannot create virtual networks, or nil if it can. It tries only once.
 var namespacesWork = sync.OnceValue(func() error {
 	w, err := buildNetwork()
 	if err != nil {

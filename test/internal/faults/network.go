@@ -1,4 +1,4 @@
-// Package faults gives processes networks that come apart and, on Linux, disks that lose power. Both need root.
+// Package faults gives processes networks that can be partitioned and, on Linux, disks that lose power. Both need root.
 package faults
 
 import (
@@ -11,13 +11,15 @@ import (
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-// Network is a virtual network: hosts, each with a network namespace and an address of its own, around a switch. This
-// process sits at the switch and reaches every host; what the hosts can send each other is up to the test.
+// Network is a virtual network of hosts around a switch. Each host has its own network namespace and address. This process
+// sits at the switch and reaches every host. The test decides which packets pass between the hosts.
 type Network struct {
 	hub    *namespace
 	prefix netip.Prefix
 	last   netip.Addr // the newest host's address
 
+	// mu serializes NewHost and Move, which change the fields `last` and Hosts. Readers of Hosts do not lock, so they must
+	// not run concurrently with NewHost.
 	mu    sync.Mutex
 	Hosts []*Host
 }
@@ -30,7 +32,7 @@ type Host struct {
 }
 
 const (
-	// networkBits leaves room for 250 hosts, old addresses included.
+	// networkBits allows about 250 addresses. The old addresses of moved hosts count, too.
 	networkBits = 24
 	hubHost     = 254
 	hostLink    = "eth0"
@@ -38,11 +40,12 @@ const (
 
 var (
 	networksMade atomic.Uint32
-	// hubs finds the network of an address: namespaces by their prefix.
+	// hubs maps the prefix of each virtual network to the namespace of its switch.
 	hubs sync.Map
 )
 
-// hubOf returns the hub of the virtual network that an address, host:port, belongs to; nil if there is none.
+// hubOf returns the namespace of the switch in the virtual network to which an address (host:port) belongs. It returns nil
+// if the address is in no virtual network.
 func hubOf(address string) *namespace {
 	at, err := netip.ParseAddrPort(address)
 	if err != nil {
@@ -57,8 +60,8 @@ func hubOf(address string) *namespace {
 	return ns
 }
 
-// switchRules drop what is cut, and some of what is lossy, on its way from host to host. What this process sends and
-// gets does not pass there.
+// switchRules filter the packets between hosts. They drop all packets between hosts that are cut off from each other, and a
+// share of the packets of a lossy host. The traffic of this process does not pass through these rules.
 const switchRules = `table bridge faults {
 	set cut { type ipv4_addr . ipv4_addr; }
 	chain forward {
@@ -152,10 +155,10 @@ func (w *Network) NewHost() (*Host, error) {
 	return h, nil
 }
 
-// Do calls f on the host. Sockets and processes that it makes belong there for good.
+// Do calls f on the host. The sockets and processes that f creates stay on the host.
 func (h *Host) Do(f func() error) error { return h.ns.do(f) }
 
-// Move gives the host an address that no other ever had. Its processes must be gone.
+// Move gives the host an address that no host has had before. The host's processes must have exited.
 func (h *Host) Move(t *testing.T) {
 	t.Helper()
 	w := h.network
@@ -178,7 +181,7 @@ func (w *Network) must(t *testing.T, ns *namespace, name string, args ...string)
 	}
 }
 
-// CutOneWay drops what one host sends to another; answers still come through, if there is anything to answer.
+// CutOneWay drops the packets that one host sends to another. Packets in the other direction still pass.
 func (w *Network) CutOneWay(t *testing.T, from, to *Host) {
 	t.Helper()
 	w.must(t, w.hub, "nft", fmt.Sprintf("add element bridge faults cut { %s . %s }", from.IP, to.IP))
@@ -208,7 +211,7 @@ func (w *Network) Lose(t *testing.T, h *Host, percent int) {
 		h.IP, percent))
 }
 
-// Heal ends every cut and loss.
+// Heal reconnects all hosts, and ends all packet loss.
 func (w *Network) Heal(t *testing.T) {
 	t.Helper()
 	w.must(t, w.hub, "nft", "flush set bridge faults cut; flush chain bridge faults loss")

@@ -1,5 +1,5 @@
-// Package filesearch looks for secrets and erased data in a node's files, also inside compressed tables. It is apart from harness
-// because it links a part of Pebble.
+// Package filesearch looks for secrets and erased data in a node's files, also inside compressed tables. It is separate from
+// package harness so that harness need not link a part of Pebble.
 package filesearch
 
 import (
@@ -14,7 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable"
 )
 
-// Find returns those of the texts that a file holds. It is read piece by piece: logs are large.
+// Find returns those of the given texts that occur in a file. It reads the file piece by piece, because logs are large.
 func Find(t *testing.T, path string, texts ...string) (in []string) {
 	t.Helper()
 	f, err := os.Open(path)
@@ -46,7 +46,8 @@ func Find(t *testing.T, path string, texts ...string) (in []string) {
 	}
 }
 
-// TableRows returns the keys and values of a table without their compression, also those that newer ones hide; nil for other files.
+// TableRows returns the uncompressed keys and values of a Pebble table, including rows that newer rows hide. It returns nil
+// for other files.
 func TableRows(t *testing.T, path string) (rows []byte) {
 	t.Helper()
 	if filepath.Ext(path) != ".sst" {
@@ -58,7 +59,7 @@ func TableRows(t *testing.T, path string) (rows []byte) {
 	}
 	table, err := sstable.NewMemReader(content, sstable.ReaderOptions{})
 	if err != nil {
-		t.Logf("only the bytes of %s are searched: %v", path, err) // its node was killed while it wrote it
+		t.Logf("only the bytes of %s are searched: %v", path, err) // the node was killed while it wrote the table
 		return nil
 	}
 	defer table.Close()
@@ -71,7 +72,8 @@ func TableRows(t *testing.T, path string) (rows []byte) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		rows = append(append(rows, row.K.UserKey...), value...)
+		rows = append(rows, row.K.UserKey...)
+		rows = append(rows, value...)
 	}
 	if err := it.Close(); err != nil {
 		t.Fatal(err)
