@@ -23,18 +23,18 @@ type Outcome int
 
 const (
 	OK      Outcome = iota // 2xx
-	Refused                // any answer, or none, that proves that nothing was changed
-	Unknown                // it may have been done
+	Refused                // the response, or the failure to connect, proves that nothing was changed
+	Unknown                // the request may have taken effect
 )
 
-// Answer is what became of a request.
+// Answer is the response to a request, or the error that prevented a response.
 type Answer struct {
 	Outcome Outcome
-	Status  int    // 0 if there was no answer
-	Code    string // of a problem document
+	Status  int    // 0 if there was no response
+	Code    string // the field "code" of an error response
 	Header  http.Header
 	Body    []byte
-	Err     error // why there was no answer
+	Err     error // why there was no usable response
 }
 
 func (a Answer) String() string {
@@ -44,18 +44,23 @@ func (a Answer) String() string {
 	return fmt.Sprintf("%d %s", a.Status, a.Body)
 }
 
-// Told is whether the answer is one about the request, and not that nobody can say now.
+// Told reports whether a response arrived and its status is not 503. With 503, a node says that it cannot decide the request
+// now.
 func (a Answer) Told() bool {
 	return a.Status != 0 && a.Status != http.StatusServiceUnavailable
 }
 
-// UntilTold repeats a call, one that may be repeated, while a leader is being looked for. It returns the last answer.
+// UntilTold repeats a call until [Answer.Told] is true, as is needed during an election. The call must be safe to repeat.
+// It returns the last answer.
 func UntilTold(call func() Answer) (a Answer) {
-	testcluster.Holds(func() bool { a = call(); return a.Told() })
+	testcluster.Holds(func() bool {
+		a = call()
+		return a.Told()
+	})
 	return a
 }
 
-// classify says what an answer tells about the request.
+// classify returns the outcome of a request that got a response.
 func classify(status int, code string) Outcome {
 	switch {
 	case status >= 200 && status < 300:
@@ -69,7 +74,8 @@ func classify(status int, code string) Outcome {
 	}
 }
 
-// classifyError says what a missing answer tells: a connection that was never made carried no request.
+// classifyError returns the outcome of a request without a response. Only a failed dial proves that the request was not
+// sent.
 func classifyError(err error) Outcome {
 	var op *net.OpError
 	if errors.As(err, &op) && op.Op == "dial" {
@@ -80,13 +86,14 @@ func classifyError(err error) Outcome {
 
 const callTimeout = 20 * time.Second
 
-// MaxRedirects is more than a healthy cluster ever needs: one to the leader, one more if it changed meanwhile.
+// MaxRedirects is more than a healthy cluster needs: one redirect to the leader, and one more if the leader changed
+// meanwhile.
 const MaxRedirects = 4
 
-// Client calls the API of one node as a plain HTTP client does: a redirect, if it follows any, gets no credentials but the
-// admin's, which the leader asks for.
+// Client calls the API of one node as a plain HTTP client does. When it follows a redirect, it does not send an API key
+// again. It does send the admin token again, because the leader requires that token.
 type Client struct {
-	Bulk    bool // nothing is compared with the description, which costs more than the request
+	Bulk    bool // skips the comparison with openapi.json, which costs more than the request
 	Base    string
 	Key     string // bearer token; "" sends none
 	follow  bool
@@ -118,7 +125,7 @@ func (c *Client) Following() *Client {
 	return &f
 }
 
-// Call sends a request with a body, nil for none, and header fields as pairs of name and value.
+// Call sends a request. The body may be nil. The parameter `fields` has header fields, as alternating names and values.
 func (c *Client) Call(method, path string, body []byte, fields ...string) Answer {
 	ctx, cancel := context.WithTimeout(context.Background(), c.Timeout)
 	defer cancel()
@@ -201,7 +208,7 @@ type ClaimRequest struct {
 type Record struct {
 	Status  int             `json:"status"`
 	Headers json.RawMessage `json:"headers"`
-	Body    json.RawMessage `json:"body"` // the very bytes
+	Body    json.RawMessage `json:"body"` // byte for byte as the node sent it
 }
 
 // Claimed is the answer to a claim.
@@ -252,8 +259,10 @@ func recordPath(scope, key string) string {
 	return "/v1/record?" + url.Values{"scope": {scope}, "key": {key}}.Encode()
 }
 
-// Get reads linearizably; GetStale reads what this node has.
+// Get reads a record linearizably.
 func (c *Client) Get(scope, key string) View { return c.read(recordPath(scope, key)) }
+
+// GetStale reads a record from the node's own state, which may lag behind the leader's.
 func (c *Client) GetStale(scope, key string) View {
 	return c.read(recordPath(scope, key) + "&consistency=stale")
 }
@@ -300,7 +309,7 @@ type BatchOperation struct {
 	Release *LockRequest  `json:"release,omitempty"`
 }
 
-// Batch returns an answer for each operation. If the whole request fails, each has that answer.
+// Batch returns an answer for each operation. If the whole request fails, every operation gets the answer to that request.
 func (c *Client) Batch(operations []BatchOperation) []Answer {
 	var out struct {
 		Results []json.RawMessage `json:"results"`
@@ -320,7 +329,9 @@ func (c *Client) Batch(operations []BatchOperation) []Answer {
 		}{Status: http.StatusOK}
 		a := Decode(Answer{Status: whole.Status, Body: body}, &problem)
 		if a.Outcome == OK {
-			a.Outcome, a.Status, a.Code = classify(problem.Status, problem.Code), problem.Status, problem.Code
+			a.Outcome = classify(problem.Status, problem.Code)
+			a.Status = problem.Status
+			a.Code = problem.Code
 		}
 		answers[i] = a
 	}
@@ -336,7 +347,8 @@ func Encode(v any) []byte {
 	return b
 }
 
-// Decode fills out from a good answer. One that cannot be read tells nothing.
+// Decode decodes the body of a successful response into the parameter `out`. If the body cannot be decoded, it returns an
+// answer with the outcome Unknown.
 func Decode(a Answer, out any) Answer {
 	if a.Outcome != OK {
 		return a
@@ -347,5 +359,5 @@ func Decode(a Answer, out any) Answer {
 	return a
 }
 
-// MaxTries bounds how often one call is repeated when the leader changes under it, as it may on a busy machine.
+// MaxTries limits how often a test repeats one call when the leader changes meanwhile, as it may on a busy machine.
 const MaxTries = 50

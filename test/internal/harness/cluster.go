@@ -17,15 +17,15 @@ import (
 // AdminToken opens the admin API of every node in these tests.
 const AdminToken = "test-admin-token-0123456789"
 
-// Cluster is some nodes that know of each other.
+// Cluster is a set of nodes that know each other's addresses.
 type Cluster struct {
 	T     testing.TB
 	Nodes []*Node
 	Keys  []string // API keys of its tenants
 }
 
-// NewCluster bootstraps a cluster of that many nodes, with extra arguments for each, and waits until all are ready. It ends
-// with the test, and shows the ends of the logs if the test has failed.
+// NewCluster bootstraps a cluster of count nodes, with extra arguments for each, and waits until all are ready. The cluster
+// ends with the test. If the test has failed, it prints the end of each node's log.
 func NewCluster(t testing.TB, count int, args ...string) *Cluster {
 	t.Helper()
 	c := PlanCluster(t, count, args...)
@@ -60,7 +60,7 @@ func planAt(t testing.TB, all []Ports, args ...string) *Cluster {
 	return c
 }
 
-// Seed tells the nodes' next processes where the others are now.
+// Seed gives each node the current addresses of all nodes. They take effect at the node's next start.
 func (c *Cluster) Seed() {
 	if len(c.Nodes) == 1 {
 		return
@@ -86,12 +86,13 @@ func PlanOn(t *testing.T, w *faults.Network, count int, args ...string) *Cluster
 	}
 	c := planAt(t, all, args...)
 	for i, n := range c.Nodes {
-		n.Host, n.Within = w.Hosts[i], w.Hosts[i].Do
+		n.Host = w.Hosts[i]
+		n.Within = w.Hosts[i].Do
 	}
 	return c
 }
 
-// NewClusterOn is NewCluster with every node on a host of its own.
+// NewClusterOn is like NewCluster, but runs every node on a host of its own in the network w.
 func NewClusterOn(t *testing.T, w *faults.Network, count int, args ...string) *Cluster {
 	t.Helper()
 	c := PlanOn(t, w, count, append([]string{"--allow-public-plaintext"}, args...)...)
@@ -156,10 +157,12 @@ func (c *Cluster) LogTails() string {
 	return b.String()
 }
 
-// LogsBetween is what the nodes printed in a span of time, at most a day ago.
+// LogsBetween returns the lines that the nodes printed between from and to. It compares only the time of day, so both times
+// must be less than a day ago.
 func (c *Cluster) LogsBetween(from, to time.Time) string {
 	const stamp = "15:04:05.000" // how a line begins, in UTC
-	first, last := from.UTC().Format(stamp), to.UTC().Format(stamp)
+	first := from.UTC().Format(stamp)
+	last := to.UTC().Format(stamp)
 	var b strings.Builder
 	for _, n := range c.Nodes {
 		for line := range strings.Lines(n.LogText()) {
@@ -171,8 +174,8 @@ func (c *Cluster) LogsBetween(from, to time.Time) string {
 	return b.String()
 }
 
-// CurrentLeader returns the node that leads and is ready to, by its own word; of two, the one elected later. It is nil
-// if none does.
+// CurrentLeader returns the node whose own status says that it is the leader, or nil if there is none. If two nodes say so,
+// it returns the one with the higher term.
 func (c *Cluster) CurrentLeader() *Node {
 	leads := make([]Status, len(c.Nodes))
 	var asking sync.WaitGroup
@@ -191,13 +194,14 @@ func (c *Cluster) CurrentLeader() *Node {
 	var term uint64
 	for i, s := range leads {
 		if s.Term > term {
-			leader, term = c.Nodes[i], s.Term
+			leader = c.Nodes[i]
+			term = s.Term
 		}
 	}
 	return leader
 }
 
-// Leader waits until there is one.
+// Leader waits until there is a leader, and returns it.
 func (c *Cluster) Leader() *Node {
 	c.T.Helper()
 	var leader *Node
@@ -221,7 +225,8 @@ func (c *Cluster) Followers() []*Node {
 	return others
 }
 
-// WaitStaleReads waits until every node knows how old its state is, as it does once it has heard from the leader.
+// WaitStaleReads waits until every node serves stale reads. For that a node must know how old its state is, which it learns
+// when it hears from the leader.
 func (c *Cluster) WaitStaleReads(key string) {
 	c.T.Helper()
 	for _, n := range c.Nodes {
@@ -231,8 +236,8 @@ func (c *Cluster) WaitStaleReads(key string) {
 	}
 }
 
-// WaitConverged waits until all nodes have applied the same entries, and fails if their states differ then. There must
-// be no load.
+// WaitConverged waits until all nodes have applied the same entries, and fails the test if their states then differ. The
+// test must not send writes meanwhile.
 func (c *Cluster) WaitConverged() Status {
 	c.T.Helper()
 	var all []Status
@@ -271,7 +276,7 @@ func (c *Cluster) Term() (term uint64) {
 	return term
 }
 
-// MakeLeader has a node lead.
+// MakeLeader transfers the leadership to n, and waits until n leads.
 func (c *Cluster) MakeLeader(n *Node) {
 	c.T.Helper()
 	testcluster.Eventually(c.T, n.Name+" leads", func() bool {

@@ -10,22 +10,25 @@ import (
 	"testing"
 )
 
-// AdminVerb is a verb of the binary, to be run against a node, and where its output will be.
+// AdminVerb prepares a `syllecta` command that talks to node n with the admin token. The returned buffer collects both
+// stdout and stderr.
 func AdminVerb(ctx context.Context, n *Node, args ...string) (cmd *exec.Cmd, output *bytes.Buffer) {
-	cmd, output = exec.CommandContext(ctx, Binary(), args...), new(bytes.Buffer)
+	output = new(bytes.Buffer)
+	cmd = exec.CommandContext(ctx, Binary(), args...)
 	cmd.Env = append(os.Environ(), "SYLLECTA_SERVER="+n.URL(), "SYLLECTA_ADMIN_TOKEN="+AdminToken)
-	cmd.Stdout, cmd.Stderr = output, output
+	cmd.Stdout = output
+	cmd.Stderr = output
 	return cmd, output
 }
 
-// Command runs a verb of the binary against a node and returns what it said.
+// Command runs a command of the binary against a node, and returns its output.
 func Command(ctx context.Context, n *Node, args ...string) (output string, err error) {
 	cmd, both := AdminVerb(ctx, n, args...)
 	err = cmd.Run()
 	return both.String(), err
 }
 
-// MustCommand is Command for a verb that must succeed.
+// MustCommand is like Command, but ends the test if the command fails.
 func MustCommand(t testing.TB, n *Node, args ...string) {
 	t.Helper()
 	if output, err := Command(t.Context(), n, args...); err != nil {
@@ -33,7 +36,7 @@ func MustCommand(t testing.TB, n *Node, args ...string) {
 	}
 }
 
-// RunBinary runs a verb that must succeed.
+// RunBinary runs a command of the binary, and returns its output. It ends the test if the command fails.
 func RunBinary(t *testing.T, args ...string) string {
 	t.Helper()
 	cmd := exec.Command(Binary(), args...)

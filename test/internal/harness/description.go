@@ -8,7 +8,7 @@ import (
 	"github.com/syllecta/syllecta/api/openapicheck"
 )
 
-// description is the API's own, with which every request and response of a client is compared.
+// description returns the parsed openapi.json, with which the clients' requests and responses are compared.
 var description = sync.OnceValues(func() (*openapicheck.Description, error) {
 	document, err := os.ReadFile("../../api/openapi.json")
 	if err != nil {
@@ -17,10 +17,11 @@ var description = sync.OnceValues(func() (*openapicheck.Description, error) {
 	return openapicheck.Parse(document)
 })
 
-// maxUndescribed bounds how many differences are reported.
+// maxUndescribed limits how many differences are reported.
 const maxUndescribed = 20
 
-// undescribed are the first differences that were found. They make the whole run fail, since a client belongs to no test.
+// undescribed holds the first few differences from openapi.json that were seen. Its mutex guards the field `found`. A
+// difference fails the whole test run instead of one test, because a client does not know which test uses it.
 var undescribed struct {
 	sync.Mutex
 	found []string

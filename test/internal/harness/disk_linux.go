@@ -9,8 +9,8 @@ import (
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-// SmallDiskBytes is the size of the disks that are filled: claims are refused with less than a twentieth of it free,
-// and a fiftieth is what a node reserves.
+// SmallDiskBytes is the size of the disks that tests fill. A node reserves 1/50 of such a disk, and refuses claims when less
+// than 1/20 of the disk is free.
 const SmallDiskBytes = 100 << 20
 
 // MountInMemory mounts a tmpfs of that size as the node's data directory. It needs root.

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// FlipBit changes a bit of a file in place, so that its other links and its open descriptors see that. A second call repairs it.
+// FlipBit flips the lowest bit of the byte at the offset `at`. It changes the file in place, so that the change is also
+// visible through other hard links and open descriptors. A second call repairs the file.
 func FlipBit(path string, at int64) error {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {

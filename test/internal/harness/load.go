@@ -15,10 +15,10 @@ const LoadConnections = 64
 // LoadWarmUp is how long a load runs before it is measured.
 const LoadWarmUp = time.Second
 
-// clockTick is the unit of /proc/PID/stat on Linux, whatever the kernel's own.
+// clockTick is the unit of times in /proc/PID/stat on Linux, regardless of the kernel's own tick rate.
 const clockTick = 10 * time.Millisecond
 
-// CPU is the processor time that all nodes have used, in user and system mode.
+// CPU returns the CPU time that all nodes have used, in user and system mode.
 func (c *Cluster) CPU() (total time.Duration) {
 	c.T.Helper()
 	for _, n := range c.Nodes {

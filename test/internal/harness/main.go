@@ -21,11 +21,14 @@ func Binary() string {
 	return binary
 }
 
-// dependOnSource lists the directories of the program's source. Go repeats a cached test only if the test's own code or a file that
-// it has seen changes, and Go notes those files only while tests run.
+// dependOnSource walks the program's source, so that a change of the source invalidates Go's cache of test results. The
+// tests run the program as a separate binary, so Go does not know that they depend on that source. Go runs a cached test
+// again only if the test's own code has changed, or if a file that the test has accessed has changed. Go records those
+// accesses only while tests run, so the walk cannot be done in Main.
 var dependOnSource = sync.OnceFunc(func() {
 	for _, name := range []string{"go.mod", "api", "cluster", "cmd", "fsm", "internal", "snapshot"} {
-		_ = filepath.WalkDir(filepath.Join("../..", name), func(path string, _ fs.DirEntry, _ error) error { // the build reports errors
+		// Errors are ignored here, because the build reports them.
+		_ = filepath.WalkDir(filepath.Join("../..", name), func(path string, _ fs.DirEntry, _ error) error {
 			if filepath.Base(path) == "node_modules" {
 				return fs.SkipDir
 			}
@@ -34,7 +37,8 @@ var dependOnSource = sync.OnceFunc(func() {
 	}
 })
 
-// Main is the TestMain of a package that starts nodes. It builds the binary, and fails the run if a response broke openapi.json.
+// Main is the TestMain of a package that starts nodes. It builds the binary, and fails the run if any response did not
+// conform to openapi.json.
 func Main(m *testing.M) {
 	flag.Parse()
 	testcluster.CleanEnvironment()

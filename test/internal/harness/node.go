@@ -19,7 +19,7 @@ import (
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-// Ports are a node's addresses, host:port. Without Redis it has no lock listener.
+// Ports are a node's addresses, as host:port. If Redis is empty, the node has no Redis-compatible endpoint.
 type Ports struct{ HTTP, Raft, Gossip, Redis string }
 
 // Seed is the address by which other nodes find this one.
@@ -32,14 +32,16 @@ func FreePorts(t testing.TB) Ports {
 	return Ports{HTTP: testcluster.FreeAddress(t), Raft: testcluster.FreeAddress(t), Gossip: testcluster.FreeAddress(t)}
 }
 
-// PortsOn returns a node's addresses on a host. Nobody else listens there.
+// PortsOn returns a node's addresses on a virtual host. The ports can be fixed, because no other program listens on that
+// host.
 func PortsOn(h *faults.Host) Ports {
 	return Ports{HTTP: h.IP.String() + ":4000", Raft: h.IP.String() + ":4100", Gossip: h.IP.String() + ":4200"}
 }
 
-// Node is one member of a cluster: a plan, and the process that carries it out at the moment.
+// Node is one member of a cluster: its settings, and its current process.
 type Node struct {
-	DataLimit uint64 // the rlimit of data with which it starts, in bytes; 0 for none
+	// DataLimit limits the data segment of the node's process (ulimit -d), in bytes. 0 means no limit.
+	DataLimit uint64
 
 	T     testing.TB
 	Name  string
@@ -47,18 +49,18 @@ type Node struct {
 	Log   string // file with everything its processes printed
 	Ports Ports
 	Host  *faults.Host // nil for a node on this machine's own loopback
-	Seeds []string     // addresses of the nodes to join, its own included or not
-	Args  []string     // other settings
-	Env   []string     // other variables
+	Seeds []string     // addresses of the nodes to join; may include this node's own
+	Args  []string     // additional command-line flags
+	Env   []string     // additional environment variables
 
 	secure bool // its API speaks TLS
 
-	Within  func(start func() error) error // starts its processes on a host or a disk, unless it is nil
+	Within  func(start func() error) error // if set, it starts the node's processes on a virtual host or disk
 	Process *testcluster.Process
-	Frozen  bool // by Pause
+	Frozen  bool // Pause has stopped the process
 }
 
-// NewNode plans a node. It is started with Start.
+// NewNode returns a node that is not running yet. Start starts its process.
 func NewNode(t testing.TB, name, dir string, p Ports, args ...string) *Node {
 	return &Node{
 		T: t, Name: name, Dir: filepath.Join(dir, name), Log: filepath.Join(dir, name+".log"), Ports: p, Args: args,
@@ -90,12 +92,13 @@ func (n *Node) URL() string {
 	return "http://" + n.Ports.HTTP
 }
 
-// Start runs the node's process. The one before must be gone.
+// Start starts the node's process. The previous process must have exited.
 func (n *Node) Start() {
 	n.T.Helper()
 	cmd := exec.Command(Binary(), n.command()...)
 	if n.DataLimit > 0 {
-		cmd = exec.Command("sh", append([]string{"-c", fmt.Sprintf(`ulimit -d %d && exec "$@"`, n.DataLimit>>10), "sh"}, cmd.Args...)...)
+		script := fmt.Sprintf(`ulimit -d %d && exec "$@"`, n.DataLimit>>10)
+		cmd = exec.Command("sh", append([]string{"-c", script, "sh"}, cmd.Args...)...)
 	}
 	cmd.Env = append(os.Environ(), n.Env...)
 	p, err := testcluster.StartProcess(cmd, n.Log, n.Within)
@@ -124,7 +127,7 @@ func (n *Node) Resume() {
 	n.Process.Signal(syscall.SIGCONT)
 }
 
-// Terminate asks the process to end in good order, and waits for that.
+// Terminate sends SIGTERM, and waits until the process has exited.
 func (n *Node) Terminate() {
 	n.T.Helper()
 	n.Process.Signal(syscall.SIGTERM)
@@ -160,7 +163,7 @@ func (n *Node) WaitReady() {
 // Readyz returns the readiness report.
 func (n *Node) Readyz() (status int, report string, err error) { return n.Page("/readyz") }
 
-// Page gets a page that needs no key.
+// Page sends a GET request for a path that needs no authentication, and returns the response.
 func (n *Node) Page(path string) (status int, text string, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), ProbeTimeout)
 	defer cancel()
@@ -177,14 +180,14 @@ func (n *Node) Page(path string) (status int, text string, err error) {
 	return resp.StatusCode, string(body), err
 }
 
-// ProbeTimeout bounds one question for a node's health. Frozen nodes do not answer.
+// ProbeTimeout limits one request for a node's health, because a frozen node does not respond.
 const ProbeTimeout = 2 * time.Second
 
 var probes = &http.Client{Transport: &http.Transport{
 	DialContext: faults.Dial, DialTLSContext: dialTLS, MaxIdleConnsPerHost: 2, IdleConnTimeout: time.Second,
 }}
 
-// Status is what a node says of itself and the cluster.
+// Status is a node's report about itself and the cluster.
 type Status struct {
 	NodeID       string `json:"nodeId"`
 	ClusterID    string `json:"clusterId"`
@@ -201,7 +204,7 @@ type Status struct {
 	} `json:"nodes"`
 }
 
-// MemberIDs are the nodes of raft's configuration, in order.
+// MemberIDs returns the sorted ids of the nodes in Raft's configuration.
 func (s Status) MemberIDs() (ids []string) {
 	for _, n := range s.Nodes {
 		ids = append(ids, n.ID)
@@ -210,7 +213,7 @@ func (s Status) MemberIDs() (ids []string) {
 	return ids
 }
 
-// Status asks the node itself.
+// Status returns the node's own status. It follows no redirect.
 func (n *Node) Status() (s Status, err error) {
 	c := NewClient(n.URL(), AdminToken)
 	c.Timeout = ProbeTimeout

@@ -11,11 +11,13 @@ import (
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-// SnapshotEvery is the smallest threshold that the server takes, so that a few writes are enough for a snapshot and
-// for the log behind it to be dropped.
+// SnapshotEvery is the smallest snapshot threshold that the server accepts. With it, a few writes make a node take a
+// snapshot and drop the older log.
 const SnapshotEvery = 16
 
-// AwaitCheckpoints writes a little until every running node has a checkpoint with all that was written before.
+// AwaitCheckpoints writes small records until every running node has a checkpoint that includes all writes made before the
+// call. A checkpoint is a snapshot that keeps the stored results and events in separate files (see CheckpointFiles). The
+// small records make the log grow, which causes the nodes to take snapshots.
 func (c *Cluster) AwaitCheckpoints(t *testing.T, apiKey string) {
 	t.Helper()
 	var s Status
@@ -27,19 +29,23 @@ func (c *Cluster) AwaitCheckpoints(t *testing.T, apiKey string) {
 	client := NewClient(c.Leader().URL(), apiKey).Following()
 	testcluster.Eventually(t, "every node has a new checkpoint", func() bool {
 		for range SnapshotEvery / 4 {
-			client.Put(PutRequest{Scope: "padding", Key: rand.Text(), Body: []byte("1")}) // the next one will do as well
+			client.Put(PutRequest{Scope: "padding", Key: rand.Text(), Body: []byte("1")}) // if this write fails, a later one serves as well
 		}
 		return !slices.ContainsFunc(c.Nodes, func(n *Node) bool {
 			if !n.Running() {
 				return false
 			}
 			path := NewestSnapshot(t, n)
-			return path == "" || uint64(snapshotOrder(t, path)[1]) < s.AppliedIndex || len(CheckpointFiles(t, n)) == 0
+			if path == "" {
+				return true
+			}
+			index := uint64(snapshotOrder(t, path)[1])
+			return index < s.AppliedIndex || len(CheckpointFiles(t, n)) == 0
 		})
 	}, c.LogTails)
 }
 
-// CheckpointFiles returns the paths of the files with the rows of a node's newest snapshot.
+// CheckpointFiles returns the paths of the files in which a node's newest snapshot keeps its rows.
 func CheckpointFiles(t *testing.T, n *Node) []string {
 	t.Helper()
 	paths, _ := filepath.Glob(filepath.Join(filepath.Dir(NewestSnapshot(t, n)), "rows", "*")) // the pattern is valid
@@ -57,7 +63,7 @@ func NewestSnapshot(t *testing.T, n *Node) string {
 	if len(all) == 0 {
 		return ""
 	}
-	// Names are term-index-time, with numbers of any length.
+	// A snapshot's directory is named term-index-time. The numbers vary in length, so the names cannot be compared as text.
 	return slices.MaxFunc(all, func(x, y string) int { return slices.Compare(snapshotOrder(t, x), snapshotOrder(t, y)) })
 }
 

@@ -23,7 +23,8 @@ func (c *Cluster) NewTenant(slug string, monthlyClaims int64) Tenant {
 	c.Admin(http.MethodPost, "/v1/admin/tenants", map[string]any{"slug": slug, "monthlyClaims": monthlyClaims}, &t)
 	var key struct{ ID, Secret string }
 	c.Admin(http.MethodPost, "/v1/admin/tenants/"+slug+"/keys", map[string]any{"name": "test"}, &key)
-	t.Key, t.keyID = key.Secret, key.ID
+	t.Key = key.Secret
+	t.keyID = key.ID
 	c.Keys = append(c.Keys, t.Key)
 	return t
 }
@@ -36,7 +37,8 @@ func (c *Cluster) Usage(slug string) int64 {
 	return t.Usage.Claims
 }
 
-// Admin calls the admin API of the leader. Nothing but a good answer will do.
+// Admin calls the admin API of the leader, and decodes the response into out. It repeats a request that was refused with
+// 503, and ends the test after any other failure.
 func (c *Cluster) Admin(method, path string, in, out any) {
 	c.T.Helper()
 	var body []byte

@@ -14,10 +14,10 @@ import (
 	"github.com/syllecta/syllecta/test/internal/faults"
 )
 
-// SecretPath is where a node keeps a file of its own.
+// SecretPath returns the path of one of the node's keys or certificates.
 func (n *Node) SecretPath(name string) string { return filepath.Join(n.Dir+"-secrets", name) }
 
-// SecretFiles are the names that a node has for its files, and those that `tls init` gives them.
+// SecretFiles maps the name under which the node keeps each secret file to the name that `tls init` gives that file.
 func (n *Node) SecretFiles() map[string]string {
 	return map[string]string{
 		"ca.pem": "ca.pem", "gossip.key": "gossip.key", "node.pem": n.Name + ".pem", "node.key": n.Name + ".key",
@@ -25,7 +25,8 @@ func (n *Node) SecretFiles() map[string]string {
 	}
 }
 
-// SecureWith gives a node its files and the settings that name them, and has this process trust its CA.
+// SecureWith sets a node up for TLS. It copies the node's certificates and keys from dir, adds the flags that name these
+// files, and makes this process trust the node's CA.
 func (n *Node) SecureWith(t *testing.T, dir string) {
 	t.Helper()
 	if err := os.MkdirAll(n.SecretPath(""), 0o700); err != nil {
@@ -43,7 +44,7 @@ func (n *Node) SecureWith(t *testing.T, dir string) {
 		"--gossip-key-file="+n.SecretPath("gossip.key"))
 }
 
-// ReplaceSecret replaces one of the node's files, as a whole.
+// ReplaceSecret replaces one of the node's secret files atomically.
 func (n *Node) ReplaceSecret(t *testing.T, name string, content []byte) {
 	t.Helper()
 	next := n.SecretPath(name) + ".next"
@@ -55,10 +56,10 @@ func (n *Node) ReplaceSecret(t *testing.T, name string, content []byte) {
 	}
 }
 
-// trusted holds, by HTTP address, the CAs by which this process knows nodes.
+// trusted maps a node's HTTP address to the pool of CAs with which this process verifies that node.
 var trusted sync.Map
 
-// Trust has this process believe these CAs, and no others, when it calls the node.
+// Trust makes this process trust only these CAs when it connects to the node.
 func (n *Node) Trust(t *testing.T, cas []byte) {
 	t.Helper()
 	pool := x509.NewCertPool()

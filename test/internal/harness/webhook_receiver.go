@@ -10,16 +10,16 @@ import (
 	"testing"
 )
 
-// Receiver is a tenant's callback: it remembers what was delivered to it.
+// Receiver is a destination that records the deliveries that it gets.
 type Receiver struct {
 	*httptest.Server
-	Mu sync.Mutex
-	// Deliveries are by webhook-id, in the order in which they came.
+	Mu sync.Mutex // guards Deliveries, ProviderIDs and total
+	// Deliveries has the requests for each value of the header webhook-id, in the order in which they arrived.
 	Deliveries map[string][]delivery
-	// ProviderIDs has the webhook-ids of each event of the provider.
+	// ProviderIDs maps the provider's id of each event to the set of webhook-id values with which that event arrived.
 	ProviderIDs map[string]map[string]bool
 	total       int
-	// Down has it answer 503; Refused counts those requests, and Delivered does not.
+	// While Down is set, the receiver responds with 503. Refused counts those requests, and Delivered omits them.
 	Down    atomic.Bool
 	Refused atomic.Int64
 }
@@ -31,7 +31,7 @@ type delivery struct {
 	Body    [sha256.Size]byte
 }
 
-// NewReceiver starts a callback that takes everything.
+// NewReceiver starts a destination that accepts every delivery.
 func NewReceiver(t testing.TB) *Receiver {
 	r := &Receiver{Deliveries: make(map[string][]delivery), ProviderIDs: make(map[string]map[string]bool)}
 	r.Server = httptest.NewServer(http.HandlerFunc(r.Take))
@@ -50,7 +50,8 @@ func (r *Receiver) Take(w http.ResponseWriter, request *http.Request) {
 		w.WriteHeader(http.StatusBadRequest)
 		return
 	}
-	id, providerID := request.Header.Get("webhook-id"), request.Header.Get("Syllecta-Event-Id")
+	id := request.Header.Get("webhook-id")
+	providerID := request.Header.Get("Syllecta-Event-Id")
 	r.Mu.Lock()
 	defer r.Mu.Unlock()
 	r.total++
@@ -63,7 +64,7 @@ func (r *Receiver) Take(w http.ResponseWriter, request *http.Request) {
 	r.ProviderIDs[providerID][id] = true
 }
 
-// Delivered returns how many events came, and how many requests.
+// Delivered returns how many distinct events have arrived, and in how many requests.
 func (r *Receiver) Delivered() (events, requests int) {
 	r.Mu.Lock()
 	defer r.Mu.Unlock()

@@ -12,21 +12,23 @@ import (
 
 const (
 	WebhookSenders = 8
-	// WebhookSecret and WebhookCard must be found in no file: nothing that comes in is written as it is.
+	// WebhookSecret and WebhookCard must occur in no file of a node, because a node never stores secrets or payloads as
+	// plaintext.
 	WebhookSecret = "canary-secret-6b1f0a-of-the-provider"
 	WebhookCard   = "canary-card-4111111111111111"
 )
 
-// WebhookSender is a provider.
+// WebhookSender imitates a provider.
 type WebhookSender struct {
 	Cluster            *Cluster
 	Events             int
 	Accepted, Repeated atomic.Int64
-	// Unsure counts the requests that got no answer: whether they were accepted, only the answer to the next one tells.
+	// Unsure counts the requests with an unknown outcome. The sender repeats such a request, and only the response to the
+	// repeated request shows whether the first one was accepted.
 	Unsure atomic.Int64
 }
 
-// Send sends one worker's share of the events, and three of ten again.
+// Send sends one worker's share of the events. It sends three of every ten events a second time, as duplicates.
 func (s *WebhookSender) Send(worker int) error {
 	for i := worker; i < s.Events; i += WebhookSenders {
 		if _, err := s.Deliver(i); err != nil {
@@ -48,8 +50,9 @@ func (s *WebhookSender) Send(worker int) error {
 	return nil
 }
 
-// Deliver sends an event to random nodes until one takes it, as providers do. It may be cached the first time if an
-// answer was lost.
+// Deliver sends an event to random nodes until one accepts it, as providers do. cached says that the cluster took the event
+// for a duplicate. That can happen even in the first call for an event, because Deliver sends the event again if a response
+// is lost.
 func (s *WebhookSender) Deliver(i int) (cached bool, err error) {
 	body := fmt.Appendf(nil, `{"id":"evt_%d","type":"payment.succeeded","data":{"card":%q,"n":%d}}`, i, WebhookCard, i)
 	a := UntilTold(func() Answer {
@@ -62,7 +65,8 @@ func (s *WebhookSender) Deliver(i int) (cached bool, err error) {
 		return a
 	})
 	cached = string(a.Body) == `{"ok":true,"cached":true}`
-	if a.Outcome != OK || !cached && string(a.Body) != `{"ok":true}` {
+	accepted := cached || string(a.Body) == `{"ok":true}`
+	if a.Outcome != OK || !accepted {
 		return false, fmt.Errorf("event %d: %v", i, a)
 	}
 	return cached, nil
