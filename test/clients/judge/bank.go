@@ -8,19 +8,25 @@ import (
 	"time"
 )
 
-// bank has the ledger, which is the events "charged". A receipt is the name of the call that charged.
+// bank returns the handler of a mock bank. POST makes a charge. GET looks a charge up, for a worker's reconcile callback.
+// The bank keeps no ledger of its own, but uses the "charged" events in the journal. The receipt for a charge is the name of
+// the call that made the charge.
 func (s *subject) bank() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /{call}", func(w http.ResponseWriter, r *http.Request) {
-		if c := s.callNamed(r.PathValue("call")); c.page {
+		c := s.callNamed(r.PathValue("call"))
+		if c.page {
 			s.background.Go(func() { s.charge(c) })
 			w.WriteHeader(http.StatusGatewayTimeout)
 			_, _ = io.WriteString(w, "<html><h1>504 Gateway Time-out</h1></html>")
-		} else if response, ok := s.charge(c); ok {
-			_ = json.NewEncoder(w).Encode(response) // the caller may have left
-		} else {
-			w.WriteHeader(http.StatusPaymentRequired)
+			return
 		}
+		response, ok := s.charge(c)
+		if !ok {
+			w.WriteHeader(http.StatusPaymentRequired)
+			return
+		}
+		_ = json.NewEncoder(w).Encode(response) // the caller may have left
 	})
 	mux.HandleFunc("GET /{call}", func(w http.ResponseWriter, r *http.Request) {
 		var found script
@@ -35,7 +41,7 @@ func (s *subject) bank() http.Handler {
 	return mux
 }
 
-// charge goes on when its caller has left, as a bank does.
+// charge waits for the call's delay, and then charges or declines. Like a real bank, it continues after its caller has left.
 func (s *subject) charge(c *call) (response script, ok bool) {
 	select {
 	case <-time.After(c.delay):

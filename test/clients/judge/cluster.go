@@ -12,28 +12,34 @@ import (
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-// cluster is the nodes, and what is seen of their health and of the machine's.
+// cluster holds the three nodes under test. Its timeline records when the nodes or the machine were unhealthy.
 type cluster struct {
 	testcluster.Cluster
 	timeline  timeline
 	transport http.Transport
-	place     atomic.Int32 // of the node that gets the requests of all gateways
-	down      atomic.Bool
-	brink     atomic.Pointer[chan struct{}] // set just before an outage, and closed when that has begun
+
+	// Only the method watch writes the fields leaderIndex and down.
+	leaderIndex atomic.Int32 // the presumed leader, which gets the requests of all gateways
+	down        atomic.Bool  // true while the method watch sees no leader
+
+	// imminentOutage is set just before an outage. Once the outage has begun, the pointer is cleared and the channel closed.
+	imminentOutage atomic.Pointer[chan struct{}]
 }
 
-// after returns the URL of the node that is so many places after the leader.
-func (c *cluster) after(places int32) string {
-	return strings.Split(c.Servers, ",")[(c.place.Load()+places)%3]
+// after returns the URL of the node that is `offset` places after the leader in the list of nodes. An offset of 0 gives the
+// leader.
+func (c *cluster) after(offset int32) string {
+	return strings.Split(c.Servers, ",")[(c.leaderIndex.Load()+offset)%3]
 }
 
-// watch follows the leader, as a balancer's health check does, and notes when there is none.
+// watch keeps track of which node leads, as the health check of a load balancer does. It records the periods without a
+// leader in the timeline.
 func (c *cluster) watch(ctx context.Context) {
 	end := func() {}
 	for sleep(ctx, 100*time.Millisecond) {
 		asking, cancel := context.WithTimeout(ctx, time.Second)
 		from := now()
-		status, err := c.Node(int(c.place.Load())).Status(asking)
+		status, err := c.Node(int(c.leaderIndex.Load())).Status(asking)
 		cancel()
 		if err == nil && status.Role == "leader" {
 			end()
@@ -44,11 +50,12 @@ func (c *cluster) watch(ctx context.Context) {
 			c.timeline.add(span{"no leader is seen", "", from, now()})
 			end = c.timeline.begin("no leader", "")
 		}
-		c.place.Store((c.place.Load() + 1) % 3)
+		c.leaderIndex.Store((c.leaderIndex.Load() + 1) % 3)
 	}
 }
 
-// watchMachine notes when this process did not get to run. The workers then had no better chance.
+// watchMachine records the periods in which this process did not get to run. The worker processes run on the same machine,
+// so the checker assumes that they could not run either.
 func (c *cluster) watchMachine(ctx context.Context) {
 	for last := now(); sleep(ctx, machineTick); last = now() {
 		if s, late := lateTick(last, now()); late {
@@ -59,7 +66,7 @@ func (c *cluster) watchMachine(ctx context.Context) {
 
 const machineTick = 50 * time.Millisecond
 
-// lateTick returns the span for a sleep of machineTick that has taken too long.
+// lateTick reports whether a sleep of machineTick has taken too long, and returns the span of that stall or lag.
 func lateTick(from, to moment) (_ span, late bool) {
 	if to-from > shortLease/5 {
 		return span{stalled, "", from, to}, true
@@ -67,14 +74,14 @@ func lateTick(from, to moment) (_ span, late bool) {
 	return span{lagging, "", from + machineTick, to}, to-from > machineTick*3/2
 }
 
-// elect kills the leader, and waits for the next.
+// elect kills and restarts the leader, and waits until a new leader is elected.
 func (c *cluster) elect() error {
-	place, term, err := c.Leader()
+	index, term, err := c.Leader()
 	if err != nil {
 		return err
 	}
 	defer c.timeline.begin("election", "")()
-	if err := c.Restart(place); err != nil {
+	if err := c.Restart(index); err != nil {
 		return err
 	}
 	for next := term; next <= term && err == nil; {
@@ -83,27 +90,36 @@ func (c *cluster) elect() error {
 	return cmp.Or(err, c.WaitReady())
 }
 
-// loseMajority calls before, and then freezes the leader and a follower, or both followers, while during runs.
+// loseMajority calls the function `before`, and then freezes two nodes while the function `during` runs. If withLeader is
+// set, it freezes the leader and a follower. Otherwise it freezes both followers.
 func (c *cluster) loseMajority(withLeader bool, before, during func()) error {
-	place, _, err := c.Leader()
+	index, _, err := c.Leader()
 	if err != nil {
 		return err
 	}
 	defer c.timeline.begin("the majority is gone", "")()
 	gone := make(chan struct{})
-	c.brink.Store(&gone)
-	begin := sync.OnceFunc(func() { c.brink.Store(nil); close(gone) })
+	c.imminentOutage.Store(&gone)
+	begin := sync.OnceFunc(func() {
+		c.imminentOutage.Store(nil)
+		close(gone)
+	})
 	defer begin()
 	before()
 	if !withLeader {
-		place++
+		index++
 	}
 	var inner error
-	err = c.Freeze(place%3, func() { inner = c.Freeze((place+1)%3, func() { begin(); during() }) })
+	err = c.Freeze(index%3, func() {
+		inner = c.Freeze((index+1)%3, func() {
+			begin()
+			during()
+		})
+	})
 	return cmp.Or(err, inner, c.WaitReady())
 }
 
-// sleep reports whether the context has lasted for d.
+// sleep waits for d or until ctx ends. It reports whether ctx is still live.
 func sleep(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-ctx.Done():

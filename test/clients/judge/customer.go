@@ -12,38 +12,51 @@ import (
 	"time"
 )
 
-// call is one attempt at an order, through one process.
+// call is one attempt to pay an order, made through one of the processes under test.
 type call struct {
 	order
 	attempt
 	name    string
 	process *process
-	upload  io.Reader // replaces the small body, and claims to have 3 MB
+	upload  io.Reader // if set, it replaces the small body, and Content-Length announces 3 MiB
 	outcome chan event
 }
 
 func (c *call) note(e event) {
-	e.process, e.call = c.process.name, c.name
+	e.process = c.process.name
+	e.call = c.name
 	c.process.subject.journal.add(c.key, e)
 }
 
-// callLimit is far beyond all timeouts of a client together.
+// callLimit is how long a call may take before it counts as hanging. It is far longer than the sum of a client's timeouts.
 const callLimit = time.Minute
 
 // call makes an attempt, and reports whether the customer got a result.
 func (p *process) call(o order, a attempt) bool { return p.send(&call{order: o, attempt: a}) }
 
 func (p *process) send(c *call) bool {
-	s, l := p.subject, p.current.Load()
-	c.name, c.process, c.outcome = fmt.Sprint("c", s.counter.Add(1)), p, make(chan event, 1)
+	s := p.subject
+	l := p.current.Load()
+	c.name = fmt.Sprint("c", s.counter.Add(1))
+	c.process = p
+	c.outcome = make(chan event, 1)
 	s.calls.Store(c.name, c)
 	p.count(1)
 	defer p.count(-1)
 	line, _ := json.Marshal(job{ // never fails
-		Call: c.name, Key: c.key, Bank: s.bankServer.URL + "/" + c.name, Fingerprint: cmp.Or(c.card, "visa"), AtMostOnce: c.atMostOnce,
-		Repeatable: c.repeatable, SafeErrors: c.safeErrors && !s.released, AnyCard: c.anyCard && !s.released,
-		LeaseMs: c.lease.Milliseconds(), BlockMs: c.block.Milliseconds(), CancelMs: c.cancel.Milliseconds(),
-		GiveUpMs: cmp.Or(c.giveUp, callLimit).Milliseconds(), FailStatus: cmp.Or(c.failStatus, http.StatusGatewayTimeout),
+		Call:        c.name,
+		Key:         c.key,
+		Bank:        s.bankServer.URL + "/" + c.name,
+		Fingerprint: cmp.Or(c.card, "visa"),
+		AtMostOnce:  c.atMostOnce,
+		Repeatable:  c.repeatable,
+		SafeErrors:  c.safeErrors && !s.released,
+		AnyCard:     c.anyCard && !s.released,
+		LeaseMs:     c.lease.Milliseconds(),
+		BlockMs:     c.block.Milliseconds(),
+		CancelMs:    c.cancel.Milliseconds(),
+		GiveUpMs:    cmp.Or(c.giveUp, callLimit).Milliseconds(),
+		FailStatus:  cmp.Or(c.failStatus, http.StatusGatewayTimeout),
 	})
 	c.note(event{kind: called, detail: c.card})
 	ctx, cancel := context.WithTimeout(s.ctx, callLimit)
@@ -67,7 +80,8 @@ func (p *process) send(c *call) bool {
 	return false
 }
 
-// customers never repeat a request by themselves, because they reuse no connection.
+// customers is the transport of the customers' requests. net/http retries a failed request automatically only on a reused
+// connection. This transport reuses no connection, so it sends each request only once.
 var customers = &http.Transport{DisableKeepAlives: true, DisableCompression: true}
 
 func (c *call) post(ctx context.Context, url, job string) (ok bool, err error) {
@@ -78,7 +92,9 @@ func (c *call) post(ctx context.Context, url, job string) (ok bool, err error) {
 		return false, err
 	}
 	if c.upload != nil {
-		r.Body, r.GetBody, r.ContentLength = io.NopCloser(c.upload), nil, 3<<20
+		r.Body = io.NopCloser(c.upload)
+		r.GetBody = nil
+		r.ContentLength = 3 << 20
 	}
 	r.Header = http.Header{"Idempotency-Key": {c.key}, "X-User": {"ann"}, "X-Job": {job}, "Content-Type": {"text/plain"}}
 	resp, err := customers.RoundTrip(r)
@@ -96,7 +112,10 @@ func (c *call) post(ctx context.Context, url, job string) (ok bool, err error) {
 		return false, err
 	case isReplay:
 		c.note(event{kind: replayed, reply: reply{
-			resp.StatusCode, strconv.Quote(resp.Header.Get("X-Name")), digest(body), resp.Header.Get("Idempotent-Body-Omitted") == "true",
+			status:  resp.StatusCode,
+			name:    strconv.Quote(resp.Header.Get("X-Name")),
+			body:    digest(body),
+			omitted: resp.Header.Get("Idempotent-Body-Omitted") == "true",
 		}})
 	case resp.StatusCode != http.StatusCreated:
 		return false, fmt.Errorf("status %d", resp.StatusCode)
@@ -106,13 +125,16 @@ func (c *call) post(ctx context.Context, url, job string) (ok bool, err error) {
 	return true, nil
 }
 
-// retry calls for an order through each process in turn, until it has a result or has tried so often.
+// retry calls for an order until a call gets a result, and reports whether one did. It alternates between the two processes.
+// The parameter times limits the number of calls.
 func (s *subject) retry(o order, times int, first *process) bool {
-	for p := first; times > 0; p, times = s.other(p), times-1 {
+	p := first
+	for range times {
 		if p.call(o, attempt{}) {
 			return true
 		}
 		sleep(s.ctx, 300*time.Millisecond)
+		p = s.other(p)
 	}
 	return false
 }

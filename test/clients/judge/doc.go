@@ -1,31 +1,41 @@
-// Package judge drives all clients, their middleware and the proxy through random faults, and checks the rules of
-// docs/CLIENTS.md. It needs the packages that the tests in the parent directory need.
+// Package judge is the checker of the clients. It drives all clients, their middleware and the proxy through random faults, and
+// checks the rules of docs/CLIENTS.md. It needs the packages that the tests in the parent directory need.
 //
 //	go -C test/clients test ./judge -v                           # one run with a new seed
 //	go -C test/clients test ./judge -v -seed=7 -subjects=proxy   # the choices of that run, for one subject
 //	go -C test/clients test ./judge -v -clients=50d1910          # the clients of a release, with their real timeouts
 //
-// A subject is a client or a middleware. It runs as two processes, which share the subject's keys. Each process reaches the three
-// nodes through a gateway of its own, which makes the faults of the network and notes every grant, renewal, save and release. The
-// work of an order is a call to the bank, which notes every charge. The rules read only this history and the final records.
+// A subject is the client or middleware under test. It runs as two processes, which use the same idempotency keys. Each process
+// reaches the three nodes through a test proxy of its own, which is called its gateway. The gateway injects network faults, and
+// records every grant, renewal, save and release. The subjects handle payment orders. The work for an order is a call to a
+// simulated bank, which records every charge. The rules are checked only against this recorded history and the final records.
 //
-// The process "a" has a list of two addresses and a short lease. The process "b" has one balancer, with TLS and HTTP/2, and a
-// long lease. Each goes through its episodes in an order that the seed chooses, while other orders arrive and the cluster fails.
-// The seed repeats the choices of a run, but not its timing.
+// The process "a" is configured with two server addresses and a short lease. The process "b" is configured with the address of
+// one load balancer, which uses TLS and HTTP/2, and with a long lease. An episode is one fault together with the orders that run
+// into it. Each process goes through its episodes in a sequence that the seed chooses, while other orders arrive and the cluster
+// fails. The same seed repeats the choices of a run, but not its timing.
+//
+// Only calm time counts towards the time limits in the rules. Calm time is the time in which no fault, slow cluster or stalled
+// machine was seen.
 //
 // # Workers
 //
-// The programs in workers take the argument "once" (Python also "asyncio", Go also "command" and a binary), or "serve" and a
-// framework. With "once" they read a job from each line of their input. With "serve" they get it in the header X-Job, behind the
-// middleware. They print lines of JSON with the fields event, call and at, which is the wall clock in milliseconds:
+// The subjects run inside the programs in the directory workers, which have two modes. With the argument "once", a worker reads
+// a job from each line of its input, and passes it to the client's function `once`. Instead of "once", the Python worker also
+// accepts "asyncio", and the Go worker accepts "command" followed by a binary. With the argument "serve" and the name of a
+// framework, a worker runs a server with the middleware, and gets each job in the header X-Job.
 //
-//	ready        the worker takes jobs; value is the URL of a server
-//	reconciling  the first instruction of reconcile, with the fence
-//	began        the first instruction of the work or the handler, with the fence if it is known
+// Workers print lines of JSON with the fields "event", "call" and "at". The field "at" is the wall clock in milliseconds. These
+// are the events:
+//
+//	ready        the worker accepts jobs; if it runs a server, the field "value" is the server's URL
+//	reconciling  the reconcile callback, which looks for an earlier charge, has started; the line includes the fence
+//	began        the work or the handler has started; the line includes the fence if that is known
 //	finished     the work has its result, or the handler has written its whole response
-//	returned     once has returned value
-//	failed       once has failed; value is the code or the message
+//	returned     the function `once` has returned; "value" is its return value
+//	failed       the function `once` has failed; "value" is the error's code or message
 //
-// They read the variables JUDGE_TIMEOUT_MS, the client's timeout, and JUDGE_LEASE_MS, the middleware's lease.
-// JUDGE_OPTIONS has the options for failures, which manual.go reads from the examples of the manual.
+// Workers read the client's timeout from the environment variable JUDGE_TIMEOUT_MS, and the middleware's lease from
+// JUDGE_LEASE_MS. JUDGE_OPTIONS has the options that say how to treat failures. manual.go takes those options from the examples
+// in the manual.
 package judge

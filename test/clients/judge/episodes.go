@@ -6,18 +6,22 @@ import (
 	"time"
 )
 
-// episode is a fault, with the orders that meet it. It reports whether the fault has really happened.
+// episode injects one fault and places the orders (test payments) that run into it. The function `play` does both, and
+// reports whether the fault has really happened.
 type episode struct {
 	name string
 	play func(*process, *rand.Rand) bool
 }
 
-// episodes returns what a process goes through, in the order of the seed.
+// episodes returns the episodes that a process goes through, in random order. For most processes, one fixed episode comes
+// before the shuffled ones.
 func (p *process) episodes(random *rand.Rand) []episode {
 	s := p.subject
 	var first, rest []episode
 	if p == s.a {
-		first = []episode{{"a killed process", kill}} // later, it would excuse what the other episodes have left undone
+		// The kill comes first, because the rules do not blame a process for anything that is unfinished when it is killed.
+		// A later kill would therefore hide what the process has left undone in earlier episodes.
+		first = []episode{{"a killed process", kill}}
 		rest = []episode{
 			{"a paused process", pause}, {"a cancelled claim", cancelClaim}, {"an address that swallows packets", swallowAddress},
 			{"lost responses for longer than the timeout", loseResponses}, {"408, 429 and 5xx", refuse}, {"resets", reset},
@@ -28,7 +32,9 @@ func (p *process) episodes(random *rand.Rand) []episode {
 		}
 	} else {
 		if !s.isProxy() {
-			first = []episode{{"a bank call that outlives its caller", outlive}} // it takes a long lease to settle
+			// This episode comes first, because its order has a long lease that must run out. The other episodes are played
+			// meanwhile.
+			first = []episode{{"a bank call that outlives its caller", outlive}}
 		}
 		rest = []episode{
 			{"forgotten connections", forget}, {"429 to a save", refuseSave}, {"a long refusal of a save and a release", refuseReports},
@@ -38,8 +44,8 @@ func (p *process) episodes(random *rand.Rand) []episode {
 			rest = append(rest, episode{"another card after a declined one", changeCard}, episode{"a decline with the defaults", decline},
 				episode{"an HTML 504 before the charge", gatewayPage}, episode{"plain work that fails", fail})
 		}
-		for _, shape := range []shape{binary, zeros, latin1, large, broken, short, stream, crashing} {
-			if s.serves {
+		if s.serves {
+			for _, shape := range []shape{binary, zeros, latin1, large, broken, short, stream, crashing} {
 				rest = append(rest, episode{string(shape), respond(shape)})
 			}
 		}
@@ -47,18 +53,23 @@ func (p *process) episodes(random *rand.Rand) []episode {
 			rest = append(rest, episode{"a broken upload", breakUpload})
 		}
 	}
-	if (p == s.a) == s.serves { // a middleware has a short lease only in "a"
+	// Each subject (a client under test) runs as two processes, "a" and "b", and one of them plays the following episode.
+	// The episode needs a short lease. A middleware or the proxy has a short lease only in "a", so it plays the episode
+	// there. The other subjects play it in "b".
+	if (p == s.a) == s.serves {
 		rest = append(rest, episode{"work that lasts three leases", workLong})
 	}
 	random.Shuffle(len(rest), func(i, j int) { rest[i], rest[j] = rest[j], rest[i] })
 	return append(first, rest...)
 }
 
-// tries is how often a fault is made until it has happened.
+// tries is the least number of times that the checker tries to cause a fault before it gives up.
 const tries = 8
 
-// triedEnough reports whether a fault that has not happened yet is given up. All tries may have met the same bad seconds, such as
-// those in which a busy machine starts the workers, so they also need the calm time in which a client must work again.
+// triedEnough reports whether to give up on a fault that has not happened yet. The number of tries alone does not decide
+// that, because all tries may fall into the same few bad seconds, for example while a busy machine starts the workers. So
+// the period of the tries must also include more than recoveryTime of calm time, in which no fault, slow cluster or stalled
+// machine was seen.
 func (all spans) triedEnough(try int, from, to moment) bool {
 	_, calm := all.calm(from, to)
 	return try >= tries && calm > recoveryTime
@@ -66,7 +77,8 @@ func (all spans) triedEnough(try int, from, to moment) bool {
 
 func (p *process) play() { p.playEach(p.episodes(p.subject.random(p.subject.name + p.name))...) }
 
-// playEach repeats an episode that another fault has spoilt.
+// playEach plays the episodes in turn. It repeats an episode whose fault did not happen, as when another fault has
+// interfered.
 func (p *process) playEach(episodes ...episode) {
 	s := p.subject
 	for _, e := range episodes {
@@ -86,18 +98,22 @@ func (p *process) playEach(episodes ...episode) {
 	}
 }
 
-// trade places ordinary orders until done is closed. They meet the faults of all episodes by chance.
+// trade places ordinary orders until the channel `done` is closed. These orders belong to no episode, but may run into the
+// fault of any episode by chance.
 func (s *subject) trade(done <-chan struct{}) {
-	random, room := s.random(s.name), make(chan struct{}, 3)
+	random := s.random(s.name)
+	slots := make(chan struct{}, 3)
 	for {
-		o, p := order{atMostOnce: random.IntN(2) == 0}, []*process{s.a, s.b}[random.IntN(2)]
+		o := order{atMostOnce: random.IntN(2) == 0}
+		p := []*process{s.a, s.b}[random.IntN(2)]
 		o.repeatable = random.IntN(2) == 0
 		o.safeErrors = !o.repeatable && random.IntN(2) == 0
 		a := attempt{delay: between(random, 0, 400*time.Millisecond), decline: random.IntN(8) == 0}
 		if random.IntN(6) == 0 {
 			a.cancel = between(random, time.Millisecond, 100*time.Millisecond)
 		}
-		twice, retries := random.IntN(3) == 0, random.IntN(3)
+		twice := random.IntN(3) == 0
+		retries := random.IntN(3)
 		select {
 		case <-done:
 			return
@@ -106,11 +122,11 @@ func (s *subject) trade(done <-chan struct{}) {
 		select {
 		case <-done:
 			return
-		case room <- struct{}{}:
+		case slots <- struct{}{}:
 		}
 		o = s.place("order", o)
 		s.customers.Go(func() {
-			defer func() { <-room }()
+			defer func() { <-slots }()
 			together(func() { p.call(o, a) }, func() {
 				if twice {
 					s.other(p).call(o, attempt{})
@@ -125,6 +141,7 @@ func between(random *rand.Rand, least, most time.Duration) time.Duration {
 	return least + time.Duration(random.Int64N(int64(most-least)))
 }
 
+// together runs the functions concurrently, and waits for all of them.
 func together(all ...func()) {
 	var group sync.WaitGroup
 	for _, f := range all {
@@ -133,6 +150,7 @@ func together(all ...func()) {
 	group.Wait()
 }
 
+// each calls f concurrently for all elements, and waits for all calls.
 func each[T any](all []T, f func(T)) {
 	var group sync.WaitGroup
 	for _, one := range all {

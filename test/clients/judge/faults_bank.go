@@ -8,7 +8,7 @@ import (
 
 const otherCard = "amex"
 
-// changeCard has a card declined. All later calls have the fingerprint of another.
+// changeCard makes the bank decline a card. All later calls have the fingerprint of another card.
 func changeCard(p *process, _ *rand.Rand) bool {
 	s := p.subject
 	o := s.place("card", order{anyCard: true})
@@ -17,7 +17,8 @@ func changeCard(p *process, _ *rand.Rand) bool {
 	return s.saw(o, declined)
 }
 
-// fail lets the work of a plain once fail.
+// fail makes the work fail in a call of the client's function `once`. The call uses neither the option reconcile nor the
+// option at-most-once.
 func fail(p *process, _ *rand.Rand) bool {
 	s := p.subject
 	o := s.place("fail", order{repeatable: true, lease: 3 * shortLease})
@@ -25,8 +26,11 @@ func fail(p *process, _ *rand.Rand) bool {
 	return len(s.spans().calmFailures(s.journal.story(o.key))) > 0
 }
 
-// decline has a card declined, and another card must pay, although reconcile knows only its own card.
-// A fault can make the decline look like a crash, and then the episode is repeated.
+// decline makes the bank decline a card. A payment with another card must then succeed, even though the reconcile callback
+// of that payment cannot see charges to the first card.
+//
+// An unrelated fault can make the decline look like a crash. The payment with the other card then fails, and the judge
+// repeats this whole scenario.
 func decline(p *process, _ *rand.Rand) bool {
 	s := p.subject
 	orders := []order{s.place("decline", order{byCard: true}), s.place("decline", order{byCard: true, safeErrors: true})}
@@ -39,18 +43,22 @@ func decline(p *process, _ *rand.Rand) bool {
 	return s.saw(orders[0], returned) && s.saw(orders[1], returned)
 }
 
-// gatewayPage has the bank's gateway give up before the bank charges. The customer retries at once, and later with another card.
+// gatewayPage makes the bank's gateway respond with a 504 page before the bank charges. The customer retries at once. One
+// order has a reconcile callback that finds only the charges of one card. For that order, the customer also retries with
+// another card once the lease has expired.
 func gatewayPage(p *process, _ *rand.Rand) bool {
 	const delay, lease = 4 * time.Second, 6 * time.Second
 	s := p.subject
 	var missed atomic.Bool
-	each([]order{{}, {safeErrors: true}, {atMostOnce: true}, {atMostOnce: true, safeErrors: true}, {byCard: true}}, func(o order) {
+	orders := []order{{}, {safeErrors: true}, {atMostOnce: true}, {atMostOnce: true, safeErrors: true}, {byCard: true}}
+	each(orders, func(o order) {
 		o.lease = lease
 		o = s.place("page", o)
 		p.call(o, attempt{page: true, delay: delay})
 		from := now()
 		met := s.saw(o, began)
-		if s.retry(o, 2, p); !met || !s.spans().healthy(p.name, from, now()) {
+		s.retry(o, 2, p)
+		if !met || !s.spans().healthy(p.name, from, now()) {
 			missed.Store(true)
 		}
 		s.customers.Go(func() {
@@ -62,11 +70,17 @@ func gatewayPage(p *process, _ *rand.Rand) bool {
 	return !missed.Load()
 }
 
-// workLong keeps the work at the bank for three leases, while the other process asks for the same order.
+// workLong makes the call to the bank last three times as long as the lease, while the other process asks for the same
+// order.
 func workLong(p *process, _ *rand.Rand) bool {
 	s := p.subject
-	o, from := s.place("long", order{repeatable: true, long: true}), now()
-	s.customers.Go(func() { _ = sleep(s.ctx, 2*shortLease) && s.other(p).call(o, attempt{}) })
+	o := s.place("long", order{repeatable: true, long: true})
+	from := now()
+	s.customers.Go(func() {
+		if sleep(s.ctx, 2*shortLease) {
+			s.other(p).call(o, attempt{})
+		}
+	})
 	p.call(o, attempt{delay: 3 * shortLease})
 	starts := s.journal.story(o.key).all(began)
 	return len(starts) > 0 && starts[0].process == p.name && s.spans().healthy(p.name, from, starts[0].at+shortLease)

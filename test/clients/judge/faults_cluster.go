@@ -7,8 +7,11 @@ import (
 
 const outageKeys = "outage"
 
-// shake causes an election and an outage, in the order and at the times of the seed. It begins late, because a new leader extends
-// all leases, which would hide one that a client has cut short after a bank call that outlives it.
+// shake causes an election and an outage. The seed chooses their order and their times.
+//
+// It waits before the first fault, so as not to disturb the function outlive. That function tests for a bug in which a client
+// shortens its lease while its call to the bank is still running. A fault can bring a new leader, and a new leader extends
+// all leases, which would hide the bug.
 func (t *trial) shake(subjects []*subject) {
 	random := t.random("cluster")
 	faults := []func() error{t.cluster.elect, func() error { return t.outage(subjects, random.IntN(2) == 0) }}
@@ -21,10 +24,13 @@ func (t *trial) shake(subjects []*subject) {
 	}
 }
 
-// outage sends each process an order that nobody retries, and takes the majority away until the callers have given up.
+// outage sends each worker process an order that nobody retries. Then it freezes a majority of the nodes until the callers
+// have given up.
 func (t *trial) outage(subjects []*subject, withLeader bool) error {
 	for range tries {
-		orders, met, down := map[order]*subject{}, false, false
+		orders := map[order]*subject{}
+		met := false
+		down := false
 		err := t.cluster.loseMajority(withLeader, func() {
 			for _, s := range subjects {
 				for _, p := range []*process{s.a, s.b} {
@@ -41,8 +47,11 @@ func (t *trial) outage(subjects []*subject, withLeader bool) error {
 		for o, s := range orders {
 			met = met || s.saw(o, granted)
 		}
-		if err != nil || met && down {
+		if err != nil {
 			return err
+		}
+		if met && down {
+			return nil
 		}
 	}
 	return errors.New("no outage came between a grant and its response")

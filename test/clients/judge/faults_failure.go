@@ -7,11 +7,12 @@ import (
 	"time"
 )
 
-// uncaught is the failStatus of a handler that leaves the bank's error to its framework.
+// uncaught is a special value of failStatus. It means that the handler does not catch the bank's error, so that its web
+// framework has to deal with the error.
 const uncaught = -1
 
-// failUnnamed lets the work fail in ways that the program has not named as safe, while the bank goes on to charge.
-// The customer retries at once.
+// failUnnamed makes a call to the bank fail, although the bank still charges the customer. The failures are "unnamed"
+// because the program under test has not declared them safe to retry. The customer retries at once.
 func failUnnamed(p *process, random *rand.Rand) bool {
 	switch s := p.subject; {
 	case s.serves:
@@ -23,7 +24,9 @@ func failUnnamed(p *process, random *rand.Rand) bool {
 	}
 }
 
-// failHandler has the handler make each kind of failure of the bank's 504. Behind the proxy, those are also the responses of timeouts.
+// failHandler makes the bank respond with 504. The handler then fails in a different way for each order: with one of several
+// statuses, or with an uncaught error. When the subject under test is the proxy, these failures also stand for the responses
+// that the service behind the proxy sends after a timeout.
 func failHandler(p *process) bool {
 	s := p.subject
 	statuses := []int{
@@ -57,7 +60,9 @@ func failCurl(p *process) bool {
 			if !s.awaitCharge(o) {
 				missed.Store(true)
 			}
-			sleep(s.ctx, delay) // the charge may have been the retry's
+			// The charge that awaitCharge has seen may come from the retry. Wait until the first call's delayed charge has
+			// happened, too.
+			sleep(s.ctx, delay)
 		})
 	})
 	return !missed.Load()
@@ -73,7 +78,8 @@ func (s *subject) awaitCharge(o order) bool {
 	return true
 }
 
-// refuseHandler has the handler respond with 429, which is no failure. The retry must pay.
+// refuseHandler makes the bank decline the charge, so that the handler responds with 429. That status releases the
+// idempotency key, so the retry must run the handler again and charge the customer.
 func refuseHandler(p *process, _ *rand.Rand) bool {
 	s := p.subject
 	o := s.place("refusal", order{})

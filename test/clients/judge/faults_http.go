@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// respond has the handler respond in a shape, and the customer retry. The judge asks for one more replay at the end.
+// respond returns the function for an episode (one test scenario) in which the handler sends a response of the given shape,
+// and the customer retries the request. At the end of the run, the checker asks for the saved response once more.
 func respond(shape shape) func(*process, *rand.Rand) bool {
 	return func(p *process, _ *rand.Rand) bool {
 		s := p.subject
@@ -23,20 +24,23 @@ func respond(shape shape) func(*process, *rand.Rand) bool {
 	}
 }
 
-// breakUpload sends two of three megabytes, which is more than the proxy reads before it claims.
+// breakUpload breaks off a three-megabyte upload after two megabytes. That is more than the proxy reads before it claims the
+// key, so the upload breaks while the proxy holds the lock.
 func breakUpload(p *process, _ *rand.Rand) bool {
 	s := p.subject
 	o := s.place("upload", order{})
-	p.send(&call{order: o, upload: io.MultiReader(bytes.NewReader(make([]byte, 2<<20)), readerFunc(func() error {
-		for until := now() + s.timeout; !s.saw(o, granted) && now() < until && sleep(s.ctx, 50*time.Millisecond); {
+	breakOff := readerFunc(func() error {
+		until := now() + s.timeout
+		for !s.saw(o, granted) && now() < until && sleep(s.ctx, 50*time.Millisecond) {
 		}
 		sleep(s.ctx, 100*time.Millisecond)
 		return errors.New("the upload breaks off")
-	}))})
+	})
+	p.send(&call{order: o, upload: io.MultiReader(bytes.NewReader(make([]byte, 2<<20)), breakOff)})
 	return s.saw(o, granted)
 }
 
-// readerFunc is a reader that has only an error.
+// readerFunc is a reader that returns no bytes, only the function's error.
 type readerFunc func() error
 
 func (f readerFunc) Read([]byte) (int, error) { return 0, f() }

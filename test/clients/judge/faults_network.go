@@ -18,14 +18,18 @@ func (p *process) disturb(name string, f *fault) (end func()) {
 	}
 }
 
-// recover places new orders until two in a row succeed. A process that fails rule 6 is replaced, so that the run can go on.
+// recover places new orders (test payments) until two in a row succeed. Rule 6 of docs/CLIENTS.md says that a client
+// recovers within seconds after a fault. If the process takes longer, recover restarts it, so that the test can go on.
 func (p *process) recover() {
 	s := p.subject
-	recovery, end := span{process: p.name, from: now(), to: forever}, s.timeline.begin(recovering, p.name)
+	recovery := span{process: p.name, from: now(), to: forever}
+	end := s.timeline.begin(recovering, p.name)
 	defer end()
 	for good := 0; good < 2 && s.ctx.Err() == nil; {
-		if good++; !p.call(s.place("probe", order{atMostOnce: true}), attempt{}) {
-			if good = 0; s.spans().calmIn(recovery, now()) > recoveryTime {
+		good++
+		if !p.call(s.place("probe", order{atMostOnce: true}), attempt{}) {
+			good = 0
+			if s.spans().calmIn(recovery, now()) > recoveryTime {
 				p.restart()
 				return
 			}
@@ -34,9 +38,11 @@ func (p *process) recover() {
 	}
 }
 
-// meet sends orders into a fault, which lasts for a time, or until they have ended if that is 0.
+// meet sends two orders while the gateway applies a fault, and reports whether the fault hit a request. The fault ends when
+// both calls have returned. If the parameter `length` is not 0, the fault lasts at most that long.
 func (p *process) meet(name string, f *fault, length time.Duration) bool {
-	s, end := p.subject, p.disturb(name, f)
+	s := p.subject
+	end := p.disturb(name, f)
 	if length > 0 {
 		defer time.AfterFunc(length, end).Stop()
 	}
@@ -45,13 +51,18 @@ func (p *process) meet(name string, f *fault, length time.Duration) bool {
 	return f.hits.Load() > 0
 }
 
-// refuse responds with each status, before or after the cluster has got the request.
+// refuse makes the gateway respond with several error statuses, one after the other. With a 5xx status, the gateway may pass
+// the request on to the cluster first.
 func refuse(p *process, random *rand.Rand) bool {
 	defer p.recover()
-	statuses, happened := []int{408, 429, 500, 502, 503, 504}, true
+	statuses := []int{408, 429, 500, 502, 503, 504}
+	happened := true
 	for _, i := range random.Perm(len(statuses)) {
 		f := &fault{status: statuses[i], forward: statuses[i] >= 500 && random.IntN(2) == 0}
-		happened = p.meet(fmt.Sprint("status ", f.status), f, between(random, 200*time.Millisecond, 400*time.Millisecond)) && happened
+		length := between(random, 200*time.Millisecond, 400*time.Millisecond)
+		if !p.meet(fmt.Sprint("status ", f.status), f, length) {
+			happened = false
+		}
 	}
 	return happened
 }
@@ -60,17 +71,19 @@ func reset(p *process, random *rand.Rand) bool {
 	defer p.recover()
 	p.gateway.wire.each(nil, (*conn).reset)
 	only := []string{"", "claim", "save"}[random.IntN(3)]
-	return p.meet("resets", &fault{only: only, reset: true, forward: random.IntN(2) == 0}, between(random, 500*time.Millisecond, time.Second))
+	f := &fault{only: only, reset: true, forward: random.IntN(2) == 0}
+	return p.meet("resets", f, between(random, 500*time.Millisecond, time.Second))
 }
 
-// loseResponses lets the cluster grant claims whose callers never learn of it.
+// loseResponses lets the cluster grant claims, but prevents the responses from reaching the callers.
 func loseResponses(p *process, random *rand.Rand) bool {
 	defer p.recover()
 	f := &fault{forward: true, status: http.StatusGatewayTimeout, reset: random.IntN(2) == 0}
 	return p.meet("lost responses", f, 0)
 }
 
-// forget is a balancer that has lost its table of connections. New connections work, so the recovery begins at once.
+// forget imitates a load balancer that has lost its table of connections, so that all open connections fall silent. New
+// connections work, so the process is expected to begin recovering at once.
 func forget(p *process, _ *rand.Rand) bool {
 	p.recover() // so that there is a connection
 	defer p.recover()
@@ -78,7 +91,8 @@ func forget(p *process, _ *rand.Rand) bool {
 	return p.gateway.wire.each(nil, (*conn).forget) > 0
 }
 
-// swallowAddress silences the address that the process uses. The other one works, so the recovery begins at once.
+// swallowAddress drops all traffic to the gateway address that the process used last. The gateway's other address still
+// works, so the process is expected to begin recovering at once.
 func swallowAddress(p *process, _ *rand.Rand) bool {
 	p.recover()
 	dead := p.gateway.lastUsed.Load()
@@ -99,23 +113,32 @@ func swallowAddress(p *process, _ *rand.Rand) bool {
 
 // refuseSave responds 429 to the first save of a result.
 func refuseSave(p *process, _ *rand.Rand) bool {
-	s, f := p.subject, &fault{only: "save", status: http.StatusTooManyRequests}
-	o, end := s.place("save", order{lease: longLease, atMostOnce: true}), p.disturb("429 to saves", f)
+	s := p.subject
+	f := &fault{only: "save", status: http.StatusTooManyRequests}
+	o := s.place("save", order{lease: longLease, atMostOnce: true})
+	end := p.disturb("429 to saves", f)
 	defer end()
 	p.call(o, attempt{atBank: func() { time.AfterFunc(500*time.Millisecond, end) }})
 	return s.saw(o, finished) && f.hits.Load() > 0
 }
 
-// refuseReports lets the gateway fail from the end of the work until its callers have given up, but not for the whole lease.
+// refuseReports makes the gateway refuse the requests that report how the work ended. There are two such requests: one saves
+// a result, and the other releases a lock. The gateway starts to refuse requests when the work is about to end. The fault
+// lasts until the callers have given up, but ends before their leases expire.
 func refuseReports(p *process, random *rand.Rand) bool {
 	const length = 11 * time.Second
-	s, f := p.subject, &fault{status: []int{408, 429, 502, 503}[random.IntN(4)]}
+	s := p.subject
+	f := &fault{status: []int{408, 429, 502, 503}[random.IntN(4)]}
 	ended := make(chan struct{})
 	begin := sync.OnceFunc(func() {
 		end := p.disturb(fmt.Sprint("status ", f.status), f)
-		time.AfterFunc(length, func() { end(); close(ended) })
+		time.AfterFunc(length, func() {
+			end()
+			close(ended)
+		})
 	})
-	paid, unpaid := s.place("report", order{lease: longLease, atMostOnce: true}), s.place("report", order{lease: longLease, atMostOnce: true})
+	paid := s.place("report", order{lease: longLease, atMostOnce: true})
+	unpaid := s.place("report", order{lease: longLease, atMostOnce: true})
 	together(
 		func() { p.call(paid, attempt{delay: 500 * time.Millisecond, atBank: begin}) },
 		func() { p.call(unpaid, attempt{delay: 500 * time.Millisecond, atBank: begin, decline: true}) },
@@ -129,12 +152,15 @@ func refuseReports(p *process, random *rand.Rand) bool {
 	return f.hits.Load() > 0
 }
 
-// redirect lets the address that the process uses lead to a follower: once before the claim, and once before the save.
+// redirect makes the address that the process uses behave like a follower, which redirects requests to the leader. It does
+// so twice: before the claim, and before the result is saved.
 func redirect(p *process, _ *rand.Rand) bool {
-	s, g := p.subject, &p.gateway
+	s := p.subject
+	g := &p.gateway
 	defer g.follower.Store(nil)
 	demote := func() { g.follower.Store(g.lastUsed.Load()) }
 	demote()
 	before := g.redirects.Load()
-	return p.call(s.place("redirect", order{repeatable: true}), attempt{atBank: demote}) && g.redirects.Load() >= before+2
+	paid := p.call(s.place("redirect", order{repeatable: true}), attempt{atBank: demote})
+	return paid && g.redirects.Load() >= before+2
 }

@@ -7,16 +7,20 @@ import (
 	"time"
 )
 
-// bothKinds places an order with reconcile and one with at most once.
+// bothKinds places two orders. An order is a payment that a customer wants to make once. The first order uses a reconcile
+// function, which asks the bank what happened to an earlier attempt. The second uses the option at-most-once.
 func (s *subject) bothKinds(name string, lease time.Duration) []order {
 	return []order{s.place(name, order{lease: lease}), s.place(name, order{lease: lease, atMostOnce: true})}
 }
 
-// kill ends the process between a charge and its save.
+// kill kills and restarts the process after the bank has charged an order, and before the process has saved the result.
 func kill(p *process, _ *rand.Rand) bool {
 	s := p.subject
 	var happened atomic.Bool
-	restart := sync.OnceFunc(func() { p.restart(); happened.Store(true) })
+	restart := sync.OnceFunc(func() {
+		p.restart()
+		happened.Store(true)
+	})
 	each(s.bothKinds("kill", shortLease), func(o order) {
 		p.call(o, attempt{delay: 100 * time.Millisecond, atBank: restart})
 		if s.saw(o, charged) {
@@ -27,10 +31,13 @@ func kill(p *process, _ *rand.Rand) bool {
 	return happened.Load()
 }
 
-// pause stops the process for longer than its lease, while one order is at the bank and the grant for another is on its way.
+// pause suspends the process for longer than its lease. At that moment, the process is waiting for the bank for one order.
+// For a second order, the response that grants the lock is on its way to the process.
 func pause(p *process, random *rand.Rand) bool {
-	s, length := p.subject, shortLease+between(random, 400*time.Millisecond, 800*time.Millisecond)
-	working, claiming := s.place("pause-work", order{}), s.place("pause-claim", order{})
+	s := p.subject
+	length := shortLease + between(random, 400*time.Millisecond, 800*time.Millisecond)
+	working := s.place("pause-work", order{})
+	claiming := s.place("pause-claim", order{})
 	var happened atomic.Bool
 	resumed := make(chan struct{})
 	hook := func(key string) {
@@ -38,9 +45,16 @@ func pause(p *process, random *rand.Rand) bool {
 			return
 		}
 		resume := p.pause()
-		time.AfterFunc(length, func() { resume(); close(resumed) })
+		time.AfterFunc(length, func() {
+			resume()
+			close(resumed)
+		})
 		for _, o := range []order{working, claiming} {
-			s.customers.Go(func() { _ = s.other(p).call(o, attempt{}) || s.retry(o, 3, s.other(p)) })
+			s.customers.Go(func() {
+				if !s.other(p).call(o, attempt{}) {
+					s.retry(o, 3, s.other(p))
+				}
+			})
 		}
 	}
 	p.gateway.onGrant.Store(&hook)
@@ -56,7 +70,8 @@ func pause(p *process, random *rand.Rand) bool {
 	return true
 }
 
-// queue gives the process more blocking jobs at once than fit into a lease. The other process asks for the same orders.
+// queue gives the process many jobs at once, each of which blocks its thread. Together, the jobs take longer than a lease.
+// Customers also send the same orders to the other process.
 func queue(p *process, _ *rand.Rand) bool {
 	const jobs, block = 9, 500 * time.Millisecond
 	s := p.subject
@@ -71,19 +86,27 @@ func queue(p *process, _ *rand.Rand) bool {
 	var got atomic.Int32
 	each(orders, func(o order) {
 		var ended atomic.Bool
-		together(func() { p.call(o, attempt{block: block}); ended.Store(true) }, func() {
+		together(func() {
+			p.call(o, attempt{block: block})
+			ended.Store(true)
+		}, func() {
 			for !ended.Load() && !s.saw(o, granted) && sleep(s.ctx, 100*time.Millisecond) {
 			}
 			if s.saw(o, granted) {
 				got.Add(1)
-				s.customers.Go(func() { _ = sleep(s.ctx, shortLease) && s.retry(o, 1, s.other(p)) })
+				s.customers.Go(func() {
+					if sleep(s.ctx, shortLease) {
+						s.retry(o, 1, s.other(p))
+					}
+				})
 			}
 		})
 	})
 	return time.Duration(got.Load())*block > shortLease+block
 }
 
-// cancelClaim makes callers leave after the cluster has granted their claims, and before they know it.
+// cancelClaim makes callers stop waiting after the cluster has granted their claims, but before the response has reached
+// them.
 func cancelClaim(p *process, _ *rand.Rand) bool {
 	s := p.subject
 	defer p.disturb("slow responses", &fault{only: "claim", forward: true, delay: 700 * time.Millisecond})()
@@ -93,7 +116,7 @@ func cancelClaim(p *process, _ *rand.Rand) bool {
 	return s.saw(orders[0], granted) || s.saw(orders[1], granted)
 }
 
-// cancelWork makes a caller leave while the bank works.
+// cancelWork makes callers stop waiting while the bank is processing their orders.
 func cancelWork(p *process, _ *rand.Rand) bool {
 	s := p.subject
 	orders := s.bothKinds("cancel-work", shortLease)
@@ -104,10 +127,13 @@ func cancelWork(p *process, _ *rand.Rand) bool {
 	return s.saw(orders[0], began) || s.saw(orders[1], began)
 }
 
-// outlivingCall is longer than the 10 seconds to which released clients cut the lease after an unclear failure.
+// outlivingCall is the length of the bank call in the function outlive. After an ambiguous failure, the clients of earlier
+// releases shorten the lease to 10 seconds, so their lock can lapse while the bank is still working. The call lasts longer
+// than 10 seconds in order to expose that mistake.
 const outlivingCall = 14 * time.Second
 
-// outlive makes the work give up on a bank call that ends much later, but within the lease. The customer retries all the time.
+// outlive makes the worker stop waiting for a call to the bank. The bank finishes that call much later, but before the lease
+// expires. Meanwhile, the customer keeps retrying.
 func outlive(p *process, _ *rand.Rand) bool {
 	s := p.subject
 	o := s.place("outlive", order{lease: outlivingCall + 2*time.Second})

@@ -16,7 +16,9 @@ import (
 	"time"
 )
 
-// gateway stands between one process and the cluster.
+// gateway is a proxy between one client process and the cluster. It injects faults, and records the operations that pass
+// through it. The fields `addresses` and `servers` are set before the process starts. Requests change only the atomic
+// fields, and the fields `fences` and `wire`.
 type gateway struct {
 	process   *process
 	wire      wire
@@ -24,16 +26,19 @@ type gateway struct {
 	servers   []*httptest.Server
 	fault     atomic.Pointer[fault]
 	onGrant   atomic.Pointer[func(key string)] // runs before the grant is noted and delivered
-	fences    sync.Map                         // by token
+	fences    sync.Map                         // the fence of each granted token
 	lastUsed  atomic.Pointer[address]
-	follower  atomic.Pointer[address] // leads to a follower, whose redirects point at the other address
+	// follower is nil, unless the test wants the client to be redirected. It is then the one of the gateway's two addresses
+	// that forwards requests to a follower. The gateway rewrites the follower's redirects, so that they lead to the
+	// gateway's other address.
+	follower  atomic.Pointer[address]
 	redirects atomic.Int32
 	sawHTTP2  atomic.Bool
 }
 
 // fault is what a gateway does to requests.
 type fault struct {
-	only    string        // a kind of operation; "" is any request
+	only    string        // the kind of operation that the fault hits; "" means every request
 	forward bool          // the cluster gets the request, and the fault hits the response
 	delay   time.Duration // of the response
 	status  int           // replaces the response
@@ -46,14 +51,17 @@ type connKey struct{}
 // listen adds an address. With TLS it offers HTTP/2.
 func (g *gateway) listen(secure bool) *httptest.Server {
 	var plain net.ListenConfig
-	plain.SetMultipathTCP(false) // Go's default, whose sockets refuse the filter that swallows packets
+	// The method swallow drops packets by attaching a packet filter to the socket. Go listens with Multipath TCP by default,
+	// and such sockets refuse the filter.
+	plain.SetMultipathTCP(false)
 	listener, err := plain.Listen(context.Background(), "tcp", "127.0.0.1:0")
 	if err != nil {
 		panic(err) // as httptest does
 	}
 	server := &httptest.Server{Config: &http.Server{Handler: g}}
 	a := &address{listener.(*net.TCPListener), &g.wire}
-	server.Listener, server.EnableHTTP2 = a, secure
+	server.Listener = a
+	server.EnableHTTP2 = secure
 	server.Config.ErrorLog = log.New(io.Discard, "", 0) // faults break handshakes
 	server.Config.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
 		if tls, ok := c.(interface{ NetConn() net.Conn }); ok {
@@ -66,12 +74,14 @@ func (g *gateway) listen(secure bool) *httptest.Server {
 	} else {
 		server.Start()
 	}
-	g.addresses, g.servers = append(g.addresses, a), append(g.servers, server)
+	g.addresses = append(g.addresses, a)
+	g.servers = append(g.servers, server)
 	return server
 }
 
 func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	asked, from := now(), r.Context().Value(connKey{}).(*conn)
+	asked := now()
+	from := r.Context().Value(connKey{}).(*conn)
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
 		panic(http.ErrAbortHandler)
@@ -86,7 +96,10 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		f = &fault{forward: true}
 	}
 	f.hits.Add(1)
-	status, header, response := f.status, http.Header{}, []byte(nil)
+
+	status := f.status
+	header := http.Header{}
+	var response []byte
 	if f.forward {
 		status, header, response = g.forward(r, body, operations)
 	}
@@ -106,12 +119,14 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// losesInOutage holds back the response for an order of an outage until the majority is gone. The order's claim is then committed,
-// and its caller cannot find that out in time.
+// losesInOutage reports whether the gateway must drop the response. Just before the test causes an outage, it places orders
+// whose keys contain outageKeys. For such an order, losesInOutage holds the response back until the cluster has lost its
+// majority, and then returns true. So the order's claim is committed, but its caller cannot find that out in time.
 func (g *gateway) losesInOutage(operations []operation) bool {
 	s := g.process.subject
-	gone := s.cluster.brink.Load()
-	if gone == nil || !slices.ContainsFunc(operations, func(o operation) bool { return strings.Contains(o.Key, outageKeys) }) {
+	gone := s.cluster.imminentOutage.Load()
+	isOutageOrder := func(o operation) bool { return strings.Contains(o.Key, outageKeys) }
+	if gone == nil || !slices.ContainsFunc(operations, isOutageOrder) {
 		return false
 	}
 	<-*gone
@@ -127,9 +142,11 @@ func (f *fault) applies(operations []operation) bool {
 	return f.only == ""
 }
 
-// forward does not end with the client's request, so that the history has what came of it.
+// forward sends a request to the cluster. It continues if the client leaves, so that the history has the request's outcome.
 func (g *gateway) forward(r *http.Request, body []byte, operations []operation) (status int, header http.Header, response []byte) {
-	s, from, wait := g.process.subject, now(), time.Duration(0)
+	s := g.process.subject
+	from := now()
+	var wait time.Duration
 	for _, o := range operations {
 		wait = max(wait, time.Duration(o.WaitMs)*time.Millisecond)
 	}
@@ -140,10 +157,15 @@ func (g *gateway) forward(r *http.Request, body []byte, operations []operation) 
 	}()
 	ctx, cancel := context.WithTimeout(s.ctx, wait+5*time.Second)
 	defer cancel()
-	// Only the follower's address passes a redirect on. The others follow it, as a balancer that has found the new leader.
-	node, send, follower := s.cluster.after(0), (&http.Client{Transport: &s.cluster.transport}).Do, g.follower.Load()
+
+	// Only the follower's address passes a redirect on to the client. At the other addresses the gateway follows the
+	// redirect itself, like a load balancer that has found the new leader.
+	node := s.cluster.after(0)
+	send := (&http.Client{Transport: &s.cluster.transport}).Do
+	follower := g.follower.Load()
 	if r.Context().Value(connKey{}).(*conn).address == follower {
-		node, send = s.cluster.after(1), s.cluster.transport.RoundTrip
+		node = s.cluster.after(1)
+		send = s.cluster.transport.RoundTrip
 	}
 	out, err := http.NewRequestWithContext(ctx, r.Method, node+r.RequestURI, bytes.NewReader(body))
 	if err != nil {
@@ -171,7 +193,7 @@ func (g *gateway) forward(r *http.Request, body []byte, operations []operation) 
 
 func (g *gateway) close() {
 	for _, server := range g.servers {
-		_ = server.Config.Close() // or Close would wait for forgotten connections
+		_ = server.Config.Close() // otherwise server.Close would wait for connections that a fault has silenced
 		server.Close()
 	}
 }

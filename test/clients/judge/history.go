@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// moment is the time since the test began, by the wall clock, which the workers share.
+// moment is the time since the test began. It is measured by the wall clock, because the worker processes share that clock.
 type moment = time.Duration
 
 var epoch = time.Now().Round(0)
@@ -21,33 +21,38 @@ const forever moment = 1 << 62
 
 type kind string
 
-// The kinds of events, by who observes them.
+// The kinds of events, grouped by the part of the test that observes them.
 const (
-	called   kind = "called" // the customer
+	// The customer observes these.
+	called   kind = "called"
 	returned kind = "returned"
 	failed   kind = "failed"
 	replayed kind = "replayed"
 
-	reconciling kind = "reconciling" // the work itself
+	// The work, which is the code that runs under the lock, observes these.
+	reconciling kind = "reconciling"
 	began       kind = "began"
 	finished    kind = "finished"
-	cut         kind = "cut" // the proxy hung up on the service
+	cut         kind = "cut" // the proxy under test hung up while the service behind it was responding
 
-	charged  kind = "charged" // the bank
+	// The simulated bank, which the work calls, observes these.
+	charged  kind = "charged"
 	declined kind = "declined"
 
-	granted    kind = "granted" // the gateway
+	// The gateway observes these. It is the test's relay between a worker process and the cluster.
+	granted    kind = "granted"
 	renewed    kind = "renewed"
 	saved      kind = "saved"
-	superseded kind = "superseded" // the cluster refused a save, because the lock is another's
-	releasing  kind = "releasing"  // a release arrived, whatever came of it
+	superseded kind = "superseded" // the cluster refused a save, because another caller has the lock
+	releasing  kind = "releasing"  // a release arrived, regardless of its outcome
 	released   kind = "released"
-	noted      kind = "noted" // only for the reader
+	noted      kind = "noted" // a remark that helps to understand a failed test; no rule checks it
 )
 
 // event is one observation about a key.
 type event struct {
-	at      moment // for the gateway: when the cluster had responded
+	// at is when the event happened. For an event that the gateway observes, it is when the cluster's response arrived.
+	at      moment
 	kind    kind
 	process string
 	call    string
@@ -80,17 +85,21 @@ type reply struct {
 	omitted bool
 }
 
-// story is all that is known about one key.
+// story holds the settings, the events and the final state of one key.
 type story struct {
-	key        string
-	atMostOnce bool // otherwise it has reconcile, unless it is repeatable
+	key string
+	// atMostOnce and repeatable are the options of the key's order (see the type order). If neither is set, the worker
+	// passes a reconcile callback, which looks for an earlier charge at the bank.
+	atMostOnce bool
 	repeatable bool
-	long       bool  // nothing but the loss of its lock ends its work before the charge
-	whole      reply // what the handler means to send
-	mustKeep   bool  // nothing excuses a replay without the body
-	proxied    bool  // the work is seen only when it reaches the service
-	events     []event
-	state      string // of the final record
+	long       bool  // the work lasts three leases; it stops before the charge only if the lock is lost
+	whole      reply // the complete response that the handler intends to send
+	mustKeep   bool  // every replay must include the body
+	// proxied says that the program under test is the proxy. The test then sees the work only if the request reaches the
+	// service behind that proxy.
+	proxied bool
+	events  []event
+	state   string // of the final record
 }
 
 // all returns the events of these kinds.
@@ -100,7 +109,7 @@ func (s story) all(kinds ...kind) []event {
 
 func (s story) has(kinds ...kind) bool { return len(s.all(kinds...)) > 0 }
 
-// history is what was observed of one subject.
+// history holds all observations of one subject, which is a client or a middleware under test.
 type history struct {
 	stories []story
 	spans   spans
@@ -108,17 +117,20 @@ type history struct {
 	end     moment
 }
 
-// load is the most that one process has had.
+// load holds the peak values of one process: concurrent calls, open connections, and dials in a second.
 type load struct {
 	process                            string
 	calls, connections, dialsPerSecond int
 }
 
-// tell prints a key's events, among the faults that met them. It only counts the repetitions of a failed request.
+// tell formats a key's events, interleaved with the faults that the test injected during that time. It collapses a run of
+// equal remarks into one line with a count.
 func (h history) tell(s story) string {
 	events := slices.Clone(s.events)
 	if len(events) > 0 {
-		for _, f := range h.spans.without(slow).without(lagging).between(events[0].at, events[len(events)-1].at+shortLease) {
+		from := events[0].at
+		to := events[len(events)-1].at + shortLease
+		for _, f := range h.spans.without(slow).without(lagging).between(from, to) {
 			if f.process == "" || slices.ContainsFunc(s.events, func(e event) bool { return e.process == f.process }) {
 				until := fmt.Sprintf("until %.3f", min(f.to, h.end).Seconds())
 				events = append(events, event{at: f.from, process: cmp.Or(f.process, "*"), kind: "--", call: f.name, detail: until})
@@ -126,15 +138,18 @@ func (h history) tell(s story) string {
 		}
 	}
 	sortEvents(events)
+
 	var text strings.Builder
-	for i, repeated := 0, 0; i < len(events); i++ {
-		e := events[i]
-		if next := i + 1; next < len(events) && e.kind == noted && events[next].detail == e.detail && events[next].process == e.process {
+	repeated := 0
+	for i, e := range events {
+		next := i + 1
+		if e.kind == noted && next < len(events) && events[next].detail == e.detail && events[next].process == e.process {
 			repeated++
 			continue
 		}
 		if repeated > 0 {
-			e.detail, repeated = fmt.Sprintf("%s (the last of %d)", e.detail, repeated+1), 0
+			e.detail = fmt.Sprintf("%s (the last of %d)", e.detail, repeated+1)
+			repeated = 0
 		}
 		fmt.Fprintln(&text, e)
 	}
@@ -145,7 +160,7 @@ func sortEvents(events []event) {
 	slices.SortStableFunc(events, func(a, b event) int { return cmp.Compare(a.at, b.at) })
 }
 
-// journal collects the stories of a subject. It is safe for concurrent use.
+// journal collects the stories of a subject. It is safe for concurrent use: mu guards the map and the stories in it.
 type journal struct {
 	mu      sync.Mutex
 	stories map[string]*story
@@ -157,7 +172,7 @@ func (j *journal) open(s story) {
 	j.stories[s.key] = &s
 }
 
-// add notes an event. Its time is now, unless it has one.
+// add appends an event to the story of key, if that story exists. An event without a time gets the current time.
 func (j *journal) add(key string, e event) {
 	e.at = cmp.Or(e.at, now())
 	j.mu.Lock()

@@ -8,10 +8,11 @@ import (
 	"strings"
 )
 
-// example is a block of code in the manual, which a user would copy. The judge takes the subjects' options from there.
+// example is a block of code in the manual, which a user would copy. The checker configures the clients and middleware under
+// test with the options that it finds in these blocks.
 type example struct {
-	page   string // from the root of the repository
-	marker string // the example is the page's first block with this text
+	page   string // a path relative to the root of the repository
+	marker string // the example is the page's first code block that contains this text
 }
 
 const (
@@ -40,7 +41,8 @@ func (e example) code() (string, error) {
 	return "", fmt.Errorf("%s has no example with %q", e.page, e.marker)
 }
 
-// middlewareOptions returns the example's options for failures as JSON, with the names of TypeScript.
+// middlewareOptions extracts from the example the options that say how the middleware handles failures. It returns them as
+// JSON, with the option names of the TypeScript client.
 func (e example) middlewareOptions() (string, error) {
 	code, err := e.code()
 	if err != nil {
@@ -54,13 +56,14 @@ func (e example) middlewareOptions() (string, error) {
 	return string(text), err
 }
 
-// releaseFlags returns the flags with which the example names its safe failures.
+// releaseFlags returns the example's --release-… flags. They name the failures after which it is safe to release the lock.
 func (e example) releaseFlags() ([]string, error) {
 	code, err := e.code()
 	return releaseFlag.FindAllString(code, -1), err
 }
 
-// commandOptions returns the flags of the examples of `syllecta once` as JSON, by their protection.
+// commandOptions returns the release flags of two examples of `syllecta once`, as JSON with the fields atMostOnce and
+// reconcile.
 func commandOptions() (string, error) {
 	options := map[string][]string{}
 	for name, flag := range map[string]string{"atMostOnce": "--at-most-once", "reconcile": "--reconcile"} {

@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// operation is a claim, save, renewal or release, as the gateway reads it.
+// operation is a claim, save, renewal or release, as the gateway parses it from a request. The gateway is the test's proxy
+// between a client process and the cluster.
 type operation struct {
 	kind       string
 	Key, Token string
@@ -20,10 +21,12 @@ var routes = map[string]string{
 	"POST /v1/record": "claim", "PUT /v1/record": "save", "POST /v1/record/renew": "renew", "POST /v1/record/release": "release",
 }
 
-// operationsOf returns nothing for other requests. The cluster refuses what cannot be read here.
+// operationsOf returns the operations of a single request or of a batch, and nothing for other requests. It ignores a body
+// that it cannot parse, because the cluster refuses such a request.
 func operationsOf(r *http.Request, body []byte) (all []operation) {
-	if o := (operation{kind: routes[r.Method+" "+r.URL.Path]}); o.kind != "" && json.Unmarshal(body, &o) == nil {
-		return []operation{o}
+	single := operation{kind: routes[r.Method+" "+r.URL.Path]}
+	if single.kind != "" && json.Unmarshal(body, &single) == nil {
+		return []operation{single}
 	}
 	var batch struct{ Operations []map[string]operation }
 	_ = json.Unmarshal(body, &batch)
@@ -44,19 +47,28 @@ type verdict struct {
 	LeaseMs                      int64
 }
 
-// note writes down what came of the operations of a request. The response is nil if the cluster gave none.
+// lostLock reports whether the cluster refused a save because the caller does not hold the lock.
+func (v verdict) lostLock(status int) bool {
+	if v.Code == "" {
+		return false
+	}
+	return status == http.StatusConflict || v.Code == "lock_lost" || v.Code == "already_completed"
+}
+
+// note records the outcome of each operation of a request. The response is nil if the cluster gave none.
 func (g *gateway) note(operations []operation, asked moment, status int, response []byte) {
 	var all struct {
 		verdict
 		Results []verdict
 	}
-	_ = json.Unmarshal(response, &all) // then there is no verdict
+	_ = json.Unmarshal(response, &all) // after an error the verdicts stay empty
 	for i, o := range operations {
 		v := all.verdict
 		if i < len(all.Results) {
 			v = all.Results[i]
 		}
-		key := o.Key[strings.IndexByte(o.Key, ':')+1:] // the middleware puts the principal first
+		// The middleware prefixes each key with the principal and a colon. Remove that prefix.
+		key := o.Key[strings.IndexByte(o.Key, ':')+1:]
 		e := event{process: g.process.name, asked: asked, lease: time.Duration(v.LeaseMs) * time.Millisecond}
 		if fence, ok := g.fences.Load(o.Token); ok {
 			e.fence = fence.(uint64)
@@ -67,20 +79,26 @@ func (g *gateway) note(operations []operation, asked moment, status int, respons
 		switch {
 		case v.Locked:
 			g.fences.Store(v.Token, v.Fence)
-			e.kind, e.fence, e.detail = granted, v.Fence, fmt.Sprint("takeover ", v.Takeover)
+			e.kind = granted
+			e.fence = v.Fence
+			e.detail = fmt.Sprint("takeover ", v.Takeover)
 			if hook := g.onGrant.Load(); hook != nil {
 				(*hook)(key)
 			}
 		case v.OK && o.kind != "claim":
 			e.kind = map[string]kind{"save": saved, "renew": renewed, "release": released}[o.kind]
-		case o.kind == "save" && v.Code != "" && (status == http.StatusConflict || v.Code == "lock_lost" || v.Code == "already_completed"):
-			e.kind, e.detail = superseded, v.Code
+		case o.kind == "save" && v.lostLock(status):
+			e.kind = superseded
+			e.detail = v.Code
 		case v.Cached:
-			e.kind, e.detail = noted, "claim: completed"
+			e.kind = noted
+			e.detail = "claim: completed"
 		case o.kind == "claim" && v.Code == "" && response != nil:
-			e.kind, e.detail = noted, "claim: held by another"
+			e.kind = noted
+			e.detail = "claim: held by another"
 		default:
-			e.kind, e.detail = noted, o.kind+": "+cmp.Or(v.Code, fmt.Sprint("no verdict, status ", status))
+			e.kind = noted
+			e.detail = o.kind + ": " + cmp.Or(v.Code, fmt.Sprint("no verdict, status ", status))
 		}
 		g.process.subject.journal.add(key, e)
 	}

@@ -11,39 +11,48 @@ import (
 
 const (
 	shortLease = 2 * time.Second
-	// longLease outlasts the 10 seconds for which clients repeat a save in the foreground, and a fault of that length.
+	// longLease outlasts the 10 seconds for which a client retries a save in the foreground. So the lease is still running
+	// after an injected fault that makes all those retries fail.
 	longLease = 20 * time.Second
 	scope     = "orders"
 )
 
-// order is what a customer wants to pay once. All calls for it have its key.
+// order is a payment that a customer wants to make once. All calls for the order use its key.
 type order struct {
-	key        string
-	atMostOnce bool          // otherwise it has reconcile, unless it is repeatable
-	repeatable bool          // it has plain once
-	safeErrors bool          // the worker names the decline as safe, and has an error of its own for a 5xx
-	byCard     bool          // reconcile finds only the charges of its own card
-	anyCard    bool          // reconcile may settle the doubt of another card
-	long       bool          // its first work lasts three leases
-	lease      time.Duration // for once; a middleware has that of its process
+	key string
+	// atMostOnce and repeatable choose how the worker calls the client's function `once`. With atMostOnce, it sets the option
+	// of that name. With repeatable, it sets neither that option nor a reconcile callback. If both are false, it passes a
+	// reconcile callback, which looks for an earlier charge at the bank.
+	atMostOnce bool
+	repeatable bool
+	// safeErrors makes the worker tell the client that a declined card is a safe error, which means that nothing was
+	// charged. A 5xx response of the bank is not safe, so the worker then reports it with an error of another type.
+	safeErrors bool
+	byCard     bool          // the reconcile callback finds only the charges made with the card of its own call
+	anyCard    bool          // the reconcile callback may resolve an ambiguous failure of a call with another card
+	long       bool          // the first run of the order's work lasts as long as three leases
+	lease      time.Duration // the lease for `once`; a middleware uses the lease of its process instead
 	shape      shape
 }
 
-// attempt is how one call for an order goes.
+// attempt describes how the worker, the caller and the bank behave in one call for an order.
 type attempt struct {
-	card    string        // the fingerprint
-	block   time.Duration // the work blocks its thread for so long
-	cancel  time.Duration // the caller leaves after so long
-	giveUp  time.Duration // the work waits only so long for the bank
-	delay   time.Duration // the bank charges after so long
+	card    string        // serves as the fingerprint of the request
+	block   time.Duration // how long the work blocks its thread
+	cancel  time.Duration // the time after which the caller stops waiting
+	giveUp  time.Duration // the longest time that the work waits for the bank
+	delay   time.Duration // how long the bank waits before it charges
 	decline bool
-	page    bool   // the bank's gateway responds with an HTML 504 before the charge
-	atBank  func() // runs before the bank responds
-	// failStatus is how a handler responds to an error of the bank: 504 by default, or uncaught.
+	// page imitates a timeout at the bank's gateway. The gateway responds with an HTML page of status 504, while the charge
+	// continues in the background.
+	page   bool
+	atBank func() // runs before the bank responds
+	// failStatus is the HTTP status with which a handler responds to an error of the bank, 504 by default. If failStatus is
+	// the constant `uncaught`, the handler leaves the error to its framework.
 	failStatus int
 }
 
-// job is a call as a worker gets it.
+// job is the JSON form in which a worker gets a call.
 type job struct {
 	Call        string `json:"call"`
 	Key         string `json:"key"`
@@ -66,7 +75,7 @@ type shape string
 const (
 	plain    shape = ""
 	binary   shape = "a binary body"
-	zeros    shape = "a body of zeros" // valid UTF-8, which JSON makes six times as long
+	zeros    shape = "a body of zeros" // valid UTF-8, but six times as long when encoded as JSON
 	latin1   shape = "a header in Latin-1"
 	large    shape = "a body over the limit"
 	broken   shape = "a response that breaks off"
@@ -83,13 +92,18 @@ type script struct {
 	Parts   [][]byte          `json:"parts"`
 	PauseMs int64             `json:"pauseMs"` // after each part
 	Abort   bool              `json:"abort"`   // fail after the parts
-	Whole   bool              `json:"whole"`   // the response is a result
+	Whole   bool              `json:"whole"`   // the response is complete, and counts as the work's result
 }
 
-// response returns the script for an order, and the response that it would be if nothing broke.
+// response returns the script for an order, and a summary of the response that the handler would send if nothing broke off.
 func (o order) response() (script, reply) {
-	s := script{Status: http.StatusCreated, Headers: map[string]string{"Content-Type": "application/octet-stream", "X-Name": "cafe"}, Whole: true}
-	body, name := []byte("the order "+o.key+" is paid"), "cafe"
+	s := script{
+		Status:  http.StatusCreated,
+		Headers: map[string]string{"Content-Type": "application/octet-stream", "X-Name": "cafe"},
+		Whole:   true,
+	}
+	body := []byte("the order " + o.key + " is paid")
+	name := "cafe"
 	switch o.shape {
 	case binary, large:
 		body = make([]byte, map[shape]int{binary: 200_000, large: 300_000}[o.shape])
@@ -97,21 +111,30 @@ func (o order) response() (script, reply) {
 	case zeros:
 		body = make([]byte, 200_000)
 	case latin1:
-		s.Headers["X-Name"], name = "café", "caf\xe9"
+		s.Headers["X-Name"] = "café"
+		name = "caf\xe9"
 	}
-	s.Parts, s.Headers["Content-Length"] = [][]byte{body}, strconv.Itoa(len(body))
+	s.Parts = [][]byte{body}
+	s.Headers["Content-Length"] = strconv.Itoa(len(body))
 	switch o.shape {
 	case broken:
 		delete(s.Headers, "Content-Length")
-		s.Parts, s.PauseMs, s.Abort, s.Whole = [][]byte{body[:9]}, 20, true, false
+		s.Parts = [][]byte{body[:9]}
+		s.PauseMs = 20
+		s.Abort = true
+		s.Whole = false
 	case short:
-		s.Parts, s.Whole = [][]byte{body[:9]}, false
+		s.Parts = [][]byte{body[:9]}
+		s.Whole = false
 	case stream:
 		delete(s.Headers, "Content-Length")
 		s.Headers["Content-Type"] = "text/event-stream"
-		s.Parts, s.PauseMs, s.Whole = [][]byte{body[:3], body[3:6], body[6:9], body[9:]}, 250, false
+		s.Parts = [][]byte{body[:3], body[3:6], body[6:9], body[9:]}
+		s.PauseMs = 250
+		s.Whole = false
 	case crashing:
-		s.Status, s.Whole = http.StatusInternalServerError, false
+		s.Status = http.StatusInternalServerError
+		s.Whole = false
 	}
 	return s, reply{status: s.Status, name: strconv.Quote(name), body: digest(body)}
 }

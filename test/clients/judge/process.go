@@ -18,7 +18,8 @@ import (
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-// process is one of the two workers of a subject. It keeps its name and its gateway when it is started again.
+// process is one of the two worker processes that run a subject, which is a client or middleware under test. It keeps its
+// name and its gateway (its proxy to the cluster) when it is restarted.
 type process struct {
 	name    string
 	subject *subject
@@ -27,7 +28,7 @@ type process struct {
 	gateway gateway
 	current atomic.Pointer[life]
 
-	mu               sync.Mutex
+	mu               sync.Mutex // guards calls and mostCalls; lock it before wire.mu
 	calls, mostCalls int
 }
 
@@ -42,17 +43,20 @@ func (p *process) logFile() string {
 	return p.subject.dir + "/" + p.subject.name + "-" + p.name + ".log"
 }
 
-// start returns when the process takes jobs.
+// start starts the worker, and waits until it takes jobs.
 func (p *process) start() error {
-	s, l := p.subject, new(life)
-	command, ready := s.command, make(chan string, 1)
+	s := p.subject
+	l := new(life)
+	command := s.command
+	ready := make(chan string, 1)
 	if s.isProxy() {
 		free, err := testcluster.FreeAddresses(1)
 		if err != nil {
 			return err
 		}
 		l.url = "http://" + free[0]
-		command = slices.Concat(command, []string{"--listen", free[0], "--upstream", s.service.URL, "--lease", p.lease.String()})
+		flags := []string{"--listen", free[0], "--upstream", s.service.URL, "--lease", p.lease.String()}
+		command = slices.Concat(command, flags)
 	}
 	log, err := os.OpenFile(p.logFile(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -70,13 +74,20 @@ func (p *process) start() error {
 	}
 	defer in.Close()
 	cmd := exec.Command(command[0], command[1:]...)
-	cmd.Env, cmd.Stdout, cmd.Stderr, l.jobs = p.env, out, log, jobs
+	cmd.Env = p.env
+	cmd.Stdout = out
+	cmd.Stderr = log
+	l.jobs = jobs
 	s.background.Go(func() {
 		defer events.Close()
 		defer jobs.Close()
 		p.read(events, ready)
 	})
-	if l.Process, err = testcluster.StartProcess(cmd, "", func(start func() error) error { cmd.Stdin = in; return start() }); err != nil {
+	l.Process, err = testcluster.StartProcess(cmd, "", func(start func() error) error {
+		cmd.Stdin = in
+		return start()
+	})
+	if err != nil {
 		return err
 	}
 	isReady := testcluster.Holds(func() bool {
@@ -84,7 +95,10 @@ func (p *process) start() error {
 		case l.url = <-ready:
 			return true
 		default:
-			return l.HasExited() || s.isProxy() && listens(l.url)
+			if l.HasExited() {
+				return true
+			}
+			return s.isProxy() && listens(l.url)
 		}
 	})
 	p.current.Store(l)
@@ -100,7 +114,7 @@ func listens(url string) bool {
 	return err == nil && c.Close() == nil
 }
 
-// read takes the events that doc.go describes, until the process ends.
+// read records the events that the worker prints, until the worker ends. The package comment describes them.
 func (p *process) read(events io.Reader, ready chan<- string) {
 	for lines := bufio.NewScanner(events); lines.Scan(); {
 		var line struct {
@@ -116,7 +130,8 @@ func (p *process) read(events io.Reader, ready chan<- string) {
 			ready <- line.Value
 			continue
 		}
-		c, at := p.subject.callNamed(line.Call), time.UnixMicro(int64(line.At*1000)).Sub(epoch)
+		c := p.subject.callNamed(line.Call)
+		at := time.UnixMicro(int64(line.At * 1000)).Sub(epoch)
 		e := event{at: at, kind: line.Event, fence: line.Fence, detail: line.Value}
 		c.note(e)
 		switch {
@@ -137,7 +152,11 @@ func (p *process) restart() {
 	}
 }
 
-// pause returns when the process has stopped. Its span begins only then: see mayBegin.
+// pause sends SIGSTOP, and waits until the process has stopped. Only then does it record the start of the pause in the
+// timeline.
+//
+// That time must be exact, because the check mayBegin depends on it. The check accepts work that begins after its lease has
+// expired only if the process was stopped while it still held the lease.
 func (p *process) pause() (resume func()) {
 	l := p.current.Load()
 	l.Signal(syscall.SIGSTOP)

@@ -14,24 +14,25 @@ const (
 	nodeModules = "js/node_modules"
 )
 
-// program is how a subject runs.
+// program describes how to run a subject. A subject is the client, middleware, proxy or command that is being checked.
 type program struct {
 	name    string
 	command []string
 	serves  bool   // it is a middleware or the proxy
-	options string // for JUDGE_OPTIONS
-	// failuresOnly keeps the subject out of the random faults. A framework shares all other code with another subject, and
-	// test/requests has the faults of the command.
+	options string // the value of the environment variable JUDGE_OPTIONS
+	// failuresOnly excludes the subject from the test with random faults, so that only failures_test.go checks it. It is set
+	// for a middleware that is only an adapter for a web framework, and shares the rest of its code with another subject. It
+	// is also set for the command `syllecta once`, because test/requests covers how that command handles faults.
 	failuresOnly bool
 }
 
-// build says which code is on trial.
+// build says which code the checker builds and checks.
 type build struct {
-	source   string // has api/client: this repository, a release, or a copy with planted bugs
-	binary   string // for the proxy and the command
+	source   string // the tree with api/client: this repository, a release, or a copy with planted bugs
+	binary   string // the syllecta binary that runs the proxy and `syllecta once`
 	released bool
-	overlay  string // for go build, with the planted bugs in Go
-	dir      string // the build writes only there
+	overlay  string // the file for go build -overlay, which plants bugs in the Go code
+	dir      string // the only directory to which the build writes
 }
 
 // middleware lists the subjects that are a middleware, with their examples in the manual.
@@ -53,7 +54,10 @@ var middleware = []struct {
 	{"django", "python", example{pythonPage, "get_asgi_application"}, true},
 }
 
-// programs builds the workers, and returns all subjects. Those of a release name no safe failures.
+// programs builds the workers (the programs in judge/workers, which call the clients), and returns all subjects.
+//
+// Options such as ReleaseStatuses name the failures after which a key may be freed (see "Safe errors" in docs/CLIENTS.md).
+// If the code under test is that of an earlier release, the subjects do not get these options.
 func (b build) programs() ([]program, error) {
 	if err := b.compile(); err != nil {
 		return nil, err
@@ -83,7 +87,8 @@ func (b build) programs() ([]program, error) {
 		return nil, err
 	}
 	if b.released {
-		proxyFlags, options = nil, "{}"
+		proxyFlags = nil
+		options = "{}"
 	}
 	proxy := append([]string{b.binary, "proxy", "--scope", scope, "--principal-header", "X-User"}, proxyFlags...)
 	return append(all,
@@ -105,8 +110,11 @@ func (b build) compile() error {
 	if err != nil {
 		return err
 	}
-	// The worker finds the client in the nearer node_modules, and the frameworks in the farther one.
-	app, js, tsc := filepath.Join(b.dir, "app"), filepath.Join(b.source, "api/client/js"), filepath.Join(nodeModules, ".bin/tsc")
+	// The TypeScript worker finds the client in app/node_modules, and the frameworks in the node_modules one directory
+	// above.
+	app := filepath.Join(b.dir, "app")
+	js := filepath.Join(b.source, "api/client/js")
+	tsc := filepath.Join(nodeModules, ".bin/tsc")
 	client := filepath.Join(app, "node_modules/syllecta")
 	for _, command := range [][]string{
 		b.goBuild(here),
@@ -124,7 +132,8 @@ func (b build) compile() error {
 	return nil
 }
 
-// goBuild returns the command that builds the Go worker. A release's module has no frameworks, so it gets only some of the files.
+// goBuild returns the command that builds the Go worker. The Go module of a release does not depend on the web frameworks,
+// so for a release only some of the worker's files are built.
 func (b build) goBuild(here string) []string {
 	flags := []string{"-buildvcs=false", "-ldflags=-s -w", "-overlay=" + b.overlay, "-o", filepath.Join(b.dir, "worker")}
 	if !b.released {

@@ -7,21 +7,25 @@ import (
 	"time"
 )
 
-// These limits count only calm time: while the cluster, the gateway and the machine were seen to work.
+// The rule numbers in this file refer to the numbered rules of docs/CLIENTS.md.
+//
+// These limits count only calm time, which is the time during which the cluster, the gateway and the machine were seen to
+// work.
 const (
 	// saveTime is enough for a client that repeats a save at least once a second.
 	saveTime = 3 * time.Second
-	// recoveryTime is the "within seconds" of rule 6, and the "soon" of rule 3.
+	// recoveryTime is the limit for what rule 6 calls "within seconds", and for what rule 3 calls "soon".
 	recoveryTime = 10 * time.Second
 )
 
 type violation struct {
 	rule  int
-	story story // has no key if the violation is that of a process
+	story story // has no key if the violation concerns a process, not a key
 	what  string
 }
 
-// keyRules are the rules by their numbers, without rule 6. Each returns what is wrong with a key, or "".
+// keyRules maps the number of a rule to the function that checks it for one key. Each function returns a description of the
+// violation, or "" if there is none. Rule 6 is missing here because it concerns processes: the function recovers checks it.
 var keyRules = map[int]func(history, story) string{
 	1: beginsWithLease, 2: chargesOnce, 3: freesKey, 4: savesResult, 5: replaysWhole, 7: keepsLease, 8: releasesAfterFailure,
 }
@@ -40,42 +44,57 @@ func (h history) violations() (found []violation) {
 	return found
 }
 
+// beginsWithLease checks rule 1: a client begins the work, or its reconcile function, only while it has a live lease.
 func beginsWithLease(h history, s story) string {
+	verbs := map[kind]string{reconciling: "reconciled", began: "begun"}
 	for _, start := range s.all(reconciling, began) {
 		if !h.mayBegin(s, start) {
-			return fmt.Sprintf("call %s was %s at %.3f without a live lease", start.call, map[kind]string{
-				reconciling: "reconciled", began: "begun",
-			}[start.kind], start.at.Seconds())
+			return fmt.Sprintf("call %s was %s at %.3f without a live lease", start.call, verbs[start.kind], start.at.Seconds())
 		}
 	}
 	return ""
 }
 
-// mayBegin takes the latest end that a lease can have had. A process that was stopped while it had the lease is excused, because it
-// may have been stopped between its check and the work. One that was stopped before it got the lease is not.
+// mayBegin reports whether the work had a live lease when it began. The exact end of a lease is not known, so mayBegin assumes
+// the latest possible end.
+//
+// A process that was paused or stalled while it held the lease is excused, because that may have happened between its check
+// of the lease and the work. A process that was paused before it got the lease is not excused.
 func (h history) mayBegin(s story, start event) bool {
 	return slices.ContainsFunc(s.leasesOf(start), func(l event) bool {
 		gone := slices.ContainsFunc(s.all(released), func(r event) bool { return r.fence == l.fence && r.at < start.at })
-		return l.at <= start.at && !gone && (start.at <= l.at+l.lease || h.stoppedDuring(l, start.at))
+		if l.at > start.at || gone {
+			return false
+		}
+		return start.at <= l.at+l.lease || h.stoppedDuring(l, start.at)
 	})
 }
 
-// stoppedDuring reports whether the holder was stopped while it had this lease, and before a moment.
+// stoppedDuring reports whether the holder was paused or stalled while it held the lease l. It ignores a pause or stall that
+// began after the moment `before`.
 func (h history) stoppedDuring(l event, before moment) bool {
 	return slices.ContainsFunc(h.spans.of(l.process).named(paused, stalled), func(stop span) bool {
-		had := stop.from >= l.at || stop.name == stalled && stop.to >= l.at // the start of a stall is not known exactly
-		return had && stop.from <= min(l.at+l.lease, before)
+		if stop.from > min(l.at+l.lease, before) {
+			return false
+		}
+		if stop.from >= l.at {
+			return true
+		}
+		// The start of a stall is not known exactly, so it is enough that the stall reaches into the lease.
+		return stop.name == stalled && stop.to >= l.at
 	})
 }
 
 // leasesOf returns the grants and renewals of the lock under which the work ran.
 func (s story) leasesOf(work event) []event {
 	return slices.DeleteFunc(s.all(granted, renewed), func(l event) bool {
-		return l.process != work.process || work.fence != 0 && l.fence != work.fence
+		otherLock := work.fence != 0 && l.fence != work.fence
+		return l.process != work.process || otherLock
 	})
 }
 
-// protectedUntil returns the earliest end that the work's lease can have had, if the client had not shortened it.
+// protectedUntil returns the earliest moment at which the work's lease can have ended. It disregards that the client may
+// have shortened the lease.
 func (s story) protectedUntil(work event) (end moment) {
 	for _, l := range s.leasesOf(work) {
 		end = max(end, l.asked+l.lease)
@@ -83,9 +102,11 @@ func (s story) protectedUntil(work event) (end moment) {
 	return end
 }
 
+// chargesOnce checks rule 2: an order is charged once, and every call that returns gets the receipt of the same charge.
 func chargesOnce(h history, s story) string {
 	charges := s.all(charged)
-	// No client can stop a bank call that outlives the lease under which it began, and reconcile cannot see it.
+	// A charge does not count against the client if the call to the bank began under a lease, and was still running when
+	// that lease ended. No client can stop such a call, and the next holder's reconcile function cannot see its charge yet.
 	blamed := slices.DeleteFunc(slices.Clone(charges), func(charge event) bool {
 		return !s.atMostOnce && slices.ContainsFunc(s.all(began), func(start event) bool {
 			return start.call == charge.call && h.mayBegin(s, start) && charge.at > s.protectedUntil(start)
@@ -108,9 +129,12 @@ func chargesOnce(h history, s story) string {
 	return ""
 }
 
-// freesKey needs no limit of time: the judge reads the final records until they are free, for recoveryTime.
+// freesKey checks rule 3: a key does not stay locked if no work began, or if the client decided to release it. It needs no
+// time limit of its own, because the checker waits up to recoveryTime for the final records to become free.
 func freesKey(h history, s story) string {
-	if !s.atMostOnce || s.state == "absent" || s.has(charged) { // with reconcile, a lapsed lock is free
+	// Only an at-most-once order can stay blocked. For other orders, the next call takes over a lock whose lease has
+	// expired, so such a lock counts as free.
+	if !s.atMostOnce || s.state == "absent" || s.has(charged) {
 		return ""
 	}
 	for _, e := range s.all(called) {
@@ -119,12 +143,16 @@ func freesKey(h history, s story) string {
 		}
 	}
 	for _, start := range s.all(began) {
-		if !s.releases(s.lockOf(start)) { // a client may keep the doubt after work that failed, but not once it has decided on a release
+		// After work that failed ambiguously, a client may keep the lock. Once it has sent a release, the key must become
+		// free.
+		if !s.releases(s.lockOf(start)) {
 			return ""
 		}
 	}
 	for _, l := range s.all(granted) {
-		if s.proxied && h.stoppedDuring(l, h.end) && !s.releases(l.fence) { // it may have dialled, and cannot know that nothing arrived
+		// If the program under test is the proxy, it may have been paused or stalled after it dialled the service behind it.
+		// It then cannot know whether the request arrived, and may keep the lock.
+		if s.proxied && h.stoppedDuring(l, h.end) && !s.releases(l.fence) {
 			return ""
 		}
 	}
@@ -134,7 +162,8 @@ func freesKey(h history, s story) string {
 	return "no work began, but the record stays " + s.state
 }
 
-// lockOf returns the fence of the work's lock. A handler does not report it, so it is that of the last grant.
+// lockOf returns the fence of the work's lock. A handler does not report its fence, so lockOf takes the last grant before
+// the work.
 func (s story) lockOf(work event) (fence uint64) {
 	for _, l := range s.leasesOf(work) {
 		if l.kind == granted && l.at <= work.at {
@@ -148,7 +177,7 @@ func (s story) releases(fence uint64) bool {
 	return slices.ContainsFunc(s.all(releasing), func(r event) bool { return r.fence == fence })
 }
 
-// killedAfter returns when a process that lived at a moment was killed, or forever.
+// killedAfter returns when the process that was running at the given moment was killed, or forever if it was not killed.
 func (h history) killedAfter(process string, at moment) moment {
 	first := forever
 	for _, kill := range h.spans.of(process).named(killed) {
@@ -159,25 +188,35 @@ func (h history) killedAfter(process string, at moment) moment {
 	return first
 }
 
+// savesResult checks rule 4: a client must save a finished result if the rest of its lease includes an unbroken calm period
+// of at least saveTime.
 func savesResult(h history, s story) string {
 	for _, result := range s.unsaved() {
 		until := min(s.protectedUntil(result), h.killedAfter(result.process, result.at), h.end)
-		if calm, _ := h.spans.of(result.process).without(lagging).calm(result.at, until); calm >= saveTime {
-			return fmt.Sprintf("the result of call %s was not saved, although its lease had %.1f calm seconds", result.call, calm.Seconds())
+		calm, _ := h.spans.of(result.process).without(lagging).calm(result.at, until)
+		if calm >= saveTime {
+			return fmt.Sprintf("the result of call %s was not saved, although its lease had %.1f calm seconds",
+				result.call, calm.Seconds())
 		}
 	}
 	return ""
 }
 
-// unsaved returns the results on which the cluster has given no verdict. The final record cannot tell, since reconcile also saves.
+// unsaved returns the finished results for which the cluster has neither accepted nor refused a save. If the record is
+// completed at the end of the test, that proves a save only for an at-most-once order. For other orders, the reconcile
+// function may have saved the result instead.
 func (s story) unsaved() []event {
 	return slices.DeleteFunc(s.all(finished), func(result event) bool {
-		return s.atMostOnce && s.state == "completed" || slices.ContainsFunc(s.all(saved, superseded), func(save event) bool {
+		if s.atMostOnce && s.state == "completed" {
+			return true
+		}
+		return slices.ContainsFunc(s.all(saved, superseded), func(save event) bool {
 			return save.process == result.process && (result.fence == 0 || save.fence == result.fence)
 		})
 	})
 }
 
+// replaysWhole checks rule 5: a replay equals the handler's response, or says that it omits the body.
 func replaysWhole(_ history, s story) string {
 	if s.mustKeep && s.has(cut) {
 		return "the service was cut off in its response"
@@ -195,17 +234,19 @@ func replaysWhole(_ history, s story) string {
 	return ""
 }
 
+// recovers checks rule 6: a process works again within recoveryTime, and does not flood the gateway with connections.
 func recovers(h history) (wrong []string) {
 	for _, r := range h.spans.named(recovering) {
 		if calm := h.spans.calmIn(r, h.end); calm > recoveryTime {
+			lastFaults := h.spans.of(r.process).without(recovering).without(lagging).between(r.from-time.Second, r.to)
 			wrong = append(wrong, fmt.Sprintf("process %s had not recovered %.1f calm seconds after %.3f; its last faults: %v",
-				r.process, calm.Seconds(), r.from.Seconds(),
-				h.spans.of(r.process).without(recovering).without(lagging).between(r.from-time.Second, r.to)))
+				r.process, calm.Seconds(), r.from.Seconds(), lastFaults))
 		}
 	}
 	for _, l := range h.loads {
-		// A call may have a request at each address, a probe and a renewal. It may try each address ten times a second.
-		// The constant is for idle connections and background reports, which outlast their calls.
+		// Each running call may have a request open at each address, plus a probe and a renewal. It may dial each address
+		// ten times a second. The constant terms allow for idle connections and for requests in the background, which
+		// outlast their calls.
 		if l.connections > 64+4*l.calls || l.dialsPerSecond > 40+20*l.calls {
 			wrong = append(wrong, fmt.Sprintf("process %s had %d connections, and dialled %d times in a second, for at most %d calls at once",
 				l.process, l.connections, l.dialsPerSecond, l.calls))
@@ -214,7 +255,7 @@ func recovers(h history) (wrong []string) {
 	return wrong
 }
 
-// calmIn returns the calm time that a recovery has had until a moment.
+// calmIn returns how much calm time has passed during a recovery, up to the moment `until`.
 func (all spans) calmIn(recovery span, until moment) time.Duration {
 	_, sum := all.of(recovery.process).without(recovering).calm(recovery.from, min(recovery.to, until))
 	return sum

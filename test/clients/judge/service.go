@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// serve is the service behind the proxy. Its work begins only with a whole request.
+// serve is the HTTP handler of the service behind the proxy under test. It begins its work only after it has read the whole
+// request.
 func (s *subject) serve(w http.ResponseWriter, r *http.Request) {
 	arrived := now()
 	var j job
@@ -18,7 +19,8 @@ func (s *subject) serve(w http.ResponseWriter, r *http.Request) {
 	}
 	c := s.callNamed(j.Call)
 	c.note(event{kind: began, at: arrived})
-	if c.page { // as a timeout does, which responds while the handler goes on
+	// Imitate a timeout in the service: the service responds with an error, while the charge continues in the background.
+	if c.page {
 		s.background.Go(func() { s.charge(c) })
 		if j.FailStatus == uncaught {
 			panic(http.ErrAbortHandler)
@@ -44,11 +46,14 @@ func (s *subject) serve(w http.ResponseWriter, r *http.Request) {
 	}
 	w.WriteHeader(response.Status)
 	for _, part := range response.Parts {
-		if r.Context().Err() != nil { // not after the write: a proxy that has the last part may hang up at once
+		// Check whether the proxy has hung up too early. Do so before the write rather than after it, because the proxy may
+		// rightly hang up as soon as it has the last part.
+		if r.Context().Err() != nil {
 			c.note(event{kind: cut})
 			return
 		}
-		_, _ = w.Write(part) // a failure shows before the next part, or in the replay
+		// A failed write is noticed by the check before the next part, or when the saved response is replayed.
+		_, _ = w.Write(part)
 		_ = http.NewResponseController(w).Flush()
 		time.Sleep(time.Duration(response.PauseMs) * time.Millisecond)
 	}
@@ -60,12 +65,15 @@ func (s *subject) serve(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// breakOffUnchunked fails as Jetty does after Connection: close. It uses no chunks then, so the end looks like that of a whole body.
+// breakOffUnchunked sends only the beginning of a response and closes the connection, as the server Jetty does when it fails
+// after "Connection: close". Jetty does not use chunked encoding in that case, so the truncated body looks like a complete
+// body.
 func breakOffUnchunked(w http.ResponseWriter, response script) {
 	conn, _, err := http.NewResponseController(w).Hijack()
 	if err != nil {
 		panic(http.ErrAbortHandler)
 	}
 	defer conn.Close()
-	fmt.Fprintf(conn, "HTTP/1.1 %d Created\r\nConnection: close\r\nX-Name: %s\r\n\r\n%s", response.Status, response.Headers["X-Name"], response.Parts[0])
+	fmt.Fprintf(conn, "HTTP/1.1 %d Created\r\nConnection: close\r\nX-Name: %s\r\n\r\n%s",
+		response.Status, response.Headers["X-Name"], response.Parts[0])
 }

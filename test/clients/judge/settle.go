@@ -10,14 +10,17 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 )
 
-// settle runs after the last fault. It retries each order without at most once until it is paid, and asks for the replays.
+// settle runs after the last injected fault. Some orders (test payments) have an unusual response, such as one with a binary
+// body. If such an order was charged, settle sends it once more, so that the response is replayed. settle also retries each
+// order that is not at-most-once, until the order is paid or the time is up.
 func (s *subject) settle() {
 	together(s.a.recover, s.b.recover)
 	s.customers.Wait()
-	from, room := now(), make(chan struct{}, 4)
+	from := now()
+	slots := make(chan struct{}, 4)
 	each(s.allOrders(), func(o order) {
-		room <- struct{}{}
-		defer func() { <-room }()
+		slots <- struct{}{}
+		defer func() { <-slots }()
 		if o.shape != plain && s.saw(o, charged) {
 			s.retry(o, 1, s.b)
 		}
@@ -25,7 +28,8 @@ func (s *subject) settle() {
 			if o.byCard && s.a.call(o, attempt{card: otherCard}) {
 				return
 			}
-			// A lock can have a whole lease left, and the client has its time to recover.
+			// Give up only after enough time without faults: a lock can have a whole lease left, and the client then gets
+			// recoveryTime to recover.
 			if _, calm := s.spans().calm(from, now()); calm > o.lease+recoveryTime {
 				return
 			}
@@ -33,9 +37,11 @@ func (s *subject) settle() {
 	})
 }
 
-// history reads the final records. It waits for those that a client may still be about to save or release.
+// history returns all observations, with the final state of each record. It waits while a client may still save or release a
+// record. It stops waiting after more than recoveryTime in total has passed without a fault.
 func (s *subject) history() (history, error) {
-	from, states := now(), map[string]string{}
+	from := now()
+	states := map[string]string{}
 	for {
 		h := history{spans: s.spans(), loads: []load{s.a.load(), s.b.load()}, end: now()}
 		waiting := false
@@ -50,9 +56,7 @@ func (s *subject) history() (history, error) {
 			story := s.journal.story(o.key)
 			story.state = states[o.key]
 			h.stories = append(h.stories, story)
-			waiting = waiting || freesKey(h, story)+releasesAfterFailure(h, story) != "" || slices.ContainsFunc(story.unsaved(), func(result event) bool {
-				return story.protectedUntil(result) > h.end && h.killedAfter(result.process, result.at) == forever
-			})
+			waiting = waiting || h.mayStillChange(story)
 		}
 		if _, calm := h.spans.calm(from, h.end); !waiting || calm > recoveryTime || !sleep(s.ctx, time.Second) {
 			slices.SortFunc(h.stories, func(a, b story) int { return cmp.Compare(a.key, b.key) })
@@ -61,6 +65,16 @@ func (s *subject) history() (history, error) {
 	}
 }
 
+// mayStillChange reports whether a client still has to release the lock of an order, or to save its result. The story s has
+// the observations about that order.
+func (h history) mayStillChange(s story) bool {
+	if freesKey(h, s) != "" || releasesAfterFailure(h, s) != "" {
+		return true
+	}
+	return slices.ContainsFunc(s.unsaved(), func(result event) bool {
+		return s.protectedUntil(result) > h.end && h.killedAfter(result.process, result.at) == forever
+	})
+}
 func (s *subject) recordKey(o order) string {
 	if s.serves {
 		return fmt.Sprintf("%.16x:%s", sha256.Sum256([]byte("ann")), o.key)

@@ -8,18 +8,21 @@ import (
 	"time"
 )
 
-// span is a time in which a process could not work as usual.
+// span is a period of time in which a process could not work as usual.
 type span struct {
 	name     string
 	process  string // "" for all
 	from, to moment
 }
 
-// The spans that the rules know by name. Any other is a fault of the network or the cluster, or a blocked thread.
+// These are the names of the spans that the judge's rules treat specially. A span with any other name is a fault of the
+// network or the cluster, or a blocked thread.
 const (
-	paused     = "paused"
-	stalled    = "the machine stalls"
-	lagging    = "the machine lags" // too briefly to cost a lease, but a recovery has many steps, and each of them waits
+	paused  = "paused"
+	stalled = "the machine stalls"
+	// A lag is too brief to make a lease expire, but it delays each of the many steps that a process takes to recover from a
+	// fault.
+	lagging    = "the machine lags"
 	slow       = "the cluster is slow"
 	killed     = "killed"
 	recovering = "recovering" // from the end of a fault until calls succeed again
@@ -42,25 +45,27 @@ func (all spans) without(name string) spans {
 	return slices.DeleteFunc(slices.Clone(all), func(s span) bool { return s.name == name })
 }
 
-// between returns the spans that touch a time.
+// between returns the spans that overlap the interval [from, to].
 func (all spans) between(from, to moment) spans {
 	return slices.DeleteFunc(slices.Clone(all), func(s span) bool { return s.to < from || s.from > to })
 }
 
-// calm returns the longest time between from and to that no span touches, and the sum of all such times.
+// calm finds the gaps in the interval [from, to] that no span covers. It returns the length of the longest gap, and the
+// total length of all gaps.
 func (all spans) calm(from, to moment) (longest, sum time.Duration) {
 	sorted := append(slices.Clone(all), span{from: to, to: to})
 	slices.SortFunc(sorted, func(a, b span) int { return cmp.Compare(a.from, b.from) })
 	for _, s := range sorted {
 		if gap := min(s.from, to) - from; gap > 0 {
-			longest, sum = max(longest, gap), sum+gap
+			longest = max(longest, gap)
+			sum += gap
 		}
 		from = max(from, s.to)
 	}
 	return longest, sum
 }
 
-// timeline collects spans. It is safe for concurrent use.
+// timeline collects spans. It is safe for concurrent use: mu guards spans. Spans are only appended, so an index stays valid.
 type timeline struct {
 	mu    sync.Mutex
 	spans spans
@@ -76,7 +81,7 @@ func (t *timeline) begin(name, process string) (end func()) {
 	}
 }
 
-func (t *timeline) add(s span) (place int) {
+func (t *timeline) add(s span) (index int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.spans = append(t.spans, s)

@@ -21,7 +21,8 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 )
 
-// trial is what the subjects of one run share.
+// trial holds the settings and the cluster of one run. All subjects of the run share them. A subject is a client or a
+// middleware under test.
 type trial struct {
 	t        *testing.T
 	ctx      context.Context
@@ -29,28 +30,32 @@ type trial struct {
 	dir      string
 	timeout  time.Duration // of the clients
 	cluster  *cluster
-	released bool // the clients lack the newer options
+	released bool // the clients are from an earlier release, so they lack the newer options
 }
 
-// random returns the choices of one part of the run, which do not depend on the timing of the others.
+// random returns a random number generator for one part of the run. Each part has its own generator, so that its choices do
+// not depend on timing.
 func (t *trial) random(part string) *rand.Rand {
 	return rand.New(rand.NewPCG(t.seed, uint64(crc32.ChecksumIEEE([]byte(part)))))
 }
 
-// subject is a client or a middleware on trial, with its own tenant and bank.
+// subject is a client or a middleware under test. It has its own tenant, and its own bank: a fake server that records every
+// charge that the work makes.
 type subject struct {
 	*trial
 	program
 	a, b                *process
-	records             *syllecta.Client // reads past the gateways
+	records             *syllecta.Client // reads from the cluster directly, bypassing the gateways
 	bankServer, service *httptest.Server
 	journal             journal
 	timeline            timeline
 	counter             atomic.Int64
-	calls               sync.Map       // by name
-	orders              sync.Map       // by key
-	customers           sync.WaitGroup // those who outlast their episode
-	background          sync.WaitGroup
+	calls               sync.Map // by name
+	orders              sync.Map // by key
+	// customers waits for the calls that may outlast their episode. An episode is one fault together with the orders that
+	// run into it.
+	customers  sync.WaitGroup
+	background sync.WaitGroup
 }
 
 func (s *subject) isProxy() bool { return s.name == "proxy" }
@@ -62,11 +67,14 @@ func (s *subject) other(p *process) *process {
 	return s.a
 }
 
-// start starts the bank, the gateways and the processes. Call stop after an error too.
+// start starts the bank, the two client processes, and their gateways (proxies to the cluster that inject faults). The
+// caller must call stop even if start returns an error.
 func (s *subject) start() error {
 	s.journal.stories = map[string]*story{}
-	s.bankServer, s.service = httptest.NewServer(s.bank()), httptest.NewServer(http.HandlerFunc(s.serve))
-	s.a, s.b = &process{name: "a", subject: s, lease: shortLease}, &process{name: "b", subject: s, lease: longLease}
+	s.bankServer = httptest.NewServer(s.bank())
+	s.service = httptest.NewServer(http.HandlerFunc(s.serve))
+	s.a = &process{name: "a", subject: s, lease: shortLease}
+	s.b = &process{name: "b", subject: s, lease: longLease}
 	_, _, apiKey, err := s.cluster.NewTenant(s.ctx, types.NewTenant{})
 	if err != nil {
 		return err
@@ -74,8 +82,10 @@ func (s *subject) start() error {
 	if s.records, err = syllecta.New(syllecta.WithServers(s.cluster.Servers), syllecta.WithAPIKey(apiKey)); err != nil {
 		return err
 	}
+
 	for _, p := range []*process{s.a, s.b} {
-		p.gateway.process, p.gateway.wire.open = p, map[*conn]bool{}
+		p.gateway.process = p
+		p.gateway.wire.open = map[*conn]bool{}
 		p.env = []string{
 			"PATH=" + os.Getenv("PATH"), "SYLLECTA_API_KEY=" + apiKey,
 			fmt.Sprint("JUDGE_TIMEOUT_MS=", s.timeout.Milliseconds()), fmt.Sprint("JUDGE_LEASE_MS=", p.lease.Milliseconds()),
@@ -83,9 +93,11 @@ func (s *subject) start() error {
 		}
 	}
 	s.a.env = append(s.a.env, "SYLLECTA_SERVER="+s.a.gateway.listen(false).URL+","+s.a.gateway.listen(false).URL)
-	balancer, ca := s.b.gateway.listen(true), filepath.Join(s.dir, s.name+".pem")
+	balancer := s.b.gateway.listen(true)
+	ca := filepath.Join(s.dir, s.name+".pem")
 	s.b.env = append(s.b.env, "SYLLECTA_SERVER="+balancer.URL, "SYLLECTA_CA_FILE="+ca)
-	if err := os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: balancer.Certificate().Raw}), 0o600); err != nil {
+	certificate := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: balancer.Certificate().Raw})
+	if err := os.WriteFile(ca, certificate, 0o600); err != nil {
 		return err
 	}
 	return errors.Join(s.a.start(), s.b.start())
@@ -103,17 +115,28 @@ func (s *subject) stop() {
 	s.background.Wait()
 }
 
-// place gives an order its key, which begins with name, and opens its story. A middleware has no reconcile.
+// place registers an order, which is a payment that must be made once. It gives the order a key that begins with `name`, and
+// starts the key's story, the list of its events in the journal.
+//
+// If the subject is a middleware, the order is always at-most-once. A middleware has no reconcile callback, so it cannot ask
+// the bank whether an interrupted attempt has made the payment.
 func (s *subject) place(name string, o order) order {
-	o.key, o.atMostOnce = fmt.Sprint(name, "-", s.counter.Add(1)), o.atMostOnce || s.serves
+	o.key = fmt.Sprint(name, "-", s.counter.Add(1))
+	o.atMostOnce = o.atMostOnce || s.serves
 	o.repeatable = o.repeatable && !o.atMostOnce
 	if o.lease == 0 {
 		o.lease = shortLease
 	}
 	_, whole := o.response()
-	mustKeep := o.shape == binary || o.shape == zeros || o.shape == latin1 || o.shape == stream && s.isProxy()
+	proxiedStream := o.shape == stream && s.isProxy()
 	s.journal.open(story{
-		key: o.key, atMostOnce: o.atMostOnce, repeatable: o.repeatable, long: o.long, whole: whole, mustKeep: mustKeep, proxied: s.isProxy(),
+		key:        o.key,
+		atMostOnce: o.atMostOnce,
+		repeatable: o.repeatable,
+		long:       o.long,
+		whole:      whole,
+		mustKeep:   o.shape == binary || o.shape == zeros || o.shape == latin1 || proxiedStream,
+		proxied:    s.isProxy(),
 	})
 	s.orders.Store(o.key, o)
 	return o

@@ -5,7 +5,8 @@ import (
 	"syscall"
 )
 
-// swallow makes the kernel drop all packets for this listener, so that a dial hangs, or ends that. It needs no privilege.
+// swallow(true) makes the kernel drop all packets for this listener, so that a dial hangs. swallow(false) undoes that.
+// Neither needs a privilege.
 func (a *address) swallow(on bool) error {
 	raw, err := a.SyscallConn()
 	if err != nil {

@@ -7,11 +7,12 @@ import (
 	"time"
 )
 
-// wire has the connections of one process. It counts them, and can reset or forget them.
+// wire tracks the connections of one process. It counts them, and can reset them or make them drop all traffic (see
+// conn.forget). mu guards all fields.
 type wire struct {
 	mu                       sync.Mutex
 	open                     map[*conn]bool
-	dials                    []moment // those of the last second
+	dials                    []moment // the times of the dials in the last second, oldest first
 	mostOpen, dialsPerSecond int
 }
 
@@ -26,18 +27,22 @@ func (a *address) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	c, w := &conn{Conn: tcp, address: a}, a.wire
+	c := &conn{Conn: tcp, address: a}
+	w := a.wire
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.open[c], w.dials = true, append(w.dials, now())
+	w.open[c] = true
+	w.dials = append(w.dials, now())
 	for len(w.dials) > 0 && w.dials[0] < now()-time.Second {
 		w.dials = w.dials[1:]
 	}
-	w.mostOpen, w.dialsPerSecond = max(w.mostOpen, len(w.open)), max(w.dialsPerSecond, len(w.dials))
+	w.mostOpen = max(w.mostOpen, len(w.open))
+	w.dialsPerSecond = max(w.dialsPerSecond, len(w.dials))
 	return c, nil
 }
 
-// each calls f for the open connections of an address, or of all if that is nil. It returns their number.
+// each calls f for every open connection of the address `at`, or of all addresses if `at` is nil. It returns the number of
+// those connections.
 func (w *wire) each(at *address, f func(*conn)) int {
 	var found []*conn
 	w.mu.Lock()

@@ -30,7 +30,8 @@ func Gin(router *gin.Engine, protect func(http.Handler) http.Handler) {
 		protect(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			c.Writer, c.Request = gin.CreateTestContextOnly(w, router).Writer, r // gin has no other way to wrap a writer
 			c.Status(outer.Status())
-			if c.Next(); len(c.Errors) > 0 && !c.Writer.Written() && c.Writer.Status() == http.StatusOK {
+			c.Next()
+			if len(c.Errors) > 0 && !c.Writer.Written() && c.Writer.Status() == http.StatusOK {
 				c.Status(http.StatusInternalServerError)
 			}
 			if c.Writer.Status() != http.StatusOK {

@@ -7,12 +7,14 @@ import (
 	"os/exec"
 )
 
-// askScript is the command of --reconcile. It needs the URL of the bank.
+// askScript is the shell script that is passed to `syllecta once --reconcile`. It asks the bank whether the order was
+// already charged. Its %s stands for the URL of the bank.
 const askScript = `found=$(curl --fail --silent %s) || exit 1
 case $found in *'"receipt":""'*) exit 119 ;; esac
 echo "$found"`
 
-// runCommand charges with curl under `syllecta once`. JUDGE_OPTIONS has the manual's flags for each kind of protection.
+// runCommand charges an order by running curl under `syllecta once`. The environment variable JUDGE_OPTIONS holds further
+// flags from the documentation's examples: one list for --at-most-once, and one for --reconcile.
 func runCommand(binary string, j job) {
 	var flags struct{ AtMostOnce, Reconcile []string }
 	if err := json.Unmarshal([]byte(os.Getenv("JUDGE_OPTIONS")), &flags); err != nil {

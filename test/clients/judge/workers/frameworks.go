@@ -11,7 +11,8 @@ import (
 	"github.com/syllecta/syllecta/test/clients/mounts"
 )
 
-// mount returns the protected handler inside a framework. Each framework gets an uncaught error in its usual way.
+// mount returns the handler, wrapped in the middleware `protect`, inside the named web framework. If the handler fails, it
+// passes its error on to the framework in the way that is usual for that framework.
 func mount(framework string, protect func(http.Handler) http.Handler) http.Handler {
 	switch framework {
 	case "echo":

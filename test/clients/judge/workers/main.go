@@ -1,4 +1,5 @@
-// Workers is the judge's worker for the Go client, as ../doc.go describes it. It also builds with the client of a release.
+// Workers is the program through which the checker in package judge drives the Go client. The section "Workers" of ../doc.go
+// describes the program. It can be built against the client in this repository, or against a released version of the client.
 package main
 
 import (
@@ -63,9 +64,9 @@ func once(client *syllecta.Client, j job) {
 	if j.CancelMs > 0 {
 		time.AfterFunc(ms(j.CancelMs), cancel)
 	}
-	doubt := syllecta.AtMostOnce()
+	protection := syllecta.AtMostOnce()
 	if !j.AtMostOnce {
-		doubt = syllecta.Reconcile(func(ctx context.Context, l *syllecta.Lock) (string, bool, error) {
+		protection = syllecta.Reconcile(func(ctx context.Context, l *syllecta.Lock) (string, bool, error) {
 			say("reconciling", j, l.Fence(), "")
 			found, err := askBank(ctx, http.MethodGet, j)
 			return found.Receipt, found.Receipt != "", err
@@ -73,7 +74,7 @@ func once(client *syllecta.Client, j job) {
 	}
 	chosen := append(newerOptions(j), syllecta.Lease(ms(j.LeaseMs)), syllecta.Wait(time.Second), syllecta.Fingerprint(j.Fingerprint))
 	if !j.Repeatable {
-		chosen = append(chosen, doubt)
+		chosen = append(chosen, protection)
 	}
 	receipt, err := syllecta.Once(ctx, client, "orders", j.Key, func(ctx context.Context, l *syllecta.Lock) (string, error) {
 		s, err := charge(ctx, j, l.Fence())
@@ -89,7 +90,7 @@ func once(client *syllecta.Client, j job) {
 	}
 }
 
-// charge does not look at the context before it calls the bank, like work that cannot be interrupted.
+// charge imitates work that cannot be interrupted: it does not check the context before it calls the bank.
 func charge(ctx context.Context, j job, fence uint64) (script, error) {
 	say("began", j, fence, "")
 	time.Sleep(ms(j.BlockMs))

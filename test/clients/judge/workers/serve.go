@@ -40,7 +40,8 @@ func handle(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// respond returns the bank's error if the job says that the handler does not catch it.
+// respond charges the simulated bank, and writes the response that the job asks for. If the charge fails and the job says
+// that the handler does not catch errors, respond returns the bank's error.
 func respond(w http.ResponseWriter, r *http.Request) error {
 	var j job
 	if err := json.Unmarshal([]byte(r.Header.Get("X-Job")), &j); err != nil {
@@ -49,7 +50,7 @@ func respond(w http.ResponseWriter, r *http.Request) error {
 	s, err := charge(r.Context(), j, 0)
 	switch {
 	case errors.Is(err, errDeclined):
-		w.WriteHeader(http.StatusTooManyRequests) // which releases the key
+		w.WriteHeader(http.StatusTooManyRequests) // this status makes the middleware release the key
 		return nil
 	case err != nil && j.FailStatus < 0:
 		return err
@@ -66,7 +67,7 @@ func respond(w http.ResponseWriter, r *http.Request) error {
 	}
 	w.WriteHeader(s.Status)
 	for _, part := range s.Parts {
-		_, _ = w.Write(part) // the handler goes on without its caller
+		_, _ = w.Write(part) // the handler goes on even if its client has disconnected
 		if s.PauseMs > 0 {
 			_ = http.NewResponseController(w).Flush()
 			time.Sleep(ms(s.PauseMs))
