@@ -25,9 +25,11 @@ import (
 const (
 	backlogSecret  = "bench-provider-secret-0123456789"
 	backlogSenders = 128
-	// backlogOrders different orders are enough: each payload is encrypted, so the disk gains nothing from equal ones.
+	// backlogOrders is the number of different payloads. Reusing them does not distort the measurement: each payload is
+	// encrypted, so equal payloads take as much disk space as different ones.
 	backlogOrders = 1_024
-	// drainPatience is how long no event may arrive. It is longer than the wait of an event that has failed twice.
+	// drainPatience is how long drain waits for the next event. It exceeds the retry delay of an event that has failed
+	// twice.
 	drainPatience = 7 * time.Minute
 )
 
@@ -57,16 +59,20 @@ func (d *destination) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// drain comes up, and waits until all events have arrived.
+// drain brings the destination up, and waits until all events have arrived.
 func (d *destination) drain(ctx context.Context) error {
 	d.up.Store(true)
-	for last, since := int64(0), time.Now(); last < int64(len(d.seen)); time.Sleep(10 * time.Millisecond) {
+	var last int64
+	since := time.Now()
+	for last < int64(len(d.seen)) {
 		if now := d.arrived.Load(); now > last {
-			last, since = now, time.Now()
+			last = now
+			since = time.Now()
 		}
 		if ctx.Err() != nil || time.Since(since) > drainPatience {
 			return fmt.Errorf("only %d of %d events have arrived", last, len(d.seen))
 		}
+		time.Sleep(10 * time.Millisecond)
 	}
 	return nil
 }
@@ -135,7 +141,7 @@ func (n *loneNode) sendBacklog(ctx context.Context, path string, events int, o o
 	})
 }
 
-// provider is one worker's connection for webhooks. Like plainHTTP, it does without the cost of http.Client.
+// provider is one worker's connection for webhooks. Like plainHTTP, it avoids the cost of http.Client.
 type provider struct {
 	conn      net.Conn
 	in        *bufio.Reader
@@ -162,7 +168,9 @@ func (p *provider) send(path string, i int, data []byte) error {
 	}
 	defer response.Body.Close()
 	said, err := io.ReadAll(io.LimitReader(response.Body, logTailBytes))
-	if err == nil && response.StatusCode != http.StatusOK && response.StatusCode != http.StatusAccepted { // a disabled source holds it
+	// A disabled source responds with 202, and holds the event.
+	accepted := response.StatusCode == http.StatusOK || response.StatusCode == http.StatusAccepted
+	if err == nil && !accepted {
 		err = fmt.Errorf("a webhook got %s: %s", response.Status, said)
 	}
 	return err

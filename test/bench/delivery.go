@@ -26,13 +26,14 @@ import (
 )
 
 const (
-	// A latency is measured over pacedEvents, one in each pacedEvery.
+	// measureIsolation measures in several periods, called turns. Each turn sends pacedEvents events, at intervals of
+	// pacedEvery.
 	pacedEvents, pacedEvery = 1_000, 5 * time.Millisecond
-	// deliveryRounds are few, so that a run takes about a minute.
+	// deliveryRounds is the number of pairs of turns. It is small, so that a run takes about a minute.
 	deliveryRounds = 3
 )
 
-// gateway is one node that may deliver to some servers of this process.
+// gateway is a single node that is allowed to deliver to test servers in this process.
 type gateway struct {
 	*loneNode
 	admin  *client.Client
@@ -52,7 +53,8 @@ func startGateway(ctx context.Context, s *syllecta, dir string, progress io.Writ
 	for _, url := range urls {
 		ports = append(ports, portOf(strings.TrimPrefix(url, "http://")))
 	}
-	n, err := startLoneNode(ctx, s, dir, progress, "--kek-file="+kek, "--callback-allow-cidr=127.0.0.0/8", "--callback-ports="+strings.Join(ports, ","))
+	n, err := startLoneNode(ctx, s, dir, progress,
+		"--kek-file="+kek, "--callback-allow-cidr=127.0.0.0/8", "--callback-ports="+strings.Join(ports, ","))
 	if err != nil {
 		return nil, err
 	}
@@ -70,10 +72,11 @@ func (g *gateway) addSource(ctx context.Context, name, url string, concurrency i
 	if concurrency > 0 {
 		settings.MaxConcurrency = &concurrency
 	}
-	return g.admin.CreateSource(ctx, types.NewSource{Provider: "generic", Name: name, Secrets: []string{backlogSecret}, SourceSettings: settings})
+	source := types.NewSource{Provider: "generic", Name: name, Secrets: []string{backlogSecret}, SourceSettings: settings}
+	return g.admin.CreateSource(ctx, source)
 }
 
-// hold creates a disabled source with that many events, which are all due when it is enabled.
+// hold creates a disabled source and sends it events. They all become due when the source is enabled.
 func (g *gateway) hold(ctx context.Context, name, url string, concurrency int64, events int) (*types.Source, error) {
 	source, err := g.addSource(ctx, name, url, concurrency)
 	if err == nil {
@@ -87,7 +90,8 @@ func (g *gateway) hold(ctx context.Context, name, url string, concurrency int64,
 
 func (g *gateway) enable(ctx context.Context, enabled bool, sources ...*types.Source) error {
 	for _, source := range sources {
-		if _, err := g.admin.UpdateSource(ctx, source.ID, types.SourceChange{SourceSettings: types.SourceSettings{Enabled: &enabled}}); err != nil {
+		change := types.SourceChange{SourceSettings: types.SourceSettings{Enabled: &enabled}}
+		if _, err := g.admin.UpdateSource(ctx, source.ID, change); err != nil {
 			return err
 		}
 	}
@@ -101,12 +105,15 @@ func measureDrain(ctx context.Context, s *syllecta, o options, dir string, out, 
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(out, "%s drains %d events, %d at a time: %.0f a second, for %.0f µs of CPU each.\n", s.name(), o.drain, concurrency, rate, cpuMicros)
+		fmt.Fprintf(out, "%s drains %d events, %d at a time: %.0f a second, for %.0f µs of CPU each.\n",
+			s.name(), o.drain, concurrency, rate, cpuMicros)
 	}
 	return nil
 }
 
-func drainOnce(ctx context.Context, s *syllecta, dir string, progress io.Writer, events int, concurrency int64) (rate, cpuMicros float64, err error) {
+func drainOnce(
+	ctx context.Context, s *syllecta, dir string, progress io.Writer, events int, concurrency int64,
+) (rate, cpuMicros float64, err error) {
 	d := &destination{seen: make([]atomic.Bool, events)}
 	d.up.Store(true)
 	service := httptest.NewServer(d)
@@ -128,13 +135,16 @@ func drainOnce(ctx context.Context, s *syllecta, dir string, progress io.Writer,
 	err = d.drain(ctx)
 	took := time.Since(began)
 	after, errAfter := g.footprint()
-	return float64(events) / took.Seconds(), float64((after.cpu - before.cpu).Microseconds()) / float64(events), errors.Join(err, errAfter)
+
+	rate = float64(events) / took.Seconds()
+	cpuMicros = float64((after.cpu - before.cpu).Microseconds()) / float64(events)
+	return rate, cpuMicros, errors.Join(err, errAfter)
 }
 
-// timedReceiver tells when each event first arrives.
+// timedReceiver is a destination that records when each event first arrives.
 type timedReceiver struct {
 	began   time.Time
-	arrived []atomic.Int64 // since began, by the event's number
+	arrived []atomic.Int64 // the time since `began`, indexed by the event's number
 }
 
 func (t *timedReceiver) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -150,15 +160,18 @@ func (t *timedReceiver) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	t.arrived[i].CompareAndSwap(0, int64(at))
 }
 
-// measureIsolation times the events of a healthy destination alone, and beside three dead ones of the same tenant, in turns.
+// measureIsolation times the deliveries to a healthy destination. In every second turn, three dead destinations of the same
+// tenant are enabled as well.
 func measureIsolation(ctx context.Context, s *syllecta, o options, dir string, out, progress io.Writer) error {
 	receiver := &timedReceiver{began: time.Now(), arrived: make([]atomic.Int64, 2*deliveryRounds*pacedEvents)}
 	healthy := httptest.NewServer(receiver)
 	defer healthy.Close()
-	refusing := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) }))
+	refusing := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusServiceUnavailable)
+	}))
 	defer refusing.Close()
 	hanging := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		_, _ = io.Copy(io.Discard, r.Body) // the server notices a closed connection only afterwards
+		_, _ = io.Copy(io.Discard, r.Body) // the server notices a closed connection only after the body was read
 		<-r.Context().Done()
 	}))
 	defer hanging.Close()
@@ -177,7 +190,8 @@ func measureIsolation(ctx context.Context, s *syllecta, o options, dir string, o
 			return err
 		}
 	}
-	var latencies [2][]time.Duration // alone, and beside the dead ones
+
+	var latencies [2][]time.Duration // without and with the dead destinations
 	for turn := range 2 * deliveryRounds {
 		if err := g.enable(ctx, turn%2 == 1, dead...); err != nil {
 			return err
@@ -198,8 +212,8 @@ func measureIsolation(ctx context.Context, s *syllecta, o options, dir string, o
 	return nil
 }
 
-// pace sends pacedEvents, and returns the time from the start of each request to the event's arrival. It does not count from the
-// response, because an event often arrives before that.
+// pace sends pacedEvents events. For each, it returns the time from the start of the webhook request to the event's arrival
+// at the receiver. It does not measure from the gateway's response, because an event often arrives before that response.
 func (g *gateway) pace(ctx context.Context, path string, receiver *timedReceiver, first int) ([]time.Duration, error) {
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", strings.TrimPrefix(g.urls[0], "http://"))
 	if err != nil {
@@ -207,7 +221,8 @@ func (g *gateway) pace(ctx context.Context, path string, receiver *timedReceiver
 	}
 	defer conn.Close()
 	sender := &provider{conn: conn, in: bufio.NewReader(conn), mac: hmac.New(sha256.New, []byte(backlogSecret))}
-	data, took := g.orders.encoded(preloadedKey(0)), make([]time.Duration, pacedEvents)
+	data := g.orders.encoded(preloadedKey(0))
+	took := make([]time.Duration, pacedEvents)
 	tick := time.NewTicker(pacedEvery)
 	defer tick.Stop()
 	for i := range took {

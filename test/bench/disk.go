@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// memoryFilesystems are where fsync does nothing, by the magic numbers of statfs(2).
+// memoryFilesystems names the file systems on which fsync does nothing. The keys are the magic numbers of statfs(2).
 var memoryFilesystems = map[int64]string{0x01021994: "tmpfs", 0x858458f6: "ramfs"}
 
 // refuseMemory fails if the directory is not on a disk.
@@ -28,14 +28,14 @@ func refuseKind(dir string, fs syscall.Statfs_t) error {
 	return nil
 }
 
-// Of the probe of the disk.
+// The function syncTime measures the disk by appending syncWrites blocks of syncBytes each.
 const (
 	syncWrites = 100
 	syncBytes  = 4096
 )
 
-// syncTime returns how long the disk takes, at the median, to append a block and make it durable. All peers wait for
-// that, so it tells how far figures from another machine can be compared.
+// syncTime returns the median time that the disk takes to append a block and make it durable. Every system in the benchmark
+// waits for such writes, so this time shows whether the figures of two machines are comparable.
 func syncTime(dir string) (time.Duration, error) {
 	file, err := os.Create(filepath.Join(dir, "sync-probe"))
 	if err != nil {

@@ -1,11 +1,12 @@
-// Command bench compares Syllecta with the systems that people take for the same work: acquiring a lock by creating a
-// key that must not exist yet, and saving a result under it.
+// Command bench compares Syllecta with the systems that people use for the same work: acquiring a lock by creating a
+// key that must not exist yet, and saving a result under it. Each measured system, including Syllecta, is called a peer.
 //
 //	cd test/bench && go run . -work job
 //
-// Every peer runs on loopback with settings that survive a power loss, in temporary directories on a real disk. All are
-// up at once, and the load moves from one to the next. A round gives each of them one turn. Ratios compare turns of the
-// same round. README.md has the method and the settings, and docs/PERFORMANCE.md says what is not measured.
+// Every peer runs on loopback, with settings that survive a power loss, in temporary directories on a real disk. All peers
+// run at the same time, but only one is under load. The period in which a peer is under load is its turn, and a round
+// consists of one turn for each peer. A ratio between two peers compares their turns in the same round. README.md has the
+// method and the settings, and docs/PERFORMANCE.md says what is not measured.
 //
-// It is a module of its own, so that the product depends on none of its peers.
+// The command is a module of its own, so that the product depends on none of the systems that it is compared with.
 package main

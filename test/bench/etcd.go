@@ -14,14 +14,15 @@ import (
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-// workersPerClient is how many workers share a connection of a client that multiplexes. One for all of them would be
-// the bottleneck, one for each would cost the server more than it gains.
+// workersPerClient is how many workers share one connection, if the client library can multiplex requests. A single
+// connection for all workers would be the bottleneck, and a connection for each worker would cost the server more than it
+// gains.
 const workersPerClient = 16
 
-// clients is how many multiplexing connections that many workers get.
+// clients returns the number of multiplexing connections for a number of workers.
 func clients(workers int) int { return (workers + workersPerClient - 1) / workersPerClient }
 
-// etcd is three nodes of etcd with their defaults, which sync every write.
+// etcd is a cluster of three etcd nodes. They run with their default settings, so they sync every write to disk.
 type etcd struct {
 	binary  string
 	network *latencyNetwork // nil for plain loopback
@@ -52,7 +53,8 @@ func (e *etcd) start(ctx context.Context, dir string) (*system, error) {
 	return &system{servers: servers, connect: claiming(running.dial)}, nil
 }
 
-// startMembers starts the nodes with args beside their addresses. The servers are in the order of the endpoints.
+// startMembers starts the nodes, and adds args to the flags of each. It returns the servers in the same order as the
+// endpoints of the returned cluster.
 func (e *etcd) startMembers(ctx context.Context, dir string, args ...string) ([]*server, etcdCluster, error) {
 	const nodes = 3
 	addresses, err := testcluster.FreeAddresses(2 * nodes)
@@ -67,7 +69,8 @@ func (e *etcd) startMembers(ctx context.Context, dir string, args ...string) ([]
 	var endpoints, members []string
 	for i := range nodes {
 		name := fmt.Sprintf("etcd%d", i+1)
-		client, peer := "http://"+forClients[i], "http://"+forPeers[i]
+		client := "http://" + forClients[i]
+		peer := "http://" + forPeers[i]
 		endpoints = append(endpoints, client)
 		members = append(members, name+"="+peer)
 		data := filepath.Join(dir, name)
@@ -95,10 +98,10 @@ func (e *etcd) startMembers(ctx context.Context, dir string, args ...string) ([]
 
 type etcdCluster struct{ endpoints []string }
 
-// probePatience bounds one question to a server that may not be up yet.
+// probePatience limits one request to a server that may not be up yet.
 const probePatience = 2 * time.Second
 
-// ready is nil when all nodes follow the same leader.
+// ready returns nil when every node knows a leader, and one of the nodes leads.
 func (c etcdCluster) ready(ctx context.Context) error {
 	_, err := c.leader(ctx)
 	return err
@@ -153,7 +156,7 @@ func (c etcdCluster) dial(ctx context.Context, t task) ([]claim, func(), error) 
 	}
 	for range clients(t.Connections) {
 		client, err := clientv3.New(clientv3.Config{
-			Endpoints: []string{leader}, DialTimeout: dialPatience, Logger: zap.NewNop(), // errors are ours to tell
+			Endpoints: []string{leader}, DialTimeout: dialPatience, Logger: zap.NewNop(), // the benchmark reports errors itself
 		})
 		if err != nil {
 			hangUp()
@@ -168,7 +171,8 @@ func (c etcdCluster) dial(ctx context.Context, t task) ([]claim, func(), error) 
 	}
 	var claims []claim
 	for i := range t.Connections {
-		if client := open[i%len(open)]; t.Scenario == jobWork {
+		client := open[i%len(open)]
+		if t.Scenario == jobWork {
 			claims = append(claims, jobEtcd(client, lease.ID, t.orders))
 		} else {
 			claims = append(claims, claimEtcd(client, lease.ID))
@@ -197,7 +201,8 @@ func jobEtcd(client *clientv3.Client, lease clientv3.LeaseID, o orders) claim {
 	return workingEtcd(client, lease, o).withoutWork()
 }
 
-// workingEtcd saves the result only while the key has the holder's token.
+// workingEtcd returns a job that locks a key, does the work, and saves the result. The save succeeds only if the key's value
+// is still the lock holder's token.
 func workingEtcd(client *clientv3.Client, lease clientv3.LeaseID, o orders) workingJob {
 	lock := claimEtcd(client, lease)
 	return func(ctx context.Context, key string, work func()) error {

@@ -15,17 +15,19 @@ import (
 
 // failoverRun measures how long no job succeeds after a leader fails.
 type failoverRun struct {
-	trials int // of each fault, with each system
+	trials int // the number of trials for each kind of fault and each system
 }
 
 func (r *failoverRun) define(flags *flag.FlagSet) {
-	flags.IntVar(&r.trials, "failover", 0, "instead: kill, freeze and stop the leader this `number` of times each, and measure the time without a successful job")
+	flags.IntVar(&r.trials, "failover", 0,
+		"instead: kill, freeze and stop the leader this `number` of times each, and measure the time without a successful job")
 }
 
 func (r failoverRun) asked() bool  { return r.trials > 0 }
 func (r failoverRun) check() error { return inRange("-failover", r.trials, 0, maxRounds) }
 
-// measure starts all systems, and gives them their trials in turns. It prints what was measured also after an error.
+// measure starts all systems, and runs the trials, alternating between the systems. Even after an error, it prints the
+// results so far.
 func (r failoverRun) measure(ctx context.Context, o options, base string, out, progress io.Writer) error {
 	peers := failoverPeers(o)
 	if len(peers) == 0 {
@@ -42,7 +44,7 @@ func (r failoverRun) measure(ctx context.Context, o options, base string, out, p
 		if err != nil {
 			return fmt.Errorf("%s: %w", p.name(), err)
 		}
-		defer stopAll(row.cluster.servers) // a restarted server takes its predecessor's place in this slice
+		defer stopAll(row.cluster.servers) // restart replaces servers in this slice, so this stops the new ones
 		rows = append(rows, row)
 	}
 	err = r.takeTurns(ctx, rows, progress)
@@ -51,13 +53,14 @@ func (r failoverRun) measure(ctx context.Context, o options, base string, out, p
 	return err
 }
 
-// failoverPeer is a peer whose client can follow a new leader.
+// failoverPeer is a system under comparison whose client can follow a new leader.
 type failoverPeer interface {
 	peer
 	startForFailover(ctx context.Context, dir string, o orders) (*failoverCluster, error)
 }
 
-// failoverPeers takes -only syllecta for the Go client, because plain HTTP has no retries to measure.
+// failoverPeers returns the systems to measure. If the flag -only names syllecta, that selects Syllecta with its Go client,
+// because plain HTTP has no retries to measure.
 func failoverPeers(o options) (all []failoverPeer) {
 	o.work = []string{jobWork}
 	if slices.Contains(o.only, ourName) {
@@ -117,14 +120,19 @@ func (r failoverRun) takeTurns(ctx context.Context, rows []*failoverRow, progres
 
 func printFailovers(w io.Writer, rows []*failoverRow) {
 	t := newTable(w)
-	t.AppendHeader(table.Row{"the leader is", "", "trials", "no successful job, ms", "slowest job, ms", "jobs", "failed jobs", "lost results"})
+	t.AppendHeader(table.Row{
+		"the leader is", "", "trials", "no successful job, ms", "slowest job, ms", "jobs", "failed jobs", "lost results",
+	})
 	for _, fault := range failoverFaults {
 		for _, row := range rows {
 			var gaps, slowest []float64
 			var jobs, failed, lost int
 			for _, trial := range row.trials[fault] {
-				gaps, slowest = append(gaps, milliseconds(trial.gap)), append(slowest, milliseconds(trial.slowest))
-				jobs, failed, lost = jobs+trial.jobs, failed+trial.failed, lost+trial.lost
+				gaps = append(gaps, milliseconds(trial.gap))
+				slowest = append(slowest, milliseconds(trial.slowest))
+				jobs += trial.jobs
+				failed += trial.failed
+				lost += trial.lost
 			}
 			t.AppendRow(table.Row{fault.name, row.name, len(gaps), spreadText(gaps), spreadText(slowest), jobs, failed, lost})
 		}

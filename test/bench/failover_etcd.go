@@ -13,8 +13,11 @@ import (
 	"go.uber.org/zap"
 )
 
-// clientv3 sets no timeout, and does not repeat a write that may have arrived. Its user has to do both. A request that a
-// follower has passed to a dead leader waits out the timeout, so a short one favours etcd.
+// etcd's client, clientv3, sets no timeout, and does not retry a write that may have arrived. So the benchmark does both,
+// with this timeout and this pause between attempts.
+//
+// A request that a follower has forwarded to a dead leader waits for the whole timeout before it is retried. So the shorter
+// the timeout, the better etcd's failover time looks.
 const (
 	failoverEtcdTimeout = 500 * time.Millisecond
 	failoverEtcdPause   = 25 * time.Millisecond
@@ -79,10 +82,15 @@ func (e failoverEtcd) job(ctx context.Context, key string) error {
 	return e.putIf(ctx, clientv3.Compare(clientv3.Value(key), "=", token), key, string(e.orders.encoded(key)), errNotSaved)
 }
 
-// putIf also succeeds if the key has the value already: then an earlier attempt has arrived, and its response was lost.
+// putIf writes the value if the condition holds, and otherwise returns the error `refused`. It also succeeds if the key has
+// the value already, because then an earlier attempt has arrived and its response was lost.
 func (e failoverEtcd) putIf(ctx context.Context, condition clientv3.Cmp, key, value string, refused error) error {
 	response, err := repeatFailoverEtcd(ctx, func(ctx context.Context) (*clientv3.TxnResponse, error) {
-		return e.kv.Txn(ctx).If(condition).Then(clientv3.OpPut(key, value, clientv3.WithLease(e.lease))).Else(clientv3.OpGet(key)).Commit()
+		return e.kv.Txn(ctx).
+			If(condition).
+			Then(clientv3.OpPut(key, value, clientv3.WithLease(e.lease))).
+			Else(clientv3.OpGet(key)).
+			Commit()
 	})
 	if err != nil || response.Succeeded {
 		return err
@@ -94,11 +102,16 @@ func (e failoverEtcd) putIf(ctx context.Context, condition clientv3.Cmp, key, va
 }
 
 func (e failoverEtcd) has(ctx context.Context, key string) (bool, error) {
-	response, err := repeatFailoverEtcd(ctx, func(ctx context.Context) (*clientv3.GetResponse, error) { return e.kv.Get(ctx, key) })
-	return err == nil && len(response.Kvs) == 1 && slices.Equal(response.Kvs[0].Value, e.orders.encoded(key)), err
+	response, err := repeatFailoverEtcd(ctx, func(ctx context.Context) (*clientv3.GetResponse, error) {
+		return e.kv.Get(ctx, key)
+	})
+	if err != nil {
+		return false, err
+	}
+	return len(response.Kvs) == 1 && slices.Equal(response.Kvs[0].Value, e.orders.encoded(key)), nil
 }
 
-// repeatFailoverEtcd sends a request until it gets a response or ctx ends. clientv3 sends each to its next endpoint.
+// repeatFailoverEtcd sends a request until it gets a response or ctx ends. clientv3 sends each attempt to the next endpoint.
 func repeatFailoverEtcd[T any](ctx context.Context, send func(context.Context) (T, error)) (T, error) {
 	for {
 		attempt, cancel := context.WithTimeout(ctx, failoverEtcdTimeout)

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// failoverInterval is the time between two new jobs, and so the shortest gap that can be measured. With requestPatience
-// it bounds the jobs under way.
+// failoverInterval is the time between the starts of two jobs. It is therefore the shortest gap in service that can be
+// measured. Each job times out after requestPatience, so about requestPatience/failoverInterval jobs are in flight at most.
 const failoverInterval = 5 * time.Millisecond
 
 // failoverJob is a job that has ended.
@@ -18,22 +18,24 @@ type failoverJob struct {
 	err          error
 }
 
-// failoverLoad begins jobs at a steady rate, each with a caller of its own. A fixed number of callers would all wait for
-// their timeouts, and the gap would measure those.
+// failoverLoad begins jobs at a steady rate, each in its own goroutine. A fixed number of callers would not do: during a
+// failover, all of them would wait for their timeouts, so the measured gap in service would be the timeout instead of the
+// failover.
 type failoverLoad struct {
 	endArrivals context.CancelFunc
 	running     sync.WaitGroup
 
-	mu     sync.Mutex
+	mu     sync.Mutex // guards jobs and newest
 	jobs   []failoverJob
-	newest time.Time // the latest beginning of a successful job
+	newest time.Time // the latest start time among the successful jobs
 }
 
 func startFailoverLoad(ctx context.Context, job claim) *failoverLoad {
 	arrivals, end := context.WithCancel(ctx)
 	l := &failoverLoad{endArrivals: end}
 	l.running.Go(func() {
-		keys, tick := newKeys(newRunName(), 0, 1), time.Tick(failoverInterval)
+		keys := newKeys(newRunName(), 0, 1)
+		tick := time.Tick(failoverInterval)
 		for {
 			select {
 			case <-arrivals.Done():
@@ -61,7 +63,7 @@ func (l *failoverLoad) do(ctx context.Context, job claim, key string) {
 	}
 }
 
-// awaitSuccess waits until a job that began after a moment has succeeded.
+// awaitSuccess waits for the success of a job that began later than the time `after`.
 func (l *failoverLoad) awaitSuccess(ctx context.Context, after time.Time) error {
 	return awaitServing(ctx, nil, func(context.Context) error {
 		l.mu.Lock()
@@ -76,7 +78,7 @@ func (l *failoverLoad) awaitSuccess(ctx context.Context, after time.Time) error 
 	})
 }
 
-// stop begins no more jobs, waits for those under way, and returns all.
+// stop stops beginning new jobs, waits for the jobs in flight, and returns all jobs.
 func (l *failoverLoad) stop() []failoverJob {
 	l.endArrivals()
 	l.running.Wait()

@@ -13,18 +13,19 @@ import (
 )
 
 const (
-	// failoverLeadIn is the least time of load before a fault. Up to failoverJitter is added at random, so that faults
-	// do not keep step with the heartbeats.
+	// failoverLeadIn is the minimum time for which the load runs before a fault. Up to failoverJitter is added at random, so
+	// that faults are not synchronised with the heartbeats.
 	failoverLeadIn = time.Second
 	failoverJitter = 200 * time.Millisecond
-	// failoverWatch is the least time of load after a fault. A leader that stops in order serves on for a while, so the
-	// first success does not end a trial.
+	// failoverWatch is the minimum time for which the load runs after a fault. A trial must not end at the first job that
+	// succeeds after the fault: a leader that shuts down gracefully keeps serving for a while, so the outage may be yet to
+	// come. A job claims a key and saves its result.
 	failoverWatch = 3 * time.Second
 	// failoverReaders is how many results are read back at once.
 	failoverReaders = 16
 )
 
-// failoverFault is what happens to a leader.
+// failoverFault is a signal that makes a leader fail, with its name in the report.
 type failoverFault struct {
 	name   string
 	signal syscall.Signal
@@ -38,21 +39,21 @@ var failoverFaults = []failoverFault{
 type failoverCluster struct {
 	settings string
 	servers  []*server
-	// leader returns the leader's place in servers. It fails unless all nodes serve.
+	// leader returns the leader's index in servers. It fails unless all nodes serve.
 	leader func(context.Context) (int, error)
-	// dial makes a client of all nodes. Each trial has its own, which remembers no earlier fault.
+	// dial makes a client of all nodes. Each trial gets a new client, so that no state from an earlier fault carries over.
 	dial func(context.Context) (failoverClient, error)
 }
 
 // failoverClient serves all callers of a trial.
 type failoverClient struct {
 	job claim
-	// has reports whether the key has the result of its job.
+	// has reports whether the key still holds the result that its job has saved.
 	has    func(ctx context.Context, key string) (bool, error)
 	hangUp func()
 }
 
-// failoverTrial is what one fault came to.
+// failoverTrial is the result of one fault.
 type failoverTrial struct {
 	gap, slowest       time.Duration
 	jobs, failed, lost int
@@ -68,7 +69,8 @@ func (t failoverTrial) String() string {
 	return text
 }
 
-// try makes the leader fail under load, brings it back, and reads the results. Main must call it, as it starts a server.
+// try makes the leader fail under load, restarts it, and reads the results back. Only the main goroutine may call try,
+// because it starts a server.
 func (c *failoverCluster) try(ctx context.Context, fault failoverFault) (failoverTrial, error) {
 	client, err := c.dial(ctx)
 	if err != nil {
@@ -93,9 +95,9 @@ func (c *failoverCluster) try(ctx context.Context, fault failoverFault) (failove
 	until := time.Now()
 	jobs := load.stop()
 	if fault.signal == syscall.SIGSTOP {
-		// A thawed node of ours would take its pause for a lack of processor time, and lengthen its timeouts for the next
-		// trials. So a frozen node comes back as a lost machine does: by a new start.
-		_ = victim.Kill() // no error matters: restart waits for the exit
+		// After SIGCONT, a Syllecta node would mistake its pause for CPU starvation, and lengthen its timeouts for the next
+		// trials. So a frozen node is killed and started again, like a machine that was lost.
+		_ = victim.Kill() // an error does not matter, because restart waits for the exit
 	}
 	if err != nil {
 		return failoverTrial{}, fmt.Errorf("after the fault: %w", err)
@@ -129,8 +131,9 @@ func (c *failoverCluster) restart(i int) error {
 	return err
 }
 
-// newFailoverTrial finds the longest time without a success between the fault, at from, and the end of the load. A job that
-// began before the fault does not end a gap, because its response may have been on its way already.
+// newFailoverTrial finds the gap: the longest time without a successful job. It looks between `from`, the time of the fault,
+// and `until`, the end of the load. A job that began before the fault does not end a gap, because its response may have been
+// on its way already.
 func newFailoverTrial(jobs []failoverJob, from, until time.Time) failoverTrial {
 	t := failoverTrial{jobs: len(jobs)}
 	moments := []time.Time{from, until}
@@ -139,7 +142,8 @@ func newFailoverTrial(jobs []failoverJob, from, until time.Time) failoverTrial {
 			t.slowest = max(t.slowest, job.ended.Sub(job.began))
 		}
 		if job.err != nil {
-			t.failed, t.failure = t.failed+1, job.err
+			t.failed++
+			t.failure = job.err
 		} else if job.began.After(from) && job.ended.Before(until) {
 			moments = append(moments, job.ended)
 		}

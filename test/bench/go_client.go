@@ -23,7 +23,9 @@ func (goClient) settings() string {
 
 func (goClient) work() []string { return []string{jobWork, claimWork, replayWork, coldWork} }
 
-// start starts nodes of its own: on shared ones, plain HTTP would pay for the snapshots of this client's many records.
+// start starts a separate cluster for the Go client. The benchmark also measures Syllecta over plain HTTP, but the two must
+// not share a cluster. The Go client creates many records, which make snapshots expensive, and those snapshots would slow
+// down the measurement of plain HTTP.
 func (g goClient) start(ctx context.Context, dir string) (*system, error) {
 	c, err := g.startCluster(ctx, dir, false)
 	if err != nil {
@@ -37,7 +39,7 @@ func (g goClient) start(ctx context.Context, dir string) (*system, error) {
 	}}, nil
 }
 
-// client turns retries off, so that a request that fails makes the turn invalid.
+// client returns a client without retries, so that a failed request makes the measurement invalid.
 func (c *ourCluster) client() (*client.Client, error) {
 	return client.New(client.WithServers(c.urls...), client.WithAPIKey(c.apiKey), client.WithoutRetries())
 }
@@ -94,7 +96,8 @@ func workingOnce(shared *client.Client, o orders) workingJob {
 	}
 }
 
-// dialReplays gives each worker saved results, which it claims in place of new keys.
+// dialReplays completes some records for each worker in advance. The worker then claims the keys of those records instead of
+// new keys.
 func (c *ourCluster) dialReplays(ctx context.Context, t task) ([]claim, func(), error) {
 	shared, err := c.client()
 	if err != nil {
@@ -112,7 +115,8 @@ func (c *ourCluster) dialReplays(ctx context.Context, t task) ([]claim, func(), 
 	return claims, func() {}, group.Wait()
 }
 
-// replaying saves the results of one worker.
+// replaying completes savedKeys records for one worker. It returns a function that claims those records one after the other,
+// so that each call gets a saved result.
 func replaying(ctx context.Context, shared *client.Client, keys *keys) (claim, error) {
 	result := types.Result{Body: []byte(`"` + strings.Repeat("x", bodyBytes-2) + `"`)}
 	var saved [savedKeys]string
@@ -126,7 +130,8 @@ func replaying(ctx context.Context, shared *client.Client, keys *keys) (claim, e
 			return nil, err
 		}
 	}
-	next, replay := 0, claimSaved(shared)
+	next := 0
+	replay := claimSaved(shared)
 	return func(ctx context.Context, _ string) error {
 		next++
 		return replay(ctx, saved[next%savedKeys])

@@ -9,20 +9,21 @@ import (
 // keyBytes is the length of every key: that of a UUID and a few letters.
 const keyBytes = 40
 
-// runNameBytes is the length of a run's name, which begins all its keys: no run meets those of another.
+// runNameBytes is the length of a run's random name. All keys of the run begin with it, so that runs share no keys.
 const runNameBytes = 10
 
-// claimValue is what a lock's holder leaves under its key, where a peer keeps a value: as much as a random token.
+// claimValue is the value that a lock holder writes under its key, in those compared systems that store a value. It is as
+// long as a random token.
 const claimValue = "0123456789abcdef0123456789abcdef"
 
-// claimTTLSeconds is when a lock goes away by itself, with peers that can do that. It is our default.
+// claimTTLSeconds is the TTL of a key, in those compared systems that support expiry. It is Syllecta's default.
 const claimTTLSeconds = 24 * 60 * 60
 
-// jobLeaseMs is how long the lock of a job lasts until its result is saved. It is our default.
+// jobLeaseMs is the lease of the lock that a job holds until it saves its result. It is Syllecta's default.
 const jobLeaseMs = 60_000
 
-// keys are the new keys of one worker: the run's name and a number, as those of `syllecta bench` are. Workers take turns
-// with the numbers.
+// keys generates the new keys of one worker. As in `syllecta bench`, a key consists of the run's name and a number. With n
+// workers, each worker uses every nth number and starts at its own index, so no two workers generate the same key.
 type keys struct {
 	text []byte
 	next uint64
@@ -31,7 +32,7 @@ type keys struct {
 
 func newRunName() string { return strings.ToLower(rand.Text()[:runNameBytes]) }
 
-// newKeys makes the keys of a worker, counted from 0, of so many.
+// newKeys returns the keys of one worker, where 0 <= worker < workers.
 func newKeys(run string, worker, workers int) *keys {
 	return &keys{
 		text: append([]byte(run), strings.Repeat("0", keyBytes-len(run))...),

@@ -10,25 +10,27 @@ import (
 	"strings"
 )
 
-// language is one other than Go. Its worker program, in workers/, runs jobs through our client or through one of Redis.
+// language is a client language other than Go. Its worker program, in workers/, runs jobs through our client or a Redis
+// client.
 type language struct {
-	prefix       string // of the names of its rows
+	prefix       string // begins the names of the language's rows in the report
 	redisLibrary string
-	checkout     string // whose client is measured; empty for this one
-	// install builds the worker of the checkout at root in dir, with the client of the checkout at clients.
+	checkout     string // the checkout whose client is measured; empty for this one
+	// install builds the worker in dir. The parameters `root` and `clients` are paths of checkouts. The worker's source code
+	// comes from `root`, and the client library from `clients`.
 	install func(ctx context.Context, root, clients, dir string) (workerProgram, error)
 	program workerProgram
-	err     error // of install
+	err     error // the error that install returned
 }
 
-// workerProgram is how a worker is started.
+// workerProgram describes how to start a worker.
 type workerProgram struct {
 	path, script string
 	environment  []string
 	version      string // of the interpreter
 }
 
-// from returns the language with the client of another checkout, if one is named.
+// from returns a variant of the language that uses the client library of another checkout. If checkout is "", it returns l.
 func (l *language) from(checkout string) *language {
 	if checkout == "" {
 		return l
@@ -36,7 +38,7 @@ func (l *language) from(checkout string) *language {
 	return &language{prefix: l.prefix, install: l.install, checkout: checkout}
 }
 
-// prepare installs the worker once for all rows of the language.
+// prepare installs the worker. It does so only once, even if several rows of the report use the language.
 func (l *language) prepare(ctx context.Context, programs string) error {
 	if l.program.path != "" || l.err != nil {
 		return l.err
@@ -45,7 +47,8 @@ func (l *language) prepare(ctx context.Context, programs string) error {
 	if err != nil {
 		return complaint("looking for the source", err, nil)
 	}
-	root, dir := strings.TrimSpace(string(said)), filepath.Join(programs, l.prefix+"worker")
+	root := strings.TrimSpace(string(said))
+	dir := filepath.Join(programs, l.prefix+"worker")
 	if l.checkout != "" {
 		dir += baselineSuffix
 	}
@@ -80,14 +83,15 @@ func installTypeScript(ctx context.Context, root, clients, dir string) (workerPr
 	return workerProgram{path: node, script: filepath.Join(dir, "worker.js"), version: "Node " + version}, err
 }
 
-// copyPackage leaves out what an earlier build has made.
+// copyPackage copies an npm package, without the output of an earlier build.
 func copyPackage(to, from string) error {
 	entries, err := os.ReadDir(from)
 	if err == nil {
 		err = os.MkdirAll(to, 0o755)
 	}
 	for _, entry := range entries {
-		source, target := filepath.Join(from, entry.Name()), filepath.Join(to, entry.Name())
+		source := filepath.Join(from, entry.Name())
+		target := filepath.Join(to, entry.Name())
 		switch {
 		case entry.Name() == "node_modules" || entry.Name() == "dist":
 		case entry.IsDir():
@@ -112,9 +116,8 @@ func installPython(ctx context.Context, root, clients, dir string) (workerProgra
 		return workerProgram{}, err
 	}
 	version, err := versionOf(ctx, python, "--version")
-	return workerProgram{path: python, script: filepath.Join(source, "worker.py"), version: version, environment: []string{
-		"PYTHONPATH=" + filepath.Join(clients, "api/client/python") + ":" + dir, "PYTHONDONTWRITEBYTECODE=1",
-	}}, err
+	environment := []string{"PYTHONPATH=" + filepath.Join(clients, "api/client/python") + ":" + dir, "PYTHONDONTWRITEBYTECODE=1"}
+	return workerProgram{path: python, script: filepath.Join(source, "worker.py"), version: version, environment: environment}, err
 }
 
 // languageClient is our cluster as a program in another language uses it.
@@ -145,8 +148,9 @@ func (c languageClient) start(ctx context.Context, dir string) (*system, error) 
 	if err != nil {
 		return nil, err
 	}
-	return &system{servers: cluster.servers, connect: c.language.program.connect(dir,
-		"SYLLECTA_SERVER="+strings.Join(cluster.urls, ","), "SYLLECTA_API_KEY="+cluster.apiKey)}, nil
+	connect := c.language.program.connect(dir,
+		"SYLLECTA_SERVER="+strings.Join(cluster.urls, ","), "SYLLECTA_API_KEY="+cluster.apiKey)
+	return &system{servers: cluster.servers, connect: connect}, nil
 }
 
 // languageRedis is one Redis server as a program in another language uses it.

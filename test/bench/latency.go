@@ -13,7 +13,9 @@ import (
 	"time"
 )
 
-// Bounds of the flags. A stretched delay stays far below the election timeouts, and the jobs of a turn fit into memory.
+// These are the limits of the flags. The benchmark multiplies each simulated delay by a factor, the stretch (see
+// latencyRun). The limits keep even the multiplied delays far below the election timeouts. They also let the jobs of one
+// measurement fit into memory.
 const (
 	maxStretch      = 100
 	maxLatencyDelay = 100 * time.Millisecond
@@ -21,18 +23,22 @@ const (
 	maxLatencyRate  = 10_000
 )
 
-// latencyNames are the words of -only that -latency knows.
+// latencyNames are the values of -only that -latency supports.
 var latencyNames = []string{ourName, goClientName, tsPrefix + clientRow, pythonPrefix + clientRow, "etcd"}
 
-// latencyRun measures the time that a job adds when the network and the disks take time, and jobs arrive at random.
-// Its times and its rate are those before stretching.
+// latencyRun measures how much latency the claim and the save add to a job, when the network and the disks have realistic
+// delays and jobs arrive at random. Each compared system or client is one row of the report. In every round, each row is
+// measured once, which is called its turn.
+//
+// The run is stretched, as in slow motion: all delays are multiplied by the field stretch, and the rate is divided by it, so
+// that CPU time hardly counts. The fields hold the times and the rate before stretching.
 type latencyRun struct {
 	on                        bool
 	rate, clients, stretch    int
 	clientRTT, nodeRTT, flush time.Duration
 	work                      time.Duration
 	rounds                    int
-	turn                      time.Duration // by the wall clock
+	turn                      time.Duration // the length of one turn in real time, not stretched
 }
 
 func (r *latencyRun) define(flags *flag.FlagSet) {
@@ -40,10 +46,12 @@ func (r *latencyRun) define(flags *flag.FlagSet) {
 	flags.IntVar(&r.stretch, "latency-stretch", 40, "`factor` by which all times are longer and the rate is lower; 1 is real time")
 	flags.IntVar(&r.rate, "latency-rate", 2000, "`number` of jobs that arrive in a second, on average")
 	flags.IntVar(&r.clients, "latency-clients", 20, "`number` of clients among which the jobs arrive")
-	flags.DurationVar(&r.clientRTT, "latency-client-rtt", time.Millisecond, "`time` of a round trip between a client and a node; 0 is no relay")
+	flags.DurationVar(&r.clientRTT, "latency-client-rtt", time.Millisecond,
+		"`time` of a round trip between a client and a node; 0 is no relay")
 	flags.DurationVar(&r.nodeRTT, "latency-node-rtt", time.Millisecond, "`time` of a round trip between two nodes; 0 is no relay")
 	flags.DurationVar(&r.flush, "latency-flush", time.Millisecond, "`time` of a flush")
-	flags.DurationVar(&r.work, "latency-work", 4*time.Millisecond, "longest `time` of the work between a claim and its save, which does not count")
+	flags.DurationVar(&r.work, "latency-work", 4*time.Millisecond,
+		"longest `time` of the work between a claim and its save, which does not count")
 	flags.IntVar(&r.rounds, "latency-rounds", 3, "`number` of turns of each row")
 	flags.DurationVar(&r.turn, "latency-turn", 10*time.Second, "measured `time` of each turn, which is not stretched")
 }
@@ -69,10 +77,11 @@ func (r latencyRun) check() error {
 
 func (r latencyRun) stretched(d time.Duration) time.Duration { return d * time.Duration(r.stretch) }
 
-// floor is the time that a claim and a save take if each goes to the leader, from there to a follower, and onto its disk.
+// floor is the least time that a claim and a save take together, if each of them needs a round trip to the leader, a round
+// trip from there to a follower, and a flush of the follower's disk.
 func (r latencyRun) floor() time.Duration { return 2 * (r.clientRTT + r.nodeRTT + r.flush) }
 
-// latencyPeers returns the rows that the flags ask for.
+// latencyPeers returns the systems and clients that the flags select for the comparison.
 func latencyPeers(o options) ([]peer, error) {
 	if o.flush > 0 {
 		return nil, errors.New("-flush: -latency takes -latency-flush, which is stretched")
@@ -80,13 +89,14 @@ func latencyPeers(o options) ([]peer, error) {
 	if err := chosen("-only with -latency", strings.Join(o.only, ","), latencyNames, new([]string)); err != nil {
 		return nil, err
 	}
-	if o.work = []string{jobWork}; len(o.only) == 0 {
+	o.work = []string{jobWork}
+	if len(o.only) == 0 {
 		o.only = latencyNames
 	}
 	return newPeers(o), nil
 }
 
-// measure prints what was measured also if it comes to an early end. The goroutine must be locked to its thread.
+// measure runs the comparison, and prints the results even if it ends early. The goroutine must be locked to its thread.
 func (r latencyRun) measure(ctx context.Context, o options, base string, out, progress io.Writer) error {
 	peers, err := latencyPeers(o)
 	if err != nil {
@@ -120,9 +130,11 @@ func (r latencyRun) measure(ctx context.Context, o options, base string, out, pr
 	if t.results.Machine, err = newMachine(base, 0); err != nil {
 		return err
 	}
+
 	rig := &latencyRig{r, filepath.Join(base, "data"), newOrders(o.resultBytes), network, map[string]*latencyCluster{}}
 	defer rig.stop()
-	t.results.ResultBytes, t.results.Preload = int(rig.orders.meanBytes()), o.preload
+	t.results.ResultBytes = int(rig.orders.meanBytes())
+	t.results.Preload = o.preload
 	err = rig.compare(ctx, t, report.samples)
 	report.print(out)
 	if o.json != "" {
@@ -134,48 +146,46 @@ func (r latencyRun) measure(ctx context.Context, o options, base string, out, pr
 	return err
 }
 
-// settings says in a line what a row is.
+// settings describes in one line how the system or client with that name is configured.
 func (r latencyRun) settings(name string) string {
 	clients := plural(r.clients, "client") + " in one process"
 	nodes := fmt.Sprintf("three nodes with --raft-multiplier=%d; ", min(r.stretch, maxRaftMultiplier))
 	switch strings.TrimSuffix(name, baselineSuffix) {
 	case "etcd":
-		return fmt.Sprintf("three nodes with --backend-batch-interval=%s; two Txn by clientv3, %s", r.stretched(etcdBatchInterval), clients)
+		return fmt.Sprintf("three nodes with --backend-batch-interval=%s; two Txn by clientv3, %s",
+			r.stretched(etcdBatchInterval), clients)
 	case ourName:
 		return nodes + "plain HTTP, a connection for each job under way"
 	}
 	return nodes + "`once` of this checkout's client, " + clients
 }
 
-// compare connects all rows, and moves the load among them. A row that fails does not end it.
+// compare connects to all compared systems, and measures each of them once in every round. If one of them fails, the
+// comparison continues.
 func (g *latencyRig) compare(ctx context.Context, t *tour, samples map[string][]latencySample) error {
 	job := task{Scenario: jobWork, Connections: g.clients, duration: g.turn}
 	var rows []*latencyRow
 	for _, p := range t.peers {
 		fmt.Fprintf(t.progress, "starting %s\n", p.name())
 		row, err := g.connect(ctx, p)
-		if err == nil {
+		switch {
+		case err == nil:
 			defer row.hangUp()
 			rows = append(rows, row)
-		} else if ctx.Err() != nil {
+		case ctx.Err() != nil:
 			return context.Cause(ctx)
-		} else {
+		default:
 			t.note(1, p, job, time.Now(), measurement{}, err)
 		}
 	}
 	for _, row := range rows {
-		for _, c := range g.clusters {
-			if c != row.cluster {
-				row.meter.idle = slices.Concat(row.meter.idle, pids(c.servers))
-			}
-		}
+		row.meter.idle = g.processesOutside(row.cluster)
 	}
+
 	for round := range g.rounds {
 		warmUp := t.warmUp
 		if round == 0 && warmUp > 0 {
-			// A new client batches until it has seen 15 prompt writes. Random arrivals give nearly each one that many in this time.
-			const jobs = 16
-			warmUp = max(warmUp, min(g.stretched(time.Second)*time.Duration(jobs*g.clients)/time.Duration(g.rate), maxTurn))
+			warmUp = max(warmUp, g.firstWarmUp())
 		}
 		schedule := g.schedule(rand.Uint64(), warmUp, g.turn)
 		for _, row := range order(rows, round) {
@@ -189,4 +199,22 @@ func (g *latencyRig) compare(ctx context.Context, t *tour, samples map[string][]
 		}
 	}
 	return context.Cause(ctx)
+}
+
+// processesOutside returns the process ids of the servers of all clusters except own.
+func (g *latencyRig) processesOutside(own *latencyCluster) (all []int) {
+	for _, c := range g.clusters {
+		if c != own {
+			all = slices.Concat(all, pids(c.servers))
+		}
+	}
+	return all
+}
+
+// firstWarmUp returns the minimum warm-up time for the first round. A new client sends its operations in batches until it
+// has seen 15 fast writes (see promptWrites in package client). The warm-up is long enough for nearly every client to make
+// that many writes, although jobs arrive at random.
+func (r latencyRun) firstWarmUp() time.Duration {
+	const jobs = 16
+	return min(r.stretched(time.Second)*time.Duration(jobs*r.clients)/time.Duration(r.rate), maxTurn)
 }

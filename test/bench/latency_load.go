@@ -9,7 +9,8 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// workingJob claims a new key, calls work, and saves the key's order. It fails unless both steps were granted.
+// workingJob claims a new key, calls the function `work`, and saves a generated order as the key's result. It fails unless
+// both the claim and the save succeed.
 type workingJob func(ctx context.Context, key string, work func()) error
 
 func (j workingJob) withoutWork() claim {
@@ -23,22 +24,28 @@ type latencyArrival struct {
 	Work   time.Duration `json:"work"`
 }
 
-// latencySample is what a job came to. Both times begin at the planned arrival, so a generator that falls behind hides nothing.
+// latencySample holds the measurements of one job. Both durations begin at the job's planned arrival, so they include any
+// lag of the load generator.
 type latencySample struct {
-	Late  time.Duration `json:"late"`  // until the job began
-	Added time.Duration `json:"added"` // until it ended, without the time of its work
+	// Late is the time until the job began.
+	Late time.Duration `json:"late"`
+	// Added is the time until the job ended, minus the time that it spent in its work.
+	Added time.Duration `json:"added"`
 }
 
-// latencySchedule is the load of a turn. The jobs from first to before end count; the others keep the load up around them.
+// latencySchedule is the load for a turn, which is one measurement of one system. Only arrivals[first:end] are measured. The
+// other jobs keep the load steady before and after them.
 type latencySchedule struct {
 	arrivals   []latencyArrival
 	first, end int
 }
 
-// schedule plans Poisson arrivals by the wall clock. The same seed gives the same jobs, so the rows of a round share their luck.
+// schedule plans Poisson arrivals by the wall clock. The same seed gives the same jobs. Within one round of measurements,
+// all compared systems get the same schedule, so chance favours none of them.
 func (r latencyRun) schedule(seed uint64, warmUp, length time.Duration) latencySchedule {
 	random := rand.New(rand.NewPCG(seed, 0))
-	// A job takes about this long, and meets the jobs that arrive so long before and after it.
+	// `margin` is roughly the duration of a job, so a job overlaps with the jobs that arrive up to that long before or after
+	// it. Unmeasured jobs must therefore arrive for at least that long before and after the measured ones.
 	margin := r.stretched(2*r.floor() + r.work)
 	opens := max(warmUp, 2*margin)
 	gap := float64(r.stretched(time.Second)) / float64(r.rate)
@@ -65,13 +72,18 @@ func openLoop(ctx context.Context, clients []workingJob, arrivals []latencyArriv
 	defer timer.close()
 	group, running := errgroup.WithContext(ctx)
 	defer context.AfterFunc(running, func() { _ = timer.file.SetDeadline(time.Now()) })() // ends the wait for an arrival
-	samples, keys, opens := make([]latencySample, len(arrivals)), newKeys(newRunName(), 0, 1), time.Now()
+	samples := make([]latencySample, len(arrivals))
+	keys := newKeys(newRunName(), 0, 1)
+	opens := time.Now()
 	for i, a := range arrivals {
-		planned, key := opens.Add(a.At), keys.take()
-		if err = timer.sleepUntil(planned); running.Err() != nil {
-			err = nil // the cause is that of a job or of ctx
+		planned := opens.Add(a.At)
+		key := keys.take()
+		err = timer.sleepUntil(planned)
+		if running.Err() != nil {
+			err = nil // the failed job or ctx provides the error
 			break
-		} else if err != nil {
+		}
+		if err != nil {
 			break
 		}
 		group.Go(func() error {

@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// relayVariable makes this program, or its test, the process that plays the network.
+// relayVariable makes this program, or its test binary, run as the process that simulates the network.
 const relayVariable = "SYLLECTA_BENCH_RELAY"
 
 func init() {
@@ -33,8 +33,9 @@ func init() {
 	os.Exit(1)
 }
 
-// latencyNetwork delays TCP connections on loopback, without root. Its relays have a process of their own, so that they
-// neither queue behind the clients nor count as the clients' CPU time. Connecting takes no extra time.
+// latencyNetwork delays TCP connections on loopback by passing them through relays, which needs no root privileges. The
+// relays run in a separate process, so that they neither queue behind the clients nor count as the clients' CPU time. Only
+// data is delayed: opening a connection takes no extra time.
 type latencyNetwork struct {
 	clientRTT, nodeRTT time.Duration
 	cmd                *exec.Cmd
@@ -50,7 +51,8 @@ type relayRequest struct {
 
 func startLatencyNetwork(clientRTT, nodeRTT time.Duration) (*latencyNetwork, error) {
 	cmd := plan{path: "/proc/self/exe"}.command()
-	cmd.Env, cmd.Stderr = append(cmd.Env, relayVariable+"=1"), os.Stderr
+	cmd.Env = append(cmd.Env, relayVariable+"=1")
+	cmd.Stderr = os.Stderr
 	in, err := cmd.StdinPipe()
 	if err != nil {
 		return nil, err
@@ -67,7 +69,8 @@ func (n *latencyNetwork) stop() {
 	_ = n.cmd.Wait()
 }
 
-// front returns the addresses that nodes shall advertise to clients and to each other. Without a network these are their own.
+// front returns the addresses that nodes must advertise to clients and to each other. If n is nil, these are the nodes' own
+// addresses.
 func (n *latencyNetwork) front(api, peers []string) (forClients, forPeers []string, err error) {
 	if n == nil {
 		return api, peers, nil
@@ -78,7 +81,7 @@ func (n *latencyNetwork) front(api, peers []string) (forClients, forPeers []stri
 	return forClients, forPeers, err
 }
 
-// relays returns an address for each target, from which a round trip takes rtt.
+// relays returns the address of a relay for each target. A round trip through a relay takes rtt.
 func (n *latencyNetwork) relays(rtt time.Duration, targets ...string) ([]string, error) {
 	if rtt == 0 {
 		return targets, nil
@@ -92,7 +95,7 @@ func (n *latencyNetwork) relays(rtt time.Duration, targets ...string) ([]string,
 	return addresses, nil
 }
 
-// probe returns the median time of a round trip through a relay that shall take rtt.
+// probe sets up a relay with the round-trip time rtt, measures round trips through it, and returns their median.
 func (n *latencyNetwork) probe(rtt time.Duration) (time.Duration, error) {
 	listener, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.ParseIP(loopback)})
 	if err != nil {
@@ -109,14 +112,16 @@ func (n *latencyNetwork) probe(rtt time.Duration) (time.Duration, error) {
 	}
 	defer near.Close()
 	deadline := time.Now().Add(dialPatience)
-	_ = listener.SetDeadline(deadline) // fails only when closed, and then so does the next call
+	_ = listener.SetDeadline(deadline) // this fails only if the listener is closed, and then Accept fails too
 	far, err := listener.Accept()
 	if err != nil {
 		return 0, err
 	}
 	defer far.Close()
-	_, _ = near.SetDeadline(deadline), far.SetDeadline(deadline)
-	times, message := make([]time.Duration, 15), []byte{0}
+	_ = near.SetDeadline(deadline)
+	_ = far.SetDeadline(deadline)
+	times := make([]time.Duration, 15)
+	message := []byte{0}
 	for i := range times {
 		began := time.Now()
 		for _, way := range [][2]net.Conn{{near, far}, {far, near}} {
@@ -135,7 +140,8 @@ func (n *latencyNetwork) probe(rtt time.Duration) (time.Duration, error) {
 
 // serveRelays opens a relay for each request. Its goroutines end with the process.
 func serveRelays(in io.Reader, out io.Writer) error {
-	for requests := json.NewDecoder(in); ; {
+	requests := json.NewDecoder(in)
+	for {
 		var r relayRequest
 		if err := requests.Decode(&r); err != nil {
 			return err
@@ -160,7 +166,7 @@ func serveRelays(in io.Reader, out io.Writer) error {
 	}
 }
 
-// carry relays one connection. Both ends learn of a failure from the end of their connections, as in a network.
+// carry relays one connection. As in a real network, the two ends notice a failure only because their connections end.
 func (r relayRequest) carry(near net.Conn) {
 	defer near.Close()
 	far, err := net.Dial("tcp", r.To)
@@ -174,10 +180,12 @@ func (r relayRequest) carry(near net.Conn) {
 	both.Wait()
 }
 
-// Of one direction of a connection, so many reads of at most that size are under way.
+// A relay reads at most relayReadBytes at a time. In each direction of a connection, it queues the data of up to relayWindow
+// such reads.
 const relayWindow, relayReadBytes = 256, 32 << 10
 
-// relayDelayed writes what it has read after the delay. It keeps reading meanwhile, so the delays overlap.
+// relayDelayed copies bytes from one connection to another. It writes each chunk when the delay has passed since the chunk
+// was read. It keeps reading meanwhile, so the delays of several chunks overlap.
 func relayDelayed(to *net.TCPConn, from net.Conn, delay time.Duration) {
 	type segment struct {
 		due  time.Time
@@ -211,7 +219,8 @@ func relayDelayed(to *net.TCPConn, from net.Conn, delay time.Duration) {
 	_ = to.CloseWrite() // the other end may be gone
 }
 
-// exactTimer is a timerfd(2). Go's own timers are only exact to a millisecond, which is a whole round trip.
+// exactTimer is a timerfd(2). Go's own timers are only exact to a millisecond, which can be as long as a whole simulated
+// round trip.
 type exactTimer struct {
 	fd   int
 	file *os.File
@@ -238,4 +247,4 @@ func (t exactTimer) sleepUntil(due time.Time) error {
 	return err
 }
 
-func (t exactTimer) close() { _ = t.file.Close() } // nothing was written
+func (t exactTimer) close() { _ = t.file.Close() } // the error does not matter, because nothing was written

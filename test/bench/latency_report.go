@@ -9,7 +9,8 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 )
 
-// latencyReport is what a run came to. Its times are those of the wall clock.
+// latencyReport holds the results of a run. A run multiplies all its delays by latencyRun.stretch. The times here are
+// measured by the wall clock, so they include that factor.
 type latencyReport struct {
 	run                    latencyRun
 	results                *results
@@ -40,12 +41,16 @@ func (r latencyReport) print(w io.Writer) {
 	if run.stretch == 1 {
 		fmt.Fprintln(w, "**Real time:** the latencies include the waits for the cores, which nodes, clients and relays share.")
 	} else {
-		fmt.Fprintf(w, "**Stretched %d times:** all these times are that much longer, and the rate is that much lower. The ratios show "+
-			"waiting, almost without CPU time. The milliseconds are stretched too, and the CPU time of a job includes that much more idling.\n", run.stretch)
+		fmt.Fprintf(w, "**Stretched %d times:** all these times are that much longer, and the rate is that much lower. "+
+			"The ratios show waiting, almost without CPU time. "+
+			"The milliseconds are stretched too, and the CPU time of a job includes that much more idling.\n", run.stretch)
 	}
-	fmt.Fprintf(w, "Measured before the load: client's round trip %s ms, nodes' round trip %s ms, flush %s ms, which is %s × the floor of %s ms.\n",
-		number(milliseconds(r.clientProbe)), number(milliseconds(r.nodeProbe)), number(r.results.Machine.SyncMs),
-		number(2*(milliseconds(r.clientProbe+r.nodeProbe)+r.results.Machine.SyncMs)/floor), number(floor))
+	syncMs := r.results.Machine.SyncMs
+	measuredFloor := 2 * (milliseconds(r.clientProbe+r.nodeProbe) + syncMs)
+	fmt.Fprintf(w, "Measured before the load: client's round trip %s ms, nodes' round trip %s ms, flush %s ms, "+
+		"which is %s × the floor of %s ms.\n",
+		number(milliseconds(r.clientProbe)), number(milliseconds(r.nodeProbe)), number(syncMs),
+		number(measuredFloor/floor), number(floor))
 	fmt.Fprintf(w, "Percentiles are of all jobs of a row; CPU times are medians of its turns. %s.\n\n", r.results.Machine)
 	t := newTable(w)
 	t.AppendHeader(table.Row{
@@ -74,7 +79,8 @@ func (r latencyReport) print(w io.Writer) {
 func (r latencyReport) row(name string, samples []latencySample, floorMs float64) table.Row {
 	turns := r.results.series(task{Scenario: jobWork, Connections: r.run.clients})[name]
 	medians := newSpread(turns.values(p50))
-	half, tail := milliseconds(addedPercentile(samples, 50)), milliseconds(addedPercentile(samples, 99))
+	half := milliseconds(addedPercentile(samples, 50))
+	tail := milliseconds(addedPercentile(samples, 99))
 	late := samplePercentile(samples, 50, func(s latencySample) time.Duration { return s.Late })
 	row := table.Row{
 		name, len(samples), number(half / floorMs), number(medians.min/floorMs) + "–" + number(medians.max/floorMs),

@@ -22,14 +22,16 @@ const (
 	etcdBatchInterval = 100 * time.Millisecond
 )
 
-// latencyCluster is three nodes behind relays. The rows of one binary share it, because they store little.
+// latencyCluster is a cluster of three nodes behind the relays that simulate network latency. All rows of the report that
+// measure the same server binary share one cluster, because they store little data.
 type latencyCluster struct {
 	servers []*server
 	apiKey  string
 	leader  func(context.Context) (url string, err error)
 }
 
-// latencyRow is the clients of one kind, connected to a leader.
+// latencyRow produces one row of the benchmark's report. It holds the clients of one peer (a system under test), which are
+// connected to the leader of that peer's cluster.
 type latencyRow struct {
 	peer    peer
 	cluster *latencyCluster
@@ -54,7 +56,7 @@ func (g *latencyRig) stop() {
 	}
 }
 
-// connect starts the clients of a peer, and its cluster unless that runs.
+// connect starts the clients of a peer. It also starts the peer's cluster, unless that is running already.
 func (g *latencyRig) connect(ctx context.Context, p peer) (row *latencyRow, err error) {
 	row = &latencyRow{peer: p, hangUp: func() {}}
 	var connect func(context.Context, *latencyRow) error
@@ -108,10 +110,13 @@ func (g *latencyRig) ours(ctx context.Context, s syllecta) (*latencyCluster, err
 	return g.clusters[s.name()], nil
 }
 
-// etcd keeps its heartbeats and its election timeout of a second, for which no job waits.
+// etcd starts a cluster of etcd. The benchmark multiplies most times by the value of the flag -latency-stretch, and this
+// method does so for etcdBatchInterval. It leaves etcd's heartbeat interval and one-second election timeout as they are,
+// because no job waits for them.
 func (g *latencyRig) etcd(ctx context.Context, e etcd) (*latencyCluster, error) {
 	e.network = g.network
-	servers, c, err := e.startMembers(ctx, filepath.Join(g.dir, e.name()), fmt.Sprint("--backend-batch-interval=", g.stretched(etcdBatchInterval)))
+	batchInterval := fmt.Sprint("--backend-batch-interval=", g.stretched(etcdBatchInterval))
+	servers, c, err := e.startMembers(ctx, filepath.Join(g.dir, e.name()), batchInterval)
 	if err != nil {
 		return nil, err
 	}
@@ -139,8 +144,8 @@ func (g *latencyRig) connectGo(_ context.Context, row *latencyRow) error {
 	return nil
 }
 
-// connectHTTP gives each job a connection for itself, so it does not matter whose job it is. Each turn connects anew,
-// because a node closes idle connections.
+// connectHTTP gives each job in flight a connection of its own, so it does not matter which client a job belongs to. Each
+// call of row.run opens new connections, because a node closes connections that stay idle between two calls.
 func (g *latencyRig) connectHTTP(_ context.Context, row *latencyRow) error {
 	row.run = func(ctx context.Context, arrivals []latencyArrival) ([]latencySample, error) {
 		idle := make(chan *plainHTTP, len(arrivals))
@@ -207,7 +212,8 @@ func (g *latencyRig) connectWorker(row *latencyRow, program workerProgram) error
 	if err != nil {
 		return err
 	}
-	row.hangUp, row.meter.workers = w.stop, []int{w.cmd.Process.Pid}
+	row.hangUp = w.stop
+	row.meter.workers = []int{w.cmd.Process.Pid}
 	row.run = func(ctx context.Context, arrivals []latencyArrival) (samples []latencySample, err error) {
 		defer context.AfterFunc(ctx, w.kill)()
 		err = w.ask(ctx, workerRequest{Run: newRunName(), Arrivals: arrivals}, &samples)
@@ -216,7 +222,8 @@ func (g *latencyRig) connectWorker(row *latencyRow, program workerProgram) error
 	return nil
 }
 
-// take runs a schedule, and returns the samples that count. CPU time is that of the whole schedule, for each of its jobs.
+// take runs the jobs of a schedule, and returns the samples of those that arrived within the measured time. The CPU time per
+// job is an average over the whole schedule.
 func (row *latencyRow) take(ctx context.Context, s latencySchedule) ([]latencySample, measurement, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.arrivals[len(s.arrivals)-1].At+dialPatience+requestPatience)
 	defer cancel()
@@ -229,9 +236,11 @@ func (row *latencyRow) take(ctx context.Context, s latencySchedule) ([]latencySa
 	if len(samples) != len(s.arrivals) {
 		return nil, measurement{}, fmt.Errorf("%d of %d jobs have ended", len(samples), len(s.arrivals))
 	}
-	if leader, err := row.cluster.leader(ctx); err != nil {
+	leader, err := row.cluster.leader(ctx)
+	if err != nil {
 		return nil, measurement{}, err
-	} else if leader != row.leader {
+	}
+	if leader != row.leader {
 		return nil, measurement{}, errors.New("another node leads now, so the jobs took a longer way")
 	}
 	if s.first == s.end {

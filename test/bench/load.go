@@ -8,34 +8,37 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// claim creates one key and fails unless the key was granted, durably by the peer's settings. A worker calls it for one
-// key after the other. For a job it also saves the key's result, as durably.
+// claim creates one key in a peer, which is one of the systems under comparison. It succeeds only after the peer has granted
+// the key, and has stored it as durably as the peer's settings require. In the scenario "job", it also saves a result under
+// the key, with the same durability. A worker calls it for one key after the other.
 type claim func(ctx context.Context, key string) error
 
 var (
-	// errNotGranted says that a key, new as it was, was taken for an existing one.
+	// errNotGranted says that the peer treated a new key as an existing one.
 	errNotGranted  = errors.New("the claim of a new key was not granted")
 	errNotSaved    = errors.New("the result of a lock's holder was not saved")
 	errNotReplayed = errors.New("a saved result was not replayed")
 )
 
-// dial connects the workers of a task. hangUp ends what it opened; no worker is called then.
+// dial connects the workers of a task. hangUp closes their connections, and must be called only while no worker runs.
 type dial func(ctx context.Context, t task) (claims []claim, hangUp func(), err error)
 
 const (
-	// dialPatience bounds how long connecting all workers may take.
+	// dialPatience limits the time for connecting all workers.
 	dialPatience = 30 * time.Second
-	// requestPatience bounds how long the last requests may outlast the measured time.
+	// requestPatience limits how long the last requests may keep running after the planned end of the measurement.
 	requestPatience = 15 * time.Second
 )
 
-// claiming connects workers once, for all turns of a task.
+// claiming wraps a function of the type `dial` in a function of the type `connect`. The workers connect only once, and use
+// their connections for all measurements of a task.
 func claiming(d dial) connect {
 	return func(ctx context.Context, t task) (turn, func(), error) {
 		ctx, cancel := context.WithTimeout(ctx, dialPatience)
 		defer cancel()
 		claims, hangUp, err := d(ctx, t)
-		return func(ctx context.Context, m *meter) (measurement, error) { return closedLoop(ctx, claims, t, m) }, hangUp, err
+		run := func(ctx context.Context, m *meter) (measurement, error) { return closedLoop(ctx, claims, t, m) }
+		return run, hangUp, err
 	}
 }
 
@@ -53,7 +56,7 @@ func closedLoop(ctx context.Context, claims []claim, t task, m *meter) (measurem
 	return newMeasurement(latencies, elapsed, used)
 }
 
-// work lets every worker claim one key after the other, without pause. It returns the latencies of each.
+// work lets every worker claim one key after the other, without a pause. It returns the latencies of each worker.
 func work(ctx context.Context, claims []claim, length time.Duration) ([][]time.Duration, error) {
 	closes := time.Now().Add(length)
 	ctx, cancel := context.WithDeadline(ctx, closes.Add(requestPatience))

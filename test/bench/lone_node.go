@@ -21,7 +21,8 @@ import (
 	"github.com/syllecta/syllecta/api/client"
 )
 
-// loneNode is a cluster of one node, whose size is measured. Each node of a larger cluster stores the same.
+// loneNode is a cluster of one node, on which the benchmark measures the use of memory and disk. One node is enough, because
+// each node of a larger cluster stores the same data.
 type loneNode struct {
 	*ourCluster
 	client   *client.Client
@@ -43,10 +44,10 @@ func startLoneNode(ctx context.Context, s *syllecta, dir string, progress io.Wri
 
 func (n *loneNode) stop() { stopAll(n.servers) }
 
-// footprint is what a process has taken since its start.
+// footprint holds the resources that a process has used since its start.
 type footprint struct {
 	cpu                    time.Duration
-	resident, peak, output int64 // bytes; output went to files and sockets
+	resident, peak, output int64 // in bytes; output counts the writes to files and sockets
 }
 
 func (n *loneNode) footprint() (f footprint, err error) {
@@ -58,7 +59,10 @@ func (n *loneNode) footprint() (f footprint, err error) {
 		return f, fmt.Errorf("%w: %s", err, n.servers[0].logTail())
 	}
 	return footprint{
-		time.Duration(cpu.Nano()), procField(status, "VmRSS") << 10, procField(status, "VmHWM") << 10, procField(counters, "wchar"),
+		cpu:      time.Duration(cpu.Nano()),
+		resident: procField(status, "VmRSS") << 10,
+		peak:     procField(status, "VmHWM") << 10,
+		output:   procField(counters, "wchar"),
 	}, nil
 }
 
@@ -66,14 +70,15 @@ func (n *loneNode) footprint() (f footprint, err error) {
 func procField(text []byte, name string) int64 {
 	for line := range strings.Lines(string(text)) {
 		if words := strings.Fields(line); len(words) > 1 && words[0] == name+":" {
-			number, _ := strconv.ParseInt(words[1], 10, 64) // 0 if it is none
+			number, _ := strconv.ParseInt(words[1], 10, 64) // 0 if the word is not a number
 			return number
 		}
 	}
 	return 0
 }
 
-// eachFile visits the files below dir, one with several names once. The node may remove files meanwhile.
+// eachFile visits the files below dir. It visits a file with several hard links only once. The node may remove files
+// meanwhile.
 func eachFile(dir string, visit func(path string, bytes int64)) {
 	seen := make(map[uint64]bool)
 	filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
@@ -101,7 +106,7 @@ func (n *loneNode) evict() {
 	})
 }
 
-// revive kills the node, and returns what the new process has taken when it is ready.
+// revive kills the node and starts it again. It returns the footprint that the new process has as soon as it is ready.
 func (n *loneNode) revive(ctx context.Context) (footprint, error) {
 	old := n.servers[0]
 	old.cmd.Process.Signal(syscall.SIGKILL)
@@ -117,18 +122,21 @@ func (n *loneNode) revive(ctx context.Context) (footprint, error) {
 	return n.footprint()
 }
 
-// restart revives the node. It returns the CPU time that the new process takes until it is ready, and until it rests.
+// restart kills the node and starts it again. It returns how much CPU time the new process uses until it is ready, and how
+// much until it is at rest. A process is at rest once it has used at most 1/50 of a core for two seconds.
 func (n *loneNode) restart(ctx context.Context) (untilReady, untilRest time.Duration, err error) {
-	f, err := n.revive(ctx)
 	const window, restShare = 2 * time.Second, 50
-	for untilReady = f.cpu; err == nil && ctx.Err() == nil && f.cpu-untilRest > window/restShare; f, err = n.footprint() {
+	f, err := n.revive(ctx)
+	untilReady = f.cpu
+	for err == nil && ctx.Err() == nil && f.cpu-untilRest > window/restShare {
 		untilRest = f.cpu
 		time.Sleep(window)
+		f, err = n.footprint()
 	}
 	return untilReady, untilRest, err
 }
 
-// watch prints how far a count has come, and what the node takes meanwhile, until stop is called.
+// watch regularly prints the progress of count, and the node's use of CPU and memory, until stop is called.
 func (n *loneNode) watch(what string, count *atomic.Int64, total int) (stop func()) {
 	const reportEvery = 10 * time.Second
 	stopped := make(chan struct{})
@@ -136,16 +144,19 @@ func (n *loneNode) watch(what string, count *atomic.Int64, total int) (stop func
 	watcher.Go(func() {
 		for {
 			before, _ := n.footprint() // the caller notices a dead node
-			was, began := count.Load(), time.Now()
+			was := count.Load()
+			began := time.Now()
 			select {
 			case <-stopped:
 				return
 			case <-time.After(reportEvery):
 			}
 			f, _ := n.footprint()
-			is, seconds := count.Load(), time.Since(began).Seconds()
-			fmt.Fprintf(n.progress, "%s: %d of %d %s, %.0f a second; the node takes %.2f cores and %s MB\n", time.Now().Format(time.TimeOnly),
-				is, total, what, float64(is-was)/seconds, (f.cpu-before.cpu).Seconds()/seconds, megabytes(f.resident))
+			is := count.Load()
+			seconds := time.Since(began).Seconds()
+			fmt.Fprintf(n.progress, "%s: %d of %d %s, %.0f a second; the node takes %.2f cores and %s MB\n",
+				time.Now().Format(time.TimeOnly), is, total, what,
+				float64(is-was)/seconds, (f.cpu-before.cpu).Seconds()/seconds, megabytes(f.resident))
 		}
 	})
 	return func() {
@@ -154,7 +165,8 @@ func (n *loneNode) watch(what string, count *atomic.Int64, total int) (stop func
 	}
 }
 
-// fill calls do for the numbers from…to-1, from many workers. Numbers that are a multiple of workers apart have the same one.
+// fill calls the function `do` for each number i with from ≤ i < to, on `workers` goroutines. Numbers that are equal modulo
+// `workers` run on the same goroutine.
 func (n *loneNode) fill(ctx context.Context, from, to, workers int, do func(context.Context, int) error) error {
 	var stored atomic.Int64
 	stored.Store(int64(from))

@@ -13,7 +13,11 @@ import (
 	"github.com/syllecta/syllecta/api/client"
 )
 
-// Bounds of the flags. The waits of a row are kept until it is printed, and all rows until the end.
+// These are the highest values that the flags of a long run allow. They keep the benchmark's memory small.
+//
+// A run is divided into intervals of equal length, and the report has one line, called a row, for each interval. The latency
+// of every job of an interval stays in memory until the row is printed, so maxLongRow limits the length of an interval, and
+// maxLongRate limits the jobs per second. All rows stay in memory until the run ends, so maxLongRows limits their number.
 const (
 	maxLongRun  = 24 * time.Hour
 	maxLongRow  = 10 * time.Minute
@@ -21,10 +25,11 @@ const (
 	maxLongRate = 20_000
 )
 
-// With these defaults an hour fills each store with several GB. longResultBytes replaces the default of -result-bytes.
+// longRate is the default number of jobs per second, and longResultBytes is the default of -result-bytes in a long run. With
+// these defaults, a run of one hour fills each node's store with several GB.
 const longRate, longResultBytes = 1500, 2048
 
-// longRun gives three nodes jobs at a steady rate, whose results expire, and reports each minute.
+// longRun sends jobs to three nodes at a steady rate, and lets their results expire. By default it reports once a minute.
 type longRun struct {
 	length, row, ttl time.Duration
 	rate             int
@@ -33,7 +38,9 @@ type longRun struct {
 
 func (r *longRun) define(flags *flag.FlagSet) {
 	flags.Func("long", "instead: run jobs with expiry for this `time`, and print a row for each minute", func(text string) (err error) {
-		r.flags, r.row, r.rate = flags, cmp.Or(r.row, time.Minute), cmp.Or(r.rate, longRate)
+		r.flags = flags
+		r.row = cmp.Or(r.row, time.Minute)
+		r.rate = cmp.Or(r.rate, longRate)
 		r.length, err = time.ParseDuration(text)
 		return err
 	})
@@ -95,7 +102,7 @@ func (r longRun) measure(ctx context.Context, o options, base string, out, progr
 	if report.Machine, err = newMachine(base, o.flush); err != nil {
 		return err
 	}
-	if err := report.save(o.json); err != nil { // now, and not after an hour
+	if err := report.save(o.json); err != nil { // fail now if the file cannot be written, rather than after an hour
 		return err
 	}
 	c, err := s.startCluster(ctx, base, false)
@@ -117,7 +124,8 @@ func (r longRun) measure(ctx context.Context, o options, base string, out, progr
 	ctx, cancel := context.WithCancel(ctx)
 	var helpers sync.WaitGroup
 	var errProbe, errSave error
-	// The nodes are looked at when a row ends, although its last jobs may end much later.
+	// The watcher samples the nodes at the end of each row's interval. The row is complete only when its last jobs have
+	// ended, which may be much later. Until then, the sample waits in this channel.
 	looks := make(chan longLook, r.rows())
 	helpers.Go(func() { watch.every(ctx, load.began, r.row, r.rows(), looks) })
 	helpers.Go(func() { load.seconds.probeStalls(ctx) })

@@ -17,27 +17,31 @@ import (
 )
 
 const (
-	// longPatience is the time from its planned arrival after which a job fails. So no backlog is older than that.
+	// longPatience is a job's timeout, counted from the time at which the job was planned to arrive. So no job waits for
+	// longer than that.
 	longPatience = 30 * time.Second
-	// longCallers bounds the jobs under way. Further ones begin late, which counts in their waits.
+	// longCallers limits the jobs in flight. Further jobs begin late, and that delay is part of their measured latency.
 	longCallers = 4096
-	// With every longSample-th job, the result of an earlier one is read back.
+	// After every longSample-th job, the result of an earlier job is read back.
 	longSample = 100
-	// longProblems is how many errors a row keeps.
+	// longProblems is how many error messages are kept for one row of the report. A row covers one interval of the run.
 	longProblems = 5
 )
 
-// longJobs are the requests of a long run. Their client has its defaults, so a repeated request shows as a longer wait.
+// longJobs makes the requests of a long run. Its client has the default settings, which include retries. So a request that
+// had to be retried shows up as a longer latency.
 type longJobs struct {
 	client *client.Client
 	bytes  int // of a result
 	ttl    time.Duration
 }
 
-// longKey scatters the keys as random ones are, and differs from those of -preload.
+// longKey returns the key of a job. The keys are scattered like random ones, and differ from the keys of -preload.
 func longKey(job int) string { return preloadedKey(maxPreload + job) }
 
-// result is random text, seeded by the key. Orders compress well, and enough of them to fill the stores would saturate two cores.
+// result returns the result that a job saves: random text, seeded by the key. The other benchmarks save generated purchase
+// orders as results, but those are unsuitable here. They compress well, so it takes many of them to fill the stores, and
+// generating that many would saturate two cores.
 func (j longJobs) result(key string) string {
 	noise := make([]byte, base64.RawURLEncoding.DecodedLen(j.bytes-len(`""`)))
 	_, _ = rand.NewChaCha8(sha256.Sum256([]byte(key))).Read(noise) // it never fails
@@ -69,29 +73,36 @@ func (j longJobs) readBack(ctx context.Context, key string) error {
 	return nil
 }
 
-// longLoad is an open loop: each job has its planned arrival, whatever became of the earlier ones.
+// longLoad is an open loop: each job has its planned arrival, whether or not the earlier jobs have ended.
 type longLoad struct {
 	longRun
 	do, readBack claim
 	began        time.Time
 	seconds      longSeconds
 	saved        []atomic.Bool // for every longSample-th job, whether it succeeded
-	callers      chan struct{}
+	callers      chan struct{} // a semaphore with one slot for each job in flight
 }
 
 func newLongLoad(r longRun, do, readBack claim) *longLoad {
-	began, seconds := time.Now(), int(r.length/time.Second)
+	began := time.Now()
+	seconds := int(r.length / time.Second)
 	return &longLoad{
-		longRun: r, do: do, readBack: readBack, began: began, seconds: longSeconds{began, make([]longPeaks, seconds)},
-		saved: make([]atomic.Bool, seconds*r.rate/longSample+1), callers: make(chan struct{}, longCallers),
+		longRun:  r,
+		do:       do,
+		readBack: readBack,
+		began:    began,
+		seconds:  longSeconds{began, make([]longPeaks, seconds)},
+		saved:    make([]atomic.Bool, seconds*r.rate/longSample+1),
+		callers:  make(chan struct{}, longCallers),
 	}
 }
 
-// longTally collects the jobs whose planned arrivals are in one row.
+// longTally collects the outcomes of the jobs for one row of the report. These are the jobs that were planned to arrive in
+// the row's interval. Once the WaitGroup `running` is done, longLoad.run reads the tally without the lock.
 type longTally struct {
 	running sync.WaitGroup
-	waits   []time.Duration // each job writes its own
-	mu      sync.Mutex
+	waits   []time.Duration // each job writes only its own element
+	mu      sync.Mutex      // guards row
 	row     longRow
 }
 
@@ -99,7 +110,8 @@ func (l *longLoad) arrival(job int) time.Time {
 	return l.began.Add(time.Duration(job) * time.Second / time.Duration(l.rate))
 }
 
-// run calls done for one row after the other, when its jobs have ended. It leaves out the rows that the end of ctx cuts short.
+// run calls the function `done` for each row of the report, in order, once the row's jobs have ended. After ctx has ended,
+// it reports no more rows.
 func (l *longLoad) run(ctx context.Context, done func(longRow)) {
 	tallies := make(chan *longTally, l.rows())
 	go l.arrive(ctx, tallies) // ends by closing tallies
@@ -110,8 +122,10 @@ func (l *longLoad) run(ctx context.Context, done func(longRow)) {
 		}
 		slices.Sort(t.waits)
 		row := t.row
-		row.Jobs, row.LongestMs = len(t.waits), milliseconds(t.waits[len(t.waits)-1])
-		row.P50Ms, row.P99Ms = milliseconds(percentile(t.waits, 50)), milliseconds(percentile(t.waits, 99))
+		row.Jobs = len(t.waits)
+		row.LongestMs = milliseconds(t.waits[len(t.waits)-1])
+		row.P50Ms = milliseconds(percentile(t.waits, 50))
+		row.P99Ms = milliseconds(percentile(t.waits, 99))
 		l.seconds.describe(&row)
 		done(row)
 	}
@@ -151,7 +165,7 @@ func (l *longLoad) call(ctx context.Context, job int, t *longTally) {
 	}
 }
 
-// sample reads back the result of a job up to this one, of any age up to nine tenths of the TTL.
+// sample reads back the result of this job or of a random earlier one, whose age is up to nine tenths of the TTL.
 func (l *longLoad) sample(ctx context.Context, job int, t *longTally) {
 	ages := int(l.keep().Seconds() * 0.9 * float64(l.rate))
 	earlier := (job - rand.IntN(min(job, ages)+1)) / longSample * longSample
@@ -161,7 +175,7 @@ func (l *longLoad) sample(ctx context.Context, job int, t *longTally) {
 	switch err := l.readBack(ctx, longKey(earlier)); {
 	case err == nil:
 		t.count(&t.row.ReadBack, nil)
-	case time.Since(l.arrival(earlier)) < l.keep(): // or else the result may have expired meanwhile
+	case time.Since(l.arrival(earlier)) < l.keep(): // an older result may have expired meanwhile
 		t.count(&t.row.NotReadBack, fmt.Errorf("reading job %d back: %w", earlier, err))
 	}
 }

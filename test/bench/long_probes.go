@@ -10,10 +10,12 @@ import (
 	"time"
 )
 
-// longProbePause is the pause of both probes. They see all of a stall but at most that much.
+// longProbePause is the pause between two measurements of a probe. A stall that begins during the pause is measured too
+// short, but by no more than this time.
 const longProbePause = 10 * time.Millisecond
 
-// longSeconds has the longest times of each second of a run, so that a long wait can be set beside what the machine did then.
+// longSeconds holds three maxima for each second of a run: the longest wait for a job, the longest stall of the machine, and
+// the longest disk flush. Comparing them shows whether the machine caused a long wait.
 type longSeconds struct {
 	began time.Time
 	peaks []longPeaks
@@ -21,10 +23,15 @@ type longSeconds struct {
 
 type longPeaks struct{ wait, stall, flush longPeak }
 
+// longPeak is the longest of some durations. It is safe for concurrent use.
 type longPeak struct{ atomic.Int64 }
 
 func (p *longPeak) raise(d time.Duration) {
-	for was := p.Load(); int64(d) > was && !p.CompareAndSwap(was, int64(d)); was = p.Load() {
+	for {
+		was := p.Load()
+		if int64(d) <= was || p.CompareAndSwap(was, int64(d)) {
+			return
+		}
 	}
 }
 
@@ -40,12 +47,13 @@ func (s longSeconds) describe(row *longRow) {
 	for i := row.From; i < row.To; i++ {
 		p := &s.peaks[i]
 		second := longSecond{i, p.wait.ms(), p.stall.ms(), p.flush.ms()}
-		row.StallMs, row.FlushMs = max(row.StallMs, second.StallMs), max(row.FlushMs, second.FlushMs)
+		row.StallMs = max(row.StallMs, second.StallMs)
+		row.FlushMs = max(row.FlushMs, second.FlushMs)
 		row.Seconds = append(row.Seconds, second)
 	}
 }
 
-// probeStalls notes how much too late a sleeper wakes: the machine stood still, or had no free core.
+// probeStalls records how late a sleeping goroutine wakes. A delay means that the machine stood still, or had no free core.
 func (s longSeconds) probeStalls(ctx context.Context) {
 	for ctx.Err() == nil {
 		began := time.Now()

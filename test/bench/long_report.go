@@ -12,7 +12,7 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 )
 
-// longReport is what a long run has measured so far.
+// longReport holds the results of a long run so far.
 type longReport struct {
 	Machine     machine   `json:"machine"`
 	Version     string    `json:"version"`
@@ -23,7 +23,8 @@ type longReport struct {
 	Rows        []longRow `json:"rows"`
 }
 
-// longRow has the jobs that were to arrive in a span of the run. The waits include those of failed jobs.
+// longRow is one line of the report's table. It sums up the jobs that were scheduled to arrive in one interval of the run.
+// The latencies include those of failed jobs.
 type longRow struct {
 	From        int     `json:"fromSecond"`
 	To          int     `json:"toSecond"`
@@ -34,14 +35,17 @@ type longRow struct {
 	P50Ms       float64 `json:"p50Ms"`
 	P99Ms       float64 `json:"p99Ms"`
 	LongestMs   float64 `json:"longestMs"`
-	StallMs     float64 `json:"stallMs"` // the longest of each probe
-	FlushMs     float64 `json:"flushMs"`
+	// Probes run while the jobs do (long_probes.go), to show whether the machine caused a high latency. StallMs is the
+	// longest delay with which a sleeping goroutine woke up. FlushMs is the longest time that a durable write to the disk
+	// took.
+	StallMs float64 `json:"stallMs"`
+	FlushMs float64 `json:"flushMs"`
 
 	ServerCores    float64 `json:"serverCores"`
 	GeneratorCores float64 `json:"generatorCores"`
 	OtherCores     float64 `json:"otherCores"` // the kernel's threads and all other processes
 	Leader         string  `json:"leader"`
-	NewTerms       int     `json:"newTerms"` // each change of the leader begins at least one
+	NewTerms       int     `json:"newTerms"` // Raft terms that began; at least one for each change of leader
 	LeaderChanged  bool    `json:"leaderChanged"`
 
 	Problems []string     `json:"problems,omitempty"`
@@ -56,13 +60,18 @@ type longSecond struct {
 	FlushMs   float64 `json:"flushMs"`
 }
 
-// describe adds what the nodes did between two looks.
+// describe fills in the row's figures about the nodes. It computes them from the samples that were taken at the start and at
+// the end of the row's interval.
 func (r *longRow) describe(before, after longLook) {
 	used := after.cpu.since(before.cpu)
-	// The time of a process that has ended leaves the sum.
-	r.ServerCores, r.GeneratorCores, r.OtherCores = max(0, used.servers), used.generator, used.kernel+used.others
-	r.Nodes, r.Problems = after.nodes, append(r.Problems, after.problems...)
-	r.Leader, r.LeaderChanged = after.leader(), after.leader() != before.leader()
+	// The difference can be negative, because the CPU time of a process that has exited drops out of the sum.
+	r.ServerCores = max(0, used.servers)
+	r.GeneratorCores = used.generator
+	r.OtherCores = used.kernel + used.others
+	r.Nodes = after.nodes
+	r.Problems = append(r.Problems, after.problems...)
+	r.Leader = after.leader()
+	r.LeaderChanged = after.leader() != before.leader()
 	term := func(n longNode) float64 { return n.Metrics["syllecta_raft_term"] }
 	if was := longMost(before.nodes, term); was > 0 {
 		r.NewTerms = max(0, int(longMost(after.nodes, term)-was))
@@ -90,11 +99,12 @@ func longClock(seconds int) string { return fmt.Sprintf("%d:%02d", seconds/60, s
 func (r longRow) name() string { return "until " + longClock(r.To) }
 
 var longColumns = []string{
-	" until", "  jobs", "failed", "p50 ms", "p99 ms", "longest ms", "stall ms", "flush ms", "apply ≤ ms", " results", "disk MB", "RSS MB",
+	" until", "  jobs", "failed", "p50 ms", "p99 ms", "longest ms", "stall ms", "flush ms",
+	"apply ≤ ms", " results", "disk MB", "RSS MB",
 	"cores: nodes + client + rest", "leader",
 }
 
-// printLongCells pads the cells itself, because a table of the library is printed only when it is complete.
+// printLongCells prints one row. It pads the cells itself, because the table library prints only complete tables.
 func printLongCells(w io.Writer, cells ...any) {
 	for i, cell := range cells {
 		fmt.Fprintf(w, "| %*v ", len([]rune(longColumns[i])), cell)
@@ -103,7 +113,8 @@ func printLongCells(w io.Writer, cells ...any) {
 }
 
 func (r *longReport) printHead(w io.Writer) {
-	fmt.Fprintf(w, "%s. Three nodes of %s.\n%d jobs a second, whose results have %d bytes and expire after %v. Sizes are those of the largest node.\n\n",
+	fmt.Fprintf(w, "%s. Three nodes of %s.\n"+
+		"%d jobs a second, whose results have %d bytes and expire after %v. Sizes are those of the largest node.\n\n",
 		r.Machine, r.Version, r.Rate, r.ResultBytes, time.Duration(r.TTLSeconds)*time.Second)
 	fmt.Fprintf(w, "| %s |\n", strings.Join(longColumns, " | "))
 	for _, column := range longColumns {
@@ -113,11 +124,13 @@ func (r *longReport) printHead(w io.Writer) {
 }
 
 func (r longRow) print(w io.Writer) {
-	printLongCells(w, longClock(r.To), r.Jobs, r.Failed, number(r.P50Ms), number(r.P99Ms), number(r.LongestMs), number(r.StallMs), number(r.FlushMs),
-		number(longMost(r.Nodes, func(n longNode) float64 { return 1000 * n.Longest["syllecta_fsm_apply_seconds"] })),
-		int(longMost(r.Nodes, func(n longNode) float64 { return n.Metrics["syllecta_fsm_records"] })),
-		number(longMost(r.Nodes, func(n longNode) float64 { return float64(n.DiskBytes) / 1e6 })),
-		number(longMost(r.Nodes, func(n longNode) float64 { return float64(n.RSSBytes) / 1e6 })),
+	applyMs := longMost(r.Nodes, func(n longNode) float64 { return 1000 * n.Longest["syllecta_fsm_apply_seconds"] })
+	records := longMost(r.Nodes, func(n longNode) float64 { return n.Metrics["syllecta_fsm_records"] })
+	diskMB := longMost(r.Nodes, func(n longNode) float64 { return float64(n.DiskBytes) / 1e6 })
+	rssMB := longMost(r.Nodes, func(n longNode) float64 { return float64(n.RSSBytes) / 1e6 })
+	printLongCells(w, longClock(r.To), r.Jobs, r.Failed,
+		number(r.P50Ms), number(r.P99Ms), number(r.LongestMs), number(r.StallMs), number(r.FlushMs),
+		number(applyMs), int(records), number(diskMB), number(rssMB),
 		fmt.Sprintf("%.2f + %.2f + %.2f", r.ServerCores, r.GeneratorCores, r.OtherCores), r.Leader)
 }
 
@@ -148,12 +161,16 @@ func (r *longReport) printSummary(w io.Writer) {
 			return fmt.Sprintf("%s, %s (%s)", number(s.median), number(s.max), rows[slices.Index(values, s.max)].name())
 		}
 		t.AppendRow(table.Row{
-			name, len(rows), figure(func(r longRow) float64 { return r.P50Ms }), figure(func(r longRow) float64 { return r.P99Ms }),
-			figure(func(r longRow) float64 { return r.LongestMs }), figure(func(r longRow) float64 { return r.StallMs }),
+			name, len(rows),
+			figure(func(r longRow) float64 { return r.P50Ms }),
+			figure(func(r longRow) float64 { return r.P99Ms }),
+			figure(func(r longRow) float64 { return r.LongestMs }),
+			figure(func(r longRow) float64 { return r.StallMs }),
 			figure(func(r longRow) float64 { return r.FlushMs }),
 		})
 	}
-	early, changes := 0, 0
+	early := 0
+	changes := 0
 	for _, row := range r.Rows {
 		if float64(row.To) <= r.TTLSeconds {
 			early++
@@ -166,14 +183,17 @@ func (r *longReport) printSummary(w io.Writer) {
 	add("with expiry", r.Rows[early:])
 	add("all", r.Rows)
 	t.RenderMarkdown()
+
+	jobs := r.sum(func(r longRow) int { return r.Jobs })
+	failed := r.sum(func(r longRow) int { return r.Failed })
 	read := r.sum(func(r longRow) int { return r.ReadBack })
+	notRead := r.sum(func(r longRow) int { return r.NotReadBack })
+	newTerms := r.sum(func(r longRow) int { return r.NewTerms })
 	fmt.Fprintf(w, "\n%d of %d jobs failed. %d of %d sampled results were read back. The leader changed in %s, with %s.\n",
-		r.sum(func(r longRow) int { return r.Failed }), r.sum(func(r longRow) int { return r.Jobs }),
-		read, read+r.sum(func(r longRow) int { return r.NotReadBack }),
-		plural(changes, "row"), plural(r.sum(func(r longRow) int { return r.NewTerms }), "new term"))
+		failed, jobs, read, read+notRead, plural(changes, "row"), plural(newTerms, "new term"))
 }
 
-// failures is nil if no row has a problem.
+// failures returns the first problem of the run, or nil.
 func (r *longReport) failures() error {
 	if i := slices.IndexFunc(r.Rows, func(r longRow) bool { return len(r.Problems) > 0 }); i >= 0 {
 		return fmt.Errorf("the first problem came in the row %s: %s", r.Rows[i].name(), r.Rows[i].Problems[0])
@@ -181,7 +201,7 @@ func (r *longReport) failures() error {
 	return nil
 }
 
-// save does nothing without a path.
+// save writes the report as JSON. It does nothing if path is empty.
 func (r *longReport) save(path string) error {
 	if path == "" {
 		return nil

@@ -8,17 +8,17 @@ import (
 	"time"
 )
 
-// machine is what everything ran on.
+// machine describes the machine that ran the benchmark.
 type machine struct {
 	CPUs     int     `json:"cpus"`
 	CPU      string  `json:"cpu"`               // the processor's name
-	Kernel   string  `json:"kernel"`            // its release
+	Kernel   string  `json:"kernel"`            // the kernel's release
 	SyncMs   float64 `json:"syncMs"`            // median time to append 4 KiB and make it durable
-	FlushMs  float64 `json:"flushMs,omitempty"` // what -flush asked for
+	FlushMs  float64 `json:"flushMs,omitempty"` // the value of the flag -flush
 	DataDirs string  `json:"dataDirectory"`
 }
 
-// newMachine looks at this one. Data lie in dir.
+// newMachine describes this machine. It probes the disk in dir, which holds the data.
 func newMachine(dir string, flush time.Duration) (machine, error) {
 	sync, err := syncTime(dir)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"syscall"
 )
 
-// gcPercent keeps the collector of the generators in this process from taking CPU time that the servers need.
+// gcPercent makes garbage collections rare in this process, so that the load generators leave the CPU time to the servers.
 const gcPercent = 400
 
 func main() {
@@ -29,7 +29,7 @@ func main() {
 	}
 }
 
-// run measures and prints. What was measured is printed also if it comes to an early end.
+// run measures, and prints the results even if the run ends early.
 func run(ctx context.Context, args []string) (err error) {
 	o, err := parseOptions(args, os.Stderr)
 	if err != nil {
@@ -61,8 +61,10 @@ func run(ctx context.Context, args []string) (err error) {
 	case o.sizing != nil || o.backlog > 0 || o.drain > 0 || o.isolation > 0:
 		return measureLoneNode(ctx, o, base)
 	}
+
 	t := &tour{options: o, base: base, progress: os.Stderr}
-	t.results.ResultBytes, t.results.Preload = int(newOrders(o.resultBytes).meanBytes()), o.preload
+	t.results.ResultBytes = int(newOrders(o.resultBytes).meanBytes())
+	t.results.Preload = o.preload
 	if t.results.Machine, err = newMachine(base, o.flush); err != nil {
 		return err
 	}
@@ -105,8 +107,8 @@ func measureLoneNode(ctx context.Context, o options, base string) error {
 	return measure(ctx, older, o, base, os.Stdout, os.Stderr)
 }
 
-// temporaryDir makes a directory for everything, and returns its absolute path: servers have their own working
-// directories.
+// temporaryDir makes a directory for all files of the run. It returns an absolute path, because the servers have other
+// working directories.
 func temporaryDir(parent string) (string, error) {
 	parent, err := filepath.Abs(parent)
 	if err != nil {
@@ -116,6 +118,6 @@ func temporaryDir(parent string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	// A server that must not run as root has to get through to its own directory.
+	// A server that runs as another user than root must be able to reach its own directory below base.
 	return base, os.Chmod(base, 0o711)
 }

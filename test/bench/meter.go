@@ -8,19 +8,19 @@ import (
 
 // meter reads how much CPU time has been used so far, and by whom.
 type meter struct {
-	servers []int // processes whose whole trees serve
-	idle    []int // those of the systems that wait for their turn
-	workers []int // processes that run clients, beside this one
+	servers []int // the measured servers, whose descendants count too
+	idle    []int // the servers of the other systems, which are not being measured now
+	workers []int // other processes that run clients; this process always counts as well
 }
 
-// reading is CPU time used until a moment.
+// reading is the total CPU time that was used up to the moment in the field at.
 type reading struct {
 	at                                        time.Time
 	servers, idle, generator, kernel, machine time.Duration
 }
 
-// usage is CPU used over a span of time, in cores: seconds per second. The kernel's is that of its threads, most of
-// which write what the servers want written; others are all other processes.
+// usage is the CPU time used over a span of time, in cores, which are CPU seconds per second. The field kernel covers the
+// kernel's threads, which mostly write the servers' data. The field others covers all remaining processes.
 type usage struct{ servers, idle, generator, kernel, others float64 }
 
 func (m *meter) read() (reading, error) {
@@ -29,7 +29,9 @@ func (m *meter) read() (reading, error) {
 	if err != nil {
 		return reading{}, err
 	}
-	r.servers, r.idle, r.generator = all.used(m.servers), all.used(m.idle), all[os.Getpid()].own+all.used(m.workers)
+	r.servers = all.used(m.servers)
+	r.idle = all.used(m.idle)
+	r.generator = all[os.Getpid()].own + all.used(m.workers)
 	for _, pid := range all.trees([]int{kernelThreads}) {
 		r.kernel += all[pid].own
 	}
@@ -37,7 +39,8 @@ func (m *meter) read() (reading, error) {
 	return r, err
 }
 
-// start begins a measured time, and stop ends it. No load may run during either: the reading would queue behind the workers.
+// start begins a measurement, and the returned function ends it. No load may run during either call, because reading the CPU
+// times would then have to wait for a core that the workers occupy.
 func (m *meter) start() (stop func() (time.Duration, usage, error)) {
 	from, fromErr := m.read()
 	from.at = time.Now()
@@ -51,10 +54,14 @@ func (m *meter) start() (stop func() (time.Duration, usage, error)) {
 func (r reading) since(before reading) usage {
 	seconds := r.at.Sub(before.at).Seconds()
 	cores := func(d time.Duration) float64 { return d.Seconds() / seconds }
-	servers, idle, generator := r.servers-before.servers, r.idle-before.idle, r.generator-before.generator
-	// Threads of the kernel come and go.
+	servers := r.servers - before.servers
+	idle := r.idle - before.idle
+	generator := r.generator - before.generator
+	// The difference can be negative, because a kernel thread that has ended since the earlier reading is missing from the
+	// later sum.
 	kernel := max(0, r.kernel-before.kernel)
-	// The kernel counts processes exactly and the machine by ticks: the rest may come out a little below nothing.
+	// The kernel counts the time of processes exactly, but that of the machine in ticks. So the remainder may be slightly
+	// negative.
 	others := max(0, r.machine-before.machine-servers-idle-generator-kernel)
 	return usage{cores(servers), cores(idle), cores(generator), cores(kernel), cores(others)}
 }

@@ -37,7 +37,8 @@ func (n *nats) prepare(ctx context.Context, dir string) (string, error) {
 	return versionOf(ctx, n.binary, "--version")
 }
 
-// natsBucket is the name of the bucket, natsStream that of the stream below it.
+// natsBucket is the name of the key-value bucket. natsStream is the name of the stream in which JetStream stores that
+// bucket.
 const (
 	natsBucket = "locks"
 	natsStream = "KV_" + natsBucket
@@ -63,7 +64,8 @@ func (n *nats) start(ctx context.Context, dir string) (*system, error) {
 	var plans []plan
 	for i := range nodes {
 		name := fmt.Sprintf("nats%d", i+1)
-		data, config := filepath.Join(dir, name), filepath.Join(dir, name+".conf")
+		data := filepath.Join(dir, name)
+		config := filepath.Join(dir, name+".conf")
 		text := fmt.Sprintf(natsConfiguration, name, addresses[i], data, addresses[nodes+i], strings.Join(routes, ", "))
 		if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
 			return nil, err
@@ -82,10 +84,10 @@ func (n *nats) start(ctx context.Context, dir string) (*system, error) {
 	return &system{servers: servers, connect: cluster.connect}, nil
 }
 
-// natsCluster is where the nodes are, by name.
+// natsCluster has the URL of each node, by the node's name.
 type natsCluster struct{ urls map[string]string }
 
-// anyURL lists all of them.
+// anyURL returns the URLs of all nodes, separated by commas.
 func (c natsCluster) anyURL() string {
 	var all []string
 	for _, url := range c.urls {
@@ -94,7 +96,7 @@ func (c natsCluster) anyURL() string {
 	return strings.Join(all, ",")
 }
 
-// createBucket fails as long as the nodes have no leader for it.
+// createBucket creates the bucket. It fails until the bucket's stream has a leader.
 func (c natsCluster) createBucket(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, probePatience)
 	defer cancel()
@@ -149,7 +151,8 @@ func (c natsCluster) leader(ctx context.Context) (string, error) {
 	return url, nil
 }
 
-// connect adds to each measurement how many saves were repeated.
+// connect connects the benchmark's workers to NATS. Each measurement also reports how many saves of a result had to be
+// retried (see jobNATS).
 func (c natsCluster) connect(ctx context.Context, t task) (turn, func(), error) {
 	var repeated atomic.Int64
 	run, hangUp, err := claiming(func(ctx context.Context, t task) ([]claim, func(), error) {
@@ -190,7 +193,8 @@ func (c natsCluster) dial(ctx context.Context, t task, repeated *atomic.Int64) (
 	}
 	var claims []claim
 	for i := range t.Connections {
-		if bucket := buckets[i%len(buckets)]; t.Scenario == jobWork {
+		bucket := buckets[i%len(buckets)]
+		if t.Scenario == jobWork {
 			claims = append(claims, jobNATS(bucket, t.orders, repeated))
 		} else {
 			claims = append(claims, claimNATS(bucket))
@@ -207,7 +211,8 @@ func natsBucketOf(ctx context.Context, conn *natsgo.Conn) (jetstream.KeyValue, e
 	return js.KeyValue(ctx, natsBucket)
 }
 
-// claimNATS relies on Create failing for every key that is there already.
+// claimNATS returns a function that claims a key by creating it. That works as a lock because Create fails if the key
+// exists.
 func claimNATS(bucket jetstream.KeyValue) claim {
 	return func(ctx context.Context, key string) error {
 		_, err := bucket.Create(ctx, key, []byte(claimValue))
@@ -215,18 +220,20 @@ func claimNATS(bucket jetstream.KeyValue) claim {
 	}
 }
 
-// A save that NATS refuses for a write in flight is repeated after natsRepeatPause, at most natsMaxRepeats times.
+// If NATS refuses to save a result because another write to the key is in flight, the save is retried after natsRepeatPause,
+// at most natsMaxRepeats times.
 const (
 	natsRepeatPause = time.Millisecond
 	natsMaxRepeats  = 1000
 )
 
-// jobNATS saves the result only while the key has the revision of the claim. It counts the saves that it repeats.
+// jobNATS returns a function that claims a key and then saves a result. The save succeeds only if the key still has the
+// revision that the claim created. The counter `repeated` counts the saves that had to be retried.
 //
-// The leader of a replicated stream acknowledges a write before it takes the key off its list of writes in flight
-// (applyStreamMsgOp in nats-server 2.15), and refuses a conditional write to a listed key without comparing revisions. So
-// a quick holder collides with its own claim. The repeated save names the same revision, and therefore still fails if
-// anybody else has written the key.
+// Retries are needed because of how the leader of a replicated stream works. It acknowledges a write before it takes the key
+// off its list of writes in flight (applyStreamMsgOp in nats-server 2.15). While a key is on that list, the leader refuses a
+// conditional write to it without comparing revisions. So a client that saves right after its claim can collide with its own
+// claim. The retry names the same revision, and therefore still fails if anybody else has written the key.
 func jobNATS(bucket jetstream.KeyValue, o orders, repeated *atomic.Int64) claim {
 	return func(ctx context.Context, key string) error {
 		revision, err := bucket.Create(ctx, key, []byte(claimValue))
@@ -249,8 +256,8 @@ func jobNATS(bucket jetstream.KeyValue, o orders, repeated *atomic.Int64) claim 
 	}
 }
 
-// natsWriteInFlight tells error 10164 from 10071, which says that the key has another revision. Both read "wrong last
-// sequence".
+// natsWriteInFlight reports whether err is error 10164, which means that a write is in flight. Error 10071 has the same
+// text, "wrong last sequence", but means that the key has another revision.
 func natsWriteInFlight(err error) bool {
 	refusal, ok := errors.AsType[*jetstream.APIError](err)
 	return ok && refusal.ErrorCode == jetstream.JSErrCodeStreamWrongLastSequenceConstant

@@ -13,38 +13,43 @@ import (
 	"time"
 )
 
-// Bounds of the flags. All latencies of a turn are kept, so its length times the rate of the fastest peer is memory.
+// These are the limits of the flags. A peer is a measured system. A turn is a period in which one peer is under load, and a
+// round consists of one turn for each peer.
+//
+// A turn keeps every latency that it measures, so its memory grows with its duration times the peer's request rate.
 const (
 	maxRounds      = 100
 	minTurn        = 100 * time.Millisecond
 	maxTurn        = time.Minute
 	maxFlush       = 100 * time.Millisecond
 	maxConnections = 1024
-	minResultBytes = 150 // an order without parts
+	minResultBytes = 150 // the size of the smallest generated result: a shop order without optional sections
 	maxResultBytes = 64 << 10
 	maxPreload     = 100_000_000
 )
 
-// options are what the flags say.
+// options are the values of the flags.
 type options struct {
 	rounds      int
 	duration    time.Duration // measured time of each turn
-	warmUp      time.Duration // the same load before it, which does not count
+	warmUp      time.Duration // unmeasured time under the same load before each turn
 	connections []int         // in the order in which they are measured
-	flush       time.Duration // of the simulated disk; 0 for the real one
-	work        []string      // scenarios; peers know job and claim only
-	resultBytes int           // about as large is the result of a job, and a preloaded one
-	preload     int           // results in each of our clusters before the rounds
-	sizing      []int         // numbers of results at which one node is measured, instead of the rounds
-	backlog     int           // undelivered events with which one node is measured, instead of the rounds
-	drain       int           // events whose delivery by one node is measured, instead of the rounds
-	isolation   int           // due events of each dead destination beside which a healthy one is measured, instead of the rounds
-	only        []string      // names of the peers to measure; empty for all
-	dir         string        // where the temporary directory is made
-	syllecta    string        // our binary; empty builds it
-	baseline    string        // a second binary of ours; empty for none
-	clients     string        // a checkout with the TypeScript and Python clients of the baseline; empty for this one
-	json        string        // file for the raw results; empty for none
+	flush       time.Duration // how long a flush of the simulated disk takes; 0 uses the real disk
+	work        []string      // scenarios; the other systems support only job and claim
+	resultBytes int           // approximate size of a job's result, and of a preloaded result
+	preload     int           // how many results to save in each Syllecta cluster before the rounds
+
+	// Each of the next four fields asks for a special measurement of one node, which runs instead of the rounds.
+	sizing    []int    // measure the node at each of these numbers of saved results
+	backlog   int      // measure the node while it holds this many undelivered events
+	drain     int      // measure how fast the node delivers this many events
+	isolation int      // measure a healthy destination while each of three dead destinations has this many due events
+	only      []string // names of the peers to measure; empty for all
+	dir       string   // where the temporary directory is made
+	syllecta  string   // the path of the Syllecta binary; if empty, the binary is built
+	baseline  string   // a second Syllecta binary to compare with; empty for none
+	clients   string   // a checkout with the baseline's TypeScript and Python clients; empty for the current checkout
+	json      string   // file for the raw results; empty for none
 
 	latency  latencyRun
 	failover failoverRun
@@ -62,18 +67,23 @@ func parseOptions(args []string, output io.Writer) (options, error) {
 	flags.DurationVar(&o.warmUp, "warm-up", 250*time.Millisecond, "`time` of load before that, in each turn")
 	flags.StringVar(&connections, "connections", "64,256,1", "`numbers` of concurrent callers")
 	flags.DurationVar(&o.flush, "flush", 0, "`time` that each fsync and fdatasync takes (default: the disk as it is)")
-	flags.StringVar(&work, "work", "", "`scenarios` to run, of "+strings.Join(scenarios, ",")+"; all but job and claim are ours alone (default all)")
+	flags.StringVar(&work, "work", "",
+		"`scenarios` to run, of "+strings.Join(scenarios, ",")+"; all but job and claim are ours alone (default all)")
 	flags.IntVar(&o.resultBytes, "result-bytes", 1024, "approximate `size` of the result of a job, and of a preloaded one")
-	flags.IntVar(&o.preload, "preload", 0, "`number` of results in each of our clusters before the rounds; the work cold picks among them")
+	flags.IntVar(&o.preload, "preload", 0,
+		"`number` of results in each of our clusters before the rounds; the work cold picks among them")
 	flags.StringVar(&sizing, "sizing", "", "instead: fill one node, and measure it at these `numbers` of results")
 	flags.IntVar(&o.backlog, "backlog", 0, "instead: measure one node with this `number` of undelivered events")
 	flags.IntVar(&o.drain, "drain", 0, "instead: measure how fast one node delivers this `number` of events")
-	flags.IntVar(&o.isolation, "isolation", 0, "instead: measure a destination beside three dead ones, each with this `number` of due events")
-	flags.StringVar(&only, "only", "", "`names` of the peers to measure, of "+strings.Join(peerNames, ",")+" (default all but "+followerName+")")
+	flags.IntVar(&o.isolation, "isolation", 0,
+		"instead: measure a destination beside three dead ones, each with this `number` of due events")
+	flags.StringVar(&only, "only", "",
+		"`names` of the peers to measure, of "+strings.Join(peerNames, ",")+" (default all but "+followerName+")")
 	flags.StringVar(&o.dir, "dir", os.TempDir(), "`directory`, on a real disk, for everybody's data")
 	flags.StringVar(&o.syllecta, "syllecta", "", "`path` of our binary (default: build it)")
 	flags.StringVar(&o.baseline, "baseline", "", "`path` of another binary of ours to measure beside it")
-	flags.Func("baseline-clients", "`directory` of another checkout, whose TypeScript and Python clients to measure beside ours", func(dir string) (err error) {
+	const clientsUsage = "`directory` of another checkout, whose TypeScript and Python clients to measure beside ours"
+	flags.Func("baseline-clients", clientsUsage, func(dir string) (err error) {
 		if o.clients, err = filepath.Abs(dir); err == nil {
 			_, err = os.Stat(filepath.Join(dir, "api/client"))
 		}
@@ -116,9 +126,11 @@ func parseOptions(args []string, output io.Writer) (options, error) {
 	)
 }
 
-// checkRuns refuses two flags that each replace the rounds.
+// checkRuns returns an error if more than one flag asks for a run that replaces the rounds.
 func (o options) checkRuns() error {
-	asked := []bool{o.sizing != nil, o.backlog > 0, o.drain > 0, o.isolation > 0, o.latency.asked(), o.failover.asked(), o.long.asked()}
+	asked := []bool{
+		o.sizing != nil, o.backlog > 0, o.drain > 0, o.isolation > 0, o.latency.asked(), o.failover.asked(), o.long.asked(),
+	}
 	if len(slices.DeleteFunc(asked, func(is bool) bool { return !is })) > 1 {
 		return errors.New("-sizing, -backlog, -drain, -isolation, -latency, -failover and -long are separate runs")
 	}
@@ -132,7 +144,7 @@ func inRange[T int | time.Duration](name string, n, low, high T) error {
 	return nil
 }
 
-// parseNumbers reads a list of numbers from 1 to most.
+// parseNumbers reads a comma-separated list of numbers. Each must be between 1 and the parameter `most`.
 func parseNumbers(name, list string, most int) ([]int, error) {
 	var numbers []int
 	for word := range strings.SplitSeq(list, ",") {
@@ -151,7 +163,7 @@ func parseNumbers(name, list string, most int) ([]int, error) {
 	return numbers, nil
 }
 
-// chosen reads a list of known words.
+// chosen appends the words of a comma-separated list to the slice `into`. It refuses unknown and repeated words.
 func chosen(name, list string, known []string, into *[]string) error {
 	if list == "" {
 		return nil
@@ -172,14 +184,17 @@ func chosen(name, list string, known []string, into *[]string) error {
 // wants reports whether a peer is to be measured.
 func (o options) wants(name string) bool {
 	name, isBaseline := strings.CutSuffix(name, baselineSuffix)
-	if isBaseline && o.baseline == "" && (o.clients == "" || languageOf(name) == "") {
+	hasBaseline := o.baseline != "" || (o.clients != "" && languageOf(name) != "")
+	if isBaseline && !hasBaseline {
 		return false
 	}
 	if len(o.only) == 0 {
-		return name != followerName // no other system is measured with TLS
+		// The peer followerName calls Syllecta over TLS. It is left out by default, because no other system is measured with
+		// TLS.
+		return name != followerName
 	}
 	return slices.Contains(o.only, name)
 }
 
-// mostConnections is the largest of the numbers.
+// mostConnections returns the largest value that was given in the flag -connections.
 func (o options) mostConnections() int { return slices.Max(o.connections) }

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// orderResult is the result of a job.
+// orderResult is a made-up shop order, which the benchmark saves as the result of a job.
 type orderResult struct {
 	ID         string   `json:"id"`
 	Status     string   `json:"status"`
@@ -50,12 +50,13 @@ type item struct {
 	TaxRate   float64 `json:"taxRate"`
 }
 
-// orders makes the order of each key. Its parts are the payment, the customer, the address, and then one item each.
+// orders generates an order for each key. The field `parts` is the number of optional sections in an order, and so sets its
+// size. The first three sections are the payment, the customer and the address, and each further section is an item.
 type orders struct{ parts int }
 
 const partsBeforeItems = 3
 
-// newOrders chooses the number of parts with which the JSON comes closest to a size.
+// newOrders returns the generator whose orders, encoded as JSON, come closest to the given size on average.
 func newOrders(bytes int) orders {
 	const itemsMeasured = 100
 	full := orders{partsBeforeItems}.meanBytes()
@@ -72,22 +73,27 @@ func newOrders(bytes int) orders {
 
 func (o orders) meanBytes() float64 {
 	const samples = 16
-	keys, sum := newKeys("sample", 0, 1), 0
+	keys := newKeys("sample", 0, 1)
+	sum := 0
 	for range samples {
 		sum += len(o.encoded(keys.take()))
 	}
 	return float64(sum) / samples
 }
 
-// of is seeded by the key: the same key has the same order, and no two keys share ids, amounts or times but by chance.
+// of returns the order of a key. The key seeds the generator, so the same key always has the same order. Two keys share ids,
+// amounts or times only by chance.
 func (o orders) of(key string) orderResult {
 	seed := fnv.New64a()
 	seed.Write([]byte(key))
 	d := dice{rand.New(rand.NewPCG(seed.Sum64(), 0))}
 	const firstSecond, seconds = 1_767_225_600, 365 * 24 * 60 * 60
 	made := orderResult{
-		ID: key, Status: d.pick("paid", "paid", "authorized", "pending"), Currency: d.pick("EUR", "USD", "GBP"),
-		TotalCents: 490 + d.IntN(1000), CreatedAt: time.Unix(firstSecond+d.Int64N(seconds), 0).UTC().Format(time.RFC3339),
+		ID:         key,
+		Status:     d.pick("paid", "paid", "authorized", "pending"),
+		Currency:   d.pick("EUR", "USD", "GBP"),
+		TotalCents: 490 + d.IntN(1000),
+		CreatedAt:  time.Unix(firstSecond+d.Int64N(seconds), 0).UTC().Format(time.RFC3339),
 	}
 	if o.parts >= 1 {
 		made.Payment = payment{d.id("pay_", 24), d.pick("visa", "mastercard", "amex"), d.digits(4), made.Status == "paid"}
@@ -112,7 +118,7 @@ func (o orders) of(key string) orderResult {
 	return made
 }
 
-// encoded is the order as every client that takes bytes saves it.
+// encoded returns the order as JSON, for the clients that save bytes.
 func (o orders) encoded(key string) []byte {
 	body, _ := json.Marshal(o.of(key)) // no field can fail
 	return body

@@ -14,11 +14,11 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 )
 
-// maxResponseBytes has room for the largest result.
+// maxResponseBytes is enough for a response with the largest result.
 const maxResponseBytes = 4 * maxResultBytes
 
-// plainHTTP is one worker's connection to a node, for the work that `syllecta bench` lacks. Like that, it does
-// without http.Client, whose goroutines would cost about as much as the server.
+// plainHTTP is one worker's connection to a node, for the scenarios that `syllecta bench` lacks. Like that command, it
+// avoids http.Client, whose goroutines would use about as much CPU time as the server that is being measured.
 type plainHTTP struct {
 	conn    net.Conn
 	in      *bufio.Reader
@@ -26,7 +26,7 @@ type plainHTTP struct {
 	out     []byte
 }
 
-// dialHTTP connects the workers of job or cold.
+// dialHTTP connects the workers to the leader, for the scenarios "job" and "cold".
 func (c *ourCluster) dialHTTP(ctx context.Context, t task) ([]claim, func(), error) {
 	leader, err := c.leader(ctx)
 	if err != nil {
@@ -62,7 +62,8 @@ func (c *ourCluster) connectWorkers(t task, dial func() (net.Conn, error)) ([]cl
 	return claims, hangUp, nil
 }
 
-// reconnecting connects anew in each turn: a node closes connections that are idle while the other systems have theirs.
+// reconnecting opens new connections for each turn, which is one measurement of one system. That is necessary because the
+// connections would be idle while the other systems are measured, and a node closes idle connections.
 func reconnecting(d dial) connect {
 	return func(_ context.Context, t task) (turn, func(), error) {
 		return func(ctx context.Context, m *meter) (measurement, error) {
@@ -95,10 +96,13 @@ func (h *plainHTTP) working(o orders) workingJob {
 		work()
 		save := fmt.Appendf(nil, `{"scope":%q,"key":%q,"token":%q,"body":%s}`, ourScope, key, got.Token, o.encoded(key))
 		var saved types.Completed
-		if err := h.send(ctx, http.MethodPut, save, &saved); err != nil || saved.OK {
+		if err := h.send(ctx, http.MethodPut, save, &saved); err != nil {
 			return err
 		}
-		return errNotSaved
+		if !saved.OK {
+			return errNotSaved
+		}
+		return nil
 	}
 }
 

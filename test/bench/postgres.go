@@ -18,9 +18,9 @@ import (
 
 // postgres is one PostgreSQL server without a replica. Every transaction waits until the log is on the disk.
 type postgres struct {
-	maxConnections int // of a run
+	maxConnections int // the most connections that the benchmark opens at once
 	initdb, server string
-	user           *account // who runs it; nil is whoever runs this
+	user           *account // the account that runs the server; nil for the current user
 }
 
 // account is a user of this machine.
@@ -52,7 +52,7 @@ func (p *postgres) prepare(ctx context.Context, _ string) (string, error) {
 	return versionOf(ctx, p.server, "--version")
 }
 
-// postgresUser returns who must run the server: it refuses to be root.
+// postgresUser returns an account for the server, which refuses to run as root. It returns nil if this process is not root.
 func postgresUser() (*account, error) {
 	if os.Geteuid() != 0 {
 		return nil, nil
@@ -82,14 +82,16 @@ func (a *account) credential() *syscall.Credential {
 	return &syscall.Credential{Uid: uint32(a.uid), Gid: uint32(a.gid)}
 }
 
-// Who connects. The password is worth nothing: the server and its data are gone after the run.
+// These are the credentials of the workers. The password is no secret, because the server and its data are gone after the
+// run.
 const (
 	postgresRole     = "bench"
 	postgresPassword = "bench"
 )
 
-// spareConnections are those that the server keeps for its superuser, and ours for looking.
-const spareConnections = 8
+// extraConnections is added to the server's connection limit. It covers the connections that the server reserves for its
+// superuser, and the connections of the readiness check.
+const extraConnections = 8
 
 func (p *postgres) start(ctx context.Context, dir string) (*system, error) {
 	addresses, err := testcluster.FreeAddresses(1)
@@ -102,12 +104,12 @@ func (p *postgres) start(ctx context.Context, dir string) (*system, error) {
 	}
 	servers, err := startServers([]plan{{
 		name: "postgres-server", dir: data, path: p.server, user: p.user.credential(),
-		end: syscall.SIGINT, // what it calls a fast shutdown: without waiting for clients
+		end: syscall.SIGINT, // PostgreSQL's fast shutdown, which does not wait for clients
 		args: []string{
 			"-D", data, "-p", portOf(addresses[0]),
 			"-c", "listen_addresses=" + loopback, "-c", "unix_socket_directories=",
 			"-c", "fsync=on", "-c", "synchronous_commit=on", "-c", "full_page_writes=on",
-			"-c", "max_connections=" + strconv.Itoa(p.maxConnections+spareConnections),
+			"-c", "max_connections=" + strconv.Itoa(p.maxConnections+extraConnections),
 		},
 	}})
 	if err != nil {

@@ -12,12 +12,14 @@ import (
 )
 
 const (
-	// preloadRun begins the keys of -preload. Each cluster gets the same keys, and so the same results.
+	// preloadRun is the prefix of the keys that the flag -preload creates. Each cluster gets the same keys, and therefore
+	// the same saved results.
 	preloadRun     = "preloaded-"
 	preloadWorkers = 512
 )
 
-// preload saves the orders of n keys. Its client retries, because nothing is measured yet.
+// preload creates n records, each with a generated order as its saved result. Its client may retry, because nothing is
+// measured yet.
 func (c *ourCluster) preload(ctx context.Context, n int, o orders) error {
 	shared, err := c.clientWith(client.WithAPIKey(c.apiKey))
 	if err != nil {
@@ -29,7 +31,8 @@ func (c *ourCluster) preload(ctx context.Context, n int, o orders) error {
 	return nil
 }
 
-// saveOrder does a job with less CPU time than Once, which also decodes the result.
+// saveOrder returns a function that locks a key and saves the key's order as the result. That takes less CPU time than
+// [client.Once], which also decodes the result.
 func saveOrder(c *client.Client, o orders) claim {
 	return func(ctx context.Context, key string) error {
 		lock, err := c.Lock(ctx, ourScope, key)
@@ -55,13 +58,15 @@ func forPreloadedKeys(ctx context.Context, n int, do claim) error {
 	return group.Wait()
 }
 
-// preloadedKey scatters the keys as random ones are. A store that sorts its keys would find ascending ones easier.
+// preloadedKey returns the key with the number i. The keys are scattered like random ones, because ascending keys would
+// favour a store that sorts its keys.
 func preloadedKey(i int) string {
-	const odd = 0x9e3779b97f4a7c15 // so no two numbers have the same product
+	const odd = 0x9e3779b97f4a7c15 // an odd factor gives each number a different product
 	return fmt.Sprintf("%s%016x%014x", preloadRun, uint64(i)*odd, uint64(i)*odd*odd>>8)
 }
 
-// cold gives replay one of n preloaded keys, at random, in place of each new key.
+// cold returns a function that ignores the key that it is given. Instead it picks one of the n preloaded keys at random, and
+// calls replay with that key.
 func cold(n int, replay claim) claim {
 	return func(ctx context.Context, _ string) error { return replay(ctx, preloadedKey(rand.IntN(n))) }
 }

@@ -14,23 +14,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// clockTick is the unit of CPU times in /proc on Linux, whatever the kernel's own.
+// clockTick is the unit of CPU times in /proc on Linux, regardless of the kernel's own tick rate.
 const clockTick = 10 * time.Millisecond
 
-// kernelThreads is the process whose children are the kernel's threads.
+// kernelThreads is the id of the process whose children are the kernel's threads.
 const kernelThreads = 2
 
-// processStat is what /proc/PID/stat says of a process.
+// processStat holds some fields of /proc/PID/stat.
 type processStat struct {
 	pid, parent int
-	own         time.Duration // CPU time of its threads, those that ended included
-	reaped      time.Duration // CPU time of its children that ended, and theirs
+	own         time.Duration // CPU time of its threads, including threads that have ended
+	reaped      time.Duration // CPU time of its descendants that have ended and were waited for
 }
 
-// processes are those of the machine, by id.
+// processes has all processes of the machine, by process id.
 type processes map[int]processStat
 
-// readProcesses looks at every process there is.
+// readProcesses reads the statistics of all processes of the machine.
 func readProcesses() (processes, error) {
 	files, err := filepath.Glob("/proc/[0-9]*/stat")
 	if err != nil {
@@ -49,7 +49,8 @@ func readProcesses() (processes, error) {
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", file, err)
 		}
-		// Ticks are too coarse for a short turn: each of PostgreSQL's many processes may use less than one.
+		// Prefer the process's exact CPU clock. The ticks of /proc are too coarse for a short measurement, in which each of
+		// PostgreSQL's many processes may use less than one tick.
 		var exact unix.Timespec
 		if unix.ClockGettime(cpuClock(p.pid), &exact) == nil {
 			p.own = time.Duration(exact.Nano())
@@ -65,7 +66,8 @@ func cpuClock(pid int) int32 { return int32(^pid<<3 | 2) }
 // parseProcessStat reads the line of /proc/PID/stat. The name, in parentheses, may hold anything, parentheses and
 // spaces included.
 func parseProcessStat(line string) (processStat, error) {
-	opening, closing := strings.IndexByte(line, '('), strings.LastIndexByte(line, ')')
+	opening := strings.IndexByte(line, '(')
+	closing := strings.LastIndexByte(line, ')')
 	if opening < 0 || closing < opening {
 		return processStat{}, fmt.Errorf("no name in parentheses: %q", line)
 	}
@@ -94,7 +96,7 @@ func parseProcessStat(line string) (processStat, error) {
 	return p, nil
 }
 
-// trees returns the roots that are there and all their descendants.
+// trees returns the ids of those processes in roots that still exist, and the ids of all their descendants.
 func (all processes) trees(roots []int) []int {
 	children := make(map[int][]int)
 	for _, p := range all {
@@ -133,8 +135,8 @@ func readMachine() (time.Duration, error) {
 	return busy, nil
 }
 
-// parseMachineStat adds up the busy times of the first line: user, nice, system, irq and softirq. Guests are part of
-// user, and what the hypervisor took away was used by nobody here.
+// parseMachineStat adds up the busy times of the first line: user, nice, system, irq and softirq. It leaves out guest time,
+// which is part of user, and steal time, which no process of this machine has used.
 func parseMachineStat(text string) (time.Duration, error) {
 	line, _, _ := strings.Cut(text, "\n")
 	fields := strings.Fields(line)

@@ -14,9 +14,10 @@ import (
 )
 
 const (
-	// startPatience bounds how long a peer may take until it serves.
+	// startPatience limits how long a peer, which is one of the systems that the benchmark compares, may take to start
+	// serving.
 	startPatience = 60 * time.Second
-	// stopPatience bounds how long a server may take to end in good order. Then it is killed: its data go anyway.
+	// stopPatience limits a server's graceful shutdown. Then the server is killed, because its data are removed anyway.
 	stopPatience = 20 * time.Second
 	pollInterval = 50 * time.Millisecond
 	logTailBytes = 2 << 10
@@ -27,22 +28,23 @@ const loopback = "127.0.0.1"
 // portOf returns the port of an address on loopback.
 func portOf(address string) string { return address[len(loopback)+1:] }
 
-// init keeps main on the thread that the process began with. Linux kills a child whose parent death signal is set when
-// the thread that started it ends; all children are started by main, so they live as long as this process and no longer.
+// init keeps the main goroutine on the thread that the process began with. Linux sends a child process its parent-death
+// signal (Pdeathsig) when the thread that started the child ends, even if the parent process is still running. The main
+// goroutine starts all children, so with this lock they get the signal only when this process ends.
 func init() { runtime.LockOSThread() }
 
-// plan is a server process to start.
+// plan describes how to start a server process.
 type plan struct {
-	name string // of its log file, unique in dir
-	dir  string // working directory; the log lies beside it
+	name string // the name of the process's log file, unique in dir
+	dir  string // working directory; the log file is in its parent
 	path string
 	args []string
-	user *syscall.Credential // nil for our own
-	end  syscall.Signal      // what makes it stop at once, in good order; 0 is SIGTERM
+	user *syscall.Credential // nil runs the process as the benchmark's own user
+	end  syscall.Signal      // the signal for a prompt, graceful shutdown; 0 means SIGTERM
 }
 
-// command makes the process. A group of its own keeps the terminal's Ctrl-C away from it: this process decides in which
-// order things end.
+// command prepares the process. The process gets its own group, so that the terminal's Ctrl-C does not reach it, and the
+// benchmark decides in which order the processes end.
 func (p plan) command() *exec.Cmd {
 	cmd := exec.Command(p.path, p.args...)
 	cmd.Dir = p.dir
@@ -51,7 +53,7 @@ func (p plan) command() *exec.Cmd {
 	return cmd
 }
 
-// plainEnvironment leaves out what would be settings of a peer.
+// plainEnvironment returns the environment without the variables that would configure a peer.
 func plainEnvironment(environment []string) []string {
 	prefixes := []string{"SYLLECTA_", "IDEMPOTENCY_", "ETCD_", "NATS_", "PG", "REDIS"}
 	return slices.DeleteFunc(slices.Clone(environment), func(v string) bool {
@@ -67,7 +69,7 @@ type server struct {
 	exited chan struct{} // closed once the process is gone
 }
 
-// startServer starts a process whose output goes to a file. Main must call it.
+// startServer starts a process whose output goes to a file. Only the main goroutine may call it: see init.
 func startServer(p plan) (*server, error) {
 	s := &server{plan: p, cmd: p.command(), exited: make(chan struct{})}
 	s.log = filepath.Join(filepath.Dir(p.dir), p.name+".log")
@@ -76,18 +78,19 @@ func startServer(p plan) (*server, error) {
 		return nil, err
 	}
 	defer log.Close() // the process has its own descriptor
-	s.cmd.Stdout, s.cmd.Stderr = log, log
+	s.cmd.Stdout = log
+	s.cmd.Stderr = log
 	if err := s.cmd.Start(); err != nil {
 		return nil, fmt.Errorf("starting %s: %w", p.name, err)
 	}
-	go func() { // ends with the process, which stop waits for
+	go func() { // ends when the process exits, which awaitExit waits for
 		defer close(s.exited)
-		_ = s.cmd.Wait() // how it ended is told by the state
+		_ = s.cmd.Wait() // cmd.ProcessState tells how the process ended
 	}()
 	return s, nil
 }
 
-// startServers starts them all, or none.
+// startServers starts all servers. After an error, it stops the ones that it has started.
 func startServers(plans []plan) ([]*server, error) {
 	var all []*server
 	for _, p := range plans {
@@ -114,7 +117,7 @@ func (s *server) hasExited() bool {
 	}
 }
 
-// askToStop does not wait. It is no error if the process is gone already.
+// askToStop sends the signal for a shutdown, and does not wait. The process may have exited already.
 func (s *server) askToStop() {
 	end := s.end
 	if end == 0 {
@@ -123,7 +126,7 @@ func (s *server) askToStop() {
 	_ = s.cmd.Process.Signal(end)
 }
 
-// awaitExit waits until the process is gone, and kills it with its children when its time is up.
+// awaitExit waits until the process is gone. If that takes longer than `patience`, it kills the process and its children.
 func (s *server) awaitExit(patience time.Duration) {
 	select {
 	case <-s.exited:
@@ -162,7 +165,7 @@ func logTail(path string) string {
 	return strings.TrimSpace(string(text[max(0, len(text)-logTailBytes):]))
 }
 
-// awaitServing asks again and again until the answer is nil. It gives up when a server ends, or time is up.
+// awaitServing calls ask until it returns nil. It gives up when a server exits, or after startPatience.
 func awaitServing(ctx context.Context, servers []*server, ask func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, startPatience)
 	defer cancel()

@@ -11,36 +11,38 @@ import (
 	"strings"
 )
 
-// goBuild builds a command as output.
+// goBuild compiles the Go package named by `command`, and writes the binary to the path `output`.
 func goBuild(ctx context.Context, command, output string) error {
 	build := exec.CommandContext(ctx, "go", "build", "-o", output, command)
 	said, err := build.CombinedOutput()
 	return complaint("building "+command, err, said)
 }
 
-// runIn runs a program in dir. Its error begins with what.
+// runIn runs a program in dir. If the program fails, the error's message begins with the text in `what`.
 func runIn(ctx context.Context, dir, what, program string, args ...string) error {
 	command := exec.CommandContext(ctx, program, args...)
 	command.Dir = dir
 	said, err := command.CombinedOutput()
-	if err != nil { // npm and tsc do not print the cause last
+	// Quote more than the last line, because npm and tsc print other lines after the cause of a failure.
+	if err != nil {
 		return fmt.Errorf("%s: %w: %s", what, err, said[max(0, len(said)-logTailBytes):])
 	}
 	return nil
 }
 
-// complaint is the error of a program that was run, with the last line that it printed, if any.
+// complaint wraps the error of a program, and adds the last line that the program printed, if any. It returns nil if err is
+// nil.
 func complaint(what string, err error, said []byte) error {
-	if last := lastLine(said); err != nil && last != "" {
+	if err == nil {
+		return nil
+	}
+	if last := lastLine(said); last != "" {
 		err = fmt.Errorf("%w: %s", err, last)
 	}
-	if err != nil {
-		err = fmt.Errorf("%s: %w", what, err)
-	}
-	return err
+	return fmt.Errorf("%s: %w", what, err)
 }
 
-// versionOf returns the first line that a program prints of itself.
+// versionOf runs a program with the arguments that make it print its version, and returns the first line.
 func versionOf(ctx context.Context, program string, args ...string) (string, error) {
 	said, err := exec.CommandContext(ctx, program, args...).CombinedOutput()
 	if err != nil {
@@ -55,8 +57,8 @@ func lastLine(text []byte) string {
 	return trimmed[strings.LastIndexByte(trimmed, '\n')+1:]
 }
 
-// findProgram looks for an installed program on the path and then in other places, the last of them first: of several
-// versions the newest.
+// findProgram looks for an installed program on the PATH, and then in the directories that match the patterns in elsewhere.
+// Of a pattern's matches it takes the last, so as to get the newest version.
 func findProgram(name string, elsewhere ...string) (string, error) {
 	if path, err := exec.LookPath(name); err == nil {
 		return filepath.Abs(path)

@@ -32,7 +32,8 @@ func (r *redis) settings() string {
 		return fmt.Sprintf("a primary and %d replicas, all with `appendfsync always`; the commands of redis, each with WAIT 1 "+
 			"in one pipeline, by go-redis, a connection for each worker", r.replicas)
 	}
-	return "one node, no replica, `appendfsync always`; SET NX EX, or for a job SET NX PX and SET EX, by go-redis, a connection for each worker"
+	return "one node, no replica, `appendfsync always`; SET NX EX, or for a job SET NX PX and SET EX, by go-redis, " +
+		"a connection for each worker"
 }
 
 func (r *redis) work() []string { return []string{jobWork, claimWork} }
@@ -64,7 +65,7 @@ func (r *redis) startServers(ctx context.Context, dir string) ([]*server, redisT
 		args := []string{
 			"--bind", loopback, "--port", portOf(address), "--dir", data,
 			"--appendonly", "yes", "--appendfsync", "always", "--save", "",
-			"--repl-diskless-sync-delay", "0", // replicas are there at once
+			"--repl-diskless-sync-delay", "0", // replicas synchronize without a delay
 		}
 		if i > 0 {
 			args = append(args, "--replicaof", loopback+" "+portOf(addresses[0]))
@@ -83,7 +84,7 @@ func (r *redis) startServers(ctx context.Context, dir string) ([]*server, redisT
 	return servers, target, nil
 }
 
-// redisTarget is a running primary, or the lock listener of our leader.
+// redisTarget is a running Redis primary, or the Redis-compatible endpoint of Syllecta's leader.
 type redisTarget struct {
 	primary  string
 	password string
@@ -94,12 +95,12 @@ type redisTarget struct {
 func (t redisTarget) client(connections int) *goredis.Client {
 	return goredis.NewClient(&goredis.Options{
 		Addr: t.primary, Password: t.password, PoolSize: connections, MaxRetries: -1,
-		// They concern the vendor's own service.
+		// Maintenance notifications concern only the vendor's hosted service.
 		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
 	})
 }
 
-// ready is nil when all replicas follow.
+// ready returns nil when all replicas are online.
 func (t redisTarget) ready(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, probePatience)
 	defer cancel()
@@ -154,7 +155,8 @@ func claimRedis(set redisSet) claim {
 	}
 }
 
-// jobRedis saves without a look at the token, which would take a script.
+// jobRedis takes a lock and then saves a result. It does not check that it still holds the lock when it saves, because that
+// check would need a script.
 func jobRedis(set redisSet, o orders) claim {
 	return func(ctx context.Context, key string) error {
 		if err := set(ctx, "set", key, claimValue, "px", jobLeaseMs, "nx"); err != nil {
@@ -164,7 +166,7 @@ func jobRedis(set redisSet, o orders) claim {
 	}
 }
 
-// created tells the answer of SET NX: nothing if the key existed.
+// created returns the error of a SET command. A nil reply means that SET NX found the key, and becomes errNotGranted.
 func created(answer *goredis.Cmd) error {
 	if errors.Is(answer.Err(), goredis.Nil) {
 		return errNotGranted
@@ -176,7 +178,7 @@ func setRedis(conn *goredis.Conn) redisSet {
 	return func(ctx context.Context, command ...any) error { return created(conn.Do(ctx, command...)) }
 }
 
-// replicaPatience bounds how long the primary waits for a replica to have a write.
+// replicaPatience limits how long the primary waits for a replica to confirm a write.
 const replicaPatience = time.Second
 
 func setRedisReplicated(conn *goredis.Conn) redisSet {

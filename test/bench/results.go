@@ -8,16 +8,16 @@ import (
 	"time"
 )
 
-// results are everything that was found out.
+// results holds all measurements of a run.
 type results struct {
 	Machine     machine      `json:"machine"`
-	ResultBytes int          `json:"resultBytes"` // the mean of an order
+	ResultBytes int          `json:"resultBytes"` // the mean size of the generated shop orders that are saved as results
 	Preload     int          `json:"preload"`
 	Peers       []peerResult `json:"peers"`
 	Runs        []runResult  `json:"runs"`
 }
 
-// peerResult says what was measured, or why it was not.
+// peerResult describes a peer, which is one of the systems that are compared, or says why the peer was skipped.
 type peerResult struct {
 	Name     string `json:"name"`
 	Version  string `json:"version,omitempty"`
@@ -25,14 +25,15 @@ type peerResult struct {
 	Skipped  string `json:"skipped,omitempty"` // what the machine lacks
 }
 
-// runResult is one turn. Its measurement is empty if there is an error.
+// runResult is the result of one turn, which is a period in which one peer is under load. A round consists of one turn for
+// each peer. The measurement is empty if there is an error.
 type runResult struct {
 	Round       int       `json:"round"`
 	Peer        string    `json:"peer"`
 	Scenario    string    `json:"scenario"`
 	Connections int       `json:"connections"`
 	StartedAt   time.Time `json:"startedAt"`
-	Seconds     float64   `json:"seconds"` // of the measured time
+	Seconds     float64   `json:"seconds"` // the duration of the measurement
 	Error       string    `json:"error,omitempty"`
 	measurement
 }
@@ -61,7 +62,7 @@ func (r *results) failures() (count int) {
 
 func (r runResult) task() task { return task{Scenario: r.Scenario, Connections: r.Connections} }
 
-// tasks returns the tasks that were measured, in that order.
+// tasks returns the tasks in the order in which they were measured.
 func (r *results) tasks() []task {
 	var all []task
 	for _, run := range r.Runs {
@@ -72,10 +73,10 @@ func (r *results) tasks() []task {
 	return all
 }
 
-// series is the good turns of one peer under one task, by round.
+// series holds the successful turns of one peer under one task, by round.
 type series map[int]measurement
 
-// series returns an entry for each peer that took part in a task. It is empty if all turns failed.
+// series returns an entry for each peer that took part in a task. The entry is empty if all of the peer's turns failed.
 func (r *results) series(t task) map[string]series {
 	all := make(map[string]series)
 	for _, run := range r.Runs {
@@ -92,7 +93,7 @@ func (r *results) series(t task) map[string]series {
 	return all
 }
 
-// figure selects one of a measurement's.
+// figure selects one value of a measurement.
 type figure func(measurement) float64
 
 func rate(m measurement) float64         { return m.OperationsPerSecond }
@@ -111,7 +112,7 @@ func (s series) values(f figure) (all []float64) {
 	return all
 }
 
-// mean counts the rare slow turns, such as those with a snapshot, which a median hides.
+// mean returns the average. Unlike the median, it reflects the rare slow turns, such as those with a snapshot.
 func (s series) mean(f figure) float64 {
 	sum := 0.0
 	for _, m := range s {
@@ -120,7 +121,8 @@ func (s series) mean(f figure) float64 {
 	return sum / float64(len(s))
 }
 
-// ratios divides turns of the same round, because they met the machine at about the same speed.
+// ratios returns one ratio for each round: the figure f of the series s, divided by that of the series `under`. It compares
+// turns of the same round, because the machine had about the same speed during both.
 func (s series) ratios(under series, f figure) (all []float64) {
 	for round, m := range s {
 		if divisor := f(under[round]); divisor > 0 {

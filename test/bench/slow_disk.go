@@ -10,23 +10,27 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// flushVariable makes this program the process that plays the disk. Its value is the time of a flush.
+// flushVariable names the environment variable that makes this program run as the process that simulates the disk. Its value
+// is the duration of one flush.
 const flushVariable = "SYLLECTA_BENCH_FLUSH"
 
-// slowDisk replaces each fsync and fdatasync by a wait, for the calling thread and all processes that it starts from now
-// on. The goroutine must be locked to its thread. After stop, their flushes fail.
+// slowDisk replaces each fsync and fdatasync by a wait, for the calling thread and all processes that it starts afterwards.
+// The calling goroutine must be locked to its thread. After stop is called, the flushes of that thread and of those
+// processes fail.
 //
-// The real flush is left out: on one file system the nodes would wait for each other. A process of its own ends the waits,
-// because in this one it would queue behind the workers.
+// Each node should behave as if it had its own disk. The nodes share one file system, on which real flushes would wait for
+// each other, so the real flush is left out. A separate process wakes the waiting threads, because in this process the
+// wake-ups would queue behind the workers that generate the load.
 func slowDisk(flush time.Duration) (stop func(), err error) {
 	listener, err := interceptFlushes()
 	if err != nil {
 		return nil, fmt.Errorf("it needs seccomp notifications of Linux 5.19 or later: %w", err)
 	}
-	defer listener.Close() // the process has its own descriptor
+	defer listener.Close() // the child process gets its own copy of the descriptor
 	disk := plan{path: "/proc/self/exe"}.command()
 	disk.Env = append(disk.Env, flushVariable+"="+flush.String())
-	disk.Stdin, disk.Stderr = listener, os.Stderr
+	disk.Stdin = listener
+	disk.Stderr = os.Stderr
 	if err := disk.Start(); err != nil {
 		return nil, err
 	}
@@ -46,8 +50,8 @@ func interceptFlushes() (*os.File, error) {
 		{Code: unix.BPF_RET, K: unix.SECCOMP_RET_USER_NOTIF},
 	}
 	const flags = unix.SECCOMP_FILTER_FLAG_NEW_LISTENER |
-		unix.SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV | // or each signal would start the wait again
-		unix.SECCOMP_FILTER_FLAG_SPEC_ALLOW // or some kernels would slow the processor down, too
+		unix.SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV | // otherwise each signal would restart the wait
+		unix.SECCOMP_FILTER_FLAG_SPEC_ALLOW // otherwise some kernels would also slow the processor down
 	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
 		return nil, err
 	}
@@ -59,7 +63,8 @@ func interceptFlushes() (*os.File, error) {
 	return os.NewFile(fd, "seccomp"), nil
 }
 
-// playDiskIfAsked returns unless slowDisk has started this process.
+// playDiskIfAsked simulates the disk if slowDisk has started this process, and then never returns. Otherwise it does
+// nothing.
 func playDiskIfAsked() {
 	flush, err := time.ParseDuration(os.Getenv(flushVariable))
 	if err != nil {
@@ -70,8 +75,8 @@ func playDiskIfAsked() {
 	os.Exit(1)
 }
 
-// wakePromptly asks Linux to run this process on time while all cores are busy: in real time, which root may, or else with
-// the shortest time slice. Errors only make flushes less exact.
+// wakePromptly asks Linux to run this process on time even while all cores are busy. It tries real-time scheduling, which
+// root may use, and falls back to the shortest time slice. It ignores errors, which only make the delays less exact.
 func wakePromptly() {
 	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, 1, 0, 0, 0)
 	threads, _ := os.ReadDir("/proc/self/task")
@@ -83,7 +88,8 @@ func wakePromptly() {
 	}
 }
 
-// notification is struct seccomp_notif. With nothing but its id it is also a seccomp_notif_resp that reports success.
+// notification is the kernel's struct seccomp_notif. If only id is set, it also serves as a seccomp_notif_resp that reports
+// success.
 type notification struct {
 	id uint64
 	_  [72]byte
@@ -114,7 +120,8 @@ func answerFlushes(listener int, flush time.Duration) error {
 		var n notification
 		var errno unix.Errno
 		if left <= 0 {
-			n.id, waits = waits[0].id, waits[1:]
+			n.id = waits[0].id
+			waits = waits[1:]
 			errno = n.ioctl(listener, unix.SECCOMP_IOCTL_NOTIF_SEND)
 		} else if readable(listener, left) {
 			if errno = n.ioctl(listener, unix.SECCOMP_IOCTL_NOTIF_RECV); errno == 0 {
@@ -129,7 +136,8 @@ func answerFlushes(listener int, flush time.Duration) error {
 
 // readable waits for input. A signal ends the wait early.
 func readable(fd int, patience time.Duration) bool {
-	poll, timeout := unix.PollFd{Fd: int32(fd), Events: unix.POLLIN}, unix.NsecToTimespec(int64(patience))
+	poll := unix.PollFd{Fd: int32(fd), Events: unix.POLLIN}
+	timeout := unix.NsecToTimespec(int64(patience))
 	_, _, errno := unix.RawSyscall6(unix.SYS_PPOLL, uintptr(unsafe.Pointer(&poll)), 1, uintptr(unsafe.Pointer(&timeout)), 0, 0, 0)
 	return errno == 0 && poll.Revents != 0
 }

@@ -7,22 +7,25 @@ import (
 	"time"
 )
 
-// measurement is what one turn came to. CPU counts per operation, in microseconds.
+// measurement is the result of one turn, which is one period of load on one system. The fields ending in CPUMicros are CPU
+// times per operation, in microseconds.
 type measurement struct {
-	Operations          int64   `json:"operations"` // all of them granted or answered as they must be
+	Operations          int64   `json:"operations"` // each of them got the expected response
 	OperationsPerSecond float64 `json:"operationsPerSecond"`
-	P50Ms               float64 `json:"p50Ms"` // of a request, which may be of many operations
+	P50Ms               float64 `json:"p50Ms"` // latency of a request, which may contain many operations
 	P99Ms               float64 `json:"p99Ms"`
 	ServerCPUMicros     float64 `json:"serverCpuMicrosPerOperation"` // all server processes together
 	GeneratorCPUMicros  float64 `json:"generatorCpuMicrosPerOperation"`
-	KernelPercent       float64 `json:"kernelPercentOfCore"`     // what the kernel's own threads used meanwhile
-	OthersPercent       float64 `json:"othersPercentOfCore"`     // what all other processes used meanwhile
-	IdlePercent         float64 `json:"idlePercentOfCore"`       // what the idle systems used meanwhile
-	BetweenMs           float64 `json:"betweenTurnsCpuMs"`       // CPU time that this system used since its previous turn
-	RepeatedSaves       int64   `json:"repeatedSaves,omitempty"` // refused at first and then accepted, also in the warm-up
+	KernelPercent       float64 `json:"kernelPercentOfCore"` // CPU used by the kernel's own threads during the turn
+	OthersPercent       float64 `json:"othersPercentOfCore"` // CPU used by all other processes during the turn
+	IdlePercent         float64 `json:"idlePercentOfCore"`   // CPU used by the systems that were not under load
+	BetweenMs           float64 `json:"betweenTurnsCpuMs"`   // CPU time that this system used since its previous turn
+	// RepeatedSaves counts the requests to save a result that were refused at first, and succeeded when they were repeated.
+	// The count includes the warm-up.
+	RepeatedSaves int64 `json:"repeatedSaves,omitempty"`
 }
 
-// newMeasurement sums up the latencies of all workers.
+// newMeasurement summarises the latencies of all workers.
 func newMeasurement(latencies [][]time.Duration, elapsed time.Duration, used usage) (measurement, error) {
 	all := slices.Concat(latencies...)
 	if len(all) == 0 {
@@ -39,7 +42,7 @@ func newMeasurement(latencies [][]time.Duration, elapsed time.Duration, used usa
 	return m, nil
 }
 
-// charge adds what the operations cost.
+// charge fills in the CPU figures. OperationsPerSecond must be set already.
 func (m *measurement) charge(used usage) {
 	m.ServerCPUMicros = used.servers * 1e6 / m.OperationsPerSecond
 	m.GeneratorCPUMicros = used.generator * 1e6 / m.OperationsPerSecond
@@ -50,13 +53,14 @@ func (m *measurement) charge(used usage) {
 
 func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
-// percentile returns the smallest value that at least p percent do not exceed. sorted must not be empty.
+// percentile returns the smallest value that is greater than or equal to at least p percent of the values. The slice
+// `sorted` must not be empty.
 func percentile(sorted []time.Duration, p float64) time.Duration {
 	rank := int(math.Ceil(p / 100 * float64(len(sorted))))
 	return sorted[max(rank, 1)-1]
 }
 
-// spread is a figure over the rounds.
+// spread summarises the values that one figure had in all rounds of the benchmark.
 type spread struct{ median, min, max float64 }
 
 // newSpread needs at least one value.

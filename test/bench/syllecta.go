@@ -17,13 +17,13 @@ import (
 
 // syllecta is three nodes of our own binary with their default settings.
 type syllecta struct {
-	suffix  string // of its name
-	given   bool   // there is a binary already
+	suffix  string // is appended to this system's name
+	given   bool   // a flag has named the binary, so it is not built
 	binary  string // empty until built
-	preload int    // how many orders a cluster gets at its start
+	preload int    // how many results (generated orders) are saved in a cluster at its start
 	orders  orders
 	network *latencyNetwork // nil for plain loopback
-	tlsDir  string          // has the certificates; empty for plain text
+	tlsDir  string          // the directory with the certificates; empty without TLS
 }
 
 func (s *syllecta) name() string { return ourName + s.suffix }
@@ -57,7 +57,7 @@ func (s *syllecta) build(dir string) (err error) {
 	return err
 }
 
-// ourAdminToken opens the admin API of the nodes for as long as they run.
+// ourAdminToken is the admin token of the nodes. It is valid for as long as they run.
 const ourAdminToken = "bench-admin-token-0123456789"
 
 func (s *syllecta) start(ctx context.Context, dir string) (*system, error) {
@@ -73,7 +73,8 @@ func (s *syllecta) start(ctx context.Context, dir string) (*system, error) {
 	}}, nil
 }
 
-// startCluster starts the nodes, with their lock listeners if listen is set, and preloads them.
+// startCluster starts three nodes, and saves s.preload results in them. If the parameter `listen` is true, the nodes also
+// serve the Redis-compatible endpoint.
 func (s *syllecta) startCluster(ctx context.Context, dir string, listen bool) (*ourCluster, error) {
 	return s.startNodes(ctx, dir, 3, listen)
 }
@@ -83,7 +84,10 @@ func (s *syllecta) startNodes(ctx context.Context, dir string, nodes int, listen
 	if err != nil {
 		return nil, err
 	}
-	api, raft, gossip, locks := addresses[:nodes], addresses[nodes:2*nodes], addresses[2*nodes:3*nodes], addresses[3*nodes:]
+	api := addresses[:nodes]
+	raft := addresses[nodes : 2*nodes]
+	gossip := addresses[2*nodes : 3*nodes]
+	redisAddresses := addresses[3*nodes:]
 	publicAPI, publicRaft, err := s.network.front(api, raft)
 	if err != nil {
 		return nil, err
@@ -92,33 +96,36 @@ func (s *syllecta) startNodes(ctx context.Context, dir string, nodes int, listen
 	if err := os.WriteFile(token, []byte(ourAdminToken+"\n"), 0o600); err != nil {
 		return nil, err
 	}
+
 	var plans []plan
 	for i := range nodes {
 		name := nodeName(i)
 		data := filepath.Join(dir, name)
-		plans = append(plans, plan{name: name, dir: data, path: s.binary, args: []string{
+		flags := append([]string{
 			"server", "--node-id=" + name, "--data-dir=" + filepath.Join(data, "data"),
 			"--http-addr=" + api[i], "--raft-addr=" + raft[i], "--gossip-addr=" + gossip[i],
 			fmt.Sprintf("--bootstrap-expect=%d", nodes),
 			"--admin-token-file=" + token,
-		}})
-		plans[i].args = append(plans[i].args, args...)
+		}, args...)
 		if s.network != nil {
-			plans[i].args = append(plans[i].args, "--http-advertise="+publicAPI[i], "--raft-advertise="+publicRaft[i])
+			flags = append(flags, "--http-advertise="+publicAPI[i], "--raft-advertise="+publicRaft[i])
 		}
 		if nodes > 1 {
-			plans[i].args = append(plans[i].args, "--join="+strings.Join(publicRaft, ","))
+			flags = append(flags, "--join="+strings.Join(publicRaft, ","))
 		}
 		if s.tlsDir != "" {
-			plans[i].args = append(plans[i].args, s.tlsFlags(name)...)
+			flags = append(flags, s.tlsFlags(name)...)
 		}
 		if listen {
-			plans[i].args = append(plans[i].args, "--redis-addr="+locks[i])
+			flags = append(flags, "--redis-addr="+redisAddresses[i])
 		}
+		plans = append(plans, plan{name: name, dir: data, path: s.binary, args: flags})
 	}
-	scheme, checkReady := "http://", allReady
+	scheme := "http://"
+	checkReady := allReady
 	if s.tlsDir != "" {
-		scheme, checkReady = "https://", s.allReadyByTLS
+		scheme = "https://"
+		checkReady = s.allReadyByTLS
 	}
 	var urls []string
 	for _, address := range publicAPI {
@@ -128,7 +135,7 @@ func (s *syllecta) startNodes(ctx context.Context, dir string, nodes int, listen
 	if err != nil {
 		return nil, err
 	}
-	running := &ourCluster{servers: servers, urls: urls, listeners: locks, caFile: s.caFile()}
+	running := &ourCluster{servers: servers, urls: urls, redisAddresses: redisAddresses, caFile: s.caFile()}
 	err = awaitServing(ctx, servers, func(ctx context.Context) error { return checkReady(ctx, urls) })
 	if err == nil {
 		running.apiKey, err = s.createKey(ctx, urls[0], token)
@@ -145,7 +152,7 @@ func (s *syllecta) startNodes(ctx context.Context, dir string, nodes int, listen
 
 func nodeName(i int) string { return fmt.Sprintf("node%d", i+1) }
 
-// allReady is nil when every node says that it is ready to serve.
+// allReady returns nil when every node says that it is ready to serve.
 func allReady(ctx context.Context, urls []string) error {
 	for _, url := range urls {
 		if err := ready(ctx, url+"/readyz"); err != nil {
@@ -177,7 +184,7 @@ func ready(ctx context.Context, url string) error {
 	return nil
 }
 
-// createKey makes a tenant without a limit and an API key of it.
+// createKey creates a tenant without a limit, and returns a new API key of that tenant.
 func (s *syllecta) createKey(ctx context.Context, url, token string) (string, error) {
 	if _, err := s.admin(ctx, url, token, "tenant", "create", "bench"); err != nil {
 		return "", err
@@ -198,7 +205,7 @@ func (s *syllecta) createKey(ctx context.Context, url, token string) (string, er
 	return key.Secret, nil
 }
 
-// admin runs one of the binary's own verbs.
+// admin runs an admin command of the binary, and returns the JSON that it prints.
 func (s *syllecta) admin(ctx context.Context, url, token string, verb ...string) ([]byte, error) {
 	args := append(verb, "--server="+url, "--admin-token-file="+token, "--json")
 	if s.tlsDir != "" {

@@ -16,13 +16,13 @@ const (
 	batchSize = 100
 )
 
-// ourCluster is a running cluster of ours.
+// ourCluster is a running Syllecta cluster.
 type ourCluster struct {
-	servers   []*server
-	urls      []string
-	apiKey    string
-	listeners []string // the addresses of the lock listeners, in the order of urls
-	caFile    string   // empty without TLS
+	servers        []*server
+	urls           []string
+	apiKey         string
+	redisAddresses []string // the addresses of the Redis-compatible endpoints, in the order of urls
+	caFile         string   // empty without TLS
 }
 
 // clientWith returns a client of all nodes.
@@ -34,7 +34,7 @@ func (c *ourCluster) clientWith(credential client.Option) (*client.Client, error
 	return client.New(options...)
 }
 
-// leader returns the leader's place in urls.
+// leader returns the leader's index in urls.
 func (c *ourCluster) leader(ctx context.Context) (int, error) {
 	admin, err := c.clientWith(client.WithAdminToken(ourAdminToken))
 	if err != nil {
@@ -52,7 +52,8 @@ func (c *ourCluster) leader(ctx context.Context) (int, error) {
 	return 0, errors.New("the cluster has no leader")
 }
 
-// overHTTP makes the load of `syllecta bench`. That connects anew in each turn, before the warm-up.
+// overHTTP generates the load with the code of `syllecta bench`. It returns a turn, which is a function that warms the
+// cluster up and measures it once. Each turn opens new connections before its warm-up.
 func (c *ourCluster) overHTTP(_ context.Context, t task) (turn, func(), error) {
 	cluster := bench.Cluster{APIKey: c.apiKey}
 	for _, address := range c.urls {
@@ -68,7 +69,7 @@ func (c *ourCluster) overHTTP(_ context.Context, t task) (turn, func(), error) {
 		TTLSeconds: claimTTLSeconds, Scope: ourScope,
 	}
 	return func(ctx context.Context, m *meter) (measurement, error) {
-		var elapsed time.Duration // of the last phase, which is the measured one
+		var elapsed time.Duration // the length of the last phase, which is the measured one
 		var used usage
 		var meterErr error
 		result, err := bench.Run(ctx, cluster, o, func(string, time.Duration, func() (int64, int64)) func() {
@@ -78,12 +79,14 @@ func (c *ourCluster) overHTTP(_ context.Context, t task) (turn, func(), error) {
 		if err := errors.Join(err, meterErr); err != nil {
 			return measurement{}, err
 		}
-		result.OperationsPerSecond = float64(result.Operations) / elapsed.Seconds() // bench's own time includes m.start
+		// Compute the rate again from the meter's duration. The duration that package bench has measured is too long,
+		// because it includes the call of m.start.
+		result.OperationsPerSecond = float64(result.Operations) / elapsed.Seconds()
 		return checked(result, t.Scenario, used)
 	}, func() {}, o.Check()
 }
 
-// checked returns the measurement if every request was answered as it must be.
+// checked returns the measurement, or an error unless every request got the expected response.
 func checked(r *bench.Result, scenario string, used usage) (measurement, error) {
 	for kind, count := range r.Errors {
 		if count > 0 {

@@ -54,16 +54,16 @@ func (r *results) printFigures(w io.Writer, all map[string]series) {
 	t.RenderMarkdown()
 }
 
-// printRatios compares each of our rows with its own baseline and with the other systems, called from the same language.
+// printRatios prints how each variant of Syllecta (see ourNames) compares with its baseline, which is the same variant in
+// the version given for comparison. It also compares the variant with the other systems whose client is in the same
+// programming language.
 func (r *results) printRatios(w io.Writer, all map[string]series) {
 	t := newTable(w)
 	t.AppendHeader(table.Row{"ratios within a round", "rounds", "operations/s", "server CPU", "p50", "p99"})
 	for _, ours := range ourNames {
 		for _, p := range r.Peers {
-			name := strings.TrimSuffix(p.Name, baselineSuffix)
-			compared := p.Name == ours+baselineSuffix || !slices.Contains(ourNames, name) && languageOf(name) == languageOf(ours)
 			rounds := len(all[ours].ratios(all[p.Name], rate))
-			if !compared || rounds == 0 {
+			if !isComparedWith(ours, p.Name) || rounds == 0 {
 				continue
 			}
 			row := table.Row{ours + " ÷ " + p.Name, rounds}
@@ -79,7 +79,17 @@ func (r *results) printRatios(w io.Writer, all map[string]series) {
 	}
 }
 
-// printRepeats tells of the saves that a system refused at first, although their callers held the locks.
+// isComparedWith reports whether the table compares the Syllecta variant named `ours` with the system named `other`. It does
+// if `other` is the baseline of that variant, or is another product whose client is in the same programming language.
+func isComparedWith(ours, other string) bool {
+	if other == ours+baselineSuffix {
+		return true
+	}
+	name := strings.TrimSuffix(other, baselineSuffix)
+	return !slices.Contains(ourNames, name) && languageOf(name) == languageOf(ours)
+}
+
+// printRepeats prints how often a system refused to save a result at the first try, although the caller held the lock.
 func (r *results) printRepeats(w io.Writer, all map[string]series) {
 	for _, p := range r.Peers {
 		var saves, turns int
@@ -94,7 +104,7 @@ func (r *results) printRepeats(w io.Writer, all map[string]series) {
 	}
 }
 
-// printFailures tells of every turn that failed.
+// printFailures lists every turn that failed. A turn is one measurement of one system.
 func (r *results) printFailures(w io.Writer) {
 	if r.failures() == 0 {
 		return
@@ -114,7 +124,7 @@ func newTable(w io.Writer) table.Writer {
 	return t
 }
 
-// spreadText is a figure over the rounds, empty if there is none.
+// spreadText formats values as "median (lowest–highest)". It returns "" for no values, and only the number for one value.
 func spreadText(values []float64) string {
 	switch len(values) {
 	case 0:

@@ -45,7 +45,7 @@ func (s *syllecta) makeCertificates(ctx context.Context) error {
 	return complaint("tls init", err, said)
 }
 
-// caFile returns "" for nodes without TLS.
+// caFile returns the path of the CA's certificate, or "" for nodes without TLS.
 func (s *syllecta) caFile() string {
 	if s.tlsDir == "" {
 		return ""
@@ -71,7 +71,7 @@ func (s *syllecta) allReadyByTLS(ctx context.Context, urls []string) error {
 	return complaint("ready", err, said)
 }
 
-// dialFollower connects the workers to the node after the leader.
+// dialFollower connects the workers to a follower: the node that comes after the leader in c.urls.
 func (c *ourCluster) dialFollower(ctx context.Context, t task) ([]claim, func(), error) {
 	leader, err := c.leader(ctx)
 	if err != nil {

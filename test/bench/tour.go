@@ -13,21 +13,24 @@ import (
 	"time"
 )
 
-// tour compares the peers under every task.
+// tour is one run of the benchmark. It compares the peers (the systems under test) under every task (a kind of load). A task
+// is measured in several rounds. In each round, every system gets one turn, in which it is warmed up and measured once.
 type tour struct {
 	options
 	base     string // temporary directory for everything
 	progress io.Writer
-	peers    []peer // those that the machine has
+	peers    []peer // the peers whose programs are available
 	results  results
-	// running has the systems by their peers' names. Preloaded ones stay for all tasks, because filling them takes long.
+	// running holds the running systems, by peer name. Systems that were filled with -preload keep running for all tasks,
+	// because filling them takes long.
 	running map[string]*system
 }
 
 // prepare finds out which peers can be measured.
 func (t *tour) prepare(ctx context.Context, all []peer) error {
 	programs := filepath.Join(t.base, "programs")
-	// Servers that must not run as root are started from here, too.
+	// Some servers refuse to run as root, so they run as another user. That user needs access to the programs in this
+	// directory.
 	if err := os.Mkdir(programs, 0o755); err != nil {
 		return err
 	}
@@ -53,7 +56,7 @@ func (t *tour) prepare(ctx context.Context, all []peer) error {
 	return nil
 }
 
-// run goes through all tasks. A peer that fails does not end it.
+// run measures all tasks. If a peer fails, the run continues.
 func (t *tour) run(ctx context.Context) error {
 	defer t.removeSystems()
 	for _, job := range tasks(t.options) {
@@ -64,8 +67,8 @@ func (t *tour) run(ctx context.Context) error {
 	return nil
 }
 
-// compare starts all systems that know a task, moves the load among them, and removes them. Each task begins with empty
-// systems, so that its figures do not depend on the tasks before it, unless they are preloaded.
+// compare starts all systems that support a task, gives each its turn in every round, and removes them. So each task begins
+// with empty systems, and its figures do not depend on earlier tasks. With -preload, the systems stay for the next task.
 func (t *tour) compare(ctx context.Context, job task) error {
 	if t.preload == 0 {
 		defer t.removeSystems()
@@ -89,7 +92,8 @@ func (t *tour) compare(ctx context.Context, job task) error {
 		}
 		all = append(all, c)
 	}
-	syscall.Sync() // what the builds and starts left to be written must not slow the first turn
+
+	syscall.Sync() // flush the writes of the builds and starts now, so that they do not slow the first turn
 	for round := range t.rounds {
 		for _, c := range order(all, round) {
 			began := time.Now()
@@ -103,8 +107,9 @@ func (t *tour) compare(ctx context.Context, job task) error {
 	return context.Cause(ctx)
 }
 
-// order returns the order of a round. Every second round goes backwards, which cancels a steady drift of the machine and
-// gives each system another predecessor. Then the list rotates.
+// order returns the order in which the systems take their turns in a round. Every second round goes backwards, which cancels
+// a steady drift in the machine's speed and gives each system a different predecessor. After each pair of rounds, the list
+// is rotated by one position.
 func order[T any](all []T, round int) []T {
 	at := round / 2 % max(1, len(all))
 	turns := slices.Concat(all[at:], all[:at])
@@ -120,14 +125,14 @@ type contender struct {
 	run   turn
 	stop  func()
 	meter meter
-	last  reading // at the end of its previous turn
+	last  reading // the meter's reading at the end of the previous turn
 }
 
 func (t *tour) startContender(ctx context.Context, p peer, job task) (*contender, error) {
 	s := t.running[p.name()]
 	if s == nil {
 		dir := filepath.Join(t.base, "data", p.name())
-		// A server that must not run as root has to get through to its own directory.
+		// A server that runs as another user than root must be able to reach its own directory.
 		err := os.MkdirAll(dir, 0o711)
 		if err != nil {
 			return nil, err
@@ -156,7 +161,8 @@ func (t *tour) removeSystems() {
 	os.RemoveAll(filepath.Join(t.base, "data"))
 }
 
-// measure takes a turn, and adds the work that the system has put off until after its previous one.
+// measure runs one turn. It also records the CPU time that the system has used between its previous turn and this one. That
+// time reveals work that the system has put off until after a measurement.
 func (c *contender) measure(ctx context.Context) (measurement, error) {
 	before, err := c.meter.read()
 	if err != nil {
@@ -170,7 +176,7 @@ func (c *contender) measure(ctx context.Context) (measurement, error) {
 	return m, errors.Join(runErr, err)
 }
 
-// note records a turn and shows it.
+// note adds the outcome of a turn to the results, and prints it.
 func (t *tour) note(round int, p peer, task task, began time.Time, m measurement, err error) {
 	run := runResult{
 		Round: round, Peer: p.name(), Scenario: task.Scenario, Connections: task.Connections,
@@ -191,5 +197,5 @@ func (t *tour) note(round int, p peer, task task, began time.Time, m measurement
 		plural(task.Connections, "connection"), said)
 }
 
-// oneLine makes an error, which may hold the end of a log, fit into a table.
+// oneLine collapses the white space of an error, which may include the end of a log, so that it fits into a table.
 func oneLine(err error) string { return strings.Join(strings.Fields(err.Error()), " ") }

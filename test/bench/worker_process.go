@@ -12,19 +12,23 @@ import (
 	"time"
 )
 
-// ordersForWorkers is how many orders a worker process gets. It takes them in turn, each with the job's key as its id:
-// making a whole order in Python would cost a good part of a job.
+// ordersForWorkers is how many prepared orders a worker process gets. An order is the sample result that a job saves. The
+// worker cycles through the orders, and sets each order's id to the key of the job. Generating a whole order in Python would
+// take a large share of a job's time.
 const ordersForWorkers = 1024
 
-// workerProcess runs the jobs of all callers of a row in another language. It stays for all turns, so that its compiler
-// stays warm. It reads one request in each line, and responds with a line of JSON:
+// workerProcess is a child process that runs the jobs of all concurrent callers for a client in another language than Go. The
+// same process serves all turns (measurements) of that client, so that its JIT compiler stays warm. It reads one request from
+// each line of its input, and responds with a line of JSON:
 //
-//   - {"run": "abc", "callers": 64, "ms": 1000} runs jobs whose keys begin with abc. The response is their number.
-//   - {} asks for the latencies of these jobs in nanoseconds. It is a request of its own, to stay out of the measured time.
+//   - {"run": "abc", "callers": 64, "ms": 1000} runs jobs whose keys begin with abc. The response is the number of jobs.
+//   - {} asks for the latencies of these jobs in nanoseconds. It is a separate request, so that sending the latencies does not
+//     count as measured time.
 //   - {"run": "abc", "arrivals": [{"at": 5, "client": 0, "work": 7}]} runs a job for each latencyArrival, and responds with
-//     a latencySample for each. BENCH_STRETCH says how many times slower the timers of the clients shall run.
+//     a latencySample for each. Such a latency run may be in slow motion. The environment variable BENCH_STRETCH then gives
+//     the factor by which the process slows down the timers of its clients.
 //
-// It ends with the first job that fails, and prints the cause.
+// The process exits at the first job that fails, and prints the cause.
 type workerProcess struct {
 	cmd       *exec.Cmd
 	requests  io.Writer
@@ -40,7 +44,8 @@ type workerRequest struct {
 	Arrivals []latencyArrival `json:"arrivals,omitzero"`
 }
 
-// connect starts the program in dir. The environment names its server.
+// connect returns a function that starts the program in dir. The variables in `environment` tell the program which server to
+// use.
 func (p workerProgram) connect(dir string, environment ...string) connect {
 	return func(_ context.Context, t task) (turn, func(), error) {
 		w, err := p.start(dir, t.orders, environment)
@@ -52,7 +57,8 @@ func (p workerProgram) connect(dir string, environment ...string) connect {
 }
 
 func (p workerProgram) start(dir string, o orders, environment []string) (*workerProcess, error) {
-	samples, keys := make([]json.RawMessage, ordersForWorkers), newKeys("sample", 0, 1)
+	samples := make([]json.RawMessage, ordersForWorkers)
+	keys := newKeys("sample", 0, 1)
 	for i := range samples {
 		samples[i] = o.encoded(keys.take())
 	}
@@ -64,8 +70,10 @@ func (p workerProgram) start(dir string, o orders, environment []string) (*worke
 	if err := os.WriteFile(file, text, 0o600); err != nil {
 		return nil, err
 	}
-	w := &workerProcess{cmd: plan{dir: dir, path: p.path, args: []string{p.script, file}}.command(), log: filepath.Join(dir, "worker.log")}
-	w.cmd.Env = append(append(w.cmd.Env, p.environment...), environment...)
+	cmd := plan{dir: dir, path: p.path, args: []string{p.script, file}}.command()
+	cmd.Env = append(cmd.Env, p.environment...)
+	cmd.Env = append(cmd.Env, environment...)
+	w := &workerProcess{cmd: cmd, log: filepath.Join(dir, "worker.log")}
 	log, err := os.Create(w.log)
 	if err != nil {
 		return nil, err
@@ -83,7 +91,7 @@ func (p workerProgram) start(dir string, o orders, environment []string) (*worke
 	return w, w.cmd.Start()
 }
 
-// kill is no error if the process is gone already.
+// kill sends SIGKILL. The process may have exited already.
 func (w *workerProcess) kill() { _ = w.cmd.Process.Kill() }
 
 func (w *workerProcess) stop() {
@@ -91,14 +99,16 @@ func (w *workerProcess) stop() {
 	_ = w.cmd.Wait() // it was killed
 }
 
-// turn is closedLoop for a worker process.
+// turn has the worker process warm up, and then measures it once. It does for a worker process what closedLoop does for
+// workers in this process.
 func (w *workerProcess) turn(ctx context.Context, t task, m *meter) (measurement, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialPatience+t.warmUp+t.duration+requestPatience)
 	defer cancel()
 	defer context.AfterFunc(ctx, w.kill)()
 	m.workers = []int{w.cmd.Process.Pid}
 	var jobs int
-	if err := w.ask(ctx, workerRequest{Run: newRunName(), Callers: t.Connections, Ms: t.warmUp.Milliseconds()}, &jobs); err != nil {
+	warmUp := workerRequest{Run: newRunName(), Callers: t.Connections, Ms: t.warmUp.Milliseconds()}
+	if err := w.ask(ctx, warmUp, &jobs); err != nil {
 		return measurement{}, err
 	}
 	stop := m.start()
