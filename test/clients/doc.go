@@ -1,20 +1,23 @@
 // Package clients tests the clients of all languages against three real nodes, with third-party packages as they are published.
-// It is a module of its own, so that the product depends on none of them. A language whose packages are not installed is skipped.
+// It is a module of its own, so that the product does not depend on those packages. A language whose packages are not installed
+// is skipped.
 //
 //	go test .                                  # all
-//	go test . -run /python                     # of the common proofs, those of one language
+//	go test . -run /python                     # the common tests, for one language
 //	go test . -run 'LeaderKills|TypeScript/failover' -kills 20 -keys 5000
 //
-// Each language has a row in languages, and three programs. All read SYLLECTA_SERVER and SYLLECTA_API_KEY, and exit at once when
-// their standard input ends.
+// Each language has an entry in the variable `languages`, and three programs: a worker, a server and a payer. All three read
+// SYLLECTA_SERVER and SYLLECTA_API_KEY, and exit immediately when their standard input ends.
 //
 // # The worker
 //
-// Each line of its standard input starts one call of once, beside the calls that are still running:
+// Each line of the worker's standard input starts one call of the client's function `once`. The call runs concurrently with the
+// calls that have not ended yet:
 //
 //	{"scope":"s","key":"k","leaseMs":1000,"waitMs":60000,"atMostOnce":false,"fingerprint":"","work":"return","value":{"by":1}}
 //
-// The function first prints {"event":"ran","key":"k","fence":7}. Then work says what it does:
+// The function that the worker passes to `once` first prints {"event":"ran","key":"k","fence":7}. The field "work" says what
+// that function does next:
 //
 //	return   returns value
 //	fail     fails with the message "declined"
@@ -24,18 +27,19 @@
 //	unkept   returns a value that cannot be encoded, which the worker prints as null
 //	charge   posts to <bank>/charge?key=<key>, and returns the response's JSON; any status but 200 fails
 //
-// With "reconcile":true, the reconcile function prints {"event":"reconciled","key":"k"} and gets that URL: 200 is the result, 404
-// says that nothing happened, and all else fails.
+// With "reconcile":true, the reconcile function prints {"event":"reconciled","key":"k"}, and sends a GET request to the URL that
+// "charge" posts to. A response with status 200 is the result, 404 says that nothing happened, and any other status is a failure.
 //
-// When once returns, the worker prints {"event":"returned","key":"k","value":...} or {"event":"failed","key":"k","error":"..."}.
+// When `once` ends, the worker prints {"event":"returned","key":"k","value":...} or {"event":"failed","key":"k","error":"..."}.
 // The error is lock_lost, outcome_unknown, in_progress, fingerprint_mismatch or value_not_kept, or else the error's message. Lines
 // are printed whole, and flushed.
 //
 // # The server
 //
-// There is one for each framework. It listens on a free port of 127.0.0.1, and prints its URL as the first line. It serves all
-// methods on these paths and below them. The scope is "http", the principal is the header X-User, and the URL of the documentation
-// is https://example.com/idempotency.
+// There is one server for each framework. It listens on a free port of 127.0.0.1, and prints its URL as the first line. In the
+// middleware's options, the scope is "http", the principal is the header X-User, and the URL of the documentation is
+// https://example.com/idempotency. The server serves all methods on the following paths and below them, each path with its own
+// further options:
 //
 //	/plain     no other option
 //	/required  Required
@@ -49,18 +53,20 @@
 //	/put       the methods PUT and DELETE
 //
 // All paths have the same handler. It reads the request's body (up to 4 MiB, of any Content-Type) and posts these bytes to the URL
-// in the header X-Script. So the test counts the handler's runs, and can hold one. The test's response says how to respond:
+// in the header X-Script, which the test serves. So the test can count the handler's runs, and can keep a run waiting. The test's
+// response tells the handler how to respond:
 //
 //	{"status":201,"headers":[["content-type","text/plain"]],"body":"<base64>","stream":false,"throw":false}
 //
-// With stream, the handler sends the body as a stream: it flushes, and names no length. With throw, it panics or throws.
-// The cases are in middleware.json. fingerprints.json has requests with the SHA-256 of their canonical form.
-// fakes.json has the cases that hold the fakes of all three languages equal to a node.
+// With "stream", the handler sends the body as a stream: it flushes, and sets no Content-Length. With "throw", it panics or throws.
+//
+// The test cases for the middleware are in middleware.json. fingerprints.json has requests with the SHA-256 of their canonical
+// form. fakes.json has the cases which check that the fakes of all three languages behave like a node.
 //
 // # The payer
 //
-// It runs the payment examples of the client's README through Stripe's SDK, against the mock at STRIPE_URL. Each line of its input
-// starts one payment, and it prints a line when that ends:
+// The payer runs the payment examples of the client's README through Stripe's SDK, against the mock at STRIPE_URL. Each line of
+// its input starts one payment, and the payer prints a line when that payment ends:
 //
 //	{"example":"keys","order":"o","card":"o_visa"}
 //	{"order":"o","result":"paid","detail":"pi_o_0"}

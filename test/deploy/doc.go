@@ -4,8 +4,9 @@
 //	go -C test/deploy test                                    # the manual's files for nginx and Prometheus
 //	sudo go -C test/deploy test -tags release -timeout 30m    # before a release; the first run takes some minutes
 //
-// The directory packages has the tests of every way to install. test/containers runs the image, Compose and Kubernetes.
+// The subdirectory `packages` tests every way to install Syllecta. The tests in test/containers run the image, Compose and
+// Kubernetes.
 //
-// With the tag, it builds a release twice and compares the two, and checks each file. That needs, of Debian on amd64: buildah
-// lintian npm python3-pip qemu-user-static.
+// With the build tag `release`, the tests build a release twice, compare the two builds, and check each file. That needs Debian
+// on amd64, with these packages: buildah lintian npm python3-pip qemu-user-static.
 package deploy

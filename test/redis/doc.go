@@ -1,14 +1,14 @@
-// Package redis tests the lock listener with Redis lock libraries as they are published, and runs the same tests against Redis.
-// It is a module of its own, so that the product depends on none of them. What is not installed is skipped, with one line that
-// says how to install it.
+// Package redis tests the Redis-compatible endpoint with unmodified, published Redis lock libraries, and runs the same tests
+// against Redis. It is a module of its own, so that the product does not depend on these libraries. A library that is not
+// installed is skipped, with one line that says how to install it.
 //
 //	go test .                                         # all
 //	go test . -run Libraries/redlock -write-scripts   # prints the rows that the script table lacks
 //	go test . -run Failover -kills 100 -timeout 30m -v
 //
-// Each library has a row in libraries, and each language has a driver. A driver gets the library's name and a redis:// URL as
-// arguments. It prints "ready", and exits when its standard input ends. Each line of that input is one call of the library,
-// with a key and a lease in milliseconds:
+// Each library has a row in the variable libraries, and each language has a driver program. A driver gets the library's name
+// and a redis:// URL as arguments. It prints "ready", and exits when its standard input ends. Each line of that input is one
+// call of the library. The line has an operation, a key (here "report") and a lease in milliseconds:
 //
 //	acquire report 5000   one attempt, without waiting
 //	extend report 9000    of the lock that this driver acquired last for the key

@@ -1,6 +1,6 @@
-// Package releases holds this source to what docs/UPGRADING.md promises, by building the released commits and running them
-// beside it. It is a module of its own, because it needs the git history. Without that, its tests skip and say NOT CHECKED,
-// or fail if the variable REQUIRE_TOOLS is set.
+// Package releases checks the current code against the promises of docs/UPGRADING.md. It builds the released commits, and runs
+// them together with the current code. It is a module of its own, because it needs the git history. Without the history, its
+// tests are skipped with the message NOT CHECKED. If the environment variable REQUIRE_TOOLS is set, they fail instead.
 //
 //	go test -v .
 //	go test -v . -earlier

@@ -1,8 +1,9 @@
-// Package signers holds package webhook against the libraries that providers publish: what they sign is accepted, what
-// they refuse is refused, and what is signed here they accept.
+// Package signers compares package webhook with the libraries that providers publish. Package webhook must accept every request that
+// these libraries sign, and refuse every request that they refuse. In turn, the libraries must accept the signatures that package
+// webhook makes.
 //
 //	cd test/signers && go test .
-//	cd test/signers && go test -tags npm .   # those of npm as well
+//	cd test/signers && go test -tags npm .   # the libraries from npm as well
 //
 // It is a module of its own, so that the product depends on none of these libraries.
 package signers
