@@ -27,7 +27,7 @@ func (j *journal) finishDeletion(number int64, between func(DeletionStep) (again
 			continue
 		}
 		if r := j.apply(0, *step); r.Outcome != OK {
-			j.tb.Fatalf("step %d gave %+v", steps, r)
+			j.tb.Fatalf("step %d gave %+v, want OK", steps, r)
 		}
 		if steps++; between != nil && between(*step) {
 			search = DeletionSearch{}
@@ -47,7 +47,7 @@ func (j *journal) must(cmds ...Command) {
 	j.tb.Helper()
 	for i, r := range j.entry(0, cmds...) {
 		if !slices.Contains([]Outcome{OK, Granted, Stored, Deleted, KeyCreated, TenantCreated, EventAccepted, EventDuplicate, AttemptNoted}, r.Outcome) {
-			j.tb.Fatalf("%+v gave %+v", cmds[i], r)
+			j.tb.Fatalf("%+v gave %+v, want a successful outcome", cmds[i], r)
 		}
 	}
 }
@@ -168,11 +168,11 @@ func TestDeletedTenantLeavesNoTrace(t *testing.T) {
 	full := stateBytes(t, j.m)
 	for kind := kindEvent; kind < queueKindsEnd; kind++ {
 		if name := fmt.Sprintf("rows %c", kind); len(full[name]) <= len(alone[name]) {
-			t.Errorf("the tenant has no %s", name)
+			t.Errorf("%s have %d bytes with the tenant, want more than the %d without it", name, len(full[name]), len(alone[name]))
 		}
 	}
 	if found := partsWith(full, mark); len(found) < 17 {
-		t.Errorf("the marker is only in %v", found)
+		t.Errorf("the marker is only in %v, want it in at least 17 parts", found)
 	}
 	_, entries := j.m.AuditLog(0, 0)
 
@@ -193,13 +193,22 @@ func TestDeletedTenantLeavesNoTrace(t *testing.T) {
 	if got, want := dump(follower.m), dump(j.m); got != want {
 		t.Errorf("a follower that was restored in between has\n%s\nwant\n%s", diff(got, want), diff(want, got))
 	}
-	if x := j.deletion(number); x.EndedAtMs == 0 || x.Locks != MaxStepItems+1 || x.Events != 386 || x.Records < 1_000 || steps < 8 {
-		t.Errorf("after %d steps: %+v", steps, x)
+	deletion := j.deletion(number)
+	if deletion.EndedAtMs == 0 {
+		t.Errorf("the deletion is %+v, want it ended", deletion)
+	}
+	wantEqual(t, "deleted locks", deletion.Locks, MaxStepItems+1)
+	wantEqual(t, "deleted events", deletion.Events, 386)
+	if deletion.Records < 1_000 {
+		t.Errorf("deleted records = %d, want at least 1000", deletion.Records)
+	}
+	if steps < 8 {
+		t.Errorf("steps of the deletion = %d, want at least 8", steps)
 	}
 
 	left := stateBytes(t, j.m)
 	if found := partsWith(left, mark); len(found) > 0 {
-		t.Errorf("the marker is left in %v", found)
+		t.Errorf("the marker is left in %v, want it nowhere", found)
 	}
 	for name, b := range left {
 		mayDiffer := []string{"rows k", "rows s"} // hashes of keys, and totals
@@ -210,27 +219,31 @@ func TestDeletedTenantLeavesNoTrace(t *testing.T) {
 			t.Errorf("%s differ from those before the tenant was created", name)
 		}
 	}
-	if _, claims := j.m.Usage(2); claims != 0 || j.m.StoredBytes(2) != 0 || j.m.StoredBytes(1) != stored {
-		t.Errorf("%d claims and %d bytes are left; the other tenant has %d bytes instead of %d", claims, j.m.StoredBytes(2), j.m.StoredBytes(1), stored)
-	}
+	_, claims := j.m.Usage(2)
+	wantEqual(t, "claims of the deleted tenant", claims, 0)
+	wantEqual(t, "stored bytes of the deleted tenant", j.m.StoredBytes(2), 0)
+	wantEqual(t, "stored bytes of the other tenant", j.m.StoredBytes(1), stored)
 
 	log, total := j.m.AuditLog(entries-1, 10)
-	if total != entries+2 || log[0].Target != "later" || log[1].Action != ActionDeleteTenant || log[1].By != goldenBy ||
-		log[2].Action != ActionEraseAudit {
-		t.Errorf("the audit log of %d entries ends with %+v", entries, log)
-	}
+	mustEqual(t, "entries of the audit log", total, entries+2)
+	wantEqual(t, "target of the last entry before the deletion", log[0].Target, "later")
+	wantEqual(t, "action of the deletion's first entry", log[1].Action, ActionDeleteTenant)
+	wantEqual(t, "actor of the deletion's first entry", log[1].By, goldenBy)
+	wantEqual(t, "action of the deletion's second entry", log[2].Action, ActionEraseAudit)
 	if j.m.Identity().RevokedKeys["key_leaked"] == 0 {
 		t.Error("a restored backup would accept the revoked key again")
 	}
 	if r := j.apply(0, CreateTenant{PublicID: "ten_2", Slug: "other"}); r.Outcome != Conflict {
-		t.Errorf("using the id again gave %v", r.Outcome)
+		t.Errorf("using the id again gave %v, want Conflict", r.Outcome)
 	}
-	if r := j.apply(0, CreateTenant{PublicID: "ten_3", Slug: mark}); r.Outcome != TenantCreated || r.Tenant.ID != 3 || len(j.m.Directory().Tenants()) != 2 {
-		t.Errorf("using the slug again gave %+v", r)
+	r := j.apply(0, CreateTenant{PublicID: "ten_3", Slug: mark})
+	if wantEqual(t, "outcome of using the slug again", r.Outcome, TenantCreated) {
+		wantEqual(t, "id of the new tenant", r.Tenant.ID, 3)
 	}
+	wantEqual(t, "number of tenants", len(j.m.Directory().Tenants()), 2)
 	j.advance(noon2026 + 400*dayMs)
 	if j.m.Records() != 0 || j.m.RecordBytes() != 0 {
-		t.Errorf("%d records of %d bytes are counted after all have expired", j.m.Records(), j.m.RecordBytes())
+		t.Errorf("%d records of %d bytes are counted after all have expired, want none", j.m.Records(), j.m.RecordBytes())
 	}
 }
 
@@ -258,10 +271,15 @@ func TestNothingChangesATenantThatIsBeingDeleted(t *testing.T) {
 	}
 	j.advance(noon2026 + 400*dayMs) // the dead letter would cause a warning
 	j.finishDeletion(1, nil)
-	if d := j.m.Directory(); j.m.acceptedEvents != 2 || j.m.Locks() != 0 || len(j.m.UsageDays(1, 0, math.MaxInt32)) != 0 || d.TenantByName("ten_1") != nil ||
-		d.DeletedTenant("ten_1") == nil || d.DeletedTenant("acme") != nil {
-		t.Errorf("the state is\n%s", dump(j.m))
+	d := j.m.Directory()
+	wantEqual(t, "accepted events", j.m.acceptedEvents, 2)
+	wantEqual(t, "locks", j.m.Locks(), 0)
+	wantEqual(t, "days with usage", len(j.m.UsageDays(1, 0, math.MaxInt32)), 0)
+	wantEqual(t, `TenantByName("ten_1")`, d.TenantByName("ten_1"), nil)
+	if d.DeletedTenant("ten_1") == nil {
+		t.Error(`DeletedTenant("ten_1") = nil, want the tenant`)
 	}
+	wantEqual(t, `DeletedTenant("acme")`, d.DeletedTenant("acme"), nil)
 }
 
 func TestDeleteRecordsSparesLiveLocksAndLaterResults(t *testing.T) {
@@ -284,12 +302,15 @@ func TestDeleteRecordsSparesLiveLocksAndLaterResults(t *testing.T) {
 
 	cmd := DeleteRecords{Tenant: 1, Scope: "orders", Prefix: "ann@"}
 	p := DeletionPreview{Of: cmd}
-	if j.m.PreviewLocks(&p, 0) || j.m.RecordLog().Preview(&p, 0) || p.Records != 2*MaxStepItems || p.Locks != 2 || p.KeptLocks != 2 || len(p.Examples) != 10 {
-		t.Errorf("the preview is %+v", p)
-	}
+	wantEqual(t, "PreviewLocks", j.m.PreviewLocks(&p, 0), false)
+	wantEqual(t, "Preview", j.m.RecordLog().Preview(&p, 0), false)
+	wantEqual(t, "records in the preview", p.Records, 2*MaxStepItems)
+	wantEqual(t, "locks in the preview", p.Locks, 2)
+	wantEqual(t, "kept locks in the preview", p.KeptLocks, 2)
+	wantEqual(t, "examples in the preview", len(p.Examples), 10)
 	number := j.apply(0, Audited{goldenBy, cmd}).Count
 	if r := j.apply(0, Audited{goldenBy, cmd}); r.Outcome != OK || r.Count != number {
-		t.Errorf("the same request gave %+v", r)
+		t.Errorf("the same request gave %+v, want OK with Count %d", r, number)
 	}
 	// All of this happens in the millisecond in which the deletion began.
 	done := saved(recordID("ann@done"), "2")
@@ -304,32 +325,35 @@ func TestDeleteRecordsSparesLiveLocksAndLaterResults(t *testing.T) {
 		j.must(lockOf(recordID("ann@lapsed"), dayMs))
 		first.Records = append(first.Records, RecordPosition{"orders", "anna"})
 		if r := j.apply(0, first); r.Count != 0 {
-			t.Errorf("a repeated step gave %+v", r)
+			t.Errorf("a repeated step gave %+v, want Count 0", r)
 		}
 		j.m = mustRestore(t, written(t, j.m.Snapshot()))
 		return true
 	})
-	if x := j.deletion(number); x.Records != 2*MaxStepItems-1 || x.Locks != 1 || x.KeptLocks != 3 || x.Prefix != "" || x.Scope != "" {
-		t.Errorf("the deletion is %+v", x)
-	}
+	deletion := j.deletion(number)
+	wantEqual(t, "deleted records", deletion.Records, 2*MaxStepItems-1)
+	wantEqual(t, "deleted locks", deletion.Locks, 1)
+	wantEqual(t, "kept locks", deletion.KeptLocks, 3)
+	wantEqual(t, "prefix of the ended deletion", deletion.Prefix, "")
+	wantEqual(t, "scope of the ended deletion", deletion.Scope, "")
 	for _, key := range []string{"ann@7", "ann@new", "ann@done", "ann@live", "ann@taken", "ann@lapsed"} {
 		stay = append(stay, recordID(key))
 	}
 	for _, id := range stay {
 		if j.m.View(id).State == StateAbsent {
-			t.Errorf("%v is deleted", id)
+			t.Errorf("%v is deleted, want it kept", id)
 		}
 	}
-	if j.m.Records() != 8 || strings.Contains(strings.Join(dumpAudit(j.m), ""), "ann@") {
-		t.Errorf("%d records are left, and the audit log is %v", j.m.Records(), dumpAudit(j.m))
+	wantEqual(t, "records after the deletion", j.m.Records(), 8)
+	if audit := dumpAudit(j.m); strings.Contains(strings.Join(audit, ""), "ann@") {
+		t.Errorf("the audit log is %v, want it without the prefix ann@", audit)
 	}
 
 	j.must(Delete{ID: recordID("ann@taken")}, Delete{ID: recordID("ann@lapsed")})
 	j.finishDeletion(j.apply(0, cmd).Count, nil)
 	j.must(lockOf(recordID("ann@done"), dayMs))
-	if j.m.Records() != 5 || j.m.StoredBytes(1) != untouched {
-		t.Errorf("a second deletion leaves %d records, and %d bytes instead of %d", j.m.Records(), j.m.StoredBytes(1), untouched)
-	}
+	wantEqual(t, "records after a second deletion", j.m.Records(), 5)
+	wantEqual(t, "stored bytes after a second deletion", j.m.StoredBytes(1), untouched)
 }
 
 func TestDeletionGoesOnInARestoredBackup(t *testing.T) {
@@ -344,16 +368,18 @@ func TestDeletionGoesOnInARestoredBackup(t *testing.T) {
 		if !restored {
 			var file bytes.Buffer
 			w, _ := snapshot.NewWriter(&file)
-			if _, err := Rebase(w, readerOf(t, backup), j.m.Identity(), j.index, 1); err != nil || w.Close() != nil {
-				t.Fatal(err)
+			if _, err := Rebase(w, readerOf(t, backup), j.m.Identity(), j.index, 1); err != nil {
+				t.Fatalf("rebase the backup: %v", err)
+			}
+			if err := w.Close(); err != nil {
+				t.Fatalf("close the rebased backup: %v", err)
 			}
 			j.m, restored = mustRestore(t, file.Bytes()), true
 		}
 		return false // the leader has not noticed
 	})
-	if x := j.deletion(number); j.m.Records() != 0 || x.Records != MaxStepItems+1 {
-		t.Errorf("%d records are left after %+v", j.m.Records(), x)
-	}
+	wantEqual(t, "records after the deletion", j.m.Records(), 0)
+	wantEqual(t, "deleted records", j.deletion(number).Records, MaxStepItems+1)
 }
 
 func TestDeletionsOfATenantAreLimited(t *testing.T) {
@@ -363,11 +389,11 @@ func TestDeletionsOfATenantAreLimited(t *testing.T) {
 		j.must(DeleteRecords{1, "orders", fmt.Sprint(i)})
 	}
 	if r := j.apply(0, DeleteRecords{1, "orders", "more"}); r.Outcome != LimitReached || r.Limit != MaxDeletionsOfTenant {
-		t.Errorf("one more gave %+v", r)
+		t.Errorf("one more gave %+v, want LimitReached with Limit %d", r, MaxDeletionsOfTenant)
 	}
 	j.finishDeletion(3, nil)
 	if r := j.apply(0, DeleteRecords{1, "orders", "more"}); r.Outcome != Deleted || r.Count != MaxDeletionsOfTenant+1 {
-		t.Errorf("after one has ended: %+v", r)
+		t.Errorf("after one has ended: %+v, want Deleted with Count %d", r, MaxDeletionsOfTenant+1)
 	}
 }
 
@@ -383,12 +409,11 @@ func TestDeleteRecordsIgnoresDates(t *testing.T) {
 			j.must(lockOf(recordID("later"), dayMs), saved(recordID("later"), body))
 			j.m = mustRestore(t, written(t, j.m.Snapshot()))
 			j.finishDeletion(number, nil)
-			if j.m.View(recordID("older")).State != StateAbsent {
-				t.Errorf("%s: the older result is left", name)
-			}
-			if later := j.m.View(recordID("later")).Record; string(later.Body) != body || later.CreatedAtMs != noon2026 || string(later.Owner) != "o" {
-				t.Errorf("%s: the later result has %d bytes, the date %d and the owner %q", name, len(later.Body), later.CreatedAtMs, later.Owner)
-			}
+			wantEqual(t, name+": state of the older result", j.m.View(recordID("older")).State, StateAbsent)
+			later := j.m.View(recordID("later")).Record
+			wantEqual(t, name+": body of the later result", string(later.Body), body)
+			wantEqual(t, name+": date of the later result", later.CreatedAtMs, noon2026)
+			wantEqual(t, name+": owner of the later result", string(later.Owner), "o")
 		}
 	}
 }

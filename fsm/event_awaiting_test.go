@@ -51,9 +51,9 @@ func TestHowLongAPayloadIsKept(t *testing.T) {
 			t.Errorf("%+v: the payload is gone early", c)
 		}
 		j.advance(j.m.ClockMs() + 1)
-		if j.m.Event(1, id).Form != PayloadNone || j.m.AwaitingEvents(1).Count != 0 {
-			t.Errorf("%+v: the payload stays", c)
-		}
+		what := fmt.Sprintf("%+v: after the retention, ", c)
+		wantEqual(t, what+"form of the payload", j.m.Event(1, id).Form, PayloadNone)
+		wantEqual(t, what+"awaiting events", j.m.AwaitingEvents(1).Count, 0)
 	}
 }
 
@@ -68,15 +68,21 @@ func TestAwaitingEventIsReplayedOnceADestinationTakesIt(t *testing.T) {
 		j.send(1, 9)
 		e := j.send(1, 9).Event
 		replay := ReplayEvents{Tenant: 1, Events: []EventID{e.ID}, Nonce: "rpl"}
-		if r, a := j.apply(0, replay), j.m.AwaitingEvents(1); r.Count != 0 || a.Count != 2 || a.Newest.ID != e.ID || a.LastTakenAtMs != 0 {
-			t.Errorf("before %s: %d replayed, %+v", name, r.Count, a)
+		wantEqual(t, "replayed events before "+name, j.apply(0, replay).Count, 0)
+		awaiting := j.m.AwaitingEvents(1)
+		if wantEqual(t, "awaiting events before "+name, awaiting.Count, 2) {
+			wantEqual(t, "newest awaiting event before "+name, awaiting.Newest.ID, e.ID)
 		}
+		wantEqual(t, "LastTakenAtMs before "+name, awaiting.LastTakenAtMs, 0)
 		fix(j)
 		j.apply(0, replay)
 		due := j.m.DueEvents(j.m.ClockMs(), upTo(9))
-		if len(due) != 1 || j.m.directory.SourceByID(due[0].Source).CallbackURL == "" || j.m.AwaitingEvents(1).Count != 1 {
-			t.Errorf("after %s: %+v are due", name, due)
+		if len(due) != 1 {
+			t.Errorf("after %s: %+v are due, want one event", name, due)
+		} else if j.m.directory.SourceByID(due[0].Source).CallbackURL == "" {
+			t.Errorf("after %s: the event is due at destination %d, want one that has a URL", name, due[0].Source)
 		}
+		wantEqual(t, "awaiting events after "+name, j.m.AwaitingEvents(1).Count, 1)
 	}
 }
 
@@ -86,11 +92,11 @@ func TestResendBringsBackAnUnmatchedPayload(t *testing.T) {
 	j.setPatterns("none")
 	j.apply(0, anEvent("e"))
 	if r := j.apply(0, repetition("e")); r.Outcome != EventDuplicate {
-		t.Errorf("with the payload: %v", r.Outcome)
+		t.Errorf("with the payload: %v, want EventDuplicate", r.Outcome)
 	}
 	j.advance(j.m.ClockMs() + AwaitingRetentionMs)
 	if r := j.apply(0, typed("e", "payment.succeeded", 9)); r.Outcome != EventAccepted || !r.Event.Awaiting() {
-		t.Errorf("without the payload: %v", r.Outcome)
+		t.Errorf("without the payload: %v, %+v, want EventAccepted and an awaiting event", r.Outcome, r.Event)
 	}
 }
 
@@ -99,15 +105,17 @@ func TestMetadataOnlyKeepsNoRejectedPayload(t *testing.T) {
 	j := keepingJournal(t, Plan{}, PayloadMetadataOnly)
 	j.apply(0, toLevel7)
 	j.setPatterns("none")
-	if e := j.apply(0, anEvent("e")).Event; !e.Unmatched() || j.m.EventPayload(1, e.ID) != nil {
-		t.Errorf("got %+v", e)
+	e := j.apply(0, anEvent("e")).Event
+	wantEqual(t, "Unmatched of the rejected event", e.Unmatched(), true)
+	if payload := j.m.EventPayload(1, e.ID); payload != nil {
+		t.Errorf("payload of the rejected event = %q, want nil", payload)
 	}
 	if r := j.apply(0, repetition("e")); r.Outcome != EventDuplicate {
-		t.Errorf("a resend that is rejected again: %v", r.Outcome)
+		t.Errorf("a resend that is rejected again: %v, want EventDuplicate", r.Outcome)
 	}
 	j.setPatterns()
 	if r := j.apply(0, typed("e", "payment.succeeded", 9)); r.Outcome != EventAccepted || r.Event.Status != EventQueued {
-		t.Errorf("a resend that matches: %v", r.Outcome)
+		t.Errorf("a resend that matches: %v, %+v, want EventAccepted and a queued event", r.Outcome, r.Event)
 	}
 	if j.setDestination(""); !j.send(1, 9).Event.Awaiting() {
 		t.Error("an event that lacks only a URL has lost its payload")
@@ -140,11 +148,15 @@ func TestAwaitingEventsCostNoUndeliveredEvent(t *testing.T) {
 			}
 			flood()
 			// The ids of the flood count against MaxStoredBytes, as all ids do.
-			if failed := j.m.Events(EventFailed); failed != len(queued) || failed < len(fits)-int(min(1, plan.MaxStoredBytes)) {
-				t.Errorf("%+v, %d sources: %d of %d dead letters are left, and %d fit", plan, sources, failed, len(queued), len(fits))
+			failed := j.m.Events(EventFailed)
+			if failed != len(queued) {
+				t.Errorf("%+v, %d sources: %d dead letters are left, want all %d", plan, sources, failed, len(queued))
+			}
+			if least := len(fits) - int(min(1, plan.MaxStoredBytes)); failed < least {
+				t.Errorf("%+v, %d sources: %d dead letters are left, want at least %d", plan, sources, failed, least)
 			}
 			if n := j.m.AwaitingEvents(1).Count; n > 5 {
-				t.Errorf("%+v, %d sources: %d events await a destination", plan, sources, n)
+				t.Errorf("%+v, %d sources: %d events await a destination, want at most 5", plan, sources, n)
 			}
 		}
 	}
@@ -160,8 +172,14 @@ func TestDeliveredAndAwaitingEventsLeaveEachOtherHalf(t *testing.T) {
 		for range 30 {
 			flood()
 		}
-		if awaiting, delivered := j.m.AwaitingEvents(1).Count, j.m.Events(EventProcessed); i > 0 && (awaiting < 4 || delivered < 4) {
-			t.Errorf("after flood %d: %d await a destination, %d are delivered", i, awaiting, delivered)
+		if i == 0 {
+			continue // nothing is delivered yet
+		}
+		if awaiting := j.m.AwaitingEvents(1).Count; awaiting < 4 {
+			t.Errorf("awaiting events after flood %d = %d, want at least 4", i, awaiting)
+		}
+		if delivered := j.m.Events(EventProcessed); delivered < 4 {
+			t.Errorf("delivered events after flood %d = %d, want at least 4", i, delivered)
 		}
 	}
 }
@@ -170,7 +188,7 @@ func TestPayloadPolicyOfNewTenants(t *testing.T) {
 	t.Parallel()
 	j := sharedJournal(t, Plan{}, 1)
 	if r := j.apply(0, UpdateTenant{Tenant: 1, SetPayloadPolicy: true, PayloadPolicy: PayloadReplayWindow}); r.Outcome == OK {
-		t.Error("level 5 has the policy")
+		t.Error("setting the policy at level 5 gave OK, want a refusal")
 	}
 	j.apply(0, CreateTenant{PublicID: "ten_old", Slug: "old"})
 	j.apply(0, toLevel6)
@@ -206,11 +224,11 @@ func TestEventBeyondThePlanIsHeldAlsoWithoutAURL(t *testing.T) {
 	j.setDestination("")
 	j.send(1, 9)
 	if e := j.send(1, 9).Event; e.Status != EventHeld || e.Unmatched() {
-		t.Errorf("the event is %v, unmatched: %v", e.Status, e.Unmatched())
+		t.Errorf("the event is %v, unmatched: %v; want held, false", e.Status, e.Unmatched())
 	}
 	j.setPatterns("invoices.*")
 	if e := j.send(1, 9).Event; e.Status != EventIgnored || !e.Unmatched() {
-		t.Errorf("the event of another type is %v, unmatched: %v", e.Status, e.Unmatched())
+		t.Errorf("the event of another type is %v, unmatched: %v; want ignored, true", e.Status, e.Unmatched())
 	}
 }
 
@@ -228,7 +246,6 @@ func TestUnmatchedResendSupersedesTheFirstDestinationsEvent(t *testing.T) {
 		j.advance(e.SweepAtMs)
 	}
 	r := j.apply(0, repetition("e"))
-	if other := j.m.View(dedupeID(1, 2, "e")); r.Outcome != EventAccepted || other.State != StateCompleted {
-		t.Errorf("%v, and the record of the second destination is %v", r.Outcome, other.State)
-	}
+	wantEqual(t, "outcome of the resend", r.Outcome, EventAccepted)
+	wantEqual(t, "state of the second destination's record", j.m.View(dedupeID(1, 2, "e")).State, StateCompleted)
 }

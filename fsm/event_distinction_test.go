@@ -37,8 +37,16 @@ func TestDistinctions(t *testing.T) {
 	long := strings.Repeat("é", MaxKeyBytes/2)
 	expect("the longest id", 0, distinct(long, "aa", 8), EventAccepted, long)
 	r := j.apply(0, distinct(long, "bb", 9))
-	if id := r.Event.ProviderID; r.Outcome != EventAccepted || len(id) > MaxKeyBytes || !utf8.ValidString(id) || !strings.HasSuffix(id, "/bb") {
-		t.Errorf("another with the longest id: %v, %q", r.Outcome, id)
+	mustEqual(t, "outcome of another event with the longest id", r.Outcome, EventAccepted)
+	id := r.Event.ProviderID
+	if len(id) > MaxKeyBytes {
+		t.Errorf("the stored id has %d bytes, want at most %d", len(id), MaxKeyBytes)
+	}
+	if !utf8.ValidString(id) {
+		t.Errorf("the stored id is %q, want valid UTF-8", id)
+	}
+	if !strings.HasSuffix(id, "/bb") {
+		t.Errorf("the stored id is %q, want the suffix /bb", id)
 	}
 }
 
@@ -128,22 +136,24 @@ func TestRepeats(t *testing.T) {
 		c := distinct(step.id, step.distinction, step.nonce)
 		c.Repeats, c.BodyHash[0] = step.repeats, step.body
 		if r := j.apply(0, c); r.Outcome != step.outcome || r.Event.ProviderID != step.stored {
-			t.Errorf("step %d: got %v, %q", i, r.Outcome, r.Event.ProviderID)
+			t.Errorf("step %d: got %v, %q, want %v, %q", i, r.Outcome, r.Event.ProviderID, step.outcome, step.stored)
 		}
 	}
 	for former, want := range map[FormerID]string{{"e", "b.b"}: "e/b.b", {"e", "c"}: "renamed"} {
 		c := distinct("renamed", "", 12)
-		if c.Former = former; j.apply(0, c).Event.ProviderID != want {
-			t.Errorf("with the former id %v, the event is not %q", former, want)
+		c.Former = former
+		if got := j.apply(0, c).Event.ProviderID; got != want {
+			t.Errorf("with the former id %v, the event is %q, want %q", former, got, want)
 		}
 	}
 	if j.m.acceptedEvents != 8 {
-		t.Errorf("%d events were accepted", j.m.acceptedEvents)
+		t.Errorf("%d events were accepted, want 8", j.m.acceptedEvents)
 	}
 	later := j.m.ClockMs() + proposerRetryMs
-	if j.m.ViewAt(dedupeID(1, 1, "e/000000000000000a"), later).State == StateCompleted || j.m.ViewAt(dedupeID(1, 1, "e"), later).State != StateCompleted {
-		t.Error("only an event that is never repeated must be forgotten early")
+	if state := j.m.ViewAt(dedupeID(1, 1, "e/000000000000000a"), later).State; state == StateCompleted {
+		t.Errorf("the record of an event that is never repeated is %v, want it forgotten early", state)
 	}
+	wantEqual(t, "state of another event's record", j.m.ViewAt(dedupeID(1, 1, "e"), later).State, StateCompleted)
 }
 
 func TestResendUnderTheFormerIDIsRememberedByIt(t *testing.T) {

@@ -18,25 +18,22 @@ func TestForgetEventLetsOneResendThrough(t *testing.T) {
 		j := keepingJournal(t, Plan{}, PayloadMetadataOnly)
 		first := j.apply(0, anEvent("e")).Event
 		forget := ForgetEvent{1, first.ID}
-		if r := j.apply(0, forget); r.Count != 0 {
-			t.Errorf("%s: a queued event was forgotten", name)
-		}
+		wantEqual(t, name+": forgotten events while the event is queued", j.apply(0, forget).Count, 0)
 		j.attempt(first, DeliverySucceeded)
-		if r := j.apply(0, forget); r.Count != 1 || !j.m.Event(1, first.ID).Forgotten {
-			t.Errorf("%s: got %+v", name, r)
-		}
+		wantEqual(t, name+": forgotten events after the delivery", j.apply(0, forget).Count, 1)
+		wantEqual(t, name+": Forgotten of the delivered event", j.m.Event(1, first.ID).Forgotten, true)
 		if r := j.apply(0, anEvent("e")); r.Event.ID != first.ID {
-			t.Errorf("%s: the retried proposal made %+v", name, r.Event)
+			t.Errorf("%s: the retried proposal made %+v, want the event %v", name, r.Event, first.ID)
 		}
 		meanwhile(j, first)
-		if r := j.apply(0, repetition("e")); r.Outcome != EventAccepted || !r.Event.Resent || r.Event.Status != EventQueued {
-			t.Errorf("%s: the resend gave %v, %+v", name, r.Outcome, r.Event)
+		resend := j.apply(0, repetition("e"))
+		if wantEqual(t, name+": outcome of the resend", resend.Outcome, EventAccepted) {
+			wantEqual(t, name+": Resent of the new event", resend.Event.Resent, true)
+			wantEqual(t, name+": status of the new event", resend.Event.Status, EventQueued)
 		}
-		if r := j.apply(0, forget); r.Count != 0 {
-			t.Errorf("%s: the first event let another resend through", name)
-		}
+		wantEqual(t, name+": forgotten events after the resend", j.apply(0, forget).Count, 0)
 		if r := j.apply(0, typed("e", "t", 9)); r.Outcome != EventDuplicate {
-			t.Errorf("%s: the second resend gave %v", name, r.Outcome)
+			t.Errorf("%s: the second resend gave %v, want EventDuplicate", name, r.Outcome)
 		}
 	}
 }
@@ -50,16 +47,15 @@ func TestForgetEventConcernsOneDestination(t *testing.T) {
 	}
 	forget := ForgetEvent{1, j.listed(EventQuery{Destination: "paid"})[0].ID}
 	if r := j.apply(0, forget); r.Outcome != NotFound {
-		t.Errorf("level 5 gave %v", r.Outcome)
+		t.Errorf("level 5 gave %v, want NotFound", r.Outcome)
 	}
 	j.apply(0, toLevel6)
 	j.apply(0, Audited{ada, forget})
 	if entries := entriesOf(j.m); entries[len(entries)-1].Action != "event.forget" {
-		t.Errorf("the audit log ends with %+v", entries[len(entries)-1])
+		t.Errorf("the audit log ends with %+v, want the action event.forget", entries[len(entries)-1])
 	}
 	ids := j.m.stored.of(1, j.m.ClockMs())
-	if r := j.apply(0, typed("e", "invoice.paid", 2)); r.Outcome != EventAccepted || j.m.stored.of(1, j.m.ClockMs()) != ids {
-		t.Errorf("got %v; the ids have %d bytes, and had %d", r.Outcome, j.m.stored.of(1, j.m.ClockMs()), ids)
-	}
+	wantEqual(t, "outcome of the resend", j.apply(0, typed("e", "invoice.paid", 2)).Outcome, EventAccepted)
+	wantEqual(t, "bytes of the ids after the resend", j.m.stored.of(1, j.m.ClockMs()), ids)
 	j.wantCopies(t, "e", "billing:processed paid:processed paid:queued")
 }

@@ -30,9 +30,10 @@ func (j *journal) replayAllTo(to SourceID, nonce string) ReplayTo {
 
 func (j *journal) wantChanged(t *testing.T, atMs int64, cmd Command, want int64) {
 	t.Helper()
-	if r := j.apply(atMs, cmd); r.Outcome != EventsChanged || r.Count != want || r.Source != nil {
-		t.Errorf("%+v, want %d changed events", r, want)
-	}
+	r := j.apply(atMs, cmd)
+	wantEqual(t, "outcome", r.Outcome, EventsChanged)
+	wantEqual(t, "changed events", r.Count, want)
+	wantEqual(t, "source whose quota stopped the command", r.Source, nil)
 }
 
 func TestReplayToGivesOneEvent(t *testing.T) {
@@ -43,20 +44,21 @@ func TestReplayToGivesOneEvent(t *testing.T) {
 			cmd := j.replayAllTo(lateDestination, "first")
 			j.wantChanged(t, j.m.ClockMs()+waitMs, cmd, 1)
 			j.wantCopies(t, "e", "billing:queued paid:queued late:queued")
-			if e := eventBySeq(j.m, 3); string(e.Payload) != "sealed" || e.ReceivedAtMs != eventBySeq(j.m, 1).ReceivedAtMs {
-				t.Errorf("the copy is %+v", e)
-			}
+			copied := eventBySeq(j.m, 3)
+			wantEqual(t, "payload of the copy", string(copied.Payload), "sealed")
+			wantEqual(t, "ReceivedAtMs of the copy", copied.ReceivedAtMs, eventBySeq(j.m, 1).ReceivedAtMs)
 			j.apply(0, report(j, 3, DeliverySucceeded))
 			j.wantChanged(t, 0, cmd, 0)
 			j.apply(0, typed("e", "invoice.paid", 2))
-			if late := j.listed(EventQuery{Destination: "late"}); len(late) != 1 || late[0].Duplicates != 1 || late[0].Status != EventProcessed {
-				t.Fatalf("after a resend the destination has %+v", late)
-			}
+			late := j.listed(EventQuery{Destination: "late"})
+			mustEqual(t, "events of the destination after a resend", len(late), 1)
+			mustEqual(t, "duplicates after a resend", late[0].Duplicates, 1)
+			mustEqual(t, "status after a resend", late[0].Status, EventProcessed)
 			cmd.Nonce = "second"
 			j.wantChanged(t, j.m.ClockMs()+waitMs, cmd, 1)
-			if late := j.listed(EventQuery{Destination: "late"}); len(late) != 1 || late[0].Status != EventQueued {
-				t.Errorf("after another replay the destination has %+v", late)
-			}
+			late = j.listed(EventQuery{Destination: "late"})
+			mustEqual(t, "events of the destination after another replay", len(late), 1)
+			wantEqual(t, "status after another replay", late[0].Status, EventQueued)
 		})
 	}
 }
@@ -73,7 +75,7 @@ func TestReplayToKeepsDistinctWebhooksApart(t *testing.T) {
 	j.wantChanged(t, 0, j.replayAllTo(lateDestination, "n"), 2)
 	for i, distinction := range []string{"a", "b", "c"} {
 		if r := j.apply(0, distinct(distinction, uint64(10+i))); r.Outcome != EventDuplicate {
-			t.Errorf("the resend of %s: %+v", distinction, r)
+			t.Errorf("the resend of %s: %+v, want EventDuplicate", distinction, r)
 		}
 	}
 	j.wantCopies(t, "7", "default:queued default:queued default:queued late:queued late:queued late:queued")
@@ -89,7 +91,7 @@ func TestReplayToUsesTheOwnEvent(t *testing.T) {
 	j.wantChanged(t, 0, ReplayTo{Tenant: 1, Destination: 2, Events: []EventID{{1, 1}, {2, 1}}, PayloadBytes: 6, Nonce: "n"}, 1)
 	j.wantCopies(t, "e", "billing:queued paid:queued")
 	if payload := eventBySeq(j.m, 1).Payload; string(payload) != "sealed" {
-		t.Errorf("the event has the payload %q, not that of the other destination", payload)
+		t.Errorf("the event has the payload %q, want the other destination's, %q", payload, "sealed")
 	}
 	j.wantChanged(t, 0, ReplayTo{Tenant: 1, Destination: 1, Events: []EventID{{3, 2}}, Nonce: "n"}, 1)
 	j.wantCopies(t, "unmatched", "default:queued")
@@ -107,20 +109,25 @@ func TestReplayToKeepsLimits(t *testing.T) {
 	small.PayloadBytes = 2 * int64(len("sealed"))
 	j.wantChanged(t, 0, small, 2)
 	j.apply(0, report(j, j.listed(EventQuery{Destination: "late"})[0].ID.Seq, DeliveryFailed))
-	if r := j.apply(0, cmd); r.Count != 4 || r.Source == nil || len(j.listed(EventQuery{Status: EventFailed})) != 1 {
-		t.Errorf("%+v, want two thirds of nine events, and the dead letter among them", r)
+	// The destination may have two thirds of nine events. It has two already, and one of them is the dead letter.
+	r := j.apply(0, cmd)
+	wantEqual(t, "replayed events", r.Count, 4)
+	if r.Source == nil {
+		t.Error("Source = nil, want the destination whose quota stopped the replay")
 	}
+	wantEqual(t, "dead letters", len(j.listed(EventQuery{Status: EventFailed})), 1)
 
 	other := aSource()
 	other.PublicID, other.Name = "src_other", "other"
 	j.apply(0, PutSource{Source: other})
 	j.wantChanged(t, 0, j.replayAllTo(lateDestination+1, "n"), 0)
 	if r := j.apply(0, j.replayAllTo(99, "n")); r.Outcome != NotFound {
-		t.Errorf("an unknown destination: %+v", r)
+		t.Errorf("an unknown destination: %+v, want NotFound", r)
 	}
 	largest := ReplayTo{Events: make([]EventID, MaxEventsPerReplayTo), PayloadBytes: MaxReplayToBytes}
-	if work := j.m.Directory().ExtraWork(largest); work != MaxEntryWork || MaxReplayToBytes < MaxLargeEventPayloadBytes {
-		t.Errorf("the largest command has the work %d", work)
+	wantEqual(t, "work of the largest command", j.m.Directory().ExtraWork(largest), MaxEntryWork)
+	if MaxReplayToBytes < MaxLargeEventPayloadBytes {
+		t.Errorf("MaxReplayToBytes = %d, want at least the largest payload, %d", MaxReplayToBytes, MaxLargeEventPayloadBytes)
 	}
 }
 
@@ -133,7 +140,7 @@ func TestRerouteSkipsADestinationThatHasACopy(t *testing.T) {
 	j.wantChanged(t, 0, ReplayTo{Tenant: 1, Destination: 2, Events: []EventID{closed.ID}, PayloadBytes: 99, Nonce: "to"}, 1)
 	j.wantChanged(t, 0, ReplayEvents{Tenant: 1, Events: []EventID{opened.ID, closed.ID}, Nonce: "all"}, 1)
 	if late := j.listed(EventQuery{Destination: "late"}); len(late) != 2 {
-		t.Errorf("the destination has %d events of two webhooks", len(late))
+		t.Errorf("the destination has %d events of two webhooks, want 2", len(late))
 	}
 }
 
@@ -149,8 +156,12 @@ func TestCopyEvictsNoPayload(t *testing.T) {
 	}
 	j.apply(0, aDestination("late"))
 	r := j.apply(0, ReplayTo{Tenant: 1, Destination: 2, Events: ids[6:], PayloadBytes: MaxReplayToBytes, Nonce: "n"})
-	if r.Count != 1 || r.Source == nil || j.m.EventPayload(1, ids[0]) == nil {
-		t.Errorf("%d copies, full: %v; want one in place of the event without a payload", r.Count, r.Source != nil)
+	wantEqual(t, "copies, in place of the event without a payload", r.Count, 1)
+	if r.Source == nil {
+		t.Error("Source = nil, want the destination whose quota stopped the replay")
+	}
+	if j.m.EventPayload(1, ids[0]) == nil {
+		t.Error("the oldest payload was evicted, want it kept")
 	}
 }
 
@@ -170,6 +181,6 @@ func TestReplayToCountsEventsThatAreGone(t *testing.T) {
 	cmd := j.replayAllTo(lateDestination, "n")
 	cmd.Events = append(cmd.Events, EventID{99, 1})
 	if r := j.apply(0, cmd); r.Count != 1 || r.Gone != 1 {
-		t.Errorf("%d are replayed, and %d are gone", r.Count, r.Gone)
+		t.Errorf("%d are replayed, and %d are gone, want 1 of each", r.Count, r.Gone)
 	}
 }

@@ -78,7 +78,7 @@ func TestEventsThatAreSentAgain(t *testing.T) {
 			}
 			if upgrade {
 				if r := j.apply(0, AcceptEvent{Tenant: 1, Source: 1, Nonce: 6, ProviderID: "e"}); r.Outcome != EventDuplicate {
-					t.Errorf("%s: at level 1 it is %v", name, r.Outcome)
+					t.Errorf("%s: at level 1 it is %v, want EventDuplicate", name, r.Outcome)
 				}
 				j.apply(0, toLevel5)
 			}
@@ -90,12 +90,13 @@ func TestEventsThatAreSentAgain(t *testing.T) {
 			if r.Outcome != EventAccepted {
 				continue
 			}
-			if old := eventBySeq(j.m, 1); r.Event.Status != EventQueued || old != nil && old.hasFullPayload() {
-				t.Errorf("%s: the new event is %+v, the old one %+v", name, r.Event, old)
+			wantEqual(t, name+": status of the new event", r.Event.Status, EventQueued)
+			if old := eventBySeq(j.m, 1); old != nil && old.hasFullPayload() {
+				t.Errorf("%s: the old event is %+v, want it without its full payload", name, old)
 			}
 			j.advance(j.m.ClockMs() + 3*hourMs) // the old event is removed
 			if again := j.apply(0, anEvent("e")); again.Outcome != EventDuplicate || again.Event.ID != r.Event.ID {
-				t.Errorf("%s: the third request gives %+v", name, again)
+				t.Errorf("%s: the third request gives %v, %+v, want EventDuplicate of %v", name, again.Outcome, again.Event, r.Event.ID)
 			}
 		}
 	}
@@ -109,7 +110,7 @@ func TestRetriedProposalSupersedesNothing(t *testing.T) {
 	first := j.apply(0, anEvent("e"))
 	stored := j.m.StoredBytes(1)
 	if r := j.apply(0, anEvent("e")); !sameEvent(r.Event, first.Event) {
-		t.Errorf("the retry gives %+v", r.Event)
+		t.Errorf("the retry gives %+v, want %+v", r.Event, first.Event)
 	}
 	j.wantStored("after the retry", stored)
 	j.apply(0, repetition("e"))
@@ -128,6 +129,6 @@ func TestADeliveryBeforeTheUpgradeIsNotForgotten(t *testing.T) {
 		j.advance(e.SweepAtMs)
 	}
 	if r := j.apply(0, repetition("e")); r.Outcome != EventDuplicate {
-		t.Errorf("the outcome is %v", r.Outcome)
+		t.Errorf("outcome of the resend = %v, want EventDuplicate", r.Outcome)
 	}
 }

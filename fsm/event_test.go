@@ -98,10 +98,11 @@ func TestAcceptEvent(t *testing.T) {
 	t.Parallel()
 	j := connectedJournal(t, Plan{})
 	r := j.apply(noon2026+1, anEvent("evt_1"))
-	if r.Outcome != EventAccepted || r.Event.Status != EventQueued || r.Event.ID != (EventID{1, 7}) ||
-		r.Event.NextAtMs != noon2026+1 || r.Event.Form != PayloadWhole {
-		t.Fatalf("first: %+v, %+v", r, r.Event)
-	}
+	mustEqual(t, "outcome of the first request", r.Outcome, EventAccepted)
+	mustEqual(t, "status", r.Event.Status, EventQueued)
+	mustEqual(t, "id", r.Event.ID, EventID{1, 7})
+	mustEqual(t, "NextAtMs", r.Event.NextAtMs, noon2026+1)
+	mustEqual(t, "form of the payload", r.Event.Form, PayloadWhole)
 	for n := range 20 {
 		again := anEvent("evt_1")
 		again.Nonce = uint64(100 + n)
@@ -109,15 +110,17 @@ func TestAcceptEvent(t *testing.T) {
 			again.BodyHash[0]++
 		}
 		r = j.apply(noon2026+2+int64(n), again)
-		if r.Outcome != EventDuplicate || r.Event.Duplicates != uint64(n+1) || r.Event.Mismatch != (n >= 5) {
-			t.Fatalf("repetition %d: %+v, %+v", n, r, r.Event)
-		}
-		if r := j.apply(0, again); r.Outcome != EventDuplicate || r.Event.Duplicates != uint64(n+1) {
-			t.Fatalf("repetition %d sent again by its proposer: %+v, %+v", n, r, r.Event)
-		}
+		what := fmt.Sprint("repetition ", n)
+		mustEqual(t, what+": outcome", r.Outcome, EventDuplicate)
+		mustEqual(t, what+": duplicates", r.Event.Duplicates, uint64(n+1))
+		mustEqual(t, what+": mismatch", r.Event.Mismatch, n >= 5)
+
+		retried := j.apply(0, again)
+		mustEqual(t, what+", retried by its proposer: outcome", retried.Outcome, EventDuplicate)
+		mustEqual(t, what+", retried by its proposer: duplicates", retried.Event.Duplicates, uint64(n+1))
 	}
 	if got := r.Event.KeptDuplicates; len(got) != MaxKeptDuplicates || got[MaxKeptDuplicates-1] != noon2026+21 {
-		t.Errorf("repetitions kept: %v", got)
+		t.Errorf("repetitions kept: %v, want %d that end with %d", got, MaxKeptDuplicates, noon2026+21)
 	}
 	other := aSource()
 	other.PublicID, other.Name = "src_2", "other"
@@ -125,13 +128,13 @@ func TestAcceptEvent(t *testing.T) {
 	second := anEvent("evt_1")
 	second.Source = 2
 	if r := j.apply(0, second); r.Outcome != EventAccepted || r.Event.ID.Seq != 2 {
-		t.Errorf("the same id at another source: %+v", r)
+		t.Errorf("the same id at another source: %v, %+v, want EventAccepted with Seq 2", r.Outcome, r.Event)
 	}
 	if r := j.apply(noon2026+DefaultDedupeWindowMs, repetition("evt_1")); r.Outcome != EventDuplicate {
-		t.Errorf("at the end of the window: %+v", r)
+		t.Errorf("at the end of the window: %+v, want EventDuplicate", r)
 	}
 	if r := j.apply(noon2026+1+DefaultDedupeWindowMs, anEvent("evt_1")); r.Outcome != EventAccepted || r.Event.ID.Seq != 3 {
-		t.Errorf("after the window: %+v", r)
+		t.Errorf("after the window: %v, %+v, want EventAccepted with Seq 3", r.Outcome, r.Event)
 	}
 	for name, c := range map[string]AcceptEvent{
 		"no such source": {Tenant: 1, Source: 9, Nonce: 1, ProviderID: "x"},
@@ -139,7 +142,7 @@ func TestAcceptEvent(t *testing.T) {
 		"no such tenant": {Tenant: 9, Source: 1, Nonce: 1, ProviderID: "x"},
 	} {
 		if r := j.apply(0, c); r.Outcome != NotFound {
-			t.Errorf("%s: %+v", name, r)
+			t.Errorf("%s: %+v, want NotFound", name, r)
 		}
 	}
 }
@@ -151,10 +154,10 @@ func TestDedupeUsesARecord(t *testing.T) {
 	j.apply(noon2026, anEvent("evt_1"))
 	m := mustRestore(t, written(t, j.m.Snapshot()))
 	if v := m.View(dedupeID(1, 1, "evt_1")); v.State != StateCompleted || v.ExpiresAtMs != noon2026+DefaultDedupeWindowMs {
-		t.Errorf("restored: %+v", v)
+		t.Errorf("restored: %+v, want it completed until %d", v, noon2026+DefaultDedupeWindowMs)
 	}
-	if !strings.HasPrefix(dedupeID(1, 1, "x").Scope, "\x01") {
-		t.Error("the scope is one that callers can name")
+	if scope := dedupeID(1, 1, "x").Scope; !strings.HasPrefix(scope, "\x01") {
+		t.Errorf("the scope is %q, want the prefix %q, which callers cannot name", scope, "\x01")
 	}
 }
 
@@ -185,7 +188,7 @@ func TestStatusOfNewEvents(t *testing.T) {
 	} {
 		j := connectedJournal(t, tt.plan)
 		if r := j.m.Directory().Sources(1)[0].Revision; r != j.index {
-			t.Fatalf("revision %d at index %d", r, j.index)
+			t.Fatalf("revision = %d, want the index, %d", r, j.index)
 		}
 		for i, cmd := range tt.before {
 			if c, ok := cmd.(PutSource); ok {
@@ -195,15 +198,18 @@ func TestStatusOfNewEvents(t *testing.T) {
 		}
 		j.entry(noon2026, tt.before...)
 		r := j.apply(noon2026, anEvent("x"))
-		if r.Outcome != tt.outcome {
-			t.Errorf("%s: %+v", tt.name, r)
+		if !wantEqual(t, tt.name+": outcome", r.Outcome, tt.outcome) {
 			continue
 		}
-		if r.Event != nil && (r.Event.Status != tt.status || r.Event.Form != tt.form) {
-			t.Errorf("%s: %s with payload %s", tt.name, r.Event.Status, r.Event.Form)
+		if r.Event != nil {
+			wantEqual(t, tt.name+": status", r.Event.Status, tt.status)
+			wantEqual(t, tt.name+": form of the payload", r.Event.Form, tt.form)
 		}
-		if tt.outcome == UsageLimitExceeded && (r.Limit != 1 || r.ResetAtMs <= noon2026) {
-			t.Errorf("%s: %+v", tt.name, r)
+		if tt.outcome == UsageLimitExceeded {
+			wantEqual(t, tt.name+": limit", r.Limit, 1)
+			if r.ResetAtMs <= noon2026 {
+				t.Errorf("%s: ResetAtMs = %d, want it after %d", tt.name, r.ResetAtMs, noon2026)
+			}
 		}
 	}
 }
@@ -214,41 +220,45 @@ func TestReportAttempt(t *testing.T) {
 	j.apply(noon2026, anEvent("e"))
 	late := report(j, 1, DeliverySucceeded)
 	r := j.apply(noon2026+10, report(j, 1, DeliveryRetry))
-	if r.Outcome != AttemptNoted || r.Event.NextAtMs != noon2026+5_000 || r.Event.Attempts != 1 || r.Event.ScheduleAttempts != 1 {
-		t.Fatalf("retry: %+v", r.Event)
-	}
+	mustEqual(t, "outcome of the report", r.Outcome, AttemptNoted)
+	mustEqual(t, "NextAtMs after the first attempt", r.Event.NextAtMs, noon2026+5_000)
+	mustEqual(t, "Attempts after the first attempt", r.Event.Attempts, 1)
+	mustEqual(t, "ScheduleAttempts after the first attempt", r.Event.ScheduleAttempts, 1)
 	if r := j.apply(noon2026+11, late); r.Outcome != Conflict {
-		t.Errorf("a report of an attempt that was reported: %+v", r)
+		t.Errorf("a report of an attempt that was reported: %+v, want Conflict", r)
 	}
 	if due := j.m.DueEvents(noon2026+4_999, upTo(9)); len(due) != 0 {
-		t.Errorf("due too early: %v", due)
+		t.Errorf("due too early: %v, want none", due)
 	}
 	if due := j.m.DueEvents(noon2026+5_000, upTo(9)); len(due) != 1 {
-		t.Errorf("not due: %v", due)
+		t.Errorf("due at the time of the retry: %v, want one event", due)
 	}
 	if r := j.apply(noon2026+12, report(j, 1, DeliveryFailed)); r.Event.Status != EventFailed || r.Event.NextAtMs != 0 {
-		t.Errorf("failed: %+v", r.Event)
+		t.Errorf("after the last attempt: %+v, want EventFailed with NextAtMs 0", r.Event)
 	}
 	replay := ReplayEvents{Tenant: 1, Events: []EventID{{1, 7}, {1, 8}, {9, 9}}, Nonce: "n"}
 	if r := j.apply(noon2026+13, replay); r.Outcome != EventsChanged || r.Count != 1 {
-		t.Errorf("replay: %+v", r)
+		t.Errorf("replay: %+v, want EventsChanged with Count 1", r)
 	}
-	if e := eventBySeq(j.m, 1); e.Status != EventQueued || e.ScheduleAttempts != 0 || e.Attempts != 2 || e.Replay != "n" || e.Replays != 1 {
-		t.Errorf("replayed: %+v", e)
-	}
+	replayed := eventBySeq(j.m, 1)
+	wantEqual(t, "Status after the replay", replayed.Status, EventQueued)
+	wantEqual(t, "ScheduleAttempts after the replay", replayed.ScheduleAttempts, 0)
+	wantEqual(t, "Attempts after the replay", replayed.Attempts, 2)
+	wantEqual(t, "Replay after the replay", replayed.Replay, "n")
+	wantEqual(t, "Replays after the replay", replayed.Replays, 1)
 	if r := j.apply(noon2026+13, replay); r.Count != 0 {
-		t.Errorf("replay of what is queued: %+v", r)
+		t.Errorf("replay of a queued event: %+v, want Count 0", r)
 	}
 	done := report(j, 1, DeliverySucceeded)
 	done.SetPayload, done.Form, done.Payload = true, PayloadPartial, []byte("less")
-	if r := j.apply(noon2026+14, done); r.Event.Status != EventProcessed || string(r.Event.Payload) != "less" ||
-		r.Event.SweepAtMs != noon2026+14+DefaultPayloadRetentionMs {
-		t.Errorf("delivered: %+v", r.Event)
-	}
+	delivered := j.apply(noon2026+14, done).Event
+	wantEqual(t, "Status after the delivery", delivered.Status, EventProcessed)
+	wantEqual(t, "Payload after the delivery", string(delivered.Payload), "less")
+	wantEqual(t, "SweepAtMs after the delivery", delivered.SweepAtMs, noon2026+14+DefaultPayloadRetentionMs)
 	u := j.m.UsageDays(1, 0, DayOf(MaxTimestampMs))[0]
-	if u.Count(MeterEvents) != 1 || u.Count(MeterDeliveries) != 1 || u.Count(MeterDeliveryFailures) != 2 {
-		t.Errorf("counted: %v", u)
-	}
+	wantEqual(t, "counted events", u.Count(MeterEvents), 1)
+	wantEqual(t, "counted deliveries", u.Count(MeterDeliveries), 1)
+	wantEqual(t, "counted delivery failures", u.Count(MeterDeliveryFailures), 2)
 }
 
 // TestDisabledDestination: the cluster disables a source whose destination is gone. Its events wait until it is
@@ -259,33 +269,33 @@ func TestDisabledDestination(t *testing.T) {
 	j.apply(noon2026, anEvent("e"))
 	j.apply(noon2026, report(j, 1, DeliveryDisable))
 	s := j.m.Directory().SourceByID(1)
-	if e := eventBySeq(j.m, 1); !s.Disabled || s.DisabledReason != goneReason || e.StatusIn(j.m.Directory()) != EventHeld {
-		t.Fatalf("%+v, %+v", s, e)
-	}
+	mustEqual(t, "Disabled of the source", s.Disabled, true)
+	mustEqual(t, "DisabledReason of the source", s.DisabledReason, goneReason)
+	mustEqual(t, "status of the event", eventBySeq(j.m, 1).StatusIn(j.m.Directory()), EventHeld)
 	if entries := entriesOf(j.m); entries[len(entries)-1].Action != "source.update" || entries[len(entries)-1].By != clusterActor {
-		t.Errorf("audited as %+v", entries[len(entries)-1])
+		t.Errorf("audited as %+v, want source.update by %+v", entries[len(entries)-1], clusterActor)
 	}
 	if due := j.m.DueEvents(MaxTimestampMs, upTo(9)); len(due) != 0 {
-		t.Errorf("due while disabled: %v", due)
+		t.Errorf("due while disabled: %v, want none", due)
 	}
 	if r := j.apply(0, DeleteSource{Tenant: 1, PublicID: "src_1"}); r.Outcome != Conflict || r.Count != 1 {
-		t.Errorf("deleted with an event that waits: %+v", r)
+		t.Errorf("deleting the source while an event waits: %+v, want Conflict with Count 1", r)
 	}
 	enabled := *s
 	enabled.Disabled, enabled.DisabledReason = false, ""
 	if r := j.apply(0, PutSource{Source: enabled, IfRevision: s.Revision}); r.Outcome != OK {
-		t.Fatalf("%+v", r)
+		t.Fatalf("enabling the source: %+v, want OK", r)
 	}
 	if due := j.m.DueEvents(MaxTimestampMs, upTo(9)); len(due) != 1 {
-		t.Errorf("not due: %v", due)
+		t.Errorf("due after the source is enabled: %v, want one event", due)
 	}
 	j.apply(0, UpdateTenant{Tenant: 1, SetSuspended: true, Suspended: true})
 	if due := j.m.DueEvents(MaxTimestampMs, upTo(9)); len(due) != 0 {
-		t.Errorf("due while suspended: %v", due)
+		t.Errorf("due while suspended: %v, want none", due)
 	}
 	j.apply(0, IgnoreEvents{Tenant: 1, Events: []EventID{{1, 7}}})
 	if r := j.apply(0, DeleteSource{Tenant: 1, PublicID: "src_1"}); r.Outcome != OK {
-		t.Errorf("deleted: %+v", r)
+		t.Errorf("deleting the source after its event is ignored: %+v, want OK", r)
 	}
 }
 
@@ -301,22 +311,22 @@ func TestSweepEvents(t *testing.T) {
 	j.apply(noon2026, report(j, 2, DeliveryFailed))
 	j.advance(noon2026 + 2*dayMs - 1)
 	if e := eventBySeq(j.m, 1); e.Form != PayloadWhole {
-		t.Errorf("dropped too early: %+v", e)
+		t.Errorf("just before the payload expires: %+v, want the whole payload", e)
 	}
 	if due, ok := j.m.ReapDueMs(); !ok || due > noon2026+2*dayMs {
-		t.Errorf("due at %d", due)
+		t.Errorf("the sweep is due at %d, %t, want by %d", due, ok, noon2026+2*dayMs)
 	}
 	j.advance(noon2026 + 2*dayMs)
 	if e := eventBySeq(j.m, 1); e.Form != PayloadNone || e.Payload != nil {
-		t.Errorf("the payload was not dropped: %+v", e)
+		t.Errorf("when the payload expires: %+v, want no payload", e)
 	}
 	j.advance(noon2026 + 10*dayMs)
 	if e := eventBySeq(j.m, 1); e != nil {
-		t.Errorf("kept: %+v", e)
+		t.Errorf("when the event expires: %+v, want nil", e)
 	}
 	j.advance(noon2026 + 1_000*dayMs)
 	if e := eventBySeq(j.m, 3); e == nil || e.Form != PayloadWhole {
-		t.Errorf("an event with attempts to come is gone: %+v", e)
+		t.Errorf("the event with attempts to come is %+v, want it kept with the whole payload", e)
 	}
 }
 
@@ -340,22 +350,26 @@ func TestRoomForEvents(t *testing.T) {
 	const most = MaxEventBytesPerTenant/MaxEventPayloadBytes - 1
 	for n := range most {
 		if got := warningsOf(j.m); n == most*8/10 && got != "" {
-			t.Errorf("warned too early: %s", got)
+			t.Errorf("warned too early: %s, want no warning", got)
 		}
 		if r := send(1); r.Outcome != EventAccepted {
-			t.Fatalf("event %d: %+v", n, r)
+			t.Fatalf("event %d: %+v, want EventAccepted", n, r)
 		}
 	}
 	if got := warningsOf(j.m); got != "events.waiting.80_percent" {
-		t.Errorf("warnings are %q", got)
+		t.Errorf("warnings are %q, want events.waiting.80_percent", got)
 	}
 	if r := send(2); r.Outcome != StorageFull || r.Limit != MaxEventsPerTenant {
-		t.Errorf("in the place of events with attempts to come: %+v", r)
+		t.Errorf("while all events have attempts to come: %+v, want StorageFull with Limit %d", r, MaxEventsPerTenant)
 	}
 	wantRoom := func(what string, dropped, kept uint64) {
 		t.Helper()
-		if r := send(2); r.Outcome != EventAccepted || eventBySeq(j.m, dropped) != nil || eventBySeq(j.m, kept) == nil {
-			t.Errorf("%s: %+v: event %d did not make room, or %d did", what, r, dropped, kept)
+		wantEqual(t, what+": outcome", send(2).Outcome, EventAccepted)
+		if eventBySeq(j.m, dropped) != nil {
+			t.Errorf("%s: event %d is kept, want it evicted", what, dropped)
+		}
+		if eventBySeq(j.m, kept) == nil {
+			t.Errorf("%s: event %d is evicted, want it kept", what, kept)
 		}
 	}
 	j.apply(noon2026, report(j, 1, DeliveryFailed))
@@ -365,11 +379,11 @@ func TestRoomForEvents(t *testing.T) {
 	wantRoom("delivered", 4, 1)
 	wantRoom("a dead letter", 1, 2)
 	if r := send(2); r.Outcome != StorageFull {
-		t.Errorf("nothing is left that may be dropped: %+v", r)
+		t.Errorf("nothing is left that may be dropped: %+v, want StorageFull", r)
 	}
 	j.apply(noon2026, report(j, 5, DeliveryDisable))
 	if r := send(1); r.Outcome != StorageFull {
-		t.Errorf("an event for the source that is disabled: %+v", r)
+		t.Errorf("an event for the source that is disabled: %+v, want StorageFull", r)
 	}
 	wantRoom("of a source that is disabled", 2, 6)
 }
@@ -472,14 +486,18 @@ func TestEventIDs(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(rt *rapid.T) {
 		id := EventID{rapid.Uint64().Draw(rt, "seq"), rapid.Uint64().Draw(rt, "nonce")}
-		if got, ok := ParseEventID(id.String()); !ok || got != id || len(id.String()) != 30 {
-			rt.Fatalf("%s is %v, %t", id, got, ok)
+		text := id.String()
+		if got, ok := ParseEventID(text); !ok || got != id {
+			rt.Fatalf("ParseEventID(%q) = %v, %t, want %v, true", text, got, ok, id)
+		}
+		if len(text) != 30 {
+			rt.Fatalf("%q has %d bytes, want 30", text, len(text))
 		}
 	})
 	for _, bad := range []string{"", "evt_", "evt_1", "evt_" + strings.Repeat("0", 25) + "1", "evt_" + strings.Repeat("W", 26),
 		"ev_" + strings.Repeat("0", 26), "evt_" + strings.Repeat("0", 27), "evt_" + strings.Repeat("0", 24) + "\n0"} {
 		if id, ok := ParseEventID(bad); ok {
-			t.Errorf("%q is taken for %v", bad, id)
+			t.Errorf("%q is taken for %v, want it refused", bad, id)
 		}
 	}
 }
@@ -506,7 +524,7 @@ func TestEventsProperty(t *testing.T) {
 		checkEventIndexes(rt, j.m)
 		m := mustRestore(t, written(t, j.m.Snapshot()))
 		if dump(m) != dump(j.m) {
-			rt.Fatalf("restored\n%s", diff(dump(m), dump(j.m)))
+			rt.Fatalf("restored\n%s\nwant\n%s", diff(dump(m), dump(j.m)), diff(dump(j.m), dump(m)))
 		}
 		checkEventIndexes(rt, m)
 		for i := range 10 {
@@ -517,8 +535,11 @@ func TestEventsProperty(t *testing.T) {
 					rt.Fatal(err)
 				}
 			}
-			if m.Digest() != j.m.Digest() || dump(m) != dump(j.m) {
-				rt.Fatal("the restored machine goes on in another way")
+			if got, want := dump(m), dump(j.m); got != want {
+				rt.Fatalf("after entry %d, the restored machine has\n%s\nwant\n%s", i, diff(got, want), diff(want, got))
+			}
+			if got, want := m.Digest(), j.m.Digest(); got != want {
+				rt.Fatalf("after entry %d, the restored machine has the digest %#x, want %#x", i, got, want)
 			}
 		}
 	})
@@ -571,8 +592,15 @@ func drawEventCommand(rt *rapid.T, j *journal) Command {
 func checkEventIndexes(rt *rapid.T, m *Machine) {
 	got, want := m.events, newEventStore(store.NewRows(nil))
 	eachEvent(m.rows, func(e *Event) bool {
-		if e.Erased() && (e.PayloadBytes() > 0 || e.hasFullPayload() || !e.Status.Settled() || e.Forgotten) {
-			rt.Fatalf("the erased event is %+v", e)
+		if e.Erased() {
+			switch {
+			case e.PayloadBytes() > 0 || e.hasFullPayload():
+				rt.Fatalf("the erased event is %+v, want it without a payload", e)
+			case !e.Status.Settled():
+				rt.Fatalf("the erased event is %+v, want it settled", e)
+			case e.Forgotten:
+				rt.Fatalf("the erased event is %+v, want Forgotten false", e)
+			}
 		}
 		want.put(e, nil)
 		return true
@@ -629,7 +657,7 @@ func TestSourceQueue(t *testing.T) {
 	j.apply(0, report(j, 3, DeliveryFailed))
 	queue("the others are done", 1, 1, eventBySeq(j.m, 1).NextAtMs)
 	if r := j.apply(0, DeleteSource{Tenant: 1, PublicID: "src_1"}); r.Outcome != Conflict || r.Count != 3 {
-		t.Errorf("deleted while one is queued, one failed and one held: %+v", r)
+		t.Errorf("deleting the source while one event is queued, one failed and one held: %+v, want Conflict with Count 3", r)
 	}
 	j.apply(0, UpdateTenant{Tenant: 1, SetSuspended: true, Suspended: true})
 	queue("the tenant is suspended", 1, 1, 0)
@@ -646,17 +674,17 @@ func TestSourcesInTheAuditLog(t *testing.T) {
 	s.SigningSecret = []byte("canary")
 	s.Options = bytes.Repeat([]byte("x"), MaxSourceOptionsBytes)
 	if r := j.apply(noon2026, Audited{ada, PutSource{Source: s, IfRevision: s.Revision}}); r.Outcome != OK {
-		t.Fatal(r)
+		t.Fatalf("changing the source: %+v, want OK", r)
 	}
 	entries := entriesOf(j.m)
 	text := fmt.Sprintf("%+v", entries[len(entries)-1])
 	for _, want := range []string{"source.update", "https://example.com/hook?sha256:", "sec_1", "options"} {
 		if !strings.Contains(text, want) {
-			t.Errorf("no %s in %s", want, text)
+			t.Errorf("the entry is %s, want it to contain %q", text, want)
 		}
 	}
 	if strings.Contains(text, "canary") {
-		t.Errorf("it tells too much: %s", text)
+		t.Errorf("the entry is %s, want it without the canary", text)
 	}
 	mustRestore(t, written(t, j.m.Snapshot()))
 }
@@ -671,21 +699,24 @@ func TestRetriedProposalIsNoDuplicate(t *testing.T) {
 		DedupeWindowMs: DefaultDedupeWindowMs,
 	}})
 	if put.Outcome != OK {
-		t.Fatalf("%+v", put)
+		t.Fatalf("creating the source: %+v, want OK", put)
 	}
 	accept := AcceptEvent{Tenant: 1, Source: put.Source.ID, Nonce: 7, ProviderID: "evt_1", Payload: []byte("sealed")}
 	first := j.apply(noon2026, accept)
 	again := j.apply(noon2026+1, accept)
-	if first.Outcome != EventAccepted || again.Outcome != EventAccepted || !sameEvent(again.Event, first.Event) {
-		t.Errorf("first %+v, again %+v", first, again)
+	mustEqual(t, "outcome of the proposal", first.Outcome, EventAccepted)
+	wantEqual(t, "outcome of the retried proposal", again.Outcome, EventAccepted)
+	if !sameEvent(again.Event, first.Event) {
+		t.Errorf("event of the retried proposal = %+v, want %+v", again.Event, first.Event)
 	}
 	accept.Nonce = 8
 	repeated := j.apply(noon2026+2, accept)
-	if repeated.Outcome != EventDuplicate || repeated.Event.ID != first.Event.ID || repeated.Event.Duplicates != 1 {
-		t.Errorf("repeated: %+v", repeated)
+	if wantEqual(t, "outcome of the repetition", repeated.Outcome, EventDuplicate) {
+		wantEqual(t, "event of the repetition", repeated.Event.ID, first.Event.ID)
+		wantEqual(t, "duplicates", repeated.Event.Duplicates, 1)
 	}
 	if _, events := j.m.EventUsage(1); events != 1 {
-		t.Errorf("%d events are counted", events)
+		t.Errorf("%d events are counted, want 1", events)
 	}
 }
 
@@ -714,22 +745,20 @@ func TestDeadLettersExpire(t *testing.T) {
 	j.apply(failed+1, report(j, 2, DeliveryFailed))
 	j.advance(failed + 8*dayMs - 1)
 	if got := warningsOf(j.m); got != "" {
-		t.Errorf("warned too early: %s", got)
+		t.Errorf("warned too early: %s, want no warning", got)
 	}
 	j.advance(failed + 50*dayMs) // as if the cluster had been down
-	if got := warningsOf(j.m); got != "events.undelivered.expiring" || eventBySeq(j.m, 1).Form != PayloadWhole {
-		t.Errorf("warnings are %q, the payload is %s", got, eventBySeq(j.m, 1).Form)
-	}
+	wantEqual(t, "warnings", warningsOf(j.m), "events.undelivered.expiring")
+	wantEqual(t, "form of the payload after the warning", eventBySeq(j.m, 1).Form, PayloadWhole)
 	j.advance(failed + 52*dayMs)
 	if e := eventBySeq(j.m, 1); e == nil || e.Form != PayloadNone {
-		t.Errorf("the payload was not dropped: %+v", e)
+		t.Errorf("two days after the warning: %+v, want the event without its payload", e)
 	}
 	j.advance(failed + 101*dayMs)
-	if eventBySeq(j.m, 1) != nil || eventBySeq(j.m, 2) != nil {
-		t.Error("dead letters are kept for ever")
-	}
+	wantEqual(t, "first dead letter after the retention", eventBySeq(j.m, 1), nil)
+	wantEqual(t, "second dead letter after the retention", eventBySeq(j.m, 2), nil)
 	if e := eventBySeq(j.m, 3); e == nil || e.Form != PayloadWhole {
-		t.Errorf("an event with attempts to come is gone: %+v", e)
+		t.Errorf("the event with attempts to come is %+v, want it kept with the whole payload", e)
 	}
 }
 
@@ -742,19 +771,17 @@ func TestReplayBringsTheNextAttemptForward(t *testing.T) {
 	j.apply(noon2026, report(j, 1, DeliveryRetry))
 	replay := ReplayEvents{Tenant: 1, Events: []EventID{eventBySeq(j.m, 1).ID}, Nonce: "n"}
 	r := j.apply(noon2026+1, replay)
-	if e := eventBySeq(j.m, 1); r.Count != 1 || e.NextAtMs != noon2026+1 || e.ScheduleAttempts != 0 || e.Attempts != 1 {
-		t.Errorf("%d replayed: %+v", r.Count, e)
-	}
-	if r := j.apply(noon2026+2, replay); r.Count != 0 {
-		t.Error("an event that is due already was replayed")
-	}
+	wantEqual(t, "replayed events", r.Count, 1)
+	e := eventBySeq(j.m, 1)
+	wantEqual(t, "NextAtMs after the replay", e.NextAtMs, noon2026+1)
+	wantEqual(t, "ScheduleAttempts after the replay", e.ScheduleAttempts, 0)
+	wantEqual(t, "Attempts after the replay", e.Attempts, 1)
+	wantEqual(t, "replayed events while the event is due", j.apply(noon2026+2, replay).Count, 0)
 	j.apply(noon2026+3, report(j, 1, DeliveryRetry))
 	s := *j.m.Directory().SourceByID(1)
 	s.Disabled = true
 	j.apply(noon2026+4, PutSource{Source: s, IfRevision: s.Revision})
-	if r := j.apply(noon2026+5, replay); r.Count != 0 {
-		t.Error("an event of a source that is disabled was replayed")
-	}
+	wantEqual(t, "replayed events while the source is disabled", j.apply(noon2026+5, replay).Count, 0)
 }
 
 // TestIgnoredEventsCanBeReplayed: an event that was ignored by mistake can still be delivered, whatever the payload
@@ -765,12 +792,9 @@ func TestIgnoredEventsCanBeReplayed(t *testing.T) {
 	j.apply(noon2026, anEvent("e"))
 	ids := []EventID{eventBySeq(j.m, 1).ID}
 	j.apply(noon2026, IgnoreEvents{Tenant: 1, Events: ids})
-	if r := j.apply(noon2026, ReplayEvents{Tenant: 1, Events: ids, Nonce: "n"}); r.Count != 1 || eventBySeq(j.m, 1).Form != PayloadWhole {
-		t.Errorf("%d replayed; the payload is %s", r.Count, eventBySeq(j.m, 1).Form)
-	}
+	wantEqual(t, "replayed events", j.apply(noon2026, ReplayEvents{Tenant: 1, Events: ids, Nonce: "n"}).Count, 1)
+	wantEqual(t, "form of the payload after the replay", eventBySeq(j.m, 1).Form, PayloadWhole)
 	j.apply(noon2026, IgnoreEvents{Tenant: 1, Events: ids})
 	j.advance(noon2026 + DefaultPayloadRetentionMs)
-	if e := eventBySeq(j.m, 1); e.Form != PayloadNone {
-		t.Errorf("the payload is kept for ever: %+v", e)
-	}
+	wantEqual(t, "form of the payload after the retention", eventBySeq(j.m, 1).Form, PayloadNone)
 }

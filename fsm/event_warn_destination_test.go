@@ -28,9 +28,11 @@ func (j *journal) wantWarned(t *testing.T, kind string, want ...string) (found [
 	eachEvent(j.m.rows, func(e *Event) bool {
 		var about struct{ Provider, Source, Destination string }
 		if e.Type == kind && strings.Count(e.ProviderID, "/") == 2 { // others are about the whole tenant
-			if err := json.Unmarshal([]byte(e.Detail), &about); err != nil || about.Provider != "stripe" || about.Source != "default" {
-				t.Errorf("%s has %s: %v", kind, e.Detail, err)
+			if err := json.Unmarshal([]byte(e.Detail), &about); err != nil {
+				t.Errorf("decode the detail %s of %s: %v", e.Detail, kind, err)
 			}
+			wantEqual(t, "provider in "+kind, about.Provider, "stripe")
+			wantEqual(t, "source in "+kind, about.Source, "default")
 			got, found = append(got, about.Destination), append(found, e)
 		}
 		return true
@@ -55,8 +57,9 @@ func TestFailuresWarnOnceForEachDestination(t *testing.T) {
 		fail("a")
 		fail("b")
 		warnings := j.wantWarned(t, kind, "billing", "paid")
-		if len(warnings) != 2 || warnings[0].ProviderID == warnings[1].ProviderID {
-			t.Fatalf("%s: two warnings need two keys", kind)
+		mustEqual(t, "warnings of the kind "+kind, len(warnings), 2)
+		if warnings[0].ProviderID == warnings[1].ProviderID {
+			t.Fatalf("%s: both warnings have the key %q, want different keys", kind, warnings[0].ProviderID)
 		}
 		j.attempt(warnings[0], result)
 		j.wantWarned(t, kind, "billing", "paid")

@@ -203,7 +203,7 @@ func TestFingerprint(t *testing.T) {
 				got := j.apply(noon2026, c)
 				if !tt.mismatch {
 					if got.Outcome == FingerprintMismatch {
-						t.Errorf("mismatch of %q and %q", tt.recorded, tt.given)
+						t.Errorf("the fingerprints %q and %q gave FingerprintMismatch, want a match", tt.recorded, tt.given)
 					}
 					return
 				}

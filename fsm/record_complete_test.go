@@ -176,7 +176,7 @@ func TestCompleteTTL(t *testing.T) {
 			wantResult(t, tt.name, got, Result{Outcome: Stored, ExpiresAtMs: tt.wantExpiresAtMs})
 			j.advance(tt.wantExpiresAtMs - 1)
 			if v := j.m.View(c.ID); v.State != StateCompleted || v.Record.CreatedAtMs != noon2026+late {
-				t.Errorf("just before expiry: %+v", v)
+				t.Errorf("just before expiry: %+v, want it completed at %d", v, noon2026+late)
 			}
 			j.advance(tt.wantExpiresAtMs)
 			wantView(t, "at expiry", j.m.View(c.ID), View{})

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 )
@@ -61,7 +62,7 @@ func TestEarlierAttemptOfLocksBelowLevel6(t *testing.T) {
 		j.apply(0, RaiseFeatureLevel{Level: tt.level, Version: "v"})
 		for i := range tt.holders {
 			if r := j.apply(noon2026+i*leaseMs, claimBy("a", tok(1))); r.Outcome != Granted || r.EarlierAttemptMs != 0 {
-				t.Errorf("%s: below level 6, the claim gave %+v", tt.name, r)
+				t.Errorf("%s: below level 6, the claim gave %+v, want Granted with EarlierAttemptMs 0", tt.name, r)
 			}
 		}
 		j.apply(j.m.ClockMs()+7, Renew{ID: recordID("k"), Token: tok(1), KeepLease: true, NewAttempt: true})
@@ -103,9 +104,11 @@ func TestSoleOwner(t *testing.T) {
 			got = j.apply(j.m.ClockMs()+leaseMs, last).SoleOwner
 			j.m = mustRestore(t, written(t, j.m.Snapshot()))
 		}
-		if again := j.apply(j.m.ClockMs(), last); got != tt.want || again.SoleOwner != tt.want || !again.Reentered {
-			t.Errorf("%+v: got %v, and then %+v", tt, got, again)
-		}
+		again := j.apply(j.m.ClockMs(), last)
+		what := fmt.Sprintf("%+v: ", tt)
+		wantEqual(t, what+"SoleOwner of the last claim", got, tt.want)
+		wantEqual(t, what+"SoleOwner of its repetition", again.SoleOwner, tt.want)
+		wantEqual(t, what+"Reentered of its repetition", again.Reentered, true)
 	}
 }
 
@@ -123,9 +126,12 @@ func TestRecordsNameTheEarlierHolder(t *testing.T) {
 				if string(earlier) != want {
 					t.Errorf("level %d, %s: the earlier holder is %q, want %q", level, what, earlier, want)
 				}
-			} else if owner, fence, dateMs := earlier.Fields(); owner != want || fence != second.Fence || dateMs != noon2026+leaseMs {
-				t.Errorf("%s: the earlier holder is %q with the fence %d, since %d", what, owner, fence, dateMs)
+				return
 			}
+			owner, fence, dateMs := earlier.Fields()
+			wantEqual(t, what+": owner of the earlier holder", owner, want)
+			wantEqual(t, what+": fence of the earlier holder", fence, second.Fence)
+			wantEqual(t, what+": date of the earlier holder", dateMs, noon2026+leaseMs)
 		}
 		j.m = mustRestore(t, written(t, j.m.Snapshot()))
 		expect("the lock", j.m.View(recordID("k")).Earlier)
@@ -166,8 +172,8 @@ func TestATakeoverLearnsOfADecline(t *testing.T) {
 			}
 			j.m = mustRestore(t, written(t, j.m.Snapshot()))
 		}
-		if last.Outcome != Granted || last.EarlierDeclined != tt.want {
-			t.Errorf("%+v: got %+v", tt, last)
-		}
+		what := fmt.Sprintf("level %d, %s: ", tt.level, tt.steps)
+		wantEqual(t, what+"outcome of the last claim", last.Outcome, Granted)
+		wantEqual(t, what+"EarlierDeclined of the last claim", last.EarlierDeclined, tt.want)
 	}
 }

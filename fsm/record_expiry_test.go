@@ -45,15 +45,15 @@ func TestReapIsBoundedAndInvisible(t *testing.T) {
 		}
 		left = now
 		again, ok := j.m.ReapDueMs()
-		if left > 0 && (!ok || again > due) {
-			t.Fatalf("%d left, yet reaping is due at %d, %v", left, again, ok)
+		stillDue := ok && again <= due
+		if left > 0 && !stillDue {
+			t.Fatalf("with %d left, reaping is due at %d, %v, want by %d", left, again, ok, due)
 		}
 	}
 	j.advance(due)
 	_, ok = j.m.ReapDueMs()
-	if reserved := j.m.RecordBytes(); ok || reserved != 0 {
-		t.Errorf("all removed, yet reaping is due (%v), or %d bytes are kept", ok, reserved)
-	}
+	wantEqual(t, "reaping is due after all are removed", ok, false)
+	wantEqual(t, "bytes of records after all are removed", j.m.RecordBytes(), 0)
 }
 
 // TestReapLeavesNewRecordsAlone uses the keys of expired records again before the old records are removed.
@@ -69,7 +69,7 @@ func TestReapLeavesNewRecordsAlone(t *testing.T) {
 		put.ID = recordID(fmt.Sprint("lock ", i))
 		for k, r := range j.entry(due, c, put) {
 			if r.Outcome != Granted && r.Outcome != Stored {
-				t.Fatalf("command %d of entry %d: %+v", k, i, r)
+				t.Fatalf("command %d of entry %d: %+v, want Granted or Stored", k, i, r)
 			}
 		}
 	}
@@ -81,9 +81,10 @@ func TestReapLeavesNewRecordsAlone(t *testing.T) {
 	}
 	for i := range n {
 		lock, record := j.m.View(recordID(fmt.Sprint("record ", i))), j.m.View(recordID(fmt.Sprint("lock ", i)))
-		if lock.State != StateLocked || record.State != StateCompleted || string(record.Record.Body) != `2` {
-			t.Fatalf("key %d: %+v and %+v", i, lock, record)
-		}
+		what := fmt.Sprint("key ", i)
+		mustEqual(t, what+": state of the new lock", lock.State, StateLocked)
+		mustEqual(t, what+": state of the new record", record.State, StateCompleted)
+		mustEqual(t, what+": body of the new record", string(record.Record.Body), `2`)
 	}
 }
 

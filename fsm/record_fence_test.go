@@ -111,15 +111,15 @@ func TestRaiseEpoch(t *testing.T) {
 		}
 		if !tt.want {
 			if j.m.progress != before {
-				t.Errorf("%s: %+v became %+v", tt.name, before, j.m.progress)
+				t.Errorf("%s: %+v became %+v, want no change", tt.name, before, j.m.progress)
 			}
 			continue
 		}
 		if j.m.Epoch() != tt.to {
-			t.Errorf("%s: epoch %d", tt.name, j.m.Epoch())
+			t.Errorf("%s: epoch = %d, want %d", tt.name, j.m.Epoch(), tt.to)
 		}
 		if got := j.apply(noon2026, claimBy("a", tok(1))).Fence; got != tt.to<<40|1 {
-			t.Errorf("%s: the next fence is %#x", tt.name, got)
+			t.Errorf("%s: the next fence is %#x, want %#x", tt.name, got, tt.to<<40|1)
 		}
 	}
 }
@@ -172,16 +172,22 @@ func TestFenceRisesAcrossRecoveryAndRebase(t *testing.T) {
 			claim := claimBy("a", tok(1))
 			claim.ID = recordID(fmt.Sprint(i))
 			got := c.apply(c.m.ClockMs()+1, claim)
-			if got.Outcome != Granted || got.Fence <= c.fence || got.Fence >= maxExactInteger {
-				t.Fatalf("step %d: %+v after fence %d", i, got, c.fence)
+			if got.Outcome != Granted {
+				t.Fatalf("step %d: the claim gave %+v, want Granted", i, got)
+			}
+			if got.Fence <= c.fence || got.Fence >= maxExactInteger {
+				t.Fatalf("step %d: fence = %d, want it above %d and below 2^53", i, got.Fence, c.fence)
 			}
 			c.fence = got.Fence
 		}
-		if id := c.m.Directory().ClusterID; id != c.id || c.m.Directory().Member(c.id) == nil {
-			t.Fatalf("step %d: cluster %q became %q", i, c.id, id)
+		if id := c.m.Directory().ClusterID; id != c.id {
+			t.Fatalf("step %d: cluster id = %q, want %q", i, id, c.id)
+		}
+		if c.m.Directory().Member(c.id) == nil {
+			t.Fatalf("step %d: the member %q is gone, want it kept", i, c.id)
 		}
 	}
 	if e := clusters[0].m.Epoch(); e < 100 {
-		t.Errorf("epoch %d: hardly anything happened", e)
+		t.Errorf("epoch = %d, want at least 100: hardly anything happened", e)
 	}
 }

@@ -15,7 +15,7 @@ func TestFindLocks(t *testing.T) {
 	grant := func(tenant TenantID, scope, key string) {
 		c := Claim{ID: newID(tenant, scope, key), Owner: "o:me", Token: tok(1), LeaseMs: leaseMs, TTLMs: ttlMs}
 		if r := j.apply(noon2026, c); r.Outcome != Granted {
-			t.Fatalf("%+v", r)
+			t.Fatalf("claim of %+v: %+v, want Granted", c.ID, r)
 		}
 	}
 	end := func(scope, key string) {
@@ -42,11 +42,12 @@ func TestFindLocks(t *testing.T) {
 			scopes = append(scopes, h.Scope)
 		}
 	}
-	if !slices.Equal(scopes, []string{"b", "z"}) || parts != 3 {
-		t.Errorf("%q in %d parts", scopes, parts)
+	if want := []string{"b", "z"}; !slices.Equal(scopes, want) {
+		t.Errorf("the key was found in the scopes %q, want %q", scopes, want)
 	}
+	wantEqual(t, "parts of the search", parts, 3)
 	if got := j.m.LockScopes(RecordQuery{Tenant: 1, Limit: 3}); !slices.Equal(got, []string{"b", "c", "m0"}) {
-		t.Errorf("the first scopes are %q", got)
+		t.Errorf("the first scopes are %q, want b, c and m0", got)
 	}
 }
 
@@ -57,7 +58,7 @@ func TestFindRecords(t *testing.T) {
 	save := func(scope, key string) {
 		c := Complete{ID: newID(1, scope, key), Status: 200, Headers: []byte("{}"), Body: []byte("1"), TTLMs: ttlMs}
 		if r := j.apply(noon2026, c); r.Outcome != Stored {
-			t.Fatalf("%+v", r)
+			t.Fatalf("saving %+v: %+v, want Stored", c.ID, r)
 		}
 	}
 	principal := func(digit string) string { return strings.Repeat(digit, 32) + ":" }

@@ -24,14 +24,13 @@ func TestResultsOfAnEntryHoldNothingLarge(t *testing.T) {
 			held += len(r.Event.Payload)
 		}
 	}
-	if held > 0 || results[0].Event.PayloadBytes() != len(large) {
-		t.Errorf("the results hold %d bytes, and the duplicate tells of %d", held, results[0].Event.PayloadBytes())
-	}
-	if results[2].Outcome != AlreadyCompleted || results[3].Outcome != Stored || results[4].Outcome != Cached {
-		t.Errorf("outcomes %d, %d and %d", results[2].Outcome, results[3].Outcome, results[4].Outcome)
-	}
-	if got := j.m.Digest(); got != 0x24cc4248dc12ff79 {
-		t.Errorf("digest %#x", got)
+	wantEqual(t, "bytes that the results hold", held, 0)
+	wantEqual(t, "PayloadBytes of the duplicate", results[0].Event.PayloadBytes(), len(large))
+	wantEqual(t, "outcome of saving another body", results[2].Outcome, AlreadyCompleted)
+	wantEqual(t, "outcome of saving the same body", results[3].Outcome, Stored)
+	wantEqual(t, "outcome of the first claim", results[4].Outcome, Cached)
+	if got, want := j.m.Digest(), uint64(0x24cc4248dc12ff79); got != want {
+		t.Errorf("digest = %#x, want %#x", got, want)
 	}
 }
 
@@ -41,11 +40,19 @@ func TestOmittedContentIsLoadedOnlyFromItsOwnRecord(t *testing.T) {
 	j.entry(noon2026, claimBy("o:a", tok(1)), completeWith(tok(1), large))
 	rec := j.m.Peek(recordID("k"), 0).Record
 	late, elsewhere, whole := rec, rec, j.m.View(recordID("k")).Record
-	if headers, body := rec.Sizes(); rec.Body != nil || headers != len(whole.Headers) || body != len(large) {
-		t.Fatalf("sizes %d and %d, with a body of %d", headers, body, len(rec.Body))
+	if rec.Body != nil {
+		t.Fatalf("Peek returned a body of %d bytes, want nil", len(rec.Body))
 	}
-	if !j.m.Load(&rec) || !sameRecord(&rec, &whole) || !bytes.Equal(rec.Body, []byte(large)) {
-		t.Errorf("loaded %+v", rec)
+	headers, body := rec.Sizes()
+	mustEqual(t, "size of the omitted headers", headers, len(whole.Headers))
+	mustEqual(t, "size of the omitted body", body, len(large))
+
+	wantEqual(t, "Load", j.m.Load(&rec), true)
+	if !sameRecord(&rec, &whole) {
+		t.Errorf("loaded %+v, want %+v", rec, whole)
+	}
+	if !bytes.Equal(rec.Body, []byte(large)) {
+		t.Errorf("loaded the body %q, want %q", rec.Body, large)
 	}
 	j.entry(noon2026, Delete{ID: recordID("k")}, completeWith(Token{}, large))
 	if j.m.Load(&late) {

@@ -37,7 +37,7 @@ func TestListLocks(t *testing.T) {
 	grant := func(tenant TenantID, scope, key string, lease int64) {
 		c := Claim{ID: newID(tenant, scope, key), Owner: "o:me", Token: tok(1), LeaseMs: lease, TTLMs: ttlMs, Fingerprint: "f"}
 		if r := j.apply(noon2026, c); r.Outcome != Granted {
-			t.Fatalf("%+v", r)
+			t.Fatalf("claim of %+v: %+v, want Granted", c.ID, r)
 		}
 	}
 	grant(1, "orders", "short", leaseMs)
@@ -125,11 +125,11 @@ func TestListLocksWhileTheyChange(t *testing.T) {
 		t.Errorf("%d of those that stay were listed, %d of them different; want %d", len(staying), len(slices.Compact(names)), stay)
 	}
 	if parts < stay/limit {
-		t.Errorf("%d parts", parts)
+		t.Errorf("the list came in %d parts, want at least %d", parts, stay/limit)
 	}
 	// None is found, and still a call looks at so much only.
 	if _, parts := listAll(j.m, LockQuery{Tenant: 2, State: StateLocked, Limit: limit}, noon2026, nil); parts < 2 {
-		t.Errorf("all locks were looked through in one call")
+		t.Errorf("all locks were looked through in %d call, want at least 2", parts)
 	}
 }
 
@@ -141,7 +141,7 @@ func TestListRecords(t *testing.T) {
 	save := func(tenant TenantID, scope, key string, ttl int64) {
 		c := Complete{ID: newID(tenant, scope, key), Status: 200, Headers: []byte("{}"), Body: []byte("1"), TTLMs: ttl}
 		if r := j.apply(noon2026, c); r.Outcome != Stored {
-			t.Fatalf("%+v", r)
+			t.Fatalf("saving %+v: %+v, want Stored", c.ID, r)
 		}
 	}
 	for _, name := range []string{"b/2", "b/10", "b/1", "ab/1", "a/z", "é/1"} {
@@ -180,7 +180,7 @@ func TestListRecords(t *testing.T) {
 			for more := true; more; parts++ {
 				var part []ListedRecord
 				if part, q.After, more = records.List(q, noon2026+1000); len(part) > limit {
-					t.Fatalf("%+v: %d records", q, len(part))
+					t.Fatalf("%+v: %d records, want at most %d", q, len(part), limit)
 				}
 				for _, r := range part {
 					names = append(names, r.Scope+"/"+r.Key)

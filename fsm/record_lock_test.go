@@ -71,7 +71,7 @@ func TestReleaseFreesTheKeyOnly(t *testing.T) {
 	j.apply(noon2026, completeWith(tok(2), `1`))
 	j.apply(noon2026, Release{ID: recordID("k"), Token: tok(2)})
 	if v := j.m.View(recordID("k")); v.State != StateCompleted {
-		t.Errorf("release of a completed record left it %v", v.State)
+		t.Errorf("release of a completed record left it %v, want completed", v.State)
 	}
 }
 
@@ -160,11 +160,10 @@ func TestViewAt(t *testing.T) {
 		}
 	}
 	if got := j.m.ViewAt(recordID("k"), end-10).LeaseRemainingMs; got != 10 {
-		t.Errorf("%d ms are left", got)
+		t.Errorf("%d ms are left, want 10", got)
 	}
-	if got := j.m.View(recordID("k")); got.State != StateLocked || j.m.ClockMs() != noon2026 {
-		t.Errorf("looking ahead changed the state: %+v", got)
-	}
+	wantEqual(t, "state after looking ahead", j.m.View(recordID("k")).State, StateLocked)
+	wantEqual(t, "clock after looking ahead", j.m.ClockMs(), noon2026)
 }
 
 func TestStartTermReachesEveryLiveLease(t *testing.T) {
@@ -204,8 +203,11 @@ func TestShortTTLKeepsTheToken(t *testing.T) {
 			c := claimBy("a", tok(1))
 			c.TTLMs = MinLeaseMs
 			j.apply(noon2026, c)
-			if r := j.apply(noon2026+leaseMs+late, cmd); r.Outcome == LockLost || r.Outcome == OK && !r.Existed {
-				t.Errorf("%s %d ms after the lease: %+v", name, late, r)
+			switch r := j.apply(noon2026+leaseMs+late, cmd); {
+			case r.Outcome == LockLost:
+				t.Errorf("%s %d ms after the lease gave LockLost, want the token accepted", name, late)
+			case r.Outcome == OK && !r.Existed:
+				t.Errorf("%s %d ms after the lease gave %+v, want Existed", name, late, r)
 			}
 		}
 	}
@@ -214,7 +216,7 @@ func TestShortTTLKeepsTheToken(t *testing.T) {
 	c.TTLMs = MinLeaseMs
 	j.apply(noon2026, c)
 	if r := j.apply(noon2026+leaseMs, claimBy("b", tok(2))); r.Outcome != Granted {
-		t.Errorf("the next claim: %+v", r)
+		t.Errorf("the next claim: %+v, want Granted", r)
 	}
 	wantResult(t, "the first holder", j.apply(noon2026+leaseMs, completeWith(tok(1), `1`)), Result{Outcome: LockLost})
 }
@@ -230,6 +232,6 @@ func TestLeaseOnlyLock(t *testing.T) {
 	wantResult(t, "last instant", j.apply(end-1, second), Result{Outcome: FingerprintMismatch, State: StateLocked, Fingerprint: "a"})
 	wantResult(t, "late renewal", j.apply(end, Renew{ID: first.ID, Token: tok(1), KeepLease: true}), Result{Outcome: LockLost})
 	if r := j.apply(end, second); r.Outcome != Granted {
-		t.Errorf("the next claim got %+v", r)
+		t.Errorf("the next claim got %+v, want Granted", r)
 	}
 }

@@ -100,11 +100,13 @@ func TestReplay(t *testing.T) {
 			j.apply(noon2026, cmd)
 		}
 		r, ok := j.m.Replay(tc.claim, tc.nowMs)
-		if ok != (tc.want != 0) || ok && r.Outcome != tc.want {
-			t.Errorf("%s: %+v, %t; want outcome %d", tc.name, r, ok, tc.want)
+		wantEqual(t, tc.name+": Replay answers", ok, tc.want != 0)
+		if !ok {
+			continue
 		}
-		if ok && r.Outcome == InProgress && r.LeaseRemainingMs != end-max(tc.nowMs, noon2026) {
-			t.Errorf("%s: %d ms are left of the lease, want %d", tc.name, r.LeaseRemainingMs, end-max(tc.nowMs, noon2026))
+		wantEqual(t, tc.name+": outcome", r.Outcome, tc.want)
+		if r.Outcome == InProgress {
+			wantEqual(t, tc.name+": LeaseRemainingMs", r.LeaseRemainingMs, end-max(tc.nowMs, noon2026))
 		}
 	}
 }

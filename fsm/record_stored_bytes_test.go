@@ -25,7 +25,7 @@ func TestStoredBytes(t *testing.T) {
 		c := completeWith(Token{}, body)
 		c.ID, c.Headers, c.TTLMs, c.InheritTTL = recordID(key), []byte("{}"), ttl, false
 		if r := j.apply(noon2026, c); r.Outcome != Stored {
-			t.Fatal(r)
+			t.Fatalf("saving %s: %+v, want Stored", key, r)
 		}
 	}
 	own := int64(len("orders") + 1 + len("{}"))
@@ -52,25 +52,25 @@ func TestStoredBytesLimit(t *testing.T) {
 	j.apply(noon2026, claimBy("a", tok(1)))
 	c := completeWith(tok(1), string(make([]byte, 2_000)))
 	if r := j.apply(noon2026, c); r.Outcome != Stored {
-		t.Errorf("a result beyond the limit: %+v", r)
+		t.Errorf("a result beyond the limit: %+v, want Stored", r)
 	}
 	more := claimBy("a", tok(2))
 	more.ID.Key = "other"
 	if r := j.apply(noon2026, more); r.Outcome != StoredBytesExceeded || r.Limit != 1_000 {
-		t.Errorf("a claim: %+v", r)
+		t.Errorf("a claim: %+v, want StoredBytesExceeded with Limit 1000", r)
 	}
 	if r := j.apply(noon2026, claimBy("b", tok(2))); r.Outcome != Cached {
-		t.Errorf("a replay: %+v", r)
+		t.Errorf("a replay: %+v, want Cached", r)
 	}
 	if r := j.apply(noon2026, anEvent("x")); r.Outcome != StoredBytesExceeded || r.Limit != 1_000 {
-		t.Errorf("an event: %+v", r)
+		t.Errorf("an event: %+v, want StoredBytesExceeded with Limit 1000", r)
 	}
 	if u := j.m.UsageDays(1, 0, DayOf(MaxTimestampMs))[0]; u.Count(MeterRejected) != 2 {
-		t.Errorf("counted as %v", u)
+		t.Errorf("counted as %v, want 2 rejections", u)
 	}
 	j.apply(noon2026, Delete{ID: recordID("k")})
 	if r := j.apply(noon2026, more); r.Outcome != Granted {
-		t.Errorf("after a deletion: %+v", r)
+		t.Errorf("after a deletion: %+v, want Granted", r)
 	}
 }
 
@@ -105,7 +105,7 @@ func TestLocksFillThePlan(t *testing.T) {
 			int64(len("orders" + "k" + "value" + "{}" + "1"))},
 	} {
 		if r := j.apply(noon2026+s.hour*hourMs, s.cmd); r.Outcome != s.outcome {
-			t.Errorf("%s: %+v", s.what, r)
+			t.Errorf("%s: %+v, want outcome %d", s.what, r, s.outcome)
 		}
 		j.wantStored(s.what, s.bytes)
 	}
@@ -145,7 +145,7 @@ func TestStoredBytesProperty(t *testing.T) {
 				rt.Fatalf("%d bytes, want %d", got, sum)
 			}
 			if captured != nil && fmt.Sprint(captured) != before {
-				rt.Fatal("a snapshot has changed")
+				rt.Fatalf("a snapshot has changed to %v, want %s", captured, before)
 			}
 		}
 	})

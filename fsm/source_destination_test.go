@@ -83,7 +83,7 @@ func TestMatchesPattern(t *testing.T) {
 		{"ab*ba", "aba", false}, {"a**", "a", true}, {"orders/*", "orders/create", true},
 	} {
 		if got := MatchesPattern(c.pattern, c.text); got != c.want {
-			t.Errorf("%q matches %q: %v", c.pattern, c.text, got)
+			t.Errorf("MatchesPattern(%q, %q) = %v, want %v", c.pattern, c.text, got, c.want)
 		}
 	}
 }
@@ -106,14 +106,13 @@ func TestFanOut(t *testing.T) {
 		cmd := typed("e", c.eventType, 1)
 		cmd.RawType, cmd.Synthetic = c.rawType, c.synthetic
 		first, retried := j.apply(0, cmd), j.apply(0, cmd)
-		if first.Outcome != EventAccepted || !sameResult(&first, &retried) {
-			t.Errorf("%+v: %+v, and when retried %+v", c, first, retried)
-		}
+		wantEqual(t, fmt.Sprintf("%+v: outcome", c), first.Outcome, EventAccepted)
+		wantResult(t, fmt.Sprintf("%+v: the retried proposal", c), retried, first)
 		j.wantUsage(t, 1, 0, 0)
 		cmd.Nonce++
 		for range 2 {
 			if r := j.apply(0, cmd); r.Outcome != EventDuplicate || r.Event.Duplicates != 1 {
-				t.Errorf("%+v: sent again: %+v", c, r)
+				t.Errorf("%+v: sent again: %v, %+v, want EventDuplicate with 1 duplicate", c, r.Outcome, r.Event)
 			}
 		}
 		j.wantCopies(t, "e", c.want)
@@ -143,14 +142,14 @@ func TestFullDestinationStopsNoOther(t *testing.T) {
 		accepted++
 	}
 	if r := j.apply(0, typed("e", "invoice.paid", 1)); r.Outcome != StorageFull || r.Source.Destination != "billing" {
-		t.Fatalf("%+v", r)
+		t.Fatalf("while billing is full: outcome %v for %+v, want StorageFull for billing", r.Outcome, r.Source)
 	}
 	j.wantCopies(t, "e", "paid:queued")
 	for _, e := range j.listed(EventQuery{Destination: "billing"}) {
 		j.attempt(e, DeliverySucceeded)
 	}
 	if r := j.apply(0, typed("e", "invoice.paid", 2)); r.Outcome != EventAccepted {
-		t.Fatalf("%+v", r)
+		t.Fatalf("after billing has delivered its events: %+v, want EventAccepted", r)
 	}
 	j.wantCopies(t, "e", "paid:queued billing:queued")
 	j.wantUsage(t, accepted+1, 1, 2)
@@ -166,7 +165,7 @@ func TestUnmatchedEventObeysThePayloadPolicy(t *testing.T) {
 		j.apply(0, UpdateTenant{Tenant: 1, SetPayloadPolicy: true, PayloadPolicy: policy})
 		e := j.apply(0, typed("e", "other", 1)).Event
 		if got := j.m.EventPayload(1, e.ID); (len(got) > 0) != (policy == PayloadRawDebugWindow) {
-			t.Errorf("%s keeps the payload %q", policy, got)
+			t.Errorf("%s keeps the payload %q, want one with %s only", policy, got, PayloadRawDebugWindow)
 		}
 		j.apply(0, typed("e", "other", 2))
 		j.apply(0, j.edit(2, func(s *Source) { s.EventTypes = nil }))
@@ -184,9 +183,8 @@ func TestUnmatchedEventReachesItsDestinationsOnce(t *testing.T) {
 		e := j.apply(0, typed("e", "other", 1)).Event
 		j.apply(0, typed("matched", "order.made", 1))
 		replay := ReplayEvents{Tenant: 1, Events: []EventID{e.ID}, Nonce: "rpl_1"}
-		if got := j.listed(EventQuery{Unmatched: true}); len(got) != 1 || j.apply(0, replay).Count != 0 {
-			t.Fatalf("unmatched: %+v", got)
-		}
+		mustEqual(t, "unmatched events", len(j.listed(EventQuery{Unmatched: true})), 1)
+		mustEqual(t, "replayed events while no destination matches", j.apply(0, replay).Count, 0)
 		for _, id := range []SourceID{2, 3} {
 			j.apply(0, j.edit(id, func(s *Source) { s.EventTypes = nil }))
 		}
@@ -201,7 +199,7 @@ func TestUnmatchedEventReachesItsDestinationsOnce(t *testing.T) {
 		j.wantUsage(t, 2, duplicates, 0)
 		for _, e := range j.listed(EventQuery{Status: EventQueued}) {
 			if got := j.m.EventPayload(1, e.ID); string(got) != "sealed" {
-				t.Errorf("%s has the payload %q", e.Destination, got)
+				t.Errorf("%s has the payload %q, want %q", e.Destination, got, "sealed")
 			}
 		}
 	}
@@ -238,7 +236,7 @@ func TestDestinationsFollowTheirSource(t *testing.T) {
 	j.apply(0, put)
 	want("a change of all", "true true, true true, true true")
 	if r := j.apply(0, DeleteSource{1, "src_1"}); r.Outcome != Conflict || r.Count != 2 {
-		t.Errorf("deleting a source with events: %+v", r)
+		t.Errorf("deleting a source with events: %+v, want Conflict with Count 2", r)
 	}
 	j.apply(0, DeleteSource{1, "dst_billing"})
 	want("deleting one", "true true, true true")
@@ -269,25 +267,24 @@ func TestDestinationsAreRefused(t *testing.T) {
 		"a provider's event": {AcceptEvent{Tenant: 1, Source: 2, Nonce: 1, ProviderID: "e"}, NotFound},
 	} {
 		if r := j.apply(0, c.cmd); r.Outcome != c.want {
-			t.Errorf("%s: %+v", name, r)
+			t.Errorf("%s: %+v, want outcome %d", name, r, c.want)
 		}
 	}
 	for n := 4; n <= MaxDestinations+1; n++ {
 		if r := j.apply(0, aDestination(fmt.Sprint(n))); (r.Outcome == LimitReached) != (n > MaxDestinations) {
-			t.Errorf("destination %d: %+v", n, r)
+			t.Errorf("destination %d: %+v, want LimitReached exactly above %d", n, r, MaxDestinations)
 		}
 	}
 	for n := 2; n <= MaxSourcesPerTenant+1; n++ { // destinations take no source's place
 		s := aSource()
 		s.PublicID, s.Name = fmt.Sprint("src_", n), fmt.Sprint(n)
 		if r := j.apply(0, PutSource{Source: s}); (r.Outcome == LimitReached) != (n > MaxSourcesPerTenant) {
-			t.Errorf("source %d: %+v", n, r)
+			t.Errorf("source %d: %+v, want LimitReached exactly above %d", n, r, MaxSourcesPerTenant)
 		}
 	}
-	if RequiredLevel(PutSource{Source: aSource()}) != 1 || RequiredLevel(aDestination("a")) != Level5 ||
-		RequiredLevel(j.edit(1, func(*Source) {})) != Level5 {
-		t.Error("wrong feature levels")
-	}
+	wantEqual(t, "level of a plain source", RequiredLevel(PutSource{Source: aSource()}), 1)
+	wantEqual(t, "level of a destination", RequiredLevel(aDestination("a")), Level5)
+	wantEqual(t, "level of a source with event types", RequiredLevel(j.edit(1, func(*Source) {})), Level5)
 }
 
 // TestRandomDestinations: whatever happens to the patterns, no destination gets a webhook twice, each webhook counts once, and a
@@ -350,7 +347,7 @@ func TestRandomDestinations(t *testing.T) {
 		for _, e := range j.listed(EventQuery{Status: EventQueued}) {
 			key := e.Destination + " " + e.ProviderID
 			if got[key] {
-				rt.Fatalf("%s twice", key)
+				rt.Fatalf("%s is queued twice, want once", key)
 			}
 			got[key] = true
 		}

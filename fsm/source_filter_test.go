@@ -50,7 +50,7 @@ func TestFiltersRefuseOnlyWhatWasEvaluated(t *testing.T) {
 			}
 			for _, cmd := range c.entries {
 				if r := j.apply(0, cmd); r.Outcome != EventAccepted {
-					t.Fatalf("%+v", r)
+					t.Fatalf("the event refused by %v gave %+v, want EventAccepted", cmd.Refused, r)
 				}
 			}
 			j.wantCopies(t, "e", c.want)
@@ -82,7 +82,7 @@ func TestOnlyPatternsThatSpellOutItsNameMatchAFineType(t *testing.T) {
 		"pipeline:success": false, "*.failed": false, "*job*": false, "*:*": false, "pipe*:job.failed": false, "pipeline*failed": false,
 	} {
 		if got := kind.Matches(pattern); got != want {
-			t.Errorf("%q matches: %v", pattern, got)
+			t.Errorf("Matches(%q) = %v, want %v", pattern, got, want)
 		}
 	}
 	j, cmd := filteredJournal(t), typed("e", "failed", 1)

@@ -1,6 +1,9 @@
 package fsm
 
-import "testing"
+import (
+	"slices"
+	"testing"
+)
 
 // TestHeldDeliveries: while deliveries are held, no event is due, whatever commands change. A snapshot keeps the hold.
 func TestHeldDeliveries(t *testing.T) {
@@ -16,19 +19,26 @@ func TestHeldDeliveries(t *testing.T) {
 	j.apply(noon2026, ReplayEvents{Tenant: 1, Events: []EventID{e.ID}, Nonce: "n"})
 	all := func(SourceID) int { return 10 }
 	if due := j.m.DueEvents(noon2026+dayMs, all); len(due) > 0 {
-		t.Errorf("%d events are due while deliveries are held", len(due))
+		t.Errorf("%d events are due while deliveries are held, want none", len(due))
 	}
-	if _, any := j.m.NextEventDueMs(); any || eventBySeq(j.m, 2).StatusIn(j.m.Directory()) != EventHeld {
-		t.Error("an event is not shown as held")
+	if dueMs, ok := j.m.NextEventDueMs(); ok {
+		t.Errorf("the next event is due at %d while deliveries are held, want none", dueMs)
 	}
+	wantEqual(t, "status while deliveries are held", eventBySeq(j.m, 2).StatusIn(j.m.Directory()), EventHeld)
 	version := j.m.EventVersion()
 	j.apply(noon2026, Audited{goldenBy, HoldDeliveries{}})
-	if due := j.m.DueEvents(noon2026, all); len(due) != j.m.Events(EventQueued) || len(due) == 0 || j.m.EventVersion() == version {
-		t.Errorf("%d of %d queued events are due after the release", len(due), j.m.Events(EventQueued))
+	due := j.m.DueEvents(noon2026, all)
+	wantEqual(t, "due events after the release", len(due), j.m.Events(EventQueued))
+	if len(due) == 0 {
+		t.Error("no event is due after the release, want some")
+	}
+	if j.m.EventVersion() == version {
+		t.Errorf("EventVersion is still %v after the release, want another", version)
 	}
 	entries, _ := j.m.AuditLog(0, 1_000)
 	last := entries[len(entries)-1]
-	if last.By != goldenBy || len(last.Changes) != 1 || last.Changes[0] != (AuditChange{"deliveriesHeld", "true", "false"}) {
-		t.Errorf("the last entry of the audit log is %+v", last)
+	wantEqual(t, "actor of the last audit entry", last.By, goldenBy)
+	if want := []AuditChange{{"deliveriesHeld", "true", "false"}}; !slices.Equal(last.Changes, want) {
+		t.Errorf("changes in the last audit entry = %+v, want %+v", last.Changes, want)
 	}
 }

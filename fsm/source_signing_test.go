@@ -63,9 +63,9 @@ func TestRollSigningSecret(t *testing.T) {
 			if got := secretsOf(j.m, "src_1"); r.Outcome != c.outcome || got != c.want {
 				t.Errorf("%s, change %d: outcome %d, %q, want %d, %q", name, i, r.Outcome, got, c.outcome, c.want)
 			}
-			if r.Source != j.m.Directory().Source(1, "src_1") || (r.Outcome == OK) == (r.Source == before) {
-				t.Errorf("%s, change %d: the result has %+v", name, i, r.Source)
-			}
+			what := fmt.Sprintf("%s, change %d: ", name, i)
+			wantEqual(t, what+"source in the result", r.Source, j.m.Directory().Source(1, "src_1"))
+			wantEqual(t, what+"the source was replaced", r.Source != before, r.Outcome == OK)
 		}
 	}
 }
@@ -79,16 +79,12 @@ func TestPreviousSecretIsNobodysToGive(t *testing.T) {
 	given.PublicID, given.Name, given.SigningSecret = "src_2", "other", []byte("k0")
 	given.Previous = PreviousSecret{[]byte("forged"), noon2026 + 1_000}
 	j.apply(noon2026, PutSource{Source: given, OverlapMs: 1_000})
-	if got := secretsOf(j.m, "src_2"); got != "k0" {
-		t.Errorf("a new source has %s", got)
-	}
+	wantEqual(t, "secrets of a new source", secretsOf(j.m, "src_2"), "k0")
 	j.apply(noon2026, roll(j, "src_2", "k1", 500))
 	given = *j.m.Directory().Source(1, "src_2")
 	given.Previous, given.Raw = PreviousSecret{[]byte("forged"), noon2026 + 1_000}, true
 	j.apply(noon2026, PutSource{Source: given, IfRevision: given.Revision})
-	if got := secretsOf(j.m, "src_2"); got != "k1, k0 until 500" {
-		t.Errorf("a changed one has %s", got)
-	}
+	wantEqual(t, "secrets of a changed source", secretsOf(j.m, "src_2"), "k1, k0 until 500")
 }
 
 // TestPreviousSecretsAreSwept: previous secrets end by the timestamps alone, and later snapshots contain no trace of
@@ -101,40 +97,36 @@ func TestPreviousSecretsAreSwept(t *testing.T) {
 	before := j.m.Directory()
 	s := before.Source(1, "src_1")
 	if due, ok := j.m.ReapDueMs(); !ok || due != noon2026+10_000 {
-		t.Errorf("due at %d, %t", due, ok)
+		t.Errorf("the sweep is due at %d, %t, want %d, true", due, ok, noon2026+10_000)
 	}
 	audits := len(entriesOf(j.m))
 	j.advance(noon2026 + 9_999)
-	if got := secretsOf(j.m, "src_1"); got != "new, canary until 10000" {
-		t.Errorf("just before: %s", got)
-	}
+	wantEqual(t, "secrets just before the overlap ends", secretsOf(j.m, "src_1"), "new, canary until 10000")
 	if !bytes.Contains(written(t, j.m.Snapshot()), []byte("canary")) {
-		t.Error("it is not where this test looks for it")
+		t.Error("a snapshot during the overlap lacks the previous secret, want it there")
 	}
 	j.advance(noon2026 + 10_000)
 	swept := j.m.Directory().Source(1, "src_1")
-	if got := secretsOf(j.m, "src_1"); got != "new" || swept != j.m.Directory().SourceByID(s.ID) {
-		t.Errorf("at the end: %s", got)
-	}
+	wantEqual(t, "secrets when the overlap ends", secretsOf(j.m, "src_1"), "new")
+	wantEqual(t, "SourceByID after the sweep", j.m.Directory().SourceByID(s.ID), swept)
 	if bytes.Contains(written(t, j.m.Snapshot()), []byte("canary")) {
-		t.Error("a later snapshot has it")
+		t.Error("a snapshot after the overlap has the previous secret, want it gone")
 	}
-	if swept.Revision != s.Revision || swept.UpdatedAtMs != s.UpdatedAtMs || len(entriesOf(j.m)) != audits {
-		t.Error("its end counts as a change of the source")
-	}
-	if string(before.Source(1, "src_1").Previous.Sealed) != "canary" {
-		t.Error("a directory that somebody may be reading was changed")
-	}
+	// The end of an overlap does not count as a change of the source.
+	wantEqual(t, "Revision after the sweep", swept.Revision, s.Revision)
+	wantEqual(t, "UpdatedAtMs after the sweep", swept.UpdatedAtMs, s.UpdatedAtMs)
+	wantEqual(t, "audit entries after the sweep", len(entriesOf(j.m)), audits)
+	// Somebody may still be reading the earlier directory.
+	wantEqual(t, "previous secret in the earlier directory", string(before.Source(1, "src_1").Previous.Sealed), "canary")
 	if due, ok := j.m.ReapDueMs(); ok {
-		t.Errorf("due again at %d", due)
+		t.Errorf("the sweep is due again at %d, want none", due)
 	}
 	// A change that was made of the source as it was before the sweep does not bring it back.
 	stale := *s
 	stale.Raw = true
 	r := j.apply(0, PutSource{Source: stale, IfRevision: s.Revision})
-	if got := secretsOf(j.m, "src_1"); r.Outcome != OK || got != "new" {
-		t.Errorf("%+v, %s", r, got)
-	}
+	wantEqual(t, "outcome of the stale change", r.Outcome, OK)
+	wantEqual(t, "secrets after the stale change", secretsOf(j.m, "src_1"), "new")
 }
 
 func TestDeletedSourcesHaveNoOverlap(t *testing.T) {
@@ -143,11 +135,11 @@ func TestDeletedSourcesHaveNoOverlap(t *testing.T) {
 	j.apply(noon2026, roll(j, "src_1", "k1", 10_000))
 	j.apply(noon2026, DeleteSource{Tenant: 1, PublicID: "src_1"})
 	if due, ok := j.m.ReapDueMs(); ok {
-		t.Errorf("due at %d", due)
+		t.Errorf("a sweep is due at %d, want none", due)
 	}
 	j.advance(noon2026 + 10_000)
 	if s := j.m.Directory().SourceByID(1); s != nil {
-		t.Errorf("the sweep brings back %+v", s)
+		t.Errorf("the sweep brings back %+v, want nil", s)
 	}
 }
 
@@ -201,22 +193,25 @@ func TestRollsInTheAuditLog(t *testing.T) {
 	entries := entriesOf(j.m)
 	ends := [2]string{"", "2026-11-23T12:00:10.000Z"}
 	for i, e := range []AuditEntry{rolled[len(rolled)-1], entries[len(entries)-1]} {
-		if e.Action != "source.update" || e.By != ada || len(e.Changes) != 2 || e.Changes[0].Member != "signingSecret" ||
-			e.Changes[1] != (AuditChange{"previousSigningSecretEndsAt", ends[i], ends[1-i]}) {
-			t.Errorf("audited as %+v", e)
+		what := fmt.Sprintf("audit entry of roll %d: ", i)
+		wantEqual(t, what+"action", e.Action, "source.update")
+		wantEqual(t, what+"actor", e.By, ada)
+		if len(e.Changes) != 2 {
+			t.Errorf("%schanges = %+v, want two", what, e.Changes)
+			continue
 		}
+		wantEqual(t, what+"member of the first change", e.Changes[0].Member, "signingSecret")
+		wantEqual(t, what+"second change", e.Changes[1], AuditChange{"previousSigningSecretEndsAt", ends[i], ends[1-i]})
 	}
 	if strings.Contains(fmt.Sprintf("%+v", entries), "canary") {
-		t.Error("the audit log has a secret")
+		t.Errorf("the audit log is %+v, want it without a secret", entries)
 	}
 	if r := j.apply(noon2026+2, Audited{ada, roll(j, "src_1", "k", 10_000)}); r.Outcome != OK {
-		t.Fatal(r)
+		t.Fatalf("rolling the secret again: %+v, want OK", r)
 	}
 	before := len(entriesOf(j.m))
 	j.apply(noon2026+2, Audited{ada, roll(j, "src_1", "l", 10_000)})
-	if len(entriesOf(j.m)) != before {
-		t.Error("what was refused is in the audit log")
-	}
+	wantEqual(t, "audit entries after a refused roll", len(entriesOf(j.m)), before)
 }
 
 // modelSecrets says in other words what a source signs with.
@@ -294,13 +289,13 @@ func checkOverlaps(rt *rapid.T, m *Machine) {
 	for _, tenant := range m.Directory().Tenants() {
 		for _, s := range m.Directory().Sources(tenant.ID) {
 			if s != m.Directory().SourceByID(s.ID) {
-				rt.Fatalf("source %d is there in two ways", s.ID)
+				rt.Fatalf("source %d is %p by its id, want the one in its tenant's list, %p", s.ID, m.Directory().SourceByID(s.ID), s)
 			}
 			if s.Previous.EndsAtMs > 0 {
 				tree.Of(want).ReplaceOrInsert(s)
 			}
 			if s.Previous.EndsAtMs > 0 && !s.Previous.Good(m.ClockMs()) {
-				rt.Fatalf("source %d has a previous secret that ended %d ms ago", s.ID, m.ClockMs()-s.Previous.EndsAtMs)
+				rt.Fatalf("source %d has a previous secret that ended %d ms ago, want it swept", s.ID, m.ClockMs()-s.Previous.EndsAtMs)
 			}
 		}
 	}
