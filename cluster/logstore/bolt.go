@@ -17,25 +17,27 @@ import (
 	bbolterrors "go.etcd.io/bbolt/errors"
 )
 
-// What raft-boltdb calls its buckets.
+// The names of raft-boltdb's buckets.
 const (
 	boltLogs   = "logs"
 	boltStable = "conf"
 )
 
-// What raft keeps in a stable store.
+// The keys that raft uses in a stable store. The keys in stableNumbers hold numbers, and the keys in stableValues hold byte
+// strings.
 var (
 	stableNumbers = []string{"CurrentTerm", "LastVoteTerm"}
 	stableValues  = []string{"LastVoteCand"}
 )
 
-// boltCheck finds damaged keys in a raft-boltdb file. A value with a damaged key looks absent, and a node without its
-// term would have forgotten its votes.
+// boltCheck finds damaged keys in a raft-boltdb file. A value whose key is damaged would seem to be absent. If that happened
+// to the stored term, the node would forget its votes.
 type boltCheck struct {
-	buckets []string
-	last    []byte // key of an entry
+	buckets []string // the names of the buckets seen so far
+	last    []byte   // the key of the last log entry seen so far
 }
 
+// key checks one key of the file. walkBolt calls it for each key in order, and with a nil key at the start of each bucket.
 func (c *boltCheck) key(bucket, key []byte) error {
 	switch name := string(bucket); {
 	case name != boltLogs && name != boltStable:
@@ -68,7 +70,7 @@ func boltOptions(readOnly bool) *bbolt.Options {
 	}
 }
 
-// boltDeletedAtOnce bounds the deletions in one write to a bbolt file. Entries wait for such a write for about a
+// boltDeletedAtOnce limits how many entries one write to a bbolt file deletes. Such a write delays new entries by about a
 // millisecond.
 const boltDeletedAtOnce = 1_024
 
@@ -99,7 +101,8 @@ func (s *boltStore) SetUint64(key []byte, value uint64) error {
 	return s.file.commit(&s.operations, func() error { return s.BoltStore.SetUint64(key, value) })
 }
 
-// CheckFiles implements FileChecker. Each commit has made the check already.
+// CheckFiles implements FileChecker. Every commit already checks the file, so CheckFiles checks it again only if thorough is
+// set.
 func (s *boltStore) CheckFiles(thorough bool) error {
 	if !thorough {
 		return nil
@@ -107,9 +110,9 @@ func (s *boltStore) CheckFiles(thorough bool) error {
 	return s.file.check()
 }
 
-// Close implements io.Closer. It may be called again.
+// Close implements io.Closer. It is safe to call more than once.
 func (s *boltStore) Close() error {
-	_ = s.file.Close() // it was only read from
+	_ = s.file.Close() // this handle was only read from, so no data can be lost
 	return s.BoltStore.Close()
 }
 
@@ -153,7 +156,8 @@ func openBolt(path string, readOnly bool) (s *boltStore, err error) {
 // damaged, bbolt would silently use the older one and lose the last commit. A crash does not cause such damage: the
 // page's content fits into one sector, which is written completely or not at all.
 func checkBoltMetas(path string, pageBytes int) error {
-	const pageHeaderBytes, summedBytes = 16, 56 // of the page, and of what follows; then comes its FNV-1a
+	// A meta page has a header, then the bytes that the checksum covers, and then the checksum, which is an FNV-1a hash.
+	const pageHeaderBytes, summedBytes = 16, 56
 	f, err := os.Open(path)
 	if err != nil {
 		return err
@@ -173,7 +177,8 @@ func checkBoltMetas(path string, pageBytes int) error {
 	return nil
 }
 
-// flushBolt flushes the file before it is read. The process that wrote it may have been killed before it did.
+// flushBolt syncs the file to the disk before the node reads it. The process that wrote the file may have been killed before
+// its own sync, so the node could otherwise rely on data that is not durable yet.
 func flushBolt(path string, readOnly bool) error {
 	if readOnly {
 		return nil
@@ -188,9 +193,11 @@ func flushBolt(path string, readOnly bool) error {
 	return errors.Join(f.Sync(), f.Close())
 }
 
-// walkBolt reads everything in a bbolt file. It passes each bucket to see, with a nil key, and each key. bbolt does the
-// same when it opens a file for writing, but in its own goroutine, where a damaged page would end the process without
-// an error.
+// walkBolt reads all used pages of a bbolt file. It calls the function `see` once for each bucket, with a nil key, and then
+// once for each key of that bucket.
+//
+// The walk turns a damaged page into an error. bbolt makes the same walk when it opens a file for writing, but it does so in
+// a goroutine of its own, where a damaged page would crash the process.
 func walkBolt(path string, see func(bucket, key []byte) error) error {
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -215,7 +222,7 @@ func walkBolt(path string, see func(bucket, key []byte) error) error {
 				if value == nil || len(key) > bbolt.MaxKeySize {
 					return errors.New("the data is damaged: a key is too long, or a bucket stands where a value should")
 				}
-				_ = crc32.ChecksumIEEE(value) // reads it
+				_ = crc32.ChecksumIEEE(value) // only to read every byte of the value
 				return see(name, key)
 			})
 		})

@@ -9,10 +9,15 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// checksumBytes is the size of the CRC-32C that the store keeps with each log entry, over its index, term, type and
-// data. The store has no checksum of its own, and the one inside a command does not cover index, term and type. Damage
-// to the type alone would make raft skip a command. The checksum is at the end of Extensions, which raft leaves to
-// layers like this one, and exists in the store only.
+// checksumBytes is the size of the CRC-32C that is stored with each log entry. The checksum covers the entry's index, term,
+// type, data and extensions.
+//
+// The underlying store has no such checksum. The commands in an entry's data have checksums of their own, but those do not
+// cover the index, the term and the type. These fields need protection, too: if the type were damaged, for example, raft would
+// skip the entry's commands.
+//
+// The checksum is appended to Extensions, a field that raft leaves to layers like this one. It is removed when the entry is
+// read, so raft never sees it.
 const checksumBytes = 4
 
 var (
@@ -20,17 +25,19 @@ var (
 	errChecksum = errors.New("its checksum does not match: the entry is damaged")
 )
 
-// withChecksum returns a copy of an entry with its checksum. The original may be in use elsewhere.
+// withChecksum returns a copy of an entry with its checksum. It makes a copy because the original may be in use elsewhere.
 func withChecksum(log *raft.Log) *raft.Log { return withChecksums([]*raft.Log{log})[0] }
 
 // withChecksums returns copies of entries with their checksums.
 func withChecksums(logs []*raft.Log) []*raft.Log {
-	copies, pointers := make([]raft.Log, len(logs)), make([]*raft.Log, len(logs))
-	room := 0
+	copies := make([]raft.Log, len(logs))
+	pointers := make([]*raft.Log, len(logs))
+	size := 0
 	for _, log := range logs {
-		room += len(log.Extensions) + checksumBytes
+		size += len(log.Extensions) + checksumBytes
 	}
-	extensions := make([]byte, 0, room)
+
+	extensions := make([]byte, 0, size) // one allocation for all entries
 	for i, log := range logs {
 		from := len(extensions)
 		extensions = append(extensions, log.Extensions...)
@@ -48,11 +55,12 @@ func verifyChecksum(index uint64, log *raft.Log) error {
 	if cut < 0 || log.Index != index {
 		return errChecksum
 	}
-	seal := binary.LittleEndian.Uint32(log.Extensions[cut:])
-	if log.Extensions = log.Extensions[:cut:cut]; cut == 0 {
+	stored := binary.LittleEndian.Uint32(log.Extensions[cut:])
+	log.Extensions = log.Extensions[:cut:cut]
+	if cut == 0 {
 		log.Extensions = nil
 	}
-	if seal != checksum(log) {
+	if stored != checksum(log) {
 		return errChecksum
 	}
 	return nil

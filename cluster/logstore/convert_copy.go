@@ -9,12 +9,13 @@ import (
 )
 
 const (
-	// convertBatchEntries and convertBatchBytes bound what is converted in one write.
+	// convertBatchEntries and convertBatchBytes limit one write to the new log.
 	convertBatchEntries = 256
 	convertBatchBytes   = 4 << 20
 )
 
-// copy fills the new log.
+// copy copies the entries, the term and the vote to the new log. A batch ends at a missing index, so each batch is
+// contiguous.
 func (c *conversion) copy() error {
 	logs := guarded(c.target)
 	var batch []*raft.Log
@@ -24,7 +25,8 @@ func (c *conversion) copy() error {
 			return nil
 		}
 		err := logs.StoreLogs(batch)
-		batch, bytes = nil, 0
+		batch = nil
+		bytes = 0
 		return err
 	}
 	err := c.each(func(log *raft.Log) error {
@@ -34,7 +36,8 @@ func (c *conversion) copy() error {
 			}
 		}
 		batch = append(batch, log)
-		if bytes += len(log.Data); len(batch) < convertBatchEntries && bytes < convertBatchBytes {
+		bytes += len(log.Data)
+		if len(batch) < convertBatchEntries && bytes < convertBatchBytes {
 			return nil
 		}
 		return flush()
@@ -67,7 +70,7 @@ func copyStable(from, to raft.StableStore) error {
 	return nil
 }
 
-// verify compares the new log with the old one, entry by entry, and what raft keeps beside it.
+// verify compares the new log with the old one: first each entry, then the term and the vote.
 func (c *conversion) verify() error {
 	converted := guarded(c.target)
 	first, err := converted.FirstIndex()
@@ -106,21 +109,24 @@ func (c *conversion) verifyStable() error {
 	for _, key := range stableNumbers {
 		want, wantErr := c.source.GetUint64([]byte(key))
 		got, err := c.target.GetUint64([]byte(key))
-		if err := sameAnswer(key, want == got, wantErr, err); err != nil {
+		if err := compareStable(key, want == got, wantErr, err); err != nil {
 			return err
 		}
 	}
 	for _, key := range stableValues {
 		want, wantErr := c.source.Get([]byte(key))
 		got, err := c.target.Get([]byte(key))
-		if err := sameAnswer(key, string(want) == string(got), wantErr, err); err != nil {
+		if err := compareStable(key, string(want) == string(got), wantErr, err); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func sameAnswer(key string, same bool, wantErr, err error) error {
+// compareStable compares what the old and the new store returned for one key. wantErr is the old store's error, and err is
+// the new store's. The parameter same says whether the two values were equal. A key that is absent from both stores counts
+// as equal.
+func compareStable(key string, same bool, wantErr, err error) error {
 	switch {
 	case wantErr != nil && !absent(wantErr):
 		return wantErr
@@ -133,14 +139,17 @@ func sameAnswer(key string, same bool, wantErr, err error) error {
 	}
 }
 
-// guarded adds and verifies the checksums. Nothing is fatal: each error is returned, too.
+// guarded wraps a store in a Guard, which adds and verifies the entries' checksums. The Guard's Fatal callback does nothing
+// here, because a call that fails also returns its error to the caller.
 func guarded(s Store) *Logs {
 	logs, _ := Guard{Deadline: time.Minute, Fatal: func(error) {}}.Watch(s, s)
 	return logs
 }
 
-// each passes every entry of the old log to do, verified. Entries before a gap of more than maxWALGap do not count, and
-// later passes leave them out: a WAL drops them.
+// each verifies every entry of the old log, passes the entry to the function do, and updates the counts in c.Conversion.
+//
+// The new log may be a WAL. If more than maxWALGap indexes are missing between two entries, a WAL drops all entries before
+// that gap. So the counts leave out those entries, and later calls of this method skip them.
 func (c *conversion) each(do func(*raft.Log) error) error {
 	logs := guarded(c.source)
 	first, err := logs.FirstIndex()
@@ -151,9 +160,13 @@ func (c *conversion) each(do func(*raft.Log) error) error {
 	if err != nil || last == 0 {
 		return err
 	}
-	first = max(first, c.FirstIndex) // which an earlier pass has found
-	before := first
-	c.FirstIndex, c.LastIndex, c.Entries, c.Bytes = first, last, 0, 0
+
+	first = max(first, c.FirstIndex) // an earlier call may have found a large gap
+	previous := first
+	c.FirstIndex = first
+	c.LastIndex = last
+	c.Entries = 0
+	c.Bytes = 0
 	for index := first; index <= last; index++ {
 		var log raft.Log
 		err := logs.GetLog(index, &log)
@@ -166,10 +179,13 @@ func (c *conversion) each(do func(*raft.Log) error) error {
 		if err != nil {
 			return err
 		}
-		if index > before+1+maxWALGap {
-			c.FirstIndex, c.Entries, c.Bytes = index, 0, 0
+
+		if index > previous+1+maxWALGap {
+			c.FirstIndex = index
+			c.Entries = 0
+			c.Bytes = 0
 		}
-		before = index
+		previous = index
 		c.Entries++
 		c.Bytes += int64(len(log.Data))
 		c.progress(int64(len(log.Data)))

@@ -12,25 +12,30 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// deadlineSlices is into how many timers a deadline is divided. While the process or the machine is frozen, at most one
-// slice passes, however long that takes. So only time in which the process ran counts against the disk.
+// deadlineSlices is the number of equal time slices into which a deadline is divided. Each tick of a timer takes one slice
+// from every running call. If the process or the machine freezes, the timer stops too, so a call loses at most one slice
+// however long the freeze lasts. Thus only the time in which the process was running counts towards the deadline.
 const deadlineSlices = 10
 
-// Guard watches the calls to a store. A write that fails may have happened all the same, and raft would keep a leader
-// whose disk hangs for ever. So after either of them the process must end.
+// Guard watches the calls to a store, and reports the calls that fail or hang. The process must end in both cases. After a
+// failed write, the node cannot know what is on its disk, because the write may have reached the disk all the same. After a
+// hang, ending the process lets another node lead, because raft would never replace a leader whose disk hangs.
 type Guard struct {
-	// Deadline is how long one operation of the disk may take. One that hangs is reported up to a fifth later.
+	// Deadline is how long one disk operation may take. A hanging operation is reported at the latest when it has run for
+	// 1.2 times the deadline.
 	Deadline time.Duration
 	// Fatal receives the error of a call that failed or hangs. The caller gets the error, too.
 	Fatal func(error)
-	// Observe receives how long each write of entries took; nil ignores it.
+	// Observe receives the duration of each write of entries. It may be nil.
 	Observe func(time.Duration)
-	// FreeSpace is called when a write finds no space, which is then repeated once; nil repeats nothing.
+	// FreeSpace is called when a write finds the disk full, and the write is then repeated once. If FreeSpace is nil, no
+	// write is repeated.
 	FreeSpace func()
-	// VerifyCommand checks the data of a command that was read; nil accepts all.
+	// VerifyCommand checks the data of each command that is read. It may be nil.
 	VerifyCommand func(data []byte) error
-	// CheckFiles is called after each write, which fails with its error; nil checks nothing. So a node neither acknowledges an entry
-	// nor grants a vote that its next start would not find.
+	// CheckFiles is called after each successful write, to check that the store's files were not deleted or replaced. If it
+	// returns an error, the write fails. So a node never acknowledges an entry or grants a vote that would be missing after
+	// a restart. CheckFiles may be nil.
 	CheckFiles func() error
 }
 
@@ -47,50 +52,62 @@ func (g Guard) Watch(logs raft.LogStore, stable raft.StableStore) (*Logs, *Stabl
 	return &Logs{w, logs}, &Stable{w, stable}
 }
 
-// spaceFreer is a store that frees space and repeats a write itself when it finds none. Its caller must not repeat such a
-// write. whenFull must be called before the first write.
+// spaceFreer is a store that handles a full disk itself: it calls freeSpace, and repeats the write. The guard must not
+// repeat such a write again. whenFull must be called before the first write.
 type spaceFreer interface{ whenFull(freeSpace func()) }
 
-// RestNoter is a log store that must record the end of the log from time to time. Without that record it cannot tell a
-// lost last write from one that a crash interrupted. It records only while the log does not grow, so a busy log pays
-// nothing.
+// RestNoter is a log store that must record its last index from time to time. At its next start, the store may find its last
+// write incomplete. The recorded index then tells whether a crash interrupted that write, or whether the write had succeeded
+// and its data was lost later.
+//
+// NoteRest records the index only while the log is at rest, which means that the log has not grown since the previous call.
+// So NoteRest adds no disk writes to a busy log.
 type RestNoter interface{ NoteRest() error }
 
-// watch watches the calls to one store.
+// watch keeps the deadlines of the calls to one store. One timer serves all calls.
+//
+// mu guards the fields running, timer and armed, and each boltCommit in w.running. The field guard does not change after Watch.
+// The stores take mu while they hold their own locks. To avoid a deadlock, code that holds mu therefore takes no other lock, and
+// calls neither the store nor guard.Fatal.
+//
+// While any slot of w.running is in use, w.armed is true. w.running never shrinks, so a slot's index stays valid.
 type watch struct {
 	guard Guard
 
-	mu      sync.Mutex
-	running []watchedCall // a call has the place that begin gave it until it ends
-	timer   *time.Timer   // of all calls; made by the first
-	armed   bool
+	mu sync.Mutex
+	// running has one slot for each running call. The method begin assigns the slot, and the call keeps it until the call
+	// ends.
+	running []watchedCall
+	timer   *time.Timer // runs tick; nil before the first call
+	armed   bool        // a tick is pending
 }
 
-// watchedCall is a running call to the store, or a free slot.
+// watchedCall is a running call to the store. The zero value is a free slot.
 type watchedCall struct {
-	what   string // "" is a free place
-	slices int    // of the deadline that are left
+	what   string // describes the call in an error, such as "write entries"; "" in a free slot
+	slices int    // how many slices of the deadline are left
 
-	operation bool        // it is one operation of a stepwise store, not a whole call
-	commit    *boltCommit // nil for other operations
+	operation bool        // this is one operation of a stepwise store, not a whole call
+	commit    *boltCommit // nil unless the operation is a bbolt commit
 }
 
-// begin starts watching a call. The caller passes the returned slot to end.
-func (w *watch) begin(what string) (place int) {
+// begin starts watching a call. When the call has returned, the caller must pass the returned slot to [watch.end].
+func (w *watch) begin(what string) (slot int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	call := watchedCall{what: what, slices: deadlineSlices}
 	if w.armed {
-		call.slices++ // the one that has begun already does not count
+		call.slices++ // the current slice began before the call, so it does not count
 	}
-	if place = slices.Index(w.running, watchedCall{}); place >= 0 {
-		w.running[place] = call
+	slot = slices.Index(w.running, watchedCall{})
+	if slot >= 0 {
+		w.running[slot] = call
 	} else {
-		place = len(w.running)
+		slot = len(w.running)
 		w.running = append(w.running, call)
 	}
 	if w.armed {
-		return place
+		return slot
 	}
 	w.armed = true
 	if w.timer == nil {
@@ -98,14 +115,14 @@ func (w *watch) begin(what string) (place int) {
 	} else {
 		w.timer.Reset(w.guard.Deadline / deadlineSlices)
 	}
-	return place
+	return slot
 }
 
-// end stops watching a call. It reports the call's error and returns it.
-func (w *watch) end(place int, err error) error {
+// end stops watching a call, and returns the call's error. If that error is not nil, end also reports it to Guard.Fatal.
+func (w *watch) end(slot int, err error) error {
 	w.mu.Lock()
-	what := w.running[place].what
-	w.running[place] = watchedCall{}
+	what := w.running[slot].what
+	w.running[slot] = watchedCall{}
 	w.mu.Unlock()
 	switch {
 	case errors.Is(err, ErrLost):
@@ -116,7 +133,8 @@ func (w *watch) end(place int, err error) error {
 	return err
 }
 
-// tick runs at the end of each slice while calls are running.
+// tick runs at the end of each time slice. It takes one slice from each running call, and reports a call as hanging when the
+// call has no slices left. It restarts the timer unless all slots are free.
 func (w *watch) tick() {
 	w.mu.Lock()
 	w.armed = false
@@ -127,11 +145,12 @@ func (w *watch) tick() {
 			continue
 		}
 		w.armed = true
-		if call.slices--; call.slices == 0 {
+		call.slices--
+		if call.slices == 0 {
 			hung = call.what
 		}
-		if c := call.commit; c != nil && !c.looking {
-			c.looking = true
+		if c := call.commit; c != nil && !c.checking {
+			c.checking = true
 			go w.follow(i, c)
 		}
 	}
@@ -145,17 +164,17 @@ func (w *watch) tick() {
 	}
 }
 
-// write watches a write. If the write finds no space, write frees some and repeats it once. That is safe after the errors
-// that isFull recognises, and after no others:
-//   - A bbolt commit writes its pages to unused places, flushes them, overwrites one of two meta pages, and flushes that.
-//     Nothing of the commit is visible before the meta page.
-//   - Without space, write(2) fails for one of the other pages. The meta pages have had their space since the file was
-//     created.
-//   - bbolt then returns to the last commit on disk. The next try writes and flushes all pages again.
-//   - Writing an entry or a value twice, or deleting it twice, has the same effect as once.
+// write runs and watches a write. If the disk is full, write frees some space and repeats the write once. Repeating is safe
+// only after the errors that isFull recognises. For a store in bbolt, the reasons are these:
+//   - A bbolt commit writes its pages to unused parts of the file, flushes them, overwrites one of two meta pages, and
+//     flushes that page. Nothing of the commit is visible before the meta page is written.
+//   - On a full disk, write(2) fails before the commit gets to the meta page. Writing a meta page needs no new space, because
+//     both meta pages were allocated when the file was created.
+//   - bbolt then returns to the last commit on disk. The next attempt writes and flushes all pages again.
+//   - Writing or deleting an entry or a value twice has the same effect as doing it once.
 //
-// After a failed flush, the new meta page may be visible but not on disk, and bbolt would reuse pages that the old one still
-// needs. So that outcome stays unknown.
+// After a failed flush, the new meta page may be visible but not on disk, and bbolt would reuse pages that the old meta page
+// still needs. So such a write is not repeated, and its outcome stays unknown.
 func (w *watch) write(what string, do func() error) error {
 	call := w.begin(what)
 	err := do()
@@ -285,15 +304,21 @@ func (s *Stable) GetUint64(key []byte) (uint64, error) {
 // deletePause is the pause between two pieces of a compaction. It lets waiting writes proceed.
 const deletePause = 2 * time.Millisecond
 
-// piecemeal is a store that blocks writes during a deletion, the longer the more it deletes.
+// piecemeal is a store whose entries must be deleted in small pieces. Such a store blocks writes during a deletion, for a
+// time that grows with the number of deleted entries.
 type piecemeal interface {
 	// deletedAtOnce is how many indexes are deleted in one write.
 	deletedAtOnce() uint64
 }
 
-// deletePiecemeal deletes a range in pieces and watches each of them. Raft deletes the first entries while it continues
-// to write, and overruled last entries before it does. The log has no gap after any piece. So a crash only leaves a
-// longer log, which is compacted or overruled again.
+// deletePiecemeal deletes a range in pieces, each with its own deadline. The order of the pieces ensures that no piece
+// leaves a gap in the log. Raft deletes entries in two cases:
+//
+//   - A compaction deletes the first entries, concurrently with raft's writes. The pieces go upwards from the first entry.
+//   - Before its next write, raft deletes the last entries if they conflict with the leader's log. The pieces go downwards
+//     from the last entry.
+//
+// A crash between two pieces only leaves a longer log, which raft shortens again.
 func (s *Logs) deletePiecemeal(lo, hi, piece uint64) error {
 	last, err := s.LastIndex()
 	if err != nil {
@@ -308,12 +333,13 @@ func (s *Logs) deletePiecemeal(lo, hi, piece uint64) error {
 // deleteUp deletes from the first index upwards.
 func (s *Logs) deleteUp(lo, hi, piece uint64) error {
 	for {
-		// Nothing lies before the first entry, which may be far behind the one before that.
+		// Skip to the first entry, which may be far beyond lo if the log has a gap.
 		first, err := s.FirstIndex()
 		if err != nil {
 			return err
 		}
-		if lo = max(lo, first); lo > hi {
+		lo = max(lo, first)
+		if lo > hi {
 			return nil
 		}
 		end := min(hi, lo+piece-1)
@@ -347,8 +373,8 @@ func (s *Logs) deleteDown(lo, hi, piece uint64) error {
 // OutOfSpace reports whether the disk or the quota was full.
 func OutOfSpace(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }
 
-// isFull reports whether a write found no space in a way that allows repeating it, see watch.write. An error of
-// write(2) does; an error of fsync(2) does not.
+// isFull reports whether a write failed on a full disk in a way that is safe to repeat, see watch.write. That holds for an
+// error of write(2), but not for an error of fsync(2).
 func isFull(err error) bool {
 	var failed *fs.PathError
 	return errors.As(err, &failed) && failed.Op == "write" && OutOfSpace(failed)

@@ -2,19 +2,23 @@
 //
 // # Which store to choose
 //
-// WAL (raft-wal) is the default. It appends entries to files of a fixed size and removes whole files, so a commit costs
-// one flush, and a compaction gives its space back. Bolt (raft-boltdb) keeps one file with a tree of pages. A commit
-// flushes twice and writes whole pages, and the file never shrinks, but its library has been in production for longer. A
-// data directory keeps its store until [Convert] changes it.
+// WAL (raft-wal) is the default. It appends entries to files of a fixed size and removes whole files. So a commit costs one
+// flush, and a compaction frees disk space.
+//
+// Bolt (raft-boltdb) keeps one file with a tree of pages. A commit flushes twice and writes whole pages, and the file never
+// shrinks. Bolt's advantage is that its library has been in production for longer.
+//
+// A data directory keeps its kind of store until [Convert] changes it.
 //
 // # What is added to the libraries
 //
-// Raft must be able to rely on what it has written. So [Guard] reports every failed or hanging call, and each entry has a
-// checksum of its own. A damaged log is refused with an error, where the libraries would panic or shorten it silently. What
-// a crash during a write leaves behind is repaired.
+// Raft must be able to rely on its writes. So [Guard] reports every call to the store that fails or hangs, and each entry has
+// a checksum of its own. [Open] refuses a damaged log with an error, whereas the libraries would panic or shorten the log
+// silently. Open also repairs a write that a crash interrupted.
 //
-// Raft wants a contiguous log or an empty one. Here indexes may be missing, so that a node keeps its old log until a
-// restored snapshot is safe.
+// Raft expects a log to be contiguous or empty. But restoring a backup leaves a gap in the indexes, between the old log and
+// the entries after the restored snapshot. These stores allow such a gap, so that a node can keep its old log until the
+// restored snapshot is known to be committed.
 package logstore
 
 import (
@@ -35,7 +39,7 @@ import (
 	"github.com/syllecta/syllecta/internal/durable"
 )
 
-// The kinds of stores. Auto is the one that the data directory has, and Default in a new one.
+// The kinds of stores. Auto selects the kind that the data directory already has, or Default for a new directory.
 const (
 	Auto    = "auto"
 	Bolt    = "boltdb"
@@ -46,12 +50,13 @@ const (
 // Kinds are all values of Options.Kind.
 var Kinds = []string{Auto, Bolt, WAL}
 
-// BoltFile and WALDir are where the stores are in a data directory.
+// BoltFile and WALDir are the names of the two stores in a data directory.
 const (
 	BoltFile = "raft.db"
 	WALDir   = "wal"
 )
 
+// paths has the name of each kind's store in a data directory.
 var paths = map[string]string{Bolt: BoltFile, WAL: WALDir}
 
 // lockTimeout bounds the wait for the store's file lock. So a second process on the same data directory returns an error
@@ -60,7 +65,7 @@ const lockTimeout = 2 * time.Second
 
 var errInUse = errors.New("another process uses this data directory")
 
-// Store is a log and stable store on disk.
+// Store keeps raft's log and raft's stable state (the term and the vote) on disk.
 type Store interface {
 	raft.LogStore
 	raft.StableStore
@@ -72,7 +77,7 @@ type Store interface {
 type Options struct {
 	// Kind is one of Kinds.
 	Kind string
-	// Logger receives warnings about what was repaired. It must not be nil.
+	// Logger receives warnings about repairs. It must not be nil.
 	Logger hclog.Logger
 	// ReadOnly opens an existing store without changing it. No other process can open it meanwhile.
 	ReadOnly bool
@@ -126,7 +131,8 @@ func openAt(path, kind string, o Options) (Store, error) {
 	return asStore(openWAL(path, o))
 }
 
-// asStore turns a nil pointer into a nil Store.
+// asStore converts a concrete store to the interface Store. After an error it returns a nil interface, and not an interface
+// that holds a nil pointer.
 func asStore[S Store](s S, err error) (Store, error) {
 	if err != nil {
 		return nil, err
@@ -134,7 +140,7 @@ func asStore[S Store](s S, err error) (Store, error) {
 	return s, nil
 }
 
-// KindIn returns the kind of the store in a data directory; "" without one.
+// KindIn returns the kind of the store in a data directory, or "" if the directory has no store.
 func KindIn(dir string) (kind string, err error) {
 	bolt, err := exists(filepath.Join(dir, BoltFile))
 	if err != nil {
@@ -183,11 +189,15 @@ func choose(dir, want string) (kind string, err error) {
 	}
 }
 
-// absent reports whether err only means that a key was never set, which raft expects of a new node.
+// absent reports whether err only means that a key was never set. On a new node, raft expects that error.
 func absent(err error) bool { return err != nil && err.Error() == raftboltdb.ErrKeyNotFound.Error() }
 
-// RefuseDamage returns a function that turns a panic into an error. bbolt, raft-wal and raft panic at damaged files, and
-// so does reading beyond the end of a file in memory. Callers defer it where they read files for the first time.
+// RefuseDamage turns a panic into an error, because bbolt, raft-wal and raft panic on damaged files. Callers write "defer
+// RefuseDamage(&err)()" where they read files for the first time. The returned function recovers from a panic, and stores
+// the error in *err.
+//
+// Until the returned function runs, a read beyond the end of a memory-mapped file also causes a panic, instead of crashing
+// the process.
 func RefuseDamage(err *error) func() {
 	before := debug.SetPanicOnFault(true)
 	return func() {

@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 )
 
-// ErrLost means that a file which the next start needs was deleted or replaced. A process goes on writing to an open file that has
-// lost its name, and gets no error.
+// ErrLost means that a file which the node needs for its next start was deleted or replaced. The node would not notice that
+// without an explicit check, because writes to an open file still succeed after the file was deleted.
 var ErrLost = errors.New("was deleted or replaced while this node ran")
 
 // Lost returns an [ErrLost] for a path. cause may be nil.
@@ -19,27 +19,38 @@ func Lost(path string, cause error) error {
 	if cause != nil && !errors.Is(cause, fs.ErrNotExist) {
 		detail = " (" + cause.Error() + ")"
 	}
-	return fmt.Errorf("%s %w%s; if the files were only moved, put them back and start the node. Otherwise keep what is left, and "+
-		"replace the node while a majority of the others is healthy. A cluster of one node needs its latest backup", path, ErrLost, detail)
+	return fmt.Errorf("%s %w%s; if the files were only moved, put them back and start the node. "+
+		"Otherwise keep what is left, and replace the node while a majority of the others is healthy. "+
+		"A cluster of one node needs its latest backup", path, ErrLost, detail)
 }
 
-// FileChecker is a store that can tell whether the next start would find its files.
+// FileChecker is a store that can tell whether the node would find the store's files at its next start.
 type FileChecker interface {
-	// CheckFiles returns an [ErrLost] if not. Unless thorough is set, it takes a few microseconds: see [DirCheck].
+	// CheckFiles returns an [ErrLost] if a file was deleted or replaced. Unless thorough is set, it takes a few
+	// microseconds: see [DirCheck].
 	CheckFiles(thorough bool) error
 }
 
-// DirCheck spares the check of a directory's files while no name in the directory changes. So it misses a file that is changed in
-// place, and a change within the same tick of the file system's clock as the one before. A thorough check finds both.
-type DirCheck struct{ passed atomic.Pointer[fs.FileInfo] }
+// DirCheck makes repeated checks of a directory's files cheap: it skips the check while the directory's modification time stays
+// the same. So it misses a file that is changed in place. It also misses a second change to the directory within one tick of
+// the file system's clock. A thorough check is never skipped, so it finds both.
+//
+// A DirCheck is safe for concurrent use, and its zero value is ready to use.
+type DirCheck struct {
+	passed atomic.Pointer[fs.FileInfo] // the directory as it was just before a check that passed; nil at first
+}
 
-// Run returns the result of check, or nil if dir is as it was when check passed last.
+// Run calls the function check, and returns its result. If dir has not changed since that function last succeeded, Run skips
+// the call and returns nil, unless thorough is set.
 func (c *DirCheck) Run(dir string, thorough bool, check func() error) error {
 	now, err := os.Stat(dir)
 	if err != nil {
 		return Lost(dir, err)
 	}
-	if was := c.passed.Load(); !thorough && was != nil && os.SameFile(*was, now) && (*was).ModTime().Equal(now.ModTime()) {
+
+	was := c.passed.Load()
+	unchanged := was != nil && os.SameFile(*was, now) && (*was).ModTime().Equal(now.ModTime())
+	if unchanged && !thorough {
 		return nil
 	}
 	if err := check(); err != nil {
@@ -52,7 +63,7 @@ func (c *DirCheck) Run(dir string, thorough bool, check func() error) error {
 // namedFile is an open file that must keep its name, and never gets shorter.
 type namedFile struct {
 	*os.File
-	opened fs.FileInfo
+	opened fs.FileInfo // the file's identity and size when it was opened
 }
 
 func openNamed(path string, flag int) (namedFile, error) {
@@ -68,6 +79,7 @@ func openNamed(path string, flag int) (namedFile, error) {
 	return namedFile{f, info}, nil
 }
 
+// checkName returns an ErrLost if the name no longer leads to this file, or if the file is shorter than when it was opened.
 func (f namedFile) checkName() error {
 	if now, err := os.Stat(f.Name()); err != nil || !os.SameFile(f.opened, now) || now.Size() < f.opened.Size() {
 		return Lost(f.Name(), err)
@@ -75,14 +87,15 @@ func (f namedFile) checkName() error {
 	return nil
 }
 
-// boltFile is the file of a bbolt database, opened a second time.
+// boltFile is a second, read-only handle of a bbolt database. The store uses it to notice that the file was deleted or
+// replaced. The method check is safe for concurrent use.
 type boltFile struct {
 	namedFile
 	pageBytes int64
-	latest    atomic.Uint64 // the highest transaction that the file has had
+	latest    atomic.Uint64 // the highest transaction id that check has recorded; it never decreases
 }
 
-// Where a meta page of bbolt has the size of a page, and its transaction.
+// The offsets of the page size and of the transaction id in a meta page of bbolt.
 const boltPageBytesAt, boltTransactionAt = 24, 64
 
 func openBoltFile(path string) (*boltFile, error) {
@@ -101,12 +114,15 @@ func openBoltFile(path string) (*boltFile, error) {
 	return f, nil
 }
 
-// check also finds an older copy that was written over the file.
+// check returns an ErrLost if the file was deleted or replaced. It also detects an older copy that was written over the
+// file, because both meta pages of such a copy have a lower transaction id.
 func (f *boltFile) check() error {
 	if err := f.checkName(); err != nil {
 		return err
 	}
-	seen, has := f.latest.Load(), uint64(0)
+
+	seen := f.latest.Load() // before the reads, so that a concurrent commit cannot make the file look old
+	var has uint64
 	for page := range int64(2) {
 		var id [8]byte
 		if _, err := f.ReadAt(id[:], page*f.pageBytes+boltTransactionAt); err != nil {
@@ -121,7 +137,8 @@ func (f *boltFile) check() error {
 	return nil
 }
 
-// commit runs a transaction between two checks. bbolt may panic at a file that is not the one it knows.
+// commit runs a transaction, and checks the file before and after it. The check before is needed because bbolt may panic on
+// a file that was overwritten.
 func (f *boltFile) commit(ops *operations, transaction func() error) error {
 	return ops.doIn(f.Name(), "commit to "+f.opened.Name(), func() error {
 		if err := f.check(); err != nil {

@@ -6,23 +6,28 @@ import (
 	"time"
 )
 
-// stepwise is a store whose calls consist of several operations on the disk. A write that follows a full segment waits for five
-// flushes. The guard gives each operation the whole deadline.
+// stepwise is a store whose calls consist of several disk operations. For example, the first write after a segment has
+// become full waits for five flushes. A [Guard] reports calls that hang. For a stepwise store, it applies its deadline to
+// each operation separately, and not to the call as a whole.
 type stepwise interface{ watchOperations(watcher) }
 
-// watcher watches an operation until end. file is "" unless the operation is a commit of bbolt, see [watch.follow].
+// A watcher starts watching an operation, and returns the function that stops watching it. If the operation is a bbolt
+// commit, file is the path of the database, see [watch.follow]. Otherwise file is "".
 type watcher func(what, file string) (end func())
 
-// operations tells a watcher of a store's operations, once there is one.
+// operations reports a store's disk operations to a watcher. The operations run unwatched until watchOperations is called.
+// The field watcher is atomic, because the store's background goroutines may already be running when watchOperations sets
+// it.
 type operations struct{ watcher atomic.Pointer[watcher] }
 
 func (o *operations) watchOperations(w watcher) { o.watcher.Store(&w) }
 
-// do runs one operation. It may be called on nil.
+// do runs one operation under the watcher. o may be nil.
 func (o *operations) do(what string, operation func() error) error {
 	return o.doIn("", what, operation)
 }
 
+// doIn is like do, and also passes the path of a bbolt file to the watcher.
 func (o *operations) doIn(file, what string, operation func() error) error {
 	if o != nil {
 		if w := o.watcher.Load(); w != nil {
@@ -32,26 +37,28 @@ func (o *operations) doIn(file, what string, operation func() error) error {
 	return operation()
 }
 
-// operation is the guard's watcher. The errors of operations are reported by the calls that return them.
+// operation is the watcher function that the guard gives to a stepwise store. It only watches the operation's deadline, and
+// not its error. The guard reports that error later, when the enclosing call to the store returns it.
 func (w *watch) operation(what, file string) (end func()) {
-	place := w.begin(what)
+	slot := w.begin(what)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.running[place].operation = true
+	w.running[slot].operation = true
 	if file != "" {
-		w.running[place].commit = &boltCommit{file: file}
+		w.running[slot].commit = &boltCommit{file: file}
 	}
 	w.progress()
 	return func() {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		w.running[place] = watchedCall{}
+		w.running[slot] = watchedCall{}
 		w.progress()
 	}
 }
 
-// progress gives each call the whole deadline again, because it may have waited for the operation that begins or ends. An operation
-// that hangs is reported by itself. The caller holds w.mu.
+// progress is called when a disk operation begins or ends. It restarts the deadline of each running call to the store,
+// because the call may have been waiting for that operation. It does not restart the deadlines of operations, so an
+// operation that hangs is still reported. The caller holds w.mu.
 func (w *watch) progress() {
 	for i := range w.running {
 		if call := &w.running[i]; call.what != "" && !call.operation {
@@ -60,27 +67,38 @@ func (w *watch) progress() {
 	}
 }
 
-// boltCommit is a commit of bbolt that the guard follows. The watch's mutex guards it.
+// boltCommit is a running bbolt commit whose progress the guard follows. watch.mu guards the fields modified and checking.
+// The field file never changes.
 type boltCommit struct {
 	file     string
-	modified time.Time // zero before the first look
-	looking  bool
+	modified time.Time // the file's modification time at the last check; zero before the first
+	checking bool      // a goroutine is running watch.follow for this commit
 }
 
-// follow looks whether a commit has come to its next operation. bbolt flushes up to three times in a commit, and tells nobody.
-// But it changes the file before each flush. The look may hang with the disk, so it has a goroutine of its own, at most one for each
-// commit.
-func (w *watch) follow(place int, c *boltCommit) {
+// follow restarts the deadline of a commit if the commit has reached its next disk operation. bbolt flushes up to three
+// times in a commit, and has no hook that reports these flushes. But bbolt changes the file before each flush, so a new
+// modification time shows progress.
+//
+// If the disk hangs, os.Stat may hang too. So follow runs in its own goroutine, and each commit has at most one such
+// goroutine.
+func (w *watch) follow(slot int, c *boltCommit) {
 	info, err := os.Stat(c.file)
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	c.looking = false
-	if call := &w.running[place]; err == nil && call.commit == c && !info.ModTime().Equal(c.modified) {
-		call.slices = deadlineSlices
-		if !c.modified.IsZero() {
-			call.slices++ // the look that sees the next change comes after its tick
-		}
-		c.modified = info.ModTime()
-		w.progress()
+	c.checking = false
+	call := &w.running[slot]
+	ended := call.commit != c
+	if err != nil || ended || info.ModTime().Equal(c.modified) {
+		return
 	}
+
+	call.slices = deadlineSlices
+	if !c.modified.IsZero() {
+		// The deadline is counted in time slices, and each call of watch.tick subtracts one. tick does that before it starts
+		// follow, which would see the file's next change. One extra slice makes up for that.
+		call.slices++
+	}
+	c.modified = info.ModTime()
+	w.progress()
 }

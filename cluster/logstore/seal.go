@@ -9,13 +9,16 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// Sealer is a log store that can remove the bytes of deleted entries from its files. The WAL is one. Bolt keeps them in free pages
-// until it uses those again.
+// Sealer is a log store that can remove the bytes of deleted entries from its files. The WAL is a Sealer. Bolt is not: it
+// keeps the bytes in free pages until it reuses those pages.
 type Sealer interface {
-	// Seal returns the first index of a file that begins behind index. A deletion of the entries before next then removes every
-	// file with an entry up to index. If there is no such file, next is 0, and the next write ends the current file.
+	// Seal prepares the removal of all files that have an entry up to the given index. It finds the oldest file whose
+	// entries all come after that index, and returns that file's first index as `next`. The caller can then remove the older
+	// files by deleting all entries before `next`. If no file begins after the given index yet, Seal returns 0, and the
+	// store ends the current file with its next write.
 	Seal(index uint64) (next uint64)
-	// CheckGone returns an error while a file may have an entry up to index, even a deleted one. Files are removed in the background.
+	// CheckGone returns an error while a file may still hold an entry up to the given index, even a deleted entry. Files are
+	// removed in the background, so the error can persist for a while after the entries were deleted.
 	CheckGone(index uint64) error
 }
 
@@ -38,10 +41,12 @@ func (s *walStore) CheckGone(index uint64) error {
 	if err != nil {
 		return fmt.Errorf("list the segments of the log: %w", err)
 	}
-	// Names begin with the first index in a fixed width.
-	behind := segment.FileName(types.SegmentInfo{BaseIndex: index + 1})
+
+	// A segment's name begins with its first index in a fixed width, so names sort like indexes.
+	firstAllowed := segment.FileName(types.SegmentInfo{BaseIndex: index + 1})
 	for _, e := range entries {
-		if filepath.Ext(e.Name()) == filepath.Ext(behind) && e.Name() < behind {
+		isSegment := filepath.Ext(e.Name()) == filepath.Ext(firstAllowed)
+		if isSegment && e.Name() < firstAllowed {
 			return fmt.Errorf("the old segment %s of the log is still there", e.Name())
 		}
 	}

@@ -9,7 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// preallocate reserves the space for a part of a file. Where the file system cannot, the writes find the space, or do not.
+// preallocate reserves disk space for a part of a file. If the file system does not support that, it returns nil, and a
+// later write may find the disk full.
 func preallocate(f *os.File, from, to int64) error {
 	if err := unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, from, to-from); !errors.Is(err, errors.ErrUnsupported) {
 		return err
@@ -26,6 +27,7 @@ func flushData(f *os.File) error {
 	}
 }
 
-// keepAccessTime stops reads from changing the file's inode. Even with relatime, each read after a write would go through the file
-// system's journal. Only the file's owner may ask for this.
+// keepAccessTime stops reads from updating the access time in the file's inode. Even with the mount option relatime, each
+// read after a write would otherwise update that time, and the update goes through the file system's journal. Only the
+// file's owner may set O_NOATIME, so the call can fail. The error is ignored.
 func keepAccessTime(f *os.File) { _, _ = unix.FcntlInt(f.Fd(), unix.F_SETFL, unix.O_NOATIME) }

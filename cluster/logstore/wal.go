@@ -16,29 +16,41 @@ import (
 )
 
 const (
-	// maxWALGap is how many indexes may be missing between two entries. Before a larger gap, the log is dropped: a node
-	// that is so far behind has nothing in its log that a majority lacks.
+	// maxWALGap is how many indexes may be missing between two entries. Such a gap arises when a node that is behind
+	// installs a snapshot, and then appends the entries that follow the snapshot. If a write would leave a larger gap, the
+	// store drops all entries before the gap. That is safe, because if a node is so far behind, a majority of the nodes also
+	// has every entry of its log.
 	maxWALGap = 1 << 16
 	// walGapType marks an entry that stands for a missing index. Raft does not use this type.
 	walGapType raft.LogType = 0xff
 )
 
-// walStore is a log and stable store on raft-wal. It adds to raft-wal:
-//   - It verifies the last segment when it opens the log, and repairs a write that a crash interrupted (walCheck).
-//   - It repeats a write that found no space (walFile, walMeta). The guard cannot do that: raft-wal begins the next segment in
-//     the background, and does not undo an index that it could not write.
-//   - Indexes may be missing. raft-wal's log is contiguous, and raft would empty it when it installs a snapshot with a later
-//     index. But a node needs the log before a restored snapshot if the restore fails (keptLogs). So walStore is no
-//     raft.MonotonicLogStore. An entry of walGapType stands for each missing index, and GetLog does not find it.
-//     walRecord.Missing lists the indexes that were deleted within the log.
+// walStore implements raft.LogStore and raft.StableStore on top of raft-wal. It adds three things to raft-wal:
+//   - It verifies the last segment when it opens the log, and repairs a write that a crash interrupted (see walCheck).
+//   - It retries a write that failed because the disk was full (see walFile and walMeta). [Guard] cannot retry such a write
+//     from the outside, for two reasons: raft-wal begins the next segment in the background, and raft-wal does not roll back
+//     after it has failed to write a segment's index.
+//   - It allows missing indexes.
+//
+// Missing indexes are needed for snapshots. raft-wal's own log has no gaps, which raft calls "monotonic". Raft empties a
+// monotonic log when it installs a snapshot with a later index. But if the restore of that snapshot fails, the node needs
+// its earlier log entries (see package snaplog). So walStore reports that it is not monotonic.
+//
+// walStore keeps track of missing indexes in two ways. For each index that a write skipped, it stores a gap entry, which has
+// the type walGapType. The indexes that were deleted from the middle of the log are listed in walRecord.Missing. For both
+// kinds of missing index, GetLog returns raft.ErrLogNotFound.
+//
+// The lock order is truncateMu, raft-wal's write lock, walMeta.mu, watch.mu. Reads and plain appends do not take truncateMu.
 type walStore struct {
 	*wal.WAL
 	meta  *walMeta
 	files *walFiles
 	names DirCheck
 
-	shorten sync.Mutex // held while entries are deleted, or the end of the log is noted
-	end     uint64     // the last entry when NoteRest was called last
+	// truncateMu guards lastSeen. truncate, NoteRest and Close hold it throughout, so the log cannot get shorter between
+	// reading its last index and recording that index.
+	truncateMu sync.Mutex
+	lastSeen   uint64 // the last index at the previous call of NoteRest
 }
 
 // openWAL opens the log in a directory.
@@ -48,20 +60,20 @@ func openWAL(path string, o Options) (s *walStore, err error) {
 			err = fmt.Errorf("open %s: %w", path, err)
 		}
 	}()
-	room := &roomForWrites{}
-	meta, err := openWALMeta(path, o.ReadOnly, room)
+	retrier := &spaceRetrier{}
+	meta, err := openWALMeta(path, o.ReadOnly, retrier)
 	if err != nil {
 		return nil, err
 	}
-	if s, err = openSegments(path, meta, room, o); err != nil {
+	if s, err = openSegments(path, meta, retrier, o); err != nil {
 		return nil, errors.Join(err, meta.Close())
 	}
 	return s, nil
 }
 
-// makeWAL creates an empty log, unless there is one. After a crash the log is complete or does not exist.
+// makeWAL creates an empty log unless one exists. After a crash, the log is either complete or absent.
 func makeWAL(path string, o Options) error {
-	if there, err := exists(path); err != nil || there {
+	if found, err := exists(path); err != nil || found {
 		return err
 	}
 	built := path + ".new"
@@ -83,16 +95,28 @@ func buildWAL(path string, o Options) error {
 	return s.Close()
 }
 
-func openSegments(path string, meta *walMeta, room *roomForWrites, o Options) (s *walStore, err error) {
+// openSegments checks and repairs the segments, and then lets raft-wal open them.
+func openSegments(path string, meta *walMeta, retrier *spaceRetrier, o Options) (s *walStore, err error) {
 	defer RefuseDamage(&err)()
+
 	files := &walFiles{
-		room: room, ops: &meta.ops, readOnly: o.ReadOnly, ends: make(map[string]int64), remover: segmentRemover{log: o.Logger},
+		retrier:  retrier,
+		ops:      &meta.ops,
+		readOnly: o.ReadOnly,
+		ends:     make(map[string]int64),
+		remover:  segmentRemover{log: o.Logger},
 	}
-	if err := (&walCheck{path, meta, files, o.Logger}).run(); err != nil {
+	check := &walCheck{path: path, meta: meta, files: files, log: o.Logger}
+	if err := check.run(); err != nil {
 		return nil, err
 	}
-	w, err := wal.Open(path, wal.WithMetaStore(meta), wal.WithSegmentFiler(&walFiler{segment.NewFiler(path, files), files}),
-		wal.WithSegmentSize(cmp.Or(o.SegmentBytes, DefaultSegmentBytes)), wal.WithLogger(o.Logger.Named("wal")))
+
+	filer := &walFiler{Filer: segment.NewFiler(path, files), files: files}
+	w, err := wal.Open(path,
+		wal.WithMetaStore(meta),
+		wal.WithSegmentFiler(filer),
+		wal.WithSegmentSize(cmp.Or(o.SegmentBytes, DefaultSegmentBytes)),
+		wal.WithLogger(o.Logger.Named("wal")))
 	if err != nil {
 		return nil, err
 	}
@@ -100,11 +124,12 @@ func openSegments(path string, meta *walMeta, room *roomForWrites, o Options) (s
 	return &walStore{WAL: w, meta: meta, files: files}, nil
 }
 
-// IsMonotonic implements raft.MonotonicLogStore: this is none, although what it stands on is one.
+// IsMonotonic implements raft.MonotonicLogStore. It overrides the method of raft-wal, because walStore allows missing
+// indexes.
 func (s *walStore) IsMonotonic() bool { return false }
 
 // whenFull implements spaceFreer.
-func (s *walStore) whenFull(freeSpace func()) { s.files.room.make = freeSpace }
+func (s *walStore) whenFull(freeSpace func()) { s.files.retrier.freeSpace = freeSpace }
 
 // watchOperations implements stepwise.
 func (s *walStore) watchOperations(w watcher) { s.meta.ops.watchOperations(w) }
@@ -115,40 +140,51 @@ func (s *walStore) CheckFiles(thorough bool) error {
 	if err := segments.check(segments.last.Load()); err != nil {
 		return err
 	}
-	return s.names.Run(s.meta.dir, thorough, func() error { return cmp.Or(s.meta.file.check(), segments.checkAll()) })
+	return s.names.Run(s.meta.dir, thorough, func() error {
+		return cmp.Or(s.meta.file.check(), segments.checkAll())
+	})
 }
 
-// NoteRest implements RestNoter. A later write proves that the one before it is on disk. If the log does not grow, this
-// note proves it.
+// NoteRest implements RestNoter. It records the last index if the log is at rest, which means that the last index has not
+// changed since the previous call.
+//
+// At a start, the store must distinguish a write that a crash interrupted from a completed write that was damaged later. A
+// write begins only after the previous one has reached the disk, so each write proves that the previous one was completed.
+// The last write of a log at rest has no later write to prove that, so the recorded index serves as the proof.
 func (s *walStore) NoteRest() error {
-	s.shorten.Lock()
-	defer s.shorten.Unlock()
+	s.truncateMu.Lock()
+	defer s.truncateMu.Unlock()
+
 	last, err := s.LastIndex()
-	if err != nil || last == 0 || last != s.end {
-		s.end = last
+	atRest := err == nil && last != 0 && last == s.lastSeen
+	if !atRest {
+		s.lastSeen = last
 		return err
 	}
-	return s.meta.reached(last)
+	return s.meta.recordReached(last)
 }
 
-// Close records the last index, so that the next start notices a loss, and closes the log.
+// Close records the last index and closes the log. With that index, the next start notices if entries were lost.
 func (s *walStore) Close() error {
-	s.shorten.Lock() // a closed raft-wal would never wake a deletion that waits for the next segment
-	defer s.shorten.Unlock()
+	// Wait until a running call of truncate has finished. That call may be waiting for raft-wal to begin the next segment,
+	// and it would wait forever if raft-wal were closed first.
+	s.truncateMu.Lock()
+	defer s.truncateMu.Unlock()
 	last, err := s.LastIndex()
 	if errors.Is(err, wal.ErrClosed) {
 		return nil
 	}
 	if err == nil && !s.meta.readOnly {
-		err = s.meta.reached(last)
+		err = s.meta.recordReached(last)
 	}
 	err = errors.Join(err, s.WAL.Close())
 	s.files.remover.close()
 	return err
 }
 
-// GetLog implements raft.LogStore. raft-wal panics at some damaged entries, and it still finds compacted entries while
-// their segment is the last one.
+// GetLog implements raft.LogStore. It works around two flaws of raft-wal:
+//   - raft-wal panics on some damaged entries.
+//   - raft-wal still returns entries that a compaction has deleted, as long as they are in the last segment.
 func (s *walStore) GetLog(index uint64, log *raft.Log) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -160,11 +196,12 @@ func (s *walStore) GetLog(index uint64, log *raft.Log) (err error) {
 		return err
 	}
 	if index < first {
-		return raft.ErrLogNotFound // as it is: raft compares it
+		return raft.ErrLogNotFound // not wrapped, because raft compares the error with ==
 	}
 	err = s.WAL.GetLog(index, log)
 	if errors.Is(err, os.ErrClosed) {
-		// Its segment was compacted away between raft-wal's look at what there is and the read. It looks anew.
+		// A compaction closed the segment after raft-wal had chosen it for the read. The second call uses the new list of
+		// segments.
 		err = s.WAL.GetLog(index, log)
 	}
 	if err != nil {
@@ -193,7 +230,9 @@ func (s *walStore) StoreLogs(logs []*raft.Log) error {
 	return s.WAL.StoreLogs(logs)
 }
 
-// bridge returns the entries, preceded by one gap entry for each missing index.
+// bridge fills the gap between the stored log, which ends at the index `last`, and the new entries in `logs`. It returns one
+// gap entry for each missing index, followed by the new entries. If the gap exceeds maxWALGap, it empties the stored log
+// instead, and returns only the new entries.
 func (s *walStore) bridge(last uint64, logs []*raft.Log) ([]*raft.Log, error) {
 	first := logs[0].Index
 	if first-last-1 > maxWALGap {
@@ -212,7 +251,8 @@ func (s *walStore) bridge(last uint64, logs []*raft.Log) ([]*raft.Log, error) {
 
 func walGap(index uint64) *raft.Log { return withChecksum(&raft.Log{Index: index, Type: walGapType}) }
 
-// isWALGap reports whether an entry stands for a missing index. Its checksum excludes damage that only looks like one.
+// isWALGap reports whether an entry stands for a missing index. It verifies the checksum, so that a damaged entry cannot
+// pass as a gap.
 func isWALGap(index uint64, log *raft.Log) bool {
 	if log.Type != walGapType {
 		return false
@@ -232,22 +272,29 @@ func (s *walStore) DeleteRange(lo, hi uint64) error {
 	if err != nil {
 		return err
 	}
-	if first < lo && lo <= hi && hi < last {
-		return s.meta.miss(indexRange{lo, hi})
+
+	inMiddle := first < lo && lo <= hi && hi < last
+	if inMiddle {
+		return s.meta.recordMissing(indexRange{lo, hi})
 	}
-	for hi < last && lo <= first && hi >= first && s.missing(hi+1) {
-		hi++
+
+	if lo <= first && first <= hi { // the range includes the first entry
+		for hi < last && s.missing(hi+1) {
+			hi++
+		}
 	}
-	for lo > first && hi >= last && lo <= last && s.missing(lo-1) {
-		lo--
+	if lo <= last && last <= hi { // the range includes the last entry
+		for lo > first && s.missing(lo-1) {
+			lo--
+		}
 	}
 	return s.truncate(lo, hi)
 }
 
-// truncate deletes the first or the last entries.
+// truncate deletes the entries from lo to hi. That range must be at the start or at the end of the log.
 func (s *walStore) truncate(lo, hi uint64) error {
-	s.shorten.Lock()
-	defer s.shorten.Unlock()
+	s.truncateMu.Lock()
+	defer s.truncateMu.Unlock()
 	return s.WAL.DeleteRange(lo, hi)
 }
 

@@ -16,31 +16,41 @@ import (
 // walReserveBytes is how much space a segment reserves at a time.
 const walReserveBytes = 1 << 20
 
-// roomForWrites repeats a write that found no space, after freeing some.
-type roomForWrites struct{ make func() }
+// spaceRetrier repeats a write that found the disk full, after freeing some space. All parts of a log share one.
+type spaceRetrier struct {
+	freeSpace func() // set by walStore.whenFull before the first write; if nil, no write is repeated
+}
 
-// write runs do. After an error for which again returns true, it frees space and runs do once more.
-func (r *roomForWrites) write(again func(error) bool, do func() error) error {
+// write calls the function `do`. If that fails with an error for which retryable returns true, write frees some space and
+// calls the function once more.
+func (r *spaceRetrier) write(retryable func(error) bool, do func() error) error {
 	err := do()
-	if err != nil && r.make != nil && again(err) {
-		r.make()
+	if err != nil && r.freeSpace != nil && retryable(err) {
+		r.freeSpace()
 		err = do()
 	}
 	return err
 }
 
-// walFiles are the segments' files. It implements types.VFS in the place of raft-wal's own, which allocates all of a
-// segment when it makes it, in one step that cannot be repeated, and lets everybody read it.
+// walFiles gives raft-wal access to the segments' files. It replaces raft-wal's own types.VFS, which has two drawbacks. That
+// VFS allocates the whole segment when it creates the file, in one step that cannot be retried. It also makes the file
+// readable for everybody.
+//
+// walFiles has no lock of its own. The fields segments and remover have their own locks, and raft-wal's write lock guards
+// the field tail. The other fields are atomic, or are constant once raft-wal opens the log.
 type walFiles struct {
-	room     *roomForWrites
+	retrier  *spaceRetrier
 	ops      *operations
 	segments openSegmentFiles
 	readOnly bool
-	ends     map[string]int64 // of what is whole in files that are not to be mended, by path
-	remover  segmentRemover
-	opened   atomic.Bool // raft-wal has opened the log
-	tail     *walFile    // the last segment; raft-wal's lock for writes guards it
-	// sealUpTo makes a segment that begins at or before that index end with its next write, see Sealer.
+	// ends maps the path of each scanned segment to the offset at which the segment's intact part ends. walCheck fills the
+	// map. A read-only log cannot repair a segment, so it hides the bytes after that offset.
+	ends    map[string]int64
+	remover segmentRemover
+	opened  atomic.Bool // raft-wal has opened the log
+	tail    *walFile    // the last segment
+	// sealUpTo is a log index. If the current segment begins at or before this index, the next write seals the segment, so
+	// that later entries go into a new file. See Sealer.
 	sealUpTo atomic.Uint64
 }
 
@@ -58,9 +68,12 @@ func (w *walFiles) Create(dir, name string, _ uint64) (types.WritableFile, error
 	return w.OpenWriter(dir, name)
 }
 
-// Delete implements types.VFS. The file is no part of the log any more. What raft-wal deletes when it opens the log may
-// be what was made when a crash came, before the segment's id was used up: a new segment may get the same name, so it is
-// gone before anything is written. Later the ids have been used up.
+// Delete implements types.VFS. raft-wal calls it for a file that is no longer part of the log.
+//
+// Once the log is open, the id of a deleted segment is never used again, so Delete removes the file in the background. That
+// is not safe while raft-wal is still opening the log. The file may then be a segment that was created just before a crash,
+// and whose id was never recorded in the metadata. A new segment may get the same id and file name, so Delete removes the
+// file at once.
 func (w *walFiles) Delete(dir, name string) error {
 	path := filepath.Join(dir, name)
 	w.segments.forget(func(f *segmentFile) bool { return f.Name() == path })
@@ -74,7 +87,8 @@ func (w *walFiles) Delete(dir, name string) error {
 	return nil
 }
 
-// OpenReader implements types.VFS. The reader of the last segment gets its writer's file, whose name may lead to another by now.
+// OpenReader implements types.VFS. For the last segment, it returns the file that is already open for writing. It does not
+// open the path again, because the file at that path may have been replaced meanwhile.
 func (w *walFiles) OpenReader(dir, name string) (types.ReadableFile, error) {
 	if w.tail != nil && w.tail.Name() == filepath.Join(dir, name) {
 		return w.tail, nil
@@ -96,7 +110,7 @@ func (w *walFiles) OpenWriter(dir, name string) (types.WritableFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	file := &walFile{segmentFile: f, room: w.room}
+	file := &walFile{segmentFile: f, retrier: w.retrier}
 	if err := file.zeros.open(path, f.opened.Size()); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
@@ -104,16 +118,19 @@ func (w *walFiles) OpenWriter(dir, name string) (types.WritableFile, error) {
 	return file, nil
 }
 
-// walFile is a segment that is open for writing.
+// walFile is a segment that is open for writing. raft-wal's write lock serialises the writes, and so it also guards the
+// field reserved.
 type walFile struct {
 	*segmentFile
-	room     *roomForWrites
-	zeros    zerosAhead
-	reserved int64 // up to where there is space for sure, if there are no zeros
+	retrier *spaceRetrier
+	zeros   zerosAhead
+	// reserved is the offset up to which disk space is allocated. It matters only for a write beyond the zeros that
+	// zerosAhead has written, because those zeros already occupy their space.
+	reserved int64
 }
 
-// WriteAt implements io.WriterAt. It is safe to repeat after any error, because the same bytes go to the same place. A
-// write that found no space was never flushed, so nothing relies on it.
+// WriteAt implements io.WriterAt. It is safe to repeat after any error, because the same bytes go to the same offset. A
+// write that found the disk full was never flushed, so nothing relies on it.
 func (f *walFile) WriteAt(p []byte, at int64) (n int, err error) {
 	to := at + int64(len(p))
 	write := func(allocated bool) error {
@@ -125,10 +142,14 @@ func (f *walFile) WriteAt(p []byte, at int64) (n int, err error) {
 		n, err = f.File.WriteAt(p, at)
 		return err
 	}
-	if err := f.checkEnd(); err != nil { // afterwards the new end would hide an older copy
+
+	// Check whether an older copy of the file has overwritten the segment. checkEnd detects that by reading back the last
+	// bytes that were written. So it must run before this write: afterwards it would find the new bytes, and miss the
+	// damage.
+	if err := f.checkEnd(); err != nil {
 		return 0, err
 	}
-	err = f.room.write(OutOfSpace, func() error {
+	err = f.retrier.write(OutOfSpace, func() error {
 		return f.ops.do("write a segment", func() error { return f.zeros.write(to, write) })
 	})
 	if err == nil {
@@ -142,12 +163,14 @@ func (f *walFile) Close() error {
 	return errors.Join(f.ops.do("flush a segment", f.zeros.close), f.segmentFile.Close())
 }
 
-// reserve allocates space for a write, and for later ones if the disk has enough.
+// reserve allocates space for a write. If the disk has enough free space, reserve also allocates ahead for later writes, up
+// to the next multiple of walReserveBytes.
 func (f *walFile) reserve(from, to int64) error {
 	if to <= f.reserved {
 		return nil
 	}
-	ahead := min((to+walReserveBytes-1)/walReserveBytes*walReserveBytes, f.zeros.full)
+	roundedUp := (to + walReserveBytes - 1) / walReserveBytes * walReserveBytes
+	ahead := min(roundedUp, f.zeros.size)
 	err := f.allocate(from, max(to, ahead))
 	if OutOfSpace(err) {
 		err = f.allocate(from, to)
@@ -163,7 +186,8 @@ func (f *walFile) allocate(from, to int64) error {
 	return nil
 }
 
-// Sync implements types.WritableFile. The file's name and size are on disk since it was made.
+// Sync implements types.WritableFile. It flushes only the data, because the file's name and size were flushed at its
+// creation.
 func (f *walFile) Sync() error {
 	return f.ops.do("flush a segment", func() error { return flushData(f.File) })
 }
@@ -176,7 +200,7 @@ type unchangedFile struct {
 
 func openUnchanged(path string, end int64) (types.WritableFile, error) {
 	f, err := os.Open(path)
-	if errors.Is(err, fs.ErrNotExist) && end == 0 { // it would have been made
+	if errors.Is(err, fs.ErrNotExist) && end == 0 { // a new segment, whose file a read-only log does not create
 		return &unchangedFile{io.NewSectionReader(nil, 0, 0), io.NopCloser(nil)}, nil
 	}
 	if err != nil {
@@ -193,7 +217,8 @@ func (*unchangedFile) WriteAt([]byte, int64) (int, error) { return 0, errReadOnl
 // Sync implements types.WritableFile.
 func (*unchangedFile) Sync() error { return errReadOnly }
 
-// walFiler is a types.SegmentFiler that adds the file name to errors, and opens segments without an index.
+// walFiler is a types.SegmentFiler that adds the file name to errors. It can also open segments that lack the index of their
+// entries' offsets, see [walFiler.Open].
 type walFiler struct {
 	*segment.Filer
 	files *walFiles
@@ -201,28 +226,33 @@ type walFiler struct {
 
 // Create implements types.SegmentFiler.
 func (f *walFiler) Create(info types.SegmentInfo) (types.SegmentWriter, error) {
-	return f.watch(info)(f.Filer.Create(info))
+	w, err := f.Filer.Create(info)
+	if err != nil {
+		return nil, ofSegment(info, err)
+	}
+	return f.newSealingWriter(info, w), nil
 }
 
 // RecoverTail implements types.SegmentFiler.
 func (f *walFiler) RecoverTail(info types.SegmentInfo) (types.SegmentWriter, error) {
-	return f.watch(info)(f.Filer.RecoverTail(info))
-}
-
-func (f *walFiler) watch(info types.SegmentInfo) func(types.SegmentWriter, error) (types.SegmentWriter, error) {
-	return func(w types.SegmentWriter, err error) (types.SegmentWriter, error) {
-		if err != nil {
-			return nil, ofSegment(info, err)
-		}
-		s, r := &sealingWriter{filer: f, info: info, writer: w}, types.SegmentReader(w)
-		s.reader.Store(&r)
-		s.last.Store(w.LastIndex())
-		return s, nil
+	w, err := f.Filer.RecoverTail(info)
+	if err != nil {
+		return nil, ofSegment(info, err)
 	}
+	return f.newSealingWriter(info, w), nil
 }
 
-// Open implements types.SegmentFiler. Releases up to 0.6.0 wrote no index for a segment that ended early. Its entries are found
-// like those of the last segment.
+func (f *walFiler) newSealingWriter(info types.SegmentInfo, w types.SegmentWriter) *sealingWriter {
+	s := &sealingWriter{filer: f, info: info, writer: w}
+	reader := types.SegmentReader(w)
+	s.reader.Store(&reader)
+	s.last.Store(w.LastIndex())
+	return s
+}
+
+// Open implements types.SegmentFiler. A sealed segment normally ends with an index of its entries' offsets. Releases up to
+// 0.6.0 wrote no such index if they ended a segment before it was full. Open finds the entries of such a segment by scanning
+// it, as raft-wal does with the last segment.
 func (f *walFiler) Open(info types.SegmentInfo) (types.SegmentReader, error) {
 	if info.IndexStart == 0 {
 		return f.RecoverTail(info)
@@ -231,6 +261,7 @@ func (f *walFiler) Open(info types.SegmentInfo) (types.SegmentReader, error) {
 	return r, ofSegment(info, err)
 }
 
+// ofSegment adds the segment's file name to an error. It returns nil for nil.
 func ofSegment(info types.SegmentInfo, err error) error {
 	if err != nil {
 		return fmt.Errorf("segment %s: %w", segment.FileName(info), err)

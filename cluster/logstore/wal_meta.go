@@ -23,46 +23,55 @@ import (
 // walMetaFile stores the list of segments, and raft's own state: term and vote.
 const walMetaFile = "meta.db"
 
-// The values in it, each of which is always there.
+// The bucket and the keys in walMetaFile. Both keys exist from the file's creation on, so a missing key is damage.
 var (
 	walMetaBucket  = []byte("wal")
 	walSegmentsKey = []byte("segments") // a walRecord
-	walStableKey   = []byte("stable")   // raft's state: values by their names
+	walStableKey   = []byte("stable")   // raft's state, as a map from names to values
 )
 
 // walRecord describes the log in walMetaFile.
 type walRecord struct {
 	types.PersistentState
-	// Reached is the last index that was recorded for the last segment. If the segment has fewer entries, it is
-	// damaged. Reached says nothing about other segments.
+	// Reached serves to detect that the end of the log was lost. It records an index that the log is known to have reached,
+	// and the segment that was the last one at that time. If that segment is still the last one but ends before the index,
+	// the segment is damaged. Reached says nothing about other segments.
 	Reached walMark
-	// Missing are indexes that were deleted within the log, at most maxWALMissing ranges.
+	// Missing lists the indexes that were deleted from the middle of the log, in at most maxWALMissing ranges.
 	Missing []indexRange `json:",omitempty"`
 }
 
-// maxWALMissing bounds walRecord.Missing. Each restored snapshot adds one index until it is compacted.
+// maxWALMissing limits the length of walRecord.Missing. Each restored snapshot adds one missing index. That index stays in
+// the list until a compaction removes that part of the log.
 const maxWALMissing = 1_000
 
-// indexRange is the range of indexes from Lo to Hi.
+// indexRange is the range of indexes from Lo to Hi, including both.
 type indexRange struct{ Lo, Hi uint64 }
 
-// walMark is the last entry of a segment.
+// walMark names a segment and the index of its last entry.
 type walMark struct{ SegmentID, Index uint64 }
 
 // walMeta is a types.MetaStore. It stores a walRecord and raft's state in a bbolt file, each value with a checksum.
 // raft-wal's own metadb.BoltMetaDB has no checksums, and waits for ever for a file that another process has open.
+//
+// mu guards the fields record and stable, and is held while they are written to disk. Only Load and walCheck read the field
+// record without mu, and they do so while the log is being opened. The fields above mu are constant after opening, or
+// synchronise themselves. See walStore for the lock order.
+//
+// The values of record and stable are never modified in place. They are replaced, and only after the new value is on disk. A
+// read-only log is the exception: it replaces record in memory only.
 type walMeta struct {
-	dir      string // of the log
+	dir      string // the directory of the log
 	db       *bbolt.DB
-	file     *boltFile  // of db
-	ops      operations // of the whole log
+	file     *boltFile  // a second handle of db's file
+	ops      operations // shared with the segments
 	readOnly bool
-	room     *roomForWrites
+	retrier  *spaceRetrier
 
-	mu     sync.Mutex // held while one of these is read or replaced
+	mu     sync.Mutex
 	record walRecord
 	stable map[string][]byte
-	// missing is record.Missing, for concurrent readers of entries.
+	// missing points to the current record.Missing, so that goroutines that read log entries never have to wait for mu.
 	missing atomic.Pointer[[]indexRange]
 }
 
@@ -72,19 +81,24 @@ func makeWALMeta(dir string) error {
 	if err != nil {
 		return err
 	}
-	err = db.Update(func(tx *bbolt.Tx) error { _, err := tx.CreateBucket(walMetaBucket); return err })
-	m := &walMeta{db: db, room: &roomForWrites{}}
-	if err == nil {
-		m.file, err = openBoltFile(db.Path())
-	}
+	err = db.Update(func(tx *bbolt.Tx) error {
+		_, err := tx.CreateBucket(walMetaBucket)
+		return err
+	})
 	if err != nil {
 		return errors.Join(err, db.Close())
 	}
+
+	file, err := openBoltFile(db.Path())
+	if err != nil {
+		return errors.Join(err, db.Close())
+	}
+	m := &walMeta{db: db, file: file, retrier: &spaceRetrier{}}
 	return errors.Join(m.put(walSegmentsKey, walRecord{}), m.put(walStableKey, map[string][]byte{}), m.Close())
 }
 
 // openWALMeta opens the file, which must exist.
-func openWALMeta(dir string, readOnly bool, room *roomForWrites) (m *walMeta, err error) {
+func openWALMeta(dir string, readOnly bool, retrier *spaceRetrier) (m *walMeta, err error) {
 	path := filepath.Join(dir, walMetaFile)
 	defer func() {
 		if err != nil {
@@ -106,7 +120,7 @@ func openWALMeta(dir string, readOnly bool, room *roomForWrites) (m *walMeta, er
 	if err != nil {
 		return nil, err
 	}
-	m = &walMeta{dir: dir, db: db, readOnly: readOnly, room: room}
+	m = &walMeta{dir: dir, db: db, readOnly: readOnly, retrier: retrier}
 	if m.file, err = openBoltFile(path); err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
@@ -120,7 +134,7 @@ func (m *walMeta) load() error {
 	if err := errors.Join(m.get(walSegmentsKey, &m.record), m.get(walStableKey, &m.stable)); err != nil {
 		return err
 	}
-	missing := m.record.Missing // the record itself is going to be replaced
+	missing := m.record.Missing // a copy, because commit overwrites m.record while readers use this pointer
 	m.missing.Store(&missing)
 	return nil
 }
@@ -128,40 +142,48 @@ func (m *walMeta) load() error {
 // Load implements types.MetaStore.
 func (m *walMeta) Load(string) (types.PersistentState, error) { return m.record.PersistentState, nil }
 
-// CommitState implements types.MetaStore. A segment's file is there, empty and of its full size, before it becomes part of
-// the log: one that is missing, or shorter, has been lost.
+// CommitState implements types.MetaStore. If s has a new segment, CommitState creates the segment's file before the segment
+// becomes part of the log. The file has no entries yet, but already has its full size. So if a segment's file is later
+// missing or shorter, it has been damaged.
 func (m *walMeta) CommitState(s types.PersistentState) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	end := uint64(math.MaxUint64)
-	if last := lastSegment(s); last != nil && (m.tail() == nil || last.ID != m.tail().ID) {
-		if err := m.room.write(OutOfSpace, func() error { return m.makeSegment(last) }); err != nil {
+	last := lastSegment(s)
+	hasNewSegment := last != nil && (m.tail() == nil || last.ID != m.tail().ID)
+	if hasNewSegment {
+		if err := m.retrier.write(OutOfSpace, func() error { return m.makeSegment(last) }); err != nil {
 			return fmt.Errorf("make segment %s: %w", segment.FileName(*last), err)
 		}
-		end = last.BaseIndex // it is empty: the log goes on from here, or is cut off here
+		end = last.BaseIndex // the new segment is empty, so the log ends before this index
 	}
+
+	// Forget the missing ranges that a compaction or a truncation has removed from the log.
 	missing := slices.DeleteFunc(slices.Clone(m.record.Missing), func(r indexRange) bool {
 		return r.Hi < s.Segments[0].MinIndex || r.Hi >= end
 	})
 	return m.commit(walRecord{s, m.record.Reached, missing})
 }
 
-// miss records that indexes within the log are missing.
-func (m *walMeta) miss(r indexRange) error {
+// recordMissing records that a range of indexes was deleted from the middle of the log.
+func (m *walMeta) recordMissing(r indexRange) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if len(m.record.Missing) >= maxWALMissing {
 		return fmt.Errorf("entries are missing at %d places of the log", maxWALMissing)
 	}
-	return m.commit(walRecord{m.record.PersistentState, m.record.Reached, append(slices.Clip(m.record.Missing), r)})
+	missing := append(slices.Clip(m.record.Missing), r)
+	return m.commit(walRecord{m.record.PersistentState, m.record.Reached, missing})
 }
 
-// isMissing reports whether an index was deleted within the log.
+// isMissing reports whether an index was deleted from the middle of the log.
 func (m *walMeta) isMissing(index uint64) bool {
 	missing := m.missing.Load()
 	return missing != nil && slices.ContainsFunc(*missing, func(r indexRange) bool { return r.Lo <= index && index <= r.Hi })
 }
 
+// commit writes r to disk, unless the log is read-only, and makes r the current record. The caller holds m.mu.
 func (m *walMeta) commit(r walRecord) error {
 	if !m.readOnly {
 		if err := m.put(walSegmentsKey, r); err != nil {
@@ -178,25 +200,32 @@ func (m *walMeta) makeSegment(info *types.SegmentInfo) error {
 	if m.readOnly {
 		return nil
 	}
-	if err := m.file.check(); err != nil { // another log in this place may have a segment of that name
+
+	// If the directory was replaced, it may belong to another log. That log may have a segment of the same name, which
+	// opening the file below would truncate. So check first that the directory still has our walMetaFile.
+	if err := m.file.check(); err != nil {
 		return err
 	}
+
+	path := filepath.Join(m.dir, segment.FileName(*info))
 	var f *os.File
 	err := m.ops.do("create a segment", func() (err error) {
-		f, err = os.OpenFile(filepath.Join(m.dir, segment.FileName(*info)), os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+		f, err = os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	sized := m.ops.do("size a segment", func() error { return f.Truncate(int64(info.SizeLimit)) })
-	if err := errors.Join(sized, m.ops.do("flush a segment", f.Sync), f.Close()); err != nil {
+
+	sizeErr := m.ops.do("size a segment", func() error { return f.Truncate(int64(info.SizeLimit)) })
+	flushErr := m.ops.do("flush a segment", f.Sync)
+	if err := errors.Join(sizeErr, flushErr, f.Close()); err != nil {
 		return err
 	}
 	return m.ops.do("flush its directory", func() error { return SyncDir(m.dir) })
 }
 
-// tail returns the last segment, or nil if there is none.
+// tail returns the last segment, or nil if there is none. The caller holds m.mu.
 func (m *walMeta) tail() *types.SegmentInfo { return lastSegment(m.record.PersistentState) }
 
 func lastSegment(s types.PersistentState) *types.SegmentInfo {
@@ -206,8 +235,8 @@ func lastSegment(s types.PersistentState) *types.SegmentInfo {
 	return &s.Segments[len(s.Segments)-1]
 }
 
-// reached records that the log has an entry at index.
-func (m *walMeta) reached(index uint64) error {
+// recordReached records that the log has an entry at index, see walRecord.Reached.
+func (m *walMeta) recordReached(index uint64) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	mark := walMark{m.tail().ID, index}
@@ -217,7 +246,7 @@ func (m *walMeta) reached(index uint64) error {
 	return m.commit(walRecord{m.record.PersistentState, mark, m.record.Missing})
 }
 
-// GetStable implements types.MetaStore; nil is a value that was never set.
+// GetStable implements types.MetaStore. It returns nil for a key that was never set.
 func (m *walMeta) GetStable(key []byte) ([]byte, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -239,10 +268,11 @@ func (m *walMeta) SetStable(key, value []byte) error {
 
 // Close implements types.MetaStore.
 func (m *walMeta) Close() error {
-	_ = m.file.Close() // it was only read from
+	_ = m.file.Close() // this handle was only read from, so no data can be lost
 	return m.db.Close()
 }
 
+// get verifies the checksum of a stored value, and decodes the value.
 func (m *walMeta) get(key []byte, value any) error {
 	return m.db.View(func(tx *bbolt.Tx) error {
 		b := tx.Bucket(walMetaBucket)
@@ -258,14 +288,15 @@ func (m *walMeta) get(key []byte, value any) error {
 	})
 }
 
-// put writes a value. It repeats the write once if it found no space, for the reasons given at storeGuard.write.
+// put writes a value with its checksum. It repeats the write once if the disk was full; watch.write explains why that is
+// safe.
 func (m *walMeta) put(key []byte, value any) error {
 	raw, err := json.Marshal(value)
 	if err != nil {
 		return err
 	}
 	raw = binary.LittleEndian.AppendUint32(raw, valueChecksum(key, raw))
-	return m.room.write(isFull, func() error {
+	return m.retrier.write(isFull, func() error {
 		return m.file.commit(&m.ops, func() error {
 			return m.db.Update(func(tx *bbolt.Tx) error { return tx.Bucket(walMetaBucket).Put(key, raw) })
 		})

@@ -12,14 +12,19 @@ import (
 // file system's work for each of them delays flushes of the log.
 const removalPause = 100 * time.Millisecond
 
-// segmentRemover removes unneeded segments in the background, one after the other. raft-wal would block its writes
-// meanwhile. The next start removes the remaining ones before it writes anything.
+// segmentRemover removes unneeded segments in the background, one after the other. If raft-wal removed them itself, it would
+// block its writes meanwhile. If segments are left when the node stops, the node removes them at its next start, before it writes
+// anything.
+//
+// mu guards the fields paths, stopped and closed, and is not held during a removal. The field stopped is set once, before the
+// first goroutine starts, so the method run reads it without mu. Until the method close is called, one goroutine works through
+// the queue whenever the queue is not empty.
 type segmentRemover struct {
 	log hclog.Logger
 
 	mu      sync.Mutex
-	paths   []string
-	stopped chan struct{} // closed by close; nil until something was to be removed
+	paths   []string      // the queue; paths[0] stays in it during its removal and the pause after that
+	stopped chan struct{} // closed by the method close; nil until the first file is queued
 	closed  bool
 	task    sync.WaitGroup
 }
@@ -33,7 +38,7 @@ func (r *segmentRemover) remove(path string) {
 	}
 	r.paths = append(r.paths, path)
 	if len(r.paths) > 1 {
-		return
+		return // the goroutine is already running
 	}
 	if r.stopped == nil {
 		r.stopped = make(chan struct{})
@@ -65,14 +70,15 @@ func (r *segmentRemover) first() string {
 func (r *segmentRemover) done() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.paths = r.paths[1:]; len(r.paths) == 0 {
+	r.paths = r.paths[1:]
+	if len(r.paths) == 0 {
 		r.paths = nil
 		return ""
 	}
 	return r.paths[0]
 }
 
-// close stops the removal. The next start removes the remaining files.
+// close stops the removal. The node removes the remaining files at its next start.
 func (r *segmentRemover) close() {
 	r.mu.Lock()
 	if !r.closed && r.stopped != nil {

@@ -6,16 +6,19 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// sealingWriter is a types.SegmentWriter that replaces raft-wal's writer by a reader once the segment is sealed. raft-wal would keep
-// the writer until the segment is deleted, with a buffer as large as its largest write.
+// sealingWriter is a types.SegmentWriter that replaces raft-wal's writer by a reader once the segment is sealed (closed for
+// writes). Otherwise raft-wal would keep the writer until the segment is deleted, and the writer holds a buffer as large as its
+// largest write.
+//
+// raft-wal calls Append, Sealed and ForceSeal under its write lock, so that lock guards the fields info and writer. GetLog and
+// LastIndex run concurrently with those calls, and use only the atomic fields.
 type sealingWriter struct {
 	filer  *walFiler
 	info   types.SegmentInfo
 	writer types.SegmentWriter // nil once the segment is sealed
 
-	// GetLog and LastIndex run beside the writes.
-	reader atomic.Pointer[types.SegmentReader]
-	last   atomic.Uint64
+	reader atomic.Pointer[types.SegmentReader] // never nil: first the writer itself, then the reader that replaces it
+	last   atomic.Uint64                       // the writer's last index, updated after each Append
 }
 
 func (w *sealingWriter) GetLog(index uint64) (*types.PooledBuffer, error) {
@@ -27,7 +30,7 @@ func (w *sealingWriter) LastIndex() uint64 { return w.last.Load() }
 func (w *sealingWriter) Close() error { return (*w.reader.Load()).Close() }
 
 func (w *sealingWriter) Append(entries []types.LogEntry) error {
-	if w.writer == nil { // the next segment could not be made
+	if w.writer == nil { // the segment is sealed, and raft-wal could not create the next one
 		return types.ErrSealed
 	}
 	err := w.writer.Append(entries)
@@ -35,15 +38,19 @@ func (w *sealingWriter) Append(entries []types.LogEntry) error {
 	return err
 }
 
-// Sealed is called after each successful Append.
+// Sealed reports whether the segment is sealed, and the offset at which the segment's index begins. raft-wal calls it after
+// each successful Append, so Sealed has two more jobs. It seals the segment early if walStore.Seal has asked for that, and
+// it replaces the writer of a full segment by a reader.
 func (w *sealingWriter) Sealed() (full bool, index uint64, err error) {
 	full, index, err = w.writer.Sealed()
-	if full = full || w.info.BaseIndex <= w.filer.files.sealUpTo.Load(); full && err == nil {
+	full = full || w.info.BaseIndex <= w.filer.files.sealUpTo.Load()
+	if full && err == nil {
 		index, err = w.ForceSeal()
 	}
 	return full, index, err
 }
 
+// ForceSeal seals the segment, replaces the writer by a reader, and returns the offset of the segment's index.
 func (w *sealingWriter) ForceSeal() (index uint64, err error) {
 	if w.writer == nil {
 		return w.info.IndexStart, nil
@@ -51,7 +58,9 @@ func (w *sealingWriter) ForceSeal() (index uint64, err error) {
 	if index, err = w.writer.ForceSeal(); err != nil {
 		return 0, err
 	}
-	w.info.IndexStart, w.info.MaxIndex = index, w.LastIndex()
+
+	w.info.IndexStart = index
+	w.info.MaxIndex = w.LastIndex()
 	r, err := w.filer.Open(w.info)
 	if err == nil {
 		w.reader.Store(&r)

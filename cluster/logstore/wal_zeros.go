@@ -6,43 +6,53 @@ import (
 	"sync/atomic"
 )
 
-// How far zeros are written ahead of the entries, and how many at a time.
 const (
-	walZerosAhead = 4 << 20
-	walZerosStep  = 256 << 10
+	walZerosAhead = 4 << 20   // how many bytes of zeros are kept ahead of the entries
+	walZerosStep  = 256 << 10 // how many bytes of zeros are written at a time
 )
 
 var walZeros [walZerosStep]byte
 
-// zerosAhead writes zeros into a segment in the background, ahead of its entries. A first write to any part of a file
-// changes the file's metadata. Then each flush also commits the file system's journal, for which all flushes wait.
-// Overwriting zeros that are already on disk avoids this and halves the time of a flush (ext4). Unwritten parts of a
-// segment read as zeros anyway, so readers see no difference.
+// zerosAhead writes zeros into a segment in the background, ahead of the log entries, in order to make flushes faster. The first
+// write to any part of a file changes the file's metadata. The flush after such a write must also commit the file system's
+// journal, and all flushes wait for that commit. If entries overwrite zeros that are already on disk, the metadata does not
+// change, and a flush takes half the time (on ext4). Unwritten parts of a segment read as zeros anyway, so readers see no
+// difference.
+//
+// Zeros must never overwrite entries. The following rules ensure that, using the offsets z.flushed and z.written:
+//   - The background goroutine writes only at or after max(z.flushed, z.written), and holds mu while it does.
+//   - If a write of entries extends beyond z.flushed, it holds mu too, and sets z.written to its end offset.
+//   - Any other write of entries needs no lock, because z.flushed only grows.
+//
+// mu guards the fields written, running and ended. It is not held while the zeros are flushed. At most one goroutine writes zeros,
+// and only that goroutine changes z.flushed. The fields file and size are constant after the method open has set them.
 type zerosAhead struct {
-	// file is open for the zeros only. The kernel reports a failed write only once for each time that a file was
-	// opened. If entries shared this one, the report could come here, and the flush of an entry would miss it.
+	// file is a separate handle for the zeros. The kernel reports a write error only once for each open handle. If entries
+	// and zeros shared a handle, the flush of the zeros could receive that error, and the flush of an entry would then
+	// wrongly succeed.
 	file *os.File
-	full int64 // the file's size
+	size int64 // the size of the file
 
-	flushed atomic.Int64 // up to where the file holds entries, or zeros that are on disk
-	latest  atomic.Int64 // where the last write ended
+	flushed atomic.Int64 // the offset up to which the file holds entries, or zeros that are on disk
+	latest  atomic.Int64 // the end of the latest write of entries
 
-	mu      sync.Mutex // held while writing after flushed
-	written int64      // where the last write ended that went behind flushed
-	running bool
-	ended   bool
+	mu      sync.Mutex
+	written int64 // the end of the latest write of entries that extended beyond z.flushed
+	running bool  // a goroutine is writing zeros
+	ended   bool  // no more zeros are written: after close, after an error, or at the end of the file
 	task    sync.WaitGroup
 }
 
-// open prepares writing zeros into a file of that size.
+// open prepares writing zeros into a file of the given size.
 func (z *zerosAhead) open(path string, size int64) (err error) {
-	z.full = size
+	z.size = size
 	z.file, err = os.OpenFile(path, os.O_WRONLY, 0)
 	return err
 }
 
-// write calls do to write up to an offset. Writes come one at a time, each after the one before it. allocated tells do
-// that there is space already.
+// write calls the function `do`, which writes entries that end at the offset `to`. The function's argument tells it whether
+// the disk space for these entries is already allocated. The caller must make one write at a time, in ascending order of
+// offsets.
 func (z *zerosAhead) write(to int64, do func(allocated bool) error) error {
 	z.latest.Store(to)
 	if to <= z.flushed.Load() {
@@ -51,14 +61,15 @@ func (z *zerosAhead) write(to int64, do func(allocated bool) error) error {
 		}
 		return do(true)
 	}
-	defer z.start()
+
+	defer z.start() // runs after the unlock, because start takes mu
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	z.written = to
 	return do(to <= z.flushed.Load())
 }
 
-// start starts the background writing if more zeros are needed.
+// start starts the goroutine that writes zeros, unless it is already running or the writing has ended.
 func (z *zerosAhead) start() {
 	z.mu.Lock()
 	defer z.mu.Unlock()
@@ -72,18 +83,23 @@ func (z *zerosAhead) start() {
 	})
 }
 
-// step writes some zeros and reports whether more are needed. It ignores errors: the entries are then written without
-// zeros, and their write reports the fault.
+// step writes and flushes some zeros, and reports whether to go on. An error is not reported: it only ends the writing of
+// zeros. Later entries are then written without zeros ahead of them. If the disk has a fault, the write of those entries
+// reports it.
 func (z *zerosAhead) step() (more bool) {
 	z.mu.Lock()
 	from := max(z.flushed.Load(), z.written)
-	to := min(from/walZerosStep*walZerosStep+walZerosStep, z.full)
-	more = !z.ended && from < to && from-z.latest.Load() < walZerosAhead
+	nextStep := (from/walZerosStep + 1) * walZerosStep
+	to := min(nextStep, z.size)
+	farEnough := from-z.latest.Load() >= walZerosAhead
+	more = !z.ended && from < to && !farEnough
 	var err error
 	if more {
 		_, err = z.file.WriteAt(walZeros[:to-from], from)
 	}
-	z.ended = z.ended || err != nil || from >= z.full
+	if err != nil || from >= z.size {
+		z.ended = true
+	}
 	z.running = more && err == nil
 	z.mu.Unlock()
 	if !more || err != nil {
@@ -101,7 +117,8 @@ func (z *zerosAhead) step() (more bool) {
 func (z *zerosAhead) stop() {
 	z.mu.Lock()
 	defer z.mu.Unlock()
-	z.ended, z.running = true, false
+	z.ended = true
+	z.running = false
 }
 
 // close stops the background writing and waits for its end.
