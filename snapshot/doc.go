@@ -1,9 +1,9 @@
 // Package snapshot is the file format of snapshots and backups.
 //
-// A snapshot is a list of sections, and a section is a list of byte records. Their meaning is the caller's. A reader gets
-// exactly what was written, or an error. It notices every changed or missing byte, anything appended, and any block that
-// was dropped, doubled, moved or taken from another snapshot. Its memory is bounded by [MaxRecordBytes], whatever the input
-// claims.
+// A snapshot is a list of sections, and a section is a list of byte records. The caller defines their meaning. A reader returns
+// exactly the records that were written, or an error. It notices every changed or missing byte, anything appended, and any block
+// that was dropped, duplicated, moved or taken from another snapshot. A reader's memory use is bounded by [MaxRecordBytes],
+// even if the length fields in the input are larger.
 //
 // A reader returns records as soon as their block is verified, before the rest of the file is. A caller that must not act on
 // an incomplete snapshot calls [Verify] first, or waits for the io.EOF of [Reader.Next].
@@ -37,18 +37,20 @@
 //	end      8 bytes: the number of records in the section
 //	finish   16 bytes: the number of blocks before this one (8), the number of records in all sections (8)
 //
-// The order is (begin records* end)* finish. A section id occurs once. Blocks of a section repeat its id and version. A
-// record never spans blocks. Writers close a block at about 256 KiB; a larger record has one of its own.
+// The order of the blocks is (begin records* end)* finish. No two sections have the same id. Every block of a section carries the
+// section's id and version. A record never spans blocks. Writers close a block at about 256 KiB; a larger record gets a block
+// of its own.
 //
 // # Checksums
 //
-// Every checksum is the CRC-32C (Castagnoli) of all bytes of the file before it, without other checksums. So each checksum
+// Every checksum is the CRC-32C (Castagnoli) of all bytes of the file before it, except the earlier checksums. So each checksum
 // covers its own block and all blocks before it, and the last four bytes cover the whole file, in one pass. A block can
 // still be checked alone: its CRC continues from the checksum before it.
 //
-// Checksums must be left out, because the CRC of a message followed by its own CRC does not depend on the message. A CRC
-// over blocks with their checksums would not cover their content.
+// The earlier checksums must be left out because of a property of CRCs: the CRC of a message followed by the message's own CRC
+// is a constant, whatever the message is. So a CRC that included the earlier checksums would not depend on the content of the
+// earlier blocks.
 //
 // A reader verifies the checksum of a block's header before it uses the length, and checks the length against its limit as
-// well. Checksums detect accidents. They do not stop an attacker, who can compute them; only limits do.
+// well. Checksums detect accidents. An attacker can compute them, so only the limits protect against a crafted file.
 package snapshot

@@ -10,7 +10,8 @@ import (
 // FormatVersion is the version that Writer writes, and the newest one that Reader reads.
 const FormatVersion = 1
 
-// MaxRecordBytes limits a record. Writer refuses larger ones. Reader does so before it allocates memory.
+// MaxRecordBytes limits the size of a record. Writer refuses a larger record, and Reader refuses one before it allocates
+// memory.
 const MaxRecordBytes = 8 << 20
 
 // Sizes of the format. The package comment describes it.
@@ -24,25 +25,26 @@ const (
 	finishPayloadBytes = 16
 	maxPayloadBytes    = recordPrefixBytes + MaxRecordBytes
 
-	// blockTargetBytes is the payload size at which Writer ends a block. It is large enough to make headers and calls
-	// cheap, and small enough for a processor's cache.
+	// blockTargetBytes is the payload size at which Writer ends a block. It is large enough that the overhead of block
+	// headers and write calls is small, and small enough that a block fits into a processor's cache.
 	blockTargetBytes = 256 << 10
 )
 
-// The reasons for refusing a snapshot. Returned errors wrap one of them, and add the fault and its byte offset.
+// The reasons for refusing a snapshot. A returned error wraps one of them, and adds what exactly is wrong, and at which byte
+// offset.
 var (
-	// ErrCorrupt: the bytes are not what a writer wrote, or not a snapshot at all.
+	// ErrCorrupt means that the bytes were changed after they were written, or are not a snapshot at all.
 	ErrCorrupt = errors.New("snapshot is corrupt")
-	// ErrTruncated: the bytes end before the snapshot does.
+	// ErrTruncated means that the input ends before the snapshot does.
 	ErrTruncated = errors.New("snapshot is truncated")
-	// ErrNewerFormat: an intact snapshot, written by a later release.
+	// ErrNewerFormat means that the file header is intact, but a later release wrote it in a newer format.
 	ErrNewerFormat = errors.New("snapshot format is newer than this release reads")
 )
 
 // SectionID identifies a section. The caller chooses the values and their meaning.
 type SectionID uint8
 
-// Section is the header of a section. Version is the caller's own version of its records.
+// Section is the header of a section. Version is the version of the records' encoding, which the caller defines.
 type Section struct {
 	ID      SectionID
 	Version uint16
@@ -59,7 +61,7 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// blockHeader is the header of a block without its checksum.
+// blockHeader holds the fields of a block's header, except for the header's checksum.
 type blockHeader struct {
 	kind     blockKind
 	section  Section
@@ -110,7 +112,8 @@ func putFileHeader(b []byte, version uint16) uint32 {
 	return putChecksum(b[:fileHeaderBytes], 0)
 }
 
-// putChecksum continues sum over b without its last four bytes, writes it there and returns it.
+// putChecksum updates the running checksum `sum` with all but the last four bytes of b. It writes the new checksum into
+// those four bytes, and also returns it.
 func putChecksum(b []byte, sum uint32) uint32 {
 	covered := len(b) - checksumBytes
 	sum = crc32.Update(sum, castagnoli, b[:covered])

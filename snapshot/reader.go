@@ -12,31 +12,31 @@ var errRecordNoSection = errors.New("snapshot: Record before Next")
 
 // Reader reads a snapshot. It is not safe for concurrent use.
 //
-// It holds one block at a time, which is little more than [MaxRecordBytes] at most, and reads to the end of its input.
-// After an error, every call returns that error.
+// It holds one block in memory at a time, and the largest block is only a little larger than [MaxRecordBytes]. It reads to the
+// end of its input. After an error, every call returns that error.
 type Reader struct {
 	src    io.Reader
 	err    error // the first error, or io.EOF when everything is verified
 	offset int64 // bytes read so far
 
 	version uint16
-	sum     uint32
-	blocks  uint64
-	records uint64 // in completed sections
+	sum     uint32 // the running checksum
+	blocks  uint64 // the number of verified blocks
+	records uint64 // the number of records in the sections that have ended
 
-	begun          bool // there was a section
+	begun          bool // at least one section has begun
 	open           bool // a section has begun and not ended
 	section        Section
-	seen           [1 << 8]bool // section ids
-	sectionRecords uint64
+	seen           [1 << 8]bool // by section id: the section has begun
+	sectionRecords uint64       // the number of records read from the current section
 
 	header [blockHeaderBytes]byte
 	block  []byte // payload and checksum; reused
 	unread []byte // the part of block that Record has not returned
 }
 
-// NewReader reads and checks the file header. Reader reads a few bytes and then a block at a time, so r needs a buffer
-// only if small reads are expensive.
+// NewReader reads and checks the file header. The Reader alternates between reading a header of a few bytes and reading a
+// whole block. So r needs a buffer only if small reads are expensive.
 func NewReader(r io.Reader) (*Reader, error) {
 	sr := &Reader{src: r}
 	if err := sr.readFileHeader(); err != nil {
@@ -106,13 +106,14 @@ func (r *Reader) beginSection(s Section, start int64) error {
 		return corrupt(start, "section %d occurs twice", s.ID)
 	}
 	r.seen[s.ID] = true
-	r.begun, r.open = true, true
+	r.begun = true
+	r.open = true
 	r.section = s
 	r.sectionRecords = 0
 	return nil
 }
 
-// readRecords reads the section's next block: records into r.unread, or the end of the section.
+// readRecords reads the section's next block. It puts a block of records into r.unread; an end block closes the section.
 func (r *Reader) readRecords() error {
 	start := r.offset
 	header, payload, err := r.readBlock()
@@ -143,7 +144,7 @@ func (r *Reader) endSection(payload []byte, start int64) error {
 	return nil
 }
 
-// cutRecord returns the first record of r.unread, which must not be empty.
+// cutRecord removes the first record from r.unread, and returns it. r.unread must not be empty.
 func (r *Reader) cutRecord() ([]byte, error) {
 	start := r.offset - checksumBytes - int64(len(r.unread))
 	if len(r.unread) < recordPrefixBytes {
@@ -161,7 +162,8 @@ func (r *Reader) cutRecord() ([]byte, error) {
 
 // finish checks the end marker, and that nothing follows it. It never returns nil: io.EOF means success.
 func (r *Reader) finish(header blockHeader, payload []byte, start int64) error {
-	blocks, records := binary.LittleEndian.Uint64(payload), binary.LittleEndian.Uint64(payload[8:])
+	blocks := binary.LittleEndian.Uint64(payload)
+	records := binary.LittleEndian.Uint64(payload[8:])
 	switch {
 	case header.section != Section{}:
 		return corrupt(start, "the end marker names a section")
@@ -186,7 +188,10 @@ func (r *Reader) readFileHeader() error {
 	if err != nil && !errors.Is(err, ErrTruncated) {
 		return err
 	}
-	if got := header[:min(r.offset, int64(len(magic)))]; !bytes.HasPrefix([]byte(magic), got) {
+
+	// Check the magic even if the header is incomplete, so that a short file of another type is not reported as truncated.
+	got := header[:min(r.offset, int64(len(magic)))]
+	if !bytes.HasPrefix([]byte(magic), got) {
 		return corrupt(0, "not a snapshot: it begins with % x", got)
 	}
 	if err != nil {
@@ -226,7 +231,8 @@ func (r *Reader) readBlock() (blockHeader, []byte, error) {
 	case !header.validLength():
 		return header, nil, corrupt(start, "block %d: kind %d with %d bytes", r.blocks, header.kind, header.length)
 	}
-	block := r.room(int(header.length) + checksumBytes)
+
+	block := r.buffer(int(header.length) + checksumBytes)
 	if err := r.fill(block, "in a block"); err != nil {
 		return header, nil, err
 	}
@@ -238,15 +244,16 @@ func (r *Reader) readBlock() (blockHeader, []byte, error) {
 	return header, block[:header.length], nil
 }
 
-// room returns n bytes of the reused buffer. The buffer doubles when it is too small, up to the largest block.
-func (r *Reader) room(n int) []byte {
+// buffer returns n bytes of the reused buffer. The buffer at least doubles when it is too small, up to the size of the largest block.
+func (r *Reader) buffer(n int) []byte {
 	if n > cap(r.block) {
-		r.block = make([]byte, max(n, min(2*cap(r.block), maxPayloadBytes+checksumBytes)))
+		doubled := min(2*cap(r.block), maxPayloadBytes+checksumBytes)
+		r.block = make([]byte, max(n, doubled))
 	}
 	return r.block[:n]
 }
 
-// fill reads all of p.
+// fill reads exactly len(p) bytes. The parameter `where` names the part of the file for an error message.
 func (r *Reader) fill(p []byte, where string) error {
 	n, err := io.ReadFull(r.src, p)
 	r.offset += int64(n)
@@ -256,8 +263,8 @@ func (r *Reader) fill(p []byte, where string) error {
 	return nil
 }
 
-// readError turns an early end into ErrTruncated, and adds the place to other errors. The result must not wrap io.EOF,
-// which means a verified end to callers.
+// readError turns an unexpected end of the input into ErrTruncated, and adds the position to other errors. The returned
+// error must not wrap io.EOF, because to callers io.EOF means that the snapshot has ended and is verified.
 func (r *Reader) readError(where string, err error) error {
 	switch {
 	case err == io.EOF, err == io.ErrUnexpectedEOF:

@@ -24,15 +24,17 @@ type Writer struct {
 	closed  bool
 	open    bool // a section is open
 	section Section
-	used    [1 << 8]bool // section ids
+	// used says, for each section id, whether Begin was already called with that id.
+	used [1 << 8]bool
 
-	sum            uint32
-	blocks         uint64
-	records        uint64 // in all sections
-	sectionRecords uint64
+	sum            uint32 // the running checksum
+	blocks         uint64 // the number of blocks written
+	records        uint64 // the number of records in the sections that have ended
+	sectionRecords uint64 // the number of records in the current section
 
-	targetBytes int
-	// block is the current block: space for its header, then the payload. One call writes it.
+	targetBytes int // the payload size at which a block ends
+	// block holds the current block: space for its header, followed by the payload. The method flush writes the block to dst
+	// with a single call.
 	block []byte
 }
 
@@ -69,8 +71,8 @@ func (w *Writer) Begin(id SectionID, version uint16) error {
 	return w.flush(kindBegin, w.section)
 }
 
-// Append adds a record of at most [MaxRecordBytes] bytes to the current section. The caller may reuse record
-// afterwards.
+// Append adds a record of at most [MaxRecordBytes] bytes to the current section. It copies the record, so the caller may
+// reuse the slice afterwards.
 func (w *Writer) Append(record []byte) error {
 	if err := w.usable(); err != nil {
 		return err
@@ -95,8 +97,8 @@ func (w *Writer) Append(record []byte) error {
 	return nil
 }
 
-// Close ends the last section and writes the end marker. The snapshot is complete only if Close returns nil. It does
-// not close the underlying writer. Another call returns the same error.
+// Close ends the last section and writes the end marker. The snapshot is complete only if Close returns nil. Close does not
+// close the underlying writer. A second call returns the same result as the first.
 func (w *Writer) Close() error {
 	if w.closed || w.err != nil {
 		return w.err
@@ -136,7 +138,7 @@ func (w *Writer) endSection() error {
 
 func (w *Writer) payloadBytes() int { return len(w.block) - blockHeaderBytes }
 
-// flush writes the current block as one of the given kind, and starts an empty one.
+// flush writes the current block, with the given kind in its header. Then it starts an empty block.
 func (w *Writer) flush(kind blockKind, section Section) error {
 	header := blockHeader{kind: kind, section: section, length: uint32(w.payloadBytes()), sequence: w.blocks}
 	w.sum = header.put(w.block, w.sum)
