@@ -10,7 +10,7 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 )
 
-// Kind is what an operation of a batch does. It is the index of its field in types.Operation.
+// Kind identifies the kind of an operation in a batch. Its value is the index of the operation's field in types.Operation.
 type Kind int
 
 // The kinds of operations.
@@ -25,17 +25,20 @@ const (
 var (
 	kindNames = []string{"claim", "save", "renew", "release"}
 	heldLocks = NewBinding(reflect.TypeFor[types.HeldLock]())
-	// loosely leaves duplicate names and invalid UTF-8 to the decoder of each operation, so that they fail only that one.
-	loosely = []jsontext.Options{jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true)}
+	// lenientOptions make the parser accept duplicate names and invalid UTF-8 while it splits a batch. The decoder of each
+	// operation refuses them later, so only the affected operation fails, and not the whole batch.
+	lenientOptions = []jsontext.Options{jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true)}
 )
 
-// Part is an operation of a batch that is not decoded yet.
+// Part is one operation of a batch. Its body is not decoded yet.
 type Part struct {
 	Kind Kind
-	Body []byte // what the operation's own route would get
+	// Body is the JSON that would be the request's body if the operation were sent on its own, outside a batch.
+	Body []byte
 }
 
-// Parts splits a batch. It refuses only what concerns all operations.
+// Parts splits a batch into its operations. It returns a problem only if the batch as a whole is invalid, and not if a
+// single operation is.
 func Parts(body []byte, ignored *IgnoredNames) (parts []Part, p *problem.Problem) {
 	p = decodeAnyDepth(body, []string{"operations"}, ignored, func(d *decoder, name []byte) *problem.Problem {
 		switch {
@@ -53,16 +56,18 @@ func Parts(body []byte, ignored *IgnoredNames) (parts []Part, p *problem.Problem
 			p = d.invalid("operations", "is empty")
 		}
 		return p
-	}, loosely...)
+	}, lenientOptions...)
 	if p == nil && parts == nil {
 		p = problem.MissingField.New("operations is missing")
 	}
 	return parts, p
 }
 
-// part reads an element. Its kind is NoKind unless it is an object with one known field that is not null.
+// part reads one operation of a batch. Its kind is NoKind unless the operation is an object with exactly one non-null field,
+// and that field names a kind.
 func (d *decoder) part() (Part, *problem.Problem) {
-	part, fields := Part{Kind: NoKind}, 0
+	part := Part{Kind: NoKind}
+	fields := 0
 	if d.json.PeekKind() != jsontext.KindBeginObject {
 		return part, d.skip()
 	}
@@ -70,7 +75,8 @@ func (d *decoder) part() (Part, *problem.Problem) {
 		kind := Kind(slices.IndexFunc(kindNames, func(k string) bool { return k == string(name) }))
 		raw, p := d.verbatim()
 		if raw != nil {
-			part, fields = Part{kind, raw}, fields+1
+			part = Part{kind, raw}
+			fields++
 		}
 		return p
 	})
@@ -80,13 +86,14 @@ func (d *decoder) part() (Part, *problem.Problem) {
 	return part, p
 }
 
-// HeldLock reads a renewal or a release.
+// HeldLock reads the request to renew or release a lock.
 func HeldLock(body []byte, ignored *IgnoredNames) (*types.HeldLock, *problem.Problem) {
 	held := new(types.HeldLock)
 	return held, heldLocks.Read(body, reflect.ValueOf(held).Elem(), ignored)
 }
 
-// AppendBatchResults writes each result as its own route does.
+// AppendBatchResults writes the response to a batch. For each operation, it writes the JSON that the operation would get as
+// a response if it were sent on its own.
 func AppendBatchResults(b []byte, batch *types.BatchResults) []byte {
 	b = append(b, `{"results":[`...)
 	for i := range batch.Results {

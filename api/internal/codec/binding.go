@@ -20,20 +20,21 @@ import (
 	"github.com/syllecta/syllecta/internal/input"
 )
 
-// Binding reads requests, or the objects in them, into structs of one type. The struct's tags say what is accepted; package
-// types explains them.
+// Binding reads requests, or the objects in them, into structs of one type. The struct's tags define the accepted values;
+// package types explains the tags. A Binding is immutable, and safe for concurrent use.
 type Binding struct {
-	fields   []boundField
-	Names    []string // without the fields that are refused
-	optional bool     // there may be no body
-	strict   bool     // see strictTypes
+	fields []boundField
+	// Names has the names of the accepted fields. It leaves out the fields that a `refuse` tag names.
+	Names    []string
+	optional bool // the body may be empty
+	strict   bool // unknown fields are refused, see strictTypes
 }
 
 // boundField is a field of a request.
 type boundField struct {
 	name   string
-	index  []int  // in the struct, and in those that it embeds
-	refuse string // why the field is refused; "" if it is not
+	index  []int  // the index sequence for reflect.Value.FieldByIndex
+	refuse string // the reason why the field is refused; "" for an accepted field
 
 	required, secret   bool
 	format             string
@@ -41,20 +42,28 @@ type boundField struct {
 	minBytes, maxBytes int64
 	minimum, maximum   int64
 	minItems, maxItems int64
-	object             *Binding // of a field that is an object
+	object             *Binding // nil unless the field is a struct
 }
 
-// formats are the checks of strings by the tag format. Each says what is wrong; "" if nothing.
+// formats maps each value of the struct tag `format` to the function that checks a string of that format. The function
+// returns "" for a valid string. Otherwise it returns a "fault", which in this package is a part of an error message: a
+// phrase such as "is not a URL", which follows the field's name.
 var formats = map[string]func(string) string{
-	"slug": SlugFault, "date": dateFault, "dateOrTime": dateOrTimeFault, "address": addressFault, "currency": currencyFault,
-	"token": tokenFault, "url": urlFault, "text": func(string) string { return "" },
+	"slug":       SlugFault,
+	"date":       dateFault,
+	"dateOrTime": dateOrTimeFault,
+	"address":    addressFault,
+	"currency":   currencyFault,
+	"token":      tokenFault,
+	"url":        urlFault,
+	"text":       func(string) string { return "" },
 }
 
-// bindings has the *Binding of each reflect.Type. Reading the tags is slow, and tests make thousands of servers.
+// bindings caches the *Binding of each reflect.Type. Reading the tags is slow, and tests make thousands of servers.
 var bindings sync.Map
 
-// NewBinding returns the binding of a type, which all callers share and none may change.
-// It panics if it does not understand a field, so that a server with such a type does not start.
+// NewBinding returns the binding of a type. All callers share it, so they must not modify it. NewBinding panics on an
+// unsupported field, so that a server with such a type does not start.
 func NewBinding(t reflect.Type) *Binding {
 	if b, ok := bindings.Load(t); ok {
 		return b.(*Binding)
@@ -66,63 +75,75 @@ func NewBinding(t reflect.Type) *Binding {
 	return b
 }
 
-// add adds the fields of a struct; index is where it is embedded.
+// add adds the fields of the struct t. index is the index sequence at which t is embedded, and nil for the outermost struct.
 func (b *Binding) add(t reflect.Type, index []int) {
 	for i := range t.NumField() {
 		f := t.Field(i)
 		at := append(slices.Clip(index), i)
-		if f.Anonymous {
+		switch {
+		case f.Anonymous:
 			b.add(f.Type, at)
-			continue
-		}
-		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-		if f.Tag.Get("body") == "optional" {
+		case f.Tag.Get("body") == "optional":
 			b.optional = true
-			continue
-		}
-		if f.Name == "_" {
+		case f.Name == "_":
 			name, why, _ := strings.Cut(f.Tag.Get("refuse"), " ")
 			b.fields = append(b.fields, boundField{name: name, refuse: why})
-			continue
-		}
-		field := boundField{
-			name: name, index: at,
-			required: f.Tag.Get("required") == "true",
-			secret:   f.Tag.Get("secret") == "true",
-			format:   f.Tag.Get("format"),
-			minBytes: integerTag(f, "minBytes"),
-			maxBytes: integerTag(f, "maxBytes"),
-			minimum:  integerTag(f, "minimum"),
-			maximum:  integerTag(f, "maximum"),
-			minItems: integerTag(f, "minItems"),
-			maxItems: integerTag(f, "maxItems"),
-		}
-		if enum := f.Tag.Get("enum"); enum != "" {
-			field.enum = strings.Split(enum, ",")
-		}
-		bounded := false
-		boundedText := formats[field.format] != nil || field.enum != nil || field.maxBytes > 0
-		switch reflect.New(ValueType(f.Type)).Interface().(type) {
-		case *string:
-			bounded = boundedText
-		case *int64:
-			bounded = field.maximum > 0
-		case *[]string, *map[string]string, *map[string][]string:
-			bounded = boundedText && field.maxItems > 0
-		case *[]int64:
-			bounded = field.maximum > 0 && field.maxItems > 0
-		case *types.Time, *bool:
-			bounded = true
 		default:
-			if bounded = ValueType(f.Type).Kind() == reflect.Struct; bounded {
-				field.object = NewBinding(ValueType(f.Type))
+			field := newBoundField(f, at)
+			supported := field.bindType(ValueType(f.Type))
+			if field.name == "" || !supported {
+				panic(fmt.Sprintf("codec: a request cannot have the field %s.%s: its type or its tags are not supported", t, f.Name))
 			}
+			b.fields = append(b.fields, field)
+			b.Names = append(b.Names, field.name)
 		}
-		if name == "" || !bounded {
-			panic(fmt.Sprintf("codec: a request cannot have the field %s.%s: its type or its tags are not supported", t, f.Name))
-		}
-		b.fields, b.Names = append(b.fields, field), append(b.Names, name)
 	}
+}
+
+// newBoundField reads the tags of a field.
+func newBoundField(f reflect.StructField, index []int) boundField {
+	name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+	field := boundField{
+		name:     name,
+		index:    index,
+		required: f.Tag.Get("required") == "true",
+		secret:   f.Tag.Get("secret") == "true",
+		format:   f.Tag.Get("format"),
+		minBytes: integerTag(f, "minBytes"),
+		maxBytes: integerTag(f, "maxBytes"),
+		minimum:  integerTag(f, "minimum"),
+		maximum:  integerTag(f, "maximum"),
+		minItems: integerTag(f, "minItems"),
+		maxItems: integerTag(f, "maxItems"),
+	}
+	if enum := f.Tag.Get("enum"); enum != "" {
+		field.enum = strings.Split(enum, ",")
+	}
+	return field
+}
+
+// bindType reports whether the field can be read as the type t, and whether its tags set the limits that t needs. For a nested
+// struct, it also sets f.object.
+func (f *boundField) bindType(t reflect.Type) (supported bool) {
+	boundedText := formats[f.format] != nil || f.enum != nil || f.maxBytes > 0
+	switch reflect.New(t).Interface().(type) {
+	case *string:
+		return boundedText
+	case *int64:
+		return f.maximum > 0
+	case *[]string, *map[string]string, *map[string][]string:
+		return boundedText && f.maxItems > 0
+	case *[]int64:
+		return f.maximum > 0 && f.maxItems > 0
+	case *types.Time, *bool:
+		return true
+	}
+
+	if t.Kind() != reflect.Struct {
+		return false
+	}
+	f.object = NewBinding(t)
+	return true
 }
 
 func integerTag(f reflect.StructField, name string) int64 {
@@ -137,7 +158,7 @@ func integerTag(f reflect.StructField, name string) int64 {
 	return n
 }
 
-// ValueType is what a field holds, or points to if it is a pointer.
+// ValueType returns the element type of a pointer type, and any other type unchanged.
 func ValueType(t reflect.Type) reflect.Type {
 	if t.Kind() == reflect.Pointer {
 		return t.Elem()
@@ -159,7 +180,8 @@ func (b *Binding) Read(body []byte, to reflect.Value, ignored *IgnoredNames) *pr
 	return b.missing("", to)
 }
 
-// missing refuses an object without one of its required fields. path precedes their names.
+// missing returns a problem if the struct `to` lacks a required field. In the problem's message, path is the prefix of the
+// field's name.
 func (b *Binding) missing(path string, to reflect.Value) *problem.Problem {
 	for _, f := range b.fields {
 		if f.required && to.FieldByIndex(f.index).IsZero() {
@@ -170,7 +192,7 @@ func (b *Binding) missing(path string, to reflect.Value) *problem.Problem {
 }
 
 // fieldReader returns the function that reads a field of an object into a struct of the binding's type.
-func (b *Binding) fieldReader(to reflect.Value) func(*decoder, []byte) *problem.Problem {
+func (b *Binding) fieldReader(to reflect.Value) fieldFunc {
 	return func(d *decoder, name []byte) *problem.Problem {
 		f := b.field(string(name))
 		if f == nil {
@@ -180,7 +202,8 @@ func (b *Binding) fieldReader(to reflect.Value) func(*decoder, []byte) *problem.
 	}
 }
 
-// ReadQuery reads the parameters of a URL into a struct of the binding's type. It skips those it does not have.
+// ReadQuery reads the parameters of a URL into a struct of the binding's type. It skips parameters that the struct has no
+// field for.
 func (b *Binding) ReadQuery(raw string, to reflect.Value) *problem.Problem {
 	var seen []string
 	return EachParameter(raw, func(name, value string) *problem.Problem {
@@ -196,7 +219,7 @@ func (b *Binding) ReadQuery(raw string, to reflect.Value) *problem.Problem {
 	})
 }
 
-// EachParameter calls do for each parameter of a raw query, decoded.
+// EachParameter calls do with the decoded name and value of each parameter of a raw query. It stops at the first problem.
 func EachParameter(raw string, do func(name, value string) *problem.Problem) *problem.Problem {
 	for raw != "" {
 		var pair string
@@ -283,7 +306,7 @@ func (f *boundField) read(d *decoder, to reflect.Value) *problem.Problem {
 	return nil
 }
 
-// readObject reads an object into the struct that to points to.
+// readObject reads a JSON object into a struct. The parameter `to` is a pointer to that struct.
 func (f *boundField) readObject(d *decoder, name string, to any) (isNull bool, p *problem.Problem) {
 	if isNull, p := d.null(); isNull || p != nil {
 		return isNull, p
@@ -291,9 +314,12 @@ func (f *boundField) readObject(d *decoder, name string, to any) (isNull bool, p
 	if p := d.expect(name, jsontext.KindBeginObject, "an object"); p != nil {
 		return false, p
 	}
-	start, path, object := d.json.InputOffset(), d.path, reflect.ValueOf(to).Elem()
+
+	start := d.json.InputOffset()
+	object := reflect.ValueOf(to).Elem()
+	outerPath := d.path
+	outerIgnored := d.ignored
 	d.path += name + "."
-	ignored := d.ignored
 	if f.object.strict {
 		d.ignored = nil
 	}
@@ -301,14 +327,17 @@ func (f *boundField) readObject(d *decoder, name string, to any) (isNull bool, p
 	if p == nil && d.unknownField == nil {
 		p = f.object.missing(d.path, object)
 	}
-	d.path, d.ignored = path, ignored
+	d.path = outerPath
+	d.ignored = outerIgnored
+
 	if p == nil && f.maxBytes > 0 && d.json.InputOffset()-start > f.maxBytes {
 		p = d.invalid(name, "is longer than "+strconv.FormatInt(f.maxBytes, 10)+" bytes")
 	}
 	return false, p
 }
 
-// readList reads a list whose elements are bounded as the field's tags say. No string may be there twice.
+// readList reads a list, and checks each element against the field's tags. A list of strings must have no duplicates. The
+// parameter `element` describes the elements' type for error messages, such as "a string".
 func readList[T comparable](f *boundField, d *decoder, name, element string, to *[]T) (isNull bool, p *problem.Problem) {
 	*to = []T{}
 	isNull, p = d.elements(name, int(f.maxItems), func(at string) *problem.Problem {
@@ -332,7 +361,8 @@ func readList[T comparable](f *boundField, d *decoder, name, element string, to 
 	return isNull, p
 }
 
-// readMap reads an object of at most maxItems values, each of which is an element. Its names are bounded only by the body.
+// readMap reads an object of at most maxItems fields into a map, and checks each value as readList does. The map's keys have
+// no length limit of their own: only the size of the body limits them.
 func readMap[T any](f *boundField, d *decoder, name, element string, to *map[string]T) *problem.Problem {
 	if p := d.expect(name, jsontext.KindBeginObject, "an object"); p != nil {
 		return p
@@ -354,7 +384,8 @@ func readMap[T any](f *boundField, d *decoder, name, element string, to *map[str
 	})
 }
 
-// readValue reads a value, or an element of a list, into what to points to.
+// readValue reads a field's value, or an element of a list or map. The parameter `to` points to the variable that receives
+// the value.
 func (f *boundField) readValue(d *decoder, name string, to any) (isNull bool, p *problem.Problem) {
 	if isNull, p := d.null(); isNull || p != nil {
 		return isNull, p
@@ -373,7 +404,10 @@ func (f *boundField) readValue(d *decoder, name string, to any) (isNull bool, p 
 	case *map[string][]string:
 		return false, readMap(f, d, name, "a list of strings", to)
 	}
-	if f.maxBytes == 0 || f.secret { // a secret, a word, a time or a string of some format is never a number
+
+	// Only an identifier, which is plain text with a maxBytes limit, may also be sent as a JSON integer. A secret, an enum
+	// value, a time or a formatted string must be a JSON string.
+	if f.maxBytes == 0 || f.secret {
 		if p := d.expect(name, jsontext.KindString, "a string"); p != nil {
 			return false, p
 		}
@@ -395,7 +429,8 @@ func (f *boundField) readValue(d *decoder, name string, to any) (isNull bool, p 
 	return false, nil
 }
 
-// TextFault says what is wrong with a string; "" if nothing.
+// textFault checks a string against the field's tags. It returns "" if the string is valid, and otherwise a phrase that says
+// what is wrong.
 func (f *boundField) textFault(s string) string {
 	switch {
 	case f.format != "":
@@ -415,7 +450,7 @@ func (f *boundField) textFault(s string) string {
 	}
 }
 
-// dateFault says what is wrong with a UTC day; "" if nothing.
+// dateFault returns "" for a valid UTC day, and otherwise the fault.
 func dateFault(s string) string {
 	if fault := TextFault(s, len(time.DateOnly)); fault != "" {
 		return fault
@@ -426,7 +461,7 @@ func dateFault(s string) string {
 	return ""
 }
 
-// dateOrTimeFault says what is wrong with an instant, or a UTC day; "" if nothing.
+// dateOrTimeFault returns "" for a valid instant or UTC day, and otherwise the fault.
 func dateOrTimeFault(s string) string {
 	if _, ok := ParseDateOrTime(s, 0); !ok {
 		return "is neither an instant such as 2026-11-29T12:00:00Z nor a day such as 2026-11-29"
@@ -434,7 +469,8 @@ func dateOrTimeFault(s string) string {
 	return ""
 }
 
-// ParseDateOrTime returns an instant, or the beginning of a UTC day and so many days later.
+// ParseDateOrTime parses an RFC 3339 time, or a date in UTC. For a date, it takes the beginning of that day and adds the
+// parameter `days`, so days = 1 yields the day's end. ok is false for invalid text, and for a time before 1970.
 func ParseDateOrTime(s string, days int) (unixMs int64, ok bool) {
 	t, err := time.Parse(time.DateOnly, s)
 	if err == nil {
@@ -445,7 +481,7 @@ func ParseDateOrTime(s string, days int) (unixMs int64, ok bool) {
 	return t.UnixMilli(), t.UnixMilli() >= 0
 }
 
-// currencyFault says what is wrong with the code of a currency; "" if nothing.
+// currencyFault returns "" for a currency code of three letters, and otherwise the fault.
 func currencyFault(s string) string {
 	if !currencyForm.MatchString(s) {
 		return "is not a code of three letters"
@@ -455,35 +491,42 @@ func currencyFault(s string) string {
 
 var currencyForm = regexp.MustCompile(`^[A-Za-z]{3}$`)
 
-// SlugFault says what is wrong with a name that stands in paths; "" if nothing.
+// SlugFault returns "" for a valid slug, which is a name that appears in URL paths. Otherwise it returns the fault.
 func SlugFault(s string) string {
 	if fault := TextFault(s, fsm.MaxSlugBytes); fault != "" {
 		return fault
 	}
 	for _, c := range []byte(s) {
-		if (c < 'a' || c > 'z') && (c < '0' || c > '9') && c != '-' {
+		isLetter := 'a' <= c && c <= 'z'
+		isDigit := '0' <= c && c <= '9'
+		if !isLetter && !isDigit && c != '-' {
 			return "has a character that is not a-z, 0-9 or -"
 		}
 	}
 	return ""
 }
 
-// MaxAddressBytes bounds host:port: a DNS name of 253 bytes, or a bracketed address with its zone.
+// MaxAddressBytes limits the length of an address of the form host:port. The host may be a DNS name of up to 253 bytes, or
+// an IPv6 address in brackets, including its zone.
 const MaxAddressBytes = 260
 
-// addressFault says what is wrong with host:port; "" if a connection can be made to it.
+// addressFault returns "" for an address of the form host:port, with a host and a port other than 0. Otherwise it returns
+// the fault.
 func addressFault(s string) string {
 	if fault := TextFault(s, MaxAddressBytes); fault != "" {
 		return fault
 	}
-	host, port, err := net.SplitHostPort(s)
-	if n, bad := strconv.ParseUint(port, 10, 16); err != nil || bad != nil || host == "" || n == 0 {
+	host, port, splitErr := net.SplitHostPort(s)
+	number, portErr := strconv.ParseUint(port, 10, 16)
+	hasHost := splitErr == nil && host != ""
+	hasPort := portErr == nil && number != 0
+	if !hasHost || !hasPort {
 		return "is not an address such as 10.0.0.4:4100"
 	}
 	return ""
 }
 
-// urlFault says what is wrong with an absolute URL; "" if nothing, or if there is none.
+// urlFault returns "" for a valid absolute URL and for the empty string. Otherwise it returns the fault.
 func urlFault(s string) string {
 	if s == "" {
 		return ""
@@ -492,10 +535,13 @@ func urlFault(s string) string {
 		return fault
 	}
 	u, err := url.Parse(s)
-	switch {
-	case err != nil:
+	if err != nil {
 		return "is not a URL"
-	case u.Scheme != "https" && u.Scheme != "http" || u.Hostname() == "":
+	}
+
+	isHTTP := u.Scheme == "https" || u.Scheme == "http"
+	switch {
+	case !isHTTP || u.Hostname() == "":
 		return "is not an absolute URL such as https://shop.example/hooks"
 	case u.User != nil:
 		return "has a user name or password in it, which would be shown to everybody who may see the source"

@@ -1,5 +1,6 @@
-// Package codec reads requests and writes responses. It gets bytes and limits, and knows no server. A Binding reads any request as
-// the tags of its type say. Claims and results, where speed counts, have decoders and encoders that were written by hand.
+// Package codec reads requests and writes responses. It works on bytes and limits, and does not depend on the server. A
+// Binding reads any request according to the tags of its type. Speed counts for the requests that claim a record or save its
+// response, so those have dedicated decoders and encoders.
 package codec
 
 import (
@@ -22,39 +23,48 @@ import (
 const maxDepth = 64
 
 // decoder reads JSON objects strictly. jsontext refuses duplicate names, invalid UTF-8 and lone surrogates. The decoder adds
-// limits and names the wrong field. A name that differs from a known one only in case is unknown.
+// limits, and names the invalid field in each problem. Names are case-sensitive.
+//
+// A decoder comes from a pool. It belongs to one goroutine until the method free returns it to the pool.
 type decoder struct {
 	json jsontext.Decoder
 	buf  bytes.Buffer
 	data []byte
-	path string // what precedes a field's name in a detail, such as "records[3]."
-	// unknownField is the problem of the first unknown field that is refused.
+	path string // the prefix of a field's name in a problem, such as "records[3]."
+	// Depending on the request, an unknown field is either refused or ignored. unknownField is the problem that describes
+	// the first refused field.
 	unknownField *problem.Problem
-	// ignored collects the other unknown fields. While it is nil, all are refused.
+	// ignored collects the unknown fields that are not refused. While it is nil, every unknown field is refused.
 	ignored *IgnoredNames
 }
 
 var decoders = sync.Pool{New: func() any { return new(decoder) }}
 
-// decodeObject reads data, which must be one object.
-func decodeObject(data []byte, member func(d *decoder, name []byte) *problem.Problem) *problem.Problem {
+// fieldFunc reads the value of the named field from d. If it is called by decoder.fields, it may instead return notKnown to
+// say that it does not know the field.
+type fieldFunc func(d *decoder, name []byte) *problem.Problem
+
+// decodeObject reads data, which must be exactly one JSON object. It calls the function `member` for each field.
+func decodeObject(data []byte, member fieldFunc) *problem.Problem {
 	return decodeFields(data, nil, nil, member)
 }
 
 // decodeFields reads the body of a request, see decoder.fields.
-func decodeFields(data []byte, known []string, ignored *IgnoredNames, member func(d *decoder, name []byte) *problem.Problem) *problem.Problem {
+func decodeFields(data []byte, known []string, ignored *IgnoredNames, member fieldFunc) *problem.Problem {
 	if tooDeep(data) {
 		return problem.InvalidJSON.New("the body is nested deeper than %d levels", maxDepth)
 	}
 	return decodeAnyDepth(data, known, ignored, member)
 }
 
-func decodeAnyDepth(data []byte, known []string, ignored *IgnoredNames, member func(d *decoder, name []byte) *problem.Problem,
-	options ...jsontext.Options,
+// decodeAnyDepth is decodeFields without the limit of maxDepth.
+func decodeAnyDepth(
+	data []byte, known []string, ignored *IgnoredNames, member fieldFunc, options ...jsontext.Options,
 ) *problem.Problem {
 	d := decoders.Get().(*decoder)
 	defer d.free()
-	d.data, d.ignored = data, ignored
+	d.data = data
+	d.ignored = ignored
 	d.buf = *bytes.NewBuffer(data) // jsontext reads a bytes.Buffer in place
 	d.json.Reset(&d.buf, options...)
 	if k := d.json.PeekKind(); k != jsontext.KindBeginObject && k != jsontext.KindInvalid {
@@ -69,20 +79,28 @@ func decodeAnyDepth(data []byte, known []string, ignored *IgnoredNames, member f
 	return d.unknownField
 }
 
-// free returns d to the pool, without a reference to the request.
+// free clears all references to the request, and returns d to the pool.
 func (d *decoder) free() {
-	d.data, d.path, d.unknownField, d.ignored = nil, "", nil, nil
+	d.data = nil
+	d.path = ""
+	d.unknownField = nil
+	d.ignored = nil
 	d.buf = bytes.Buffer{}
 	d.json.Reset(&d.buf)
 	decoders.Put(d)
 }
 
-// tooDeep checks the nesting before the text is parsed. It may be wrong about invalid JSON, which the parser refuses.
+// tooDeep reports whether data is nested deeper than maxDepth, without parsing it. The result may be wrong for invalid JSON, which
+// the parser refuses anyway.
 func tooDeep(data []byte) bool {
-	if bytes.Count(data, []byte("{"))+bytes.Count(data, []byte("[")) <= maxDepth { // many times faster than the loop
+	// Counting is many times faster than the loop below.
+	openings := bytes.Count(data, []byte("{")) + bytes.Count(data, []byte("["))
+	if openings <= maxDepth {
 		return false
 	}
-	depth, inString := 0, false
+
+	depth := 0
+	inString := false
 	for i := 0; i < len(data); i++ {
 		switch c := data[i]; {
 		case inString && c == '\\':
@@ -91,7 +109,8 @@ func tooDeep(data []byte) bool {
 			inString = !inString
 		case inString:
 		case c == '{' || c == '[':
-			if depth++; depth > maxDepth {
+			depth++
+			if depth > maxDepth {
 				return true
 			}
 		case c == '}' || c == ']':
@@ -101,8 +120,9 @@ func tooDeep(data []byte) bool {
 	return false
 }
 
-// object reads the next value, an object. It calls member for each field, which must read the field's value.
-func (d *decoder) object(member func(d *decoder, name []byte) *problem.Problem) *problem.Problem {
+// object reads the next value, which must be an object. For each field it calls the function `member`, which must read the
+// field's value.
+func (d *decoder) object(member fieldFunc) *problem.Problem {
 	if _, err := d.json.ReadToken(); err != nil {
 		return d.syntax(err)
 	}
@@ -119,7 +139,8 @@ func (d *decoder) object(member func(d *decoder, name []byte) *problem.Problem) 
 	return d.syntax(err)
 }
 
-// elements calls each for each element of an array, with the element's name. each must read the element.
+// elements reads a null, or an array of at most `limit` elements. For every element it calls the function `each`, which must
+// read the element. That function gets the element's name for error messages, such as "records[3]".
 func (d *decoder) elements(name string, limit int, each func(name string) *problem.Problem) (isNull bool, p *problem.Problem) {
 	if isNull, p := d.null(); isNull || p != nil {
 		return isNull, p
@@ -151,7 +172,7 @@ func unquote(raw jsontext.Value) []byte {
 	return text
 }
 
-// syntax is the problem of invalid JSON, with the position.
+// syntax turns an error of the parser into a problem that names the position. It returns nil for nil.
 func (d *decoder) syntax(err error) *problem.Problem {
 	if err == nil {
 		return nil
@@ -159,8 +180,9 @@ func (d *decoder) syntax(err error) *problem.Problem {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return problem.InvalidJSON.New("the body ends too early, after %d bytes", len(d.data))
 	}
-	if s := (*jsontext.SyntacticError)(nil); errors.As(err, &s) {
-		return problem.InvalidJSON.New("at byte %d: %v", s.ByteOffset, s.Err)
+	var syntaxErr *jsontext.SyntacticError
+	if errors.As(err, &syntaxErr) {
+		return problem.InvalidJSON.New("at byte %d: %v", syntaxErr.ByteOffset, syntaxErr.Err)
 	}
 	return problem.InvalidJSON.New("%v", err)
 }
@@ -170,7 +192,7 @@ func (d *decoder) skip() *problem.Problem { return d.syntax(d.json.SkipValue()) 
 
 func (d *decoder) atNull() bool { return d.json.PeekKind() == jsontext.KindNull }
 
-// null skips a null, which is the same as an absent field.
+// null skips the next value if it is null, and reports whether it was. Callers treat a null like an absent field.
 func (d *decoder) null() (bool, *problem.Problem) {
 	if !d.atNull() {
 		return false, nil
@@ -179,7 +201,8 @@ func (d *decoder) null() (bool, *problem.Problem) {
 	return true, d.syntax(err)
 }
 
-// expect refuses a next value of another kind, or invalid JSON.
+// expect returns nil, and reads nothing, if the next value is of the given kind. Otherwise it skips the value and returns a
+// problem. The parameter `want` describes the expected kind in the problem's message, such as "an object".
 func (d *decoder) expect(name string, kind jsontext.Kind, want string) *problem.Problem {
 	if k := d.json.PeekKind(); k == kind {
 		return nil
@@ -215,7 +238,8 @@ func (d *decoder) text(dst *string, name string, limit int) *problem.Problem {
 	return nil
 }
 
-// identifier reads a string, or the digits of an integer. Other numbers have several spellings, which would be different keys.
+// identifier reads a string, or the digits of an integer. It refuses numbers with a fraction or an exponent. Such a number
+// can be written in several ways, and each way would be a different key.
 func (d *decoder) identifier(name string) (s string, isNull bool, p *problem.Problem) {
 	if d.json.PeekKind() != jsontext.KindNumber {
 		raw, p := d.value(name, jsontext.KindString, "a string")
@@ -226,12 +250,13 @@ func (d *decoder) identifier(name string) (s string, isNull bool, p *problem.Pro
 	}
 	raw, err := d.json.ReadValue()
 	if err == nil && bytes.ContainsAny(raw, ".eE") {
-		return "", false, d.invalid(name, "is a number with a fraction or an exponent, which can be written in several ways; put it in quotes")
+		return "", false, d.invalid(name,
+			"is a number with a fraction or an exponent, which can be written in several ways; put it in quotes")
 	}
 	return string(raw), false, d.syntax(err)
 }
 
-// checked reads a string in which faultOf finds nothing wrong.
+// checked reads a string, and refuses it if faultOf returns an error text. A null leaves dst as it is.
 func (d *decoder) checked(dst *string, name string, faultOf func(string) string) *problem.Problem {
 	raw, p := d.value(name, jsontext.KindString, "a string")
 	if raw == nil || p != nil {
@@ -245,7 +270,7 @@ func (d *decoder) checked(dst *string, name string, faultOf func(string) string)
 	return nil
 }
 
-// integer reads an integer between low and high. It takes 5.0 and 5e0, and refuses "5". A null leaves dst as it is.
+// integer reads an integer between low and high. It accepts 5.0 and 5e0, and refuses "5". A null leaves dst as it is.
 func (d *decoder) integer(dst *int64, name string, low, high int64) *problem.Problem {
 	raw, p := d.value(name, jsontext.KindNumber, "an integer")
 	if raw == nil || p != nil {
@@ -287,12 +312,17 @@ func (d *decoder) invalid(name, fault string) *problem.Problem {
 	return problem.InvalidField.New("%s%s %s", d.path, name, fault)
 }
 
-// TextFault says what is wrong with an identifier, or returns "". It must have 1 to limit bytes of UTF-8 without control
-// characters. Identifiers are compared as bytes, so spaces, case and Unicode forms count.
+// TextFault returns "" for a valid identifier, which has 1 to limit bytes of UTF-8 without control characters. Otherwise it
+// returns a phrase such as "is not valid UTF-8", which the caller puts after the field's name in an error message.
+//
+// Identifiers are compared byte by byte. Two identifiers are therefore different even if they differ only in spaces, case or
+// Unicode normalisation.
 func TextFault(s string, limit int) string {
 	if len(s) == 0 || len(s) > limit {
 		return "is not 1 to " + strconv.Itoa(limit) + " bytes long"
 	}
+
+	// Skip printable ASCII. At the first other byte, check the whole rest at once.
 	for i := 0; i < len(s); i++ {
 		switch c := s[i]; {
 		case c >= ' ' && c <= '~':
@@ -307,7 +337,7 @@ func TextFault(s string, limit int) string {
 	return ""
 }
 
-// ProblemCode is the code of a problem, or "" if the text is none.
+// ProblemCode returns the code in the JSON of a problem, or "" if the text is not a problem.
 func ProblemCode(refusal []byte) (code string) {
 	decodeObject(refusal, func(d *decoder, name []byte) *problem.Problem {
 		if string(name) == "code" {

@@ -10,22 +10,23 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// Instant is RFC 3339 with milliseconds.
+// Instant is the layout of times in responses: RFC 3339 with milliseconds.
 const Instant = "2006-01-02T15:04:05.000Z"
 
 // jsonOptions sort the keys of maps, and write U+FFFD for bytes that are not UTF-8, such as those of a provider's headers.
 var jsonOptions = json.JoinOptions(json.Deterministic(true), jsontext.AllowInvalidUTF8(true))
 
-// AppendJSON writes a response.
+// AppendJSON appends the JSON encoding of the response v to b.
 func AppendJSON[T any](b []byte, v *T) []byte {
 	buf := bytes.NewBuffer(b)
 	if err := json.MarshalWrite(buf, v, jsonOptions); err != nil {
-		panic(fmt.Sprintf("codec: encoding %T: %v", v, err)) // a type that no response can have
+		panic(fmt.Sprintf("codec: encoding %T: %v", v, err)) // only a type that is unfit for responses can fail
 	}
 	return buf.Bytes()
 }
 
-// AppendName begins a field, or an element if name is "". It writes a comma first, unless the object or array is empty.
+// AppendName begins the next field of a JSON object by appending the field's name. If name is "", it begins the next element
+// of an array instead. In both cases it first appends a comma, unless the object or array is still empty.
 func AppendName(b []byte, name string) []byte {
 	if last := b[len(b)-1]; last != '{' && last != '[' {
 		b = append(b, ',')
@@ -46,6 +47,7 @@ func appendIntField(b []byte, name string, value int64) []byte {
 	return strconv.AppendInt(AppendName(b, name), value, 10)
 }
 
+// AppendBoolField writes a field with a boolean value, after a comma if one is needed.
 func AppendBoolField(b []byte, name string, value bool) []byte {
 	return strconv.AppendBool(AppendName(b, name), value)
 }
@@ -56,8 +58,8 @@ func appendTimeField(b []byte, name string, unixMs int64) []byte {
 	return append(b, '"')
 }
 
-// AppendQuoted writes a JSON string. It writes U+FFFD for bytes that are not UTF-8, which only texts such as errors can have.
-// So it ignores the error that AppendQuote returns beside the result.
+// AppendQuoted appends s as a JSON string. For bytes that are not UTF-8, jsontext.AppendQuote writes U+FFFD and also returns
+// an error. That error is ignored, because only texts such as error messages can have such bytes.
 func AppendQuoted(b []byte, s string) []byte {
 	b, _ = jsontext.AppendQuote(b, s)
 	return b

@@ -16,8 +16,9 @@ import (
 	"github.com/syllecta/syllecta/internal/input"
 )
 
-// This file has the decoders and encoders of claims and results that were written by hand. They accept and write the same JSON
-// as the tags of the types say.
+// This file has dedicated decoders and encoders for the requests that claim a record or save its result, and for the
+// responses about records. They avoid reflection, but accept and write the same JSON that the struct tags in package types
+// describe.
 
 const (
 	// MaxWaitMs bounds waitMs.
@@ -33,16 +34,20 @@ var (
 	completionFields = []string{"scope", "key", "token", "status", "headers", "body", "ttlSeconds", "ifState"}
 )
 
-// NullBody is the body of a result without one.
+// NullBody is the JSON that is used as the body when a result is saved without a body.
 var NullBody = []byte("null")
 
-// Claim reads a claim. Whether it names a record is decided afterwards, because the key may come in a header.
+// Claim decodes the body of a claim into c. It does not check that the claim names a record, because the key may come in a
+// header instead of the body. The caller must check that.
 func Claim(body []byte, maxTTLSeconds int64, c *types.Claim, ignored *IgnoredNames) *problem.Problem {
 	*c = types.Claim{}
-	return decodeFields(body, claimFields, ignored, func(d *decoder, name []byte) *problem.Problem { return d.claimField(c, name, maxTTLSeconds) })
+	return decodeFields(body, claimFields, ignored, func(d *decoder, name []byte) *problem.Problem {
+		return d.claimField(c, name, maxTTLSeconds)
+	})
 }
 
-// Claims reads a batch. Each claim must name its record: the Idempotency-Key header counts for none of them.
+// Claims reads a batch of claims. Each claim must name its record, because the Idempotency-Key header does not apply to a
+// batch.
 func Claims(body []byte, maxTTLSeconds int64, batch *types.ClaimBatch, ignored *IgnoredNames) *problem.Problem {
 	batch.Records = nil
 	p := decodeFields(body, []string{"records"}, ignored, func(d *decoder, name []byte) *problem.Problem {
@@ -65,14 +70,18 @@ func Claims(body []byte, maxTTLSeconds int64, batch *types.ClaimBatch, ignored *
 	return p
 }
 
-// claim reads one claim of a batch, whose name precedes those of its fields in a problem.
+// claim reads one claim of a batch. The parameter element is the claim's position, such as "records[3]". An error message
+// puts it before the name of a field.
 func (d *decoder) claim(element string, maxTTLSeconds int64) (c types.Claim, p *problem.Problem) {
 	if p := d.expect(element, jsontext.KindBeginObject, "an object"); p != nil {
 		return c, p
 	}
+
 	d.path = element + "."
 	defer func() { d.path = "" }()
-	p = d.fields(claimFields, func(d *decoder, name []byte) *problem.Problem { return d.claimField(&c, name, maxTTLSeconds) })
+	p = d.fields(claimFields, func(d *decoder, name []byte) *problem.Problem {
+		return d.claimField(&c, name, maxTTLSeconds)
+	})
 	switch {
 	case p != nil:
 	case d.unknownField != nil:
@@ -114,14 +123,18 @@ func (d *decoder) claimField(c *types.Claim, name []byte, maxTTLSeconds int64) *
 	}
 }
 
+// ValidLease reports whether ms is an allowed value of lockMs.
 func ValidLease(ms int64) bool {
-	return ms == fsm.NeverMs || ms >= fsm.MinLeaseMs && ms <= fsm.MaxLeaseMs
+	inRange := fsm.MinLeaseMs <= ms && ms <= fsm.MaxLeaseMs
+	return ms == fsm.NeverMs || inRange
 }
 
-// LeaseFault says what is wrong with lockMs.
+// LeaseFault is the error message for a lockMs that ValidLease refuses. The caller puts the name of the field in front of
+// it.
 var LeaseFault = "is neither 0 nor between " + strconv.Itoa(fsm.MinLeaseMs) + " and " + strconv.Itoa(fsm.MaxLeaseMs)
 
-// Completion reads a result. Headers and Body are slices of body.
+// Completion decodes the body of a request that saves a result, and fills in c. c.Headers and c.Body are not copies: they
+// point into the parameter `body`.
 func Completion(body []byte, maxTTLSeconds int64, maxBodyBytes int, c *types.Completion, ignored *IgnoredNames) *problem.Problem {
 	var unknown []byte
 	p := decodeFields(body, completionFields, ignored, func(d *decoder, name []byte) *problem.Problem {
@@ -142,43 +155,48 @@ func Completion(body []byte, maxTTLSeconds int64, maxBodyBytes int, c *types.Com
 			return d.integer(&c.TTLSeconds, "ttlSeconds", 1, maxTTLSeconds)
 		case "ifState":
 			p := d.checked(&c.IfState, "ifState", ifStateFault)
-			c.IfState, _ = input.Choice(c.IfState, uncompleted...)
+			c.IfState, _ = input.Choice(c.IfState, uncompletedStates...)
 			return p
 		default:
-			if slices.Contains(claimFields, string(name)) { // clients add the result to the object of their claim
+			if slices.Contains(claimFields, string(name)) { // clients reuse the object of their claim, and add the result to it
 				return d.skip()
 			}
 			unknown = name
 			return notKnown
 		}
 	})
-	if p == nil && unknown != nil && c.Body == nil && c.Headers == nil && c.Status == 0 {
-		// The field may be the result, and every retry would get null in its place.
-		return unknownName("field", "", string(unknown), "send the result as `body`, which may be null")
-	}
 	if p != nil {
 		return p
 	}
-	return checkBodySize(c, maxBodyBytes) // the headers may follow the body
+
+	hasResult := c.Body != nil || c.Headers != nil || c.Status != 0
+	if unknown != nil && !hasResult {
+		// The client may have sent its result in the unknown field. If that field were ignored, null would be saved as the
+		// result, and every later claim would get null.
+		return unknownName("field", "", string(unknown), "send the result as `body`, which may be null")
+	}
+	return checkBodySize(c, maxBodyBytes) // last, because it needs the headers, which may follow the body
 }
 
-var uncompleted = []string{"absent", "locked", "lapsed"}
+var uncompletedStates = []string{"absent", "locked", "lapsed"}
 
-// ifStateFault refuses a state in which a record cannot be completed.
+// ifStateFault returns an error message unless s names a state in which a record can be completed. For such a state, it
+// returns "".
 func ifStateFault(s string) string {
-	if _, ok := input.Choice(s, uncompleted...); !ok {
+	if _, ok := input.Choice(s, uncompletedStates...); !ok {
 		return "is none of absent, locked, lapsed"
 	}
 	return ""
 }
 
+// TokenText returns a lock's token in hexadecimal digits.
 func TokenText(t fsm.Token) string {
 	var text [2 * len(t)]byte
 	hex.Encode(text[:], t[:])
 	return string(text[:])
 }
 
-// ParseToken returns the zero token if the text is none.
+// ParseToken is the inverse of TokenText. It returns the zero token for invalid text.
 func ParseToken(text string) (t fsm.Token) {
 	if len(text) == hex.EncodedLen(len(t)) {
 		if _, err := hex.Decode(t[:], []byte(text)); err != nil {
@@ -188,7 +206,7 @@ func ParseToken(text string) (t fsm.Token) {
 	return t
 }
 
-// tokenFault says what is wrong with the token of a lock; "" if nothing.
+// tokenFault returns "" if text is a well-formed lock token, and otherwise an error message.
 func tokenFault(text string) string {
 	if ParseToken(text).IsZero() {
 		return "is not a token as a claim returns it, 32 hexadecimal digits"
@@ -196,7 +214,7 @@ func tokenFault(text string) string {
 	return ""
 }
 
-// storedBody reads any value as it was written. A null is a result as good as any other.
+// storedBody reads any JSON value, and keeps its bytes as they were sent. Unlike in other fields, null counts as a value.
 func (d *decoder) storedBody(dst *json.RawMessage) *problem.Problem {
 	raw, p := d.verbatim()
 	if p != nil {
@@ -220,7 +238,8 @@ func (d *decoder) storedHeaders(dst *json.RawMessage) *problem.Problem {
 	}
 	count := 0
 	p = decodeObject(raw, func(d *decoder, name []byte) *problem.Problem {
-		if count++; count > maxStoredHeaders {
+		count++
+		if count > maxStoredHeaders {
 			return d.invalid("headers", "has more than "+strconv.Itoa(maxStoredHeaders)+" fields")
 		}
 		return d.storedHeader(name)
@@ -229,28 +248,32 @@ func (d *decoder) storedHeaders(dst *json.RawMessage) *problem.Problem {
 	return p
 }
 
+// storedHeader reads the value of one header, which must be a string or an array of strings.
 func (d *decoder) storedHeader(name []byte) *problem.Problem {
-	var err error
-	last := jsontext.KindString
+	last := jsontext.KindString // the kind of the value's last token
 	if d.json.PeekKind() == jsontext.KindBeginArray {
 		last = jsontext.KindEndArray
-		_, err = d.json.ReadToken()
-		for err == nil && d.json.PeekKind() == jsontext.KindString {
-			err = d.json.SkipValue()
+		if _, err := d.json.ReadToken(); err != nil {
+			return d.syntax(err)
+		}
+		for d.json.PeekKind() == jsontext.KindString {
+			if p := d.skip(); p != nil {
+				return p
+			}
 		}
 	}
-	if err == nil && d.json.PeekKind() != last {
+
+	if d.json.PeekKind() != last {
 		return d.invalid("headers."+string(name), "is neither a string nor an array of strings")
 	}
-	if err == nil {
-		_, err = d.json.ReadToken()
-	}
+	_, err := d.json.ReadToken()
 	return d.syntax(err)
 }
 
 var recordNames = NewBinding(reflect.TypeFor[types.RecordName]())
 
-// RecordName reads which record to delete from the body, from the URL's raw query, or from both if they agree.
+// RecordName reads the name of the record to delete. Each field may come in the body, in the URL's raw query, or in both if
+// the values agree.
 func RecordName(body []byte, rawQuery string, name *types.RecordName, ignored *IgnoredNames) *problem.Problem {
 	var query types.RecordName
 	if p := recordNames.ReadQuery(rawQuery, reflect.ValueOf(&query).Elem()); p != nil {
@@ -259,11 +282,15 @@ func RecordName(body []byte, rawQuery string, name *types.RecordName, ignored *I
 	if p := recordNames.Read(body, reflect.ValueOf(name).Elem(), ignored); p != nil {
 		return p
 	}
-	return cmp.Or(agree(&name.Scope, query.Scope, "scope"), agree(&name.Key, query.Key, "key"), agree(&name.IfState, query.IfState, "ifState"))
+	return cmp.Or(
+		mergeQuery(&name.Scope, query.Scope, "scope"),
+		mergeQuery(&name.Key, query.Key, "key"),
+		mergeQuery(&name.IfState, query.IfState, "ifState"),
+	)
 }
 
-// agree fills a field of the body from the URL, unless they contradict each other.
-func agree(body *string, query, name string) *problem.Problem {
+// mergeQuery fills an empty field of the body with the value from the query. It refuses two different values.
+func mergeQuery(body *string, query, name string) *problem.Problem {
 	switch {
 	case *body == "":
 		*body = query
@@ -273,40 +300,54 @@ func agree(body *string, query, name string) *problem.Problem {
 	return nil
 }
 
-// The encoders write the fields in the documented order: those of the public reference come first.
+// The encoders below write the fields in the order in which the API documents them.
 
+// AppendClaimResult writes the response to a claim: a saved result, a granted lock, or the time to wait.
 func AppendClaimResult(b []byte, r *types.ClaimResult) []byte {
-	b = AppendBoolField(append(b, '{'), "cached", r.Cached)
+	b = append(b, '{')
+	b = AppendBoolField(b, "cached", r.Cached)
 	if r.Cached {
-		return append(appendRecord(b, r.Record), '}')
+		b = appendRecord(b, r.Record)
+		return append(b, '}')
 	}
+
 	b = AppendBoolField(b, "locked", r.Locked)
 	if r.Locked {
-		b = append(append(append(b, `,"token":"`...), r.Token...), '"') // hexadecimal digits need no escapes
-		b = appendIntField(b, "fence", int64(r.Fence))
-		b = appendIntField(b, "leaseMs", r.LeaseMs)
-		if r.Takeover != nil {
-			b = AppendBoolField(b, "takeover", *r.Takeover)
-		}
-		if r.Takeovers != nil {
-			b = appendIntField(b, "takeovers", *r.Takeovers)
-		}
-		if !r.EarlierAttemptAt.IsZero() {
-			b = appendTimeField(b, "earlierAttemptAt", r.EarlierAttemptAt.UnixMilli())
-		}
-		if r.SoleOwner {
-			b = append(b, `,"soleOwner":true`...)
-		}
-		if r.EarlierDeclined != nil {
-			b = AppendBoolField(b, "earlierDeclined", *r.EarlierDeclined)
-		}
+		b = appendGrantedLock(b, r)
 	} else {
 		b = appendIntField(b, "retryAfterMs", r.RetryAfterMs)
 		b = appendLeaseRemaining(b, r.LeaseRemainingMs)
 	}
-	return append(appendFingerprint(b, r.Fingerprint), '}')
+	b = appendFingerprint(b, r.Fingerprint)
+	return append(b, '}')
 }
 
+// appendGrantedLock writes the fields of a claim that got the lock.
+func appendGrantedLock(b []byte, r *types.ClaimResult) []byte {
+	b = append(b, `,"token":"`...)
+	b = append(b, r.Token...) // hexadecimal digits need no escapes
+	b = append(b, '"')
+	b = appendIntField(b, "fence", int64(r.Fence))
+	b = appendIntField(b, "leaseMs", r.LeaseMs)
+	if r.Takeover != nil {
+		b = AppendBoolField(b, "takeover", *r.Takeover)
+	}
+	if r.Takeovers != nil {
+		b = appendIntField(b, "takeovers", *r.Takeovers)
+	}
+	if !r.EarlierAttemptAt.IsZero() {
+		b = appendTimeField(b, "earlierAttemptAt", r.EarlierAttemptAt.UnixMilli())
+	}
+	if r.SoleOwner {
+		b = append(b, `,"soleOwner":true`...)
+	}
+	if r.EarlierDeclined != nil {
+		b = AppendBoolField(b, "earlierDeclined", *r.EarlierDeclined)
+	}
+	return b
+}
+
+// AppendClaimResults writes the response to a batch of claims.
 func AppendClaimResults(b []byte, batch *types.ClaimBatchResult) []byte {
 	b = append(b, `{"results":[`...)
 	for i := range batch.Results {
@@ -321,14 +362,17 @@ func AppendClaimResults(b []byte, batch *types.ClaimBatchResult) []byte {
 	return append(b, `]}`...)
 }
 
-// appendRecord writes a saved result. Headers and Body were checked when they were saved, and keep their bytes.
+// appendRecord writes a saved result. It copies Headers and Body byte for byte, because they were checked when they were
+// saved.
 func appendRecord(b []byte, r *types.Record) []byte {
-	b = appendIntField(append(AppendName(b, "record"), '{'), "status", r.Status)
+	b = append(AppendName(b, "record"), '{')
+	b = appendIntField(b, "status", r.Status)
 	b = append(AppendName(b, "headers"), r.Headers...)
 	b = append(AppendName(b, "body"), r.Body...)
 	b = appendTimeField(b, "createdAt", r.CreatedAt.UnixMilli())
 	b = appendTimeField(b, "expiresAt", r.ExpiresAt.UnixMilli())
-	return append(appendFingerprint(b, r.Fingerprint), '}')
+	b = appendFingerprint(b, r.Fingerprint)
+	return append(b, '}')
 }
 
 func appendFingerprint(b []byte, fingerprint string) []byte {
@@ -338,7 +382,7 @@ func appendFingerprint(b []byte, fingerprint string) []byte {
 	return appendStringField(b, "fingerprint", fingerprint)
 }
 
-// appendLeaseRemaining leaves the field out for a lock that no client can take over.
+// appendLeaseRemaining writes the field leaseRemainingMs. It leaves the field out if the lease never expires.
 func appendLeaseRemaining(b []byte, ms int64) []byte {
 	if ms == fsm.NeverMs {
 		return b
@@ -346,8 +390,10 @@ func appendLeaseRemaining(b []byte, ms int64) []byte {
 	return appendIntField(b, "leaseRemainingMs", ms)
 }
 
+// AppendRecordState writes the response to the read of a record.
 func AppendRecordState(b []byte, s *types.RecordState) []byte {
-	b = AppendBoolField(append(b, '{'), "cached", s.Cached)
+	b = append(b, '{')
+	b = AppendBoolField(b, "cached", s.Cached)
 	if s.Cached {
 		b = appendRecord(b, s.Record)
 	}
@@ -372,7 +418,9 @@ func AppendRecordState(b []byte, s *types.RecordState) []byte {
 	return append(b, '}')
 }
 
+// AppendCompleted writes the response to a request that has saved a result.
 func AppendCompleted(b []byte, c *types.Completed) []byte {
-	b = appendTimeField(append(b, `{"ok":true`...), "expiresAt", c.ExpiresAt.UnixMilli())
+	b = append(b, `{"ok":true`...)
+	b = appendTimeField(b, "expiresAt", c.ExpiresAt.UnixMilli())
 	return append(b, '}')
 }

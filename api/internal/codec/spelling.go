@@ -13,7 +13,10 @@ import (
 
 // Text returns a JSON body in UTF-8, without a byte order mark.
 func Text(body []byte) ([]byte, *problem.Problem) {
-	if len(body) < 2 || body[0] == '{' && body[1] != 0 {
+	if len(body) < 2 {
+		return body, nil
+	}
+	if body[0] == '{' && body[1] != 0 { // the usual case; in little-endian UTF-16, a zero byte follows the brace
 		return body, nil
 	}
 	text, err := input.Decode(body)
@@ -23,43 +26,55 @@ func Text(body []byte) ([]byte, *problem.Problem) {
 	return text, nil
 }
 
-// readString returns a string in the one spelling that handlers know, or says what is wrong with it. Keys and other identifiers
-// keep their bytes.
+// readString converts a string to the canonical spelling that handlers expect, and checks it. It leaves keys and other
+// identifiers exactly as they were sent. `fault` is an error message, or "" for a valid string.
 func (f *boundField) readString(text string) (value, fault string) {
+	hasFormat := f.format != "" && f.format != "text"
 	switch {
 	case f.enum != nil:
 		var known bool
-		if text, known = input.Choice(text, f.enum...); !known {
+		text, known = input.Choice(text, f.enum...)
+		if !known {
 			text, _ = input.Choice(types.EventStatus(text), f.enum...)
 		}
 	case f.name == "provider" && f.format == "slug":
 		text = strings.ToLower(input.Trim(text))
 	case f.format == "date", f.format == "dateOrTime":
-		day, err := input.Day(text, time.UTC, time.Now())
-		if err == nil {
-			text = day.Format(time.DateOnly)
-			break
-		}
-		if f.format == "date" {
-			return "", "is not a day: " + err.Error()
-		}
-		at, fault := readTime(text)
-		if fault != "" {
+		if text, fault = f.canonicalDate(text); fault != "" {
 			return "", fault
 		}
-		text = at.UTC().Format(time.RFC3339Nano)
-	case f.format != "" && f.format != "text", f.secret && strings.ContainsFunc(text, unicode.IsControl):
-		if trimmed := input.Trim(text); trimmed != "" { // an empty URL would remove a destination
+	case hasFormat, f.secret && strings.ContainsFunc(text, unicode.IsControl):
+		// Do not trim a text that has only white space. It would become empty, and an empty URL would remove a destination.
+		if trimmed := input.Trim(text); trimmed != "" {
 			text = trimmed
 		}
 	}
 	return text, f.textFault(text)
 }
 
-// lostPlus matches the offset of a time whose + was not escaped in a query, and so has become a space.
+// canonicalDate returns a day as 2006-01-02. If the field's format is dateOrTime, it also accepts an instant, and returns that in
+// RFC 3339 and UTC.
+func (f *boundField) canonicalDate(text string) (value, fault string) {
+	day, err := input.Day(text, time.UTC, time.Now())
+	if err == nil {
+		return day.Format(time.DateOnly), ""
+	}
+	if f.format == "date" {
+		return "", "is not a day: " + err.Error()
+	}
+
+	at, fault := readTime(text)
+	if fault != "" {
+		return "", fault
+	}
+	return at.UTC().Format(time.RFC3339Nano), ""
+}
+
+// lostPlus matches a time whose zone offset has a space in place of the +. That happens when a client does not escape the +
+// in a URL's query.
 var lostPlus = regexp.MustCompile(`(T[\d:.]+) (\d\d:?\d\d)$`)
 
-// readTime reads an instant. It is in UTC unless it names a zone.
+// readTime parses an instant. Text without a zone means UTC.
 func readTime(text string) (at time.Time, fault string) {
 	at, err := input.Time(lostPlus.ReplaceAllString(text, "$1+$2"), time.UTC, time.Now())
 	if err != nil {

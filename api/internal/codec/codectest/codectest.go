@@ -1,4 +1,4 @@
-// Package codectest helps the subjects to test how they read requests, without a server.
+// Package codectest lets the packages of handlers test their decoding of requests without a server.
 package codectest
 
 import (
@@ -12,7 +12,7 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// Check compares an error with the refusal.
+// Check fails the test unless err is a problem with the kind and the detail that r expects.
 func Check(t *testing.T, r Refusal, err error) {
 	t.Helper()
 	var p *problem.Problem
@@ -24,7 +24,8 @@ func Check(t *testing.T, r Refusal, err error) {
 	}
 }
 
-// CheckEncodes holds that the log can read back what the edge lets through.
+// CheckEncodes fails the test unless cmd can be decoded after it was encoded. The API must accept only commands that a node
+// can read back from the log.
 func CheckEncodes(t *testing.T, cmd fsm.Command) {
 	t.Helper()
 	if _, err := fsm.Decode(fsm.Encode(cmd)); err != nil {
@@ -35,16 +36,18 @@ func CheckEncodes(t *testing.T, cmd fsm.Command) {
 // TokenText is a lock's token with the bytes 0 to 15.
 const TokenText = "000102030405060708090a0b0c0d0e0f"
 
-// Refusal is a body that must be refused with a code, and a detail that contains some words.
+// Refusal is a test case: Body must be refused with a problem of that Kind, whose detail contains Detail.
 //
-// It is an alias, so that the tables of other packages may leave out the names of its fields.
+// Refusal is an alias of an unnamed struct type, so that test tables in other packages may use struct literals without field
+// names.
 type Refusal = struct {
 	Name, Body string
 	Kind       *problem.Kind
 	Detail     string
 }
 
-// NotJSON shows that a route reads its body strictly. Package codec tries many more with each type of request.
+// NotJSON has a few invalid bodies, with which a test can check that a route reads its body strictly. The tests of package
+// codec try many more invalid bodies with each type of request.
 var NotJSON = []Refusal{
 	{"empty", ``, problem.InvalidJSON, "ends too early"},
 	{"array", `[{"scope":"s","key":"k"}]`, problem.InvalidJSON, "not an object"},
