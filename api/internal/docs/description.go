@@ -11,16 +11,17 @@ import (
 	"github.com/syllecta/syllecta/internal/words"
 )
 
-// description is what the pages and the Markdown show of an OpenAPI document. It has the order of the document.
+// description holds the parts of an OpenAPI document that the pages and the Markdown show, in the order of the document.
 type description struct {
 	Areas    []area
 	Problems []problemGroup
-	// ProblemSample is an error response.
+	// ProblemSample is an example of an error response.
 	ProblemSample string
 	doc           *document
 }
 
-// area is a group of requests with a text about them.
+// area is a section of the documentation: a group of related requests, and a text that introduces them. It corresponds to an
+// OpenAPI tag.
 type area struct {
 	Name     string
 	Text     []string // paragraphs
@@ -38,44 +39,48 @@ func (a area) Page() string {
 	return "/docs"
 }
 
-// apiRequest is a request that the API knows.
+// apiRequest describes one operation of the API.
 type apiRequest struct {
 	ID, Method, Path string
 	Summary, Text    string
-	Needs            string
-	Page             string // of its area
-	// Also are other paths for the same.
+	Needs            string // the credentials, in words
+	Page             string // the path of the page that describes the request's area
+	// Also lists the requests that do the same under another path.
 	Also    []*apiRequest
-	In, Out []apiField
-	// OutAs is an earlier request whose response describes the same object. Out is empty then.
+	In, Out []apiField // the fields of the request and of the response
+	// OutAs is an earlier request whose documentation already lists the fields of this response. If OutAs is set, Out is
+	// empty.
 	OutAs    *apiRequest
 	Samples  []sample
 	Answers  []answer
-	Problems []string // the codes that few requests have
-	refusals []string // the examples of problems
+	Problems []string // the codes of the request's problems; see dropCommonProblems for the codes left out
+	refusals []string // example bodies of problems
 
-	// The pages merge these into In and Out. The Markdown shows them apart, and names the objects.
+	// The HTML pages show the following fields merged into In and Out. The Markdown shows the query, the headers, the body
+	// and the response separately, and gives the type names of the JSON objects.
 	query, headers []apiField
-	body, response *schema  // nil unless it is JSON
-	statuses       []string // of the responses that have one
+	body, response *schema  // nil unless the body is JSON
+	statuses       []string // the statuses of the successful responses that have a JSON body
 }
 
 // apiField is a field of a request or a response, or a parameter.
 type apiField struct {
 	Name, Text, Values string
 	Required           bool
-	Fields             []apiField  // of the objects that it has
-	FieldsAs           *apiRequest // in place of Fields, like OutAs
-	schema             *schema
+	Fields             []apiField // the fields of the nested object, or of the objects in a list or map
+	// FieldsAs is an earlier request whose documentation already lists the nested fields. If FieldsAs is set, Fields is
+	// empty.
+	FieldsAs *apiRequest
+	schema   *schema
 }
 
-// sample is a request as code.
+// sample is example code that sends a request.
 type sample struct {
 	Language string `json:"label"`
 	Code     string `json:"source"`
 }
 
-// answer is a response to a sample.
+// answer is an example of a response.
 type answer struct {
 	Title, Status, Body string
 }
@@ -193,55 +198,83 @@ func readDescription(text []byte) (*description, error) {
 	if err := json.Unmarshal(text, &doc); err != nil {
 		return nil, fmt.Errorf("reading the description of the API: %w", err)
 	}
+
 	d := &description{doc: &doc}
 	for _, tag := range doc.Tags {
-		text := strings.ReplaceAll(strings.ReplaceAll(tag.Description, "\n- ", "\n\n"), "\n  ", " ")
-		d.Areas = append(d.Areas, area{Name: tag.Name, Text: strings.Split(strings.TrimSpace(text), "\n\n")})
+		d.Areas = append(d.Areas, area{Name: tag.Name, Text: paragraphs(tag.Description)})
 	}
-	requests := make(map[string]*apiRequest)
-	areas := make(map[string][]string) // in which requests can have a problem, by its code
-	for _, path := range doc.Paths {
-		for _, op := range path.Value {
-			r := doc.request(path.Name, op.Name, op.Value)
-			for _, code := range r.Problems {
-				areas[code] = append(areas[code], op.Value.Tags[0])
-			}
-			if op.Value.SameAs != "" {
-				first := requests[op.Value.SameAs]
-				if first == nil { // it comes later
-					first = &apiRequest{}
-					requests[op.Value.SameAs] = first
-				}
-				first.Also = append(first.Also, r)
-				continue
-			}
-			if first := requests[r.ID]; first != nil {
-				r.Also = first.Also
-				*first = *r
-				r = first
-			}
-			requests[r.ID] = r
-			if d.ProblemSample == "" && r.refusals != nil {
-				d.ProblemSample = r.refusals[0]
-			}
-			i := slices.IndexFunc(d.Areas, func(a area) bool { return a.Name == op.Value.Tags[0] })
-			r.Page = d.Areas[i].Page()
-			d.Areas[i].Requests = append(d.Areas[i].Requests, r)
-		}
-	}
-	for _, r := range requests {
-		r.Problems = slices.DeleteFunc(r.Problems, func(code string) bool { return code == "missing_field" || 2*len(areas[code]) > len(requests) })
-	}
+	requests, problemAreas := d.addRequests()
+	dropCommonProblems(requests, problemAreas)
 	d.linkLongResponses()
-	d.Problems = groupProblems(doc.Problems, areas)
+	d.Problems = groupProblems(doc.Problems, problemAreas)
 	return d, nil
 }
 
-// manyFields is the size from which an object is described once, and referred to elsewhere.
+// paragraphs splits Markdown into paragraphs. Each item of a list becomes a paragraph of its own.
+func paragraphs(text string) []string {
+	text = strings.ReplaceAll(text, "\n- ", "\n\n")
+	text = strings.ReplaceAll(text, "\n  ", " ")
+	return strings.Split(strings.TrimSpace(text), "\n\n")
+}
+
+// addRequests adds each operation of the document to its area, and returns the added requests. An operation with x-same-as
+// is an alias of another request. It is not added to an area, but only to the field Also of that other request.
+//
+// problemAreas maps each problem code to a list of areas. The list has one element for each operation that can return the
+// code, so an area may occur in it many times.
+func (d *description) addRequests() (requests []*apiRequest, problemAreas map[string][]string) {
+	problemAreas = make(map[string][]string)
+	aliases := make(map[string][]*apiRequest) // by the id of the request for which they are aliases
+	for _, path := range d.doc.Paths {
+		for _, method := range path.Value {
+			op := method.Value
+			r := d.doc.request(path.Name, method.Name, op)
+			for _, code := range r.Problems {
+				problemAreas[code] = append(problemAreas[code], op.Tags[0])
+			}
+			if op.SameAs != "" {
+				aliases[op.SameAs] = append(aliases[op.SameAs], r)
+				continue
+			}
+			d.addToArea(op.Tags[0], r)
+			requests = append(requests, r)
+		}
+	}
+
+	for _, r := range requests {
+		r.Also = aliases[r.ID]
+	}
+	return requests, problemAreas
+}
+
+// addToArea adds a request to the named area. The first request with an example of a problem also supplies ProblemSample.
+func (d *description) addToArea(name string, r *apiRequest) {
+	i := slices.IndexFunc(d.Areas, func(a area) bool { return a.Name == name })
+	r.Page = d.Areas[i].Page()
+	d.Areas[i].Requests = append(d.Areas[i].Requests, r)
+
+	if d.ProblemSample == "" && r.refusals != nil {
+		d.ProblemSample = r.refusals[0]
+	}
+}
+
+// dropCommonProblems removes the common codes from each request's list of problems. These are missing_field, and every code
+// that more than half of the requests can return.
+func dropCommonProblems(requests []*apiRequest, problemAreas map[string][]string) {
+	common := func(code string) bool {
+		return code == "missing_field" || 2*len(problemAreas[code]) > len(requests)
+	}
+	for _, r := range requests {
+		r.Problems = slices.DeleteFunc(r.Problems, common)
+	}
+}
+
+// manyFields is the threshold for a large object. An object with at least this many fields is described only once on a page,
+// and its later uses refer to that description.
 const manyFields = 4
 
-// linkLongResponses keeps the page small: an object of many fields is described once, in the first request or response of a
-// page that has it.
+// linkLongResponses keeps the pages small. On each page, only the first request or response that contains a large object
+// lists the object's fields. Later responses and nested fields refer to that request instead.
 func (d *description) linkLongResponses() {
 	described := make(map[string]*apiRequest)
 	once := func(fields []apiField, r *apiRequest) ([]apiField, *apiRequest) {
@@ -272,7 +305,7 @@ func (d *description) linkLongResponses() {
 	}
 }
 
-// textOf is equal for two lists of fields that a page would show alike.
+// textOf returns a key for comparing lists of fields. Two lists have the same key if they would look the same on a page.
 func textOf(fields []apiField) (text string) {
 	for _, f := range fields {
 		text += fmt.Sprintln(f.Name, f.Text, f.Values, f.Required, "{", textOf(f.Fields), "}")
@@ -280,20 +313,12 @@ func textOf(fields []apiField) (text string) {
 	return text
 }
 
-// groupProblems puts a problem that only one area has under its name. The others come first.
-func groupProblems(all []apiProblem, areas map[string][]string) []problemGroup {
+// groupProblems sorts the problems by status, and groups them. The two general groups come first.
+func groupProblems(all []apiProblem, problemAreas map[string][]string) []problemGroup {
 	groups := []problemGroup{{About: "Your request"}, {About: "The cluster"}}
-	for _, p := range slices.SortedStableFunc(slices.Values(all), func(a, b apiProblem) int { return a.Status - b.Status }) {
-		about := "Your request"
-		if p.Status < 400 || p.Status >= 500 {
-			about = "The cluster"
-		}
-		switch of := slices.Compact(slices.Sorted(slices.Values(areas[p.Code]))); {
-		case len(of) == 1:
-			about = of[0]
-		case slices.Equal(of, []string{"Backups", "Nodes"}):
-			about = "Nodes and backups"
-		}
+	byStatus := func(a, b apiProblem) int { return a.Status - b.Status }
+	for _, p := range slices.SortedStableFunc(slices.Values(all), byStatus) {
+		about := groupName(p, problemAreas[p.Code])
 		i := slices.IndexFunc(groups, func(g problemGroup) bool { return g.About == about })
 		if i < 0 {
 			i = len(groups)
@@ -304,30 +329,37 @@ func groupProblems(all []apiProblem, areas map[string][]string) []problemGroup {
 	return groups
 }
 
+// groupName returns the group of a problem that occurs in the given areas. A problem of a single area is listed under that area.
+func groupName(p apiProblem, areas []string) string {
+	distinct := slices.Compact(slices.Sorted(slices.Values(areas)))
+	switch {
+	case len(distinct) == 1:
+		return distinct[0]
+	case slices.Equal(distinct, []string{"Backups", "Nodes"}):
+		return "Nodes and backups"
+	case p.Status < 400 || p.Status >= 500:
+		return "The cluster"
+	default:
+		return "Your request"
+	}
+}
+
+// request describes one operation of the document.
 func (doc *document) request(path, method string, op *operation) *apiRequest {
 	r := &apiRequest{
-		ID: op.ID, Method: strings.ToUpper(method), Path: path, Summary: op.Summary, Needs: needs(op.Security), Samples: op.Samples,
-		Text: strings.TrimLeft(strings.TrimPrefix(op.Description, op.Summary), ". "),
+		ID:      op.ID,
+		Method:  strings.ToUpper(method),
+		Path:    path,
+		Summary: op.Summary,
+		Text:    strings.TrimLeft(strings.TrimPrefix(op.Description, op.Summary), ". "),
+		Needs:   needs(op.Security),
+		Samples: op.Samples,
+		body:    op.Body.Content["application/json"].Schema,
 	}
-	r.body = op.Body.Content["application/json"].Schema
+
+	// In lists the parameters of the URL, then the other fields of the body, then the headers.
 	for _, p := range op.Parameters {
-		if p.Ref != "" {
-			p = doc.Components.Parameters[lastPart(p.Ref)]
-		}
-		if p.Schema.Type == "object" { // what a provider adds
-			continue
-		}
-		f := doc.field(p.Name, p.Schema, p.Required)
-		f.Text = p.Description
-		if p.In == "header" {
-			f.Values = "header"
-			r.headers = append(r.headers, f)
-			continue
-		}
-		if p.In == "query" {
-			r.query = append(r.query, f)
-		}
-		r.In = append(r.In, f)
+		doc.addParameter(r, p)
 	}
 	for _, f := range doc.fieldsIn(&op.Body) {
 		if !slices.ContainsFunc(r.In, func(other apiField) bool { return other.Name == f.Name }) {
@@ -335,33 +367,71 @@ func (doc *document) request(path, method string, op *operation) *apiRequest {
 		}
 	}
 	r.In = append(r.In, r.headers...)
-	for _, by := range op.Responses {
-		resp := by.Value
-		if resp.Ref != "" {
-			resp = doc.Components.Responses[lastPart(resp.Ref)]
-		}
-		if refusal := resp.Content["application/problem+json"]; refusal.Schema != nil {
-			for _, f := range refusal.Schema.Properties {
-				for _, code := range f.Value.Enum {
-					if !slices.Contains(r.Problems, code) { // a code may have two statuses
-						r.Problems = append(r.Problems, code)
-					}
-				}
-			}
-			for _, e := range refusal.Examples {
-				r.refusals = append(r.refusals, indented(e.Value.Value))
-			}
-			continue
-		}
-		if s := resp.Content["application/json"].Schema; s != nil {
-			r.response, r.statuses = s, append(r.statuses, by.Name)
-		}
-		r.Out = withoutRequired(doc.fieldsIn(resp))
-		for _, e := range resp.Content["application/json"].Examples {
-			r.Answers = append(r.Answers, answer{e.Value.Summary, by.Name, indented(e.Value.Value)})
-		}
+
+	for _, status := range op.Responses {
+		doc.addResponse(r, status.Name, status.Value)
 	}
 	return r
+}
+
+// addParameter adds a parameter of the path, the query or the headers to r.
+func (doc *document) addParameter(r *apiRequest, p *parameter) {
+	if p.Ref != "" {
+		p = doc.Components.Parameters[lastPart(p.Ref)]
+	}
+	if p.Schema.Type == "object" {
+		// This is a placeholder for whatever query parameters a webhook provider adds.
+		return
+	}
+
+	f := doc.field(p.Name, p.Schema, p.Required)
+	f.Text = p.Description
+	switch p.In {
+	case "header":
+		f.Values = "header"
+		r.headers = append(r.headers, f)
+	case "query":
+		r.query = append(r.query, f)
+		r.In = append(r.In, f)
+	default:
+		r.In = append(r.In, f)
+	}
+}
+
+// addResponse adds the response of one status to r. The last response that is not a problem determines r.Out.
+func (doc *document) addResponse(r *apiRequest, status string, resp *response) {
+	if resp.Ref != "" {
+		resp = doc.Components.Responses[lastPart(resp.Ref)]
+	}
+
+	if refusal := resp.Content["application/problem+json"]; refusal.Schema != nil {
+		r.addProblemCodes(refusal.Schema)
+		for _, e := range refusal.Examples {
+			r.refusals = append(r.refusals, indented(e.Value.Value))
+		}
+		return
+	}
+
+	body := resp.Content["application/json"]
+	if body.Schema != nil {
+		r.response = body.Schema
+		r.statuses = append(r.statuses, status)
+	}
+	r.Out = withoutRequired(doc.fieldsIn(resp))
+	for _, e := range body.Examples {
+		r.Answers = append(r.Answers, answer{Title: e.Value.Summary, Status: status, Body: indented(e.Value.Value)})
+	}
+}
+
+// addProblemCodes adds the codes that the schema of an error response allows.
+func (r *apiRequest) addProblemCodes(s *schema) {
+	for _, f := range s.Properties {
+		for _, code := range f.Value.Enum {
+			if !slices.Contains(r.Problems, code) { // a code may have two statuses
+				r.Problems = append(r.Problems, code)
+			}
+		}
+	}
 }
 
 // withoutRequired removes the marks of required fields, which are of interest in requests only.
@@ -395,7 +465,7 @@ func needs(security []map[string][]string) string {
 
 func lastPart(ref string) string { return ref[strings.LastIndex(ref, "/")+1:] }
 
-// indented writes JSON that was read, and so is valid, for people.
+// indented returns v with indentation. That cannot fail, because v was parsed before.
 func indented(v jsontext.Value) string {
 	_ = v.Indent(jsontext.WithIndent("  "))
 	return string(v)
@@ -410,7 +480,7 @@ func (doc *document) fieldsIn(r *response) []apiField {
 	return doc.fieldsOf(body.Schema)
 }
 
-// resolve returns a schema itself instead of a reference.
+// resolve returns the schema to which s refers, or s itself if it is not a reference.
 func (doc *document) resolve(s *schema) *schema {
 	if s.Ref != "" {
 		return doc.Components.Schemas[lastPart(s.Ref)]
@@ -418,7 +488,7 @@ func (doc *document) resolve(s *schema) *schema {
 	return s
 }
 
-// fieldsOf returns the fields of the objects that a value has.
+// fieldsOf returns the fields of an object. For a list or a map, it returns the fields of the elements.
 func (doc *document) fieldsOf(s *schema) (fields []apiField) {
 	s = doc.resolve(s)
 	switch {
@@ -427,7 +497,10 @@ func (doc *document) fieldsOf(s *schema) (fields []apiField) {
 	case s.Values != nil:
 		return doc.fieldsOf(s.Values)
 	case s.AnyOf != nil:
-		return doc.fieldsOf(s.AnyOf[0]) // the other one is a problem
+		// anyOf describes one item in the response to a batch. Its first alternative is the response to a claim, and only
+		// the fields of that one are listed. The other alternatives are a problem and, in a batch of mixed operations, the
+		// responses to the other operations.
+		return doc.fieldsOf(s.AnyOf[0])
 	}
 	for _, p := range s.Properties {
 		fields = append(fields, doc.field(p.Name, p.Value, slices.Contains(s.Required, p.Name)))
@@ -436,14 +509,26 @@ func (doc *document) fieldsOf(s *schema) (fields []apiField) {
 }
 
 func (doc *document) field(name string, s *schema, required bool) apiField {
-	return apiField{Name: name, Text: s.Description, Values: doc.values(s), Required: required, Fields: doc.fieldsOf(s), schema: s}
+	return apiField{
+		Name:     name,
+		Text:     s.Description,
+		Values:   doc.values(s),
+		Required: required,
+		Fields:   doc.fieldsOf(s),
+		schema:   s,
+	}
 }
 
-// formats are the words for strings of a format or a pattern.
+// formats has the words that describe a string, by its format or its pattern.
 var formats = map[string]string{
-	"date-time": "time", "date": "day", "uri-reference": "URL", "^[0-9]{4}-[0-9]{2}-[0-9]{2}": "day or time",
-	"^[a-z0-9-]{1,64}$": "up to 64 of `a-z`, `0-9` and `-`", "^.+:[0-9]+$": "host:port", "^[A-Za-z]{3}$": "three letters",
-	"^[0-9A-Fa-f]{32}$": "32 hexadecimal digits",
+	"date-time":                   "time",
+	"date":                        "day",
+	"uri-reference":               "URL",
+	"^[0-9]{4}-[0-9]{2}-[0-9]{2}": "day or time",
+	"^[a-z0-9-]{1,64}$":           "up to 64 of `a-z`, `0-9` and `-`",
+	"^.+:[0-9]+$":                 "host:port",
+	"^[A-Za-z]{3}$":               "three letters",
+	"^[0-9A-Fa-f]{32}$":           "32 hexadecimal digits",
 }
 
 // values says which values a schema allows.

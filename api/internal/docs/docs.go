@@ -1,6 +1,6 @@
-// Package docs shows the description of the API to people. description.go reads openapi.json, and the result has two forms: the
-// pages under /docs, which the Backoffice serves, and the Markdown of API.md, which package apidoc asks for. So a new route or a
-// new problem appears in both by itself.
+// Package docs turns openapi.json into documentation for people. It produces the pages under /docs, which the Backoffice
+// serves, and the Markdown of API.md, which package apidoc writes. So a new route or a new problem appears in both
+// automatically.
 package docs
 
 import (
@@ -22,7 +22,8 @@ type menuItem struct {
 	template   string
 }
 
-// menu has the pages in the order of the navigation. The type of a problem leads to the last one.
+// menu has the pages in the order of the navigation. The URL in the field "type" of an error response points to the last
+// page.
 var menu = []menuItem{
 	{"How it works", "/docs/concepts", "docs-concepts.html"},
 	{"API", "/docs", "docs.html"},
@@ -33,23 +34,27 @@ var menu = []menuItem{
 //go:embed templates/*.html
 var templates embed.FS
 
-// adminDocs is the page of the adminAreas, which few readers need. /docs has one line for each of their requests.
+// adminDocs is the path of the page that describes the adminAreas, which few readers need. The main page, /docs, has only
+// one line for each request in those areas.
 const adminDocs = "/docs/admin"
 
 var adminAreas = []string{"Tenants", "Erasure", "Warnings", "Plans", "Set-up", "Nodes", "Backups", "Audit log"}
 
-// Site renders the pages. They are for everybody, so they name no version, node or tenant.
+// Site renders the pages. They are public, so they name no version, node or tenant.
+//
+// A Site is safe for concurrent use. mu guards the map pages, and is held while a page is rendered. A cached page never changes,
+// and the other fields are constant.
 type Site struct {
 	read       func() (*description, error)
 	frame      func() *template.Template
 	backoffice bool
 
 	mu    sync.Mutex
-	pages map[[2]string][]byte // compressed, by their paths and themes
+	pages map[[2]string][]byte // the compressed pages, by path and theme
 }
 
-// New returns the pages for an OpenAPI document. frame returns templates that were never executed, and define "head", "logo", "icon"
-// and "copy". backoffice says that people can sign in at this node.
+// New returns the pages for an OpenAPI document. The function frame must return a set of templates that was never executed,
+// and that defines "head", "logo", "icon" and "copy". The parameter backoffice says whether people can sign in at this node.
 func New(openAPI []byte, frame func() *template.Template, backoffice bool) *Site {
 	return &Site{
 		read:       sync.OnceValues(func() (*description, error) { return readDescription(openAPI) }),
@@ -67,8 +72,8 @@ func Paths() (paths []string) {
 	return paths
 }
 
-// Page returns a page, compressed by gzip. It renders each page once for a theme, because the page is long and always the same. So
-// the caller must allow only a few themes.
+// Page returns a page, compressed by gzip. The pages are long and never change, so Page caches each page once for each
+// theme. The caller must therefore allow only a few themes, and must not modify the returned bytes.
 func (s *Site) Page(path, theme string) ([]byte, error) {
 	key := [2]string{path, theme}
 	s.mu.Lock()
@@ -100,17 +105,20 @@ func (s *Site) render(path, theme string) ([]byte, error) {
 	if _, err := set.ParseFS(templates, "templates/docs-layout.html", "templates/"+menu[i].template); err != nil {
 		return nil, err
 	}
+
+	// The templates from s.frame read the keys "Theme" and "Who". "Who" is the signed-in user. It is nil, because these
+	// pages show no user.
+	page := &docPage{API: api, Menu: menu, Path: path, Backoffice: s.backoffice}
+	data := map[string]any{"Theme": theme, "Who": nil, "Page": page}
 	var out bytes.Buffer
-	z, _ := gzip.NewWriterLevel(&out, gzip.BestCompression) // a valid level
-	// The frame asks for Theme and Who. Nobody is signed in.
-	data := map[string]any{"Theme": theme, "Who": nil, "Page": &docPage{API: api, Menu: menu, Path: path, Backoffice: s.backoffice}}
+	z, _ := gzip.NewWriterLevel(&out, gzip.BestCompression) // fails only for an invalid level
 	if err := errors.Join(set.ExecuteTemplate(z, "docs", data), z.Close()); err != nil {
 		return nil, err
 	}
 	return out.Bytes(), nil
 }
 
-// docPage is what a page of the documentation shows.
+// docPage is the data for the templates of a page.
 type docPage struct {
 	API        *description
 	Menu       []menuItem
@@ -129,7 +137,7 @@ func (p *docPage) Requests() (n int) {
 	return n
 }
 
-// Unsure counts the problems after which something may have been changed.
+// Unsure counts the kinds of problems that leave it unknown whether the request was applied.
 func (p *docPage) Unsure() (n int) {
 	for _, g := range p.API.Problems {
 		for _, problem := range g.Problems {
@@ -141,20 +149,21 @@ func (p *docPage) Unsure() (n int) {
 	return n
 }
 
-// message is an arrow in the chart of How it works. From and To are in per cent of the width, Y is in pixels.
+// message is an arrow in the sequence chart on the page "How it works". From and To are the horizontal positions of its
+// ends, as percentages of the chart's width. Y is its vertical position, in pixels.
 type message struct {
 	From, To, Y int
 	Text        string
 	Good        bool
 }
 
-// Middle is where the text stands.
+// Middle is the horizontal position of the text.
 func (m message) Middle() int { return (m.From + m.To) / 2 }
 
-// Above is the base line of the text.
+// Above is the vertical position of the text's baseline, just above the arrow.
 func (m message) Above() int { return m.Y - 6 }
 
-// Flow is what two clients and the cluster say when an order is sent twice.
+// Flow returns the messages between two clients and the cluster when an order is sent twice.
 func (p *docPage) Flow() []message {
 	const first, cluster, retry = 0, 50, 100
 	return []message{
@@ -174,10 +183,11 @@ func (s sample) Class() string {
 	return map[string]string{"curl": "curl", "Go": "go", "TypeScript": "ts", "Python": "py"}[s.Language]
 }
 
-// MaybeDone reports whether the request may have been applied.
+// MaybeDone reports whether a request that got this problem may have been applied nevertheless.
 func (p apiProblem) MaybeDone() bool { return p.Retry == "same-owner" }
 
-// Open reports whether the page shows a request at once: the two that everybody needs.
+// Open reports whether the page shows the request expanded. It does so for the two requests that everybody needs: claiming a
+// record, and saving a result.
 func (r *apiRequest) Open() bool {
 	return r.Path == "/v1/record" && (r.Method == "POST" || r.Method == "PUT")
 }
@@ -188,17 +198,17 @@ var (
 	jsonKey = regexp.MustCompile(`(?m)^( *)(&#34;.*?&#34;:)`)
 )
 
-// prose writes a text of the description, in which names are between backticks.
+// prose converts a text of the description to HTML. Names between backticks become code elements.
 func prose(text string) template.HTML {
 	return template.HTML(quoted.ReplaceAllString(html.EscapeString(text), "<code>$1</code>"))
 }
 
-// breakable lets a long name go on in the next line, at a new word.
+// breakable allows a line break before each new word of a camel-case name.
 func breakable(name string) template.HTML {
 	return template.HTML(newWord.ReplaceAllString(html.EscapeString(name), "$1<wbr>$2"))
 }
 
-// highlighted writes JSON with pale names.
+// highlighted converts indented JSON to HTML. It marks the field names, which the page shows in a pale colour.
 func highlighted(text string) template.HTML {
 	return template.HTML(jsonKey.ReplaceAllString(html.EscapeString(text), "$1<i>$2</i>"))
 }

@@ -7,16 +7,16 @@ import (
 	"strings"
 )
 
-// Markdown writes parts of API.md. It describes each object once, where the object is met first. An object gets a heading unless it
-// is only the body of one request or response.
+// Markdown writes parts of API.md. It describes each object once, where the object first occurs. An object gets a heading,
+// unless its only use is as the body of one request or response.
 type Markdown struct {
 	*description
-	uses   map[string]int // how often an object is referred to, by its name
-	headed map[string]bool
-	tables []table // those written so far
+	uses   map[string]int  // how often an object is referred to, by its name
+	headed map[string]bool // the names of the objects that already have a heading
+	tables []table         // the tables written so far
 }
 
-// table is a table of fields, to which a later one may refer.
+// table is a table of fields, to which a later table may refer.
 type table struct {
 	link string
 	rows []string
@@ -59,7 +59,8 @@ func (m *Markdown) Requests(areaName string) string {
 	return strings.TrimSpace(b.String())
 }
 
-// Object describes an object for a place of its own. Call it before Requests, which then only links to the object.
+// Object describes an object that API.md shows in a section of its own. Call it before Requests, which then only links to
+// the object.
 func (m *Markdown) Object(name string) string {
 	var b strings.Builder
 	m.object(&b, name)
@@ -75,8 +76,10 @@ func (m *Markdown) request(b *strings.Builder, r *apiRequest) {
 		fmt.Fprintf(b, " Problems: `%s`.", strings.Join(r.Problems, "`, `"))
 	}
 	b.WriteString("\n")
+
 	here := link(r.Method + " " + r.Path)
-	if r.body != nil { // it has the parameters as fields, too
+	// A request's body repeats its query parameters as fields, so the parameters get a table only if there is no body.
+	if r.body != nil {
 		m.body(b, "Request", "the request of "+here, r.body)
 	} else if r.query != nil {
 		b.WriteString("\nParameters:\n")
@@ -88,6 +91,8 @@ func (m *Markdown) request(b *strings.Builder, r *apiRequest) {
 	m.body(b, "Response "+strings.Join(r.statuses, " or "), "the response of "+here, r.response)
 }
 
+// body describes the body of a request or a response. The parameter place is the text with which a later table refers to
+// this body, such as "the response of …".
 func (m *Markdown) body(b *strings.Builder, title, place string, s *schema) {
 	if s.Ref != "" && m.uses[lastPart(s.Ref)] == 1 {
 		fmt.Fprintf(b, "\n%s:\n", title)
@@ -98,7 +103,7 @@ func (m *Markdown) body(b *strings.Builder, title, place string, s *schema) {
 	m.newObjects(b, s)
 }
 
-// newObjects describes those objects of a value that have no heading yet.
+// newObjects describes each object of s that has no heading yet.
 func (m *Markdown) newObjects(b *strings.Builder, s *schema) {
 	for _, name := range objectsOf(s) {
 		if !m.headed[name] {
@@ -114,21 +119,10 @@ func (m *Markdown) object(b *strings.Builder, name string) {
 	m.table(b, link(name), m.doc.fieldsOf(s))
 }
 
-// table writes fields, and then the objects in them. If an earlier table has many of the fields, it only names those.
+// table writes a table of fields, and then describes the objects in those fields. If an earlier table has many of the same
+// rows, the output refers to the earlier table instead of repeating those rows.
 func (m *Markdown) table(b *strings.Builder, place string, fields []apiField) {
-	var most table
-	var shared []string
-	for _, earlier := range m.tables {
-		var names []string
-		for _, f := range fields {
-			if slices.Contains(earlier.rows, m.row(f)) {
-				names = append(names, f.Name)
-			}
-		}
-		if len(names) >= max(manyFields, len(shared)+1) {
-			most, shared = earlier, names
-		}
-	}
+	earlier, shared := m.mostSimilarTable(fields)
 	own := table{link: place}
 	for _, f := range fields {
 		if !slices.Contains(shared, f.Name) {
@@ -140,13 +134,31 @@ func (m *Markdown) table(b *strings.Builder, place string, fields []apiField) {
 		b.WriteString("\n| Field | Value | |\n|---|---|---|\n" + strings.Join(own.rows, ""))
 	}
 	if shared != nil {
-		fmt.Fprintf(b, "\nThese fields are as in %s: `%s`.\n", most.link, strings.Join(shared, "`, `"))
+		fmt.Fprintf(b, "\nThese fields are as in %s: `%s`.\n", earlier.link, strings.Join(shared, "`, `"))
 	}
 	for _, f := range fields {
 		m.newObjects(b, f.schema)
 	}
 }
 
+// mostSimilarTable finds the earlier table that already has identical rows for the largest number of the given fields. It
+// returns that table, and the names of those fields in `shared`. `shared` is nil if no table has at least manyFields such
+// rows.
+func (m *Markdown) mostSimilarTable(fields []apiField) (best table, shared []string) {
+	for _, earlier := range m.tables {
+		var names []string
+		for _, f := range fields {
+			if slices.Contains(earlier.rows, m.row(f)) {
+				names = append(names, f.Name)
+			}
+		}
+		if len(names) >= manyFields && len(names) > len(shared) {
+			best = earlier
+			shared = names
+		}
+	}
+	return best, shared
+}
 func (m *Markdown) row(f apiField) string {
 	mark := "?"
 	if f.Required {
@@ -155,9 +167,10 @@ func (m *Markdown) row(f apiField) string {
 	return fmt.Sprintf("| `%s`%s | %s | %s |\n", f.Name, mark, m.values(f.schema), f.Text)
 }
 
-// values says which values a schema allows, with links in place of the word object.
+// values describes which values a schema allows. In place of the word "object", it writes links to the descriptions of the
+// objects.
 func (m *Markdown) values(s *schema) string {
-	if len(s.Enum) == len(m.doc.Problems) { // the codes have a table of their own
+	if len(s.Enum) == len(m.doc.Problems) { // the enum of all problem codes, which have a table of their own
 		return "string"
 	}
 	if s.Values != nil {
@@ -177,12 +190,14 @@ func (m *Markdown) values(s *schema) string {
 
 var notInAnchor = regexp.MustCompile(`[^\w -]`)
 
-// link leads to a heading, by the anchor that GitHub gives it.
+// link returns a Markdown link to a heading, with the anchor that GitHub gives that heading.
 func link(heading string) string {
-	return "[" + heading + "](#" + strings.ReplaceAll(strings.ToLower(notInAnchor.ReplaceAllString(heading, "")), " ", "-") + ")"
+	anchor := strings.ToLower(notInAnchor.ReplaceAllString(heading, ""))
+	anchor = strings.ReplaceAll(anchor, " ", "-")
+	return "[" + heading + "](#" + anchor + ")"
 }
 
-// objectsOf returns the names of the objects that a value is, or that it lists.
+// objectsOf returns the names of the objects to which s refers, either directly or as its elements or alternatives.
 func objectsOf(s *schema) (names []string) {
 	if s == nil {
 		return nil
