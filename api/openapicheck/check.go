@@ -1,4 +1,4 @@
-// Package openapicheck compares the requests and responses of tests with the API's description. No program links it.
+// Package openapicheck compares the requests and responses of tests with the API's description. Only test code imports it.
 package openapicheck
 
 import (
@@ -15,14 +15,16 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 )
 
-// Description is an OpenAPI document whose schemas are compiled when they are needed first.
+// Description is an OpenAPI document whose schemas are compiled on first use.
+//
+// It is safe for concurrent use. mu guards compiler and schemas; paths and responses do not change after Parse.
 type Description struct {
 	paths     map[string]map[string]*operation
 	responses map[string]*response
 
 	mu       sync.Mutex
 	compiler *jsonschema.Compiler
-	schemas  map[string]*jsonschema.Schema
+	schemas  map[string]*jsonschema.Schema // the compiled schemas, by JSON pointer
 }
 
 type operation struct {
@@ -73,11 +75,16 @@ func Parse(document []byte) (*Description, error) {
 	if err := c.AddResource(documentURL, tree); err != nil {
 		return nil, fmt.Errorf("reading the description: %w", err)
 	}
-	return &Description{paths: doc.Paths, responses: doc.Components.Responses, compiler: c, schemas: make(map[string]*jsonschema.Schema)}, nil
+	return &Description{
+		paths:     doc.Paths,
+		responses: doc.Components.Responses,
+		compiler:  c,
+		schemas:   make(map[string]*jsonschema.Schema),
+	}, nil
 }
 
-// closeObjects makes schemas refuse fields that they do not describe. The document itself leaves them open, for clients that are
-// older than the server.
+// closeObjects makes schemas refuse fields that they do not describe, so that tests notice undocumented fields. The
+// published document does not refuse them, because a client must still accept the responses of a newer server.
 func closeObjects(node any) {
 	switch node := node.(type) {
 	case []any:
@@ -94,8 +101,9 @@ func closeObjects(node any) {
 	}
 }
 
-// Check returns what the document does not say about an exchange. The request is checked if it succeeded: tests send others to be
-// refused. Paths that are not in the document have problems only.
+// Check returns an error if an exchange does not match the document. It checks the request only if the response's status is
+// below 300, because tests send invalid requests on purpose. If the operation is not in the document, Check checks only a
+// response that is a problem (application/problem+json).
 func (d *Description) Check(x *Exchange) error {
 	target, err := url.Parse(x.Target)
 	if err != nil || x.Method == http.MethodHead {
@@ -120,14 +128,19 @@ func (d *Description) Check(x *Exchange) error {
 	return nil
 }
 
-// accepted returns the request of a successful exchange. Of a batch it leaves out the operations that were refused as invalid.
+// accepted returns the request body of a successful exchange. In a batch, it replaces each operation that was refused as invalid
+// with an empty object.
 func accepted(path string, x *Exchange) []byte {
-	var request struct{ Operations []json.RawMessage }
-	var response struct{ Results []struct{ Status int } }
-	if path != "/v1/batch" || json.Unmarshal(x.Request, &request) != nil || json.Unmarshal(x.Response, &response) != nil ||
-		len(request.Operations) != len(response.Results) {
+	if path != "/v1/batch" {
 		return x.Request
 	}
+	var request struct{ Operations []json.RawMessage }
+	var response struct{ Results []struct{ Status int } }
+	decoded := json.Unmarshal(x.Request, &request) == nil && json.Unmarshal(x.Response, &response) == nil
+	if !decoded || len(request.Operations) != len(response.Results) {
+		return x.Request
+	}
+
 	body := bytes.Clone(x.Request)
 	for i, r := range response.Results {
 		if r.Status == http.StatusBadRequest {
@@ -137,32 +150,50 @@ func accepted(path string, x *Exchange) []byte {
 	return body
 }
 
-// operation finds the operation of a path. One with fewer variables comes first.
+// operation returns the operation for a method and a path, and the path template under which the document lists it. If several
+// templates match, the one with the fewest variables wins. op is nil if none matches.
 func (d *Description) operation(method, path string) (found string, op *operation) {
 	if method != strings.ToUpper(method) {
-		return "", nil // the names of methods are upper case, except in the document
+		return "", nil // methods are upper case in HTTP, and lower case only in the document
 	}
 	method = strings.ToLower(method)
-	parts, fewest := strings.Split(path, "/"), 0
-	for candidate, operations := range d.paths {
-		names, variables := strings.Split(candidate, "/"), 0
-		matches := len(names) == len(parts)
-		for i := 0; matches && i < len(names); i++ {
-			if strings.HasPrefix(names[i], "{") {
-				variables++
-				matches = parts[i] != ""
-			} else {
-				matches = names[i] == parts[i]
-			}
+
+	parts := strings.Split(path, "/")
+	fewest := 0
+	for template, operations := range d.paths {
+		variables, matches := matchTemplate(template, parts)
+		if !matches || operations[method] == nil {
+			continue
 		}
-		if matches && operations[method] != nil && (op == nil || variables < fewest) {
-			found, op, fewest = candidate, operations[method], variables
+		if op == nil || variables < fewest {
+			found = template
+			op = operations[method]
+			fewest = variables
 		}
 	}
 	return found, op
 }
 
-// commonHeaders are those that HTTP itself defines, and no operation describes.
+// matchTemplate reports whether the segments of a path match a path template, and counts the template's variables.
+func matchTemplate(template string, parts []string) (variables int, matches bool) {
+	names := strings.Split(template, "/")
+	if len(names) != len(parts) {
+		return 0, false
+	}
+	for i, name := range names {
+		if strings.HasPrefix(name, "{") {
+			if parts[i] == "" {
+				return 0, false
+			}
+			variables++
+		} else if name != parts[i] {
+			return 0, false
+		}
+	}
+	return variables, true
+}
+
+// commonHeaders are standard HTTP headers, which the operations do not describe.
 var commonHeaders = []string{"Cache-Control", "Connection", "Content-Length", "Content-Type", "Date", "Vary", "X-Content-Type-Options"}
 
 func (d *Description) checkResponse(at string, op *operation, x *Exchange) error {
@@ -184,8 +215,13 @@ func (d *Description) checkResponse(at string, op *operation, x *Exchange) error
 			return fmt.Errorf("the description does not list the header %s", name)
 		}
 	}
+
+	// The route for webhooks has two kinds of response: Syllecta's own JSON, and a response in the form that a provider
+	// expects. The document lists the second kind under the content type "*/*". That kind may be JSON too, so the content
+	// type does not tell the two apart. The body does: Syllecta's own response begins with {"ok":.
 	contentType, _, _ := strings.Cut(x.Header.Get("Content-Type"), ";")
-	if r.Content[contentType] == nil || r.Content["*/*"] != nil && !bytes.HasPrefix(x.Response, []byte(`{"ok":`)) {
+	forProvider := r.Content["*/*"] != nil && !bytes.HasPrefix(x.Response, []byte(`{"ok":`))
+	if r.Content[contentType] == nil || forProvider {
 		contentType = "*/*"
 	}
 	if r.Content[contentType] == nil {
@@ -199,12 +235,12 @@ func (d *Description) checkResponse(at string, op *operation, x *Exchange) error
 
 func (d *Description) checkRequest(at string, op *operation, body []byte, query url.Values) error {
 	for name, values := range query {
-		i := slices.IndexFunc(op.Parameters, func(p parameter) bool { return p.In == "query" && p.Name == name })
 		if name == "ticket" {
-			continue // of a redirect
+			continue // a redirect adds this parameter, in place of the Authorization header
 		}
+		i := slices.IndexFunc(op.Parameters, func(p parameter) bool { return p.In == "query" && p.Name == name })
 		if i < 0 && slices.ContainsFunc(op.Parameters, func(p parameter) bool { return p.Schema.Type == "object" }) {
-			continue // it stands for all others
+			continue // a parameter of type object stands for all parameters that are not listed
 		}
 		if i < 0 {
 			return fmt.Errorf("the description does not list the parameter %s", name)
@@ -223,7 +259,8 @@ func (d *Description) checkRequest(at string, op *operation, body []byte, query 
 	return d.validate(at+"/requestBody/content/application~1json/schema", body)
 }
 
-// validate checks JSON against the schema at a place in the document. A field that is null counts as absent, as on the server.
+// validate checks JSON against the schema at a JSON pointer into the document. A top-level field that is null counts as
+// absent, as on the server.
 func (d *Description) validate(at string, text []byte) error {
 	schema, err := d.schema(at)
 	if err != nil {
@@ -259,7 +296,7 @@ func (d *Description) schema(at string) (*jsonschema.Schema, error) {
 	return s, nil
 }
 
-// escape makes a name a part of a JSON pointer in a URL.
+// escape escapes a name for use as one segment of a JSON pointer in a URL.
 func escape(name string) string {
 	return url.PathEscape(strings.NewReplacer("~", "~0", "/", "~1").Replace(name))
 }
