@@ -1,21 +1,23 @@
-// Package spelling finds the name that somebody meant.
+// Package spelling finds the known name that is closest to a misspelt word, for "did you mean" suggestions.
 package spelling
 
 import "math"
 
-// Nearest returns the candidate with the smallest edit distance to word, and the distance. Its time grows with the product of
-// the lengths: bound a word that a stranger chose.
+// Nearest returns the candidate with the smallest edit distance to word, and that distance. Its running time grows with the
+// length of word times the length of the candidates, so the caller must limit the length of an untrusted word.
 func Nearest(word string, candidates []string) (nearest string, distance int) {
 	distance = math.MaxInt
 	for _, candidate := range candidates {
 		if d := editDistance(word, candidate); d < distance {
-			nearest, distance = candidate, d
+			nearest = candidate
+			distance = d
 		}
 	}
 	return nearest, distance
 }
 
-// editDistance is Levenshtein's: the insertions, deletions and replacements of bytes that turn a into b.
+// editDistance returns the Levenshtein distance: the least number of insertions, deletions and replacements of bytes that
+// turn a into b.
 func editDistance(a, b string) int {
 	row := make([]int, len(b)+1)
 	for j := range row {
@@ -29,7 +31,9 @@ func editDistance(a, b string) int {
 			if a[i] == b[j] {
 				cost = 0
 			}
-			diagonal, row[j+1] = row[j+1], min(row[j+1]+1, row[j]+1, diagonal+cost)
+			above := row[j+1]
+			row[j+1] = min(above+1, row[j]+1, diagonal+cost)
+			diagonal = above
 		}
 	}
 	return row[len(b)]

@@ -1,4 +1,4 @@
-// Package apikey makes, recognises and hashes API keys, and makes the public ids of other things from the same alphabet.
+// Package apikey makes, recognises and hashes API keys. It also makes random public ids, which use the same alphabet.
 package apikey
 
 import (
@@ -12,8 +12,8 @@ import (
 	"strings"
 )
 
-// An API key is "ck_", 43 random base62 characters (256 bits), and 6 characters of their CRC-32. By the prefix, secret
-// scanners find published keys. By the checksum, the server refuses a mistyped key before it looks it up.
+// An API key is "ck_", 43 random base62 characters (256 bits), and 6 characters of their CRC-32. The prefix lets secret
+// scanners find published keys. The checksum lets the server refuse a mistyped key without looking it up.
 const (
 	Prefix        = "ck_"
 	SecretBytes   = 43
@@ -34,15 +34,15 @@ func New(random io.Reader) (secret, hint string) {
 	return string(b), string(b[len(b)-HintBytes:])
 }
 
-// Hash returns what the cluster stores of an API key: its HMAC-SHA-256 with the cluster's secret. A slow hash would add no
-// security, because a key has 256 random bits.
+// Hash returns the HMAC-SHA-256 of an API key under the cluster's secret. The cluster stores this hash instead of the key. A
+// slow hash would add no security, because a key has 256 random bits.
 func Hash(secretKey [32]byte, apiKey string) [32]byte {
 	mac := hmac.New(sha256.New, secretKey[:])
 	io.WriteString(mac, apiKey)
 	return [32]byte(mac.Sum(nil))
 }
 
-// publicIDChars gives public ids 131 random bits.
+// publicIDChars is the number of random characters in a public id. They hold about 131 random bits.
 const publicIDChars = 22
 
 // NewPublicID returns a random id that begins with prefix.
@@ -57,11 +57,12 @@ func WellFormed(s string) bool {
 	}
 	end := len(s) - checksumBytes
 	var sum [checksumBytes]byte
-	return string(appendChecksum(sum[:0], []byte(s[len(Prefix):end]))) == s[end:]
+	want := appendChecksum(sum[:0], []byte(s[len(Prefix):end]))
+	return string(want) == s[end:]
 }
 
-// appendRandomBase62 appends n characters. It skips bytes above the last multiple of 62, so that all characters are equally
-// likely.
+// appendRandomBase62 appends n random characters. It discards random bytes of 248 or more (248 is the largest multiple of 62
+// that fits into a byte), so that all characters are equally likely.
 func appendRandomBase62(b []byte, random io.Reader, n int) []byte {
 	const fair = 256 / len(Alphabet) * len(Alphabet)
 	var draw [64]byte
@@ -88,16 +89,21 @@ func appendChecksum(b, secret []byte) []byte {
 	return b
 }
 
-// minDistinctBytes tells a pattern from a random secret. Of the shortest random secrets, which have 24 bytes, one in 10^14 fails.
+// minDistinctBytes is how many different byte values a secret needs to look random. The shortest random secrets have 24
+// bytes, and only one in 10^14 of them fails this test.
 const minDistinctBytes = 12
 
-// LooksRandom reports whether a secret that a user has supplied is more than a pattern.
+// LooksRandom reports whether a secret that a user has supplied has enough different bytes to be more than a simple pattern.
 func LooksRandom(secret []byte) bool {
-	return len(slices.Compact(slices.Sorted(slices.Values(secret)))) >= minDistinctBytes
+	distinct := slices.Compact(slices.Sorted(slices.Values(secret)))
+	return len(distinct) >= minDistinctBytes
 }
 
-// AppearsIn reports whether a text contains an API key. It goes by the checksum, because a node that forwards a webhook does not
-// tell the leader the key with which it came.
+// AppearsIn reports whether a text contains any well-formed API key. The leader uses it to remove API keys from a webhook's
+// headers and query.
+//
+// A webhook may have been sent with an API key. But if a follower has forwarded the webhook, it does not tell the leader
+// which key that was. So the leader cannot search for that one key, and looks for any key instead.
 func AppearsIn(text string) bool {
 	for {
 		at := strings.Index(text, Prefix)

@@ -1,4 +1,4 @@
-// Package certificates fetches the certificates with which a provider signs its webhooks. Only PayPal has such.
+// Package certificates fetches the certificates with which a provider signs its webhooks. Only PayPal uses certificates.
 package certificates
 
 import (
@@ -16,8 +16,9 @@ import (
 	"golang.org/x/sync/singleflight"
 )
 
-// Limits of a fetch. The URL is in the webhook, which is not verified yet. The provider's adapter in package webhook
-// only allows URLs at which the provider publishes its certificates.
+// Limits of fetching a certificate. The certificate's URL comes from a webhook that is not verified yet, so the URL is
+// untrusted. However, the provider's adapter in package webhook only allows URLs at which the provider publishes its
+// certificates.
 const (
 	certificateTimeout     = 5 * time.Second
 	certificateDialTimeout = 2 * time.Second
@@ -29,8 +30,12 @@ const (
 
 var errManyCertificates = errors.New("too many certificates were asked for")
 
-// Store fetches chains of certificates. It keeps those that have verified a webhook, because the content of such a URL
-// never changes. So a forger cannot replace them.
+// Store fetches and caches chains of certificates. The content at a certificate's URL never changes, so a cached chain is
+// not fetched again. A chain is cached only after a webhook was successfully verified with it, so forged webhooks cannot push
+// chains out of the cache.
+//
+// A Store is safe for concurrent use. mu guards the map kept, and is not held during a download. The map has at most
+// maxKeptChains chains.
 type Store struct {
 	// Client follows no redirect, and ignores the environment's proxy.
 	Client *http.Client
@@ -38,7 +43,7 @@ type Store struct {
 	flights singleflight.Group // by URL
 
 	mu   sync.Mutex
-	kept map[string][]*x509.Certificate
+	kept map[string][]*x509.Certificate // the cache, by URL
 }
 
 // New returns an empty Store. If dial is nil, it connects directly.
@@ -56,8 +61,8 @@ func New(dial func(ctx context.Context, network, address string) (net.Conn, erro
 	}
 }
 
-// Fetch returns the chain at a URL. Unless the chain is kept, it asks allowed before the download. Requests for the same URL at the
-// same time share one download, for which only the first asks.
+// Fetch returns the chain at a URL. If the chain is not cached, Fetch downloads it, unless the callback `allowed` returns
+// false. Concurrent calls for the same URL share one download, and only the first of them runs its callback.
 func (c *Store) Fetch(url string, allowed func() bool) ([]*x509.Certificate, error) {
 	chain, err, _ := c.flights.Do(url, func() (any, error) {
 		c.mu.Lock()
@@ -74,7 +79,8 @@ func (c *Store) Fetch(url string, allowed func() bool) ([]*x509.Certificate, err
 	return chain.([]*x509.Certificate), err
 }
 
-// Keep keeps a chain that has verified a webhook. If there are too many, it drops another one.
+// Keep caches a chain with which a webhook was successfully verified. If the cache is full, Keep evicts an arbitrary other
+// chain.
 func (c *Store) Keep(url string, chain []*x509.Certificate) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -87,7 +93,8 @@ func (c *Store) Keep(url string, chain []*x509.Certificate) {
 	c.kept[url] = chain
 }
 
-// download is bounded by the client's timeout. It does not end with the request that caused it, because others may wait for it.
+// download fetches a chain within the client's timeout. It does not use the context of the request that caused it, because
+// other requests may be waiting for the same download.
 func (c *Store) download(url string) ([]*x509.Certificate, error) {
 	req, err := http.NewRequestWithContext(context.Background(), http.MethodGet, url, nil)
 	if err != nil {

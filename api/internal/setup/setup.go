@@ -1,7 +1,9 @@
-// Package setup compares what a declarative setup wants with what exists, for tenants and the gateway alike.
+// Package setup compares a declarative setup with the existing state. Both the handlers for tenants and the handlers of the
+// gateway use it.
 //
-// The leader compares a setup with its state, because only a node can compare secrets without showing them, and knows how a value
-// is spelt once it is stored. A dry run takes the same way, and stops before the first command.
+// The comparison runs on the leader and not in the client, for two reasons. Only a node can compare secrets without
+// revealing them, and only a node knows the canonical spelling of a stored value. A dry run executes the same code, but
+// stops before it commits the first command.
 package setup
 
 import (
@@ -24,7 +26,9 @@ const (
 	ActionNone   = "none"
 )
 
-// UnlessRaced tells the client to repeat a request whose command has met that of another request: the next comparison sees both.
+// UnlessRaced wraps the function `refusal`, which converts an fsm.Result into a problem. If the command conflicted with a
+// concurrent request, the wrapper instead tells the client to send its request again. The comparison for the repeated
+// request then sees the change that the concurrent request made.
 func UnlessRaced(refusal func(*fsm.Result) *problem.Problem) func(*fsm.Result) *problem.Problem {
 	return func(r *fsm.Result) *problem.Problem {
 		if r.Outcome == fsm.Conflict {
@@ -34,12 +38,14 @@ func UnlessRaced(refusal func(*fsm.Result) *problem.Problem) func(*fsm.Result) *
 	}
 }
 
-// Result returns the result for a thing. available is how many more of its kind fit.
+// Result builds the response to the setup of one named object. The parameter available is how many more objects of the same
+// kind may be created. For a new object, Result clears the field Before in each of the changes.
 func Result(name string, exists bool, changes []types.SetupChange, available int) *types.SetupResult {
 	out := &types.SetupResult{Name: name, Action: ActionUpdate, Changes: changes}
 	switch {
 	case !exists:
-		out.Action, out.Available = ActionCreate, int64(max(available, 0))
+		out.Action = ActionCreate
+		out.Available = int64(max(available, 0))
 		for i := range changes {
 			changes[i].Before = ""
 		}
@@ -54,17 +60,19 @@ func Differences(before, after any) (changes []types.SetupChange) {
 	var was, is map[string]jsontext.Value
 	CopyFields(before, &was)
 	CopyFields(after, &is)
+
 	all := maps.Clone(was)
 	maps.Copy(all, is)
 	for _, field := range slices.Sorted(maps.Keys(all)) {
-		if c := (types.SetupChange{Field: field, Before: string(was[field]), After: string(is[field])}); c.Before != c.After {
+		c := types.SetupChange{Field: field, Before: string(was[field]), After: string(is[field])}
+		if c.Before != c.After {
 			changes = append(changes, c)
 		}
 	}
 	return changes
 }
 
-// ExtraSettings returns the fields that differ from their defaults, and that the request does not give.
+// ExtraSettings returns the stored fields that differ from their defaults although the request does not mention them.
 func ExtraSettings(defaults, stored, request any) (extras []types.SetupExtra) {
 	var given map[string]jsontext.Value
 	CopyFields(request, &given)
@@ -76,13 +84,15 @@ func ExtraSettings(defaults, stored, request any) (extras []types.SetupExtra) {
 	return extras
 }
 
-// CopyFields sets the fields of to that the JSON of from has.
+// CopyFields encodes the value `from` as JSON, and decodes that JSON into the value `to`. So it copies the fields that have
+// the same JSON name in both.
 func CopyFields(from, to any) {
 	text, err := json.Marshal(from, json.Deterministic(true))
 	if err == nil {
 		err = json.Unmarshal(text, to)
 	}
 	if err != nil {
-		panic(fmt.Sprintf("api: copying a %T to a %T: %v", from, to, err)) // their strings were checked when they were read
+		// Invalid UTF-8 cannot cause this, because the strings were checked when they were read.
+		panic(fmt.Sprintf("api: copying a %T to a %T: %v", from, to, err))
 	}
 }

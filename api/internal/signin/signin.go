@@ -1,4 +1,5 @@
-// Package signin says who is signed in to the Backoffice. The Backoffice and the pipeline share it, so that neither imports the other.
+// Package signin describes who is signed in to the Backoffice. The packages backoffice and pipeline both use it, so that
+// neither has to import the other.
 package signin
 
 import (
@@ -6,32 +7,37 @@ import (
 	"strconv"
 )
 
-// Caller is the person who is signed in. The API looks it up again for each request, so it never says more than the API allows.
+// Caller is the person who is signed in. The API looks up the caller's tenant and API key again for each request, so a
+// Caller never grants more than the API allows.
 type Caller struct {
 	// Tenant is the slug of the tenant whose pages the caller may see. "" is the admin, who may see all.
 	Tenant string `json:"t,omitempty"`
-	// Key is the id of the API key that was used to sign in, or to make the link. It is "" if that was the admin token.
+	// Key is the id of the API key that was used to sign in, or to make the sign-in link. It is "" if the admin token was
+	// used instead.
 	Key string `json:"k,omitempty"`
 	// Link is the id of the link by which the caller signed in, or "".
 	Link string `json:"l,omitempty"`
-	// Name is who the link is for. It may be "".
+	// Name is the name of the person for whom the link was made. It may be "".
 	Name string `json:"n,omitempty"`
-	// Scopes are those of a tenant's link.
+	// Scopes are the permissions that a tenant's sign-in link grants.
 	Scopes []string `json:"s,omitempty"`
 	// MadeAt is when the caller signed in, or the link was made, in Unix seconds.
 	MadeAt int64 `json:"m"`
 	// Session is the id of a session that began without a link.
 	Session string `json:"i,omitempty"`
-	// Until is when the session is going to end, in Unix seconds. It is set only while a link is used up.
+	// Until is when the session is going to end, in Unix seconds. It is set only in the request that redeems a link.
 	Until int64 `json:"-"`
 }
 
-// Operator is the Tenant of a Caller who has signed in with the operator token. No tenant can have this slug, so a node of an
-// earlier release refuses the session. That node would ignore a new field, and take the caller for the admin.
+// Operator is the value of Caller.Tenant for a person who has signed in with the read-only operator token.
+//
+// The value protects against nodes of earlier releases, which do not know operators. No tenant can have this slug, so such a
+// node refuses the session. A separate field for operators would be unsafe: such a node would ignore that field, see an
+// empty Tenant, and treat the person as the admin.
 const Operator = "*operator"
 
-// SessionID returns the name under which the cluster remembers that the session has ended. A cookie of an older release has none, so
-// its key and time stand in.
+// SessionID returns the id under which the cluster remembers that the session has ended. A cookie of an older release has no
+// session id, so the fields Key and MadeAt together serve as its id.
 func (c *Caller) SessionID() string {
 	return cmp.Or(c.Link, c.Session, c.Key+"@"+strconv.FormatInt(c.MadeAt, 10))
 }
