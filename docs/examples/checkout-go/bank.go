@@ -45,14 +45,16 @@ func (b fileBank) FindCharge(_ context.Context, orderID string) (Receipt, bool, 
 	return Receipt{}, false, nil
 }
 
-// SearchLag is 0, because the file shows a charge at once. A real bank needs minutes.
+// SearchLag is how long it takes until FindCharge finds a new charge. Here it is 0, because a charge is in the file at once.
+// A real bank needs minutes.
 func (fileBank) SearchLag() time.Duration { return 0 }
 
 func (b fileBank) charges() ([]Receipt, error) {
 	text, err := os.ReadFile(b.path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
-	} else if err != nil {
+	}
+	if err != nil {
 		return nil, err
 	}
 	var charges []Receipt

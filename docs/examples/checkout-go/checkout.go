@@ -22,14 +22,15 @@ type Receipt struct {
 	Cents    int    `json:"cents"`
 }
 
-// ErrDeclined is the only error of a Bank that proves that nothing was charged.
+// ErrDeclined proves that nothing was charged. No other error of a Bank proves that.
 var ErrDeclined = errors.New("the card was declined")
 
 // Bank is your payment provider.
 type Bank interface {
 	Charge(ctx context.Context, order Order) (Receipt, error)
 	FindCharge(ctx context.Context, orderID string) (receipt Receipt, found bool, err error)
-	// SearchLag is the longest time from the start of a call of Charge until FindCharge shows its charge.
+	// SearchLag returns the longest time that can pass between the start of a Charge call and the moment when FindCharge
+	// shows that charge.
 	SearchLag() time.Duration
 }
 
@@ -46,7 +47,8 @@ func Pay(ctx context.Context, client *syllecta.Client, bank Bank, order Order) (
 	}
 	// After a crash or an unknown error, only the bank knows whether the earlier attempt has charged.
 	findCharge := func(ctx context.Context, lock *syllecta.Lock) (Receipt, bool, error) {
-		// The time is taken before the search, because a slow search must not outlast the lag.
+		// Read the clock before the search, not after it. A slow search may begin before SearchLag has passed and end
+		// afterwards, and such a search can still miss the charge.
 		began := lock.EarlierAttemptAt()
 		mayLag := began.IsZero() || time.Since(began) < bank.SearchLag()
 		receipt, found, err := bank.FindCharge(ctx, order.ID)

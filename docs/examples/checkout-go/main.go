@@ -42,7 +42,7 @@ func run(bank Bank, order Order) error {
 		fmt.Printf("%s is paid with %s\n", receipt.OrderID, receipt.ChargeID)
 	}
 
-	// A save that has met an outage goes on in the background, so wait for it before the program ends.
+	// During an outage, the client keeps trying to save the result in the background. Wait for that before the program ends.
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	return errors.Join(err, client.Flush(ctx))

@@ -24,7 +24,8 @@ type Invoice struct {
 	To string `json:"to"`
 }
 
-// keepResults must be longer than your broker keeps a message.
+// keepResults is how long Syllecta remembers that an invoice was sent. It must be longer than the time for which your broker
+// keeps a message.
 const keepResults = 7 * 24 * time.Hour
 
 // Consumer calls Send once for each invoice, however often the invoice is delivered.
@@ -34,14 +35,16 @@ type Consumer struct {
 	Send func(context.Context, Invoice) (mailID string, err error)
 }
 
-// Consume acknowledges a message only after its result is saved. After any other outcome, the broker still has the message.
+// Consume sends the invoice in a message. It acknowledges the message only after Syllecta has saved the result of Send. It
+// rejects a message that can never succeed. After any other failure, the message stays in the queue.
 func (c Consumer) Consume(ctx context.Context, message Message) (mailID string, err error) {
 	var invoice Invoice
 	if err := json.Unmarshal(message.Body(), &invoice); err != nil || invoice.ID == "" {
 		return "", errors.Join(errors.New("rejected: the body is not an invoice"), err, message.Reject())
 	}
 
-	// The key is the invoice, not the broker's id of the message, so a message that was published twice is caught, too.
+	// The key is the id of the invoice, not the broker's message id. So an invoice that was published in two messages is
+	// still sent only once.
 	mailID, err = syllecta.Once(ctx, c.Client, "send-invoice", invoice.ID,
 		func(ctx context.Context, _ *syllecta.Lock) (string, error) { return c.Send(ctx, invoice) },
 		syllecta.TTL(keepResults))

@@ -12,7 +12,7 @@ import (
 	syllecta "github.com/syllecta/syllecta/api/client"
 )
 
-// send is the work of your service.
+// send stands for the work that your service does for each invoice.
 func send(_ context.Context, invoice Invoice) (mailID string, err error) {
 	if invoice.To == "" {
 		return "", syllecta.Final(errors.New("the invoice has no recipient"))
@@ -30,7 +30,7 @@ func main() {
 	}
 }
 
-// run consumes each message of the queue once. A service would wait for more messages instead of returning.
+// run consumes each message of the queue once. A real service would wait for more messages instead of returning.
 func run(queue string, crash bool) error {
 	client, err := syllecta.New() // reads SYLLECTA_SERVER and SYLLECTA_API_KEY
 	if err != nil {
@@ -54,13 +54,13 @@ func run(queue string, crash bool) error {
 		}
 	}
 
-	// A save that has met an outage goes on in the background, so wait for it before the program ends.
+	// During an outage, the client keeps trying to save results in the background. Wait for that before the program ends.
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	return errors.Join(failures, client.Flush(ctx))
 }
 
-// crashBeforeAck ends the process when the work is done and the broker does not know it yet.
+// crashBeforeAck ends the process after the invoice was sent, but before the broker gets the acknowledgement.
 type crashBeforeAck struct{ Message }
 
 func (crashBeforeAck) Ack() error {

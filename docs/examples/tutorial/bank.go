@@ -16,7 +16,7 @@ type Receipt struct {
 
 // newBank returns a mock bank. It charges as often as it is asked to, and keeps its ledger in memory.
 func newBank() http.Handler {
-	var mu sync.Mutex
+	var mu sync.Mutex // guards ledger
 	var ledger []Receipt
 
 	mux := http.NewServeMux()

@@ -1,4 +1,5 @@
-// Command tutorial runs the mock bank or the shop of docs/TUTORIAL.md. The variables BANK and SHOP have their addresses.
+// Command tutorial runs the mock bank or the shop of docs/TUTORIAL.md. The environment variables BANK and SHOP hold the
+// addresses of these two services.
 package main
 
 import (
@@ -19,7 +20,8 @@ func main() {
 }
 
 func run(service string) error {
-	bank, shop := os.Getenv("BANK"), os.Getenv("SHOP")
+	bank := os.Getenv("BANK")
+	shop := os.Getenv("SHOP")
 	switch {
 	case bank == "" || shop == "":
 		return errors.New("BANK or SHOP is not set; run: export BANK=localhost:8001 SHOP=localhost:8002")

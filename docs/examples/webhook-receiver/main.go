@@ -18,7 +18,7 @@ import (
 	syllecta "github.com/syllecta/syllecta/api/client"
 )
 
-// handle is the work of your service.
+// handle stands for the work that your service does for each event.
 func handle(_ context.Context, event Event) error {
 	if event.Type != "order.paid" {
 		return nil // an error would make Syllecta deliver the event again
@@ -67,7 +67,7 @@ func run(address string) error {
 	case <-interrupted.Done():
 	}
 
-	// Running handlers end first, and then the saves that go on in the background.
+	// Wait for the running handlers first, and then for the results that the client is still saving in the background.
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	return errors.Join(err, server.Shutdown(ctx), client.Flush(ctx))

@@ -14,7 +14,8 @@ import (
 const (
 	// maxBodyBytes must be above the size of your provider's largest event.
 	maxBodyBytes = 2 << 20
-	// keepResults must outlast the retries of a delivery, which take up to four days by default.
+	// keepResults is how long Syllecta remembers that an event was handled. It must outlast the retries of a delivery, which
+	// take up to four days by default.
 	keepResults = 7 * 24 * time.Hour
 )
 
@@ -48,7 +49,8 @@ func (rc Receiver) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 
-	// The work goes on if Syllecta stops waiting for the response. The next attempt then finds the result.
+	// Keep handling the event even if Syllecta stops waiting for the response. Syllecta's next attempt to deliver the event
+	// then finds the saved result.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), time.Minute)
 	defer cancel()
 	// Webhook-Id is signed, and is the same in every attempt and replay of an event.

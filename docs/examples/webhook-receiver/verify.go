@@ -12,7 +12,8 @@ import (
 	"time"
 )
 
-// tolerance limits how long somebody who has seen a delivery can send it again.
+// tolerance is how far a delivery's timestamp may be from the current time. It limits how long an attacker who has captured
+// a delivery can replay it.
 const tolerance = 5 * time.Minute
 
 // signingKey decodes the signing secret that "syllecta source create" has printed.
