@@ -122,7 +122,7 @@ func startContest(t *testing.T, store replicated) *contest {
 		d := l.driver(t, store.urls[i%len(store.urls)])
 		running.Go(func() {
 			if err := c.contend(t.Context(), l, d); t.Context().Err() == nil {
-				t.Error(err)
+				t.Errorf("a contender stopped before the test ended: %v", err)
 			}
 		})
 		t.Cleanup(running.Wait)

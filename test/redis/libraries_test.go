@@ -89,8 +89,12 @@ func (l library) testRefused(t *testing.T, c *cluster) {
 		return d.call("release", "k", 0)
 	}
 	if redisServer.installed() {
-		if got := use(startRedis(t).url); got == "" || got == "false" || strings.HasPrefix(got, "error") {
-			t.Errorf("with Redis, got %q", got)
+		got := use(startRedis(t).url)
+		switch {
+		case got == "":
+			t.Error("with Redis, the driver has ended or hangs, want a reply")
+		case got == "false" || strings.HasPrefix(got, "error"):
+			t.Errorf("with Redis, got %q, want the lock acquired and released", got)
 		}
 	}
 	if got := use(c.newTenant(t)[1]); !strings.Contains(got, "this server serves locks") || !strings.Contains(got, "docs/REDIS-LOCKS.md") {
@@ -130,8 +134,12 @@ const noEnd, absent = -1, -2
 // expectLease compares whole hours, so that the speed of the machine does not matter.
 func (r rivals) expectLease(t *testing.T, key string, want time.Duration) {
 	t.Helper()
-	if got, err := r.observer.PTTL(t.Context(), r.prefix+key).Result(); err != nil || got != want && got.Round(time.Hour) != want {
-		t.Fatalf("the lease of %s: got %s (%v), want %s", key, got, err, want)
+	got, err := r.observer.PTTL(t.Context(), r.prefix+key).Result()
+	if err != nil {
+		t.Fatalf("read the lease of %s: %v", key, err)
+	}
+	if got != want && got.Round(time.Hour) != want {
+		t.Fatalf("the lease of %s: got %s, want %s", key, got, want)
 	}
 }
 
@@ -174,10 +182,13 @@ func (r rivals) testStoppedHolder(t *testing.T, key string) {
 	eventually(t, "the second has the lock", func() bool {
 		late := time.Since(latest)
 		got := r.second.call("acquire", key, time.Hour)
-		if got != "true" && late > 0 && r.term(t) == term { // a new leader adds to all leases
-			t.Fatalf("got %q, %s after the lease had expired", got, late)
+		if got == "true" {
+			return true
 		}
-		return got == "true"
+		if late > 0 && r.term(t) == term { // a new leader adds to all leases
+			t.Fatalf("acquire %s after the lease had expired: got %q, want true", late, got)
+		}
+		return false
 	})
 	if early := time.Until(earliest); early > 0 {
 		t.Fatalf("the second got the lock %s before the lease expired", early)

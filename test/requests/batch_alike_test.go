@@ -63,11 +63,11 @@ func testBatchIsLikeSingles(t *testing.T, c *harness.Cluster) {
 			return false
 		}
 		if len(got) != len(want) {
-			t.Fatalf("the batch got %s", got)
+			t.Fatalf("the batch got %d responses, want %d: %s", len(got), len(want), got)
 		}
 		for i, op := range mixedOperations {
 			if varying.ReplaceAllString(got[i], "$1") != varying.ReplaceAllString(want[i], "$1") {
-				t.Errorf("%s %s got %s in the batch, and %s alone", op.kind, op.body, got[i], want[i])
+				t.Errorf("%s %s got %s in the batch, want %s as alone", op.kind, op.body, got[i], want[i])
 			}
 		}
 		return true

@@ -33,7 +33,7 @@ func TestContention(t *testing.T) {
 	t.Run("polling", func(t *testing.T) { contend(t, c, key, "polling", 0) })
 	t.Run("waiting", func(t *testing.T) { contend(t, c, key, "waiting", 30_000) })
 	if used := c.Usage("contention"); used != 2*int64(*harness.KeysFlag) {
-		t.Errorf("%d claims were counted for %d grants", used, 2**harness.KeysFlag)
+		t.Errorf("%d claims were counted, want one for each of the %d grants", used, 2**harness.KeysFlag)
 	}
 }
 
@@ -70,8 +70,11 @@ func contend(t *testing.T, c *harness.Cluster, apiKey, scope string, waitMs int)
 	t.Logf("%d clients, %d keys: %d calls in %s", contenders, *harness.KeysFlag, x.calls.Load(),
 		elapsed.Round(time.Millisecond))
 	// Claims and PUTs, and nothing else: nobody had to ask again.
-	if want := int64((contenders + 1) * *harness.KeysFlag); waitMs > 0 && x.calls.Load() != want && c.Term() == before {
-		t.Errorf("%d calls were made, want %d: waiters did not wait", x.calls.Load(), want)
+	want := int64((contenders + 1) * *harness.KeysFlag)
+	if got := x.calls.Load(); waitMs > 0 && got != want {
+		if c.Term() == before { // an election makes clients repeat their calls
+			t.Errorf("%d calls were made, want %d: waiters did not wait", got, want)
+		}
 	}
 }
 

@@ -82,7 +82,7 @@ func (u user) hold(options ...syllecta.ClaimOption) *syllecta.Lock {
 	u.Helper()
 	claim, err := u.c.Claim(u.Context(), u.Name(), "k", options...)
 	if claim.Lock == nil {
-		u.Fatalf("got %+v, %v", claim, err)
+		u.Fatalf("Claim = %+v, %v; want a lock", claim, err)
 	}
 	return claim.Lock
 }
@@ -125,7 +125,7 @@ var clientCases = map[string]func(user){
 					return [2]int{n, int(runs[n].Add(1))}, nil
 				}, options...)
 				if got != [2]int{n, 1} || err != nil {
-					u.Errorf("key %d: got %v, %v", n, got, err)
+					u.Errorf("key %d: got %v, %v; want %v, nil", n, got, err, [2]int{n, 1})
 				}
 			})
 		}
@@ -145,7 +145,7 @@ var clientCases = map[string]func(user){
 		}
 		_, err := u.once(func() (string, error) { return "a", nil })
 		if _, final := errors.AsType[*syllecta.FinalError](err); !final || err.Error() != errDeclined.Error() {
-			u.Errorf("got %v", err)
+			u.Errorf("the call after a final failure got %T %v, want a FinalError with the text %q", err, err, errDeclined)
 		}
 	},
 	"caller leaves during the work": func(u user) {
@@ -190,7 +190,7 @@ var clientCases = map[string]func(user){
 				}
 				defer lock.Release(u.Context())
 				if before := last.Swap(lock.Fence()); before >= lock.Fence() {
-					u.Errorf("got the fence %d after %d", lock.Fence(), before)
+					u.Errorf("got the fence %d after %d, want a higher one", lock.Fence(), before)
 				}
 			})
 		}
@@ -214,8 +214,22 @@ var clientCases = map[string]func(user){
 		for range 8 {
 			callers.Go(func() {
 				got, err := u.c.Claim(u.Context(), u.Name(), "k")
-				if r := got.Record; r == nil || r.Status != 201 || string(r.Headers) != headers || string(r.Body) != body || r.ExpiresAt.IsZero() {
-					u.Errorf("got %+v, %v", r, err)
+				r := got.Record
+				if r == nil {
+					u.Errorf("Claim = %+v, %v; want a record", got, err)
+					return
+				}
+				if r.Status != 201 {
+					u.Errorf("status = %d, want 201", r.Status)
+				}
+				if string(r.Headers) != headers {
+					u.Errorf("headers = %q, want %q", r.Headers, headers)
+				}
+				if string(r.Body) != body {
+					u.Errorf("body = %q, want %q", r.Body, body)
+				}
+				if r.ExpiresAt.IsZero() {
+					u.Error("ExpiresAt is zero, want a date")
 				}
 			})
 		}
@@ -260,7 +274,7 @@ var clientCases = map[string]func(user){
 	"release after a result that was not saved": func(u user) {
 		lock := u.hold()
 		if lock.Complete(u.Context(), types.Result{Body: []byte("no JSON")}) == nil {
-			u.Error("the result is saved")
+			u.Error("Complete with a body that is not JSON succeeded, want an error")
 		}
 		u.is(lock.Release(u.Context()), nil)
 		u.expect("a", "", syllecta.ErrInProgress, syllecta.Wait(0))
@@ -277,7 +291,7 @@ var clientCases = map[string]func(user){
 		} {
 			_, err := u.c.Claim(u.Context(), u.Name(), key, option)
 			if e, ok := errors.AsType[*syllecta.Error](err); !ok || e.Status != 400 {
-				u.Errorf("%.10q: got %v", key, err)
+				u.Errorf("the claim of %.10q got %v, want an Error with the status 400", key, err)
 			}
 		}
 		u.expect("a", "a", nil)

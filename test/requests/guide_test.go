@@ -107,8 +107,12 @@ func wantShown(t *testing.T, answer, shown string) {
 func wantRetryAfter(t *testing.T, answer string) {
 	t.Helper()
 	var ms int
-	if err := json.Unmarshal(members(t, answer)["retryAfterMs"], &ms); err != nil || ms < 1 || ms > 1500 {
-		t.Errorf("retryAfterMs in %s is not between 1 and 1500", answer)
+	if err := json.Unmarshal(members(t, answer)["retryAfterMs"], &ms); err != nil {
+		t.Errorf("decode retryAfterMs in %s: %v", answer, err)
+		return
+	}
+	if ms < 1 || ms > 1500 {
+		t.Errorf("retryAfterMs in %s = %d, want 1 to 1500", answer, ms)
 	}
 }
 

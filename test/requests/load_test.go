@@ -90,7 +90,7 @@ func (l *load) connection(stopAt time.Time, latency *hdrhistogram.Histogram, pre
 			return err
 		}
 		if !bytes.Contains(r.body, granted) {
-			return fmt.Errorf("a claim of a new key: %d %s", r.status, r.body)
+			return fmt.Errorf("a claim of a new key: %d %s, want the lock", r.status, r.body)
 		}
 		after := time.Now()
 		if err := latency.RecordValue(max(1, after.Sub(now).Microseconds())); err != nil {

@@ -84,8 +84,12 @@ func TestSmuggling(t *testing.T) {
 			t.Errorf("%d answers, want 1, to %q", n, raw)
 		}
 	}
-	if s, err := c.Nodes[0].Status(); err != nil || s.Locks != 0 || s.Records != 0 {
-		t.Errorf("something was stored: %+v %v", s, err)
+	s, err := c.Nodes[0].Status()
+	if err != nil {
+		t.Fatalf("get the status: %v", err)
+	}
+	if s.Locks != 0 || s.Records != 0 {
+		t.Errorf("%d locks and %d records are stored, want none", s.Locks, s.Records)
 	}
 }
 
@@ -133,7 +137,7 @@ func TestSlowClients(t *testing.T) {
 		all.Go(func() { testSlowClient(t, n.Ports.HTTP, raw) })
 	}
 	if v := harness.NewClient(n.URL(), key).Claim(harness.ClaimRequest{Scope: "s", Key: "k"}); !v.Locked {
-		t.Errorf("a claim beside slow clients: %v", v.Answer)
+		t.Errorf("a claim while slow clients are connected: %v, want the lock", v.Answer)
 	}
 	all.Wait()
 }
@@ -157,6 +161,6 @@ func testSlowClient(t *testing.T, host, beginning string) {
 		t.Errorf("the server still waits after %q", beginning)
 	}
 	if status, _, _ := strings.Cut(string(said), "\r\n"); status != "" && !strings.HasPrefix(status, "HTTP/1.1 4") {
-		t.Errorf("the end of %q is %q", beginning, status)
+		t.Errorf("the response to %q is %q, want none or a 4xx", beginning, status)
 	}
 }

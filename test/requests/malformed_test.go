@@ -103,7 +103,7 @@ func newFixture(t *testing.T) *fixture {
 		harness.NewClient(c.Leader().URL(), limited.Key).Claim(harness.ClaimRequest{Scope: "s", Key: "first", LockMs: &endless}).Answer,
 	} {
 		if a.Outcome != harness.OK {
-			t.Fatal(a)
+			t.Fatalf("a request that sets up the fixture: %v, want success", a)
 		}
 	}
 	c.WaitConverged()
@@ -244,16 +244,19 @@ func checkProblem(resp *http.Response, body []byte, r request) error {
 	h := resp.Header
 	switch {
 	case h.Get("Content-Type") != "application/problem+json":
-		return fmt.Errorf("Content-Type is %q", h.Get("Content-Type"))
+		return fmt.Errorf("Content-Type is %q, want application/problem+json", h.Get("Content-Type"))
 	case h.Get("Syllecta-Request-Id") == "":
 		return errors.New("there is no Syllecta-Request-Id")
 	case r.status == http.StatusForbidden && h.Get("WWW-Authenticate") != "Bearer":
 		return errors.New("a 403 without WWW-Authenticate: Bearer")
 	case r.status == http.StatusMethodNotAllowed && h.Get("Allow") == "":
 		return errors.New("a 405 without Allow")
-	case r.status == http.StatusTooManyRequests && (h.Get("Retry-After") == "" || h.Get("RateLimit") == "" ||
-		h.Get("RateLimit-Policy") == ""):
-		return errors.New("a 429 without Retry-After, RateLimit or RateLimit-Policy")
+	case r.status == http.StatusTooManyRequests:
+		for _, name := range []string{"Retry-After", "RateLimit", "RateLimit-Policy"} {
+			if h.Get(name) == "" {
+				return fmt.Errorf("a 429 has the headers %v, want %s", h, name)
+			}
+		}
 	}
 	if r.method == http.MethodHead {
 		return nil
@@ -265,8 +268,13 @@ func checkProblem(resp *http.Response, body []byte, r request) error {
 	if err := json.Unmarshal(body, &p); err != nil {
 		return fmt.Errorf("no problem document: %w: %s", err, body)
 	}
-	if p.Type == "" || p.Title == "" || p.Detail == "" || p.Status != r.status {
-		return fmt.Errorf("the problem document lacks something: %s", body)
+	for name, value := range map[string]string{"type": p.Type, "title": p.Title, "detail": p.Detail} {
+		if value == "" {
+			return fmt.Errorf("the problem document is %s, want a %s", body, name)
+		}
+	}
+	if p.Status != r.status {
+		return fmt.Errorf("status in the problem document = %d, want %d: %s", p.Status, r.status, body)
 	}
 	if p.Code != r.code {
 		return fmt.Errorf("code %q, want %q: %s", p.Code, r.code, body)

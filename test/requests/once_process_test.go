@@ -221,7 +221,7 @@ var onceProcessCases = map[string]func(scripter){
 		s.hold()
 		s.write("go", "")
 		if code := s.pid("code"); code != 75 {
-			s.Errorf("got %d", code)
+			s.Errorf("exit code of the process that outlived the lock = %d, want 75", code)
 		}
 	},
 	"reconcile": func(s scripter) {
@@ -233,11 +233,11 @@ var onceProcessCases = map[string]func(scripter){
 		}
 		s.run("", 125, "the command was not run", "./missing")
 		if got := s.run("cat; : >charged; kill -9 $$", 137, "asked", bank, "--keep-failures", "--lease=5s"); got != "input\n" {
-			s.Errorf("got %q", got)
+			s.Errorf("output of the command after a reconciliation without a charge = %q, want %q", got, "input\n")
 		}
 		for range 2 {
 			if got := s.run("echo twice", 0, "asked", bank); got != "receipt\n" {
-				s.Errorf("got %q", got)
+				s.Errorf("output after a reconciliation that found the charge = %q, want %q", got, "receipt\n")
 			}
 		}
 	},

@@ -63,9 +63,10 @@ var onceCases = map[string]func(scripter){
 		for i := range waits {
 			_, waits[i] = s.start(`set -eu; mkdir ran; : $SYLLECTA_FENCE; cat; umask; echo warning >&2; printf '\377'`)
 		}
-		for _, wait := range waits {
-			if got := wait(0, "warning"); got != "input\n"+string(umask)+"\xff" {
-				s.Errorf("got %q", got)
+		want := "input\n" + string(umask) + "\xff"
+		for i, wait := range waits {
+			if got := wait(0, "warning"); got != want {
+				s.Errorf("output on machine %d = %q, want %q", i, got, want)
 			}
 		}
 	},
@@ -111,8 +112,12 @@ var onceCases = map[string]func(scripter){
 	"long output": func(s scripter) {
 		for script, kept := range map[string]int{"seq 50000": 200_000, "head -c 99999 /dev/zero; echo end": 30_000} {
 			first, again := s.run(script, 0, ""), s.run("false", 0, "bytes of the output were not saved")
-			if !strings.HasSuffix(first, again) || len(again) < kept || len(again) > 200_000 {
-				s.Errorf("%s: got %d bytes, and then %d", script, len(first), len(again))
+			if !strings.HasSuffix(first, again) {
+				s.Errorf("%s: the replayed output ends with %q, want the last %d bytes of the first, which ends with %q",
+					script, again[max(0, len(again)-40):], len(again), first[max(0, len(first)-40):])
+			}
+			if len(again) < kept || len(again) > 200_000 {
+				s.Errorf("%s: the replayed output has %d bytes, want %d to 200000", script, len(again), kept)
 			}
 			s.delete()
 		}
@@ -135,7 +140,7 @@ var onceCases = map[string]func(scripter){
 			cmd := exec.CommandContext(s.Context(), harness.Binary(), "record", verb, s.Name(), "k")
 			cmd.Env = s.env
 			if out, err := cmd.CombinedOutput(); err != nil {
-				s.Fatalf("%v: %s", err, out)
+				s.Fatalf("record %s: %v, want success: %s", verb, err, out)
 			}
 			s.run("exit 3", code, "", "--at-most-once")
 			s.delete()

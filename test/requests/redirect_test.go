@@ -28,13 +28,13 @@ func TestRedirect(t *testing.T) {
 		testPlainClient(t, c, owner.Key, curlClient)
 		out, err := curlClient(http.MethodPost, c.Followers()[0].URL()+"/v1/admin/tenants", harness.AdminToken, `{"slug":"curled"}`).Output()
 		if err != nil || !bytes.Contains(out, []byte(`"slug":"curled"`)) {
-			t.Errorf("an admin's request at a follower: %s, %v", out, err)
+			t.Errorf("an admin's request at a follower: %s, %v; want the new tenant", out, err)
 		}
 		// The leader refuses it while the follower still passes it on.
 		restore := curlClient(http.MethodPost, c.Followers()[0].URL()+"/v1/admin/snapshot", harness.AdminToken, "@-")
 		restore.Stdin = strings.NewReader(strings.Repeat("no backup", 4<<20))
 		if out, err := restore.Output(); !bytes.Contains(out, []byte(`"code":"bad_snapshot"`)) {
-			t.Errorf("a restore at a follower: %s, %v", out, err)
+			t.Errorf("a restore at a follower: %s, %v; want bad_snapshot", out, err)
 		}
 	})
 	t.Run("fetch", func(t *testing.T) {
@@ -101,7 +101,7 @@ func redirectOf(t *testing.T, n *harness.Node, method, path, key string, body []
 		t.Fatal(err)
 	}
 	if a.Header.Get("Syllecta-Leader") != "http://"+to.Host {
-		t.Errorf("Syllecta-Leader is %q, and Location leads to %s", a.Header.Get("Syllecta-Leader"), to.Host)
+		t.Errorf("Syllecta-Leader is %q, want http://%s as in Location", a.Header.Get("Syllecta-Leader"), to.Host)
 	}
 	return to
 }
@@ -116,18 +116,18 @@ func testTicket(t *testing.T, c *harness.Cluster, owner, other harness.Tenant) {
 		l := *leader
 		l.Key = use.key
 		a := l.Call(orDefault(use.method, http.MethodPost), use.path, use.body, use.fields...)
-		if a.Code != orDefault(use.code, "redirect_expired") {
-			t.Errorf("a ticket with %s: %v", use.what, a)
+		if want := orDefault(use.code, "redirect_expired"); a.Code != want {
+			t.Errorf("a ticket with %s: %v, want %s", use.what, a, want)
 		}
 	}
 	a := harness.NewClient(follower.URL(), "").Call(http.MethodPost, to.RequestURI(), body)
 	if a.Code != "redirect_expired" {
-		t.Errorf("a ticket at another node: %v", a)
+		t.Errorf("a ticket at another node: %v, want redirect_expired", a)
 	}
 	// Somebody else's key beside the ticket counts as if there were no ticket: it opens that tenant's records only.
 	theirs := harness.NewClient(leader.Base, other.Key)
 	if a := theirs.Call(http.MethodPost, to.RequestURI(), body); a.Outcome != harness.OK {
-		t.Errorf("a good key beside a ticket: %v", a)
+		t.Errorf("a good key beside a ticket: %v, want success", a)
 	}
 	if v := harness.NewClient(leader.Base, owner.Key).Get("ticket", "mine"); v.Outcome != harness.OK || v.State != "absent" {
 		t.Errorf("the owner's record after all that: %v, want it absent", v.Answer)
@@ -137,11 +137,14 @@ func testTicket(t *testing.T, c *harness.Cluster, owner, other harness.Tenant) {
 	}
 	var granted harness.Claimed
 	if granted.Answer = harness.Decode(leader.Call(http.MethodPost, to.RequestURI(), body), &granted); !granted.Locked {
-		t.Fatalf("the ticket of this very request: %v", granted.Answer)
+		t.Fatalf("the ticket of this very request: %v, want the lock", granted.Answer)
 	}
-	if a := leader.Call(http.MethodPost, to.RequestURI(), body); a.Status != http.StatusServiceUnavailable ||
-		a.Code != "redirect_expired" || a.Header.Get("Retry-After") == "" {
-		t.Errorf("its second use: %v", a)
+	again := leader.Call(http.MethodPost, to.RequestURI(), body)
+	if again.Status != http.StatusServiceUnavailable || again.Code != "redirect_expired" {
+		t.Errorf("the ticket's second use: %v, want 503 redirect_expired", again)
+	}
+	if again.Header.Get("Retry-After") == "" {
+		t.Errorf("the ticket's second use has the headers %v, want Retry-After", again.Header)
 	}
 }
 
@@ -226,8 +229,11 @@ func TestForward(t *testing.T) {
 	id := strings.Repeat("0", 32)
 	a := harness.NewClient(follower.URL(), key).Call(http.MethodPost, "/v1/record", claim,
 		"Syllecta-Hops", "1", "Syllecta-Request-Id", id)
-	if a.Status != http.StatusOK || a.Header.Get("Syllecta-Request-Id") == id {
-		t.Errorf("a client that says it forwards: %v", a)
+	if a.Status != http.StatusOK {
+		t.Errorf("a client that says it forwards: %v, want 200", a)
+	}
+	if a.Header.Get("Syllecta-Request-Id") == id {
+		t.Errorf("Syllecta-Request-Id is the client's %s, want one that the server made", id)
 	}
 }
 
@@ -256,7 +262,7 @@ func testForwarding(t *testing.T, client *harness.Client, key string) {
 			`{"records":[{"scope":"forward","key":"b1 K"},{"scope":"forward","key":"b2 K"}]}`, "K", key))), `{}`},
 	} {
 		if step.Outcome != harness.OK {
-			t.Errorf("%s at %s: %v", step.what, key, step.Answer)
+			t.Errorf("%s at %s: %v, want success", step.what, key, step.Answer)
 			continue
 		}
 		wantShown(t, string(step.Body), step.want)

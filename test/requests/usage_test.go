@@ -56,7 +56,7 @@ func TestUsage(t *testing.T) {
 		return harness.NewClient(c.Leader().URL(), counted.Key).Following().Put(harness.PutRequest{Scope: "usage", Key: "0-0", Body: []byte("1")})
 	})
 	if a.Outcome != harness.OK {
-		t.Fatal(a)
+		t.Fatalf("saving a result: %v, want success", a)
 	}
 	checkReplays(c, counted.Key)
 	checkUsage(c, usageWorkers*usageKeys)
@@ -68,10 +68,10 @@ func TestUsage(t *testing.T) {
 	c.RestartAll()
 	checkUsage(c, usageWorkers*usageKeys)
 	if u := usageOf(c, "other"); u.Total != (meters{}) || u.Month.Claims != 0 {
-		t.Errorf("a tenant that did nothing used %+v", u)
+		t.Errorf("a tenant that did nothing used %+v, want nothing", u)
 	}
 	if a := harness.NewClient(c.Leader().URL(), other.Key).Following().Call(http.MethodGet, "/v1/usage", nil); a.Outcome != harness.OK {
-		t.Error(a)
+		t.Errorf("GET /v1/usage: %v, want success", a)
 	}
 }
 
@@ -83,8 +83,12 @@ func checkReplays(c *harness.Cluster, key string) {
 		term, before, made := c.Term(), usageOf(c, "counted").Total.Replays, true
 		for range usageReplays {
 			r := harness.NewClient(c.Leader().URL(), key).Following().Claim(harness.ClaimRequest{Scope: "usage", Key: "0-0"})
-			if made = made && r.Told(); r.Told() && (r.Outcome != harness.OK || !r.Cached) {
-				c.T.Fatal(r)
+			if !r.Told() {
+				made = false
+				continue
+			}
+			if r.Outcome != harness.OK || !r.Cached {
+				c.T.Fatalf("a claim of the completed key: %v, want the saved result", r)
 			}
 		}
 		changed := !made
@@ -107,7 +111,7 @@ func claimUntilGranted(c *harness.Cluster, key, name string) error {
 		return r.Told() && r.Status != http.StatusForbidden
 	})
 	if r.Outcome != harness.OK || !r.Locked {
-		return fmt.Errorf("claim of %s: %v", name, r)
+		return fmt.Errorf("claim of %s: %v, want the lock", name, r)
 	}
 	return nil
 }
@@ -138,7 +142,13 @@ func checkUsage(c *harness.Cluster, claims int64) {
 	for _, d := range u.Days {
 		days += d.Claims
 	}
-	if u.Total.Claims != claims || days != claims || u.Month.Claims != claims && len(u.Days) == 1 {
-		c.T.Errorf("%s counts %+v, want %d claims", c.Leader().Name, u, claims)
+	if u.Total.Claims != claims {
+		c.T.Errorf("%s counts %d claims in total, want %d", c.Leader().Name, u.Total.Claims, claims)
+	}
+	if days != claims {
+		c.T.Errorf("%s counts %d claims over the days %+v, want %d", c.Leader().Name, days, u.Days, claims)
+	}
+	if len(u.Days) == 1 && u.Month.Claims != claims {
+		c.T.Errorf("%s counts %d claims this month, want %d", c.Leader().Name, u.Month.Claims, claims)
 	}
 }

@@ -37,9 +37,18 @@ func TestDeadDestinationIsSeen(t *testing.T) {
 		c.Admin(http.MethodGet, "/v1/admin/tenants/acme/sources", nil, &seen)
 		return seen.Sources[0].Delivery.Breaker == "open"
 	})
-	if d := seen.Sources[0].Delivery; d.Queued != 1 || d.NextAttemptAt == "" || d.FailingSince == "" ||
-		d.LastFailure.Error != "the connection was refused" {
-		t.Errorf("%+v", d)
+	d := seen.Sources[0].Delivery
+	if d.Queued != 1 {
+		t.Errorf("queued events = %d, want 1", d.Queued)
+	}
+	if d.NextAttemptAt == "" {
+		t.Error("nextAttemptAt is empty, want a date")
+	}
+	if d.FailingSince == "" {
+		t.Error("failingSince is empty, want a date")
+	}
+	if want := "the connection was refused"; d.LastFailure.Error != want {
+		t.Errorf("error of the last failure = %q, want %q", d.LastFailure.Error, want)
 	}
 	for _, n := range c.Nodes {
 		var output string

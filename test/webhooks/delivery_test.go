@@ -68,7 +68,7 @@ func TestWebhooks(t *testing.T) {
 	c.RestartAll()
 	checkEventCounts(c, sender)
 	if events, requests := callback.Delivered(); requests > events+webhookKills*webhookInFlight {
-		t.Errorf("%d requests for %d events", requests, events)
+		t.Errorf("%d requests for %d events, want at most %d", requests, events, events+webhookKills*webhookInFlight)
 	}
 	checkNoCanary(c, t, apiKey)
 }
@@ -92,12 +92,23 @@ func checkEventCounts(c *harness.Cluster, s *harness.WebhookSender) {
 		Total struct{ Events, Duplicates, Deliveries int64 }
 	}
 	c.Admin(http.MethodGet, "/v1/admin/tenants/acme/usage", nil, &u)
-	if counts["processed"] != int64(s.Events) || u.Total.Events != int64(s.Events) || u.Total.Deliveries != int64(s.Events) {
-		c.T.Errorf("%s counts %v and %+v, want %d events, each delivered", c.Leader().Name, counts, u.Total, s.Events)
+	want := int64(s.Events)
+	if counts["processed"] != want {
+		c.T.Errorf("%s counts the events %v, want %d processed", c.Leader().Name, counts, want)
+	}
+	if u.Total.Events != want {
+		c.T.Errorf("%s counts %d events in the usage, want %d", c.Leader().Name, u.Total.Events, want)
+	}
+	if u.Total.Deliveries != want {
+		c.T.Errorf("%s counts %d deliveries in the usage, want %d", c.Leader().Name, u.Total.Deliveries, want)
 	}
 	least, most := s.Repeated.Load(), s.Repeated.Load()+s.Unsure.Load()
-	if n := counts["cached"]; n != u.Total.Duplicates || n < least || n > most {
-		c.T.Errorf("%s counts %d repetitions, %d of them by day, want %d to %d", c.Leader().Name, n, u.Total.Duplicates, least, most)
+	repetitions := counts["cached"]
+	if repetitions < least || repetitions > most {
+		c.T.Errorf("%s counts %d repetitions, want %d to %d", c.Leader().Name, repetitions, least, most)
+	}
+	if u.Total.Duplicates != repetitions {
+		c.T.Errorf("%s counts %d duplicates in the usage, want its %d repetitions", c.Leader().Name, u.Total.Duplicates, repetitions)
 	}
 }
 
@@ -109,13 +120,13 @@ func checkDeliveries(c *harness.Cluster, r *harness.Receiver) {
 	defer r.Mu.Unlock()
 	for providerID, ids := range r.ProviderIDs {
 		if len(ids) != 1 {
-			c.T.Errorf("%s was delivered as %d events", providerID, len(ids))
+			c.T.Errorf("%s was delivered as %d events, want 1", providerID, len(ids))
 		}
 	}
 	for id, list := range r.Deliveries {
 		for _, d := range list[1:] {
 			if d != list[0] {
-				c.T.Errorf("%s was delivered as %+v and %+v", id, list[0], d)
+				c.T.Errorf("%s was delivered again as %+v, want %+v as the first time", id, d, list[0])
 			}
 		}
 	}
@@ -128,7 +139,7 @@ func checkNoCanary(c *harness.Cluster, t *testing.T, apiKey string) {
 	plain := strings.Repeat("plain-", 40)
 	put := harness.PutRequest{Scope: "plain", Key: "plain", Body: harness.Encode(plain)}
 	if a := harness.UntilTold(func() harness.Answer { return harness.NewClient(c.Leader().URL(), apiKey).Following().Put(put) }); a.Outcome != harness.OK {
-		t.Fatalf("save: %v", a)
+		t.Fatalf("save: %v, want success", a)
 	}
 	c.AwaitCheckpoints(t, apiKey)
 	backup := filepath.Join(t.TempDir(), "backup")
@@ -171,7 +182,7 @@ func TestCanariesAreFound(t *testing.T) {
 			t.Fatal(err)
 		}
 		if in := filesearch.Find(t, path, harness.WebhookSecret, harness.WebhookCard); len(in) != 1 || in[0] != harness.WebhookSecret {
-			t.Errorf("behind %d bytes: %v", before, in)
+			t.Errorf("behind %d bytes, Find = %q, want only %q", before, in, harness.WebhookSecret)
 		}
 	}
 }

@@ -69,7 +69,7 @@ func TestDestinations(t *testing.T) {
 	c.Admin(http.MethodPost, tenant+"/replays", map[string]any{"destination": "broken"}, new(types.ReplayedEvents))
 	await(3*events, 0)
 	if _, after := payments.Delivered(); after != before {
-		t.Errorf("the replay sent %d requests to another destination", after-before)
+		t.Errorf("the replay sent %d requests to another destination, want none", after-before)
 	}
 	keys := make(map[string]bool)
 	for v, want := range map[*verifier]int{first: events, payments: events, broken: events, invoices: 0} {

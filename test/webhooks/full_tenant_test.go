@@ -43,7 +43,7 @@ func TestFullTenant(t *testing.T) {
 				"X-Syllecta-Signature", webhook.SignGeneric(harness.WebhookSecret, body, time.Now()))
 		})
 		if a.Outcome != harness.OK {
-			return fmt.Errorf("%s: %v", id, a)
+			return fmt.Errorf("%s: %v, want success", id, a)
 		}
 		return nil
 	}
@@ -98,15 +98,22 @@ func TestFullTenant(t *testing.T) {
 		return slices.Contains(got, ids[orders-1])
 	}, counts)
 	// A payload is stored with between orderBytes and a third more.
-	if n := len(got); n < 256<<20/(orderBytes*4/3)-10 || n >= orders || !slices.Equal(got, ids[orders-n:]) {
-		t.Errorf("the new destination got %v", got)
+	const leastKept = 256<<20/(orderBytes*4/3) - 10
+	if n := len(got); n < leastKept || n >= orders {
+		t.Errorf("the new destination got %d events, want %d to %d: %v", n, leastKept, orders-1, got)
+	} else if want := ids[orders-n:]; !slices.Equal(got, want) {
+		t.Errorf("the new destination got %v, want %v", got, want)
 	}
 
 	run("source", "destination", "update", "generic", "late", "--filter=")
 	run("source", "destination", "disable", "generic", "late")
 	testcluster.Eventually(t, "events wait", func() bool { return eventCounts(c)["held"] > 0 }, counts)
 	run("source", "destination", "remove", "generic", "late", "--force")
-	if c.Admin(http.MethodGet, tenant+"/sources/"+source.ID, nil, &source); source.Intake.OldestPayloadAt.IsZero() || len(source.Destinations) > 1 {
-		t.Errorf("the source is %+v", source)
+	c.Admin(http.MethodGet, tenant+"/sources/"+source.ID, nil, &source)
+	if source.Intake.OldestPayloadAt.IsZero() {
+		t.Errorf("the source's intake is %+v, want a date in OldestPayloadAt", source.Intake)
+	}
+	if len(source.Destinations) > 1 {
+		t.Errorf("the source has the destinations %+v, want at most one", source.Destinations)
 	}
 }

@@ -66,7 +66,7 @@ func sendLoad(c *harness.Cluster, t *testing.T, source string, d time.Duration) 
 				a := to.Call(http.MethodPost, "/v1/t/acme/webhooks/generic?source="+source, body,
 					"X-Syllecta-Signature", webhook.SignGeneric(harness.WebhookSecret, body, time.Now()))
 				if string(a.Body) != `{"ok":true}` {
-					return fmt.Errorf("an event: %v", a)
+					return fmt.Errorf("an event: %v, want {\"ok\":true}", a)
 				}
 			}
 			return nil

@@ -49,7 +49,7 @@ func TestWebhooksAfterRestore(t *testing.T) {
 	after.Admin(http.MethodGet, "/v1/admin/audit?limit=1000", nil, &audit)
 	// What follows it are the members, which the cluster admits anew.
 	if !slices.Contains(audit.Entries, auditEntry{Action: "cluster.restore", Actor: "admin"}) {
-		t.Errorf("the audit log does not tell of the restore: %+v", audit.Entries)
+		t.Errorf("the audit log is %+v, want cluster.restore by admin in it", audit.Entries)
 	}
 	harness.MustCommand(t, after.Leader(), "audit", "verify")
 	checkHeld(after, t, later)
@@ -64,12 +64,28 @@ func TestWebhooksAfterRestore(t *testing.T) {
 		Total struct{ Events, Duplicates, Deliveries int64 }
 	}
 	after.Admin(http.MethodGet, "/v1/admin/tenants/acme/usage", nil, &u)
-	if events != 2 || u.Total.Events != 4 || u.Total.Deliveries < 4 {
-		t.Errorf("%d events were delivered; usage is %+v", events, u.Total)
+	if events != 2 {
+		t.Errorf("delivered events = %d, want 2", events)
 	}
+	if u.Total.Events != 4 {
+		t.Errorf("events in the usage = %d, want 4", u.Total.Events)
+	}
+	if u.Total.Deliveries < 4 {
+		t.Errorf("deliveries in the usage = %d, want at least 4", u.Total.Deliveries)
+	}
+
 	// A leader that loses its place leaves deliveries that it was making to the next, and has not counted all duplicates.
-	if after.Term() == term && (requests != 2 || u.Total.Duplicates != 1 || u.Total.Deliveries != 4) {
-		t.Errorf("%d requests were made; usage is %+v", requests, u.Total)
+	if after.Term() != term {
+		return
+	}
+	if requests != 2 {
+		t.Errorf("requests to the destination = %d, want 2", requests)
+	}
+	if u.Total.Duplicates != 1 {
+		t.Errorf("duplicates in the usage = %d, want 1", u.Total.Duplicates)
+	}
+	if u.Total.Deliveries != 4 {
+		t.Errorf("deliveries in the usage = %d, want 4", u.Total.Deliveries)
 	}
 }
 
@@ -80,14 +96,14 @@ func checkHeld(c *harness.Cluster, t *testing.T, callback *harness.Receiver) {
 	c.RestartAll()
 	sendWebhookTo(c, "?source=later", "meanwhile", `{"ok":true,"queued":true}`)
 	status, err := harness.Command(t.Context(), c.Leader(), "cluster", "status")
-	if err != nil || !strings.Contains(status, "webhook deliveries are held, 2 events queued") {
-		t.Errorf("the status does not tell that deliveries are held: %v\n%s", err, status)
+	if want := "webhook deliveries are held, 2 events queued"; err != nil || !strings.Contains(status, want) {
+		t.Errorf("cluster status gave the error %v and\n%s\nwant no error and %q", err, status, want)
 	}
 	if counts := eventCounts(c); counts["held"] != 2 {
-		t.Errorf("events are %v", counts)
+		t.Errorf("events are %v, want 2 held", counts)
 	}
 	if events, _ := callback.Delivered(); events > 0 {
-		t.Errorf("%d events were delivered before anybody released them", events)
+		t.Errorf("%d events were delivered before anybody released them, want none", events)
 	}
 }
 

@@ -37,7 +37,7 @@ func TestWebhooksInASmallPlan(t *testing.T) {
 	}
 
 	if a := send("", "evt_0"); a.Outcome != harness.OK {
-		t.Fatalf("without a destination: %s", a)
+		t.Fatalf("without a destination: %s, want success", a)
 	}
 	c.Admin(http.MethodPatch, tenantPath+"/sources/"+source.ID, map[string]any{"callbackUrl": up.URL}, new(json.RawMessage))
 	for i := 0; ; i++ {
@@ -45,7 +45,7 @@ func TestWebhooksInASmallPlan(t *testing.T) {
 		if strings.Contains(string(a.Body), "use up its share") {
 			break
 		} else if i == 100 {
-			t.Fatalf("the source that is down gets %s", a)
+			t.Fatalf("the source that is down gets %s, want a refusal because of its share", a)
 		}
 	}
 	for i := range 80 {
@@ -56,6 +56,6 @@ func TestWebhooksInASmallPlan(t *testing.T) {
 	}
 	sendWebhook(c, "evt_0", `{"ok":true,"cached":true}`)
 	if a := api.Call(http.MethodPost, "/v1/record", []byte(`{"scope":"s","key":"k"}`)); a.Outcome != harness.OK {
-		t.Errorf("a claim: %s", a)
+		t.Errorf("a claim: %s, want success", a)
 	}
 }

@@ -49,7 +49,7 @@ func TestLargestWebhooks(t *testing.T) {
 		t.Helper()
 		start := time.Now()
 		if a := follower.Call(http.MethodPost, "/v1/t/acme/webhooks/"+path, []byte(body), headers...); a.Status != http.StatusOK {
-			t.Fatalf("%d bytes to %s: %v", len(body), path, a)
+			t.Fatalf("%d bytes to %s: %v, want 200", len(body), path, a)
 		}
 		t.Logf("%d bytes to %s took %v", len(body), path, time.Since(start))
 	}
@@ -92,6 +92,6 @@ func TestLargestWebhooks(t *testing.T) {
 	var usage struct{ Total struct{ Events int } }
 	c.Admin(http.MethodGet, "/v1/admin/tenants/acme/usage", nil, &usage)
 	if usage.Total.Events != len(events)+len(want) {
-		t.Errorf("%d events of %d", usage.Total.Events, len(events)+len(want))
+		t.Errorf("events in the usage = %d, want %d", usage.Total.Events, len(events)+len(want))
 	}
 }

@@ -137,6 +137,6 @@ func TestChangeOfTheAPIVersion(t *testing.T) {
 
 	sendAsStripe(c, "default", "evt_1", newVersion) // as a second endpoint with the same URL would
 	if output := run("source", "show", "stripe"); !strings.Contains(output, newVersion+" was dropped") {
-		t.Errorf("the source does not warn:\n%s", output)
+		t.Errorf("source show printed\n%s\nwant the warning %q", output, newVersion+" was dropped")
 	}
 }
