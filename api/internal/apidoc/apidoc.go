@@ -1,5 +1,5 @@
-// Package apidoc generates openapi.json and API.md from the routes, their types and their comments. Only the tests of package api
-// import it, so it is no part of the program.
+// Package apidoc generates openapi.json and API.md from the routes, their types and their comments. Only the tests of
+// package api import it, so it is not linked into the binary.
 package apidoc
 
 import (
@@ -16,7 +16,12 @@ import (
 )
 
 // The roles that routes require, by their names in package api.
-const Tenant, Admin, Client, Provider = "tenant", "admin", "client", "provider"
+const (
+	Tenant   = "tenant"
+	Admin    = "admin"
+	Client   = "client"
+	Provider = "provider"
+)
 
 // Route is a row of the table of routes. pipeline.Route explains the fields.
 type Route struct {
@@ -26,7 +31,7 @@ type Route struct {
 	Query              []string
 	Stream, Ingress    bool
 	Handler            any   // func(context.Context, R, In) (*Out, error)
-	Statuses           []int // of success, each once
+	Statuses           []int // the HTTP statuses of successful responses, without duplicates
 	Problems           []*problem.Kind
 }
 
@@ -34,8 +39,8 @@ type Route struct {
 type Example struct {
 	Name, Summary      string
 	Method, Path, Body string
-	Header             string // a further one, as curl takes it
-	File               bool   // the body is a backup
+	Header             string // an additional header as "Name: value", or ""
+	File               bool   // true if the body is a backup file
 	Status             int
 	Response           string
 }
@@ -49,11 +54,12 @@ type Sample struct {
 // Generated is the description of the API.
 type Generated struct {
 	OpenAPI, Reference []byte
-	Samples            map[string][]Sample // those in OpenAPI, by their language
+	Samples            map[string][]Sample // the code samples that OpenAPI contains, by language
 }
 
-// Generate reads the comments and the template in the working directory, which must be that of package api. Its error lists all
-// that the description lacks.
+// Generate describes the routes. It reads the doc comments and the template of API.md from files relative to the working
+// directory, which must be the directory of package api. The returned error lists everything that the description lacks,
+// such as comments and examples.
 func Generate(routes []Route, examples []Example) (Generated, error) {
 	text, err := os.ReadFile(referenceText)
 	if err != nil {
@@ -64,30 +70,29 @@ func Generate(routes []Route, examples []Example) (Generated, error) {
 		return Generated{}, err
 	}
 	for _, rt := range routes {
-		do := reflect.ValueOf(rt.Handler)
-		name := runtime.FuncForPC(do.Pointer()).Name()
-		op := &operation{Route: rt, handler: name[strings.LastIndex(name, ".")+1:], in: do.Type().In(2), out: do.Type().Out(0).Elem()}
-		d.operations = append(d.operations, op)
+		d.operations = append(d.operations, newOperation(rt))
 	}
+
 	d.Samples = make(map[string][]Sample)
 	d.OpenAPI = d.openAPI()
-	if err := errors.Join(d.errs...); err != nil { // the reference is made from the document, which must be whole
+	// The reference is made from the OpenAPI document, so that document must be complete.
+	if err := errors.Join(d.errs...); err != nil {
 		return d.Generated, err
 	}
 	d.Reference, err = d.reference(string(text))
 	return d.Generated, err
 }
 
-// description is what the code says about the API.
+// description holds the inputs, the results and the errors of one call of Generate.
 type description struct {
 	Generated
 	comments   *comments
 	operations []*operation
 	resources  []resource
 	examples   []Example
-	schemas    object // of the types, by their names
-	responses  object // that several operations share, by their codes
-	missing    map[string]bool
+	schemas    object          // the schemas of struct types, by type name
+	responses  object          // the shared error responses, by their problem codes joined with "-"
+	missing    map[string]bool // the names for which errs already reports a missing comment
 	errs       []error
 }
 
@@ -95,11 +100,22 @@ func (d *description) fail(format string, args ...any) {
 	d.errs = append(d.errs, fmt.Errorf(format, args...))
 }
 
-// operation is a route with its handler.
+// operation is a route with the name and the types of its handler.
 type operation struct {
 	Route
-	handler string // the name of the function
-	in, out reflect.Type
+	handler string       // the name of the function, without its package
+	in, out reflect.Type // the structs of the request and the response
+}
+
+func newOperation(rt Route) *operation {
+	handler := reflect.ValueOf(rt.Handler)
+	fullName := runtime.FuncForPC(handler.Pointer()).Name()
+	return &operation{
+		Route:   rt,
+		handler: fullName[strings.LastIndex(fullName, ".")+1:],
+		in:      handler.Type().In(2),
+		out:     handler.Type().Out(0).Elem(),
+	}
 }
 
 // URL returns the path of a route as OpenAPI writes it.
@@ -113,7 +129,7 @@ func URL(path string) string {
 	return strings.Join(parts, "/")
 }
 
-// Matches reports whether a request with a path goes to the route with a pattern.
+// Matches reports whether a request's path matches a route's pattern, in which ":name" stands for any one segment.
 func Matches(pattern, path string) bool {
 	return slices.EqualFunc(strings.Split(pattern, "/"), strings.Split(path, "/"), func(want, got string) bool {
 		return want == got || strings.HasPrefix(want, ":")

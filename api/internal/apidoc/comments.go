@@ -11,18 +11,25 @@ import (
 	"unicode"
 )
 
-// comments are the first paragraphs of the comments on types, on their fields ("Plan.Name"), on handlers and on kinds of errors.
-// They are the descriptions of the API. What only developers need comes in a later paragraph.
+// comments holds the Go comments that become the descriptions of the API. Only the first paragraph of a comment is used, so notes
+// for developers belong in a later paragraph.
 type comments struct {
+	// text maps a name to its comment. The name is that of a type, a field ("Plan.Name") or a handler, or it is a problem's
+	// code.
 	text map[string]string
-	// jsonNames are those of fields by their names in Go, to which comments refer.
+	// jsonNames maps the Go name of a field to its JSON name. All types share this map, so if two types have a field with
+	// the same Go name, the type that is read last wins.
 	jsonNames map[string]string
-	// files are the names of the files in which functions are.
+	// files maps the name of a function to the file that declares it.
 	files map[string]string
 }
 
 func readComments() (*comments, error) {
-	c := &comments{make(map[string]string), make(map[string]string), make(map[string]string)}
+	c := &comments{
+		text:      make(map[string]string),
+		jsonNames: make(map[string]string),
+		files:     make(map[string]string),
+	}
 	for _, pattern := range []string{"internal/*api/*.go", "types/*.go", "internal/problem/errors.go"} {
 		names, _ := filepath.Glob(pattern) // only a malformed pattern fails
 		for _, name := range names {
@@ -41,53 +48,71 @@ func readComments() (*comments, error) {
 	return c, nil
 }
 
-func (c *comments) add(d ast.Decl, file string) {
-	if f, ok := d.(*ast.FuncDecl); ok {
-		if f.Recv == nil {
-			c.text[f.Name.Name], c.files[f.Name.Name] = firstParagraph(f.Doc), file
+// add stores the comments of a top-level declaration. It skips methods.
+func (c *comments) add(decl ast.Decl, file string) {
+	switch decl := decl.(type) {
+	case *ast.FuncDecl:
+		if decl.Recv == nil {
+			c.text[decl.Name.Name] = firstParagraph(decl.Doc)
+			c.files[decl.Name.Name] = file
 		}
-		return
-	}
-	g := d.(*ast.GenDecl)
-	for _, spec := range g.Specs {
-		switch spec := spec.(type) {
-		case *ast.ValueSpec:
-			if code := errorCode(spec); code != "" {
-				_, c.text[code], _ = strings.Cut(firstParagraph(spec.Doc), ": ")
-			}
-		case *ast.TypeSpec:
-			doc := spec.Doc
-			if doc == nil {
-				doc = g.Doc
-			}
-			c.text[spec.Name.Name] = firstParagraph(doc)
-			if s, ok := spec.Type.(*ast.StructType); ok && strings.HasPrefix(file, "types") {
-				c.addFields(spec.Name.Name, s)
+	case *ast.GenDecl:
+		for _, spec := range decl.Specs {
+			switch spec := spec.(type) {
+			case *ast.ValueSpec:
+				c.addAdvice(spec)
+			case *ast.TypeSpec:
+				c.addType(spec, decl.Doc, file)
 			}
 		}
 	}
 }
 
-// errorCode returns the code in the declaration of a problem.Kind, or "".
+// addAdvice stores the advice for clients if spec declares a problem.Kind. The advice is the part of the comment after the first colon.
+func (c *comments) addAdvice(spec *ast.ValueSpec) {
+	if code := errorCode(spec); code != "" {
+		_, advice, _ := strings.Cut(firstParagraph(spec.Doc), ": ")
+		c.text[code] = advice
+	}
+}
+
+// errorCode returns the code in the declaration of a problem.Kind, or "" if spec declares something else.
 func errorCode(spec *ast.ValueSpec) string {
-	if len(spec.Values) == 1 {
-		if pointer, ok := spec.Values[0].(*ast.UnaryExpr); ok {
-			kind, ok := pointer.X.(*ast.CompositeLit)
-			if ok && fmt.Sprint(kind.Type) == "Kind" {
-				return strings.Trim(kind.Elts[0].(*ast.BasicLit).Value, `"`)
-			}
-		}
+	if len(spec.Values) != 1 {
+		return ""
 	}
-	return ""
+	pointer, ok := spec.Values[0].(*ast.UnaryExpr)
+	if !ok {
+		return ""
+	}
+	kind, ok := pointer.X.(*ast.CompositeLit)
+	if !ok || fmt.Sprint(kind.Type) != "Kind" {
+		return ""
+	}
+	return strings.Trim(kind.Elts[0].(*ast.BasicLit).Value, `"`)
 }
 
-func (c *comments) addFields(of string, s *ast.StructType) {
+// addType stores the comment on a type. If the type is a struct in the package api/types, addType also stores the comments
+// on its fields. declDoc is the comment above the keyword "type".
+func (c *comments) addType(spec *ast.TypeSpec, declDoc *ast.CommentGroup, file string) {
+	doc := spec.Doc
+	if doc == nil {
+		doc = declDoc
+	}
+	c.text[spec.Name.Name] = firstParagraph(doc)
+
+	if s, ok := spec.Type.(*ast.StructType); ok && strings.HasPrefix(file, "types") {
+		c.addFields(spec.Name.Name, s)
+	}
+}
+
+func (c *comments) addFields(typeName string, s *ast.StructType) {
 	for _, f := range s.Fields.List {
 		if f.Tag == nil {
 			continue
 		}
 		for _, name := range f.Names {
-			c.text[of+"."+name.Name] = firstParagraph(f.Doc)
+			c.text[typeName+"."+name.Name] = firstParagraph(f.Doc)
 			if _, tag, ok := strings.Cut(f.Tag.Value, `json:"`); ok {
 				c.jsonNames[name.Name] = tag[:strings.IndexAny(tag, `,"`)]
 			}
@@ -100,37 +125,49 @@ func firstParagraph(doc *ast.CommentGroup) string {
 	return strings.Join(strings.Fields(text), " ")
 }
 
-// of returns the comment on a name as a sentence that does not begin with the name. It returns "" if there is none.
+// of returns the description for a name, which it derives from that name's comment. It returns "" if there is no comment. It
+// removes the name from the start of the comment, and rewrites the words that follow:
+//
+//	Slug is the tenant's slug.          The tenant's slug.
+//	Voter says that the node votes.     True if the node votes.
+//	Note says why no event was found.   Why no event was found.
+//	Scope is that of the claim.         The `scope` of the claim.
+//	Force removes the node.             Removes the node.
 func (c *comments) of(name string) string {
-	text := c.text[name]
-	text = strings.TrimPrefix(text, name[strings.Index(name, ".")+1:]+" ")
-	for _, begin := range []string{"is ", "are "} {
-		text = strings.TrimPrefix(text, begin)
-	}
+	ownName := name[strings.Index(name, ".")+1:] // for a field, drops the "Type." before its name
+	text := strings.TrimPrefix(c.text[name], ownName+" ")
+	text = strings.TrimPrefix(text, "is ")
+	text = strings.TrimPrefix(text, "are ")
 	if rest, ok := strings.CutPrefix(text, "says that "); ok {
 		text = "true if " + rest
 	}
-	text = strings.TrimPrefix(strings.TrimPrefix(text, "says "), "say ")
+	text = strings.TrimPrefix(text, "says ")
+	text = strings.TrimPrefix(text, "say ")
 	for _, begin := range []string{"that of ", "those of "} {
 		if rest, ok := strings.CutPrefix(text, begin); ok {
-			text = "the `" + c.jsonNames[name[strings.Index(name, ".")+1:]] + "` of " + rest
+			text = "the `" + c.jsonNames[ownName] + "` of " + rest
 		}
 	}
+
 	if text == "" {
 		return ""
 	}
-	return strings.ToUpper(text[:1]) + c.inJSON(text[1:])
+	return strings.ToUpper(text[:1]) + c.withJSONNames(text[1:])
 }
 
+// goName matches a capitalised word inside a sentence, with the two characters before the word.
 var goName = regexp.MustCompile(`[a-z,;:] ([A-Z][A-Za-z]*)\b`)
 
-// inJSON replaces the names of fields in Go by those in JSON. A word that begins a sentence is no name.
-func (c *comments) inJSON(text string) string {
+// withJSONNames replaces the Go names of fields by their JSON names in backticks. It leaves a word alone that begins a sentence, or
+// that has only capitals, such as URL.
+func (c *comments) withJSONNames(text string) string {
 	return goName.ReplaceAllStringFunc(text, func(match string) string {
-		name := c.jsonNames[match[2:]]
-		if name == "" || strings.IndexFunc(match[2:], unicode.IsLower) < 0 {
+		before := match[:2]
+		word := match[2:]
+		name := c.jsonNames[word]
+		if name == "" || !strings.ContainsFunc(word, unicode.IsLower) {
 			return match
 		}
-		return match[:2] + "`" + name + "`"
+		return before + "`" + name + "`"
 	})
 }

@@ -20,14 +20,15 @@ import (
 )
 
 // object is a JSON object whose fields keep their order.
-type object []member
+type object []entry
 
-type member struct {
+// entry is a name and its value in an object.
+type entry struct {
 	name  string
 	value any
 }
 
-// obj makes an object of names and values. It leaves out nil, false and empty values, but not the number 0.
+// obj makes an object from alternating names and values. Like [object.add], it leaves out nil and most zero values.
 func obj(pairs ...any) (o object) {
 	for i := 0; i < len(pairs); i += 2 {
 		o.add(pairs[i].(string), pairs[i+1])
@@ -35,10 +36,16 @@ func obj(pairs ...any) (o object) {
 	return o
 }
 
+// add appends a field, unless the value is nil or the zero value of its type. An int64 is always added, even if it is 0. An
+// empty slice is added if it is not nil.
 func (o *object) add(name string, value any) {
-	if v := reflect.ValueOf(value); value != nil && (v.Kind() == reflect.Int64 || !v.IsZero()) {
-		*o = append(*o, member{name, value})
+	if value == nil {
+		return
 	}
+	if v := reflect.ValueOf(value); v.IsZero() && v.Kind() != reflect.Int64 {
+		return
+	}
+	*o = append(*o, entry{name, value})
 }
 
 func (o object) get(name string) any {
@@ -65,7 +72,7 @@ func (o object) MarshalJSONTo(enc *jsontext.Encoder) error {
 	return enc.WriteToken(jsontext.EndObject)
 }
 
-// comment returns the comment on a handler or a field. Each needs one.
+// comment returns the description of a handler or a field. It reports a missing comment as an error, once for each name.
 func (d *description) comment(name string) string {
 	text := d.comments.of(name)
 	if text == "" && !d.missing[name] {
@@ -125,7 +132,7 @@ func headersIn(op *operation) []field {
 	}
 }
 
-// headersOut returns the header fields that a response may have if the request succeeded.
+// headersOut returns the header fields that a successful response may have.
 func headersOut(op *operation) []string {
 	names := []string{"Syllecta-Request-Id", "Syllecta-Index", "Syllecta-Term"}
 	if !op.Ingress {
@@ -144,9 +151,10 @@ func headersOut(op *operation) []string {
 
 // retryAdvice says what a client should do after a problem that has no advice of its own.
 var retryAdvice = map[problem.RetryClass]string{
-	problem.RetryNever:     "Change the request.",
-	problem.RetrySafe:      "Repeat the request later.",
-	problem.RetryUnknown:   "Repeat a read, a webhook, a request with a `token`, or a claim with the same `owner`. Before you repeat another, check whether it was applied.",
+	problem.RetryNever: "Change the request.",
+	problem.RetrySafe:  "Repeat the request later.",
+	problem.RetryUnknown: "Repeat a read, a webhook, a request with a `token`, or a claim with the same `owner`. " +
+		"Before you repeat another, check whether it was applied.",
 	problem.RetryElsewhere: "Repeat the request at the address in `Location`.",
 }
 
@@ -157,34 +165,21 @@ func (d *description) adviceOn(k *problem.Kind) string {
 	return retryAdvice[k.Retry]
 }
 
+// openAPI returns the content of openapi.json.
 func (d *description) openAPI() []byte {
+	// Describe the responses first, so that their schemas get the plain type names. If a request uses the same type but
+	// needs a different schema, the request's schema then gets the suffix "Request".
 	d.component(reflect.TypeFor[types.Problem](), false)
-	for _, op := range d.operations { // first, because responses have all fields that their types have
+	for _, op := range d.operations {
 		d.schemaOf(op.out, "", false)
 	}
-	paths := obj()
-	for _, op := range d.operations {
-		path, _ := paths.get(URL(op.Path)).(*object)
-		if path == nil {
-			path = new(object)
-			paths.add(URL(op.Path), path)
-		}
-		path.add(strings.ToLower(op.Method), d.operation(op))
-	}
-	parameters, headerFields := obj(), obj()
-	for _, p := range pathParameters {
-		if slices.ContainsFunc(d.operations, func(op *operation) bool { return strings.Contains(op.Path, ":"+p.name) }) {
-			parameters.add(p.name, obj("name", p.name, "in", "path", "required", true, "description", p.value, "schema", obj("type", "string")))
-		}
-	}
-	for _, h := range headers {
-		headerFields.add(h.name, obj("description", h.value, "schema", obj("type", "string")))
-	}
+	paths := d.paths() // this completes d.schemas and d.responses
+
 	tags := []object{}
 	for _, r := range d.resources {
 		tags = append(tags, obj("name", r.title, "description", r.text))
 	}
-	out, err := json.Marshal(obj(
+	document := obj(
 		"openapi", "3.1.0",
 		"info", obj(
 			"title", "Syllecta",
@@ -199,51 +194,132 @@ func (d *description) openAPI() []byte {
 		"paths", paths,
 		"components", obj(
 			"schemas", d.schemas,
-			"parameters", parameters,
-			"headers", headerFields,
+			"parameters", d.parameterComponents(),
+			"headers", headerComponents(),
 			"responses", d.responses,
 			"securitySchemes", obj(
-				"apiKey", obj("type", "http", "scheme", "bearer", "description", "An API key of a tenant, such as `ck_…`, with the scope that the route needs."),
-				"adminToken", obj("type", "http", "scheme", "bearer", "description", "The admin token of the cluster."),
+				"apiKey", bearerScheme("An API key of a tenant, such as `ck_…`, with the scope that the route needs."),
+				"adminToken", bearerScheme("The admin token of the cluster."),
 			),
 		),
-	), jsontext.WithIndent(" "), jsontext.EscapeForHTML(false))
+	)
+
+	out, err := json.Marshal(document, jsontext.WithIndent(" "), jsontext.EscapeForHTML(false))
 	d.errs = append(d.errs, err)
 	return append(out, '\n')
 }
 
+// paths describes all operations, by path and then by method.
+func (d *description) paths() (paths object) {
+	for _, op := range d.operations {
+		path, _ := paths.get(URL(op.Path)).(*object)
+		if path == nil {
+			path = new(object)
+			paths.add(URL(op.Path), path)
+		}
+		path.add(strings.ToLower(op.Method), d.operation(op))
+	}
+	return paths
+}
+
+// parameterComponents describes the path parameters that at least one route uses.
+func (d *description) parameterComponents() (parameters object) {
+	for _, p := range pathParameters {
+		usesIt := func(op *operation) bool { return strings.Contains(op.Path, ":"+p.name) }
+		if !slices.ContainsFunc(d.operations, usesIt) {
+			continue
+		}
+		parameters.add(p.name, obj(
+			"name", p.name,
+			"in", "path",
+			"required", true,
+			"description", p.value,
+			"schema", obj("type", "string"),
+		))
+	}
+	return parameters
+}
+
+func headerComponents() (components object) {
+	for _, h := range headers {
+		components.add(h.name, obj("description", h.value, "schema", obj("type", "string")))
+	}
+	return components
+}
+
+func bearerScheme(text string) object {
+	return obj("type", "http", "scheme", "bearer", "description", text)
+}
+
+// operation describes one route. The first sentence of the handler's comment becomes the summary.
 func (d *description) operation(op *operation) object {
 	doc := d.comment(op.handler)
 	summary, _, _ := strings.Cut(doc, ". ")
-	id, security := op.handler, []object{obj("adminToken", []string{})}
-	switch {
-	case op.Role == Tenant:
-		security = []object{obj("apiKey", op.Scope.Names())}
-		if op.Scope == 0 { // any key will do
-			security = []object{obj("apiKey", []string{})}
-		}
-	case op.Role == Client:
-		security = append([]object{obj("apiKey", []string{})}, security...)
-	case op.Role == Provider:
-		id += "From" + strings.ToUpper(op.Method[:1]) + strings.ToLower(op.Method[1:])
-		security = []object{}
-	case slices.ContainsFunc(d.operations, func(other *operation) bool { return other.handler == id && other.Role == Tenant }):
-		id += "AsAdmin"
+
+	// Several operations may share a handler. Only the primary one (see isPrimary) has code samples. The others refer to the
+	// primary operation with x-same-as.
+	var samples []object
+	var sameAs string
+	if d.isPrimary(op) {
+		samples = d.samplesOf(op)
+	} else {
+		sameAs = op.handler
 	}
-	same, samples := op.handler, []object(nil)
-	if d.first(op) {
-		same, samples = "", d.samplesOf(op)
-	}
-	return obj("operationId", id, "tags", []string{d.resourceOf(op).title}, "summary", strings.TrimSuffix(summary, "."), "description", doc,
-		"security", security, "parameters", d.parametersOf(op), "requestBody", d.bodyOf(op), "responses", d.responsesOf(op),
-		"x-same-as", same, "x-codeSamples", samples)
+
+	return obj(
+		"operationId", d.operationID(op),
+		"tags", []string{d.resourceOf(op).title},
+		"summary", strings.TrimSuffix(summary, "."),
+		"description", doc,
+		"security", securityOf(op),
+		"parameters", d.parametersOf(op),
+		"requestBody", d.bodyOf(op),
+		"responses", d.responsesOf(op),
+		"x-same-as", sameAs,
+		"x-codeSamples", samples,
+	)
 }
 
-// exampleOf returns the first example of an operation. Each needs one, unless it only has another path than the first of its
-// handler.
+// operationID returns the name of the handler, with a suffix that tells apart the operations that share the handler.
+func (d *description) operationID(op *operation) string {
+	switch op.Role {
+	case Tenant, Client:
+		return op.handler
+	case Provider:
+		return op.handler + "From" + strings.ToUpper(op.Method[:1]) + strings.ToLower(op.Method[1:])
+	}
+
+	sameForTenants := func(other *operation) bool { return other.handler == op.handler && other.Role == Tenant }
+	if slices.ContainsFunc(d.operations, sameForTenants) {
+		return op.handler + "AsAdmin"
+	}
+	return op.handler
+}
+
+// securityOf lists the credentials that an operation accepts.
+func securityOf(op *operation) []object {
+	anyAPIKey := obj("apiKey", []string{})
+	adminToken := obj("adminToken", []string{})
+	switch op.Role {
+	case Tenant:
+		if op.Scope == 0 {
+			return []object{anyAPIKey}
+		}
+		return []object{obj("apiKey", op.Scope.Names())}
+	case Client:
+		return []object{anyAPIKey, adminToken}
+	case Provider:
+		return []object{}
+	default:
+		return []object{adminToken}
+	}
+}
+
+// exampleOf returns the first example of an operation. If there is none, it reports an error and returns nil. Only primary
+// operations need an example.
 func (d *description) exampleOf(op *operation) *Example {
 	for i, e := range d.examples {
-		if op.sends(&e) {
+		if op.matches(&e) {
 			return &d.examples[i]
 		}
 	}
@@ -251,8 +327,8 @@ func (d *description) exampleOf(op *operation) *Example {
 	return nil
 }
 
-// sends reports whether an example is a request to an operation.
-func (op *operation) sends(e *Example) bool {
+// matches reports whether an example is a request to this operation.
+func (op *operation) matches(e *Example) bool {
 	path, _, _ := strings.Cut(e.Path, "?")
 	return e.Method == op.Method && Matches(op.Path, path)
 }
@@ -265,15 +341,18 @@ func (d *description) parametersOf(op *operation) []object {
 			all = append(all, obj("$ref", "#/components/parameters/"+name))
 		}
 	}
+
 	add := func(in string, f field, required bool) {
 		all = append(all, obj("name", f.name, "in", in, "description", f.doc, "required", required, "schema", f.schema))
 	}
 	for _, f := range headersIn(op) {
 		add("header", f, false)
 	}
+
+	takesNoBody := op.Limit == 0
 	for _, f := range d.fieldsOf(op.in, true) {
-		if op.Limit == 0 || op.Ingress || slices.Contains(op.Query, f.name) {
-			add("query", f, f.required && op.Limit == 0)
+		if takesNoBody || op.Ingress || slices.Contains(op.Query, f.name) {
+			add("query", f, f.required && takesNoBody)
 		}
 	}
 	if op.Ingress {
@@ -288,32 +367,39 @@ func (d *description) bodyOf(op *operation) object {
 	size := fmt.Sprintf("At most %d KiB.", op.Limit>>10)
 	switch {
 	case op.Stream:
-		return obj("required", true, "content", obj("application/octet-stream", obj("schema", obj("description", "A backup."))))
+		return obj("required", true, "content", opaqueContent("application/octet-stream", "A backup."))
 	case op.Limit == 0 || op.in.NumField() == 0:
 		return nil
 	case op.Ingress:
-		return obj("description", size, "content", obj("*/*", obj("schema", obj("description", "What the provider sends."))))
+		return obj("description", size, "content", opaqueContent("*/*", "What the provider sends."))
 	default:
 		required := op.in.Field(0).Tag.Get("body") != "optional"
 		return obj("description", size, "required", required, "content", jsonContent(d.schemaOf(op.in, "", true), nil))
 	}
 }
 
+// responsesOf describes the responses of an operation, by status.
 func (d *description) responsesOf(op *operation) (responses object) {
+	successHeaders := headerRefs(headersOut(op)...)
 	for _, status := range op.Statuses {
 		content := jsonContent(d.schemaOf(op.out, "", false), d.examplesOf(op, status))
 		if op.Ingress {
-			content = append(content, member{"*/*", obj("schema", obj("description", "What the provider expects."))})
+			content = append(content, opaqueContent("*/*", "What the provider expects.")...)
 		}
-		responses.add(strconv.Itoa(status), obj("description", d.comments.text[op.out.Name()], "headers", headerRefs(headersOut(op)...), "content", content))
+		text := d.comments.text[op.out.Name()]
+		responses.add(strconv.Itoa(status), obj("description", text, "headers", successHeaders, "content", content))
 	}
+
 	byStatus := make(map[int][]*problem.Kind)
 	for _, k := range d.problemsOf(op) {
 		byStatus[k.Status] = append(byStatus[k.Status], k)
 	}
 	if op.Ingress {
-		responses.add("204", obj("description", "Accepted, as Discord expects it.", "headers", headerRefs(headersOut(op)...),
-			"content", obj("*/*", obj("schema", obj("description", "Empty.")))))
+		responses.add("204", obj(
+			"description", "Accepted, as Discord expects it.",
+			"headers", successHeaders,
+			"content", opaqueContent("*/*", "Empty."),
+		))
 		byStatus[problem.InvalidSignature401.Status] = []*problem.Kind{problem.InvalidSignature401}
 	}
 	for _, status := range slices.Sorted(maps.Keys(byStatus)) {
@@ -326,6 +412,11 @@ func jsonContent(schema, examples object) object {
 	return obj("application/json", obj("schema", schema, "examples", examples))
 }
 
+// opaqueContent describes a body only in words.
+func opaqueContent(mediaType, text string) object {
+	return obj(mediaType, obj("schema", obj("description", text)))
+}
+
 func headerRefs(names ...string) (refs object) {
 	for _, name := range names {
 		refs.add(name, obj("$ref", "#/components/headers/"+name))
@@ -333,10 +424,12 @@ func headerRefs(names ...string) (refs object) {
 	return refs
 }
 
-// namesObject matches paths with the name of an object that may be absent. Nodes have a problem of their own.
+// namesObject matches the paths that contain the id or name of an object. A request to such a path can fail with not_found.
+// The pattern leaves out the ids of nodes, because an unknown node has its own problem code.
 var namesObject = regexp.MustCompile(`:(event|key|link|plan|secret|source)\b`)
 
-// problemsOf lists the problems that a route can respond with, those that all such routes have included.
+// problemsOf lists the problems that a route can respond with: the route's own, and those that follow from its method, path
+// and request type. They are in the order of problem.Kinds, without duplicates.
 func (d *description) problemsOf(op *operation) []*problem.Kind {
 	kinds := []*problem.Kind{
 		problem.NotLeader, problem.InvalidField, problem.UnknownField, problem.InvalidAPIKey, problem.Forbidden,
@@ -365,23 +458,48 @@ func (d *description) problemsOf(op *operation) []*problem.Kind {
 // examplesOf returns the examples of responses with a status.
 func (d *description) examplesOf(op *operation, status int) (examples object) {
 	for _, e := range d.examples {
-		if op.sends(&e) && e.Status == status {
+		if op.matches(&e) && e.Status == status {
 			examples.add(e.Name, obj("summary", e.Summary, "value", jsontext.Value(e.Response)))
 		}
 	}
 	return examples
 }
 
-// problemResponse describes the problems of one status. Operations without examples share it.
+// problemResponse describes the response for problems that have the same status. A response without examples is stored once
+// in d.responses, and problemResponse then returns a reference to the stored response.
 func (d *description) problemResponse(kinds []*problem.Kind, examples object) object {
 	var codes, text []string
-	names := []string{"Syllecta-Request-Id", "Syllecta-Index", "Syllecta-Term", problem.RateLimitHeader, problem.RateLimitPolicyHeader, codec.IgnoredHeader}
 	for _, k := range kinds {
 		codes = append(codes, k.Code)
 		text = append(text, fmt.Sprintf("`%s`: %s.", k.Code, k.Title))
-		if k.RetryAfter > 0 && !slices.Contains(names, "Retry-After") {
-			names = append(names, "Retry-After")
-		}
+	}
+
+	schema := obj("$ref", "#/components/schemas/Problem", "properties", obj("code", obj("enum", codes)))
+	content := obj("application/problem+json", obj("schema", schema, "examples", examples))
+	if kinds[0] == problem.HeadersTooLarge {
+		plainText := obj("type", "string", "description", "The node stopped reading, after about 64 KiB of headers.")
+		content.add("text/plain", obj("schema", plainText))
+	}
+	response := obj("description", strings.Join(text, " "), "headers", headerRefs(problemHeaders(kinds)...), "content", content)
+	if examples != nil {
+		return response
+	}
+
+	name := strings.Join(codes, "-")
+	if d.responses.get(name) == nil {
+		d.responses.add(name, response)
+	}
+	return obj("$ref", "#/components/responses/"+name)
+}
+
+// problemHeaders returns the header fields that a response with one of these problems may have. All kinds have the same status.
+func problemHeaders(kinds []*problem.Kind) []string {
+	names := []string{
+		"Syllecta-Request-Id", "Syllecta-Index", "Syllecta-Term",
+		problem.RateLimitHeader, problem.RateLimitPolicyHeader, codec.IgnoredHeader,
+	}
+	if slices.ContainsFunc(kinds, func(k *problem.Kind) bool { return k.RetryAfter > 0 }) {
+		names = append(names, "Retry-After")
 	}
 	switch kinds[0].Status {
 	case http.StatusTemporaryRedirect:
@@ -391,32 +509,28 @@ func (d *description) problemResponse(kinds []*problem.Kind, examples object) ob
 	case http.StatusConflict:
 		names = append(names, "Preference-Applied")
 	}
-	name := strings.Join(codes, "-")
-	schema := obj("$ref", "#/components/schemas/Problem", "properties", obj("code", obj("enum", codes)))
-	content := obj("application/problem+json", obj("schema", schema, "examples", examples))
-	if kinds[0] == problem.HeadersTooLarge {
-		content.add("text/plain", obj("schema", obj("type", "string", "description", "The node stopped reading, after about 64 KiB of headers.")))
-	}
-	response := obj("description", strings.Join(text, " "), "headers", headerRefs(names...), "content", content)
-	if examples != nil {
-		return response
-	}
-	if d.responses.get(name) == nil {
-		d.responses.add(name, response)
-	}
-	return obj("$ref", "#/components/responses/"+name)
+	return names
 }
 
-// retryNames say whether to repeat a request after a problem.
+// retryNames are the values of "retry" in x-problems. They say whether and how to repeat a request after a problem.
 var retryNames = map[problem.RetryClass]string{
-	problem.RetryNever: "never", problem.RetrySafe: "later", problem.RetryUnknown: "same-owner", problem.RetryElsewhere: "elsewhere",
+	problem.RetryNever:     "never",
+	problem.RetrySafe:      "later",
+	problem.RetryUnknown:   "same-owner",
+	problem.RetryElsewhere: "elsewhere",
 }
 
-// problems is the table of errors.
+// problems returns the value of x-problems, which lists every kind of problem.
 func (d *description) problems() (all []object) {
 	for _, k := range problem.Kinds {
-		all = append(all, obj("code", k.Code, "status", int64(k.Status), "title", k.Title, "advice", d.comments.of(k.Code), "retry", retryNames[k.Retry],
-			"pause", k.Retry == problem.RetrySafe && k.RetryAfter > 0))
+		all = append(all, obj(
+			"code", k.Code,
+			"status", int64(k.Status),
+			"title", k.Title,
+			"advice", d.comments.of(k.Code),
+			"retry", retryNames[k.Retry],
+			"pause", k.Retry == problem.RetrySafe && k.RetryAfter > 0,
+		))
 	}
 	return all
 }
@@ -439,36 +553,55 @@ type field struct {
 	schema    object
 }
 
-// fieldsOf returns the fields of a struct and of those that it embeds.
+// fieldsOf returns the JSON fields of a struct, including those of embedded structs. request says whether the struct is a request
+// or a response.
 func (d *description) fieldsOf(t reflect.Type, request bool) (fields []field) {
 	for i := range t.NumField() {
 		f := t.Field(i)
-		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
+		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
 		switch {
-		case f.Name == "_" || name == "-" || name == "" && !f.Anonymous:
+		case f.Name == "_" || name == "-":
+			// The field is not in the JSON.
 		case f.Anonymous:
-			embedded := d.fieldsOf(codec.ValueType(f.Type), request)
-			for i := range embedded {
-				embedded[i].required = embedded[i].required && f.Type.Kind() != reflect.Pointer
-			}
-			fields = append(fields, embedded...)
-		default:
-			doc := d.comment(t.Name() + "." + f.Name)
-			required := options != "omitzero"
-			if request {
-				required = f.Tag.Get("required") == "true"
-			}
-			schema := d.schemaOf(codec.ValueType(f.Type), f.Tag, request)
-			if t == reflect.TypeFor[types.Problem]() && name == "code" {
-				schema = d.codeSchema()
-			}
-			fields = append(fields, field{name, doc, required, schema})
+			fields = append(fields, d.embeddedFields(f.Type, request)...)
+		case name != "":
+			fields = append(fields, d.fieldOf(t, f, request))
 		}
 	}
 	return fields
 }
 
-// formatSchemas describe values that have a format.
+// embeddedFields returns the JSON fields of an embedded struct. If t is a pointer, which may be nil, all fields are optional.
+func (d *description) embeddedFields(t reflect.Type, request bool) []field {
+	fields := d.fieldsOf(codec.ValueType(t), request)
+	if t.Kind() == reflect.Pointer {
+		for i := range fields {
+			fields[i].required = false
+		}
+	}
+	return fields
+}
+
+// fieldOf describes the field f of the struct t. In a request, a field is required if its tag says so. In a response, a
+// field is required unless its json tag has the option omitzero.
+func (d *description) fieldOf(t reflect.Type, f reflect.StructField, request bool) field {
+	name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
+	out := field{
+		name:     name,
+		doc:      d.comment(t.Name() + "." + f.Name),
+		required: options != "omitzero",
+		schema:   d.schemaOf(codec.ValueType(f.Type), f.Tag, request),
+	}
+	if request {
+		out.required = f.Tag.Get("required") == "true"
+	}
+	if t == reflect.TypeFor[types.Problem]() && name == "code" {
+		out.schema = d.codeSchema()
+	}
+	return out
+}
+
+// formatSchemas are the schemas for the values of the tag "format".
 var formatSchemas = map[string]object{
 	"slug":       obj("type", "string", "pattern", "^[a-z0-9-]{1,64}$"),
 	"time":       obj("type", "string", "format", "date-time"),
@@ -476,15 +609,22 @@ var formatSchemas = map[string]object{
 	"dateOrTime": obj("type", "string", "pattern", "^[0-9]{4}-[0-9]{2}-[0-9]{2}"),
 	"address":    obj("type", "string", "pattern", "^.+:[0-9]+$"),
 	"currency":   obj("type", "string", "pattern", "^[A-Za-z]{3}$"),
-	"url":        obj("type", "string", "format", "uri-reference"), // an empty one is no URI
+	"url":        obj("type", "string", "format", "uri-reference"), // the format "uri" would not allow an empty string
 	"token":      obj("type", "string", "pattern", "^[0-9A-Fa-f]{32}$"),
 	"text":       obj("type", "string"),
-	"headers":    obj("type", "object", "additionalProperties", obj("type", []string{"string", "array"}, "items", obj("type", "string"))),
+	"headers": obj(
+		"type", "object",
+		"additionalProperties", obj("type", []string{"string", "array"}, "items", obj("type", "string")),
+	),
 }
 
 // schemaOf describes the values of a type, within the limits in a field's tag.
 func (d *description) schemaOf(t reflect.Type, tag reflect.StructTag, request bool) object {
-	if format := tag.Get("format"); format != "" && t.Kind() != reflect.Slice || format == "headers" {
+	// The format of a list applies to its elements. A field with the format "headers" is no list, although its Go type is a
+	// slice: it holds the bytes of one raw JSON value.
+	format := tag.Get("format")
+	isList := t.Kind() == reflect.Slice && format != "headers"
+	if format != "" && !isList {
 		if formatSchemas[format] == nil {
 			d.fail("the format %s needs a schema", format)
 		}
@@ -498,26 +638,17 @@ func (d *description) schemaOf(t reflect.Type, tag reflect.StructTag, request bo
 	case reflect.TypeFor[[]byte]():
 		return obj("type", "string", "contentEncoding", "base64")
 	}
-	bound := func(name string) any {
-		n, err := strconv.ParseInt(tag.Get(name), 10, 64)
-		if err != nil {
-			return nil
-		}
-		return n
-	}
-	var enum []string
-	if tag.Get("enum") != "" {
-		enum = strings.Split(tag.Get("enum"), ",")
-	}
+
 	switch t.Kind() {
 	case reflect.String:
-		return obj("type", "string", "enum", enum, "minLength", bound("minBytes"), "maxLength", bound("maxBytes"))
+		return obj("type", "string", "enum", enumIn(tag), "minLength", limitIn(tag, "minBytes"), "maxLength", limitIn(tag, "maxBytes"))
 	case reflect.Bool:
 		return obj("type", "boolean")
 	case reflect.Float64:
 		return obj("type", "number")
 	case reflect.Int64, reflect.Int:
-		minimum, maximum := bound("minimum"), bound("maximum")
+		minimum := limitIn(tag, "minimum")
+		maximum := limitIn(tag, "maximum")
 		if minimum == nil && maximum != nil {
 			minimum = int64(0)
 		}
@@ -525,7 +656,8 @@ func (d *description) schemaOf(t reflect.Type, tag reflect.StructTag, request bo
 	case reflect.Uint64, reflect.Uint32:
 		return obj("type", "integer", "minimum", int64(0))
 	case reflect.Slice:
-		return obj("type", "array", "items", d.schemaOf(t.Elem(), tag, request), "minItems", bound("minItems"), "maxItems", bound("maxItems"))
+		items := d.schemaOf(t.Elem(), tag, request)
+		return obj("type", "array", "items", items, "minItems", limitIn(tag, "minItems"), "maxItems", limitIn(tag, "maxItems"))
 	case reflect.Map:
 		return obj("type", "object", "additionalProperties", d.schemaOf(t.Elem(), tag, request))
 	case reflect.Struct:
@@ -535,10 +667,33 @@ func (d *description) schemaOf(t reflect.Type, tag reflect.StructTag, request bo
 	return nil
 }
 
-// isUnion reports whether the JSON of a type is the object of one of its fields.
+// limitIn returns the int64 that a tag has under a key, or nil if it has none.
+func limitIn(tag reflect.StructTag, key string) any {
+	n, err := strconv.ParseInt(tag.Get(key), 10, 64)
+	if err != nil {
+		return nil
+	}
+	return n
+}
+
+// enumIn returns the strings that a tag allows, or nil if it allows any.
+func enumIn(tag reflect.StructTag) []string {
+	enum := tag.Get("enum")
+	if enum == "" {
+		return nil
+	}
+	return strings.Split(enum, ",")
+}
+
+// isUnion reports whether a struct is a union: exactly one of its fields is set, and the value of that field is the struct's
+// whole JSON.
 func isUnion(t reflect.Type) bool { return t.NumField() > 0 && t.Field(0).Tag.Get("oneOf") != "" }
 
-// component describes a struct once, and refers to it. Requests need fewer fields than responses of the same type have.
+// component adds the schema of a struct to d.schemas, and returns a reference to the schema. A request usually requires
+// fewer fields than a response of the same type. If a type therefore needs a second schema, the name of the second schema
+// gets the suffix "Request".
+//
+// A union gets no schema of its own. For a union, component returns the list of its alternatives.
 func (d *description) component(t reflect.Type, request bool) object {
 	name := t.Name()
 	if isUnion(t) {
@@ -548,15 +703,18 @@ func (d *description) component(t reflect.Type, request bool) object {
 		}
 		return obj("anyOf", all)
 	}
-	properties, required := obj(), []string{}
-	// Types do not contain themselves, so their fields can come first.
+
+	properties := obj()
+	required := []string{}
+	// No type contains itself, so it is safe to describe the fields before the type is in d.schemas.
 	for _, f := range d.fieldsOf(t, request) {
 		if f.required {
 			required = append(required, f.name)
 		}
-		properties.add(f.name, append(slices.Clip(f.schema), member{"description", f.doc}))
+		properties.add(f.name, append(slices.Clip(f.schema), entry{"description", f.doc}))
 	}
 	s := obj("type", "object", "description", d.comments.of(name), "properties", properties, "required", required)
+
 	if known := d.schemas.get(name); known != nil && !reflect.DeepEqual(known, s) {
 		name += "Request"
 	}

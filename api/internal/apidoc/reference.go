@@ -13,20 +13,23 @@ import (
 	"github.com/syllecta/syllecta/api/internal/problem"
 )
 
-// referenceText is written by hand. What the code says is filled in.
+// referenceText names the template of API.md. The template has the prose, and calls functions that fill in routes, examples
+// and tables.
 const referenceText = "API.md.tmpl"
 
 // resource is a section of the reference that lists routes.
 type resource struct {
 	title, text string
-	files       []string // of the handlers
+	files       []string // the base names of the files with the section's handlers
 }
 
+// resourceForm matches a section of the template: a second-level heading, its text, and the arguments of {{routes}}.
 var resourceForm = regexp.MustCompile(`(?ms)^## ([^\n]+)\n\n([^#]*?)\s*\{\{routes ("[^}]*")\}\}`)
 
 func resourcesIn(text string) (all []resource) {
 	for _, m := range resourceForm.FindAllStringSubmatch(text, -1) {
-		all = append(all, resource{title: m[1], text: m[2], files: strings.Fields(strings.ReplaceAll(m[3], `"`, ""))})
+		files := strings.Fields(strings.ReplaceAll(m[3], `"`, ""))
+		all = append(all, resource{title: m[1], text: m[2], files: files})
 	}
 	return all
 }
@@ -43,12 +46,15 @@ func (d *description) resourceOf(op *operation) resource {
 	return resource{}
 }
 
-// reference returns the description for people.
+// reference executes the template in the parameter text, and returns the content of API.md.
 func (d *description) reference(text string) ([]byte, error) {
 	m, err := docs.NewMarkdown(d.OpenAPI)
 	if err != nil {
 		return nil, err
 	}
+
+	// Problem has a section of its own in API.md. It must be described before any route, because the routes link to an
+	// object only if that object is already described.
 	problemFields := m.Object("Problem")
 	routes := func(files ...string) (string, error) {
 		i := slices.IndexFunc(d.resources, func(r resource) bool { return slices.Equal(r.files, files) })
@@ -58,8 +64,11 @@ func (d *description) reference(text string) ([]byte, error) {
 		return m.Requests(d.resources[i].title), nil
 	}
 	page, err := template.New(referenceText).Funcs(template.FuncMap{
-		"example": d.example, "routes": routes, "problem": func() string { return problemFields }, "problems": d.problemTable,
-		"headers": headerTable,
+		"example":  d.example,
+		"routes":   routes,
+		"problem":  func() string { return problemFields },
+		"problems": d.problemTable,
+		"headers":  headerTable,
 	}).Parse(text)
 	if err != nil {
 		return nil, err
@@ -69,11 +78,16 @@ func (d *description) reference(text string) ([]byte, error) {
 	return out.Bytes(), err
 }
 
-// first reports whether an operation is the one of its handler that the reference describes: that for API keys, if there is one.
-// The others only have another path, for admins.
-func (d *description) first(op *operation) bool {
+// isPrimary reports whether the reference describes op in full.
+//
+// Several operations may share a handler and differ only in their paths, such as a path for tenants and one for admins. If
+// any of these operations takes an API key, only the first one that does is primary. Otherwise the first operation of each
+// role is primary.
+func (d *description) isPrimary(op *operation) bool {
 	for _, role := range []string{Tenant, op.Role} {
-		i := slices.IndexFunc(d.operations, func(other *operation) bool { return other.handler == op.handler && other.Role == role })
+		i := slices.IndexFunc(d.operations, func(other *operation) bool {
+			return other.handler == op.handler && other.Role == role
+		})
 		if i >= 0 {
 			return d.operations[i] == op
 		}
@@ -90,7 +104,7 @@ func (d *description) example(name string) (string, error) {
 	return "", fmt.Errorf("there is no example %s", name)
 }
 
-// curl returns the request as a command, and the response.
+// curl returns Markdown that shows the request as a curl command, followed by the response.
 func (e *Example) curl() string {
 	command := "curl -L"
 	if e.Method != "POST" {
@@ -107,7 +121,8 @@ func (e *Example) curl() string {
 func (d *description) problemTable() string {
 	var b strings.Builder
 	b.WriteString("| Status | Code | Meaning | What to do |\n|---|---|---|---|")
-	for _, k := range slices.SortedStableFunc(slices.Values(problem.Kinds), func(a, b *problem.Kind) int { return a.Status - b.Status }) {
+	byStatus := func(a, b *problem.Kind) int { return a.Status - b.Status }
+	for _, k := range slices.SortedStableFunc(slices.Values(problem.Kinds), byStatus) {
 		fmt.Fprintf(&b, "\n| %d | `%s` | %s. | %s |", k.Status, k.Code, k.Title, d.adviceOn(k))
 	}
 	return b.String()

@@ -1,7 +1,7 @@
 package apidoc
 
 import (
-	"bytes"
+	"cmp"
 	stdjson "encoding/json"
 	"fmt"
 	"go/format"
@@ -19,7 +19,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/codec"
 )
 
-// sampleLanguages are the languages in which the description shows each request.
+// sampleLanguages are the languages in which the OpenAPI description shows a code sample of each request.
 var sampleLanguages = []struct {
 	lang, label string
 	write       func(*operation, *Example) string
@@ -44,7 +44,8 @@ func (d *description) samplesOf(op *operation) (samples []object) {
 	return samples
 }
 
-// credentials are the names of the variable that has an example's API key or admin token. They are "" if it needs none.
+// credentials holds the name of the variable with the API key or the admin token, as the samples for the shell, TypeScript
+// and Python spell it. The names are "" if the operation needs no credentials.
 type credentials struct{ shell, camel, snake string }
 
 func credentialsFor(op *operation) credentials {
@@ -58,7 +59,8 @@ func credentialsFor(op *operation) credentials {
 	}
 }
 
-// headers writes the header fields beside the credentials, each in a format that takes its name and its value.
+// headers returns one line for each of the example's header fields other than Authorization. The parameter format is a
+// format for fmt.Sprintf, whose arguments are the field's name and value.
 func (e *Example) headers(format string) (lines []string) {
 	if name, value, ok := strings.Cut(e.Header, ": "); ok {
 		lines = append(lines, fmt.Sprintf(format, name, value))
@@ -85,7 +87,7 @@ func curlSample(op *operation, e *Example) string {
 	switch {
 	case e.File:
 		lines = append(lines, "--data-binary @cluster.backup")
-	case e.Header != "": // a signature counts every byte
+	case e.Header != "": // the header may be a signature, so keep the body byte for byte
 		lines = append(lines, "-d '"+e.Body+"'")
 	case e.Body != "":
 		lines = append(lines, "-d '"+jsonNotation.write(e.Body, "  ")+"'")
@@ -139,19 +141,25 @@ func pythonSample(op *operation, e *Example) string {
 	return b.String()
 }
 
-// clientMethods are the methods of the Go client whose names do not follow from the handlers'.
+// clientMethods maps the name of a handler to the name of its method in the Go client. It lists only the methods whose names
+// cannot be derived from the handler's name.
 var clientMethods = map[string]string{
-	"listUsage": "AllUsage", "listWarnings": "AllWarnings", "showAudit": "AuditLog", "showTenantAudit": "TenantAuditLog", "updateOwnTenant": "UpdateTenant",
-	"runBatch": "Batch",
+	"listUsage":       "AllUsage",
+	"listWarnings":    "AllWarnings",
+	"showAudit":       "AuditLog",
+	"showTenantAudit": "TenantAuditLog",
+	"updateOwnTenant": "UpdateTenant",
+	"runBatch":        "Batch",
 }
 
-var quietVerb = regexp.MustCompile(`^(show|list|read)`)
+// omittedVerb matches the verbs that the Go client leaves out of its names: the method for showEvent is Event.
+var omittedVerb = regexp.MustCompile(`^(show|list|read)`)
 
 // clientMethod returns the method of the Go client that calls an operation. There is none for webhooks, which providers send.
 func clientMethod(op *operation) (reflect.Method, bool) {
 	name := clientMethods[op.handler]
 	if name == "" {
-		name = quietVerb.ReplaceAllString(op.handler, "")
+		name = omittedVerb.ReplaceAllString(op.handler, "")
 		name = strings.ToUpper(name[:1]) + name[1:]
 	}
 	return reflect.TypeFor[*goclient.Client]().MethodByName(name)
@@ -162,46 +170,51 @@ func goSample(op *operation, e *Example) string {
 	if !ok {
 		return goRequestSample(e)
 	}
+
 	var b strings.Builder
 	options := ""
 	if op.Role == Admin {
 		options = "client.WithAdminToken(adminToken)"
 	}
 	fmt.Fprintf(&b, "c, err := client.New(%s)\nif err != nil {\n\treturn err\n}\n", options)
-	address, query, _ := strings.Cut(e.Path, "?")
-	var names []string // in the path
-	caller := "c"
+
+	path, query, _ := strings.Cut(e.Path, "?")
+	segments := strings.Split(path, "/")
+	receiver := "c"
+	var pathValues []string // the values of the path's parameters, except the tenant
 	for i, part := range strings.Split(op.Path, "/") {
-		if value := strings.Split(address, "/")[i]; part == ":tenant" {
-			caller = fmt.Sprintf("c.ForTenant(%q)", value)
-		} else if strings.HasPrefix(part, ":") {
-			names = append(names, value)
+		switch {
+		case part == ":tenant":
+			receiver = fmt.Sprintf("c.ForTenant(%q)", segments[i])
+		case strings.HasPrefix(part, ":"):
+			pathValues = append(pathValues, segments[i])
 		}
 	}
+
 	args := []string{"ctx"}
-	for i := 2; i < method.Type.NumIn(); i++ {
+	for i := 2; i < method.Type.NumIn(); i++ { // 0 and 1 are the receiver and the context
 		in := method.Type.In(i)
 		switch in.Kind() {
 		case reflect.String:
-			args = append(args, strconv.Quote(names[0]))
-			names = names[1:]
+			args = append(args, strconv.Quote(pathValues[0]))
+			pathValues = pathValues[1:]
 		case reflect.Interface:
 			b.WriteString("file, err := os.Open(\"cluster.backup\")\nif err != nil {\n\treturn err\n}\ndefer file.Close()\n")
 			args = append(args, "file")
 		default:
 			v := reflect.New(in).Elem()
 			fillFromExample(v, e, query)
-			if len(names) > 0 { // of a plan, which is a field in Go
-				v.FieldByName("Name").SetString(names[0])
+			if len(pathValues) > 0 { // the client takes a plan's name as a field, not as an argument
+				v.FieldByName("Name").SetString(pathValues[0])
 			}
 			args = append(args, goValue(v))
 		}
 	}
-	fmt.Fprintf(&b, "result, err := %s.%s(%s)", caller, method.Name, strings.Join(args, ", "))
+	fmt.Fprintf(&b, "result, err := %s.%s(%s)", receiver, method.Name, strings.Join(args, ", "))
 	return formatGo(b.String())
 }
 
-// fillFromExample sets the fields of a request, or its list of claims.
+// fillFromExample decodes the example's query and body into v, which is a request or a slice of claims.
 func fillFromExample(v reflect.Value, e *Example, query string) {
 	if query != "" {
 		if p := codec.NewBinding(v.Type()).ReadQuery(query, v); p != nil {
@@ -211,6 +224,7 @@ func fillFromExample(v reflect.Value, e *Example, query string) {
 	if e.Body == "" || e.File {
 		return
 	}
+
 	into := v.Addr().Interface()
 	if v.Kind() == reflect.Slice {
 		into = &struct{ Records any }{into}
@@ -220,11 +234,19 @@ func fillFromExample(v reflect.Value, e *Example, query string) {
 	}
 }
 
+// goRequestSample sends the example with net/http, for an operation that the Go client lacks.
 func goRequestSample(e *Example) string {
 	name, value, _ := strings.Cut(e.Header, ": ")
-	return formatGo(fmt.Sprintf("body := strings.NewReader(`%s`)\nrequest, err := http.NewRequest(%q, server+%q, body)\nif err != nil {\n\treturn err\n}\n"+
-		"request.Header.Set(\"Authorization\", \"Bearer \"+apiKey)\nrequest.Header.Set(%q, %q)\nrequest.Header.Set(\"Content-Type\", \"application/json\")\n"+
-		"result, err := http.DefaultClient.Do(request)", e.Body, e.Method, e.Path, name, value))
+
+	var b strings.Builder
+	fmt.Fprintf(&b, "body := strings.NewReader(`%s`)\n", e.Body)
+	fmt.Fprintf(&b, "request, err := http.NewRequest(%q, server+%q, body)\n", e.Method, e.Path)
+	b.WriteString("if err != nil {\n\treturn err\n}\n")
+	b.WriteString("request.Header.Set(\"Authorization\", \"Bearer \"+apiKey)\n")
+	fmt.Fprintf(&b, "request.Header.Set(%q, %q)\n", name, value)
+	b.WriteString("request.Header.Set(\"Content-Type\", \"application/json\")\n")
+	b.WriteString("result, err := http.DefaultClient.Do(request)")
+	return formatGo(b.String())
 }
 
 func formatGo(code string) string {
@@ -235,115 +257,174 @@ func formatGo(code string) string {
 	return string(out)
 }
 
-// goValue writes a value as Go code, without the fields that are zero.
+// goValue returns a Go expression for a value. It leaves out the fields that are zero.
 func goValue(v reflect.Value) string {
 	switch v.Kind() {
 	case reflect.Pointer:
-		inner := goValue(v.Elem())
-		if v.Elem().Kind() == reflect.Struct {
-			return "&" + inner
-		}
-		if v.Elem().Kind() == reflect.Int64 {
-			inner = "int64(" + inner + ")"
-		}
-		return "new(" + inner + ")"
+		return goPointerTo(v.Elem())
 	case reflect.String:
 		return strconv.Quote(v.String())
 	case reflect.Struct:
-		if at, ok := v.Interface().(fmt.Stringer); ok {
-			panic(fmt.Sprintf("an example in Go cannot have the time %s", at))
-		}
-		var fields []string
-		for i := range v.NumField() {
-			if f := v.Type().Field(i); f.Name != "_" && !v.Field(i).IsZero() {
-				fields = append(fields, f.Name+": "+goValue(v.Field(i)))
-			}
-		}
-		return v.Type().String() + inBraces(fields)
+		return goStruct(v)
 	case reflect.Slice:
-		if v.Type().Elem().Kind() == reflect.Uint8 {
-			return "[]byte(`" + string(v.Bytes()) + "`)"
-		}
-		var items []string
-		for i := range v.Len() {
-			items = append(items, strings.TrimPrefix(goValue(v.Index(i)), v.Type().Elem().String()))
-		}
-		return v.Type().String() + inBraces(items)
+		return goSlice(v)
 	case reflect.Map:
-		var items []string
-		for key, value := range v.Seq2() {
-			items = append(items, goValue(key)+": "+goValue(value))
-		}
-		slices.Sort(items)
-		return v.Type().String() + inBraces(items)
+		return goMap(v)
 	default:
 		return fmt.Sprint(v.Interface())
 	}
 }
 
-func inBraces(parts []string) string {
-	if line := strings.Join(parts, ", "); len(line) <= maxSampleLine && !strings.Contains(line, "\n") {
-		return "{" + line + "}"
+func goPointerTo(v reflect.Value) string {
+	code := goValue(v)
+	switch v.Kind() {
+	case reflect.Struct:
+		return "&" + code
+	case reflect.Int64:
+		return "new(int64(" + code + "))" // an untyped constant would make an *int
+	default:
+		return "new(" + code + ")"
 	}
-	return "{\n" + strings.Join(parts, ",\n") + ",\n}"
 }
 
-// notation is how a language writes the values of JSON.
+func goStruct(v reflect.Value) string {
+	if at, ok := v.Interface().(fmt.Stringer); ok {
+		panic(fmt.Sprintf("an example in Go cannot have the time %s", at))
+	}
+
+	var fields []string
+	for i := range v.NumField() {
+		name := v.Type().Field(i).Name
+		if name != "_" && !v.Field(i).IsZero() {
+			fields = append(fields, name+": "+goValue(v.Field(i)))
+		}
+	}
+	return goLiteral(v.Type(), fields)
+}
+
+func goSlice(v reflect.Value) string {
+	elem := v.Type().Elem()
+	if elem.Kind() == reflect.Uint8 {
+		return "[]byte(`" + string(v.Bytes()) + "`)"
+	}
+
+	var items []string
+	for i := range v.Len() {
+		// Inside a slice literal, an element need not repeat its type.
+		items = append(items, strings.TrimPrefix(goValue(v.Index(i)), elem.String()))
+	}
+	return goLiteral(v.Type(), items)
+}
+
+func goMap(v reflect.Value) string {
+	var items []string
+	for key, value := range v.Seq2() {
+		items = append(items, goValue(key)+": "+goValue(value))
+	}
+	slices.Sort(items)
+	return goLiteral(v.Type(), items)
+}
+
+// goLiteral returns a composite literal of type t. It is not indented, because formatGo does that.
+func goLiteral(t reflect.Type, parts []string) string {
+	if line, fits := onOneLine(parts); fits {
+		return t.String() + "{" + line + "}"
+	}
+	return t.String() + "{\n" + strings.Join(parts, ",\n") + ",\n}"
+}
+
+// maxSampleLine is the length in bytes up to which the content of an object or a list stays on one line.
+const maxSampleLine = 48
+
+// onOneLine joins the parts of an object or a list with commas, and reports whether the result fits on one line.
+func onOneLine(parts []string) (line string, fits bool) {
+	line = strings.Join(parts, ", ")
+	return line, len(line) <= maxSampleLine && !strings.Contains(line, "\n")
+}
+
+// notation describes how a language writes JSON values as literals.
 type notation struct {
-	step     string            // that lines are indented by
-	words    map[string]string // for true, false and null
-	bareKeys bool
+	step      string            // one level of indentation
+	words     map[string]string // the language's words for true, false and null, if they differ
+	bareKeys  bool              // a key that has only letters needs no quotes
+	objectPad string            // the padding inside the braces of a one-line object
 }
 
 var (
 	jsonNotation       = notation{step: "  "}
-	typeScriptNotation = notation{step: "  ", bareKeys: true}
+	typeScriptNotation = notation{step: "  ", bareKeys: true, objectPad: " "}
 	pythonNotation     = notation{step: "    ", words: map[string]string{"true": "True", "false": "False", "null": "None"}}
 )
 
-// maxSampleLine is how long an object may be that stays on one line.
-const maxSampleLine = 48
-
 // write returns a JSON text in the notation. Lines after the first begin with indent.
 func (n notation) write(text, indent string) string {
-	return n.value(jsontext.NewDecoder(bytes.NewReader([]byte(text))), indent)
+	return n.value(jsontext.NewDecoder(strings.NewReader(text)), indent)
 }
 
+// value reads the next JSON value from d, and returns it in the notation.
 func (n notation) value(d *jsontext.Decoder, indent string) string {
+	token := mustReadToken(d)
+	switch token.Kind() {
+	case '{':
+		return n.object(d, indent)
+	case '[':
+		return n.array(d, indent)
+	case '"':
+		return strconv.Quote(token.String())
+	default: // a number, true, false or null
+		return cmp.Or(n.words[token.String()], token.String())
+	}
+}
+
+// object reads the rest of an object whose opening brace was read.
+func (n notation) object(d *jsontext.Decoder, indent string) string {
+	var fields []string
+	for d.PeekKind() != '}' {
+		key := n.key(mustReadToken(d).String())
+		fields = append(fields, key+": "+n.value(d, indent+n.step))
+	}
+	mustReadToken(d) // the closing brace
+
+	if line, fits := onOneLine(fields); fits {
+		return "{" + n.objectPad + line + n.objectPad + "}"
+	}
+	return "{" + n.onSeparateLines(fields, indent) + "}"
+}
+
+// array reads the rest of an array whose opening bracket was read.
+func (n notation) array(d *jsontext.Decoder, indent string) string {
+	var items []string
+	for d.PeekKind() != ']' {
+		items = append(items, n.value(d, indent+n.step))
+	}
+	mustReadToken(d) // the closing bracket
+
+	if line, fits := onOneLine(items); fits {
+		return "[" + line + "]"
+	}
+	return "[" + n.onSeparateLines(items, indent) + "]"
+}
+
+// key returns the key of an object's field, in quotes if the language needs them.
+func (n notation) key(name string) string {
+	needsQuotes := func(r rune) bool { return !unicode.IsLetter(r) }
+	if n.bareKeys && !strings.ContainsFunc(name, needsQuotes) {
+		return name
+	}
+	return strconv.Quote(name)
+}
+
+// onSeparateLines puts each part on its own line, indented one level deeper than the parameter indent. The returned text
+// ends with a newline and that indent, so the caller only has to append the closing bracket.
+func (n notation) onSeparateLines(parts []string, indent string) string {
+	inner := indent + n.step
+	return "\n" + inner + strings.Join(parts, ",\n"+inner) + "\n" + indent
+}
+
+func mustReadToken(d *jsontext.Decoder) jsontext.Token {
 	token, err := d.ReadToken()
 	if err != nil {
 		panic(err)
 	}
-	kind := token.Kind()
-	if kind != '{' && kind != '[' {
-		word := token.String()
-		if kind == '"' {
-			word = strconv.Quote(word)
-		}
-		if other := n.words[word]; other != "" {
-			word = other
-		}
-		return word
-	}
-	var parts []string
-	inner := indent + n.step
-	for d.PeekKind() != '}' && d.PeekKind() != ']' {
-		part := n.value(d, inner)
-		if kind == '{' {
-			if n.bareKeys && strings.IndexFunc(part[1:len(part)-1], func(r rune) bool { return !unicode.IsLetter(r) }) < 0 {
-				part = part[1 : len(part)-1]
-			}
-			part += ": " + n.value(d, inner)
-		}
-		parts = append(parts, part)
-	}
-	end, _ := d.ReadToken()
-	open, shut, space := kind.String(), end.Kind().String(), ""
-	if n.bareKeys && kind == '{' {
-		space = " "
-	}
-	if line := strings.Join(parts, ", "); len(line) <= maxSampleLine && !strings.Contains(line, "\n") {
-		return open + space + line + space + shut
-	}
-	return open + "\n" + inner + strings.Join(parts, ",\n"+inner) + "\n" + indent + shut
+	return token
 }
