@@ -1,4 +1,5 @@
-// Package fakenode has a node without Raft for the tests of the API. It imports no package with handlers, so every test can use it.
+// Package fakenode provides a node without Raft for the tests of the API. It imports no package with handlers, so that the
+// tests of every such package can use it.
 package fakenode
 
 import (
@@ -25,57 +26,73 @@ const (
 	Tenant     = "demo"
 )
 
+// KeySecret is the secret with which every fake node hashes API keys.
 var KeySecret = [32]byte{1, 2, 3}
 
-// Node is a node without raft: the real state machine, and whatever trouble a test asks for.
+// Node is a node without Raft. It has the real state machine, applies each command at once, and fails when a test tells it to.
+//
+// Mu guards Machine and the other fields that the methods change. Some methods do not lock Mu: Apply, the helpers built on it
+// (Accept, Report, SetPlan and AddKey), Status and a few getters. While a request is running, a test must hold Mu to call these
+// methods or to access the fields. At other times it needs no lock.
 type Node struct {
 	NodeID string
 
 	Mu          sync.Mutex
 	Machine     *fsm.Machine
-	NowMs       int64
-	ColdClock   bool // Clock does not know, until CatchUp
-	Index       uint64
+	NowMs       int64  // the cluster clock, which only the test advances
+	ColdClock   bool   // makes Clock report that the time is unknown, until CatchUp is called
+	Index       uint64 // the index of the last applied log entry
 	leads       bool
 	KnownLeader *cluster.Peer
-	Ticket      []byte
-	Failure     []error           // of the next Propose, Read and CatchUp calls, in turn; nil is no failure
-	NoTurn      error             // of InSearchTurn
-	Latest      *fsm.Machine      // what CatchUp brings
-	Stale       cluster.Staleness // of ReadStale
-	Minutes     []cluster.Minute
-	Checks      []cluster.Check
-	Calls       []cluster.Call // every proposed call
-	Asked       int            // CatchUp calls
-	Block       bool           // Propose waits for its context to end
-	BackupParts []string       // what Backup writes, part by part
-	Restored    []string       // "otherCluster bytes" of every Restore that read its backup
-	Changes     []string       // what was asked of the members, one line each
-	Within      time.Duration  // how long the last change had
-	Used        []string       // the ids of the keys whose use was noted
-	Rivals      []fsm.Command  // are applied before the next Propose calls, one each
+	Ticket      []byte            // the result of TicketKey
+	Failure     []error           // the errors for the next operations that can fail, in order; a nil entry is a success
+	NoTurn      error             // if set, InSearchTurn returns this error and does not call its function
+	Latest      *fsm.Machine      // if set, CatchUp replaces Machine with it
+	Stale       cluster.Staleness // the staleness that ReadStale reports
+	Minutes     []cluster.Minute  // the result of Rates
+	Checks      []cluster.Check   // the result of Readiness
+	Calls       []cluster.Call    // every proposed call, except while Block is set
+	Asked       int               // the number of calls of CatchUp, ListLocks and ListRecords
+	Block       bool              // makes Propose wait until its context ends, and return ErrOutcomeUnknown
+	BackupParts []string          // Backup writes these, one Write for each
+	Restored    []string          // one line for each backup that Restore has read: "<OtherCluster> <ReviveKeys> <content>"
+	Changes     []string          // one line for each administrative operation, such as "promote n3"
+	Within      time.Duration     // how much time the last administrative operation with a deadline had left
+	Used        []string          // the ids of the API keys that NoteKeyUse got while the node was the leader
+	// Rivals are commands that simulate competing requests. Each call of Propose that does not fail takes the next of these
+	// commands, and applies it before its own.
+	Rivals []fsm.Command
 }
 
+// NewMachine returns an empty state machine.
 func NewMachine() *fsm.Machine { return fsm.New(fsm.Config{HashSeed: maphash.MakeSeed()}) }
 
-// New returns a leader with one tenant, and an API key of it.
+// New returns a leader with one tenant, and an API key of that tenant.
 func New(t testing.TB, id string) (n *Node, apiKey string) {
 	t.Helper()
 	n = &Node{
-		NodeID: id, Machine: NewMachine(), leads: true, Ticket: []byte("ticket key of " + id),
-		Stale: cluster.Staleness{Known: true},
-		NowMs: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC).UnixMilli(),
+		NodeID:  id,
+		Machine: NewMachine(),
+		leads:   true,
+		Ticket:  []byte("ticket key of " + id),
+		Stale:   cluster.Staleness{Known: true},
+		NowMs:   time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC).UnixMilli(),
 	}
 	n.Minutes = []cluster.Minute{{
-		AtMs: n.NowMs, Leader: id, Members: []string{id}, Claims: 70_214, Replays: 3_104, Refused: 2, P50: 700 * time.Microsecond, P99: 5_900 * time.Microsecond,
+		AtMs: n.NowMs, Leader: id, Members: []string{id},
+		Claims: 70_214, Replays: 3_104, Refused: 2,
+		P50: 700 * time.Microsecond, P99: 5_900 * time.Microsecond,
 	}}
-	secret, hint := apikey.New(bytes.NewReader(bytes.Repeat([]byte("0123456789"), 100)))
+
+	random := bytes.Repeat([]byte("0123456789"), 100)
+	secret, hint := apikey.New(bytes.NewReader(random))
 	n.Apply(fsm.Init{ClusterID: "test", KeyHashSecret: KeySecret})
 	n.Apply(fsm.CreateTenant{PublicID: "ten_1", Slug: Tenant, Name: "Demo"})
 	n.Apply(fsm.CreateKey{Tenant: 1, PublicID: "key_1", Hash: apikey.Hash(KeySecret, secret), Hint: hint})
 	return n, secret
 }
 
+// Apply applies the commands as one log entry with the timestamp NowMs. It does not lock Mu.
 func (n *Node) Apply(cmds ...fsm.Command) []fsm.Result {
 	frames := make([][]byte, len(cmds))
 	for i, cmd := range cmds {
@@ -93,7 +110,8 @@ func (n *Node) Apply(cmds ...fsm.Command) []fsm.Result {
 func (n *Node) Follow(leader *cluster.Peer) {
 	n.Mu.Lock()
 	defer n.Mu.Unlock()
-	n.leads, n.KnownLeader = false, leader
+	n.leads = false
+	n.KnownLeader = leader
 }
 
 // Lead makes n the leader.
@@ -103,22 +121,24 @@ func (n *Node) Lead() {
 	n.leads = true
 }
 
+// Advance moves the cluster clock forward.
 func (n *Node) Advance(d time.Duration) {
 	n.Mu.Lock()
 	defer n.Mu.Unlock()
 	n.NowMs += d.Milliseconds()
 }
 
+// Proposed returns a copy of Calls.
 func (n *Node) Proposed() []cluster.Call {
 	n.Mu.Lock()
 	defer n.Mu.Unlock()
 	return append([]cluster.Call(nil), n.Calls...)
 }
 
-// Unavailable is a node that cannot answer for longer than a request waits.
+// Unavailable is a value for Node.Failure. It has so many errors that every retry of a request fails, too.
 var Unavailable = slices.Repeat([]error{cluster.ErrUnavailable}, 100)
 
-// nextFailure takes the failure that is due; the caller holds mu.
+// nextFailure removes the first entry of Failure and returns it, or returns nil if there is none. The caller must hold Mu.
 func (n *Node) nextFailure() error {
 	if len(n.Failure) == 0 {
 		return nil
@@ -151,8 +171,12 @@ func (n *Node) Leader() (cluster.Peer, bool) {
 
 func (n *Node) WaitLeader(ctx context.Context) (cluster.Peer, bool) {
 	for {
-		if leader, ok := n.Leader(); ok || !ctxtime.Sleep(ctx, time.Millisecond) {
-			return leader, ok
+		leader, ok := n.Leader()
+		if ok {
+			return leader, true
+		}
+		if !ctxtime.Sleep(ctx, time.Millisecond) {
+			return leader, false
 		}
 	}
 }
@@ -227,7 +251,7 @@ func (n *Node) MayGrant(calls ...cluster.Call) (count int) {
 	return count
 }
 
-// ListLocks gives the position itself as the cursor.
+// ListLocks uses the state machine's position as the cursor, without encoding it as a real node does.
 func (n *Node) ListLocks(_ context.Context, q fsm.LockQuery, cursor string) ([]fsm.HeldLock, string, error) {
 	n.Mu.Lock()
 	defer n.Mu.Unlock()
@@ -253,7 +277,7 @@ func (n *Node) ListLocks(_ context.Context, q fsm.LockQuery, cursor string) ([]f
 	return found, fmt.Sprint(next), nil
 }
 
-// ListRecords gives scope/key as the cursor.
+// ListRecords uses "scope/key" as the cursor.
 func (n *Node) ListRecords(_ context.Context, q fsm.RecordQuery, cursor string) ([]fsm.ListedRecord, string, error) {
 	n.Mu.Lock()
 	defer n.Mu.Unlock()
@@ -271,7 +295,7 @@ func (n *Node) ListRecords(_ context.Context, q fsm.RecordQuery, cursor string) 
 	return found, next.Scope + "/" + next.Key, nil
 }
 
-// ListScopes knows only the scopes of completed records.
+// ListScopes lists only the scopes that have completed records. A real node also lists the scopes of locks.
 func (n *Node) ListScopes(ctx context.Context, tenant fsm.TenantID, limit int, cursor string) (scopes []string, next string, err error) {
 	found, next, err := n.ListRecords(ctx, fsm.RecordQuery{Tenant: tenant, OnePerScope: true, Limit: limit}, cursor)
 	for _, r := range found {
@@ -289,7 +313,7 @@ func (n *Node) ListEvents(_ context.Context, q fsm.EventQuery) (fsm.EventPage, e
 	return n.Machine.EventLog().List(q), nil
 }
 
-// ScanEvents reads one part for each page.
+// ScanEvents scans the event log once for each page. It calls visit without holding Mu.
 func (n *Node) ScanEvents(_ context.Context, q fsm.EventQuery, visit fsm.EventVisitor) (uint64, error) {
 	n.Mu.Lock()
 	err := n.nextFailure()
@@ -457,14 +481,14 @@ func (n *Node) Status() cluster.Status {
 	}
 }
 
-// Member is what a fake node says of a member that is well.
+// Member is the status that a fake node reports for a healthy member.
 var Member = cluster.NodeStatus{
 	ID: "n2", RaftAddr: "127.0.0.1:1", HTTPURL: "http://n2", Role: "follower", Voter: true, Reachable: true,
 	Healthy: true, Term: 7, AppliedIndex: 3, Lag: 1, LastSeen: 1500 * time.Millisecond, LastContact: 80 * time.Millisecond,
 	ClockOffset: -20 * time.Millisecond, DiskFree: 1 << 30, DiskTotal: 4 << 30, Version: "1", FeatureLevel: 2, GossipKey: "k",
 }
 
-// change notes what was asked of the members.
+// change records an administrative operation in Changes and its deadline in Within, and returns the next failure.
 func (n *Node) change(ctx context.Context, format string, args ...any) error {
 	n.Mu.Lock()
 	defer n.Mu.Unlock()
@@ -484,7 +508,8 @@ func (n *Node) PlanRemoval(id string) (cluster.Removal, error) {
 }
 
 func (n *Node) RemoveNode(ctx context.Context, id string, o cluster.RemoveOptions) (cluster.Removal, error) {
-	if want := (fsm.Actor{Name: "admin", Role: "admin", RequestID: o.By.RequestID, Address: "192.0.2.1"}); o.By != want {
+	want := fsm.Actor{Name: "admin", Role: "admin", RequestID: o.By.RequestID, Address: "192.0.2.1"}
+	if o.By != want {
 		return cluster.Removal{}, fmt.Errorf("removed by %+v", o.By)
 	}
 	return fakeRemoval(id), n.change(ctx, "remove %s %t", id, o.Force)
@@ -508,6 +533,7 @@ func (n *Node) ReleaseDeliveries(ctx context.Context, by fsm.Actor) (int64, erro
 	return 3, n.change(ctx, "release deliveries by %s", by.Name)
 }
 
+// Backup writes BackupParts to w. It can fail before and after it writes: each time, it consumes one entry of Failure.
 func (n *Node) Backup(_ context.Context, w io.Writer) (cluster.BackupInfo, error) {
 	n.Mu.Lock()
 	defer n.Mu.Unlock()
@@ -526,6 +552,8 @@ func (n *Node) WrappedBackup(ctx context.Context, w io.Writer) (cluster.BackupIn
 	return n.Backup(ctx, w)
 }
 
+// Restore records the backup in Restored, and does not change the state. It can fail before it reads and after it has read
+// the whole backup: each time, it consumes one entry of Failure.
 func (n *Node) Restore(_ context.Context, r io.Reader, o cluster.RestoreOptions) (cluster.Restored, error) {
 	n.Mu.Lock()
 	defer n.Mu.Unlock()
@@ -552,7 +580,8 @@ func (n *Node) Deletions() []fsm.Deletion {
 func (n *Node) PreviewDeletion(_ context.Context, of fsm.DeleteRecords) (fsm.DeletionPreview, bool, error) {
 	n.Mu.Lock()
 	defer n.Mu.Unlock()
-	p, records := fsm.DeletionPreview{Of: of}, n.Machine.RecordLog()
+	p := fsm.DeletionPreview{Of: of}
+	records := n.Machine.RecordLog()
 	defer records.Close()
 	more := n.Machine.PreviewLocks(&p, n.NowMs) || records.Preview(&p, n.NowMs)
 	return p, more, n.nextFailure()

@@ -1,13 +1,17 @@
-// Package testhook lets package apitest reach the parts of an api.Server. An exported method would publish them for ever.
+// Package testhook lets package apitest reach the internal components of an api.Server. An exported method of the server
+// could do the same, but would make those components a permanent part of the public API.
 package testhook
 
 import "time"
 
-// PartsOf returns the pipeline, the records, the gateway and the administration of an *api.Server. Package api sets it.
+// PartsOf returns the *pipeline.Server, *recordapi.API, *gatewayapi.API and *adminapi.API of an *api.Server. Package api
+// sets it.
 var PartsOf func(server any) (pipeline, records, gateway, admin any)
 
-// OpenAPI is the description of the API. Package api sets it.
+// OpenAPI is the content of openapi.json. Package api sets it.
 var OpenAPI []byte
 
-// AgeTickets makes a *pipeline.Server accept tickets as if its process were older by d. Package pipeline sets it.
+// AgeTickets makes a *pipeline.Server accept older tickets. A ticket is the signed value in the URL of a redirect, and a
+// server refuses tickets that were issued before it started. AgeTickets moves that start time back by d, but only for this
+// check. Package pipeline sets AgeTickets.
 var AgeTickets func(server any, d time.Duration)
