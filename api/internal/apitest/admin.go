@@ -2,7 +2,6 @@ package apitest
 
 import (
 	"encoding/hex"
-	"encoding/json"
 	"net/http/httptest"
 	"slices"
 	"strings"
@@ -16,7 +15,7 @@ import (
 
 const AuditPath = "/v1/admin/audit"
 
-// AuditPage is an answer of the audit log.
+// AuditPage is a decoded page of the audit log.
 type AuditPage struct {
 	Entries []struct {
 		Seq, Index                                                uint64
@@ -30,13 +29,14 @@ type AuditPage struct {
 func ReadAudit(t *testing.T, s *Server, query string) (p AuditPage) {
 	t.Helper()
 	w := Call(t, s, "GET", AuditPath+query, "", AsAdmin)
-	if err := json.Unmarshal(w.Body.Bytes(), &p); err != nil || w.Code != 200 {
-		t.Fatalf("%d %v in %s", w.Code, err, w.Body)
-	}
+	mustDecode(t, "GET "+AuditPath+query, w, 200, &p)
 	return p
 }
 
-// CheckNoSecrets holds that an answer has no key, hash or secret of the cluster in it, in any spelling.
+// CheckNoSecrets checks that a response contains none of the given secrets. It also looks for these secrets of the cluster:
+//   - the admin token
+//   - the secret for hashing API keys, in hexadecimal
+//   - the hashes of the first tenant's API keys, raw or in hexadecimal
 func CheckNoSecrets(t *testing.T, n *fakenode.Node, w *httptest.ResponseRecorder, secrets ...string) {
 	t.Helper()
 	body := w.Body.String()
@@ -52,26 +52,36 @@ func CheckNoSecrets(t *testing.T, n *fakenode.Node, w *httptest.ResponseRecorder
 	}
 }
 
-// ThreeNodes is a fake node that sees a cluster of n1, n2 and n3. It responds itself.
+// ThreeNodes is a fake node that reports a cluster of n1, n2 and n3. Only Status differs from the embedded node.
 type ThreeNodes struct {
 	*fakenode.Node
-	Down     string // the ids of those that do not respond
-	NonVoter bool   // n3 never votes
-	Change   func([]cluster.NodeStatus)
+	Down     string                     // the ids of the unreachable nodes, joined in any way
+	NonVoter bool                       // makes n3 a permanent non-voter
+	Change   func([]cluster.NodeStatus) // if set, may edit the members after the voters were counted
 }
 
 func (n ThreeNodes) Status() cluster.Status {
 	s := n.Node.Status()
 	leader, _ := n.Leader()
-	s.LeaderID, s.Voters, s.HealthyVoters, s.DeliveriesHeld, s.Nodes = leader.ID, 0, 0, false, nil
+	s.LeaderID = leader.ID
+	s.Voters = 0
+	s.HealthyVoters = 0
+	s.DeliveriesHeld = false
+	s.Nodes = nil
+
 	for _, id := range []string{"n1", "n2", "n3"} {
 		m := fakenode.Member
-		m.ID, m.Self, m.RaftAddr = id, id == n.NodeID, "10.0.0.1"+id[1:]+":4100"
-		m.NonVoter, m.Voter = n.NonVoter && id == "n3", !n.NonVoter || id != "n3"
+		m.ID = id
+		m.Self = id == n.NodeID
+		m.RaftAddr = "10.0.0.1" + id[1:] + ":4100"
+		m.NonVoter = n.NonVoter && id == "n3"
+		m.Voter = !m.NonVoter
 		if strings.Contains(n.Down, id) {
-			m.Reachable, m.LastSeen = false, 4*time.Minute
+			m.Reachable = false
+			m.LastSeen = 4 * time.Minute
 		}
-		if m.Healthy = m.Reachable && leader.ID != ""; m.Voter {
+		m.Healthy = m.Reachable && leader.ID != ""
+		if m.Voter {
 			s.Voters++
 		}
 		if m.Voter && m.Healthy {
@@ -89,20 +99,21 @@ func (n ThreeNodes) Status() cluster.Status {
 const (
 	NodesPath  = "/v1/admin/nodes"
 	LeaderPath = "/v1/admin/leader"
-	Planned    = `{"nodeId":"n3","removed":false,"voter":true,"voters":2,"healthyVoters":2,"quorum":2,"safe":true,` +
+
+	// Planned is a fake node's response to a dry run of removing n3.
+	Planned = `{"nodeId":"n3","removed":false,"voter":true,"voters":2,"healthyVoters":2,"quorum":2,"safe":true,` +
 		`"consequence":"2 are left"}`
 )
 
-// NoEvents are the counts of who has none.
+// NoEvents holds the event counters as they appear in the JSON of a usage response, for a tenant that has no events.
 const NoEvents = `"events":0,"duplicates":0,"deliveries":0,"delivery_failures":0`
 
-// WantWarnings compares the warnings, each as "severity code: text".
+// WantWarnings requests the warnings at path, and checks that they equal want, each written as "severity code: text".
 func WantWarnings(t *testing.T, s *Server, path, credentials string, want ...string) (list types.WarningList) {
 	t.Helper()
 	w := Call(t, s, "GET", path, "", credentials)
-	if err := json.Unmarshal(w.Body.Bytes(), &list); err != nil || w.Code != 200 {
-		t.Fatalf("%s: %d %s", path, w.Code, w.Body)
-	}
+	mustDecode(t, "GET "+path, w, 200, &list)
+
 	var got []string
 	for _, w := range list.Warnings {
 		got = append(got, w.Severity+" "+w.Code+": "+w.Text)

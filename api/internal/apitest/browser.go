@@ -1,7 +1,6 @@
 package apitest
 
 import (
-	"encoding/json"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -14,7 +13,7 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// Browser visits the Backoffice of a server. It keeps the cookie.
+// Browser sends requests to the Backoffice of a server, and keeps the session cookie between them.
 type Browser struct {
 	T      *testing.T
 	Server *Server
@@ -39,14 +38,15 @@ func (b *Browser) Send(method, path string, form url.Values, headers ...string) 
 	w := httptest.NewRecorder()
 	b.Server.ServeHTTP(w, r)
 	for _, c := range w.Result().Cookies() {
-		if b.Cookie = c.Name + "=" + c.Value; c.MaxAge < 0 {
+		b.Cookie = c.Name + "=" + c.Value
+		if c.MaxAge < 0 {
 			b.Cookie = ""
 		}
 	}
 	return w
 }
 
-// SignedIn returns a browser after the sign-in with an API key or the admin token.
+// SignedIn returns a browser that has signed in with an API key or the admin token.
 func SignedIn(t *testing.T, s *Server, secret string) *Browser {
 	t.Helper()
 	b := &Browser{T: t, Server: s}
@@ -57,7 +57,7 @@ func SignedIn(t *testing.T, s *Server, secret string) *Browser {
 	return b
 }
 
-// Want checks the status of a page, and that the page has all texts.
+// Want checks the status of a page, and that the page contains all texts.
 func (b *Browser) Want(w *httptest.ResponseRecorder, status int, texts ...string) {
 	b.T.Helper()
 	if w.Code != status {
@@ -72,7 +72,9 @@ func (b *Browser) Want(w *httptest.ResponseRecorder, status int, texts ...string
 
 const SourcePages = "/backoffice/t/demo/sources"
 
-// Submit posts a form, given as a query, and follows a redirect. It returns the page, which must have the status and the texts.
+// Submit posts a form, which is written like a URL's query, and follows a redirect. It returns the resulting page. That page
+// must have the given status and contain the given texts. It must not contain the word "canary", which the tests put into
+// secrets in order to detect leaks.
 func (b *Browser) Submit(path, form string, status int, texts ...string) string {
 	b.T.Helper()
 	values, err := url.ParseQuery(form)
@@ -84,7 +86,8 @@ func (b *Browser) Submit(path, form string, status int, texts ...string) string 
 		next, _, _ := strings.Cut(w.Header().Get("Location"), "#")
 		w = b.Send("GET", next, nil)
 	}
-	if b.Want(w, status, texts...); strings.Contains(w.Body.String(), "canary") {
+	b.Want(w, status, texts...)
+	if strings.Contains(w.Body.String(), "canary") {
 		b.T.Errorf("%s shows the provider's secret", path)
 	}
 	return w.Body.String()
@@ -96,7 +99,8 @@ const (
 	DemoPage   = "/backoffice/t/demo"
 )
 
-// PairAtLevel5 returns a leader, and a follower that never learns what happens from now on.
+// PairAtLevel5 returns a pair at feature level 5 whose follower forwards requests. As in every Pair, later changes at the
+// leader never reach the follower.
 func PairAtLevel5(t *testing.T) *Pair {
 	p := NewPair(t, api.FollowersForward)
 	for _, n := range []*fakenode.Node{p.Leader, p.Follower} {
@@ -105,18 +109,17 @@ func PairAtLevel5(t *testing.T) *Pair {
 	return p
 }
 
-// NewLink returns the id and the path of a new link.
+// NewLink creates a sign-in link by a POST to path. It returns the link's id, and the part of the link's URL that begins
+// with "/backoffice/".
 func NewLink(t *testing.T, s *Server, path, credentials, body string) (id, link string) {
 	t.Helper()
 	var made types.SignInLink
 	w := Call(t, s, "POST", path, body, credentials)
-	if err := json.Unmarshal(w.Body.Bytes(), &made); err != nil || w.Code != 201 {
-		t.Fatalf("%d %s", w.Code, w.Body)
-	}
+	mustDecode(t, "POST "+path, w, 201, &made)
 	return made.ID, made.URL[strings.Index(made.URL, "/backoffice/"):]
 }
 
-// ByLink returns a browser after the sign-in by a link.
+// ByLink returns a browser that has signed in with a link.
 func ByLink(t *testing.T, s *Server, link string) *Browser {
 	t.Helper()
 	b := &Browser{T: t, Server: s}

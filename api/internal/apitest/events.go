@@ -19,7 +19,7 @@ import (
 
 const EventsOfDemo = "/v1/admin/tenants/demo/events"
 
-// PutSource gives a fake node's tenant a source.
+// PutSource creates a source for a tenant directly in the state machine. If change is not nil, it may edit the source first.
 func PutSource(n *fakenode.Node, tenant fsm.TenantID, id, provider, name string, change func(*fsm.Source)) *fsm.Source {
 	s := fsm.Source{
 		Tenant: tenant, PublicID: id, Provider: provider, Name: name, CallbackURL: "https://shop.example/hook",
@@ -31,17 +31,18 @@ func PutSource(n *fakenode.Node, tenant fsm.TenantID, id, provider, name string,
 	return n.Apply(fsm.PutSource{Source: s})[0].Source
 }
 
-// EventNode is a fake node with events of two tenants, each a second after the one before.
+// EventNode is a fake node together with its API server. The node has events of two tenants. The first tenant's events
+// arrived one second apart.
 type EventNode struct {
 	*fakenode.Node
 	Server   *Server
-	Key      string
-	Events   map[string]*fsm.Event // of the first tenant, by the provider's ids
-	Foreign  *fsm.Event
+	Key      string                // the first tenant's API key
+	Events   map[string]*fsm.Event // the first tenant's events, by the provider's id
+	Foreign  *fsm.Event            // the second tenant's event
 	disabled *fsm.Source
 }
 
-// NewEventNode returns a node with these events, from old to new:
+// NewEventNode returns a node with these events, from old to new. Each is named by the id that its provider gave it:
 //   - s1 of stripe: processed, with two duplicates
 //   - s2 of stripe: queued
 //   - g1 of github: delivery_failed
@@ -66,10 +67,12 @@ func NewEventNode(t *testing.T) *EventNode {
 		n.Events[id] = e
 		return e
 	}
-	n.Events["s1"] = n.Report(add(stripe, "s1", "payment.succeeded"), fsm.Attempt{LatencyMs: 12, StatusCode: 200}, fsm.DeliverySucceeded)
+	s1 := add(stripe, "s1", "payment.succeeded")
+	n.Events["s1"] = n.Report(s1, fsm.Attempt{LatencyMs: 12, StatusCode: 200}, fsm.DeliverySucceeded)
 	add(stripe, "s2", "payment.failed")
-	failed := n.Report(add(github, "g1", "push"), fsm.Attempt{LatencyMs: 15_000, Error: "it timed out"}, fsm.DeliveryRetry)
-	n.Events["g1"] = n.Report(failed, fsm.Attempt{LatencyMs: 3, StatusCode: 500}, fsm.DeliveryFailed)
+	g1 := add(github, "g1", "push")
+	g1 = n.Report(g1, fsm.Attempt{LatencyMs: 15_000, Error: "it timed out"}, fsm.DeliveryRetry)
+	n.Events["g1"] = n.Report(g1, fsm.Attempt{LatencyMs: 3, StatusCode: 500}, fsm.DeliveryFailed)
 	add(n.disabled, "d1", "push")
 	add(silent, "i1", "order.created")
 	n.Foreign = n.Accept(foreign, "s1", "payment.succeeded")
@@ -91,20 +94,18 @@ type EventList struct {
 	NextCursor string
 }
 
-// List returns a page of events, which must be the same for the tenant and the admin.
+// List returns a page of events. It also checks that the tenant and the admin get the same response.
 func (n *EventNode) List(t *testing.T, query string) (l EventList) {
 	t.Helper()
 	w := Call(t, n.Server, "GET", "/v1/events"+query, "", AsTenant(n.Key))
-	if err := json.Unmarshal(w.Body.Bytes(), &l); err != nil || w.Code != 200 {
-		t.Fatalf("%s: %d %v in %s", query, w.Code, err, w.Body)
-	}
+	mustDecode(t, "GET /v1/events"+query, w, 200, &l)
 	if a := Call(t, n.Server, "GET", EventsOfDemo+query, "", AsAdmin); a.Body.String() != w.Body.String() {
 		t.Errorf("%s: the admin is told %s\nthe tenant %s", query, a.Body, w.Body)
 	}
 	return l
 }
 
-// IDs returns the provider's ids of the events.
+// IDs returns the provider's ids of the events, separated by spaces.
 func (l *EventList) IDs() string {
 	var ids []string
 	for _, e := range l.Events {
@@ -113,17 +114,23 @@ func (l *EventList) IDs() string {
 	return strings.Join(ids, " ")
 }
 
+// StoredByMiddleware is a record's key as the clients' middleware derives it from the Idempotency-Key order-2001.
 const StoredByMiddleware = "2bd806c97f0e00af1a1fc3328fa763a9:order-2001"
 
-// NewSearchedNode has order-2001 in each state. In the scope orders, worker-2 took it over and completed it.
+// NewSearchedNode returns an EventNode that has three records with the key order-2001, each in a different scope and state:
+//   - in the scope "mails", the lock has lapsed (its lease has expired)
+//   - in the scope "labels", the record is locked
+//   - in the scope "orders", the record is completed, after worker-2 took over a lapsed lock
+//
+// The node also has records and an event with similar names.
 func NewSearchedNode(t *testing.T) *EventNode {
 	n := NewEventNode(t)
 	n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level5, Version: "0.5.0"})
 	send := func(method, scope, key, rest string) {
 		t.Helper()
-		if w := Call(t, n.Server, method, "/v1/record", fmt.Sprintf(`{"scope":%q,"key":%q,%s}`, scope, key, rest), AsTenant(n.Key)); w.Code != 200 {
-			t.Fatalf("%d %s", w.Code, w.Body)
-		}
+		body := fmt.Sprintf(`{"scope":%q,"key":%q,%s}`, scope, key, rest)
+		w := Call(t, n.Server, method, "/v1/record", body, AsTenant(n.Key))
+		mustHaveStatus(t, method+" /v1/record "+body, w, 200)
 	}
 	send("POST", "orders", "order-2001", `"owner":"worker-1","lockMs":1000`)
 	send("POST", "mails", "order-2001", `"owner":"mailer","lockMs":1000`)
@@ -139,17 +146,19 @@ func NewSearchedNode(t *testing.T) *EventNode {
 	return n
 }
 
-// newVault is a vault with one key.
+// newVault returns a vault with one fixed key-encryption key.
 func newVault(t *testing.T) *envelope.Vault {
 	t.Helper()
-	keks, err := envelope.ParseKEKs([]byte("k1:" + base64.StdEncoding.EncodeToString(bytes.Repeat([]byte{7}, 32)) + "\n"))
+	key := bytes.Repeat([]byte{7}, 32)
+	keks, err := envelope.ParseKEKs([]byte("k1:" + base64.StdEncoding.EncodeToString(key) + "\n"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	return envelope.NewVault(keks)
 }
 
-// NewSealedNode returns an event node with a vault, and an event whose payload it can decrypt.
+// NewSealedNode returns an EventNode whose server has a vault, and a new event on that node. The event's payload is the
+// parameter stored, in encrypted form.
 func NewSealedNode(t *testing.T, stored webhook.Stored) (n *EventNode, e *fsm.Event) {
 	t.Helper()
 	n = NewEventNode(t)
@@ -167,12 +176,14 @@ func NewSealedNode(t *testing.T, stored webhook.Stored) (n *EventNode, e *fsm.Ev
 	if err != nil {
 		t.Fatal(err)
 	}
-	e = n.Apply(fsm.AcceptEvent{Tenant: 1, Source: n.Directory().Source(1, "src_s").ID, Nonce: 9, ProviderID: "sealed",
-		Payload: key.Seal("event/src_s", plain)})[0].Event
+	e = n.Apply(fsm.AcceptEvent{
+		Tenant: 1, Source: n.Directory().Source(1, "src_s").ID, Nonce: 9,
+		ProviderID: "sealed", Payload: key.Seal("event/src_s", plain),
+	})[0].Event
 	return n, e
 }
 
-// Sensitive is a webhook with secrets in each of its parts.
+// Sensitive is a stored webhook that has secrets in its headers, its payload and its raw body.
 var Sensitive = webhook.Stored{
 	Headers: http.Header{"X-Api-Key": {"canary-header"}, "User-Agent": {"Stripe/1.0"}},
 	Payload: json.RawMessage(`{"amount":12,"card":{"number":"4242424242424242"},"client_secret":"canary-secret"}`),

@@ -34,24 +34,26 @@ const (
 	QueuedReceipt   = `{"ok":true,"queued":true}`
 )
 
-// KEKs are the key-encryption keys of all tests, so that what one server has encrypted another can read.
+// KEKs returns a fixed key-encryption key. Servers that use it can decrypt each other's data.
 func KEKs(t testing.TB) *envelope.KEKs {
 	t.Helper()
-	keks, err := envelope.ParseKEKs([]byte("kek_1:" + base64.StdEncoding.EncodeToString(bytes.Repeat([]byte{7}, 32))))
+	key := bytes.Repeat([]byte{7}, 32)
+	keks, err := envelope.ParseKEKs([]byte("kek_1:" + base64.StdEncoding.EncodeToString(key)))
 	if err != nil {
 		t.Fatal(err)
 	}
 	return keks
 }
 
-// Gateway is a server of a node whose tenant has sources.
+// Gateway holds a fake node and the API server of that node. The node's tenant has webhook sources.
 type Gateway struct {
 	Node   *fakenode.Node
 	Server *Server
-	Key    string // of the API
+	Key    string // the tenant's API key
 }
 
-// NewGateway returns one with a source of Stripe.
+// NewGateway returns a Gateway with one Stripe source, whose secret is Secret. If change is not nil, it may edit the
+// server's configuration.
 func NewGateway(t testing.TB, change func(*api.Config)) *Gateway {
 	t.Helper()
 	n, key := fakenode.New(t, "n1")
@@ -66,7 +68,8 @@ func NewGateway(t testing.TB, change func(*api.Config)) *Gateway {
 	return g
 }
 
-// testDataKey is the first tenant's, drawn once for all nodes of a test.
+// testDataKey returns a new random data key for the first tenant in two forms: wrapped is the encrypted key, and key is
+// ready for use.
 func testDataKey(t testing.TB) (wrapped []byte, key *envelope.DataKey) {
 	t.Helper()
 	wrapped, key, err := KEKs(t).NewDataKey("ten_1")
@@ -76,25 +79,28 @@ func testDataKey(t testing.TB) (wrapped []byte, key *envelope.DataKey) {
 	return wrapped, key
 }
 
-// AddSource gives the nodes a source, whose members have defaults.
+// AddSource calls the function AddSource for the gateway's node.
 func (g *Gateway) AddSource(t testing.TB, source fsm.Source, secrets ...string) *fsm.Source {
 	t.Helper()
 	return AddSource(t, []*fakenode.Node{g.Node}, source, secrets...)
 }
 
-// AddSource gives several nodes the same source.
+// AddSource creates the same source for the first tenant on each node. It fills in a default name and callback URL, and sets
+// the tenant, the id and the dedupe window. The secrets are encrypted with the tenant's data key, which is created if
+// necessary.
 func AddSource(t testing.TB, nodes []*fakenode.Node, source fsm.Source, secrets ...string) *fsm.Source {
 	t.Helper()
 	wrapped, key := testDataKey(t)
-	if kept := nodes[0].Directory().Tenant(1).DataKey; kept != "" {
+	if stored := nodes[0].Directory().Tenant(1).DataKey; stored != "" {
 		var err error
-		if key, err = KEKs(t).Unwrap("ten_1", []byte(kept)); err != nil {
+		if key, err = KEKs(t).Unwrap("ten_1", []byte(stored)); err != nil {
 			t.Fatal(err)
 		}
 	}
 	source.Name = cmp.Or(source.Name, fsm.DefaultSourceName)
 	source.CallbackURL = cmp.Or(source.CallbackURL, "https://callback.example/")
-	source.Tenant, source.DedupeWindowMs = 1, fsm.DefaultDedupeWindowMs
+	source.Tenant = 1
+	source.DedupeWindowMs = fsm.DefaultDedupeWindowMs
 	source.PublicID = "src_" + source.Provider + "_" + source.Name
 	for i, secret := range secrets {
 		source.Secrets = append(source.Secrets, fsm.SourceSecret{
@@ -106,25 +112,26 @@ func AddSource(t testing.TB, nodes []*fakenode.Node, source fsm.Source, secrets 
 		n.Apply(fsm.PutDataKey{Tenant: 1, Wrapped: wrapped})
 		r := n.Apply(fsm.PutSource{Source: source})[0]
 		if r.Outcome != fsm.OK {
-			t.Fatalf("%+v", r)
+			t.Fatalf("creating the source %s on %s: got %+v, want the outcome OK", source.PublicID, n.NodeID, r)
 		}
 		made = r.Source
 	}
 	return made
 }
 
-// SignedStripe is the header line that signs a body as Stripe does.
+// SignedStripe returns the header line with which Stripe would sign the body.
 func (g *Gateway) SignedStripe(body string) string {
 	return StripeHeader + webhook.SignStripe(Secret, []byte(body), g.Server.Config.Now())
 }
 
-// Post sends a body to a path, signed as by Stripe.
+// Post sends a webhook to target, signed as Stripe would sign it.
 func (g *Gateway) Post(t testing.TB, target, body string, headers ...string) *httptest.ResponseRecorder {
 	t.Helper()
 	return Call(t, g.Server, "POST", target, body, append(headers, g.SignedStripe(body))...)
 }
 
-// Events are all that providers have sent the first tenant, the oldest first.
+// Events returns the events that providers have sent to the first tenant, the oldest first. It leaves out the cluster's own
+// events.
 func (g *Gateway) Events() (events []*fsm.Event) { return EventsOf(g.Node) }
 
 // EventsOf is Gateway.Events for any node.
@@ -139,7 +146,7 @@ func EventsOf(n *fakenode.Node) (events []*fsm.Event) {
 	return events
 }
 
-// Stored opens what is kept of an event.
+// Stored decrypts and decodes the stored payload of an event.
 func (g *Gateway) Stored(t testing.TB, e *fsm.Event) webhook.Stored {
 	t.Helper()
 	dir := g.Node.Directory()
@@ -158,41 +165,50 @@ func (g *Gateway) Stored(t testing.TB, e *fsm.Event) webhook.Stored {
 	return s
 }
 
-// StripeEvent is the body of an event of Stripe.
+// StripeEvent returns the body of a Stripe webhook.
 func StripeEvent(id, kind string) string {
 	return fmt.Sprintf(`{"id":%q,"type":%q,"created":1700000000,"data":{"object":{"status":"won"}}}`, id, kind)
 }
 
-// WantWebhookProblem checks a refusal and the member that is documented beside the problem's own.
+// WantWebhookProblem is like WantProblem, but for a refused webhook. It also checks that the documented field "error" comes
+// first, and that its value equals the parameter word. The header Retry-After must be present if the status is 429 or at
+// least 503, and absent otherwise.
 func WantWebhookProblem(t testing.TB, w *httptest.ResponseRecorder, kind *problem.Kind, word string) string {
 	t.Helper()
 	doc := WantProblem(t, w, kind)
 	if !strings.HasPrefix(doc, `{"error":"`+word+`","type":`) {
 		t.Fatalf("no %q in %s", word, doc)
 	}
-	if mustWait := kind.Status == 429 || kind.Status >= 503; mustWait != (w.Header().Get("Retry-After") != "") {
-		t.Fatalf("headers %v", w.Header())
+
+	wantRetryAfter := kind.Status == 429 || kind.Status >= 503
+	if got := w.Header().Get("Retry-After") != ""; got != wantRetryAfter {
+		t.Fatalf("has Retry-After = %t, want %t; headers: %v", got, wantRetryAfter, w.Header())
 	}
 	return doc
 }
 
-// Ask returns the response to a tenant's request that must succeed.
+// Ask sends a request with the tenant's API key, and returns the decoded response. The status must be 2xx.
 func Ask[Out any](t *testing.T, g *Gateway, method, target, body string) (out Out) {
 	t.Helper()
 	w := Call(t, g.Server, method, target, body, AsTenant(g.Key))
-	if err := json.Unmarshal(w.Body.Bytes(), &out); err != nil || w.Code/100 != 2 {
-		t.Fatalf("%s %s: %d %s", method, target, w.Code, w.Body)
+	if w.Code/100 != 2 {
+		t.Fatalf("%s %s: status = %d, want 2xx; body: %s", method, target, w.Code, w.Body)
+	}
+	if err := json.Unmarshal(w.Body.Bytes(), &out); err != nil {
+		t.Fatalf("%s %s: decoding %s: %v", method, target, w.Body, err)
 	}
 	return out
 }
 
 const (
 	KEKCheckPath = "/v1/admin/kek/check"
-	// WrappedExample has the form of a data key under kek_1a2b3c4d.
+	// WrappedExample looks like a data key that is encrypted with the key-encryption key kek_1a2b3c4d.
 	WrappedExample = "AQxrZWtfMWEyYjNjNGRkZWZnaGlqa2xtbm9wcXJzdHV2d3h5ent8fX5/gIGCg4SFhoeIiYqLjI2Oj5CRkpOUlZaXmJmam5ydnp8="
 	KEKCheckBody   = `{"dataKeys":{"ten_1":"` + WrappedExample + `"}}`
 )
 
+// ToCompressingLevel is the command that raises the feature level to 6. At level 6 and above, payloads are stored
+// compressed.
 var ToCompressingLevel = fsm.RaiseFeatureLevel{Level: fsm.Level6, Version: "0.6.0"}
 
 const (
@@ -200,7 +216,7 @@ const (
 	StripeKey   = "whsec_canary0123456789" // a secret as Stripe shows it
 )
 
-// KeyedVault returns a vault with one key-encryption key.
+// KeyedVault returns a vault with one random key-encryption key, which it loads from a file.
 func KeyedVault(t testing.TB) *envelope.Vault {
 	t.Helper()
 	key := make([]byte, 32)
@@ -216,7 +232,7 @@ func KeyedVault(t testing.TB) *envelope.Vault {
 	return envelope.NewVault(keks)
 }
 
-// NewSourceServer returns a server that can keep secrets.
+// NewSourceServer returns a server with a vault, which it needs to store the secrets of sources.
 func NewSourceServer(t testing.TB, n *fakenode.Node) *Server {
 	vault := KeyedVault(t)
 	return NewServer(t, n, func(c *api.Config) { c.Vault = vault })
@@ -229,12 +245,10 @@ type SourceAnswer struct {
 	Secrets                                                                     []struct{ ID, Hint, CreatedAt string }
 }
 
-// MakeSource creates a source by a tenant's key.
+// MakeSource creates a source through the API, with a tenant's API key.
 func MakeSource(t *testing.T, s *Server, key, body string) (made SourceAnswer) {
 	t.Helper()
 	w := Call(t, s, "POST", SourcesPath, body, AsTenant(key))
-	if err := json.Unmarshal(w.Body.Bytes(), &made); err != nil || w.Code != 201 {
-		t.Fatalf("%s: %d %v in %s", body, w.Code, err, w.Body)
-	}
+	mustDecode(t, "POST "+SourcesPath+" "+body, w, 201, &made)
 	return made
 }

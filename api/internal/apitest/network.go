@@ -8,14 +8,14 @@ import (
 	"time"
 )
 
-// Serving runs a server on a port of its own.
+// Serving is a server that listens on a local port.
 type Serving struct {
 	Addr string
 	Stop context.CancelFunc
-	Done chan error
+	Done chan error // receives the result of Serve when the server has stopped
 }
 
-// Serve serves on a free port until the test ends.
+// Serve runs the server on a free local port until the test ends.
 func Serve(t *testing.T, s *Server) *Serving {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -29,7 +29,8 @@ func Serve(t *testing.T, s *Server) *Serving {
 	return v
 }
 
-// Raw sends text on a connection of its own and returns all that comes back.
+// Raw sends text on a new connection. It returns everything that the server sends until the server closes the connection, or
+// 20 s have passed.
 func (v *Serving) Raw(t *testing.T, text string) string {
 	t.Helper()
 	conn, err := net.Dial("tcp", v.Addr)

@@ -17,19 +17,24 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// Pair is a leader that listens, and a follower that knows it. Both have applied the same entries.
+// Pair is a leader that listens on a local port, and a follower that knows the leader's address. Both start with the same state.
+// Nothing is replicated, so a test that needs a change on both nodes applies it to each.
 type Pair struct {
 	Leader, Follower       *fakenode.Node
 	LeaderAPI, FollowerAPI *Server
-	Peer                   cluster.Peer
-	Key                    string
+	Peer                   cluster.Peer // the leader, as the follower knows it
+	Key                    string       // the tenant's API key, which is valid on both nodes
 	LeaderURL              string
-	mu                     sync.Mutex
-	requests               []*http.Request // what reached the leader
-	BeforeAnswer           func(w http.ResponseWriter, r *http.Request) bool
+
+	mu       sync.Mutex      // guards requests
+	requests []*http.Request // the requests that have reached the leader over the network
+
+	// BeforeAnswer, if set, is called with each request that reaches the leader over the network. The leader handles the request
+	// only if BeforeAnswer returns true. Set it while no request is running.
+	BeforeAnswer func(w http.ResponseWriter, r *http.Request) bool
 }
 
-// NewPair returns a pair whose follower works in that mode.
+// NewPair returns a pair whose follower redirects or forwards requests, as mode says.
 func NewPair(t *testing.T, mode api.FollowerMode) *Pair {
 	t.Helper()
 	p := new(Pair)
@@ -54,29 +59,36 @@ func NewPair(t *testing.T, mode api.FollowerMode) *Pair {
 	return p
 }
 
-// Reached returns the requests that the leader has got over the network.
+// Reached returns the requests that have reached the leader over the network.
 func (p *Pair) Reached() []*http.Request {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return append([]*http.Request(nil), p.requests...)
 }
 
-// Redirected has the follower redirect a request, and returns the address without the host.
+// Redirected sends a request to the follower, and checks that the response is a redirect to the leader. It returns the path
+// and the query of the Location header.
 func (p *Pair) Redirected(t *testing.T, method, target, body string, headers ...string) string {
 	t.Helper()
 	w := Call(t, p.FollowerAPI, method, target, body, headers...)
 	doc := WantProblem(t, w, problem.NotLeader)
-	if w.Header().Get(LeaderHeader) != p.LeaderURL || !strings.Contains(doc, `"leader":"`+p.LeaderURL+`"`) {
-		t.Fatalf("the leader is not named: %v %s", w.Header(), doc)
+	if got := w.Header().Get(LeaderHeader); got != p.LeaderURL {
+		t.Fatalf("%s = %q, want %q", LeaderHeader, got, p.LeaderURL)
 	}
+	if want := `"leader":"` + p.LeaderURL + `"`; !strings.Contains(doc, want) {
+		t.Fatalf("problem = %s, want it to contain %s", doc, want)
+	}
+
 	location, ok := strings.CutPrefix(w.Header().Get("Location"), p.LeaderURL)
 	if !ok {
-		t.Fatalf("Location: %s", w.Header().Get("Location"))
+		t.Fatalf("Location = %q, want the prefix %q", w.Header().Get("Location"), p.LeaderURL)
 	}
 	return location
 }
 
-// HangUp cuts the connection of the leader's first n answers, after it has done what it was asked if done is set.
+// HangUp makes the leader close the connection instead of responding to its next n requests. If done is true, the leader
+// handles each of these requests first, so that only the response is lost. HangUp returns the counter of the remaining
+// hang-ups, which the test may set. Every request decrements the counter, so it can become negative.
 func (p *Pair) HangUp(n int32, done bool) *atomic.Int32 {
 	var left atomic.Int32
 	left.Store(n)
@@ -92,17 +104,20 @@ func (p *Pair) HangUp(n int32, done bool) *atomic.Int32 {
 	return &left
 }
 
-// LoseNextResponse breaks a connection that was used before. Only on such a one does net/http repeat a request by itself.
+// LoseNextResponse makes the leader handle its next request, and then close the connection without a response.
+//
+// It first sends a read through the follower, so that the follower has an open connection to the leader for the next
+// request. That matters because net/http retries a failed request automatically only on a reused connection.
 func (p *Pair) LoseNextResponse(t *testing.T) {
 	t.Helper()
 	left := p.HangUp(0, true)
-	if w := Call(t, p.FollowerAPI, "GET", "/v1/record?scope=s&key=k", "", AsTenant(p.Key)); w.Code != 200 {
-		t.Fatalf("%d %s", w.Code, w.Body)
-	}
+	w := Call(t, p.FollowerAPI, "GET", "/v1/record?scope=s&key=k", "", AsTenant(p.Key))
+	mustHaveStatus(t, "the read that opens the connection", w, 200)
 	left.Store(1)
 }
 
-// NewWebhookPair is a pair whose nodes have a source of Stripe and one of Square.
+// NewWebhookPair returns a pair whose nodes have the sources stripe/default and square/two. Only the leader has a vault with
+// the key-encryption key, which a node needs to decrypt the sources' secrets.
 func NewWebhookPair(t *testing.T, mode api.FollowerMode) *Pair {
 	t.Helper()
 	p := NewPair(t, mode)
@@ -113,7 +128,7 @@ func NewWebhookPair(t *testing.T, mode api.FollowerMode) *Pair {
 	return p
 }
 
-// Post sends a body to the follower, signed as by Stripe.
+// Post sends a webhook to the follower, signed as Stripe would sign it.
 func (p *Pair) Post(t *testing.T, target, body string, headers ...string) *httptest.ResponseRecorder {
 	t.Helper()
 	signed := StripeHeader + webhook.SignStripe(Secret, []byte(body), p.LeaderAPI.Config.Now())

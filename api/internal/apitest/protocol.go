@@ -1,15 +1,19 @@
 package apitest
 
-// Header fields that clients and other releases know by these names.
+// The names of header fields. Clients and other releases of Syllecta rely on these names.
 const (
 	RequestIDHeader = "Syllecta-Request-Id"
 	HopsHeader      = "Syllecta-Hops"
 	LeaderHeader    = "Syllecta-Leader"
 )
 
-// Limits on which programs may rely. A window is the number of seconds of its rate that a full bucket holds.
+// Limits of the API on which client programs may rely. Rates are limited with token buckets. A window is the size of such a
+// bucket in seconds, so a full bucket allows a burst of rate × window requests.
 const (
-	SearchesPerSecond, ListingsPerSecond, ListingWindow = 20, 20, 5
-	ChangesPerSecond, ChangeWindow                      = 1, 60
-	WebhookBodyBytes                                    = 1 << 20
+	SearchesPerSecond = 20
+	ListingsPerSecond = 20
+	ListingWindow     = 5
+	ChangesPerSecond  = 1
+	ChangeWindow      = 60
+	WebhookBodyBytes  = 1 << 20
 )

@@ -18,7 +18,7 @@ import (
 // OpenNode starts a cluster of one node, on real files and sockets.
 func OpenNode(t testing.TB) *cluster.Node { return OpenNodeIn(t, t.TempDir()) }
 
-// OpenNodeIn is OpenNode with its data in that directory.
+// OpenNodeIn is OpenNode with dir as the data directory.
 func OpenNodeIn(t testing.TB, dir string) *cluster.Node {
 	t.Helper()
 	addr := testcluster.FreeAddress(t)
@@ -50,7 +50,8 @@ type Client struct {
 	Key string
 }
 
-// Do sends a request, and returns the status and the body of the response.
+// Do sends a request with secret as the bearer token, and returns the status and the body of the response. It checks both
+// against openapi.json.
 func (c *Client) Do(method, path, body, secret string) (int, string) {
 	c.t.Helper()
 	req, err := http.NewRequest(method, c.URL+path, strings.NewReader(body))
@@ -74,18 +75,24 @@ func (c *Client) Do(method, path, body, secret string) (int, string) {
 	return resp.StatusCode, string(b)
 }
 
-// NewClient serves a node and makes a tenant with a key.
+// NewClient serves s on a local port, and creates the tenant acme. The client's Key is an API key of that tenant.
 func NewClient(t *testing.T, s *Server) (*Client, *Serving) {
 	t.Helper()
 	v := Serve(t, s)
 	c := &Client{t: t, URL: "http://" + v.Addr}
-	if status, body := c.Do("POST", "/v1/admin/tenants", `{"slug":"acme"}`, fakenode.AdminToken); status != 201 {
-		t.Fatalf("%d %s", status, body)
+
+	status, body := c.Do("POST", "/v1/admin/tenants", `{"slug":"acme"}`, fakenode.AdminToken)
+	if status != 201 {
+		t.Fatalf("creating the tenant: status = %d, want 201; body: %s", status, body)
 	}
-	status, body := c.Do("POST", "/v1/admin/tenants/acme/keys", ``, fakenode.AdminToken)
+	status, body = c.Do("POST", "/v1/admin/tenants/acme/keys", ``, fakenode.AdminToken)
+	if status != 201 {
+		t.Fatalf("creating the API key: status = %d, want 201; body: %s", status, body)
+	}
+
 	var made struct{ Secret string }
-	if err := json.Unmarshal([]byte(body), &made); err != nil || status != 201 {
-		t.Fatalf("%d %s", status, body)
+	if err := json.Unmarshal([]byte(body), &made); err != nil {
+		t.Fatalf("creating the API key: decoding %s: %v", body, err)
 	}
 	c.Key = made.Secret
 	return c, v

@@ -2,6 +2,7 @@ package apitest
 
 import (
 	"bytes"
+	"encoding/json"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -15,7 +16,7 @@ import (
 	"github.com/syllecta/syllecta/api/openapicheck"
 )
 
-// Call makes one request. Headers are "Name: value" lines.
+// Call sends one request to h, as Respond does. Headers are "Name: value" lines.
 func Call(t testing.TB, h http.Handler, method, target, body string, headers ...string) *httptest.ResponseRecorder {
 	t.Helper()
 	r := httptest.NewRequest(method, target, strings.NewReader(body))
@@ -26,7 +27,7 @@ func Call(t testing.TB, h http.Handler, method, target, body string, headers ...
 	return Respond(t, h, r)
 }
 
-// Respond has a server respond to a request, and compares both with the description of the API.
+// Respond passes a request to h, and returns the response. It checks both against openapi.json.
 func Respond(t testing.TB, h http.Handler, r *http.Request) *httptest.ResponseRecorder {
 	t.Helper()
 	body, err := io.ReadAll(r.Body)
@@ -42,10 +43,12 @@ func Respond(t testing.TB, h http.Handler, r *http.Request) *httptest.ResponseRe
 	return w
 }
 
-// RewritesDescription turns the comparison with openapi.json off, while that file is generated.
+// RewritesDescription turns off the checks against openapi.json. It is set while that file is being generated.
 var RewritesDescription bool
 
-var readDescription = sync.OnceValues(func() (*openapicheck.Description, error) { return openapicheck.Parse(testhook.OpenAPI) })
+var readDescription = sync.OnceValues(func() (*openapicheck.Description, error) {
+	return openapicheck.Parse(testhook.OpenAPI)
+})
 
 // wantDescribed checks that the API's description allows a request and its response.
 func wantDescribed(t testing.TB, x *openapicheck.Exchange) {
@@ -68,20 +71,21 @@ func AsTenant(apiKey string) string { return "Authorization: Bearer " + apiKey }
 // AsAdmin is the header line with the admin token.
 const AsAdmin = "Authorization: Bearer " + fakenode.AdminToken
 
-// WantProblem checks an answer's status and code, and returns the document.
+// WantProblem checks that a response is a problem of the given kind, and returns its body. It consumes w.Body.
 func WantProblem(t testing.TB, w *httptest.ResponseRecorder, kind *problem.Kind) string {
 	t.Helper()
 	body, _ := io.ReadAll(w.Body)
 	if w.Code != kind.Status || !bytes.Contains(body, []byte(`"code":"`+kind.Code+`"`)) {
 		t.Fatalf("got %d %s, want %d %s", w.Code, body, kind.Status, kind.Code)
 	}
-	if got := w.Header().Get("Content-Type"); got != "application/problem+json" {
-		t.Fatalf("content type %q", got)
+	const want = "application/problem+json"
+	if got := w.Header().Get("Content-Type"); got != want {
+		t.Fatalf("Content-Type = %q, want %q", got, want)
 	}
 	return string(body)
 }
 
-// WantBody checks a whole answer, byte for byte.
+// WantBody checks the status of a response, and its body byte for byte.
 func WantBody(t testing.TB, w *httptest.ResponseRecorder, status int, body string) {
 	t.Helper()
 	if w.Code != status || w.Body.String() != body {
@@ -89,7 +93,25 @@ func WantBody(t testing.TB, w *httptest.ResponseRecorder, status int, body strin
 	}
 }
 
-// Must returns the result of a call that succeeds.
+// mustHaveStatus stops the test unless a response has the status. request describes the request for the failure message.
+func mustHaveStatus(t testing.TB, request string, w *httptest.ResponseRecorder, status int) {
+	t.Helper()
+	if w.Code != status {
+		t.Fatalf("%s: status = %d, want %d; body: %s", request, w.Code, status, w.Body)
+	}
+}
+
+// mustDecode is mustHaveStatus, and also decodes the JSON body into out.
+func mustDecode(t testing.TB, request string, w *httptest.ResponseRecorder, status int, out any) {
+	t.Helper()
+	mustHaveStatus(t, request, w, status)
+	if err := json.Unmarshal(w.Body.Bytes(), out); err != nil {
+		t.Fatalf("%s: decoding %s: %v", request, w.Body, err)
+	}
+}
+
+// Must returns a function that takes a value and an error, as a call returns them. That function stops the test if the error
+// is not nil, and otherwise returns the value.
 func Must[Out any](t *testing.T) func(*Out, error) *Out {
 	return func(out *Out, err error) *Out {
 		t.Helper()
@@ -100,7 +122,7 @@ func Must[Out any](t *testing.T) func(*Out, error) *Out {
 	}
 }
 
-// From makes a request from that address.
+// From works like Call, but the request comes from the client address in the parameter remote.
 func From(t testing.TB, s *Server, remote, method, target, body string, headers ...string) *httptest.ResponseRecorder {
 	t.Helper()
 	r := httptest.NewRequest(method, target, strings.NewReader(body))
@@ -112,19 +134,23 @@ func From(t testing.TB, s *Server, remote, method, target, body string, headers 
 	return Respond(t, s, r)
 }
 
-// Attempt reads a record from that address.
+// Attempt sends a request that reads a record. The request comes from the client address in the parameter remote.
 func Attempt(t testing.TB, s *Server, remote string, headers ...string) *httptest.ResponseRecorder {
 	t.Helper()
 	return From(t, s, remote, "GET", "/v1/record?scope=s&key=k", "", headers...)
 }
 
-// CallWithUnknown is Call for a request that is meant to differ from the description. Its response must not.
+// CallWithUnknown is Call for a request that deliberately violates openapi.json. The request's query and body are not
+// checked, but the response is. auth is one header line.
 func CallWithUnknown(t *testing.T, h http.Handler, method, target, body, auth string) *httptest.ResponseRecorder {
 	t.Helper()
-	r, w := httptest.NewRequest(method, target, strings.NewReader(body)), httptest.NewRecorder()
+	r := httptest.NewRequest(method, target, strings.NewReader(body))
+	w := httptest.NewRecorder()
 	name, value, _ := strings.Cut(auth, ": ")
 	r.Header.Set(name, value)
 	h.ServeHTTP(w, r)
-	wantDescribed(t, &openapicheck.Exchange{Method: method, Target: r.URL.Path, Status: w.Code, Header: w.Header(), Response: w.Body.Bytes()})
+	wantDescribed(t, &openapicheck.Exchange{
+		Method: method, Target: r.URL.Path, Status: w.Code, Header: w.Header(), Response: w.Body.Bytes(),
+	})
 	return w
 }

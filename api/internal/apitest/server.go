@@ -1,5 +1,6 @@
-// Package apitest has what the tests of the API's packages share: a whole server on a fake node, requests that are compared with
-// openapi.json, and fixtures. It imports package api, so a test that uses it belongs to an external test package.
+// Package apitest provides shared helpers for the tests of the API's packages: a complete server on a fake node, requests
+// that are checked against openapi.json, and fixtures. It imports package api, so a test that uses it must be in an external
+// test package.
 package apitest
 
 import (
@@ -20,14 +21,15 @@ import (
 	"github.com/syllecta/syllecta/cluster"
 )
 
-// Node has the methods that all subjects together need.
+// Node combines the interfaces that the handlers of the record, gateway and admin APIs need from a node.
 type Node interface {
 	recordapi.Node
 	gatewayapi.Node
 	adminapi.Node
 }
 
-// Server is an api.Server with its parts. A test may change Config and Gateway.Config between requests.
+// Server is an api.Server that gives tests access to its internal components. A test may change Config and Gateway.Config
+// between requests.
 type Server struct {
 	*api.Server
 	Pipeline *pipeline.Server
@@ -53,13 +55,14 @@ func (s *Server) Routes() []pipeline.RouteInfo {
 	return slices.DeleteFunc(s.Pipeline.Routes(), func(rt pipeline.RouteInfo) bool { return rt.Internal })
 }
 
-// Facts returns what the other nodes would learn about the gateway.
+// Facts returns the status information about the gateway that this node would send to its peers.
 func (s *Server) Facts() (f cluster.APIFacts) {
 	s.Gateway.AddFacts(&f)
 	return f
 }
 
-// NewServer returns a server whose clock stands at the fake nodes' time.
+// NewServer returns a server that is attached to n, unless n is nil. If n is a *fakenode.Node, the server uses that node's
+// clock. If the function `change` is not nil, NewServer first calls it to edit the configuration.
 func NewServer(t testing.TB, n Node, change func(*api.Config)) *Server {
 	t.Helper()
 	reg := prometheus.NewRegistry()
@@ -74,14 +77,25 @@ func NewServer(t testing.TB, n Node, change func(*api.Config)) *Server {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	p, records, gateway, admin := testhook.PartsOf(whole)
-	s := &Server{Server: whole, Pipeline: p.(*pipeline.Server), Records: records.(*recordapi.API), Gateway: gateway.(*gatewayapi.API)}
-	s.admin = admin.(*adminapi.API)
-	s.Config, s.Gatherer = s.Pipeline.Config(), cfg.Metrics.(prometheus.Gatherer)
+	s := &Server{
+		Server:   whole,
+		Pipeline: p.(*pipeline.Server),
+		Records:  records.(*recordapi.API),
+		Gateway:  gateway.(*gatewayapi.API),
+		Gatherer: cfg.Metrics.(prometheus.Gatherer),
+		admin:    admin.(*adminapi.API),
+	}
+	s.Config = s.Pipeline.Config()
+
 	if f, ok := n.(*fakenode.Node); ok {
 		s.Config.Now = func() time.Time { return time.UnixMilli(f.NowMs) }
 	}
-	testhook.AgeTickets(s.Pipeline, time.Hour) // the fake nodes' time goes faster than this process's
+	// A redirect carries a ticket, a signed value that stands in for the credentials. A server refuses a ticket that is
+	// older than the server's process. Tests advance a fake node's clock faster than real time passes, which would make
+	// tickets look that old. So the server must seem to have run for longer than it has.
+	testhook.AgeTickets(s.Pipeline, time.Hour)
 	if n != nil {
 		s.Attach(n)
 	}
