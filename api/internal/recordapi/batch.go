@@ -15,27 +15,30 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// batchPart is what a request knows of one of its operations.
+// batchPart is the state of one operation of a batch.
 type batchPart struct {
 	kind    codec.Kind
 	problem *problem.Problem
-	outcome string // for the metrics; "" until it has a result
+	outcome string // for the metrics; "" until the operation has a result
 }
 
-// partRoutes are the methods and paths of the kinds of operations. The metrics count an operation under its own route, so that
-// dashboards and alerts do not depend on whether clients batch.
+// partRoutes has, for each kind of operation, the method and path that a client would use outside a batch. The metrics count
+// an operation of a batch under that route, so that dashboards and alerts do not depend on whether clients use batches.
 var partRoutes = [...]struct{ method, path string }{
-	codec.KindClaim: {"POST", "/v1/record"}, codec.KindSave: {"PUT", "/v1/record"},
-	codec.KindRenew: {"POST", "/v1/record/renew"}, codec.KindRelease: {"POST", "/v1/record/release"},
+	codec.KindClaim:   {"POST", "/v1/record"},
+	codec.KindSave:    {"PUT", "/v1/record"},
+	codec.KindRenew:   {"POST", "/v1/record/renew"},
+	codec.KindRelease: {"POST", "/v1/record/release"},
 }
 
-// decodeBatch notes the problem of each bad operation in req.parts.
+// decodeBatch decodes a batch. An invalid operation does not fail the request: its problem goes into req.parts.
 func decodeBatch(req *request, batch *types.Batch) *problem.Problem {
 	parts, p := codec.Parts(req.http.Body(), req.http.Ignored())
 	if p != nil {
 		return p
 	}
-	batch.Operations, req.parts = make([]types.Operation, len(parts)), make([]batchPart, len(parts))
+	batch.Operations = make([]types.Operation, len(parts))
+	req.parts = make([]batchPart, len(parts))
 	req.http.SetOperations(len(parts))
 	l := req.limits()
 	for i, part := range parts {
@@ -48,23 +51,25 @@ func (req *request) decodePart(part codec.Part, l limits, op *types.Operation) (
 	switch part.Kind {
 	case codec.KindClaim:
 		op.Claim = new(types.Claim)
-		if p = codec.Claim(part.Body, l.maxTTLSeconds, op.Claim, req.http.Ignored()); p == nil {
+		p = codec.Claim(part.Body, l.maxTTLSeconds, op.Claim, req.http.Ignored())
+		if p == nil {
 			req.http.AllowWait(waitOf(op.Claim))
 		}
-		return cmp.Or(p, unnamed(op.Claim.Scope, op.Claim.Key))
+		return cmp.Or(p, missingName(op.Claim.Scope, op.Claim.Key))
 	case codec.KindSave:
 		op.Save = new(types.Completion)
 		p = codec.Completion(part.Body, req.api.limits.maxTTLSeconds, l.maxBodyBytes, op.Save, req.http.Ignored())
-		if p = cmp.Or(p, unnamed(op.Save.Scope, op.Save.Key)); p == nil && op.Save.Token == "" {
+		p = cmp.Or(p, missingName(op.Save.Scope, op.Save.Key))
+		if p == nil && op.Save.Token == "" {
 			p = problem.MissingField.New("token is missing: without one, a save is not safe to repeat; use PUT /v1/record")
 		}
 		return p
 	case codec.KindRenew:
 		op.Renew, p = codec.HeldLock(part.Body, req.http.Ignored())
-		return cmp.Or(p, badLease(op.Renew), unnamed(op.Renew.Scope, op.Renew.Key))
+		return cmp.Or(p, badLease(op.Renew), missingName(op.Renew.Scope, op.Renew.Key))
 	case codec.KindRelease:
 		op.Release, p = codec.HeldLock(part.Body, req.http.Ignored())
-		return cmp.Or(p, badLease(op.Release), unnamed(op.Release.Scope, op.Release.Key))
+		return cmp.Or(p, badLease(op.Release), missingName(op.Release.Scope, op.Release.Key))
 	default:
 		return problem.InvalidField.New("an operation is an object with exactly one of claim, save, renew and release")
 	}
@@ -75,15 +80,50 @@ func (req *request) decodePart(part codec.Part, l limits, op *types.Operation) (
 func runBatch(ctx context.Context, req *request, in types.Batch) (*types.BatchResults, error) {
 	req.http.InheritDoubt()
 	req.limitParts()
-	calls, places := make([]cluster.Call, 0, len(in.Operations)), make([]int, 0, len(in.Operations))
-	l, tokens, takeClaim := req.limits(), randomTokens(len(in.Operations)), req.claimLimiter()
-	for i := range in.Operations {
+	indexes := make([]int, 0, len(in.Operations)) // made here, so that it stays on the stack for a small batch
+	calls, indexes := req.batchCalls(in.Operations, indexes)
+
+	out := make([]types.OperationResult, len(in.Operations))
+	err := req.runAll(ctx, calls, func(call int, r *fsm.Result, p *problem.Problem) {
+		i := indexes[call]
+		part := &req.parts[i]
+		part.problem = p
+		if p == nil {
+			out[i], part.outcome = req.operationResultOf(r)
+		}
+	})
+	if errors.Is(err, cluster.ErrStorageFull) { // every call was refused for lack of space
+		for _, i := range indexes {
+			req.parts[i].problem = req.InDoubt(problem.OfError(err))
+		}
+	} else if err != nil {
+		return nil, err
+	}
+
+	for i := range req.parts {
+		if part := &req.parts[i]; part.problem != nil {
+			out[i].Problem = part.problem.Document(req.ID())
+			part.outcome = part.problem.Kind.Code
+		}
+	}
+	return &types.BatchResults{Results: out}, nil
+}
+
+// batchCalls returns a call for each operation that is valid and within the rate limit. For each call, it appends the index
+// of the operation to indexes.
+func (req *request) batchCalls(ops []types.Operation, indexes []int) ([]cluster.Call, []int) {
+	calls := make([]cluster.Call, 0, len(ops))
+	l := req.limits()
+	tokens := randomTokens(len(ops))
+	takeClaim := req.claimLimiter()
+
+	for i := range ops {
 		part := &req.parts[i]
 		if part.problem != nil {
 			continue
 		}
 		var call cluster.Call
-		switch op := &in.Operations[i]; part.kind {
+		switch op := &ops[i]; part.kind {
 		case codec.KindClaim:
 			call = req.claimCall(op.Claim, l, ":"+strconv.Itoa(i), tokens(i))
 		case codec.KindSave:
@@ -97,31 +137,14 @@ func runBatch(ctx context.Context, req *request, in types.Batch) (*types.BatchRe
 			part.problem = req.InDoubt(p)
 			continue
 		}
-		calls, places = append(calls, call), append(places, i)
+		calls = append(calls, call)
+		indexes = append(indexes, i)
 	}
-	out := make([]types.OperationResult, len(in.Operations))
-	err := req.runAll(ctx, calls, func(i int, r *fsm.Result, p *problem.Problem) {
-		part := &req.parts[places[i]]
-		if part.problem = p; p == nil {
-			out[places[i]], part.outcome = req.operationResultOf(r)
-		}
-	})
-	if errors.Is(err, cluster.ErrStorageFull) { // no call has found room
-		for _, place := range places {
-			req.parts[place].problem = req.InDoubt(problem.OfError(err))
-		}
-	} else if err != nil {
-		return nil, err
-	}
-	for i := range req.parts {
-		if part := &req.parts[i]; part.problem != nil {
-			out[i].Problem, part.outcome = part.problem.Document(req.ID()), part.problem.Kind.Code
-		}
-	}
-	return &types.BatchResults{Results: out}, nil
+	return calls, indexes
 }
 
-// operationResultOf converts a result that is no refusal, and names its outcome as its own route does.
+// operationResultOf converts the fsm.Result of an operation that was not refused into its API form. outcome is the label for
+// the metrics. It is the same label that the operation would get outside a batch.
 func (c *caller) operationResultOf(r *fsm.Result) (out types.OperationResult, outcome string) {
 	switch r.Outcome {
 	case fsm.Stored:
@@ -140,26 +163,31 @@ func (c *caller) operationResultOf(r *fsm.Result) (out types.OperationResult, ou
 	return types.OperationResult{Claim: new(c.claimResultOf(r))}, outcome
 }
 
-// claimAll makes claims in one log entry. Each has its own result or problem, but they take their tokens together.
+// claimAll makes claims in one log entry. Each claim has its own result or problem, but the rate limit admits or refuses
+// them together.
 func (c *caller) claimAll(ctx context.Context, claims []types.Claim) (*types.ClaimBatchResult, error) {
-	l, calls, tokens := c.limits(), make([]cluster.Call, len(claims)), randomTokens(len(claims))
+	l := c.limits()
+	calls := make([]cluster.Call, len(claims))
+	tokens := randomTokens(len(claims))
 	for i := range claims {
 		calls[i] = c.claimCall(&claims[i], l, ":"+strconv.Itoa(i), tokens(i))
 	}
 	if err := c.takeClaims(calls...); err != nil {
 		return nil, err
 	}
+
 	out := make([]types.BatchResult, len(calls))
-	return &types.ClaimBatchResult{Results: out}, c.runAll(ctx, calls, func(i int, r *fsm.Result, p *problem.Problem) {
+	err := c.runAll(ctx, calls, func(i int, r *fsm.Result, p *problem.Problem) {
 		if p != nil {
 			out[i].Problem = p.Document(c.ID())
 		} else {
 			out[i].ClaimResult = c.claimResultOf(r)
 		}
 	})
+	return &types.ClaimBatchResult{Results: out}, err
 }
 
-// randomTokens draws n tokens at once.
+// randomTokens draws n lock tokens at once, and returns a function that returns token i.
 func randomTokens(n int) func(i int) fsm.Token {
 	const size = len(fsm.Token{})
 	b := make([]byte, n*size)
@@ -167,7 +195,8 @@ func randomTokens(n int) func(i int) fsm.Token {
 	return func(i int) fsm.Token { return fsm.Token(b[i*size:]) }
 }
 
-// runAll commits calls in one log entry, and gives each its result, or its problem.
+// runAll commits the calls in one log entry. Then it runs the function `each` once per call, with the call's index and
+// fsm.Result, and with a problem if the call was refused.
 func (c *caller) runAll(ctx context.Context, calls []cluster.Call, each func(i int, r *fsm.Result, p *problem.Problem)) error {
 	if len(calls) == 0 {
 		return nil
@@ -182,13 +211,16 @@ func (c *caller) runAll(ctx context.Context, calls []cluster.Call, each func(i i
 		var p *problem.Problem
 		r := &batch.results[i]
 		switch {
-		case batch.full != nil && r.Outcome == 0:
+		case batch.leftOut(r):
 			p = c.InDoubt(problem.OfError(batch.full))
 		case refused[i] != nil:
 			p = refused[i]
 		default:
 			p = c.refusalOf(calls[i].Command, r)
-			if _, claim := calls[i].Command.(fsm.Claim); p != nil && !claim { // a claim that was granted before is granted again
+			// An earlier attempt of this request may have been applied although its response was lost. The call may then be
+			// refused only because it has already taken effect. So if there was such an attempt, InDoubt turns the refusal
+			// into outcome_unknown. A claim needs no such care, because a claim that was granted before is granted again.
+			if _, isClaim := calls[i].Command.(fsm.Claim); p != nil && !isClaim {
 				p = c.InDoubt(p)
 			}
 		}
@@ -197,7 +229,7 @@ func (c *caller) runAll(ctx context.Context, calls []cluster.Call, each func(i i
 	return nil
 }
 
-// Finished counts the operations of a batch. Those without a result share the outcome of the request.
+// Finished counts the operations of a batch in the metrics. An operation without a result gets the outcome of the request.
 func (req *request) Finished(outcome string, seconds float64) {
 	for _, part := range req.parts {
 		if part.kind != codec.NoKind {

@@ -99,12 +99,10 @@ func TestLimitsOfABatch(t *testing.T) {
 	s := apitest.NewServer(t, n, func(c *api.Config) { c.RequestsPerAddress = 3 })
 	s.Records.LimitTo(1)
 	ops := []string{apitest.NewClaim(0), apitest.NewClaim(1), apitest.NewClaim(2), `{"renew":{` + apitest.HeldName + `}}`}
-	if _, codes := apitest.SendBatch(t, s, key, ops...); codes != "ok ok rate_limited ok" {
-		t.Error(codes)
-	}
-	if _, codes := apitest.SendBatch(t, s, key, ops...); codes != "ok ok rate_limited rate_limited" { // the address has two tokens left
-		t.Error(codes)
-	}
+	_, codes := apitest.SendBatch(t, s, key, ops...)
+	checkEqual(t, "codes of the first batch", codes, "ok ok rate_limited ok")
+	_, codes = apitest.SendBatch(t, s, key, ops...) // the address has two tokens left
+	checkEqual(t, "codes of the second batch", codes, "ok ok rate_limited rate_limited")
 	apitest.WantProblem(t, apitest.Call(t, s, "POST", "/v1/batch", apitest.Operations(ops...), apitest.AsTenant(key)), problem.RateLimited)
 }
 
@@ -128,7 +126,7 @@ func TestRepeatedBatchStaysInDoubt(t *testing.T) {
 	apitest.HoldLock(p.Leader)
 	p.LoseNextResponse(t)
 	results, codes := apitest.SendBatch(t, p.FollowerAPI, p.Key, `{"renew":{`+apitest.HeldName+`}}`, `{"save":`+apitest.HeldResult+`}`, apitest.NewClaim(0))
-	if codes != "outcome_unknown ok ok" || len(p.Leader.Proposed()) != 6 || !strings.Contains(string(results[2]), `"locked":true`) {
-		t.Errorf("%s after %d calls", results, len(p.Leader.Proposed()))
-	}
+	checkEqual(t, "codes", codes, "outcome_unknown ok ok")
+	checkEqual(t, "proposed calls", len(p.Leader.Proposed()), 6)
+	checkContains(t, "result of the claim", string(results[2]), `"locked":true`)
 }

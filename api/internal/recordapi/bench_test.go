@@ -41,7 +41,7 @@ func benchmarkClaim(b *testing.B, prepare func(*apitest.Server)) {
 		w := httptest.NewRecorder()
 		s.ServeHTTP(w, r)
 		if w.Code != http.StatusOK {
-			b.Fatal(w.Body)
+			b.Fatalf("status = %d, want 200; body: %s", w.Code, w.Body)
 		}
 	}
 }
@@ -60,7 +60,7 @@ func BenchmarkWebhook(b *testing.B) {
 		w := httptest.NewRecorder()
 		g.Server.ServeHTTP(w, r)
 		if w.Code != http.StatusOK {
-			b.Fatal(w.Body)
+			b.Fatalf("status = %d, want 200; body: %s", w.Code, w.Body)
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 )
 
-// These give the decoders of package codec the bytes and the limits of a request.
+// The decoders in this file pass the body and the limits of a request to package codec.
 
 func waitOf(c *types.Claim) time.Duration { return time.Duration(c.WaitMs) * time.Millisecond }
 
@@ -27,7 +27,7 @@ func decodeClaims(req *request, batch *types.ClaimBatch) *problem.Problem {
 	return p
 }
 
-// decodeCompletion accepts a TTL that is longer than the plan allows: it is made shorter when the result is saved.
+// decodeCompletion accepts a TTL that is longer than the plan allows, because caller.completion shortens it.
 func decodeCompletion(req *request, c *types.Completion) *problem.Problem {
 	return codec.Completion(req.http.Body(), req.api.limits.maxTTLSeconds, req.limits().maxBodyBytes, c, req.http.Ignored())
 }

@@ -19,7 +19,7 @@ func FuzzRecords(f *testing.F) {
 		if c, err := claimIn(t, body, ""); err == nil {
 			codectest.CheckEncodes(t, c.Claim)
 		} else if !problem.Is(err) {
-			t.Fatal(err)
+			t.Fatalf("decoding the claim: got the error %v, want a problem", err)
 		}
 		if c, err := completeIn(t, body); err == nil {
 			codectest.CheckEncodes(t, c)

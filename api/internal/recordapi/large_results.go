@@ -11,10 +11,11 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// loadAttempts is how often a request asks for a record that is gone each time before its content is loaded.
+// loadAttempts is how often a request looks a record up, if the record keeps disappearing before its content is loaded.
 const loadAttempts = 3
 
-// omittedBytes is the size of a record's content if that is not loaded yet, and otherwise 0.
+// A lookup of a large record omits its headers and body, which must then be loaded separately. omittedBytes returns their
+// size if they are not loaded yet, and otherwise 0.
 func omittedBytes(rec *fsm.Record) int {
 	if rec.Omitted == nil {
 		return 0
@@ -27,7 +28,8 @@ func recordReplaced() *problem.Problem {
 	return problem.Busy.New("the record was deleted or has expired while its result was being read; nothing was changed")
 }
 
-// loadRecord calls find, and loads the content of the record that it returns. It repeats both if the record is gone by then.
+// loadRecord calls find, and loads the content of the record that find returns. If the record disappears between these two
+// steps, loadRecord starts again.
 func (c *caller) loadRecord(ctx context.Context, find func() (*fsm.Record, error)) error {
 	for range loadAttempts {
 		rec, err := find()
@@ -45,8 +47,9 @@ func (c *caller) loadRecord(ctx context.Context, find func() (*fsm.Record, error
 	return c.InDoubt(recordReplaced())
 }
 
-// loadResults loads the contents of a batch's results, up to MaxBatchBodyBytes. It returns the problems of those that it leaves
-// out, by place. The other calls may have changed something, so nothing here may fail the whole batch.
+// loadResults loads the saved headers and bodies for the calls of a batch, as far as the bodies together fit into
+// MaxBatchBodyBytes. For each call whose saved content it leaves out, it returns a problem under that call's index. It never
+// fails the whole batch, because the other calls may have changed something.
 func (c *caller) loadResults(ctx context.Context, calls []cluster.Call, results []fsm.Result) (refused map[int]*problem.Problem) {
 	refuse := func(i int, p *problem.Problem) {
 		if refused == nil {
@@ -54,23 +57,30 @@ func (c *caller) loadResults(ctx context.Context, calls []cluster.Call, results 
 		}
 		refused[i] = p
 	}
-	var omitted []int
+
+	var omitted []int // the indexes of the results to load
 	var tooLarge *problem.Problem
-	bodies, bytes := 0, 0
+	bodyBytes := 0
+	bytesToLoad := 0
 	for i := range results {
 		rec := &results[i].Record
-		if _, body := rec.Sizes(); bodies+body <= pipeline.MaxBatchBodyBytes {
-			if bodies += body; rec.Omitted != nil {
-				omitted, bytes = append(omitted, i), bytes+omittedBytes(rec)
+		_, body := rec.Sizes()
+		if bodyBytes+body > pipeline.MaxBatchBodyBytes {
+			if tooLarge == nil {
+				tooLarge = problem.BodyTooLarge.New("the saved results together exceed %d bytes: ask for this record by itself",
+					pipeline.MaxBatchBodyBytes)
 			}
+			refuse(i, tooLarge)
 			continue
 		}
-		if tooLarge == nil {
-			tooLarge = problem.BodyTooLarge.New("the saved results together exceed %d bytes: ask for this record by itself", pipeline.MaxBatchBodyBytes)
+		bodyBytes += body
+		if rec.Omitted != nil {
+			omitted = append(omitted, i)
+			bytesToLoad += omittedBytes(rec)
 		}
-		refuse(i, tooLarge)
 	}
-	full := c.reserveForBatch(ctx, bytes, results)
+
+	full := c.reserveForBatch(ctx, bytesToLoad, results)
 	for _, i := range omitted {
 		if full != nil {
 			refuse(i, c.InDoubt(full))
@@ -83,10 +93,12 @@ func (c *caller) loadResults(ctx context.Context, calls []cluster.Call, results 
 	return refused
 }
 
-// longestWithholding is how long a batch that has granted a lock waits for memory. The lease runs meanwhile.
-const longestWithholding = time.Second
+// maxWaitWithLock is how long a batch that has been granted a lock waits for memory. It is short, because the lease is
+// already running.
+const maxWaitWithLock = time.Second
 
-// reserveForBatch is Reserve, but gives up in time for the batch's other results to reach the client, also through a follower.
+// reserveForBatch reserves memory as Reserve does, but gives up before the request's deadline. That leaves time for the
+// responses to the batch's other calls to reach the client, even if a follower has to pass them on.
 func (c *caller) reserveForBatch(ctx context.Context, bytes int, results []fsm.Result) *problem.Problem {
 	deadline, bounded := ctx.Deadline()
 	if !bounded || bytes <= pipeline.FreeResultBytes {
@@ -94,14 +106,16 @@ func (c *caller) reserveForBatch(ctx context.Context, bytes int, results []fsm.R
 	}
 	wait := time.Until(deadline) / 2
 	if slices.ContainsFunc(results, func(r fsm.Result) bool { return r.Outcome == fsm.Granted }) {
-		wait = min(wait, longestWithholding)
+		wait = min(wait, maxWaitWithLock)
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	return c.Reserve(ctx, bytes)
 }
 
-// claimAgain repeats a claim of a batch whose record is gone. It does not wait for a lock, because the batch holds memory.
+// claimAgain repeats one claim of a batch, because its record disappeared before the content was loaded. If another caller
+// holds the lock, claimAgain does not wait for it. The batch has reserved memory for its responses, and other requests may
+// need that memory.
 func (c *caller) claimAgain(ctx context.Context, call cluster.Call, r *fsm.Result) *problem.Problem {
 	call.Wait = 0
 	if err := c.takeClaims(call); err != nil {

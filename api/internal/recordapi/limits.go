@@ -2,7 +2,7 @@ package recordapi
 
 import "github.com/syllecta/syllecta/fsm"
 
-// limits are those of records.
+// limits has the limits and the defaults of records.
 type limits struct {
 	maxBodyBytes   int
 	maxTTLSeconds  int64
@@ -10,8 +10,8 @@ type limits struct {
 	defaultLeaseMs int64
 }
 
-// limits returns those of the node, and of the tenant's plan where they are smaller. While it reads the body of an admin's request,
-// there is no tenant yet.
+// limits returns the node's limits, lowered to those of the tenant's plan. If the caller is an admin, the tenant is selected
+// only after the request has been decoded. So only the node's limits apply while an admin's request is being decoded.
 func (c *caller) limits() limits {
 	t := c.OwnTenant()
 	if t == nil || t.Plan == "" {
@@ -20,7 +20,7 @@ func (c *caller) limits() limits {
 	return c.api.limits.under(c.Node().Directory().PlanOf(t))
 }
 
-// under applies a plan's limits, also to the defaults.
+// under returns l, lowered to the limits of a plan. It lowers the default TTL, too.
 func (l limits) under(p *fsm.Plan) limits {
 	if p.MaxTTLMs > 0 {
 		l.maxTTLSeconds = min(l.maxTTLSeconds, max(p.MaxTTLMs/1_000, 1))

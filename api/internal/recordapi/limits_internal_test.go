@@ -24,7 +24,7 @@ func TestLimitsUnderAPlan(t *testing.T) {
 		{fsm.Plan{MaxTTLMs: 1}, limits{1000, 1, 1_000, 30_000}},
 	} {
 		if got := node.under(&c.plan); got != c.want {
-			t.Errorf("%+v: %+v", c.plan, got)
+			t.Errorf("limits under the plan %+v = %+v, want %+v", c.plan, got, c.want)
 		}
 	}
 }

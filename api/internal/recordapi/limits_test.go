@@ -29,7 +29,7 @@ func TestPlanLimitsAtTheEdge(t *testing.T) {
 		`{"ok":true,"expiresAt":"2026-11-20T13:00:00.000Z"}`)
 	for _, c := range n.Proposed() {
 		if claim, ok := c.Command.(fsm.Claim); ok && claim.TTLMs != 3_600_000 {
-			t.Errorf("%+v", claim)
+			t.Errorf("TTLMs of the claim of %+v = %d, want 3600000", claim.ID, claim.TTLMs)
 		}
 	}
 	proposed := len(n.Proposed())
@@ -45,9 +45,8 @@ func TestPlanLimitsAtTheEdge(t *testing.T) {
 		{"PUT", "/v1/record", `{"scope":"s","key":"k","body":"123456789"}`, problem.BodyTooLarge,
 			"the record's body is larger than the limit of 10 bytes"},
 	} {
-		if doc := apitest.WantProblem(t, apitest.Call(t, s, c.method, c.target, c.body, auth), c.kind); !strings.Contains(doc, c.detail) {
-			t.Errorf("%s %s: %s", c.method, c.body, doc)
-		}
+		doc := apitest.WantProblem(t, apitest.Call(t, s, c.method, c.target, c.body, auth), c.kind)
+		checkContains(t, "problem of "+c.method+" "+c.body, doc, c.detail)
 	}
 	if len(n.Proposed()) != proposed {
 		t.Error("what was refused reached the log")
@@ -56,14 +55,10 @@ func TestPlanLimitsAtTheEdge(t *testing.T) {
 	apitest.WantBody(t, apitest.Call(t, s, "PUT", "/v1/record", strings.Replace(long, "}", `,"body":1}`, 1), auth), 200, `{"ok":true,"expiresAt":"2026-11-20T13:00:00.000Z"}`)
 	// At the limits, and with another plan from the next request on.
 	w := apitest.Call(t, s, "PUT", "/v1/record", `{"scope":"s","key":"5","body":"12345678","ttlSeconds":3600}`, auth)
-	if w.Code != 200 {
-		t.Errorf("%d %s", w.Code, w.Body)
-	}
+	checkStatus(t, "result at the plan's limits", w, 200)
 	n.Apply(fsm.PutPlan{Plan: fsm.Plan{Name: "gold"}})
 	w = apitest.Call(t, s, "PUT", "/v1/record", `{"scope":"s","key":"6","body":"123456789","ttlSeconds":3601}`, auth)
-	if w.Code != 200 {
-		t.Errorf("%d %s", w.Code, w.Body)
-	}
+	checkStatus(t, "larger result after the change of the plan", w, 200)
 }
 
 // TestPlansDoNotWidenTheNodesLimits wants the smaller of the two to hold.
@@ -74,14 +69,10 @@ func TestPlansDoNotWidenTheNodesLimits(t *testing.T) {
 	n.SetPlan(fsm.Plan{Name: "gold", MaxTTLMs: fsm.MaxTTLMs, MaxBodyBytes: fsm.MaxBodyBytes})
 	doc := apitest.WantProblem(t, apitest.Call(t, s, "PUT", "/v1/record", `{"scope":"s","key":"k","ttlSeconds":3601}`, apitest.AsTenant(key)),
 		problem.InvalidField)
-	if !strings.Contains(doc, "between 1 and 3600") {
-		t.Error(doc)
-	}
+	checkContains(t, "problem of a long TTL", doc, "between 1 and 3600")
 	doc = apitest.WantProblem(t, apitest.Call(t, s, "PUT", "/v1/record", `{"scope":"s","key":"k","body":"123456789"}`, apitest.AsTenant(key)),
 		problem.BodyTooLarge)
-	if !strings.Contains(doc, `"limit":10}`) {
-		t.Error(doc)
-	}
+	checkContains(t, "problem of a large body", doc, `"limit":10}`)
 }
 
 // TestSuspended: no new locks, and everything that was begun can be ended.
@@ -95,22 +86,18 @@ func TestSuspended(t *testing.T) {
 		w := apitest.Call(t, s, "POST", "/v1/record", fmt.Sprintf(`{"scope":"s","key":"held%d","owner":"me"}`, i), auth)
 		tokens = append(tokens, strings.Split(w.Body.String(), `"`)[7])
 	}
-	if w := apitest.Call(t, s, "PUT", "/v1/record", `{"scope":"s","key":"done","body":1}`, auth); w.Code != 200 {
-		t.Fatal(w.Body)
-	}
+	requireStatus(t, "saving a result", apitest.Call(t, s, "PUT", "/v1/record", `{"scope":"s","key":"done","body":1}`, auth), 200)
 	w := apitest.Call(t, s, "PATCH", "/v1/admin/tenants/demo", `{"status":"suspended"}`, apitest.AsAdmin)
 	if w.Code != 200 || !strings.Contains(w.Body.String(), `"status":"suspended"`) {
-		t.Fatalf("%d %s", w.Code, w.Body)
+		t.Fatalf("suspending the tenant: got %d %s, want 200 and the status suspended", w.Code, w.Body)
 	}
 	w = apitest.Call(t, s, "POST", "/v1/record", `{"scope":"s","key":"new"}`, auth)
 	if w.Header().Get("Www-Authenticate") != "" || w.Header().Get("Retry-After") != "" {
 		t.Errorf("headers %v", w.Header())
 	}
 	doc := apitest.WantProblem(t, w, problem.TenantSuspended)
-	if !strings.Contains(doc, `"status":403,"detail":"the tenant gets no new locks and records, but can complete those `+
-		`it has; nothing was changed","code":"tenant_suspended"`) {
-		t.Error(doc)
-	}
+	checkContains(t, "problem", doc, `"status":403,"detail":"the tenant gets no new locks and records, but can complete those `+
+		`it has; nothing was changed","code":"tenant_suspended"`)
 	held := func(i int, members string) string {
 		return fmt.Sprintf(`{"scope":"s","key":"held%d","token":%q%s}`, i, tokens[i], members)
 	}
@@ -128,9 +115,10 @@ func TestSuspended(t *testing.T) {
 		{"GET", "/v1/record?scope=s&key=done", "", `"cached":true`},
 		{"GET", "/v1/usage", "", `"rejected":2,` + apitest.NoEvents + `}],"total"`},
 	} {
-		if w := apitest.Call(t, s, c.method, c.target, c.body, auth); w.Code != 200 || !strings.Contains(w.Body.String(), c.answer) {
-			t.Errorf("%s %s %s: %d %s", c.method, c.target, c.body, w.Code, w.Body)
-		}
+		request := c.method + " " + c.target + " " + c.body
+		w := apitest.Call(t, s, c.method, c.target, c.body, auth)
+		checkStatus(t, request, w, 200)
+		checkContains(t, "response to "+request, w.Body.String(), c.answer)
 	}
 	apitest.WantProblem(t, apitest.Call(t, s, "PUT", "/v1/record", `{"scope":"s","key":"unclaimed","body":1}`, auth), problem.TenantSuspended)
 	apitest.Call(t, s, "PATCH", "/v1/admin/tenants/demo", `{"status":"active"}`, apitest.AsAdmin)
@@ -164,8 +152,9 @@ func TestMonthlyLimitOfAPlan(t *testing.T) {
 	for i := range 2 {
 		w := apitest.Call(t, s, "POST", "/v1/record", fmt.Sprintf(`{"scope":"s","key":"%d"}`, i), apitest.AsTenant(key))
 		if i == 0 {
-			if fields := w.Header(); w.Code != 200 || fields[rateLimit] != nil {
-				t.Fatalf("%d %s %v", w.Code, w.Body, w.Header())
+			requireStatus(t, "first claim", w, 200)
+			if got := w.Header()[rateLimit]; got != nil {
+				t.Fatalf("%s of the first claim = %q, want none", rateLimit, got)
 			}
 			continue
 		}

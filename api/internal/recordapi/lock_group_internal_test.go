@@ -28,8 +28,11 @@ func TestLockGroups(t *testing.T) {
 					panic("a bug")
 				}
 				for at, other := range ops {
-					if other.Action != op.Action || other.Database != op.Database || at == cluster.MaxCallsPerProposal {
-						t.Errorf("%+v is number %d in the group of %+v", other, at, op)
+					if other.Action != op.Action || other.Database != op.Database {
+						t.Errorf("%+v is in the group of %+v, want the same action and database", other, op)
+					}
+					if at == cluster.MaxCallsPerProposal {
+						t.Errorf("a group has %d operations, want at most %d", len(ops), cluster.MaxCallsPerProposal)
 					}
 					results[at].Value = other.Key
 					shared.CompareAndSwap(false, at > 0)
@@ -37,10 +40,12 @@ func TestLockGroups(t *testing.T) {
 			}
 			callers.Go(func() {
 				defer func() { _ = recover() }()
-				if r := groups.join([32]byte{op.Database}, op, apply); panics && r.Problem != nil && r.Problem.Code == problem.OutcomeUnknown.Code {
+				r := groups.join([32]byte{op.Database}, op, apply)
+				isUnknown := r.Problem != nil && r.Problem.Code == problem.OutcomeUnknown.Code
+				if panics && isUnknown {
 					unknown.Store(true)
 				} else if r.Value != op.Key {
-					t.Errorf("%+v got %+v", op, r)
+					t.Errorf("result of %+v = %+v, want the value %q", op, r, op.Key)
 				}
 			})
 		}

@@ -31,7 +31,7 @@ func TestLockGroupHasOneWinner(t *testing.T) {
 		apitest.WantLocks(t, stranger, "invalid_api_key", op)
 		callers.Wait()
 		if got := apitest.LockWords(results); strings.Count(got, "done") != 1 || strings.Count(got, "held") != len(sessions)-1 {
-			t.Errorf("got %s", got)
+			t.Errorf("results = %s, want one done and %d held", got, len(sessions)-1)
 		}
 	}
 }

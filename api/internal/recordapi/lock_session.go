@@ -18,20 +18,21 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// lockListenerLabel is the route of the lock listener's commands in metrics and logs. Their method is the action.
+// lockListenerLabel is the route under which metrics and logs show the commands of the Redis-compatible endpoint. In the
+// metrics, the label for the HTTP method holds the command's LockAction instead.
 const lockListenerLabel = "lock-listener"
 
-// LockSession serves one connection of the lock listener, on one goroutine. Each batch is a request, with the limits, the wait for a
-// leader and the forwarding of the HTTP API.
+// LockSession serves one connection of the Redis-compatible endpoint, on one goroutine. Each batch of operations is treated
+// like one request of the HTTP API: the same limits apply, it waits for a leader, and a follower forwards it.
 type LockSession struct {
 	conn *pipeline.Conn
-	c    caller      // of conn
-	ops  []LockOp    // of the latest request
+	c    caller      // wraps conn.Caller
+	ops  []LockOp    // the operations of the latest request
 	key  *fsm.APIKey // nil until Authenticate succeeds
 }
 
-// NewLockSession returns the session of a connection. Sessions serve operations for each other (see lockGroups), so ctx must be that of
-// the listener, not of the connection.
+// NewLockSession returns the session of a connection. A session may apply the operations of other sessions (see lockGroups),
+// so ctx must be the listener's context, not the connection's.
 func (a *API) NewLockSession(ctx context.Context, c net.Conn) *LockSession {
 	l := new(LockSession)
 	l.conn = a.pipeline.NewConn(ctx, c, locksScope, locksPath, func() []byte { return codec.AppendJSON(nil, &l.ops) })
@@ -42,7 +43,7 @@ func (a *API) NewLockSession(ctx context.Context, c net.Conn) *LockSession {
 // Close frees the session's timer.
 func (l *LockSession) Close() { l.conn.Close() }
 
-// Authenticate makes an API key that of the session. If it is refused, the session stays as it was.
+// Authenticate sets the session's API key. If the key is refused, the session stays as it was.
 func (l *LockSession) Authenticate(apiKey string) *LockProblem {
 	if p := l.conn.Authenticate(apiKey); p != nil {
 		l.c.api.lockAuthMetrics.Counter(p.Kind.Code).Inc()
@@ -58,14 +59,19 @@ func (l *LockSession) Authenticate(apiKey string) *LockProblem {
 // KeyIsGood reports whether the session has an API key that is neither revoked nor expired.
 func (l *LockSession) KeyIsGood() bool { return l.conn.KeyIsGood() }
 
-// Apply applies a batch at the leader, and writes a result for each operation. LockBatch says what a batch is. No operation may have
-// a Fault.
+// Apply applies a batch at the leader, and writes a result for each operation. LockBatch decides which operations form a
+// batch. Every operation must be valid, which means that [LockOp.Fault] returns "".
 func (l *LockSession) Apply(ops []LockOp, results []LockResult) {
-	a, start, action := l.c.api, time.Now(), ops[0].Action
+	a := l.c.api
+	start := time.Now()
+	action := ops[0].Action
 	a.pipeline.InFlight().Inc()
 	defer a.pipeline.InFlight().Dec()
-	// A group is one request, which would count against one address only.
-	if len(ops) == 1 && !lockActions[action].reads && l.key != nil && a.pipeline.Config().RequestsPerAddress == 0 {
+
+	// Single writes from several connections are joined into a group, which is served as one request. That request would
+	// count against the limit of only one client address. So no groups are formed if requests are limited per address.
+	isSingleWrite := len(ops) == 1 && !lockActions[action].reads
+	if isSingleWrite && l.key != nil && a.pipeline.Config().RequestsPerAddress == 0 {
 		results[0] = a.lockGroups.join(l.key.Hash, ops[0], l.serve)
 	} else {
 		l.serve(ops, results)
@@ -78,12 +84,13 @@ func (l *LockSession) serve(ops []LockOp, results []LockResult) {
 	c := &l.c
 	failed := l.apply(ops, results)
 	for i, op := range ops {
-		r, outcome := &results[i], "unchanged"
+		r := &results[i]
+		outcome := "unchanged"
 		if failed != nil {
 			*r = LockResult{Problem: failed}
 		}
 		if r.Problem != nil {
-			r.Problem = c.withDoubt(op.Action, r.Problem)
+			r.Problem = c.accountForAmbiguity(op.Action, r.Problem)
 			outcome = r.Problem.Code
 			l.countFailure(problem.KindOf(outcome))
 		} else if r.Done {
@@ -107,7 +114,8 @@ func (l *LockSession) apply(ops []LockOp, results []LockResult) (failed *LockPro
 	return failed
 }
 
-// resendOf lets a batch be sent again only if each of its operations may be.
+// resendOf returns whether a batch may be sent again after a failed attempt. It may only if that is allowed for each of its
+// operations.
 func resendOf(ops []LockOp) pipeline.Resend {
 	if slices.ContainsFunc(ops, func(op LockOp) bool { return lockActions[op.Action].resend == pipeline.ResendNever }) {
 		return pipeline.ResendNever
@@ -130,9 +138,9 @@ func readLockResults(status int, body io.Reader, results []LockResult) *LockProb
 	return lockProblemOf(cluster.ErrOutcomeUnknown)
 }
 
-// withDoubt corrects a problem. None may say that nothing was changed if an earlier attempt may have been applied, and a read
-// changes nothing in any case.
-func (c *caller) withDoubt(action LockAction, p *LockProblem) *LockProblem {
+// accountForAmbiguity replaces the problem p with outcome_unknown if an attempt may have been applied, because p might
+// wrongly say that nothing was changed. A read never changes anything, so it gets no_leader instead of outcome_unknown.
+func (c *caller) accountForAmbiguity(action LockAction, p *LockProblem) *LockProblem {
 	switch {
 	case !c.Doubtful() && p.Code != problem.OutcomeUnknown.Code:
 		return p
@@ -150,7 +158,8 @@ func (l *LockSession) countFailure(kind *problem.Kind) {
 	}
 }
 
-// CountUnknownScript counts a refused script as a failure: its library may still get locks, but cannot release them.
+// CountUnknownScript counts a Lua script that the endpoint does not know. That counts as a failure, because the lock library
+// that sent the script may still get locks, but cannot release them.
 func (l *LockSession) CountUnknownScript() {
 	l.c.api.pipeline.Meter("script", lockListenerLabel).Counter("unknown_script").Inc()
 	l.c.api.lockFailures.Add(1)

@@ -16,19 +16,19 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// LockAction is what a client of the lock listener does to a lock. Nodes send these numbers to each other.
+// LockAction is what a client of the Redis-compatible endpoint does to a lock. Nodes send these numbers to each other.
 type LockAction uint8
 
 const (
 	// LockAcquire claims a lock that is free.
 	LockAcquire LockAction = iota
-	// LockRelease releases the lock if it has the value.
+	// LockRelease releases the lock if the lock's value equals LockOp.Value.
 	LockRelease
-	// LockExtend begins a new lease if the lock has the value.
+	// LockExtend begins a new lease if the lock's value equals LockOp.Value.
 	LockExtend
-	// LockExtendBy adds to the rest of the lease if the lock has the value, and the lease has an end.
+	// LockExtendBy adds time to the remaining lease if the lock's value equals LockOp.Value, and the lease has an end.
 	LockExtendBy
-	// LockDelete deletes the lock of any holder.
+	// LockDelete deletes the lock, no matter who holds it.
 	LockDelete
 	// LockRead reads the lock.
 	LockRead
@@ -37,10 +37,12 @@ const (
 // lockActions has a row for each LockAction.
 var lockActions = [...]struct {
 	name string // in the metrics
-	// reads marks actions that begin with a read, so they share no log entry with others.
+	// The field reads is true for an action that begins by reading the lock. Such an action shares no log entry with other
+	// operations.
 	reads bool
-	// resend is ResendSame or ResendNever. A second release or delete could remove the lock of the next holder, who may have the
-	// same value, or report that there was no lock.
+	// resend says whether a node may send the operation again after a failed attempt. It is ResendSame or the default,
+	// ResendNever. A release or delete is never sent again, because the second attempt could remove the lock of the next
+	// holder, who may have the same value. The second attempt could also wrongly report that there was no lock.
 	resend pipeline.Resend
 }{
 	LockAcquire:  {name: "acquire", resend: pipeline.ResendSame},
@@ -51,13 +53,14 @@ var lockActions = [...]struct {
 	LockRead:     {name: "read", reads: true, resend: pipeline.ResendSame},
 }
 
-// LockOp is one operation on a lock that its value identifies, as in Redis.
+// LockOp is one operation on a lock. As in Redis, the lock's value identifies its holder.
 type LockOp struct {
 	Action   LockAction `json:"action"`
-	Database uint8      `json:"database,omitzero"` // 3 means the scope redis-3
+	Database uint8      `json:"database,omitzero"` // the Redis database number; for example, 3 selects the scope redis-3
 	Key      string     `json:"key"`
 	Value    string     `json:"value,omitzero"`
-	// LeaseMs is raised to fsm.MinLeaseMs. LockAcquire also takes fsm.NeverMs.
+	// LeaseMs is the length of the lease. A value below fsm.MinLeaseMs is raised to that minimum. LockAcquire also accepts
+	// fsm.NeverMs, for a lease without an end.
 	LeaseMs int64 `json:"leaseMs,omitzero"`
 }
 
@@ -65,16 +68,16 @@ type LockOp struct {
 type LockResult struct {
 	// Done says that the operation has changed the lock.
 	Done bool `json:"done,omitzero"`
-	// Held says that LockAcquire, LockRelease or LockRead has found a lock, and left it.
+	// Held says that LockAcquire, LockRelease or LockRead has found a lock, and has not changed it.
 	Held bool `json:"held,omitzero"`
-	// Value is that of the lock which LockAcquire or LockRead has found.
+	// Value is the value of the lock that LockAcquire or LockRead has found.
 	Value string `json:"value,omitzero"`
-	// RemainingMs is the rest of the lease that LockRead has found, or fsm.NeverMs.
+	// RemainingMs is the remaining lease of the lock that LockRead has found, or fsm.NeverMs.
 	RemainingMs int64        `json:"remainingMs,omitzero"`
 	Problem     *LockProblem `json:"problem,omitzero"`
 }
 
-// LockProblem has the code and the sentence of a problem of the HTTP API.
+// LockProblem has the code and the detail of a problem of the HTTP API.
 type LockProblem struct {
 	Code   string `json:"code"`
 	Detail string `json:"detail"`
@@ -96,7 +99,8 @@ func lockProblemOf(err error) *LockProblem {
 
 const longLease = "a lease lasts 24 hours at most"
 
-// Fault says what is wrong with the operation; "" if nothing. As in the HTTP API, a plan's limit of the TTL does not limit a lease.
+// Fault returns a message that says what is wrong with the operation, or "" if the operation is valid. As in the HTTP API, a
+// lease may be longer than the longest TTL that the tenant's plan allows.
 func (op *LockOp) Fault() string {
 	if fault := codec.TextFault(op.Key, fsm.MaxKeyBytes); fault != "" {
 		return "the key " + fault
@@ -114,19 +118,25 @@ func (op *LockOp) Fault() string {
 	}
 }
 
-// LockBatch returns how many of the first operations can share a log entry. A claim does not follow another operation on its key:
-// the rate limit judges it by the state before the entry.
+// LockBatch returns how many operations at the start of ops can share a log entry.
+//
+// The rate limit counts only claims that it expects to be granted, and it predicts that from the state before the log entry.
+// An earlier operation on the same key in that entry could make the prediction wrong. So LockBatch ends the batch before a
+// claim whose key an earlier operation of the batch uses.
 func LockBatch(ops []LockOp) int {
 	for i, op := range ops {
-		sameKey := func(earlier LockOp) bool { return earlier.Key == op.Key }
-		if i == cluster.MaxCallsPerProposal || lockActions[op.Action].reads || op.Action == LockAcquire && slices.ContainsFunc(ops[:i], sameKey) {
+		if i == cluster.MaxCallsPerProposal || lockActions[op.Action].reads {
 			return max(i, 1)
+		}
+		sameKey := func(earlier LockOp) bool { return earlier.Key == op.Key }
+		if op.Action == LockAcquire && slices.ContainsFunc(ops[:i], sameKey) {
+			return i
 		}
 	}
 	return len(ops)
 }
 
-// lockScopes are the scopes by database.
+// lockScopes has the scope of each Redis database number.
 var lockScopes = func() (scopes [256]string) {
 	for i := range scopes {
 		scopes[i] = fsm.LockScopePrefix + strconv.Itoa(i)
@@ -136,17 +146,22 @@ var lockScopes = func() (scopes [256]string) {
 
 func (c *caller) lockID(op *LockOp) fsm.RecordID { return c.recordID(lockScopes[op.Database], op.Key) }
 
-// lockCommand is the command for the operation at a place in its batch. The token comes from the value, so that any connection can
-// release the lock. The owner does not, because two clients may send the same value.
-func (c *caller) lockCommand(op *LockOp, place int) fsm.Command {
+// lockCommand returns the command for op. index is the position of op in its batch.
+//
+// The lock's token is derived from op.Value, so that any connection that knows the value can release the lock. The owner
+// cannot be derived from the value, because claims with the same owner share one lock, and two clients may send the same
+// value. So the owner is derived from the request's id.
+func (c *caller) lockCommand(op *LockOp, index int) fsm.Command {
 	hash := sha256.Sum256(append(make([]byte, 0, fsm.MaxFingerprintBytes), op.Value...))
-	id, token, leaseMs := c.lockID(op), fsm.Token(hash[:]), max(op.LeaseMs, fsm.MinLeaseMs)
+	id := c.lockID(op)
+	token := fsm.Token(hash[:])
+	leaseMs := max(op.LeaseMs, fsm.MinLeaseMs)
 	switch op.Action {
 	case LockAcquire:
 		if op.LeaseMs == fsm.NeverMs {
 			leaseMs = fsm.NeverMs
 		}
-		owner := requestOwner + c.ID() + ":" + strconv.Itoa(place)
+		owner := requestOwner + c.ID() + ":" + strconv.Itoa(index)
 		return fsm.Claim{ID: id, Owner: owner, Token: token, Fingerprint: op.Value, LeaseMs: leaseMs, TTLMs: fsm.LeaseOnlyTTLMs}
 	case LockRelease:
 		return fsm.Release{ID: id, Token: token}
@@ -157,8 +172,8 @@ func (c *caller) lockCommand(op *LockOp, place int) fsm.Command {
 	}
 }
 
-// applyLocks makes one attempt to apply a batch at this node, which leads. It commits at most one log entry with commands, so an
-// error holds for the whole batch.
+// applyLocks makes one attempt to apply a batch at this node, which is the leader. It commits at most one log entry with
+// commands, so an error applies to the whole batch.
 func (c *caller) applyLocks(ctx context.Context, ops []LockOp, results []LockResult) error {
 	clear(results)
 	op := ops[0]
@@ -172,7 +187,8 @@ func (c *caller) applyLocks(ctx context.Context, ops []LockOp, results []LockRes
 	case op.Action == LockRead:
 		results[0] = found
 	case found.Held && found.Value == op.Value && found.RemainingMs != fsm.NeverMs:
-		if op.LeaseMs += found.RemainingMs; op.LeaseMs > fsm.MaxLeaseMs {
+		op.LeaseMs += found.RemainingMs
+		if op.LeaseMs > fsm.MaxLeaseMs {
 			return problem.InvalidField.New(longLease)
 		}
 		return c.changeLocks(ctx, []LockOp{op}, results)
@@ -193,16 +209,18 @@ func (c *caller) readLock(ctx context.Context, op *LockOp) (LockResult, error) {
 	}
 }
 
-// changeLocks commits the operations. The rate limit and a full disk refuse only claims: a holder can always extend and release
-// its lock. The rate limit judges each claim by itself, since they may come from several clients.
-func (c *caller) changeLocks(ctx context.Context, ops []LockOp, results []LockResult) error {
+// lockCalls returns a call for each operation that the rate limit admits. For each refused operation, it sets Problem in
+// results. The rate limit checks each claim separately, because the claims may come from several clients.
+func (c *caller) lockCalls(ops []LockOp, results []LockResult) []cluster.Call {
 	calls := make([]cluster.Call, 0, len(ops))
 	limited := c.api.requestRate(c.OwnTenant()) > 0
 	for i, op := range ops {
 		call := cluster.Call{Command: c.lockCommand(&op, i)}
 		if limited && op.Action == LockAcquire {
-			if rival := slices.IndexFunc(ops[:i], op.races); rival >= 0 { // only one of them can get the lock
-				results[i].Problem = results[rival].Problem
+			// Of several claims for one lock, only the first can be granted. So the later claims do not count against the
+			// rate limit. If the rate limit has refused the first claim, they get the same problem.
+			if first := slices.IndexFunc(ops[:i], op.claimsSameLock); first >= 0 {
+				results[i].Problem = results[first].Problem
 			} else if err := c.takeClaims(call); err != nil {
 				results[i].Problem = lockProblemOf(err)
 			}
@@ -211,6 +229,13 @@ func (c *caller) changeLocks(ctx context.Context, ops []LockOp, results []LockRe
 			calls = append(calls, call)
 		}
 	}
+	return calls
+}
+
+// changeLocks commits the operations. The rate limit and a full disk refuse only claims, so a holder can always extend and release
+// its lock.
+func (c *caller) changeLocks(ctx context.Context, ops []LockOp, results []LockResult) error {
+	calls := c.lockCalls(ops, results)
 	if len(calls) == 0 {
 		return nil
 	}
@@ -218,21 +243,25 @@ func (c *caller) changeLocks(ctx context.Context, ops []LockOp, results []LockRe
 	if err != nil {
 		return err
 	}
-	applied := batch.results
+
+	remaining := batch.results // one for each operation that has no problem yet
 	for i, op := range ops {
-		switch {
-		case results[i].Problem != nil:
-		case batch.full != nil && applied[0].Outcome == 0:
-			results[i].Problem, applied = lockProblemOf(batch.full), applied[1:]
-		default:
-			results[i], applied = c.lockResultOf(op.Action, &applied[0]), applied[1:]
+		if results[i].Problem != nil {
+			continue
+		}
+		r := &remaining[0]
+		remaining = remaining[1:]
+		if batch.leftOut(r) {
+			results[i].Problem = lockProblemOf(batch.full)
+		} else {
+			results[i] = c.lockResultOf(op.Action, r)
 		}
 	}
 	return nil
 }
 
-// races reports whether another operation claims the same lock.
-func (op *LockOp) races(other LockOp) bool {
+// claimsSameLock reports whether `other` is a claim for the same lock as op.
+func (op *LockOp) claimsSameLock(other LockOp) bool {
 	return other.Action == LockAcquire && other.Key == op.Key && other.Database == op.Database
 }
 
@@ -253,14 +282,14 @@ func (c *caller) lockResultOf(action LockAction, r *fsm.Result) LockResult {
 	}
 }
 
-// locksPath and locksScope are those of locksRoute.
+// locksPath is the path of locksRoute, and locksScope is the scope that an API key needs for that route.
 const (
 	locksPath  = "/v1/internal/locks"
 	locksScope = fsm.ScopeRecordsWrite
 )
 
-// locksRoute takes the batches that followers forward for their lock listeners. It is no part of the public API. The follower
-// decides whether it sends a batch again.
+// locksRoute takes the batches that followers forward for their Redis-compatible endpoints. It is not part of the public
+// API. It has no Resend, because the follower decides whether to send a batch again.
 func locksRoute() pipeline.Route[*request] {
 	return pipeline.Route[*request]{
 		Method: "POST", Path: locksPath, Role: pipeline.RoleTenant, Scope: locksScope, Limit: batchBodyBytes, Internal: true,
@@ -277,13 +306,27 @@ func decodeLockOps(req *request, ops *[]LockOp) *problem.Problem {
 
 func readLockOps(body []byte, ops *[]LockOp) *problem.Problem {
 	err := json.Unmarshal(body, ops, json.RejectUnknownMembers(true))
-	faulty := func(op LockOp) bool { return op.Fault() != "" || lockActions[op.Action].reads && len(*ops) > 1 }
-	if err != nil || len(*ops) == 0 || len(*ops) > cluster.MaxCallsPerProposal || slices.ContainsFunc(*ops, faulty) {
+	if err != nil || !isValidBatch(*ops) {
 		return problem.InvalidJSON.New("the leader cannot read the commands that this node has forwarded; nothing was changed")
 	}
 	return nil
 }
 
+// isValidBatch reports whether forwarded operations can be applied as one batch. An action that reads must be alone.
+func isValidBatch(ops []LockOp) bool {
+	if len(ops) == 0 || len(ops) > cluster.MaxCallsPerProposal {
+		return false
+	}
+	for _, op := range ops {
+		if op.Fault() != "" {
+			return false
+		}
+		if lockActions[op.Action].reads && len(ops) > 1 {
+			return false
+		}
+	}
+	return true
+}
 func applyForwardedLocks(ctx context.Context, req *request, ops []LockOp) (*[]LockResult, error) {
 	results := make([]LockResult, len(ops))
 	return &results, req.OnLeader(ctx, func() error { return req.applyLocks(ctx, ops, results) })

@@ -143,9 +143,10 @@ func TestLockSessionAuthenticates(t *testing.T) {
 		{reader, problem.Forbidden}, {fakenode.AdminToken, problem.InvalidAPIKey}, {"", problem.InvalidAPIKey}, {key + " ", problem.InvalidAPIKey}, {"a", problem.InvalidAPIKey},
 		{"b", problem.InvalidAPIKey}, {"c", problem.RateLimited},
 	} {
-		if p := l.Authenticate(c.key); p == nil || p.Code != c.want.Code || l.KeyIsGood() {
-			t.Errorf("%q: got %v, want %s", c.key, p, c.want.Code)
+		if p := l.Authenticate(c.key); p == nil || p.Code != c.want.Code {
+			t.Errorf("Authenticate(%q) = %v, want %s", c.key, p, c.want.Code)
 		}
+		checkEqual(t, "KeyIsGood after the refused key "+c.key, l.KeyIsGood(), false)
 	}
 	n.Lead()
 	apitest.WantLocks(t, l, "invalid_api_key", apitest.LockOp(recordapi.LockRead, "k"))

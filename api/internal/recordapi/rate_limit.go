@@ -9,7 +9,7 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// requestWindow is the number of seconds after which an API key's empty bucket is full again.
+// requestWindow is the number of seconds in which the rate limiter refills an API key's empty token bucket.
 const requestWindow = 2
 
 // planRate is how many claims per second a tenant's plan allows each API key. 0 means no limit.
@@ -20,10 +20,11 @@ func (a *API) planRate(t *fsm.Tenant) int {
 	return int(a.pipeline.Node().Directory().PlanOf(t).RequestsPerSecond)
 }
 
-// takeClaims takes tokens from the bucket of the API key, one for each claim that may be granted a lock, and notes how many are left.
+// takeClaims applies the rate limit to claims. For each claim that may be granted a lock, it takes one token from the API key's
+// token bucket. It also notes how many tokens are left.
 //
-// Only claims that may create a record are limited. A client may have to wait before its work, but the holder of a lock can
-// always renew it, release it and save the result. A claim that gets a saved result, or is told to wait, takes no token.
+// Only claims that may create a record are limited. So the limit may delay the start of a client's work, but the holder of a lock
+// can always renew it, release it and save the result. A claim that gets a saved result, or is told to wait, takes no token.
 //
 // Only the leader takes tokens, so that an API key has one bucket in the cluster. A new leader begins with full buckets.
 func (c *caller) takeClaims(calls ...cluster.Call) error {
@@ -41,21 +42,30 @@ func (c *caller) takeClaims(calls ...cluster.Call) error {
 	return nil
 }
 
-// claimLimiter returns takeClaims for the calls of a batch, one after the other. The node's state does not show the earlier calls
-// yet: a claim after a release may be granted, and one after another claim is told to wait.
+// claimLimiter returns a function that applies the limit of takeClaims to the calls of a batch, one after the other. The
+// node's state does not reflect the earlier calls of the batch yet, so the function remembers whether the batch has last
+// claimed or released each record.
+//
+// A claim that follows a release of the same record may be granted, and so takes a token. A claim that follows another claim
+// of the same record cannot be granted at once, and so takes no token. The exception is a claim that is willing to wait for
+// the lock: it takes a token if the node's state says that it may be granted.
 func (c *caller) claimLimiter() func(cluster.Call) *problem.Problem {
 	perSecond := c.api.requestRate(c.OwnTenant())
 	if perSecond <= 0 || !c.Node().IsLeader() {
 		return func(cluster.Call) *problem.Problem { return nil }
 	}
-	released := make(map[fsm.RecordID]bool) // false once it is claimed
+
+	released := make(map[fsm.RecordID]bool) // true after a release in this batch, and false after a claim
 	return func(call cluster.Call) *problem.Problem {
 		switch cmd := call.Command.(type) {
 		case fsm.Release:
 			released[cmd.ID] = true
 		case fsm.Claim:
-			free, touched := released[cmd.ID]
-			if free || (!touched || call.Wait > 0) && c.Node().MayGrant(call) > 0 {
+			mayBeGranted, seen := released[cmd.ID]
+			if !mayBeGranted && (!seen || call.Wait > 0) {
+				mayBeGranted = c.Node().MayGrant(call) > 0
+			}
+			if mayBeGranted {
 				if p := c.takeGrants(perSecond, 1); p != nil {
 					return p
 				}
@@ -79,10 +89,12 @@ func (c *caller) claimsLimited(q problem.Quota) *problem.Problem {
 	return c.Limited(pipeline.LimitedKey, q, "the limit of this API key is %d claims per second; nothing was changed", q.Rate)
 }
 
-// takeResult is takeClaims for a result. A result without a lock creates a record, as a claim does, and takes a token.
+// takeResult is like takeClaims, but for a request that saves a result. If the request has no lock token and the record is
+// absent, the request creates a record, as a claim does. So it takes a token from the rate limiter's bucket.
 //
-// If the record expires before the command is applied, the result creates it again without a token. That allows no additional
-// records: the expired one has taken a token.
+// A record that exists at this check may expire before the command is applied. The request then creates the record again,
+// without having counted against the rate limit. A client gains no additional record that way, because the new record only
+// replaces the expired one, which was counted when it was created.
 func (c *caller) takeResult(ctx context.Context, id fsm.RecordID, token fsm.Token) error {
 	if c.Key() == nil { // an admin
 		return nil
@@ -99,7 +111,10 @@ func (c *caller) takeResult(ctx context.Context, id fsm.RecordID, token fsm.Toke
 		c.NoteQuota(q)
 		return nil
 	}
-	// A result for a lock is never refused. This node may have lost the leadership, and not know of the lock.
+
+	// The rate limit must never refuse to save a result in a record that has a lock. The read above used only this node's
+	// state, which may lack the lock if the node has lost the leadership. So before refusing, confirm by a linearizable read
+	// that the record is absent.
 	var v fsm.View
 	err := c.OnLeader(ctx, func() (err error) {
 		v, _, err = c.Node().Read(ctx, id)
@@ -111,8 +126,8 @@ func (c *caller) takeResult(ctx context.Context, id fsm.RecordID, token fsm.Toke
 	return err
 }
 
-// limitParts counts the further operations of a batch as requests of the client's address. The leader counts them, because a
-// follower passes the batch on whole.
+// limitParts counts each operation of a batch, except the first, as another request from the client's address. Only the
+// leader counts them, because a follower forwards the batch as a whole.
 func (req *request) limitParts() {
 	if req.api.pipeline.Config().RequestsPerAddress <= 0 || !req.Node().IsLeader() {
 		return

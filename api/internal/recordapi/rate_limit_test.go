@@ -51,8 +51,9 @@ func TestClaimsAreLimitedByKey(t *testing.T) {
 		t.Errorf("headers %v", w.Header())
 	}
 	doc := apitest.WantProblem(t, w, problem.RateLimited)
-	if !strings.HasSuffix(doc, `"retryAfterMs":500,"limit":2}`) || !strings.Contains(doc, `"status":429`) {
-		t.Error(doc)
+	checkContains(t, "problem", doc, `"status":429`)
+	if want := `"retryAfterMs":500,"limit":2}`; !strings.HasSuffix(doc, want) {
+		t.Errorf("problem = %s, want it to end with %s", doc, want)
 	}
 	n.Advance(499 * time.Millisecond)
 	apitest.WantProblem(t, claim(4), problem.RateLimited)
@@ -79,9 +80,7 @@ func TestEachKeyHasItsOwnLimit(t *testing.T) {
 		apitest.Call(t, s, "POST", "/v1/record", apitest.ClaimOf(i), apitest.AsTenant(key))
 	}
 	apitest.WantProblem(t, apitest.Call(t, s, "POST", "/v1/record", apitest.ClaimOf(2), apitest.AsTenant(key)), problem.RateLimited)
-	if w := apitest.Call(t, s, "POST", "/v1/record", apitest.ClaimOf(3), apitest.AsTenant(other)); w.Code != 200 {
-		t.Errorf("%d %s", w.Code, w.Body)
-	}
+	checkStatus(t, "claim with another API key", apitest.Call(t, s, "POST", "/v1/record", apitest.ClaimOf(3), apitest.AsTenant(other)), 200)
 }
 
 func TestBatchCostsItsClaims(t *testing.T) {
@@ -97,9 +96,8 @@ func TestBatchCostsItsClaims(t *testing.T) {
 	w = batch(6)
 	apitest.WantQuota(t, w, `"requests";q=20;w=2`, `"requests";r=5;t=1`)
 	apitest.WantProblem(t, w, problem.RateLimited)
-	if w = batch(5); w.Code != 200 {
-		t.Errorf("%d %s", w.Code, w.Body)
-	}
+	w = batch(5)
+	checkStatus(t, "batch that fits the remaining tokens", w, 200)
 	n.Advance(1999 * time.Millisecond)
 	apitest.WantProblem(t, batch(codec.MaxBatch), problem.RateLimited)
 	n.Advance(time.Millisecond)
@@ -109,9 +107,7 @@ func TestBatchCostsItsClaims(t *testing.T) {
 	apitest.WantQuota(t, w, `"requests";q=20;w=2`, `"requests";r=0;t=24`)
 	apitest.WantProblem(t, w, problem.RateLimited)
 	n.Advance(23_700 * time.Millisecond)
-	if w = batch(1); w.Code != 200 {
-		t.Errorf("%d %s", w.Code, w.Body)
-	}
+	checkStatus(t, "batch after the wait", batch(1), 200)
 }
 
 // TestOnlyClaimsAreLimited calls every route with a key that has no token left.
@@ -138,7 +134,7 @@ func TestOnlyClaimsAreLimited(t *testing.T) {
 		w := apitest.CallWithUnknown(t, s, rt.Method, path, body, credentials)
 		claims := rt.Method == "POST" && (rt.Path == "/v1/record" || rt.Path == "/v1/records")
 		if (w.Code == 429) != claims {
-			t.Errorf("%s %s: %d %s", rt.Method, rt.Path, w.Code, w.Body)
+			t.Errorf("%s %s: got %d %s, want rate-limited = %t", rt.Method, rt.Path, w.Code, w.Body, claims)
 		}
 		if claims {
 			limited++
@@ -171,7 +167,7 @@ func TestReplaysAreNotLimited(t *testing.T) {
 	} {
 		for range 5 {
 			if w := apitest.Call(t, s, "POST", tt.path, tt.body, apitest.AsTenant(key)); w.Code != 200 || !strings.HasPrefix(w.Body.String(), tt.want) {
-				t.Fatalf("%s: %d %s", tt.body, w.Code, w.Body)
+				t.Fatalf("%s: got %d %s, want 200 and a body that begins with %s", tt.body, w.Code, w.Body, tt.want)
 			}
 		}
 	}
@@ -227,9 +223,7 @@ func TestRefusedClaimsCostNothing(t *testing.T) {
 		apitest.Call(t, s, "POST", "/v1/record", apitest.ClaimOf(1), apitest.AsTenant(key[1:]))
 	}
 	for range 2 {
-		if w := apitest.Call(t, s, "POST", "/v1/record", apitest.ClaimOf(1), apitest.AsTenant(key)); w.Code != 200 {
-			t.Errorf("%d %s", w.Code, w.Body)
-		}
+		checkStatus(t, "claim", apitest.Call(t, s, "POST", "/v1/record", apitest.ClaimOf(1), apitest.AsTenant(key)), 200)
 	}
 }
 
@@ -240,9 +234,7 @@ func TestNoLimitLeavesNoTrace(t *testing.T) {
 	for i := range 1000 {
 		w := apitest.Call(t, s, "POST", "/v1/record", apitest.ClaimOf(i), apitest.AsTenant(key))
 		apitest.WantQuota(t, w, "", "")
-		if w.Code != 200 {
-			t.Fatalf("%d %s", w.Code, w.Body)
-		}
+		requireStatus(t, "claim "+apitest.ClaimOf(i), w, 200)
 	}
 	if s.Records.PerKey().Len() != 0 {
 		t.Error("there are buckets")
@@ -303,10 +295,9 @@ func TestForwardedClaimInDoubtIsNotRefused(t *testing.T) {
 	p.LeaderAPI.Records.LimitTo(1)
 	apitest.Call(t, p.LeaderAPI, "POST", "/v1/record", apitest.ClaimOf(1), apitest.AsTenant(p.Key))
 	p.HangUp(1, true)
-	// It was granted, and whoever comes back into its own lock needs no token.
-	if w := apitest.Call(t, p.FollowerAPI, "POST", "/v1/record", apitest.ClaimOf(2), apitest.AsTenant(p.Key)); w.Code != 200 {
-		t.Errorf("%d %s", w.Code, w.Body)
-	}
+	// The first attempt was granted, and a repeated claim of one's own lock needs no token.
+	checkStatus(t, "claim whose response was lost",
+		apitest.Call(t, p.FollowerAPI, "POST", "/v1/record", apitest.ClaimOf(2), apitest.AsTenant(p.Key)), 200)
 	p.HangUp(1, false)
 	apitest.WantProblem(t, apitest.Call(t, p.FollowerAPI, "POST", "/v1/record", apitest.ClaimOf(3), apitest.AsTenant(p.Key)), problem.OutcomeUnknown)
 }
@@ -344,7 +335,7 @@ func TestResultsWithoutLockAreLimited(t *testing.T) {
 	}
 	for _, i := range []int{0, 1} { // a lock, and a retry
 		if w := put(i); w.Code != 200 {
-			t.Errorf("%d: %d %s", i, w.Code, w.Body)
+			t.Errorf("saving the result %d: status = %d, want 200; body: %s", i, w.Code, w.Body)
 		}
 	}
 	// This node may not know of the lock, if it leads no more: then it is none of its business.

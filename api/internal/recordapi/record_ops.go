@@ -13,11 +13,14 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// The operations on records take input that was checked, and reach only the records of the principal's tenant. claimCall, completion,
-// renewal, release and deletion make commands, and refusalOf reads their results, so that one log entry can have any mix of them.
+// The operations in this file take validated input, and reach only the records of the authenticated tenant. The methods
+// claimCall, completion, renewal, release and deletion only build commands, and refusalOf interprets the fsm.Result of each
+// command. Because these steps are separate from proposing, one log entry can have any mix of the commands.
 
-// The prefix of an owner in the log says whether the client chose it, or it is the id of a request without one. So no client
-// can name another's request.
+// The owner of a claim names the attempt to claim: a repeated claim with the same owner gets the same lock. In the log, an
+// owner that the client chose has the prefix namedOwner. If the client named no owner, the request's id is used, with the
+// prefix requestOwner. Because the prefixes differ, a client cannot impersonate another client's request by choosing that
+// request's id as its owner.
 const (
 	namedOwner   = "o:"
 	requestOwner = "r:"
@@ -27,10 +30,16 @@ func (c *caller) recordID(scope, key string) fsm.RecordID {
 	return fsm.RecordID{Tenant: c.OwnTenant().ID, Scope: scope, Key: key}
 }
 
-// claimCall is the command for a claim. The suffix tells apart the claims of one request, which would otherwise own each
-// other's locks.
+// claimCall returns the cluster.Call for a claim. If the claim names no owner, its owner is the request's id followed by the
+// parameter `suffix`. Without the suffix, all such claims of one request would have the same owner.
 func (c *caller) claimCall(in *types.Claim, l limits, suffix string, token fsm.Token) cluster.Call {
-	cmd := fsm.Claim{ID: c.recordID(in.Scope, in.Key), Token: token, LeaseMs: l.defaultLeaseMs, TTLMs: l.defaultTTLMs, Fingerprint: in.Fingerprint}
+	cmd := fsm.Claim{
+		ID:          c.recordID(in.Scope, in.Key),
+		Token:       token,
+		LeaseMs:     l.defaultLeaseMs,
+		TTLMs:       l.defaultTTLMs,
+		Fingerprint: in.Fingerprint,
+	}
 	if in.Owner != "" {
 		cmd.Owner = namedOwner + in.Owner
 	} else {
@@ -45,16 +54,21 @@ func (c *caller) claimCall(in *types.Claim, l limits, suffix string, token fsm.T
 	return cluster.Call{Command: cmd, Wait: waitOf(in)}
 }
 
-// defaultStatus is that of a result without one.
+// defaultStatus is saved if a result has no status.
 const defaultStatus = 200
 
-// completion is the command that saves a result. If the TTL is longer than the plan allows, it is made shorter: the work is
-// done, and its result must not be refused.
+// completion returns the command that saves a result. It shortens a TTL that is longer than the plan allows, because the
+// work is done and its result must not be refused.
 func (c *caller) completion(in *types.Completion) fsm.Complete {
 	l := c.limits()
 	cmd := fsm.Complete{
-		ID: c.recordID(in.Scope, in.Key), Token: codec.ParseToken(in.Token), Status: uint16(cmp.Or(in.Status, defaultStatus)),
-		Headers: in.Headers, Body: in.Body, TTLMs: l.defaultTTLMs, InheritTTL: in.TTLSeconds == 0,
+		ID:         c.recordID(in.Scope, in.Key),
+		Token:      codec.ParseToken(in.Token),
+		Status:     uint16(cmp.Or(in.Status, defaultStatus)),
+		Headers:    in.Headers,
+		Body:       in.Body,
+		TTLMs:      l.defaultTTLMs,
+		InheritTTL: in.TTLSeconds == 0,
 	}
 	if in.TTLSeconds != 0 {
 		cmd.TTLMs = min(in.TTLSeconds, l.maxTTLSeconds) * 1_000
@@ -76,7 +90,8 @@ func (c *caller) renewal(in *types.HeldLock) fsm.Renew {
 	if in.LockMs != nil {
 		cmd.LeaseMs = *in.LockMs
 	}
-	cmd.NewAttempt = in.NewAttempt && c.Node().Directory().HasLevel(fsm.Level6) // a lower level renews all the same
+	// Each of these flags needs a feature level. If the cluster is below that level, the lease is renewed without the flag.
+	cmd.NewAttempt = in.NewAttempt && c.Node().Directory().HasLevel(fsm.Level6)
 	cmd.Declined = in.Declined && c.Node().Directory().HasLevel(fsm.Level7)
 	return cmd
 }
@@ -86,11 +101,12 @@ func (c *caller) release(in *types.HeldLock) fsm.Release {
 }
 
 func (c *caller) deletion(in *types.RecordName) fsm.Delete {
-	state, _ := fsm.ParseState(in.IfState) // none means any state
+	state, _ := fsm.ParseState(in.IfState) // an empty IfState allows any state
 	return fsm.Delete{ID: c.recordID(in.Scope, in.Key), IfState: state}
 }
 
-// refusalOf is the problem of a command about a record, or nil if it did what was asked. A claim that is told to wait has none.
+// refusalOf returns the error response for r, the fsm.Result of a command about a record. It returns nil if the command did
+// what was asked. A claim that is told to wait counts as a success.
 func (c *caller) refusalOf(cmd fsm.Command, r *fsm.Result) *problem.Problem {
 	var done bool
 	switch cmd := cmd.(type) {
@@ -117,7 +133,7 @@ func (c *caller) refusalOf(cmd fsm.Command, r *fsm.Result) *problem.Problem {
 	return problem.OfResult(r, c.Now())
 }
 
-// changeRecord commits one command that is no claim.
+// changeRecord commits one command other than a claim.
 func (c *caller) changeRecord(ctx context.Context, cmd fsm.Command) (*fsm.Result, error) {
 	return c.Commit(ctx, cmd, func(r *fsm.Result) *problem.Problem { return c.refusalOf(cmd, r) })
 }
@@ -135,7 +151,7 @@ func (c *caller) claim(ctx context.Context, in *types.Claim) (*fsm.Result, error
 		if results, err = c.Propose(ctx, calls...); err != nil {
 			return nil, err
 		}
-		calls[0].Wait = 0 // a repetition would wait beyond the request's deadline
+		calls[0].Wait = 0 // if loadRecord repeats the claim, a second wait would exceed the request's deadline
 		return &results[0].Record, nil
 	})
 	if err != nil {
@@ -150,7 +166,10 @@ func (c *caller) claim(ctx context.Context, in *types.Claim) (*fsm.Result, error
 // save saves a result, and ends the lock.
 func (c *caller) save(ctx context.Context, in *types.Completion) (*fsm.Result, error) {
 	cmd := c.completion(in)
-	if cmd.Token.IsZero() { // a second attempt could undo a DELETE and end the lock of the next holder
+	// A save without a token must not be repeated, because it does not depend on holding the lock. Suppose that the first
+	// attempt succeeds, and a client then deletes the record. A second attempt would undo that deletion, and could end the
+	// lock of the next holder.
+	if cmd.Token.IsZero() {
 		c.NotRepeatable()
 	}
 	if err := c.takeResult(ctx, cmd.ID, cmd.Token); err != nil {
@@ -159,11 +178,13 @@ func (c *caller) save(ctx context.Context, in *types.Completion) (*fsm.Result, e
 	return c.changeRecord(ctx, cmd)
 }
 
-// maxStaleness is how old the state may be that a node reads without the leader. Clients can read on while an operator repairs
-// a cluster. A node that is cut off accepts a revoked API key for as long.
+// maxStaleness is how old a node's state may be for a stale read, which the node serves without asking the leader. It lets
+// clients keep reading while an operator repairs a cluster. The price is that a node which is cut off from the others
+// accepts a revoked API key for equally long.
 const maxStaleness = time.Hour
 
-// read reads a record at the leader, or at this node if the query allows it. age bounds how old the state is then.
+// read reads a record at the leader, or at this node if the query allows a stale read. For a stale read, the return value
+// `age` is an upper limit on the age of the state that was read.
 func (c *caller) read(ctx context.Context, in *types.RecordQuery) (view fsm.View, age time.Duration, err error) {
 	err = c.loadRecord(ctx, func() (_ *fsm.Record, err error) {
 		view, age, err = c.peek(ctx, in)
@@ -172,7 +193,7 @@ func (c *caller) read(ctx context.Context, in *types.RecordQuery) (view fsm.View
 	return view, age, err
 }
 
-// peek is read without the content of a large result.
+// peek is like the method read, but does not load the content of a large saved result.
 func (c *caller) peek(ctx context.Context, in *types.RecordQuery) (view fsm.View, age time.Duration, err error) {
 	id := c.recordID(in.Scope, in.Key)
 	if in.Consistency == "" {

@@ -1,10 +1,11 @@
-// Package recordapi serves records: claims, results, batches, listings, and the locks of the lock listener.
+// Package recordapi serves records: claims, results, batches, listings, and the locks of the Redis-compatible endpoint.
 //
 // To follow a claim, read decodeClaim (decode.go), claimRecord (records.go) and caller.claim (record_ops.go), which proposes an
 // fsm.Claim. routes.go lists all routes.
 //
-// Package redis reads the commands of Redis clients, and gives their operations to a LockSession (lock_session.go). The leader turns
-// them into commands of the log (locks.go). A follower forwards them to an internal route, which takes only a node's ticket.
+// Package redis reads the commands of Redis clients, and passes them as lock operations to a LockSession (lock_session.go). The leader
+// turns these operations into commands for the Raft log (locks.go). A follower forwards them to an internal route on the leader. That
+// route accepts only requests with a ticket, a signed value that proves that a node has sent them.
 package recordapi
 
 import (
@@ -50,7 +51,7 @@ type API struct {
 	perKey      *limiter.Buckets[[32]byte] // by the key's hash
 
 	partMetrics [len(partRoutes)]*pipeline.Meter
-	// The metrics of the lock listener: by action, and of AUTH.
+	// These count the commands of the Redis-compatible endpoint: operations by action, AUTH, and failures.
 	lockMetrics     [len(lockActions)]*pipeline.Meter
 	lockAuthMetrics *pipeline.Meter
 	lockFailures    atomic.Int64
@@ -89,19 +90,21 @@ func New(p *pipeline.Server, cfg Config) (*API, error) {
 	return a, nil
 }
 
-// AddFacts adds what the other nodes learn about this node's lock listener.
+// AddFacts adds the failure count of this node's Redis-compatible endpoint to f, the status that this node reports to the
+// other nodes.
 func (a *API) AddFacts(f *cluster.APIFacts) { f.LockFailures = a.lockFailures.Load() }
 
-// caller has the operations on records (record_ops.go, locks.go). It knows no protocol, so HTTP and the lock listener share it.
+// The methods of caller implement the operations on records (record_ops.go, locks.go). They are independent of the protocol,
+// so the HTTP API and the Redis-compatible endpoint share them.
 type caller struct {
 	*pipeline.Caller
 	api *API
 }
 
-// Node returns the node with the methods of this package.
+// Node returns the node as this package's interface [Node], which has more methods than pipeline.Node.
 func (c *caller) Node() Node { return *c.api.node.Load() }
 
-// request is a caller that has come by HTTP.
+// request is a caller that has arrived by HTTP.
 type request struct {
 	caller
 	http  *pipeline.Request
@@ -110,7 +113,7 @@ type request struct {
 
 var _ pipeline.Finisher = (*request)(nil)
 
-// Wrap returns a request as the handlers of Routes take it.
+// Wrap converts a request of the pipeline to the type that the handlers in Routes take.
 func (a *API) Wrap(req *pipeline.Request) *request {
 	return &request{caller: caller{&req.Caller, a}, http: req}
 }

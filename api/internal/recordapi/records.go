@@ -20,7 +20,8 @@ const (
 	staleHeader          = "Syllecta-Stale-Ms"
 )
 
-// replayed is shared by all responses: net/http only reads it.
+// replayed is the value of the header Idempotent-Replayed. All responses can share the slice, because net/http only reads
+// it.
 var replayed = []string{"true"}
 
 // claimRecord claims the lock of a record. The response has the lock, the saved result, or the time after which to try again.
@@ -50,12 +51,14 @@ func claimRecord(ctx context.Context, req *request, in types.Claim) (*types.Clai
 	return &out, nil
 }
 
-// claimRecords makes many claims at once. Each gets the response that it would get by itself, up to 8 MiB of saved bodies in all.
+// claimRecords makes many claims at once. Each claim gets the same response as if it were sent alone, up to a total of 8 MiB
+// of saved bodies.
 func claimRecords(ctx context.Context, req *request, in types.ClaimBatch) (*types.ClaimBatchResult, error) {
 	return req.claimAll(ctx, in.Records)
 }
 
-// completeRecord saves the result of the work, and ends the lock. Saving the same result again succeeds; another one is refused.
+// completeRecord saves the result of the work, and ends the lock. Saving the same result again succeeds; saving a different
+// result is refused.
 func completeRecord(ctx context.Context, req *request, in types.Completion) (*types.Completed, error) {
 	if err := req.http.EnterTenant(ctx); err != nil {
 		return nil, err
@@ -83,7 +86,8 @@ func readRecord(ctx context.Context, req *request, in types.RecordQuery) (*types
 		return nil, err
 	}
 	if in.Consistency != "" {
-		req.http.ResponseHeader()[staleHeader] = []string{strconv.FormatInt(int64((age+time.Millisecond-1)/time.Millisecond), 10)}
+		ageMs := int64((age + time.Millisecond - 1) / time.Millisecond) // rounded up
+		req.http.ResponseHeader()[staleHeader] = []string{strconv.FormatInt(ageMs, 10)}
 	}
 	req.http.SetOutcome(view.State.String())
 	return recordStateOf(&view), nil
@@ -106,7 +110,7 @@ func deleteRecord(ctx context.Context, req *request, in types.RecordName) (*type
 
 // renewLock begins a new lease, for work that takes longer.
 func renewLock(ctx context.Context, req *request, in types.HeldLock) (*types.RenewedLock, error) {
-	if err := req.heldLock(&in); err != nil {
+	if err := req.checkHeldLock(&in); err != nil {
 		return nil, err
 	}
 	r, err := req.changeRecord(ctx, req.renewal(&in))
@@ -118,7 +122,7 @@ func renewLock(ctx context.Context, req *request, in types.HeldLock) (*types.Ren
 
 // releaseLock gives a lock back without a result, so that another client can do the work at once.
 func releaseLock(ctx context.Context, req *request, in types.HeldLock) (*types.Done, error) {
-	if err := req.heldLock(&in); err != nil {
+	if err := req.checkHeldLock(&in); err != nil {
 		return nil, err
 	}
 	if _, err := req.changeRecord(ctx, req.release(&in)); err != nil {
@@ -127,8 +131,8 @@ func releaseLock(ctx context.Context, req *request, in types.HeldLock) (*types.D
 	return &types.Done{OK: true}, nil
 }
 
-// heldLock checks what the tags of a held lock cannot say, and names its record.
-func (req *request) heldLock(in *types.HeldLock) error {
+// checkHeldLock validates the lease, which the tags of types.HeldLock cannot do, and then calls nameRecord.
+func (req *request) checkHeldLock(in *types.HeldLock) error {
 	if p := badLease(in); p != nil {
 		return p
 	}
@@ -142,11 +146,13 @@ func badLease(in *types.HeldLock) *problem.Problem {
 	return nil
 }
 
-// nameRecord checks that the request names a record. The key may also come in a header, but not two different ones.
+// nameRecord checks that the request names a record. If *key is empty, nameRecord sets it from the Idempotency-Key header.
+// If the request has both, they must be equal.
 func (req *request) nameRecord(scope string, key *string) error {
 	headerKey, p := idempotencyKey(req.http.HTTP().Header)
 	*key = cmp.Or(*key, headerKey)
-	switch p = cmp.Or(p, unnamed(scope, *key)); {
+	p = cmp.Or(p, missingName(scope, *key))
+	switch {
 	case p != nil:
 		return p
 	case headerKey != "" && headerKey != *key:
@@ -155,7 +161,7 @@ func (req *request) nameRecord(scope string, key *string) error {
 	return nil
 }
 
-func unnamed(scope, key string) *problem.Problem {
+func missingName(scope, key string) *problem.Problem {
 	switch {
 	case scope == "":
 		return problem.MissingField.New("scope is missing")
@@ -196,7 +202,11 @@ func unquoteField(s string) (string, bool) {
 		case c == '"':
 			return b.String(), i == len(s)-1
 		case c == '\\':
-			if i++; i == len(s) || s[i] != '"' && s[i] != '\\' {
+			i++
+			if i == len(s) {
+				return "", false
+			}
+			if s[i] != '"' && s[i] != '\\' {
 				return "", false
 			}
 			b.WriteByte(s[i])
@@ -212,7 +222,8 @@ func unquoteField(s string) (string, bool) {
 // preferStrict is the preference (RFC 7240) for 409 instead of 200 while another client holds the lock.
 const preferStrict = "handling=strict"
 
-// prefersStrict reports whether a Prefer header asks for it. As the RFC has it, the first of two counts.
+// prefersStrict reports whether a Prefer header asks for preferStrict. If handling appears twice, the first counts, as RFC
+// 7240 says.
 func prefersStrict(h http.Header) bool {
 	for _, line := range h["Prefer"] {
 		for preference := range strings.SplitSeq(line, ",") {
@@ -226,15 +237,25 @@ func prefersStrict(h http.Header) bool {
 	return false
 }
 
-// claimResultOf converts the result of a claim that was not refused.
+// claimResultOf converts the state machine's result for a claim into the API's response. The claim must not have been
+// refused.
 func (c *caller) claimResultOf(r *fsm.Result) types.ClaimResult {
 	switch r.Outcome {
 	case fsm.Granted:
 		out := types.ClaimResult{
-			Locked: true, Token: codec.TokenText(r.Token), Fence: r.Fence, LeaseMs: r.LeaseMs, Takeover: r.Takeover(), Fingerprint: r.Fingerprint,
-			EarlierAttemptAt: types.TimeOf(r.EarlierAttemptMs), SoleOwner: r.SoleOwner,
+			Locked:           true,
+			Token:            codec.TokenText(r.Token),
+			Fence:            r.Fence,
+			LeaseMs:          r.LeaseMs,
+			Takeover:         r.Takeover(),
+			Fingerprint:      r.Fingerprint,
+			EarlierAttemptAt: types.TimeOf(r.EarlierAttemptMs),
+			SoleOwner:        r.SoleOwner,
 		}
-		// Level 1 stores no count, so each of its takeovers looks like the first. A client could then release another holder's lock.
+		// A takeover is a claim that gets a lock whose lease has expired. A client that has repeated its claim may conclude
+		// from a count of 1 that it took the lock over only from itself, and may then release the lock. But feature level 1
+		// stores no count, so each takeover looks like the first, even if another client has held the lock in between. At
+		// that level, the response therefore leaves the count out.
 		if r.Attempt > 1 && c.Node().Directory().HasLevel(fsm.Level5) {
 			out.Takeovers = takeoversOf(r.Attempt)
 		}
@@ -259,18 +280,28 @@ func recordOf(r *fsm.Record) *types.Record {
 
 func recordStateOf(v *fsm.View) *types.RecordState {
 	out := &types.RecordState{
-		State: v.State.String(), Fingerprint: v.Fingerprint, LeaseRemainingMs: v.LeaseRemainingMs, ExpiresAt: types.TimeOf(v.ExpiresAtMs),
-		Owner: ownerOf(v.Owner), Fence: v.Fence, Takeovers: takeoversOf(v.Attempt), EarlierHolder: holderOf(v.Earlier),
+		State:            v.State.String(),
+		Fingerprint:      v.Fingerprint,
+		LeaseRemainingMs: v.LeaseRemainingMs,
+		ExpiresAt:        types.TimeOf(v.ExpiresAtMs),
+		Owner:            ownerOf(v.Owner),
+		Fence:            v.Fence,
+		Takeovers:        takeoversOf(v.Attempt),
+		EarlierHolder:    holderOf(v.Earlier),
 	}
 	if v.State == fsm.StateCompleted {
-		out.Cached, out.Record = true, recordOf(&v.Record)
-		out.Owner, out.Fence, out.Takeovers = ownerOf(string(v.Record.Owner)), v.Record.Fence, takeoversOf(v.Record.Attempt)
+		out.Cached = true
+		out.Record = recordOf(&v.Record)
+		out.Owner = ownerOf(string(v.Record.Owner))
+		out.Fence = v.Record.Fence
+		out.Takeovers = takeoversOf(v.Record.Attempt)
 		out.EarlierHolder = holderOf(v.Record.Earlier)
 	}
 	return out
 }
 
-// ownerOf returns the owner that a client named, or "" if it named none.
+// ownerOf returns the owner that the client named in its claim, without the prefix with which it is stored. It returns "" if
+// the client named no owner.
 func ownerOf(stored string) string {
 	if owner, named := strings.CutPrefix(stored, namedOwner); named {
 		return owner
@@ -278,7 +309,7 @@ func ownerOf(stored string) string {
 	return ""
 }
 
-// holderOf returns nil for a holder that is unknown.
+// holderOf converts a holder. It returns nil if the holder is unknown.
 func holderOf(h fsm.Holder) *types.Holder {
 	if h == "" {
 		return nil
@@ -287,7 +318,8 @@ func holderOf(h fsm.Holder) *types.Holder {
 	return &types.Holder{Owner: ownerOf(owner), Fence: fence, LockedAt: types.TimeOf(dateMs)}
 }
 
-// takeoversOf returns how often the lock of an attempt was taken over before, or nil if that is unknown.
+// takeoversOf returns how often a lock was taken over, given its attempt number, which is 1 for the first holder. It returns
+// nil if the number is 0, which means unknown.
 func takeoversOf(attempt uint16) *int64 {
 	if attempt == 0 {
 		return nil

@@ -11,7 +11,8 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// recordFilterOf returns the filters of a query for time, status and takeover.
+// recordFilterOf returns the filters that a query sets. They select records by time, by saved status, and by whether their
+// lock was taken over from an earlier holder.
 func recordFilterOf(in *types.LockQuery) (f fsm.RecordFilter, err error) {
 	f.TakenOver = in.TakenOver
 	f.SinceMs, _ = codec.ParseDateOrTime(in.Since, 0)
@@ -22,7 +23,8 @@ func recordFilterOf(in *types.LockQuery) (f fsm.RecordFilter, err error) {
 	if in.Status == "" {
 		return f, nil
 	}
-	if f.MinStatus, f.MaxStatus = statusRange(in.Status); f.MinStatus == 0 || f.MinStatus > f.MaxStatus {
+	f.MinStatus, f.MaxStatus = statusRange(in.Status)
+	if f.MinStatus == 0 || f.MinStatus > f.MaxStatus {
 		return f, problem.InvalidField.New("status must be a saved status from 100 to 599 such as 402, a class such as 4xx, or a range " +
 			"such as 400-599 or 400+; in a URL, write the plus as %%2B")
 	}
@@ -34,10 +36,11 @@ func recordFilterOf(in *types.LockQuery) (f fsm.RecordFilter, err error) {
 
 var statusForm = regexp.MustCompile(`^(?:([1-5])xx|([1-5]\d\d)(\+|-[1-5]\d\d)?)$`)
 
-// statusRange returns the first and the last status that a text names, or zeros.
+// statusRange returns the first and the last HTTP status of the range that a text such as "4xx" names. It returns zeros if
+// the text is invalid.
 func statusRange(text string) (first, last uint16) {
 	number := func(digits string) uint16 {
-		n, _ := strconv.ParseUint(digits, 10, 16) // statusForm has checked them
+		n, _ := strconv.ParseUint(digits, 10, 16) // cannot fail: statusForm has checked the digits
 		return uint16(n)
 	}
 	switch m := statusForm.FindStringSubmatch(strings.ToLower(text)); {

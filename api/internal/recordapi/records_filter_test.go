@@ -23,9 +23,8 @@ func newChargedNode(t *testing.T) *apitest.EventNode {
 	n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level6, Version: "0.6.0"})
 	send := func(method, key, rest string) {
 		t.Helper()
-		if w := apitest.Call(t, n.Server, method, "/v1/record", fmt.Sprintf(`{"scope":"charges","key":%q,%s}`, key, rest), apitest.AsTenant(n.Key)); w.Code != 200 {
-			t.Fatalf("%d %s", w.Code, w.Body)
-		}
+		body := fmt.Sprintf(`{"scope":"charges","key":%q,%s}`, key, rest)
+		requireStatus(t, method+" "+body, apitest.Call(t, n.Server, method, "/v1/record", body, apitest.AsTenant(n.Key)), 200)
 	}
 	send("PUT", "old", `"status":402`)
 	n.Advance(13 * time.Hour)
@@ -63,8 +62,12 @@ func TestFilterRecords(t *testing.T) {
 		for cursor, more := "", true; more; {
 			var page types.LockList
 			w := apitest.Call(t, n.Server, "GET", "/v1/records?scope=charges&"+query+cursor, "", apitest.AsTenant(n.Key))
-			if err := json.Unmarshal(w.Body.Bytes(), &page); err != nil || w.Code != 200 || page.Searched == nil {
-				t.Fatalf("%s: %d %s", query, w.Code, w.Body)
+			requireStatus(t, query, w, 200)
+			if err := json.Unmarshal(w.Body.Bytes(), &page); err != nil {
+				t.Fatalf("%s: decoding %s: %v", query, w.Body, err)
+			}
+			if page.Searched == nil {
+				t.Fatalf("%s: got %s, want the field searched", query, w.Body)
 			}
 			for _, l := range page.Records {
 				keys = append(keys, l.Key)
@@ -81,14 +84,13 @@ func TestFilterRecords(t *testing.T) {
 	}
 	for _, query := range []string{"status=6xx", "status=99", "status=400+", "status=500-400", "status=failed", "status=402&state=lapsed",
 		"since=2026-11-22&until=2026-11-20", "since=soon"} {
-		if w := apitest.Call(t, n.Server, "GET", "/v1/records?"+query, "", apitest.AsTenant(n.Key)); w.Code != 400 {
-			t.Errorf("%s: %d %s", query, w.Code, w.Body)
-		}
+		checkStatus(t, query, apitest.Call(t, n.Server, "GET", "/v1/records?"+query, "", apitest.AsTenant(n.Key)), 400)
 	}
 	const earlier = `"earlierHolder":{"owner":"<w1>","fence":10995116277`
 	for target, want := range map[string]int{"s?takenOver=true": 2, "?scope=charges&key=twice": 1, "?scope=charges&key=again": 1, "?scope=charges&key=lapsed": 0} {
-		if body := apitest.Call(t, n.Server, "GET", "/v1/record"+target, "", apitest.AsTenant(n.Key)).Body.String(); strings.Count(body, earlier) != want {
-			t.Errorf("%s: %s", target, body)
+		body := apitest.Call(t, n.Server, "GET", "/v1/record"+target, "", apitest.AsTenant(n.Key)).Body.String()
+		if got := strings.Count(body, earlier); got != want {
+			t.Errorf("%s: earlier holders = %d, want %d; body: %s", target, got, want, body)
 		}
 	}
 }
@@ -107,9 +109,7 @@ func TestFilteredListsAreBounded(t *testing.T) {
 				Body: []byte(strings.Repeat("1", c.bodyBytes)), TTLMs: 60_000})
 		}
 		body := apitest.Call(t, s, "GET", "/v1/records?status=402&scope="+scope, "", apitest.AsTenant(key)).Body.String()
-		if !strings.Contains(body, c.want) || !strings.Contains(body, `"completed":[],"cursor":`) {
-			t.Errorf("%s: %s", scope, body)
-		}
+		checkContains(t, "list of the scope "+scope, body, c.want, `"completed":[],"cursor":`)
 	}
 }
 
@@ -149,9 +149,8 @@ func TestRecordPage(t *testing.T) {
 		t.Errorf("the address of an earlier release: %d %s", w.Code, w.Header())
 	}
 	for _, w := range []string{b.Send("GET", twice, nil).Body.String(), b.Send("GET", twice+"&ask=forget", nil, "Syllecta-Poll: main").Body.String()} {
-		if strings.Contains(w, "ada@") || !strings.Contains(w, "&#34;amount&#34;:</i> 12") || !strings.Contains(w, `unmasked=true">Show them`) {
-			t.Errorf("the result is not masked: %s", w)
-		}
+		checkLacks(t, "page with a masked result", w, "ada@")
+		checkContains(t, "page with a masked result", w, "&#34;amount&#34;:</i> 12", `unmasked=true">Show them`)
 	}
 	b.Want(b.Send("GET", twice+"&unmasked=true", nil), 200, "ada@example.com", "Mask them", "The earlier holder was &lt;w1&gt;, with the fence 10995116277", "locked 01:00:07.")
 
@@ -164,8 +163,7 @@ func TestRecordPage(t *testing.T) {
 	}
 	for _, link := range links {
 		w := b.Send("GET", html.UnescapeString(link[1]), nil)
-		if b.Want(w, 200, "Completed", "Replayed until"); strings.Contains(w.Body.String(), "<script>") {
-			t.Errorf("%s: %s", link[1], w.Body)
-		}
+		b.Want(w, 200, "Completed", "Replayed until")
+		checkLacks(t, "page "+link[1], w.Body.String(), "<script>")
 	}
 }

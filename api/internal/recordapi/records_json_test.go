@@ -195,10 +195,18 @@ func TestDecodeComplete(t *testing.T) {
 			if err != nil {
 				t.Fatalf("refused: %v", err)
 			}
-			if got.ID != (fsm.RecordID{Tenant: 1, Scope: "s", Key: "k"}) || string(got.Headers) != tt.wantHeaders ||
-				string(got.Body) != tt.wantBody || got.Status != tt.wantStatus || got.TTLMs != tt.wantTTL ||
-				got.InheritTTL != tt.wantInherit {
-				t.Fatalf("got %+v headers %s body %s", got, got.Headers, got.Body)
+			type fields struct {
+				ID            fsm.RecordID
+				Headers, Body string
+				Status        uint16
+				TTLMs         int64
+				InheritTTL    bool
+			}
+			decoded := fields{got.ID, string(got.Headers), string(got.Body), got.Status, got.TTLMs, got.InheritTTL}
+			id := fsm.RecordID{Tenant: 1, Scope: "s", Key: "k"}
+			want := fields{id, tt.wantHeaders, tt.wantBody, tt.wantStatus, tt.wantTTL, tt.wantInherit}
+			if decoded != want {
+				t.Fatalf("command = %+v, want %+v", decoded, want)
 			}
 		})
 	}
@@ -313,7 +321,7 @@ func TestHeldLockIsChecked(t *testing.T) {
 				codectest.Check(t, tt, p)
 				return
 			}
-			err := testRequest(t, "", "", "").heldLock(&in)
+			err := testRequest(t, "", "", "").checkHeldLock(&in)
 			codectest.Check(t, tt, err)
 		})
 	}
@@ -337,8 +345,9 @@ func TestRecordName(t *testing.T) {
 		{"scope=s&key=k", `{"scope":"s","key":"k"}`, "k"},
 		{"scope=s", "", "k"},
 	} {
-		if got, err := read(tt.query, tt.body, tt.header); err != nil || got != (fsm.RecordID{Tenant: 1, Scope: "s", Key: "k"}) {
-			t.Errorf("%+v: got %+v, %v", tt, got, err)
+		want := fsm.RecordID{Tenant: 1, Scope: "s", Key: "k"}
+		if got, err := read(tt.query, tt.body, tt.header); err != nil || got != want {
+			t.Errorf("%+v: got %+v, %v, want %+v", tt, got, err, want)
 		}
 	}
 	for _, tt := range []struct {
@@ -370,7 +379,7 @@ func TestIdempotencyKey(t *testing.T) {
 	} {
 		got, p := idempotencyKey(map[string][]string{"Idempotency-Key": {value}})
 		if p != nil || got != want {
-			t.Errorf("%s: got %q, %+v", value, got, p)
+			t.Errorf("idempotencyKey(%s) = %q, %+v, want %q", value, got, p, want)
 		}
 	}
 	if got, p := idempotencyKey(nil); got != "" || p != nil {
@@ -381,7 +390,7 @@ func TestIdempotencyKey(t *testing.T) {
 		{"\xff"}, {"a", "a"}, {strings.Repeat("k", 513)}, {`"` + strings.Repeat("k", 513) + `"`},
 	} {
 		if got, p := idempotencyKey(map[string][]string{"Idempotency-Key": values}); p == nil || p.Kind != problem.InvalidField {
-			t.Errorf("%q: got %q, %+v", values, got, p)
+			t.Errorf("idempotencyKey(%q) = %q, %+v, want invalid_field", values, got, p)
 		}
 	}
 }
@@ -403,7 +412,7 @@ func TestPrefersStrict(t *testing.T) {
 		{[]string{"xhandling=strict"}, false},
 	} {
 		if got := prefersStrict(map[string][]string{"Prefer": tt.lines}); got != tt.want {
-			t.Errorf("%q: got %v", tt.lines, got)
+			t.Errorf("prefersStrict(%q) = %v, want %v", tt.lines, got, tt.want)
 		}
 	}
 }

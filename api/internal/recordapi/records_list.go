@@ -11,16 +11,21 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// defaultListed is how many records or scopes a page has if the request does not say it.
+// defaultListed is how many records or scopes a page has if the request sets no limit.
 const defaultListed = 100
 
-// listLocks lists locks in any order, or completed records by scope and key. A lapsed lock is work that was begun and has no result.
+// listLocks lists locks or completed records. Locks come in no particular order, and completed records are sorted by scope
+// and key. A lapsed lock is one whose lease has expired: its work was begun, but no result was saved.
 func listLocks(ctx context.Context, req *request, in types.LockQuery) (*types.LockList, error) {
-	req.Unreserve() // a search must not keep memory from replays while it waits for its turns
+	// The pipeline has reserved memory for this request's response. But a search may have to wait before it runs, and
+	// meanwhile claims need that memory in order to return saved results. So free the reservation first.
+	req.Unreserve()
 	if err := req.http.EnterTenant(ctx); err != nil {
 		return nil, err
 	}
-	if in.Key != "" && in.Prefix != "" || in.IdempotencyKey != "" && in.Key+in.Prefix != "" {
+	keyAndPrefix := in.Key != "" && in.Prefix != ""
+	idempotencyKeyAndOther := in.IdempotencyKey != "" && in.Key+in.Prefix != ""
+	if keyAndPrefix || idempotencyKeyAndOther {
 		return nil, problem.InvalidField.New("send only one of prefix, key and idempotencyKey")
 	}
 	in.Limit = cmp.Or(in.Limit, defaultListed)
@@ -59,24 +64,29 @@ func keyFilterOf(in *types.LockQuery) fsm.KeyFilter {
 
 const stateAny = "any"
 
-// cursorJoint stands between the cursor of the locks and that of the completed records. A listing that has ended has none.
+// A list with state=any combines two listings: the locks and the completed records. Its cursor consists of the cursors of
+// these two listings, separated by cursorJoint. A listing that has reached its end contributes an empty cursor.
 const cursorJoint = "~"
 
-// anyPage goes on with both listings, so that millions of locks do not stand before the first completed record. It reads the locks
-// first: one that is completed meanwhile is then found twice rather than never.
+// anyPage returns the next page of locks together with the next page of completed records, so that a client need not page
+// through millions of locks to see the first completed record. It reads the locks first. So a record that is completed
+// between the two reads is listed twice instead of being missed.
 func (req *request) anyPage(ctx context.Context, in types.LockQuery, filter fsm.RecordFilter) (list *types.LockList, err error) {
 	first := in.Cursor == ""
 	ofLocks, ofCompleted, joined := strings.Cut(in.Cursor, cursorJoint)
 	if !first && !joined {
 		return nil, problem.InvalidField.New("cursor is none that a list with state=any has returned")
 	}
-	list, completed := new(types.LockList), new(types.LockList)
-	if in.Cursor = ofLocks; (first || ofLocks != "") && in.Status == "" { // a lock has no status
+	list = new(types.LockList)
+	completed := new(types.LockList)
+	in.Cursor = ofLocks
+	if (first || ofLocks != "") && in.Status == "" { // a lock has no status
 		if list, err = req.lockPage(ctx, &in, filter); err != nil {
 			return nil, err
 		}
 	}
-	if in.Cursor = ofCompleted; first || ofCompleted != "" {
+	in.Cursor = ofCompleted
+	if first || ofCompleted != "" {
 		if completed, err = req.completedPage(ctx, &in, filter); err != nil {
 			return nil, err
 		}
@@ -89,7 +99,9 @@ func (req *request) anyPage(ctx context.Context, in types.LockQuery, filter fsm.
 }
 
 func (req *request) lockPage(ctx context.Context, in *types.LockQuery, filter fsm.RecordFilter) (*types.LockList, error) {
-	q := fsm.LockQuery{Tenant: req.OwnTenant().ID, Scope: in.Scope, KeyFilter: keyFilterOf(in), RecordFilter: filter, Limit: int(in.Limit)}
+	q := fsm.LockQuery{
+		Tenant: req.OwnTenant().ID, Scope: in.Scope, KeyFilter: keyFilterOf(in), RecordFilter: filter, Limit: int(in.Limit),
+	}
 	switch in.State {
 	case stateAny:
 	case fsm.StateLocked.String():
@@ -106,7 +118,9 @@ func (req *request) lockPage(ctx context.Context, in *types.LockQuery, filter fs
 }
 
 func (req *request) completedPage(ctx context.Context, in *types.LockQuery, filter fsm.RecordFilter) (*types.LockList, error) {
-	q := fsm.RecordQuery{Tenant: req.OwnTenant().ID, Scope: in.Scope, KeyFilter: keyFilterOf(in), RecordFilter: filter, Limit: int(in.Limit)}
+	q := fsm.RecordQuery{
+		Tenant: req.OwnTenant().ID, Scope: in.Scope, KeyFilter: keyFilterOf(in), RecordFilter: filter, Limit: int(in.Limit),
+	}
 	found, next, err := req.Node().ListRecords(ctx, q, in.Cursor)
 	list := &types.LockList{Completed: []types.CompletedRecord{}, Cursor: next}
 	for i := range found {
@@ -123,18 +137,28 @@ func (req *request) completedPage(ctx context.Context, in *types.LockQuery, filt
 // lockOf converts a listed lock.
 func lockOf(h *fsm.HeldLock) types.Lock {
 	l := types.Lock{
-		Scope: h.Scope, Key: h.Key, State: h.State.String(), Fence: h.Fence, Fingerprint: h.Fingerprint, LockedAt: types.TimeOf(h.CreatedAtMs),
-		Owner: ownerOf(h.Owner), Takeovers: takeoversOf(h.Attempt), EarlierHolder: holderOf(h.Earlier),
+		Scope:         h.Scope,
+		Key:           h.Key,
+		State:         h.State.String(),
+		Fence:         h.Fence,
+		Fingerprint:   h.Fingerprint,
+		LockedAt:      types.TimeOf(h.CreatedAtMs),
+		Owner:         ownerOf(h.Owner),
+		Takeovers:     takeoversOf(h.Attempt),
+		EarlierHolder: holderOf(h.Earlier),
 	}
 	if h.LeaseEndMs != fsm.NeverMs {
-		l.LeaseEndsAt, l.ExpiresAt = types.TimeOf(h.LeaseEndMs), types.TimeOf(h.ExpiresAtMs)
+		l.LeaseEndsAt = types.TimeOf(h.LeaseEndMs)
+		l.ExpiresAt = types.TimeOf(h.ExpiresAtMs)
 	}
 	return l
 }
 
 // listScopes lists the scopes that have completed records or locks, by name.
 func listScopes(ctx context.Context, req *request, in types.ScopeQuery) (*types.ScopeList, error) {
-	req.Unreserve() // a search must not keep memory from replays while it waits for its turns
+	// The pipeline has reserved memory for this request's response. But a search may have to wait before it runs, and
+	// meanwhile claims need that memory in order to return saved results. So free the reservation first.
+	req.Unreserve()
 	if err := req.http.EnterTenant(ctx); err != nil {
 		return nil, err
 	}

@@ -39,11 +39,21 @@ func TestGuide(t *testing.T) {
 			t.Fatalf("got  %d %s\nwant %s", w.Code, got, want)
 		}
 		h := w.Header()
-		if h.Get("Retry-After") != retryAfter || h.Get("Idempotent-Replayed") != replayed || h.Get("Syllecta-Index") == "" ||
-			h.Get("Syllecta-Term") != "7" || h.Get("Content-Type") != "application/json" ||
-			h.Get("Cache-Control") != "no-store" || h.Get("X-Content-Type-Options") != "nosniff" ||
-			!regexp.MustCompile(`^[0-9a-f]{32}$`).MatchString(h.Get("Syllecta-Request-Id")) {
-			t.Fatalf("headers: %v", h)
+		for name, want := range map[string]string{
+			"Retry-After":            retryAfter,
+			"Idempotent-Replayed":    replayed,
+			"Syllecta-Term":          "7",
+			"Content-Type":           "application/json",
+			"Cache-Control":          "no-store",
+			"X-Content-Type-Options": "nosniff",
+		} {
+			checkEqual(t, name, h.Get(name), want)
+		}
+		if h.Get("Syllecta-Index") == "" {
+			t.Error("Syllecta-Index is missing, want the index of the log entry")
+		}
+		if id := h.Get("Syllecta-Request-Id"); !regexp.MustCompile(`^[0-9a-f]{32}$`).MatchString(id) {
+			t.Errorf("Syllecta-Request-Id = %q, want 32 hexadecimal digits", id)
 		}
 	}
 	post(`{"cached":false,"locked":true,"token":"…","fence":1099511627777,"leaseMs":60000,"takeover":false}`, "", "")
@@ -75,9 +85,13 @@ func TestLockCalls(t *testing.T) {
 		Token       string
 		Fingerprint string
 	}
-	if err := json.Unmarshal(w.Body.Bytes(), &grant); err != nil || len(grant.Token) != 32 || grant.Fingerprint != "f" {
-		t.Fatalf("%v in %s", err, w.Body)
+	if err := json.Unmarshal(w.Body.Bytes(), &grant); err != nil {
+		t.Fatalf("decoding %s: %v", w.Body, err)
 	}
+	if len(grant.Token) != 32 {
+		t.Fatalf("token = %q, want 32 characters", grant.Token)
+	}
+	checkEqual(t, "fingerprint", grant.Fingerprint, "f")
 	again := apitest.Call(t, s, "POST", "/v1/record", `{"scope":"s","key":"k","owner":"me"}`, auth)
 	if !strings.Contains(again.Body.String(), grant.Token) {
 		t.Fatalf("the owner does not get its lock again: %s", again.Body)
@@ -113,9 +127,9 @@ func TestStrictPreference(t *testing.T) {
 		t.Errorf("headers: %v", w.Header())
 	}
 	doc := apitest.WantProblem(t, w, problem.InProgress)
-	if !strings.Contains(doc, `"status":409`) ||
-		!strings.HasSuffix(doc, `"retryAfterMs":1500,"cached":false,"locked":false,"leaseRemainingMs":0}`) {
-		t.Error(doc)
+	checkContains(t, "problem", doc, `"status":409`)
+	if want := `"retryAfterMs":1500,"cached":false,"locked":false,"leaseRemainingMs":0}`; !strings.HasSuffix(doc, want) {
+		t.Errorf("problem = %s, want it to end with %s", doc, want)
 	}
 }
 
@@ -125,9 +139,7 @@ func TestUsageLimit(t *testing.T) {
 	n.Apply(fsm.UpdateTenant{Tenant: 1, SetMonthlyClaims: true, MonthlyClaims: 1})
 	s := apitest.NewServer(t, n, nil)
 	auth := apitest.AsTenant(key)
-	if w := apitest.Call(t, s, "POST", "/v1/record", `{"scope":"s","key":"1"}`, auth); w.Code != 200 {
-		t.Fatal(w.Body)
-	}
+	requireStatus(t, "first claim", apitest.Call(t, s, "POST", "/v1/record", `{"scope":"s","key":"1"}`, auth), 200)
 	w := apitest.Call(t, s, "POST", "/v1/record", `{"scope":"s","key":"2"}`, auth)
 	if w.Header().Get("Retry-After") != "907200" {
 		t.Errorf("headers: %v", w.Header())
@@ -151,9 +163,7 @@ func TestBatch(t *testing.T) {
 		t.Fatal("a batch with a bad claim was partly proposed")
 	}
 	put := `{"scope":"s","key":"done","body":1}`
-	if w := apitest.Call(t, s, "PUT", "/v1/record", put, auth); w.Code != 200 {
-		t.Fatal(w.Body)
-	}
+	requireStatus(t, "saving a result", apitest.Call(t, s, "PUT", "/v1/record", put, auth), 200)
 	before := n.Index
 	w := apitest.Call(t, s, "POST", "/v1/records", `{"records":[{"scope":"s","key":"1","fingerprint":"f"},{"scope":"s","key":"1"},
 		{"scope":"s","key":"done"},{"scope":"s","key":"1","fingerprint":"g"},{"scope":"s","key":"2"},
@@ -189,9 +199,8 @@ func TestBatchAnswerIsBounded(t *testing.T) {
 	n, key := fakenode.New(t, "n1")
 	s := apitest.NewServer(t, n, nil)
 	body := `"` + strings.Repeat("x", api.DefaultMaxRecordBodyBytes-2) + `"`
-	if w := apitest.Call(t, s, "PUT", "/v1/record", `{"scope":"s","key":"big","body":`+body+`}`, apitest.AsTenant(key)); w.Code != 200 {
-		t.Fatalf("%d %s", w.Code, w.Body)
-	}
+	requireStatus(t, "saving the largest result",
+		apitest.Call(t, s, "PUT", "/v1/record", `{"scope":"s","key":"big","body":`+body+`}`, apitest.AsTenant(key)), 200)
 	claims := strings.Repeat(`{"scope":"s","key":"big"},`, codec.MaxBatch-1) + `{"scope":"s","key":"new"}`
 	w := apitest.Call(t, s, "POST", "/v1/records", `{"records":[`+claims+`]}`, apitest.AsTenant(key))
 	var answer struct {
@@ -203,10 +212,9 @@ func TestBatchAnswerIsBounded(t *testing.T) {
 	if err := json.Unmarshal(w.Body.Bytes(), &answer); err != nil || len(answer.Results) != codec.MaxBatch {
 		t.Fatalf("%d results: %v", len(answer.Results), err)
 	}
-	first, refused, last := answer.Results[0], answer.Results[codec.MaxBatch-2], answer.Results[codec.MaxBatch-1]
-	if !first.Cached || refused.Code != problem.BodyTooLarge.Code || !last.Locked {
-		t.Errorf("%+v, %+v, %+v", first, refused, last)
-	}
+	checkEqual(t, "cached of the first result", answer.Results[0].Cached, true)
+	checkEqual(t, "code of the last result but one", answer.Results[codec.MaxBatch-2].Code, problem.BodyTooLarge.Code)
+	checkEqual(t, "locked of the last result", answer.Results[codec.MaxBatch-1].Locked, true)
 	if size := w.Body.Len(); size > pipeline.MaxBatchBodyBytes+codec.MaxBatch*1024 {
 		t.Errorf("the answer has %d bytes", size)
 	}
@@ -226,8 +234,10 @@ func TestOwners(t *testing.T) {
 	}
 	for i, c := range n.Proposed() {
 		claim := c.Command.(fsm.Claim)
-		if claim.Owner != want[i] || claim.Token.IsZero() || claim.ID.Tenant != 1 {
-			t.Errorf("claim %d: %+v, want owner %s", i, claim, want[i])
+		checkEqual(t, fmt.Sprintf("owner of claim %d", i), claim.Owner, want[i])
+		checkEqual(t, fmt.Sprintf("tenant of claim %d", i), claim.ID.Tenant, 1)
+		if claim.Token.IsZero() {
+			t.Errorf("token of claim %d is zero, want a random one", i)
 		}
 		if wait := time.Duration(0); i == 1 {
 			if wait = 1500 * time.Millisecond; c.Wait != wait {
@@ -252,7 +262,7 @@ func TestStaleReads(t *testing.T) {
 		w := apitest.Call(t, s, "GET", query, "", apitest.AsTenant(key))
 		apitest.WantBody(t, w, 200, `{"cached":false,"state":"absent"}`)
 		if got := w.Header().Get("Syllecta-Stale-Ms"); got != want {
-			t.Errorf("%+v: %q", age, got)
+			t.Errorf("%+v: Syllecta-Stale-Ms = %q, want %q", age, got, want)
 		}
 	}
 }
@@ -266,8 +276,8 @@ func TestStaleReadsEnd(t *testing.T) {
 	for _, age := range []cluster.Staleness{{}, {Known: true, Max: time.Hour + time.Millisecond}, {Failed: true}} {
 		n.Stale = age
 		w := apitest.Call(t, s, "GET", "/v1/record?scope=s&key=k&consistency=stale", "", apitest.AsTenant(key))
-		if strings.Contains(w.Body.String(), "cannot read its results") != age.Failed {
-			t.Errorf("%+v: %s", age, w.Body)
+		if got := strings.Contains(w.Body.String(), "cannot read its results"); got != age.Failed {
+			t.Errorf("%+v: blames the disk = %t, want %t; body: %s", age, got, age.Failed, w.Body)
 		}
 		apitest.WantProblem(t, w, problem.NoLeader)
 		if got, sent := w.Header()["Syllecta-Stale-Ms"]; sent {
@@ -313,13 +323,13 @@ func TestDoubtfulClaimIsRepeated(t *testing.T) {
 		return w.Body.String(), claims
 	}
 	answer, claims := post(cluster.ErrOutcomeUnknown)
-	if !strings.Contains(answer, `"locked":true`) || len(claims) != 2 || claims[0] != claims[1] {
-		t.Errorf("%s after %+v", answer, claims)
+	checkContains(t, "response after one unknown outcome", answer, `"locked":true`)
+	if len(claims) != 2 || claims[0] != claims[1] {
+		t.Errorf("proposed claims = %+v, want the same claim twice", claims)
 	}
 	answer, claims = post(cluster.ErrOutcomeUnknown, cluster.ErrBusy)
-	if !strings.Contains(answer, problem.OutcomeUnknown.Code) || len(claims) != 2 {
-		t.Errorf("a doubtful claim that then meets a full queue: %s after %d tries", answer, len(claims))
-	}
+	checkContains(t, "response after an unknown outcome and a full queue", answer, problem.OutcomeUnknown.Code)
+	checkEqual(t, "attempts after an unknown outcome and a full queue", len(claims), 2)
 	unknown := cluster.ErrOutcomeUnknown
 	answer, claims = post(slices.Repeat([]error{unknown}, 100)...)
 	if !strings.Contains(answer, problem.OutcomeUnknown.Code) || len(claims) < 2 {
@@ -346,10 +356,11 @@ func TestDoubtfulResultIsRepeated(t *testing.T) {
 	} {
 		n.Failure, n.Calls = []error{cluster.ErrOutcomeUnknown}, nil
 		w := apitest.Call(t, s, c.method, "/v1/record", c.body, apitest.AsTenant(key))
-		if got := len(n.Proposed()); got != c.proposals || c.want == nil && w.Code != 200 {
-			t.Errorf("%s %s: %d after %d proposals", c.method, c.body, w.Code, got)
-		}
-		if c.want != nil {
+		request := c.method + " " + c.body
+		checkEqual(t, "proposals of "+request, len(n.Proposed()), c.proposals)
+		if c.want == nil {
+			checkStatus(t, request, w, 200)
+		} else {
 			apitest.WantProblem(t, w, c.want)
 		}
 	}
@@ -369,9 +380,7 @@ func TestListRecords(t *testing.T) {
 	}
 	wantStatus := func(body string) {
 		t.Helper()
-		if w := apitest.Call(t, s, "POST", "/v1/record", body, auth); w.Code != 200 {
-			t.Fatalf("%d %s", w.Code, w.Body)
-		}
+		requireStatus(t, "claim "+body, apitest.Call(t, s, "POST", "/v1/record", body, auth), 200)
 	}
 	for _, body := range claims {
 		wantStatus(body)
@@ -394,10 +403,10 @@ func TestListRecords(t *testing.T) {
 	} {
 		w := apitest.Call(t, s, "GET", "/v1/records"+tt.query, "", auth)
 		body := w.Body.String()
-		if w.Code != 200 || strings.Count(body, `{"scope":`) != len(tt.want) || strings.Contains(body, "cursor") ||
-			strings.Contains(body, "token") || strings.Contains(body, "foreign") {
-			t.Errorf("%q: %d %s", tt.query, w.Code, body)
-		}
+		what := "list /v1/records" + tt.query
+		checkStatus(t, what, w, 200)
+		checkEqual(t, "records in the "+what, strings.Count(body, `{"scope":`), len(tt.want))
+		checkLacks(t, what, body, "cursor", "token", "foreign")
 		for _, part := range tt.want {
 			if !strings.Contains(body, part) {
 				t.Errorf("%q: %s has no %s", tt.query, body, part)

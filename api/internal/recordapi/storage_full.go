@@ -8,16 +8,23 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// batchOutcome is what became of calls that do not depend on each other.
+// batchOutcome has the results of calls that do not depend on each other.
 type batchOutcome struct {
 	results []fsm.Result
 	receipt cluster.Receipt
-	// full is why the calls whose result has no outcome were left out.
+	// full is the reason why some calls were left out, or nil. The fsm.Result of a call that was left out has the Outcome 0.
 	full error
 }
 
-// claimWhatFits is node.Claim, except that a call which finds no room does not fail the replays, renewals and releases beside it.
-// A node that is short of room refuses new locks first, and saves only when it would die of them.
+// leftOut reports whether the call with that result was left out for lack of space.
+func (b *batchOutcome) leftOut(r *fsm.Result) bool { return b.full != nil && r.Outcome == 0 }
+
+// claimWhatFits is like Node.Claim, but does not fail the whole batch if the node lacks space for some of its calls. It
+// leaves those calls out, so that the replays, renewals and releases in the batch still succeed.
+//
+// A node that is low on space refuses new locks first. It goes on saving results until a further save would make the node
+// fail. So after a refusal, claimWhatFits tries again without the calls that would get a new lock. If that is refused too,
+// it also leaves out the calls that would save a new result.
 func (c *caller) claimWhatFits(ctx context.Context, calls []cluster.Call) (batchOutcome, error) {
 	results, receipt, full := c.Node().Claim(ctx, calls...)
 	if !errors.Is(full, cluster.ErrStorageFull) {
@@ -26,10 +33,11 @@ func (c *caller) claimWhatFits(ctx context.Context, calls []cluster.Call) (batch
 	out := batchOutcome{results: make([]fsm.Result, len(calls)), full: full}
 	for _, withSaves := range [...]bool{true, false} {
 		var rest []cluster.Call
-		var places []int
+		var indexes []int
 		for i, call := range calls {
 			if !c.creates(call.Command, !withSaves) {
-				rest, places = append(rest, call), append(places, i)
+				rest = append(rest, call)
+				indexes = append(indexes, i)
 			}
 		}
 		if len(rest) == 0 {
@@ -42,8 +50,8 @@ func (c *caller) claimWhatFits(ctx context.Context, calls []cluster.Call) (batch
 		if err != nil {
 			return batchOutcome{}, err
 		}
-		for i, place := range places {
-			out.results[place] = results[i]
+		for i, index := range indexes {
+			out.results[index] = results[i]
 		}
 		out.receipt = receipt
 		return out, nil
@@ -51,7 +59,8 @@ func (c *caller) claimWhatFits(ctx context.Context, calls []cluster.Call) (batch
 	return batchOutcome{}, full
 }
 
-// creates reports whether a command would get a new lock in this node's state or, with saves, store a new result.
+// creates reports whether a command would get a new lock, according to this node's state. If the parameter saves is true, it
+// also returns true for a command that would save a new result.
 func (c *caller) creates(cmd fsm.Command, saves bool) bool {
 	if save, ok := cmd.(fsm.Complete); ok && saves {
 		v, _, _ := c.Node().ReadStale(save.ID)
