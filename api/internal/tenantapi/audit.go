@@ -16,24 +16,29 @@ import (
 const defaultAuditEntries = 100
 
 // showAudit shows the audit log: each change of tenants, keys, plans, sources and events, each removal of a node, and each
-// change of a record by an admin or in the Backoffice. Only the deletion of a tenant changes entries: it blanks those of the tenant.
+// change of a record by an admin or in the Backoffice. Entries never change, with one exception: deleting a tenant blanks
+// the entries about that tenant.
 func showAudit(ctx context.Context, req *request, in types.AuditQuery) (*types.AuditPage, error) {
 	if err := req.CatchUp(ctx); err != nil {
 		return nil, err
 	}
 	page, err := req.auditPage(ctx, in)
-	if err == nil && in.After == 0 && in.Before == 0 { // once for a walk through all pages
+	if err == nil && in.After == 0 && in.Before == 0 { // verify only with the first page of a listing
 		page.VerifiedThrough = verifyAudit(ctx, req.Node(), page.Total)
 		err = ctx.Err()
 	}
 	return page, err
 }
 
-// auditPasses bounds how often a verification begins.
+// auditPasses limits how often verifyAudit starts from the first entry.
 const auditPasses = 3
 
-// verifyAudit returns how many of the first total entries come before the first wrong one. The deletion of a tenant may give the log new
-// hashes between two pages, so verifyAudit begins again if the last good entry has changed. It returns nil if that happens in every pass.
+// verifyAudit checks the hash chain of the audit log from its start, for as many entries as the parameter total says. It
+// returns how many entries come before the first wrong one.
+//
+// The deletion of a tenant recomputes the hashes of the log. verifyAudit reads the log in pages, so a deletion between two
+// pages can make a correct hash look wrong. After a wrong hash, verifyAudit therefore reads the last good entry again, and
+// starts over if that entry has changed. It returns nil if it had to start over in every pass.
 func verifyAudit(ctx context.Context, n Node, total uint64) *uint64 {
 	for range auditPasses {
 		verified, hash := followAuditChain(ctx, n, total)
@@ -47,7 +52,8 @@ func verifyAudit(ctx context.Context, n Node, total uint64) *uint64 {
 	return nil
 }
 
-// followAuditChain recomputes the hashes of the first total entries. It returns how many are right, and the hash of the last of those.
+// followAuditChain recomputes the hashes of the first `total` entries, and stops at the first wrong one. It returns the
+// number of correct entries, and the hash of the last correct entry.
 func followAuditChain(ctx context.Context, n Node, total uint64) (verified uint64, previous [32]byte) {
 	for verified < total && ctx.Err() == nil {
 		entries, _ := n.AuditLog(verified, int(min(total-verified, defaultAuditEntries)))
@@ -74,7 +80,8 @@ func showTenantAudit(ctx context.Context, req *request, in types.AuditQuery) (*t
 	if in.Tenant != "" && in.Tenant != t.Slug && in.Tenant != t.PublicID {
 		return nil, problem.InvalidField.New("tenant must be %s here, or be left out", t.Slug)
 	}
-	if err := req.TakeListing(t); err != nil { // a search that finds little reads the entries of all tenants
+	// This request is rate-limited, because a search with few matches reads the entries of all tenants.
+	if err := req.TakeListing(t); err != nil {
 		return nil, err
 	}
 	in.Tenant = t.PublicID
@@ -84,7 +91,9 @@ func showTenantAudit(ctx context.Context, req *request, in types.AuditQuery) (*t
 	}
 	for i := range page.Entries {
 		e := &page.Entries[i]
-		e.Hash = "" // which would confirm a guess of what is left out
+		// The hash covers the address, which is left out below for admins. With the hash, the client could confirm a guess
+		// of that address.
+		e.Hash = ""
 		if e.Role != fsm.TenantRole {
 			e.Address = ""
 		}
@@ -102,25 +111,16 @@ func (req *request) auditPage(ctx context.Context, in types.AuditQuery) (*types.
 	page := &types.AuditPage{Total: total}
 	names := actorNames{node: req.Node(), links: make(map[string]string)}
 	limit := cmp.Or(int(in.Limit), defaultAuditEntries)
-	after, last := uint64(in.After), total // the entries that are left to read
+	unread := auditRange{after: uint64(in.After), last: total, descending: in.Order == "desc"}
 	if in.Before > 0 {
-		last = min(last, uint64(in.Before)-1)
+		unread.last = min(unread.last, uint64(in.Before)-1)
 	}
-	for after < last && ctx.Err() == nil {
-		count := min(last-after, uint64(limit)+1)
-		from := after
-		if in.Order == "desc" {
-			from = last - count
-		}
-		entries, _ := req.Node().AuditLog(from, int(count))
-		if after += count; in.Order == "desc" {
-			after, last = after-count, from
-			slices.Reverse(entries)
-		}
+
+	for unread.after < unread.last && ctx.Err() == nil {
+		entries := unread.take(req.Node(), uint64(limit)+1)
 		for i := range entries {
 			e := &entries[i]
-			if in.Tenant != "" && e.Tenant != in.Tenant || in.Actor != "" && e.By.Name != in.Actor ||
-				in.Key != "" && !directory.NamesKey(e, in.Key) {
+			if !matchesAudit(&in, directory, e) {
 				continue
 			}
 			if len(page.Entries) == limit {
@@ -135,7 +135,38 @@ func (req *request) auditPage(ctx context.Context, in types.AuditQuery) (*types.
 	return page, ctx.Err()
 }
 
-// targetName returns the name of what an entry is about, or "" if it has none or is gone.
+// auditRange is a cursor over the audit log. The entries with after < Seq <= last are left to read.
+type auditRange struct {
+	after, last uint64
+	descending  bool
+}
+
+// take reads at most limit entries in the order of the listing, and removes them from the range. The range must not be empty.
+func (r *auditRange) take(n Node, limit uint64) []fsm.AuditEntry {
+	count := min(r.last-r.after, limit)
+	if r.descending {
+		r.last -= count
+		entries, _ := n.AuditLog(r.last, int(count))
+		slices.Reverse(entries)
+		return entries
+	}
+	entries, _ := n.AuditLog(r.after, int(count))
+	r.after += count
+	return entries
+}
+
+// matchesAudit reports whether an entry passes the filters of a query.
+func matchesAudit(in *types.AuditQuery, d *fsm.Directory, e *fsm.AuditEntry) bool {
+	if in.Tenant != "" && e.Tenant != in.Tenant {
+		return false
+	}
+	if in.Actor != "" && e.By.Name != in.Actor {
+		return false
+	}
+	return in.Key == "" || d.NamesKey(e, in.Key)
+}
+
+// targetName returns the name of an entry's target, or "" if the target has no name or no longer exists.
 func targetName(d *fsm.Directory, e *fsm.AuditEntry) string {
 	t := d.TenantByName(e.Tenant)
 	if t == nil {

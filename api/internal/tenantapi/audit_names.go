@@ -8,17 +8,19 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// maxNameSearch bounds the entries that one request reads to find out who links were for.
+// maxNameSearch limits how many audit entries one request reads in order to find the names of people who used a sign-in
+// link.
 const maxNameSearch = 20_000
 
 // actorNames finds the names of the actors on a page of the audit log.
 type actorNames struct {
 	node     Node
-	links    map[string]string // by their ids
+	links    map[string]string // the people's names, by the id of the link
 	searched int
 }
 
-// of returns the name of the API key that made a change, or of the person that the link was for. It is "" if there is none.
+// The method `of` returns the name of the actor that made a change. That is the name of the API key or, for a sign-in link,
+// the name of the person for whom the link was made. It returns "" if there is no such name.
 func (n *actorNames) of(d *fsm.Directory, e *fsm.AuditEntry) string {
 	if strings.HasPrefix(e.By.Name, linkPrefix) {
 		return n.ofLink(e)
@@ -31,7 +33,8 @@ func (n *actorNames) of(d *fsm.Directory, e *fsm.AuditEntry) string {
 	return ""
 }
 
-// ofLink searches backwards for the sign-in, because only the log keeps the name after the session.
+// ofLink returns the name of the person who made a change after signing in with a link. It searches the audit log backwards
+// for the sign-in, because only the audit log keeps the name once the session has ended.
 func (n *actorNames) ofLink(e *fsm.AuditEntry) string {
 	name, found := n.links[e.By.Name]
 	for last := e.Seq; !found && last > 0 && n.searched < maxNameSearch; {

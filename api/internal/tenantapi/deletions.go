@@ -10,11 +10,12 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// deletionScopes let an API key list and delete records one by one, so a deletion by prefix allows it nothing new.
+// deletionScopes are the scopes that an API key needs in order to delete records by prefix. These scopes already let the API
+// key list and delete records one by one, so a deletion by prefix gives it no new power.
 const deletionScopes = fsm.ScopeRecordsRead | fsm.ScopeRecordsWrite
 
-// deleteTenant begins to delete a suspended tenant with all of its data. Nothing can stop or undo that. The same request shows the
-// progress, and so does GET /v1/deletions/{deletion}.
+// deleteTenant begins to delete a suspended tenant with all of its data. The deletion cannot be stopped or undone. To see
+// its progress, repeat the request, or use GET /v1/deletions/{deletion}.
 func deleteTenant(ctx context.Context, req *request, _ struct{}) (*types.Deletion, error) {
 	t, err := req.Tenant(ctx)
 	if err != nil {
@@ -26,7 +27,8 @@ func deleteTenant(ctx context.Context, req *request, _ struct{}) (*types.Deletio
 	}
 	r, err := req.Commit(ctx, cmd, func(r *fsm.Result) *problem.Problem {
 		if r.Outcome == fsm.Conflict {
-			return problem.Conflict.New("only a suspended tenant can be deleted: suspend it first (syllecta tenant suspend %s); nothing was changed", t.Slug)
+			return problem.Conflict.New("only a suspended tenant can be deleted: suspend it first (syllecta tenant suspend %s); "+
+				"nothing was changed", t.Slug)
 		}
 		return deletionRefusal(r)
 	})
@@ -36,7 +38,8 @@ func deleteTenant(ctx context.Context, req *request, _ struct{}) (*types.Deletio
 	return req.deletionWhere(func(x fsm.Deletion) bool { return x.Number == r.Count })
 }
 
-// earlierDeletion returns the deletion of the tenant in the path, or err if none is known.
+// earlierDeletion looks for a deletion that an earlier request has begun for the tenant in the URL path. If it finds no such
+// deletion, it returns the parameter err.
 func (req *request) earlierDeletion(err error) (*types.Deletion, error) {
 	if t := req.Node().Directory().DeletedTenant(req.Param("tenant")); t != nil && req.CaughtUp() {
 		if x, unknown := req.deletionWhere(func(x fsm.Deletion) bool { return x.Tenant == t.ID }); unknown == nil {
@@ -46,9 +49,10 @@ func (req *request) earlierDeletion(err error) (*types.Deletion, error) {
 	return nil, err
 }
 
-// deleteRecords begins to delete the records of a scope whose keys have a prefix. The next claim of such a key does the work again. GET
-// /v1/deletions/{deletion} shows the progress. While the deletion runs, the same request begins no second one. Afterwards it begins a new
-// one, which also removes the results saved since.
+// deleteRecords begins to delete those records in a scope whose keys start with a prefix. The next claim of such a key gets
+// the lock, so the work is done again. GET /v1/deletions/{deletion} shows the progress. Repeating the request while the
+// deletion runs does not begin a second deletion. Repeating it afterwards begins a new deletion, which also removes the
+// results that were saved in the meantime.
 func deleteRecords(ctx context.Context, req *request, in types.NewDeletion) (*types.Deletion, error) {
 	switch {
 	case in.Prefix == "" && !in.All:
@@ -83,13 +87,15 @@ func deletionRefusal(r *fsm.Result) *problem.Problem {
 	case fsm.Deleted, fsm.OK:
 		return nil
 	case fsm.LimitReached:
-		return problem.AtLimit(r.Limit, "%d deletions are running, which is the limit: repeat the request when one is done; nothing was changed", r.Limit)
+		return problem.AtLimit(r.Limit, "%d deletions are running, which is the limit: repeat the request when one is done; "+
+			"nothing was changed", r.Limit)
 	default:
 		return problem.UnknownTenant.New("the tenant was deleted")
 	}
 }
 
-// showDeletion shows the progress of a deletion. The cluster remembers the latest 1,024 that are done. An API key sees those of its tenant.
+// showDeletion shows the progress of a deletion. The cluster remembers the latest 1,024 finished deletions. An API key sees
+// only the deletions of its own tenant.
 func showDeletion(ctx context.Context, req *request, _ struct{}) (*types.Deletion, error) {
 	if p := req.RequireScope(deletionScopes); p != nil {
 		return nil, p
@@ -97,8 +103,12 @@ func showDeletion(ctx context.Context, req *request, _ struct{}) (*types.Deletio
 	if err := req.CatchUp(ctx); err != nil {
 		return nil, err
 	}
-	id, own := req.Param("deletion"), req.TenantID()
-	return req.deletionWhere(func(x fsm.Deletion) bool { return (own == 0 || x.Tenant == own) && fsm.DeletionID(x.Number) == id })
+	id := req.Param("deletion")
+	own := req.TenantID()
+	return req.deletionWhere(func(x fsm.Deletion) bool {
+		visible := own == 0 || x.Tenant == own // the admin sees all
+		return visible && fsm.DeletionID(x.Number) == id
+	})
 }
 
 // deletionWhere returns the first deletion that matches.
@@ -108,17 +118,27 @@ func (req *request) deletionWhere(matches func(fsm.Deletion) bool) (*types.Delet
 	if at < 0 {
 		return nil, problem.NotFound.New("no deletion has that id, or it ended long ago")
 	}
+
 	x := &all[at]
-	out := &types.Deletion{ID: fsm.DeletionID(x.Number), Of: "records", Status: "running", Records: x.Records, Locks: x.Locks, Events: x.Events,
-		KeptLocks: x.KeptLocks, StartedAt: types.TimeOf(x.StartedAtMs)}
-	if t := req.Node().Directory().Tenant(x.Tenant); t != nil { // a backup may have been restored meanwhile
+	out := &types.Deletion{
+		ID:        fsm.DeletionID(x.Number),
+		Of:        "records",
+		Status:    "running",
+		Records:   x.Records,
+		Locks:     x.Locks,
+		Events:    x.Events,
+		KeptLocks: x.KeptLocks,
+		StartedAt: types.TimeOf(x.StartedAtMs),
+	}
+	if t := req.Node().Directory().Tenant(x.Tenant); t != nil { // the tenant is missing if a backup was restored meanwhile
 		out.Tenant = t.PublicID
 	}
 	if x.Whole {
 		out.Of = "tenant"
 	}
 	if x.EndedAtMs != 0 {
-		out.Status, out.EndedAt = "done", types.TimeOf(x.EndedAtMs)
+		out.Status = "done"
+		out.EndedAt = types.TimeOf(x.EndedAtMs)
 		return out, nil
 	}
 	status := req.Node().Status()

@@ -11,28 +11,31 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// An admin manages the keys of every tenant. A key with the scope admin:tenant manages those of its own tenant, and gives no
-// more than it has.
+// An admin manages the keys of every tenant. A key with the scope admin:tenant manages the keys of its own tenant, and
+// cannot grant more than it has itself.
 
-// allScopes stands in responses for a key that may do everything, also what later releases add.
+// allScopes is the scope that responses show for a key without restrictions. It includes the scopes that later releases add.
 const allScopes = "*"
 
-// createKey creates an API key. The response is the only one with its secret. A tenant's key gives no scope that it lacks, and
-// makes no key that outlives it.
+// createKey creates an API key. Only this response contains the key's secret. If the caller is itself an API key, the new
+// key cannot have a scope that the caller lacks, and cannot expire later than the caller.
 func createKey(ctx context.Context, req *request, in types.NewKey) (*types.Key, error) {
 	cmd := keyFrom(&in)
 	if in.ExpiresAt != nil && (cmd.ExpiresAtMs <= req.ClusterMs() || cmd.ExpiresAtMs > fsm.MaxTimestampMs) {
 		return nil, problem.InvalidField.New("expiresAt is not in the future, or too far away")
 	}
-	if p := notMoreThan(req.Key(), &cmd); p != nil {
+	if p := refuseEscalation(req.Key(), &cmd); p != nil {
 		return nil, p
 	}
 	t, err := req.Tenant(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	secret, hint := apikey.New(rand.Reader)
-	cmd.Tenant, cmd.Hint, cmd.Hash = t.ID, hint, apikey.Hash(req.Node().Directory().KeyHashSecret, secret)
+	cmd.Tenant = t.ID
+	cmd.Hint = hint
+	cmd.Hash = apikey.Hash(req.Node().Directory().KeyHashSecret, secret)
 	r, err := req.Commit(ctx, cmd, keyRefusal)
 	if err != nil {
 		return nil, err
@@ -42,7 +45,8 @@ func createKey(ctx context.Context, req *request, in types.NewKey) (*types.Key, 
 	return key, nil
 }
 
-// keyFrom returns the command without the tenant and the secret.
+// keyFrom returns the command that creates the key. The caller must still fill in the tenant, and the hash and hint of the
+// secret.
 func keyFrom(in *types.NewKey) fsm.CreateKey {
 	cmd := fsm.CreateKey{PublicID: apikey.NewPublicID("key_"), Name: in.Name, Scopes: pipeline.ScopesOf(in.Scopes)}
 	if in.ExpiresAt != nil {
@@ -51,9 +55,9 @@ func keyFrom(in *types.NewKey) fsm.CreateKey {
 	return cmd
 }
 
-// notMoreThan refuses a new key that may do more, or lives longer, than the tenant's key that creates it. An admin has no key,
-// and may create any.
-func notMoreThan(by *fsm.APIKey, k *fsm.CreateKey) *problem.Problem {
+// refuseEscalation refuses a new key that may do more, or lives longer, than the key that creates it. The parameter `by` is
+// the creating key. It is nil for an admin, who may create any key.
+func refuseEscalation(by *fsm.APIKey, k *fsm.CreateKey) *problem.Problem {
 	switch {
 	case by == nil:
 		return nil
@@ -89,7 +93,8 @@ func revokeKey(ctx context.Context, req *request, _ struct{}) (*types.Key, error
 	if req.Key() != nil && req.Key().PublicID == id {
 		return nil, problem.Conflict.New("a key does not revoke itself, so that nobody is locked out by accident: use another one")
 	}
-	if pipeline.KeyNamed(req.Node().Directory(), t.ID, id) == nil { // only an id that exists reaches the log
+	// Check here, so that only the id of an existing key is written to the Raft log.
+	if pipeline.KeyNamed(req.Node().Directory(), t.ID, id) == nil {
 		return nil, problem.NotFound.New("the tenant has no key with that id")
 	}
 	r, err := req.Commit(ctx, fsm.RevokeKey{Tenant: t.ID, PublicID: id}, keyRefusal)

@@ -11,7 +11,7 @@ import (
 
 const dayMs = 86_400_000
 
-// What happens to an event beyond a plan's monthlyEvents.
+// These values of onExceed say what happens to an event beyond a plan's monthlyEvents.
 const (
 	exceedReject = "reject"
 	exceedHold   = "hold"
@@ -38,7 +38,7 @@ func showPlan(ctx context.Context, req *request, _ struct{}) (*types.Plan, error
 	return planOf(p), nil
 }
 
-// putPlan creates a plan, or replaces all its limits. They hold for its tenants at once.
+// putPlan creates a plan, or replaces all its limits. The new limits apply to the plan's tenants at once.
 func putPlan(ctx context.Context, req *request, in types.Plan) (*types.Plan, error) {
 	name := req.Param("plan")
 	if fault := codec.SlugFault(name); fault != "" {
@@ -53,7 +53,8 @@ func putPlan(ctx context.Context, req *request, in types.Plan) (*types.Plan, err
 			return nil, err
 		}
 		if !req.Node().Directory().HasLevel(level) {
-			return nil, problem.UpgradePending.New("maxEvents and maxEventBytes need feature level %d: upgrade all nodes first; nothing was changed", level)
+			return nil, problem.UpgradePending.New("maxEvents and maxEventBytes need feature level %d: upgrade all nodes first; "+
+				"nothing was changed", level)
 		}
 	}
 	r, err := req.Commit(ctx, put, planRefusal)
@@ -68,7 +69,7 @@ func putPlan(ctx context.Context, req *request, in types.Plan) (*types.Plan, err
 
 // deletePlan deletes a plan that no tenant has.
 func deletePlan(ctx context.Context, req *request, _ struct{}) (*types.Done, error) {
-	p, err := req.plan(ctx) // only a name that exists reaches the log
+	p, err := req.plan(ctx) // check first, so that an unknown name never reaches the Raft log
 	if err != nil {
 		return nil, err
 	}
@@ -78,7 +79,7 @@ func deletePlan(ctx context.Context, req *request, _ struct{}) (*types.Done, err
 	return &types.Done{OK: true}, nil
 }
 
-// plan returns the plan in the path.
+// plan returns the plan that the request's path names.
 func (req *request) plan(ctx context.Context) (*fsm.Plan, error) {
 	if err := req.CatchUp(ctx); err != nil {
 		return nil, err

@@ -12,9 +12,11 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// SetUp creates or changes the plan, the tenant or the API key of a setup. t is nil if the tenant does not exist.
+// SetUp creates or changes a plan, a tenant or an API key, so that it matches the desired state in the request. t is nil if
+// the tenant does not exist.
 func (a *API) SetUp(ctx context.Context, of *pipeline.Request, t *fsm.Tenant, in *types.Setup) (*types.SetupResult, error) {
-	switch req := (&request{of, a}); {
+	req := a.Wrap(of)
+	switch {
 	case in.Plan != nil:
 		return req.setUpPlan(ctx, in.Plan, in.DryRun)
 	case in.Settings != nil:
@@ -50,7 +52,8 @@ func (req *request) setUpPlan(ctx context.Context, in *types.PlanSetup, dryRun b
 }
 
 func (req *request) setUpTenant(ctx context.Context, t *fsm.Tenant, in *types.Setup) (*types.SetupResult, error) {
-	out := setup.Result(in.Tenant, t != nil, tenantDifferences(t, in.Settings), fsm.MaxTenants-len(req.Node().Directory().Tenants()))
+	available := fsm.MaxTenants - len(req.Node().Directory().Tenants())
+	out := setup.Result(in.Tenant, t != nil, tenantDifferences(t, in.Settings), available)
 	if t != nil {
 		out.Extras = req.tenantExtras(t, in.Settings)
 	}
@@ -64,13 +67,15 @@ func (req *request) setUpTenant(ctx context.Context, t *fsm.Tenant, in *types.Se
 		fresh := types.NewTenant{Slug: in.Tenant}
 		setup.CopyFields(in.Settings, &fresh)
 		if !req.Node().Directory().HasLevel(fsm.Level6) {
-			fresh.PayloadPolicy = "" // the change below sets it
+			// Create the tenant without its payload policy. The last commit in this function then sets the policy.
+			fresh.PayloadPolicy = ""
 		}
 		r, err := req.Commit(ctx, tenantFrom(&fresh), setup.UnlessRaced(tenantRefusal))
 		if err != nil {
 			return nil, err
 		}
-		if t = r.Tenant; len(tenantDifferences(t, in.Settings)) == 0 {
+		t = r.Tenant
+		if len(tenantDifferences(t, in.Settings)) == 0 {
 			return out, nil
 		}
 	}
@@ -78,11 +83,14 @@ func (req *request) setUpTenant(ctx context.Context, t *fsm.Tenant, in *types.Se
 	return out, err
 }
 
-// tenantExtras returns what a tenant has beyond the given settings.
+// tenantExtras lists what the tenant has beyond the given settings: the settings that were not given and differ from a new
+// tenant's defaults, the valid API keys, and the sources.
 func (req *request) tenantExtras(t *fsm.Tenant, given *types.TenantChange) []types.SetupExtra {
-	dir, fresh := req.Node().Directory(), &fsm.Tenant{PublicID: t.PublicID, Slug: t.Slug, CreatedAtMs: t.CreatedAtMs}
+	dir := req.Node().Directory()
+	fresh := &fsm.Tenant{PublicID: t.PublicID, Slug: t.Slug, CreatedAtMs: t.CreatedAtMs}
 	if dir.HasLevel(fsm.Level6) { // as in fsm.CreateTenant
-		fresh.PayloadPolicy, fresh.HashAuditKeys = fsm.PayloadReplayWindow, true
+		fresh.PayloadPolicy = fsm.PayloadReplayWindow
+		fresh.HashAuditKeys = true
 	}
 	extras := setup.ExtraSettings(tenantOf(fresh), tenantOf(t), given)
 	for _, k := range dir.Keys(t.ID) {
@@ -98,12 +106,12 @@ func (req *request) tenantExtras(t *fsm.Tenant, given *types.TenantChange) []typ
 	return extras
 }
 
-// tenantDifferences returns the settings that a tenant lacks. t may be nil.
+// tenantDifferences returns the wanted settings that differ from the tenant's current ones. t may be nil.
 func tenantDifferences(t *fsm.Tenant, wanted *types.TenantChange) []types.SetupChange {
 	var before, given map[string]jsontext.Value
 	if t != nil {
 		setup.CopyFields(tenantOf(t), &before)
-		if before["auditKeys"] == nil { // a response leaves this value out
+		if before["auditKeys"] == nil { // tenantOf omits auditKeys if it is "plain"
 			before["auditKeys"] = jsontext.Value(`"plain"`)
 		}
 	}

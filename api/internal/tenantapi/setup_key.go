@@ -12,7 +12,8 @@ import (
 	"github.com/syllecta/syllecta/internal/input"
 )
 
-// checkSuppliedKey refuses a key that apikey.New cannot have made. The cluster stores a fast hash, which protects only a random key.
+// checkSuppliedKey refuses an API key that apikey.New cannot have made. The cluster stores only a fast hash of each key, and
+// a fast hash is safe against guessing only if the key is random.
 func checkSuppliedKey(secret string) *problem.Problem {
 	const advice = "; make one with: syllecta key generate"
 	if !apikey.WellFormed(secret) || strings.Trim(secret[len(apikey.Prefix):], apikey.Alphabet) != "" {
@@ -25,55 +26,79 @@ func checkSuppliedKey(secret string) *problem.Problem {
 	return nil
 }
 
-// setUpKey creates a key unless the cluster knows its secret. Only the admin may supply one: a tenant could test others' keys.
+// setUpKey creates an API key with the supplied secret, unless a key with that secret exists already. Only the admin may
+// supply a secret, because a tenant could otherwise use this call to test guesses of other tenants' keys.
 func (req *request) setUpKey(ctx context.Context, t *fsm.Tenant, in *types.KeySetup, dryRun bool) (*types.SetupResult, error) {
 	secret := input.Value(in.Secret)
 	if p := checkSuppliedKey(secret); p != nil {
 		return nil, p
 	}
-	dir, now := req.Node().Directory(), req.ClusterMs()
+	dir := req.Node().Directory()
+	now := req.ClusterMs()
 	cmd := keyFrom(&types.NewKey{Name: in.Name, Scopes: in.Scopes, ExpiresAt: in.ExpiresAt})
-	cmd.Hash, cmd.Hint = apikey.Hash(dir.KeyHashSecret, secret), secret[len(secret)-apikey.HintBytes:]
+	cmd.Hash = apikey.Hash(dir.KeyHashSecret, secret)
+	cmd.Hint = secret[len(secret)-apikey.HintBytes:]
 	if old := dir.KeyByHash(cmd.Hash); old != nil {
 		if p := compareKey(old, t, &cmd, in); p != nil {
 			return nil, p
 		}
-		out := setup.Result(in.Name, true, nil, 0)
-		unlimited := *old
-		unlimited.Scopes, unlimited.ExpiresAtMs = keyFrom(&types.NewKey{}).Scopes, 0
-		out.KeyID, out.Extras = old.PublicID, setup.ExtraSettings(keyOf(&unlimited), keyOf(old), in)
-		if !old.Good(now) {
-			out.Notes = []string{"the key has expired; supply a new one"}
-		}
-		return out, nil
+		return existingKeyResult(old, in, now), nil
 	}
+
 	if in.ExpiresAt != nil && (cmd.ExpiresAtMs <= now || cmd.ExpiresAtMs > fsm.MaxTimestampMs) {
 		return nil, problem.InvalidField.New("expiresAt is not in the future, or too far away")
 	}
-	available, notes := fsm.MaxKeysPerTenant, []string(nil)
+	available := fsm.MaxKeysPerTenant
+	var notes []string
 	if t != nil {
 		cmd.Tenant = t.ID
-		// A tenant forgets a key only to make room for another, so it has forgotten none while it is below the limit.
-		if available -= len(dir.Keys(t.ID)); available <= 0 {
-			return nil, problem.Conflict.New("secret is not known, and may be that of a revoked key: the tenant has %d keys, including revoked "+
-				"and expired ones, and forgets those to make room; get a new secret from: syllecta key create --tenant %s", fsm.MaxKeysPerTenant, t.Slug)
+		// The secret is unknown, but this call must not bring back a revoked key that the cluster has forgotten. The cluster
+		// forgets a tenant's revoked keys only when the tenant is at its limit of keys. So an unknown secret is safe to
+		// accept only below that limit.
+		available -= len(dir.Keys(t.ID))
+		if available <= 0 {
+			return nil, problem.Conflict.New("secret is not known, and may be that of a revoked key: the tenant has %d keys, "+
+				"including revoked and expired ones, and forgets those to make room; get a new secret from: "+
+				"syllecta key create --tenant %s", fsm.MaxKeysPerTenant, t.Slug)
 		}
-		for _, k := range dir.Keys(t.ID) {
-			if k.Good(now) && k.Name == in.Name {
-				notes = append(notes, "an earlier key of this name stays valid until: syllecta key revoke --tenant "+t.Slug+" "+k.PublicID)
-			}
-		}
+		notes = sameNameNotes(dir, t, in.Name, now)
 	}
 	changes := setup.Differences(types.NewKey{}, types.NewKey{Scopes: in.Scopes, ExpiresAt: in.ExpiresAt})
 	out := setup.Result(in.Name, false, append(changes, types.SetupChange{Field: "secret"}), available)
-	if out.Notes = notes; dryRun {
+	out.Notes = notes
+	if dryRun {
 		return out, nil
 	}
 	_, err := req.Commit(ctx, cmd, setup.UnlessRaced(keyRefusal))
 	return out, err
 }
 
-// compareKey refuses a stored key that is not as the request wants it, because no key can be changed.
+// existingKeyResult returns the result for a key that exists already, and agrees with the request.
+func existingKeyResult(old *fsm.APIKey, in *types.KeySetup, nowMs int64) *types.SetupResult {
+	unlimited := *old
+	unlimited.Scopes = keyFrom(&types.NewKey{}).Scopes
+	unlimited.ExpiresAtMs = 0
+
+	out := setup.Result(in.Name, true, nil, 0)
+	out.KeyID = old.PublicID
+	out.Extras = setup.ExtraSettings(keyOf(&unlimited), keyOf(old), in)
+	if !old.Good(nowMs) {
+		out.Notes = []string{"the key has expired; supply a new one"}
+	}
+	return out
+}
+
+// sameNameNotes returns a note for each valid key of the tenant that has that name.
+func sameNameNotes(dir *fsm.Directory, t *fsm.Tenant, name string, nowMs int64) (notes []string) {
+	for _, k := range dir.Keys(t.ID) {
+		if k.Good(nowMs) && k.Name == name {
+			notes = append(notes, "an earlier key of this name stays valid until: syllecta key revoke --tenant "+t.Slug+" "+k.PublicID)
+		}
+	}
+	return notes
+}
+
+// compareKey refuses a stored key that differs from the request, because keys cannot be changed.
 func compareKey(old *fsm.APIKey, t *fsm.Tenant, cmd *fsm.CreateKey, in *types.KeySetup) *problem.Problem {
 	const advice = "; supply a new secret from: syllecta key generate"
 	switch {

@@ -21,12 +21,15 @@ const (
 	maxListedLinks = 10_000
 	// maxLinkLife is the most that linkSeconds can be.
 	maxLinkLife = 24 * time.Hour
-	// maxClockDifference is how far the clocks of two nodes may be apart before a link could work twice.
+	// maxClockDifference is the largest difference between two nodes' clocks that is tolerated. Each node checks a link's
+	// expiry by its own clock, so the cluster remembers a used link for this much longer than a link can be valid. If a
+	// node's clock lagged by more, that node could accept the link a second time.
 	maxClockDifference = time.Hour
 )
 
-// createSignInLink makes a link by which a person can sign in to the Backoffice, once. The page behind it says as whom, and asks. A
-// tenant's key gives no scope that it lacks, and the session ends with the key.
+// createSignInLink makes a single-use link by which a person can sign in to the Backoffice. The link opens a page that shows
+// who will be signed in, and asks for confirmation. A link that is made with a tenant's API key can have only scopes that
+// the key has, and its session ends when the key stops being valid.
 func createSignInLink(ctx context.Context, req *request, in types.NewSignInLink) (*types.SignInLink, error) {
 	if err := req.CatchUp(ctx); err != nil {
 		return nil, err
@@ -38,35 +41,17 @@ func createSignInLink(ctx context.Context, req *request, in types.NewSignInLink)
 		Caller: backoffice.Caller{Link: apikey.NewPublicID(linkPrefix), Name: in.Name, Scopes: in.Scopes},
 		Path:   in.Path, SessionSeconds: in.SessionSeconds,
 	}
-	if req.Role() == pipeline.RoleTenant {
-		if in.Tenant != "" && in.Tenant != req.OwnTenant().Slug {
-			return nil, problem.Forbidden.New("an API key makes links for its own tenant only")
-		}
-		if p := notMoreThan(&fsm.APIKey{Scopes: req.Key().Scopes}, &fsm.CreateKey{Scopes: cmp.Or(pipeline.ScopesOf(in.Scopes), req.Key().Scopes)}); p != nil {
-			return nil, p
-		}
-		link.Tenant, link.Key = req.OwnTenant().Slug, req.Key().PublicID
-	} else if in.Tenant != "" {
-		t := req.Node().Directory().TenantByName(in.Tenant)
-		if t == nil {
-			return nil, problem.UnknownTenant.New("no tenant has that slug or id")
-		}
-		link.Tenant = t.Slug
-	} else if in.Scopes != nil {
-		return nil, problem.InvalidField.New("scopes are those of a tenant's link: name the tenant, too")
+	if p := req.setLinkTenant(&link, &in); p != nil {
+		return nil, p
 	}
 	if link.Tenant != "" && in.Scopes == nil {
-		scopes := fsm.AllScopes
-		if req.Key() != nil {
-			scopes = cmp.Or(req.Key().Scopes, scopes)
-		}
-		// With admin:tenant, the person could create an API key that outlives the session.
-		if link.Scopes = (scopes &^ fsm.ScopeAdminTenant).Names(); link.Scopes == nil {
-			return nil, problem.InvalidField.New("scopes is needed: this API key has only %s, which a link gives only if it is named", scopes)
+		if p := req.setDefaultLinkScopes(&link); p != nil {
+			return nil, p
 		}
 	}
+
 	now := req.Now()
-	link.MadeAt = req.ClusterMs() / 1_000 // the clock of a later revocation
+	link.MadeAt = req.ClusterMs() / 1_000 // a later revocation is dated by the cluster clock, too
 	link.EndsAt = now.Unix() + cmp.Or(in.LinkSeconds, defaultLinkSeconds)
 	url, ok := req.api.backoffice.LinkURL(req.AsCalled(), &link)
 	if !ok {
@@ -78,8 +63,49 @@ func createSignInLink(ctx context.Context, req *request, in types.NewSignInLink)
 	return &types.SignInLink{ID: link.Link, URL: url, ExpiresAt: types.Time{Time: time.Unix(link.EndsAt, 0)}}, nil
 }
 
-// listSignInLinks lists the links that work, or whose sessions do, the newest first. A link that an API key has made is listed once it
-// is used. The list is empty below feature level 5. An API key needs the scope admin:tenant.
+// setLinkTenant sets the tenant of a new link, and the API key that makes it. An admin's link may have no tenant.
+func (req *request) setLinkTenant(link *backoffice.Link, in *types.NewSignInLink) *problem.Problem {
+	switch {
+	case req.Role() == pipeline.RoleTenant:
+		if in.Tenant != "" && in.Tenant != req.OwnTenant().Slug {
+			return problem.Forbidden.New("an API key makes links for its own tenant only")
+		}
+		own := req.Key().Scopes
+		wanted := cmp.Or(pipeline.ScopesOf(in.Scopes), own)
+		if p := refuseEscalation(&fsm.APIKey{Scopes: own}, &fsm.CreateKey{Scopes: wanted}); p != nil {
+			return p
+		}
+		link.Tenant = req.OwnTenant().Slug
+		link.Key = req.Key().PublicID
+	case in.Tenant != "":
+		t := req.Node().Directory().TenantByName(in.Tenant)
+		if t == nil {
+			return problem.UnknownTenant.New("no tenant has that slug or id")
+		}
+		link.Tenant = t.Slug
+	case in.Scopes != nil:
+		return problem.InvalidField.New("scopes are those of a tenant's link: name the tenant, too")
+	}
+	return nil
+}
+
+// setDefaultLinkScopes gives a tenant's link all scopes of the caller that makes the link, except admin:tenant. With that
+// scope, the person who signs in could create an API key that outlives the session.
+func (req *request) setDefaultLinkScopes(link *backoffice.Link) *problem.Problem {
+	scopes := fsm.AllScopes
+	if req.Key() != nil {
+		scopes = cmp.Or(req.Key().Scopes, scopes)
+	}
+	link.Scopes = (scopes &^ fsm.ScopeAdminTenant).Names()
+	if link.Scopes == nil {
+		return problem.InvalidField.New("scopes is needed: this API key has only %s, which a link gives only if it is named", scopes)
+	}
+	return nil
+}
+
+// listSignInLinks lists the links that are still valid or have an active session, the newest first. A link that was made
+// with an API key is listed only after it has been used. The list is empty below feature level 5. An API key needs the scope
+// admin:tenant.
 func listSignInLinks(ctx context.Context, req *request, in types.SignInLinkQuery) (*types.SignInLinkList, error) {
 	if p := req.RequireScope(fsm.ScopeAdminTenant); p != nil {
 		return nil, p
@@ -91,7 +117,8 @@ func listSignInLinks(ctx context.Context, req *request, in types.SignInLinkQuery
 	if err := req.CatchUp(ctx); err != nil {
 		return nil, err
 	}
-	dir, of := req.Node().Directory(), req.TenantID()
+	dir := req.Node().Directory()
+	of := req.TenantID()
 	switch t := dir.TenantByName(in.Tenant); {
 	case in.Tenant == "":
 	case of != 0 && (t == nil || t.ID != of):
@@ -104,7 +131,9 @@ func listSignInLinks(ctx context.Context, req *request, in types.SignInLinkQuery
 	open := dir.OpenLinks(of, req.ClusterMs())
 	slices.SortStableFunc(open, func(a, b fsm.Session) int { return cmp.Compare(b.MadeAtMs, a.MadeAtMs) })
 	for _, s := range open[:min(len(open), maxListedLinks)] {
-		l := types.OpenSignInLink{ID: s.ID, Name: s.Name, Scopes: s.Scopes.Names(), Used: s.State == fsm.LinkUsed, ExpiresAt: types.TimeOf(s.EndsAtMs)}
+		l := types.OpenSignInLink{
+			ID: s.ID, Name: s.Name, Scopes: s.Scopes.Names(), Used: s.State == fsm.LinkUsed, ExpiresAt: types.TimeOf(s.EndsAtMs),
+		}
 		if t := dir.Tenant(s.Tenant); t != nil {
 			l.Tenant = t.Slug
 		}
@@ -113,8 +142,9 @@ func listSignInLinks(ctx context.Context, req *request, in types.SignInLinkQuery
 	return list, nil
 }
 
-// endSignInLink revokes a sign-in link, and ends its session if it was used. A link that was revoked or signed out before is a conflict,
-// and so is a used one below feature level 5. An API key needs the scope admin:tenant, and reaches the links of its own tenant.
+// endSignInLink revokes a sign-in link, and ends its session if it was used. The request fails with a conflict if the link
+// was already revoked, or if its session was signed out. Below feature level 5, it also fails with a conflict if the link
+// was used. An API key needs the scope admin:tenant, and can revoke only the links of its own tenant.
 func endSignInLink(ctx context.Context, req *request, in types.SignInLinkUse) (*types.Done, error) {
 	id := req.Param("link")
 	if req.Link() != id {
@@ -128,11 +158,15 @@ func endSignInLink(ctx context.Context, req *request, in types.SignInLinkUse) (*
 	if err := req.CatchUp(ctx); err != nil {
 		return nil, err
 	}
-	// Nobody has to know when the link ends: none lives longer.
-	var cmd fsm.Command = fsm.UseLink{ID: id, Tenant: req.TenantID(), Name: in.Name, EndsAtMs: req.ClusterMs() + (maxLinkLife + maxClockDifference).Milliseconds()}
+
+	// The cluster must remember that the link was used until the link expires. The real expiry time is not known here, but
+	// endsAtMs can replace it, because no link can be valid beyond that time.
+	endsAtMs := req.ClusterMs() + (maxLinkLife + maxClockDifference).Milliseconds()
+	var cmd fsm.Command = fsm.UseLink{ID: id, Tenant: req.TenantID(), Name: in.Name, EndsAtMs: endsAtMs}
 	conflict := "the link was used before; ending its session needs feature level 5, so finish the upgrade"
 	if req.KeepsSessions() {
-		cmd, conflict = req.linkEnding(id, in.Name), "the link and its session have ended before"
+		cmd = req.linkEnding(id, in.Name)
+		conflict = "the link and its session have ended before"
 	}
 	_, err := req.Commit(ctx, cmd, func(r *fsm.Result) *problem.Problem {
 		switch r.Outcome {

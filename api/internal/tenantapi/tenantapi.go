@@ -1,5 +1,5 @@
-// Package tenantapi serves tenants and what belongs to each: API keys, plans, usage, the audit log, sign-in links, and deletions of
-// their data. routes.go lists all routes.
+// Package tenantapi serves tenants, and their API keys, plans, usage, audit log, sign-in links and deletions. routes.go
+// lists all routes.
 package tenantapi
 
 import (
@@ -27,17 +27,18 @@ type Node interface {
 
 var _ Node = (*cluster.Node)(nil)
 
-// API serves the tenants of one node.
+// API serves the routes of this package on one node.
 type API struct {
 	backoffice *backoffice.Backoffice
 
 	node atomic.Pointer[Node] // nil until Attach
 }
 
-// Attach gives the API its node. It must be called before the pipeline gets the node.
+// Attach gives the API its node. It must be called before [pipeline.Server.Attach], because that call lets requests through
+// to the handlers.
 func (a *API) Attach(n Node) { a.node.Store(&n) }
 
-// New returns the API, whose sign-in links lead to that Backoffice.
+// New returns the API. The sign-in links that the API creates lead to the Backoffice b.
 func New(b *backoffice.Backoffice) *API { return &API{backoffice: b} }
 
 type request struct {
@@ -45,8 +46,8 @@ type request struct {
 	api *API
 }
 
-// Wrap returns a request as the handlers of Routes take it.
+// Wrap converts a request of the pipeline to the type that this package's handlers take.
 func (a *API) Wrap(req *pipeline.Request) *request { return &request{req, a} }
 
-// Node returns the node with the methods of this package.
+// Node returns the node as this package's interface [Node], which has more methods than pipeline.Node.
 func (req *request) Node() Node { return *req.api.node.Load() }

@@ -45,20 +45,20 @@ func createTenant(ctx context.Context, req *request, in types.NewTenant) (*types
 	return tenantOf(r.Tenant), nil
 }
 
-// tenantPlace is where a tenant stands in a list. claims is 0 unless the list is sorted by them.
-type tenantPlace struct {
+// tenantPosition is a tenant's sort key in a list. The field claims is 0 unless the list is sorted by the number of claims.
+type tenantPosition struct {
 	claims int64
 	id     fsm.TenantID
 }
 
-func (p tenantPlace) compare(q tenantPlace) int {
+func (p tenantPosition) compare(q tenantPosition) int {
 	return cmp.Or(cmp.Compare(q.claims, p.claims), cmp.Compare(p.id, q.id))
 }
 
 // listTenants lists the tenants.
 func listTenants(ctx context.Context, req *request, in types.TenantQuery) (*types.TenantList, error) {
 	cursorFormat := cmp.Or(in.Sort, "created") + "-%d-%d"
-	after := tenantPlace{claims: math.MaxInt64}
+	after := tenantPosition{claims: math.MaxInt64}
 	if in.Cursor != "" {
 		if _, err := fmt.Sscanf(in.Cursor, cursorFormat+"\n", &after.claims, &after.id); err != nil {
 			return nil, problem.InvalidField.New("cursor is not the nextCursor of a list with this sort")
@@ -67,33 +67,23 @@ func listTenants(ctx context.Context, req *request, in types.TenantQuery) (*type
 	if err := req.CatchUp(ctx); err != nil {
 		return nil, err
 	}
-	dir, q := req.Node().Directory(), strings.ToLower(in.Q)
-	var places []tenantPlace
-	for _, t := range dir.Tenants() {
-		if !strings.Contains(t.Slug, q) && !strings.Contains(strings.ToLower(t.Name), q) && t.PublicID != in.Q {
-			continue
-		}
-		p := tenantPlace{id: t.ID}
-		if in.Sort == "claims" {
-			p.claims = req.Node().Usage(t.ID).Claims
-		}
-		places = append(places, p)
-	}
-	slices.SortFunc(places, tenantPlace.compare)
+
+	dir := req.Node().Directory()
+	positions := req.matchingTenants(dir, &in)
 	var list types.TenantList
 	if in.Limit > 0 {
-		list.Total = int64(len(places))
+		list.Total = int64(len(positions))
 	}
-	first, found := slices.BinarySearchFunc(places, after, tenantPlace.compare)
+	first, found := slices.BinarySearchFunc(positions, after, tenantPosition.compare)
 	if found {
 		first++
 	}
-	places = places[first:]
-	if in.Limit > 0 && int64(len(places)) > in.Limit {
-		places = places[:in.Limit]
-		list.NextCursor = fmt.Sprintf(cursorFormat, places[in.Limit-1].claims, places[in.Limit-1].id)
+	positions = positions[first:]
+	if in.Limit > 0 && int64(len(positions)) > in.Limit {
+		positions = positions[:in.Limit]
+		list.NextCursor = fmt.Sprintf(cursorFormat, positions[in.Limit-1].claims, positions[in.Limit-1].id)
 	}
-	for _, p := range places {
+	for _, p := range positions {
 		t := tenantOf(dir.Tenant(p.id))
 		if in.Usage {
 			t.Usage = MonthOf(req.Node(), p.id)
@@ -101,6 +91,24 @@ func listTenants(ctx context.Context, req *request, in types.TenantQuery) (*type
 		list.Tenants = append(list.Tenants, *t)
 	}
 	return &list, nil
+}
+
+// matchingTenants returns the positions of the tenants that match the query's search text, in the order of the list.
+func (req *request) matchingTenants(dir *fsm.Directory, in *types.TenantQuery) (positions []tenantPosition) {
+	q := strings.ToLower(in.Q)
+	for _, t := range dir.Tenants() {
+		matches := strings.Contains(t.Slug, q) || strings.Contains(strings.ToLower(t.Name), q) || t.PublicID == in.Q
+		if !matches {
+			continue
+		}
+		p := tenantPosition{id: t.ID}
+		if in.Sort == "claims" {
+			p.claims = req.Node().Usage(t.ID).Claims
+		}
+		positions = append(positions, p)
+	}
+	slices.SortFunc(positions, tenantPosition.compare)
+	return positions
 }
 
 // showTenant shows a tenant with what it used this month.
@@ -114,7 +122,8 @@ func showTenant(ctx context.Context, req *request, _ struct{}) (*types.Tenant, e
 	return out, nil
 }
 
-// updateOwnTenant changes the tenant of an API key, which may choose only the payload policy and the form of keys in the audit log.
+// updateOwnTenant changes the tenant to which the API key belongs. An API key may change only the payload policy and whether
+// the audit log hashes the keys of records.
 func updateOwnTenant(ctx context.Context, req *request, in types.TenantChange) (*types.Tenant, error) {
 	if in.Name != nil || in.MonthlyClaims != nil || in.Plan != nil || in.Status != nil {
 		return nil, problem.Forbidden.New("only payloadPolicy and auditKeys can be changed with an API key; all else needs the admin token")
@@ -164,25 +173,30 @@ func tenantChangeFrom(id fsm.TenantID, in *types.TenantChange) fsm.UpdateTenant 
 	set(in.MonthlyClaims, &cmd.SetMonthlyClaims, &cmd.MonthlyClaims)
 	set(in.Plan, &cmd.SetPlan, &cmd.Plan)
 	if in.Status != nil {
-		cmd.SetSuspended, cmd.Suspended = true, *in.Status == statusSuspended
+		cmd.SetSuspended = true
+		cmd.Suspended = *in.Status == statusSuspended
 	}
 	if in.PayloadPolicy != nil {
 		cmd.PayloadPolicy, cmd.SetPayloadPolicy = fsm.PayloadPolicyNamed(*in.PayloadPolicy)
 	}
 	if in.AuditKeys != nil {
-		cmd.SetHashAuditKeys, cmd.HashAuditKeys = true, *in.AuditKeys == auditKeysHashed
+		cmd.SetHashAuditKeys = true
+		cmd.HashAuditKeys = *in.AuditKeys == auditKeysHashed
 	}
 	return cmd
 }
 
-// set copies a field of a request that is there.
+// set copies an optional field of a request, if it is present.
 func set[T any](from *T, isSet *bool, to *T) {
 	if from != nil {
-		*isSet, *to = true, *from
+		*isSet = true
+		*to = *from
 	}
 }
 
-// tenantRefusal says why a tenant was not created or changed. The tenant exists, so only its plan can be missing.
+// tenantRefusal returns the problem that says why a tenant was not created or changed, or nil if the command succeeded. The
+// outcome NotFound means that the requested plan does not exist. It cannot refer to the tenant, because the handler has
+// looked the tenant up before it changes it.
 func tenantRefusal(r *fsm.Result) *problem.Problem {
 	switch r.Outcome {
 	case fsm.OK, fsm.TenantCreated:

@@ -27,7 +27,8 @@ func showUsage(ctx context.Context, req *request, in types.UsageQuery) (*types.U
 	}
 	if in.Hours {
 		for _, h := range req.Node().UsageHours(t.ID, req.Now().UnixMilli()) {
-			usage.Hours = append(usage.Hours, types.HourUsage{At: types.Time{Time: time.UnixMilli(h.StartMs).UTC()}, UsageCounts: countsBy(h.Count)})
+			at := types.Time{Time: time.UnixMilli(h.StartMs).UTC()}
+			usage.Hours = append(usage.Hours, types.HourUsage{At: at, UsageCounts: countsBy(h.Count)})
 		}
 	}
 	return usage, nil
@@ -66,7 +67,8 @@ func daysOf(in *types.UsageQuery, now time.Time) (dayRange, *problem.Problem) {
 	return r, nil
 }
 
-// dayOr converts a day of a request, which the binding has checked.
+// dayOr parses a date from a request. If the request has no date, dayOr returns the parameter `absent`. The request's
+// decoder has already refused invalid dates.
 func dayOr(text string, absent time.Time) time.Time {
 	if t, err := time.Parse(time.DateOnly, text); err == nil {
 		return t
@@ -97,9 +99,10 @@ func countsBy(sum func(fsm.Meter) int64) types.UsageCounts {
 	}
 }
 
-// MonthOf returns what a tenant has used in the month that counts against its limits.
+// MonthOf returns a tenant's usage in the current month, which is the usage that counts against the tenant's limits.
 func MonthOf(n Node, id fsm.TenantID) *types.MonthUsage {
-	dir, u := n.Directory(), n.Usage(id)
+	dir := n.Directory()
+	u := n.Usage(id)
 	t := dir.Tenant(id)
 	month := &types.MonthUsage{
 		Month:            u.Month,

@@ -7,14 +7,17 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 )
 
-// whoami says as whom the request is authenticated. It works with every API key, the admin token and the operator token.
+// whoami returns the identity with which the request is authenticated. It works with every API key, the admin token and the
+// operator token.
 func whoami(_ context.Context, req *request, _ struct{}) (*types.Whoami, error) {
 	me := &types.Whoami{Role: pipeline.RoleAdmin.String(), Cluster: req.Node().Status().ClusterName}
 	if req.Role() == pipeline.RoleOperator {
 		me.Role = pipeline.RoleOperator.String()
 	}
 	if req.Role() == pipeline.RoleTenant {
-		me.Role, me.Tenant, me.Key = "key", tenantOf(req.OwnTenant()), keyOf(req.Key())
+		me.Role = "key"
+		me.Tenant = tenantOf(req.OwnTenant())
+		me.Key = keyOf(req.Key())
 		if req.Link() != "" {
 			me.Role = "link"
 		}
