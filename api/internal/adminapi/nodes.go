@@ -11,11 +11,12 @@ import (
 	"github.com/syllecta/syllecta/cluster"
 )
 
-// memberTimeout bounds one change of the members or of the leadership: it may contact a node, wait for an earlier change, and
-// commit to the log and to Raft's configuration.
+// memberTimeout limits the time for one change of the cluster's members or leader. Such a change may have to contact a node,
+// wait for an earlier change, and commit both a log entry and a new Raft configuration.
 const memberTimeout = 13 * time.Second
 
-// addNode adds a node to the cluster. It votes as soon as it has caught up.
+// addNode adds a node to the cluster. Unless it is added as a non-voter, the node votes as soon as it has caught up with the
+// log.
 func addNode(ctx context.Context, req *request, in types.NewNode) (*types.Node, error) {
 	added, err := pipeline.FromLeader(ctx, &req.Caller, func() (cluster.NodeStatus, error) {
 		return req.Node().AddNode(ctx, in.RaftAddr, in.NonVoter)
@@ -26,8 +27,8 @@ func addNode(ctx context.Context, req *request, in types.NewNode) (*types.Node, 
 	return nodeOf(&added), nil
 }
 
-// removeNode removes a node, or plans to. A leader that removes itself transfers the leadership first, and sends the client to
-// the next leader.
+// removeNode removes a node. A dry run only shows what the removal would do. If the node to remove is the leader, it first
+// transfers the leadership, and then sends the client to the new leader.
 func removeNode(ctx context.Context, req *request, in types.NodeRemoval) (*types.RemovedNode, error) {
 	id := req.Param("node")
 	r, err := pipeline.FromLeader(ctx, &req.Caller, func() (cluster.Removal, error) {
@@ -67,7 +68,9 @@ func promoteNode(ctx context.Context, req *request, _ struct{}) (*types.Node, er
 
 // transferLeadership makes another node the leader.
 func transferLeadership(ctx context.Context, req *request, in types.LeaderTransfer) (*types.Leader, error) {
-	leader, err := pipeline.FromLeader(ctx, &req.Caller, func() (string, error) { return req.Node().TransferLeadership(ctx, in.NodeID) })
+	leader, err := pipeline.FromLeader(ctx, &req.Caller, func() (string, error) {
+		return req.Node().TransferLeadership(ctx, in.NodeID)
+	})
 	return &types.Leader{LeaderID: leader}, err
 }
 
@@ -96,8 +99,8 @@ func showStatus(_ context.Context, req *request, _ struct{}) (*types.Status, err
 	}, nil
 }
 
-// showRates shows what the cluster did in the last hour. Every node knows it, also while there is no leader. It is lost when all
-// nodes stop at once.
+// showRates shows what the cluster did in the last hour. Every node has these figures, even while there is no leader. They
+// are lost when all nodes stop at once.
 func showRates(_ context.Context, req *request, _ struct{}) (*types.Rates, error) {
 	out := &types.Rates{BucketSeconds: int64(time.Minute.Seconds())}
 	ms := func(d time.Duration) float64 { return float64(d.Microseconds()) / 1_000 }
@@ -144,13 +147,15 @@ func (req *request) clusterOf(s *cluster.Status) *types.Cluster {
 		n := &s.Nodes[i]
 		out.Nodes = append(out.Nodes, *nodeOf(n))
 		if n.ID == s.LeaderID {
-			out.LeaderSince, out.LeaderGapMs = types.TimeOf(n.LeaderSinceMs), n.LeaderGap.Milliseconds()
+			out.LeaderSince = types.TimeOf(n.LeaderSinceMs)
+			out.LeaderGapMs = n.LeaderGap.Milliseconds()
 		}
 	}
 	return out
 }
 
-// nodeOf leaves out what only the node itself can say, as long as it was never reached.
+// nodeOf converts a node's status. The result has no NodeReport if the node was never reached, because only the node itself
+// knows those values.
 func nodeOf(n *cluster.NodeStatus) *types.Node {
 	out := &types.Node{
 		ID:        n.ID,
@@ -188,11 +193,13 @@ func nodeOf(n *cluster.NodeStatus) *types.Node {
 	if n.LastContact >= 0 {
 		out.LastContactMs = new(n.LastContact.Milliseconds())
 	}
-	if n.StartedAtMs != 0 { // a release that sends no facts may well make backups
+	// A node of an old release reports neither its start time nor whether it schedules backups.
+	if n.StartedAtMs != 0 {
 		out.SchedulesBackups = new(n.BackupEvery > 0)
 	}
 	if n.DiskTotal > 0 {
-		out.DiskFreeBytes, out.DiskTotalBytes = new(n.DiskFree), new(n.DiskTotal)
+		out.DiskFreeBytes = new(n.DiskFree)
+		out.DiskTotalBytes = new(n.DiskTotal)
 	}
 	return out
 }

@@ -21,18 +21,25 @@ const (
 	profilesPath = "/debug/pprof"
 	cpuProfile   = "profile" // the name under which Go's tools ask for it
 
-	defaultProfileSeconds, maxProfileSeconds = 30, 120
+	defaultProfileSeconds = 30
+	maxProfileSeconds     = 120
 )
 
-// profileNames leave out the command line, which may have a proxy's password, and traces, whose size has no bound.
+// profileNames are the profiles that a node serves. pprof's cmdline is left out, because the command line may contain a
+// proxy's password. Execution traces are left out, because their size has no limit.
 var profileNames = []string{"allocs", "goroutine", "heap", cpuProfile, "threadcreate"}
 
-const profileType, textType = "application/octet-stream", "text/plain; charset=utf-8"
+const (
+	profileType = "application/octet-stream"
+	textType    = "text/plain; charset=utf-8"
+)
 
-// profileRoutes serve Go's profiles of the node that is asked. Their formats are Go's, so they are no part of the API's description.
-// Package net/http/pprof would serve more than profileNames, and for any number of seconds.
+// profileRoutes returns the routes that serve Go's profiles. Each node serves its own profiles. Go defines their formats, so
+// the OpenAPI description leaves these routes out. Package net/http/pprof is not used, because it would serve more profiles
+// than those in profileNames, and would not limit their duration.
 func profileRoutes() []pipeline.Route[*request] {
-	serve, query := pipeline.Raw(showProfile, "profile"), []string{"seconds", "debug", "gc"}
+	serve := pipeline.Raw(showProfile, "profile")
+	query := []string{"seconds", "debug", "gc"}
 	return []pipeline.Route[*request]{
 		{Method: "GET", Path: profilesPath, Role: pipeline.RoleAdmin, Query: query, Internal: true, Endpoint: serve},
 		{Method: "GET", Path: profilesPath + "/*profile", Role: pipeline.RoleAdmin, Query: query, Internal: true, Endpoint: serve},
@@ -41,7 +48,8 @@ func profileRoutes() []pipeline.Route[*request] {
 
 func showProfile(_ http.ResponseWriter, req *request) error {
 	name := strings.TrimPrefix(req.Param("profile"), "/")
-	contentType, out := profileType, new(bytes.Buffer)
+	contentType := profileType
+	out := new(bytes.Buffer)
 	var err error
 	switch {
 	case name == "":
@@ -60,10 +68,11 @@ func showProfile(_ http.ResponseWriter, req *request) error {
 	return err
 }
 
-// profileNow writes a profile of this moment.
+// profileNow writes a profile that shows the current state, such as the heap profile.
 func (req *request) profileNow(name string, out io.Writer) (contentType string, err error) {
 	if req.HTTP().URL.Query().Has("seconds") {
-		return "", problem.InvalidField.New("only the CPU profile takes seconds; fetch this one twice, and compare with go tool pprof -base")
+		return "", problem.InvalidField.New("only the CPU profile takes seconds; fetch this one twice, " +
+			"and compare with go tool pprof -base")
 	}
 	debug, err := req.profileParameter("debug", 0, 0, 2)
 	if err != nil {
@@ -76,13 +85,14 @@ func (req *request) profileNow(name string, out io.Writer) (contentType string, 
 	if collect > 0 {
 		runtime.GC()
 	}
-	if contentType = profileType; debug > 0 {
+	contentType = profileType
+	if debug > 0 {
 		contentType = textType
 	}
 	return contentType, pprof.Lookup(name).WriteTo(out, debug)
 }
 
-// profileCPU ends early, with what it has, when the node stops.
+// profileCPU writes a CPU profile. If the node stops, the profile ends early and has the samples so far.
 func (req *request) profileCPU(out io.Writer) error {
 	seconds, err := req.profileParameter("seconds", defaultProfileSeconds, 1, maxProfileSeconds)
 	if err != nil {
@@ -93,7 +103,7 @@ func (req *request) profileCPU(out io.Writer) error {
 		return err
 	}
 	defer cancel()
-	if pprof.StartCPUProfile(out) != nil { // its only failure
+	if pprof.StartCPUProfile(out) != nil { // it fails only if another profile is running
 		return problem.Conflict.New("this node is taking another CPU profile")
 	}
 	defer pprof.StopCPUProfile()

@@ -2,19 +2,23 @@ package adminapi
 
 import (
 	"context"
-	"slices"
 
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/api/types"
 )
 
-// setUp creates or changes one plan, tenant, API key, source or destination, as far as it differs. It deletes nothing, and shows no
-// secret. A request that finds no difference leaves no audit entry. The command syllecta apply sends a whole file this way.
+// setUp creates one plan, tenant, API key, source or destination, or changes it where it differs from the request. It
+// deletes nothing, and shows no secret. A request that finds no difference leaves no audit entry. The command `syllecta
+// apply` uses these requests to apply a whole file.
 func setUp(ctx context.Context, req *request, in types.Setup) (*types.SetupResult, error) {
-	given := slices.DeleteFunc([]bool{in.Plan != nil, in.Settings != nil, in.Key != nil, in.Source != nil, in.Destination != nil},
-		func(there bool) bool { return !there })
+	given := 0
+	for _, present := range []bool{in.Plan != nil, in.Settings != nil, in.Key != nil, in.Source != nil, in.Destination != nil} {
+		if present {
+			given++
+		}
+	}
 	switch {
-	case len(given) != 1:
+	case given != 1:
 		return nil, problem.InvalidField.New("the request must have exactly one of plan, settings, key, source and destination")
 	case in.Plan == nil && in.Tenant == "":
 		return nil, problem.MissingField.New("tenant is missing")
@@ -23,10 +27,11 @@ func setUp(ctx context.Context, req *request, in types.Setup) (*types.SetupResul
 		return nil, err
 	}
 	t := req.Node().Directory().TenantByName(in.Tenant) // may be nil in a dry run
+	needsTenant := in.Plan == nil && in.Settings == nil && !in.DryRun
 	switch {
 	case in.Plan == nil && req.Node().Directory().DeletedTenant(in.Tenant) != nil:
 		return nil, problem.Conflict.New("tenant names one that is being deleted; the slug is free when that is done")
-	case in.Plan == nil && in.Settings == nil && t == nil && !in.DryRun:
+	case needsTenant && t == nil:
 		return nil, problem.UnknownTenant.New("no tenant has that slug or id")
 	case in.Source != nil || in.Destination != nil:
 		return req.api.Gateway.SetUp(ctx, req.Request, t, &in)

@@ -30,13 +30,18 @@ func saveSnapshot(w http.ResponseWriter, req *request) error {
 	return err
 }
 
-// mayBeOldCommandLine reports whether a request looks like those of 55f02ef and 0.5.0, which do not name their release. Later
-// releases send Accept. A mistake does no harm, because a wrapped backup restores like any other.
+// mayBeOldCommandLine reports whether a request may come from the command-line tool of release 55f02ef or 0.5.0.
+//
+// Such an old tool may download a backup from a newer cluster. It discards a backup whose feature level is higher than it
+// supports, unless the backup is wrapped (see cluster.Node.WrappedBackup). These tools do not name their release in a
+// request, but unlike later releases they send no Accept header. A false positive does no harm, because a wrapped backup
+// restores like any other.
 func mayBeOldCommandLine(r *http.Request) bool {
 	return r.Header.Get("Accept") == "" && strings.HasPrefix(r.UserAgent(), "Go-http-client/")
 }
 
-// snapshotWriter sets the header with the first part of a backup, so that a problem before it is not offered as a file.
+// snapshotWriter delays the header fields of a download until the first bytes of the backup are written. So if an error
+// occurs before that, the error response is not offered as a file to download.
 type snapshotWriter struct {
 	req     *request
 	to      io.Writer
@@ -58,11 +63,13 @@ func snapshotName(req *request) string {
 	return fmt.Sprintf("syllecta-%s-%s.snapshot", req.Node().Status().ClusterName, req.Now().UTC().Format("20060102T150405Z"))
 }
 
-// restoreSnapshot restores a backup, which is the body of the request and has any length.
+// restoreSnapshot restores a backup. The backup is the body of the request, and may have any length.
 //
-// A follower passes it on to the leader as it arrives.
+// A follower passes the backup on to the leader while it is still receiving it.
 func restoreSnapshot(ctx context.Context, req *request, in types.SnapshotRestore) (*types.RestoredSnapshot, error) {
-	options := cluster.RestoreOptions{OtherCluster: in.OtherCluster, ReviveKeys: in.ReviveKeys, MinEpoch: uint64(in.MinEpoch), By: req.Actor()}
+	options := cluster.RestoreOptions{
+		OtherCluster: in.OtherCluster, ReviveKeys: in.ReviveKeys, MinEpoch: uint64(in.MinEpoch), By: req.Actor(),
+	}
 	var done cluster.Restored
 	err := req.OnLeader(ctx, func() error {
 		return req.ReadStream(func(body io.Reader) (err error) {
@@ -78,8 +85,11 @@ func restoreSnapshot(ctx context.Context, req *request, in types.SnapshotRestore
 	return out, nil
 }
 
-// How many keys and deletions the response to a restore names.
-const maxRevokedKeyIDs, maxUndoneDeletions = 100, 1_000
+// These limit how many keys and deletions the response to a restore lists.
+const (
+	maxRevokedKeyIDs   = 100
+	maxUndoneDeletions = 1_000
+)
 
 func restoredOf(d *fsm.Directory, r *cluster.Restored) *types.RestoredSnapshot {
 	out := &types.RestoredSnapshot{

@@ -10,8 +10,8 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// showWarnings shows what needs a look at one tenant. Every API key may ask, and gets the warnings about what its scopes let it
-// read.
+// showWarnings shows the warnings about one tenant. Any API key may request them, and gets only the warnings about data that
+// its scopes allow it to read.
 func showWarnings(ctx context.Context, req *request, _ struct{}) (*types.WarningList, error) {
 	t, err := req.Tenant(ctx)
 	if err != nil {
@@ -22,8 +22,9 @@ func showWarnings(ctx context.Context, req *request, _ struct{}) (*types.Warning
 	return c.List(), nil
 }
 
-// listWarnings shows what needs a look at the nodes and at all tenants. The leader responds, because only it knows how deliveries
-// go. While there is no leader, each node responds with what it knows itself.
+// listWarnings shows the warnings about the nodes and about all tenants. The leader responds, because only the leader knows
+// the current state of deliveries. While there is no leader, each node responds with the warnings that it can determine on
+// its own.
 func listWarnings(ctx context.Context, req *request, in types.WarningQuery) (*types.WarningList, error) {
 	if _, led := req.Node().Leader(); led && !in.NodesOnly {
 		if err := req.CatchUp(ctx); pipeline.IsResponse(err) {
@@ -45,7 +46,8 @@ func (req *request) warningsView() warnings.View {
 	}
 	v.Delivery, v.Intake = req.api.Gateway.SourceStates(req.Request)
 	if key := req.Key(); key != nil {
-		v.Scopes, v.KeyID = key.Scopes, key.PublicID
+		v.Scopes = key.Scopes
+		v.KeyID = key.PublicID
 	}
 	return v
 }
