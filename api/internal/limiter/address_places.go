@@ -5,13 +5,14 @@ import (
 	"sync"
 )
 
-// AddressPlaces counts the requests of each client address. The zero value is ready for use.
+// AddressPlaces counts the slots that each client address holds. A slot is the permission for one concurrent request. The
+// zero value is ready for use, and AddressPlaces is safe for concurrent use.
 type AddressPlaces struct {
 	mu    sync.Mutex
-	taken map[netip.Addr]int // without those that have none
+	taken map[netip.Addr]int // guarded by mu; an address without slots has no entry
 }
 
-// Take counts a request, unless the address has most already.
+// Take gives the address a slot. It returns false if the address already holds as many slots as the parameter `most` allows.
 func (p *AddressPlaces) Take(address netip.Addr, most int) (ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -25,11 +26,12 @@ func (p *AddressPlaces) Take(address netip.Addr, most int) (ok bool) {
 	return true
 }
 
-// Release gives back the place of a request.
+// Release frees a slot that Take has given.
 func (p *AddressPlaces) Release(address netip.Addr) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.taken[address]--; p.taken[address] == 0 {
+	p.taken[address]--
+	if p.taken[address] == 0 {
 		delete(p.taken, address)
 	}
 }

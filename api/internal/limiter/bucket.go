@@ -11,18 +11,21 @@ import (
 	"github.com/syllecta/syllecta/api/internal/problem"
 )
 
-// maxBuckets bounds the token buckets of one kind, each of which takes less than 512 bytes.
+// maxBuckets limits the number of token buckets in one Buckets. Each bucket takes less than 512 bytes.
 const maxBuckets = 100_000
 
-// Buckets are token buckets by key. It keeps at most a certain number of them, and drops the least recently used one for
-// another.
+// Buckets has a token bucket for each key. The field Most limits the number of buckets. When a new bucket would exceed that
+// limit, the least recently used bucket is evicted.
 //
-// A bucket is full at first, and again after it was not used for its window. So dropping one helps its key only if that many
-// other keys were used within the window. A refused attempt counts as use.
+// A key whose bucket was evicted gets a new, full bucket. That is usually harmless, because a bucket also refills completely if
+// it is not used for `window` seconds. So an eviction gives a key extra tokens only if `Most` other keys were used within that
+// time. A refused attempt counts as use.
+//
+// mu guards all buckets and the fields `byKey` and `used`. These two fields always contain the same buckets.
 type Buckets[K comparable] struct {
 	policy string // name of the limit in the RateLimit fields
-	window int    // how many seconds of its rate a full bucket holds
-	Most   int    // buckets kept
+	window int    // a full bucket holds the tokens of this many seconds
+	Most   int    // how many buckets are kept
 
 	mu    sync.Mutex
 	byKey map[K]*list.Element // whose values are of type *bucket[K]
@@ -37,14 +40,17 @@ type bucket[K comparable] struct {
 	allowed []string // the RateLimit-Policy field
 }
 
-// NewBuckets returns buckets that each hold window seconds of their rate. policy names the limit in the RateLimit fields.
+// NewBuckets returns an empty set of buckets. A full bucket holds as many tokens as its rate yields in `window` seconds.
+// policy names the limit in the RateLimit header fields.
 func NewBuckets[K comparable](policy string, window int) *Buckets[K] {
 	return &Buckets[K]{policy: policy, window: window, Most: maxBuckets, byKey: make(map[K]*list.Element)}
 }
 
-// Take takes n tokens from the bucket of key, or none if there are too few. The rate may change from one call to the next. A
-// full bucket also allows more tokens than it holds, and then owes the rest. So no request is too large for ever, and the
-// average stays within the rate.
+// Take takes n tokens from the bucket of key. If there are too few, it takes no tokens and returns false. The rate may
+// change from one call to the next.
+//
+// If n exceeds the bucket's capacity, Take succeeds as soon as the bucket is full, and the bucket goes into debt for the
+// remaining tokens. So even the largest request succeeds eventually, and the average stays within the rate.
 func (b *Buckets[K]) Take(key K, perSecond, n int, now time.Time) (problem.Quota, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -60,7 +66,7 @@ func (b *Buckets[K]) Take(key K, perSecond, n int, now time.Time) (problem.Quota
 	return b.quotaOf(k, full, now), true
 }
 
-// Empty reports whether the bucket of key has no token left, and takes none.
+// Empty reports whether the bucket of key has no token left. It does not take a token.
 func (b *Buckets[K]) Empty(key K, now time.Time) (problem.Quota, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -73,11 +79,11 @@ func (b *Buckets[K]) Empty(key K, now time.Time) (problem.Quota, bool) {
 	return q, q.Wait > 0
 }
 
-// use returns the bucket of key; the caller holds mu.
+// use returns the bucket of key, which it creates if necessary, and marks it as the most recently used. The caller holds mu.
 func (b *Buckets[K]) use(key K, perSecond int, now time.Time) *bucket[K] {
 	e := b.byKey[key]
 	if e == nil {
-		b.makeRoom()
+		b.evict()
 		full := perSecond * b.window
 		e = b.used.PushFront(&bucket[K]{
 			key: key, rate: perSecond, tokens: rate.NewLimiter(rate.Limit(perSecond), full), allowed: b.allowed(full),
@@ -88,32 +94,34 @@ func (b *Buckets[K]) use(key K, perSecond int, now time.Time) *bucket[K] {
 	k := e.Value.(*bucket[K])
 	if k.rate != perSecond {
 		full := perSecond * b.window
-		k.rate, k.allowed = perSecond, b.allowed(full)
+		k.rate = perSecond
+		k.allowed = b.allowed(full)
 		k.tokens.SetLimitAt(now, rate.Limit(perSecond))
 		k.tokens.SetBurstAt(now, full)
 	}
 	return k
 }
 
-func (b *Buckets[K]) makeRoom() {
+func (b *Buckets[K]) evict() {
 	for len(b.byKey) >= b.Most {
 		oldest := b.used.Remove(b.used.Back()).(*bucket[K])
 		delete(b.byKey, oldest.key)
 	}
 }
 
-// quotaOf says how long it takes until the bucket has that many tokens. Differences below the clock's precision count as
-// none, as in the limiter.
+// quotaOf returns the state of a bucket. Its field Wait is the time until the bucket holds the given number of tokens. A
+// wait below the clock's precision counts as zero, as in rate.Limiter.
 func (b *Buckets[K]) quotaOf(k *bucket[K], tokens int, now time.Time) problem.Quota {
-	there := k.tokens.TokensAt(now)
-	q := problem.Quota{Policy: b.policy, Allowed: k.allowed, Rate: k.rate, Left: max(int(there), 0)}
-	if missing := float64(tokens) - there; missing > 0 {
+	available := k.tokens.TokensAt(now)
+	q := problem.Quota{Policy: b.policy, Allowed: k.allowed, Rate: k.rate, Left: max(int(available), 0)}
+	if missing := float64(tokens) - available; missing > 0 {
 		q.Wait = time.Duration(missing / float64(k.rate) * float64(time.Second))
 	}
 	return q
 }
 
-// allowed is the RateLimit-Policy field of draft-ietf-httpapi-ratelimit-headers: a full bucket within its window.
+// allowed returns the RateLimit-Policy header field of draft-ietf-httpapi-ratelimit-headers. The field announces a quota of
+// one full bucket per window.
 func (b *Buckets[K]) allowed(full int) []string {
 	return []string{`"` + b.policy + `";q=` + strconv.Itoa(full) + `;w=` + strconv.Itoa(b.window)}
 }

@@ -1,3 +1,3 @@
-// Package limiter has the counters behind the API's limits: token buckets for rates, and tenants' shares of places and memory. Its users
-// choose the numbers, and word the refusals.
+// Package limiter has the counters behind the API's limits: token buckets for rates, and tenants' quotas of slots and
+// memory. Its callers choose the limits, and write the error messages.
 package limiter

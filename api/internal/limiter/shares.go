@@ -7,7 +7,10 @@ import (
 	"github.com/syllecta/syllecta/internal/fairshare"
 )
 
-// Shares divide something limited among tenants by the rule of fairshare. They are safe for concurrent use.
+// Shares divides a limited amount, such as slots or bytes, among tenants. It follows the rule of package fairshare: a tenant
+// may take more only if it then holds no more than is still free. So one tenant gets at most half.
+//
+// It is safe for concurrent use. mu guards total and byTenant, and total is the sum of byTenant.
 type Shares struct {
 	Most int64
 
@@ -16,13 +19,13 @@ type Shares struct {
 	byTenant fairshare.Held[fsm.TenantID]
 }
 
-// NewShares returns shares of most.
+// NewShares returns Shares whose limit for all tenants together is `most`.
 func NewShares(most int64) *Shares { return &Shares{Most: most} }
 
-// Add counts n for a tenant. If ok is false, that would be too much, and it counts nothing.
+// Add counts n for a tenant. If that would exceed the tenant's quota, it counts nothing and returns false.
 func (s *Shares) Add(tenant fsm.TenantID, n int64) (ok bool) { return s.AddWithin(s.Most, tenant, n) }
 
-// AddWithin is like Add, but the tenants share only most.
+// AddWithin is like Add, but uses the parameter `most` as the limit, instead of s.Most.
 func (s *Shares) AddWithin(most int64, tenant fsm.TenantID, n int64) (ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

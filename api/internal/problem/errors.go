@@ -13,13 +13,13 @@ import (
 type RetryClass uint8
 
 const (
-	// RetryNever: the same request will be refused again.
+	// RetryNever means that the same request will be refused again.
 	RetryNever RetryClass = iota + 1
-	// RetrySafe: nothing was changed. The same request may succeed later.
+	// RetrySafe means that nothing was changed. The same request may succeed later.
 	RetrySafe
-	// RetryUnknown: the request may have been applied. A claim with an owner can be repeated safely.
+	// RetryUnknown means that the request may have been applied. A claim with an owner can be repeated safely.
 	RetryUnknown
-	// RetryElsewhere: nothing was changed. The request has to be sent to another address.
+	// RetryElsewhere means that nothing was changed, and that the request has to be sent to another address.
 	RetryElsewhere
 )
 
@@ -32,7 +32,8 @@ type Kind struct {
 	RetryAfter time.Duration // 0 means that there is no Retry-After
 }
 
-// The kinds of problems, by status. A comment says what a client should do, for the reference, if retry does not say it all.
+// These are the kinds of problems, ordered by status. A kind has a comment if its RetryClass alone does not tell clients
+// what to do. The first paragraph of that comment appears in the API reference.
 var (
 	NotLeader = &Kind{"not_leader", http.StatusTemporaryRedirect, "This node does not lead", RetryElsewhere, 0}
 
@@ -52,7 +53,7 @@ var (
 	// InvalidAPIKey: check the API key, or the admin token.
 	InvalidAPIKey = &Kind{"invalid_api_key", http.StatusForbidden, "The credentials are missing or not valid",
 		RetryNever, 0}
-	// Forbidden: use an API key with the scope, or the admin token.
+	// Forbidden: use an API key that has the required scope, or the admin token.
 	Forbidden = &Kind{"forbidden", http.StatusForbidden, "The client may not do this", RetryNever, 0}
 	// TenantSuspended: ask an admin. Work that was begun can be completed.
 	TenantSuspended = &Kind{"tenant_suspended", http.StatusForbidden, "The tenant is suspended", RetryNever, 0}
@@ -81,15 +82,16 @@ var (
 		RetryNever, 0}
 	UnsupportedMediaType = &Kind{"unsupported_media_type", http.StatusUnsupportedMediaType,
 		"The body's media type or encoding is not supported", RetryNever, 0}
-	// FingerprintMismatch: use another key for another request.
+	// FingerprintMismatch: use a new key for a request with different content.
 	FingerprintMismatch = &Kind{"fingerprint_mismatch", http.StatusUnprocessableEntity,
 		"The key was used for another request", RetryNever, 0}
 
 	HeadersTooLarge = &Kind{"headers_too_large", http.StatusRequestHeaderFieldsTooLarge,
 		"The request line and headers are too large", RetryNever, 0}
 
-	// 429 has two reasons: the state machine refuses what exceeds a limit of the tenant (OfResult), or too many requests come
-	// in a short time (pipeline/rate_limit.go).
+	// Two kinds have the status 429. UsageLimitExceeded means that the tenant has used up a quota, such as its claims per
+	// month or its stored bytes (see OfResult). RateLimited means that too many requests came in a short time (see
+	// pipeline/rate_limit.go), or that the tenant's API keys have added as much to the audit log as they may in one day.
 
 	UsageLimitExceeded = &Kind{"usage_limit_exceeded", http.StatusTooManyRequests,
 		"The usage limit is exceeded", RetrySafe, time.Second}
@@ -101,9 +103,9 @@ var (
 	NoLeader = &Kind{"no_leader", http.StatusServiceUnavailable, "No leader can be reached",
 		RetrySafe, time.Second}
 	Busy = &Kind{"busy", http.StatusServiceUnavailable, "The cluster is busy", RetrySafe, time.Second}
-	// RedirectExpired: repeat the request at the first address.
+	// RedirectExpired: repeat the request at the address to which you first sent it.
 	//
-	// The status is not 403, because clients do not retry that.
+	// The status is 503 rather than 403, because clients do not retry after a 403.
 	RedirectExpired = &Kind{"redirect_expired", http.StatusServiceUnavailable, "This redirect is not valid any more",
 		RetrySafe, time.Second}
 	// NoKEK: give the node its key-encryption keys.
@@ -122,8 +124,8 @@ var (
 		"Too many events wait", RetrySafe, time.Minute}
 )
 
-// RefusalKinds are the errors that an operator's request about nodes, backups or deliveries can be refused with. Their codes
-// are the cluster's reasons.
+// RefusalKinds are the problems with which the cluster can refuse an operator's request about nodes, backups or deliveries.
+// Their codes are the Reason constants of package cluster.
 var RefusalKinds = []*Kind{
 	{string(cluster.ReasonUnknownNode), http.StatusNotFound, "There is no such node", RetryNever, 0},
 	{string(cluster.ReasonRemovedNode), http.StatusConflict, "The node's id was removed from the cluster", RetryNever, 0},
@@ -158,7 +160,8 @@ func (k Kind) withStatus(status int) *Kind {
 	return &k
 }
 
-// LegacyErrorOf is the documented field error of a problem. Where no text is documented, it is the code's.
+// LegacyErrorOf returns the value of the field "error" in a response to a provider. That is the code with spaces for
+// underscores, except that exceeded usage and full storage count as "rate limited".
 func (k *Kind) LegacyErrorOf() string {
 	switch k {
 	case UsageLimitExceeded, EventsFull, StorageFull:

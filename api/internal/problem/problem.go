@@ -1,5 +1,5 @@
-// Package problem says why a request was refused: the kinds of problems with their codes, and the document (RFC 9457) and header
-// fields that a client gets.
+// Package problem describes why a request was refused. It defines the kinds of problems with their codes, and builds the
+// error document (RFC 9457) and the header fields that a client gets.
 package problem
 
 import (
@@ -19,30 +19,32 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// MaxDetailBytes bounds the detail of a problem, which may repeat text of the client.
+// MaxDetailBytes limits the length of a problem's detail, which may echo text that the client has sent.
 const MaxDetailBytes = 256
 
-// Problem is why a request was refused. It becomes a problem of RFC 9457.
+// Problem is the reason why a request was refused. The client gets it as a document of RFC 9457.
 type Problem struct {
 	Kind        *Kind
 	Detail      string
-	RetryAfter  time.Duration // instead of the kind's
-	Limit       int64         // that was reached; 0 if there is none
+	RetryAfter  time.Duration // overrides Kind.RetryAfter if it is positive
+	Limit       int64         // the limit that was reached; 0 if there is none
 	Leader      string        // the URL that a redirect leads to
-	resetAtMs   int64         // when the usage of the next month begins
+	resetAtMs   int64         // when a monthly limit resets, in Unix milliseconds
 	held        *fsm.Result   // the lock of another request
 	mismatch    *fsm.Result   // the record that has another fingerprint
-	Quota       *Quota        // of a bucket with too few tokens
+	Quota       *Quota        // the state of the rate limit's token bucket that refused the request
 	Meter       string        // what a monthly limit counts; "" means claims
-	LegacyError string        // the documented field error of responses to webhooks
+	LegacyError string        // the field "error" in responses to webhooks
 }
 
-// Error makes a problem an error that a handler can return. A nil *Problem is not a nil error: check it first.
+// Error lets a handler return a problem as an error. A nil *Problem becomes a non-nil error, so check for nil before you
+// return one.
 func (p *Problem) Error() string { return p.Kind.Code + ": " + p.Detail }
 
-// Is reports whether err is, or wraps, a *problem.
+// Is reports whether err is, or wraps, a *Problem.
 func Is(err error) bool { return errors.As(err, new(*Problem)) }
 
+// New returns a problem of this kind. Without args, format is the detail as it is. The detail is clipped to MaxDetailBytes.
 func (k *Kind) New(format string, args ...any) *Problem {
 	detail := format
 	if len(args) > 0 {
@@ -51,7 +53,7 @@ func (k *Kind) New(format string, args ...any) *Problem {
 	return &Problem{Kind: k, Detail: Clip(detail, MaxDetailBytes)}
 }
 
-// Clip shortens s to at most n bytes, and shows that it did.
+// Clip shortens s to at most n bytes, and then appends an ellipsis if it has removed something.
 func Clip(s string, n int) string {
 	if len(s) <= n {
 		return s
@@ -76,17 +78,20 @@ func TooLarge(what string, limit int64) *Problem {
 	return p
 }
 
-// AtLimit is the problem of a request that would create one too many.
+// AtLimit returns the problem for a request that would create more objects of some kind than the limit allows.
 func AtLimit(limit int64, format string, args ...any) *Problem {
 	p := LimitReached.New(format, args...)
 	p.Limit = limit
 	return p
 }
 
-// maxPause is the longest pause in a response, 24 days. JavaScript's setTimeout fires at once if it gets 2³¹ ms or more.
+// maxPause is the longest wait before a retry that a response asks for, about 24 days. The reason is that JavaScript's
+// setTimeout fires at once if it gets 2³¹ ms or more.
 const maxPause = math.MaxInt32 / 1_000 * time.Second
 
-// maxBodyPause bounds retryAfterMs, to which clients add jitter before they set a timer. Retry-After goes on to agree with RateLimit.
+// maxBodyPause limits the field retryAfterMs in the body. Clients add jitter to that field before they set a timer, and the
+// sum must stay below maxPause, so this limit is far lower. It does not apply to the header Retry-After, which must agree
+// with the header RateLimit.
 const maxBodyPause = 24 * time.Hour
 
 // pause is how long the client should wait before it repeats the request. It is 0 if that would not help.
@@ -97,18 +102,31 @@ func (p *Problem) pause() time.Duration {
 	return p.Kind.RetryAfter
 }
 
-// Document is the problem as the client gets it.
+// Document returns the problem as the client gets it.
 func (p *Problem) Document(requestID string) *types.Problem {
 	doc := &types.Problem{
-		LegacyError: p.LegacyError, Type: "/docs/errors#" + p.Kind.Code, Title: p.Kind.Title, Status: p.Kind.Status, Detail: p.Detail,
-		Code: p.Kind.Code, RequestID: requestID, RetryAfterMs: min(p.pause(), maxBodyPause).Milliseconds(), Limit: p.Limit, Leader: p.Leader,
+		LegacyError:  p.LegacyError,
+		Type:         "/docs/errors#" + p.Kind.Code,
+		Title:        p.Kind.Title,
+		Status:       p.Kind.Status,
+		Detail:       p.Detail,
+		Code:         p.Kind.Code,
+		RequestID:    requestID,
+		RetryAfterMs: min(p.pause(), maxBodyPause).Milliseconds(),
+		Limit:        p.Limit,
+		Leader:       p.Leader,
 	}
-	if p.held != nil { // a client that tests fields finds those of the response with status 200
-		doc.Cached, doc.Locked = new(bool), new(bool)
-		doc.LeaseRemainingMs, doc.Fingerprint = &p.held.LeaseRemainingMs, p.held.Fingerprint
+	// A claim that finds another request's lock can also get a response with status 200. Include the fields of that
+	// response, because some clients test those fields instead of the status.
+	if p.held != nil {
+		doc.Cached = new(bool)
+		doc.Locked = new(bool)
+		doc.LeaseRemainingMs = &p.held.LeaseRemainingMs
+		doc.Fingerprint = p.held.Fingerprint
 	}
 	if p.mismatch != nil {
-		doc.State, doc.Fingerprint = p.mismatch.State.String(), p.mismatch.Fingerprint
+		doc.State = p.mismatch.State.String()
+		doc.Fingerprint = p.mismatch.Fingerprint
 	}
 	return doc
 }
@@ -135,7 +153,7 @@ func (p *Problem) SetHeaders(h http.Header, now time.Time) {
 	}
 }
 
-// WholeSeconds rounds up, so that no client comes back too early.
+// WholeSeconds formats d in seconds. It rounds up, so that no client retries too early.
 func WholeSeconds(d time.Duration) string {
 	return strconv.FormatInt(int64((d+time.Second-1)/time.Second), 10)
 }
@@ -169,7 +187,8 @@ func OfError(err error) *Problem {
 	}
 }
 
-// maxRefusalDetail bounds the detail for an operator, who may need more words to decide.
+// maxRefusalDetail limits the detail when the cluster refuses an operator's request. It is larger than MaxDetailBytes,
+// because an operator may need a longer explanation to make a decision.
 const maxRefusalDetail = 1_024
 
 // OfRefusal is the problem for an operator's request that the cluster refused.
@@ -206,19 +225,22 @@ func OfResult(r *fsm.Result, now time.Time) *Problem {
 		return p
 	case fsm.UsageLimitExceeded:
 		p := UsageLimitExceeded.New("the tenant's limit of %d claims per month is used up", r.Limit)
-		p.Limit, p.resetAtMs = r.Limit, r.ResetAtMs
+		p.Limit = r.Limit
+		p.resetAtMs = r.ResetAtMs
 		p.RetryAfter = max(time.UnixMilli(r.ResetAtMs).Sub(now).Truncate(time.Millisecond), time.Second)
 		return p
 	case fsm.StoredBytesExceeded:
 		p := UsageLimitExceeded.New("the tenant has reached its plan's limit of %d stored bytes; release locks, delete "+
 			"records, or wait until they expire", r.Limit)
-		p.Limit, p.RetryAfter = r.Limit, time.Minute
+		p.Limit = r.Limit
+		p.RetryAfter = time.Minute
 		return p
 	case fsm.TenantSuspended:
 		return TenantSuspended.New("the tenant gets no new locks and records, but can complete those it has; nothing was changed")
 	case fsm.InProgress:
 		p := InProgress.New("another request holds the lock on this record")
-		p.RetryAfter, p.held = time.Duration(r.RetryAfterMs)*time.Millisecond, r
+		p.RetryAfter = time.Duration(r.RetryAfterMs) * time.Millisecond
+		p.held = r
 		return p
 	case fsm.NotFound:
 		return NotFound.New("the tenant or key does not exist")

@@ -7,13 +7,15 @@ import (
 	"time"
 )
 
-// Quota is the state of a bucket after one request.
+// Quota is the state of a rate limit's token bucket after one request.
 type Quota struct {
 	Policy  string
-	Allowed []string      // the RateLimit-Policy field
-	Rate    int           // tokens per second
-	Left    int           // tokens
-	Wait    time.Duration // until a refused request is allowed, or the bucket is full again
+	Allowed []string // the value of the header RateLimit-Policy
+	Rate    int      // tokens per second
+	Left    int      // tokens that are left in the bucket
+	// For a refused request, Wait is the time until the request would be allowed. Otherwise it is the time until the bucket
+	// is full again.
+	Wait time.Duration
 }
 
 // Header fields of draft-ietf-httpapi-ratelimit-headers.
@@ -22,11 +24,11 @@ const (
 	RateLimitPolicyHeader = "RateLimit-Policy"
 )
 
-// SetFields writes how many tokens are left, and after how many seconds there are more: for a refused request as in
-// Retry-After, for others until the bucket is full.
+// SetFields writes the RateLimit fields: how many tokens are left, and Wait in seconds. For a refused request, that time
+// equals Retry-After. For any other request, it is the time until the bucket is full.
 func (q *Quota) SetFields(h http.Header) {
-	var room [48]byte
-	b := append(room[:0], '"')
+	var buf [48]byte
+	b := append(buf[:0], '"')
 	b = append(b, q.Policy...)
 	b = append(b, `";r=`...)
 	b = strconv.AppendInt(b, int64(q.Left), 10)
