@@ -1,7 +1,7 @@
 package gatewayapi
 
-// This file has all code of the package that names each setting of a destination: it checks the settings, stores them in an
-// fsm.Source, and reads them back.
+// All code of this package that goes through a destination's settings field by field is in this file. The code checks the
+// settings, stores them in an fsm.Source, and reads them back.
 
 import (
 	"cmp"
@@ -22,7 +22,9 @@ func sourceSettingsOf(in *types.DestinationSettings) types.SourceSettings {
 	return fields.CopyAs[types.SourceSettings](in)
 }
 
-// checkDestination refuses a callbackUrl, eventTypes or a filter that cannot work.
+// checkDestination refuses an unusable callbackUrl, eventTypes, filter or orderBy. On a follower, it also refuses the
+// settings that need feature level 6, if the cluster is below that level. The leader may then run an older release, which
+// would silently ignore those settings.
 func (req *request) checkDestination(in *types.SourceSettings) *problem.Problem {
 	for i, pattern := range patternsOf(in.EventTypes) {
 		switch {
@@ -31,14 +33,17 @@ func (req *request) checkDestination(in *types.SourceSettings) *problem.Problem 
 		case strings.ContainsFunc(pattern, unicode.IsControl):
 			return problem.InvalidField.New("eventTypes[%d] has a control character", i)
 		case strings.ContainsAny(pattern, ",|?^$\\"):
-			return problem.InvalidField.New("eventTypes[%d] looks like a list or a regular expression: give one pattern in each element, "+
-				"with * for any characters", i)
+			return problem.InvalidField.New("eventTypes[%d] looks like a list or a regular expression: "+
+				"give one pattern in each element, with * for any characters", i)
 		}
 	}
 	if p := checkRouting(in); p != nil {
 		return p
 	}
-	if len(in.Filter) > 0 || in.OrderBy != nil && *in.OrderBy != "" || in.Dedupe != "" {
+
+	hasOrderBy := in.OrderBy != nil && *in.OrderBy != ""
+	needsLevel6 := len(in.Filter) > 0 || hasOrderBy || in.Dedupe != ""
+	if needsLevel6 {
 		if p := req.CheckLevelOnFollower("filter, orderBy or dedupe"); p != nil {
 			return p
 		}
@@ -54,11 +59,14 @@ func patternsOf(eventTypes []string) (patterns []string) {
 	return patterns
 }
 
-// applySettings changes the fields that are there, except for the headers, which setHeaders encrypts. It returns the names of
-// the headers that a new URL has cleared, unless the settings replace them.
+// applySettings copies the settings that the request contains into s, except for the headers, which setHeaders encrypts.
+//
+// If callbackUrl changes to another server, the stored headers are removed, because they were meant for the old server. The
+// return value `cleared` then lists their names, unless the request also sets new headers.
 func applySettings(s *fsm.Source, in *types.SourceSettings) (cleared []string) {
 	if in.CallbackURL != nil {
-		if names := setCallback(s, *in.CallbackURL); in.Headers == nil {
+		names := setCallback(s, *in.CallbackURL)
+		if in.Headers == nil {
 			cleared = names
 		}
 	}
@@ -105,13 +113,22 @@ func applySettings(s *fsm.Source, in *types.SourceSettings) (cleared []string) {
 	return cleared
 }
 
-// settingsOf returns all settings of a source but its headers.
+// settingsOf returns all settings of a source, except for its headers.
 func settingsOf(s *fsm.Source) *types.SourceSettings {
 	out := &types.SourceSettings{
-		CallbackURL: &s.CallbackURL, EventTypes: append([]string{}, s.EventTypes...), Filter: map[string][]string{},
-		TimeoutSeconds: new(s.TimeoutMs / 1_000), OrderBy: &s.OrderBy, Options: new(optionsOf(s)), Raw: &s.Raw, Enabled: new(!s.Disabled),
-		Dedupe: cmp.Or(s.Dedupe.String(), "none"), DedupeWindowSeconds: s.DedupeWindowMs / 1_000, RetryDelaysSeconds: []int64{},
-		MaxConcurrency: &s.MaxConcurrency, MaxPerSecond: &s.MaxPerSecond,
+		CallbackURL:         &s.CallbackURL,
+		EventTypes:          append([]string{}, s.EventTypes...),
+		Filter:              map[string][]string{},
+		TimeoutSeconds:      new(s.TimeoutMs / 1_000),
+		OrderBy:             &s.OrderBy,
+		Options:             new(optionsOf(s)),
+		Raw:                 &s.Raw,
+		Enabled:             new(!s.Disabled),
+		Dedupe:              cmp.Or(s.Dedupe.String(), "none"),
+		DedupeWindowSeconds: s.DedupeWindowMs / 1_000,
+		RetryDelaysSeconds:  []int64{},
+		MaxConcurrency:      &s.MaxConcurrency,
+		MaxPerSecond:        &s.MaxPerSecond,
 	}
 	maps.Copy(out.Filter, filterOf(s))
 	for _, ms := range s.RetryDelaysMs {
@@ -120,15 +137,27 @@ func settingsOf(s *fsm.Source) *types.SourceSettings {
 	return out
 }
 
-// destinationOf returns a destination as the leader shows it. signingSecret is "" unless the request has made it.
+// destinationOf converts a destination for a response. It must run on the leader, which alone knows the state of the
+// deliveries. signingSecret is "" unless this request has generated the secret.
 func (req *request) destinationOf(s *fsm.Source, signingSecret string) *types.Destination {
 	out := &types.Destination{
-		Name: s.DestinationName(), CallbackURL: s.CallbackURL, EventTypes: s.EventTypes, Filter: filterOf(s),
-		HeaderNames: s.HeaderNames, TimeoutSeconds: s.TimeoutMs / 1_000,
-		Enabled: !s.Disabled, DisabledReason: s.DisabledReason, DisabledAt: types.TimeOf(s.DisabledAtMs),
-		MaxConcurrency: s.MaxConcurrency, MaxPerSecond: s.MaxPerSecond,
-		SigningSecret: signingSecret, SigningSecretCreatedAt: types.TimeOf(s.SigningSecretCreatedAtMs),
-		CreatedAt: types.TimeOf(s.CreatedAtMs), UpdatedAt: types.TimeOf(s.UpdatedAtMs), Delivery: req.deliveryOf(s), Room: req.roomOf(s),
+		Name:                   s.DestinationName(),
+		CallbackURL:            s.CallbackURL,
+		EventTypes:             s.EventTypes,
+		Filter:                 filterOf(s),
+		HeaderNames:            s.HeaderNames,
+		TimeoutSeconds:         s.TimeoutMs / 1_000,
+		Enabled:                !s.Disabled,
+		DisabledReason:         s.DisabledReason,
+		DisabledAt:             types.TimeOf(s.DisabledAtMs),
+		MaxConcurrency:         s.MaxConcurrency,
+		MaxPerSecond:           s.MaxPerSecond,
+		SigningSecret:          signingSecret,
+		SigningSecretCreatedAt: types.TimeOf(s.SigningSecretCreatedAtMs),
+		CreatedAt:              types.TimeOf(s.CreatedAtMs),
+		UpdatedAt:              types.TimeOf(s.UpdatedAtMs),
+		Delivery:               req.deliveryOf(s),
+		Room:                   req.roomOf(s),
 	}
 	for _, ms := range s.RetryDelaysMs {
 		out.RetryDelaysSeconds = append(out.RetryDelaysSeconds, ms/1_000)

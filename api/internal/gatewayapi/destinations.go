@@ -29,8 +29,8 @@ func showDestination(ctx context.Context, req *request, _ struct{}) (*types.Dest
 	return req.destinationOf(s, ""), nil
 }
 
-// createDestination adds a destination to a source. It gets the events that come from then on. The response is the only one with
-// the secret that signs its deliveries.
+// createDestination adds a destination to a source. The destination gets the events that arrive from then on. Only this
+// response contains the secret that signs its deliveries.
 func createDestination(ctx context.Context, req *request, in types.NewDestination) (*types.Destination, error) {
 	if in.CallbackURL == nil || *in.CallbackURL == "" {
 		return nil, problem.MissingField.New("callbackUrl is missing")
@@ -39,13 +39,16 @@ func createDestination(ctx context.Context, req *request, in types.NewDestinatio
 	if p := req.checkDestination(&settings); p != nil {
 		return nil, p
 	}
+
 	t, parent, err := req.source(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if parent.Provider == fsm.OwnProvider {
-		return nil, problem.Conflict.New("the source of %s has one destination, its callbackUrl; nothing was changed", fsm.OwnProvider)
+		return nil, problem.Conflict.New(
+			"the source of %s has one destination, its callbackUrl; nothing was changed", fsm.OwnProvider)
 	}
+
 	s := newDestination(parent, req.Node().Directory().Destinations(parent), in.Name)
 	applySettings(s, &settings)
 	s, signingSecret, err := req.addSource(ctx, t, s, &types.NewSource{SourceSettings: settings}, newDestinationRefusal)
@@ -55,13 +58,20 @@ func createDestination(ctx context.Context, req *request, in types.NewDestinatio
 	return req.destinationOf(s, signingSecret), nil
 }
 
-// newDestination returns a further destination with the defaults. all are those that the source has.
-func newDestination(parent *fsm.Source, all []*fsm.Source, name string) *fsm.Source {
+// newDestination returns an additional destination of parent, with the default settings. existing lists the destinations that
+// parent already has.
+func newDestination(parent *fsm.Source, existing []*fsm.Source, name string) *fsm.Source {
 	return &fsm.Source{
-		PublicID: apikey.NewPublicID("dst_"), Parent: parent.PublicID, Destination: name,
-		Provider: parent.Provider, Name: parent.Name, DedupeWindowMs: parent.DedupeWindowMs,
-		// A source that a person has disabled stays so.
-		Disabled: parent.DisabledReason == "" && !anyEnabled(all),
+		PublicID:       apikey.NewPublicID("dst_"),
+		Parent:         parent.PublicID,
+		Destination:    name,
+		Provider:       parent.Provider,
+		Name:           parent.Name,
+		DedupeWindowMs: parent.DedupeWindowMs,
+		// If a person has disabled the whole source, a new destination starts disabled too. That is taken to be the case if
+		// all existing destinations are disabled and parent.DisabledReason is empty. Only the cluster sets a reason, when it
+		// disables a destination on its own, for example after a 410 Gone.
+		Disabled: parent.DisabledReason == "" && !anyEnabled(existing),
 	}
 }
 
@@ -76,12 +86,13 @@ func newDestinationRefusal(r *fsm.Result) *problem.Problem {
 	}
 }
 
-// updateDestination changes a destination. New eventTypes and a new filter hold for the events that come from then on.
+// updateDestination changes a destination. New eventTypes and a new filter apply to the events that arrive from then on.
 func updateDestination(ctx context.Context, req *request, in types.DestinationChange) (*types.Destination, error) {
 	if in.CallbackURL != nil && *in.CallbackURL == "" && req.Param("destination") != fsm.DefaultDestination {
 		return nil, problem.InvalidField.New("callbackUrl is empty: disable or delete the destination instead")
 	}
-	s, cleared, err := req.changeSettings(ctx, &types.SourceChange{SourceSettings: sourceSettingsOf(&in.DestinationSettings)}, false)
+	change := &types.SourceChange{SourceSettings: sourceSettingsOf(&in.DestinationSettings)}
+	s, cleared, err := req.changeSettings(ctx, change, false)
 	if err != nil {
 		return nil, err
 	}
@@ -90,15 +101,17 @@ func updateDestination(ctx context.Context, req *request, in types.DestinationCh
 	return out, nil
 }
 
-// deleteDestination deletes a destination other than the first. Its events stay, so none of them may wait for a delivery.
-// With force, the waiting events are ignored.
+// deleteDestination deletes a destination other than the first. The destination's events are kept. The request is refused
+// while any of these events waits for delivery. With force, the request succeeds, and the waiting events are marked as
+// ignored.
 func deleteDestination(ctx context.Context, req *request, in types.DestinationRemoval) (*types.Done, error) {
 	_, s, err := req.source(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if s.Parent == "" {
-		return nil, problem.Conflict.New("the destination %s is part of its source: set its callbackUrl to \"\" instead; nothing was changed",
+		return nil, problem.Conflict.New(
+			"the destination %s is part of its source: set its callbackUrl to \"\" instead; nothing was changed",
 			fsm.DefaultDestination)
 	}
 	if in.Force {
@@ -107,7 +120,9 @@ func deleteDestination(ctx context.Context, req *request, in types.DestinationRe
 	return req.removeSource(ctx, s, "destination", ", or remove it with force")
 }
 
-// forceRemoval ignores a destination's waiting events in steps. The last step also deletes the destination, so no event comes between.
+// forceRemoval marks a destination's waiting events as ignored, and deletes the destination. This may take several commands.
+// The last command both ignores the remaining events and deletes the destination, so that no new event can arrive in
+// between.
 func (req *request) forceRemoval(ctx context.Context, s *fsm.Source) (*types.Done, error) {
 	if err := req.RequireLevel(ctx, fsm.Level7, "force"); err != nil {
 		return nil, err
@@ -123,19 +138,26 @@ func (req *request) forceRemoval(ctx context.Context, s *fsm.Source) (*types.Don
 	if err != nil {
 		return nil, err
 	}
-	for ignored := r.Count; r.Outcome == fsm.EventsChanged; ignored += r.Count {
+
+	// If the loop runs, the first command has already ignored events. So a failure in the loop must not redirect the client,
+	// and must not tell it that nothing was changed.
+	ignored := r.Count
+	for r.Outcome == fsm.EventsChanged {
 		results, receipt, err := req.Node().Propose(ctx, cluster.Call{Command: fsm.Audited{By: req.Actor(), Command: step}})
 		if err != nil || refusal(&results[0]) != nil {
 			req.NoteCause(err)
-			return nil, problem.OutcomeUnknown.New("%d events of the destination are ignored, perhaps more; to remove it, repeat the request", ignored)
+			return nil, problem.OutcomeUnknown.New(
+				"%d events of the destination are ignored, perhaps more; to remove it, repeat the request", ignored)
 		}
 		req.NoteReceipt(receipt)
 		r = &results[0]
+		ignored += r.Count
 	}
 	return &types.Done{OK: true}, nil
 }
 
-// rollDestinationSecret replaces the secret that signs a destination's deliveries. The previous one signs them, too, for a while.
+// rollDestinationSecret replaces the secret that signs a destination's deliveries. For overlapSeconds, deliveries also carry
+// a signature made with the previous secret.
 func rollDestinationSecret(ctx context.Context, req *request, in types.SigningSecretRoll) (*types.Destination, error) {
 	s, signingSecret, err := req.rollSecret(ctx, in)
 	if err != nil {
@@ -144,7 +166,7 @@ func rollDestinationSecret(ctx context.Context, req *request, in types.SigningSe
 	return req.destinationOf(s, signingSecret), nil
 }
 
-// checkPut refuses a source with fields that its provider, or a node of the cluster, cannot have.
+// checkPut refuses a source with settings that its provider or the cluster's feature level does not support.
 func (req *request) checkPut(put *fsm.PutSource) *problem.Problem {
 	if put.Source.Provider == fsm.OwnProvider && len(put.Source.EventTypes) > 0 {
 		return problem.InvalidField.New("eventTypes are not taken: the source of %s gets all warnings", fsm.OwnProvider)
@@ -156,7 +178,8 @@ func (req *request) checkPut(put *fsm.PutSource) *problem.Problem {
 		return p
 	}
 	if level := put.RequiredLevel(); !req.Node().Directory().HasLevel(level) {
-		return problem.UpgradePending.New("destinations and eventTypes need feature level %d: upgrade all nodes first; nothing was changed", level)
+		return problem.UpgradePending.New(
+			"destinations and eventTypes need feature level %d: upgrade all nodes first; nothing was changed", level)
 	}
 	return nil
 }

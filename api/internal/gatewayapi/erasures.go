@@ -4,36 +4,70 @@ import (
 	"context"
 	"slices"
 
-	"github.com/syllecta/syllecta/api/internal/pipeline"
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// eraseEvents removes the payloads, headers and answers of events and of their copies for other destinations, or counts the events.
-// An erased event is never delivered again, and the provider's resend stays a duplicate. The request can be repeated.
+// eraseEvents removes the payloads, the headers and the destinations' responses from the selected events. It also removes
+// them from the copies of those events that belong to other destinations. A dry run only counts the events. An erased event
+// is never delivered again. If the provider resends it, it is still recognised as a duplicate. The request can be repeated.
 func eraseEvents(ctx context.Context, req *request, in types.EventErasure) (*types.ErasedEvents, error) {
-	switch filtered := in.EventFilter != (types.EventFilter{}) || in.Status != ""; {
-	case len(in.EventIDs) == 0 && !filtered:
-		return nil, problem.MissingField.New(`give eventIds, or provider, source, destination, type, status, from or to; ` +
-			`to erase all events, give the type "*"; nothing was changed`)
-	case in.EventIDs != nil && (filtered || in.Limit != 0 || in.Cursor != ""):
-		return nil, problem.InvalidField.New("eventIds cannot be combined with a filter, status, limit or cursor; nothing was changed")
+	if p := checkEventErasure(&in); p != nil {
+		return nil, p
 	}
-	cost := replaysCost
+	cost := filterReplayCost
 	if len(in.EventIDs) == 1 {
-		cost = replayCost
+		cost = singleReplayCost
 	}
-	s, err := req.newSelectionAt(ctx, cost, &in.EventFilter, in.Status, in.Limit, in.Cursor)
+	s, err := req.newSelectionWithCost(ctx, cost, &in.EventFilter, in.Status, in.Limit, in.Cursor)
 	if err != nil {
 		return nil, err
 	}
 	if err := req.CheckLevelOf(fsm.EraseEvents{}, "erasing events"); err != nil {
 		return nil, err
 	}
+
 	out := &types.ErasedEvents{OK: true, DryRun: in.DryRun}
-	// Erased events count towards the limit, so that a repeated request covers the same events, and its work is bounded.
+	if err := req.selectErasable(ctx, s, in.EventIDs, out); err != nil {
+		return nil, err
+	}
+	out.Matched = int64(len(s.events))
+	out.More, out.NextCursor = s.nextPage()
+	if out.Matched+out.AlreadyErased == 0 {
+		out.Note = whyNoEvents(req.Node().Directory(), &s.query)
+	}
+	if in.DryRun {
+		return out, nil
+	}
+
+	out.Erased, _, err = req.changeSelected(ctx, s, s.eraseCommands(req.Node().Directory()), "erased")
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// checkEventErasure requires that a request selects its events either by their ids or by a filter.
+func checkEventErasure(in *types.EventErasure) *problem.Problem {
+	filtered := in.EventFilter != (types.EventFilter{}) || in.Status != ""
+	if len(in.EventIDs) == 0 && !filtered {
+		return problem.MissingField.New(`give eventIds, or provider, source, destination, type, status, from or to; ` +
+			`to erase all events, give the type "*"; nothing was changed`)
+	}
+	paged := in.Limit != 0 || in.Cursor != ""
+	if in.EventIDs != nil && (filtered || paged) {
+		return problem.InvalidField.New("eventIds cannot be combined with a filter, status, limit or cursor; nothing was changed")
+	}
+	return nil
+}
+
+// selectErasable finds the events to erase, and adds them to the selection s. It takes the events with the given ids. If
+// there are no ids, it takes the events that match s.query. It also sets out.Undelivered and out.AlreadyErased.
+func (req *request) selectErasable(ctx context.Context, s *selection, ids []string, out *types.ErasedEvents) error {
 	visit := func(e *fsm.Event, _ *fsm.Directory) (bool, error) {
+		// Events that are already erased count towards the limit, too. So a repeated request covers the same events, and
+		// examines only a bounded number of them.
 		if len(s.events)+int(out.AlreadyErased) == s.limit {
 			return false, nil
 		}
@@ -46,55 +80,52 @@ func eraseEvents(ctx context.Context, req *request, in types.EventErasure) (*typ
 		}
 		return s.add(e, 0), nil
 	}
-	if len(in.EventIDs) > 0 {
-		err = req.eachNamed(ctx, s.query.Tenant, in.EventIDs, visit)
-	} else {
-		err = req.eachSelected(ctx, s, visit)
+	if len(ids) > 0 {
+		return req.eachNamed(ctx, s.query.Tenant, ids, visit)
 	}
-	if err != nil {
-		return nil, err
-	}
-	out.Matched = int64(len(s.events))
-	out.More, out.NextCursor = s.rest()
-	if out.Matched+out.AlreadyErased == 0 {
-		out.Note = whyNoEvents(req.Node().Directory(), &s.query)
-	}
-	if !in.DryRun {
-		if out.Erased, _, err = req.changeSelected(ctx, s, s.erasures(req.Node().Directory()), "erased"); err != nil {
-			return nil, err
-		}
-	}
-	return out, nil
+	return req.eachSelected(ctx, s, visit)
 }
 
-// eachNamed calls visit for each event with one of the ids. An unknown id is a problem, so that a typing error does not pass
-// for an erasure.
-func (req *request) eachNamed(ctx context.Context, tenant fsm.TenantID, ids []string, visit func(*fsm.Event, *fsm.Directory) (bool, error)) error {
-	for _, text := range ids {
-		id, ok := fsm.ParseEventID(text)
-		var page fsm.EventPage
-		if ok {
-			var err error
-			q := fsm.EventQuery{Tenant: tenant, Name: text, Before: id.Seq + 1, Limit: 1} // unlike node.Event, it reads no payload
-			if page, err = pipeline.FromLeader(ctx, &req.Caller, func() (fsm.EventPage, error) { return req.Node().ListEvents(ctx, q) }); err != nil {
-				return err
-			}
+// eachNamed calls visit for the event of each id. It continues even if visit returns false. It returns a problem for an
+// unknown id, so that a request with a mistyped id does not look like a successful erasure.
+func (req *request) eachNamed(ctx context.Context, tenant fsm.TenantID, ids []string, visit selectionVisitor) error {
+	for _, id := range ids {
+		e, err := req.eventWithoutPayload(ctx, tenant, id)
+		if err != nil {
+			return err
 		}
-		if len(page.Events) == 0 || page.Events[0].ID != id {
-			return problem.NotFound.New("the tenant has no event with the eventId %q; nothing was changed", text)
+		if e == nil {
+			return problem.NotFound.New("the tenant has no event with the eventId %q; nothing was changed", id)
 		}
-		if _, err := visit(page.Events[0], req.Node().Directory()); err != nil {
+		if _, err := visit(e, req.Node().Directory()); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// erasures returns the commands that erase the events.
-func (s *selection) erasures(dir *fsm.Directory) (cmds []fsm.Command) {
-	for some := range slices.Chunk(s.events, dir.EventsPerErasure(s.query.Tenant)) {
+// eventWithoutPayload returns the tenant's event with an id, or nil if there is none. Unlike Node.Event, it does not read the
+// payload.
+func (req *request) eventWithoutPayload(ctx context.Context, tenant fsm.TenantID, eventID string) (*fsm.Event, error) {
+	id, ok := fsm.ParseEventID(eventID)
+	if !ok {
+		return nil, nil
+	}
+	page, err := req.listFromLeader(ctx, fsm.EventQuery{Tenant: tenant, Name: eventID, Before: id.Seq + 1, Limit: 1})
+	if err != nil {
+		return nil, err
+	}
+	if len(page.Events) == 0 || page.Events[0].ID != id {
+		return nil, nil
+	}
+	return page.Events[0], nil
+}
+
+// eraseCommands returns the commands that erase the selected events.
+func (s *selection) eraseCommands(dir *fsm.Directory) (cmds []fsm.Command) {
+	for chunk := range slices.Chunk(s.events, dir.EventsPerErasure(s.query.Tenant)) {
 		cmd := fsm.EraseEvents{Tenant: s.query.Tenant}
-		for _, e := range some {
+		for _, e := range chunk {
 			cmd.Events = append(cmd.Events, e.id)
 		}
 		cmds = append(cmds, cmd)

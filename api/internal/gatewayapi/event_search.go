@@ -17,25 +17,18 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// searchCursorMark stands before the Before of a search's next page.
-const searchCursorMark = "s."
+// searchCursorPrefix begins the cursor of a search. The rest of the cursor is the EventQuery.Before of the next page.
+const searchCursorPrefix = "s."
 
-// searchEvents finds the events whose kept payload contains a text. Each page searches a bounded part of the events, so it may be
-// empty and still have a cursor.
+// searchEvents finds the events whose stored payload contains a text. Each page searches a limited number of events, so a page
+// may be empty and still have a cursor.
 func searchEvents(ctx context.Context, req *request, in types.EventSearch) (*types.FoundEvents, error) {
-	req.Unreserve() // a search must not keep memory from replays while it waits for its turns
-	if in.PayloadContains == "" {
-		return nil, problem.MissingField.New("payloadContains is required")
-	}
-	q, err := eventQueryFrom(&in.EventFilter, in.Status)
+	// The pipeline has reserved memory for this request's response. But a search may have to wait for other searches, and
+	// meanwhile other requests need that memory in order to return large saved responses. So release the reservation first.
+	req.Unreserve()
+	q, err := searchQueryFrom(&in)
 	if err != nil {
 		return nil, err
-	}
-	if in.Cursor != "" {
-		before, marked := strings.CutPrefix(in.Cursor, searchCursorMark)
-		if q.Before, err = strconv.ParseUint(before, 10, 64); !marked || err != nil || q.Before == 0 {
-			return nil, problem.InvalidField.New("cursor is none that a search in payloads has returned")
-		}
 	}
 	t, err := req.Tenant(ctx)
 	if err != nil {
@@ -45,12 +38,22 @@ func searchEvents(ctx context.Context, req *request, in types.EventSearch) (*typ
 		return nil, err
 	}
 	q.Tenant = t.ID
-	// An erasure begins with the admin's search for a masked value. The result has no payloads, and the admin could change the policy anyway.
-	masked := masksPayloads(t, in.Raw) && (!in.Raw || req.Role() != pipeline.RoleAdmin)
+
+	// An admin may search unmasked payloads under any payload policy, because erasing events begins with a search for a
+	// sensitive value. Allowing this is safe: the response contains no payloads, and the admin could change the policy
+	// anyway.
+	adminAsksForRaw := in.Raw && req.Role() == pipeline.RoleAdmin
+	masked := masksPayloads(t, in.Raw) && !adminAsksForRaw
+
 	var s payloadSearch
 	next, err := pipeline.FromLeader(ctx, &req.Caller, func() (uint64, error) {
-		s = payloadSearch{req: req, tenant: t, text: []byte(in.PayloadContains), limit: cmp.Or(int(in.Limit), defaultListedEvents)}
-		s.found = types.FoundEvents{Events: []types.Event{}, Masked: masked}
+		s = payloadSearch{
+			req:    req,
+			tenant: t,
+			text:   []byte(in.PayloadContains),
+			limit:  cmp.Or(int(in.Limit), defaultListedEvents),
+			found:  types.FoundEvents{Events: []types.Event{}, Masked: masked},
+		}
 		return req.Node().ScanEvents(ctx, q, s.visit)
 	})
 	if err != nil {
@@ -61,13 +64,33 @@ func searchEvents(ctx context.Context, req *request, in types.EventSearch) (*typ
 			return nil, err
 		}
 	}
+
 	if next != 0 {
-		s.found.NextCursor = searchCursorMark + strconv.FormatUint(next, 10)
+		s.found.NextCursor = searchCursorPrefix + strconv.FormatUint(next, 10)
 	}
-	if dir := req.Node().Directory(); s.found.SearchedBackTo.IsZero() {
+	if s.found.SearchedBackTo.IsZero() { // the query selected no event
+		dir := req.Node().Directory()
 		s.found.Note = cmp.Or(whyNoSource(dir, &q), whyNoDestination(dir, &q, q.Destination))
 	}
 	return &s.found, nil
+}
+
+// searchQueryFrom checks a search, and returns the query for its page. The caller must set the query's Tenant.
+func searchQueryFrom(in *types.EventSearch) (fsm.EventQuery, error) {
+	if in.PayloadContains == "" {
+		return fsm.EventQuery{}, problem.MissingField.New("payloadContains is required")
+	}
+	q, err := eventQueryFrom(&in.EventFilter, in.Status)
+	if err != nil || in.Cursor == "" {
+		return q, err
+	}
+
+	before, hasPrefix := strings.CutPrefix(in.Cursor, searchCursorPrefix)
+	q.Before, err = strconv.ParseUint(before, 10, 64)
+	if !hasPrefix || err != nil || q.Before == 0 {
+		return q, problem.InvalidField.New("cursor is none that a search in payloads has returned")
+	}
+	return q, nil
 }
 
 // payloadSearch fills one page of a search.
@@ -77,13 +100,15 @@ type payloadSearch struct {
 	text   []byte
 	limit  int
 	found  types.FoundEvents
-	// large is an event whose payload, largePlain, needs memory of its own. It ends the page, because waiting for that memory would
-	// hold up the searches of all tenants.
+	// The field `large` holds an event whose payload is so large that decoding it needs a separate memory reservation.
+	// largePlain is that payload, decrypted. The method visit must not wait for that memory, because a node runs one search
+	// at a time, so the wait would block the searches of all tenants. Instead, such an event ends the page, and searchLarge
+	// searches it afterwards.
 	large      *fsm.Event
 	largePlain []byte
 }
 
-// visit is an fsm.EventVisitor.
+// visit searches the payload of one event. It is an fsm.EventVisitor.
 func (s *payloadSearch) visit(e *fsm.Event) (decodedBytes int, more bool) {
 	s.found.SearchedBackTo = types.TimeOf(e.ReceivedAtMs)
 	switch {
@@ -98,7 +123,8 @@ func (s *payloadSearch) visit(e *fsm.Event) (decodedBytes int, more bool) {
 			break
 		}
 		if webhook.IsOversize(plain) {
-			s.large, s.largePlain = e, plain
+			s.large = e
+			s.largePlain = plain
 			return 0, false
 		}
 		s.search(e, plain)
@@ -107,8 +133,9 @@ func (s *payloadSearch) visit(e *fsm.Event) (decodedBytes int, more bool) {
 	return decodedBytes, len(s.found.Events) < s.limit
 }
 
-// searchLarge passes a payload for which the node has no memory, so that the search can go on behind it. It takes its turn
-// only when it has the memory.
+// searchLarge searches the payload of s.large. It reserves the memory first, and only then waits in the queue of searches.
+// If the node has no memory for the payload, searchLarge skips the event, so that the next page can continue after that
+// event.
 func (s *payloadSearch) searchLarge(ctx context.Context) error {
 	if s.req.reserveToDecode(ctx, s.largePlain) != nil {
 		s.skip("the node had no memory for the large payload of " + s.large.ID.String())
@@ -117,16 +144,18 @@ func (s *payloadSearch) searchLarge(ctx context.Context) error {
 	return s.req.Node().InSearchTurn(ctx, s.tenant.ID, func() { s.search(s.large, s.largePlain) })
 }
 
-// search looks into a decrypted payload as showPayload would show it. It masks every payload, and not only one that has the text:
-// otherwise the time of a search would tell whether a masked value matches.
+// search looks for the text in a decrypted payload, in the form that showPayload would show. If sensitive values are masked,
+// search masks every payload, even a payload that does not contain the text. Otherwise the duration of the search would
+// reveal whether a masked value matches.
 func (s *payloadSearch) search(e *fsm.Event, plain []byte) {
 	stored, err := webhook.DecodeStored(plain)
 	if err != nil {
-		s.skip(s.req.unopenedPayload(e, err))
+		s.skip(s.req.logUnreadablePayload(e, err))
 		return
 	}
 	if s.found.Masked {
-		if stored.Payload = redact.JSON(stored.Payload); string(stored.Payload) == `"`+redact.Redacted+`"` {
+		stored.Payload = redact.JSON(stored.Payload)
+		if string(stored.Payload) == `"`+redact.Redacted+`"` {
 			s.skip("the payload is masked as a whole, as is any that is not JSON")
 			return
 		}
@@ -134,6 +163,7 @@ func (s *payloadSearch) search(e *fsm.Event, plain []byte) {
 	s.compare(e, stored.Payload)
 }
 
+// compare adds the event to the page if the payload contains the text. In any case, it counts the payload as searched.
 func (s *payloadSearch) compare(e *fsm.Event, payload []byte) {
 	s.found.Searched++
 	if containsText(payload, s.text) {
@@ -141,22 +171,28 @@ func (s *payloadSearch) compare(e *fsm.Event, payload []byte) {
 	}
 }
 
-// skip counts a kept payload that cannot be searched. The page gives the first reason.
+// skip counts a stored payload that cannot be searched. The page's Note gives the reason for the first payload that was
+// skipped.
 func (s *payloadSearch) skip(why string) {
 	s.found.Unreadable++
 	s.found.Note = cmp.Or(s.found.Note, why)
 }
 
-// containsText reports whether a payload has a text, as it is written or in the value of a JSON string: providers write a/b as a\/b,
-// and ü as \u00fc.
+// containsText reports whether a payload contains a text, either literally or in a JSON string once that is unescaped.
+// Unescaping matters because providers write a/b as a\/b, and ü as \u00fc.
 func containsText(payload, text []byte) bool {
-	if found := bytes.Contains(payload, text); found || bytes.IndexByte(payload, '\\') < 0 {
-		return found
+	if bytes.Contains(payload, text) {
+		return true
 	}
+	if bytes.IndexByte(payload, '\\') < 0 {
+		return false
+	}
+
 	in := jsontext.NewDecoder(bytes.NewBuffer(payload), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
-	for wanted := string(text); ; {
+	wanted := string(text)
+	for {
 		token, err := in.ReadToken()
-		if err != nil { // the end, or no JSON
+		if err != nil { // the payload has ended, or is not JSON
 			return false
 		}
 		if token.Kind() == jsontext.KindString && strings.Contains(token.String(), wanted) {

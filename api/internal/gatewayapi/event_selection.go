@@ -15,58 +15,83 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// maxSelected limits the events that one request replays or ignores.
+// maxSelected limits the events that one request replays, ignores or erases.
 const maxSelected = 10_000
 
-// selection is one page of the events that a filter selects for a replay, or to be ignored.
+// selection is one page of the events that a request replays, ignores or erases. Only that request uses it, so it has no
+// mutex.
+//
+// len(events) <= limit always holds. Events are ordered by their sequence numbers (Seq). If the field `next` is not 0, it is
+// such a number, and the page covers all events that come before it in the query's order.
 type selection struct {
 	query fsm.EventQuery
 	limit int
-	// nonce is the same on all pages, because the cursor carries it.
+	// nonce identifies a replay that the client directs to one named destination (toDestination). The cursor carries the
+	// nonce, so the nonce is the same on all pages.
 	nonce string
-	// events are those to change, in the order of the query.
+	// events are the events to change. They are in the order of the query, until replayToCommands sorts them.
 	events []selectedEvent
-	// next is the Seq of the event that begins the next page; 0 on the last page.
+	// next is the Seq of the event that begins the next page. It is 0 on the last page.
 	next uint64
-	// These count what the page costs: the payloads that were decrypted, the webhooks that were looked up at a destination, and the
-	// bytes that were decoded or will be copied.
-	decrypted, lookedUp, bytes int
-	// gone is how many events have lost their payload between their selection and their replay to one destination.
+
+	// The next three fields measure how much work it took to build the page. The method full compares them with their
+	// limits.
+	decrypted int // payloads that were decrypted
+	lookedUp  int // lookups of whether a destination was given a webhook before; see needsNoReplay
+	bytes     int // payload bytes that were decoded, or will be copied
+
+	// gone is used in a replay to one destination. It counts the events that still had their payload when they were
+	// selected, but had lost it when the replay was applied.
 	gone int64
-	// filters has the FilterVersion of each destination of such a replay, from before the first filter was asked.
-	filters map[fsm.SourceID]uint64
+	// filterVersions is used in a replay to one destination, and holds the FilterVersion of each destination. The versions
+	// are read before any filter is evaluated, so that a later change of a filter is noticed.
+	filterVersions map[fsm.SourceID]uint64
 }
 
-// A page of a replay ends at the first of these limits, so that its request ends in time with a cursor.
+// A page of a replay ends when it reaches any of these limits, so that the request returns a cursor before it times out.
 const (
-	maxExaminedBytes = 64 << 20 // of payloads
-	maxDecrypted     = 2_000    // payloads for a filter on fields; each is a read of its own
-	maxLookedUp      = 4_000    // each takes a turn between the log entries
+	// maxExaminedBytes limits selection.bytes.
+	maxExaminedBytes = 64 << 20
+	// maxDecrypted limits selection.decrypted. A filter on payload fields must read and decrypt each payload separately.
+	maxDecrypted = 2_000
+	// maxLookedUp limits selection.lookedUp. Each lookup locks the state machine, so it has to wait while a log entry is
+	// being applied.
+	maxLookedUp = 4_000
 )
 
-// full reports whether the next event belongs to another page.
+// full reports whether the page has reached a limit, so that the next event belongs to the next page.
 func (s *selection) full() bool {
 	return len(s.events) == s.limit || s.bytes >= maxExaminedBytes || s.decrypted >= maxDecrypted || s.lookedUp >= maxLookedUp
 }
 
 type selectedEvent struct {
 	id           fsm.EventID
-	destination  fsm.SourceID // only in a replay to one destination
+	destination  fsm.SourceID // set only in a replay to one destination
 	payloadBytes int
 	receivedAtMs int64
-	copies       int // that the replay of an unmatched event makes for further destinations
+	// copies is the number of copies that the replay makes of the event. It is set only for an unmatched event, which is an
+	// event that no destination took when it arrived. If several destinations take that event in the replay, each
+	// destination after the first gets a copy.
+	copies int
 }
 
-// selectionCursor is a nonce, the Before of a page and, if the oldest events come first, its After.
+// selectionCursor matches the cursor of a selection. The cursor consists of the nonce and the query's field Before. If the
+// oldest events come first, the query's field After follows as a third part.
 var selectionCursor = regexp.MustCompile(`^(rpl_[0-9A-Za-z]{1,40})\.([0-9]{1,19})(?:\.([0-9]{1,19}))?$`)
 
-// newSelection checks a filter, and takes the request's tokens.
-func (req *request) newSelection(ctx context.Context, f *types.EventFilter, status string, limit int64, cursor string) (*selection, error) {
-	return req.newSelectionAt(ctx, replaysCost, f, status, limit, cursor)
+// newSelection checks a filter and a cursor, and returns an empty selection for them. It counts the request against the
+// tenant's rate limit for replays.
+func (req *request) newSelection(
+	ctx context.Context, f *types.EventFilter, status string, limit int64, cursor string,
+) (*selection, error) {
+	return req.newSelectionWithCost(ctx, filterReplayCost, f, status, limit, cursor)
 }
 
-// newSelectionAt is newSelection at a cost in tokens.
-func (req *request) newSelectionAt(ctx context.Context, cost int, f *types.EventFilter, status string, limit int64, cursor string) (*selection, error) {
+// newSelectionWithCost is like newSelection, but the parameter cost says how many tokens the request takes from the rate
+// limit.
+func (req *request) newSelectionWithCost(
+	ctx context.Context, cost int, f *types.EventFilter, status string, limit int64, cursor string,
+) (*selection, error) {
 	q, err := eventQueryFrom(f, status)
 	if err != nil {
 		return nil, err
@@ -78,19 +103,21 @@ func (req *request) newSelectionAt(ctx context.Context, cost int, f *types.Event
 			return nil, problem.InvalidField.New("cursor is no nextCursor of an earlier response")
 		}
 		s.nonce = parts[1]
-		s.query.Before, _ = strconv.ParseUint(parts[2], 10, 64) // 19 digits fit
+		s.query.Before, _ = strconv.ParseUint(parts[2], 10, 64) // 19 digits always fit into a uint64
 		s.query.After, _ = strconv.ParseUint(parts[3], 10, 64)
 		s.query.OldestFirst = parts[3] != ""
 	}
+
 	t, err := req.Tenant(ctx)
 	if err != nil {
 		return nil, err
 	}
-	s.query.Tenant, s.query.Limit = t.ID, maxListedEvents
-	return s, req.takeReplays(t, cost)
+	s.query.Tenant = t.ID
+	s.query.Limit = maxListedEvents
+	return s, req.takeReplayTokens(t, cost)
 }
 
-// cursorAt returns the cursor of the page that a query begins.
+// cursorAt returns the cursor of the page that starts where q starts.
 func (s *selection) cursorAt(q *fsm.EventQuery) string {
 	if q.OldestFirst {
 		return fmt.Sprintf("%s.%d.%d", s.nonce, q.Before, q.After)
@@ -98,8 +125,8 @@ func (s *selection) cursorAt(q *fsm.EventQuery) string {
 	return fmt.Sprintf("%s.%d", s.nonce, q.Before)
 }
 
-// rest reports whether another page follows, and returns its cursor.
-func (s *selection) rest() (more bool, cursor string) {
+// nextPage reports whether another page follows, and returns its cursor.
+func (s *selection) nextPage() (more bool, cursor string) {
 	if s.next == 0 {
 		return false, ""
 	}
@@ -112,25 +139,41 @@ func (s *selection) rest() (more bool, cursor string) {
 	return true, s.cursorAt(&q)
 }
 
-// again returns the response for a page that a changed filter has stopped. The next request asks the new filter, and counts the rest.
-func (s *selection) again(replayed int64) *types.ReplayedEvents {
+// repeatPage returns the response for a replay that stopped because a destination's filter has changed. The response's
+// cursor points to the same page, so the next request selects the rest of that page with the new filter. Matched counts only
+// the events that were replayed, because the next response counts the rest.
+func (s *selection) repeatPage(replayed int64) *types.ReplayedEvents {
 	return &types.ReplayedEvents{OK: true, Matched: replayed, Replayed: replayed, More: true, NextCursor: s.cursorAt(&s.query)}
 }
 
-// add adds an event, unless the page is full.
+// add adds an event, unless the page already has s.limit events.
 func (s *selection) add(e *fsm.Event, destination fsm.SourceID) (added bool) {
 	if len(s.events) == s.limit {
 		return false
 	}
-	s.events = append(s.events, selectedEvent{e.ID, destination, e.PayloadBytes(), e.ReceivedAtMs, 0})
+	s.events = append(s.events, selectedEvent{
+		id: e.ID, destination: destination, payloadBytes: e.PayloadBytes(), receivedAtMs: e.ReceivedAtMs,
+	})
 	return true
 }
 
-// eachSelected calls visit for the events of the query, in its order. The first event for which visit returns false begins the
-// next page.
-func (req *request) eachSelected(ctx context.Context, s *selection, visit func(*fsm.Event, *fsm.Directory) (bool, error)) error {
-	for q := s.query; ; {
-		page, err := pipeline.FromLeader(ctx, &req.Caller, func() (fsm.EventPage, error) { return req.Node().ListEvents(ctx, q) })
+// addWithCopies adds an event whose replay makes the given number of copies. The page must not be full.
+func (s *selection) addWithCopies(e *fsm.Event, copies int) {
+	s.events = append(s.events, selectedEvent{
+		id: e.ID, payloadBytes: e.PayloadBytes(), receivedAtMs: e.ReceivedAtMs, copies: copies,
+	})
+	s.bytes += copies * e.PayloadBytes()
+}
+
+// selectionVisitor examines an event for a selection. It returns false if the event no longer fits into the page.
+type selectionVisitor func(e *fsm.Event, dir *fsm.Directory) (more bool, err error)
+
+// eachSelected calls visit for the events of the query, in the query's order. The first event for which visit returns false
+// begins the next page.
+func (req *request) eachSelected(ctx context.Context, s *selection, visit selectionVisitor) error {
+	q := s.query
+	for {
+		page, err := req.listFromLeader(ctx, q)
 		if err != nil {
 			return err
 		}
@@ -152,57 +195,75 @@ func (req *request) eachSelected(ctx context.Context, s *selection, visit func(*
 	}
 }
 
-// addWithCopies adds an event whose replay makes that many copies. The page must not be full.
-func (s *selection) addWithCopies(e *fsm.Event, copies int) {
-	s.events = append(s.events, selectedEvent{e.ID, 0, e.PayloadBytes(), e.ReceivedAtMs, copies})
-	s.bytes += copies * e.PayloadBytes()
+// listFromLeader has the leader list a page of events, without their payloads.
+func (req *request) listFromLeader(ctx context.Context, q fsm.EventQuery) (fsm.EventPage, error) {
+	return pipeline.FromLeader(ctx, &req.Caller, func() (fsm.EventPage, error) { return req.Node().ListEvents(ctx, q) })
 }
 
-// commands returns the commands for the events, the oldest first. Unless it has only one event, a command writes at most
-// fsm.MaxEventsPerCommand events with their copies, and copies at most fsm.MaxReplayToBytes.
-func (s *selection) commands(of func([]fsm.EventID) fsm.Command) (cmds []fsm.Command) {
-	var ids []fsm.EventID
-	written, copied := 0, 0
+// commands divides the selected events among several commands, the oldest events first. It calls newCommand to make each
+// command.
+//
+// One command writes at most fsm.MaxEventsPerCommand events, where each copy of an event counts too. It also copies at most
+// fsm.MaxReplayToBytes bytes of payloads. Only a command with a single event may exceed these limits.
+func (s *selection) commands(newCommand func([]fsm.EventID) fsm.Command) (cmds []fsm.Command) {
 	oldestFirst := slices.Clone(s.events)
 	if !s.query.OldestFirst {
 		slices.Reverse(oldestFirst)
 	}
+
+	var ids []fsm.EventID
+	var writtenEvents, copiedBytes int
 	for _, e := range oldestFirst {
-		events, bytes := 1+e.copies, e.copies*e.payloadBytes
-		if len(ids) > 0 && (written+events > fsm.MaxEventsPerCommand || copied+bytes > fsm.MaxReplayToBytes) {
-			cmds, ids, written, copied = append(cmds, of(ids)), nil, 0, 0
+		events := 1 + e.copies
+		bytes := e.copies * e.payloadBytes
+		exceedsLimit := writtenEvents+events > fsm.MaxEventsPerCommand || copiedBytes+bytes > fsm.MaxReplayToBytes
+		if len(ids) > 0 && exceedsLimit {
+			cmds = append(cmds, newCommand(ids))
+			ids = nil
+			writtenEvents = 0
+			copiedBytes = 0
 		}
-		ids, written, copied = append(ids, e.id), written+events, copied+bytes
+		ids = append(ids, e.id)
+		writtenEvents += events
+		copiedBytes += bytes
 	}
 	if len(ids) > 0 {
-		cmds = append(cmds, of(ids))
+		cmds = append(cmds, newCommand(ids))
 	}
 	return cmds
 }
 
-// changeSelected commits each command in an entry of its own, and returns how many events were changed. full is the destination
-// whose quota or new filter has stopped the commands, or nil. done says what happens to the events, such as "replayed".
+// changeSelected commits each command in a log entry of its own, and returns how many events were changed. It stops early if a
+// destination's quota is used up or its filter has changed, and returns that destination as stoppedBy. verb names the change
+// in an error message, as in "replayed".
 //
-// Once an event was changed, the error never says that nothing was changed, and never redirects the client to another node.
-func (req *request) changeSelected(ctx context.Context, s *selection, cmds []fsm.Command, done string) (changed int64, full *fsm.Source, err error) {
+// As long as no event has been changed, an error may tell the client that nothing was changed, or redirect the client to
+// another node. Once an event has been changed, both would be misleading. So every later failure is returned as
+// problem.OutcomeUnknown, with the number of events changed so far.
+func (req *request) changeSelected(
+	ctx context.Context, s *selection, cmds []fsm.Command, verb string,
+) (changed int64, stoppedBy *fsm.Source, err error) {
 	for _, cmd := range cmds {
 		var r *fsm.Result
 		if changed == 0 {
-			if r, err = req.Commit(ctx, cmd, selectionRefusal); err != nil {
+			r, err = req.Commit(ctx, cmd, selectionRefusal)
+			if err != nil {
 				return 0, nil, err
 			}
 		} else {
 			results, receipt, err := req.Node().Propose(ctx, cluster.Call{Command: fsm.Audited{By: req.Actor(), Command: cmd}})
 			if err != nil || results[0].Outcome != fsm.EventsChanged {
 				req.NoteCause(err)
-				return changed, nil, problem.OutcomeUnknown.New("%d of %d events are %s, perhaps more; for the rest, repeat the request",
-					changed, len(s.events), done)
+				return changed, nil, problem.OutcomeUnknown.New(
+					"%d of %d events are %s, perhaps more; for the rest, repeat the request", changed, len(s.events), verb)
 			}
 			req.NoteReceipt(receipt)
 			r = &results[0]
 		}
+
 		s.gone += r.Gone
-		if changed += r.Count; r.Source != nil {
+		changed += r.Count
+		if r.Source != nil {
 			return changed, r.Source, nil
 		}
 	}

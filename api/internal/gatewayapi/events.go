@@ -21,23 +21,25 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// Limits of the events in one page.
+// The default and the maximum number of events in one page of a list.
 const (
 	defaultListedEvents = 50
 	maxListedEvents     = 500
 )
 
-// statusCached is the status of events in a list of those that a provider sent again.
-const statusCached = "cached"
+// A query can ask for these statuses in addition to the ones that fsm stores.
+const (
+	// statusCached selects the events that have duplicates. A list of such events also shows "cached" as the status of each
+	// event.
+	statusCached = "cached"
+	// statusMismatch selects the events that have a duplicate with a different payload.
+	statusMismatch = "payload_mismatch"
+	// statusUnmatched selects the events that are ignored because no destination took them.
+	statusUnmatched = "unmatched"
+)
 
-// statusMismatch selects those of them of which a duplicate had another payload.
-const statusMismatch = "payload_mismatch"
-
-// statusUnmatched selects the ignored events that no destination took.
-const statusUnmatched = "unmatched"
-
-// event returns the event in the path, and its tenant. The error is the same for an event that does not exist and for that of
-// another tenant.
+// event returns the event that the URL's path names, and its tenant. Another tenant's event gives the same error as an event
+// that does not exist.
 func (req *request) event(ctx context.Context) (*fsm.Tenant, *fsm.Event, error) {
 	t, err := req.Tenant(ctx)
 	if err != nil {
@@ -63,7 +65,9 @@ func listEvents(ctx context.Context, req *request, in types.EventQuery) (*types.
 	if err != nil {
 		return nil, err
 	}
-	q.Name, q.NamePrefix, q.Limit = in.ID, in.IDPrefix, cmp.Or(int(in.Limit), defaultListedEvents)
+	q.Name = in.ID
+	q.NamePrefix = in.IDPrefix
+	q.Limit = cmp.Or(int(in.Limit), defaultListedEvents)
 	if in.Cursor != "" {
 		last, ok := fsm.ParseEventID(in.Cursor)
 		if !ok || last.Seq == 0 {
@@ -71,6 +75,7 @@ func listEvents(ctx context.Context, req *request, in types.EventQuery) (*types.
 		}
 		q.Before = last.Seq
 	}
+
 	t, err := req.Tenant(ctx)
 	if err != nil {
 		return nil, err
@@ -79,7 +84,11 @@ func listEvents(ctx context.Context, req *request, in types.EventQuery) (*types.
 		return nil, err
 	}
 	q.Tenant = t.ID
-	counted := in.Counts == nil && in.Cursor == "" || in.Counts != nil && *in.Counts
+
+	counted := in.Cursor == "" // by default, only the first page has counts
+	if in.Counts != nil {
+		counted = *in.Counts
+	}
 	if in.Buckets > 0 {
 		if q.FromMs == 0 || !counted {
 			return nil, problem.InvalidField.New("buckets needs from, and counts that are not switched off")
@@ -88,26 +97,31 @@ func listEvents(ctx context.Context, req *request, in types.EventQuery) (*types.
 		q.Buckets = int(in.Buckets)
 		q.BucketMs = ((untilMs-q.FromMs-1)/(in.Buckets*1000) + 1) * 1000 // whole seconds, rounded up
 	}
-	return req.listEvents(ctx, q, counted)
+	return req.eventPage(ctx, q, counted)
 }
 
-func (req *request) listEvents(ctx context.Context, q fsm.EventQuery, counted bool) (*types.EventPage, error) {
+// eventPage returns the page of events that q selects. If counted is true, it also counts the events.
+func (req *request) eventPage(ctx context.Context, q fsm.EventQuery, counted bool) (*types.EventPage, error) {
 	var found fsm.EventPage
 	var counts []fsm.EventCount
 	err := req.OnLeader(ctx, func() (err error) {
-		if found, err = req.Node().ListEvents(ctx, q); err == nil && counted {
-			counts, err = req.Node().CountEvents(ctx, q)
+		found, err = req.Node().ListEvents(ctx, q)
+		if err != nil || !counted {
+			return err
 		}
+		counts, err = req.Node().CountEvents(ctx, q)
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
+
 	page := &types.EventPage{Events: make([]types.Event, len(found.Events))}
 	for i, e := range found.Events {
 		page.Events[i] = req.eventWithPause(e)
 		if q.HasDuplicates {
-			page.Events[i].Status, page.Events[i].Duplicates = statusCached, duplicatesOf(e)
+			page.Events[i].Status = statusCached
+			page.Events[i].Duplicates = duplicatesOf(e)
 		}
 	}
 	if counted {
@@ -128,7 +142,7 @@ func (req *request) listEvents(ctx context.Context, q fsm.EventQuery, counted bo
 	return page, nil
 }
 
-// showEvent shows an event with its deliveries, and with what is stored of its payload.
+// showEvent shows an event with its delivery attempts and its stored payload.
 func showEvent(ctx context.Context, req *request, in types.PayloadQuery) (*types.Event, error) {
 	t, e, err := req.event(ctx)
 	if err != nil {
@@ -136,7 +150,8 @@ func showEvent(ctx context.Context, req *request, in types.PayloadQuery) (*types
 	}
 	dir := req.Node().Directory()
 	out := req.eventWithPause(e)
-	out.AttemptLog, out.Duplicates = attemptLogOf(e), duplicatesOf(e)
+	out.AttemptLog = attemptLogOf(e)
+	out.Duplicates = duplicatesOf(e)
 	if e.EndedAtMs != 0 {
 		out.SettledAt = types.TimeOf(dir.EndedDateMs(e))
 	}
@@ -156,14 +171,16 @@ func ignoreEvent(ctx context.Context, req *request, _ struct{}) (*types.ChangedE
 	if err != nil {
 		return nil, err
 	}
-	return req.changeEvent(ctx, fsm.IgnoreEvents{Tenant: t.ID, Events: []fsm.EventID{e.ID}}, func() string { return notIgnored(e) })
+	cmd := fsm.IgnoreEvents{Tenant: t.ID, Events: []fsm.EventID{e.ID}}
+	return req.changeEvent(ctx, cmd, func() string { return whyNotIgnored(e) })
 }
 
-// changeEvent commits a command for one event. If the command changes nothing, unchanged says why.
-func (req *request) changeEvent(ctx context.Context, cmd fsm.Command, unchanged func() string) (*types.ChangedEvents, error) {
+// changeEvent commits a command for one event. If the command changes nothing, changeEvent returns a conflict with the text
+// from whyUnchanged.
+func (req *request) changeEvent(ctx context.Context, cmd fsm.Command, whyUnchanged func() string) (*types.ChangedEvents, error) {
 	r, err := req.Commit(ctx, cmd, func(r *fsm.Result) *problem.Problem {
 		if r.Outcome == fsm.EventsChanged && r.Count == 0 {
-			return problem.Conflict.New("%s; nothing was changed", unchanged())
+			return problem.Conflict.New("%s; nothing was changed", whyUnchanged())
 		}
 		return eventRefusal(r)
 	})
@@ -173,7 +190,7 @@ func (req *request) changeEvent(ctx context.Context, cmd fsm.Command, unchanged 
 	return &types.ChangedEvents{OK: true, Changed: r.Count}, nil
 }
 
-// eventRefusal says why events were not changed.
+// eventRefusal returns the problem for a refused command that changes events. It returns nil if the command succeeded.
 func eventRefusal(r *fsm.Result) *problem.Problem {
 	switch r.Outcome {
 	case fsm.EventsChanged:
@@ -185,19 +202,23 @@ func eventRefusal(r *fsm.Result) *problem.Problem {
 	}
 }
 
-// changedMeanwhile explains a command without effect for an event that it should have changed.
+// changedMeanwhile is the explanation for a command that had no effect, although the event's state allowed the change when
+// the handler read the event.
 const changedMeanwhile = "the event has changed meanwhile: look at it again"
 
-func notIgnored(e *fsm.Event) string {
+func whyNotIgnored(e *fsm.Event) string {
 	if e.Status.Settled() {
 		return "the event is " + e.Status.String() + " already"
 	}
 	return changedMeanwhile
 }
 
-// showPayload adds what is stored of an event's payload. Sensitive values are masked unless raw is set and the tenant's policy
-// allows it. A large payload is left out unless the client asks for it: most clients only want the event's status.
-func (req *request) showPayload(ctx context.Context, out *types.Event, t *fsm.Tenant, e *fsm.Event, how types.PayloadQuery) *problem.Problem {
+// showPayload adds an event's stored payload to out. It masks sensitive values, unless how.Raw is set and the tenant's
+// policy allows raw payloads. It leaves out a large payload unless how.Large is set, because most clients only want the
+// event's status.
+func (req *request) showPayload(
+	ctx context.Context, out *types.Event, t *fsm.Tenant, e *fsm.Event, how types.PayloadQuery,
+) *problem.Problem {
 	if e.Detail != "" {
 		out.Payload = json.RawMessage(e.Detail)
 		return nil
@@ -205,31 +226,40 @@ func (req *request) showPayload(ctx context.Context, out *types.Event, t *fsm.Te
 	if e.Form == fsm.PayloadNone {
 		return nil
 	}
+
 	plain, fault := req.decryptPayload(t, e)
 	if fault != "" {
 		out.PayloadError = fault
 		return nil
 	}
 	if webhook.IsOversize(plain) {
-		if out.LargePayloadBytes = int64(webhook.DecodedSize(plain)); !how.Large {
+		out.LargePayloadBytes = int64(webhook.DecodedSize(plain))
+		if !how.Large {
 			out.PayloadError = fmt.Sprintf("the payload has %.1f MiB; ask for it with large=true, or with syllecta events show --large",
 				float64(out.LargePayloadBytes)/(1<<20))
 			return nil
 		}
 	}
+
 	if p := req.reserveToDecode(ctx, plain); p != nil {
 		return p
 	}
 	stored, err := webhook.DecodeStored(plain)
 	if err != nil {
-		out.PayloadError = req.unopenedPayload(e, err)
+		out.PayloadError = req.logUnreadablePayload(e, err)
 		return nil
 	}
+
 	masked := masksPayloads(t, how.Raw)
 	if masked {
-		stored.Payload, stored.Headers, stored.Raw = redact.JSON(stored.Payload), redact.Header(stored.Headers), nil
+		stored.Payload = redact.JSON(stored.Payload)
+		stored.Headers = redact.Header(stored.Headers)
+		stored.Raw = nil
 	}
-	out.Masked, out.Headers, out.RawBody, out.Payload = &masked, stored.Headers, stored.Raw, stored.Payload
+	out.Masked = &masked
+	out.Headers = stored.Headers
+	out.RawBody = stored.Raw
+	out.Payload = stored.Payload
 	if !json.Valid(stored.Payload) || !utf8.Valid(stored.Payload) {
 		out.Payload = codec.AppendQuoted(nil, string(stored.Payload))
 	}
@@ -241,11 +271,16 @@ func masksPayloads(t *fsm.Tenant, askedForRaw bool) bool {
 	return !askedForRaw || t.PayloadPolicy != fsm.PayloadRawDebugWindow
 }
 
-// showAnswers adds the destination's answers, which were masked before they were stored. If the payload cannot be opened,
-// PayloadError explains the absence of both.
+// showAnswers adds the destination's response to each attempt in out. The responses were masked before they were stored. If
+// the payload cannot be decrypted, the responses are left out as well, and PayloadError explains why.
 func (req *request) showAnswers(out *types.Event, t *fsm.Tenant, e *fsm.Event) {
+	// PayloadError alone does not show that decryption failed. It is also set if a readable payload was left out because it
+	// is large.
+	if out.PayloadError != "" && out.LargePayloadBytes == 0 {
+		return
+	}
 	for i, a := range e.Kept {
-		if a.Answer == "" || out.PayloadError != "" && out.LargePayloadBytes == 0 {
+		if a.Answer == "" {
 			continue
 		}
 		var plain []byte
@@ -254,13 +289,14 @@ func (req *request) showAnswers(out *types.Event, t *fsm.Tenant, e *fsm.Event) {
 			plain, err = key.Open(delivery.AnswerPurpose(e.ID), []byte(a.Answer))
 		}
 		if err != nil {
-			req.api.pipeline.Config().Logger.Error("cannot decrypt the answer of a destination", "requestId", req.ID(), "event", e.ID.String(), "error", err)
+			req.api.pipeline.Config().Logger.Error("cannot decrypt the answer of a destination",
+				"requestId", req.ID(), "event", e.ID.String(), "error", err)
 		}
 		out.AttemptLog[i].Answer = string(plain)
 	}
 }
 
-// decryptPayload decrypts what is stored of an event's payload. If it cannot, fault says why.
+// decryptPayload decrypts an event's stored payload. If that fails, it returns an error message for the client in `fault`.
 func (req *request) decryptPayload(t *fsm.Tenant, e *fsm.Event) (plain []byte, fault string) {
 	source := originOf(e, req.Node().Directory())
 	if source == nil {
@@ -268,28 +304,32 @@ func (req *request) decryptPayload(t *fsm.Tenant, e *fsm.Event) (plain []byte, f
 	}
 	vault := req.api.Vault
 	key, err := vault.DataKey(t.PublicID, []byte(t.DataKey))
-	if missing := (*envelope.MissingKEKError)(nil); errors.As(err, &missing) {
+	var missing *envelope.MissingKEKError
+	if errors.As(err, &missing) {
 		return nil, "this node does not have the key-encryption key " + missing.ID + " that opens the payload"
 	}
-	if _, any := vault.Current(); !any {
+	if _, hasKEK := vault.Current(); !hasKEK {
 		return nil, "this node does not have the key-encryption key that opens the payload"
 	}
 	if err == nil {
 		plain, err = key.Open(eventPurpose(source.OriginID()), e.Payload)
 	}
 	if err != nil {
-		return nil, req.unopenedPayload(e, err)
+		return nil, req.logUnreadablePayload(e, err)
 	}
 	return plain, ""
 }
 
-// unopenedPayload logs why a payload cannot be opened, and returns what the client may know of that.
-func (req *request) unopenedPayload(e *fsm.Event, err error) string {
-	req.api.pipeline.Config().Logger.Error("the payload of an event cannot be opened", "requestId", req.ID(), "event", e.ID.String(), "error", err)
+// logUnreadablePayload logs why a payload cannot be decrypted or decoded. It returns a text for the client, without the details.
+func (req *request) logUnreadablePayload(e *fsm.Event, err error) string {
+	req.api.pipeline.Config().Logger.Error("the payload of an event cannot be opened",
+		"requestId", req.ID(), "event", e.ID.String(), "error", err)
 	return "the payload cannot be opened; the node's log tells more"
 }
 
-// originOf returns an event's destination or, if only that was deleted, its source. A newer source of the same name is another one.
+// originOf returns an event's destination, which is represented by a Source value. If the destination was deleted, it
+// returns the source that received the event. If that source was deleted too, it returns nil, even if a newer source has the
+// same name.
 func originOf(e *fsm.Event, dir *fsm.Directory) *fsm.Source {
 	if s := dir.SourceByID(e.Source); s != nil {
 		return s
@@ -297,12 +337,18 @@ func originOf(e *fsm.Event, dir *fsm.Directory) *fsm.Source {
 	return dir.Origin(e)
 }
 
-// appendEvent writes an event with its payload as the provider sent it: codec.AppendJSON would format it anew.
+// appendEvent appends an event to b as JSON. It copies the payload exactly as the provider sent it, because codec.AppendJSON
+// would reformat the payload. It clears e.Payload and e.RawBody.
 func appendEvent(b []byte, e *types.Event) []byte {
-	payload, raw := e.Payload, e.RawBody
-	e.Payload, e.RawBody = nil, nil
+	payload := e.Payload
+	raw := e.RawBody
+	e.Payload = nil
+	e.RawBody = nil
 	b = codec.AppendJSON(b, e)
-	b = slices.Grow(b, len(payload)+base64.StdEncoding.EncodedLen(len(raw))+len(`,"rawBody":"","payload":`)) // both may be large
+
+	// rawBody and payload may be large, so grow the buffer only once for both. Each of the two fields overwrites the
+	// object's closing brace, and then appends a new brace.
+	b = slices.Grow(b, len(payload)+base64.StdEncoding.EncodedLen(len(raw))+len(`,"rawBody":"","payload":`))
 	if raw != nil {
 		b = append(codec.AppendName(b[:len(b)-1], "rawBody"), '"')
 		b = append(base64.StdEncoding.AppendEncode(b, raw), `"}`...)
@@ -314,11 +360,12 @@ func appendEvent(b []byte, e *types.Event) []byte {
 	return append(b, '}')
 }
 
-// eventQueryFrom returns the query for events with a status; "" is any.
+// eventQueryFrom converts a filter and a status into a query. An empty status selects events of any status.
 func eventQueryFrom(f *types.EventFilter, status string) (fsm.EventQuery, error) {
 	q := fsm.EventQuery{Source: sourceName(f.Source), Type: f.Type, Mismatch: status == statusMismatch}
 	q.Provider, _ = providerName(f.Provider)
-	q.Destination, q.Unmatched = f.Destination, status == statusUnmatched
+	q.Destination = f.Destination
+	q.Unmatched = status == statusUnmatched
 	q.HasDuplicates = q.Mismatch || status == statusCached
 	q.Status, _ = fsm.EventStatusNamed(status)
 	q.FromMs, _ = codec.ParseDateOrTime(f.From, 0)
@@ -352,7 +399,8 @@ func eventOf(e *fsm.Event, dir *fsm.Directory) types.Event {
 		Resent:          e.Resent,
 		Erased:          e.Erased(),
 	}
-	if out.Unmatched = e.Unmatched(); !out.Unmatched {
+	out.Unmatched = e.Unmatched()
+	if !out.Unmatched {
 		out.Destination = e.Destination
 	}
 	if n := len(e.Kept); n > 0 {
@@ -364,12 +412,13 @@ func eventOf(e *fsm.Event, dir *fsm.Directory) types.Event {
 	return out
 }
 
-// attemptLogOf returns the stored attempts, the oldest first. Their numbers count all attempts.
+// attemptLogOf returns the stored attempts, the oldest first. The numbering includes earlier attempts that are not stored.
 func attemptLogOf(e *fsm.Event) []types.EventAttempt {
 	log := make([]types.EventAttempt, len(e.Kept))
+	firstNumber := int64(e.Attempts) - int64(len(e.Kept)) + 1
 	for i := range e.Kept {
 		a := &e.Kept[i]
-		log[i] = types.EventAttempt{Number: int64(e.Attempts) - int64(len(e.Kept)-i) + 1, Attempt: attemptOf(a), Replay: a.Replay}
+		log[i] = types.EventAttempt{Number: firstNumber + int64(i), Attempt: attemptOf(a), Replay: a.Replay}
 	}
 	return log
 }
@@ -378,7 +427,8 @@ func attemptOf(a *fsm.Attempt) types.Attempt {
 	return types.Attempt{At: types.TimeOf(a.StartedAtMs), LatencyMs: a.LatencyMs, StatusCode: int(a.StatusCode), Error: a.Error}
 }
 
-// duplicatesOf returns the stored duplicates, the newest first. An event's source recognises its own duplicates only.
+// duplicatesOf returns the stored duplicates, the newest first. All of them came through the event's own source, because
+// duplicates are detected for each source separately.
 func duplicatesOf(e *fsm.Event) []types.Duplicate {
 	duplicates := make([]types.Duplicate, 0, len(e.KeptDuplicates))
 	for _, atMs := range slices.Backward(e.KeptDuplicates) {
@@ -387,7 +437,8 @@ func duplicatesOf(e *fsm.Event) []types.Duplicate {
 	return duplicates
 }
 
-// eventCountsOf returns the counts by provider.
+// eventCountsOf adds up the counts for each provider. If CachedWebhooks would equal Cached, it is set to 0, so that the
+// response omits the field.
 func eventCountsOf(counts []fsm.EventCount) map[string]types.EventCounts {
 	byProvider := make(map[string]types.EventCounts)
 	for _, c := range counts {
@@ -421,9 +472,14 @@ func addEvents(sum *types.StatusCounts, c fsm.EventCount) {
 	}
 }
 
-// histogramOf returns the counts by the time at which the events were received.
+// histogramOf adds up the counts for each of the query's buckets. An event's bucket depends on the time when it was
+// received.
 func histogramOf(counts []fsm.EventCount, q *fsm.EventQuery) *types.EventHistogram {
-	h := &types.EventHistogram{From: types.TimeOf(q.FromMs), BucketSeconds: q.BucketMs / 1000, Buckets: make([]types.StatusCounts, q.Buckets)}
+	h := &types.EventHistogram{
+		From:          types.TimeOf(q.FromMs),
+		BucketSeconds: q.BucketMs / 1000,
+		Buckets:       make([]types.StatusCounts, q.Buckets),
+	}
 	for _, c := range counts {
 		addEvents(&h.Buckets[c.Bucket], c)
 	}

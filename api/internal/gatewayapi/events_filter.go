@@ -11,7 +11,8 @@ import (
 	"github.com/syllecta/syllecta/internal/input"
 )
 
-// providerName returns the name under which a provider's sources and events are stored. It takes an alias, and any case.
+// providerName returns the name under which a provider's sources and events are stored. It accepts aliases, and ignores
+// case.
 func providerName(typed string) (name string, known bool) {
 	if p, known := webhook.ProviderNamed(input.Value(typed)); known {
 		return p.Name, true
@@ -21,17 +22,21 @@ func providerName(typed string) (name string, known bool) {
 
 // sourceName returns the name of a source as it is stored.
 func sourceName(typed string) string {
-	if name := input.Value(typed); name != "" { // an empty one would select all
+	// If nothing is left after trimming, return the text as it was typed, because an empty name would select all sources.
+	if name := input.Value(typed); name != "" {
 		return strings.ToLower(name)
 	}
 	return typed
 }
 
-// whyNoEvents explains a query that has found nothing, or returns "". It is a note and no problem, because the events of a deleted
-// source can still be selected.
+// whyNoEvents returns a note that explains why a query has found nothing, or "" if it has no explanation. An unknown source
+// gives only a note and not an error, because a query may select the events of a deleted source.
 func whyNoEvents(dir *fsm.Directory, q *fsm.EventQuery) string {
-	if why := cmp.Or(whyNoSource(dir, q), whyNoDestination(dir, q, q.Destination)); why != "" || q.Type == "" {
+	if why := cmp.Or(whyNoSource(dir, q), whyNoDestination(dir, q, q.Destination)); why != "" {
 		return why
+	}
+	if q.Type == "" {
+		return ""
 	}
 	return fmt.Sprintf("no event that the other filters select has a type like %q; each name of a type counts, in the same case, "+
 		"and * stands for any characters", q.Type)
@@ -40,14 +45,17 @@ func whyNoEvents(dir *fsm.Directory, q *fsm.EventQuery) string {
 // selectedDestinations returns the destinations of the sources that a query selects.
 func selectedDestinations(dir *fsm.Directory, q *fsm.EventQuery) []*fsm.Source {
 	return slices.DeleteFunc(slices.Clone(dir.Sources(q.Tenant)), func(s *fsm.Source) bool {
-		return q.Provider != "" && s.Provider != q.Provider || q.Source != "" && s.Name != q.Source
+		otherProvider := q.Provider != "" && s.Provider != q.Provider
+		otherSource := q.Source != "" && s.Name != q.Source
+		return otherProvider || otherSource
 	})
 }
 
-// maxNamedDestinations keeps a note short: a tenant may have hundreds of destinations.
+// maxNamedDestinations limits how many destinations a note lists, because a tenant may have hundreds.
 const maxNamedDestinations = 20
 
-// whyNoDestination names the destinations of the selected sources if none has that name. Otherwise it returns "".
+// whyNoDestination looks for the given name among the destinations of the sources that q selects. If no destination has that
+// name, it returns a note that lists the destinations. It returns "" if the name is found or is empty.
 func whyNoDestination(dir *fsm.Directory, q *fsm.EventQuery, name string) string {
 	var names []string
 	for _, s := range selectedDestinations(dir, q) {
@@ -57,18 +65,21 @@ func whyNoDestination(dir *fsm.Directory, q *fsm.EventQuery, name string) string
 		return ""
 	}
 	slices.Sort(names)
-	if names = slices.Compact(names); len(names) > maxNamedDestinations {
+	names = slices.Compact(names)
+	if len(names) > maxNamedDestinations {
 		names = append(names[:maxNamedDestinations], "and more")
 	}
 	return fmt.Sprintf("no destination has the name %q; the destinations are: %s", name, cmp.Or(strings.Join(names, ", "), "none"))
 }
 
-// whyNoSource says that the provider or the source of a query does not exist, or returns "".
+// whyNoSource returns a note if the provider or the source of a query does not exist. Otherwise it returns "".
 func whyNoSource(dir *fsm.Directory, q *fsm.EventQuery) string {
 	if _, known := providerName(q.Provider); q.Provider != "" && !known {
-		return fmt.Sprintf("there is no provider %q; there are %s, %s", q.Provider, strings.Join(providerNames(), ", "), fsm.OwnProvider)
+		return fmt.Sprintf("there is no provider %q; there are %s, %s",
+			q.Provider, strings.Join(providerNames(), ", "), fsm.OwnProvider)
 	}
-	if len(selectedDestinations(dir, q)) > 0 || q.Provider == "" && q.Source == "" {
+	selectsAllSources := q.Provider == "" && q.Source == ""
+	if selectsAllSources || len(selectedDestinations(dir, q)) > 0 {
 		return ""
 	}
 	note := "the tenant has no source"

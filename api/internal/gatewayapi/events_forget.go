@@ -7,8 +7,9 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// forgetEvent lets the provider's next resend of an event through to the event's destination. That resend is a new event with a new
-// Idempotency-Key. The source's other destinations do not get it.
+// forgetEvent makes the cluster deliver an event the next time that the provider sends it, instead of counting it as a
+// duplicate. The resent webhook becomes a new event with a new Idempotency-Key. Only the destination of the forgotten event
+// gets it, and the source's other destinations do not.
 func forgetEvent(ctx context.Context, req *request, _ struct{}) (*types.ChangedEvents, error) {
 	t, e, err := req.event(ctx)
 	if err != nil {
@@ -18,10 +19,10 @@ func forgetEvent(ctx context.Context, req *request, _ struct{}) (*types.ChangedE
 	if err := req.CheckLevelOf(cmd, "forgetting an event"); err != nil {
 		return nil, err
 	}
-	return req.changeEvent(ctx, cmd, func() string { return notForgotten(e, req.Node().Directory()) })
+	return req.changeEvent(ctx, cmd, func() string { return whyNotForgotten(e, req.Node().Directory()) })
 }
 
-func notForgotten(e *fsm.Event, dir *fsm.Directory) string {
+func whyNotForgotten(e *fsm.Event, dir *fsm.Directory) string {
 	switch {
 	case e.Erased():
 		return "the event was erased, so its resends stay duplicates"
@@ -38,7 +39,7 @@ func notForgotten(e *fsm.Event, dir *fsm.Directory) string {
 	}
 }
 
-// resendHint says how an event without its payload can still reach its destination.
+// resendHint tells the user how an event whose payload is gone can still reach its destination.
 func resendHint(e *fsm.Event, dir *fsm.Directory) string {
 	switch {
 	case e.Unmatched():

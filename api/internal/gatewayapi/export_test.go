@@ -15,7 +15,7 @@ const (
 	DefaultListedEvents   = defaultListedEvents
 	MaxDecrypted          = maxDecrypted
 	MaxRewraps            = maxRewraps
-	MaxSourceTries        = maxSourceTries
+	MaxSourceTries        = maxSourceAttempts
 	MaxUnreadable         = maxUnreadable
 	MinSilence            = minSilence
 	RefusalsKept          = refusalsKept
@@ -23,7 +23,7 @@ const (
 
 var (
 	ApplySettings  = applySettings
-	EntryOf        = entryOf
+	EntryOf        = callsInNextEntry
 	ProviderNames  = providerNames
 	RefusalTexts   = refusalTexts
 	SecretPurpose  = secretPurpose

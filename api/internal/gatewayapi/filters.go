@@ -18,22 +18,32 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-const filtering = "matching a payload against the destinations' filters; use fewer patterns with *, or raise --request-timeout"
+// filteringWork is the argument of outOfTime for a request that times out while it evaluates filters. It becomes the end of
+// the error message.
+const filteringWork = "matching a payload against the destinations' filters; use fewer patterns with *, or raise --request-timeout"
 
-// route adds to the calls that accept events what the machine cannot read from their payloads.
-func (in *ingress) route(ctx context.Context, dir *fsm.Directory, key *envelope.DataKey, events []webhook.Event, calls []cluster.Call) error {
+// route fills in those fields of each AcceptEvent in calls that depend on the event's payload. Examples are the filters that
+// refuse the event, and the key that groups events for ordered delivery. The state machine cannot compute these fields,
+// because it only sees the encrypted payload. calls[i] belongs to events[i].
+func (in *ingress) route(
+	ctx context.Context, dir *fsm.Directory, key *envelope.DataKey, events []webhook.Event, calls []cluster.Call,
+) error {
 	if !dir.HasLevel(fsm.Level6) {
 		return nil
 	}
-	source := cmp.Or(dir.SourceByID(in.source.ID), in.source) // it has the first filter, which may have changed meanwhile
+	// Look the source up again. It holds the filter of its first destination, and that filter may have changed since
+	// in.source was read.
+	source := cmp.Or(dir.SourceByID(in.source.ID), in.source)
 	router := webhook.Router{Provider: in.source.Provider, OrderBy: in.source.OrderBy, Filters: filtersOf(dir, source)}
 	routes, err := router.RouteAll(ctx, events...)
 	if err != nil {
-		return outOfTime(filtering)
+		return outOfTime(filteringWork)
 	}
+
 	for i, route := range routes {
 		c := calls[i].Command.(fsm.AcceptEvent)
-		c.FineType, c.Refused = problem.Truncate(route.FineType, fsm.MaxEventTypeBytes), route.Refused
+		c.FineType = problem.Truncate(route.FineType, fsm.MaxEventTypeBytes)
+		c.Refused = route.Refused
 		c.Filters = dir.FilterVersion(dir.Destinations(source)...)
 		if dir.HasLevel(fsm.Level8) && fsm.ValidAPIVersion(events[i].APIVersion) {
 			c.APIVersion = events[i].APIVersion
@@ -56,9 +66,12 @@ func filtersOf(dir *fsm.Directory, source *fsm.Source) (filters []fsm.Filter) {
 	return filters
 }
 
-// refusalsOf returns the filters of its source's destinations that refuse a stored event. It reads the payload only if there is a
-// filter. An event without a complete payload has no refusals. The cost is added to page.
-func (req *request) refusalsOf(ctx context.Context, e *fsm.Event, page *selection) ([]fsm.FilterID, error) {
+// refusingFilters returns the filters that refuse a stored event. It evaluates the filter of every destination that the
+// event's source has. It returns no filters for an event without a complete payload.
+//
+// It reads the payload only if there is a filter. It then adds the payload to page.decrypted and page.bytes, which limit the
+// work for one page.
+func (req *request) refusingFilters(ctx context.Context, e *fsm.Event, page *selection) ([]fsm.FilterID, error) {
 	dir := req.Node().Directory()
 	source := originOf(e, dir)
 	if source == nil || e.Form != fsm.PayloadWhole {
@@ -68,8 +81,11 @@ func (req *request) refusalsOf(ctx context.Context, e *fsm.Event, page *selectio
 	if len(filters) == 0 {
 		return nil, nil
 	}
-	if len(e.Payload) == 0 { // a list leaves the payloads on disk
-		whole, err := pipeline.FromLeader(ctx, &req.Caller, func() (*fsm.Event, error) { return req.Node().Event(ctx, e.Tenant, e.ID) })
+
+	if len(e.Payload) == 0 { // events from a list come without their payloads
+		whole, err := pipeline.FromLeader(ctx, &req.Caller, func() (*fsm.Event, error) {
+			return req.Node().Event(ctx, e.Tenant, e.ID)
+		})
 		if err != nil || whole == nil || whole.Form != fsm.PayloadWhole {
 			return nil, err
 		}
@@ -82,33 +98,37 @@ func (req *request) refusalsOf(ctx context.Context, e *fsm.Event, page *selectio
 	page.decrypted++
 	page.bytes += webhook.DecodedSize(plain)
 	if fault != "" {
-		return nil, nil // one damaged event must not stop a replay; its delivery reports the fault
+		return nil, nil // one damaged event must not stop a replay; the event's delivery will report the error
 	}
+
 	if p := req.reserveToDecode(ctx, plain); p != nil {
 		return nil, p
 	}
-	defer req.ReleaseLarge() // a replay reads many payloads, one after the other
+	// Release the memory after each payload, because a replay reads many payloads, one after the other.
+	defer req.ReleaseLarge()
 	stored, err := webhook.DecodeStored(plain)
 	if err != nil {
-		req.unopenedPayload(e, err)
+		req.logUnreadablePayload(e, err)
 		return nil, nil
 	}
 	routes, err := webhook.Router{Filters: filters}.RouteAll(ctx, webhook.Event{Payload: stored.Payload})
 	if err != nil {
-		return nil, outOfTime(filtering)
+		return nil, outOfTime(filteringWork)
 	}
 	return routes[0].Refused, nil
 }
 
-// eventRefusals has the filters that refuse each of several events.
+// eventRefusals maps each event to the filters that refuse it.
 type eventRefusals = map[fsm.EventID][]fsm.FilterID
 
-// noteRefusals adds those of an event, if its replay would look for destinations.
-func (req *request) noteRefusals(ctx context.Context, e *fsm.Event, to eventRefusals, page *selection) error {
+// noteRefusingFilters finds the filters that refuse an event, and stores them in the map `to`. It does so only for an
+// unmatched event, which is an event that no destination took. Only for such an event does a replay have to choose
+// destinations.
+func (req *request) noteRefusingFilters(ctx context.Context, e *fsm.Event, to eventRefusals, page *selection) error {
 	if !e.Unmatched() {
 		return nil
 	}
-	refused, err := req.refusalsOf(ctx, e, page)
+	refused, err := req.refusingFilters(ctx, e, page)
 	if len(refused) > 0 {
 		to[e.ID] = refused
 	}
@@ -139,7 +159,8 @@ func checkRouting(in *types.SourceSettings) *problem.Problem {
 	return nil
 }
 
-// checkRoutingOf refuses a filter or an orderBy that the source's provider, or a node of the cluster, cannot have.
+// checkRoutingOf refuses a filter or an orderBy if the source's provider or the cluster's feature level does not support
+// them.
 func (req *request) checkRoutingOf(s *fsm.Source) *problem.Problem {
 	switch {
 	case s.Filter.ID == 0 && s.OrderBy == "":
@@ -149,12 +170,14 @@ func (req *request) checkRoutingOf(s *fsm.Source) *problem.Problem {
 	case s.Provider == "braintree":
 		return problem.InvalidField.New("filter and orderBy are not taken: the payloads of braintree are XML; use eventTypes")
 	case !req.Node().Directory().HasLevel(fsm.Level6):
-		return problem.UpgradePending.New("filter and orderBy need feature level %d: upgrade all nodes first; nothing was changed", fsm.Level6)
+		return problem.UpgradePending.New(
+			"filter and orderBy need feature level %d: upgrade all nodes first; nothing was changed", fsm.Level6)
 	}
 	return nil
 }
 
-// applyRouting changes the filter and orderBy if the request has them. So a client that knows neither keeps them.
+// applyRouting changes the filter and orderBy only if the request contains them, so a client that does not know these
+// settings leaves them unchanged.
 func applyRouting(s *fsm.Source, in *types.SourceSettings) {
 	if in.OrderBy != nil {
 		s.OrderBy = *in.OrderBy
@@ -172,7 +195,7 @@ func applyRouting(s *fsm.Source, in *types.SourceSettings) {
 	}
 }
 
-// filterOf returns a destination's filter as the API shows it; nil for none.
+// filterOf returns a destination's filter as the API shows it, or nil if there is no filter.
 func filterOf(s *fsm.Source) map[string][]string {
 	if s.Filter.ID == 0 {
 		return nil

@@ -1,16 +1,17 @@
-// Package gatewayapi serves the webhook gateway: incoming webhooks, sources and their destinations, events, and the keys that encrypt
-// them. routes.go lists all routes. Package webhook knows the providers, and package delivery sends the events on.
+// Package gatewayapi serves the webhook gateway: incoming webhooks, sources and their destinations, events, and the keys that
+// encrypt them. routes.go lists all routes. Package webhook knows the providers, and package delivery sends the events to their
+// destinations.
 //
-// Providers follow no redirects, so a follower always forwards their requests, with the called URL, all header fields and the
-// exact body. It verifies nothing, because its clock and its secrets may be old, and a provider may never repeat a refused
-// webhook. The leader does the rest:
+// Providers do not follow redirects, so a follower always forwards a provider's request to the leader, with the called URL, all
+// header fields and the exact body. The follower verifies nothing, because its clock and its secrets may be out of date, and a
+// provider may never repeat a refused webhook. The leader takes these steps:
 //
 //	receiveWebhook   finds the tenant and the source
 //	openSource       decrypts the source's secrets
 //	webhook.Accept   verifies the signature, and then reads the events
 //	Node.Propose     stores new events, encrypted, and counts duplicates
 //
-// A simulated dispute goes the same way from openSource on.
+// The events of a simulated chargeback take the same steps, beginning with openSource.
 package gatewayapi
 
 import (
@@ -59,7 +60,8 @@ type Config struct {
 	Resume        func(fsm.SourceID)
 }
 
-// API serves the gateway of one node.
+// API serves the gateway of one node. It is safe for concurrent use: each field is either set only once, by New, or is
+// atomic, or does its own locking.
 type API struct {
 	Config
 	pipeline *pipeline.Server
@@ -67,14 +69,14 @@ type API struct {
 
 	certificates      *certificates.Store
 	certificateLimits *certificateLimits
-	perReplayer       *limiter.Buckets[fsm.TenantID]
-	invalidSignatures atomic.Int64 // of all providers
+	replayLimits      *limiter.Buckets[fsm.TenantID]
+	invalidSignatures atomic.Int64 // counts the invalid signatures of all providers together
 	refusals          refusals
 
 	node atomic.Pointer[Node] // nil until Attach
 }
 
-// Attach gives the API its node. It must be called before the pipeline gets the node.
+// Attach gives the API its node. Call it before the pipeline gets the node, because handlers assume that the node is set.
 func (a *API) Attach(n Node) { a.node.Store(&n) }
 
 // New returns the API, and registers its metrics.
@@ -84,7 +86,7 @@ func New(p *pipeline.Server, cfg Config) (*API, error) {
 		pipeline:          p,
 		certificates:      certificates.New(cfg.DialProvider),
 		certificateLimits: newCertificateLimits(),
-		perReplayer:       limiter.NewBuckets[fsm.TenantID]("replays", replayWindow),
+		replayLimits:      limiter.NewBuckets[fsm.TenantID]("replays", replayWindow),
 	}
 	if err := a.registerMetrics(p.Config().Metrics); err != nil {
 		return nil, fmt.Errorf("registering the API's metrics: %w", err)
@@ -95,16 +97,18 @@ func New(p *pipeline.Server, cfg Config) (*API, error) {
 // CloseIdleConnections closes the connections on which providers' certificates were fetched.
 func (a *API) CloseIdleConnections() { a.certificates.Client.CloseIdleConnections() }
 
-// AddFacts adds what the other nodes learn about this node's gateway.
+// AddFacts adds the state of this node's gateway to f, which is part of the status that the node reports to its peers.
 func (a *API) AddFacts(f *cluster.APIFacts) {
-	f.LockedTenants, f.InvalidSignatures = a.lockedTenants(), a.invalidSignatures.Load()
+	f.LockedTenants = a.tenantsMissingKEK()
+	f.InvalidSignatures = a.invalidSignatures.Load()
 	f.KEKs = cluster.KEKFacts{Reported: true, IDs: a.Vault.IDs()}
 	if n := a.pipeline.Node(); n != nil {
-		f.Refusals = a.refusals.share(a.pipeline.DateMs(n))
+		f.Refusals = a.refusals.pruneAndReport(a.pipeline.DateMs(n))
 	}
 }
 
-// SourceStates returns the functions that say, during one request, how a source's deliveries go and how its webhooks come in.
+// SourceStates returns two functions that describe a source. The first returns the state of the source's deliveries, and the
+// second the state of its incoming webhooks. The functions may be called only during the given request.
 func (a *API) SourceStates(of *pipeline.Request) (func(*fsm.Source) types.SourceDelivery, func(*fsm.Source) types.SourceIntake) {
 	req := a.request(of)
 	return req.deliveryOf, req.intakeOf
@@ -114,18 +118,18 @@ func (a *API) SourceStates(of *pipeline.Request) (func(*fsm.Source) types.Source
 type request struct {
 	*pipeline.Request
 	api *API
-	// webhook is a provider's request to a source. It is nil if this is none, or if the source is not known yet.
+	// webhook is set for a provider's request, once the handler has found the source. Otherwise it is nil.
 	webhook *ingress
-	// reports is nil until memberReports needs it.
+	// reports caches the result of memberReports. It is nil until the first call.
 	reports *memberReports
 }
 
 var _ pipeline.IngressRequest = (*request)(nil)
 
-// Wrap returns a request as the handlers of Routes take it.
+// Wrap converts a request of the pipeline into the type that the handlers of Routes take.
 func (a *API) Wrap(req *pipeline.Request) *request { return a.request(req) }
 
 func (a *API) request(req *pipeline.Request) *request { return &request{Request: req, api: a} }
 
-// Node returns the node with the methods of this package.
+// Node returns the attached node. Unlike the pipeline's Node, it has all methods that this package needs.
 func (req *request) Node() Node { return *req.api.node.Load() }

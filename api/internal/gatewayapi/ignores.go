@@ -8,7 +8,7 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// ignoreEvents ignores the newest undelivered events that a filter selects, or counts them.
+// ignoreEvents ignores the newest undelivered events that a filter selects. A dry run only counts them.
 func ignoreEvents(ctx context.Context, req *request, in types.EventIgnore) (*types.IgnoredEvents, error) {
 	if in.EventFilter == (types.EventFilter{}) && in.Status == "" {
 		return nil, problem.MissingField.New(`give provider, source, destination, type, status, from or to; ` +
@@ -23,16 +23,20 @@ func ignoreEvents(ctx context.Context, req *request, in types.EventIgnore) (*typ
 	if err != nil {
 		return nil, err
 	}
+
 	out := &types.IgnoredEvents{OK: true, Matched: int64(len(s.events)), DryRun: in.DryRun}
-	out.More, out.NextCursor = s.rest()
+	out.More, out.NextCursor = s.nextPage()
 	if out.Matched == 0 {
 		out.Note = whyNoEvents(req.Node().Directory(), &s.query)
 	}
-	if !in.DryRun {
-		cmds := s.commands(func(ids []fsm.EventID) fsm.Command { return fsm.IgnoreEvents{Tenant: s.query.Tenant, Events: ids} })
-		if out.Ignored, _, err = req.changeSelected(ctx, s, cmds, "ignored"); err != nil {
-			return nil, err
-		}
+	if in.DryRun {
+		return out, nil
+	}
+
+	cmds := s.commands(func(ids []fsm.EventID) fsm.Command { return fsm.IgnoreEvents{Tenant: s.query.Tenant, Events: ids} })
+	out.Ignored, _, err = req.changeSelected(ctx, s, cmds, "ignored")
+	if err != nil {
+		return nil, err
 	}
 	return out, nil
 }

@@ -10,14 +10,15 @@ import (
 )
 
 const (
-	// maxRewraps limits the data keys that one request rewraps. They are committed as one log entry.
+	// maxRewraps limits how many data keys one request rewraps, that is, encrypts again with the current key-encryption key.
+	// The rewrapped keys are committed as one log entry.
 	maxRewraps = 100
-	// maxUnreadable limits the data keys that a response names because they cannot be decrypted.
+	// maxUnreadable limits how many undecryptable data keys a response lists.
 	maxUnreadable = 100
 )
 
-// rewrapDataKeys encrypts the tenants' data keys with the current key-encryption key, if they are encrypted with another one. It
-// can be repeated at any time. It changes nothing while a node that responds lacks the key.
+// rewrapDataKeys encrypts the tenants' data keys with the current key-encryption key, if they are encrypted with another
+// one. The request can be repeated at any time. It changes nothing while a reachable node lacks the current key.
 func rewrapDataKeys(ctx context.Context, req *request, _ struct{}) (*types.RewrappedKeys, error) {
 	if err := req.CatchUp(ctx); err != nil {
 		return nil, err
@@ -31,6 +32,7 @@ func rewrapDataKeys(ctx context.Context, req *request, _ struct{}) (*types.Rewra
 		return nil, problem.NoKEK.New("this node has no key-encryption key: make one with syllecta kek generate, give it to every " +
 			"node and start them with --kek-file; nothing was changed")
 	}
+
 	out := &types.RewrappedKeys{KEK: current, UncheckedNodes: unchecked}
 	calls := req.planRewrap(out)
 	if len(calls) == 0 {
@@ -42,17 +44,20 @@ func rewrapDataKeys(ctx context.Context, req *request, _ struct{}) (*types.Rewra
 	}
 	for i, r := range results {
 		put := calls[i].Command.(fsm.Audited).Command.(fsm.PutDataKey)
-		// The second attempt of an entry that was proposed twice finds its own key.
+		// The log entry may have been proposed twice. In that case the first proposal has replaced the data key, and the
+		// outcome of the second proposal does not report a success. So check the stored data key instead of the command's
+		// outcome.
 		if r.Tenant != nil && r.Tenant.DataKey == string(put.Wrapped) {
 			out.Rewrapped++
 		} else {
-			out.Remaining++ // another request was quicker
+			out.Remaining++ // another request has changed the data key first
 		}
 	}
 	return out, nil
 }
 
-// planRewrap returns the commands that rewrap data keys, and counts in out the data keys that they leave as they are.
+// planRewrap returns the commands that rewrap up to maxRewraps data keys. In the response out, it reports the keys that it
+// cannot decrypt, and counts the keys that remain for a later request.
 func (req *request) planRewrap(out *types.RewrappedKeys) (calls []cluster.Call) {
 	for _, t := range req.Node().Directory().Tenants() {
 		if t.DataKey == "" {
@@ -64,7 +69,7 @@ func (req *request) planRewrap(out *types.RewrappedKeys) (calls []cluster.Call) 
 			out.Unreadable = append(out.Unreadable, types.UnreadableKey{Tenant: t.Slug, Detail: err.Error()})
 		case err != nil:
 			out.MoreUnreadable++
-		case !changed:
+		case !changed: // the data key is already wrapped under the current key
 		case len(calls) == maxRewraps:
 			out.Remaining++
 		default:

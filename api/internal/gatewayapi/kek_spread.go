@@ -12,11 +12,15 @@ import (
 	"github.com/syllecta/syllecta/internal/ctxtime"
 )
 
-// kekSpreadTime is how long a node may need to notice a new file of keys, and to report it.
+// kekSpreadTime is how long a node may need to notice that its --kek-file has changed, and to report its new keys.
 const kekSpreadTime = 3 * time.Second
 
-// awaitKEKs refuses a rewrap while a node is known to lack a key. It returns the nodes of which nothing is known. Those stop no
-// rewrap: a leaked key must be replaceable while a member is down, and that member needs only the file to read everything again.
+// awaitKEKs waits until no node is known to lack a key-encryption key, and returns a problem if that takes longer than
+// kekSpreadTime.
+//
+// It is called before a rewrap, which re-encrypts the data keys with a new key-encryption key. The return value `unchecked`
+// lists the nodes whose keys are unknown. Such nodes do not prevent the rewrap, because a leaked key must be replaceable while
+// a member is down. When that member returns, it needs only the new --kek-file to read everything again.
 func (req *request) awaitKEKs(ctx context.Context) (unchecked []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, kekSpreadTime)
 	defer cancel()
@@ -31,36 +35,66 @@ func (req *request) awaitKEKs(ctx context.Context) (unchecked []string, err erro
 	}
 }
 
-// kekFaults names the nodes that lack a key with which any node encrypts. So it also finds a leader that lacks the new key, and
-// would report success with the old one. own are the ids of this node's keys.
+// kekFaults returns an error message for each node that lacks the current key-encryption key of any other node. The
+// parameter own holds the ids of this node's keys.
+//
+// Because it compares all nodes, kekFaults also finds a leader that lacks the new key. Such a leader would rewrap the data
+// keys with the old key, and report success.
+//
+// As long as kekFaults has found no other error, it also checks that the id of a current key stands for the same key on all
+// nodes.
 func kekFaults(nodes []cluster.NodeStatus, own []string) (faults, unchecked []string) {
-	has, encrypting := map[string][]string{}, map[string]bool{}
-	for i := range nodes {
-		switch n := &nodes[i]; {
-		case n.Self:
-			has[n.ID] = own
-		case n.Reachable && n.KEKs.Reported && (!n.NonVoter || len(n.KEKs.IDs) > 0):
-			has[n.ID] = n.KEKs.IDs
-		default:
-			unchecked = append(unchecked, n.ID)
-		}
-		if ids := has[nodes[i].ID]; len(ids) > 0 {
-			encrypting[ids[0]] = true
+	idsByNode, unchecked := reportedKEKs(nodes, own)
+	currentIDs := map[string]bool{}
+	for _, ids := range idsByNode {
+		if len(ids) > 0 {
+			currentIDs[ids[0]] = true // a node encrypts with its first key
 		}
 	}
+
 	unequal := cluster.UnequalSecrets(nodes)
-	for id := range encrypting {
-		for node, ids := range has {
+	for id := range currentIDs {
+		for node, ids := range idsByNode {
 			if !slices.Contains(ids, id) {
 				faults = append(faults, node+" lacks "+id)
 			}
 		}
-		if i := slices.IndexFunc(unequal, func(u cluster.UnequalSetting) bool { return u.Name == envelope.SecretName(id) }); i >= 0 && len(faults) == 0 {
-			for _, v := range unequal[i].Values {
-				faults = append(faults, id+" is "+v.Value+" key on "+strings.Join(v.Nodes, " and "))
-			}
+		if len(faults) == 0 {
+			faults = unequalKEKFaults(unequal, id)
 		}
 	}
 	slices.Sort(faults)
 	return faults, unchecked
+}
+
+// reportedKEKs returns the ids of each node's key-encryption keys. unchecked lists the nodes that are left out: unreachable
+// nodes, nodes that do not report their keys, and permanent non-voters without any key.
+func reportedKEKs(nodes []cluster.NodeStatus, own []string) (idsByNode map[string][]string, unchecked []string) {
+	idsByNode = map[string][]string{}
+	for i := range nodes {
+		n := &nodes[i]
+		keylessNonVoter := n.NonVoter && len(n.KEKs.IDs) == 0
+		switch {
+		case n.Self:
+			idsByNode[n.ID] = own
+		case n.Reachable && n.KEKs.Reported && !keylessNonVoter:
+			idsByNode[n.ID] = n.KEKs.IDs
+		default:
+			unchecked = append(unchecked, n.ID)
+		}
+	}
+	return idsByNode, unchecked
+}
+
+// unequalKEKFaults handles the case that nodes have different keys with the same id. It returns one error message for each
+// of these keys, which names the nodes that have the key. It returns nil if all nodes have the same key.
+func unequalKEKFaults(unequal []cluster.UnequalSetting, id string) (faults []string) {
+	i := slices.IndexFunc(unequal, func(u cluster.UnequalSetting) bool { return u.Name == envelope.SecretName(id) })
+	if i < 0 {
+		return nil
+	}
+	for _, v := range unequal[i].Values {
+		faults = append(faults, id+" is "+v.Value+" key on "+strings.Join(v.Nodes, " and "))
+	}
+	return faults
 }

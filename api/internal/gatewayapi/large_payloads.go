@@ -10,7 +10,8 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// MaxBodyBytes is the size of the largest webhook. One above webhookBodyBytes fits into an event only when it is compressed.
+// MaxBodyBytes returns the size limit for the body of a webhook. A webhook above webhookBodyBytes fits into an event only if
+// it is stored compressed, which needs feature level 6.
 func (req *request) MaxBodyBytes() int64 {
 	if req.Node().Directory().HasLevel(fsm.Level6) {
 		return webhook.MaxBodyBytes
@@ -18,7 +19,8 @@ func (req *request) MaxBodyBytes() int64 {
 	return webhookBodyBytes
 }
 
-// reserveToDecode waits for the memory to decode a decrypted payload, if that is large.
+// reserveToDecode waits until the request has the memory to decode a large decrypted payload. For a small payload, it does
+// nothing.
 func (req *request) reserveToDecode(ctx context.Context, plain []byte) *problem.Problem {
 	if !webhook.IsOversize(plain) {
 		return nil
@@ -26,10 +28,13 @@ func (req *request) reserveToDecode(ctx context.Context, plain []byte) *problem.
 	return req.ReserveLarge(ctx, webhook.DecodedSize(plain))
 }
 
-// Addressee is the tenant to which a webhook is addressed. It returns the handler's problem if the source does not exist.
+// Addressee returns the tenant to which a webhook is addressed. If the tenant or the source does not exist, it returns the
+// same problem as the handler would.
 func (req *request) Addressee(ctx context.Context) (fsm.TenantID, *problem.Problem) {
 	if req.OwnTenant() == nil && req.Param("tenant") == "" {
-		return 0, nil // only the ticket names the tenant
+		// The tenant is not known yet. The request follows a redirect, and only the signed ticket in its URL names the
+		// tenant.
+		return 0, nil
 	}
 	var query types.WebhookQuery
 	p := readSourceName(req, &query)
@@ -49,13 +54,14 @@ func (req *request) Addressee(ctx context.Context) (fsm.TenantID, *problem.Probl
 	return to.tenant.ID, nil
 }
 
-// checkWebhookSize refuses a body that would need more than its reservation when it is read.
+// checkWebhookSize refuses a body that would grow beyond webhook.MaxDecodedBytes when it is converted to a JSON string. Such
+// a body would need more memory than the request has reserved.
 func checkWebhookSize(body []byte) *problem.Problem {
 	err := webhook.CheckSize(body)
 	if err == nil {
 		return nil
 	}
-	p := problem.BodyTooLarge.New("%s", adapterWords(err))
+	p := problem.BodyTooLarge.New("%s", adapterErrorText(err))
 	p.Limit = webhook.MaxDecodedBytes
 	return p
 }

@@ -6,15 +6,17 @@ import (
 	"github.com/syllecta/syllecta/cluster"
 )
 
-// memberReports is what the members have told this node, as far as the description of a source needs it.
+// memberReports holds the parts of the members' status reports that are needed to describe a source.
 type memberReports struct {
-	// freeDisk is how many bytes the fullest of the voters that respond can store before it rejects events.
+	// freeDisk is how many more bytes a voter can store before it refuses events. It is the lowest value among the reachable
+	// voters.
 	freeDisk int64
-	// othersRefusals is what the other nodes have refused, by source.
+	// othersRefusals holds the other nodes' counts of refused webhooks, by the source's PublicID.
 	othersRefusals map[string][]cluster.WebhookRefusals
 }
 
-// memberReports reads the reports once for a request, which may describe many sources.
+// memberReports returns the members' reports. It reads them only once for each request, because a request may describe many
+// sources.
 func (req *request) memberReports() *memberReports {
 	if req.reports != nil {
 		return req.reports

@@ -25,33 +25,37 @@ func (a *API) registerMetrics(r prometheus.Registerer) error {
 		}, []string{"provider"}),
 	}
 	for _, p := range webhook.Providers() {
-		m.unsigned.WithLabelValues(p.Name) // rate() would miss a counter that begins above 0
+		// Start the counters at 0, because Prometheus's rate() misses the first increase of a counter that did not exist before.
+		m.unsigned.WithLabelValues(p.Name)
 		m.mismatched.WithLabelValues(p.Name)
 	}
 	a.metrics = m
-	return errors.Join(r.Register(m.unsigned), r.Register(m.mismatched), r.Register(a.newLockedTenants()))
+	return errors.Join(r.Register(m.unsigned), r.Register(m.mismatched), r.Register(a.newMissingKEKGauge()))
 }
 
-// newLockedTenants counts the tenants whose data key this node cannot decrypt. Followers count them, too: they may lead soon.
-func (a *API) newLockedTenants() prometheus.Collector {
+// newMissingKEKGauge returns the gauge for tenantsMissingKEK. Followers export it too, because they may soon become the leader.
+func (a *API) newMissingKEKGauge() prometheus.Collector {
 	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "syllecta_kek_missing_tenants",
 		Help: "Tenants whose webhooks this node cannot accept, because it lacks their key-encryption key.",
-	}, func() float64 { return float64(a.lockedTenants()) })
+	}, func() float64 { return float64(a.tenantsMissingKEK()) })
 }
 
-func (a *API) lockedTenants() (locked int64) {
+// tenantsMissingKEK counts the tenants whose data key this node cannot decrypt.
+func (a *API) tenantsMissingKEK() (count int64) {
 	n := a.pipeline.Node()
 	if n == nil {
 		return 0
 	}
 	for _, t := range n.Directory().Tenants() {
 		if _, err := envelope.WrappedUnder([]byte(t.DataKey)); err != nil {
-			continue // the tenant has no data key, or one that no key can mend
+			continue // the tenant has no data key, or a malformed one that no key-encryption key could decrypt
 		}
-		if _, err := a.Vault.DataKey(t.PublicID, []byte(t.DataKey)); err != nil { // also for another key under the same id
-			locked++
+		// Try to decrypt the data key. Comparing the ids of key-encryption keys would not be enough, because this node may
+		// have a different key under the same id.
+		if _, err := a.Vault.DataKey(t.PublicID, []byte(t.DataKey)); err != nil {
+			count++
 		}
 	}
-	return locked
+	return count
 }

@@ -5,9 +5,11 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// Only the leader knows the pauses of the destinations. All requests that use this file have been served by the leader before.
+// Only the leader knows which destinations are paused. So a request calls the functions in this file only after a successful
+// read or write has shown that this node is the leader.
 
-// pausedUntilMs returns the date at which a destination's pause ends, and its cause. It returns 0 without a pause.
+// pausedUntilMs returns when a destination's pause ends, as a wall-clock time in Unix milliseconds. It also returns the
+// cause of the pause. The time is 0 if the destination is not paused.
 func (req *request) pausedUntilMs(id fsm.SourceID) (dateMs int64, by string) {
 	dir := req.Node().Directory()
 	s := dir.SourceByID(id)
@@ -31,7 +33,8 @@ func (req *request) waitsForPause(e *fsm.Event) bool {
 	return untilMs != 0
 }
 
-// eventWithPause is eventOf, and also says if the event's destination is paused.
+// eventWithPause is like eventOf, but for a queued event it also shows whether the destination is paused. If the pause ends
+// after the next attempt is due, the end of the pause is shown as the time of the next attempt.
 func (req *request) eventWithPause(e *fsm.Event) types.Event {
 	out := eventOf(e, req.Node().Directory())
 	if out.Status != fsm.EventQueued.String() {
@@ -45,7 +48,8 @@ func (req *request) eventWithPause(e *fsm.Event) types.Event {
 	return out
 }
 
-// destinationSet has the destinations whose pauses a replay ends.
+// destinationSet holds the destinations to which replayed events are sent. If one of them is paused, replaying the events
+// ends its pause.
 type destinationSet map[fsm.SourceID]bool
 
 // add adds the destinations that get an event when it is replayed.
@@ -61,6 +65,7 @@ func (set destinationSet) add(e *fsm.Event, dir *fsm.Directory, refused []fsm.Fi
 	}
 }
 
+// resume ends the pauses of the destinations in set.
 func (req *request) resume(set destinationSet) {
 	for id := range set {
 		req.api.Resume(id)

@@ -6,24 +6,28 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/syllecta/syllecta/api/internal/pipeline"
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// maxExaminedWebhooks ends a page of a replay to one destination. It counts the skipped webhooks, too.
+// maxExaminedWebhooks applies when events are replayed to a single destination. It limits how many webhooks one page of that
+// replay examines, including the webhooks that it skips.
 const maxExaminedWebhooks = 5 * maxSelected
 
-// webhookKey is equal for the events that the destinations of a source have of one webhook. It only keeps the counts right and the
-// commands short: the state machine decides whether a destination has a webhook.
+// webhookKey identifies a webhook while events are replayed to a single destination. One webhook can have several events,
+// because each destination of its source gets its own event. All those events have the same webhookKey.
+//
+// The key only ensures that each webhook is counted once, and is put into the commands once. It does not decide whether the
+// destination already has a webhook: the state machine does that.
 type webhookKey struct {
 	destination fsm.SourceID
 	nonce       uint64
 	providerID  string
 }
 
-// replayToDestination replays the webhooks of the selected events to the destination that the request names, or counts them.
+// replayToDestination replays the webhooks of the selected events to the destination that the request names. A dry run only
+// counts them.
 func (req *request) replayToDestination(ctx context.Context, in *types.EventReplay) (*types.ReplayedEvents, error) {
 	if err := req.RequireLevel(ctx, fsm.Level6, "toDestination"); err != nil {
 		return nil, err
@@ -38,123 +42,139 @@ func (req *request) replayToDestination(ctx context.Context, in *types.EventRepl
 		return nil, err
 	}
 	dir := req.Node().Directory()
-	if p := refuseReplayTo(dir, &s.query, in.ToDestination); p != nil {
+	if p := checkReplayTo(dir, &s.query, in.ToDestination); p != nil {
 		return nil, p
 	}
+
 	out := &types.ReplayedEvents{OK: true, DryRun: in.DryRun}
 	if err := req.selectWebhooks(ctx, s, dir, in, out); err != nil {
 		return nil, err
 	}
 	out.Matched = int64(len(s.events))
-	out.More, out.NextCursor = s.rest()
+	out.More, out.NextCursor = s.nextPage()
 	if out.Matched+out.PassedOver == 0 {
 		out.Note = whyNoEvents(req.Node().Directory(), &s.query)
 	}
 	if in.DryRun {
 		return out, nil
 	}
-	var full *fsm.Source
-	if out.Replayed, full, err = req.changeSelected(ctx, s, s.replaysTo(), "replayed"); err != nil {
+
+	replayed, stoppedBy, err := req.changeSelected(ctx, s, s.replayToCommands(), "replayed")
+	if err != nil {
 		return nil, err
 	}
-	// Later pages may wait for the quota, and must not end each pause that the destination asks for meanwhile.
+	// A destination can ask for a pause in its deliveries. A replay ends such a pause, but only with the request for its
+	// first page. The reason is that the client may repeat a later page many times while it waits for free quota. Those
+	// requests must not cancel every pause that the destination asks for meanwhile.
 	if in.Cursor == "" {
-		for id := range s.filters {
+		for id := range s.filterVersions {
 			req.api.Resume(id)
 		}
 	}
-	out.Matched, out.PassedOver, out.WithoutPayload = out.Matched-s.gone, out.PassedOver+s.gone, out.WithoutPayload+s.gone
-	if full == nil {
+	out.Replayed = replayed
+	out.Matched -= s.gone
+	out.PassedOver += s.gone
+	out.WithoutPayload += s.gone
+	if stoppedBy == nil {
 		return out, nil
 	}
-	// The next request takes the same page again, and its nonce leaves out what is replayed already.
-	out.More, out.NextCursor = true, s.cursorAt(&s.query)
-	if dir.FilterVersion(full) != s.filters[full.ID] {
-		return s.again(out.Replayed), nil
-	}
-	out.QuotaFull = true
-	out.Note = fmt.Sprintf("the destination %q of %s/%s has used up its quota; continue when it has delivered some events, or the plan allows more",
-		full.DestinationName(), full.Provider, full.Name)
-	return out, nil
+	return s.stoppedReplay(dir, stoppedBy, out), nil
 }
 
-// beginWithOldest turns a query around, and lets it end with the tenant's present events.
+// stoppedReplay returns the response for a replay that stopped early. The parameter `to` is the destination that stopped it:
+// either the destination's filter has changed, or its quota is used up.
+//
+// The response's cursor points to the same page again. The cursor contains the nonce that identifies this replay, so the
+// next request skips the webhooks that were already replayed.
+func (s *selection) stoppedReplay(dir *fsm.Directory, to *fsm.Source, out *types.ReplayedEvents) *types.ReplayedEvents {
+	if dir.FilterVersion(to) != s.filterVersions[to.ID] {
+		return s.repeatPage(out.Replayed)
+	}
+	out.More = true
+	out.NextCursor = s.cursorAt(&s.query)
+	out.QuotaFull = true
+	out.Note = fmt.Sprintf("the destination %q of %s/%s has used up its quota; "+
+		"continue when it has delivered some events, or the plan allows more", to.DestinationName(), to.Provider, to.Name)
+	return out
+}
+
+// beginWithOldest makes a query list the oldest events first. It also makes the query end at the event that is the tenant's
+// newest at this moment, so the query leaves out events that arrive later.
 func (req *request) beginWithOldest(ctx context.Context, q *fsm.EventQuery) error {
-	newest, err := pipeline.FromLeader(ctx, &req.Caller, func() (fsm.EventPage, error) {
-		return req.Node().ListEvents(ctx, fsm.EventQuery{Tenant: q.Tenant, Limit: 1})
-	})
+	newest, err := req.listFromLeader(ctx, fsm.EventQuery{Tenant: q.Tenant, Limit: 1})
 	if len(newest.Events) > 0 {
-		q.OldestFirst, q.Before = true, newest.Events[0].ID.Seq+1
+		q.OldestFirst = true
+		q.Before = newest.Events[0].ID.Seq + 1
 	}
 	return err
 }
 
-// refuseReplayTo says why no selected source can replay to a destination of that name. It returns nil if one can.
-func refuseReplayTo(dir *fsm.Directory, q *fsm.EventQuery, name string) *problem.Problem {
+// checkReplayTo returns a problem unless at least one selected source has a destination that can receive the replay. Such a
+// destination has the given name, and has a callbackUrl.
+func checkReplayTo(dir *fsm.Directory, q *fsm.EventQuery, name string) *problem.Problem {
 	if why := cmp.Or(whyNoSource(dir, q), whyNoDestination(dir, q, name)); why != "" {
 		return problem.NotFound.New("%s; nothing was changed", why)
 	}
-	if !slices.ContainsFunc(selectedDestinations(dir, q), func(s *fsm.Source) bool { return s.DestinationName() == name && s.CallbackURL != "" }) {
+	canReceive := func(s *fsm.Source) bool { return s.DestinationName() == name && s.CallbackURL != "" }
+	if !slices.ContainsFunc(selectedDestinations(dir, q), canReceive) {
 		return problem.Conflict.New("the destination %q has no callbackUrl; nothing was changed", name)
 	}
 	return nil
 }
 
-// webhookFate is what a replay to one destination does with a webhook.
-type webhookFate uint8
+// webhookState records how a replay to one destination treats a webhook.
+type webhookState uint8
 
 const (
-	fateUnseen         webhookFate = iota
-	fateWithoutPayload             // an event of another destination may still have the payload
-	fateFiltered
-	fateSelected
-	fateDone // the destination needs no replay of it
+	webhookUnseen webhookState = iota
+	// None of the webhook's events seen so far has a payload. But an event that is seen later, for another destination, may
+	// have one.
+	webhookWithoutPayload
+	webhookFiltered  // the destination's eventTypes or filter refuse it
+	webhookSelected  // it will be replayed
+	webhookNotNeeded // see needsNoReplay
 )
 
-// selectWebhooks selects one event with a payload of each webhook that the destination takes, and counts the other webhooks in out.
-func (req *request) selectWebhooks(ctx context.Context, s *selection, dir *fsm.Directory, in *types.EventReplay, out *types.ReplayedEvents) error {
-	fates := make(map[webhookKey]webhookFate)
-	s.filters = make(map[fsm.SourceID]uint64)
+// final reports whether the state is decided, so that other events of the same webhook cannot change it.
+func (s webhookState) final() bool { return s >= webhookFiltered }
+
+// selectWebhooks finds the webhooks that the destination accepts. For each of them, it adds one event that has a payload to
+// the selection s. Webhooks that the destination's filters refuse are counted in out.Filtered, and webhooks without a
+// payload in out.WithoutPayload.
+func (req *request) selectWebhooks(
+	ctx context.Context, s *selection, dir *fsm.Directory, in *types.EventReplay, out *types.ReplayedEvents,
+) error {
+	states := make(map[webhookKey]webhookState)
+	s.filterVersions = make(map[fsm.SourceID]uint64)
 	err := req.eachSelected(ctx, s, func(e *fsm.Event, _ *fsm.Directory) (bool, error) {
-		var to *fsm.Source
-		if origin := dir.Origin(e); origin != nil {
-			to = dir.Destination(origin, in.ToDestination)
-		}
-		if to == nil || to.CallbackURL == "" {
-			return true, nil // the event is of another source
+		to := replayDestination(dir, e, in.ToDestination)
+		if to == nil {
+			return true, nil
 		}
 		key := webhookKey{to.ID, e.ID.Nonce, e.ProviderID}
-		full := s.full() || len(fates) == maxExaminedWebhooks
-		switch {
-		case fates[key] >= fateFiltered:
+		if states[key].final() {
 			return true, nil
-		case full && fates[key] == fateUnseen:
+		}
+		pageIsFull := s.full() || len(states) == maxExaminedWebhooks
+		if pageIsFull && states[key] == webhookUnseen {
 			return false, nil
-		case !to.Takes(e.Kind(), nil):
-			fates[key] = fateFiltered
-			return true, nil
-		case req.needsNoReplay(s, in, e, to):
-			fates[key] = fateDone
-			return true, nil
-		case !hasPayload(e):
-			fates[key] = fateWithoutPayload
-			return true, nil
 		}
-		if to.Filter.ID != 0 {
-			if refused, err := req.refusalsOf(ctx, e, s); err != nil || !to.Takes(e.Kind(), refused) {
-				fates[key] = fateFiltered
-				return true, err
-			}
+
+		state, err := req.decideWebhook(ctx, s, in, e, to)
+		states[key] = state
+		if state != webhookSelected {
+			return true, err
 		}
-		fates[key], s.filters[to.ID] = fateSelected, dir.FilterVersion(to)
+		s.filterVersions[to.ID] = dir.FilterVersion(to)
 		s.bytes += e.PayloadBytes()
 		return s.add(e, to.ID), nil
 	})
-	for _, fate := range fates {
-		switch fate {
-		case fateWithoutPayload:
+
+	for _, state := range states {
+		switch state {
+		case webhookWithoutPayload:
 			out.WithoutPayload++
-		case fateFiltered:
+		case webhookFiltered:
 			out.Filtered++
 		}
 	}
@@ -162,31 +182,93 @@ func (req *request) selectWebhooks(ctx context.Context, s *selection, dir *fsm.D
 	return err
 }
 
-// needsNoReplay reports whether missingOnly leaves a webhook out, or an earlier page has replayed it.
+// replayDestination returns the named destination of the source that received e. It returns nil if the source was deleted, or
+// has no such destination with a callbackUrl.
+func replayDestination(dir *fsm.Directory, e *fsm.Event, name string) *fsm.Source {
+	origin := dir.Origin(e)
+	if origin == nil {
+		return nil
+	}
+	to := dir.Destination(origin, name)
+	if to == nil || to.CallbackURL == "" {
+		return nil
+	}
+	return to
+}
+
+// decideWebhook decides whether the webhook of e is replayed to the destination `to`. If it returns an error, the returned
+// state is webhookFiltered.
+func (req *request) decideWebhook(
+	ctx context.Context, s *selection, in *types.EventReplay, e *fsm.Event, to *fsm.Source,
+) (webhookState, error) {
+	switch {
+	case !to.Takes(e.Kind(), nil):
+		return webhookFiltered, nil
+	case req.needsNoReplay(s, in, e, to):
+		return webhookNotNeeded, nil
+	case !hasPayload(e):
+		return webhookWithoutPayload, nil
+	case to.Filter.ID == 0:
+		return webhookSelected, nil
+	}
+	refused, err := req.refusingFilters(ctx, e, s)
+	if err != nil || !to.Takes(e.Kind(), refused) {
+		return webhookFiltered, err
+	}
+	return webhookSelected, nil
+}
+
+// needsNoReplay reports whether a replay skips the webhook of e. It skips the webhook in two cases:
+//
+//   - The request has missingOnly, and the destination has been given the webhook before.
+//   - An earlier page of the same replay has already replayed the webhook.
 func (req *request) needsNoReplay(s *selection, in *types.EventReplay, e *fsm.Event, to *fsm.Source) bool {
-	if in.MissingOnly && !hasPayload(e) || !in.MissingOnly && (in.Cursor == "" || !s.query.OldestFirst) {
+	// Decide whether to look up the destination's own event for this webhook. With missingOnly, do so whenever e has a
+	// payload. Without missingOnly, do so only in an oldestFirst replay, from its second page on.
+	lookUp := in.Cursor != "" && s.query.OldestFirst
+	if in.MissingOnly {
+		lookUp = hasPayload(e)
+	}
+	if !lookUp {
 		return false
 	}
+
 	if e.Source != to.ID {
 		s.lookedUp++
 	}
-	own, has := req.Node().EventAt(e, to)
-	return in.MissingOnly && has || own != nil && own.Replay == s.nonce
+	own, wasGiven := req.Node().EventAt(e, to)
+	if in.MissingOnly && wasGiven {
+		return true
+	}
+	return own != nil && own.Replay == s.nonce
 }
 
-// replaysTo returns the commands for the selected webhooks, each destination's in the order of their arrival.
-func (s *selection) replaysTo() (cmds []fsm.Command) {
+// replayToCommands returns the commands that replay the selected webhooks. Each destination gets its webhooks in the order of
+// their arrival. It sorts s.events.
+func (s *selection) replayToCommands() (cmds []fsm.Command) {
 	slices.SortFunc(s.events, func(a, b selectedEvent) int {
-		return cmp.Or(cmp.Compare(a.destination, b.destination), cmp.Compare(a.receivedAtMs, b.receivedAtMs), cmp.Compare(a.id.Seq, b.id.Seq))
+		return cmp.Or(
+			cmp.Compare(a.destination, b.destination),
+			cmp.Compare(a.receivedAtMs, b.receivedAtMs),
+			cmp.Compare(a.id.Seq, b.id.Seq),
+		)
 	})
 	for rest := s.events; len(rest) > 0; {
-		cmd := fsm.ReplayTo{Tenant: s.query.Tenant, Destination: rest[0].destination, Nonce: s.nonce, Filters: s.filters[rest[0].destination]}
-		for len(rest) > 0 && rest[0].destination == cmd.Destination && len(cmd.Events) < fsm.MaxEventsPerReplayTo &&
-			cmd.PayloadBytes+int64(rest[0].payloadBytes) <= fsm.MaxReplayToBytes {
-			cmd.Events, cmd.PayloadBytes = append(cmd.Events, rest[0].id), cmd.PayloadBytes+int64(rest[0].payloadBytes)
+		to := rest[0].destination
+		cmd := fsm.ReplayTo{Tenant: s.query.Tenant, Destination: to, Nonce: s.nonce, Filters: s.filterVersions[to]}
+		for len(rest) > 0 && rest[0].fitsInto(&cmd) {
+			cmd.Events = append(cmd.Events, rest[0].id)
+			cmd.PayloadBytes += int64(rest[0].payloadBytes)
 			rest = rest[1:]
 		}
 		cmds = append(cmds, cmd)
 	}
 	return cmds
+}
+
+// fitsInto reports whether e is for the destination of cmd, and can be added without exceeding the limits of a command.
+func (e *selectedEvent) fitsInto(cmd *fsm.ReplayTo) bool {
+	return e.destination == cmd.Destination &&
+		len(cmd.Events) < fsm.MaxEventsPerReplayTo &&
+		cmd.PayloadBytes+int64(e.payloadBytes) <= fsm.MaxReplayToBytes
 }

@@ -11,63 +11,71 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// Replays of events are limited per tenant, in tokens: a bucket holds replayWindow times as many as it gets in a second.
+// A token bucket for each tenant limits the rate of replays. A full bucket holds as many tokens as are added in replayWindow
+// seconds.
 const (
 	replayWindow          = 5
 	replayTokensPerSecond = 10
-	replayCost            = 1  // of one event
-	replaysCost           = 10 // of all that a filter selects
+	singleReplayCost      = 1  // the tokens for a request about one event
+	filterReplayCost      = 10 // the tokens for a request about all events that a filter selects
 
-	replaysInWords = "a tenant's events are replayed at most 10 times per second one by one, and once per second by a filter; ignoring by a filter counts as that, and erasing counts as replaying"
+	replayLimitText = "a tenant's events are replayed at most 10 times per second one by one, and once per second by a filter; " +
+		"ignoring by a filter counts as that, and erasing counts as replaying"
 )
 
-func (req *request) takeReplays(t *fsm.Tenant, cost int) error {
-	return req.TakeOfTenant(req.api.perReplayer, t, replayTokensPerSecond, cost, pipeline.LimitedReplays, replaysInWords)
+func (req *request) takeReplayTokens(t *fsm.Tenant, cost int) error {
+	return req.TakeOfTenant(req.api.replayLimits, t, replayTokensPerSecond, cost, pipeline.LimitedReplays, replayLimitText)
 }
 
 func newReplayNonce() string { return apikey.NewPublicID("rpl_") }
 
-// replayEvent delivers an event again, with a new schedule. The next attempt for a queued event starts at once. The replay ends a
-// pause of the event's destination.
+// replayEvent delivers an event again, and restarts its retry schedule. For a queued event, the next attempt starts at once.
+// If the event's destination is paused, the replay ends the pause.
 func replayEvent(ctx context.Context, req *request, _ struct{}) (*types.ChangedEvents, error) {
 	t, e, err := req.event(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if err := req.takeReplays(t, replayCost); err != nil {
+	if err := req.takeReplayTokens(t, singleReplayCost); err != nil {
 		return nil, err
 	}
 	if req.waitsForPause(e) {
 		req.api.Resume(e.Source)
 		return &types.ChangedEvents{OK: true, Changed: 1}, nil
 	}
+
 	cmd := fsm.ReplayEvents{Tenant: t.ID, Events: []fsm.EventID{e.ID}, Nonce: newReplayNonce(), Refused: eventRefusals{}}
 	cmd.Filters = req.filterVersionOf(t.ID)
-	if err := req.noteRefusals(ctx, e, cmd.Refused, new(selection)); err != nil {
+	if err := req.noteRefusingFilters(ctx, e, cmd.Refused, new(selection)); err != nil {
 		return nil, err
 	}
 	changed, err := req.changeEvent(ctx, cmd, func() string {
 		if e.Unmatched() && cmd.Filters != req.filterVersionOf(t.ID) {
 			return "a filter has changed meanwhile: repeat the request"
 		}
-		return notReplayed(e, req.Node().Directory(), cmd.Refused[e.ID])
+		return whyNotReplayed(e, req.Node().Directory(), cmd.Refused[e.ID])
 	})
 	if err != nil {
 		return nil, err
 	}
-	served := destinationSet{}
-	served.add(e, req.Node().Directory(), cmd.Refused[e.ID])
-	req.resume(served)
+
+	destinations := destinationSet{}
+	destinations.add(e, req.Node().Directory(), cmd.Refused[e.ID])
+	req.resume(destinations)
 	return changed, nil
 }
 
-// filterVersionOf returns the version of a tenant's filters. A replay reads it before it asks any filter.
+// filterVersionOf returns a number that changes whenever a payload filter of the tenant's destinations changes. A replay
+// reads this version before it evaluates any filter, and puts it into its command. The state machine can then tell whether a
+// filter has changed since the evaluation.
 func (req *request) filterVersionOf(tenant fsm.TenantID) uint64 {
 	dir := req.Node().Directory()
 	return dir.FilterVersion(dir.Sources(tenant)...)
 }
 
-func notReplayed(e *fsm.Event, dir *fsm.Directory, refused []fsm.FilterID) string {
+// whyNotReplayed explains why the replay of an event has changed nothing. The parameter refused lists the filters that
+// refuse the event.
+func whyNotReplayed(e *fsm.Event, dir *fsm.Directory, refused []fsm.FilterID) string {
 	switch {
 	case e.Erased():
 		return "the event was erased, so it cannot be delivered again"
@@ -85,7 +93,8 @@ func notReplayed(e *fsm.Event, dir *fsm.Directory, refused []fsm.FilterID) strin
 		}
 		return "the event waits until its source is enabled"
 	case !hasPayload(e):
-		return "the event's payload is not there any more, so it cannot be delivered again" + policyInWords(e, dir) + resendHint(e, dir)
+		return "the event's payload is not there any more, so it cannot be delivered again" +
+			payloadPolicyHint(e, dir) + resendHint(e, dir)
 	case !hasTaker(e, dir, nil):
 		return "no destination takes the event's type: give one a callbackUrl and eventTypes that match first"
 	case !hasTaker(e, dir, refused):
@@ -97,10 +106,12 @@ func notReplayed(e *fsm.Event, dir *fsm.Directory, refused []fsm.FilterID) strin
 	}
 }
 
-// policyInWords names the tenant's payload policy if it is why a delivered or unmatched payload was removed.
-func policyInWords(e *fsm.Event, dir *fsm.Directory) string {
+// payloadPolicyHint returns a hint that names the tenant's payload policy, if that policy has removed the event's payload.
+// The policy applies only to delivered events, and to unmatched events (those that no destination took).
+func payloadPolicyHint(e *fsm.Event, dir *fsm.Directory) string {
 	t := dir.Tenant(e.Tenant)
-	if t == nil || e.Status != fsm.EventProcessed && !e.Unmatched() || t.PayloadPolicy.KeepsWhole() {
+	policyApplies := e.Status == fsm.EventProcessed || e.Unmatched()
+	if t == nil || !policyApplies || t.PayloadPolicy.KeepsWhole() {
 		return ""
 	}
 	return "; the tenant's payload policy is " + t.PayloadPolicy.String()
@@ -109,7 +120,8 @@ func policyInWords(e *fsm.Event, dir *fsm.Directory) string {
 // hasPayload reports whether the complete payload is still stored.
 func hasPayload(e *fsm.Event) bool { return e.Form == fsm.PayloadWhole || e.Detail != "" }
 
-// replayEvents replays the newest events that a filter selects, or counts them. The replay ends the pauses of their destinations.
+// replayEvents replays the newest events that a filter selects, and ends the pauses of their destinations. A dry run only
+// counts the events.
 func replayEvents(ctx context.Context, req *request, in types.EventReplay) (*types.ReplayedEvents, error) {
 	if in.ToDestination != "" {
 		return req.replayToDestination(ctx, &in)
@@ -126,6 +138,7 @@ func replayEvents(ctx context.Context, req *request, in types.EventReplay) (*typ
 	if err != nil {
 		return nil, err
 	}
+
 	out := &types.ReplayedEvents{OK: true, DryRun: in.DryRun}
 	filters := req.filterVersionOf(s.query.Tenant)
 	page, err := req.selectReplayable(ctx, s, out)
@@ -133,7 +146,7 @@ func replayEvents(ctx context.Context, req *request, in types.EventReplay) (*typ
 		return nil, err
 	}
 	out.Matched = int64(len(s.events))
-	out.More, out.NextCursor = s.rest()
+	out.More, out.NextCursor = s.nextPage()
 	if out.Matched+out.PassedOver == 0 {
 		out.Note = whyNoEvents(req.Node().Directory(), &s.query)
 	} else if out.Matched == 0 {
@@ -142,24 +155,29 @@ func replayEvents(ctx context.Context, req *request, in types.EventReplay) (*typ
 	if in.DryRun {
 		return out, nil
 	}
+
 	nonce := newReplayNonce()
 	cmds := s.commands(func(ids []fsm.EventID) fsm.Command {
 		return fsm.ReplayEvents{Tenant: s.query.Tenant, Events: ids, Nonce: nonce, Refused: page.refused, Filters: filters}
 	})
-	if out.Replayed, _, err = req.changeSelected(ctx, s, cmds, "replayed"); err != nil {
+	out.Replayed, _, err = req.changeSelected(ctx, s, cmds, "replayed")
+	if err != nil {
 		return nil, err
 	}
-	req.resume(page.served)
+	req.resume(page.destinations)
 	out.Replayed = min(out.Replayed+page.waiting, out.Matched)
-	// The replayed events are not ignored any more, so the same page now has only the rest.
+
+	// An unmatched event is one that no destination took, and it has the status "ignored". If a destination's filter has
+	// changed meanwhile, the commands have skipped such events, and the client must request this page again. The events that
+	// were replayed no longer have that status, so the second request selects only the skipped events.
 	mayBeUnmatched := s.query.Unmatched || s.query.Status == fsm.EventIgnored
 	if mayBeUnmatched && out.Replayed < out.Matched && filters != req.filterVersionOf(s.query.Tenant) {
-		return s.again(out.Replayed), nil
+		return s.repeatPage(out.Replayed), nil
 	}
 	return out, nil
 }
 
-// newReplaySelection is newSelection for a replay, which may begin with the oldest events.
+// newReplaySelection is like newSelection, but also handles oldestFirst. On later pages, the cursor sets the order.
 func (req *request) newReplaySelection(ctx context.Context, in *types.EventReplay, status string) (*selection, error) {
 	s, err := req.newSelection(ctx, &in.EventFilter, status, in.Limit, in.Cursor)
 	if err != nil || !in.OldestFirst || in.Cursor != "" {
@@ -168,45 +186,57 @@ func (req *request) newReplaySelection(ctx context.Context, in *types.EventRepla
 	return s, req.beginWithOldest(ctx, &s.query)
 }
 
-// replayPage is what a replay learns about its events while it selects them.
+// replayPage holds what a replay finds out while it selects one page of events: which filters refuse each event, and which
+// destinations will get events.
 type replayPage struct {
-	refused eventRefusals
-	served  destinationSet
-	// waiting counts the events that wait only for a pause. The commands do not change them, but the end of the pause starts them.
+	refused      eventRefusals
+	destinations destinationSet
+	// waiting counts the events that are due, and wait only because their destination is paused. The commands do not change
+	// these events. They still count as replayed, because the replay ends the pause.
 	waiting int64
 }
 
-// selectReplayable selects the events that can be replayed, and counts the others in out.
+// selectReplayable adds the events that can be replayed to the selection s. It counts the other events in the response
+// `out`.
 func (req *request) selectReplayable(ctx context.Context, s *selection, out *types.ReplayedEvents) (*replayPage, error) {
-	page := &replayPage{refused: eventRefusals{}, served: destinationSet{}}
-	err := req.eachSelected(ctx, s, func(e *fsm.Event, dir *fsm.Directory) (bool, error) {
-		if replayable(e, dir) {
-			if s.full() {
-				return false, nil
-			}
-			if err := req.noteRefusals(ctx, e, page.refused, s); err != nil {
-				return false, err
-			}
-			if refused := page.refused[e.ID]; hasTaker(e, dir, refused) {
-				s.addWithCopies(e, copiesOf(e, dir, refused))
-				page.served.add(e, dir, refused)
-				if req.waitsForPause(e) {
-					page.waiting++
-				}
-				return true, nil
-			}
-		}
+	page := &replayPage{refused: eventRefusals{}, destinations: destinationSet{}}
+	passOver := func(e *fsm.Event) {
 		delete(page.refused, e.ID)
 		out.PassedOver++
 		if e.Status != fsm.EventQueued && !hasPayload(e) {
 			out.WithoutPayload++
+		}
+	}
+
+	err := req.eachSelected(ctx, s, func(e *fsm.Event, dir *fsm.Directory) (bool, error) {
+		if !replayable(e, dir) {
+			passOver(e)
+			return true, nil
+		}
+		if s.full() {
+			return false, nil
+		}
+		if err := req.noteRefusingFilters(ctx, e, page.refused, s); err != nil {
+			return false, err
+		}
+		refused := page.refused[e.ID]
+		if !hasTaker(e, dir, refused) {
+			passOver(e)
+			return true, nil
+		}
+
+		s.addWithCopies(e, copiesOf(e, dir, refused))
+		page.destinations.add(e, dir, refused)
+		if req.waitsForPause(e) {
+			page.waiting++
 		}
 		return true, nil
 	})
 	return page, err
 }
 
-// replayable reports whether an event can be delivered again, or earlier.
+// replayable reports whether a replay can deliver an event again. For a queued event, it reports whether a replay can make
+// the next attempt start earlier.
 func replayable(e *fsm.Event, dir *fsm.Directory) bool {
 	if e.Status == fsm.EventQueued {
 		return e.StatusIn(dir) == fsm.EventQueued
@@ -214,12 +244,14 @@ func replayable(e *fsm.Event, dir *fsm.Directory) bool {
 	return hasPayload(e) && dir.SourceByID(e.Source) != nil && hasTaker(e, dir, nil)
 }
 
-// hasTaker reports whether an event, whose source exists, has a destination or would get one by a replay.
+// hasTaker reports whether an event has a destination, or would get one in a replay. The event's source must exist.
 func hasTaker(e *fsm.Event, dir *fsm.Directory, refused []fsm.FilterID) bool {
 	return !e.Unmatched() || len(dir.Takers(dir.SourceByID(e.Source), e.Kind(), refused)) > 0
 }
 
-// copiesOf returns how many copies the replay of an event makes, at most. The event must have a taker.
+// copiesOf returns the largest number of copies that the replay of an event can make. A replay copies an event only if no
+// destination took it before. The first destination that takes it in the replay gets the event itself, and each further
+// destination gets a copy. hasTaker must be true for the event.
 func copiesOf(e *fsm.Event, dir *fsm.Directory, refused []fsm.FilterID) int {
 	if !e.Unmatched() {
 		return 0

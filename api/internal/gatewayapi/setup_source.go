@@ -32,26 +32,31 @@ const (
 	maxSigningKeyBytes = 64
 )
 
-// sourceSetup is a source or a further destination on its way to what a request wants. One command makes the whole change.
+// sourceSetup collects the differences between a setup request and the stored source. The "source" may also be an additional
+// destination, which is stored as an fsm.Source too. The methods whose names begin with "compare" fill in a sourceSetup, and
+// finishSetup commits the whole change as one command.
 type sourceSetup struct {
-	in        *types.SourceSetup
-	name      string
-	before    *fsm.Source // as it is stored, or else with the defaults
+	in   *types.SourceSetup
+	name string
+	// before is the stored source. If no source is stored yet, it equals the field `defaults`.
+	before    *fsm.Source
 	defaults  *fsm.Source
 	exists    bool
-	available int // how many more fit, unless it exists
+	available int // how many more sources or destinations may be created; used only for a new one
 
 	put     fsm.PutSource
 	changes []types.SetupChange
 	notes   []string
 	extras  []types.SetupExtra
-	// The secrets that are still to be encrypted. They are zero where the stored ones stay.
+
+	// These secrets must still be encrypted and added to the command in the field put. If one of these fields has its zero
+	// value, the corresponding stored secrets are kept.
 	newSecrets []string
 	newHeaders delivery.Headers
 	newSigning string
 }
 
-// SetUp creates or changes the source or the destination of a setup. t is nil only in a dry run.
+// SetUp creates or changes the source or the destination that a setup request describes. t may be nil only in a dry run.
 func (a *API) SetUp(ctx context.Context, req *pipeline.Request, t *fsm.Tenant, in *types.Setup) (*types.SetupResult, error) {
 	if in.Source != nil {
 		return a.request(req).setUpSource(ctx, t, in.Source, in.DryRun)
@@ -65,26 +70,32 @@ func (req *request) setUpSource(ctx context.Context, t *fsm.Tenant, in *types.So
 		return nil, p
 	}
 	if src.Provider == fsm.OwnProvider {
-		if _, p := sourceFrom(&types.NewSource{Provider: in.Provider, Name: in.Name, Secrets: in.Secrets, SourceSettings: in.SourceSettings}); p != nil {
+		asNew := &types.NewSource{Provider: in.Provider, Name: in.Name, Secrets: in.Secrets, SourceSettings: in.SourceSettings}
+		if _, p := sourceFrom(asNew); p != nil {
 			return nil, p
 		}
 	}
 	req.defaultDedupe(src)
+
 	s := &sourceSetup{in: in, name: src.Provider + "/" + src.Name, before: src, defaults: src, available: fsm.MaxSourcesPerTenant}
 	if t != nil {
 		for _, other := range req.Node().Directory().Sources(t.ID) {
 			if other.Parent != "" {
 				continue
 			}
-			if s.available--; other.Provider == src.Provider && other.Name == src.Name {
-				s.before, s.exists = other, true
+			s.available--
+			if other.Provider == src.Provider && other.Name == src.Name {
+				s.before = other
+				s.exists = true
 			}
 		}
 	}
 	return req.finishSetup(ctx, t, s, dryRun)
 }
 
-func (req *request) setUpDestination(ctx context.Context, t *fsm.Tenant, in *types.DestinationSetup, dryRun bool) (*types.SetupResult, error) {
+func (req *request) setUpDestination(
+	ctx context.Context, t *fsm.Tenant, in *types.DestinationSetup, dryRun bool,
+) (*types.SetupResult, error) {
 	parent, p := blankSource(in.Provider, in.Source)
 	switch {
 	case p != nil:
@@ -94,28 +105,39 @@ func (req *request) setUpDestination(ctx context.Context, t *fsm.Tenant, in *typ
 	case parent.Provider == fsm.OwnProvider:
 		return nil, problem.Conflict.New("the source of %s has one destination, its callbackUrl", fsm.OwnProvider)
 	}
-	dir, all := req.Node().Directory(), []*fsm.Source{parent}
+
+	// In a dry run, the source may not exist yet. The blank source then stands in for it.
+	dir := req.Node().Directory()
+	all := []*fsm.Source{parent}
 	if t != nil && dir.SourceNamed(t.ID, parent.Provider, parent.Name) != nil {
 		parent = dir.SourceNamed(t.ID, parent.Provider, parent.Name)
 		all = dir.Destinations(parent)
 	} else if !dryRun {
 		return nil, problem.NotFound.New("the tenant has no source of that provider and name")
 	}
+
+	defaults := newDestination(parent, all, in.Name)
 	s := &sourceSetup{
-		in:   &types.SourceSetup{SigningSetup: in.SigningSetup, SourceSettings: sourceSettingsOf(&in.DestinationSettings)},
-		name: in.Name, before: newDestination(parent, all, in.Name), available: fsm.MaxDestinations - len(all),
+		in:        &types.SourceSetup{SigningSetup: in.SigningSetup, SourceSettings: sourceSettingsOf(&in.DestinationSettings)},
+		name:      in.Name,
+		before:    defaults,
+		defaults:  defaults,
+		available: fsm.MaxDestinations - len(all),
 	}
-	s.defaults = s.before
 	if i := slices.IndexFunc(all, func(d *fsm.Source) bool { return d.Destination == in.Name }); i >= 0 {
-		s.before, s.exists = all[i], true
+		s.before = all[i]
+		s.exists = true
 	}
-	if in.CallbackURL == nil && !s.exists || in.CallbackURL != nil && *in.CallbackURL == "" {
+
+	newWithoutURL := !s.exists && in.CallbackURL == nil
+	emptyURL := in.CallbackURL != nil && *in.CallbackURL == ""
+	if newWithoutURL || emptyURL {
 		return nil, problem.MissingField.New("callbackUrl is missing")
 	}
 	return req.finishSetup(ctx, t, s, dryRun)
 }
 
-// blankSource returns a source with the defaults, without its tenant.
+// blankSource returns a source with the default settings. Its field Tenant is not set.
 func blankSource(provider, name string) (*fsm.Source, *problem.Problem) {
 	if _, known := providerName(provider); known {
 		return newSource(provider, name), nil
@@ -128,30 +150,20 @@ func blankSource(provider, name string) (*fsm.Source, *problem.Problem) {
 	return nil, problem.InvalidField.New("provider is none of %s", strings.Join(all, ", "))
 }
 
-// finishSetup compares, and commits what differs. t is nil only in a dry run.
+// finishSetup compares the request with the stored source, and commits the differences. t may be nil only in a dry run.
 func (req *request) finishSetup(ctx context.Context, t *fsm.Tenant, s *sourceSetup, dryRun bool) (*types.SetupResult, error) {
-	if p := req.compareSettings(s); p != nil {
-		return nil, p
-	}
-	key, p := req.keyToCompare(t)
-	if p != nil {
-		return nil, p
-	}
-	for _, compare := range [...]func(*sourceSetup, *envelope.DataKey) *problem.Problem{req.compareSecrets, req.compareHeaders, req.compareSigning} {
-		if p := compare(s, key); p != nil {
-			return nil, p
-		}
-	}
-	if p := req.checkPut(&s.put); p != nil {
+	if p := req.compareSetup(t, s); p != nil {
 		return nil, p
 	}
 	out := setup.Result(s.name, s.exists, s.changes, s.available)
 	if s.exists {
 		out.Extras = append(req.sourceExtras(s), s.extras...)
 	}
-	if out.Notes = s.notes; dryRun || out.Action == setup.ActionNone {
+	out.Notes = s.notes
+	if dryRun || out.Action == setup.ActionNone {
 		return out, nil
 	}
+
 	key, err := req.dataKeyOrNew(ctx, t)
 	if err != nil {
 		return nil, err
@@ -171,11 +183,36 @@ func (req *request) finishSetup(ctx context.Context, t *fsm.Tenant, s *sourceSet
 	return out, err
 }
 
-// sourceExtras returns the settings and destinations that a stored source or destination has beyond the request.
+// compareSetup checks the request, and records all of its changes in s. It commits nothing.
+func (req *request) compareSetup(t *fsm.Tenant, s *sourceSetup) *problem.Problem {
+	if p := req.compareSettings(s); p != nil {
+		return p
+	}
+	key, p := req.keyToCompare(t)
+	if p != nil {
+		return p
+	}
+	if p := req.compareSecrets(s); p != nil {
+		return p
+	}
+	if p := req.compareHeaders(s, key); p != nil {
+		return p
+	}
+	if p := req.compareSigning(s, key); p != nil {
+		return p
+	}
+	return req.checkPut(&s.put)
+}
+
+// sourceExtras lists the stored settings and destinations that the request does not mention. It leaves out settings that
+// have their default value.
 func (req *request) sourceExtras(s *sourceSetup) []types.SetupExtra {
-	defaults, stored := settingsOf(s.defaults), settingsOf(s.before)
+	defaults := settingsOf(s.defaults)
+	stored := settingsOf(s.before)
 	extras := setup.ExtraSettings(defaults, stored, &s.in.SourceSettings)
-	if s.before.Parent != "" { // its other settings are copies of the source's
+	// For an additional destination, compare only the settings of a destination. Its other settings are copies from its
+	// source.
+	if s.before.Parent != "" {
 		extras = setup.ExtraSettings(defaults.OfDestination(), stored.OfDestination(), &s.in.SourceSettings)
 	}
 	if s.in.Headers == nil && len(s.before.HeaderNames) > 0 {
@@ -187,7 +224,8 @@ func (req *request) sourceExtras(s *sourceSetup) []types.SetupExtra {
 	return extras
 }
 
-// keyToCompare returns the tenant's data key. If there is none yet, it returns nil, and checks that one could be made.
+// keyToCompare returns the tenant's data key, which is needed to decrypt the stored secrets for the comparison. If the
+// tenant has no data key yet, keyToCompare checks that this node could create one, and returns nil.
 func (req *request) keyToCompare(t *fsm.Tenant) (*envelope.DataKey, *problem.Problem) {
 	if t != nil && t.DataKey != "" {
 		return req.dataKey(t.ID)
@@ -198,7 +236,7 @@ func (req *request) keyToCompare(t *fsm.Tenant) (*envelope.DataKey, *problem.Pro
 	return nil, nil
 }
 
-// compareSettings makes the command, with all that is no secret.
+// compareSettings builds the command s.put from all settings except the secrets, and records the changed settings.
 func (req *request) compareSettings(s *sourceSetup) *problem.Problem {
 	if p := req.checkDestination(&s.in.SourceSettings); p != nil {
 		return p
@@ -207,25 +245,31 @@ func (req *request) compareSettings(s *sourceSetup) *problem.Problem {
 	next := &s.put.Source
 	next.Secrets = slices.Clone(next.Secrets)
 	if cleared := applySettings(next, &s.in.SourceSettings); len(cleared) > 0 {
-		return problem.Conflict.New("callbackUrl names another server, which would remove the headers %s; give headers, too, or an empty table of them",
-			strings.Join(cleared, ", "))
+		return problem.Conflict.New("callbackUrl names another server, which would remove the headers %s; "+
+			"give headers, too, or an empty table of them", strings.Join(cleared, ", "))
 	}
-	if next.Parent == "" && next.Provider != fsm.OwnProvider && (!s.exists || s.in.Options != nil) {
+	receivesWebhooks := next.Parent == "" && next.Provider != fsm.OwnProvider
+	setsOptions := !s.exists || s.in.Options != nil
+	if receivesWebhooks && setsOptions {
 		if p := req.checkNewOptions(next); p != nil {
 			return p
 		}
 	}
+
 	s.changes = setup.Differences(settingsOf(s.before), settingsOf(next))
 	if i := slices.IndexFunc(s.changes, func(c types.SetupChange) bool { return c.Field == "callbackUrl" }); i >= 0 {
 		c := &s.changes[i]
-		if c.Before, c.After = maskedURL(s.before.CallbackURL), maskedURL(next.CallbackURL); c.Before == c.After {
+		c.Before = maskedURL(s.before.CallbackURL)
+		c.After = maskedURL(next.CallbackURL)
+		if c.Before == c.After {
 			s.notes = append(s.notes, "callbackUrl differs only in a part that is not shown")
 		}
 	}
 	return nil
 }
 
-// maskedURL returns a URL as JSON, without its query and user info, which may be secrets. A hash of them would let a reader test guesses.
+// maskedURL returns a URL as a JSON string. It masks the query and the user info, which may be secrets. It does not show a
+// hash of the masked parts either, because a reader could use a hash to check guesses at the secrets.
 func maskedURL(raw string) string {
 	text := redact.Redacted
 	if u, err := url.Parse(raw); err == nil {
@@ -244,41 +288,61 @@ func maskedURL(raw string) string {
 
 func sameSecret(a, b string) bool { return subtle.ConstantTimeCompare([]byte(a), []byte(b)) == 1 }
 
-// compareSecrets finds the provider's secrets that the source lacks.
-func (req *request) compareSecrets(s *sourceSetup, _ *envelope.DataKey) (p *problem.Problem) {
+// containsSecret reports whether secrets contains secret.
+func containsSecret(secrets []string, secret string) bool {
+	return slices.ContainsFunc(secrets, func(other string) bool { return sameSecret(other, secret) })
+}
+
+// compareSecrets records which of the provider's secrets in the request are new, and which stored secrets the request lacks.
+func (req *request) compareSecrets(s *sourceSetup) (p *problem.Problem) {
 	var stored []string
 	if len(s.in.Secrets) > 0 && len(s.before.Secrets) > 0 {
-		if stored, p = req.openSecrets(s.before); p != nil {
+		stored, p = req.openSecrets(s.before)
+		if p != nil {
 			return p
 		}
 	}
+
 	for i := range s.in.Secrets {
-		secret, field := &s.in.Secrets[i], fmt.Sprintf("secrets[%d]", i)
-		if p := takeSecret(&s.put.Source, secret, field); p != nil {
+		field := fmt.Sprintf("secrets[%d]", i)
+		if p := checkAndTrimSecret(&s.put.Source, &s.in.Secrets[i], field); p != nil {
 			return p
 		}
-		if !slices.ContainsFunc(slices.Concat(stored, s.newSecrets), func(other string) bool { return sameSecret(other, *secret) }) {
-			s.newSecrets, s.changes = append(s.newSecrets, *secret), append(s.changes, types.SetupChange{Field: field})
-			if warning := webhook.SecretWarning(s.before.Provider, *secret); warning != "" {
-				s.notes = append(s.notes, field+": "+warning)
-			}
+		secret := s.in.Secrets[i]
+		if containsSecret(stored, secret) || containsSecret(s.newSecrets, secret) {
+			continue
+		}
+		s.newSecrets = append(s.newSecrets, secret)
+		s.changes = append(s.changes, types.SetupChange{Field: field})
+		if warning := webhook.SecretWarning(s.before.Provider, secret); warning != "" {
+			s.notes = append(s.notes, field+": "+warning)
 		}
 	}
 	if len(stored)+len(s.newSecrets) > fsm.MaxSourceSecrets {
-		return problem.AtLimit(fsm.MaxSourceSecrets, "secrets would be more than %d with those that the source has; remove one first", fsm.MaxSourceSecrets)
+		return problem.AtLimit(fsm.MaxSourceSecrets,
+			"secrets would be more than %d with those that the source has; remove one first", fsm.MaxSourceSecrets)
 	}
-	for i, secret := range s.before.Secrets {
-		if slices.ContainsFunc(s.in.Secrets, func(other string) bool { return sameSecret(other, stored[i]) }) {
-			continue
-		}
-		s.extras = append(s.extras, types.SetupExtra{Kind: "secret", ID: secret.PublicID})
-		if len(s.in.Secrets) > 0 {
-			s.notes = append(s.notes, "the source also accepts the secret "+secret.PublicID+", until: syllecta source secret remove")
-		}
-	}
+
+	s.noteExtraSecrets(stored)
 	return nil
 }
 
+// noteExtraSecrets records the stored secrets that the request lacks. The parameter stored holds the decrypted
+// s.before.Secrets. It may be nil if the request has no secrets.
+func (s *sourceSetup) noteExtraSecrets(stored []string) {
+	requestHasSecrets := len(s.in.Secrets) > 0
+	for i, secret := range s.before.Secrets {
+		if requestHasSecrets && containsSecret(s.in.Secrets, stored[i]) {
+			continue
+		}
+		s.extras = append(s.extras, types.SetupExtra{Kind: "secret", ID: secret.PublicID})
+		if requestHasSecrets {
+			s.notes = append(s.notes, "the source also accepts the secret "+secret.PublicID+", until: syllecta source secret remove")
+		}
+	}
+}
+
+// compareHeaders records the request's headers if they must be stored.
 func (req *request) compareHeaders(s *sourceSetup, key *envelope.DataKey) *problem.Problem {
 	if s.in.Headers == nil {
 		return nil
@@ -287,42 +351,67 @@ func (req *request) compareHeaders(s *sourceSetup, key *envelope.DataKey) *probl
 	if p != nil {
 		return p
 	}
-	if stored, err := delivery.OpenHeaders(key, s.before); err != nil || !maps.EqualFunc(stored, headers, sameSecret) {
+
+	stored, err := delivery.OpenHeaders(key, s.before)
+	changed := err != nil || !maps.EqualFunc(stored, headers, sameSecret)
+	if changed {
 		s.changes = append(s.changes, types.SetupChange{Field: "headers"})
-	} else if len(s.put.Source.Headers) > 0 { // else a new callbackUrl has cleared them
-		return nil
 	}
-	s.newHeaders, s.put.Source.HeaderNames = headers, slices.Sorted(maps.Keys(headers))
+	// A callbackUrl that names another server clears the stored headers. In that case the request's headers must be stored
+	// again, even if they are unchanged.
+	if changed || len(s.put.Source.Headers) == 0 {
+		s.newHeaders = headers
+		s.put.Source.HeaderNames = slices.Sorted(maps.Keys(headers))
+	}
 	return nil
 }
 
+// compareSigning records the request's signing secret if it differs from the stored one. If the request has none, a new source
+// or destination gets a random secret.
 func (req *request) compareSigning(s *sourceSetup, key *envelope.DataKey) *problem.Problem {
-	secret := input.Value(s.in.SigningSecret)
 	if s.in.SigningSecret == "" {
 		if !s.exists {
 			s.newSigning = NewSigningSecret()
 		}
 		if s.before.CallbackURL == "" && s.put.Source.CallbackURL != "" {
-			s.notes = append(s.notes, "deliveries are signed with a random secret that is not shown; to verify them, supply a signingSecret")
+			s.notes = append(s.notes,
+				"deliveries are signed with a random secret that is not shown; to verify them, supply a signingSecret")
 		}
 		return nil
 	}
-	encoded, prefixed := strings.CutPrefix(secret, "whsec_")
-	raw, err := base64.StdEncoding.DecodeString(encoded)
-	if !prefixed || err != nil || len(raw) < minSigningKeyBytes || len(raw) > maxSigningKeyBytes || !apikey.LooksRandom(raw) {
+	secret := input.Value(s.in.SigningSecret)
+	if !validSigningSecret(secret) {
 		return problem.InvalidField.New("signingSecret is not whsec_ and %d to %d random bytes in base64; make one with: "+
 			"syllecta key generate --signing-secret", minSigningKeyBytes, maxSigningKeyBytes)
 	}
+
 	if s.exists {
-		if stored, err := key.Open(signingPurpose(s.before.PublicID), s.before.SigningSecret); err == nil && sameSecret(string(stored), secret) {
+		stored, err := key.Open(signingPurpose(s.before.PublicID), s.before.SigningSecret)
+		if err == nil && sameSecret(string(stored), secret) {
 			return nil
 		}
 		s.put.OverlapMs = overlapMs(s.in.OverlapSeconds)
-		if now, _ := req.Node().Clock(); s.put.OverlapMs > 0 && s.before.Previous.Good(now.UnixMilli()) {
-			return problem.Conflict.New("signingSecret was replaced before, and the previous one signs until %s: wait until then, or set "+
-				"overlapSeconds to 0, which ends that secret and the present one at once", types.TimeOf(req.Node().Directory().WallMs(s.before.Previous.EndsAtMs)))
+		now, _ := req.Node().Clock()
+		if s.put.OverlapMs > 0 && s.before.Previous.Good(now.UnixMilli()) {
+			endsAt := types.TimeOf(req.Node().Directory().WallMs(s.before.Previous.EndsAtMs))
+			return problem.Conflict.New("signingSecret was replaced before, and the previous one signs until %s: "+
+				"wait until then, or set overlapSeconds to 0, which ends that secret and the present one at once", endsAt)
 		}
 	}
-	s.newSigning, s.changes = secret, append(s.changes, types.SetupChange{Field: "signingSecret"})
+	s.newSigning = secret
+	s.changes = append(s.changes, types.SetupChange{Field: "signingSecret"})
 	return nil
+}
+
+// validSigningSecret reports whether secret is "whsec_" followed by a key in Base64 that has an allowed length and looks random.
+func validSigningSecret(secret string) bool {
+	encoded, hasPrefix := strings.CutPrefix(secret, "whsec_")
+	if !hasPrefix {
+		return false
+	}
+	key, err := base64.StdEncoding.DecodeString(encoded)
+	if err != nil {
+		return false
+	}
+	return len(key) >= minSigningKeyBytes && len(key) <= maxSigningKeyBytes && apikey.LooksRandom(key)
 }

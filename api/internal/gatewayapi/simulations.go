@@ -11,8 +11,9 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// simulateChargeback sends signed events about a chargeback that never happened, through all that webhooks go through.
-// They are signed with the stored secret, so they cannot show that the provider has the same one.
+// simulateChargeback sends signed events about a chargeback that never happened. They are verified, stored and delivered
+// like real webhooks. They are signed with the secret that is stored for the source, so a successful simulation does not
+// prove that the provider uses the same secret.
 func simulateChargeback(ctx context.Context, req *request, in types.Simulation) (*types.SimulatedEvents, error) {
 	t, err := req.Tenant(ctx)
 	if err != nil {
@@ -21,7 +22,8 @@ func simulateChargeback(ctx context.Context, req *request, in types.Simulation) 
 	return pipeline.FromLeader(ctx, &req.Caller, func() (*types.SimulatedEvents, error) { return req.simulate(ctx, t, &in) })
 }
 
-// simulate receives the reports of a dispute in the same way as those of the provider, signed with the source's own secret.
+// simulate makes the webhooks of a dispute, and signs them with the source's first secret. It then processes them as if the
+// provider had sent them.
 func (req *request) simulate(ctx context.Context, t *fsm.Tenant, in *types.Simulation) (*types.SimulatedEvents, error) {
 	source, p := sourceFor(req.Node().Directory(), t, in.Provider, cmp.Or(in.Source, fsm.DefaultSourceName))
 	if p != nil {
@@ -34,6 +36,7 @@ func (req *request) simulate(ctx context.Context, t *fsm.Tenant, in *types.Simul
 	if err := adapter.Validate(); err != nil {
 		return nil, req.problemOfWebhook(source, err)
 	}
+
 	requests, err := webhook.Simulate(in.Provider, adapter.Secrets[0], webhook.Dispute{
 		Seed:          req.ID(),
 		Amount:        in.Amount,
@@ -47,11 +50,16 @@ func (req *request) simulate(ctx context.Context, t *fsm.Tenant, in *types.Simul
 		req.NoteCause(err)
 		return nil, problem.SourceNotReady.New("the first secret of the source cannot sign")
 	}
+
 	out := &types.SimulatedEvents{OK: true, Provider: in.Provider}
 	for i, request := range requests {
 		got, err := req.receiveEvents(ctx, &ingress{
-			tenant: t, source: source, request: request, kept: keptFields(request.Header), synthetic: true,
-			seed: req.ID() + string(rune('a'+i)),
+			tenant:    t,
+			source:    source,
+			request:   request,
+			kept:      keptFields(request.Header),
+			synthetic: true,
+			seed:      req.ID() + string(rune('a'+i)),
 		})
 		if err != nil {
 			return nil, req.AfterPart(err, i > 0)

@@ -6,14 +6,15 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// defaultDedupe gives a new source the default setting, as soon as all nodes can store it.
+// defaultDedupe gives a new source the dedupe setting "auto" if the source has no dedupe setting. It does so only if the
+// cluster's feature level is high enough to store the setting.
 func (req *request) defaultDedupe(s *fsm.Source) {
 	if s.Dedupe == fsm.DedupeUnset && s.Provider != fsm.OwnProvider && req.Node().Directory().HasLevel(fsm.Level6) {
 		s.Dedupe = fsm.DedupeAuto
 	}
 }
 
-// checkDedupe refuses a setting that the source or the cluster cannot have.
+// checkDedupe refuses a dedupe setting if the source's provider or the cluster's feature level does not support it.
 func (req *request) checkDedupe(s *fsm.Source) *problem.Problem {
 	switch {
 	case s.Dedupe == fsm.DedupeUnset:
@@ -26,12 +27,15 @@ func (req *request) checkDedupe(s *fsm.Source) *problem.Problem {
 	return nil
 }
 
-// dedupeWarningOf warns of a source that trusts a guessed id, or ignores the query, although nobody has chosen that.
+// dedupeWarningOf returns a warning if a source has no dedupe setting and may mistake distinct events for duplicates. That
+// can happen if the source identifies events by a value that may not be unique, or if it ignores the URL's query. Otherwise
+// dedupeWarningOf returns "".
 func (req *request) dedupeWarningOf(s *fsm.Source) string {
 	if s.Dedupe != fsm.DedupeUnset || s.Parent != "" || !req.Node().Directory().HasLevel(fsm.Level6) {
 		return ""
 	}
-	switch adapter, _ := webhook.NewSource(s.Provider, s.Options, nil); { // unreadable options give a source without a provider
+	adapter, _ := webhook.NewSource(s.Provider, s.Options, nil) // unreadable options give an adapter without a provider
+	switch {
 	case adapter.IgnoresQuery():
 		return "events with equal bodies are dropped even if their queries differ; set dedupe to auto, or to id if retries change the query"
 	case adapter.GuessesIDs():

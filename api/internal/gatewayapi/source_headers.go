@@ -8,7 +8,8 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// setHeaders checks and replaces the headers of a destination, unless given is nil. Its tenant must have a data key.
+// setHeaders checks the custom headers in the map `given`, and stores them encrypted in the destination s. It does nothing
+// if the map is nil. The destination's tenant must have a data key.
 func (req *request) setHeaders(s *fsm.Source, given map[string]string) *problem.Problem {
 	if given == nil {
 		return nil
@@ -21,7 +22,9 @@ func (req *request) setHeaders(s *fsm.Source, given map[string]string) *problem.
 	if p != nil {
 		return p
 	}
-	// A new ciphertext would end the destination's pause and close its breaker. Headers that cannot be decrypted are replaced.
+	// If the headers are unchanged, keep their ciphertext. Encrypting them again would give a different ciphertext, which
+	// would count as a change of the destination. Such a change ends the destination's pause and closes its circuit breaker.
+	// Stored headers that cannot be decrypted are replaced.
 	if stored, err := delivery.OpenHeaders(key, s); err != nil || !maps.Equal(stored, headers) {
 		headers.Seal(key, s)
 	}
@@ -39,11 +42,13 @@ func checkHeaders(s *fsm.Source, given map[string]string) (delivery.Headers, *pr
 	return headers, nil
 }
 
-// setCallback changes the URL of a destination. It returns the names of the headers that it has cleared, because they were given
-// for another server.
+// setCallback changes the URL of a destination. If the new URL names another server, setCallback clears the headers, which
+// were meant for the old server, and returns their names.
 func setCallback(s *fsm.Source, url string) (cleared []string) {
 	if !delivery.KeepsHeaders(s.CallbackURL, url) {
-		cleared, s.Headers, s.HeaderNames = s.HeaderNames, nil, nil
+		cleared = s.HeaderNames
+		s.Headers = nil
+		s.HeaderNames = nil
 	}
 	s.CallbackURL = url
 	return cleared

@@ -15,15 +15,19 @@ import (
 )
 
 const (
-	// refusalsKept is for how long a reason is shown after its latest refusal.
+	// refusalsKept is how long the refusals of one reason stay visible. The time counts from the latest refusal with that
+	// reason.
 	refusalsKept = 7 * 24 * time.Hour
-	// maxSharedRefusals bounds the rows that a node tells the others, several times a second.
+	// maxSharedRefusals limits how many rows of refusal counters (see the type refusals) a node reports to its peers. The
+	// limit is needed because a node sends these rows several times a second.
 	maxSharedRefusals = 64
-	// A source is refusing after minRefusals, if it has accepted nothing for minSilence.
-	minRefusals, minSilence = 3, time.Minute
+	// A source is shown as refusing if it has refused at least minRefusals webhooks since it last accepted one, and has accepted
+	// none for at least minSilence.
+	minRefusals = 3
+	minSilence  = time.Minute
 )
 
-// refusalTexts has all reasons of types.Refusal.
+// refusalTexts maps each reason of a types.Refusal to its description.
 var refusalTexts = map[string]string{
 	"no_signature":    "no signature",
 	"wrong_signature": "the signature fits no secret",
@@ -38,7 +42,9 @@ var refusalTexts = map[string]string{
 	"unavailable":     "the cluster could not serve the request",
 }
 
-// refusalReason says why a provider's request got a problem.
+// refusalReason returns the reason, a key of refusalTexts, for a webhook that was refused with the given kind of problem.
+// The parameter signed means that the request seems to carry a signature. The parameter outdated means that the signature
+// was right, and only its timestamp was wrong.
 func refusalReason(kind *problem.Kind, signed, outdated bool) string {
 	switch kind.Code {
 	case problem.InvalidSignature.Code:
@@ -68,14 +74,20 @@ func refusalReason(kind *problem.Kind, signed, outdated bool) string {
 	return "unavailable"
 }
 
-// refusals counts the webhooks that this node has refused, in one row for each source and reason. Anybody can cause a refusal,
-// so it is kept in memory only, and a flood for one reason hides no other.
+// refusals counts the webhooks that this node has refused. It has one row of counters for each combination of source and reason,
+// so a flood of refusals for one reason cannot hide another reason. The rows are kept only in memory. Anybody can cause a
+// refusal without credentials, so a refusal must not cause a write to the Raft log or the disk.
+//
+// mu guards bySource and its rows. The methods return copies, and take no other lock. No slice in bySource is empty.
 type refusals struct {
 	mu       sync.Mutex
-	bySource map[string][]cluster.WebhookRefusals // by PublicID
+	bySource map[string][]cluster.WebhookRefusals // by the source's PublicID
 }
 
-// note counts a refusal. acceptedMs is when the source last accepted a webhook. stray says that the request is hardly the provider's.
+// note counts a refusal. acceptedMs is when the source last accepted a webhook.
+//
+// Besides the total, a row counts its current run: the refusals since acceptedMs. The parameter stray means that the request
+// probably does not come from the provider. Such a request counts towards the total, but not towards the run.
 func (r *refusals) note(source, reason string, nowMs, acceptedMs int64, stray bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -85,108 +97,153 @@ func (r *refusals) note(source, reason string, nowMs, acceptedMs int64, stray bo
 	rows := r.bySource[source]
 	i := slices.IndexFunc(rows, func(row cluster.WebhookRefusals) bool { return row.Reason == reason })
 	if i < 0 {
-		i, rows = len(rows), append(rows, cluster.WebhookRefusals{Source: source, Reason: reason, FirstAtMs: nowMs})
+		i = len(rows)
+		rows = append(rows, cluster.WebhookRefusals{Source: source, Reason: reason, FirstAtMs: nowMs})
 		r.bySource[source] = rows
 	}
+
 	row := &rows[i]
-	row.Count, row.LastAtMs = row.Count+1, nowMs
+	row.Count++
+	row.LastAtMs = nowMs
 	if stray {
 		return
 	}
-	if row.RunSinceMs <= acceptedMs {
-		row.Run, row.RunSinceMs = 0, nowMs
+	if row.RunSinceMs <= acceptedMs { // an accepted webhook has ended the previous run
+		row.Run = 0
+		row.RunSinceMs = nowMs
 	}
 	row.Run++
 }
 
+// of returns a copy of a source's rows.
 func (r *refusals) of(source string) []cluster.WebhookRefusals {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Clone(r.bySource[source])
 }
 
-// share forgets the rows that are too old, and returns the latest for the other nodes.
-func (r *refusals) share(nowMs int64) (latest []cluster.WebhookRefusals) {
+// pruneAndReport removes the rows that are older than refusalsKept. It returns up to maxSharedRefusals of the remaining rows,
+// the latest first, for this node's report to its peers.
+func (r *refusals) pruneAndReport(nowMs int64) (latest []cluster.WebhookRefusals) {
+	expired := func(row cluster.WebhookRefusals) bool { return nowMs-row.LastAtMs > refusalsKept.Milliseconds() }
 	r.mu.Lock()
 	for source, rows := range r.bySource {
-		rows = slices.DeleteFunc(rows, func(row cluster.WebhookRefusals) bool { return nowMs-row.LastAtMs > refusalsKept.Milliseconds() })
-		if r.bySource[source] = rows; len(rows) == 0 {
+		rows = slices.DeleteFunc(rows, expired)
+		r.bySource[source] = rows
+		if len(rows) == 0 {
 			delete(r.bySource, source)
 		}
 		latest = append(latest, rows...)
 	}
 	r.mu.Unlock()
+
 	slices.SortFunc(latest, func(a, b cluster.WebhookRefusals) int { return cmp.Compare(b.LastAtMs, a.LastAtMs) })
 	return slices.Clone(latest[:min(len(latest), maxSharedRefusals)])
 }
 
-// Refused counts a problem for the source that a provider's request names, if there is one.
+// Refused counts a refusal for the source to which a webhook was addressed. p is the problem with which the webhook was
+// refused. Refused does nothing if the source does not exist.
 func (req *request) Refused(p *problem.Problem) {
-	// A starting server refuses requests before it has a node, and req.Node needs one.
+	// A server that is starting has no node yet, but already refuses requests. req.Node must not be called then, so this
+	// check calls req.Request.Node, which returns nil in that case.
 	if req.Request.Node() == nil || p.Kind == problem.OutcomeUnknown {
 		return
 	}
-	if req.Forwarded() && p.Kind == problem.NoLeader || p.Kind == problem.RedirectExpired {
-		return // the node that has forwarded the request tries again
+	forwardedToNonLeader := req.Forwarded() && p.Kind == problem.NoLeader
+	if forwardedToNonLeader || p.Kind == problem.RedirectExpired {
+		return // the node that has forwarded the request will try again
 	}
+
 	in := req.webhook
-	if in == nil { // it was refused before its handler, or at a follower
+	if in == nil { // the request was refused before its handler ran, or on a follower
 		var query types.WebhookQuery
 		if readSourceName(req, &query) != nil {
 			return
 		}
-		if in, _ = req.ingressTo(query.Source); in == nil {
+		in, _ = req.ingressTo(query.Source)
+		if in == nil {
 			return
 		}
 	}
+
 	s := in.source
-	adapter, _ := webhook.NewSource(s.Provider, s.Options, nil) // without its options, fewer requests look signed
-	signed, acceptedMs := webhook.LooksSigned(adapter, in.request), req.Node().Arrivals(s.ID).LastAtMs
-	// Until a source has accepted a webhook, an unsigned one may be from a provider that was given no secret.
+	// The error is ignored. If the source's options are unreadable, the only effect is that fewer requests look signed.
+	adapter, _ := webhook.NewSource(s.Provider, s.Options, nil)
+	signed := webhook.LooksSigned(adapter, in.request)
+	acceptedMs := req.Node().Arrivals(s.ID).LastAtMs
+	// An unsigned request is stray, which means that it probably does not come from the provider. The exception is a source
+	// that has never accepted a webhook: its provider may be sending unsigned webhooks because it was given no secret.
 	stray := !signed && acceptedMs != 0
 	req.api.refusals.note(s.PublicID, refusalReason(p.Kind, signed, in.outdated), req.ClusterMs(), acceptedMs, stray)
 }
 
-// refusalRows returns what this node and the others have refused of a source.
+// refusalRows returns a source's rows of refusals, from this node and from its peers.
 func (req *request) refusalRows(s *fsm.Source) []cluster.WebhookRefusals {
 	return append(req.api.refusals.of(s.PublicID), req.memberReports().othersRefusals[s.PublicID]...)
 }
 
-// intakeOf says how a source's webhooks come in.
+// intakeOf describes the state of a source's incoming webhooks.
 func (req *request) intakeOf(s *fsm.Source) types.SourceIntake {
-	arrivals, nowMs := req.Node().Arrivals(s.ID), req.ClusterMs()
-	out := types.SourceIntake{LastAcceptedAt: types.TimeOf(arrivals.LastAtMs), PayloadMismatches: arrivals.Mismatched}
-	out.AwaitingReplay, out.OldestPayloadAt = req.Node().AwaitingEvents(s.ID).Count, types.TimeOf(arrivals.OldestPayloadAtMs)
-	out.DedupeWarning = req.dedupeWarningOf(s)
+	arrivals := req.Node().Arrivals(s.ID)
+	nowMs := req.ClusterMs()
+	out := types.SourceIntake{
+		LastAcceptedAt:    types.TimeOf(arrivals.LastAtMs),
+		PayloadMismatches: arrivals.Mismatched,
+		AwaitingReplay:    req.Node().AwaitingEvents(s.ID).Count,
+		OldestPayloadAt:   types.TimeOf(arrivals.OldestPayloadAtMs),
+		DedupeWarning:     req.dedupeWarningOf(s),
+	}
 	if s.Parent == "" {
 		out.MixedVersions = req.Node().MixedVersions(s)
 	}
-	byReason, runs, run := make(map[string]types.Refusal), make(map[string]int64), types.Refusal{}
-	for _, row := range req.refusalRows(s) {
-		if nowMs-row.LastAtMs > refusalsKept.Milliseconds() {
-			continue
-		}
-		r := byReason[row.Reason]
-		byReason[row.Reason] = types.Refusal{
-			Reason: row.Reason, Text: cmp.Or(refusalTexts[row.Reason], row.Reason), Count: r.Count + row.Count,
-			FirstAt: earlier(r.FirstAt, row.FirstAtMs), LastAt: types.TimeOf(max(r.LastAt.UnixMilli(), row.LastAtMs)),
-		}
-		if row.RunSinceMs > arrivals.LastAtMs {
-			runs[row.Reason] += row.Run
-			run.Count, run.FirstAt = run.Count+row.Run, earlier(run.FirstAt, row.RunSinceMs)
-		}
-	}
-	out.Refusals = slices.SortedFunc(maps.Values(byReason), func(a, b types.Refusal) int {
-		return cmp.Or(b.LastAt.Compare(a.LastAt.Time), cmp.Compare(a.Reason, b.Reason))
-	})
-	if run.Count >= minRefusals && nowMs-arrivals.LastAtMs >= minSilence.Milliseconds() {
-		most := slices.MaxFunc(out.Refusals, func(a, b types.Refusal) int { return cmp.Compare(runs[a.Reason], runs[b.Reason]) })
-		run.Reason, run.Text, run.LastAt, out.Refusing = most.Reason, most.Text, out.Refusals[0].LastAt, &run
-	}
+	out.Refusals, out.Refusing = summarizeRefusals(req.refusalRows(s), nowMs, arrivals.LastAtMs)
 	return out
 }
 
-// earlier returns the earlier of two times. The first may be zero.
+// summarizeRefusals merges a source's rows from all nodes into one Refusal for each reason, the latest first. acceptedMs is when
+// the source last accepted a webhook.
+//
+// The return value refusing is nil unless the source is shown as refusing; minRefusals explains when that is. If it is not nil,
+// it counts all refusals in the current runs, that is since acceptedMs, and names their most frequent reason.
+func summarizeRefusals(rows []cluster.WebhookRefusals, nowMs, acceptedMs int64) (all []types.Refusal, refusing *types.Refusal) {
+	byReason := make(map[string]types.Refusal)
+	runByReason := make(map[string]int64)
+	var run types.Refusal
+	for _, row := range rows {
+		if nowMs-row.LastAtMs > refusalsKept.Milliseconds() {
+			continue
+		}
+		sum := byReason[row.Reason]
+		byReason[row.Reason] = types.Refusal{
+			Reason:  row.Reason,
+			Text:    cmp.Or(refusalTexts[row.Reason], row.Reason),
+			Count:   sum.Count + row.Count,
+			FirstAt: earlier(sum.FirstAt, row.FirstAtMs),
+			LastAt:  types.TimeOf(max(sum.LastAt.UnixMilli(), row.LastAtMs)),
+		}
+		if row.RunSinceMs > acceptedMs {
+			runByReason[row.Reason] += row.Run
+			run.Count += row.Run
+			run.FirstAt = earlier(run.FirstAt, row.RunSinceMs)
+		}
+	}
+	all = slices.SortedFunc(maps.Values(byReason), func(a, b types.Refusal) int {
+		return cmp.Or(b.LastAt.Compare(a.LastAt.Time), cmp.Compare(a.Reason, b.Reason))
+	})
+	if run.Count < minRefusals || nowMs-acceptedMs < minSilence.Milliseconds() {
+		return all, nil
+	}
+
+	mostFrequent := slices.MaxFunc(all, func(a, b types.Refusal) int {
+		return cmp.Compare(runByReason[a.Reason], runByReason[b.Reason])
+	})
+	run.Reason = mostFrequent.Reason
+	run.Text = mostFrequent.Text
+	run.LastAt = all[0].LastAt
+	return all, &run
+}
+
+// earlier returns the earlier of two times. It ignores t if t is zero.
 func earlier(t types.Time, ms int64) types.Time {
 	if t.IsZero() || ms < t.UnixMilli() {
 		return types.TimeOf(ms)

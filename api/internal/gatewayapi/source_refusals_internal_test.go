@@ -11,7 +11,7 @@ func TestSharedRefusalsAreBounded(t *testing.T) {
 	for i := range int64(200) {
 		r.note(fmt.Sprint("src_", i), "no_room", i+1, 0, false)
 	}
-	if shared := r.share(200); len(shared) != maxSharedRefusals || shared[0].Source != "src_199" {
+	if shared := r.pruneAndReport(200); len(shared) != maxSharedRefusals || shared[0].Source != "src_199" {
 		t.Errorf("got %+v", shared)
 	}
 }

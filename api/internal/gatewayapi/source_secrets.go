@@ -18,7 +18,8 @@ import (
 	"github.com/syllecta/syllecta/internal/input"
 )
 
-// secretPurpose and signingPurpose bind a ciphertext to its source and its use, so that it cannot be put in another's place.
+// secretPurpose and signingPurpose bind a ciphertext to its source and its use, so that one ciphertext cannot be substituted
+// for another.
 func secretPurpose(sourceID string) string { return "source/" + sourceID + "/secret" }
 
 func signingPurpose(sourceID string) string { return "source/" + sourceID + "/signing" }
@@ -30,13 +31,20 @@ func NewSigningSecret() string {
 	return "whsec_" + base64.StdEncoding.EncodeToString(key)
 }
 
-// takeSecret checks a new secret. One that cannot be the provider's as it is loses the spaces and quotes around it. Any other is
-// stored as it came, because they may be part of it: webhook.Accept tries it both ways.
-func takeSecret(s *fsm.Source, secret *string, name string) *problem.Problem {
+// checkAndTrimSecret checks a new secret. If the secret is valid only without the spaces or quotes around it, the function
+// removes them.
+//
+// A secret that is valid as given stays unchanged, because the spaces or quotes may be part of it. When webhook.Accept
+// verifies a signature, it tries such a secret both with and without them.
+func checkAndTrimSecret(s *fsm.Source, secret *string, name string) *problem.Problem {
 	p := checkSecret(s, *secret, name)
-	for _, bare := range [...]string{input.Trim(*secret), input.Value(*secret)} {
-		if p != nil && checkSecret(s, bare, name) == nil {
-			*secret, p = bare, nil
+	if p == nil {
+		return nil
+	}
+	for _, trimmed := range [...]string{input.Trim(*secret), input.Value(*secret)} {
+		if checkSecret(s, trimmed, name) == nil {
+			*secret = trimmed
+			return nil
 		}
 	}
 	return p
@@ -44,11 +52,14 @@ func takeSecret(s *fsm.Source, secret *string, name string) *problem.Problem {
 
 func sealSecret(key *envelope.DataKey, sourceID, secret string) fsm.SourceSecret {
 	return fsm.SourceSecret{
-		PublicID: apikey.NewPublicID("sec_"), Sealed: key.Seal(secretPurpose(sourceID), []byte(secret)), Hint: secretHint(input.Value(secret)),
+		PublicID: apikey.NewPublicID("sec_"),
+		Sealed:   key.Seal(secretPurpose(sourceID), []byte(secret)),
+		Hint:     secretHint(input.Value(secret)),
 	}
 }
 
-// secretOf describes a secret. A node that cannot decrypt the secret still shows it, without a warning.
+// secretOf describes a secret for a response, without its value. It decrypts the secret only to see whether the secret
+// deserves a warning. If this node cannot decrypt the secret, secretOf returns the description without a warning.
 func (req *request) secretOf(s *fsm.Source, kept *fsm.SourceSecret) types.SourceSecret {
 	out := types.SourceSecret{ID: kept.PublicID, Hint: kept.Hint, CreatedAt: types.TimeOf(kept.CreatedAtMs)}
 	t := req.Node().Directory().Tenant(s.Tenant)
@@ -62,7 +73,8 @@ func (req *request) secretOf(s *fsm.Source, kept *fsm.SourceSecret) types.Source
 
 const hintChars = 4
 
-// secretHint is the end of a secret, if that is a small part of it.
+// secretHint returns the last hintChars characters of a secret. It returns "" if they would reveal more than a quarter of
+// the secret, or if the secret is not valid UTF-8.
 func secretHint(secret string) string {
 	chars := []rune(secret)
 	if len(chars) < 4*hintChars || !utf8.ValidString(secret) {
@@ -78,7 +90,7 @@ func (req *request) dataKeyOrNew(ctx context.Context, t *fsm.Tenant) (*envelope.
 		if err != nil {
 			return nil, req.vaultProblem(err)
 		}
-		// If another request makes a key at the same time, the first one stays.
+		// If another request creates a data key concurrently, the key that is committed first stays.
 		if _, err := req.Commit(ctx, fsm.PutDataKey{Tenant: t.ID, Wrapped: wrapped}, dataKeyRefusal); err != nil {
 			return nil, err
 		}
@@ -107,7 +119,7 @@ func (req *request) dataKey(id fsm.TenantID) (*envelope.DataKey, *problem.Proble
 	return key, nil
 }
 
-// openSecrets decrypts the provider's secrets of a source.
+// openSecrets decrypts the secrets with which a source verifies its provider's webhooks.
 func (req *request) openSecrets(s *fsm.Source) ([]string, *problem.Problem) {
 	key, p := req.dataKey(s.Tenant)
 	if p != nil {
@@ -124,10 +136,11 @@ func (req *request) openSecrets(s *fsm.Source) ([]string, *problem.Problem) {
 	return secrets, nil
 }
 
-// vaultProblem says why a secret can be neither kept nor read.
+// vaultProblem converts an error from encrypting or decrypting a secret into a problem.
 func (req *request) vaultProblem(err error) *problem.Problem {
 	req.NoteCause(err)
-	if missing := (*envelope.MissingKEKError)(nil); errors.As(err, &missing) {
+	var missing *envelope.MissingKEKError
+	if errors.As(err, &missing) {
 		return problem.NoKEK.New("the tenant's secrets and payloads are encrypted under %s, which this node lacks, and no new key "+
 			"replaces it: put it back into the --kek-file of every node; nothing was changed", missing.ID)
 	}

@@ -22,17 +22,26 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// maxSourceTries bounds how often a change is tried while other requests change the same source.
-const maxSourceTries = 4
+// maxSourceAttempts limits how often a request attempts its change while other requests keep changing the same source.
+const maxSourceAttempts = 4
 
-// listProviders lists the providers, with what they call the things that a source needs.
+// listProviders lists the providers. For each provider, it says what that provider calls the settings that a source needs.
 func listProviders(context.Context, *request, struct{}) (*types.ProviderList, error) {
 	list := &types.ProviderList{DefaultRetryDelaysSeconds: delivery.DefaultSchedule()}
 	for _, p := range webhook.Providers() {
 		list.Providers = append(list.Providers, types.Provider{
-			Name: p.Name, Title: p.Title, NeedsSecret: p.NeedsSecret, SecretName: p.SecretName, SecretHint: p.SecretHint, SecretPlace: p.SecretAt,
-			AddressFirst: p.AddressFirst, AddressPlace: p.AddressAt, SignsAddress: p.NeedsURL,
-			CanTest: p.CanTest(), CanSimulate: p.CanSimulate(), Documentation: p.Documentation,
+			Name:          p.Name,
+			Title:         p.Title,
+			NeedsSecret:   p.NeedsSecret,
+			SecretName:    p.SecretName,
+			SecretHint:    p.SecretHint,
+			SecretPlace:   p.SecretAt,
+			AddressFirst:  p.AddressFirst,
+			AddressPlace:  p.AddressAt,
+			SignsAddress:  p.NeedsURL,
+			CanTest:       p.CanTest(),
+			CanSimulate:   p.CanSimulate(),
+			Documentation: p.Documentation,
 		})
 	}
 	return list, nil
@@ -44,7 +53,8 @@ func listSources(ctx context.Context, req *request, in types.SourceQuery) (*type
 	if err != nil {
 		return nil, err
 	}
-	sources := slices.DeleteFunc(slices.Clone(req.Node().Directory().Sources(t.ID)), func(s *fsm.Source) bool { return s.Parent != "" })
+	isDestination := func(s *fsm.Source) bool { return s.Parent != "" }
+	sources := slices.DeleteFunc(slices.Clone(req.Node().Directory().Sources(t.ID)), isDestination)
 	list, err := req.sourcesOf(ctx, t, in.Buckets, sources...)
 	return &types.SourceList{Sources: list}, err
 }
@@ -62,8 +72,11 @@ func showSource(ctx context.Context, req *request, in types.SourceQuery) (*types
 	return &list[0], nil
 }
 
-// sourcesOf returns sources of a tenant, with histograms if buckets is not 0. It counts the tenant's events once for all of them.
-func (req *request) sourcesOf(ctx context.Context, t *fsm.Tenant, buckets int64, sources ...*fsm.Source) (list []types.Source, err error) {
+// sourcesOf converts sources of a tenant to their form in a response. If buckets is not 0, it adds histograms of the last
+// day's events. One query counts the events for all these histograms.
+func (req *request) sourcesOf(
+	ctx context.Context, t *fsm.Tenant, buckets int64, sources ...*fsm.Source,
+) (list []types.Source, err error) {
 	for _, s := range sources {
 		list = append(list, *req.sourceOf(s))
 	}
@@ -73,10 +86,12 @@ func (req *request) sourcesOf(ctx context.Context, t *fsm.Tenant, buckets int64,
 	if err := req.TakeListing(t); err != nil {
 		return nil, err
 	}
+
 	const daySeconds = 24 * 60 * 60
 	q := fsm.EventQuery{Tenant: t.ID, BySource: true, Buckets: int(buckets), BucketMs: daySeconds / buckets * 1_000}
 	nowMs := req.Now().UnixMilli()
-	q.FromMs = (nowMs/q.BucketMs + 1 - buckets) * q.BucketMs // round times, so that an event stays in its bucket
+	// Buckets begin at multiples of their length, so that an event stays in the same bucket from one request to the next.
+	q.FromMs = (nowMs/q.BucketMs + 1 - buckets) * q.BucketMs
 	if buckets == 1 {
 		q.FromMs = nowMs - q.BucketMs
 	}
@@ -84,26 +99,34 @@ func (req *request) sourcesOf(ctx context.Context, t *fsm.Tenant, buckets int64,
 	if err != nil {
 		return nil, err
 	}
-	bySource := make(map[fsm.SourceID][]fsm.EventCount)
+
+	byDestination := make(map[fsm.SourceID][]fsm.EventCount)
 	for _, c := range counts {
-		bySource[c.Source] = append(bySource[c.Source], c)
+		byDestination[c.Source] = append(byDestination[c.Source], c)
 	}
 	for i, s := range sources {
-		var own []fsm.EventCount
-		for _, destination := range req.Node().Directory().Destinations(s) {
-			own = append(own, bySource[destination.ID]...)
-			if j := slices.IndexFunc(list[i].Destinations, func(d types.Destination) bool { return d.Name == destination.DestinationName() }); j >= 0 {
-				list[i].Destinations[j].Histogram = histogramOf(bySource[destination.ID], &q)
-			}
-		}
-		list[i].Histogram = histogramOf(own, &q)
+		addHistograms(&list[i], req.Node().Directory().Destinations(s), byDestination, &q)
 	}
 	return list, nil
 }
 
-// testSource sends a test event, signed with the source's secret as the provider would sign it. Its type is syllecta.test, and
-// message.syllecta.test for Twilio. It is verified, stored and delivered like any other, to every destination whatever its
-// eventTypes and filter. It cannot show that the provider has the same secret.
+// addHistograms adds a histogram to each destination in out.Destinations. It also sets out.Histogram, which covers all
+// destinations together.
+func addHistograms(out *types.Source, destinations []*fsm.Source, counts map[fsm.SourceID][]fsm.EventCount, q *fsm.EventQuery) {
+	var all []fsm.EventCount
+	for _, destination := range destinations {
+		all = append(all, counts[destination.ID]...)
+		name := destination.DestinationName()
+		if i := slices.IndexFunc(out.Destinations, func(d types.Destination) bool { return d.Name == name }); i >= 0 {
+			out.Destinations[i].Histogram = histogramOf(counts[destination.ID], q)
+		}
+	}
+	out.Histogram = histogramOf(all, q)
+}
+
+// testSource sends a test event, signed with the source's secret as the provider would sign it. Its type is syllecta.test,
+// or message.syllecta.test for Twilio. The event is verified, stored and delivered like any other, but every destination
+// gets it, regardless of eventTypes and filter. The test cannot show that the provider has the same secret.
 func testSource(ctx context.Context, req *request, _ struct{}) (*types.TestEvent, error) {
 	t, s, err := req.source(ctx)
 	if err != nil {
@@ -112,6 +135,7 @@ func testSource(ctx context.Context, req *request, _ struct{}) (*types.TestEvent
 	if s.Provider == fsm.OwnProvider {
 		return nil, problem.Conflict.New("the source of %s receives no webhooks; nothing was sent", s.Provider)
 	}
+
 	adapter, _, p := req.openSource(t, s)
 	if p != nil {
 		return nil, p
@@ -119,12 +143,14 @@ func testSource(ctx context.Context, req *request, _ struct{}) (*types.TestEvent
 	signed, err := webhook.TestRequest(adapter, "test_"+req.ID(), req.CalledURL(), req.Now())
 	switch {
 	case errors.Is(err, webhook.ErrCannotSign):
-		return nil, problem.Conflict.New("%s signs with a private key, so only the provider can send a test; nothing was sent", s.Provider)
+		return nil, problem.Conflict.New(
+			"%s signs with a private key, so only the provider can send a test; nothing was sent", s.Provider)
 	case len(s.Secrets) == 0:
 		return nil, problem.Conflict.New("the source has no secret to sign with: add the provider's; nothing was sent")
 	case err != nil:
 		return nil, req.problemOfWebhook(s, err)
 	}
+
 	in := &ingress{tenant: t, source: s, request: signed, kept: keptFields(signed.Header), synthetic: true, seed: req.ID()}
 	got, err := pipeline.FromLeader(ctx, &req.Caller, func() (receivedEvents, error) { return req.receiveEvents(ctx, in) })
 	if err != nil {
@@ -133,13 +159,13 @@ func testSource(ctx context.Context, req *request, _ struct{}) (*types.TestEvent
 	return &types.TestEvent{OK: true, EventID: simulatedEventOf(&got.receipt.Events[0], &got.results[0]).ID}, nil
 }
 
-// createSource creates a source. The response is the only one with the secret that signs its deliveries.
+// createSource creates a source. Only this response contains the secret that signs its deliveries.
 func createSource(ctx context.Context, req *request, in types.NewSource) (*types.Source, error) {
 	src, p := sourceFrom(&in)
-	if p == nil {
-		p = req.checkDestination(&in.SourceSettings)
-	}
 	if p != nil {
+		return nil, p
+	}
+	if p := req.checkDestination(&in.SourceSettings); p != nil {
 		return nil, p
 	}
 	t, err := req.Tenant(ctx)
@@ -150,8 +176,10 @@ func createSource(ctx context.Context, req *request, in types.NewSource) (*types
 		return nil, p
 	}
 	req.defaultDedupe(src)
+
+	// Check for a conflict first, so that a refused request does not create a data key for the tenant.
 	if req.Node().Directory().SourceNamed(t.ID, src.Provider, src.Name) != nil {
-		return nil, sourceExists() // before the tenant gets a data key for nothing
+		return nil, sourceExists()
 	}
 	s, signingSecret, err := req.addSource(ctx, t, src, &in, sourceRefusal)
 	if err != nil {
@@ -162,7 +190,8 @@ func createSource(ctx context.Context, req *request, in types.NewSource) (*types
 	return out, nil
 }
 
-// addSource gives a new source or destination its secrets, and stores it.
+// addSource encrypts the headers and secrets of a new source or destination, and then stores that source or destination. It
+// returns the stored fsm.Source and its new signing secret.
 func (req *request) addSource(ctx context.Context, t *fsm.Tenant, src *fsm.Source, in *types.NewSource,
 	refusal func(*fsm.Result) *problem.Problem,
 ) (*fsm.Source, string, error) {
@@ -179,6 +208,7 @@ func (req *request) addSource(ctx context.Context, t *fsm.Tenant, src *fsm.Sourc
 	}
 	signingSecret := NewSigningSecret()
 	src.SigningSecret = key.Seal(signingPurpose(src.PublicID), []byte(signingSecret))
+
 	put := fsm.PutSource{Source: *src}
 	if p := req.checkPut(&put); p != nil {
 		return nil, "", p
@@ -201,14 +231,17 @@ func updateSource(ctx context.Context, req *request, in types.SourceChange) (*ty
 	return out, nil
 }
 
-// changeSettings changes the source or destination in the path. With all, a source's other destinations are disabled or enabled with it.
-// cleared is that of applySettings.
-func (req *request) changeSettings(ctx context.Context, in *types.SourceChange, all bool) (s *fsm.Source, cleared []string, err error) {
+// changeSettings changes the source or destination that the URL's path names. If allDestinations is true, enabling or
+// disabling the source applies to all its destinations. The return value cleared names the custom headers that were removed
+// because callbackUrl has changed to another server.
+func (req *request) changeSettings(
+	ctx context.Context, in *types.SourceChange, allDestinations bool,
+) (s *fsm.Source, cleared []string, err error) {
 	if p := req.checkDestination(&in.SourceSettings); p != nil {
 		return nil, nil, p
 	}
 	s, err = req.changeSource(ctx, func(next *fsm.PutSource) *problem.Problem {
-		next.AllDestinations = all && len(req.Node().Directory().Destinations(&next.Source)) > 1
+		next.AllDestinations = allDestinations && len(req.Node().Directory().Destinations(&next.Source)) > 1
 		cleared = applySettings(&next.Source, &in.SourceSettings)
 		if p := req.setHeaders(&next.Source, in.Headers); p != nil {
 			return p
@@ -221,7 +254,8 @@ func (req *request) changeSettings(ctx context.Context, in *types.SourceChange, 
 	return s, cleared, err
 }
 
-// deleteSource deletes a source with all its destinations. Its events stay, so none of them may wait for a delivery.
+// deleteSource deletes a source with all its destinations. The source's events are kept. The request is refused while any of
+// these events waits for delivery.
 func deleteSource(ctx context.Context, req *request, _ struct{}) (*types.Done, error) {
 	_, s, err := req.source(ctx)
 	if err != nil {
@@ -230,12 +264,15 @@ func deleteSource(ctx context.Context, req *request, _ struct{}) (*types.Done, e
 	return req.removeSource(ctx, s, "source", "")
 }
 
-// removeSource deletes a source or a further destination; kind says which. otherwise ends the advice about waiting events.
-func (req *request) removeSource(ctx context.Context, s *fsm.Source, kind, otherwise string) (*types.Done, error) {
+// removeSource deletes a source, or a destination other than the first. If events still wait for delivery, it returns a
+// problem. The last two parameters are for that problem's text: kind is the word "source" or "destination", and moreAdvice
+// is appended to the text.
+func (req *request) removeSource(ctx context.Context, s *fsm.Source, kind, moreAdvice string) (*types.Done, error) {
 	_, err := req.Commit(ctx, fsm.DeleteSource{Tenant: s.Tenant, PublicID: s.PublicID}, func(r *fsm.Result) *problem.Problem {
 		if r.Outcome == fsm.Conflict {
-			return problem.Conflict.New("events of the %s wait to be delivered, %d of them; have them delivered, or ignore them, first%s",
-				kind, r.Count, otherwise)
+			return problem.Conflict.New(
+				"events of the %s wait to be delivered, %d of them; have them delivered, or ignore them, first%s",
+				kind, r.Count, moreAdvice)
 		}
 		return sourceRefusal(r)
 	})
@@ -245,7 +282,7 @@ func (req *request) removeSource(ctx context.Context, s *fsm.Source, kind, other
 	return &types.Done{OK: true}, nil
 }
 
-// addSourceSecret adds a secret of the provider's.
+// addSourceSecret adds a secret with which the provider signs its webhooks.
 func addSourceSecret(ctx context.Context, req *request, in types.NewSourceSecret) (*types.SourceSecret, error) {
 	s, err := req.changeSource(ctx, func(next *fsm.PutSource) *problem.Problem {
 		s := &next.Source
@@ -253,14 +290,15 @@ func addSourceSecret(ctx context.Context, req *request, in types.NewSourceSecret
 			return problem.AtLimit(fsm.MaxSourceSecrets, "the source's secrets have reached their limit of %d; remove one first",
 				fsm.MaxSourceSecrets)
 		}
-		if p := takeSecret(s, &in.Secret, "secret"); p != nil {
+		if p := checkAndTrimSecret(s, &in.Secret, "secret"); p != nil {
 			return p
 		}
 		key, p := req.dataKey(s.Tenant)
-		if p == nil {
-			s.Secrets = append(s.Secrets, sealSecret(key, s.PublicID, in.Secret))
+		if p != nil {
+			return p
 		}
-		return p
+		s.Secrets = append(s.Secrets, sealSecret(key, s.PublicID, in.Secret))
+		return nil
 	})
 	if err != nil {
 		return nil, err
@@ -269,7 +307,7 @@ func addSourceSecret(ctx context.Context, req *request, in types.NewSourceSecret
 	return &secret, nil
 }
 
-// removeSourceSecret removes a provider's secret. A source without any accepts no webhooks.
+// removeSourceSecret removes a provider's secret. A source that has no secret left refuses all webhooks.
 func removeSourceSecret(ctx context.Context, req *request, _ struct{}) (*types.Done, error) {
 	id := req.Param("secret")
 	_, err := req.changeSource(ctx, func(next *fsm.PutSource) *problem.Problem {
@@ -286,7 +324,8 @@ func removeSourceSecret(ctx context.Context, req *request, _ struct{}) (*types.D
 	return &types.Done{OK: true}, nil
 }
 
-// rollSigningSecret replaces the secret that signs deliveries. The previous one signs them, too, for a while.
+// rollSigningSecret replaces the secret that signs deliveries. For overlapSeconds, deliveries also carry a signature made
+// with the previous secret.
 func rollSigningSecret(ctx context.Context, req *request, in types.SigningSecretRoll) (*types.Source, error) {
 	s, signingSecret, err := req.rollSecret(ctx, in)
 	if err != nil {
@@ -297,21 +336,23 @@ func rollSigningSecret(ctx context.Context, req *request, in types.SigningSecret
 	return out, nil
 }
 
-// rollSecret gives the source or destination in the path a new signing secret, and returns both.
+// rollSecret replaces the signing secret of the source or destination that the URL's path names. It returns the changed
+// source, and the new secret.
 func (req *request) rollSecret(ctx context.Context, in types.SigningSecretRoll) (*fsm.Source, string, error) {
 	signingSecret := NewSigningSecret()
 	s, err := req.changeSource(ctx, func(next *fsm.PutSource) *problem.Problem {
 		key, p := req.dataKey(next.Source.Tenant)
-		if p == nil {
-			next.Source.SigningSecret = key.Seal(signingPurpose(next.Source.PublicID), []byte(signingSecret))
-			next.OverlapMs = overlapMs(in.OverlapSeconds)
+		if p != nil {
+			return p
 		}
-		return p
+		next.Source.SigningSecret = key.Seal(signingPurpose(next.Source.PublicID), []byte(signingSecret))
+		next.OverlapMs = overlapMs(in.OverlapSeconds)
+		return nil
 	})
 	return s, signingSecret, err
 }
 
-// overlapMs is for how long a replaced signing secret signs, too.
+// overlapMs returns how long a replaced signing secret continues to sign deliveries. A nil argument selects the default.
 func overlapMs(seconds *int64) int64 {
 	if seconds == nil {
 		return fsm.DefaultSigningOverlapMs
@@ -319,29 +360,33 @@ func overlapMs(seconds *int64) int64 {
 	return *seconds * 1_000
 }
 
-// source returns the source in the path, or its destination if the path names one, and the tenant. A source of another tenant is
-// as absent as one that does not exist.
+// source returns the tenant and the source that the URL's path names. If the path also names a destination, the method
+// returns that destination instead of the source. Another tenant's source gives the same error as a source that does not
+// exist.
 func (req *request) source(ctx context.Context) (*fsm.Tenant, *fsm.Source, error) {
 	t, err := req.Tenant(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
-	s := req.Node().Directory().Source(t.ID, req.Param("source")) // only an id that exists reaches the log
+	// Look the source up, so that callers can put the stored source's id into their commands. The id in the URL's path may
+	// be any text, and must not reach the Raft log unchecked.
+	s := req.Node().Directory().Source(t.ID, req.Param("source"))
 	if s == nil || s.Parent != "" {
 		return nil, nil, noSuchSource()
 	}
 	if name := req.Param("destination"); name != "" {
-		if s = req.Node().Directory().Destination(s, name); s == nil {
+		s = req.Node().Directory().Destination(s, name)
+		if s == nil {
 			return nil, nil, problem.NotFound.New("the source has no destination of that name")
 		}
 	}
 	return t, s, nil
 }
 
-// changeSource changes the source in the path as edit does to a copy. If another request changes the source meanwhile, edit
-// gets a new copy.
+// changeSource calls edit with a copy of the source that the URL's path names, and commits the edited copy. If another
+// request changes the source meanwhile, changeSource starts over with a new copy.
 func (req *request) changeSource(ctx context.Context, edit func(*fsm.PutSource) *problem.Problem) (*fsm.Source, error) {
-	for range maxSourceTries {
+	for range maxSourceAttempts {
 		_, s, err := req.source(ctx)
 		if err != nil {
 			return nil, err
@@ -354,8 +399,11 @@ func (req *request) changeSource(ctx context.Context, edit func(*fsm.PutSource) 
 		if p := req.checkPut(&next); p != nil {
 			return nil, p
 		}
+
 		r, err := req.Commit(ctx, next, func(r *fsm.Result) *problem.Problem {
-			if r.Outcome == fsm.Conflict { // of the revisions: provider and name never change
+			// Here a conflict means that another request has changed the source's revision, so the loop tries again. It
+			// cannot mean that the provider and name are already taken, because a source's provider and name never change.
+			if r.Outcome == fsm.Conflict {
 				return nil
 			}
 			return sourceRefusal(r)
@@ -371,17 +419,24 @@ func (req *request) changeSource(ctx context.Context, edit func(*fsm.PutSource) 
 }
 
 func newSource(provider, name string) *fsm.Source {
-	src := &fsm.Source{PublicID: apikey.NewPublicID("src_"), Name: cmp.Or(name, fsm.DefaultSourceName), DedupeWindowMs: fsm.DefaultDedupeWindowMs}
+	src := &fsm.Source{
+		PublicID:       apikey.NewPublicID("src_"),
+		Name:           cmp.Or(name, fsm.DefaultSourceName),
+		DedupeWindowMs: fsm.DefaultDedupeWindowMs,
+	}
 	src.Provider, _ = providerName(provider)
 	return src
 }
 
-// sourceFrom checks a new source, and returns it without its tenant and its secrets.
+// sourceFrom validates a request to create a source, and builds that source. The source's tenant and secrets are not set
+// yet.
 func sourceFrom(in *types.NewSource) (*fsm.Source, *problem.Problem) {
 	src := newSource(in.Provider, in.Name)
 	applySettings(src, &in.SourceSettings)
 	if src.Provider == fsm.OwnProvider {
-		switch { // nobody sends the cluster's own events, so there is nothing to verify
+		// The cluster itself creates the events of this provider, so the source needs no secrets or options to verify
+		// webhooks.
+		switch {
 		case src.Name != fsm.DefaultSourceName:
 			return nil, problem.InvalidField.New("name: the source of %s is called %s", fsm.OwnProvider, fsm.DefaultSourceName)
 		case len(in.Secrets) > 0:
@@ -391,6 +446,7 @@ func sourceFrom(in *types.NewSource) (*fsm.Source, *problem.Problem) {
 		}
 		return src, nil
 	}
+
 	if _, known := webhook.ProviderNamed(src.Provider); !known {
 		return nil, problem.InvalidField.New("provider is none of %s, %s", strings.Join(providerNames(), ", "), fsm.OwnProvider)
 	}
@@ -398,14 +454,14 @@ func sourceFrom(in *types.NewSource) (*fsm.Source, *problem.Problem) {
 		return nil, p
 	}
 	for i := range in.Secrets {
-		if p := takeSecret(src, &in.Secrets[i], fmt.Sprintf("secrets[%d]", i)); p != nil {
+		if p := checkAndTrimSecret(src, &in.Secrets[i], fmt.Sprintf("secrets[%d]", i)); p != nil {
 			return nil, p
 		}
 	}
 	return src, nil
 }
 
-// checkCallback refuses a destination to which the node must not deliver.
+// checkCallback refuses a URL to which the node must not deliver.
 func (req *request) checkCallback(url *string) *problem.Problem {
 	if req.api.CheckCallback == nil || url == nil || *url == "" {
 		return nil
@@ -416,9 +472,9 @@ func (req *request) checkCallback(url *string) *problem.Problem {
 	return nil
 }
 
-// checkOptions refuses options that the provider does not have.
+// checkOptions refuses options that are invalid for the source's provider.
 func checkOptions(s *fsm.Source) *problem.Problem {
-	src, err := checkedSource(s)
+	src, err := sourceToValidate(s)
 	if err == nil {
 		err = src.ValidateSettings()
 	}
@@ -428,12 +484,13 @@ func checkOptions(s *fsm.Source) *problem.Problem {
 	return nil
 }
 
-// checkSecret refuses a secret that cannot be one of the provider's. The problem contains no part of it.
+// checkSecret refuses a secret that is invalid for the source's provider. The problem's text begins with the value of
+// `name`, and never contains any part of the secret.
 func checkSecret(s *fsm.Source, secret, name string) *problem.Problem {
 	if p, _ := webhook.ProviderNamed(s.Provider); !p.NeedsSecret {
 		return problem.InvalidField.New("%s is not taken: %s has none", name, s.Provider)
 	}
-	src, err := checkedSource(s, secret)
+	src, err := sourceToValidate(s, secret)
 	if err == nil {
 		err = src.Validate()
 	}
@@ -443,10 +500,14 @@ func checkSecret(s *fsm.Source, secret, name string) *problem.Problem {
 	return nil
 }
 
-// checkNewOptions refuses options that the provider does not have, or that the source's secrets do not fit.
+// checkNewOptions refuses options that are invalid for the source's provider, that need a higher feature level, or under which
+// a stored secret would be invalid.
 func (req *request) checkNewOptions(s *fsm.Source) *problem.Problem {
-	if p := cmp.Or(checkOptions(s), req.checkSenderLevel(s)); p != nil || len(s.Secrets) == 0 {
+	if p := cmp.Or(checkOptions(s), req.checkSenderLevel(s)); p != nil {
 		return p
+	}
+	if len(s.Secrets) == 0 {
+		return nil
 	}
 	secrets, p := req.openSecrets(s)
 	if p != nil {
@@ -460,23 +521,26 @@ func (req *request) checkNewOptions(s *fsm.Source) *problem.Problem {
 	return nil
 }
 
-// checkSenderLevel refuses a provider or an option while a node that does not know it can become the leader.
+// checkSenderLevel refuses a provider or an option that needs feature level 5 while the cluster is below that level. Such a
+// cluster may still have a node of an older release, which cannot handle the provider or option, and which may become the
+// leader.
 func (req *request) checkSenderLevel(s *fsm.Source) *problem.Problem {
-	src, _ := checkedSource(s) // checkOptions reports the error
+	src, _ := sourceToValidate(s) // checkOptions reports the error
 	if part := src.NeedsLevel5(); part != "" && !req.Node().Directory().HasLevel(fsm.Level5) {
 		return problem.UpgradePending.New("%s needs feature level %d: upgrade all nodes first; nothing was changed", part, fsm.Level5)
 	}
 	return nil
 }
 
-// checkedSource returns a source that can be validated. It verifies nothing, because it has no certificates.
-func checkedSource(s *fsm.Source, secrets ...string) (webhook.Source, error) {
+// sourceToValidate converts a source to a webhook.Source that serves only to validate the settings. That webhook.Source
+// cannot fetch certificates, so it must not be used to verify webhooks.
+func sourceToValidate(s *fsm.Source, secrets ...string) (webhook.Source, error) {
 	src, err := webhook.NewSource(s.Provider, s.Options, secrets)
 	src.Certificates = func(string) ([]*x509.Certificate, error) { return nil, webhook.ErrUnavailable }
 	return src, err
 }
 
-// sourceFault is what is wrong with a source, without the words that all such errors begin with.
+// sourceFault returns the text of a source's validation error, without the prefix that all such errors share.
 func sourceFault(err error) string {
 	return strings.TrimPrefix(err.Error(), webhook.ErrNotConfigured.Error()+": ")
 }
@@ -496,7 +560,8 @@ func sourceExists() *problem.Problem {
 	return problem.Conflict.New("the tenant has a source of that provider and name already")
 }
 
-// sourceRefusal says why a source was not created, changed or deleted.
+// sourceRefusal returns the problem for a refused command that creates, changes or deletes a source. It returns nil if the
+// command succeeded.
 func sourceRefusal(r *fsm.Result) *problem.Problem {
 	switch {
 	case r.Outcome == fsm.OK:
@@ -506,8 +571,8 @@ func sourceRefusal(r *fsm.Result) *problem.Problem {
 	case r.Outcome == fsm.Conflict:
 		return sourceExists()
 	case r.Outcome == fsm.LimitReached && r.Source != nil:
-		return problem.AtLimit(r.Limit, "the signing secret was rolled before, and the previous one is good until %s: wait until then, "+
-			"or roll with overlapSeconds 0, which ends that and the present one at once; nothing was changed",
+		return problem.AtLimit(r.Limit, "the signing secret was rolled before, and the previous one is good until %s: "+
+			"wait until then, or roll with overlapSeconds 0, which ends that and the present one at once; nothing was changed",
 			time.UnixMilli(r.ResetAtMs).UTC().Format(codec.Instant))
 	case r.Outcome == fsm.LimitReached:
 		return problem.AtLimit(r.Limit, "the tenant's sources have reached their limit of %d", r.Limit)
@@ -516,10 +581,13 @@ func sourceRefusal(r *fsm.Result) *problem.Problem {
 	}
 }
 
-// sourceOf returns a source as the leader shows it.
+// sourceOf converts a source to its form in a response. It must run on the leader, because only the leader knows the state
+// of the deliveries.
 func (req *request) sourceOf(s *fsm.Source) *types.Source {
 	dir := req.Node().Directory()
-	out := req.destinationOf(s, "").AsSource() // a source holds its first destination
+	// The stored source also holds the settings of its first destination, so begin with that destination's form in a
+	// response.
+	out := req.destinationOf(s, "").AsSource()
 	out.ID = s.PublicID
 	out.Provider = s.Provider
 	out.Name = s.Name
@@ -528,16 +596,21 @@ func (req *request) sourceOf(s *fsm.Source) *types.Source {
 	out.Dedupe = s.Dedupe.String()
 	out.DedupeWindowSeconds = s.DedupeWindowMs / 1_000
 	out.Intake = req.intakeOf(s)
+
 	if all := dir.Destinations(s); len(all) > 1 {
 		out.Destinations = req.destinationsOf(all)
 		if anyEnabled(all) {
-			out.Enabled, out.DisabledReason, out.DisabledAt = true, "", types.Time{}
+			out.Enabled = true
+			out.DisabledReason = ""
+			out.DisabledAt = types.Time{}
 		}
 	}
+
 	out.Options = optionsOf(s)
 	for i := range s.Secrets {
 		out.Secrets = append(out.Secrets, req.secretOf(s, &s.Secrets[i]))
 	}
+
 	if s.Provider != fsm.OwnProvider {
 		out.IngressPath = "/v1/t/" + dir.Tenant(s.Tenant).Slug + "/webhooks/" + s.Provider
 		if s.Name != fsm.DefaultSourceName {
@@ -559,13 +632,21 @@ func optionsOf(s *fsm.Source) (options types.SourceOptions) {
 	return options
 }
 
+// deliveryOf describes the state of a destination's deliveries.
 func (req *request) deliveryOf(s *fsm.Source) types.SourceDelivery {
 	d := req.api.Destination(s)
 	queued, dueMs := req.Node().SourceQueue(s.ID)
-	room, _ := req.Node().SourceRoom(s.ID, 0) // only its rates depend on the time
-	out := types.SourceDelivery{Breaker: d.Breaker, InFlight: d.InFlight, Queued: queued, Failed: room.Failed, FailingSince: types.TimeOf(d.FailingSinceMs)}
+	quota, _ := req.Node().SourceRoom(s.ID, 0) // the time affects only the rates, which are not used here
+	out := types.SourceDelivery{
+		Breaker:      d.Breaker,
+		InFlight:     d.InFlight,
+		Queued:       queued,
+		Failed:       quota.Failed,
+		FailingSince: types.TimeOf(d.FailingSinceMs),
+	}
 	if d.PausedBy != "" {
-		out.PausedUntil, out.PausedBy = types.TimeOf(req.Node().Directory().WallMs(d.PausedUntilMs)), d.PausedBy
+		out.PausedUntil = types.TimeOf(req.Node().Directory().WallMs(d.PausedUntilMs))
+		out.PausedBy = d.PausedBy
 	}
 	if dueMs != 0 {
 		out.NextAttemptAt = types.TimeOf(req.Node().Directory().WallMs(max(dueMs, d.PausedUntilMs)))

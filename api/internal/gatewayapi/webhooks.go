@@ -1,6 +1,7 @@
 package gatewayapi
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
@@ -28,43 +29,52 @@ type ingress struct {
 	tenant  *fsm.Tenant
 	source  *fsm.Source
 	request webhook.Request
-	// kept are the headers that are stored with the events.
+	// kept holds the header fields that are stored with the events.
 	kept map[string][]string
-	// ignoredQuery is hashed with the payload, so that a duplicate with another query is a mismatch, and warns the source's owner.
+	// ignoredQuery is the URL's query, if the source ignores the query when it looks for duplicates. Such a source drops a
+	// webhook as a duplicate even if its query differs from that of the first webhook. To warn the source's owner of this,
+	// the query is hashed together with the payload, so that such a duplicate counts as a payload mismatch.
 	ignoredQuery string
-	// synthetic marks a simulation.
+	// synthetic is true for a simulation or a test event.
 	synthetic bool
-	// compresses says that the cluster has the feature level for compressed payloads.
+	// compresses is true if the cluster's feature level allows compressed payloads.
 	compresses bool
-	// outdated says that the request was refused only for its timestamp.
+	// outdated is true if the request was refused only because of its timestamp.
 	outdated bool
-	// seed identifies the request, and stays the same when another node sends it again. The events' nonces come from it.
+	// seed identifies the request. It stays the same when a follower forwards the request to the leader a second time. The
+	// events' nonces are derived from it (see the method `nonce`).
 	seed string
-	// receipt acknowledges the webhook, unless the provider expects a response of its own.
+	// receipt is the response that acknowledges the webhook. It is not sent if the provider expects a response in its own
+	// format.
 	receipt types.WebhookReceipt
 }
 
 const jsonType = "application/json"
 
-// outOfTime stops the work for a client that has left, or whose time is over. work is what took too long.
+// outOfTime returns the problem for a request that has timed out, or whose client has disconnected. The parameter work
+// describes the step that took too long.
 func outOfTime(work string) *problem.Problem {
 	return problem.Busy.New("the request's time ran out while the node was %s", work)
 }
 
-// webhookEndpoint receives webhooks, of the API key's tenant or of the one in the path.
+// webhookEndpoint returns the endpoint that receives webhooks. Either the API key or the URL's path names the tenant.
 func webhookEndpoint() pipeline.Endpoint[*request] {
 	return pipeline.Coded(readSourceName, appendReceipt, receiveWebhook,
-		pipeline.OK("accepted"), pipeline.OK("cached"), pipeline.OK("handshake"), pipeline.Success{Status: http.StatusAccepted, Outcome: "queued"})
+		pipeline.OK("accepted"), pipeline.OK("cached"), pipeline.OK("handshake"),
+		pipeline.Success{Status: http.StatusAccepted, Outcome: "queued"})
 }
 
-// asProviderDemands gives a wrong signature the status 401 where the provider tests for that, or waits for it.
-func (req *request) asProviderDemands(err error) error {
+// use401IfExpected changes the HTTP status for an invalid signature to 401 if the provider expects that. Some providers test
+// that a wrong signature gets this status, and some send their credentials for basic authentication only after a 401. Other
+// errors stay unchanged.
+func (req *request) use401IfExpected(err error) error {
 	var p *problem.Problem
 	if !errors.As(err, &p) || p.Kind != problem.InvalidSignature {
 		return err
 	}
 	in := req.webhook
-	adapter, _ := webhook.NewSource(in.source.Provider, in.source.Options, nil) // they were read to verify the request
+	// The options are valid, because they were just used to verify the request.
+	adapter, _ := webhook.NewSource(in.source.Provider, in.source.Options, nil)
 	if webhook.AsksForBasic(adapter, in.request) {
 		p.Kind = problem.InvalidSignature401
 		req.ResponseHeader().Set("WWW-Authenticate", `Basic realm="webhooks"`)
@@ -74,9 +84,9 @@ func (req *request) asProviderDemands(err error) error {
 	return err
 }
 
-// receiveWebhook accepts the events of a webhook, if its signature is good.
+// receiveWebhook accepts the events of a webhook, if its signature is valid.
 //
-// The leader does all of it: other nodes may not know the latest tenants, sources and secrets.
+// Only the leader does this work, because other nodes may not know the latest tenants, sources and secrets.
 func receiveWebhook(ctx context.Context, req *request, in types.WebhookQuery) (*types.WebhookReceipt, error) {
 	var got receivedEvents
 	err := req.OnLeader(ctx, func() error {
@@ -89,8 +99,9 @@ func receiveWebhook(ctx context.Context, req *request, in types.WebhookQuery) (*
 		return err
 	})
 	if err != nil {
-		return nil, req.asProviderDemands(err)
+		return nil, req.use401IfExpected(err)
 	}
+
 	receipt := &req.webhook.receipt
 	receipt.OK = true
 	switch {
@@ -105,13 +116,13 @@ func receiveWebhook(ctx context.Context, req *request, in types.WebhookQuery) (*
 	}
 	if own := &got.receipt.Response; !own.IsZero() {
 		req.Respond(own.Status, own.ContentType, own.Body)
-	} else if got.receipt.Only200 { // the provider takes 202 for a failure
+	} else if got.receipt.Only200 { // the provider treats status 202 as a failure
 		req.Respond(http.StatusOK, jsonType, appendReceipt(nil, receipt))
 	}
 	return receipt, nil
 }
 
-// LogAttrs name the tenant and the source of a webhook, once the handler has found them.
+// LogAttrs returns log attributes for the tenant and the source of a webhook, or nil until the handler has found them.
 func (req *request) LogAttrs() []slog.Attr {
 	if req.webhook == nil {
 		return nil
@@ -119,12 +130,14 @@ func (req *request) LogAttrs() []slog.Attr {
 	return []slog.Attr{slog.String("tenant", req.webhook.tenant.PublicID), slog.String("source", req.webhook.source.PublicID)}
 }
 
-// ingressTo is this request to the source of that name.
+// ingressTo looks up the request's tenant and the source with the given name, and returns the ingress for that source.
 func (req *request) ingressTo(source string) (*ingress, error) {
-	dir, t := req.Node().Directory(), req.OwnTenant()
+	dir := req.Node().Directory()
+	t := req.OwnTenant()
 	if t == nil {
 		slug := req.Param("tenant")
-		if t = dir.TenantByName(slug); t == nil {
+		t = dir.TenantByName(slug)
+		if t == nil {
 			return nil, problem.UnknownTenant.New("there is no tenant %q", slug)
 		}
 	}
@@ -135,7 +148,7 @@ func (req *request) ingressTo(source string) (*ingress, error) {
 	return &ingress{tenant: t, source: s, request: req.webhookRequest(), kept: keptFields(req.HTTP().Header), seed: req.ID()}, nil
 }
 
-// sourceFor finds a tenant's source of a provider, by any of the provider's names.
+// sourceFor finds a tenant's source by its provider and its name. The provider may be given by any of its aliases.
 func sourceFor(dir *fsm.Directory, t *fsm.Tenant, provider, name string) (*fsm.Source, *problem.Problem) {
 	if source := dir.SourceNamed(t.ID, provider, name); source != nil && provider != fsm.OwnProvider {
 		return source, nil
@@ -148,7 +161,7 @@ func sourceFor(dir *fsm.Directory, t *fsm.Tenant, provider, name string) (*fsm.S
 	return nil, problem.NotFound.New("the tenant has no source of %q named %q", provider, name)
 }
 
-// readSourceName reads the parameter source. All others are the provider's own.
+// readSourceName reads the query parameter source. It ignores all other parameters, which belong to the provider.
 func readSourceName(req *request, in *types.WebhookQuery) *problem.Problem {
 	var p *problem.Problem
 	if query := req.HTTP().URL.RawQuery; strings.Contains(query, "source") {
@@ -156,7 +169,7 @@ func readSourceName(req *request, in *types.WebhookQuery) *problem.Problem {
 			if name != "source" {
 				return nil
 			}
-			return once(&in.Source, name, strings.TrimSuffix(value, "/"), fsm.MaxSlugBytes)
+			return setParameterOnce(&in.Source, name, strings.TrimSuffix(value, "/"), fsm.MaxSlugBytes)
 		})
 	}
 	if in.Source == "" {
@@ -176,36 +189,39 @@ func appendReceipt(b []byte, r *types.WebhookReceipt) []byte {
 	return append(b, '}')
 }
 
-// webhookRequest is this request as an adapter sees it.
+// webhookRequest converts this request for a provider's adapter.
 func (req *request) webhookRequest() webhook.Request {
 	return webhook.Request{
 		Method: req.HTTP().Method, URL: req.CalledURL(), Header: req.ProviderHeader(), Body: req.Body(), ReceivedAt: req.Now(),
 	}
 }
 
-// keptFields are the header fields that are stored with an event, wherever the request came in.
+// keptFields returns the header fields that are stored with an event. It drops the fields that nodes add when they forward a
+// request, so the result does not depend on which node received the webhook.
 func keptFields(h http.Header) http.Header {
 	kept := webhook.KeptHeaders(h)
 	pipeline.DropNodeFields(kept)
 	return kept
 }
 
-// maxIngressBytes bounds the payloads that are proposed in one entry. A single larger one has an entry of its own.
+// maxIngressBytes limits the payload bytes that a request proposes in one log entry. A single payload that exceeds the limit
+// gets an entry of its own.
 const maxIngressBytes = 1 << 20
 
-// maxStoredBatchBytes bounds what the events of one request store together: each has a copy of what they share.
+// maxStoredBatchBytes limits the bytes that all events of one request store together. That sum can far exceed the request's
+// size, because each event stores its own copy of the shared parts, such as the headers.
 const maxStoredBatchBytes = 32 << 20
 
-// maxReroutes is how often one webhook is routed again because a filter has changed.
+// maxReroutes limits how often the events of one webhook are routed again because a filter has changed.
 const maxReroutes = 20
 
 // receivedEvents are the events of a webhook that was accepted.
 type receivedEvents struct {
 	receipt webhook.Receipt
-	results []fsm.Result // of receipt.Events
+	results []fsm.Result // results[i] belongs to receipt.Events[i]
 }
 
-// cached reports whether the provider has sent all of them before.
+// cached reports whether the webhook has events, and all of them are duplicates.
 func (r *receivedEvents) cached() bool {
 	for i := range r.results {
 		if r.results[i].Outcome != fsm.EventDuplicate {
@@ -215,7 +231,8 @@ func (r *receivedEvents) cached() bool {
 	return len(r.results) > 0
 }
 
-// held reports whether a new event is stored, but waits for a replay or for its source to deliver again.
+// held reports whether any new event is held. A held event is stored, but waits for a replay, or until deliveries resume for
+// its source.
 func (r *receivedEvents) held(dir *fsm.Directory) bool {
 	for i := range r.results {
 		if e := r.results[i].Event; r.results[i].Outcome == fsm.EventAccepted && e.StatusIn(dir) == fsm.EventHeld {
@@ -225,8 +242,7 @@ func (r *receivedEvents) held(dir *fsm.Directory) bool {
 	return false
 }
 
-// receiveEvents verifies a webhook, or a simulated one, and has the leader accept its events. It verifies the signature of the
-// bytes that were sent before it reads them.
+// receiveEvents verifies a real or simulated webhook, and commits its events. It must run on the leader.
 func (req *request) receiveEvents(ctx context.Context, in *ingress) (got receivedEvents, err error) {
 	if p := checkWebhookSize(in.request.Body); p != nil {
 		return got, p
@@ -236,33 +252,23 @@ func (req *request) receiveEvents(ctx context.Context, in *ingress) (got receive
 	if p != nil {
 		return got, p
 	}
-	certificates := certificateUse{by: req, source: in.source.ID}
-	adapter.Certificates = certificates.fetch
-	adapter.Dedupe, adapter.BelowLevel6, adapter.HasAPIKey = in.source.Dedupe, !req.Node().Directory().HasLevel(fsm.Level6), apikey.AppearsIn
-	adapter.BelowLevel7 = !req.Node().Directory().HasLevel(fsm.Level7)
-	in.request = in.request.WithContext(ctx)
-	in.request.Raw = in.source.Raw
-	got.receipt, err = webhook.Accept(adapter, in.request)
-	if errors.Is(err, webhook.ErrInvalidSignature) && webhook.LooksSigned(adapter, in.request) {
-		adapter.Certificates = certificates.fetched
-		in.outdated = webhook.Outdated(adapter, in.request)
-	}
-	if ctx.Err() != nil {
-		return got, outOfTime("verifying and reading the webhook")
-	}
+	got.receipt, err = req.verifyWebhook(ctx, in, &adapter)
 	if err != nil {
-		return got, req.problemOfWebhook(in.source, err)
+		return got, err
 	}
-	certificates.verified()
+
+	// Decide which parts of the request are stored. Secrets must not be among them.
 	adapter.DropSecrets(in.kept)
 	if got.receipt.Body != nil {
-		cleaned := *in // the caller may verify the request again
-		cleaned.request.Body, in = got.receipt.Body, &cleaned
+		cleaned := *in // change a copy, because the caller may verify the original request again
+		cleaned.request.Body = got.receipt.Body
+		in = &cleaned
 	}
 	got.receipt.Query.AddTo(in.kept)
 	if adapter.IgnoresQuery() && !adapter.BelowLevel6 {
 		in.ignoredQuery = got.receipt.Query.Text
 	}
+
 	calls, p := in.calls(key, got.receipt.Events, req.Node().Directory().HasLevel(fsm.Level5))
 	if p != nil {
 		return got, p
@@ -270,46 +276,106 @@ func (req *request) receiveEvents(ctx context.Context, in *ingress) (got receive
 	if err := in.route(ctx, req.Node().Directory(), key, got.receipt.Events, calls); err != nil {
 		return got, err
 	}
-	var full *problem.Problem // of one destination: the others still get the rest of a batch
-	for reroutes := 0; len(calls) > 0; {
-		n := entryOf(req.Node().Directory(), calls)
+	got.results, err = req.proposeEvents(ctx, in, key, got.receipt.Events, calls)
+	return got, err
+}
+
+// verifyWebhook completes the adapter's settings, verifies the signature over the bytes as they were sent, and only then reads
+// the events. It sets in.outdated if only the request's timestamp is wrong.
+func (req *request) verifyWebhook(ctx context.Context, in *ingress, adapter *webhook.Source) (webhook.Receipt, error) {
+	certificates := certificateUse{by: req, source: in.source.ID}
+	adapter.Certificates = certificates.fetch
+	adapter.Dedupe = in.source.Dedupe
+	adapter.HasAPIKey = apikey.AppearsIn
+	adapter.BelowLevel6 = !req.Node().Directory().HasLevel(fsm.Level6)
+	adapter.BelowLevel7 = !req.Node().Directory().HasLevel(fsm.Level7)
+	in.request = in.request.WithContext(ctx)
+	in.request.Raw = in.source.Raw
+
+	receipt, err := webhook.Accept(*adapter, in.request)
+	if errors.Is(err, webhook.ErrInvalidSignature) && webhook.LooksSigned(*adapter, in.request) {
+		adapter.Certificates = certificates.fetched
+		in.outdated = webhook.Outdated(*adapter, in.request)
+	}
+	if ctx.Err() != nil {
+		return receipt, outOfTime("verifying and reading the webhook")
+	}
+	if err != nil {
+		return receipt, req.problemOfWebhook(in.source, err)
+	}
+	certificates.keepVerified()
+	return receipt, nil
+}
+
+// proposeEvents commits the calls that accept a webhook's events, in as many log entries as they need. calls[i] and
+// committed[i] belong to events[i].
+//
+// If the source has several destinations and one of them has no quota left, the others still get the remaining events.
+// proposeEvents then returns that problem at the end. After any other problem, it returns at once.
+func (req *request) proposeEvents(
+	ctx context.Context, in *ingress, key *envelope.DataKey, events []webhook.Event, calls []cluster.Call,
+) (committed []fsm.Result, err error) {
+	var destinationFull *problem.Problem
+	reroutes := 0
+	for len(calls) > 0 {
+		n := callsInNextEntry(req.Node().Directory(), calls)
 		results, receipt, err := req.Node().Propose(ctx, calls[:n]...)
 		if err != nil {
-			return got, req.AfterPart(err, len(got.results) > 0)
+			return committed, req.AfterPart(err, len(committed) > 0)
 		}
 		req.NoteReceipt(receipt)
-		if results[0].Outcome == fsm.Conflict && reroutes < maxReroutes { // a filter has changed, so the entry has accepted nothing
+
+		// Routing has matched the events against the destinations' filters. A conflict means that a filter has changed since
+		// then. In that case the log entry has accepted none of its events, so route them again.
+		if results[0].Outcome == fsm.Conflict && reroutes < maxReroutes {
 			reroutes++
-			if err := in.route(ctx, req.Node().Directory(), key, got.receipt.Events[len(got.results):], calls); err != nil {
-				return got, err
+			if err := in.route(ctx, req.Node().Directory(), key, events[len(committed):], calls); err != nil {
+				return committed, err
 			}
 			continue
 		}
-		for i := range results {
-			if p := req.problemOfEvent(in.source, &results[i]); p != nil {
-				if p.Kind != problem.EventsFull || len(req.Node().Directory().Destinations(in.source)) == 1 {
-					return got, p
-				}
-				full = p
-			}
-			req.countMismatch(in.source, calls[i].Command.(fsm.AcceptEvent), &results[i])
+
+		full, fatal := req.checkResults(in.source, calls, results)
+		if fatal != nil {
+			return committed, fatal
 		}
-		got.results, calls = append(got.results, results...), calls[n:]
+		destinationFull = cmp.Or(full, destinationFull)
+		committed = append(committed, results...)
+		calls = calls[n:]
 	}
-	if full != nil {
-		return got, full
+	if destinationFull != nil {
+		return committed, destinationFull
 	}
-	return got, nil
+	return committed, nil
 }
 
-// countMismatch counts a duplicate whose payload is not that of the stored event.
+// checkResults examines the fsm.Results of one log entry, and counts payload mismatches. It returns one of two kinds of
+// problem:
+//   - `full` means that the source has several destinations, and an event did not fit into one of them. The examination
+//     continues, and `full` is the problem of the last such event.
+//   - `fatal` is the first problem of any other kind. It ends the examination.
+func (req *request) checkResults(s *fsm.Source, calls []cluster.Call, results []fsm.Result) (full, fatal *problem.Problem) {
+	for i := range results {
+		if p := req.problemOfEvent(s, &results[i]); p != nil {
+			if p.Kind != problem.EventsFull || len(req.Node().Directory().Destinations(s)) == 1 {
+				return nil, p
+			}
+			full = p
+		}
+		req.countMismatch(s, calls[i].Command.(fsm.AcceptEvent), &results[i])
+	}
+	return full, nil
+}
+
+// countMismatch counts a duplicate whose payload differs from the payload of the stored event.
 func (req *request) countMismatch(s *fsm.Source, sent fsm.AcceptEvent, r *fsm.Result) {
 	if r.Outcome == fsm.EventDuplicate && r.Event != nil && r.Event.BodyHash != sent.BodyHash {
 		req.api.metrics.mismatched.WithLabelValues(providerLabel(s.Provider)).Inc()
 	}
 }
 
-// openSource returns a source for its adapter, without Certificates, and the data key that encrypts the source's events.
+// openSource decrypts a source's secrets. It returns the adapter that verifies the source's webhooks, and the data key that
+// encrypts the source's events. The adapter's field Certificates is not set yet.
 func (req *request) openSource(t *fsm.Tenant, s *fsm.Source) (webhook.Source, *envelope.DataKey, *problem.Problem) {
 	if len(t.DataKey) == 0 {
 		return webhook.Source{}, nil, problem.SourceNotReady.New("the tenant has no data key: give the source a secret")
@@ -329,21 +395,25 @@ func (req *request) openSource(t *fsm.Tenant, s *fsm.Source) (webhook.Source, *e
 	return source, key, nil
 }
 
-// calls are the commands that accept the events of a webhook.
+// calls returns one AcceptEvent command for each event of a webhook. level5 is true if the cluster has feature level 5.
 func (in *ingress) calls(key *envelope.DataKey, events []webhook.Event, level5 bool) ([]cluster.Call, *problem.Problem) {
 	calls := make([]cluster.Call, len(events))
-	storedOf, total := in.stored(len(events)), 0
+	storedOf := in.stored(len(events))
+	total := 0
 	for i := range events {
 		e := &events[i]
 		stored, err := in.encode(storedOf(e), level5)
 		if err != nil {
 			return nil, problemOfStored(err, level5)
 		}
-		if total += len(stored); total > maxStoredBatchBytes {
-			p := problem.BodyTooLarge.New("the batch's events need more than %d bytes of storage; nothing was accepted", maxStoredBatchBytes)
+		total += len(stored)
+		if total > maxStoredBatchBytes {
+			p := problem.BodyTooLarge.New(
+				"the batch's events need more than %d bytes of storage; nothing was accepted", maxStoredBatchBytes)
 			p.Limit = maxStoredBatchBytes
 			return nil, p
 		}
+
 		if !level5 {
 			e.Distinction = ""
 		}
@@ -352,15 +422,25 @@ func (in *ingress) calls(key *envelope.DataKey, events []webhook.Event, level5 b
 			sum = sha256.Sum256(append(sum[:], in.ignoredQuery...))
 		}
 		calls[i].Command = fsm.AcceptEvent{
-			Tenant: in.tenant.ID, Source: in.source.ID, Nonce: in.nonce(i), ProviderID: e.ID, Distinction: e.Distinction, Repeats: e.Repeats, Former: e.Former,
-			RawType: problem.Truncate(e.RawType, fsm.MaxEventTypeBytes), Type: problem.Truncate(e.Type, fsm.MaxEventTypeBytes), OccurredAtMs: occurredMs(e.OccurredAt),
-			Synthetic: in.synthetic, BodyHash: [16]byte(sum[:]), Payload: key.Seal(eventPurpose(in.source.PublicID), stored),
+			Tenant:       in.tenant.ID,
+			Source:       in.source.ID,
+			Nonce:        in.nonce(i),
+			ProviderID:   e.ID,
+			Distinction:  e.Distinction,
+			Repeats:      e.Repeats,
+			Former:       e.Former,
+			RawType:      problem.Truncate(e.RawType, fsm.MaxEventTypeBytes),
+			Type:         problem.Truncate(e.Type, fsm.MaxEventTypeBytes),
+			OccurredAtMs: occurredMs(e.OccurredAt),
+			Synthetic:    in.synthetic,
+			BodyHash:     [16]byte(sum[:]),
+			Payload:      key.Seal(eventPurpose(in.source.PublicID), stored),
 		}
 	}
 	return calls, nil
 }
 
-// encode encodes what is stored of an event, in the best encoding that all members can read.
+// encode encodes the stored parts of an event, in the best encoding that all members can read.
 func (in *ingress) encode(s webhook.Stored, level5 bool) ([]byte, error) {
 	if in.compresses {
 		return webhook.EncodeCompressed(s, in.request.Body)
@@ -371,9 +451,9 @@ func (in *ingress) encode(s webhook.Stored, level5 bool) ([]byte, error) {
 // problemOfStored says why an event cannot be stored.
 func problemOfStored(err error, level5 bool) *problem.Problem {
 	if !errors.Is(err, webhook.ErrTooLarge) {
-		return problem.UnreadableWebhook.New("%s; nothing was accepted", adapterWords(err))
+		return problem.UnreadableWebhook.New("%s; nothing was accepted", adapterErrorText(err))
 	}
-	p := problem.BodyTooLarge.New("%s", adapterWords(err))
+	p := problem.BodyTooLarge.New("%s", adapterErrorText(err))
 	p.Limit = webhook.MaxEncodedBytes
 	if level5 {
 		p.Limit = webhook.MaxLargeBytes
@@ -381,17 +461,21 @@ func problemOfStored(err error, level5 bool) *problem.Problem {
 	return p
 }
 
-// stored returns what is stored of each of the request's events. If there are several, the raw body of each is a batch of one.
+// stored returns a function that tells which parts of the request to store with an event. The parameter events is the number
+// of events in the request.
+//
+// If the source has the setting Raw, each event also stores the request's body. If that body is a batch of several events,
+// each event instead stores a rebuilt batch that contains only that event.
 func (in *ingress) stored(events int) func(*webhook.Event) webhook.Stored {
 	shared := webhook.Stored{Headers: webhook.BatchHeaders(in.kept, events, in.source.Raw)}
 	var head, tail []byte
 	switch {
-	case !in.source.Raw:
-	case events > 1:
+	case in.source.Raw && events > 1:
 		head, tail = webhook.Envelope(in.source.Provider, in.request.Body)
 		shared.ContentType = jsonType
-	default:
-		shared.Raw, shared.ContentType = in.request.Body, http.Header(in.kept).Get("Content-Type")
+	case in.source.Raw:
+		shared.Raw = in.request.Body
+		shared.ContentType = http.Header(in.kept).Get("Content-Type")
 	}
 	return func(e *webhook.Event) webhook.Stored {
 		s := shared
@@ -406,16 +490,19 @@ func (in *ingress) stored(events int) func(*webhook.Event) webhook.Stored {
 // eventPurpose binds the encrypted payloads of events to their source.
 func eventPurpose(sourceID string) string { return "event/" + sourceID }
 
-// nonce identifies an event by the id of the request, which stays the same when another node sends the request again because
-// a response was lost. So an event that was accepted the first time does not count as the provider's duplicate.
+// nonce derives an event's nonce from the request's id and the event's index. If a node forwards a request and the response
+// is lost, the node sends the request again with the same id. The event then has the same nonce as the first time. By that
+// nonce the leader recognizes an event that the first request has stored, and does not count it as a duplicate from the
+// provider.
 func (in *ingress) nonce(event int) uint64 {
 	sum := sha256.Sum256([]byte("event\n" + in.seed + "\n" + strconv.Itoa(event)))
 	return max(binary.BigEndian.Uint64(sum[:]), 1)
 }
 
-// entryOf returns how many of the calls go into the next entry.
-func entryOf(d *fsm.Directory, calls []cluster.Call) (n int) {
-	bytes, work := 0, 0
+// callsInNextEntry returns how many of the calls fit into the next log entry. The first call always fits.
+func callsInNextEntry(d *fsm.Directory, calls []cluster.Call) (n int) {
+	bytes := 0
+	work := 0
 	for n < len(calls) && n < cluster.MaxCallsPerProposal {
 		bytes += len(calls[n].Command.(fsm.AcceptEvent).Payload)
 		work += d.ExtraWork(calls[n].Command)
@@ -427,10 +514,11 @@ func entryOf(d *fsm.Directory, calls []cluster.Call) (n int) {
 	return n
 }
 
-// lastInstant is the end of what RFC 3339 can write.
+// lastInstant is the start of the year 10,000. RFC 3339 can express only earlier times.
 var lastInstant = time.Date(10_000, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// occurredMs is when an event occurred. It is 0 if the provider did not send a possible time.
+// occurredMs converts the time at which an event occurred to Unix milliseconds. It returns 0 if the provider sent no time,
+// or an impossible one.
 func occurredMs(at time.Time) int64 {
 	if at.Before(time.UnixMilli(0)) || !at.Before(lastInstant) {
 		return 0
@@ -446,20 +534,20 @@ func (req *request) problemOfWebhook(s *fsm.Source, err error) *problem.Problem 
 		req.api.invalidSignatures.Add(1)
 		return problem.InvalidSignature.New("the signature fits no secret of the source, or it is too old; nothing was accepted")
 	case errors.Is(err, webhook.ErrUnreadable):
-		return problem.UnreadableWebhook.New("%s; nothing was accepted", adapterWords(err))
+		return problem.UnreadableWebhook.New("%s; nothing was accepted", adapterErrorText(err))
 	}
 	req.NoteCause(err)
 	switch {
 	case errors.Is(err, webhook.ErrUnavailable):
 		return problem.VerifierUnavailable.New("the provider's certificate could not be fetched; nothing was accepted")
 	case errors.Is(err, webhook.ErrNotConfigured):
-		return problem.SourceNotReady.New("%s; nothing was accepted", adapterWords(err))
+		return problem.SourceNotReady.New("%s; nothing was accepted", adapterErrorText(err))
 	default:
 		return problem.Internal.New("the request failed inside the node; its log tells more")
 	}
 }
 
-// providerLabel is a provider's name in the metrics. Names that no provider has share one label.
+// providerLabel returns a provider's label in the metrics. All unknown names share the label "other".
 func providerLabel(name string) string {
 	if p, known := webhook.ProviderNamed(name); known {
 		return p.Name
@@ -467,18 +555,19 @@ func providerLabel(name string) string {
 	return "other"
 }
 
-// adapterWords is the text of an adapter's error, without the names of packages.
-func adapterWords(err error) string {
+// adapterErrorText returns the text of an adapter's error, without the names of packages.
+func adapterErrorText(err error) string {
 	return strings.ReplaceAll(strings.TrimPrefix(err.Error(), "webhook: "), ": jsontext: ", ": ")
 }
 
-// problemOfEvent says why an event was not accepted. It is nil if the event was accepted, now or before.
+// problemOfEvent returns the problem for an event that was not accepted. It returns nil for an accepted event, and for a
+// duplicate.
 func (req *request) problemOfEvent(s *fsm.Source, r *fsm.Result) *problem.Problem {
 	switch r.Outcome {
 	case fsm.EventAccepted, fsm.EventDuplicate:
 		return nil
 	case fsm.StorageFull, fsm.StoredBytesExceeded:
-		return req.problemOfRoom(s, r)
+		return req.problemOfQuota(s, r)
 	case fsm.UsageLimitExceeded:
 		p := problem.OfResult(r, req.Now())
 		p.Meter = "events"
@@ -493,8 +582,8 @@ func (req *request) problemOfEvent(s *fsm.Source, r *fsm.Result) *problem.Proble
 	}
 }
 
-// once reads a parameter that may be given once.
-func once(dst *string, name, value string, limit int) *problem.Problem {
+// setParameterOnce checks the value of a query parameter, and stores it in dst. It refuses a parameter that is given twice.
+func setParameterOnce(dst *string, name, value string, limit int) *problem.Problem {
 	if *dst != "" {
 		return problem.InvalidField.New("%s is given twice", name)
 	}

@@ -11,10 +11,13 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
+// To verify the webhooks of some providers, the node must fetch a certificate. Three rate limits apply to these fetches:
+//
+//   - One sender's address can cause three fetches for a source at once, and then one every 20 seconds. So a sender of forged
+//     webhooks cannot use up the limit for other senders.
+//   - One source can cause 60 fetches at once, and then one per second.
+//   - All sources together can cause certificateFetchBurst fetches at once, and then certificateFetchRate per second.
 const (
-	// One address can cause three fetches for a source at once, and then one in 20 seconds, so that a forger does not use up
-	// the limit of others. A source can cause 60 at once, and then one per second. All together can cause
-	// certificateFetchBurst at once, and then certificateFetchRate per second.
 	certificateWindow      = 60
 	certificateCallerCost  = 20
 	certificateFetchRate   = 10
@@ -23,14 +26,15 @@ const (
 	certificateLimitPolicy = "certificates"
 )
 
-// certificateLimits bound the fetches of certificates that webhooks can cause before they are verified.
+// certificateLimits limits the certificate fetches that are caused by webhooks which have not been verified yet. It is safe
+// for concurrent use.
 type certificateLimits struct {
 	callers *limiter.Buckets[certificateCaller]
 	fetches *rate.Limiter
 }
 
-// certificateCaller identifies a limit of fetches: for an address that sends webhooks to a source, or for all of them if the
-// address is the zero Addr.
+// certificateCaller is the key of a rate limit for fetches. It stands for one address that sends webhooks to a source or, if
+// the address is zero, for the whole source.
 type certificateCaller struct {
 	source  fsm.SourceID
 	address netip.Addr
@@ -54,7 +58,7 @@ func (c *certificateLimits) mayFetch(by certificateCaller, now time.Time) bool {
 	return ok && c.fetches.AllowN(now, 1)
 }
 
-// certificateUse is the chain that one webhook needs.
+// certificateUse fetches and remembers the certificate chain that one webhook needs.
 type certificateUse struct {
 	by     *request
 	source fsm.SourceID
@@ -62,19 +66,21 @@ type certificateUse struct {
 	chain  []*x509.Certificate
 }
 
-// fetch is a webhook.Certificates.
+// fetch returns the chain at url, within the rate limits, and remembers it. It is a webhook.Certificates.
 func (u *certificateUse) fetch(url string) (chain []*x509.Certificate, err error) {
 	by := certificateCaller{u.source, u.by.OriginalClientAddr()}
 	u.url = url
-	u.chain, err = u.by.api.certificates.Fetch(url, func() bool { return u.by.api.certificateLimits.mayFetch(by, u.by.Now()) })
+	mayFetch := func() bool { return u.by.api.certificateLimits.mayFetch(by, u.by.Now()) }
+	u.chain, err = u.by.api.certificates.Fetch(url, mayFetch)
 	return u.chain, err
 }
 
-// fetched is a webhook.Certificates for a second look at the same request.
+// fetched returns the chain that the method fetch has remembered. It replaces fetch as the webhook.Certificates when the
+// same request is verified a second time.
 func (u *certificateUse) fetched(string) ([]*x509.Certificate, error) { return u.chain, nil }
 
-// verified keeps the chain, because it has verified the webhook.
-func (u *certificateUse) verified() {
+// keepVerified caches the chain for later webhooks. Call it only after the chain has verified this webhook.
+func (u *certificateUse) keepVerified() {
 	if u.chain != nil {
 		u.by.api.certificates.Keep(u.url, u.chain)
 	}

@@ -1,0 +1,46 @@
+package gatewayapi
+
+import (
+	"fmt"
+
+	"github.com/syllecta/syllecta/api/internal/problem"
+	"github.com/syllecta/syllecta/fsm"
+)
+
+// problemOfQuota returns the problem for an event that exceeds the quota of its source, or a storage limit of its tenant.
+// r.Source is the source or destination whose quota is used up. It is nil if the tenant as a whole has reached its limit.
+func (req *request) problemOfQuota(s *fsm.Source, r *fsm.Result) *problem.Problem {
+	dir := req.Node().Directory()
+	size := dir.EventLimits(dir.Tenant(s.Tenant)).Bytes
+	unit := "bytes"
+	if size%(1<<20) == 0 {
+		size >>= 20
+		unit = "MiB"
+	}
+	limit := fmt.Sprintf("the tenant's %d events or %d %s", r.Limit, size, unit)
+	if r.Outcome == fsm.StoredBytesExceeded {
+		if r.Source == nil {
+			return problem.OfResult(r, req.Now())
+		}
+		limit = fmt.Sprintf("the plan's %d stored bytes", r.Limit)
+	}
+
+	why := "undelivered events use up " + limit
+	if r.Source != nil {
+		why = fmt.Sprintf("its undelivered events (%d) use up its share of %s", r.Count, limit)
+	}
+
+	subject := "the source"
+	accepted := "nothing was accepted"
+	if len(dir.Destinations(s)) > 1 {
+		subject = "a destination of the source"
+		accepted = "other destinations may have the event, and get it only once if it is sent again"
+		if r.Source != nil {
+			subject = fmt.Sprintf("the destination %q of the source", r.Source.DestinationName())
+		}
+	}
+	p := problem.EventsFull.New("%s %q of %q is full: %s; repair the destination, or replay or ignore events; %s",
+		subject, s.Name, s.Provider, why, accepted)
+	p.Limit = r.Limit
+	return p
+}
