@@ -13,7 +13,8 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// TestSourceTellsHowItsDeliveriesGo, on all four paths that show one, and by whichever node is asked: the leader knows.
+// TestSourceTellsHowItsDeliveriesGo checks all four paths that show a source. Both nodes must respond with the leader's
+// state of the deliveries.
 func TestSourceTellsHowItsDeliveriesGo(t *testing.T) {
 	t.Parallel()
 	p := apitest.NewPair(t, api.FollowersForward)
@@ -24,12 +25,12 @@ func TestSourceTellsHowItsDeliveriesGo(t *testing.T) {
 	known := delivery.DestinationState{Breaker: "closed"}
 	p.LeaderAPI.Gateway.Destination = func(asked *fsm.Source) delivery.DestinationState {
 		if asked != p.Leader.Directory().SourceByID(s.ID) {
-			t.Errorf("asked about %+v", asked)
+			t.Errorf("the leader asked for the state of %+v, want the stored source %s", asked, s.PublicID)
 		}
 		return known
 	}
 	p.FollowerAPI.Gateway.Destination = func(*fsm.Source) delivery.DestinationState {
-		t.Error("a follower tells what it knows")
+		t.Error("the follower read its own state of a destination, want the leader's")
 		return delivery.DestinationState{}
 	}
 	shown := func(want string) {
@@ -41,7 +42,7 @@ func TestSourceTellsHowItsDeliveriesGo(t *testing.T) {
 				for _, h := range []*apitest.Server{p.LeaderAPI, p.FollowerAPI} {
 					w := apitest.Call(t, h, "GET", path, "", c.credentials)
 					if body := w.Body.String(); w.Code != 200 || !strings.Contains(body, `,"delivery":`+want+`}`) {
-						t.Errorf("%s: %d %s\nwant %s", path, w.Code, body, want)
+						t.Errorf("GET %s = %d %s, want 200 with the delivery %s", path, w.Code, body, want)
 					}
 				}
 			}
@@ -62,7 +63,7 @@ func TestSourceTellsHowItsDeliveriesGo(t *testing.T) {
 		`"failingSince":"2026-11-20T11:59:00.000Z",` +
 		`"lastFailure":{"at":"2026-11-20T12:00:00.000Z","latencyMs":15000,"error":"no answer in time"}}`)
 
-	// What waits for somebody to enable the source has no next attempt.
+	// The events of a disabled source have no next attempt.
 	p.Leader.Advance(time.Second)
 	known = delivery.DestinationState{Breaker: "closed"}
 	disabled := *s

@@ -3,7 +3,6 @@ package gatewayapi_test
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/syllecta/syllecta/api/internal/apitest"
@@ -31,14 +30,13 @@ func TestEntriesOfABatchAreBoundedByTheirWork(t *testing.T) {
 	g := newFannedGateway(t)
 	calls := slices.Repeat([]cluster.Call{{Command: fsm.AcceptEvent{Source: 1}}}, 1_000)
 	if n := gatewayapi.EntryOf(g.Node.Directory(), calls); n != cluster.MaxCallsPerProposal {
-		t.Errorf("%d events of two destinations share an entry", n)
+		t.Errorf("events in one entry with two destinations = %d, want %d", n, cluster.MaxCallsPerProposal)
 	}
 	for i := range fsm.MaxDestinations - 2 {
 		apitest.Ask[types.Destination](t, g, "POST", fannedSource+"/destinations", fmt.Sprintf(`{"name":"d%d","callbackUrl":"https://b.example"}`, i))
 	}
-	if n := gatewayapi.EntryOf(g.Node.Directory(), calls); n != fsm.MaxEntryWork/(fsm.MaxDestinations-1) {
-		t.Errorf("%d events of ten destinations share an entry", n)
-	}
+	wantEqual(t, "events in one entry with ten destinations",
+		gatewayapi.EntryOf(g.Node.Directory(), calls), fsm.MaxEntryWork/(fsm.MaxDestinations-1))
 }
 
 func TestDestinationIsNoSource(t *testing.T) {
@@ -46,12 +44,19 @@ func TestDestinationIsNoSource(t *testing.T) {
 	g := newFannedGateway(t)
 	g.Post(t, apitest.StripeRoute, apitest.StripeEvent("evt_1", "invoice.paid"))
 	list := apitest.Ask[types.SourceList](t, g, "GET", "/v1/sources?buckets=1", "").Sources
-	if len(list) != 1 || len(list[0].Destinations) != 2 {
-		t.Fatalf("%+v", list)
+	if len(list) != 1 {
+		t.Fatalf("sources = %+v, want one", list)
 	}
-	if s, billing := list[0], list[0].Destinations[1]; billing.Delivery.Queued != 1 || billing.SigningSecret != "" ||
-		s.Histogram.Buckets[0].Queued != 1 || s.Intake.LastAcceptedAt.IsZero() {
-		t.Errorf("%+v", s)
+	source := list[0]
+	if len(source.Destinations) != 2 {
+		t.Fatalf("destinations = %+v, want two", source.Destinations)
+	}
+	billing := source.Destinations[1]
+	wantEqual(t, "queued events of billing", billing.Delivery.Queued, 1)
+	wantEqual(t, "signing secret of billing", billing.SigningSecret, "")
+	wantEqual(t, "queued events in the source's histogram", source.Histogram.Buckets[0].Queued, 1)
+	if source.Intake.LastAcceptedAt.IsZero() {
+		t.Error("lastAcceptedAt of the source is zero, want the time of the webhook")
 	}
 	apitest.WantProblem(t, apitest.Call(t, g.Server, "GET", "/v1/sources/"+g.Node.Directory().SourceByID(2).PublicID, "", apitest.AsTenant(g.Key)), problem.NotFound)
 	apitest.WantProblem(t, g.Post(t, apitest.StripeRoute+"?source=billing", apitest.StripeEvent("evt_2", "x")), problem.NotFound)
@@ -84,9 +89,8 @@ func TestWrongDestinationsAreRefused(t *testing.T) {
 		{old, "POST", all, another, problem.UpgradePending, "destinations"},
 		{old, "PATCH", fannedSource, `{"eventTypes":["a"]}`, problem.UpgradePending, "eventTypes"},
 	} {
-		if doc := apitest.WantProblem(t, apitest.Call(t, c.g.Server, c.method, c.target, c.body, apitest.AsTenant(c.g.Key)), c.kind); !strings.Contains(doc, c.words) {
-			t.Errorf("%s %s %s: %s", c.method, c.target, c.body, doc)
-		}
+		doc := apitest.WantProblem(t, apitest.Call(t, c.g.Server, c.method, c.target, c.body, apitest.AsTenant(c.g.Key)), c.kind)
+		wantContains(t, fmt.Sprintf("problem of %s %s %s", c.method, c.target, c.body), doc, c.words)
 	}
 }
 
@@ -107,7 +111,7 @@ func TestDisablingASourceOrOneDestination(t *testing.T) {
 			got += fmt.Sprint(" ", d.Enabled)
 		}
 		if got != c.want {
-			t.Errorf("after %+v: %s", c, got)
+			t.Errorf("enabled after %s %q %s = %q, want %q", c.method, c.target, c.body, got, c.want)
 		}
 	}
 }
@@ -117,12 +121,11 @@ func TestUnmatchedEventHasNoPayloadByDefault(t *testing.T) {
 	g := newFannedGateway(t)
 	g.Post(t, apitest.StripeRoute, apitest.StripeEvent("evt_1", "other"))
 	event := "/v1/events/" + g.Events()[0].ID.String()
-	if e := apitest.Ask[types.Event](t, g, "GET", event, ""); !e.Unmatched || e.PayloadForm != "none" {
-		t.Errorf("%+v", e)
-	}
-	if doc := apitest.WantProblem(t, apitest.Call(t, g.Server, "POST", event+"/replay", "", apitest.AsTenant(g.Key)), problem.Conflict); !strings.Contains(doc, "metadata_only") {
-		t.Error(doc)
-	}
+	e := apitest.Ask[types.Event](t, g, "GET", event, "")
+	wantEqual(t, "unmatched", e.Unmatched, true)
+	wantEqual(t, "payloadForm", e.PayloadForm, "none")
+	doc := apitest.WantProblem(t, apitest.Call(t, g.Server, "POST", event+"/replay", "", apitest.AsTenant(g.Key)), problem.Conflict)
+	wantContains(t, "problem of the replay", doc, "metadata_only")
 }
 
 func TestUnmatchedEventIsListedAndReplayed(t *testing.T) {
@@ -132,25 +135,32 @@ func TestUnmatchedEventIsListedAndReplayed(t *testing.T) {
 	g.Post(t, apitest.StripeRoute, apitest.StripeEvent("evt_1", "order.made"))
 	apitest.WantBody(t, g.Post(t, apitest.StripeRoute, apitest.StripeEvent("evt_2", "other")), 200, apitest.AcceptedReceipt)
 	found := apitest.Ask[types.EventPage](t, g, "GET", "/v1/events?status=unmatched", "").Events
-	if len(found) != 1 || !found[0].Unmatched || found[0].Status != "ignored" || found[0].Destination != "" {
-		t.Fatalf("%+v", found)
+	if len(found) != 1 {
+		t.Fatalf("unmatched events = %+v, want one", found)
 	}
-	event, billing := "/v1/events/"+found[0].EventID, fannedSource+"/destinations/billing"
-	if doc := apitest.WantProblem(t, apitest.Call(t, g.Server, "POST", event+"/replay", "", apitest.AsTenant(g.Key)), problem.Conflict); !strings.Contains(doc, "eventTypes") {
-		t.Error(doc)
-	}
+	wantEqual(t, "unmatched", found[0].Unmatched, true)
+	wantEqual(t, "status of the unmatched event", found[0].Status, "ignored")
+	wantEqual(t, "destination of the unmatched event", found[0].Destination, "")
+
+	event := "/v1/events/" + found[0].EventID
+	doc := apitest.WantProblem(t, apitest.Call(t, g.Server, "POST", event+"/replay", "", apitest.AsTenant(g.Key)), problem.Conflict)
+	wantContains(t, "problem of a replay that no destination takes", doc, "eventTypes")
+
+	billing := fannedSource + "/destinations/billing"
 	apitest.Ask[struct{}](t, g, "PATCH", billing, `{"eventTypes":[]}`)
-	if r := apitest.Ask[types.ReplayedEvents](t, g, "POST", "/v1/replays", `{"status":"unmatched"}`); r.Replayed != 1 {
-		t.Errorf("%+v", r)
+	replay := apitest.Ask[types.ReplayedEvents](t, g, "POST", "/v1/replays", `{"status":"unmatched"}`)
+	wantEqual(t, "replayed events", replay.Replayed, 1)
+	got := apitest.Ask[types.EventPage](t, g, "GET", "/v1/events?destination=billing", "").Events
+	if len(got) != 1 || got[0].Status != "queued" {
+		t.Errorf("events of billing = %+v, want one that is queued", got)
 	}
-	if got := apitest.Ask[types.EventPage](t, g, "GET", "/v1/events?destination=billing", "").Events; len(got) != 1 || got[0].Status != "queued" {
-		t.Errorf("%+v", got)
-	}
+
 	apitest.Ask[struct{}](t, g, "POST", event+"/ignore", "")
 	apitest.Ask[struct{}](t, g, "DELETE", billing, "")
-	if e := apitest.Ask[types.Event](t, g, "GET", event, ""); e.Destination != "billing" || e.Unmatched || !strings.Contains(string(e.Payload), "evt_2") {
-		t.Errorf("after its destination was deleted: %+v", e)
-	}
+	e := apitest.Ask[types.Event](t, g, "GET", event, "")
+	wantEqual(t, "destination after its deletion", e.Destination, "billing")
+	wantEqual(t, "unmatched after the deletion", e.Unmatched, false)
+	wantContains(t, "payload after the deletion", string(e.Payload), "evt_2")
 }
 
 func TestDestinationHasItsOwnHeaders(t *testing.T) {
@@ -158,16 +168,17 @@ func TestDestinationHasItsOwnHeaders(t *testing.T) {
 	g := newFannedGateway(t)
 	made := apitest.Ask[types.Destination](t, g, "POST", fannedSource+"/destinations",
 		`{"name":"crm","callbackUrl":"https://crm.example","headers":{"X-Api-Key":"a-key-of-the-crm"},"timeoutSeconds":30}`)
-	if s := apitest.Ask[types.Source](t, g, "GET", fannedSource, ""); len(made.HeaderNames) != 1 || made.TimeoutSeconds != 30 || len(s.HeaderNames) != 0 {
-		t.Errorf("%+v of %+v", made, s)
-	}
+	source := apitest.Ask[types.Source](t, g, "GET", fannedSource, "")
+	wantEqual(t, "number of the destination's headers", len(made.HeaderNames), 1)
+	wantEqual(t, "timeoutSeconds of the destination", made.TimeoutSeconds, 30)
+	wantEqual(t, "number of the source's headers", len(source.HeaderNames), 0)
+
 	moved := apitest.Ask[types.Destination](t, g, "PATCH", fannedSource+"/destinations/crm", `{"callbackUrl":"https://other.example"}`)
-	if len(moved.HeaderNames) != 0 || len(moved.ClearedHeaders) != 1 {
-		t.Errorf("%+v", moved)
-	}
+	wantEqual(t, "number of headers after the move", len(moved.HeaderNames), 0)
+	wantEqual(t, "number of cleared headers", len(moved.ClearedHeaders), 1)
 }
 
-// TestFullDestinationStopsNoBatch: the batch takes several log entries, and the first has a refusal already.
+// TestFullDestinationStopsNoBatch: the batch needs several log entries, and one destination is already full in the first.
 func TestFullDestinationStopsNoBatch(t *testing.T) {
 	t.Parallel()
 	g := newFannedGateway(t)
@@ -183,7 +194,7 @@ func TestFullDestinationStopsNoBatch(t *testing.T) {
 	}
 	apitest.WantProblem(t, apitest.Call(t, g.Server, "POST", "/v1/t/demo/webhooks/adyen", gatewayapi.AdyenBatch(t, items...)), problem.EventsFull)
 	if got := apitest.Ask[types.Destination](t, g, "GET", "/v1/sources/"+s.PublicID+"/destinations/a", "").Delivery.Queued; got != 300 {
-		t.Errorf("the other destination has %d events", got)
+		t.Errorf("queued events of the other destination = %d, want 300", got)
 	}
 }
 
@@ -194,8 +205,7 @@ func TestFullDestinationIsNamed(t *testing.T) {
 	for i := range 4 {
 		g.Post(t, apitest.StripeRoute, apitest.StripeEvent(fmt.Sprint("evt_", i), "invoice.paid"))
 	}
-	if doc := apitest.WantProblem(t, g.Post(t, apitest.StripeRoute, apitest.StripeEvent("evt_9", "invoice.paid")), problem.EventsFull); !strings.Contains(doc, "billing") {
-		t.Error(doc)
-	}
+	doc := apitest.WantProblem(t, g.Post(t, apitest.StripeRoute, apitest.StripeEvent("evt_9", "invoice.paid")), problem.EventsFull)
+	wantContains(t, "problem of a webhook for the full destination", doc, "billing")
 	apitest.WantBody(t, g.Post(t, apitest.StripeRoute, apitest.StripeEvent("evt_10", "order.made")), 200, apitest.AcceptedReceipt)
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// asWhom returns the two ways to a tenant's events: with its API key, and with the admin token.
+// asWhom returns the two callers that can reach a tenant's events: its API key, and the admin token.
 func asWhom(n *apitest.EventNode) []struct{ name, path, credentials string } {
 	return []struct{ name, path, credentials string }{
 		{"key_1", "/v1", apitest.AsTenant(n.Key)},
@@ -29,9 +29,12 @@ func TestReplayEvent(t *testing.T) {
 		n.NowMs += 60_000
 		w := apitest.Call(t, n.Server, "POST", who.path+"/events/"+n.Events["g1"].ID.String()+"/replay", "", who.credentials)
 		apitest.WantBody(t, w, 200, `{"ok":true,"changed":1}`)
-		if e := n.Machine.Event(1, n.Events["g1"].ID); e.Status != fsm.EventQueued || e.NextAtMs != n.NowMs || e.ScheduleAttempts != 0 ||
-			!strings.HasPrefix(e.Replay, "rpl_") || len(e.Replay) < 20 {
-			t.Errorf("%+v", e)
+		e := n.Machine.Event(1, n.Events["g1"].ID)
+		wantEqual(t, "status after the replay", e.Status, fsm.EventQueued)
+		wantEqual(t, "time of the next attempt", e.NextAtMs, n.NowMs)
+		wantEqual(t, "attempts in the new schedule", e.ScheduleAttempts, 0)
+		if !strings.HasPrefix(e.Replay, "rpl_") || len(e.Replay) < 20 {
+			t.Errorf("nonce of the replay = %q, want at least 20 characters that begin with rpl_", e.Replay)
 		}
 		wantAudited(t, n, w, who.name, "event.replay", "g1", 1)
 	}
@@ -46,11 +49,13 @@ func wantAudited(t *testing.T, n *apitest.EventNode, w *httptest.ResponseRecorde
 		role = "admin"
 	}
 	e := entries[len(entries)-1]
-	if e.Actor != by || e.Role != role || e.RequestID != w.Header().Get(apitest.RequestIDHeader) || e.Address != "192.0.2.1" ||
-		e.Action != action || e.Target != n.Events[first].ID.String() ||
-		fmt.Sprint(e.Changes) != fmt.Sprintf("[{tenant  ten_1} {events  %d}]", events) {
-		t.Errorf("audited as %+v", e)
-	}
+	wantEqual(t, "audited actor", e.Actor, by)
+	wantEqual(t, "audited role", e.Role, role)
+	wantEqual(t, "audited request id", e.RequestID, w.Header().Get(apitest.RequestIDHeader))
+	wantEqual(t, "audited address", e.Address, "192.0.2.1")
+	wantEqual(t, "audited action", e.Action, action)
+	wantEqual(t, "audited target", e.Target, n.Events[first].ID.String())
+	wantEqual(t, "audited changes", fmt.Sprint(e.Changes), fmt.Sprintf("[{tenant  ten_1} {events  %d}]", events))
 }
 
 func TestIgnoreEvent(t *testing.T) {
@@ -63,9 +68,8 @@ func TestIgnoreEvent(t *testing.T) {
 			apitest.WantBody(t, w, 200, `{"ok":true,"changed":1}`)
 			wantAudited(t, n, w, who.name, "event.ignore", name, 1)
 		}
-		if l := n.List(t, "?status=ignored"); l.IDs() != "i1 d1 g1 s2" {
-			t.Error(l.IDs())
-		}
+		ignored := n.List(t, "?status=ignored")
+		wantEqual(t, "ignored events", ignored.IDs(), "i1 d1 g1 s2")
 	}
 }
 
@@ -73,7 +77,7 @@ func TestIgnoreEvent(t *testing.T) {
 func TestEventsThatDoNotChange(t *testing.T) {
 	t.Parallel()
 	n := apitest.NewEventNode(t)
-	n.Apply(fsm.DeleteSource{Tenant: 1, PublicID: "src_g"}) // refused: an event of its waits
+	n.Apply(fsm.DeleteSource{Tenant: 1, PublicID: "src_g"}) // refused, because one of the source's events still waits
 	gone := apitest.PutSource(n.Node, 1, "src_x", "slack", "default", nil)
 	e := n.Report(n.Accept(gone, "x1", "t"), fsm.Attempt{StatusCode: 200}, fsm.DeliverySucceeded)
 	n.Events["x1"] = e
@@ -89,17 +93,13 @@ func TestEventsThatDoNotChange(t *testing.T) {
 			{"s1", "ignore", "the event is processed already"},
 		} {
 			doc := apitest.WantProblem(t, apitest.Call(t, n.Server, "POST", who.path+"/events/"+n.Events[c.event].ID.String()+"/"+c.change, "", who.credentials), problem.Conflict)
-			if !strings.Contains(doc, c.words) {
-				t.Errorf("%s of %s: %s", c.change, c.event, doc)
-			}
+			wantContains(t, "problem of the "+c.change+" of "+c.event, doc, c.words)
 		}
 	}
-	if after := apitest.ReadAudit(t, n.Server, "").Total; after != before {
-		t.Errorf("%d entries more in the audit log", after-before)
-	}
+	wantEqual(t, "entries in the audit log", apitest.ReadAudit(t, n.Server, "").Total, before)
 }
 
-// TestReplaysAreLimited: the limit is one for all keys of a tenant. A replay by a filter counts as ten.
+// TestReplaysAreLimited: all keys of a tenant share one limit. A replay by a filter counts as ten replays of one event.
 func TestReplaysAreLimited(t *testing.T) {
 	t.Parallel()
 	n := apitest.NewEventNode(t)
@@ -110,7 +110,7 @@ func TestReplaysAreLimited(t *testing.T) {
 		apitest.WantProblem(t, apitest.Call(t, n.Server, "POST", target, "", who.credentials), problem.Conflict)
 	}
 	if w := apitest.Call(t, n.Server, "POST", "/v1/replays", `{"dryRun":true}`, apitest.AsTenant(n.Key)); w.Code != 200 {
-		t.Fatalf("%d %s", w.Code, w.Body)
+		t.Fatalf("response to the last allowed replay = %d %s, want 200", w.Code, w.Body)
 	}
 	for _, target := range []string{replay, "/v1/replays", "/v1/admin/tenants/demo/replays"} {
 		credentials := apitest.AsTenant(n.Key)
@@ -118,16 +118,13 @@ func TestReplaysAreLimited(t *testing.T) {
 			credentials = apitest.AsAdmin
 		}
 		w := apitest.Call(t, n.Server, "POST", target, `{}`, credentials)
-		if w.Header().Get("Retry-After") != "1" {
-			t.Errorf("%v", w.Header())
-		}
-		if doc := apitest.WantProblem(t, w, problem.RateLimited); !strings.Contains(doc, "10 times per second one by one, and once per second by a filter;") {
-			t.Error(doc)
-		}
+		wantEqual(t, "Retry-After of "+target, w.Header().Get("Retry-After"), "1")
+		doc := apitest.WantProblem(t, w, problem.RateLimited)
+		wantContains(t, "problem of "+target, doc, "10 times per second one by one, and once per second by a filter;")
 	}
 	apitest.WantProblem(t, apitest.Call(t, n.Server, "POST", "/v1/admin/tenants/other/events/"+n.Foreign.ID.String()+"/replay", "", apitest.AsAdmin), problem.Conflict)
 	if w := apitest.Call(t, n.Server, "POST", "/v1/events/"+n.Events["g1"].ID.String()+"/ignore", "", apitest.AsTenant(n.Key)); w.Code != 200 {
-		t.Errorf("what is no replay: %d %s", w.Code, w.Body)
+		t.Errorf("response to ignoring one event = %d %s, want 200, because it is not a replay", w.Code, w.Body)
 	}
 	n.Advance(100 * time.Millisecond)
 	apitest.WantProblem(t, apitest.Call(t, n.Server, "POST", "/v1/replays", `{}`, apitest.AsTenant(n.Key)), problem.RateLimited)
@@ -135,10 +132,10 @@ func TestReplaysAreLimited(t *testing.T) {
 	apitest.WantProblem(t, apitest.Call(t, n.Server, "POST", replay, "", apitest.AsTenant(n.Key)), problem.RateLimited)
 	n.Advance(time.Second)
 	if w := apitest.Call(t, n.Server, "POST", "/v1/replays", `{}`, apitest.AsTenant(n.Key)); w.Code != 200 {
-		t.Errorf("%d %s", w.Code, w.Body)
+		t.Errorf("response to a replay one second later = %d %s, want 200", w.Code, w.Body)
 	}
 	if got := apitest.LimitedBy(t, n.Server, pipeline.LimitedReplays); got != 5 {
-		t.Errorf("%g refusals counted", got)
+		t.Errorf("counted refusals = %g, want 5", got)
 	}
 }
 
@@ -166,12 +163,12 @@ func TestTenantsChangeSoMuchADay(t *testing.T) {
 	w := apitest.Call(t, n.Server, "POST", "/v1"+path, "", apitest.AsTenant(n.Key))
 	apitest.WantProblem(t, w, problem.RateLimited)
 	if got := w.Header().Get("Retry-After"); !strings.HasPrefix(got, "431") { // it is noon, or a little later
-		t.Errorf("Retry-After is %q", got)
+		t.Errorf("Retry-After = %q, want a number that begins with 431, the seconds until midnight", got)
 	}
 	if got := apitest.LimitedBy(t, n.Server, "changes"); got != 1 {
-		t.Errorf("%g refusals counted", got)
+		t.Errorf("counted refusals = %g, want 1", got)
 	}
 	if w := apitest.Call(t, n.Server, "POST", "/v1/admin/tenants/demo"+path, "", apitest.AsAdmin); w.Code != 200 {
-		t.Errorf("an admin is refused: %d %s", w.Code, w.Body)
+		t.Errorf("response to the admin = %d %s, want 200", w.Code, w.Body)
 	}
 }

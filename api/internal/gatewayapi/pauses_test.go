@@ -46,8 +46,8 @@ func TestReplayEndsAPause(t *testing.T) {
 			if got := slices.Equal(resumed, []fsm.SourceID{e.Source}); got != c.resumes {
 				t.Errorf("the pauses of %v have ended; want that of the event's destination: %t", resumed, c.resumes)
 			}
-			if c.resumes && name != "to the destination" && done.Changed+done.Replayed != 1 {
-				t.Errorf("the response counts %+v, want one event", done)
+			if c.resumes && name != "to the destination" {
+				wantEqual(t, "changed and replayed events in the response", done.Changed+done.Replayed, 1)
 			}
 		})
 	}

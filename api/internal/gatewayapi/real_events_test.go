@@ -12,7 +12,8 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// TestEventsOnARealNode has an event be accepted, fail, be found, replayed, ignored and audited through raft.
+// TestEventsOnARealNode follows one event through Raft: it is accepted, fails, and is then listed, replayed, ignored and
+// audited.
 func TestEventsOnARealNode(t *testing.T) {
 	t.Parallel()
 	n := apitest.OpenNode(t)
@@ -53,8 +54,13 @@ func TestEventsOnARealNode(t *testing.T) {
 		{"GET", "/v1/events/" + absentEvent, "", c.Key, 404, `"code":"not_found"`},
 	} {
 		status, body := c.Do(step.method, step.target, step.body, step.secret)
-		if status != step.status || !strings.Contains(body, step.answer) || !json.Valid([]byte(body)) {
-			t.Fatalf("%s %s %s: %d %s", step.method, step.target, step.body, status, body)
+		request := step.method + " " + step.target + " " + step.body
+		requireStatus(t, request, status, step.status, body)
+		if !strings.Contains(body, step.answer) {
+			t.Fatalf("%s: body = %s, want it to contain %s", request, body, step.answer)
+		}
+		if !json.Valid([]byte(body)) {
+			t.Fatalf("%s: body = %s, want valid JSON", request, body)
 		}
 	}
 	var audited []string
@@ -63,7 +69,5 @@ func TestEventsOnARealNode(t *testing.T) {
 			audited = append(audited, entry.Role+" "+entry.Action)
 		}
 	}
-	if got := strings.Join(audited, ", "); got != "admin event.replay, tenant event.ignore" {
-		t.Errorf("audited: %s", got)
-	}
+	wantEqual(t, "audited actions", strings.Join(audited, ", "), "admin event.replay, tenant event.ignore")
 }

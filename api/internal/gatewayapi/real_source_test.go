@@ -15,7 +15,8 @@ import (
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-// TestSecretsOnARealNode has secrets kept through raft, and looks for them in the data directory and in a backup.
+// TestSecretsOnARealNode stores secrets through Raft, and checks that neither the data directory nor a backup has their
+// plaintext.
 func TestSecretsOnARealNode(t *testing.T) {
 	testcluster.Long(t)
 	t.Parallel()
@@ -29,21 +30,22 @@ func TestSecretsOnARealNode(t *testing.T) {
 
 	status, body := c.Do("POST", apitest.SourcesPath, `{"provider":"stripe","callbackUrl":"https://a.example/","headers":{"A":"canary"},"secrets":["`+apitest.StripeKey+`"]}`, c.Key)
 	_, signing, made := strings.Cut(body, `"signingSecret":"whsec_`)
-	if status != 201 || !made {
-		t.Fatalf("%d %s", status, body)
+	requireStatus(t, "creating the source", status, 201, body)
+	if !made {
+		t.Fatalf("new source = %s, want a signingSecret", body)
 	}
 	signing = strings.TrimSuffix(signing, `"}`)
 	_, id, _ := strings.Cut(body, `"id":"`)
 	id, _, _ = strings.Cut(id, `"`)
 	status, body = c.Do("POST", "/v1/admin/tenants/acme/sources/"+id+"/secrets", `{"secret":"`+apitest.StripeKey+`2"}`, fakenode.AdminToken)
-	if status != 201 {
-		t.Fatalf("%d %s", status, body)
-	}
+	requireStatus(t, "adding a secret", status, 201, body)
 	sealed := n.Directory().Sources(1)[0].SigningSecret
 	status, body = c.Do("POST", apitest.SourcesPath+"/"+id+"/signing-secret", `{"overlapSeconds":1}`, c.Key)
 	_, rolled, _ := strings.Cut(body, `"signingSecret":"whsec_`)
-	if rolled = strings.TrimSuffix(rolled, `"}`); status != 200 || !strings.Contains(body, `"previousSigningSecretEndsAt"`) {
-		t.Fatalf("%d %s", status, body)
+	rolled = strings.TrimSuffix(rolled, `"}`)
+	requireStatus(t, "rolling the signing secret", status, 200, body)
+	if !strings.Contains(body, `"previousSigningSecretEndsAt"`) {
+		t.Fatalf("source after the roll = %s, want previousSigningSecretEndsAt", body)
 	}
 	testcluster.Eventually(t, "the end of the previous signing secret", func() bool { return n.Directory().Sources(1)[0].Previous.Sealed == nil })
 	var backup bytes.Buffer
@@ -63,7 +65,7 @@ func TestSecretsOnARealNode(t *testing.T) {
 	}
 	found := false
 	for name, content := range files {
-		found = found || bytes.Contains(content, []byte(id)) // proof that this is where to look
+		found = found || bytes.Contains(content, []byte(id)) // proves that the test searches the right files
 		for _, secret := range []string{"canary", apitest.StripeKey, signing, string(unbase64(t, signing)),
 			rolled, string(unbase64(t, rolled))} {
 			if bytes.Contains(content, []byte(secret)) {
@@ -71,9 +73,9 @@ func TestSecretsOnARealNode(t *testing.T) {
 			}
 		}
 	}
-	if bytes.Contains(backup.Bytes(), sealed) || !bytes.Contains(backup.Bytes(), n.Directory().Sources(1)[0].SigningSecret) {
-		t.Error("the backup has the previous signing secret, which has ended, or lacks the present one")
-	}
+	wantEqual(t, "the backup has the ended signing secret", bytes.Contains(backup.Bytes(), sealed), false)
+	present := n.Directory().Sources(1)[0].SigningSecret
+	wantEqual(t, "the backup has the present signing secret", bytes.Contains(backup.Bytes(), present), true)
 	if !found {
 		t.Errorf("the source %s is in none of %d files", id, len(files))
 	}

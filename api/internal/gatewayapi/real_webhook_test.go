@@ -15,7 +15,7 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// TestWebhooksOnARealNode has a source made, and its webhooks received, through raft.
+// TestWebhooksOnARealNode creates a source, and receives its webhooks, through Raft.
 func TestWebhooksOnARealNode(t *testing.T) {
 	t.Parallel()
 	n := apitest.OpenNode(t)
@@ -23,9 +23,8 @@ func TestWebhooksOnARealNode(t *testing.T) {
 	s.Attach(n)
 	c, _ := apitest.NewClient(t, s)
 	source := `{"provider":"stripe","callbackUrl":"https://callback.example/","secrets":["` + apitest.Secret + `"]}`
-	if status, body := c.Do("POST", "/v1/sources", source, c.Key); status != 201 {
-		t.Fatalf("%d %s", status, body)
-	}
+	status, body := c.Do("POST", "/v1/sources", source, c.Key)
+	requireStatus(t, "creating the source", status, 201, body)
 	post := func(body string) (status int, answer string) {
 		t.Helper()
 		req, err := http.NewRequest("POST", c.URL+"/v1/t/acme/webhooks/stripe", strings.NewReader(body))
@@ -52,17 +51,19 @@ func TestWebhooksOnARealNode(t *testing.T) {
 		{largest, apitest.CachedReceipt},
 	} {
 		if status, answer := post(step.body); status != 200 || answer != step.answer {
-			t.Fatalf("%.80s: %d %s", step.body, status, answer)
+			t.Fatalf("response to the webhook %.80s = %d %s, want 200 %s", step.body, status, answer, step.answer)
 		}
 	}
-	if status, body := c.Do("POST", simulationRoute, `{"provider":"stripe","amount":1,"currency":"usd"}`, c.Key); status != 200 {
-		t.Fatalf("%d %s", status, body)
-	}
+	status, body = c.Do("POST", simulationRoute, `{"provider":"stripe","amount":1,"currency":"usd"}`, c.Key)
+	requireStatus(t, "simulating a chargeback", status, 200, body)
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
 	counts, err := n.CountEvents(ctx, fsm.EventQuery{Tenant: n.Directory().TenantByName("acme").ID})
 	want := fsm.EventCount{Provider: "stripe", Status: fsm.EventQueued, Events: 5, Duplicates: 2, DuplicateWebhooks: 2}
-	if err != nil || len(counts) != 1 || counts[0] != want {
-		t.Errorf("%+v, %v", counts, err)
+	if err != nil {
+		t.Fatalf("counting the events: %v", err)
+	}
+	if len(counts) != 1 || counts[0] != want {
+		t.Errorf("counts = %+v, want only %+v", counts, want)
 	}
 }

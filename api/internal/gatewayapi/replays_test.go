@@ -13,7 +13,7 @@ import (
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-// fail has a source accept so many events whose delivery fails.
+// fail makes a source accept count events, and lets the delivery of each fail.
 func fail(n *apitest.EventNode, s *fsm.Source, count int) {
 	for i := range count {
 		n.Report(n.Accept(s, fmt.Sprintf("f%d", i), "failing"), fsm.Attempt{StatusCode: 500}, fsm.DeliveryFailed)
@@ -38,8 +38,9 @@ func TestReplayEvents(t *testing.T) {
 			who := asWhom(n)[i]
 			apitest.WantBody(t, apitest.Call(t, n.Server, "POST", who.path+"/replays", body, who.credentials), 200, `{"ok":true,`+want+`}`)
 			again := apitest.Call(t, n.Server, "POST", who.path+"/replays", body, who.credentials)
-			if dry := strings.Contains(body, "dryRun"); dry != (again.Body.String() == `{"ok":true,`+want+`}` && strings.Contains(want, `"matched":1`)) {
-				t.Errorf("%s again: %s", body, again.Body)
+			matchesAgain := again.Body.String() == `{"ok":true,`+want+`}` && strings.Contains(want, `"matched":1`)
+			if dry := strings.Contains(body, "dryRun"); matchesAgain != dry {
+				t.Errorf("repeating %s gave %s; it matches the same event again = %t, want %t", body, again.Body, matchesAgain, dry)
 			}
 		}
 	}
@@ -54,37 +55,32 @@ func TestReplayManyEvents(t *testing.T) {
 	replay := func(body string) string {
 		t.Helper()
 		w := apitest.Call(t, n.Server, "POST", "/v1/replays", body, apitest.AsTenant(n.Key))
-		if w.Code != 200 {
-			t.Fatalf("%s: %d %s", body, w.Code, w.Body)
-		}
+		requireStatus(t, "replay "+body, w.Code, 200, w.Body.String())
 		return regexp.MustCompile(`,"nextCursor":"[^"]+"`).ReplaceAllString(w.Body.String(), "")
 	}
-	if got := replay(`{"type":"failing","limit":1199,"dryRun":true}`); got != `{"ok":true,"matched":1199,"replayed":0,"dryRun":true,"more":true}` {
-		t.Error(got)
-	}
-	if got := replay(`{"type":"failing","limit":100}`); got != `{"ok":true,"matched":100,"replayed":100,"dryRun":false,"more":true}` {
-		t.Error(got)
-	}
+	wantEqual(t, "response to the dry run", replay(`{"type":"failing","limit":1199,"dryRun":true}`),
+		`{"ok":true,"matched":1199,"replayed":0,"dryRun":true,"more":true}`)
+	wantEqual(t, "response to the first replay", replay(`{"type":"failing","limit":100}`),
+		`{"ok":true,"matched":100,"replayed":100,"dryRun":false,"more":true}`)
 	before := len(n.Proposed())
-	if got := replay(`{"type":"failing","limit":1100}`); got != `{"ok":true,"matched":1100,"replayed":1100,"dryRun":false}` {
-		t.Error(got)
-	}
+	wantEqual(t, "response to the second replay", replay(`{"type":"failing","limit":1100}`),
+		`{"ok":true,"matched":1100,"replayed":1100,"dryRun":false}`)
 	var sizes []int
 	nonces := make(map[string]bool)
 	last := uint64(0)
 	for _, c := range n.Proposed()[before:] {
 		cmd := c.Command.(fsm.Audited).Command.(fsm.ReplayEvents)
-		sizes, nonces[cmd.Nonce] = append(sizes, len(cmd.Events)), true
+		sizes = append(sizes, len(cmd.Events))
+		nonces[cmd.Nonce] = true
 		for _, id := range cmd.Events {
 			if id.Seq <= last {
-				t.Fatalf("%d comes after %d", id.Seq, last)
+				t.Fatalf("event %d is replayed after event %d, want the oldest first", id.Seq, last)
 			}
 			last = id.Seq
 		}
 	}
-	if fmt.Sprint(sizes) != "[500 500 100]" || len(nonces) != 1 {
-		t.Errorf("parts of %v under %d nonces", sizes, len(nonces))
-	}
+	wantEqual(t, "events in each command", fmt.Sprint(sizes), "[500 500 100]")
+	wantEqual(t, "number of nonces", len(nonces), 1)
 }
 
 // TestReplayBreaksOff: once some events are replayed, an error never says that nothing was changed, and never redirects the client.
@@ -94,11 +90,9 @@ func TestReplayBreaksOff(t *testing.T) {
 	for _, err := range []error{cluster.ErrNotLeader, cluster.ErrOutcomeUnknown, cluster.ErrBusy, cluster.ErrUnavailable} {
 		n := apitest.NewEventNode(t)
 		fail(n, n.Directory().Source(1, "src_s"), 600)
-		n.Failure = []error{nil, nil, nil, nil, err} // to catch up, two lists and a part go well
+		n.Failure = []error{nil, nil, nil, nil, err} // catching up, two listings and the first command succeed
 		doc := apitest.WantProblem(t, apitest.Call(t, n.Server, "POST", "/v1/replays", `{"type":"failing"}`, apitest.AsTenant(n.Key)), problem.OutcomeUnknown)
-		if !strings.Contains(doc, "500 of 600 events are replayed, perhaps more") {
-			t.Error(doc)
-		}
+		wantContains(t, fmt.Sprintf("problem after %q", err), doc, "500 of 600 events are replayed, perhaps more")
 		apitest.WantBody(t, apitest.Call(t, n.Server, "POST", "/v1/replays", `{"type":"failing"}`, apitest.AsTenant(n.Key)), 200,
 			`{"ok":true,"matched":100,"replayed":100,"dryRun":false}`)
 	}
@@ -123,6 +117,6 @@ func TestReplayEventsRefuses(t *testing.T) {
 	}
 	apitest.WantProblem(t, apitest.Call(t, n.Server, "POST", "/v1/admin/tenants/nosuch/replays", "{}", apitest.AsAdmin), problem.UnknownTenant)
 	if len(n.Proposed()) != 0 {
-		t.Errorf("%+v", n.Proposed())
+		t.Errorf("proposed commands = %+v, want none", n.Proposed())
 	}
 }

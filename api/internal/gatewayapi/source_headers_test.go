@@ -39,9 +39,8 @@ func TestHeadersAndTimeout(t *testing.T) {
 			s := with(lines[1])
 			path := apitest.SourcesPath + "/" + apitest.MakeSource(t, s, key, `{"provider":"stripe",`+settings+`}`).ID
 			if of == "destination" {
-				if w := apitest.Call(t, s, "POST", path+"/destinations", `{"name":"crm",`+settings+`}`, apitest.AsTenant(key)); w.Code != 201 {
-					t.Fatalf("%d %s", w.Code, w.Body)
-				}
+				w := apitest.Call(t, s, "POST", path+"/destinations", `{"name":"crm",`+settings+`}`, apitest.AsTenant(key))
+				requireStatus(t, "creating the destination", w.Code, 201, w.Body.String())
 				path += "/destinations/crm"
 			}
 			wantHeaders(t, s, n, "X-Api-Key:canary1")
@@ -56,8 +55,11 @@ func TestHeadersAndTimeout(t *testing.T) {
 				{`{"headers":{}}`, `"enabled"`, ""},
 			} {
 				w := apitest.Call(t, s, "PATCH", path, c.body, apitest.AsTenant(key))
-				if body := w.Body.String(); w.Code != 200 || !strings.Contains(body, c.shows) || strings.Contains(body, "canary") {
-					t.Errorf("%s: %d %s", c.body, w.Code, body)
+				body := w.Body.String()
+				wantEqual(t, "status of PATCH "+c.body, w.Code, 200)
+				wantContains(t, "response to PATCH "+c.body, body, c.shows)
+				if strings.Contains(body, "canary") {
+					t.Errorf("response to PATCH %s = %s, want no header's value in it", c.body, body)
 				}
 				wantHeaders(t, s, n, c.headers)
 			}
@@ -73,15 +75,17 @@ func TestWrongHeadersAndTimeouts(t *testing.T) {
 		t.Helper()
 		for _, c := range [][3]string{{"PATCH", "/src_1", "{"}, {"POST", "", `{"provider":"github","name":"new",`}} {
 			doc := apitest.WantProblem(t, apitest.Call(t, s, c[0], apitest.SourcesPath+c[1], c[2]+fields+"}", apitest.AsTenant(key)), kind)
-			if !strings.Contains(doc, want) || strings.Contains(doc, "canary") {
-				t.Errorf("%s %.80s: %s", c[0], fields, doc)
+			name := fmt.Sprintf("problem of %s %.80s", c[0], fields)
+			wantContains(t, name, doc, want)
+			if strings.Contains(doc, "canary") {
+				t.Errorf("%s = %s, want no header's value in it", name, doc)
 			}
 		}
 	}
 	refused(`"callbackUrl":"https://a.example/","headers":{"A":"canary"}`, problem.UpgradePending, "feature level 5")
 	refused(`"timeoutSeconds":1`, problem.UpgradePending, "feature level 5")
 	if w := apitest.Call(t, s, "PATCH", apitest.SourcesPath+"/src_1", `{"timeoutSeconds":0,"headers":{}}`, apitest.AsTenant(key)); w.Code != 200 {
-		t.Errorf("the defaults below level 5: %d %s", w.Code, w.Body)
+		t.Errorf("response to the default values below level 5 = %d %s, want 200", w.Code, w.Body)
 	}
 	n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level5, Version: "0.5.0"})
 	long := strings.Repeat("x", 4_096)
@@ -139,9 +143,7 @@ func TestEqualHeadersKeepTheirCiphertext(t *testing.T) {
 	n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level5, Version: "0.5.0"})
 	sealed := func(headers string) string {
 		w := apitest.Call(t, s, "PATCH", apitest.SourcesPath+"/src_1", `{"callbackUrl":"https://a.example/","headers":`+headers+`}`, apitest.AsTenant(key))
-		if w.Code != 200 {
-			t.Fatalf("%d %s", w.Code, w.Body)
-		}
+		requireStatus(t, "setting the headers "+headers, w.Code, 200, w.Body.String())
 		return string(n.Directory().Sources(1)[0].Headers)
 	}
 	first := sealed(`{"A":"1","B":"2"}`)

@@ -18,15 +18,16 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// rolledAnswer is what of a source shows that its signing secret was rolled.
+// rolledAnswer holds the fields of a source that change when its signing secret is rolled.
 type rolledAnswer struct{ SigningSecret, PreviousSigningSecretEndsAt string }
 
 // roll rolls the signing secret of src_1, and returns the answer.
 func roll(t *testing.T, s *apitest.Server, key, body string) (a rolledAnswer) {
 	t.Helper()
 	w := apitest.Call(t, s, "POST", apitest.SourcesPath+"/src_1/signing-secret", body, apitest.AsTenant(key))
-	if err := json.Unmarshal(w.Body.Bytes(), &a); err != nil || w.Code != 200 {
-		t.Fatalf("%s: %d %s: %v", body, w.Code, w.Body, err)
+	requireStatus(t, "roll "+body, w.Code, 200, w.Body.String())
+	if err := json.Unmarshal(w.Body.Bytes(), &a); err != nil {
+		t.Fatalf("decoding the response %s: %v", w.Body, err)
 	}
 	return a
 }
@@ -36,13 +37,17 @@ func previousEnds(t *testing.T, s *apitest.Server, key string) string {
 	t.Helper()
 	var a rolledAnswer
 	w := apitest.Call(t, s, "GET", apitest.SourcesPath+"/src_1", "", apitest.AsTenant(key))
-	if err := json.Unmarshal(w.Body.Bytes(), &a); err != nil || w.Code != 200 || a.SigningSecret != "" {
-		t.Fatalf("%d %s: %v", w.Code, w.Body, err)
+	requireStatus(t, "showing the source", w.Code, 200, w.Body.String())
+	if err := json.Unmarshal(w.Body.Bytes(), &a); err != nil {
+		t.Fatalf("decoding the response %s: %v", w.Body, err)
+	}
+	if a.SigningSecret != "" {
+		t.Fatalf("GET shows the signingSecret %q, want none", a.SigningSecret)
 	}
 	return a.PreviousSigningSecretEndsAt
 }
 
-// wantSigning opens the secrets that a source signs with.
+// wantSigning decrypts and checks the present and the previous signing secret of src_1.
 func wantSigning(t *testing.T, n *fakenode.Node, key *envelope.DataKey, present, previous string) {
 	t.Helper()
 	src := n.Directory().Source(1, "src_1")
@@ -72,8 +77,10 @@ func TestRollSigningSecret(t *testing.T) {
 		n, s, key := newSourceNode(t)
 		first := roll(t, s, key, `{"overlapSeconds":0}`).SigningSecret
 		a := roll(t, s, key, body)
-		if a.PreviousSigningSecretEndsAt != want || previousEnds(t, s, key) != want || a.SigningSecret == first {
-			t.Errorf("%s: %+v, then %q, want %q", body, a, previousEnds(t, s, key), want)
+		wantEqual(t, "previousSigningSecretEndsAt in the response to roll "+body, a.PreviousSigningSecretEndsAt, want)
+		wantEqual(t, "previousSigningSecretEndsAt of GET after roll "+body, previousEnds(t, s, key), want)
+		if a.SigningSecret == first {
+			t.Errorf("signing secret after roll %s = %q, want a new one", body, a.SigningSecret)
 		}
 		previous := first
 		if want == "" {
@@ -83,7 +90,7 @@ func TestRollSigningSecret(t *testing.T) {
 	}
 }
 
-// TestRollAgain: a receiver that knows the previous secret is not cut off, unless that is asked for.
+// TestRollAgain: a second roll ends the previous secret early only if the request asks for that.
 func TestRollAgain(t *testing.T) {
 	t.Parallel()
 	n, s, key := newSourceNode(t)
@@ -95,32 +102,24 @@ func TestRollAgain(t *testing.T) {
 	for _, part := range []string{
 		"good until 2026-11-20T13:00:00.000Z", "overlapSeconds 0", "nothing was changed", `"limit":1`,
 	} {
-		if !strings.Contains(doc, part) {
-			t.Errorf("no %q in %s", part, doc)
-		}
+		wantContains(t, "problem of a roll during the overlap", doc, part)
 	}
 	wantSigning(t, n, dataKeyOf(t, s, n), second, first)
 	apitest.Call(t, s, "PATCH", apitest.SourcesPath+"/src_1", `{"raw":true}`, apitest.AsTenant(key))
-	if got := previousEnds(t, s, key); got != "2026-11-20T13:00:00.000Z" {
-		t.Errorf("after another change the previous secret ends at %q", got)
-	}
+	wantEqual(t, "end of the previous secret after another change", previousEnds(t, s, key), "2026-11-20T13:00:00.000Z")
 	third := roll(t, s, key, `{"overlapSeconds":0}`).SigningSecret
 	wantSigning(t, n, dataKeyOf(t, s, n), third, "")
-	if got := previousEnds(t, s, key); got != "" {
-		t.Errorf("it ends at %q", got)
-	}
+	wantEqual(t, "end of the previous secret after a roll without overlap", previousEnds(t, s, key), "")
 	fourth := roll(t, s, key, `{"overlapSeconds":60}`).SigningSecret
 	n.Advance(time.Minute)
 	n.Apply()
-	if got := previousEnds(t, s, key); got != "" {
-		t.Errorf("it has ended at %q", got)
-	}
+	wantEqual(t, "end of the previous secret after the overlap", previousEnds(t, s, key), "")
 	wantSigning(t, n, dataKeyOf(t, s, n), fourth, "")
 	fifth := roll(t, s, key, "").SigningSecret
 	wantSigning(t, n, dataKeyOf(t, s, n), fifth, fourth)
 }
 
-// TestRivalRolls has somebody else roll between reading the source and writing it.
+// TestRivalRolls: another request rolls the secret after this request has read the source, and before it writes the source.
 func TestRivalRolls(t *testing.T) {
 	t.Parallel()
 	n, s, key := newSourceNode(t)
@@ -129,7 +128,7 @@ func TestRivalRolls(t *testing.T) {
 	n.Rivals = []fsm.Command{fsm.PutSource{Source: rival, IfRevision: rival.Revision, OverlapMs: 1_000}}
 	apitest.WantProblem(t, apitest.Call(t, s, "POST", apitest.SourcesPath+"/src_1/signing-secret", "", apitest.AsTenant(key)), problem.LimitReached)
 	if got := n.Directory().Source(1, "src_1").SigningSecret; string(got) != "the rival's" {
-		t.Errorf("it signs with %q", got)
+		t.Errorf("signing secret = %q, want %q", got, "the rival's")
 	}
 }
 
@@ -138,7 +137,7 @@ func TestRollsMalformed(t *testing.T) {
 	n, s, key := newSourceNode(t)
 	before := len(n.Proposed())
 	const bounds = "overlapSeconds is not between 0 and 604800"
-	for _, r := range slices.Concat(codectest.NotJSON[1:], []codectest.Refusal{ // an empty body is none
+	for _, r := range slices.Concat(codectest.NotJSON[1:], []codectest.Refusal{ // skip the empty body, which this route accepts
 		{"", `{"overlapSeconds":-1}`, problem.InvalidField, bounds},
 		{"", `{"overlapSeconds":604801}`, problem.InvalidField, bounds},
 		{"", `{"overlapSeconds":99999999999999999999}`, problem.InvalidField, bounds},
@@ -150,17 +149,14 @@ func TestRollsMalformed(t *testing.T) {
 			{apitest.SourcesPath, apitest.AsTenant(key)}, {"/v1/admin/tenants/demo/sources", apitest.AsAdmin},
 		} {
 			doc := apitest.WantProblem(t, apitest.Call(t, s, "POST", as.under+"/src_1/signing-secret", r.Body, as.credentials), r.Kind)
-			if !strings.Contains(doc, r.Detail) {
-				t.Errorf("%s: %s", shortBody(r.Body), doc)
-			}
+			wantContains(t, "problem of "+shortBody(r.Body), doc, r.Detail)
 		}
 	}
-	if len(n.Proposed()) != before {
-		t.Error("something was changed")
-	}
+	wantEqual(t, "number of proposed commands", len(n.Proposed()), before)
 }
 
-// TestRewrapKeepsBothSigningSecrets: both are encrypted under the tenant's data key, which is all that is wrapped anew.
+// TestRewrapKeepsBothSigningSecrets: both secrets are encrypted under the tenant's data key, and a rewrap changes only how
+// that key is wrapped.
 func TestRewrapKeepsBothSigningSecrets(t *testing.T) {
 	t.Parallel()
 	lines, _ := kekLines(2)
@@ -171,16 +167,16 @@ func TestRewrapKeepsBothSigningSecrets(t *testing.T) {
 	first := roll(t, old, key, `{"overlapSeconds":0}`).SigningSecret
 	second := roll(t, old, key, "").SigningSecret
 	if a := callRewrap(t, apitest.NewServer(t, n, func(c *api.Config) { c.Vault = both })); a.Rewrapped != 1 {
-		t.Fatalf("%+v", a)
+		t.Fatalf("rewrap = %+v, want one rewrapped key", a)
 	}
 	tenant := n.Directory().Tenant(1)
 	if _, err := before.DataKey(tenant.PublicID, []byte(tenant.DataKey)); err == nil {
-		t.Error("the old key still opens what the tenant has")
+		t.Error("the old key-encryption key still decrypts the tenant's data key, want an error")
 	}
 	wantSigning(t, n, dataKeyOf(t, apitest.NewServer(t, n, func(c *api.Config) { c.Vault = after }), n), second, first)
 }
 
-// TestRollsTellNothing looks for both secrets in what anybody can read afterwards.
+// TestRollsTellNothing checks that later responses, the audit log and the proposed commands contain no signing secret.
 func TestRollsTellNothing(t *testing.T) {
 	t.Parallel()
 	n, s, key := newSourceNode(t)
@@ -205,9 +201,9 @@ func TestRollsTellNothing(t *testing.T) {
 			t.Errorf("%q is shown", secret)
 		}
 	}
-	for _, part := range []string{"previousSigningSecretEndsAt", "source.update"} { // proof that this is where to look
+	for _, part := range []string{"previousSigningSecretEndsAt", "source.update"} { // proves that the test searches the right text
 		if !strings.Contains(shown.String(), part) {
-			t.Errorf("no %s", part)
+			t.Errorf("the searched text lacks %q, want it there", part)
 		}
 	}
 }
