@@ -4,15 +4,16 @@ import "encoding/json"
 
 // Batch has operations that are committed together.
 type Batch struct {
-	// Operations are 1 to 256, in at most 1 MiB.
+	// Operations are 1 to 256 operations, which may have at most 1 MiB in all.
 	Operations []Operation `json:"operations" required:"true" maxItems:"256"`
 }
 
-// Operation has exactly one of its fields. It must name its key.
+// Operation is one operation of a batch. Exactly one of its fields must be present, and the object in that field must
+// contain the record's key.
 type Operation struct {
-	// Claim asks for a lock. If it waits, the whole response does.
+	// Claim asks for a lock. If the claim waits for a lock, the response to the whole batch waits, too.
 	Claim *Claim `json:"claim,omitzero"`
-	// Save saves a result, and needs the token.
+	// Save saves a result. It needs the token of the lock.
 	Save *Completion `json:"save,omitzero"`
 	// Renew begins a new lease.
 	Renew *HeldLock `json:"renew,omitzero"`
@@ -26,7 +27,7 @@ type BatchResults struct {
 	Results []OperationResult `json:"results"`
 }
 
-// OperationResult is the response that an operation would get by itself. Exactly one of its fields is set.
+// OperationResult is the response that the operation would get as a request of its own. Exactly one of its fields is set.
 type OperationResult struct {
 	_ struct{} `oneOf:"fields"`
 
@@ -42,12 +43,13 @@ type OperationResult struct {
 	Problem *Problem
 }
 
-// UnmarshalJSON tells the responses apart by the fields that they always have.
+// UnmarshalJSON recognises the kind of response by a JSON field that this kind always has.
 func (r *OperationResult) UnmarshalJSON(b []byte) error {
 	var has struct{ Code, Cached, ExpiresAt, LeaseMs json.RawMessage }
 	if err := json.Unmarshal(b, &has); err != nil {
 		return err
 	}
+
 	*r = OperationResult{}
 	switch {
 	case has.Code != nil:

@@ -1,48 +1,55 @@
 package types
 
-// Destination is where a source's events are delivered. Each has its own retries, breaker and signing secret.
+// Destination is a URL to which a source's events are delivered. Each destination has its own retries, circuit breaker and
+// signing secret.
 type Destination struct {
-	// Name identifies the destination in paths. The first is called default: it is the source's own callbackUrl and settings.
+	// Name identifies the destination in paths. A source's first destination is called default, and consists of the source's
+	// own callbackUrl and settings.
 	Name string `json:"name"`
-	// CallbackURL gets the events. Only the first destination can be without one.
+	// CallbackURL is the URL to which the events are delivered. It can be empty only for the first destination.
 	CallbackURL string `json:"callbackUrl"`
-	// EventTypes are the patterns of the types that the destination gets. An empty list takes all.
+	// EventTypes are patterns for the event types that the destination gets. An empty list matches all types.
 	EventTypes []string `json:"eventTypes"`
-	// Filter has JSON Pointers into the payload, each with the values that it may have.
+	// Filter maps JSON Pointers to the values that the payload may have at those places. The destination gets an event only
+	// if its payload has an allowed value at every pointer.
 	Filter map[string][]string `json:"filter,omitzero"`
-	// HeaderNames are the names of the headers that each attempt has. Their values are never shown.
+	// HeaderNames are the names of the custom headers that are sent with each attempt. Their values are never shown.
 	HeaderNames []string `json:"headerNames,omitzero"`
-	// ClearedHeaders are the names of the headers that this request removed, because callbackUrl names another server.
+	// ClearedHeaders are the names of the custom headers that this request removed, because it changed callbackUrl to
+	// another server.
 	ClearedHeaders []string `json:"clearedHeaders,omitzero"`
-	// TimeoutSeconds is how long an attempt may take, unless that is the default.
+	// TimeoutSeconds is how long an attempt may take. It is absent if the default applies.
 	TimeoutSeconds int64 `json:"timeoutSeconds,omitzero"`
-	// Enabled is false while the destination's events are held.
+	// Enabled is false if the destination is disabled. Its events are then held.
 	Enabled bool `json:"enabled"`
 	// DisabledReason is why the cluster disabled the destination, such as 410 Gone.
 	DisabledReason string `json:"disabledReason,omitzero"`
-	// DisabledAt is since when the destination is disabled.
+	// DisabledAt is when the destination was disabled.
 	DisabledAt Time `json:"disabledAt,omitzero"`
-	// RetryDelaysSeconds are the delays before the second and later attempts. An empty list is the default schedule.
+	// RetryDelaysSeconds are the delays before the second and later attempts. An empty list means the default schedule.
 	RetryDelaysSeconds []int64 `json:"retryDelaysSeconds"`
-	// MaxConcurrency is how many attempts may be under way at the same time. 0 is the default.
+	// MaxConcurrency is how many attempts may be under way at the same time. 0 means the default.
 	MaxConcurrency int64 `json:"maxConcurrency"`
-	// MaxPerSecond is how many attempts may begin per second. 0 is the default.
+	// MaxPerSecond is how many attempts may begin per second. 0 means the default.
 	MaxPerSecond int64 `json:"maxPerSecond"`
-	// SigningSecretCreatedAt is when the present signing secret was made.
+	// SigningSecretCreatedAt is when the current signing secret was created.
 	SigningSecretCreatedAt Time `json:"signingSecretCreatedAt,omitzero"`
-	// PreviousSigningSecretEndsAt is until when deliveries are signed with the previous signing secret, too.
+	// PreviousSigningSecretEndsAt is when the previous signing secret expires. Until then, deliveries are signed with both
+	// secrets.
 	PreviousSigningSecretEndsAt Time `json:"previousSigningSecretEndsAt,omitzero"`
 	// CreatedAt is when the destination was created.
 	CreatedAt Time `json:"createdAt"`
-	// UpdatedAt is when the destination was changed last.
+	// UpdatedAt is when the destination was last changed.
 	UpdatedAt Time `json:"updatedAt"`
-	// Delivery is what the leader has seen of the deliveries since it leads.
+	// Delivery is the state of the deliveries. Its details about attempts cover only the time since the current leader was
+	// elected.
 	Delivery SourceDelivery `json:"delivery"`
-	// Room is what is left for undelivered events.
+	// Room is the capacity that is left for undelivered events.
 	Room *SourceRoom `json:"room,omitzero"`
-	// Histogram has the destination's part of its source's histogram, if a request for the source asks for buckets.
+	// Histogram counts the destination's events of the last 24 hours. It is present only if a request for the source asks
+	// for buckets.
 	Histogram *EventHistogram `json:"histogram,omitzero"`
-	// SigningSecret signs the deliveries. Only the response to the request that made it has it.
+	// SigningSecret signs the deliveries. It is shown only once, in the response to the request that created the secret.
 	SigningSecret string `json:"signingSecret,omitzero"`
 }
 
@@ -73,15 +80,17 @@ type DestinationSettings struct {
 	_ struct{} `refuse:"dedupe is a setting of the source, for all its destinations"`
 	_ struct{} `refuse:"dedupeWindowSeconds is a setting of the source, for all its destinations"`
 
-	// CallbackURL gets the events.
+	// CallbackURL is the URL to which the events are delivered.
 	CallbackURL *string `json:"callbackUrl,omitzero" format:"url"`
-	// EventTypes are patterns such as invoice.*, for an event's type, providerRawType or fineType. An empty list takes all, which is the default.
+	// EventTypes are patterns such as invoice.*, which are matched against an event's type, providerRawType and fineType.
+	// The default is an empty list, which matches all types.
 	EventTypes []string `json:"eventTypes,omitzero" maxItems:"50" minBytes:"1" maxBytes:"256"`
-	// Filter has up to 8 JSON Pointers into the payload, each with up to 20 values or patterns. The destination gets an event only if all
-	// pointers match. An empty object removes the filter.
+	// Filter maps up to 8 JSON Pointers to the values that the payload may have at those places. Each pointer can have up to
+	// 20 values or patterns. The destination gets an event only if its payload matches at every pointer. An empty object
+	// removes the filter.
 	Filter map[string][]string `json:"filter,omitzero" maxItems:"20" maxBytes:"256"`
-	// Headers replace all headers that the destination had. They are stored encrypted, and cleared when callbackUrl
-	// gets another host or port, or loses https.
+	// Headers are custom headers to send with each attempt. They replace all of the destination's earlier headers, and are
+	// stored encrypted. They are removed when callbackUrl changes to another host or port, or from https to http.
 	Headers map[string]string `json:"headers,omitzero" maxItems:"20" maxBytes:"4096"`
 	// TimeoutSeconds is how long an attempt may take. 0 restores the default of 15.
 	TimeoutSeconds *int64 `json:"timeoutSeconds,omitzero" maximum:"300"`
@@ -97,6 +106,7 @@ type DestinationSettings struct {
 
 // DestinationRemoval says how to delete a destination.
 type DestinationRemoval struct {
-	// Force ignores the destination's undelivered events, which would otherwise prevent the deletion. It needs feature level 7.
+	// Force marks the destination's undelivered events as ignored. They would otherwise prevent the deletion. It needs
+	// feature level 7.
 	Force bool `json:"force,omitzero"`
 }

@@ -2,17 +2,18 @@ package types
 
 import "github.com/syllecta/syllecta/internal/fields"
 
-// AsSource returns a source that has only this destination, and no intake. A program can thus show sources and destinations with the
-// same code.
+// AsSource presents the destination as a source that has only this destination. A program can then show sources and
+// destinations with the same code. The source's field Intake, which describes received webhooks, stays empty.
 func (d *Destination) AsSource() *Source {
 	source := fields.CopyAs[Source](d)
-	// These fields would describe the source itself, and a change of it.
+	// Clear the fields that mean something else in a Source. There, Name is the name of the source, and ClearedHeaders
+	// reports a change of the source.
 	source.Name = ""
 	source.ClearedHeaders = nil
 	return &source
 }
 
-// OfDestination returns the settings that each destination has for itself.
+// OfDestination returns the part of the settings that belongs to a destination, rather than to the whole source.
 func (s *SourceSettings) OfDestination() DestinationSettings {
 	return fields.CopyAs[DestinationSettings](s)
 }
@@ -28,7 +29,7 @@ func (s *Source) Queued() (n int64) {
 	return n
 }
 
-// DisabledDestinations returns the names of the disabled ones among Destinations.
+// DisabledDestinations returns the names of the entries of Destinations that are disabled.
 func (s *Source) DisabledDestinations() (names []string) {
 	for i := range s.Destinations {
 		if d := &s.Destinations[i]; !d.Enabled {

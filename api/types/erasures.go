@@ -1,18 +1,19 @@
 package types
 
-// EventErasure erases events, and their copies for other destinations. It needs eventIds, a status or a field of the filter; the type *
-// selects all. It needs feature level 6.
+// EventErasure erases events, and the copies of those events that belong to other destinations. The request needs eventIds,
+// a status or a filter field. To erase all events, set `type` to `*`. Erasing needs feature level 6.
 type EventErasure struct {
-	// EventIDs names the events. It excludes the filter, status, limit and cursor.
+	// EventIDs names the events to erase. It cannot be combined with a filter field, status, limit or cursor.
 	EventIDs []string `json:"eventIds,omitzero" maxItems:"200" minBytes:"1" maxBytes:"64"`
 	EventFilter
-	// Status selects events with this status. The default is any. unmatched selects the ignored ones that no destination took.
+	// Status selects events with this status. The default is any status. The value `unmatched` selects the events that were
+	// ignored because no destination took them.
 	Status string `json:"status,omitzero" enum:"delivery_failed,queued,held,processed,ignored,unmatched"`
-	// Limit is the largest number of selected events, those included that are erased already. The default is 10000.
+	// Limit is the largest number of events to select, including events that are already erased. The default is 10000.
 	Limit int64 `json:"limit,omitzero" minimum:"1" maximum:"10000"`
 	// DryRun changes nothing, and counts the events that would be erased.
 	DryRun bool `json:"dryRun,omitzero"`
-	// Cursor is the NextCursor of the response before. The default is to begin with the newest events.
+	// Cursor is the NextCursor of the previous response. Without it, the request begins with the newest events.
 	Cursor string `json:"cursor,omitzero" minBytes:"1" maxBytes:"64"`
 }
 
@@ -20,19 +21,21 @@ type EventErasure struct {
 type ErasedEvents struct {
 	// OK is always true.
 	OK bool `json:"ok"`
-	// Matched is the number of selected events that were not erased before.
+	// Matched is the number of selected events, not counting those that were already erased before this request.
 	Matched int64 `json:"matched"`
-	// Undelivered is how many of those were queued, held or dead letters. They are never delivered.
+	// Undelivered is how many of the matched events were queued, held or dead letters. Once erased, they are never
+	// delivered.
 	Undelivered int64 `json:"undelivered"`
-	// AlreadyErased is the number of the other selected events.
+	// AlreadyErased is the number of selected events that were erased before this request.
 	AlreadyErased int64 `json:"alreadyErased"`
-	// Erased is the number of events that were erased, with the copies that were not selected. It is 0 after a dry run.
+	// Erased is the number of events that this request erased. It includes the events' copies for other destinations, even
+	// if those copies were not selected. It is 0 after a dry run.
 	Erased int64 `json:"erased"`
 	// DryRun says that nothing was changed.
 	DryRun bool `json:"dryRun"`
-	// More says that there are more such events than the limit allows.
+	// More says that further events match the request. To continue, repeat the request with NextCursor as its Cursor.
 	More bool `json:"more,omitzero"`
-	// NextCursor is the Cursor of the request for the rest, if there are more.
+	// NextCursor is the Cursor for the request that continues with the remaining events. It is absent if no events remain.
 	NextCursor string `json:"nextCursor,omitzero"`
 	// Note says why no event was found.
 	Note string `json:"note,omitzero"`

@@ -5,10 +5,11 @@ import (
 	"strings"
 )
 
-// EventStatus returns the status that a word of the Backoffice names, such as delivery_failed for Failed. It returns other words
-// in lower case.
+// EventStatus translates the Backoffice's word for a status into the API's, such as Failed into delivery_failed. It returns
+// any other word in lower case.
 func EventStatus(word string) string {
-	switch word = strings.ToLower(strings.TrimSpace(word)); word {
+	word = strings.ToLower(strings.TrimSpace(word))
+	switch word {
 	case "failed", "delivery failed", "delivery-failed":
 		return "delivery_failed"
 	case "delivered":
@@ -19,40 +20,42 @@ func EventStatus(word string) string {
 	return word
 }
 
-// EventFilter selects events. A field that is absent matches all.
+// EventFilter selects events. An absent field matches all events.
 type EventFilter struct {
 	// Provider is the name of a provider, such as stripe.
 	Provider string `json:"provider,omitzero" minBytes:"1" maxBytes:"64"`
 	// Source is the name of a source.
 	Source string `json:"source,omitzero" minBytes:"1" maxBytes:"64"`
-	// Destination is the name of a destination. A source's first is called default.
+	// Destination is the name of a destination. A source's first destination is called default.
 	Destination string `json:"destination,omitzero" format:"slug"`
-	// Type is any name of the events' type: the shared one, the provider's, or the finer one. * stands for any characters, as in payment.*.
+	// Type selects events whose type, providerRawType or fineType matches. A * stands for any characters, as in payment.*.
 	Type string `json:"type,omitzero" minBytes:"1" maxBytes:"256"`
-	// From is the time, or the first day, from which on the events were received.
+	// From selects the events that were received at or after this time. A date stands for the start of that day.
 	From string `json:"from,omitzero" format:"dateOrTime"`
-	// To is the time before which the events were received, or the last day.
+	// To selects the events that were received before this time. A date includes that whole day.
 	To string `json:"to,omitzero" format:"dateOrTime"`
 }
 
 // EventQuery selects a page of the events, the newest first.
 type EventQuery struct {
 	EventFilter
-	// Status selects events with this status. Those that were sent again are cached. payload_mismatch selects the cached ones
-	// of which a duplicate had another payload. unmatched selects the ignored ones that no destination took.
+	// Status selects events with this status. Three values are special. `cached` selects the events that the provider sent
+	// again. `payload_mismatch` selects the events that the provider sent again with another payload. `unmatched` selects
+	// the events that were ignored because no destination took them.
 	Status string `json:"status,omitzero" enum:"queued,processed,delivery_failed,held,ignored,cached,payload_mismatch,unmatched"`
-	// ID selects events by their eventId, by the provider's id, or by the part of it before the first slash.
+	// ID selects events by their eventId, by the provider's id, or by the part of the provider's id before its first slash.
 	ID string `json:"id,omitzero" minBytes:"1" maxBytes:"512"`
-	// Limit is the largest number of events. The default is 50.
+	// Limit is the largest number of events on the page. The default is 50.
 	Limit int64 `json:"limit,omitzero" minimum:"1" maximum:"500"`
-	// Cursor is the NextCursor of the page before, or the id of any event: the page has those that were accepted before it. The
-	// default is the first page.
+	// Cursor is the NextCursor of the previous page. It can also be the eventId of any event, and the page then lists the
+	// events that were accepted before that event. Without a cursor, you get the first page.
 	Cursor string `json:"cursor,omitzero" minBytes:"1" maxBytes:"64"`
-	// Counts says whether the events are counted. By default only the first page has counts.
+	// Counts says whether the response includes counts of the events. By default, only the first page has them.
 	Counts *bool `json:"counts,omitzero"`
-	// Buckets asks for a histogram of so many parts. It needs from and the counts.
+	// Buckets asks for a histogram with this many buckets. It needs From, and works only on a page with counts.
 	Buckets int64 `json:"buckets,omitzero" minimum:"1" maximum:"100"`
-	// IDPrefix selects events whose eventId, or the provider's id, begins with it: up to 20,000 of each.
+	// IDPrefix selects events whose eventId or provider's id begins with this text. The search examines at most 20,000
+	// eventIds and at most 20,000 of the provider's ids.
 	IDPrefix string `json:"idPrefix,omitzero" minBytes:"1" maxBytes:"512"`
 }
 
@@ -60,15 +63,19 @@ type EventQuery struct {
 type EventPage struct {
 	// Events are the selected events.
 	Events []Event `json:"events"`
-	// Counts are the numbers of events by provider, whatever their status.
+	// Counts are the numbers of events for each provider. They include events of every status, even if the request selects
+	// one status.
 	Counts map[string]EventCounts `json:"counts,omitzero"`
-	// Histogram has the numbers of events over time, whatever their status.
+	// Histogram has the numbers of events over time. It includes events of every status, even if the request selects one
+	// status.
 	Histogram *EventHistogram `json:"histogram,omitzero"`
-	// HistorySince is when the tenant's oldest delivered, ignored or unmatched event arrived that is still stored. It comes with the counts.
+	// HistorySince is the arrival time of the oldest delivered, ignored or unmatched event that is still stored for the
+	// tenant. Only a page with counts has this field.
 	HistorySince Time `json:"historySince,omitzero"`
-	// NextCursor is the Cursor of the next page. The last page has none.
+	// NextCursor is the Cursor of the next page. It is absent on the last page.
 	NextCursor string `json:"nextCursor,omitzero"`
-	// Note says why events are missing: the provider, source or destination does not exist, no event has the type, or too many ids begin with the prefix.
+	// Note says why events are missing: the provider, source or destination does not exist, no event has the type, or too
+	// many ids begin with the prefix.
 	Note string `json:"note,omitzero"`
 }
 
@@ -78,7 +85,7 @@ type EventHistogram struct {
 	From Time `json:"from"`
 	// BucketSeconds is how long each bucket lasts.
 	BucketSeconds int64 `json:"bucketSeconds"`
-	// Buckets are the numbers of events that were received in each part of the time.
+	// Buckets are the numbers of events that were received in each interval, the oldest interval first.
 	Buckets []StatusCounts `json:"buckets"`
 }
 
@@ -87,8 +94,9 @@ type EventCounts struct {
 	StatusCounts
 	// Cached is the number of duplicates, which were not delivered again.
 	Cached int64 `json:"cached"`
-	// CachedWebhooks counts each duplicate once, as the usage does, however many destinations have its event. It is absent if that
-	// is the same as Cached.
+	// CachedWebhooks is the number of duplicate webhooks. Unlike Cached, it counts each webhook only once, even if its event
+	// goes to several destinations. The tenant's usage counts duplicates in this way, too. The field is absent if it equals
+	// Cached.
 	CachedWebhooks int64 `json:"cachedWebhooks,omitzero"`
 }
 
@@ -98,11 +106,12 @@ type StatusCounts struct {
 	Queued int64 `json:"queued"`
 	// Processed is the number of delivered events.
 	Processed int64 `json:"processed"`
-	// DeliveryFailed is the number of dead letters: all their attempts have failed.
+	// DeliveryFailed is the number of dead letters, which are events whose attempts have all failed.
 	DeliveryFailed int64 `json:"delivery_failed"`
-	// Held is the number of events that wait for their source to deliver again or, beyond the plan's limit, for a replay.
+	// Held is the number of events that wait until deliveries are enabled again for their source. Events that exceeded the
+	// plan's limit are also held, and wait for a replay.
 	Held int64 `json:"held"`
-	// Ignored is the number of events that are not delivered.
+	// Ignored is the number of ignored events, which will not be delivered.
 	Ignored int64 `json:"ignored"`
 }
 
@@ -118,18 +127,21 @@ type Event struct {
 	Source string `json:"source"`
 	// Destination is the name of the event's destination, if its source had several.
 	Destination string `json:"destination,omitzero"`
-	// Unmatched says that the event is ignored because no destination took it: none matched, or none had a URL. The payload policy
-	// decides whether it keeps its payload, and for how long. A replay gives it to those that match by then.
+	// Unmatched says that the event is ignored because no destination took it: no destination matched, or none had a URL.
+	// The payload policy decides whether its payload is kept, and for how long. A replay delivers the event to the
+	// destinations that match at that time.
 	Unmatched bool `json:"unmatched,omitzero"`
 	// ProviderRawType is the type as the provider calls it, such as charge.dispute.updated.
 	ProviderRawType string `json:"providerRawType"`
-	// Type is the type that all providers share, such as chargeback.under_review.
+	// Type is the event's type under a name that all providers share, such as chargeback.under_review.
 	Type string `json:"type"`
-	// FineType is a finer name, such as page.messaging:echo, if the provider's type is too coarse to route by.
+	// FineType is a more specific type, such as page.messaging:echo. It is present if the provider's type is too coarse for
+	// routing.
 	FineType string `json:"fineType,omitzero"`
-	// Status is cached only in a list of events that were sent again.
+	// Status is the state of the event's delivery. The value `cached` appears only in a list of events that the provider
+	// sent again.
 	Status string `json:"status" enum:"queued,processed,delivery_failed,held,ignored,cached"`
-	// OccurredAt is the provider's time of the event.
+	// OccurredAt is when the event happened, according to the provider.
 	OccurredAt Time `json:"occurredAt,omitzero"`
 	// ReceivedAt is when the cluster accepted the event.
 	ReceivedAt Time `json:"receivedAt"`
@@ -139,42 +151,45 @@ type Event struct {
 	ReplayCount int64 `json:"replayCount"`
 	// NextAttemptAt is when the next attempt begins.
 	NextAttemptAt Time `json:"nextAttemptAt,omitzero"`
-	// PausedBy says why the destination of a queued event is paused, as in SourceDelivery.
+	// PausedBy says why the destination of a queued event is paused. It has the same values as in SourceDelivery.
 	PausedBy string `json:"pausedBy,omitzero"`
 	// LastAttempt is the latest attempt.
 	LastAttempt *Attempt `json:"lastAttempt,omitzero"`
 	// Synthetic says that the event was simulated.
 	Synthetic bool `json:"synthetic,omitzero"`
-	// PayloadForm is what is stored of the payload: all, a part, or nothing.
+	// PayloadForm says how much of the payload is stored: all of it (raw), a redacted copy, or nothing.
 	PayloadForm string `json:"payloadForm" enum:"raw,redacted,none"`
 	// PayloadMismatch says that the provider sent the event again with another payload.
 	PayloadMismatch bool `json:"payloadMismatch,omitzero"`
-	// Forgotten says that a person has let the provider's next resend of the event through.
+	// Forgotten says that a user has asked the cluster to stop recognising duplicates of this event. If the provider sends
+	// the event again, it is delivered instead of being dropped as a duplicate.
 	Forgotten bool `json:"forgotten,omitzero"`
-	// Resent says that the event is such a resend. It has an Idempotency-Key of its own.
+	// Resent says that the event is the provider's resend of a forgotten event. It has its own Idempotency-Key.
 	Resent bool `json:"resent,omitzero"`
-	// Erased says that the payload, the headers and the answers were erased. The event cannot be delivered again.
+	// Erased says that the payload, the headers and the destination's responses were erased. The event cannot be delivered
+	// again.
 	Erased bool `json:"erased,omitzero"`
 
-	// SettledAt is since when no attempt is scheduled.
+	// SettledAt is when the event stopped being queued, so that no further attempt is scheduled.
 	SettledAt Time `json:"settledAt,omitzero"`
-	// PayloadKeptUntil is when the payload is deleted. A queued event keeps it.
+	// PayloadKeptUntil is when the payload will be deleted. It is absent while the event is queued, because a queued event
+	// keeps its payload.
 	PayloadKeptUntil Time `json:"payloadKeptUntil,omitzero"`
-	// AttemptLog are the latest attempts, the oldest first.
+	// AttemptLog lists the latest attempts, the oldest first.
 	AttemptLog []EventAttempt `json:"attemptLog,omitzero"`
 	// Duplicates are the latest duplicates, the newest first.
 	Duplicates []Duplicate `json:"duplicates,omitzero"`
 	// PayloadError says why a stored payload cannot be shown.
 	PayloadError string `json:"payloadError,omitzero"`
-	// LargePayloadBytes is the size of a payload that is shown only with large.
+	// LargePayloadBytes is the size of a large payload, which is shown only if the request has large=true.
 	LargePayloadBytes int64 `json:"largePayloadBytes,omitzero"`
 	// Masked says whether sensitive values of the payload and the headers are masked.
 	Masked *bool `json:"masked,omitzero"`
-	// Headers are those of the provider's request.
+	// Headers are the headers of the provider's request.
 	Headers map[string][]string `json:"headers,omitzero"`
 	// RawBody is the body of the provider's request in Base64, if it was not JSON.
 	RawBody []byte `json:"rawBody,omitzero"`
-	// Payload is what the provider sent: JSON, or a string with anything else.
+	// Payload is the body that the provider sent: as JSON or, if it is not JSON, as a string.
 	Payload json.RawMessage `json:"payload,omitzero"`
 }
 
@@ -183,8 +198,8 @@ type EventAttempt struct {
 	// Number counts the attempts: 1, 2, 3…
 	Number int64 `json:"number"`
 	Attempt
-	// Answer is the first 512 bytes of a response without a 2xx status, with sensitive values masked. It is kept only from public
-	// addresses, and deleted with the payload.
+	// Answer is the first 512 bytes of the destination's response, if its status was not 2xx. Sensitive values are masked.
+	// It is stored only for a destination with a public address, and is deleted with the payload.
 	Answer string `json:"answer,omitzero"`
 	// Replay is the id of the replay that the attempt belongs to, if there is one.
 	Replay string `json:"replay,omitzero"`
@@ -200,7 +215,7 @@ type Duplicate struct {
 
 // PayloadQuery says how the payload of an event is shown.
 type PayloadQuery struct {
-	// Raw shows sensitive values, too, if the tenant's payload policy is raw_debug_window.
+	// Raw also shows sensitive values, if the tenant's payload policy is raw_debug_window.
 	Raw bool `json:"raw,omitzero"`
 	// Large shows the payload even if the provider sent more than about 1 MiB. The response may then have up to 80 MiB.
 	Large bool `json:"large,omitzero"`
@@ -214,26 +229,28 @@ type ChangedEvents struct {
 	Changed int64 `json:"changed"`
 }
 
-// EventReplay replays the newest events that it selects: they are delivered again, with a new schedule of attempts. The next
-// attempt for a queued event starts at once, even if its destination was paused.
+// EventReplay selects events, beginning with the newest, and replays them: they are delivered again, with a new schedule of
+// attempts. The next attempt for a queued event starts at once, even if its destination was paused.
 type EventReplay struct {
 	EventFilter
-	// Status selects events with this status. The default is delivery_failed, and with toDestination any status. unmatched selects
-	// the ignored ones that no destination took.
+	// Status selects events with this status. The default is delivery_failed. If toDestination is set, the default is any
+	// status. The value `unmatched` selects the events that were ignored because no destination took them.
 	Status string `json:"status,omitzero" enum:"delivery_failed,queued,held,processed,ignored,unmatched"`
 	// Limit is the largest number of events. The default is 10000.
 	Limit int64 `json:"limit,omitzero" minimum:"1" maximum:"10000"`
 	// DryRun changes nothing, and counts the events that would be replayed.
 	DryRun bool `json:"dryRun,omitzero"`
-	// ToDestination is the name of the destination that gets the webhooks of the selected events, each once, if its filters take them.
-	// It gets a new event, unless it has one of that webhook. By default each event goes to its own destination. It needs feature level 6.
+	// ToDestination is the name of the destination to replay to. That destination gets each selected webhook once, provided
+	// that the webhook passes the destination's filters. If the destination has no event for a webhook yet, a new event is
+	// created. Without this field, each event goes to its own destination. The field needs feature level 6.
 	ToDestination string `json:"toDestination,omitzero" format:"slug"`
-	// OldestFirst lets the pages go from the oldest events to the newest, so that all webhooks keep their order. It needs feature level 8,
-	// or with toDestination level 7.
+	// OldestFirst pages from the oldest events to the newest, so that the webhooks keep their order across pages. It needs
+	// feature level 8, or level 7 with toDestination.
 	OldestFirst bool `json:"oldestFirst,omitzero"`
-	// MissingOnly leaves out the webhooks that toDestination has or had. It needs feature level 7.
+	// MissingOnly skips a webhook if the destination named in toDestination has an event for it, or once had one. It needs
+	// toDestination, and feature level 7.
 	MissingOnly bool `json:"missingOnly,omitzero"`
-	// Cursor is the NextCursor of the response before. The default is the first page.
+	// Cursor is the NextCursor of the previous response. The default is the first page.
 	Cursor string `json:"cursor,omitzero" minBytes:"1" maxBytes:"96"`
 }
 
@@ -247,33 +264,34 @@ type ReplayedEvents struct {
 	Replayed int64 `json:"replayed"`
 	// DryRun says that nothing was changed.
 	DryRun bool `json:"dryRun"`
-	// More says that there are more such events than the limit allows.
+	// More says that further events match the request. To continue, repeat the request with NextCursor as its Cursor.
 	More bool `json:"more,omitzero"`
 	// PassedOver is the number of selected events that cannot be replayed.
 	PassedOver int64 `json:"passedOver,omitzero"`
-	// WithoutPayload is how many of those have no complete payload any more.
+	// WithoutPayload is how many of the events in PassedOver do not have their complete payload any more.
 	WithoutPayload int64 `json:"withoutPayload,omitzero"`
-	// Filtered is how many of those the filters of toDestination do not take.
+	// Filtered is how many of the events in PassedOver do not match the filters of toDestination.
 	Filtered int64 `json:"filtered,omitzero"`
 	// QuotaFull says that the replay has stopped because toDestination has used up its quota. Continue later with NextCursor.
 	QuotaFull bool `json:"quotaFull,omitzero"`
-	// NextCursor is the Cursor of the request for the rest, if there are more.
+	// NextCursor is the Cursor for the request that continues with the remaining events. It is absent if no events remain.
 	NextCursor string `json:"nextCursor,omitzero"`
 	// Note says why no event was found, or why the replay has stopped.
 	Note string `json:"note,omitzero"`
 }
 
-// EventIgnore ends the delivery of the newest events that it selects. They can be replayed while their payloads are kept. It needs
-// a status or a field of the filter; the type * selects all.
+// EventIgnore selects events, beginning with the newest, and ends their delivery. The events can be replayed while their
+// payloads are kept. The request needs a status or a filter field. To ignore all undelivered events, set the field type to
+// *.
 type EventIgnore struct {
 	EventFilter
-	// Status selects events with this status. The default is all three.
+	// Status selects events with this status. By default, events with any of the three statuses are selected.
 	Status string `json:"status,omitzero" enum:"delivery_failed,queued,held"`
 	// Limit is the largest number of events. The default is 10000.
 	Limit int64 `json:"limit,omitzero" minimum:"1" maximum:"10000"`
 	// DryRun changes nothing, and counts the events that would be ignored.
 	DryRun bool `json:"dryRun,omitzero"`
-	// Cursor is the NextCursor of the response before. The default is to begin with the newest events.
+	// Cursor is the NextCursor of the previous response. Without it, the request begins with the newest events.
 	Cursor string `json:"cursor,omitzero" minBytes:"1" maxBytes:"64"`
 }
 
@@ -287,9 +305,9 @@ type IgnoredEvents struct {
 	Ignored int64 `json:"ignored"`
 	// DryRun says that nothing was changed.
 	DryRun bool `json:"dryRun"`
-	// More says that there are more such events than the limit allows.
+	// More says that further events match the request. To continue, repeat the request with NextCursor as its Cursor.
 	More bool `json:"more,omitzero"`
-	// NextCursor is the Cursor of the request for the rest, if there are more.
+	// NextCursor is the Cursor for the request that continues with the remaining events. It is absent if no events remain.
 	NextCursor string `json:"nextCursor,omitzero"`
 	// Note says why no event was found.
 	Note string `json:"note,omitzero"`
@@ -297,17 +315,18 @@ type IgnoredEvents struct {
 
 // Simulation sends signed events about a chargeback that never happened.
 type Simulation struct {
-	// Provider is the provider that seems to send the events.
+	// Provider is the provider whose events are simulated.
 	Provider string `json:"provider" required:"true" enum:"stripe,braintree,adyen"`
-	// Source is the name of the source that receives the events. The default is default.
+	// Source is the name of the source that receives the events. Without it, the source named default receives them.
 	Source string `json:"source,omitzero" format:"slug"`
 	// Amount is in the smallest unit of the currency, such as cents.
 	Amount int64 `json:"amount" required:"true" minimum:"1" maximum:"99999999999"`
 	// Currency is a code of three letters, such as usd.
 	Currency string `json:"currency" required:"true" format:"currency"`
-	// TransactionID is the provider's id of the disputed payment. Without it, one is made up.
+	// TransactionID is the provider's id of the disputed payment. Without it, the cluster generates an id.
 	TransactionID string `json:"transactionId,omitzero" minBytes:"1" maxBytes:"128"`
-	// SimulateLifecycle sends an event for each step, which is the default. Otherwise there is one event.
+	// SimulateLifecycle sends an event for each step of the chargeback. The default is true. With false, only one event is
+	// sent.
 	SimulateLifecycle *bool `json:"simulateLifecycle,omitzero"`
 	// FinalStatus is how the chargeback ends. The default is lost.
 	FinalStatus string `json:"finalStatus,omitzero" enum:"won,lost"`
@@ -317,9 +336,9 @@ type Simulation struct {
 type SimulatedEvents struct {
 	// OK is always true.
 	OK bool `json:"ok"`
-	// Provider is the provider that seems to have sent the events.
+	// Provider is the provider whose events were simulated.
 	Provider string `json:"provider"`
-	// Events are the events, the oldest first.
+	// Events are the simulated events, the oldest first.
 	Events []SimulatedEvent `json:"events"`
 }
 
@@ -327,7 +346,7 @@ type SimulatedEvents struct {
 type SimulatedEvent struct {
 	// ID identifies the event in paths. It is absent if the event was not stored.
 	ID string `json:"id,omitzero"`
-	// Type is the type that all providers share, such as chargeback.opened.
+	// Type is the event's type under a name that all providers share, such as chargeback.opened.
 	Type string `json:"type"`
 	// ProviderRawType is the type as the provider calls it.
 	ProviderRawType string `json:"providerRawType"`

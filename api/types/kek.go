@@ -1,18 +1,19 @@
 package types
 
-// RewrappedKeys says what was done to encrypt the tenants' data keys with the current key-encryption key.
+// RewrappedKeys is the result of encrypting the tenants' data keys with the current key-encryption key.
 type RewrappedKeys struct {
 	// KEK is the id of the current key-encryption key.
 	KEK string `json:"kek"`
-	// Rewrapped is the number of data keys that are now encrypted with it.
+	// Rewrapped is the number of data keys that this request encrypted with the current key-encryption key.
 	Rewrapped int64 `json:"rewrapped"`
-	// Remaining is the number of data keys for further requests.
+	// Remaining is the number of data keys that are left to rewrap. Repeat the request until it is 0.
 	Remaining int64 `json:"remaining"`
 	// Unreadable are the data keys that the node cannot decrypt, at most 100.
 	Unreadable []UnreadableKey `json:"unreadable"`
-	// MoreUnreadable is the number of such data keys that Unreadable leaves out.
+	// MoreUnreadable is the number of further data keys that the node cannot decrypt, beyond the ones in Unreadable.
 	MoreUnreadable int64 `json:"moreUnreadable,omitzero"`
-	// UncheckedNodes are the ids of the nodes that may lack the key, because they are down or name no keys.
+	// UncheckedNodes are the ids of the nodes that may lack the current key-encryption key. They are down, or do not report
+	// their keys.
 	UncheckedNodes []string `json:"uncheckedNodes,omitzero"`
 }
 
@@ -20,23 +21,24 @@ type RewrappedKeys struct {
 type UnreadableKey struct {
 	// Tenant is the tenant's slug.
 	Tenant string `json:"tenant"`
-	// Detail says why the node cannot decrypt it.
+	// Detail says why the node cannot decrypt the data key.
 	Detail string `json:"detail"`
 }
 
 // KEKCheck asks whether the nodes can decrypt data keys.
 type KEKCheck struct {
-	// DataKeys are encrypted data keys out of a backup, in Base64, by the id of their tenant. One for each key-encryption key is enough.
+	// DataKeys are encrypted data keys from a backup, in Base64, by the id of their tenant. One data key for each
+	// key-encryption key is enough.
 	DataKeys map[string]string `json:"dataKeys" required:"true" maxItems:"64" maxBytes:"1024"`
 }
 
-// KEKFit compares the key-encryption keys that a backup needs with those that the nodes have.
+// KEKFit compares the key-encryption keys that a backup needs with the keys that the nodes have.
 type KEKFit struct {
 	// Needed are the ids of the keys that the backup needs.
 	Needed []string `json:"needed"`
 	// Nodes are the members of the cluster.
 	Nodes []NodeKEKs `json:"nodes"`
-	// Warning says, for people, which nodes lack a key or may lack one. It is absent if every node has every key.
+	// Warning explains in words which nodes lack a key, or may lack one. It is absent if every node has every key.
 	Warning string `json:"warning,omitzero"`
 }
 
@@ -44,10 +46,11 @@ type KEKFit struct {
 type NodeKEKs struct {
 	// NodeID is the id of the node.
 	NodeID string `json:"nodeId"`
-	// Known is false if the node was never reached, or runs a release that does not name its keys.
+	// Known is false if the node's keys are unknown, because the node was never reached or its release does not report them.
 	Known bool `json:"known"`
-	// Has are the ids of the node's keys.
+	// Has lists the ids of the node's keys.
 	Has []string `json:"has"`
-	// Lacks are the ids of the needed keys that the node lacks. The node that responds also names an id under which it has another key.
+	// Lacks lists the ids of the needed keys that the node does not have. The node that responds to the request also tries
+	// to decrypt the data keys. So its list includes an id even if it has a key with that id, but that key is the wrong one.
 	Lacks []string `json:"lacks"`
 }

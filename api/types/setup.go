@@ -1,26 +1,26 @@
 package types
 
-// Setup says how one plan, tenant, API key, source or destination should be. It has exactly one of plan, settings, key, source and
-// destination. A field that is absent keeps its value.
+// Setup declares the desired state of one plan, tenant, API key, source or destination. It has exactly one of the fields
+// Plan, Settings, Key, Source and Destination. A field that is absent keeps its value.
 type Setup struct {
-	// DryRun checks the request and reports the differences, but changes nothing. A dry run accepts a tenant, a tenant's plan and a
-	// destination's source that do not exist yet.
+	// DryRun checks the request and reports the differences, but changes nothing. In a dry run, the tenant, the tenant's
+	// plan and a destination's source need not exist yet.
 	DryRun bool `json:"dryRun,omitzero"`
-	// Plan is a plan.
+	// Plan is a plan to create or change.
 	Plan *PlanSetup `json:"plan,omitzero"`
-	// Tenant is the slug of the tenant. Everything but a plan needs it.
+	// Tenant is the slug of the tenant. It is required, unless the request sets up a plan.
 	Tenant string `json:"tenant,omitzero" format:"slug"`
-	// Settings are those of the tenant itself.
+	// Settings are the settings of the tenant itself.
 	Settings *TenantChange `json:"settings,omitzero"`
 	// Key is an API key of the tenant.
 	Key *KeySetup `json:"key,omitzero"`
 	// Source is a source of the tenant, with its first destination.
 	Source *SourceSetup `json:"source,omitzero"`
-	// Destination is a further destination of a source.
+	// Destination is an additional destination of a source.
 	Destination *DestinationSetup `json:"destination,omitzero"`
 }
 
-// PlanSetup is a Plan whose limits may be absent.
+// PlanSetup is a plan in a setup. It has the fields of a plan, but each limit is optional.
 type PlanSetup struct {
 	// Name identifies the plan.
 	Name string `json:"name" required:"true" format:"slug"`
@@ -48,35 +48,36 @@ type PlanSetup struct {
 	MaxEventBytes *int64 `json:"maxEventBytes,omitzero" maximum:"9007199254740991"`
 }
 
-// KeySetup is an API key that the admin supplies. Its other fields cannot be changed once it exists.
+// KeySetup is an API key whose secret the admin supplies. Once the key exists, its other fields cannot be changed.
 type KeySetup struct {
-	// Secret identifies the key. It comes from syllecta key generate.
+	// Secret identifies the key. Create it with the command syllecta key generate.
 	Secret string `json:"secret" required:"true" minBytes:"1" maxBytes:"2048" secret:"true"`
-	// Name is for people, such as billing.
+	// Name is a label for people, such as billing.
 	Name string `json:"name" required:"true" maxBytes:"128"`
-	// Scopes are what the key may do. The default is everything.
+	// Scopes are the key's permissions. The default allows everything.
 	Scopes []string `json:"scopes,omitzero" minItems:"1" maxItems:"6" enum:"records:read,records:write,usage:read,events:read,webhooks:write,admin:tenant"`
 	// ExpiresAt is when the key stops working. The default is never.
 	ExpiresAt *Time `json:"expiresAt,omitzero"`
 }
 
-// SourceSetup is a source. Its field enabled concerns the first destination only.
+// SourceSetup is a source in a setup. Its field Enabled applies only to the first destination.
 type SourceSetup struct {
-	// Provider is who sends the webhooks, such as stripe.
+	// Provider is the name of the provider that sends the webhooks, such as stripe.
 	Provider string `json:"provider" required:"true" format:"slug"`
-	// Name tells the sources of one provider apart. The default is default.
+	// Name distinguishes the sources of one provider. The default is the name `default`.
 	Name string `json:"name,omitzero" format:"slug"`
-	// Secrets are the provider's. Those that the source lacks are added, and none is removed.
+	// Secrets are the provider's secrets, which verify its webhooks. The setup adds the secrets that the source lacks, and
+	// removes none.
 	Secrets []string `json:"secrets,omitzero" maxItems:"8" minBytes:"1" maxBytes:"2048" secret:"true"`
 	SigningSetup
 	SourceSettings
 }
 
-// DestinationSetup is a further destination of a source. A new one needs a callbackUrl.
+// DestinationSetup is an additional destination of a source. A new destination needs a callbackUrl.
 type DestinationSetup struct {
-	// Provider is that of the source.
+	// Provider is the provider of the source.
 	Provider string `json:"provider" required:"true" format:"slug"`
-	// Source is the name of the source. The default is default.
+	// Source is the name of the source. The default is the name `default`.
 	Source string `json:"source,omitzero" format:"slug"`
 	// Name tells the destinations of a source apart.
 	Name string `json:"name" required:"true" format:"slug"`
@@ -86,10 +87,10 @@ type DestinationSetup struct {
 
 // SigningSetup supplies the secret that signs a destination's deliveries.
 type SigningSetup struct {
-	// SigningSecret is whsec_ and 24 to 64 random bytes in base64. It replaces another one. Without it, a new destination gets a
-	// random secret that is not shown.
+	// SigningSecret is the prefix whsec_, followed by 24 to 64 random bytes in base64. If the destination has a different
+	// secret, this one replaces it. Without the field, a new destination gets a random secret that is not shown.
 	SigningSecret string `json:"signingSecret,omitzero" minBytes:"1" maxBytes:"2048" secret:"true"`
-	// OverlapSeconds is for how long a replaced secret signs, too. The default is a day.
+	// OverlapSeconds is how long deliveries are also signed with the replaced secret. The default is a day.
 	OverlapSeconds *int64 `json:"overlapSeconds,omitzero" maximum:"604800"`
 }
 
@@ -97,26 +98,28 @@ type SigningSetup struct {
 type SetupResult struct {
 	// Name is the name as the cluster spells it, such as stripe/default for a source.
 	Name string `json:"name"`
-	// Action is create, update or none.
+	// Action says what the setup does to the object: create, update or none.
 	Action string `json:"action" enum:"create,update,none"`
 	// Changes are the fields that differ.
 	Changes []SetupChange `json:"changes"`
-	// Notes say what is left for a person to do. Their words may change.
+	// Notes are the steps that a person still has to take. Their wording may change.
 	Notes []string `json:"notes,omitzero"`
-	// Available is how many more of this kind could be created before the request, if the action is create.
+	// Available is how many more objects of this kind the limit allowed before this request. It is present only if the
+	// action is create.
 	Available int64 `json:"available,omitzero"`
 	// KeyID is the id of the API key, if the request names one that existed before.
 	KeyID string `json:"keyId,omitzero"`
-	// Extras are what the thing has beyond the request. They stay as they are.
+	// Extras are settings and objects that exist, but that the request does not mention. They stay as they are.
 	Extras []SetupExtra `json:"extras,omitzero"`
 }
 
-// SetupExtra is something that a Setup does not mention: a setting that differs from its default, a tenant's valid API key or source,
-// or a source's further destination or secret.
+// SetupExtra is something that exists, but that a Setup does not mention. It can be a setting that differs from its default.
+// For a tenant, it can also be a valid API key or a source. For a source, it can also be an additional destination or a
+// secret.
 type SetupExtra struct {
-	// Kind says which of those it is.
+	// Kind is the kind of the extra item.
 	Kind string `json:"kind" enum:"setting,key,source,destination,secret"`
-	// Name is the name of the setting's field, or of the thing.
+	// Name is the name of the setting's field, or of the object.
 	Name string `json:"name,omitzero"`
 	// ID is the id of an API key or a secret.
 	ID string `json:"id,omitzero"`
@@ -124,10 +127,11 @@ type SetupExtra struct {
 
 // SetupChange is a field that differs.
 type SetupChange struct {
-	// Field is its name. The values of a callbackUrl have [redacted] instead of a query, so they may look equal.
+	// Field is the name of the field. For callbackUrl, the earlier and the new value show [redacted] in place of the URL's
+	// query, so they may look equal although they differ.
 	Field string `json:"field"`
-	// Before is the earlier value as JSON. A new thing, a secret and a field that was not set have none.
+	// Before is the earlier value as JSON. It is absent for a new object, for a secret, and for a field that was not set.
 	Before string `json:"before,omitzero"`
-	// After is the new value as JSON. A secret has none, and neither has a limit that is removed.
+	// After is the new value as JSON. It is absent for a secret, and for a limit that is removed.
 	After string `json:"after,omitzero"`
 }

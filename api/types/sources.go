@@ -4,50 +4,54 @@ package types
 type Source struct {
 	// ID identifies the source in paths.
 	ID string `json:"id"`
-	// Provider is who sends the webhooks, such as stripe.
+	// Provider is the name of the provider that sends the webhooks, such as stripe.
 	Provider string `json:"provider"`
 	// Name tells the sources of one provider apart.
 	Name string `json:"name"`
-	// CallbackURL is the destination of the events. Without one, events are kept and never delivered.
+	// CallbackURL is the URL to which the events are delivered. If it is empty, events are kept but not delivered.
 	CallbackURL string `json:"callbackUrl"`
-	// EventTypes are the patterns of the types that callbackUrl gets. Without any, it gets all.
+	// EventTypes are patterns for the event types that callbackUrl gets. Without patterns, it gets all types.
 	EventTypes []string `json:"eventTypes,omitzero"`
-	// Filter has JSON Pointers into the payload, each with the values that it may have.
+	// Filter maps JSON Pointers to the values that the payload may have at those places. The destination gets an event only
+	// if its payload has an allowed value at every pointer.
 	Filter map[string][]string `json:"filter,omitzero"`
-	// HeaderNames are the names of the headers that each attempt has. Their values are never shown.
+	// HeaderNames are the names of the custom headers that are sent with each attempt. Their values are never shown.
 	HeaderNames []string `json:"headerNames,omitzero"`
-	// ClearedHeaders are the names of the headers that this request removed, because callbackUrl names another server.
+	// ClearedHeaders are the names of the custom headers that this request removed, because it changed callbackUrl to
+	// another server.
 	ClearedHeaders []string `json:"clearedHeaders,omitzero"`
-	// TimeoutSeconds is how long an attempt may take, unless that is the default.
+	// TimeoutSeconds is how long an attempt may take. It is absent if the default applies.
 	TimeoutSeconds int64 `json:"timeoutSeconds,omitzero"`
-	// Destinations are all destinations, if there are several. The source's own settings, delivery and room are those of the first.
+	// Destinations lists all destinations, if the source has several. In that case, the delivery settings at the top level
+	// of the source describe only the first destination, and so do the fields Delivery and Room.
 	Destinations []Destination `json:"destinations,omitzero"`
-	// Enabled is false while events are accepted and held, for all destinations.
+	// Enabled is false if all destinations are disabled. The source then accepts events, and holds them.
 	Enabled bool `json:"enabled"`
 	// DisabledReason is why the cluster disabled the source, such as 410 Gone.
 	DisabledReason string `json:"disabledReason,omitzero"`
 	// Raw says that the cluster keeps the webhook's body as it was sent.
 	Raw bool `json:"raw"`
-	// OrderBy is a JSON Pointer to the field whose events keep their order.
+	// OrderBy is a JSON Pointer into the payload. Events with the same value at that pointer keep their order.
 	OrderBy string `json:"orderBy,omitzero"`
 	// Options say how the webhooks are verified.
 	Options SourceOptions `json:"options"`
-	// Dedupe says what makes a duplicate. A source that was created below feature level 6 has none until it is set, and trusts a
-	// guessed id.
+	// Dedupe says how duplicates are recognised. A source that was created below feature level 6 lacks this field until you
+	// set it. Such a source trusts an id even if it has to guess which field of the payload holds the id.
 	Dedupe string `json:"dedupe,omitzero" enum:"auto,id,content,off"`
-	// DedupeWindowSeconds is for how long a repeated event counts as a duplicate.
+	// DedupeWindowSeconds is how long a repeated event counts as a duplicate.
 	DedupeWindowSeconds int64 `json:"dedupeWindowSeconds"`
-	// RetryDelaysSeconds are the delays before the second and later attempts. An empty list is the default schedule.
+	// RetryDelaysSeconds are the delays before the second and later attempts. An empty list means the default schedule.
 	RetryDelaysSeconds []int64 `json:"retryDelaysSeconds"`
-	// MaxConcurrency is how many attempts may be under way at the same time. 0 is the default.
+	// MaxConcurrency is how many attempts may be under way at the same time. 0 means the default.
 	MaxConcurrency int64 `json:"maxConcurrency"`
-	// MaxPerSecond is how many attempts may begin per second. 0 is the default.
+	// MaxPerSecond is how many attempts may begin per second. 0 means the default.
 	MaxPerSecond int64 `json:"maxPerSecond"`
-	// Secrets are the provider's. A webhook is genuine if any of them verifies it.
+	// Secrets are the provider's secrets. A webhook is genuine if any of them verifies it.
 	Secrets []SourceSecret `json:"secrets"`
-	// SigningSecretCreatedAt is when the present signing secret was made.
+	// SigningSecretCreatedAt is when the current signing secret was created.
 	SigningSecretCreatedAt Time `json:"signingSecretCreatedAt,omitzero"`
-	// PreviousSigningSecretEndsAt is until when deliveries are signed with the previous signing secret, too.
+	// PreviousSigningSecretEndsAt is when the previous signing secret expires. Until then, deliveries are signed with both
+	// secrets.
 	PreviousSigningSecretEndsAt Time `json:"previousSigningSecretEndsAt,omitzero"`
 	// IngressPath is the path, on any node, to which the provider sends the webhooks.
 	IngressPath string `json:"ingressPath,omitzero"`
@@ -55,19 +59,20 @@ type Source struct {
 	IngressURL string `json:"ingressUrl,omitzero"`
 	// CreatedAt is when the source was created.
 	CreatedAt Time `json:"createdAt"`
-	// UpdatedAt is when the source was changed last.
+	// UpdatedAt is when the source was last changed.
 	UpdatedAt Time `json:"updatedAt"`
-	// DisabledAt is since when the source is disabled.
+	// DisabledAt is when the source was disabled.
 	DisabledAt Time `json:"disabledAt,omitzero"`
-	// Intake is how the provider's webhooks come in.
+	// Intake describes the webhooks that the source has accepted and refused.
 	Intake SourceIntake `json:"intake,omitzero"`
-	// Delivery is what the leader has seen of the deliveries since it leads.
+	// Delivery is the state of the deliveries. Its details about attempts cover only the time since the current leader was
+	// elected.
 	Delivery SourceDelivery `json:"delivery"`
-	// Room is what is left for undelivered events.
+	// Room is the capacity that is left for undelivered events.
 	Room *SourceRoom `json:"room,omitzero"`
-	// Histogram has the events of the last 24 hours, if the request asks for buckets.
+	// Histogram counts the events of the last 24 hours. It is present only if the request asks for buckets.
 	Histogram *EventHistogram `json:"histogram,omitzero"`
-	// SigningSecret signs the deliveries. Only the response to the request that made it has it.
+	// SigningSecret signs the deliveries. It is shown only once, in the response to the request that created the secret.
 	SigningSecret string `json:"signingSecret,omitzero"`
 }
 
@@ -81,17 +86,18 @@ type SourceList struct {
 type SourceSecret struct {
 	// ID identifies the secret in paths.
 	ID string `json:"id"`
-	// Hint is the end of the secret. It is empty for a short one.
+	// Hint is the end of the secret. It is empty if the secret is short.
 	Hint string `json:"hint"`
-	// Warning is there if the secret does not look like those with which the provider signs. Its words may change.
+	// Warning is present if the secret does not look like one of the provider's signing secrets. Its wording may change.
 	Warning string `json:"warning,omitzero"`
 	// CreatedAt is when the secret was added.
 	CreatedAt Time `json:"createdAt"`
 }
 
-// SourceDelivery is how the deliveries to a source's destination go.
+// SourceDelivery is the state of the deliveries to a destination.
 type SourceDelivery struct {
-	// Breaker is closed until five attempts in a row have failed. It is then open during a pause, and half_open while the next attempt decides.
+	// Breaker is the state of the circuit breaker. It is closed until five attempts in a row have failed. It is then open
+	// during a pause, and half_open while the next attempt tests whether the destination works again.
 	Breaker string `json:"breaker" enum:"closed,open,half_open"`
 	// InFlight is the number of attempts under way.
 	InFlight int `json:"inFlight"`
@@ -99,70 +105,77 @@ type SourceDelivery struct {
 	Queued int64 `json:"queued"`
 	// Failed is the number of stored dead letters, of any age. It needs feature level 5.
 	Failed int64 `json:"failed,omitzero"`
-	// NextAttemptAt is when the next attempt for the oldest event may begin, if one waits. Another event may be tried sooner.
+	// NextAttemptAt is the earliest time of the next attempt for the oldest waiting event. Another event may be attempted
+	// sooner. It is absent if no event waits.
 	NextAttemptAt Time `json:"nextAttemptAt,omitzero"`
-	// PausedUntil is when the destination's pause ends. A replay ends it sooner.
+	// PausedUntil is when the destination's pause ends. Replaying an event ends the pause sooner.
 	PausedUntil Time `json:"pausedUntil,omitzero"`
-	// PausedBy is failures, retry_after if the destination has asked for the pause, or missing_key if the leader cannot decrypt the
-	// payloads. More may be added.
+	// PausedBy says why the destination is paused: failures if attempts have failed, retry_after if the destination has
+	// asked for the pause, or missing_key if the leader cannot decrypt the payloads. More values may be added.
 	PausedBy string `json:"pausedBy,omitzero"`
-	// FailingSince is when the first attempt began since which all have failed.
+	// FailingSince is when the current series of failed attempts began.
 	FailingSince Time `json:"failingSince,omitzero"`
-	// LastFailure is the latest failed attempt since then.
+	// LastFailure is the latest attempt in the current series of failed attempts.
 	LastFailure *Attempt `json:"lastFailure,omitzero"`
 }
 
-// SourceRoom ends with the first of its limits.
+// SourceRoom is the capacity that is left for undelivered events. It is used up as soon as either Events or Bytes reaches 0.
 type SourceRoom struct {
-	// Events is how many more fit.
+	// Events is how many more undelivered events fit.
 	Events int64 `json:"events"`
-	// Bytes is how many more fit.
+	// Bytes is how many more bytes of undelivered events fit.
 	Bytes int64 `json:"bytes"`
-	// LastsSeconds is how long it lasts at the last hour's rate, if that is known and nothing is delivered.
+	// LastsSeconds is how long the capacity lasts if events keep arriving at the last hour's rate and none is delivered. It
+	// is absent if that rate is unknown.
 	LastsSeconds *int64 `json:"lastsSeconds,omitzero"`
-	// Disk says that free disk space limits LastsSeconds or, without that, Bytes.
+	// Disk says that the capacity is limited by free disk space rather than by the quota. If LastsSeconds is present, this
+	// means that the disk would fill up before the quota is used up. Otherwise it means that Bytes is the free disk space.
 	Disk bool `json:"disk,omitzero"`
 	// NearlyFull says that undelivered events use at least 80 % of the quota.
 	NearlyFull bool `json:"nearlyFull,omitzero"`
 }
 
-// SourceIntake is how a source's webhooks come in. Test events and simulations are no part of it.
+// SourceIntake describes the webhooks that a source has accepted and refused. It leaves out test events and simulations.
 type SourceIntake struct {
 	// LastAcceptedAt is when the provider last sent an event or a duplicate, as far as the stored events tell.
 	LastAcceptedAt Time `json:"lastAcceptedAt,omitzero"`
-	// Refusing sums up the refusals since then, with the most frequent reason, while the source has the warning source_refusing.
+	// Refusing sums up the refusals since LastAcceptedAt, and names their most frequent reason. It is present while the
+	// source has the warning source_refusing.
 	Refusing *Refusal `json:"refusing,omitzero"`
-	// Refusals has each reason for which a request was refused in the last 7 days, the latest first. A node forgets its part when
-	// it restarts.
+	// Refusals has an entry for each reason for which a request was refused in the last 7 days, the latest first. A node
+	// that restarts forgets the refusals that it has counted.
 	Refusals []Refusal `json:"refusals,omitzero"`
-	// PayloadMismatches is the number of stored events of which a duplicate had another payload. Some providers change a field in
-	// each retry. The status payload_mismatch lists these events.
+	// PayloadMismatches is the number of stored events that the provider sent again with another payload. Some providers
+	// change a field in each retry. To list these events, select the status payload_mismatch.
 	PayloadMismatches int64 `json:"payloadMismatches,omitzero"`
-	// AwaitingReplay is the number of events that keep their payload for a replay, because no destination took them or the tenant was
-	// suspended.
+	// AwaitingReplay is the number of events that were not delivered because no destination took them or the tenant was
+	// suspended, and whose payloads are kept so that you can replay them.
 	AwaitingReplay int64 `json:"awaitingReplay,omitzero"`
-	// OldestPayloadAt is when the oldest delivered or ignored event arrived that still has its complete payload. A replay reaches back
-	// that far. It needs feature level 7.
+	// OldestPayloadAt is how far back a replay can reach: the arrival time of the oldest delivered or ignored event that
+	// still has its complete payload. It needs feature level 7.
 	OldestPayloadAt Time `json:"oldestPayloadAt,omitzero"`
-	// DedupeWarning is there while the source has no dedupe setting, and has idOfBody or only guesses its ids. Its words may change.
+	// DedupeWarning is present if the source may mistake different events for duplicates. That can happen if the source has
+	// no Dedupe setting, and either uses idOfBody or has to guess which field is the event's id. The wording of the warning
+	// may change.
 	DedupeWarning string `json:"dedupeWarning,omitzero"`
-	// MixedVersions are two API versions in which the provider has sent one event during the last day. The webhook in the second
-	// version was dropped as a duplicate. It needs feature level 8.
+	// MixedVersions is present if, during the last day, the provider has sent the same event in two versions of its API. It
+	// lists those two versions. The webhook in the second version was dropped as a duplicate. The field needs feature level
+	// 8.
 	MixedVersions []string `json:"mixedVersions,omitzero"`
 }
 
-// Refusal counts the requests that a source has refused for one reason. It has nothing of their content.
+// Refusal counts the requests that a source has refused for one reason. It contains nothing from those requests.
 type Refusal struct {
 	// Reason is no_signature, wrong_signature, old_timestamp, no_secret, unreadable, missing_id, too_large, usage_limit, rate_limit,
 	// no_room or unavailable. More may be added.
 	Reason string `json:"reason"`
-	// Text explains the reason. Its words may change.
+	// Text explains the reason. Its wording may change.
 	Text string `json:"text"`
 	// Count is the number of requests since FirstAt.
 	Count int64 `json:"count"`
-	// FirstAt is when the first of them came.
+	// FirstAt is when the first of the refused requests arrived.
 	FirstAt Time `json:"firstAt"`
-	// LastAt is when the latest came.
+	// LastAt is when the latest of the refused requests arrived.
 	LastAt Time `json:"lastAt"`
 }
 
@@ -172,7 +185,7 @@ type Attempt struct {
 	At Time `json:"at"`
 	// LatencyMs is how long the attempt took.
 	LatencyMs int64 `json:"latencyMs"`
-	// StatusCode is that of the response, if there was one.
+	// StatusCode is the HTTP status of the response, if there was one.
 	StatusCode int `json:"statusCode,omitzero"`
 	// Error says why there was no response.
 	Error string `json:"error,omitzero"`
@@ -180,11 +193,11 @@ type Attempt struct {
 
 // NewSource creates a source.
 type NewSource struct {
-	// Provider is who sends the webhooks, such as stripe.
+	// Provider is the name of the provider that sends the webhooks, such as stripe.
 	Provider string `json:"provider" required:"true" format:"slug"`
-	// Name tells the sources of one provider apart. The default is default.
+	// Name tells the sources of one provider apart. Without it, the source is named default.
 	Name string `json:"name,omitzero" format:"slug"`
-	// Secrets are the provider's. They can be added later.
+	// Secrets are the provider's secrets, which verify its webhooks. They can also be added later.
 	Secrets []string `json:"secrets,omitzero" maxItems:"8" minBytes:"1" maxBytes:"2048" secret:"true"`
 	SourceSettings
 }
@@ -200,31 +213,34 @@ type SourceChange struct {
 
 // SourceSettings are the fields of a source that can be changed.
 type SourceSettings struct {
-	// CallbackURL is the destination of the events. Without one, they are kept and never delivered.
+	// CallbackURL is the URL to which the events are delivered. Without a URL, events are kept but not delivered.
 	CallbackURL *string `json:"callbackUrl,omitzero" format:"url"`
-	// EventTypes are patterns such as invoice.*, for the types that callbackUrl gets. An empty list takes all, which is the default.
+	// EventTypes are patterns such as invoice.*, for the event types that callbackUrl gets. The default is an empty list,
+	// which matches all types.
 	EventTypes []string `json:"eventTypes,omitzero" maxItems:"50" minBytes:"1" maxBytes:"256"`
-	// Filter has up to 8 JSON Pointers into the payload, each with up to 20 values or patterns. The destination gets an event only if all
-	// pointers match. An empty object removes the filter.
+	// Filter maps up to 8 JSON Pointers to the values that the payload may have at those places. Each pointer can have up to
+	// 20 values or patterns. The destination gets an event only if its payload matches at every pointer. An empty object
+	// removes the filter.
 	Filter map[string][]string `json:"filter,omitzero" maxItems:"20" maxBytes:"256"`
-	// Headers replace all headers that the destination had. They are stored encrypted, and cleared when callbackUrl
-	// gets another host or port, or loses https.
+	// Headers are custom headers to send with each attempt. They replace all of the destination's earlier headers, and are
+	// stored encrypted. They are removed when callbackUrl changes to another host or port, or from https to http.
 	Headers map[string]string `json:"headers,omitzero" maxItems:"20" maxBytes:"4096"`
 	// TimeoutSeconds is how long an attempt may take. 0 restores the default of 15.
 	TimeoutSeconds *int64 `json:"timeoutSeconds,omitzero" maximum:"300"`
-	// OrderBy is a JSON Pointer into the payload. First attempts keep the order of arrival among events with the same value there.
-	// An empty string restores the default, which orders Telegram's chats and Meta's users.
+	// OrderBy is a JSON Pointer into the payload. Events with the same value at that pointer get their first attempts in the
+	// order of arrival. An empty string restores the default, which orders Telegram's events by chat and Meta's by user.
 	OrderBy *string `json:"orderBy,omitzero" maxBytes:"256"`
-	// Options replace all options that the source had.
+	// Options are the new options, which replace all that the source had.
 	Options *SourceOptions `json:"options,omitzero" maxBytes:"4096"`
 	// Raw keeps the webhook's body as it was sent. The default is false.
 	Raw *bool `json:"raw,omitzero"`
-	// Enabled is true by default. If it is false, new events are held. It disables or enables all destinations.
+	// Enabled enables or disables all destinations. The default is true. While it is false, new events are held.
 	Enabled *bool `json:"enabled,omitzero"`
-	// Dedupe says what makes a duplicate: an equal id; an equal id, content and query; or nothing. The default, auto, goes by the id
-	// where that is promised to be unique, and otherwise by the content. It needs feature level 6.
+	// Dedupe says how duplicates are recognised. With `id`, events with the same id are duplicates. With `content`, their
+	// content and their URL's query must be equal, too. With `off`, no event is a duplicate. The default, `auto`, works like
+	// `id` if the provider guarantees unique ids, and otherwise also compares the content. The field needs feature level 6.
 	Dedupe string `json:"dedupe,omitzero" enum:"auto,id,content,off"`
-	// DedupeWindowSeconds is for how long a repeated event counts as a duplicate. The default is a week.
+	// DedupeWindowSeconds is how long a repeated event counts as a duplicate. The default is a week.
 	DedupeWindowSeconds int64 `json:"dedupeWindowSeconds,omitzero" minimum:"60" maximum:"2592000"`
 	// RetryDelaysSeconds are the delays before the second and later attempts. An empty list restores the default schedule.
 	RetryDelaysSeconds []int64 `json:"retryDelaysSeconds,omitzero" maxItems:"20" maximum:"604800"`
@@ -238,46 +254,49 @@ type SourceSettings struct {
 type SourceOptions struct {
 	// ToleranceSeconds is how old a signature may be.
 	ToleranceSeconds int64 `json:"toleranceSeconds,omitzero" maximum:"86400"`
-	// NotificationURL is the URL that the provider signs: the one to which it sends the webhooks.
+	// NotificationURL is the URL to which the provider sends the webhooks, for a provider that includes this URL in its
+	// signatures.
 	NotificationURL string `json:"notificationUrl,omitzero" format:"url"`
 	// WebhookID is the id that PayPal gave the webhook.
 	WebhookID string `json:"webhookId,omitzero" maxBytes:"128"`
-	// HMAC describes the signatures of the provider generic.
+	// HMAC describes how the webhooks are signed. It is for the provider named generic.
 	HMAC *HMAC `json:"hmac,omitzero"`
-	// Token lets the provider generic send the secret itself instead of a signature.
+	// Token accepts requests that contain the secret itself instead of a signature. It is for the provider named generic.
 	Token *Token `json:"token,omitzero"`
-	// Challenge is a text that the provider generic wants back. It makes no event.
+	// Challenge describes a verification request, which contains a text that the response must echo. Such a request creates
+	// no event. This option is for the provider named generic.
 	Challenge *Challenge `json:"challenge,omitzero"`
 }
 
-// Token says where a request has the secret: in one of header, query and basic.
+// Token says where a request contains the secret. Set one of the fields Header, Query and Basic.
 type Token struct {
-	// Header is the name of a header.
+	// Header is the name of the header that contains the secret.
 	Header string `json:"header,omitzero" maxBytes:"128"`
-	// Prefix precedes the secret there, such as Bearer.
+	// Prefix is the text that precedes the secret in the header, such as Bearer.
 	Prefix string `json:"prefix,omitzero" maxBytes:"128"`
-	// Query is the name of a parameter.
+	// Query is the name of the query parameter that contains the secret.
 	Query string `json:"query,omitzero" maxBytes:"128"`
-	// Basic is basic authentication. The secret is user:password.
+	// Basic expects HTTP basic authentication. The secret then has the form user:password.
 	Basic bool `json:"basic,omitzero"`
 
-	// IDHeader is as in HMAC.
+	// IDHeader works like the field of the same name in HMAC.
 	IDHeader string `json:"idHeader,omitzero" maxBytes:"128"`
-	// IDPointer is as in HMAC.
+	// IDPointer works like the field of the same name in HMAC.
 	IDPointer string `json:"idPointer,omitzero" maxBytes:"1024"`
-	// IDOfBody is as in HMAC.
+	// IDOfBody works like the field of the same name in HMAC.
 	IDOfBody bool `json:"idOfBody,omitzero"`
-	// TypeHeader is as in HMAC.
+	// TypeHeader works like the field of the same name in HMAC.
 	TypeHeader string `json:"typeHeader,omitzero" maxBytes:"128"`
-	// TypePointer is as in HMAC.
+	// TypePointer works like the field of the same name in HMAC.
 	TypePointer string `json:"typePointer,omitzero" maxBytes:"1024"`
 }
 
-// Challenge says where the text is: in one of query and pointer.
+// Challenge says where a verification request contains the text that the response must echo. Set either Query or Pointer.
 type Challenge struct {
-	// Query is the name of a parameter, in a request without a body. That needs no secret.
+	// Query is the name of the query parameter with the text, in a request without a body. Such a request needs no secret.
 	Query string `json:"query,omitzero" maxBytes:"128"`
-	// Pointer is a JSON Pointer into the body of a verified request. No event may have that field.
+	// Pointer is a JSON Pointer to the text in the request's body. Such a request is verified like any webhook. Choose a
+	// field that occurs in no real event, because a request with that field creates no event.
 	Pointer string `json:"pointer,omitzero" maxBytes:"1024"`
 }
 
@@ -285,23 +304,25 @@ type Challenge struct {
 type HMAC struct {
 	// Header is the name of the header that has the signature. It is required.
 	Header string `json:"header,omitzero" maxBytes:"128"`
-	// Prefix precedes the signature there, such as sha256=.
+	// Prefix is the text that precedes the signature in the header, such as sha256=.
 	Prefix string `json:"prefix,omitzero" maxBytes:"128"`
 	// Hash is the hash function. The default is sha256.
 	Hash string `json:"hash,omitzero" enum:"sha1,sha256,sha512"`
 	// Encoding is how the signature is written. The default is hex.
 	Encoding string `json:"encoding,omitzero" enum:"hex,base64"`
-	// Key is how the secret becomes a key. The default is raw.
+	// Key says how the secret is decoded to get the key. The default is raw, which uses the secret as it is.
 	Key string `json:"key,omitzero" enum:"raw,hex,base64"`
 
-	// Label is the label of a signature in a header such as "t=1700000000,v1=4a5a…", instead of Prefix.
+	// Label is the label of the signature if the header is a list, such as v1 in "t=1700000000,v1=4a5a…". Use it instead of
+	// Prefix.
 	Label string `json:"label,omitzero" maxBytes:"128"`
-	// TimestampLabel is the label of the timestamp in that list.
+	// TimestampLabel is the label of the timestamp if the header is a list, such as t.
 	TimestampLabel string `json:"timestampLabel,omitzero" maxBytes:"128"`
-	// Separator stands between the values of the list. The default is a comma.
+	// Separator separates the values if the header is a list. The default is a comma.
 	Separator string `json:"separator,omitzero" maxBytes:"128"`
 
-	// Signed is the signed text, with {method}, {url}, {id}, {timestamp} and {body}. The default is {body}.
+	// Signed is a template for the signed text, with the placeholders {method}, {url}, {id}, {timestamp} and {body}. The
+	// default is {body}.
 	Signed string `json:"signed,omitzero" format:"text"`
 	// TimestampHeader is the name of the header that has the timestamp.
 	TimestampHeader string `json:"timestampHeader,omitzero" maxBytes:"128"`
@@ -310,20 +331,21 @@ type HMAC struct {
 
 	// IDHeader is the name of the header that has the event's id.
 	IDHeader string `json:"idHeader,omitzero" maxBytes:"128"`
-	// IDPointer is a JSON Pointer to the id in the body, a string or a number. It may lead through arrays. The default is /id.
+	// IDPointer is a JSON Pointer to the event's id in the body. The id must be a string or a number, and the pointer may
+	// lead through arrays. The default is /id.
 	IDPointer string `json:"idPointer,omitzero" maxBytes:"1024"`
-	// IDOfBody says that events have no id: two are the same if their bodies are equal. With dedupe auto or content, the query
-	// counts, too.
+	// IDOfBody says that events have no id, so two events are the same if their bodies are equal. If Dedupe is auto or
+	// content, the queries of their URLs must be equal, too.
 	IDOfBody bool `json:"idOfBody,omitzero"`
 	// TypeHeader is the name of the header that has the event's type.
 	TypeHeader string `json:"typeHeader,omitzero" maxBytes:"128"`
-	// TypePointer is where the type is in the body. The default is /type.
+	// TypePointer is a JSON Pointer to the event's type in the body. The default is /type.
 	TypePointer string `json:"typePointer,omitzero" maxBytes:"1024"`
 }
 
 // NewSourceSecret adds a secret to a source.
 type NewSourceSecret struct {
-	// Secret is the provider's.
+	// Secret is the provider's secret, which verifies its webhooks.
 	Secret string `json:"secret" required:"true" minBytes:"1" maxBytes:"2048" secret:"true"`
 }
 
@@ -331,17 +353,18 @@ type NewSourceSecret struct {
 type SigningSecretRoll struct {
 	_ struct{} `body:"optional"`
 
-	// OverlapSeconds is for how long the previous secret signs, too. The default is a day.
+	// OverlapSeconds is how long deliveries are also signed with the previous secret. The default is a day.
 	OverlapSeconds *int64 `json:"overlapSeconds,omitzero" maximum:"604800"`
 }
 
-// SourceQuery says what is shown of sources.
+// SourceQuery selects optional details of sources.
 type SourceQuery struct {
-	// Buckets asks for a histogram of each source's last 24 hours, in so many parts. The last part has the present time.
+	// Buckets asks for a histogram of each source's last 24 hours, with this many buckets. The last bucket includes the
+	// current time.
 	Buckets int64 `json:"buckets,omitzero" minimum:"1" maximum:"100"`
 }
 
-// TestEvent is an event that the cluster has sent to a source, in the provider's place.
+// TestEvent is an event that the cluster has sent to a source, as the provider would.
 type TestEvent struct {
 	// OK is always true.
 	OK bool `json:"ok"`
@@ -353,17 +376,18 @@ type TestEvent struct {
 type ProviderList struct {
 	// Providers are in the order of their names.
 	Providers []Provider `json:"providers"`
-	// DefaultRetryDelaysSeconds is the schedule of a source that has none of its own.
+	// DefaultRetryDelaysSeconds is the retry schedule of a source that does not set its own.
 	DefaultRetryDelaysSeconds []int64 `json:"defaultRetryDelaysSeconds"`
 }
 
 // Provider says how to set up a source, in the provider's own words.
 type Provider struct {
-	// Name is the provider of a source, such as paddle.
+	// Name is the value for a source's field Provider, such as paddle.
 	Name string `json:"name"`
-	// Title is the provider's own spelling.
+	// Title is the provider's name in its own spelling.
 	Title string `json:"title"`
-	// NeedsSecret is false if the source needs the option webhookId instead. The words about the secret then describe that.
+	// NeedsSecret is false if the source needs the option webhookId instead of a secret. The fields about the secret then
+	// describe that id.
 	NeedsSecret bool `json:"needsSecret"`
 	// SecretName is what the provider calls the secret.
 	SecretName string `json:"secretName"`
@@ -371,13 +395,16 @@ type Provider struct {
 	SecretHint string `json:"secretHint,omitzero"`
 	// SecretPlace is where the provider shows the secret.
 	SecretPlace string `json:"secretPlace"`
-	// AddressFirst says that the provider shows the secret only when it has the source's address.
+	// AddressFirst says that the provider shows the secret only after you have entered the source's address, which is the
+	// URL for its webhooks.
 	AddressFirst bool `json:"addressFirst"`
-	// AddressPlace is where the provider asks for the address.
+	// AddressPlace is where the provider asks for the URL to which it sends the webhooks.
 	AddressPlace string `json:"addressPlace"`
-	// SignsAddress says that signatures cover the address. Behind a proxy, the source needs the option notificationUrl.
+	// SignsAddress says that the provider's signatures cover the URL to which it sends the webhooks. Behind a proxy, the
+	// source then needs the option notificationUrl.
 	SignsAddress bool `json:"signsAddress"`
-	// CanTest is false if the provider signs with a private key, so that the cluster cannot send a test event.
+	// CanTest says that the cluster can send a test event, which it must sign as the provider would. It is false if the
+	// provider signs with a private key, because the cluster does not have that key.
 	CanTest bool `json:"canTest"`
 	// CanSimulate says that the cluster can simulate a chargeback.
 	CanSimulate bool `json:"canSimulate"`

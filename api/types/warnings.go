@@ -9,55 +9,59 @@ import (
 
 // WarningQuery selects the warnings of the whole cluster.
 type WarningQuery struct {
-	// NodesOnly leaves out the warnings about tenants. Then the node responds itself, and does not ask the leader.
+	// NodesOnly leaves out the warnings about tenants. The node that gets the request then responds without asking the
+	// leader.
 	NodesOnly bool `json:"nodesOnly,omitzero"`
 }
 
-// WarningList is what needs a person.
+// WarningList lists the conditions that need a person's attention.
 type WarningList struct {
-	// Warnings are the worst 1,000: errors first, and among equals those about nodes.
+	// Warnings are the most severe warnings, at most 1,000. Errors come first. Within a severity, warnings about nodes come
+	// first.
 	Warnings []Warning `json:"warnings"`
 	// More is the number of warnings that were left out.
 	More int `json:"more,omitzero"`
-	// Passed are the codes that were checked, and of which there is no warning.
+	// Passed lists the codes of the checks that found nothing wrong.
 	Passed []string `json:"passed"`
 }
 
-// Warning is one thing that needs a person. It ends by itself when its cause has gone.
+// Warning is a condition that needs a person's attention. It disappears by itself when its cause is gone.
 type Warning struct {
 	// Code names the condition. The command "syllecta manual SETTINGS.md" lists all codes.
 	Code string `json:"code"`
-	// Severity is error if something fails now, and warning if it may fail soon.
+	// Severity says how urgent the warning is: error if something fails now, and warning if something may fail soon.
 	Severity string `json:"severity" enum:"error,warning"`
 	// Tenant is the slug of the tenant. It is absent if the warning is about nodes.
 	Tenant string `json:"tenant,omitzero"`
-	// Target is a node's id, the name of a setting or secret, a source as provider/name, the id of an API key, or a limit of the plan: claims,
-	// events, storage or backlog.
+	// Target names the subject of the warning: a node's id, the name of a setting or secret, a source as provider/name, the
+	// id of an API key, or a limit of the plan (claims, events, storage or backlog).
 	Target string `json:"target,omitzero"`
 	// SourceID is the id of the source that Target names.
 	SourceID string `json:"sourceId,omitzero"`
-	// Destination is the name of the source's destination that the warning is about, if it has several.
+	// Destination is the name of the destination that the warning is about, if the source has several.
 	Destination string `json:"destination,omitzero"`
-	// Since is when it began, if that is known.
+	// Since is when the condition began, if that is known.
 	Since Time `json:"since,omitzero"`
-	// Count is the number of events, refused webhooks, locks or elections. For plan_nearly_used it is the used part in per cent.
+	// Count is the number of events, refused webhooks, locks or elections, depending on the code. For plan_nearly_used, it
+	// is the percentage of the limit that is used.
 	Count int64 `json:"count,omitzero"`
-	// Text says what is wrong. Its words may change.
+	// Text says what is wrong. Its wording may change.
 	Text string `json:"text"`
-	// Action is the next step: commands, one per line, or where to read on.
+	// Action is the next step: either commands, one per line, or a reference to further reading.
 	Action string `json:"action"`
 }
 
-// KeyNotice is how long before an API key expires there is a warning.
+// KeyNotice is how long before an API key's expiry the warning about it begins.
 const KeyNotice = 14 * 24 * time.Hour
 
-// KeyLabel names an API key for people, with the end of its secret: checkout …lNl3.
+// KeyLabel returns a label by which people recognize an API key, as in "checkout …lNl3". hint is the end of the key's
+// secret.
 func KeyLabel(id, name, hint string) string { return cmp.Or(name, id) + " …" + hint }
 
 // Date writes a time for people: 2026-12-25 10:00 UTC.
 func Date(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 MST") }
 
-// Roughly writes a duration as the text of a warning does, in one unit: 14 min, 9 days.
+// Roughly formats a duration for the text of a warning, rounded down to one unit: "14 min", "9 days".
 func Roughly(d time.Duration) string {
 	switch {
 	case d < time.Minute:
@@ -71,19 +75,23 @@ func Roughly(d time.Duration) string {
 	}
 }
 
-// Exactly writes times without rounding, each in its largest unit.
+// Exactly formats durations that are given in seconds, without rounding: "90 s, 5 min, 24 h, 2 days". Each gets the largest
+// unit that divides it, except that one day is written in hours.
 func Exactly(seconds ...int64) string {
 	texts := make([]string, len(seconds))
 	for i, n := range seconds {
 		unit := " s"
 		switch {
-		case n == 0:
+		case n == 0: // every unit divides 0, so keep the seconds
 		case n%86_400 == 0 && n > 86_400:
-			n, unit = n/86_400, " days"
+			n /= 86_400
+			unit = " days"
 		case n%3_600 == 0:
-			n, unit = n/3_600, " h"
+			n /= 3_600
+			unit = " h"
 		case n%60 == 0:
-			n, unit = n/60, " min"
+			n /= 60
+			unit = " min"
 		}
 		texts[i] = fmt.Sprint(n, unit)
 	}

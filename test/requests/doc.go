@@ -1,2 +1,3 @@
-// Package requests sends good, bad and competing requests to real processes, by plain HTTP, the Go client and syllecta once.
+// Package requests sends valid, invalid and competing requests to real server processes. It sends them with plain HTTP, with
+// the Go client, and with the command `syllecta once`.
 package requests

@@ -1,2 +1,3 @@
-// Package webhooks follows events through real processes, from the provider to the destinations.
+// Package webhooks has end-to-end tests that run real server processes, and follow events from the provider to the
+// destinations.
 package webhooks

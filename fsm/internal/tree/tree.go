@@ -1,8 +1,11 @@
 // Package tree lets a struct hold a B-tree without showing the tree's type to the packages that import the struct.
 //
-// Go compiles all methods of a generic type again in each package that reaches the type, even through private fields. Nearly every
-// package and test reaches the state machine, and would compile all of its trees. An interface would hide the type, too, but the
-// functions that visit a tree would then escape to the heap.
+// The purpose is a shorter build. Go compiles all methods of a generic type again in each package from which the type is
+// reachable, even through private fields. The state machine holds several B-trees, and is reachable from nearly every package and
+// test. Without this package, each of those would compile the methods of all the trees.
+//
+// An interface with the tree's methods would hide the type, too. But a callback that is passed through an interface escapes to the
+// heap, so each visit of a tree's items would allocate.
 package tree
 
 import "github.com/google/btree"

@@ -7,18 +7,23 @@ import (
 	syllecta "github.com/syllecta/syllecta/api/client"
 )
 
-// SeenMessages is the Repository of Watermill's middleware.Deduplicator. The deduplicator marks a message before its handler runs,
-// so it also drops the redelivery of a message that failed. If you need that one, call syllecta.Once in the handler instead.
-// Replace the scope "messages" by the handler's action: handlers that share a scope drop each other's messages.
+// SeenMessages is a Repository for Watermill's middleware.Deduplicator. The deduplicator marks a message as seen before its
+// handler runs. So if the handler fails, the deduplicator drops the redelivered message too. If you need such redeliveries,
+// call syllecta.Once in the handler instead.
+//
+// Replace the scope "messages" with a name for what your handler does, because handlers that share a scope drop each other's
+// messages.
 type SeenMessages struct{ Client *syllecta.Client }
 
-// IsDuplicate takes any key: the hashes of Watermill are not UTF-8.
+// IsDuplicate reports whether the key was seen before. It encodes the key in hexadecimal, because Watermill's keys are
+// hashes and not valid UTF-8.
 func (s SeenMessages) IsDuplicate(ctx context.Context, key string) (bool, error) {
 	seen := true
 	_, err := syllecta.Once(ctx, s.Client, "messages", hex.EncodeToString([]byte(key)),
 		func(context.Context, *syllecta.Lock) (any, error) { seen = false; return nil, nil })
 	if !seen {
-		return false, nil // even after an error: the mark may be saved, and would hide the redelivery
+		// Let the message through even after an error. It may be marked as seen already, and its redelivery would be dropped.
+		return false, nil
 	}
 	return err == nil, err
 }
