@@ -21,24 +21,27 @@ func (d *Directory) sharesSource(e *Event, to *Source) bool {
 	return origin != nil && origin.PublicID == to.OriginID()
 }
 
-// unknownDistinction stands in for an event's distinction, which is the text that tells events with the same provider id
-// apart. It is stored in the dedupe record of a copy if the original's dedupe record has expired. It differs from every real
-// distinction, so a webhook with a distinction never counts as a duplicate of the copy.
+// A provider may give several events the same id. The text that tells such events apart is called their distinction. It is
+// stored in an event's dedupe record, which is the record by which duplicates of the event are recognised. When an event is
+// copied to another destination after its dedupe record has expired, its distinction is no longer known. The copy's dedupe
+// record then gets unknownDistinction. That value differs from every real distinction, so a webhook with a distinction never
+// counts as a duplicate of the copy.
 const unknownDistinction = "?"
 
 // knownWebhook describes the traces that a webhook has left at one destination.
 type knownWebhook struct {
 	event *Event // the destination's own event of the webhook, or nil
-	// remembered says that the destination has a dedupe record of the webhook that is not marked as forgotten. The event may
-	// be gone.
+	// remembered says that the destination has a dedupe record of the webhook, and that this record still makes a resend a
+	// duplicate (its status is not statusForgotten). The event itself may be gone.
 	remembered bool
 	// providerID and distinction are the values that a copy for this destination would get.
 	providerID, distinction string
 }
 
 // webhookAt finds out whether the destination `to` already knows the webhook from which the event e was made. The
-// destination must belong to the same source as e. Within the dedupe window, webhookAt looks up the dedupe records in the
-// same way as for a provider's resend. If those show nothing, it searches the events with the same provider id.
+// destination must belong to the same source as e. While e still has its dedupe record, webhookAt looks up the destination's
+// dedupe records as if the provider had sent the webhook again. If that finds nothing, it searches the events with the same
+// provider id.
 func (m *Machine) webhookAt(e *Event, to *Source) knownWebhook {
 	if e.Source == to.ID {
 		return knownWebhook{event: e}
@@ -77,8 +80,9 @@ func (m *Machine) EventAt(e *Event, to *Source) (own *Event, has bool) {
 // maxRuneBytes is the length of the longest character in UTF-8.
 const maxRuneBytes = 4
 
-// shortestID returns an event's id without the parts of its distinction that distinctID has appended. If the id is so long
-// that longerID may have truncated it, shortestID returns it unchanged.
+// shortestID recovers the id that the provider gave an event. To tell events with the same id apart, distinctID appends
+// parts of the distinction to that id, and shortestID removes those parts again. If the id is so long that longerID may have
+// truncated it, shortestID returns it unchanged.
 func shortestID(id, distinction string) string {
 	slash := strings.LastIndexByte(id, '/')
 	mayBeTruncated := len(id) > MaxKeyBytes-maxRuneBytes
@@ -92,7 +96,8 @@ func shortestID(id, distinction string) string {
 	return id
 }
 
-// maxSiblingsRead bounds each of the two searches of siblingAt, because a provider may use one id again after each dedupe window.
+// maxSiblingsRead limits how many events with the same provider id siblingAt reads in each of its two searches. There can be
+// many such events, because a provider may use one id again after each dedupe window.
 const maxSiblingsRead = 3 * MaxDestinations
 
 // siblingAt returns the event that the destination `to` has for the same webhook as e, or nil. It recognises that event by
@@ -119,8 +124,9 @@ func (m *Machine) siblingAt(e *Event, to *Source) *Event {
 	return nil
 }
 
-// withinQuota reports whether a destination can take another undelivered event of that size. Unlike a provider's new event,
-// a copy must not evict dead letters: the copy can be made later.
+// withinQuota reports whether a destination's quota has space for a copy of the given size, which would be another
+// undelivered event. A provider's new event may evict dead letters in order to fit. A copy must not, because it can be made
+// later instead.
 func (m *Machine) withinQuota(to *Source, size int64) bool {
 	t := m.directory.Tenant(to.Tenant)
 	r, shared := m.capacityOf(t, to.ID)
@@ -202,10 +208,14 @@ func (m *Machine) copyEvent(e *Event, to *Source, known *knownWebhook, replay st
 		return false
 	}
 	m.keepEvent(copied)
-
-	id := dedupeID(e.Tenant, to.ID, copied.ProviderID)
-	if m.View(id).State != StateCompleted { // an existing record may belong to a later webhook with that id
-		m.remember(id, m.dedupeKey(id), copied, known.distinction, to.DedupeWindowMs)
-	}
+	m.rememberReplayed(copied, to, known)
 	return true
+}
+
+// rememberReplayed adds a dedupe record for an event that a replay has newly given to a destination.
+func (m *Machine) rememberReplayed(e *Event, to *Source, known *knownWebhook) {
+	id := dedupeID(e.Tenant, to.ID, e.ProviderID)
+	if m.View(id).State != StateCompleted { // an existing record may belong to a later webhook with that id
+		m.remember(id, m.dedupeKey(id), e, known.distinction, to.DedupeWindowMs)
+	}
 }

@@ -5,7 +5,9 @@ import "encoding/binary"
 // Limits of a ReplayTo. Together they keep its work within MaxEntryWork.
 const (
 	MaxEventsPerReplayTo = 200
-	MaxReplayToBytes     = 1792 << 10 // of payloads; more than the largest one
+	// MaxReplayToBytes limits the total size of the payloads that one command copies. It exceeds the size of the largest
+	// possible payload.
+	MaxReplayToBytes = 1792 << 10
 )
 
 // ReplayTo delivers stored webhooks to one destination of their source. Each webhook is named by one of its events, and that
@@ -129,7 +131,9 @@ func (c *ReplayTo) queue(m *Machine, e *Event, to *Source) replayOutcome {
 	known := m.webhookAt(e, to)
 	own := known.event
 	if own == nil && known.remembered {
-		return replaySkipped // A dedupe record outlasts its event only if the event was delivered or ignored.
+		// The destination had an event for this webhook, and only its dedupe record is left. That happens only if the event
+		// was delivered or ignored.
+		return replaySkipped
 	}
 	if own != nil && (own.Replay == c.Nonce || own.Erased()) {
 		return replaySkipped
@@ -147,6 +151,12 @@ func (c *ReplayTo) queue(m *Machine, e *Event, to *Source) replayOutcome {
 	}
 
 	if own != nil {
+		// `own` may be an unmatched event (one that no destination took) that a provider's resend has since replaced. That
+		// replacement has removed the dedupe record of `own`, so add a new record. Without it, the events that were made
+		// from the resend would look like another webhook, and the destination would get a copy of those, too.
+		if own.Unmatched() && own.ID != e.ID && m.directory.HasLevel(Level8) {
+			m.rememberReplayed(own, to, &known)
+		}
 		return c.replayOwn(m, own, e, to)
 	}
 	if !m.copyEvent(e, to, &known, c.Nonce) {

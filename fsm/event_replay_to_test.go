@@ -184,3 +184,23 @@ func TestReplayToCountsEventsThatAreGone(t *testing.T) {
 		t.Errorf("%d are replayed, and %d are gone, want 1 of each", r.Count, r.Gone)
 	}
 }
+
+// TestReplayToAfterAResendOfAnUnmatchedEvent: the events of the first request and of the resend have different nonces, so only a
+// dedupe record shows that they are one webhook.
+func TestReplayToAfterAResendOfAnUnmatchedEvent(t *testing.T) {
+	t.Parallel()
+	for level, wantQueued := range map[RaiseFeatureLevel]int{toLevel7: 2, toLevel8: 1} { // level 7 is released with the fault
+		j := fannedJournal(t, Plan{})
+		j.apply(0, level)
+		j.apply(0, keepWholePayloads)
+		j.apply(0, typed("e", "other", 3)) // no destination matches
+		j.apply(0, j.replayAllTo(2, "to billing"))
+		j.apply(0, j.edit(3, func(s *Source) { s.EventTypes = nil }))
+		j.apply(0, typed("e", "other", 2)) // the third destination gets the resend
+
+		j.apply(0, j.replayAllTo(1, "to default"))
+
+		queued := j.listed(EventQuery{Destination: DefaultDestination, Status: EventQueued})
+		wantEqual(t, "events for the first destination in "+level.Version, len(queued), wantQueued)
+	}
+}

@@ -308,9 +308,13 @@ func TestRandomDestinations(t *testing.T) {
 		}
 		commands := 2
 		if filtered {
+			level := rapid.SampledFrom([]RaiseFeatureLevel{toLevel8, toLevel7, toLevel6}).Draw(rt, "level")
+			j.apply(0, level)
+			restored.apply(0, level)
+		}
+		// Levels 6 and 7 are released with a fault of ReplayTo: see TestReplayToAfterAResendOfAnUnmatchedEvent.
+		if j.m.Directory().HasLevel(Level8) {
 			commands++
-			j.apply(0, toLevel6)
-			restored.apply(0, toLevel6)
 		}
 		for range 12 {
 			var cmd Command
@@ -339,6 +343,7 @@ func TestRandomDestinations(t *testing.T) {
 				accept.Refused = refused()
 				cmd, sent[n] = accept, true
 			}
+			cmd = withFilterVersion(j, func(int) int { return 0 }, cmd)
 			j.apply(0, cmd)
 			restored.apply(0, cmd)
 			restored.m = mustRestore(t, written(t, restored.m.Snapshot()))
