@@ -34,7 +34,7 @@ func TestBackup(t *testing.T) {
 	t.Run("memory", testBackupMemory)
 }
 
-// mustCommandPeak is mustCommand, and returns the most memory that the process had, as far as it was looked at. What the
+// mustCommandPeak is harness.MustCommand, and returns the most memory that the process had, as far as it was looked at. What the
 // kernel tells in the end is no less than the peak of the process that started it, which is this one.
 func mustCommandPeak(t testing.TB, n *harness.Node, args ...string) (peak int64) {
 	t.Helper()

@@ -29,7 +29,7 @@ func TestBootstrapRaces(t *testing.T) {
 // planBootstrap plans nodes without a cluster that expect to bootstrap one of so many nodes.
 func planBootstrap(t *testing.T, count, expect int, args ...string) *harness.Cluster {
 	t.Helper()
-	// The last one counts for the flag that planCluster sets itself.
+	// The last one counts for the flag that harness.PlanCluster sets itself.
 	return harness.PlanCluster(t, count, append(args, fmt.Sprintf("--bootstrap-expect=%d", expect), "--promote-after=1s")...)
 }
 

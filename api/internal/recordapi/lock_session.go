@@ -31,8 +31,9 @@ type LockSession struct {
 	key  *fsm.APIKey // nil until Authenticate succeeds
 }
 
-// NewLockSession returns the session of a connection. A session may apply the operations of other sessions (see lockGroups),
-// so ctx must be the listener's context, not the connection's.
+// NewLockSession returns the session of a connection. ctx must be the listener's context, not the connection's. The reason
+// is that a session may also apply the operations of other sessions (see lockGroups), which must not be cancelled when this
+// connection ends.
 func (a *API) NewLockSession(ctx context.Context, c net.Conn) *LockSession {
 	l := new(LockSession)
 	l.conn = a.pipeline.NewConn(ctx, c, locksScope, locksPath, func() []byte { return codec.AppendJSON(nil, &l.ops) })
@@ -138,8 +139,9 @@ func readLockResults(status int, body io.Reader, results []LockResult) *LockProb
 	return lockProblemOf(cluster.ErrOutcomeUnknown)
 }
 
-// accountForAmbiguity replaces the problem p with outcome_unknown if an attempt may have been applied, because p might
-// wrongly say that nothing was changed. A read never changes anything, so it gets no_leader instead of outcome_unknown.
+// accountForAmbiguity returns the problem to report for a failed operation. That is normally p. But if an attempt to send
+// the operation may have been applied, p might wrongly say that nothing was changed, so outcome_unknown is returned instead.
+// A read never changes anything, so in that case it gets no_leader.
 func (c *caller) accountForAmbiguity(action LockAction, p *LockProblem) *LockProblem {
 	switch {
 	case !c.Doubtful() && p.Code != problem.OutcomeUnknown.Code:
@@ -168,6 +170,6 @@ func (l *LockSession) CountUnknownScript() {
 func (a *API) newLockFailures() prometheus.Collector {
 	return prometheus.NewCounterFunc(prometheus.CounterOpts{
 		Name: "syllecta_lock_listener_failures_total",
-		Help: "Commands that the lock listener could not serve: those that would get a 5xx status over HTTP, and unknown scripts.",
+		Help: "Commands that the Redis-compatible endpoint could not serve: those that would get a 5xx status over HTTP, and unknown scripts.",
 	}, func() float64 { return float64(a.lockFailures.Load()) })
 }

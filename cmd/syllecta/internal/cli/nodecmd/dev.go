@@ -41,7 +41,7 @@ func newDev(t *cli.Terminal, version string) *cobra.Command {
 			"followers then forward (default loopback)")
 	flags.IntVar(&o.Port, "port", 4000,
 		"first HTTP `port`, 1024 to 65000, or 0 for free ports; "+
-			"the nodes use this one and the following, raft those 100 above, gossip 200, lock listeners 300")
+			"the nodes use this one and the following, raft those 100 above, gossip 200, Redis-compatible endpoints 300")
 	flags.IntVar(&o.RaftMultiplier, "raft-multiplier", 3,
 		"`factor` from 1 to 10 that scales all raft timeouts; a server has 1, but here builds and tests starve the nodes")
 	flags.BoolVar(&t.JSON, "json", false, "print one JSON object when ready, then one for each event")
@@ -65,8 +65,8 @@ func newDev(t *cli.Terminal, version string) *cobra.Command {
 	return cmd
 }
 
-// checkDevRelease checks that this release can use the data of each existing node. It must run before dev.Run, which
-// replaces the admin token and the log files next to the nodes' directories.
+// checkDevRelease checks that this release can use the data of each existing node. It must run before dev.Run, so that a
+// refused start changes nothing: dev.Run replaces the admin token and the log files next to the nodes' directories.
 func checkDevRelease(o dev.Options) error {
 	if o.DataDir == "" {
 		return nil
@@ -142,8 +142,8 @@ func (r *devReport) readyText(v dev.Ready) string {
 		w.AppendRow([]any{n.Name, n.Role, n.URL, n.PID, n.Log})
 	}
 	admin := "SYLLECTA_ADMIN_TOKEN_FILE=" + cli.ShellWord(v.AdminTokenFile)
-	// --bind is meant for a container. A user outside the container can reach only one port, and cannot read the token's
-	// file.
+	// --bind is meant for running dev in a container. A user outside the container can reach only one port, and cannot read
+	// the admin token's file. So print only the first server, and the token itself instead of its file.
 	if r.options.Bind != "" {
 		servers = servers[:1]
 		admin = "SYLLECTA_ADMIN_TOKEN=" + v.AdminToken
