@@ -35,7 +35,7 @@ func TestRecordsPage(t *testing.T) {
 		b.Want(b.Send("POST", page, done), 200, "The body is not JSON.", `{&#34;paid&#34;:`)
 		done.Set("body", `{"paid":true}`)
 		if w := b.Send("POST", page, done); w.Code != 303 || w.Header().Get("Location") != one {
-			t.Fatalf("%d %s", w.Code, w.Header())
+			t.Fatalf("completing the record: status %d to %q, want 303 to %q", w.Code, w.Header().Get("Location"), one)
 		}
 		b.Want(b.Send("GET", one, nil), 200, "Completed", "<dd>201</dd>", "&#34;paid&#34;:", "ask=forget")
 
@@ -47,7 +47,7 @@ func TestRecordsPage(t *testing.T) {
 			{"do": {"retry"}, "scope": {"orders"}, "key": {"c"}, "state": {"lapsed"}},
 		} {
 			if w := b.Send("POST", page, last); w.Code != 303 {
-				t.Fatalf("%d %s", w.Code, w.Body)
+				t.Fatalf("%s: status %d, want 303: %s", last.Get("do"), w.Code, w.Body)
 			}
 		}
 		b.Want(b.Send("GET", one, nil), 200, "Not there")

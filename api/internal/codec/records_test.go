@@ -135,8 +135,14 @@ func TestDecodeClaims(t *testing.T) {
 	t.Parallel()
 	one := `{"scope":"s","key":"k"}`
 	got, err := batchIn(`{"records":[` + one + `,{"scope":"t","key":"l","waitMs":5}]}`)
-	if err != nil || len(got) != 2 || got[0].Scope != "s" || got[1].Key != "l" || got[1].WaitMs != 5 {
-		t.Fatalf("got %+v, %v", got, err)
+	if err != nil || len(got) != 2 {
+		t.Fatalf("got %d claims and the error %v, want 2 and none", len(got), err)
+	}
+	if got[0].Scope != "s" {
+		t.Errorf("scope of the first claim = %q, want s", got[0].Scope)
+	}
+	if got[1].Key != "l" || got[1].WaitMs != 5 {
+		t.Errorf("key and waitMs of the second claim = %q and %d, want l and 5", got[1].Key, got[1].WaitMs)
 	}
 	if got, err := batchIn(`{"records":[` + strings.Repeat(one+",", 255) + one + `]}`); len(got) != 256 {
 		t.Fatalf("256 claims: %d, %v", len(got), err)
