@@ -171,8 +171,8 @@ func (r *Rollout) keepEarlierFounders() error {
 	if r.Bootstrap || !begun || len(earlier) < 2 {
 		return nil
 	}
-	if len(r.Hosts) < len(earlier) {
-		return cli.UsageErrorf("the machines were set up to create a cluster of %d nodes; name that many", len(earlier))
+	if len(r.founders) < len(earlier) {
+		return cli.UsageErrorf("the machines were set up to create a cluster of %d nodes; name that many voters", len(earlier))
 	}
 
 	// Prefer the same founders as before. If one of them is missing, choose the same number of founders from the current
