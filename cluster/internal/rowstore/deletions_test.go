@@ -16,7 +16,8 @@ import (
 	"github.com/syllecta/syllecta/fsm/store"
 )
 
-// pinnedStore returns a store whose deletions stay, as they do while a full disk pauses compactions: a view keeps them.
+// pinnedStore returns a store that keeps all deletions made after the call of pin, as a store does while a full disk pauses
+// its compactions.
 func pinnedStore(tb testing.TB) (db *DB, pin func()) {
 	db, err := Open(tb.TempDir(), Options{})
 	if err != nil {
@@ -24,8 +25,14 @@ func pinnedStore(tb testing.TB) (db *DB, pin func()) {
 	}
 	tb.Cleanup(func() { _ = db.Close() })
 	return db, func() {
+		// An open view keeps reclaim from cutting the deleted rows out.
 		_, release := db.Freeze()
 		tb.Cleanup(release)
+		// A compaction into the last level would hide the deletions from iterators in spite of the view. So occupy the only
+		// slot for compactions. Pausing them is not enough, because reclaim resumes them.
+		for !db.compactions.take() {
+			db.awaitWork(paceStep)
+		}
 	}
 }
 
