@@ -200,7 +200,11 @@ func (f *restoreFlags) confirm(ctx context.Context, c *client.Client, file *insp
 	prompt := fmt.Sprintf("%-14s cluster %s (%s): %d records, %d locks\n\n%sThis replaces everything in it. "+
 		"Type the cluster's name to continue: ", "Replaces",
 		cli.Printable(now.ClusterName), cli.Printable(now.ClusterID), now.Records, now.Locks, warnings)
-	if typed, err := f.Term.Ask(ctx, keyboard, prompt); err != nil || typed != now.ClusterName {
+	typed, err := f.Term.Ask(ctx, keyboard, prompt)
+	if err != nil {
+		return fmt.Errorf("nothing was changed: %w", err)
+	}
+	if typed != now.ClusterName {
 		return cli.Fail(cli.ExitFailure, fmt.Errorf("that is not the name of the cluster: nothing was changed"))
 	}
 	return nil

@@ -36,3 +36,28 @@ func TestRestoreFromAPipeIsConfirmed(t *testing.T) {
 		}
 	}
 }
+
+func TestUnconfirmedRestoreNamesTheCause(t *testing.T) {
+	t.Parallel()
+	node := clitest.NewNode(t, func(w http.ResponseWriter, _ *http.Request) {
+		io.WriteString(w, `{"clusterName":"green"}`)
+	})
+	const ctrlD = "\x04"
+	for typed, want := range map[string]string{
+		"blue\n": "that is not the name of the cluster: nothing was changed",
+		ctrlD:    "nothing was changed: EOF",
+	} {
+		keyboard, tty := clitest.OpenTerminal(t)
+		if _, err := keyboard.WriteString(typed); err != nil {
+			t.Fatal(err)
+		}
+		env := map[string]string{"SYLLECTA_SERVER": node.URL, "SYLLECTA_ADMIN_TOKEN": clitest.Token, "TMPDIR": t.TempDir()}
+		_, errText, code := program.RunPiped(t, env, bytes.NewReader(backupUnderKEK(t)), tty.Name(), "snapshot", "restore", "-")
+		if code != cli.ExitFailure {
+			t.Errorf("%q: the exit code is %d, want %d", typed, code, cli.ExitFailure)
+		}
+		if !strings.Contains(errText, want) {
+			t.Errorf("%q: the output is %q, want it to contain %q", typed, errText, want)
+		}
+	}
+}
