@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/url"
@@ -342,7 +343,7 @@ func parseUsage(page io.Reader) (u processUsage, err error) {
 		delete(wanted, name)
 	}
 	if len(wanted) > 0 {
-		return u, fmt.Errorf("it has no %d of the metrics of a process", len(wanted))
+		return u, fmt.Errorf("the metrics lack %s", strings.Join(slices.Sorted(maps.Keys(wanted)), ", "))
 	}
 	return u, lines.Err()
 }

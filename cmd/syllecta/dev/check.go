@@ -104,8 +104,11 @@ func checkRecord(ctx context.Context, c *client.Client) (recordCheck, error) {
 
 // holdsCheckBody returns an error unless the saved result is checkBody. r is nil if no result is saved.
 func holdsCheckBody(r *types.Record) error {
-	if r == nil || !bytes.Equal(r.Body, checkBody) {
-		return fmt.Errorf("got the result %+v, want the body %s", r, checkBody)
+	if r == nil {
+		return fmt.Errorf("got no saved result, want the body %s", checkBody)
+	}
+	if !bytes.Equal(r.Body, checkBody) {
+		return fmt.Errorf("got the body %s, want the body %s", r.Body, checkBody)
 	}
 	return nil
 }
