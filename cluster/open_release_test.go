@@ -80,16 +80,58 @@ func wantStoredState(t *testing.T, m *fsm.Machine) {
 		wantStoredCache(t, m)
 		wantStoredOutage(t, m)
 	}
+	if m.Directory().HasLevel(fsm.Level8) {
+		wantStoredVersions(t, m)
+		wantStoredHistory(t, m)
+	}
+}
+
+// versionsTenant is in the files from feature level 8 on.
+const versionsTenant fsm.TenantID = 6
+
+// wantStoredVersions checks that a source remembers both API versions of an event, and that the duplicate counts once for two destinations.
+func wantStoredVersions(t *testing.T, m *fsm.Machine) {
+	t.Helper()
+	sources := m.Directory().Sources(versionsTenant)
+	stripe := sources[slices.IndexFunc(sources, func(s *fsm.Source) bool { return s.Provider == "stripe" })]
+	if got, want := m.MixedVersions(stripe), []string{"2025-09-30.clover", "2026-03-25.dahlia"}; !slices.Equal(got, want) {
+		t.Errorf("the API versions are %q, want %q", got, want)
+	}
+	log := m.EventLog()
+	defer log.Close()
+	got := log.Count(fsm.EventQuery{Tenant: versionsTenant, Provider: "stripe"})
+	// The events count as held, because their destinations are paused.
+	want := []fsm.EventCount{{Provider: "stripe", Status: fsm.EventHeld, Events: 2, Duplicates: 2, DuplicateWebhooks: 1}}
+	if !slices.Equal(got, want) {
+		t.Errorf("the counts are %+v, want %+v", got, want)
+	}
+}
+
+// wantStoredHistory checks that delivered and unmatched events have lost their payloads in one order, oldest first.
+func wantStoredHistory(t *testing.T, m *fsm.Machine) {
+	t.Helper()
+	var got []string
+	for _, e := range storedEvents(m, versionsTenant, "history") {
+		hasPayload := len(m.Event(versionsTenant, e.ID).Payload) > 0
+		got = append(got, fmt.Sprintf("%s, payload: %v", e.Status, hasPayload))
+	}
+	want := []string{
+		"processed, payload: false", "ignored, payload: false", "processed, payload: false", "ignored, payload: false",
+		"processed, payload: true", "ignored, payload: true",
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
 }
 
 // cacheTenant is in the files from feature level 7 on.
 const cacheTenant fsm.TenantID = 5
 
-// storedEvents returns the events of one of cacheTenant's sources, oldest first.
-func storedEvents(m *fsm.Machine, source string) []*fsm.Event {
+// storedEvents returns the events of one of a tenant's sources, oldest first.
+func storedEvents(m *fsm.Machine, tenant fsm.TenantID, source string) []*fsm.Event {
 	log := m.EventLog()
 	defer log.Close()
-	events := log.List(fsm.EventQuery{Tenant: cacheTenant, Provider: "generic", Limit: 20}).Events
+	events := log.List(fsm.EventQuery{Tenant: tenant, Provider: "generic", Limit: 20}).Events
 	slices.Reverse(events)
 	return slices.DeleteFunc(events, func(e *fsm.Event) bool { return e.SourceName != source })
 }
@@ -98,7 +140,7 @@ func storedEvents(m *fsm.Machine, source string) []*fsm.Event {
 func wantStoredCache(t *testing.T, m *fsm.Machine) {
 	t.Helper()
 	var hasPayload []bool
-	for _, e := range storedEvents(m, "cached") {
+	for _, e := range storedEvents(m, cacheTenant, "cached") {
 		hasPayload = append(hasPayload, len(m.Event(cacheTenant, e.ID).Payload) > 0)
 	}
 	if want := []bool{false, false, false, false, false, false, true, true}; !slices.Equal(hasPayload, want) {
@@ -110,7 +152,7 @@ func wantStoredCache(t *testing.T, m *fsm.Machine) {
 func wantStoredOutage(t *testing.T, m *fsm.Machine) {
 	t.Helper()
 	var got []string
-	for _, e := range storedEvents(m, "down") {
+	for _, e := range storedEvents(m, cacheTenant, "down") {
 		got = append(got, fmt.Sprintf("%s: %s, attempted: %v, retries used: %d", e.Destination, e.Status, e.Attempts > 0, e.ScheduleAttempts))
 	}
 	want := []string{"default: queued, attempted: true, retries used: 0", "removed: ignored, attempted: false, retries used: 0"}

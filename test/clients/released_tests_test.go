@@ -20,10 +20,10 @@ import (
 )
 
 // lastRelease is the release whose client tests run against today's clients. released_tests.json lists those that must fail.
-const lastRelease = testcluster.Release1dc4285
+const lastRelease = testcluster.Release1e7d4f0
 
 // earlierReleases have their lists in testdata.
-var earlierReleases = []testcluster.Release{testcluster.Release50d1910, testcluster.Release9b7e554}
+var earlierReleases = []testcluster.Release{testcluster.Release50d1910, testcluster.Release9b7e554, testcluster.Release1dc4285}
 
 var earlier = flag.Bool("earlier", false, "run the client tests of the releases before the last one, instead of the last one's")
 

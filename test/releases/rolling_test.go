@@ -26,6 +26,9 @@ func upgradeAndGoBack(t *testing.T, release version) {
 	if release.level >= 7 {
 		s.addJobsOfLevel7(t)
 	}
+	if release.level >= 8 {
+		s.addJobsOfLevel8(t)
+	}
 	stop := s.load(t)
 	s.lead(t, 2)
 	s.progress(t)

@@ -48,7 +48,9 @@ func prepare(t *testing.T) []program {
 	buildServer(t)
 	proxy := *serverBinary
 	if *release != "" {
-		known := []testcluster.Release{testcluster.Release50d1910, testcluster.Release9b7e554, testcluster.Release1dc4285}
+		known := []testcluster.Release{
+			testcluster.Release50d1910, testcluster.Release9b7e554, testcluster.Release1dc4285, testcluster.Release1e7d4f0,
+		}
 		i := slices.IndexFunc(known, func(r testcluster.Release) bool { return r.String() == *release })
 		if i < 0 {
 			t.Fatalf("-clients is %q; only %s have reconcile and the proxy", *release, known)
