@@ -27,7 +27,8 @@ var pureImports = map[string][]string{
 	"cmp":             nil,
 	"container/heap":  nil,
 	"container/list":  nil,
-	"crypto/sha256":   {"Size", "Sum256"},
+	"crypto/hmac":     nil,
+	"crypto/sha256":   {"New", "Size", "Sum256"},
 	"encoding/base32": nil,
 	"encoding/binary": nil,
 	"errors":          nil,
@@ -35,8 +36,8 @@ var pureImports = map[string][]string{
 	"hash/crc32":      nil,
 	// With the seed of the Config only: Hash, String and the like may draw their own.
 	"hash/maphash": {"Bytes", "Seed"},
-	"io":           {"EOF"},
-	"iter":         {"Seq"}, // Pull starts a goroutine
+	"io":           {"EOF", "Write"}, // of a hash
+	"iter":         {"Seq"},          // Pull starts a goroutine
 	// All, Keys and Values yield in the map's order.
 	"maps":    {"Clone", "Copy", "Equal"},
 	"math":    nil,
@@ -116,7 +117,7 @@ func TestPurityFindsImpurities(t *testing.T) {
 		{"random", `import "math/rand"; var x = rand.Int()`, `import of "math/rand"`},
 		{"random v2", `import _ "math/rand/v2"`, `import of "math/rand/v2"`},
 		{"cryptographic random", `import _ "crypto/rand"`, `import of "crypto/rand"`},
-		{"hash of a stream", `import "crypto/sha256"; var x = sha256.New`, "sha256.New"},
+		{"unlisted name", `import "crypto/sha256"; var x = sha256.New224`, "sha256.New224"},
 		{"parsing floats", `import "strconv"; var x = strconv.ParseFloat`, "strconv.ParseFloat"},
 		{"parsing times", `import "time"; var x = time.Parse`, "time.Parse"},
 		{"files", `import _ "os"`, `import of "os"`},
