@@ -1,6 +1,6 @@
 # shellcheck shell=bash disable=SC2154 # lab.sh sets the variables lab and self
 # A box stands for a machine: it is a set of namespaces and a cgroup. When its first process ends, the kernel ends all others.
-# lab.sh sources this file. The branches for version 2 of cgroups have never run.
+# lab.sh sources this file.
 
 has_cgroup_v2() { [ -e /sys/fs/cgroup/cgroup.controllers ]; }
 
@@ -26,19 +26,25 @@ join_new_cgroup() {
     fi
     # With the default share, the scheduler would treat all processes of the box as one.
     [ ! -e "$parent/$1/cpu.shares" ] || echo 8192 >"$parent/$1/cpu.shares"
+    [ ! -e "$parent/$1/cpu.weight" ] || echo 800 >"$parent/$1/cpu.weight"
     echo "$BASHPID" >"$parent/$1/cgroup.procs"
   done
 }
 
 # boot NAME starts a box below this process, and leaves the id of its first process in the file NAME.pid.
 boot() {
-  local cgroup=${lab##*/}-$1
-  own_cgroups | sed "s|\$|/$cgroup|" >"$lab/$1.cgroups"
-  (
-    join_new_cgroup "$cgroup"
-    exec setsid unshare --net --mount --uts --ipc --cgroup --pid --fork "$self" _init "$lab" "$1"
-  ) </dev/null >>"$lab/log/$1.log" 2>&1 &
+  own_cgroups | sed "s|\$|/$(cgroup_of "$1")|" >"$lab/$1.cgroups"
+  setsid unshare --net --mount --uts --ipc --pid --fork "$self" _join "$lab" "$1" </dev/null >>"$lab/log/$1.log" 2>&1 &
   await "the box $1" test -s "$lab/$1.pid"
+}
+
+cgroup_of() { echo "${lab##*/}-$1"; }
+
+# _join NAME moves the first process of a box into the box's cgroup. Its parent must stay outside: the box cannot see the parent, so
+# mount_cgroups_v2 could not move the parent away.
+_join() {
+  join_new_cgroup "$(cgroup_of "$1")"
+  exec unshare --cgroup "$self" _init "$lab" "$1"
 }
 
 mount_cgroups_v1() {
