@@ -28,7 +28,10 @@ import (
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-var keepFlag = flag.Bool("keep", false, "keep each site after its test, until Ctrl-C; use it with -v and -timeout=0")
+var (
+	keepFlag   = flag.Bool("keep", false, "keep each site after its test, until Ctrl-C; use it with -v and -timeout=0")
+	uutilsFlag = flag.String("uutils", "", "replace the machines' core utilities by the statically linked uutils in this `file`")
+)
 
 const (
 	siteScript   = "../machines/site.sh"
@@ -153,8 +156,29 @@ func (s *site) add(machines ...string) {
 		s.write(machine, "/etc/hosts", hosts)
 		s.must(os.Mkdir(s.path(machine, scriptsDir), 0o777))
 		s.must(os.Chmod(s.path(machine, scriptsDir), 0o777))
+		if *uutilsFlag != "" {
+			s.installUutils(machine)
+		}
 	}
 	s.powerOn(machines...)
+}
+
+// installUutils replaces GNU's core utilities on a machine that is off, as Ubuntu 26.04 does. One binary has all the programs.
+func (s *site) installUutils(machine string) {
+	s.t.Helper()
+	const binary = "/usr/bin/coreutils"
+	s.must(os.WriteFile(s.path(machine, binary), harness.ReadFile(s.t, *uutilsFlag), 0o755))
+	list, err := exec.Command(*uutilsFlag, "--list").Output()
+	s.must(err)
+	programs := strings.Fields(string(list))
+	if !slices.Contains(programs, "cat") {
+		s.t.Fatalf("%s has no cat among its programs: %q", *uutilsFlag, programs)
+	}
+	for _, program := range programs {
+		path := s.path(machine, "/usr/bin/"+program)
+		s.must(os.RemoveAll(path))
+		s.must(os.Symlink(binary, path))
+	}
 }
 
 // powerOn returns when each machine takes logins. Its services may still be starting.

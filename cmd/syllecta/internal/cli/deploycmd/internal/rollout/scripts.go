@@ -143,11 +143,13 @@ const relayOpen = `{"open":true}`
 
 // relay reads a host and a port from the first line of its input. It opens a TCP connection to them, and joins its input and
 // output to that connection. It runs in bash as the user who logs in, so it works even where sshd forbids port forwarding.
+//
+// It copies with dd, because the cat of uutils 0.8.0, which Ubuntu 26.04 has, blocks the tunnel.
 const relay = `
 read -r host port
 exec 3<>"/dev/tcp/$host/$port"
 echo '` + relayOpen + `'
-cat <&0 >&3 &
-cat <&3 &
+dd bs=65536 status=none <&0 >&3 &
+dd bs=65536 status=none <&3 &
 wait -n || true
 kill $(jobs -p) 2>/dev/null || true`
