@@ -14,12 +14,14 @@
 #           site     manual-html/, the manual as a site with search; the archive and the package carry it as html/, even without this word
 #
 # It needs Go 1.26 or later, on Linux or macOS. For macOS it has only been tested with stand-ins, and no Mac has run it.
+# It lets Go fetch the toolchain in newest_go. If that fails, or Go's setting GOTOOLCHAIN forbids it, the build goes on with a warning.
 # The wheel needs python3 with pip, and the npm tarball needs Node 20 with npm. The site needs Python 3.11 with pip.
 # A client or a site that cannot be built is left out with a message, unless ONLY names it: then the build fails.
 set -euo pipefail
 umask 022
 
-newest_go=go1.27.3 # Pebble's dependency swiss refuses to compile with a later minor version
+# The packages get this Go, for its security fixes. Pebble's dependency swiss refuses to compile with a later minor version.
+newest_go=go1.27.4
 nfpm=github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.43.4
 cyclonedx=github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.10.0
 flit=flit_core==3.12.0 # pinned, because the wheel names the version that built it
@@ -45,19 +47,44 @@ trap 'rm -rf "$work"' EXIT
 cd "$command"
 
 # No setting of this machine may reach the files. Their date is that of the commit, or 2026-01-01 without a repository.
-export LC_ALL=C TZ=UTC0 CGO_ENABLED=0 GOFLAGS=-trimpath GOWORK=off GOAMD64=v1 GOARM64=v8.0
+export LC_ALL=C TZ=UTC0 CGO_ENABLED=0 GOWORK=off GOAMD64=v1 GOARM64=v8.0
+export GOFLAGS='-trimpath -gcflags=all=-dwarf=false' # the linker would drop the tables for a debugger anyway
 SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || echo 1767225600)}
 export SOURCE_DATE_EPOCH
 revision=$(git --git-dir "$project/.git" rev-parse --verify --quiet HEAD 2>/dev/null || echo "v$version")
 
-# minor_of VERSION prints the 27 of go1.27.3.
+# minor_of VERSION prints the 27 of go1.27.4, and patch_of prints the 4. A release candidate has the patch 0.
 minor_of() { [[ $1 =~ go1\.([0-9]+) ]] && echo "${BASH_REMATCH[1]}"; }
+patch_of() { [[ $1 =~ go1\.[0-9]+\.([0-9]+) ]] && echo "${BASH_REMATCH[1]}" || echo 0; }
+
+# warn_of_old_go REASON REMEDY
+warn_of_old_go() {
+  echo "build.sh: warning: the build uses $installed_go instead of $newest_go, because $1." >&2
+  echo "build.sh: the binaries may lack security fixes of Go. To get those, $2." >&2
+}
+
+# select_go makes the build use newest_go, unless the installed Go is that version or a later patch of it.
+select_go() {
+  local setting minors_ahead
+  setting=$(go env GOTOOLCHAIN)
+  minors_ahead=$(($(minor_of "$installed_go") - $(minor_of "$newest_go")))
+  if [ "$minors_ahead" -gt 0 ]; then
+    echo "build.sh: $installed_go is too new for a dependency, so the build uses GOTOOLCHAIN=$newest_go" >&2
+    export GOTOOLCHAIN=$newest_go
+  elif [ "$minors_ahead" = 0 ] && [ "$(patch_of "$installed_go")" -ge "$(patch_of "$newest_go")" ]; then
+    return
+  elif [[ $setting != *auto ]]; then
+    warn_of_old_go "GOTOOLCHAIN is ${setting:-local}" 'run build.sh with GOTOOLCHAIN=auto'
+  elif GOTOOLCHAIN=$newest_go go version >/dev/null; then
+    echo "build.sh: $installed_go may lack security fixes, so the build uses GOTOOLCHAIN=$newest_go" >&2
+    export GOTOOLCHAIN=$newest_go
+  else
+    warn_of_old_go 'Go cannot fetch that toolchain' "install $newest_go, or let Go reach a module proxy"
+  fi
+}
 
 installed_go=$(go env GOVERSION)
-if [ "$(minor_of "$installed_go")" -gt "$(minor_of "$newest_go")" ]; then
-  echo "build.sh: $installed_go is too new for a dependency, so the build uses GOTOOLCHAIN=$newest_go" >&2
-  export GOTOOLCHAIN=$newest_go
-fi
+[[ ! $artefacts =~ archive|deb|sbom|image ]] || select_go # the clients and the site contain no Go
 
 # compile OS ARCH prints the path of the binary.
 compile() {

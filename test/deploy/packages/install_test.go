@@ -2,6 +2,7 @@ package packages
 
 import (
 	"crypto/sha256"
+	"debug/buildinfo"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -177,12 +178,15 @@ func checkBuildWithOnlyGo(t *testing.T, sh shell) {
 
 // checkBuildOnAMac builds with the stand-ins of testdata/mac, and without GNU's tar and sha256sum. The files must equal those in $DIST.
 func checkBuildOnAMac(t *testing.T, sh shell) {
-	sh = sh.with("OUT=dist", "ARCH="+runtime.GOARCH, "ONLY=archive deb")
+	binary := strings.TrimSpace(sh.run(`echo "$DIST"/image/` + runtime.GOARCH + "/usr/bin/syllecta"))
+	linux, err := buildinfo.ReadFile(binary)
+	check(t, err)
+	sh = sh.with("OUT=dist", "ARCH="+runtime.GOARCH, "ONLY=archive deb", "LINUX_GOTOOLCHAIN="+strings.Fields(linux.GoVersion)[0])
 	sh.expect("uses GOTOOLCHAIN=go1.", `mkdir bin; cp `+programs+`/mac/* bin
 		for dir in ${PATH//:/ }; do ln -s "$dir"/* bin 2>/dev/null || true; done
 		ln -sf "$(python3 -c 'import sys; print(sys.executable)')" bin/python3
 		rm bin/tar bin/sha256sum
-		LINUX_PATH=$PATH LINUX_GOTOOLCHAIN=$(go env GOTOOLCHAIN) GOTOOLCHAIN=auto PATH=$PWD/bin `+buildScript+" "+version)
+		LINUX_PATH=$PATH GOTOOLCHAIN=auto PATH=$PWD/bin `+buildScript+" "+version)
 	for _, name := range []string{stem + ".tar.gz", stem + ".deb"} {
 		sh.run(`cmp {"$DIST",dist}/` + name)
 		checkSum(t, sh.dir+"/dist", name)
@@ -215,7 +219,7 @@ func withGoModulesFrom(sh shell, clone string) shell {
 	check(sh.t, err)
 	cache, proxy, _ := strings.Cut(strings.TrimSpace(string(settings)), "\n")
 	return sh.with(
-		"GOMODCACHE="+sh.t.TempDir(), "GOFLAGS=-trimpath -modcacherw", "GOPRIVATE=github.com/syllecta",
+		"GOMODCACHE="+sh.t.TempDir(), "GOFLAGS=-modcacherw "+sharedGoFlags, "GOPRIVATE=github.com/syllecta",
 		"GOPROXY=file://"+cache+"/cache/download,"+strings.TrimSuffix(proxy, ",direct"),
 		"GOSUMDB=off", // the user's cache was checked when it was filled
 		"GIT_CONFIG_COUNT=3",

@@ -13,6 +13,9 @@ import (
 const (
 	repository = "https://github.com/syllecta/syllecta"
 
+	// sharedGoFlags are those of build.sh.
+	sharedGoFlags = "-trimpath -gcflags=all=-dwarf=false"
+
 	// These two are words for a shell.
 	buildScript = `"$SOURCE"/cmd/syllecta/packaging/build.sh`
 	programs    = `"$SOURCE"/test/deploy/packages/testdata`
@@ -36,7 +39,7 @@ type shell struct {
 
 func newShell(t *testing.T, env ...string) shell {
 	// The settings of build.sh let every go command reuse the dependencies that build.sh compiled.
-	base := append(os.Environ(), "SOURCE="+checkout, "CGO_ENABLED=0", "GOFLAGS=-trimpath", "GOWORK=off",
+	base := append(os.Environ(), "SOURCE="+checkout, "CGO_ENABLED=0", "GOFLAGS="+sharedGoFlags, "GOWORK=off",
 		"PIP_DISABLE_PIP_VERSION_CHECK=1", "npm_config_prefer_offline=true", "npm_config_audit=false", "npm_config_fund=false")
 	base = slices.DeleteFunc(base, func(v string) bool { return strings.HasPrefix(v, "SYLLECTA_") })
 	return shell{t: t, dir: t.TempDir(), env: base}.with(env...)
