@@ -3,8 +3,11 @@
 package manual
 
 import (
+	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/fsm"
 )
 
 // These tests change running clusters through cluster.toml and cluster rotate.
@@ -151,7 +154,7 @@ func TestMachinesFileOfARelease(t *testing.T) {
 	s.refuses(operator, "echo 'max_feature_level = 7' >> cluster.toml; "+upWithPackage+threeLogins, "leave out the machines")
 	s.sh(operator, upWithPackage+" 2>&1 | tee out; ! grep -E 'hunter2|raises' out")
 	s.onEach(threeMachines, "! grep ^bootstrap "+siteSettings)
-	s.sh("node1", `syllecta version | grep -F 0.8.0; syllecta cluster status --json | grep '"version":"0.8.0","featureLevel":7,"role"'`)
+	s.sh("node1", `syllecta version | grep -F 0.9.0; syllecta cluster status --json | grep '"version":"0.9.0","featureLevel":7,"role"'`)
 	s.sh(operator, upWithFile+" --package "+old)
 	s.onEach(threeMachines, "syllecta version | grep -F 0.7.0")
 
@@ -160,6 +163,36 @@ func TestMachinesFileOfARelease(t *testing.T) {
 	s.contains(s.sh(operator, "sed -i /^max_feature_level/d cluster.toml; "+upWithFile), "raises the feature level from 7 to 8")
 	s.await("node1", `syllecta cluster status --json | grep '"featureLevel":8,"role"'`)
 	s.refuses(operator, upWithFile+" --package "+old, "at feature level 8")
+	stop()
+}
+
+// TestMachinesFileOfTheLastRelease upgrades a cluster whose file the last release has written, goes back, and upgrades it for good.
+func TestMachinesFileOfTheLastRelease(t *testing.T) {
+	s := newSite(t, threeMachines...)
+	old := s.download(lastPackage)
+	const oldUp = "old/usr/bin/syllecta cluster up "
+	s.sh(operator, "dpkg-deb -x "+old+" old; "+oldUp+"--package "+old+" "+threeLogins)
+	s.sh(operator, `printf 'default_ttl_seconds = "7d"\nmax_feature_level = 8\n' >> cluster.toml; `+oldUp)
+	stop := s.startTraffic()
+	wantVersion := func(version string) {
+		t.Helper()
+		for _, machine := range threeMachines {
+			s.wantInstalledProgram(machine)
+			s.sh(machine, "syllecta version | grep -F "+version+"; grep '^default_ttl_seconds.*7d' "+siteSettings)
+		}
+	}
+
+	s.contains(s.sh(operator, upWithFile), "Nothing was changed")
+	s.contains(s.sh(operator, upWithPackage), "3 of 3 voters healthy")
+	wantVersion("0.9.0")
+
+	s.contains(s.sh(operator, upWithFile+" --package "+old), "3 of 3 voters healthy")
+	wantVersion("0.8.0")
+	s.contains(s.sh(operator, oldUp), "Nothing was changed") // the release still understands the file and the directory
+
+	s.contains(s.sh(operator, "sed -i /^max_feature_level/d cluster.toml; "+upWithPackage), "3 of 3 voters healthy")
+	wantVersion("0.9.0")
+	s.await("node1", fmt.Sprintf(`syllecta cluster status --json | grep '"featureLevel":%d,"role"'`, fsm.FeatureLevel))
 	stop()
 }
 

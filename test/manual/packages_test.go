@@ -25,6 +25,8 @@ const (
 	releasedPackage = "syllecta-0.6.0.deb"
 	// firstUpPackage is that of 0.7.0, the first release with cluster up.
 	firstUpPackage = "syllecta-0.7.0.deb"
+	// lastPackage is that of the last release.
+	lastPackage = "syllecta-0.8.0.deb"
 )
 
 // release is the last one whose unit overrode the settings file, so its package has the hardest upgrade.
@@ -51,8 +53,11 @@ var (
 	})
 
 	builders = map[string]func() ([]byte, error){
-		currentPackage: buildCurrent, nextPackage: buildNext,
-		releasedPackage: builderOf(release), firstUpPackage: builderOf(testcluster.Release1dc4285),
+		currentPackage:  buildCurrent,
+		nextPackage:     buildNext,
+		releasedPackage: builderOf(release),
+		firstUpPackage:  builderOf(testcluster.Release1dc4285),
+		lastPackage:     builderOf(testcluster.Release1e7d4f0),
 	}
 )
 

@@ -29,7 +29,7 @@ func newGenerateKubernetes(t *cli.Terminal, r Release) *cobra.Command {
 		Use:   "kubernetes",
 		Short: "Print Kubernetes manifests for three nodes",
 		Example: `  syllecta tls init --kubernetes | kubectl create --save-config -f -
-  syllecta generate kubernetes --image images.example.net/syllecta:0.8.0 | kubectl apply -f -`,
+  syllecta generate kubernetes --image images.example.net/syllecta:0.9.0 | kubectl apply -f -`,
 	}
 	replicas := cmd.Flags().Int("replicas", len(kubernetesPods), "`number` of pods; a new cluster must start with three")
 	survivor := cmd.Flags().String("recover", "", "print only a pod in which to run syllecta recover on the volume of this `pod`")
@@ -52,7 +52,7 @@ func printsWithImage(t *cli.Terminal, r Release, cmd *cobra.Command, text func()
 	image := cmd.Flags().String("image", localImage+":"+r.Version, "`name` of the container image")
 	cmd.RunE = cli.Verb(func(*cobra.Command, []string) error {
 		if !imagePattern.MatchString(*image) {
-			return cli.UsageErrorf("--image: %q is not allowed; it must be a name such as images.example.net/syllecta:0.8.0",
+			return cli.UsageErrorf("--image: %q is not allowed; it must be a name such as images.example.net/syllecta:0.9.0",
 				cli.Shorten(*image))
 		}
 		file, err := text()
