@@ -4,8 +4,11 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 gotestsum=gotest.tools/gotestsum@v1.13.0
-# shellcheck disable=SC2034 # for the stage lint and for .ci/precompile
-staticcheck_package=honnef.co/go/tools/cmd/staticcheck@v0.8.2
+# shellcheck disable=SC2034 # for the stage lint, .ci/precompile and .ci/quick
+{
+  staticcheck_package=honnef.co/go/tools/cmd/staticcheck@v0.8.2
+  actionlint_package=github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
+}
 
 # Root shares its caches with the user of .ci/user.sh, who cannot enter root's home.
 if [ "$EUID" = 0 ]; then
@@ -15,9 +18,13 @@ if [ "$EUID" = 0 ]; then
 fi
 
 # Compiling is half of the work. With the settings of build.sh, all stages, checkouts and releases share their compiled packages.
-# The stage race builds with cgo, and the stage long with Go's defaults. Fewer garbage collections make the compiler faster.
+# The stage race builds with cgo, and the stage long-go with Go's defaults. Fewer garbage collections make the compiler faster.
+# The tag nomsgpack spares the tests of Gin a large library that they never call.
 export DEFAULT_GOFLAGS=${DEFAULT_GOFLAGS-$(go env GOFLAGS)}
-export CGO_ENABLED=0 GOFLAGS="$DEFAULT_GOFLAGS -trimpath '-toolexec=env GOGC=400'"
+export CGO_ENABLED=0 GOFLAGS="$DEFAULT_GOFLAGS -trimpath -gcflags=all=-dwarf=false -tags=nomsgpack '-toolexec=env GOGC=400'"
+
+# shellcheck disable=SC2034 # for the binary for macOS, which is compiled and linked, but never run
+unoptimised='all=-N -l -dwarf=false'
 
 scratch=$(mktemp -d)
 report=${CI_REPORT:-$scratch}
@@ -119,11 +126,12 @@ named() { printf '^%s$\n' "$@" | paste -sd'|'; }
   # These packages have the code that runs concurrently.
   concurrent_packages=(./api ./api/client/... ./api/internal/{pipeline,recordapi,limiter} ./api/redis ./api/webhook/delivery ./cluster/...
     ./cmd/syllecta/internal/{once,proxy})
-  # Only the stage long runs these. Each is a larger or rarer case of what another test checks in every run.
+  # Only the long stages run these. Each is a larger or rarer case of what another test checks in every run.
   slow_variants=(TestAuditChain TestFullTenant TestJoinUnderLoad TestRecoverTwo TestExpiredResultsLeaveTheDisk TestLinkerSetsTheVersion
     TestManyRandomWorlds)
   machines_for_long=(TestMachines{MajorityLost,ReleasedInstallPage,UpChecksFirst,UpUpgradesARelease,UpOnAPreparedMachine})
-  machines_for_long+=(TestMachines{UpAgain,Upgrade,Rotations,FileOfARelease,FileFromTheStart,FileAfterLosses,ReleasedRunbooks,CrashAndReboot})
+  machines_for_long+=(TestMachines{UpAgain,Upgrade,Rotations,FileFromTheStart,FileAfterLosses,ReleasedRunbooks,CrashAndReboot})
+  machines_for_long+=(TestMachines{FileOfARelease,FileOfTheLastRelease})
   containers_in_every_run=(TestDocker TestKubernetesStartAndRestart TestEveryRecipeHasATest)
   # The stage machines runs the package's scripts, too.
   rare_installs=$(printf '^TestInstall$/^%s$\n' go_get pnpm_from_git a_machine_with_only_Go the_same_bytes_on_a_Mac_with_a_later_Go \
@@ -134,6 +142,9 @@ named() { printf '^%s$\n' "$@" | paste -sd'|'; }
   not_for_race+=('TestDev(Ready|Bind|ChoosesFreePorts|KilledLeavesNothing|EndsWithGoRun|PortInUse)' TestApplyTheManual TestOneNodeIsOneCommand
     TestTopHelpShowsANodeThatMakesKeys TestTimerSlack TestRootLeavesNoFilesInAnotherUsersDirectory TestSamples)
 }
+
+# seed_of_today prints the first of a hundred seeds that no other day has.
+seed_of_today() { date -u +%y%j00; }
 
 # race_tests runs tests under the race detector, with the arguments of tests.
 race_tests() { CGO_ENABLED=1 GORACE="suppressions=$PWD/.ci/race.suppressions" tests "$1" -race "${@:2}"; }
@@ -185,7 +196,7 @@ tests() {
 # need_root TITLE fails unless root runs the stage, and then reports the step as not checked.
 need_root() {
   [ "$EUID" != 0 ] || return 0
-  unchecked "$1, because only root can boot the machines"
+  unchecked "$1, because it needs root"
   [ -z "$REQUIRE_TOOLS" ] || failed sudo .ci/run "${0##*/}"
   return 1
 }
@@ -231,14 +242,17 @@ packages_to_lint() {
 
 fuzzed_packages() { grep -rlE '^func Fuzz' --include='*_test.go' --exclude-dir=node_modules . | xargs dirname | sort -u; }
 
+# shellcheck disable=SC2034 # for the long stages, which divide the fuzz targets by this pattern
+gateway_packages='webhook|gatewayapi'
+
 # As -fuzz does, but only our own code guides the fuzzer, so the dependencies need not be compiled again.
 fuzz_flags=github.com/syllecta/syllecta/...=-d=libfuzzer
 
-# fuzz DURATION runs each fuzz target for that long.
+# fuzz DURATION PACKAGE… runs each fuzz target of the packages for that long.
 fuzz() {
   local package target binary=$scratch/fuzz.test log=$scratch/fuzz.log
   title "each fuzz target for $1"
-  for package in $(fuzzed_packages); do
+  for package in "${@:2}"; do
     go test -vet=off -c -gcflags="$fuzz_flags" -o "$binary" "$package"
     for target in $("$binary" -test.list '^Fuzz'); do
       (cd "$package" && "$binary" -test.run '^$' -test.fuzz "^$target\$" -test.fuzztime "$1" -test.fuzzminimizetime 20x \

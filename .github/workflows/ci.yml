@@ -5,19 +5,33 @@ on:
   pull_request:
   schedule:
     - cron: "17 2 * * *"
+  workflow_call: # by the workflow for releases
 permissions:
   contents: read
 jobs:
+  choose:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    outputs:
+      stages: ${{ steps.jobs.outputs.stages }}
+    steps:
+      - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
+        with:
+          persist-credentials: false
+      - id: jobs
+        run: |
+          stages=$(.ci/jobs)
+          echo "stages=$stages" >>"$GITHUB_OUTPUT"
+
   stage:
+    needs: choose
     name: ${{ matrix.stage }}
     strategy:
       fail-fast: false
       matrix:
-        stage: >-
-          ${{ fromJSON(github.event_name == 'schedule' && '["long"]' ||
-          '["lint","tests","checkers","faults","clients","releases","integrations","packages","machines","containers","portable","race","fuzz"]') }}
+        stage: ${{ fromJSON(needs.choose.outputs.stages) }}
     runs-on: ubuntu-24.04
-    timeout-minutes: ${{ matrix.stage == 'long' && 300 || 30 }}
+    timeout-minutes: ${{ startsWith(matrix.stage, 'long-') && 60 || 30 }}
     env:
       STAGE: ${{ matrix.stage }}
       CACHE: /tmp/cache
@@ -32,7 +46,9 @@ jobs:
           go-version: "1.26" # the latest patch, or govulncheck finds faults of Go itself
           check-latest: true
           cache: false # each stage compiles with other flags, so each has a cache of its own
-      - uses: actions/cache@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0
+      # The caches of the long stages would evict those of the stages that each change waits for.
+      - if: ${{ !startsWith(matrix.stage, 'long-') }}
+        uses: actions/cache@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0
         with:
           path: ${{ env.CACHE }}
           key: ${{ matrix.stage }}-${{ steps.go.outputs.go-version }}-${{ hashFiles('**/go.sum', '**/package-lock.json', '**/requirements.txt', '.ci/**') }}
@@ -41,7 +57,8 @@ jobs:
       - run: sudo git config --system --add safe.directory "$PWD"
       - run: sudo mkdir -p "$CACHE" && sudo chown -R root "$CACHE"
       - run: >-
-          sudo env CI=true "PATH=$PATH" "XDG_CACHE_HOME=$CACHE" "GOMODCACHE=$CACHE/go-mod" "npm_config_cache=$CACHE/npm" .ci/run "$STAGE"
+          sudo env CI=true "PATH=$PATH" "XDG_CACHE_HOME=$CACHE" "GOMODCACHE=$CACHE/go-mod" "npm_config_cache=$CACHE/npm"
+          "RUSTUP_HOME=${RUSTUP_HOME:-$HOME/.rustup}" .ci/run "$STAGE"
       - run: sudo rm -rf "$CACHE/syllecta-machines" # a root file system is useless without its owners
       - run: sudo chown -R "$USER" "$CACHE" # the runner's user saves the cache
 

@@ -1,4 +1,5 @@
-# Publishes all files of cmd/syllecta/packaging/build.sh as the GitHub release of a version tag.
+# Publishes all files of cmd/syllecta/packaging/build.sh as the GitHub release of a version tag, and pushes the image to the
+# repository's container registry.
 name: Release
 on:
   push:
@@ -31,6 +32,7 @@ jobs:
         run: command -v buildah || .ci/install buildah
       - name: Build
         env:
+          GOTOOLCHAIN: auto # setup-go sets local, which would keep build.sh from fetching its toolchain
           ONLY: archive deb sbom image wheel npm site # a client or a site that is named here cannot be left out
         run: cmd/syllecta/packaging/build.sh
       - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
@@ -42,23 +44,11 @@ jobs:
           if-no-files-found: error
           retention-days: 7
 
-  # As root, because one test installs the Debian package in a mount namespace. Git must then trust the runner's checkout.
+  # For a tag, that workflow runs every stage, including the long ones.
   test:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 30
     permissions:
       contents: read
-    steps:
-      - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
-        with:
-          persist-credentials: false
-      - uses: actions/setup-go@44694675825211faa026b3c33043df3e48a5fa00 # v6.0.0
-        with:
-          go-version: "1.26"
-          check-latest: true
-          cache: false
-      - run: sudo git config --system --add safe.directory "$PWD"
-      - run: sudo env CI=true "PATH=$PATH" .ci/stages/packages
+    uses: ./.github/workflows/ci.yml
 
   publish:
     needs: [build, test]
@@ -66,16 +56,36 @@ jobs:
     timeout-minutes: 10
     permissions:
       contents: write
+      packages: write
     steps:
       - uses: actions/download-artifact@d3f86a106a0bac45b974a628896c90dbdf5c8093 # v4.3.0
         with:
           name: dist
+      - name: Install buildah, which pushes the images
+        run: command -v buildah || { sudo apt-get update && sudo apt-get install --yes buildah; }
+      # The push comes first, because a second run can repeat it. TestRelease in test/deploy runs this step against a local registry.
+      - name: Push the image
+        env:
+          REGISTRY: ghcr.io
+          REGISTRY_TOKEN: ${{ github.token }}
+        run: |
+          sha256sum --check SHA256SUMS
+          version=${GITHUB_REF_NAME#v}
+          image=$REGISTRY/${GITHUB_REPOSITORY,,}:$version
+          export REGISTRY_AUTH_FILE=$RUNNER_TEMP/registry.json
+          buildah=(buildah --root "$RUNNER_TEMP/images" --runroot "$RUNNER_TEMP/run" --storage-driver vfs)
+          "${buildah[@]}" login --username "$GITHUB_ACTOR" --password-stdin "$REGISTRY" <<<"$REGISTRY_TOKEN"
+          "${buildah[@]}" manifest create both
+          for arch in amd64 arm64; do
+            "${buildah[@]}" manifest add both "docker-archive:syllecta_${version}_linux_$arch.image.tar"
+          done
+          # The OCI format has no HEALTHCHECK.
+          "${buildah[@]}" manifest push --all --format v2s2 both "docker://$image"
       - name: Publish
         env:
           GH_TOKEN: ${{ github.token }}
           GH_REPO: ${{ github.repository }}
         run: |
-          sha256sum --check SHA256SUMS
           flags=(--verify-tag --title "Syllecta ${GITHUB_REF_NAME#v}")
           [[ $GITHUB_REF_NAME != *-* ]] || flags+=(--prerelease)
           gh release create "$GITHUB_REF_NAME" "${flags[@]}" \

@@ -7,6 +7,6 @@
 // The subdirectory `packages` tests every way to install Syllecta. The tests in test/containers run the image, Compose and
 // Kubernetes.
 //
-// With the build tag `release`, the tests build a release twice, compare the two builds, and check each file. That needs Debian
-// on amd64, with these packages: buildah lintian npm python3-pip qemu-user-static.
+// With the build tag `release`, the tests build a release twice, compare the two builds, check each file, and push the image to a
+// local registry. That needs Debian on amd64, with these packages: buildah docker-registry lintian npm python3-pip qemu-user-static.
 package deploy

@@ -7,10 +7,11 @@ import (
 	"testing"
 )
 
-// image is the architecture of a container image, and the directory with its files.
+// image is the configuration of a container image, and the directory with its files.
 type image struct {
 	root         string
 	Architecture string
+	Config       struct{ Healthcheck struct{ Test []string } }
 }
 
 func unpackImage(t *testing.T, file string) image {

@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-const version = "0.8.0-rc.1"
+const version = "0.9.0-rc.1"
 
 func TestRelease(t *testing.T) {
 	dist := t.TempDir()
@@ -28,6 +28,7 @@ func TestRelease(t *testing.T) {
 			t.Errorf("first\n%s\nthen\n%s", sums, again)
 		}
 	})
+	t.Run("registry", func(t *testing.T) { checkPush(t, dist) })
 	stem := filepath.Join(dist, "syllecta_"+version+"_linux_")
 	for arch, runner := range map[string]string{"amd64": "env", "arm64": "qemu-aarch64-static"} {
 		t.Run(arch, func(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// The stage machines runs some tests whose names begin with TestMachines. The stage long runs the others.
+// The stage machines runs some tests whose names begin with TestMachines. The stage long-machines runs the others.
 
 func TestMachinesInstallAndChangeNodes(t *testing.T) {
 	s := newSite(t, threeMachines...)

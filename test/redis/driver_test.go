@@ -50,7 +50,7 @@ func skipMissing(t *testing.T) {
 	for name, p := range map[string]program{"node": node, "python": python, "php": php, "java": java, "redis": redisServer} {
 		if !p.installed() {
 			t.Run(name, func(t *testing.T) {
-				if name == "java" { // its libraries take a minute to install, so CI goes without them
+				if name == "java" { // its libraries take a minute to install, so only the stage long-integrations has them
 					t.Skipf("the libraries of Java are tested on request: %s", p.install)
 				}
 				testcluster.Missing(t, "%s or its packages are not installed: %s", name, p.install)

@@ -1,6 +1,7 @@
 package repository
 
 import (
+	"encoding/json"
 	"errors"
 	"os"
 	"os/exec"
@@ -32,14 +33,22 @@ func TestCIReportsEveryFailedStage(t *testing.T) {
 	if err := os.CopyFS(ci, os.DirFS("../../.ci")); err != nil {
 		t.Fatal(err)
 	}
-	for name, body := range map[string]string{
+	bodies := map[string]string{
 		"stages/lint":     "step first false 'a b'\nstep second echo the second step ran",
 		"stages/tests":    "step only echo the second stage ran",
 		"stages/fuzz":     "exit 3",
 		"stages/race":     "beside step waiting sh -c 'echo it ran beside; exit 1'\nstep other true",
 		"stages/checkers": "step early sh -c 'echo it ran at priority $(nice); exit 1'",
 		"precompile":      "",
-	} {
+	}
+	var longOutput []string
+	for _, stage := range stageNames(t) {
+		if isLong(stage) {
+			bodies["stages/"+stage] = "echo " + stage + " ran"
+			longOutput = append(longOutput, "\n"+stage+" ran")
+		}
+	}
+	for name, body := range bodies {
 		script := "#!/usr/bin/env bash\n. .ci/steps.sh\n" + body + "\n"
 		if err := os.WriteFile(filepath.Join(ci, name), []byte(script), 0o700); err != nil {
 			t.Fatal(err)
@@ -58,6 +67,7 @@ func TestCIReportsEveryFailedStage(t *testing.T) {
 		{"tests checkers", 1, []string{
 			"\nit ran at priority 19", "s, in the background", "Repeat it with: .ci/run checkers", "this step: sh -c",
 		}, []string{".ci/run tests"}},
+		{"long", 0, longOutput, []string{"#### tests"}},
 		{"tests lnit", 2, []string{`no stage "lnit"`, "\nlint "}, []string{"the second stage ran"}},
 	} {
 		out, code := runBash(t, append([]string{filepath.Join(ci, "run")}, strings.Fields(c.stages)...)...)
@@ -105,26 +115,62 @@ func TestCIFindsTheTestsThatNeedRoot(t *testing.T) {
 	}
 }
 
-func TestWorkflowHasAJobForEachStage(t *testing.T) {
-	t.Parallel()
+// stageNames returns the names of the scripts in .ci/stages, sorted.
+func stageNames(t *testing.T) (names []string) {
+	t.Helper()
 	scripts, err := os.ReadDir("../../.ci/stages")
 	if err != nil {
 		t.Fatal(err)
 	}
-	workflow, err := os.ReadFile("../../.github/workflows/ci.yml")
-	if err != nil {
-		t.Fatal(err)
-	}
-	list, _ := runBash(t, "../../.ci/run", "--list")
-	if listed := strings.Count(list, "\n"); listed != len(scripts) {
-		t.Errorf("there are %d scripts, but .ci/run lists:\n%s", len(scripts), list)
-	}
 	for _, script := range scripts {
-		if !regexp.MustCompile(`(?m)^` + script.Name() + ` +\S`).MatchString(list) {
-			t.Errorf(".ci/run does not list or describe the stage %s", script.Name())
+		names = append(names, script.Name())
+	}
+	return names
+}
+
+func isLong(stage string) bool { return strings.HasPrefix(stage, "long-") }
+
+func TestWorkflowHasAJobForEachStage(t *testing.T) {
+	t.Parallel()
+	all := stageNames(t)
+	list, _ := runBash(t, "../../.ci/run", "--list")
+	for _, stage := range all {
+		if !regexp.MustCompile(`(?m)^` + stage + ` +\S`).MatchString(list) {
+			t.Errorf(".ci/run does not list or describe the stage %s", stage)
 		}
-		if !regexp.MustCompile(`[\[,]"` + script.Name() + `"[\],]`).Match(workflow) {
-			t.Errorf("the workflow has no job for the stage %s", script.Name())
+	}
+
+	for _, c := range []struct {
+		event, refType string
+		want           []string
+	}{
+		{"pull_request", "branch", slices.DeleteFunc(slices.Clone(all), isLong)},
+		{"schedule", "branch", slices.DeleteFunc(slices.Clone(all), func(stage string) bool { return !isLong(stage) })},
+		{"push", "tag", all},
+	} {
+		out, _ := runBash(t, "-c", `GITHUB_EVENT_NAME=$1 GITHUB_REF_TYPE=$2 ../../.ci/jobs`, "bash", c.event, c.refType)
+		var got []string
+		if err := json.Unmarshal([]byte(out), &got); err != nil {
+			t.Fatalf("%v in %s", err, out)
+		}
+		slices.Sort(got)
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s of a %s runs %q, want %q", c.event, c.refType, got, c.want)
+		}
+	}
+}
+
+func TestReleaseRequiresAllStages(t *testing.T) {
+	t.Parallel()
+	for file, patterns := range map[string][]string{
+		"ci.yml":      {`\$\(\.ci/jobs\)`, `\n  workflow_call:`},
+		"release.yml": {`\n  test:\n(    .*\n)*    uses: \./\.github/workflows/ci\.yml\n`, `\n  publish:\n    needs: \[build, test\]\n`},
+	} {
+		workflow := readFile(t, "../../.github/workflows/"+file)
+		for _, pattern := range patterns {
+			if !regexp.MustCompile(pattern).Match(workflow) {
+				t.Errorf("%s lacks %s", file, pattern)
+			}
 		}
 	}
 }

@@ -3,7 +3,7 @@
 //
 //	go -C test/clients test ./judge -v                           # one run with a new seed
 //	go -C test/clients test ./judge -v -seed=7 -subjects=proxy   # the choices of that run, for one subject
-//	go -C test/clients test ./judge -v -clients=50d1910          # the clients of a release, with their real timeouts
+//	go -C test/clients test ./judge -v -clients=0.5.0            # the clients of a release, with their real timeouts
 //
 // A subject is the client or middleware under test. It runs as two processes, which use the same idempotency keys. Each process
 // reaches the three nodes through a test proxy of its own, which is called its gateway. The gateway injects network faults, and

@@ -4,6 +4,7 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -22,7 +23,7 @@ var (
 	firstSeed    = flag.Uint64("seed", 0, "the seed of the first run; 0 chooses one")
 	seeds        = flag.Uint64("seeds", 1, "the number of runs")
 	only         = flag.String("subjects", "", "the subjects, separated by commas; none means all")
-	release      = flag.String("clients", "", "the `commit` of a release whose clients, middleware and proxy are judged")
+	release      = flag.String("clients", "", "the `version` or commit of a release whose clients, middleware and proxy are judged")
 	timeout      = flag.Duration("client-timeout", 3*time.Second, "the timeout of the clients; the proxy and a release keep 15s")
 	told         = flag.String("tell", "", "also print the histories of the keys that match this `pattern`")
 	shown        = flag.Int("histories", 2, "how many histories are printed for each subject and rule")
@@ -40,6 +41,22 @@ func TestJudge(t *testing.T) {
 	}
 }
 
+// releaseNamed returns the release with a version or a short commit. The releases before 0.5.0 have neither reconcile nor the proxy.
+func releaseNamed(name string) (testcluster.Release, error) {
+	known := map[string]testcluster.Release{
+		"0.5.0": testcluster.Release50d1910,
+		"0.6.0": testcluster.Release9b7e554,
+		"0.7.0": testcluster.Release1dc4285,
+		"0.8.0": testcluster.Release1e7d4f0,
+	}
+	for version, release := range known {
+		if name == version || name == release.String() {
+			return release, nil
+		}
+	}
+	return "", fmt.Errorf("-clients is %q; want one of %s", name, slices.Sorted(maps.Keys(known)))
+}
+
 // prepare builds the binary and the programs of the chosen subjects.
 func prepare(t *testing.T) []program {
 	dir := t.TempDir()
@@ -48,16 +65,11 @@ func prepare(t *testing.T) []program {
 	buildServer(t)
 	proxy := *serverBinary
 	if *release != "" {
-		known := []testcluster.Release{
-			testcluster.Release50d1910, testcluster.Release9b7e554, testcluster.Release1dc4285, testcluster.Release1e7d4f0,
-		}
-		i := slices.IndexFunc(known, func(r testcluster.Release) bool { return r.String() == *release })
-		if i < 0 {
-			t.Fatalf("-clients is %q; only %s have reconcile and the proxy", *release, known)
-		}
-		source, err = known[i].Source()
+		judged, err := releaseNamed(*release)
 		must(t, err)
-		proxy, err = known[i].Build(dir)
+		source, err = judged.Source()
+		must(t, err)
+		proxy, err = judged.Build(dir)
 		must(t, err)
 		*timeout = 15 * time.Second
 	}

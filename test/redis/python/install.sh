@@ -3,5 +3,5 @@
 set -eu
 cd "$(dirname "$0")"
 rm -rf lib
-python3 -m pip install --no-deps --target lib/new -r requirements.txt
-python3 -m pip install --no-deps --target lib/old redis==4.6.0 async-timeout==5.0.1
+python3 -m pip install --no-deps --no-compile --target lib/new -r requirements.txt
+python3 -m pip install --no-deps --no-compile --target lib/old redis==4.6.0 async-timeout==5.0.1
