@@ -5,6 +5,7 @@ package failures
 import (
 	"cmp"
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"io/fs"
@@ -200,6 +201,9 @@ func (l *life) waitUntil(deadline time.Time, check func() error) error {
 	}
 }
 
+// errFilledEnough ends a fill before the disks are full. It is no refusal by the cluster.
+var errFilledEnough = errors.New("the disks are as full as the round wants them")
+
 // fill calls add until the cluster has refused it several times in a row. add returns how many bytes were accepted.
 // A zero deadline means that the disks must fill.
 func (l *life) fill(deadline time.Time, add func(*rand.Rand) (accepted int, err error)) error {
@@ -209,6 +213,8 @@ func (l *life) fill(deadline time.Time, add func(*rand.Rand) (accepted int, err 
 	err := l.together(lifeWriters, func(random *rand.Rand) error {
 		for refusals.Load() < refusalsInARow && l.ctx.Err() == nil && (deadline.IsZero() || time.Now().Before(deadline)) {
 			switch accepted, err := add(random); {
+			case errors.Is(err, errFilledEnough):
+				return nil
 			case err != nil:
 				return err
 			case accepted == 0:

@@ -33,7 +33,7 @@ func (l *life) tenantRound() error {
 	until, sizes := time.Now().Add(20*time.Hour), []int{20, 2000, 200_000, largestResult}
 	err := l.fill(time.Time{}, func(random *rand.Rand) (int, error) {
 		if used, _ := diskUse(l.c.Nodes[0]); used > *lifeDisk<<20*55/100 {
-			return 0, nil
+			return 0, errFilledEnough
 		}
 		return l.save(newLot(random, l.round, sizes[random.IntN(len(sizes))], until))
 	})
