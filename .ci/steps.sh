@@ -23,6 +23,13 @@ fi
 export DEFAULT_GOFLAGS=${DEFAULT_GOFLAGS-$(go env GOFLAGS)}
 export CGO_ENABLED=0 GOFLAGS="$DEFAULT_GOFLAGS -trimpath -gcflags=all=-dwarf=false -tags=nomsgpack '-toolexec=env GOGC=400'"
 
+# build.sh would switch to the Go of the packages, and compile everything again. Only the stage long-packages lets it do that.
+export DEFAULT_GOTOOLCHAIN=${DEFAULT_GOTOOLCHAIN-$(go env GOTOOLCHAIN)}
+if [[ $DEFAULT_GOTOOLCHAIN = *auto ]]; then
+  GOTOOLCHAIN=$(go env GOVERSION | grep -oE '^go1[0-9.rc]+' || echo local)
+  export GOTOOLCHAIN
+fi
+
 # shellcheck disable=SC2034 # for the binary for macOS, which is compiled and linked, but never run
 unoptimised='all=-N -l -dwarf=false'
 
@@ -74,6 +81,13 @@ unchecked() { echo "NOT CHECKED: $1" | tee -a "$report/unchecked"; }
 step() {
   title "$1"
   "${@:2}" || failed "${@:2}"
+}
+
+# formatted fails if gofmt would change a file, or cannot parse one.
+formatted() {
+  local files
+  files=$(gofmt -l .) || return
+  [ -z "$files" ] || { echo "gofmt would change: $files" && return 1; }
 }
 
 # beside STEP… runs a step that mostly waits while the stage goes on. Its output comes at the end of the stage.

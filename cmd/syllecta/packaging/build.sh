@@ -14,7 +14,7 @@
 #           site     manual-html/, the manual as a site with search; the archive and the package carry it as html/, even without this word
 #
 # It needs Go 1.26 or later, on Linux or macOS. For macOS it has only been tested with stand-ins, and no Mac has run it.
-# It lets Go fetch the toolchain in newest_go. If that fails, or Go's setting GOTOOLCHAIN forbids it, the build goes on with a warning.
+# It lets Go fetch the toolchain in newest_go. If that fails, or Go's setting GOTOOLCHAIN forbids it, an older Go builds with a warning.
 # The wheel needs python3 with pip, and the npm tarball needs Node 20 with npm. The site needs Python 3.11 with pip.
 # A client or a site that cannot be built is left out with a message, unless ONLY names it: then the build fails.
 set -euo pipefail
