@@ -65,16 +65,15 @@ warn_of_old_go() {
 
 # select_go makes the build use newest_go, unless the installed Go is that version or a later patch of it.
 select_go() {
-  local setting minors_ahead
-  setting=$(go env GOTOOLCHAIN)
+  local minors_ahead
   minors_ahead=$(($(minor_of "$installed_go") - $(minor_of "$newest_go")))
   if [ "$minors_ahead" -gt 0 ]; then
     echo "build.sh: $installed_go is too new for a dependency, so the build uses GOTOOLCHAIN=$newest_go" >&2
     export GOTOOLCHAIN=$newest_go
   elif [ "$minors_ahead" = 0 ] && [ "$(patch_of "$installed_go")" -ge "$(patch_of "$newest_go")" ]; then
     return
-  elif [[ $setting != *auto ]]; then
-    warn_of_old_go "GOTOOLCHAIN is ${setting:-local}" 'run build.sh with GOTOOLCHAIN=auto'
+  elif [[ $(go env GOTOOLCHAIN) != *auto ]]; then
+    warn_of_old_go "GOTOOLCHAIN is $(go env GOTOOLCHAIN)" 'run build.sh with GOTOOLCHAIN=auto'
   elif GOTOOLCHAIN=$newest_go go version >/dev/null; then
     echo "build.sh: $installed_go may lack security fixes, so the build uses GOTOOLCHAIN=$newest_go" >&2
     export GOTOOLCHAIN=$newest_go
