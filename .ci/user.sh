@@ -27,6 +27,12 @@ create_user() {
   local cache
   need setfacl:acl
   id "$user_name" >/dev/null 2>&1 || useradd --system --user-group --home-dir "$user_home" --shell /usr/sbin/nologin "$user_name"
+  # If buildah is installed, build.sh uses it, and it needs further ids for the image's files. A system user gets none by default.
+  # This range lies above those that useradd hands out.
+  if command -v buildah >/dev/null && ! grep -qs "^$user_name:" /etc/subuid; then
+    need newuidmap:uidmap
+    usermod --add-subuids 700000000-700065535 --add-subgids 700000000-700065535 "$user_name"
+  fi
   chown -R "$user_name:" "$user_home"
   # Both users fill the same caches, so each dependency is compiled once. Files may vanish meanwhile, because .ci/precompile runs.
   for cache in "$(go env GOCACHE)" "$GOMODCACHE"; do
