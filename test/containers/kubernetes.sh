@@ -98,6 +98,8 @@ _kubernetes() {
   done
   for job in "${jobs[@]}"; do wait "$job"; done
   await 'the default service account' kubectl get serviceaccount default
+  # The hub is no node of Kubernetes. Its kube-proxy looks for such a node for a while, and routes no Service meanwhile.
+  await 'the routes to Services' kubectl --server https://10.96.0.1 --request-timeout 2s get --raw /readyz
 }
 
 # connect_machine N
