@@ -175,6 +175,21 @@ func wantDeclineKnown(t *testing.T, n *Node) {
 	}
 }
 
+// wantDeclineInBackup takes the declined lock over by the backup's own clock. A running node cannot do that after a restore,
+// because a restore counts the backup's age, and the lock expires after a day.
+func wantDeclineInBackup(t *testing.T, m *fsm.Machine) {
+	t.Helper()
+	const leaseMs = 1000
+	takeover := fsm.Encode(claim(fsm.RecordID{Tenant: cacheTenant, Scope: "s", Key: "declined"}, "other"))
+	_, results, err := m.Apply(m.Index()+1, m.Term(), fsm.EncodeEntry(m.ClockMs()+leaseMs, fsm.BatchID{1}, takeover))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !results[0].EarlierDeclined {
+		t.Errorf("the takeover does not know of the decline: %+v", results[0])
+	}
+}
+
 // The files have these tenants from feature level 6 on.
 const (
 	keptTenant fsm.TenantID = 3
@@ -289,9 +304,6 @@ func wantStoredService(t *testing.T, n *Node, dir string, was *fsm.Directory) {
 	if was.HasLevel(fsm.Level6) {
 		wantDeletionFinished(t, n)
 	}
-	if was.HasLevel(fsm.Level7) {
-		wantDeclineKnown(t, n)
-	}
 	if entries, _ := n.AuditLog(told.AuditSeq-1, 1); len(entries) != 1 || hex.EncodeToString(entries[0].Hash[:]) != told.AuditHash {
 		t.Errorf("audit entry %d: %+v", told.AuditSeq, entries)
 	}
@@ -311,6 +323,9 @@ func TestReleasedBackupsRestore(t *testing.T) {
 				t.Fatal(err)
 			}
 			wantStoredState(t, state.machine)
+			if state.machine.Directory().HasLevel(fsm.Level7) {
+				wantDeclineInBackup(t, state.machine)
+			}
 
 			n := waitForLeader(t, openNode(t, Config{BootstrapExpect: 1}))
 			_, err := n.Restore(t.Context(), bytes.NewReader(file[:len(file)-1]), RestoreOptions{})
@@ -349,7 +364,11 @@ func wantDirectoriesOpen(t *testing.T, commit string) {
 			}
 			m := replayStored(t, dir, logstore.Options{Kind: kind, Logger: hclog.NewNullLogger(), ReadOnly: true})
 			wantStoredState(t, m)
-			wantStoredService(t, waitForLeader(t, openNode(t, Config{BootstrapExpect: 1, DataDir: dir, LogStore: kind})), dir, m.Directory())
+			n := waitForLeader(t, openNode(t, Config{BootstrapExpect: 1, DataDir: dir, LogStore: kind}))
+			wantStoredService(t, n, dir, m.Directory())
+			if m.Directory().HasLevel(fsm.Level7) {
+				wantDeclineKnown(t, n)
+			}
 		})
 	}
 }
