@@ -157,8 +157,7 @@ func (w *recoveryWatch) look(ctx context.Context) {
 	defer w.mu.Unlock()
 	if w.serving() || peerServes {
 		if met != "" && !w.servedSinceMeeting() {
-			w.metMember = met
-			w.metAt = time.Since(l.peers.opened)
+			w.noteMeeting(met)
 		}
 		w.unmark()
 	} else if by := cmp.Or(met, w.by); by != "" && !w.saved {
@@ -176,6 +175,17 @@ func (w *recoveryWatch) look(ctx context.Context) {
 		f.Standing = standing
 		f.Rivals = names
 	})
+}
+
+// noteMeeting remembers that this node has met a recovered member while the cluster counted as serving. The caller holds mu.
+func (w *recoveryWatch) noteMeeting(member raft.ServerID) {
+	isNew := w.metMember != member
+	w.metMember = member
+	w.metAt = time.Since(w.leadership.peers.opened)
+	if isNew {
+		w.leadership.log.Warn("a member was recovered as another cluster; this cluster was serving, so it keeps running; "+
+			"read the runbook with: syllecta manual emergencies/two-clusters.md", "peer", member)
+	}
 }
 
 // isServing reports whether a peer counts as serving. A peer of an older release reports no Standing. Such a peer counts as

@@ -85,6 +85,18 @@ func TestOldNodesBootBesideTheirSuccessor(t *testing.T) {
 	b.write(t, 1)
 }
 
+// awaitServingAfterMeeting waits until a node has, since its last start, met the recovered member and then known a leader. Only
+// such a node counts as serving throughout a later outage.
+func awaitServingAfterMeeting(t *testing.T, n *harness.Node) {
+	t.Helper()
+	testcluster.Eventually(t, n.Name+" has met the recovered member", func() bool {
+		log := n.LogText()
+		sinceStart := log[strings.LastIndex(log, "starting version="):]
+		return strings.Contains(sinceStart, "this cluster was serving")
+	}, n.LogText)
+	n.WaitReady()
+}
+
 func TestServingMajorityGoesOnBesideItsSuccessor(t *testing.T) {
 	t.Parallel()
 	c := harness.NewCluster(t, 3)
@@ -103,6 +115,7 @@ func TestServingMajorityGoesOnBesideItsSuccessor(t *testing.T) {
 	}
 	t.Run("a slow restart", func(t *testing.T) {
 		testcluster.Long(t)
+		awaitServingAfterMeeting(t, old.Nodes[1])
 		old.Nodes[0].Kill()
 		time.Sleep(12 * time.Second) // the other node's last leader no longer counts as recent
 		old.RestartAll()
