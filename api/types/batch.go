@@ -25,6 +25,8 @@ type Operation struct {
 type BatchResults struct {
 	// Results are in the order of the operations.
 	Results []OperationResult `json:"results"`
+	// Ignored is present if the request had unknown fields or parameters.
+	Ignored *IgnoredFields `json:"ignored,omitzero"`
 }
 
 // OperationResult is the response that the operation would get as a request of its own. Exactly one of its fields is set.

@@ -62,6 +62,16 @@ type ClaimResult struct {
 	LeaseRemainingMs int64 `json:"leaseRemainingMs,omitzero"`
 	// Fingerprint is the fingerprint of the claim that got the lock.
 	Fingerprint string `json:"fingerprint,omitzero"`
+	// Ignored is present if the request had unknown fields or parameters.
+	Ignored *IgnoredFields `json:"ignored,omitzero"`
+}
+
+// IgnoredFields names the parts of a request that had no effect, because the API does not know them.
+type IgnoredFields struct {
+	// Names are the unknown fields and parameters, spelled as in the header Syllecta-Ignored.
+	Names []string `json:"names"`
+	// Known are the names that the request may have.
+	Known []string `json:"known"`
 }
 
 // Record is a saved result.
@@ -120,6 +130,8 @@ type Completed struct {
 	OK bool `json:"ok"`
 	// ExpiresAt is when the result is deleted.
 	ExpiresAt Time `json:"expiresAt"`
+	// Ignored is present if the request had unknown fields or parameters.
+	Ignored *IgnoredFields `json:"ignored,omitzero"`
 }
 
 // RecordQuery selects a record to read.
@@ -155,6 +167,8 @@ type RecordState struct {
 	// EarlierHolder is the holder who lost the lock in the latest takeover. It is present only if that takeover happened at
 	// feature level 6 or later.
 	EarlierHolder *Holder `json:"earlierHolder,omitzero"`
+	// Ignored is present if the request had unknown fields or parameters.
+	Ignored *IgnoredFields `json:"ignored,omitzero"`
 }
 
 // Holder is a client that had a lock, and whose lease expired before it saved a result.
@@ -187,6 +201,8 @@ type Deleted struct {
 	OK bool `json:"ok"`
 	// Existed says whether there was a result or a lock.
 	Existed bool `json:"existed"`
+	// Ignored is present if the request had unknown fields or parameters.
+	Ignored *IgnoredFields `json:"ignored,omitzero"`
 }
 
 // HeldLock is a lock that the client renews or releases.
@@ -216,6 +232,8 @@ type RenewedLock struct {
 	OK bool `json:"ok"`
 	// LeaseMs is how long the lock protects the client. 0 means that the lease never expires.
 	LeaseMs int64 `json:"leaseMs"`
+	// Ignored is present if the request had unknown fields or parameters.
+	Ignored *IgnoredFields `json:"ignored,omitzero"`
 }
 
 // LockQuery selects locks or completed records.
@@ -352,6 +370,8 @@ type ClaimBatch struct {
 type ClaimBatchResult struct {
 	// Results are in the order of the claims.
 	Results []BatchResult `json:"results"`
+	// Ignored is present if the request had unknown fields or parameters.
+	Ignored *IgnoredFields `json:"ignored,omitzero"`
 }
 
 // BatchResult is the response to one claim of a batch. It is the response that the claim would get as a request of its own.

@@ -33,6 +33,8 @@ import "time"
 type Done struct {
 	// OK is always true.
 	OK bool `json:"ok"`
+	// Ignored is present if the release of a lock had unknown fields or parameters.
+	Ignored *IgnoredFields `json:"ignored,omitzero"`
 }
 
 // Time is an instant with a precision of milliseconds, as RFC 3339 in UTC: 2026-11-20T12:00:00.000Z.

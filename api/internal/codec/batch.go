@@ -111,5 +111,5 @@ func AppendBatchResults(b []byte, batch *types.BatchResults) []byte {
 			b = AppendJSON(b, r.Problem)
 		}
 	}
-	return append(b, `]}`...)
+	return endResponse(append(b, ']'), batch.Ignored)
 }

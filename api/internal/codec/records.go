@@ -308,7 +308,7 @@ func AppendClaimResult(b []byte, r *types.ClaimResult) []byte {
 	b = AppendBoolField(b, "cached", r.Cached)
 	if r.Cached {
 		b = appendRecord(b, r.Record)
-		return append(b, '}')
+		return endResponse(b, r.Ignored)
 	}
 
 	b = AppendBoolField(b, "locked", r.Locked)
@@ -319,6 +319,14 @@ func AppendClaimResult(b []byte, r *types.ClaimResult) []byte {
 		b = appendLeaseRemaining(b, r.LeaseRemainingMs)
 	}
 	b = appendFingerprint(b, r.Fingerprint)
+	return endResponse(b, r.Ignored)
+}
+
+// endResponse closes the object of a response, after its field "ignored", which may be nil.
+func endResponse(b []byte, ignored *types.IgnoredFields) []byte {
+	if ignored != nil {
+		b = AppendJSON(AppendName(b, "ignored"), ignored)
+	}
 	return append(b, '}')
 }
 
@@ -359,7 +367,7 @@ func AppendClaimResults(b []byte, batch *types.ClaimBatchResult) []byte {
 			b = AppendClaimResult(b, &r.ClaimResult)
 		}
 	}
-	return append(b, `]}`...)
+	return endResponse(append(b, ']'), batch.Ignored)
 }
 
 // appendRecord writes a saved result. It copies Headers and Body byte for byte, because they were checked when they were
@@ -415,12 +423,12 @@ func AppendRecordState(b []byte, s *types.RecordState) []byte {
 	if s.EarlierHolder != nil {
 		b = AppendJSON(AppendName(b, "earlierHolder"), s.EarlierHolder)
 	}
-	return append(b, '}')
+	return endResponse(b, s.Ignored)
 }
 
 // AppendCompleted writes the response to a request that has saved a result.
 func AppendCompleted(b []byte, c *types.Completed) []byte {
 	b = append(b, `{"ok":true`...)
 	b = appendTimeField(b, "expiresAt", c.ExpiresAt.UnixMilli())
-	return append(b, '}')
+	return endResponse(b, c.Ignored)
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 )
 
-// Unknown fields and parameters are ignored, and named in a header. They are refused only where ignoring them would give a
+// Unknown fields and parameters are ignored, and named in the response. They are refused only where ignoring them would give a
 // wrong result.
 
 const (
@@ -56,6 +56,18 @@ func (list *IgnoredNames) Add(path, name string) {
 	default:
 		*list += IgnoredNames(", " + item)
 	}
+}
+
+// Names returns the items of the list without their quotes. A list that was full ends with "…", which no escaped name contains.
+func (list IgnoredNames) Names() (names []string) {
+	items, wasFull := strings.CutSuffix(string(list), moreIgnored)
+	for item := range strings.SplitSeq(items, ", ") {
+		names = append(names, strings.Trim(item, `"`))
+	}
+	if wasFull {
+		names = append(names, "…")
+	}
+	return names
 }
 
 // notKnown is the sentinel that a fieldFunc returns for an unknown name. The fieldFunc must leave the value unread.

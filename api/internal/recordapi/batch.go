@@ -106,7 +106,7 @@ func runBatch(ctx context.Context, req *request, in types.Batch) (*types.BatchRe
 			part.outcome = part.problem.Kind.Code
 		}
 	}
-	return &types.BatchResults{Results: out}, nil
+	return &types.BatchResults{Results: out, Ignored: req.ignored(batchNames)}, nil
 }
 
 // batchCalls returns a call for each operation that is valid and within the rate limit. For each call, it appends the index

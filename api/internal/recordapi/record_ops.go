@@ -106,11 +106,13 @@ func (c *caller) deletion(in *types.RecordName) fsm.Delete {
 }
 
 // refusalOf returns the error response for r, the fsm.Result of a command about a record. It returns nil if the command did
-// what was asked. A claim that is told to wait counts as a success.
+// what was asked. A claim that is told to wait counts as a success. Call it once for each result, because it counts
+// blocked claims.
 func (c *caller) refusalOf(cmd fsm.Command, r *fsm.Result) *problem.Problem {
 	var done bool
 	switch cmd := cmd.(type) {
 	case fsm.Claim:
+		c.api.countBlocked(r)
 		done = r.Outcome == fsm.Granted || r.Outcome == fsm.Cached || r.Outcome == fsm.InProgress
 	case fsm.Complete:
 		if r.Outcome == fsm.Conflict {

@@ -10,6 +10,7 @@ package recordapi
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -57,6 +58,8 @@ type API struct {
 	lockFailures    atomic.Int64
 	lockGroups      lockGroups
 
+	blockedClaims atomic.Int64 // see countBlocked
+
 	node atomic.Pointer[Node] // nil until Attach
 }
 
@@ -84,15 +87,18 @@ func New(p *pipeline.Server, cfg Config) (*API, error) {
 		a.lockMetrics[i] = p.Meter(action.name, lockListenerLabel)
 	}
 	a.lockMetrics[LockAcquire].Counter("done") // shown from the start, as 0
-	if err := p.Config().Metrics.Register(a.newLockFailures()); err != nil {
+	metrics := p.Config().Metrics
+	if err := errors.Join(metrics.Register(a.newLockFailures()), metrics.Register(a.newBlockedClaims())); err != nil {
 		return nil, fmt.Errorf("registering the API's metrics: %w", err)
 	}
 	return a, nil
 }
 
-// AddFacts adds the failure count of this node's Redis-compatible endpoint to f, the status that this node reports to the
-// other nodes.
-func (a *API) AddFacts(f *cluster.APIFacts) { f.LockFailures = a.lockFailures.Load() }
+// AddFacts adds this package's counts to f, the status that this node reports to the other nodes.
+func (a *API) AddFacts(f *cluster.APIFacts) {
+	f.LockFailures = a.lockFailures.Load()
+	f.BlockedClaims = a.blockedClaims.Load()
+}
 
 // The methods of caller implement the operations on records (record_ops.go, locks.go). They are independent of the protocol,
 // so the HTTP API and the Redis-compatible endpoint share them.

@@ -48,13 +48,19 @@ func claimRecord(ctx context.Context, req *request, in types.Claim) (*types.Clai
 		req.http.ResponseHeader()["Retry-After"] = []string{problem.WholeSeconds(time.Duration(r.RetryAfterMs) * time.Millisecond)}
 	}
 	out := req.claimResultOf(r)
+	out.Ignored = req.ignored(claimNames)
 	return &out, nil
 }
 
 // claimRecords makes many claims at once. Each claim gets the same response as if it were sent alone, up to a total of 8 MiB
 // of saved bodies.
 func claimRecords(ctx context.Context, req *request, in types.ClaimBatch) (*types.ClaimBatchResult, error) {
-	return req.claimAll(ctx, in.Records)
+	out, err := req.claimAll(ctx, in.Records)
+	if err != nil {
+		return nil, err
+	}
+	out.Ignored = req.ignored(claimBatchNames)
+	return out, nil
 }
 
 // completeRecord saves the result of the work, and ends the lock. Saving the same result again succeeds; saving a different
@@ -70,7 +76,7 @@ func completeRecord(ctx context.Context, req *request, in types.Completion) (*ty
 	if err != nil {
 		return nil, err
 	}
-	return &types.Completed{OK: true, ExpiresAt: types.TimeOf(r.ExpiresAtMs)}, nil
+	return &types.Completed{OK: true, ExpiresAt: types.TimeOf(r.ExpiresAtMs), Ignored: req.ignored(saveNames)}, nil
 }
 
 // readRecord reads a record, and changes nothing.
@@ -90,7 +96,9 @@ func readRecord(ctx context.Context, req *request, in types.RecordQuery) (*types
 		req.http.ResponseHeader()[staleHeader] = []string{strconv.FormatInt(ageMs, 10)}
 	}
 	req.http.SetOutcome(view.State.String())
-	return recordStateOf(&view), nil
+	out := recordStateOf(&view)
+	out.Ignored = req.ignored(readNames)
+	return out, nil
 }
 
 // deleteRecord deletes a record with its lock. The next claim begins anew.
@@ -105,7 +113,7 @@ func deleteRecord(ctx context.Context, req *request, in types.RecordName) (*type
 	if err != nil {
 		return nil, err
 	}
-	return &types.Deleted{OK: true, Existed: r.Existed}, nil
+	return &types.Deleted{OK: true, Existed: r.Existed, Ignored: req.ignored(deleteNames)}, nil
 }
 
 // renewLock begins a new lease, for work that takes longer.
@@ -117,7 +125,7 @@ func renewLock(ctx context.Context, req *request, in types.HeldLock) (*types.Ren
 	if err != nil {
 		return nil, err
 	}
-	return &types.RenewedLock{OK: true, LeaseMs: r.LeaseMs}, nil
+	return &types.RenewedLock{OK: true, LeaseMs: r.LeaseMs, Ignored: req.ignored(heldLockNames)}, nil
 }
 
 // releaseLock gives a lock back without a result, so that another client can do the work at once.
@@ -128,7 +136,7 @@ func releaseLock(ctx context.Context, req *request, in types.HeldLock) (*types.D
 	if _, err := req.changeRecord(ctx, req.release(&in)); err != nil {
 		return nil, err
 	}
-	return &types.Done{OK: true}, nil
+	return &types.Done{OK: true, Ignored: req.ignored(heldLockNames)}, nil
 }
 
 // checkHeldLock validates the lease, which the tags of types.HeldLock cannot do, and then calls nameRecord.

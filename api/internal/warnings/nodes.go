@@ -53,6 +53,7 @@ var nodeChecks = []struct {
 	{"secrets_differ", (*clusterView).secretsDiffer},
 	{"settings_differ", (*clusterView).settingsDiffer},
 	{"locks_failing", eachNode("tasks/lock-listener.md", (*clusterView).locksFailing)},
+	{"keys_blocked", eachNode("tasks/records.md", (*clusterView).keysBlocked)},
 	{"elections", (*clusterView).elections},
 	{"slow_disk", eachNode("emergencies/slow-cluster.md", (*clusterView).slowDisk)},
 	{"slow_commits", eachNode("emergencies/slow-cluster.md", (*clusterView).slowCommits)},
@@ -376,6 +377,14 @@ func (v *clusterView) erasureOverdue(n *cluster.NodeStatus) (text string, fails 
 func (*clusterView) locksFailing(n *cluster.NodeStatus) (text string, fails bool) {
 	if n.LockFailures > maxLockFailures {
 		text = fmt.Sprintf("could not serve %d commands of its lock listener in %s", n.LockFailures, types.Roughly(cluster.FactsWindow))
+	}
+	return text, false
+}
+
+func (*clusterView) keysBlocked(n *cluster.NodeStatus) (text string, fails bool) {
+	if n.BlockedClaims > 0 {
+		text = fmt.Sprintf("refused %s in %s because a lapsed lock blocks the key: resolve the lock",
+			words.Count(n.BlockedClaims, "claim", "claims"), types.Roughly(cluster.FactsWindow))
 	}
 	return text, false
 }

@@ -107,6 +107,9 @@ func TestWarningsOfNodes(t *testing.T) {
 		"warning locks_failing: n2 could not serve 61 commands of its lock listener in 10 min": {
 			APIFacts: cluster.APIFacts{LockFailures: 61},
 		},
+		"warning keys_blocked: n2 refused 1 claim in 10 min because a lapsed lock blocks the key: resolve the lock": {
+			APIFacts: cluster.APIFacts{BlockedClaims: 1},
+		},
 		"warning invalid_signatures: n2 refused 61 webhooks in 10 min for their signatures: has a provider's secret changed?": {
 			APIFacts: cluster.APIFacts{InvalidSignatures: 61},
 		},

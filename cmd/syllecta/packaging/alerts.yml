@@ -52,6 +52,14 @@ groups:
           summary: "The lock listener of {{ $labels.instance }} cannot serve some commands."
           runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/lock-listener.md#watch-it
 
+      # A lapsed lock alone is normal. This counter rises only when a caller comes back, and cannot take the lock over.
+      - alert: SyllectaKeysBlocked
+        expr: sum by (job) (increase(syllecta_blocked_claims_total[1h])) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "Lapsed locks in {{ $labels.job }} refuse their callers. Resolve the locks."
+          runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/records.md#resolve-a-lapsed-or-stuck-lock
+
       - alert: SyllectaElections
         expr: max by (job) (syllecta_raft_recent_elections) > 3
         labels: {severity: ticket}

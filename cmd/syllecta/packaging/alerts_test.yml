@@ -517,6 +517,22 @@ tests:
               summary: bad has new dead letters. Replay or ignore them.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/failed-deliveries.md
 
+  - name: KeysBlocked
+    interval: 1m
+    input_series:
+      - {series: 'syllecta_blocked_claims_total{job="bad", instance="node1"}', values: 0+0x9 1+0x90}
+      - {series: 'syllecta_blocked_claims_total{job="good", instance="node1"}', values: 7+0x100}
+    alert_rule_test:
+      - {alertname: SyllectaKeysBlocked, eval_time: 9m, exp_alerts: []}
+      - alertname: SyllectaKeysBlocked
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: ticket, job: bad}
+            exp_annotations:
+              summary: Lapsed locks in bad refuse their callers. Resolve the locks.
+              runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/records.md#resolve-a-lapsed-or-stuck-lock
+      - {alertname: SyllectaKeysBlocked, eval_time: 80m, exp_alerts: []}
+
   - name: InvalidSignatures
     interval: 1m
     input_series:
