@@ -335,10 +335,18 @@ func (c *Client) readRefused(ctx context.Context, r *claimRequest, mismatch erro
 		return c.takeOver(ctx, r, found.Fingerprint)
 	case found.State == "lapsed":
 		return Claim{}, fmt.Errorf("%w: an earlier caller began the work and saved no result; find out what happened, then "+
-			"complete or delete the record", ErrOutcomeUnknown)
+			"complete or delete the record%s", ErrOutcomeUnknown, ownerNote(found.Owner))
 	default: // locked, or released a moment ago
 		return Claim{RetryAfter: maxPoll}, nil
 	}
+}
+
+// ownerNote names the owner of a lapsed lock at the end of an error. An API key without records:read cannot learn the owner.
+func ownerNote(owner string) string {
+	if owner == "" {
+		return ""
+	}
+	return fmt.Sprintf("; the lock's owner is %s", owner)
 }
 
 // refusingRecord returns the existing record that caused a fingerprint mismatch.

@@ -1,7 +1,7 @@
 // Package client does work once, with the help of a Syllecta cluster.
 //
 //	c, err := client.New() // with SYLLECTA_SERVER and SYLLECTA_API_KEY in the environment
-//	receipt, err := client.Once(ctx, c, "charge-order", order.ID, charge, client.Reconcile(findCharge), client.SafeErrors(isDeclined))
+//	trackingNumber, err := client.Once(ctx, c, "book-shipment", order.ID, bookShipment)
 //
 // Most programs need only [Once]. [Client.Lock] takes a lock without saving a result, and [Client.Claim] leaves each step to the
 // caller. Package clienttest has a client for tests.
@@ -16,6 +16,7 @@ package client
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -60,6 +61,9 @@ type Client struct {
 	// effect.
 	guessed *warnedScopes
 	reports *reportQueue
+
+	observer         func(context.Context, Observation) // may be nil
+	observerFailures *warnedScopes
 }
 
 // Option configures a client in [New]. It takes precedence over the environment and the defaults.
@@ -190,6 +194,8 @@ func New(options ...Option) (*Client, error) {
 		losses:    new(sync.Map),
 		guessed:   new(warnedScopes),
 		reports:   new(reportQueue),
+
+		observerFailures: new(warnedScopes),
 	}
 	for _, set := range options {
 		if err := set(c); err != nil {

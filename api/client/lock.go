@@ -37,6 +37,8 @@ type Lock struct {
 	// kept makes Release do nothing. It is set as soon as the holder tries to save a result or to let the lock lapse, and
 	// stays set even if that attempt fails.
 	kept atomic.Bool
+	// settled says that a result is saved, or that the holder has decided to release the lock.
+	settled atomic.Bool
 	// saves counts how often the holder has begun to save a result. A save that is retried in the background stops when a
 	// later save has begun.
 	saves atomic.Int64
@@ -286,6 +288,7 @@ func (l *Lock) Release(ctx context.Context) error {
 	if l.kept.Load() {
 		return nil
 	}
+	l.settled.Store(true)
 	if ctx.Err() != nil {
 		var cancel context.CancelFunc
 		ctx, cancel = l.client.reportContext(ctx)

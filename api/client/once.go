@@ -38,16 +38,30 @@ const parseAdvice = "if the work only failed to parse its own input, parse befor
 // Once itself renews, completes and releases the lock. It passes the lock to work so that work can read [Lock.Fence].
 func Once[T any](ctx context.Context, c *Client, scope, key string, work func(context.Context, *Lock) (T, error),
 	options ...ClaimOption,
-) (T, error) {
+) (value T, err error) {
+	var trace *onceTrace
+	if c.observer != nil {
+		trace = new(onceTrace)
+		startedAt := time.Now()
+		defer func() {
+			c.Observe(ctx, Observation{
+				Scope: scope, Key: key, Outcome: trace.outcome(), Err: err,
+				StartedAt: startedAt, WorkStartedAt: trace.workStartedAt, EndedAt: time.Now(),
+			})
+		}()
+	}
+
 	var none T
 	for range maxClaims {
 		r := newClaim(scope, key, DefaultWait, options)
 		r.takesOverOthers = r.reconciles
-		j := job[T]{work: work}
+		j := job[T]{work: work, trace: trace}
 		if err := j.takeOptions(r); err != nil {
 			return none, err
 		}
-		switch claim, err := c.claimUnlessHeld(ctx, r); {
+		claim, err := c.claimUnlessHeld(ctx, r)
+		trace.noteClaim(claim)
+		switch {
 		case errors.Is(err, ErrOutcomeUnknown):
 			return none, fmt.Errorf("%w; %s", err, parseAdvice)
 		case err != nil:
@@ -73,6 +87,7 @@ type job[T any] struct {
 	reconcile func(context.Context, *Lock) (T, bool, error)
 	encode    func(T) ([]byte, error)
 	decode    func([]byte) (T, error)
+	trace     *onceTrace
 }
 
 // takeOptions sets the functions that Reconcile, Encoder and Decoder have put into r.
@@ -97,6 +112,7 @@ func (j *job[T]) hold(ctx context.Context, l *Lock) (none T, err error) {
 	}
 	working, stop := l.KeepAlive(ctx)
 	defer stop()
+	j.trace.beginWork(l)
 
 	var value T
 	mustReconcile := j.reconcile != nil && l.Takeover()

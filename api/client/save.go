@@ -168,6 +168,9 @@ func (l *Lock) put(ctx context.Context, via *Client, r types.Result) error {
 	if errors.Is(err, ErrCompleted) {
 		return fmt.Errorf("%w: %w", ErrLockLost, err)
 	}
+	if err == nil {
+		l.settled.Store(true)
+	}
 	return err
 }
 

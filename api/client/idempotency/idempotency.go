@@ -66,7 +66,7 @@ type Config struct {
 	// DocsURL is the URL of your page about idempotency keys. It becomes the field "type" of each problem response. The
 	// default is the URL of the IETF draft.
 	DocsURL string
-	// Logger gets the cluster's errors, which customers never see. The default is slog.Default().
+	// Logger gets the cluster's errors, which customers never see, and the keys that AtMostOnce blocks. The default is slog.Default().
 	Logger *slog.Logger
 	// ReleaseStatuses lists the HTTP statuses that your handler returns only if it has failed without any effect. It
 	// requires AtMostOnce, and may contain 408 and 500 to 599. After a listed status the key is released, so a retry runs
@@ -173,6 +173,13 @@ func (m *middleware) serveOnce(w http.ResponseWriter, r *http.Request, body *upl
 	// Ignore a disconnect of the customer. Cancelling the claim could leave a lock without a holder.
 	ctx, cancel := withDeadlineOnly(r.Context())
 	defer cancel()
+	v := m.newVisit(key)
+	isLate := false
+	defer func() {
+		if !isLate {
+			m.endVisit(ctx, v)
+		}
+	}()
 	m.awaitLate(ctx, key)
 
 	var claim client.Claim
@@ -180,7 +187,7 @@ func (m *middleware) serveOnce(w http.ResponseWriter, r *http.Request, body *upl
 	for range maxClaims {
 		claim, err = m.claim(ctx, r, body, key)
 		if claim.Lock != nil {
-			err = m.run(ctx, w, r, body, key, claim.Lock)
+			isLate, err = m.run(ctx, w, r, body, v, claim.Lock)
 			if err == nil {
 				return
 			}
@@ -196,31 +203,36 @@ func (m *middleware) serveOnce(w http.ResponseWriter, r *http.Request, body *upl
 
 	switch {
 	case err != nil:
-		m.claimFailed(w, r, key, err)
+		m.claimFailed(w, r, v, err)
 	case claim.Record != nil:
-		m.replay(w, r, body, key, claim.Record)
+		m.replay(w, r, body, v, claim.Record)
 	default:
-		m.postpone(w, http.StatusConflict, claim.RetryAfter, "a request with this Idempotency-Key is still running; retry later")
+		v.Err = client.ErrInProgress
+		m.conflict(w, "in_progress", claim.RetryAfter, "a request with this Idempotency-Key is still running; retry later")
 	}
 }
 
 // replay sends the saved response. It first compares the hash of this whole request with that of the original request,
 // because the fingerprint in the claim covers at most the first MiB of the body.
-func (m *middleware) replay(w http.ResponseWriter, r *http.Request, body *upload, key string, record *types.Record) {
+func (m *middleware) replay(w http.ResponseWriter, r *http.Request, body *upload, v *visit, record *types.Record) {
 	if saved := savedRequest(record); saved != "" && m.Fingerprint == nil {
 		if err := body.skip(func(int) bool { return true }); err != nil {
+			v.Err = err
 			m.refuseBody(w, err)
 			return
 		}
 		if body.sum() != saved {
-			m.claimFailed(w, r, key, client.ErrFingerprintMismatch)
+			m.claimFailed(w, r, v, client.ErrFingerprintMismatch)
 			return
 		}
 	}
 	if err := replay(w, r, record); err != nil {
-		m.Logger.ErrorContext(r.Context(), "cannot replay the saved response", "key", key, "error", err)
+		m.Logger.ErrorContext(r.Context(), "cannot replay the saved response", "key", v.Key, "error", err)
+		v.Err = err
 		m.refuse(w, http.StatusInternalServerError, "the request was processed before, but its response cannot be read")
+		return
 	}
+	v.Outcome = client.OutcomeReplayed
 }
 
 // withDeadlineOnly returns a context that has the values and the deadline of ctx, but ignores its cancellation.
@@ -247,17 +259,20 @@ func (m *middleware) failsOpen(ctx context.Context, err error) bool {
 	return m.FailOpen && isOutage(err) && !pastDeadline(ctx)
 }
 
-func (m *middleware) claimFailed(w http.ResponseWriter, r *http.Request, key string, err error) {
+func (m *middleware) claimFailed(w http.ResponseWriter, r *http.Request, v *visit, err error) {
+	v.Err = err
 	switch {
 	case errors.Is(err, client.ErrFingerprintMismatch):
 		m.refuse(w, http.StatusUnprocessableEntity, "this Idempotency-Key was used for another request; send a new key")
 	case errors.Is(err, client.ErrOutcomeUnknown) && !isOutage(err):
-		m.postpone(w, http.StatusConflict, time.Minute, "a request with this Idempotency-Key was interrupted, and its outcome is unknown")
+		m.Logger.WarnContext(r.Context(), "a blocked key has refused a retry", "key", v.Key, "error", err)
+		m.conflict(w, "outcome_unknown", time.Minute, "a request with this Idempotency-Key was interrupted, and its outcome is unknown")
 	case m.failsOpen(r.Context(), err):
-		m.Logger.WarnContext(r.Context(), "cannot claim the key; the handler runs unprotected", "key", key, "error", err)
+		m.Logger.WarnContext(r.Context(), "cannot claim the key; the handler runs unprotected", "key", v.Key, "error", err)
+		v.beginHandler(nil)
 		m.next.ServeHTTP(w, r)
 	default:
-		m.Logger.ErrorContext(r.Context(), "cannot claim the key", "key", key, "error", err)
+		m.Logger.ErrorContext(r.Context(), "cannot claim the key", "key", v.Key, "error", err)
 		var retryAfter time.Duration
 		if e, ok := errors.AsType[*client.Error](err); ok {
 			retryAfter = e.RetryAfter
@@ -274,12 +289,16 @@ func pastDeadline(ctx context.Context) bool {
 
 // run calls the handler, saves the response in the cluster or gives up the lock (see report), and sends the response. If the
 // handler panics, the lock stays until its lease expires. An error means that the lease could not be confirmed, and that the
-// handler has not begun.
-func (m *middleware) run(ctx context.Context, out http.ResponseWriter, r *http.Request, body *upload, key string, lock *client.Lock) error {
+// handler has not begun. isLate means that reportLate has taken the visit over.
+func (m *middleware) run(
+	ctx context.Context, out http.ResponseWriter, r *http.Request, body *upload, v *visit, lock *client.Lock,
+) (isLate bool, err error) {
+	key := v.Key
 	w := &recorder{ResponseWriter: out, outer: out.Header().Clone()}
 	if err := lock.Confirm(ctx); err != nil {
-		return err
+		return false, err
 	}
+	v.beginHandler(lock)
 	ctx = context.WithValue(ctx, lockKey{}, lock)
 	ctx, interrupt := context.WithCancel(context.WithValue(ctx, m.heldKey(r, key), lock))
 	defer interrupt()
@@ -317,16 +336,19 @@ func (m *middleware) run(ctx context.Context, out http.ResponseWriter, r *http.R
 	w.end(r.Method)
 	if w.status == 0 && working.Err() != nil { // the handler gave up, which must not be saved as an empty 200
 		m.postpone(w.ResponseWriter, http.StatusServiceUnavailable, 0, "the request was interrupted; retry with the same key")
-		return nil
+		return false, nil
 	}
 	if w.status == 0 && body.broken.Load() {
 		m.refuse(w, http.StatusBadRequest, "the body is incomplete")
 	}
 	if w.status == 0 && underEcho() {
 		body.drain(out)
-		m.reportLate(r.Context(), attempt{key, lock, body.sum(), &calls}, w, stop)
+		m.reportLate(r.Context(), attempt{key, lock, body.sum(), &calls}, w, func() {
+			stop()
+			m.endVisit(ctx, v)
+		})
 		w.late.hookStatus(out)
-		return nil
+		return true, nil
 	}
 
 	w.WriteHeader(http.StatusOK)
@@ -341,7 +363,7 @@ func (m *middleware) run(ctx context.Context, out http.ResponseWriter, r *http.R
 	m.report(working, attempt{key, lock, body.sum(), &calls}, w, cutOff)
 	w.onSend = func() {} // the handler has returned, so avoid the goroutine that would watch for a disconnect
 	w.send()
-	return nil
+	return false, nil
 }
 
 // attempt is one run of the handler.
@@ -401,14 +423,31 @@ func (m *middleware) refuseBody(w http.ResponseWriter, err error) {
 
 // postpone sends a problem with Retry-After.
 func (m *middleware) postpone(w http.ResponseWriter, status int, retryAfter time.Duration, detail string) {
-	seconds := int((retryAfter + time.Second - 1) / time.Second) // rounded up
-	w.Header().Set("Retry-After", strconv.Itoa(max(1, seconds)))
+	setRetryAfter(w, retryAfter)
 	m.refuse(w, status, detail)
 }
 
-// refuse sends a problem of RFC 9457.
+// conflict sends a 409. Its code tells a key that is still running from one that waits for a person.
+func (m *middleware) conflict(w http.ResponseWriter, code string, retryAfter time.Duration, detail string) {
+	setRetryAfter(w, retryAfter)
+	m.sendProblem(w, http.StatusConflict, map[string]any{"code": code, "detail": detail})
+}
+
+func setRetryAfter(w http.ResponseWriter, retryAfter time.Duration) {
+	seconds := int((retryAfter + time.Second - 1) / time.Second) // rounded up
+	w.Header().Set("Retry-After", strconv.Itoa(max(1, seconds)))
+}
+
 func (m *middleware) refuse(w http.ResponseWriter, status int, detail string) {
+	m.sendProblem(w, status, map[string]any{"detail": detail})
+}
+
+// sendProblem adds the fields of RFC 9457 that every problem has, and sends the problem.
+func (m *middleware) sendProblem(w http.ResponseWriter, status int, fields map[string]any) {
+	fields["type"] = m.DocsURL
+	fields["title"] = http.StatusText(status)
+	fields["status"] = status
 	w.Header().Set("Content-Type", "application/problem+json")
 	w.WriteHeader(status)
-	json.NewEncoder(w).Encode(map[string]any{"type": m.DocsURL, "title": http.StatusText(status), "status": status, "detail": detail})
+	json.NewEncoder(w).Encode(fields)
 }

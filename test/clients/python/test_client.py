@@ -20,6 +20,7 @@ from syllecta import (
     InProgress,
     LockLost,
     OutcomeUnknown,
+    RecordState,
     Reentrant,
     Syllecta,
     SyllectaError,
@@ -38,6 +39,19 @@ class Once(ClusterTest):
         for value in [(10**30, {1: "ü"}), "not returned"]:
             self.assertEqual(self.once()(lambda: value)(), [10**30, {"1": "ü"}])
         self.assertRaises(LookupError, current_lock)
+
+    async def test_get(self):
+        self.assertEqual(self.client.get(self.scope, "k"), RecordState("absent"))
+
+        lock = self.client.claim(self.scope, "k", fingerprint="visa").lock
+        locked = await self.client.aget(self.scope, "k")
+        self.assertEqual((locked.state, locked.fingerprint, locked.record), ("locked", "visa", None))
+        self.assertGreater(locked.lease_remaining, 0)
+        self.assertTrue(locked.owner)
+
+        lock.complete({"paid": True})
+        completed = self.client.get(self.scope, "k")
+        self.assertEqual((completed.state, completed.fingerprint, completed.record.body), ("completed", "visa", {"paid": True}))
 
     async def test_failures(self):
         for error, at_most_once, state in [

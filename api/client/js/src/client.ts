@@ -5,6 +5,7 @@ import { checkSafeErrors, type SafeErrors } from "./failure.js"
 import { Halt, type Signal } from "./halt.js"
 import { holdOf, type RecordID } from "./held.js"
 import { Lock, maxGrants, minLeaseMs, neverBegun, type Grant, type Link, type Origin } from "./lock.js"
+import { harmless, observerOf, observerSlot, Trace } from "./observer.js"
 import { recordOfProblem } from "./problem.js"
 import { decodeResult, encodeResult, valueOf, type Result, type SavedResult } from "./result.js"
 import { after, backoffMs, now, onAbort } from "./time.js"
@@ -108,6 +109,9 @@ export class Syllecta {
   constructor(options: ClientOptions = {}) {
     this.#transport = (options as { [ownTransport]?: Transport })[ownTransport] ?? new Transport(options)
     this.#link = { transport: this.#transport, backlog: new Backlog() }
+    const { observer } = options
+    if (observer !== undefined && typeof observer !== "function") throw new TypeError("observer must be a function")
+    if (observer) Object.defineProperty(this, observerSlot, { value: harmless(observer) })
   }
 
   /**
@@ -115,11 +119,14 @@ export class Syllecta {
    * one too. If work throws, the next caller tries again, unless the error is a {@link Final}.
    */
   once<T, Encoded = unknown>(scope: string, key: Key, work: Work<T>, options: OnceOptions<T, Encoded> = {}): Promise<T> {
-    const call: Promise<T> = this.#once(scope, key, work, options, () => call)
+    const observer = observerOf(this)
+    const trace = observer && new Trace(scope, String(key), observer)
+    const running: Promise<T> = this.#once(scope, key, work, options, () => call, trace)
+    const call = trace ? traced(running, trace) : running
     return call
   }
 
-  async #once<T, Encoded>(scope: string, key: Key, work: Work<T>, options: OnceOptions<T, Encoded>, call: () => unknown): Promise<T> {
+  async #once<T, Encoded>(scope: string, key: Key, work: Work<T>, options: OnceOptions<T, Encoded>, call: () => unknown, trace?: Trace): Promise<T> {
     if (typeof work !== "function") throw new TypeError("the third argument of once must be a function, such as () => charge(order)")
     const { reconcile, encode, decode, ambiguousLeaseMs = minLeaseMs } = options
     if (!Number.isInteger(ambiguousLeaseMs) || ambiguousLeaseMs < minLeaseMs) throw new RangeError("ambiguousLeaseMs must be a whole number, 1000 or more")
@@ -139,12 +146,14 @@ export class Syllecta {
     const claim = (options: ClaimOptions) =>
       overridden ? this.#claim(scope, id.key, options, Boolean(reconcile), options.waitMs) : this.claim(scope, id.key, options)
     for (let grants = 0; grants < maxGrants; grants++) {
+      trace?.noteClaim({ replayed: false })
       const { lock, record, retryAfterMs } = await claimUnlessHeld(id, claim, claiming, call).catch((error) => {
         throw grants && reconcile && hasCode(error, "unavailable") ? neverBegun(error) : error
       })
+      trace?.noteClaim({ replayed: Boolean(record) })
       if (record) return decoded(record)
       if (!lock) throw inProgress(retryAfterMs, this.#transport.explainWait(id))
-      const done = await run(id, lock, work, options, this.#warned)
+      const done = await run(id, lock, work, options, this.#warned, trace)
       if (!done) continue
       const { value } = done
       // save spares a second parse of the JSON, but would pass by a complete that the program has replaced.
@@ -254,7 +263,7 @@ export class Syllecta {
 
     const ask = (fingerprint: string | undefined, waitMs: number) => {
       const asked = fingerprint === fields.fingerprint ? fields : { ...fields, fingerprint }
-      const origin = { ttlSeconds, programsOwner, failsOpen, withdraw: withdrawUnseen }
+      const origin = { owner: fields.owner, ttlSeconds, programsOwner, failsOpen, withdraw: withdrawUnseen }
       const terms: Terms = { reconciles, origin, onDoubt: () => unseen.add(fingerprint), onSettled: () => (settled = true) }
       return abandonable((request) => this.#ask(asked, waitMs, terms, request, signal), (rest) => (abandoned = rest), signal)
     }
@@ -335,7 +344,7 @@ export class Syllecta {
         if (!told) throw atMostOnce ? error : mismatch
         return told.state === "completed" && !differs(told.fingerprint) ? this.#readByClaim({ scope, key }, options, error) : told
       })
-    const { state, record, fingerprint }: RecordState = told && !atMostOnce ? told : await read()
+    const { state, record, fingerprint, owner }: RecordState = told && !atMostOnce ? told : await read()
     const other = differs(fingerprint) ? mismatch : undefined
     // With reconcile, the key is the other request's for good only when that has a result.
     if (other && (!takeOver || state === "completed")) throw other
@@ -351,7 +360,8 @@ export class Syllecta {
     if (state === "lapsed") {
       const remedy = "check it, then save or delete the record"
       const advice = "if the work only failed to parse its own input, parse before once, or name that error in safeErrors"
-      throw new SyllectaError("outcome_unknown", `an earlier caller began the work and saved no result; ${remedy}; ${advice}`)
+      const named = owner ? `; the lock's owner is ${owner}` : ""
+      throw new SyllectaError("outcome_unknown", `an earlier caller began the work and saved no result; ${remedy}${named}; ${advice}`)
     }
     return record ? { record } : { retryAfterMs: state === "absent" ? 1 : defaultRetryAfterMs, mismatch: other }
   }
@@ -378,6 +388,17 @@ export class Syllecta {
 }
 
 const { once: plainOnce } = Syllecta.prototype
+
+async function traced<T>(call: Promise<T>, trace: Trace): Promise<T> {
+  try {
+    return await call
+  } catch (error) {
+    trace.error = error
+    throw error
+  } finally {
+    trace.end()
+  }
+}
 
 /**
  * claimUnlessHeld claims for a caller that may be the function of this very record. A task that the function leaves behind has

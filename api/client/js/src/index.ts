@@ -1,6 +1,7 @@
 export { Syllecta, type Claim, type ClaimOptions, type Key, type OnceOptions, type RecordState } from "./client.js"
 export { Final, SyllectaError, type Code } from "./errors.js"
 export type { Lock } from "./lock.js"
+export type { Observation, Observer, Outcome } from "./observer.js"
 export type { Result, SavedResult } from "./result.js"
 export type { ClientOptions } from "./transport.js"
 export type { Finding, Work } from "./work.js"

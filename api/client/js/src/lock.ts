@@ -33,6 +33,7 @@ export type Link = { transport: Transport; backlog: Backlog }
 
 /** @internal Origin is what a lock has to know of its claim. */
 export interface Origin {
+  owner?: string
   ttlSeconds?: number
   /** An earlier holder may have begun the work. */
   inDoubt: boolean
@@ -81,6 +82,8 @@ export class Lock {
   #leased: Sent = { sentAt: -Infinity, sentOn: -Infinity }
   #renewAt = Infinity
   #expiresAt = Infinity
+  /** A result is saved, or the holder has decided to release the lock. */
+  #settled = false
   #state: "held" | "ending" | "ended" = "held"
   /** The request that ends the lock. A later one replaces it in the background, too. */
   #last?: Call
@@ -173,6 +176,7 @@ export class Lock {
   /** release gives the lock back without a result. It does nothing after `complete`, even a failed one: the work was done. */
   async release(): Promise<void> {
     if (this.#state !== "held") return
+    this.#settled = true
     let maybeReleased = false
     try {
       await this.#end({ ...this.#releasing(), onDoubt: () => (maybeReleased = true) })
@@ -183,6 +187,16 @@ export class Lock {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.release()
+  }
+
+  /** @internal */
+  get settled(): boolean {
+    return this.#settled
+  }
+
+  /** @internal */
+  get owner(): string | undefined {
+    return this.#origin.owner
   }
 
   /** @internal A third of the lease has passed. */
@@ -285,6 +299,7 @@ export class Lock {
     this.#last = call
     try {
       await this.#link.transport.call({ timeoutMs: endTimeoutMs, ...call })
+      if (call.kind === "save") this.#settled = true
     } catch (error) {
       if (!isVerdict(error) && this.#last === call) this.#endLater(call, error as SyllectaError)
       if (hasCode(error, "already_completed")) throw new SyllectaError("lock_lost", "another caller has saved its result", { cause: error })

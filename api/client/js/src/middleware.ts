@@ -5,9 +5,11 @@ import { checkOptions, failingOpen, ownedBy, readRefused, type Claim, type Claim
 import { hasCode, SyllectaError } from "./errors.js"
 import { FailureRule } from "./failure-rule.js"
 import { identify, type Identity, type Incoming } from "./identity.js"
-import { maxGrants } from "./lock.js"
+import { maxGrants, type Lock } from "./lock.js"
+import { observerOf, Trace } from "./observer.js"
 import { Recorder } from "./recorder.js"
 import { fieldsOf, replay, type Fields, type Outgoing } from "./replay.js"
+import { warn } from "./warn.js"
 
 const maxScopeBytes = 128
 /** How often a request claims if the record changes between each claim and the next read. */
@@ -119,24 +121,51 @@ export class Gate<Req extends object> {
     if (holders.some((holder) => holdings.get(holder)?.get(name)?.finished === false)) return {}
 
     const identity = custom ? { fingerprint: await sha256(utf8(await custom(request))) } : await identify(incoming)
+    const trace = new Trace(scope, recordKey, observerOf(this.#syllecta))
+    let isRecorded = false
     try {
       for (let grants = 1; ; grants++) {
         const claim = await this.#claim(recordKey, identity)
-        if (!claim) return this.#problem(422, "Idempotency-Key is already used", "The key belongs to another request. Use a new key for each operation.")
+        if (!claim) {
+          trace.error = new SyllectaError("fingerprint_mismatch", "the key belongs to another request")
+          return this.#problem(422, "Idempotency-Key is already used", "The key belongs to another request. Use a new key for each operation.")
+        }
         const { lock, record, retryAfterMs } = claim
-        if (record) return { response: await replay(record, incoming.header("accept-encoding")) }
+        if (record) {
+          const response = await replay(record, incoming.header("accept-encoding"))
+          trace.noteClaim({ replayed: true })
+          return { response }
+        }
         const running = await lock?.startRenewing().begin(() => {
-          const recorder = new Recorder(lock, identity, this.#failures, this.#report)
+          trace.beginWork(lock)
+          isRecorded = true
+          const recorder = new Recorder(lock, identity, this.#failures, this.#report, () => this.#endHandler(trace, recordKey, lock))
           holdings.set(request, (holdings.get(request) ?? new Map()).set(name, recorder))
           return begin(recorder)
         })
         if (running) return running
-        if (!lock || grants === maxGrants) return this.#problem(409, "A request is outstanding for this Idempotency-Key", "The first request is still running.", retryAfterMs)
+        if (!lock || grants === maxGrants) {
+          trace.error = new SyllectaError("in_progress", "another request holds the key")
+          const title = "A request is outstanding for this Idempotency-Key"
+          return this.#problem(409, title, "The first request is still running.", { retryAfterMs, code: "in_progress" })
+        }
       }
     } catch (error) {
-      if (error instanceof SyllectaError) return this.#refused(error)
+      trace.error = error
+      if (error instanceof SyllectaError) return this.#refused(error, trace, recordKey)
       throw error
+    } finally {
+      if (!isRecorded) trace.end()
     }
+  }
+
+  /** #endHandler logs a key that the request leaves blocked, and tells the client's observer of the request. */
+  #endHandler(trace: Trace, key: string, { owner }: Lock): void {
+    if (this.#options.atMostOnce && trace.outcome === "in_doubt") {
+      const advice = "find out what the handler did, then save or delete the record"
+      warn(this.#options.scope, `the key ${JSON.stringify(key)} with the owner ${owner} is blocked, because its request has no saved response; ${advice}`)
+    }
+    trace.end()
   }
 
   /** #claim returns undefined if the key belongs to another request. The same request in another spelling has another fingerprint. */
@@ -170,13 +199,18 @@ export class Gate<Req extends object> {
     return { retryAfterMs: 1 }
   }
 
-  #refused(error: SyllectaError) {
+  #refused(error: SyllectaError, trace: Trace, key: string) {
     if (error.code === "outcome_unknown") {
-      return this.#problem(409, "The outcome for this Idempotency-Key is unknown", "The first request was interrupted, and is not run again.")
+      warn(this.#options.scope, `the blocked key ${JSON.stringify(key)} has refused a retry: ${error.message}`)
+      const title = "The outcome for this Idempotency-Key is unknown"
+      return this.#problem(409, title, "The first request was interrupted, and is not run again.", { code: "outcome_unknown" })
     }
     this.#report(error)
-    if (this.#options.failOpen && isOutage(error)) return {}
-    return this.#problem(503, "Idempotency-Key cannot be checked", "The request was not processed. Repeat it later.", error.retryAfterMs)
+    if (this.#options.failOpen && isOutage(error)) {
+      trace.beginWork()
+      return {}
+    }
+    return this.#problem(503, "Idempotency-Key cannot be checked", "The request was not processed. Repeat it later.", { retryAfterMs: error.retryAfterMs })
   }
 
   readonly #report = (error: unknown) => {
@@ -188,10 +222,10 @@ export class Gate<Req extends object> {
     }
   }
 
-  #problem(status: number, title: string, detail: string, retryAfterMs = 1000): { response: Outgoing } {
+  #problem(status: number, title: string, detail: string, { retryAfterMs = 1000, code }: { retryAfterMs?: number; code?: string } = {}): { response: Outgoing } {
     const headers: Fields = { "content-type": "application/problem+json" }
     if (status === 409 || status === 503) headers["retry-after"] = String(Math.max(1, Math.ceil(retryAfterMs / 1000)))
-    return { response: { status, headers, body: utf8(JSON.stringify({ type: this.#options.docsUrl ?? draftURL, title, status, detail })) } }
+    return { response: { status, headers, body: utf8(JSON.stringify({ type: this.#options.docsUrl ?? draftURL, title, status, detail, code })) } }
   }
 }
 

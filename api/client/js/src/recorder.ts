@@ -37,6 +37,8 @@ export class Recorder {
   readonly #request: Identity
   readonly #failures: FailureRule
   readonly #report: (error: unknown) => void
+  /** Is undefined once it has been called. */
+  #onEnd?: () => void
   #status = 500
   #headers: Fields = {}
   #asksAgain = false
@@ -47,11 +49,13 @@ export class Recorder {
   #finished?: Promise<void>
   #cancelLapse?: () => void
 
-  constructor(lock: Lock, request: Identity, failures: FailureRule, report: (error: unknown) => void) {
+  /** onEnd is called once, when the lock has ended or is left to lapse. */
+  constructor(lock: Lock, request: Identity, failures: FailureRule, report: (error: unknown) => void, onEnd: () => void) {
     this.#lock = lock
     this.#request = request
     this.#failures = failures
     this.#report = report
+    this.#onEnd = onEnd
   }
 
   /** head notes status and headers. It leaves out what earlier middleware has set, such as a request's id: that runs again. */
@@ -105,10 +109,10 @@ export class Recorder {
     const isErrorAsRefusal = this.handlerFailed && this.#asksAgain && this.#failures.hasList
     const failed = this.#failures.isFailure(this.#status) || isErrorAsRefusal
     if (failed && this.#failures.countsAsCrash({ status: this.#status, threw: this.threw, timedOut: this.timedOut })) {
-      return (this.#finished = Promise.resolve(this.#lock.stopRenewing()))
+      return (this.#finished = Promise.resolve(this.#lapse()))
     }
     if (failed || this.#asksAgain) return this.release()
-    return (this.#finished = this.#save().catch(this.#report))
+    return (this.#finished = this.#save().catch(this.#report).then(() => this.#end()))
   }
 
   /** finishCutOff ends a 4xx to a request whose client has left. It may complain of a missing body, so it is never saved. */
@@ -117,13 +121,24 @@ export class Recorder {
   }
 
   release(): Promise<void> {
-    return (this.#finished ??= this.#lock.release().catch(this.#report))
+    return (this.#finished ??= this.#lock.release().catch(this.#report).then(() => this.#end()))
   }
 
   /** lapseAfter stops the renewals, as if the process had died, unless the response is finished by then. */
   lapseAfter(ms = maxUnattendedMs): void {
     this.#cancelLapse?.()
-    if (!this.#finished) this.#cancelLapse = after(ms, () => this.#lock.stopRenewing(), { background: true })
+    if (!this.#finished) this.#cancelLapse = after(ms, () => this.#lapse(), { background: true })
+  }
+
+  #lapse(): void {
+    this.#lock.stopRenewing()
+    this.#end()
+  }
+
+  #end(): void {
+    const onEnd = this.#onEnd
+    this.#onEnd = undefined
+    onEnd?.()
   }
 
   /** #save saves less and less until the cluster accepts it, so that the handler never runs again for a limit's sake. */

@@ -3,10 +3,12 @@ import type { Attempt, Call, Exchange, Sent, Success } from "./call.js"
 import { messageOf, SyllectaError } from "./errors.js"
 import { Halt, type Signal } from "./halt.js"
 import { sender, type HTTPRequest, type Sender } from "./http.js"
+import type { Observer } from "./observer.js"
 import { isGatewayFault, isTemporary, leaderSilent, maybeApplied, problemOf } from "./problem.js"
 import { memoryMs, patienceMs, Silence } from "./silence.js"
 import { after, backoffMs, blockedSince, now, onAbort, sleep, timeOut } from "./time.js"
 import { Turns } from "./turns.js"
+import { warnOfHook } from "./warn.js"
 
 const defaultServer = "http://localhost:4000"
 const defaultTimeoutMs = 15_000
@@ -35,6 +37,8 @@ export interface ClientOptions {
    * A batch leaves in the asynchronous context of any one caller, so with true no hook may take a tenant or a credential from there.
    */
   batching?: boolean
+  /** Is called once for each `once`, and for each request that the middleware protects. An error in it is only logged. */
+  observer?: Observer
 }
 
 export type Reply<T> = Success<T> & Sent
@@ -47,8 +51,9 @@ export class Transport {
   readonly #timeoutMs: number
   readonly #http: Sender
   readonly #batching: boolean | undefined
+  readonly #hasOwnFetch: boolean
   readonly #turns = new Turns()
-  readonly #batcher = new Batcher((exchange) => this.#request(exchange), () => this.#batching ?? !this.#http.hooked(), this.#turns)
+  readonly #batcher = new Batcher((exchange) => this.#request(exchange), () => this.#batching ?? this.#batchesByDefault(), this.#turns)
   readonly #silence = new Silence()
   #preferred = 0
 
@@ -62,8 +67,15 @@ export class Transport {
     if (!(this.#timeoutMs > 0)) throw new RangeError("timeoutMs must be more than 0")
     this.#batching = options.batching ?? undefined
     if (typeof (this.#batching ?? true) !== "boolean") throw new TypeError("batching must be true or false")
+    this.#hasOwnFetch = Boolean(options.fetch)
     this.#http = sender(options.fetch, options.caFile ?? env("SYLLECTA_CA_FILE"))
     this.#origins = this.#servers.map(({ origin }) => origin)
+  }
+
+  #batchesByDefault(): boolean {
+    const hooked = this.#http.hooked()
+    if (hooked && !this.#hasOwnFetch) warnOfHook()
+    return !hooked
   }
 
   /** account tells whose records these are. */

@@ -1,6 +1,21 @@
 export function warn(scope: string, message: string): void {
+  log(`in the scope ${JSON.stringify(scope)}, ${message}`)
+}
+
+/** Only Node has a plain transport that a hook can change. The client takes the fetch of Deno, for example, for a hook in any case. */
+let hookNeedsWarning = Boolean(globalThis.process?.getBuiltinModule) && !("Deno" in globalThis || "Bun" in globalThis)
+
+/** warnOfHook says, once in a process, that batches are off although the program has not asked for that. */
+export function warnOfHook(): void {
+  if (!hookNeedsWarning) return
+  hookNeedsWarning = false
+  const cause = "something has hooked into fetch or node:http, as OpenTelemetry's instrumentation does"
+  log(`batches are off, which slows concurrent calls, because ${cause}; pass batching: true if the hook treats all callers alike, or else false`)
+}
+
+function log(message: string): void {
   try {
-    console.warn(`syllecta: in the scope ${JSON.stringify(scope)}, ${message}`)
+    console.warn(`syllecta: ${message}`)
   } catch {
     // Some programs make warnings throw. The caller still needs its value.
   }

@@ -5,6 +5,7 @@ import { Halt } from "./halt.js"
 import { holding, type RecordID } from "./held.js"
 import { interrupted } from "./interrupted.js"
 import type { Lock } from "./lock.js"
+import type { Trace } from "./observer.js"
 import { onAbort } from "./time.js"
 import { saveFinal } from "./value.js"
 import { warn } from "./warn.js"
@@ -27,10 +28,12 @@ interface Options<T> {
 }
 
 /**
- * run returns the value that reconcile finds, or else that of work. It ends the lock if either throws. It returns undefined if
+ * @internal run returns the value that reconcile finds, or else that of work. It ends the lock if either throws. It returns undefined if
  * the work has not begun and the lock is gone, so that the caller must claim again. warned has the scopes of the client's warnings.
  */
-export async function run<T>(id: RecordID, lock: Lock, work: Work<T>, options: Options<T>, warned: Set<string>): Promise<{ value: T } | undefined> {
+export async function run<T>(
+  id: RecordID, lock: Lock, work: Work<T>, options: Options<T>, warned: Set<string>, trace?: Trace,
+): Promise<{ value: T } | undefined> {
   const { signal, reconcile } = options
   const reconciles = reconcile && lock.takeover !== false
   lock.declined = lock.earlierDeclined
@@ -41,7 +44,10 @@ export async function run<T>(id: RecordID, lock: Lock, work: Work<T>, options: O
   }
   lock.startRenewing()
   if (reconciles) {
-    const ask = () => guarded(lock, (view) => find(id.scope, reconcile, view), { ...options, safeErrors: undefined })
+    const ask = () => {
+      trace?.beginWork(lock)
+      return guarded(lock, (view) => find(id.scope, reconcile, view), { ...options, safeErrors: undefined })
+    }
     const asking = await lock.begin(() => holding(id, lock.lost, ask), { signal })
     if (!asking) return undefined
     const finding = await asking.begun
@@ -58,6 +64,7 @@ export async function run<T>(id: RecordID, lock: Lock, work: Work<T>, options: O
   }
   const begin = () => {
     lock.declined = false
+    trace?.beginWork(lock)
     return holding(id, lock.lost, (hold) => guarded(lock, async (view) => refuseGenerator(await (hold.returned = work(view))), options, onPlainError))
   }
   const working = await lock.begin(begin, { signal, newAttempt: reconciles })

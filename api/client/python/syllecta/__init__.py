@@ -1,6 +1,6 @@
 """Run a function once, however often it is called. Begin with Syllecta.once. All durations are seconds."""
 
-from ._claim import Claim, Options, Record
+from ._claim import Claim, Options, Record, RecordState
 from ._client import Syllecta
 from ._errors import (
     AlreadyCompleted,
@@ -16,6 +16,7 @@ from ._errors import (
     ValueNotKept,
 )
 from ._lock import Lock, current_lock
+from ._observer import Observation
 from ._once import DONE, NOTHING_HAPPENED
 from ._version import __version__
 
@@ -29,9 +30,11 @@ __all__ = [
     "InProgress",
     "Lock",
     "LockLost",
+    "Observation",
     "Options",
     "OutcomeUnknown",
     "Record",
+    "RecordState",
     "Reentrant",
     "Syllecta",
     "SyllectaError",

@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, TypedDict
+from typing import Any, Literal, TypedDict
 from uuid import UUID
 
 from . import _json
@@ -71,6 +71,17 @@ class Claim:
     lock: Lock | None = None
     record: Record | None = None
     retry_after: float = 0
+
+
+@dataclass(frozen=True)
+class RecordState:
+    """What the cluster keeps for a key. Only a completed record has a result, and only a lock has an owner."""
+
+    state: Literal["absent", "locked", "lapsed", "completed"]
+    record: Record | None = None
+    fingerprint: str | None = None
+    lease_remaining: float | None = None
+    owner: str | None = None
 
 
 def check(scope: str, options: Options) -> None:
@@ -163,8 +174,9 @@ class Owner:
         if found["state"] != "lapsed":
             return _without_lock(found)
         if not self._reconciles:
+            named = f"the lock's owner is {found['owner']}; " if found.get("owner") else ""
             raise OutcomeUnknown(
-                f"the holder of {self._scope}/{self._key} saved no result; find out what it did, then complete or delete the record; "
+                f"the holder of {self._scope}/{self._key} saved no result; find out what it did, then complete or delete the record; {named}"
                 "if the function only failed to parse its own input, parse before once, or name that error in safe_errors"
             )
         try:
@@ -192,6 +204,7 @@ class Owner:
                 self._withdraw(operation)
             return _without_lock(response)
         lock = Lock(self._transport, self._scope, self._key, response, sent, self._lifetime, gap)
+        lock._owner = str(fields["owner"])
         withdrawal.in_doubt = operation.in_doubt
         if operation.in_doubt:  # the grant of a repeated claim has only what is left of the lease
             lock._whole_lease = max(lock._whole_lease, self._asked_lease)
@@ -263,6 +276,15 @@ class Owner:
     def read(self) -> Steps[dict[str, Any]]:
         """Returns the record's state, and its fingerprint and owner if it has them. record_of finds the result in it."""
         return (yield from Operation(self._transport, "GET", "/v1/record", {"scope": self._scope, "key": self._key}).reply())[0]
+
+    def read_state(self) -> Steps[RecordState]:
+        response = yield from self.read()
+        fingerprint = response.get("fingerprint")
+        if record := record_of(response):
+            fingerprint = json.loads(_json.split(response["record"]).get("fingerprint", "null"))
+        remaining_ms = response.get("leaseRemainingMs")
+        lease_remaining = None if remaining_ms is None else remaining_ms / 1000
+        return RecordState(response["state"], record, fingerprint, lease_remaining, response.get("owner"))
 
     def _claim_as_waiter(self, max_hold: float) -> Steps[Claim]:
         waiters = _waiters.setdefault(os.getpid(), set())

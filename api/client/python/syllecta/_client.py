@@ -12,10 +12,11 @@ from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from typing import Any, Self, TypeVar, Unpack, cast
 
 from . import _django, _reports
-from ._claim import Claim, Key, Options, Owner, Record, check
+from ._claim import Claim, Key, Options, Owner, Record, RecordState, check
 from ._errors import AlreadyCompleted
 from ._failure import SafeErrors, predicate_of
 from ._lock import Lock, Renewing, RenewingOrCancelling
+from ._observer import Observation, Observer, Trace
 from ._once import MAX_REMEMBERED_SCOPES, Once, name_of, warn
 from ._steps import run, run_async
 from ._transport import Transport
@@ -30,10 +31,18 @@ class Syllecta:
 
     The defaults come from SYLLECTA_SERVER (URLs, separated by commas), SYLLECTA_API_KEY and SYLLECTA_CA_FILE.
     timeout limits a request with all its retries.
+    observer is called once for each call of once, and for each request that the middleware protects. It must be quick, because the
+    caller waits for it. Its exceptions are only logged.
     """
 
     def __init__(
-        self, servers: str | Sequence[str] | None = None, *, api_key: str | None = None, ca_file: str | None = None, timeout: float = 15
+        self,
+        servers: str | Sequence[str] | None = None,
+        *,
+        api_key: str | None = None,
+        ca_file: str | None = None,
+        timeout: float = 15,
+        observer: Callable[[Observation], object] | None = None,
     ) -> None:
         servers = os.environ.get("SYLLECTA_SERVER") if servers is None else servers
         api_key = (os.environ.get("SYLLECTA_API_KEY", "") if api_key is None else api_key).strip()
@@ -43,6 +52,9 @@ class Syllecta:
             raise ValueError("set SYLLECTA_API_KEY or pass api_key, one word of ASCII; `syllecta dev` prints the value")
         if not timeout > 0:
             raise ValueError("timeout must be more than 0 seconds")
+        if observer is not None and (not callable(observer) or inspect.iscoroutinefunction(observer)):
+            raise TypeError("observer must be a function, and not an async def")
+        self._observer = None if observer is None else Observer(observer)
         urls = servers.strip(", ").split(",") if isinstance(servers, str) else servers
         self._transport = Transport(urls, api_key, ca_file or os.environ.get("SYLLECTA_CA_FILE"), timeout)
         self._warned_scopes: set[str] = set()
@@ -97,10 +109,18 @@ class Syllecta:
                 if _django.in_transaction():
                     slip = f"{name_of(function)} is called in an atomic block, so retries get its saved result even after a rollback"
                     warn(slip + "; commit inside the function, and give a view @transaction.non_atomic_requests", stacklevel=2)
-                return once.call(owner(args, kwargs), args, kwargs)
+                caller = owner(args, kwargs)
+                if not self._observer:
+                    return once.call(caller, args, kwargs)
+                with Trace(scope, caller._key, self._observer) as trace:
+                    return once.call(caller, args, kwargs, trace)
 
             async def acall(*args: Any, **kwargs: Any) -> Any:
-                return await once.call_async(owner(args, kwargs), args, kwargs)
+                caller = owner(args, kwargs)
+                if not self._observer:
+                    return await once.call_async(caller, args, kwargs)
+                with Trace(scope, caller._key, self._observer) as trace:
+                    return await once.call_async(caller, args, kwargs, trace)
 
             return cast(F, functools.update_wrapper(acall if inspect.iscoroutinefunction(function) else call, function))
 
@@ -120,6 +140,14 @@ class Syllecta:
     async def aclaim(self, scope: str, key: Key, *, fingerprint: str = "", **options: Unpack[Options]) -> Claim:
         """claim, for coroutines."""
         return await self._owner(scope, key, fingerprint, options).aclaim()
+
+    def get(self, scope: str, key: Key) -> RecordState:
+        """Reads a record, and changes nothing. The API key needs the scope records:read."""
+        return run(self._owner(scope, key, "", {}).read_state())
+
+    async def aget(self, scope: str, key: Key) -> RecordState:
+        """get, for coroutines."""
+        return await run_async(self._owner(scope, key, "", {}).read_state())
 
     def flush(self, timeout: float | None = None) -> bool:
         """Waits for the saves, releases and withdrawals that go on in the background. Returns False if timeout ends the wait."""

@@ -93,6 +93,8 @@ class Lock:
     """After a takeover, when the attempt began that may have done the work. None if that is unknown."""
 
     _lost: threading.Event | None = None  # an Event is costly, and most locks end without one
+    _settled = False  # a result is saved, or the holder has decided to release the lock
+    _owner = ""
 
     def __init__(
         self,
@@ -182,6 +184,7 @@ class Lock:
                 again = functools.partial(self._save_again, result, instead)
                 self._queue(Report(f"a result in scope {self.scope}", again, until, saves=True, size=sys.getsizeof(result["body"])))
             raise
+        self._settled = True
 
     def _save_again(self, result: dict[str, Any], instead: Instead | None) -> Steps[None]:
         try:
@@ -196,6 +199,7 @@ class Lock:
                     raise
 
     def _release(self) -> Steps[None]:
+        self._settled = True
         self._cancel_report()
         try:
             yield from self._end("POST", "/v1/record/release", SAVE_SECONDS)

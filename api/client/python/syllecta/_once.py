@@ -16,6 +16,7 @@ from ._claim import Owner, Record, explain_mismatch
 from ._errors import Final, LockLost, OutcomeUnknown, SyllectaError
 from ._failure import leaves_doubt
 from ._lock import AsCurrent, Lock, Renewing, RenewingOrCancelling
+from ._observer import Trace
 from ._reactor import log
 from ._steps import Steps, run, run_async
 
@@ -51,7 +52,7 @@ class Once:
     reconcile_others: bool
     warned_scopes: set[str]  # of the client
 
-    def call(self, owner: Owner, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
+    def call(self, owner: Owner, args: tuple[Any, ...], kwargs: dict[str, Any], trace: Trace | None = None) -> Any:
         """Does the work or replays its result. SystemExit and KeyboardInterrupt report nothing, like the death of the process."""
         while not isinstance(found := owner.wait(), Record):
             outer = sys.exception()
@@ -61,24 +62,30 @@ class Once:
                     value: object = NOTHING_HAPPENED
                     if self.reconcile and found.takeover is not False:
                         self._before_reconcile(owner, found)
+                        if trace:
+                            trace.begin_work(found)
                         value = self._checked(found, self.reconcile(*args, **kwargs))
                     if value is NOTHING_HAPPENED:
                         if self.reconcile:
                             stage = "confirm"
                             run(self._before_work(owner, found))
                         stage = "work"
+                        if trace:
+                            trace.begin_work(found)
                         value = self.function(*args, **kwargs)
                     save = self._saver(found, value)
             except _ClaimAgain:
+                if trace:
+                    trace.claim_again()
                 run(_leave(owner, found))
                 continue
             except Exception as error:
                 run(self._fail(owner, found, error, outer, stage))
                 raise
             return run(_unless_other_request(owner, save()))
-        return self._replay(found)
+        return self._replay(found, trace)
 
-    async def call_async(self, owner: Owner, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
+    async def call_async(self, owner: Owner, args: tuple[Any, ...], kwargs: dict[str, Any], trace: Trace | None = None) -> Any:
         while not isinstance(found := await owner.wait_async(), Record):
             outer = sys.exception()
             stage: Stage = "reconcile"
@@ -87,6 +94,8 @@ class Once:
                     value: object = NOTHING_HAPPENED
                     if self.reconcile and found.takeover is not False:
                         self._before_reconcile(owner, found)
+                        if trace:
+                            trace.begin_work(found)
                         value = self.reconcile(*args, **kwargs)
                         value = self._checked(found, await value if inspect.isawaitable(value) else value)
                     if value is NOTHING_HAPPENED:
@@ -94,16 +103,20 @@ class Once:
                             stage = "confirm"
                             await run_async(self._before_work(owner, found))
                         stage = "work"
+                        if trace:
+                            trace.begin_work(found)
                         value = await self.function(*args, **kwargs)
                     save = self._saver(found, value)
             except _ClaimAgain:
+                if trace:
+                    trace.claim_again()
                 await run_async(_leave(owner, found))
                 continue
             except (Exception, asyncio.CancelledError) as error:
                 await run_async(self._fail(owner, found, error, outer, stage))
                 raise
             return await run_async(_unless_other_request(owner, save()))
-        return self._replay(found)
+        return self._replay(found, trace)
 
     def _before_reconcile(self, owner: Owner, lock: Lock) -> None:
         """A reconcile that searches by the details of this request, such as its card, would miss the charge of another request."""
@@ -199,7 +212,9 @@ class Once:
         self._warn_of(saved.losses)
         return result
 
-    def _replay(self, record: Record) -> Any:
+    def _replay(self, record: Record, trace: Trace | None) -> Any:
+        if trace:
+            trace.replayed = True
         _outcome.raise_if_failed(record)
         value, losses = _value.load(record.body, record.headers)
         self._warn_of(losses)

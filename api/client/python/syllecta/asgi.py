@@ -1,5 +1,6 @@
 """The header Idempotency-Key (draft-ietf-httpapi-idempotency-key-header) for FastAPI, Starlette and Django, on asyncio."""
 
+import contextlib
 import hashlib
 import inspect
 import math
@@ -17,6 +18,7 @@ from ._errors import FingerprintMismatch, InProgress, OutcomeUnknown, SyllectaEr
 from ._failure_rule import FailureRule
 from ._handler import note_exception
 from ._lock import Lock
+from ._observer import Trace
 from ._reactor import log
 from ._recorder import Recorder
 from ._request import Receive, Request, RequestBody, Send
@@ -95,25 +97,38 @@ class IdempotencyMiddleware:
         if (head := await body.peek(canonical=not self._fingerprint)) is None:
             return None
         fingerprint = _hash(self._fingerprint(request, head) if self._fingerprint else body.describe(head))
-        try:
-            found = await self._claim(record_key, fingerprint, body.opening)
-        except FingerprintMismatch:
-            return await self._problem(send, 422, _OTHER_REQUEST)
-        except InProgress as error:
-            return await self._problem(send, 409, "a request with this Idempotency-Key is still running; try again later", error)
-        except OutcomeUnknown as error:
-            return await self._problem(send, 409, "a request with this Idempotency-Key began, and its outcome is unknown", error)
-        except SyllectaError as error:
-            log.warning("cannot claim a key in scope %s: %s", self._scope, error)
-            if not self._fails_open(error):
-                return await self._problem(send, 503, "cannot check the Idempotency-Key, so nothing was done; try again later", error)
-            found = None
-        if found is None:
-            await self.app(request, body.receive, send)
-        elif isinstance(found, Record):
-            await self._replay(found, request, body, send)
+        with Trace(self._scope, record_key, self._client._observer) as trace:
+            try:
+                found = await self._claim(record_key, fingerprint, body.opening)
+            except SyllectaError as error:
+                trace.error = error
+                if await self._refuse(send, record_key, error):
+                    return None
+                trace.begin_work(None)
+                found = None
+            if found is None:
+                await self.app(request, body.receive, send)
+            elif isinstance(found, Record):
+                await self._replay(found, request, body, send, trace)
+            else:
+                trace.begin_work(found)
+                await self._run(found, request, body, send)
+
+    async def _refuse(self, send: Send, key: str, error: SyllectaError) -> bool:
+        """Responds to a claim that has failed. Returns False instead if the handler is to run unprotected."""
+        if isinstance(error, FingerprintMismatch):
+            await self._problem(send, 422, _OTHER_REQUEST)
+        elif isinstance(error, InProgress):
+            await self._problem(send, 409, "a request with this Idempotency-Key is still running; try again later", error, "in_progress")
+        elif isinstance(error, OutcomeUnknown):
+            log.warning("the blocked key %r in scope %s has refused a retry: %s", key, self._scope, error)
+            await self._problem(send, 409, "a request with this Idempotency-Key began, and its outcome is unknown", error, "outcome_unknown")
         else:
-            await self._run(found, request, body, send)
+            log.warning("cannot claim a key in scope %s: %s", self._scope, error)
+            if self._fails_open(error):
+                return False
+            await self._problem(send, 503, "cannot check the Idempotency-Key, so nothing was done; try again later", error)
+        return True
 
     def _fails_open(self, error: SyllectaError) -> bool:
         """A wrong API key must not turn the protection off."""
@@ -158,14 +173,16 @@ class IdempotencyMiddleware:
                     raise
         raise FingerprintMismatch("the record has another fingerprint")
 
-    async def _replay(self, record: Record, request: Request, body: RequestBody, send: Send) -> None:
+    async def _replay(self, record: Record, request: Request, body: RequestBody, send: Send, trace: Trace) -> None:
         if body.opening and (whole := _response.request_of(record)):
             await body.read_rest()
             if body.cut_off:
                 return
             if body.whole != whole:
+                trace.error = FingerprintMismatch("the record belongs to a request with another body")
                 return await self._problem(send, 422, _OTHER_REQUEST)
         headers, saved = _response.load(record, _response.join_headers(request["headers"]).get("accept-encoding", b"").decode("latin-1"))
+        trace.replayed = True
         await _respond(send, record.status, {**headers, "idempotent-replayed": "true"}, saved)
 
     async def _run(self, lock: Lock, request: Request, body: RequestBody, send: Send) -> None:
@@ -175,13 +192,21 @@ class IdempotencyMiddleware:
             await Recorder(lock, body, send, self._failures).run(self.app, request)
         finally:
             request[_HELD] = held
+            if self._options.get("at_most_once") and not lock._settled:
+                _log_blocked(lock)
 
-    async def _problem(self, send: Send, status: int, detail: str, retry: SyllectaError | None = None) -> None:
+    async def _problem(self, send: Send, status: int, detail: str, retry: SyllectaError | None = None, code: str | None = None) -> None:
         headers = {"content-type": "application/problem+json"}
         if retry:
             headers["retry-after"] = str(max(math.ceil(retry.retry_after), 1))
-        problem = _json.join({"type": self._docs_url, "title": HTTPStatus(status).phrase, "status": status, "detail": detail})
+        problem = _json.join({"type": self._docs_url, "title": HTTPStatus(status).phrase, "status": status, "detail": detail, "code": code})
         await _respond(send, status, headers, problem)
+
+
+def _log_blocked(lock: Lock) -> None:
+    message = "the key %r in scope %s with the owner %s is blocked, because its request has no saved response; %s"
+    with contextlib.suppress(Exception):  # of a handler or a filter
+        log.error(message, lock.key, lock.scope, lock._owner, "find out what the handler did, then complete or delete the record")
 
 
 def _unquote(line: bytes) -> str:

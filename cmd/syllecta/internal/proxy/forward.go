@@ -151,7 +151,7 @@ func (x *exchange) endedWithCaller(handler context.Context) bool {
 
 // failureLogger returns a logger whose attributes describe a failed request. lock may be nil.
 func (p *Proxy) failureLogger(r *http.Request, lock *client.Lock, err error) *slog.Logger {
-	logger := p.config.Logger.With("method", r.Method, "error", err)
+	logger := p.config.Logger.With("method", r.Method, "error", err).With(traceAttributes(r.Header)...)
 	if lock == nil {
 		return logger
 	}

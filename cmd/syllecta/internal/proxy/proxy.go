@@ -8,6 +8,7 @@ import (
 	"crypto/tls"
 	"encoding/json"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/url"
 	"slices"
@@ -66,6 +67,7 @@ func New(c *client.Client, config Config) (*Proxy, error) {
 
 	config.Principal = p.principal
 	config.StreamTimeout = config.Timeout
+	config.Logger = slog.New(tracingHandler{config.Logger.Handler()})
 	protect, err := idempotency.New(c, config.Config)
 	if err != nil {
 		return nil, err
@@ -100,6 +102,8 @@ type exchange struct {
 	timedOut bool   // the service was silent for longer than Config.Timeout
 	cutOff   bool   // the proxy has ended a stream
 	upload   upload
+
+	requestHeader http.Header // read-only
 }
 
 // upload is the body of the caller's request. Its flags are atomic, because the goroutine that sends the request to the service
@@ -168,6 +172,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http10:         !r.ProtoAtLeast(1, 1),
 		keyed:          slices.Contains(p.config.Methods, r.Method) && r.Header[keyHeader] != nil,
 		outcome:        refused,
+		requestHeader:  r.Header,
 	}
 	r = r.WithContext(context.WithValue(r.Context(), exchangeKey{}, x))
 	x.upload.ReadCloser = r.Body
