@@ -8,37 +8,75 @@ import (
 	"time"
 )
 
-// bank returns the handler of a mock bank. POST makes a charge. GET looks a charge up, for a worker's reconcile callback.
-// The bank keeps no ledger of its own, but uses the "charged" events in the journal. The receipt for a charge is the name of
-// the call that made the charge.
+// bank returns the handler of a mock bank. POST makes a charge, and may name an idempotency key. GET looks a charge up, for a
+// worker's reconcile callback. The bank keeps no ledger of its own, but uses the "charged" events in the journal. The receipt for a
+// charge is the name of the call that made the charge.
 func (s *subject) bank() http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("POST /{call}", func(w http.ResponseWriter, r *http.Request) {
-		c := s.callNamed(r.PathValue("call"))
-		if c.page {
-			s.background.Go(func() { s.charge(c) })
-			w.WriteHeader(http.StatusGatewayTimeout)
-			_, _ = io.WriteString(w, "<html><h1>504 Gateway Time-out</h1></html>")
-			return
-		}
-		response, ok := s.charge(c)
-		if !ok {
-			w.WriteHeader(http.StatusPaymentRequired)
-			return
-		}
-		_ = json.NewEncoder(w).Encode(response) // the caller may have left
-	})
-	mux.HandleFunc("GET /{call}", func(w http.ResponseWriter, r *http.Request) {
-		var found script
-		c := s.callNamed(r.PathValue("call"))
-		for _, charge := range s.journal.story(c.key).all(charged) {
-			if !c.byCard || s.callNamed(charge.call).card == c.card {
-				found.Receipt = cmp.Or(found.Receipt, charge.call)
-			}
-		}
-		_ = json.NewEncoder(w).Encode(found)
-	})
+	mux.HandleFunc("POST /{call}", s.serveCharge)
+	mux.HandleFunc("POST /{call}/{key}", s.serveCharge)
+	mux.HandleFunc("GET /{call}", s.serveSearch)
 	return mux
+}
+
+// decision is what the bank has decided about a charge. The fields `response` and `ok` are set before the channel `decided` is closed.
+type decision struct {
+	decided  chan struct{}
+	response script
+	ok       bool
+}
+
+func (s *subject) serveCharge(w http.ResponseWriter, r *http.Request) {
+	c := s.callNamed(r.PathValue("call"))
+	v := &decision{decided: make(chan struct{})}
+	if key := r.PathValue("key"); key != "" {
+		if first, isKnown := s.decisions.LoadOrStore(key, v); isKnown {
+			first.(*decision).write(w)
+			return
+		}
+	}
+	decide := func() {
+		v.response, v.ok = s.charge(c)
+		close(v.decided)
+	}
+	if c.page {
+		s.background.Go(decide)
+		w.WriteHeader(http.StatusGatewayTimeout)
+		_, _ = io.WriteString(w, "<html><h1>504 Gateway Time-out</h1></html>")
+		return
+	}
+	decide()
+	v.write(w)
+}
+
+// write responds with 409 while the first request with the key is still running.
+func (v *decision) write(w http.ResponseWriter) {
+	select {
+	case <-v.decided:
+	default:
+		w.WriteHeader(http.StatusConflict)
+		return
+	}
+	if !v.ok {
+		w.WriteHeader(http.StatusPaymentRequired)
+		return
+	}
+	_ = json.NewEncoder(w).Encode(v.response) // the caller may have left
+}
+
+func (s *subject) serveSearch(w http.ResponseWriter, r *http.Request) {
+	var found script
+	c := s.callNamed(r.PathValue("call"))
+	for _, charge := range s.journal.story(c.key).all(charged) {
+		if c.recipe == asking && now() < charge.at+searchLag {
+			w.WriteHeader(http.StatusServiceUnavailable) // the bank cannot tell yet
+			return
+		}
+		if !c.byCard || s.callNamed(charge.call).card == c.card {
+			found.Receipt = cmp.Or(found.Receipt, charge.call)
+		}
+	}
+	_ = json.NewEncoder(w).Encode(found)
 }
 
 // charge waits for the call's delay, and then charges or declines. Like a real bank, it continues after its caller has left.

@@ -43,21 +43,7 @@ func (p *process) send(c *call) bool {
 	s.calls.Store(c.name, c)
 	p.count(1)
 	defer p.count(-1)
-	line, _ := json.Marshal(job{ // never fails
-		Call:        c.name,
-		Key:         c.key,
-		Bank:        s.bankServer.URL + "/" + c.name,
-		Fingerprint: cmp.Or(c.card, "visa"),
-		AtMostOnce:  c.atMostOnce,
-		Repeatable:  c.repeatable,
-		SafeErrors:  c.safeErrors && !s.released,
-		AnyCard:     c.anyCard && !s.released,
-		LeaseMs:     c.lease.Milliseconds(),
-		BlockMs:     c.block.Milliseconds(),
-		CancelMs:    c.cancel.Milliseconds(),
-		GiveUpMs:    cmp.Or(c.giveUp, callLimit).Milliseconds(),
-		FailStatus:  cmp.Or(c.failStatus, http.StatusGatewayTimeout),
-	})
+	line, _ := json.Marshal(c.job()) // never fails
 	c.note(event{kind: called, detail: c.card})
 	ctx, cancel := context.WithTimeout(s.ctx, callLimit)
 	defer cancel()
@@ -78,6 +64,38 @@ func (p *process) send(c *call) bool {
 		c.note(event{kind: failed, detail: "the call hangs"})
 	}
 	return false
+}
+
+func (c *call) job() job {
+	s := c.process.subject
+	j := job{
+		Call:        c.name,
+		Key:         c.key,
+		Bank:        s.bankServer.URL + "/" + c.name,
+		Fingerprint: cmp.Or(c.card, "visa"),
+		AtMostOnce:  c.atMostOnce,
+		Repeatable:  c.repeatable,
+		SafeErrors:  (c.safeErrors || c.recipe != noRecipe) && !s.released,
+		AnyCard:     c.anyCard && !s.released,
+		LeaseMs:     c.lease.Milliseconds(),
+		BlockMs:     c.block.Milliseconds(),
+		CancelMs:    c.cancel.Milliseconds(),
+		GiveUpMs:    cmp.Or(c.giveUp, callLimit).Milliseconds(),
+		FailStatus:  cmp.Or(c.failStatus, http.StatusGatewayTimeout),
+	}
+	token := "token-" + c.name
+	switch c.recipe {
+	case withKeys:
+		j.WithKeys = true
+		j.Fingerprint = token
+	case asking:
+		j.Fingerprint = ""
+	case cardAsKey:
+		j.Repeatable = true
+		j.Fingerprint = token
+		j.Bank += "/" + token
+	}
+	return j
 }
 
 // customers is the transport of the customers' requests. net/http retries a failed request automatically only on a reused

@@ -42,7 +42,8 @@ func (p *process) episodes(random *rand.Rand) []episode {
 		}
 		if !s.serves {
 			rest = append(rest, episode{"another card after a declined one", changeCard}, episode{"a decline with the defaults", decline},
-				episode{"an HTML 504 before the charge", gatewayPage}, episode{"plain work that fails", fail})
+				episode{"an HTML 504 before the charge", gatewayPage}, episode{"plain work that fails", fail},
+				episode{"new card tokens after a failure", changeTokens(withKeys, asking)})
 		}
 		if s.serves {
 			for _, shape := range []shape{binary, zeros, latin1, large, broken, short, stream, crashing} {
@@ -108,6 +109,9 @@ func (s *subject) trade(done <-chan struct{}) {
 		p := []*process{s.a, s.b}[random.IntN(2)]
 		o.repeatable = random.IntN(2) == 0
 		o.safeErrors = !o.repeatable && random.IntN(2) == 0
+		if !o.repeatable {
+			o.recipe = []recipe{noRecipe, withKeys, asking}[random.IntN(3)]
+		}
 		a := attempt{delay: between(random, 0, 400*time.Millisecond), decline: random.IntN(8) == 0}
 		if random.IntN(6) == 0 {
 			a.cancel = between(random, time.Millisecond, 100*time.Millisecond)

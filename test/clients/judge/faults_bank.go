@@ -70,6 +70,27 @@ func gatewayPage(p *process, _ *rand.Rand) bool {
 	return !missed.Load()
 }
 
+// changeTokens returns an episode in which the first call of each order meets a 504, or a decline, or both. The customer then
+// tries once more, with a new card token, and leaves the rest to settle.
+func changeTokens(recipes ...recipe) func(*process, *rand.Rand) bool {
+	firstCalls := []attempt{{page: true, delay: time.Second}, {page: true, decline: true}, {decline: true}}
+	return func(p *process, _ *rand.Rand) bool {
+		s := p.subject
+		var missed atomic.Bool
+		each(recipes, func(r recipe) {
+			each(firstCalls, func(first attempt) {
+				o := s.place("tokens", order{recipe: r})
+				p.call(o, first)
+				if !s.saw(o, began) {
+					missed.Store(true)
+				}
+				s.customers.Go(func() { s.retry(o, 1, s.other(p)) })
+			})
+		})
+		return !missed.Load()
+	}
+}
+
 // workLong makes the call to the bank last three times as long as the lease, while the other process asks for the same
 // order.
 func workLong(p *process, _ *rand.Rand) bool {

@@ -21,7 +21,8 @@ func kill(p *process, _ *rand.Rand) bool {
 		p.restart()
 		happened.Store(true)
 	})
-	each(s.bothKinds("kill", shortLease), func(o order) {
+	orders := append(s.bothKinds("kill", shortLease), s.place("kill", order{recipe: withKeys}), s.place("kill", order{recipe: asking}))
+	each(orders, func(o order) {
 		p.call(o, attempt{delay: 100 * time.Millisecond, atBank: restart})
 		if s.saw(o, charged) {
 			restart() // waits for the new process

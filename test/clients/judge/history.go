@@ -28,6 +28,7 @@ const (
 	returned kind = "returned"
 	failed   kind = "failed"
 	replayed kind = "replayed"
+	insists  kind = "insists" // the faults have ended, and from now on the customer keeps trying
 
 	// The work, which is the code that runs under the lock, observes these.
 	reconciling kind = "reconciling"
@@ -92,9 +93,11 @@ type story struct {
 	// passes a reconcile callback, which looks for an earlier charge at the bank.
 	atMostOnce bool
 	repeatable bool
-	long       bool  // the work lasts three leases; it stops before the charge only if the lock is lost
-	whole      reply // the complete response that the handler intends to send
-	mustKeep   bool  // every replay must include the body
+	hasBankKey bool          // the bank gets an idempotency key, so it must never charge twice
+	paidWithin time.Duration // the limit of rule 9
+	long       bool          // the work lasts three leases; it stops before the charge only if the lock is lost
+	whole      reply         // the complete response that the handler intends to send
+	mustKeep   bool          // every replay must include the body
 	// proxied says that the program under test is the proxy. The test then sees the work only if the request reaches the
 	// service behind that proxy.
 	proxied bool

@@ -33,6 +33,31 @@ type order struct {
 	long       bool          // the first run of the order's work lasts as long as three leases
 	lease      time.Duration // the lease for `once`; a middleware uses the lease of its process instead
 	shape      shape
+	recipe     recipe
+}
+
+// recipe is a way to pay that the manual shows or has shown. The customer of an order with a recipe sends a new card token with
+// each call, as a browser does.
+type recipe string
+
+const (
+	noRecipe recipe = ""
+	// withKeys is the first recipe of docs/PAYMENTS.md. A call finishes the order's open attempt before it opens its own.
+	withKeys recipe = "keys"
+	// asking is the second recipe. It has no fingerprint, and the bank's search lags by searchLag.
+	asking recipe = "asking"
+	// cardAsKey is the first example of release 0.8.0, which breaks rule 9. The card is the fingerprint, and a part of the bank's key.
+	cardAsKey recipe = "card as key"
+)
+
+const searchLag = time.Second
+
+// paidWithin returns how much calm time may pass until a customer who keeps trying has paid.
+func (o order) paidWithin() time.Duration {
+	if o.recipe == asking {
+		return o.lease + searchLag + recoveryTime
+	}
+	return o.lease + recoveryTime
 }
 
 // attempt describes how the worker, the caller and the bank behave in one call for an order.
@@ -62,6 +87,7 @@ type job struct {
 	Repeatable  bool   `json:"repeatable"`
 	SafeErrors  bool   `json:"safeErrors"`
 	AnyCard     bool   `json:"anyCard"`
+	WithKeys    bool   `json:"withKeys"`
 	LeaseMs     int64  `json:"leaseMs"`
 	BlockMs     int64  `json:"blockMs"`
 	CancelMs    int64  `json:"cancelMs"`

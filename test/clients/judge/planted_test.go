@@ -69,6 +69,23 @@ func TestPlantedFailureBugsAreFound(t *testing.T) {
 	})
 }
 
+// TestPlantedExampleIsFound pays with the first example of release 0.8.0, which never charges twice, but can leave an order unpaid.
+func TestPlantedExampleIsFound(t *testing.T) {
+	t.Chdir("..")
+	programs, err := plant(t, nil).programs()
+	must(t, err)
+	programs = slices.DeleteFunc(programs, func(p program) bool { return p.serves || p.failuresOnly })
+	run(t, 1, programs, func(_ *trial, subjects []*subject) {
+		each(subjects, func(s *subject) {
+			s.b.playEach(s.breaks(9, func(p *process, random *rand.Rand) bool {
+				changeTokens(cardAsKey)(p, random)
+				s.settle()
+				return true
+			}))
+		})
+	})
+}
+
 // plant returns the build of a copy of the clients with bugs.
 func plant(t *testing.T, bugs []bug) build {
 	testcluster.Need(t, "node", python, nodeModules+"/.bin/tsc")

@@ -28,6 +28,7 @@ type violation struct {
 // violation, or "" if there is none. Rule 6 is missing here because it concerns processes: the function recovers checks it.
 var keyRules = map[int]func(history, story) string{
 	1: beginsWithLease, 2: chargesOnce, 3: freesKey, 4: savesResult, 5: replaysWhole, 7: keepsLease, 8: releasesAfterFailure,
+	9: getsPaid,
 }
 
 func (h history) violations() (found []violation) {
@@ -108,7 +109,7 @@ func chargesOnce(h history, s story) string {
 	// A charge does not count against the client if the call to the bank began under a lease, and was still running when
 	// that lease ended. No client can stop such a call, and the next holder's reconcile function cannot see its charge yet.
 	blamed := slices.DeleteFunc(slices.Clone(charges), func(charge event) bool {
-		return !s.atMostOnce && slices.ContainsFunc(s.all(began), func(start event) bool {
+		return !s.atMostOnce && !s.hasBankKey && slices.ContainsFunc(s.all(began), func(start event) bool {
 			return start.call == charge.call && h.mayBegin(s, start) && charge.at > s.protectedUntil(start)
 		})
 	})
@@ -125,6 +126,20 @@ func chargesOnce(h history, s story) string {
 	}
 	if !s.atMostOnce && !s.has(returned) {
 		return fmt.Sprintf("no retry got a receipt, and the order was charged %d times", len(charges))
+	}
+	return ""
+}
+
+// getsPaid checks rule 9: after the last fault, a customer who keeps trying gets a receipt in time.
+func getsPaid(h history, s story) string {
+	for _, start := range s.all(insists) {
+		end := h.end
+		if receipts := s.all(returned); len(receipts) > 0 {
+			end = receipts[0].at
+		}
+		if _, calm := h.spans.calm(start.at, end); calm > s.paidWithin {
+			return fmt.Sprintf("the customer tried for %.1f calm seconds without a receipt; the limit is %s", calm.Seconds(), s.paidWithin)
+		}
 	}
 	return ""
 }

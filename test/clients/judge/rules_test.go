@@ -57,6 +57,10 @@ func TestRulesForKeys(t *testing.T) {
 		s.repeatable = true
 		return s
 	}
+	insisting := func(events ...event) story {
+		return story{paidWithin: sec(12), events: append(events, on("", 20, insists))}
+	}
+	receiptAt := func(at float64) event { return event{at: sec(at), kind: returned, detail: "b"} }
 	unsaved := once("lapsed", longGrant, on("a", 1.1, began), on("a", 1.2, charged), on("a", 1.3, finished))
 	for _, c := range []struct {
 		name  string
@@ -113,6 +117,11 @@ func TestRulesForKeys(t *testing.T) {
 		{"a failure in a fault", failing(), during(killed, "a", 1.3, 2), nil},
 		{"plain once may charge again", failing(on("a", 1.3, releasing), on("a", 2, charged)), nil, nil},
 		{"but has one receipt", failing(on("a", 1.3, releasing), on("a", 2, charged), receipt("a")), nil, []int{2}},
+
+		{"a receipt soon after the faults", insisting(on("b", 30, charged), receiptAt(30)), nil, nil},
+		{"a late receipt", insisting(on("b", 33, charged), receiptAt(33)), nil, []int{9}},
+		{"a late receipt on a stalled machine", insisting(on("b", 33, charged), receiptAt(33)), during(stalled, "", 21, 25), nil},
+		{"no receipt", insisting(), nil, []int{2, 9}},
 
 		{"a whole replay", replay(true, whole), nil, nil},
 		{"half a replay", replay(false, reply{201, "café", "half", false}), nil, []int{5}},

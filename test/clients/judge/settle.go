@@ -16,7 +16,6 @@ import (
 func (s *subject) settle() {
 	together(s.a.recover, s.b.recover)
 	s.customers.Wait()
-	from := now()
 	slots := make(chan struct{}, 4)
 	each(s.allOrders(), func(o order) {
 		slots <- struct{}{}
@@ -24,17 +23,24 @@ func (s *subject) settle() {
 		if o.shape != plain && s.saw(o, charged) {
 			s.retry(o, 1, s.b)
 		}
-		for !o.atMostOnce && !s.saw(o, returned) && !s.retry(o, 2, s.a) && s.ctx.Err() == nil {
-			if o.byCard && s.a.call(o, attempt{card: otherCard}) {
-				return
-			}
-			// Give up only after enough time without faults: a lock can have a whole lease left, and the client then gets
-			// recoveryTime to recover.
-			if _, calm := s.spans().calm(from, now()); calm > o.lease+recoveryTime {
-				return
-			}
+		if !o.atMostOnce && !s.saw(o, returned) {
+			s.insist(o)
 		}
 	})
+}
+
+// insist retries an order until it is paid, or until it has broken rule 9.
+func (s *subject) insist(o order) {
+	from := now()
+	s.journal.add(o.key, event{kind: insists, at: from})
+	for !s.retry(o, 2, s.a) && s.ctx.Err() == nil {
+		if o.byCard && s.a.call(o, attempt{card: otherCard}) {
+			return
+		}
+		if _, calm := s.spans().calm(from, now()); calm > o.paidWithin() {
+			return
+		}
+	}
 }
 
 // history returns all observations, with the final state of each record. It waits while a client may still save or release a

@@ -52,6 +52,7 @@ type subject struct {
 	counter             atomic.Int64
 	calls               sync.Map // by name
 	orders              sync.Map // by key
+	decisions           sync.Map // by the bank's idempotency key
 	// customers waits for the calls that may outlast their episode. An episode is one fault together with the orders that
 	// run into it.
 	customers  sync.WaitGroup
@@ -124,6 +125,9 @@ func (s *subject) place(name string, o order) order {
 	o.key = fmt.Sprint(name, "-", s.counter.Add(1))
 	o.atMostOnce = o.atMostOnce || s.serves
 	o.repeatable = o.repeatable && !o.atMostOnce
+	if o.atMostOnce || s.released { // the client of a release may lack the options of the recipes
+		o.recipe = noRecipe
+	}
 	if o.lease == 0 {
 		o.lease = shortLease
 	}
@@ -133,6 +137,8 @@ func (s *subject) place(name string, o order) order {
 		key:        o.key,
 		atMostOnce: o.atMostOnce,
 		repeatable: o.repeatable,
+		hasBankKey: o.recipe == withKeys || o.recipe == cardAsKey,
+		paidWithin: o.paidWithin(),
 		long:       o.long,
 		whole:      whole,
 		mustKeep:   o.shape == binary || o.shape == zeros || o.shape == latin1 || proxiedStream,

@@ -15,11 +15,13 @@ import (
 	"time"
 
 	syllecta "github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/api/types"
 )
 
 type job struct {
 	Call, Key, Bank, Fingerprint                string
 	AtMostOnce, Repeatable, SafeErrors, AnyCard bool
+	WithKeys                                    bool
 	LeaseMs, BlockMs, CancelMs, GiveUpMs        int64
 	FailStatus                                  int
 }
@@ -53,17 +55,52 @@ func main() {
 		if os.Args[1] == "command" {
 			go runCommand(os.Args[2], j)
 		} else {
-			go once(client, j)
+			go pay(client, j)
 		}
 	}
 }
 
-func once(client *syllecta.Client, j job) {
+func pay(client *syllecta.Client, j job) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	if j.CancelMs > 0 {
 		time.AfterFunc(ms(j.CancelMs), cancel)
 	}
+	way := once
+	if j.WithKeys {
+		way = payWithKeys
+	}
+	if receipt, err := way(ctx, client, j); err != nil {
+		say("failed", j, 0, err.Error())
+	} else {
+		say("returned", j, 0, receipt)
+	}
+}
+
+// payWithKeys finishes the order's open attempt, and then sends the job's own. The customer repeats a call that another one has beaten.
+func payWithKeys(ctx context.Context, client *syllecta.Client, j job) (string, error) {
+	send := func(attempt string) (string, error) {
+		sent := j
+		sent.Fingerprint = attempt
+		sent.Bank += "/" + attempt
+		return once(ctx, client, sent)
+	}
+	found, err := client.Record(ctx, types.RecordQuery{Scope: "orders", Key: j.Key})
+	if err != nil {
+		return "", err
+	}
+	if found.Record != nil {
+		return send(found.Record.Fingerprint)
+	}
+	if found.State != "absent" {
+		if receipt, err := send(found.Fingerprint); !errors.Is(err, errDeclined) {
+			return receipt, err
+		}
+	}
+	return send(j.Fingerprint)
+}
+
+func once(ctx context.Context, client *syllecta.Client, j job) (string, error) {
 	protection := syllecta.AtMostOnce()
 	if !j.AtMostOnce {
 		protection = syllecta.Reconcile(func(ctx context.Context, l *syllecta.Lock) (string, bool, error) {
@@ -73,21 +110,16 @@ func once(client *syllecta.Client, j job) {
 		})
 	}
 	chosen := append(newerOptions(j), syllecta.Lease(ms(j.LeaseMs)), syllecta.Wait(time.Second), syllecta.Fingerprint(j.Fingerprint))
-	if !j.Repeatable {
+	if !j.Repeatable && !j.WithKeys {
 		chosen = append(chosen, protection)
 	}
-	receipt, err := syllecta.Once(ctx, client, "orders", j.Key, func(ctx context.Context, l *syllecta.Lock) (string, error) {
+	return syllecta.Once(ctx, client, "orders", j.Key, func(ctx context.Context, l *syllecta.Lock) (string, error) {
 		s, err := charge(ctx, j, l.Fence())
 		if err == nil {
 			say("finished", j, l.Fence(), "")
 		}
 		return s.Receipt, err
 	}, chosen...)
-	if err != nil {
-		say("failed", j, 0, err.Error())
-	} else {
-		say("returned", j, 0, receipt)
-	}
 }
 
 // charge imitates work that cannot be interrupted: it does not check the context before it calls the bank.

@@ -4,6 +4,7 @@ package main
 
 import (
 	"errors"
+	"time"
 
 	syllecta "github.com/syllecta/syllecta/api/client"
 )
@@ -18,6 +19,9 @@ func newerOptions(j job) (chosen []syllecta.ClaimOption) {
 	}
 	if j.AnyCard {
 		chosen = append(chosen, syllecta.ReconcileOthers())
+	}
+	if j.WithKeys {
+		chosen = append(chosen, syllecta.AmbiguousLease(time.Second))
 	}
 	return chosen
 }

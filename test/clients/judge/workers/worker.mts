@@ -9,7 +9,7 @@ import { Syllecta, SyllectaError, type Finding, type Work } from "syllecta"
 
 type Job = Record<"call" | "key" | "bank" | "fingerprint", string> &
   Record<"leaseMs" | "blockMs" | "cancelMs" | "giveUpMs" | "failStatus", number> &
-  Record<"atMostOnce" | "repeatable" | "safeErrors" | "anyCard", boolean>
+  Record<"atMostOnce" | "repeatable" | "safeErrors" | "anyCard" | "withKeys", boolean>
 type Script = { receipt: string; status: number; headers: Record<string, string>; parts: string[]; pauseMs: number; abort: boolean; whole: boolean }
 
 class Declined extends Error {}
@@ -40,9 +40,8 @@ function charge(job: Job, fence: number, cancelled?: AbortSignal): Promise<Scrip
   return askBank("POST", job, cancelled)
 }
 
-function once(job: Job): void {
+function once(job: Job, signal?: AbortSignal): Promise<string> {
   const { call, key, fingerprint, atMostOnce, leaseMs } = job
-  const signal = job.cancelMs > 0 ? AbortSignal.timeout(job.cancelMs) : undefined
   const find: Work<Finding<string>> = async ({ fence }) => {
     say("reconciling", call, fence)
     const { receipt } = await askBank("GET", job)
@@ -53,11 +52,33 @@ function once(job: Job): void {
     say("finished", call, fence)
     return receipt
   }
-  const reconcile = atMostOnce || job.repeatable ? undefined : find
-  const newer = { ...(job.safeErrors && { safeErrors: [Declined] }), ...(job.anyCard && { reconcileOthers: true }) }
-  syllecta.once("orders", key, work, { fingerprint, atMostOnce, leaseMs, waitMs: 1000, signal, reconcile, ...newer }).then(
-    (receipt) => say("returned", call, 0, receipt),
-    (error) => say("failed", call, 0, error instanceof SyllectaError ? error.code : String(error)),
+  const reconcile = atMostOnce || job.repeatable || job.withKeys ? undefined : find
+  const newer = {
+    ...(job.safeErrors && { safeErrors: [Declined] }),
+    ...(job.anyCard && { reconcileOthers: true }),
+    ...(job.withKeys && { ambiguousLeaseMs: 1000 }),
+  }
+  return syllecta.once("orders", key, work, { fingerprint, atMostOnce, leaseMs, waitMs: 1000, signal, reconcile, ...newer })
+}
+
+/** payWithKeys finishes the order's open attempt, and then sends the job's own. */
+async function payWithKeys(job: Job, signal?: AbortSignal): Promise<string> {
+  const send = (attempt: string) => once({ ...job, fingerprint: attempt, bank: `${job.bank}/${attempt}` }, signal)
+  const open = await syllecta.get("orders", job.key, { signal })
+  try {
+    if (open.fingerprint) return await send(open.fingerprint)
+  } catch (error) {
+    if (!(error instanceof Declined)) throw error
+  }
+  return send(job.fingerprint)
+}
+
+function start(job: Job): void {
+  const signal = job.cancelMs > 0 ? AbortSignal.timeout(job.cancelMs) : undefined
+  const way = job.withKeys ? payWithKeys : once
+  way(job, signal).then(
+    (receipt) => say("returned", job.call, 0, receipt),
+    (error) => say("failed", job.call, 0, error instanceof SyllectaError ? error.code : String(error)),
   )
 }
 
@@ -133,5 +154,5 @@ async function serve(framework: string): Promise<string> {
 }
 
 say("ready", "", 0, process.argv[2] === "serve" ? await serve(process.argv[3]) : "")
-for await (const line of createInterface(process.stdin)) once(JSON.parse(line))
+for await (const line of createInterface(process.stdin)) start(JSON.parse(line))
 process.exit()

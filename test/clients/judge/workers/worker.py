@@ -83,6 +83,8 @@ def once(job: Json, function: Callable[[Json], Any], find: Callable[[Json], obje
     newer: Json = {"safe_errors": Declined} if job["safeErrors"] else {}
     if job["anyCard"]:
         newer["reconcile_others"] = True
+    if job["withKeys"]:
+        newer["ambiguous_lease"] = 1
     return syllecta.once(
         "orders",
         key=lambda job: job["key"],
@@ -90,7 +92,7 @@ def once(job: Json, function: Callable[[Json], Any], find: Callable[[Json], obje
         lease=job["leaseMs"] / 1000,
         wait=1,
         at_most_once=job["atMostOnce"],
-        reconcile=None if job["atMostOnce"] or job["repeatable"] else find,
+        reconcile=None if job["atMostOnce"] or job["repeatable"] or job["withKeys"] else find,
         **newer,
     )(function)(job)
 
@@ -103,15 +105,38 @@ def reporting(job: Json) -> Iterator[None]:
         say("failed", job["call"], value=getattr(error, "code", "") or repr(error))
 
 
+def sending(job: Json, attempt: str) -> Json:
+    """Returns the job that sends an attempt to a bank with keys."""
+    return {**job, "fingerprint": attempt, "bank": f"{job['bank']}/{attempt}"}
+
+
+def get_receipt(job: Json) -> Any:
+    if not job["withKeys"]:
+        return once(job, work, reconcile)
+    if open_attempt := syllecta.get("orders", job["key"]).fingerprint:
+        with contextlib.suppress(Declined):
+            return once(sending(job, open_attempt), work, reconcile)
+    return once(sending(job, job["fingerprint"]), work, reconcile)
+
+
+async def get_receipt_async(job: Json) -> Any:
+    if not job["withKeys"]:
+        return await once(job, work_async, reconcile_async)
+    if open_attempt := (await syllecta.aget("orders", job["key"])).fingerprint:
+        with contextlib.suppress(Declined):
+            return await once(sending(job, open_attempt), work_async, reconcile_async)
+    return await once(sending(job, job["fingerprint"]), work_async, reconcile_async)
+
+
 def run(job: Json) -> None:
     with reporting(job):
-        say("returned", job["call"], value=once(job, work, reconcile))
+        say("returned", job["call"], value=get_receipt(job))
 
 
 async def run_async(job: Json) -> None:
     with reporting(job):
         async with asyncio.timeout(job["cancelMs"] / 1000 or None):
-            receipt = await once(job, work_async, reconcile_async)
+            receipt = await get_receipt_async(job)
         say("returned", job["call"], value=receipt)
 
 
