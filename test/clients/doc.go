@@ -65,11 +65,12 @@
 //
 // # The payer
 //
-// The payer runs the payment examples of the client's README through Stripe's SDK, against the mock at STRIPE_URL. Each line of
-// its input starts one payment, and the payer prints a line when that payment ends:
+// The payer runs the recipes of docs/PAYMENTS.md through Stripe's SDK, against the mock at STRIPE_URL. It listens on a free port
+// of 127.0.0.1, and prints its URL as the first line. Each POST request is a click on "Pay", or without a card a call of `finish`:
 //
-//	{"example":"keys","order":"o","card":"o_visa"}
-//	{"order":"o","result":"paid","detail":"pi_o_0"}
+//	{"example":"keys","order":"o","customer":"cus_o","amount":4200,"card":"o_visa_1"}
+//	{"result":"paid","detail":"pi_0"}
 //
-// payments_test.go lists the examples and the results.
+// The payer prints {"order":"o","payment":"pi_0","amount":4200} when it marks an order as paid. payments_test.go lists the examples
+// and the results.
 package clients

@@ -31,6 +31,7 @@ func TestExamples(t *testing.T) {
 		"queue-consumer":      prepareGo,
 		"webhook-receiver":    func(t *testing.T, r *reader) { testcluster.Need(t, "curl"); prepareGo(t, r) },
 		"java-proxy":          prepareJava,
+		"java-once":           func(t *testing.T, r *reader) { needGson(t); quietJava(r) },
 	}
 	index := string(orExit(os.ReadFile(root + "/docs/examples/README.md")))
 	for _, link := range regexp.MustCompile(`\]\(([\w-]+)/README.md\)`).FindAllStringSubmatch(index, -1) {
@@ -164,6 +165,10 @@ func preparePython(t *testing.T, r *reader) {
 func prepareJava(t *testing.T, r *reader) {
 	testcluster.Need(t, "java", "javac", "curl") // only a JDK runs a source file
 	r.replace(t, "java Service.java", "java -XX:TieredStopAtLevel=1 Service.java")
+	quietJava(r)
+}
+
+func quietJava(r *reader) {
 	r.env = slices.DeleteFunc(r.env, func(variable string) bool {
 		name, _, _ := strings.Cut(variable, "=")
 		return strings.Contains(name, "JAVA") && strings.HasSuffix(name, "OPTIONS") // java would print that it has read them

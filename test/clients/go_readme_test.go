@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -26,7 +27,7 @@ func TestGoREADMEShowsTestedCode(t *testing.T) {
 		must(t, err)
 		return strings.ReplaceAll(string(text), "\t", "")
 	}
-	tested := read("go_readme_test.go") + read("payments_go_test.go") + read("mounts/mounts.go") + read("gocron_test.go") + read("recipes/stripe.go")
+	tested := read("go_readme_test.go") + read("mounts/mounts.go") + read("gocron_test.go") + read("recipes/stripe.go")
 	blocks := regexp.MustCompile("(?s)```go\n(.*?)\n```").FindAllStringSubmatch(read("../../api/client/README.md"), -1)
 	if len(blocks) == 0 {
 		t.Fatal("the README has no Go code")
@@ -43,6 +44,13 @@ func TestGoREADMEShowsTestedCode(t *testing.T) {
 type Receipt struct{ Fence uint64 }
 
 var ErrDeclined = errors.New("declined")
+
+type countingCarrier struct{ bookings int }
+
+func (c *countingCarrier) Book(context.Context, string) (string, error) {
+	c.bookings++
+	return fmt.Sprint("track-", c.bookings), nil
+}
 
 // forgetfulBank loses the first request, and the response to the second.
 type forgetfulBank struct{ requests, charges int }
@@ -76,6 +84,19 @@ func TestGoREADME(t *testing.T) {
 		must(t, err)
 		return receipt
 	}
+	t.Run("shipment", func(t *testing.T) {
+		carrier := new(countingCarrier)
+		for range 2 {
+			bookShipment := func(ctx context.Context, _ *syllecta.Lock) (string, error) {
+				return carrier.Book(ctx, order.ID)
+			}
+			trackingNumber, err := syllecta.Once(ctx, c, "book-shipment", order.ID, bookShipment)
+			must(t, err)
+			if trackingNumber != "track-1" {
+				t.Errorf("got %q, want the first booking", trackingNumber)
+			}
+		}
+	})
 	t.Run("once", func(t *testing.T) {
 		if first := pay(t, c); pay(t, c) != first {
 			t.Error("the order was charged twice")

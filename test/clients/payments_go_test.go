@@ -1,160 +1,136 @@
 package clients
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/stripe/stripe-go/v83"
 
 	syllecta "github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/test/clients/recipes/bankasks"
+	"github.com/syllecta/syllecta/test/clients/recipes/bankkeys"
 )
 
-type shopOrder struct {
-	ID     string
-	Amount int64
+func stripeClient(config stripe.BackendConfig) *stripe.Client {
+	config.URL = new(os.Getenv("STRIPE_URL"))
+	config.LeveledLogger = &stripe.LeveledLogger{}
+	return stripe.NewClient("sk_test_mock", stripe.WithBackends(stripe.NewBackendsWithConfig(&config)))
 }
 
-const searchLag = 15 * time.Second
-
-func stripeClient(retries int64) *stripe.Client {
-	config := &stripe.BackendConfig{URL: new(os.Getenv("STRIPE_URL")), MaxNetworkRetries: &retries, LeveledLogger: &stripe.LeveledLogger{}}
-	return stripe.NewClient("sk_test_mock", stripe.WithBackends(stripe.NewBackendsWithConfig(config)))
-}
-
-// payWithKeys is the README's first example.
-func payWithKeys(ctx context.Context, c *syllecta.Client, order shopOrder, card string) (string, error) {
-	bank := stripeClient(stripe.DefaultMaxNetworkRetries)
-
-	charge := func(ctx context.Context, _ *syllecta.Lock) (string, error) {
-		payment, err := bank.V1PaymentIntents.Create(ctx, &stripe.PaymentIntentCreateParams{
-			Params: stripe.Params{IdempotencyKey: new(order.ID + ":" + card)},
-			Amount: &order.Amount, Currency: new("eur"), PaymentMethod: &card, PaymentMethodTypes: []*string{new("card")},
-			Confirm: new(true), ErrorOnRequiresAction: new(true),
-		})
-		if err != nil {
-			return "", err
-		}
-		return payment.ID, nil
-	}
-	declined := func(err error) bool {
-		refusal, ok := errors.AsType[*stripe.Error](err)
-		return ok && refusal.Type == stripe.ErrorTypeCard
-	}
-
-	// charge gives the bank a key of order and card, so it is safe to repeat after a crash.
-	paymentID, err := syllecta.Once(ctx, c, "charge-order", order.ID, charge,
-		syllecta.Fingerprint(card), syllecta.SafeErrors(declined))
-	return paymentID, err
-}
-
-// keylessBank uses Stripe as a bank without keys, so its SDK must not retry.
+// keylessBank uses Stripe as a bank without keys.
 type keylessBank struct{ *stripe.Client }
 
-func (b keylessBank) charger(order shopOrder, card string) func(context.Context, *syllecta.Lock) (string, error) {
-	return func(ctx context.Context, _ *syllecta.Lock) (string, error) {
-		payment, err := b.V1PaymentIntents.Create(ctx, &stripe.PaymentIntentCreateParams{
-			Amount: &order.Amount, Currency: new("eur"), PaymentMethod: &card, Confirm: new(true), Metadata: map[string]string{"order": order.ID},
-		})
+// newKeylessBank returns a bank that sends each request once. net/http would repeat one of Stripe's requests on a reused connection.
+func newKeylessBank() keylessBank {
+	once := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	return keylessBank{stripeClient(stripe.BackendConfig{MaxNetworkRetries: new(int64(0)), HTTPClient: once})}
+}
+
+func (b keylessBank) Charge(ctx context.Context, order bankasks.Order, card string) (bankasks.Payment, error) {
+	payment, err := b.V1PaymentIntents.Create(ctx, &stripe.PaymentIntentCreateParams{
+		Amount: &order.Amount, Currency: new("eur"), Customer: &order.Customer, PaymentMethod: &card,
+		Confirm: new(true), ReturnURL: new("https://shop.example/return"), Metadata: map[string]string{"order": order.ID},
+	})
+	if err != nil {
+		return bankasks.Payment{}, err
+	}
+	return bankasks.Payment{ID: payment.ID, Amount: payment.Amount}, nil
+}
+
+func (b keylessBank) FindCharge(ctx context.Context, orderID string) (bankasks.Payment, bool, error) {
+	search := stripe.SearchParams{Query: fmt.Sprintf("metadata['order']:'%s' AND status:'succeeded'", orderID)}
+	for payment, err := range b.V1PaymentIntents.Search(ctx, &stripe.PaymentIntentSearchParams{SearchParams: search}) {
 		if err != nil {
-			return "", err
+			return bankasks.Payment{}, false, err
 		}
-		return payment.ID, nil
+		return bankasks.Payment{ID: payment.ID, Amount: payment.Amount}, true, nil
 	}
+	return bankasks.Payment{}, false, nil
 }
 
-func (b keylessBank) FindCharge(ctx context.Context, orderID string) (string, bool, error) {
-	query := fmt.Sprintf("metadata['order']:'%s' AND status:'succeeded'", orderID)
-	for payment, err := range b.V1PaymentIntents.Search(ctx, &stripe.PaymentIntentSearchParams{SearchParams: stripe.SearchParams{Query: query}}) {
-		if err != nil {
-			return "", false, err
+func (keylessBank) ChargedNothing(err error) bool {
+	e, ok := errors.AsType[*stripe.Error](err)
+	return ok && (isCardDeclined(err) || e.HTTPStatusCode == http.StatusTooManyRequests)
+}
+
+func (keylessBank) SearchLag() time.Duration { return payersSearchLag }
+
+func isCardDeclined(err error) bool {
+	e, ok := errors.AsType[*stripe.Error](err)
+	if !ok {
+		return false
+	}
+	return e.Type == stripe.ErrorTypeCard || e.Param == "payment_method" || strings.Contains(e.Msg, "PaymentMethod")
+}
+
+// markPaid refuses an ended context, as a database driver does.
+func markPaid(ctx context.Context, orderID, paymentID string, amount int64) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	return json.NewEncoder(os.Stdout).Encode(paidOrder{orderID, paymentID, amount})
+}
+
+func goPayer(c *syllecta.Client) {
+	bankkeys.Syllecta = c
+	bankkeys.Stripe = stripeClient(stripe.BackendConfig{})
+	bankkeys.MarkPaid = markPaid
+	bankasks.Syllecta = c
+	bankasks.Bank = newKeylessBank()
+	bankasks.MarkPaid = markPaid
+
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var request click
+		if json.Unmarshal(orExit(io.ReadAll(r.Body)), &request) == nil {
+			json.NewEncoder(w).Encode(resultOfClick(runClick(r.Context(), c, request)))
 		}
-		return payment.ID, true, nil
-	}
-	return "", false, nil
+	}))
+	fmt.Println(server.URL)
+	io.Copy(io.Discard, os.Stdin)
 }
 
-func hasStripeStatus(err error, status int) bool {
-	refusal, ok := errors.AsType[*stripe.Error](err)
-	return ok && refusal.HTTPStatusCode == status
-}
-
-func declined(err error) bool { return hasStripeStatus(err, http.StatusPaymentRequired) }
-
-// payAndReconcile is the README's second example.
-func payAndReconcile(ctx context.Context, c *syllecta.Client, order shopOrder, card string) (string, error) {
-	bank := keylessBank{stripeClient(0)}
-	charge := bank.charger(order, card)
-
-	findCharge := func(ctx context.Context, l *syllecta.Lock) (string, bool, error) {
-		mayLag := l.EarlierAttemptAt().IsZero() || time.Since(l.EarlierAttemptAt()) < searchLag
-		paymentID, found, err := bank.FindCharge(ctx, order.ID)
-		if err == nil && !found && mayLag {
-			err = errors.New("the bank's search may not show the charge yet")
-		}
-		return paymentID, found, err
-	}
-	paymentID, err := syllecta.Once(ctx, c, "charge-order", order.ID, charge,
-		syllecta.Reconcile(findCharge), syllecta.SafeErrors(declined))
-	return paymentID, err
-}
-
-func payAtMostOnce(ctx context.Context, c *syllecta.Client, order shopOrder, card string) (string, error) {
-	safe := func(err error) bool { return declined(err) || hasStripeStatus(err, http.StatusTooManyRequests) }
-	charge := keylessBank{stripeClient(0)}.charger(order, card)
-	return syllecta.Once(ctx, c, "charge-order", order.ID, charge, syllecta.AtMostOnce(), syllecta.SafeErrors(safe))
-}
-
-// shortMinutes saves the test's time. If a call names no lease, the Go client keeps the lock for at least a minute after a failure.
-type shortMinutes struct{}
-
-func (shortMinutes) RoundTrip(r *http.Request) (*http.Response, error) {
-	if r.URL.Path != "/v1/record/renew" {
-		return http.DefaultTransport.RoundTrip(r)
-	}
-	body := bytes.Replace(orExit(io.ReadAll(r.Body)), []byte(`"lockMs":60000`), fmt.Append(nil, `"lockMs":`, paymentLeaseMs), 1)
-	shortened := r.Clone(r.Context())
-	shortened.Body, shortened.GetBody, shortened.ContentLength = io.NopCloser(bytes.NewReader(body)), nil, int64(len(body))
-	return http.DefaultTransport.RoundTrip(shortened)
-}
-
-func goPayer(*syllecta.Client) {
-	c := orExit(syllecta.New(syllecta.WithHTTPClient(&http.Client{Transport: shortMinutes{}})))
-	examples := map[string]func(context.Context, *syllecta.Client, shopOrder, string) (string, error){
-		withKeys: payWithKeys, reconciles: payAndReconcile, atMostOnce: payAtMostOnce,
-	}
-	for lines := json.NewDecoder(os.Stdin); ; {
-		var p payment
-		if lines.Decode(&p) != nil {
-			return
-		}
-		go func() {
-			id, err := examples[p.Example](context.Background(), c, shopOrder{p.Order, 4200}, p.Card)
-			p.Result, p.Detail = paymentResult(id, err)
-			json.NewEncoder(os.Stdout).Encode(p)
-		}()
-	}
-}
-
-func paymentResult(id string, err error) (result, detail string) {
+func runClick(ctx context.Context, c *syllecta.Client, request click) (string, error) {
+	order := bankasks.Order{ID: request.Order, Customer: request.Customer, Amount: request.Amount}
 	switch {
+	case request.Card == "":
+		return bankkeys.Finish(ctx, bankkeys.Order(order))
+	case request.Example == withKeys:
+		return bankkeys.Pay(ctx, bankkeys.Order(order), request.Card)
+	case request.Example == reconciles:
+		return bankasks.Pay(ctx, order, request.Card)
+	}
+	charge := func(ctx context.Context, _ *syllecta.Lock) (string, error) {
+		payment, err := bankasks.Bank.Charge(ctx, order, request.Card)
+		return payment.ID, err
+	}
+	return syllecta.Once(ctx, c, "charge-order", order.ID, charge, syllecta.AtMostOnce(), syllecta.SafeErrors(bankasks.Bank.ChargedNothing))
+}
+
+func resultOfClick(paymentID string, err error) clickResult {
+	switch {
+	case err == nil && paymentID == "":
+		return clickResult{Result: unpaid}
 	case err == nil:
-		return "paid", id
-	case declined(err):
-		return "declined", err.Error()
+		return clickResult{paid, paymentID}
+	case errors.Is(err, bankkeys.ErrCardRefused), isCardDeclined(err):
+		return clickResult{refused, err.Error()}
+	case errors.As(err, new(bankkeys.Unfinished)):
+		return clickResult{unfinished, err.Error()}
 	case errors.Is(err, syllecta.ErrFingerprintMismatch):
-		return "fingerprint_mismatch", err.Error()
+		return clickResult{"fingerprint_mismatch", err.Error()}
 	case errors.Is(err, syllecta.ErrOutcomeUnknown):
-		return "outcome_unknown", err.Error()
+		return clickResult{"outcome_unknown", err.Error()}
 	case errors.Is(err, syllecta.ErrInProgress):
-		return "in_progress", err.Error()
+		return clickResult{"in_progress", err.Error()}
 	default:
-		return "failed", err.Error()
+		return clickResult{failed, err.Error()}
 	}
 }

@@ -2,171 +2,208 @@ package clients
 
 import (
 	"crypto/rand"
-	"encoding/json"
-	"fmt"
-	"os"
-	"slices"
 	"sync"
 	"testing"
-
-	"github.com/syllecta/syllecta/api/types"
-	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-// The examples that a payer runs.
+// The examples of docs/PAYMENTS.md that a payer runs.
 const (
-	withKeys   = "keys"       // the first example of the client's README
-	reconciles = "reconcile"  // its second example
-	atMostOnce = "atMostOnce" // the last row of "Payments and reconciliation" in CLIENTS.md
+	withKeys   = "keys"
+	reconciles = "reconcile"
+	atMostOnce = "atMostOnce"
 )
 
-// paymentStep is one call of an example. want is paid, declined, a code of Syllecta, or failed for any other error.
-type paymentStep struct {
-	fault fault
-	card  string
-	want  string
-}
+// The results of a click. A click can also end with a code of Syllecta.
+const (
+	paid       = "paid"
+	unpaid     = "unpaid" // from finish
+	refused    = "refused"
+	unfinished = "unfinished"
+	failed     = "failed" // any other error
+)
 
-// eventuallyPaid is a step that is repeated until it is paid.
-const eventuallyPaid = "eventually paid"
+var (
+	bothRecipes = []string{withKeys, reconciles}
+	allExamples = []string{withKeys, reconciles, atMostOnce}
+	onlyKeys    = []string{withKeys}
+)
 
+// paymentCases are stories of one order. Each click has a new card token, unless the card is "saved". Each story must end with one
+// charge, and, unless it calls leaveOpen, with the order marked as paid by that charge.
 var paymentCases = []struct {
-	example, name string
-	steps         []paymentStep
+	name     string
+	examples []string
+	story    func(*customer)
 }{
-	{withKeys, "a retry", []paymentStep{{noFault, "visa", "paid"}, {noFault, "visa", "paid"}, {noFault, "amex", "fingerprint_mismatch"}}},
-	{withKeys, "another card after a decline", []paymentStep{{noFault, "declined", "declined"}, {noFault, "visa", "paid"}}},
-	{withKeys, "another card after 3-D Secure", []paymentStep{{noFault, "3ds", "declined"}, {noFault, "visa", "paid"}}},
-	{withKeys, "a kill", []paymentStep{{killed, "visa", ""}, {noFault, "visa", "paid"}}},
-	{withKeys, "a 429", []paymentStep{{rateLimit, "visa", "failed"}, {noFault, "visa", "paid"}}},
-	{withKeys, "a 504", []paymentStep{{gatewayPage, "visa", "failed"}, {noFault, "visa", "paid"}}},
-	{withKeys, "a reset", []paymentStep{{reset, "visa", "failed"}, {noFault, "visa", "paid"}}},
-	{withKeys, "a 500", []paymentStep{{serverError, "visa", "failed"}, {noFault, "visa", "failed"}, {noFault, "amex", "fingerprint_mismatch"}}},
-	{withKeys, "a 504, a 429, and another card", []paymentStep{
-		{gatewayPage, "visa", "failed"}, {rateLimit, "visa", "failed"}, {noFault, "amex", "fingerprint_mismatch"}, {noFault, "visa", "paid"},
+	{"a second click", allExamples, func(c *customer) {
+		c.click("visa", paid)
+		c.click("visa", paid)
 	}},
-	{withKeys, "a 429 to the SDK's retry, and another card", []paymentStep{
-		{pageThen429, "visa", "failed"}, {noFault, "amex", "fingerprint_mismatch"}, {noFault, "visa", "paid"},
+	{"an unusable card", allExamples, func(c *customer) {
+		c.click("unknown", refused)
+		c.click("visa", paid)
+	}},
+	{"a detached card", allExamples, func(c *customer) {
+		c.stripe.detach(c.card("saved"))
+		c.click("saved", refused)
+		c.click("visa", paid)
+	}},
+	{"a decline", allExamples, func(c *customer) {
+		c.click("declined", refused)
+		c.click("visa", paid)
+	}},
+	{"a saved card that is topped up", allExamples, func(c *customer) {
+		c.click("saved", refused)
+		c.stripe.topUp(c.order)
+		c.click("saved", paid)
+	}},
+	// In the next two stories, a lock that kept its default lease would outlast the second click's wait.
+	{"a 429", allExamples, func(c *customer) {
+		c.clickInto(rateLimit, "visa", failed)
+		c.click("visa", paid)
+	}},
+	{"a 429, and the same request", allExamples, func(c *customer) {
+		c.stripe.topUp(c.order)
+		c.clickInto(rateLimit, "saved", failed)
+		c.click("saved", paid)
+	}},
+	{"a 429 to an unusable card", allExamples, func(c *customer) {
+		c.clickInto(rateLimit, "unknown", failed)
+		c.click("visa", paid)
+	}},
+	{"a kill", bothRecipes, func(c *customer) {
+		c.clickAndKillPayer("visa")
+		c.keepClicking()
+	}},
+	{"a 504 that charges", bothRecipes, func(c *customer) {
+		c.clickInto(gatewayPage, "visa", failed)
+		c.keepClicking()
+	}},
+	{"a 504 that does not charge", bothRecipes, func(c *customer) {
+		c.clickInto(lostRequest, "visa", failed)
+		c.keepClicking()
+	}},
+	{"a 429 to a retry after a 504", bothRecipes, func(c *customer) {
+		c.clickInto(pageThen429, "visa", failed)
+		c.keepClicking()
+	}},
+	{"a 429 to a retry after a reset", bothRecipes, func(c *customer) {
+		c.clickInto(resetThen429, "visa", failed)
+		c.keepClicking()
+	}},
+	{"a closed tab", bothRecipes, func(c *customer) {
+		c.clickAndCloseTab("visa")
+	}},
+	{"clicks at once", bothRecipes, func(c *customer) {
+		c.clickAtOnce("visa", "visa", "visa")
+	}},
+	{"a changed amount after a charge", bothRecipes, func(c *customer) {
+		c.clickInto(gatewayPage, "visa", failed)
+		c.amount = 5000
+		c.keepClicking()
+		c.wantCharge(firstAmount)
+	}},
+	{"a changed amount after a decline", bothRecipes, func(c *customer) {
+		c.click("declined", refused)
+		c.amount = 5000
+		c.click("visa", paid)
+		c.wantCharge(5000)
+	}},
+	{"a card that is detached after its charge", bothRecipes, func(c *customer) {
+		c.stripe.topUp(c.order)
+		c.clickInto(gatewayPage, "saved", failed)
+		c.stripe.detach(c.card("saved"))
+		c.keepClicking()
 	}},
 
-	{reconciles, "another card after a decline", []paymentStep{{noFault, "declined", "declined"}, {noFault, "visa", "paid"}}},
-	{reconciles, "a kill while the search lags", []paymentStep{{killed, "visa", ""}, {noFault, "visa", eventuallyPaid}}},
-	{reconciles, "a 429", []paymentStep{{rateLimit, "visa", "failed"}, {noFault, "visa", eventuallyPaid}}},
-	{reconciles, "a 504, and another card", []paymentStep{{pageThen429, "visa", "failed"}, {noFault, "amex", eventuallyPaid}}},
+	{"errors that follow a charge", onlyKeys, func(c *customer) {
+		for _, f := range []fault{reset, rateLimit, keyInUse, otherParameters, unknownParameter} {
+			c.clickInto(f, "visa", failed)
+		}
+		c.click("visa", paid)
+	}},
+	{"a decline whose response is lost", onlyKeys, func(c *customer) {
+		c.clickInto(gatewayPage, "declined", failed)
+		c.click("visa", paid)
+	}},
+	{"a saved 500", onlyKeys, func(c *customer) {
+		c.clickInto(serverError, "visa", failed)
+		c.click("visa", failed)
+		c.leaveOpen()
+	}},
+	{"a webhook after a 504", onlyKeys, func(c *customer) {
+		c.finish(unpaid)
+		c.clickInto(gatewayPage, "visa", failed)
+		c.finish(paid)
+		c.finish(paid)
+	}},
+	{"3-D Secure", onlyKeys, func(c *customer) {
+		c.click("3ds", unfinished)
+		c.wantUnmarked()
+		c.stripe.authenticate(c.order, "succeeded")
+		c.finish(paid)
+	}},
+	{"3-D Secure, and a click instead of the return", onlyKeys, func(c *customer) {
+		c.click("3ds", unfinished)
+		c.stripe.authenticate(c.order, "succeeded")
+		c.click("visa", paid)
+	}},
+	{"3-D Secure that fails", onlyKeys, func(c *customer) {
+		c.click("3ds", unfinished)
+		c.stripe.authenticate(c.order, "requires_payment_method")
+		c.finish(unpaid)
+		c.click("visa", paid)
+	}},
+	{"3-D Secure that ends after another card has paid", onlyKeys, func(c *customer) {
+		c.click("3ds", unfinished)
+		c.click("visa", paid)
+		c.stripe.authenticate(c.order, "succeeded")
+	}},
+	{"3-D Secure, and a payment that cannot be canceled", onlyKeys, func(c *customer) {
+		c.click("3ds", unfinished)
+		c.stripe.authenticate(c.order, "processing")
+		c.click("visa", failed)
+		c.stripe.settle(c.order)
+		c.click("visa", paid)
+	}},
 
-	{atMostOnce, "another card after a decline", []paymentStep{{noFault, "declined", "declined"}, {noFault, "visa", "paid"}}},
-	{atMostOnce, "a 429", []paymentStep{{rateLimit, "visa", "failed"}, {noFault, "visa", "paid"}}},
-	{atMostOnce, "a 504, a 429, and another card", []paymentStep{
-		{pageThen429, "visa", "failed"}, {rateLimit, "visa", "outcome_unknown"}, {noFault, "amex", "outcome_unknown"},
+	{"a 504", []string{atMostOnce}, func(c *customer) {
+		c.clickInto(pageThen429, "visa", failed)
+		c.keepClickingUntil("outcome_unknown")
+		c.leaveOpen()
 	}},
 }
 
-// payers run the examples through Stripe's SDKs. doc.go has their protocol.
-var payers = map[string][]string{
-	"go":         {os.Args[0], "payer"},
-	"typescript": {"node", "js/dist/payer.js"},
-	"python":     inPython("python/payer.py"),
-}
-
-const paymentLeaseMs = 4000
-
-// TestPaymentExamples wants exactly one charge in each case. The examples set no lease, so their cluster has a short default.
+// TestPaymentExamples runs with the default lease. Its stories mostly wait, so all of them run at once.
 func TestPaymentExamples(t *testing.T) {
 	t.Parallel()
-	var nodes testcluster.Cluster
-	dir := t.TempDir()
-	t.Cleanup(nodes.Stop)
-	must(t, nodes.Start(*binary, dir, func(string) []string {
-		return []string{fmt.Sprint("--raft-multiplier=", *multiplier), fmt.Sprint("--default-lock-ms=", paymentLeaseMs)}
-	}))
-	_, _, apiKey, err := nodes.NewTenant(t.Context(), types.NewTenant{})
-	must(t, err)
+	tn := newTenant(t)
 	stripe := startStripe(t)
-
-	eachLanguage(t, func(t *testing.T, l language) {
-		t.Parallel()
-		line := slices.Concat([]string{"env", "SYLLECTA_SERVER=" + nodes.Servers, "STRIPE_URL=" + stripe.URL, "no_proxy=127.0.0.1"}, payers[l.name])
-		start := func(t *testing.T) *payer { return newPayer(tenant{apiKey: apiKey}.start(t, line...)) }
-		shared := start(t)
-		var cases sync.WaitGroup
-		for _, c := range paymentCases {
-			cases.Go(func() {
-				t.Run(c.example+"/"+c.name, func(t *testing.T) {
-					payment{Example: c.example, Order: rand.Text()}.follow(t, c.steps, stripe, shared, start)
-				})
-			})
-		}
-		cases.Wait()
-	})
-}
-
-// payment is a line of a payer's input, and with Result also of its output.
-type payment struct {
-	Example string `json:"example"`
-	Order   string `json:"order"`
-	Card    string `json:"card"`
-	Result  string `json:"result"`
-	Detail  string `json:"detail"` // the payment's id, or the error
-}
-
-func (p payment) follow(t *testing.T, steps []paymentStep, stripe *stripeMock, shared *payer, start func(*testing.T) *payer) {
-	for i, step := range steps {
-		stripe.setFault(p.Order, step.fault)
-		p.Card = p.Order + "_" + step.card
-		if step.fault == killed {
-			doomed := start(t)
-			doomed.send(t, p)
-			eventually(t, "the charge", func() bool { return len(stripe.charges(p.Order)) > 0 })
-			must(t, doomed.Kill())
+	var stories sync.WaitGroup
+	for _, l := range languages {
+		if !l.installed() {
 			continue
 		}
-		got := shared.pay(t, p)
-		if step.want == eventuallyPaid {
-			step.want = "paid"
-			testcluster.Holds(func() bool { got = shared.pay(t, p); return got.Result == "paid" })
-		}
-		if got.Result != step.want {
-			t.Fatalf("step %d, with %q: got %s (%s), want %s", i+1, step.fault, got.Result, got.Detail, step.want)
-		}
-		isCharged := slices.ContainsFunc(stripe.charges(p.Order), func(charge stripePayment) bool { return charge.ID == got.Detail })
-		if got.Result == "paid" && !isCharged {
-			t.Fatalf("step %d: the result %q is no charge", i+1, got.Detail)
-		}
-	}
-	if charges := stripe.charges(p.Order); len(charges) != 1 {
-		t.Errorf("the order has %d charges", len(charges))
-	}
-}
-
-// payer is a program that pays several orders at once.
-type payer struct {
-	*program
-	results sync.Map // by order, a channel for the result of its present call
-}
-
-func newPayer(program *program) *payer {
-	p := &payer{program: program}
-	go func() { // ends with the program
-		for line := range program.lines {
-			var result payment
-			if json.Unmarshal([]byte(line), &result) != nil {
-				continue
-			}
-			if waiting, ok := p.results.Load(result.Order); ok {
-				waiting.(chan payment) <- result
+		s := &shop{tenant: tn, language: l.name, stripe: stripe}
+		shared := s.startPayer(t)
+		for _, c := range paymentCases {
+			for _, example := range c.examples {
+				stories.Go(func() {
+					t.Run(l.name+"/"+example+"/"+c.name, func(t *testing.T) {
+						buyer := &customer{t: t, shop: s, payer: shared, example: example, order: rand.Text(), amount: firstAmount}
+						c.story(buyer)
+						buyer.wantOneCharge()
+					})
+				})
 			}
 		}
-	}()
-	return p
+	}
+	stories.Wait()
 }
 
-func (p *payer) send(t *testing.T, call payment) <-chan payment {
-	result := make(chan payment, 1)
-	p.results.Store(call.Order, result)
-	must(t, json.NewEncoder(p.stdin).Encode(call))
-	return result
-}
-
-func (p *payer) pay(t *testing.T, call payment) payment {
-	return receive(t, "the result of a payment", p.send(t, call))
+// TestPaymentsPageShowsTestedGo compares the page with the packages that the payer in Go runs. The other payers read the page itself.
+func TestPaymentsPageShowsTestedGo(t *testing.T) {
+	t.Parallel()
+	wantPageToShow(t, "PAYMENTS.md", "recipes/bankkeys/pay.go")
+	wantPageToShow(t, "PAYMENTS.md", "recipes/bankasks/pay.go")
 }

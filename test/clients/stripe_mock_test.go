@@ -5,43 +5,66 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"regexp"
+	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 )
 
-// fault is what happens to the requests for an order's payment.
+// fault is what happens to the requests that create an order's payments.
 type fault string
 
 const (
-	noFault     fault = ""
-	rateLimit   fault = "a 429"             // the request is refused before its key is looked at
-	gatewayPage fault = "a 504"             // the request is executed, and a gateway's page replaces its response
-	pageThen429 fault = "a 504, then a 429" // the SDK's own retry meets the 429
-	reset       fault = "a reset"           // the request is executed, and the connection breaks
-	serverError fault = "a 500"             // the card is charged, but a 500 is saved for the key
-	killed      fault = "a kill"            // the request is executed, and gets no response until its caller dies
+	noFault fault = ""
+
+	// These faults refuse the request before its key is looked at.
+	rateLimit        fault = "a 429"
+	keyInUse         fault = "a 409"
+	otherParameters  fault = "an idempotency_error"
+	unknownParameter fault = "a 400 that is not about the card"
+	lostRequest      fault = "a 504 before the bank"
+
+	// With these faults, the request is executed.
+	gatewayPage  fault = "a 504"
+	pageThen429  fault = "a 504, then a 429" // the SDK's own retry meets the 429
+	resetThen429 fault = "a reset, then a 429"
+	reset        fault = "a reset"
+	serverError  fault = "a 500"           // the card is charged, but a 500 is saved for the key
+	held         fault = "a late response" // the response waits until the fault ends
 )
 
-// stripeSearchLag is how long the search misses a new payment.
-const stripeSearchLag = 6 * time.Second
+// stripeSearchLag is how long the search misses a new payment. It outlasts the default lease, so that Reconcile meets the lag.
+const stripeSearchLag = 63 * time.Second
+
+// createParameters are the parameters that the mock knows. Stripe's SDKs for the API versions 2025-10-29 and 2026-12-16, which are
+// generated from Stripe's specification, both have each of them.
+var createParameters = []string{"amount", "confirm", "currency", "customer", "metadata[order]", "payment_method", "return_url"}
 
 // stripeMock follows the rules that Stripe documents for version 1 of its API:
 //
+//   - Rate limits and unknown parameters are checked first. The response is not saved.
 //   - The first response to an idempotency key is saved once the execution has begun, also a decline or a 500.
 //   - The same key with other parameters gets an idempotency_error.
-//   - A card that needs 3-D Secure gives the status requires_action, or a card_error with error_on_requires_action.
+//   - A card can be used once, unless it is attached to a customer. A payment with such a card must name that customer.
+//   - A confirmed payment needs a return_url. A card that needs 3-D Secure gives the status requires_action.
+//   - A payment that has succeeded or is canceled cannot be canceled.
 //   - The search lags behind the payments.
 //
-// The name of a card is its order, an underscore, and its kind. The kinds "declined" and "3ds" are never charged.
+// The name of a card is its order, its kind and a number, joined by underscores. The mock charges the kind "visa", and the attached
+// card "saved" once it is topped up. It declines "declined", asks for 3-D Secure with "3ds", and knows no other kind.
 type stripeMock struct {
 	*httptest.Server
+
 	mu       sync.Mutex
-	faults   map[string]fault           // by order
-	saved    map[string]stripeResponse  // by idempotency key
-	payments map[string][]stripePayment // the charges, by order
+	faults   map[string]fault          // by order
+	saved    map[string]stripeResponse // by idempotency key
+	payments []*stripePayment
+	unusable map[string]bool // by card
+	toppedUp map[string]bool // by order
 }
 
 type stripeResponse struct {
@@ -54,14 +77,23 @@ type stripePayment struct {
 	ID      string `json:"id"`
 	Object  string `json:"object"`
 	Status  string `json:"status"`
+	Amount  int64  `json:"amount"`
+	order   string
 	created time.Time
 }
 
 func startStripe(t *testing.T) *stripeMock {
-	m := &stripeMock{faults: map[string]fault{}, saved: map[string]stripeResponse{}, payments: map[string][]stripePayment{}}
+	m := &stripeMock{
+		faults:   map[string]fault{},
+		saved:    map[string]stripeResponse{},
+		unusable: map[string]bool{},
+		toppedUp: map[string]bool{},
+	}
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /v1/payment_intents", m.create)
 	mux.HandleFunc("GET /v1/payment_intents/search", m.search)
+	mux.HandleFunc("GET /v1/payment_intents/{id}", m.retrieve)
+	mux.HandleFunc("POST /v1/payment_intents/{id}/cancel", m.cancel)
 	m.Server = httptest.NewServer(mux)
 	t.Cleanup(m.Close)
 	return m
@@ -73,14 +105,65 @@ func (m *stripeMock) setFault(order string, f fault) {
 	m.faults[order] = f
 }
 
-func (m *stripeMock) charges(order string) []stripePayment {
+func (m *stripeMock) faultOf(order string) fault {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.payments[order]
+	return m.faults[order]
 }
 
-func stripeError(status int, kind, code string) stripeResponse {
-	return stripeResponse{status: status, body: map[string]any{"error": map[string]string{"type": kind, "code": code, "message": kind}}}
+func (m *stripeMock) topUp(order string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.toppedUp[order] = true
+}
+
+func (m *stripeMock) detach(card string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.unusable[card] = true
+}
+
+// authenticate ends the 3-D Secure of each payment of the order that waits for it, with the given status.
+func (m *stripeMock) authenticate(order, status string) { m.move(order, "requires_action", status) }
+
+// settle lets the order's payments succeed that the bank is processing.
+func (m *stripeMock) settle(order string) { m.move(order, "processing", "succeeded") }
+
+func (m *stripeMock) move(order, from, to string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, payment := range m.payments {
+		if payment.order == order && payment.Status == from {
+			payment.Status = to
+		}
+	}
+}
+
+// charges returns the order's payments that have succeeded.
+func (m *stripeMock) charges(order string) (found []stripePayment) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, payment := range m.payments {
+		if payment.order == order && payment.Status == "succeeded" {
+			found = append(found, *payment)
+		}
+	}
+	return found
+}
+
+type stripeProblem struct {
+	Type    string `json:"type"`
+	Code    string `json:"code,omitempty"`
+	Param   string `json:"param,omitempty"`
+	Message string `json:"message"`
+}
+
+func (p stripeProblem) with(status int) stripeResponse {
+	return stripeResponse{status: status, body: map[string]any{"error": p}}
+}
+
+func invalidRequest(code, param, message string) stripeResponse {
+	return stripeProblem{"invalid_request_error", code, param, message}.with(http.StatusBadRequest)
 }
 
 func (r stripeResponse) write(w http.ResponseWriter) {
@@ -90,61 +173,127 @@ func (r stripeResponse) write(w http.ResponseWriter) {
 }
 
 func (m *stripeMock) create(w http.ResponseWriter, r *http.Request) {
-	response, f := m.respond(r)
+	order := r.PostFormValue("metadata[order]")
+	response, f := m.respond(order, r.Header.Get("Idempotency-Key"), r.PostForm)
 	switch f {
-	case gatewayPage, pageThen429:
+	case lostRequest, gatewayPage, pageThen429:
 		http.Error(w, "<html><h1>504 Gateway Time-out</h1></html>", http.StatusGatewayTimeout)
-	case reset:
+	case reset, resetThen429:
 		panic(http.ErrAbortHandler)
-	case killed:
-		<-r.Context().Done()
+	case held:
+		for m.faultOf(order) == held && r.Context().Err() == nil {
+			time.Sleep(20 * time.Millisecond)
+		}
+		response.write(w)
 	default:
 		response.write(w)
 	}
 }
 
-func (m *stripeMock) respond(r *http.Request) (stripeResponse, fault) {
-	order, card, _ := strings.Cut(r.PostFormValue("payment_method"), "_")
+var (
+	usedKey = stripeProblem{Type: "idempotency_error", Message: "The key was first used with other parameters."}.with(http.StatusBadRequest)
+
+	refusalsBeforeKey = map[fault]stripeResponse{
+		rateLimit:        stripeProblem{"invalid_request_error", "rate_limit", "", "Too many requests."}.with(http.StatusTooManyRequests),
+		keyInUse:         stripeProblem{"invalid_request_error", "idempotency_key_in_use", "", "The key is in use."}.with(http.StatusConflict),
+		otherParameters:  usedKey,
+		unknownParameter: invalidRequest("parameter_unknown", "payment_method_types", "Unknown parameter: payment_method_types"),
+		lostRequest:      {},
+	}
+)
+
+// respond returns the response to a request that creates a payment, and the fault that the request has met.
+func (m *stripeMock) respond(order, key string, form url.Values) (stripeResponse, fault) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	f := m.faults[order]
-	if f == rateLimit {
-		return stripeError(http.StatusTooManyRequests, "invalid_request_error", "rate_limit"), f
+	if refusal, refused := refusalsBeforeKey[f]; refused {
+		return refusal, f
 	}
-	if f == pageThen429 {
+	if f == pageThen429 || f == resetThen429 {
 		m.faults[order] = rateLimit
 	}
-	key, parameters := r.Header.Get("Idempotency-Key"), r.PostForm.Encode()
-	if first, used := m.saved[key]; used && first.parameters != parameters {
-		return stripeError(http.StatusBadRequest, "idempotency_error", ""), f
-	} else if used {
+	for name := range form {
+		if !slices.Contains(createParameters, name) {
+			return invalidRequest("parameter_unknown", name, "Unknown parameter: "+name), f
+		}
+	}
+
+	if first, used := m.saved[key]; used {
+		if first.parameters != form.Encode() {
+			return usedKey, f
+		}
 		return first, f
 	}
-	response := m.execute(order, card, r.PostFormValue("error_on_requires_action") == "true")
+	response := m.execute(order, form)
 	if f == serverError {
-		response = stripeError(http.StatusInternalServerError, "api_error", "")
+		response = stripeProblem{Type: "api_error", Message: "Something went wrong."}.with(http.StatusInternalServerError)
 	}
 	if key != "" {
-		response.parameters = parameters
+		response.parameters = form.Encode()
 		m.saved[key] = response
 	}
 	return response, f
 }
 
-func (m *stripeMock) execute(order, card string, failsOnAction bool) stripeResponse {
-	payment := stripePayment{ID: fmt.Sprintf("pi_%s_%d", order, len(m.payments[order])), Object: "payment_intent", created: time.Now()}
+// execute creates and confirms a payment. The caller holds m.mu.
+func (m *stripeMock) execute(order string, form url.Values) stripeResponse {
+	card := form.Get("payment_method")
+	kind, _, _ := strings.Cut(strings.TrimPrefix(card, order+"_"), "_")
+	amount, _ := strconv.ParseInt(form.Get("amount"), 10, 64)
 	switch {
-	case card == "declined":
-		return stripeError(http.StatusPaymentRequired, "card_error", "card_declined")
-	case card == "3ds" && failsOnAction:
-		return stripeError(http.StatusPaymentRequired, "card_error", "authentication_required")
-	case card == "3ds":
-		payment.Status = "requires_action"
-	default:
-		payment.Status = "succeeded"
-		m.payments[order] = append(m.payments[order], payment)
+	case form.Get("confirm") != "true" || form.Get("return_url") == "" || amount < 50:
+		return invalidRequest("", "", "The mock needs confirm, a return_url and an amount of 50 or more.")
+	case m.unusable[card]:
+		return invalidRequest("", "", "The PaymentMethod was used or detached, and cannot be used again.")
+	case kind == "saved" && form.Get("customer") != "cus_"+order:
+		return invalidRequest("", "payment_method", "The PaymentMethod belongs to a customer whom the request does not name.")
+	case !slices.Contains([]string{"visa", "saved", "declined", "3ds"}, kind):
+		return invalidRequest("resource_missing", "payment_method", "No such card.")
 	}
+
+	m.unusable[card] = kind != "saved"
+	isEmpty := kind == "saved" && !m.toppedUp[order]
+	if kind == "declined" || isEmpty {
+		return stripeProblem{"card_error", "card_declined", "", "The card was declined."}.with(http.StatusPaymentRequired)
+	}
+	payment := stripePayment{
+		ID: fmt.Sprint("pi_", len(m.payments)), Object: "payment_intent", Status: "succeeded", Amount: amount,
+		order: order, created: time.Now(),
+	}
+	if kind == "3ds" {
+		payment.Status = "requires_action"
+	}
+	m.payments = append(m.payments, new(payment))
 	return stripeResponse{status: http.StatusOK, body: payment}
+}
+
+// withPayment responds with what use returns for the payment that the request names.
+func (m *stripeMock) withPayment(w http.ResponseWriter, r *http.Request, use func(*stripePayment) stripeResponse) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	i := slices.IndexFunc(m.payments, func(p *stripePayment) bool { return p.ID == r.PathValue("id") })
+	if i < 0 {
+		stripeProblem{"invalid_request_error", "resource_missing", "intent", "No such payment."}.with(http.StatusNotFound).write(w)
+		return
+	}
+	use(m.payments[i]).write(w)
+}
+
+func (m *stripeMock) retrieve(w http.ResponseWriter, r *http.Request) {
+	m.withPayment(w, r, func(payment *stripePayment) stripeResponse {
+		return stripeResponse{status: http.StatusOK, body: payment}
+	})
+}
+
+func (m *stripeMock) cancel(w http.ResponseWriter, r *http.Request) {
+	m.withPayment(w, r, func(payment *stripePayment) stripeResponse {
+		if !strings.HasPrefix(payment.Status, "requires_") {
+			return invalidRequest("payment_intent_unexpected_state", "", "A payment cannot be canceled with the status "+payment.Status)
+		}
+		payment.Status = "canceled"
+		return stripeResponse{status: http.StatusOK, body: payment}
+	})
 }
 
 var orderInQuery = regexp.MustCompile(`^metadata\['order'\]:'([^']*)' AND status:'succeeded'$`)
@@ -152,7 +301,7 @@ var orderInQuery = regexp.MustCompile(`^metadata\['order'\]:'([^']*)' AND status
 func (m *stripeMock) search(w http.ResponseWriter, r *http.Request) {
 	query := orderInQuery.FindStringSubmatch(r.FormValue("query"))
 	if query == nil {
-		stripeError(http.StatusBadRequest, "invalid_request_error", "").write(w)
+		invalidRequest("", "query", "The mock does not know this query.").write(w)
 		return
 	}
 	found := []stripePayment{}

@@ -132,6 +132,7 @@ describe("each example of the README has its effect once", () => {
   }
 
   const checks: Record<string, (example: any) => Promise<void>> = {
+    syllecta: async ({ ship }) => assert.deepEqual(await ship(order), await ship(order)),
     values: async ({ total }) => assert.deepEqual([total, await syllecta.once("book-order", order.id, mustNotRun)], [1n, "1"]),
     locks: async () => assert.equal((await syllecta.get("deploy", "production")).state, "absent"),
     testing: async () => assert.equal((await syllecta.get("charge-order", order.id)).state, "absent"),
@@ -154,7 +155,7 @@ describe("each example of the README has its effect once", () => {
     },
   }
   const examples = readdirSync("copied").flatMap((file) => /^readme-(\w+)/.exec(file)?.[1] ?? [])
-  const runByPayer = ["syllecta", "reconciliation", "workers"]
+  const runByPayer = ["workers"]
   for (const name of new Set([...examples.filter((name) => !runByPayer.includes(name)), ...Object.keys(checks)])) {
     test(name, async () => {
       effects.length = 0

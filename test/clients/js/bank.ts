@@ -1,28 +1,35 @@
-// The payment provider that the examples of the README leave to the reader: Stripe's SDK, at the mock in STRIPE_URL.
+// The payment provider that the examples leave to the reader: Stripe's SDK, at the mock in STRIPE_URL.
 import Stripe from "stripe"
 import { CardDeclined, RateLimited } from "./shop.js"
 
 const { hostname: host, port } = new URL(process.env.STRIPE_URL!)
+const mock = { host, port, protocol: "http" } as const
 
-export const stripe = new Stripe("sk_test_mock", { host, port, protocol: "http" })
+export const stripe = new Stripe("sk_test_mock", mock)
 
-/** bank uses Stripe as a bank without keys, so its SDK must not retry. */
+// With node:http, the SDK would repeat a request after a reset, whatever maxNetworkRetries says.
+const sendingOnce = new Stripe("sk_test_mock", { ...mock, maxNetworkRetries: 0, httpClient: Stripe.createFetchHttpClient() })
+
+function isCardDeclined(error: Stripe.errors.StripeError): boolean {
+  return error instanceof Stripe.errors.StripeCardError || error.param === "payment_method" || error.message.includes("PaymentMethod")
+}
+
+/** bank uses Stripe as a bank without keys. */
 export const bank = {
-  searchLagMs: 15_000,
+  searchLagMs: Number(process.env.SEARCH_LAG_MS),
 
-  async charge(order: { id: string }, card: string): Promise<string> {
-    const parameters = { amount: 4200, currency: "eur", payment_method: card, confirm: true, metadata: { order: order.id } }
-    try {
-      return (await stripe.paymentIntents.create(parameters, { maxNetworkRetries: 0 })).id
-    } catch (error) {
-      if (error instanceof Stripe.errors.StripeCardError) throw new CardDeclined(error.message)
+  charge(order: { id: string; customer: string; amount: number }, card: string): Promise<Stripe.PaymentIntent> {
+    return sendingOnce.paymentIntents.create({
+      amount: order.amount, currency: "eur", customer: order.customer, payment_method: card,
+      confirm: true, return_url: "https://shop.example/return", metadata: { order: order.id },
+    }).catch((error) => {
       if (error instanceof Stripe.errors.StripeRateLimitError) throw new RateLimited(error.message)
-      throw error
-    }
+      throw isCardDeclined(error) ? new CardDeclined(error.message) : error
+    })
   },
 
-  async findCharge(orderId: string): Promise<string | undefined> {
+  async findCharge(orderId: string): Promise<Stripe.PaymentIntent | undefined> {
     const { data } = await stripe.paymentIntents.search({ query: `metadata['order']:'${orderId}' AND status:'succeeded'` })
-    return data[0]?.id
+    return data[0]
   },
 }

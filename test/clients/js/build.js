@@ -15,14 +15,18 @@ for (const name of ["package.json", "build.js", "tsconfig.json", "tsconfig.cjs.j
 mkdirSync("copied")
 cpSync(`${client}/recipes`, "copied", { recursive: true })
 
-// Each example is named after its heading. shop.ts and bank.ts have what the examples leave to the reader.
-const names = [...readFileSync("shop.ts", "utf8").matchAll(/^export const (\w+)/gm)].map(([, name]) => name)
-for (const section of readFileSync(`${client}/README.md`, "utf8").split(/^#+ /m)) {
-  for (const [, code] of section.matchAll(/^```ts\n(.*?)^```/gms)) {
-    const missing = names.filter((name) => !code.includes(`const ${name} `))
-    const file = `copied/readme-${section.split(/\W/)[0].toLowerCase()}.ts`
-    const bank = /\b(bank|stripe)\./.test(code) ? 'import { bank, stripe } from "../bank.js"\n' : ""
-    writeFileSync(file, `import { ${missing} } from "../shop.js"\n${bank}${code}`, { flag: "wx" })
+// Each example is named after its page and its heading. shop.ts and bank.ts have what the examples leave to the reader.
+const provided = [...readFileSync("shop.ts", "utf8").matchAll(/^export (const|type) (\w+)/gm)]
+const pages = { readme: `${client}/README.md`, payments: "../../../docs/PAYMENTS.md", observe: "../../../docs/tasks/observe.md" }
+for (const [page, path] of Object.entries(pages)) {
+  for (const section of readFileSync(path, "utf8").split(/^#+ /m)) {
+    for (const [, code] of section.matchAll(/^```ts\n(.*?)^```/gms)) {
+      const missing = provided.filter(([, , name]) => !new RegExp(`(const|type|function) ${name}\\b`).test(code))
+      const names = missing.map(([, kind, name]) => (kind === "type" ? `type ${name}` : name))
+      const file = `copied/${page}-${section.split(/\W/)[0].toLowerCase()}.ts`
+      const bank = /\b(bank|stripe)\.\w/.test(code) ? 'import { bank, stripe } from "../bank.js"\n' : ""
+      writeFileSync(file, `import { ${names} } from "../shop.js"\n${bank}${code}`, { flag: "wx" })
+    }
   }
 }
 

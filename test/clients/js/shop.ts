@@ -1,4 +1,4 @@
-// What the examples of the README leave to the reader.
+// What the examples of the manual leave to the reader.
 import { Syllecta } from "syllecta"
 
 export const syllecta = new Syllecta({ timeoutMs: 60_000 })
@@ -12,3 +12,6 @@ export const book = async (order: unknown) => BigInt(effects.push(order))
 export const sendRefund = (args: { orderId: string }) => charge(args)
 export const deploy = (signal: AbortSignal) => charge(signal)
 export const userOf = (_request: unknown) => "alice"
+export const carrier = { book: (order: unknown) => charge(order) }
+export const markPaid = async (order: string, payment: string, amount: number) => console.log(JSON.stringify({ order, payment, amount }))
+export type Order = { id: string; customer: string; amount: number }

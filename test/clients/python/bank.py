@@ -1,4 +1,4 @@
-"""The payment provider of the README and the recipes."""
+"""The payment provider of the recipes for frameworks."""
 
 from datetime import timedelta
 

@@ -1,60 +1,108 @@
-"""The payer of ../doc.go. It runs the examples of the README."""
+"""The payer of ../doc.go. It runs the recipes of docs/PAYMENTS.md."""
 
+import contextlib
 import json
 import os
 import re
 import sys
-import threading
+import warnings
 from datetime import timedelta
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from types import SimpleNamespace
 
 import stripe
-from program import say
+from program import say, when_input_ends
 from syllecta import Syllecta, SyllectaError
 
-stripe.api_key, stripe.api_base = "sk_test_mock", os.environ["STRIPE_URL"]
-cards = {}  # by order, for the examples that leave the card to the bank
+stripe.api_key = "sk_test_mock"
+stripe.api_base = os.environ["STRIPE_URL"]
+warnings.filterwarnings("ignore", ".*share the scope")  # a shop has only one of the recipes
 
 
-def charge(order_id):
+class CardDeclined(Exception):
+    pass
+
+
+def charge(order, card):
     """Uses Stripe as a bank without keys, so its SDK must not retry."""
-    parameters = {"amount": 4200, "currency": "eur", "payment_method": cards[order_id], "confirm": True, "metadata": {"order": order_id}}
-    return stripe.PaymentIntent.create(**parameters, max_network_retries=0).id
+    try:
+        return stripe.PaymentIntent.create(
+            amount=order["amount"],
+            currency="eur",
+            customer=order["customer"],
+            payment_method=card,
+            confirm=True,
+            return_url="https://shop.example/return",
+            metadata={"order": order["id"]},
+            max_network_retries=0,
+        )
+    except stripe.StripeError as error:
+        if with_keys.refuses_card(error):
+            raise CardDeclined from error
+        raise
 
 
 def find_charge(order_id):
     found = stripe.PaymentIntent.search(query=f"metadata['order']:'{order_id}' AND status:'succeeded'").data
-    return found[0].id if found else None
+    return found[0] if found else None
 
 
-def example(marker):
-    blocks = re.findall(r"```python\n(.*?)```", Path("../../api/client/python/README.md").read_text(), re.S)
-    module = {"__name__": "readme"}
+def recipe(marker):
+    blocks = re.findall(r"```python\n(.*?)```", Path("../../docs/PAYMENTS.md").read_text(), re.S)
+    module = {"__name__": "recipe"}
     exec(next(block for block in blocks if marker in block), module)
     return SimpleNamespace(**module)
 
 
-sys.modules["bank"] = SimpleNamespace(charge=charge, find_charge=find_charge, Declined=stripe.CardError, SEARCH_LAG=timedelta(seconds=15))
-first, second = example("stripe"), example("reconcile=")
-at_most_once = Syllecta().once("charge-once", key=str, at_most_once=True, safe_errors=(stripe.CardError, stripe.RateLimitError))(charge)
-EXAMPLES = {
-    "keys": lambda order_id: first.pay({"id": order_id, "amount": 4200}, cards[order_id]),
-    "reconcile": second.charge,
-    "atMostOnce": at_most_once,
-}
+sys.modules["orders"] = SimpleNamespace(mark_paid=lambda order, payment, amount: say(order=order, payment=payment, amount=amount))
+sys.modules["bank"] = SimpleNamespace(
+    charge=charge,
+    find_charge=find_charge,
+    CardDeclined=CardDeclined,
+    RateLimited=stripe.RateLimitError,
+    SEARCH_LAG=timedelta(milliseconds=int(os.environ["SEARCH_LAG_MS"])),
+)
+with_keys = recipe("import stripe")
 
 
-def pay(call):
-    cards[call["order"]] = call["card"]
+@Syllecta().once("charge-order", key=lambda order, card: order["id"], at_most_once=True, safe_errors=(CardDeclined, stripe.RateLimitError))
+def at_most_once(order, card):
+    return charge(order, card).id
+
+
+EXAMPLES = {"keys": with_keys.pay, "reconcile": recipe("reconcile=").pay, "atMostOnce": at_most_once}
+
+
+def run(click):
+    order = {"id": click["order"], "customer": click["customer"], "amount": click["amount"]}
     try:
-        say(order=call["order"], result="paid", detail=EXAMPLES[call["example"]](call["order"]))
+        payment_id = EXAMPLES[click["example"]](order, click["card"]) if click["card"] else with_keys.finish(order)
     except SyllectaError as error:
-        say(order=call["order"], result=error.code, detail=str(error))
+        return error.code, str(error)
+    except (CardDeclined, with_keys.CardRefused) as error:
+        return "refused", repr(error)
+    except with_keys.Unfinished as error:
+        return "unfinished", error.args[0].status
     except Exception as error:
-        say(order=call["order"], result="declined" if isinstance(error, stripe.CardError) else "failed", detail=repr(error))
+        return "failed", repr(error)
+    return "paid" if payment_id else "unpaid", payment_id
 
 
-for call in map(json.loads, sys.stdin.buffer):
-    threading.Thread(target=pay, args=[call]).start()
-os._exit(0)
+class Handler(BaseHTTPRequestHandler):
+    def do_POST(self):
+        result, detail = run(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
+        with contextlib.suppress(ConnectionError):  # the customer has closed the tab
+            self.send_response_only(200)
+            self.end_headers()
+            self.wfile.write(json.dumps({"result": result, "detail": detail}).encode())
+
+
+class Server(ThreadingHTTPServer):
+    request_queue_size = 256
+
+
+server = Server(("127.0.0.1", 0), Handler)
+when_input_ends(lambda: os._exit(0))
+print(f"http://127.0.0.1:{server.server_port}", flush=True)
+server.serve_forever()

@@ -187,7 +187,7 @@ class Documents(ClusterTest):
             with contextlib.redirect_stdout(io.StringIO()) as printed:
                 exec(code, vars(readme))
             self.assertEqual(printed.getvalue(), output)
-        self.assertEqual(readme.charge(1), readme.charge(1))
+        self.assertEqual([readme.ship({"id": 1}), readme.ship({"id": 1})], ["track-1", "track-1"])
         readme.api.post("/payments")(lambda: "paid")
         for app in readme.api, readme.application:
             for visit, (user, replayed) in enumerate([("ann", False), ("ann", True), ("bob", False)]):

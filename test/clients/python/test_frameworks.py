@@ -23,6 +23,7 @@ from django.db import connection, transaction
 from django.http import HttpRequest, HttpResponse
 from django.urls import clear_url_caches, path
 from fastapi import FastAPI, HTTPException, Request, Response
+from fastapi.testclient import TestClient
 from starlette.applications import Starlette
 from syllecta.asgi import IdempotencyMiddleware
 from syllecta.testing import FakeSyllecta
@@ -105,6 +106,13 @@ class Transactions(unittest.TestCase):
     def test_the_fastapi_recipe(self) -> None:
         recipe = runpy.run_path(str(RECIPES / "fastapi_route.py"))
         self.check_recipe(recipe["api"], recipe["pay"].__globals__)
+
+    def test_the_fastapi_recipe_flushes_at_shutdown(self) -> None:
+        recipe = runpy.run_path(str(RECIPES / "fastapi_route.py"))
+        with mock.patch.object(recipe["syllecta"], "flush") as flush:
+            with TestClient(recipe["api"]):
+                flush.assert_not_called()
+            flush.assert_called_once()
 
     def check_recipe(self, app: Any, names: dict[str, Any]) -> None:
         caught = self.enterContext(warnings.catch_warnings(record=True, action="always", category=RuntimeWarning))

@@ -306,11 +306,11 @@ def test_nothing_has_changed():
 
 def test_a_late_import(fake_syllecta):
     import shop
-    assert shop.charge(1) == {"order": 1, "charge": 1}
+    assert shop.ship({"id": 1}) == "track-1"
 
 def test_the_next_test_has_an_empty_cluster(fake_syllecta):
     import shop
-    assert shop.charge(1) == {"order": 1, "charge": 2}
+    assert shop.ship({"id": 1}) == "track-2"
 
 test_nothing_has_changed_afterwards = test_nothing_has_changed
 """
@@ -320,8 +320,8 @@ class Pytest(unittest.TestCase):
     def setUp(self) -> None:
         self.project = Path(self.enterContext(tempfile.TemporaryDirectory()))
         self.blocks = re.findall(r"```py(?:thon)?\n(.*?)```", (CLIENT / "README.md").read_text(), re.DOTALL)
-        (self.project / "shop.py").write_text(next(block for block in self.blocks if "reconcile=" in block))
-        (self.project / "bank.py").write_text(Path(__file__).with_name("bank.py").read_text())
+        (self.project / "shop.py").write_text(next(block for block in self.blocks if "book-shipment" in block))
+        (self.project / "carrier.py").write_text(Path(__file__).with_name("carrier.py").read_text())
         metadata = self.project / "syllecta-0.dist-info"  # as an installation makes it
         metadata.mkdir()
         (metadata / "METADATA").write_text("Name: syllecta\nVersion: 0\n")

@@ -1,5 +1,6 @@
-from collections.abc import Iterator
-from contextlib import closing
+import asyncio
+from collections.abc import AsyncIterator, Iterator
+from contextlib import asynccontextmanager, closing
 from typing import Annotated
 
 import bank  # your payment provider
@@ -7,8 +8,16 @@ from fastapi import Depends, FastAPI, HTTPException
 from shop import Session, current_user, mark_paid
 from syllecta import NOTHING_HAPPENED, Syllecta
 
-api = FastAPI()
 syllecta = Syllecta()
+
+
+@asynccontextmanager
+async def lifespan(_: FastAPI) -> AsyncIterator[None]:
+    yield
+    await asyncio.to_thread(syllecta.flush, 20)  # after SIGTERM, uvicorn skips atexit, which would wait for unsaved results
+
+
+api = FastAPI(lifespan=lifespan)
 
 
 def session() -> Iterator[Session]:

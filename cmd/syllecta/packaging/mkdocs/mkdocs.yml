@@ -66,12 +66,15 @@ nav:
       - examples/checkout-python/README.md
       - examples/webhook-receiver/README.md
       - examples/queue-consumer/README.md
+      - examples/java-once/README.md
       - examples/java-proxy/README.md
   - Records and locks:
       - CLIENTS.md
       - CLIENT-GO.md
       - CLIENT-TYPESCRIPT.md
       - CLIENT-PYTHON.md
+      - PAYMENTS.md
+      - tasks/observe.md
       - tasks/once.md
       - PROXY.md
       - tasks/records.md

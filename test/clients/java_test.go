@@ -1,0 +1,64 @@
+package clients
+
+import (
+	"os"
+	"os/exec"
+	"testing"
+
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/test/testcluster"
+)
+
+const gsonJar = "/usr/share/java/gson.jar"
+
+func needGson(t *testing.T) {
+	t.Helper()
+	testcluster.Need(t, "java", "javac")
+	if _, err := os.Stat(gsonJar); err != nil {
+		testcluster.Missing(t, "Gson is not installed: apt-get install libgoogle-gson-java")
+	}
+}
+
+// TestJavaOnce lets docs/examples/java-once meet faults. The test of the examples runs the commands of its page.
+func TestJavaOnce(t *testing.T) {
+	needGson(t)
+	classes := t.TempDir()
+	compile := exec.Command("javac", "-Xlint:all,-classfile", "-Werror", "-cp", gsonJar, "-d", classes, "../../docs/examples/java-once/Once.java")
+	if out, err := compile.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	tn := newTenant(t)
+	book := func(t *testing.T, order, workSeconds string) *program {
+		return tn.start(t, "java", "-XX:TieredStopAtLevel=1", "-cp", gsonJar+":"+classes, "Once", order, workSeconds, "20")
+	}
+	wantLine := func(t *testing.T, p *program, want string) {
+		t.Helper()
+		if got := p.line(t); got != want {
+			t.Fatalf("got %q, want %q", got, want)
+		}
+	}
+
+	long := book(t, "long", "25")
+	wantLine(t, long, "booking long")
+	killLeader(t)
+	waiting := book(t, "long", "0")
+	t.Parallel() // only now, when no more leaders are killed
+
+	t.Run("a lost lock stops the work", func(t *testing.T) {
+		endless := book(t, "lost", "3600")
+		wantLine(t, endless, "booking lost")
+		_, err := tn.DeleteRecord(t.Context(), types.RecordName{Scope: "book-shipment", Key: "lost"})
+		must(t, err)
+		// The JVM exits, and so closes its output, only when the work's thread has ended.
+		if line := receive(t, "the end of the program", endless.lines); line != "" {
+			t.Errorf("got %q, want no result", line)
+		}
+	})
+	t.Run("work outlasts its lease and the leader", func(t *testing.T) {
+		wantLine(t, long, `{"trackingNumber":"track-long"}`)
+		wantLine(t, waiting, `{"trackingNumber":"track-long"}`)
+		if takeovers := tn.waitForState(t, "book-shipment", "long", "completed").Takeovers; *takeovers != 0 {
+			t.Errorf("the lock was taken over %d times", *takeovers)
+		}
+	})
+}

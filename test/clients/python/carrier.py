@@ -1,0 +1,8 @@
+"""The carrier of the README's first example."""
+
+bookings = []
+
+
+def book(order):
+    bookings.append(order)
+    return f"track-{len(bookings)}"
