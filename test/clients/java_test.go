@@ -55,8 +55,8 @@ func TestJavaOnce(t *testing.T) {
 		}
 	})
 	t.Run("work outlasts its lease and the leader", func(t *testing.T) {
-		wantLine(t, long, `{"trackingNumber":"track-long"}`)
-		wantLine(t, waiting, `{"trackingNumber":"track-long"}`)
+		wantLine(t, long, `"track-long"`)
+		wantLine(t, waiting, `"track-long"`)
 		if takeovers := tn.waitForState(t, "book-shipment", "long", "completed").Takeovers; *takeovers != 0 {
 			t.Errorf("the lock was taken over %d times", *takeovers)
 		}

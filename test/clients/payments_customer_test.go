@@ -101,6 +101,7 @@ type customer struct {
 	example string
 	order   string
 	amount  int64
+	account string // ends the customer's id at Stripe
 	tokens  int
 	isOpen  bool // the story ends with an order that waits for a person
 }
@@ -115,7 +116,7 @@ func (c *customer) card(kind string) string {
 }
 
 func (c *customer) request(card string) click {
-	return click{Example: c.example, Order: c.order, Customer: "cus_" + c.order, Amount: c.amount, Card: card}
+	return click{Example: c.example, Order: c.order, Customer: "cus_" + c.order + c.account, Amount: c.amount, Card: card}
 }
 
 func (c *customer) check(got clickResult, want string) {

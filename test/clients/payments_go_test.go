@@ -42,16 +42,26 @@ func (b keylessBank) Charge(ctx context.Context, order bankasks.Order, card stri
 	if err != nil {
 		return bankasks.Payment{}, err
 	}
+	if payment.Status != "succeeded" {
+		return bankasks.Payment{}, bankkeys.Unfinished{Payment: payment}
+	}
 	return bankasks.Payment{ID: payment.ID, Amount: payment.Amount}, nil
 }
 
 func (b keylessBank) FindCharge(ctx context.Context, orderID string) (bankasks.Payment, bool, error) {
-	search := stripe.SearchParams{Query: fmt.Sprintf("metadata['order']:'%s' AND status:'succeeded'", orderID)}
+	search := stripe.SearchParams{Query: fmt.Sprintf("metadata['order']:'%s'", orderID)}
 	for payment, err := range b.V1PaymentIntents.Search(ctx, &stripe.PaymentIntentSearchParams{SearchParams: search}) {
 		if err != nil {
 			return bankasks.Payment{}, false, err
 		}
-		return bankasks.Payment{ID: payment.ID, Amount: payment.Amount}, true, nil
+		if payment.Status == "succeeded" {
+			return bankasks.Payment{ID: payment.ID, Amount: payment.Amount}, true, nil
+		}
+		if payment.Status != "canceled" {
+			if _, err := b.V1PaymentIntents.Cancel(ctx, payment.ID, nil); err != nil {
+				return bankasks.Payment{}, false, err
+			}
+		}
 	}
 	return bankasks.Payment{}, false, nil
 }

@@ -122,6 +122,11 @@ var paymentCases = []struct {
 		}
 		c.click("visa", paid)
 	}},
+	{"a guest who signs in after a 504", onlyKeys, func(c *customer) {
+		c.clickInto(gatewayPage, "visa", failed)
+		c.account = "_other"
+		c.click("visa", paid)
+	}},
 	{"a decline whose response is lost", onlyKeys, func(c *customer) {
 		c.clickInto(gatewayPage, "declined", failed)
 		c.click("visa", paid)
@@ -143,10 +148,10 @@ var paymentCases = []struct {
 		c.stripe.authenticate(c.order, "succeeded")
 		c.finish(paid)
 	}},
-	{"3-D Secure, and a click instead of the return", onlyKeys, func(c *customer) {
+	{"3-D Secure, and a click instead of the return", bothRecipes, func(c *customer) {
 		c.click("3ds", unfinished)
 		c.stripe.authenticate(c.order, "succeeded")
-		c.click("visa", paid)
+		c.keepClicking()
 	}},
 	{"3-D Secure that fails", onlyKeys, func(c *customer) {
 		c.click("3ds", unfinished)
@@ -154,9 +159,9 @@ var paymentCases = []struct {
 		c.finish(unpaid)
 		c.click("visa", paid)
 	}},
-	{"3-D Secure that ends after another card has paid", onlyKeys, func(c *customer) {
+	{"3-D Secure that ends after another card has paid", bothRecipes, func(c *customer) {
 		c.click("3ds", unfinished)
-		c.click("visa", paid)
+		c.keepClicking()
 		c.stripe.authenticate(c.order, "succeeded")
 	}},
 	{"3-D Secure, and a payment that cannot be canceled", onlyKeys, func(c *customer) {

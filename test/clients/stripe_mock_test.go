@@ -296,7 +296,7 @@ func (m *stripeMock) cancel(w http.ResponseWriter, r *http.Request) {
 	})
 }
 
-var orderInQuery = regexp.MustCompile(`^metadata\['order'\]:'([^']*)' AND status:'succeeded'$`)
+var orderInQuery = regexp.MustCompile(`^metadata\['order'\]:'([^']*)'$`)
 
 func (m *stripeMock) search(w http.ResponseWriter, r *http.Request) {
 	query := orderInQuery.FindStringSubmatch(r.FormValue("query"))
@@ -305,9 +305,11 @@ func (m *stripeMock) search(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	found := []stripePayment{}
-	for _, payment := range m.charges(query[1]) {
-		if time.Since(payment.created) > stripeSearchLag {
-			found = append(found, payment)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, payment := range m.payments {
+		if payment.order == query[1] && time.Since(payment.created) > stripeSearchLag {
+			found = append(found, *payment)
 		}
 	}
 	stripeResponse{status: http.StatusOK, body: map[string]any{"object": "search_result", "data": found, "has_more": false}}.write(w)

@@ -1,9 +1,11 @@
 import static java.util.concurrent.TimeUnit.MILLISECONDS;
 
 import com.google.gson.Gson;
+import com.google.gson.GsonBuilder;
 import com.google.gson.JsonElement;
 import com.google.gson.JsonObject;
 import com.google.gson.JsonParser;
+import com.google.gson.JsonPrimitive;
 import java.io.IOException;
 import java.net.URI;
 import java.net.http.HttpClient;
@@ -19,9 +21,9 @@ import java.util.concurrent.TimeoutException;
 
 /** Runs work once for each key, through Syllecta's HTTP API. Threads can share one instance. */
 public class Once {
-    /** The work gets the lock's fencing token. It must stop when its thread is interrupted. Gson encodes its result. */
+    /** The work gets the lock's fencing token. It must stop when its thread is interrupted. Its result must be small. */
     public interface Work {
-        Object run(long fence) throws Exception;
+        JsonElement run(long fence) throws Exception;
     }
 
     /** A response of the cluster. sentAt is when its request left, which is before the cluster began a lease. */
@@ -32,7 +34,7 @@ public class Once {
     private static final long ATTEMPT_MS = 2_000; // for one node
 
     private final HttpClient http = HttpClient.newBuilder().followRedirects(HttpClient.Redirect.NORMAL).build();
-    private final Gson gson = new Gson();
+    private final Gson gson = new GsonBuilder().serializeNulls().create();
     private final String[] servers = System.getenv("SYLLECTA_SERVER").split(",");
     private final String apiKey = System.getenv("SYLLECTA_API_KEY");
     private final long leaseMs;
@@ -40,6 +42,9 @@ public class Once {
 
     public Once(Duration lease) {
         leaseMs = lease.toMillis();
+        if (leaseMs < 5 * ATTEMPT_MS) {
+            throw new IllegalArgumentException("the lease must be 10 s or more, so that a renewal can outlast a failover");
+        }
     }
 
     public JsonElement run(String scope, String key, Work work) throws Exception {
@@ -49,7 +54,11 @@ public class Once {
             Reply reply = send("POST", "/v1/record", claim, now() + RETRY_MS);
             JsonObject found = reply.body();
             if (found.get("cached").getAsBoolean()) {
-                return found.getAsJsonObject("record").get("body");
+                JsonObject saved = found.getAsJsonObject("record");
+                if (saved.get("status").getAsInt() >= 400) { // the other clients save a final failure in this way
+                    throw new IllegalStateException("the saved result is a failure: " + saved.get("body"));
+                }
+                return saved.get("body");
             }
             if (found.get("locked").getAsBoolean()) {
                 // The token makes the cluster refuse this holder after another caller has taken over.
@@ -65,7 +74,7 @@ public class Once {
         if (safeUntil - now() < leaseMs / 2) { // a repeated claim has only the rest of its lease
             safeUntil = safeUntil(send("POST", "/v1/record/renew", lock, now() + RETRY_MS));
         }
-        var task = new FutureTask<>(() -> gson.toJsonTree(work.run(grant.body().get("fence").getAsLong())));
+        var task = new FutureTask<>(() -> work.run(grant.body().get("fence").getAsLong()));
         new Thread(task).start();
         try {
             while (true) {
@@ -142,7 +151,7 @@ public class Once {
         System.out.println(new Once(Duration.ofSeconds(leaseSeconds)).run("book-shipment", order, fence -> {
             System.out.println("booking " + order);
             Thread.sleep(workSeconds * 1000);
-            return Map.of("trackingNumber", "track-" + order);
+            return new JsonPrimitive("track-" + order);
         }));
     }
 }

@@ -18,18 +18,24 @@ function isCardDeclined(error: Stripe.errors.StripeError): boolean {
 export const bank = {
   searchLagMs: Number(process.env.SEARCH_LAG_MS),
 
-  charge(order: { id: string; customer: string; amount: number }, card: string): Promise<Stripe.PaymentIntent> {
-    return sendingOnce.paymentIntents.create({
+  async charge(order: { id: string; customer: string; amount: number }, card: string): Promise<Stripe.PaymentIntent> {
+    const payment = await sendingOnce.paymentIntents.create({
       amount: order.amount, currency: "eur", customer: order.customer, payment_method: card,
       confirm: true, return_url: "https://shop.example/return", metadata: { order: order.id },
     }).catch((error) => {
       if (error instanceof Stripe.errors.StripeRateLimitError) throw new RateLimited(error.message)
       throw isCardDeclined(error) ? new CardDeclined(error.message) : error
     })
+    if (payment.status !== "succeeded") throw new Error(`the payment has the status ${payment.status}`)
+    return payment
   },
 
   async findCharge(orderId: string): Promise<Stripe.PaymentIntent | undefined> {
-    const { data } = await stripe.paymentIntents.search({ query: `metadata['order']:'${orderId}' AND status:'succeeded'` })
-    return data[0]
+    const { data } = await stripe.paymentIntents.search({ query: `metadata['order']:'${orderId}'` })
+    for (const payment of data) {
+      if (payment.status === "succeeded") return payment
+      if (payment.status !== "canceled") await stripe.paymentIntents.cancel(payment.id)
+    }
+    return undefined
   },
 }

@@ -22,7 +22,7 @@ const examples: Record<string, typeof keys> = { keys, reconcile, atMostOnce }
 
 function resultOf(error: unknown): string {
   if (error instanceof SyllectaError) return error.code
-  if (error instanceof Unfinished) return "unfinished"
+  if (error instanceof Unfinished || String(error).includes("the payment has the status")) return "unfinished"
   return error instanceof CardDeclined || error instanceof CardRefused ? "refused" : "failed"
 }
 

@@ -27,7 +27,7 @@ class CardDeclined(Exception):
 def charge(order, card):
     """Uses Stripe as a bank without keys, so its SDK must not retry."""
     try:
-        return stripe.PaymentIntent.create(
+        payment = stripe.PaymentIntent.create(
             amount=order["amount"],
             currency="eur",
             customer=order["customer"],
@@ -41,11 +41,18 @@ def charge(order, card):
         if with_keys.refuses_card(error):
             raise CardDeclined from error
         raise
+    if payment.status != "succeeded":
+        raise with_keys.Unfinished(payment)
+    return payment
 
 
 def find_charge(order_id):
-    found = stripe.PaymentIntent.search(query=f"metadata['order']:'{order_id}' AND status:'succeeded'").data
-    return found[0] if found else None
+    for payment in stripe.PaymentIntent.search(query=f"metadata['order']:'{order_id}'").data:
+        if payment.status == "succeeded":
+            return payment
+        if payment.status != "canceled":
+            stripe.PaymentIntent.cancel(payment.id)
+    return None
 
 
 def recipe(marker):

@@ -1,6 +1,5 @@
 // How a call of `once`, or a protected request, has ended.
 import { messageOf } from "./errors.js"
-import type { Lock } from "./lock.js"
 import { warn } from "./warn.js"
 
 /**
@@ -46,6 +45,9 @@ export function harmless(observer: Observer): Observer {
 
 /** @internal observerOf returns the observer of a client. */
 export const observerOf = (client: object): Observer | undefined => (client as { [observerSlot]?: Observer })[observerSlot]
+
+/** The part of a lock that decides the outcome. */
+type Lock = { readonly settled: boolean; readonly takeover?: boolean }
 
 /** @internal Trace is what one call has done so far. */
 export class Trace {

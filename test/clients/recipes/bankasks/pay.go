@@ -33,5 +33,5 @@ func Pay(ctx context.Context, order Order, card string) (string, error) {
 	}
 	ctx = context.WithoutCancel(ctx) // a closed tab must not stop the payment
 	return syllecta.Once(ctx, Syllecta, "charge-order", order.ID, charge,
-		syllecta.Reconcile(findCharge), syllecta.SafeErrors(Bank.ChargedNothing))
+		syllecta.Reconcile(findCharge), syllecta.SafeErrors(Bank.ChargedNothing), syllecta.TTL(30*24*time.Hour))
 }

@@ -24,14 +24,15 @@ type Unfinished struct{ Payment *stripe.PaymentIntent }
 func (u Unfinished) Error() string { return "the payment has the status " + string(u.Payment.Status) }
 
 type attempt struct {
-	ID     string `json:"id"`
-	Card   string `json:"card"`
-	Amount int64  `json:"amount"`
+	ID       string `json:"id"`
+	Card     string `json:"card"`
+	Amount   int64  `json:"amount"`
+	Customer string `json:"customer"`
 }
 
 // Pay handles a click on "Pay", and returns the id of the order's payment.
 func Pay(ctx context.Context, order Order, card string) (string, error) {
-	own, _ := json.Marshal(attempt{rand.Text(), card, order.Amount}) // cannot fail
+	own, _ := json.Marshal(attempt{rand.Text(), card, order.Amount, order.Customer}) // cannot fail
 	for range 5 {
 		paymentID, err := Finish(ctx, order)
 		if paymentID == "" && err == nil {
@@ -63,6 +64,7 @@ func Finish(ctx context.Context, order Order) (string, error) {
 }
 
 // send keeps the attempt in the order's record, as the fingerprint, until the bank has charged or refused the card.
+// isNew is false for the attempt of an earlier click.
 func send(ctx context.Context, order Order, fingerprint string, isNew bool) (string, error) {
 	work := func(ctx context.Context, _ *syllecta.Lock) (string, error) {
 		var a attempt
@@ -86,7 +88,7 @@ func send(ctx context.Context, order Order, fingerprint string, isNew bool) (str
 func charge(ctx context.Context, order Order, a attempt, isNew bool) (*stripe.PaymentIntent, error) {
 	payment, err := Stripe.V1PaymentIntents.Create(ctx, &stripe.PaymentIntentCreateParams{
 		Params: stripe.Params{IdempotencyKey: &a.ID},
-		Amount: &a.Amount, Currency: new("eur"), Customer: &order.Customer, PaymentMethod: &a.Card,
+		Amount: &a.Amount, Currency: new("eur"), Customer: &a.Customer, PaymentMethod: &a.Card,
 		Confirm: new(true), ReturnURL: new(returnURL + order.ID), Metadata: map[string]string{"order": order.ID},
 	})
 	switch {
