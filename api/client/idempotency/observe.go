@@ -31,9 +31,8 @@ func (m *middleware) endVisit(ctx context.Context, v *visit) {
 		v.Outcome = v.lock.Outcome()
 	}
 	if m.AtMostOnce && v.lock != nil && v.Outcome == client.OutcomeInDoubt {
-		m.Logger.ErrorContext(ctx, "the request has no saved response, so its key is blocked; "+resolveAdvice, "key", v.Key, "owner", v.lock.Owner())
+		m.Logger.ErrorContext(ctx, "the key is blocked, because its request has no saved response; "+
+			"if the lock lapses, find out what the handler did, then complete or delete the record", "key", v.Key, "owner", v.lock.Owner())
 	}
 	m.client.Observe(ctx, v.Observation)
 }
-
-const resolveAdvice = "find out what the handler did, then complete or delete the record"

@@ -162,7 +162,7 @@ export class Gate<Req extends object> {
   /** #endHandler logs a key that the request leaves blocked, and tells the client's observer of the request. */
   #endHandler(trace: Trace, key: string, { owner }: Lock): void {
     if (this.#options.atMostOnce && trace.outcome === "in_doubt") {
-      const advice = "find out what the handler did, then save or delete the record"
+      const advice = "if the lock lapses, find out what the handler did, then save or delete the record"
       warn(this.#options.scope, `the key ${JSON.stringify(key)} with the owner ${owner} is blocked, because its request has no saved response; ${advice}`)
     }
     trace.end()

@@ -205,8 +205,9 @@ class IdempotencyMiddleware:
 
 def _log_blocked(lock: Lock) -> None:
     message = "the key %r in scope %s with the owner %s is blocked, because its request has no saved response; %s"
+    advice = "if the lock lapses, find out what the handler did, then complete or delete the record"
     with contextlib.suppress(Exception):  # of a handler or a filter
-        log.error(message, lock.key, lock.scope, lock._owner, "find out what the handler did, then complete or delete the record")
+        log.error(message, lock.key, lock.scope, lock._owner, advice)
 
 
 def _unquote(line: bytes) -> str:
