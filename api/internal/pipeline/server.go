@@ -24,6 +24,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/limiter"
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/headerlimit"
 )
 
 // Bounds of a connection.
@@ -164,7 +165,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 func (s *Server) httpServer() *http.Server {
 	var protocols http.Protocols
 	protocols.SetHTTP1(true)
-	return &http.Server{
+	return headerlimit.ByBytesOnly(&http.Server{
 		Handler:                      s,
 		Protocols:                    &protocols,
 		ReadHeaderTimeout:            readHeaderTimeout,
@@ -176,7 +177,7 @@ func (s *Server) httpServer() *http.Server {
 		BaseContext:                  func(net.Listener) context.Context { return s.base },
 		ConnContext:                  withOverflow,
 		ErrorLog:                     slog.NewLogLogger(s.cfg.Logger.Handler(), slog.LevelDebug),
-	}
+	})
 }
 
 // shutdown waits up to drainGrace for the requests in flight to finish, and cancels those that are left. It then waits up to

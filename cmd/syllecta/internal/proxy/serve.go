@@ -12,6 +12,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/syllecta/syllecta/internal/headerlimit"
 )
 
 const (
@@ -28,12 +30,12 @@ func (p *Proxy) Serve(ctx context.Context, callers, metrics net.Listener) error 
 	log := p.config.Logger
 	failed := make(chan error, 2)
 	start := func(l net.Listener, h http.Handler) *http.Server {
-		s := &http.Server{
+		s := headerlimit.ByBytesOnly(&http.Server{
 			Handler:           h,
 			ReadHeaderTimeout: headerTimeout,
 			IdleTimeout:       idleTimeout,
 			ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelWarn),
-		}
+		})
 		go func() { failed <- fmt.Errorf("serving %s: %w", l.Addr(), s.Serve(l)) }()
 		return s
 	}
