@@ -224,13 +224,13 @@ func TestMiddleware(t *testing.T) {
 			send(pair[1], "/plain").hold(t)
 			short, most := send(pair[1], "/short").hold(t), send(pair[1], "/most").hold(t)
 			must(t, second.Kill())
-			send(pair[0], "/plain").finish(t).wantProblem(t, 409)
+			send(pair[0], "/plain").finish(t).wantConflict(t, "in_progress")
 
 			tn.waitForState(t, httpScope, short.recordKey, "lapsed")
 			send(pair[0], "/short").finish(t).wantRun(t)
 
 			tn.waitForState(t, httpScope, most.recordKey, "lapsed")
-			send(pair[0], "/most").finish(t).wantProblem(t, 409)
+			send(pair[0], "/most").finish(t).wantConflict(t, "outcome_unknown")
 			_, err := tn.DeleteRecord(t.Context(), types.RecordName{Scope: httpScope, Key: most.recordKey})
 			must(t, err)
 			send(pair[0], "/most").finish(t).wantRun(t)

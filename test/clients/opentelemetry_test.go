@@ -17,7 +17,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
 	syllecta "github.com/syllecta/syllecta/api/client"
-	"github.com/syllecta/syllecta/test/clients/recipes"
+	"github.com/syllecta/syllecta/test/clients/pages/telemetry"
 )
 
 func TestOpenTelemetryRecipe(t *testing.T) {
@@ -27,7 +27,7 @@ func TestOpenTelemetryRecipe(t *testing.T) {
 	otel.SetTracerProvider(sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans)))
 	reader := sdkmetric.NewManualReader()
 	otel.SetMeterProvider(sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)))
-	c, err := recipes.NewObservedClient()
+	c, err := telemetry.NewObservedClient()
 	must(t, err)
 
 	ctx, request := otel.Tracer("shop").Start(t.Context(), "request")
@@ -62,7 +62,7 @@ func TestOpenTelemetryRecipe(t *testing.T) {
 	if got := fmt.Sprint(counts); got != "map[ran:2 replayed:1]" {
 		t.Errorf("the counter is %s, want 2 runs and 1 replay", got)
 	}
-	wantPageToShow(t, "tasks/observe.md", "recipes/opentelemetry.go")
+	wantPageToShow(t, "tasks/observe.md", "pages/telemetry/opentelemetry.go")
 }
 
 // wantPageToShow checks that a page of the manual has the code of a Go file, from the end of its imports on.

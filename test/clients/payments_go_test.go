@@ -15,8 +15,8 @@ import (
 	"github.com/stripe/stripe-go/v83"
 
 	syllecta "github.com/syllecta/syllecta/api/client"
-	"github.com/syllecta/syllecta/test/clients/recipes/bankasks"
-	"github.com/syllecta/syllecta/test/clients/recipes/bankkeys"
+	"github.com/syllecta/syllecta/test/clients/pages/bankasks"
+	"github.com/syllecta/syllecta/test/clients/pages/bankkeys"
 )
 
 func stripeClient(config stripe.BackendConfig) *stripe.Client {

@@ -209,6 +209,6 @@ func TestPaymentExamples(t *testing.T) {
 // TestPaymentsPageShowsTestedGo compares the page with the packages that the payer in Go runs. The other payers read the page itself.
 func TestPaymentsPageShowsTestedGo(t *testing.T) {
 	t.Parallel()
-	wantPageToShow(t, "PAYMENTS.md", "recipes/bankkeys/pay.go")
-	wantPageToShow(t, "PAYMENTS.md", "recipes/bankasks/pay.go")
+	wantPageToShow(t, "PAYMENTS.md", "pages/bankkeys/pay.go")
+	wantPageToShow(t, "PAYMENTS.md", "pages/bankasks/pay.go")
 }

@@ -177,17 +177,25 @@ func (x *exchange) wantServerError(t *testing.T) {
 func (x *exchange) wantProblem(t *testing.T, status int) {
 	t.Helper()
 	var p struct {
-		Type, Title, Detail, Code string
-		Status                    int
+		Type, Title, Detail string
+		Status              int
 	}
 	if x.runs.Load() != 0 || x.StatusCode != status || !strings.HasPrefix(x.Header.Get("Content-Type"), "application/problem+json") ||
 		json.Unmarshal(x.body, &p) != nil || !strings.HasPrefix(p.Type, docsURL) || p.Status != status || p.Title == "" || p.Detail == "" {
 		t.Fatalf("got %s\nwant no run, and a problem with status %d, type, title and detail", x, status)
 	}
-	if status == 409 && p.Code != "in_progress" && p.Code != "outcome_unknown" {
-		t.Fatalf("got %s\nwant the code in_progress or outcome_unknown", x)
-	}
 	if seconds, _ := strconv.Atoi(x.Header.Get("Retry-After")); seconds < 1 && (status == 409 || status == 503) {
 		t.Fatalf("got %s\nwant Retry-After", x)
+	}
+}
+
+// wantConflict wants a 409 whose code says whether the key is still running, or waits for a person.
+func (x *exchange) wantConflict(t *testing.T, code string) {
+	t.Helper()
+	x.wantProblem(t, 409)
+	var p struct{ Code string }
+	must(t, json.Unmarshal(x.body, &p))
+	if p.Code != code {
+		t.Fatalf("got %s\nwant the code %s", x, code)
 	}
 }

@@ -1,4 +1,5 @@
-package recipes
+// Package telemetry is the recipe of docs/tasks/observe.md for OpenTelemetry.
+package telemetry
 
 import (
 	"context"
