@@ -60,9 +60,13 @@ func checkObservation(t *testing.T, o client.Observation, returned error) {
 	if o.Err != returned {
 		t.Errorf("Err = %v, want %v", o.Err, returned)
 	}
+	ranNothing := o.Outcome == client.OutcomeReplayed || o.Outcome == client.OutcomeRefused
+	if o.WorkStartedAt.IsZero() != ranNothing {
+		t.Errorf("WorkStartedAt is %v for the outcome %s", o.WorkStartedAt, o.Outcome)
+	}
 	times := []time.Time{o.StartedAt, o.WorkStartedAt, o.EndedAt}
-	if ranNothing := o.Outcome == client.OutcomeReplayed || o.Outcome == client.OutcomeRefused; ranNothing {
-		times = []time.Time{o.WorkStartedAt, {}, o.StartedAt, o.EndedAt}
+	if ranNothing {
+		times = []time.Time{o.StartedAt, o.EndedAt}
 	}
 	if o.StartedAt.IsZero() || !slices.IsSortedFunc(times, time.Time.Compare) {
 		t.Errorf("the times of %+v are not in order", o)

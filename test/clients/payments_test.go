@@ -2,6 +2,8 @@ package clients
 
 import (
 	"crypto/rand"
+	"slices"
+	"strings"
 	"sync"
 	"testing"
 )
@@ -95,7 +97,7 @@ var paymentCases = []struct {
 		c.clickAndCloseTab("visa")
 	}},
 	{"clicks at once", bothRecipes, func(c *customer) {
-		c.clickAtOnce("visa", "visa", "visa")
+		c.clickAtOnce(slices.Repeat([]string{"visa"}, 20)...) // enough for two of them to find no open attempt
 	}},
 	{"a changed amount after a charge", bothRecipes, func(c *customer) {
 		c.clickInto(gatewayPage, "visa", failed)
@@ -125,6 +127,16 @@ var paymentCases = []struct {
 	{"a guest who signs in after a 504", onlyKeys, func(c *customer) {
 		c.clickInto(gatewayPage, "visa", failed)
 		c.account = "_other"
+		c.click("visa", paid)
+	}},
+	{"a card whose name is not ASCII", onlyKeys, func(c *customer) {
+		c.clickInto(rateLimit, "\"ü\\€\n", failed)
+		c.click("visa", paid)
+	}},
+	{"a card whose name exceeds a fingerprint", onlyKeys, func(c *customer) {
+		if got := c.payer.post(c.t.Context(), c.request(c.card(strings.Repeat("x", 1<<20)))); got.Result == paid {
+			c.t.Fatal("the card has paid")
+		}
 		c.click("visa", paid)
 	}},
 	{"a decline whose response is lost", onlyKeys, func(c *customer) {

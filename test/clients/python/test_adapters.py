@@ -7,6 +7,7 @@ import re
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from types import SimpleNamespace
+from unittest import mock
 
 from aws_lambda_powertools.utilities.idempotency import IdempotencyConfig, exceptions, idempotent
 from celery import Celery
@@ -188,6 +189,10 @@ class Documents(ClusterTest):
                 exec(code, vars(readme))
             self.assertEqual(printed.getvalue(), output)
         self.assertEqual([readme.ship({"id": 1}), readme.ship({"id": 1})], ["track-1", "track-1"])
+        with mock.patch.object(readme.syllecta, "flush") as flush:
+            async with readme.api.router.lifespan_context(readme.api):
+                flush.assert_not_called()
+            flush.assert_called_once()
         readme.api.post("/payments")(lambda: "paid")
         for app in readme.api, readme.application:
             for visit, (user, replayed) in enumerate([("ann", False), ("ann", True), ("bob", False)]):
