@@ -71,7 +71,7 @@ func (l *Lock) Outcome() Outcome {
 	}
 }
 
-// onceTrace is what one call of Once has done so far.
+// onceTrace records the steps of one call of Once, from which the call's outcome follows.
 type onceTrace struct {
 	replayed      bool
 	worksUnder    *Lock // nil until the work or Reconcile begins

@@ -7,7 +7,8 @@ import (
 	"github.com/syllecta/syllecta/api/client"
 )
 
-// visit is what has become of one protected request so far. The request's goroutine owns it, until reportLate takes it over.
+// visit collects the Observation of one protected request. The request's goroutine owns the visit. If Echo responds after the
+// middleware has returned, the goroutine of reportLate becomes the owner.
 type visit struct {
 	client.Observation
 	lock *client.Lock // the lock under which the handler runs, or nil

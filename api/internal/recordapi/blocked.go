@@ -7,7 +7,8 @@ import (
 )
 
 // countBlocked counts a claim that a lapsed lock has refused. A lapsed lock alone is normal, because the next claim takes it over.
-// But this claim could not, as with at most once, so its caller waits for a person.
+// This claim could not take the lock over. With at most once, the caller now waits for a person. A caller with Reconcile claims again
+// with the lock's fingerprint, but the node cannot tell the two callers apart, and counts both.
 func (a *API) countBlocked(claim *fsm.Result) {
 	if claim.Outcome == fsm.FingerprintMismatch && claim.State == fsm.StateLapsed {
 		a.blockedClaims.Add(1)

@@ -52,7 +52,7 @@ groups:
           summary: "The lock listener of {{ $labels.instance }} cannot serve some commands."
           runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/lock-listener.md#watch-it
 
-      # A lapsed lock alone is normal. This counter rises only when a caller comes back, and cannot take the lock over.
+      # A lapsed lock alone is normal. This counter rises only when a lapsed lock refuses a claim.
       - alert: SyllectaKeysBlocked
         expr: sum by (job) (increase(syllecta_blocked_claims_total[1h])) > 0
         labels: {severity: ticket}

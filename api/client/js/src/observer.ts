@@ -15,7 +15,7 @@ export interface Observation {
   scope: string
   key: string
   outcome: Outcome
-  /** With `endedAt`, it encloses the whole call, with its wait for another holder. */
+  /** When the call started, before any wait for another holder. */
   startedAt: Date
   /** When the work or `reconcile` began, if either did. */
   workStartedAt?: Date

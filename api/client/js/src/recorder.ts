@@ -37,7 +37,7 @@ export class Recorder {
   readonly #request: Identity
   readonly #failures: FailureRule
   readonly #report: (error: unknown) => void
-  /** Is undefined once it has been called. */
+  /** #end clears this field, so that the function is called only once. */
   #onEnd?: () => void
   #status = 500
   #headers: Fields = {}

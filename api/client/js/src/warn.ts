@@ -2,7 +2,7 @@ export function warn(scope: string, message: string): void {
   log(`in the scope ${JSON.stringify(scope)}, ${message}`)
 }
 
-/** Only Node has a plain transport that a hook can change. The client takes the fetch of Deno, for example, for a hook in any case. */
+/** The client warns only in Node. In Deno, for example, the client takes even the runtime's own fetch for a hook. */
 let hookNeedsWarning = Boolean(globalThis.process?.getBuiltinModule) && !("Deno" in globalThis || "Bun" in globalThis)
 
 /** warnOfHook says, once in a process, that batches are off although the program has not asked for that. */

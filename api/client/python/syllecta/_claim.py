@@ -75,7 +75,7 @@ class Claim:
 
 @dataclass(frozen=True)
 class RecordState:
-    """What the cluster keeps for a key. Only a completed record has a result, and only a lock has an owner."""
+    """What the cluster keeps for a key. The field record has the saved result, and is None unless the state is "completed"."""
 
     state: Literal["absent", "locked", "lapsed", "completed"]
     record: Record | None = None

@@ -28,7 +28,7 @@ class Observation:
     in_doubt: the work or reconcile began, but no result was saved and the key was not freed.
     """
     started_at: datetime
-    """With ended_at, it encloses the whole call, with its wait for another holder."""
+    """When the call started, before any wait for another holder."""
     work_started_at: datetime | None
     """When the work or reconcile began, if either did."""
     ended_at: datetime
@@ -37,7 +37,7 @@ class Observation:
 
 
 class Observer:
-    """The program's function, made harmless. Only its first exception is logged."""
+    """Calls the program's observer, and catches the observer's exceptions. Only the first exception is logged."""
 
     def __init__(self, function: Callable[[Observation], object]) -> None:
         self._function = function
