@@ -489,6 +489,25 @@ test("a repeated claim whose lock is lost before the work is withdrawn", async (
   assert.deepEqual(routesOf(sent).sort(), ["GET", "POST", "POST", "POST", "POST/renew", "PUT"])
 })
 
+for (const [name, first, want] of [
+  ["a repeated claim is withdrawn, because a late copy can lock the key again", () => problem(503, "outcome_unknown"), ["POST/release", "GET", "GET", "POST", "POST/release", "GET"]],
+  ["a claim that was sent once needs no withdrawal", granted, ["POST/release"]],
+] as const) {
+  test(`after a release, ${name}`, async (t) => {
+    const states = ["absent", "locked", "absent"]
+    const { client, sent, turn } = scripted(t, ({ route }) => {
+      if (sent.length === 1) return first()
+      if (!route.startsWith("GET")) return grant({ takeover: false })
+      return Response.json({ cached: false, state: states.shift(), owner: JSON.parse(sent[0].body).owner })
+    })
+    const { lock } = await turn(client.claim("s", "k", { atMostOnce: true }))
+    const claims = sent.length
+    await turn(lock.release())
+    await turn(late(10_000))
+    assert.deepEqual(routesOf(sent.slice(claims)), want)
+  })
+}
+
 test("an ambiguous failure keeps a whole lease, though a repeated claim got only its rest", async (t) => {
   const { client, sent, turn } = scripted(t, () => (sent.length === 1 ? problem(503, "outcome_unknown") : granted()))
   await assert.rejects(turn(client.once("s", "k", () => Promise.reject({ name: "TimeoutError" }), { reconcile: nothing, leaseMs: 15_000 })))

@@ -43,7 +43,7 @@ export interface Origin {
   programsOwner?: boolean
   /** Whether the work runs without the lock after this error. */
   failsOpen?: (error: unknown) => boolean
-  /** Withdraws the repetitions of the claim, which may take this lock over. */
+  /** Withdraws the repetitions of the claim, which may take this lock over, or lock the key again after a release. */
   withdraw?: () => void
 }
 
@@ -182,6 +182,8 @@ export class Lock {
       await this.#end({ ...this.#releasing(), onDoubt: () => (maybeReleased = true) })
     } catch (error) {
       if (!(maybeReleased && hasCode(error, "lock_lost"))) throw error
+    } finally {
+      this.#origin.withdraw?.() // a late copy of the claim would lock the free key again
     }
   }
 
